@@ -37,9 +37,7 @@ func (t *request) complete(ctx context.Context, out *store.TransactionResult) {
 				!acks[n].DLQ && !acks[n].Dropped && completed(a))
 		}
 	}
-	for i := range t.tx.Pushes {
-		t.Announcer.Wake(t.tx.Tenant, t.tx.Pushes[i].Queue, t.tx.Pushes[i].Partition)
-	}
+	t.pushes.Announce(t.Announcer.Wake)
 }
 
 // file stores one dead letter and reports whether it succeeded. If not, the lease expires, the

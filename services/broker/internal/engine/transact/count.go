@@ -5,10 +5,7 @@ import "github.com/queenmq/queen/pkg/collector"
 // count adds a committed transaction to the counters of its queues.
 func (t *request) count() {
 	var tally collector.Tally
-	for i := range t.tx.Pushes {
-		p := &t.tx.Pushes[i]
-		tally.Add(collector.Queue(t.tx.Tenant, p.Queue), &collector.Counts{PushMessages: int64(p.Count)})
-	}
+	t.pushes.Count(&tally)
 	for i := range t.tx.Acks {
 		a := &t.tx.Acks[i]
 		tally.Add(t.Partitions.Queue(a.PartitionID), &collector.Counts{AckSuccess: int64(len(a.Hashes))})

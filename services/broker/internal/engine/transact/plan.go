@@ -3,7 +3,6 @@ package transact
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -12,9 +11,9 @@ import (
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/cache/dedup"
 	"github.com/queenmq/queen/services/broker/internal/cache/leases"
 	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
+	"github.com/queenmq/queen/services/broker/internal/engine/txpush"
 )
 
 // request is the state of one transaction. One goroutine owns it.
@@ -24,35 +23,19 @@ type request struct {
 	req       wire.TxRequest
 	tx        store.Transaction
 	results   []wire.TxResult
-	segments  []*partition // for each entry of tx.Pushes, its frames
-	acks      [][]int      // for each entry of tx.Acks, the positions of its operations
+	pushes    *txpush.Batch
+	acks      [][]int // for each entry of tx.Acks, the positions of its operations
 	taken     []leases.Taken
 	kvTimers  *kvTimerOps // nil if there are no key or timer operations
 	rejection string      // set if planning found that the transaction cannot be submitted
 	until     time.Time   // deadline for retries
 	// unpackable is set if the payloads could not be encrypted after the database had asked for that.
 	unpackable error
-	// submitted is set once the database may have seen the transaction.
-	submitted bool
-}
-
-type partitionKey struct{ queue, partition string }
-
-type idKey struct {
-	partitionKey
-	id string
 }
 
 type ackKey struct {
 	partition    uuid.UUID
 	group, lease string
-}
-
-// partition collects the frames of one segment.
-type partition struct {
-	partitionKey
-	frames []segment.Frame
-	given  bool // the client supplied at least one of the transaction ids
 }
 
 // plan turns the operations into segments and ack groups, in order of first appearance.
@@ -66,6 +49,7 @@ func (s *Service) plan(tenant uuid.UUID, sub string, req wire.TxRequest, r *kvTi
 		Service: s, id: ids[len(req.Ops)].String(), req: req,
 		tx: store.Transaction{Tenant: tenant}, results: make([]wire.TxResult, len(req.Ops)), kvTimers: r,
 	}
+	t.pushes = txpush.NewBatch(txpush.Deps{Packer: s.Packer, Settings: s.Settings, Dedup: s.Dedup}, tenant, t.until)
 	r.join(&t.tx, sub)
 	t.planPushes(sub, ids)
 	t.planAcks()
@@ -75,35 +59,15 @@ func (s *Service) plan(tenant uuid.UUID, sub string, req wire.TxRequest, r *kvTi
 // planPushes groups the pushes by partition. A transaction id that repeats within a partition is
 // stored once, and its duplicates get the first message's id.
 func (t *request) planPushes(sub string, ids []uuid.UUID) {
-	byName := make(map[partitionKey]*partition)
-	first := make(map[idKey]int)
 	for i := range t.req.Ops {
 		op := &t.req.Ops[i]
 		if op.Kind != wire.TxPush {
 			continue
 		}
-		r := &t.results[i]
-		*r = wire.TxResult{Op: wire.TxPush, TransactionID: op.Push.TransactionID, MessageID: ids[i], QueueName: op.Push.Queue}
-		if r.TransactionID == "" {
-			r.TransactionID = ids[i].String()
+		m := t.pushes.Add(op, ids[i], sub)
+		t.results[i] = wire.TxResult{
+			Op: wire.TxPush, TransactionID: m.TransactionID, MessageID: m.MessageID, QueueName: op.Push.Queue, Duplicate: m.Repeated,
 		}
-		key := partitionKey{op.Push.Queue, op.Push.Partition}
-		if f, repeated := first[idKey{key, r.TransactionID}]; repeated {
-			r.MessageID, r.Duplicate = t.results[f].MessageID, true
-			continue
-		}
-		first[idKey{key, r.TransactionID}] = i
-		l := byName[key]
-		if l == nil {
-			l = &partition{partitionKey: key}
-			byName[key] = l
-			t.segments = append(t.segments, l)
-		}
-		l.given = l.given || op.Push.TransactionID != ""
-		l.frames = append(l.frames, segment.Frame{
-			MessageID: r.MessageID, TransactionID: r.TransactionID, ProducerSub: sub, Payload: op.Push.Payload,
-			TraceID: op.TraceID, HasTrace: op.HasTrace,
-		})
 	}
 }
 
@@ -116,23 +80,7 @@ func (t *request) pack(ctx context.Context, exact bool) (err error) {
 			return err
 		}
 	}
-	t.tx.Pushes = nil
-	for _, l := range t.segments {
-		packed, err := t.Packer.Build(segment.Destination{
-			Tenant: t.tx.Tenant, Queue: l.queue, Partition: l.partition, Key: t.Settings.Key(ctx, t.tx.Tenant, l.queue, exact),
-		}, l.frames)
-		if err != nil {
-			return fmt.Errorf("pack segment: %w", err)
-		}
-		verified := store.VerifiedMinted
-		if l.given {
-			verified = store.VerifiedNone
-		}
-		t.tx.Pushes = append(t.tx.Pushes, store.TxPush{
-			Queue: l.queue, Partition: l.partition, Count: packed.Count, Hashes: packed.Hashes, Blob: packed.Blob, Verified: verified,
-		})
-	}
-	return nil
+	return t.pushes.Pack(ctx, exact)
 }
 
 // planAcks combines the operations on one partition, group and lease into one ack. An operation
@@ -203,40 +151,4 @@ func (t *request) lease(a store.TxAck, own string) store.TxAck {
 	}
 	a.Old = t.Late.Known(leaseOf(&a))
 	return a
-}
-
-// setWatermarks gives every push its partition's dedup watermark, so that the database does not
-// scan a dedup window while it holds a partition lock (invariant no-dedup-scan-under-lock).
-// Generated ids skip the check on their first submission only (invariant generated-ids).
-//
-// If a read times out after the deadline, it returns ErrOverloaded, so that the request does not
-// wait for an unresponsive database once per partition.
-func (t *request) setWatermarks(ctx context.Context) error {
-	pushes := slices.Clone(t.tx.Pushes) // a slice that was passed to the store must not change
-	for i := range pushes {
-		p := &pushes[i]
-		if p.Verified == store.VerifiedMinted && !t.submitted {
-			continue
-		}
-		began := time.Now()
-		m := t.Dedup.Mark(ctx, t.partitionOf(p), p.Hashes)
-		if time.Since(began) >= dedup.WaitDefault && time.Until(t.until) <= 0 {
-			return ErrOverloaded
-		}
-		p.PartitionID, p.Window, p.Verified, p.Suspects = m.PartitionID, m.Window, m.Verified, m.Suspects
-	}
-	t.tx.Pushes = pushes
-	return nil
-}
-
-func (t *request) partitionOf(p *store.TxPush) dedup.Partition {
-	return dedup.Partition{Tenant: t.tx.Tenant, Queue: p.Queue, Partition: p.Partition}
-}
-
-// remember adds the committed segments to the dedup cache.
-func (t *request) remember(results []store.PushVerdict) {
-	for i := range t.tx.Pushes {
-		p, v := &t.tx.Pushes[i], &results[i]
-		t.Dedup.Wrote(t.partitionOf(p), v.PartitionID, v.BaseOffset, v.CreatedAt, p.Hashes)
-	}
 }

@@ -151,7 +151,7 @@ func (s *Service) execute(ctx context.Context, tenant uuid.UUID, producerSub str
 	if err := t.pack(ctx, false); err != nil {
 		return s.decline(err)
 	}
-	if err := t.setWatermarks(ctx); err != nil {
+	if err := t.pushes.SetWatermarks(ctx); err != nil {
 		return wire.TxResponse{}, err
 	}
 	release, err := s.Admission.Acquire(ctx, admission.Push)
@@ -182,7 +182,7 @@ func (t *request) commit(ctx context.Context) (wire.TxResponse, error) {
 		return t.failed(ctx, err)
 	}
 	t.Admission.Commit()
-	t.remember(out.Pushes)
+	t.pushes.Remember(out.Pushes)
 	t.count()
 	t.metrics.countKVTimers(ctx, t.kvTimers)
 	if t.kvTimers != nil && t.CountKVOps != nil {
@@ -262,12 +262,11 @@ func (t *request) submit(ctx context.Context) (out store.TransactionResult, err 
 				return nil //nolint:nilerr // ends the retries; the caller reports the error
 			}
 		}
-		if t.submitted {
-			if err := t.setWatermarks(ctx); err != nil {
-				return err
-			}
+		pushes, err := t.pushes.Submit(ctx)
+		if err != nil {
+			return err
 		}
-		t.submitted = true
+		t.tx.Pushes = pushes
 		if t.kvTimers != nil {
 			t.kvTimers.began = time.Now()
 		}

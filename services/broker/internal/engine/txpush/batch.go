@@ -1,0 +1,184 @@
+package txpush
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/pkg/collector"
+	"github.com/queenmq/queen/pkg/pgdb"
+	"github.com/queenmq/queen/pkg/segment"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/cache/dedup"
+	"github.com/queenmq/queen/services/broker/internal/cache/settings"
+	"github.com/queenmq/queen/services/broker/internal/limits/admission"
+)
+
+// Deps are the dependencies of a Batch.
+type Deps struct {
+	Packer   *segment.Packer
+	Settings *settings.Cache // nil disables encryption
+	Dedup    *dedup.Cache    // nil disables dedup watermarks
+}
+
+// Batch holds the pushes of one request, and one goroutine owns it. The caller adds the messages, calls
+// Pack and SetWatermarks, and then Submit for each attempt. After the commit it calls Remember, Count
+// and Announce.
+type Batch struct {
+	deps   Deps
+	tenant uuid.UUID
+	until  time.Time // deadline for reads from the database
+
+	partitions []*partition // in order of first appearance
+	byName     map[partitionKey]*partition
+	first      map[idKey]uuid.UUID // the id of the first message with each transaction id
+
+	segments  []store.TxPush
+	submitted bool           // the database may have seen the segments
+	stored    []store.TxPush // the segments that the commit stored
+}
+
+type partitionKey struct{ queue, partition string }
+
+type idKey struct {
+	partitionKey
+	id string
+}
+
+// partition collects the frames of one segment.
+type partition struct {
+	partitionKey
+	frames []segment.Frame
+	given  bool // the client supplied at least one of the transaction ids
+}
+
+// Message describes a message that was added to a Batch.
+type Message struct {
+	MessageID     uuid.UUID
+	TransactionID string
+	// Repeated is set if an earlier message for the partition has the same transaction id. Only that
+	// one is stored, and MessageID is its id.
+	Repeated bool
+}
+
+// NewBatch returns an empty Batch.
+func NewBatch(deps Deps, tenant uuid.UUID, until time.Time) *Batch {
+	return &Batch{deps: deps, tenant: tenant, until: until, byName: make(map[partitionKey]*partition), first: make(map[idKey]uuid.UUID)}
+}
+
+// Add appends a message to the segment of its partition. If the push has no transaction id, id must be
+// newly generated, and serves as both.
+func (b *Batch) Add(op *wire.TxOp, id uuid.UUID, producerSub string) Message {
+	m := Message{MessageID: id, TransactionID: op.Push.TransactionID}
+	if m.TransactionID == "" {
+		m.TransactionID = id.String()
+	}
+	key := partitionKey{op.Push.Queue, op.Push.Partition}
+	if first, repeated := b.first[idKey{key, m.TransactionID}]; repeated {
+		m.MessageID, m.Repeated = first, true
+		return m
+	}
+	b.first[idKey{key, m.TransactionID}] = id
+	p := b.byName[key]
+	if p == nil {
+		p = &partition{partitionKey: key}
+		b.byName[key] = p
+		b.partitions = append(b.partitions, p)
+	}
+	p.given = p.given || op.Push.TransactionID != ""
+	p.frames = append(p.frames, segment.Frame{
+		MessageID: id, TransactionID: m.TransactionID, ProducerSub: producerSub, Payload: op.Push.Payload,
+		TraceID: op.TraceID, HasTrace: op.HasTrace,
+	})
+	return m
+}
+
+// Pack builds the segments, and encrypts those of the queues that ask for it. exact is as for
+// settings.Cache.Key.
+func (b *Batch) Pack(ctx context.Context, exact bool) error {
+	ctx = pgdb.Until(ctx, b.until)
+	b.segments = nil
+	for _, p := range b.partitions {
+		packed, err := b.deps.Packer.Build(segment.Destination{
+			Tenant: b.tenant, Queue: p.queue, Partition: p.partition, Key: b.deps.Settings.Key(ctx, b.tenant, p.queue, exact),
+		}, p.frames)
+		if err != nil {
+			return fmt.Errorf("pack segment: %w", err)
+		}
+		verified := store.VerifiedMinted
+		if p.given {
+			verified = store.VerifiedNone
+		}
+		b.segments = append(b.segments, store.TxPush{
+			Queue: p.queue, Partition: p.partition, Count: packed.Count, Hashes: packed.Hashes, Blob: packed.Blob, Verified: verified,
+		})
+	}
+	return nil
+}
+
+// SetWatermarks gives every segment its partition's dedup watermark, so that the database does not
+// scan a dedup window while it holds a partition lock (invariant no-dedup-scan-under-lock).
+// Generated ids skip the check on their first submission only (invariant generated-ids).
+//
+// If a read times out after the deadline, it returns admission.ErrOverloaded, so that the request does
+// not wait for an unresponsive database once per partition.
+func (b *Batch) SetWatermarks(ctx context.Context) error {
+	segments := slices.Clone(b.segments) // a slice that was passed to the store must not change
+	for i := range segments {
+		p := &segments[i]
+		if p.Verified == store.VerifiedMinted && !b.submitted {
+			continue
+		}
+		began := time.Now()
+		m := b.deps.Dedup.Mark(ctx, b.partitionOf(p), p.Hashes)
+		if time.Since(began) >= dedup.WaitDefault && time.Until(b.until) <= 0 {
+			return admission.ErrOverloaded
+		}
+		p.PartitionID, p.Window, p.Verified, p.Suspects = m.PartitionID, m.Window, m.Verified, m.Suspects
+	}
+	b.segments = segments
+	return nil
+}
+
+func (b *Batch) partitionOf(p *store.TxPush) dedup.Partition {
+	return dedup.Partition{Tenant: b.tenant, Queue: p.Queue, Partition: p.Partition}
+}
+
+// Submit returns the segments for one attempt. From the second attempt on, it renews their watermarks.
+func (b *Batch) Submit(ctx context.Context) ([]store.TxPush, error) {
+	if b.submitted {
+		if err := b.SetWatermarks(ctx); err != nil {
+			return nil, err
+		}
+	}
+	b.submitted = true
+	return b.segments, nil
+}
+
+// Remember records which segments a commit has stored, and adds them to the dedup cache.
+func (b *Batch) Remember(results []store.PushVerdict) {
+	for i := range b.segments {
+		if p, v := &b.segments[i], &results[i]; v.Status != store.PushDuplicate {
+			b.deps.Dedup.Wrote(b.partitionOf(p), v.PartitionID, v.BaseOffset, v.CreatedAt, p.Hashes)
+			b.stored = append(b.stored, *p)
+		}
+	}
+}
+
+// Count adds the stored messages to the counts of their queues.
+func (b *Batch) Count(tally *collector.Tally) {
+	for i := range b.stored {
+		tally.Add(collector.Queue(b.tenant, b.stored[i].Queue), &collector.Counts{PushMessages: int64(b.stored[i].Count)})
+	}
+}
+
+// Announce calls wake for every partition that received messages.
+func (b *Batch) Announce(wake func(tenant uuid.UUID, queue, partition string)) {
+	for i := range b.stored {
+		wake(b.tenant, b.stored[i].Queue, b.stored[i].Partition)
+	}
+}
