@@ -114,7 +114,7 @@ func (s *swarm) kinds() map[string]func(context.Context) error {
 	tenant := store.DefaultTenant()
 	return map[string]func(context.Context) error{
 		"push": s.push, "consume": s.consume, "transaction": s.transaction, "timers": s.timers,
-		"dead letters": s.deadLetters, "retention": s.retention, "refresh": s.refresh,
+		"dead letters": s.deadLetters, "retention": s.retention, "refresh": s.refresh, "streams": s.streams,
 		"delete queue": func(ctx context.Context) error { return failure(s.store.DeleteQueue(ctx, tenant, s.queue())) },
 		"configure": func(ctx context.Context) error {
 			return failure(s.store.Configure(ctx, tenant, s.queue(), fmt.Appendf(nil, `{"retryLimit": %d}`, rand.IntN(3)), true))

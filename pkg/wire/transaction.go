@@ -157,9 +157,15 @@ func (t *txReader) push(p *parser) error {
 	return nil
 }
 
-// add appends one push item. It also reads the members that only a transaction accepts: "data", as
-// an alias of "payload", and "traceId".
+// add appends one push item.
 func (t *txReader) add(f *Fields) error {
+	t.req.Ops = append(t.req.Ops, txPush(f, &t.lastPush))
+	return f.err
+}
+
+// txPush reads a push item of a transaction or a stream cycle, and stores it in last. These also
+// accept "data", as an alias of "payload", and "traceId".
+func txPush(f *Fields, last *PushItem) TxOp {
 	payload, data := f.Raw("payload"), f.Raw("data")
 	switch {
 	case payload == nil:
@@ -167,17 +173,23 @@ func (t *txReader) add(f *Fields) error {
 	case data != nil && !f.same(payload, data):
 		f.p.warnOnce("data", func() string { return `member "data"` + f.p.within() + ` is ignored beside "payload"` })
 	}
-	t.lastPush = pushItem(f, &t.lastPush, payload)
-	op := TxOp{Kind: TxPush, Push: t.lastPush}
-	if text := f.Text("traceId"); text != "" {
-		var err error
-		if op.TraceID, err = uuid.Parse(text); err != nil {
-			f.Reject("traceId", "%q is not a UUID", clip(text))
-		}
-		op.HasTrace = true
+	*last = pushItem(f, last, payload)
+	op := TxOp{Kind: TxPush, Push: *last}
+	op.TraceID, op.HasTrace = f.optionalUUID("traceId")
+	return op
+}
+
+// optionalUUID reads an id that may be absent or empty.
+func (f *Fields) optionalUUID(name string) (id uuid.UUID, given bool) {
+	text := f.Text(name)
+	if text == "" {
+		return uuid.Nil, false
 	}
-	t.req.Ops = append(t.req.Ops, op)
-	return f.err
+	id, err := uuid.Parse(text)
+	if err != nil {
+		f.Reject(name, "%q is not a UUID", clip(text))
+	}
+	return id, true
 }
 
 func (p *parser) leases(req *TxRequest) error {

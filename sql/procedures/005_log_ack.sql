@@ -82,13 +82,14 @@ AS $$
 $$;
 
 -- Commits a leased batch up to an offset. If p_ok is false or the offset is NULL, it only releases the
--- lease. The lease ends in either case, so callers use this for whole batches.
+-- lease. The lease ends in either case, unless p_keep_lease leaves it on the rest of the batch.
 --
 -- A valid ack is a single UPDATE, which waits for a locked row and checks the version it gets. Locking
 -- the row first would cost about half as much again in time and a third in WAL. Only a rejected ack
 -- reads the row again, to find the reason.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_ack_at_v1(UUID, TEXT, TEXT, BIGINT, BOOLEAN, INTEGER);
+DROP FUNCTION IF EXISTS queen.log_ack_at_v1(UUID, TEXT, TEXT, BIGINT, BOOLEAN, INTEGER, BOOLEAN);
 CREATE OR REPLACE FUNCTION queen.log_ack_at_v1(
     p_partition_id UUID,
     p_group        TEXT,
@@ -96,7 +97,8 @@ CREATE OR REPLACE FUNCTION queen.log_ack_at_v1(
     p_upto         BIGINT,
     p_ok           BOOLEAN DEFAULT TRUE,
     p_acked_count  INTEGER DEFAULT 0,
-    p_whole        BOOLEAN DEFAULT FALSE
+    p_whole        BOOLEAN DEFAULT FALSE,
+    p_keep_lease   BOOLEAN DEFAULT FALSE
 )
 RETURNS JSONB
 LANGUAGE plpgsql
@@ -111,7 +113,9 @@ BEGIN
         -- An offset beyond the batch counts as its end, and the cursor never moves back.
         UPDATE queen.log_consumers AS l
         SET committed = CASE WHEN v_upto IS NULL THEN l.committed ELSE greatest(l.committed, least(v_upto, l.batch_end)) END,
-            worker_id = NULL, lease_expires_at = NULL, batch_end = NULL,
+            worker_id = CASE WHEN p_keep_lease THEN l.worker_id END,
+            lease_expires_at = CASE WHEN p_keep_lease THEN l.lease_expires_at END,
+            batch_end = CASE WHEN p_keep_lease THEN l.batch_end END,
             batch_retry_count = CASE WHEN v_upto > l.committed THEN 0 ELSE l.batch_retry_count END,
             attempt_offset = CASE WHEN v_upto >= l.batch_end THEN NULL ELSE l.attempt_offset END,
             attempt_count = CASE WHEN v_upto >= l.batch_end THEN 0 ELSE l.attempt_count END,

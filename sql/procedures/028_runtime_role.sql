@@ -14,6 +14,7 @@ AS $$
     FROM (VALUES
         ('queen.schema_files', ''),
         ('queen.kv_quota', ''),
+        ('queen_streams.quota', ''),
         ('queen.message_traces', 'INSERT'),
         ('queen.message_trace_names', 'INSERT'),
         ('queen.log_segments', 'INSERT DELETE'),

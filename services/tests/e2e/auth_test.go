@@ -63,7 +63,11 @@ func TestAuthentication(t *testing.T) {
 	call(shop, "POST", "/api/v1/push", `{"items":[{"queue":"pushed","payload":1,"producerSub":"forged"}]}`, 201)
 	call(shop, "POST", "/api/v1/timers", `{"operations":[`+timer("scheduled")+`]}`, 200)
 	call(worker, "POST", "/api/v1/transaction", `{"operations":[{"type":"push","items":[{"queue":"committed","payload":1}]}],"timers":[`+timer("committed-timer")+`]}`, 200)
-	for queue, subject := range map[string]string{"scheduled": "shop", "committed": "worker", "committed-timer": "worker"} {
+	query := call(worker, "POST", queriesPath, `{"name":"q","source_queue":"pushed","config_hash":"1"}`, 200).Object(t)["query_id"]
+	call(worker, "POST", cyclePath, mustJSON(t, members{
+		"query_id": query, "partition_id": b.DB.PartitionID(t, "pushed", "Default"), "push_items": []members{{"queue": "emitted", "payload": 1}},
+	}), 200)
+	for queue, subject := range map[string]string{"scheduled": "shop", "emitted": "worker", "committed": "worker", "committed-timer": "worker"} {
 		require.Equal(t, subject, pop(queue)["producerSub"], queue)
 	}
 	message := pop("pushed")

@@ -38,6 +38,7 @@ func attemptsToRead() []attempt {
 		{"POST /api/v1/kv", "", `{"operations":[{"op":"getMany","ns":"{ns}","keys":["{key}"]},{"op":"getPrefix","ns":"{ns}","prefix":"{key}"}]}`},
 		{"POST /api/v1/resources/kv/list", "", `{"namespace":"{ns}"}`},
 		{"GET /api/v1/timers/{queue}", "mode=count&prefix={timerKey}", ""},
+		{"GET /streams/v1/queries", "", ""},
 	}
 	for _, path := range []string{
 		"resources/queues", "resources/queues/{queue}", "resources/overview", "resources/namespaces", "resources/tasks",
@@ -76,6 +77,9 @@ func attemptsByID() []attempt {
 		{"POST /api/v1/dlq/{id}/replay", "", `{"queue":"stolen"}`},
 		{"POST /api/v1/messages/{partitionId}/{transactionId}/retry", "", `{}`},
 		{"DELETE /api/v1/messages/{partitionId}/{transactionId}", "", ""},
+		{"POST /streams/v1/state/get", "", `{"query_id":"{queryId}","partition_id":"{partitionId}"}`},
+		{"POST /streams/v1/cycle", "", `{"query_id":"{queryId}","partition_id":"{partitionId}","consumer_group":"{group}","ack":{"leaseId":"{leaseId}"}}`},
+		{"POST /streams/v1/cycle", "", `{"query_id":"{queryId}","partition_id":"{partitionId}","state_ops":[{"type":"delete","key":"{key}"}]}`},
 	}
 }
 
@@ -95,6 +99,7 @@ func attemptsByName() []attempt {
 		{"DELETE /api/v1/kv/{ns}/{key}", "", ""},
 		{"DELETE /api/v1/timers/{queue}/{timerKey}", "", ""},
 		{"DELETE /api/v1/resources/queues/{queue}", "", ""},
+		{"DELETE /streams/v1/queries/{name}", "", ""},
 	}
 	return slices.Concat(destructive, []attempt{
 		{"POST /api/v1/configure", "", `{"queue":"{queue}","options":{"namespace":"shop","leaseTime":77}}`},
@@ -104,6 +109,7 @@ func attemptsByName() []attempt {
 		{"GET /api/v1/pop/queue/{queue}", "consumerGroup={group}&subscriptionMode=all&batch=10", ""},
 		{"PUT /api/v1/kv/{ns}/{key}", "", `{"value":1,"forever":true}`},
 		{"POST /api/v1/timers", "", scheduleTimer("{queue}", "{timerKey}", "3600000", "MQ==")},
+		{"POST /streams/v1/queries", "", `{"name":"{name}","source_queue":"{queue}","config_hash":"second","reset":true}`},
 	}, destructive)
 }
 
@@ -112,11 +118,12 @@ func scheduleTimer(queue, key, delayMs, payload string) string {
 }
 
 // ownerIDs are the ids that a second tenant might have learned.
-type ownerIDs struct{ partition, lease, deadLetter string }
+type ownerIDs struct{ partition, lease, deadLetter, query string }
 
 func (ids ownerIDs) fill(text string) string {
 	return strings.NewReplacer("{queue}", "shop.orders", "{partition}", "p", "{group}", "g", "{transactionId}", "dead", "{traceName}", "flow",
-		"{ns}", "carts", "{key}", "k", "{timerKey}", "reminder", "{partitionId}", ids.partition, "{leaseId}", ids.lease, "{id}", ids.deadLetter).Replace(text)
+		"{ns}", "carts", "{key}", "k", "{timerKey}", "reminder", "{partitionId}", ids.partition, "{leaseId}", ids.lease, "{id}", ids.deadLetter,
+		"{name}", "totals", "{queryId}", ids.query).Replace(text)
 }
 
 // send makes an attempt with the client's own identity, even on a route of the whole installation.
@@ -161,8 +168,9 @@ func populate(t *testing.T, b *harness.Broker, c *harness.Client, tenant string)
 	c.AckOK(t, "g", dead...)
 	leased := c.Pop(t, q, group+"2")
 	require.Equal(t, []string{"leased-1", "leased-2"}, leased.IDs())
-	ids := ownerIDs{leased.PartitionID, leased.LeaseID, c.DLQ(t, q, "")[0].ID}
+	ids := ownerIDs{leased.PartitionID, leased.LeaseID, c.DLQ(t, q, "")[0].ID, registerQuery(t, c, "totals", q)}
 	for _, a := range []attempt{
+		{"POST /streams/v1/cycle", "", `{"query_id":"{queryId}","partition_id":"{partitionId}","state_ops":[{"type":"upsert","key":"{key}","value":"` + ownerSecret + `"}]}`},
 		{"POST /api/v1/traces", "", `{"partitionId":"{partitionId}","transactionId":"{transactionId}","traceNames":["{traceName}"],"data":"` + ownerSecret + `"}`},
 		{"PUT /api/v1/kv/{ns}/{key}", "", `{"value":"` + ownerSecret + `","forever":true}`},
 		{"POST /api/v1/timers", "", scheduleTimer("{queue}", "{timerKey}", "3600000", "Mg==")},
@@ -202,6 +210,7 @@ func tenantRows(t *testing.T, db *harness.Database, tenant string) map[string]st
 		`(SELECT queue_id, sum(push_requests + pop_requests + ack_requests + ack_failed + transactions) FROM queen.queue_lag_metrics GROUP BY 1)` + byQueue,
 		"queen.log_segments" + byPartition, "queen.log_txns" + byPartition, "queen.log_consumers" + byPartition,
 		"queen.log_dlq" + byPartition, "queen.message_traces" + byPartition,
+		"queen_streams.queries" + byTenant, "queen_streams.state" + byPartition,
 	} {
 		rows[from] = harness.Value[string](t, db, `SELECT COALESCE(string_agg(r::text, E'\n' ORDER BY r::text), '') FROM `+from, tenant)
 	}
@@ -249,8 +258,10 @@ func TestSecondTenantSeesAndChangesNothing(t *testing.T) {
 			first, second := cmp.Or(c.first, uuid.NewString()), cmp.Or(c.second, uuid.NewString())
 			owner, other := as(b.Client, first), as(b.Client, second)
 
-			control := as(b.Client, uuid.NewString())
-			missing := ownerIDs{uuid.NewString(), uuid.NewString(), uuid.NewString()}
+			third := uuid.NewString()
+			control := as(b.Client, third)
+			grantStreams(t, b, first, second, third)
+			missing := ownerIDs{uuid.NewString(), uuid.NewString(), uuid.NewString(), uuid.NewString()}
 			want := missing.transcript(t, control)
 			ids, leased := populate(t, b, owner, first)
 			before := tenantRows(t, b.DB, first)

@@ -33,6 +33,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/push"
 	"github.com/queenmq/queen/services/broker/internal/engine/scrape"
 	"github.com/queenmq/queen/services/broker/internal/engine/spool"
+	"github.com/queenmq/queen/services/broker/internal/engine/streams"
 	"github.com/queenmq/queen/services/broker/internal/engine/timers"
 	"github.com/queenmq/queen/services/broker/internal/engine/transact"
 	"github.com/queenmq/queen/services/broker/internal/fusion/ackfusion"
@@ -83,6 +84,7 @@ type engine struct {
 	pops         *pop.Service
 	acks         *ack.Service
 	transactions *transact.Service
+	streams      *streams.Service
 	keys         *kv.Service
 	timers       *timers.Service
 	browser      *browse.Service
@@ -99,7 +101,8 @@ func newEngine(cfg *config.Config, db, keysDB *boot.Database, tel *telemetry.Tel
 		ids: mint.NewSource(), counters: collector.NewCounters(collector.QueuesDefault), hub: wake.NewHub(),
 	}
 	for _, step := range []func() error{
-		e.buildBasics, e.buildLimits, e.buildMesh, e.buildCaches, e.buildPops, e.buildAnnouncer, e.buildSpool, e.buildPushes, e.buildWriters, e.buildReports,
+		e.buildBasics, e.buildLimits, e.buildMesh, e.buildCaches, e.buildPops, e.buildAnnouncer, e.buildSpool, e.buildPushes, e.buildWriters,
+		e.buildStreams, e.buildReports,
 	} {
 		if err := step(); err != nil {
 			return nil, err

@@ -3,6 +3,8 @@
 //	push, pop, ack   store, lease and acknowledge messages
 //	spool            keeps pushes on disk while the database is away
 //	transact         runs pushes, acks, keys and timers in one transaction
+//	streams          registers queries, reads their state and commits their cycles
+//	txpush           prepares the pushes of transactions and cycles
 //	kv, timers       key/value state and timers
 //	deadletter       stores dead letters and replays them
 //	browse, scrape   show messages and installation-wide metrics

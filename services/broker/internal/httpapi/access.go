@@ -69,7 +69,7 @@ func (r Route) audited() bool {
 		return false
 	}
 	switch r.Path {
-	case ackPath, ackBatchPath, "/api/v1/lease/:leaseId/extend", "/api/v1/transaction", "/api/v1/kv", "/api/v1/kv/:ns/*", "/api/v1/traces":
+	case ackPath, ackBatchPath, "/api/v1/lease/:leaseId/extend", "/api/v1/transaction", "/api/v1/kv", "/api/v1/kv/:ns/*", "/api/v1/traces", cyclePath:
 		return false
 	}
 	return true

@@ -106,6 +106,7 @@ func (a *API) addRoutes() {
 	a.addGroupRoutes()
 	a.addTimerRoutes()
 	a.addKVRoutes()
+	a.addStreamRoutes()
 
 	a.route(http.MethodPost, "/internal/api/notify", Admin, a.notify)
 	a.read("/internal/api/shared-state/stats", Admin, a.meshStats)

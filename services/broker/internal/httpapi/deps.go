@@ -87,6 +87,7 @@ type Deps struct {
 	Pop           Popper
 	Ack           Acker
 	Transaction   Transactor
+	Streams       Streams
 	Keys          Keys
 	Switches      Switches
 	Modes         Modes

@@ -50,6 +50,7 @@ tags:
   - {name: figures, description: Time series about queues and brokers.}
   - {name: keys, description: Key/value state.}
   - {name: timers, description: Messages that are delivered later.}
+  - {name: streams, description: 'Stream queries, their state and their cycles.'}
   - {name: system, description: Switches and shared state; for operators.}
   - {name: operations, description: Health and metrics.}
   - {name: internal, description: Routes for other brokers and for operators.}
@@ -348,6 +349,157 @@ paths:
                 anyOf:
                   - {$ref: '#/components/schemas/TransactionRefused'}
                   - {$ref: '#/components/schemas/Error'}
+
+  /streams/v1/queries:
+    post:
+      operationId: registerStreamQuery
+      summary: Register a stream query, or reset its state
+      tags: [streams]
+      x-queen-access: read-write
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/StreamQueryRequest'}
+      responses:
+        "200":
+          description: The query is registered.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/StreamRegistered'}
+        "400": {$ref: '#/components/responses/StreamBadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403":
+          description: The tenant has no grant or has reached its cap, or the token lacks the role.
+          content:
+            application/json:
+              schema: {anyOf: [{$ref: '#/components/schemas/StreamNotRegistered'}, {$ref: '#/components/schemas/Forbidden'}]}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "409":
+          description: The query is registered with another `config_hash`, and `reset` is not set.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/StreamNotRegistered'}
+        "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/Overloaded'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+    get:
+      operationId: listStreamQueries
+      summary: List stream queries with the size of their state
+      tags: [streams]
+      x-queen-access: read-only
+      parameters:
+        - {name: limit, in: query, description: The size of the page., schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+        - {name: after, in: query, description: The `next` of the previous page., schema: {type: string}}
+      responses:
+        "200":
+          description: A page of queries, in byte order of their names.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/StreamQueries'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
+  /streams/v1/queries/{name}:
+    delete:
+      operationId: deleteStreamQuery
+      summary: Delete a stream query and its state
+      tags: [streams]
+      x-queen-access: admin
+      parameters:
+        - {name: name, in: path, required: true, description: The name of the query., schema: {type: string}}
+      responses:
+        "200":
+          description: The query does not exist any more; `deleted` tells whether it did.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/StreamDeleted'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/Overloaded'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
+  /streams/v1/state/get:
+    post:
+      operationId: getStreamState
+      summary: Read the state of a query in one partition
+      tags: [streams]
+      x-queen-access: read-only
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/StreamStateRequest'}
+      responses:
+        "200":
+          description: The rows that pass all filters, in byte order of their keys. An unknown query has none.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/StreamState'}
+        "400": {$ref: '#/components/responses/StreamBadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404":
+          description: With tenancy on, the partition is missing or is another tenant's.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "413":
+          description: The state exceeds 16 MiB, with the code `state_too_large`, or the body is too large.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/Overloaded'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
+  /streams/v1/cycle:
+    post:
+      operationId: streamCycle
+      summary: Write state, push to sinks and acknowledge the source in one transaction
+      tags: [streams]
+      x-queen-access: read-write
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/StreamCycleRequest'}
+      responses:
+        "200":
+          description: Processed; `success` tells whether it was committed.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/StreamCycle'}
+        "400": {$ref: '#/components/responses/StreamBadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404":
+          description: With tenancy on, the partition is missing or is another tenant's.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "413":
+          description: The state exceeds 16 MiB, with the code `state_too_large`, or the body is too large.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/Overloaded'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/configure:
     post:
@@ -2644,6 +2796,17 @@ components:
       content:
         application/json:
           schema: {type: array, items: {$ref: '#/components/schemas/AckResult'}}
+    StreamBadRequest:
+      description: An invalid body. Nothing was changed.
+      content:
+        application/json:
+          schema:
+            type: object
+            required: [error]
+            properties:
+              success: {const: false}
+              error: {type: string, minLength: 1}
+              rows: {type: array, maxItems: 0, description: Only from a state read.}
     TransactionNotTaken:
       description: The transaction is invalid or not allowed.
       content:
@@ -2747,6 +2910,164 @@ components:
         error: {type: string, minLength: 1}
         code: {type: string, description: A machine-readable code., examples: [segment_corrupt, encryption_key_missing]}
         detail: {type: string, description: A human-readable cause.}
+    StreamQueryRequest:
+      type: object
+      required: [name, source_queue, config_hash]
+      properties:
+        name: {type: string, minLength: 1, description: At most 1024 bytes.}
+        source_queue: {type: string, minLength: 1, maxLength: 255}
+        sink_queue: {type: [string, "null"], maxLength: 255}
+        config_hash: {type: string, minLength: 1, description: Identifies the shape of the query and so of its state.}
+        reset: {type: boolean, default: false, description: Deletes the state if the stored hash differs.}
+    StreamRegistered:
+      type: object
+      required: [success, query_id, name, config_hash, fresh, reset]
+      properties:
+        success: {const: true}
+        query_id: {type: string, format: uuid}
+        name: {type: string}
+        config_hash: {type: string}
+        fresh: {type: boolean, description: This call created the query.}
+        reset: {type: boolean, description: This call deleted the state.}
+    StreamNotRegistered:
+      type: object
+      required: [success, error]
+      properties:
+        success: {const: false}
+        error: {type: string}
+        denied: {const: true}
+        query_id: {type: string, format: uuid}
+        name: {type: string}
+    StreamQueries:
+      type: object
+      required: [queries, next]
+      properties:
+        next: {type: [string, "null"], description: The `after` of the next page.}
+        queries:
+          type: array
+          items:
+            type: object
+            required: [query_id, name, source_queue, sink_queue, config_hash, created_at, updated_at, clearing, state_rows, state_bytes]
+            properties:
+              query_id: {type: string, format: uuid}
+              name: {type: string}
+              source_queue: {type: string}
+              sink_queue: {type: [string, "null"]}
+              config_hash: {type: string}
+              created_at: {type: string, format: date-time}
+              updated_at: {type: string, format: date-time, description: The last registration.}
+              clearing: {type: boolean, description: A reset or a deletion has removed only a part of the state.}
+              state_rows: {type: integer}
+              state_bytes: {type: integer, description: Of the keys and the JSON text of the values.}
+    StreamDeleted:
+      type: object
+      required: [success, name, deleted]
+      properties:
+        success: {const: true}
+        name: {type: string}
+        deleted: {type: boolean}
+    StreamStateRequest:
+      type: object
+      required: [query_id, partition_id]
+      properties:
+        query_id: {type: string, format: uuid}
+        partition_id: {type: string, format: uuid}
+        keys: {type: [array, "null"], items: {type: string}, description: Empty means all keys.}
+        key_prefix: {type: [string, "null"]}
+        ripe_at_or_before: {type: [number, "null"], description: Keeps the rows whose value has a numeric `windowEnd` up to this.}
+    StreamState:
+      type: object
+      required: [success, rows]
+      properties:
+        success: {const: true}
+        rows:
+          type: array
+          items:
+            type: object
+            required: [key, value, updated_at, version]
+            properties:
+              key: {type: string}
+              value: {description: Any JSON value.}
+              updated_at: {type: string, format: date-time}
+              version: {type: integer, minimum: 1, description: For `expected_version` in a cycle.}
+    StreamCycleRequest:
+      type: object
+      required: [query_id, partition_id]
+      properties:
+        query_id: {type: string, format: uuid}
+        partition_id: {type: string, format: uuid, description: The source partition.}
+        consumer_group: {type: [string, "null"], description: The group of the pop.}
+        release_lease: {type: boolean, default: true, description: If false the ack commits `count` messages and keeps the lease.}
+        state_ops:
+          type: [array, "null"]
+          items:
+            type: object
+            required: [type, key]
+            properties:
+              type: {type: string, description: '`upsert` or `delete`. Any other type fails the cycle.'}
+              key: {type: string, description: At most 2048 bytes.}
+              value: {description: Any JSON value; the default is an empty object.}
+              expected_version: {type: [integer, "null"], minimum: 0, description: Fails the cycle unless the row has this version; 0 means no row.}
+        push_items:
+          type: [array, "null"]
+          items:
+            type: object
+            required: [queue]
+            properties:
+              queue: {type: string, minLength: 1, maxLength: 255}
+              partition: {type: [string, number, "null"], default: Default}
+              payload: {description: Any JSON value. Either this or `data` is required.}
+              data: {description: An alias of `payload`.}
+              transactionId: {type: [string, number, "null"], description: The default is the message id.}
+              messageId: {type: [string, "null"], format: uuid}
+              traceId: {type: [string, "null"], format: uuid}
+        ack:
+          type: [object, "null"]
+          description: Absent or null in an idle flush, which needs no lease.
+          properties:
+            leaseId: {type: string}
+            status: {type: string, default: completed, description: A status other than `completed` or its synonyms only releases the lease.}
+            count: {type: integer, default: 0}
+            transactionId: {type: string, description: Of the last message acknowledged. It detects a repeated partial ack.}
+    StreamCycle:
+      type: object
+      required: [success, query_id, partition_id, queueName, state_ops_applied, push_results, ack_result]
+      properties:
+        success: {type: boolean}
+        error: {type: string}
+        code: {enum: [bad_request, partition_not_found, query_not_found, state_conflict, ack_rejected]}
+        query_id: {type: string, format: uuid}
+        partition_id: {type: string, format: uuid}
+        queueName: {type: [string, "null"], description: The source queue.}
+        state_ops_applied: {type: integer, description: After a failure these were rolled back.}
+        push_results:
+          type: array
+          description: One entry for each sink partition, in order of first appearance. Empty after a failure.
+          items:
+            type: object
+            required: [queue, partition, status]
+            properties:
+              queue: {type: string}
+              partition: {type: string}
+              status: {enum: [queued, duplicate], description: '`duplicate` if no item was new.'}
+              baseOffset: {type: integer}
+              createdAt: {type: string, format: date-time}
+              dups:
+                type: array
+                items:
+                  type: object
+                  required: [i, "off"]
+                  properties:
+                    i: {type: integer, description: The position among the items for this partition.}
+                    "off": {type: integer, description: The offset of the original.}
+        ack_result:
+          type: [object, "null"]
+          required: [success, count, lease_released, dlq]
+          properties:
+            success: {const: true}
+            count: {type: integer}
+            lease_released: {type: boolean}
+            dlq: {const: false}
     Forbidden:
       type: object
       required: [error, detail]

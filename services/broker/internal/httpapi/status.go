@@ -15,6 +15,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/kv"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 	"github.com/queenmq/queen/services/broker/internal/engine/push"
+	"github.com/queenmq/queen/services/broker/internal/engine/streams"
 	"github.com/queenmq/queen/services/broker/internal/engine/timers"
 	"github.com/queenmq/queen/services/broker/internal/engine/transact"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
@@ -85,6 +86,16 @@ func classify(err error) failure {
 	case rejection != nil:
 		return failure{status: http.StatusInternalServerError}
 
+	// Streams.
+	case errors.Is(err, streams.ErrConflict):
+		return failure{status: http.StatusConflict}
+	case errors.Is(err, streams.ErrDenied):
+		return failure{status: http.StatusForbidden}
+	case errors.Is(err, streams.ErrNotOwned):
+		return failure{status: http.StatusNotFound, text: errNotFound.Error()}
+	case errors.Is(err, wire.ErrStateTooLarge):
+		return failure{status: http.StatusRequestEntityTooLarge, text: wire.CodeStateTooLarge, code: wire.CodeStateTooLarge, detail: err.Error()}
+
 	// Errors of the client.
 	case errors.As(err, &filter):
 		return failure{status: http.StatusBadRequest, text: filter.Text}
@@ -130,6 +141,8 @@ func classify(err error) failure {
 		return failure{status: http.StatusInternalServerError, text: browse.ErrDecode.Error(), code: wire.CodeSegmentCorrupt}
 	case errors.Is(err, pop.ErrFailed):
 		return databaseFailure(pop.ErrFailed.Error(), err)
+	case errors.Is(err, streams.ErrFailed):
+		return databaseFailure(streams.ErrFailed.Error(), err)
 	case errors.Is(err, transact.ErrFailed):
 		return databaseFailure(transact.ErrFailed.Error(), err)
 	case errors.Is(err, transact.ErrUnknown):

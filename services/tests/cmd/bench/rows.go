@@ -64,6 +64,7 @@ func brokerRows(o options) []row {
 		{name: "big-segments", what: "pops of 1 from segments of 10,000 messages against segments of 1", run: runBigSegments},
 		{name: "hop", what: "push on one broker to delivery at a pop parked on another, idle", run: runHop},
 		{name: "parked", what: "memory of 10,000 parked pops", run: runParked},
+		{name: "streams", what: "stream cycles of 100 messages and of 1, each with state and sink messages, against the same work by /transaction", run: runStreams},
 		{name: "custom", what: "the load that -partitions, -pushers, -batch and so on describe, against baselines A and B", run: runCustom(o.custom), extra: true},
 	}
 }

@@ -1,0 +1,100 @@
+package store
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"github.com/google/uuid"
+)
+
+// Codes of a rejected stream cycle or state read.
+const (
+	StreamBadRequest    = "bad_request"
+	StreamNoPartition   = "partition_not_found"
+	StreamNoQuery       = "query_not_found"
+	StreamAckRejected   = "ack_rejected"
+	StreamStateConflict = "state_conflict"
+	StreamStateTooLarge = "state_too_large"
+	// StreamDuplicate means that a sink segment has both duplicates and new messages.
+	StreamDuplicate = "duplicate"
+)
+
+// StreamQuery is the registration of a stream query.
+type StreamQuery struct {
+	Name        string `json:"name"`
+	SourceQueue string `json:"source_queue"`
+	SinkQueue   string `json:"sink_queue"`
+	ConfigHash  string `json:"config_hash"`
+	Reset       bool   `json:"reset"` // delete the state if the stored hash differs
+}
+
+// StreamRegistered is the result of a registration.
+type StreamRegistered struct {
+	Success bool      `json:"success"`
+	QueryID uuid.UUID `json:"query_id"`
+	Fresh   bool      `json:"fresh"`
+	Reset   bool      `json:"reset"`
+	Denied  bool      `json:"denied"`  // the tenant may not register another query
+	Pending bool      `json:"pending"` // a reset has more state to delete, so the call must be repeated
+	Error   string    `json:"error"`
+}
+
+// RegisterStreamQuery creates, updates or resets a query (streams_register_query_v1).
+func (s *Store) RegisterStreamQuery(ctx context.Context, tenant uuid.UUID, q StreamQuery) (out StreamRegistered, err error) {
+	err = s.of(tenant).scanOne(ctx, "register a stream query",
+		`SELECT queen.streams_register_query_v1($1, $2) -> 0 -> 'result'`, []any{[]StreamQuery{q}, tenant}, &out)
+	return out, err
+}
+
+// DeleteStreamQuery deletes a query with its state (streams_delete_query_v1). If pending is true, it
+// has deleted only a part of the state and must be called again.
+func (s *Store) DeleteStreamQuery(ctx context.Context, tenant uuid.UUID, name string) (deleted, pending bool, err error) {
+	err = s.of(tenant).scanOne(ctx, "delete a stream query",
+		`SELECT (r -> 'deleted')::boolean, (r -> 'pending')::boolean FROM queen.streams_delete_query_v1($1, $2) AS r`,
+		[]any{name, tenant}, &deleted, &pending)
+	return deleted, pending, err
+}
+
+// StreamQueries returns the page of queries that follows the name after (streams_list_queries_v1).
+func (s *Store) StreamQueries(ctx context.Context, tenant uuid.UUID, after string, limit int) (RawJSON, error) {
+	return s.of(tenant).rawJSON(ctx, "list stream queries", `SELECT queen.streams_list_queries_v1($1, $2, $3)`, after, limit, tenant)
+}
+
+// StateRead selects state rows of one query and partition. An empty filter passes every row.
+type StateRead struct {
+	QueryID     uuid.UUID   `json:"query_id"`
+	PartitionID uuid.UUID   `json:"partition_id"`
+	Keys        []string    `json:"keys,omitempty"`
+	KeyPrefix   string      `json:"key_prefix,omitempty"`
+	RipeAt      json.Number `json:"ripe_at_or_before,omitempty"`
+	// MaxBytes lowers the limit on the size of the rows.
+	MaxBytes int64 `json:"max_bytes,omitempty"`
+	// RequirePartition rejects the read unless the partition exists and is the tenant's.
+	RequirePartition bool `json:"require_partition,omitempty"`
+}
+
+// StateRows is the result of a StateRead.
+type StateRows struct {
+	JSON  RawJSON // the response for the client
+	Code  string  // set if the read was rejected
+	Bytes int64   // with StreamStateTooLarge, the rows take at least this much
+}
+
+// StreamState reads state rows (streams_state_get_v1).
+func (s *Store) StreamState(ctx context.Context, tenant uuid.UUID, read StateRead) (StateRows, error) {
+	body, err := json.Marshal([]StateRead{read})
+	if err != nil {
+		return StateRows{}, fmt.Errorf("read stream state: write the request: %w", err)
+	}
+	var out StateRows
+	err = s.of(tenant).scanOne(ctx, "read stream state",
+		`SELECT r, COALESCE(r ->> 'code', ''), COALESCE((r -> 'bytes')::bigint, 0)
+		 FROM (SELECT queen.streams_state_get_v1($1, $2) -> 0 -> 'result' AS r OFFSET 0) AS one`,
+		[]any{body, tenant}, (*[]byte)(&out.JSON), &out.Code, &out.Bytes)
+	return out, err
+}
+
+// UnstorableJSON reports whether a call failed because PostgreSQL does not accept a value in its
+// request, such as JSON with \u0000, an unpaired surrogate or a huge exponent.
+func UnstorableJSON(err error) bool { return rejectedByJSONB(err) }

@@ -1,0 +1,101 @@
+package store
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"github.com/google/uuid"
+)
+
+// Cycle is one atomic step of a stream query on one source partition.
+type Cycle struct {
+	Tenant      uuid.UUID `json:"-"`
+	QueryID     uuid.UUID `json:"query_id"`
+	PartitionID uuid.UUID `json:"partition_id"`
+	Group       string    `json:"consumer_group"`
+	StateOps    []StateOp `json:"state_ops"`
+	Sinks       []TxPush  `json:"-"`
+	Worker      string    `json:"worker"` // the lease that Ack requires
+	Ack         *CycleAck `json:"ack"`    // nil for an idle flush
+	// ReleaseLease commits the whole batch. Otherwise Ack commits Count messages and keeps the lease.
+	ReleaseLease bool `json:"release_lease"`
+}
+
+// StateOp writes or deletes one state row.
+type StateOp struct {
+	Type  string          `json:"type"` // "upsert" or "delete"
+	Key   string          `json:"key"`
+	Value json.RawMessage `json:"value,omitempty"`
+	// ExpectedVersion rejects the cycle unless the row has this version. 0 stands for no row.
+	ExpectedVersion *int64 `json:"expected_version,omitempty"`
+}
+
+// CycleAck is the ack of a cycle's source batch.
+type CycleAck struct {
+	OK    bool `json:"ok"` // false only releases the lease
+	Count int  `json:"count"`
+	// Hash is the hash of the last acknowledged transaction id, or nil. It detects the repetition of
+	// a cycle that keeps its lease.
+	Hash []byte `json:"hashB64,omitempty"`
+}
+
+// CycleResult is the outcome of a cycle. If Code is set, the cycle was rolled back, and the other
+// fields show how far it got.
+type CycleResult struct {
+	Code      string        `json:"code"`
+	Error     string        `json:"error"`
+	Queue     string        `json:"queueName"` // of the source; empty if the partition was not found
+	Partition string        `json:"partitionName"`
+	StateOps  int           `json:"state_ops_applied"`
+	Pushes    []PushVerdict `json:"-"` // aligned with the sinks, or empty
+	Ack       *struct {
+		Count    int  `json:"count"`
+		Released bool `json:"lease_released"`
+	} `json:"ack_result"`
+}
+
+type sinkJSON struct {
+	Queue       string    `json:"queue"`
+	Partition   string    `json:"partition"`
+	Count       int       `json:"count"`
+	Hashes      []byte    `json:"hashesB64"`
+	Blob        []byte    `json:"blobB64"`
+	Verified    int64     `json:"verified"`
+	Suspects    []int64   `json:"suspects,omitempty"`
+	PartitionID uuid.UUID `json:"partitionId,omitzero"`
+	Window      int       `json:"window"`
+}
+
+// StreamCycle commits state changes, sink messages and the source ack together
+// (log_streams_cycle_v1). A rejection is reported in the result, not as an error.
+func (s *Store) StreamCycle(ctx context.Context, c Cycle) (CycleResult, error) {
+	var request [1]struct {
+		Cycle
+		Segments []sinkJSON `json:"sink_segments"`
+	}
+	request[0].Cycle = c
+	for i := range c.Sinks {
+		request[0].Segments = append(request[0].Segments, sinkJSON(c.Sinks[i]))
+	}
+	body, err := json.Marshal(request)
+	if err != nil {
+		return CycleResult{}, fmt.Errorf("stream cycle: write the request: %w", err)
+	}
+	text, err := s.of(c.Tenant).rawJSON(ctx, "stream cycle", `SELECT queen.log_streams_cycle_v1($1, $2) -> 0 -> 'result'`, body, c.Tenant)
+	if err != nil {
+		return CycleResult{}, err
+	}
+	var out struct {
+		CycleResult
+		Results json.RawMessage `json:"push_results"`
+	}
+	err = json.Unmarshal(text, &out)
+	if err == nil && (out.Code == "" || string(out.Results) != "[]") {
+		out.Pushes, err = parseResults(out.Results, len(c.Sinks))
+	}
+	if err != nil {
+		return CycleResult{}, fmt.Errorf("stream cycle: %w: %w", errUnreadable, err)
+	}
+	return out.CycleResult, nil
+}

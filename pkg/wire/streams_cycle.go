@@ -1,0 +1,193 @@
+package wire
+
+import (
+	"encoding/json"
+	"math"
+
+	"github.com/google/uuid"
+)
+
+// CycleRequest is the body of POST /streams/v1/cycle.
+type CycleRequest struct {
+	QueryID, PartitionID uuid.UUID
+	Group                string
+	StateOps             []StateOp
+	Sinks                []SinkItem
+	Ack                  *CycleAck // nil for an idle flush
+	ReleaseLease         bool
+}
+
+// StateOp writes or deletes one state row.
+type StateOp struct {
+	Type            string // "upsert", "delete", or an unknown word, which fails the cycle
+	Key             string
+	Value           json.RawMessage // aliases the body; nil if absent
+	ExpectedVersion *int64
+}
+
+// SinkItem is a message that a cycle pushes.
+type SinkItem struct {
+	TxOp
+	MessageID uuid.UUID // uuid.Nil if the broker is to generate it
+}
+
+// CycleAck is the ack of a cycle's source batch.
+type CycleAck struct {
+	LeaseID, TransactionID string
+	OK                     bool
+	Count                  int
+}
+
+var (
+	cycleNames = NewNames("query_id", "partition_id", "consumer_group", "state_ops", "push_items", "ack", "release_lease").
+			Mistake("group", "consumer_group").Mistake("acks", "ack").
+			Unsupported("expected_version", `"expected_version" in an element of "state_ops"`)
+	stateOpNames  = NewNames("type", "key", "value", "expected_version").Mistake("version", "expected_version").Mistake("op", "type")
+	sinkNames     = itemNames("data", "traceId", "messageId")
+	cycleAckNames = ackItemNames("count")
+)
+
+// cycleReader reads a cycle.
+type cycleReader struct {
+	req        CycleRequest
+	element    Fields
+	lastPush   PushItem
+	stateBytes int
+}
+
+// ReadCycle reads the body of POST /streams/v1/cycle. It stops with ErrStateTooLarge at the state
+// operation that exceeds the limit.
+func ReadCycle(body []byte) (CycleRequest, Warnings, error) {
+	var c cycleReader
+	f := readObject(body, cycleNames, c.member)
+	c.req.QueryID, c.req.PartitionID = f.requiredUUID("query_id"), f.requiredUUID("partition_id")
+	c.req.Group = groupOrDefault(f.Name("consumer_group", KindGroup))
+	c.req.ReleaseLease = f.Bool("release_lease", true)
+	return c.req, f.Warnings(), f.err
+}
+
+func (c *cycleReader) member(p *parser, name string) (bool, error) {
+	switch {
+	case p.dec.PeekKind() == 'n':
+	case name == "state_ops":
+		return true, p.objects(stateOpNames, &c.element, c.stateOp)
+	case name == "push_items":
+		return true, p.objects(sinkNames, &c.element, c.sink)
+	case name == "ack":
+		return true, c.ack(p)
+	}
+	return false, nil
+}
+
+func (c *cycleReader) stateOp() error {
+	f := &c.element
+	op := StateOp{Type: clip(f.Text("type")), Key: f.stateKey("key")}
+	if word, ok := MatchWord(op.Type, "upsert", "delete"); ok {
+		op.Type = word
+		if !f.Given("key") {
+			f.Fail(f.failure("missing field `key`: a string is needed"))
+		}
+	}
+	if op.Type == "upsert" {
+		op.Value = f.Raw("value")
+	}
+	if f.Given("expected_version") {
+		op.ExpectedVersion = new(int64(f.Int("expected_version", 0, 0, math.MaxInt)))
+	}
+	c.req.StateOps = append(c.req.StateOps, op)
+	if c.stateBytes += max(len(op.Key)+expandedLength(op.Value), MinStateRowBytes); c.stateBytes > MaxStateBytes {
+		f.Fail(ErrStateTooLarge)
+	}
+	return f.err
+}
+
+// expandedLength returns the length of a JSON value plus the exponents of its numbers. PostgreSQL
+// writes numbers out in full, so a short value could otherwise take gigabytes there.
+func expandedLength(value []byte) int {
+	n := len(value)
+	for i := 0; i < len(value) && n <= MaxStateBytes; i++ {
+		switch value[i] {
+		case '"':
+			for i++; value[i] != '"'; i++ {
+				if value[i] == '\\' {
+					i++
+				}
+			}
+		case 'e', 'E': // also the end of true and false, which no digit follows
+			exponent := 0
+			for ; i+1 < len(value) && (value[i+1] == '+' || value[i+1] == '-' || '0' <= value[i+1] && value[i+1] <= '9'); i++ {
+				if digit := value[i+1]; digit >= '0' {
+					exponent = min(10*exponent+int(digit-'0'), MaxStateBytes)
+				}
+			}
+			n += exponent
+		}
+	}
+	return n
+}
+
+func (c *cycleReader) sink() error {
+	f := &c.element
+	item := SinkItem{TxOp: txPush(f, &c.lastPush)}
+	item.MessageID, _ = f.optionalUUID("messageId")
+	if item.MessageID != uuid.Nil && item.Push.TransactionID == "" {
+		item.Push.TransactionID = item.MessageID.String()
+	}
+	c.req.Sinks = append(c.req.Sinks, item)
+	return f.err
+}
+
+func (c *cycleReader) ack(p *parser) error {
+	f := &c.element
+	if err := f.read(p, cycleAckNames, nil); err != nil {
+		return err
+	}
+	item := ackItem(f, &AckItem{})
+	if item.Status == AckDLQ {
+		f.Warn(`a cycle stores no dead letter, so status "dlq" counts as "failed"`)
+	}
+	c.req.Ack = &CycleAck{
+		LeaseID: item.LeaseID, TransactionID: item.TransactionID, OK: item.Status == AckCompleted,
+		Count: f.Clamped("count", 0, 0, math.MaxInt32),
+	}
+	return f.err
+}
+
+// CycleResponse is the response to a cycle. After a failure, StateOps shows how far it got
+// before it was rolled back.
+type CycleResponse struct {
+	Success     bool            `json:"success"`
+	QueryID     uuid.UUID       `json:"query_id"`
+	PartitionID uuid.UUID       `json:"partition_id"`
+	Queue       *string         `json:"queueName"`
+	StateOps    int             `json:"state_ops_applied"`
+	Pushes      []SinkResult    `json:"push_results"`
+	Ack         *CycleAckResult `json:"ack_result"`
+	Error       string          `json:"error,omitempty"`
+	Code        string          `json:"code,omitempty"`
+}
+
+// SinkResult reports the messages of a cycle for one partition. Its status is StatusDuplicate if none
+// of them was new.
+type SinkResult struct {
+	Queue      string    `json:"queue"`
+	Partition  string    `json:"partition"`
+	Status     string    `json:"status"`
+	BaseOffset *int64    `json:"baseOffset,omitempty"`
+	CreatedAt  string    `json:"createdAt,omitempty"`
+	Dups       []SinkDup `json:"dups,omitempty"`
+}
+
+// SinkDup identifies a sink item that was not stored again.
+type SinkDup struct {
+	Index  int   `json:"i"`   // among the items for its partition
+	Offset int64 `json:"off"` // of the original
+}
+
+// CycleAckResult reports the ack of a cycle.
+type CycleAckResult struct {
+	Success  bool `json:"success"`
+	Count    int  `json:"count"`
+	Released bool `json:"lease_released"`
+	DLQ      bool `json:"dlq"` // always false
+}

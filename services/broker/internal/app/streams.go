@@ -1,0 +1,16 @@
+package app
+
+import (
+	"github.com/queenmq/queen/services/broker/internal/engine/streams"
+	"github.com/queenmq/queen/services/broker/internal/engine/txpush"
+)
+
+// buildStreams builds stream queries. Their state reads share the memory budget of pop responses.
+func (e *engine) buildStreams() (err error) {
+	e.streams, err = streams.New(streams.Config{Tenancy: e.cfg.Security.Tenancy()}, streams.Deps{
+		Store: e.store, Pushes: txpush.Deps{Packer: e.packer, Settings: e.settings, Dedup: e.dedup},
+		Admission: e.gate, Announcer: e.announcer, Registry: e.registry, Responses: e.pops.Replies.Budget(),
+		IDs: e.ids, Counters: e.counters, Meter: e.meter("streams"),
+	})
+	return err
+}

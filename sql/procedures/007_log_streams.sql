@@ -1,0 +1,299 @@
+-- The stream cycle: state changes, sink messages and the source ack in one transaction.
+--
+-- Locks, in this order (invariant lock-order):
+--   1. The query's advisory lock, shared. A reset or a deletion takes it exclusively (008). Unlike
+--      a shared row lock, it makes new cycles wait behind them.
+--   2. The advisory lock of the query and the partition, which serializes their cycles.
+--   3. The query's row FOR KEY SHARE, then state rows.
+--   4. The locks of log_push_multi_v1: queues, then the sink partitions by ascending id.
+--   5. The source cursor FOR UPDATE or, without an ack, the source partition FOR KEY SHARE.
+-- The order holds within one element. The broker sends one element per call.
+--
+-- Re-applying is safe: CREATE OR REPLACE only.
+
+-- The most state that one cycle may write or one read may return, in bytes.
+CREATE OR REPLACE FUNCTION queen.streams_max_bytes_v1()
+RETURNS INTEGER
+LANGUAGE sql IMMUTABLE
+AS $$ SELECT 16777216 $$;
+
+-- A row counts as at least this many bytes against that limit, which also bounds the number of rows.
+CREATE OR REPLACE FUNCTION queen.streams_min_row_bytes_v1()
+RETURNS INTEGER
+LANGUAGE sql IMMUTABLE
+AS $$ SELECT 64 $$;
+
+-- Returns the size of a state row: its key and the text of its value. p_stored is used if it is known.
+CREATE OR REPLACE FUNCTION queen.streams_row_bytes_v1(p_stored INTEGER, p_key TEXT, p_value JSONB)
+RETURNS INTEGER
+LANGUAGE sql STABLE
+AS $$ SELECT COALESCE(p_stored, octet_length(p_key) + COALESCE(octet_length(p_value::TEXT), 0)) $$;
+
+-- Returns the key of a query's advisory lock.
+CREATE OR REPLACE FUNCTION queen.streams_query_key_v1(p_query UUID)
+RETURNS BIGINT
+LANGUAGE sql STABLE
+AS $$ SELECT hashtextextended(p_query::TEXT, 7) $$;
+
+-- Rolls back the current element. log_streams_cycle_v1 reports the code and the text.
+CREATE OR REPLACE FUNCTION queen.streams_reject_v1(p_code TEXT, p_text TEXT)
+RETURNS VOID
+LANGUAGE plpgsql
+AS $$
+BEGIN
+    RAISE EXCEPTION USING MESSAGE = p_text, DETAIL = p_code, ERRCODE = 'QS001';
+END
+$$;
+
+-- Applies the state operations of a cycle. The last operation on a key decides its value. Each
+-- "expected_version" is compared with the row as it was before the cycle, and 0 stands for no row.
+-- The caller holds the advisory locks.
+CREATE OR REPLACE FUNCTION queen.streams_apply_state_v1(p_query UUID, p_pid UUID, p_ops JSONB)
+RETURNS VOID
+LANGUAGE plpgsql
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET jit = off
+AS $$
+DECLARE
+    r         RECORD;
+    v_version BIGINT := pg_current_xact_id()::TEXT::BIGINT;
+    v_bytes   BIGINT;
+BEGIN
+    -- A plain DELETE of the query locks its row and then its state. The foreign key check alone would
+    -- lock them in the opposite order.
+    PERFORM FROM queen_streams.queries AS q WHERE q.id = p_query FOR KEY SHARE;
+    IF NOT FOUND THEN
+        PERFORM queen.streams_reject_v1('query_not_found', 'query not found');
+    END IF;
+
+    IF p_ops @? '$[*].expected_version' THEN
+        SELECT o.op ->> 'key' AS key, o.op ->> 'expected_version' AS expected, COALESCE(s.version, 0) AS actual INTO r
+        FROM jsonb_array_elements(p_ops) AS o (op)
+        LEFT JOIN LATERAL (
+            SELECT x.version FROM queen_streams.state AS x
+            WHERE x.query_id = p_query AND x.partition_id = p_pid AND x.key = o.op ->> 'key' OFFSET 0) AS s ON TRUE
+        WHERE (o.op ->> 'expected_version')::BIGINT <> COALESCE(s.version, 0)
+        LIMIT 1;
+        IF FOUND THEN
+            PERFORM queen.streams_reject_v1('state_conflict',
+                format('state version mismatch: key %s has version %s, not %s', to_json(r.key), r.actual, r.expected));
+        END IF;
+    END IF;
+
+    WITH ops AS MATERIALIZED (
+        SELECT l.key, l.value, queen.streams_row_bytes_v1(NULL, l.key, l.value) AS bytes
+        FROM (
+            SELECT DISTINCT ON (o.op ->> 'key' COLLATE "C") o.op ->> 'key' AS key,
+                   CASE WHEN o.op ->> 'type' = 'upsert' THEN COALESCE(o.op -> 'value', '{}') END AS value
+            FROM jsonb_array_elements(p_ops) WITH ORDINALITY AS o (op, ord)
+            ORDER BY o.op ->> 'key' COLLATE "C", o.ord DESC) AS l
+    ), deleted AS (
+        DELETE FROM queen_streams.state AS s
+        WHERE s.ctid = ANY (ARRAY(
+            SELECT f.ctid FROM ops AS o
+            CROSS JOIN LATERAL (
+                SELECT x.ctid FROM queen_streams.state AS x
+                WHERE x.query_id = p_query AND x.partition_id = p_pid AND x.key = o.key OFFSET 0) AS f
+            WHERE o.value IS NULL))
+    ), written AS (
+        INSERT INTO queen_streams.state AS s (query_id, partition_id, key, value, version, bytes)
+        SELECT p_query, p_pid, o.key, o.value, v_version, o.bytes FROM ops AS o WHERE o.value IS NOT NULL
+        ON CONFLICT (query_id, partition_id, key) DO UPDATE
+        SET value = EXCLUDED.value, version = greatest(s.version + 1, v_version), bytes = EXCLUDED.bytes, updated_at = now()
+    )
+    SELECT sum(greatest(o.bytes, queen.streams_min_row_bytes_v1())) INTO v_bytes FROM ops AS o;
+    -- A value can be longer as stored than as sent, and it must remain readable.
+    IF v_bytes > queen.streams_max_bytes_v1() THEN
+        PERFORM queen.streams_reject_v1('state_too_large', format('the state operations take %s bytes', v_bytes));
+    END IF;
+END
+$$;
+
+-- Stores the sink segments of a cycle and returns the allocator's results, each with its queue and
+-- partition. "verified", "partitionId", "window" and "suspects" are as in log_transaction_wire_v1.
+CREATE OR REPLACE FUNCTION queen.streams_push_sinks_v1(p_tenant UUID, p_segments JSONB)
+RETURNS JSONB
+LANGUAGE plpgsql
+SET plan_cache_mode = force_generic_plan
+SET jit = off
+AS $$
+DECLARE
+    v_ords    INT[];
+    v_bases   BIGINT[];
+    v_results JSONB;
+BEGIN
+    IF p_segments @? '$[*].suspects' THEN
+        SELECT array_agg(u.ord), array_agg(x.base::BIGINT) INTO v_ords, v_bases
+        FROM jsonb_array_elements(p_segments) WITH ORDINALITY AS u (segment, ord)
+        CROSS JOIN LATERAL jsonb_array_elements_text(u.segment -> 'suspects') AS x (base);
+    END IF;
+    -- The query does not sort, so the arrays keep the order of the segments.
+    SELECT queen.log_push_multi_v1(
+        array_agg(u.queue), array_agg(COALESCE(u.partition, 'Default')), array_agg(u.count), array_agg(decode(u."hashesB64", 'base64')),
+        array_agg(COALESCE(u.verified, -1)), array_agg(decode(u."blobB64", 'base64')), array_agg(p_tenant),
+        array_agg(u."partitionId"), array_agg(u."window"), v_ords, v_bases)
+    INTO v_results
+    FROM jsonb_to_recordset(p_segments)
+        AS u (queue TEXT, partition TEXT, count INT, "hashesB64" TEXT, "blobB64" TEXT, verified BIGINT, "partitionId" UUID, "window" INT);
+    RETURN (
+        SELECT jsonb_agg(v_results -> i || jsonb_build_object(
+                   'queue', p_segments -> i -> 'queue', 'partition', COALESCE(p_segments -> i ->> 'partition', 'Default')) ORDER BY i)
+        FROM generate_series(0, jsonb_array_length(v_results) - 1) AS i);
+END
+$$;
+
+-- Applies the ack of a cycle, which always needs a live lease. The cursor stays locked until the
+-- commit, so no pop can take the batch over, and read the state, while the cycle is in progress.
+--
+-- Without p_release, the cursor moves by "count" messages, at most to the end of the batch. They are
+-- counted from the first one delivered, not in the segments: retention may have removed some since.
+--
+-- Such an ack keeps its lease, so a client that repeats the request would apply the cycle twice.
+-- "hashB64", the hash of the last acknowledged transaction id, detects that.
+CREATE OR REPLACE FUNCTION queen.streams_ack_v1(p_pid UUID, p_group TEXT, p_worker TEXT, p_ack JSONB, p_release BOOLEAN)
+RETURNS JSONB
+LANGUAGE plpgsql
+AS $$
+DECLARE
+    c        queen.log_consumers%ROWTYPE;
+    v_ok     BOOLEAN := COALESCE((p_ack ->> 'ok')::BOOLEAN, TRUE);
+    v_keep   BOOLEAN := v_ok AND NOT p_release;
+    v_count  INT := greatest((p_ack ->> 'count')::INT, 0);
+    v_hash   BYTEA := decode(p_ack ->> 'hashB64', 'base64');
+    v_upto   BIGINT := 9223372036854775807; -- log_ack_at_v1 lowers it to the end of the batch
+    v_from   BIGINT;
+    v_result JSONB;
+BEGIN
+    IF COALESCE(p_worker, '') = '' THEN
+        PERFORM queen.streams_reject_v1('ack_rejected', 'invalid or expired lease');
+    END IF;
+    IF v_keep THEN
+        SELECT * INTO c FROM queen.log_consumers AS l WHERE l.partition_id = p_pid AND l.consumer_group = p_group FOR UPDATE;
+        v_from := greatest(c.committed, c.attempt_offset - 1);
+        v_upto := COALESCE(least(v_from + v_count, c.batch_end), -1);
+        IF c.worker_id = p_worker AND v_count > 0 AND (c.committed < c.attempt_offset) IS NOT TRUE
+           AND v_hash = (SELECT s.hashes FROM queen.log_span_hashes_v1(p_pid, c.committed - 1, c.committed) AS s)
+           AND v_hash IS DISTINCT FROM (
+               SELECT s.hashes FROM queen.log_span_hashes_v1(p_pid, greatest(v_upto - 1, c.committed), v_upto) AS s) THEN
+            PERFORM queen.streams_reject_v1('ack_rejected', 'already committed: an earlier cycle acknowledged this message');
+        END IF;
+        v_count := greatest(v_upto - v_from, 0);
+    END IF;
+
+    v_result := queen.log_ack_at_v1(p_pid, p_group, p_worker, v_upto, v_ok, v_count, FALSE, v_keep);
+    IF v_result ? 'error' THEN
+        PERFORM queen.streams_reject_v1('ack_rejected', replace(v_result ->> 'error', 'consumer not found', 'invalid or expired lease'));
+    END IF;
+    RETURN jsonb_build_object('success', TRUE, 'count', v_result -> 'acked', 'lease_released', NOT v_keep, 'dlq', FALSE);
+END
+$$;
+
+-- Commits one cycle for each element of p_requests, and returns an array of {idx, result}. An element
+-- has query_id, partition_id, consumer_group, state_ops, sink_segments, worker, ack and release_lease.
+-- Without an ack it is an idle flush, which needs no lease.
+--
+-- A rejected element is rolled back alone, and its result has "error" and "code". Any other error
+-- aborts the call, so that the caller can retry it by its SQLSTATE.
+--
+-- The allocator stores nothing of a segment that has a duplicate. If the segment also has new
+-- messages, the element is rejected with the code "duplicate", and the caller sends those again.
+CREATE OR REPLACE FUNCTION queen.log_streams_cycle_v1(
+    p_requests JSONB,
+    p_tenant   UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+)
+RETURNS JSONB
+LANGUAGE plpgsql
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET jit = off
+AS $$
+DECLARE
+    e           JSONB;
+    v_out       JSONB := '[]';
+    v_query     UUID;
+    v_pid       UUID;
+    v_queue     TEXT;
+    v_partition TEXT;
+    v_clearing  BOOLEAN;
+    v_ops       JSONB;
+    v_sinks     JSONB;
+    v_unknown   RECORD;
+    v_applied   INT;
+    v_pushed    JSONB;
+    v_acked     JSONB;
+    v_error     TEXT;
+    v_code      TEXT;
+BEGIN
+    FOR i IN 0 .. COALESCE(jsonb_array_length(NULLIF(p_requests, 'null')), 0) - 1 LOOP
+        e := p_requests -> i;
+        v_query := NULLIF(e ->> 'query_id', '');
+        v_pid := NULLIF(e ->> 'partition_id', '');
+        v_ops := COALESCE(NULLIF(e -> 'state_ops', 'null'), '[]');
+        v_sinks := COALESCE(NULLIF(e -> 'sink_segments', 'null'), '[]');
+        v_queue := NULL; v_partition := NULL; v_applied := 0; v_pushed := '[]'; v_acked := NULL; v_error := NULL;
+        BEGIN
+            IF v_query IS NULL OR v_pid IS NULL THEN
+                PERFORM queen.streams_reject_v1('bad_request', CASE WHEN v_query IS NULL THEN 'query_id' ELSE 'partition_id' END || ' is required');
+            END IF;
+            SELECT (SELECT q.name FROM queen.queues AS q WHERE q.id = p.queue_id AND q.tenant_id = p_tenant), p.name
+            INTO v_queue, v_partition
+            FROM queen.log_partitions AS p WHERE p.id = v_pid;
+            IF v_queue IS NULL THEN
+                v_partition := NULL;
+                PERFORM queen.streams_reject_v1('partition_not_found', 'partition not found');
+            END IF;
+
+            PERFORM pg_advisory_xact_lock_shared(queen.streams_query_key_v1(v_query));
+            SELECT q.clearing INTO v_clearing FROM queen_streams.queries AS q WHERE q.id = v_query AND q.tenant_id = p_tenant;
+            IF v_clearing IS NOT FALSE THEN
+                PERFORM queen.streams_reject_v1('query_not_found',
+                    CASE WHEN v_clearing THEN 'query is being reset or deleted' ELSE 'query not found' END);
+            END IF;
+            PERFORM pg_advisory_xact_lock(hashtextextended(v_query::TEXT || ':' || v_pid::TEXT, 0));
+
+            IF v_ops <> '[]' THEN
+                SELECT o.ord, o.op ->> 'type' AS type INTO v_unknown
+                FROM jsonb_array_elements(v_ops) WITH ORDINALITY AS o (op, ord)
+                WHERE (o.op ->> 'type' IN ('upsert', 'delete')) IS NOT TRUE
+                LIMIT 1;
+                IF FOUND THEN
+                    v_applied := v_unknown.ord - 1;
+                    PERFORM queen.streams_reject_v1('bad_request',
+                        format('Unknown state_op type "%s": upsert and delete are allowed', v_unknown.type));
+                END IF;
+                PERFORM queen.streams_apply_state_v1(v_query, v_pid, v_ops);
+                v_applied := jsonb_array_length(v_ops);
+            END IF;
+
+            IF v_sinks <> '[]' THEN
+                v_pushed := queen.streams_push_sinks_v1(p_tenant, v_sinks);
+                FOR s IN 0 .. jsonb_array_length(v_pushed) - 1 LOOP
+                    IF jsonb_array_length(v_pushed -> s -> 'dups') < (v_sinks -> s ->> 'count')::INT THEN
+                        PERFORM queen.streams_reject_v1('duplicate', 'a sink segment has both duplicates and new messages');
+                    END IF;
+                END LOOP;
+            END IF;
+
+            IF jsonb_typeof(e -> 'ack') = 'object' THEN
+                v_acked := queen.streams_ack_v1(v_pid, COALESCE(NULLIF(e ->> 'consumer_group', ''), '__QUEUE_MODE__'), e ->> 'worker',
+                    e -> 'ack', COALESCE((e ->> 'release_lease')::BOOLEAN, TRUE));
+            ELSIF v_applied > 0 THEN
+                -- Cleanup cannot see the new state yet. With an ack, the locked cursor keeps the partition.
+                PERFORM FROM queen.log_partitions AS p WHERE p.id = v_pid FOR KEY SHARE;
+                IF NOT FOUND THEN
+                    PERFORM queen.streams_reject_v1('partition_not_found', 'partition not found');
+                END IF;
+            END IF;
+        EXCEPTION WHEN SQLSTATE 'QS001' THEN
+            GET STACKED DIAGNOSTICS v_error = MESSAGE_TEXT, v_code = PG_EXCEPTION_DETAIL;
+        END;
+        v_out := v_out || jsonb_build_object('idx', COALESCE(e -> 'idx', e -> 'index', '0'), 'result', jsonb_build_object(
+                'success', v_error IS NULL, 'query_id', COALESCE(v_query::TEXT, ''), 'partition_id', COALESCE(v_pid::TEXT, ''),
+                'queueName', v_queue, 'partitionName', v_partition,
+                'state_ops_applied', v_applied, 'push_results', v_pushed, 'ack_result', v_acked)
+            || CASE WHEN v_error IS NULL THEN '{}' ELSE jsonb_build_object('error', v_error, 'code', v_code) END);
+    END LOOP;
+    RETURN v_out;
+END
+$$;
