@@ -39,11 +39,13 @@ type peerAddrs struct {
 
 // discoverLoop runs discovery periodically and whenever a peer is lost, which heals a split pool.
 func (p *Pool) discoverLoop(ctx context.Context) {
+	discovered := sync.OnceFunc(func() { close(p.discovered) })
 	for ctx.Err() == nil {
 		pause := p.timing.retry
 		if p.discover(ctx) {
 			pause = p.timing.refresh
 		}
+		discovered()
 		t := time.NewTimer(lifecycle.Backoff(0, pause, pause))
 		select {
 		case <-p.lost:

@@ -31,4 +31,10 @@
 // therefore never merge, even if an address moves from one to the other. A restarted process joins
 // under a new name, so it is not affected by what peers remember of its previous run (invariant
 // mesh-identity).
+//
+// # Calls
+//
+// Brokers that hold ephemeral queues say so in their metadata (Offer), and call each other on the
+// mesh's TCP port. Unlike a hint, a call is trusted, so it uses mutual TLS with a key that is derived
+// from the secret and the installation.
 package hints

@@ -68,6 +68,7 @@ func (p *Pool) open(c *memberlist.Config) (*memberlist.Memberlist, error) {
 	if err != nil {
 		return nil, err
 	}
+	p.calls, p.self = t.calls, net.JoinHostPort(c.AdvertiseAddr, strconv.Itoa(c.AdvertisePort))
 	if c.Transport = t; p.wrap != nil {
 		c.Transport = p.wrap(t)
 	}
@@ -110,13 +111,16 @@ func (p *Pool) advertise(ctx context.Context, bind net.IP) (string, int) {
 type nodeMeta struct {
 	Role Role   `json:"role"`
 	ID   string `json:"id"`
+	// Owner and Since are set while the member offers to own ephemeral queues.
+	Owner string `json:"owner,omitempty"`
+	Since int64  `json:"since,omitempty"`
 }
 
 // delegate receives messages and describes this member.
 type delegate struct{ pool *Pool }
 
 func (d delegate) NodeMeta(limit int) []byte {
-	meta, err := json.Marshal(nodeMeta{Role: d.pool.deps.Role, ID: d.pool.id})
+	meta, err := json.Marshal(d.pool.meta.Load())
 	if err != nil || len(meta) > limit {
 		return nil
 	}

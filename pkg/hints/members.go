@@ -18,6 +18,7 @@ type member struct {
 	node *memberlist.Node
 	addr string
 	role Role
+	meta nodeMeta
 }
 
 // members is the set of live peers. Readers use a snapshot and take no lock.
@@ -73,7 +74,8 @@ func (p *Pool) joined(n *memberlist.Node) {
 	node.Addr, node.Meta = slices.Clone(n.Addr), slices.Clone(n.Meta)
 	var meta nodeMeta
 	_ = json.Unmarshal(node.Meta, &meta) // a member without a role receives all kinds
-	if !p.members.set(node.Name, &member{node: &node, addr: addressOf(&node), role: meta.Role}) {
+	defer p.changed()
+	if !p.members.set(node.Name, &member{node: &node, addr: addressOf(&node), role: meta.Role, meta: meta}) {
 		p.deps.Log.LogAttrs(context.Background(), slog.LevelInfo, "peer joined the hint pool", slog.String(logging.KeyMember, node.Name),
 			slog.String(logging.KeyAddr, addressOf(&node)), slog.String(logging.KeyRole, string(meta.Role)))
 	}
@@ -83,6 +85,7 @@ func (p *Pool) left(n *memberlist.Node) {
 	if n.Name == p.name || !p.members.set(n.Name, nil) {
 		return
 	}
+	p.changed()
 	// memberlist does not distinguish a peer that left from one that timed out.
 	p.deps.Log.LogAttrs(context.Background(), slog.LevelInfo, "peer left the hint pool", slog.String(logging.KeyMember, n.Name),
 		slog.String(logging.KeyAddr, addressOf(n)))

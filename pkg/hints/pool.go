@@ -2,6 +2,7 @@ package hints
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -70,6 +71,12 @@ type Pool struct {
 	list     *memberlist.Memberlist
 	stopping atomic.Bool
 
+	meta       atomic.Pointer[nodeMeta]
+	changed    func() // see Watch
+	discovered chan struct{}
+	tls        *tls.Config
+	calls      *callListener
+
 	members members
 	addrs   peerAddrs
 	lost    chan struct{}
@@ -85,7 +92,9 @@ func New(cfg Config, deps Deps) (*Pool, error) {
 		cfg: cfg, deps: deps, timing: timing{FlushInterval, LookInterval, CalmInterval, flushBurst},
 		id: deps.ID[:min(len(deps.ID), maxIDBytes)], batch: newBatch(batchLimit),
 		inbox: make(chan []byte, inboxLimit), lost: make(chan struct{}, 1),
+		changed: func() {}, discovered: make(chan struct{}),
 	}
+	p.meta.Store(&nodeMeta{Role: deps.Role, ID: p.id})
 	p.addrs.alias = make(map[netip.AddrPort]time.Time)
 	// Peers remember dead members by name, so each run needs a new one (invariant mesh-identity).
 	p.name = p.id + "-" + uuid.NewString()[:8]
@@ -111,14 +120,17 @@ func (p *Pool) Start(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("read the identity of the installation: %w", err)
 	}
-	cfg, err := p.memberlistConfig(ctx, "queen/"+installation.String())
+	label := "queen/" + installation.String()
+	if p.tls, err = memberTLS(p.cfg.Secret.Reveal(), label); err != nil {
+		return err
+	}
+	cfg, err := p.memberlistConfig(ctx, label)
 	if err != nil {
 		return err
 	}
 	if p.list, err = p.open(cfg); err != nil {
 		return fmt.Errorf("open the hint pool on %s:%d (change QUEEN_MESH_BIND_ADDR or QUEEN_MESH_PORT): %w", cfg.BindAddr, cfg.BindPort, err)
 	}
-	p.self = addressOf(p.list.LocalNode())
 	auth := "secret"
 	if p.cfg.Secret == "" {
 		auth = "off"

@@ -1,6 +1,7 @@
 package hints
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -34,7 +35,9 @@ type transport struct {
 	udp     socket.Packets
 	packets chan *memberlist.Packet
 	streams chan net.Conn
-	closed  chan struct{}
+	calls   *callListener
+	closing context.Context // ends with Shutdown
+	cancel  context.CancelFunc
 	close   sync.Once
 	loops   sync.WaitGroup
 }
@@ -52,8 +55,10 @@ func listen(ip net.IP, port int) (*transport, error) {
 	_ = udp.SetReadBuffer(receiveBuffer) // best effort: a smaller buffer only drops more hints
 	t := &transport{
 		tcp: tcp, udp: socket.DirectPackets(udp),
-		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), closed: make(chan struct{}),
+		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn),
+		calls: &callListener{addr: tcp.Addr(), conns: make(chan net.Conn), closed: make(chan struct{})},
 	}
+	t.closing, t.cancel = context.WithCancel(context.Background())
 	t.loops.Go(t.accept)
 	t.loops.Go(t.receive)
 	return t, nil
@@ -68,11 +73,7 @@ func (t *transport) accept() {
 			}
 			continue
 		}
-		select {
-		case t.streams <- conn:
-		case <-t.closed:
-			_ = conn.Close()
-		}
+		t.loops.Go(func() { t.route(conn) })
 	}
 }
 
@@ -88,7 +89,7 @@ func (t *transport) receive() {
 		}
 		select {
 		case t.packets <- &memberlist.Packet{Buf: slices.Clone(buf[:n]), From: net.UDPAddrFromAddrPort(from), Timestamp: time.Now()}:
-		case <-t.closed:
+		case <-t.closing.Done():
 		}
 	}
 }
@@ -96,7 +97,7 @@ func (t *transport) receive() {
 // pause waits after a failure, and reports whether the transport is still open.
 func (t *transport) pause() bool {
 	select {
-	case <-t.closed:
+	case <-t.closing.Done():
 		return false
 	case <-time.After(afterFailure):
 		return true
@@ -136,7 +137,7 @@ func (t *transport) StreamCh() <-chan net.Conn { return t.streams }
 // Shutdown implements memberlist.Transport.
 func (t *transport) Shutdown() (err error) {
 	t.close.Do(func() {
-		close(t.closed)
+		t.cancel()
 		err = errors.Join(t.tcp.Close(), t.udp.Close())
 		t.loops.Wait()
 	})

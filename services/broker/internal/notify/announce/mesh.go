@@ -71,6 +71,14 @@ func (m *Mesh) Peers() Peers {
 	return peers{m.pool}
 }
 
+// Pool returns the pool, or nil if the mesh is off.
+func (m *Mesh) Pool() *hints.Pool {
+	if !m.cfg.On() {
+		return nil
+	}
+	return m.pool
+}
+
 // Sweepers reports whether the pool contains a sweeper, which sends hints for the timers it fires.
 func (m *Mesh) Sweepers() bool { return m.pool.Count(hints.Sweeper) > 0 }
 
@@ -150,7 +158,7 @@ func (m *Mesh) Stats() any {
 	s := m.pool.Stats()
 	out := wire.MeshStats{
 		ServerID: m.deps.ServerID, Transport: transport, Port: s.Port, PeerCount: len(s.Peers),
-		Peers: make([]wire.MeshPeer, len(s.Peers)), ServersAlive: m.pool.Count(hints.Broker),
+		Peers: make([]wire.MeshPeer, len(s.Peers)), ServersAlive: m.pool.Count(hints.Broker), EphemeralMembers: len(m.pool.Owners()),
 
 		MessagesSent: s.Sent, MessagesReceived: s.Received, MessagesDropped: s.Dropped,
 		SignatureFailures: s.Refused, HandshakeFailures: s.Refused, Enabled: true, Running: true, Maintenance: maintenance,
