@@ -15,20 +15,19 @@ import (
 
 	"github.com/labstack/echo/v4"
 	"golang.org/x/net/http/httpguts"
-
-	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 )
 
 // parkedConn is one parked connection. Its goroutine blocks in a read to detect a disconnect, and
 // the result of the pop interrupts that read.
 type parkedConn struct {
-	owner  *parkedConns
-	conn   net.Conn
-	parked *pop.Parked
-	began  time.Time
-	route  string
-	early  []byte // bytes of a pipelined next request
-	byte   [1]byte
+	owner    *parkedConns
+	conn     net.Conn
+	parked   waitingPop
+	logAttrs func() []slog.Attr
+	began    time.Time
+	route    string
+	early    []byte // bytes of a pipelined next request
+	byte     [1]byte
 
 	header http.Header // of the response, as middleware and the handler left it; nil if empty
 
@@ -108,12 +107,6 @@ func (s *parkedConn) releaseBody() {
 	s.body = nil
 }
 
-// logAttrs returns the log attributes of the pop.
-func (s *parkedConn) logAttrs() []slog.Attr {
-	req := s.parked.Request()
-	return popAttrs(&req)
-}
-
 // outcome returns the status and body of the response, and sets Retry-After if it applies.
 func (s *parkedConn) outcome() (status int, body []byte) {
 	switch {
@@ -153,7 +146,7 @@ func responseHead(status int, header http.Header, size int, stays bool) []byte {
 
 // next waits for the client to begin its next request.
 func (s *parkedConn) next() bool {
-	s.body, s.parked, s.header = nil, nil, nil
+	s.body, s.parked, s.logAttrs, s.header = nil, nil, nil, nil
 	if len(s.early) > 0 {
 		return true
 	}

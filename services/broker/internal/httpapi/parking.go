@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"sync"
@@ -11,8 +12,6 @@ import (
 
 	"github.com/labstack/echo/v4"
 	"go.opentelemetry.io/otel/trace"
-
-	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 )
 
 // parkAfter is how long a pop waits in its handler before its connection is parked. On a busy queue
@@ -21,6 +20,14 @@ const parkAfter = 50 * time.Millisecond
 
 // errParked means that the connection was parked and the response will be written later.
 var errParked = errors.New("parked")
+
+// waitingPop is a pop whose result is still to come.
+type waitingPop interface {
+	// OnResult calls f once with the result, at once if it is available.
+	OnResult(f func(body []byte, err error))
+	// Cancel ends the wait because the client has disconnected.
+	Cancel()
+}
 
 // parkedConns holds the connections of waiting pops. For each waiting request net/http would keep
 // two goroutines and three buffers, about 27 KiB in total. A parked connection needs one small
@@ -52,7 +59,7 @@ func (l *parkedConns) canPark(r *http.Request) bool {
 
 // park takes over the connection of a waiting pop. It returns false if the connection cannot be
 // hijacked.
-func (l *parkedConns) park(c echo.Context, parked *pop.Parked, began time.Time) bool {
+func (l *parkedConns) park(c echo.Context, parked waitingPop, logAttrs func() []slog.Attr, began time.Time) bool {
 	l.mu.Lock()
 	l.hijacking++
 	l.mu.Unlock()
@@ -62,7 +69,7 @@ func (l *parkedConns) park(c echo.Context, parked *pop.Parked, began time.Time) 
 		return false
 	}
 	c.Response().Committed = true // parkedConn writes the response
-	s := &parkedConn{owner: l, conn: conn, parked: parked, began: began, route: c.Path(), completed: make(chan struct{})}
+	s := &parkedConn{owner: l, conn: conn, parked: parked, logAttrs: logAttrs, began: began, route: c.Path(), completed: make(chan struct{})}
 	if header := c.Response().Header(); len(header) > 0 {
 		s.header = header.Clone()
 	}

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"log/slog"
 	"net/http"
 	"time"
 
@@ -98,7 +99,8 @@ func (a *API) runPop(c echo.Context, req pop.Request) ([]byte, error) {
 		}
 		return body, err
 	}
-	if a.parking.park(c, parked, began) {
+	attrs := func() []slog.Attr { return popAttrs(new(parked.Request())) }
+	if a.parking.park(c, parked, attrs, began) {
 		return nil, errParked
 	}
 	return parked.Wait(ctx)
