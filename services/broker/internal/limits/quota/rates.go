@@ -88,3 +88,13 @@ func (t *tokens) giveBack() {
 		t.taken[i].CancelAt(t.now)
 	}
 }
+
+// TakeRate takes n tokens from a tenant's bucket, and reports whether it had them. The bucket is
+// created if it is nil, and follows the tenant's own rate if own is not nil. Calls for one bucket
+// must not overlap.
+func TakeRate(bucket *rate.Limiter, own *int64, perSecond, burst, n int) (_ *rate.Limiter, ok bool) {
+	bucket = adjust(bucket, own, perSecond, burst)
+	t := tokens{now: time.Now()}
+	wait, never := t.take(bucket, n)
+	return bucket, wait == 0 && !never
+}

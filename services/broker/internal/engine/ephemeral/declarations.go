@@ -1,0 +1,198 @@
+package ephemeral
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/engine/ephemeral/rings"
+	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
+)
+
+// Ceilings of the options that no variable bounds.
+const (
+	MaxLeaseSeconds = 86_400
+	MaxRetryLimit   = 1000
+	MaxTTLSeconds   = 365 * 86_400
+)
+
+const (
+	databaseTimeout = 5 * time.Second
+	// reloadInterval is how long a broker that missed a call can have an outdated declaration.
+	reloadInterval = 30 * time.Second
+	reloadPage     = 1000
+)
+
+// inForce applies this broker's defaults and ceilings. 0 selects the default of a bound or a lease.
+func (c Config) inForce(sent wire.EphemeralOptions) rings.Options {
+	value := func(n *int) int { return max(*cmp.Or(n, new(int)), 0) }
+	window := cmp.Or(sent.WindowBuffer, new(wire.EphemeralWindow))
+	return rings.Options{
+		MaxBytes:     min(cmp.Or(int64(value(sent.MaxBytes)), c.QueueMaxBytes), c.QueueMaxBytes),
+		MaxLength:    min(cmp.Or(value(sent.MaxLength), c.QueueMaxLength), c.QueueMaxLength),
+		Policy:       cmp.Or(sent.Policy, wire.PolicyReject),
+		TTLSeconds:   min(value(sent.TTLSeconds), MaxTTLSeconds),
+		LeaseSeconds: min(cmp.Or(value(sent.LeaseSeconds), c.LeaseSeconds), MaxLeaseSeconds),
+		RetryLimit:   min(max(*cmp.Or(sent.RetryLimit, &c.RetryLimit), 1), MaxRetryLimit),
+		WindowBuffer: rings.Window{
+			Ms: min(value(window.Ms), int(wire.MaxEphemeralWait.Milliseconds())), Count: min(value(window.Count), wire.MaxEphemeralItems),
+		},
+	}
+}
+
+// lowered returns a warning for each option that exceeds its ceiling.
+func (c Config) lowered(sent wire.EphemeralOptions) (w wire.Warnings) {
+	o, window := c.inForce(sent), cmp.Or(sent.WindowBuffer, new(wire.EphemeralWindow))
+	check := func(name string, sent *int, inForce int) {
+		if sent != nil && *sent > inForce {
+			w = w.With(fmt.Sprintf("%s is lowered to its ceiling of %d", name, inForce))
+		}
+	}
+	check("maxBytes", sent.MaxBytes, int(o.MaxBytes))
+	check("maxLength", sent.MaxLength, o.MaxLength)
+	check("ttlSeconds", sent.TTLSeconds, o.TTLSeconds)
+	check("leaseSeconds", sent.LeaseSeconds, o.LeaseSeconds)
+	check("retryLimit", sent.RetryLimit, o.RetryLimit)
+	check("windowBuffer.ms", window.Ms, o.WindowBuffer.Ms)
+	check("windowBuffer.count", window.Count, o.WindowBuffer.Count)
+	return w
+}
+
+// Configure stores a declaration, applies it on all brokers and returns it.
+func (s *Service) Configure(ctx context.Context, by Caller, queue string, options wire.EphemeralOptions) (store.RawJSON, wire.Warnings, error) {
+	c := &call{Caller: by, Verb: verbDeclared, Queue: queue}
+	if err := s.gate.admit(by.Tenant); err != nil {
+		return nil, nil, err
+	}
+	if err := s.rings.AdmitDeclaration(c.key(), s.gate.allowance(by.Tenant)); err != nil {
+		return nil, nil, err
+	}
+	text, err := json.Marshal(options)
+	if err != nil {
+		return nil, nil, err
+	}
+	storing, cancel := context.WithTimeout(ctx, databaseTimeout)
+	defer cancel()
+	stored, err := s.Store.DeclareEphemeral(storing, by.Tenant, queue, text)
+	if err != nil {
+		return nil, nil, databaseError(wire.CodeEphemeralConfigureFailed, "the declaration could not be stored", err)
+	}
+	warnings := s.cfg.lowered(options)
+	if _, err := s.onAll(ctx, c); err != nil {
+		warnings = warnings.With("the options are stored, but the broker that owns the queue has not applied them yet")
+	}
+	return stored, warnings, nil
+}
+
+// Reset empties a queue, and returns the number of messages that it held.
+func (s *Service) Reset(ctx context.Context, by Caller, queue string) (dropped int, err error) {
+	if err := s.gate.admit(by.Tenant); err != nil {
+		return 0, err
+	}
+	return s.onAll(ctx, &call{Caller: by, Verb: verbReset, Queue: queue})
+}
+
+// Delete removes a queue and its declaration. An implicit queue can be deleted during an outage of
+// the database.
+func (s *Service) Delete(ctx context.Context, by Caller, queue string) (deleted, declared bool, err error) {
+	if err := s.gate.admit(by.Tenant); err != nil {
+		return false, false, err
+	}
+	c := &call{Caller: by, Verb: verbDelete, Queue: queue}
+	storing, cancel := context.WithTimeout(ctx, databaseTimeout)
+	defer cancel()
+	declared, err = s.Store.UndeclareEphemeral(storing, by.Tenant, queue)
+	if err != nil && (!errtext.Outage(err) || s.rings.Declared(c.key())) {
+		return false, false, databaseError(wire.CodeEphemeralDeleteFailed, "the declaration could not be removed", err)
+	}
+	count, err := s.onAll(ctx, c)
+	return declared || count > 0, declared, err
+}
+
+// onAll runs a call on all brokers and adds up their counts. It fails only if the owner of the queue
+// does: the others hold no messages, and reload the declarations.
+func (s *Service) onAll(ctx context.Context, c *call) (count int, err error) {
+	results := s.everywhere(ctx, c)
+	owner := s.owner(c.key())
+	for _, r := range results {
+		if count += r.Count; r.from(owner) {
+			err = r.err
+		}
+	}
+	return count, err
+}
+
+func databaseError(code, text string, err error) error {
+	if errtext.Outage(err) || errors.Is(err, context.DeadlineExceeded) {
+		code, text = wire.CodeEphemeralUnavailable, text+": "+errtext.Detail(err)
+	}
+	return &wire.EphemeralError{Code: code, Text: text, Cause: err}
+}
+
+// exclusively runs f while no other declaration is being read or applied.
+func (s *Service) exclusively(ctx context.Context, f func(ctx context.Context) error) error {
+	if err := s.declaring.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer s.declaring.Release(1)
+	ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
+	defer cancel()
+	return f(ctx)
+}
+
+func (s *Service) deleteHere(ctx context.Context, key rings.Key) (count int, err error) {
+	err = s.exclusively(ctx, func(context.Context) error {
+		if s.rings.Delete(key) {
+			count = 1
+		}
+		return nil
+	})
+	return count, err
+}
+
+// refresh applies the stored declaration of a queue. Each broker reads it, so that concurrent
+// changes end in the same state everywhere.
+func (s *Service) refresh(ctx context.Context, key rings.Key) error {
+	return s.exclusively(ctx, func(ctx context.Context) error {
+		options, err := s.Store.EphemeralOptions(ctx, key.Tenant, key.Queue)
+		if err != nil || options == nil {
+			return err
+		}
+		return s.declare(key, options)
+	})
+}
+
+func (s *Service) declare(key rings.Key, stored json.RawMessage) error {
+	var options wire.EphemeralOptions
+	unreadable := json.Unmarshal(stored, &options) // the readable options of such a row still apply
+	if err := cmp.Or(s.rings.Declare(key, s.cfg.inForce(options)), unreadable); err != nil {
+		return fmt.Errorf("declare the ephemeral queue %q: %w", key.Queue, err)
+	}
+	return nil
+}
+
+// reload applies all stored declarations, and deletes the declared queues that have none.
+func (s *Service) reload(ctx context.Context) error {
+	finish := s.rings.BeginReload()
+	var after store.EphemeralDeclaration
+	var skipped error
+	for more := true; more; {
+		if err := s.exclusively(ctx, func(ctx context.Context) error {
+			page, err := s.Store.EphemeralDeclarations(ctx, after, reloadPage)
+			for _, after = range page {
+				skipped = cmp.Or(s.declare(rings.Key{Tenant: after.Tenant, Queue: after.Queue}, after.Options), skipped)
+			}
+			more = len(page) == reloadPage
+			return err
+		}); err != nil {
+			return err
+		}
+	}
+	finish()
+	return skipped
+}

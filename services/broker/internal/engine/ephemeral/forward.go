@@ -1,0 +1,195 @@
+package ephemeral
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/queenmq/queen/pkg/lifecycle"
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/engine/ephemeral/cluster"
+)
+
+// A call and its reply each travel as one line of JSON, followed by raw bytes.
+
+const (
+	// callTimeout bounds a call to a peer, in addition to the wait of a pop.
+	callTimeout = 8 * time.Second
+	// settleTime is how long a call is repeated while brokers disagree about the owner, or the owner
+	// accepts no connection.
+	settleTime = time.Second
+	// Pauses between those attempts.
+	leastPause = 5 * time.Millisecond
+	mostPause  = 250 * time.Millisecond
+	// incomingBytes limits the large calls of peers that are in memory. Smaller ones are bounded by
+	// the limits of their senders.
+	incomingBytes = 32 << 20
+	smallCall     = 16 << 10
+	// lineBuffer is small, because every waiting pop has one.
+	lineBuffer = 256
+)
+
+// onOwner runs a call on the owner of its queue. It repeats the call only if it was certainly not
+// applied, or if it is a waiting pop, which follows its queue until its wait is over.
+func (s *Service) onOwner(ctx context.Context, c *call) (reply, error) {
+	began := time.Now()
+	waitUntil, giveUp := began.Add(c.Pop.Wait), began.Add(settleTime)
+	for attempt := 0; ; attempt++ {
+		r, err := s.attempt(ctx, s.owner(c.key()), c)
+		if err == nil {
+			return r, nil
+		}
+		now := time.Now()
+		unapplied := hasCode(err, wire.CodeEphemeralOwnerMoved) || errors.Is(err, cluster.ErrNotSent)
+		waiting := now.Before(waitUntil) && (unapplied || hasCode(err, wire.CodeEphemeralForwardFailed))
+		if !waiting && (!unapplied || now.After(giveUp)) || !lifecycle.Sleep(ctx, lifecycle.Backoff(attempt, leastPause, mostPause)) {
+			return r, err
+		}
+		c.Pop.Wait = max(time.Until(waitUntil), 0)
+	}
+}
+
+func (s *Service) attempt(ctx context.Context, owner *cluster.Member, c *call) (reply, error) {
+	if owner.Self {
+		return s.execute(ctx, c)
+	}
+	if c.Pop.Wait > 0 {
+		if err := s.park(); err != nil {
+			return reply{}, err
+		}
+		defer s.Parking.ReturnPlace()
+		var cancel context.CancelFunc
+		ctx, cancel = owner.WhileOwner(ctx)
+		defer cancel()
+	}
+	s.forwarded.Add(1)
+	return s.send(ctx, owner, c)
+}
+
+// result is the outcome of a call on one broker.
+type result struct {
+	reply
+	member *cluster.Member // nil for this broker
+	err    error
+}
+
+// from reports whether the result is that of the given broker.
+func (r *result) from(m *cluster.Member) bool { return r.member == m || r.member == nil && m.Self }
+
+// everywhere runs a call on all brokers at once. The first result is this broker's.
+func (s *Service) everywhere(ctx context.Context, c *call) []result {
+	peers := s.Cluster.Peers()
+	results := make([]result, 1+len(peers))
+	var calls sync.WaitGroup
+	for i, peer := range peers {
+		calls.Go(func() {
+			ctx, cancel := peer.WhileOwner(ctx)
+			defer cancel()
+			r := &results[1+i]
+			r.member = peer
+			r.reply, r.err = s.send(ctx, peer, c)
+		})
+	}
+	results[0].reply, results[0].err = s.execute(ctx, c)
+	calls.Wait()
+	return results
+}
+
+// send runs a call on a peer.
+func (s *Service) send(ctx context.Context, to *cluster.Member, c *call) (reply, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.Pop.Wait+callTimeout)
+	defer cancel()
+	r, err := s.exchange(ctx, to, *c)
+	switch {
+	case errors.Is(err, cluster.ErrNotSent):
+		return reply{}, &wire.EphemeralError{Code: wire.CodeEphemeralForwardFailed, Cause: err, Text: "the broker that owns the queue cannot be reached; nothing was done"}
+	case err != nil:
+		return reply{}, &wire.EphemeralError{Code: wire.CodeEphemeralForwardFailed, Cause: err, Text: "the broker that owns the queue did not respond; it may have applied the request"}
+	case r.Error != nil:
+		return reply{}, r.Error
+	}
+	return r, nil
+}
+
+func (s *Service) exchange(ctx context.Context, to *cluster.Member, c call) (r reply, err error) {
+	for _, payload := range c.payloads {
+		c.Sizes = append(c.Sizes, len(payload))
+	}
+	head, err := json.Marshal(&c)
+	if err != nil {
+		return r, err
+	}
+	body, err := s.Cluster.Call(ctx, to, slices.Concat(append([][]byte{head, {'\n'}}, c.payloads...)...))
+	if err != nil {
+		return r, err
+	}
+	defer body.Close()
+	in := bufio.NewReaderSize(body, lineBuffer)
+	if head, err = in.ReadBytes('\n'); err != nil {
+		return r, fmt.Errorf("read the reply: %w", err)
+	}
+	if err = json.Unmarshal(head, &r); err != nil || r.Size <= 0 {
+		return r, err
+	}
+	r.body = s.borrow(r.Size)[:r.Size]
+	if _, err := io.ReadFull(in, r.body); err != nil {
+		s.Replies.Sent(r.body)
+		return reply{}, fmt.Errorf("read the messages: %w", err)
+	}
+	return r, nil
+}
+
+// serveCall runs the call of a peer, which TLS has authenticated.
+func (s *Service) serveCall(w http.ResponseWriter, req *http.Request) {
+	ctx, conn := req.Context(), http.NewResponseController(w)
+	if req.ContentLength > smallCall {
+		memory := s.incoming.Hold()
+		defer memory.Release()
+		if memory.Grow(ctx, 2*req.ContentLength) != nil { // the rings copy the payloads
+			return // the peer has given up
+		}
+		_ = conn.SetReadDeadline(time.Now().Add(callTimeout))
+	}
+	c, err := readCall(req)
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+		return
+	}
+	r, err := s.execute(ctx, c)
+	defer s.Replies.Sent(r.body)
+	if err != nil && !errors.As(err, &r.Error) {
+		r.Error = wire.EphemeralErrorf(wire.CodeEphemeralUnavailable, "the broker that owns the queue could not serve the request")
+	}
+	r.Size = len(r.body)
+	_ = conn.SetWriteDeadline(time.Now().Add(callTimeout))
+	if json.NewEncoder(w).Encode(&r) == nil {
+		_, _ = w.Write(r.body) // the peer reports a reply that is cut off
+	}
+}
+
+func readCall(req *http.Request) (*call, error) {
+	body := make([]byte, max(req.ContentLength, 0))
+	if _, err := io.ReadFull(req.Body, body); err != nil {
+		return nil, err
+	}
+	head, rest, _ := bytes.Cut(body, []byte{'\n'})
+	c := new(call)
+	if err := json.Unmarshal(head, c); err != nil {
+		return nil, err
+	}
+	for _, size := range c.Sizes {
+		if size < 0 || size > len(rest) {
+			return nil, io.ErrUnexpectedEOF
+		}
+		c.payloads, rest = append(c.payloads, rest[:size]), rest[size:]
+	}
+	return c, nil
+}

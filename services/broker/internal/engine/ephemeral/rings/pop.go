@@ -1,0 +1,335 @@
+package rings
+
+import (
+	"cmp"
+	"container/list"
+	"context"
+	"strings"
+	"time"
+
+	"github.com/queenmq/queen/pkg/wire"
+)
+
+// MaxPopBytes limits the response to a pop, unless its first message is larger.
+const MaxPopBytes = 4 << 20
+
+// Pop delivers messages. If none is ready, it waits for up to req.Wait or until ctx ends, and then
+// returns none. A pop looks for messages and registers as a waiter under one lock, so it misses no
+// push.
+func (s *Store) Pop(ctx context.Context, key Key, req wire.EphemeralPop, allowed Allowance) ([]wire.EphemeralMessage, error) {
+	p := poll{store: s, key: key, req: req, allowed: allowed}
+	s.lock()
+	defer s.mu.Unlock()
+	defer p.leave()
+	p.deadline = s.now + int64(req.Wait)
+	for ctx.Err() == nil {
+		messages, until, err := p.look()
+		if until == 0 {
+			return messages, err
+		}
+		if err := p.wait(ctx, until); err != nil {
+			return nil, err
+		}
+	}
+	return nil, nil
+}
+
+// TryPop is Pop for as long as it need not wait. done is false if it would have to.
+func (s *Store) TryPop(key Key, req wire.EphemeralPop, allowed Allowance) (_ []wire.EphemeralMessage, done bool, _ error) {
+	p := poll{store: s, key: key, req: req, allowed: allowed}
+	s.lock()
+	defer s.mu.Unlock()
+	p.deadline = s.now + int64(req.Wait)
+	messages, until, err := p.look()
+	return messages, until == 0, err
+}
+
+// poll is the state of one pop. Its methods need the lock.
+type poll struct {
+	store    *Store
+	key      Key
+	req      wire.EphemeralPop
+	allowed  Allowance
+	deadline int64
+	firstAt  int64 // when it first saw a message of the current window
+
+	queue  *queue
+	cursor *cursor
+	place  *list.Element // among the cursor's waiters, or nil
+}
+
+// look returns the result of the pop, or the time until which it has to wait.
+func (p *poll) look() (_ []wire.EphemeralMessage, until int64, err error) {
+	s := p.store
+	if !s.cfg.Owns(p.key) {
+		return nil, 0, ErrMoved
+	}
+	if p.place == nil || p.queue.removed {
+		p.leave()
+		if p.queue, p.cursor, err = s.join(p.key, p.req, p.allowed); err != nil {
+			return nil, 0, err
+		}
+	} else {
+		p.queue.catchUp()
+	}
+	defer p.queue.schedule()
+	if until = p.readyAt(); until > s.now {
+		return nil, until, nil
+	}
+	messages, err := p.queue.take(p.cursor, p.req)
+	return messages, 0, err
+}
+
+// readyAt returns when the pop should take what there is.
+func (p *poll) readyAt() int64 {
+	window, now := p.queue.options.WindowBuffer, p.store.now
+	enough := 1
+	if window != (Window{}) {
+		enough = min(cmp.Or(window.Count, p.req.Batch), p.req.Batch)
+	}
+	ready := p.queue.ready(p.cursor, enough)
+	switch {
+	case ready >= enough:
+		return now
+	case ready == 0 || window.Ms == 0:
+		p.firstAt = 0
+		return p.deadline
+	}
+	p.firstAt = cmp.Or(p.firstAt, now)
+	return min(p.deadline, p.firstAt+int64(window.Ms)*int64(time.Millisecond))
+}
+
+// wait releases the lock until the pop should look again.
+func (p *poll) wait(ctx context.Context, until int64) error {
+	s, q := p.store, p.queue
+	if p.place == nil {
+		if err := s.cfg.Park(); err != nil {
+			return err
+		}
+		p.place = p.cursor.waiters.PushBack(make(chan struct{}, 1))
+		if p.countWaiting(1); q.gone == nil {
+			q.gone = make(chan struct{})
+		}
+	}
+	woken, gone, timer := p.place.Value.(chan struct{}), q.gone, time.NewTimer(time.Duration(until-s.now))
+	s.mu.Unlock()
+	defer s.lock()
+	defer timer.Stop()
+	select {
+	case <-woken:
+	case <-gone:
+	case <-timer.C:
+	case <-ctx.Done():
+	}
+	return nil
+}
+
+func (p *poll) countWaiting(n int) {
+	p.queue.waiting += n
+	p.queue.usedAt = p.store.now
+	if r := p.cursor.ring; r != nil {
+		r.waiting += n
+		r.usedAt = p.store.now
+	}
+}
+
+// leave ends the wait, and passes the turn to the next pop if messages are left.
+func (p *poll) leave() {
+	if p.place == nil {
+		return
+	}
+	p.store.cfg.Unpark()
+	p.cursor.waiters.Remove(p.place)
+	p.place = nil
+	q := p.queue
+	if q.removed {
+		return
+	}
+	if p.countWaiting(-1); q.waiting == 0 {
+		q.gone = nil
+	}
+	if q.ready(p.cursor, 1) > 0 {
+		p.cursor.wake()
+	}
+	q.schedule()
+}
+
+// join returns the queue and the cursor of a pop, and creates what is missing.
+func (s *Store) join(key Key, req wire.EphemeralPop, allowed Allowance) (*queue, *cursor, error) {
+	q := s.find(key)
+	var g *group
+	if q != nil {
+		g = q.groups.get(req.Group)
+	}
+	var cost int64
+	if g == nil {
+		cost += groupCost + nameCost(req.Group)
+	}
+	if req.Partition != "" && (g == nil || !g.hasCursor(q.rings.get(req.Partition))) {
+		cost += cursorCost + ringCost + nameCost(req.Partition)
+	}
+	switch {
+	case q == nil:
+		if err := s.admitQueue(key, allowed, cost, forContent); err != nil {
+			return nil, nil, err
+		}
+		q = s.create(key)
+	case cost > 0:
+		if err := s.makeRoom(cost, forReaders); err != nil {
+			return nil, nil, err
+		}
+	}
+	if g == nil {
+		g = q.addGroup(req.Group)
+	}
+	q.usedAt = s.now
+	if req.Partition == "" {
+		q.widen(g)
+		return q, &g.all, nil
+	}
+	return q, q.cursorOf(g, q.ringNamed(req.Partition)), nil
+}
+
+func (g *group) hasCursor(r *ring) bool { return r != nil && g.cursorOn(r) != nil }
+
+func (q *queue) addGroup(name string) *group {
+	g := &group{
+		name: strings.Clone(name), cursors: newTree[cursor](comparePositions), deliveries: newTree[delivery](comparePositions), again: newIndex[delivery](),
+	}
+	g.all.group = g
+	q.groups.Put(g.name, g)
+	q.charge(groupCost + nameCost(name))
+	return g
+}
+
+// widen makes a group a reader of every ring.
+func (q *queue) widen(g *group) {
+	if g.wide {
+		return
+	}
+	g.wide, q.wide = true, append(q.wide, g)
+	for _, c := range g.cursors.from(position{}) {
+		c.ring.narrow--
+	}
+	for _, m := range q.retained.from(position{}) {
+		q.revive(m)
+	}
+}
+
+// cursorOf returns the group's cursor in a ring, and makes the group a reader of it.
+func (q *queue) cursorOf(g *group, r *ring) *cursor {
+	r.usedAt = q.store.now
+	if c := g.cursorOn(r); c != nil {
+		return c
+	}
+	if idle := int64(q.store.cfg.Idle); len(r.cursors) == 0 && idle > 0 {
+		q.named.Put(position{r.usedAt + idle, r.id}, r)
+	}
+	c := &cursor{group: g, ring: r}
+	r.cursors = append(r.cursors, c)
+	g.cursors.Put(position{minor: r.id}, c)
+	q.charge(cursorCost)
+	if g.wide {
+		return c
+	}
+	r.narrow++
+	for m := range q.messages.from(r.id, 0) {
+		if r.live.length == r.stored {
+			break
+		}
+		q.revive(m)
+	}
+	return c
+}
+
+// scope returns the ring of a cursor, and the first sequence number that may be new to its group.
+func (c *cursor) scope() (ring, seq int64) {
+	if c.ring == nil {
+		return allRings, c.next
+	}
+	return c.ring.id, max(c.next, c.group.all.next)
+}
+
+// ready counts the messages that a pop could take. It may stop counting at enough.
+func (q *queue) ready(c *cursor, enough int) (n int) {
+	if c.ring == nil {
+		return q.stored.length - c.group.taken
+	}
+	for range c.group.again.from(c.ring.id, 0) {
+		if n++; n >= enough {
+			return n
+		}
+	}
+	for range q.messages.from(c.scope()) {
+		if n++; n >= enough {
+			break
+		}
+	}
+	return n
+}
+
+// take delivers a batch: first the messages to repeat, then new ones. The batch is shorter if the
+// memory for leases runs out.
+func (q *queue) take(c *cursor, req wire.EphemeralPop) (batch []wire.EphemeralMessage, err error) {
+	g, size := c.group, 0
+	// add returns false if the batch is complete without m.
+	add := func(m *message, d *delivery) bool {
+		out := wire.EphemeralMessage{Partition: m.ring.name, Sequence: uint64(m.seq), Payload: m.payload}
+		if size += out.Size(); len(batch) == req.Batch || size > MaxPopBytes && len(batch) > 0 {
+			return false
+		}
+		if d != nil {
+			out.Attempts = d.attempts
+		}
+		if err = q.deliver(g, m, d, req.AutoAck); err != nil {
+			return false
+		}
+		batch = append(batch, out)
+		return true
+	}
+	ring, from := c.scope()
+	for d := range g.again.from(ring, 0) {
+		if !add(d.message, d) {
+			return batch, nil
+		}
+	}
+	for m := range q.messages.from(ring, from) {
+		if !g.received(m) && !add(m, nil) {
+			break
+		}
+		c.next = m.seq + 1
+	}
+	if len(batch) > 0 {
+		return batch, nil
+	}
+	return nil, err
+}
+
+// deliver leases or settles a message. d is its earlier delivery, or nil.
+func (q *queue) deliver(g *group, m *message, d *delivery, autoAck bool) error {
+	s := q.store
+	switch {
+	case autoAck && d != nil:
+		q.endDelivery(d)
+	case d != nil:
+		g.again.remove(m)
+	case !autoAck:
+		if err := s.makeRoom(deliveryCost, forLeases); err != nil {
+			return err
+		}
+		d = &delivery{message: m, group: g}
+		g.deliveries.Put(position{minor: m.seq}, d)
+		q.charge(deliveryCost)
+	}
+	g.taken++
+	s.counts.Popped++
+	if autoAck {
+		q.settle(m)
+		return nil
+	}
+	d.lease = position{s.now + seconds(q.options.LeaseSeconds), s.nextID()}
+	q.leases.Put(d.lease, d)
+	return nil
+}
+
+func seconds(n int) int64 { return int64(n) * int64(time.Second) }
