@@ -5,7 +5,7 @@
 
 -- Lists every table with the privileges that the services need on it besides SELECT. SELECT ... FOR
 -- UPDATE needs UPDATE. Cascaded deletes need nothing, because they run as the owner. Only operators
--- write kv_quota.
+-- write kv_quota and ephemeral_quota.
 CREATE OR REPLACE FUNCTION queen.runtime_tables_v1()
 RETURNS TABLE (r_table TEXT, r_changes TEXT[])
 LANGUAGE sql IMMUTABLE
@@ -15,6 +15,7 @@ AS $$
         ('queen.schema_files', ''),
         ('queen.kv_quota', ''),
         ('queen_streams.quota', ''),
+        ('queen.ephemeral_quota', ''),
         ('queen.message_traces', 'INSERT'),
         ('queen.message_trace_names', 'INSERT'),
         ('queen.log_segments', 'INSERT DELETE'),
@@ -33,6 +34,7 @@ AS $$
         ('queen.kv', 'INSERT UPDATE DELETE'),
         ('queen.spool_files', 'INSERT UPDATE DELETE'),
         ('queen.spool_fences', 'INSERT UPDATE DELETE'),
+        ('queen.ephemeral_queues', 'INSERT UPDATE DELETE'),
         ('queen.stats', 'INSERT UPDATE DELETE'),
         ('queen.partition_events', 'INSERT UPDATE DELETE'),
         ('queen.queue_lag_metrics', 'INSERT UPDATE DELETE'),

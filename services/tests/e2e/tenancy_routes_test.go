@@ -47,6 +47,7 @@ func attemptsToRead() []attempt {
 		"status/queues", "status/queues/{queue}", "status/analytics", "analytics/queue-lag", "analytics/queue-ops",
 		"analytics/queue-parked-replicas", "analytics/retention", "analytics/workload", "analytics/partition-liveness",
 		"kv/{ns}/{key}", "resources/kv/namespaces", "timers/{queue}", "timers/{queue}/{timerKey}",
+		"ephemeral/queues", "ephemeral/queues/{queue}/depth",
 	} {
 		all = append(all, attempt{route: "GET /api/v1/" + path})
 	}
@@ -100,6 +101,10 @@ func attemptsByName() []attempt {
 		{"DELETE /api/v1/timers/{queue}/{timerKey}", "", ""},
 		{"DELETE /api/v1/resources/queues/{queue}", "", ""},
 		{"DELETE /streams/v1/queries/{name}", "", ""},
+		{"GET /api/v1/ephemeral/pop", "queue={queue}", ""},
+		{"POST /api/v1/ephemeral/ack", "", `{"queue":"{queue}","acks":[{"id":"e:0:Default:1"}]}`},
+		{"POST /api/v1/ephemeral/reset", "", `{"queue":"{queue}"}`},
+		{"DELETE /api/v1/ephemeral/queue/{queue}", "", ""},
 	}
 	return slices.Concat(destructive, []attempt{
 		{"POST /api/v1/configure", "", `{"queue":"{queue}","options":{"namespace":"shop","leaseTime":77}}`},
@@ -107,6 +112,8 @@ func attemptsByName() []attempt {
 		{"POST /api/v1/transaction", "", `{"operations":[{"type":"push","items":[{"queue":"{queue}","partition":"{partition}","transactionId":"leased-2","payload":2}]}]}`},
 		{"POST /internal/api/notify", "", `{"queue":"{queue}"}`},
 		{"GET /api/v1/pop/queue/{queue}", "consumerGroup={group}&subscriptionMode=all&batch=10", ""},
+		{"POST /api/v1/ephemeral/configure", "", `{"queue":"{queue}","options":{"maxLength":7}}`},
+		{"POST /api/v1/ephemeral/push", "", `{"queue":"{queue}","partition":"other","messages":[]}`},
 		{"PUT /api/v1/kv/{ns}/{key}", "", `{"value":1,"forever":true}`},
 		{"POST /api/v1/timers", "", scheduleTimer("{queue}", "{timerKey}", "3600000", "MQ==")},
 		{"POST /streams/v1/queries", "", `{"name":"{name}","source_queue":"{queue}","config_hash":"second","reset":true}`},
@@ -141,7 +148,7 @@ func (ids ownerIDs) send(t *testing.T, c *harness.Client, a attempt) harness.Res
 }
 
 // varying matches the parts of a response that differ between two runs of the same requests.
-var varying = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|\d{4}-\d\d-\d\dT[\d:.]+Z|"(version|statsAge|safeTimeDegraded)": ?[-\w]+`)
+var varying = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|\d{4}-\d\d-\d\dT[\d:.]+Z|"(version|cellBytes|statsAge|safeTimeDegraded)": ?[-\w]+`)
 
 // transcript makes all attempts and returns their responses without the varying parts.
 func (ids ownerIDs) transcript(t *testing.T, c *harness.Client) (lines []string) {
@@ -172,6 +179,8 @@ func populate(t *testing.T, b *harness.Broker, c *harness.Client, tenant string)
 	for _, a := range []attempt{
 		{"POST /streams/v1/cycle", "", `{"query_id":"{queryId}","partition_id":"{partitionId}","state_ops":[{"type":"upsert","key":"{key}","value":"` + ownerSecret + `"}]}`},
 		{"POST /api/v1/traces", "", `{"partitionId":"{partitionId}","transactionId":"{transactionId}","traceNames":["{traceName}"],"data":"` + ownerSecret + `"}`},
+		{"POST /api/v1/ephemeral/configure", "", `{"queue":"{queue}"}`},
+		{"POST /api/v1/ephemeral/push", "", `{"queue":"{queue}","messages":[{"payload":"` + ownerSecret + `"}]}`},
 		{"PUT /api/v1/kv/{ns}/{key}", "", `{"value":"` + ownerSecret + `","forever":true}`},
 		{"POST /api/v1/timers", "", scheduleTimer("{queue}", "{timerKey}", "3600000", "Mg==")},
 	} {
@@ -206,6 +215,7 @@ func tenantRows(t *testing.T, db *harness.Database, tenant string) map[string]st
 	rows := map[string]string{}
 	for _, from := range []string{
 		"queen.queues" + byTenant, "queen.consumer_groups_metadata" + byTenant, "queen.kv" + byTenant, "queen.log_timers" + byTenant,
+		"queen.ephemeral_queues" + byTenant,
 		"queen.log_partitions" + byQueue, "queen.consumer_watermarks" + byQueue, "queen.stats" + byQueue,
 		`(SELECT queue_id, sum(push_requests + pop_requests + ack_requests + ack_failed + transactions) FROM queen.queue_lag_metrics GROUP BY 1)` + byQueue,
 		"queen.log_segments" + byPartition, "queen.log_txns" + byPartition, "queen.log_consumers" + byPartition,
@@ -254,7 +264,7 @@ func TestSecondTenantSeesAndChangesNothing(t *testing.T) {
 			if c.byClaim {
 				env, as = harness.TenancyByClaim(), (*harness.Client).WithToken
 			}
-			b := harness.StartOne(t, append(env, "QUEEN_KV_REQUIRE_GRANT=false", "METRICS_FLUSH_MS=1000")...)
+			b := harness.StartOne(t, append(env, "QUEEN_KV_REQUIRE_GRANT=false", "QUEEN_EPHEMERAL_REQUIRE_GRANT=false", "METRICS_FLUSH_MS=1000")...)
 			first, second := cmp.Or(c.first, uuid.NewString()), cmp.Or(c.second, uuid.NewString())
 			owner, other := as(b.Client, first), as(b.Client, second)
 
@@ -275,6 +285,7 @@ func TestSecondTenantSeesAndChangesNothing(t *testing.T) {
 			other.PushEach(t, "last", "p", 1)
 			awaitCounted(t, b, second, "push_messages", 1)
 			require.Equal(t, before, tenantRows(t, b.DB, first))
+			require.Contains(t, string(owner.Get(t, "/api/v1/ephemeral/pop?queue=shop.orders").Body), ownerSecret)
 			require.Equal(t, 1, owner.Extend(t, ids.lease, `{"seconds":700}`).Renewed)
 			owner.AckOK(t, "g", leased.Acks("completed")...)
 		})

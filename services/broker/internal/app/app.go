@@ -146,6 +146,7 @@ func (a *App) Run(ctx context.Context) error {
 			a.log.InfoContext(ctx, "broker is stopping")
 			// Parked pops get an empty response, so that the listener can drain.
 			a.engine.pops.Close()
+			a.engine.ephemeral.Leave()
 		},
 	}, a.log)
 	g.Add(lifecycle.Component{Name: "telemetry", Stop: a.tel.Shutdown})
@@ -181,6 +182,7 @@ func (a *App) Run(ctx context.Context) error {
 		g.Add(lifecycle.Component{Name: "spool drain", Run: s.Run, Stop: s.Flush})
 	}
 	g.Add(lifecycle.Component{Name: "authentication", Start: a.auth.Start, Run: a.auth.Run})
+	g.Add(a.engine.ephemeral.Component())
 	g.Add(lifecycle.Component{Name: "client listener", Start: a.server.Start, Run: a.server.Run, Stop: a.drain})
 	err := g.Run(ctx)
 	if err == nil {

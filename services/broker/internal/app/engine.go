@@ -27,6 +27,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/ack"
 	"github.com/queenmq/queen/services/broker/internal/engine/browse"
 	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
+	"github.com/queenmq/queen/services/broker/internal/engine/ephemeral"
 	"github.com/queenmq/queen/services/broker/internal/engine/kv"
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
@@ -87,6 +88,7 @@ type engine struct {
 	streams      *streams.Service
 	keys         *kv.Service
 	timers       *timers.Service
+	ephemeral    *ephemeral.Service
 	browser      *browse.Service
 	replayer     *deadletter.Replayer
 	collector    *collector.Collector
@@ -102,7 +104,7 @@ func newEngine(cfg *config.Config, db, keysDB *boot.Database, tel *telemetry.Tel
 	}
 	for _, step := range []func() error{
 		e.buildBasics, e.buildLimits, e.buildMesh, e.buildCaches, e.buildPops, e.buildAnnouncer, e.buildSpool, e.buildPushes, e.buildWriters,
-		e.buildStreams, e.buildReports,
+		e.buildStreams, e.buildReports, e.buildEphemeral,
 	} {
 		if err := step(); err != nil {
 			return nil, err

@@ -40,6 +40,7 @@ type Config struct {
 	KV         KV
 	Timers     Timers
 	Spool      Spool
+	Ephemeral  Ephemeral
 	Sink       Sink
 	Browse     Browse
 	Metrics    collector.Config
@@ -159,6 +160,7 @@ func Load() (*Config, error) {
 	c.Postgres.ApplicationName = "queen-broker"
 	c.Metrics.Flush = max(c.Metrics.Flush, collector.FlushFloor)
 	c.KV.clamp()
+	c.Ephemeral.resolve(c.Security.Tenancy())
 	c.Rates.clamp()
 	return c, nil
 }
@@ -265,6 +267,7 @@ func (c *Config) Show(ctx context.Context, log *slog.Logger) {
 	env.Show(ctx, log, "kv", &c.KV, slog.Int(logging.KeyConnections, c.KVPoolSize()))
 	env.Show(ctx, log, "timers", &c.Timers)
 	env.Show(ctx, log, "file_buffer", &c.Spool)
+	env.Show(ctx, log, "ephemeral", &c.Ephemeral)
 	env.Show(ctx, log, "browse", &c.Browse)
 	env.Show(ctx, log, "metrics", &c.Metrics)
 	env.Show(ctx, log, "mesh", &c.Mesh, slog.Bool(logging.KeyOn, c.Mesh.On()))

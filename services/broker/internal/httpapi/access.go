@@ -69,7 +69,8 @@ func (r Route) audited() bool {
 		return false
 	}
 	switch r.Path {
-	case ackPath, ackBatchPath, "/api/v1/lease/:leaseId/extend", "/api/v1/transaction", "/api/v1/kv", "/api/v1/kv/:ns/*", "/api/v1/traces", cyclePath:
+	case ackPath, ackBatchPath, "/api/v1/lease/:leaseId/extend", "/api/v1/transaction", "/api/v1/kv", "/api/v1/kv/:ns/*", "/api/v1/traces",
+		cyclePath, ephemeralAckPath:
 		return false
 	}
 	return true

@@ -107,6 +107,7 @@ func (a *API) addRoutes() {
 	a.addTimerRoutes()
 	a.addKVRoutes()
 	a.addStreamRoutes()
+	a.addEphemeralRoutes()
 
 	a.route(http.MethodPost, "/internal/api/notify", Admin, a.notify)
 	a.read("/internal/api/shared-state/stats", Admin, a.meshStats)
@@ -148,9 +149,10 @@ func (a *API) takesFastPath(r *http.Request) bool {
 		return false
 	}
 	if r.Method == http.MethodGet {
-		return r.ContentLength == 0 && strings.HasPrefix(r.URL.Path, popPath)
+		return r.ContentLength == 0 && (strings.HasPrefix(r.URL.Path, popPath) || r.URL.Path == ephemeralPopPath)
 	}
-	return r.URL.Path == pushPath || r.URL.Path == ackPath || r.URL.Path == ackBatchPath
+	return r.URL.Path == pushPath || r.URL.Path == ackPath || r.URL.Path == ackBatchPath ||
+		r.URL.Path == ephemeralPushPath || r.URL.Path == ephemeralAckPath
 }
 
 // closeIfLeaving makes the response close its connection if the broker is shutting down.

@@ -15,6 +15,7 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/engine/ephemeral"
 	"github.com/queenmq/queen/services/broker/internal/engine/kv"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 	"github.com/queenmq/queen/services/broker/internal/engine/spool"
@@ -93,6 +94,7 @@ type Deps struct {
 	Modes         Modes
 	Spool         *spool.Spool // nil without one
 	Timers        Timers
+	Ephemeral     *ephemeral.Service
 	Store         Store
 	Browser       Browser
 	DeadLetters   DeadLetters

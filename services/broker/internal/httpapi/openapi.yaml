@@ -51,6 +51,7 @@ tags:
   - {name: keys, description: Key/value state.}
   - {name: timers, description: Messages that are delivered later.}
   - {name: streams, description: 'Stream queries, their state and their cycles.'}
+  - {name: ephemeral, description: Queues in the memory of brokers.}
   - {name: system, description: Switches and shared state; for operators.}
   - {name: operations, description: Health and metrics.}
   - {name: internal, description: Routes for other brokers and for operators.}
@@ -2154,6 +2155,307 @@ paths:
         "500": {$ref: '#/components/responses/RefusedFailure'}
         "503": {$ref: '#/components/responses/RefusedUnavailable'}
 
+  /api/v1/ephemeral/push:
+    post:
+      operationId: ephemeralPush
+      summary: Push to an ephemeral queue
+      description: Stores all messages or none, in the memory of one broker. Creates the queue if necessary.
+      tags: [ephemeral]
+      x-queen-access: write-only
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [queue, messages]
+              properties:
+                queue: {$ref: '#/components/schemas/EphemeralName'}
+                partition: {type: string, default: Default, description: At most 512 bytes.}
+                messages:
+                  type: array
+                  maxItems: 10000
+                  items:
+                    type: object
+                    required: [payload]
+                    properties:
+                      payload: {description: Any JSON value.}
+      responses:
+        "201":
+          description: The messages are stored.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/EphemeralPushed'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/EphemeralForbidden'}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/EphemeralFull'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/EphemeralUnavailable'}
+
+  /api/v1/ephemeral/pop:
+    get:
+      operationId: ephemeralPop
+      summary: Pop from an ephemeral queue
+      description: Delivers the oldest messages that the group has not received, after those to be repeated. Creates the queue if necessary.
+      tags: [ephemeral]
+      x-queen-access: read-write
+      parameters:
+        - {name: queue, in: query, required: true, description: 'Name of the queue.', schema: {$ref: '#/components/schemas/EphemeralName'}}
+        - {name: partition, in: query, description: 'Only this partition.', schema: {type: string}}
+        - {name: group, in: query, description: 'The consumer group. Pops without one share a cursor.', schema: {type: string}}
+        - {name: batch, in: query, description: 'Maximum number of messages; lowered to 10000. A response holds at most 4 MiB, or one message.', schema: {type: integer, minimum: 0, default: 1}}
+        - {name: wait, in: query, description: 'Waits until there is something to deliver, or for `timeout`.', schema: {type: boolean, default: false}}
+        - {name: timeout, in: query, description: 'Milliseconds that the call may wait; lowered to 300000. The default is `DEFAULT_TIMEOUT`.', schema: {type: integer, minimum: 0, default: 30000}}
+        - {name: autoAck, in: query, description: 'Acknowledges on delivery, without a lease.', schema: {type: boolean, default: false}}
+      responses:
+        "200":
+          description: The messages, which may be none.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/EphemeralPopped'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/EphemeralForbidden'}
+        "429": {$ref: '#/components/responses/EphemeralFull'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/EphemeralUnavailable'}
+
+  /api/v1/ephemeral/ack:
+    post:
+      operationId: ephemeralAck
+      summary: Acknowledge ephemeral messages
+      description: The statuses `failed` and `retry` make a message available again at once.
+      tags: [ephemeral]
+      x-queen-access: read-write
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [queue, acks]
+              properties:
+                queue: {$ref: '#/components/schemas/EphemeralName'}
+                group: {type: string, description: The group of the pop.}
+                acks:
+                  type: array
+                  maxItems: 10000
+                  items:
+                    type: object
+                    required: [id]
+                    properties:
+                      id: {type: string, minLength: 1}
+                      status: {type: string, default: completed, examples: [completed, failed, retry]}
+                      error: {description: Accepted and ignored.}
+      responses:
+        "200":
+          description: One result for each acknowledgement, in request order.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/EphemeralAcked'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/EphemeralForbidden'}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/EphemeralFull'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/EphemeralUnavailable'}
+
+  /api/v1/ephemeral/configure:
+    post:
+      operationId: ephemeralConfigure
+      summary: Declare an ephemeral queue
+      description: Replaces all options of the queue. The declaration survives restarts, and the messages do not.
+      tags: [ephemeral]
+      x-queen-access: read-write
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [queue]
+              properties:
+                queue: {$ref: '#/components/schemas/EphemeralName'}
+                options: {$ref: '#/components/schemas/EphemeralOptions'}
+      responses:
+        "201":
+          description: The stored declaration.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/EphemeralDeclaration'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/EphemeralForbidden'}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/EphemeralFull'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/EphemeralUnavailable'}
+
+  /api/v1/ephemeral/reset:
+    post:
+      operationId: ephemeralReset
+      summary: Empty an ephemeral queue
+      description: Removes messages and leases, and keeps the declaration and the groups.
+      tags: [ephemeral]
+      x-queen-access: read-write
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [queue]
+              properties:
+                queue: {$ref: '#/components/schemas/EphemeralName'}
+      responses:
+        "200":
+          description: The number of removed messages; 0 for an unknown queue.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/EphemeralReset'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/EphemeralForbidden'}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/EphemeralFull'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/EphemeralUnavailable'}
+
+  /api/v1/ephemeral/queue/{queue}:
+    delete:
+      operationId: ephemeralDelete
+      summary: Delete an ephemeral queue
+      description: Removes messages, groups and the declaration.
+      tags: [ephemeral]
+      x-queen-access: read-write
+      parameters:
+        - {name: queue, in: path, required: true, description: 'Name of the queue.', schema: {$ref: '#/components/schemas/EphemeralName'}}
+      responses:
+        "200":
+          description: Whether the queue existed, and whether it was declared.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/EphemeralDeleted'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/EphemeralForbidden'}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/EphemeralFull'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/EphemeralUnavailable'}
+
+  /api/v1/ephemeral/queues:
+    get:
+      operationId: ephemeralList
+      summary: List ephemeral queues
+      description: Lists the queues of all brokers by name, without a call to the database.
+      tags: [ephemeral]
+      x-queen-access: read-only
+      parameters:
+        - {name: limit, in: query, description: 'Size of the page; lowered to 10000.', schema: {type: integer, minimum: 1, default: 10000}}
+        - {name: after, in: query, description: 'The `next` of the previous page.', schema: {type: string}}
+        - {name: scope, in: query, description: '`broker` lists only what the responding broker holds.', schema: {type: string, enum: [all, broker], default: all}}
+      responses:
+        "200":
+          description: One page.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/EphemeralQueues'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/EphemeralForbidden'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/EphemeralUnavailable'}
+
+  /api/v1/ephemeral/queues/{queue}/depth:
+    get:
+      operationId: ephemeralDepth
+      summary: Show the depth of an ephemeral queue
+      description: The owner of the queue responds. An unknown queue has the code `ephemeral_queue_not_found`.
+      tags: [ephemeral]
+      x-queen-access: read-only
+      parameters:
+        - {name: queue, in: path, required: true, description: 'Name of the queue.', schema: {$ref: '#/components/schemas/EphemeralName'}}
+        - {name: group, in: query, description: 'Counts the messages that this group could pop.', schema: {type: string}}
+      responses:
+        "200":
+          description: The depth.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/EphemeralDepth'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/EphemeralForbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/EphemeralUnavailable'}
+
+  /api/v1/system/ephemeral:
+    get:
+      operationId: getEphemeral
+      summary: Show the switch and the memory of ephemeral queues
+      description: Describes the responding broker, without a call to the database.
+      tags: [system]
+      x-queen-access: admin
+      responses:
+        "200":
+          description: The state of this broker.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/EphemeralStatus'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "500": {$ref: '#/components/responses/Failure'}
+    post:
+      operationId: setEphemeral
+      summary: Switch ephemeral queues on or off
+      description: While they are off, all their routes respond with 503. Messages and waiting pops stay.
+      tags: [system]
+      x-queen-access: admin
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [enabled]
+              properties:
+                enabled: {type: boolean}
+      responses:
+        "200":
+          description: The new state.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/EphemeralStatus'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/Overloaded'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503":
+          description: The change could not be stored, and holds on this broker only.
+          headers:
+            Retry-After: {$ref: '#/components/headers/RetryAfter'}
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/EphemeralStatus'}
+
   /api/v1/system/kv-timers:
     get:
       operationId: getSwitches
@@ -2704,6 +3006,27 @@ components:
       content:
         application/json:
           schema: {$ref: '#/components/schemas/Forbidden'}
+    EphemeralForbidden:
+      description: The token lacks the role, the tenant has no grant (`feature_gated`), or its quota is used up (`ephemeral_quota_exceeded`).
+      content:
+        application/json:
+          schema: {$ref: '#/components/schemas/Error'}
+    EphemeralFull:
+      description: The queue is full (`queue_full`), the tenant's rate or the number of waiting pops is exceeded (`rate_limited`), or the broker is overloaded. Nothing was stored.
+      headers:
+        Retry-After: {$ref: '#/components/headers/RetryAfter'}
+      content:
+        application/json:
+          schema: {$ref: '#/components/schemas/Error'}
+    EphemeralUnavailable:
+      description: |
+        Ephemeral queues are switched off (`ephemeral_disabled`), memory or the database is missing (`ephemeral_unavailable`),
+        the queue is moving (`owner_moved`), or its owner did not respond (`ephemeral_forward_failed`).
+      headers:
+        Retry-After: {$ref: '#/components/headers/RetryAfter'}
+      content:
+        application/json:
+          schema: {$ref: '#/components/schemas/Error'}
     Replayed:
       description: The result of the replay.
       content:
@@ -3074,6 +3397,147 @@ components:
       properties:
         error: {const: Insufficient permissions}
         detail: {type: string, description: What the route needs.}
+    EphemeralName: {type: string, minLength: 1, description: At most 512 bytes without control characters.}
+    EphemeralOptions:
+      type: object
+      properties:
+        maxBytes: {type: integer, minimum: 0, description: 'Bytes of payloads in the queue. The default and the ceiling are `QUEEN_EPHEMERAL_QUEUE_MAX_BYTES`.'}
+        maxLength: {type: integer, minimum: 0, description: 'Messages in the queue. The default and the ceiling are `QUEEN_EPHEMERAL_QUEUE_MAX_LENGTH`.'}
+        policy: {type: string, enum: [reject, dropOldest], default: reject}
+        ttlSeconds: {type: integer, minimum: 0, description: 'Age at which a message is dropped; 0 is off.'}
+        leaseSeconds: {type: integer, minimum: 0, description: 'Length of a lease, at most 86400.'}
+        retryLimit: {type: integer, minimum: 0, description: 'Deliveries of a message to one group, from 1 to 1000.'}
+        windowBuffer:
+          type: object
+          properties:
+            ms: {type: integer, minimum: 0, description: 'How long a waiting pop collects messages after the first.'}
+            count: {type: integer, minimum: 0, description: 'The number of messages that ends the wait.'}
+    EphemeralPushed:
+      type: object
+      required: [pushed]
+      properties:
+        pushed: {type: integer, minimum: 0}
+    EphemeralPopped:
+      type: object
+      required: [queue, messages]
+      properties:
+        queue: {type: string}
+        messages:
+          type: array
+          items:
+            type: object
+            required: [id, partition, attempts, payload]
+            properties:
+              id: {type: string}
+              partition: {type: string}
+              attempts: {type: integer, minimum: 0, description: 'Earlier deliveries to this group.'}
+              payload: {description: The JSON value as it was pushed.}
+    EphemeralAcked:
+      type: object
+      required: [results]
+      properties:
+        results:
+          type: array
+          items:
+            type: object
+            required: [id, outcome]
+            properties:
+              id: {type: string}
+              outcome: {type: string, enum: [acked, redelivered, stale, unknown]}
+              dropped: {type: boolean, description: 'The message has reached `retryLimit`, and is not delivered again.'}
+    EphemeralDeclaration:
+      type: object
+      required: [queue, options, updatedAt]
+      properties:
+        queue: {type: string}
+        options: {$ref: '#/components/schemas/EphemeralOptions'}
+        updatedAt: {type: string, format: date-time}
+    EphemeralReset:
+      type: object
+      required: [queue, dropped]
+      properties:
+        queue: {type: string}
+        dropped: {type: integer, minimum: 0}
+    EphemeralDeleted:
+      type: object
+      required: [queue, deleted, declared]
+      properties:
+        queue: {type: string}
+        deleted: {type: boolean}
+        declared: {type: boolean}
+    EphemeralQueues:
+      type: object
+      required: [queues, count, cellBytes]
+      properties:
+        queues:
+          type: array
+          items:
+            type: object
+            required: [queue, tier, owner, depth, bytes, partitions, groups, drops, options]
+            properties:
+              queue: {type: string}
+              tier: {type: string, enum: [declared, implicit]}
+              owner: {type: string, description: 'The `QUEEN_SERVER_ID` of the broker that holds the messages.'}
+              depth: {type: integer, minimum: 0}
+              bytes: {type: integer, minimum: 0}
+              partitions: {type: integer, minimum: 0}
+              groups: {type: integer, minimum: 0}
+              drops:
+                type: object
+                required: [bounds, ttl, retry]
+                properties:
+                  bounds: {type: integer, minimum: 0}
+                  ttl: {type: integer, minimum: 0}
+                  retry: {type: integer, minimum: 0}
+              options: {$ref: '#/components/schemas/EphemeralOptions'}
+        count: {type: integer, minimum: 0, description: 'Queues on all pages.'}
+        cellBytes: {type: integer, minimum: 0, description: 'Memory in use on the responding broker.'}
+        next: {type: string, description: 'Present if another page follows.'}
+        partial: {type: boolean, description: 'A broker did not respond.'}
+    EphemeralDepth:
+      type: object
+      required: [queue, group, tier, pending, partitionsPending, bytes, partitions, groups]
+      properties:
+        queue: {type: string}
+        group: {type: [string, "null"]}
+        tier: {type: string, enum: [declared, implicit]}
+        pending: {type: integer, minimum: 0}
+        partitionsPending: {type: integer, minimum: 0}
+        bytes: {type: integer, minimum: 0}
+        partitions:
+          type: array
+          items:
+            type: object
+            required: [partition, pending, bytes]
+            properties:
+              partition: {type: string}
+              pending: {type: integer, minimum: 0}
+              bytes: {type: integer, minimum: 0}
+        groups:
+          type: array
+          items:
+            type: object
+            required: [group, pending, skipped]
+            properties:
+              group: {type: string}
+              pending: {type: integer, minimum: 0}
+              skipped: {type: integer, minimum: 0, description: 'Messages that were dropped before the group received them.'}
+        truncated: {type: boolean, description: 'A list was cut at 10000 entries.'}
+    EphemeralStatus:
+      type: object
+      required: [ephemeralEnabled, cellBytes, retainedBytes, cellMaxBytes, queues, grantedTenants, requireGrant, epoch]
+      properties:
+        ephemeralEnabled: {type: boolean}
+        cellBytes: {type: integer, minimum: 0, description: 'Memory in use, with overhead.'}
+        retainedBytes: {type: integer, minimum: 0, description: 'Memory of acknowledged messages that are kept for new groups.'}
+        cellMaxBytes: {type: integer, minimum: 0}
+        queues: {type: integer, minimum: 0}
+        grantedTenants: {type: integer, minimum: 0}
+        requireGrant: {type: boolean}
+        epoch: {type: string, description: 'Changes with every start of the broker.'}
+        mirrored: {type: boolean, description: 'After a change, whether it was stored.'}
+        error: {type: string}
+        detail: {type: string}
     NoLabels:
       type: object
       required: [success, error, messages]

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -50,6 +51,7 @@ func classify(err error) failure {
 		call      *callError
 		damaged   *pop.DamagedError
 		denied    *auth.Error
+		inMemory  *wire.EphemeralError
 	)
 	if errors.As(err, &rejection) {
 		code = rejection.Code
@@ -64,6 +66,8 @@ func classify(err error) failure {
 	case denied != nil:
 		return failure{status: http.StatusForbidden, text: denied.Text, detail: denied.Detail}
 
+	case errors.As(err, &inMemory): // by its code, regardless of its cause
+		return failure{status: cmp.Or(ephemeralStatuses[inMemory.Code], http.StatusInternalServerError), text: inMemory.Text, code: inMemory.Code}
 	case errors.Is(err, errEncoding):
 		return failure{status: http.StatusUnsupportedMediaType, text: err.Error()}
 	case errors.Is(err, push.ErrUnavailable), errors.Is(err, ack.ErrUnavailable): // regardless of their cause

@@ -53,6 +53,7 @@ func brokerRows(o options) []row {
 		{name: "auth", what: "w1 with an HS256 token on every request against w1 without authentication", run: runAuth},
 		{name: "encryption", what: "w2e on an encrypted queue against w2e without a key", run: runEncryption},
 		{name: "w1s", what: "push 1, pop 1, ack 1 on the partitions of w1", run: w1single(w1Partitions)},
+		{name: "ephemeral", what: "w1s on an ephemeral queue against w1s on a durable one, both in a closed loop", run: runEphemeral},
 		{name: "w1s-64", what: "w1s on 64 partitions", run: w1single(64), extra: true},
 		{name: "r", what: "pushes of w1 against a plain INSERT of one row per transaction (baseline R)", run: runR},
 		{name: "w4", what: "100 messages over 100 of 100,000 partitions per request, random, pops over 64 partitions", run: runW4},

@@ -73,7 +73,7 @@ func (s *Service) Begin(ctx context.Context, req Request) ([]byte, *Parked, erro
 // park registers the request before its first attempt.
 func (p *Parked) park(ctx context.Context) error {
 	parked := p.parked.Add(1)
-	if parked > int64(p.cfg.MaxParked) {
+	if parked+p.ephemeral.Load() > int64(p.cfg.MaxParked) {
 		p.parked.Add(-1)
 		return ErrOverloaded
 	}

@@ -132,6 +132,7 @@ type Service struct {
 	sizes       *lru.Cache[source, sizes]
 	scratch     sync.Pool // *rendering
 	parked      atomic.Int64
+	ephemeral   atomic.Int64 // waiting pops of ephemeral queues
 }
 
 // New builds a Service. It fails only when an instrument cannot be created.

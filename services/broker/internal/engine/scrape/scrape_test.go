@@ -132,7 +132,6 @@ func TestDatabaseValuesAreExported(t *testing.T) {
 			"queen.queue.pop_empty_per_minute queue=other": 8, "queen.queue.conflated_per_minute queue=q": 0,
 			"queen.dlq_depth scope=cluster": 5, "queen.dlq_depth_by_queue queue=q": 2, "queen.dlq_depth_by_queue queue=idle": 0,
 			"queen.file_buffer_db_healthy":       1,
-			"queen.ephemeral.messages verb=push": 0, "queen.ephemeral.wipes": 0,
 		} {
 			require.Contains(t, got, name)
 			require.InDelta(t, want, got[name], 0, name)

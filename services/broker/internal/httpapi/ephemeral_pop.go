@@ -1,0 +1,102 @@
+package httpapi
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/labstack/echo/v4"
+
+	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/pkg/wire"
+)
+
+// ephemeralPop handles GET /api/v1/ephemeral/pop.
+func (a *API) ephemeralPop(c echo.Context) error {
+	values, err := query(c)
+	if err != nil {
+		return err
+	}
+	req, warnings, err := wire.ReadEphemeralPop(values, a.cfg.PopDefaults.Timeout)
+	if err != nil {
+		return err
+	}
+	a.warn(c, warnings)
+	req.Wait = a.caller(c).Wait(req.Wait)
+	body, err := a.deps.Ephemeral.TryPop(a.ephemeralCaller(c), req)
+	if body == nil && err == nil {
+		body, err = a.awaitEphemeralPop(c, req)
+	}
+	defer a.deps.Replies.Sent(body)
+	a.closeIfLeaving(c.Response()) // checked again, because the pop may have waited
+	if err != nil {
+		return err
+	}
+	return respond(c, http.StatusOK, body)
+}
+
+// awaitEphemeralPop runs a pop, and parks its connection if it waits longer than parkAfter.
+func (a *API) awaitEphemeralPop(c echo.Context, req wire.EphemeralPop) ([]byte, error) {
+	began, ctx, by := time.Now(), c.Request().Context(), a.ephemeralCaller(c)
+	if req.Wait <= parkAfter || !a.parking.canPark(c.Request()) {
+		return a.deps.Ephemeral.Pop(ctx, by, req)
+	}
+	running, cancel := context.WithCancel(context.Background())
+	p := &runningPop{cancel: cancel, done: make(chan struct{})}
+	go func() { p.finish(a.deps.Ephemeral.Pop(running, by, req)) }() // the handler or the parked connection waits for it
+	timer := time.NewTimer(parkAfter)
+	defer timer.Stop()
+	for {
+		select {
+		case <-p.done:
+			return p.body, p.err
+		case <-ctx.Done():
+			p.Cancel()
+			<-p.done
+		case <-timer.C:
+			attrs := func() []slog.Attr { return []slog.Attr{slog.String(logging.KeyQueue, req.Queue)} }
+			if a.parking.park(c, p, attrs, began) {
+				return nil, errParked
+			}
+		}
+	}
+}
+
+// runningPop is a waitingPop that has a goroutine of its own.
+type runningPop struct {
+	cancel context.CancelFunc
+	done   chan struct{} // closed when body and err are set
+	body   []byte
+	err    error
+
+	mu      sync.Mutex // protects respond and the closing of done
+	respond func(body []byte, err error)
+}
+
+func (p *runningPop) finish(body []byte, err error) {
+	p.cancel()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.body, p.err = body, err
+	close(p.done)
+	if p.respond != nil {
+		p.respond(body, err)
+	}
+}
+
+// OnResult implements waitingPop.
+func (p *runningPop) OnResult(f func(body []byte, err error)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	select {
+	case <-p.done:
+		f(p.body, p.err)
+	default:
+		p.respond = f
+	}
+}
+
+// Cancel implements waitingPop.
+func (p *runningPop) Cancel() { p.cancel() }
