@@ -102,6 +102,14 @@ func (db *DB) open() int32 {
 // Close closes every session and waits for those in use.
 func (db *DB) Close() { db.pool.Close() }
 
+// Reconnect replaces all pooled sessions, unless it has just done so. Those in use are closed when
+// they are released.
+func (db *DB) Reconnect() {
+	if db.resets.due(time.Now()) {
+		db.pool.Reset()
+	}
+}
+
 // Config returns the configuration that the pool was opened with.
 func (db *DB) Config() Config { return db.cfg }
 
@@ -182,9 +190,9 @@ func (db *DB) run(
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, db.errStatement)
 	defer cancel()
 	err := fn(ctx, conn)
-	if sqlState(err) == codeReadOnly && db.resets.due(time.Now()) {
+	if sqlState(err) == codeReadOnly {
 		// The primary was demoted, and all pooled sessions are connected to it.
-		db.pool.Reset()
+		db.Reconnect()
 	}
 	switch {
 	case ctx.Err() != nil:

@@ -130,6 +130,9 @@ func (s *Spool) test(ctx context.Context) bool {
 		s.endOutage(ctx, p)
 	case err != nil && limited.Err() != nil:
 		s.beginOutage(ctx, p, errNoCommit)
+		// After a failover every idle connection may lead to the silent server, and trying them one by
+		// one would take minutes.
+		s.Reconnect()
 	case provesOutage(err):
 		s.beginOutage(ctx, p, err)
 	}

@@ -48,6 +48,8 @@ type Deps struct {
 	Large *budget.Budget
 	// Admit waits until a round may use the database.
 	Admit func(ctx context.Context) (release func(), err error)
+	// Reconnect replaces the connections of Store.
+	Reconnect func()
 	// Held reports whether push maintenance is on.
 	Held   func() bool
 	Meter  metric.Meter
