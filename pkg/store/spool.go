@@ -111,3 +111,12 @@ func (s *Store) RecentStart(ctx context.Context, tenant uuid.UUID, queue, partit
 	}
 	return id, start, err
 }
+
+// ProbeSizes returns, for each segment, the most transaction ids that the dedup probe reads if the
+// segment has no watermark (spool_probe_sizes_v1).
+func (s *Store) ProbeSizes(ctx context.Context, segs []PushSegment) (sizes []int64, err error) {
+	c := &pushColumns{segs: segs}
+	err = ofEach(s, segs, func(g *PushSegment) uuid.UUID { return g.Tenant }).scanOne(ctx, "read probe sizes",
+		`SELECT queen.spool_probe_sizes_v1($1, $2, $3)`, []any{column{c, tenantColumn}, column{c, queueColumn}, column{c, partitionColumn}}, &sizes)
+	return sizes, err
+}

@@ -113,3 +113,18 @@ AS $$
     JOIN queen.log_partitions AS p ON p.queue_id = q.id AND p.name = p_partition
     WHERE q.tenant_id = p_tenant AND q.name = p_queue
 $$;
+
+-- Returns, for each partition, the most transaction ids that a dedup probe without a watermark would
+-- read. That is 0 for a partition that does not exist or has no dedup window.
+CREATE OR REPLACE FUNCTION queen.spool_probe_sizes_v1(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[])
+RETURNS BIGINT[]
+LANGUAGE sql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+AS $$
+    SELECT array_agg(COALESCE((
+        SELECT p.last_offset - p.txns_start + 1 FROM queen.log_partitions AS p
+        WHERE p.queue_id = q.id AND p.name = u.partition AND q.dedup_window_seconds > 0), 0) ORDER BY u.ord)
+    FROM unnest(p_tenants, p_queues, p_partitions) WITH ORDINALITY AS u (tenant, queue, partition, ord)
+    LEFT JOIN queen.queues AS q ON q.tenant_id = u.tenant AND q.name = u.queue
+$$;

@@ -5,11 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/queenmq/queen/pkg/envelope"
 	"github.com/queenmq/queen/pkg/segment"
@@ -28,11 +26,7 @@ const (
 	copies = 5
 	// lockWait is how long a round waits for a partition while it holds the locks of others.
 	lockWait = store.LockWait(250 * time.Millisecond)
-	// workers is the number of batches of a round that are prepared at once.
-	workers = 4
 )
-
-var errPack = errors.New("pack a segment")
 
 // round is a range of records that one transaction stores.
 type round struct {
@@ -219,43 +213,4 @@ func (b *batch) drop(gone func(i int) bool) int {
 	}
 	b.frames, b.segment = kept, store.PushSegment{}
 	return before - len(kept)
-}
-
-// prepare packs the batches and attaches their dedup watermarks. With reread it packs all of them
-// again, by options that it reads from the database.
-func (d *drain) prepare(ctx context.Context, batches []*batch, reread bool) ([]store.PushSegment, error) {
-	segments := make([]store.PushSegment, len(batches))
-	var group errgroup.Group
-	var next atomic.Int64
-	for range min(workers, len(batches)) {
-		group.Go(func() error {
-			for i := int(next.Add(1)) - 1; i < len(batches); i = int(next.Add(1)) - 1 {
-				b := batches[i]
-				if b.segment.Count == 0 || reread {
-					if err := d.pack(ctx, b, reread); err != nil {
-						return err
-					}
-				}
-				// Generated ids are checked too, because the producer has learnt them and may have
-				// pushed them to another broker.
-				m, s := d.Dedup.Mark(ctx, b.to, b.segment.Hashes), b.segment
-				s.PartitionID, s.Window, s.Verified, s.Suspects = m.PartitionID, m.Window, m.Verified, m.Suspects
-				segments[i] = s
-			}
-			return nil
-		})
-	}
-	return segments, group.Wait()
-}
-
-func (d *drain) pack(ctx context.Context, b *batch, reread bool) error {
-	key := d.Settings.Key(ctx, b.to.Tenant, b.to.Queue, reread)
-	packed, err := d.Packer.Build(segment.Destination{Tenant: b.to.Tenant, Queue: b.to.Queue, Partition: b.to.Partition, Key: key}, b.frames)
-	if err != nil {
-		return fmt.Errorf("%w: %w", errPack, err)
-	}
-	b.segment = store.PushSegment{
-		Tenant: b.to.Tenant, Queue: b.to.Queue, Partition: b.to.Partition, Count: packed.Count, Hashes: packed.Hashes, Blob: packed.Blob,
-	}
-	return nil
 }
