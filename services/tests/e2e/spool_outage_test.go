@@ -10,7 +10,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
@@ -97,7 +96,7 @@ func (p *spoolProducer) run(ctx context.Context, c *harness.Client) {
 		}
 		results, err := c.TryPush(context.WithoutCancel(ctx), items...)
 		if err != nil {
-			lifecycle.Sleep(ctx, 20*time.Millisecond)
+			pause(ctx)
 			continue
 		}
 		for i, r := range results {

@@ -82,27 +82,29 @@ func TestSpoolDuringMaintenance(t *testing.T) {
 			return harness.Item{Queue: "ids", Partition: "p", TransactionID: id, Payload: payload}
 		}
 		b.PushQueued(t, item("old", 0))
+		long := b.PushTogether(t, "ids", "long", 100) // a window that the drain loads into the cache
 		holdPushes(t, c, true)
 		first := b.Push(t, item("a", 1), item("a", 91), item("", 2))
 		require.Equal(t, []string{"buffered", "duplicate", "buffered"}, []string{first[0].Status, first[1].Status, first[2].Status})
 		require.Equal(t, first[0].MessageID, first[1].MessageID)
 		b.Push(t, item("old", 92), item("a", 93), item("b", 3))
+		b.Push(t, harness.Item{Queue: "ids", Partition: "long", TransactionID: long[7], Payload: 94})
 
 		state := b.Get(t, "/api/v1/system/maintenance").Object(t)
-		require.EqualValues(t, 5, state["bufferedMessages"])
-		require.EqualValues(t, 5, b.Metric(t, "queen_file_buffer_pending"))
+		require.EqualValues(t, 6, state["bufferedMessages"])
+		require.EqualValues(t, 6, b.Metric(t, "queen_file_buffer_pending"))
 		info, err := os.Stat(spoolFiles(t, dir)[0])
 		require.NoError(t, err)
 		require.Equal(t, os.FileMode(0o600), info.Mode().Perm())
 		require.EqualValues(t, info.Size(), b.Metric(t, "queen_file_buffer_bytes"))
-		require.EqualValues(t, 1, harness.Value[int](t, b.DB, `SELECT count(*) FROM queen.log_segments`), "the drain is paused")
+		require.EqualValues(t, 2, harness.Value[int](t, b.DB, `SELECT count(*) FROM queen.log_segments`), "the drain is paused")
 
 		resume(t)
 		got := b.PopPartition(t, "ids", "p", "batch=10")
 		require.Equal(t, numbers(0, 4), got.Payloads())
 		require.Equal(t, []string{"old", "a", first[2].TransactionID, "b"}, got.IDs())
 		require.Equal(t, []string{first[0].MessageID, first[2].MessageID}, []string{got.Messages[1].ID, got.Messages[2].ID})
-		require.EqualValues(t, 2, b.Metric(t, `queen_file_buffer_drained_total{result="duplicate"}`))
+		require.EqualValues(t, 3, b.Metric(t, `queen_file_buffer_drained_total{result="duplicate"}`))
 		b.PushQueued(t, item("c", 4))
 	})
 
@@ -185,15 +187,17 @@ func TestSpoolKeepsTenantsApartAndEncrypts(t *testing.T) {
 	key, other := strings.Repeat("a1", 32), strings.Repeat("b2", 32)
 	s, dir := startSpooling(t, harness.Setup{Env: append(harness.TenancyByClaim(), "QUEEN_ENCRYPTION_KEY="+key)})
 	const tenantA, tenantB = "aaaaaaaa-0000-4000-8000-000000000001", "bbbbbbbb-0000-4000-8000-000000000002"
-	a, b := s.WithToken(tenantA), s.WithToken(tenantB)
+	a, b := s.WithSubject(tenantA, "private-producer"), s.WithToken(tenantB)
 	a.Configure(t, "private-name", `{"encryptionEnabled":true}`)
 	holdPushes(t, a, true)
 	a.Push(t, harness.Item{Queue: "private-name", Payload: "private-a"})
 	b.Push(t, harness.Item{Queue: "private-name", Payload: "private-b"})
+	large := strings.Repeat("x", 3<<20) // more than one round of the drain
+	a.Push(t, harness.Item{Queue: "large", Payload: large})
 	s.Terminate(t)
 	data, err := os.ReadFile(spoolFiles(t, dir)[0])
 	require.NoError(t, err)
-	require.NotContains(t, string(data), "private")
+	require.NotContains(t, string(data), "private-")
 
 	// The folder is drained by other brokers, as one that was left behind.
 	env := append(harness.TenancyByClaim(), "FILE_BUFFER_DIR="+dir, "QUEEN_ENCRYPTION_KEY="+other)
@@ -201,7 +205,7 @@ func TestSpoolKeepsTenantsApartAndEncrypts(t *testing.T) {
 	keyless.Client = keyless.WithToken(tenantA)
 	holdPushes(t, keyless.Client, false)
 	harness.Eventually(t, spoolWait, "the missing key is reported", func() bool { return keyless.Metric(t, "queen_file_buffer_key_missing") == 1 })
-	require.EqualValues(t, 2, keyless.Metric(t, "queen_file_buffer_pending"))
+	require.EqualValues(t, 3, keyless.Metric(t, "queen_file_buffer_pending"))
 	keyless.Terminate(t)
 
 	rotated := s.Sibling(t, append(env, "QUEEN_ENCRYPTION_OLD_KEYS="+key)...)
@@ -209,8 +213,9 @@ func TestSpoolKeepsTenantsApartAndEncrypts(t *testing.T) {
 	awaitDrained(t, a, dir)
 	got := a.Pop(t, "private-name", "batch=10")
 	require.Equal(t, []string{`"private-a"`}, got.Payloads())
-	require.NotEmpty(t, got.Messages[0].ProducerSub)
+	require.Equal(t, new("private-producer"), got.Messages[0].ProducerSub)
 	require.Equal(t, []string{`"private-b"`}, b.Pop(t, "private-name", "batch=10").Payloads())
+	require.True(t, a.Pop(t, "large", "").Payloads()[0] == `"`+large+`"`)
 	require.Equal(t, []string{tenantA}, harness.Value[[]string](t, s.DB, `SELECT array_agg(q.tenant_id::TEXT) FROM queen.log_segments AS s
 		JOIN queen.log_partitions AS p ON p.id = s.partition_id JOIN queen.queues AS q ON q.id = p.queue_id WHERE s.key_id IS NOT NULL`))
 }

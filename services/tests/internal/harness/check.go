@@ -29,7 +29,7 @@ func Check(t testing.TB, interruptAt string, args ...string) Ended {
 	cmd := exec.CommandContext(ctx, path, slices.Concat([]string{"check"}, args)...)
 	cmd.Env = cleanEnvironment()
 	if Tenant() != DefaultTenant {
-		cmd.Env = append(cmd.Env, "QUEEN_TOKEN="+adminToken(Tenant()))
+		cmd.Env = append(cmd.Env, "QUEEN_TOKEN="+adminToken(Tenant(), ""))
 	}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = checkGrace

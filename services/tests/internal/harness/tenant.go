@@ -53,8 +53,11 @@ func authenticate(env []string, c *Client) ([]string, *Client) {
 
 // WithToken returns a client that sends an admin token of the tenant, or of the default tenant on the
 // routes of the whole installation.
-func (c *Client) WithToken(tenant string) *Client {
-	own, operator := "Bearer "+adminToken(tenant), "Bearer "+adminToken(DefaultTenant)
+func (c *Client) WithToken(tenant string) *Client { return c.WithSubject(tenant, "") }
+
+// WithSubject is WithToken for a token with a subject, which messages carry as their producerSub.
+func (c *Client) WithSubject(tenant, subject string) *Client {
+	own, operator := "Bearer "+adminToken(tenant, subject), "Bearer "+adminToken(DefaultTenant, "")
 	return c.with(func(path string) (name, value string) {
 		if InstallationWide(path) {
 			return "Authorization", operator
@@ -93,10 +96,13 @@ func InstallationWide(path string) bool {
 	return strings.HasPrefix(path, "/api/v1/system/")
 }
 
-// adminToken returns a token without a subject, so that messages have no producerSub.
-func adminToken(tenant string) string {
+// adminToken returns a token, which has no subject if that is empty.
+func adminToken(tenant, subject string) string {
+	if subject != "" {
+		subject = fmt.Sprintf(`"sub":%q,`, subject)
+	}
 	encode := base64.RawURLEncoding.EncodeToString
-	claims := fmt.Appendf(nil, `{"role":"admin","tenant":%q,"exp":%d}`, tenant, time.Now().Add(24*time.Hour).Unix())
+	claims := fmt.Appendf(nil, `{%s"role":"admin","tenant":%q,"exp":%d}`, subject, tenant, time.Now().Add(24*time.Hour).Unix())
 	signed := encode([]byte(`{"alg":"HS256","typ":"JWT"}`)) + "." + encode(claims)
 	mac := hmac.New(sha256.New, []byte(tokenSecret))
 	mac.Write([]byte(signed))
