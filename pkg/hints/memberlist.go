@@ -111,7 +111,7 @@ func (p *Pool) advertise(ctx context.Context, bind net.IP) (string, int) {
 type nodeMeta struct {
 	Role Role   `json:"role"`
 	ID   string `json:"id"`
-	// Owner and Since are set while the member offers to own ephemeral queues.
+	// Owner is set while the member offers to own ephemeral queues. See the type Owner.
 	Owner string `json:"owner,omitempty"`
 	Since int64  `json:"since,omitempty"`
 }

@@ -19,6 +19,9 @@ type member struct {
 	addr string
 	role Role
 	meta nodeMeta
+	// replaced is set once a later run of a process has appeared at its address. memberlist takes
+	// seconds to notice that such a member is dead.
+	replaced bool
 }
 
 // members is the set of live peers. Readers use a snapshot and take no lock.
@@ -43,9 +46,10 @@ func (m *members) set(name string, to *member) (known bool) {
 	if m.byName == nil {
 		m.byName = make(map[string]member)
 	}
-	if _, known = m.byName[name]; to == nil {
-		delete(m.byName, name)
-	} else {
+	old, known := m.byName[name]
+	if delete(m.byName, name); to != nil {
+		to.replaced = old.replaced
+		m.markReplaced(to)
 		m.byName[name] = *to
 	}
 	list := make([]member, 0, len(m.byName))
@@ -61,6 +65,20 @@ func (m *members) set(name string, to *member) (known bool) {
 	m.wanted.Store(wanted) // store first, so that Send accepts hints for any visible member
 	m.list.Store(&list)
 	return known
+}
+
+// markReplaced compares a member with the others at its address. The caller holds m.mu.
+func (m *members) markReplaced(next *member) {
+	for name, other := range m.byName {
+		switch {
+		case other.addr != next.addr, next.meta.Since == 0: // a released broker sends no start time
+		case other.meta.Since > next.meta.Since:
+			next.replaced = true
+		default:
+			other.replaced = true
+			m.byName[name] = other
+		}
+	}
 }
 
 func (m *members) want(k Kind) bool { return m.wanted.Load()&(1<<k) != 0 }

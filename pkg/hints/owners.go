@@ -9,7 +9,7 @@ import (
 type Owner struct {
 	// Identity determines which queues the member owns. It stays the same across restarts.
 	Identity string
-	Since    int64  // when it offered to own queues, in Unix nanoseconds
+	Since    int64  // when the process started, in Unix nanoseconds
 	ID       string // see Deps.ID
 	Addr     string // host and port for calls
 	Self     bool
@@ -23,7 +23,7 @@ func (p *Pool) Owners() []Owner {
 	}
 	for _, m := range p.members.snapshot() {
 		// A member at this process's own address is an earlier run of it.
-		if m.meta.Owner != "" && m.role == Broker && m.addr != p.self {
+		if m.meta.Owner != "" && m.role == Broker && !m.replaced && m.addr != p.self {
 			owners = append(owners, Owner{Identity: m.meta.Owner, Since: m.meta.Since, ID: m.meta.ID, Addr: m.addr})
 		}
 	}
@@ -41,7 +41,9 @@ func (p *Pool) Discovered() <-chan struct{} { return p.discovered }
 // during which two members would own one queue, so Offer tells every reachable broker before it
 // returns. Call it between Start and Stop.
 func (p *Pool) Offer(identity string) {
-	p.meta.Store(&nodeMeta{Role: p.deps.Role, ID: p.id, Owner: identity, Since: time.Now().UnixNano()})
+	meta := *p.meta.Load()
+	meta.Owner = identity
+	p.meta.Store(&meta)
 	p.changed()
 	_ = p.list.UpdateNode(time.Nanosecond) // the error says that the gossip has not finished
 	var exchanges sync.WaitGroup

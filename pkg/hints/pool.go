@@ -94,7 +94,7 @@ func New(cfg Config, deps Deps) (*Pool, error) {
 		inbox: make(chan []byte, inboxLimit), lost: make(chan struct{}, 1),
 		changed: func() {}, discovered: make(chan struct{}),
 	}
-	p.meta.Store(&nodeMeta{Role: deps.Role, ID: p.id})
+	p.meta.Store(&nodeMeta{Role: deps.Role, ID: p.id, Since: time.Now().UnixNano()})
 	p.addrs.alias = make(map[netip.AddrPort]time.Time)
 	// Peers remember dead members by name, so each run needs a new one (invariant mesh-identity).
 	p.name = p.id + "-" + uuid.NewString()[:8]
