@@ -245,6 +245,43 @@ groups:
           runbook: |
             Pushes or pops are paused. GET /api/v1/system/maintenance shows which. To resume, POST {"enabled":false}
             to the same route, or to .../maintenance/pop.
+  - name: queen-spool
+    rules:
+      - alert: QueenSpoolNotDraining
+        expr: max by (instance) (queen_file_buffer_oldest_age_seconds) > 300
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Messages have waited in the spool of {{ $labels.instance }} for {{ $value | humanizeDuration }}.
+          runbook: |
+            They are on that broker's disk, and consumers do not see them. Keep its volume until they are drained.
+            1. If queen_file_buffer_db_healthy is 0, see QueenDatabaseDown and QueenWritesFail.
+            2. Push maintenance pauses the drain. See QueenMaintenanceMode.
+            3. If queen_file_buffer_key_missing is 1, add the key that the broker's log names to
+               QUEEN_ENCRYPTION_OLD_KEYS.
+      - alert: QueenSpoolFull
+        expr: >-
+          max by (instance) (queen_file_buffer_bytes) > 0.8 * max by (instance) (queen_file_buffer_max_bytes)
+          or max by (instance) (delta(queen_file_buffer_failed[2m])) > 0
+        for: 0m
+        labels: {severity: critical}
+        annotations:
+          summary: The spool of {{ $labels.instance }} is nearly full, or cannot be written.
+          runbook: |
+            Pushes that do not fit get 503. What is already in the spool is safe.
+            1. Bring the database back, or end push maintenance, so that the spool drains.
+            2. If that takes longer, enlarge the volume and raise FILE_BUFFER_MAX_BYTES.
+            3. If the spool is far from its limit, the broker's log has the disk's error.
+      - alert: QueenSpoolFailedFiles
+        expr: max by (instance) (queen_file_buffer_failed_files) > 0
+        for: 0m
+        labels: {severity: warning}
+        annotations:
+          summary: The spool of {{ $labels.instance }} has set aside messages that it could not store.
+          runbook: |
+            They are in the folder "failed" below FILE_BUFFER_DIR.
+            1. The broker's log says for each file whether it is damaged or why the database rejected its messages.
+            2. Remove the cause, and replay or delete the files as docs/spool.md describes.
   - name: queen-database
     rules:
       - alert: QueenDatabaseDown
