@@ -320,15 +320,18 @@ broker:
     limits:
       memory: 2Gi
   # Upper bounds of a broker's memory use. Sizes that are not set are derived from the memory
-  # limit, and are at their largest from 1501Mi. Rendering fails if the sum exceeds the limit.
+  # limit, and are at their largest from 1757Mi. Rendering fails if the sum exceeds the limit.
   memory:
-    # -- (int) Cache of the transaction ids in dedup windows; 12 to 512, by the memory limit
+    # -- (int) Cache of the transaction ids in dedup windows; 8 to 512, by the memory limit
     dedupCacheMiB: null
     # -- (int) Registry of delivered batches; 4 to 64, by the memory limit
     ackRegistryMiB: null
     # -- (int) Cache of large segments that have been delivered in part; 6 to 32, by the memory
     # limit
     segmentCacheMiB: null
+    # -- (int) All ephemeral queues of a broker; 4 to 256, by the memory limit, and less if the
+    # sizes that you set leave no room
+    ephemeralMiB: null
     # -- (int) Request bodies in memory; 16 to 256, by the memory limit, and at least
     # `broker.maxBodyMiB`. The same amount again is reserved for their items and for large pops,
     # and an eighth for slow uploads. Below 256, a request whose items do not fit gets 413
@@ -486,7 +489,7 @@ sweeper:
     minAvailable: null
 
 # Brokers and sweepers notify each other of new work, which saves up to a second of latency.
-# Queen also works without these hints.
+# Brokers also share their ephemeral queues over this port. Without hints, each has its own.
 hints:
   # -- Exchange hints
   enabled: true
@@ -594,15 +597,15 @@ encryption:
   # -- Entry of that secret with comma-separated keys that only decrypt, for a rotation
   oldKeysSecretKey: ""
 
-# The spool stores pushes on disk while the database is down, and makes the brokers a
-# StatefulSet with one volume each. Queen 0.1.0 does not implement it and logs a warning.
+# The spool stores pushes on disk while the database is down. It makes the brokers a StatefulSet
+# with one volume each, and takes 32 MiB of their memory.
 spool:
   # -- Enable the spool
   enabled: false
   # -- Mount path
   mountPath: /var/lib/queen/buffers
   volume:
-    # -- Size of each volume, such as `5Gi`; required
+    # -- Size of each volume, such as `5Gi`; required. The spool uses up to 80 % of it
     size: ""
     # -- Storage class; defaults to the cluster's
     storageClassName: ""
@@ -613,8 +616,8 @@ spool:
     annotations: {}
     # -- Whether volumes are kept when the StatefulSet is deleted: `Retain` or `Delete`
     whenDeleted: Retain
-    # -- Whether a broker's volume is kept when it is scaled down: `Retain` or `Delete`. Its
-    # messages are delivered only when a broker mounts it again
+    # -- Whether a broker's volume is kept when it is scaled down: `Retain` or `Delete`. Messages
+    # that the broker could not drain are delivered when a broker mounts it again
     whenScaled: Retain
 
 # The Service through which clients reach the brokers.

@@ -16,9 +16,6 @@ import (
 	"github.com/queenmq/queen/charts/tests/internal/manifest"
 )
 
-// unimplemented lists the variables of features that are not implemented yet.
-var unimplemented = []string{"FILE_BUFFER_DIR"}
-
 // The test relies on docs/configuration.md for the variables that each service reads. Each service
 // has its own test that the page is complete.
 func TestServicesReadEveryVariableThatTheChartSets(t *testing.T) {
@@ -32,9 +29,6 @@ func TestServicesReadEveryVariableThatTheChartSets(t *testing.T) {
 	eachPod(t, func(t *testing.T, _ rendered, pod manifest.Pod) {
 		env := pod.Spec.Containers[0].Env
 		for i, variable := range env {
-			if slices.Contains(unimplemented, variable.Name) {
-				continue
-			}
 			if slices.ContainsFunc(env[i+1:], func(other corev1.EnvVar) bool {
 				return strings.Contains(other.Value, "$("+variable.Name+")")
 			}) {

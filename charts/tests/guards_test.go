@@ -40,14 +40,14 @@ func TestLimitsAreEnforcedAtTheirBoundaries(t *testing.T) {
 		"connections of a share of surge pods": {beside: []string{"broker.strategy.rollingUpdate.maxSurge=34%"}, fits: "database.maxConnections=108", fails: "database.maxConnections=107", advice: []string{
 			"broker      (3 pods + 2 during an update)",
 		}},
-		"memory": {fits: "broker.resources.limits.memory=256Mi", fails: "broker.resources.limits.memory=255Mi", advice: []string{
-			"= 256 MiB", "Set broker.resources.limits.memory to at least 256Mi", "broker.memory.dedupCacheMiB", "broker.memory.requestBodiesMiB",
+		"memory": {fits: "broker.resources.limits.memory=252Mi", fails: "broker.resources.limits.memory=251Mi", advice: []string{
+			"= 252 MiB", "Set broker.resources.limits.memory to at least 252Mi", "broker.memory.dedupCacheMiB", "broker.memory.requestBodiesMiB",
 		}},
 		"memory by caches": {beside: []string{"broker.resources.limits.memory=2Gi"}, fits: "broker.memory.dedupCacheMiB=1804", fails: "broker.memory.dedupCacheMiB=1805", advice: []string{
 			"more than its limit of 2048 MiB",
 		}},
-		"memory in other units": {fits: "broker.resources.limits.memory=268435456", fails: "broker.resources.limits.memory=268435455", advice: []string{
-			"more than its limit of 255 MiB",
+		"memory in other units": {fits: "broker.resources.limits.memory=264241152", fails: "broker.resources.limits.memory=264241151", advice: []string{
+			"more than its limit of 251 MiB",
 		}},
 		"pods to replace": {fits: "broker.strategy.rollingUpdate.maxUnavailable=0", fails: "broker.strategy.rollingUpdate.maxSurge=0", advice: []string{
 			"Set broker.strategy.rollingUpdate.maxSurge or maxUnavailable to 1",

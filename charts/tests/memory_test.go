@@ -15,7 +15,7 @@ import (
 const mebibyte = 1 << 20
 
 // brokerSizes are the memory settings that a broker gets.
-type brokerSizes struct{ dedup, acks, segments, inflight, body, parked int64 }
+type brokerSizes struct{ dedup, acks, segments, ephemeral, inflight, body, parked int64 }
 
 // renderSizes renders a broker with a memory limit, and checks that the formula of docs/memory.md
 // stays within it.
@@ -29,7 +29,8 @@ func renderSizes(t *testing.T, limit string, set ...string) brokerSizes {
 	}
 	s := brokerSizes{
 		dedup: number("QUEEN_DEDUP_CACHE_MB"), acks: number("QUEEN_ACK_REGISTRY_MB"), segments: number("QUEEN_SEGMENT_CACHE_MB"),
-		inflight: number("QUEEN_MAX_INFLIGHT_BYTES") / mebibyte, body: number("QUEEN_MAX_BODY_BYTES") / mebibyte, parked: number("QUEEN_MAX_PARKED_POPS"),
+		ephemeral: number("QUEEN_EPHEMERAL_MAX_BYTES") / mebibyte,
+		inflight:  number("QUEEN_MAX_INFLIGHT_BYTES") / mebibyte, body: number("QUEEN_MAX_BODY_BYTES") / mebibyte, parked: number("QUEEN_MAX_PARKED_POPS"),
 	}
 	resources := pod.Spec.Containers[0].Resources
 	most := resources.Limits.Memory().Value()
@@ -37,7 +38,11 @@ func renderSizes(t *testing.T, limit string, set ...string) brokerSizes {
 	if pod.Env()["QUEEN_TLS_CERT"].Value != "" {
 		perPop = 96 << 10
 	}
-	require.LessOrEqual(t, (s.dedup+s.acks+s.segments+192)*mebibyte+s.inflight*mebibyte*17/8+s.parked*perPop, most)
+	base := int64(192)
+	if pod.Env()["FILE_BUFFER_DIR"].Value != "" {
+		base += 32
+	}
+	require.LessOrEqual(t, (s.dedup+s.acks+s.segments+s.ephemeral+base)*mebibyte+s.inflight*mebibyte*17/8+s.parked*perPop, most)
 	require.LessOrEqual(t, s.body, s.inflight, "the broker would not start")
 	require.Equal(t, min(most, 512*mebibyte), resources.Requests.Memory().Value())
 	return s
@@ -47,11 +52,11 @@ func TestSizesFollowTheMemoryLimitAsDocumented(t *testing.T) {
 	t.Parallel()
 	readme, err := os.ReadFile(helm.ChartDir + "/README.md")
 	require.NoError(t, err)
-	for limit, row := range map[string]string{"256Mi": "256Mi", "512Mi": "512Mi", "1Gi": "1Gi", "1501Mi": "or none", "8Gi": "or none"} {
+	for limit, row := range map[string]string{"256Mi": "256Mi", "512Mi": "512Mi", "1Gi": "1Gi", "1757Mi": "or none", "8Gi": "or none"} {
 		t.Run(limit, func(t *testing.T) {
 			t.Parallel()
 			s := renderSizes(t, limit)
-			want := fmt.Sprintf("%s | %d | %d | %d | %d | %d | %d |", row, s.dedup, s.acks, s.segments, s.inflight, s.body, s.parked)
+			want := fmt.Sprintf("%s | %d | %d | %d | %d | %d | %d | %d |", row, s.dedup, s.acks, s.segments, s.ephemeral, s.inflight, s.body, s.parked)
 			require.Contains(t, regexp.MustCompile(`(?s)## Memory.*?\n## `).FindString(string(readme)), want)
 		})
 	}
@@ -60,7 +65,7 @@ func TestSizesFollowTheMemoryLimitAsDocumented(t *testing.T) {
 func TestSizesThatAreSetTakePrecedence(t *testing.T) {
 	t.Parallel()
 	s := renderSizes(t, "1G", "broker.memory.dedupCacheMiB=400", "broker.memory.segmentCacheMiB=0", "broker.maxBodyMiB=100", "broker.longPoll.maxParked=50")
-	require.Equal(t, brokerSizes{dedup: 400, segments: 0, body: 100, parked: 50, acks: s.acks, inflight: s.inflight}, s)
+	require.Equal(t, brokerSizes{dedup: 400, segments: 0, body: 100, parked: 50, acks: s.acks, ephemeral: s.ephemeral, inflight: s.inflight}, s)
 }
 
 func TestALowerBaseDoesNotEnlargeDerivedSizes(t *testing.T) {
@@ -70,7 +75,29 @@ func TestALowerBaseDoesNotEnlargeDerivedSizes(t *testing.T) {
 
 func TestSizesFitTheLimitWithTLS(t *testing.T) {
 	t.Parallel()
-	for _, limit := range []string{"256Mi", "1501Mi"} {
+	for _, limit := range []string{"256Mi", "1757Mi"} {
 		renderSizes(t, limit, "tls.existingSecret=y")
 	}
+}
+
+func TestSizesLeaveRoomForTheSpool(t *testing.T) {
+	t.Parallel()
+	for _, limit := range []string{"288Mi", "1757Mi"} {
+		require.Positive(t, renderSizes(t, limit, "spool.enabled=true", "spool.volume.size=1Gi").ephemeral)
+	}
+}
+
+func TestEphemeralQueuesGetWhatSetSizesLeave(t *testing.T) {
+	t.Parallel()
+	full := []string{
+		"broker.memory.dedupCacheMiB=512", "broker.memory.ackRegistryMiB=64", "broker.memory.segmentCacheMiB=32",
+		"broker.memory.requestBodiesMiB=256", "broker.longPoll.maxParked=20000",
+	}
+	require.EqualValues(t, 2, renderSizes(t, "1503Mi", full...).ephemeral)
+	require.Zero(t, renderSizes(t, "1502Mi", append(full, "broker.memory.baseMiB=193")...).ephemeral)
+}
+
+func TestTheVariableForEphemeralMemoryIsCounted(t *testing.T) {
+	t.Parallel()
+	require.EqualValues(t, 600, renderSizes(t, "1Gi", "broker.config.QUEEN_EPHEMERAL_MAX_BYTES=629145600").ephemeral)
 }

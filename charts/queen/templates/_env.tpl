@@ -186,12 +186,41 @@ k8s.namespace.name=$(POD_NAMESPACE),k8s.pod.name=$(QUEEN_SERVER_ID),k8s.pod.uid=
   value: {{ mul (int64 $memory.requestBodiesMiB) 1048576 | quote }}
 - name: QUEEN_MAX_BODY_BYTES
   value: {{ mul (int64 .set.maxBodyMiB) 1048576 | quote }}
-{{- if .root.Values.spool.enabled }}
-- name: FILE_BUFFER_DIR
-  value: {{ .root.Values.spool.mountPath }}
+{{- if not (hasKey .set.given "QUEEN_EPHEMERAL_MAX_BYTES") }}
+- name: QUEEN_EPHEMERAL_MAX_BYTES
+  value: {{ max 1 (mul (int64 $memory.ephemeralMiB) 1048576) | quote }}
 {{- end }}
+{{- include "queen.env.spool" . }}
 {{- include "queen.env.auth" .root }}
 {{- include "queen.env.tls" .root }}
+{{- end -}}
+
+{{/* A fifth of the volume is left for the file system, so that the spool reaches its own limit first. */}}
+{{- define "queen.env.spool" -}}
+{{- $spool := .root.Values.spool -}}
+{{- if and $spool.enabled $spool.volume.size }}
+- name: FILE_BUFFER_DIR
+  value: {{ $spool.mountPath }}
+{{- if not (hasKey .set.given "FILE_BUFFER_MAX_BYTES") }}
+{{- $volume := include "queen.bytes" (dict "quantity" $spool.volume.size "what" "spool.volume.size") | int64 }}
+- name: FILE_BUFFER_MAX_BYTES
+  value: {{ div (mul $volume 4) 5 | quote }}
+{{- end }}
+{{- end }}
+{{- end -}}
+
+{{/*
+The broker's variables that the chart derives unless config or extraEnv sets them, with the values
+set there, as JSON. The value is empty if it comes from valueFrom.
+*/}}
+{{- define "queen.variables.given" -}}
+{{- $all := deepCopy (.set.config | default dict) -}}
+{{- range .set.extraEnv }}{{ $_ := set $all .name (.value | default "") }}{{ end -}}
+{{- $given := dict -}}
+{{- range $name, $value := pick $all "QUEEN_EPHEMERAL_MAX_BYTES" "FILE_BUFFER_MAX_BYTES" -}}
+{{- $_ := set $given $name (include "queen.text" $value) -}}
+{{- end -}}
+{{- toJson $given -}}
 {{- end -}}
 
 {{/* Sweepers need the keys too, because they store the messages of timers. */}}

@@ -29,12 +29,7 @@
 {{- if not .Values.sweeper.enabled -}}
 {{- $list = append $list "There is no sweeper (sweeper.enabled): timers wait, and expired keys stay." -}}
 {{- end -}}
-{{- if .Values.spool.enabled -}}
-{{- $list = append $list "spool.enabled needs a broker that supports it. Version 0.1.0 does not use the volume." -}}
-{{- if .Values.broker.autoscaling.enabled -}}
-{{- $list = append $list "Brokers with a spool are autoscaled (broker.autoscaling.enabled). Messages on the volume of\na removed broker are delivered only when that broker returns." -}}
-{{- end -}}
-{{- end -}}
+{{- $list = concat $list (include "queen.warnings.broker" . | fromJsonArray) -}}
 {{- range $name := include "queen.services" . | fromJsonArray -}}
 {{- $ctx := dict "root" $ "name" $name "set" (include "queen.settings" (dict "root" $ "name" $name) | fromJson) -}}
 {{- $pods := include "queen.minReplicas" $ctx | int -}}
@@ -63,6 +58,31 @@
 {{- $list = append $list "The Ingress has no TLS (ingress.tls)." -}}
 {{- end -}}
 {{- toJson (concat $list (include "queen.warnings.security" . | fromJsonArray)) -}}
+{{- end -}}
+
+{{/* The warnings about the spool and ephemeral queues, as a JSON list. */}}
+{{- define "queen.warnings.broker" -}}
+{{- $list := list -}}
+{{- $broker := dict "root" . "name" "broker" "set" (include "queen.settings" (dict "root" . "name" "broker") | fromJson) -}}
+{{- if .Values.spool.enabled -}}
+{{- if eq .Values.spool.volume.whenScaled "Delete" -}}
+{{- $list = append $list "spool.volume.whenScaled is Delete. Scaling down during a database outage or push\nmaintenance deletes the buffered messages of the removed brokers." -}}
+{{- else if .Values.broker.autoscaling.enabled -}}
+{{- $list = append $list "Brokers with a spool are autoscaled (broker.autoscaling.enabled). What a removed broker\ncould not drain stays on its volume until that broker returns." -}}
+{{- end -}}
+{{- end -}}
+{{- $total := int64 (include "queen.memory" $broker | fromJson).total -}}
+{{- with include "queen.memoryLimit" $broker -}}
+{{- if gt (mul $total 1048576) (int64 .) -}}
+{{- $list = append $list (printf "The brokers' memory limit leaves no room for the spool. Set\nbroker.resources.limits.memory to at least %dMi." $total) -}}
+{{- end -}}
+{{- end -}}
+{{- if not $broker.set.memory.ephemeralMiB -}}
+{{- $list = append $list "Ephemeral queues have no memory (broker.memory.ephemeralMiB), so they reject all messages." -}}
+{{- else if and (not .Values.hints.enabled) (gt (include "queen.maxReplicas" $broker | int) 1) -}}
+{{- $list = append $list "Without hints (hints.enabled), each broker has its own ephemeral queues." -}}
+{{- end -}}
+{{- toJson $list -}}
 {{- end -}}
 
 {{/* The warnings about authentication and TLS, as a JSON list. */}}

@@ -37,6 +37,7 @@ tests:
       - equal: {path: "spec.volumeClaimTemplates[0].spec.accessModes", value: [ReadWriteOnce]}
       - contains: {path: "spec.template.spec.containers[0].volumeMounts", content: {name: spool, mountPath: /var/lib/queen/buffers}}
       - contains: {path: "spec.template.spec.containers[0].env", content: {name: FILE_BUFFER_DIR, value: /var/lib/queen/buffers}}
+      - contains: {path: "spec.template.spec.containers[0].env", content: {name: FILE_BUFFER_MAX_BYTES, value: "4294967296"}}
       - equal: {path: spec.template.spec.securityContext.fsGroup, value: 65532}
   - it: retains volumes by default
     template: broker/workload.yaml

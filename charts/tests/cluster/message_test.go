@@ -39,3 +39,14 @@ func (r *release) requirePop(t *testing.T, queue, text string) {
 	require.Len(t, popped.Messages, 1, out)
 	require.Equal(t, text, popped.Messages[0].Data.Text, out)
 }
+
+// requireSharedEphemeralQueues pushes through one broker and pops through another. Whichever owns
+// the queue, one of the two requests is forwarded.
+func (r *release) requireSharedEphemeralQueues(t *testing.T) {
+	t.Helper()
+	r.requireOneMesh(t)
+	pods := r.names(t, broker)
+	body := `{"queue":"presence","messages":[{"payload":"online"}]}`
+	r.feed(t, body, "create", "--raw", r.api("pods/"+pods[0], "/ephemeral/push"), "--filename", "-")
+	require.Contains(t, r.kube(t, "get", "--raw", r.api("pods/"+pods[1], "/ephemeral/pop?queue=presence&autoAck=true")), `"online"`)
+}

@@ -29,6 +29,7 @@ func testTrial(t *testing.T, c *cluster) {
 	r.push(t, "orders", "first")
 	r.requirePop(t, "orders", "first")
 	r.test(t)
+	r.requireSharedEphemeralQueues(t)
 
 	r.push(t, "orders", "stored before the upgrade")
 	password := r.trialPassword(t)
