@@ -20,7 +20,8 @@ import (
 )
 
 const (
-	// smallPodMemory is the result of the chart's memory formula for the settings of startSmallPod.
+	// smallPodMemory is the result of the chart's memory formula for the settings of startSmallPod,
+	// with empty ephemeral queues.
 	smallPodMemory = 432 << 20
 
 	responseMemory = `queen_pop_memory_bytes{budget="responses"}`

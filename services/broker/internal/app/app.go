@@ -125,7 +125,7 @@ func (a *App) ready() error {
 // and stop in reverse.
 func (a *App) Run(ctx context.Context) error {
 	began := time.Now()
-	defer LimitHeap(a.cfg.MemoryBytes() - unmanagedBytes)()
+	defer LimitHeap(a.heapTarget)()
 	a.log.InfoContext(ctx, "broker is starting", slog.String(logging.KeyVersion, buildinfo.Version()),
 		slog.String(logging.KeyCommit, buildinfo.Commit()), slog.String(logging.KeyGo, runtime.Version()), slog.Int(logging.KeyPID, os.Getpid()))
 	g := lifecycle.NewGroup(lifecycle.Config{
@@ -189,6 +189,13 @@ func (a *App) Run(ctx context.Context) error {
 		a.log.InfoContext(ctx, "broker has stopped")
 	}
 	return err
+}
+
+// heapTarget counts ephemeral queues only as far as they are filled. Otherwise a broker that has none
+// would let garbage take their share.
+func (a *App) heapTarget() int64 {
+	ephemeral := a.engine.ephemeral.Status()
+	return a.cfg.MemoryBytes(ephemeral.CellBytes+ephemeral.RetainedBytes) - unmanagedBytes
 }
 
 // leave makes the broker unready and asks clients to reconnect elsewhere.

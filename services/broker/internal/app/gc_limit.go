@@ -10,7 +10,7 @@ import (
 
 // limit adjusts the runtime's memory limit until it is stopped.
 type limit struct {
-	target int64
+	target func() int64
 	most   int64 // GOMEMLIMIT
 
 	mu      sync.Mutex // protects what follows
@@ -19,10 +19,10 @@ type limit struct {
 }
 
 // LimitHeap makes the runtime collect garbage as needed to stay within target bytes, until stop is
-// called. When the live heap gets close to target, the limit rises to a quarter above it, so that
-// the collector does not run constantly. A lower GOMEMLIMIT takes precedence, and GOMEMLIMIT=off
-// removes the limit.
-func LimitHeap(target int64) (stop func()) {
+// called. It reads target again after every collection. When the live heap gets close to target, the
+// limit rises to a quarter above it, so that the collector does not run constantly. A lower
+// GOMEMLIMIT takes precedence, and GOMEMLIMIT=off removes the limit.
+func LimitHeap(target func() int64) (stop func()) {
 	if os.Getenv("GOMEMLIMIT") == "off" {
 		return func() {}
 	}
@@ -43,7 +43,7 @@ func (l *limit) adjust() {
 	if l.stopped {
 		return
 	}
-	if want := min(max(l.target, needed()*5/4), l.most); want != l.set {
+	if want := min(max(l.target(), needed()*5/4), l.most); want != l.set {
 		l.set = want
 		debug.SetMemoryLimit(want)
 	}

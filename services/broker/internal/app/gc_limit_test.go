@@ -3,6 +3,7 @@ package app
 import (
 	"runtime"
 	"runtime/debug"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -13,7 +14,8 @@ func TestLimitGivesWayToLiveMemoryButNotBeyondGOMEMLIMIT(t *testing.T) {
 	t.Setenv("GOMEMLIMIT", "")
 	const target, most = 64 * mib, 100 * mib
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(most))
-	stop := LimitHeap(target)
+	var extra atomic.Int64
+	stop := LimitHeap(func() int64 { return target + extra.Load() })
 	becomes := func(limit int64) {
 		t.Helper()
 		require.Eventually(t, func() bool {
@@ -26,6 +28,8 @@ func TestLimitGivesWayToLiveMemoryButNotBeyondGOMEMLIMIT(t *testing.T) {
 	becomes(most)
 	runtime.KeepAlive(held)
 	becomes(target)
+	extra.Store(mib)
+	becomes(target + mib)
 	stop()
 	becomes(most)
 }

@@ -7,19 +7,26 @@ const (
 	// parkedTLSPopBytes is larger, because a connection with TLS stays with net/http while it waits.
 	parkedTLSPopBytes = 96 << 10
 	baseBytes         = 192 * mebibyte
+	// spoolBytes is for the spool's index of partitions and for one round of its drain.
+	spoolBytes = 32 * mebibyte
 	// leastPopBytes is room for four of the largest pop responses.
 	leastPopBytes = 64 * mebibyte
 )
 
-// MemoryBytes is the resident memory that a broker with these settings stays within.
-func (c *Config) MemoryBytes() int64 {
+// MemoryBytes is the resident memory that a broker with these settings stays within, while its
+// ephemeral queues take the given bytes. The formula counts them as full.
+func (c *Config) MemoryBytes(ephemeral int64) int64 {
 	caches := (int64(c.Dedup.CacheMB) + int64(c.Acks.RegistryMB) + int64(c.Flow.SegmentCacheMB)) * mebibyte
 	inflight := c.Server.MaxInflightBytes
 	perPop := int64(parkedPopBytes)
 	if c.TLS.On() {
 		perPop = parkedTLSPopBytes
 	}
-	return caches + 2*inflight + inflight/8 + int64(c.Flow.MaxParked)*perPop + baseBytes
+	total := caches + ephemeral + 2*inflight + inflight/8 + int64(c.Flow.MaxParked)*perPop + baseBytes
+	if c.Spool.On() {
+		total += spoolBytes
+	}
+	return total
 }
 
 // SegmentBytes is the budget for large segments that pops read. It is part of the base.

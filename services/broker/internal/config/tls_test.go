@@ -28,7 +28,7 @@ func TestTLSVariablesAreSetTogetherAndArePaths(t *testing.T) {
 func TestTLSRaisesTheMemoryOfParkedPops(t *testing.T) {
 	t.Parallel()
 	c := config.Config{Flow: config.Flow{MaxParked: 1000}}
-	plain := c.MemoryBytes()
+	plain := c.MemoryBytes(0)
 	c.TLS.Cert = "c"
-	require.EqualValues(t, 1000*(96-8)<<10, c.MemoryBytes()-plain)
+	require.EqualValues(t, 1000*(96-8)<<10, c.MemoryBytes(0)-plain)
 }
