@@ -65,6 +65,7 @@ func TestDefaultsAreTheDocumentedOnes(t *testing.T) {
 			QuotaRefresh: 30 * time.Second, ReleasePercent: 90, HotPercent: 80, ShedAfter: 5,
 		},
 		Timers: config.Timers{MaxPayloadBytes: 1 << 20, MaxHorizonS: 7776000, MaxOps: 256},
+		Spool:  config.Spool{MaxBytes: 1 << 30, Flush: 100 * time.Millisecond, MaxBatch: 256, EventsPerFile: 10000},
 		Ephemeral: config.Ephemeral{
 			MaxBytes: 256 << 20, QueueMaxBytes: 16 << 20, QueueMaxLength: 10000, LeaseS: 30, RetryLimit: 5, ImplicitIdleS: 300, Rate: 5000, Burst: 10000,
 		},
