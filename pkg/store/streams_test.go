@@ -127,3 +127,37 @@ func TestStreamCyclesKeepTheLockOrder(t *testing.T) {
 	}
 	require.NoError(t, all.Wait())
 }
+
+// Statistics from a time with one row per partition make the index on the partition look as good as the
+// primary key. A lookup through it would read all state of the partition for each key.
+func TestStreamKeyLookupsDoNotScanThePartition(t *testing.T) {
+	t.Parallel()
+	b, tenant := setup(t), store.DefaultTenant()
+	q, err := b.store.RegisterStreamQuery(t.Context(), tenant, streamQuery("x", "1"))
+	require.NoError(t, err)
+	partition := uuid.New()
+	const lookups = `SELECT queen.streams_apply_state_v1($1, $2, '[{"type": "delete", "key": "missing", "expected_version": 0}]'),
+		queen.streams_state_get_one_v1(jsonb_build_object('query_id', $1::uuid, 'partition_id', $2::uuid, 'keys', '["5"]'::jsonb), $3)`
+	const entriesRead = `SELECT sum(pg_stat_get_xact_tuples_returned(indexrelid))::bigint FROM pg_index WHERE indrelid = 'queen_streams.state'::regclass`
+
+	for _, analyzed := range []bool{false, true} {
+		b.exec(`TRUNCATE queen_streams.state`)
+		b.exec(`INSERT INTO queen_streams.state (query_id, partition_id, key, value)
+			SELECT $1, gen_random_uuid(), repeat('k', 300), '1' FROM generate_series(1, 2000)`, q.QueryID)
+		if analyzed {
+			b.exec(`ANALYZE queen_streams.state`)
+		}
+		b.exec(`INSERT INTO queen_streams.state (query_id, partition_id, key, value) SELECT $1, $2, i, '1' FROM generate_series(1, 500) AS i`,
+			q.QueryID, partition)
+		require.NoError(t, b.db.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
+			return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
+				var before, after int
+				require.NoError(t, tx.QueryRow(ctx, entriesRead).Scan(&before))
+				require.NoError(t, failure(tx.Exec(ctx, lookups, q.QueryID, partition, tenant)))
+				require.NoError(t, tx.QueryRow(ctx, entriesRead).Scan(&after))
+				require.Less(t, after-before, 20, "analyzed: %t", analyzed)
+				return nil
+			})
+		}))
+	}
+}

@@ -29,6 +29,20 @@ RETURNS INTEGER
 LANGUAGE sql STABLE
 AS $$ SELECT COALESCE(p_stored, octet_length(p_key) + COALESCE(octet_length(p_value::TEXT), 0)) $$;
 
+-- Returns one state row, if it exists. Callers turn enable_sort off, so that the range and the order
+-- select the primary key. With an equality, the planner may prefer the index on the partition, and
+-- read all of the partition's rows for each key. The body is a single SELECT, so that it is inlined.
+CREATE OR REPLACE FUNCTION queen.streams_state_row_v1(p_query UUID, p_pid UUID, p_key TEXT)
+RETURNS TABLE (r_ctid TID, key TEXT, value JSONB, updated_at TIMESTAMPTZ, version BIGINT, bytes INTEGER)
+LANGUAGE sql STABLE
+AS $$
+    SELECT x.ctid, x.key, x.value, x.updated_at, x.version, x.bytes
+    FROM queen_streams.state AS x
+    WHERE x.query_id = p_query AND x.partition_id = p_pid AND x.key BETWEEN p_key AND p_key
+    ORDER BY x.key
+    LIMIT 1
+$$;
+
 -- Returns the key of a query's advisory lock.
 CREATE OR REPLACE FUNCTION queen.streams_query_key_v1(p_query UUID)
 RETURNS BIGINT
@@ -53,6 +67,7 @@ RETURNS VOID
 LANGUAGE plpgsql
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
+SET enable_sort = off
 SET jit = off
 AS $$
 DECLARE
@@ -70,9 +85,7 @@ BEGIN
     IF p_ops @? '$[*].expected_version' THEN
         SELECT o.op ->> 'key' AS key, o.op ->> 'expected_version' AS expected, COALESCE(s.version, 0) AS actual INTO r
         FROM jsonb_array_elements(p_ops) AS o (op)
-        LEFT JOIN LATERAL (
-            SELECT x.version FROM queen_streams.state AS x
-            WHERE x.query_id = p_query AND x.partition_id = p_pid AND x.key = o.op ->> 'key' OFFSET 0) AS s ON TRUE
+        LEFT JOIN LATERAL queen.streams_state_row_v1(p_query, p_pid, o.op ->> 'key') AS s ON TRUE
         WHERE (o.op ->> 'expected_version')::BIGINT <> COALESCE(s.version, 0)
         LIMIT 1;
         IF FOUND THEN
@@ -84,17 +97,14 @@ BEGIN
     WITH ops AS MATERIALIZED (
         SELECT l.key, l.value, queen.streams_row_bytes_v1(NULL, l.key, l.value) AS bytes
         FROM (
-            SELECT DISTINCT ON (o.op ->> 'key' COLLATE "C") o.op ->> 'key' AS key,
+            SELECT DISTINCT ON ((o.op ->> 'key') COLLATE "C") o.op ->> 'key' AS key,
                    CASE WHEN o.op ->> 'type' = 'upsert' THEN COALESCE(o.op -> 'value', '{}') END AS value
             FROM jsonb_array_elements(p_ops) WITH ORDINALITY AS o (op, ord)
-            ORDER BY o.op ->> 'key' COLLATE "C", o.ord DESC) AS l
+            ORDER BY (o.op ->> 'key') COLLATE "C", o.ord DESC) AS l
     ), deleted AS (
         DELETE FROM queen_streams.state AS s
         WHERE s.ctid = ANY (ARRAY(
-            SELECT f.ctid FROM ops AS o
-            CROSS JOIN LATERAL (
-                SELECT x.ctid FROM queen_streams.state AS x
-                WHERE x.query_id = p_query AND x.partition_id = p_pid AND x.key = o.key OFFSET 0) AS f
+            SELECT f.r_ctid FROM ops AS o CROSS JOIN LATERAL queen.streams_state_row_v1(p_query, p_pid, o.key) AS f
             WHERE o.value IS NULL))
     ), written AS (
         INSERT INTO queen_streams.state AS s (query_id, partition_id, key, value, version, bytes)

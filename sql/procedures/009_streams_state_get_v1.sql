@@ -6,16 +6,16 @@
 -- Returns the state rows that pass all filters. A NULL filter passes every row, and p_keys has no
 -- repetitions. The body is a single SELECT, so that the planner inlines it.
 CREATE OR REPLACE FUNCTION queen.streams_state_rows_v1(p_query UUID, p_pid UUID, p_keys TEXT[], p_prefix TEXT, p_ripe NUMERIC)
-RETURNS SETOF queen_streams.state
+RETURNS TABLE (key TEXT, value JSONB, updated_at TIMESTAMPTZ, version BIGINT, bytes INTEGER)
 LANGUAGE sql STABLE
 AS $$
     SELECT s.*
     FROM (
-        SELECT x.* FROM queen_streams.state AS x WHERE p_keys IS NULL AND x.query_id = p_query AND x.partition_id = p_pid
+        SELECT x.key, x.value, x.updated_at, x.version, x.bytes
+        FROM queen_streams.state AS x WHERE p_keys IS NULL AND x.query_id = p_query AND x.partition_id = p_pid
         UNION ALL
-        SELECT f.* FROM unnest(p_keys) AS k (key)
-        CROSS JOIN LATERAL (
-            SELECT x.* FROM queen_streams.state AS x WHERE x.query_id = p_query AND x.partition_id = p_pid AND x.key = k.key OFFSET 0) AS f
+        SELECT f.key, f.value, f.updated_at, f.version, f.bytes
+        FROM unnest(p_keys) AS k (key) CROSS JOIN LATERAL queen.streams_state_row_v1(p_query, p_pid, k.key) AS f
     ) AS s
     WHERE (p_prefix IS NULL OR starts_with(s.key, p_prefix))
       AND CASE WHEN p_ripe IS NULL THEN TRUE
@@ -32,6 +32,7 @@ RETURNS JSONB
 LANGUAGE plpgsql STABLE
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
+SET enable_sort = off
 SET jit = off
 AS $$
 DECLARE

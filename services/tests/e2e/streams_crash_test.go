@@ -166,3 +166,35 @@ func TestStreamWindowedCountIsExactWhileRunnersAndBrokersAreKilled(t *testing.T)
 	}
 	require.Zero(t, harness.Value[int](t, first.DB, `SELECT count(*) FROM queen_streams.state`))
 }
+
+func TestStreamsDuringMaintenanceAndAnOutage(t *testing.T) {
+	t.Parallel()
+	longtest.Skip(t) // each request retries for 10 s
+	inst := harness.StartSetup(t, harness.Setup{Brokers: 1, Proxy: true})
+	s := newStream(t, inst.Broker, 4)
+	require.Equal(t, http.StatusOK, s.b.Post(t, "/api/v1/system/maintenance", `{"enabled":true}`).Status)
+	p := s.b.Pop(t, s.source, "consumerGroup="+streamGroup+"&batch=4&leaseSeconds=5")
+	s.commit(t, members{"push_items": s.emit(0), "ack": ackOf(p.Messages, 1), "release_lease": false})
+	require.Equal(t, numbers(1, 4), s.pop(t, "10").Payloads(), "a waiting pop gets the rest when the lease expires")
+
+	inst.Proxy.Cut()
+	var calls sync.WaitGroup
+	for _, c := range []struct{ method, path, body string }{
+		{http.MethodPost, queriesPath, `{"name":"n","source_queue":"q","config_hash":"1"}`},
+		{http.MethodGet, queriesPath, ""},
+		{http.MethodDelete, queriesPath + "/n", ""},
+		{http.MethodPost, stateGetPath, s.body(t, nil)},
+		{http.MethodPost, cyclePath, s.body(t, members{"push_items": s.emit(-1)})},
+	} {
+		calls.Go(func() {
+			res, err := s.b.Call(t.Context(), c.method, c.path, []byte(c.body))
+			if err != nil || res.Status != http.StatusServiceUnavailable || res.Header.Get("Retry-After") == "" {
+				t.Errorf("%s %s: want 503 with Retry-After, got %s, %v", c.method, c.path, res, err)
+			}
+		})
+	}
+	calls.Wait()
+	inst.Proxy.Heal()
+	s.commit(t, members{"push_items": s.emit(1)})
+	require.Equal(t, numbers(0, 2), s.emitted(t))
+}

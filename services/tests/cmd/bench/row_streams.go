@@ -84,9 +84,9 @@ func (l *streamLoad) report(b *block) {
 	b.push, b.failures, b.err = l.done.latency, l.done.failures.Load(), l.done.err
 }
 
-// items returns the push items of one step, without the brackets around them.
+// items returns the push items of one step, without the brackets around them. scanPop expects "t".
 func (l *streamLoad) items(worker int) string {
-	item := fmt.Sprintf(`{"queue":%q,"partition":"%d","payload":{"text":%q}},`, l.queue, worker, strings.Repeat("x", 100))
+	item := fmt.Sprintf(`{"queue":%q,"partition":"%d","payload":{"t":%d,"text":%q}},`, l.queue, worker, time.Now().UnixMicro(), strings.Repeat("x", 100))
 	return strings.TrimSuffix(strings.Repeat(item, l.batch), ",")
 }
 
