@@ -37,11 +37,21 @@ func (s *Store) UndeclareEphemeral(ctx context.Context, tenant uuid.UUID, queue 
 	return deleted, err
 }
 
-// EphemeralDeclarations returns up to limit declarations of all tenants that follow after, which is
-// zero for the first page (eph_config_page_v1).
-func (s *Store) EphemeralDeclarations(ctx context.Context, after EphemeralDeclaration, limit int) (page []EphemeralDeclaration, err error) {
-	err = s.document(ctx, "read ephemeral queues", &page, `SELECT queen.eph_config_page_v1($1, $2, $3)`, after.Tenant, after.Queue, limit)
-	return page, err
+// EphemeralPosition is a place in the declarations of all tenants. The zero value is their start.
+type EphemeralPosition struct {
+	tenant uuid.UUID
+	queue  string
+}
+
+// EphemeralDeclarations returns up to limit declarations of all tenants, and the position at which
+// the next page starts (eph_config_page_v1).
+func (s *Store) EphemeralDeclarations(ctx context.Context, after EphemeralPosition, limit int) (page []EphemeralDeclaration, next EphemeralPosition, err error) {
+	err = s.document(ctx, "read ephemeral queues", &page, `SELECT queen.eph_config_page_v1($1, $2, $3)`, after.tenant, after.queue, limit)
+	if len(page) == 0 {
+		return nil, after, err
+	}
+	last := page[len(page)-1]
+	return page, EphemeralPosition{last.Tenant, last.Queue}, err
 }
 
 // EphemeralQuota is a tenant's grant for ephemeral queues. A nil limit means unlimited.

@@ -179,15 +179,15 @@ func (s *Service) declare(key rings.Key, stored json.RawMessage) error {
 // reload applies all stored declarations, and deletes the declared queues that have none.
 func (s *Service) reload(ctx context.Context) error {
 	finish := s.rings.BeginReload()
-	var after store.EphemeralDeclaration
+	var after store.EphemeralPosition
 	var skipped error
 	for more := true; more; {
 		if err := s.exclusively(ctx, func(ctx context.Context) error {
-			page, err := s.Store.EphemeralDeclarations(ctx, after, reloadPage)
-			for _, after = range page {
-				skipped = cmp.Or(s.declare(rings.Key{Tenant: after.Tenant, Queue: after.Queue}, after.Options), skipped)
+			page, next, err := s.Store.EphemeralDeclarations(ctx, after, reloadPage)
+			for _, d := range page {
+				skipped = cmp.Or(s.declare(rings.Key{Tenant: d.Tenant, Queue: d.Queue}, d.Options), skipped)
 			}
-			more = len(page) == reloadPage
+			after, more = next, len(page) == reloadPage
 			return err
 		}); err != nil {
 			return err

@@ -44,7 +44,7 @@ type Store interface {
 	DeclareEphemeral(ctx context.Context, tenant uuid.UUID, queue string, options json.RawMessage) (store.RawJSON, error)
 	EphemeralOptions(ctx context.Context, tenant uuid.UUID, queue string) (json.RawMessage, error)
 	UndeclareEphemeral(ctx context.Context, tenant uuid.UUID, queue string) (bool, error)
-	EphemeralDeclarations(ctx context.Context, after store.EphemeralDeclaration, limit int) ([]store.EphemeralDeclaration, error)
+	EphemeralDeclarations(ctx context.Context, after store.EphemeralPosition, limit int) ([]store.EphemeralDeclaration, store.EphemeralPosition, error)
 	EphemeralQuotas(ctx context.Context, tenants int) ([]store.EphemeralQuota, error)
 }
 
