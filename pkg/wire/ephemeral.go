@@ -30,8 +30,9 @@ var (
 	ephemeralPopNames     = NewNames(KindQueue, KindPartition, ephemeralGroup, "batch", "wait", "timeout", "autoAck").Mistake(KindGroup, ephemeralGroup)
 	ephemeralAcksNames    = NewNames(KindQueue, ephemeralGroup, "acks").Mistake(KindGroup, ephemeralGroup)
 	// A consumer may send a popped message back unchanged.
-	ephemeralAckNames       = NewNames("id", "status", "error").Mistake("success", "status").Ignoring(KindPartition, "attempts", "payload")
-	ephemeralConfigureNames = NewNames(KindQueue, "options")
+	ephemeralAckNames = NewNames("id", "status", "error").Mistake("success", "status").Ignoring(KindPartition, "attempts", "payload")
+	// An option outside "options" must not be ignored, because the call replaces all options.
+	ephemeralConfigureNames = NewNames(KindQueue, "options").Inside("options", ephemeralOptionNames)
 	ephemeralOptionNames    = NewNames("maxBytes", "maxLength", "policy", "ttlSeconds", "leaseSeconds", "retryLimit", "windowBuffer").Strict()
 	ephemeralWindowNames    = NewNames("ms", "count").Strict()
 	ephemeralResetNames     = NewNames(KindQueue).Strict()

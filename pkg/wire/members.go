@@ -51,6 +51,14 @@ func (n *Names) Unsupported(sent, advice string) *Names {
 	return n.with(mistake{fold(sent), noIndex, advice})
 }
 
+// Inside rejects the names of a nested object when they are sent beside it.
+func (n *Names) Inside(member string, nested *Names) *Names {
+	for _, name := range nested.known {
+		n = n.Unsupported(name, `"`+name+`" inside "`+member+`"`)
+	}
+	return n
+}
+
 func (n *Names) with(m mistake) *Names {
 	c := *n
 	c.mistakes = slices.Concat(n.mistakes, []mistake{m})

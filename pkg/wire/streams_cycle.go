@@ -40,9 +40,10 @@ type CycleAck struct {
 
 var (
 	cycleNames = NewNames("query_id", "partition_id", "consumer_group", "state_ops", "push_items", "ack", "release_lease").
-			Mistake("group", "consumer_group").Mistake("acks", "ack").
+			Mistake("group", "consumer_group").Mistake("acks", "ack").Mistake("items", "push_items").
 			Unsupported("expected_version", `"expected_version" in an element of "state_ops"`)
-	stateOpNames  = NewNames("type", "key", "value", "expected_version").Mistake("version", "expected_version").Mistake("op", "type")
+	stateOpNames = NewNames("type", "key", "value", "expected_version").Mistake("version", "expected_version").
+			Mistake("op", "type").Mistake("val", "value")
 	sinkNames     = itemNames("data", "traceId", "messageId")
 	cycleAckNames = ackItemNames("count")
 )
@@ -53,6 +54,7 @@ type cycleReader struct {
 	element    Fields
 	lastPush   PushItem
 	stateBytes int
+	counted    bool // the ack has a count
 }
 
 // ReadCycle reads the body of POST /streams/v1/cycle. It stops with ErrStateTooLarge at the state
@@ -63,6 +65,9 @@ func ReadCycle(body []byte) (CycleRequest, Warnings, error) {
 	c.req.QueryID, c.req.PartitionID = f.requiredUUID("query_id"), f.requiredUUID("partition_id")
 	c.req.Group = groupOrDefault(f.Name("consumer_group", KindGroup))
 	c.req.ReleaseLease = f.Bool("release_lease", true)
+	if a := c.req.Ack; a != nil && a.OK && !c.req.ReleaseLease && !c.counted {
+		f.Warn(`an ack without "count" acknowledges nothing when "release_lease" is false`)
+	}
 	return c.req, f.Warnings(), f.err
 }
 
@@ -89,7 +94,9 @@ func (c *cycleReader) stateOp() error {
 		}
 	}
 	if op.Type == "upsert" {
-		op.Value = f.Raw("value")
+		if op.Value = f.Raw("value"); op.Value == nil {
+			f.Warn(`an upsert without "value" stores {}`)
+		}
 	}
 	if f.Given("expected_version") {
 		op.ExpectedVersion = new(int64(f.Int("expected_version", 0, 0, math.MaxInt)))
@@ -146,6 +153,7 @@ func (c *cycleReader) ack(p *parser) error {
 	if item.Status == AckDLQ {
 		f.Warn(`a cycle stores no dead letter, so status "dlq" counts as "failed"`)
 	}
+	c.counted = f.Given("count")
 	c.req.Ack = &CycleAck{
 		LeaseID: item.LeaseID, TransactionID: item.TransactionID, OK: item.Status == AckCompleted,
 		Count: f.Clamped("count", 0, 0, math.MaxInt32),

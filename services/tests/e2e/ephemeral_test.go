@@ -165,6 +165,7 @@ var ephemeralBehaviour = map[string]func(t *testing.T, q ephemeralQueue){
 		require.JSONEq(t, `{"maxLength":10001,"leaseSeconds":86400,"policy":"dropOldest"}`, mustJSON(t, res.Object(t)["options"]))
 		require.Equal(t, "maxLength is lowered to its ceiling of 10000", res.Header.Get("Queen-Warning"))
 		require.Contains(t, string(q.listed()["options"]), `"maxLength":10000,"policy":"dropOldest"`)
+		require.Contains(t, q.configure(`{"retryLimit":0}`).Header.Get("Queen-Warning"), "retryLimit is raised to 1")
 		q.configure(`{"ttlSeconds":9}`)
 		require.JSONEq(t, `{"maxBytes":16777216,"maxLength":10000,"policy":"reject","ttlSeconds":9,"leaseSeconds":30,"retryLimit":5,
 			"windowBuffer":{"ms":0,"count":0}}`, string(q.listed()["options"]))
@@ -194,6 +195,7 @@ var ephemeralBehaviour = map[string]func(t *testing.T, q ephemeralQueue){
 			"did you mean":                 q.c.Get(t, q.popPath("&consumerGroup=g")),
 			"timeout must be":              q.c.Get(t, q.popPath("&timeout=-1")),
 			"the known ones are maxBytes":  q.post("configure", `"options":{"colour":1}`),
+			`inside \"options\"`:           q.post("configure", `"maxLength":5`),
 			"options.maxLength":            q.post("configure", `"options":{"maxLength":1.5}`),
 			"options.windowBuffer.ms":      q.post("configure", `"options":{"windowBuffer":{"ms":-1}}`),
 			"one of reject, dropOldest":    q.post("configure", `"options":{"policy":"wait"}`),

@@ -144,6 +144,8 @@ func TestStreamRequestsRejectBadInput(t *testing.T) {
 		{cyclePath, op(`"key":"k","value":["\ud800"]`), "state may hold any JSON except"},
 		{cyclePath, op(`"key":"k","value":1e200000`), "state may hold any JSON except"},
 		{cyclePath, op(`"key":"k","version":1`), "expected_version"},
+		{cyclePath, op(`"key":"k","val":1`), "did you mean"},
+		{cyclePath, ids + `"items":[]}`, "push_items"},
 	} {
 		res := s.b.Post(t, c.path, c.body)
 		require.Equal(t, http.StatusBadRequest, res.Status, res)
@@ -210,4 +212,16 @@ func TestStreamsWithTenancyEncryptionAndTwoBrokers(t *testing.T) {
 	require.Equal(t, []string{"1"}, p.Payloads())
 	require.Equal(t, 1, harness.Value[int](t, db, `SELECT count(*) FROM queen.log_segments WHERE key_id IS NOT NULL`))
 	require.Contains(t, string(b.WithToken(harness.DefaultTenant).Get(t, "/metrics/prometheus").Body), `queen_streams_cycles_total{outcome="committed"} 2`)
+}
+
+func TestStreamCyclesWarnAboutOmissions(t *testing.T) {
+	t.Parallel()
+	s := newStream(t, harness.Shared(t), 1)
+	res := s.b.Post(t, cyclePath, s.body(t, members{
+		"consumer_group": streamGroup, "state_ops": []members{{"type": "upsert", "key": "k"}},
+		"ack": members{"leaseId": s.pop(t, "1").LeaseID}, "release_lease": false,
+	}))
+	require.Equal(t, true, res.Object(t)["success"], res)
+	require.Contains(t, res.Header.Get("Queen-Warning"), `without "value" stores {}`)
+	require.Contains(t, res.Header.Get("Queen-Warning"), `without "count" acknowledges nothing`)
 }

@@ -45,8 +45,8 @@ func (c Config) inForce(sent wire.EphemeralOptions) rings.Options {
 	}
 }
 
-// lowered returns a warning for each option that exceeds its ceiling.
-func (c Config) lowered(sent wire.EphemeralOptions) (w wire.Warnings) {
+// clamped returns a warning for each option that is not applied as it was sent.
+func (c Config) clamped(sent wire.EphemeralOptions) (w wire.Warnings) {
 	o, window := c.inForce(sent), cmp.Or(sent.WindowBuffer, new(wire.EphemeralWindow))
 	check := func(name string, sent *int, inForce int) {
 		if sent != nil && *sent > inForce {
@@ -58,6 +58,9 @@ func (c Config) lowered(sent wire.EphemeralOptions) (w wire.Warnings) {
 	check("ttlSeconds", sent.TTLSeconds, o.TTLSeconds)
 	check("leaseSeconds", sent.LeaseSeconds, o.LeaseSeconds)
 	check("retryLimit", sent.RetryLimit, o.RetryLimit)
+	if sent.RetryLimit != nil && *sent.RetryLimit == 0 {
+		w = w.With("retryLimit is raised to 1, which is a single delivery")
+	}
 	check("windowBuffer.ms", window.Ms, o.WindowBuffer.Ms)
 	check("windowBuffer.count", window.Count, o.WindowBuffer.Count)
 	return w
@@ -82,7 +85,7 @@ func (s *Service) Configure(ctx context.Context, by Caller, queue string, option
 	if err != nil {
 		return nil, nil, databaseError(wire.CodeEphemeralConfigureFailed, "the declaration could not be stored", err)
 	}
-	warnings := s.cfg.lowered(options)
+	warnings := s.cfg.clamped(options)
 	if _, err := s.onAll(ctx, c); err != nil {
 		warnings = warnings.With("the options are stored, but the broker that owns the queue has not applied them yet")
 	}
