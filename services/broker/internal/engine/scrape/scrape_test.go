@@ -131,7 +131,7 @@ func TestDatabaseValuesAreExported(t *testing.T) {
 			"queen.queue.pop_lag queue=q,stat=avg": 1.5, "queen.queue.pop_lag queue=q,stat=max": 9,
 			"queen.queue.pop_empty_per_minute queue=other": 8, "queen.queue.conflated_per_minute queue=q": 0,
 			"queen.dlq_depth scope=cluster": 5, "queen.dlq_depth_by_queue queue=q": 2, "queen.dlq_depth_by_queue queue=idle": 0,
-			"queen.file_buffer_db_healthy":       1,
+			"queen.file_buffer_db_healthy": 1,
 		} {
 			require.Contains(t, got, name)
 			require.InDelta(t, want, got[name], 0, name)
