@@ -5,7 +5,7 @@
 
 -- Lists every table with the privileges that the services need on it besides SELECT. SELECT ... FOR
 -- UPDATE needs UPDATE. Cascaded deletes need nothing, because they run as the owner. Only operators
--- write kv_quota and ephemeral_quota.
+-- write the quota tables.
 CREATE OR REPLACE FUNCTION queen.runtime_tables_v1()
 RETURNS TABLE (r_table TEXT, r_changes TEXT[])
 LANGUAGE sql IMMUTABLE
