@@ -5,6 +5,7 @@
 //	transact         runs pushes, acks, keys and timers in one transaction
 //	streams          registers queries, reads their state and commits their cycles
 //	txpush           prepares the pushes of transactions and cycles
+//	ephemeral        keeps queues in memory and forwards requests to their owners
 //	kv, timers       key/value state and timers
 //	deadletter       stores dead letters and replays them
 //	browse, scrape   show messages and installation-wide metrics
