@@ -71,15 +71,8 @@ func (l *kvLoad) prepare(s *stack) *kvRun {
 func (r *kvRun) counts() (pushed, acked int64) { return r.done.messages.Load(), 0 }
 
 func (r *kvRun) run(ctx context.Context, stop <-chan struct{}, w *window) {
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := until(ctx, stop)
 	defer cancel()
-	go func() {
-		select {
-		case <-stop:
-		case <-ctx.Done():
-		}
-		cancel()
-	}()
 	drive(ctx, loop{workers: r.clients, sender: r.caller}, w, r.done)
 }
 

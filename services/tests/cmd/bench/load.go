@@ -171,3 +171,16 @@ func waitUntil(ctx context.Context, at time.Time) bool {
 		return true
 	}
 }
+
+// until returns a context that also ends when stop is closed.
+func until(ctx context.Context, stop <-chan struct{}) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	go func() {
+		select {
+		case <-stop:
+		case <-ctx.Done():
+		}
+		cancel()
+	}()
+	return ctx, cancel
+}

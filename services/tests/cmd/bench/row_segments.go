@@ -110,15 +110,8 @@ func (r *popRun) report(b *block) {
 }
 
 func (r *popRun) run(ctx context.Context, stop <-chan struct{}, w *window) {
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := until(ctx, stop)
 	defer cancel()
-	go func() {
-		select {
-		case <-stop:
-		case <-ctx.Done():
-		}
-		cancel()
-	}()
 	request := popRequest(r.queue, r.group, 1, 1, 0, "&autoAck=true")
 	var wg sync.WaitGroup
 	for i := range segmentPops {

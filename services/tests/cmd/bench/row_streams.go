@@ -68,15 +68,8 @@ func runStreams(ctx context.Context, b *bench, out *outcome) error {
 func (l *streamLoad) counts() (pushed, acked int64) { return l.done.messages.Load(), 0 }
 
 func (l *streamLoad) run(ctx context.Context, stop <-chan struct{}, w *window) {
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := until(ctx, stop)
 	defer cancel()
-	go func() {
-		select {
-		case <-stop:
-		case <-ctx.Done():
-		}
-		cancel()
-	}()
 	drive(ctx, loop{workers: streamRunners, sender: l.runner}, w, l.done)
 }
 
