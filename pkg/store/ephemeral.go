@@ -26,8 +26,7 @@ func (s *Store) DeclareEphemeral(ctx context.Context, tenant uuid.UUID, queue st
 // EphemeralOptions returns the stored options of a queue, or nil if it is not declared
 // (eph_config_get_v1).
 func (s *Store) EphemeralOptions(ctx context.Context, tenant uuid.UUID, queue string) (json.RawMessage, error) {
-	options, err := s.of(tenant).rawJSON(ctx, "read ephemeral queue", `SELECT queen.eph_config_get_v1($1, $2) -> 'options'`, tenant.String(), queue)
-	return json.RawMessage(options), err
+	return s.of(tenant).rawJSON(ctx, "read ephemeral queue", `SELECT queen.eph_config_get_v1($1, $2) -> 'options'`, tenant.String(), queue)
 }
 
 // UndeclareEphemeral removes a declaration and reports whether there was one (eph_config_delete_v1).

@@ -15,6 +15,8 @@ import (
 )
 
 // The queue has no dedup window, so only the spool can prevent a duplicate. The cases run in order.
+//
+//nolint:tparallel // the cases share one broker
 func TestSpoolStoresOnceWhateverTheConnectionDoes(t *testing.T) {
 	t.Parallel()
 	s, dir := startSpooling(t, harness.Setup{Proxy: true, Env: []string{"FILE_BUFFER_FLUSH_MS=10", "QUEEN_PUSH_DEADLINE_MS=600000"}})

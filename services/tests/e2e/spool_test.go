@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -67,6 +68,8 @@ func payloadsOf(t *testing.T, b *harness.Broker, queue, partition string) []stri
 }
 
 // The cases share one broker and run in order, because each switches its push maintenance.
+//
+//nolint:tparallel // the cases share one broker
 func TestSpoolDuringMaintenance(t *testing.T) {
 	t.Parallel()
 	s, dir := startSpooling(t, harness.Setup{Env: []string{"FILE_BUFFER_MAX_BYTES=100000", "FILE_BUFFER_FLUSH_MS=10"}})
@@ -97,7 +100,7 @@ func TestSpoolDuringMaintenance(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, os.FileMode(0o600), info.Mode().Perm())
 		require.EqualValues(t, info.Size(), b.Metric(t, "queen_file_buffer_bytes"))
-		require.EqualValues(t, 2, harness.Value[int](t, b.DB, `SELECT count(*) FROM queen.log_segments`), "the drain is paused")
+		require.Equal(t, 2, harness.Value[int](t, b.DB, `SELECT count(*) FROM queen.log_segments`), "the drain is paused")
 
 		resume(t)
 		got := b.PopPartition(t, "ids", "p", "batch=10")
@@ -215,7 +218,7 @@ func TestSpoolKeepsTenantsApartAndEncrypts(t *testing.T) {
 	require.Equal(t, []string{`"private-a"`}, got.Payloads())
 	require.Equal(t, new("private-producer"), got.Messages[0].ProducerSub)
 	require.Equal(t, []string{`"private-b"`}, b.Pop(t, "private-name", "batch=10").Payloads())
-	require.True(t, a.Pop(t, "large", "").Payloads()[0] == `"`+large+`"`)
+	require.True(t, slices.Equal([]string{`"` + large + `"`}, a.Pop(t, "large", "").Payloads()), "the large payload differs")
 	require.Equal(t, []string{tenantA}, harness.Value[[]string](t, s.DB, `SELECT array_agg(q.tenant_id::TEXT) FROM queen.log_segments AS s
 		JOIN queen.log_partitions AS p ON p.id = s.partition_id JOIN queen.queues AS q ON q.id = p.queue_id WHERE s.key_id IS NOT NULL`))
 }
