@@ -1,6 +1,7 @@
 package dashboards_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -95,6 +96,10 @@ func (i *installation) everything(t *testing.T) {
 	i.consume(t, "mixed", "completed")
 	i.Pop(t, "left", "consumerGroup=readers")
 	i.Post(t, "/api/v1/transaction", `{"operations":[{"type":"push","items":[{"queue":"mixed","payload":1}]}]}`)
+	queryID := i.Post(t, "/streams/v1/queries", `{"name":"totals","source_queue":"mixed","config_hash":"1"}`).Object(t)["query_id"]
+	partition := harness.Value[string](t, i.DB, `SELECT id::TEXT FROM queen.log_partitions LIMIT 1`)
+	i.Post(t, "/streams/v1/cycle", fmt.Sprintf(`{"query_id":%q,"partition_id":%q}`, queryID, partition))
+	i.Post(t, "/api/v1/ephemeral/push", `{"queue":"signals","messages":[{"payload":1}]}`)
 	i.Post(t, "/api/v1/kv", `{"operations":[{"op":"incr","ns":"n","key":"k","delta":1,"ttlSeconds":1}]}`)
 	i.Post(t, "/api/v1/timers", `{"operations":[{"op":"schedule","queue":"left","timerKey":"t","txn":"t","delayMs":0,"payload":"e30="}]}`)
 	harness.Eventually(t, 30*time.Second, "the timer fires", func() bool { return i.sweeper.Metric(t, `queen_timers_fired_total{result="fired"}`) > 0 })
