@@ -5,10 +5,10 @@ module github.com/queenmq/queen/services/queen
 go 1.26.0
 
 require (
-	github.com/queenmq/queen/pkg v0.0.0-20261227064229-a8e3bf0c8cc3
-	github.com/queenmq/queen/services/broker v0.0.0-20261227064229-a8e3bf0c8cc3
-	github.com/queenmq/queen/services/maintainer v0.0.0-20261227064229-a8e3bf0c8cc3
-	github.com/queenmq/queen/services/sweeper v0.0.0-20261227064229-a8e3bf0c8cc3
+	github.com/queenmq/queen/pkg v0.0.0-20261227094000-e9dd7daa5ccc
+	github.com/queenmq/queen/services/broker v0.0.0-20261227094000-e9dd7daa5ccc
+	github.com/queenmq/queen/services/maintainer v0.0.0-20261227094000-e9dd7daa5ccc
+	github.com/queenmq/queen/services/sweeper v0.0.0-20261227094000-e9dd7daa5ccc
 	github.com/stretchr/testify v1.12.1
 	golang.org/x/crypto/x509roots/fallback v0.0.0-20261030153154-30a33513ff6d
 )
@@ -18,12 +18,15 @@ require (
 	github.com/beorn7/perks v1.0.1 // indirect
 	github.com/cenkalti/backoff/v5 v5.0.3 // indirect
 	github.com/cespare/xxhash/v2 v2.3.0 // indirect
+	github.com/dgryski/go-rendezvous v0.0.0-20200823014737-9f7001d12a5f // indirect
+	github.com/emirpasic/gods/v2 v2.0.0-alpha // indirect
 	github.com/exaring/otelpgx v0.13.0 // indirect
 	github.com/fergusstrange/embedded-postgres v1.34.0 // indirect
 	github.com/go-jose/go-jose/v4 v4.1.9 // indirect
 	github.com/go-json-experiment/json v1.27.2 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect
+	github.com/gofrs/flock v0.13.2 // indirect
 	github.com/google/btree v1.1.3 // indirect
 	github.com/google/uuid v1.6.0 // indirect
 	github.com/greatroar/blobloom v0.8.1 // indirect
@@ -56,7 +59,7 @@ require (
 	github.com/prometheus/common v0.72.0 // indirect
 	github.com/prometheus/otlptranslator v1.0.0 // indirect
 	github.com/prometheus/procfs v0.22.0 // indirect
-	github.com/queenmq/queen/sql v0.0.0-20261227064229-a8e3bf0c8cc3 // indirect
+	github.com/queenmq/queen/sql v0.0.0-20261227094000-e9dd7daa5ccc // indirect
 	github.com/sean-/seed v0.0.0-20170313163322-e2103e2c3529 // indirect
 	github.com/valyala/bytebufferpool v1.0.0 // indirect
 	github.com/valyala/fasttemplate v1.2.2 // indirect
