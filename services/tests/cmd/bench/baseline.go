@@ -96,7 +96,7 @@ func newBaselineRun(workers int, send sender) *baselineRun {
 func (r *baselineRun) counts() (pushed, acked int64) { return r.done.messages.Load(), 0 }
 
 func (r *baselineRun) run(ctx context.Context, stop <-chan struct{}, w *window) {
-	ctx, cancel := until(ctx, stop)
+	ctx, cancel := withStop(ctx, stop)
 	defer cancel()
 	drive(ctx, loop{workers: r.workers, sender: func(int) sender { return r.send }}, w, r.done)
 }

@@ -71,7 +71,7 @@ func (l *kvLoad) prepare(s *stack) *kvRun {
 func (r *kvRun) counts() (pushed, acked int64) { return r.done.messages.Load(), 0 }
 
 func (r *kvRun) run(ctx context.Context, stop <-chan struct{}, w *window) {
-	ctx, cancel := until(ctx, stop)
+	ctx, cancel := withStop(ctx, stop)
 	defer cancel()
 	drive(ctx, loop{workers: r.clients, sender: r.caller}, w, r.done)
 }

@@ -172,8 +172,8 @@ func waitUntil(ctx context.Context, at time.Time) bool {
 	}
 }
 
-// until returns a context that also ends when stop is closed.
-func until(ctx context.Context, stop <-chan struct{}) (context.Context, context.CancelFunc) {
+// withStop returns a context that also ends when stop is closed.
+func withStop(ctx context.Context, stop <-chan struct{}) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {
 		select {

@@ -110,7 +110,7 @@ func (r *popRun) report(b *block) {
 }
 
 func (r *popRun) run(ctx context.Context, stop <-chan struct{}, w *window) {
-	ctx, cancel := until(ctx, stop)
+	ctx, cancel := withStop(ctx, stop)
 	defer cancel()
 	request := popRequest(r.queue, r.group, 1, 1, 0, "&autoAck=true")
 	var wg sync.WaitGroup

@@ -68,7 +68,7 @@ func runStreams(ctx context.Context, b *bench, out *outcome) error {
 func (l *streamLoad) counts() (pushed, acked int64) { return l.done.messages.Load(), 0 }
 
 func (l *streamLoad) run(ctx context.Context, stop <-chan struct{}, w *window) {
-	ctx, cancel := until(ctx, stop)
+	ctx, cancel := withStop(ctx, stop)
 	defer cancel()
 	drive(ctx, loop{workers: streamRunners, sender: l.runner}, w, l.done)
 }
