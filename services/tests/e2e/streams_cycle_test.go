@@ -224,4 +224,5 @@ func TestStreamCyclesWarnAboutOmissions(t *testing.T) {
 	require.Equal(t, true, res.Object(t)["success"], res)
 	require.Contains(t, res.Header.Get("Queen-Warning"), `without "value" stores {}`)
 	require.Contains(t, res.Header.Get("Queen-Warning"), `without "count" acknowledges nothing`)
+	require.JSONEq(t, `{}`, string(s.state(t, nil)[0].Value))
 }

@@ -26,7 +26,7 @@ func TestStreamStateFilters(t *testing.T) {
 	long = "z" + long[:2047]
 	s.write(t,
 		upsertOp("a\x1f1", members{"windowEnd": 1000}), upsertOp("a\x1f2", members{"windowEnd": 2000.5}), upsertOp("B", members{"windowEnd": "1"}),
-		upsertOp("a%", 1), upsertOp("a%", json.RawMessage("12345678901234567890123")), upsertOp("a_", nil), members{"type": "Upsert", "key": "__wm__"},
+		upsertOp("a%", 1), upsertOp("a%", json.RawMessage("12345678901234567890123")), upsertOp("a_", nil), members{"type": "Upsert", "key": "__wm__", "value": members{}},
 		upsertOp("gone", 1), deleteOp("gone"), deleteOp(long), upsertOp(long, 1))
 
 	all := []string{"B", "__wm__", "a\x1f1", "a\x1f2", "a%", "a_", long}
