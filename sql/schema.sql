@@ -99,6 +99,9 @@ BEGIN
 END
 $$;
 
+-- Whether the group gets only the newest message of each partition. The first pop decides.
+ALTER TABLE queen.consumer_groups_metadata ADD COLUMN IF NOT EXISTS conflation BOOLEAN NOT NULL DEFAULT FALSE;
+
 -- The cascade from queues looks rows up by queue_id alone.
 CREATE INDEX IF NOT EXISTS idx_cgm_queue ON queen.consumer_groups_metadata (queue_id);
 

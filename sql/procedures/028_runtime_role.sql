@@ -29,6 +29,7 @@ AS $$
         ('queen.log_partitions', 'INSERT UPDATE DELETE'),
         ('queen.log_segment_keys', 'INSERT UPDATE DELETE'),
         ('queen.log_consumers', 'INSERT UPDATE DELETE'),
+        ('queen.log_pauses', 'INSERT UPDATE DELETE'),
         ('queen.log_dlq', 'INSERT UPDATE DELETE'),
         ('queen.log_timers', 'INSERT UPDATE DELETE'),
         ('queen.kv', 'INSERT UPDATE DELETE'),

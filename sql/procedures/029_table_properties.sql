@@ -95,7 +95,7 @@ BEGIN
         CROSS JOIN unnest('SELECT'::TEXT || t.r_changes) AS p (name)
         WHERE c.oid = 'queen.log_segments'::regclass AND x.privilege_type = 'INSERT'
           AND t.r_table IN ('queen.log_segment_keys', 'queen.spool_files', 'queen.spool_fences', 'queen.ephemeral_queues',
-                            'queen.ephemeral_quota', 'queen_streams.quota')
+                            'queen.ephemeral_quota', 'queen_streams.quota', 'queen.log_pauses')
           AND NOT has_table_privilege(r.oid, t.r_table, p.name)
         GROUP BY r.rolname, t.r_table
     LOOP

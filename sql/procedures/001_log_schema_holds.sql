@@ -1,0 +1,76 @@
+-- The state that holds a partition back from a consumer group: a retry delay, a halt or a pause. Such
+-- a partition is "held". Also the queue options that lead to a delay or a halt.
+--
+-- Locks: none on an up-to-date database. An upgrade adds each missing column in its own transaction,
+-- which takes ACCESS EXCLUSIVE and changes only the catalogue, and builds each index under SHARE.
+-- Re-applying is safe: existing objects are left alone, and the functions keep their signatures.
+
+-- Earlier releases stored retry_delay and max_queue_size without applying them. They take effect
+-- only together with their flags, so that an upgrade changes no queue.
+ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS retry_delay_active BOOLEAN NOT NULL DEFAULT FALSE;
+ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS max_size_active BOOLEAN NOT NULL DEFAULT FALSE;
+ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS retry_backoff DOUBLE PRECISION NOT NULL DEFAULT 1;
+ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS retry_max_delay INTEGER NOT NULL DEFAULT 300000;
+ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS max_deliveries INTEGER NOT NULL DEFAULT 0;
+ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS on_exhausted TEXT NOT NULL DEFAULT 'dlq';
+
+-- TRUE while the queue may have rows in log_pauses. It spares the claims of other queues the lookup.
+ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS has_pauses BOOLEAN NOT NULL DEFAULT FALSE;
+
+-- The partition waits until this time. The next claim clears it.
+ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS retry_at TIMESTAMPTZ;
+-- The message at which the partition is halted. The cursor stays below it.
+ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS halted_offset BIGINT;
+-- The failure that caused the last wait or halt: its time, its error text, and how many attempts
+-- the message had had by then.
+ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS failed_at TIMESTAMPTZ;
+ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS last_error TEXT;
+ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS failed_attempts INTEGER;
+-- TRUE if the lease delivered only the message at batch_end. It has no meaning without a lease.
+ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS conflated BOOLEAN;
+
+-- Claims and acks that succeed leave both columns NULL, so they remain HOT updates.
+CREATE INDEX IF NOT EXISTS idx_log_consumers_waiting
+    ON queen.log_consumers (consumer_group, retry_at) WHERE retry_at IS NOT NULL;
+CREATE INDEX IF NOT EXISTS idx_log_consumers_halted
+    ON queen.log_consumers (consumer_group, partition_id) WHERE halted_offset IS NOT NULL;
+
+-- Pauses are kept apart from cursors and partitions, so that a pause can precede both and outlives
+-- their cleanup.
+CREATE TABLE IF NOT EXISTS queen.log_pauses (
+    id             UUID PRIMARY KEY DEFAULT gen_random_uuid(),
+    queue_id       UUID NOT NULL REFERENCES queen.queues (id) ON DELETE CASCADE,
+    consumer_group TEXT NOT NULL,
+    partition_name TEXT, -- NULL: every partition of the queue
+    paused_at      TIMESTAMPTZ NOT NULL DEFAULT now(),
+    paused_until   TIMESTAMPTZ NOT NULL DEFAULT 'infinity',
+    UNIQUE NULLS NOT DISTINCT (queue_id, consumer_group, partition_name)
+);
+
+-- Returns the end of the pause of a group in a partition or in its whole queue, whichever is later,
+-- or NULL if there is none. The time may lie in the past.
+CREATE OR REPLACE FUNCTION queen.log_paused_until_v1(p_queue_id UUID, p_group TEXT, p_partition TEXT)
+RETURNS TIMESTAMPTZ
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+    RETURN GREATEST(
+        (SELECT z.paused_until FROM queen.log_pauses AS z
+         WHERE z.queue_id = p_queue_id AND z.consumer_group = p_group AND z.partition_name IS NULL),
+        (SELECT z.paused_until FROM queen.log_pauses AS z
+         WHERE z.queue_id = p_queue_id AND z.consumer_group = p_group AND z.partition_name = p_partition));
+END
+$$;
+
+-- Returns the time until which a partition is held for a group: infinity if only an operator can
+-- release it, and NULL or a past time if it is not held. c is NULL for a group without a cursor.
+-- The body is a single expression, so that the planner inlines it.
+CREATE OR REPLACE FUNCTION queen.log_held_until_v1(
+    p_queue_id UUID, p_has_pauses BOOLEAN, p_group TEXT, p_partition TEXT, c queen.log_consumers)
+RETURNS TIMESTAMPTZ
+LANGUAGE sql STABLE
+AS $$
+    SELECT CASE WHEN c.halted_offset IS NOT NULL THEN 'infinity'
+                WHEN p_has_pauses THEN GREATEST(c.retry_at, queen.log_paused_until_v1(p_queue_id, p_group, p_partition))
+                ELSE c.retry_at END
+$$;
