@@ -11,6 +11,9 @@
 -- become unreachable. A lease that expired before the cutoff does not, because no pop ever clears a
 -- lease on an empty partition. Traces do not either: they are never purged and can be read without
 -- the partition.
+--
+-- A halt or a retry delay keeps it even after retention has deleted the failed message, because the
+-- next push would otherwise be delivered at once. Pauses are stored by name and are not affected.
 CREATE OR REPLACE FUNCTION queen.log_partition_dead_v1(p_pid UUID, p_cutoff TIMESTAMPTZ)
 RETURNS BOOLEAN
 LANGUAGE sql STABLE
@@ -23,6 +26,7 @@ AS $$
            SELECT 1 FROM queen.log_consumers AS c
            WHERE c.partition_id = p.id
              AND (c.batch_end IS NOT NULL AND COALESCE(c.lease_expires_at > now(), TRUE)
+                  OR c.halted_offset IS NOT NULL OR c.retry_at > now()
                   OR c.lease_expires_at >= p_cutoff OR c.lease_acquired_at >= p_cutoff OR c.created_at >= p_cutoff))
     FROM queen.log_partitions AS p
     WHERE p.id = p_pid
