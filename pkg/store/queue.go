@@ -25,7 +25,7 @@ type QueueSettings struct {
 	LeaseTime         int       `json:"leaseTime"`
 }
 
-// Configure writes the options of a queue, creating it if needed (configure_queue_v1). options is a
+// Configure writes the options of a queue, creating it if needed (configure_queue_v2). options is a
 // JSON object, and merge keeps the options that it omits. If the result has the key "invalid",
 // nothing was written. The "_merge" key is always set here, so that a client cannot supply it.
 func (s *Store) Configure(ctx context.Context, tenant uuid.UUID, queue string, options json.RawMessage, merge bool) (RawJSON, error) {
@@ -33,7 +33,7 @@ func (s *Store) Configure(ctx context.Context, tenant uuid.UUID, queue string, o
 		options = json.RawMessage("{}")
 	}
 	return s.of(tenant).rawJSON(ctx, "configure",
-		`SELECT queen.configure_queue_v1($1, $2::JSONB || jsonb_build_object('_merge', $3::BOOLEAN), $4)`,
+		`SELECT queen.configure_queue_v2($1, $2::JSONB || jsonb_build_object('_merge', $3::BOOLEAN), $4)`,
 		queue, string(options), merge, tenant)
 }
 

@@ -23,6 +23,7 @@ func defaults() map[string]any {
 		"deadLetterQueue": true, "dlqAfterMaxRetries": true, "delayedProcessing": 0.0, "windowBuffer": 0.0,
 		"retentionSeconds": 0.0, "completedRetentionSeconds": 0.0, "retentionEnabled": false, "encryptionEnabled": false,
 		"maxWaitTimeSeconds": 0.0, "minPopWaitTime": 0.0, "dedupWindowSeconds": 3600.0,
+		"retryDelayActive": false, "retryBackoff": 1.0, "retryMaxDelay": 300000.0, "maxDeliveries": 0.0, "onExhausted": "dlq",
 	}
 }
 
@@ -53,6 +54,7 @@ func TestConfigureReplacesOrMerges(t *testing.T) {
 		"deadLetterQueue": false, "dlqAfterMaxRetries": false, "delayedProcessing": 3.0, "windowBuffer": 4.0,
 		"retentionSeconds": 10.0, "completedRetentionSeconds": 5.0, "retentionEnabled": true, "encryptionEnabled": true,
 		"maxWaitTimeSeconds": 11.0, "minPopWaitTime": 12.0, "dedupWindowSeconds": 13.0,
+		"retryDelayActive": true, "retryBackoff": 1.5, "retryMaxDelay": 14.0, "maxDeliveries": 15.0, "onExhausted": "halt",
 	}
 	cases := map[string]struct {
 		options         string
@@ -145,6 +147,9 @@ func TestConfigureRejectsWrongValuesAndWritesNothing(t *testing.T) {
 		{`{"minPopWaitTime": 99999999999}`, "minPopWaitTime", "integer"},
 		{`{"retentionEnabled": 1}`, "retentionEnabled", "true or false"},
 		{`{"retentionEnabled": "true"}`, "retentionEnabled", "true or false"},
+		{`{"retryBackoff": 0.99}`, "retryBackoff", "from 1"},
+		{`{"retryBackoff": "2"}`, "retryBackoff", "from 1"},
+		{`{"onExhausted": "drop"}`, "onExhausted", "dlq, halt"},
 		{`{"namespace": 5}`, "namespace", "string"},
 		{`{"task": ` + long + `}`, "task", "255"},
 		{`{"leaseTime": 9, "ttl": {}}`, "ttl", "integer"},

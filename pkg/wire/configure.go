@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"math"
 	"strconv"
+	"strings"
 )
 
 // ConfigureRequest is the body of POST /api/v1/configure.
@@ -80,11 +81,35 @@ func optionValues(f *Fields) map[string][]byte {
 			values[o.Name] = appendString(nil, f.Name(o.Name, o.Name))
 		case o.Type == OptionBoolean:
 			values[o.Name] = appendBool(nil, f.Bool(o.Name, false))
+		case o.Type == OptionFactor:
+			values[o.Name] = strconv.AppendFloat(nil, f.factor(o.Name), 'f', -1, 64)
+		case o.Type.Words() != nil:
+			values[o.Name] = appendString(nil, f.requiredWord(o.Name, o.Type.Words()))
 		default:
 			values[o.Name] = []byte(strconv.Itoa(f.Int(o.Name, 0, o.Min, math.MaxInt32)))
 		}
 	}
 	return values
+}
+
+// factor returns a number from 1, which may have a fraction and may be sent as a string.
+func (f *Fields) factor(name string) float64 {
+	text, _ := f.scalar(name)
+	var n float64
+	if json.Unmarshal([]byte(text), &n) != nil || n < 1 || n > math.MaxInt32 {
+		f.Invalid(name, "a number from 1 to "+strconv.Itoa(math.MaxInt32))
+	}
+	return n
+}
+
+// requiredWord is like Word but also rejects the empty string.
+func (f *Fields) requiredWord(name string, words []string) string {
+	text, _ := f.scalar(name)
+	word, ok := MatchWord(text, words...)
+	if !ok {
+		f.Invalid(name, "one of "+strings.Join(words, ", "))
+	}
+	return word
 }
 
 // joinOptions builds the argument of the procedure from the options object, or from the top-level

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"math"
 	"slices"
+	"strings"
 )
 
 // OptionType is the type of a queue option, as queen.queue_option_list_v1 names it.
@@ -14,7 +15,16 @@ const (
 	OptionInteger OptionType = "integer"
 	OptionBoolean OptionType = "boolean"
 	OptionLabel   OptionType = "text"
+	OptionFactor  OptionType = "factor" // a number from 1, with or without a fraction
 )
+
+// Words returns the values of a type that lists them between bars, and nil for any other type.
+func (t OptionType) Words() []string {
+	if !strings.Contains(string(t), "|") {
+		return nil
+	}
+	return strings.Split(string(t), "|")
+}
 
 // QueueOption declares one option of POST /api/v1/configure.
 type QueueOption struct {
@@ -35,8 +45,14 @@ type QueueOption struct {
 var queueOptions = []QueueOption{
 	{"leaseTime", OptionInteger, 0, "Duration of a lease, in seconds."},
 	{"retryLimit", OptionInteger, 0, "How often a failed message is retried."},
-	{"retryDelay", OptionInteger, 0, "Stored, but has no effect."},
-	{"maxSize", OptionInteger, 0, "Stored, but has no effect."},
+	{"retryDelay", OptionInteger, 0, "Milliseconds that a partition waits after a failed ack, if retryDelayActive is true."},
+	{"retryDelayActive", OptionBoolean, 0, "Enables retryDelay. If it is omitted, a retryDelay other than 1000 sets it."},
+	{"retryBackoff", OptionFactor, 0, "Multiplies the delay for each further failure of a message. Above 1, delays have 10 % jitter."},
+	{"retryMaxDelay", OptionInteger, 0, "Longest delay that retryDelay and retryBackoff lead to, in milliseconds."},
+	{"maxDeliveries", OptionInteger, 0, "Leases that may expire on one message before it is given up; 0 means no limit."},
+	{"onExhausted", "dlq|halt", 0, "Whether a message that is given up is dead-lettered, or halts its partition for the group."},
+	{"maxSize", OptionInteger, 0, "Soft bound on pending messages, beyond which pushes get 429; 0 means no bound."},
+	{"maxSizeActive", OptionBoolean, 0, "False keeps maxSize from taking effect. Responses have it only then, as for a maxSize that an earlier release stored."},
 	{"ttl", OptionInteger, 0, "Stored, but has no effect."},
 	{"delayedProcessing", OptionInteger, 0, "Seconds before a message can be delivered."},
 	{"windowBuffer", OptionInteger, 0, "Seconds that a partition is held back, counted from its oldest unconsumed message."},
@@ -87,10 +103,30 @@ func (r ConfigureRequest) Ineffective(result []byte) (warnings []OptionWarning) 
 	unused := func(name string, defaultValue float64, why string) {
 		warnIf(name, number(name) != 0 && number(name) != defaultValue, why)
 	}
-	unused("priority", 0, "queues are served without priorities")
-	unused("retryDelay", 1000, "a failed message is delivered again at once")
-	unused("maxSize", 0, "the size of a queue is not limited")
-	unused("ttl", 3600, "messages expire by maxWaitTimeSeconds, or by retentionSeconds with retentionEnabled")
+	unused("priority", 0, "use a separate queue for each priority, and pop the urgent one first or give it more consumers")
+	unused("ttl", 3600, "to expire messages use maxWaitTimeSeconds, or retentionSeconds with retentionEnabled")
+	warnIf("maxSize", stored.Options["maxSizeActive"] == false, "maxSizeActive is false; omit it to enforce the bound")
+
+	delay, backoff, ceiling := number("retryDelay"), number("retryBackoff"), number("retryMaxDelay")
+	noDelay := func(why string) {
+		unused("retryDelay", 1000, why)
+		unused("retryBackoff", 1, why)
+		warnIf("retryMaxDelay", ceiling != 300000, why)
+	}
+	switch {
+	case !on("retryDelayActive"):
+		noDelay("the retry delay is inactive; send retryDelayActive:true, or a retryDelay other than 1000 without retryDelayActive")
+	case number("retryLimit") == 0:
+		noDelay("retryLimit is 0, so no message is retried")
+	case delay == 0:
+		noDelay("retryDelay is 0")
+	case delay >= ceiling:
+		warnIf("retryDelay", delay > ceiling, "every delay is cut to retryMaxDelay, which is lower; raise retryMaxDelay")
+		unused("retryBackoff", 1, "the first delay already reaches retryMaxDelay")
+	case backoff == 1:
+		unused("retryMaxDelay", 300000, "retryBackoff is 1, so the delay does not grow")
+	}
+
 	warnIf("encryptionEnabled", on("encryptionEnabled") && !stored.EncryptionActive, "this broker has no QUEEN_ENCRYPTION_KEY, so payloads are stored in the clear")
 
 	retention, byAge, byCompletion := on("retentionEnabled"), number("retentionSeconds") > 0, number("completedRetentionSeconds") > 0
@@ -98,6 +134,12 @@ func (r ConfigureRequest) Ineffective(result []byte) (warnings []OptionWarning) 
 	warnIf("completedRetentionSeconds", byCompletion && !retention, "retentionEnabled is false")
 	warnIf("retentionEnabled", retention && !byAge && !byCompletion, "retentionSeconds and completedRetentionSeconds are both 0")
 
+	if stored.Options["onExhausted"] == "halt" {
+		const halts = "onExhausted is halt, so no message is dropped"
+		warnIf("deadLetterQueue", !on("deadLetterQueue"), halts)
+		warnIf("dlqAfterMaxRetries", !on("dlqAfterMaxRetries"), halts)
+		return warnings
+	}
 	const bothFlags = "messages are dead-lettered unless deadLetterQueue and dlqAfterMaxRetries are both false"
 	warnIf("deadLetterQueue", !on("deadLetterQueue") && on("dlqAfterMaxRetries"), bothFlags)
 	warnIf("dlqAfterMaxRetries", on("deadLetterQueue") && !on("dlqAfterMaxRetries"), bothFlags)

@@ -3,13 +3,13 @@
 -- To add an option, add its column to queen.queues (schema.sql), a row to
 -- queue_option_table_v1 below, and a line to queueOptions in pkg/wire/options.go.
 --
--- Locks: configure_queue_v1 locks one queue row FOR NO KEY UPDATE, which does not block pushes
+-- Locks: configuring locks one queue row FOR NO KEY UPDATE, which does not block pushes
 -- or pops. The unique index on (tenant_id, name) serialises concurrent creation.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Lists every queue option: its name in the API, its column in queen.queues, its type, the
 -- default that configure writes, and the range to which an integer is clamped. A queue that a
--- push or pop creates takes the column defaults instead.
+-- push or pop creates takes the column defaults instead. A type with bars lists the allowed words.
 CREATE OR REPLACE FUNCTION queen.queue_option_table_v1()
 RETURNS TABLE (r_key TEXT, r_column TEXT, r_type TEXT, r_default JSONB, r_clamp_min BIGINT, r_clamp_max BIGINT)
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
@@ -22,7 +22,13 @@ AS $$
         ('leaseTime',                 'lease_time',                  'integer', '300',   NULL, NULL),
         ('retryLimit',                'retry_limit',                 'integer', '3',     NULL, NULL),
         ('retryDelay',                'retry_delay',                 'integer', '1000',  NULL, NULL),
+        ('retryDelayActive',          'retry_delay_active',          'boolean', 'false', NULL, NULL),
+        ('retryBackoff',              'retry_backoff',               'factor',  '1',     NULL, NULL),
+        ('retryMaxDelay',             'retry_max_delay',             'integer', '300000', 0, NULL),
+        ('maxDeliveries',             'max_deliveries',              'integer', '0',     0, NULL),
+        ('onExhausted',               'on_exhausted',                'dlq|halt', '"dlq"', NULL, NULL),
         ('maxSize',                   'max_queue_size',              'integer', '0',     NULL, NULL),
+        ('maxSizeActive',             'max_size_active',             'boolean', 'true',  NULL, NULL),
         ('ttl',                       'ttl',                         'integer', '3600',  NULL, NULL),
         ('deadLetterQueue',           'dead_letter_queue',           'boolean', 'true',  NULL, NULL),
         ('dlqAfterMaxRetries',        'dlq_after_max_retries',       'boolean', 'true',  NULL, NULL),
@@ -47,6 +53,8 @@ AS $$
 $$;
 
 -- Returns the options of a queue row under their API names. A NULL text option becomes "".
+-- maxSizeActive appears only beside an inactive maxSize. Otherwise a client that reads the options,
+-- sets a maxSize and writes them back would send false with it.
 CREATE OR REPLACE FUNCTION queen.queue_options_v1(p_queue queen.queues)
 RETURNS JSONB
 LANGUAGE plpgsql IMMUTABLE
@@ -58,8 +66,22 @@ BEGIN
         SELECT jsonb_object_agg(o.r_key, CASE
             WHEN o.r_type = 'text' THEN to_jsonb(COALESCE(v_row ->> o.r_column, ''))
             ELSE v_row -> o.r_column END)
-        FROM queen.queue_option_table_v1() AS o);
+        FROM queen.queue_option_table_v1() AS o
+        WHERE o.r_key <> 'maxSizeActive' OR (p_queue.max_queue_size > 0 AND NOT p_queue.max_size_active));
 END
+$$;
+
+-- Returns the options that generation 5 does not know, except maxSizeActive.
+CREATE OR REPLACE FUNCTION queen.queue_failure_options_v1(p_queue queen.queues)
+RETURNS JSONB
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT jsonb_build_object(
+        'retryDelayActive', p_queue.retry_delay_active,
+        'retryBackoff', p_queue.retry_backoff,
+        'retryMaxDelay', p_queue.retry_max_delay,
+        'maxDeliveries', p_queue.max_deliveries,
+        'onExhausted', p_queue.on_exhausted)
 $$;
 
 -- Returns why a value is invalid for an option type, or NULL if it is valid. JSON null is always
@@ -81,11 +103,18 @@ BEGIN
         RETURN CASE WHEN jsonb_typeof(p_value) <> 'string' OR char_length(p_value #>> '{}') > 255
             THEN 'a string of at most 255 characters is allowed' END;
     END IF;
+    IF p_type LIKE '%|%' THEN
+        RETURN CASE WHEN p_value #>> '{}' <> ALL (string_to_array(p_type, '|'))
+            THEN format('one of %s is allowed', replace(p_type, '|', ', ')) END;
+    END IF;
     IF jsonb_typeof(p_value) = 'number' THEN
         v_number := (p_value #>> '{}')::NUMERIC;
-        IF v_number = trunc(v_number) AND v_number BETWEEN -2147483648 AND 2147483647 THEN
-            RETURN NULL;
-        END IF;
+    END IF;
+    IF p_type = 'factor' THEN
+        RETURN CASE WHEN v_number BETWEEN 1 AND 2147483647 THEN NULL ELSE 'a number from 1 to 2147483647 is allowed' END;
+    END IF;
+    IF v_number = trunc(v_number) AND v_number BETWEEN -2147483648 AND 2147483647 THEN
+        RETURN NULL;
     END IF;
     RETURN 'an integer from -2147483648 to 2147483647 is allowed';
 END
@@ -95,12 +124,10 @@ $$;
 -- its default, unless p_options has "_merge": true and the queue already exists. JSON null selects
 -- the default in both modes. Unknown keys are ignored.
 --
+-- Naming a retryDelay other than the default, or a maxSize, activates it unless its flag is given.
+--
 -- An invalid value writes nothing and returns {"error": text, "invalid": option}.
-CREATE OR REPLACE FUNCTION queen.configure_queue_v1(
-    p_queue   TEXT,
-    p_options JSONB,
-    p_tenant  UUID DEFAULT '00000000-0000-0000-0000-000000000001'
-)
+CREATE OR REPLACE FUNCTION queen.configure_queue_v2(p_queue TEXT, p_options JSONB, p_tenant UUID)
 RETURNS JSONB
 LANGUAGE plpgsql
 AS $$
@@ -133,6 +160,13 @@ BEGIN
             'error', format('%s: %s, got %s', v_bad.r_key, v_bad.problem, left((v_given -> v_bad.r_key)::TEXT, 100)));
     END IF;
 
+    IF v_given ->> 'retryDelayActive' IS NULL AND v_given -> 'retryDelay' <> '1000' THEN
+        v_given := v_given || jsonb_build_object('retryDelayActive', v_given -> 'retryDelay' <> 'null');
+    END IF;
+    IF v_given ->> 'maxSizeActive' IS NULL AND v_given ? 'maxSize' THEN
+        v_given := v_given || '{"maxSizeActive": true}';
+    END IF;
+
     -- The loop creates the queue again if it is deleted while this call waits for its row.
     LOOP
         SELECT q.* INTO v_queue
@@ -148,14 +182,18 @@ BEGIN
     v_merge := COALESCE(v_given -> '_merge' = 'true', FALSE) AND NOT v_created;
     SELECT string_agg(quote_ident(o.r_column), ', '),
            jsonb_object_agg(o.r_column, CASE
-               WHEN v_merge AND NOT v_given ? o.r_key THEN stored -> o.r_key
+               WHEN v_merge AND NOT v_given ? o.r_key AND o.r_type = 'text' THEN to_jsonb(COALESCE(stored ->> o.r_column, ''))
+               WHEN v_merge AND NOT v_given ? o.r_key THEN stored -> o.r_column
                WHEN v_given ->> o.r_key IS NULL THEN o.r_default
                WHEN o.r_type = 'integer' THEN to_jsonb(least(greatest(
                    (v_given ->> o.r_key)::NUMERIC::BIGINT, o.r_clamp_min), o.r_clamp_max))
                ELSE v_given -> o.r_key
            END)
     INTO v_columns, v_values
-    FROM queen.queue_option_table_v1() AS o, queen.queue_options_v1(v_queue) AS stored;
+    FROM queen.queue_option_table_v1() AS o, to_jsonb(v_queue) AS stored;
+    IF COALESCE((v_values ->> 'max_queue_size')::INT, 0) <= 0 THEN
+        v_values := v_values || '{"max_size_active": false}';
+    END IF;
 
     EXECUTE format('UPDATE queen.queues SET (%1$s) = (SELECT %1$s FROM jsonb_populate_record(NULL::queen.queues, $1))
                     WHERE id = $2 RETURNING *', v_columns)
@@ -174,6 +212,36 @@ BEGIN
         'storage', 'segments',
         'options', queen.queue_options_v1(v_queue) - 'namespace' - 'task')
         || CASE WHEN v_active THEN '{"encryptionActive": true}'::JSONB ELSE '{}' END;
+END
+$$;
+
+-- configure_queue_v2 for brokers of generation 5. They drop the options that they do not know from
+-- a request, so those keep their values even without "_merge". Their retryDelay and maxSize are
+-- documented to have no effect, so neither becomes active. One that is active stays active until
+-- it is set back to its default.
+CREATE OR REPLACE FUNCTION queen.configure_queue_v1(
+    p_queue   TEXT,
+    p_options JSONB,
+    p_tenant  UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+)
+RETURNS JSONB
+LANGUAGE plpgsql
+AS $$
+DECLARE
+    v_given JSONB := COALESCE(p_options, '{}');
+    v_queue queen.queues;
+    v_kept  JSONB;
+BEGIN
+    IF jsonb_typeof(v_given) <> 'object' THEN
+        RETURN queen.configure_queue_v2(p_queue, v_given, p_tenant);
+    END IF;
+    SELECT q.* INTO v_queue FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue FOR NO KEY UPDATE;
+    v_kept := queen.queue_failure_options_v1(v_queue) || jsonb_build_object('maxSizeActive', v_queue.max_size_active IS TRUE);
+    IF NOT FOUND OR (v_queue.retry_delay <> 1000 AND COALESCE(v_given ->> 'retryDelay', '1000') = '1000'
+                     AND (v_given ? 'retryDelay' OR v_given -> '_merge' IS DISTINCT FROM 'true')) THEN
+        v_kept := v_kept || '{"retryDelayActive": false}';
+    END IF;
+    RETURN queen.configure_queue_v2(p_queue, v_kept || v_given, p_tenant);
 END
 $$;
 

@@ -46,6 +46,12 @@ func TestQueueOptionsAgree(t *testing.T) {
 		switch {
 		case o.Type == wire.OptionLabel:
 			kind, constraints = "string", ", maxLength: 255"
+		case o.Type == wire.OptionFactor:
+			kind, clamp = "number", ", minimum: 1"
+			constraints = clamp + ", maximum: 2147483647"
+		case o.Type.Words() != nil:
+			words := strings.Join(o.Type.Words(), ", ")
+			kind, clamp, constraints = "string", ", enum: ["+words+"]", ", enum: ["+words+", null]"
 		case s.Max != nil:
 			clamp += fmt.Sprintf(", maximum: %d", *s.Max)
 			constraints = ", format: int32" + clamp
@@ -55,7 +61,9 @@ func TestQueueOptionsAgree(t *testing.T) {
 		request += fmt.Sprintf("        %s: {type: [%s, \"null\"]%s, default: %s, description: %q}\n", o.Name, kind, constraints, s.Default, o.Doc)
 		if o.Type != wire.OptionLabel {
 			response += fmt.Sprintf("        %s: {type: %s%s}\n", o.Name, kind, clamp)
-			required = append(required, o.Name)
+			if o.Name != "maxSizeActive" { // present only when false
+				required = append(required, o.Name)
+			}
 		}
 	}
 	generated := "      properties:\n" + request +
