@@ -205,6 +205,13 @@ const (
 	AckDLQ       AckStatus = "dlq"
 )
 
+// AckFailure is what a consumer says about a message that it did not complete.
+type AckFailure struct {
+	Error    string
+	Delay    time.Duration // valid if HasDelay; replaces the queue's retry delay
+	HasDelay bool
+}
+
 // AckOutcome is the result of the acks for one partition and group. Error is the text sent to the
 // client, and OK is false exactly when it is set.
 type AckOutcome struct {
@@ -216,6 +223,16 @@ type AckOutcome struct {
 	Dropped  bool  // the first message was dropped: no retries left and dead-lettering is off
 	DLQ      bool  // the caller must store the dead letter with DLQHead
 	Worker   string
+	Detail   string // explains Error; often empty
+	// Halted is set if the ack has halted the partition. Delay is how long it makes the partition wait.
+	Halted bool
+	Delay  time.Duration
+	// WaitEnded is set if an ack without a lease completed the message that the partition was waiting for.
+	WaitEnded bool
+	// Conflated is set if the ack settled a conflated lease. Skipped is then the number of offsets
+	// that the cursor passed without their delivery.
+	Conflated bool
+	Skipped   int64
 	// These hold the positions, in the submitted hashes, of acks that had no effect.
 	Noop       []int
 	Stale      []int
@@ -242,7 +259,21 @@ type DeadLetter struct {
 	Payload       []byte // the JSON as pushed; stored as {"$raw": base64} if jsonb rejects it
 	Error         string
 	KeyID         string // set if Payload is an envelope under this key
+	// Cause is set if no ack asked for the dead letter. Worker is then empty.
+	Cause DLQCause
+	// Gone is set, together with Cause, if retention has deleted the message. The cursor then passes
+	// it without a dead letter.
+	Gone bool
 }
+
+// DLQCause says why a message becomes a dead letter without an ack.
+type DLQCause string
+
+// The values of DLQCause.
+const (
+	CauseSkip    DLQCause = "skip"     // an operator skips the message at the head of the partition
+	CauseGivenUp DLQCause = "given up" // the message has reached maxDeliveries
+)
 
 // TxPush is one packed segment inside a transaction.
 type TxPush struct {
@@ -269,9 +300,10 @@ type TxAck struct {
 	Workers  []string
 	Hashes   [][16]byte
 	Statuses []AckStatus
-	// Offsets and Old are as in AckItems.
-	Offsets []int64
-	Old     *OldIDs
+	// Offsets, Failures and Old are as in AckItems.
+	Offsets  []int64
+	Failures []AckFailure
+	Old      *OldIDs
 	// Whole means that the hashes are exactly the leased batch that ends at End and are all
 	// completed, so the cursor moves to End without looking them up.
 	Whole bool
