@@ -401,8 +401,9 @@ func TestTheStateOfAMessage(t *testing.T) {
 				map[string]any{"name": "__QUEUE_MODE__", "group": "__QUEUE_MODE__", "consumed": true, "leaseExpiresAt": nil},
 				map[string]any{"name": "a", "group": "a", "consumed": consumed, "leaseExpiresAt": "2999-01-01T00:00:00.000Z"},
 			},
-			"mode":        map[string]any{"hasQueueMode": true, "busGroupsCount": 1, "type": "hybrid"},
-			"queueConfig": map[string]any{"leaseTime": 11, "retryLimit": 5, "priority": 2, "ttl": 77, "retryDelay": 9},
+			"mode": map[string]any{"hasQueueMode": true, "busGroupsCount": 1, "type": "hybrid"},
+			"queueConfig": map[string]any{"leaseTime": 11, "retryLimit": 5, "priority": 2, "ttl": 77, "retryDelay": 9,
+				"retryDelayActive": true, "retryBackoff": 1, "retryMaxDelay": 300000, "maxDeliveries": 0, "onExhausted": "dlq"},
 		})
 	}
 	require.JSONEq(t, want("completed", nil, 0, true), state(0))

@@ -266,7 +266,7 @@ BEGIN
                 'retryDelay', v_queue.retry_delay,
                 'ttl', v_queue.ttl,
                 'maxQueueSize', v_queue.max_queue_size,
-                'deadLetterQueue', v_queue.dead_letter_queue)),
+                'deadLetterQueue', v_queue.dead_letter_queue) || queen.queue_failure_options_v1(v_queue)),
         'partitions', v_details.r_partitions,
         'totals', jsonb_build_object('messages', v_details.r_totals)
     ) || CASE WHEN v_details.r_more THEN '{"partitionsTruncated": true}' ELSE '{}' END::JSONB;

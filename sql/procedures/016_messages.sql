@@ -174,7 +174,7 @@ AS $$
             FROM queen.log_consumers AS c WHERE c.partition_id = p.id), '[]'),
         'mode', queen.log_mode_v1(ARRAY[p.id]),
         'queueConfig', jsonb_build_object('leaseTime', q.lease_time, 'retryLimit', q.retry_limit, 'priority', q.priority,
-            'ttl', q.ttl, 'retryDelay', q.retry_delay))
+            'ttl', q.ttl, 'retryDelay', q.retry_delay) || queen.queue_failure_options_v1(q))
     FROM queen.log_partitions AS p
     JOIN queen.queues AS q ON q.id = p.queue_id
     CROSS JOIN LATERAL queen.log_lane_progress_v1(p.id) AS g

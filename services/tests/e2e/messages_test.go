@@ -297,7 +297,8 @@ func TestMessageDetail(t *testing.T) {
 		"isEncrypted": false, "status": "processing", "errorMessage": nil, "retryCount": 0.0, "leaseExpiresAt": nil,
 		"consumerGroups": []any{map[string]any{"name": "g", "group": "g", "consumed": false}},
 		"mode":           map[string]any{"hasQueueMode": false, "busGroupsCount": 1.0, "type": "bus"},
-		"queueConfig":    map[string]any{"leaseTime": 77.0, "retryLimit": 4.0, "priority": 2.0, "ttl": 60.0, "retryDelay": 5.0},
+		"queueConfig": map[string]any{"leaseTime": 77.0, "retryLimit": 4.0, "priority": 2.0, "ttl": 60.0, "retryDelay": 5.0,
+			"retryDelayActive": true, "retryBackoff": 1.0, "retryMaxDelay": 300000.0, "maxDeliveries": 0.0, "onExhausted": "dlq"},
 	}, m)
 
 	for _, path := range []string{messagePath(pid, "never"), messagePath(zeroUUID, "other"), messagePath("nonsense", "other")} {

@@ -95,7 +95,8 @@ func TestQueueStatusDetail(t *testing.T) {
 	require.Equal(t, object{
 		"id": harness.Value[string](t, b.DB, `SELECT id::text FROM queen.queues WHERE name = $1`, q), "name": q, "namespace": "depot", "task": "scan",
 		"priority": 4.0, "encryptionActive": false,
-		"config": object{"leaseTime": 60.0, "retryLimit": 3.0, "retryDelay": 1000.0, "ttl": 77.0, "maxQueueSize": 0.0, "deadLetterQueue": true},
+		"config": object{"leaseTime": 60.0, "retryLimit": 3.0, "retryDelay": 1000.0, "ttl": 77.0, "maxQueueSize": 0.0, "deadLetterQueue": true,
+			"retryDelayActive": false, "retryBackoff": 1.0, "retryMaxDelay": 300000.0, "maxDeliveries": 0.0, "onExhausted": "dlq"},
 	}, queue)
 	require.Equal(t, object{"messages": messageCounts(7, 5, 2, 1, 1)}, d["totals"])
 	partitions := d["partitions"].([]any)

@@ -3852,8 +3852,14 @@ components:
       properties:
         leaseTime: {type: [integer, "null"], format: int32, default: 300, description: "Duration of a lease, in seconds."}
         retryLimit: {type: [integer, "null"], format: int32, default: 3, description: "How often a failed message is retried."}
-        retryDelay: {type: [integer, "null"], format: int32, default: 1000, description: "Stored, but has no effect."}
-        maxSize: {type: [integer, "null"], format: int32, default: 0, description: "Stored, but has no effect."}
+        retryDelay: {type: [integer, "null"], format: int32, default: 1000, description: "Milliseconds that a partition waits after a failed ack, if retryDelayActive is true."}
+        retryDelayActive: {type: [boolean, "null"], default: false, description: "Enables retryDelay. If it is omitted, a retryDelay other than 1000 sets it."}
+        retryBackoff: {type: [number, "null"], minimum: 1, maximum: 2147483647, default: 1, description: "Multiplies the delay for each further failure of a message. Above 1, delays have 10 % jitter."}
+        retryMaxDelay: {type: [integer, "null"], format: int32, default: 300000, description: "Longest delay that retryDelay and retryBackoff lead to, in milliseconds."}
+        maxDeliveries: {type: [integer, "null"], format: int32, default: 0, description: "Leases that may expire on one message before it is given up; 0 means no limit."}
+        onExhausted: {type: [string, "null"], enum: [dlq, halt, null], default: "dlq", description: "Whether a message that is given up is dead-lettered, or halts its partition for the group."}
+        maxSize: {type: [integer, "null"], format: int32, default: 0, description: "Soft bound on pending messages, beyond which pushes get 429; 0 means no bound."}
+        maxSizeActive: {type: [boolean, "null"], default: true, description: "False keeps maxSize from taking effect. Responses have it only then, as for a maxSize that an earlier release stored."}
         ttl: {type: [integer, "null"], format: int32, default: 3600, description: "Stored, but has no effect."}
         delayedProcessing: {type: [integer, "null"], format: int32, default: 0, description: "Seconds before a message can be delivered."}
         windowBuffer: {type: [integer, "null"], format: int32, default: 0, description: "Seconds that a partition is held back, counted from its oldest unconsumed message."}
@@ -3871,12 +3877,18 @@ components:
         task: {type: [string, "null"], maxLength: 255, default: "", description: "Label for pops by task."}
     QueueOptions:
       type: object
-      required: [leaseTime, retryLimit, retryDelay, maxSize, ttl, delayedProcessing, windowBuffer, retentionSeconds, completedRetentionSeconds, maxWaitTimeSeconds, priority, minPopWaitTime, dedupWindowSeconds, deadLetterQueue, dlqAfterMaxRetries, retentionEnabled, encryptionEnabled]
+      required: [leaseTime, retryLimit, retryDelay, retryDelayActive, retryBackoff, retryMaxDelay, maxDeliveries, onExhausted, maxSize, ttl, delayedProcessing, windowBuffer, retentionSeconds, completedRetentionSeconds, maxWaitTimeSeconds, priority, minPopWaitTime, dedupWindowSeconds, deadLetterQueue, dlqAfterMaxRetries, retentionEnabled, encryptionEnabled]
       properties:
         leaseTime: {type: integer}
         retryLimit: {type: integer}
         retryDelay: {type: integer}
+        retryDelayActive: {type: boolean}
+        retryBackoff: {type: number, minimum: 1}
+        retryMaxDelay: {type: integer, minimum: 0}
+        maxDeliveries: {type: integer, minimum: 0}
+        onExhausted: {type: string, enum: [dlq, halt]}
         maxSize: {type: integer}
+        maxSizeActive: {type: boolean}
         ttl: {type: integer}
         delayedProcessing: {type: integer}
         windowBuffer: {type: integer}
@@ -4348,6 +4360,11 @@ components:
                 retryDelay: {type: integer}
                 ttl: {type: integer}
                 maxQueueSize: {type: integer}
+                retryDelayActive: {type: boolean}
+                retryBackoff: {type: number}
+                retryMaxDelay: {type: integer}
+                maxDeliveries: {type: integer}
+                onExhausted: {type: string, enum: [dlq, halt]}
                 deadLetterQueue: {type: boolean}
         partitions:
           type: array
@@ -4998,6 +5015,11 @@ components:
             priority: {type: [integer, "null"]}
             ttl: {type: [integer, "null"]}
             retryDelay: {type: [integer, "null"]}
+            retryDelayActive: {type: boolean}
+            retryBackoff: {type: number}
+            retryMaxDelay: {type: integer}
+            maxDeliveries: {type: integer}
+            onExhausted: {type: string, enum: [dlq, halt]}
     TracePage:
       type: object
       required: [traces]
