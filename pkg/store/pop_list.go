@@ -8,6 +8,10 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
+// StateHeld is the state of a candidate that waits for a retry, is halted or is paused. Its Delayed
+// is the time left, or 0 if the hold has no end.
+const StateHeld = "held"
+
 // PopList claims from the caller's candidates and reports the state of each one that it examined
 // (log_pop_list_v1).
 func (s *Store) PopList(ctx context.Context, queue string, partitions []string, skipWindow bool, p Pop) (PopListResult, error) {
@@ -47,6 +51,7 @@ func parseStates(text []byte) (states []CandidateState, unseeded bool, err error
 		LastOff   int64     `json:"lastOff"`
 		Locked    bool      `json:"locked"`
 		DelayedUs int64     `json:"delayedUs"`
+		Held      bool      `json:"held"`
 		Unseeded  bool      `json:"unseeded"`
 	}
 	if err := json.Unmarshal(text, &rows); err != nil {
@@ -57,6 +62,9 @@ func parseStates(text []byte) (states []CandidateState, unseeded bool, err error
 		states[i] = CandidateState{
 			Partition: r.Partition, State: r.State, Until: r.Until, LastOffset: r.LastOff, Locked: r.Locked,
 			Delayed: time.Duration(r.DelayedUs) * time.Microsecond,
+		}
+		if r.Held {
+			states[i].State = StateHeld
 		}
 		unseeded = unseeded || r.Unseeded
 	}

@@ -29,6 +29,17 @@ ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS failed_attempts INTEGER
 -- TRUE if the lease delivered only the message at batch_end. It has no meaning without a lease.
 ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS conflated BOOLEAN;
 
+-- The state of maxDeliveries (004_log_pop_deliveries.sql). alone is TRUE if the leased message was
+-- the only one in its response, and has no meaning without a lease.
+ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS alone BOOLEAN;
+-- The end of the last batch whose lease expired. Messages up to it are delivered alone.
+ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS suspect_end BIGINT;
+-- The last message whose lease expired while it was alone, and how often that has happened.
+ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS expired_offset BIGINT;
+ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS expired_count INTEGER;
+-- The message that is given up and still needs its dead letter. It has no meaning at or below the cursor.
+ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS given_up_offset BIGINT;
+
 -- Claims and acks that succeed leave both columns NULL, so they remain HOT updates.
 CREATE INDEX IF NOT EXISTS idx_log_consumers_waiting
     ON queen.log_consumers (consumer_group, retry_at) WHERE retry_at IS NOT NULL;
@@ -73,4 +84,28 @@ AS $$
     SELECT CASE WHEN c.halted_offset IS NOT NULL THEN 'infinity'
                 WHEN p_has_pauses THEN GREATEST(c.retry_at, queen.log_paused_until_v1(p_queue_id, p_group, p_partition))
                 ELSE c.retry_at END
+$$;
+
+-- Ends the wait and the halt of cursors that the caller has locked, and resets their retry and delivery
+-- counts. Leases and pauses stay. If p_group is NULL, it applies to every group. Cursors with nothing
+-- to reset are not written.
+CREATE OR REPLACE FUNCTION queen.log_release_holds_v1(p_pids UUID[], p_group TEXT)
+RETURNS VOID
+LANGUAGE plpgsql VOLATILE
+SET plan_cache_mode = force_custom_plan
+SET enable_seqscan = off
+SET jit = off
+AS $$
+BEGIN
+    UPDATE queen.log_consumers AS c
+    SET retry_at = NULL, halted_offset = NULL, failed_at = NULL, last_error = NULL, failed_attempts = NULL,
+        batch_retry_count = 0, retry_counts = NULL,
+        suspect_end = NULL, expired_offset = NULL, expired_count = NULL, given_up_offset = NULL,
+        -- Acks find the start of a leased batch in attempt_offset.
+        attempt_offset = CASE WHEN c.batch_end IS NOT NULL THEN c.attempt_offset END,
+        attempt_count = CASE WHEN c.batch_end IS NOT NULL THEN 1 ELSE 0 END
+    WHERE c.partition_id = ANY (p_pids) AND (p_group IS NULL OR c.consumer_group = p_group)
+      AND (num_nonnulls(c.retry_at, c.halted_offset, c.failed_at, c.suspect_end, c.expired_offset, c.given_up_offset) > 0
+           OR c.batch_retry_count > 0 OR c.attempt_count > 0);
+END
 $$;

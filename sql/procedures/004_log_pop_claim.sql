@@ -23,22 +23,27 @@ BEGIN
 END
 $$;
 
--- Returns the time from which a cursor can be claimed: p_now or earlier if it can be claimed now,
--- and NULL if it is leased or has no offset left. c is NULL for a group that has no cursor yet.
+-- Returns the time from which a cursor can be claimed: p_now if it can be claimed now,
+-- infinity if it is held without an end, and NULL if it is leased or has no offset left. c is NULL
+-- for a group that has no cursor yet.
 --
 -- windowBuffer and delayedProcessing both count from the oldest unconsumed message, so later
 -- writes never postpone a claim. The body is a single expression, so that the planner inlines it.
 CREATE OR REPLACE FUNCTION queen.log_claimable_at_v1(
-    q queen.queues, p_pid UUID, p_last_offset BIGINT, c queen.log_consumers, p_skip_window BOOLEAN, p_now TIMESTAMPTZ)
+    q queen.queues, p_pid UUID, p_name TEXT, p_last_offset BIGINT, p_group TEXT, c queen.log_consumers,
+    p_skip_window BOOLEAN, p_now TIMESTAMPTZ)
 RETURNS TIMESTAMPTZ
 LANGUAGE sql STABLE
 AS $$
     SELECT CASE
         WHEN p_last_offset <= COALESCE(c.committed, -1) OR c.worker_id IS NOT NULL AND c.lease_expires_at >= p_now THEN NULL
-        WHEN q.delayed_processing > 0 OR q.window_buffer > 0 AND p_skip_window IS NOT TRUE THEN COALESCE(
-            queen.log_next_written_v1(p_pid, COALESCE(c.committed, -1) + 1)
-            + make_interval(secs => GREATEST(q.delayed_processing, CASE WHEN p_skip_window IS NOT TRUE THEN q.window_buffer END)), p_now)
-        ELSE p_now END
+        ELSE GREATEST(
+            p_now,
+            queen.log_held_until_v1(q.id, q.has_pauses, p_group, p_name, c),
+            CASE WHEN q.delayed_processing > 0 OR q.window_buffer > 0 AND p_skip_window IS NOT TRUE THEN
+                queen.log_next_written_v1(p_pid, COALESCE(c.committed, -1) + 1)
+                + make_interval(secs => GREATEST(q.delayed_processing, CASE WHEN p_skip_window IS NOT TRUE THEN q.window_buffer END))
+            END) END
 $$;
 
 -- Finds a partition and its queue, by p_pid or else by p_queue_id and p_name. The function is
@@ -150,7 +155,7 @@ BEGIN
                 SELECT x.ctid, x.committed + 1 AS wanted, x.attempt_offset, x.attempt_count
                 FROM queen.log_consumers AS x
                 WHERE x.partition_id = p.id AND x.consumer_group = p_group
-                  AND queen.log_claimable_at_v1(p.queue, p.id, p.last_offset, x, p_skip_window[u.request], v_now) <= v_now
+                  AND queen.log_claimable_at_v1(p.queue, p.id, p.name, p.last_offset, p_group, x, p_skip_window[u.request], v_now) <= v_now
                 FOR UPDATE SKIP LOCKED) AS c ON TRUE
             LEFT JOIN LATERAL (
                 SELECT g.base_offset, g.end_offset, g.created_at, g.blob, g.key_id
@@ -242,14 +247,17 @@ BEGIN
         IF p_auto_ack THEN
             UPDATE queen.log_consumers AS c
             SET committed = b_last[i], total_consumed = c.total_consumed + b_messages[i],
-                worker_id = NULL, batch_end = NULL, lease_acquired_at = NULL, lease_expires_at = NULL
+                worker_id = NULL, batch_end = NULL, lease_acquired_at = NULL, lease_expires_at = NULL,
+                retry_at = NULL, failed_at = NULL, last_error = NULL, failed_attempts = NULL, conflated = NULL, alone = NULL
             FROM generate_series(1, v_n) AS i
             WHERE c.ctid = b_cursor[i];
         ELSE
             UPDATE queen.log_consumers AS c
             SET worker_id = p_workers[LEAST(b_ord[i], v_requests)], batch_end = b_last[i],
                 lease_acquired_at = v_now, lease_expires_at = v_now + make_interval(secs => b_seconds[i]),
-                attempt_offset = b_first[i], attempt_count = b_attempt[i]
+                attempt_offset = b_first[i], attempt_count = b_attempt[i],
+                retry_at = NULL, failed_at = NULL, last_error = NULL, failed_attempts = NULL, conflated = NULL,
+                alone = (v_requests > 1 OR v_n = 1) AND b_first[i] = b_last[i]
             FROM generate_series(1, v_n) AS i
             WHERE c.ctid = b_cursor[i];
         END IF;
@@ -267,13 +275,23 @@ BEGIN
 END
 $$;
 
+-- Returns the microseconds until a time, or NULL if it is not ahead or is infinity. The result is at
+-- most a year, so that it fits a broker's durations.
+CREATE OR REPLACE FUNCTION queen.log_micros_until_v1(p_at TIMESTAMPTZ, p_now TIMESTAMPTZ)
+RETURNS BIGINT
+LANGUAGE sql STABLE
+AS $$
+    SELECT CASE WHEN p_at > p_now AND isfinite(p_at) THEN (1e6 * LEAST(extract(epoch FROM p_at - p_now), 365 * 86400))::bigint END
+$$;
+
 -- Explains why a claim skipped the first p_examined candidates, except for the positions in
 -- p_served. The candidates are given as for log_claim_v1. r_state is:
 --   empty    there is no offset beyond the cursor, or no such partition
 --   leased   a worker holds the partition until r_until
 --   delayed  the queue holds the next message back for r_delay_us microseconds
+--   held     the partition waits, is halted or is paused, for r_delay_us or, if that is NULL, without an end
 --   locked   it could be claimed, so another transaction had locked the cursor
--- For the last two, r_until is the time at which the caller should try again.
+-- For the last three, r_until is the time at which the caller should try again, if there is one.
 CREATE OR REPLACE FUNCTION queen.log_claim_skipped_v1(
     p_group TEXT, p_pids UUID[], p_queue_id UUID, p_names TEXT[], p_skip_window BOOLEAN, p_examined INTEGER, p_served INTEGER[])
 RETURNS TABLE (r_ord INTEGER, r_state TEXT, r_until TIMESTAMPTZ, r_delay_us BIGINT)
@@ -289,12 +307,14 @@ DECLARE
 BEGIN
     RETURN QUERY
     SELECT x.ord,
-           CASE WHEN x.due > v_now THEN 'delayed' WHEN x.due <= v_now THEN 'locked' WHEN x.expires >= v_now THEN 'leased' ELSE 'empty' END,
-           CASE WHEN x.due IS NOT NULL THEN v_now + interval '250 milliseconds' WHEN x.expires >= v_now THEN x.expires END,
-           CASE WHEN x.due > v_now THEN (1e6 * extract(epoch FROM x.due - v_now))::bigint END
+           CASE WHEN x.due > v_now THEN CASE WHEN x.held > v_now THEN 'held' ELSE 'delayed' END
+                WHEN x.due <= v_now THEN 'locked' WHEN x.expires >= v_now THEN 'leased' ELSE 'empty' END,
+           CASE WHEN isfinite(x.due) THEN v_now + interval '250 milliseconds' WHEN x.expires >= v_now THEN x.expires END,
+           queen.log_micros_until_v1(x.due, v_now)
     FROM (
         SELECT i AS ord, CASE WHEN (c.cursor).worker_id IS NOT NULL THEN (c.cursor).lease_expires_at END AS expires,
-               queen.log_claimable_at_v1(p.queue, p.id, COALESCE(p.last_offset, -1), c.cursor, p_skip_window, v_now) AS due
+               queen.log_claimable_at_v1(p.queue, p.id, p.name, COALESCE(p.last_offset, -1), p_group, c.cursor, p_skip_window, v_now) AS due,
+               queen.log_held_until_v1((p.queue).id, (p.queue).has_pauses, p_group, p.name, c.cursor) AS held
         FROM generate_series(1, p_examined) AS i
         LEFT JOIN LATERAL queen.log_candidate_v1(p_pids[i], p_queue_id, p_names[i]) AS p ON TRUE
         LEFT JOIN LATERAL (

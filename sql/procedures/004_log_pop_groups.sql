@@ -81,6 +81,21 @@ BEGIN
 END
 $$;
 
+-- Returns whether a group conflates on a queue, or NULL if no pop has decided that yet. The policy is on
+-- the group's registration. A pop of one partition registers no subscription, so until there is one,
+-- the policy is on a row whose partition_name is '*' and whose subscription has no meaning.
+CREATE OR REPLACE FUNCTION queen.log_conflates_v1(p_tenant UUID, p_queue_id UUID, p_group TEXT)
+RETURNS BOOLEAN
+LANGUAGE plpgsql STABLE
+SET enable_seqscan = off
+AS $$
+BEGIN
+    RETURN (SELECT m.conflation FROM queen.consumer_groups_metadata AS m
+            WHERE m.tenant_id = p_tenant AND m.consumer_group = p_group AND m.queue_id = p_queue_id
+            ORDER BY m.partition_name LIMIT 1);
+END
+$$;
+
 -- Reports whether a group is registered for exactly these labels.
 CREATE OR REPLACE FUNCTION queen.log_discovery_known_v1(p_tenant UUID, p_group TEXT, p_namespace TEXT, p_task TEXT)
 RETURNS BOOLEAN

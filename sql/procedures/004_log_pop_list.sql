@@ -90,7 +90,8 @@ $$;
 
 -- Returns the claim of log_pop_list_v1 as rows, for a queue given by id. p_partitions may not repeat
 -- a name. r_kind is 'slice' for the rows of log_claim_v1. A skipped candidate is 'empty', 'locked' or
--- 'leased' as in log_claim_skipped_v1; a delayed one is 'leased', with the microseconds in r_base.
+-- 'leased' as in log_claim_skipped_v1; a delayed or held one is 'leased', with the microseconds in
+-- r_base, or 'empty' if the hold has no end.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_pop_span_set_v1(UUID, TEXT, TEXT[], INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN,
                                                   TIMESTAMPTZ[]);
@@ -123,7 +124,8 @@ AS $$
            CASE WHEN queen.log_pop_known_v1(c.r_pid, c.r_created_at, p_known_pids, p_known) THEN NULL ELSE c.r_blob END
     FROM claim AS c WHERE c.r_pid IS NOT NULL
     UNION ALL
-    SELECT CASE s.r_state WHEN 'delayed' THEN 'leased' ELSE s.r_state END, s.r_ord, NULL, NULL, NULL, s.r_delay_us, NULL, NULL, NULL, NULL, s.r_until, NULL
+    SELECT CASE WHEN s.r_delay_us IS NOT NULL THEN 'leased' WHEN s.r_state = 'held' THEN 'empty' ELSE s.r_state END,
+           s.r_ord, NULL, NULL, NULL, s.r_delay_us, NULL, NULL, NULL, NULL, s.r_until, NULL
     FROM queen.log_claim_skipped_v1(p_group, NULL, p_queue_id, p_partitions, p_skip_window, (SELECT r_ord FROM claim WHERE r_pid IS NULL),
                                     ARRAY(SELECT r_ord FROM claim WHERE r_pid IS NOT NULL)) AS s
 $$;
@@ -183,8 +185,10 @@ COMMIT;
 -- states has an element for each candidate that was examined: took (with lastOff), empty, or leased
 -- (with until). A candidate with offsets beyond its cursor is never reported as empty, because a
 -- concurrent autoAck pop leaves no lease behind. It is reported as leased for 250 ms instead, with
--- locked or delayedUs (see log_claim_skipped_v1). Every element has unseeded while the group is not
--- registered on the queue; the caller must then run a wildcard pop, which registers it.
+-- locked or delayedUs (see log_claim_skipped_v1). A held candidate has held; if the hold has no end, it
+-- is reported as empty, so that a broker of generation 5 does not poll it. Every element has unseeded
+-- while the group is not registered on the queue; the caller must then run a wildcard pop, which
+-- registers it.
 --
 -- work_mem is large enough for the largest response, which would otherwise spill to a file.
 BEGIN;
@@ -254,7 +258,8 @@ BEGIN
             FOR s IN SELECT * FROM queen.log_claim_skipped_v1(p_group, NULL, v_queue, v_names, p_skip_window, c.r_ord, v_served) LOOP
                 v_states[s.r_ord] := concat('{"p":', to_json(v_names[s.r_ord]),
                     COALESCE(',"s":"leased","until":"' || queen.iso_us_v1(s.r_until) || '"', ',"s":"empty"'),
-                    CASE WHEN s.r_state = 'locked' THEN ',"locked":true' ELSE ',"delayedUs":' || s.r_delay_us END, v_suffix);
+                    CASE WHEN s.r_state = 'locked' THEN ',"locked":true' ELSE ',"delayedUs":' || s.r_delay_us END,
+                    CASE WHEN s.r_state = 'held' THEN ',"held":true' END, v_suffix);
             END LOOP;
             EXIT;
         ELSIF v_states[c.r_ord] IS NULL THEN

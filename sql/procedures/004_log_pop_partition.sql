@@ -23,7 +23,7 @@ AS $$
     JOIN queen.queues AS q ON q.id = p.queue_id
     LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
     WHERE (c.partition_id IS NULL
-           OR queen.log_claimable_at_v1(q, p.id, p.last_offset, c, p_skip_window, p_now) <= p_now)
+           OR queen.log_claimable_at_v1(q, p.id, p.name, p.last_offset, p_group, c, p_skip_window, p_now) <= p_now)
     ORDER BY x.ord
 $$;
 COMMIT;
@@ -115,14 +115,15 @@ DECLARE
     v_due TIMESTAMPTZ;
 BEGIN
     SELECT min(CASE WHEN (c.cursor).partition_id IS NULL THEN v_now
-                    WHEN p.last_offset >= p.log_start THEN queen.log_claimable_at_v1(p.queue, p.id, p.last_offset, c.cursor, FALSE, v_now) END)
+                    WHEN p.last_offset >= p.log_start
+                    THEN queen.log_claimable_at_v1(p.queue, p.id, p.name, p.last_offset, p_group, c.cursor, FALSE, v_now) END)
     INTO v_due
     FROM unnest(p_pids) AS x (pid)
     CROSS JOIN LATERAL queen.log_candidate_v1(x.pid, NULL, NULL) AS p
     LEFT JOIN LATERAL (
         SELECT k AS cursor FROM queen.log_consumers AS k WHERE k.partition_id = p.id AND k.consumer_group = p_group OFFSET 0) AS c ON TRUE;
     RETURN CASE WHEN v_due <= v_now THEN '{"contended": true}'
-                WHEN v_due > v_now THEN jsonb_build_object('dueUs', (1e6 * extract(epoch FROM v_due - v_now))::bigint)
+                WHEN isfinite(v_due) THEN jsonb_build_object('dueUs', queen.log_micros_until_v1(v_due, v_now))
                 ELSE '{}' END;
 END
 $$;

@@ -76,7 +76,7 @@ AS $$
     SELECT c.batch_end FROM queen.log_consumers AS c
     WHERE c.partition_id = p_partition_id AND c.consumer_group = p_group
       AND c.worker_id = p_worker AND c.lease_expires_at >= statement_timestamp()
-      AND c.committed < c.attempt_offset AND c.batch_end - c.attempt_offset + 1 = p_count
+      AND c.committed < c.attempt_offset AND CASE WHEN c.conflated THEN 1 ELSE c.batch_end - c.attempt_offset + 1 END = p_count
 $$;
 
 -- Reports whether the hash of p_first has been purged from the sidecar. If so, it also returns the
