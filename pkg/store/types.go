@@ -225,8 +225,10 @@ type AckOutcome struct {
 	Worker   string
 	Detail   string // explains Error; often empty
 	// Halted is set if the ack has halted the partition. Delay is how long it makes the partition wait.
-	Halted bool
-	Delay  time.Duration
+	// With either, Queue and Partition are the names.
+	Halted           bool
+	Delay            time.Duration
+	Queue, Partition string
 	// WaitEnded is set if an ack without a lease completed the message that the partition was waiting for.
 	WaitEnded bool
 	// Conflated is set if the ack settled a conflated lease. Skipped is then the number of offsets
