@@ -89,7 +89,7 @@ func (h *Hint) shorten() bool {
 	switch {
 	case h.Kind == Taken:
 		return false // only meaningful for one partition
-	case h.Kind == Released && h.Queue+h.Partition != "":
+	case h.Kind.byID() && h.Queue+h.Partition != "":
 		h.Queue, h.Partition = "", "" // the id remains
 	case h.Partition != "":
 		h.Partition = "" // the whole queue
@@ -116,6 +116,9 @@ func (h *Hint) appendBody(b []byte) []byte {
 	case Taken:
 		b = append(b, flag(h.Emptied, flagEmptied)|flag(h.Leased, flagLeased))
 		b = binary.AppendUvarint(b, uint64(max(h.Count, 0)))
+		b = appendText(appendText(b, h.Partition), h.Group)
+	case Held:
+		b = append(binary.AppendVarint(b, int64(h.Wait)), h.PartitionID[:]...)
 		b = appendText(appendText(b, h.Partition), h.Group)
 	case TimerDue:
 		// Round up, so that receivers do not poll before the timer is due.
@@ -188,6 +191,9 @@ func (h *Hint) readBody(r *reader) {
 		h.Emptied, h.Leased = flags&flagEmptied != 0, flags&flagLeased != 0
 		h.Count = int(r.uvarint(maxCount))
 		h.Partition, h.Group = r.text(), r.text()
+	case Held:
+		h.Wait, h.PartitionID = time.Duration(r.varint()), r.id()
+		h.Partition, h.Group = r.text(), r.text()
 	case TimerDue:
 		*h = Hint{Kind: TimerDue, At: time.UnixMilli(r.varint())}
 	case QueueChanged:
@@ -195,8 +201,7 @@ func (h *Hint) readBody(r *reader) {
 	case FlagsChanged:
 		*h = Hint{Kind: FlagsChanged}
 	}
-	// Only a Released hint may omit the queue.
-	r.bad = r.bad || h.scoped() && h.Kind != Released && h.Queue == ""
+	r.bad = r.bad || h.scoped() && !h.Kind.byID() && h.Queue == ""
 }
 
 // reader decodes a record body. After the first failed read, it sets bad and returns zero values.

@@ -30,6 +30,8 @@ func all() []hints.Hint {
 		{Kind: hints.FlagsChanged},
 		{Kind: hints.Taken, Tenant: tenant, Queue: "q", Partition: "p", Group: "g", Count: 7, Emptied: true, Leased: true},
 		{Kind: hints.Taken, Tenant: tenant, Queue: "q", Partition: "p", Group: "g", Count: 1, Leased: true},
+		{Kind: hints.Held, Tenant: tenant, PartitionID: tenant, Queue: "q", Partition: "p", Group: "g", Wait: 7 * 24 * time.Hour},
+		{Kind: hints.Held, Tenant: tenant, PartitionID: tenant, Group: "g", Wait: -1},
 	}
 }
 

@@ -30,12 +30,15 @@ const (
 	// Taken: a claim took messages from a partition (Tenant, Queue, Partition, Group,
 	// Count, Emptied, Leased).
 	Taken
+	// Held: an ack left a partition waiting for Wait, or halted if Wait is negative (Tenant,
+	// PartitionID, Group, Wait; Queue and Partition where they are known).
+	Held
 	kinds
 )
 
 // String returns the name of the kind in metrics.
 func (k Kind) String() string {
-	names := [kinds]string{"unknown", "pushed", "cursor_moved", "released", "timer_due", "queue_changed", "flags_changed", "taken"}
+	names := [kinds]string{"unknown", "pushed", "cursor_moved", "released", "timer_due", "queue_changed", "flags_changed", "taken", "held"}
 	if k >= kinds {
 		return names[0]
 	}
@@ -44,7 +47,7 @@ func (k Kind) String() string {
 
 // urgent reports whether the hint is latency-sensitive. A round-robin consumer reaches the next
 // broker immediately, and by then that broker must know which partitions are leased.
-func (k Kind) urgent() bool { return k == Taken || k == Released }
+func (k Kind) urgent() bool { return k == Taken || k == Released || k == Held }
 
 // Role is the kind of service that a member runs.
 type Role string
@@ -79,21 +82,26 @@ type Hint struct {
 	Group       string
 	Count       int
 	At          time.Time
+	Wait        time.Duration
 	Full        bool // the lease's whole batch was acknowledged
 	Deleted     bool
 	Emptied     bool // the partition's last message was taken
 	Leased      bool // not yet acknowledged
 }
 
+// byID reports whether the hint carries a partition's id, and so may omit the names.
+func (k Kind) byID() bool { return k == Released || k == Held }
+
 // key returns the fields that identify a hint. Hints with equal keys are merged.
 func (h Hint) key() Hint {
-	h.Count, h.At = 0, time.Time{}
+	h.Count, h.At, h.Wait = 0, time.Time{}, 0
 	return h
 }
 
 // merge combines h with a later hint that has the same key.
 func (h *Hint) merge(other *Hint) {
 	h.Count = min(h.Count+other.Count, maxCount)
+	h.Wait = other.Wait
 	if other.At.Before(h.At) {
 		h.At = other.At
 	}

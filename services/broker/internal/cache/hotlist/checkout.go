@@ -44,6 +44,9 @@ const (
 	// Delayed means that delayedProcessing or windowBuffer hides the next message until
 	// Result.Until.
 	Delayed
+	// Held means that the partition waits, is paused or is halted until Result.Until, which is zero
+	// if the hold has no end.
+	Held
 )
 
 // Result is the result of a claim for one candidate.
@@ -51,7 +54,7 @@ type Result struct {
 	Partition   string
 	PartitionID uuid.UUID // uuid.Nil if unknown
 	Kind        Kind
-	Until       time.Time // set for Took, Leased and Delayed
+	Until       time.Time // set for Took, Leased, Delayed and Held
 	// BatchEnd is the last offset served, and LastOffset is the partition's last offset. Took and
 	// TookAutoAck must set both, because they determine whether messages remain.
 	BatchEnd, LastOffset int64
@@ -349,6 +352,13 @@ func (s *shard) apply(i int32, t *taken, v *Result, vc resultContext) {
 		// moves back may be lost.
 		most := min(max(time.Duration(vc.o.delay), LeaseParkMax), s.ring.queue.list.cfg.Reseed)
 		s.unavailable(i, t, vc, within(vc.until, revisitMin, most), deferred)
+	case Held:
+		wait := HoldMax
+		if !v.Until.IsZero() {
+			wait = within(vc.until, 0, HoldMax)
+		}
+		s.slots.at(i).flags &^= emptied | windowDone
+		s.unavailable(i, t, vc, wait, held)
 	}
 }
 

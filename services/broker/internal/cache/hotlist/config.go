@@ -51,6 +51,8 @@ const (
 	LockJitter = 10 * time.Millisecond
 	// Grace covers the lag between a commit's timestamp and its visibility to other sessions.
 	Grace = 300 * time.Millisecond
+	// HoldMax is how long a partition is parked if its hold has no end. It exceeds every retry delay.
+	HoldMax = 30 * 24 * time.Hour
 	// CheckoutTimeout is the age at which a checkout is considered lost. It exceeds every statement
 	// deadline.
 	CheckoutTimeout = 2 * time.Minute

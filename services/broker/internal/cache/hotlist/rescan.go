@@ -118,6 +118,7 @@ func (l *List) Repair(ctx context.Context, tenant uuid.UUID, queue, group string
 	if r == nil {
 		return nil
 	}
+	r.pausedUntil.Store(0)
 	r.rescan.requestRepair()
 	return r.reseed(ctx)
 }

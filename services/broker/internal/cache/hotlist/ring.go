@@ -24,6 +24,7 @@ type ring struct {
 	locked      atomic.Int64  // time until which a slot may be parked because of a row lock
 	watched     atomic.Int64  // time of the last watch query
 	moved       atomic.Int64  // last cursor move seen by the watch query, in database microseconds
+	pausedUntil atomic.Int64  // end of the pause of the whole group, as the watch query last saw it
 	nameLost    atomic.Bool   // a partition awaiting revalidation lost its number
 	armed       atomic.Bool   // the ring is in List.armed
 	used        atomic.Bool   // set by checkouts and cleared by the idle sweep
@@ -58,13 +59,16 @@ func (s *shard) partition(i int32) int32 { return i*int32(len(s.ring.shards)) + 
 // mark marks a partition and reports whether that made it ready.
 func (r *ring) mark(partition int32, m signal) bool {
 	if m.kind == written {
-		r.announced.Add(int64(m.count))
+		m.wait = time.Duration(r.pausedUntil.Load() - m.now)
 	}
 	s, i := r.shardOf(partition)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	was := s.slot(i).state
 	s.mark(i, m)
+	if m.kind == written && !s.slots.at(i).isHeld() {
+		r.announced.Add(int64(m.count))
+	}
 	return was != ready && s.slots.at(i).state == ready
 }
 

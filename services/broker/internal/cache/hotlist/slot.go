@@ -38,6 +38,10 @@ const (
 	listed
 	// unverified means that the slot is in shard.toRevalidate.
 	unverified
+
+	// held means that the slot is parked because of a retry delay, a halt or a pause. It shares two
+	// bits, which keeps a slot small. As with a lease, Promote unparks it.
+	held = leased | deferred
 )
 
 const none = -1 // no slot
@@ -147,7 +151,7 @@ func (s *shard) unlink(x *slot) {
 	}
 }
 
-// park puts a slot on the wheel. why is leased, deferred or 0.
+// park puts a slot on the wheel. why is leased, deferred, held or 0.
 func (s *shard) park(i int32, due int64, why flags) {
 	x := s.slots.at(i)
 	s.leave(x)
@@ -181,6 +185,7 @@ func (s *shard) clear(i int32) {
 type signal struct {
 	kind  kind
 	count uint32
+	wait  time.Duration // how long the partition is held, if that is known
 	now   int64
 	o     *deferral
 }
@@ -191,6 +196,7 @@ const (
 	written kind = iota // messages were written
 	row                 // a rescan or the watch query returned the partition
 	moved               // the cursor moved back, or a lease ended with unsettled messages
+	acked               // an ack left the partition waiting or halted
 )
 
 // mark applies a signal to a slot.
@@ -209,8 +215,13 @@ func (s *shard) mark(i int32, m signal) {
 		}
 	}
 	switch {
-	case m.kind == moved:
+	case m.kind == acked && x.state != inflight:
+		s.hold(i, m.now, m.wait)
+	case m.wait > 0 && (x.state == idle || x.state == wheel && m.kind != written):
+		s.hold(i, m.now, m.wait)
+	case m.kind == moved, m.kind == acked, m.kind == row && x.isHeld():
 		s.free(i, m.now)
+	case x.isHeld():
 	case x.state == idle && m.kind == row:
 		s.append(i, m.now)
 	case x.state == idle:

@@ -20,12 +20,12 @@ func (r *ring) arm(due int64) {
 }
 
 // tickFor returns the time of the tick that handles a slot. A slot that is due soon gets its own
-// tick, and later ones are rounded up to a multiple of WheelTick so that they share one.
+// tick. Later ones are rounded down to a multiple of WheelTick, and that tick schedules the next.
 func (l *List) tickFor(due int64) int64 {
 	if now := l.now(); due-now < 2*int64(WheelTick) {
 		return max(due, now+int64(WakeTick))
 	}
-	return due - due%int64(WheelTick) + int64(WheelTick)
+	return due - due%int64(WheelTick)
 }
 
 // scheduleTick makes the next tick happen no later than at.

@@ -30,6 +30,7 @@ type Peers interface {
 	Pushed(tenant uuid.UUID, queue, partition string, count int)
 	Taken(t hotlist.PeerClaim)
 	Released(r Release)
+	Held(h Hold)
 	CursorMoved(tenant uuid.UUID, queue, partition, group string)
 	QueueChanged(tenant uuid.UUID, queue string, deleted bool)
 	TimerDue(at time.Time)
@@ -68,9 +69,8 @@ func (a *Announcer) Wake(tenant uuid.UUID, queue, partition string) {
 // Released announces that a lease has ended. full is true if its whole batch was settled. queue and
 // partition may be empty if the caller does not know them.
 func (a *Announcer) Released(tenant, partitionID uuid.UUID, group, queue, partition string, full bool) {
-	r := a.withNames(Release{
-		Tenant: tenant, PartitionID: partitionID, Group: group, Queue: queue, Partition: partition, Full: full,
-	})
+	r := Release{Tenant: tenant, PartitionID: partitionID, Group: group, Full: full}
+	r.Queue, r.Partition = a.names(tenant, partitionID, queue, partition)
 	a.released(r, false)
 	if a.Peers != nil {
 		a.Peers.Released(r)
@@ -78,7 +78,7 @@ func (a *Announcer) Released(tenant, partitionID uuid.UUID, group, queue, partit
 }
 
 // CursorMoved announces that a group's cursor moved back in one partition, or in all partitions of
-// the queue if partition is empty.
+// the queue if partition is empty. A pause, a resume and a skip are announced in the same way.
 func (a *Announcer) CursorMoved(tenant uuid.UUID, queue, partition, group string) {
 	a.Local.CursorMoved(tenant, queue, partition, group)
 	if a.Peers != nil {
@@ -95,7 +95,7 @@ func (a *Announcer) CursorsMoved(ctx context.Context, tenant uuid.UUID, queue, g
 	if a.HotList != nil {
 		err = a.HotList.Repair(ctx, tenant, queue, group)
 	}
-	a.Waker.Wake(tenant, queue, "")
+	a.Waker.Unblock(tenant, queue, "", group)
 	return err
 }
 

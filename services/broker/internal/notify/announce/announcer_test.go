@@ -57,11 +57,18 @@ func (h hotList) Repair(_ context.Context, _ uuid.UUID, q, g string) error {
 	h.note("hot repair %s of %s", g, q)
 	return errRepair
 }
-func (h hotList) Promote(id uuid.UUID, g string, _ bool)   { h.note("hot promote %d of %s", id[15], g) }
-func (h hotList) Changed(_ uuid.UUID, q string)            { h.note("hot changed %s", q) }
-func (h hotList) DropQueue(_ uuid.UUID, q string)          { h.note("hot drop %s", q) }
-func (w waker) Wake(_ uuid.UUID, q, p string)              { w.note("wake %s/%s", q, p) }
-func (w waker) FreePinned(_ uuid.UUID, q, p, g string)     { w.note("free %s/%s/%s", q, p, g) }
+func (h hotList) Promote(id uuid.UUID, g string, _ bool) { h.note("hot promote %d of %s", id[15], g) }
+func (h hotList) Changed(_ uuid.UUID, q string)          { h.note("hot changed %s", q) }
+func (h hotList) DropQueue(_ uuid.UUID, q string)        { h.note("hot drop %s", q) }
+func (w waker) Wake(_ uuid.UUID, q, p string)            { w.note("wake %s/%s", q, p) }
+func (w waker) FreePinned(_ uuid.UUID, q, p, g string)   { w.note("free %s/%s/%s", q, p, g) }
+func (w waker) Unblock(_ uuid.UUID, q, p, _ string)      { w.note("unblock %s/%s", q, p) }
+func (h hotList) Hold(_ uuid.UUID, q, p, g string, d time.Duration) {
+	h.note("hot hold %s/%s of %s %s", q, p, g, d)
+}
+func (p peers) Held(h announce.Hold) {
+	p.note("peers held %s/%s of %s %s", h.Queue, h.Partition, h.Group, h.Wait)
+}
 func (p peers) Pushed(_ uuid.UUID, q, l string, n int)     { p.note("peers pushed %s/%s %d", q, l, n) }
 func (p peers) CursorMoved(_ uuid.UUID, q, l, g string)    { p.note("peers moved %s/%s of %s", q, l, g) }
 func (p peers) QueueChanged(_ uuid.UUID, q string, d bool) { p.note("peers changed %s %t", q, d) }
@@ -139,11 +146,11 @@ func TestAnnouncementsReachAllReceivers(t *testing.T) {
 		},
 		{
 			"a cursor concerns one group", func(a *announce.Announcer) { a.CursorMoved(tenant, "q", "p", "g") },
-			[]string{"hot mark q/p of g", "wake q/p", "peers moved q/p of g"},
+			[]string{"hot mark q/p of g", "unblock q/p", "peers moved q/p of g"},
 		},
 		{
 			"all cursors concern one group", func(a *announce.Announcer) { _ = a.CursorsMoved(context.Background(), tenant, "q", "g") },
-			[]string{"peers moved q/ of g", "hot repair g of q", "wake q/"},
+			[]string{"peers moved q/ of g", "hot repair g of q", "unblock q/"},
 		},
 		{
 			"a deleted group is forgotten", func(a *announce.Announcer) { a.GroupDeleted(tenant, "q", "g") },
@@ -176,8 +183,8 @@ func TestAnnouncerWorksWithOnlyAWaker(t *testing.T) {
 		{"wake", func(a *announce.Announcer) { a.Wake(tenant, "q", "p") }, []string{"wake q/p"}},
 		{"released", func(a *announce.Announcer) { a.Released(tenant, partition, "g", "q", "p", false) }, []string{"wake q/p"}},
 		{"released, unknown", func(a *announce.Announcer) { a.Released(tenant, partition, "g", "", "", true) }, nil},
-		{"cursor moved", func(a *announce.Announcer) { a.CursorMoved(tenant, "q", "", "g") }, []string{"wake q/"}},
-		{"cursors moved", func(a *announce.Announcer) { _ = a.CursorsMoved(context.Background(), tenant, "q", "g") }, []string{"wake q/"}},
+		{"cursor moved", func(a *announce.Announcer) { a.CursorMoved(tenant, "q", "", "g") }, []string{"unblock q/"}},
+		{"cursors moved", func(a *announce.Announcer) { _ = a.CursorsMoved(context.Background(), tenant, "q", "g") }, []string{"unblock q/"}},
 		{"group deleted", func(a *announce.Announcer) { a.GroupDeleted(tenant, "q", "g") }, []string{"wake q/"}},
 		{"queue changed", func(a *announce.Announcer) { a.QueueChanged(tenant, "q", true) }, []string{"wake q/"}},
 		{"timer due", func(a *announce.Announcer) { a.TimerDue(due, 0) }, nil},
@@ -242,6 +249,7 @@ type noopWaker struct{}
 
 func (noopWaker) Wake(uuid.UUID, string, string) {}
 
+func (noopWaker) Unblock(uuid.UUID, string, string, string)    {}
 func (noopWaker) FreePinned(uuid.UUID, string, string, string) {}
 
 func TestAPeersClaimReachesOnlyTheHotList(t *testing.T) {

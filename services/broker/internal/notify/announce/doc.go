@@ -3,13 +3,14 @@
 //
 // An announcement only prompts a check of the database. It may be lost, repeated or reordered,
 // which at worst makes that check late or unnecessary. Only CursorsMoved blocks. The only state
-// here is the earliest timer announced to the sweepers: the hub, the hot list and the mesh each
-// coalesce repeated announcements themselves.
+// here is the earliest timer announced to the sweepers, and a timer for each short wait: the hub,
+// the hot list and the mesh each coalesce repeated announcements themselves.
 //
 //	              event               hot list   waiting pops   caches    peers
 //	Pushed        push committed      mark       debounced      -         yes
 //	Wake          any other write     mark       yes            -         yes
 //	Released      lease ended         promote    per partition  -         yes
+//	Held          wait or halt        park       when it ends   -         yes
 //	CursorMoved   cursor moved back   one group  yes            -         yes
 //	CursorsMoved  all cursors moved   repair     yes            -         yes
 //	GroupDeleted  cursors deleted     drop ring  yes            -         yes

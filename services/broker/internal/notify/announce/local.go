@@ -2,6 +2,7 @@ package announce
 
 import (
 	"context"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -30,6 +31,8 @@ type HotList interface {
 	Mark(tenant uuid.UUID, queue, partition string, count int)
 	// MarkGroup marks a partition in one group.
 	MarkGroup(tenant uuid.UUID, queue, partition, group string)
+	// Hold parks a partition in one group for wait, or without an end if wait is negative.
+	Hold(tenant uuid.UUID, queue, partition, group string, wait time.Duration)
 	// Taken records a claim by another broker.
 	Taken(t hotlist.PeerClaim)
 	// Repair rescans the ring of a group whose cursors have moved, and DropGroup removes it.
@@ -48,6 +51,8 @@ type Waker interface {
 	Wake(tenant uuid.UUID, queue, partition string)
 	// FreePinned wakes only the pops that do not use the hot list.
 	FreePinned(tenant uuid.UUID, queue, partition, group string)
+	// Unblock wakes the pops of one group, including those that know their partition to be held.
+	Unblock(tenant uuid.UUID, queue, partition, group string)
 }
 
 // Partitions maps partition ids to names.
@@ -95,7 +100,7 @@ func (l *Local) Released(r Release) { l.released(r, true) }
 // released wakes the pops that the lease was blocking. The hot list cannot do this alone, because
 // it does not track partitions that are only popped by name.
 func (l *Local) released(r Release, fromPeer bool) {
-	r = l.withNames(r)
+	r.Queue, r.Partition = l.names(r.Tenant, r.PartitionID, r.Queue, r.Partition)
 	if l.HotList != nil {
 		l.promote(r, fromPeer)
 	}
@@ -122,15 +127,15 @@ func (l *Local) promote(r Release, fromPeer bool) {
 	l.HotList.Promote(r.PartitionID, r.Group, fromPeer)
 }
 
-// withNames fills in the queue and partition names if they are cached.
-func (l *Local) withNames(r Release) Release {
-	if l.Partitions == nil || r.Queue != "" {
-		return r
+// names returns the given queue and partition names, or the cached ones if the queue is unknown.
+func (l *Local) names(tenant, id uuid.UUID, queue, partition string) (string, string) {
+	if l.Partitions == nil || queue != "" {
+		return queue, partition
 	}
-	if partition, ok := l.Partitions.Get(r.PartitionID); ok && partition.Tenant == r.Tenant {
-		r.Queue, r.Partition = partition.Queue, partition.Partition
+	if cached, ok := l.Partitions.Get(id); ok && cached.Tenant == tenant {
+		return cached.Queue, cached.Partition
 	}
-	return r
+	return queue, partition
 }
 
 // CursorMoved marks a partition for a group whose cursor moved back, and wakes its pops.
@@ -138,7 +143,7 @@ func (l *Local) CursorMoved(tenant uuid.UUID, queue, partition, group string) {
 	if l.HotList != nil {
 		l.HotList.MarkGroup(tenant, queue, partition, group)
 	}
-	l.Waker.Wake(tenant, queue, partition)
+	l.Waker.Unblock(tenant, queue, partition, group)
 }
 
 // QueueChanged invalidates the cached state of a queue and wakes its pops, because the change may

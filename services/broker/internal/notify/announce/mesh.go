@@ -99,6 +99,8 @@ func (m *Mesh) receive(h hints.Hint) {
 		local.Released(Release{
 			Tenant: h.Tenant, PartitionID: h.PartitionID, Group: h.Group, Queue: h.Queue, Partition: h.Partition, Full: h.Full,
 		})
+	case hints.Held:
+		local.Held(Hold{Tenant: h.Tenant, PartitionID: h.PartitionID, Group: h.Group, Queue: h.Queue, Partition: h.Partition, Wait: h.Wait})
 	case hints.QueueChanged:
 		local.QueueChanged(h.Tenant, h.Queue, h.Deleted)
 	case hints.FlagsChanged:
@@ -130,6 +132,12 @@ func (p peers) Released(r Release) {
 		h.Queue, h.Partition = r.Queue, r.Partition
 	}
 	p.pool.Send(h)
+}
+
+func (p peers) Held(h Hold) {
+	p.pool.Send(hints.Hint{
+		Kind: hints.Held, Tenant: h.Tenant, PartitionID: h.PartitionID, Group: h.Group, Queue: h.Queue, Partition: h.Partition, Wait: h.Wait,
+	})
 }
 
 func (p peers) CursorMoved(tenant uuid.UUID, queue, partition, group string) {

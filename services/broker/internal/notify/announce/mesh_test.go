@@ -60,10 +60,14 @@ func (b *broker) Promote(id uuid.UUID, g string, fromPeer bool) {
 	b.note("promote %d of %s, from peer %t", id[15], g, fromPeer)
 }
 
-func (b *broker) Changed(_ uuid.UUID, q string)          { b.note("changed %s", q) }
-func (b *broker) DropQueue(_ uuid.UUID, q string)        { b.note("drop %s", q) }
-func (b *broker) Kick()                                  { b.note("switches") }
-func (b *broker) Wake(_ uuid.UUID, q, p string)          { b.note("wake %s/%s", q, p) }
+func (b *broker) Changed(_ uuid.UUID, q string)   { b.note("changed %s", q) }
+func (b *broker) DropQueue(_ uuid.UUID, q string) { b.note("drop %s", q) }
+func (b *broker) Kick()                           { b.note("switches") }
+func (b *broker) Wake(_ uuid.UUID, q, p string)   { b.note("wake %s/%s", q, p) }
+func (b *broker) Hold(_ uuid.UUID, q, p, g string, d time.Duration) {
+	b.note("hold %s/%s of %s %s", q, p, g, d)
+}
+func (b *broker) Unblock(_ uuid.UUID, q, p, _ string)    { b.note("wake %s/%s", q, p) }
 func (b *broker) FreePinned(_ uuid.UUID, q, p, _ string) { b.note("wake %s/%s", q, p) }
 
 func config(port int, peers string) hints.Config {

@@ -9,7 +9,7 @@ const (
 	// Wide means that the announced partition is unknown, so there may be messages for several
 	// waiters. Each waiter that finds messages wakes the next.
 	Wide
-	// Found means that a poll of the database found messages.
+	// Found means that a poll of the database found messages, or that a hold has ended.
 	Found
 )
 

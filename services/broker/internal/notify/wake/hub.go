@@ -88,6 +88,21 @@ func (h *Hub) FreePinned(tenant uuid.UUID, queue, partition, group string) {
 	}
 }
 
+// Unblock announces that a partition may have become available to one group without a write, because
+// a hold ended or a cursor moved. An empty partition means any partition. The reason includes Found,
+// so a waiter that ignores writes to a held partition checks too.
+func (h *Hub) Unblock(tenant uuid.UUID, queue, partition, group string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.closed {
+		return
+	}
+	if g := h.sets[scope{tenant, queue}]; g != nil && queue != "" {
+		g.unblock(partition, group)
+	}
+	h.discover(tenant, queue, partition)
+}
+
 // discover announces a partition to the tenant's discovery waiters. The caller holds h.mu.
 func (h *Hub) discover(tenant uuid.UUID, queue, partition string) {
 	g := h.sets[scope{tenant, ""}]
@@ -104,6 +119,9 @@ func (h *Hub) discover(tenant uuid.UUID, queue, partition string) {
 
 // Found wakes one waiter of a topic after a poll of the database found messages.
 func (h *Hub) Found(t Topic) { h.signal(t, Found) }
+
+// Due wakes the waiters of a topic one after another, until one of them finds nothing.
+func (h *Hub) Due(t Topic) { h.signal(t, Found|Wide) }
 
 // signal wakes one waiter of a topic.
 func (h *Hub) signal(t Topic, r Reason) {

@@ -53,7 +53,7 @@ func (w *Waiter) Served() {
 	w.hub.mu.Lock()
 	defer w.hub.mu.Unlock()
 	if w.reason&Wide != 0 {
-		w.class.signal(Wide)
+		w.class.signal(w.reason & (Wide | Found))
 	}
 	w.reason = 0
 }

@@ -80,6 +80,24 @@ func (g *waitSet) deliver(partition string) {
 	}
 }
 
+// unblock wakes one waiter of each class of a group that could claim the partition.
+func (g *waitSet) unblock(partition, group string) {
+	why := Found
+	signal := func(c *class) {
+		if c != nil {
+			c.signal(why)
+		}
+	}
+	if partition == "" {
+		why |= Wide
+		for _, classes := range g.partitions {
+			signal(classes[group])
+		}
+	}
+	signal(g.partitions[partition][group])
+	signal(g.wild[group])
+}
+
 // wakeWildcard wakes one waiter of every class that waits for any partition.
 func (g *waitSet) wakeWildcard(r Reason) {
 	for _, c := range g.wild {

@@ -1,0 +1,34 @@
+package hotlist
+
+import (
+	"time"
+
+	"github.com/google/uuid"
+)
+
+// Hold parks a partition in the ring of one group, because an ack left it waiting for wait, or halted
+// if wait is negative.
+func (l *List) Hold(tenant uuid.UUID, queue, partition, group string, wait time.Duration) {
+	if l == nil {
+		return
+	}
+	if wait < 0 {
+		wait = HoldMax
+	}
+	if q := l.queue(tenant, queue); q != nil {
+		q.markGroup(partition, group, signal{kind: acked, wait: wait, now: l.now(), o: q.options()})
+	}
+}
+
+// isHeld reports whether the slot is parked until a hold ends.
+func (x *slot) isHeld() bool { return x.flags&held == held }
+
+// hold parks a slot until its hold ends. It counts as having messages until a claim says otherwise.
+func (s *shard) hold(i int32, now int64, wait time.Duration) {
+	s.slots.at(i).flags &^= emptied | windowDone
+	s.park(i, now+int64(min(wait, HoldMax)), held)
+}
+
+// lookAhead is how far ahead a rescan lists the ends of holds. A ring turns cold if it goes that long
+// without a rescan, so a ring that is not cold knows when its partitions are due.
+func (l *List) lookAhead() time.Duration { return 2*l.cfg.Reseed + RescanTick }
