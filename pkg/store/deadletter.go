@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgtype"
 )
 
 // DLQOutcome is the result of DLQHead. Error is the text for the client, and is set exactly when
@@ -19,12 +20,20 @@ type DLQOutcome struct {
 	ID    uuid.UUID // of the dead-letter row
 }
 
-// DLQHead stores a dead letter, moves the cursor past it and releases the lease (log_dlq_head_v2).
+// NotTheHead is the error for a dead letter with a Cause whose message no longer holds the
+// partition up.
+const NotTheHead = "the message is no longer at the head of the partition"
+
+// DLQHead stores a dead letter, moves the cursor past it, and ends the lease, a wait and a halt
+// (log_dlq_head_v2).
 // It accepts any payload (invariant dead-letters-accept-any-payload): one that jsonb rejects is
 // stored as {"$raw": base64}, and so is one that already has that form. DecodeSnapshot reverses
 // the encoding. A payload in the clear is encrypted if the queue asks for that.
 func (s *Store) DLQHead(ctx context.Context, d DeadLetter) (DLQOutcome, error) {
 	d.Error = storable(d.Error)
+	if d.Gone {
+		return s.dlqHead(ctx, d, nil)
+	}
 	out, err := s.dlqSnapshot(ctx, d)
 	if key := s.keyring().Current(); key != nil && MustEncrypt(err) {
 		d.KeyID = key.ID()
@@ -46,8 +55,10 @@ func (s *Store) dlqSnapshot(ctx context.Context, d DeadLetter) (DLQOutcome, erro
 }
 
 func (s *Store) dlqHead(ctx context.Context, d DeadLetter, payload []byte) (DLQOutcome, error) {
-	text, err := s.rawJSON(ctx, "dead-letter", `SELECT queen.log_dlq_head_v2($1, $2, $3, $4, $5, $6, $7, $8, NULLIF($9, ''))`,
-		d.PartitionID, d.Group, d.Worker, d.Offset, d.MessageID, d.TransactionID, string(payload), d.Error, d.KeyID)
+	text, err := s.rawJSON(ctx, "dead-letter",
+		`SELECT queen.log_dlq_head_v2($1, $2, $3, $4, $5, $6, $7::text::jsonb, $8, NULLIF($9, ''), NULLIF($10, ''))`,
+		d.PartitionID, d.Group, d.Worker, d.Offset, d.MessageID, d.TransactionID, pgtype.Text{String: string(payload), Valid: !d.Gone},
+		d.Error, d.KeyID, string(d.Cause))
 	if err != nil {
 		return DLQOutcome{}, err
 	}

@@ -136,3 +136,47 @@ func TestDeadLetterAcceptsAnyPayload(t *testing.T) {
 		}
 	}
 }
+
+// A dead letter without an ack is stored only while its message holds the partition up, and only once.
+func TestDeadLetterWithACauseNeedsTheHead(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	pid := b.partition()
+	cases := map[string]struct {
+		cause store.DLQCause
+		state string
+		head  int64
+	}{
+		"idle":      {store.CauseSkip, `attempt_count = 1`, 1},
+		"leased":    {store.CauseSkip, `worker_id = 'w', batch_end = 4, lease_expires_at = now() + interval '1 minute'`, 1},
+		"conflated": {store.CauseSkip, `worker_id = 'w', batch_end = 4, conflated = TRUE`, 4},
+		"waiting":   {store.CauseSkip, `retry_at = now() + interval '1 hour', failed_offset = 2, batch_retry_count = 1`, 2},
+		"halted":    {store.CauseSkip, `halted_offset = 3, batch_retry_count = 3, last_error = 'no'`, 3},
+		"given up":  {store.CauseGivenUp, `given_up_offset = 2`, 2},
+	}
+	for name, c := range cases {
+		b.cursorAt(pid, name, 0)
+		b.exec(`UPDATE queen.log_consumers SET `+c.state+` WHERE consumer_group = $1`, name)
+		file := func(cause store.DLQCause, offset int64) string {
+			out, err := b.store.DLQHead(t.Context(), store.DeadLetter{PartitionID: pid, Group: name, Offset: offset, Payload: []byte(`1`), Cause: cause})
+			require.NoError(t, err, name)
+			return out.Error
+		}
+		require.Equal(t, store.NotTheHead, file(c.cause, c.head+1), name)
+		if c.cause == store.CauseSkip {
+			require.Equal(t, store.NotTheHead, file(store.CauseGivenUp, c.head), name)
+		}
+		require.Empty(t, file(c.cause, c.head), name)
+		require.Equal(t, store.NotTheHead, file(c.cause, c.head), name)
+
+		got := b.state(pid, name)
+		require.Equal(t, finished(c.head, got.Consumed), got, name)
+		require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.log_dlq WHERE consumer_group = $1`, name), name)
+	}
+	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_consumers WHERE num_nonnulls(retry_at, halted_offset, given_up_offset, last_error) > 0`))
+
+	out, err := b.store.DLQHead(t.Context(), store.DeadLetter{PartitionID: pid, Group: "idle", Offset: 2, Cause: store.CauseSkip, Gone: true})
+	require.NoError(t, err)
+	require.Equal(t, store.DLQOutcome{OK: true}, out, "a deleted message leaves no dead letter")
+	require.Equal(t, finished(2, 2), b.state(pid, "idle"))
+}

@@ -1,8 +1,10 @@
 -- Ack: moving a group's cursor and ending its lease. This file holds the dead-letter table and the acks
 -- by offset ("positional" acks).
 --
+--   005_log_ack_dlq           storing a dead letter
+--   005_log_ack_failure       the retry delay, and where a partition waits or has stopped
 --   005_log_ack_find          finding the offsets of acknowledged transaction ids
---   005_log_ack_hash          acks by transaction id: retries and dead letters
+--   005_log_ack_hash          acks by transaction id: the decision to retry, halt or dead-letter
 --   005_log_ack_lease         renewing, reading and transferring leases
 --   005_log_ack_transaction   pushes, acks, keys and timers in one transaction
 --
@@ -86,7 +88,8 @@ $$;
 --
 -- A valid ack is a single UPDATE, which waits for a locked row and checks the version it gets. Locking
 -- the row first would cost about half as much again in time and a third in WAL. Only a rejected ack
--- reads the row again, to find the reason.
+-- reads the row again, to find the reason. So does the ack of a conflated lease, because an UPDATE cannot
+-- return the old cursor. Its result has "conflated", the number of offsets skipped.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_ack_at_v1(UUID, TEXT, TEXT, BIGINT, BOOLEAN, INTEGER);
 DROP FUNCTION IF EXISTS queen.log_ack_at_v1(UUID, TEXT, TEXT, BIGINT, BOOLEAN, INTEGER, BOOLEAN);
@@ -104,10 +107,12 @@ RETURNS JSONB
 LANGUAGE plpgsql
 AS $$
 DECLARE
-    c       queen.log_consumers%ROWTYPE;
-    v_error TEXT;
-    v_upto  BIGINT := CASE WHEN COALESCE(p_ok, TRUE) THEN p_upto END;
-    v_count INT := CASE WHEN v_upto IS NULL THEN 0 ELSE greatest(COALESCE(p_acked_count, 0), 0) END;
+    c         queen.log_consumers%ROWTYPE;
+    v_error   TEXT;
+    v_upto    BIGINT := CASE WHEN COALESCE(p_ok, TRUE) THEN p_upto END;
+    v_count   INT := CASE WHEN v_upto IS NULL THEN 0 ELSE greatest(COALESCE(p_acked_count, 0), 0) END;
+    v_read    BOOLEAN; -- c holds the locked row
+    v_skipped BIGINT;
 BEGIN
     LOOP
         -- An offset beyond the batch counts as its end, and the cursor never moves back.
@@ -119,12 +124,13 @@ BEGIN
             batch_retry_count = CASE WHEN v_upto > l.committed THEN 0 ELSE l.batch_retry_count END,
             attempt_offset = CASE WHEN v_upto >= l.batch_end THEN NULL ELSE l.attempt_offset END,
             attempt_count = CASE WHEN v_upto >= l.batch_end THEN 0 ELSE l.attempt_count END,
-            total_consumed = l.total_consumed + v_count
-        WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group
+            total_consumed = l.total_consumed + v_count + COALESCE(v_skipped, 0)
+        WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group AND (l.conflated IS NOT TRUE OR v_read)
           AND queen.log_position_fault_v1(p_worker, v_upto, p_whole, l.worker_id, l.lease_expires_at, l.batch_end,
                   l.attempt_offset, l.committed) IS NULL;
         IF FOUND THEN
-            RETURN jsonb_build_object('ok', TRUE, 'acked', v_count);
+            RETURN CASE WHEN v_skipped IS NULL THEN jsonb_build_object('ok', TRUE, 'acked', v_count)
+                        ELSE jsonb_build_object('ok', TRUE, 'acked', v_count, 'conflated', v_skipped) END;
         END IF;
 
         SELECT * INTO c
@@ -136,10 +142,12 @@ BEGIN
         END IF;
         v_error := queen.log_position_fault_v1(p_worker, v_upto, p_whole, c.worker_id, c.lease_expires_at, c.batch_end,
             c.attempt_offset, c.committed);
-        -- If there is no error, the row changed after the UPDATE began. It is locked now, so try again.
         IF v_error IS NOT NULL THEN
             RETURN jsonb_build_object('ok', FALSE, 'error', v_error);
         END IF;
+        -- The lease is conflated, or the row changed after the UPDATE began. It is locked now, so try again.
+        v_read := TRUE;
+        v_skipped := CASE WHEN c.conflated AND v_upto >= c.batch_end THEN greatest(c.batch_end - c.committed - 1, 0) END;
     END LOOP;
 END
 $$;
@@ -258,7 +266,7 @@ BEGIN
         LEFT JOIN LATERAL (
             SELECT c.batch_end FROM queen.log_consumers AS c
             WHERE c.partition_id = u.pid AND c.consumer_group = u.grp AND c.worker_id = u.worker
-              AND 16 * (c.batch_end - c.committed) = octet_length(u.hashes)
+              AND 16 * (c.batch_end - c.committed) = octet_length(u.hashes) AND c.conflated IS NOT TRUE
               AND (u.upto > 0 AND u.upto <> c.batch_end) IS NOT TRUE
               AND u.hashes = (SELECT s.hashes FROM queen.log_span_hashes_v1(c.partition_id, c.committed, c.batch_end) AS s)
             OFFSET 0) AS b ON TRUE;
@@ -271,19 +279,21 @@ BEGIN
             batch_retry_count = CASE WHEN u.upto > l.committed THEN 0 ELSE l.batch_retry_count END,
             attempt_offset = CASE WHEN u.upto >= l.batch_end THEN NULL ELSE l.attempt_offset END,
             attempt_count = CASE WHEN u.upto >= l.batch_end THEN 0 ELSE l.attempt_count END,
-            total_consumed = l.total_consumed + CASE WHEN u.upto IS NULL THEN 0 ELSE greatest(u.n, 0) END
+            total_consumed = l.total_consumed + CASE WHEN u.upto IS NULL THEN 0 ELSE greatest(u.n, 0) END + COALESCE(held.skipped, 0)
         FROM (SELECT generate_series(1, v_n), unnest(v_pids), unnest(p_groups), unnest(v_ends), unnest(p_workers), unnest(p_counts))
              AS u (ord, pid, grp, upto, worker, n)
         CROSS JOIN LATERAL (
-            SELECT c.ctid FROM queen.log_consumers AS c
+            SELECT c.ctid, CASE WHEN c.conflated AND u.upto >= c.batch_end THEN greatest(c.batch_end - c.committed - 1, 0) END AS skipped
+            FROM queen.log_consumers AS c
             WHERE c.partition_id = u.pid AND c.consumer_group = u.grp AND (u.ord = ANY (v_mismatched)) IS NOT TRUE
               AND queen.log_position_fault_v1(u.worker, u.upto, p_whole, c.worker_id, c.lease_expires_at, c.batch_end,
                       c.attempt_offset, c.committed) IS NULL
             FOR UPDATE SKIP LOCKED) AS held
         WHERE l.ctid = held.ctid
-        RETURNING u.ord, CASE WHEN u.upto IS NULL THEN 0 ELSE greatest(u.n, 0) END AS acked
+        RETURNING u.ord, CASE WHEN u.upto IS NULL THEN 0 ELSE greatest(u.n, 0) END AS acked, held.skipped
     )
-    SELECT array_agg(d.ord), jsonb_agg(jsonb_build_object('ok', TRUE, 'acked', d.acked, 'error', NULL))
+    SELECT array_agg(d.ord), jsonb_agg(CASE WHEN d.skipped IS NULL THEN jsonb_build_object('ok', TRUE, 'acked', d.acked, 'error', NULL)
+               ELSE jsonb_build_object('ok', TRUE, 'acked', d.acked, 'error', NULL, 'conflated', d.skipped) END)
     INTO v_done, v_results
     FROM (SELECT * FROM done ORDER BY ord) AS d;
 

@@ -1,15 +1,25 @@
--- Encrypted dead letters (invariant encryption-in-sql).
+-- Storing a dead letter. SQL cannot decode a segment, so the broker reads the message and passes it in.
 --
--- Locks: log_dlq_head_v2 takes those of log_dlq_head_v1. An upgrade takes the locks described in
--- 001_log_schema.sql.
--- Re-applying is safe: existing objects are left alone, and the function keeps its signature.
+-- Locks: one log_consumers row FOR UPDATE. An upgrade takes the locks described in 001_log_schema.sql.
+-- Re-applying is safe: existing objects are left alone, and each function is replaced, or dropped and
+-- created in one transaction.
 
--- If it is not NULL, the payload is an envelope under this key. Otherwise the payload is the user's,
--- whatever its form.
+-- If it is not NULL, the payload is an envelope under this key (invariant encryption-in-sql). Otherwise
+-- the payload is the user's, whatever its form.
 ALTER TABLE queen.log_dlq ADD COLUMN IF NOT EXISTS key_id TEXT;
 CREATE INDEX IF NOT EXISTS idx_log_dlq_key ON queen.log_dlq (key_id) WHERE key_id IS NOT NULL;
 
--- Is log_dlq_head_v1 for a payload that may be an envelope under the key p_key_id.
+-- Stores a dead letter and moves the cursor to its message. The lease, a wait and a halt end, and the
+-- next message starts with fresh budgets. The payload may be an envelope under the key p_key_id.
+--
+-- p_cause is NULL if an ack asked for the dead letter. A repeated call then finds the lease gone or, if
+-- no worker is given, the cursor past the message. The other causes need no lease. They take effect only
+-- if the cursor still is as the caller saw it, so a repeat, a seek or a second caller stores nothing:
+--   skip      p_off must be log_head_v1
+--   given up  the claim must have given up the message at p_off
+-- With these, a NULL payload means that retention has deleted the message, and only the cursor moves.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_dlq_head_v2(UUID, TEXT, TEXT, BIGINT, UUID, TEXT, JSONB, TEXT, TEXT);
 CREATE OR REPLACE FUNCTION queen.log_dlq_head_v2(
     p_partition_id UUID,
     p_group        TEXT,
@@ -19,23 +29,71 @@ CREATE OR REPLACE FUNCTION queen.log_dlq_head_v2(
     p_txn          TEXT,
     p_payload      JSONB,
     p_error        TEXT,
-    p_key_id       TEXT
+    p_key_id       TEXT,
+    p_cause        TEXT DEFAULT NULL
 )
 RETURNS JSONB
 LANGUAGE plpgsql
 AS $$
 DECLARE
-    v_result JSONB;
+    c       queen.log_consumers%ROWTYPE;
+    v_store BOOLEAN := p_cause IS NULL OR p_payload IS NOT NULL;
+    v_head  BIGINT;
+    v_error TEXT;
+    v_id    UUID;
 BEGIN
-    IF p_key_id IS NULL AND queen.current_key_id_v1() IS NOT NULL THEN
+    IF v_store AND p_key_id IS NULL AND queen.current_key_id_v1() IS NOT NULL THEN
         PERFORM queen.reject_plaintext_v1()
         FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id
         WHERE p.id = p_partition_id AND q.encryption_enabled;
     END IF;
-    v_result := queen.log_dlq_head_v1(p_partition_id, p_group, p_worker, p_off, p_message_id, p_txn, p_payload, p_error);
-    IF p_key_id IS NOT NULL THEN
-        UPDATE queen.log_dlq AS d SET key_id = p_key_id WHERE d.id = (v_result ->> 'id')::UUID;
+    SELECT * INTO c
+    FROM queen.log_consumers AS l
+    WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group
+    FOR UPDATE;
+    IF NOT FOUND THEN
+        RETURN jsonb_build_object('ok', FALSE, 'error', 'consumer not found');
     END IF;
-    RETURN v_result;
+
+    IF p_cause IS NULL THEN
+        v_error := COALESCE(queen.log_lease_fault_v1(p_worker, c.worker_id, c.lease_expires_at), CASE
+            WHEN COALESCE(p_worker, '') = '' AND c.committed >= p_off
+            THEN 'already committed: the cursor moved past this message before this ack'
+            WHEN p_off >= queen.log_stopped_at_v1(c) THEN queen.log_stop_reason_v1(c) END);
+    ELSE
+        SELECT CASE WHEN p_cause = 'skip' THEN queen.log_head_v1(c, p.log_start, p.last_offset)
+                    WHEN p_cause = 'given up' AND c.given_up_offset > c.committed THEN c.given_up_offset END
+        INTO v_head
+        FROM queen.log_partitions AS p WHERE p.id = p_partition_id;
+        v_error := CASE WHEN v_head IS DISTINCT FROM p_off THEN 'the message is no longer at the head of the partition' END;
+    END IF;
+    IF v_error IS NOT NULL THEN
+        RETURN jsonb_build_object('ok', FALSE, 'error', v_error);
+    END IF;
+
+    IF v_store THEN
+        INSERT INTO queen.log_dlq
+            (partition_id, consumer_group, "offset", message_id, transaction_id, payload, error, key_id, retry_count)
+        VALUES (p_partition_id, p_group, p_off, p_message_id, p_txn, p_payload, p_error, p_key_id,
+            COALESCE((queen.log_retry_counts_v1(c.committed, c.batch_retry_count, c.retry_counts) ->> p_off::TEXT)::INT, 0))
+        RETURNING id INTO v_id;
+    END IF;
+    UPDATE queen.log_consumers AS l
+    SET committed = greatest(c.committed, p_off), worker_id = NULL, lease_expires_at = NULL, batch_end = NULL,
+        attempt_offset = NULL, attempt_count = 0, batch_retry_count = 0, retry_counts = NULL,
+        retry_at = NULL, halted_offset = NULL, given_up_offset = NULL, failed_at = NULL, last_error = NULL, failed_attempts = NULL,
+        total_consumed = c.total_consumed + CASE WHEN c.conflated AND c.batch_end = p_off THEN greatest(p_off - c.committed, 1) ELSE 1 END
+    WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group;
+    RETURN jsonb_build_object('ok', TRUE, 'id', v_id);
 END
+$$;
+COMMIT;
+
+-- Serves brokers of generation 5, which have no keys.
+CREATE OR REPLACE FUNCTION queen.log_dlq_head_v1(
+    p_partition_id UUID, p_group TEXT, p_worker TEXT, p_off BIGINT, p_message_id UUID, p_txn TEXT, p_payload JSONB, p_error TEXT)
+RETURNS JSONB
+LANGUAGE sql
+AS $$
+    SELECT queen.log_dlq_head_v2(p_partition_id, p_group, p_worker, p_off, p_message_id, p_txn, p_payload, p_error, NULL)
 $$;

@@ -301,7 +301,8 @@ $$;
 --   -2    the item's offset holds another id
 --   -3    the item's offset is beyond the batch
 --   NULL  the message was not found
--- p_first is the start of the leased batch. For p_seen and p_seen_offs, see log_ack_settled_v1.
+-- p_first is the start of the leased batch, which is its end if the lease is conflated. For p_seen and
+-- p_seen_offs, see log_ack_settled_v1.
 --
 -- Below txns_start, ids exist only in the segments, which SQL cannot decode. A caller that can decode
 -- them passes the range it has read in p_old (empty at first) and the hashes in p_old_ids. The hashes
@@ -417,14 +418,15 @@ DECLARE
     c RECORD;
     f RECORD;
 BEGIN
-    SELECT l.committed, l.attempt_offset, l.batch_end, l.worker_id, l.lease_expires_at INTO c
+    SELECT l.committed, CASE WHEN l.conflated THEN l.batch_end ELSE l.attempt_offset END AS first, l.batch_end,
+           l.worker_id, l.lease_expires_at INTO c
     FROM queen.log_consumers AS l
     WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group;
     IF NOT FOUND OR queen.log_lease_fault_v1(p_worker, c.worker_id, c.lease_expires_at) IS NOT NULL
        OR COALESCE(cardinality(p_hashes), 0) = 0 THEN
         RETURN;
     END IF;
-    f := queen.log_ack_locate_v1(p_partition_id, c.committed, c.attempt_offset, c.batch_end, p_hashes, p_offsets,
+    f := queen.log_ack_locate_v1(p_partition_id, c.committed, c.first, c.batch_end, p_hashes, p_offsets,
         CASE WHEN c.lease_expires_at >= clock_timestamp() THEN p_old END, p_old_ids, NULL, NULL);
     o_committed := c.committed;
     o_batch_end := c.batch_end;

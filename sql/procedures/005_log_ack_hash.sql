@@ -1,9 +1,9 @@
 -- Acks by the hashes of transaction ids. log_ack_decide_v2 applies the statuses: it completes messages,
--- counts retries, and decides when a message becomes a dead letter.
+-- counts retries, and decides when a partition waits or halts and when a message becomes a dead letter.
 --
 -- Locks: one log_consumers row FOR UPDATE, taken after the search for the ids.
 --
--- Re-applying is safe because every function is replaced with the same signature.
+-- Re-applying is safe because each function is replaced, or dropped and created in one transaction.
 
 -- Returns the retries used by the messages above a cursor, keyed by offset, so that moving the cursor
 -- cannot transfer a count to another message. Setting batch_retry_count to 0 discards them all. A row
@@ -26,12 +26,22 @@ $$;
 -- Applies an ack under the cursor's lock, using the offsets that log_ack_seek_v2 found. Completing an
 -- offset completes everything below it. The lowest item with a signal (dlq, failed or retry, in that
 -- precedence at one offset) stops the cursor below itself and decides what happens to the lease.
--- Without a leased batch, a signal only stops the cursor.
+-- Without a leased batch, a signal only stops the cursor. So does the message that the partition waits
+-- for, unless an item completes it: late acks for the rest of its batch must not cancel its retry.
+-- An ack that names a halted message or a later one is rejected.
+--
+-- p_delays (milliseconds) and p_errors are aligned with the items, or NULL. If the partition now waits
+-- or is halted, the result has "delayMs" or "halted", and the names of the queue and the partition.
+--
+-- A conflated lease consists of the message at batch_end. When it is settled, "conflated" is the number
+-- of offsets skipped before it. Its retry count carries over to the message that replaces it.
 --
 -- "effects" reports the outcome of each item, and is omitted if all were completed: applied, head (the
 -- signal that took effect), unapplied (at or after that signal), noop (completed, at or below the
 -- cursor), stale (a signal at or below the cursor), mismatched, outside or unresolved. The lists of
 -- hashes carry part of the same information for brokers of generation 5.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_ack_decide_v2(UUID, TEXT, TEXT, BYTEA[], TEXT[], BIGINT[], INT8RANGE, BYTEA, BIGINT, BIGINT, BIGINT[]);
 CREATE OR REPLACE FUNCTION queen.log_ack_decide_v2(
     p_partition_id UUID,
     p_group        TEXT,
@@ -43,7 +53,9 @@ CREATE OR REPLACE FUNCTION queen.log_ack_decide_v2(
     p_old_ids      BYTEA,
     p_seen         BIGINT,
     p_seen_end     BIGINT,
-    p_offs         BIGINT[]
+    p_offs         BIGINT[],
+    p_delays       INTEGER[] DEFAULT NULL,
+    p_errors       TEXT[] DEFAULT NULL
 )
 RETURNS JSONB
 LANGUAGE plpgsql
@@ -58,8 +70,10 @@ DECLARE
     v_signal      TEXT;
     v_signal_off  BIGINT;
     v_head        BIGINT;
-    v_limit       INT;
-    v_use_dlq     BOOLEAN;
+    v_awaited     BIGINT;
+    v_queue       queen.queues;
+    v_partition   TEXT;
+    v_delay       INT;
     v_counts      JSONB;
     v_retries     INT := 0;
     v_max_retries INT;
@@ -67,6 +81,7 @@ DECLARE
     v_end         BOOLEAN;
     v_new         BIGINT;
     v_delta       BIGINT;
+    v_skipped     BIGINT;
     v_lists       JSONB;
 BEGIN
     IF cardinality(p_statuses) <> v_n OR cardinality(p_offsets) <> v_n THEN
@@ -82,10 +97,11 @@ BEGIN
     END IF;
     v_error := queen.log_lease_fault_v1(p_worker, c.worker_id, c.lease_expires_at);
     IF v_error IS NOT NULL THEN
-        RETURN jsonb_build_object('ok', FALSE, 'error', v_error);
+        RETURN jsonb_strip_nulls(jsonb_build_object('ok', FALSE, 'error', v_error, 'detail', queen.log_stop_reason_v1(c)));
     END IF;
     IF v_n > 0 AND (p_seen, p_seen_end) IS DISTINCT FROM (c.committed, c.batch_end) THEN
-        f := queen.log_ack_locate_v1(p_partition_id, c.committed, c.attempt_offset, c.batch_end, p_hashes, p_offsets,
+        f := queen.log_ack_locate_v1(p_partition_id, c.committed,
+            CASE WHEN c.conflated THEN c.batch_end ELSE c.attempt_offset END, c.batch_end, p_hashes, p_offsets,
             CASE WHEN c.lease_expires_at >= clock_timestamp() THEN p_old END, p_old_ids, p_seen, p_offs);
         IF f.o_purged IS NOT NULL THEN
             RETURN queen.log_ack_purged_v1(f.o_purged);
@@ -93,7 +109,15 @@ BEGIN
         v_offs := f.o_offs;
     END IF;
 
-    IF v_n > 0 AND 0 <= ALL (v_offs) AND (p_statuses IS NULL OR p_statuses <@ ARRAY['', 'completed', 'success', 'acked', 'ok']) THEN
+    IF c.batch_end IS NULL THEN
+        IF queen.log_stopped_at_v1(c) <= ANY (v_offs) THEN
+            RETURN jsonb_build_object('ok', FALSE, 'error', queen.log_stop_reason_v1(c));
+        END IF;
+        v_awaited := CASE WHEN c.retry_at IS NOT NULL AND c.failed_offset > c.committed THEN c.failed_offset END;
+    END IF;
+
+    IF v_n > 0 AND v_awaited IS NULL AND 0 <= ALL (v_offs)
+       AND (p_statuses IS NULL OR p_statuses <@ ARRAY['', 'completed', 'success', 'acked', 'ok']) THEN
         -- Fast path for the usual case: every item is completed and lies in the batch.
         v_new := v_offs[1];
         IF v_n > 1 THEN
@@ -114,6 +138,10 @@ BEGIN
         WHERE u.off >= 0 AND u.kind <> 'ok'
         ORDER BY u.off, array_position(ARRAY['dlq', 'failed', 'retry'], u.kind), u.ord
         LIMIT 1;
+        IF v_awaited IS NOT NULL THEN
+            SELECT least(v_signal_off, CASE WHEN count(*) = 0 THEN v_awaited END) INTO v_signal_off
+            FROM unnest(v_kinds, v_offs) AS u (kind, off) WHERE u.off = v_awaited AND u.kind = 'ok';
+        END IF;
 
         SELECT COALESCE(max(i.off) FILTER (WHERE i.effect = 'applied'), c.committed),
                jsonb_build_object(
@@ -140,28 +168,39 @@ BEGIN
 
     -- Decide what happens to the leased batch.
     IF c.batch_end IS NOT NULL THEN
-        IF v_signal = 'failed' THEN
+        IF v_signal IS NOT NULL THEN
+            IF c.conflated THEN
+                SELECT COALESCE(jsonb_object_agg(v_signal_off, m.n) FILTER (WHERE m.n > 0), '{}') INTO v_counts
+                FROM (SELECT max(e.value::INT) AS n FROM jsonb_each(v_counts) AS e WHERE e.key::BIGINT > c.committed) AS m;
+            END IF;
             v_retries := COALESCE((v_counts ->> v_signal_off::TEXT)::INT, 0);
-            SELECT q.retry_limit, COALESCE(q.dead_letter_queue, TRUE) OR COALESCE(q.dlq_after_max_retries, TRUE)
-            INTO v_limit, v_use_dlq
+            SELECT q AS queue, p.name INTO f
             FROM queen.log_partitions AS p
             JOIN queen.queues AS q ON q.id = p.queue_id
             WHERE p.id = p_partition_id;
+            v_queue := f.queue;
+            v_partition := f.name;
         END IF;
         v_action := CASE
             WHEN v_signal IS NULL AND v_new >= c.batch_end THEN 'complete'
             WHEN v_signal IS NULL THEN 'advance'
             WHEN v_signal = 'retry' THEN 'release'
             WHEN v_signal = 'dlq' THEN 'dead_letter'
-            WHEN v_retries < COALESCE(v_limit, 3) THEN 'count_retry'
-            WHEN COALESCE(v_use_dlq, TRUE) THEN 'dead_letter'
+            WHEN v_retries < COALESCE(v_queue.retry_limit, 3) THEN 'count_retry'
+            WHEN v_queue.on_exhausted = 'halt' THEN 'halt'
+            WHEN (v_queue.dead_letter_queue OR v_queue.dlq_after_max_retries) IS NOT FALSE THEN 'dead_letter'
             ELSE 'drop'
         END;
     END IF;
-    v_end := v_action IN ('complete', 'release', 'count_retry', 'drop');
+    v_end := v_action NOT IN ('advance', 'dead_letter');
 
     IF v_action = 'count_retry' THEN
         v_counts := v_counts || jsonb_build_object(v_signal_off::TEXT, v_retries + 1);
+        -- A queue that halts waits for no time at least, so that late acks do not pass the message.
+        v_delay := COALESCE(p_delays[v_head], queen.log_retry_delay_v1(v_queue, v_retries),
+            CASE WHEN v_queue.on_exhausted = 'halt' THEN 0 END);
+    ELSIF v_action = 'release' THEN
+        v_delay := p_delays[v_head];
     ELSIF v_action = 'drop' THEN
         v_new := v_signal_off;
     END IF;
@@ -171,13 +210,40 @@ BEGIN
         WHERE e.key::BIGINT > v_new;
     END IF;
 
-    IF v_action <> 'advance' OR v_delta > 0 THEN
+    IF c.conflated AND v_action IN ('complete', 'dead_letter', 'drop') THEN
+        v_skipped := greatest(c.batch_end - c.committed - 1, 0);
+        v_lists := v_lists || jsonb_build_object('conflated', v_skipped);
+    END IF;
+
+    IF v_action = 'halt' OR v_delay IS NOT NULL THEN
+        UPDATE queen.log_consumers AS l
+        SET committed = v_new, total_consumed = c.total_consumed + v_delta,
+            worker_id = NULL, batch_end = NULL, lease_expires_at = NULL,
+            batch_retry_count = COALESCE(v_max_retries, 0), retry_counts = NULLIF(v_counts, '{}'),
+            retry_at = clock_timestamp() + v_delay * INTERVAL '1 millisecond',
+            halted_offset = CASE WHEN v_action = 'halt' THEN v_signal_off END,
+            failed_offset = v_signal_off, failed_at = clock_timestamp(),
+            -- As for a dead letter, the text of another item stands in for a missing one.
+            last_error = COALESCE(NULLIF(p_errors[v_head], ''), (array_remove(p_errors, ''))[1]),
+            -- attempt_count belongs to the first message of the batch.
+            failed_attempts = greatest(v_retries + 1, CASE WHEN c.conflated OR v_signal_off = c.attempt_offset THEN c.attempt_count END)
+        WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group;
+        v_lists := v_lists || jsonb_build_object('halted', v_action = 'halt', 'delayMs', COALESCE(v_delay, 0),
+            'queue', v_queue.name, 'partition', v_partition);
+    ELSIF v_new >= v_awaited THEN
+        UPDATE queen.log_consumers AS l
+        SET committed = v_new, total_consumed = c.total_consumed + v_delta,
+            batch_retry_count = COALESCE(v_max_retries, 0), retry_counts = NULLIF(v_counts, '{}'),
+            retry_at = NULL, failed_at = NULL, last_error = NULL, failed_attempts = NULL
+        WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group;
+        v_lists := v_lists || '{"waitEnded": true}';
+    ELSIF v_action <> 'advance' OR v_delta > 0 THEN
         UPDATE queen.log_consumers AS l
         SET committed = v_new,
-            total_consumed = c.total_consumed + v_delta + CASE WHEN v_action = 'drop' THEN 1 ELSE 0 END,
+            total_consumed = c.total_consumed + v_delta + CASE WHEN v_action = 'drop' THEN 1 + COALESCE(v_skipped, 0) ELSE 0 END,
             worker_id = CASE WHEN NOT v_end THEN c.worker_id END,
             batch_end = CASE WHEN NOT v_end THEN c.batch_end END,
-            -- The lease must last until log_dlq_head_v1 is called. An ack that names no lease may
+            -- The lease must last until log_dlq_head_v2 is called. An ack that names no lease may
             -- find one that has expired but has not been claimed again.
             lease_expires_at = CASE
                 WHEN v_action = 'dead_letter' THEN greatest(c.lease_expires_at, clock_timestamp() + INTERVAL '10 seconds')
@@ -196,8 +262,11 @@ BEGIN
         ELSE jsonb_build_object('off', v_new) END;
 END
 $$;
+COMMIT;
 
 -- Acknowledges messages by the hashes of their transaction ids.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_ack_by_hash_v2(UUID, TEXT, TEXT, BYTEA[], TEXT[], BIGINT[], INT8RANGE, BYTEA);
 CREATE OR REPLACE FUNCTION queen.log_ack_by_hash_v2(
     p_partition_id UUID,
     p_group        TEXT,
@@ -206,7 +275,9 @@ CREATE OR REPLACE FUNCTION queen.log_ack_by_hash_v2(
     p_statuses     TEXT[],
     p_offsets      BIGINT[],
     p_old          INT8RANGE,
-    p_old_ids      BYTEA
+    p_old_ids      BYTEA,
+    p_delays       INTEGER[] DEFAULT NULL,
+    p_errors       TEXT[] DEFAULT NULL
 )
 RETURNS JSONB
 LANGUAGE plpgsql
@@ -219,9 +290,10 @@ BEGIN
         RETURN queen.log_ack_purged_v1(s.o_purged);
     END IF;
     RETURN queen.log_ack_decide_v2(p_partition_id, p_group, p_worker, p_hashes, p_statuses, p_offsets, p_old, p_old_ids,
-        s.o_committed, s.o_batch_end, s.o_offs);
+        s.o_committed, s.o_batch_end, s.o_offs, p_delays, p_errors);
 END
 $$;
+COMMIT;
 
 -- Does the same as log_ack_by_hash_v2 for completed messages. p_hashes holds their concatenated 16-byte
 -- hashes. If the items carry offsets, these are consecutive and end at p_last; otherwise p_last is NULL.
@@ -254,7 +326,7 @@ BEGIN
         attempt_offset = NULL, attempt_count = 0, total_consumed = l.total_consumed + v_n
     WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group
       AND queen.log_lease_fault_v1(p_worker, l.worker_id, l.lease_expires_at) IS NULL
-      AND (p_last IS NULL OR p_last = l.batch_end)
+      AND (p_last IS NULL OR p_last = l.batch_end) AND l.conflated IS NOT TRUE
       -- A missing sidecar row makes the stored hashes shorter than the batch, so they cannot match.
       AND l.batch_end - l.committed = v_n
       AND p_hashes = (SELECT s.hashes FROM queen.log_span_hashes_v1(l.partition_id, l.committed, l.batch_end) AS s)
@@ -312,53 +384,4 @@ RETURNS JSONB
 LANGUAGE sql
 AS $$
     SELECT queen.log_ack_completed_v2(p_partition_id, p_group, p_worker, p_hashes, NULL, NULL, NULL)
-$$;
-
--- Stores the dead letter that an ack has asked for, moves the cursor past the message and releases the
--- lease. A repeated call changes nothing: the lease is gone or, if no worker is given, the cursor is
--- already past the message.
-CREATE OR REPLACE FUNCTION queen.log_dlq_head_v1(
-    p_partition_id UUID,
-    p_group        TEXT,
-    p_worker       TEXT,
-    p_off          BIGINT,
-    p_message_id   UUID,
-    p_txn          TEXT,
-    p_payload      JSONB,
-    p_error        TEXT
-)
-RETURNS JSONB
-LANGUAGE plpgsql
-AS $$
-DECLARE
-    c       queen.log_consumers%ROWTYPE;
-    v_error TEXT;
-    v_id    UUID;
-BEGIN
-    SELECT * INTO c
-    FROM queen.log_consumers AS l
-    WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group
-    FOR UPDATE;
-    IF NOT FOUND THEN
-        RETURN jsonb_build_object('ok', FALSE, 'error', 'consumer not found');
-    END IF;
-    v_error := queen.log_lease_fault_v1(p_worker, c.worker_id, c.lease_expires_at);
-    IF v_error IS NULL AND COALESCE(p_worker, '') = '' AND c.committed >= p_off THEN
-        v_error := 'already committed: the cursor moved past this message before this ack';
-    END IF;
-    IF v_error IS NOT NULL THEN
-        RETURN jsonb_build_object('ok', FALSE, 'error', v_error);
-    END IF;
-    INSERT INTO queen.log_dlq
-        (partition_id, consumer_group, "offset", message_id, transaction_id, payload, error, retry_count)
-    VALUES (p_partition_id, p_group, p_off, p_message_id, p_txn, p_payload, p_error,
-        COALESCE((queen.log_retry_counts_v1(c.committed, c.batch_retry_count, c.retry_counts) ->> p_off::TEXT)::INT, 0))
-    RETURNING id INTO v_id;
-    UPDATE queen.log_consumers AS l
-    SET committed = greatest(c.committed, p_off), worker_id = NULL, lease_expires_at = NULL, batch_end = NULL,
-        attempt_offset = NULL, attempt_count = 0, batch_retry_count = 0, retry_counts = NULL,
-        total_consumed = c.total_consumed + 1
-    WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group;
-    RETURN jsonb_build_object('ok', TRUE, 'id', v_id);
-END
 $$;

@@ -44,7 +44,7 @@ $$;
 -- Applies one ack of a transaction, and raises if it is rejected. "worker" names a lease that must be
 -- live on the cursor. "workers" serves requests that do not say which lease belongs to which partition:
 -- the cursor's lease must be live and in that list. If both are missing or empty, no lease is checked.
--- p_found is the result of log_transaction_seek_v1.
+-- p_found is the result of log_transaction_seek_v1. "delays" and "errors" are as for log_ack_decide_v2.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_transaction_ack_v1(UUID, UUID, TEXT, JSONB);
 CREATE OR REPLACE FUNCTION queen.log_transaction_ack_v1(p_pid UUID, p_group TEXT, p_ack JSONB, p_found JSONB)
@@ -54,16 +54,17 @@ AS $$
 DECLARE
     v_worker TEXT := p_ack ->> 'worker';
     v_holder TEXT;
+    v_stop   TEXT;
     v_result JSONB;
 BEGIN
     IF COALESCE(v_worker, '') = '' AND jsonb_typeof(p_ack -> 'workers') = 'array' AND p_ack -> 'workers' <> '[]' THEN
         -- The holder cannot change under the lock. The ack itself checks the expiry.
-        SELECT c.worker_id INTO v_holder
+        SELECT c.worker_id, queen.log_stop_reason_v1(c) INTO v_holder, v_stop
         FROM queen.log_consumers AS c
         WHERE c.partition_id = p_pid AND c.consumer_group = p_group
         FOR UPDATE;
         IF FOUND AND (COALESCE(v_holder, '') = '' OR NOT p_ack -> 'workers' ? v_holder) THEN
-            v_result := '{"ok": false, "error": "invalid or expired lease"}';
+            v_result := jsonb_build_object('ok', FALSE, 'error', 'invalid or expired lease', 'detail', v_stop);
         END IF;
         v_worker := v_holder;
     END IF;
@@ -72,7 +73,9 @@ BEGIN
         NULL;
     ELSIF jsonb_typeof(p_ack -> 'acks') = 'array' THEN
         SELECT queen.log_ack_decide_v2(p_pid, p_group, v_worker, a.hashes, a.statuses, a.offsets, a.old_range, a.old_ids,
-                   (p_found ->> 'committed')::BIGINT, (p_found ->> 'batchEnd')::BIGINT, (p_found ->> 'offs')::BIGINT[])
+                   (p_found ->> 'committed')::BIGINT, (p_found ->> 'batchEnd')::BIGINT, (p_found ->> 'offs')::BIGINT[],
+                   CASE WHEN p_ack ? 'delays' THEN ARRAY(SELECT jsonb_array_elements_text(p_ack -> 'delays')::INT) END,
+                   CASE WHEN p_ack ? 'errors' THEN ARRAY(SELECT jsonb_array_elements_text(p_ack -> 'errors')) END)
         INTO v_result
         FROM queen.log_transaction_items_v1(p_ack) AS a;
     ELSE
@@ -88,7 +91,8 @@ BEGIN
             USING ERRCODE = 'serialization_failure';
     END IF;
     IF (v_result ->> 'ok')::BOOLEAN IS NOT TRUE THEN
-        RAISE EXCEPTION 'QTXN ack failed: %; transaction rolled back', COALESCE(v_result ->> 'error', 'partition not found')
+        RAISE EXCEPTION 'QTXN ack failed: %; transaction rolled back',
+            concat_ws('; ', COALESCE(v_result ->> 'error', 'partition not found'), v_result ->> 'detail')
             USING ERRCODE = 'QT001';
     END IF;
     IF v_result -> 'unresolvedHashes' <> '[]' THEN

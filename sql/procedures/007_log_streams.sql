@@ -180,7 +180,7 @@ BEGIN
     END IF;
     IF v_keep THEN
         SELECT * INTO c FROM queen.log_consumers AS l WHERE l.partition_id = p_pid AND l.consumer_group = p_group FOR UPDATE;
-        v_from := greatest(c.committed, c.attempt_offset - 1);
+        v_from := greatest(c.committed, CASE WHEN c.conflated THEN c.batch_end ELSE c.attempt_offset END - 1);
         v_upto := COALESCE(least(v_from + v_count, c.batch_end), -1);
         IF c.worker_id = p_worker AND v_count > 0 AND (c.committed < c.attempt_offset) IS NOT TRUE
            AND v_hash = (SELECT s.hashes FROM queen.log_span_hashes_v1(p_pid, c.committed - 1, c.committed) AS s)

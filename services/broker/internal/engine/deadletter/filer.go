@@ -24,6 +24,10 @@ import (
 // unreadable.
 const Rejected = "dlq rejected"
 
+// Gone is the result for a Poison with a Cause whose message retention has deleted. No dead letter
+// is stored, but the cursor has moved on.
+const Gone = "retention has deleted the message"
+
 // DefaultReason is stored if no acknowledgement gave a reason.
 const DefaultReason = "Retries exhausted"
 
@@ -33,14 +37,16 @@ type Store interface {
 	DLQHead(ctx context.Context, d store.DeadLetter) (store.DLQOutcome, error)
 }
 
-// Poison identifies a message to dead-letter. It is the next message of its cursor, and its lease
-// is still held.
+// Poison identifies a message to dead-letter. Either an ack asked for that and the lease is still
+// held, or Cause is set.
 type Poison struct {
 	PartitionID uuid.UUID
 	Group       string
 	Worker      string // the lease id; the ack extended the lease to cover this step
 	Offset      int64
 	Reason      string // see Reason
+	// With a Cause, the result is store.NotTheHead if the message no longer holds the partition up.
+	Cause store.DLQCause
 }
 
 // Filer stores dead letters. It is safe for concurrent use.
@@ -63,7 +69,11 @@ func (f *Filer) File(ctx context.Context, deadline time.Time, p Poison) (rejecti
 	if rejection != "" || err != nil {
 		return rejection, err
 	}
-	return f.insert(ctx, deadline, dead)
+	rejection, err = f.insert(ctx, deadline, dead)
+	if dead.Gone && rejection == "" && err == nil {
+		return Gone, nil
+	}
+	return rejection, err
 }
 
 // read builds the dead letter from the message's segment.
@@ -78,8 +88,12 @@ func (f *Filer) read(ctx context.Context, deadline time.Time, p Poison) (store.D
 	if err != nil {
 		return store.DeadLetter{}, "", fmt.Errorf("read poison message: %w", err)
 	}
-	if !found {
-		return store.DeadLetter{}, Rejected, nil // retention has already deleted it
+	dead := store.DeadLetter{PartitionID: p.PartitionID, Group: p.Group, Worker: p.Worker, Offset: p.Offset, Cause: p.Cause, Gone: !found}
+	switch {
+	case !found && p.Cause == "": // retention has deleted it, and the lease will expire
+		return store.DeadLetter{}, Rejected, nil
+	case !found:
+		return dead, "", nil
 	}
 	frame, err := f.reader.Frame(seg.Blob, int(p.Offset-seg.Base))
 	var keyID string
@@ -91,15 +105,13 @@ func (f *Filer) read(ctx context.Context, deadline time.Time, p Poison) (store.D
 			slog.Int64(logging.KeyOffset, p.Offset), logging.Err(err))
 		return store.DeadLetter{}, Rejected, nil
 	}
-	return store.DeadLetter{
-		PartitionID: p.PartitionID, Group: p.Group, Worker: p.Worker, Offset: p.Offset,
-		MessageID: frame.MessageID, TransactionID: frame.TransactionID, Payload: frame.Payload, KeyID: keyID,
-		Error: storable(cmp.Or(p.Reason, DefaultReason)),
-	}, "", nil
+	dead.MessageID, dead.TransactionID, dead.Payload, dead.KeyID = frame.MessageID, frame.TransactionID, frame.Payload, keyID
+	dead.Error = storable(cmp.Or(p.Reason, DefaultReason))
+	return dead, "", nil
 }
 
 // insert stores the dead letter. It retries after a lost response. If the retry finds the lease
-// gone, the first attempt has committed.
+// gone or the head moved, the first attempt has committed.
 func (f *Filer) insert(ctx context.Context, deadline time.Time, dead store.DeadLetter) (rejection string, err error) {
 	ctx, lost := pgdb.Until(ctx, deadline), false
 	for attempt := 0; ; attempt++ {
@@ -111,7 +123,7 @@ func (f *Filer) insert(ctx context.Context, deadline time.Time, dead store.DeadL
 			return "", nil
 		}
 		if !dbcall.Definite(err) {
-			if !store.Ambiguous(err) || dead.Worker == "" {
+			if !store.Ambiguous(err) || dead.Worker == "" && dead.Cause == "" {
 				return "", fmt.Errorf("file poison message: %w", err)
 			}
 			lost = true

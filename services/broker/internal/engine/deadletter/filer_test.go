@@ -159,3 +159,13 @@ func TestAttemptsEndAtTheDeadline(t *testing.T) {
 		require.Greater(t, len(f.deadLetters), 3)
 	})
 }
+
+func TestACursorWithoutALeasePassesADeletedMessage(t *testing.T) {
+	t.Parallel()
+	f, filer, p := setup(t)
+	f.found, p.Worker, p.Cause = false, "", store.CauseGivenUp
+	rejection, err := filer.File(t.Context(), soon(), p)
+	require.NoError(t, err)
+	require.Equal(t, deadletter.Gone, rejection)
+	require.Equal(t, []store.DeadLetter{{PartitionID: p.PartitionID, Group: "g", Offset: 41, Cause: store.CauseGivenUp, Gone: true}}, f.deadLetters)
+}

@@ -1,0 +1,54 @@
+-- What follows a failure: the retry delay, and the message at which a partition waits or has stopped.
+-- log_ack_decide_v2 applies these rules.
+--
+-- Locks: none. An upgrade takes the locks described in 001_log_schema_holds.sql.
+-- Re-applying is safe: the column is only added, and the functions keep their signatures.
+
+-- The message that the partition waits for. It has no meaning without retry_at.
+ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS failed_offset BIGINT;
+
+-- Returns the milliseconds that a partition waits after the failure of a message that has already
+-- used p_retries retries, or NULL if the queue has no retry delay. The exponent is capped against
+-- overflow; e^30 exceeds every possible ceiling.
+CREATE OR REPLACE FUNCTION queen.log_retry_delay_v1(q queen.queues, p_retries INTEGER)
+RETURNS INTEGER
+LANGUAGE sql VOLATILE
+AS $$
+    SELECT CASE WHEN q.retry_delay_active THEN least(q.retry_max_delay, greatest(q.retry_delay, 0) *
+        CASE WHEN q.retry_backoff > 1 THEN exp(least(p_retries * ln(q.retry_backoff), 30)) * (0.9 + 0.2 * random()) ELSE 1 END)::INT END
+$$;
+
+-- Returns the offset that no ack may reach, or NULL if there is none: that of a halted message, or of one
+-- that is given up and not yet a dead letter. Such a cursor has no lease, so positional acks need no check.
+CREATE OR REPLACE FUNCTION queen.log_stopped_at_v1(c queen.log_consumers)
+RETURNS BIGINT
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT COALESCE(c.halted_offset, CASE WHEN c.given_up_offset > c.committed THEN c.given_up_offset END)
+$$;
+
+-- Explains to a consumer why no ack may reach log_stopped_at_v1. Returns NULL if there is no such offset.
+CREATE OR REPLACE FUNCTION queen.log_stop_reason_v1(c queen.log_consumers)
+RETURNS TEXT
+LANGUAGE sql STABLE
+AS $$
+    SELECT CASE
+        WHEN c.halted_offset IS NOT NULL THEN format(
+            'partition halted: no ack passes the message at offset %s until the partition is resumed or the message is skipped', c.halted_offset)
+        WHEN c.given_up_offset > c.committed THEN format(
+            'maxDeliveries reached: no ack passes the message at offset %s, which becomes a dead letter', c.given_up_offset) END
+$$;
+
+-- Returns the offset of the message that holds a group up in a partition, or NULL if nothing is
+-- pending. That is the message that failed, or else the next one to acknowledge. c is NULL for a
+-- group without a cursor.
+CREATE OR REPLACE FUNCTION queen.log_head_v1(c queen.log_consumers, p_log_start BIGINT, p_last_offset BIGINT)
+RETURNS BIGINT
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT CASE
+        WHEN queen.log_stopped_at_v1(c) > c.committed THEN queen.log_stopped_at_v1(c)
+        WHEN c.retry_at IS NOT NULL AND c.failed_offset > c.committed THEN c.failed_offset
+        WHEN c.conflated AND c.batch_end > c.committed THEN c.batch_end
+        WHEN greatest(c.committed + 1, p_log_start) <= p_last_offset THEN greatest(c.committed + 1, p_log_start) END
+$$;
