@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"time"
 
 	"github.com/google/uuid"
@@ -15,6 +16,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
 	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
+	"github.com/queenmq/queen/services/broker/internal/limits/backlog"
 )
 
 // ErrOverloaded rejects a request before anything is stored.
@@ -50,6 +52,7 @@ type Writer interface {
 type Deps struct {
 	Fuser     Writer
 	Admission *admission.Gate
+	Backlog   *backlog.Guard // nil disables maxSize
 	IDs       *mint.Source
 	Counters  *collector.Counters // nil disables counting
 	// Held reports whether push maintenance is on. It is nil if the Writer handles that itself.
@@ -77,14 +80,17 @@ func New(cfg Config, deps Deps) (*Service, error) {
 // returns only when every item has a result and the payloads are no longer being read, so a client
 // that disconnects after admission does not interrupt it.
 //
-// ErrOverloaded and the context's error come without results and mean that nothing was stored.
-// ErrHeld and ErrUnavailable come with results.
+// ErrOverloaded, the *wire.Refusal for a full queue and the context's error come without results
+// and mean that nothing was stored. ErrHeld and ErrUnavailable come with results.
 func (s *Service) Push(ctx context.Context, tenant uuid.UUID, producerSub string, items []wire.PushItem) ([]wire.PushResult, error) {
 	if len(items) == 0 {
 		return nil, nil
 	}
 	if s.Held != nil && s.Held() {
 		return s.hold(items)
+	}
+	if err := s.Backlog.Admit(ctx, tenant, queuesOf(items), nil); err != nil {
+		return nil, err
 	}
 	leave, err := s.Admission.Enter(ctx, admission.Push)
 	if err != nil {
@@ -108,6 +114,22 @@ func (s *Service) Push(ctx context.Context, tenant uuid.UUID, producerSub string
 		return r.results, ErrUnavailable
 	}
 	return r.results, nil
+}
+
+// queuesOf yields the queue and the length of each run of items for one queue.
+func queuesOf(items []wire.PushItem) iter.Seq2[string, int] {
+	return func(yield func(string, int) bool) {
+		from := 0
+		for i := range items {
+			if i+1 < len(items) && items[i+1].Queue == items[i].Queue {
+				continue
+			}
+			if !yield(items[i].Queue, i+1-from) {
+				return
+			}
+			from = i + 1
+		}
+	}
 }
 
 // hold fails every item of a request during push maintenance.

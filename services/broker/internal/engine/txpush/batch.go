@@ -16,6 +16,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/cache/dedup"
 	"github.com/queenmq/queen/services/broker/internal/cache/settings"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
+	"github.com/queenmq/queen/services/broker/internal/limits/backlog"
 )
 
 // Deps are the dependencies of a Batch.
@@ -23,10 +24,11 @@ type Deps struct {
 	Packer   *segment.Packer
 	Settings *settings.Cache // nil disables encryption
 	Dedup    *dedup.Cache    // nil disables dedup watermarks
+	Backlog  *backlog.Guard  // nil disables maxSize
 }
 
 // Batch holds the pushes of one request, and one goroutine owns it. The caller adds the messages, calls
-// Pack and SetWatermarks, and then Submit for each attempt. After the commit it calls Remember, Count
+// Admit, Pack and SetWatermarks, and then Submit for each attempt. After the commit it calls Remember, Count
 // and Announce.
 type Batch struct {
 	deps   Deps
@@ -95,6 +97,21 @@ func (b *Batch) Add(op *wire.TxOp, id uuid.UUID, producerSub string) Message {
 		TraceID: op.TraceID, HasTrace: op.HasTrace,
 	})
 	return m
+}
+
+// Admit returns a *wire.Refusal if a queue of the batch has reached its maxSize. acked is as for
+// backlog.Guard.Admit.
+func (b *Batch) Admit(ctx context.Context, acked ...uuid.UUID) error {
+	if len(b.partitions) == 0 {
+		return nil
+	}
+	return b.deps.Backlog.Admit(ctx, b.tenant, func(yield func(string, int) bool) {
+		for _, p := range b.partitions {
+			if !yield(p.queue, len(p.frames)) {
+				return
+			}
+		}
+	}, acked)
 }
 
 // Pack builds the segments, and encrypts those of the queues that ask for it. exact is as for

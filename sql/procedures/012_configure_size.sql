@@ -1,0 +1,45 @@
+-- The reads behind the queue option maxSize. Brokers count the pending messages themselves, so the
+-- bound does not depend on a maintainer.
+--
+-- Locks: only those of a SELECT. An upgrade builds the index under SHARE.
+-- Re-applying is safe: the index is left alone if it exists, and the functions are replaced.
+
+CREATE INDEX IF NOT EXISTS idx_queues_bounded ON queen.queues (id) WHERE max_size_active;
+
+-- Lists the queues of all tenants that have an active maxSize.
+CREATE OR REPLACE FUNCTION queen.bounded_queues_v1()
+RETURNS TABLE (r_id UUID, r_tenant UUID, r_name TEXT, r_max_size INTEGER)
+LANGUAGE sql STABLE
+AS $$
+    SELECT q.id, q.tenant_id, q.name::TEXT, q.max_queue_size
+    FROM queen.queues AS q
+    WHERE q.max_size_active AND q.max_queue_size > 0
+$$;
+
+-- Returns the number of pending messages of each queue, in the order of p_queues. As in the
+-- statistics, a message is pending until the slowest group has completed it.
+CREATE OR REPLACE FUNCTION queen.queues_pending_v1(p_queues UUID[])
+RETURNS BIGINT[]
+LANGUAGE sql STABLE
+SET jit = off
+AS $$
+    SELECT array_agg(n.pending ORDER BY u.position)
+    FROM unnest(p_queues) WITH ORDINALITY AS u (id, position)
+    CROSS JOIN LATERAL (
+        SELECT COALESCE(sum(f.r_pending), 0)::BIGINT AS pending
+        FROM queen.log_partitions AS p
+        LEFT JOIN LATERAL (
+            SELECT k.r_slowest FROM queen.log_cursor_figures_v1() AS k WHERE k.r_partition_id = p.id OFFSET 0
+        ) AS c ON TRUE
+        CROSS JOIN LATERAL queen.log_lane_figures_v1(p.log_start, p.last_offset, c.r_slowest) AS f
+        WHERE p.queue_id = u.id AND p.last_offset >= p.log_start
+    ) AS n
+$$;
+
+-- Reports whether any of the partitions belongs to a queue.
+CREATE OR REPLACE FUNCTION queen.queue_has_partition_v1(p_queue UUID, p_partitions UUID[])
+RETURNS BOOLEAN
+LANGUAGE sql STABLE
+AS $$
+    SELECT EXISTS (SELECT FROM queen.log_partitions AS p WHERE p.id = ANY (p_partitions) AND p.queue_id = p_queue)
+$$;
