@@ -166,6 +166,7 @@ func (a *App) Run(ctx context.Context) error {
 	g.Add(a.engine.keyWatch.Component())
 	g.Add(lifecycle.Component{Name: "modes", Start: a.engine.modes.Start, Run: a.engine.modes.Run})
 	g.Add(lifecycle.Component{Name: "quotas", Start: a.engine.quotas.Start, Run: a.engine.quotas.Run})
+	g.Add(lifecycle.Component{Name: "backlog", Run: a.engine.backlog.Run})
 	g.Add(lifecycle.Component{Name: "tenants", Start: a.engine.acks.Start})
 	g.Add(lifecycle.Component{Name: "scrape", Run: a.engine.scrape.Run})
 	// The collector stops after every component that it counts.

@@ -41,6 +41,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/fusion/popfusion"
 	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
+	"github.com/queenmq/queen/services/broker/internal/limits/backlog"
 	"github.com/queenmq/queen/services/broker/internal/limits/budget"
 	"github.com/queenmq/queen/services/broker/internal/limits/modes"
 	"github.com/queenmq/queen/services/broker/internal/limits/quota"
@@ -66,9 +67,10 @@ type engine struct {
 	batches  *dbcall.Recorder
 	hub      *wake.Hub
 
-	gate   *admission.Gate
-	modes  *modes.Modes
-	quotas *quota.Keeper
+	gate    *admission.Gate
+	modes   *modes.Modes
+	quotas  *quota.Keeper
+	backlog *backlog.Guard
 
 	partitions *partitions.Memo
 	settings   *settings.Cache
@@ -141,6 +143,9 @@ func (e *engine) buildLimits() (err error) {
 	// Quotas and switches use the main pool, so they stay current while the pool for keys is full.
 	e.quotas, err = quota.New(quotaConfig(e.cfg), quota.Deps{Store: e.store, Meter: e.meter("quota"), Logger: e.log})
 	if err != nil {
+		return err
+	}
+	if e.backlog, err = backlog.New(e.store, e.meter("backlog"), e.log); err != nil {
 		return err
 	}
 	b := e.cfg.Budget
@@ -241,7 +246,7 @@ func (e *engine) buildAnnouncer() (err error) {
 	if e.hot != nil {
 		hot = e.hot
 	}
-	caches := []announce.QueueCache{e.settings, e.keyWatch}
+	caches := []announce.QueueCache{e.settings, e.backlog, e.keyWatch}
 	if e.dedup != nil {
 		caches = append(caches, e.dedup)
 	}
@@ -269,7 +274,9 @@ func (e *engine) buildPushes() error {
 	if err != nil {
 		return err
 	}
-	deps := push.Deps{Fuser: fuser, Admission: e.gate, IDs: e.ids, Counters: e.counters, Held: e.modes.PushMaintenance, Meter: e.meter("push")}
+	deps := push.Deps{
+		Fuser: fuser, Admission: e.gate, Backlog: e.backlog, IDs: e.ids, Counters: e.counters, Held: e.modes.PushMaintenance, Meter: e.meter("push"),
+	}
 	if e.spool != nil {
 		deps.Fuser, deps.Held = e.spool.Wrap(fuser), nil
 	}
@@ -317,7 +324,7 @@ func (e *engine) buildWriters() (err error) {
 	e.transactions, err = transact.New(transact.Config{KV: kvLimits(cfg)}, transact.Deps{
 		Store: e.store, Packer: e.packer, Settings: e.settings, DeadLetters: filer, Late: late, Admission: e.gate, Announcer: e.announcer,
 		Registry: e.registry, Dedup: e.dedup, Partitions: e.partitions, Quota: e.quotas, Timers: edge, CountKVOps: e.keys.CountTransactionOps,
-		IDs: e.ids, Counters: e.counters, Meter: e.meter("transact"), Logger: e.log,
+		Backlog: e.backlog, IDs: e.ids, Counters: e.counters, Meter: e.meter("transact"), Logger: e.log,
 	})
 	return err
 }

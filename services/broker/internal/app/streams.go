@@ -8,7 +8,7 @@ import (
 // buildStreams builds stream queries. Their state reads share the memory budget of pop responses.
 func (e *engine) buildStreams() (err error) {
 	e.streams, err = streams.New(streams.Config{Tenancy: e.cfg.Security.Tenancy()}, streams.Deps{
-		Store: e.store, Pushes: txpush.Deps{Packer: e.packer, Settings: e.settings, Dedup: e.dedup},
+		Store: e.store, Pushes: txpush.Deps{Packer: e.packer, Settings: e.settings, Dedup: e.dedup, Backlog: e.backlog},
 		Admission: e.gate, Announcer: e.announcer, Registry: e.registry, Responses: e.pops.Replies.Budget(),
 		IDs: e.ids, Counters: e.counters, Meter: e.meter("streams"),
 	})

@@ -85,7 +85,7 @@ paths:
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/TooLarge'}
         "415": {$ref: '#/components/responses/UnsupportedEncoding'}
-        "429": {$ref: '#/components/responses/Overloaded'}
+        "429": {$ref: '#/components/responses/OverloadedOrFull'}
         "500":
           description: The broker or its database failed; or push maintenance is on without a spool, and every item is `failed`.
           content:
@@ -330,7 +330,7 @@ paths:
         "413": {$ref: '#/components/responses/TooLarge'}
         "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429":
-          description: A rate limit is exceeded, or the broker is overloaded. Nothing was stored.
+          description: A rate limit is exceeded, a queue has reached its `maxSize` (`queue_full`), or the broker is overloaded. Nothing was stored.
           headers:
             Retry-After: {$ref: '#/components/headers/RetryAfter'}
           content:
@@ -498,7 +498,7 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/Error'}
         "415": {$ref: '#/components/responses/UnsupportedEncoding'}
-        "429": {$ref: '#/components/responses/Overloaded'}
+        "429": {$ref: '#/components/responses/OverloadedOrFull'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
@@ -3072,6 +3072,13 @@ components:
           schema: {$ref: '#/components/schemas/Error'}
     Overloaded:
       description: The broker is overloaded or short of memory, or locks blocked a pop for 5 s. Nothing was stored.
+      headers:
+        Retry-After: {$ref: '#/components/headers/RetryAfter'}
+      content:
+        application/json:
+          schema: {$ref: '#/components/schemas/Error'}
+    OverloadedOrFull:
+      description: The broker is overloaded or short of memory, or a queue has reached its `maxSize` (error and code `queue_full`). Nothing was stored.
       headers:
         Retry-After: {$ref: '#/components/headers/RetryAfter'}
       content:

@@ -17,6 +17,7 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
+	"github.com/queenmq/queen/services/broker/internal/limits/backlog"
 )
 
 const jsonType = "application/json"
@@ -95,6 +96,8 @@ func (a *API) fail(c echo.Context, err error) {
 		return
 	}
 	switch {
+	case f.code == backlog.CodeQueueFull:
+		setRetryAfter(c, f.rejection)
 	case f.rejection != nil:
 		reject(c, f.status, f.rejection)
 		return

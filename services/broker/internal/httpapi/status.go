@@ -21,6 +21,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/transact"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
+	"github.com/queenmq/queen/services/broker/internal/limits/backlog"
 	"github.com/queenmq/queen/services/broker/internal/limits/quota"
 )
 
@@ -72,6 +73,8 @@ func classify(err error) failure {
 		return failure{status: http.StatusUnsupportedMediaType, text: err.Error()}
 	case errors.Is(err, push.ErrUnavailable), errors.Is(err, ack.ErrUnavailable): // regardless of their cause
 		return failure{status: http.StatusServiceUnavailable}
+	case code == backlog.CodeQueueFull:
+		return failure{status: http.StatusTooManyRequests, text: code, code: code, detail: rejection.Detail}
 
 	// Keys and timers, by the code of the rejection.
 	case code == kv.CodeBadRequest, code == timers.CodeBadRequest:

@@ -1,6 +1,7 @@
 // Package limits groups the decisions on which requests may run, and how many at once.
 //
 //	admission  how many requests use the database at once
+//	backlog    how many messages a queue may have pending
 //	budget     how many bytes requests hold in memory
 //	quota      how many keys and timers a tenant may use
 //	modes      the operator's maintenance flags and switches

@@ -72,6 +72,9 @@ func storeCycle(tenant uuid.UUID, req *wire.CycleRequest) store.Cycle {
 // errors after which nothing was written.
 func (c *cycle) commit(ctx context.Context) (out store.CycleResult, err error) {
 	batch := c.sinks.newBatch()
+	if err := batch.Admit(ctx, c.request.PartitionID); err != nil {
+		return out, err
+	}
 	if err := batch.Pack(ctx, false); err != nil {
 		return out, err
 	}

@@ -48,6 +48,7 @@ func (m *metrics) read(err error) { m.reads[cmp.Or(outcomeOf(err), outcomeServed
 // outcomeOf returns "" for nil.
 func outcomeOf(err error) string {
 	var malformed *wire.Error
+	var full *wire.Refusal
 	switch {
 	case err == nil:
 		return ""
@@ -57,7 +58,7 @@ func outcomeOf(err error) string {
 		return store.StreamNoPartition
 	case errors.Is(err, wire.ErrStateTooLarge):
 		return store.StreamStateTooLarge
-	case errors.Is(err, admission.ErrOverloaded):
+	case errors.Is(err, admission.ErrOverloaded), errors.As(err, &full):
 		return outcomeOverloaded
 	}
 	return outcomeFailed

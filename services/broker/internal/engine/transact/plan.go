@@ -49,7 +49,7 @@ func (s *Service) plan(tenant uuid.UUID, sub string, req wire.TxRequest, r *kvTi
 		Service: s, id: ids[len(req.Ops)].String(), req: req,
 		tx: store.Transaction{Tenant: tenant}, results: make([]wire.TxResult, len(req.Ops)), kvTimers: r,
 	}
-	t.pushes = txpush.NewBatch(txpush.Deps{Packer: s.Packer, Settings: s.Settings, Dedup: s.Dedup}, tenant, t.until)
+	t.pushes = txpush.NewBatch(txpush.Deps{Packer: s.Packer, Settings: s.Settings, Dedup: s.Dedup, Backlog: s.Backlog}, tenant, t.until)
 	r.join(&t.tx, sub)
 	t.planPushes(sub, ids)
 	t.planAcks()

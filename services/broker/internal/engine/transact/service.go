@@ -29,6 +29,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/kv"
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
+	"github.com/queenmq/queen/services/broker/internal/limits/backlog"
 )
 
 // The errors of Run, in addition to *wire.Error and *wire.Refusal.
@@ -82,6 +83,7 @@ type Deps struct {
 	Announcer   Announcer
 	Registry    *leases.Registry // nil disables the registry
 	Dedup       *dedup.Cache     // nil disables dedup watermarks
+	Backlog     *backlog.Guard   // nil disables maxSize
 	IDs         *mint.Source
 	Counters    *collector.Counters // nil disables counting
 	Partitions  *partitions.Memo    // maps partitions to queues for Counters
@@ -118,8 +120,8 @@ func New(cfg Config, deps Deps) (*Service, error) {
 
 // Run executes one transaction atomically. A rejection by the database is reported in the response,
 // not as an error. The error is ErrOverloaded, ErrUnknown, ErrFailed, the context's error, a
-// *wire.Error, or a *wire.Refusal from a switch, quota or rate limit. Once the request is admitted,
-// a client that disconnects does not interrupt it.
+// *wire.Error, or a *wire.Refusal from a switch, quota, rate limit or full queue. Once the request
+// is admitted, a client that disconnects does not interrupt it.
 func (s *Service) Run(ctx context.Context, tenant uuid.UUID, producerSub string, req wire.TxRequest) (wire.TxResponse, error) {
 	resp, err := s.run(ctx, tenant, producerSub, req)
 	s.metrics.record(ctx, resp, err)
@@ -147,6 +149,13 @@ func (s *Service) execute(ctx context.Context, tenant uuid.UUID, producerSub str
 	}
 	if t.rejection != "" {
 		return t.rejected(wire.ReasonAckRejected, t.rejection), nil
+	}
+	acked := make([]uuid.UUID, len(t.tx.Acks))
+	for i := range acked {
+		acked[i] = t.tx.Acks[i].PartitionID
+	}
+	if err := t.pushes.Admit(ctx, acked...); err != nil {
+		return wire.TxResponse{}, err
 	}
 	if err := t.pack(ctx, false); err != nil {
 		return s.decline(err)

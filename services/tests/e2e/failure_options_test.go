@@ -1,0 +1,123 @@
+package e2e_test
+
+import (
+	"fmt"
+	"net/http"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/services/tests/internal/harness"
+)
+
+func mergeOptions(t *testing.T, b *harness.Broker, queue, options string) map[string]any {
+	t.Helper()
+	a := b.Post(t, confPath, fmt.Sprintf(`{"queue":%q,"mode":"merge","options":%s}`, queue, options))
+	require.Equal(t, http.StatusOK, a.Status, a)
+	return a.Object(t)["options"].(map[string]any)
+}
+
+func TestRetryDelayBecomesActiveWhenItIsNamed(t *testing.T) {
+	t.Parallel()
+	b, q := shared(t)
+	for _, step := range []struct {
+		options       string
+		merge, active bool
+	}{
+		{`{"retryDelay":1000}`, false, false},
+		{`{"retryDelay":1000,"retryDelayActive":true}`, false, true},
+		{`{"leaseTime":5}`, true, true},
+		{`{"leaseTime":5}`, false, false},
+		{`{"retryDelay":"999"}`, true, true},
+		{`{"retryDelay":1000}`, true, true},
+		{`{"retryDelay":null}`, true, false},
+		{`{"retryDelay":5000,"retryDelayActive":false}`, false, false},
+		{`{}`, true, false},
+		{`{"retryDelay":5000,"retryDelayActive":null}`, true, true},
+		{`{"retryDelay":1000}`, false, false},
+	} {
+		if !step.merge {
+			b.Configure(t, q, step.options)
+			step.options = `{}`
+		}
+		options := mergeOptions(t, b, q, step.options)
+		require.Equal(t, step.active, options["retryDelayActive"], step)
+		require.Equal(t, options, b.Configure(t, q, mustJSON(t, options))["options"], "written back after %v", step)
+	}
+}
+
+// A released broker calls configure_queue_v1, and passes only the options that it knows.
+func TestAReleasedBrokerNeitherActivatesNorResetsOptions(t *testing.T) {
+	t.Parallel()
+	b, q := shared(t)
+	released := func(options string) map[string]any {
+		b.DB.Exec(t, `SELECT queen.configure_queue_v1($1, $2::text::jsonb || '{"_merge":false}', $3)`, q, options, harness.Tenant())
+		return mergeOptions(t, b, q, `{}`)
+	}
+	old := released(`{"retryDelay":5000,"maxSize":1}`)
+	require.Equal(t, with(optionDefaults(), "retryDelay", 5000.0, "maxSize", 1.0, "maxSizeActive", false), old)
+	b.PushTogether(t, q, "p", 2)
+	require.Equal(t, old, b.Each[0].Configure(t, q, mustJSON(t, old))["options"])
+	require.Equal(t, http.StatusCreated, pushStatus(t, b.Each[0].Client, q))
+	mergeOptions(t, b.Each[0], q, `{"maxSize":1}`)
+	require.Equal(t, http.StatusTooManyRequests, pushStatus(t, b.Each[0].Client, q), "configured again")
+
+	b.Configure(t, q, `{"retryDelay":5000,"maxSize":1,"retryBackoff":2,"retryMaxDelay":9000,"maxDeliveries":3,"onExhausted":"halt"}`)
+	kept := with(optionDefaults(), "retryBackoff", 2.0, "retryMaxDelay", 9000.0, "maxDeliveries", 3.0, "onExhausted", "halt")
+	require.Equal(t, with(kept, "retryDelay", 7000.0, "retryDelayActive", true, "maxSize", 9.0), released(`{"retryDelay":7000,"maxSize":9}`))
+	require.Equal(t, kept, released(`{}`))
+	require.Equal(t, false, released(`{"maxSize":9}`)["maxSizeActive"])
+}
+
+func TestFailureOptionsRejectBadValues(t *testing.T) {
+	t.Parallel()
+	b, q := shared(t)
+	for option, c := range map[string]struct {
+		allowed   string
+		good, bad []string
+	}{
+		"retryBackoff":     {"a number from 1 to", []string{`1`, `"1.5"`, `2147483647`}, []string{`0.99`, `-2`, `2147483648`, `1e999`, `"NaN"`, `"null"`, `""`, `true`, `[2]`}},
+		"retryMaxDelay":    {"from 0 to", []string{`0`}, []string{`-1`, `1.5`, `"5s"`}},
+		"maxDeliveries":    {"from 0 to", []string{`0`, `"3"`}, []string{`-1`, `2147483648`}},
+		"onExhausted":      {"dlq, halt", []string{`"HALT"`, `"dlq"`, `null`}, []string{`"drop"`, `""`, `1`, `{}`}},
+		"retryDelayActive": {"true or false", []string{`"true"`}, []string{`"on"`}},
+	} {
+		for _, value := range c.good {
+			b.Configure(t, q, `{"`+option+`":`+value+`}`)
+		}
+		for _, value := range c.bad {
+			a := b.Post(t, confPath, fmt.Sprintf(`{"queue":%q,"options":{%q:%s}}`, q, option, value))
+			require.Equal(t, http.StatusBadRequest, a.Status, "%s %s: %s", option, value, a)
+			require.Contains(t, a.ErrorText(t), option)
+			require.Contains(t, a.ErrorText(t), c.allowed)
+		}
+	}
+}
+
+func TestWarningsNameTheCauseOrTheAlternative(t *testing.T) {
+	t.Parallel()
+	b, q := shared(t)
+	for options, want := range map[string][2]string{
+		`{"ttl":60}`:         {"ttl", "maxWaitTimeSeconds"},
+		`{"priority":1}`:     {"priority", "separate queue"},
+		`{"retryBackoff":2}`: {"retryBackoff", "retryDelayActive"},
+		`{"retryDelay":50,"retryDelayActive":false}`:     {"retryDelay", "inactive"},
+		`{"retryDelay":50,"retryLimit":0}`:               {"retryDelay", "retryLimit"},
+		`{"retryDelay":300001}`:                          {"retryDelay", "retryMaxDelay"},
+		`{"retryDelay":300000,"retryBackoff":2}`:         {"retryBackoff", "retryMaxDelay"},
+		`{"retryDelay":50,"retryMaxDelay":99}`:           {"retryMaxDelay", "retryBackoff"},
+		`{"maxSize":5,"maxSizeActive":false}`:            {"maxSize", "maxSizeActive"},
+		`{"onExhausted":"halt","deadLetterQueue":false}`: {"deadLetterQueue", "halt"},
+		`{"retryDelay":50,"retryBackoff":2,"retryMaxDelay":99,"maxDeliveries":2,"onExhausted":"halt","maxSize":5}`: {},
+		mustJSON(t, optionDefaults()): {},
+	} {
+		warnings, _ := b.Configure(t, q, options)["warnings"].([]any)
+		if want[0] == "" {
+			require.Empty(t, warnings, options)
+			continue
+		}
+		require.Len(t, warnings, 1, options)
+		require.Equal(t, want[0], warnings[0].(members)["option"], options)
+		require.Contains(t, warnings[0].(members)["message"], want[1], options)
+	}
+}
