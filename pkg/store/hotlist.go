@@ -8,20 +8,44 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// HotlistReseed lists the partitions of a queue that have offsets beyond the group's cursor,
-// including leased ones (log_hotlist_reseed_v1). It returns ids above after in ascending order;
-// start with uuid.Nil.
-func (s *Store) HotlistReseed(ctx context.Context, tenant uuid.UUID, queue, group string, after uuid.UUID, limit int) ([]PartitionRef, error) {
-	var refs []PartitionRef
-	err := s.of(tenant).db.Do(ctx, "reseed hot list", func(ctx context.Context, conn *pgx.Conn) error {
-		rows, err := conn.Query(ctx, `SELECT r_id, r_name FROM queen.log_hotlist_reseed_v1($1, $2, $3, $4, $5)`,
-			queue, group, after, limit, tenant)
+// Waits maps the names of held partitions to the time until their holds end.
+type Waits map[string]time.Duration
+
+// set records a wait in microseconds, unless it is 0.
+func (w *Waits) set(partition string, us int64) {
+	if us == 0 {
+		return
+	}
+	if *w == nil {
+		*w = make(Waits)
+	}
+	(*w)[partition] = time.Duration(us) * time.Microsecond
+}
+
+// HotlistRescan lists the partitions of a queue that have offsets beyond the group's cursor,
+// including leased ones, and held ones whose hold ends within ahead (log_hotlist_reseed_v2). It
+// returns ids above after in ascending order; start with uuid.Nil.
+func (s *Store) HotlistRescan(ctx context.Context, r HotlistRing, after uuid.UUID, limit int, ahead time.Duration) (refs []PartitionRef, waits Waits, err error) {
+	err = s.of(r.Tenant).db.Do(ctx, "reseed hot list", func(ctx context.Context, conn *pgx.Conn) error {
+		rows, err := conn.Query(ctx, `SELECT r_id, r_name, COALESCE(r_wait_us, 0) FROM queen.log_hotlist_reseed_v2($1, $2, $3, $4, $5, $6)`,
+			r.Queue, r.Group, after, limit, r.Tenant, secondsUp(ahead))
 		if err != nil {
 			return err
 		}
-		refs, err = pgx.CollectRows(rows, pgx.RowToStructByPos[PartitionRef])
+		var us int64
+		refs, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (ref PartitionRef, err error) {
+			err = row.Scan(&ref.ID, &ref.Name, &us)
+			waits.set(ref.Name, us)
+			return ref, err
+		})
 		return err
 	})
+	return refs, waits, err
+}
+
+// HotlistReseed is HotlistRescan without held partitions.
+func (s *Store) HotlistReseed(ctx context.Context, tenant uuid.UUID, queue, group string, after uuid.UUID, limit int) ([]PartitionRef, error) {
+	refs, _, err := s.HotlistRescan(ctx, HotlistRing{Tenant: tenant, Queue: queue, Group: group}, after, limit, 0)
 	return refs, err
 }
 
@@ -57,8 +81,10 @@ func recentArgs(rings []HotlistRing, within time.Duration, limit int) []any {
 	for i, r := range rings {
 		tenants[i], queues[i], groups[i] = r.Tenant, r.Queue, r.Group
 	}
-	return []any{tenants, queues, groups, int((within + time.Second - 1) / time.Second), limit}
+	return []any{tenants, queues, groups, secondsUp(within), limit}
 }
+
+func secondsUp(d time.Duration) int { return int((d + time.Second - 1) / time.Second) }
 
 // HotlistSight is the state of one ring, as read by the periodic check for lost hints.
 type HotlistSight struct {
@@ -72,12 +98,25 @@ type HotlistSight struct {
 	DelayedProcessing, WindowBuffer int
 	// Lanes are the partitions that may have messages for the group.
 	Lanes []PartitionRef
+	// Waits has those of them that are held.
+	Waits Waits
+	// PausedFor is how long the group stays paused in the whole queue, at most a year. It is 0 or
+	// less if the group is not paused.
+	PausedFor time.Duration
 }
 
-// HotlistWatch returns, for each ring, the partitions of HotlistRecent and everything else that a
-// lost hint could have reported (log_hotlist_watch_v1). recheck lists, for each ring, partitions
-// to check regardless of when they were written.
+// HotlistWatch is HotlistWatchAhead without held partitions.
 func (s *Store) HotlistWatch(ctx context.Context, rings []HotlistRing, recheck [][]string, within time.Duration, limit int) (states []HotlistSight, err error) {
+	return s.HotlistWatchAhead(ctx, rings, recheck, within, limit, 0)
+}
+
+// HotlistWatchAhead returns, for each ring, the partitions of HotlistRecent and everything else that
+// a lost hint could have reported (log_hotlist_watch_v2). recheck lists, for each ring, partitions
+// to check regardless of when they were written. A held partition is listed only if its hold ends
+// within ahead.
+func (s *Store) HotlistWatchAhead(
+	ctx context.Context, rings []HotlistRing, recheck [][]string, within time.Duration, limit int, ahead time.Duration,
+) (states []HotlistSight, err error) {
 	var ringOf []int32
 	var names []string
 	for ring, some := range recheck {
@@ -86,8 +125,8 @@ func (s *Store) HotlistWatch(ctx context.Context, rings []HotlistRing, recheck [
 		}
 	}
 	err = ofEach(s, rings, func(r *HotlistRing) uuid.UUID { return r.Tenant }).db.Do(ctx, "watch hot list", func(ctx context.Context, conn *pgx.Conn) error {
-		rows, err := conn.Query(ctx, `SELECT r_age, r_moved_at, r_delay, r_window, r_ids, r_names
-			FROM queen.log_hotlist_watch_v1($1, $2, $3, $4, $5, $6, $7)`, append(recentArgs(rings, within, limit), ringOf, names)...)
+		rows, err := conn.Query(ctx, `SELECT r_age, r_moved_at, r_delay, r_window, COALESCE(r_paused_for, '0'), r_ids, r_names, r_waits_us
+			FROM queen.log_hotlist_watch_v2($1, $2, $3, $4, $5, $6, $7, $8)`, append(recentArgs(rings, within, limit), ringOf, names, secondsUp(ahead))...)
 		if err != nil {
 			return err
 		}
@@ -102,7 +141,8 @@ func scanRingState(row pgx.CollectableRow) (s HotlistSight, err error) {
 	var moved *time.Time
 	var ids []uuid.UUID
 	var names []string
-	if err := row.Scan(&age, &moved, &s.DelayedProcessing, &s.WindowBuffer, &ids, &names); err != nil {
+	var waits []int64
+	if err := row.Scan(&age, &moved, &s.DelayedProcessing, &s.WindowBuffer, &s.PausedFor, &ids, &names, &waits); err != nil {
 		return s, err
 	}
 	if age != nil {
@@ -113,6 +153,7 @@ func scanRingState(row pgx.CollectableRow) (s HotlistSight, err error) {
 	}
 	for i := range ids {
 		s.Lanes = append(s.Lanes, PartitionRef{ID: ids[i], Name: names[i]})
+		s.Waits.set(names[i], waits[i])
 	}
 	return s, nil
 }

@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"time"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
@@ -30,23 +31,16 @@ func (s *Store) PartitionHasPending(ctx context.Context, tenant uuid.UUID, queue
 	return pending, err
 }
 
-// LanesPending is PartitionHasPending for many partitions and groups (log_lanes_pending_v1). It
-// returns the positions of the existing partitions for which that is true.
+// LanesPending is PartitionHasPending for many partitions and groups. It returns the positions of
+// the existing partitions for which that is true.
 func (s *Store) LanesPending(ctx context.Context, keys []LaneGroup) ([]int, error) {
-	tenants, queues, groups := make([]uuid.UUID, len(keys)), make([]string, len(keys)), make([]string, len(keys))
-	partitions := make([]string, len(keys))
-	for i, l := range keys {
-		tenants[i], queues[i], groups[i], partitions[i] = l.Tenant, l.Queue, l.Group, l.Partition
-	}
-	var found []int
-	err := s.of(tenants...).db.Do(ctx, "probe partitions", func(ctx context.Context, conn *pgx.Conn) error {
-		rows, err := conn.Query(ctx, `SELECT r_ord - 1 FROM queen.log_lanes_pending_v1($1, $2, $3, $4)`, tenants, queues, partitions, groups)
-		if err != nil {
-			return err
+	probes, err := s.ProbePartitions(ctx, keys)
+	found := []int{}
+	for i := range probes {
+		if probes[i].Pending {
+			found = append(found, i)
 		}
-		found, err = pgx.CollectRows(rows, pgx.RowTo[int])
-		return err
-	})
+	}
 	return found, err
 }
 
@@ -56,4 +50,56 @@ func (s *Store) DiscoverHasPending(ctx context.Context, tenant uuid.UUID, namesp
 	err = s.of(tenant).scanOne(ctx, "probe discovery", `SELECT queen.log_discover_has_pending_v1($1, $2, $3, $4)`,
 		[]any{namespace, task, group, tenant}, &pending)
 	return pending, err
+}
+
+// Probe tells a waiting pop whether and when a claim is worth trying.
+type Probe struct {
+	// Pending means that a claim may find messages now.
+	Pending bool
+	// Held means that all that the pop waits for is held, so that writes make no difference.
+	Held bool
+	// Due is the time until a hold ends, or 0 if none ends soon.
+	Due time.Duration
+}
+
+const probeColumns = `r_pending, r_held, COALESCE(r_due_us, 0) * interval '1 microsecond'`
+
+// ProbeQueue probes a queue (log_probe_queue_v1).
+func (s *Store) ProbeQueue(ctx context.Context, tenant uuid.UUID, queue, group string) (p Probe, err error) {
+	err = s.of(tenant).scanOne(ctx, "probe queue", `SELECT `+probeColumns+` FROM queen.log_probe_queue_v1($1, $2, $3)`,
+		[]any{queue, group, tenant}, &p.Pending, &p.Held, &p.Due)
+	return p, err
+}
+
+// ProbeDiscovery probes the queues that carry the labels (log_probe_discovery_v1).
+func (s *Store) ProbeDiscovery(ctx context.Context, tenant uuid.UUID, namespace, task, group string) (p Probe, err error) {
+	err = s.of(tenant).scanOne(ctx, "probe discovery", `SELECT `+probeColumns+` FROM queen.log_probe_discovery_v1($1, $2, $3, $4)`,
+		[]any{namespace, task, group, tenant}, &p.Pending, &p.Held, &p.Due)
+	return p, err
+}
+
+// ProbePartitions returns a probe for each key (log_probe_partitions_v1). That of a partition that
+// does not exist is zero.
+func (s *Store) ProbePartitions(ctx context.Context, keys []LaneGroup) ([]Probe, error) {
+	tenants, queues, groups := make([]uuid.UUID, len(keys)), make([]string, len(keys)), make([]string, len(keys))
+	partitions := make([]string, len(keys))
+	for i, l := range keys {
+		tenants[i], queues[i], groups[i], partitions[i] = l.Tenant, l.Queue, l.Group, l.Partition
+	}
+	probes := make([]Probe, len(keys))
+	err := s.of(tenants...).db.Do(ctx, "probe partitions", func(ctx context.Context, conn *pgx.Conn) error {
+		rows, err := conn.Query(ctx, `SELECT r_ord - 1, `+probeColumns+` FROM queen.log_probe_partitions_v1($1, $2, $3, $4)`,
+			tenants, queues, partitions, groups)
+		if err != nil {
+			return err
+		}
+		var i int
+		var p Probe
+		_, err = pgx.ForEachRow(rows, []any{&i, &p.Pending, &p.Held, &p.Due}, func() error { probes[i] = p; return nil })
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return probes, nil
 }

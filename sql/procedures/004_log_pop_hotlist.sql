@@ -1,10 +1,54 @@
 -- Reads from which the broker builds and repairs its hot list. A "ring" is the hot list of one group
 -- on one queue. A partition is "probably pending" if it has offsets beyond the cursor, leased or not.
 --
+-- A held partition is listed only if its hold ends within p_ahead seconds, together with the
+-- microseconds until then. The _v1 forms list no held partition.
+--
 -- Locks: none. Re-applying is safe because each function is replaced, or dropped and created in one
 -- transaction.
 
 -- Returns one page of the probably pending partitions of a queue, in id order.
+CREATE OR REPLACE FUNCTION queen.log_hotlist_reseed_v2(
+    p_queue    TEXT,
+    p_group    TEXT,
+    p_after_id UUID,
+    p_limit    INTEGER,
+    p_tenant   UUID,
+    p_ahead    INTEGER
+)
+RETURNS TABLE (r_id UUID, r_name TEXT, r_wait_us BIGINT)
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_custom_plan
+SET jit = off
+AS $$
+DECLARE
+    v_now    TIMESTAMPTZ := statement_timestamp();
+    v_limit  TIMESTAMPTZ := v_now + make_interval(secs => p_ahead);
+    v_queue  UUID;
+    v_pauses BOOLEAN;
+    v_from   TIMESTAMPTZ;
+BEGIN
+    SELECT q.id, z.r_some INTO v_queue, v_pauses
+    FROM queen.queues AS q CROSS JOIN LATERAL queen.log_pauses_of_v1(q.id, q.has_pauses, p_group, v_now) AS z
+    WHERE q.tenant_id = p_tenant AND q.name = p_queue AND (z.r_until > v_limit) IS NOT TRUE;
+    IF NOT FOUND THEN
+        RETURN;
+    END IF;
+    v_from := queen.log_seeding_from_v1(v_queue, p_group);
+    RETURN QUERY
+    SELECT x.id, x.name, queen.log_wait_us_v1(x.held_until, v_now)
+    FROM (
+        SELECT p.id, p.name, queen.log_held_until_v1(v_queue, v_pauses, p_group, p.name, c) AS held_until
+        FROM queen.log_partitions AS p
+        LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
+        WHERE p.queue_id = v_queue AND p.id > p_after_id AND p.last_offset > COALESCE(c.committed, -1)
+          AND (c.partition_id IS NOT NULL OR queen.log_worth_contact_v1(p.id, p.log_start, p.last_offset, p.last_write_at, v_from))
+          AND (queen.log_held_until_v1(v_queue, v_pauses, p_group, p.name, c) > v_limit) IS NOT TRUE
+        ORDER BY p.id
+        LIMIT GREATEST(p_limit, 1)) AS x;
+END
+$$;
+
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_hotlist_reseed_v1(TEXT, TEXT, UUID, INTEGER, UUID);
 CREATE FUNCTION queen.log_hotlist_reseed_v1(
@@ -15,29 +59,53 @@ CREATE FUNCTION queen.log_hotlist_reseed_v1(
     p_tenant   UUID DEFAULT '00000000-0000-0000-0000-000000000001'
 )
 RETURNS TABLE (r_id UUID, r_name TEXT)
-LANGUAGE plpgsql STABLE
-SET plan_cache_mode = force_custom_plan
-SET jit = off
+LANGUAGE sql STABLE
 AS $$
-DECLARE
-    v_queue UUID := (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue);
-    v_from  TIMESTAMPTZ := queen.log_seeding_from_v1(v_queue, p_group);
-BEGIN
-    RETURN QUERY
-    SELECT p.id, p.name
-    FROM queen.log_partitions AS p
-    LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
-    WHERE p.queue_id = v_queue AND p.id > p_after_id AND p.last_offset > COALESCE(c.committed, -1)
-      AND (c.partition_id IS NOT NULL OR queen.log_worth_contact_v1(p.id, p.log_start, p.last_offset, p.last_write_at, v_from))
-    ORDER BY p.id
-    LIMIT GREATEST(p_limit, 1);
-END
+    SELECT x.r_id, x.r_name FROM queen.log_hotlist_reseed_v2(p_queue, p_group, p_after_id, p_limit, p_tenant, 0) AS x
 $$;
 COMMIT;
 
 -- Returns, for each ring, up to p_limit probably pending partitions that were written in the last
--- p_seconds. r_ring is the position in the arrays, from 0. It reads only the queue's range of the write
--- index, so it is cheap enough to call every second. last_write_at lags by up to a second.
+-- p_seconds, with the end of their hold. r_ring is the position in the arrays, from 0. It reads only the
+-- queue's range of the write index, so it is cheap enough to call every second. last_write_at lags by
+-- up to a second.
+CREATE OR REPLACE FUNCTION queen.log_hotlist_recent_v2(
+    p_tenants UUID[],
+    p_queues  TEXT[],
+    p_groups  TEXT[],
+    p_seconds INTEGER,
+    p_limit   INTEGER,
+    p_ahead   INTEGER
+)
+RETURNS TABLE (r_ring INTEGER, r_id UUID, r_name TEXT, r_held_until TIMESTAMPTZ)
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_hashjoin = off
+SET enable_mergejoin = off
+SET jit = off
+AS $$
+DECLARE
+    v_now   TIMESTAMPTZ := statement_timestamp();
+    v_limit TIMESTAMPTZ := v_now + make_interval(secs => p_ahead);
+BEGIN
+    RETURN QUERY
+    SELECT (u.ord - 1)::integer, x.id, x.name, x.held_until
+    FROM unnest(p_tenants, p_queues, p_groups) WITH ORDINALITY AS u (tenant, queue, consumer_group, ord)
+    CROSS JOIN LATERAL (SELECT k.id, k.has_pauses FROM queen.queues AS k WHERE k.tenant_id = u.tenant AND k.name = u.queue OFFSET 0) AS q
+    CROSS JOIN LATERAL queen.log_pauses_of_v1(q.id, q.has_pauses, u.consumer_group, v_now) AS z
+    CROSS JOIN LATERAL (
+        SELECT p.id, p.name, queen.log_held_until_v1(q.id, z.r_some, u.consumer_group, p.name, c) AS held_until
+        FROM queen.log_partitions AS p
+        LEFT JOIN LATERAL queen.log_consumer_of_v1(p.id, u.consumer_group) AS c ON TRUE
+        WHERE (z.r_until > v_limit) IS NOT TRUE
+          AND p.queue_id = q.id AND p.last_write_at >= now() - make_interval(secs => p_seconds)
+          AND p.last_offset > COALESCE(c.committed, -1)
+          AND (queen.log_held_until_v1(q.id, z.r_some, u.consumer_group, p.name, c) > v_limit) IS NOT TRUE
+        LIMIT GREATEST(p_limit, 1)) AS x;
+END
+$$;
+
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_hotlist_recent_v1(UUID[], TEXT[], TEXT[], INTEGER, INTEGER, BOOLEAN);
 DROP FUNCTION IF EXISTS queen.log_hotlist_recent_v1(UUID[], TEXT[], TEXT[], INTEGER, INTEGER);
@@ -50,21 +118,8 @@ CREATE FUNCTION queen.log_hotlist_recent_v1(
 )
 RETURNS TABLE (r_ring INTEGER, r_id UUID, r_name TEXT)
 LANGUAGE sql STABLE
-SET enable_seqscan = off
-SET enable_hashjoin = off
-SET enable_mergejoin = off
-SET jit = off
 AS $$
-    SELECT (u.ord - 1)::integer, x.id, x.name
-    FROM unnest(p_tenants, p_queues, p_groups) WITH ORDINALITY AS u (tenant, queue, consumer_group, ord)
-    JOIN queen.queues AS q ON q.tenant_id = u.tenant AND q.name = u.queue
-    CROSS JOIN LATERAL (
-        SELECT p.id, p.name
-        FROM queen.log_partitions AS p
-        LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = u.consumer_group
-        WHERE p.queue_id = q.id AND p.last_write_at >= now() - make_interval(secs => p_seconds)
-          AND p.last_offset > COALESCE(c.committed, -1)
-        LIMIT GREATEST(p_limit, 1)) AS x
+    SELECT x.r_ring, x.r_id, x.r_name FROM queen.log_hotlist_recent_v2(p_tenants, p_queues, p_groups, p_seconds, p_limit, 0) AS x
 $$;
 COMMIT;
 
@@ -72,8 +127,85 @@ COMMIT;
 --   r_age              age of the group's registration on the queue; NULL without one
 --   r_moved_at         when its cursors were moved, if that was within p_seconds
 --   r_delay, r_window  delayedProcessing and windowBuffer of the queue, in seconds
---   r_ids, r_names     the partitions of log_hotlist_recent_v1, plus the probably pending ones among
---                      p_doubt_names; p_doubt_rings holds the ring of each name, from 0
+--   r_paused_for       how long the group stays paused in the whole queue, at most a year; NULL if it is not
+--   r_ids, r_names     the partitions of log_hotlist_recent_v2, plus the probably pending ones among
+--                      p_doubt_names and among the first p_limit whose wait ended in the last p_seconds or
+--                      ends in the next two; p_doubt_rings holds the ring of each name, from 0
+--   r_waits_us         for each of them, the time until its hold ends, or 0
+CREATE OR REPLACE FUNCTION queen.log_hotlist_watch_v2(
+    p_tenants     UUID[],
+    p_queues      TEXT[],
+    p_groups      TEXT[],
+    p_seconds     INTEGER,
+    p_limit       INTEGER,
+    p_doubt_rings INTEGER[],
+    p_doubt_names TEXT[],
+    p_ahead       INTEGER
+)
+RETURNS TABLE (r_age INTERVAL, r_moved_at TIMESTAMPTZ, r_delay INTEGER, r_window INTEGER, r_paused_for INTERVAL,
+               r_ids UUID[], r_names TEXT[], r_waits_us BIGINT[])
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET jit = off
+AS $$
+DECLARE
+    v_now    TIMESTAMPTZ := statement_timestamp();
+    v_queues UUID[] := ARRAY(
+        SELECT (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = u.tenant AND q.name = u.queue)
+        FROM unnest(p_tenants, p_queues) AS u (tenant, queue));
+BEGIN
+    RETURN QUERY
+    WITH rings AS MATERIALIZED (
+        SELECT (u.ord - 1)::integer AS ring, u.tenant, u.queue_id, u.consumer_group, q.delayed_processing, q.window_buffer, z.r_until, z.r_some
+        FROM unnest(p_tenants, v_queues, p_groups) WITH ORDINALITY AS u (tenant, queue_id, consumer_group, ord)
+        LEFT JOIN LATERAL (
+            SELECT x.delayed_processing, x.window_buffer, x.has_pauses FROM queen.queues AS x WHERE x.id = u.queue_id OFFSET 0) AS q ON TRUE
+        CROSS JOIN LATERAL queen.log_pauses_of_v1(u.queue_id, q.has_pauses, u.consumer_group, v_now) AS z
+    ), waits AS MATERIALIZED (
+        -- The index has no queue, so it is read once for all rings of a group.
+        SELECT g.name AS consumer_group, p.queue_id, p.name,
+               row_number() OVER (PARTITION BY g.name, p.queue_id ORDER BY c.retry_at <= v_now, c.retry_at) AS place
+        FROM (SELECT DISTINCT x FROM unnest(p_groups) AS x) AS g (name)
+        CROSS JOIN LATERAL (
+            SELECT x.partition_id, x.retry_at FROM queen.log_consumers AS x
+            WHERE x.consumer_group = g.name AND x.retry_at >= v_now - make_interval(secs => p_seconds)
+              AND x.retry_at <= v_now + make_interval(secs => LEAST(p_ahead, 2)) OFFSET 0) AS c
+        CROSS JOIN LATERAL (SELECT x.queue_id, x.name FROM queen.log_partitions AS x WHERE x.id = c.partition_id OFFSET 0) AS p
+    ), named AS (
+        SELECT d.ring, d.name FROM unnest(p_doubt_rings, p_doubt_names) AS d (ring, name)
+        UNION ALL
+        SELECT r.ring, w.name FROM waits AS w JOIN rings AS r USING (queue_id, consumer_group) WHERE w.place <= p_limit
+    ), parts AS MATERIALIZED (
+        SELECT x.r_ring, array_agg(x.r_id) AS ids, array_agg(x.r_name) AS names,
+               array_agg(COALESCE(queen.log_wait_us_v1(x.r_held_until, v_now), 0)) AS waits
+        FROM (
+            SELECT * FROM queen.log_hotlist_recent_v2(p_tenants, p_queues, p_groups, p_seconds, p_limit, p_ahead)
+            UNION
+            SELECT r.ring, p.id, p.name, queen.log_held_until_v1(r.queue_id, r.r_some, r.consumer_group, p.name, c)
+            FROM named AS d
+            JOIN rings AS r USING (ring)
+            CROSS JOIN LATERAL queen.log_partition_named_v1(r.queue_id, d.name) AS p
+            LEFT JOIN LATERAL queen.log_consumer_of_v1(p.id, r.consumer_group) AS c ON TRUE
+            WHERE p.last_offset > COALESCE(c.committed, -1)
+        ) AS x
+        WHERE (x.r_held_until > v_now + make_interval(secs => p_ahead)) IS NOT TRUE
+        GROUP BY x.r_ring
+    )
+    SELECT clock_timestamp() - m.created_at, CASE WHEN m.moved_at >= now() - make_interval(secs => p_seconds) THEN m.moved_at END,
+           COALESCE(r.delayed_processing, 0), COALESCE(r.window_buffer, 0),
+           CASE WHEN r.r_until IS NOT NULL THEN LEAST(r.r_until, v_now + interval '1 year') - clock_timestamp() END,
+           l.ids, l.names, l.waits
+    FROM rings AS r
+    LEFT JOIN LATERAL (
+        SELECT x.created_at, x.moved_at FROM queen.consumer_groups_metadata AS x
+        WHERE x.tenant_id = r.tenant AND x.consumer_group = r.consumer_group AND x.queue_id = r.queue_id
+          AND x.partition_name = '' AND x.namespace = '' AND x.task = '' OFFSET 0) AS m ON TRUE
+    LEFT JOIN parts AS l ON l.r_ring = r.ring
+    ORDER BY r.ring;
+END
+$$;
+
 CREATE OR REPLACE FUNCTION queen.log_hotlist_watch_v1(
     p_tenants     UUID[],
     p_queues      TEXT[],
@@ -84,40 +216,8 @@ CREATE OR REPLACE FUNCTION queen.log_hotlist_watch_v1(
     p_doubt_names TEXT[]
 )
 RETURNS TABLE (r_age INTERVAL, r_moved_at TIMESTAMPTZ, r_delay INTEGER, r_window INTEGER, r_ids UUID[], r_names TEXT[])
-LANGUAGE plpgsql STABLE
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET jit = off
+LANGUAGE sql STABLE
 AS $$
-DECLARE
-    v_queues UUID[] := ARRAY(
-        SELECT (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = u.tenant AND q.name = u.queue)
-        FROM unnest(p_tenants, p_queues) AS u (tenant, queue));
-BEGIN
-    RETURN QUERY
-    WITH parts AS MATERIALIZED (
-        SELECT x.r_ring, array_agg(x.r_id) AS ids, array_agg(x.r_name) AS names
-        FROM (
-            SELECT * FROM queen.log_hotlist_recent_v1(p_tenants, p_queues, p_groups, p_seconds, p_limit)
-            UNION
-            SELECT d.ring, p.id, p.name
-            FROM unnest(p_doubt_rings, p_doubt_names) AS d (ring, name)
-            CROSS JOIN LATERAL queen.log_partition_named_v1(v_queues[d.ring + 1], d.name) AS p
-            WHERE p.last_offset > COALESCE((
-                SELECT c.committed FROM queen.log_consumers AS c
-                WHERE c.partition_id = p.id AND c.consumer_group = p_groups[d.ring + 1]), -1)
-        ) AS x
-        GROUP BY x.r_ring
-    )
-    SELECT clock_timestamp() - m.created_at, CASE WHEN m.moved_at >= now() - make_interval(secs => p_seconds) THEN m.moved_at END,
-           COALESCE(q.delayed_processing, 0), COALESCE(q.window_buffer, 0), l.ids, l.names
-    FROM unnest(p_tenants, v_queues, p_groups) WITH ORDINALITY AS u (tenant, queue_id, consumer_group, ord)
-    LEFT JOIN LATERAL (SELECT x.delayed_processing, x.window_buffer FROM queen.queues AS x WHERE x.id = u.queue_id OFFSET 0) AS q ON TRUE
-    LEFT JOIN LATERAL (
-        SELECT x.created_at, x.moved_at FROM queen.consumer_groups_metadata AS x
-        WHERE x.tenant_id = u.tenant AND x.consumer_group = u.consumer_group AND x.queue_id = u.queue_id
-          AND x.partition_name = '' AND x.namespace = '' AND x.task = '' OFFSET 0) AS m ON TRUE
-    LEFT JOIN parts AS l ON l.r_ring = u.ord - 1
-    ORDER BY u.ord;
-END
+    SELECT x.r_age, x.r_moved_at, x.r_delay, x.r_window, x.r_ids, x.r_names
+    FROM queen.log_hotlist_watch_v2(p_tenants, p_queues, p_groups, p_seconds, p_limit, p_doubt_rings, p_doubt_names, 0) AS x
 $$;

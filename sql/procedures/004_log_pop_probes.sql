@@ -1,9 +1,28 @@
 -- Probes that tell a waiting pop whether a claim is worth trying. They may return a false positive but
 -- never a false negative. They skip partitions last written before the group's empty-scan watermark,
--- as the pop does, because those have nothing pending.
+-- as the pop does, because those have nothing pending. A held partition does not count as pending.
+--
+-- The log_probe_* functions also look ahead:
+--   r_held    writes cannot make a claim worthwhile, because all that the pop waits for is held
+--   r_due_us  the microseconds until a hold ends, or NULL if none ends soon
 --
 -- Locks: none. Re-applying is safe because each function is replaced, or dropped and created in one
 -- transaction.
+
+-- Lists the partitions that have offsets beyond the group's cursor, were written since the watermark
+-- p_since and are not held at p_now. r_pending leaves out what retention has deleted. The function is
+-- inlined.
+CREATE OR REPLACE FUNCTION queen.log_unheld_pending_v1(
+    p_queue_id UUID, p_has_pauses BOOLEAN, p_group TEXT, p_since TIMESTAMPTZ, p_now TIMESTAMPTZ)
+RETURNS TABLE (r_pending BIGINT, r_leased_until TIMESTAMPTZ)
+LANGUAGE sql STABLE
+AS $$
+    SELECT p.last_offset - GREATEST(COALESCE(c.committed, -1), p.log_start - 1), CASE WHEN c.worker_id IS NOT NULL THEN c.lease_expires_at END
+    FROM queen.log_partitions AS p
+    LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
+    WHERE p.queue_id = p_queue_id AND p.last_write_at >= p_since - interval '2 minutes' AND p.last_offset > COALESCE(c.committed, -1)
+      AND (queen.log_held_until_v1(p_queue_id, p_has_pauses, p_group, p.name, c) > p_now) IS NOT TRUE
+$$;
 
 CREATE OR REPLACE FUNCTION queen.log_has_pending_v1(
     p_queue TEXT, p_group TEXT, p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001')
@@ -11,14 +30,32 @@ RETURNS BOOLEAN
 LANGUAGE plpgsql STABLE
 SET jit = off
 AS $$
+DECLARE
+    v_now TIMESTAMPTZ := statement_timestamp();
+    s     RECORD;
 BEGIN
-    RETURN EXISTS (
-        SELECT 1 FROM queen.queues AS q
-        LEFT JOIN queen.consumer_watermarks AS w ON w.queue_id = q.id AND w.consumer_group = p_group
-        JOIN queen.log_partitions AS p
-          ON p.queue_id = q.id AND p.last_write_at >= COALESCE(w.last_empty_scan_at, '1970-01-01T00:00:00Z') - interval '2 minutes'
-        LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
-        WHERE q.tenant_id = p_tenant AND q.name = p_queue AND p.last_offset > COALESCE(c.committed, -1));
+    SELECT q.id, x.* INTO s FROM queen.queues AS q CROSS JOIN LATERAL queen.log_search_scope_v1(q.id, q.has_pauses, p_group, v_now) AS x
+    WHERE q.tenant_id = p_tenant AND q.name = p_queue;
+    RETURN EXISTS (SELECT FROM queen.log_unheld_pending_v1(s.id, s.r_pauses, p_group, s.r_since, v_now));
+END
+$$;
+
+CREATE OR REPLACE FUNCTION queen.log_probe_queue_v1(
+    p_queue TEXT, p_group TEXT, p_tenant UUID, OUT r_pending BOOLEAN, OUT r_held BOOLEAN, OUT r_due_us BIGINT)
+LANGUAGE plpgsql STABLE
+SET jit = off
+AS $$
+DECLARE
+    v_now   TIMESTAMPTZ := statement_timestamp();
+    v_queue UUID;
+    v_until TIMESTAMPTZ;
+BEGIN
+    SELECT q.id, z.r_until INTO v_queue, v_until
+    FROM queen.queues AS q CROSS JOIN LATERAL queen.log_pauses_of_v1(q.id, q.has_pauses, p_group, v_now) AS z
+    WHERE q.tenant_id = p_tenant AND q.name = p_queue;
+    r_held := v_until IS NOT NULL;
+    r_pending := NOT r_held AND queen.log_has_pending_v1(p_queue, p_group, p_tenant);
+    r_due_us := CASE WHEN r_held THEN queen.log_wait_us_v1(v_until, v_now) ELSE queen.log_next_hold_end_v1(ARRAY[v_queue], p_group, v_now) END;
 END
 $$;
 
@@ -32,20 +69,18 @@ RETURNS BIGINT
 LANGUAGE plpgsql STABLE
 SET jit = off
 AS $$
+DECLARE
+    v_now TIMESTAMPTZ := clock_timestamp();
+    s     RECORD;
 BEGIN
+    SELECT q.id, x.* INTO s FROM queen.queues AS q CROSS JOIN LATERAL queen.log_search_scope_v1(q.id, q.has_pauses, p_group, v_now) AS x
+    WHERE q.tenant_id = p_tenant AND q.name = p_queue;
     RETURN (
-        SELECT LEAST(COALESCE(sum(x.pending), 0), p_limit)
+        SELECT LEAST(COALESCE(sum(x.r_pending), 0), p_limit)
         FROM (
-            SELECT p.last_offset - GREATEST(COALESCE(c.committed, -1), p.log_start - 1) AS pending
-            FROM queen.queues AS q
-            LEFT JOIN queen.consumer_watermarks AS w ON w.queue_id = q.id AND w.consumer_group = p_group
-            JOIN queen.log_partitions AS p
-              ON p.queue_id = q.id AND p.last_write_at >= COALESCE(w.last_empty_scan_at, '1970-01-01T00:00:00Z') - interval '2 minutes'
-            LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
-            WHERE q.tenant_id = p_tenant AND q.name = p_queue
-              AND p.last_offset > GREATEST(COALESCE(c.committed, -1), p.log_start - 1)
-              AND (c.worker_id IS NULL OR c.lease_expires_at IS NULL OR c.lease_expires_at < clock_timestamp())
-            ORDER BY pending DESC
+            SELECT p.r_pending FROM queen.log_unheld_pending_v1(s.id, s.r_pauses, p_group, s.r_since, v_now) AS p
+            WHERE p.r_pending > 0 AND (p.r_leased_until >= v_now) IS NOT TRUE
+            ORDER BY p.r_pending DESC
             LIMIT NULLIF(GREATEST(p_max_partitions, 0), 0)
         ) AS x);
 END
@@ -62,6 +97,7 @@ AS $$
 BEGIN
     RETURN COALESCE((
         SELECT c.partition_id IS NULL OR p.last_offset > GREATEST(c.committed, p.log_start - 1)
+               AND (queen.log_held_until_v1(q.id, q.has_pauses, p_group, p.name, c) > statement_timestamp()) IS NOT TRUE
         FROM queen.queues AS q
         JOIN queen.log_partitions AS p ON p.queue_id = q.id AND p.name = p_partition
         LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
@@ -69,12 +105,10 @@ BEGIN
 END
 $$;
 
--- Returns the positions for which log_partition_has_pending_v1 is true. Partitions that do not exist
--- are left out, because a pop could do nothing there.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_lanes_pending_v1(UUID[], TEXT[], TEXT[], TEXT[]);
-CREATE FUNCTION queen.log_lanes_pending_v1(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_groups TEXT[])
-RETURNS TABLE (r_ord INTEGER)
+-- Probes many partitions as log_partition_has_pending_v1 does, and returns a row for each that is
+-- pending or held. Partitions that do not exist are left out, because a pop could do nothing there.
+CREATE OR REPLACE FUNCTION queen.log_probe_partitions_v1(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_groups TEXT[])
+RETURNS TABLE (r_ord INTEGER, r_pending BOOLEAN, r_held BOOLEAN, r_due_us BIGINT)
 LANGUAGE plpgsql STABLE
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
@@ -82,15 +116,30 @@ SET enable_hashjoin = off
 SET enable_mergejoin = off
 SET jit = off
 AS $$
+DECLARE
+    v_now TIMESTAMPTZ := statement_timestamp();
 BEGIN
     RETURN QUERY
-    SELECT u.ord::int
-    FROM unnest(p_tenants, p_queues, p_partitions, p_groups) WITH ORDINALITY AS u (tenant, queue, name, grp, ord)
-    JOIN queen.queues AS q ON q.tenant_id = u.tenant AND q.name = u.queue
-    CROSS JOIN LATERAL queen.log_partition_named_v1(q.id, u.name) AS p
-    LEFT JOIN LATERAL queen.log_consumer_of_v1(p.id, u.grp) AS c ON TRUE
-    WHERE c.partition_id IS NULL OR p.last_offset > GREATEST(c.committed, p.log_start - 1);
+    SELECT x.ord::int, (x.held_until > v_now) IS NOT TRUE, (x.held_until > v_now) IS TRUE, queen.log_wait_us_v1(x.held_until, v_now)
+    FROM (
+        SELECT u.ord, c.partition_id IS NULL OR p.last_offset > GREATEST(c.committed, p.log_start - 1) AS pending,
+               CASE WHEN c.partition_id IS NOT NULL THEN queen.log_held_until_v1(q.id, q.has_pauses, u.grp, u.name, c) END AS held_until
+        FROM unnest(p_tenants, p_queues, p_partitions, p_groups) WITH ORDINALITY AS u (tenant, queue, name, grp, ord)
+        JOIN queen.queues AS q ON q.tenant_id = u.tenant AND q.name = u.queue
+        CROSS JOIN LATERAL queen.log_partition_named_v1(q.id, u.name) AS p
+        LEFT JOIN LATERAL queen.log_consumer_of_v1(p.id, u.grp) AS c ON TRUE
+        OFFSET 0) AS x
+    WHERE x.pending OR x.held_until > v_now;
 END
+$$;
+
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_lanes_pending_v1(UUID[], TEXT[], TEXT[], TEXT[]);
+CREATE FUNCTION queen.log_lanes_pending_v1(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_groups TEXT[])
+RETURNS TABLE (r_ord INTEGER)
+LANGUAGE sql STABLE
+AS $$
+    SELECT x.r_ord FROM queen.log_probe_partitions_v1(p_tenants, p_queues, p_partitions, p_groups) AS x WHERE x.r_pending
 $$;
 COMMIT;
 
@@ -102,19 +151,31 @@ RETURNS BOOLEAN
 LANGUAGE plpgsql STABLE
 SET jit = off
 AS $$
+DECLARE
+    v_now TIMESTAMPTZ := statement_timestamp();
 BEGIN
     RETURN p_group <> '__QUEUE_MODE__'
            AND NOT queen.log_discovery_known_v1(p_tenant, p_group, COALESCE(p_namespace, ''), COALESCE(p_task, ''))
         OR EXISTS (
             SELECT 1 FROM queen.queues AS q
-            LEFT JOIN queen.consumer_watermarks AS w ON w.queue_id = q.id AND w.consumer_group = p_group
+            LEFT JOIN LATERAL queen.log_search_scope_v1(q.id, q.has_pauses, p_group, v_now) AS s ON TRUE
             WHERE q.tenant_id = p_tenant AND (COALESCE(p_namespace, '') IN ('', q.namespace)) AND (COALESCE(p_task, '') IN ('', q.task))
               AND (p_group <> '__QUEUE_MODE__' AND NOT queen.log_group_known_v1(p_tenant, q.id, p_group)
-                   OR EXISTS (
-                       SELECT 1 FROM queen.log_partitions AS p
-                       LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
-                       WHERE p.queue_id = q.id
-                         AND p.last_write_at >= COALESCE(w.last_empty_scan_at, '1970-01-01T00:00:00Z') - interval '2 minutes'
-                         AND p.last_offset > GREATEST(COALESCE(c.committed, -1), p.log_start - 1))));
+                   OR EXISTS (SELECT FROM queen.log_unheld_pending_v1(q.id, s.r_pauses, p_group, s.r_since, v_now) AS p WHERE p.r_pending > 0)));
+END
+$$;
+
+CREATE OR REPLACE FUNCTION queen.log_probe_discovery_v1(
+    p_namespace TEXT, p_task TEXT, p_group TEXT, p_tenant UUID, OUT r_pending BOOLEAN, OUT r_held BOOLEAN, OUT r_due_us BIGINT)
+LANGUAGE plpgsql STABLE
+SET jit = off
+AS $$
+BEGIN
+    r_pending := queen.log_discover_has_pending_v1(p_namespace, p_task, p_group, p_tenant);
+    r_held := FALSE; -- a write may create another queue with the labels
+    r_due_us := queen.log_next_hold_end_v1(ARRAY(
+        SELECT q.id FROM queen.queues AS q
+        WHERE q.tenant_id = p_tenant AND (COALESCE(p_namespace, '') IN ('', q.namespace)) AND (COALESCE(p_task, '') IN ('', q.task))),
+        p_group, statement_timestamp());
 END
 $$;

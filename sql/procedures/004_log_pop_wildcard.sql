@@ -13,6 +13,9 @@
 -- gets one that starts at the epoch. Locked rows, and new rows beyond the transaction's limit on
 -- advisory locks, are left to the next scan.
 --
+-- A held partition counts as pending. The second watermark passes it (see 004_log_pop_holds.sql), and
+-- is valid for twice the interval between these scans.
+--
 -- The rows are locked before the check. A seek takes the same locks, so either this check sees the
 -- moved cursor or the seek resets the watermark afterwards. The scan used the watermark p_since, which
 -- a seek may have reset in the meantime.
@@ -27,6 +30,8 @@ DECLARE
     v_new     UUID[];
     v_since   TIMESTAMPTZ;
     v_scanned TIMESTAMPTZ;
+    v_unheld  TIMESTAMPTZ;
+    v_until   TIMESTAMPTZ := p_now + interval '1 minute';
 BEGIN
     v_old := ARRAY(
         SELECT w.queue_id FROM queen.consumer_watermarks AS w
@@ -51,12 +56,15 @@ BEGIN
         WHERE p.queue_id = ANY (p_queue_ids) AND p.last_write_at >= v_since - interval '2 minutes'
           AND (c.partition_id IS NULL OR p.last_offset > c.committed)
     ) THEN '1970-01-01T00:00:00Z' ELSE p_now END;
+    IF v_scanned <> p_now THEN
+        v_unheld := queen.log_unheld_from_v1(p_queue_ids, p_group, v_since, p_now, v_until);
+    END IF;
     UPDATE queen.consumer_watermarks AS w
-    SET last_empty_scan_at = GREATEST(w.last_empty_scan_at, v_scanned), updated_at = p_now
+    SET last_empty_scan_at = GREATEST(w.last_empty_scan_at, v_scanned), updated_at = p_now, unheld_from = v_unheld, unheld_until = v_until
     WHERE w.queue_id = ANY (v_old) AND w.consumer_group = p_group;
-    IF p_create OR v_scanned = p_now THEN
-        INSERT INTO queen.consumer_watermarks (queue_id, consumer_group, last_empty_scan_at, updated_at)
-        SELECT q.id, p_group, v_scanned, p_now
+    IF p_create OR v_scanned = p_now OR v_unheld IS NOT NULL THEN
+        INSERT INTO queen.consumer_watermarks (queue_id, consumer_group, last_empty_scan_at, updated_at, unheld_from, unheld_until)
+        SELECT q.id, p_group, v_scanned, p_now, v_unheld, v_until
         FROM queen.queues AS q
         WHERE q.id = ANY (v_new)
           AND NOT EXISTS (SELECT 1 FROM queen.consumer_watermarks AS w WHERE w.queue_id = q.id AND w.consumer_group = p_group)
@@ -71,7 +79,8 @@ $$;
 -- consumers spread out, of the partitions written since the watermark. Two minutes of slack cover the
 -- coarse last_write_at and pushes that commit late. The sample is only a hint; log_claim_v1 decides.
 -- If a full sample yields nothing, a much larger one is tried, so that many delayed or empty
--- partitions cannot hide a few that are due.
+-- partitions cannot hide a few that are due. Held partitions are never sampled, so dueUs of an empty
+-- result is lowered to the next end of a hold.
 --
 -- p_create is passed to log_pop_empty_scan_v1. meta has seeding while pages of cursors are pending.
 BEGIN;
@@ -99,24 +108,29 @@ DECLARE
     v_now        TIMESTAMPTZ := clock_timestamp();
     v_since      TIMESTAMPTZ;
     v_verified   TIMESTAMPTZ;
+    v_open       UUID[]; -- the queues in which the group is not paused as a whole
+    v_pauses     BOOLEAN;
+    v_due_us     BIGINT;
     v_candidates UUID[];
     v_seeding    TIMESTAMPTZ[] := ARRAY(SELECT queen.log_seeding_from_v1(q.id, p_group) FROM unnest(p_queue_ids) AS q (id));
 BEGIN
-    SELECT min(COALESCE(w.last_empty_scan_at, '1970-01-01T00:00:00Z')), min(COALESCE(w.updated_at, '-infinity'))
-    INTO v_since, v_verified
-    FROM unnest(p_queue_ids) AS q (id)
-    LEFT JOIN queen.consumer_watermarks AS w ON w.queue_id = q.id AND w.consumer_group = p_group;
+    SELECT array_agg(u.id), min(s.r_since), min(s.r_verified), bool_or(s.r_pauses)
+    INTO v_open, v_since, v_verified, v_pauses
+    FROM unnest(p_queue_ids) AS u (id)
+    CROSS JOIN LATERAL (SELECT x.has_pauses FROM queen.queues AS x WHERE x.id = u.id OFFSET 0) AS q
+    CROSS JOIN LATERAL queen.log_search_scope_v1(u.id, q.has_pauses, p_group, v_now) AS s;
 
     LOOP
         v_candidates := ARRAY(
             SELECT p.id
             FROM queen.log_partitions AS p
             LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
-            WHERE p.queue_id = ANY (p_queue_ids)
+            WHERE p.queue_id = ANY (v_open)
               AND p.last_write_at >= v_since - interval '2 minutes'
               AND COALESCE(p.last_offset > c.committed, queen.log_worth_contact_v1(
                       p.id, p.log_start, p.last_offset, p.last_write_at, v_seeding[array_position(p_queue_ids, p.queue_id)]))
               AND (c.worker_id IS NULL OR c.lease_expires_at IS NULL OR c.lease_expires_at < v_now)
+              AND (queen.log_held_until_v1(p.queue_id, v_pauses, p_group, p.name, c) > v_now) IS NOT TRUE
             ORDER BY random()
             LIMIT v_sample);
         SELECT x.meta, x.blobs INTO meta, blobs FROM queen.log_pop_pack_v1(
@@ -128,7 +142,11 @@ BEGIN
     IF array_remove(v_seeding, NULL) <> '{}' THEN
         meta := meta || '{"seeding": true}';
     ELSIF blobs = '{}' AND NOT meta ? 'contended' AND v_verified <= v_now - interval '30 seconds' THEN
-        PERFORM queen.log_pop_empty_scan_v1(p_queue_ids, p_group, v_since, v_now, p_create);
+        PERFORM queen.log_pop_empty_scan_v1(v_open, p_group, v_since, v_now, p_create);
+    END IF;
+    IF blobs = '{}' AND NOT meta ? 'contended' THEN
+        v_due_us := LEAST(queen.log_next_hold_end_v1(p_queue_ids, p_group, v_now), (meta ->> 'dueUs')::bigint);
+        meta := meta || jsonb_strip_nulls(jsonb_build_object('dueUs', v_due_us));
     END IF;
 END
 $$;

@@ -53,6 +53,8 @@ const (
 	Grace = 300 * time.Millisecond
 	// HoldMax is how long a partition is parked if its hold has no end. It exceeds every retry delay.
 	HoldMax = 30 * 24 * time.Hour
+	// ManyHeld is the number of held partitions from which a search of the queue counts as expensive.
+	ManyHeld = 1000
 	// CheckoutTimeout is the age at which a checkout is considered lost. It exceeds every statement
 	// deadline.
 	CheckoutTimeout = 2 * time.Minute
@@ -106,8 +108,10 @@ func (c Config) withDefaults() Config {
 
 // Store is the part of the store that the list reads.
 type Store interface {
-	HotlistReseed(ctx context.Context, tenant uuid.UUID, queue, group string, after uuid.UUID, limit int) ([]store.PartitionRef, error)
-	HotlistWatch(ctx context.Context, rings []store.HotlistRing, recheck [][]string, within time.Duration, limit int) ([]store.HotlistSight, error)
+	HotlistRescan(ctx context.Context, r store.HotlistRing, after uuid.UUID, limit int, ahead time.Duration) ([]store.PartitionRef, store.Waits, error)
+	HotlistWatchAhead(
+		ctx context.Context, rings []store.HotlistRing, recheck [][]string, within time.Duration, limit int, ahead time.Duration,
+	) ([]store.HotlistSight, error)
 }
 
 // Waker wakes the pops that wait for a partition. An empty partition means any partition.

@@ -52,6 +52,7 @@
 //	             which is until the last signal + deferral + 1.6 s
 //	Leased       wheel, until the lease expires + 300 ms, but for at most 1 s
 //	Delayed      wheel, until the message is visible, but for at most 30 s
+//	Held         wheel, until the hold ends
 //	Locked       wheel, for 20 to 30 ms
 //	no result    ready, at the head of the list
 //	abandoned    ready, at the tail of the list
@@ -62,6 +63,17 @@
 // When a lease ends with its whole batch settled, Promote unparks the partition. It becomes ready
 // if the claim left messages, is placed as after a signal if it is only fresh, and becomes idle
 // otherwise. If the partition is checked out at that time, the check-in does this.
+//
+// # Holds
+//
+// A partition is held while it waits for a retry, is halted or is paused. Its slot is parked until
+// the hold ends, or for HoldMax if it has no end, and writes leave it there. The ring learns of a hold
+// from an ack or its hint, from a claim, or from a row. While the watch query reports the whole
+// group as paused, a write parks an idle slot too. A moved cursor, the end of a lease, or a row
+// without a hold unparks the slot. Pauses, resumes and skips arrive as moved cursors.
+//
+// Rescans and the watch query leave a held partition out, unless its hold ends before the ring
+// would turn cold. A broker that never saw the ack thus parks the partition in time.
 //
 // # Other brokers
 //
@@ -99,6 +111,7 @@
 // further back. The query also makes up for other lost hints:
 //
 //	too many partitions to return               a rescan is requested
+//	a wait has just ended, or ends within 2 s   the partition is returned
 //	cursors moved recently                      a repair is requested
 //	the queue's deferral differs                its settings are reloaded
 //	the group is gone or newer than the ring    the ring is dropped

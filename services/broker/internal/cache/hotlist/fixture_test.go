@@ -117,7 +117,7 @@ func (b *fixture) result(v Result) {
 func (b *fixture) check() {
 	b.t.Helper()
 	for _, r := range b.rings() {
-		listed := 0
+		listed, holds := 0, 0
 		for i := range r.shards {
 			s := &r.shards[i]
 			s.mu.Lock()
@@ -125,6 +125,9 @@ func (b *fixture) check() {
 			for j := range s.slots.n {
 				x := s.slots.at(j)
 				count[x.state]++
+				if x.isHeld() {
+					holds++
+				}
 				if x.state == wheel {
 					require.True(b.t, slices.Contains(s.heap, heapEntry{x.at, j}), "a parked slot is in the heap")
 					require.True(b.t, r.armed.Load())
@@ -146,6 +149,7 @@ func (b *fixture) check() {
 			s.mu.Unlock()
 		}
 		require.Equal(b.t, int64(listed), r.ready.Load())
+		require.Equal(b.t, int64(holds), r.held.Load())
 	}
 }
 
@@ -178,6 +182,8 @@ type fakeStore struct {
 	recent     map[string][]store.PartitionRef
 	age        time.Duration // age of the group's subscription
 	moved      time.Time
+	waits      store.Waits
+	paused     time.Duration
 	err        error
 	pages      int
 	watches    []time.Duration
@@ -193,7 +199,7 @@ func (f *fakeStore) QueueSettings(_ context.Context, _ uuid.UUID, queue string) 
 	return s, ok, f.err
 }
 
-func (f *fakeStore) HotlistReseed(ctx context.Context, _ uuid.UUID, queue, group string, after uuid.UUID, limit int) ([]store.PartitionRef, error) {
+func (f *fakeStore) HotlistRescan(ctx context.Context, r store.HotlistRing, after uuid.UUID, limit int, _ time.Duration) ([]store.PartitionRef, store.Waits, error) {
 	f.mu.Lock()
 	onPage := f.onPage
 	f.mu.Unlock()
@@ -204,14 +210,14 @@ func (f *fakeStore) HotlistReseed(ctx context.Context, _ uuid.UUID, queue, group
 	defer f.mu.Unlock()
 	f.pages++
 	if f.err != nil || ctx.Err() != nil {
-		return nil, cmpOr(f.err, ctx.Err())
+		return nil, nil, cmpOr(f.err, ctx.Err())
 	}
-	all := f.partitions[queue+"/"+group]
+	all := f.partitions[r.Queue+"/"+r.Group]
 	i, _ := slices.BinarySearchFunc(all, after, func(r store.PartitionRef, id uuid.UUID) int { return bytes.Compare(r.ID[:], id[:]) })
 	if i < len(all) && all[i].ID == after {
 		i++
 	}
-	return slices.Clone(all[i:min(i+limit, len(all))]), nil
+	return slices.Clone(all[i:min(i+limit, len(all))]), f.waits, nil
 }
 
 func cmpOr(a, b error) error {
@@ -221,7 +227,7 @@ func cmpOr(a, b error) error {
 	return b
 }
 
-func (f *fakeStore) HotlistWatch(_ context.Context, rings []store.HotlistRing, recheck [][]string, within time.Duration, limit int) ([]store.HotlistSight, error) {
+func (f *fakeStore) HotlistWatchAhead(_ context.Context, rings []store.HotlistRing, recheck [][]string, within time.Duration, limit int, _ time.Duration) ([]store.HotlistSight, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.watches = append(f.watches, within)
@@ -234,7 +240,10 @@ func (f *fakeStore) HotlistWatch(_ context.Context, rings []store.HotlistRing, r
 				refs = append(refs, ref)
 			}
 		}
-		results[i] = store.HotlistSight{Registered: true, Age: f.age, MovedAt: f.moved, DelayedProcessing: o.DelayedProcessing, WindowBuffer: o.WindowBuffer, Lanes: refs}
+		results[i] = store.HotlistSight{
+			Registered: true, Age: f.age, MovedAt: f.moved, DelayedProcessing: o.DelayedProcessing, WindowBuffer: o.WindowBuffer,
+			Lanes: refs, Waits: f.waits, PausedFor: f.paused,
+		}
 	}
 	return results, f.err
 }

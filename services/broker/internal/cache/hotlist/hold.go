@@ -32,3 +32,23 @@ func (s *shard) hold(i int32, now int64, wait time.Duration) {
 // lookAhead is how far ahead a rescan lists the ends of holds. A ring turns cold if it goes that long
 // without a rescan, so a ring that is not cold knows when its partitions are due.
 func (l *List) lookAhead() time.Duration { return 2*l.cfg.Reseed + RescanTick }
+
+// setPause records how long the whole group stays paused. Until then, a write parks its partition.
+func (r *ring) setPause(left time.Duration) {
+	until := int64(0)
+	if left > 0 {
+		until = r.queue.list.now() + int64(left)
+	}
+	r.pausedUntil.Store(until)
+}
+
+// SparesSearch reports whether the watch query should stand in for a database search that would confirm
+// an empty ring. That is the case if it has just run, and the search would read many held partitions.
+func (l *List) SparesSearch(tenant uuid.UUID, queue, group string) bool {
+	q := l.queue(tenant, queue)
+	if q == nil {
+		return false
+	}
+	r := q.find(group)
+	return r != nil && r.held.Load() >= ManyHeld && l.now()-r.watched.Load() < int64(WatchTick*3/2)
+}

@@ -422,11 +422,11 @@ func (d *sharedDatabase) QueueSettings(context.Context, uuid.UUID, string) (stor
 	return store.QueueSettings{}, true, nil
 }
 
-func (d *sharedDatabase) HotlistReseed(context.Context, uuid.UUID, string, string, uuid.UUID, int) ([]store.PartitionRef, error) {
-	return d.pending(), nil
+func (d *sharedDatabase) HotlistRescan(context.Context, store.HotlistRing, uuid.UUID, int, time.Duration) ([]store.PartitionRef, store.Waits, error) {
+	return d.pending(), nil, nil
 }
 
-func (d *sharedDatabase) HotlistWatch(context.Context, []store.HotlistRing, [][]string, time.Duration, int) ([]store.HotlistSight, error) {
+func (d *sharedDatabase) HotlistWatchAhead(context.Context, []store.HotlistRing, [][]string, time.Duration, int, time.Duration) ([]store.HotlistSight, error) {
 	return nil, nil
 }
 

@@ -133,7 +133,7 @@ func (q *queue) requestRescan() {
 func (q *queue) requestRepair(group string) {
 	q.used.Store(true)
 	if r := q.find(group); r != nil {
-		r.pausedUntil.Store(0)
+		r.setPause(0)
 		r.rescan.requestRepair()
 		kick(q.list.rescanKick)
 	}

@@ -118,7 +118,7 @@ func (l *List) Repair(ctx context.Context, tenant uuid.UUID, queue, group string
 	if r == nil {
 		return nil
 	}
-	r.pausedUntil.Store(0)
+	r.setPause(0)
 	r.rescan.requestRepair()
 	return r.reseed(ctx)
 }
@@ -194,11 +194,11 @@ func (r *ring) pass(ctx context.Context, k kind) (rows int, err error) {
 	r.rescan.mu.Unlock()
 	after, wrapped := start, start == uuid.Nil
 	for range q.list.limits.pages {
-		refs, err := r.page(ctx, after)
+		refs, waits, err := r.page(ctx, after)
 		if err != nil {
 			return rows, err
 		}
-		taken := r.markRows(refs, k)
+		taken := r.markRows(refs, waits, k)
 		rows += taken
 		switch {
 		case r.dropped.Load():
@@ -231,25 +231,25 @@ func (w *rescanState) resumeAfter(after uuid.UUID) {
 }
 
 // page reads one page while holding an admission slot.
-func (r *ring) page(ctx context.Context, after uuid.UUID) ([]store.PartitionRef, error) {
+func (r *ring) page(ctx context.Context, after uuid.UUID) ([]store.PartitionRef, store.Waits, error) {
 	q, deps := r.queue, &r.queue.list.deps
 	if deps.Admit != nil {
 		release, err := deps.Admit(ctx)
 		if err != nil {
-			return nil, fmt.Errorf("admit a page of the hot list: %w", err)
+			return nil, nil, fmt.Errorf("admit a page of the hot list: %w", err)
 		}
 		defer release()
 	}
-	return deps.Store.HotlistReseed(ctx, q.tenant, q.queue, r.group, after, q.list.limits.page)
+	return deps.Store.HotlistRescan(ctx, r.key(), after, q.list.limits.page, q.list.lookAhead())
 }
 
 // markRows marks the partitions of a page, and returns how many fitted into the table. It wakes
 // pops for up to wakeMax of those that became ready.
-func (r *ring) markRows(refs []store.PartitionRef, k kind) (taken int) {
+func (r *ring) markRows(refs []store.PartitionRef, waits store.Waits, k kind) (taken int) {
 	var woken []int32
 	for taken < len(refs) {
 		chunk := refs[taken:min(taken+internChunk, len(refs))]
-		n, partitions := r.markChunk(chunk, k, woken)
+		n, partitions := r.markChunk(chunk, waits, k, woken)
 		woken, taken = partitions, taken+n
 		if n < len(chunk) {
 			break
@@ -260,7 +260,7 @@ func (r *ring) markRows(refs []store.PartitionRef, k kind) (taken int) {
 }
 
 // markChunk marks one chunk while holding q.mu, which keeps numbers from being reassigned.
-func (r *ring) markChunk(refs []store.PartitionRef, k kind, woken []int32) (taken int, partitions []int32) {
+func (r *ring) markChunk(refs []store.PartitionRef, waits store.Waits, k kind, woken []int32) (taken int, partitions []int32) {
 	q := r.queue
 	m := signal{kind: k, now: q.list.now(), o: q.options()}
 	bindings := make([]idBinding, 0, len(refs))
@@ -273,6 +273,7 @@ func (r *ring) markChunk(refs []store.PartitionRef, k kind, woken []int32) (take
 		if !ok {
 			break
 		}
+		m.wait = waits[refs[i].Name]
 		if r.mark(partition, m) && len(woken) < wakeMax {
 			woken = append(woken, partition)
 		}

@@ -134,7 +134,7 @@ func TestCheckoutSeesARescanThatEndsConcurrently(t *testing.T) {
 	for !r.used.Load() {
 		runtime.Gosched()
 	}
-	r.markRows([]store.PartitionRef{{ID: idOf("p"), Name: "p"}}, row)
+	r.markRows([]store.PartitionRef{{ID: idOf("p"), Name: "p"}}, nil, row)
 	r.rescan.seeded, r.rescan.began = true, b.List.now()
 	r.rescan.mu.Unlock()
 	require.Equal(t, Served, <-state)

@@ -4,6 +4,8 @@ import (
 	"hash/maphash"
 	"sync/atomic"
 	"time"
+
+	"github.com/queenmq/queen/pkg/store"
 )
 
 // ring is the hot list of one queue and consumer group.
@@ -16,6 +18,7 @@ type ring struct {
 	createdAt int64
 
 	ready       atomic.Int64  // number of ready slots
+	held        atomic.Int64  // number of slots that are parked for a hold
 	announced   atomic.Int64  // running total of announced messages
 	turn        atomic.Uint32 // shard at which the next checkout starts
 	checkoutAt  atomic.Int64  // time of the last checkout
@@ -45,6 +48,11 @@ func newRing(q *queue, group string) *ring {
 	r.emptyAt.Store(q.list.now()) // rings are created for a pop, so assume that one is waiting
 	r.watched.Store(q.list.now())
 	return r
+}
+
+// key returns the name under which the store knows the ring.
+func (r *ring) key() store.HotlistRing {
+	return store.HotlistRing{Tenant: r.queue.tenant, Queue: r.queue.queue, Group: r.group}
 }
 
 // shardOf returns the shard of a partition and its index in that shard.

@@ -100,6 +100,9 @@ func (s *shard) leave(x *slot) {
 		s.ring.ready.Add(-1)
 		s.unlink(x)
 	}
+	if x.isHeld() {
+		s.ring.held.Add(-1)
+	}
 	x.flags &^= leased | deferred
 }
 
@@ -157,6 +160,9 @@ func (s *shard) park(i int32, due int64, why flags) {
 	s.leave(x)
 	s.enter(x, wheel, due)
 	x.flags |= why
+	if why == held {
+		s.ring.held.Add(1)
+	}
 	if len(s.heap) > 2*s.count[wheel]+64 {
 		s.heap.prune(s.parked)
 	}

@@ -55,10 +55,10 @@ func (l *List) watch(ctx context.Context, rings []*ring, span time.Duration) err
 func (l *List) watchSome(ctx context.Context, rings []*ring, span time.Duration) error {
 	asked, recheck := make([]store.HotlistRing, len(rings)), make([][]string, len(rings))
 	for i, r := range rings {
-		asked[i], recheck[i] = store.HotlistRing{Tenant: r.queue.tenant, Queue: r.queue.queue, Group: r.group}, r.takeUnverified()
+		asked[i], recheck[i] = r.key(), r.takeUnverified()
 	}
 	now := l.now()
-	results, err := l.deps.Store.HotlistWatch(ctx, asked, recheck, span, watchLimit)
+	results, err := l.deps.Store.HotlistWatchAhead(ctx, asked, recheck, span, watchLimit, l.lookAhead())
 	if err != nil {
 		for i, r := range rings {
 			if len(recheck[i]) > 0 {
@@ -91,7 +91,8 @@ func (r *ring) applyWatch(ctx context.Context, s *store.HotlistSight, asked int6
 	if at := s.MovedAt.UnixMicro(); !s.MovedAt.IsZero() && r.moved.Swap(at) != at {
 		q.requestRepair(r.group)
 	}
-	if r.markRows(s.Lanes, row) < len(s.Lanes) || len(s.Lanes) >= watchLimit && !r.rescan.inProgress() {
+	r.setPause(s.PausedFor)
+	if r.markRows(s.Lanes, s.Waits, row) < len(s.Lanes) || len(s.Lanes) >= watchLimit && !r.rescan.inProgress() {
 		r.requestRescan()
 	}
 	return err

@@ -46,6 +46,7 @@ const (
 	first mode = iota // the first attempt of a new request, which claims
 	claim             // claim at once
 	probe             // claim only if the cheap probe finds pending messages
+	skip              // do nothing, because the wake-up was for a write to something that is held
 )
 
 // attempt claims the available messages, and repeats with more memory if the claim was too large.

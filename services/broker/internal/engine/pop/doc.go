@@ -13,7 +13,8 @@
 // An empty ring needs neither a slot nor a connection. If the ring is missing or cold, or the
 // group is not registered, the database searches and registers the group, and the ring is
 // rebuilt in the background. A pop that does not wait has the database confirm an empty ring, at
-// most once a second for each group of a queue. It tries again if it only lost a race for a
+// most once a second for each group of a queue. If the search would read many held partitions, the
+// hot list's watch query stands in for it. The pop tries again if it only lost a race for a
 // database lock, or for partitions that other pops have checked out.
 //
 // Every candidate is returned to the ring with its result. It is returned unchanged if the claim
@@ -38,6 +39,10 @@
 // periodic re-check. One statement covers all single-partition topics of a broker. Pops that the
 // hot list serves check in memory once a second, while the hot list polls for recent writes. The
 // others query the database at the intervals of POP_WAIT_*.
+//
+// Probes and empty claims also return when the next retry delay or pause ends. The topic then sets a
+// timer, which wakes its pops until one finds nothing. While a probe finds the whole topic held,
+// writes cause no claims.
 //
 // # Rendering
 //

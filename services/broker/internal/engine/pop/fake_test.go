@@ -34,6 +34,7 @@ type fakeStore struct {
 	calls        []call
 	claims       [][]store.Popped
 	due          time.Time // nothing is claimable before
+	held         bool      // due is the end of a hold
 	hidden       bool      // pending, but not claimable
 	errs         []error   // for the next claims
 	minWait      int
@@ -70,6 +71,9 @@ func (f *fakeStore) claim(name, queue, partition string, p store.Pop) ([]store.P
 		return nil, err
 	}
 	if len(f.claims) == 0 || time.Now().Before(f.due) || f.hidden {
+		if f.held && p.Miss != nil {
+			p.Miss.Due = f.holdEnd()
+		}
 		return nil, nil
 	}
 	c := f.claims[0]
@@ -151,22 +155,42 @@ func (f *fakeStore) PopDiscover(_ context.Context, namespace, task string, p sto
 	return f.claim("discover", namespace, task, p)
 }
 
-func (f *fakeStore) HasPending(_ context.Context, _ uuid.UUID, queue, _ string) (bool, error) {
-	return f.probe("pending", queue, "")
+func (f *fakeStore) ProbeQueue(_ context.Context, _ uuid.UUID, queue, _ string) (store.Probe, error) {
+	return f.probeAhead(queue, "")
+}
+
+func (f *fakeStore) ProbeDiscovery(_ context.Context, _ uuid.UUID, namespace, task, _ string) (store.Probe, error) {
+	p, err := f.probeAhead(namespace, task)
+	p.Held = false
+	return p, err
+}
+
+func (f *fakeStore) probeAhead(queue, partition string) (store.Probe, error) {
+	pending, err := f.probe("pending", queue, partition)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return store.Probe{Pending: pending, Held: f.held && time.Now().Before(f.due), Due: f.holdEnd()}, err
+}
+
+// holdEnd returns the time until due, if that is the end of a hold within the database's look-ahead.
+func (f *fakeStore) holdEnd() time.Duration {
+	if left := time.Until(f.due); f.held && left > 0 && left <= 3*time.Second {
+		return left
+	}
+	return 0
 }
 
 func (f *fakeStore) PartitionHasPending(_ context.Context, _ uuid.UUID, queue, partition, _ string) (bool, error) {
 	return f.probe("pending", queue, partition)
 }
 
-// LanesPending asks about every partition as PartitionHasPending does.
-func (f *fakeStore) LanesPending(_ context.Context, partitions []store.LaneGroup) (found []int, err error) {
-	for i, l := range partitions {
-		if pending, _ := f.probe("pending", l.Queue, l.Partition); pending {
-			found = append(found, i)
-		}
+// ProbePartitions asks about every partition in turn.
+func (f *fakeStore) ProbePartitions(_ context.Context, partitions []store.LaneGroup) (probes []store.Probe, err error) {
+	for _, l := range partitions {
+		p, _ := f.probeAhead(l.Queue, l.Partition)
+		probes = append(probes, p)
 	}
-	return found, nil
+	return probes, nil
 }
 
 // PopList claims what PopWildcard would, if it is among the candidates.
@@ -233,15 +257,15 @@ func (f *fakeStore) SegmentAt(_ context.Context, partition uuid.UUID, offset int
 	return s, ok && s.Base == offset, nil
 }
 
-// HotlistReseed lists the partitions that a rescan finds.
-func (f *fakeStore) HotlistReseed(_ context.Context, _ uuid.UUID, _, _ string, after uuid.UUID, _ int) ([]store.PartitionRef, error) {
+// HotlistRescan lists the partitions that a rescan finds.
+func (f *fakeStore) HotlistRescan(_ context.Context, _ store.HotlistRing, after uuid.UUID, _ int, _ time.Duration) ([]store.PartitionRef, store.Waits, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.calls = append(f.calls, call{name: "reseed", at: time.Now()})
 	if after != uuid.Nil {
-		return nil, nil
+		return nil, nil, nil
 	}
-	return f.pending, nil
+	return f.pending, nil, nil
 }
 
 // HotlistRecent lists the recently written partitions.
@@ -258,8 +282,8 @@ func (f *fakeStore) HotlistRecent(_ context.Context, rings []store.HotlistRing, 
 	return rows, nil
 }
 
-// HotlistWatch returns the same partitions as HotlistRecent.
-func (f *fakeStore) HotlistWatch(ctx context.Context, rings []store.HotlistRing, _ [][]string, within time.Duration, limit int) ([]store.HotlistSight, error) {
+// HotlistWatchAhead returns the same partitions as HotlistRecent.
+func (f *fakeStore) HotlistWatchAhead(ctx context.Context, rings []store.HotlistRing, _ [][]string, within time.Duration, limit int, _ time.Duration) ([]store.HotlistSight, error) {
 	rows, err := f.HotlistRecent(ctx, rings, within, limit)
 	sights := slices.Repeat([]store.HotlistSight{{Registered: true}}, len(rings))
 	for _, r := range rows {

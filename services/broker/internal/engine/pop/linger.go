@@ -21,7 +21,7 @@ const (
 // or the deadline is reached, and then claims. It waits before the claim, without a slot or a
 // connection, because a claimed batch cannot grow.
 func (p *Parked) attemptAfterLinger(ctx context.Context, how mode) error {
-	if p.suspended() {
+	if how == skip || p.suspended() {
 		return nil
 	}
 	window := p.window(ctx)

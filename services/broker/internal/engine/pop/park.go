@@ -290,7 +290,11 @@ func (p *Parked) over() bool {
 // rarely concerns a single-partition pop, so both probe first.
 func (p *Parked) onWake(r wake.Reason) mode {
 	if r&wake.Found != 0 {
+		p.watch.held.Store(false)
 		return claim
+	}
+	if p.watch.held.Load() {
+		return skip
 	}
 	p.rechecks.resetBackoff(p.watch)
 	if p.req.Route == Discover || p.req.Route == Specific && r&wake.Partition == 0 {

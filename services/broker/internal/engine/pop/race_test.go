@@ -86,13 +86,13 @@ func TestAParkedPopClaimsWhenItsMessageIsDue(t *testing.T) {
 			b.store.hidden = true
 			b.store.missUntil(due, func() store.PopMiss { return store.PopMiss{Due: time.Until(due)} })
 			out := b.start(t.Context(), pop.Request{Tenant: tenant, Route: route, Queue: "q", Partition: "a", Query: query(true, 10*time.Second)})
-			time.Sleep(window)
+			time.Sleep(window - time.Millisecond)
 			b.store.mu.Lock()
 			b.store.hidden = false
 			b.store.mu.Unlock()
 			a := <-out
 			require.NotNil(t, a.body)
-			require.LessOrEqual(t, a.took, window+100*time.Millisecond, route)
+			require.Equal(t, window, a.took, route)
 		})
 	}
 }

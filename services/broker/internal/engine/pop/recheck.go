@@ -2,7 +2,9 @@ package pop
 
 import (
 	"context"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -36,19 +38,25 @@ type watch struct {
 	emptyChecks int // re-checks since the topic was last announced
 	// seen holds the partitions of the last poll, unless a pop was served since.
 	seen map[uuid.UUID]struct{}
+	// timer wakes the pops at wakeAt, when a hold, a window or a delay ends. It may be nil.
+	timer  *time.Timer
+	wakeAt time.Time
+	// held means that the last probe found the whole topic held, so that writes cause no claims.
+	held atomic.Bool
 }
 
 // rechecks holds the topics that have parked pops.
 type rechecks struct {
 	cfg     Config
+	hub     *wake.Hub
 	hot     bool       // there is a hot list
 	mu      sync.Mutex // protects the fields below and the mutable fields of each watch
 	watches map[wake.Topic]*watch
 	polled  time.Time // time of the last poll
 }
 
-func newRechecks(cfg Config, hot bool) *rechecks {
-	return &rechecks{cfg: cfg, hot: hot, watches: make(map[wake.Topic]*watch)}
+func newRechecks(cfg Config, hub *wake.Hub, hot bool) *rechecks {
+	return &rechecks{cfg: cfg, hub: hub, hot: hot, watches: make(map[wake.Topic]*watch)}
 }
 
 // pause returns the interval until the next re-check of a topic.
@@ -83,6 +91,9 @@ func (r *rechecks) leave(w *watch, served bool) {
 	}
 	if w.users--; w.users == 0 {
 		delete(r.watches, w.topic)
+		if w.timer != nil {
+			w.timer.Stop()
+		}
 	}
 }
 
@@ -96,27 +107,48 @@ func (r *rechecks) resetBackoff(w *watch) {
 	}
 }
 
-// advance moves the next re-check of a topic to at most d from now.
-func (r *rechecks) advance(w *watch, d time.Duration) {
+// advance makes the next re-check of a topic due now.
+func (r *rechecks) advance(w *watch) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if at := time.Now().Add(d); at.Before(w.due) {
-		w.due = at
-	}
+	w.due = time.Now()
 }
 
-// attemptAndSchedule makes an attempt for a parked pop. Nothing announces the end of a window, a delay
-// or another transaction, so the topic's re-check is moved forward to that time.
+// wakeIn wakes the pops of a topic in d, unless d is 0 or an earlier time is set. One timer is enough,
+// because the pops are woken until one finds nothing, and its claim returns the next time.
+func (r *rechecks) wakeIn(w *watch, d time.Duration) {
+	if d <= 0 {
+		return
+	}
+	now := time.Now()
+	at := now.Add(d)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	switch {
+	case w.users == 0, w.wakeAt.After(now) && !at.Before(w.wakeAt):
+		return
+	case w.timer != nil && w.wakeAt.After(now): // a timer that is due must still fire
+		w.timer.Stop()
+	}
+	w.wakeAt, w.timer = at, time.AfterFunc(d, func() { r.hub.Due(w.topic) })
+}
+
+// attemptAndSchedule makes an attempt for a parked pop. Nothing announces the end of a window, a delay,
+// a pause or another transaction, so the topic is checked again at that time.
 func (p *Parked) attemptAndSchedule(ctx context.Context, how mode) error {
 	err := p.attemptPastRaces(ctx, how)
-	if miss := &p.race.miss; p.body == nil && (miss.Due > 0 || miss.Contended) {
-		p.rechecks.advance(p.watch, miss.Due)
+	switch miss := &p.race.miss; {
+	case p.body != nil:
+	case miss.Contended:
+		p.rechecks.advance(p.watch)
+	default:
+		p.rechecks.wakeIn(p.watch, miss.Due)
 	}
 	return err
 }
 
-// take returns copies of the topics that are due now, and sets their next time.
-func (r *rechecks) take() (due [routes][]watch) {
+// take returns the topics that are due now, and sets their next time.
+func (r *rechecks) take() (due [routes][]*watch) {
 	now := time.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -124,7 +156,7 @@ func (r *rechecks) take() (due [routes][]watch) {
 		if now.Before(w.due) {
 			continue
 		}
-		due[w.route] = append(due[w.route], *w)
+		due[w.route] = append(due[w.route], w)
 		w.emptyChecks++
 		w.due = now.Add(r.pause(w))
 	}
@@ -157,54 +189,63 @@ func (s *Service) Run(ctx context.Context) error {
 // polls for recent writes.
 func (s *Service) recheck(ctx context.Context) {
 	due := s.rechecks.take()
-	for i := range due[Wildcard] {
-		if w := &due[Wildcard][i]; w.memory || s.runProbe(ctx, func(ctx context.Context) (bool, error) {
-			return s.Store.HasPending(ctx, w.topic.Tenant, w.topic.Queue, w.query[0])
-		}) {
-			s.Hub.Found(w.topic)
-		}
+	for _, w := range due[Wildcard] {
+		s.recheckTopic(ctx, w, !w.memory, func(ctx context.Context) (store.Probe, error) {
+			return s.Store.ProbeQueue(ctx, w.topic.Tenant, w.topic.Queue, w.query[0])
+		})
 	}
-	for i := range due[Discover] {
-		if w := &due[Discover][i]; !s.cfg.PendingGate || s.runProbe(ctx, func(ctx context.Context) (bool, error) {
-			return s.Store.DiscoverHasPending(ctx, w.topic.Tenant, w.query[1], w.query[2], w.query[0])
-		}) {
-			s.Hub.Found(w.topic)
-		}
+	for _, w := range due[Discover] {
+		s.recheckTopic(ctx, w, s.cfg.PendingGate, func(ctx context.Context) (store.Probe, error) {
+			return s.Store.ProbeDiscovery(ctx, w.topic.Tenant, w.query[1], w.query[2], w.query[0])
+		})
 	}
-	for partitions := due[Specific]; len(partitions) > 0; {
-		n := min(len(partitions), recheckBatch)
-		s.recheckPartitions(ctx, partitions[:n])
-		partitions = partitions[n:]
+	for some := range slices.Chunk(due[Specific], recheckBatch) {
+		s.recheckPartitions(ctx, some)
 	}
 }
 
-// runProbe runs a probe. A failed probe counts as false, and the next re-check repeats it.
-func (s *Service) runProbe(ctx context.Context, probe func(context.Context) (bool, error)) bool {
+// recheckTopic wakes a pop of the topic, after a probe if gated is true. A failed probe wakes none,
+// and the next re-check repeats it.
+func (s *Service) recheckTopic(ctx context.Context, w *watch, gated bool, probe func(context.Context) (store.Probe, error)) {
+	if !gated {
+		s.Hub.Found(w.topic)
+		return
+	}
 	ctx, cancel := context.WithTimeout(ctx, recheckTimeout)
 	defer cancel()
-	pending, err := probe(ctx)
+	result, err := probe(ctx)
 	s.rechecked(ctx, err)
-	return pending && err == nil
+	if err == nil {
+		s.applyProbe(w, result)
+	}
 }
 
-func (s *Service) recheckPartitions(ctx context.Context, watches []watch) {
+func (s *Service) recheckPartitions(ctx context.Context, watches []*watch) {
 	if !s.cfg.PendingGate {
-		for i := range watches {
-			s.Hub.Found(watches[i].topic)
+		for _, w := range watches {
+			s.Hub.Found(w.topic)
 		}
 		return
 	}
 	partitions := make([]store.LaneGroup, len(watches))
-	for i := range watches {
-		t := &watches[i].topic
-		partitions[i] = store.LaneGroup{Tenant: t.Tenant, Queue: t.Queue, Partition: t.Partition, Group: watches[i].query[0]}
+	for i, w := range watches {
+		partitions[i] = store.LaneGroup{Tenant: w.topic.Tenant, Queue: w.topic.Queue, Partition: w.topic.Partition, Group: w.query[0]}
 	}
 	ctx, cancel := context.WithTimeout(ctx, recheckTimeout)
 	defer cancel()
-	found, err := s.Store.LanesPending(ctx, partitions)
+	results, err := s.Store.ProbePartitions(ctx, partitions)
 	s.rechecked(ctx, err)
-	for _, i := range found {
-		s.Hub.Found(watches[i].topic)
+	for i := range results {
+		s.applyProbe(watches[i], results[i])
+	}
+}
+
+// applyProbe wakes a pop of the topic now or when a hold ends, as the probe calls for.
+func (s *Service) applyProbe(w *watch, p store.Probe) {
+	w.held.Store(p.Held)
+	s.rechecks.wakeIn(w, p.Due)
+	if p.Pending {
+		s.Hub.Found(w.topic)
 	}
 }
 

@@ -254,6 +254,11 @@ func (p *poll) results(r *store.PopListResult) []hotlist.Result {
 		switch {
 		case s.State == store.StateTook:
 			p.took(&v, r.Claimed)
+		case s.State == store.StateHeld:
+			v.Kind, v.Until = hotlist.Held, time.Time{}
+			if s.Delayed > 0 {
+				v.Until = time.Now().Add(s.Delayed)
+			}
 		case s.State == store.StateLeased && s.Locked:
 			v.Kind = hotlist.Locked
 		case s.Delayed > 0:
@@ -320,7 +325,7 @@ func (p *poll) shouldRevalidate(how mode) bool {
 	if p.race.mustSearch {
 		return true
 	}
-	if how != first || !p.deadline.IsZero() {
+	if how != first || !p.deadline.IsZero() || p.HotList.SparesSearch(p.req.Tenant, p.req.Queue, p.req.Query.Group) {
 		return false
 	}
 	at, ok := p.contacts.searched.Get(p.groupKey())

@@ -74,8 +74,9 @@ type Store interface {
 	PopList(ctx context.Context, queue string, partitions []string, skipWindow bool, p store.Pop) (store.PopListResult, error)
 	SegmentAt(ctx context.Context, partition uuid.UUID, offset int64) (store.Segment, bool, error)
 	UndoAutoAck(ctx context.Context, partition uuid.UUID, group, worker string, first, last int64) (bool, error)
-	HasPending(ctx context.Context, tenant uuid.UUID, queue, group string) (bool, error)
-	LanesPending(ctx context.Context, partitions []store.LaneGroup) ([]int, error)
+	ProbeQueue(ctx context.Context, tenant uuid.UUID, queue, group string) (store.Probe, error)
+	ProbePartitions(ctx context.Context, partitions []store.LaneGroup) ([]store.Probe, error)
+	ProbeDiscovery(ctx context.Context, tenant uuid.UUID, namespace, task, group string) (store.Probe, error)
 	PopEstimate(ctx context.Context, tenant uuid.UUID, queue, group string, partitions, limit int) (int, error)
 	PartitionHasPending(ctx context.Context, tenant uuid.UUID, queue, partition, group string) (bool, error)
 	DiscoverHasPending(ctx context.Context, tenant uuid.UUID, namespace, task, group string) (bool, error)
@@ -155,7 +156,7 @@ func New(cfg Config, deps Deps) (*Service, error) {
 		return nil, err
 	}
 	s.unseeded, s.firstParked = make(chan struct{}, 1), make(chan struct{}, 1)
-	s.rechecks = newRechecks(s.cfg, deps.HotList != nil)
+	s.rechecks = newRechecks(s.cfg, deps.Hub, deps.HotList != nil)
 	return s, nil
 }
 

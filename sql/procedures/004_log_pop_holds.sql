@@ -1,0 +1,108 @@
+-- What the searches, probes and hot list queries need to leave held partitions out, and to see the
+-- ends of holds coming.
+--
+-- Locks: none on an up-to-date database. An upgrade adds each missing column in its own transaction,
+-- which takes ACCESS EXCLUSIVE and changes only the catalogue, and builds the index under SHARE.
+-- Re-applying is safe: existing objects are left alone, and the functions keep their signatures.
+
+-- A held partition has messages, so last_empty_scan_at cannot pass it. This second watermark can:
+-- every partition with messages that was last written before unheld_from stays held until
+-- unheld_until. Whatever ends a hold early deletes the row (log_group_moved_v1).
+ALTER TABLE queen.consumer_watermarks ADD COLUMN IF NOT EXISTS unheld_from TIMESTAMPTZ;
+ALTER TABLE queen.consumer_watermarks ADD COLUMN IF NOT EXISTS unheld_until TIMESTAMPTZ;
+
+CREATE INDEX IF NOT EXISTS idx_log_pauses_until ON queen.log_pauses (queue_id, consumer_group, paused_until);
+
+-- Describes the pauses of a group in a queue at p_now, so that a scan need not look them up for each
+-- partition. r_until is the end of the pause of the whole queue, or NULL. r_some is TRUE if any pause
+-- is in force, and is the scan's p_has_pauses for log_held_until_v1. The function is inlined into
+-- lateral joins.
+CREATE OR REPLACE FUNCTION queen.log_pauses_of_v1(p_queue_id UUID, p_has_pauses BOOLEAN, p_group TEXT, p_now TIMESTAMPTZ)
+RETURNS TABLE (r_until TIMESTAMPTZ, r_some BOOLEAN)
+LANGUAGE sql STABLE
+AS $$
+    SELECT CASE WHEN p_has_pauses THEN NULLIF(GREATEST(queen.log_paused_until_v1(p_queue_id, p_group, NULL), p_now), p_now) END,
+           CASE WHEN p_has_pauses THEN EXISTS (
+               SELECT FROM queen.log_pauses AS z WHERE z.queue_id = p_queue_id AND z.consumer_group = p_group AND z.paused_until > p_now)
+           ELSE FALSE END
+    OFFSET 0
+$$;
+
+-- Returns what a search of one queue at p_now needs: the watermark from which it reads, the time of the
+-- last empty scan, and its p_has_pauses for log_held_until_v1. There is no row while the group is paused
+-- in the whole queue. The function is inlined into lateral joins.
+CREATE OR REPLACE FUNCTION queen.log_search_scope_v1(p_queue_id UUID, p_has_pauses BOOLEAN, p_group TEXT, p_now TIMESTAMPTZ)
+RETURNS TABLE (r_since TIMESTAMPTZ, r_verified TIMESTAMPTZ, r_pauses BOOLEAN)
+LANGUAGE sql STABLE
+AS $$
+    SELECT GREATEST('1970-01-01T00:00:00Z', w.last_empty_scan_at, CASE WHEN p_now < w.unheld_until THEN w.unheld_from END),
+           COALESCE(w.updated_at, '-infinity'), z.r_some
+    FROM queen.log_pauses_of_v1(p_queue_id, p_has_pauses, p_group, p_now) AS z
+    LEFT JOIN queen.consumer_watermarks AS w ON w.queue_id = p_queue_id AND w.consumer_group = p_group
+    WHERE z.r_until IS NULL
+$$;
+
+-- Returns the value of unheld_from that is valid until p_until: the last write of the oldest partition
+-- since p_since that has messages and is not held that long, and at most p_now. It returns NULL,
+-- without a scan, if the group has no holds.
+CREATE OR REPLACE FUNCTION queen.log_unheld_from_v1(
+    p_queue_ids UUID[], p_group TEXT, p_since TIMESTAMPTZ, p_now TIMESTAMPTZ, p_until TIMESTAMPTZ)
+RETURNS TIMESTAMPTZ
+LANGUAGE plpgsql VOLATILE
+SET plan_cache_mode = force_custom_plan
+SET jit = off
+AS $$
+DECLARE
+    v_pauses BOOLEAN := EXISTS (
+        SELECT FROM queen.log_pauses AS z WHERE z.queue_id = ANY (p_queue_ids) AND z.consumer_group = p_group AND z.paused_until > p_until);
+BEGIN
+    IF NOT v_pauses
+       AND NOT EXISTS (SELECT FROM queen.log_consumers AS c WHERE c.consumer_group = p_group AND c.retry_at > p_until)
+       AND NOT EXISTS (SELECT FROM queen.log_consumers AS c WHERE c.consumer_group = p_group AND c.halted_offset IS NOT NULL) THEN
+        RETURN NULL;
+    END IF;
+    RETURN (
+        SELECT LEAST(min(p.last_write_at), p_now)
+        FROM queen.log_partitions AS p
+        LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
+        WHERE p.queue_id = ANY (p_queue_ids) AND p.last_write_at >= p_since - interval '2 minutes'
+          AND (c.partition_id IS NULL OR p.last_offset > c.committed)
+          AND (queen.log_held_until_v1(p.queue_id, v_pauses, p_group, p.name, c) > p_until) IS NOT TRUE);
+END
+$$;
+
+-- Returns the microseconds from now until p_at: at least one, and at most a year. It returns NULL if
+-- p_at is NULL, infinite, or not after p_now.
+CREATE OR REPLACE FUNCTION queen.log_wait_us_v1(p_at TIMESTAMPTZ, p_now TIMESTAMPTZ)
+RETURNS BIGINT
+LANGUAGE sql VOLATILE
+AS $$
+    SELECT CASE WHEN p_at > p_now AND p_at < 'infinity'
+                THEN GREATEST((1e6 * extract(epoch FROM LEAST(p_at, p_now + interval '1 year') - clock_timestamp()))::bigint, 1) END
+$$;
+
+-- Returns the microseconds until the first wait or pause of a group in these queues ends, or NULL if
+-- none ends within three seconds of p_now. That is longer than the interval between two probes. The
+-- limit matters because idx_log_consumers_waiting also lists the group's waits in other queues.
+CREATE OR REPLACE FUNCTION queen.log_next_hold_end_v1(p_queue_ids UUID[], p_group TEXT, p_now TIMESTAMPTZ)
+RETURNS BIGINT
+LANGUAGE plpgsql VOLATILE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_sort = off
+SET jit = off
+AS $$
+DECLARE
+    v_limit TIMESTAMPTZ := p_now + interval '3 seconds';
+    v_end   TIMESTAMPTZ;
+BEGIN
+    v_end := LEAST(
+        (SELECT c.retry_at FROM queen.log_consumers AS c
+         WHERE c.consumer_group = p_group AND c.retry_at > p_now AND c.retry_at <= v_limit
+           AND (SELECT p.queue_id FROM queen.log_partitions AS p WHERE p.id = c.partition_id) = ANY (p_queue_ids)
+         ORDER BY c.retry_at LIMIT 1),
+        (SELECT min(z.paused_until) FROM queen.log_pauses AS z
+         WHERE z.queue_id = ANY (p_queue_ids) AND z.consumer_group = p_group AND z.paused_until > p_now AND z.paused_until <= v_limit));
+    RETURN queen.log_wait_us_v1(v_end, p_now);
+END
+$$;
