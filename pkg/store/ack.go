@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"time"
 
 	"github.com/go-json-experiment/json"
 	"github.com/google/uuid"
@@ -34,14 +35,27 @@ type ackResult struct {
 	Worker   string      `json:"worker"`
 	Effects  AckEffects  `json:"effects"`
 	Purged   OffsetRange `json:"purged"`
+
+	Detail    string `json:"detail"`
+	Halted    bool   `json:"halted"`
+	DelayMs   int64  `json:"delayMs"`
+	Queue     string `json:"queue"`
+	Partition string `json:"partition"`
+	WaitEnded bool   `json:"waitEnded"`
+	Conflated *int64 `json:"conflated"`
 }
 
 func (v ackResult) outcome() AckOutcome {
-	return AckOutcome{
+	out := AckOutcome{
 		OK: v.OK, Error: v.Error, Acked: v.Acked, Offset: v.Off, Released: v.Released, Dropped: v.Dropped,
-		DLQ: v.DLQ, Worker: v.Worker,
+		DLQ: v.DLQ, Worker: v.Worker, Detail: v.Detail, WaitEnded: v.WaitEnded,
+		Halted: v.Halted, Delay: time.Duration(v.DelayMs) * time.Millisecond, Queue: v.Queue, Partition: v.Partition,
 		Noop: v.Effects.positions(EffectNoop), Stale: v.Effects.positions(EffectStale), Unresolved: v.Effects.positions(EffectUnresolved),
 	}
+	if v.Conflated != nil {
+		out.Conflated, out.Skipped = true, *v.Conflated
+	}
+	return out
 }
 
 func (s *Store) ack(ctx context.Context, name, call string, args ...any) (ackResult, error) {

@@ -3,10 +3,14 @@ package store
 import (
 	"context"
 	"slices"
+	"strings"
 )
 
 // NoOffset marks, in a list of offsets, an item that has none.
 const NoOffset int64 = -1
+
+// MaxLastErrorBytes is how much of an error text a cursor keeps while it waits or is halted.
+const MaxLastErrorBytes = 1024
 
 // OffsetRange is the offsets from From up to To, excluding To.
 type OffsetRange struct {
@@ -35,6 +39,8 @@ type AckItems struct {
 	// Offsets is aligned with Hashes, or nil. Among the items that have NoOffset, the
 	// k-th with a hash names the k-th unsettled message with that hash.
 	Offsets []int64
+	// Failures is aligned with Hashes, or nil.
+	Failures []AckFailure
 	// Old is nil for a caller that cannot read segments: purged ids do not resolve then.
 	Old *OldIDs
 }
@@ -95,22 +101,38 @@ func (s *Store) AckItems(ctx context.Context, a AckItems) (AckReport, error) {
 	if a.Old != nil {
 		from, to, ids = &a.Old.From, &a.Old.To, a.Old.Hashes
 	}
-	const old = `CASE WHEN $4::bigint IS NOT NULL THEN int8range($4, $5) END, $6)`
-	call, args := `SELECT queen.log_ack_by_hash_v2($1, $2, $3, $7, $8, $9, `+old, []any{a.PartitionID, a.Group, a.Worker, from, to, ids}
+	const old = `CASE WHEN $4::bigint IS NOT NULL THEN int8range($4, $5) END, $6`
+	call, args := `SELECT queen.log_ack_by_hash_v2($1, $2, $3, $7, $8, $9, `+old+`, $10, $11)`, []any{a.PartitionID, a.Group, a.Worker, from, to, ids}
 	if n := len(a.Hashes); allCompleted(a.Statuses, n) && (a.Offsets == nil || len(a.Offsets) == n && Consecutive(a.Offsets)) {
 		var last *int64
 		if a.Offsets != nil {
 			last = &a.Offsets[n-1]
 		}
-		call, args = `SELECT queen.log_ack_completed_v2($1, $2, $3, $7, $8, `+old, append(args, joined(a.Hashes), last)
+		call, args = `SELECT queen.log_ack_completed_v2($1, $2, $3, $7, $8, `+old+`)`, append(args, joined(a.Hashes), last)
 	} else {
-		args = append(args, split(a.Hashes), texts(a.Statuses), a.Offsets)
+		delays, reasons := failureColumns(a.Failures)
+		args = append(args, split(a.Hashes), texts(a.Statuses), a.Offsets, delays, reasons)
 	}
 	v, err := s.ack(ctx, "ack", call, args...)
 	if err != nil {
 		return AckReport{}, err
 	}
 	return AckReport{AckOutcome: v.outcome(), Effects: v.Effects, Purged: v.Purged}, nil
+}
+
+// failureColumns returns the delays in milliseconds and the error texts as the procedures take them.
+func failureColumns(failures []AckFailure) (delays []*int64, reasons []string) {
+	for _, f := range failures {
+		var delay *int64
+		if f.HasDelay {
+			ms := f.Delay.Milliseconds()
+			delay = &ms
+		}
+		text := storable(f.Error)
+		// The cut may split a character, which is then dropped.
+		delays, reasons = append(delays, delay), append(reasons, strings.ToValidUTF8(text[:min(len(text), MaxLastErrorBytes)], ""))
+	}
+	return delays, reasons
 }
 
 // Consecutive reports whether there are offsets, none is NoOffset, and each is one above

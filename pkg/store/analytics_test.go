@@ -35,8 +35,9 @@ func (b *bench) insertMinutes() (from time.Time, foreign uuid.UUID) {
 	b.exec(`INSERT INTO queen.queues (name, tenant_id) VALUES ('foreign', $1)`, foreign)
 	minute := func(queue string, n int, pushed, popped int64, lag, longest *float64, parked float64) {
 		b.exec(`INSERT INTO queen.queue_lag_metrics (bucket_time, queue_id, push_requests, push_messages, pop_requests, pop_messages, pop_empty,
-				ack_requests, ack_success, ack_failed, transactions, avg_lag_ms, max_lag_ms, parked_count, partitions_created, partitions_deleted, partition_count)
-			SELECT $2, q.id, 1, $3, 4, $4, 2, 3, $4, 1, 1, $5, $6, $7, 2, 1, 9 FROM queen.queues AS q WHERE q.name = $1`,
+				ack_requests, ack_success, ack_failed, transactions, avg_lag_ms, max_lag_ms, parked_count, partitions_created, partitions_deleted, partition_count,
+				conflated)
+			SELECT $2, q.id, 1, $3, 4, $4, 2, 3, $4, 1, 1, $5, $6, $7, 2, 1, 9, 7 FROM queen.queues AS q WHERE q.name = $1`,
 			queue, from.Add(time.Duration(n)*time.Minute), pushed, popped, lag, longest, parked)
 	}
 	ten, forty, ninety := 10.0, 40.0, 90.0
@@ -133,7 +134,7 @@ func TestWorkloadByLabel(t *testing.T) {
 	require.NotContains(t, n, "namespace")
 	require.Equal(t, document{
 		"pushMessages": 180.0, "pushRequests": 2.0, "popMessages": 40.0, "popEmpty": 4.0, "ackRequests": 6.0, "ackSuccess": 40.0, "ackFailed": 2.0,
-		"transactions": 2.0, "conflated": 0.0, "partitionsCreated": 4.0, "partitionsDeleted": 2.0, "parkedAvg": 0.3, "avgLagMs": 17.5, "maxLagMs": 90.0,
+		"transactions": 2.0, "conflated": 14.0, "partitionsCreated": 4.0, "partitionsDeleted": 2.0, "parkedAvg": 0.3, "avgLagMs": 17.5, "maxLagMs": 90.0,
 	}, n["window"])
 	require.Equal(t, document{
 		"push": []any{60.0, 120.0, nil, nil, nil, nil, nil, nil, nil, nil}, "pop": []any{30.0, 10.0, nil, nil, nil, nil, nil, nil, nil, nil},

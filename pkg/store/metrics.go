@@ -32,6 +32,7 @@ type Counted struct {
 	AckSuccess   int64 `json:"ack_success"` // applied acks and autoAck deliveries
 	AckFailed    int64 `json:"ack_failed"`  // rejected acks
 	Transactions int64 `json:"transactions"`
+	Conflated    int64 `json:"conflated"` // messages that conflating groups passed without their delivery
 }
 
 // Add merges n into c.
@@ -47,6 +48,7 @@ func (c *Counted) Add(n *Counted) {
 	c.AckSuccess += n.AckSuccess
 	c.AckFailed += n.AckFailed
 	c.Transactions += n.Transactions
+	c.Conflated += n.Conflated
 }
 
 // WorkerMetrics holds a process's counters and its gauges at the time of the flush.

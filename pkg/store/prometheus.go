@@ -32,6 +32,7 @@ type QueueRate struct {
 	AckSuccess   int64
 	AckFailed    int64
 	Transactions int64
+	Conflated    int64
 	Parked       float64
 	AvgLagMillis float64
 	MaxLagMillis float64
@@ -48,19 +49,21 @@ type metricsColumns struct {
 	cluster                                                                             []byte
 	queues, dlqQueues                                                                   []string
 	pushRequests, pushMessages, popMessages, popEmpty, ackSuccess, ackFailed, txns, dlq []int64
+	conflated                                                                           []int64
 	ages, parked, avgLags, maxLags                                                      []float64
 }
 
 // PrometheusMetrics reads the installation totals and the rates and dead letter counts of queues
-// (get_prometheus_metrics_v1). The maxQueues oldest queues are reported by name, and the rest are
+// (get_prometheus_metrics_v2). The maxQueues oldest queues are reported by name, and the rest are
 // summed as the queue "other".
 func (s *Store) PrometheusMetrics(ctx context.Context, maxQueues int) (PrometheusMetrics, error) {
 	var c metricsColumns
 	err := s.scanOne(ctx, "read metrics", `SELECT r_cluster, r_queue, r_age_seconds, r_push_requests, r_push_messages, r_pop_messages,
-			r_pop_empty, r_ack_success, r_ack_failed, r_transactions, r_parked, r_avg_lag_ms, r_max_lag_ms, r_dlq_queue, r_dead_letters
-		FROM queen.get_prometheus_metrics_v1($1)`, []any{maxQueues},
+			r_pop_empty, r_ack_success, r_ack_failed, r_transactions, r_parked, r_avg_lag_ms, r_max_lag_ms, r_dlq_queue, r_dead_letters,
+			r_conflated
+		FROM queen.get_prometheus_metrics_v2($1)`, []any{maxQueues},
 		&c.cluster, &c.queues, &c.ages, &c.pushRequests, &c.pushMessages, &c.popMessages,
-		&c.popEmpty, &c.ackSuccess, &c.ackFailed, &c.txns, &c.parked, &c.avgLags, &c.maxLags, &c.dlqQueues, &c.dlq)
+		&c.popEmpty, &c.ackSuccess, &c.ackFailed, &c.txns, &c.parked, &c.avgLags, &c.maxLags, &c.dlqQueues, &c.dlq, &c.conflated)
 	if err != nil {
 		return PrometheusMetrics{}, err
 	}
@@ -78,7 +81,7 @@ func (c *metricsColumns) metrics() (PrometheusMetrics, error) {
 		m.Rates[i] = QueueRate{
 			Queue: c.queues[i], AgeSeconds: c.ages[i], PushRequests: c.pushRequests[i], PushMessages: c.pushMessages[i],
 			PopMessages: c.popMessages[i], PopEmpty: c.popEmpty[i], AckSuccess: c.ackSuccess[i], AckFailed: c.ackFailed[i],
-			Transactions: c.txns[i], Parked: c.parked[i], AvgLagMillis: c.avgLags[i], MaxLagMillis: c.maxLags[i],
+			Transactions: c.txns[i], Conflated: c.conflated[i], Parked: c.parked[i], AvgLagMillis: c.avgLags[i], MaxLagMillis: c.maxLags[i],
 		}
 	}
 	for i := range c.dlqQueues {

@@ -114,6 +114,8 @@ type txAckJSON struct {
 	Worker      string       `json:"worker,omitempty"`
 	Workers     []string     `json:"workers,omitempty"`
 	Acks        []txHashJSON `json:"acks,omitzero"`
+	Delays      []*int64     `json:"delays,omitempty"`
+	Errors      []string     `json:"errors,omitempty"`
 	Old         *OldIDs      `json:"old,omitempty"`
 	Upto        *int64       `json:"uptoOff,omitempty"`
 	Count       int          `json:"count,omitempty"`
@@ -174,6 +176,7 @@ func (a *TxAck) encode() txAckJSON {
 		return out
 	}
 	out.Acks, out.Old = make([]txHashJSON, len(a.Hashes)), a.Old
+	out.Delays, out.Errors = failureColumns(a.Failures)
 	for k := range a.Hashes {
 		out.Acks[k] = txHashJSON{Hash: hex.EncodeToString(a.Hashes[k][:]), Status: a.Statuses[k]}
 		if a.Offsets != nil {

@@ -15,7 +15,12 @@ type AckItem struct {
 	Group         string
 	Offset        int64 // valid if HasOffset; selects one of several messages with this id
 	HasOffset     bool
+	HasDelay      bool
+	DelayMs       int32 // valid if HasDelay; replaces the queue's retry delay
 }
+
+// MaxAckDelayMs is the longest delay that an ack can ask for: 7 days.
+const MaxAckDelayMs = 7 * 24 * 60 * 60 * 1000
 
 // Normalised statuses of an acknowledgement.
 const (
@@ -47,7 +52,7 @@ var (
 // ackItemNames returns the members of an ack, plus the given ones. Consumers may send a popped
 // message back unchanged, including members that their client library added to it.
 func ackItemNames(more ...string) *Names {
-	return NewNames(append([]string{KindTransactionID, KindPartitionID, "status", KindLease, "error", KindGroup, "offset"}, more...)...).
+	return NewNames(append([]string{KindTransactionID, KindPartitionID, "status", KindLease, "error", KindGroup, "offset", "delayMs"}, more...)...).
 		Mistake("success", "status").
 		Ignoring("id", "data", "queue", "partition", "traceId", "producerSub", "createdAt", "deliveryAttempt", "retryCount", "errorMessage")
 }
@@ -55,7 +60,7 @@ func ackItemNames(more ...string) *Names {
 // ackItem reads one ack. Its group is "" if the ack names none. Strings that equal those of the
 // previous ack share their memory.
 func ackItem(f *Fields, last *AckItem) AckItem {
-	return AckItem{
+	item := AckItem{
 		TransactionID: f.Name(KindTransactionID, KindTransactionID),
 		PartitionID:   f.text(KindPartitionID, last.PartitionID),
 		Status:        normaliseStatus(f.WordOr("status", AckFailed, ackStatuses...)),
@@ -64,7 +69,15 @@ func ackItem(f *Fields, last *AckItem) AckItem {
 		Group:         f.name(KindGroup, KindGroup, last.Group),
 		Offset:        int64(f.Int("offset", 0, 0, math.MaxInt)),
 		HasOffset:     f.Given("offset"),
+		DelayMs:       int32(f.Int("delayMs", 0, 0, MaxAckDelayMs)),
 	}
+	switch {
+	case item.Status == AckFailed || item.Status == AckRetry:
+		item.HasDelay = f.Given("delayMs")
+	case item.DelayMs > 0: // typed clients send 0 for a member that is not set
+		f.Reject("delayMs", "a delay is allowed only with the status %q or %q, not with %q", AckFailed, AckRetry, item.Status)
+	}
+	return item
 }
 
 // missing describes a required member that the ack lacks. It returns "" if the ack is complete.

@@ -15,6 +15,28 @@ type AckResult struct {
 	Unapplied bool
 	// Detail explains the cause of Error. It is omitted when empty.
 	Detail string
+	AckConsequence
+}
+
+// AckConsequence is what an acknowledgement did to its partition. Zero members are omitted.
+type AckConsequence struct {
+	Halted    bool
+	Conflated bool  // the message came from a conflated lease
+	Skipped   int64 // valid if Conflated; the older messages that were passed without delivery
+	DelayMs   int64 // how long the partition waits
+}
+
+func (c *AckConsequence) appendMembers(dst []byte) []byte {
+	if c.Halted {
+		dst = append(dst, `,"halted":true`...)
+	}
+	if c.DelayMs > 0 {
+		dst = strconv.AppendInt(append(dst, `,"delayMs":`...), c.DelayMs, 10)
+	}
+	if c.Conflated {
+		dst = strconv.AppendInt(append(dst, `,"conflated":`...), c.Skipped, 10)
+	}
+	return dst
 }
 
 const unappliedMember = `,"applied":false`
@@ -55,6 +77,7 @@ func AppendAckResults(dst []byte, rs []AckResult) []byte {
 		if r.Unapplied {
 			dst = append(dst, unappliedMember...)
 		}
+		dst = r.appendMembers(dst)
 		if r.Detail != "" {
 			dst = append(dst, `,"detail":`...)
 			dst = appendString(dst, r.Detail)

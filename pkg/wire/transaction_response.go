@@ -19,6 +19,7 @@ type TxResult struct {
 	Duplicate     bool      // push: repeats an earlier item of the transaction
 	DLQ           bool      // ack: the message was dead-lettered
 	Unapplied     bool      // ack: it had no effect, and the message is delivered again
+	AckConsequence
 }
 
 // TxResponse is the response to a transaction. Reason, Error, Detail and Lost describe a failure.
@@ -120,7 +121,7 @@ func appendTxResult(dst []byte, i int, r *TxResult) []byte {
 		if r.Unapplied {
 			dst = append(dst, unappliedMember...)
 		}
-		return append(dst, '}')
+		return append(r.appendMembers(dst), '}')
 	}
 	dst = append(dst, `,"type":"push","success":true,"transactionId":`...)
 	dst = appendString(dst, r.TransactionID)

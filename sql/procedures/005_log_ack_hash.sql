@@ -74,6 +74,7 @@ DECLARE
     v_queue       queen.queues;
     v_partition   TEXT;
     v_delay       INT;
+    v_now         TIMESTAMPTZ;
     v_counts      JSONB;
     v_retries     INT := 0;
     v_max_retries INT;
@@ -196,7 +197,7 @@ BEGIN
 
     IF v_action = 'count_retry' THEN
         v_counts := v_counts || jsonb_build_object(v_signal_off::TEXT, v_retries + 1);
-        -- A queue that halts waits for no time at least, so that late acks do not pass the message.
+        -- A queue that halts always records a wait, if only of 0 ms, so that late acks do not pass the message.
         v_delay := COALESCE(p_delays[v_head], queen.log_retry_delay_v1(v_queue, v_retries),
             CASE WHEN v_queue.on_exhausted = 'halt' THEN 0 END);
     ELSIF v_action = 'release' THEN
@@ -216,13 +217,14 @@ BEGIN
     END IF;
 
     IF v_action = 'halt' OR v_delay IS NOT NULL THEN
+        v_now := clock_timestamp();
         UPDATE queen.log_consumers AS l
         SET committed = v_new, total_consumed = c.total_consumed + v_delta,
             worker_id = NULL, batch_end = NULL, lease_expires_at = NULL,
             batch_retry_count = COALESCE(v_max_retries, 0), retry_counts = NULLIF(v_counts, '{}'),
-            retry_at = clock_timestamp() + v_delay * INTERVAL '1 millisecond',
+            retry_at = v_now + v_delay * INTERVAL '1 millisecond',
             halted_offset = CASE WHEN v_action = 'halt' THEN v_signal_off END,
-            failed_offset = v_signal_off, failed_at = clock_timestamp(),
+            failed_offset = v_signal_off, failed_at = v_now,
             -- As for a dead letter, the text of another item stands in for a missing one.
             last_error = COALESCE(NULLIF(p_errors[v_head], ''), (array_remove(p_errors, ''))[1]),
             -- attempt_count belongs to the first message of the batch.

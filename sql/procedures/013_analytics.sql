@@ -245,8 +245,7 @@ $$;
 -- queues regardless of the name filters.
 --
 -- In each row, "window" holds totals over the time range, "series" has one value per bucket, and
--- "now" has the last refreshed statistics and the current groups. "conflated" is always 0, because
--- conflation is not implemented.
+-- "now" has the last refreshed statistics and the current groups.
 CREATE OR REPLACE FUNCTION queen.get_workload_v1(p_filters JSONB DEFAULT '{}')
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -313,6 +312,12 @@ BEGIN
                sum(s.lag_sum) AS lag_sum, max(s.max_lag) AS max_lag
         FROM sums AS s
         GROUP BY s.kind, s.key
+    ), skipped AS (
+        SELECT m.kind, m.key, sum(x.conflated) AS conflated
+        FROM members AS m
+        JOIN queen.queue_lag_metrics AS x ON x.queue_id = m.id
+        WHERE x.conflated > 0 AND x.bucket_time BETWEEN queen.metrics_first_minute_v1(v_window.r_from) AND v_window.r_to
+        GROUP BY m.kind, m.key
     ), touched AS (
         SELECT p.r_queue_id AS id, bool_or(p.r_push_messages + p.r_pop_messages > 0) AS active
         FROM points AS p
@@ -344,7 +349,8 @@ BEGIN
                    'pushMessages', COALESCE(w.push_messages, 0), 'pushRequests', COALESCE(w.push_requests, 0),
                    'popMessages', COALESCE(w.pop_messages, 0), 'popEmpty', COALESCE(w.pop_empty, 0),
                    'ackRequests', COALESCE(w.ack_requests, 0), 'ackSuccess', COALESCE(w.ack_success, 0),
-                   'ackFailed', COALESCE(w.ack_failed, 0), 'transactions', COALESCE(w.transactions, 0), 'conflated', 0,
+                   'ackFailed', COALESCE(w.ack_failed, 0), 'transactions', COALESCE(w.transactions, 0),
+                   'conflated', COALESCE(k.conflated, 0),
                    'partitionsCreated', COALESCE(w.created, 0), 'partitionsDeleted', COALESCE(w.deleted, 0),
                    'parkedAvg', round(COALESCE(w.parked, 0) / (SELECT greatest(count(*), 1) FROM buckets), 2),
                    'avgLagMs', round((w.lag_sum / NULLIF(w.pop_messages, 0)::DOUBLE PRECISION)::NUMERIC, 2),
@@ -352,6 +358,7 @@ BEGIN
                ), COALESCE(e.points, '{}'), (SELECT count(*) FROM buckets)::INTEGER, s.now) AS document
         FROM states AS s
         LEFT JOIN windows AS w ON w.kind = s.kind AND w.key = s.key
+        LEFT JOIN skipped AS k ON k.kind = s.kind AND k.key = s.key
         LEFT JOIN series AS e ON e.kind = s.kind AND e.key = s.key
     )
     SELECT jsonb_build_object(

@@ -102,6 +102,9 @@ CREATE TABLE IF NOT EXISTS queen.queue_lag_metrics (
     UNIQUE (bucket_time, queue_id)
 ) WITH (fillfactor = 80);
 
+-- Messages that conflating groups passed without their delivery.
+ALTER TABLE queen.queue_lag_metrics ADD COLUMN IF NOT EXISTS conflated BIGINT NOT NULL DEFAULT 0;
+
 -- For the cascade from queues, and for the series of one queue.
 CREATE INDEX IF NOT EXISTS idx_queue_lag_metrics_queue ON queen.queue_lag_metrics (queue_id, bucket_time);
 
@@ -210,7 +213,7 @@ $$;
 --
 -- The keys of a row are tenant and queue, or partition, and push_requests, push_messages,
 -- pop_requests, pop_messages, pop_empty, lag_us (summed over the messages), max_lag_us,
--- ack_requests, ack_success, ack_failed, transactions and parked.
+-- ack_requests, ack_success, ack_failed, transactions, parked and, from generation 6 on, conflated.
 CREATE OR REPLACE FUNCTION queen.metrics_flush_queues_v1(
     p_hostname    TEXT,
     p_worker_id   INTEGER,
@@ -233,7 +236,7 @@ BEGIN
         FROM jsonb_to_recordset(p_queues) AS t (
             tenant UUID, queue TEXT, partition UUID, push_requests BIGINT, push_messages BIGINT,
             pop_requests BIGINT, pop_messages BIGINT, pop_empty BIGINT, lag_us BIGINT, max_lag_us BIGINT,
-            ack_requests BIGINT, ack_success BIGINT, ack_failed BIGINT, transactions BIGINT, parked BIGINT)
+            ack_requests BIGINT, ack_success BIGINT, ack_failed BIGINT, transactions BIGINT, parked BIGINT, conflated BIGINT)
         LEFT JOIN queen.queues AS q ON q.tenant_id = t.tenant AND q.name = t.queue
         LEFT JOIN queen.log_partitions AS p ON p.id = t.partition
     ), sums AS (
@@ -243,7 +246,7 @@ BEGIN
                sum(t.lag_us) / 1000.0 / NULLIF(sum(t.pop_messages), 0) AS avg_lag_ms,
                CASE WHEN sum(t.pop_messages) > 0 THEN max(t.max_lag_us) / 1000.0 END AS max_lag_ms,
                sum(t.ack_requests) AS ack_requests, sum(t.ack_success) AS ack_success, sum(t.ack_failed) AS ack_failed,
-               sum(t.transactions) AS transactions, sum(t.parked) * v_share AS parked_count
+               sum(t.transactions) AS transactions, sum(t.parked) * v_share AS parked_count, COALESCE(sum(t.conflated), 0) AS conflated
         FROM reported AS t
         WHERE t.queue_id IS NOT NULL
         GROUP BY t.queue_id
@@ -255,9 +258,9 @@ BEGIN
     ), written AS (
         INSERT INTO queen.queue_lag_metrics AS m (
             bucket_time, queue_id, push_requests, push_messages, pop_requests, pop_messages, pop_empty,
-            ack_requests, ack_success, ack_failed, transactions, avg_lag_ms, max_lag_ms, parked_count, partition_count)
+            ack_requests, ack_success, ack_failed, transactions, conflated, avg_lag_ms, max_lag_ms, parked_count, partition_count)
         SELECT v_bucket, s.queue_id, s.push_requests, s.push_messages, s.pop_requests, s.pop_messages, s.pop_empty,
-               s.ack_requests, s.ack_success, s.ack_failed, s.transactions, s.avg_lag_ms, s.max_lag_ms, s.parked_count,
+               s.ack_requests, s.ack_success, s.ack_failed, s.transactions, s.conflated, s.avg_lag_ms, s.max_lag_ms, s.parked_count,
                (SELECT x.child_count FROM queen.stats AS x
                 WHERE x.stat_type = 'queue' AND x.stat_key = s.queue_id::TEXT AND x.consumer_group = '__QUEUE_MODE__')
         FROM sums AS s
@@ -273,6 +276,7 @@ BEGIN
             ack_success     = m.ack_success + excluded.ack_success,
             ack_failed      = m.ack_failed + excluded.ack_failed,
             transactions    = m.transactions + excluded.transactions,
+            conflated       = m.conflated + excluded.conflated,
             avg_lag_ms      = (COALESCE(m.avg_lag_ms, 0) * m.pop_messages + COALESCE(excluded.avg_lag_ms, 0) * excluded.pop_messages)
                               / NULLIF(m.pop_messages + excluded.pop_messages, 0),
             max_lag_ms      = greatest(m.max_lag_ms, excluded.max_lag_ms),

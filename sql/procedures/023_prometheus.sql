@@ -32,7 +32,7 @@ $$;
 
 -- Returns each queue's most recent minute of activity within the last five, per name if several
 -- tenants share it. A minute in which only partitions were created or deleted is ignored.
-CREATE OR REPLACE FUNCTION queen.queue_rates_v1(p_max_queues INTEGER)
+CREATE OR REPLACE FUNCTION queen.queue_rates_v2(p_max_queues INTEGER)
 RETURNS TABLE (
     r_queue         TEXT,
     r_age_seconds   DOUBLE PRECISION,
@@ -45,7 +45,8 @@ RETURNS TABLE (
     r_transactions  BIGINT,
     r_parked        DOUBLE PRECISION,
     r_avg_lag_ms    DOUBLE PRECISION,
-    r_max_lag_ms    DOUBLE PRECISION
+    r_max_lag_ms    DOUBLE PRECISION,
+    r_conflated     BIGINT
 )
 LANGUAGE plpgsql STABLE
 SET plan_cache_mode = force_custom_plan
@@ -75,12 +76,13 @@ BEGIN
     SELECT min(l.r_label COLLATE "C"), greatest(EXTRACT(EPOCH FROM now() - max(d.at)), 0)::DOUBLE PRECISION,
            sum(m.push_requests)::BIGINT, sum(m.push_messages)::BIGINT, sum(m.pop_messages)::BIGINT, sum(m.pop_empty)::BIGINT,
            sum(m.ack_success)::BIGINT, sum(m.ack_failed)::BIGINT, sum(m.transactions)::BIGINT, sum(m.parked_count),
-           COALESCE(sum(m.avg_lag_ms * m.pop_messages) / NULLIF(sum(m.pop_messages), 0), 0), COALESCE(max(m.max_lag_ms), 0)
+           COALESCE(sum(m.avg_lag_ms * m.pop_messages) / NULLIF(sum(m.pop_messages), 0), 0), COALESCE(max(m.max_lag_ms), 0),
+           sum(m.conflated)::BIGINT
     FROM named AS d
     JOIN labels AS l ON l.r_name = d.r_name
     CROSS JOIN LATERAL (
         SELECT x.push_requests, x.push_messages, x.pop_messages, x.pop_empty, x.ack_success, x.ack_failed, x.transactions,
-               x.parked_count, x.avg_lag_ms, x.max_lag_ms
+               x.parked_count, x.avg_lag_ms, x.max_lag_ms, x.conflated
         FROM queen.queue_lag_metrics AS x
         WHERE x.queue_id = l.r_queue AND x.bucket_time = d.at
         OFFSET 0 -- forces an index lookup per row
@@ -123,7 +125,7 @@ $$;
 -- Returns everything that a broker scrape needs in one row: the installation totals (NULL before
 -- the first flush), the queue rates and the dead letter counts. The rate arrays are aligned with
 -- r_queue, and r_dead_letters with r_dlq_queue. Each has at most p_max_queues + 1 elements.
-CREATE OR REPLACE FUNCTION queen.get_prometheus_metrics_v1(p_max_queues INTEGER DEFAULT 1000)
+CREATE OR REPLACE FUNCTION queen.get_prometheus_metrics_v2(p_max_queues INTEGER)
 RETURNS TABLE (
     r_cluster       JSONB,
     r_queue         TEXT[],
@@ -138,6 +140,7 @@ RETURNS TABLE (
     r_parked        DOUBLE PRECISION[],
     r_avg_lag_ms    DOUBLE PRECISION[],
     r_max_lag_ms    DOUBLE PRECISION[],
+    r_conflated     BIGINT[],
     r_dlq_queue     TEXT[],
     r_dead_letters  BIGINT[]
 )
@@ -147,13 +150,41 @@ AS $$
     FROM (
         SELECT array_agg(r.r_queue), array_agg(r.r_age_seconds), array_agg(r.r_push_requests), array_agg(r.r_push_messages),
                array_agg(r.r_pop_messages), array_agg(r.r_pop_empty), array_agg(r.r_ack_success), array_agg(r.r_ack_failed),
-               array_agg(r.r_transactions), array_agg(r.r_parked), array_agg(r.r_avg_lag_ms), array_agg(r.r_max_lag_ms)
-        FROM queen.queue_rates_v1(p_max_queues) AS r
+               array_agg(r.r_transactions), array_agg(r.r_parked), array_agg(r.r_avg_lag_ms), array_agg(r.r_max_lag_ms),
+               array_agg(r.r_conflated)
+        FROM queen.queue_rates_v2(p_max_queues) AS r
     ) AS r
     CROSS JOIN (
         SELECT array_agg(d.r_queue), array_agg(d.r_dead_letters)
         FROM queen.queue_dead_letters_v1(p_max_queues) AS d
     ) AS d
+$$;
+
+-- The next two functions serve brokers of generation 5, whose results lack r_conflated.
+CREATE OR REPLACE FUNCTION queen.queue_rates_v1(p_max_queues INTEGER)
+RETURNS TABLE (
+    r_queue TEXT, r_age_seconds DOUBLE PRECISION, r_push_requests BIGINT, r_push_messages BIGINT, r_pop_messages BIGINT,
+    r_pop_empty BIGINT, r_ack_success BIGINT, r_ack_failed BIGINT, r_transactions BIGINT, r_parked DOUBLE PRECISION,
+    r_avg_lag_ms DOUBLE PRECISION, r_max_lag_ms DOUBLE PRECISION)
+LANGUAGE sql STABLE
+AS $$
+    SELECT r.r_queue, r.r_age_seconds, r.r_push_requests, r.r_push_messages, r.r_pop_messages, r.r_pop_empty, r.r_ack_success,
+           r.r_ack_failed, r.r_transactions, r.r_parked, r.r_avg_lag_ms, r.r_max_lag_ms
+    FROM queen.queue_rates_v2(p_max_queues) AS r
+$$;
+
+CREATE OR REPLACE FUNCTION queen.get_prometheus_metrics_v1(p_max_queues INTEGER DEFAULT 1000)
+RETURNS TABLE (
+    r_cluster JSONB, r_queue TEXT[], r_age_seconds DOUBLE PRECISION[], r_push_requests BIGINT[], r_push_messages BIGINT[],
+    r_pop_messages BIGINT[], r_pop_empty BIGINT[], r_ack_success BIGINT[], r_ack_failed BIGINT[], r_transactions BIGINT[],
+    r_parked DOUBLE PRECISION[], r_avg_lag_ms DOUBLE PRECISION[], r_max_lag_ms DOUBLE PRECISION[], r_dlq_queue TEXT[],
+    r_dead_letters BIGINT[])
+LANGUAGE sql STABLE
+AS $$
+    SELECT m.r_cluster, m.r_queue, m.r_age_seconds, m.r_push_requests, m.r_push_messages, m.r_pop_messages, m.r_pop_empty,
+           m.r_ack_success, m.r_ack_failed, m.r_transactions, m.r_parked, m.r_avg_lag_ms, m.r_max_lag_ms, m.r_dlq_queue,
+           m.r_dead_letters
+    FROM queen.get_prometheus_metrics_v2(p_max_queues) AS m
 $$;
 
 -- Returns the refreshed queue statistics for the maintainer's gauges.

@@ -3671,7 +3671,14 @@ components:
         status: {$ref: '#/components/schemas/AckStatus'}
         offset: {type: [integer, "null"], minimum: 0, description: Selects one message if transaction ids repeat.}
         leaseId: {type: [string, "null"], description: Without one no lease is checked.}
-        error: {type: [string, "null"], description: The reason that is stored with a dead letter.}
+        error: {type: [string, "null"], description: 'The reason that is stored with a dead letter. A partition that waits or halts keeps its first 1,024 bytes.'}
+        delayMs:
+          type: [integer, "null"]
+          minimum: 0
+          maximum: 604800000
+          description: |
+            How long the partition waits after a `failed` or `retry`, in place of the queue's retry delay. It has no effect
+            on a `failed` with no retry left. With another status, a value above 0 is a 400.
     AckStatus:
       type: [string, "null"]
       default: completed
@@ -3701,7 +3708,10 @@ components:
         applied:
           const: false
           description: The item had no effect, for example because it follows a `failed`, `retry` or `dlq` in its partition. Its message is delivered again.
-        detail: {type: string, description: 'A human-readable cause, if the database caused the failure.'}
+        halted: {const: true, description: 'The message has no retry left, and its partition is halted until it is resumed or the message is skipped.'}
+        delayMs: {type: integer, minimum: 1, description: How long the partition waits before the message is delivered again.}
+        conflated: {type: integer, minimum: 0, description: 'In a conflating group, the number of older messages that the cursor passed without their delivery.'}
+        detail: {type: string, description: 'A human-readable cause, if the database caused the failure or the partition is halted.'}
     ExtendResult:
       type: object
       required: [leaseId, success, renewed, newExpiresAt, expiresAt, lease_expires_at]
@@ -3803,6 +3813,9 @@ components:
         error: {type: "null"}
         dlq: {type: boolean, description: The message became a dead letter.}
         applied: {const: false, description: As in the result of an ack.}
+        halted: {const: true, description: As in the result of an ack.}
+        delayMs: {type: integer, minimum: 1, description: As in the result of an ack.}
+        conflated: {type: integer, minimum: 0, description: As in the result of an ack.}
     TransactionKeyResult:
       description: The result of an operation on a key. `index` is its position among all results.
       allOf:
@@ -4535,7 +4548,7 @@ components:
             ackSuccess: {type: integer, minimum: 0}
             ackFailed: {type: integer, minimum: 0}
             transactions: {type: integer, minimum: 0}
-            conflated: {const: 0}
+            conflated: {type: integer, minimum: 0, description: Messages that conflating groups passed without their delivery.}
             partitionsCreated: {type: integer, minimum: 0}
             partitionsDeleted: {type: integer, minimum: 0}
             parkedAvg: {type: number, minimum: 0}

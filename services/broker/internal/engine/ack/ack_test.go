@@ -152,6 +152,7 @@ type bundle struct {
 	ended []ended
 
 	registry *leases.Registry
+	held     []time.Duration
 }
 
 // ended records the announcement that a lease has ended.
@@ -163,6 +164,10 @@ type ended struct {
 
 func (b *bundle) Released(t, partition uuid.UUID, group, _, _ string, full bool) {
 	b.ended = append(b.ended, ended{t, partition, group, full})
+}
+
+func (b *bundle) Held(_, _ uuid.UUID, _, _, _ string, wait time.Duration) {
+	b.held = append(b.held, wait)
 }
 
 func setup(t *testing.T) *bundle {

@@ -11,7 +11,7 @@ func (s *Service) count(results []wire.AckResult, groups []*group) {
 	var t collector.Tally
 	withoutQueue := len(results)
 	for _, g := range groups {
-		var n collector.Counts
+		n := collector.Counts{Conflated: g.skipped}
 		for _, i := range g.items {
 			if results[i].Success {
 				n.AckSuccess++

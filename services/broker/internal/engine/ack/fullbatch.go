@@ -87,8 +87,10 @@ func (s *Service) commit(ctx context.Context, tenant uuid.UUID, results []wire.A
 	for i, g := range full {
 		switch v := outcomes[i]; v.State {
 		case ackfusion.Committed:
-			g.accept(results, &fullBatch)
-			s.released(tenant, g, true)
+			out := fullBatch
+			out.Conflated, out.Skipped = v.Conflated, v.Skipped
+			g.accept(results, &out)
+			s.finish(tenant, g, &out.AckOutcome, true)
 		case ackfusion.Rejected:
 			s.partial.Add(g.lease, struct{}{})
 			again = append(again, g)

@@ -41,7 +41,10 @@ type group struct {
 	items    []int // positions in the request
 	hashes   [][16]byte
 	statuses []store.AckStatus
-	offsets  []int64 // nil if no item has an offset
+	offsets  []int64            // nil if no item has an offset
+	failures []store.AckFailure // see AppendFailure
+	// skipped is the number of offsets that a conflated lease passed without their delivery.
+	skipped int64
 	// unleased holds the items without a lease id that join merged into this group.
 	unleased *group
 	// batch is set if the registry recognized the group as a full batch.
@@ -119,6 +122,7 @@ func (g *group) add(i int, it *wire.AckItem) {
 		offset = it.Offset
 	}
 	g.offsets = store.AppendOffset(g.offsets, len(g.items), offset)
+	g.failures = AppendFailure(g.failures, len(g.items), it)
 	g.items = append(g.items, i)
 	g.hashes = append(g.hashes, segment.Hash(it.TransactionID))
 	g.statuses = append(g.statuses, store.AckStatus(it.Status))
@@ -162,10 +166,10 @@ func (s *Service) runGroup(
 		return
 	}
 	if !out.OK {
-		g.reject(results, out.Error)
+		g.reject(results, out.Error, out.Detail)
 		if g.unleased != nil { // an invalid lease does not affect items that named none
 			s.runGroup(ctx, calls, deadline, tenant, items, results, g.unleased)
-			g.err = g.unleased.err
+			g.err, g.skipped = g.unleased.err, g.unleased.skipped
 		}
 		return
 	}
@@ -176,10 +180,10 @@ func (s *Service) runGroup(
 	}
 	if out.Released {
 		s.Late.Forget(g.lateLease())
-		// After a lost response the partition may have been leased again, so it must be checked
-		// instead of being marked as drained.
-		s.released(tenant, g, !out.DLQ && !out.Dropped && g.completed() && !g.unsure)
 	}
+	// After a lost response the partition may have been leased again, so it must be checked
+	// instead of being marked as drained.
+	s.finish(tenant, g, &out.AckOutcome, g.completed() && !g.unsure)
 }
 
 // submit sends a group to the database. If the database needs the ids of old messages, submit reads
@@ -187,7 +191,8 @@ func (s *Service) runGroup(
 func (s *Service) submit(ctx context.Context, calls *dbcall.RetrySeries, deadline time.Time, g *group) (out store.AckReport, err error) {
 	lease := g.lateLease()
 	acks := store.AckItems{
-		CursorKey: lease.CursorKey, Worker: g.lease, Hashes: g.hashes, Statuses: g.statuses, Offsets: g.offsets, Old: s.Late.Known(lease),
+		CursorKey: lease.CursorKey, Worker: g.lease, Hashes: g.hashes, Statuses: g.statuses, Offsets: g.offsets,
+		Failures: g.failures, Old: s.Late.Known(lease),
 	}
 	for {
 		err = calls.Do(ctx, deadline, func(ctx context.Context) (err error) {
@@ -243,23 +248,21 @@ func (s *Service) storeDeadLetter(ctx context.Context, deadline time.Time, items
 		for _, i := range g.items {
 			results[i].LeaseReleased = true
 		}
+		return
 	}
+	results[g.items[head]].AckConsequence = wire.AckConsequence{} // the cursor has not moved
 }
 
 // abort fails every item of the group with err.
 func (g *group) abort(results []wire.AckResult, err error) {
 	g.err = err
-	g.reject(results, errtext.Of(err))
-	detail := errtext.Detail(err)
-	for _, i := range g.items {
-		results[i].Detail = detail
-	}
+	g.reject(results, errtext.Of(err), errtext.Detail(err))
 }
 
 // reject gives every item of the group the same error.
-func (g *group) reject(results []wire.AckResult, text string) {
+func (g *group) reject(results []wire.AckResult, text, detail string) {
 	for _, i := range g.items {
-		results[i].Success, results[i].Error = false, text
+		results[i].Success, results[i].Error, results[i].Detail = false, text, detail
 	}
 }
 
@@ -267,8 +270,9 @@ func (g *group) reject(results []wire.AckResult, text string) {
 func (g *group) accept(results []wire.AckResult, out *store.AckReport) {
 	for n, i := range g.items {
 		r := &results[i]
-		r.Error = ""
-		switch out.Effects.Of(n) {
+		effect := out.Effects.Of(n)
+		r.Error, r.Detail, r.AckConsequence = "", "", Consequence(&out.AckOutcome, effect)
+		switch effect {
 		case store.EffectApplied, store.EffectHead:
 		case store.EffectUnapplied:
 			r.Unapplied = true
@@ -287,11 +291,14 @@ func (g *group) accept(results []wire.AckResult, out *store.AckReport) {
 	}
 }
 
-// released reports the end of a lease to the registry and the announcer. full is true if the whole
-// batch was completed.
-func (s *Service) released(tenant uuid.UUID, g *group, full bool) {
-	s.Registry.Released(g.partition, g.group, g.lease)
-	s.Announcer.Released(tenant, g.partition, g.group, "", "", full)
+// finish reports the outcome of an accepted group to the registry and the announcer. full is as for
+// Announce.
+func (s *Service) finish(tenant uuid.UUID, g *group, out *store.AckOutcome, full bool) {
+	if out.Released {
+		g.skipped = out.Skipped
+		s.Registry.Released(g.partition, g.group, g.lease)
+	}
+	Announce(s.Announcer, tenant, store.CursorKey{PartitionID: g.partition, Group: g.group}, out, full)
 }
 
 func (s *Service) logFailure(ctx context.Context, step string, g *group, err error) {

@@ -56,11 +56,6 @@ type Batches interface {
 	Ack(ctx context.Context, batches []store.AckRow) ([]ackfusion.Result, error)
 }
 
-// Announcer is notified when a lease ends.
-type Announcer interface {
-	Released(tenant, partition uuid.UUID, group, queue, name string, full bool)
-}
-
 // Config holds the settings of a Service. Zero values take the defaults.
 type Config struct {
 	// Deadline is how long a request retries (default 10 s).

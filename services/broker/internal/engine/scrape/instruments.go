@@ -47,7 +47,7 @@ var rates = [...]struct { //nolint:gochecknoglobals // a constant
 	{"pop_messages_per_minute", "", "Messages of a queue delivered in its last minute.", func(r *store.QueueRate) float64 { return float64(r.PopMessages) }},
 	{"pop_empty_per_minute", "", "Pops of a queue that found nothing in its last minute.", func(r *store.QueueRate) float64 { return float64(r.PopEmpty) }},
 	{"transactions_per_minute", "", "Transactions with a queue in its last minute.", func(r *store.QueueRate) float64 { return float64(r.Transactions) }},
-	{"conflated_per_minute", "", "Messages replaced by newer ones of their key: none, this version keeps all.", func(*store.QueueRate) float64 { return 0 }},
+	{"conflated_per_minute", "", "Messages of a queue that conflating groups skipped in its last minute.", func(r *store.QueueRate) float64 { return float64(r.Conflated) }},
 	{"parked_consumers", "", "Pops that waited for a queue in its last minute, on average.", func(r *store.QueueRate) float64 { return r.Parked }},
 	{"metrics_age", "s", "Age of the last minute of a queue, from its beginning.", func(r *store.QueueRate) float64 { return r.AgeSeconds }},
 }

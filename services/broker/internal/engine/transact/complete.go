@@ -9,6 +9,7 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/engine/ack"
 	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
 )
 
@@ -18,24 +19,26 @@ func (t *request) complete(ctx context.Context, out *store.TransactionResult) {
 	if next := out.Timers.Next; !next.IsZero() {
 		t.Announcer.TimerDue(next, t.kvTimers.soonest())
 	}
-	acks, deadline := out.Acks, time.Now().Add(deadLetterTimeout)
-	for n := range acks {
-		released := acks[n].Released
-		for k, i := range t.acks[n] {
-			t.results[i].Unapplied = out.Effects[n].Of(k) == store.EffectUnapplied
-		}
-		if acks[n].DLQ {
+	deadline := time.Now().Add(deadLetterTimeout)
+	for n := range out.Acks {
+		a, done := &t.tx.Acks[n], &out.Acks[n]
+		if done.DLQ {
 			head := out.Effects[n].Head()
-			released = t.file(ctx, deadline, n, head, &acks[n])
+			done.Released = t.file(ctx, deadline, n, head, done)
 			r := &t.results[t.acks[n][head]]
-			r.DLQ, r.Unapplied = released, !released
+			r.DLQ, r.Unapplied = done.Released, !done.Released
 		}
-		if a := &t.tx.Acks[n]; released {
+		if done.Released {
 			t.Late.Forget(leaseOf(a))
 			t.Registry.Released(a.PartitionID, a.Group, a.Worker)
-			t.Announcer.Released(t.tx.Tenant, a.PartitionID, a.Group, "", "",
-				!acks[n].DLQ && !acks[n].Dropped && completed(a))
+		} else {
+			done.Conflated, done.Skipped = false, 0 // without its dead letter, the cursor has not moved
 		}
+		for k, i := range t.acks[n] {
+			r, effect := &t.results[i], out.Effects[n].Of(k)
+			r.Unapplied, r.AckConsequence = r.Unapplied || effect == store.EffectUnapplied, ack.Consequence(done, effect)
+		}
+		ack.Announce(t.Announcer, t.tx.Tenant, cursorOf(a), done, completed(a))
 	}
 	t.pushes.Announce(t.Announcer.Wake)
 }

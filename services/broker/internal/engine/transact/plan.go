@@ -13,6 +13,7 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/cache/leases"
 	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
+	"github.com/queenmq/queen/services/broker/internal/engine/ack"
 	"github.com/queenmq/queen/services/broker/internal/engine/txpush"
 )
 
@@ -117,6 +118,7 @@ func (t *request) planAcks() {
 			offset = op.Ack.Offset
 		}
 		a.Offsets = store.AppendOffset(a.Offsets, len(a.Hashes), offset)
+		a.Failures = ack.AppendFailure(a.Failures, len(a.Hashes), &op.Ack)
 		a.Hashes = append(a.Hashes, segment.Hash(op.Ack.TransactionID))
 		a.Statuses = append(a.Statuses, store.AckStatus(op.Ack.Status))
 		t.acks[n] = append(t.acks[n], i)

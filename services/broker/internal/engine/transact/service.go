@@ -59,8 +59,8 @@ type Store interface {
 
 // Announcer is notified of committed messages and timers, and of ended leases.
 type Announcer interface {
+	ack.Announcer
 	Wake(tenant uuid.UUID, queue, partition string)
-	Released(tenant, partition uuid.UUID, group, queue, name string, full bool)
 	TimerDue(at time.Time, in time.Duration)
 }
 
@@ -192,12 +192,12 @@ func (t *request) commit(ctx context.Context) (wire.TxResponse, error) {
 	}
 	t.Admission.Commit()
 	t.pushes.Remember(out.Pushes)
-	t.count()
 	t.metrics.countKVTimers(ctx, t.kvTimers)
 	if t.kvTimers != nil && t.CountKVOps != nil {
 		t.CountKVOps(t.kvTimers.keys.Ops)
 	}
 	t.complete(ctx, &out)
+	t.count(out.Acks)
 	return t.committed(&out)
 }
 

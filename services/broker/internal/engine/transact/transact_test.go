@@ -123,6 +123,8 @@ func (b *bundle) Released(t, partition uuid.UUID, _, _, _ string, full bool) {
 	}
 }
 
+func (b *bundle) Held(_, _ uuid.UUID, _, _, _ string, _ time.Duration) {}
+
 func (b *bundle) TimerDue(at time.Time, in time.Duration) { b.due = append(b.due, due{at, in}) }
 
 func setup(t testing.TB) *bundle {

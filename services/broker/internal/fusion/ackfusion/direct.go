@@ -49,7 +49,7 @@ func (d *Direct) commit(ctx context.Context, calls *dbcall.RetrySeries, deadline
 	switch {
 	case err == nil && out[0].OK:
 		d.Admission.Commit()
-		return Result{State: Committed}
+		return committed(&out[0])
 	case err == nil:
 		return Result{State: Rejected}
 	case store.Ambiguous(err):

@@ -30,7 +30,7 @@ func (f *Fuser) flush(batch []*waiter) {
 		for i := range out {
 			switch {
 			case out[i].OK:
-				fusion.FinishAll(waiters[i], Result{State: Committed}, nil)
+				fusion.FinishAll(waiters[i], committed(&out[i]), nil)
 			case out[i].Error == store.AckBusy:
 				go f.flushAlone(waiters[i])
 			default:

@@ -33,6 +33,13 @@ const (
 type Result struct {
 	State State
 	Err   error
+	// Conflated and Skipped are as in store.AckOutcome.
+	Conflated bool
+	Skipped   int64
+}
+
+func committed(out *store.AckOutcome) Result {
+	return Result{State: Committed, Conflated: out.Conflated, Skipped: out.Skipped}
 }
 
 // ErrOverloaded rejects an ack before it has changed anything.
