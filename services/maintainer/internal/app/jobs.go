@@ -3,6 +3,7 @@ package app
 import (
 	"fmt"
 	"log/slog"
+	"time"
 
 	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/pkg/logging"
@@ -13,11 +14,15 @@ import (
 	"github.com/queenmq/queen/services/maintainer/internal/watch"
 )
 
+// purgePausesEvery is the interval at which pauses that have ended are deleted.
+const purgePausesEvery = time.Minute
+
 // jobs are the background loops of a maintainer.
 type jobs struct {
 	retention *retention.Retention
 	stats     *stats.Reconciler
 	watch     *watch.Watch
+	pauses    lifecycle.Loop
 }
 
 // newJobs builds the jobs without starting them.
@@ -41,6 +46,7 @@ func newJobs(w *worker.Worker, cfg config.Jobs, log *slog.Logger) (*jobs, error)
 	if err != nil {
 		return nil, err
 	}
+	j.pauses = lifecycle.Loop{Name: "pauses", Interval: purgePausesEvery, Log: log, RunOnce: st.PurgePauses}
 	return j, nil
 }
 
@@ -50,5 +56,6 @@ func (j *jobs) components() []lifecycle.Component {
 		{Name: "stats", Run: j.stats.Run},
 		{Name: "retention", Run: j.retention.Run},
 		{Name: "watch", Run: j.watch.Run},
+		{Name: "pauses", Run: j.pauses.Run},
 	}
 }

@@ -1,0 +1,60 @@
+package holds
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/pkg/collector"
+	"github.com/queenmq/queen/pkg/segment"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/cache/leases"
+	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
+)
+
+// Store is the part of the store that a Service uses.
+type Store interface {
+	Stuck(ctx context.Context, f store.StuckFilter) (store.StuckPage, bool, error)
+	SegmentsAt(ctx context.Context, keys []store.SegmentKey, maxBytes int64) (map[store.SegmentKey]store.Segment, error)
+	BeginSkip(ctx context.Context, at store.Scope, offset *int64) (store.Head, error)
+	EndSkip(ctx context.Context, at store.Scope) error
+}
+
+// Filer stores dead letters.
+type Filer interface {
+	File(ctx context.Context, deadline time.Time, p deadletter.Poison) (rejection string, err error)
+}
+
+// Announcer tells waiting pops on all brokers that a cursor has moved.
+type Announcer interface {
+	CursorMoved(tenant uuid.UUID, queue, partition, group string)
+}
+
+// Service lists held partitions and skips messages. It is safe for concurrent use.
+type Service struct {
+	Store       Store
+	Reader      *segment.Reader
+	DeadLetters Filer
+	Registry    *leases.Registry
+	Announcer   Announcer
+	Counters    *collector.Counters
+	Logger      *slog.Logger
+}
+
+// Rejection is the reason why a request changed nothing. Its text is meant for the client.
+type Rejection struct {
+	Text    string
+	Missing bool // the request names something that does not exist
+}
+
+// Error implements error.
+func (r *Rejection) Error() string { return r.Text }
+
+// missing returns the Rejection for a value of store.Head.Missing.
+func missing(what string) error {
+	return &Rejection{Missing: true, Text: map[string]string{
+		"queue": "Queue not found", "partition": "Partition not found", "group": "Consumer group not found: it has not read this queue",
+	}[what]}
+}

@@ -1,0 +1,208 @@
+-- The list of a group's held partitions, and the skipping of the message that holds one up.
+--
+-- Locks: the list takes only those of a SELECT. A skip takes those of 010_log_admin.sql, in its order.
+-- Re-applying is safe: CREATE OR REPLACE only.
+
+-- Returns the offset that a skip would dead-letter, or NULL if nothing is pending. That is the head,
+-- except that a conflating group with no failure and no lease gets the newest visible message next.
+CREATE OR REPLACE FUNCTION queen.log_skip_offset_v1(q queen.queues, p queen.log_partitions, c queen.log_consumers, p_conflates BOOLEAN)
+RETURNS BIGINT
+LANGUAGE plpgsql STABLE
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+AS $$
+DECLARE
+    v_head BIGINT := queen.log_head_v1(c, p.log_start, p.last_offset);
+BEGIN
+    IF p_conflates AND v_head IS NOT NULL AND num_nonnulls(queen.log_stopped_at_v1(c), c.retry_at, c.batch_end) = 0 THEN
+        RETURN greatest(v_head, (
+            SELECT s.end_offset FROM queen.log_segments AS s
+            WHERE s.partition_id = p.id AND s.created_at <= now() - make_interval(secs => COALESCE(q.delayed_processing, 0))
+            ORDER BY s.base_offset DESC
+            LIMIT 1));
+    END IF;
+    RETURN v_head;
+END
+$$;
+
+-- Returns the names of a group's held partitions in order, at most p_limit of them. A
+-- partition has one state: halted comes before paused, and paused before waiting. A pause of the whole
+-- group lists the partitions that have messages for it.
+--
+-- Each state has its own limited query, which the planner answers from the index of names when many
+-- partitions are in that state, and from the state's partial index when few are.
+CREATE OR REPLACE FUNCTION queen.log_stuck_names_v1(
+    p_queue_id UUID, p_group TEXT, p_state TEXT, p_after TEXT, p_partition TEXT, p_limit BIGINT)
+RETURNS TABLE (r_name TEXT, r_state TEXT)
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_custom_plan
+SET work_mem = '32MB'
+SET jit = off
+AS $$
+DECLARE
+    v_paused BOOLEAN := EXISTS (SELECT FROM queen.log_group_pause_v1(p_queue_id, p_group));
+BEGIN
+    RETURN QUERY
+    WITH parts AS NOT MATERIALIZED (
+        SELECT p.name, c.halted_offset, c.retry_at, p.last_offset > greatest(c.committed, p.log_start - 1) AS pending
+        FROM queen.log_partitions AS p
+        LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
+        WHERE p.queue_id = p_queue_id AND (p_after IS NULL OR p.name > p_after) AND (p_partition IS NULL OR p.name = p_partition)
+    ), pauses AS NOT MATERIALIZED (
+        SELECT z.partition_name AS name FROM queen.log_pauses AS z
+        WHERE z.queue_id = p_queue_id AND z.consumer_group = p_group AND z.partition_name IS NOT NULL AND z.paused_until > now()
+          AND (p_after IS NULL OR z.partition_name > p_after) AND (p_partition IS NULL OR z.partition_name = p_partition)
+    )
+    (SELECT l.name, 'halted' FROM parts AS l
+     WHERE COALESCE(p_state = 'halted', TRUE) AND l.halted_offset IS NOT NULL
+     ORDER BY l.name LIMIT p_limit)
+    UNION
+    (SELECT z.name, 'paused' FROM pauses AS z
+     WHERE COALESCE(p_state = 'paused', TRUE) AND (
+         SELECT c.halted_offset FROM queen.log_partition_named_v1(p_queue_id, z.name) AS p
+         JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group) IS NULL
+     ORDER BY z.name LIMIT p_limit)
+    UNION
+    (SELECT l.name, 'paused' FROM parts AS l
+     WHERE COALESCE(p_state = 'paused', TRUE) AND v_paused AND l.halted_offset IS NULL AND l.pending
+     ORDER BY l.name LIMIT p_limit)
+    UNION
+    (SELECT l.name, 'waiting' FROM parts AS l
+     WHERE COALESCE(p_state = 'waiting', TRUE) AND NOT v_paused AND l.halted_offset IS NULL AND l.retry_at > now()
+       AND NOT EXISTS (SELECT FROM pauses AS z WHERE z.name = l.name)
+     ORDER BY l.name LIMIT p_limit)
+    ORDER BY 1
+    LIMIT p_limit;
+END
+$$;
+
+-- Lists a page of a group's held partitions by name, or returns NULL for an unknown queue. p_state and
+-- p_partition filter, and p_after is the name after which the page starts. The broker reads each
+-- transaction id from the segment with the base offset "segment".
+CREATE OR REPLACE FUNCTION queen.log_stuck_v1(
+    p_group TEXT, p_queue TEXT, p_tenant UUID, p_state TEXT, p_partition TEXT, p_after TEXT, p_limit BIGINT, p_offset BIGINT)
+RETURNS JSONB
+LANGUAGE plpgsql STABLE
+SET jit = off
+AS $$
+DECLARE
+    v_queue     queen.queues;
+    v_pause     queen.log_pauses;
+    v_conflates BOOLEAN;
+    v_rows      JSONB[];
+    v_names     TEXT[];
+BEGIN
+    SELECT * INTO v_queue FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue;
+    IF NOT FOUND THEN
+        RETURN NULL;
+    END IF;
+    SELECT * INTO v_pause FROM queen.log_group_pause_v1(v_queue.id, p_group);
+    v_conflates := queen.log_conflates_v1(p_tenant, v_queue.id, p_group);
+
+    SELECT array_agg(jsonb_build_object(
+               'partition', n.r_name,
+               'partitionId', (p.part).id,
+               'state', n.r_state,
+               'offset', h.head,
+               'segment', (SELECT s.r_base FROM queen.log_segment_at_v1((p.part).id, h.head) AS s),
+               'attempts', COALESCE(CASE WHEN h.failed THEN (c.cur).failed_attempts END, 0),
+               'lastError', CASE WHEN h.failed THEN (c.cur).last_error END,
+               'since', queen.iso_ms_v1(CASE n.r_state WHEN 'paused' THEN least(z.paused_at, v_pause.paused_at) ELSE (c.cur).failed_at END),
+               'until', queen.iso_ms_v1(NULLIF(queen.log_held_until_v1(v_queue.id, v_queue.has_pauses, p_group, n.r_name, c.cur), 'infinity'))
+           ) ORDER BY n.r_name), array_agg(n.r_name ORDER BY n.r_name)
+    INTO v_rows, v_names
+    FROM (
+        SELECT * FROM queen.log_stuck_names_v1(v_queue.id, p_group, p_state, p_after, p_partition, p_offset + p_limit + 1) AS x
+        ORDER BY x.r_name
+        OFFSET p_offset
+    ) AS n
+    LEFT JOIN LATERAL (
+        SELECT x::queen.log_partitions AS part FROM queen.log_partition_named_v1(v_queue.id, n.r_name) AS x OFFSET 0) AS p ON TRUE
+    LEFT JOIN LATERAL (
+        SELECT k AS cur FROM queen.log_consumers AS k WHERE k.partition_id = (p.part).id AND k.consumer_group = p_group OFFSET 0) AS c ON TRUE
+    LEFT JOIN LATERAL (
+        SELECT x.paused_at FROM queen.log_pauses AS x
+        WHERE x.queue_id = v_queue.id AND x.consumer_group = p_group AND x.partition_name = n.r_name AND x.paused_until > now()
+        OFFSET 0) AS z ON TRUE
+    CROSS JOIN LATERAL (
+        SELECT queen.log_skip_offset_v1(v_queue, p.part, c.cur, v_conflates) AS head,
+               num_nonnulls((c.cur).halted_offset, (c.cur).retry_at) > 0 AS failed
+        OFFSET 0) AS h;
+
+    RETURN queen.page_v1('partitions', v_rows, v_names, p_limit) || jsonb_build_object(
+        'paused', v_pause.id IS NOT NULL,
+        'pausedSince', queen.iso_ms_v1(v_pause.paused_at),
+        'pausedUntil', queen.iso_ms_v1(NULLIF(v_pause.paused_until, 'infinity')));
+END
+$$;
+
+-- Prepares a skip, which the broker completes by dead-lettering r_offset. r_missing is 'queue',
+-- 'partition' or 'group' if that is unknown, and r_offset is NULL if nothing is pending. If p_offset is
+-- given and differs from r_offset, nothing changes.
+--
+-- A group that is subscribed or paused may have no cursor yet, and gets the one that its first pop
+-- would create. Any other group is rejected, because the cursor of a misspelt name would hold back
+-- retention.
+CREATE OR REPLACE FUNCTION queen.log_skip_begin_v1(
+    p_group       TEXT,
+    p_queue       TEXT,
+    p_partition   TEXT,
+    p_offset      BIGINT,
+    p_tenant      UUID,
+    OUT r_missing TEXT,
+    OUT r_pid     UUID,
+    OUT r_offset  BIGINT,
+    OUT r_error   TEXT
+)
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+    v_id        UUID := queen.log_group_hold_v1(p_group, p_queue, p_tenant);
+    v_queue     queen.queues;
+    v_partition queen.log_partitions;
+    v_cursor    queen.log_consumers;
+BEGIN
+    SELECT * INTO v_queue FROM queen.queues AS q WHERE q.id = v_id;
+    SELECT * INTO v_partition FROM queen.log_partitions AS p
+    WHERE p.id = (SELECT n.id FROM queen.log_partition_named_v1(v_id, p_partition) AS n)
+    FOR KEY SHARE;
+    IF NOT FOUND THEN
+        r_missing := CASE WHEN v_id IS NULL THEN 'queue' ELSE 'partition' END;
+        RETURN;
+    END IF;
+    r_pid := v_partition.id;
+    SELECT * INTO v_cursor FROM queen.log_consumers AS c WHERE c.partition_id = r_pid AND c.consumer_group = p_group FOR UPDATE;
+    IF NOT FOUND THEN
+        IF queen.log_paused_until_v1(v_id, p_group, p_partition) IS NULL AND NOT queen.log_group_reads_v1(v_id, p_group) THEN
+            r_missing := 'group';
+            RETURN;
+        END IF;
+        v_cursor.committed := queen.log_pop_seed_v1(r_pid, v_id, p_group, v_partition.log_start, v_partition.last_offset, NULL, NULL);
+    END IF;
+    r_offset := queen.log_skip_offset_v1(v_queue, v_partition, v_cursor, queen.log_conflates_v1(p_tenant, v_id, p_group));
+    r_error := CASE WHEN num_nonnulls(v_cursor.halted_offset, v_cursor.retry_at) > 0 THEN v_cursor.last_error END;
+    IF r_offset IS NULL OR r_offset <> p_offset THEN
+        RETURN;
+    END IF;
+    IF v_cursor.partition_id IS NULL THEN
+        INSERT INTO queen.log_consumers (partition_id, consumer_group, committed) VALUES (r_pid, p_group, r_offset - 1)
+        ON CONFLICT DO NOTHING;
+    ELSIF r_offset > queen.log_head_v1(v_cursor, v_partition.log_start, v_partition.last_offset) THEN
+        -- Conflation passes the older messages, which makes the newest one the head.
+        UPDATE queen.log_consumers AS c SET committed = r_offset - 1, total_consumed = c.total_consumed + r_offset - 1 - c.committed
+        WHERE c.partition_id = r_pid AND c.consumer_group = p_group;
+    END IF;
+END
+$$;
+
+-- Ends a skip: it tells the searches for pending partitions that the cursor has moved.
+CREATE OR REPLACE FUNCTION queen.log_skip_end_v1(p_group TEXT, p_queue TEXT, p_tenant UUID)
+RETURNS VOID
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+    v_queue UUID := queen.log_group_hold_v1(p_group, p_queue, p_tenant);
+BEGIN
+    PERFORM queen.log_group_moved_v1(v_queue, p_group);
+END
+$$;
