@@ -114,5 +114,6 @@ func TestMaxSizeKeepsTenantsApartAndRejectsNothingAccepted(t *testing.T) {
 	timer := a.Post(t, "/api/v1/timers", `{"operations":[{"op":"schedule","queue":"q","timerKey":"k","delayMs":0,"txn":"k","payload":"MQ=="}]}`)
 	require.Equal(t, http.StatusOK, timer.Status, timer)
 	harness.Eventually(t, boundWait, "the timer fires", func() bool { return stored() == 6 })
+	s.Client = a
 	require.EqualValues(t, 1, s.Metric(t, "queen_queue_full_rejections_total"))
 }
