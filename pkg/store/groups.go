@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5/pgtype"
 )
 
 // GroupStepLanes is the number of partitions in one step of a seek or a group deletion. It keeps
@@ -22,18 +23,24 @@ type GroupStep struct {
 	done  int64     // partitions so far
 }
 
-// SeekTo is the target of a seek: the end of the partition, or the first segment not older than At.
+// SeekTo is the target of a seek: the end or the start of the partition, an offset, or else the
+// first segment not older than At.
 type SeekTo struct {
-	End bool
-	At  time.Time
+	End    bool
+	At     time.Time
+	Start  bool
+	Offset *int64 // only for SeekPartition
 }
 
 // args returns the target as procedure arguments.
-func (to SeekTo) args() (end bool, at *time.Time) {
-	if to.End {
-		return true, nil
+func (to SeekTo) args() (end bool, at pgtype.Timestamptz) {
+	switch {
+	case to.End, to.Offset != nil:
+		return to.End, at
+	case to.Start:
+		return false, pgtype.Timestamptz{InfinityModifier: pgtype.NegativeInfinity, Valid: true}
 	}
-	return false, &to.At
+	return false, pgtype.Timestamptz{Time: to.At, Valid: true}
 }
 
 // SeekStep moves a group's cursors in the next page of a queue's partitions (log_seek_step_v1).
@@ -47,11 +54,11 @@ func (s *Store) SeekStep(ctx context.Context, tenant uuid.UUID, queue, group str
 // SeekPartition moves the cursor of a group in one partition (log_seek_partition_v1).
 func (s *Store) SeekPartition(ctx context.Context, tenant uuid.UUID, queue, partition, group string, to SeekTo) (RawJSON, error) {
 	end, at := to.args()
-	return s.of(tenant).rawJSON(ctx, "seek partition", `SELECT queen.log_seek_partition_v1($1, $2, $3, $4, $5, $6)`,
-		group, queue, partition, end, at, tenant)
+	return s.of(tenant).rawJSON(ctx, "seek partition", `SELECT queen.log_seek_partition_v1($1, $2, $3, $4, $5, $6, $7)`,
+		group, queue, partition, end, at, tenant, to.Offset)
 }
 
-// GroupQueues lists the queues in which a group has a subscription, watermark or cursor
+// GroupQueues lists the queues in which a group has a subscription, watermark, pause or cursor
 // (log_group_queues_v1).
 func (s *Store) GroupQueues(ctx context.Context, tenant uuid.UUID, group string) ([]string, error) {
 	var queues []string
@@ -67,8 +74,8 @@ func (s *Store) DeleteGroupLabels(ctx context.Context, tenant uuid.UUID, group s
 }
 
 // DeleteGroupStep deletes the next page of a group's cursors in a queue (log_delete_group_step_v1).
-// If metadata is true, the first step also deletes the subscription. The last step of one queue can
-// be passed in as the first step of the next.
+// If metadata is true, the first step also deletes the subscription and the pauses. The last step of
+// one queue can be passed in as the first step of the next.
 func (s *Store) DeleteGroupStep(ctx context.Context, tenant uuid.UUID, queue, group string, metadata bool, step GroupStep) (GroupStep, error) {
 	return s.deleteGroupStep(ctx, tenant, &queue, group, metadata, step)
 }

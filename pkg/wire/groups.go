@@ -2,7 +2,9 @@ package wire
 
 import (
 	"bytes"
+	"math"
 	"net/http"
+	"slices"
 	"time"
 )
 
@@ -10,31 +12,45 @@ import (
 type Seek struct {
 	ToEnd     bool
 	Timestamp string // as it was sent, in a form that ParseTime reads; "" when there is none
-	Empty     bool   // the body has neither member
+	Empty     bool   // the body has no member
+	ToStart   bool
+	Offset    *int64
 }
 
 // SeekFault is the error message for a seek without a position.
 const SeekFault = "Must specify toEnd=true or a timestamp"
 
-var seekNames = NewNames("toEnd", "timestamp").Strict()
+var seekNames = NewNames("toEnd", "timestamp", "toStart", "offset").Strict()
 
-// ReadSeek reads the body of a seek, which may be empty. Null counts as absent, and toEnd takes
-// precedence over a timestamp.
+// ReadSeek reads the body of a seek, which may be empty. Null counts as absent. toEnd takes
+// precedence over a timestamp, as released clients expect; any other two targets are an error.
 func ReadSeek(body []byte) (Seek, Warnings, error) {
 	if len(bytes.TrimLeft(body, blanks)) == 0 {
 		return Seek{Empty: true}, nil, nil
 	}
 	f := ReadObject(body, seekNames)
-	s := Seek{ToEnd: f.Bool("toEnd", false), Empty: !f.Has("toEnd") && !f.Has("timestamp")}
+	s := Seek{ToEnd: f.Bool("toEnd", false), ToStart: f.Bool("toStart", false), Empty: !slices.ContainsFunc(seekNames.known, f.Has)}
 	if _, s.Timestamp = f.instant("timestamp"); s.ToEnd && s.Timestamp != "" {
 		f.Warn(`member "timestamp" is ignored beside "toEnd"`)
+	}
+	if f.Given("offset") {
+		s.Offset = new(int64(f.Int("offset", 0, 0, math.MaxInt)))
+	}
+	targets := 0
+	for _, given := range []bool{s.ToEnd || s.Timestamp != "", s.ToStart, s.Offset != nil} {
+		if given {
+			targets++
+		}
+	}
+	if targets > 1 || targets == 0 && (f.Has("toStart") || f.Has("offset")) {
+		f.Fail(badBody("a seek needs exactly one target: toEnd=true, toStart=true, a timestamp or, in one partition, an offset"))
 	}
 	return s, f.Warnings(), f.err
 }
 
 // Check rejects a seek that has no position.
 func (s Seek) Check() error {
-	if !s.ToEnd && s.Timestamp == "" {
+	if !s.ToEnd && s.Timestamp == "" && !s.ToStart && s.Offset == nil {
 		return &Error{Status: http.StatusBadRequest, Text: SeekFault}
 	}
 	return nil

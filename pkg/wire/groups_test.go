@@ -32,7 +32,7 @@ func TestSeekBodies(t *testing.T) {
 		`{"toEnd":1}`:                 "bad body: toEnd: a boolean is allowed here, got a number",
 		`{"toEnd":true,"toEnd":true}`: `bad body: key "toEnd" is given twice`,
 		`{"timestamp":{}}`:            "bad body: timestamp: a string is allowed here, got an object",
-		`{"other":{"toEnd":true}}`:    `bad body: unknown member "other"; the known ones are toEnd, timestamp`,
+		`{"other":{"toEnd":true}}`:    `bad body: unknown member "other"; the known ones are toEnd, timestamp, toStart, offset`,
 		`{} {}`:                       "bad body: 2 bytes follow the JSON object",
 	} {
 		_, err := wire.ParseSeek([]byte(body))

@@ -79,7 +79,8 @@ $$;
 
 -- Moves a group's cursors to the end, or to just before the first segment not older than
 -- p_timestamp. The caller holds the partition locks and passes the partitions' offsets in id order.
--- Any lease ends and the attempt count is reset. A seek to the end never moves a cursor backwards.
+-- Any lease, wait or halt ends, and the attempt count is reset. A seek to the end never moves a
+-- cursor backwards. The timestamp -infinity stands for the start.
 CREATE OR REPLACE FUNCTION queen.log_seek_set_v1(
     p_pids UUID[], p_lasts BIGINT[], p_starts BIGINT[], p_group TEXT, p_to_end BOOLEAN, p_timestamp TIMESTAMPTZ)
 RETURNS VOID
@@ -94,7 +95,17 @@ AS $$
     ON CONFLICT (partition_id, consumer_group) DO UPDATE
     SET committed = CASE WHEN p_to_end THEN greatest(c.committed, excluded.committed) ELSE excluded.committed END,
         batch_end = NULL, worker_id = NULL, lease_expires_at = NULL, lease_acquired_at = NULL,
-        batch_retry_count = 0, attempt_offset = NULL, attempt_count = 0
+        batch_retry_count = 0, attempt_offset = NULL, attempt_count = 0;
+    SELECT queen.log_release_holds_v1(p_pids, p_group);
+$$;
+
+-- Describes the target of a seek in its response.
+CREATE OR REPLACE FUNCTION queen.log_seek_target_v1(p_to_end BOOLEAN, p_timestamp TIMESTAMPTZ)
+RETURNS JSONB
+LANGUAGE sql STABLE
+AS $$
+    SELECT jsonb_build_object('seekToEnd', p_to_end, 'targetTimestamp', CASE WHEN NOT p_to_end THEN queen.iso_ms_v1(p_timestamp) END)
+        || CASE WHEN NOT p_to_end AND p_timestamp = '-infinity' THEN '{"seekToStart": true}' ELSE '{}' END::JSONB
 $$;
 
 -- Calls log_seek_set_v1 for one partition.
@@ -175,8 +186,8 @@ BEGIN
     r_answer := CASE WHEN r_done = 0
         THEN jsonb_build_object('success', FALSE, 'error', 'Queue not found or has no partitions',
                  'consumerGroup', p_group, 'queueName', p_queue, 'partitionsUpdated', 0)
-        ELSE jsonb_build_object('success', TRUE, 'consumerGroup', p_group, 'queueName', p_queue, 'seekToEnd', v_to_end,
-                 'targetTimestamp', CASE WHEN NOT v_to_end THEN queen.iso_ms_v1(p_timestamp) END, 'partitionsUpdated', r_done) END;
+        ELSE jsonb_build_object('success', TRUE, 'consumerGroup', p_group, 'queueName', p_queue, 'partitionsUpdated', r_done)
+             || queen.log_seek_target_v1(v_to_end, p_timestamp) END;
 END
 $$;
 COMMIT;
@@ -197,13 +208,18 @@ AS $$
                                 '00000000-0000-0000-0000-000000000000', 2147483647, 0) AS s
 $$;
 
+-- Seeks in one partition. With p_offset, the next message is the one at that offset, which may lie
+-- anywhere from the first retained message to the next one to be written.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_seek_partition_v1(TEXT, TEXT, TEXT, BOOLEAN, TIMESTAMPTZ, UUID);
 CREATE OR REPLACE FUNCTION queen.log_seek_partition_v1(
     p_group     TEXT,
     p_queue     TEXT,
     p_partition TEXT,
     p_to_end    BOOLEAN DEFAULT FALSE,
     p_timestamp TIMESTAMPTZ DEFAULT NULL,
-    p_tenant    UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+    p_tenant    UUID DEFAULT '00000000-0000-0000-0000-000000000001',
+    p_offset    BIGINT DEFAULT NULL
 )
 RETURNS JSONB
 LANGUAGE plpgsql VOLATILE
@@ -214,7 +230,7 @@ DECLARE
     v_queue     UUID;
     v_partition RECORD;
 BEGIN
-    IF v_error IS NOT NULL THEN
+    IF v_error IS NOT NULL AND p_offset IS NULL THEN
         RETURN v_error;
     END IF;
     v_queue := queen.log_group_hold_v1(p_group, p_queue, p_tenant);
@@ -225,19 +241,28 @@ BEGIN
     IF NOT FOUND THEN
         RETURN jsonb_build_object('success', FALSE, 'error', 'Partition not found');
     END IF;
-    PERFORM queen.log_seek_one_v1(v_partition.id, v_partition.last_offset, v_partition.log_start, p_group, v_to_end, p_timestamp);
+    IF p_offset NOT BETWEEN v_partition.log_start AND v_partition.last_offset + 1 THEN
+        RETURN jsonb_build_object('success', FALSE, 'invalid', 'offset', 'error', format(
+            'offset %s is out of range: this partition allows %s (its start) to %s (its end)', p_offset, v_partition.log_start, v_partition.last_offset + 1));
+    ELSIF p_offset IS NOT NULL THEN
+        -- No segment is as new as infinity, so the cursor goes to the offset that is passed as the last one.
+        PERFORM queen.log_seek_one_v1(v_partition.id, p_offset - 1, v_partition.log_start, p_group, FALSE, 'infinity');
+    ELSE
+        PERFORM queen.log_seek_one_v1(v_partition.id, v_partition.last_offset, v_partition.log_start, p_group, v_to_end, p_timestamp);
+    END IF;
     PERFORM queen.log_group_moved_v1(v_queue, p_group);
-    RETURN jsonb_build_object('success', TRUE, 'consumerGroup', p_group, 'queueName', p_queue, 'partitionName', p_partition,
-        'seekToEnd', v_to_end, 'targetTimestamp', CASE WHEN NOT v_to_end THEN queen.iso_ms_v1(p_timestamp) END, 'updated', TRUE);
+    RETURN jsonb_build_object('success', TRUE, 'consumerGroup', p_group, 'queueName', p_queue, 'partitionName', p_partition, 'updated', TRUE)
+        || queen.log_seek_target_v1(v_to_end, p_timestamp) || jsonb_strip_nulls(jsonb_build_object('offset', p_offset));
 END
 $$;
+COMMIT;
 
 -- Runs one step of deleting a group from a queue or, if p_queue is NULL, deletes its subscriptions
 -- by namespace and task. r_after, r_done and r_answer are as in log_seek_step_v1.
 --
--- Only the first step deletes the subscription. If a consumer subscribes again in the meantime, its
--- new subscription survives, and any new cursors that later steps delete are seeded from it again
--- with the same result.
+-- Only the first step deletes the subscription and the pauses. If a consumer subscribes again in the
+-- meantime, its new subscription survives, and any new cursors that later steps delete are seeded
+-- from it again with the same result.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_delete_group_step_v1(TEXT, TEXT, BOOLEAN, UUID, UUID, INTEGER, BIGINT);
 CREATE FUNCTION queen.log_delete_group_step_v1(
@@ -280,6 +305,9 @@ BEGIN
         WHERE m.queue_id = v_queue AND m.consumer_group = p_group;
     END IF;
     PERFORM queen.log_group_moved_v1(v_queue, p_group);
+    IF p_delete_metadata AND p_after = '00000000-0000-0000-0000-000000000000' THEN
+        PERFORM queen.log_delete_pauses_v1(v_queue, p_group);
+    END IF;
 
     r_done := p_done + cardinality(v_pids);
     IF cardinality(v_pids) >= p_limit THEN
@@ -291,7 +319,7 @@ END
 $$;
 COMMIT;
 
--- Returns the names of the queues in which a group has a subscription, a watermark or a cursor.
+-- Returns the names of the queues in which a group has a subscription, a watermark, a pause or a cursor.
 CREATE OR REPLACE FUNCTION queen.log_group_queues_v1(
     p_group  TEXT,
     p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001'
@@ -304,6 +332,7 @@ AS $$
     WHERE q.tenant_id = p_tenant AND (
         EXISTS (SELECT 1 FROM queen.consumer_groups_metadata AS m WHERE m.queue_id = q.id AND m.consumer_group = p_group)
         OR EXISTS (SELECT 1 FROM queen.consumer_watermarks AS w WHERE w.queue_id = q.id AND w.consumer_group = p_group)
+        OR EXISTS (SELECT 1 FROM queen.log_pauses AS z WHERE z.queue_id = q.id AND z.consumer_group = p_group)
         OR EXISTS (SELECT 1 FROM queen.log_partitions AS p
                    JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
                    WHERE p.queue_id = q.id))

@@ -310,7 +310,7 @@ func TestSeekRejections(t *testing.T) {
 	paths := []string{seekPath("g", q), seekPartitionPath("g", q, "p")}
 	for body, text := range map[string]string{
 		`{"toEnd":false}`:    neither,
-		`{"timestamp":""}`:   `bad body: member "timestamp" is empty: give it a value or leave it out; the known ones are toEnd, timestamp`,
+		`{"timestamp":""}`:   `bad body: member "timestamp" is empty: give it a value or leave it out; the known ones are toEnd, timestamp, toStart, offset`,
 		`{"timestamp":null}`: neither,
 		`{"toEnd":"end"}`:    `bad body: toEnd: true or false is allowed here, got "end"`,
 		`{"timestamp":17}`:   "bad body: timestamp: " + timeForms + " is allowed here, got 17",

@@ -134,7 +134,7 @@ func TestCallsThatDeleteOrSeekTakeOnlyKnownFilters(t *testing.T) {
 		{"POST", "/api/v1/dlq/" + m.ID + "/replay?queue=other", ``, `"queue"`},
 		{"POST", seek, `{"toEnd":true,"partition":"p"}`, `"partition"`},
 		{"POST", seek + "?dryRun=1", `{"toEnd":true}`, `"dryRun"`},
-		{"POST", group + "/queues/" + q + "/partitions/Default/seek/", `{"offset":0}`, `"offset"`},
+		{"POST", group + "/queues/" + q + "/partitions/Default/seek/", `{"position":0}`, `"position"`},
 	} {
 		a, err := b.Call(t.Context(), c.method, c.path, []byte(c.body))
 		require.NoError(t, err)

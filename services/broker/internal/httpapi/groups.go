@@ -129,6 +129,9 @@ func (a *API) subscribe(c echo.Context) error {
 	})
 }
 
+var errOffsetInQueue = badRequest("bad body: an offset belongs to one partition: send it to .../partitions/{partition}/seek; " +
+	"a seek in a whole queue takes toEnd, toStart or timestamp")
+
 // seekQueue handles POST /api/v1/consumer-groups/:group/queues/:queue/seek.
 func (a *API) seekQueue(c echo.Context) error {
 	group, queue, err := groupNames(c)
@@ -141,6 +144,9 @@ func (a *API) seekQueue(c echo.Context) error {
 			return err
 		}
 		a.warn(c, w)
+		if s.Offset != nil {
+			return errOffsetInQueue
+		}
 		to, err := seekTo(s)
 		if err != nil {
 			return err
@@ -252,7 +258,7 @@ func seekTo(s wire.Seek) (store.SeekTo, error) {
 		return store.SeekTo{End: true}, err
 	}
 	at, _ := wire.ParseTime(s.Timestamp, time.Now()) // ReadSeek has checked it
-	return store.SeekTo{At: at}, nil
+	return store.SeekTo{At: at, Start: s.ToStart, Offset: s.Offset}, nil
 }
 
 // deleteGroup handles DELETE /api/v1/consumer-groups/:group.
