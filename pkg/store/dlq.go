@@ -79,12 +79,22 @@ func (s *Store) findDeadLetter(ctx context.Context, args ...any) (Letter, bool, 
 	if errors.Is(err, pgx.ErrNoRows) {
 		return Letter{}, false, nil
 	}
-	if !sealed {
-		l.Payload = DecodeSnapshot(l.Payload)
-	} else if l.Payload, err = s.keyring().Open(nil, l.Payload); err != nil {
-		err = fmt.Errorf("read dead letter: %w: %w", errUnreadable, err)
+	if err == nil {
+		l.Payload, err = s.openSnapshot(l.Payload, sealed)
 	}
 	return l, err == nil, err
+}
+
+// openSnapshot returns the payload of a dead letter from its stored form.
+func (s *Store) openSnapshot(stored []byte, sealed bool) ([]byte, error) {
+	if !sealed {
+		return DecodeSnapshot(stored), nil
+	}
+	payload, err := s.keyring().Open(nil, stored)
+	if err != nil {
+		return nil, fmt.Errorf("read dead letter: %w: %w", errUnreadable, err)
+	}
+	return payload, nil
 }
 
 // Replay is a request to move a dead letter into a partition.

@@ -1,10 +1,16 @@
 -- Finding, replaying and deleting dead letters.
 --
--- Locks: log_dlq_replay_v1 runs the provisioning inserts, then locks the destination partition FOR
--- NO KEY UPDATE, then the dead letter. The opposite order would deadlock with delete_queue_v1,
--- which holds the partitions while it deletes dead letters. The delete functions lock only dead
--- letters, by ascending id.
--- Re-applying is safe: CREATE OR REPLACE only.
+-- Locks: a replay runs the provisioning inserts, then locks the destination partitions FOR NO KEY
+-- UPDATE, then the dead letters, each by ascending id. The opposite order would deadlock with
+-- delete_queue_v1, which holds the partitions while it deletes dead letters. The delete functions
+-- lock only dead letters, by ascending id. An upgrade adds a column to log_dlq, which changes only
+-- the catalogue, and builds an index under SHARE.
+-- Re-applying is safe: CREATE OR REPLACE, and a column and an index that are added only if missing.
+
+-- The queues to which this dead letter's message has been replayed from another dead letter, such as
+-- that of another group. A redrive to one of them does not replay it again.
+ALTER TABLE queen.log_dlq ADD COLUMN IF NOT EXISTS replayed_to TEXT[];
+CREATE INDEX IF NOT EXISTS idx_log_dlq_replayed ON queen.log_dlq (partition_id) WHERE replayed_to IS NOT NULL;
 
 -- Finds one of a tenant's dead letters by id, or the newest one with a partition and transaction
 -- id. Timer dead letters sort last, because they cannot be replayed. If r_key_id is not NULL, the
@@ -51,6 +57,54 @@ AS $$
     SELECT d.r_id, d.r_queue, d.r_partition, d.r_group, d.r_txn, d.r_payload FROM queen.log_dlq_find_v2(p_id, p_pid, p_txn, p_tenant) AS d
 $$;
 
+-- Pushes segments to partitions of p_queue and deletes the dead letters that they were made from.
+-- Other dead letters of the same messages get the queue added to replayed_to. The arrays and the
+-- result are those of log_push_lanes_v1; a duplicate in the first segment deletes nothing. Returns
+-- NULL and changes nothing if a dead letter is gone or, with p_once, was already replayed to p_queue.
+CREATE OR REPLACE FUNCTION queen.log_dlq_move_v1(
+    p_tenant UUID, p_queue TEXT, p_pids UUID[], p_counts INT[], p_hashes BYTEA[], p_blobs BYTEA[], p_verified BIGINT[], p_windows INT[],
+    p_ids UUID[], p_once BOOLEAN)
+RETURNS JSONB
+LANGUAGE plpgsql
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET jit = off
+AS $$
+DECLARE
+    v_found  BIGINT;
+    v_ids    UUID[];
+    v_sealed BOOLEAN;
+    v_result JSONB;
+BEGIN
+    PERFORM FROM queen.log_partitions AS p WHERE p.id = ANY (p_pids) ORDER BY p.id FOR NO KEY UPDATE;
+    GET DIAGNOSTICS v_found = ROW_COUNT;
+    IF v_found < cardinality(p_counts) THEN
+        RAISE EXCEPTION 'QDLQ a partition of queue % vanished', p_queue USING ERRCODE = 'serialization_failure';
+    END IF;
+    v_ids := ARRAY(
+        SELECT s.id
+        FROM queen.log_dlq AS d
+        CROSS JOIN LATERAL (
+            SELECT x.id FROM queen.log_dlq AS x WHERE x.partition_id = d.partition_id AND x."offset" = d."offset" OFFSET 0) AS s
+        WHERE d.id = ANY (p_ids));
+    PERFORM FROM queen.log_dlq AS d WHERE d.id = ANY (v_ids) ORDER BY d.id FOR UPDATE;
+    SELECT count(*) FILTER (WHERE (p_once AND p_queue = ANY (d.replayed_to)) IS NOT TRUE), bool_or(d.key_id IS NOT NULL) INTO v_found, v_sealed
+    FROM queen.log_dlq AS d WHERE d.id = ANY (p_ids);
+    IF v_found < cardinality(p_ids) THEN
+        RETURN NULL;
+    END IF;
+    IF v_sealed AND queen.current_key_id_v1() IS NULL AND queen.queue_encrypts_v1(p_tenant, p_queue) THEN
+        RAISE EXCEPTION 'the dead letter and its destination are encrypted, but this broker has no QUEEN_ENCRYPTION_KEY' USING ERRCODE = 'QE002';
+    END IF;
+    v_result := queen.log_push_lanes_v1(p_pids, p_counts, p_hashes, p_verified, p_blobs, NULL, p_pids, p_windows);
+    IF v_result #>> '{0,status}' = 'queued' THEN
+        DELETE FROM queen.log_dlq AS d WHERE d.id = ANY (p_ids);
+        UPDATE queen.log_dlq AS d SET replayed_to = array_remove(d.replayed_to, p_queue) || p_queue WHERE d.id = ANY (v_ids);
+    END IF;
+    RETURN v_result;
+END
+$$;
+
 -- Appends a dead letter to a partition as a one-message segment and deletes it, creating the
 -- partition if needed. The result is 'moved' with the new offset, 'gone' if the dead letter does
 -- not exist, or 'duplicate' if the transaction id is already in the partition's dedup window. A
@@ -73,7 +127,6 @@ DECLARE
     v_pid       UUID := queen.log_partition_id_v1(p_tenant, p_queue, p_partition);
     v_partition RECORD;
     v_duplicate BIGINT;
-    v_key_id    TEXT;
     v_result    JSONB;
 BEGIN
     IF NOT EXISTS (
@@ -105,23 +158,13 @@ BEGIN
         END IF;
     END IF;
 
-    PERFORM FROM queen.log_partitions AS p WHERE p.id = v_pid FOR NO KEY UPDATE;
-    IF NOT FOUND THEN
-        RAISE EXCEPTION 'QDLQ partition % of queue % vanished', p_partition, p_queue USING ERRCODE = 'serialization_failure';
-    END IF;
-    SELECT d.key_id INTO v_key_id FROM queen.log_dlq AS d WHERE d.id = p_id FOR UPDATE;
-    IF NOT FOUND THEN
+    v_result := queen.log_dlq_move_v1(p_tenant, p_queue, ARRAY[v_pid], ARRAY[1], ARRAY[p_hash], ARRAY[p_blob],
+        ARRAY[v_partition.last_offset], ARRAY[v_partition.secs], ARRAY[p_id], FALSE) -> 0;
+    IF v_result IS NULL THEN
         RETURN jsonb_build_object('result', 'gone');
-    END IF;
-    IF v_key_id IS NOT NULL AND queen.current_key_id_v1() IS NULL AND queen.queue_encrypts_v1(p_tenant, p_queue) THEN
-        RAISE EXCEPTION 'the dead letter and its destination are encrypted, but this broker has no QUEEN_ENCRYPTION_KEY' USING ERRCODE = 'QE002';
-    END IF;
-    v_result := queen.log_push_lanes_v1(ARRAY[v_pid], ARRAY[1], ARRAY[p_hash], ARRAY[v_partition.last_offset], ARRAY[p_blob],
-        NULL, ARRAY[v_pid], ARRAY[v_partition.secs]) -> 0;
-    IF v_result ->> 'status' = 'duplicate' THEN
+    ELSIF v_result ->> 'status' = 'duplicate' THEN
         RETURN jsonb_build_object('result', 'duplicate', 'offset', v_result #> '{dups,0,off}');
     END IF;
-    DELETE FROM queen.log_dlq AS d WHERE d.id = p_id;
     RETURN jsonb_build_object('result', 'moved', 'offset', v_result -> 'baseOffset');
 END
 $$;

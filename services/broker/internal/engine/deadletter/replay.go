@@ -25,6 +25,11 @@ const ReplayDeadlineDefault = 10 * time.Second
 // ReplayStore is the part of the store that a Replayer needs.
 type ReplayStore interface {
 	DLQReplay(ctx context.Context, r store.Replay) (store.Replayed, error)
+	RedriveCount(ctx context.Context, f store.RedriveFilter) (store.RedriveCounts, bool, error)
+	RedrivePlan(ctx context.Context, f store.RedriveFilter, limit int) (store.RedrivePlan, error)
+	RedriveRead(ctx context.Context, f store.RedriveFilter, messages [][]uuid.UUID, maxBytes int) ([]store.RedriveMessage, error)
+	RedriveMove(ctx context.Context, f store.RedriveFilter, segments []store.RedriveSegment, ids []uuid.UUID) (bool, error)
+	RedriveDrop(ctx context.Context, f store.RedriveFilter, rows int) (int64, error)
 }
 
 // Announcer is notified of committed messages.
@@ -73,34 +78,64 @@ type Moved struct {
 // and then announces the message. An error means that nothing was changed, unless store.Ambiguous
 // reports that the response was lost.
 func (s *Replayer) Move(ctx context.Context, m Move) (Moved, error) {
-	id, err := s.IDs.New()
+	frame, err := s.frame(m.Letter.ID, m.Letter.Payload, m.ProducerSub)
 	if err != nil {
 		return Moved{}, err
 	}
-	txn := ReplayPrefix + m.Letter.ID.String()
-	frames := []segment.Frame{{MessageID: id, TransactionID: txn, ProducerSub: m.ProducerSub, Payload: m.Letter.Payload}}
-	var out store.Replayed
-	var packErr error
-	err = dbcall.Retry(ctx, time.Now().Add(s.deadline), func(ctx context.Context) (err error) {
-		to := segment.Destination{Tenant: m.Tenant, Queue: m.Queue, Partition: m.Partition, Key: s.Settings.Key(ctx, m.Tenant, m.Queue, true)}
-		var packed segment.Packed
-		if packed, packErr = s.Packer.Build(to, frames); packErr != nil {
-			return nil //nolint:nilerr // ends the retries; the caller reports the error
-		}
-		out, err = s.Store.DLQReplay(ctx, store.Replay{
-			Tenant: m.Tenant, ID: m.Letter.ID, Queue: m.Queue, Partition: m.Partition, Hash: packed.Hashes, Blob: packed.Blob,
+	out := Moved{TransactionID: frame.TransactionID}
+	_, err = s.push(ctx, m.Tenant, m.Queue, []batch{{m.Partition, []segment.Frame{frame}}}, func(ctx context.Context, packed []segment.Packed) (_ bool, err error) {
+		out.Replayed, err = s.Store.DLQReplay(ctx, store.Replay{
+			Tenant: m.Tenant, ID: m.Letter.ID, Queue: m.Queue, Partition: m.Partition, Hash: packed[0].Hashes, Blob: packed[0].Blob,
 		})
-		return err
+		return out.Result == store.ReplayMoved, err
 	})
-	if err = cmp.Or(err, packErr); err != nil {
+	if err != nil {
 		return Moved{}, err
 	}
-	if out.Result != store.ReplayMoved {
-		return Moved{Replayed: out, TransactionID: txn}, nil
+	if out.Result == store.ReplayMoved {
+		out.MessageID = frame.MessageID
 	}
-	s.Announcer.Wake(m.Tenant, m.Queue, m.Partition)
+	return out, nil
+}
+
+// frame builds the new message for a dead letter.
+func (s *Replayer) frame(deadLetter uuid.UUID, payload []byte, producerSub string) (segment.Frame, error) {
+	id, err := s.IDs.New()
+	return segment.Frame{MessageID: id, TransactionID: ReplayPrefix + deadLetter.String(), ProducerSub: producerSub, Payload: payload}, err
+}
+
+// batch holds the new messages of one partition.
+type batch struct {
+	partition string
+	frames    []segment.Frame
+}
+
+// push packs one segment per batch and passes them to commit. If commit stores them, push announces
+// and counts the messages. Each attempt packs them again, because the queue may have begun to encrypt.
+func (s *Replayer) push(
+	ctx context.Context, tenant uuid.UUID, queue string, batches []batch, commit func(context.Context, []segment.Packed) (bool, error),
+) (stored bool, err error) {
+	var packErr error
+	err = dbcall.Retry(ctx, time.Now().Add(s.deadline), func(ctx context.Context) (err error) {
+		to := segment.Destination{Tenant: tenant, Queue: queue, Key: s.Settings.Key(ctx, tenant, queue, true)}
+		packed := make([]segment.Packed, len(batches))
+		for i, b := range batches {
+			to.Partition = b.partition
+			if packed[i], packErr = s.Packer.Build(to, b.frames); packErr != nil {
+				return nil //nolint:nilerr // ends the retries; the caller reports the error
+			}
+		}
+		stored, err = commit(ctx, packed)
+		return err
+	})
+	if err = cmp.Or(err, packErr); err != nil || !stored {
+		return false, err
+	}
 	var t collector.Tally
-	t.Add(collector.Queue(m.Tenant, m.Queue), &collector.Counts{PushMessages: 1})
+	for _, b := range batches {
+		s.Announcer.Wake(tenant, queue, b.partition)
+		t.Add(collector.Queue(tenant, queue), &collector.Counts{PushMessages: int64(len(b.frames))})
+	}
 	s.Counters.AddTally(&t, &collector.Counts{})
-	return Moved{Replayed: out, MessageID: id, TransactionID: txn}, nil
+	return true, nil
 }

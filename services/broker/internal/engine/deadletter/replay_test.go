@@ -19,6 +19,7 @@ import (
 
 // fakeReplayStore returns its list of responses, and after that reports success.
 type fakeReplayStore struct {
+	deadletter.ReplayStore
 	responses []any // error or store.Replayed
 	calls     []store.Replay
 }

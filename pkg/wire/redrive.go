@@ -1,0 +1,45 @@
+package wire
+
+import (
+	"cmp"
+	"time"
+)
+
+// How many messages one redrive replays.
+const (
+	RedriveLimitDefault = 1000
+	RedriveLimitMax     = 1_000_000
+)
+
+// Redrive is the body of POST /api/v1/dlq/redrive. Zero values do not filter.
+type Redrive struct {
+	Queue, ConsumerGroup, Partition string
+	From, To                        time.Time
+	ErrorContains                   string
+	ToQueue                         string // Queue, if none was given
+	Limit                           int
+	DryRun                          bool
+}
+
+var redriveNames = NewNames(KindQueue, "consumerGroup", KindPartition, "from", "to", "errorContains", "toQueue", "limit", "dryRun").Strict()
+
+// ReadRedrive reads the body of a redrive.
+func ReadRedrive(body []byte) (Redrive, error) {
+	f := ReadOptionalObject(body, redriveNames)
+	f.rejectNull("consumerGroup", KindPartition, "errorContains", "toQueue", "dryRun")
+	r := Redrive{
+		Queue: f.Name(KindQueue, KindQueue), ConsumerGroup: f.Name("consumerGroup", KindGroup), Partition: f.Name(KindPartition, KindPartition),
+		From: f.Time("from"), To: f.Time("to"), ErrorContains: f.Text("errorContains"),
+		Limit: f.Limit("limit", RedriveLimitDefault, 1, RedriveLimitMax), DryRun: f.Bool("dryRun", false),
+	}
+	r.ToQueue = cmp.Or(f.Name("toQueue", KindQueue), r.Queue)
+	switch {
+	case r.Queue == "":
+		f.Fail(badBody("member \"queue\" is required; %s", redriveNames.list()))
+	case r.ErrorContains == "" && f.Given("errorContains"):
+		f.Invalid("errorContains", "a text that is not empty")
+	case !r.To.IsZero() && r.From.After(r.To):
+		f.Reject("from", "must not be later than to")
+	}
+	return r, f.err
+}

@@ -1,0 +1,203 @@
+-- Redrive: replaying the dead letters of a queue that match a filter. The broker chooses messages
+-- with log_redrive_plan_v1, reads them with log_redrive_read_v1, and commits them in batches with
+-- log_redrive_move_v1. A message is identified by its partition and offset, and has one dead letter
+-- for each group that gave it up.
+--
+-- The filter keys are _tenant, queue, toQueue and, optionally, consumerGroup, partition, from and to
+-- (failed_at, inclusive), errorContains (plain text), and unreadable (the ids of dead letters that
+-- the broker could not decrypt, or that are too large for a segment).
+--
+-- Locks: log_redrive_move_v1 runs the provisioning inserts and then takes the locks of
+-- log_dlq_move_v1. log_redrive_drop_v1 locks only dead letters, by ascending id.
+-- Re-applying is safe: CREATE OR REPLACE only.
+
+-- Lists the dead letters that match a filter, each with what a redrive does with it:
+--   ready       it is replayed
+--   replayed    its message was already replayed to toQueue, so it is only deleted
+--   timer, keyMissing, unreadable    it cannot be replayed and stays
+-- The body is a single SELECT, so that the planner inlines it. Callers use custom plans, which
+-- remove the conditions of absent keys.
+CREATE OR REPLACE FUNCTION queen.log_redrive_matches_v1(p_filters JSONB, p_from TIMESTAMPTZ, p_to TIMESTAMPTZ, p_unreadable UUID[])
+RETURNS TABLE (r_id UUID, r_pid UUID, r_offset BIGINT, r_failed_at TIMESTAMPTZ, r_replayed_to TEXT[], r_state TEXT)
+LANGUAGE sql STABLE
+AS $$
+    SELECT d.id, d.partition_id, d."offset", d.failed_at, d.replayed_to,
+           CASE WHEN d.consumer_group = '__timer__' THEN 'timer'
+                WHEN p_filters ->> 'toQueue' = ANY (d.replayed_to) THEN 'replayed'
+                WHEN NOT queen.has_key_v1(d.key_id) THEN 'keyMissing'
+                WHEN d.id = ANY (p_unreadable) THEN 'unreadable'
+                ELSE 'ready' END
+    FROM queen.log_dlq AS d
+    WHERE (p_filters ->> 'consumerGroup' IS NULL OR d.consumer_group = p_filters ->> 'consumerGroup')
+      AND (p_filters ->> 'errorContains' IS NULL OR strpos(d.error, p_filters ->> 'errorContains') > 0)
+      AND (p_from IS NULL OR d.failed_at >= p_from)
+      AND (p_to IS NULL OR d.failed_at <= p_to)
+$$;
+
+-- Lists the partitions that a filter covers. The planner inlines it.
+CREATE OR REPLACE FUNCTION queen.log_redrive_partitions_v1(p_filters JSONB, p_queue_id UUID)
+RETURNS TABLE (r_pid UUID)
+LANGUAGE sql STABLE
+AS $$
+    SELECT p.id FROM queen.log_partitions AS p
+    WHERE p.queue_id = p_queue_id AND (p_filters ->> 'partition' IS NULL OR p.name = p_filters ->> 'partition')
+$$;
+
+-- Converts the keys of a filter whose casts the planner would otherwise repeat for every row.
+-- r_queue_id is NULL for an unknown queue.
+CREATE OR REPLACE FUNCTION queen.log_redrive_filter_v1(
+    p_filters JSONB, OUT r_queue_id UUID, OUT r_from TIMESTAMPTZ, OUT r_to TIMESTAMPTZ, OUT r_unreadable UUID[])
+LANGUAGE sql STABLE
+AS $$
+    SELECT (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = (p_filters ->> '_tenant')::UUID AND q.name = p_filters ->> 'queue'),
+           (p_filters ->> 'from')::TIMESTAMPTZ, (p_filters ->> 'to')::TIMESTAMPTZ,
+           ARRAY(SELECT jsonb_array_elements_text(p_filters -> 'unreadable')::UUID)
+$$;
+
+-- Counts the messages that are ready, and the dead letters in each other state. Returns an object
+-- keyed by state, or NULL for an unknown queue.
+CREATE OR REPLACE FUNCTION queen.log_redrive_count_v1(p_filters JSONB)
+RETURNS JSONB
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_custom_plan
+SET jit = off
+AS $$
+DECLARE
+    f RECORD := queen.log_redrive_filter_v1(p_filters);
+BEGIN
+    IF f.r_queue_id IS NULL THEN
+        RETURN NULL;
+    END IF;
+    RETURN (
+        SELECT jsonb_build_object('ready', COALESCE(sum(c.ready), 0), 'replayed', COALESCE(sum(c.replayed), 0), 'timer', COALESCE(sum(c.timer), 0),
+                   'keyMissing', COALESCE(sum(c.key_missing), 0), 'unreadable', COALESCE(sum(c.unreadable), 0))
+        FROM queen.log_redrive_partitions_v1(p_filters, f.r_queue_id) AS p
+        CROSS JOIN LATERAL (
+            SELECT count(DISTINCT m.r_offset) FILTER (WHERE m.r_state = 'ready') AS ready,
+                   count(*) FILTER (WHERE m.r_state = 'replayed') AS replayed, count(*) FILTER (WHERE m.r_state = 'timer') AS timer,
+                   count(*) FILTER (WHERE m.r_state = 'keyMissing') AS key_missing, count(*) FILTER (WHERE m.r_state = 'unreadable') AS unreadable
+            FROM queen.log_redrive_matches_v1(p_filters, f.r_from, f.r_to, f.r_unreadable) AS m
+            WHERE m.r_pid = p.r_pid
+        ) AS c);
+END
+$$;
+
+-- Chooses up to p_limit ready messages, each with the ids of its matching dead letters. The oldest
+-- dead letters decide how many messages each partition contributes. Those are its lowest offsets,
+-- because groups need not give messages up in offset order.
+--
+-- r_oldest is the oldest failure in the partition. The first row's value is the oldest of all, and a
+-- later call can use it as the filter key "from". r_now lets that call leave out newer dead letters.
+CREATE OR REPLACE FUNCTION queen.log_redrive_plan_v1(p_filters JSONB, p_limit INT)
+RETURNS TABLE (r_ids UUID[], r_oldest TIMESTAMPTZ, r_now TIMESTAMPTZ)
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_custom_plan
+SET enable_bitmapscan = off
+SET jit = off
+AS $$
+DECLARE
+    f RECORD := queen.log_redrive_filter_v1(p_filters);
+BEGIN
+    RETURN QUERY
+    SELECT x.ids, s.oldest, now()
+    FROM (
+        SELECT o.r_pid, count(DISTINCT o.r_offset) AS n, min(o.r_failed_at) AS oldest
+        FROM (
+            SELECT m.r_pid, m.r_offset, m.r_failed_at
+            FROM queen.log_redrive_partitions_v1(p_filters, f.r_queue_id) AS p
+            JOIN queen.log_redrive_matches_v1(p_filters, f.r_from, f.r_to, f.r_unreadable) AS m ON m.r_pid = p.r_pid
+            WHERE (m.r_state = 'ready') IS NOT FALSE -- a plain equality is estimated to match few rows, which leads to a full sort
+            ORDER BY m.r_failed_at
+            LIMIT p_limit
+        ) AS o
+        GROUP BY o.r_pid
+    ) AS s
+    CROSS JOIN LATERAL (
+        SELECT m.r_offset, array_agg(m.r_id) AS ids
+        FROM queen.log_redrive_matches_v1(p_filters, f.r_from, f.r_to, f.r_unreadable) AS m
+        WHERE m.r_pid = s.r_pid AND (m.r_state = 'ready') IS NOT FALSE
+        GROUP BY m.r_offset
+        ORDER BY m.r_offset
+        LIMIT s.n
+    ) AS x
+    ORDER BY s.oldest, s.r_pid, x.r_offset;
+END
+$$;
+
+-- Reads the dead letters of a plan in order, up to the one that exceeds p_bytes. r_ord is the
+-- position in p_ids. Those that are gone, or whose message has been replayed to p_to_queue since the
+-- plan was made, are left out.
+CREATE OR REPLACE FUNCTION queen.log_redrive_read_v1(p_ids UUID[], p_to_queue TEXT, p_bytes BIGINT)
+RETURNS TABLE (r_ord INT, r_partition TEXT, r_payload TEXT, r_sealed BOOLEAN)
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET jit = off
+AS $$
+DECLARE
+    v_bytes   BIGINT := 0;
+    v_payload JSONB;
+BEGIN
+    FOR r_ord, r_partition, v_payload, r_sealed IN
+        SELECT u.ord, (SELECT p.name FROM queen.log_partitions AS p WHERE p.id = d.partition_id), d.payload, d.key_id IS NOT NULL
+        FROM unnest(p_ids) WITH ORDINALITY AS u (id, ord)
+        CROSS JOIN LATERAL (SELECT * FROM queen.log_dlq AS x WHERE x.id = u.id OFFSET 0) AS d
+        WHERE (p_to_queue = ANY (d.replayed_to)) IS NOT TRUE
+        ORDER BY u.ord
+    LOOP
+        r_payload := COALESCE(v_payload::TEXT, 'null');
+        RETURN NEXT;
+        v_bytes := v_bytes + octet_length(r_payload);
+        EXIT WHEN v_bytes >= p_bytes;
+    END LOOP;
+END
+$$;
+
+-- Appends one segment to each of the named partitions, which must be distinct, and deletes the dead
+-- letters p_ids. Returns FALSE and stores no message if another call has taken one of them. The
+-- dedup window is not searched, because the deletion already prevents a second copy.
+CREATE OR REPLACE FUNCTION queen.log_redrive_move_v1(
+    p_tenant UUID, p_queue TEXT, p_partitions TEXT[], p_counts INT[], p_hashes BYTEA[], p_blobs BYTEA[], p_ids UUID[])
+RETURNS BOOLEAN
+LANGUAGE plpgsql
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET jit = off
+AS $$
+DECLARE
+    v_n    INT := cardinality(p_partitions);
+    v_pids UUID[];
+BEGIN
+    PERFORM queen.log_provision_v1(array_fill(p_tenant, ARRAY[v_n]), array_fill(p_queue, ARRAY[v_n]), p_partitions);
+    SELECT array_agg(p.id ORDER BY u.ord) INTO v_pids
+    FROM queen.queues AS q
+    CROSS JOIN unnest(p_partitions) WITH ORDINALITY AS u (name, ord)
+    CROSS JOIN LATERAL queen.log_partition_named_v1(q.id, u.name) AS p
+    WHERE q.tenant_id = p_tenant AND q.name = p_queue;
+    RETURN queen.log_dlq_move_v1(p_tenant, p_queue, v_pids, p_counts, p_hashes, p_blobs, array_fill(-2::BIGINT, ARRAY[v_n]), NULL, p_ids, TRUE) IS NOT NULL;
+END
+$$;
+
+-- Deletes up to p_rows matching dead letters whose message was already replayed, and returns their
+-- number.
+CREATE OR REPLACE FUNCTION queen.log_redrive_drop_v1(p_filters JSONB, p_rows INT)
+RETURNS BIGINT
+LANGUAGE plpgsql
+SET plan_cache_mode = force_custom_plan
+SET jit = off
+AS $$
+DECLARE
+    f     RECORD := queen.log_redrive_filter_v1(p_filters);
+    v_ids UUID[];
+BEGIN
+    v_ids := ARRAY(
+        SELECT m.r_id
+        FROM queen.log_redrive_partitions_v1(p_filters, f.r_queue_id) AS p
+        JOIN queen.log_redrive_matches_v1(p_filters, f.r_from, f.r_to, f.r_unreadable) AS m ON m.r_pid = p.r_pid
+        WHERE m.r_replayed_to IS NOT NULL AND m.r_state = 'replayed'
+        LIMIT p_rows);
+    v_ids := ARRAY(SELECT d.id FROM queen.log_dlq AS d WHERE d.id = ANY (v_ids) ORDER BY d.id FOR UPDATE);
+    DELETE FROM queen.log_dlq AS d WHERE d.id = ANY (v_ids);
+    RETURN cardinality(v_ids);
+END
+$$;
