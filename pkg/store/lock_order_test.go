@@ -114,7 +114,7 @@ func (s *swarm) kinds() map[string]func(context.Context) error {
 	tenant := store.DefaultTenant()
 	return map[string]func(context.Context) error{
 		"push": s.push, "consume": s.consume, "transaction": s.transaction, "timers": s.timers,
-		"dead letters": s.deadLetters, "retention": s.retention, "refresh": s.refresh, "streams": s.streams,
+		"purge": s.purge, "redrive": s.redrive, "dead letters": s.deadLetters, "retention": s.retention, "refresh": s.refresh, "streams": s.streams,
 		"delete queue": func(ctx context.Context) error { return failure(s.store.DeleteQueue(ctx, tenant, s.queue())) },
 		"configure": func(ctx context.Context) error {
 			return failure(s.store.Configure(ctx, tenant, s.queue(), fmt.Appendf(nil, `{"retryLimit": %d}`, rand.IntN(3)), true))
@@ -293,6 +293,35 @@ func (s *swarm) timers(ctx context.Context) error {
 	}
 	_, _, err = s.store.TimersDeadLetter(ctx, letters, 1)
 	return err
+}
+
+// purge leaves leases and dead letters behind, and then purges a queue or one of its partitions.
+func (s *swarm) purge(ctx context.Context) error {
+	if err := s.deadLetters(ctx); err != nil {
+		return err
+	}
+	p := store.Purge{Tenant: store.DefaultTenant(), Queue: s.queue(), Partition: oneOf("", s.partition())}
+	return failure(s.store.PurgeStep(ctx, p, oneOf(store.PurgeMessages, store.PurgeMessages, store.PurgeDeadLetters), store.PurgeStep{}))
+}
+
+// redrive moves a queue's dead letters into two partitions of any queue.
+func (s *swarm) redrive(ctx context.Context) error {
+	if err := s.deadLetters(ctx); err != nil {
+		return err
+	}
+	f := store.RedriveFilter{DLQFilter: store.DLQFilter{Tenant: store.DefaultTenant(), Queue: s.queue()}, ToQueue: s.queue()}
+	plan, err := s.store.RedrivePlan(ctx, f, 5)
+	if err != nil || len(plan.Messages) == 0 {
+		return err
+	}
+	var segments []store.RedriveSegment
+	for _, partition := range s.partitions()[:2] {
+		segments = append(segments, store.RedriveSegment{Partition: partition, Count: 1, Hashes: hash(1), Blob: []byte("x")})
+	}
+	if _, err := s.store.RedriveMove(ctx, f, segments, slices.Concat(plan.Messages...)); err != nil {
+		return err
+	}
+	return failure(s.store.RedriveDrop(ctx, f, 5))
 }
 
 // deadLetters stores dead letters, and then replays or removes them.

@@ -5,8 +5,12 @@
 -- order. A page is a merge of the partitions that can contribute to it. Those can be identified
 -- because a row's created_at is at most a second after its partition's last_write_at.
 --
--- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
+-- Locks: only those of a SELECT. An upgrade adds a column as described in 001_log_schema.sql.
+-- Re-applying is safe: CREATE OR REPLACE, and a column that is added only if missing.
+
+-- The first offset that no purge has deleted, or NULL if there was no purge. The sidecar keeps purged
+-- messages for the dedup window, but the listing leaves them out.
+ALTER TABLE queen.log_partitions ADD COLUMN IF NOT EXISTS purged_below BIGINT;
 
 -- Returns the range of offsets in a partition that can hold messages with p_status, or no row if
 -- there is none. A NULL status matches every message.
@@ -18,11 +22,11 @@ AS $$
            CASE WHEN p_status IN ('pending', 'processing') THEN greatest(g.r_done + 1, p_floor) ELSE p_floor END
     FROM (SELECT) AS x
     LEFT JOIN LATERAL queen.log_lane_progress_v1(p_pid) AS g ON p_status IS NOT NULL
-    WHERE CASE p_status
+    WHERE p_last >= p_floor AND CASE p_status
         WHEN 'completed' THEN g.r_done >= p_floor
         WHEN 'pending' THEN g.r_done < p_last AND NOT g.r_leased
         WHEN 'processing' THEN g.r_done < p_last AND g.r_leased
-        ELSE p_last >= p_floor END
+        ELSE TRUE END
 $$;
 
 -- Returns the p_lanes most recently written partitions of some queues, not before p_since, with
@@ -60,7 +64,7 @@ BEGIN
         SELECT p.id, p.last_write_at, s.r_high, s.r_low, p.txns_start
         FROM unnest(p_queues) AS q (id)
         CROSS JOIN LATERAL queen.log_partition_named_v1(q.id, p_partition) AS p
-        CROSS JOIN LATERAL queen.log_browse_span_v1(p.id, p.txns_start, p.last_offset, p_status) AS s
+        CROSS JOIN LATERAL queen.log_browse_span_v1(p.id, greatest(p.txns_start, p.purged_below), p.last_offset, p_status) AS s
         WHERE p.last_write_at >= v_since
         ORDER BY p.last_write_at DESC, p.id DESC
         LIMIT p_lanes;
@@ -75,7 +79,7 @@ BEGIN
         CROSS JOIN LATERAL (
             SELECT p.id, p.last_write_at, p.txns_start, s.r_high, s.r_low
             FROM queen.log_partitions AS p
-            CROSS JOIN LATERAL queen.log_browse_span_v1(p.id, p.txns_start, p.last_offset, p_status) AS s
+            CROSS JOIN LATERAL queen.log_browse_span_v1(p.id, greatest(p.txns_start, p.purged_below), p.last_offset, p_status) AS s
             WHERE p.queue_id = u.id AND p.last_write_at >= v_since
             ORDER BY p.last_write_at DESC, p.id DESC
             LIMIT v_few
@@ -97,7 +101,7 @@ BEGIN
     CROSS JOIN LATERAL (
         SELECT p.id, p.last_write_at, p.txns_start, s.r_high, s.r_low
         FROM queen.log_partitions AS p
-        CROSS JOIN LATERAL queen.log_browse_span_v1(p.id, p.txns_start, p.last_offset, p_status) AS s
+        CROSS JOIN LATERAL queen.log_browse_span_v1(p.id, greatest(p.txns_start, p.purged_below), p.last_offset, p_status) AS s
         WHERE p.queue_id = q.id AND p.last_write_at >= v_since
         ORDER BY p.last_write_at DESC, p.id DESC
         LIMIT p_lanes

@@ -1,8 +1,8 @@
 -- Reading message traces. record_trace_v1, which writes them, and the paging helpers are in
 -- 010_log_admin_listings.sql.
 --
--- Traces are never purged and outlive their partitions. Their tenant can still read them by
--- partition and transaction id. The listings by name show only traces whose partition exists.
+-- Only a purge deletes traces, and they outlive their partitions. Their tenant can still read them
+-- by partition and transaction id. The listings by name show only traces whose partition exists.
 --
 -- Locks: only those of a SELECT.
 -- Re-applying is safe: CREATE OR REPLACE only.
