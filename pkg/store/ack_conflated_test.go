@@ -135,3 +135,13 @@ func TestNewerMessagesInheritTheRetriesOfAConflatedLease(t *testing.T) {
 	require.Equal(t, []any{true, false, ptr(int64(6))}, []any{out.Halted, out.Conflated, b.failure(pid).Halted})
 	require.Zero(t, b.state(pid, group).Committed)
 }
+
+func TestStreamAckThatKeepsAConflatedLeasePassesItsMessage(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	pid := b.failing("q", `{}`)
+	b.leaseNewest(pid, 6)
+	require.Equal(t, 1.0, b.resultOf(`SELECT queen.streams_ack_v1($1, $2, 'w', '{"count": 1}', FALSE)`, pid, group)["count"])
+	got := b.state(pid, group)
+	require.Equal(t, []any{int64(6), int64(6), ptr("w")}, []any{got.Committed, got.Consumed, got.Worker})
+}

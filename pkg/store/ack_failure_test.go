@@ -139,9 +139,17 @@ func TestLastErrorIsBoundedAndStorable(t *testing.T) {
 func TestLateAcksDoNotPassAWaitingMessage(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	for name, options := range map[string]string{"delay": `{"retryDelay": 60000}`, "halt": `{"onExhausted": "halt"}`} {
-		pid := b.failing(name, options)
-		require.True(t, b.ackID(pid, "w", 2, failed).Released)
+	cases := map[string]struct {
+		options string
+		status  store.AckStatus
+	}{
+		"delay":          {`{"retryDelay": 60000}`, failed},
+		"halt":           {`{"onExhausted": "halt"}`, failed},
+		"halt and retry": {`{"onExhausted": "halt"}`, retry},
+	}
+	for name, c := range cases {
+		pid := b.failing(name, c.options)
+		require.True(t, b.ackID(pid, "w", 2, c.status).Released)
 		waiting := b.failure(pid)
 
 		require.Equal(t, "invalid or expired lease", b.ackID(pid, "w", 3, ok).Error)

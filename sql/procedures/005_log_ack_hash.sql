@@ -197,13 +197,13 @@ BEGIN
 
     IF v_action = 'count_retry' THEN
         v_counts := v_counts || jsonb_build_object(v_signal_off::TEXT, v_retries + 1);
-        -- A queue that halts always records a wait, if only of 0 ms, so that late acks do not pass the message.
-        v_delay := COALESCE(p_delays[v_head], queen.log_retry_delay_v1(v_queue, v_retries),
-            CASE WHEN v_queue.on_exhausted = 'halt' THEN 0 END);
-    ELSIF v_action = 'release' THEN
-        v_delay := p_delays[v_head];
     ELSIF v_action = 'drop' THEN
         v_new := v_signal_off;
+    END IF;
+    IF v_action IN ('count_retry', 'release') THEN
+        -- A queue that halts always records a wait, if only of 0 ms, so that late acks do not pass the message.
+        v_delay := COALESCE(p_delays[v_head], CASE WHEN v_signal = 'failed' THEN queen.log_retry_delay_v1(v_queue, v_retries) END,
+            CASE WHEN v_queue.on_exhausted = 'halt' THEN 0 END);
     END IF;
     IF v_counts <> '{}' THEN
         SELECT jsonb_object_agg(e.key, e.value), max(e.value::INT) INTO v_counts, v_max_retries
