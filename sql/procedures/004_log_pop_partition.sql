@@ -98,36 +98,6 @@ END
 $$;
 COMMIT;
 
--- Explains why a claim from these partitions was empty, as members for its meta:
---   contended  a partition can be claimed or has no cursor yet, so another transaction held a lock
---   dueUs      otherwise, the microseconds until the first of them can be claimed
-CREATE OR REPLACE FUNCTION queen.log_pop_outlook_v1(p_pids UUID[], p_group TEXT)
-RETURNS JSONB
-LANGUAGE plpgsql VOLATILE
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET enable_hashjoin = off
-SET enable_mergejoin = off
-SET jit = off
-AS $$
-DECLARE
-    v_now TIMESTAMPTZ := clock_timestamp();
-    v_due TIMESTAMPTZ;
-BEGIN
-    SELECT min(CASE WHEN (c.cursor).partition_id IS NULL THEN v_now
-                    WHEN p.last_offset >= p.log_start
-                    THEN queen.log_claimable_at_v1(p.queue, p.id, p.name, p.last_offset, p_group, c.cursor, FALSE, v_now) END)
-    INTO v_due
-    FROM unnest(p_pids) AS x (pid)
-    CROSS JOIN LATERAL queen.log_candidate_v1(x.pid, NULL, NULL) AS p
-    LEFT JOIN LATERAL (
-        SELECT k AS cursor FROM queen.log_consumers AS k WHERE k.partition_id = p.id AND k.consumer_group = p_group OFFSET 0) AS c ON TRUE;
-    RETURN CASE WHEN v_due <= v_now THEN '{"contended": true}'
-                WHEN isfinite(v_due) THEN jsonb_build_object('dueUs', queen.log_micros_until_v1(v_due, v_now))
-                ELSE '{}' END;
-END
-$$;
-
 -- Claims, and returns the result in the binary format. meta lists the partitions in the order of
 -- delivery, each with its name, id, deliveryAttempt and segments (seq is the base offset). If the claim
 -- is empty, meta includes log_pop_outlook_v1.
