@@ -2,6 +2,9 @@
 --
 --   004_log_pop_advisory_locks   the locks under which cursors are created
 --   004_log_pop_claim            the claim rule, which writes the lease of every pop
+--   004_log_pop_claim_skipped    why a claim skipped a partition
+--   004_log_pop_conflation       groups that get only the newest message of a partition
+--   004_log_pop_deliveries       maxDeliveries: expired leases and messages that are given up
 --   004_log_pop_groups           subscriptions and first cursors
 --   004_log_pop_hotlist          reads that maintain the broker's hot list
 --   004_log_pop_list             pops of partitions that the broker names

@@ -6,9 +6,9 @@
 -- autoAck claim that could not be delivered into a lease.
 --
 -- Locks: log_consumers rows FOR UPDATE SKIP LOCKED in the order of the candidates, and the locks of
--- log_first_contact_v1 for new cursors. A claim never waits, so any order is safe.
+-- log_first_contact_v1 and log_check_deliveries_v1. A claim never waits, so any order is safe.
 --
--- Re-applying is safe because every function is replaced with the same signature.
+-- Re-applying is safe because each function is replaced, or dropped and created in one transaction.
 
 -- Returns the creation time of the first stored message at or after an offset, or NULL if there is none.
 CREATE OR REPLACE FUNCTION queen.log_next_written_v1(p_pid UUID, p_offset BIGINT)
@@ -71,9 +71,13 @@ $$;
 --
 -- With p_first_contact, a candidate in which the group has no cursor gets one, see log_pop_seed_v1.
 --
+-- With p_conflate, a group that conflates gets only the newest visible message of each partition. A
+-- partition that maxDeliveries suspects delivers one message, and is the only one in its request.
+--
 -- Each row is a slice of a segment, in the order of delivery; r_ord is the position of its
 -- candidate. If candidates were skipped, a final row follows whose r_pid is NULL and whose r_ord is
--- the position of the last candidate that was examined.
+-- the position of the last candidate that was examined. Its r_given_up lists the partitions whose next
+-- message is given up and needs its dead letter, or is NULL.
 --
 -- A batch ends before a segment whose encryption key the session lacks. If the claim takes nothing
 -- else, it raises QE002 (invariant encryption-in-sql).
@@ -81,6 +85,9 @@ $$;
 -- One query locks the cursors and reads the segments. It is fetched row by row, so nothing beyond
 -- the budgets is locked or read. The settings keep its rows in index order under any statistics: a
 -- bitmap scan would fetch and sort the whole backlog.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_claim_v1(TEXT, UUID[], UUID, TEXT[], TEXT[], INTEGER[], BIGINT[], INTEGER[], BOOLEAN[], BOOLEAN, INTEGER,
+                                           BOOLEAN, TEXT, TEXT);
 CREATE OR REPLACE FUNCTION queen.log_claim_v1(
     p_group          TEXT,
     p_pids           UUID[],
@@ -95,10 +102,12 @@ CREATE OR REPLACE FUNCTION queen.log_claim_v1(
     p_max_partitions INTEGER,
     p_first_contact  BOOLEAN,
     p_sub_mode       TEXT,
-    p_sub_from       TEXT
+    p_sub_from       TEXT,
+    p_conflate       BOOLEAN DEFAULT FALSE
 )
 RETURNS TABLE (r_ord INTEGER, r_pid UUID, r_name TEXT, r_last_offset BIGINT, r_attempt INTEGER,
-               r_base BIGINT, r_start_idx INTEGER, r_take INTEGER, r_msg_count INTEGER, r_created_at TIMESTAMPTZ, r_blob BYTEA)
+               r_base BIGINT, r_start_idx INTEGER, r_take INTEGER, r_msg_count INTEGER, r_created_at TIMESTAMPTZ, r_blob BYTEA,
+               r_given_up UUID[])
 LANGUAGE plpgsql VOLATILE
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
@@ -120,8 +129,11 @@ DECLARE
     v_contacted INTEGER := CASE WHEN p_first_contact THEN 0 ELSE v_count END; -- no first contact up to this candidate
     v_new       UUID[];
     v_missing   TEXT; -- a key that the session lacks
+    v_given_up  UUID[];
     -- The current row of the scan.
     v_cursor    TID;
+    v_suspect   BOOLEAN;
+    v_check     TEXT;
     v_attempt   INTEGER;
     v_seconds   INTEGER;
     v_hidden    BOOLEAN;
@@ -137,6 +149,7 @@ DECLARE
     b_messages  INTEGER[];
     b_attempt   INTEGER[];
     b_seconds   INTEGER[];
+    b_conflated BOOLEAN[]; -- by the position of the candidate
     v_written   INTEGER;
 BEGIN
     WHILE v_from <= v_count AND (v_requests > 1 OR v_left > 0 AND v_bytes > 0 AND v_n < v_max) LOOP
@@ -148,11 +161,12 @@ BEGIN
                    CASE WHEN p_lease_seconds[u.request] > 0 THEN p_lease_seconds[u.request]
                         WHEN (p.queue).lease_time > 0 THEN (p.queue).lease_time ELSE 60 END,
                    (p.queue).delayed_processing > 0 AND s.created_at > v_now - make_interval(secs => (p.queue).delayed_processing),
-                   s.key_id
+                   s.key_id, c.suspect
             FROM (SELECT i AS ord, LEAST(i, v_requests) AS request FROM generate_series(v_from, v_count) AS i) AS u
             CROSS JOIN LATERAL queen.log_candidate_v1(p_pids[u.ord], p_queue_id, p_names[u.ord]) AS p
             LEFT JOIN LATERAL (
-                SELECT x.ctid, x.committed + 1 AS wanted, x.attempt_offset, x.attempt_count
+                SELECT x.ctid, x.committed + 1 AS wanted, x.attempt_offset, x.attempt_count,
+                       queen.log_suspect_v1((p.queue).max_deliveries, x) AS suspect
                 FROM queen.log_consumers AS x
                 WHERE x.partition_id = p.id AND x.consumer_group = p_group
                   AND queen.log_claimable_at_v1(p.queue, p.id, p.name, p.last_offset, p_group, x, p_skip_window[u.request], v_now) <= v_now
@@ -175,7 +189,7 @@ BEGIN
 
         LOOP
             FETCH v_scan INTO r_ord, r_pid, r_name, r_last_offset, v_cursor, r_base, r_start_idx, r_msg_count, r_created_at, r_blob,
-                              v_size, v_attempt, v_seconds, v_hidden, v_key_id;
+                              v_size, v_attempt, v_seconds, v_hidden, v_key_id, v_suspect;
             EXIT WHEN NOT FOUND OR v_n = v_max AND r_ord > b_ord[v_n];
 
             IF r_base IS NULL THEN
@@ -201,6 +215,32 @@ BEGIN
                 v_left := GREATEST(p_budgets[r_ord], 1);
                 v_bytes := p_max_bytes[r_ord];
             END IF;
+            IF (v_suspect OR p_conflate) AND r_ord IS DISTINCT FROM b_ord[v_n] THEN
+                IF v_suspect THEN
+                    v_check := queen.log_check_deliveries_v1(r_pid, p_group);
+                    IF v_check = 'given up' THEN
+                        v_given_up := v_given_up || r_pid;
+                    END IF;
+                    IF v_check <> 'alone' THEN
+                        v_from := CASE v_check WHEN 'updated' THEN r_ord ELSE r_ord + 1 END;
+                        EXIT;
+                    ELSIF v_requests = 1 AND v_n > 0 THEN
+                        -- End the claim here, so that the caller can offer this candidate first next time.
+                        v_count := r_ord - 1;
+                        EXIT;
+                    END IF;
+                    v_left := 1;
+                END IF;
+                IF p_conflate AND queen.log_partition_conflates_v1(r_pid, p_group) THEN
+                    b_conflated[r_ord] := TRUE;
+                    v_from := r_ord + 1;
+                    SELECT * INTO r_base, r_msg_count, r_created_at, r_blob, v_size, v_key_id, v_attempt
+                    FROM queen.log_newest_visible_v1(r_pid, p_group, v_now);
+                    EXIT WHEN NOT FOUND; -- retention has deleted it since the scan began
+                    r_start_idx := r_msg_count - 1;
+                    r_last_offset := GREATEST(r_last_offset, r_base + r_start_idx); -- it may have been pushed since then
+                END IF;
+            END IF;
             IF v_key_id IS NOT NULL THEN
                 IF NOT v_hidden AND NOT queen.has_key_v1(v_key_id) THEN
                     v_hidden := TRUE;
@@ -211,8 +251,7 @@ BEGIN
             r_take := CASE WHEN v_hidden THEN 0 ELSE LEAST(r_msg_count - r_start_idx, v_left) END;
             v_cost := v_size * r_take / r_msg_count;
             IF v_cost > v_bytes AND r_take > 0 THEN
-                r_take := GREATEST(v_bytes * r_msg_count / GREATEST(v_size, 1),
-                                   (v_left = GREATEST(p_budgets[LEAST(r_ord, v_requests)], 1))::int);
+                r_take := GREATEST(v_bytes * r_msg_count / GREATEST(v_size, 1), (v_n = 0 OR v_requests > 1 AND r_ord <> b_ord[v_n])::int);
             END IF;
             v_bytes := v_bytes - v_cost;
             IF r_take = 0 THEN
@@ -236,8 +275,9 @@ BEGIN
             END IF;
             v_left := v_left - r_take;
             RETURN NEXT;
-            -- Stop before the next fetch, which may lock another cursor.
-            EXIT WHEN v_requests = 1 AND (v_left <= 0 OR v_bytes <= 0 OR v_n = v_max AND b_last[v_n] >= r_last_offset);
+            -- Stop before the next fetch, which may lock another cursor. After a conflated batch, the scan
+            -- starts again at the next candidate.
+            EXIT WHEN b_conflated[r_ord] OR v_requests = 1 AND (v_left <= 0 OR v_bytes <= 0 OR v_n = v_max AND b_last[v_n] >= r_last_offset);
         END LOOP;
         CLOSE v_scan;
     END LOOP;
@@ -255,8 +295,8 @@ BEGIN
             UPDATE queen.log_consumers AS c
             SET worker_id = p_workers[LEAST(b_ord[i], v_requests)], batch_end = b_last[i],
                 lease_acquired_at = v_now, lease_expires_at = v_now + make_interval(secs => b_seconds[i]),
-                attempt_offset = b_first[i], attempt_count = b_attempt[i],
-                retry_at = NULL, failed_at = NULL, last_error = NULL, failed_attempts = NULL, conflated = NULL,
+                attempt_offset = CASE WHEN b_conflated[b_ord[i]] THEN c.committed + 1 ELSE b_first[i] END, attempt_count = b_attempt[i],
+                retry_at = NULL, failed_at = NULL, last_error = NULL, failed_attempts = NULL, conflated = b_conflated[b_ord[i]],
                 alone = (v_requests > 1 OR v_n = 1) AND b_first[i] = b_last[i]
             FROM generate_series(1, v_n) AS i
             WHERE c.ctid = b_cursor[i];
@@ -270,7 +310,9 @@ BEGIN
     r_ord := CASE WHEN v_requests = 1 AND (v_left <= 0 OR v_bytes <= 0 OR v_n = v_max) THEN b_ord[v_n] ELSE v_count END;
     IF r_ord > v_n THEN
         r_pid := NULL;
+        r_given_up := v_given_up;
         RETURN NEXT;
     END IF;
 END
 $$;
+COMMIT;

@@ -11,6 +11,18 @@ AS $$
     SELECT CASE WHEN p_at > p_now AND isfinite(p_at) THEN (1e6 * LEAST(extract(epoch FROM p_at - p_now), 365 * 86400))::bigint END
 $$;
 
+-- Returns when a broker should try a cursor again. That is log_claimable_at_v1, except that a message
+-- which is given up counts as a short delay: only another broker may be able to store its dead letter.
+CREATE OR REPLACE FUNCTION queen.log_due_at_v1(
+    q queen.queues, p_pid UUID, p_name TEXT, p_last_offset BIGINT, p_group TEXT, c queen.log_consumers,
+    p_skip_window BOOLEAN, p_now TIMESTAMPTZ)
+RETURNS TIMESTAMPTZ
+LANGUAGE sql STABLE
+AS $$
+    SELECT queen.log_claimable_at_v1(q, p_pid, p_name, p_last_offset, p_group, c, p_skip_window, p_now)
+           + CASE WHEN c.given_up_offset > c.committed THEN interval '1 second' ELSE interval '0' END
+$$;
+
 -- Explains why a claim skipped the first p_examined candidates, except for the positions in
 -- p_served. The candidates are given as for log_claim_v1. r_state is:
 --   empty    there is no offset beyond the cursor, or no such partition
@@ -40,7 +52,7 @@ BEGIN
            queen.log_micros_until_v1(x.due, v_now)
     FROM (
         SELECT i AS ord, CASE WHEN (c.cursor).worker_id IS NOT NULL THEN (c.cursor).lease_expires_at END AS expires,
-               queen.log_claimable_at_v1(p.queue, p.id, p.name, COALESCE(p.last_offset, -1), p_group, c.cursor, p_skip_window, v_now) AS due,
+               queen.log_due_at_v1(p.queue, p.id, p.name, COALESCE(p.last_offset, -1), p_group, c.cursor, p_skip_window, v_now) AS due,
                queen.log_held_until_v1((p.queue).id, (p.queue).has_pauses, p_group, p.name, c.cursor) AS held
         FROM generate_series(1, p_examined) AS i
         LEFT JOIN LATERAL queen.log_candidate_v1(p_pids[i], p_queue_id, p_names[i]) AS p ON TRUE
@@ -69,7 +81,7 @@ DECLARE
 BEGIN
     SELECT min(CASE WHEN (c.cursor).partition_id IS NULL THEN v_now
                     WHEN p.last_offset >= p.log_start
-                    THEN queen.log_claimable_at_v1(p.queue, p.id, p.name, p.last_offset, p_group, c.cursor, FALSE, v_now) END)
+                    THEN queen.log_due_at_v1(p.queue, p.id, p.name, p.last_offset, p_group, c.cursor, FALSE, v_now) END)
     INTO v_due
     FROM unnest(p_pids) AS x (pid)
     CROSS JOIN LATERAL queen.log_candidate_v1(x.pid, NULL, NULL) AS p

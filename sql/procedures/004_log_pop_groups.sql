@@ -81,21 +81,6 @@ BEGIN
 END
 $$;
 
--- Returns whether a group conflates on a queue, or NULL if no pop has decided that yet. The policy is on
--- the group's registration. A pop of one partition registers no subscription, so until there is one,
--- the policy is on a row whose partition_name is '*' and whose subscription has no meaning.
-CREATE OR REPLACE FUNCTION queen.log_conflates_v1(p_tenant UUID, p_queue_id UUID, p_group TEXT)
-RETURNS BOOLEAN
-LANGUAGE plpgsql STABLE
-SET enable_seqscan = off
-AS $$
-BEGIN
-    RETURN (SELECT m.conflation FROM queen.consumer_groups_metadata AS m
-            WHERE m.tenant_id = p_tenant AND m.consumer_group = p_group AND m.queue_id = p_queue_id
-            ORDER BY m.partition_name LIMIT 1);
-END
-$$;
-
 -- Reports whether a group is registered for exactly these labels.
 CREATE OR REPLACE FUNCTION queen.log_discovery_known_v1(p_tenant UUID, p_group TEXT, p_namespace TEXT, p_task TEXT)
 RETURNS BOOLEAN
@@ -217,8 +202,9 @@ BEGIN
     v_pids := ARRAY(SELECT p.id FROM queen.log_partitions AS p WHERE p.queue_id = p_queue_id LIMIT c_max_at_once + 1);
     v_paged := cardinality(v_pids) > c_max_at_once;
     INSERT INTO queen.consumer_groups_metadata
-        (tenant_id, consumer_group, queue_id, subscription_mode, subscription_timestamp, seed_page, seed_from)
-    VALUES (p_tenant, p_group, p_queue_id, v_mode, v_at, CASE WHEN v_paged THEN 0 END, CASE WHEN v_paged THEN v_at END)
+        (tenant_id, consumer_group, queue_id, subscription_mode, subscription_timestamp, seed_page, seed_from, conflation)
+    VALUES (p_tenant, p_group, p_queue_id, v_mode, v_at, CASE WHEN v_paged THEN 0 END, CASE WHEN v_paged THEN v_at END,
+            queen.log_pop_conflates_v1(p_tenant, p_queue_id, p_group))
     ON CONFLICT DO NOTHING;
     IF FOUND AND NOT v_paged THEN
         PERFORM queen.log_seed_lanes_v1(v_pids, p_group, v_at, v_mode = 'new' AND v_tail);

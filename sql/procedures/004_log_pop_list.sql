@@ -6,7 +6,8 @@
 
 -- Runs several pops of one group in one transaction (pop fusion). The arrays hold one request for
 -- each partition, and no partition may occur twice. It creates no cursors and serves only a group
--- that is registered on the queue; a request that gets nothing is left to log_pop_list_v1.
+-- that is registered on the queue and does not conflate; a request that gets nothing is left to
+-- log_pop_list_v1.
 --
 -- The lane_* results describe the served partitions and the seg_* results their slices; lane_at and
 -- seg_at are positions among the requests. blobs holds NULL in place of a segment that the caller
@@ -55,7 +56,7 @@ BEGIN
              WHERE q.tenant_id = p_tenant AND q.name = p_queue AND EXISTS (
                  SELECT FROM queen.consumer_groups_metadata AS m
                  WHERE m.tenant_id = p_tenant AND m.consumer_group = p_group AND m.queue_id = q.id
-                   AND m.partition_name = '' AND m.namespace = '' AND m.task = '' OFFSET 0)),
+                   AND m.partition_name = '' AND m.namespace = '' AND m.task = '' AND NOT m.conflation OFFSET 0)),
             p_partitions, p_workers, p_budgets, p_max_bytes, p_leases, p_skip_window, p_auto_ack, 0, FALSE, NULL, NULL) AS x
         WHERE x.r_pid IS NOT NULL
     LOOP
@@ -190,6 +191,10 @@ COMMIT;
 -- while the group is not registered on the queue; the caller must then run a wildcard pop, which
 -- registers it.
 --
+-- A broker that can conflate passes p_conflated_max, the limit on partitions for a group that conflates,
+-- and meta then has conflation for such a group. Nothing is examined for an unregistered group that
+-- conflates or asks to, because the wildcard pop must store the policy first.
+--
 -- work_mem is large enough for the largest response, which would otherwise spill to a file.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_pop_swift_v1(UUID, TEXT, TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, BOOLEAN, BIGINT, UUID[], BIGINT[], TIMESTAMPTZ[]);
@@ -198,6 +203,8 @@ DROP FUNCTION IF EXISTS queen.log_pop_list_v1(TEXT, TEXT, TEXT[], INTEGER, INTEG
                                               UUID[], BIGINT[], TIMESTAMPTZ[]);
 DROP FUNCTION IF EXISTS queen.log_pop_list_v1(TEXT, TEXT, TEXT[], INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, UUID,
                                               UUID[], BIGINT[], TIMESTAMPTZ[], BIGINT);
+DROP FUNCTION IF EXISTS queen.log_pop_list_v1(TEXT, TEXT, TEXT[], INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, UUID,
+                                              UUID[], TIMESTAMPTZ[], BIGINT);
 CREATE OR REPLACE FUNCTION queen.log_pop_list_v1(
     p_queue          TEXT,
     p_group          TEXT,
@@ -213,7 +220,9 @@ CREATE OR REPLACE FUNCTION queen.log_pop_list_v1(
     p_tenant         UUID DEFAULT '00000000-0000-0000-0000-000000000001',
     p_known_pids     UUID[] DEFAULT NULL,
     p_known_times    TIMESTAMPTZ[] DEFAULT NULL,
-    p_max_bytes      BIGINT DEFAULT NULL
+    p_max_bytes      BIGINT DEFAULT NULL,
+    p_conflated_max  INTEGER DEFAULT NULL,
+    p_asked          BOOLEAN DEFAULT FALSE -- the request asks for conflation
 )
 RETURNS TABLE (meta JSONB, blobs BYTEA[], states JSONB)
 LANGUAGE plpgsql VOLATILE
@@ -226,7 +235,9 @@ DECLARE
     v_names  TEXT[] := '{}';
     v_name   TEXT;
     v_queue  UUID;
-    v_suffix TEXT; -- the end of every element of states
+    v_policy BOOLEAN; -- whether the group conflates; NULL if it is not registered
+    v_extra  JSONB; -- further members of meta
+    v_suffix TEXT := '}'; -- the end of every element of states
     c        RECORD;
     s        RECORD;
     v_served INTEGER[] := '{}';
@@ -235,12 +246,26 @@ DECLARE
     v_meta   TEXT[] := '{}';
     v_states TEXT[] := '{}'; -- indexed by the position of the candidate
 BEGIN
-    SELECT q.id, CASE WHEN EXISTS (
-               SELECT FROM queen.consumer_groups_metadata AS m
+    SELECT q.id, (
+               SELECT m.conflation FROM queen.consumer_groups_metadata AS m
                WHERE m.tenant_id = p_tenant AND m.consumer_group = p_group AND m.queue_id = q.id
-                 AND m.partition_name = '' AND m.namespace = '' AND m.task = '' OFFSET 0) THEN '}' ELSE ',"unseeded":true}' END
-    INTO v_queue, v_suffix
+                 AND m.partition_name = '' AND m.namespace = '' AND m.task = '')
+    INTO v_queue, v_policy
     FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue;
+    IF v_policy IS NOT FALSE THEN
+        IF v_policy IS NULL THEN
+            v_suffix := ',"unseeded":true}';
+            IF p_conflated_max IS NOT NULL AND (p_asked OR queen.log_conflates_v1(p_tenant, v_queue, p_group)) THEN
+                v_queue := NULL;
+            END IF;
+        ELSIF p_conflated_max IS NOT NULL THEN
+            IF p_auto_ack THEN
+                PERFORM queen.log_reject_auto_ack_v1();
+            END IF;
+            p_max_partitions := p_conflated_max;
+            v_extra := '{"conflation": true}';
+        END IF;
+    END IF;
     FOREACH v_name IN ARRAY COALESCE(p_partitions, '{}') LOOP
         IF v_queue IS NOT NULL AND v_name IS NOT NULL AND v_name <> ALL (v_names) THEN
             v_names := v_names || v_name;
@@ -252,9 +277,12 @@ BEGIN
         SELECT * FROM queen.log_claim_v1(
             p_group, NULL, v_queue, v_names, ARRAY[p_worker], ARRAY[p_budget],
             ARRAY[CASE WHEN p_max_bytes > 0 THEN LEAST(p_max_bytes, 2147483647) ELSE queen.log_pop_max_bytes() END],
-            ARRAY[p_lease_seconds], ARRAY[p_skip_window], p_auto_ack, p_max_partitions, TRUE, p_sub_mode, p_sub_from)
+            ARRAY[p_lease_seconds], ARRAY[p_skip_window], p_auto_ack, p_max_partitions, TRUE, p_sub_mode, p_sub_from, v_extra IS NOT NULL)
     LOOP
         IF c.r_pid IS NULL THEN
+            IF c.r_given_up IS NOT NULL THEN
+                v_extra := COALESCE(v_extra, '{}') || queen.log_given_up_v1(c.r_given_up, p_group);
+            END IF;
             FOR s IN SELECT * FROM queen.log_claim_skipped_v1(p_group, NULL, v_queue, v_names, p_skip_window, c.r_ord, v_served) LOOP
                 v_states[s.r_ord] := concat('{"p":', to_json(v_names[s.r_ord]),
                     COALESCE(',"s":"leased","until":"' || queen.iso_us_v1(s.r_until) || '"', ',"s":"empty"'),
@@ -276,6 +304,9 @@ BEGIN
         blobs := blobs || CASE WHEN queen.log_pop_known_v1(c.r_pid, c.r_created_at, p_known_pids, p_known_times) THEN NULL ELSE c.r_blob END;
     END LOOP;
     meta := concat('{"partitions":[', array_to_string(v_meta, ''), CASE WHEN cardinality(v_served) > 0 THEN ']}' END, ']}')::jsonb;
+    IF v_extra IS NOT NULL THEN
+        meta := meta || v_extra;
+    END IF;
     states := concat('[', array_to_string(v_states, ','), ']')::jsonb;
     RETURN NEXT;
 END

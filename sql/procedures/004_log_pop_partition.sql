@@ -100,7 +100,8 @@ COMMIT;
 
 -- Claims, and returns the result in the binary format. meta lists the partitions in the order of
 -- delivery, each with its name, id, deliveryAttempt and segments (seq is the base offset). If the claim
--- is empty, meta includes log_pop_outlook_v1.
+-- is empty, meta includes log_pop_outlook_v1, and if it met given-up messages, log_given_up_v1. The claim
+-- conflates if log_pop_conflation_v1 has prepared that.
 --
 -- blobs holds the stored segments in the same order. A segment that the caller has cached (p_known_*:
 -- partition, base offset and creation time) is NULL, and only its first TOAST chunk is read.
@@ -124,11 +125,14 @@ LANGUAGE plpgsql VOLATILE
 SET plan_cache_mode = force_generic_plan
 SET jit = off
 AS $$
+DECLARE
+    v_conflated_max INTEGER := NULLIF(current_setting('queen.pop_conflation', TRUE), '');
+    v_given_up      UUID[];
 BEGIN
     WITH claim AS MATERIALIZED (
         SELECT * FROM queen.log_claim_v1(p_group, p_pids, NULL, NULL, ARRAY[p_worker], ARRAY[p_budget], ARRAY[queen.log_pop_max_bytes()],
-                                         ARRAY[p_lease], '{f}', p_auto_ack, p_max, TRUE, p_sub_mode, p_sub_from) AS c
-        WHERE c.r_pid IS NOT NULL
+                                         ARRAY[p_lease], '{f}', p_auto_ack, COALESCE(v_conflated_max, p_max), TRUE, p_sub_mode, p_sub_from,
+                                         v_conflated_max IS NOT NULL)
     ), parts AS (
         SELECT c.r_ord, jsonb_build_object(
                    'partition', c.r_name, 'partitionId', c.r_pid, 'deliveryAttempt', c.r_attempt,
@@ -136,6 +140,7 @@ BEGIN
                        'seq', c.r_base, 'startOff', c.r_start_idx, 'take', c.r_take, 'msgCount', c.r_msg_count,
                        'createdAt', queen.iso_us_v1(c.r_created_at)) ORDER BY c.r_base)) AS part
         FROM claim AS c
+        WHERE c.r_pid IS NOT NULL
         GROUP BY c.r_ord, c.r_name, c.r_pid, c.r_attempt
     )
     SELECT jsonb_build_object('partitions', COALESCE((SELECT jsonb_agg(l.part ORDER BY l.r_ord) FROM parts AS l), '[]')),
@@ -144,8 +149,12 @@ BEGIN
                                     SELECT 1 FROM unnest(p_known_pids, p_known_bases, p_known_times) AS k (pid, base, at)
                                     WHERE k.pid = c.r_pid AND k.base = c.r_base AND k.at = c.r_created_at)
                                 THEN c.r_blob END ORDER BY c.r_ord, c.r_base)
-               FROM claim AS c), '{}')
-    INTO meta, blobs;
+               FROM claim AS c WHERE c.r_pid IS NOT NULL), '{}'),
+           (SELECT c.r_given_up FROM claim AS c WHERE c.r_pid IS NULL)
+    INTO meta, blobs, v_given_up;
+    IF v_given_up IS NOT NULL THEN
+        meta := meta || queen.log_given_up_v1(v_given_up, p_group);
+    END IF;
     IF blobs = '{}' AND p_pids <> '{}' THEN
         meta := meta || queen.log_pop_outlook_v1(p_pids, p_group);
     END IF;

@@ -1,0 +1,98 @@
+-- maxDeliveries: finding the message whose leases keep expiring, and giving it up. Nothing happens when
+-- a lease expires, so the next claim does this work. An ack that comes first ends the lease, which then
+-- does not count. All state is keyed by offset, so acks need not reset it.
+--
+-- Locks: the caller holds the cursor. The claim updates it a second time, so the partition row is taken
+-- FOR KEY SHARE SKIP LOCKED (see 005_log_ack.sql).
+--
+-- Re-applying is safe because every function is replaced with the same signature.
+
+-- Reports whether a claim must call log_check_deliveries_v1 for a cursor that it has locked. Any lease
+-- on such a cursor has expired. The body is a single expression, so that the planner inlines it.
+CREATE OR REPLACE FUNCTION queen.log_suspect_v1(p_max_deliveries INTEGER, c queen.log_consumers)
+RETURNS BOOLEAN
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT c.given_up_offset > c.committed OR p_max_deliveries > 0 AND (c.worker_id IS NOT NULL OR c.suspect_end > c.committed)
+$$;
+
+-- Counts the expired lease of a cursor, and gives a message up once maxDeliveries of its leases have
+-- expired. SQL cannot read a segment, so a message for the dead-letter queue is only marked. The
+-- result tells the claim what to do:
+--   updated   read the cursor again
+--   alone     deliver one message, in a response of its own
+--   given up  skip the partition and report it, so that a broker stores the dead letter
+--   locked    skip the partition, which is being deleted
+CREATE OR REPLACE FUNCTION queen.log_check_deliveries_v1(p_pid UUID, p_group TEXT)
+RETURNS TEXT
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+    c           queen.log_consumers%ROWTYPE;
+    q           queen.queues%ROWTYPE;
+    v_queue     UUID;
+    v_start     BIGINT;
+    v_exhausted BOOLEAN;
+BEGIN
+    SELECT * INTO STRICT c FROM queen.log_consumer_of_v1(p_pid, p_group);
+    IF c.given_up_offset > c.committed THEN
+        RETURN 'given up';
+    END IF;
+    SELECT p.queue_id, p.log_start INTO v_queue, v_start FROM queen.log_partitions AS p WHERE p.id = p_pid FOR KEY SHARE SKIP LOCKED;
+    IF NOT FOUND THEN
+        RETURN 'locked';
+    END IF;
+    SELECT * INTO q FROM queen.queues AS x WHERE x.id = v_queue;
+
+    IF c.worker_id IS NOT NULL THEN
+        c.suspect_end := GREATEST(c.suspect_end, c.batch_end);
+        IF c.alone THEN
+            c.expired_count := CASE WHEN c.expired_offset = c.batch_end THEN c.expired_count + 1 ELSE 1 END;
+            c.expired_offset := c.batch_end;
+        END IF;
+    END IF;
+    v_exhausted := c.expired_offset > c.committed AND c.expired_offset >= v_start AND c.expired_count >= NULLIF(q.max_deliveries, 0);
+    IF c.worker_id IS NULL AND v_exhausted IS NOT TRUE THEN
+        RETURN 'alone';
+    END IF;
+
+    IF v_exhausted THEN
+        c.failed_at := clock_timestamp();
+        c.failed_attempts := c.expired_count;
+        c.last_error := format('maxDeliveries (%s) reached: the lease of this message expired %s without an ack',
+            q.max_deliveries, CASE c.expired_count WHEN 1 THEN '1 time' ELSE c.expired_count || ' times' END);
+        IF q.on_exhausted = 'halt' THEN
+            c.halted_offset := c.expired_offset;
+        ELSIF COALESCE(q.dead_letter_queue, TRUE) OR COALESCE(q.dlq_after_max_retries, TRUE) THEN
+            c.given_up_offset := c.expired_offset;
+        ELSE
+            c.committed := c.expired_offset;
+            c.total_consumed := c.total_consumed + 1;
+            c.batch_retry_count := 0;
+        END IF;
+    END IF;
+    UPDATE queen.log_consumers AS l
+    SET worker_id = NULL, batch_end = NULL, lease_expires_at = NULL,
+        suspect_end = c.suspect_end, expired_offset = c.expired_offset, expired_count = c.expired_count,
+        failed_at = c.failed_at, failed_attempts = c.failed_attempts, last_error = c.last_error,
+        halted_offset = c.halted_offset, given_up_offset = c.given_up_offset,
+        committed = c.committed, total_consumed = c.total_consumed, batch_retry_count = c.batch_retry_count
+    WHERE l.partition_id = p_pid AND l.consumer_group = p_group;
+    RETURN 'updated';
+END
+$$;
+
+-- Describes the given-up messages of the partitions that a claim reported, as a member for its meta.
+CREATE OR REPLACE FUNCTION queen.log_given_up_v1(p_pids UUID[], p_group TEXT)
+RETURNS JSONB
+LANGUAGE plpgsql VOLATILE
+AS $$
+BEGIN
+    RETURN (
+        SELECT jsonb_build_object('givenUp', jsonb_agg(jsonb_build_object(
+                   'queue', (p.queue).name, 'partition', p.name, 'partitionId', p.id, 'offset', c.given_up_offset, 'error', c.last_error)))
+        FROM unnest(p_pids) AS x (pid)
+        CROSS JOIN LATERAL queen.log_candidate_v1(x.pid, NULL, NULL) AS p
+        CROSS JOIN LATERAL queen.log_consumer_of_v1(p.id, p_group) AS c);
+END
+$$;
