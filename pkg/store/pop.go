@@ -11,31 +11,34 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// popRow runs a pop that returns one row. The byte limit is a transaction setting. It is sent in
-// the same batch as the call, so that a pop takes one round trip, and is omitted for the default.
-func (s *Store) popRow(ctx context.Context, name string, maxBytes int64, call string, args []any, dest ...any) error {
-	if maxBytes <= 0 {
-		return s.scanOne(ctx, name, call, args, dest...)
-	}
+// popRow runs a pop that returns one row. The byte limit and the conflation policy are transaction
+// settings. They are sent in the same batch as the call, so that a pop takes one round trip.
+func (s *Store) popRow(ctx context.Context, name string, in popScope, p *Pop, call string, args []any, dest ...any) error {
 	return s.db.Do(ctx, name, func(ctx context.Context, conn *pgx.Conn) error {
 		var batch pgx.Batch
-		batch.Queue(`SELECT set_config('queen.pop_max_bytes', $1, TRUE)`, strconv.FormatInt(maxBytes, 10))
+		if p.MaxBytes > 0 {
+			batch.Queue(`SELECT set_config('queen.pop_max_bytes', $1, TRUE)`, strconv.FormatInt(p.MaxBytes, 10))
+		}
+		if c := p.Conflation; c != nil {
+			batch.Queue(popConflation, in.conflationArgs(p)...).QueryRow(func(row pgx.Row) error { return row.Scan(&c.Any, &c.All) })
+		}
 		batch.Queue(call, args...).QueryRow(func(row pgx.Row) error { return row.Scan(dest...) })
 		return conn.SendBatch(ctx, &batch).Close()
 	})
 }
 
 // pop runs a call that returns meta, blobs and the database's time.
-func (s *Store) pop(ctx context.Context, name string, p Pop, call string, args ...any) (popResult, error) {
+func (s *Store) pop(ctx context.Context, name string, in popScope, p Pop, call string, args ...any) (popResult, error) {
 	var text []byte
 	var began time.Time
 	resp := popResult{name: name}
-	if err := s.of(p.Tenant).popRow(ctx, name, p.MaxBytes, call, args, &text, &resp.blobs, &began); err != nil {
+	if err := s.of(p.Tenant).popRow(ctx, name, in, &p, call, args, &text, &resp.blobs, &began); err != nil {
 		return resp, err
 	}
 	if err := json.Unmarshal(text, &resp.meta); err != nil {
 		return resp, fmt.Errorf("%s: %w: %w", name, errUnreadable, err)
 	}
+	resp.meta.reportGivenUp(p.GivenUp)
 	if p.Began != nil {
 		*p.Began = began
 	}
@@ -49,10 +52,10 @@ func (s *Store) pop(ctx context.Context, name string, p Pop, call string, args .
 }
 
 // PopSpecific claims from one partition (log_pop_specific_bin_v1). It returns at most one element,
-// and creates neither the queue nor the partition.
+// and does not create the partition. It creates the queue only to store that the group conflates.
 func (s *Store) PopSpecific(ctx context.Context, queue, partition string, p Pop) ([]Popped, error) {
 	k := knownColumns(p.Known)
-	resp, err := s.pop(ctx, "pop partition", p,
+	resp, err := s.pop(ctx, "pop partition", popScope{queue: &queue, storePolicy: true}, p,
 		`SELECT meta, queen.log_pop_fit_v1(blobs, $14), now()
 		FROM queen.log_pop_specific_bin_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13::text[]::timestamptz[])`,
 		queue, partition, p.Group, p.Budget, p.LeaseSeconds, p.Worker, p.AutoAck, p.SubMode, p.SubFrom, p.Tenant,
@@ -67,7 +70,7 @@ func (s *Store) PopSpecific(ctx context.Context, queue, partition string, p Pop)
 // (log_pop_wildcard_bin_v1). It creates the queue, and registers the group on
 // its first contact; see Pop.Seeding for a queue of very many partitions.
 func (s *Store) PopWildcard(ctx context.Context, queue string, p Pop) ([]Popped, error) {
-	resp, err := s.pop(ctx, "pop queue", p,
+	resp, err := s.pop(ctx, "pop queue", popScope{queue: &queue}, p,
 		`SELECT meta, queen.log_pop_fit_v1(blobs, $11), now() FROM queen.log_pop_wildcard_bin_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)`,
 		queue, p.Group, p.Budget, p.LeaseSeconds, p.Worker, p.AutoAck, p.MaxPartitions, p.SubMode, p.SubFrom, p.Tenant, p.MaxStoredBytes)
 	if err != nil {
@@ -109,7 +112,7 @@ func (s *Store) UndoAutoAck(ctx context.Context, partition uuid.UUID, group, wor
 // PopDiscover claims over all queues that carry the labels
 // (log_pop_discover_bin_v1). An empty label matches every queue.
 func (s *Store) PopDiscover(ctx context.Context, namespace, task string, p Pop) ([]Popped, error) {
-	resp, err := s.pop(ctx, "pop discovery", p,
+	resp, err := s.pop(ctx, "pop discovery", popScope{namespace: namespace, task: task}, p,
 		`SELECT meta, queen.log_pop_fit_v1(blobs, $12), now() FROM queen.log_pop_discover_bin_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)`,
 		namespace, task, p.Group, p.Budget, p.LeaseSeconds, p.Worker, p.AutoAck, p.MaxPartitions, p.SubMode, p.SubFrom, p.Tenant, p.MaxStoredBytes)
 	if err != nil {

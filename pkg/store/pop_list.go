@@ -16,11 +16,15 @@ const StateHeld = "held"
 // (log_pop_list_v1).
 func (s *Store) PopList(ctx context.Context, queue string, partitions []string, skipWindow bool, p Pop) (PopListResult, error) {
 	const call = `SELECT meta, queen.log_pop_fit_v1(blobs, $16), states
-		FROM queen.log_pop_list_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14::text[]::timestamptz[], $15)`
+		FROM queen.log_pop_list_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14::text[]::timestamptz[], $15, $17, $18)`
 	k := knownColumns(p.Known)
+	var conflatedMax *int
+	if p.Conflation != nil {
+		conflatedMax = &p.Conflation.MaxPartitions
+	}
 	args := []any{
 		queue, p.Group, partitions, p.Budget, p.LeaseSeconds, p.Worker, p.AutoAck, p.MaxPartitions, p.SubMode, p.SubFrom, skipWindow, p.Tenant,
-		k.partitions, k.times, p.MaxBytes, p.MaxStoredBytes,
+		k.partitions, k.times, p.MaxBytes, p.MaxStoredBytes, conflatedMax, p.Conflation != nil && p.Conflation.Asked,
 	}
 	var text, states []byte
 	resp := popResult{name: "pop list"}
@@ -29,6 +33,10 @@ func (s *Store) PopList(ctx context.Context, queue string, partitions []string, 
 	}
 	if err := json.Unmarshal(text, &resp.meta); err != nil {
 		return PopListResult{}, fmt.Errorf("pop list: %w: %w", errUnreadable, err)
+	}
+	resp.meta.reportGivenUp(p.GivenUp)
+	if c := p.Conflation; c != nil {
+		c.Any, c.All = resp.meta.Conflation, resp.meta.Conflation
 	}
 	var result PopListResult
 	var err error

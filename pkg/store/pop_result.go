@@ -7,6 +7,16 @@ import (
 	"github.com/google/uuid"
 )
 
+// GivenUp is a message that has reached maxDeliveries. Its partition delivers nothing to the group
+// until its dead letter is stored with CauseGivenUp.
+type GivenUp struct {
+	Queue       string    `json:"queue"`
+	Partition   string    `json:"partition"`
+	PartitionID uuid.UUID `json:"partitionId"`
+	Offset      int64     `json:"offset"`
+	Error       string    `json:"error"` // the text for the dead letter
+}
+
 // popMeta describes the slices of a pop. Their blobs are returned separately, in the same order.
 type popMeta struct {
 	Partitions []struct {
@@ -21,6 +31,9 @@ type popMeta struct {
 			CreatedAt string `json:"createdAt"`
 		} `json:"segments"`
 	} `json:"partitions"`
+	GivenUp []GivenUp `json:"givenUp"`
+	// Conflation is set by a list pop that conflated.
+	Conflation bool `json:"conflation"`
 	// Seeding is set while pages of the group's cursors remain to be created.
 	Seeding bool `json:"seeding"`
 	// See PopMiss for the rest.
@@ -31,6 +44,12 @@ type popMeta struct {
 
 func (m *popMeta) miss() PopMiss {
 	return PopMiss{Contended: m.Contended, Unregistered: m.Unregistered, Due: time.Duration(m.DueUs) * time.Microsecond}
+}
+
+func (m *popMeta) reportGivenUp(to *[]GivenUp) {
+	if to != nil {
+		*to = append(*to, m.GivenUp...)
+	}
 }
 
 // popResult is the decoded result row of a pop.

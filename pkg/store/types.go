@@ -104,6 +104,10 @@ type Pop struct {
 	// MaxStoredBytes limits the total size of the returned blobs; <= 0 means no limit. A larger
 	// claim is rolled back with an error for which OversizeClaim reports true.
 	MaxStoredBytes int64
+	// Conflation, if not nil, lets the pop conflate. Without it, every group gets all messages.
+	Conflation *Conflation
+	// GivenUp, if not nil, is extended by the given-up messages that the pop met.
+	GivenUp *[]GivenUp
 }
 
 // PopMiss explains why a pop may have been empty although there are messages.

@@ -13,6 +13,23 @@ const (
 	DefaultPartitions = 1
 )
 
+// MaxConflatedPartitions limits the partitions, and so the messages, of a pop that conflates.
+const MaxConflatedPartitions = 64
+
+// Conflation is the conflation parameter of a pop. Leaving it out accepts the group's stored
+// policy, whereas false may conflict with it.
+type Conflation uint8
+
+// The values of the conflation parameter.
+const (
+	ConflationAbsent Conflation = iota
+	ConflationOff
+	ConflationOn
+)
+
+// ErrConflationAutoAck rejects an autoAck pop of a group whose stored policy is to conflate.
+var ErrConflationAutoAck = badRequest("autoAck=true is not allowed, because the consumer group uses conflation; pop with a lease and acknowledge")
+
 // Subscription modes after normalisation.
 const (
 	ModeAll = "all"
@@ -32,6 +49,18 @@ type PopQuery struct {
 	SubFrom      string // "", "now" or an RFC 3339 instant in UTC
 	Namespace    string
 	Task         string
+	Conflation   Conflation
+	// PartitionsGiven is false if Partitions is the default, which conflation replaces.
+	PartitionsGiven bool
+}
+
+// ConflatedPartitions returns the limit on partitions that applies if the group conflates. Each
+// partition then delivers one message, so the default is the batch size.
+func (q *PopQuery) ConflatedPartitions() int {
+	if q.PartitionsGiven && q.Partitions > 0 {
+		return min(q.Partitions, MaxConflatedPartitions)
+	}
+	return min(q.Batch, MaxConflatedPartitions)
 }
 
 // PopDefaults holds the defaults that the operator configures for pops.
@@ -77,9 +106,7 @@ func ReadPop(values url.Values, d PopDefaults) (Pop, error) {
 		rejectPop(f, "timeout", "0 or more milliseconds")
 	}
 	popBool(f, "autopilot")
-	if popBool(f, "conflation") {
-		f.Fail(badRequest("conflation is not supported by this broker; leave the parameter out"))
-	}
+	q.PartitionsGiven, q.Conflation = f.Has("partitions"), conflation(f, &q)
 	if len(q.Group)+len(q.Namespace)+len(q.Task) > MaxSubscriptionBytes {
 		f.Fail(badRequest("consumerGroup, namespace and task: longer than %d bytes together", MaxSubscriptionBytes))
 	}
@@ -91,6 +118,21 @@ func ReadPop(values url.Values, d PopDefaults) (Pop, error) {
 		q.SubFrom = at.Format(time.RFC3339Nano)
 	}
 	return Pop{Query: q, Warnings: f.Warnings(), Relative: relativeTime.MatchString(text)}, f.err
+}
+
+// conflation reads the conflation parameter and checks it against the rest of the query.
+func conflation(f *Fields, q *PopQuery) Conflation {
+	switch {
+	case !f.Has("conflation"):
+		return ConflationAbsent
+	case !popBool(f, "conflation"):
+		return ConflationOff
+	case q.Group == groupOrDefault(""):
+		f.Fail(badRequest("conflation=true needs a consumerGroup, because the policy is stored for a group"))
+	case q.AutoAck:
+		f.Fail(badRequest("conflation=true is not allowed with autoAck=true; pop with a lease and acknowledge"))
+	}
+	return ConflationOn
 }
 
 // subscriptionMode returns whether a new group starts at the tail or at the oldest retained

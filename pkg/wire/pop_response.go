@@ -14,7 +14,12 @@ type PopHeader struct {
 	LeaseID           string // "" under autoAck
 	Group             string
 	PartitionsClaimed int
+	Conflation        bool // the group conflates on every queue of the pop
+	Conflict          bool // the request asked for another conflation policy than the stored one
 }
+
+// PopPausedConflation is the response to a pop with conflation=true during pop maintenance.
+const PopPausedConflation = `{"success":true,"messages":[],"paused":true,"conflation":true}`
 
 // PopMessage is one delivered message.
 type PopMessage struct {
@@ -129,5 +134,11 @@ func AppendPopEndDamaged(dst []byte, h PopHeader, damaged []PopDamage) []byte {
 	}
 	dst = append(dst, `],"partitionsClaimed":`...)
 	dst = strconv.AppendInt(dst, int64(h.PartitionsClaimed), 10)
+	if h.Conflation {
+		dst = append(dst, `,"conflation":true`...)
+	}
+	if h.Conflict {
+		dst = append(dst, `,"conflationConflict":true`...)
+	}
 	return append(dst, '}')
 }

@@ -309,43 +309,57 @@ func TestPopQueries(t *testing.T) {
 		return q
 	}
 	for query, want := range map[string]wire.PopQuery{
-		"":                            base,
-		"unknown=1&autopilot=true":    base,
-		"conflation=false":            base,
-		"batch=0":                     base,
-		"batch=-5":                    base,
-		"batch=7":                     with(func(q *wire.PopQuery) { q.Batch = 7 }),
-		"batch=7&batch=8":             with(func(q *wire.PopQuery) { q.Batch = 7 }),
-		"partitions=0":                with(func(q *wire.PopQuery) { q.Partitions = 0 }),
-		"partitions=-1":               with(func(q *wire.PopQuery) { q.Partitions = 0 }),
-		"leaseSeconds=-1":             base,
-		"leaseSeconds=9":              with(func(q *wire.PopQuery) { q.LeaseSeconds = 9 }),
-		"autoAck=true&wait=true":      with(func(q *wire.PopQuery) { q.AutoAck, q.Wait = true, true }),
-		"timeout=0":                   with(func(q *wire.PopQuery) { q.Timeout = 0 }),
-		"timeout=1500":                with(func(q *wire.PopQuery) { q.Timeout = 1500 * time.Millisecond }),
-		"consumerGroup=":              base,
-		"consumerGroup=g%20h":         with(func(q *wire.PopQuery) { q.Group = "g h" }),
-		"subscriptionMode=new":        with(func(q *wire.PopQuery) { q.SubMode = "new" }),
-		"subscriptionMode=new-only":   with(func(q *wire.PopQuery) { q.SubMode = "new" }),
-		"subscriptionMode=anything":   base,
-		"subscriptionMode=":           base,
-		"subscriptionMode=%00":        base,
-		"subscriptionFrom=1577836800": with(func(q *wire.PopQuery) { q.SubFrom = "2020-01-01T00:00:00Z" }),
-		"subscription_from=NOW":       with(func(q *wire.PopQuery) { q.SubFrom = "now" }),
-		"subscriptionFrom=":           base,
-		"subscriptionMode=Latest":     with(func(q *wire.PopQuery) { q.SubMode = "new" }),
-		"auto-ack=1&WAIT=True":        with(func(q *wire.PopQuery) { q.AutoAck, q.Wait = true, true }),
-		"timeout=2147483647":          with(func(q *wire.PopQuery) { q.Timeout = 2147483647 * time.Millisecond }),
-		"subscriptionFrom=now":        with(func(q *wire.PopQuery) { q.SubFrom = "now" }),
-		"namespace=n&task=t%2Fu":      with(func(q *wire.PopQuery) { q.Namespace, q.Task = "n", "t/u" }),
-		"wait=false&autoAck=false":    base,
-		"batch=2147483647&timeout=1":  with(func(q *wire.PopQuery) { q.Batch, q.Timeout = 2147483647, time.Millisecond }),
+		"":                             base,
+		"unknown=1&autopilot=true":     base,
+		"conflation=false":             with(func(q *wire.PopQuery) { q.Conflation = wire.ConflationOff }),
+		"conflation=1&consumerGroup=g": with(func(q *wire.PopQuery) { q.Conflation, q.Group = wire.ConflationOn, "g" }),
+		"batch=0":                      base,
+		"batch=-5":                     base,
+		"batch=7":                      with(func(q *wire.PopQuery) { q.Batch = 7 }),
+		"batch=7&batch=8":              with(func(q *wire.PopQuery) { q.Batch = 7 }),
+		"partitions=0":                 with(func(q *wire.PopQuery) { q.Partitions, q.PartitionsGiven = 0, true }),
+		"partitions=-1":                with(func(q *wire.PopQuery) { q.Partitions, q.PartitionsGiven = 0, true }),
+		"leaseSeconds=-1":              base,
+		"leaseSeconds=9":               with(func(q *wire.PopQuery) { q.LeaseSeconds = 9 }),
+		"autoAck=true&wait=true":       with(func(q *wire.PopQuery) { q.AutoAck, q.Wait = true, true }),
+		"timeout=0":                    with(func(q *wire.PopQuery) { q.Timeout = 0 }),
+		"timeout=1500":                 with(func(q *wire.PopQuery) { q.Timeout = 1500 * time.Millisecond }),
+		"consumerGroup=":               base,
+		"consumerGroup=g%20h":          with(func(q *wire.PopQuery) { q.Group = "g h" }),
+		"subscriptionMode=new":         with(func(q *wire.PopQuery) { q.SubMode = "new" }),
+		"subscriptionMode=new-only":    with(func(q *wire.PopQuery) { q.SubMode = "new" }),
+		"subscriptionMode=anything":    base,
+		"subscriptionMode=":            base,
+		"subscriptionMode=%00":         base,
+		"subscriptionFrom=1577836800":  with(func(q *wire.PopQuery) { q.SubFrom = "2020-01-01T00:00:00Z" }),
+		"subscription_from=NOW":        with(func(q *wire.PopQuery) { q.SubFrom = "now" }),
+		"subscriptionFrom=":            base,
+		"subscriptionMode=Latest":      with(func(q *wire.PopQuery) { q.SubMode = "new" }),
+		"auto-ack=1&WAIT=True":         with(func(q *wire.PopQuery) { q.AutoAck, q.Wait = true, true }),
+		"timeout=2147483647":           with(func(q *wire.PopQuery) { q.Timeout = 2147483647 * time.Millisecond }),
+		"subscriptionFrom=now":         with(func(q *wire.PopQuery) { q.SubFrom = "now" }),
+		"namespace=n&task=t%2Fu":       with(func(q *wire.PopQuery) { q.Namespace, q.Task = "n", "t/u" }),
+		"wait=false&autoAck=false":     base,
+		"batch=2147483647&timeout=1":   with(func(q *wire.PopQuery) { q.Batch, q.Timeout = 2147483647, time.Millisecond }),
 	} {
 		values, err := url.ParseQuery(query)
 		require.NoError(t, err)
 		got, err := wire.ParsePopQuery(values, defaults())
 		require.NoError(t, err, query)
 		require.Equal(t, want, got, query)
+	}
+}
+
+func TestPartitionsOfAConflatingPop(t *testing.T) {
+	t.Parallel()
+	for query, want := range map[string]int{
+		"": 64, "batch=5": 5, "batch=64": 64, "batch=65": 64, "partitions=1": 1, "partitions=64": 64, "partitions=65": 64, "partitions=0": 64,
+	} {
+		values, err := url.ParseQuery(query)
+		require.NoError(t, err)
+		got, err := wire.ParsePopQuery(values, defaults())
+		require.NoError(t, err, query)
+		require.Equal(t, want, got.ConflatedPartitions(), query)
 	}
 }
 
@@ -368,7 +382,7 @@ func TestUntypablePopQueriesAreRejected(t *testing.T) {
 		"wait=2":                `wait="2": true or false is allowed`,
 		"timeout=-1":            `timeout="-1": 0 or more milliseconds is allowed`,
 		"consumerGroup=a%0Ab":   "consumerGroup: holds a control character; letters, digits, blanks and punctuation are allowed",
-		"conflation=true":       "conflation is not supported by this broker; leave the parameter out",
+		"conflation=true":       "conflation=true needs a consumerGroup, because the policy is stored for a group",
 		"batch=x&wait=1":        `batch="x": a whole number is allowed`,
 		"batch=" + long("9999"): `batch="` + long("9999")[:80] + `…": a whole number from -2147483648 to 2147483647 is allowed`,
 	} {

@@ -153,7 +153,7 @@ func badPops() []odd {
 		"batch=abc", "batch=1.5", "batch=", "batch=1e3", "batch=99999999999999999999", "batch=0x10", "batch=%00", "partitions=x", "partitions=true",
 		"leaseSeconds=soon", "leaseSeconds=9999999999999", "timeout=1s", "timeout=abc&wait=true", "autoAck=2", "subscriptionFrom=garbage",
 		"autoAck=", "wait=on", "group=g", "partition=p", "autopilot=2", "conflation=x", "conflation=true",
-		"conflation=true&consumerGroup=g", "consumerGroup=" + strings.Repeat("g", 1025), "consumerGroup=a%00b", "consumerGroup=a%0Ab", "consumerGroup=%FF",
+		"conflation=true&consumerGroup=g&autoAck=true", "consumerGroup=" + strings.Repeat("g", 1025), "consumerGroup=a%00b", "consumerGroup=a%0Ab", "consumerGroup=%FF",
 	} {
 		out = append(out, get(popQueue+"?"+query, 400), get(popPartition+"?"+query, 400), get(popLabel+"?namespace=QUEUE&"+query, 400))
 	}

@@ -122,18 +122,6 @@ func TestEncodedPathsAddressOneSegmentEach(t *testing.T) {
 	require.Equal(t, "gruppe ä+/", p.ConsumerGroup)
 }
 
-func TestConflationIsRejectedByName(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	for _, query := range []string{"conflation=true&consumerGroup=g", "conflation=true", "conflation=true&consumerGroup=g&autoAck=true"} {
-		a := b.Get(t, harness.PopPath(q, query))
-		require.Equal(t, http.StatusBadRequest, a.Status, a)
-		require.Contains(t, a.ErrorText(t), "conflation")
-	}
-	b.PushEach(t, q, "", 1)
-	require.Len(t, b.Pop(t, q, "conflation=false&consumerGroup=g").Messages, 1)
-}
-
 func TestGroupsReadIndependently(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)

@@ -234,14 +234,14 @@ func TestDurableRecordOfEachMode(t *testing.T) {
 	require.Equal(t, time.Date(2020, 6, 1, 10, 0, 0, 0, time.UTC), at)
 }
 
-func TestSinglePartitionFirstContactWritesNoRecord(t *testing.T) {
+func TestSinglePartitionFirstContactWritesNoSubscription(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	b.PushEach(t, q, "p1", 2)
 	b.PushEach(t, q, "p2", 2)
 	b.RequireNone(t, harness.PopPartitionPath(q, "p1", "consumerGroup=g&subscriptionMode=new"))
 	require.Zero(t, harness.Value[int](t, b.DB, `SELECT count(*) FROM queen.consumer_groups_metadata m
-		JOIN queen.queues q ON q.id = m.queue_id WHERE q.name = $1 AND m.consumer_group = 'g'`, q))
+		JOIN queen.queues q ON q.id = m.queue_id WHERE q.name = $1 AND m.consumer_group = 'g' AND m.partition_name = ''`, q))
 	require.Equal(t, int64(1), b.DB.Committed(t, q, "p1", "g"), "only the named partition is seeded")
 	require.Nil(t, b.DB.Cursor(t, q, "p2", "g"))
 

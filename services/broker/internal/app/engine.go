@@ -226,7 +226,7 @@ func (e *engine) buildPops() (err error) {
 		PendingGate: flow.PendingGate, MaxParked: flow.MaxParked, SegmentCache: cmp.Or(int64(flow.SegmentCacheMB)<<20, -1),
 	}, pop.Deps{
 		Store: e.store, Reader: e.reader, Keys: e.db.Keys(), Admission: e.gate, Hub: e.hub, Fusion: fuser, Batches: e.batches,
-		Partitions: e.partitions, Settings: e.settings, HotList: e.hot, Registry: e.registry,
+		Partitions: e.partitions, Settings: e.settings, HotList: e.hot, Registry: e.registry, DeadLetters: deadletter.NewFiler(e.store, e.reader, e.log),
 		Replies: pop.NewBufferPool(budget.New(cfg.ResponseBytes())), Decoding: budget.New(cfg.SegmentBytes()),
 		IDs: e.ids, Counters: e.counters, Suspended: e.modes.PopMaintenance, Meter: e.meter("pop"), Logger: e.log,
 	})

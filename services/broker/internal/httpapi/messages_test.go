@@ -70,7 +70,7 @@ func TestMalformedRequestsAreRejected(t *testing.T) {
 		{"POST", "/api/v1/push", ``}, {"POST", "/api/v1/push", `{`}, {"POST", "/api/v1/push", `[]`}, {"POST", "/api/v1/push", `{}`},
 		{"POST", "/api/v1/push", `{"items":[{"queue":"q","data":1}]}`},
 		{"GET", "/api/v1/pop/queue/q?batch=abc", ``}, {"GET", "/api/v1/pop/queue/q?wait=2", ``},
-		{"GET", "/api/v1/pop/queue/q?conflation=true&consumerGroup=g", ``},
+		{"GET", "/api/v1/pop/queue/q?conflation=true", ``},
 		{"POST", "/api/v1/ack", ``}, {"POST", "/api/v1/ack/batch", `{"acknowledgments":1}`},
 		{"POST", "/api/v1/configure", `{}`}, {"POST", "/api/v1/configure", `{"queue":1}`},
 		{"GET", "/api/v1/dlq?limit=x", ``}, {"GET", "/api/v1/dlq?limit=-1", ``}, {"GET", "/api/v1/dlq?offset=1.5", ``},

@@ -129,6 +129,7 @@ paths:
         - {$ref: '#/components/parameters/consumerGroup'}
         - {$ref: '#/components/parameters/subscriptionMode'}
         - {$ref: '#/components/parameters/subscriptionFrom'}
+        - {$ref: '#/components/parameters/conflation'}
         - {$ref: '#/components/parameters/autopilot'}
       responses:
         "200": {$ref: '#/components/responses/Popped'}
@@ -167,6 +168,7 @@ paths:
         - {$ref: '#/components/parameters/consumerGroup'}
         - {$ref: '#/components/parameters/subscriptionMode'}
         - {$ref: '#/components/parameters/subscriptionFrom'}
+        - {$ref: '#/components/parameters/conflation'}
         - {$ref: '#/components/parameters/autopilot'}
       responses:
         "200": {$ref: '#/components/responses/Popped'}
@@ -2882,7 +2884,7 @@ components:
     partitions:
       name: partitions
       in: query
-      description: Maximum number of partitions; below 1 means no limit.
+      description: Maximum number of partitions; below 1 means no limit. If the group conflates, the default is `batch` and the maximum is 64.
       schema: {type: integer, format: int32, default: 1}
     autoAck:
       name: autoAck
@@ -2922,6 +2924,14 @@ components:
       in: query
       description: '`now`, or the time at which a new group starts. It takes precedence over the mode. An invalid value is a 400.'
       schema: {type: string, examples: [now, "2026-03-01T08:00:00Z"]}
+    conflation:
+      name: conflation
+      in: query
+      description: |
+        Whether the group gets only the newest message of each partition. The group's first pop of a
+        queue stores this, and the stored policy decides from then on. `true` needs `consumerGroup`.
+        `autoAck` is a 400 for a group that conflates.
+      schema: {type: boolean}
     autopilot:
       name: autopilot
       in: query
@@ -3117,10 +3127,13 @@ components:
     NothingToDeliver:
       description: Nothing to deliver.
     Popped:
-      description: The messages, grouped by partition, in order inside each.
+      description: The messages, grouped by partition, in order inside each. An empty result is a 200 only if it has a member about conflation.
       content:
         application/json:
-          schema: {$ref: '#/components/schemas/PopResult'}
+          schema:
+            anyOf:
+              - {$ref: '#/components/schemas/PopResult'}
+              - {$ref: '#/components/schemas/EmptyPopResult'}
     Acknowledged:
       description: One result for each acknowledgement, in request order.
       content:
@@ -3631,6 +3644,8 @@ components:
         consumerGroup: {type: string}
         messages: {type: array, minItems: 1, items: {$ref: '#/components/schemas/PoppedMessage'}}
         partitionsClaimed: {type: integer, minimum: 1}
+        conflation: {const: true, description: The group conflates on every queue of the pop.}
+        conflationConflict: {const: true, description: 'The `conflation` parameter contradicts the stored policy, which was applied.'}
         errors:
           type: array
           description: |
@@ -3644,6 +3659,21 @@ components:
               partition: {type: string}
               partitionId: {type: string, format: uuid}
               offset: {type: integer, minimum: 0}
+    EmptyPopResult:
+      type: object
+      required: [success, messages]
+      properties:
+        success: {const: true}
+        queue: {type: string}
+        partition: {const: ""}
+        partitionId: {const: ""}
+        leaseId: {const: ""}
+        consumerGroup: {type: string}
+        messages: {type: array, maxItems: 0}
+        partitionsClaimed: {const: 0}
+        conflation: {const: true}
+        conflationConflict: {const: true}
+        paused: {const: true, description: Pop maintenance is on.}
     PoppedMessage:
       type: object
       required: [id, transactionId, offset, traceId, data, producerSub, createdAt, partitionId, partition, leaseId, consumerGroup, deliveryAttempt]

@@ -11,13 +11,17 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 )
 
-// popping wraps a pop handler. During pop maintenance it responds with 204 to every request.
+// popping wraps a pop handler. During pop maintenance it responds with 204, except to a request for
+// conflation, whose client would take that for a broker without conflation.
 func (a *API) popping(h echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
-		if a.deps.Modes.PopMaintenance() {
-			return noContent(c)
+		if !a.deps.Modes.PopMaintenance() {
+			return h(c)
 		}
-		return h(c)
+		if q, err := a.popParameters(c); err == nil && q.Conflation == wire.ConflationOn {
+			return respond(c, http.StatusOK, []byte(wire.PopPausedConflation))
+		}
+		return noContent(c)
 	}
 }
 

@@ -31,6 +31,10 @@ type poll struct {
 	race   race
 	memory memory
 
+	conflation   store.Conflation
+	cachedPolicy bool            // the group is cached as conflating
+	givenUp      []store.GivenUp // met by the claims of this attempt
+
 	held       []cachedFrames // cached segments that the database need not send
 	body       []byte         // the response, once messages were claimed
 	count      int            // messages in it
@@ -49,8 +53,22 @@ const (
 	skip              // do nothing, because the wake-up was for a write to something that is held
 )
 
-// attempt claims the available messages, and repeats with more memory if the claim was too large.
+// attempt claims the available messages. If it finds only given-up ones, it stores their dead letters
+// and claims the messages behind them.
 func (p *poll) attempt(ctx context.Context, how mode) error {
+	for range maxRounds {
+		if err := p.attemptWithinMemory(ctx, how); err != nil || len(p.givenUp) == 0 {
+			return err
+		}
+		if again, err := p.settleGivenUp(ctx); !again {
+			return err
+		}
+	}
+	return nil
+}
+
+// attemptWithinMemory claims, and repeats with more memory if the claim was too large.
+func (p *poll) attemptWithinMemory(ctx context.Context, how mode) error {
 	defer p.releaseMemory()
 	for {
 		if err := p.attemptOnce(ctx, how); !p.oversize(err) {
@@ -116,6 +134,7 @@ func (p *poll) take(ctx context.Context, call func(ctx context.Context, args sto
 	if err != nil {
 		return err
 	}
+	p.cachePolicy()
 	if len(claimed) > 0 {
 		p.Admission.Commit()
 	}
@@ -145,11 +164,16 @@ func (p *poll) args() store.Pop {
 	q := &p.req.Query
 	response, stored := p.bounds()
 	budget := max(min(p.budget(), int(response)/2/p.overhead()), 1)
-	return store.Pop{
+	args := store.Pop{
 		Tenant: p.req.Tenant, Group: q.Group, Budget: budget, LeaseSeconds: q.LeaseSeconds,
 		Worker: p.worker, AutoAck: q.AutoAck, MaxPartitions: q.Partitions,
 		SubMode: q.SubMode, SubFrom: q.SubFrom, MaxBytes: max(response-int64(budget*p.overhead()), 1), MaxStoredBytes: stored,
+		GivenUp: &p.givenUp,
 	}
+	if p.named() {
+		args.Conflation = &p.conflation
+	}
+	return args
 }
 
 // search claims from partitions that the database finds.
@@ -218,6 +242,8 @@ func (p *poll) explain(ctx context.Context, err error) error {
 		return ctx.Err()
 	case errors.Is(err, context.Canceled):
 		return context.Canceled
+	case store.AutoAckConflates(err):
+		return wire.ErrConflationAutoAck
 	case errors.Is(err, ErrOverloaded), errors.Is(err, ErrFailed):
 		return err
 	case errors.Is(err, pgdb.ErrPool):

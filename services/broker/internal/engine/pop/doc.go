@@ -24,6 +24,11 @@
 // lease (package popfusion). If the shared claim returns nothing for its partition, the pop
 // claims it alone. A pop of several partitions always claims alone, under the group's throttle.
 //
+// A claim marks a message that has reached maxDeliveries and reports it. The pop stores its dead
+// letter, because SQL cannot read a segment, and claims again if it is still empty.
+//
+// The database decides whether a claim conflates, and reports the policy for the response.
+//
 // # Waiting
 //
 // A pop that waits registers with the wake hub before its first attempt. Its states are:

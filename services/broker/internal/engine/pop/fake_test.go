@@ -180,6 +180,10 @@ func (f *fakeStore) holdEnd() time.Duration {
 	return 0
 }
 
+func (*fakeStore) ResolveConflation(context.Context, uuid.UUID, string, string, bool, *store.Conflation) error {
+	return nil
+}
+
 func (f *fakeStore) PartitionHasPending(_ context.Context, _ uuid.UUID, queue, partition, _ string) (bool, error) {
 	return f.probe("pending", queue, partition)
 }

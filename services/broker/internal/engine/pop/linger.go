@@ -57,7 +57,7 @@ func (p *poll) estimate(ctx context.Context, g *batchFill) error {
 	defer release()
 	q := &p.req.Query
 	g.announced, g.counted = p.HotList.Announced(p.req.Tenant, p.req.Queue, q.Group)
-	g.available, err = p.Store.PopEstimate(ctx, p.req.Tenant, p.req.Queue, q.Group, q.Partitions, p.budget())
+	g.available, err = p.Store.PopEstimate(ctx, p.req.Tenant, p.req.Queue, q.Group, p.maxPartitions(), p.budget())
 	return err
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/telemetry"
+	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/limits/budget"
 )
 
@@ -20,7 +21,7 @@ type outcome int
 const (
 	delivered outcome = iota
 	empty
-	rejected // overloaded
+	rejected // overloaded, or not allowed for its group
 	failed
 	gone // the client left
 	outcomes
@@ -37,6 +38,7 @@ type metrics struct {
 	checked, unchecked *telemetry.Counter // shared re-checks that succeeded, and that failed
 	fills, fillMicros  *telemetry.Counter // waits for batches to fill
 	targeted, wildcard *telemetry.Counter
+	conflicts          *telemetry.Counter
 }
 
 func newMetrics(meter metric.Meter, parked *atomic.Int64) (*metrics, error) {
@@ -62,6 +64,7 @@ func newMetrics(meter metric.Meter, parked *atomic.Int64) (*metrics, error) {
 		fillMicros: counters("queen.pop.fill_wait_microseconds", "Microseconds that they were held back.").With(),
 		targeted:   counters("queen.pop.targeted", "Pops of one partition, named by the client.").With(),
 		wildcard:   counters("queen.pop.wildcard", "Pops of a queue, a namespace or a task.").With(),
+		conflicts:  counters("queen.pop.conflation_conflicts", "Pops whose conflation parameter contradicted the stored policy of their group.").With(),
 	}
 	for r := range routes {
 		route := attribute.String("route", r.String())
@@ -108,7 +111,7 @@ func (m *metrics) countResult(ctx context.Context, r Route, messages int, err er
 	case err == nil && messages > 0:
 		o = delivered
 		m.messages[r].Add(int64(messages))
-	case errors.Is(err, ErrOverloaded):
+	case errors.Is(err, ErrOverloaded), errors.Is(err, wire.ErrConflationAutoAck):
 		o = rejected
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded) && ctx.Err() != nil:
 		o = gone
@@ -127,7 +130,7 @@ func (m *metrics) countResult(ctx context.Context, r Route, messages int, err er
 func (m *metrics) claimed(r Route, partitions int, err error) {
 	o := empty
 	switch _, oversize := store.OversizeClaim(err); {
-	case oversize:
+	case oversize, store.AutoAckConflates(err):
 		o = rejected
 	case err != nil:
 		o = failed

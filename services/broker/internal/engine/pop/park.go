@@ -53,9 +53,14 @@ func (s *Service) Begin(ctx context.Context, req Request) ([]byte, *Parked, erro
 	}
 	p := &Parked{poll: poll{Service: s, req: req, worker: worker.String(), came: time.Now()}}
 	p.memory.response, p.memory.segments = s.Replies.Budget().Hold(), s.Decoding.Hold()
-	if !req.Query.Wait || req.Query.Timeout <= 0 {
-		if err = p.attemptPastRaces(ctx, first); err != nil {
+	if err = p.assumePolicy(ctx); err != nil || !req.Query.Wait || req.Query.Timeout <= 0 {
+		if err == nil {
+			err = p.attemptPastRaces(ctx, first)
+		}
+		if err != nil {
 			err = p.explain(ctx, err)
+		} else {
+			p.conclude(ctx)
 		}
 		p.countResult(ctx, err)
 		return p.body, nil, err
@@ -223,6 +228,9 @@ func (p *Parked) finish(ctx context.Context, err error) {
 	p.mu.Lock()
 	if err == nil && p.left && p.body == nil {
 		err = context.Canceled
+	}
+	if err == nil {
+		p.conclude(ctx)
 	}
 	p.state, p.err = finished, err
 	answer := p.respond

@@ -81,10 +81,7 @@ func (p *poll) render(ctx context.Context, claimed []store.Popped) error {
 	if room == 0 {
 		return nil
 	}
-	h := wire.PopHeader{Queue: p.req.Queue, LeaseID: p.worker, Group: p.req.Query.Group}
-	if p.req.Query.AutoAck {
-		h.LeaseID = ""
-	}
+	h := p.header()
 	r, _ := p.scratch.Get().(*rendering)
 	defer func() {
 		r.reset()
@@ -118,6 +115,15 @@ func (p *poll) render(ctx context.Context, claimed []store.Popped) error {
 	}
 	p.body, p.count, p.partitions = wire.AppendPopEndDamaged(r.dst, h, damaged), r.count, h.PartitionsClaimed
 	return nil
+}
+
+// header returns the members of the response that do not depend on its messages.
+func (p *poll) header() wire.PopHeader {
+	h := wire.PopHeader{Queue: p.req.Queue, LeaseID: p.worker, Group: p.req.Query.Group, Conflation: p.conflation.All, Conflict: p.conflict()}
+	if p.req.Query.AutoAck {
+		h.LeaseID = ""
+	}
+	return h
 }
 
 // room estimates the size of the response. It returns 0 if there are no messages.

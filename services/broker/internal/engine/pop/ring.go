@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"math"
 	"strings"
 	"sync"
 	"time"
@@ -104,7 +105,7 @@ func (p *poll) claimFor(c *hotlist.Checkout) (store.PopClaim, bool) {
 // fullness returns how many messages the request got and how many it wanted. A response with the
 // maximum number of partitions counts as full.
 func (p *poll) fullness() (took, want int) {
-	if p.count == 0 || p.partitions == p.req.Query.Partitions || p.partitions >= maxCandidates {
+	if p.count == 0 || p.partitions == p.maxPartitions() || p.partitions >= maxCandidates {
 		return p.count, p.count
 	}
 	return p.count, p.budget()
@@ -136,11 +137,14 @@ func (p *Parked) passOn() {
 // checkout takes candidates from the ring, four times as many after each empty claim.
 func (p *poll) checkout(emptyClaims int) (*hotlist.Checkout, hotlist.State) {
 	q := &p.req.Query
-	k := maxCandidates
-	if q.Partitions > 0 && q.Partitions < maxCandidates {
-		k = min(max(q.Partitions*2, minCandidates)<<(2*emptyClaims), maxCandidates)
+	k, messages := maxCandidates, p.budget()<<(2*emptyClaims)
+	if most := p.maxPartitions(); most > 0 && most < maxCandidates {
+		k = min(max(most*2, minCandidates)<<(2*emptyClaims), maxCandidates)
 	}
-	return p.HotList.Checkout(p.req.Tenant, p.req.Queue, q.Group, k, p.budget()<<(2*emptyClaims))
+	if p.conflation.All { // a partition delivers one message, however many are pending
+		messages = math.MaxInt32
+	}
+	return p.HotList.Checkout(p.req.Tenant, p.req.Queue, q.Group, k, messages)
 }
 
 // claimFromRing claims from the partitions that the hot list names. An empty ring costs neither a slot
@@ -149,7 +153,7 @@ func (p *poll) checkout(emptyClaims int) (*hotlist.Checkout, hotlist.State) {
 func (p *poll) claimFromRing(ctx context.Context, how mode) error {
 	ready := p.anyReady()
 	if ready {
-		if p.req.Query.Partitions == 1 && p.Fusion.Fuses(p.fusionKey()) {
+		if p.req.Query.Partitions == 1 && !p.conflation.All && p.Fusion.Fuses(p.fusionKey()) {
 			return p.claimFused(ctx, how)
 		}
 		done, err := p.Fusion.Pace(ctx, p.fusionKey())

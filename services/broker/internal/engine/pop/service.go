@@ -72,6 +72,7 @@ type Store interface {
 	PopSpecific(ctx context.Context, queue, partition string, p store.Pop) ([]store.Popped, error)
 	PopDiscover(ctx context.Context, namespace, task string, p store.Pop) ([]store.Popped, error)
 	PopList(ctx context.Context, queue string, partitions []string, skipWindow bool, p store.Pop) (store.PopListResult, error)
+	ResolveConflation(ctx context.Context, tenant uuid.UUID, queue, group string, autoAck bool, c *store.Conflation) error
 	SegmentAt(ctx context.Context, partition uuid.UUID, offset int64) (store.Segment, bool, error)
 	UndoAutoAck(ctx context.Context, partition uuid.UUID, group, worker string, first, last int64) (bool, error)
 	ProbeQueue(ctx context.Context, tenant uuid.UUID, queue, group string) (store.Probe, error)
@@ -92,6 +93,8 @@ type Deps struct {
 	Hub        *wake.Hub
 	Partitions *partitions.Memo
 	Settings   *settings.Cache
+	// DeadLetters stores the messages that reach maxDeliveries.
+	DeadLetters Filer
 	// HotList finds partitions for queue-wide pops in memory. If it is nil, the database searches.
 	HotList *hotlist.List
 	Batches *dbcall.Recorder
@@ -127,6 +130,7 @@ type Service struct {
 	metrics     *metrics
 	rechecks    *rechecks
 	contacts    *contacts
+	policies    *policies
 	unseeded    chan struct{} // signals that a group's cursors are still to be created
 	firstParked chan struct{}
 	segments    *segments
@@ -152,6 +156,9 @@ func New(cfg Config, deps Deps) (*Service, error) {
 	if s.contacts, err = newContacts(); err != nil {
 		return nil, err
 	}
+	if s.policies, err = newPolicies(); err != nil {
+		return nil, err
+	}
 	if s.segments, err = newSegments(s.cfg.SegmentCache); err != nil {
 		return nil, err
 	}
@@ -172,8 +179,8 @@ func (s *Service) FirstParked() <-chan struct{} { return s.firstParked }
 // Close ends every parked pop, present and future, with an empty response.
 func (s *Service) Close() { s.Hub.Close() }
 
-// Pop serves one request. It returns the response body, or nil if there is nothing to deliver. A
-// request whose context has ended claims nothing more.
+// Pop serves one request. It returns the response body, or nil if there is nothing to deliver or
+// to report. A request whose context has ended claims nothing more.
 func (s *Service) Pop(ctx context.Context, req Request) ([]byte, error) {
 	body, parked, err := s.Begin(ctx, req)
 	if parked != nil {

@@ -1,0 +1,67 @@
+package pop
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
+)
+
+// Filer stores dead letters.
+type Filer interface {
+	File(ctx context.Context, deadline time.Time, p deadletter.Poison) (rejection string, err error)
+}
+
+// fileGivenUp stores the dead letters of the messages that the claims of an attempt found given up,
+// and reports whether a partition has moved on. A message that is not stored stays marked, and the
+// next claim of its partition reports it again.
+func (p *poll) fileGivenUp(ctx context.Context) (moved bool, err error) {
+	givenUp := p.givenUp
+	p.givenUp = nil
+	release, err := p.admit(ctx)
+	if err != nil {
+		return false, err
+	}
+	defer release()
+	done := make(map[uuid.UUID]bool, len(givenUp)) // several claims may have met one partition
+	for _, g := range givenUp {
+		if done[g.PartitionID] {
+			continue
+		}
+		done[g.PartitionID] = true
+		rejection, err := p.DeadLetters.File(ctx, time.Now().Add(claimTimeout), deadletter.Poison{
+			PartitionID: g.PartitionID, Group: p.req.Query.Group, Offset: g.Offset, Reason: g.Error, Cause: store.CauseGivenUp,
+		})
+		switch {
+		case err != nil:
+			return moved, err
+		case rejection == deadletter.Rejected: // the segment is damaged, which the filer has logged
+			continue
+		case rejection == "":
+			p.Counters.DeadLettered()
+		}
+		moved = true
+		p.HotList.MarkGroup(p.req.Tenant, g.Queue, g.Partition, p.req.Query.Group)
+	}
+	return moved, nil
+}
+
+// settleGivenUp ends an attempt that met given-up messages. again means that the request is still
+// empty and may now find the messages behind them. Messages that are already leased are delivered
+// even if a dead letter could not be stored.
+func (p *poll) settleGivenUp(ctx context.Context) (again bool, err error) {
+	moved, err := p.fileGivenUp(ctx)
+	if p.body == nil {
+		return moved && err == nil, err
+	}
+	if err != nil && ctx.Err() == nil {
+		p.Logger.WarnContext(ctx, "could not store the dead letter of a message that reached maxDeliveries; the next pop tries again",
+			slog.String(logging.KeyGroup, p.req.Query.Group), logging.Err(err))
+	}
+	return false, nil
+}
