@@ -30,6 +30,21 @@ func (s *Store) StatusQueues(ctx context.Context, f StatusFilter) (RawJSON, erro
 	return s.of(f.Tenant).rawJSON(ctx, "list queue status", `SELECT queen.get_status_queues_v1($1)`, string(body))
 }
 
+// QueueTotals is GetQueue without the list of partitions.
+func (s *Store) QueueTotals(ctx context.Context, tenant uuid.UUID, queue string) (RawJSON, error) {
+	return s.of(tenant).rawJSON(ctx, "read queue totals", `SELECT queen.get_queue_v2($1, $2, FALSE)`, queue, tenant)
+}
+
+// QueueDetailTotals is QueueDetail without the list of partitions.
+func (s *Store) QueueDetailTotals(ctx context.Context, tenant uuid.UUID, queue string) (RawJSON, error) {
+	return s.of(tenant).rawJSON(ctx, "read queue detail totals", `SELECT queen.get_queue_detail_v2($1, $2, FALSE)`, queue, tenant)
+}
+
+// QueueDepthTotals is QueueDepth without the list of partitions.
+func (s *Store) QueueDepthTotals(ctx context.Context, tenant uuid.UUID, queue, group string) (RawJSON, error) {
+	return s.of(tenant).rawJSON(ctx, "read queue depth totals", `SELECT queen.log_queue_depth_v1($1, NULLIF($2, ''), $3, FALSE)`, queue, group, tenant)
+}
+
 // Namespaces lists the namespaces of a tenant (get_namespaces_v1).
 func (s *Store) Namespaces(ctx context.Context, tenant uuid.UUID) (RawJSON, error) {
 	return s.of(tenant).rawJSON(ctx, "list namespaces", `SELECT queen.get_namespaces_v1($1)`, tenant)

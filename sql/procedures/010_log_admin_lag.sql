@@ -79,22 +79,25 @@ BEGIN
                    'partitionsWithLag', g.lagging,
                    'totalLag', g.lag,
                    'maxTimeLag', s.seconds,
-                   'state', CASE WHEN s.seconds > 300 THEN 'Lagging' WHEN g.consumed THEN 'Stable' ELSE 'Dead' END,
+                   'state', CASE WHEN z.id IS NOT NULL THEN 'Paused' WHEN g.halted > 0 THEN 'Halted'
+                                 WHEN s.seconds > 300 THEN 'Lagging' WHEN g.consumed THEN 'Stable' ELSE 'Dead' END,
                    'storage', 'segments',
                    'subscriptionMode', m.subscription_mode,
                    'subscriptionTimestamp', queen.iso_ms_v1(m.subscription_timestamp),
                    'subscriptionCreatedAt', queen.iso_ms_v1(m.created_at),
-                   'conflation', FALSE
+                   'conflation', queen.log_conflates_v1(p_tenant, g.queue_id, g.consumer_group) IS TRUE,
+                   'paused', z.id IS NOT NULL,
+                   'haltedPartitions', g.halted
                ) ORDER BY g.consumer_group COLLATE "C", q.name COLLATE "C"), '[]')
         FROM (
             SELECT l.consumer_group, l.queue_id, count(*) AS cursors, count(*) FILTER (WHERE l.lag > 0) AS lagging,
-                   sum(l.lag) AS lag, bool_or(l.total_consumed > 0) AS consumed,
+                   sum(l.lag) AS lag, bool_or(l.total_consumed > 0) AS consumed, count(l.halted_offset) AS halted,
                    min(l.bound) FILTER (WHERE l.lag > 0 AND l.exact) AS oldest,
                    array_agg(l.id) FILTER (WHERE l.lag > 0 AND NOT l.exact) AS ids,
                    array_agg(l.wanted) FILTER (WHERE l.lag > 0 AND NOT l.exact) AS wanted,
                    array_agg(l.bound) FILTER (WHERE l.lag > 0 AND NOT l.exact) AS bounds
             FROM (
-                SELECT c.consumer_group, c.total_consumed, p.id, p.queue_id, f.r_wanted AS wanted, f.r_lag AS lag,
+                SELECT c.consumer_group, c.total_consumed, c.halted_offset, p.id, p.queue_id, f.r_wanted AS wanted, f.r_lag AS lag,
                        COALESCE(p.oldest_live_at, '-infinity') AS bound,
                        p.oldest_live_at IS NOT NULL AND f.r_wanted = p.log_start AS exact
                 FROM queen.queues AS n
@@ -108,6 +111,7 @@ BEGIN
         JOIN queen.queues AS q ON q.id = g.queue_id
         CROSS JOIN LATERAL queen.log_oldest_of_v1(g.ids, g.wanted, g.bounds, g.oldest) AS o
         CROSS JOIN LATERAL (SELECT queen.seconds_since_v1(o.r_at) AS seconds) AS s
+        LEFT JOIN LATERAL queen.log_group_pause_v1(g.queue_id, g.consumer_group) AS z ON TRUE
         LEFT JOIN queen.consumer_groups_metadata AS m
             ON m.tenant_id = p_tenant AND m.consumer_group = g.consumer_group AND m.queue_id = g.queue_id
            AND m.partition_name = '' AND m.namespace = '' AND m.task = ''
@@ -157,7 +161,7 @@ $$;
 
 -- Lists one group's cursors by queue, in queue and partition order. A NULL p_limit returns all of
 -- them. p_queue restricts the list to one queue, and p_after to partitions whose names sort after
--- it.
+-- it. haltedPartitions covers the whole queue, whatever the page.
 CREATE OR REPLACE FUNCTION queen.log_group_details_v1(p_group TEXT, p_tenant UUID, p_queue TEXT, p_after TEXT, p_limit INTEGER)
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -167,9 +171,13 @@ SET jit = off
 AS $$
 BEGIN
     RETURN (
-        SELECT COALESCE(jsonb_object_agg(d.queue, jsonb_build_object('conflation', FALSE, 'partitions', d.partitions)), '{}')
+        SELECT COALESCE(jsonb_object_agg(d.queue, jsonb_build_object(
+                   'conflation', queen.log_conflates_v1(p_tenant, d.queue_id, p_group) IS TRUE,
+                   'paused', EXISTS (SELECT FROM queen.log_group_pause_v1(d.queue_id, p_group)),
+                   'haltedPartitions', COALESCE(h.halted, 0),
+                   'partitions', d.partitions)), '{}')
         FROM (
-            SELECT l.queue, jsonb_agg(jsonb_build_object(
+            SELECT l.queue_id, l.queue, jsonb_agg(jsonb_build_object(
                        'partition', l.name,
                        'workerId', l.worker_id,
                        'lastConsumedAt', NULL,
@@ -179,7 +187,8 @@ BEGIN
                        'leaseActive', COALESCE(l.lease_expires_at > now(), FALSE)
                    ) ORDER BY l.name) AS partitions
             FROM (
-                SELECT q.name AS queue, p.id, p.name, c.worker_id, c.total_consumed, c.lease_expires_at, f.r_wanted AS wanted, f.r_lag AS lag
+                SELECT p.queue_id, q.name AS queue, p.id, p.name, c.worker_id, c.total_consumed, c.lease_expires_at,
+                       f.r_wanted AS wanted, f.r_lag AS lag
                 FROM queen.queues AS q
                 JOIN queen.log_partitions AS p ON p.queue_id = q.id
                 JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
@@ -191,8 +200,15 @@ BEGIN
             LEFT JOIN LATERAL (
                 SELECT t.r_at FROM queen.log_pending_since_v1(l.id, l.wanted) AS t WHERE l.lag > 0
             ) AS s ON TRUE
-            GROUP BY l.queue
+            GROUP BY l.queue_id, l.queue
         ) AS d
+        LEFT JOIN (
+            SELECT p.queue_id, count(*) AS halted
+            FROM queen.log_consumers AS c
+            JOIN queen.log_partitions AS p ON p.id = c.partition_id
+            WHERE c.consumer_group = p_group AND c.halted_offset IS NOT NULL
+            GROUP BY p.queue_id
+        ) AS h ON h.queue_id = d.queue_id
     );
 END
 $$;

@@ -1,61 +1,85 @@
 -- The depth of a queue.
 --
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
+-- Re-applying is safe: the DROP shares a transaction with its CREATE.
 
 -- Returns the backlog of a queue for its slowest group or for p_group, or NULL for an unknown
--- queue. A partition in which the group has no cursor counts as entirely pending. Conflation is not
--- implemented, so the effective counts equal the plain ones. At most 10,000 partitions are listed.
+-- queue. A partition in which the group has no cursor counts as entirely pending. With p_list, at
+-- most 10,000 partitions are listed.
+--
+-- Holds and conflation belong to a group, so they count only if p_group is given. Nothing in a held
+-- partition is ready. A conflating group runs its handler once per partition, so its effective
+-- counts are numbers of partitions.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_queue_depth_v1(TEXT, TEXT, UUID);
 CREATE OR REPLACE FUNCTION queen.log_queue_depth_v1(
     p_queue  TEXT,
     p_group  TEXT DEFAULT NULL,
-    p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+    p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001',
+    p_list   BOOLEAN DEFAULT TRUE
 )
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_custom_plan
+SET work_mem = '32MB'
+SET jit = off
 AS $$
 DECLARE
     c_shown CONSTANT INTEGER := 10000;
-    v_queue UUID;
-    v_sums  JSONB;
+    v_queue      UUID;
+    v_paused     BOOLEAN;
+    v_conflation BOOLEAN;
+    v_sums       JSONB;
 BEGIN
     SELECT q.id INTO v_queue FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue;
     IF NOT FOUND THEN
         RETURN NULL;
     END IF;
+    v_paused := EXISTS (SELECT FROM queen.log_group_pause_v1(v_queue, p_group));
+    v_conflation := queen.log_conflates_v1(p_tenant, v_queue, p_group) IS TRUE;
     WITH parts AS MATERIALIZED (
-        SELECT p.name, f.r_pending AS pending, least(COALESCE(c.leased, 0), f.r_pending)::BIGINT AS processing
+        SELECT p.name, f.r_pending AS pending, n.processing, h.held, CASE WHEN h.held THEN 0 ELSE f.r_pending - n.processing END AS ready
         FROM queen.log_partitions AS p
         LEFT JOIN LATERAL (
-            SELECT k.r_slowest AS slowest, k.r_leased AS leased
+            SELECT k.r_slowest AS slowest, k.r_leased AS leased, NULL::TIMESTAMPTZ AS held_until
             FROM queen.log_cursor_figures_v1() AS k
             WHERE p_group IS NULL AND k.r_partition_id = p.id
             UNION ALL
-            SELECT k.committed, CASE WHEN k.lease_expires_at > now() THEN greatest(k.batch_end - k.committed, 0) END
+            SELECT k.committed, CASE WHEN k.lease_expires_at > now() THEN greatest(k.batch_end - k.committed, 0) END,
+                   queen.log_held_until_v1(v_queue, FALSE, p_group, NULL, k)
             FROM queen.log_consumers AS k
             WHERE k.partition_id = p.id AND k.consumer_group = p_group
         ) AS c ON TRUE
         CROSS JOIN LATERAL queen.log_lane_figures_v1(p.log_start, p.last_offset, c.slowest) AS f
+        CROSS JOIN LATERAL (SELECT least(COALESCE(c.leased, 0), f.r_pending)::BIGINT AS processing) AS n
+        -- The pauses are read once, which is much faster than a lookup for each partition.
+        CROSS JOIN LATERAL (
+            SELECT (v_paused OR c.held_until > now() OR p.name IN (
+                SELECT z.partition_name FROM queen.log_pauses AS z
+                WHERE z.queue_id = v_queue AND z.consumer_group = p_group AND z.paused_until > now())) IS TRUE AS held
+        ) AS h
         WHERE p.queue_id = v_queue
-    ), shown AS (
-        SELECT l.* FROM parts AS l ORDER BY l.name COLLATE "C" LIMIT c_shown
     )
     SELECT jsonb_build_object(
-               'pending', s.pending, 'processing', s.processing, 'ready', s.pending - s.processing,
-               'partitionsPending', s.with_pending, 'partitionsReady', s.with_ready,
-               'conflation', FALSE, 'effectivePending', s.pending, 'effectiveReady', s.pending - s.processing,
-               'partitions', (
-                   SELECT COALESCE(jsonb_agg(jsonb_build_object('partition', l.name, 'pending', l.pending,
-                       'processing', l.processing, 'ready', l.pending - l.processing) ORDER BY l.name COLLATE "C"), '[]')
-                   FROM shown AS l)
-           ) || CASE WHEN s.partitions > c_shown THEN '{"partitionsTruncated": true}' ELSE '{}' END::JSONB
+               'pending', s.pending, 'processing', s.processing, 'ready', s.ready,
+               'partitionsPending', s.with_pending, 'partitionsReady', s.with_ready, 'conflation', v_conflation,
+               'effectivePending', CASE WHEN v_conflation THEN s.with_pending ELSE s.pending END,
+               'effectiveReady', CASE WHEN v_conflation THEN s.with_ready ELSE s.ready END)
+           || CASE WHEN p_group IS NULL THEN '{}'
+                   ELSE jsonb_build_object('partitionsWithWork', s.with_pending - s.held, 'partitionsHeld', s.held) END
+           || CASE WHEN p_list THEN jsonb_build_object('partitions', (
+                  SELECT COALESCE(jsonb_agg(jsonb_build_object('partition', l.name, 'pending', l.pending,
+                      'processing', l.processing, 'ready', l.ready) ORDER BY l.name COLLATE "C"), '[]')
+                  FROM (SELECT x.* FROM parts AS x ORDER BY x.name COLLATE "C" LIMIT c_shown) AS l)) ELSE '{}' END
+           || CASE WHEN p_list AND s.partitions > c_shown THEN '{"partitionsTruncated": true}' ELSE '{}' END::JSONB
     INTO v_sums
     FROM (
         SELECT count(*) AS partitions, COALESCE(sum(l.pending), 0) AS pending, COALESCE(sum(l.processing), 0) AS processing,
-               count(*) FILTER (WHERE l.pending > 0) AS with_pending,
-               count(*) FILTER (WHERE l.pending > l.processing) AS with_ready
+               COALESCE(sum(l.ready), 0) AS ready, count(*) FILTER (WHERE l.pending > 0) AS with_pending,
+               count(*) FILTER (WHERE l.ready > 0) AS with_ready, count(*) FILTER (WHERE l.pending > 0 AND l.held) AS held
         FROM parts AS l
     ) AS s;
     RETURN jsonb_build_object('queue', p_queue, 'group', p_group) || v_sums;
 END
 $$;
+COMMIT;

@@ -139,8 +139,10 @@ $$;
 
 -- Returns a queue's partitions by name, and the totals over all of them. At most 10,000 partitions
 -- are listed, which keeps the response under 5 MB; r_more reports that there are others. p_activity
--- adds consumer activity.
-CREATE OR REPLACE FUNCTION queen.queue_partitions_v1(p_queue UUID, p_activity BOOLEAN)
+-- adds consumer activity. Without p_list only the totals are computed, and r_partitions is NULL.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.queue_partitions_v1(UUID, BOOLEAN);
+CREATE OR REPLACE FUNCTION queen.queue_partitions_v1(p_queue UUID, p_activity BOOLEAN, p_list BOOLEAN DEFAULT TRUE)
 RETURNS TABLE (r_partitions JSONB, r_totals JSONB, r_more BOOLEAN)
 LANGUAGE plpgsql STABLE
 AS $$
@@ -156,7 +158,7 @@ BEGIN
         ORDER BY l.r_name COLLATE "C"
         LIMIT c_shown
     )
-    SELECT (
+    SELECT CASE WHEN p_list THEN (
         SELECT COALESCE(jsonb_agg(jsonb_build_object(
                    'id', s.r_id,
                    'name', s.r_name,
@@ -179,19 +181,23 @@ BEGIN
                ) ELSE '{}' END ORDER BY s.r_name COLLATE "C"), '[]')
         FROM shown AS s
         LEFT JOIN LATERAL queen.log_pending_since_v1(s.r_id, s.r_wanted) AS o ON s.r_pending > 0
-    ), queen.six_figures_v1(
+    ) END, queen.six_figures_v1(
         COALESCE(sum(l.r_total), 0)::BIGINT, COALESCE(sum(l.r_pending), 0)::BIGINT, COALESCE(sum(l.r_processing), 0)::BIGINT,
         COALESCE(sum(l.r_completed), 0)::BIGINT, COALESCE(sum(l.r_dead_letter), 0)::BIGINT
-    ), count(*) > c_shown
+    ), p_list AND count(*) > c_shown
     FROM parts AS l;
 END
 $$;
+COMMIT;
 
--- Returns one queue with its options and partitions. partitionsTruncated is present only if some
--- partitions are not listed.
+-- Returns one queue with its options and, if p_list, its partitions. partitionsTruncated is present
+-- only if the list is incomplete.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.get_queue_v2(TEXT, UUID);
 CREATE OR REPLACE FUNCTION queen.get_queue_v2(
     p_queue_name TEXT,
-    p_tenant     UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+    p_tenant     UUID DEFAULT '00000000-0000-0000-0000-000000000001',
+    p_list       BOOLEAN DEFAULT TRUE
 )
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -209,7 +215,7 @@ BEGIN
         RETURN jsonb_build_object('error', 'Queue not found');
     END IF;
 
-    SELECT l.* INTO v_details FROM queen.queue_partitions_v1(v_queue.id, FALSE) AS l;
+    SELECT l.* INTO v_details FROM queen.queue_partitions_v1(v_queue.id, FALSE, p_list) AS l;
     SELECT jsonb_build_object('segments', m.segments, 'messages', m.messages) INTO v_segments
     FROM queen.log_queue_message_stats_v1(p_queue_name, p_tenant) AS m;
     SELECT s.retained_bytes INTO v_bytes FROM queen.queue_figures_v1(v_queue.id) AS s;
@@ -227,15 +233,21 @@ BEGIN
         'totals', v_details.r_totals,
         'retainedBytes', COALESCE(v_bytes, 0),
         'segments', v_segments
-    ) || CASE WHEN v_details.r_more THEN '{"partitionsTruncated": true}' ELSE '{}' END::JSONB;
+    ) - CASE WHEN p_list THEN '{}' ELSE '{partitions}' END::TEXT[]
+    || CASE WHEN v_details.r_more THEN '{"partitionsTruncated": true}' ELSE '{}' END::JSONB;
 END
 $$;
+COMMIT;
 
 -- Returns the status view of one queue: six of its options, and the consumer activity on its
 -- partitions. encryptionActive tells whether the calling broker encrypts payloads for the queue.
+-- p_list is as in get_queue_v2.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.get_queue_detail_v2(TEXT, UUID);
 CREATE OR REPLACE FUNCTION queen.get_queue_detail_v2(
     p_queue_name TEXT,
-    p_tenant     UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+    p_tenant     UUID DEFAULT '00000000-0000-0000-0000-000000000001',
+    p_list       BOOLEAN DEFAULT TRUE
 )
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -250,7 +262,7 @@ BEGIN
     IF NOT FOUND THEN
         RETURN jsonb_build_object('error', 'Queue not found');
     END IF;
-    SELECT l.* INTO v_details FROM queen.queue_partitions_v1(v_queue.id, TRUE) AS l;
+    SELECT l.* INTO v_details FROM queen.queue_partitions_v1(v_queue.id, TRUE, p_list) AS l;
     RETURN jsonb_build_object(
         'queue', jsonb_build_object(
             'id', v_queue.id,
@@ -269,9 +281,11 @@ BEGIN
                 'deadLetterQueue', v_queue.dead_letter_queue) || queen.queue_failure_options_v1(v_queue)),
         'partitions', v_details.r_partitions,
         'totals', jsonb_build_object('messages', v_details.r_totals)
-    ) || CASE WHEN v_details.r_more THEN '{"partitionsTruncated": true}' ELSE '{}' END::JSONB;
+    ) - CASE WHEN p_list THEN '{}' ELSE '{partitions}' END::TEXT[]
+    || CASE WHEN v_details.r_more THEN '{"partitionsTruncated": true}' ELSE '{}' END::JSONB;
 END
 $$;
+COMMIT;
 
 -- Counts pushed messages per time bucket, by the creation time of their segments. Empty buckets are
 -- 0. All filter keys are optional: from (default a day ago), to (now), interval (minute, hour or

@@ -71,13 +71,13 @@ func TestGroupsAreListed(t *testing.T) {
 
 	require.Equal(t, object{
 		"name": "g", "topics": []any{q}, "queueName": q, "members": 2.0, "partitionCursors": 2.0, "partitionsWithLag": 0.0,
-		"totalLag": 0.0, "maxTimeLag": 0.0, "state": "Stable", "storage": "segments", "conflation": false,
+		"totalLag": 0.0, "maxTimeLag": 0.0, "state": "Stable", "storage": "segments", "conflation": false, "paused": false, "haltedPartitions": 0.0,
 		"subscriptionMode": "all", "subscriptionTimestamp": "1970-01-01T00:00:00.000Z",
 	}, without(got[1], "subscriptionCreatedAt"))
 	require.WithinDuration(t, time.Now(), requireInstant(t, got[1]["subscriptionCreatedAt"]), time.Minute)
 	require.Equal(t, object{
 		"name": "idle", "topics": []any{q}, "queueName": q, "members": 1.0, "partitionCursors": 1.0, "partitionsWithLag": 1.0,
-		"totalLag": 3.0, "state": "Dead", "storage": "segments", "conflation": false,
+		"totalLag": 3.0, "state": "Dead", "storage": "segments", "conflation": false, "paused": false, "haltedPartitions": 0.0,
 		"subscriptionMode": nil, "subscriptionTimestamp": nil, "subscriptionCreatedAt": nil,
 	}, without(got[2], "maxTimeLag"), "a single-partition pop does not register the group")
 	require.Equal(t, object{"members": 1.0, "totalLag": 1.0, "state": "Stable"}, part(got[0], "members", "totalLag", "state"))

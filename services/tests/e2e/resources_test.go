@@ -75,12 +75,26 @@ func TestQueueDepth(t *testing.T) {
 		"conflation": false, "effectivePending": 5.0, "effectiveReady": 3.0, "partitions": []any{partition("p1", 3, 2), partition("p2", 2, 0)},
 	}
 	require.Equal(t, want, getObject(t, b, path))
-	want["group"] = "g"
+	want["group"], want["partitionsWithWork"], want["partitionsHeld"] = "g", 2.0, 0.0
 	require.Equal(t, want, getObject(t, b, path+"?group=g"))
 	other := getObject(t, b, path+"?group=nobody")
 	require.Equal(t, []any{"nobody", 7.0, 0.0, 7.0}, []any{other["group"], other["pending"], other["processing"], other["ready"]}, "an unknown group has all retained messages pending")
 	require.Equal(t, getObject(t, b, path)["pending"], getObject(t, b, path+"?group=")["pending"], "an empty group is none")
 	require.Equal(t, "Queue not found", errorOf(t, b, "/api/v1/resources/queues/"+q+"-unknown/depth", http.StatusNotFound))
+}
+
+func TestPartitionsCanBeLeftOut(t *testing.T) {
+	t.Parallel()
+	b, q := shared(t)
+	setUpQueue(t, b, q)
+	for _, path := range []string{"/api/v1/resources/queues/%s?", "/api/v1/status/queues/%s?", "/api/v1/resources/queues/%s/depth?", "/api/v1/resources/queues/%s/depth?group=g&"} {
+		known := fmt.Sprintf(path, q)
+		whole := getObject(t, b, known+"includePartitions=true")
+		require.Len(t, whole["partitions"], 2, path)
+		require.Equal(t, without(whole, "partitions", "retainedBytes"), without(getObject(t, b, known+"includePartitions=false"), "retainedBytes"), path)
+		require.Contains(t, errorOf(t, b, known+"includePartitions=some", http.StatusBadRequest), "true or false")
+		require.Equal(t, "Queue not found", errorOf(t, b, fmt.Sprintf(path, q+"-unknown")+"includePartitions=false", http.StatusNotFound))
+	}
 }
 
 func TestQueueStatusDetail(t *testing.T) {

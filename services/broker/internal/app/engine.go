@@ -28,6 +28,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/browse"
 	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
 	"github.com/queenmq/queen/services/broker/internal/engine/ephemeral"
+	"github.com/queenmq/queen/services/broker/internal/engine/holds"
 	"github.com/queenmq/queen/services/broker/internal/engine/kv"
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
@@ -93,6 +94,7 @@ type engine struct {
 	ephemeral    *ephemeral.Service
 	browser      *browse.Service
 	replayer     *deadletter.Replayer
+	holds        *holds.Service
 	collector    *collector.Collector
 	scrape       *scrape.Scrape
 }
@@ -303,6 +305,9 @@ func (e *engine) buildWriters() (err error) {
 	})
 	if err != nil {
 		return err
+	}
+	e.holds = &holds.Service{
+		Store: e.store, Reader: e.reader, DeadLetters: filer, Registry: e.registry, Announcer: e.announcer, Counters: e.counters, Logger: e.log,
 	}
 	e.keys, err = kv.New(kv.Config{Limits: kvLimits(cfg), PageLimit: cfg.KV.PrefixLimit, ShedAfter: cfg.KV.ShedAfter, Concurrency: cfg.KVConcurrency()}, kv.Deps{
 		Store: e.keysStore, Gate: e.quotas, Meter: e.meter("kv"),

@@ -60,7 +60,10 @@ func accessOf() map[string]httpapi.Access {
 		"DELETE /api/v1/consumer-groups/:group":                          httpapi.Admin,
 		"POST /api/v1/consumer-groups/:group/subscription":               httpapi.ReadWrite,
 		"POST /api/v1/consumer-groups/:group/queues/:queue/seek":         httpapi.ReadWrite,
-		"POST /api/v1/consumer-groups/:group/queues/:queue/partitions/*": httpapi.ReadWrite, // :partition/seek
+		"POST /api/v1/consumer-groups/:group/queues/:queue/partitions/*": httpapi.ReadWrite, // :partition/seek, pause, resume and skip
+		"POST /api/v1/consumer-groups/:group/queues/:queue/pause":        httpapi.ReadWrite,
+		"POST /api/v1/consumer-groups/:group/queues/:queue/resume":       httpapi.ReadWrite,
+		"GET /api/v1/consumer-groups/:group/queues/:queue/stuck":         httpapi.ReadOnly,
 		"DELETE /api/v1/consumer-groups/:group/queues/:queue":            httpapi.Admin,
 		"GET /api/v1/messages":                                           httpapi.ReadOnly,
 		"GET /api/v1/messages/:partitionId/:transactionId":               httpapi.ReadOnly,

@@ -18,6 +18,10 @@ type Analytics interface {
 	QueueDetail(ctx context.Context, tenant uuid.UUID, queue string) (store.RawJSON, error)
 	// QueueDepth returns nil for an unknown queue.
 	QueueDepth(ctx context.Context, tenant uuid.UUID, queue, group string) (store.RawJSON, error)
+	// The next three leave the list of partitions out of Store.GetQueue, QueueDetail and QueueDepth.
+	QueueTotals(ctx context.Context, tenant uuid.UUID, queue string) (store.RawJSON, error)
+	QueueDetailTotals(ctx context.Context, tenant uuid.UUID, queue string) (store.RawJSON, error)
+	QueueDepthTotals(ctx context.Context, tenant uuid.UUID, queue, group string) (store.RawJSON, error)
 	Overview(ctx context.Context, tenant uuid.UUID) (store.RawJSON, error)
 	Namespaces(ctx context.Context, tenant uuid.UUID) (store.RawJSON, error)
 	Tasks(ctx context.Context, tenant uuid.UUID) (store.RawJSON, error)
@@ -43,7 +47,7 @@ type Analytics interface {
 func (a *API) addAnalyticsRoutes() {
 	a.addRead("/api/v1/status", ReadOnly, a.series("status", Analytics.Status, byQueue, byLabels))
 	a.readWith("/api/v1/status/queues", ReadOnly, labelNames("from", "to", "limit", "offset"), a.statusQueues)
-	a.readWith("/api/v1/status/queues/:queue", ReadOnly, noNames.Ignoring("includePartitions"), a.statusQueue)
+	a.readWith("/api/v1/status/queues/:queue", ReadOnly, wire.NewNames(includePartitions), a.statusQueue)
 	a.readWith("/api/v1/status/analytics", ReadOnly, labelNames("from", "to", "interval"), a.messageVolume)
 	a.route(http.MethodPost, "/api/v1/stats/refresh", Admin, a.refreshStats)
 	a.addRead("/api/v1/analytics/queue-lag", ReadOnly, a.series("queue lag", Analytics.QueueLag, byQueue))
@@ -157,13 +161,20 @@ const statusQueuesDefault = 100
 
 // statusQueue handles GET /api/v1/status/queues/:queue. The response always includes the
 // partitions.
-func (a *API) statusQueue(c echo.Context, _ *wire.Fields) error {
+func (a *API) statusQueue(c echo.Context, p *wire.Fields) error {
 	queue, err := name(c, "queue", wire.KindQueue)
 	if err != nil {
 		return err
 	}
+	detail := Analytics.QueueDetail
+	if !p.Bool(includePartitions, true) {
+		detail = Analytics.QueueDetailTotals
+	}
+	if err := p.Err(); err != nil {
+		return err
+	}
 	return a.lookup(c, "queue status", func(ctx context.Context) (store.RawJSON, error) {
-		return a.deps.Analytics.QueueDetail(ctx, a.tenant(c), queue)
+		return detail(a.deps.Analytics, ctx, a.tenant(c), queue)
 	})
 }
 

@@ -33,6 +33,15 @@ func (readers) QueueDepth(_ context.Context, _ uuid.UUID, queue, group string) (
 	}
 	return told("depth", queue+"/"+group)
 }
+func (readers) QueueTotals(_ context.Context, _ uuid.UUID, queue string) (store.RawJSON, error) {
+	return told("totals", queue)
+}
+func (readers) QueueDetailTotals(_ context.Context, _ uuid.UUID, queue string) (store.RawJSON, error) {
+	return told("detail totals", queue)
+}
+func (readers) QueueDepthTotals(_ context.Context, _ uuid.UUID, queue, group string) (store.RawJSON, error) {
+	return told("depth totals", queue+"/"+group)
+}
 func (readers) Overview(context.Context, uuid.UUID) (store.RawJSON, error) {
 	return told("overview", nil)
 }

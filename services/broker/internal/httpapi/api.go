@@ -104,6 +104,7 @@ func (a *API) addRoutes() {
 	a.addDeadLetterRoutes()
 	a.addTraceRoutes()
 	a.addGroupRoutes()
+	a.addHoldRoutes()
 	a.addTimerRoutes()
 	a.addKVRoutes()
 	a.addStreamRoutes()

@@ -102,6 +102,8 @@ type Deps struct {
 	Traces        Traces
 	Groups        Groups
 	GroupListener GroupListener
+	Pauses        Pauses
+	Holds         Holds
 	Analytics     Analytics
 	Database      Database
 	// Admit waits until a management call may use the database, and returns a function that

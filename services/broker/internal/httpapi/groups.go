@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"log/slog"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -63,8 +62,6 @@ func (a *API) addGroupRoutes() {
 	a.route(http.MethodPost, root+"/:group/subscription", ReadWrite, a.subscribe)
 	a.add(http.MethodDelete, root+"/:group/queues/:queue", Admin, a.rejectingBody(a.withQuery(deletion, a.deleteGroupOfQueue)))
 	a.add(http.MethodPost, root+"/:group/queues/:queue/seek", ReadWrite, a.rejectingQuery(a.seekQueue))
-	// A client that does not escape the slashes of a partition sends more segments.
-	a.add(http.MethodPost, root+"/:group/queues/:queue/partitions/*", ReadWrite, a.rejectingQuery(a.seekPartition))
 }
 
 // listGroups handles GET /api/v1/consumer-groups.
@@ -210,22 +207,8 @@ func (a *API) repair(c echo.Context, queue, group string, doc store.RawJSON) sto
 }
 
 // seekPartition handles POST /api/v1/consumer-groups/:group/queues/:queue/partitions/:partition/seek.
-func (a *API) seekPartition(c echo.Context) error {
-	raw, ok := strings.CutSuffix(strings.TrimSuffix(c.Param("*"), "/"), "/seek")
-	if !ok {
-		return errNoRoute
-	}
-	group, queue, err := groupNames(c)
-	if err != nil {
-		return err
-	}
-	partition, err := unescape(raw, wire.KindPartition)
-	if err != nil {
-		return err
-	}
-	if err := wire.CheckName(wire.KindPartition, partition); err != nil {
-		return err
-	}
+func (a *API) seekPartition(c echo.Context, at store.Scope) error {
+	group, queue, partition := at.Group, at.Queue, at.Partition
 	return a.withBody(c, func(body []byte) error {
 		s, w, err := wire.ReadSeek(body)
 		if err != nil {

@@ -579,6 +579,8 @@ paths:
       description: At most 10,000 partitions are listed.
       tags: [queues]
       x-queen-access: read-only
+      parameters:
+        - {$ref: '#/components/parameters/includePartitions'}
       responses:
         "200":
           description: The queue.
@@ -622,6 +624,7 @@ paths:
           in: query
           description: Shows the backlog of this group. Where it has no cursor, the whole partition counts.
           schema: {type: string}
+        - {$ref: '#/components/parameters/includePartitions'}
       responses:
         "200":
           description: The depth.
@@ -961,12 +964,7 @@ paths:
       parameters:
         - {$ref: '#/components/parameters/groupInPath'}
         - {$ref: '#/components/parameters/queueInPath'}
-        - name: partition
-          in: path
-          required: true
-          description: Name of the partition; at most 1024 bytes.
-          x-queen-rest-of-path: true
-          schema: {type: string}
+        - {$ref: '#/components/parameters/partitionInPath'}
       requestBody:
         required: false
         content:
@@ -990,6 +988,229 @@ paths:
         "413": {$ref: '#/components/responses/TooLarge'}
         "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/Overloaded'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
+  /api/v1/consumer-groups/{group}/queues/{queue}/pause:
+    post:
+      operationId: pauseGroup
+      summary: Pause a group in a queue
+      description: |
+        No pop of the group gets messages from the queue, including partitions that are created later.
+        Pushes continue, and leases under way end normally. Pausing again replaces `until`.
+      tags: [consumer groups]
+      x-queen-access: read-write
+      parameters:
+        - {$ref: '#/components/parameters/groupInPath'}
+        - {$ref: '#/components/parameters/queueInPath'}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/PauseRequest'}
+      responses:
+        "200":
+          description: The group is paused.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Paused'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404":
+          description: There is no such queue.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Unsuccessful'}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/Overloaded'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
+  /api/v1/consumer-groups/{group}/queues/{queue}/resume:
+    post:
+      operationId: resumeGroup
+      summary: Resume a group in a queue
+      description: |
+        Ends the pause of the group, and resumes its halted partitions with fresh retry and delivery
+        budgets. Pauses of single partitions and retry delays stay. It works in steps and can be repeated.
+      tags: [consumer groups]
+      x-queen-access: read-write
+      parameters:
+        - {$ref: '#/components/parameters/groupInPath'}
+        - {$ref: '#/components/parameters/queueInPath'}
+      responses:
+        "200":
+          description: The group is not paused, and no partition is halted.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/GroupResumed'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404":
+          description: There is no such queue.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Unsuccessful'}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/Overloaded'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
+  /api/v1/consumer-groups/{group}/queues/{queue}/partitions/{partition}/pause:
+    post:
+      operationId: pausePartition
+      summary: Pause a group in one partition
+      description: |
+        Like the pause of a group. The partition need not exist yet.
+      tags: [consumer groups]
+      x-queen-access: read-write
+      parameters:
+        - {$ref: '#/components/parameters/groupInPath'}
+        - {$ref: '#/components/parameters/queueInPath'}
+        - {$ref: '#/components/parameters/partitionInPath'}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/PauseRequest'}
+      responses:
+        "200":
+          description: The partition is paused.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Paused'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404":
+          description: There is no such queue.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Unsuccessful'}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/Overloaded'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
+  /api/v1/consumer-groups/{group}/queues/{queue}/partitions/{partition}/resume:
+    post:
+      operationId: resumePartition
+      summary: Resume a group in one partition
+      description: |
+        Ends the partition's pause, halt and retry delay. A halted partition delivers the failed message
+        again with fresh retry and delivery budgets. A pause of the whole group stays.
+      tags: [consumer groups]
+      x-queen-access: read-write
+      parameters:
+        - {$ref: '#/components/parameters/groupInPath'}
+        - {$ref: '#/components/parameters/queueInPath'}
+        - {$ref: '#/components/parameters/partitionInPath'}
+      responses:
+        "200":
+          description: The partition is not held, unless the whole group is paused.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Resumed'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404":
+          description: There is no such queue, or no such partition and no pause of it.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Unsuccessful'}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/Overloaded'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
+  /api/v1/consumer-groups/{group}/queues/{queue}/partitions/{partition}/skip:
+    post:
+      operationId: skipMessage
+      summary: Dead-letter the message at the head of a partition
+      description: |
+        The head is the message at which the partition is halted or waits, or else the next one to
+        deliver. The skip ends a halt, a retry delay and a lease, but not a pause.
+      tags: [consumer groups]
+      x-queen-access: read-write
+      parameters:
+        - {$ref: '#/components/parameters/groupInPath'}
+        - {$ref: '#/components/parameters/queueInPath'}
+        - {$ref: '#/components/parameters/partitionInPath'}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/SkipRequest'}
+      responses:
+        "200":
+          description: The cursor has passed the message.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Skipped'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404":
+          description: There is no such queue or partition, or the group has not read the queue.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "409":
+          description: Nothing was skipped. No message is pending, the head is not at `offset`, or its segment is damaged.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/Overloaded'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
+  /api/v1/consumer-groups/{group}/queues/{queue}/stuck:
+    get:
+      operationId: listStuckPartitions
+      summary: List the halted, paused and waiting partitions of a group
+      description: |
+        By name. A partition has one state: `halted` comes before `paused`, and `paused` before
+        `waiting`. While the whole group is paused, every partition with pending messages is listed.
+      tags: [consumer groups]
+      x-queen-access: read-only
+      parameters:
+        - {$ref: '#/components/parameters/groupInPath'}
+        - {$ref: '#/components/parameters/queueInPath'}
+        - name: state
+          in: query
+          description: Only partitions in this state.
+          schema: {type: string, enum: [halted, paused, waiting]}
+        - {$ref: '#/components/parameters/partition'}
+        - name: limit
+          in: query
+          description: Page size; at most 1000.
+          schema: {type: integer, minimum: 1, default: 100}
+        - {$ref: '#/components/parameters/offset'}
+        - {$ref: '#/components/parameters/after'}
+      responses:
+        "200":
+          description: A page of partitions.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/StuckPage'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
@@ -1400,6 +1621,7 @@ paths:
       x-queen-access: read-only
       parameters:
         - {$ref: '#/components/parameters/queueInPath'}
+        - {$ref: '#/components/parameters/includePartitions'}
       responses:
         "200":
           description: The queue and its partitions.
@@ -2865,6 +3087,18 @@ components:
       required: true
       description: Name of the queue; at most 255 characters.
       schema: {type: string}
+    partitionInPath:
+      name: partition
+      in: path
+      required: true
+      description: Name of the partition; at most 1024 bytes.
+      x-queen-rest-of-path: true
+      schema: {type: string}
+    includePartitions:
+      name: includePartitions
+      in: query
+      description: With `false`, the response has no member `partitions`, and the list is not built.
+      schema: {type: boolean, default: true}
     groupInPath:
       name: group
       in: path
@@ -4035,7 +4269,7 @@ components:
         deadLetter: {type: integer, minimum: 0}
     QueueDetail:
       type: object
-      required: [id, name, namespace, task, createdAt, priority, options, storage, partitions, totals, retainedBytes, segments]
+      required: [id, name, namespace, task, createdAt, priority, options, storage, totals, retainedBytes, segments]
       properties:
         id: {type: string, format: uuid}
         name: {type: string}
@@ -4071,18 +4305,23 @@ components:
 
     QueueDepth:
       type: object
-      required: [queue, group, pending, processing, ready, partitionsPending, partitionsReady, conflation, effectivePending, effectiveReady, partitions]
+      required: [queue, group, pending, processing, ready, partitionsPending, partitionsReady, conflation, effectivePending, effectiveReady]
       properties:
         queue: {type: string}
         group: {type: [string, "null"]}
         pending: {type: integer, minimum: 0}
         processing: {type: integer, minimum: 0, description: Pending messages that are under a lease.}
-        ready: {type: integer, minimum: 0, description: Pending messages that are not under a lease.}
+        ready: {type: integer, minimum: 0, description: Pending messages that are not under a lease and not in a partition that is held for `group`.}
         partitionsPending: {type: integer, minimum: 0}
         partitionsReady: {type: integer, minimum: 0}
-        conflation: {const: false}
-        effectivePending: {type: integer, minimum: 0, description: The same as `pending`.}
-        effectiveReady: {type: integer, minimum: 0, description: The same as `ready`.}
+        partitionsWithWork:
+          type: integer
+          minimum: 0
+          description: Only with `group`. Partitions with pending messages, leased or not, that are not held. This many consumers can be busy at once.
+        partitionsHeld: {type: integer, minimum: 0, description: 'Only with `group`. Partitions with pending messages that are paused, halted or waiting.'}
+        conflation: {type: boolean, description: Whether `group` conflates.}
+        effectivePending: {type: integer, minimum: 0, description: '`partitionsPending` if the group conflates, else `pending`.'}
+        effectiveReady: {type: integer, minimum: 0, description: '`partitionsReady` if the group conflates, else `ready`.'}
         partitions:
           type: array
           items:
@@ -4388,7 +4627,7 @@ components:
             deadLetter: {type: integer, minimum: 0}
     QueueActivity:
       type: object
-      required: [queue, partitions, totals]
+      required: [queue, totals]
       properties:
         queue:
           type: object
@@ -4784,7 +5023,7 @@ components:
         hitRatio: {type: [number, "null"], minimum: 0, maximum: 100, description: Percent.}
     Group:
       type: object
-      required: [name, topics, queueName, members, partitionCursors, partitionsWithLag, totalLag, maxTimeLag, state, storage, subscriptionMode, subscriptionTimestamp, subscriptionCreatedAt, conflation]
+      required: [name, topics, queueName, members, partitionCursors, partitionsWithLag, totalLag, maxTimeLag, state, storage, subscriptionMode, subscriptionTimestamp, subscriptionCreatedAt, conflation, paused, haltedPartitions]
       properties:
         name: {type: string}
         topics: {type: array, minItems: 1, maxItems: 1, items: {type: string}, description: The queue.}
@@ -4796,13 +5035,15 @@ components:
         maxTimeLag: {type: integer, minimum: 0, description: Age of the oldest of them in seconds.}
         state:
           type: string
-          enum: [Lagging, Stable, Dead]
-          description: '`Lagging` beyond 300 seconds; `Dead` is a group that never acknowledged.'
+          enum: [Paused, Halted, Lagging, Stable, Dead]
+          description: 'The first that applies. `Halted` has a halted partition, `Lagging` is beyond 300 seconds, and `Dead` never acknowledged.'
         storage: {const: segments}
         subscriptionMode: {type: [string, "null"], description: null without a registration.}
         subscriptionTimestamp: {type: [string, "null"], format: date-time}
         subscriptionCreatedAt: {type: [string, "null"], format: date-time}
-        conflation: {const: false}
+        conflation: {type: boolean}
+        paused: {type: boolean, description: Whether the group is paused in the whole queue.}
+        haltedPartitions: {type: integer, minimum: 0}
     LaggingPartition:
       type: object
       required: [consumer_group, queue_name, partition_name, partition_id, worker_id, offset_lag, time_lag_seconds, lag_hours, oldest_unconsumed_at, last_consumed_at]
@@ -4819,9 +5060,11 @@ components:
         last_consumed_at: {type: "null"}
     GroupCursors:
       type: object
-      required: [conflation, partitions]
+      required: [conflation, paused, haltedPartitions, partitions]
       properties:
-        conflation: {const: false}
+        conflation: {type: boolean}
+        paused: {type: boolean, description: Whether the group is paused in the whole queue.}
+        haltedPartitions: {type: integer, minimum: 0, description: 'In the whole queue, whatever the page.'}
         partitions:
           type: array
           items:
@@ -4881,6 +5124,81 @@ components:
           properties:
             partitionName: {type: string}
             updated: {const: true}
+    PauseRequest:
+      type: object
+      properties:
+        until: {type: [string, "null"], format: date-time, description: 'A time in the future. Without it, the pause lasts until a resume.'}
+    HoldChanged:
+      type: object
+      required: [success, consumerGroup, queueName, paused]
+      properties:
+        success: {const: true}
+        consumerGroup: {type: string}
+        queueName: {type: string}
+        partitionName: {type: string, description: On the routes of a partition.}
+        paused: {type: boolean, description: Whether a pause is in force. After the resume of a partition it is that of the whole group.}
+        warning: {type: string, description: 'For example, that the group or the partition is not known yet.'}
+        hotlistRepaired: {const: false, description: Waiting consumers may notice the change late.}
+    Paused:
+      allOf:
+        - {$ref: '#/components/schemas/HoldChanged'}
+        - type: object
+          required: [since, until]
+          properties:
+            since: {type: string, format: date-time}
+            until: {type: [string, "null"], format: date-time}
+    Resumed:
+      allOf:
+        - {$ref: '#/components/schemas/HoldChanged'}
+        - type: object
+          required: [resumed]
+          properties:
+            resumed: {type: boolean, description: 'Whether the request ended a pause, a halt or a retry delay.'}
+    GroupResumed:
+      allOf:
+        - {$ref: '#/components/schemas/Resumed'}
+        - type: object
+          required: [partitionsResumed, pausesRemaining]
+          properties:
+            partitionsResumed: {type: integer, minimum: 0, description: Partitions that were halted.}
+            pausesRemaining: {type: integer, minimum: 0, description: Pauses of single partitions that are still in force.}
+    SkipRequest:
+      type: object
+      properties:
+        offset: {type: [integer, "null"], minimum: 0, description: 'Skips only if the head is at this offset, which makes the request safe to repeat.'}
+    Skipped:
+      type: object
+      required: [success, consumerGroup, queueName, partitionName, offset, deadLettered]
+      properties:
+        success: {const: true}
+        consumerGroup: {type: string}
+        queueName: {type: string}
+        partitionName: {type: string}
+        offset: {type: integer, minimum: 0}
+        deadLettered: {type: boolean, description: It is false if retention had already deleted the message.}
+    StuckPage:
+      type: object
+      required: [paused, pausedSince, pausedUntil, partitions]
+      properties:
+        paused: {type: boolean, description: Whether the group is paused in the whole queue.}
+        pausedSince: {type: [string, "null"], format: date-time}
+        pausedUntil: {type: [string, "null"], format: date-time}
+        partitions:
+          type: array
+          items:
+            type: object
+            required: [partition, partitionId, state, offset, transactionId, attempts, lastError, since, until]
+            properties:
+              partition: {type: string}
+              partitionId: {type: [string, "null"], format: uuid, description: null for a paused partition that does not exist.}
+              state: {type: string, enum: [halted, paused, waiting]}
+              offset: {type: [integer, "null"], minimum: 0, description: The message that a skip would dead-letter; null if none is pending.}
+              transactionId: {type: [string, "null"], description: Of that message; null if it was deleted or cannot be read.}
+              attempts: {type: integer, minimum: 0, description: Its attempts up to the failure; 0 without one.}
+              lastError: {type: [string, "null"]}
+              since: {type: [string, "null"], format: date-time}
+              until: {type: [string, "null"], format: date-time, description: null if only a resume or a skip ends the hold.}
+        next: {type: string, description: Present if more partitions follow. Pass it as `after`.}
     NothingToSeek:
       type: object
       required: [success, error, consumerGroup, queueName, partitionsUpdated]

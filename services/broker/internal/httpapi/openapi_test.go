@@ -129,7 +129,7 @@ func TestDescriptionNamesTheRoutesOfTheRouter(t *testing.T) {
 	}
 	slices.Sort(routed)
 	slices.Sort(named)
-	require.Equal(t, routed, named)
+	require.Equal(t, routed, slices.Compact(named)) // the actions on a partition share a route
 }
 
 // These are project conventions that OpenAPI validation does not cover.

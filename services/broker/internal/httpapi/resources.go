@@ -13,13 +13,16 @@ import (
 
 func (a *API) addResourceRoutes() {
 	a.readWith("/api/v1/resources/queues", ReadOnly, wire.NewNames("stats").Ignoring("namespace", "task", "limit", "offset"), a.listQueues)
-	a.read("/api/v1/resources/queues/:queue", ReadOnly, a.getQueue)
-	a.readWith("/api/v1/resources/queues/:queue/depth", ReadOnly, wire.NewNames("group"), a.queueDepth)
+	a.readWith("/api/v1/resources/queues/:queue", ReadOnly, wire.NewNames(includePartitions), a.getQueue)
+	a.readWith("/api/v1/resources/queues/:queue/depth", ReadOnly, wire.NewNames("group", includePartitions), a.queueDepth)
 	a.read("/api/v1/resources/overview", ReadOnly, a.overview)
 	a.read("/api/v1/resources/namespaces", ReadOnly, a.namespaces)
 	a.read("/api/v1/resources/tasks", ReadOnly, a.tasks)
 	a.route(http.MethodPost, "/api/v1/partitions/changed", ReadOnly, a.partitionsChanged)
 }
+
+// includePartitions is the parameter that, when false, leaves the list of partitions out of a response.
+const includePartitions = "includePartitions"
 
 // noQueue is the result that the procedures return for an unknown queue.
 const noQueue = `{"error":"Queue not found"}`
@@ -34,12 +37,19 @@ func (a *API) listQueues(c echo.Context, p *wire.Fields) error {
 }
 
 // getQueue handles GET /api/v1/resources/queues/:queue.
-func (a *API) getQueue(c echo.Context) error {
+func (a *API) getQueue(c echo.Context, p *wire.Fields) error {
 	queue, err := name(c, "queue", wire.KindQueue)
 	if err != nil {
 		return err
 	}
+	list := p.Bool(includePartitions, true)
+	if err := p.Err(); err != nil {
+		return err
+	}
 	return a.lookup(c, "queue lookup", func(ctx context.Context) (store.RawJSON, error) {
+		if !list {
+			return a.deps.Analytics.QueueTotals(ctx, a.tenant(c), queue)
+		}
 		return a.deps.Store.GetQueue(ctx, a.tenant(c), queue)
 	})
 }
@@ -50,12 +60,15 @@ func (a *API) queueDepth(c echo.Context, p *wire.Fields) error {
 	if err != nil {
 		return err
 	}
-	group := p.Name("group", "group")
+	group, depth := p.Name("group", "group"), Analytics.QueueDepth
+	if !p.Bool(includePartitions, true) {
+		depth = Analytics.QueueDepthTotals
+	}
 	if err := p.Err(); err != nil {
 		return err
 	}
 	return a.lookup(c, "queue depth", func(ctx context.Context) (store.RawJSON, error) {
-		doc, err := a.deps.Analytics.QueueDepth(ctx, a.tenant(c), queue, group)
+		doc, err := depth(a.deps.Analytics, ctx, a.tenant(c), queue, group)
 		if doc == nil && err == nil {
 			return store.RawJSON(noQueue), nil
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/ack"
 	"github.com/queenmq/queen/services/broker/internal/engine/browse"
 	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
+	"github.com/queenmq/queen/services/broker/internal/engine/holds"
 	"github.com/queenmq/queen/services/broker/internal/engine/kv"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 	"github.com/queenmq/queen/services/broker/internal/engine/push"
@@ -53,6 +54,7 @@ func classify(err error) failure {
 		damaged   *pop.DamagedError
 		denied    *auth.Error
 		inMemory  *wire.EphemeralError
+		held      *holds.Rejection
 	)
 	if errors.As(err, &rejection) {
 		code = rejection.Code
@@ -116,6 +118,10 @@ func classify(err error) failure {
 		return failure{status: http.StatusNotFound, text: "Not Found", code: "no_such_route"}
 	case errors.Is(err, browse.ErrNotFound):
 		return failure{status: http.StatusNotFound, text: noMessage}
+	case errors.As(err, &held) && held.Missing:
+		return failure{status: http.StatusNotFound, text: held.Text}
+	case held != nil:
+		return failure{status: http.StatusConflict, text: held.Text}
 	case errors.Is(err, errNotFound):
 		return failure{status: http.StatusNotFound}
 	case errors.Is(err, errMethod):
