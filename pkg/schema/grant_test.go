@@ -120,7 +120,7 @@ func TestTheRuntimeRoleMayDoNothingElse(t *testing.T) {
 		`ALTER TABLE queen.queues ADD COLUMN c INT`, `DROP TABLE queen.queues`, `DROP SCHEMA queen CASCADE`,
 		`TRUNCATE queen.log_segments`, `BEGIN; LOCK TABLE queen.schema_files IN EXCLUSIVE MODE`, `CREATE INDEX ON queen.queues (task)`,
 		`CREATE TRIGGER t BEFORE INSERT ON queen.queues FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger()`,
-		`UPDATE queen.schema_files SET generation = 99`, `DELETE FROM queen.message_traces`, `UPDATE queen.log_segments SET created_at = now()`,
+		`UPDATE queen.schema_files SET generation = 99`, `DELETE FROM queen.message_trace_names`, `UPDATE queen.log_segments SET created_at = now()`,
 		`SELECT setval('queen.kv_version_seq', 1)`, `CREATE ROLE other`,
 		`SELECT queen.grant_runtime_v1('pg_monitor')`, `SELECT pg_ls_waldir()`, `COPY queen.queues TO PROGRAM 'true'`,
 	} {

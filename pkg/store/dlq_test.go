@@ -41,7 +41,7 @@ func TestDeadLettersAreListedNewestFirst(t *testing.T) {
 	delete(first, "id")
 	require.Equal(t, map[string]any{
 		"transactionId": "tx2", "partitionId": pid.String(), "queue": "q", "partition": "p", "consumerGroup": "g",
-		"errorMessage": "boom", "retryCount": 2.0, "data": map[string]any{"n": 2.0}, "producerSub": nil,
+		"offset": 2.0, "errorMessage": "boom", "retryCount": 2.0, "data": map[string]any{"n": 2.0}, "producerSub": nil,
 		"createdAt": "2026-05-01T10:02:00.000Z", "failedAt": "2026-05-01T10:02:00.000Z",
 	}, first)
 	require.EqualValues(t, 9, second["retryCount"], "the queue's limit where the row has none")

@@ -393,10 +393,10 @@ func TestTheStateOfAMessage(t *testing.T) {
 		require.NoError(t, err)
 		return string(doc)
 	}
-	want := func(status string, failure any, retries int, consumed bool) string {
+	want := func(off int, status string, failure any, retries int, consumed bool) string {
 		return mustMarshal(t, map[string]any{
 			"partitionId": pid, "queue": "one.two.three", "partition": "p", "queuePath": "one.two.three/p", "namespace": "one", "task": "two",
-			"status": status, "errorMessage": failure, "retryCount": retries, "leaseExpiresAt": nil,
+			"offset": off, "status": status, "errorMessage": failure, "retryCount": retries, "leaseExpiresAt": nil,
 			"consumerGroups": []any{
 				map[string]any{"name": "__QUEUE_MODE__", "group": "__QUEUE_MODE__", "consumed": true, "leaseExpiresAt": nil},
 				map[string]any{"name": "a", "group": "a", "consumed": consumed, "leaseExpiresAt": "2999-01-01T00:00:00.000Z"},
@@ -406,12 +406,12 @@ func TestTheStateOfAMessage(t *testing.T) {
 				"retryDelayActive": true, "retryBackoff": 1, "retryMaxDelay": 300000, "maxDeliveries": 0, "onExhausted": "dlq"},
 		})
 	}
-	require.JSONEq(t, want("completed", nil, 0, true), state(0))
-	require.JSONEq(t, want("processing", nil, 0, false), state(1))
+	require.JSONEq(t, want(0, "completed", nil, 0, true), state(0))
+	require.JSONEq(t, want(1, "processing", nil, 0, false), state(1))
 	b.letter(pid, "a", 1)
 	b.letter(pid, "b", 2)
 	b.exec(`UPDATE queen.log_dlq SET "offset" = 1, error = error || "offset"`)
-	require.JSONEq(t, want("dead_letter", "boom2", 2, false), state(1), "the error of the newest dead letter")
+	require.JSONEq(t, want(1, "dead_letter", "boom2", 2, false), state(1), "the error of the newest dead letter")
 
 	doc, err := b.store.MessageState(t.Context(), uuid.New(), pid, 0)
 	require.NoError(t, err)

@@ -119,7 +119,7 @@ BEGIN
     -- full.
     FOR v_dead IN
         SELECT d.id, d.transaction_id, d.partition_id, q.name AS queue, p.name AS partition_name, d.consumer_group, d.error,
-               COALESCE(d.retry_count, q.retry_limit, 3) AS retries, d.payload, d.key_id, d.failed_at
+               COALESCE(d.retry_count, q.retry_limit, 3) AS retries, d."offset", d.payload, d.key_id, d.failed_at
         FROM unnest(v_ids[:v_fits::INT]) WITH ORDINALITY AS u (id, ord)
         JOIN queen.log_dlq AS d ON d.id = u.id
         JOIN queen.log_partitions AS p ON p.id = d.partition_id
@@ -132,6 +132,7 @@ BEGIN
             'partitionId', v_dead.partition_id,
             'queue', v_dead.queue,
             'partition', v_dead.partition_name,
+            'offset', NULLIF(v_dead."offset", -1), -- a timer never had one
             'consumerGroup', v_dead.consumer_group,
             'errorMessage', v_dead.error,
             'retryCount', v_dead.retries,

@@ -160,7 +160,7 @@ RETURNS JSONB
 LANGUAGE sql STABLE
 AS $$
     SELECT jsonb_build_object(
-        'partitionId', p.id, 'queue', q.name, 'partition', p.name, 'queuePath', q.name || '/' || p.name,
+        'partitionId', p.id, 'offset', p_off, 'queue', q.name, 'partition', p.name, 'queuePath', q.name || '/' || p.name,
         'namespace', COALESCE(NULLIF(q.namespace, ''), split_part(q.name, '.', 1)),
         'task', COALESCE(NULLIF(q.task, ''), split_part(q.name, '.', 2)),
         'status', queen.log_message_status_v1(d.id IS NOT NULL, g.r_done, g.r_leased, p_off),

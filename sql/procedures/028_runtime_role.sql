@@ -16,7 +16,7 @@ AS $$
         ('queen.kv_quota', ''),
         ('queen_streams.quota', ''),
         ('queen.ephemeral_quota', ''),
-        ('queen.message_traces', 'INSERT'),
+        ('queen.message_traces', 'INSERT DELETE'),
         ('queen.message_trace_names', 'INSERT'),
         ('queen.log_segments', 'INSERT DELETE'),
         ('queen.log_txns', 'INSERT DELETE'),

@@ -35,7 +35,7 @@ func TestDeadLetterRow(t *testing.T) {
 	require.InDelta(t, 1, page["total"], 0)
 	row := page["messages"].([]any)[0].(map[string]any)
 	requireKeys(t, row, "id", "transactionId", "partitionId", "queue", "partition", "consumerGroup", "errorMessage", "retryCount",
-		"data", "producerSub", "createdAt", "failedAt")
+		"offset", "data", "producerSub", "createdAt", "failedAt")
 	at, err := time.Parse(time.RFC3339, row["failedAt"].(string))
 	require.NoError(t, err)
 	require.WithinDuration(t, time.Now(), at, time.Minute)
@@ -45,7 +45,7 @@ func TestDeadLetterRow(t *testing.T) {
 	delete(row, "id")
 	require.Equal(t, map[string]any{
 		"transactionId": "bad", "partitionId": b.DB.PartitionID(t, q, "p"), "queue": q, "partition": "p", "consumerGroup": "g",
-		"errorMessage": "no such account", "retryCount": 1.0, "data": map[string]any{"n": 7.0}, "producerSub": nil,
+		"offset": 0.0, "errorMessage": "no such account", "retryCount": 1.0, "data": map[string]any{"n": 7.0}, "producerSub": nil,
 	}, row)
 	require.Equal(t, r.MessageID, harness.Value[string](t, b.DB, `SELECT message_id::text FROM queen.log_dlq WHERE partition_id = $1`,
 		b.DB.PartitionID(t, q, "p")))

@@ -86,7 +86,7 @@ func TestAListedMessageHasItsKeys(t *testing.T) {
 	delete(m, "id")
 	payload := map[string]any{"n": "<&>"}
 	require.Equal(t, map[string]any{
-		"transactionId": "a/b c", "partitionId": b.DB.PartitionID(t, q, "p"), "queuePath": q + "/p", "queue": q, "partition": "p",
+		"transactionId": "a/b c", "partitionId": b.DB.PartitionID(t, q, "p"), "offset": 0.0, "queuePath": q + "/p", "queue": q, "partition": "p",
 		"namespace": "", "task": "", "queuePriority": 3.0, "status": "pending", "queueStatus": "pending",
 		"busStatus": map[string]any{"consumedBy": 0.0, "totalGroups": 0.0}, "traceId": trace, "producerSub": nil, "payloadAvailable": true,
 		"isEncrypted": false, "segment": map[string]any{"seq": 0.0, "frameIdx": 0.0}, "leaseExpiresAt": nil, "data": payload, "payload": payload,
@@ -292,7 +292,7 @@ func TestMessageDetail(t *testing.T) {
 	require.Regexp(t, `^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$`, m["createdAt"])
 	delete(m, "createdAt")
 	require.Equal(t, map[string]any{
-		"id": r.MessageID, "transactionId": "other", "partitionId": pid, "queue": q, "partition": "p", "queuePath": q + "/p",
+		"id": r.MessageID, "transactionId": "other", "partitionId": pid, "queue": q, "partition": "p", "offset": 1.0, "queuePath": q + "/p",
 		"namespace": "one", "task": "two", "data": map[string]any{"a": 1.0}, "payload": map[string]any{"a": 1.0}, "traceId": nil, "producerSub": nil,
 		"isEncrypted": false, "status": "processing", "errorMessage": nil, "retryCount": 0.0, "leaseExpiresAt": nil,
 		"consumerGroups": []any{map[string]any{"name": "g", "group": "g", "consumed": false}},

@@ -102,6 +102,8 @@ func attemptsByName() []attempt {
 		{"POST " + group + "/queues/{queue}/resume", "", ""},
 		{"DELETE " + group + "/queues/{queue}", "", ""},
 		{"DELETE " + group, "", ""},
+		{"POST /api/v1/dlq/redrive", "", `{"queue":"{queue}"}`},
+		{"POST /api/v1/resources/queues/{queue}/purge", "", `{"deadLetters":true,"traces":true}`},
 		{"DELETE /api/v1/dlq", "queue={queue}", ""},
 		{"DELETE /api/v1/kv/{ns}/{key}", "", ""},
 		{"DELETE /api/v1/timers/{queue}/{timerKey}", "", ""},

@@ -71,6 +71,8 @@ func accessOf() map[string]httpapi.Access {
 		"POST /api/v1/messages/:partitionId/:transactionId/retry":        httpapi.ReadWrite,
 		"GET /api/v1/dlq":                                                httpapi.ReadOnly,
 		"DELETE /api/v1/dlq":                                             httpapi.Admin,
+		"POST /api/v1/dlq/redrive":                                       httpapi.ReadWrite,
+		"POST /api/v1/resources/queues/:queue/purge":                     httpapi.Admin,
 		"POST /api/v1/dlq/:id/replay":                                    httpapi.ReadWrite,
 		"POST /api/v1/traces":                                            httpapi.ReadWrite,
 		"GET /api/v1/traces/:partitionId/:transactionId":                 httpapi.ReadOnly,

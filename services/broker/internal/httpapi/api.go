@@ -100,6 +100,7 @@ func (a *API) addRoutes() {
 	a.addResourceRoutes()
 	a.addAnalyticsRoutes()
 	a.add(http.MethodDelete, "/api/v1/resources/queues/:queue", Admin, a.rejectingQuery(a.rejectingBody(a.deleteQueue)))
+	a.add(http.MethodPost, "/api/v1/resources/queues/:queue/purge", Admin, a.rejectingQuery(a.purgeQueue))
 	a.addBrowseRoutes()
 	a.addDeadLetterRoutes()
 	a.addTraceRoutes()

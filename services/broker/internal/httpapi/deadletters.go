@@ -26,6 +26,7 @@ type DeadLetters interface {
 // Mover moves dead letters back into partitions.
 type Mover interface {
 	Move(ctx context.Context, m deadletter.Move) (deadletter.Moved, error)
+	Redrive(ctx context.Context, r deadletter.Redrive) (deadletter.Redriven, error)
 }
 
 const (
@@ -40,6 +41,7 @@ const (
 func (a *API) addDeadLetterRoutes() {
 	a.readWith("/api/v1/dlq", ReadOnly, dlqNames("limit", "offset", "after"), a.listDeadLetters)
 	a.add(http.MethodDelete, "/api/v1/dlq", Admin, a.rejectingBody(a.withQuery(dlqNames().Strict(), a.purgeDeadLetters)))
+	a.add(http.MethodPost, "/api/v1/dlq/redrive", ReadWrite, a.rejectingQuery(a.redrive))
 	a.add(http.MethodPost, "/api/v1/dlq/:id/replay", ReadWrite, a.rejectingQuery(a.replayDeadLetter))
 }
 

@@ -25,6 +25,7 @@ var aLetter = store.Letter{
 // fakeDeadLetters has one dead letter at every address and under every id.
 type fakeDeadLetters struct {
 	httpapi.DeadLetters
+	httpapi.Mover
 	lookup, move, purge error
 	outcome             deadletter.Moved
 	moves               []deadletter.Move

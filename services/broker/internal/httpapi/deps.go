@@ -99,6 +99,7 @@ type Deps struct {
 	Browser       Browser
 	DeadLetters   DeadLetters
 	Mover         Mover
+	Purger        Purger
 	Traces        Traces
 	Groups        Groups
 	GroupListener GroupListener

@@ -611,6 +611,47 @@ paths:
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
+  /api/v1/resources/queues/{queue}/purge:
+    post:
+      operationId: purgeQueue
+      summary: Delete the messages of a queue or a partition
+      description: |
+        Deletes what was written before the call began, and ends the leases, retry delays and halts
+        on those messages. Options, groups, pauses and the dedup window stay, and offsets keep
+        rising. It works in short transactions, so repeat a call that failed.
+      tags: [queues]
+      x-queen-access: admin
+      parameters:
+        - {$ref: '#/components/parameters/queueInPath'}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                partition: {type: string, minLength: 1, description: Purges only this partition.}
+                deadLetters: {type: boolean, default: false, description: Also deletes dead letters.}
+                traces: {type: boolean, default: false, description: Also deletes traces.}
+                dryRun: {type: boolean, default: false, description: Only counts.}
+            example: {dryRun: true}
+      responses:
+        "200":
+          description: What was deleted, or in a dry run what would be.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Purged'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/Overloaded'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
   /api/v1/resources/queues/{queue}/depth:
     get:
       operationId: getQueueDepth
@@ -920,8 +961,9 @@ paths:
       operationId: seekQueue
       summary: Move all cursors of a group in a queue
       description: |
-        Moves them to the end, or to the first segment that is not older than `timestamp`. Leases
-        are released and retry counts are reset.
+        Moves them to the end, to the first retained message, or to the first segment that is not
+        older than `timestamp`. Leases, retry delays and halts end, and retry counts are reset.
+        Pauses stay.
       tags: [consumer groups]
       x-queen-access: read-write
       parameters:
@@ -958,7 +1000,7 @@ paths:
     post:
       operationId: seekPartition
       summary: Move the cursor of a group in one partition
-      description: Like the seek on a queue, except that an empty body means the end.
+      description: Like the seek on a queue. It also takes an `offset`, and an empty body means the end.
       tags: [consumer groups]
       x-queen-access: read-write
       parameters:
@@ -976,7 +1018,17 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/PartitionSought'}
-        "400": {$ref: '#/components/responses/BadRequest'}
+        "400":
+          description: An invalid body or name, or an offset outside the partition. Nothing was changed.
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - {$ref: '#/components/schemas/Error'}
+                  - type: object
+                    properties:
+                      success: {const: false}
+                      invalid: {const: offset, description: The offset is out of range. `error` names the range.}
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "404":
@@ -1267,6 +1319,51 @@ paths:
         "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
+
+  /api/v1/dlq/redrive:
+    post:
+      operationId: redriveDeadLetters
+      summary: Replay the dead letters of a queue
+      description: |
+        Replays those that match the filters, oldest first and in offset order within a partition.
+        A message that several groups gave up is replayed once, and every group receives it. Each
+        batch is stored in the transaction that deletes its dead letters, so repeat a call that failed.
+      tags: [dead letters]
+      x-queen-access: read-write
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [queue]
+              properties:
+                queue: {type: string, minLength: 1}
+                consumerGroup: {type: string, minLength: 1}
+                partition: {type: string, minLength: 1}
+                from: {type: string, format: date-time, description: The earliest failure time.}
+                to: {type: string, format: date-time, description: The latest failure time.}
+                errorContains: {type: string, minLength: 1, description: Plain text that the error must contain. Letter case matters.}
+                toQueue: {type: string, minLength: 1, description: The destination. It is created if needed. Partitions keep their names.}
+                limit: {type: integer, minimum: 1, default: 1000, description: 'Messages to replay; at most 1,000,000.'}
+                dryRun: {type: boolean, default: false, description: Only counts.}
+            example: {queue: orders, dryRun: true}
+      responses:
+        "200":
+          description: What was replayed, or in a dry run what would be.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Redriven'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/Overloaded'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/NotReplayedOrFailure'}
 
   /api/v1/dlq/{id}/replay:
     post:
@@ -5096,7 +5193,13 @@ components:
     SeekRequest:
       type: object
       properties:
-        toEnd: {type: [boolean, "null"], description: Takes precedence over a timestamp.}
+        toEnd: {type: [boolean, "null"], description: Takes precedence over a timestamp. Any other two targets are an error.}
+        toStart: {type: [boolean, "null"], description: Goes to the first retained message.}
+        offset:
+          type: [integer, "null"]
+          format: int64
+          minimum: 0
+          description: Only in one partition. The next message to deliver, from the first retained offset to the next one to be written.
         timestamp: {type: [string, "null"], format: date-time}
     Sought:
       type: object
@@ -5106,6 +5209,7 @@ components:
         consumerGroup: {type: string}
         queueName: {type: string}
         seekToEnd: {type: boolean}
+        seekToStart: {const: true, description: Present after a seek to the start.}
         targetTimestamp: {type: [string, "null"], format: date-time}
     QueueSought:
       allOf:
@@ -5123,6 +5227,7 @@ components:
           required: [partitionName, updated]
           properties:
             partitionName: {type: string}
+            offset: {type: integer, format: int64, minimum: 0, description: Present after a seek to an offset.}
             updated: {const: true}
     PauseRequest:
       type: object
@@ -5233,6 +5338,41 @@ components:
         deleted: {type: integer, minimum: 0}
         queue: {type: string}
         consumerGroup: {type: [string, "null"]}
+    Redriven:
+      type: object
+      required: [success, queue, toQueue, dryRun, limit, replayed, remaining, alreadyReplayed, skipped]
+      properties:
+        success: {const: true}
+        queue: {type: string}
+        toQueue: {type: string}
+        dryRun: {type: boolean}
+        limit: {type: integer, minimum: 1, description: The limit that was applied.}
+        replayed: {type: integer, minimum: 0, description: Messages that this call replayed.}
+        remaining: {type: integer, minimum: 0, description: Matching messages that a further call can replay.}
+        alreadyReplayed: {type: integer, minimum: 0, description: Dead letters that were only deleted because their message had been replayed to `toQueue`.}
+        skipped:
+          description: Matching dead letters that cannot be replayed. They stay, and are not part of `remaining`.
+          type: object
+          required: [timers, keyMissing, unreadable]
+          properties:
+            timers: {type: integer, minimum: 0}
+            keyMissing: {type: integer, minimum: 0, description: The broker lacks their encryption key.}
+            unreadable: {type: integer, minimum: 0, description: Damaged or too large. A dry run does not detect these.}
+    Purged:
+      type: object
+      required: [success, queue, partition, dryRun, deleted]
+      properties:
+        success: {const: true}
+        queue: {type: string}
+        partition: {type: [string, "null"]}
+        dryRun: {type: boolean}
+        deleted:
+          type: object
+          required: [messages, deadLetters, traces]
+          properties:
+            messages: {type: integer, minimum: 0, description: Includes retained messages that had been completed.}
+            deadLetters: {type: integer, minimum: 0}
+            traces: {type: integer, minimum: 0}
     DeadLetterGone:
       type: object
       required: [success, result, dlqId, error, message]
@@ -5304,11 +5444,12 @@ components:
     ListedMessage:
       description: If the segment is gone or unreadable, the members stored in it are null and `payloadAvailable` is false.
       type: object
-      required: [id, transactionId, txnHash, partitionId, queuePath, queue, partition, namespace, task, queuePriority, status, queueStatus, busStatus, traceId, producerSub, payloadAvailable, isEncrypted, segment, createdAt, leaseExpiresAt, data, payload]
+      required: [id, transactionId, txnHash, partitionId, offset, queuePath, queue, partition, namespace, task, queuePriority, status, queueStatus, busStatus, traceId, producerSub, payloadAvailable, isEncrypted, segment, createdAt, leaseExpiresAt, data, payload]
       properties:
         id: {type: [string, "null"], format: uuid}
         transactionId: {type: [string, "null"]}
         txnHash: {type: string, pattern: '^[0-9a-f]{32}$'}
+        offset: {type: integer, format: int64, minimum: 0}
         partitionId: {type: string, format: uuid}
         queuePath: {type: string}
         queue: {type: string}
@@ -5343,11 +5484,12 @@ components:
         payloadPreview: {type: string, description: The start of that payload.}
     MessageDetail:
       type: object
-      required: [id, transactionId, partitionId, queue, partition, queuePath, namespace, task, data, payload, traceId, producerSub, createdAt, isEncrypted, status, errorMessage, retryCount, leaseExpiresAt, consumerGroups, mode, queueConfig]
+      required: [id, transactionId, partitionId, offset, queue, partition, queuePath, namespace, task, data, payload, traceId, producerSub, createdAt, isEncrypted, status, errorMessage, retryCount, leaseExpiresAt, consumerGroups, mode, queueConfig]
       properties:
         id: {type: string, format: uuid}
         transactionId: {type: string}
         partitionId: {type: string, format: uuid}
+        offset: {type: integer, format: int64, minimum: 0}
         queue: {type: string}
         partition: {type: string}
         queuePath: {type: string}
@@ -5444,11 +5586,12 @@ components:
         next: {$ref: '#/components/schemas/Next'}
     DeadLetter:
       type: object
-      required: [id, transactionId, partitionId, queue, partition, consumerGroup, errorMessage, retryCount, data, producerSub, createdAt, failedAt]
+      required: [id, transactionId, partitionId, offset, queue, partition, consumerGroup, errorMessage, retryCount, data, producerSub, createdAt, failedAt]
       properties:
         id: {type: string, format: uuid, description: Id of the dead letter.}
         transactionId: {type: string}
         partitionId: {type: string, format: uuid}
+        offset: {type: [integer, "null"], format: int64, minimum: 0, description: The offset that the message had. Null for a timer.}
         queue: {type: string}
         partition: {type: string}
         consumerGroup: {type: string}

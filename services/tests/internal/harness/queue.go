@@ -36,6 +36,7 @@ type DeadLetter struct {
 	PartitionID   string          `json:"partitionId"`
 	Queue         string          `json:"queue"`
 	Partition     string          `json:"partition"`
+	Offset        *int64          `json:"offset"`
 	ConsumerGroup string          `json:"consumerGroup"`
 	ErrorMessage  string          `json:"errorMessage"`
 	RetryCount    int             `json:"retryCount"`

@@ -29,6 +29,7 @@ type message struct {
 	TransactionID    *string         `json:"transactionId"`
 	TxnHash          string          `json:"txnHash"`
 	PartitionID      uuid.UUID       `json:"partitionId"`
+	Offset           int64           `json:"offset"`
 	QueuePath        string          `json:"queuePath"`
 	Queue            string          `json:"queue"`
 	Partition        string          `json:"partition"`
@@ -70,6 +71,10 @@ func (s *Service) Page(ctx context.Context, f store.MessageFilter) ([]byte, erro
 	var p page
 	if err := json.Unmarshal(doc, &p); err != nil {
 		return nil, fmt.Errorf("read the listing: %w", err)
+	}
+	for i := range p.Messages {
+		m := &p.Messages[i]
+		m.Offset = m.Segment.Seq + int64(m.Segment.FrameIdx)
 	}
 	keys, members := bySegment(p.Messages)
 	segments, err := s.Store.SegmentsAt(ctx, keys, s.cfg.PageBytes)
