@@ -82,8 +82,9 @@ BEGIN
 END
 $$;
 
--- A role that may write segments also needs the tables that generation 6 adds. These grants keep the
--- runtime roles of an upgraded database working if the upgrade does not name them.
+-- A role that may write segments also needs the tables that generation 6 adds, and DELETE on the traces
+-- for a purge. These grants keep the runtime roles of an upgraded database working if the upgrade does
+-- not name them.
 DO $$
 DECLARE
     v_grant RECORD;
@@ -95,7 +96,7 @@ BEGIN
         CROSS JOIN unnest('SELECT'::TEXT || t.r_changes) AS p (name)
         WHERE c.oid = 'queen.log_segments'::regclass AND x.privilege_type = 'INSERT'
           AND t.r_table IN ('queen.log_segment_keys', 'queen.spool_files', 'queen.spool_fences', 'queen.ephemeral_queues',
-                            'queen.ephemeral_quota', 'queen_streams.quota', 'queen.log_pauses')
+                            'queen.ephemeral_quota', 'queen_streams.quota', 'queen.log_pauses', 'queen.message_traces')
           AND NOT has_table_privilege(r.oid, t.r_table, p.name)
         GROUP BY r.rolname, t.r_table
     LOOP
