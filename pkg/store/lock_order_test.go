@@ -136,6 +136,21 @@ func (s *swarm) kinds() map[string]func(context.Context) error {
 			}
 			return failure(s.store.DeleteGroupStep(ctx, tenant, s.queue(), s.group(), oneOf(true, false), store.GroupStep{}))
 		},
+		"holds": func(ctx context.Context) error {
+			at := store.Scope{Tenant: tenant, Queue: s.queue(), Group: s.group(), Partition: s.partition()}
+			switch rand.IntN(5) {
+			case 0:
+				at.Partition = oneOf("", at.Partition)
+				return failure(s.store.Pause(ctx, at, time.Now().Add(oneOf(-time.Hour, 20*time.Millisecond))))
+			case 1:
+				return failure(s.store.ResumePartition(ctx, at))
+			case 2:
+				return failure(s.store.ResumeStep(ctx, at, store.GroupStep{}))
+			case 3:
+				return errors.Join(failure(s.store.BeginSkip(ctx, at, nil)), s.store.EndSkip(ctx, at))
+			}
+			return s.store.PurgePauses(ctx)
+		},
 		"subscribe": func(ctx context.Context) error {
 			return failure(s.store.Subscribe(ctx, tenant, s.group(), time.Unix(rand.Int64N(1000), 0)))
 		},

@@ -114,13 +114,23 @@ func (s *Store) QueueBacklogs(ctx context.Context, maxQueues int) (all []QueueBa
 	return all, err
 }
 
-// GroupLag is the number of messages in a queue that a consumer group has yet to consume.
+// GroupLag is what a consumer group has yet to consume in a queue.
 type GroupLag struct {
 	Queue, Group string
 	Messages     int64
+	Partitions   int64 // that have messages for the group and are not held
+	Halted       int64 // partitions
 }
 
-// GroupLags sums the lag of every consumer group in every queue (group_lag_page_v1). maxQueues
+// Plus returns the sum of two lags, under the queue and group of g.
+func (g GroupLag) Plus(other GroupLag) GroupLag {
+	g.Messages += other.Messages
+	g.Partitions += other.Partitions
+	g.Halted += other.Halted
+	return g
+}
+
+// GroupLags sums the lag of every consumer group in every queue (group_lag_page_v2). maxQueues
 // works as in PrometheusMetrics. It reads the partitions in several statements, so the result is
 // not one snapshot.
 func (s *Store) GroupLags(ctx context.Context, maxQueues int) ([]GroupLag, error) {
@@ -129,20 +139,21 @@ func (s *Store) GroupLags(ctx context.Context, maxQueues int) ([]GroupLag, error
 
 func (s *Store) groupLags(ctx context.Context, maxQueues, partitions int) ([]GroupLag, error) {
 	type key struct{ queue, group string }
-	sums := map[key]int64{}
+	sums := map[key]GroupLag{}
 	for next := new(uuid.UUID); next != nil; {
 		page, after, err := s.groupLagPage(ctx, *next, partitions, maxQueues)
 		if err != nil {
 			return nil, err
 		}
 		for _, g := range page {
-			sums[key{g.Queue, g.Group}] += g.Messages
+			k := key{g.Queue, g.Group}
+			sums[k] = g.Plus(sums[k])
 		}
 		next = after
 	}
 	all := make([]GroupLag, 0, len(sums))
-	for k, n := range sums {
-		all = append(all, GroupLag{k.queue, k.group, n})
+	for _, g := range sums {
+		all = append(all, g)
 	}
 	return all, nil
 }
@@ -152,15 +163,17 @@ func (s *Store) groupLags(ctx context.Context, maxQueues, partitions int) ([]Gro
 func (s *Store) groupLagPage(ctx context.Context, first uuid.UUID, partitions, maxQueues int) (page []GroupLag, next *uuid.UUID, err error) {
 	err = s.db.Do(ctx, "read the lag of groups", func(ctx context.Context, conn *pgx.Conn) error {
 		page, next = nil, nil
-		rows, err := conn.Query(ctx, `SELECT r_queue, r_group, r_lag, r_next FROM queen.group_lag_page_v1($1, $2, $3)`, first, partitions, maxQueues)
+		rows, err := conn.Query(ctx, `SELECT r_queue, r_group, r_lag, r_partitions, r_halted, r_next FROM queen.group_lag_page_v2($1, $2, $3)`,
+			first, partitions, maxQueues)
 		if err != nil {
 			return err
 		}
 		var queue, group *string
-		var lag int64
-		_, err = pgx.ForEachRow(rows, []any{&queue, &group, &lag, &next}, func() error {
+		var g GroupLag
+		_, err = pgx.ForEachRow(rows, []any{&queue, &group, &g.Messages, &g.Partitions, &g.Halted, &next}, func() error {
 			if queue != nil && group != nil { // both are NULL for a page without groups
-				page = append(page, GroupLag{*queue, *group, lag})
+				g.Queue, g.Group = *queue, *group
+				page = append(page, g)
 			}
 			return nil
 		})

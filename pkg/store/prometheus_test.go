@@ -3,6 +3,7 @@ package store_test
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
@@ -162,18 +163,18 @@ func TestTheLagOfGroups(t *testing.T) {
 	b.exec(`UPDATE queen.queues SET created_at = now() + interval '1 hour' WHERE name = 'hidden'`)
 	subscribe := func(group, mode string) {
 		b.exec(`INSERT INTO queen.consumer_groups_metadata (consumer_group, queue_id, subscription_mode, subscription_timestamp)
-			SELECT $1, id, $2, now() FROM queen.queues`, group, mode)
+			SELECT $1, id, $2, now() + interval '2 seconds' FROM queen.queues`, group, mode)
 	}
 	subscribe("slow", "all")  // has no cursor in new partitions
 	subscribe("late", "new")  // has never popped
 	subscribe("whole", "all") // has never popped
 	want := []store.GroupLag{
-		{"q", "slow", 6 + 1 + 6},
-		{"q", "fast", 3}, // pops only that partition
-		{"q", "__QUEUE_MODE__", 8},
-		{"q", "whole", 8 + 1 + 6},
-		{"q", "late", 0},
-		{"other", "slow", 1}, {"other", "whole", 1}, {"other", "late", 0},
+		{"q", "slow", 6 + 1 + 6, 5, 0},
+		{"q", "fast", 3, 1, 0}, // pops only that partition
+		{"q", "__QUEUE_MODE__", 8, 1, 0},
+		{"q", "whole", 8 + 1 + 6, 5, 0},
+		{"q", "late", 0, 0, 0},
+		{"other", "slow", 1, 1, 0}, {"other", "whole", 1, 1, 0}, {"other", "late", 0, 0, 0},
 	}
 	for _, partitions := range []int{1, 2, 100} {
 		got, err := b.store.GroupLagsPaged(t.Context(), 1, partitions)
@@ -183,6 +184,20 @@ func TestTheLagOfGroups(t *testing.T) {
 	got, err := b.store.GroupLags(t.Context(), 1)
 	require.NoError(t, err)
 	require.ElementsMatch(t, want, got)
+
+	b.exec(`UPDATE queen.log_consumers SET halted_offset = committed + 1 WHERE consumer_group = 'fast'`)
+	b.exec(`UPDATE queen.log_consumers SET retry_at = now() + interval '1 hour' WHERE consumer_group = '__QUEUE_MODE__'`)
+	b.exec(`UPDATE queen.log_partitions SET last_write_at = now() + interval '1 hour' WHERE name = 'new-0'`)
+	for _, at := range []store.Scope{{Group: "whole"}, {Group: "slow", Partition: "busy"}, {Group: "slow", Partition: "new-1"}} {
+		at.Tenant, at.Queue = store.DefaultTenant(), "q"
+		_, err = b.store.Pause(t.Context(), at, time.Time{})
+		require.NoError(t, err)
+	}
+	want[0].Partitions, want[1].Partitions, want[1].Halted, want[2].Partitions, want[3].Partitions = 3, 0, 1, 0, 0
+	want[4].Partitions = 1 // written after the subscription
+	got, err = b.store.GroupLagsPaged(t.Context(), 1, 2)
+	require.NoError(t, err)
+	require.ElementsMatch(t, want, got, "held partitions are no work")
 
 	b.exec(`DELETE FROM queen.consumer_groups_metadata`)
 	b.exec(`DELETE FROM queen.log_consumers`)

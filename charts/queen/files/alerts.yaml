@@ -17,13 +17,30 @@ groups:
             1. Find the group in dashboard "Queen / Overview", "Lag by consumer group". GET
                /api/v1/consumer-groups/lagging?minLagSeconds=60 lists its partitions and their lease holders.
             2. If only some partitions lag, their consumer is slow on one message or keeps failing on it. Check its
-               log. GET /api/v1/dlq?queue=... lists the messages that it dead-lettered.
+               log. GET /api/v1/dlq?queue=... lists the messages that it dead-lettered, and GET
+               /api/v1/consumer-groups/<group>/queues/<queue>/stuck the partitions that are paused, halted or waiting.
             3. If all partitions lag while pops continue, add consumers or use larger batches.
             4. If there are no pops, check that the consumer runs and that pop maintenance is off (GET
                /api/v1/system/maintenance).
             5. An unused group holds messages back. Remove it with DELETE /api/v1/consumer-groups/<group>.
             6. If the queue has no group, it has never been popped. Start a consumer, or set retentionSeconds to
                delete old messages.
+      - alert: QueenPartitionsHalted
+        expr: max by (queue, group) (queen_consumer_group_halted_partitions) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The group {{ $labels.group }} has {{ $value }} halted partitions in {{ $labels.queue }}.
+          runbook_page: deploy/runbooks/halted-partitions.md#what-to-do
+          runbook: |
+            A message has used up its retries or deliveries, and its partition waits for an operator.
+            1. GET /api/v1/consumer-groups/<group>/queues/<queue>/stuck?state=halted lists the partitions with their
+               errors. Dashboard "Queen / Overview", "Halted partitions" shows when they halted.
+            2. Fix the cause, then call POST /api/v1/consumer-groups/<group>/queues/<queue>/partitions/<partition>/resume
+               to retry. POST /api/v1/consumer-groups/<group>/queues/<queue>/resume retries all of them, and also ends
+               a pause of the group.
+            3. If a message can never succeed, dead-letter it with POST
+               /api/v1/consumer-groups/<group>/queues/<queue>/partitions/<partition>/skip.
       - alert: QueenDeadLetters
         expr: max(queen_dlq_depth) > min(min_over_time(queen_dlq_depth[10m]))
         for: 0m

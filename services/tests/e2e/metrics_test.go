@@ -165,6 +165,8 @@ func ofMaintainers() []family {
 		{"queen_queue_retained_bytes", gauge, "queue"},
 		{"queen_queue_oldest_pending_seconds", gauge, "queue"},
 		{"queen_consumer_group_lag_messages", gauge, "group queue"},
+		{"queen_consumer_group_lag_partitions", gauge, "group queue"},
+		{"queen_consumer_group_halted_partitions", gauge, "group queue"},
 	}...)
 }
 

@@ -31,19 +31,7 @@ func (w *Watch) register(meter metric.Meter) error {
 			o.Observe(up)
 			return nil
 		}))
-	_, err2 := meter.Int64ObservableGauge("queen.consumer_group.lag_messages",
-		metric.WithDescription("Messages of a queue that a consumer group has not consumed. The groups with the least lag may be summed as other."),
-		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
-			w.mu.Lock()
-			defer w.mu.Unlock()
-			if w.lags.fresh() {
-				for _, g := range w.lags.value {
-					o.Observe(g.Messages, metric.WithAttributes(queueKey.String(g.Queue), groupKey.String(g.Group)))
-				}
-			}
-			return nil
-		}))
-	_, err3 := meter.Int64ObservableGauge("queen.retention.switched_off_queues",
+	_, err2 := meter.Int64ObservableGauge("queen.retention.switched_off_queues",
 		metric.WithDescription("Queues that have a retention period although their retention is disabled."),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
 			w.mu.Lock()
@@ -53,7 +41,7 @@ func (w *Watch) register(meter metric.Meter) error {
 			}
 			return nil
 		}))
-	return errors.Join(err1, err2, err3, w.registerHealth(meter), w.registerParts(meter), w.registerQueues(meter))
+	return errors.Join(err1, err2, w.registerHealth(meter), w.registerParts(meter), w.registerQueues(meter), w.registerGroups(meter))
 }
 
 // registerHealth registers the server-wide gauges.
@@ -160,6 +148,34 @@ func (w *Watch) registerQueues(meter metric.Meter) error {
 					for i := range w.backlogs.value {
 						b := &w.backlogs.value[i]
 						o.Observe(g.value(b), metric.WithAttributes(queueKey.String(b.Queue)))
+					}
+				}
+				return nil
+			}))
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+// registerGroups registers the gauges of each consumer group in each queue.
+func (w *Watch) registerGroups(meter metric.Meter) error {
+	var errs []error
+	for _, g := range []struct {
+		name, help string
+		value      func(*store.GroupLag) int64
+	}{
+		{"queen.consumer_group.lag_messages", "Messages of a queue that a consumer group has not consumed.", func(l *store.GroupLag) int64 { return l.Messages }},
+		{"queen.consumer_group.lag_partitions", "Partitions that have messages for a consumer group and are not paused, halted or waiting.", func(l *store.GroupLag) int64 { return l.Partitions }},
+		{"queen.consumer_group.halted_partitions", "Partitions that are halted for a consumer group until they are resumed or skipped.", func(l *store.GroupLag) int64 { return l.Halted }},
+	} {
+		_, err := meter.Int64ObservableGauge(g.name, metric.WithDescription(g.help+" The groups with the least lag may be summed as other."),
+			metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
+				w.mu.Lock()
+				defer w.mu.Unlock()
+				if w.lags.fresh() {
+					for i := range w.lags.value {
+						l := &w.lags.value[i]
+						o.Observe(g.value(l), metric.WithAttributes(queueKey.String(l.Queue), groupKey.String(l.Group)))
 					}
 				}
 				return nil

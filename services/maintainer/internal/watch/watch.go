@@ -146,32 +146,26 @@ func (w *Watch) pollGroups(ctx context.Context) error {
 	return nil
 }
 
-// bounded keeps the groups with the largest lag, and sums the rest of each queue under Other.
+// bounded keeps the groups with the most halted partitions, so that an alert can name them, and then
+// those with the largest lag. It sums the rest of each queue under Other.
 func bounded(all []store.GroupLag, most int) []store.GroupLag {
 	slices.SortFunc(all, func(a, b store.GroupLag) int {
-		return cmp.Or(cmp.Compare(b.Messages, a.Messages), cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Group, b.Group))
+		return cmp.Or(cmp.Compare(b.Halted, a.Halted), cmp.Compare(b.Messages, a.Messages), cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Group, b.Group))
 	})
-	if len(all) <= most {
-		return all
-	}
-	kept := all[:most:most]
-	others, order := map[string]int64{}, []string(nil)
-	for _, g := range all[most:] {
-		if _, known := others[g.Queue]; !known {
-			order = append(order, g.Queue)
+	kept := make([]store.GroupLag, 0, min(len(all), most))
+	others := map[string]int{} // the position in kept of each queue's sum
+	for n, g := range all {
+		if n >= most {
+			g.Group = Other
 		}
-		others[g.Queue] += g.Messages
-	}
-	for i := range kept { // a group that is really named "other" is merged with the sum
-		if n, ok := others[kept[i].Queue]; ok && kept[i].Group == Other {
-			kept[i].Messages += n
-			delete(others, kept[i].Queue)
+		if g.Group == Other { // a group that is really named "other" is merged with the sum
+			if i, ok := others[g.Queue]; ok {
+				kept[i] = kept[i].Plus(g)
+				continue
+			}
+			others[g.Queue] = len(kept)
 		}
-	}
-	for _, q := range order {
-		if n, ok := others[q]; ok {
-			kept = append(kept, store.GroupLag{Queue: q, Group: Other, Messages: n})
-		}
+		kept = append(kept, g)
 	}
 	return kept
 }

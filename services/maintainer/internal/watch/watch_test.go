@@ -109,7 +109,7 @@ func TestGaugesExportTheLastSample(t *testing.T) {
 			Tables: []store.TableRows{{Table: "kv", Live: 11, Dead: 12}}, DatabaseBytes: 13, FreezeAge: 14, WALWritten: 15, WALBytes: &wal,
 		}
 		b.db.queues = []store.QueueBacklog{{Queue: "q", Partitions: 17, Pending: 18, Processing: 19, RetainedBytes: 20, OldestPendingSeconds: 21.5}}
-		b.db.groups = []store.GroupLag{{Queue: "q", Group: "g", Messages: 22}}
+		b.db.groups = []store.GroupLag{{Queue: "q", Group: "g", Messages: 22, Partitions: 24, Halted: 25}}
 		b.db.off = 23
 		require.NoError(t, b.Poll(t.Context()))
 		want := map[string]float64{
@@ -122,6 +122,7 @@ func TestGaugesExportTheLastSample(t *testing.T) {
 			"queen.queue.partitions queue=q": 17, "queen.queue.pending_messages queue=q": 18, "queen.queue.processing_messages queue=q": 19,
 			"queen.queue.retained queue=q": 20, "queen.queue.oldest_pending queue=q": 21.5,
 			"queen.consumer_group.lag_messages group=g,queue=q": 22, "queen.retention.switched_off_queues": 23,
+			"queen.consumer_group.lag_partitions group=g,queue=q": 24, "queen.consumer_group.halted_partitions group=g,queue=q": 25,
 		}
 		require.Equal(t, want, b.collect(t))
 
@@ -179,5 +180,8 @@ func TestTheGroupsThatLagMostAreShown(t *testing.T) {
 		require.Equal(t, map[string]float64{"group=other,queue=q": 21, "group=slow,queue=q": 9}, lags(fast, slow, other, idle))
 		elsewhere := store.GroupLag{Queue: "p", Group: "g", Messages: 3}
 		require.Equal(t, map[string]float64{"group=slow,queue=q": 9, "group=g,queue=p": 3, "group=other,queue=q": 1}, lags(fast, slow, elsewhere, idle))
+		fast.Halted = 1
+		require.Equal(t, map[string]float64{"group=fast,queue=q": 1, "group=slow,queue=q": 9, "group=other,queue=p": 3}, lags(fast, slow, elsewhere),
+			"a group with a halted partition comes first")
 	})
 }
