@@ -87,7 +87,7 @@ func TestAConflatingGroupCountsPartitionsAndSkipsTheNewestMessage(t *testing.T) 
 	ids = o.b.PushEach(t, o.queue, "p", 3) // now the group has a cursor
 	require.Equal(t, 5.0, o.do("p", "skip", "")["offset"])
 	require.Equal(t, ids[2], o.b.DLQ(t, o.queue, "")[0].TransactionID)
-	o.requireNothing()
+	require.Empty(t, o.b.PopPartition(t, o.queue, "p", o.query("")).Messages)
 }
 
 func TestASkippedMessageStaysEncrypted(t *testing.T) {
