@@ -106,7 +106,7 @@ BEGIN
             SELECT m.r_pid, m.r_offset, m.r_failed_at
             FROM queen.log_redrive_partitions_v1(p_filters, f.r_queue_id) AS p
             JOIN queen.log_redrive_matches_v1(p_filters, f.r_from, f.r_to, f.r_unreadable) AS m ON m.r_pid = p.r_pid
-            WHERE (m.r_state = 'ready') IS NOT FALSE -- a plain equality is estimated to match few rows, which leads to a full sort
+            WHERE COALESCE(m.r_state = 'ready', FALSE) -- a plain equality is estimated to match few rows, which leads to a full sort
             ORDER BY m.r_failed_at
             LIMIT p_limit
         ) AS o
@@ -115,7 +115,7 @@ BEGIN
     CROSS JOIN LATERAL (
         SELECT m.r_offset, array_agg(m.r_id) AS ids
         FROM queen.log_redrive_matches_v1(p_filters, f.r_from, f.r_to, f.r_unreadable) AS m
-        WHERE m.r_pid = s.r_pid AND (m.r_state = 'ready') IS NOT FALSE
+        WHERE m.r_pid = s.r_pid AND COALESCE(m.r_state = 'ready', FALSE)
         GROUP BY m.r_offset
         ORDER BY m.r_offset
         LIMIT s.n

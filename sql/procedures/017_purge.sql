@@ -40,24 +40,26 @@ DECLARE
     v_group  RECORD;
     v_groups TEXT[] := '{}';
 BEGIN
+    -- The lateral join finds the cursors by key. With one ORDER BY for both columns, the planner
+    -- would read the whole index in order. A locked row keeps its ctid.
     FOR v_group IN
-        SELECT l.consumer_group AS name, array_agg(l.partition_id) AS pids, array_agg(l.last) AS lasts, bool_or(l.blocked) AS blocked
-        FROM (
-            SELECT c.partition_id, c.consumer_group, u.last,
-                   num_nonnulls(c.worker_id, c.retry_at, c.halted_offset, c.given_up_offset) > 0 AS blocked
-            FROM unnest(p_pids, p_lasts) AS u (pid, last)
-            JOIN queen.log_consumers AS c ON c.partition_id = u.pid
-            WHERE c.committed < u.last OR c.failed_at < p_cutoff
-            ORDER BY c.partition_id, c.consumer_group COLLATE "C"
-            FOR UPDATE OF c
-        ) AS l
-        GROUP BY l.consumer_group
+        SELECT c.consumer_group AS name, array_agg(u.pid) AS pids, array_agg(u.last) AS lasts, array_agg(c.held) AS held,
+               bool_or(c.blocked) AS blocked
+        FROM (SELECT * FROM unnest(p_pids, p_lasts) AS x (pid, last) ORDER BY x.pid) AS u
+        CROSS JOIN LATERAL (
+            SELECT x.ctid AS held, x.consumer_group, num_nonnulls(x.worker_id, x.retry_at, x.halted_offset, x.given_up_offset) > 0 AS blocked
+            FROM queen.log_consumers AS x
+            WHERE x.partition_id = u.pid AND (x.committed < u.last OR x.failed_at < p_cutoff)
+            ORDER BY x.consumer_group COLLATE "C"
+            FOR UPDATE
+        ) AS c
+        GROUP BY c.consumer_group
     LOOP
         UPDATE queen.log_consumers AS c
         SET committed = u.last, batch_end = NULL, worker_id = NULL, lease_expires_at = NULL, lease_acquired_at = NULL,
             attempt_offset = NULL, attempt_count = 0
-        FROM unnest(v_group.pids, v_group.lasts) AS u (pid, last)
-        WHERE c.partition_id = u.pid AND c.consumer_group = v_group.name AND c.committed < u.last;
+        FROM unnest(v_group.held, v_group.lasts) AS u (held, last)
+        WHERE c.ctid = u.held AND c.committed < u.last;
         PERFORM queen.log_release_holds_v1(v_group.pids, v_group.name);
         CONTINUE WHEN NOT v_group.blocked;
         v_groups := v_groups || v_group.name;
