@@ -1,6 +1,7 @@
 package main
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -30,6 +31,10 @@ func TestEveryRowRuns(t *testing.T) {
 			everyRowRuns(t, "-table", table)
 		})
 	}
+	t.Run("before", func(t *testing.T) {
+		t.Parallel()
+		everyRowRuns(t, "-before", "HEAD", "-only", "w1-before,w4-before")
+	})
 	t.Run("A/B", func(t *testing.T) {
 		t.Parallel()
 		everyRowRuns(t, "-b-env", "QUEEN_POP_FUSION=0")
@@ -45,6 +50,9 @@ func everyRowRuns(t *testing.T, args ...string) {
 	t.Cleanup(b.testbed.stop)
 	require.Contains(t, b.testbed.server, "fsync off")
 	for _, r := range rows(o) {
+		if len(o.only) > 0 && !slices.Contains(o.only, r.name) {
+			continue
+		}
 		t.Run(r.name, func(t *testing.T) {
 			out := b.runRow(t.Context(), r)
 			require.Empty(t, out.Error)
@@ -104,6 +112,8 @@ func TestOptions(t *testing.T) {
 	require.ErrorContains(t, err, "-history 6399: 6400 to")
 	require.ErrorContains(t, err, "-partitions 0")
 	require.ErrorContains(t, err, "-bytes 10")
+	_, err = parseOptions([]string{"-before", "HEAD", "-table", "kv"})
+	require.ErrorContains(t, err, "-before is allowed only with the table broker")
 	_, err = parseOptions([]string{"-h"})
 	require.ErrorIs(t, err, errHelp)
 }

@@ -19,6 +19,7 @@ type options struct {
 	scale    scale
 	custom   custom
 	broker   string // binary to run in place of a fresh build
+	before   string // commit with which the rows w1-before and w4-before compare
 	ab       abOptions
 	fast     bool // run PostgreSQL without fsync; only for the driver's own tests
 }
@@ -118,11 +119,12 @@ func parseOptions(args []string) (options, error) {
 	fs.DurationVar(&warmup, "warmup", 0, "unmeasured load before each block (default 1s, with -quick 0.5s)")
 	fs.IntVar(&rounds, "rounds", 0, "rounds of a comparison (default 5, with -quick 3)")
 	fs.IntVar(&history, "history", 0, "row dedup: transaction ids of the last ten minutes (default 24000000, which is 40,000 per second; with -quick 300000)")
-	fs.IntVar(&w4Partitions, "w4-partitions", 0, "rows w4, rss, idle-lanes and stats: partitions of the queue (default 100000)")
+	fs.IntVar(&w4Partitions, "w4-partitions", 0, "rows w4, rss, idle-lanes, holds and stats: partitions of the queue (default 100000)")
 	fs.Func("broker", "`path` of the broker binary to run (default: build it from the working tree)", func(path string) (err error) {
 		o.broker, err = exec.LookPath(path)
 		return err
 	})
+	fs.StringVar(&o.before, "before", "", "add the rows w1-before and w4-before, which compare the broker with that of this `commit`")
 	o.ab.flags(fs)
 	o.custom.flags(fs)
 	switch err := fs.Parse(args); {
@@ -154,6 +156,9 @@ func parseOptions(args []string) (options, error) {
 	})
 	if o.ab.enabled() {
 		o.scale.Poll = abPoll
+	}
+	if o.before != "" && (o.ab.enabled() || o.table != tableBroker) {
+		return o, errors.New("-before is allowed only with the table broker, and without -b-broker and -b-env")
 	}
 	return o, errors.Join(validTable(o.table), o.scale.validate(), o.custom.validate())
 }

@@ -31,7 +31,7 @@ func rows(o options) []row {
 	case tableAdmin:
 		return adminRows(o)
 	}
-	return brokerRows(o)
+	return append(brokerRows(o), beforeRows(o)...)
 }
 
 // services returns the services that a table needs.
@@ -59,6 +59,8 @@ func brokerRows(o options) []row {
 		{name: "w4", what: "100 messages over 100 of 100,000 partitions per request, random, pops over 64 partitions", run: runW4},
 		{name: "rss", what: "resident memory of the broker after w4", run: runResident},
 		{name: "idle-lanes", what: "100 active among 100,000 partitions against 100 partitions", run: runIdlePartitions},
+		{name: "holds", what: "100 active partitions beside 100,000 waiting or halted ones against the 100 alone; queries of idle pops", run: runHolds},
+		{name: "due", what: "end of a retry delay to delivery at a pop parked on another broker, idle, on each route", run: runDue},
 		{name: "dedup", what: fmt.Sprintf("client ids, a window of 1 h with %d ids of the last ten minutes against no window; restarts", o.scale.History), run: runDedup},
 		{name: "three", what: "w1 on three brokers, used round-robin by each client, against one broker", run: runThree},
 		{name: "three-balanced", what: "row three behind a per-request load balancer", run: runThreeBalanced, extra: true},

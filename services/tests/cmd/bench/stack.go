@@ -82,6 +82,11 @@ func (l *testbed) start(ctx context.Context, o options) (err error) {
 			return err
 		}
 	}
+	if o.before != "" {
+		if err := l.buildBefore(ctx, root, o.before); err != nil {
+			return err
+		}
+	}
 	progress("starting PostgreSQL")
 	l.pg, err = pglocal.Start(ctx, pglocal.Options{
 		Dir: filepath.Join(l.data, pglocal.ScratchData), Fast: o.fast,

@@ -36,6 +36,7 @@ type shape struct {
 	Batch      int // messages per request
 	Bytes      int // per payload; 0 means payloadBytes
 	Partitions int
+	First      int  // lowest partition number
 	Stride     int  // distance between the partition numbers used; 0 means 1
 	Spread     bool // the messages of a request go to consecutive partitions
 	Random     bool // with Spread: to random partitions
@@ -162,7 +163,7 @@ func (s shape) partition(n, i int, rng *mathrand.Rand) int {
 	case s.Spread:
 		partition = (n*s.Batch + i) % s.Partitions
 	}
-	return partition * max(s.Stride, 1)
+	return s.First + partition*max(s.Stride, 1)
 }
 
 func (s shape) fillIDs(dst []byte, at []int, n int, rng *mathrand.Rand) {
