@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// How many messages one redrive replays.
+// How many messages one redrive replays. The maximum keeps a call within the usual timeouts of clients.
 const (
 	RedriveLimitDefault = 1000
-	RedriveLimitMax     = 1_000_000
+	RedriveLimitMax     = 100_000
 )
 
 // Redrive is the body of POST /api/v1/dlq/redrive. Zero values do not filter.

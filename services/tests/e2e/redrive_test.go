@@ -79,14 +79,14 @@ func TestRedriveFilters(t *testing.T) {
 	b.DB.Exec(t, `UPDATE queen.log_dlq SET failed_at = now() - interval '2 hours' WHERE partition_id = $1 AND error = 'old'`, b.DB.PartitionID(t, q, "p"))
 	for more, text := range map[string]string{
 		`,"error":"x"`: "queue, consumerGroup, partition, from, to, errorContains, toQueue, limit, dryRun", `,"errorContains":""`: "is empty",
-		`,"partition":null`: "is null", `,"limit":0`: "from 1 to 1000000", `,"to":"soon"`: "RFC 3339", `,"from":"now","to":"1h ago"`: "later than to",
+		`,"partition":null`: "is null", `,"limit":0`: "from 1 to 100000", `,"to":"soon"`: "RFC 3339", `,"from":"now","to":"1h ago"`: "later than to",
 	} {
 		requireBadPost(t, b, redrivePath, fmt.Sprintf(`{"queue":%q%s}`, q, more), text)
 	}
 	requireBadPost(t, b, redrivePath, `{}`, `"queue" is required`)
 	requireBadPost(t, b, redrivePath+"?dryRun=true", `{"queue":"`+q+`"}`, "unknown parameter")
 	require.Equal(t, http.StatusNotFound, b.Post(t, redrivePath, `{"queue":"none-`+q+`"}`).Status)
-	for more, limit := range map[string]int{``: 1000, `,"limit":1000000`: 1_000_000, `,"limit":1000001`: 1_000_000} {
+	for more, limit := range map[string]int{``: 1000, `,"limit":100000`: 100_000, `,"limit":100001`: 100_000} {
 		require.EqualValues(t, limit, postOK(t, b, redrivePath, fmt.Sprintf(`{"queue":%q,"dryRun":true%s}`, q, more))["limit"])
 	}
 
@@ -161,6 +161,7 @@ func TestConcurrentAndAbandonedRedrivesReplayEachMessageOnce(t *testing.T) {
 
 func TestRedriveOfALargeQueue(t *testing.T) {
 	t.Parallel()
+	const limit = 60_000 // more than one plan, and well within the client's timeout
 	for name, shape := range largeShapes() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -168,7 +169,14 @@ func TestRedriveOfALargeQueue(t *testing.T) {
 			total := shape.partitions * shape.each
 			fillInSQL(t, b, q, shape.partitions, 0, shape.each)
 			pushed := besidePushes(t, b, q, func() { require.Equal(t, [2]int{1, total - 1}, redriven(t, b, q, `,"limit":1`)) })
-			pushed += besidePushes(t, b, q, func() { require.Equal(t, [2]int{total - 1, 0}, redriven(t, b, q, `,"limit":1000000`)) })
+			pushed += besidePushes(t, b, q, func() {
+				for left := total - 1; left > 0; {
+					out := postOK(t, b, redrivePath, fmt.Sprintf(`{"queue":%q,"limit":%d}`, q, limit))
+					require.EqualValues(t, min(left, limit), out["replayed"])
+					left -= min(left, limit)
+					require.EqualValues(t, left, out["remaining"])
+				}
+			})
 			require.Equal(t, [3]int{total + pushed, 0, 0}, purged(t, b, q, `{"deadLetters":true,"dryRun":true}`))
 		})
 	}
