@@ -1345,7 +1345,7 @@ paths:
                 to: {type: string, format: date-time, description: The latest failure time.}
                 errorContains: {type: string, minLength: 1, description: Plain text that the error must contain. Letter case matters.}
                 toQueue: {type: string, minLength: 1, description: The destination. It is created if needed. Partitions keep their names.}
-                limit: {type: integer, minimum: 1, default: 1000, description: 'Messages to replay; at most 1,000,000.'}
+                limit: {type: integer, minimum: 1, default: 1000, description: 'Messages to replay; at most 100,000.'}
                 dryRun: {type: boolean, default: false, description: Only counts.}
             example: {queue: orders, dryRun: true}
       responses:
