@@ -142,6 +142,6 @@ func (p *poll) reportConflict(ctx context.Context) {
 	if ok {
 		p.Logger.WarnContext(ctx, "a pop's conflation parameter conflicts with the stored policy of its group; to change the policy, delete the group with its metadata",
 			slog.String(logging.KeyTenant, p.req.Tenant.String()), slog.String(logging.KeyQueue, p.req.Queue), slog.String(logging.KeyGroup, p.req.Query.Group),
-			slog.Bool("requested", p.conflation.Asked), slog.Int("suppressed", suppressed))
+			slog.Bool(logging.KeyRequested, p.conflation.Asked), slog.Int(logging.KeyNotLogged, suppressed))
 	}
 }
