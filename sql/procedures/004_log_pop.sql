@@ -6,6 +6,7 @@
 --   004_log_pop_conflation       groups that get only the newest message of a partition
 --   004_log_pop_deliveries       maxDeliveries: expired leases and messages that are given up
 --   004_log_pop_groups           subscriptions and first cursors
+--   004_log_pop_holds            what searches need to leave held partitions out
 --   004_log_pop_hotlist          reads that maintain the broker's hot list
 --   004_log_pop_list             pops of partitions that the broker names
 --   004_log_pop_partition        pops by partition id, and the response format
