@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -12,6 +13,7 @@ import (
 
 const (
 	holdsQueue = "holds"
+	failers    = 4   // consumers that fail messages during the setup
 	idlePops   = 100 // parked pops whose queries are counted
 	idleBlocks = 3   // length of that count
 	// idleQueriesLimit allows for PostgreSQL's statistics, which lag by up to a second at each end.
@@ -82,27 +84,45 @@ func (s *stack) holdPartitions(ctx context.Context, options string, n int) error
 	if err != nil {
 		return err
 	}
+	var failed atomic.Int64
+	g, ctx := errgroup.WithContext(ctx)
+	for range failers {
+		g.Go(func() error { return s.failAll(ctx, &failed, int64(n)) })
+	}
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	if failed.Load() != int64(n) {
+		return fmt.Errorf("%d messages of %d partitions were delivered and failed", failed.Load(), n)
+	}
+	return nil
+}
+
+// failAll pops and fails messages until the queue has none to deliver, or more than most came.
+func (s *stack) failAll(ctx context.Context, failed *atomic.Int64, most int64) error {
 	c := newClient(s.addrs(), 0)
 	defer c.close()
-	pop := popRequest(holdsQueue, groupName(0), 4*prepareBatch, preparePartitions, requestTimeout/2, "")
-	for failed := make(map[string]bool); len(failed) < n; {
-		a, err := c.expect(ctx, pop, http.StatusOK)
-		if err != nil {
-			return fmt.Errorf("after %d partitions: %w", len(failed), err)
+	pop := popRequest(holdsQueue, groupName(0), preparePartitions, preparePartitions, 0, "")
+	for {
+		a, err := c.do(ctx, pop)
+		switch {
+		case err != nil || a.status == http.StatusNoContent:
+			return err
+		case a.status != http.StatusOK:
+			return unexpected(pop, a)
 		}
 		messages, err := scanPop(nil, a.body)
 		if err != nil {
 			return err
 		}
-		for _, m := range messages {
-			failed[string(m.partitionID)] = true
-		}
 		body := withFailure(appendAcks(nil, groupName(0), messages), "")
 		if _, err := c.expect(ctx, newRequest(http.MethodPost, "/api/v1/ack/batch", body), http.StatusOK); err != nil {
 			return err
 		}
+		if failed.Add(int64(len(messages))) > most {
+			return nil
+		}
 	}
-	return nil
 }
 
 // withFailure gives every acknowledgement in a body the status failed, and the members in more.
