@@ -15,9 +15,11 @@ const (
 	holdsQueue = "holds"
 	failers    = 4   // consumers that fail messages during the setup
 	idlePops   = 100 // parked pops whose queries are counted
-	idleBlocks = 3   // length of that count
+	// idleSpan is the length of that count in seconds. Every background job of the broker and of
+	// PostgreSQL runs a whole number of times in it.
+	idleSpan = 60
 	// idleQueriesLimit allows for PostgreSQL's statistics, which lag by up to a second at each end.
-	idleQueriesLimit = 1.1
+	idleQueriesLimit = 1.05
 )
 
 // runHolds compares a queue of active partitions with two in which many more partitions wait for a
@@ -138,7 +140,7 @@ func (b *bench) idleQueries(ctx context.Context, stacks []*stack, queue string) 
 	progress("  counting the queries of %d idle pops", idlePops)
 	for i, s := range stacks {
 		g.Go(func() (err error) {
-			rates[i], err = s.idleQueries(ctx, queue, b.scale.CheckInterval*statisticsLag, idleBlocks*b.scale.Block)
+			rates[i], err = s.idleQueries(ctx, queue, b.scale.CheckInterval*statisticsLag, b.scale.CheckInterval*idleSpan)
 			return err
 		})
 	}
@@ -150,6 +152,9 @@ func (b *bench) idleQueries(ctx context.Context, stacks []*stack, queue string) 
 const statisticsLag = 12
 
 func (s *stack) idleQueries(ctx context.Context, queue string, settle, span time.Duration) (float64, error) {
+	if err := s.vacuum(ctx); err != nil {
+		return 0, err
+	}
 	conns := make([]*conn, idlePops)
 	for i := range conns {
 		conns[i] = &conn{addr: s.brokers[0].addr, small: true}
