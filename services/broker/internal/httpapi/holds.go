@@ -21,7 +21,7 @@ type Pauses interface {
 	ResumeStep(ctx context.Context, at store.Scope, step store.GroupStep) (store.GroupStep, error)
 }
 
-// Holds lists held partitions and skips messages. It rejects a request with a *holds.Rejection.
+// Holds lists held partitions and skips messages. It rejects a request with a *holds.RejectedError.
 type Holds interface {
 	Stuck(ctx context.Context, f store.StuckFilter) ([]byte, error)
 	Skip(ctx context.Context, at store.Scope, offset *int64) (holds.Skipped, error)

@@ -54,7 +54,7 @@ func classify(err error) failure {
 		damaged   *pop.DamagedError
 		denied    *auth.Error
 		inMemory  *wire.EphemeralError
-		held      *holds.Rejection
+		held      *holds.RejectedError
 	)
 	if errors.As(err, &rejection) {
 		code = rejection.Code

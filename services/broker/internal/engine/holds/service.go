@@ -43,18 +43,18 @@ type Service struct {
 	Logger      *slog.Logger
 }
 
-// Rejection is the reason why a request changed nothing. Its text is meant for the client.
-type Rejection struct {
+// RejectedError is the reason why a request changed nothing. Its text is meant for the client.
+type RejectedError struct {
 	Text    string
 	Missing bool // the request names something that does not exist
 }
 
 // Error implements error.
-func (r *Rejection) Error() string { return r.Text }
+func (r *RejectedError) Error() string { return r.Text }
 
-// missing returns the Rejection for a value of store.Head.Missing.
+// missing returns the RejectedError for a value of store.Head.Missing.
 func missing(what string) error {
-	return &Rejection{Missing: true, Text: map[string]string{
+	return &RejectedError{Missing: true, Text: map[string]string{
 		"queue": "Queue not found", "partition": "Partition not found", "group": "Consumer group not found: it has not read this queue",
 	}[what]}
 }

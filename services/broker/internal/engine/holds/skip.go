@@ -35,9 +35,9 @@ func (s *Service) Skip(ctx context.Context, at store.Scope, offset *int64) (Skip
 	case head.Missing != "":
 		return Skipped{}, missing(head.Missing)
 	case head.Offset == nil:
-		return Skipped{}, &Rejection{Text: "nothing to skip: the group has no pending message in this partition"}
+		return Skipped{}, &RejectedError{Text: "nothing to skip: the group has no pending message in this partition"}
 	case offset != nil && *offset != *head.Offset:
-		return Skipped{}, &Rejection{Text: fmt.Sprintf("nothing was skipped: the head is at offset %d, not %d", *head.Offset, *offset)}
+		return Skipped{}, &RejectedError{Text: fmt.Sprintf("nothing was skipped: the head is at offset %d, not %d", *head.Offset, *offset)}
 	}
 
 	reason := skipReason
@@ -51,9 +51,9 @@ func (s *Service) Skip(ctx context.Context, at store.Scope, offset *int64) (Skip
 	switch rejection {
 	case "", deadletter.Gone:
 	case deadletter.Rejected:
-		return Skipped{}, &Rejection{Text: fmt.Sprintf("nothing was skipped: the message at offset %d cannot be read; seek past it instead", *head.Offset)}
+		return Skipped{}, &RejectedError{Text: fmt.Sprintf("nothing was skipped: the message at offset %d cannot be read; seek past it instead", *head.Offset)}
 	default:
-		return Skipped{}, &Rejection{Text: fmt.Sprintf("nothing was skipped: offset %d is no longer the head", *head.Offset)}
+		return Skipped{}, &RejectedError{Text: fmt.Sprintf("nothing was skipped: offset %d is no longer the head", *head.Offset)}
 	}
 	s.announce(ctx, at) // after an error as well, because the commit may have succeeded
 	if err != nil {
