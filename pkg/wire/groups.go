@@ -20,6 +20,9 @@ type Seek struct {
 // SeekFault is the error message for a seek without a position.
 const SeekFault = "Must specify toEnd=true or a timestamp"
 
+// SeekTargets names the targets that a seek allows.
+const SeekTargets = "a seek needs exactly one target: toEnd=true, toStart=true, a timestamp or, in one partition, an offset"
+
 var seekNames = NewNames("toEnd", "timestamp", "toStart", "offset").Strict()
 
 // ReadSeek reads the body of a seek, which may be empty. Null counts as absent. toEnd takes
@@ -43,7 +46,7 @@ func ReadSeek(body []byte) (Seek, Warnings, error) {
 		}
 	}
 	if targets > 1 || targets == 0 && (f.Has("toStart") || f.Has("offset")) {
-		f.Fail(badBody("a seek needs exactly one target: toEnd=true, toStart=true, a timestamp or, in one partition, an offset"))
+		f.Fail(badBody("%s", SeekTargets))
 	}
 	return s, f.Warnings(), f.err
 }

@@ -14,13 +14,13 @@ var (
 // after now.
 func ReadPause(body []byte, now time.Time) (time.Time, error) {
 	f := ReadOptionalObject(body, pauseNames)
-	until, text := f.instant("until")
-	if text == "" {
-		return time.Time{}, f.err
+	// Checked first, because the usual error for a time suggests forms that lie in the past.
+	if text, given := f.scalar("until"); given && text != "" {
+		if at, ok := ParseTime(text, now); !ok || !at.After(now) {
+			f.Reject("until", "must be in the future, as an RFC 3339 time or epoch seconds; leave it out to pause until a resume")
+		}
 	}
-	if at, _ := ParseTime(text, now); !at.After(now) { // parsed again, so that "now" is not later than now
-		f.Reject("until", "must be in the future; leave it out to pause until a resume")
-	}
+	until, _ := f.instant("until")
 	return until, f.err
 }
 

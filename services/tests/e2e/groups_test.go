@@ -323,6 +323,7 @@ func TestSeekRejections(t *testing.T) {
 			require.Equal(t, text, a.ErrorText(t), body)
 		}
 	}
+	require.Contains(t, b.Post(t, paths[0], `{}`).String(), "toStart=true", "the detail names all targets")
 	for _, body := range []string{``, `{}`} {
 		a := send(t, b, nil, http.MethodPost, paths[0], body)
 		require.Equal(t, http.StatusBadRequest, a.Status, a)

@@ -77,6 +77,8 @@ func TestQueueDepth(t *testing.T) {
 	require.Equal(t, want, getObject(t, b, path))
 	want["group"], want["partitionsWithWork"], want["partitionsHeld"] = "g", 2.0, 0.0
 	require.Equal(t, want, getObject(t, b, path+"?group=g"))
+	require.Equal(t, want, getObject(t, b, path+"?consumerGroup=g"))
+	require.Contains(t, errorOf(t, b, path+"?group=g&consumerGroup=h", http.StatusBadRequest), "contradicts group")
 	other := getObject(t, b, path+"?group=nobody")
 	require.Equal(t, []any{"nobody", 7.0, 0.0, 7.0}, []any{other["group"], other["pending"], other["processing"], other["ready"]}, "an unknown group has all retained messages pending")
 	require.Equal(t, getObject(t, b, path)["pending"], getObject(t, b, path+"?group=")["pending"], "an empty group is none")

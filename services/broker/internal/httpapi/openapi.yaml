@@ -665,6 +665,7 @@ paths:
           in: query
           description: Shows the backlog of this group. Where it has no cursor, the whole partition counts.
           schema: {type: string}
+        - {name: consumerGroup, in: query, description: 'Another name for `group`.', schema: {type: string}}
         - {$ref: '#/components/parameters/includePartitions'}
       responses:
         "200":

@@ -14,7 +14,7 @@ import (
 func (a *API) addResourceRoutes() {
 	a.readWith("/api/v1/resources/queues", ReadOnly, wire.NewNames("stats").Ignoring("namespace", "task", "limit", "offset"), a.listQueues)
 	a.readWith("/api/v1/resources/queues/:queue", ReadOnly, wire.NewNames(includePartitions), a.getQueue)
-	a.readWith("/api/v1/resources/queues/:queue/depth", ReadOnly, wire.NewNames("group", includePartitions), a.queueDepth)
+	a.readWith("/api/v1/resources/queues/:queue/depth", ReadOnly, wire.NewNames("group", wire.KindGroup, includePartitions), a.queueDepth)
 	a.read("/api/v1/resources/overview", ReadOnly, a.overview)
 	a.read("/api/v1/resources/namespaces", ReadOnly, a.namespaces)
 	a.read("/api/v1/resources/tasks", ReadOnly, a.tasks)
@@ -61,6 +61,11 @@ func (a *API) queueDepth(c echo.Context, p *wire.Fields) error {
 		return err
 	}
 	group, depth := p.Name("group", "group"), Analytics.QueueDepth
+	if other := p.Name(wire.KindGroup, wire.KindGroup); group == "" { // the name that all other routes use
+		group = other
+	} else if other != "" && other != group {
+		p.Reject(wire.KindGroup, "contradicts group; send only one of them")
+	}
 	if !p.Bool(includePartitions, true) {
 		depth = Analytics.QueueDepthTotals
 	}

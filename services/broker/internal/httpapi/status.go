@@ -108,6 +108,8 @@ func classify(err error) failure {
 	// Errors of the client.
 	case errors.As(err, &filter):
 		return failure{status: http.StatusBadRequest, text: filter.Text}
+	case errors.As(err, &malformed) && malformed.Text == wire.SeekFault: // a released text that names only two targets
+		return failure{status: http.StatusBadRequest, text: malformed.Text, detail: wire.SeekTargets}
 	case errors.As(err, &malformed):
 		return failure{status: http.StatusBadRequest, text: malformed.Text}
 	case errors.Is(err, errInvalid):
