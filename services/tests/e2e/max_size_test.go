@@ -111,9 +111,12 @@ func TestMaxSizeKeepsTenantsApartAndRejectsNothingAccepted(t *testing.T) {
 	require.Equal(t, 5, stored(), "the drain")
 	require.Equal(t, http.StatusCreated, pushStatus(t, other, "q"))
 
+	redriven := a.Post(t, "/api/v1/dlq/redrive", `{"queue":"q"}`)
+	require.Equal(t, 6, stored(), redriven)
+
 	timer := a.Post(t, "/api/v1/timers", `{"operations":[{"op":"schedule","queue":"q","timerKey":"k","delayMs":0,"txn":"k","payload":"MQ=="}]}`)
 	require.Equal(t, http.StatusOK, timer.Status, timer)
-	harness.Eventually(t, boundWait, "the timer fires", func() bool { return stored() == 6 })
+	harness.Eventually(t, boundWait, "the timer fires", func() bool { return stored() == 7 })
 	s.Client = a
 	require.EqualValues(t, 1, s.Metric(t, "queen_queue_full_rejections_total"))
 }

@@ -2,71 +2,113 @@ package e2e_test
 
 import (
 	"slices"
+	"time"
 )
 
 // item is one ack together with its expected result.
 type item struct {
 	id, status string
+	delay      *time.Duration
 
 	success, noop  bool
 	dlq, unapplied bool
-	err            string
+	err            string // the start of the text
 }
 
-// ack applies the items of one partition, lease and group, and reports whether the lease has ended.
-func (m *model) ack(r reader, lease string, items []item) (released bool) {
+// ackOutcome is what an ack does beyond the results of its items.
+type ackOutcome struct {
+	released    bool
+	conflated   int           // the messages that conflation skipped before a completed one
+	least, most time.Duration // the bounds of the wait that begins, or 0
+}
+
+// ack applies the items of one partition, lease and group.
+func (m *model) ack(r reader, lease string, items []item) (out ackOutcome) {
 	c := m.cursors[r]
 	switch {
 	case c == nil:
 		reject(items, "consumer not found")
-		return false
+		return out
 	case lease != "" && (c.worker != lease || !c.live):
 		reject(items, leaseText)
-		return false
+		return out
+	case c.halted >= 0 && slices.ContainsFunc(items, func(it item) bool { return m.offset(r, it.id) >= c.halted }):
+		m.seen["ack rejected by a halt"]++
+		reject(items, "partition halted")
+		return out
 	}
+	head, stop := m.firstSignal(r, c, items)
 	before := c.committed
-	signal, signalAt, head, newest := "", -1, -1, c.committed
 	for i := range items {
-		at := m.resolve(r, c, &items[i])
-		if at < 0 || items[i].status == "completed" {
-			continue
-		}
-		if signalAt < 0 || at < signalAt || (at == signalAt && rank(items[i].status) > rank(signal)) {
-			signal, signalAt, head = items[i].status, at, i
-		}
-	}
-	for i := range items {
-		at := slices.Index(m.partitions[r.partition], items[i].id)
 		switch it := &items[i]; {
 		case !it.success || it.noop:
-		case it.status == "completed" && (signalAt < 0 || at < signalAt):
-			newest = max(newest, at)
+		case it.status == "completed" && (stop < 0 || m.offset(r, it.id) < stop):
+			c.committed = max(c.committed, m.offset(r, it.id))
 		default:
-			it.unapplied = i != head || c.batchEnd < 0
+			it.unapplied = it != head || c.batchEnd < 0
 		}
 	}
-	c.consumed += newest - c.committed
-	c.committed = newest
+	c.consumed += c.committed - before
+	if c.conflated && c.committed > before {
+		m.seen["conflated ack"]++
+		out.conflated = c.committed - before - 1
+	}
 	if c.retries == 0 {
 		m.spent[r] = map[int]int{}
 	}
-	dead := len(m.dead)
-	released = m.settle(r, c, signal, signalAt)
-	if len(m.dead) > dead {
-		items[head].dlq = true
-		return released
+	switch {
+	case c.batchEnd < 0 && c.committed >= c.awaited:
+		c.waiting, c.awaited = false, -1
+	case c.batchEnd < 0:
+	case head != nil:
+		out = m.fail(r, c, head)
+		if head.dlq {
+			return out
+		}
+	case c.committed >= c.batchEnd:
+		c.reset()
+		out.released, c.mayForget = true, true
 	}
 	// The row is written only if the ack changes something.
-	if !released && newest == before {
-		return false
+	if out.released || c.committed > before {
+		c.retries = m.mostSpent(r)
 	}
-	c.retries = 0
+	return out
+}
+
+func (m *model) offset(r reader, id string) int { return slices.Index(m.partitions[r.partition], id) }
+
+// mostSpent returns the highest retry count of any message above the cursor.
+func (m *model) mostSpent(r reader) (most int) {
 	for at, n := range m.spent[r] {
-		if at > c.committed {
-			c.retries = max(c.retries, n)
+		if at > m.cursors[r].committed {
+			most = max(most, n)
 		}
 	}
-	return released
+	return most
+}
+
+// firstSignal resolves the items. It returns the lowest one that is not completed, and the offset
+// that the cursor must stay below, or -1. A message whose retry is delayed also stops the cursor,
+// unless an item completes it.
+func (m *model) firstSignal(r reader, c *cursor, items []item) (head *item, stop int) {
+	stop, awaited := -1, c.awaited
+	for i := range items {
+		it := &items[i]
+		switch at := m.resolve(r, c, it); {
+		case at < 0:
+		case it.status == "completed":
+			if at == awaited {
+				awaited = -1
+			}
+		case head == nil || at < stop || at == stop && rank(it.status) > rank(head.status):
+			head, stop = it, at
+		}
+	}
+	if awaited > c.committed && (stop < 0 || awaited < stop) {
+		stop = awaited
+	}
+	return head, stop
 }
 
 func reject(items []item, text string) {
@@ -78,13 +120,14 @@ func reject(items []item, text string) {
 func rank(status string) int { return slices.Index([]string{"", "retry", "failed", "dlq"}, status) }
 
 // resolve sets an item's expected result. It returns the item's offset, or -1 if the item has no
-// effect.
+// effect. The messages that a lease skips, by conflation or after a purge, count as committed.
 func (m *model) resolve(r reader, c *cursor, it *item) int {
-	at := slices.Index(m.partitions[r.partition], it.id)
+	at := m.offset(r, it.id)
+	settled := at >= 0 && (at <= c.committed || c.conflated && at < c.batchEnd || c.batchEnd >= 0 && at < m.start[r.partition])
 	switch {
-	case at >= 0 && at <= c.committed && it.status == "completed":
+	case settled && it.status == "completed":
 		it.success, it.noop = true, true
-	case at >= 0 && at <= c.committed:
+	case settled:
 		it.err = committedText
 	case at < 0 || (c.batchEnd >= 0 && at > c.batchEnd):
 		it.err = unresolvedText
@@ -95,33 +138,37 @@ func (m *model) resolve(r reader, c *cursor, it *item) int {
 	return -1
 }
 
-// settle applies the first non-completed status of an ack to the lease and the retry budget.
-func (m *model) settle(r reader, c *cursor, signal string, at int) (released bool) {
-	if c.batchEnd < 0 {
-		return false
+// fail applies the first non-completed status of an ack to the lease and the retry budget.
+func (m *model) fail(r reader, c *cursor, head *item) ackOutcome {
+	at, conflated := m.offset(r, head.id), c.conflated
+	if conflated { // a push never resets the budget
+		m.spent[r] = map[int]int{at: m.mostSpent(r)}
 	}
-	switch {
-	case signal == "dlq", signal == "failed" && m.spent[r][at] >= m.retryLimit && m.deadOn:
-		m.dead = append(m.dead, r.group+" "+r.partition+" "+m.partitions[r.partition][at])
-		c.committed = max(c.committed, at)
-		c.consumed++
-		c.reset()
-		return true
-	case signal == "failed" && m.spent[r][at] >= m.retryLimit: // dropped
-		c.committed = at
-		c.consumed++
-		c.release()
-		return true
-	case signal == "failed":
+	spent := m.spent[r][at]
+	out := ackOutcome{released: true}
+	c.release()
+	switch exhausted := head.status == "failed" && spent >= m.retryLimit; {
+	case exhausted && m.halts:
+		m.seen["halt by failure"]++
+		c.halted = at
+	case head.status == "dlq", exhausted && m.deadOn:
+		head.dlq = true
+		m.deadLetter(r, at, causeAck, conflated)
+	case exhausted:
+		c.pass(at, conflated)
+	case head.delay != nil:
+		m.seen["delayMs"]++
+		c.awaited, out.least, out.most = at, *head.delay, *head.delay
+	case head.status == "failed" && m.delayOn:
+		m.seen["retry delay"]++
+		c.awaited = at
+		out.least, out.most = m.retryDelay(spent)
+	case head.status == "failed" && m.halts: // no late ack may pass a message that could halt
+		c.awaited = at
+	}
+	if head.status == "failed" && spent < m.retryLimit {
 		m.spent[r][at]++
-		c.release()
-		return true
-	case signal == "retry":
-		c.release()
-		return true
-	case c.committed >= c.batchEnd:
-		c.reset()
-		return true
 	}
-	return false
+	c.waiting = out.most > shortDelay
+	return out
 }

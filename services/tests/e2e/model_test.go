@@ -3,6 +3,7 @@ package e2e_test
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
@@ -10,19 +11,37 @@ import (
 // model is the expected state of one queue: each log as a list of transaction ids indexed by
 // offset, and one cursor per partition and group.
 type model struct {
+	modelOptions
 	partitions map[string][]string
+	start      map[string]int // the first offset that no purge has deleted
 	cursors    map[reader]*cursor
 	registered map[string]bool        // groups with a durable record
-	dead       []string               // group, partition and id of every dead letter
+	conflates  map[string]bool        // has an entry for every group that has popped
+	pauses     map[reader]bool        // true if it has an end; the partition "" is the whole queue
+	dead       []string               // group, partition, id and cause of every dead letter
 	spent      map[reader]map[int]int // retries, by offset
-	retryLimit int
-	deadOn     bool
+	seen       map[string]int         // how often each rule applied, over all sequences
 }
+
+// modelOptions are the options of the queue.
+type modelOptions struct {
+	retryLimit, maxDeliveries int
+	deadOn, halts             bool
+	delayOn                   bool
+	backoff                   float64
+}
+
+// Delays are so long that only the test ends them, or so short that it can wait for their end.
+const (
+	modelDelay    = time.Hour
+	modelMaxDelay = 3 * time.Hour
+	shortDelay    = 5 * time.Millisecond
+)
 
 type reader struct{ partition, group string }
 
-// cursor is the expected row of queen.log_consumers.
-type cursor struct {
+// cursorRow is the expected row of queen.log_consumers.
+type cursorRow struct {
 	committed     int
 	batchEnd      int // -1: none
 	worker        string
@@ -31,22 +50,44 @@ type cursor struct {
 	attemptOffset int  // -1: none
 	attempts      int
 	consumed      int
+	halted        int // -1: none
+	waiting       bool
 }
 
-func newModel() *model {
+// cursor adds the state that the test checks only by its effects.
+type cursor struct {
+	cursorRow
+	stored           bool        // the row has been seen in the database
+	beganBelow       bool        // it began among purged offsets, which acks may or may not count as consumed
+	mayForget        bool        // a whole batch was just completed, which may discard the retry counts above it
+	conflated, alone bool        // properties of the lease
+	awaited          int         // the message whose retry was delayed and is not delivered yet, or -1
+	suspectEnd       int         // the end of the last batch that expired, or -1
+	expiries         map[int]int // leases that expired on a message that was alone, by offset
+}
+
+func newModel(seen map[string]int) *model {
 	return &model{
-		partitions: map[string][]string{}, cursors: map[reader]*cursor{}, registered: map[string]bool{},
-		spent: map[reader]map[int]int{}, retryLimit: 3, deadOn: true,
+		partitions: map[string][]string{}, start: map[string]int{}, cursors: map[reader]*cursor{}, registered: map[string]bool{},
+		conflates: map[string]bool{}, pauses: map[reader]bool{}, spent: map[reader]map[int]int{}, seen: seen,
 	}
 }
 
-func newCursor(committed int) *cursor {
-	return &cursor{committed: committed, batchEnd: -1, attemptOffset: -1}
+// String leaves out the attempts of a message that the cursor has passed, which have no effect.
+func (c *cursorRow) String() string {
+	row := *c
+	if row.batchEnd < 0 && row.attemptOffset <= row.committed {
+		row.attemptOffset, row.attempts = -1, 0
+	}
+	return fmt.Sprintf("%+v", row)
 }
 
-func (c *cursor) String() string { return fmt.Sprintf("%+v", *c) }
+func (m *model) last(partition string) int { return len(m.partitions[partition]) - 1 }
 
-// push appends the ids that are new, and reports which those are.
+// next returns the first offset above a cursor that is not purged.
+func (m *model) next(r reader) int { return max(m.peek(r).committed+1, m.start[r.partition]) }
+
+// push appends the ids that are new, and reports which those are. Purged ids are still duplicates.
 func (m *model) push(partition string, ids []string) []bool {
 	fresh := make([]bool, len(ids))
 	for i, id := range ids {
@@ -62,13 +103,23 @@ func (m *model) push(partition string, ids []string) []bool {
 // start.
 func (m *model) seed(r reader, tail bool) *cursor {
 	if m.cursors[r] == nil {
-		committed := -1
+		m.cursors[r] = m.peek(r)
 		if tail && r.group != harness.QueueMode && !m.registered[r.group] {
-			committed = len(m.partitions[r.partition]) - 1
+			m.cursors[r].committed = m.last(r.partition)
 		}
-		m.cursors[r] = newCursor(committed)
 	}
 	return m.cursors[r]
+}
+
+// peek returns a cursor, or one at the start that it does not store.
+func (m *model) peek(r reader) *cursor {
+	if c := m.cursors[r]; c != nil {
+		return c
+	}
+	c := &cursor{}
+	c.committed = m.start[r.partition] - 1
+	c.restart()
+	return c
 }
 
 // register seeds every partition on the first wildcard pop of a group.
@@ -82,40 +133,62 @@ func (m *model) register(group string, tail bool) {
 	m.registered[group] = true
 }
 
-// pending returns how many messages a pop of the partition could deliver now.
-func (m *model) pending(r reader) int {
-	c := m.cursors[r]
-	switch {
-	case c == nil:
-		return len(m.partitions[r.partition])
-	case c.live:
+// due returns how many messages a pop of the partition delivers now, if its batch size allows.
+func (m *model) due(r reader) int {
+	c := m.peek(r)
+	if c.live || m.held(r) {
 		return 0
 	}
-	return len(m.partitions[r.partition]) - 1 - c.committed
+	from := m.next(r) - 1
+	if at := m.givesUp(c); at >= 0 {
+		if m.halts {
+			return 0
+		}
+		from = at
+	}
+	if m.conflates[r.group] || m.maxDeliveries > 0 && max(c.suspectEnd, c.batchEnd) > from {
+		return min(m.last(r.partition)-from, 1)
+	}
+	return m.last(r.partition) - from
 }
 
-// deliver moves a cursor as a pop of n messages does.
-func (m *model) deliver(r reader, n int, worker string, auto bool) (ids []string, attempt int) {
+// deliver moves a cursor as a pop does that takes n messages from it, and total messages in all.
+// It returns the offset of the first one.
+func (m *model) deliver(r reader, n, total int, worker string, auto bool) (first, attempt int) {
 	c := m.seed(r, false)
-	first := c.committed + 1
-	ids = m.partitions[r.partition][first : first+n]
-	if auto {
-		c.committed, c.batchEnd, c.worker, c.live = c.committed+n, -1, "", false
-		c.consumed += n
-		return ids, 1
+	first, next := m.next(r), m.next(r)
+	if m.conflates[r.group] {
+		first, next = m.last(r.partition), c.committed+1
 	}
-	if c.attemptOffset == first {
+	c.awaited = -1
+	if auto {
+		c.committed = first + n - 1
+		c.consumed += n
+		c.release()
+		return first, 1
+	}
+	if c.attemptOffset == next {
 		c.attempts++
 	} else {
-		c.attemptOffset, c.attempts = first, 1
+		c.attemptOffset, c.attempts = next, 1
 	}
-	c.batchEnd, c.worker, c.live = c.committed+n, worker, true
-	return ids, c.attempts
+	c.batchEnd, c.worker, c.live = first+n-1, worker, true
+	c.conflated, c.alone = m.conflates[r.group], total == 1
+	return first, c.attempts
 }
 
-func (c *cursor) release() { c.batchEnd, c.worker, c.live = -1, "", false }
+// release ends the lease.
+func (c *cursor) release() { c.batchEnd, c.worker, c.live, c.conflated = -1, "", false, false }
 
+// reset ends the lease and gives the next message fresh budgets.
 func (c *cursor) reset() {
 	c.release()
 	c.retries, c.attemptOffset, c.attempts = 0, -1, 0
+	c.halted, c.waiting, c.awaited = -1, false, -1
+}
+
+// restart forgets everything but the position.
+func (c *cursor) restart() {
+	c.reset()
+	c.suspectEnd, c.expiries = -1, map[int]int{}
 }

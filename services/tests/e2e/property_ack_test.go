@@ -1,7 +1,10 @@
 package e2e_test
 
 import (
+	"net/http"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
@@ -27,29 +30,74 @@ func (s *machine) ack() {
 	items := make([]item, s.number("items", 1, 6))
 	for i := range items {
 		items[i].status = s.pick("status", "completed", "completed", "completed", "failed", "retry", "dlq")
-		items[i].id = rapid.SampledFrom(from).Draw(s.rt, "id")
+		items[i].id = rapid.SampledFrom(from).Draw(s.rt.T, "id")
+		items[i].delay = s.delay(items[i].status)
 		if s.number("ghost", 0, 15) == 0 {
 			items[i].id = "ghost"
 		}
 	}
 	named := l.id
-	if s.number("leaseless", 0, 5) == 0 {
+	if s.chance("leaseless", 5) || s.m.held(l.reader) && s.chance("late", 2) {
 		named = ""
 	}
 	if named == "" && s.m.cursors[l.reader].batchEnd < 0 {
 		for i := range items { // the result of a nack without any lease is unspecified
-			items[i].status = "completed"
+			items[i].status, items[i].delay = "completed", nil
 		}
 	}
 	s.settle(l, named, items)
 }
 
+// delay sometimes chooses a delayMs, for a status that may have one.
+func (s *machine) delay(status string) *time.Duration {
+	if status != "failed" && status != "retry" || !s.chance("delayed", 3) {
+		return nil
+	}
+	return &[]time.Duration{0, shortDelay, 2 * modelMaxDelay}[s.number("delay", 0, 2)]
+}
+
+// keepFailing is a consumer that fails the same message several times. Single steps rarely get as
+// far as the end of a retry budget.
+func (s *machine) keepFailing() {
+	r := s.withMessages()
+	for range s.number("failures", 1, 4) {
+		if s.m.peek(r).waiting {
+			s.elapse()
+		}
+		l, ok := s.popLease(r)
+		if !ok {
+			return
+		}
+		failed := s.number("failed", 0, len(l.ids)-1)
+		items := []item{{id: l.ids[failed], status: "failed", delay: s.delay("failed")}}
+		if failed > 0 && s.chance("completes", 2) {
+			items = append(items, item{id: l.ids[failed-1], status: "completed"})
+		}
+		s.settle(l, l.id, items)
+		if s.chance("busy", 4) {
+			s.pushTo(r.partition)
+		}
+	}
+}
+
 // finish completes a whole batch, as consumers mostly do.
 func (s *machine) finish() {
-	l, ok := s.someLease()
-	if !ok {
-		return
+	if l, ok := s.someLease(); ok {
+		s.complete(l)
 	}
+}
+
+// consume pops a batch and completes it. A producer may push in between.
+func (s *machine) consume() {
+	if l, ok := s.popLease(s.withMessages()); ok {
+		if s.chance("busy", 2) {
+			s.pushTo(l.partition)
+		}
+		s.complete(l)
+	}
+}
+
+func (s *machine) complete(l lease) {
 	items := make([]item, len(l.ids))
 	for i, id := range l.ids {
 		items[i] = item{id: id, status: "completed"}
@@ -58,21 +106,51 @@ func (s *machine) finish() {
 }
 
 func (s *machine) settle(l lease, named string, items []item) {
-	acks := make([]harness.Ack, len(items))
+	acks := make([]members, len(items))
 	for i, it := range items {
-		acks[i] = harness.Ack{TransactionID: it.id, PartitionID: l.partitionID, Status: it.status, LeaseID: named}
+		acks[i] = members{"transactionId": it.id, "partitionId": l.partitionID, "status": it.status}
+		if named != "" {
+			acks[i]["leaseId"] = named
+		}
+		if it.delay != nil {
+			acks[i]["delayMs"] = it.delay.Milliseconds()
+		}
 	}
-	results, err := s.b.TryAck(s.ctx, l.group, acks...)
-	require.NoError(s.rt, err)
-	released := s.m.ack(l.reader, named, items)
+	var results []struct {
+		harness.AckResult
+		Skipped int `json:"conflated"`
+	}
+	s.post("/api/v1/ack/batch", members{"consumerGroup": l.group, "acknowledgments": acks}, http.StatusOK, &results)
+	out := s.m.ack(l.reader, named, items)
+	conflated := 0
 	for i, it := range items {
 		r := results[i]
 		require.Equal(s.rt, it.success, r.Success, "item %d %+v: %s", i, it, r.ErrorText())
-		require.Equal(s.rt, it.err, r.ErrorText(), "item %d %+v", i, it)
+		require.True(s.rt, strings.HasPrefix(r.ErrorText(), it.err) && (r.Error == nil) == it.success, "item %d %+v: %s", i, it, r.ErrorText())
 		require.Equal(s.rt, it.noop, r.Noop, "item %d %+v", i, it)
 		if it.success && !it.noop {
-			require.Equal(s.rt, []bool{released, it.dlq, it.unapplied}, []bool{r.LeaseReleased, r.DLQ, r.Applied != nil}, "item %d %+v", i, it)
+			require.Equal(s.rt, []bool{out.released, it.dlq, it.unapplied}, []bool{r.LeaseReleased, r.DLQ, r.Applied != nil}, "item %d %+v", i, it)
 		}
+		if it.status == "completed" && !it.unapplied {
+			conflated = max(conflated, r.Skipped)
+		}
+	}
+	require.Equal(s.rt, out.conflated, conflated, "conflated")
+	if out.most > 0 {
+		s.checkWait(l, out)
+	}
+}
+
+// checkWait checks the length of the wait that an ack has begun, and sits out a short one.
+func (s *machine) checkWait(l lease, out ackOutcome) {
+	var wait, left time.Duration
+	require.NoError(s.rt, s.b.DB.Pool.QueryRow(s.ctx, `
+		SELECT retry_at - failed_at, retry_at - now() FROM queen.log_consumers WHERE partition_id = $1 AND consumer_group = $2`,
+		l.partitionID, l.group).Scan(&wait, &left))
+	const slack = time.Minute // the two columns come from two readings of the clock
+	require.True(s.rt, out.least-slack <= wait && wait <= out.most+slack, "a wait of %s, not from %s to %s", wait, out.least, out.most)
+	if out.most <= shortDelay {
+		sleep(s.ctx, left+time.Millisecond)
 	}
 }
 
@@ -84,7 +162,7 @@ func (s *machine) transact() {
 	}
 	partition := s.partition()
 	ids := s.ids(partition, s.number("count", 1, 3))
-	acked := rapid.SampledFrom(l.ids).Draw(s.rt, "acked")
+	acked := rapid.SampledFrom(l.ids).Draw(s.rt.T, "acked")
 	ops := make([]any, 0, len(ids)+1)
 	for _, id := range ids {
 		ops = append(ops, push(harness.Item{Queue: s.queue, Partition: partition, TransactionID: id, Payload: id}))

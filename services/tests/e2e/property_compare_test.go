@@ -4,36 +4,71 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// compare requires that every cursor and every dead letter in the database matches the model.
-func (s *machine) compare() {
+// cursorRows reads the cursors of the queue.
+func (s *machine) cursorRows() map[reader]cursorRow {
 	rows, err := s.b.DB.Pool.Query(s.ctx, `
 		SELECT p.name, c.consumer_group, c.committed, coalesce(c.batch_end, -1), coalesce(c.worker_id, ''),
-		       coalesce(c.lease_expires_at > now(), false), c.batch_retry_count, coalesce(c.attempt_offset, -1), c.attempt_count, c.total_consumed
+		       coalesce(c.lease_expires_at > now(), false), c.batch_retry_count, coalesce(c.attempt_offset, -1), c.attempt_count, c.total_consumed,
+		       coalesce(c.halted_offset, -1), coalesce(c.retry_at > now(), false)
 		FROM queen.log_consumers c JOIN queen.log_partitions p ON p.id = c.partition_id JOIN queen.queues q ON q.id = p.queue_id
 		WHERE q.name = $1`, s.queue)
 	require.NoError(s.rt, err)
 	defer rows.Close()
-	got := map[reader]bool{}
+	got := map[reader]cursorRow{}
 	for rows.Next() {
 		var r reader
-		var c cursor
-		require.NoError(s.rt, rows.Scan(&r.partition, &r.group, &c.committed, &c.batchEnd, &c.worker, &c.live, &c.retries, &c.attemptOffset, &c.attempts, &c.consumed))
-		got[r] = true
-		want := s.m.seed(r, false) // a scan may have created a row that the model lacks
-		require.Equal(s.rt, want.String(), c.String(), "cursor of %s on %s", r.group, r.partition)
+		var c cursorRow
+		require.NoError(s.rt, rows.Scan(&r.partition, &r.group, &c.committed, &c.batchEnd, &c.worker, &c.live,
+			&c.retries, &c.attemptOffset, &c.attempts, &c.consumed, &c.halted, &c.waiting))
+		got[r] = c
 	}
 	require.NoError(s.rt, rows.Err())
+	return got
+}
+
+// adoptNewCursors takes note of the rows that are new in the database. A scan may create one at any
+// time. One that starts at the oldest message may lie anywhere below it, among the purged offsets.
+func (s *machine) adoptNewCursors() map[reader]cursorRow {
+	rows := s.cursorRows()
+	for r, row := range rows {
+		c := s.m.seed(r, false)
+		if !c.stored && c.committed == s.m.start[r.partition]-1 && row.committed < c.committed {
+			c.committed, c.beganBelow = row.committed, true
+		}
+		c.stored = true
+	}
+	return rows
+}
+
+// compare requires that every cursor and every dead letter in the database matches the model.
+func (s *machine) compare() {
+	rows := s.adoptNewCursors()
 	for r, c := range s.m.cursors {
-		require.True(s.rt, got[r] || c.committed == -1 && c.consumed == 0, "cursor of %s on %s is missing: %s", r.group, r.partition, c)
+		row, exists := rows[r]
+		if !exists {
+			require.True(s.rt, !c.stored && c.committed == s.m.start[r.partition]-1, "cursor of %s on %s is missing: %s", r.group, r.partition, c)
+			continue
+		}
+		if row.worker == "" { // a pop of the whole queue may have examined it without delivering
+			s.m.countExpiry(r)
+		}
+		if c.mayForget && row.retries == 0 {
+			c.retries = 0
+		}
+		c.mayForget = false
+		if c.beganBelow {
+			c.consumed = row.consumed
+		}
+		require.Equal(s.rt, c.String(), row.String(), "cursor of %s on %s", r.group, r.partition)
 	}
 	s.compareDead()
 }
 
 func (s *machine) compareDead() {
 	rows, err := s.b.DB.Pool.Query(s.ctx, `
-		SELECT d.consumer_group || ' ' || p.name || ' ' || d.transaction_id
+		SELECT d.consumer_group || ' ' || p.name || ' ' || d.transaction_id || ' ' || coalesce(substring(d.error FROM $2), $3)
 		FROM queen.log_dlq d JOIN queen.log_partitions p ON p.id = d.partition_id JOIN queen.queues q ON q.id = p.queue_id
-		WHERE q.name = $1`, s.queue)
+		WHERE q.name = $1`, s.queue, "^(?:"+causeExpiries+"|"+causeSkip+")", causeAck)
 	require.NoError(s.rt, err)
 	defer rows.Close()
 	var got []string

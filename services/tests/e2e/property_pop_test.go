@@ -1,7 +1,11 @@
 package e2e_test
 
 import (
+	"encoding/json"
 	"fmt"
+	"maps"
+	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -10,85 +14,144 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-func (s *machine) pop() {
-	group, batch := s.group(), s.number("batch", 1, 8)
-	auto := s.number("auto", 0, 5) == 0
-	intent := s.pick("intent", "", "subscriptionMode=all", "subscriptionMode=new", "subscriptionFrom=now", "subscriptionFrom=2001-01-01T00:00:00Z")
-	tail := strings.HasSuffix(intent, "new") || strings.HasSuffix(intent, "now")
-	query := fmt.Sprintf("&autoAck=%t&leaseSeconds=600&%s", auto, intent)
+// modelPop is one pop request, without its route and its limits.
+type modelPop struct {
+	group, query string
+	conflation   string // the parameter, or ""
+	auto, tail   bool
+}
+
+// newPop chooses the parameters of a pop. The first one of a group sets its conflation.
+func (s *machine) newPop(group string, mayAutoAck bool) modelPop {
+	p := modelPop{group: group}
+	intent := s.pick("intent", "", "", "", "subscriptionMode=all", "subscriptionMode=new", "subscriptionFrom=now", "subscriptionFrom=2001-01-01T00:00:00Z")
+	p.tail = strings.HasSuffix(intent, "new") || strings.HasSuffix(intent, "now")
+	p.query = "&leaseSeconds=3600&" + intent
 	if group != harness.QueueMode {
-		query += "&consumerGroup=" + group
-	}
-	if s.number("route", 0, 1) == 0 {
-		partition := s.partition()
-		p, err := s.b.TryPop(s.ctx, harness.PopPartitionPath(s.queue, partition, fmt.Sprintf("batch=%d", batch)+query))
-		require.NoError(s.rt, err)
-		want := 0
-		if len(s.m.partitions[partition]) > 0 {
-			s.m.seed(reader{partition, group}, tail)
-			want = min(batch, s.m.pending(reader{partition, group}))
+		p.query += "&consumerGroup=" + group
+		if p.conflation = s.pick("conflation", "", "false", "true"); p.conflation != "" {
+			p.query += "&conflation=" + p.conflation
 		}
-		require.Len(s.rt, p.Messages, want, "partition %s, group %s", partition, group)
-		s.delivered(p, group, auto)
+	}
+	if _, decided := s.m.conflates[group]; !decided {
+		s.m.conflates[group] = p.conflation == "true"
+	}
+	if p.auto = mayAutoAck && p.conflation != "true" && !s.m.conflates[group] && s.chance("auto", 6); p.auto {
+		p.query += "&autoAck=true"
+	}
+	return p
+}
+
+func (s *machine) pop() {
+	p, batch := s.newPop(s.group(), true), s.number("batch", 1, 8)
+	if s.chance("byPartition", 3) {
+		s.popPartition(p, s.partition(), batch)
 		return
 	}
-	s.m.register(group, tail)
-	s.popWide(group, query, batch, s.number("partitions", 1, 4), auto)
+	s.m.register(p.group, p.tail)
+	s.popWide(p, batch, s.number("partitions", 1, 4))
+}
+
+// popLease pops a partition, and returns the lease if it has delivered something.
+func (s *machine) popLease(r reader) (lease, bool) {
+	if s.popPartition(s.newPop(r.group, false), r.partition, s.number("batch", 1, 4)) == 0 {
+		return lease{}, false
+	}
+	return s.held[len(s.held)-1], true
+}
+
+// withMessages chooses a reader, and pushes to its partition if it has nothing pending.
+func (s *machine) withMessages() reader {
+	r := reader{s.partition(), s.group()}
+	if s.m.head(r) < 0 {
+		s.pushTo(r.partition)
+	}
+	return r
+}
+
+// keepCrashing is a consumer that lets several leases in a row expire.
+func (s *machine) keepCrashing() {
+	r := s.withMessages()
+	for range s.number("crashes", 1, 5) {
+		s.popLease(r)
+		s.expire()
+	}
+}
+
+func (s *machine) popPartition(p modelPop, partition string, batch int) (want int) {
+	r := reader{partition, p.group}
+	if len(s.m.partitions[partition]) > 0 {
+		s.m.seed(r, p.tail)
+		want = min(batch, s.m.due(r))
+		s.m.countExpiry(r)
+	}
+	got := s.send(p, harness.PopPartitionPath(s.queue, partition, fmt.Sprintf("batch=%d", batch)+p.query))
+	require.Len(s.rt, got.Messages, want, "partition %s, group %s", partition, p.group)
+	s.delivered(p, got, batch)
+	return want
 }
 
 // popWide pops from whichever partitions the broker chooses. The broker may not yet know of every
 // ready partition, so popWide keeps asking for the rest until it is found.
-func (s *machine) popWide(group, query string, batch, width int, auto bool) {
-	ready := 0
+func (s *machine) popWide(p modelPop, batch, width int) {
+	ready := map[string]bool{}
 	for partition := range s.m.partitions {
-		if s.m.pending(reader{partition, group}) > 0 {
-			ready++
+		if r := (reader{partition, p.group}); s.m.due(r) > 0 && !s.unannounced[r] && !s.unannounced[reader{"", p.group}] {
+			ready[partition] = true
 		}
 	}
 	for deadline := time.Now().Add(modelTimeout); ; pause(s.ctx) {
-		p, err := s.b.TryPop(s.ctx, harness.PopPath(s.queue, fmt.Sprintf("batch=%d&partitions=%d", batch, width)+query))
-		require.NoError(s.rt, err)
-		s.delivered(p, group, auto)
-		require.LessOrEqual(s.rt, p.PartitionsClaimed, width)
-		if len(p.Messages) == batch {
+		got := s.send(p, harness.PopPath(s.queue, fmt.Sprintf("batch=%d&partitions=%d", batch, width)+p.query))
+		s.delivered(p, got, batch)
+		require.LessOrEqual(s.rt, got.PartitionsClaimed, width)
+		for _, partition := range got.Partitions() {
+			delete(ready, partition)
+		}
+		batch, width = batch-len(got.Messages), width-got.PartitionsClaimed
+		if batch == 0 || width == 0 || len(ready) == 0 {
 			return
 		}
-		for _, partition := range p.Partitions() {
-			require.Zero(s.rt, s.left(reader{partition, group}), "partition %s was not emptied", partition)
-		}
-		batch, width, ready = batch-len(p.Messages), width-p.PartitionsClaimed, ready-p.PartitionsClaimed
-		if width == 0 || ready == 0 {
-			return
-		}
-		require.True(s.rt, time.Now().Before(deadline), "a budget is left over: %d ready partitions were not found", ready)
+		require.True(s.rt, time.Now().Before(deadline), "a budget is left over, but %v were not found", slices.Sorted(maps.Keys(ready)))
 	}
 }
 
-// left returns how many messages a partition holds above the last delivery.
-func (s *machine) left(r reader) int {
-	c := s.m.cursors[r]
-	return len(s.m.partitions[r.partition]) - 1 - max(c.batchEnd, c.committed)
+// send pops, and checks what the response says about conflation.
+func (s *machine) send(p modelPop, path string) harness.Popped {
+	got, err := s.b.TryPop(s.ctx, path)
+	require.NoError(s.rt, err)
+	s.adoptNewCursors()
+	stored := s.m.conflates[p.group]
+	conflict := p.conflation != "" && p.conflation != fmt.Sprint(stored)
+	require.Equal(s.rt, len(got.Messages) == 0 && !stored && !conflict, got.Status == http.StatusNoContent, "%s: %s", path, got.Response)
+	if got.Status == http.StatusOK {
+		var keys struct{ Conflation, ConflationConflict bool }
+		require.NoError(s.rt, json.Unmarshal(got.Body, &keys))
+		require.Equal(s.rt, []bool{stored, conflict}, []bool{keys.Conflation, keys.ConflationConflict}, "%s: %s", path, got.Response)
+	}
+	return got
 }
 
 // delivered checks a pop response partition by partition.
-func (s *machine) delivered(p harness.Popped, group string, auto bool) {
-	for _, partition := range p.Partitions() {
-		var got []harness.Message
-		for _, m := range p.Messages {
-			if m.Partition == partition {
-				got = append(got, m)
-			}
+func (s *machine) delivered(p modelPop, response harness.Popped, batch int) {
+	total := len(response.Messages)
+	require.LessOrEqual(s.rt, total, batch)
+	for _, partition := range response.Partitions() {
+		got := slices.DeleteFunc(slices.Clone(response.Messages), func(m harness.Message) bool { return m.Partition != partition })
+		r := reader{partition, p.group}
+		s.m.countExpiry(r)
+		due := s.m.due(r)
+		require.True(s.rt, len(got) == due || len(got) < due && total == batch, "%d messages of %v, where %d are due", len(got), r, due)
+		if c := s.m.peek(r); c.suspectEnd > c.committed {
+			require.Equal(s.rt, 1, total, "a message of %v is suspected, but not alone", r)
 		}
-		r := reader{partition, group}
-		require.LessOrEqual(s.rt, len(got), s.m.pending(r), "partition %s, group %s", partition, group)
-		ids, attempt := s.m.deliver(r, len(got), p.LeaseID, auto)
+		first, attempt := s.m.deliver(r, len(got), total, response.LeaseID, p.auto)
+		ids := s.m.partitions[partition][first : first+len(got)]
 		for i, m := range got {
-			require.Equal(s.rt, ids[i], m.TransactionID, "message %d of partition %s for %s", i, partition, group)
-			require.Equal(s.rt, `"`+ids[i]+`"`, string(m.Data))
-			require.Equal(s.rt, attempt, m.DeliveryAttempt, "attempt of partition %s for %s", partition, group)
+			require.Equal(s.rt, []any{ids[i], `"` + ids[i] + `"`, int64(first + i), attempt},
+				[]any{m.TransactionID, string(m.Data), m.Offset, m.DeliveryAttempt}, "id, data, offset and attempt of message %d of %v", i, r)
 		}
-		if !auto {
-			s.held = append(s.held, lease{r, p.LeaseID, got[0].PartitionID, ids})
+		if !p.auto {
+			s.held = append(s.held, lease{r, response.LeaseID, got[0].PartitionID, ids})
 		}
 	}
 }
