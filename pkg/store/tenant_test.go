@@ -62,6 +62,9 @@ func TestStrictStoreRejectsEveryCallWithoutATenant(t *testing.T) {
 		args := []reflect.Value{reflect.ValueOf(t.Context())}
 		for i := 1; i < call.Type().NumIn(); i++ {
 			args = append(args, reflect.New(call.Type().In(i)).Elem())
+			if args[i].Kind() == reflect.Pointer {
+				args[i].Set(reflect.New(args[i].Type().Elem()))
+			}
 			hasTenant = addRows(args[i]) || hasTenant
 		}
 		if !hasTenant {

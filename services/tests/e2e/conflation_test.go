@@ -127,6 +127,7 @@ func requirePolicyResponse(t *testing.T, b *harness.Broker, path string, message
 	return p
 }
 
+//nolint:tparallel // the cases share the brokers' counters and their maintenance mode
 func TestConflationPolicyOnTwoBrokers(t *testing.T) {
 	t.Parallel()
 	one := harness.StartOne(t)

@@ -275,6 +275,7 @@ func TestRoutesPassTheirScope(t *testing.T) {
 	args.Worker, args.MaxBytes, args.Seeding, args.Miss = "", 0, nil, nil
 	require.Equal(t, store.Pop{
 		Tenant: tenant, Group: "g", Budget: 10, LeaseSeconds: 7, MaxPartitions: 3, SubMode: "new", SubFrom: "now",
+		Conflation: &store.Conflation{MaxPartitions: 10},
 	}, args)
 }
 
