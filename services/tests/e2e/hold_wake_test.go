@@ -21,8 +21,9 @@ func waitingPaths(q string) []string {
 func retryIn(t *testing.T, b *harness.Broker, p harness.Popped, delay time.Duration) time.Time {
 	t.Helper()
 	due, a := time.Now().Add(delay), p.Acks("retry")[0]
-	postOK(t, b, "/api/v1/ack", fmt.Sprintf(`{"consumerGroup":"g","transactionId":%q,"partitionId":%q,"leaseId":%q,"status":"retry","delayMs":%d}`,
+	response := b.Post(t, "/api/v1/ack", fmt.Sprintf(`{"consumerGroup":"g","transactionId":%q,"partitionId":%q,"leaseId":%q,"status":"retry","delayMs":%d}`,
 		a.TransactionID, a.PartitionID, a.LeaseID, delay.Milliseconds()))
+	require.Contains(t, string(response.Body), `"success":true`)
 	return due
 }
 

@@ -96,7 +96,7 @@ func (a *API) fail(c echo.Context, err error) {
 		return
 	}
 	switch {
-	case f.code == backlog.CodeQueueFull:
+	case f.rejection != nil && f.code == backlog.CodeQueueFull: // an ephemeral queue has the same code, but no rejection
 		setRetryAfter(c, f.rejection)
 	case f.rejection != nil:
 		reject(c, f.status, f.rejection)
