@@ -1280,6 +1280,8 @@ paths:
         - {$ref: '#/components/parameters/group'}
         - {$ref: '#/components/parameters/from'}
         - {$ref: '#/components/parameters/to'}
+        - {$ref: '#/components/parameters/errorContains'}
+        - {$ref: '#/components/parameters/cause'}
         - name: limit
           in: query
           description: Page size; at most 1000.
@@ -1309,12 +1311,51 @@ paths:
         - {$ref: '#/components/parameters/group'}
         - {$ref: '#/components/parameters/from'}
         - {$ref: '#/components/parameters/to'}
+        - {$ref: '#/components/parameters/errorContains'}
+        - {$ref: '#/components/parameters/cause'}
+        - name: dryRun
+          in: query
+          description: Only counts.
+          schema: {type: boolean, default: false}
       responses:
         "200":
           description: The number of deleted dead letters.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/DeadLettersPurged'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
+  /api/v1/dlq/summary:
+    get:
+      operationId: summarizeDeadLetters
+      summary: Count dead letters by queue and by cause
+      description: |
+        Takes the filters of the list. Errors have the same cause if their first 120 characters are
+        equal after ids, dates and numbers have been replaced.
+      tags: [dead letters]
+      x-queen-access: read-only
+      parameters:
+        - {$ref: '#/components/parameters/queue'}
+        - {$ref: '#/components/parameters/partition'}
+        - {$ref: '#/components/parameters/group'}
+        - {$ref: '#/components/parameters/from'}
+        - {$ref: '#/components/parameters/to'}
+        - {$ref: '#/components/parameters/errorContains'}
+        - {$ref: '#/components/parameters/cause'}
+        - name: limit
+          in: query
+          description: The most queues, and the most causes, to return.
+          schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
+      responses:
+        "200":
+          description: The counts.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/DeadLetterSummary'}
         "400": {$ref: '#/components/responses/BadRequest'}
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
@@ -1345,6 +1386,7 @@ paths:
                 from: {type: string, format: date-time, description: The earliest failure time.}
                 to: {type: string, format: date-time, description: The latest failure time.}
                 errorContains: {type: string, minLength: 1, description: Plain text that the error must contain. Letter case matters.}
+                cause: {type: string, pattern: '^[0-9a-f]{32}$', description: A `cause` from `/api/v1/dlq/summary`.}
                 toQueue: {type: string, minLength: 1, description: The destination. It is created if needed. Partitions keep their names.}
                 limit: {type: integer, minimum: 1, default: 1000, description: 'Messages to replay; at most 100,000.'}
                 dryRun: {type: boolean, default: false, description: Only counts.}
@@ -1452,6 +1494,7 @@ paths:
           description: Number of messages to skip. Use `after` for deeper pages.
           schema: {type: integer, minimum: 0, maximum: 10000, default: 0}
         - {$ref: '#/components/parameters/after'}
+        - {$ref: '#/components/parameters/contains'}
       responses:
         "200":
           description: A page of messages.
@@ -1461,6 +1504,68 @@ paths:
         "400": {$ref: '#/components/responses/BadRequest'}
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
+  /api/v1/partitions/messages:
+    get:
+      operationId: listPartitionMessages
+      summary: List the messages of one partition by offset
+      description: |
+        Newest first. It lists every retained message, whatever its age. A page of large messages
+        can be shorter than `limit`, so continue until `nextStart` is null.
+      tags: [browsing]
+      x-queen-access: read-only
+      parameters:
+        - {$ref: '#/components/parameters/requiredQueue'}
+        - {$ref: '#/components/parameters/requiredPartition'}
+        - name: start
+          in: query
+          description: The highest offset to list. The default is the newest message.
+          schema: {type: integer, format: int64, minimum: 0}
+        - name: limit
+          in: query
+          description: Size of the page.
+          schema: {type: integer, minimum: 1, maximum: 1000, default: 200}
+        - {$ref: '#/components/parameters/contains'}
+      responses:
+        "200":
+          description: A page of messages.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/PartitionMessagePage'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
+  /api/v1/partitions/messages/{offset}:
+    get:
+      operationId: getPartitionMessage
+      summary: Show the message at an offset
+      description: Returns it with its whole payload.
+      tags: [browsing]
+      x-queen-access: read-only
+      parameters:
+        - name: offset
+          in: path
+          required: true
+          description: Offset of the message.
+          schema: {type: integer, format: int64, minimum: 0}
+        - {$ref: '#/components/parameters/requiredQueue'}
+        - {$ref: '#/components/parameters/requiredPartition'}
+      responses:
+        "200":
+          description: The message.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/MessageDetail'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
@@ -2340,6 +2445,59 @@ paths:
         "500": {$ref: '#/components/responses/RefusedFailure'}
         "503": {$ref: '#/components/responses/RefusedUnavailable'}
 
+  /api/v1/resources/timers:
+    get:
+      operationId: listTimerQueues
+      summary: List the queues that have timers
+      description: In byte order of their names. Such a queue need not exist yet.
+      tags: [timers]
+      x-queen-access: read-only
+      parameters:
+        - name: after
+          in: query
+          description: The `next` of the previous page.
+          schema: {type: string, maxLength: 255}
+        - name: limit
+          in: query
+          description: Size of the page.
+          schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
+      responses:
+        "200":
+          description: A page of queues.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/TimerQueuePage'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
+  /api/v1/resources/timers/stuck:
+    get:
+      operationId: listStuckTimers
+      summary: List stuck timers
+      description: A timer is stuck if a delivery has failed, or if it has been due for over a minute. The earliest due come first.
+      tags: [timers]
+      x-queen-access: read-only
+      parameters:
+        - {$ref: '#/components/parameters/queue'}
+        - name: limit
+          in: query
+          description: The most timers to return.
+          schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
+      responses:
+        "200":
+          description: The stuck timers.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/StuckTimers'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
   /api/v1/timers:
     post:
       operationId: applyTimers
@@ -3179,6 +3337,36 @@ components:
       in: query
       description: The `next` of the previous page. It cannot be combined with an offset.
       schema: {type: string}
+    requiredQueue:
+      name: queue
+      in: query
+      required: true
+      description: The queue.
+      schema: {type: string, minLength: 1, maxLength: 255}
+    requiredPartition:
+      name: partition
+      in: query
+      required: true
+      description: The partition.
+      schema: {type: string, minLength: 1}
+    contains:
+      name: contains
+      in: query
+      description: |
+        Only messages whose payload contains this plain text of up to 1024 bytes. Letter case, JSON
+        escapes and white space between JSON tokens do not matter. One call searches a limited
+        amount, which `search` describes, so an empty page can have a next one.
+      schema: {type: string}
+    errorContains:
+      name: errorContains
+      in: query
+      description: Only dead letters whose error contains this plain text. Letter case matters.
+      schema: {type: string}
+    cause:
+      name: cause
+      in: query
+      description: Only dead letters with this `cause` from `/api/v1/dlq/summary`.
+      schema: {type: string, pattern: '^[0-9a-f]{32}$'}
     queueInPath:
       name: queue
       in: path
@@ -5326,17 +5514,52 @@ components:
       properties:
         messages: {type: array, items: {$ref: '#/components/schemas/DeadLetter'}}
         pagination: {$ref: '#/components/schemas/Pagination'}
-        total: {type: integer, minimum: 0, description: Length of the page.}
+        total: {type: integer, minimum: 0, description: Length of the page. `/api/v1/dlq/summary` counts all matches.}
         next: {$ref: '#/components/schemas/Next'}
     Next:
       type: string
       description: The value of `after` for the next page. Present only if there is one.
+    DeadLetterSummary:
+      type: object
+      required: [total, queueCount, queues, examined, causeCount, causes]
+      properties:
+        total: {type: integer, minimum: 0, description: All dead letters that match.}
+        queueCount: {type: integer, minimum: 0, description: All queues with a match.}
+        queues:
+          type: array
+          description: The largest count first.
+          items:
+            type: object
+            required: [queue, count, oldest, newest]
+            properties:
+              queue: {type: string}
+              count: {type: integer, minimum: 1}
+              oldest: {type: string, format: date-time}
+              newest: {type: string, format: date-time}
+        examined: {type: integer, minimum: 0, description: 'The newest matches, which `causes` describes. If it is below `total`, their counts are lower bounds.'}
+        causeCount: {type: integer, minimum: 0, description: Length of `causes` without the limit.}
+        causes:
+          type: array
+          description: One entry for each queue and cause, the largest count first.
+          items:
+            type: object
+            required: [queue, cause, text, example, count, groups, oldest, newest]
+            properties:
+              queue: {type: string}
+              cause: {type: string, pattern: '^[0-9a-f]{32}$', description: 'The filter for the list, the redrive and the deletion.'}
+              text: {type: string, description: 'The error with `<id>`, `<date>` and `<n>` for its variable parts. It is empty if there was no error text.'}
+              example: {type: [string, "null"], description: The first 1000 characters of the newest error.}
+              count: {type: integer, minimum: 1}
+              groups: {type: array, maxItems: 10, items: {type: string}, description: The first groups by name.}
+              oldest: {type: string, format: date-time}
+              newest: {type: string, format: date-time}
     DeadLettersPurged:
       type: object
       required: [success, deleted, queue, consumerGroup]
       properties:
         success: {type: boolean, const: true}
         deleted: {type: integer, minimum: 0}
+        dryRun: {type: boolean, const: true, description: Nothing was deleted. `deleted` is what the call would delete.}
         queue: {type: string}
         consumerGroup: {type: [string, "null"]}
     Redriven:
@@ -5441,7 +5664,30 @@ components:
         messages: {type: array, items: {$ref: '#/components/schemas/ListedMessage'}}
         mode: {$ref: '#/components/schemas/MessageMode'}
         total: {type: integer, minimum: 0, description: Length of the page.}
+        search: {$ref: '#/components/schemas/MessageSearch'}
         next: {$ref: '#/components/schemas/Next'}
+    PartitionMessagePage:
+      type: object
+      required: [queue, partition, partitionId, firstOffset, lastOffset, messages, nextStart]
+      properties:
+        queue: {type: string}
+        partition: {type: string}
+        partitionId: {type: string, format: uuid}
+        firstOffset: {type: [integer, "null"], format: int64, description: 'The oldest retained message, or null if there is none.'}
+        lastOffset: {type: integer, format: int64, minimum: -1, description: 'The newest message ever pushed, or -1.'}
+        messages: {type: array, items: {$ref: '#/components/schemas/ListedMessage'}}
+        nextStart: {type: [integer, "null"], format: int64, description: 'The `start` of the next page, or null after the oldest message.'}
+        search: {$ref: '#/components/schemas/MessageSearch'}
+    MessageSearch:
+      description: What a call with `contains` has searched.
+      type: object
+      required: [searched, unreadable, oldest, complete, unlisted]
+      properties:
+        searched: {type: integer, minimum: 0, description: Payloads that were searched.}
+        unreadable: {type: integer, minimum: 0, description: Messages that could not be searched because of damage or a missing encryption key.}
+        oldest: {type: [string, "null"], format: date-time, description: Creation time of the last message that the call reached.}
+        complete: {type: boolean, description: No message within the filters is left. Otherwise continue with `next` or `nextStart`.}
+        unlisted: {type: boolean, description: The selected queues also retain messages that have left the dedup sidecar. Only `/api/v1/partitions/messages` searches those.}
     ListedMessage:
       description: If the segment is gone or unreadable, the members stored in it are null and `payloadAvailable` is false.
       type: object
@@ -5781,6 +6027,27 @@ components:
         found: {const: false}
         queue: {type: string}
         timerKey: {type: string}
+    TimerQueuePage:
+      type: object
+      required: [queues]
+      properties:
+        queues:
+          type: array
+          items:
+            type: object
+            required: [queue, count, stuck, nextDeliverAt]
+            properties:
+              queue: {type: string}
+              count: {type: integer, minimum: 1}
+              stuck: {type: integer, minimum: 0, description: Timers with a failed delivery or due for over a minute.}
+              nextDeliverAt: {type: string, format: date-time, description: The earliest due time. It can be in the past.}
+        next: {$ref: '#/components/schemas/Next'}
+    StuckTimers:
+      type: object
+      required: [rows, total]
+      properties:
+        rows: {type: array, items: {$ref: '#/components/schemas/TimerRow'}}
+        total: {type: integer, minimum: 0, description: All stuck timers.}
     TimerPage:
       type: object
       required: [rows, truncated, nextAfter]
