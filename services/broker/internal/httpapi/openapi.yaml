@@ -6126,13 +6126,14 @@ components:
         worker: {const: 0}
     Identity:
       type: object
-      required: [authenticated, subject, roles, tenant, expiresAt, user_id, email, clusters, acting_cluster, act_cluster_header, is_operator, operator_enabled, operator_live, standalone]
+      required: [authenticated, subject, roles, tenant, expiresAt, readsInstallation, user_id, email, clusters, acting_cluster, act_cluster_header, is_operator, operator_enabled, operator_live, standalone]
       properties:
         authenticated: {type: boolean, description: False if authentication is off.}
         subject: {type: [string, "null"], description: The token's `sub`.}
         roles: {type: array, items: {type: string, enum: [admin, read-write, read-only, write-only]}}
         tenant: {type: string, format: uuid}
         expiresAt: {type: [string, "null"], description: When the token expires.}
+        readsInstallation: {type: boolean, description: 'Whether the caller may read the routes that cover all tenants, such as `/api/v1/status`.'}
         user_id: {type: string}
         email: {type: string}
         clusters:

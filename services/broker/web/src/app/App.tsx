@@ -1,0 +1,76 @@
+import { useErrorBoundary } from "preact/hooks";
+import { api, ApiError } from "../api/client";
+import { keepsDigits } from "../api/json";
+import { tokenState } from "../api/token";
+import { ActionDialog } from "../ui/Action";
+import { Loaded } from "../ui/Loaded";
+import { Notice, Page } from "../ui/Page";
+import { SwitchBanner } from "../views/system/SwitchBanner";
+import { Header } from "./Header";
+import { Navigation } from "./Navigation";
+import { useQuery } from "./query";
+import { useRoute } from "./router";
+import { allows, IdentityContext, type Identity } from "./session";
+import { SignIn } from "./SignIn";
+import { useStore } from "./store";
+import { views } from "./views";
+
+export function App() {
+  const { value, rejection } = useStore(tokenState);
+  // The key drops everything that was loaded with another token.
+  return <Session key={value} rejection={rejection} />;
+}
+
+function Session({ rejection }: { rejection?: string }) {
+  const me = useQuery(() => api.get("/auth/me"), []);
+  const status = me.error instanceof ApiError ? me.error.status : undefined;
+  if (status === 401) return <SignIn problem={rejection} />;
+  if (status === 403) return <SignIn problem={me.error?.message} />;
+  if (!me.data) {
+    return (
+      <main class="centered">
+        <Loaded query={me}>{() => null}</Loaded>
+      </main>
+    );
+  }
+  if (!allows(me.data, "read-only")) return <SignIn problem="The token needs the role read-only, read-write or admin." />;
+  return <Frame identity={me.data} />;
+}
+
+function Frame({ identity }: { identity: Identity }) {
+  const { view, params } = useRoute();
+  const found = views.find(({ name }) => name === view);
+  return (
+    <IdentityContext.Provider value={identity}>
+      <button class="skip-link" onClick={() => document.querySelector("main")?.focus()}>
+        Skip to the content
+      </button>
+      <div class="frame">
+        <Header identity={identity} />
+        <Navigation identity={identity} current={found?.parent ?? view} />
+        <main tabIndex={-1}>
+          {allows(identity, "installation-admin") && <SwitchBanner />}
+          {!keepsDigits && (
+            <Notice tone="warn">This browser rounds very long numbers in payloads. Update it to see them exactly.</Notice>
+          )}
+          <Content key={JSON.stringify([view, found?.subject?.map((name) => params[name])])} view={found} identity={identity} />
+        </main>
+      </div>
+      <ActionDialog />
+    </IdentityContext.Provider>
+  );
+}
+
+function Content({ view, identity }: { view?: (typeof views)[number]; identity: Identity }) {
+  const [failure] = useErrorBoundary() as [unknown, unknown];
+  if (failure) {
+    return (
+      <Page title="This view failed">
+        <Notice tone="bad">{failure instanceof Error ? failure.message : "Unknown error"}</Notice>
+      </Page>
+    );
+  }
+  if (!view) return <Page title="No such page">Choose a view from the navigation.</Page>;
+  if (view.access && !allows(identity, view.access)) return <Page title="Not allowed">Your token does not allow this view.</Page>;
+  return <view.component />;
+}

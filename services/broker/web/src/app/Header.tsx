@@ -1,0 +1,74 @@
+import { useEffect, useRef } from "preact/hooks";
+import { token } from "../api/token";
+import icon from "../icon.svg";
+import { liveUpdates, reloadAll } from "./clock";
+import { go, href } from "./router";
+import type { Identity } from "./session";
+import { useStore } from "./store";
+import { darkTheme, toggleTheme } from "./theme";
+
+export function Header({ identity }: { identity: Identity }) {
+  const live = useStore(liveUpdates);
+  const dark = useStore(darkTheme);
+  return (
+    <header class="header">
+      <a class="brand" href={href("")}>
+        <img src={icon} alt="" width={26} height={26} />
+        Queen
+      </a>
+      <PartitionSearch />
+      <div class="header-tools">
+        <label class="check">
+          <input type="checkbox" checked={live} onChange={() => liveUpdates.set(!live)} />
+          Live
+        </label>
+        <button class="quiet" onClick={reloadAll}>
+          Refresh
+        </button>
+        <button class="quiet" onClick={toggleTheme}>
+          {dark ? "Light theme" : "Dark theme"}
+        </button>
+        {identity.authenticated && (
+          <span class="muted user">
+            {identity.subject} ({identity.roles.join(", ")})
+          </span>
+        )}
+        {token.get() !== null && (
+          <button class="quiet" onClick={() => token.clear()}>
+            Sign out
+          </button>
+        )}
+      </div>
+    </header>
+  );
+}
+
+function PartitionSearch() {
+  const input = useRef<HTMLInputElement>(null);
+  useEffect(() => {
+    const focus = (event: KeyboardEvent) => {
+      if (event.key !== "/" || (event.target as Element).closest("input, textarea, select, dialog")) return;
+      event.preventDefault();
+      input.current?.select();
+    };
+    addEventListener("keydown", focus);
+    return () => removeEventListener("keydown", focus);
+  }, []);
+  return (
+    <form
+      class="header-search"
+      role="search"
+      onSubmit={(event) => {
+        event.preventDefault();
+        go(href("search", { name: input.current?.value.trim(), open: 1 }));
+      }}
+    >
+      <input
+        ref={input}
+        type="search"
+        aria-label="Find a partition"
+        placeholder="Find a customer, order or device by its key  ( / )"
+      />
+    </form>
+  );
+}

@@ -1,0 +1,49 @@
+// The address of a view lies in the URL's fragment, so that it works under any path prefix and needs no
+// route on the broker. Names are query parameters of the fragment, so any name is safe.
+
+import { Store, useStore } from "./store";
+
+/** Parameters that are undefined or empty are left out of an address. */
+export type Params = Record<string, string | number | null | undefined>;
+
+export interface Route {
+  view: string;
+  params: Record<string, string | undefined>;
+}
+
+function read(): Route {
+  const [, view = "", query = ""] = /^#?\/?([^?]*)\??(.*)$/s.exec(location.hash) ?? [];
+  return { view, params: Object.fromEntries(new URLSearchParams(query)) };
+}
+
+const route = new Store(read());
+addEventListener("hashchange", () => route.set(read()));
+
+export function useRoute(): Route {
+  return useStore(route);
+}
+
+export function href(view: string, params: Params = {}): string {
+  const query = new URLSearchParams();
+  for (const [name, value] of Object.entries(params)) {
+    if (value !== undefined && value !== null && value !== "") query.set(name, String(value));
+  }
+  return `#/${view}${query.size > 0 ? "?" + query.toString() : ""}`;
+}
+
+/** The address of the current view with some parameters changed. */
+export function hrefWith(changes: Params): string {
+  return href(route.value.view, { ...route.value.params, ...changes });
+}
+
+export function go(address: string): void {
+  location.hash = address;
+}
+
+/** The addresses of single objects. */
+export const links = {
+  queue: (queue: string) => href("queue", { queue }),
+  group: (group: string, queue?: string) => href("group", { group, queue }),
+  partition: (queue: string, partition: string) => href("partition", { queue, partition }),
+  message: (queue: string, partition: string, offset: number) => href("message", { queue, partition, offset }),
+};

@@ -1,0 +1,97 @@
+import { useEffect, useRef } from "preact/hooks";
+import uPlot from "uplot";
+import "uplot/dist/uPlot.min.css";
+import { useStore } from "../app/store";
+import { darkTheme } from "../app/theme";
+import { decimal } from "./format";
+
+export interface Series {
+  label: string;
+  /** One value for each time. Null is unknown, and is drawn as a gap. */
+  values: (number | null)[];
+}
+
+interface Props {
+  label: string;
+  /** ISO times, oldest first. */
+  times: string[];
+  /** At most five. */
+  series: Series[];
+  format?: (value: number | null) => string;
+}
+
+const height = 190;
+
+export function Chart({ label, times, series, format = decimal }: Props) {
+  const frame = useRef<HTMLDivElement>(null);
+  const plot = useRef<uPlot>(null);
+  const dark = useStore(darkTheme);
+  const labels = JSON.stringify(series.map((one) => one.label));
+  const latestFormat = useRef(format);
+  latestFormat.current = format;
+
+  useEffect(() => {
+    const element = frame.current!;
+    const chart = new uPlot(
+      options(element, JSON.parse(labels) as string[], (value) => latestFormat.current(value)),
+      [[]],
+      element,
+    );
+    plot.current = chart;
+    const observer = new ResizeObserver(() => requestAnimationFrame(() => chart.setSize({ width: element.clientWidth, height })));
+    observer.observe(element);
+    return () => {
+      observer.disconnect();
+      chart.destroy();
+    };
+  }, [labels, dark]);
+  useEffect(() => {
+    plot.current?.setData([times.map((time) => Date.parse(time) / 1000), ...series.map((one) => one.values)]);
+  });
+
+  const latest = series.map((one) => `${one.label} ${format(one.values.findLast((value) => value !== null) ?? null)}`);
+  return (
+    <div class="chart" role="img" aria-label={`${label}. Latest: ${latest.join(", ")}`}>
+      <div ref={frame} />
+      {times.length === 0 && <p class="muted">No figures yet. They are recorded once a minute.</p>}
+    </div>
+  );
+}
+
+function options(element: HTMLElement, labels: string[], format: (value: number | null) => string): uPlot.Options {
+  const style = getComputedStyle(element);
+  const color = (name: string) => style.getPropertyValue(`--${name}`);
+  const axis = {
+    stroke: color("muted"),
+    font: `12px ${style.fontFamily}`,
+    grid: { stroke: color("line"), width: 1 },
+    ticks: { show: false },
+  };
+  const clock = (seconds: number, withDay: boolean) =>
+    new Date(seconds * 1000).toLocaleString("sv-SE").slice(withDay ? 5 : 11, 16);
+  return {
+    width: element.clientWidth,
+    height,
+    cursor: { y: false, drag: { x: false } },
+    scales: { y: { range: (_chart, _min, max) => [0, max > 0 ? max * 1.1 : 1] } },
+    axes: [
+      {
+        ...axis,
+        size: 28,
+        space: 90,
+        incrs: [60, 300, 600, 900, 1800, 3600, 10800, 21600, 43200, 86400, 604800],
+        values: (_chart, ticks, _axis, _space, step) => ticks.map((tick) => clock(tick, step >= 21600)),
+      },
+      { ...axis, size: 72, values: (_chart, ticks) => ticks.map(format) },
+    ],
+    series: [
+      { label: "Time", value: (_chart, seconds: number | null) => (seconds === null ? "–" : clock(seconds, true)) },
+      ...labels.map((text, i) => ({
+        label: text,
+        stroke: color(`series-${i + 1}`),
+        width: 2,
+        value: (_chart: uPlot, value: number | null) => format(value),
+      })),
+    ],
+  };
+}

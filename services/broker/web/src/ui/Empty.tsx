@@ -1,0 +1,37 @@
+import type { ComponentChildren } from "preact";
+import { brokerUrl } from "../api/client";
+import { token } from "../api/token";
+import { CopyButton } from "./CopyButton";
+
+/** Says why a list is empty, and shows the command that would fill it. */
+export function Empty({ command, children }: { command?: string; children: ComponentChildren }) {
+  return (
+    <div class="empty stack">
+      <p>{children}</p>
+      {command && <Command text={command} />}
+    </div>
+  );
+}
+
+export function Command({ text }: { text: string }) {
+  return (
+    <div class="command">
+      <code>{text}</code>
+      <CopyButton text={() => text} />
+    </div>
+  );
+}
+
+/** Builds a curl command for this broker. Names in the path must be URL-encoded; the shell sees only quoted text. */
+export function curl(path: string, body?: unknown, method?: string): string {
+  const quote = (text: string) => `'${text.replaceAll("'", `'\\''`)}'`;
+  return [
+    "curl",
+    method && `-X ${method}`,
+    token.get() !== null && '-H "Authorization: Bearer $TOKEN"',
+    quote(brokerUrl + path),
+    body !== undefined && `-d ${quote(JSON.stringify(body))}`,
+  ]
+    .filter(Boolean)
+    .join(" ");
+}

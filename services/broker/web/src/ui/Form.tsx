@@ -1,0 +1,60 @@
+import type { ComponentChildren } from "preact";
+import { go, hrefWith, useRoute } from "../app/router";
+
+/** Labels one input. */
+export function Field({ label, help, children }: { label: string; help?: ComponentChildren; children: ComponentChildren }) {
+  return (
+    <div class="field">
+      <label>
+        <span>{label}</span>
+        {children}
+      </label>
+      {help && <p class="muted small">{help}</p>}
+    </div>
+  );
+}
+
+export interface Filter {
+  /** The parameter of the address. */
+  name: string;
+  label: string;
+  placeholder?: string;
+  /** Makes it a choice. The first option is the default, and has the value "". */
+  options?: [value: string, text: string][];
+}
+
+/** A form whose values are parameters of the address. Applying it returns to the first page. */
+export function Filters({ filters }: { filters: Filter[] }) {
+  const { params } = useRoute();
+  const apply = (form: HTMLFormElement | null) => {
+    const data = new FormData(form ?? undefined);
+    go(hrefWith({ ...Object.fromEntries(filters.map(({ name }) => [name, (data.get(name) as string).trim()])), after: "" }));
+  };
+  return (
+    <form
+      class="filters"
+      onSubmit={(event) => {
+        event.preventDefault();
+        apply(event.currentTarget);
+      }}
+    >
+      {filters.map(({ name, label, placeholder, options }) => (
+        // The key resets the input when the address changes, and a refresh leaves what is being typed.
+        <Field key={`${name}=${params[name]}`} label={label}>
+          {options ? (
+            <select name={name} onChange={(event) => apply(event.currentTarget.form)}>
+              {options.map(([value, text]) => (
+                <option key={value} value={value} selected={value === (params[name] ?? "")}>
+                  {text}
+                </option>
+              ))}
+            </select>
+          ) : (
+            <input name={name} defaultValue={params[name] ?? ""} placeholder={placeholder} autocomplete="off" />
+          )}
+        </Field>
+      ))}
+      <button>Apply</button>
+    </form>
+  );
+}

@@ -1,0 +1,21 @@
+import type { ComponentChildren } from "preact";
+import { reloadAll } from "../app/clock";
+import type { Query } from "../app/query";
+import { localTime } from "./format";
+import { Notice } from "./Page";
+
+/** Shows the data of a query. A failure appears above the last good data, with the time of that data. */
+export function Loaded<T>({ query, children }: { query: Query<T>; children: (data: T) => ComponentChildren }) {
+  const { data, at, error, outdated } = query;
+  return (
+    <div class="stack" aria-busy={outdated && !error}>
+      {error && (
+        <Notice tone="bad">
+          <strong>Loading failed.</strong> {error.message} {at && `Showing the data of ${localTime(at)}. `}
+          <button onClick={reloadAll}>Try again</button>
+        </Notice>
+      )}
+      {data !== undefined ? children(data) : !error && <p class="muted loading">Loading…</p>}
+    </div>
+  );
+}

@@ -1,0 +1,50 @@
+// Figures as text. A figure that is unknown is a dash, never 0.
+
+type Figure = number | null | undefined;
+
+const unknown = "–";
+const whole = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
+const rough = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
+
+export function count(n: Figure): string {
+  return n == null ? unknown : whole.format(n);
+}
+
+/** A rate or a ratio, with three significant digits. */
+export function decimal(n: Figure): string {
+  return n == null ? unknown : (n >= 1000 ? whole : rough).format(n);
+}
+
+/** A count with its noun, such as "1 message" or "2 messages". */
+export function counted(n: Figure, noun: string): string {
+  return `${count(n)} ${noun}${n === 1 ? "" : "s"}`;
+}
+
+export function bytes(n: Figure): string {
+  if (n == null) return unknown;
+  const power = Math.min(Math.floor(Math.log2(Math.max(n, 1)) / 10), 4);
+  return `${decimal(n / 1024 ** power)} ${["B", "KiB", "MiB", "GiB", "TiB"][power]}`;
+}
+
+/** A duration in its two largest units, such as "3 h 20 min". */
+export function duration(seconds: Figure): string {
+  if (seconds == null) return unknown;
+  if (seconds > 0 && seconds < 1) return `${Math.round(seconds * 1000)} ms`;
+  const s = Math.round(seconds);
+  const pair = (size: number, unit: string, smaller: number, smallerUnit: string) => {
+    const rest = Math.floor((s % size) / smaller);
+    return `${count(Math.floor(s / size))} ${unit}${rest > 0 ? ` ${rest} ${smallerUnit}` : ""}`;
+  };
+  if (s >= 86400) return pair(86400, "d", 3600, "h");
+  if (s >= 3600) return pair(3600, "h", 60, "min");
+  return s >= 60 ? pair(60, "min", 1, "s") : `${s} s`;
+}
+
+/** A time in the browser's zone, such as "2026-03-01 09:00:05". */
+export function localTime(at: Date): string {
+  return at.toLocaleString("sv-SE");
+}
+
+export function groupName(group: string): string {
+  return group === "__QUEUE_MODE__" ? "(no group)" : group;
+}

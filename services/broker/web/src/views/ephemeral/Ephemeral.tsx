@@ -1,0 +1,3 @@
+export function Ephemeral() {
+  return null;
+}

@@ -1,0 +1,3 @@
+export function Partition() {
+  return null;
+}

@@ -1,0 +1,3 @@
+export function SwitchBanner() {
+  return null;
+}

@@ -1,0 +1,3 @@
+export function Timers() {
+  return null;
+}
