@@ -546,11 +546,14 @@ paths:
   /api/v1/resources/queues:
     get:
       operationId: listQueues
-      summary: List all queues
+      summary: List the queues
       description: |
-        Sorted by name and never paginated. The counts of partitions and retained messages are
+        By default all queues are listed by name. The counts of partitions and retained messages are
         live, and so is the count of segments unless there are too many. The other values date
         from the last reconciliation.
+
+        With `sort`, `name` or `after`, the response is one page, and all its values date from the
+        last reconciliation. `limit`, `namespace` and `task` apply only to such a page.
       tags: [queues]
       x-queen-access: read-only
       parameters:
@@ -558,6 +561,15 @@ paths:
           in: query
           description: '`cached` omits the live counts.'
           schema: {type: string}
+        - name: sort
+          in: query
+          description: By name, or the largest value first. `lag` is `lagSeconds`, and `size` is `retainedBytes`.
+          schema: {type: string, enum: [name, pending, lag, deadLetters, size, partitions], default: name}
+        - {$ref: '#/components/parameters/nameContains'}
+        - {$ref: '#/components/parameters/namespace'}
+        - {$ref: '#/components/parameters/task'}
+        - {$ref: '#/components/parameters/limit'}
+        - {$ref: '#/components/parameters/after'}
       responses:
         "200":
           description: The queues, and the storage used by keys and timers.
@@ -677,6 +689,118 @@ paths:
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "404": {$ref: '#/components/responses/NotFound'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
+  /api/v1/resources/queues/{queue}/partitions/{partition}:
+    get:
+      operationId: getPartition
+      summary: Show a partition and the position of each group in it
+      description: Live. A group that reads the queue but has no cursor here yet is shown where its first pop would start.
+      tags: [queues]
+      x-queen-access: read-only
+      parameters:
+        - {$ref: '#/components/parameters/queueInPath'}
+        - {$ref: '#/components/parameters/partitionInPath'}
+      responses:
+        "200":
+          description: The partition.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/PartitionDetail'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
+  /api/v1/resources/partitions:
+    get:
+      operationId: findPartitions
+      summary: Find partitions by name, or list those of a queue
+      description: |
+        Live. Sorted by name and then by queue, so exact matches come first. At least one of `name`
+        and `queue` is required. An unknown queue has no partitions.
+      tags: [queues]
+      x-queen-access: read-only
+      parameters:
+        - name: name
+          in: query
+          description: Only partitions whose name is this text or starts with it. Letter case matters.
+          schema: {type: string}
+        - {$ref: '#/components/parameters/queue'}
+        - {$ref: '#/components/parameters/limit'}
+        - {$ref: '#/components/parameters/after'}
+      responses:
+        "200":
+          description: A page of partitions.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/PartitionPage'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
+  /api/v1/resources/consumer-groups:
+    get:
+      operationId: listGroupPage
+      summary: List a page of groups, the worst first
+      description: |
+        One element for each group and queue. Unlike `/api/v1/consumer-groups`, it includes
+        subscriptions without cursors, and counts the partitions that a group has not read yet.
+        With `queue` the values are live. Otherwise a broker reuses them for up to 10 seconds.
+      tags: [consumer groups]
+      x-queen-access: read-only
+      parameters:
+        - {$ref: '#/components/parameters/queue'}
+        - {$ref: '#/components/parameters/group'}
+        - {$ref: '#/components/parameters/nameContains'}
+        - name: state
+          in: query
+          description: Only groups in this state.
+          schema: {$ref: '#/components/schemas/GroupState'}
+        - name: sort
+          in: query
+          description: '`worst` puts groups with halted partitions first, and then sorts by `lagSeconds`. `pending` puts the largest backlog first.'
+          schema: {type: string, enum: [worst, pending, name], default: worst}
+        - {$ref: '#/components/parameters/limit'}
+        - {$ref: '#/components/parameters/after'}
+      responses:
+        "200":
+          description: A page of groups.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/GroupPage'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
+  /api/v1/resources/retention:
+    get:
+      operationId: listRetention
+      summary: Show the retention rules of queues, and which groups delay deletion
+      description: Live. Queues whose oldest message is furthest past `completedRetentionSeconds` come first, then the others by name.
+      tags: [queues]
+      x-queen-access: read-only
+      parameters:
+        - {$ref: '#/components/parameters/queue'}
+        - {$ref: '#/components/parameters/nameContains'}
+        - {$ref: '#/components/parameters/limit'}
+        - {$ref: '#/components/parameters/after'}
+      responses:
+        "200":
+          description: A page of queues.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/RetentionPage'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
@@ -978,10 +1102,13 @@ paths:
             example: {timestamp: "1970-01-01T00:00:00Z"}
       responses:
         "200":
-          description: The cursors have moved.
+          description: The cursors have moved, or a dry run reports what would happen.
           content:
             application/json:
-              schema: {$ref: '#/components/schemas/QueueSought'}
+              schema:
+                oneOf:
+                  - {$ref: '#/components/schemas/QueueSought'}
+                  - {$ref: '#/components/schemas/SeekPreview'}
         "400": {$ref: '#/components/responses/BadRequest'}
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
@@ -1015,10 +1142,13 @@ paths:
             schema: {$ref: '#/components/schemas/SeekRequest'}
       responses:
         "200":
-          description: The cursor has moved.
+          description: The cursor has moved, or a dry run reports what would happen.
           content:
             application/json:
-              schema: {$ref: '#/components/schemas/PartitionSought'}
+              schema:
+                oneOf:
+                  - {$ref: '#/components/schemas/PartitionSought'}
+                  - {$ref: '#/components/schemas/SeekPreview'}
         "400":
           description: An invalid body or name, or an offset outside the partition. Nothing was changed.
           content:
@@ -1260,6 +1390,41 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/StuckPage'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
+  /api/v1/consumer-groups/{group}/queues/{queue}/cursors:
+    get:
+      operationId: listCursors
+      summary: List the positions of a group in a queue, the longest lag first
+      description: |
+        Live. It includes partitions in which the group has no cursor yet. A group that does not read
+        the queue has no partitions.
+      tags: [consumer groups]
+      x-queen-access: read-only
+      parameters:
+        - {$ref: '#/components/parameters/groupInPath'}
+        - {$ref: '#/components/parameters/queueInPath'}
+        - name: sort
+          in: query
+          description: '`lag` puts the oldest pending message first, and `pending` the largest backlog.'
+          schema: {type: string, enum: [lag, pending, name], default: lag}
+        - name: state
+          in: query
+          description: Only partitions in this state.
+          schema: {$ref: '#/components/schemas/CursorState'}
+        - {$ref: '#/components/parameters/limit'}
+        - {$ref: '#/components/parameters/after'}
+      responses:
+        "200":
+          description: A page of partitions.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/CursorPage'}
         "400": {$ref: '#/components/responses/BadRequest'}
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
@@ -3367,6 +3532,11 @@ components:
       in: query
       description: Only dead letters with this `cause` from `/api/v1/dlq/summary`.
       schema: {type: string, pattern: '^[0-9a-f]{32}$'}
+    nameContains:
+      name: name
+      in: query
+      description: Only names that contain this text, in any letter case.
+      schema: {type: string}
     queueInPath:
       name: queue
       in: path
@@ -4518,6 +4688,9 @@ components:
         kvRows: {type: integer, minimum: 0}
         kvBytes: {type: integer, minimum: 0}
         timerBytes: {type: integer, minimum: 0}
+        total: {type: integer, minimum: 0, description: Only in a page. The queues that match the filters.}
+        statsAge: {$ref: '#/components/schemas/StatsAge'}
+        next: {$ref: '#/components/schemas/Next'}
     QueueSummary:
       type: object
       required: [id, name, namespace, task, createdAt, partitions, retainedBytes, segments, messages]
@@ -4537,6 +4710,8 @@ components:
             total: {type: integer, minimum: 0, description: Retained messages.}
             pending: {type: integer, minimum: 0}
             processing: {type: integer, minimum: 0}
+            deadLetter: {type: integer, minimum: 0, description: Only in a page.}
+        lagSeconds: {type: [integer, "null"], minimum: 0, description: Only in a page. Age of the oldest pending message; null before the queue's first reconciliation.}
     SegmentFigures:
       type: object
       required: [segments, messages]
@@ -4580,6 +4755,73 @@ components:
         stats: {$ref: '#/components/schemas/MessageFigures'}
         oldestMessage: {type: [string, "null"], format: date-time, description: The oldest that is pending.}
         newestMessage: {type: [string, "null"], format: date-time}
+    PartitionSummary:
+      type: object
+      required: [id, name, queue, createdAt, lastWriteAt, firstOffset, lastOffset, messages, pending, lagSeconds, deadLetters, haltedGroups]
+      properties:
+        id: {type: string, format: uuid}
+        name: {type: string}
+        queue: {type: string}
+        createdAt: {type: string, format: date-time}
+        lastWriteAt: {type: string, format: date-time, description: Accurate to a second.}
+        firstOffset: {type: integer, minimum: 0, description: The first retained message. It is above `lastOffset` if there is none.}
+        lastOffset: {type: integer, minimum: -1, description: The last message written; -1 before the first.}
+        messages: {type: integer, minimum: 0, description: Retained messages.}
+        pending: {type: integer, minimum: 0, description: Messages that the slowest cursor has not passed.}
+        lagSeconds: {type: integer, minimum: 0, description: Age of the oldest of them; 0 without one.}
+        deadLetters: {type: integer, minimum: 0}
+        haltedGroups: {type: integer, minimum: 0}
+    PartitionPage:
+      type: object
+      required: [partitions]
+      properties:
+        partitions: {type: array, items: {$ref: '#/components/schemas/PartitionSummary'}}
+        next: {$ref: '#/components/schemas/Next'}
+    PartitionDetail:
+      allOf:
+        - {$ref: '#/components/schemas/PartitionSummary'}
+        - type: object
+          required: [retryLimit, groups]
+          properties:
+            retryLimit: {type: integer, description: The option of the queue.}
+            groups: {type: array, items: {$ref: '#/components/schemas/Cursor'}, description: By name.}
+    RetentionPage:
+      type: object
+      required: [queues, total]
+      properties:
+        queues: {type: array, items: {$ref: '#/components/schemas/QueueRetention'}}
+        total: {type: integer, minimum: 0, description: The queues that match the filters.}
+        next: {$ref: '#/components/schemas/Next'}
+    QueueRetention:
+      type: object
+      required: [queue, retentionEnabled, retentionSeconds, completedRetentionSeconds, maxWaitTimeSeconds, messages, retainedBytes, oldestMessageAt, keptFor, truncated]
+      properties:
+        queue: {type: string}
+        retentionEnabled: {type: boolean}
+        retentionSeconds: {type: integer}
+        completedRetentionSeconds: {type: integer}
+        maxWaitTimeSeconds: {type: integer}
+        messages: {type: integer, minimum: 0, description: Retained messages at the last reconciliation.}
+        retainedBytes: {type: integer, minimum: 0, description: 0 until it was measured for the first time.}
+        oldestMessageAt: {type: [string, "null"], format: date-time}
+        keptFor:
+          type: array
+          description: |
+            The groups that have not consumed messages older than `completedRetentionSeconds`, the longest
+            delay first. A message counts for each group that needs it. Empty unless that rule is active.
+          items:
+            type: object
+            required: [consumerGroup, messages, partitions, oldestMessageAt, overdueSeconds, oldestPartition]
+            properties:
+              consumerGroup: {type: [string, "null"], description: null for partitions that no group reads.}
+              messages: {type: integer, minimum: 1}
+              partitions: {type: integer, minimum: 1}
+              oldestMessageAt: {type: string, format: date-time}
+              overdueSeconds: {type: integer, minimum: 0, description: How long ago the rule would have deleted that message.}
+              oldestPartition: {type: string, description: The partition of that message.}
+        truncated:
+          type: boolean
+          description: Whether `keptFor` covers only the oldest partitions. The queues of a page share a limit of 20,000 partitions.
     QueueDeleted:
       type: object
       required: [deleted, queue, existed]
@@ -5330,6 +5572,95 @@ components:
         conflation: {type: boolean}
         paused: {type: boolean, description: Whether the group is paused in the whole queue.}
         haltedPartitions: {type: integer, minimum: 0}
+    GroupState:
+      type: string
+      enum: [halted, paused, lagging, pending, caught_up]
+      description: The first that applies. `halted` has a halted partition, and `lagging` is beyond 300 seconds.
+    GroupSummary:
+      type: object
+      required: [name, queue, state, pending, lagSeconds, partitions, partitionsPending, partitionsLeased, partitionsWaiting, partitionsHalted, partitionsPaused, paused, conflation, totalConsumed]
+      properties:
+        name: {type: string}
+        queue: {type: string}
+        state: {$ref: '#/components/schemas/GroupState'}
+        pending: {type: integer, minimum: 0, description: Messages that the group has not acknowledged.}
+        lagSeconds: {type: integer, minimum: 0, description: Age of the oldest of them; 0 without one.}
+        partitions: {type: integer, minimum: 0, description: Partitions that the group reads.}
+        partitionsPending: {type: integer, minimum: 0, description: 'Those with pending messages, in any state.'}
+        partitionsLeased: {type: integer, minimum: 0}
+        partitionsWaiting: {type: integer, minimum: 0, description: Those in a retry delay.}
+        partitionsHalted: {type: integer, minimum: 0}
+        partitionsPaused: {type: integer, minimum: 0}
+        paused: {type: boolean, description: Whether the group is paused in the whole queue.}
+        conflation: {type: boolean}
+        totalConsumed: {type: integer, minimum: 0}
+    GroupPage:
+      type: object
+      required: [groups, total, states, computedAt, statsAge]
+      properties:
+        groups: {type: array, items: {$ref: '#/components/schemas/GroupSummary'}}
+        total: {type: integer, minimum: 0, description: The groups that match the filters.}
+        states:
+          type: object
+          description: The groups in each state that match the filters other than `state`.
+          required: [halted, paused, lagging, pending, caught_up]
+          properties:
+            halted: {type: integer, minimum: 0}
+            paused: {type: integer, minimum: 0}
+            lagging: {type: integer, minimum: 0}
+            pending: {type: integer, minimum: 0}
+            caught_up: {type: integer, minimum: 0}
+        computedAt: {type: string, format: date-time}
+        statsAge: {type: integer, minimum: 0, description: Seconds since `computedAt`.}
+        next: {$ref: '#/components/schemas/Next'}
+    CursorState:
+      type: string
+      enum: [halted, paused, waiting, leased, pending, caught_up]
+      description: The first that applies. `waiting` is a retry delay.
+    Cursor:
+      description: The position of one group in one partition.
+      type: object
+      required: [consumerGroup, partition, partitionId, state, hasCursor, nextOffset, pending, nextMessageAt, lagSeconds, leaseExpiresAt, leaseEndOffset, attempts, retriesUsed, lastError, failedAt, haltedOffset, skipOffset, until, groupPaused, conflation, totalConsumed]
+      properties:
+        consumerGroup: {type: string}
+        partition: {type: string}
+        partitionId: {type: string, format: uuid}
+        state: {$ref: '#/components/schemas/CursorState'}
+        hasCursor: {type: boolean, description: It is false if the group has not read the partition yet.}
+        nextOffset: {type: integer, minimum: 0, description: The first message that the group has not acknowledged.}
+        pending: {type: integer, minimum: 0, description: 'Messages from `nextOffset` on, including leased ones.'}
+        nextMessageAt: {type: [string, "null"], format: date-time, description: When the first of them was written.}
+        lagSeconds: {type: integer, minimum: 0, description: Its age; 0 without one.}
+        leaseExpiresAt: {type: [string, "null"], format: date-time, description: null without a live lease.}
+        leaseEndOffset: {type: [integer, "null"], minimum: 0, description: The last message of that lease.}
+        attempts: {type: integer, minimum: 0, description: Deliveries of the message at `skipOffset` so far.}
+        retriesUsed: {type: integer, minimum: 0, description: How many of the queue's `retryLimit` retries that message has used.}
+        lastError: {type: [string, "null"], description: The error of the failure that made it wait or halt. A retry without a delay stores none.}
+        failedAt: {type: [string, "null"], format: date-time}
+        haltedOffset: {type: [integer, "null"], minimum: 0}
+        skipOffset: {type: [integer, "null"], minimum: 0, description: The message that a skip would dead-letter; null if none is pending.}
+        until: {type: [string, "null"], format: date-time, description: The end of the wait or pause; null without one or if only an operator ends it.}
+        groupPaused: {type: boolean, description: Whether the group is paused in the whole queue.}
+        conflation: {type: boolean}
+        totalConsumed: {type: integer, minimum: 0}
+    CursorPage:
+      type: object
+      required: [cursors, states, retryLimit]
+      properties:
+        cursors: {type: array, items: {$ref: '#/components/schemas/Cursor'}}
+        states:
+          type: object
+          description: The partitions in each state, whatever the filter and the page.
+          required: [halted, paused, waiting, leased, pending, caught_up]
+          properties:
+            halted: {type: integer, minimum: 0}
+            paused: {type: integer, minimum: 0}
+            waiting: {type: integer, minimum: 0}
+            leased: {type: integer, minimum: 0}
+            pending: {type: integer, minimum: 0}
+            caught_up: {type: integer, minimum: 0}
+        retryLimit: {type: integer, description: The option of the queue.}
+        next: {$ref: '#/components/schemas/Next'}
     LaggingPartition:
       type: object
       required: [consumer_group, queue_name, partition_name, partition_id, worker_id, offset_lag, time_lag_seconds, lag_hours, oldest_unconsumed_at, last_consumed_at]
@@ -5390,6 +5721,20 @@ components:
           minimum: 0
           description: Only in one partition. The next message to deliver, from the first retained offset to the next one to be written.
         timestamp: {type: [string, "null"], format: date-time}
+        dryRun: {type: [boolean, "null"], description: 'Changes nothing, and reports what the seek would do. It needs a target.'}
+    SeekPreview:
+      type: object
+      required: [success, dryRun, consumerGroup, queueName, partitions, skipped, redelivered, leasesEnded, haltsEnded]
+      properties:
+        success: {const: true}
+        dryRun: {const: true}
+        consumerGroup: {type: string}
+        queueName: {type: string}
+        partitions: {type: integer, minimum: 0, description: Partitions in which the position would change.}
+        skipped: {type: integer, minimum: 0, description: Pending messages that the group would pass.}
+        redelivered: {type: integer, minimum: 0, description: Messages before its position that would become pending.}
+        leasesEnded: {type: integer, minimum: 0}
+        haltsEnded: {type: integer, minimum: 0}
     Sought:
       type: object
       required: [success, consumerGroup, queueName, seekToEnd, targetTimestamp]

@@ -270,10 +270,13 @@ export interface paths {
             cookie?: never;
         };
         /**
-         * List all queues
-         * @description Sorted by name and never paginated. The counts of partitions and retained messages are
+         * List the queues
+         * @description By default all queues are listed by name. The counts of partitions and retained messages are
          *     live, and so is the count of segments unless there are too many. The other values date
          *     from the last reconciliation.
+         *
+         *     With `sort`, `name` or `after`, the response is one page, and all its values date from the
+         *     last reconciliation. `limit`, `namespace` and `task` apply only to such a page.
          */
         get: operations["listQueues"];
         put?: never;
@@ -345,6 +348,89 @@ export interface paths {
          * @description For its slowest group, or for `group`. Live; at most 10,000 partitions are listed.
          */
         get: operations["getQueueDepth"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/resources/queues/{queue}/partitions/{partition}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Show a partition and the position of each group in it
+         * @description Live. A group that reads the queue but has no cursor here yet is shown where its first pop would start.
+         */
+        get: operations["getPartition"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/resources/partitions": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Find partitions by name, or list those of a queue
+         * @description Live. Sorted by name and then by queue, so exact matches come first. At least one of `name`
+         *     and `queue` is required. An unknown queue has no partitions.
+         */
+        get: operations["findPartitions"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/resources/consumer-groups": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List a page of groups, the worst first
+         * @description One element for each group and queue. Unlike `/api/v1/consumer-groups`, it includes
+         *     subscriptions without cursors, and counts the partitions that a group has not read yet.
+         *     With `queue` the values are live. Otherwise a broker reuses them for up to 10 seconds.
+         */
+        get: operations["listGroupPage"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/resources/retention": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Show the retention rules of queues, and which groups delay deletion
+         * @description Live. Queues whose oldest message is furthest past `completedRetentionSeconds` come first, then the others by name.
+         */
+        get: operations["listRetention"];
         put?: never;
         post?: never;
         delete?: never;
@@ -690,6 +776,27 @@ export interface paths {
          *     `waiting`. While the whole group is paused, every partition with pending messages is listed.
          */
         get: operations["listStuckPartitions"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/consumer-groups/{group}/queues/{queue}/cursors": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List the positions of a group in a queue, the longest lag first
+         * @description Live. It includes partitions in which the group has no cursor yet. A group that does not read
+         *     the queue has no partitions.
+         */
+        get: operations["listCursors"];
         put?: never;
         post?: never;
         delete?: never;
@@ -2885,6 +2992,10 @@ export interface components {
             kvRows: number;
             kvBytes: number;
             timerBytes: number;
+            /** @description Only in a page. The queues that match the filters. */
+            total?: number;
+            statsAge?: components["schemas"]["StatsAge"];
+            next?: components["schemas"]["Next"];
         };
         QueueSummary: {
             /** Format: uuid */
@@ -2903,7 +3014,11 @@ export interface components {
                 total: number;
                 pending: number;
                 processing: number;
+                /** @description Only in a page. */
+                deadLetter?: number;
             };
+            /** @description Only in a page. Age of the oldest pending message; null before the queue's first reconciliation. */
+            lagSeconds?: number | null;
         };
         SegmentFigures: {
             /** @description Stored segments. */
@@ -2959,6 +3074,78 @@ export interface components {
             oldestMessage: string | null;
             /** Format: date-time */
             newestMessage: string | null;
+        };
+        PartitionSummary: {
+            /** Format: uuid */
+            id: string;
+            name: string;
+            queue: string;
+            /** Format: date-time */
+            createdAt: string;
+            /**
+             * Format: date-time
+             * @description Accurate to a second.
+             */
+            lastWriteAt: string;
+            /** @description The first retained message. It is above `lastOffset` if there is none. */
+            firstOffset: number;
+            /** @description The last message written; -1 before the first. */
+            lastOffset: number;
+            /** @description Retained messages. */
+            messages: number;
+            /** @description Messages that the slowest cursor has not passed. */
+            pending: number;
+            /** @description Age of the oldest of them; 0 without one. */
+            lagSeconds: number;
+            deadLetters: number;
+            haltedGroups: number;
+        };
+        PartitionPage: {
+            partitions: components["schemas"]["PartitionSummary"][];
+            next?: components["schemas"]["Next"];
+        };
+        PartitionDetail: components["schemas"]["PartitionSummary"] & {
+            /** @description The option of the queue. */
+            retryLimit: number;
+            /** @description By name. */
+            groups: components["schemas"]["Cursor"][];
+        };
+        RetentionPage: {
+            queues: components["schemas"]["QueueRetention"][];
+            /** @description The queues that match the filters. */
+            total: number;
+            next?: components["schemas"]["Next"];
+        };
+        QueueRetention: {
+            queue: string;
+            retentionEnabled: boolean;
+            retentionSeconds: number;
+            completedRetentionSeconds: number;
+            maxWaitTimeSeconds: number;
+            /** @description Retained messages at the last reconciliation. */
+            messages: number;
+            /** @description 0 until it was measured for the first time. */
+            retainedBytes: number;
+            /** Format: date-time */
+            oldestMessageAt: string | null;
+            /**
+             * @description The groups that have not consumed messages older than `completedRetentionSeconds`, the longest
+             *     delay first. A message counts for each group that needs it. Empty unless that rule is active.
+             */
+            keptFor: {
+                /** @description null for partitions that no group reads. */
+                consumerGroup: string | null;
+                messages: number;
+                partitions: number;
+                /** Format: date-time */
+                oldestMessageAt: string;
+                /** @description How long ago the rule would have deleted that message. */
+                overdueSeconds: number;
+                /** @description The partition of that message. */
+                oldestPartition: string;
+            }[];
+            /** @description Whether `keptFor` covers only the oldest partitions. The queues of a page share a limit of 20,000 partitions. */
+            truncated: boolean;
         };
         QueueDeleted: {
             deleted: boolean;
@@ -3603,6 +3790,119 @@ export interface components {
             paused: boolean;
             haltedPartitions: number;
         };
+        /**
+         * @description The first that applies. `halted` has a halted partition, and `lagging` is beyond 300 seconds.
+         * @enum {string}
+         */
+        GroupState: "halted" | "paused" | "lagging" | "pending" | "caught_up";
+        GroupSummary: {
+            name: string;
+            queue: string;
+            state: components["schemas"]["GroupState"];
+            /** @description Messages that the group has not acknowledged. */
+            pending: number;
+            /** @description Age of the oldest of them; 0 without one. */
+            lagSeconds: number;
+            /** @description Partitions that the group reads. */
+            partitions: number;
+            /** @description Those with pending messages, in any state. */
+            partitionsPending: number;
+            partitionsLeased: number;
+            /** @description Those in a retry delay. */
+            partitionsWaiting: number;
+            partitionsHalted: number;
+            partitionsPaused: number;
+            /** @description Whether the group is paused in the whole queue. */
+            paused: boolean;
+            conflation: boolean;
+            totalConsumed: number;
+        };
+        GroupPage: {
+            groups: components["schemas"]["GroupSummary"][];
+            /** @description The groups that match the filters. */
+            total: number;
+            /** @description The groups in each state that match the filters other than `state`. */
+            states: {
+                halted: number;
+                paused: number;
+                lagging: number;
+                pending: number;
+                caught_up: number;
+            };
+            /** Format: date-time */
+            computedAt: string;
+            /** @description Seconds since `computedAt`. */
+            statsAge: number;
+            next?: components["schemas"]["Next"];
+        };
+        /**
+         * @description The first that applies. `waiting` is a retry delay.
+         * @enum {string}
+         */
+        CursorState: "halted" | "paused" | "waiting" | "leased" | "pending" | "caught_up";
+        /** @description The position of one group in one partition. */
+        Cursor: {
+            consumerGroup: string;
+            partition: string;
+            /** Format: uuid */
+            partitionId: string;
+            state: components["schemas"]["CursorState"];
+            /** @description It is false if the group has not read the partition yet. */
+            hasCursor: boolean;
+            /** @description The first message that the group has not acknowledged. */
+            nextOffset: number;
+            /** @description Messages from `nextOffset` on, including leased ones. */
+            pending: number;
+            /**
+             * Format: date-time
+             * @description When the first of them was written.
+             */
+            nextMessageAt: string | null;
+            /** @description Its age; 0 without one. */
+            lagSeconds: number;
+            /**
+             * Format: date-time
+             * @description null without a live lease.
+             */
+            leaseExpiresAt: string | null;
+            /** @description The last message of that lease. */
+            leaseEndOffset: number | null;
+            /** @description Deliveries of the message at `skipOffset` so far. */
+            attempts: number;
+            /** @description How many of the queue's `retryLimit` retries that message has used. */
+            retriesUsed: number;
+            /** @description The error of the failure that made it wait or halt. A retry without a delay stores none. */
+            lastError: string | null;
+            /** Format: date-time */
+            failedAt: string | null;
+            haltedOffset: number | null;
+            /** @description The message that a skip would dead-letter; null if none is pending. */
+            skipOffset: number | null;
+            /**
+             * Format: date-time
+             * @description The end of the wait or pause; null without one or if only an operator ends it.
+             */
+            until: string | null;
+            /** @description Whether the group is paused in the whole queue. */
+            groupPaused: boolean;
+            conflation: boolean;
+            totalConsumed: number;
+        };
+        CursorPage: {
+            cursors: components["schemas"]["Cursor"][];
+            /** @description The partitions in each state, whatever the filter and the page. */
+            states: {
+                halted: number;
+                paused: number;
+                waiting: number;
+                leased: number;
+                pending: number;
+                caught_up: number;
+            };
+            /** @description The option of the queue. */
+            retryLimit: number;
+            next?: components["schemas"]["Next"];
+        };
         LaggingPartition: {
             consumer_group: string;
             queue_name: string;
@@ -3660,6 +3960,24 @@ export interface components {
             offset?: number | null;
             /** Format: date-time */
             timestamp?: string | null;
+            /** @description Changes nothing, and reports what the seek would do. It needs a target. */
+            dryRun?: boolean | null;
+        };
+        SeekPreview: {
+            /** @constant */
+            success: true;
+            /** @constant */
+            dryRun: true;
+            consumerGroup: string;
+            queueName: string;
+            /** @description Partitions in which the position would change. */
+            partitions: number;
+            /** @description Pending messages that the group would pass. */
+            skipped: number;
+            /** @description Messages before its position that would become pending. */
+            redelivered: number;
+            leasesEnded: number;
+            haltsEnded: number;
         };
         Sought: {
             /** @constant */
@@ -4964,6 +5282,8 @@ export interface components {
         errorContains: string;
         /** @description Only dead letters with this `cause` from `/api/v1/dlq/summary`. */
         cause: string;
+        /** @description Only names that contain this text, in any letter case. */
+        nameContains: string;
         /** @description Name of the queue; at most 255 characters. */
         queueInPath: string;
         /** @description Name of the partition; at most 1024 bytes. */
@@ -5674,6 +5994,18 @@ export interface operations {
             query?: {
                 /** @description `cached` omits the live counts. */
                 stats?: string;
+                /** @description By name, or the largest value first. `lag` is `lagSeconds`, and `size` is `retainedBytes`. */
+                sort?: "name" | "pending" | "lag" | "deadLetters" | "size" | "partitions";
+                /** @description Only names that contain this text, in any letter case. */
+                name?: components["parameters"]["nameContains"];
+                /** @description Only queues with this namespace. */
+                namespace?: components["parameters"]["namespace"];
+                /** @description Only queues with this task. */
+                task?: components["parameters"]["task"];
+                /** @description Size of the page. */
+                limit?: components["parameters"]["limit"];
+                /** @description The `next` of the previous page. It cannot be combined with an offset. */
+                after?: components["parameters"]["after"];
             };
             header?: never;
             path?: never;
@@ -5849,6 +6181,145 @@ export interface operations {
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
             404: components["responses"]["NotFound"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
+    getPartition: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description Name of the queue; at most 255 characters. */
+                queue: components["parameters"]["queueInPath"];
+                /** @description Name of the partition; at most 1024 bytes. */
+                partition: components["parameters"]["partitionInPath"];
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The partition. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PartitionDetail"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            404: components["responses"]["NotFound"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
+    findPartitions: {
+        parameters: {
+            query?: {
+                /** @description Only partitions whose name is this text or starts with it. Letter case matters. */
+                name?: string;
+                /** @description Only this queue. */
+                queue?: components["parameters"]["queue"];
+                /** @description Size of the page. */
+                limit?: components["parameters"]["limit"];
+                /** @description The `next` of the previous page. It cannot be combined with an offset. */
+                after?: components["parameters"]["after"];
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description A page of partitions. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PartitionPage"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
+    listGroupPage: {
+        parameters: {
+            query?: {
+                /** @description Only this queue. */
+                queue?: components["parameters"]["queue"];
+                /** @description Only this group. */
+                consumerGroup?: components["parameters"]["group"];
+                /** @description Only names that contain this text, in any letter case. */
+                name?: components["parameters"]["nameContains"];
+                /** @description Only groups in this state. */
+                state?: components["schemas"]["GroupState"];
+                /** @description `worst` puts groups with halted partitions first, and then sorts by `lagSeconds`. `pending` puts the largest backlog first. */
+                sort?: "worst" | "pending" | "name";
+                /** @description Size of the page. */
+                limit?: components["parameters"]["limit"];
+                /** @description The `next` of the previous page. It cannot be combined with an offset. */
+                after?: components["parameters"]["after"];
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description A page of groups. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["GroupPage"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
+    listRetention: {
+        parameters: {
+            query?: {
+                /** @description Only this queue. */
+                queue?: components["parameters"]["queue"];
+                /** @description Only names that contain this text, in any letter case. */
+                name?: components["parameters"]["nameContains"];
+                /** @description Size of the page. */
+                limit?: components["parameters"]["limit"];
+                /** @description The `next` of the previous page. It cannot be combined with an offset. */
+                after?: components["parameters"]["after"];
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description A page of queues. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["RetentionPage"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
             500: components["responses"]["Failure"];
             503: components["responses"]["Unavailable"];
         };
@@ -6207,13 +6678,13 @@ export interface operations {
             };
         };
         responses: {
-            /** @description The cursors have moved. */
+            /** @description The cursors have moved, or a dry run reports what would happen. */
             200: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["QueueSought"];
+                    "application/json": components["schemas"]["QueueSought"] | components["schemas"]["SeekPreview"];
                 };
             };
             400: components["responses"]["BadRequest"];
@@ -6256,13 +6727,13 @@ export interface operations {
             };
         };
         responses: {
-            /** @description The cursor has moved. */
+            /** @description The cursor has moved, or a dry run reports what would happen. */
             200: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["PartitionSought"];
+                    "application/json": components["schemas"]["PartitionSought"] | components["schemas"]["SeekPreview"];
                 };
             };
             /** @description An invalid body or name, or an offset outside the partition. Nothing was changed. */
@@ -6575,6 +7046,46 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["StuckPage"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            404: components["responses"]["NotFound"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
+    listCursors: {
+        parameters: {
+            query?: {
+                /** @description `lag` puts the oldest pending message first, and `pending` the largest backlog. */
+                sort?: "lag" | "pending" | "name";
+                /** @description Only partitions in this state. */
+                state?: components["schemas"]["CursorState"];
+                /** @description Size of the page. */
+                limit?: components["parameters"]["limit"];
+                /** @description The `next` of the previous page. It cannot be combined with an offset. */
+                after?: components["parameters"]["after"];
+            };
+            header?: never;
+            path: {
+                /** @description Name of the group; at most 1024 bytes. */
+                group: components["parameters"]["groupInPath"];
+                /** @description Name of the queue; at most 255 characters. */
+                queue: components["parameters"]["queueInPath"];
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description A page of partitions. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["CursorPage"];
                 };
             };
             400: components["responses"]["BadRequest"];
