@@ -21,4 +21,6 @@ export default typescript.config(
       ],
     },
   },
+  // Playwright's fixtures call a function named use.
+  { files: ["tests/**"], rules: { "react-hooks/rules-of-hooks": "off" } },
 );
