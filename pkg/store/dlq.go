@@ -18,6 +18,8 @@ type DLQFilter struct {
 	ConsumerGroup string
 	Partition     string
 	From, To      time.Time // bounds on the failure time
+	ErrorContains string
+	Cause         string // from DLQSummary
 	Limit, Offset int
 	After         string // the "next" of an earlier page
 }
@@ -29,6 +31,8 @@ func (f DLQFilter) filters() filters {
 	out.text("partition", f.Partition)
 	out.instant("from", f.From)
 	out.instant("to", f.To)
+	out.text("errorContains", f.ErrorContains)
+	out.text("cause", f.Cause)
 	return out
 }
 
@@ -47,6 +51,26 @@ func (s *Store) DLQMessages(ctx context.Context, f DLQFilter) (RawJSON, error) {
 		return nil, browseError(err)
 	}
 	return s.openDeadLetters(doc)
+}
+
+// DLQSummary counts the dead letters that match f by queue, and the newest examine of them by cause
+// (get_dlq_summary_v1). f.Limit bounds both lists.
+func (s *Store) DLQSummary(ctx context.Context, f DLQFilter, examine int) (RawJSON, error) {
+	body, err := f.filters().json()
+	if err != nil {
+		return nil, fmt.Errorf("summarise dead letters: %w", err)
+	}
+	return s.of(f.Tenant).rawJSON(ctx, "summarise dead letters", `SELECT queen.get_dlq_summary_v1($1, $2, $3)`, body, f.Limit, examine)
+}
+
+// DLQCount counts the dead letters that match f (get_dlq_summary_v1).
+func (s *Store) DLQCount(ctx context.Context, f DLQFilter) (n int64, err error) {
+	body, err := f.filters().json()
+	if err != nil {
+		return 0, fmt.Errorf("count dead letters: %w", err)
+	}
+	err = s.of(f.Tenant).scanOne(ctx, "count dead letters", `SELECT (queen.get_dlq_summary_v1($1, 0, 0) -> 'total')::BIGINT`, []any{body}, &n)
+	return n, err
 }
 
 // Letter is one dead letter.

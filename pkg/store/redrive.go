@@ -13,14 +13,12 @@ import (
 // paging fields are ignored.
 type RedriveFilter struct {
 	DLQFilter
-	ErrorContains string
-	ToQueue       string
-	Unreadable    []uuid.UUID // dead letters that an earlier step could not read
+	ToQueue    string
+	Unreadable []uuid.UUID // dead letters that an earlier step could not read
 }
 
 func (f RedriveFilter) json() (string, error) {
 	out := f.filters()
-	out.text("errorContains", f.ErrorContains)
 	out.text("toQueue", f.ToQueue)
 	if len(f.Unreadable) > 0 {
 		out["unreadable"] = f.Unreadable

@@ -373,18 +373,6 @@ BEGIN
 END
 $$;
 
--- Normalises an error text by replacing ids, dates and numbers with placeholders.
-CREATE OR REPLACE FUNCTION queen.dlq_signature_v1(p_error TEXT)
-RETURNS TEXT
-LANGUAGE sql IMMUTABLE
-AS $$
-    SELECT left(btrim(regexp_replace(regexp_replace(regexp_replace(regexp_replace(left(COALESCE(p_error, ''), 4096),
-        '[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}|\m(?:0x)?(?=[0-9a-fA-F]*[a-fA-F])[0-9a-fA-F]{16,}\M', '<id>', 'g'),
-        '\d{4}-\d{2}-\d{2}(?:[T ]\d{2}:\d{2}(?::\d{2}(?:\.\d+)?)?(?:Z|[+-]\d{2}(?::?\d{2})?)?)?', '<date>', 'g'),
-        '\d+', '<n>', 'g'),
-        '\s+', ' ', 'g')), 120)
-$$;
-
 -- Summarises the newest dead letters of one queue, including their eight most frequent error
 -- signatures. The filter keys are queue, limit (the sample size: default 200, from 1 to 1000) and
 -- _tenant. rowsNow counts all dead letters; everything else describes the sample.

@@ -201,9 +201,8 @@ BEGIN
 END
 $$;
 
--- Deletes up to p_rows dead letters of one queue and returns their number. The filter keys queue,
--- consumerGroup, partition, from, to and _tenant are as in get_dlq_messages_v1. Locked rows are
--- left for a later call.
+-- Deletes up to p_rows dead letters of one queue and returns their number. The filter keys are as
+-- in get_dlq_messages_v1, without those for paging. Locked rows are left for a later call.
 CREATE OR REPLACE FUNCTION queen.log_dlq_purge_step_v1(p_filters JSONB, p_rows INT)
 RETURNS BIGINT
 LANGUAGE plpgsql
@@ -231,6 +230,7 @@ BEGIN
           AND (v_group IS NULL OR d.consumer_group = v_group)
           AND (v_since IS NULL OR d.failed_at >= v_since)
           AND (v_until IS NULL OR d.failed_at <= v_until)
+          AND queen.dlq_error_matches_v1(p_filters, d.error, d.cause)
         ORDER BY d.id
         LIMIT p_rows
         FOR UPDATE OF d SKIP LOCKED

@@ -4,8 +4,8 @@
 -- for each group that gave it up.
 --
 -- The filter keys are _tenant, queue, toQueue and, optionally, consumerGroup, partition, from and to
--- (failed_at, inclusive), errorContains (plain text), and unreadable (the ids of dead letters that
--- the broker could not decrypt, or that are too large for a segment).
+-- (failed_at, inclusive), errorContains (plain text), cause, and unreadable (the ids of dead letters
+-- that the broker could not decrypt, or that are too large for a segment).
 --
 -- Locks: log_redrive_move_v1 runs the provisioning inserts and then takes the locks of
 -- log_dlq_move_v1. log_redrive_drop_v1 locks only dead letters, by ascending id.
@@ -29,7 +29,7 @@ AS $$
                 ELSE 'ready' END
     FROM queen.log_dlq AS d
     WHERE (p_filters ->> 'consumerGroup' IS NULL OR d.consumer_group = p_filters ->> 'consumerGroup')
-      AND (p_filters ->> 'errorContains' IS NULL OR strpos(d.error, p_filters ->> 'errorContains') > 0)
+      AND queen.dlq_error_matches_v1(p_filters, d.error, d.cause)
       AND (p_from IS NULL OR d.failed_at >= p_from)
       AND (p_to IS NULL OR d.failed_at <= p_to)
 $$;

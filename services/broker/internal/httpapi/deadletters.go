@@ -17,6 +17,8 @@ import (
 // DeadLetters is the part of the store that the dead-letter routes use.
 type DeadLetters interface {
 	DLQMessages(ctx context.Context, filter store.DLQFilter) (store.RawJSON, error)
+	DLQSummary(ctx context.Context, filter store.DLQFilter, examine int) (store.RawJSON, error)
+	DLQCount(ctx context.Context, filter store.DLQFilter) (int64, error)
 	DLQLetter(ctx context.Context, tenant, id uuid.UUID) (store.Letter, bool, error)
 	DLQNewest(ctx context.Context, tenant, partition uuid.UUID, txn string) (store.Letter, bool, error)
 	DLQDelete(ctx context.Context, tenant, partition uuid.UUID, txn string) (int64, error)
@@ -34,13 +36,16 @@ const (
 	// dlqLimitMax limits one response, whose rows carry whole payloads. The response reports the
 	// limit that was applied.
 	dlqLimitMax = 1000
+	// causeRows is how many of the newest dead letters a summary groups by cause.
+	causeRows = 100_000
 	// purgeRows is how many dead letters are deleted in one transaction.
 	purgeRows = 5000
 )
 
 func (a *API) addDeadLetterRoutes() {
 	a.readWith("/api/v1/dlq", ReadOnly, dlqNames("limit", "offset", "after"), a.listDeadLetters)
-	a.add(http.MethodDelete, "/api/v1/dlq", Admin, a.rejectingBody(a.withQuery(dlqNames().Strict(), a.purgeDeadLetters)))
+	a.readWith("/api/v1/dlq/summary", ReadOnly, dlqNames("limit"), a.summariseDeadLetters)
+	a.add(http.MethodDelete, "/api/v1/dlq", Admin, a.rejectingBody(a.withQuery(dlqNames("dryRun").Strict(), a.purgeDeadLetters)))
 	a.add(http.MethodPost, "/api/v1/dlq/redrive", ReadWrite, a.rejectingQuery(a.redrive))
 	a.add(http.MethodPost, "/api/v1/dlq/:id/replay", ReadWrite, a.rejectingQuery(a.replayDeadLetter))
 }
@@ -60,24 +65,42 @@ func (a *API) listDeadLetters(c echo.Context, p *wire.Fields) error {
 	})
 }
 
+// summariseDeadLetters handles GET /api/v1/dlq/summary.
+func (a *API) summariseDeadLetters(c echo.Context, p *wire.Fields) error {
+	f := dlqFilter(p)
+	f.Limit = p.Limit("limit", dlqLimitDefault, 1, dlqLimitMax)
+	if err := p.Err(); err != nil {
+		return err
+	}
+	f.Tenant = a.tenant(c)
+	return a.procedure(c, "dlq summary", func(ctx context.Context) (store.RawJSON, error) {
+		return a.deps.DeadLetters.DLQSummary(ctx, f, causeRows)
+	})
+}
+
 // dlqNames returns the parameters that dlqFilter reads, plus the given ones.
 func dlqNames(more ...string) *wire.Names {
-	return wire.NewNames(append([]string{"queue", "consumerGroup", "partition", "from", "to"}, more...)...)
+	return wire.NewNames(append([]string{"queue", "consumerGroup", "partition", "from", "to", "errorContains", "cause"}, more...)...)
 }
 
 func dlqFilter(p *wire.Fields) store.DLQFilter {
+	if problem := textProblem(p.Text("errorContains")); problem != "" {
+		p.Reject("errorContains", "must be text (%s)", problem)
+	}
 	return store.DLQFilter{
 		Queue:         p.Name("queue", wire.KindQueue),
 		ConsumerGroup: p.Name("consumerGroup", wire.KindGroup),
 		Partition:     p.Name("partition", wire.KindPartition),
 		From:          p.Time("from"),
 		To:            p.Time("to"),
+		ErrorContains: p.Text("errorContains"),
+		Cause:         p.Cause("cause"),
 	}
 }
 
 // purgeDeadLetters handles DELETE /api/v1/dlq.
 func (a *API) purgeDeadLetters(c echo.Context, p *wire.Fields) error {
-	f := dlqFilter(p)
+	f, dryRun := dlqFilter(p), p.Bool("dryRun", false)
 	if f.Queue == "" {
 		p.Reject("queue", "is required")
 	}
@@ -85,7 +108,11 @@ func (a *API) purgeDeadLetters(c echo.Context, p *wire.Fields) error {
 		return err
 	}
 	f.Tenant = a.tenant(c)
-	deleted, err := a.purge(c.Request().Context(), f)
+	run := a.purge
+	if dryRun {
+		run = a.countDeadLetters
+	}
+	deleted, err := run(c.Request().Context(), f)
 	if err != nil {
 		return err
 	}
@@ -94,7 +121,18 @@ func (a *API) purgeDeadLetters(c echo.Context, p *wire.Fields) error {
 		Deleted       int64   `json:"deleted"`
 		Queue         string  `json:"queue"`
 		ConsumerGroup *string `json:"consumerGroup"`
-	}{true, deleted, f.Queue, orNull(f.ConsumerGroup)})
+		DryRun        bool    `json:"dryRun,omitempty"`
+	}{true, deleted, f.Queue, orNull(f.ConsumerGroup), dryRun})
+}
+
+func (a *API) countDeadLetters(ctx context.Context, f store.DLQFilter) (n int64, err error) {
+	ctx, cancel := context.WithTimeout(ctx, managementTimeout)
+	defer cancel()
+	_, err = a.manage(ctx, "dlq count", func(ctx context.Context) (_ store.RawJSON, err error) {
+		n, err = a.deps.DeadLetters.DLQCount(ctx, f)
+		return nil, err
+	})
+	return n, err
 }
 
 // purge deletes in steps. Each step takes its own management slot and transaction.

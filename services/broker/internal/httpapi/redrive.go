@@ -46,8 +46,9 @@ func (a *API) redrive(c echo.Context) error {
 		Filter: store.RedriveFilter{
 			DLQFilter: store.DLQFilter{
 				Tenant: a.tenant(c), Queue: req.Queue, ConsumerGroup: req.ConsumerGroup, Partition: req.Partition, From: req.From, To: req.To,
+				ErrorContains: req.ErrorContains, Cause: req.Cause,
 			},
-			ErrorContains: req.ErrorContains, ToQueue: req.ToQueue,
+			ToQueue: req.ToQueue,
 		},
 		ProducerSub: a.producer(c), Limit: req.Limit, DryRun: req.DryRun,
 		Step: func(ctx context.Context, step func(context.Context) error) error {
