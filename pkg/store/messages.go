@@ -21,11 +21,10 @@ type MessageFilter struct {
 	From, To        time.Time
 	Limit, Offset   int
 	After           string // the "next" of an earlier page
+	Tokens          bool   // adds "tokens", the value of After that continues behind each row
 }
 
-// ListMessages lists messages, newest first, without their content (list_messages_v1). A listing
-// that would read too many partitions returns *BrowseRefused.
-func (s *Store) ListMessages(ctx context.Context, f MessageFilter) (RawJSON, error) {
+func (f MessageFilter) json() (string, error) {
 	filters := newFilters(f.Tenant)
 	filters.text("queue", f.Queue)
 	filters.text("partition", f.Partition)
@@ -39,12 +38,51 @@ func (s *Store) ListMessages(ctx context.Context, f MessageFilter) (RawJSON, err
 	filters.instant("from", f.From)
 	filters.instant("to", f.To)
 	filters.page(f.Limit, f.Offset, f.After)
-	body, err := filters.json()
+	if f.Tokens {
+		filters["tokens"] = true
+	}
+	return filters.json()
+}
+
+// ListMessages lists messages, newest first, without their content (list_messages_v1). A listing
+// that would read too many partitions returns *BrowseRefused.
+func (s *Store) ListMessages(ctx context.Context, f MessageFilter) (RawJSON, error) {
+	body, err := f.json()
 	if err != nil {
 		return nil, fmt.Errorf("list messages: %w", err)
 	}
 	doc, err := s.of(f.Tenant).rawJSON(ctx, "list messages", `SELECT queen.list_messages_v1($1)`, body)
 	return doc, browseError(err)
+}
+
+// HasUnlistedMessages reports whether the partitions that f selects retain messages that have left
+// the sidecar, which ListMessages omits (has_unlisted_messages_v1).
+func (s *Store) HasUnlistedMessages(ctx context.Context, f MessageFilter) (has bool, err error) {
+	body, err := f.json()
+	if err != nil {
+		return false, fmt.Errorf("look for unlisted messages: %w", err)
+	}
+	err = s.of(f.Tenant).scanOne(ctx, "look for unlisted messages", `SELECT queen.has_unlisted_messages_v1($1)`, []any{body}, &has)
+	return has, err
+}
+
+// PartitionRange selects up to Limit messages of a partition, from the offset Start downwards.
+type PartitionRange struct {
+	Tenant           uuid.UUID
+	Queue, Partition string
+	Start            int64
+	Limit            int
+}
+
+// ListPartitionMessages lists retained messages without their content (list_partition_messages_v1).
+// The result is empty if the tenant has no such partition.
+func (s *Store) ListPartitionMessages(ctx context.Context, r PartitionRange) (RawJSON, error) {
+	doc, err := s.of(r.Tenant).rawJSON(ctx, "list partition messages", `SELECT queen.list_partition_messages_v1($1, $2, $3, $4, $5)`,
+		r.Tenant, r.Queue, r.Partition, r.Start, r.Limit)
+	if errors.Is(err, pgx.ErrNoRows) {
+		return nil, nil
+	}
+	return doc, err
 }
 
 // Place is the location of a message. If the sidecar does not contain the message, it may still be

@@ -2,7 +2,11 @@ package httpapi
 
 import (
 	"context"
+	"errors"
+	"math"
 	"net/http"
+	"strconv"
+	"strings"
 
 	"github.com/google/uuid"
 	"github.com/labstack/echo/v4"
@@ -15,6 +19,9 @@ import (
 // Browser renders stored messages as JSON.
 type Browser interface {
 	Page(ctx context.Context, f store.MessageFilter) ([]byte, error)
+	Search(ctx context.Context, f store.MessageFilter, text string) ([]byte, error)
+	PartitionPage(ctx context.Context, r store.PartitionRange, text string) ([]byte, error)
+	MessageAt(ctx context.Context, r store.PartitionRange) ([]byte, error)
 	Message(ctx context.Context, tenant, partition uuid.UUID, txn string) ([]byte, error)
 }
 
@@ -23,12 +30,16 @@ const (
 	// messagesOffsetMax limits the offset, because every skipped row has to be read. Page tokens do
 	// not have that cost.
 	messagesOffsetMax = 10_000
+	// containsBytesMax limits the text of a search.
+	containsBytesMax = 1024
 )
 
 func (a *API) addBrowseRoutes() {
-	filters := wire.NewNames("queue", "partition", "namespace", "ns", "task", "status", "from", "to", "limit", "offset", "after").
+	filters := wire.NewNames("queue", "partition", "namespace", "ns", "task", "status", "from", "to", "limit", "offset", "after", "contains").
 		Ignoring("consumerGroup")
 	a.readWith("/api/v1/messages", ReadOnly, filters, a.listMessages)
+	a.readWith("/api/v1/partitions/messages", ReadOnly, wire.NewNames("queue", "partition", "start", "limit", "contains"), a.listPartitionMessages)
+	a.readWith("/api/v1/partitions/messages/:offset", ReadOnly, wire.NewNames("queue", "partition"), a.getPartitionMessage)
 	a.read("/api/v1/messages/:partitionId/:transactionId", ReadOnly, a.getMessage)
 	a.add(http.MethodDelete, "/api/v1/messages/:partitionId/:transactionId", ReadWrite, a.rejectingQuery(a.rejectingBody(a.deleteDeadLetters)))
 	a.add(http.MethodPost, "/api/v1/messages/:partitionId/:transactionId/retry", ReadWrite, a.rejectingQuery(a.rejectingBody(a.retryDeadLetter)))
@@ -36,14 +47,81 @@ func (a *API) addBrowseRoutes() {
 
 // listMessages handles GET /api/v1/messages.
 func (a *API) listMessages(c echo.Context, p *wire.Fields) error {
-	f := messageFilter(p)
+	f, text := messageFilter(p), searchText(p)
+	if text != "" && f.Offset > 0 {
+		p.Reject("contains", "and offset exclude each other: continue a search with after")
+	}
 	if err := p.Err(); err != nil {
 		return err
 	}
 	f.Tenant = a.tenant(c)
 	return a.procedure(c, "message list", func(ctx context.Context) (store.RawJSON, error) {
+		if text != "" {
+			return a.deps.Browser.Search(ctx, f, text)
+		}
 		return a.deps.Browser.Page(ctx, f)
 	})
+}
+
+// searchText reads the parameter contains.
+func searchText(p *wire.Fields) string {
+	text := p.Text("contains")
+	switch problem := textProblem(text); {
+	case problem != "":
+		p.Reject("contains", "must be text (%s)", problem)
+	case len(text) > containsBytesMax:
+		p.Reject("contains", "must have at most %d bytes", containsBytesMax)
+	case text != "" && strings.TrimSpace(text) == "":
+		p.Reject("contains", "must have more than white space")
+	}
+	return text
+}
+
+// listPartitionMessages handles GET /api/v1/partitions/messages.
+func (a *API) listPartitionMessages(c echo.Context, p *wire.Fields) error {
+	r, text := a.partitionRange(c, p), searchText(p)
+	r.Start = int64(p.Int("start", math.MaxInt, 0, math.MaxInt))
+	r.Limit = p.Limit("limit", messagesLimitDefault, 1, pageLimitMax)
+	if err := p.Err(); err != nil {
+		return err
+	}
+	return a.lookup(c, "message list", func(ctx context.Context) (store.RawJSON, error) {
+		return orNoPartition(a.deps.Browser.PartitionPage(ctx, r, text))
+	})
+}
+
+// getPartitionMessage handles GET /api/v1/partitions/messages/:offset.
+func (a *API) getPartitionMessage(c echo.Context, p *wire.Fields) error {
+	r := a.partitionRange(c, p)
+	var err error
+	if r.Start, err = strconv.ParseInt(c.Param("offset"), 10, 64); err != nil || r.Start < 0 {
+		p.Reject("offset", "must be a whole number from 0")
+	}
+	if err := p.Err(); err != nil {
+		return err
+	}
+	return a.lookup(c, "message lookup", func(ctx context.Context) (store.RawJSON, error) {
+		return orNoPartition(a.deps.Browser.MessageAt(ctx, r))
+	})
+}
+
+// partitionRange reads the required parameters queue and partition. They are not part of the path,
+// where a browser would resolve names such as "..".
+func (a *API) partitionRange(c echo.Context, p *wire.Fields) store.PartitionRange {
+	for _, required := range []string{"queue", "partition"} {
+		if !p.Given(required) {
+			p.Reject(required, "is required")
+		}
+	}
+	return store.PartitionRange{Tenant: a.tenant(c), Queue: p.Name("queue", wire.KindQueue), Partition: p.Name("partition", wire.KindPartition)}
+}
+
+// orNoPartition turns browse.ErrNoPartition into the result that lookup sends as a 404.
+func orNoPartition(doc []byte, err error) (store.RawJSON, error) {
+	if errors.Is(err, browse.ErrNoPartition) {
+		return store.RawJSON(`{"error":"Partition not found"}`), nil
+	}
+	return doc, err
 }
 
 func messageFilter(p *wire.Fields) store.MessageFilter {

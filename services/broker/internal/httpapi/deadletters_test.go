@@ -127,6 +127,7 @@ func TestPurgeRepeatsUntilDone(t *testing.T) {
 
 // failingBrowser returns an error from every call.
 type failingBrowser struct {
+	httpapi.Browser
 	httpapi.Traces
 	err error
 }

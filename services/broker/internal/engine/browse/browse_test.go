@@ -25,6 +25,7 @@ var (
 
 // fakeStore has one partition and records what is read from it.
 type fakeStore struct {
+	browse.Store
 	listing  string
 	segments []store.Segment
 	place    store.Place

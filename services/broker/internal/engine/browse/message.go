@@ -33,6 +33,11 @@ func (s *Service) Message(ctx context.Context, tenant, partition uuid.UUID, txn 
 	if err != nil {
 		return nil, err
 	}
+	return s.detail(ctx, tenant, partition, &m)
+}
+
+// detail renders a message with its state.
+func (s *Service) detail(ctx context.Context, tenant, partition uuid.UUID, m *found) ([]byte, error) {
 	if err := m.frame.Open(s.Keys, new([]byte)); errors.Is(err, envelope.ErrUnknownKey) {
 		return nil, err
 	} else if err != nil {
@@ -73,19 +78,24 @@ func (s *Service) find(ctx context.Context, tenant, partition uuid.UUID, txn str
 	case !place.Known:
 		return s.search(ctx, partition, place.Floor, txn)
 	}
-	seg, exists, err := s.Store.SegmentAt(ctx, partition, place.Offset)
+	return s.at(ctx, partition, place.Offset)
+}
+
+// at reads the message at an offset.
+func (s *Service) at(ctx context.Context, partition uuid.UUID, offset int64) (found, error) {
+	seg, exists, err := s.Store.SegmentAt(ctx, partition, offset)
 	switch {
 	case err != nil:
 		return found{}, err
 	case !exists:
 		return found{}, ErrNotFound
 	}
-	frame, err := s.Reader.Frame(seg.Blob, int(place.Offset-seg.Base))
+	frame, err := s.Reader.Frame(seg.Blob, int(offset-seg.Base))
 	if err != nil {
-		s.unreadable(ctx, partition, place.Offset, err)
+		s.unreadable(ctx, partition, offset, err)
 		return found{}, ErrDecode
 	}
-	return found{place.Offset, seg.CreatedAt, frame}, nil
+	return found{offset, seg.CreatedAt, frame}, nil
 }
 
 // search reads the segments of a partition below an offset, newest first.

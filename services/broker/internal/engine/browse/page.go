@@ -3,6 +3,7 @@ package browse
 import (
 	"bytes"
 	"context"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -22,6 +23,7 @@ type page struct {
 	Mode     json.RawMessage `json:"mode"`
 	Total    int             `json:"total"`
 	Next     string          `json:"next,omitempty"`
+	Search   *searchReport   `json:"search,omitempty"`
 }
 
 type message struct {
@@ -54,6 +56,9 @@ type message struct {
 	// to show.
 	PayloadBytes   int    `json:"payloadBytes,omitempty"`
 	PayloadPreview string `json:"payloadPreview,omitempty"`
+
+	read  bool   // its payload was decoded
+	token string // the page token that continues behind it; only a search has one
 }
 
 // place identifies a segment and a frame in it.
@@ -72,10 +77,7 @@ func (s *Service) Page(ctx context.Context, f store.MessageFilter) ([]byte, erro
 	if err := json.Unmarshal(doc, &p); err != nil {
 		return nil, fmt.Errorf("read the listing: %w", err)
 	}
-	for i := range p.Messages {
-		m := &p.Messages[i]
-		m.Offset = m.Segment.Seq + int64(m.Segment.FrameIdx)
-	}
+	setOffsets(p.Messages)
 	keys, members := bySegment(p.Messages)
 	segments, err := s.Store.SegmentsAt(ctx, keys, s.cfg.PageBytes)
 	if err != nil {
@@ -83,11 +85,18 @@ func (s *Service) Page(ctx context.Context, f store.MessageFilter) ([]byte, erro
 	}
 	for _, key := range keys {
 		if seg, found := segments[key]; found {
-			s.fill(ctx, key, seg.Blob, members[key])
+			s.fill(ctx, key, seg.Blob, members[key], nil)
 			delete(segments, key) // lets the blob be collected while the others are processed
 		}
 	}
 	return encode(&p)
+}
+
+func setOffsets(messages []message) {
+	for i := range messages {
+		m := &messages[i]
+		m.Offset = m.Segment.Seq + int64(m.Segment.FrameIdx)
+	}
 }
 
 // bySegment groups messages by segment and frame index. It returns the segments in order of first
@@ -107,9 +116,9 @@ func bySegment(messages []message) ([]store.SegmentKey, map[store.SegmentKey]map
 	return keys, members
 }
 
-// fill sets the contents of the messages of one segment. If the segment is damaged, it sets their
-// Error instead.
-func (s *Service) fill(ctx context.Context, key store.SegmentKey, blob []byte, members map[int]*message) {
+// fill sets the contents of the messages of one segment, or of those that contain text if it is not
+// nil. If the segment is damaged, it sets their Error instead.
+func (s *Service) fill(ctx context.Context, key store.SegmentKey, blob []byte, members map[int]*message, text *matcher) {
 	first, last := -1, -1
 	for i := range members {
 		if first < 0 || i < first {
@@ -124,7 +133,10 @@ func (s *Service) fill(ctx context.Context, key store.SegmentKey, blob []byte, m
 			if err := f.Open(s.Keys, &opened); err != nil {
 				return err
 			}
-			s.copyFrame(m, &f)
+			m.read = true
+			if text == nil || text.in(f.Payload) {
+				s.copyFrame(m, &f)
+			}
 		}
 		return nil
 	})
@@ -135,7 +147,7 @@ func (s *Service) fill(ctx context.Context, key store.SegmentKey, blob []byte, m
 			code = wire.CodeKeyMissing
 		}
 		for _, m := range members {
-			if !m.PayloadAvailable {
+			if !m.read {
 				m.Error = code
 			}
 		}
@@ -146,6 +158,9 @@ func (s *Service) fill(ctx context.Context, key store.SegmentKey, blob []byte, m
 func (s *Service) copyFrame(m *message, f *segment.Frame) {
 	id, txn := f.MessageID, strings.Clone(f.TransactionID)
 	m.ID, m.TransactionID = &id, &txn
+	if m.TxnHash == "" {
+		m.TxnHash = hex.EncodeToString(segment.AppendHash(nil, txn))
+	}
 	if trace := traceOf(f); trace != nil {
 		copied := *trace
 		m.TraceID = &copied

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -18,6 +19,8 @@ import (
 var (
 	// ErrNotFound means that the message does not exist or has been deleted.
 	ErrNotFound = errors.New("message not found")
+	// ErrNoPartition means that the tenant has no such queue or partition.
+	ErrNoPartition = errors.New("partition not found")
 	// ErrDecode means that the message exists but cannot be decoded.
 	ErrDecode = errors.New("frame decode failed")
 )
@@ -25,6 +28,8 @@ var (
 // Store is the part of the store that a Service uses.
 type Store interface {
 	ListMessages(ctx context.Context, f store.MessageFilter) (store.RawJSON, error)
+	HasUnlistedMessages(ctx context.Context, f store.MessageFilter) (bool, error)
+	ListPartitionMessages(ctx context.Context, r store.PartitionRange) (store.RawJSON, error)
 	FindMessage(ctx context.Context, tenant, partition uuid.UUID, hash [16]byte) (store.Place, bool, error)
 	MessageState(ctx context.Context, tenant, partition uuid.UUID, offset int64) (store.RawJSON, error)
 	SegmentAt(ctx context.Context, partition uuid.UUID, offset int64) (store.Segment, bool, error)
@@ -42,13 +47,22 @@ type Config struct {
 	PageBytes int64
 	// ScanSegments limits the segments searched for a message whose sidecar has been purged.
 	ScanSegments int
+	// SearchMessages, SearchBytes and SearchTime limit one search in payloads. The last two also limit
+	// a page of a partition. Bytes are counted after decompression, and the first segment is always
+	// read.
+	SearchMessages int
+	SearchBytes    int64
+	SearchTime     time.Duration
 }
 
 // Defaults of Config.
 const (
-	PreviewBytesDefault = 32 << 10
-	PageBytesDefault    = 32 << 20
-	ScanSegmentsDefault = 5000
+	PreviewBytesDefault   = 32 << 10
+	PageBytesDefault      = 32 << 20
+	ScanSegmentsDefault   = 5000
+	SearchMessagesDefault = 10_000
+	SearchBytesDefault    = 64 << 20
+	SearchTimeDefault     = time.Second
 )
 
 const (
@@ -76,6 +90,9 @@ func New(cfg Config, deps Deps) *Service {
 	cfg.PreviewBytes = cmp.Or(cfg.PreviewBytes, PreviewBytesDefault)
 	cfg.PageBytes = cmp.Or(cfg.PageBytes, PageBytesDefault)
 	cfg.ScanSegments = cmp.Or(cfg.ScanSegments, ScanSegmentsDefault)
+	cfg.SearchMessages = cmp.Or(cfg.SearchMessages, SearchMessagesDefault)
+	cfg.SearchBytes = cmp.Or(cfg.SearchBytes, SearchBytesDefault)
+	cfg.SearchTime = cmp.Or(cfg.SearchTime, SearchTimeDefault)
 	return &Service{cfg, deps}
 }
 
