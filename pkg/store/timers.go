@@ -105,3 +105,14 @@ func (s *Store) TimersCount(ctx context.Context, tenant uuid.UUID, queue, prefix
 	err = s.of(tenant).scanOne(ctx, "count timers", `SELECT queen.log_timers_count_v1($1, $2, $3)`, []any{tenant, queue, prefix}, &n)
 	return n, timersError(err)
 }
+
+// TimerQueues returns a page of the queues that have timers, with their counts (log_timer_queues_v1).
+func (s *Store) TimerQueues(ctx context.Context, tenant uuid.UUID, after string, limit int) (RawJSON, error) {
+	return s.of(tenant).rawJSON(ctx, "list timer queues", `SELECT queen.log_timer_queues_v1($1, $2, $3)`, tenant, after, limit)
+}
+
+// StuckTimers returns the stuck timers that were due first (log_timers_stuck_v1). An empty queue
+// means all queues.
+func (s *Store) StuckTimers(ctx context.Context, tenant uuid.UUID, queue string, limit int) (RawJSON, error) {
+	return s.of(tenant).rawJSON(ctx, "list stuck timers", `SELECT queen.log_timers_stuck_v1($1, $2, $3)`, tenant, queue, limit)
+}
