@@ -60,8 +60,8 @@ $$;
 
 -- Lists a tenant's dead letters, newest first. All filter keys are optional: queue, consumerGroup,
 -- partition (exact matches), from and to (failed_at, inclusive), limit (100), offset (0), after (a
--- page token) and _tenant. An empty string does not filter. A page ends early when its rows exceed
--- page_bytes_v1.
+-- page token) and _tenant, in which an empty string does not filter, and those of
+-- dlq_error_matches_v1. A page ends early when its rows exceed page_bytes_v1.
 CREATE OR REPLACE FUNCTION queen.get_dlq_messages_v1(p_filters JSONB DEFAULT '{}')
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -107,6 +107,7 @@ BEGIN
               AND (v_group IS NULL OR d.consumer_group = v_group)
               AND (v_since IS NULL OR d.failed_at >= v_since)
               AND (v_until IS NULL OR d.failed_at <= v_until)
+              AND queen.dlq_error_matches_v1(p_filters, d.error, d.cause)
               AND (v_after IS NULL OR (d.failed_at, d.id) < (v_token_at, v_token_id))
             ORDER BY d.failed_at DESC, d.id DESC
             LIMIT v_limit + 1 OFFSET v_offset
@@ -248,7 +249,9 @@ BEGIN
     INTO v_rows, v_tokens, v_pids
     FROM entries AS e;
     RETURN queen.page_v1('messages', v_rows, v_tokens, v_limit) || jsonb_build_object(
-        'mode', queen.log_mode_v1(v_pids), 'total', least(COALESCE(cardinality(v_rows), 0), v_limit));
+        'mode', queen.log_mode_v1(v_pids), 'total', least(COALESCE(cardinality(v_rows), 0), v_limit))
+        -- A search can stop at any row, so it asks for the page token of each.
+        || CASE WHEN p_filters ? 'tokens' THEN jsonb_build_object('tokens', v_tokens) ELSE '{}' END;
 END
 $$;
 

@@ -32,7 +32,13 @@ func attemptsToRead() []attempt {
 		{"POST /api/v1/partitions/changed", "", `{"entries":[{"queue":"{queue}"}]}`},
 		{"GET /api/v1/consumer-groups/lagging", "minLagSeconds=0", ""},
 		{"GET /api/v1/dlq", "queue={queue}", ""},
+		{"GET /api/v1/dlq/summary", "", ""},
 		{"GET /api/v1/messages", "queue={queue}", ""},
+		{"GET /api/v1/messages", "contains=e", ""},
+		{"GET /api/v1/partitions/messages", "queue={queue}&partition={partition}", ""},
+		{"GET /api/v1/partitions/messages/{offset}", "queue={queue}&partition={partition}", ""},
+		{"GET /api/v1/resources/timers", "", ""},
+		{"GET /api/v1/resources/timers/stuck", "", ""},
 		{"GET /api/v1/messages", "status=dead_letter", ""},
 		{"GET /api/v1/analytics/dlq-signatures", "queue={queue}", ""},
 		{"POST /api/v1/kv", "", `{"operations":[{"op":"getMany","ns":"{ns}","keys":["{key}"]},{"op":"getPrefix","ns":"{ns}","prefix":"{key}"}]}`},
@@ -104,6 +110,7 @@ func attemptsByName() []attempt {
 		{"DELETE " + group, "", ""},
 		{"POST /api/v1/dlq/redrive", "", `{"queue":"{queue}"}`},
 		{"POST /api/v1/resources/queues/{queue}/purge", "", `{"deadLetters":true,"traces":true}`},
+		{"DELETE /api/v1/dlq", "queue={queue}&dryRun=true", ""},
 		{"DELETE /api/v1/dlq", "queue={queue}", ""},
 		{"DELETE /api/v1/kv/{ns}/{key}", "", ""},
 		{"DELETE /api/v1/timers/{queue}/{timerKey}", "", ""},
@@ -138,7 +145,7 @@ type ownerIDs struct{ partition, lease, deadLetter, query string }
 func (ids ownerIDs) fill(text string) string {
 	return strings.NewReplacer("{queue}", "shop.orders", "{partition}", "p", "{group}", "g", "{transactionId}", "dead", "{traceName}", "flow",
 		"{ns}", "carts", "{key}", "k", "{timerKey}", "reminder", "{partitionId}", ids.partition, "{leaseId}", ids.lease, "{id}", ids.deadLetter,
-		"{name}", "totals", "{queryId}", ids.query).Replace(text)
+		"{offset}", "0", "{name}", "totals", "{queryId}", ids.query).Replace(text)
 }
 
 // send makes an attempt with the client's own identity, even on a route of the whole installation.

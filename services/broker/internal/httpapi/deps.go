@@ -96,6 +96,7 @@ type Deps struct {
 	Timers        Timers
 	Ephemeral     *ephemeral.Service
 	Store         Store
+	TimerOverview TimerOverview
 	Browser       Browser
 	DeadLetters   DeadLetters
 	Mover         Mover

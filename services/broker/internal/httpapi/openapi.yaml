@@ -3519,7 +3519,7 @@ components:
       in: query
       description: |
         Only messages whose payload contains this plain text of up to 1024 bytes. Letter case, JSON
-        escapes and white space between JSON tokens do not matter. One call searches a limited
+        escapes and white space around `{}[]:,` do not matter. One call searches a limited
         amount, which `search` describes, so an empty page can have a next one.
       schema: {type: string}
     errorContains:
@@ -6040,7 +6040,7 @@ components:
       properties:
         id: {type: [string, "null"], format: uuid}
         transactionId: {type: [string, "null"]}
-        txnHash: {type: string, pattern: '^[0-9a-f]{32}$'}
+        txnHash: {type: string, pattern: '^([0-9a-f]{32})?$', description: 'In the list of a partition, it is empty if the message is unreadable.'}
         offset: {type: integer, format: int64, minimum: 0}
         partitionId: {type: string, format: uuid}
         queuePath: {type: string}

@@ -31,6 +31,8 @@ type Timers interface {
 func (a *API) addTimerRoutes() {
 	a.route(http.MethodPost, "/api/v1/timers", WriteOnly, a.applyTimers)
 	a.addRead("/api/v1/timers/:queue", ReadOnly, a.listTimers)
+	a.readWith("/api/v1/resources/timers", ReadOnly, wire.NewNames("after", "limit"), a.listTimerQueues)
+	a.readWith("/api/v1/resources/timers/stuck", ReadOnly, wire.NewNames("queue", "limit"), a.listStuckTimers)
 	// A key may hold slashes, escaped or not.
 	a.read("/api/v1/timers/:queue/*", ReadOnly, a.peekTimer)
 	a.add(http.MethodDelete, "/api/v1/timers/:queue/*", ReadWrite, a.cancelTimer)
