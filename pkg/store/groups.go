@@ -58,6 +58,14 @@ func (s *Store) SeekPartition(ctx context.Context, tenant uuid.UUID, queue, part
 		group, queue, partition, end, at, tenant, to.Offset)
 }
 
+// PreviewSeek reports what a seek would do in one partition or, if partition is nil, in the whole
+// queue (log_seek_preview_v1).
+func (s *Store) PreviewSeek(ctx context.Context, tenant uuid.UUID, queue string, partition *string, group string, to SeekTo) (RawJSON, error) {
+	end, at := to.args()
+	return s.of(tenant).rawJSON(ctx, "preview seek", `SELECT queen.log_seek_preview_v1($1, $2, $3, $4, $5, $6, $7)`,
+		tenant, queue, partition, group, end, at, to.Offset)
+}
+
 // GroupQueues lists the queues in which a group has a subscription, watermark, pause or cursor
 // (log_group_queues_v1).
 func (s *Store) GroupQueues(ctx context.Context, tenant uuid.UUID, group string) ([]string, error) {

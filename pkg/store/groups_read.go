@@ -31,3 +31,37 @@ func (s *Store) GroupDetails(ctx context.Context, tenant uuid.UUID, p GroupPage)
 	return s.of(tenant).rawJSON(ctx, "read group", `SELECT queen.log_group_details_v1($1, $2, NULLIF($3, ''), NULLIF($4, ''), $5)`,
 		p.Group, tenant, p.Queue, p.After, p.Limit)
 }
+
+// CursorPage lists a page of a group's positions in a queue (log_position_page_v1). An empty state
+// does not filter.
+func (s *Store) CursorPage(ctx context.Context, tenant uuid.UUID, queue, group, state string, p SortedPage) (RawJSON, error) {
+	return s.of(tenant).rawJSON(ctx, "list cursors", `SELECT queen.log_position_page_v1($1, $2, $3, NULLIF($4, ''), $5, $6, NULLIF($7, ''), $8)`,
+		tenant, queue, group, state, p.Sort, p.Rank, p.After, p.Limit)
+}
+
+// GroupSummary is the backlog of one group in one queue.
+type GroupSummary struct {
+	Name              string `json:"name"`
+	Queue             string `json:"queue"`
+	State             string `json:"state"`
+	Pending           int64  `json:"pending"`
+	LagSeconds        int64  `json:"lagSeconds"`
+	Partitions        int64  `json:"partitions"`
+	PartitionsPending int64  `json:"partitionsPending"`
+	PartitionsLeased  int64  `json:"partitionsLeased"`
+	PartitionsWaiting int64  `json:"partitionsWaiting"`
+	PartitionsHalted  int64  `json:"partitionsHalted"`
+	PartitionsPaused  int64  `json:"partitionsPaused"`
+	Paused            bool   `json:"paused"`
+	Conflation        bool   `json:"conflation"`
+	TotalConsumed     int64  `json:"totalConsumed"`
+	// LagRank is lowest for the longest lag. Unlike LagSeconds, it does not change as time passes.
+	LagRank int64 `json:"lagRank,omitempty"`
+}
+
+// GroupSummaries returns the groups of one queue or, if queue is empty, of all queues, in no order
+// (log_group_summaries_v1). It reads every cursor of those queues.
+func (s *Store) GroupSummaries(ctx context.Context, tenant uuid.UUID, queue string) (groups []GroupSummary, err error) {
+	err = s.of(tenant).scanOne(ctx, "sum groups", `SELECT queen.log_group_summaries_v1($1, NULLIF($2, ''))`, []any{tenant, queue}, &groups)
+	return groups, err
+}

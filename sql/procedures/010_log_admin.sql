@@ -132,6 +132,26 @@ AS $$
                 THEN '{"success": false, "error": "Must specify either toEnd=true or a timestamp"}'::JSONB END
 $$;
 
+-- Returns the error response for a seek in a queue that is unknown or has no partitions.
+CREATE OR REPLACE FUNCTION queen.log_seek_queue_fault_v1(p_group TEXT, p_queue TEXT)
+RETURNS JSONB
+LANGUAGE sql STABLE
+AS $$
+    SELECT jsonb_build_object('success', FALSE, 'error', 'Queue not found or has no partitions',
+        'consumerGroup', p_group, 'queueName', p_queue, 'partitionsUpdated', 0)
+$$;
+
+-- Returns the error response for a seek in an unknown partition or to an offset outside it, or else NULL.
+CREATE OR REPLACE FUNCTION queen.log_seek_partition_fault_v1(p queen.log_partitions, p_offset BIGINT)
+RETURNS JSONB
+LANGUAGE sql STABLE
+AS $$
+    SELECT CASE
+        WHEN p.id IS NULL THEN jsonb_build_object('success', FALSE, 'error', 'Partition not found')
+        WHEN p_offset NOT BETWEEN p.log_start AND p.last_offset + 1 THEN jsonb_build_object('success', FALSE, 'invalid', 'offset', 'error', format(
+            'offset %s is out of range: this partition allows %s (its start) to %s (its end)', p_offset, p.log_start, p.last_offset + 1)) END
+$$;
+
 -- Runs one step of a seek over a queue: at most p_limit partitions with ids above p_after. r_after
 -- is where the next step starts, or NULL after the last step. r_done is p_done plus the partitions
 -- moved by this step. r_answer is the response to send if this was the last step.
@@ -184,8 +204,7 @@ BEGIN
         r_after := v_pids[v_n];
     END IF;
     r_answer := CASE WHEN r_done = 0
-        THEN jsonb_build_object('success', FALSE, 'error', 'Queue not found or has no partitions',
-                 'consumerGroup', p_group, 'queueName', p_queue, 'partitionsUpdated', 0)
+        THEN queen.log_seek_queue_fault_v1(p_group, p_queue)
         ELSE jsonb_build_object('success', TRUE, 'consumerGroup', p_group, 'queueName', p_queue, 'partitionsUpdated', r_done)
              || queen.log_seek_target_v1(v_to_end, p_timestamp) END;
 END
@@ -228,22 +247,19 @@ DECLARE
     v_to_end    BOOLEAN := COALESCE(p_to_end, FALSE);
     v_error     JSONB := queen.log_seek_fault_v1(p_to_end, p_timestamp);
     v_queue     UUID;
-    v_partition RECORD;
+    v_partition queen.log_partitions;
 BEGIN
     IF v_error IS NOT NULL AND p_offset IS NULL THEN
         RETURN v_error;
     END IF;
     v_queue := queen.log_group_hold_v1(p_group, p_queue, p_tenant);
-    SELECT p.id, p.last_offset, p.log_start INTO v_partition
+    SELECT * INTO v_partition
     FROM queen.log_partitions AS p
     WHERE p.queue_id = v_queue AND p.name = p_partition
     FOR KEY SHARE;
-    IF NOT FOUND THEN
-        RETURN jsonb_build_object('success', FALSE, 'error', 'Partition not found');
-    END IF;
-    IF p_offset NOT BETWEEN v_partition.log_start AND v_partition.last_offset + 1 THEN
-        RETURN jsonb_build_object('success', FALSE, 'invalid', 'offset', 'error', format(
-            'offset %s is out of range: this partition allows %s (its start) to %s (its end)', p_offset, v_partition.log_start, v_partition.last_offset + 1));
+    v_error := queen.log_seek_partition_fault_v1(v_partition, p_offset);
+    IF v_error IS NOT NULL THEN
+        RETURN v_error;
     ELSIF p_offset IS NOT NULL THEN
         -- No segment is as new as infinity, so the cursor goes to the offset that is passed as the last one.
         PERFORM queen.log_seek_one_v1(v_partition.id, p_offset - 1, v_partition.log_start, p_group, FALSE, 'infinity');

@@ -59,16 +59,29 @@ AS $$
     WHERE q.tenant_id = p_tenant
 $$;
 
--- Lists a tenant's queues by name, together with the tenant's key and timer usage from the last
--- rollup.
+-- Returns a tenant's key and timer usage from the last rollup. The function is PL/pgSQL because
+-- kv_usage is created by a later file.
+CREATE OR REPLACE FUNCTION queen.tenant_usage_v1(p_tenant UUID)
+RETURNS JSONB
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+    RETURN COALESCE((
+        SELECT jsonb_build_object('kvRows', u.kv_rows, 'kvBytes', u.kv_bytes, 'timerBytes', u.timer_bytes)
+        FROM queen.kv_usage AS u
+        WHERE u.tenant_id = p_tenant), '{"kvRows": 0, "kvBytes": 0, "timerBytes": 0}');
+END
+$$;
+
+-- Lists a tenant's queues by name, together with its key and timer usage.
 --
 -- Partition and message counts are live. Pending, processing and retained bytes come from the last
 -- refresh and are 0 before the first. Segments are counted live while their index is at most 16 MB
 -- (about 300,000 segments), and come from the last measurement above that. With p_cached nothing is
 -- counted live.
 --
--- The function is PL/pgSQL because kv_usage is created by a later file. Each call is planned
--- afresh, because hash aggregation suits a large tenant and index scans suit a small one.
+-- Each call is planned afresh, because hash aggregation suits a large tenant and index scans suit a
+-- small one.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.list_queues_v1(UUID);
 CREATE OR REPLACE FUNCTION queen.list_queues_v1(
@@ -85,7 +98,6 @@ DECLARE
     c_live_bytes CONSTANT BIGINT := 16777216;
     v_segments   BOOLEAN := NOT p_cached AND pg_relation_size('queen.log_segments_pkey') <= c_live_bytes;
     v_queues     JSONB;
-    v_usage      JSONB;
 BEGIN
     WITH parts AS MATERIALIZED (
         SELECT l.* FROM queen.log_queue_lanes_all_v1(p_tenant) AS l WHERE NOT p_cached
@@ -115,12 +127,7 @@ BEGIN
                COALESCE(CASE WHEN v_segments THEN g.r_segments ELSE s.segment_count END, 0) AS segments
     ) AS f
     WHERE q.tenant_id = p_tenant;
-
-    SELECT jsonb_build_object('kvRows', u.kv_rows, 'kvBytes', u.kv_bytes, 'timerBytes', u.timer_bytes)
-    INTO v_usage
-    FROM queen.kv_usage AS u
-    WHERE u.tenant_id = p_tenant;
-    RETURN COALESCE(v_usage, '{"kvRows": 0, "kvBytes": 0, "timerBytes": 0}') || jsonb_build_object('queues', v_queues);
+    RETURN queen.tenant_usage_v1(p_tenant) || jsonb_build_object('queues', v_queues);
 END
 $$;
 COMMIT;

@@ -9,6 +9,7 @@
 //	kv, timers       key/value state and timers
 //	deadletter       stores dead letters and replays them
 //	browse, scrape   show messages and installation-wide metrics
+//	grouplist        sorts and pages the consumer groups
 //	mint, errtext    generate ids and per-item error texts for the others
 //
 // These packages may import each other, fusion, notify, cache, limits and dbcall. The tests in this

@@ -21,6 +21,9 @@ type Groups interface {
 	Groups(ctx context.Context, tenant uuid.UUID) (store.RawJSON, error)
 	LaggingLanes(ctx context.Context, tenant uuid.UUID, seconds, limit int) (store.RawJSON, error)
 	GroupDetails(ctx context.Context, tenant uuid.UUID, p store.GroupPage) (store.RawJSON, error)
+	GroupSummaries(ctx context.Context, tenant uuid.UUID, queue string) ([]store.GroupSummary, error)
+	CursorPage(ctx context.Context, tenant uuid.UUID, queue, group, state string, p store.SortedPage) (store.RawJSON, error)
+	PreviewSeek(ctx context.Context, tenant uuid.UUID, queue string, partition *string, group string, to store.SeekTo) (store.RawJSON, error)
 	Subscribe(ctx context.Context, tenant uuid.UUID, group string, at time.Time) (store.RawJSON, error)
 	SeekStep(ctx context.Context, tenant uuid.UUID, queue, group string, to store.SeekTo, step store.GroupStep) (store.GroupStep, error)
 	SeekPartition(ctx context.Context, tenant uuid.UUID, queue, partition, group string, to store.SeekTo) (store.RawJSON, error)
@@ -148,6 +151,9 @@ func (a *API) seekQueue(c echo.Context) error {
 		if err != nil {
 			return err
 		}
+		if s.DryRun {
+			return a.previewSeek(c, queue, nil, group, to)
+		}
 		doc, err := a.seekInSteps(c, queue, group, to)
 		if err != nil {
 			return err
@@ -220,6 +226,9 @@ func (a *API) seekPartition(c echo.Context, at store.Scope) error {
 		if err != nil {
 			return err
 		}
+		if s.DryRun {
+			return a.previewSeek(c, queue, &partition, group, to)
+		}
 		tenant := a.tenant(c)
 		doc, err := a.manage(c.Request().Context(), "seek", func(ctx context.Context) (store.RawJSON, error) {
 			return a.deps.Groups.SeekPartition(ctx, tenant, queue, partition, group, to)
@@ -232,6 +241,13 @@ func (a *API) seekPartition(c echo.Context, at store.Scope) error {
 			a.deps.GroupListener.CursorMoved(tenant, queue, partition, group)
 		}
 		return respond(c, status, doc)
+	})
+}
+
+// previewSeek responds to a dry run of a seek. partition is nil for a whole queue.
+func (a *API) previewSeek(c echo.Context, queue string, partition *string, group string, to store.SeekTo) error {
+	return a.lookup(c, "seek preview", func(ctx context.Context) (store.RawJSON, error) {
+		return a.deps.Groups.PreviewSeek(ctx, a.tenant(c), queue, partition, group, to)
 	})
 }
 

@@ -12,13 +12,16 @@ import (
 )
 
 func (a *API) addResourceRoutes() {
-	a.readWith("/api/v1/resources/queues", ReadOnly, wire.NewNames("stats").Ignoring("namespace", "task", "limit", "offset"), a.listQueues)
+	a.addRead("/api/v1/resources/queues", ReadOnly, a.queueList())
+	// A client that does not escape the slashes of a partition sends more segments.
+	a.read("/api/v1/resources/queues/:queue/partitions/*", ReadOnly, a.getPartition)
 	a.readWith("/api/v1/resources/queues/:queue", ReadOnly, wire.NewNames(includePartitions), a.getQueue)
 	a.readWith("/api/v1/resources/queues/:queue/depth", ReadOnly, wire.NewNames("group", wire.KindGroup, includePartitions), a.queueDepth)
 	a.read("/api/v1/resources/overview", ReadOnly, a.overview)
 	a.read("/api/v1/resources/namespaces", ReadOnly, a.namespaces)
 	a.read("/api/v1/resources/tasks", ReadOnly, a.tasks)
 	a.route(http.MethodPost, "/api/v1/partitions/changed", ReadOnly, a.partitionsChanged)
+	a.addPageRoutes()
 }
 
 // includePartitions is the parameter that, when false, leaves the list of partitions out of a response.
@@ -27,8 +30,20 @@ const includePartitions = "includePartitions"
 // noQueue is the result that the procedures return for an unknown queue.
 const noQueue = `{"error":"Queue not found"}`
 
-// listQueues handles GET /api/v1/resources/queues. It always returns the whole list and ignores
-// filters.
+// queueList handles GET /api/v1/resources/queues. Released clients send limit, namespace and task and
+// get the whole list, so those apply only beside a parameter that asks for a page.
+func (a *API) queueList() echo.HandlerFunc {
+	whole := a.withQuery(wire.NewNames("stats", "sort", "name", "after").Ignoring("namespace", "task", "limit", "offset"), a.listQueues)
+	page := a.withQuery(wire.NewNames("sort", "name", "after", "namespace", "task", "limit"), a.queuePage)
+	return func(c echo.Context) error {
+		if q := c.QueryParams(); q.Has("sort") || q.Has("name") || q.Has("after") {
+			return page(c)
+		}
+		return whole(c)
+	}
+}
+
+// listQueues responds with all queues.
 func (a *API) listQueues(c echo.Context, p *wire.Fields) error {
 	cached := p.WordOr("stats", "live", "live", "cached") == "cached"
 	return a.procedure(c, "queue list", func(ctx context.Context) (store.RawJSON, error) {
@@ -51,6 +66,21 @@ func (a *API) getQueue(c echo.Context, p *wire.Fields) error {
 			return a.deps.Analytics.QueueTotals(ctx, a.tenant(c), queue)
 		}
 		return a.deps.Store.GetQueue(ctx, a.tenant(c), queue)
+	})
+}
+
+// getPartition handles GET /api/v1/resources/queues/:queue/partitions/:partition.
+func (a *API) getPartition(c echo.Context) error {
+	queue, err := name(c, "queue", wire.KindQueue)
+	if err != nil {
+		return err
+	}
+	partition, err := name(c, "*", wire.KindPartition)
+	if err != nil {
+		return err
+	}
+	return a.lookup(c, "partition lookup", func(ctx context.Context) (store.RawJSON, error) {
+		return a.deps.Analytics.PartitionDetail(ctx, a.tenant(c), queue, partition)
 	})
 }
 

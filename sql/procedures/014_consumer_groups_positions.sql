@@ -1,0 +1,311 @@
+-- The positions of consumer groups: where each group stands in each partition that it reads, whether
+-- or not it has a cursor there yet.
+--
+-- Locks: only those of a SELECT.
+-- Re-applying is safe: CREATE OR REPLACE only.
+
+-- Returns the first retained offset whose segment is not older than p_at, or the next offset to be
+-- written. It reads segments only if p_at lies between the partition's first and last write.
+-- last_write_at may be a second behind.
+CREATE OR REPLACE FUNCTION queen.log_offset_at_v1(p queen.log_partitions, p_at TIMESTAMPTZ)
+RETURNS BIGINT
+LANGUAGE sql STABLE
+AS $$
+    SELECT CASE WHEN p_at <= p.oldest_live_at THEN p.log_start
+                WHEN p.last_offset < p.log_start OR p_at > p.last_write_at + INTERVAL '2 seconds' THEN p.last_offset + 1
+                ELSE queen.log_seed_offset_v1(p.id, p.log_start, p.last_offset, p_at) + 1 END
+$$;
+
+-- Returns the groups that are subscribed to a tenant's queues, or to p_queue_id, with the time from
+-- which each wants messages. It follows the rules of log_subscription_record_v1.
+CREATE OR REPLACE FUNCTION queen.log_subscriptions_v1(p_tenant UUID, p_queue_id UUID)
+RETURNS TABLE (r_queue_id UUID, r_group TEXT, r_at TIMESTAMPTZ)
+LANGUAGE sql STABLE
+AS $$
+    SELECT DISTINCT ON (s.queue_id, s.consumer_group) s.queue_id, s.consumer_group, s.at
+    FROM (
+        SELECT m.queue_id, m.consumer_group, COALESCE(m.seed_from, m.subscription_timestamp) AS at, TRUE AS own
+        FROM queen.consumer_groups_metadata AS m
+        WHERE m.tenant_id = p_tenant AND m.queue_id IS NOT NULL AND m.partition_name = '' AND m.namespace = '' AND m.task = ''
+        UNION ALL
+        SELECT q.id, m.consumer_group, m.subscription_timestamp, FALSE
+        FROM queen.consumer_groups_metadata AS m
+        JOIN queen.queues AS q ON q.tenant_id = m.tenant_id AND m.namespace IN ('', q.namespace) AND m.task IN ('', q.task)
+        WHERE m.tenant_id = p_tenant AND m.queue_id IS NULL AND m.partition_name = ''
+    ) AS s
+    WHERE p_queue_id IS NULL OR s.queue_id = p_queue_id
+    ORDER BY s.queue_id, s.consumer_group, s.own DESC, s.at
+$$;
+
+-- Returns one row for each group and partition of a tenant. Each of the other parameters filters
+-- unless it is NULL. A subscribed group without a cursor stands where its first pop would start.
+--
+-- r_since is when the message at r_next was written, if that is known without reading a segment, and
+-- r_bound is a lower bound of that time. As in log_stuck_v1, a pause of the whole group marks only
+-- the partitions with pending messages. The body is a single SELECT so that the planner inlines it;
+-- callers need custom plans, which drop the unused filters.
+CREATE OR REPLACE FUNCTION queen.log_positions_v1(p_tenant UUID, p_queue_id UUID, p_group TEXT, p_pid UUID)
+RETURNS TABLE (
+    r_queue_id UUID,
+    r_group    TEXT,
+    r_pid      UUID,
+    r_name     TEXT,
+    r_next     BIGINT,
+    r_pending  BIGINT,
+    r_since    TIMESTAMPTZ,
+    r_bound    TIMESTAMPTZ,
+    r_consumed BIGINT,
+    r_state    TEXT
+)
+LANGUAGE sql STABLE
+AS $$
+    SELECT l.queue_id, l.consumer_group, l.id, l.name, l.next, greatest(l.last_offset - l.next + 1, 0),
+           CASE WHEN l.next = l.log_start THEN l.oldest_live_at END, COALESCE(l.oldest_live_at, '-infinity'),
+           l.total_consumed,
+           CASE WHEN l.halted THEN 'halted'
+                WHEN z.id IS NOT NULL OR g.id IS NOT NULL AND l.next <= l.last_offset THEN 'paused'
+                WHEN l.waiting THEN 'waiting'
+                WHEN l.leased THEN 'leased'
+                WHEN l.next <= l.last_offset THEN 'pending'
+                ELSE 'caught_up' END
+    FROM (
+        SELECT p.queue_id, c.consumer_group, p.id, p.name, p.log_start, p.last_offset, p.oldest_live_at,
+               greatest(c.committed + 1, p.log_start) AS next, c.total_consumed, c.halted_offset IS NOT NULL AS halted,
+               c.retry_at > now() AS waiting, c.lease_expires_at > now() AS leased
+        FROM queen.queues AS q
+        JOIN queen.log_partitions AS p ON p.queue_id = q.id
+        JOIN queen.log_consumers AS c ON c.partition_id = p.id
+        WHERE q.tenant_id = p_tenant AND (p_queue_id IS NULL OR q.id = p_queue_id)
+          AND (p_group IS NULL OR c.consumer_group = p_group) AND (p_pid IS NULL OR p.id = p_pid)
+        UNION ALL
+        SELECT p.queue_id, s.r_group, p.id, p.name, p.log_start, p.last_offset, p.oldest_live_at,
+               queen.log_offset_at_v1(p, s.r_at), 0, FALSE, FALSE, FALSE
+        FROM queen.log_subscriptions_v1(p_tenant, p_queue_id) AS s
+        JOIN queen.log_partitions AS p ON p.queue_id = s.r_queue_id
+        WHERE (p_queue_id IS NULL OR p.queue_id = p_queue_id)
+          AND (p_group IS NULL OR s.r_group = p_group) AND (p_pid IS NULL OR p.id = p_pid)
+          AND NOT EXISTS (SELECT FROM queen.log_consumers AS c WHERE c.partition_id = p.id AND c.consumer_group = s.r_group)
+    ) AS l
+    LEFT JOIN queen.log_pauses AS z
+        ON z.queue_id = l.queue_id AND z.consumer_group = l.consumer_group AND z.partition_name = l.name AND z.paused_until > now()
+    LEFT JOIN queen.log_pauses AS g
+        ON g.queue_id = l.queue_id AND g.consumer_group = l.consumer_group AND g.partition_name IS NULL AND g.paused_until > now()
+$$;
+
+-- Describes one row of log_positions_v1 in full. The attempts, retries and error are those of the
+-- message that a skip would dead-letter.
+CREATE OR REPLACE FUNCTION queen.log_position_json_v1(q queen.queues, p_group TEXT, p_pid UUID, p_next BIGINT, p_state TEXT)
+RETURNS JSONB
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+AS $$
+DECLARE
+    p           queen.log_partitions;
+    c           queen.log_consumers;
+    v_conflates BOOLEAN := queen.log_conflates_v1(q.tenant_id, q.id, p_group) IS TRUE;
+    v_head      BIGINT;
+    v_since     TIMESTAMPTZ;
+    v_until     TIMESTAMPTZ;
+    v_retries   INTEGER;
+    v_leased    BOOLEAN;
+    v_failed    BOOLEAN;
+BEGIN
+    SELECT * INTO p FROM queen.log_partitions AS x WHERE x.id = p_pid;
+    SELECT * INTO c FROM queen.log_consumers AS x WHERE x.partition_id = p_pid AND x.consumer_group = p_group;
+    c.committed := COALESCE(c.committed, p_next - 1);
+    v_head := queen.log_skip_offset_v1(q, p, c, v_conflates);
+    v_since := CASE WHEN p_next <= p.last_offset THEN queen.log_oldest_pending_at_v1(p_pid, p_next) END;
+    v_until := queen.log_held_until_v1(q.id, q.has_pauses, p_group, p.name, c);
+    v_retries := queen.log_retry_counts_v1(c.committed, c.batch_retry_count, c.retry_counts) ->> v_head::TEXT;
+    v_leased := c.lease_expires_at > now();
+    v_failed := num_nonnulls(c.halted_offset, c.retry_at) > 0;
+    RETURN jsonb_build_object(
+        'consumerGroup', p_group,
+        'partition', p.name,
+        'partitionId', p.id,
+        'state', p_state,
+        'hasCursor', c.partition_id IS NOT NULL,
+        'nextOffset', p_next,
+        'pending', greatest(p.last_offset - p_next + 1, 0),
+        'nextMessageAt', queen.iso_ms_v1(v_since),
+        'lagSeconds', queen.seconds_since_v1(v_since),
+        'leaseExpiresAt', CASE WHEN v_leased THEN queen.iso_ms_v1(c.lease_expires_at) END,
+        'leaseEndOffset', CASE WHEN v_leased THEN c.batch_end END,
+        -- attempt_count belongs to the first message of a batch. Later ones have only their retries.
+        'attempts', greatest(
+            CASE WHEN v_failed THEN c.failed_attempts END,
+            CASE WHEN c.attempt_offset = v_head OR v_conflates AND c.attempt_offset = c.committed + 1 THEN c.attempt_count END,
+            COALESCE(v_retries, 0) + COALESCE(c.batch_end >= v_head, FALSE)::INT),
+        'retriesUsed', COALESCE(v_retries, 0),
+        'lastError', CASE WHEN v_failed THEN c.last_error END,
+        'failedAt', CASE WHEN v_failed THEN queen.iso_ms_v1(c.failed_at) END,
+        'haltedOffset', c.halted_offset,
+        'skipOffset', v_head,
+        'until', CASE WHEN v_until > now() THEN queen.iso_ms_v1(NULLIF(v_until, 'infinity')) END,
+        'groupPaused', EXISTS (SELECT FROM queen.log_group_pause_v1(q.id, p_group)),
+        'conflation', v_conflates,
+        'totalConsumed', COALESCE(c.total_consumed, 0));
+END
+$$;
+
+-- Converts a time to the rank by which a sorted list pages: the earliest first, and NULL last. Such a
+-- list is ordered by rank and name, and its page token is "rank.name".
+CREATE OR REPLACE FUNCTION queen.page_rank_v1(p_at TIMESTAMPTZ)
+RETURNS BIGINT
+LANGUAGE sql STABLE
+AS $$
+    SELECT CASE WHEN isfinite(p_at) THEN (date_part('epoch', p_at) * 1000000)::BIGINT ELSE 9223372036854775807 END
+$$;
+
+-- Lists a page of a group's positions in a queue, and counts all of them by state. p_sort is lag,
+-- pending or name. The page starts after (p_rank, p_after), unless p_after is NULL.
+CREATE OR REPLACE FUNCTION queen.log_position_page_v1(
+    p_tenant UUID, p_queue TEXT, p_group TEXT, p_state TEXT, p_sort TEXT, p_rank BIGINT, p_after TEXT, p_limit INTEGER)
+RETURNS JSONB
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_custom_plan
+SET work_mem = '32MB'
+SET jit = off
+AS $$
+DECLARE
+    v_queue  queen.queues;
+    v_rows   JSONB[];
+    v_tokens TEXT[];
+    v_states JSONB;
+BEGIN
+    SELECT * INTO v_queue FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue;
+    IF NOT FOUND THEN
+        RETURN jsonb_build_object('error', 'Queue not found');
+    END IF;
+    WITH positions AS MATERIALIZED (
+        SELECT l.r_pid, l.r_name COLLATE "C" AS name, l.r_next, l.r_state, CASE
+                   WHEN p_sort = 'pending' THEN -l.r_pending
+                   WHEN p_sort = 'name' OR l.r_state <> p_state THEN 0
+                   ELSE (SELECT queen.page_rank_v1(t.at) FROM (
+                       SELECT CASE WHEN l.r_pending > 0 THEN
+                           COALESCE(l.r_since, (SELECT s.r_at FROM queen.log_pending_since_v1(l.r_pid, l.r_next) AS s)) END AS at
+                       OFFSET 0) AS t) END AS rank
+        FROM queen.log_positions_v1(p_tenant, v_queue.id, p_group, NULL) AS l
+    ), page AS (
+        SELECT l.* FROM positions AS l
+        WHERE (p_state IS NULL OR l.r_state = p_state) AND (p_after IS NULL OR (l.rank, l.name) > (p_rank, p_after))
+        ORDER BY l.rank, l.name
+        LIMIT p_limit + 1
+    )
+    SELECT array_agg(queen.log_position_json_v1(v_queue, p_group, l.r_pid, l.r_next, l.r_state) ORDER BY l.rank, l.name),
+           array_agg(l.rank || '.' || l.name ORDER BY l.rank, l.name),
+           (SELECT jsonb_object_agg(s.r_state, s.n) FROM (SELECT x.r_state, count(*) AS n FROM positions AS x GROUP BY x.r_state) AS s)
+    INTO v_rows, v_tokens, v_states
+    FROM page AS l;
+    RETURN queen.page_v1('cursors', v_rows, v_tokens, p_limit) || jsonb_build_object(
+        'retryLimit', COALESCE(v_queue.retry_limit, 3),
+        'states', '{"halted": 0, "paused": 0, "waiting": 0, "leased": 0, "pending": 0, "caught_up": 0}' || COALESCE(v_states, '{}'));
+END
+$$;
+
+-- Sums the positions of a tenant's groups, with one element for each group and queue, in no order.
+-- p_queue filters unless it is NULL. A group that is only subscribed or paused is included. The
+-- broker sorts and pages the result.
+CREATE OR REPLACE FUNCTION queen.log_group_summaries_v1(p_tenant UUID, p_queue TEXT)
+RETURNS JSONB
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_custom_plan
+SET work_mem = '32MB'
+SET jit = off
+AS $$
+DECLARE
+    v_queue_id UUID := (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue);
+BEGIN
+    IF p_queue IS NOT NULL AND v_queue_id IS NULL THEN
+        RETURN '[]';
+    END IF;
+    RETURN (
+        WITH sums AS (
+            SELECT l.r_queue_id AS queue_id, l.r_group AS name, count(*) AS partitions, sum(l.r_pending) AS pending,
+                   sum(l.r_consumed) AS consumed, count(*) FILTER (WHERE l.r_pending > 0) AS with_pending,
+                   count(*) FILTER (WHERE l.r_state = 'leased') AS leased, count(*) FILTER (WHERE l.r_state = 'waiting') AS waiting,
+                   count(*) FILTER (WHERE l.r_state = 'halted') AS halted, count(*) FILTER (WHERE l.r_state = 'paused') AS paused,
+                   min(l.r_since) FILTER (WHERE l.r_pending > 0) AS oldest,
+                   array_agg(l.r_pid) FILTER (WHERE l.r_pending > 0 AND l.r_since IS NULL) AS ids,
+                   array_agg(l.r_next) FILTER (WHERE l.r_pending > 0 AND l.r_since IS NULL) AS wanted,
+                   array_agg(l.r_bound) FILTER (WHERE l.r_pending > 0 AND l.r_since IS NULL) AS bounds
+            FROM (SELECT * FROM queen.log_positions_v1(p_tenant, v_queue_id, NULL, NULL) OFFSET 0) AS l
+            GROUP BY l.r_queue_id, l.r_group
+        ), known AS (
+            SELECT s.r_queue_id AS queue_id, s.r_group AS name FROM queen.log_subscriptions_v1(p_tenant, v_queue_id) AS s
+            UNION
+            SELECT z.queue_id, z.consumer_group FROM queen.log_pauses AS z
+            WHERE z.partition_name IS NULL AND z.paused_until > now() AND (v_queue_id IS NULL OR z.queue_id = v_queue_id)
+        )
+        SELECT COALESCE(jsonb_agg(jsonb_build_object(
+                   'name', g.name,
+                   'queue', q.name,
+                   'state', CASE WHEN g.halted > 0 THEN 'halted' WHEN z.id IS NOT NULL THEN 'paused'
+                                 WHEN queen.seconds_since_v1(o.r_at) > 300 THEN 'lagging' WHEN g.pending > 0 THEN 'pending' ELSE 'caught_up' END,
+                   'pending', COALESCE(g.pending, 0),
+                   'lagSeconds', queen.seconds_since_v1(o.r_at),
+                   'lagRank', queen.page_rank_v1(o.r_at),
+                   'partitions', COALESCE(g.partitions, 0),
+                   'partitionsPending', COALESCE(g.with_pending, 0),
+                   'partitionsLeased', COALESCE(g.leased, 0),
+                   'partitionsWaiting', COALESCE(g.waiting, 0),
+                   'partitionsHalted', COALESCE(g.halted, 0),
+                   'partitionsPaused', COALESCE(g.paused, 0),
+                   'paused', z.id IS NOT NULL,
+                   'conflation', queen.log_conflates_v1(p_tenant, q.id, g.name) IS TRUE,
+                   'totalConsumed', COALESCE(g.consumed, 0))), '[]')
+        FROM (sums FULL JOIN known USING (queue_id, name)) AS g
+        JOIN queen.queues AS q ON q.id = g.queue_id AND q.tenant_id = p_tenant
+        CROSS JOIN LATERAL (SELECT x.r_at FROM queen.log_oldest_of_v1(g.ids, g.wanted, g.bounds, g.oldest) AS x OFFSET 0) AS o
+        LEFT JOIN LATERAL queen.log_group_pause_v1(g.queue_id, g.name) AS z ON TRUE
+    );
+END
+$$;
+
+-- Reports what a seek would do in a queue or, unless p_partition is NULL, in one partition. The
+-- target and the errors are those of log_seek_step_v1 and log_seek_partition_v1. Where a group has
+-- neither a cursor nor a subscription, all messages count as pending.
+CREATE OR REPLACE FUNCTION queen.log_seek_preview_v1(
+    p_tenant UUID, p_queue TEXT, p_partition TEXT, p_group TEXT, p_to_end BOOLEAN, p_timestamp TIMESTAMPTZ, p_offset BIGINT)
+RETURNS JSONB
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_custom_plan
+SET work_mem = '32MB'
+SET jit = off
+AS $$
+DECLARE
+    v_queue_id  UUID := (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue);
+    v_partition queen.log_partitions;
+    v_since     TIMESTAMPTZ := COALESCE((SELECT r.r_at FROM queen.log_subscription_record_v1(v_queue_id, p_group) AS r), '-infinity');
+    v_error     JSONB;
+BEGIN
+    IF p_partition IS NOT NULL THEN
+        SELECT * INTO v_partition FROM queen.log_partition_named_v1(v_queue_id, p_partition);
+        v_error := queen.log_seek_partition_fault_v1(v_partition, p_offset);
+    ELSIF NOT EXISTS (SELECT FROM queen.log_partitions AS p WHERE p.queue_id = v_queue_id) THEN
+        v_error := queen.log_seek_queue_fault_v1(p_group, p_queue);
+    END IF;
+    IF v_error IS NOT NULL THEN
+        RETURN v_error;
+    END IF;
+    RETURN (
+        SELECT jsonb_build_object('success', TRUE, 'dryRun', TRUE, 'consumerGroup', p_group, 'queueName', p_queue,
+                   'partitions', count(*) FILTER (WHERE l.distance <> 0),
+                   'skipped', COALESCE(sum(greatest(l.distance, 0)), 0),
+                   'redelivered', COALESCE(sum(greatest(-l.distance, 0)), 0),
+                   'leasesEnded', count(*) FILTER (WHERE l.lease_expires_at > now()),
+                   'haltsEnded', count(l.halted_offset))
+        FROM (
+            SELECT c.lease_expires_at, c.halted_offset,
+                   COALESCE(p_offset, CASE WHEN p_to_end THEN p.last_offset + 1 ELSE queen.log_offset_at_v1(p, p_timestamp) END)
+                   - CASE WHEN c.partition_id IS NULL THEN queen.log_offset_at_v1(p, v_since)
+                          ELSE greatest(c.committed + 1, p.log_start) END AS distance
+            FROM queen.log_partitions AS p
+            LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
+            WHERE p.queue_id = v_queue_id AND (p_partition IS NULL OR p.id = v_partition.id)
+            OFFSET 0
+        ) AS l
+    );
+END
+$$;

@@ -1,0 +1,152 @@
+-- Pages of queues and of partitions, and the details of one partition.
+--
+-- Locks: only those of a SELECT.
+-- Re-applying is safe: CREATE OR REPLACE only.
+
+-- Lists a page of a tenant's queues with the statistics of the last refresh. p_name is text that the
+-- name contains in any letter case. p_sort is name, pending, lag, deadLetters, size or partitions.
+-- NULL does not filter. The page starts after (p_rank, p_after), as page_rank_v1 describes.
+CREATE OR REPLACE FUNCTION queen.queue_page_v1(
+    p_tenant UUID, p_name TEXT, p_namespace TEXT, p_task TEXT, p_sort TEXT, p_rank BIGINT, p_after TEXT, p_limit INTEGER)
+RETURNS JSONB
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_custom_plan
+SET jit = off
+AS $$
+BEGIN
+    RETURN (
+        WITH matches AS MATERIALIZED (
+            SELECT q.id, q.name::TEXT COLLATE "C" AS name, q.namespace, q.task, q.created_at, s.child_count, s.retained_bytes,
+                   s.segment_count, s.total_messages, s.pending_messages, s.processing_messages, s.dead_letter_messages, s.max_lag_seconds,
+                   COALESCE(CASE p_sort
+                       WHEN 'pending' THEN -s.pending_messages
+                       WHEN 'lag' THEN queen.page_rank_v1(s.oldest_pending_at)
+                       WHEN 'deadLetters' THEN -s.dead_letter_messages
+                       WHEN 'size' THEN -s.retained_bytes
+                       WHEN 'partitions' THEN -s.child_count END, 0) AS rank
+            FROM queen.queues AS q
+            LEFT JOIN LATERAL queen.queue_figures_v1(q.id) AS s ON TRUE
+            WHERE q.tenant_id = p_tenant AND (p_name IS NULL OR strpos(lower(q.name), lower(p_name)) > 0)
+              AND (p_namespace IS NULL OR q.namespace = p_namespace) AND (p_task IS NULL OR q.task = p_task)
+        )
+        SELECT queen.page_v1('queues', array_agg(jsonb_build_object(
+                   'id', l.id,
+                   'name', l.name,
+                   'namespace', COALESCE(l.namespace, ''),
+                   'task', COALESCE(l.task, ''),
+                   'createdAt', queen.iso_ms_v1(l.created_at),
+                   'partitions', COALESCE(l.child_count, 0),
+                   'retainedBytes', COALESCE(l.retained_bytes, 0),
+                   'lagSeconds', l.max_lag_seconds::BIGINT,
+                   'segments', jsonb_build_object('segments', COALESCE(l.segment_count, 0), 'messages', COALESCE(l.total_messages, 0)),
+                   'messages', jsonb_build_object('total', COALESCE(l.total_messages, 0), 'pending', COALESCE(l.pending_messages, 0),
+                       'processing', COALESCE(l.processing_messages, 0), 'deadLetter', COALESCE(l.dead_letter_messages, 0))
+               ) ORDER BY l.rank, l.name), array_agg(l.rank || '.' || l.name ORDER BY l.rank, l.name), p_limit)
+            || jsonb_build_object('total', (SELECT count(*) FROM matches), 'statsAge', queen.stats_age_v1())
+            || queen.tenant_usage_v1(p_tenant)
+        FROM (
+            SELECT m.* FROM matches AS m
+            WHERE p_after IS NULL OR (m.rank, m.name) > (p_rank, p_after)
+            ORDER BY m.rank, m.name
+            LIMIT p_limit + 1
+        ) AS l
+    );
+END
+$$;
+
+-- Describes one partition of the queue p_queue.
+CREATE OR REPLACE FUNCTION queen.log_partition_json_v1(p_queue TEXT, p_pid UUID)
+RETURNS JSONB
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET jit = off
+AS $$
+BEGIN
+    RETURN (
+        SELECT jsonb_build_object(
+                   'id', p.id,
+                   'name', p.name,
+                   'queue', p_queue,
+                   'createdAt', queen.iso_ms_v1(p.created_at),
+                   'lastWriteAt', queen.iso_ms_v1(p.last_write_at),
+                   'firstOffset', p.log_start,
+                   'lastOffset', p.last_offset,
+                   'messages', f.r_total,
+                   'pending', f.r_pending,
+                   'lagSeconds', queen.seconds_since_v1(CASE WHEN f.r_pending > 0 THEN queen.log_oldest_pending_at_v1(p.id, f.r_wanted) END),
+                   'deadLetters', (SELECT count(*) FROM queen.log_dlq AS d WHERE d.partition_id = p.id),
+                   'haltedGroups', (SELECT count(c.halted_offset) FROM queen.log_consumers AS c WHERE c.partition_id = p.id))
+        FROM queen.log_partitions AS p
+        LEFT JOIN LATERAL (SELECT k.r_slowest FROM queen.log_cursor_figures_v1() AS k WHERE k.r_partition_id = p.id OFFSET 0) AS k ON TRUE
+        CROSS JOIN LATERAL queen.log_lane_figures_v1(p.log_start, p.last_offset, k.r_slowest) AS f
+        WHERE p.id = p_pid
+    );
+END
+$$;
+
+-- Returns one partition with the position of every group that reads it.
+CREATE OR REPLACE FUNCTION queen.log_partition_detail_v1(p_tenant UUID, p_queue TEXT, p_partition TEXT)
+RETURNS JSONB
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_custom_plan
+SET jit = off
+AS $$
+DECLARE
+    v_queue queen.queues;
+    v_pid   UUID;
+BEGIN
+    SELECT * INTO v_queue FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue;
+    SELECT p.id INTO v_pid FROM queen.log_partition_named_v1(v_queue.id, p_partition) AS p;
+    IF v_pid IS NULL THEN
+        RETURN jsonb_build_object('error', CASE WHEN v_queue.id IS NULL THEN 'Queue not found' ELSE 'Partition not found' END);
+    END IF;
+    RETURN queen.log_partition_json_v1(p_queue, v_pid) || jsonb_build_object('retryLimit', COALESCE(v_queue.retry_limit, 3), 'groups', (
+        SELECT COALESCE(jsonb_agg(queen.log_position_json_v1(v_queue, l.r_group, l.r_pid, l.r_next, l.r_state) ORDER BY l.r_group COLLATE "C"), '[]')
+        FROM queen.log_positions_v1(p_tenant, v_queue.id, NULL, v_pid) AS l));
+END
+$$;
+
+-- Lists a page of a tenant's partitions whose names start with p_prefix, by name and then by queue.
+-- p_queue filters unless it is NULL. The page token is "n.queuename", where n is the length of the
+-- queue's name; p_length and p_after are its two parts.
+--
+-- It reads each queue's index of names from the prefix on. Only a collation that sorts by code point
+-- keeps the matches together, so only then can the scan stop after them. In other collations it
+-- stops when the page is full or the queue's names end.
+CREATE OR REPLACE FUNCTION queen.log_partition_page_v1(
+    p_tenant UUID, p_queue TEXT, p_prefix TEXT, p_length BIGINT, p_after TEXT, p_limit INTEGER)
+RETURNS JSONB
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_custom_plan
+SET enable_bitmapscan = off
+SET enable_sort = off
+SET jit = off
+AS $$
+DECLARE
+    v_length      INTEGER := least(greatest(p_length, 0), length(p_after));
+    v_after_queue TEXT := left(p_after, v_length);
+    v_after_name  TEXT := substr(p_after, v_length + 1);
+    v_first       TEXT := greatest(p_prefix, v_after_name);
+    v_last        TEXT := CASE WHEN 'B' < 'a' AND 'Z' < '_' THEN p_prefix || chr(1114111) END;
+BEGIN
+    RETURN (
+        SELECT queen.page_v1('partitions', array_agg(queen.log_partition_json_v1(l.queue, l.id) ORDER BY l.name, l.queue),
+                   array_agg(length(l.queue) || '.' || l.queue || l.name ORDER BY l.name, l.queue), p_limit)
+        FROM (
+            SELECT q.name::TEXT AS queue, p.id, p.name
+            FROM queen.queues AS q
+            CROSS JOIN LATERAL (
+                SELECT x.id, x.name FROM queen.log_partitions AS x
+                WHERE x.queue_id = q.id AND x.name >= v_first AND (v_last IS NULL OR x.name <= v_last) AND starts_with(x.name, p_prefix)
+                  AND (p_after IS NULL OR x.name <> v_after_name OR q.name > v_after_queue)
+                ORDER BY x.name
+                LIMIT p_limit + 1
+            ) AS p
+            WHERE q.tenant_id = p_tenant AND (p_queue IS NULL OR q.name = p_queue)
+            ORDER BY p.name, q.name
+            LIMIT p_limit + 1
+        ) AS l
+    );
+END
+$$;
