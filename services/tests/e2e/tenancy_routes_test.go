@@ -29,6 +29,10 @@ func attemptsToRead() []attempt {
 	all := []attempt{
 		{"GET /api/v1/resources/queues", "stats=cached", ""},
 		{"GET /api/v1/resources/queues/{queue}/depth", "group={group}", ""},
+		{"GET /api/v1/resources/queues", "sort=name", ""},
+		{"GET /api/v1/resources/partitions", "name={partition}", ""},
+		{"GET /api/v1/resources/consumer-groups", "queue={queue}", ""},
+		{"POST /api/v1/consumer-groups/{group}/queues/{queue}/seek", "", `{"toEnd":true,"dryRun":true}`},
 		{"POST /api/v1/partitions/changed", "", `{"entries":[{"queue":"{queue}"}]}`},
 		{"GET /api/v1/consumer-groups/lagging", "minLagSeconds=0", ""},
 		{"GET /api/v1/dlq", "queue={queue}", ""},
@@ -49,6 +53,8 @@ func attemptsToRead() []attempt {
 	for _, path := range []string{
 		"resources/queues", "resources/queues/{queue}", "resources/overview", "resources/namespaces", "resources/tasks",
 		"consumer-groups", "consumer-groups/{group}", "dlq", "messages", "messages/{partitionId}/{transactionId}",
+		"resources/queues/{queue}/partitions/{partition}", "resources/consumer-groups", "resources/retention",
+		"consumer-groups/{group}/queues/{queue}/cursors",
 		"traces/names", "traces/by-name/{traceName}", "traces/{partitionId}/{transactionId}",
 		"status/queues", "status/queues/{queue}", "status/analytics", "analytics/queue-lag", "analytics/queue-ops",
 		"analytics/queue-parked-replicas", "analytics/retention", "analytics/workload", "analytics/partition-liveness",
