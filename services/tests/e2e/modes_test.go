@@ -292,7 +292,7 @@ func TestIdentity(t *testing.T) {
 	t.Parallel()
 	b, _ := shared(t)
 	me := b.Get(t, "/auth/me").Object(t)
-	requireKeys(t, me, "authenticated", "subject", "roles", "tenant", "expiresAt",
+	requireKeys(t, me, "authenticated", "subject", "roles", "tenant", "expiresAt", "readsInstallation",
 		"user_id", "email", "clusters", "acting_cluster", "act_cluster_header", "is_operator", "operator_enabled", "operator_live", "standalone")
 	require.Len(t, me["clusters"], 1)
 	cluster := me["clusters"].([]any)[0].(map[string]any)

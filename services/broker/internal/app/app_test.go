@@ -108,8 +108,13 @@ func (b *fixture) get(method, url, body string) (int, string) {
 
 func TestBrokerServesOnAnEmptyDatabaseAndStops(t *testing.T) {
 	t.Parallel()
-	b := serve(t, configFor(pgtest.Empty(t)))
-	code, body := b.call("POST", "/api/v1/push", `{"items":[{"queue":"a.b","partition":"p","payload":{"n":1}}]}`)
+	cfg := configFor(pgtest.Empty(t))
+	cfg.Server.Dashboard = true
+	b := serve(t, cfg)
+	code, body := b.call("GET", "/", "")
+	require.Equal(t, http.StatusOK, code, body)
+	require.Equal(t, http.StatusNotFound, b.operations("/"), "the dashboard is only on the API's port")
+	code, body = b.call("POST", "/api/v1/push", `{"items":[{"queue":"a.b","partition":"p","payload":{"n":1}}]}`)
 	require.Equal(t, http.StatusCreated, code, body)
 	code, body = b.call("GET", "/api/v1/pop/queue/a.b", "")
 	require.Equal(t, http.StatusOK, code, body)

@@ -8,6 +8,7 @@ import (
 	"github.com/queenmq/queen/pkg/opsserver"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
+	"github.com/queenmq/queen/services/broker/web"
 )
 
 // listeners builds the client and the operations listener.
@@ -28,6 +29,12 @@ func (a *App) listeners() error {
 	}
 	if a.tel.Tracing {
 		deps.Tracers = a.tel.Tracers
+	}
+	if a.cfg.Server.Dashboard {
+		var err error
+		if deps.Dashboard, err = web.Load(); err != nil {
+			return err
+		}
 	}
 	api, err := httpapi.New(httpapi.Config{
 		FastPath:         a.cfg.Server.FastPath,

@@ -35,7 +35,7 @@ func TestDefaultsAreTheDocumentedOnes(t *testing.T) {
 	require.Equal(t, &config.Config{
 		Server: config.Server{
 			Port: 6632, BindAddr: "0.0.0.0", ServerID: "pod-1", MaxBodyBytes: 64 << 20, MaxInflightBytes: 256 << 20,
-			FastPath: true, ApplySchema: true, BootDBWait: time.Minute, ShutdownTimeout: 25 * time.Second,
+			FastPath: true, Dashboard: true, ApplySchema: true, BootDBWait: time.Minute, ShutdownTimeout: 25 * time.Second,
 		},
 		Ops: opsserver.Config{Addr: ":6640"},
 		Postgres: pgdb.Config{

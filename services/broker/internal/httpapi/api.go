@@ -141,7 +141,9 @@ func (a *API) addKVRoutes() {
 func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	r.URL.RawPath = r.URL.EscapedPath()
 	a.closeIfLeaving(w)
-	a.echo.ServeHTTP(w, r)
+	if !a.serveDashboard(w, r) {
+		a.echo.ServeHTTP(w, r)
+	}
 }
 
 // takesFastPath selects the per-message requests: pops, and pushes and acks, which run to

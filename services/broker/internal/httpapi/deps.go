@@ -21,6 +21,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/spool"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 	"github.com/queenmq/queen/services/broker/internal/limits/quota"
+	"github.com/queenmq/queen/services/broker/web"
 )
 
 // Pusher stores messages. It must not read the items' payloads after it returns, because the next
@@ -108,6 +109,7 @@ type Deps struct {
 	Holds         Holds
 	Analytics     Analytics
 	Database      Database
+	Dashboard     web.Dashboard // nil if it is switched off
 	// Admit waits until a management call may use the database, and returns a function that
 	// releases the slot. If Admit is nil, calls are admitted at once.
 	Admit func(ctx context.Context) (release func(), err error)

@@ -1,7 +1,9 @@
 package httpapi
 
 import (
+	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/labstack/echo/v4"
@@ -43,6 +45,8 @@ type identity struct {
 	Roles         []string `json:"roles"`
 	Tenant        string   `json:"tenant"`
 	ExpiresAt     *string  `json:"expiresAt"`
+	// ReadsInstallation reports whether the caller may use the read-only routes that cover all tenants.
+	ReadsInstallation bool `json:"readsInstallation"`
 
 	UserID           string        `json:"user_id"`
 	Email            string        `json:"email"`
@@ -68,6 +72,8 @@ func (a *API) me(c echo.Context) error {
 	tenant, operator := caller.Tenant.String(), a.isOperator(caller)
 	id := identity{
 		Authenticated: a.deps.Auth.Enabled(), Roles: caller.Roles.Names(), Tenant: tenant,
+		ReadsInstallation: operator || !a.deps.Auth.TenantByClaim() && caller.Roles&ReadOnly.roles() != 0,
+
 		UserID: localName, Email: localName + "@localhost",
 		Clusters:      []cluster{{ID: tenant, Slug: localName, TenantSlug: localName, CellSlug: localName, Status: "active"}},
 		ActingCluster: actingCluster{tenant, localName}, ActClusterHeader: headerActCluster,
@@ -92,13 +98,20 @@ func (a *API) me(c echo.Context) error {
 const loginPage = `<!DOCTYPE html>
 <html lang="en">
 <head><meta charset="utf-8"><title>Queen</title></head>
-<body><p>This broker has no login of its own. If authentication is on, send a token from your identity provider or from <code>queen-broker token</code> in the header <code>Authorization</code>, or put a proxy in front that does.</p></body>
+<body><p>This broker has no login of its own. If authentication is on, send a token from your identity provider or from <code>queen-broker token</code> in the header <code>Authorization</code>, or put a proxy in front that does.</p>%s</body>
 </html>
 `
 
+// dashboardLink is relative, so that it also works under a path prefix.
+const dashboardLink = `<p>In a browser, sign in to the <a href="%s">dashboard</a> with such a token.</p>`
+
 // login handles GET /auth/login.
 func (a *API) login(c echo.Context) error {
-	return respondAs(c, http.StatusOK, echo.MIMETextHTMLCharsetUTF8, []byte(loginPage))
+	link := ""
+	if a.deps.Dashboard != nil {
+		link = fmt.Sprintf(dashboardLink, strings.Repeat("../", strings.Count(c.Request().URL.Path, "/")-1))
+	}
+	return respondAs(c, http.StatusOK, echo.MIMETextHTMLCharsetUTF8, fmt.Appendf(nil, loginPage, link))
 }
 
 // logout handles POST /auth/logout. It does nothing, because the broker has no sessions.

@@ -124,7 +124,7 @@ func TestIdentityWithoutAuthentication(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.want("GET", "/auth/me", "", http.StatusOK, `{"authenticated":false,"subject":null,"roles":["admin"],`+
-		`"tenant":"00000000-0000-0000-0000-000000000001","expiresAt":null,"user_id":"local","email":"local@localhost",`+
+		`"tenant":"00000000-0000-0000-0000-000000000001","expiresAt":null,"readsInstallation":true,"user_id":"local","email":"local@localhost",`+
 		`"clusters":[{"id":"00000000-0000-0000-0000-000000000001","slug":"local","tenant_slug":"local","cell_slug":"local","status":"active","role":"admin"}],`+
 		`"acting_cluster":{"id":"00000000-0000-0000-0000-000000000001","slug":"local"},"act_cluster_header":"x-queen-act-cluster",`+
 		`"is_operator":true,"operator_enabled":true,"operator_live":true,"standalone":true}`)

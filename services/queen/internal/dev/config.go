@@ -22,6 +22,7 @@ type config struct {
 	// protected names a variable under which clients need a token, a certificate or a grant. The
 	// built-in checks and the printed examples have none of these.
 	protected string
+	dashboard string // its address, or empty if it is switched off
 
 	api                                  port
 	brokerOps, maintainerOps, sweeperOps port
@@ -77,8 +78,12 @@ func loadConfig(args []string, getenv func(string) string) (config, error) {
 			cfg.protected = name
 		}
 	}
+	scheme := "http"
 	if env("QUEEN_TLS_CERT") != "" {
-		cfg.protected = "QUEEN_TLS_CERT"
+		cfg.protected, scheme = "QUEEN_TLS_CERT", "https"
+	}
+	if on, err := parseSwitch(env("QUEEN_DASHBOARD")); on || err != nil { // unset means on
+		cfg.dashboard = scheme + "://" + cfg.api.address() + "/"
 	}
 	if cfg.reset && cfg.database != "" {
 		problems = append(problems, fmt.Errorf("--reset deletes only the private database and cannot be combined with %s", cfg.database))

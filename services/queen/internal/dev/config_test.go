@@ -101,3 +101,17 @@ func TestOnlyDefaultInternalPortsAreReplaced(t *testing.T) {
 	cfg = load("MESH_PORT=" + strconv.Itoa(free))
 	require.ErrorContains(t, cfg.choosePorts(true), "PORT and MESH_PORT are both")
 }
+
+func TestWelcomeNamesTheDashboard(t *testing.T) {
+	t.Parallel()
+	for env, want := range map[string]string{
+		"PORT=7000":                       "http://127.0.0.1:7000/",
+		"JWT_ENABLED=true":                "http://127.0.0.1:6632/",
+		"QUEEN_TLS_CERT=cert.pem":         "https://127.0.0.1:6632/",
+		"PORT=7000 QUEEN_DASHBOARD=false": "off",
+	} {
+		cfg, err := loadConfig([]string{"--dir", "data"}, environment(env))
+		require.NoError(t, err)
+		require.Regexp(t, "Dashboard: +"+want, welcome(cfg), env)
+	}
+}

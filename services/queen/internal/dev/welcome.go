@@ -1,20 +1,26 @@
 package dev
 
-import "fmt"
+import (
+	"cmp"
+	"fmt"
+)
 
 // welcome returns the text that is printed once the stack is ready.
 func welcome(cfg config) string {
+	dashboard := cmp.Or(cfg.dashboard, "off, because of QUEEN_DASHBOARD")
 	if cfg.protected != "" {
 		return fmt.Sprintf(`
   Queen is ready on %s. No test message was sent, because %s is set.
   With the same variables, queen broker check tests it, and queen broker token prints a token.
+  Dashboard: %s
 
   Data and logs are in %s. Ctrl-C stops everything.
 
-`, cfg.api.address(), cfg.protected, cfg.dir)
+`, cfg.api.address(), cfg.protected, dashboard, cfg.dir)
 	}
 	return fmt.Sprintf(`
   Queen is ready:  %[1]s
+  Dashboard:       %[6]s
   Health and metrics: broker %[2]s, maintainer %[3]s, sweeper %[4]s
 
   Try it from another terminal:
@@ -35,5 +41,5 @@ func welcome(cfg config) string {
   Data and logs are in %[5]s. Ctrl-C stops everything.
   To start empty, add --reset to this command (or RESET=1 to make run).
 
-`, cfg.url(), cfg.brokerOps.address(), cfg.maintainerOps.address(), cfg.sweeperOps.address(), cfg.dir)
+`, cfg.url(), cfg.brokerOps.address(), cfg.maintainerOps.address(), cfg.sweeperOps.address(), cfg.dir, dashboard)
 }

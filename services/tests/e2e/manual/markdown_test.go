@@ -68,7 +68,8 @@ func manualPages(t *testing.T) []string {
 	return append([]string{"README.md"}, pages...)
 }
 
-// markdownFiles returns every Markdown file outside hidden directories.
+// markdownFiles returns every Markdown file outside hidden directories and those that npm and
+// the browser tests write.
 func markdownFiles(t *testing.T) []string {
 	t.Helper()
 	var files []string
@@ -76,7 +77,8 @@ func markdownFiles(t *testing.T) []string {
 		switch {
 		case err != nil:
 			return err
-		case entry.IsDir() && path != "." && strings.HasPrefix(entry.Name(), "."):
+		case entry.IsDir() && path != "." && strings.HasPrefix(entry.Name(), "."),
+			entry.IsDir() && (entry.Name() == "node_modules" || entry.Name() == "test-results"):
 			return fs.SkipDir
 		case strings.HasSuffix(path, ".md"):
 			files = append(files, path)
