@@ -2,6 +2,7 @@
 
 import type { ComponentChildren } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { ApiError } from "../api/client";
 import { reloadAll } from "../app/clock";
 import { useQuery } from "../app/query";
 import { go } from "../app/router";
@@ -152,10 +153,16 @@ function Description({ action, values, onReady }: { action: ActionProps; values:
   }, [values]);
   const description = useQuery(async () => ({ text: await action.describe(settled) }), [settled]);
   const current = settled === values && !description.outdated && !description.error;
+  const { error } = description;
+  const mistake = error && (!(error instanceof ApiError) || error.status === 400) && error.message;
   useEffect(() => onReady(current ? values : undefined), [current, values, onReady]);
   return (
     <div aria-live="polite">
-      <Loaded query={description}>{({ text }) => <div class="stack">{text}</div>}</Loaded>
+      {mistake ? (
+        <Notice tone="warn">{mistake}</Notice>
+      ) : (
+        <Loaded query={description}>{({ text }) => <div class="stack">{text}</div>}</Loaded>
+      )}
     </div>
   );
 }
