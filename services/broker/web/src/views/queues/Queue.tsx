@@ -1,3 +1,87 @@
+import type { Schema } from "../../api/client";
+import { useQuery } from "../../app/query";
+import { href, useRoute } from "../../app/router";
+import { Empty } from "../../ui/Empty";
+import { Loaded } from "../../ui/Loaded";
+import { Card, Page, Tabs } from "../../ui/Page";
+import { DeleteQueue, PurgeQueue, PushMessage } from "./actions";
+import { Activity } from "./Activity";
+import { findQueue } from "./detail";
+import { Options } from "./Options";
+import "./queues.css";
+import { pushCommand } from "./QueueTable";
+
+const above = <a href={href("queues")}>Queues</a>;
+
+const related = [
+  ["search", "Partitions"],
+  ["messages", "Messages"],
+  ["dead-letters", "Dead letters"],
+  ["timers", "Timers"],
+  ["retention", "Retention"],
+] as const;
+
 export function Queue() {
-  return null;
+  const { queue } = useRoute().params;
+  if (queue) return <NamedQueue queue={queue} />;
+  return (
+    <Page title="Queue" above={above}>
+      <p>
+        This address names no queue. <a href={href("queues")}>Choose one from the list.</a>
+      </p>
+    </Page>
+  );
+}
+
+function labels({ namespace, task }: Schema<"QueueDetail">): string {
+  return [namespace && `Namespace ${namespace}`, task && `Task ${task}`].filter(Boolean).join(" · ");
+}
+
+function NamedQueue({ queue }: { queue: string }) {
+  const { tab } = useRoute().params;
+  const detail = useQuery(() => findQueue(queue), [queue], 10);
+  const actions = (
+    <>
+      <PushMessage queue={queue} />
+      <PurgeQueue queue={queue} />
+      <DeleteQueue queue={queue} />
+    </>
+  );
+  return (
+    <Page title={queue} above={above} note={detail.data && labels(detail.data)} actions={detail.data && actions}>
+      <Loaded query={detail}>
+        {(found) =>
+          found ? (
+            <>
+              <div class="title-row queue-bar">
+                <Tabs
+                  label="Queue"
+                  param="tab"
+                  options={[
+                    ["activity", "Activity"],
+                    ["options", "Options"],
+                  ]}
+                />
+                <nav class="queue-links" aria-label="In this queue">
+                  {related.map(([view, text]) => (
+                    <a key={view} href={href(view, { queue })}>
+                      {text}
+                    </a>
+                  ))}
+                </nav>
+              </div>
+              {tab === "options" ? <Options detail={found} /> : <Activity detail={found} />}
+            </>
+          ) : (
+            <Card>
+              <Empty command={pushCommand(queue)}>
+                There is no queue with this name. <a href={href("queues", { name: queue })}>Look for similar names</a>, or create
+                it with a push:
+              </Empty>
+            </Card>
+          )
+        }
+      </Loaded>
+    </Page>
+  );
 }

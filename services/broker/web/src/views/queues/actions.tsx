@@ -1,0 +1,176 @@
+import { api } from "../../api/client";
+import { parseExact } from "../../api/json";
+import { href, links } from "../../app/router";
+import { Action, type Values } from "../../ui/Action";
+import { Field } from "../../ui/Form";
+import { count, counted } from "../../ui/format";
+import { findQueue, optionsLink, requireQueue } from "./detail";
+
+async function newName({ queue = "" }: Values): Promise<string> {
+  const name = queue.trim();
+  if (name !== "" && (await findQueue(name))) throw new Error(`The queue "${name}" exists already.`);
+  return name;
+}
+
+export function CreateQueue() {
+  return (
+    <Action
+      label="Create queue"
+      title="Create a queue"
+      access="read-write"
+      fields={
+        <>
+          <Field label="Name">
+            <input name="queue" required pattern=".*\S.*" maxLength={255} autocomplete="off" />
+          </Field>
+          <Field label="Namespace" help="Optional. Consumers can pop from all queues with one namespace or task.">
+            <input name="namespace" maxLength={255} autocomplete="off" />
+          </Field>
+          <Field label="Task">
+            <input name="task" maxLength={255} autocomplete="off" />
+          </Field>
+        </>
+      }
+      describe={async (values) => {
+        await newName(values);
+        return <p>This creates an empty queue with the default options. It keeps every message until you set its retention.</p>;
+      }}
+      run={async (values) => {
+        const queue = await newName(values);
+        const options = { namespace: values.namespace?.trim() || undefined, task: values.task?.trim() || undefined };
+        // Merging keeps the options of a queue that someone else has just created.
+        await api.post("/api/v1/configure", { body: { queue, mode: "merge", options } });
+        return (
+          <>
+            The queue was created. <a href={optionsLink(queue)}>Set its options</a>
+          </>
+        );
+      }}
+    />
+  );
+}
+
+function item(queue: string, { partition, transactionId, payload = "" }: Values) {
+  try {
+    return { queue, partition: partition || "Default", transactionId: transactionId || undefined, payload: parseExact(payload) };
+  } catch (error) {
+    throw new Error(`The payload is not JSON. ${error instanceof Error ? error.message : ""}`);
+  }
+}
+
+const pushOutcomes = {
+  queued: "The message was stored.",
+  duplicate: "Nothing was stored, because the partition has had a message with this transaction id.",
+  buffered: "The message is in the broker's spool, and will be stored when the database accepts it.",
+};
+
+export function PushMessage({ queue }: { queue: string }) {
+  return (
+    <Action
+      label="Push message"
+      title={`Push a message to ${queue}`}
+      access="write-only"
+      fields={
+        <>
+          <Field label="Partition" help="The key of a customer, order or device. Its messages are delivered in order.">
+            <input name="partition" placeholder="Default" autocomplete="off" />
+          </Field>
+          <Field label="Payload (JSON)">
+            <textarea name="payload" rows={6} defaultValue="{}" required spellcheck={false} />
+          </Field>
+          <Field label="Transaction id" help="Optional. A second message with the same id is dropped as a duplicate.">
+            <input name="transactionId" autocomplete="off" />
+          </Field>
+        </>
+      }
+      describe={(values) => (
+        <p>
+          This adds 1 message to the end of partition <b>{item(queue, values).partition}</b>. Every group of the queue receives
+          it.
+        </p>
+      )}
+      run={async (values) => {
+        const message = item(queue, values);
+        const [result] = await api.post("/api/v1/push", { body: { items: [message] } });
+        if (!result || result.status === "failed") throw new Error(`The push failed. ${result?.error ?? ""}`);
+        return (
+          <>
+            {pushOutcomes[result.status]} <a href={links.partition(queue, message.partition)}>Open the partition</a>
+          </>
+        );
+      }}
+    />
+  );
+}
+
+export function PurgeQueue({ queue }: { queue: string }) {
+  const purge = async (values: Values, dryRun: boolean) => {
+    const body = { deadLetters: "deadLetters" in values, traces: "traces" in values, dryRun };
+    const { deleted } = await api.post("/api/v1/resources/queues/{queue}/purge", { path: { queue }, body });
+    return new Intl.ListFormat("en-GB").format([
+      counted(deleted.messages, "message"),
+      ...(body.deadLetters ? [counted(deleted.deadLetters, "dead letter")] : []),
+      ...(body.traces ? [counted(deleted.traces, "trace")] : []),
+    ]);
+  };
+  return (
+    <Action
+      label="Purge"
+      title={`Purge ${queue}`}
+      access="admin"
+      destructive
+      fields={
+        <div class="row">
+          <label class="check">
+            <input type="checkbox" name="deadLetters" /> Also dead letters
+          </label>
+          <label class="check">
+            <input type="checkbox" name="traces" /> Also traces
+          </label>
+        </div>
+      }
+      describe={async (values) => {
+        const [what, { totals }] = await Promise.all([purge(values, true), requireQueue(queue)]);
+        return (
+          <>
+            <p>
+              This deletes <b>{what}</b>, and whatever is pushed until you confirm. Of the messages, {count(totals.pending)}{" "}
+              {totals.pending === 1 ? "is" : "are"} still pending. It cannot be undone.
+            </p>
+            <p>Leases, retry delays and halts end. Options, groups, pauses and timers stay.</p>
+          </>
+        );
+      }}
+      run={async (values) => `Deleted ${await purge(values, false)}.`}
+    />
+  );
+}
+
+export function DeleteQueue({ queue }: { queue: string }) {
+  return (
+    <Action
+      label="Delete queue"
+      title={`Delete ${queue}`}
+      access="admin"
+      destructive
+      leaveTo={href("queues")}
+      describe={async () => {
+        const { totals } = await requireQueue(queue);
+        return (
+          <>
+            <p>
+              This deletes the queue with its <b>{counted(totals.total, "message")}</b> ({count(totals.pending)} pending), its{" "}
+              <b>{counted(totals.deadLetter, "dead letter")}</b>, its options and the positions of all its groups. It cannot be
+              undone.
+            </p>
+            <p>Stop its producers and consumers first: a push or a pop creates the queue again, with the default options.</p>
+          </>
+        );
+      }}
+      run={async () => {
+        const { existed } = await api.delete("/api/v1/resources/queues/{queue}", { path: { queue } });
+        return existed ? "The queue was deleted." : "The queue had already been deleted.";
+      }}
+    />
+  );
+}

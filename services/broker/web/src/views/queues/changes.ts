@@ -1,0 +1,79 @@
+// Converts between stored options, the text of the inputs, and a request.
+
+import type { Schema } from "../../api/client";
+import { count, duration } from "../../ui/format";
+import { sections, type Option, type Stored } from "./catalog";
+
+/** The text of the inputs that the user has edited. All others follow the stored options. */
+export type Draft = Partial<Record<Option["key"], string>>;
+
+export interface Change {
+  option: Option;
+  from: string;
+  to: string;
+}
+
+const largestInteger = 2 ** 31 - 1;
+
+/** The value that is in effect. Three options depend on a second member, which the editor does not show. */
+export function inEffect(stored: Stored, key: Option["key"]): string {
+  if (key === "retryDelay" && !stored.retryDelayActive) return "0";
+  if (key === "maxSize" && stored.maxSizeActive === false) return "0";
+  if (key === "deadLetterQueue") return String(stored.deadLetterQueue || stored.dlqAfterMaxRetries);
+  return String(stored[key]);
+}
+
+/** Says what is wrong with the text of an input, if anything. */
+export function problem(option: Option, text: string): string | undefined {
+  if (typeof option.default !== "number") return undefined;
+  const { min = 0, max = largestInteger, fractions } = option;
+  const valid = (fractions ? /^\d+(\.\d+)?$/ : /^\d+$/).test(text.trim()) && Number(text) >= min && Number(text) <= max;
+  return valid ? undefined : `Enter a ${fractions ? "" : "whole "}number from ${min} to ${count(max)}.`;
+}
+
+export function changes(stored: Stored, draft: Draft): Change[] {
+  return sections
+    .flatMap(({ options }) => options)
+    .flatMap((option) => {
+      const text = draft[option.key];
+      if (text === undefined) return [];
+      const from = inEffect(stored, option.key);
+      const to = typeof option.default === "number" && !problem(option, text) ? String(Number(text)) : text;
+      return to === from ? [] : [{ option, from, to }];
+    });
+}
+
+/** The options of a request in merge mode. */
+export function request(list: Change[]): NonNullable<Schema<"QueueOptionsRequest">> {
+  const entries = list.flatMap(({ option: { key, default: initial }, to }): [string, string | number | boolean][] => {
+    const value = typeof initial === "number" ? Number(to) : typeof initial === "boolean" ? to === "true" : to;
+    if (key === "retryDelay")
+      return value === 0
+        ? [
+            [key, 1000],
+            ["retryDelayActive", false],
+          ]
+        : [
+            [key, value],
+            ["retryDelayActive", true],
+          ];
+    if (key === "deadLetterQueue")
+      return [
+        [key, value],
+        ["dlqAfterMaxRetries", value],
+      ];
+    return [[key, value]];
+  });
+  return Object.fromEntries(entries);
+}
+
+/** A value in words, such as "1 h" or "off". */
+export function inWords(option: Option, text: string): string {
+  if (typeof option.default === "boolean") return text === "true" ? "on" : "off";
+  if (typeof option.default === "string") return option.choices?.find(([value]) => value === text)?.[1] ?? (text || "none");
+  const value = Number(text);
+  if (value === 0 && option.zero) return option.zero;
+  if (option.unit === "seconds") return duration(value);
+  if (option.unit === "ms") return value % 1000 === 0 ? duration(value / 1000) : `${count(value)} ms`;
+  return option.fractions ? text : count(value);
+}
