@@ -1,3 +1,154 @@
+import { api } from "../../api/client";
+import { useQuery } from "../../app/query";
+import { href, links, useRoute } from "../../app/router";
+import { Empty } from "../../ui/Empty";
+import { count, counted, duration, groupName } from "../../ui/format";
+import { QueueLink } from "../../ui/Links";
+import { Loaded } from "../../ui/Loaded";
+import { Card, Notice, Page, Stat, Stats } from "../../ui/Page";
+import { Pager } from "../../ui/Table";
+import { popCommand } from "./commands";
+import { Cursors, FailingPartitions } from "./Cursors";
+import { DeleteGroup, PauseGroup, ResumeGroup } from "./GroupActions";
+import { GroupTable } from "./GroupTable";
+import { SeekAction } from "./SeekAction";
+import { states, type GroupSummary } from "./state";
+
 export function Group() {
-  return null;
+  const { group, queue } = useRoute().params;
+  if (!group) {
+    return (
+      <Page title="Group">
+        <p>
+          The address names no group. <a href={href("groups", { queue })}>Choose one from the list</a>.
+        </p>
+      </Page>
+    );
+  }
+  return queue ? <GroupInQueue group={group} queue={queue} /> : <QueuesOfGroup group={group} />;
+}
+
+function QueuesOfGroup({ group }: { group: string }) {
+  const query = { consumerGroup: group, after: useRoute().params.after, limit: 50 };
+  const page = useQuery(() => api.get("/api/v1/resources/consumer-groups", { query }), [query], 10);
+  const total = page.data?.total;
+  return (
+    <Page
+      title={groupName(group)}
+      above={<a href={href("groups")}>Groups</a>}
+      note={total ? `It reads ${counted(total, "queue")}. Choose the group in a row to see its partitions there.` : undefined}
+      actions={total ? <DeleteGroup group={group} /> : undefined}
+    >
+      <Card>
+        <Loaded query={page}>
+          {({ groups, next }) => (
+            <>
+              <GroupTable
+                groups={groups}
+                empty={
+                  <Empty command={popCommand("orders", group)}>This group reads no queue. It appears with its first pop:</Empty>
+                }
+              />
+              <Pager next={next} />
+            </>
+          )}
+        </Loaded>
+      </Card>
+    </Page>
+  );
+}
+
+function GroupInQueue({ group, queue }: { group: string; queue: string }) {
+  const page = useQuery(
+    () => api.get("/api/v1/resources/consumer-groups", { query: { consumerGroup: group, queue } }),
+    [group, queue],
+    10,
+  );
+  const summary = page.data?.groups[0];
+  return (
+    <Page
+      title={groupName(group)}
+      above={<a href={href("groups")}>Groups</a>}
+      note={
+        <>
+          Group in the queue <QueueLink queue={queue} /> · <a href={links.group(group)}>All its queues</a> ·{" "}
+          <a href={href("dead-letters", { queue, consumerGroup: group })}>Its dead letters</a>
+        </>
+      }
+      actions={
+        summary && (
+          <>
+            {(summary.paused || summary.partitionsHalted > 0) && (
+              <ResumeGroup group={group} queue={queue} paused={summary.paused} />
+            )}
+            {!summary.paused && <PauseGroup group={group} queue={queue} />}
+            {summary.partitions > 0 && <SeekAction group={group} queue={queue} />}
+            <DeleteGroup group={group} queue={queue} />
+          </>
+        )
+      }
+    >
+      <Loaded query={page}>
+        {() =>
+          summary ? (
+            <>
+              <Notice tone={states[summary.state].tone}>
+                <strong>{states[summary.state].text}.</strong> {explain(summary)}
+              </Notice>
+              <Figures summary={summary} />
+              {summary.partitionsHalted + summary.partitionsWaiting > 0 && <FailingPartitions summary={summary} />}
+              <Cursors group={group} queue={queue} />
+            </>
+          ) : (
+            <Card>
+              <Empty command={popCommand(queue, group)}>
+                This group does not read this queue. Check both names. A group appears with its first pop:
+              </Empty>
+            </Card>
+          )
+        }
+      </Loaded>
+    </Page>
+  );
+}
+
+function explain(group: GroupSummary): string {
+  const oldest = `The oldest pending message is ${duration(group.lagSeconds)} old.`;
+  switch (group.state) {
+    case "halted": {
+      const alsoPaused = group.paused ? " The whole group is also paused." : "";
+      return `Nothing is delivered from ${counted(group.partitionsHalted, "partition")} until you retry or skip the failed message.${alsoPaused}`;
+    }
+    case "paused":
+      return `The group receives nothing from ${group.paused ? "this queue" : counted(group.partitionsPaused, "partition")} until the pause ends.`;
+    case "lagging":
+    case "pending":
+      return group.partitionsLeased > 0
+        ? `${oldest} Consumers are working on ${counted(group.partitionsLeased, "partition")}.`
+        : `${oldest} No consumer holds a lease at this moment.`;
+    case "caught_up":
+      return "The group has finished every message of the queue.";
+  }
+}
+
+function Figures({ summary }: { summary: GroupSummary }) {
+  return (
+    <Stats>
+      <Stat label="Behind by" note="oldest pending message, now" tone={summary.state === "lagging" ? "warn" : undefined}>
+        {summary.pending > 0 ? duration(summary.lagSeconds) : "–"}
+      </Stat>
+      <Stat label="Partitions behind" note={`of ${count(summary.partitions)}, now`}>
+        {count(summary.partitionsPending)}
+      </Stat>
+      <Stat label="Pending messages" note={summary.conflation ? "now; it gets only the newest of each partition" : "now"}>
+        {count(summary.pending)}
+      </Stat>
+      <Stat label="Partitions in progress" note="leased by consumers, now">
+        {count(summary.partitionsLeased)}
+      </Stat>
+      <Stat label="Messages consumed" note="in total">
+        {count(summary.totalConsumed)}
+      </Stat>
+    </Stats>
+  );
 }

@@ -1,0 +1,30 @@
+// What the pause of a group and the pause of one partition share.
+
+import type { Values } from "../../ui/Action";
+import { Field } from "../../ui/Form";
+import { duration } from "../../ui/format";
+
+const choicesInSeconds = [900, 3600, 4 * 3600, 86400];
+
+export function PauseField() {
+  return (
+    <Field label="Pause">
+      <select name="seconds">
+        <option value="">Until someone resumes it</option>
+        {choicesInSeconds.map((seconds) => (
+          <option key={seconds} value={seconds}>
+            For {duration(seconds)}
+          </option>
+        ))}
+      </select>
+    </Field>
+  );
+}
+
+export function pauseBody({ seconds }: Values): { until?: string } {
+  return seconds ? { until: new Date(Date.now() + Number(seconds) * 1000).toISOString() } : {};
+}
+
+export function pauseLength({ seconds }: Values): string {
+  return seconds ? `for ${duration(Number(seconds))}` : "until it is resumed";
+}

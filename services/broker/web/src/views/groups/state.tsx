@@ -1,0 +1,32 @@
+// The states of a group and of its position in one partition, in the user's words.
+
+import type { Schema } from "../../api/client";
+import { Badge, type Tone } from "../../ui/Page";
+
+export type Cursor = Schema<"Cursor">;
+export type GroupSummary = Schema<"GroupSummary">;
+type State = Schema<"GroupState"> | Schema<"CursorState">;
+
+export const states: Record<State, { text: string; tone: Tone }> = {
+  halted: { text: "Halted", tone: "bad" },
+  paused: { text: "Paused", tone: "warn" },
+  lagging: { text: "Lagging", tone: "warn" },
+  waiting: { text: "Waits to retry", tone: "warn" },
+  leased: { text: "In progress", tone: "info" },
+  pending: { text: "Pending", tone: "neutral" },
+  caught_up: { text: "Caught up", tone: "good" },
+};
+
+/** Both lists have the worst state first. */
+export const groupStates = ["halted", "paused", "lagging", "pending", "caught_up"] as const;
+export const cursorStates = ["halted", "waiting", "paused", "leased", "pending", "caught_up"] as const;
+
+export function StateBadge({ state }: { state: State }) {
+  return <Badge tone={states[state].tone}>{states[state].text}</Badge>;
+}
+
+/** The offset of the message whose failure holds the group up, if there is one. */
+export function failedOffset(cursor: Cursor): number | null {
+  const failing = cursor.state === "waiting" || cursor.lastError !== null || cursor.retriesUsed > 0;
+  return cursor.haltedOffset ?? (failing ? cursor.skipOffset : null);
+}

@@ -1,0 +1,64 @@
+import { api, type Schema } from "../../api/client";
+import { useQuery } from "../../app/query";
+import { href, useRoute } from "../../app/router";
+import { curl, Empty } from "../../ui/Empty";
+import { groupName } from "../../ui/format";
+import { Loaded } from "../../ui/Loaded";
+import { Card } from "../../ui/Page";
+import { Pager, Table } from "../../ui/Table";
+import { Time } from "../../ui/Time";
+import { usePayloadsHidden } from "./Payload";
+
+export function MessageTraces({ message }: { message: Schema<"MessageDetail"> }) {
+  const { partitionId, transactionId, partition } = message;
+  const hidden = usePayloadsHidden();
+  const path = { partitionId, transactionId };
+  const query = { after: useRoute().params.after, limit: 50 };
+  const page = useQuery(
+    () => api.get("/api/v1/traces/{partitionId}/{transactionId}", { path, query, exact: true }),
+    [path, query],
+  );
+  return (
+    <Card title="Traces" note="What applications recorded about this message, oldest first.">
+      <Loaded query={page}>
+        {({ traces, next }) => (
+          <>
+            <Table
+              label="Traces"
+              rows={traces}
+              rowKey={({ id }) => id}
+              empty={
+                <Empty command={curl("/api/v1/traces", { ...path, traceNames: [partition], data: { step: "checked" } })}>
+                  Nothing was recorded. To record a trace:
+                </Empty>
+              }
+              columns={[
+                { title: "Time", width: 11, cell: (trace) => <Time at={trace.created_at} /> },
+                { title: "Event", width: 7, cell: (trace) => trace.event_type },
+                { title: "Group", width: 9, cell: (trace) => groupName(trace.consumer_group) },
+                {
+                  title: "Names",
+                  width: 12,
+                  wrap: true,
+                  cell: (trace) =>
+                    trace.trace_names.map((name, i) => [
+                      i > 0 && ", ",
+                      <a key={name} href={href("traces", { name })}>
+                        {name}
+                      </a>,
+                    ]),
+                },
+                {
+                  title: "Data",
+                  wrap: true,
+                  cell: (trace) => (hidden ? <span class="muted">Hidden</span> : <code>{JSON.stringify(trace.data)}</code>),
+                },
+              ]}
+            />
+            <Pager next={next} />
+          </>
+        )}
+      </Loaded>
+    </Card>
+  );
+}

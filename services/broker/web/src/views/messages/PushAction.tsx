@@ -1,0 +1,68 @@
+import { api } from "../../api/client";
+import { parseExact } from "../../api/json";
+import { Action, type Values } from "../../ui/Action";
+import { Field } from "../../ui/Form";
+
+interface Props {
+  queue: string;
+  partition: string;
+  /** The message to start from. */
+  copyOf?: { payload: unknown; transactionId: string };
+}
+
+/** Pushes one message to a partition. */
+export function PushAction({ queue, partition, copyOf }: Props) {
+  const item = (values: Values) => {
+    const transactionId = values.transactionId?.trim() || undefined;
+    if (copyOf && transactionId === copyOf.transactionId)
+      throw new Error("A copy needs another transaction id than the original.");
+    try {
+      return { queue, partition, transactionId, payload: parseExact(values.payload ?? "") };
+    } catch (error) {
+      throw new Error(`The payload is not valid JSON. ${error instanceof Error ? error.message : ""}`);
+    }
+  };
+  return (
+    <Action
+      label={copyOf ? "Push a copy" : "Push"}
+      title={`Push ${copyOf ? "a copy" : "a message"} to ${partition}`}
+      access="write-only"
+      fields={<Fields payload={copyOf ? copyOf.payload : {}} />}
+      describe={(values) => {
+        item(values);
+        return (
+          <p>
+            Adds <strong>1 message</strong> to the end of this partition of {queue}. <strong>Every group</strong> of the queue
+            receives it{copyOf && ", including those that have processed the original"}.
+          </p>
+        );
+      }}
+      run={async (values) => {
+        const [result] = await api.post("/api/v1/push", { body: { items: [item(values)] } });
+        switch (result?.status) {
+          case "queued":
+            return `Pushed, with the transaction id ${result.transaction_id}.`;
+          case "buffered":
+            return "The broker has the message on its disk, and stores it when the database is available.";
+          case "duplicate":
+            throw new Error("Nothing was pushed, because the partition already has a message with this transaction id.");
+          default:
+            throw new Error(`The push failed. ${result?.detail ?? result?.error ?? ""}`);
+        }
+      }}
+    />
+  );
+}
+
+function Fields({ payload }: { payload: unknown }) {
+  return (
+    <>
+      <Field label="Payload" help="Any JSON value.">
+        <textarea name="payload" rows={10} spellcheck={false} defaultValue={JSON.stringify(payload, null, 2)} />
+      </Field>
+      <Field label="Transaction id" help="Leave it empty to get a new one.">
+        <input name="transactionId" autocomplete="off" />
+      </Field>
+    </>
+  );
+}

@@ -1,0 +1,83 @@
+// What each group has done with one message.
+
+import { api, type Schema } from "../../api/client";
+import { useQuery } from "../../app/query";
+import { Empty } from "../../ui/Empty";
+import { GroupLink } from "../../ui/Links";
+import { Loaded } from "../../ui/Loaded";
+import { Badge, Card } from "../../ui/Page";
+import { Table } from "../../ui/Table";
+import { popCommand } from "../groups/commands";
+import { failedOffset, type Cursor } from "../groups/state";
+import { CursorFailure, DeadLetterFailure, ErrorText } from "./Failure";
+import { StatusBadge } from "./status";
+
+type Message = Schema<"MessageDetail">;
+
+async function load({ queue, partition, partitionId, offset, createdAt }: Message) {
+  const { groups, deadLetters } = await api.get("/api/v1/resources/queues/{queue}/partitions/{partition}", {
+    path: { queue, partition },
+  });
+  if (deadLetters === 0) return { groups, dead: [] };
+  const { messages } = await api.get("/api/v1/dlq", { query: { queue, partition, from: createdAt, limit: 100 }, exact: true });
+  return { groups, dead: messages.filter((one) => one.partitionId === partitionId && one.offset === offset) };
+}
+
+export function Readers({ message }: { message: Message }) {
+  const { queue, offset } = message;
+  const readers = useQuery(() => load(message), [message.id]);
+  return (
+    <Card title="Who has read it" note="A group has passed a message when it acknowledged it, or was moved beyond it.">
+      <Loaded query={readers}>
+        {({ groups, dead }) => (
+          <>
+            <Table
+              label="Groups"
+              rows={groups}
+              rowKey={(cursor) => cursor.consumerGroup}
+              empty={
+                <Empty command={popCommand(queue, "workers")}>
+                  No group reads this queue. A group appears with its first pop:
+                </Empty>
+              }
+              columns={[
+                { title: "Group", cell: (cursor) => <GroupLink group={cursor.consumerGroup} queue={queue} /> },
+                {
+                  title: "This message",
+                  width: 8,
+                  cell: (cursor) =>
+                    outcome(
+                      cursor,
+                      offset,
+                      dead.some((one) => one.consumerGroup === cursor.consumerGroup),
+                    ),
+                },
+              ]}
+            />
+            {groups
+              .filter((cursor) => failedOffset(cursor) === offset)
+              .map((cursor) => (
+                <CursorFailure key={cursor.consumerGroup} cursor={cursor} />
+              ))}
+            {dead.map((one) => (
+              <DeadLetterFailure key={one.id} deadLetter={one} />
+            ))}
+            {dead.length === 0 && message.status === "dead_letter" && (
+              // The partition has more recent dead letters than one page holds.
+              <div class="failure dead-letter">
+                <span class="small">At least one group has a dead letter of it</span>
+                <ErrorText text={message.errorMessage} />
+              </div>
+            )}
+          </>
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+function outcome(cursor: Cursor, offset: number, deadLettered: boolean) {
+  if (failedOffset(cursor) === offset) return <Badge tone="bad">Failed</Badge>;
+  if (offset < cursor.nextOffset) return deadLettered ? <StatusBadge status="dead_letter" /> : <Badge tone="good">Passed</Badge>;
+  return <StatusBadge status={offset <= (cursor.leaseEndOffset ?? -1) ? "processing" : "pending"} />;
+}

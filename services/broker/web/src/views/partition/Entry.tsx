@@ -1,0 +1,77 @@
+// One message on the timeline.
+
+import type { Schema } from "../../api/client";
+import { links, useRoute } from "../../app/router";
+import { duration, groupName } from "../../ui/format";
+import { Badge } from "../../ui/Page";
+import { Time } from "../../ui/Time";
+import { SeekToMessage } from "../groups/SeekAction";
+import { failedOffset, type Cursor } from "../groups/state";
+import { CursorFailure, DeadLetterFailure } from "../messages/Failure";
+import { FoldedPayload } from "../messages/Payload";
+import { offsetParam } from "./address";
+
+type Message = Schema<"ListedMessage">;
+
+interface Props {
+  message: Message;
+  /** The message that was pushed before it, if the page has that one. */
+  previous?: Message;
+  groups: Cursor[];
+  deadLetters?: Schema<"DeadLetter">[];
+}
+
+export function Entry({ message, previous, groups, deadLetters = [] }: Props) {
+  const { queue, partition, offset, createdAt } = message;
+  const chosen = offsetParam(useRoute().params.offset) === offset;
+  const failing = groups.filter((cursor) => failedOffset(cursor) === offset);
+  const working = groups.filter(({ nextOffset, leaseEndOffset }) => nextOffset <= offset && offset <= (leaseEndOffset ?? -1));
+  const dead = deadLetters.length > 0 || message.status === "dead_letter";
+  const done = groups.length > 0 && groups.every(({ nextOffset }) => nextOffset > offset);
+  const gap = previous && (Date.parse(createdAt) - Date.parse(previous.createdAt)) / 1000;
+  const look = failing.length > 0 ? "failed" : dead ? "dead" : done ? "done" : "";
+  return (
+    <li
+      class={`timeline-entry ${look}`}
+      aria-label={`Message #${offset}`}
+      aria-current={chosen || undefined}
+      ref={chosen ? reveal : undefined}
+    >
+      <div class="timeline-time small">
+        <Time at={createdAt} />
+        {gap !== undefined && (
+          <span class="muted">{gap > 0 ? `${duration(gap)} after #${offset - 1}` : `with #${offset - 1}`}</span>
+        )}
+      </div>
+      <div class="timeline-body">
+        <div class="timeline-heading">
+          <a href={links.message(queue, partition, offset)}>#{offset}</a>
+          {failing.length > 0 && <Badge tone="bad">Failed</Badge>}
+          {dead && <Badge tone="warn">Dead letter</Badge>}
+          {working.length > 0 && (
+            <Badge tone="info">In progress: {working.map((one) => groupName(one.consumerGroup)).join(", ")}</Badge>
+          )}
+          <span class="muted small timeline-id">{message.transactionId}</span>
+          <SeekToMessage
+            small
+            queue={queue}
+            partition={partition}
+            offset={offset}
+            groups={groups.map((one) => one.consumerGroup)}
+          />
+        </div>
+        <FoldedPayload key={chosen} message={message} unfolded={chosen} />
+        {failing.map((cursor) => (
+          <CursorFailure key={cursor.consumerGroup} cursor={cursor} />
+        ))}
+        {deadLetters.map((deadLetter) => (
+          <DeadLetterFailure key={deadLetter.id} deadLetter={deadLetter} />
+        ))}
+      </div>
+    </li>
+  );
+}
+
+function reveal(element: HTMLElement | null): void {
+  element?.scrollIntoView({ block: "nearest" });
+}
