@@ -1,3 +1,134 @@
+import { api } from "../../api/client";
+import { useQuery } from "../../app/query";
+import { href, useRoute } from "../../app/router";
+import { curl, Empty } from "../../ui/Empty";
+import { Fold } from "../../ui/Fold";
+import { Filters } from "../../ui/Form";
+import { count, counted } from "../../ui/format";
+import { Json, JsonPreview } from "../../ui/Json";
+import { Loaded } from "../../ui/Loaded";
+import { Badge, Card, Page } from "../../ui/Page";
+import { Pager, Table } from "../../ui/Table";
+import { Time } from "../../ui/Time";
+
+const pageSize = 50;
+
 export function Keys() {
-  return null;
+  const { namespace } = useRoute().params;
+  return namespace ? <OfNamespace namespace={namespace} /> : <Namespaces />;
+}
+
+function putCommand(namespace: string, key: string): string {
+  return curl(
+    `/api/v1/kv/${encodeURIComponent(namespace)}/${encodeURIComponent(key)}`,
+    { value: { items: 3 }, ttlSeconds: 3600 },
+    "PUT",
+  );
+}
+
+function Namespaces() {
+  const { name = "", after } = useRoute().params;
+  // The route returns all namespaces, so they are filtered and paged here.
+  const all = useQuery(() => api.get("/api/v1/resources/kv/namespaces"), []);
+  const start = Number(after) || 0;
+  return (
+    <Page title="Keys" note="What applications keep in the key/value store, by namespace.">
+      <Filters filters={[{ name: "name", label: "Namespace contains" }]} />
+      <Card>
+        <Loaded query={all}>
+          {({ namespaces }) => {
+            const matches = namespaces.filter(({ namespace }) => namespace.includes(name));
+            return (
+              <>
+                <Table
+                  label="Namespaces"
+                  rows={matches.slice(start, start + pageSize)}
+                  rowKey={(row) => row.namespace}
+                  columns={[
+                    { title: "Namespace", cell: ({ namespace }) => <a href={href("keys", { namespace })}>{namespace}</a> },
+                    { title: "Keys", width: 8, number: true, cell: (row) => count(row.keys) },
+                  ]}
+                  empty={
+                    namespaces.length > 0 ? (
+                      <Empty>None of the {counted(namespaces.length, "namespace")} matches.</Empty>
+                    ) : (
+                      <Empty command={putCommand("carts", "customer-7")}>No keys are stored. This stores one for an hour:</Empty>
+                    )
+                  }
+                />
+                <Pager next={start + pageSize < matches.length ? start + pageSize : null} />
+              </>
+            );
+          }}
+        </Loaded>
+      </Card>
+    </Page>
+  );
+}
+
+function OfNamespace({ namespace }: { namespace: string }) {
+  const { prefix, expired, after } = useRoute().params;
+  const body = { namespace, prefix, after, includeExpired: expired === "show", limit: pageSize };
+  const page = useQuery(() => api.post("/api/v1/resources/kv/list", { body, exact: true }), [body]);
+  return (
+    <Page title={`Keys in ${namespace}`} above={<a href={href("keys")}>Keys</a>}>
+      <Filters
+        filters={[
+          { name: "prefix", label: "Key starts with" },
+          {
+            name: "expired",
+            label: "Expired keys",
+            options: [
+              ["", "Hide"],
+              ["show", "Show until they are deleted"],
+            ],
+          },
+        ]}
+      />
+      <Card>
+        <Loaded query={page}>
+          {({ rows, nextAfter }) => (
+            <>
+              <Table
+                label="Keys"
+                rows={rows}
+                rowKey={(row) => row.key}
+                columns={[
+                  { title: "Key", width: 14, wrap: true, cell: (row) => row.key },
+                  {
+                    title: "Value",
+                    cell: ({ key, value }) => (
+                      <Fold id={key} summary={<JsonPreview value={value} />}>
+                        <Json value={value} />
+                      </Fold>
+                    ),
+                  },
+                  { title: "Version", width: 7, number: true, cell: (row) => row.version },
+                  { title: "Changed", width: 9, cell: (row) => <Time at={row.updatedAt} relative /> },
+                  {
+                    title: "Expires",
+                    width: 9,
+                    cell: (row) =>
+                      row.expired ? (
+                        <Badge tone="neutral">Expired</Badge>
+                      ) : row.expiresAt ? (
+                        <Time at={row.expiresAt} relative />
+                      ) : (
+                        "Never"
+                      ),
+                  },
+                ]}
+                empty={
+                  <Empty command={putCommand(namespace, `${prefix ?? ""}example`)}>
+                    {prefix ? "No key starts with this prefix." : "This namespace has no keys."} This stores one for an hour:
+                  </Empty>
+                }
+              />
+              <Pager next={nextAfter} />
+            </>
+          )}
+        </Loaded>
+      </Card>
+    </Page>
+  );
 }

@@ -1,0 +1,101 @@
+import { api, type Schema } from "../../api/client";
+import { useQuery } from "../../app/query";
+import { href, links, useRoute } from "../../app/router";
+import { curl, Empty } from "../../ui/Empty";
+import { Fold } from "../../ui/Fold";
+import { count } from "../../ui/format";
+import { Json, JsonPreview } from "../../ui/Json";
+import { GroupLink, PartitionLink } from "../../ui/Links";
+import { Loaded } from "../../ui/Loaded";
+import { Card, Facts, Notice } from "../../ui/Page";
+import { Pager, Table } from "../../ui/Table";
+import { Time } from "../../ui/Time";
+import { DeleteOne, RedriveOne } from "./actions";
+import "./dead-letters.css";
+import { isFiltered, type Filter } from "./selection";
+
+export function List({ queue, filter }: { queue: string; filter: Filter }) {
+  const { after } = useRoute().params;
+  const page = useQuery(
+    () => api.get("/api/v1/dlq", { query: { queue, ...filter, after, limit: 25 }, exact: true }),
+    [queue, filter, after],
+  );
+  return (
+    <Card title="Messages" note="The newest failure comes first. Select an error to see the whole message.">
+      <Loaded query={page}>
+        {({ messages, next }) => (
+          <>
+            <Table
+              label="Dead letters"
+              rows={messages}
+              rowKey={(row) => row.id}
+              columns={[
+                { title: "Error and payload", cell: (row) => <Details deadLetter={row} /> },
+                { title: "Partition", width: 10, cell: (row) => <PartitionLink queue={row.queue} partition={row.partition} /> },
+                {
+                  title: "Group",
+                  width: 8,
+                  cell: (row) => (row.offset === null ? "(timer)" : <GroupLink group={row.consumerGroup} queue={row.queue} />),
+                },
+                { title: "Failed", width: 10.5, cell: (row) => <Time at={row.failedAt} /> },
+                {
+                  title: "Actions",
+                  width: 10,
+                  cell: (row) => (
+                    <div class="row">
+                      {row.offset !== null && <RedriveOne deadLetter={row} />}
+                      <DeleteOne deadLetter={row} />
+                    </div>
+                  ),
+                },
+              ]}
+              empty={
+                after ? <Empty>No dead letters are left on this page.</Empty> : <NoDeadLetters queue={queue} filter={filter} />
+              }
+            />
+            <Pager next={next} />
+          </>
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+function Details({ deadLetter }: { deadLetter: Schema<"DeadLetter"> }) {
+  const { id, queue, partition, offset, errorMessage, error, data } = deadLetter;
+  const summary = (
+    <>
+      {errorMessage || "(no error text)"}
+      <span class="dead-letter-preview muted">{error ? "The payload cannot be decrypted." : <JsonPreview value={data} />}</span>
+    </>
+  );
+  return (
+    <Fold id={id} summary={summary}>
+      <Facts
+        of={{
+          Error: errorMessage && <span class="dead-letter-error">{errorMessage}</span>,
+          "Transaction id": deadLetter.transactionId,
+          Offset: offset === null ? null : <a href={links.message(queue, partition, offset)}>{offset}</a>,
+          Retries: count(deadLetter.retryCount),
+        }}
+      />
+      {error ? <Notice tone="warn">{error}</Notice> : <Json value={data} />}
+    </Fold>
+  );
+}
+
+export function NoDeadLetters({ queue, filter }: { queue?: string; filter: Filter }) {
+  if (isFiltered(filter)) {
+    return (
+      <Empty>
+        No dead letter matches the filters. <a href={href("dead-letters", { queue })}>Clear the filters</a>
+      </Empty>
+    );
+  }
+  const ack = { transactionId: "TRANSACTION_ID", partitionId: "PARTITION_ID", leaseId: "LEASE_ID", status: "dlq", error: "why" };
+  return (
+    <Empty command={curl("/api/v1/ack", ack)}>
+      There are no dead letters. A message becomes one when its retries run out, or when a consumer acknowledges it like this:
+    </Empty>
+  );
+}

@@ -1,0 +1,192 @@
+import type { ComponentChildren } from "preact";
+import { api, type Schema } from "../../api/client";
+import { Action, type Values } from "../../ui/Action";
+import { Field } from "../../ui/Form";
+import { count, counted, groupName } from "../../ui/format";
+import { PartitionLink, QueueLink } from "../../ui/Links";
+import { Facts } from "../../ui/Page";
+import { Time } from "../../ui/Time";
+import { previewRedrive, redrive, type Redriven } from "./redrive";
+import { parameters, type Selection } from "./selection";
+
+interface MatchesProps {
+  label: string;
+  small?: boolean;
+  selection: Selection;
+  /** The text of the cause, if the button belongs to one. */
+  cause?: ComponentChildren;
+}
+
+const destinationField = (
+  <Field label="Send to another queue (optional)" help="A queue that does not exist is created. Partitions keep their names.">
+    <input name="toQueue" autocomplete="off" />
+  </Field>
+);
+
+const destination = (values: Values) => values.toQueue?.trim() || undefined;
+
+function Scope({ selection: { queue, filter, newest }, cause }: Pick<MatchesProps, "selection" | "cause">) {
+  const facts = {
+    Queue: queue,
+    Cause: cause ?? (filter.cause && "The selected one"),
+    Partition: filter.partition,
+    Group: filter.consumerGroup && groupName(filter.consumerGroup),
+    "Error contains": filter.errorContains,
+    "Failed from": filter.from,
+    "Failed until": <Time at={newest} />,
+  };
+  return <Facts of={Object.fromEntries(Object.entries(facts).filter(([, value]) => value))} />;
+}
+
+/** The matches that a redrive does not send. */
+function NotSent({ result: { alreadyReplayed, remaining, skipped } }: { result: Redriven }) {
+  const reasons: [number, string][] = [
+    [alreadyReplayed, "Only deleted, because their message was redriven before"],
+    [skipped.timers, "Skipped and kept, because they come from timers"],
+    [skipped.keyMissing, "Skipped and kept, because the broker lacks their encryption key"],
+    [skipped.unreadable, "Skipped and kept, because they are damaged or too large"],
+    [remaining, "Still waiting for another redrive"],
+  ];
+  return (
+    <>
+      {reasons
+        .filter(([n]) => n > 0)
+        .map(([n, reason]) => (
+          <p key={reason}>
+            {reason}: {count(n)}.
+          </p>
+        ))}
+    </>
+  );
+}
+
+export function RedriveMatches({ label, small, selection, cause }: MatchesProps) {
+  return (
+    <Action
+      label={label}
+      small={small}
+      title="Redrive dead letters"
+      access="read-write"
+      fields={destinationField}
+      describe={async (values) => {
+        const preview = await previewRedrive(selection, destination(values));
+        return (
+          <>
+            <Scope selection={selection} cause={cause} />
+            <p>
+              This sends <strong>{counted(preview.replayed, "message")}</strong> to {destination(values) ?? selection.queue} and
+              deletes their dead letters. They go to the end of their partitions, after any newer messages.{" "}
+              <strong>Every group of that queue receives them</strong>, even one that has processed them before.
+            </p>
+            <NotSent result={preview} />
+          </>
+        );
+      }}
+      run={async (values) => {
+        const result = await redrive(selection, destination(values));
+        return (
+          <>
+            <p>
+              Sent {counted(result.replayed, "message")} to {destination(values) ?? selection.queue}.
+            </p>
+            <NotSent result={result} />
+          </>
+        );
+      }}
+    />
+  );
+}
+
+export function DeleteMatches({ label, small, selection, cause }: MatchesProps) {
+  const remove = async (dryRun: boolean) =>
+    (await api.delete("/api/v1/dlq", { query: { ...parameters(selection), dryRun } })).deleted;
+  return (
+    <Action
+      label={label}
+      small={small}
+      title="Delete dead letters"
+      access="admin"
+      destructive
+      describe={async () => (
+        <>
+          <Scope selection={selection} cause={cause} />
+          <p>
+            This deletes <strong>{counted(await remove(true), "dead letter")}</strong> for good. They cannot be redriven
+            afterwards.
+          </p>
+        </>
+      )}
+      run={async () => `Deleted ${counted(await remove(false), "dead letter")}.`}
+    />
+  );
+}
+
+export function RedriveOne({ deadLetter: { id, queue, partition, transactionId } }: { deadLetter: Schema<"DeadLetter"> }) {
+  return (
+    <Action
+      label="Redrive"
+      small
+      title="Redrive a dead letter"
+      access="read-write"
+      fields={destinationField}
+      describe={(values) => (
+        <p>
+          This sends <strong>1 message</strong> ({transactionId}) to {destination(values) ?? queue} and deletes its dead letter.
+          It goes to the end of the partition {partition}, after any newer messages.{" "}
+          <strong>Every group of that queue receives it</strong>, even one that has processed it before.
+        </p>
+      )}
+      run={async (values) => {
+        const sent = await api.post("/api/v1/dlq/{id}/replay", { path: { id }, body: { queue: destination(values) } });
+        return (
+          <>
+            {sent.result === "moved" ? "Sent 1 message to" : "The message had already been sent to"}{" "}
+            <PartitionLink queue={sent.queue} partition={sent.partition} /> in <QueueLink queue={sent.queue} />.
+          </>
+        );
+      }}
+    />
+  );
+}
+
+/** The route deletes by transaction id, for all groups, so the dialog lists what else it would delete. */
+export function DeleteOne({ deadLetter }: { deadLetter: Schema<"DeadLetter"> }) {
+  const { queue, partition, partitionId, transactionId } = deadLetter;
+  return (
+    <Action
+      label="Delete"
+      small
+      title="Delete the dead letters of a message"
+      access="read-write"
+      destructive
+      describe={async () => {
+        const { messages, next } = await api.get("/api/v1/dlq", { query: { queue, partition, limit: 1000 }, exact: true });
+        const others = messages.filter((other) => other.transactionId === transactionId && other.id !== deadLetter.id);
+        const all = [deadLetter, ...others];
+        return (
+          <>
+            <p>
+              This deletes{" "}
+              <strong>
+                {next && "at least "}
+                {counted(all.length, "dead letter")}
+              </strong>{" "}
+              for good: those of the message {transactionId} in the partition {partition}, of every group that gave it up.
+            </p>
+            <ul>
+              {all.map((one) => (
+                <li key={one.id}>
+                  {groupName(one.consumerGroup)}, <Time at={one.failedAt} />
+                </li>
+              ))}
+            </ul>
+          </>
+        );
+      }}
+      run={async () => {
+        await api.delete("/api/v1/messages/{partitionId}/{transactionId}", { path: { partitionId, transactionId } });
+        return `Deleted the dead letters of ${transactionId}.`;
+      }}
+    />
+  );
+}
