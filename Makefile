@@ -73,6 +73,35 @@ help: ## List the targets
 run: ## Start PostgreSQL and Queen locally and check them with a first message (RESET=1 starts empty)
 	@go build -o $(BIN)/queen ./services/queen && exec $(BIN)/queen dev --dir .local $(if $(RESET),--reset='$(RESET)')
 
+.PHONY: demo
+demo: ## Start a local stack with an example shop and a few problems, for the dashboard (LARGE=1 adds 1,000 queues)
+	@go build -o $(BIN)/ ./services/queen ./services/tests/cmd/demo && exec $(BIN)/demo -queen $(BIN)/queen -dir .demo $(if $(LARGE),-large='$(LARGE)')
+
+WEB := services/broker/web
+
+# npm writes this file last, so it stands for the installed packages.
+WEB_PACKAGES := $(WEB)/node_modules/.package-lock.json
+
+$(WEB_PACKAGES): $(WEB)/package.json $(WEB)/package-lock.json
+	@command -v npm >/dev/null || { echo "Node.js 20.19 or newer and npm must be on the PATH to work on the dashboard" >&2; exit 1; }
+	cd $(WEB) && npm ci
+
+.PHONY: web
+web: $(WEB_PACKAGES) ## Regenerate the dashboard's API types and built files, which are committed
+	cd $(WEB) && npm run --silent types && npm run --silent build
+
+.PHONY: web-check
+web-check: $(WEB_PACKAGES) ## Run the dashboard's type checker and ESLint, and check that its generated files are current
+	cd $(WEB) && npm run --silent check
+	@cd $(WEB) && npm run --silent types -- --check || { echo "run make web to regenerate $(WEB)/src/api/schema.d.ts"; exit 1; }
+	@cd $(WEB) && npm run --silent build -- --logLevel warn --emptyOutDir --outDir $(BIN)/web-dist
+	@diff --recursive --brief $(WEB)/dist $(BIN)/web-dist || { echo "run make web to regenerate $(WEB)/dist"; exit 1; }
+
+.PHONY: web-test
+web-test: web-check ## Check the dashboard and test it in Chromium against a real stack (ARGS="queues --headed")
+	@go build -ldflags=-w -o $(TEST_BIN)/ ./services/queen
+	cd $(WEB) && QUEEN_BIN=$(TEST_BIN)/queen npm test --silent -- $(ARGS)
+
 .PHONY: build
 build: ## Build the services into .bin/
 	@mkdir -p $(BIN)
@@ -266,7 +295,7 @@ tidy: ## Tidy the go.mod files
 
 .PHONY: verify
 verify: ## Check formatting, go.mod files, and that every module builds on its own
-	@out=$$(gofmt -l $(MODULES) $(BUILDERS)); [ -z "$$out" ] || { echo "gofmt would change:"; echo "$$out"; exit 1; }
+	@out=$$(find $(MODULES) $(BUILDERS) -name node_modules -prune -o -name '*.go' -exec gofmt -l {} +); [ -z "$$out" ] || { echo "gofmt would change:"; echo "$$out"; exit 1; }
 	@for m in $(UNPINNED_MODULES); do echo "verify $$m"; \
 		(cd $$m && GOWORK=off go mod tidy -diff && GOWORK=off go build -ldflags=-w -o /dev/null ./...); done
 	@for m in $(BUILDERS); do echo "verify $$m"; (cd $$m && GOWORK=off go mod tidy -diff); done

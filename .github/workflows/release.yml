@@ -30,7 +30,13 @@ jobs:
         with:
           go-version-file: go.work
           cache: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 22
+          package-manager-cache: false
       - run: .ci/run
+        env:
+          QUEEN_CHROMIUM: /usr/bin/google-chrome # part of the runner; Ubuntu's own Chromium is a snap
       - run: make build-windows
 
   publish:
