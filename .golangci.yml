@@ -248,6 +248,8 @@ linters:
 
 formatters:
   enable: [gofmt, goimports]
+  exclusions:
+    paths: [node_modules]
   settings:
     goimports:
       local-prefixes: [github.com/queenmq/queen]

@@ -6,10 +6,12 @@ import (
 	"debug/elf"
 	"errors"
 	"io"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"testing"
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
@@ -175,6 +177,14 @@ func TestTheSameSourceGivesTheSameDigest(t *testing.T) {
 	require.NotEqual(t, here, digest(images(t, workspace, append([]string{"-revision", "abd"}, one...)...)))
 }
 
+// sourcesOnly hides the installed npm packages, which no build reads.
+type sourcesOnly struct{ fs.FS }
+
+func (s sourcesOnly) ReadDir(name string) ([]fs.DirEntry, error) {
+	entries, err := fs.ReadDir(s.FS, name)
+	return slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return e.Name() == "node_modules" }), err
+}
+
 // copyTo copies a file or folder of the workspace that may be missing.
 func copyTo(t *testing.T, dir, part string) {
 	t.Helper()
@@ -185,7 +195,7 @@ func copyTo(t *testing.T, dir, part string) {
 	}
 	require.NoError(t, err)
 	if info.IsDir() {
-		require.NoError(t, os.CopyFS(to, os.DirFS(from)))
+		require.NoError(t, os.CopyFS(to, sourcesOnly{os.DirFS(from)}))
 		return
 	}
 	data, err := os.ReadFile(from)

@@ -2,6 +2,9 @@ module github.com/queenmq/queen/services/broker
 
 go 1.26.0
 
+// Some npm packages contain Go files.
+ignore ./web/node_modules
+
 require (
 	github.com/FastFilter/xorfilter v0.4.2-0.20260120015552-4e5a4d9df65a
 	github.com/cespare/xxhash/v2 v2.3.0
