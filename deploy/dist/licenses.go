@@ -7,16 +7,21 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 )
 
+// bundleNotice is the file in which the dashboard's build lists the licences of what it bundles.
+const bundleNotice = "NOTICE.txt"
+
 // goPackage is the part of `go list -json` that this module reads.
 type goPackage struct {
 	ImportPath, Dir string
 	GoFiles         []string
+	EmbedFiles      []string
 	ImportMap       map[string]string
 	Module          *goModule // nil in the standard library
 }
@@ -28,7 +33,7 @@ type goModule struct {
 
 // linkedPackages returns the packages of the programs for a platform, each after its imports.
 func linkedPackages(ctx context.Context, o options, p platform) ([]goPackage, error) {
-	args := []string{"list", "-deps", "-buildvcs=false", "-tags=" + o.tags, "-json=ImportPath,Dir,GoFiles,ImportMap,Module"}
+	args := []string{"list", "-deps", "-buildvcs=false", "-tags=" + o.tags, "-json=ImportPath,Dir,GoFiles,EmbedFiles,ImportMap,Module"}
 	for _, prog := range o.programs {
 		args = append(args, prog.pkg)
 	}
@@ -47,7 +52,8 @@ func linkedPackages(ctx context.Context, o options, p platform) ([]goPackage, er
 	return packages, nil
 }
 
-// thirdPartyLicenses returns the licences and notices of Go and of every linked module as one text.
+// thirdPartyLicenses returns the licences and notices of Go, of every linked module and of the
+// dashboard's npm packages as one text.
 func thirdPartyLicenses(ctx context.Context, o options, p platform) ([]byte, error) {
 	packages, err := linkedPackages(ctx, o, p)
 	if err != nil {
@@ -103,6 +109,18 @@ func licenseText(packages []goPackage, std goModule) ([]byte, error) {
 				return nil, err
 			}
 			text = fmt.Appendf(text, "\n%s\n%s %s: %s\n%s\n\n%s\n", rule, module.Path, module.Version, name, rule, bytes.TrimRight(data, "\r\n"))
+		}
+	}
+	for _, pkg := range packages {
+		for _, name := range pkg.EmbedFiles {
+			if pkg.Module == nil || !pkg.Module.Main || path.Base(name) != bundleNotice {
+				continue
+			}
+			data, err := os.ReadFile(filepath.Join(pkg.Dir, name))
+			if err != nil {
+				return nil, err
+			}
+			text = fmt.Appendf(text, "\n%s\nSoftware embedded in %s\n%s\n\n%s\n", rule, pkg.ImportPath, rule, bytes.TrimRight(data, "\r\n"))
 		}
 	}
 	return text, nil

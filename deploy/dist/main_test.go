@@ -56,6 +56,8 @@ func TestArchive(t *testing.T) {
 	files := application()
 	files["lib/LICENSE.txt"], files["lib/NOTICE"] = "terms of the module", "notice of the module"
 	files["lib/used/COPYING"], files["lib/unused/COPYING"] = "terms of linked code", "terms of other code"
+	files["page.go"] = "package main\nimport \"embed\"\n//go:embed dist\nvar dist embed.FS\n"
+	files["dist/NOTICE.txt"] = "terms of bundled scripts"
 	module(t, files)
 	out, err := build(t)
 	require.NoError(t, err)
@@ -70,7 +72,7 @@ func TestArchive(t *testing.T) {
 	require.Equal(t, "v1.2.3", string(version))
 	require.Equal(t, "own terms", read(t, out, name, "LICENSE"))
 	licenses := read(t, out, name, "THIRD_PARTY_LICENSES")
-	for _, want := range []string{"example.com/lib v1.0.0", "terms of the module", "notice of the module", "terms of linked code", "The Go Authors"} {
+	for _, want := range []string{"example.com/lib v1.0.0", "terms of the module", "notice of the module", "terms of linked code", "terms of bundled scripts", "The Go Authors"} {
 		require.Contains(t, licenses, want)
 	}
 	require.NotContains(t, licenses, "terms of other code")
