@@ -342,6 +342,8 @@ broker:
   # -- (int) Largest request body; defaults to 64, or to `broker.memory.requestBodiesMiB` if that
   # is less
   maxBodyMiB: null
+  # -- Serve the web dashboard at `/` of the API's port
+  dashboard: true
   longPoll:
     # -- How long a pop without a `timeout` waits
     defaultSeconds: 30

@@ -190,6 +190,10 @@ k8s.namespace.name=$(POD_NAMESPACE),k8s.pod.name=$(QUEEN_SERVER_ID),k8s.pod.uid=
 - name: QUEEN_EPHEMERAL_MAX_BYTES
   value: {{ max 1 (mul (int64 $memory.ephemeralMiB) 1048576) | quote }}
 {{- end }}
+{{- if eq (toString .set.dashboard) "false" }}
+- name: QUEEN_DASHBOARD
+  value: "false"
+{{- end }}
 {{- include "queen.env.spool" . }}
 {{- include "queen.env.auth" .root }}
 {{- include "queen.env.tls" .root }}

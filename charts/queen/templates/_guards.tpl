@@ -206,6 +206,7 @@ QUEEN_ACK_REGISTRY_MB: memory.ackRegistryMiB
 QUEEN_SEGMENT_CACHE_MB: memory.segmentCacheMiB
 QUEEN_MAX_INFLIGHT_BYTES: memory.requestBodiesMiB
 QUEEN_MAX_BODY_BYTES: maxBodyMiB
+QUEEN_DASHBOARD: dashboard
 QUEEN_MAX_PARKED_POPS: longPoll.maxParked
 DEFAULT_TIMEOUT: longPoll.defaultSeconds
 QUEEN_SHUTDOWN_DELAY_MS: shutdown.delaySeconds

@@ -1,0 +1,13 @@
+suite: web dashboard
+templates: [broker/workload.yaml]
+set:
+  database.existingSecret: queen-db-app
+tests:
+  - it: is on by default
+    asserts:
+      - notContains: {path: "spec.template.spec.containers[0].env", content: {name: QUEEN_DASHBOARD}, any: true}
+  - it: can be switched off
+    set:
+      broker.dashboard: false
+    asserts:
+      - contains: {path: "spec.template.spec.containers[0].env", content: {name: QUEEN_DASHBOARD, value: "false"}}
