@@ -18,7 +18,10 @@ import (
 )
 
 // readers is a fake that returns its arguments as the result.
-type readers struct{}
+type readers struct{ otherReaders }
+
+// otherReaders supplies the methods that no test calls.
+type otherReaders interface{ httpapi.Analytics }
 
 func told(reader string, asked any) (store.RawJSON, error) {
 	return json.Marshal(map[string]any{"reader": reader, "asked": asked})
