@@ -5,15 +5,20 @@
 -- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns the first retained offset whose segment is not older than p_at, or the next offset to be
--- written. It reads segments only if p_at lies between the partition's first and last write.
--- last_write_at may be a second behind.
-CREATE OR REPLACE FUNCTION queen.log_offset_at_v1(p queen.log_partitions, p_at TIMESTAMPTZ)
-RETURNS BIGINT
+-- written: one above log_seed_offset_v1. It reads segments only if p_at lies between the partition's
+-- first and last write; last_write_at may be a second behind. The body is a single SELECT so that the
+-- planner inlines it, because a function call for each partition is several times slower.
+CREATE OR REPLACE FUNCTION queen.log_next_at_v1(p queen.log_partitions, p_at TIMESTAMPTZ)
+RETURNS TABLE (r_next BIGINT)
 LANGUAGE sql STABLE
 AS $$
     SELECT CASE WHEN p_at <= p.oldest_live_at THEN p.log_start
                 WHEN p.last_offset < p.log_start OR p_at > p.last_write_at + INTERVAL '2 seconds' THEN p.last_offset + 1
-                ELSE queen.log_seed_offset_v1(p.id, p.log_start, p.last_offset, p_at) + 1 END
+                ELSE COALESCE((
+                    SELECT s.base_offset FROM queen.log_segments AS s
+                    WHERE s.partition_id = p.id AND s.base_offset >= p.log_start AND s.created_at >= p_at
+                    ORDER BY s.base_offset
+                    LIMIT 1), p.last_offset + 1) END
 $$;
 
 -- Returns the groups that are subscribed to a tenant's queues, or to p_queue_id, with the time from
@@ -79,9 +84,10 @@ AS $$
           AND (p_group IS NULL OR c.consumer_group = p_group) AND (p_pid IS NULL OR p.id = p_pid)
         UNION ALL
         SELECT p.queue_id, s.r_group, p.id, p.name, p.log_start, p.last_offset, p.oldest_live_at,
-               queen.log_offset_at_v1(p, s.r_at), 0, FALSE, FALSE, FALSE
+               n.r_next, 0, FALSE, FALSE, FALSE
         FROM queen.log_subscriptions_v1(p_tenant, p_queue_id) AS s
         JOIN queen.log_partitions AS p ON p.queue_id = s.r_queue_id
+        CROSS JOIN LATERAL queen.log_next_at_v1(p, s.r_at) AS n
         WHERE (p_queue_id IS NULL OR p.queue_id = p_queue_id)
           AND (p_group IS NULL OR s.r_group = p_group) AND (p_pid IS NULL OR p.id = p_pid)
           AND NOT EXISTS (SELECT FROM queen.log_consumers AS c WHERE c.partition_id = p.id AND c.consumer_group = s.r_group)
@@ -253,7 +259,9 @@ BEGIN
                    'partitionsHalted', COALESCE(g.halted, 0),
                    'partitionsPaused', COALESCE(g.paused, 0),
                    'paused', z.id IS NOT NULL,
-                   'conflation', queen.log_conflates_v1(p_tenant, q.id, g.name) IS TRUE,
+                   -- As log_conflates_v1, which would be planned again for each group.
+                   'conflation', (SELECT m.conflation FROM queen.consumer_groups_metadata AS m
+                       WHERE m.tenant_id = p_tenant AND m.consumer_group = g.name AND m.queue_id = q.id ORDER BY m.partition_name LIMIT 1) IS TRUE,
                    'totalConsumed', COALESCE(g.consumed, 0))), '[]')
         FROM (sums FULL JOIN known USING (queue_id, name)) AS g
         JOIN queen.queues AS q ON q.id = g.queue_id AND q.tenant_id = p_tenant
@@ -298,11 +306,12 @@ BEGIN
                    'haltsEnded', count(l.halted_offset))
         FROM (
             SELECT c.lease_expires_at, c.halted_offset,
-                   COALESCE(p_offset, CASE WHEN p_to_end THEN p.last_offset + 1 ELSE queen.log_offset_at_v1(p, p_timestamp) END)
-                   - CASE WHEN c.partition_id IS NULL THEN queen.log_offset_at_v1(p, v_since)
-                          ELSE greatest(c.committed + 1, p.log_start) END AS distance
+                   COALESCE(p_offset, CASE WHEN p_to_end THEN p.last_offset + 1 ELSE target.r_next END)
+                   - CASE WHEN c.partition_id IS NULL THEN seed.r_next ELSE greatest(c.committed + 1, p.log_start) END AS distance
             FROM queen.log_partitions AS p
             LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
+            CROSS JOIN LATERAL queen.log_next_at_v1(p, p_timestamp) AS target
+            CROSS JOIN LATERAL queen.log_next_at_v1(p, v_since) AS seed
             WHERE p.queue_id = v_queue_id AND (p_partition IS NULL OR p.id = v_partition.id)
             OFFSET 0
         ) AS l

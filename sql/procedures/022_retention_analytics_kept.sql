@@ -21,8 +21,9 @@ BEGIN
         WITH readers AS MATERIALIZED (
             SELECT g.r_group, g.r_at FROM queen.log_queue_groups_v1(p_queue_id) AS g
         ), due AS MATERIALIZED (
-            SELECT p AS part, p.id, p.name, p.log_start, p.oldest_live_at, queen.log_offset_at_v1(p, p_cutoff) AS due_end
+            SELECT p AS part, p.id, p.name, p.log_start, p.oldest_live_at, n.r_next AS due_end
             FROM queen.log_partitions AS p
+            CROSS JOIN LATERAL queen.log_next_at_v1(p, p_cutoff) AS n
             WHERE p.queue_id = p_queue_id AND p.oldest_live_at < p_cutoff
             ORDER BY p.oldest_live_at, p.id
             LIMIT p_limit
@@ -33,7 +34,8 @@ BEGIN
             LEFT JOIN LATERAL (
                 SELECT c.consumer_group, c.committed + 1 AS next FROM queen.log_consumers AS c WHERE c.partition_id = d.id
                 UNION ALL
-                SELECT r.r_group, queen.log_offset_at_v1(d.part, r.r_at) FROM readers AS r
+                SELECT r.r_group, n.r_next FROM readers AS r
+                CROSS JOIN LATERAL queen.log_next_at_v1(d.part, r.r_at) AS n
                 WHERE r.r_at < p_cutoff AND (
                     SELECT c.committed FROM queen.log_consumers AS c WHERE c.partition_id = d.id AND c.consumer_group = r.r_group) IS NULL
             ) AS g ON TRUE
