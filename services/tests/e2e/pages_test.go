@@ -190,6 +190,7 @@ func TestADryRunOfASeekCountsAndChangesNothing(t *testing.T) {
 	} {
 		got := o.do(c.partition, "seek", `{"dryRun":true,`+c.target+`}`)
 		require.Equal(t, []string{c.want}, rowTexts([]any{got}, "partitions", "skipped", "redelivered", "leasesEnded", "haltsEnded"), c)
+		require.Equal(t, got, o.do(c.partition, "seek-preview", `{`+c.target+`}`), c)
 	}
 	o.want(http.StatusBadRequest, "leased", "seek", `{"dryRun":true,"offset":6}`)
 	o.want(http.StatusBadRequest, "leased", "seek", `{"dryRun":true}`)

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"log/slog"
 	"net/http"
+	"path"
 	"time"
 
 	"github.com/google/uuid"
@@ -65,6 +66,7 @@ func (a *API) addGroupRoutes() {
 	a.route(http.MethodPost, root+"/:group/subscription", ReadWrite, a.subscribe)
 	a.add(http.MethodDelete, root+"/:group/queues/:queue", Admin, a.rejectingBody(a.withQuery(deletion, a.deleteGroupOfQueue)))
 	a.add(http.MethodPost, root+"/:group/queues/:queue/seek", ReadWrite, a.rejectingQuery(a.seekQueue))
+	a.add(http.MethodPost, root+"/:group/queues/:queue/"+seekPreview, ReadWrite, a.rejectingQuery(a.seekQueue))
 }
 
 // listGroups handles GET /api/v1/consumer-groups.
@@ -132,6 +134,15 @@ func (a *API) subscribe(c echo.Context) error {
 var errOffsetInQueue = badRequest("bad body: an offset belongs to one partition: send it to .../partitions/{partition}/seek; " +
 	"a seek in a whole queue takes toEnd, toStart or timestamp")
 
+// seekPreview ends the path of a seek that is always a dry run. A released broker responds to it with
+// 404, whereas it would ignore dryRun and move the cursors.
+const seekPreview = "seek-preview"
+
+// isDryRun reports whether a seek asks for a dry run in its body or its path.
+func isDryRun(c echo.Context, s wire.Seek) bool {
+	return s.DryRun || path.Base(c.Request().URL.Path) == seekPreview
+}
+
 // seekQueue handles POST /api/v1/consumer-groups/:group/queues/:queue/seek.
 func (a *API) seekQueue(c echo.Context) error {
 	group, queue, err := groupNames(c)
@@ -151,7 +162,7 @@ func (a *API) seekQueue(c echo.Context) error {
 		if err != nil {
 			return err
 		}
-		if s.DryRun {
+		if isDryRun(c, s) {
 			return a.previewSeek(c, queue, nil, group, to)
 		}
 		doc, err := a.seekInSteps(c, queue, group, to)
@@ -226,7 +237,7 @@ func (a *API) seekPartition(c echo.Context, at store.Scope) error {
 		if err != nil {
 			return err
 		}
-		if s.DryRun {
+		if isDryRun(c, s) {
 			return a.previewSeek(c, queue, &partition, group, to)
 		}
 		tenant := a.tenant(c)

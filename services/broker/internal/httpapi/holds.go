@@ -57,7 +57,9 @@ func (a *API) onGroup(h scopeHandler) echo.HandlerFunc {
 func (a *API) onPartition(c echo.Context, at store.Scope) (err error) {
 	path := strings.TrimSuffix(c.Param("*"), "/")
 	slash := strings.LastIndexByte(path, '/')
-	action := map[string]scopeHandler{"seek": a.seekPartition, "pause": a.pause, "resume": a.resumePartition, "skip": a.skip}[path[slash+1:]]
+	action := map[string]scopeHandler{
+		"seek": a.seekPartition, seekPreview: a.seekPartition, "pause": a.pause, "resume": a.resumePartition, "skip": a.skip,
+	}[path[slash+1:]]
 	if slash < 0 || action == nil {
 		return errNoRoute
 	}
