@@ -66,6 +66,7 @@ func accessOf() map[string]httpapi.Access {
 		"POST /api/v1/consumer-groups/:group/subscription":               httpapi.ReadWrite,
 		"POST /api/v1/consumer-groups/:group/queues/:queue/seek":         httpapi.ReadWrite,
 		"POST /api/v1/consumer-groups/:group/queues/:queue/partitions/*": httpapi.ReadWrite, // :partition/seek, pause, resume and skip
+		"POST /api/v1/consumer-groups/:group/queues/:queue/seek-preview": httpapi.ReadWrite,
 		"POST /api/v1/consumer-groups/:group/queues/:queue/pause":        httpapi.ReadWrite,
 		"POST /api/v1/consumer-groups/:group/queues/:queue/resume":       httpapi.ReadWrite,
 		"GET /api/v1/consumer-groups/:group/queues/:queue/stuck":         httpapi.ReadOnly,

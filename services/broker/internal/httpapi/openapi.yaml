@@ -1174,6 +1174,91 @@ paths:
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
+  /api/v1/consumer-groups/{group}/queues/{queue}/seek-preview:
+    post:
+      operationId: previewSeekQueue
+      summary: Show what a seek in a queue would do
+      description: The same as the seek with `dryRun`, but safe while brokers of an earlier release are running.
+      tags: [consumer groups]
+      x-queen-access: read-write
+      parameters:
+        - {$ref: '#/components/parameters/groupInPath'}
+        - {$ref: '#/components/parameters/queueInPath'}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/SeekRequest'}
+            example: {toEnd: true}
+      responses:
+        "200":
+          description: What the seek would do.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/SeekPreview'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404":
+          description: There is no such queue, or it has no partitions.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/NothingToSeek'}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/Overloaded'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
+  /api/v1/consumer-groups/{group}/queues/{queue}/partitions/{partition}/seek-preview:
+    post:
+      operationId: previewSeekPartition
+      summary: Show what a seek in one partition would do
+      description: The same as the seek with `dryRun`, but safe while brokers of an earlier release are running.
+      tags: [consumer groups]
+      x-queen-access: read-write
+      parameters:
+        - {$ref: '#/components/parameters/groupInPath'}
+        - {$ref: '#/components/parameters/queueInPath'}
+        - {$ref: '#/components/parameters/partitionInPath'}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/SeekRequest'}
+            example: {toEnd: true}
+      responses:
+        "200":
+          description: What the seek would do.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/SeekPreview'}
+        "400":
+          description: An invalid body or name, or an offset outside the partition. Nothing was changed.
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - {$ref: '#/components/schemas/Error'}
+                  - type: object
+                    properties:
+                      success: {const: false}
+                      invalid: {const: offset, description: The offset is out of range. `error` names the range.}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404":
+          description: There is no such partition.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Unsuccessful'}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/Overloaded'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
   /api/v1/consumer-groups/{group}/queues/{queue}/pause:
     post:
       operationId: pauseGroup
@@ -5721,7 +5806,7 @@ components:
           minimum: 0
           description: Only in one partition. The next message to deliver, from the first retained offset to the next one to be written.
         timestamp: {type: [string, "null"], format: date-time}
-        dryRun: {type: [boolean, "null"], description: 'Changes nothing, and reports what the seek would do. It needs a target.'}
+        dryRun: {type: [boolean, "null"], description: 'Changes nothing, and reports what the seek would do. It needs a target. Brokers of the previous release ignore it, so prefer `seek-preview`.'}
     SeekPreview:
       type: object
       required: [success, dryRun, consumerGroup, queueName, partitions, skipped, redelivered, leasesEnded, haltsEnded]
