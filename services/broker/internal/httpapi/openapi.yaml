@@ -4,7 +4,8 @@ info:
   version: "1"
   summary: A partitioned message queue on PostgreSQL.
   description: |
-    Every route of a broker. The path is the only version marker.
+    Every route of a broker. The path is the only version marker. The dashboard's files, at `/`
+    and below `/assets/`, are not listed.
 
     - Bodies are JSON whatever `Content-Type` says: UTF-8, or UTF-16 with a byte order mark. They
       may have a `Content-Encoding` of gzip or zstd.
