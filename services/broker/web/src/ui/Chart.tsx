@@ -82,7 +82,11 @@ function options(element: HTMLElement, labels: string[], format: (value: number 
         incrs: [60, 300, 600, 900, 1800, 3600, 10800, 21600, 43200, 86400, 604800],
         values: (_chart, ticks, _axis, _space, step) => ticks.map((tick) => clock(tick, step >= 21600)),
       },
-      { ...axis, size: 72, values: (_chart, ticks) => ticks.map(format) },
+      {
+        ...axis,
+        size: (_chart, texts: string[] | null) => 16 + 7.5 * Math.max(3, ...(texts ?? []).map((text) => text.length)),
+        values: (_chart, ticks) => ticks.map(format),
+      },
     ],
     series: [
       { label: "Time", value: (_chart, seconds: number | null) => (seconds === null ? "–" : clock(seconds, true)) },
