@@ -52,7 +52,7 @@ function Totals({ totals, failed }: { totals: Schema<"Overview">; failed: boolea
       <Stat label="In" note={`pushed, ${window}`}>
         {decimal(throughput.ingestedPerSecond)}/s
       </Stat>
-      <Stat label="Out" note={`acked, ${window}`}>
+      <Stat label="Out, all groups" note={`acked, ${window}`}>
         {decimal(throughput.processedPerSecond)}/s
       </Stat>
       <Stat label="Dead letters" note={age}>

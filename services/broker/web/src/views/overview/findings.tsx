@@ -23,7 +23,7 @@ export const laggingSeconds = 300;
 
 /** Returns the findings, the worst first. */
 export function findings(results: Checks): Finding[] {
-  const all = [installation, groups, unread, deadLetters, timers, retention].flatMap((find) => find(results));
+  const all = [installation, groups, pausedPartitions, unread, deadLetters, timers, retention].flatMap((find) => find(results));
   return all.toSorted((a, b) => Number(b.tone === "bad") - Number(a.tone === "bad"));
 }
 
@@ -77,9 +77,16 @@ function aboutGroup(group: Schema<"GroupSummary">, halts: Checks["halts"]): Omit
       <b>{groupName(name)}</b> in <b>{queue}</b>
     </>
   );
-  const backlog = group.conflation
+  const pending = group.conflation
     ? `${counted(group.partitionsPending, "partition")} with a newer message`
     : `${counted(group.pending, "message")} pending in ${counted(group.partitionsPending, "partition")}`;
+  const backlog = [
+    pending,
+    group.partitionsPaused > 0 && !group.paused && `${count(group.partitionsPaused)} paused`,
+    group.partitionsWaiting > 0 && `${count(group.partitionsWaiting)} waiting to retry`,
+  ]
+    .filter(Boolean)
+    .join(", ");
   if (group.state === "lagging") {
     return {
       to,
@@ -91,7 +98,7 @@ function aboutGroup(group: Schema<"GroupSummary">, halts: Checks["halts"]): Omit
       ),
     };
   }
-  if (group.state === "paused") {
+  if (group.state !== "halted") {
     const where = group.paused ? "" : ` in ${counted(group.partitionsPaused, "partition")}`;
     return {
       to,
@@ -126,9 +133,18 @@ function aboutGroup(group: Schema<"GroupSummary">, halts: Checks["halts"]): Omit
   };
 }
 
+/** A pause of single partitions does not change the state of their group. */
+function pausedPartitions({ checks, halts }: Checks): Finding[] {
+  return (checks.groups.data?.groups ?? [])
+    .filter(({ state, partitionsPaused }) => partitionsPaused > 0 && (state === "pending" || state === "caught_up"))
+    .slice(0, listedPerKind)
+    .map((group) => ({ tone: "warn", kind: "Paused", ...aboutGroup(group, halts) }));
+}
+
 /** Old messages that no group accounts for, as in a queue that nobody has read yet. */
 function unread({ checks }: Checks): Finding[] {
-  const lag = checks.totals.data?.lag.time.max ?? 0;
+  const totals = checks.totals.data;
+  const lag = totals && totals.statsAge <= oldStatisticsSeconds ? totals.lag.time.max : 0;
   const page = checks.groups.data;
   const explained = Math.max(0, ...(page?.groups.map(({ lagSeconds }) => lagSeconds) ?? []));
   if (!page || lag - explained <= laggingSeconds) return [];

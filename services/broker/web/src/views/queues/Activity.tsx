@@ -1,16 +1,16 @@
+import { useState } from "preact/hooks";
 import { api, type Schema } from "../../api/client";
 import { useQuery } from "../../app/query";
 import { href } from "../../app/router";
-import { curl, Empty } from "../../ui/Empty";
-import { count, decimal, duration } from "../../ui/format";
-import { GroupLink } from "../../ui/Links";
+import { Empty } from "../../ui/Empty";
+import { bytes, count, decimal, localTime } from "../../ui/format";
 import { Loaded } from "../../ui/Loaded";
-import { Badge, Card, Notice, Stat, Stats } from "../../ui/Page";
-import { Table, type Column } from "../../ui/Table";
+import { Card, Notice, Stat, Stats } from "../../ui/Page";
+import { popCommand } from "../groups/commands";
+import { GroupTable } from "../groups/GroupTable";
 import { lastSeconds } from "../overview/range";
 import { Traffic } from "../overview/Traffic";
 import { optionsLink } from "./detail";
-import { size } from "./QueueTable";
 
 const rateSeconds = 300;
 
@@ -26,8 +26,18 @@ function perSecond(rate: number | undefined): string {
   return decimal(rate) + (rate === undefined ? "" : "/s");
 }
 
+/** The broker keeps no history of the backlog, so the trend starts when the view is opened. */
+function useTrend(pending: number): string {
+  const [first] = useState({ pending, at: new Date() });
+  const change = pending - first.pending;
+  return change === 0
+    ? "now"
+    : `now, ${change > 0 ? "up" : "down"} ${count(Math.abs(change))} since ${localTime(first.at).slice(11, 16)}`;
+}
+
 export function Activity({ detail }: { detail: Schema<"QueueDetail"> }) {
   const { name: queue, totals, options } = detail;
+  const trend = useTrend(totals.pending);
   const rates = useQuery(() => recentRates(queue), [queue], 30);
   const recent = rates.error ? undefined : rates.data;
   const window = rates.error ? "loading failed" : "last 5 minutes";
@@ -41,19 +51,19 @@ export function Activity({ detail }: { detail: Schema<"QueueDetail"> }) {
         </Notice>
       )}
       <Stats>
-        <Stat label="Pending" note={`now, ${count(totals.processing)} of them leased`}>
+        <Stat label="Pending" note={trend}>
           {count(totals.pending)}
         </Stat>
         <Stat label="In" note={`pushed, ${window}`}>
           {perSecond(recent?.pushed)}
         </Stat>
-        <Stat label="Out" note={`acked, ${window}`}>
+        <Stat label="Out, all groups" note={`acked, ${window}`}>
           {perSecond(recent?.acked)}
         </Stat>
         <Stat label="Dead letters" note="now" tone={totals.deadLetter > 0 ? "warn" : undefined}>
           {count(totals.deadLetter)}
         </Stat>
-        <Stat label="Stored" note={detail.retainedBytes > 0 ? `now, about ${size(detail.retainedBytes, totals.total)}` : "now"}>
+        <Stat label="Stored" note={detail.retainedBytes > 0 ? `now, about ${bytes(detail.retainedBytes)}` : "now"}>
           {count(totals.total)}
         </Stat>
       </Stats>
@@ -63,17 +73,9 @@ export function Activity({ detail }: { detail: Schema<"QueueDetail"> }) {
   );
 }
 
-const columns: Column<Schema<"GroupSummary">>[] = [
-  { title: "Group", cell: ({ name, queue }) => <GroupLink group={name} queue={queue} /> },
-  { title: "State", width: 9, cell: ({ state }) => <Badge tone="neutral">{state}</Badge> },
-  { title: "Behind by", width: 8, number: true, cell: ({ pending, lagSeconds }) => duration(pending > 0 ? lagSeconds : null) },
-  { title: "Partitions with work", width: 10.5, number: true, cell: ({ partitionsPending }) => count(partitionsPending) },
-  { title: "Pending", width: 8, number: true, cell: ({ pending, conflation }) => (conflation ? "newest only" : count(pending)) },
-];
-
 function Readers({ queue }: { queue: string }) {
   const page = useQuery(() => api.get("/api/v1/resources/consumer-groups", { query: { queue, limit: 10 } }), [queue], 10);
-  const pop = curl(`/api/v1/pop/queue/${encodeURIComponent(queue)}?consumerGroup=my-service`);
+  const pop = popCommand(queue, "workers");
   return (
     <Card
       title="Groups"
@@ -82,11 +84,8 @@ function Readers({ queue }: { queue: string }) {
     >
       <Loaded query={page}>
         {({ groups }) => (
-          <Table
-            label="Groups"
-            columns={columns}
-            rows={groups}
-            rowKey={({ name }) => name}
+          <GroupTable
+            groups={groups}
             empty={<Empty command={pop}>No group reads this queue. The first pop of a group creates it.</Empty>}
           />
         )}

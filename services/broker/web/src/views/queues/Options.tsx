@@ -67,7 +67,8 @@ function OptionRow({ option, value, changed, warning, onInput }: RowProps) {
   const id = `option-${option.key}`;
   const error = changed ? problem(option, value) : undefined;
   const words = error ? value : inWords(option, value);
-  const spelled = typeof option.default === "number" && ![value, `${value} s`, `${value} ms`].includes(words);
+  const initial = String(option.default);
+  const spelled = option.unit && ![value, `${value} s`, `${value} ms`].includes(words.replaceAll(",", "")) && value !== initial;
   return (
     <div class={changed ? "option changed" : "option"}>
       <div>
@@ -81,7 +82,8 @@ function OptionRow({ option, value, changed, warning, onInput }: RowProps) {
         <p id={`${id}-note`} class="small">
           {(error || warning) && <span class={`option-problem ${error ? "bad" : "warn"}`}>{error || warning}</span>}
           <span class="muted">
-            {spelled && `Set to ${words}. `}Default: {inWords(option, String(option.default))}
+            {spelled && `That is ${words}. `}Default:{" "}
+            {option.default === 0 && option.zero ? `0 (${option.zero})` : inWords(option, initial)}
           </span>
         </p>
       </div>

@@ -4,12 +4,12 @@ import { href, useRoute } from "../../app/router";
 import { Empty } from "../../ui/Empty";
 import { Loaded } from "../../ui/Loaded";
 import { Card, Page, Tabs } from "../../ui/Page";
+import { pushCommand } from "../groups/commands";
 import { DeleteQueue, PurgeQueue, PushMessage } from "./actions";
 import { Activity } from "./Activity";
 import { findQueue } from "./detail";
 import { Options } from "./Options";
 import "./queues.css";
-import { pushCommand } from "./QueueTable";
 
 const above = <a href={href("queues")}>Queues</a>;
 

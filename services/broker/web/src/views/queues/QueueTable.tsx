@@ -1,11 +1,12 @@
 import type { ComponentChildren } from "preact";
 import type { Schema } from "../../api/client";
 import { href } from "../../app/router";
-import { curl, Empty } from "../../ui/Empty";
+import { Empty } from "../../ui/Empty";
 import { bytes, count, duration } from "../../ui/format";
 import { QueueLink } from "../../ui/Links";
 import { Badge } from "../../ui/Page";
 import { Table, type Column } from "../../ui/Table";
+import { pushCommand } from "../groups/commands";
 import { laggingSeconds } from "../overview/findings";
 
 type Row = Schema<"QueueSummary">;
@@ -41,10 +42,6 @@ export function QueueTable({ queues, empty }: { queues: Row[]; empty: ComponentC
   return <Table label="Queues" columns={columns} rows={queues} rowKey={({ id }) => id} empty={empty} />;
 }
 
-export function pushCommand(queue: string): string {
-  return curl("/api/v1/push", { items: [{ queue, partition: "customer-7", payload: { item: "book" } }] });
-}
-
 export function NoQueues() {
-  return <Empty command={pushCommand("orders")}>There are no queues yet. The first push to a queue creates it.</Empty>;
+  return <Empty command={pushCommand()}>There are no queues yet. The first push to a queue creates it.</Empty>;
 }

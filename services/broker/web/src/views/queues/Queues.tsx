@@ -31,7 +31,11 @@ export function Queues() {
     </Empty>
   );
   return (
-    <Page title="Queues" note="A message is pending until the slowest group has acknowledged it." actions={<CreateQueue />}>
+    <Page
+      title="Queues"
+      note="Pending messages are counted for the slowest group that has read from each partition."
+      actions={<CreateQueue />}
+    >
       <Card>
         <Filters
           filters={[
@@ -49,7 +53,9 @@ export function Queues() {
                 <p class="muted small">
                   {queues.length > 0 &&
                     `${counted(total, "queue")}. ` +
-                      (statsAge < 0 ? "There are no statistics yet." : `The figures are ${duration(statsAge)} old.`)}
+                      (statsAge < 0
+                        ? "There are no statistics yet."
+                        : `Counted ${statsAge <= 15 ? "just now" : `${duration(statsAge)} ago`}.`)}
                 </p>
                 <Pager next={next} />
               </div>

@@ -1,11 +1,11 @@
 import { api, type Schema } from "../../api/client";
 import { href } from "../../app/router";
 import { Action } from "../../ui/Action";
-import { count, counted, duration } from "../../ui/format";
+import { count, counted } from "../../ui/format";
 import { Facts, Notice } from "../../ui/Page";
 import { activeRules } from "../retention/rules";
-import { inEffect, inWords, request, type Change } from "./changes";
-import { requireQueue } from "./detail";
+import { exactDuration, inEffect, inWords, request, type Change } from "./changes";
+import { pendingAtStake, requireQueue } from "./detail";
 
 export function SaveOptions({ queue, changed, onSaved }: { queue: string; changed: Change[]; onSaved: () => void }) {
   const options = request(changed);
@@ -93,13 +93,13 @@ async function countOlder({ name, createdAt }: Schema<"QueueDetail">, seconds: n
 }
 
 async function atStake(detail: Schema<"QueueDetail">, { option, seconds }: ActiveRule): Promise<string> {
-  const { total, pending } = detail.totals;
-  const older = await countOlder(detail, seconds);
+  const { total } = detail.totals;
+  const [older, pending] = await Promise.all([countOlder(detail, seconds), pendingAtStake(detail)]);
   const consumedOnly = option === "completedRetentionSeconds";
   const rule = consumedOnly
-    ? `Messages older than ${duration(seconds)} are deleted once every group has consumed them.`
-    : `Messages older than ${duration(seconds)} are deleted, even if they are pending.`;
-  const due = consumedOnly ? Math.min(older ?? total, total - pending) : (older ?? total);
+    ? `Messages older than ${exactDuration(seconds)} are deleted once every group has consumed them.`
+    : `Messages older than ${exactDuration(seconds)} are deleted, even if they are pending.`;
+  const due = consumedOnly ? Math.min(older ?? total, Math.max(total - pending, 0)) : (older ?? total);
   const bound = due > 0 && (consumedOnly || older === null) ? "up to " : "";
   return `${rule} The queue stores ${counted(total, "message")} (${count(pending)} pending), and ${bound}${count(due)} would be deleted at once.`;
 }

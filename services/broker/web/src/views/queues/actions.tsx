@@ -4,7 +4,7 @@ import { href, links } from "../../app/router";
 import { Action, type Values } from "../../ui/Action";
 import { Field } from "../../ui/Form";
 import { count, counted } from "../../ui/format";
-import { findQueue, optionsLink, requireQueue } from "./detail";
+import { findQueue, optionsLink, pendingAtStake, requireQueue } from "./detail";
 
 async function newName({ queue = "" }: Values): Promise<string> {
   const name = queue.trim();
@@ -130,12 +130,12 @@ export function PurgeQueue({ queue }: { queue: string }) {
         </div>
       }
       describe={async (values) => {
-        const [what, { totals }] = await Promise.all([purge(values, true), requireQueue(queue)]);
+        const [what, pending] = await Promise.all([purge(values, true), requireQueue(queue).then(pendingAtStake)]);
         return (
           <>
             <p>
-              This deletes <b>{what}</b>, and whatever is pushed until you confirm. Of the messages, {count(totals.pending)}{" "}
-              {totals.pending === 1 ? "is" : "are"} still pending. It cannot be undone.
+              This deletes <b>{what}</b>, and whatever is pushed until you confirm. Of the messages, {count(pending)}{" "}
+              {pending === 1 ? "is" : "are"} still pending. It cannot be undone.
             </p>
             <p>Leases, retry delays and halts end. Options, groups, pauses and timers stay.</p>
           </>
@@ -155,11 +155,13 @@ export function DeleteQueue({ queue }: { queue: string }) {
       destructive
       leaveTo={href("queues")}
       describe={async () => {
-        const { totals } = await requireQueue(queue);
+        const detail = await requireQueue(queue);
+        const { totals } = detail;
+        const pending = await pendingAtStake(detail);
         return (
           <>
             <p>
-              This deletes the queue with its <b>{counted(totals.total, "message")}</b> ({count(totals.pending)} pending), its{" "}
+              This deletes the queue with its <b>{counted(totals.total, "message")}</b> ({count(pending)} pending), its{" "}
               <b>{counted(totals.deadLetter, "dead letter")}</b>, its options and the positions of all its groups. It cannot be
               undone.
             </p>

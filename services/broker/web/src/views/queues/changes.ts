@@ -67,13 +67,18 @@ export function request(list: Change[]): NonNullable<Schema<"QueueOptionsRequest
   return Object.fromEntries(entries);
 }
 
+/** Stays in seconds where larger units would round the value. */
+export function exactDuration(seconds: number): string {
+  return seconds % (seconds < 86400 ? 60 : 3600) === 0 ? duration(seconds) : `${count(seconds)} s`;
+}
+
 /** A value in words, such as "1 h" or "off". */
 export function inWords(option: Option, text: string): string {
   if (typeof option.default === "boolean") return text === "true" ? "on" : "off";
   if (typeof option.default === "string") return option.choices?.find(([value]) => value === text)?.[1] ?? (text || "none");
   const value = Number(text);
   if (value === 0 && option.zero) return option.zero;
-  if (option.unit === "seconds") return duration(value);
-  if (option.unit === "ms") return value % 1000 === 0 ? duration(value / 1000) : `${count(value)} ms`;
+  if (option.unit === "seconds") return exactDuration(value);
+  if (option.unit === "ms") return value % 1000 === 0 ? exactDuration(value / 1000) : `${count(value)} ms`;
   return option.fractions ? text : count(value);
 }

@@ -18,6 +18,15 @@ export async function requireQueue(queue: string): Promise<Schema<"QueueDetail">
   return found;
 }
 
+/**
+ * The pending messages that a deletion would take from a group. The queue's own figure omits the partitions that a
+ * group has not read yet, so the largest backlog of a group can exceed it.
+ */
+export async function pendingAtStake({ name: queue, totals }: Schema<"QueueDetail">): Promise<number> {
+  const { groups } = await api.get("/api/v1/resources/consumer-groups", { query: { queue, sort: "pending", limit: 1 } });
+  return Math.max(totals.pending, groups[0]?.pending ?? 0);
+}
+
 export function optionsLink(queue: string, section?: string): string {
   return href("queue", { queue, tab: "options", section });
 }

@@ -17,7 +17,7 @@ const listedQueues = 10;
 const meanings = {
   retentionMsgs: "too old, pending or not",
   completedRetentionMsgs: "read by every group",
-  evictionMsgs: "past the queue's expiry",
+  evictionMsgs: "expired, pending or not",
 };
 
 const columns: Column<NonNullable<History["rows"]>[number]>[] = [
@@ -56,7 +56,8 @@ export function Deleted({ queue }: { queue?: string }) {
   const history = useQuery(
     () => api.get("/api/v1/analytics/retention", { query: { ...lastSeconds(seconds), queue, groupBy: "queue" } }),
     [seconds, queue],
-    60,
+    // Someone who has just changed the rules of a queue is waiting to see them act.
+    queue && seconds === 3600 ? 5 : 60,
   );
   const example = curl("/api/v1/configure", {
     queue: queue ?? "orders",
@@ -77,7 +78,7 @@ export function Deleted({ queue }: { queue?: string }) {
                 {count(data.totals.totalMsgs)}
               </Stat>
               {rules.map(({ label, figure }) => (
-                <Stat key={figure} label={label} note={meanings[figure]}>
+                <Stat key={figure} label={`Rule: ${label.toLowerCase()}`} note={meanings[figure]}>
                   {count(data.totals[figure])}
                 </Stat>
               ))}

@@ -20,7 +20,7 @@ type Row = Schema<"QueueRetention">;
 export function Retention() {
   const { queue, name, after } = useRoute().params;
   const query = { queue, name, after, limit: 25 };
-  const page = useQuery(() => api.get("/api/v1/resources/retention", { query }), [query], 15);
+  const page = useQuery(() => api.get("/api/v1/resources/retention", { query }), [query], queue ? 5 : 15);
   const noMatch = (
     <Empty>
       No queue matches. <a href={href("retention")}>Show all queues</a>
