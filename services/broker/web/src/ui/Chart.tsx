@@ -58,6 +58,12 @@ export function Chart({ label, times, series, format = decimal }: Props) {
   );
 }
 
+/** A value between two gaps has no line, so it is drawn as a point. */
+function lonePoints(chart: uPlot, series: number): number[] {
+  const values = Array.from(chart.data[series] ?? []);
+  return values.flatMap((value, i) => (value !== null && values[i - 1] == null && values[i + 1] == null ? [i] : []));
+}
+
 function options(element: HTMLElement, labels: string[], format: (value: number | null) => string): uPlot.Options {
   const style = getComputedStyle(element);
   const color = (name: string) => style.getPropertyValue(`--${name}`);
@@ -94,6 +100,7 @@ function options(element: HTMLElement, labels: string[], format: (value: number 
         label: text,
         stroke: color(`series-${i + 1}`),
         width: 2,
+        points: { show: false, filter: lonePoints, size: 5, fill: color(`series-${i + 1}`) },
         value: (_chart: uPlot, value: number | null) => format(value),
       })),
     ],

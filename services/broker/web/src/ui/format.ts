@@ -37,6 +37,7 @@ export function duration(seconds: Figure): string {
   };
   if (s >= 86400) return pair(86400, "d", 3600, "h");
   if (s >= 3600) return pair(3600, "h", 60, "min");
+  if (s >= 600) return `${Math.floor(s / 60)} min`;
   return s >= 60 ? pair(60, "min", 1, "s") : `${s} s`;
 }
 
