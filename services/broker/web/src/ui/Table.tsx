@@ -58,12 +58,17 @@ function showCutText({ currentTarget: cell }: { currentTarget: HTMLElement }): v
   cell.title = cell.scrollWidth > cell.clientWidth ? (cell.textContent ?? "") : "";
 }
 
+/** Without this, the next page would open at its last rows. */
+function showTopOfList({ currentTarget: pager, target }: { currentTarget: HTMLElement; target: EventTarget | null }): void {
+  if (target !== pager) pager.closest("section, main")?.scrollIntoView();
+}
+
 /** Links to the first and the next page. The position is a parameter of the address, so Back returns to the previous page. */
 export function Pager({ next, param = "after" }: { next: string | number | null | undefined; param?: string }) {
   const paged = useRoute().params[param] !== undefined;
   if (!paged && next == null) return null;
   return (
-    <div class="row pager">
+    <div class="row pager" onClick={showTopOfList}>
       {paged && (
         <a class="button" href={hrefWith({ [param]: "" })}>
           First page
