@@ -35,7 +35,9 @@ export async function configure(queue: string, options: Record<string, unknown> 
 }
 
 export async function push(queue: string, partition: string, payloads: unknown[]): Promise<void> {
-  const results = await post<{ status: string }[]>("/api/v1/push", { items: payloads.map((payload) => ({ queue, partition, payload })) });
+  const results = await post<{ status: string }[]>("/api/v1/push", {
+    items: payloads.map((payload) => ({ queue, partition, payload })),
+  });
   if (results.some((result) => result.status !== "queued")) throw new Error(`push to ${queue}: ${JSON.stringify(results)}`);
 }
 
@@ -50,7 +52,13 @@ export async function pop(queue: string, partition: string, group: string, batch
 
 export async function ack(message: Popped, outcome: { status?: string; error?: string; delayMs?: number } = {}): Promise<void> {
   const { partitionId, transactionId, leaseId, consumerGroup } = message;
-  const results = await post<{ success: boolean }[]>("/api/v1/ack", { partitionId, transactionId, leaseId, consumerGroup, ...outcome });
+  const results = await post<{ success: boolean }[]>("/api/v1/ack", {
+    partitionId,
+    transactionId,
+    leaseId,
+    consumerGroup,
+    ...outcome,
+  });
   if (!results[0]?.success) throw new Error(`ack of ${transactionId}: ${JSON.stringify(results)}`);
 }
 
@@ -63,7 +71,13 @@ export async function halt(queue: string, partition: string, group: string, erro
 }
 
 /** Pushes a message into a partition without a backlog, and dead-letters it. */
-export async function deadLetter(queue: string, partition: string, group: string, error: string, payload: unknown = {}): Promise<Popped> {
+export async function deadLetter(
+  queue: string,
+  partition: string,
+  group: string,
+  error: string,
+  payload: unknown = {},
+): Promise<Popped> {
   await push(queue, partition, [payload]);
   const [message] = await pop(queue, partition, group);
   await ack(message, { status: "dlq", error });

@@ -7,7 +7,10 @@ export async function expectAccessible(page: Page): Promise<void> {
     // Without motion, no colour is measured in the middle of a transition.
     await page.emulateMedia({ colorScheme, reducedMotion: "reduce" });
     // The legacy mode saves a second page for each run. It only omits frames of other origins.
-    const { violations } = await new AxeBuilder({ page }).setLegacyMode().options({ resultTypes: ["violations"] }).analyze();
+    const { violations } = await new AxeBuilder({ page })
+      .setLegacyMode()
+      .options({ resultTypes: ["violations"] })
+      .analyze();
     const serious = violations
       .filter(({ impact }) => impact === "serious" || impact === "critical")
       .flatMap(({ id, nodes }) => nodes.map((node) => `${id}: ${node.html}: ${node.failureSummary ?? ""}`));

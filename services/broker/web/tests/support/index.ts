@@ -17,7 +17,10 @@ async function serveFrom(context: BrowserContext, dist: string) {
     (url) => url.pathname === "/" || url.pathname.startsWith("/assets/"),
     (route) => {
       const { pathname } = new URL(route.request().url());
-      return route.fulfill({ headers, path: pathname === "/" ? join(dist, "index.html") : join(dist, "assets", basename(pathname)) });
+      return route.fulfill({
+        headers,
+        path: pathname === "/" ? join(dist, "index.html") : join(dist, "assets", basename(pathname)),
+      });
     },
   );
 }
@@ -57,7 +60,10 @@ export const test = base.extend<Fixtures>({
       );
       if (process.env.QUEEN_WEB_DIST) await serveFrom(context, process.env.QUEEN_WEB_DIST);
       await use((pattern) => allowed.push(pattern));
-      expect(errors.filter((error) => !allowed.some((pattern) => pattern.test(error))), "errors in the browser").toEqual([]);
+      expect(
+        errors.filter((error) => !allowed.some((pattern) => pattern.test(error))),
+        "errors in the browser",
+      ).toEqual([]);
     },
     { auto: true },
   ],

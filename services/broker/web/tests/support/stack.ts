@@ -82,7 +82,11 @@ export default async function setUp(): Promise<() => Promise<void>> {
     const database = await dev.until((output) => /PostgreSQL is up at (\S+),[^]*Queen is ready/.exec(output)?.[1]);
 
     const securePort = await freePort();
-    const started: Stack = { url: `http://127.0.0.1:${port}`, secureUrl: `http://127.0.0.1:${securePort}`, secret: randomBytes(32).toString("hex") };
+    const started: Stack = {
+      url: `http://127.0.0.1:${port}`,
+      secureUrl: `http://127.0.0.1:${securePort}`,
+      secret: randomBytes(32).toString("hex"),
+    };
     const secure = start(binary, ["broker"], {
       PG_URL: database,
       PORT: securePort,
@@ -95,7 +99,12 @@ export default async function setUp(): Promise<() => Promise<void>> {
       JWT_CLOCK_SKEW: "0",
     });
     running.push(secure);
-    await secure.until(() => fetch(`${started.secureUrl}/health`).then((response) => response.ok, () => false));
+    await secure.until(() =>
+      fetch(`${started.secureUrl}/health`).then(
+        (response) => response.ok,
+        () => false,
+      ),
+    );
     process.env.QUEEN_TEST_STACK = JSON.stringify(started);
   } catch (error) {
     await tearDown();

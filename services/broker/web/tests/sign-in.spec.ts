@@ -1,0 +1,91 @@
+import type { Page } from "@playwright/test";
+import { api, expect, expectAccessible, stack, test, token, unique } from "./support";
+
+async function signIn(page: Page, value: string) {
+  await page.getByLabel("Token").fill(value);
+  await page.getByRole("button", { name: "Sign in" }).click();
+}
+
+const signInTitle = (page: Page) => page.getByRole("heading", { name: "Sign in to Queen" });
+const navigation = (page: Page) => page.getByRole("navigation", { name: "Views" });
+
+test.beforeEach(({ allowErrors }) => allowErrors(/status of 401/));
+
+test("a token lasts for the tab and is stored nowhere else", async ({ page, context }) => {
+  const value = token("read-only");
+  await page.goto(`${stack().secureUrl}/#/queues`);
+  await expect(signInTitle(page)).toBeVisible();
+  await expectAccessible(page);
+  await signIn(page, value);
+  await expect(page.getByText("ada (read-only)")).toBeVisible();
+  await expect(navigation(page).getByRole("link", { name: "Queues", exact: true })).toHaveAttribute("aria-current", "page");
+
+  await page.reload();
+  await expect(navigation(page)).toBeVisible();
+  expect(page.url() + JSON.stringify(await context.storageState())).not.toContain(value);
+  const other = await context.newPage();
+  await other.goto(stack().secureUrl);
+  await expect(signInTitle(other)).toBeVisible();
+
+  await page.getByRole("button", { name: "Sign out" }).click();
+  await page.reload();
+  await expect(signInTitle(page)).toBeVisible();
+});
+
+test("a read-only token sees the data and no action that changes it", async ({ page, context }) => {
+  const queue = unique("orders");
+  await api.deadLetter(queue, "ann", "billing", "card declined");
+  await api.push(queue, "ann", [{ n: 2 }]);
+  await api.halt(queue, "ann", "billing", "ledger is closed");
+  await api.refreshStats();
+  const changing = /^(create|delete|erase|pause|purge|push|redrive|replay|resume|retry|save|seek|skip)/i;
+
+  const admin = await context.newPage();
+  for (const [tab, role] of [
+    [admin, "admin"],
+    [page, "read-only"],
+  ] as const) {
+    await tab.goto(stack().secureUrl);
+    await signIn(tab, token(role));
+    await expect(navigation(tab)).toBeVisible();
+  }
+  for (const [view, shown] of [
+    [`queue?queue=${queue}`, "billing"],
+    [`group?group=billing&queue=${queue}`, "ledger is closed"],
+    [`partition?queue=${queue}&partition=ann`, "ledger is closed"],
+    [`dead-letters?queue=${queue}`, "card declined"],
+  ] as const) {
+    for (const tab of [admin, page]) {
+      await tab.goto(`${stack().secureUrl}/#/${view}`);
+      await expect(tab.getByRole("main")).toContainText(shown);
+      await expect(tab.locator("[aria-busy=true]")).toHaveCount(0);
+    }
+    await expect(admin.getByRole("main").getByRole("button", { name: changing }).first(), view).toBeVisible();
+    await expect(page.getByRole("main").getByRole("button", { name: changing }), view).toHaveCount(0);
+  }
+});
+
+test("a token that does not work says why", async ({ page }) => {
+  await page.goto(stack().secureUrl);
+  for (const [value, reason] of [
+    [`${token("admin")}x`, /invalid/i],
+    [token("admin", { seconds: -60 }), /expired/i],
+    ["<b>tøken</b>", /not a token/],
+    [token("write-only"), /needs the role read-only/],
+  ] as const) {
+    await signIn(page, value);
+    await expect(page.getByRole("alert")).toHaveText(reason);
+    await expect(navigation(page)).toHaveCount(0);
+  }
+});
+
+test("a token that expires later leads back to the sign-in", async ({ page, context }) => {
+  await page.goto(`${stack().secureUrl}/#/queues`);
+  await signIn(page, token("read-only"));
+  await expect(navigation(page)).toBeVisible();
+  // Replacing the header gives the broker's real response without a wait.
+  const authorization = `Bearer ${token("read-only", { seconds: -1 })}`;
+  await context.route("**/api/**", (route) => route.continue({ headers: { ...route.request().headers(), authorization } }));
+  await expect(signInTitle(page)).toBeVisible();
+  await expect(page.getByRole("alert")).toHaveText(/expired/i);
+});
