@@ -58,9 +58,9 @@ export function Causes({ summary, filter, outdated }: { summary: Summary; filter
           },
           { title: "Count", width: 5.5, number: true, cell: (row) => count(row.count) },
           { title: "Groups", width: 8, cell: (row) => row.groups.map(groupName).join(", ") },
-          { title: "First", width: 9, cell: (row) => <Time at={row.oldest} relative /> },
-          { title: "Last", width: 9, cell: (row) => <Time at={row.newest} relative /> },
-          { title: "Actions", width: 10, cell: (row) => !outdated && actions(row) },
+          { title: "First", width: 9.5, cell: (row) => <Time at={row.oldest} relative /> },
+          { title: "Last", width: 9.5, cell: (row) => <Time at={row.newest} relative /> },
+          { title: "Actions", width: 10.5, cell: (row) => !outdated && actions(row) },
         ]}
         empty={null}
       />

@@ -37,10 +37,10 @@ export function List({ queue, filter }: { queue: string; filter: Filter }) {
                   width: 8,
                   cell: (row) => (row.offset === null ? "(timer)" : <GroupLink group={row.consumerGroup} queue={row.queue} />),
                 },
-                { title: "Failed", width: 10.5, cell: (row) => <Time at={row.failedAt} /> },
+                { title: "Failed", width: 11, cell: (row) => <Time at={row.failedAt} /> },
                 {
                   title: "Actions",
-                  width: 10,
+                  width: 10.5,
                   cell: (row) => (
                     <div class="row">
                       {row.offset !== null && <RedriveOne deadLetter={row} />}

@@ -90,15 +90,16 @@ function Details({ queue: { queue, tier, owner, partitions, options } }: { queue
       />
       <Loaded query={depth}>
         {({ groups }) => (
-          <ul>
+          <div>
             {groups.slice(0, shownGroups).map(({ group, pending, skipped }) => (
-              <li key={group}>
-                Group {groupName(group)}: {count(pending)} pending, {count(skipped)} dropped before it received them
-              </li>
+              <p key={group}>
+                Group <strong>{groupName(group)}</strong>: {count(pending)} pending, {count(skipped)} dropped before it received
+                them
+              </p>
             ))}
-            {groups.length > shownGroups && <li>{count(groups.length - shownGroups)} more</li>}
-            {groups.length === 0 && <li>No group reads this queue.</li>}
-          </ul>
+            {groups.length > shownGroups && <p>And {count(groups.length - shownGroups)} more.</p>}
+            {groups.length === 0 && <p>No group reads this queue.</p>}
+          </div>
         )}
       </Loaded>
     </>

@@ -7,7 +7,7 @@ import { Filters } from "../../ui/Form";
 import { count, counted } from "../../ui/format";
 import { Json, JsonPreview } from "../../ui/Json";
 import { Loaded } from "../../ui/Loaded";
-import { Badge, Card, Page } from "../../ui/Page";
+import { Badge, Card, Facts, Page } from "../../ui/Page";
 import { Pager, Table } from "../../ui/Table";
 import { Time } from "../../ui/Time";
 
@@ -94,20 +94,22 @@ function OfNamespace({ namespace }: { namespace: string }) {
                 rows={rows}
                 rowKey={(row) => row.key}
                 columns={[
-                  { title: "Key", width: 14, wrap: true, cell: (row) => row.key },
                   {
-                    title: "Value",
+                    title: "Key",
+                    width: 16,
                     cell: ({ key, value }) => (
-                      <Fold id={key} summary={<JsonPreview value={value} />}>
+                      <Fold id={key} summary={key}>
+                        <Facts of={{ Key: key }} />
                         <Json value={value} />
                       </Fold>
                     ),
                   },
+                  { title: "Value", cell: (row) => <JsonPreview value={row.value} /> },
                   { title: "Version", width: 7, number: true, cell: (row) => row.version },
-                  { title: "Changed", width: 9, cell: (row) => <Time at={row.updatedAt} relative /> },
+                  { title: "Changed", width: 9.5, cell: (row) => <Time at={row.updatedAt} relative /> },
                   {
                     title: "Expires",
-                    width: 9,
+                    width: 9.5,
                     cell: (row) =>
                       row.expired ? (
                         <Badge tone="neutral">Expired</Badge>

@@ -46,7 +46,7 @@ export function Streams() {
                   },
                   { title: "State rows", width: 6.5, number: true, cell: (row) => count(row.state_rows) },
                   { title: "State size", width: 6.5, number: true, cell: (row) => bytes(row.state_bytes) },
-                  { title: "Last registered", width: 9, cell: (row) => <Time at={row.updated_at} relative /> },
+                  { title: "Last registered", width: 9.5, number: true, cell: (row) => <Time at={row.updated_at} relative /> },
                   { title: "Actions", width: 5.5, cell: (row) => <Delete name={row.name} load={load} /> },
                 ]}
                 empty={

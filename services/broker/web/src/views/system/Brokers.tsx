@@ -9,6 +9,7 @@ import { Table } from "../../ui/Table";
 import { Time } from "../../ui/Time";
 import { BrokerChart } from "./BrokerChart";
 import type { Activity } from "./Diagnosis";
+import { percent } from "./percent";
 
 type Replica = Schema<"SystemReplica">;
 type Metrics = Schema<"SystemMetrics">;
@@ -22,7 +23,7 @@ const ranges: [string, string][] = [
 ];
 
 const idOf = ({ hostname, port, workerId, service }: Process) => `${service} ${hostname} ${port} ${workerId}`;
-const percent = (value: number | null | undefined) => (value == null ? "–" : `${decimal(value)} %`);
+const mebibyte = 1024 ** 2;
 
 /** The API reports hundredths of a percent. */
 function processor({ cpu: { user_us: user, system_us: system } }: Metrics): number | null {
@@ -40,7 +41,8 @@ function pointsOf(replicas: Replica[], pick: (metrics: Metrics) => number | null
 export function Brokers({ recent }: { recent: Query<Activity> }) {
   const { params } = useRoute();
   const range = ranges.find(([value]) => value === params.range)?.[0] ?? "1h";
-  const query = { from: `${range} ago` };
+  // The default window is an hour, and has finer points than "1h ago".
+  const query = { from: range === "1h" ? undefined : `${range} ago` };
   const history = useQuery(() => api.get("/api/v1/analytics/system-metrics", { query }), [range], 60);
   const waiting = useQuery(() => api.get("/api/v1/analytics/queue-parked-replicas", { query }), [range], 60);
   const chart = (title: string, note: string, pick: (metrics: Metrics) => number | null, format = decimal) => (
@@ -68,7 +70,11 @@ export function Brokers({ recent }: { recent: Query<Activity> }) {
           "Many, while the processor is idle, point to the database.",
           ({ database }) => database.pool_active.avg,
         )}
-        {chart("Memory", "The resident memory of each broker.", ({ memory }) => memory.rss_bytes.avg, bytes)}
+        {chart(
+          "Memory",
+          "The resident memory of each broker, in MiB.",
+          ({ memory: { rss_bytes: rss } }) => rss.avg && rss.avg / mebibyte,
+        )}
         <Card title="Waiting pops" note="Consumers of your queues that are idle and wait for messages.">
           <Loaded query={waiting}>
             {({ series, bucketMinutes }) =>

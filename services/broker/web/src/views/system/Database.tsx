@@ -6,12 +6,11 @@ import { Loaded } from "../../ui/Loaded";
 import { Card, Stat, Stats } from "../../ui/Page";
 import { Table } from "../../ui/Table";
 import { Time } from "../../ui/Time";
+import { percent } from "./percent";
 
 type Statistics = Schema<"PostgresStats">;
 
 const shownTables = 12;
-
-const percent = (value: number | null | undefined) => (value == null ? "–" : `${value.toFixed(1)} %`);
 
 export function Database({ postgres }: { postgres: Query<Statistics> }) {
   return (

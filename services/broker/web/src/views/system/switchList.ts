@@ -42,7 +42,7 @@ export const switches: Switch[] = [
     alias: "pop maintenance",
     paused: (state) => state.popMaintenanceMode,
     setPaused: (enabled) => api.post("/api/v1/system/maintenance/pop", { body: { enabled } }),
-    whilePaused: "Every pop returns no messages at once, so backlogs grow.",
+    whilePaused: "Pops return at once without messages, so backlogs grow.",
     onResume: "Consumers receive messages again, starting with their backlogs.",
   },
   {

@@ -33,19 +33,19 @@ export function TimerTable({ timers, empty }: { timers: Timer[]; empty: Componen
         { title: "Partition", width: 9, cell: (row) => <PartitionLink queue={row.queue} partition={row.partition} /> },
         {
           title: "Due",
-          width: 9,
-          cell: (row) => (row.claimed ? <Badge tone="info">Firing</Badge> : <Time at={row.deliverAt} relative />),
+          width: 11,
+          cell: (row) => (row.claimed ? <Badge tone="info">Firing</Badge> : <Time at={row.deliverAt} />),
         },
         {
-          title: "Failed attempts",
-          width: 7.5,
+          title: "Attempts",
+          width: 6,
           number: true,
           cell: ({ attempts }) => (attempts > 0 ? <Badge tone="bad">{count(attempts)}</Badge> : "0"),
         },
         { title: "Last error", width: 10, cell: (row) => row.lastError ?? "–" },
         {
           title: "Actions",
-          width: 12.5,
+          width: 13.5,
           cell: (row) => (
             <div class="row">
               {!row.encrypted && <FireNow timer={row} />}
@@ -65,7 +65,8 @@ function Details({ timer }: { timer: Timer }) {
     <>
       <Facts
         of={{
-          Due: <Time at={timer.deliverAt} />,
+          Key: timer.timerKey,
+          Due: <Time at={timer.deliverAt} relative />,
           Scheduled: <Time at={timer.createdAt} />,
           "Transaction id": timer.txn,
           ...(timer.producerSub !== null && { Producer: timer.producerSub }),
