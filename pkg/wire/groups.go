@@ -15,7 +15,6 @@ type Seek struct {
 	Empty     bool   // the body has no member
 	ToStart   bool
 	Offset    *int64
-	DryRun    bool
 }
 
 // SeekFault is the error message for a seek without a position.
@@ -24,7 +23,8 @@ const SeekFault = "Must specify toEnd=true or a timestamp"
 // SeekTargets names the targets that a seek allows.
 const SeekTargets = "a seek needs exactly one target: toEnd=true, toStart=true, a timestamp or, in one partition, an offset"
 
-var seekNames = NewNames("toEnd", "timestamp", "toStart", "offset", "dryRun").Strict()
+var seekNames = NewNames("toEnd", "timestamp", "toStart", "offset").Strict().
+	Unsupported("dryRun", "the route seek-preview")
 
 // ReadSeek reads the body of a seek, which may be empty. Null counts as absent. toEnd takes
 // precedence over a timestamp, as released clients expect; any other two targets are an error.
@@ -34,7 +34,6 @@ func ReadSeek(body []byte) (Seek, Warnings, error) {
 	}
 	f := ReadObject(body, seekNames)
 	s := Seek{ToEnd: f.Bool("toEnd", false), ToStart: f.Bool("toStart", false), Empty: !slices.ContainsFunc(seekNames.known, f.Has)}
-	s.DryRun = f.Bool("dryRun", false)
 	if _, s.Timestamp = f.instant("timestamp"); s.ToEnd && s.Timestamp != "" {
 		f.Warn(`member "timestamp" is ignored beside "toEnd"`)
 	}

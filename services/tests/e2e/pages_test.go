@@ -173,7 +173,7 @@ func TestGroupsAreListedWorstFirst(t *testing.T) {
 	require.Equal(t, object{"total": 1.0, "states": object{"halted": 1.0, "paused": 1.0, "lagging": 1.0, "pending": 1.0, "caught_up": 1.0}}, part(page, "total", "states"))
 }
 
-func TestADryRunOfASeekCountsAndChangesNothing(t *testing.T) {
+func TestAPreviewOfASeekCountsAndChangesNothing(t *testing.T) {
 	t.Parallel()
 	o := partitionsInEveryState(t)
 	cursors := func() []string {
@@ -188,18 +188,17 @@ func TestADryRunOfASeekCountsAndChangesNothing(t *testing.T) {
 		{"waiting", `"offset":0`, "1 0 1 0 0"},
 		{"a/halted", `"toStart":true`, "0 0 0 0 1"},
 	} {
-		got := o.do(c.partition, "seek", `{"dryRun":true,`+c.target+`}`)
+		got := o.do(c.partition, "seek-preview", `{`+c.target+`}`)
 		require.Equal(t, []string{c.want}, rowTexts([]any{got}, "partitions", "skipped", "redelivered", "leasesEnded", "haltsEnded"), c)
-		require.Equal(t, got, o.do(c.partition, "seek-preview", `{`+c.target+`}`), c)
 	}
-	o.want(http.StatusBadRequest, "leased", "seek", `{"dryRun":true,"offset":6}`)
-	o.want(http.StatusBadRequest, "leased", "seek", `{"dryRun":true}`)
-	o.want(http.StatusBadRequest, "leased", "seek", `{"dryRun":"maybe","toEnd":true}`)
-	o.want(http.StatusNotFound, "missing", "seek", `{"dryRun":true,"toEnd":true}`)
-	operator{t, o.b, o.queue + "-not", o.group}.want(http.StatusNotFound, "", "seek", `{"dryRun":true,"toEnd":true}`)
+	o.want(http.StatusBadRequest, "leased", "seek-preview", `{"offset":6}`)
+	o.want(http.StatusBadRequest, "", "seek-preview", `{}`)
+	requireBadPost(t, o.b, o.path("leased", "seek"), `{"toEnd":true,"dryRun":true}`, "seek-preview")
+	o.want(http.StatusNotFound, "missing", "seek-preview", `{"toEnd":true}`)
+	operator{t, o.b, o.queue + "-not", o.group}.want(http.StatusNotFound, "", "seek-preview", `{"toEnd":true}`)
 	require.Equal(t, before, cursors())
 
-	o.do("", "seek", `{"dryRun":false,"timestamp":"30m ago"}`)
+	o.do("", "seek", `{"timestamp":"30m ago"}`)
 	require.Equal(t, []string{"11"}, rowTexts(getObject(t, o.b, resourcesPath+"consumer-groups?queue="+o.queue)["groups"], "pending"), "19 - 9 + 1")
 }
 

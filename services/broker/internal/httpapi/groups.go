@@ -134,14 +134,11 @@ func (a *API) subscribe(c echo.Context) error {
 var errOffsetInQueue = badRequest("bad body: an offset belongs to one partition: send it to .../partitions/{partition}/seek; " +
 	"a seek in a whole queue takes toEnd, toStart or timestamp")
 
-// seekPreview ends the path of a seek that is always a dry run. A released broker responds to it with
-// 404, whereas it would ignore dryRun and move the cursors.
+// seekPreview ends the path of a request that only reports what a seek would do. It is a route and
+// not a member of the body, because a released broker would ignore the member and move the cursors.
 const seekPreview = "seek-preview"
 
-// isDryRun reports whether a seek asks for a dry run in its body or its path.
-func isDryRun(c echo.Context, s wire.Seek) bool {
-	return s.DryRun || path.Base(c.Request().URL.Path) == seekPreview
-}
+func isPreview(c echo.Context) bool { return path.Base(c.Request().URL.Path) == seekPreview }
 
 // seekQueue handles POST /api/v1/consumer-groups/:group/queues/:queue/seek.
 func (a *API) seekQueue(c echo.Context) error {
@@ -162,7 +159,7 @@ func (a *API) seekQueue(c echo.Context) error {
 		if err != nil {
 			return err
 		}
-		if isDryRun(c, s) {
+		if isPreview(c) {
 			return a.previewSeek(c, queue, nil, group, to)
 		}
 		doc, err := a.seekInSteps(c, queue, group, to)
@@ -237,7 +234,7 @@ func (a *API) seekPartition(c echo.Context, at store.Scope) error {
 		if err != nil {
 			return err
 		}
-		if isDryRun(c, s) {
+		if isPreview(c) {
 			return a.previewSeek(c, queue, &partition, group, to)
 		}
 		tenant := a.tenant(c)
@@ -255,7 +252,7 @@ func (a *API) seekPartition(c echo.Context, at store.Scope) error {
 	})
 }
 
-// previewSeek responds to a dry run of a seek. partition is nil for a whole queue.
+// previewSeek responds with what a seek would do. partition is nil for a whole queue.
 func (a *API) previewSeek(c echo.Context, queue string, partition *string, group string, to store.SeekTo) error {
 	return a.lookup(c, "seek preview", func(ctx context.Context) (store.RawJSON, error) {
 		return a.deps.Groups.PreviewSeek(ctx, a.tenant(c), queue, partition, group, to)

@@ -1103,13 +1103,10 @@ paths:
             example: {timestamp: "1970-01-01T00:00:00Z"}
       responses:
         "200":
-          description: The cursors have moved, or a dry run reports what would happen.
+          description: The cursors have moved.
           content:
             application/json:
-              schema:
-                oneOf:
-                  - {$ref: '#/components/schemas/QueueSought'}
-                  - {$ref: '#/components/schemas/SeekPreview'}
+              schema: {$ref: '#/components/schemas/QueueSought'}
         "400": {$ref: '#/components/responses/BadRequest'}
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
@@ -1143,13 +1140,10 @@ paths:
             schema: {$ref: '#/components/schemas/SeekRequest'}
       responses:
         "200":
-          description: The cursor has moved, or a dry run reports what would happen.
+          description: The cursor has moved.
           content:
             application/json:
-              schema:
-                oneOf:
-                  - {$ref: '#/components/schemas/PartitionSought'}
-                  - {$ref: '#/components/schemas/SeekPreview'}
+              schema: {$ref: '#/components/schemas/PartitionSought'}
         "400":
           description: An invalid body or name, or an offset outside the partition. Nothing was changed.
           content:
@@ -1179,7 +1173,7 @@ paths:
     post:
       operationId: previewSeekQueue
       summary: Show what a seek in a queue would do
-      description: The same as the seek with `dryRun`, but safe while brokers of an earlier release are running.
+      description: Takes the body of the seek, and changes nothing.
       tags: [consumer groups]
       x-queen-access: read-write
       parameters:
@@ -1216,7 +1210,7 @@ paths:
     post:
       operationId: previewSeekPartition
       summary: Show what a seek in one partition would do
-      description: The same as the seek with `dryRun`, but safe while brokers of an earlier release are running.
+      description: Takes the body of the seek, and changes nothing.
       tags: [consumer groups]
       x-queen-access: read-write
       parameters:
@@ -5807,7 +5801,6 @@ components:
           minimum: 0
           description: Only in one partition. The next message to deliver, from the first retained offset to the next one to be written.
         timestamp: {type: [string, "null"], format: date-time}
-        dryRun: {type: [boolean, "null"], description: 'Changes nothing, and reports what the seek would do. It needs a target. Brokers of the previous release ignore it, so prefer `seek-preview`.'}
     SeekPreview:
       type: object
       required: [success, dryRun, consumerGroup, queueName, partitions, skipped, redelivered, leasesEnded, haltsEnded]
