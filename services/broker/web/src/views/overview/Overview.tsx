@@ -4,6 +4,7 @@ import { href } from "../../app/router";
 import { count, counted, decimal, duration } from "../../ui/format";
 import { Loaded } from "../../ui/Loaded";
 import { Card, Page, Stat, Stats } from "../../ui/Page";
+import { LargerBacklog } from "../queues/LargerBacklog";
 import { NoQueues, QueueTable } from "../queues/QueueTable";
 import { useChecks } from "./checks";
 import "./overview.css";
@@ -27,6 +28,7 @@ export function Overview() {
       {totals.data && totals.data.queues > 0 && (
         <>
           <Totals totals={totals.data} failed={totals.error !== undefined} />
+          <LargerBacklog pending={totals.data.messages.pending} groups={results.checks.groups.data?.groups} />
           <Traffic />
           <MostPending />
         </>
@@ -65,7 +67,11 @@ function Totals({ totals, failed }: { totals: Schema<"Overview">; failed: boolea
 function MostPending() {
   const list = useQuery(() => api.get("/api/v1/resources/queues", { query: { sort: "pending", limit: 5 } }), [], 10);
   return (
-    <Card title="Queues with the most pending" actions={<a href={href("queues")}>All queues</a>}>
+    <Card
+      title="Queues with the most pending"
+      note="Counted for the slowest group that has read from each partition."
+      actions={<a href={href("queues")}>All queues</a>}
+    >
       <Loaded query={list}>
         {({ queues }) => (
           <QueueTable

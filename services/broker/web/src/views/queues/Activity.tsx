@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
 import { api, type Schema } from "../../api/client";
-import { useQuery } from "../../app/query";
+import { useQuery, type Query } from "../../app/query";
 import { href } from "../../app/router";
 import { Empty } from "../../ui/Empty";
 import { bytes, count, decimal, localTime } from "../../ui/format";
@@ -11,6 +11,7 @@ import { GroupTable } from "../groups/GroupTable";
 import { lastSeconds } from "../overview/range";
 import { Traffic } from "../overview/Traffic";
 import { optionsLink } from "./detail";
+import { LargerBacklog } from "./LargerBacklog";
 
 const rateSeconds = 300;
 
@@ -37,6 +38,7 @@ function useTrend(pending: number): string {
 
 export function Activity({ detail }: { detail: Schema<"QueueDetail"> }) {
   const { name: queue, totals, options } = detail;
+  const page = useQuery(() => api.get("/api/v1/resources/consumer-groups", { query: { queue, limit: 10 } }), [queue], 10);
   const trend = useTrend(totals.pending);
   const rates = useQuery(() => recentRates(queue), [queue], 30);
   const recent = rates.error ? undefined : rates.data;
@@ -67,14 +69,14 @@ export function Activity({ detail }: { detail: Schema<"QueueDetail"> }) {
           {count(totals.total)}
         </Stat>
       </Stats>
-      <Readers queue={queue} />
+      <LargerBacklog pending={totals.pending} groups={page.data?.groups} />
+      <Readers queue={queue} page={page} />
       <Traffic queue={queue} />
     </>
   );
 }
 
-function Readers({ queue }: { queue: string }) {
-  const page = useQuery(() => api.get("/api/v1/resources/consumer-groups", { query: { queue, limit: 10 } }), [queue], 10);
+function Readers({ queue, page }: { queue: string; page: Query<Schema<"GroupPage">> }) {
   const pop = popCommand(queue, "workers");
   return (
     <Card
