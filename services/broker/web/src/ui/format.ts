@@ -46,6 +46,13 @@ export function localTime(at: Date): string {
   return at.toLocaleString("sv-SE");
 }
 
+/** The page shows times in the browser's zone, so a time that is typed without a zone means that zone too. */
+export function instant(text: string | undefined): string | undefined {
+  const [, day, time = "00:00"] = /^(\d{4}-\d\d-\d\d)(?:[ T](\d\d:\d\d(?::\d\d)?))?$/.exec(text ?? "") ?? [];
+  const date = new Date(`${day}T${time}`);
+  return day && !Number.isNaN(date.getTime()) ? date.toISOString() : text;
+}
+
 export function groupName(group: string): string {
   return group === "__QUEUE_MODE__" ? "(no group)" : group;
 }

@@ -1,13 +1,14 @@
 // Which dead letters a view shows, and which of them an action changes.
 
 import type { Route } from "../../app/router";
+import { instant } from "../../ui/format";
 
 export const filterFields = [
   { name: "partition", label: "Partition" },
   { name: "consumerGroup", label: "Group" },
   { name: "errorContains", label: "Error contains" },
-  { name: "from", label: "Failed from (UTC)", placeholder: "2h ago" },
-  { name: "to", label: "Failed until (UTC)", placeholder: "2026-03-01 09:00" },
+  { name: "from", label: "Failed from", placeholder: "e.g. 2h ago" },
+  { name: "to", label: "Failed until", placeholder: "e.g. 2026-03-01" },
 ];
 
 export type Filter = ReturnType<typeof filterOf>;
@@ -19,8 +20,8 @@ export function filterOf(params: Route["params"]) {
     consumerGroup: given("consumerGroup"),
     errorContains: given("errorContains"),
     cause: given("cause"),
-    from: given("from"),
-    to: given("to"),
+    from: instant(given("from")),
+    to: instant(given("to")),
   };
 }
 

@@ -3,6 +3,7 @@ import { useQuery } from "../../app/query";
 import { href, hrefWith, links, useRoute } from "../../app/router";
 import { Empty } from "../../ui/Empty";
 import { Filters } from "../../ui/Form";
+import { instant } from "../../ui/format";
 import { PartitionLink, QueueLink } from "../../ui/Links";
 import { Loaded } from "../../ui/Loaded";
 import { Card, Page } from "../../ui/Page";
@@ -12,13 +13,6 @@ import { pushCommand } from "../groups/commands";
 import { PayloadLine, PayloadSwitch } from "./Payload";
 import { SearchProgress } from "./SearchProgress";
 import { StatusBadge, statuses, statusNames } from "./status";
-
-/** The page shows times in the browser's zone, so a time that is typed without a zone means that zone too. */
-function instant(text: string | undefined): string | undefined {
-  const [, day, time = "00:00"] = /^(\d{4}-\d\d-\d\d)(?:[ T](\d\d:\d\d(?::\d\d)?))?$/.exec(text ?? "") ?? [];
-  const date = new Date(`${day}T${time}`);
-  return day && !Number.isNaN(date.getTime()) ? date.toISOString() : text;
-}
 
 export function Messages() {
   const { params } = useRoute();
