@@ -80,12 +80,15 @@ function Dialog({ action }: { action: ActionProps }) {
     setProgress({ step: "running" });
     try {
       setProgress({ step: "done", result: await action.run(values) });
-      if (action.leaveTo) return;
     } catch (error) {
       setProgress({ step: "failed", error: error instanceof Error ? error.message : String(error) });
     }
-    reloadAll(); // after a failure too, because some steps of the change may have been made
   };
+  // Some steps of a failed change may have been made too. As an effect, this runs once the description of
+  // a finished change is gone, so its dry run is not repeated.
+  useEffect(() => {
+    if (progress.step === "failed" || (progress.step === "done" && !action.leaveTo)) reloadAll();
+  }, [progress, action]);
   const closed = () => {
     opened.set(undefined);
     if (progress.step === "done" && action.leaveTo) go(action.leaveTo);
