@@ -120,12 +120,19 @@ function explain(group: GroupSummary): string {
       return `Nothing is delivered from ${counted(group.partitionsHalted, "partition")} until you retry or skip the failed message.${alsoPaused}`;
     }
     case "paused":
-      return `The group receives nothing from ${group.paused ? "this queue" : counted(group.partitionsPaused, "partition")} until the pause ends.`;
+      return "The group receives nothing from this queue until the pause ends.";
     case "lagging":
     case "pending":
-      return group.partitionsLeased > 0
-        ? `${oldest} Consumers are working on ${counted(group.partitionsLeased, "partition")}.`
-        : `${oldest} No consumer holds a lease at this moment.`;
+      return [
+        oldest,
+        group.partitionsWaiting > 0 && `A retry delay holds up ${counted(group.partitionsWaiting, "partition")}.`,
+        group.partitionsPaused > 0 && `A pause holds up ${counted(group.partitionsPaused, "partition")}.`,
+        group.partitionsLeased > 0
+          ? `Consumers are working on ${counted(group.partitionsLeased, "partition")}.`
+          : "No consumer holds a lease at this moment.",
+      ]
+        .filter(Boolean)
+        .join(" ");
     case "caught_up":
       return "The group has finished every message of the queue.";
   }
@@ -134,7 +141,7 @@ function explain(group: GroupSummary): string {
 function Figures({ summary }: { summary: GroupSummary }) {
   return (
     <Stats>
-      <Stat label="Behind by" note="oldest pending message, now" tone={summary.state === "lagging" ? "warn" : undefined}>
+      <Stat label="Behind by" note="oldest message, now" tone={summary.state === "lagging" ? "warn" : undefined}>
         {summary.pending > 0 ? duration(summary.lagSeconds) : "–"}
       </Stat>
       <Stat label="Partitions behind" note={`of ${count(summary.partitions)}, now`}>

@@ -1,4 +1,4 @@
-// Moves a group in a queue or in one partition, after a dry run has counted the effect.
+// Moves a group in a queue or in one partition, after a preview has counted the effect.
 
 import { api, type Schema } from "../../api/client";
 import { Action, type Values } from "../../ui/Action";
@@ -14,7 +14,16 @@ interface Scope {
 
 type Target = Schema<"SeekRequest">;
 
-function post({ group, queue, partition }: Scope, body: Target) {
+function preview({ group, queue, partition }: Scope, body: Target) {
+  return partition === undefined
+    ? api.post("/api/v1/consumer-groups/{group}/queues/{queue}/seek-preview", { path: { group, queue }, body })
+    : api.post("/api/v1/consumer-groups/{group}/queues/{queue}/partitions/{partition}/seek-preview", {
+        path: { group, queue, partition },
+        body,
+      });
+}
+
+function seek({ group, queue, partition }: Scope, body: Target) {
   return partition === undefined
     ? api.post("/api/v1/consumer-groups/{group}/queues/{queue}/seek", { path: { group, queue }, body })
     : api.post("/api/v1/consumer-groups/{group}/queues/{queue}/partitions/{partition}/seek", {
@@ -24,9 +33,7 @@ function post({ group, queue, partition }: Scope, body: Target) {
 }
 
 async function describe(scope: Scope, target: Target) {
-  const preview = await post(scope, { ...target, dryRun: true });
-  if (!("dryRun" in preview)) throw new Error("An older broker ignored the dry run and has moved the group.");
-  const { skipped, redelivered, partitions, leasesEnded, haltsEnded } = preview;
+  const { skipped, redelivered, partitions, leasesEnded, haltsEnded } = await preview(scope, target);
   const ended = [leasesEnded > 0 && counted(leasesEnded, "lease"), haltsEnded > 0 && counted(haltsEnded, "halt")].filter(Boolean);
   return (
     <>
@@ -54,7 +61,7 @@ async function describe(scope: Scope, target: Target) {
 }
 
 async function run(scope: Scope, target: Target): Promise<string> {
-  const done = await post(scope, target);
+  const done = await seek(scope, target);
   return `The group has moved. ${"warning" in done ? (done.warning ?? "") : ""}`;
 }
 

@@ -17,7 +17,7 @@ export function CursorFailure({ cursor }: { cursor: Cursor }) {
   return (
     <div class="failure">
       <span class="small">
-        {cursor.state === "halted" ? "Halted" : "Failed in"} {groupName(cursor.consumerGroup)}
+        Failed in {groupName(cursor.consumerGroup)}
         {cursor.attempts > 0 && ` · ${counted(cursor.attempts, "attempt")}`}
         {cursor.failedAt && " · "}
         {cursor.failedAt && <Time at={cursor.failedAt} />}

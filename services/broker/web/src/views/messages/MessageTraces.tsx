@@ -2,7 +2,9 @@ import { api, type Schema } from "../../api/client";
 import { useQuery } from "../../app/query";
 import { href, useRoute } from "../../app/router";
 import { curl, Empty } from "../../ui/Empty";
+import { Fold } from "../../ui/Fold";
 import { groupName } from "../../ui/format";
+import { Json, JsonPreview } from "../../ui/Json";
 import { Loaded } from "../../ui/Loaded";
 import { Card } from "../../ui/Page";
 import { Pager, Table } from "../../ui/Table";
@@ -50,8 +52,14 @@ export function MessageTraces({ message }: { message: Schema<"MessageDetail"> })
                 },
                 {
                   title: "Data",
-                  wrap: true,
-                  cell: (trace) => (hidden ? <span class="muted">Hidden</span> : <code>{JSON.stringify(trace.data)}</code>),
+                  cell: (trace) =>
+                    hidden ? (
+                      <span class="muted">Hidden</span>
+                    ) : (
+                      <Fold id={trace.id} summary={<JsonPreview value={trace.data} />}>
+                        <Json value={trace.data} />
+                      </Fold>
+                    ),
                 },
               ]}
             />

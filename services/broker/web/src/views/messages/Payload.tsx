@@ -47,26 +47,28 @@ export function PayloadLine({ message }: { message: Message }) {
   );
 }
 
-/** The payload on one line that unfolds to a tree. */
+/** The payload on one line that unfolds to a tree, if the list has all of it. */
 export function FoldedPayload({ message, unfolded }: { message: Message; unfolded: boolean }) {
-  const [open, setOpen] = useState(unfolded);
   const cut = message.payloadPreview !== undefined;
   if (usePayloadsHidden()) return null;
-  if (message.error || !(cut || message.payloadAvailable)) return <PayloadLine message={message} />;
+  if (message.payloadAvailable && !message.error && !cut) return <FoldedJson value={message.payload} unfolded={unfolded} />;
+  return (
+    <p>
+      <PayloadLine message={message} />{" "}
+      {cut && <a href={links.message(message.queue, message.partition, message.offset)}>Show all of it</a>}
+    </p>
+  );
+}
+
+export function FoldedJson({ value, unfolded = false }: { value: unknown; unfolded?: boolean }) {
+  const [open, setOpen] = useState(unfolded);
+  if (usePayloadsHidden()) return null;
   return (
     <details class="folded-payload" open={open} onToggle={(event) => setOpen(event.currentTarget.open)}>
       <summary>
-        <PayloadLine message={message} />
+        <JsonPreview value={value} />
       </summary>
-      {open &&
-        (cut ? (
-          <p>
-            It is too large for a list.{" "}
-            <a href={links.message(message.queue, message.partition, message.offset)}>Open the message</a> to see all of it.
-          </p>
-        ) : (
-          <Json value={message.payload} />
-        ))}
+      {open && <Json value={value} />}
     </details>
   );
 }

@@ -1,11 +1,13 @@
 import { api } from "../../api/client";
 import { parseExact } from "../../api/json";
+import { links } from "../../app/router";
 import { Action, type Values } from "../../ui/Action";
 import { Field } from "../../ui/Form";
 
 interface Props {
   queue: string;
-  partition: string;
+  /** Without it, the dialog asks for one. */
+  partition?: string;
   /** The message to start from. */
   copyOf?: { payload: unknown; transactionId: string };
 }
@@ -17,31 +19,39 @@ export function PushAction({ queue, partition, copyOf }: Props) {
     if (copyOf && transactionId === copyOf.transactionId)
       throw new Error("A copy needs another transaction id than the original.");
     try {
-      return { queue, partition, transactionId, payload: parseExact(values.payload ?? "") };
+      return {
+        queue,
+        partition: partition ?? (values.partition || "Default"),
+        transactionId,
+        payload: parseExact(values.payload ?? ""),
+      };
     } catch (error) {
-      throw new Error(`The payload is not valid JSON. ${error instanceof Error ? error.message : ""}`);
+      throw new Error(`The payload is not JSON. ${error instanceof Error ? error.message : ""}`);
     }
   };
   return (
     <Action
-      label={copyOf ? "Push a copy" : "Push"}
-      title={`Push ${copyOf ? "a copy" : "a message"} to ${partition}`}
+      label={copyOf ? "Push a copy" : "Push message"}
+      title={`Push ${copyOf ? "a copy" : "a message"} to ${partition ?? queue}`}
       access="write-only"
-      fields={<Fields payload={copyOf ? copyOf.payload : {}} />}
-      describe={(values) => {
-        item(values);
-        return (
-          <p>
-            Adds <strong>1 message</strong> to the end of this partition of {queue}. <strong>Every group</strong> of the queue
-            receives it{copyOf && ", including those that have processed the original"}.
-          </p>
-        );
-      }}
+      fields={<Fields askPartition={partition === undefined} payload={copyOf ? copyOf.payload : {}} />}
+      describe={(values) => (
+        <p>
+          Adds <strong>1 message</strong> to the end of partition {item(values).partition} in {queue}.{" "}
+          <strong>Every group</strong> of the queue receives it{copyOf && ", including those that have processed the original"}.
+        </p>
+      )}
       run={async (values) => {
-        const [result] = await api.post("/api/v1/push", { body: { items: [item(values)] } });
+        const message = item(values);
+        const [result] = await api.post("/api/v1/push", { body: { items: [message] } });
         switch (result?.status) {
           case "queued":
-            return `Pushed, with the transaction id ${result.transaction_id}.`;
+            return (
+              <>
+                The message was stored, with the transaction id {result.transaction_id}.{" "}
+                {partition === undefined && <a href={links.partition(queue, message.partition)}>Open the partition</a>}
+              </>
+            );
           case "buffered":
             return "The broker has the message on its disk, and stores it when the database is available.";
           case "duplicate":
@@ -54,10 +64,15 @@ export function PushAction({ queue, partition, copyOf }: Props) {
   );
 }
 
-function Fields({ payload }: { payload: unknown }) {
+function Fields({ askPartition, payload }: { askPartition: boolean; payload: unknown }) {
   return (
     <>
-      <Field label="Payload" help="Any JSON value.">
+      {askPartition && (
+        <Field label="Partition" help="The key of a customer, order or device. Its messages are delivered in order.">
+          <input name="partition" placeholder="Default" autocomplete="off" />
+        </Field>
+      )}
+      <Field label="Payload (JSON)">
         <textarea name="payload" rows={10} spellcheck={false} defaultValue={JSON.stringify(payload, null, 2)} />
       </Field>
       <Field label="Transaction id" help="Leave it empty to get a new one.">

@@ -27,7 +27,7 @@ export function Readers({ message }: { message: Message }) {
   const { queue, offset } = message;
   const readers = useQuery(() => load(message), [message.id]);
   return (
-    <Card title="Who has read it" note="A group has passed a message when it acknowledged it, or was moved beyond it.">
+    <Card title="Who has read it" note="“Passed” means acknowledged, or skipped by a seek.">
       <Loaded query={readers}>
         {({ groups, dead }) => (
           <>

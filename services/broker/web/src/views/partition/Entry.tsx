@@ -8,7 +8,7 @@ import { Time } from "../../ui/Time";
 import { SeekToMessage } from "../groups/SeekAction";
 import { failedOffset, type Cursor } from "../groups/state";
 import { CursorFailure, DeadLetterFailure } from "../messages/Failure";
-import { FoldedPayload } from "../messages/Payload";
+import { FoldedJson, FoldedPayload } from "../messages/Payload";
 import { offsetParam } from "./address";
 
 type Message = Schema<"ListedMessage">;
@@ -18,10 +18,10 @@ interface Props {
   /** The message that was pushed before it, if the page has that one. */
   previous?: Message;
   groups: Cursor[];
-  deadLetters?: Schema<"DeadLetter">[];
+  deadLetters: Schema<"DeadLetter">[];
 }
 
-export function Entry({ message, previous, groups, deadLetters = [] }: Props) {
+export function Entry({ message, previous, groups, deadLetters }: Props) {
   const { queue, partition, offset, createdAt } = message;
   const chosen = offsetParam(useRoute().params.offset) === offset;
   const failing = groups.filter((cursor) => failedOffset(cursor) === offset);
@@ -67,6 +67,26 @@ export function Entry({ message, previous, groups, deadLetters = [] }: Props) {
         {deadLetters.map((deadLetter) => (
           <DeadLetterFailure key={deadLetter.id} deadLetter={deadLetter} />
         ))}
+      </div>
+    </li>
+  );
+}
+
+/** A dead letter has its own copy of the payload, and outlives its message. */
+export function DeletedEntry({ deadLetter }: { deadLetter: Schema<"DeadLetter"> }) {
+  return (
+    <li class="timeline-entry dead">
+      <div class="timeline-time small">
+        <Time at={deadLetter.failedAt} />
+      </div>
+      <div class="timeline-body">
+        <div class="timeline-heading">
+          <strong>{deadLetter.offset === null ? "Timer" : `#${deadLetter.offset}`}</strong>
+          <Badge tone="warn">Only the dead letter is stored</Badge>
+          <span class="muted small timeline-id">{deadLetter.transactionId}</span>
+        </div>
+        {deadLetter.error ? <span class="muted">{deadLetter.error}</span> : <FoldedJson value={deadLetter.data} />}
+        <DeadLetterFailure deadLetter={deadLetter} />
       </div>
     </li>
   );
