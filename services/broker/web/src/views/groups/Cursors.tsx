@@ -118,7 +118,6 @@ export function Cursors({ group, queue }: { group: string; queue: string }) {
               columns={[
                 { title: "Partition", cell: (cursor) => <PartitionLink queue={queue} partition={cursor.partition} /> },
                 { title: "State", width: 8, cell: (cursor) => <StateBadge state={cursor.state} /> },
-                { title: "Details", cell: (cursor) => <Details cursor={cursor} /> },
                 {
                   title: "Behind by",
                   width: 8,
@@ -127,6 +126,7 @@ export function Cursors({ group, queue }: { group: string; queue: string }) {
                 },
                 { title: "Pending", width: 7, number: true, cell: (cursor) => count(cursor.pending) },
                 { title: "Attempts", width: 6, number: true, cell: (cursor) => count(cursor.attempts) },
+                { title: "Details", cell: (cursor) => <Details cursor={cursor} /> },
               ]}
             />
             <Pager next={data.next} />

@@ -153,9 +153,6 @@ function Figures({ summary }: { summary: GroupSummary }) {
       <Stat label="Partitions in progress" note="leased by consumers, now">
         {count(summary.partitionsLeased)}
       </Stat>
-      <Stat label="Messages consumed" note="in total">
-        {count(summary.totalConsumed)}
-      </Stat>
     </Stats>
   );
 }

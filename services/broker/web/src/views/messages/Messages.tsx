@@ -43,7 +43,7 @@ export function Messages() {
             options: [["", "Any"], ...statusNames.map((name): [string, string] => [name, statuses[name].text])],
           },
           { name: "from", label: "From", placeholder: "1h ago" },
-          { name: "to", label: "To", placeholder: "2026-03-01 09:00" },
+          { name: "to", label: "To", placeholder: "now, or a date" },
         ]}
       />
       <Card>

@@ -40,7 +40,7 @@ export function Entry({ message, previous, groups, deadLetters }: Props) {
       <div class="timeline-time small">
         <Time at={createdAt} />
         {gap !== undefined && (
-          <span class="muted">{gap > 0 ? `${duration(gap)} after #${offset - 1}` : `with #${offset - 1}`}</span>
+          <span class="muted">{gap > 0 ? `${duration(gap)} after #${offset - 1}` : `pushed with #${offset - 1}`}</span>
         )}
       </div>
       <div class="timeline-body">

@@ -74,7 +74,7 @@ export function Timeline({ detail }: { detail: Detail }) {
               {data.messages.length === 0 && !data.search && <NoMessages page={data} />}
               <Entries page={data} detail={detail} />
               {(paged || older) && (
-                <div class="row pager">
+                <div class="row pager" onClick={showTopOfCard}>
                   {paged && (
                     <a class="button" href={hrefWith({ start: "", offset: "" })}>
                       Newest messages
@@ -93,6 +93,11 @@ export function Timeline({ detail }: { detail: Detail }) {
       </Loaded>
     </Card>
   );
+}
+
+/** The links to other pages lie below the list, and the next page is read from its top. */
+function showTopOfCard({ target }: Event): void {
+  if (target instanceof HTMLAnchorElement) target.closest("section")?.scrollIntoView();
 }
 
 function PayloadSearch() {
