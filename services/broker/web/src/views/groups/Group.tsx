@@ -5,7 +5,7 @@ import { Empty } from "../../ui/Empty";
 import { count, counted, duration, groupName } from "../../ui/format";
 import { QueueLink } from "../../ui/Links";
 import { Loaded } from "../../ui/Loaded";
-import { Card, Notice, Page, Stat, Stats } from "../../ui/Page";
+import { Card, Page, Stat, Stats } from "../../ui/Page";
 import { Pager } from "../../ui/Table";
 import { popCommand } from "./commands";
 import { Cursors, FailingPartitions } from "./Cursors";
@@ -92,9 +92,9 @@ function GroupInQueue({ group, queue }: { group: string; queue: string }) {
         {() =>
           summary ? (
             <>
-              <Notice tone={states[summary.state].tone}>
+              <section class={`notice ${states[summary.state].tone}`} aria-label="Summary">
                 <strong>{states[summary.state].text}.</strong> {explain(summary)}
-              </Notice>
+              </section>
               <Figures summary={summary} />
               {summary.partitionsHalted + summary.partitionsWaiting > 0 && <FailingPartitions summary={summary} />}
               <Cursors group={group} queue={queue} />

@@ -3,7 +3,6 @@
 import type { Schema } from "../../api/client";
 import { href } from "../../app/router";
 import { counted, duration, groupName } from "../../ui/format";
-import { Notice } from "../../ui/Page";
 import { Time } from "../../ui/Time";
 import { cursorStates, states, type Cursor } from "../groups/state";
 
@@ -21,7 +20,8 @@ export function Summary({ detail }: { detail: Detail }) {
   const [worst, ...others] = worstFirst(open.toSorted((a, b) => b.lagSeconds - a.lagSeconds));
   const calm = groups.length === 0 || detail.messages === 0 ? "neutral" : "good";
   return (
-    <Notice tone={worst ? states[worst.state].tone : deadLetters > 0 ? "warn" : calm}>
+    // It is no live region, because a screen reader would repeat it whenever an age changes.
+    <section class={`notice ${worst ? states[worst.state].tone : deadLetters > 0 ? "warn" : calm}`} aria-label="Summary">
       <p class="partition-summary">
         {worst ? <Behind cursor={worst} /> : <Done detail={detail} />}
         {others.length > 0 &&
@@ -33,7 +33,7 @@ export function Summary({ detail }: { detail: Detail }) {
           </>
         )}
       </p>
-    </Notice>
+    </section>
   );
 }
 
