@@ -659,6 +659,46 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/consumer-groups/{group}/queues/{queue}/seek-preview": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Show what a seek in a queue would do
+         * @description Takes the body of the seek, and changes nothing.
+         */
+        post: operations["previewSeekQueue"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/consumer-groups/{group}/queues/{queue}/partitions/{partition}/seek-preview": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Show what a seek in one partition would do
+         * @description Takes the body of the seek, and changes nothing.
+         */
+        post: operations["previewSeekPartition"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/consumer-groups/{group}/queues/{queue}/pause": {
         parameters: {
             query?: never;
@@ -3960,8 +4000,6 @@ export interface components {
             offset?: number | null;
             /** Format: date-time */
             timestamp?: string | null;
-            /** @description Changes nothing, and reports what the seek would do. It needs a target. */
-            dryRun?: boolean | null;
         };
         SeekPreview: {
             /** @constant */
@@ -4333,6 +4371,7 @@ export interface components {
             /** Format: uuid */
             id: string | null;
             transactionId: string | null;
+            /** @description In the list of a partition, it is empty if the message is unreadable. */
             txnHash: string;
             /** Format: int64 */
             offset: number;
@@ -5274,7 +5313,7 @@ export interface components {
         requiredPartition: string;
         /**
          * @description Only messages whose payload contains this plain text of up to 1024 bytes. Letter case, JSON
-         *     escapes and white space between JSON tokens do not matter. One call searches a limited
+         *     escapes and white space around `{}[]:,` do not matter. One call searches a limited
          *     amount, which `search` describes, so an empty page can have a next one.
          */
         contains: string;
@@ -6678,13 +6717,13 @@ export interface operations {
             };
         };
         responses: {
-            /** @description The cursors have moved, or a dry run reports what would happen. */
+            /** @description The cursors have moved. */
             200: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["QueueSought"] | components["schemas"]["SeekPreview"];
+                    "application/json": components["schemas"]["QueueSought"];
                 };
             };
             400: components["responses"]["BadRequest"];
@@ -6727,13 +6766,135 @@ export interface operations {
             };
         };
         responses: {
-            /** @description The cursor has moved, or a dry run reports what would happen. */
+            /** @description The cursor has moved. */
             200: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["PartitionSought"] | components["schemas"]["SeekPreview"];
+                    "application/json": components["schemas"]["PartitionSought"];
+                };
+            };
+            /** @description An invalid body or name, or an offset outside the partition. Nothing was changed. */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Error"] & {
+                        /** @constant */
+                        success?: false;
+                        /**
+                         * @description The offset is out of range. `error` names the range.
+                         * @constant
+                         */
+                        invalid?: "offset";
+                    };
+                };
+            };
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            /** @description There is no such partition. */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Unsuccessful"];
+                };
+            };
+            408: components["responses"]["TooSlow"];
+            413: components["responses"]["TooLarge"];
+            415: components["responses"]["UnsupportedEncoding"];
+            429: components["responses"]["Overloaded"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
+    previewSeekQueue: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description Name of the group; at most 1024 bytes. */
+                group: components["parameters"]["groupInPath"];
+                /** @description Name of the queue; at most 255 characters. */
+                queue: components["parameters"]["queueInPath"];
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                /**
+                 * @example {
+                 *       "toEnd": true
+                 *     }
+                 */
+                "application/json": components["schemas"]["SeekRequest"];
+            };
+        };
+        responses: {
+            /** @description What the seek would do. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SeekPreview"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            /** @description There is no such queue, or it has no partitions. */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["NothingToSeek"];
+                };
+            };
+            408: components["responses"]["TooSlow"];
+            413: components["responses"]["TooLarge"];
+            415: components["responses"]["UnsupportedEncoding"];
+            429: components["responses"]["Overloaded"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
+    previewSeekPartition: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description Name of the group; at most 1024 bytes. */
+                group: components["parameters"]["groupInPath"];
+                /** @description Name of the queue; at most 255 characters. */
+                queue: components["parameters"]["queueInPath"];
+                /** @description Name of the partition; at most 1024 bytes. */
+                partition: components["parameters"]["partitionInPath"];
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                /**
+                 * @example {
+                 *       "toEnd": true
+                 *     }
+                 */
+                "application/json": components["schemas"]["SeekRequest"];
+            };
+        };
+        responses: {
+            /** @description What the seek would do. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SeekPreview"];
                 };
             };
             /** @description An invalid body or name, or an offset outside the partition. Nothing was changed. */
@@ -7364,7 +7525,7 @@ export interface operations {
                 after?: components["parameters"]["after"];
                 /**
                  * @description Only messages whose payload contains this plain text of up to 1024 bytes. Letter case, JSON
-                 *     escapes and white space between JSON tokens do not matter. One call searches a limited
+                 *     escapes and white space around `{}[]:,` do not matter. One call searches a limited
                  *     amount, which `search` describes, so an empty page can have a next one.
                  */
                 contains?: components["parameters"]["contains"];
@@ -7404,7 +7565,7 @@ export interface operations {
                 limit?: number;
                 /**
                  * @description Only messages whose payload contains this plain text of up to 1024 bytes. Letter case, JSON
-                 *     escapes and white space between JSON tokens do not matter. One call searches a limited
+                 *     escapes and white space around `{}[]:,` do not matter. One call searches a limited
                  *     amount, which `search` describes, so an empty page can have a next one.
                  */
                 contains?: components["parameters"]["contains"];
