@@ -23,12 +23,22 @@ export interface Filter {
   options?: [value: string, text: string][];
 }
 
+/** An input hides the property of its form that has the same name, such as `contains`. */
+function inputName(param: string): string {
+  return `filter-${param}`;
+}
+
 /** A form whose values are parameters of the address. Applying it returns to the first page. */
 export function Filters({ filters }: { filters: Filter[] }) {
   const { params } = useRoute();
   const apply = (form: HTMLFormElement | null) => {
     const data = new FormData(form ?? undefined);
-    go(hrefWith({ ...Object.fromEntries(filters.map(({ name }) => [name, (data.get(name) as string).trim()])), after: "" }));
+    go(
+      hrefWith({
+        ...Object.fromEntries(filters.map(({ name }) => [name, (data.get(inputName(name)) as string).trim()])),
+        after: "",
+      }),
+    );
   };
   return (
     <form
@@ -42,7 +52,7 @@ export function Filters({ filters }: { filters: Filter[] }) {
         // The key resets the input when the address changes, and a refresh leaves what is being typed.
         <Field key={`${name}=${params[name]}`} label={label}>
           {options ? (
-            <select name={name} onChange={(event) => apply(event.currentTarget.form)}>
+            <select name={inputName(name)} onChange={(event) => apply(event.currentTarget.form)}>
               {options.map(([value, text]) => (
                 <option key={value} value={value} selected={value === (params[name] ?? "")}>
                   {text}
@@ -50,7 +60,7 @@ export function Filters({ filters }: { filters: Filter[] }) {
               ))}
             </select>
           ) : (
-            <input name={name} defaultValue={params[name] ?? ""} placeholder={placeholder} autocomplete="off" />
+            <input name={inputName(name)} defaultValue={params[name] ?? ""} placeholder={placeholder} autocomplete="off" />
           )}
         </Field>
       ))}
