@@ -75,7 +75,7 @@ func TestPartitionMessagesByOffset(t *testing.T) {
 
 	first := readAs[offsetPage](t, b, list+"&limit=3")
 	require.Equal(t, []int64{4, 3, 2}, first.offsets())
-	require.Equal(t, big, string(first.Messages[0].Data)) //nolint:testifylint // JSONEq would round the number
+	require.Equal(t, big, string(first.Messages[0].Data)) // JSONEq would round the number
 	require.Equal(t, []int64{0, 4, 1}, []int64{*first.FirstOffset, first.LastOffset, *first.NextStart})
 	rest := readAs[offsetPage](t, b, list+"&limit=2&start=1")
 	require.Equal(t, []int64{1, 0}, rest.offsets())

@@ -109,7 +109,7 @@ test("a queue is created, filled, purged and deleted", async ({ page, allowError
   const sent = page.waitForRequest(/push/);
   await push.confirm();
   expect((await sent).postData()).toContain('{"id":12345678901234567891}');
-  await expect(push.dialog).toContainText("The message was stored.");
+  await expect(push.dialog).toContainText("The message was stored");
   await push.close();
   await expect(page.getByRole("heading", { level: 1 })).toHaveText(queue);
   await expectAccessible(page);

@@ -5,7 +5,8 @@ import { Empty } from "../../ui/Empty";
 import { Loaded } from "../../ui/Loaded";
 import { Card, Page, Tabs } from "../../ui/Page";
 import { pushCommand } from "../groups/commands";
-import { DeleteQueue, PurgeQueue, PushMessage } from "./actions";
+import { PushAction } from "../messages/PushAction";
+import { DeleteQueue, PurgeQueue } from "./actions";
 import { Activity } from "./Activity";
 import { findQueue } from "./detail";
 import { Options } from "./Options";
@@ -42,7 +43,7 @@ function NamedQueue({ queue }: { queue: string }) {
   const detail = useQuery(() => findQueue(queue), [queue], 10);
   const actions = (
     <>
-      <PushMessage queue={queue} />
+      <PushAction queue={queue} />
       <PurgeQueue queue={queue} />
       <DeleteQueue queue={queue} />
     </>

@@ -1,6 +1,5 @@
 import { api } from "../../api/client";
-import { parseExact } from "../../api/json";
-import { href, links } from "../../app/router";
+import { href } from "../../app/router";
 import { Action, type Values } from "../../ui/Action";
 import { Field } from "../../ui/Form";
 import { count, counted } from "../../ui/format";
@@ -43,59 +42,6 @@ export function CreateQueue() {
         return (
           <>
             The queue was created. <a href={optionsLink(queue)}>Set its options</a>
-          </>
-        );
-      }}
-    />
-  );
-}
-
-function item(queue: string, { partition, transactionId, payload = "" }: Values) {
-  try {
-    return { queue, partition: partition || "Default", transactionId: transactionId || undefined, payload: parseExact(payload) };
-  } catch (error) {
-    throw new Error(`The payload is not JSON. ${error instanceof Error ? error.message : ""}`);
-  }
-}
-
-const pushOutcomes = {
-  queued: "The message was stored.",
-  duplicate: "Nothing was stored, because the partition has had a message with this transaction id.",
-  buffered: "The message is in the broker's spool, and will be stored when the database accepts it.",
-};
-
-export function PushMessage({ queue }: { queue: string }) {
-  return (
-    <Action
-      label="Push message"
-      title={`Push a message to ${queue}`}
-      access="write-only"
-      fields={
-        <>
-          <Field label="Partition" help="The key of a customer, order or device. Its messages are delivered in order.">
-            <input name="partition" placeholder="Default" autocomplete="off" />
-          </Field>
-          <Field label="Payload (JSON)">
-            <textarea name="payload" rows={6} defaultValue="{}" required spellcheck={false} />
-          </Field>
-          <Field label="Transaction id" help="Optional. A second message with the same id is dropped as a duplicate.">
-            <input name="transactionId" autocomplete="off" />
-          </Field>
-        </>
-      }
-      describe={(values) => (
-        <p>
-          This adds 1 message to the end of partition <b>{item(queue, values).partition}</b>. Every group of the queue receives
-          it.
-        </p>
-      )}
-      run={async (values) => {
-        const message = item(queue, values);
-        const [result] = await api.post("/api/v1/push", { body: { items: [message] } });
-        if (!result || result.status === "failed") throw new Error(`The push failed. ${result?.error ?? ""}`);
-        return (
-          <>
-            {pushOutcomes[result.status]} <a href={links.partition(queue, message.partition)}>Open the partition</a>
           </>
         );
       }}
