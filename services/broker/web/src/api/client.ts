@@ -106,7 +106,7 @@ async function send(method: Method, template: string, options: Options<unknown> 
 
 function method<M extends Method>(name: M) {
   return <P extends PathsWithMethod<paths, M>>(path: P, options?: Options<Operation<M, P>>): Promise<Result<M, P>> => {
-    const call = () => send(name, path, options as Options<unknown>) as Promise<Result<M, P>>;
+    const call = () => send(name, path, options) as Promise<Result<M, P>>;
     return name === "get" ? inTurn(call) : call();
   };
 }

@@ -26,7 +26,7 @@ export function Json({ value }: { value: unknown }) {
 }
 
 function Node({ name, value, level }: { name?: string; value: unknown; level: number }) {
-  const members = hasMembers(value) ? Object.entries(value) : [];
+  const members: [string, unknown][] = hasMembers(value) ? Object.entries(value) : [];
   const [open, setOpen] = useState(level === 0 || (level < openLevels && members.length <= 12));
   const [shown, setShown] = useState(membersAtOnce);
   const label = name !== undefined && <span class="json-name">{name}: </span>;
