@@ -150,6 +150,9 @@ BEGIN
         'skipOffset', v_head,
         'until', CASE WHEN v_until > now() THEN queen.iso_ms_v1(NULLIF(v_until, 'infinity')) END,
         'groupPaused', EXISTS (SELECT FROM queen.log_group_pause_v1(q.id, p_group)),
+        'partitionPaused', EXISTS (
+            SELECT FROM queen.log_pauses AS z
+            WHERE z.queue_id = q.id AND z.consumer_group = p_group AND z.partition_name = p.name AND z.paused_until > now()),
         'conflation', v_conflates,
         'totalConsumed', COALESCE(c.total_consumed, 0));
 END

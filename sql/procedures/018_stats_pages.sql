@@ -76,7 +76,11 @@ BEGIN
                    'pending', f.r_pending,
                    'lagSeconds', queen.seconds_since_v1(CASE WHEN f.r_pending > 0 THEN queen.log_oldest_pending_at_v1(p.id, f.r_wanted) END),
                    'deadLetters', (SELECT count(*) FROM queen.log_dlq AS d WHERE d.partition_id = p.id),
-                   'haltedGroups', (SELECT count(c.halted_offset) FROM queen.log_consumers AS c WHERE c.partition_id = p.id))
+                   'haltedGroups', (SELECT count(c.halted_offset) FROM queen.log_consumers AS c WHERE c.partition_id = p.id),
+                   'waitingGroups', (SELECT count(*) FROM queen.log_consumers AS c WHERE c.partition_id = p.id AND c.retry_at > now()),
+                   'pausedGroups', (
+                       SELECT count(*) FROM queen.log_consumers AS c
+                       WHERE c.partition_id = p.id AND queen.log_paused_until_v1(p.queue_id, c.consumer_group, p.name) > now()))
         FROM queen.log_partitions AS p
         LEFT JOIN LATERAL (SELECT k.r_slowest FROM queen.log_cursor_figures_v1() AS k WHERE k.r_partition_id = p.id OFFSET 0) AS k ON TRUE
         CROSS JOIN LATERAL queen.log_lane_figures_v1(p.log_start, p.last_offset, k.r_slowest) AS f

@@ -112,6 +112,10 @@ func TestAPartitionShowsEveryGroup(t *testing.T) {
 		require.Equal(t, []string{"audit false pending 0 3 <nil> 2 true <nil>", o.group + " true halted 1 2 1 1 false no stock"},
 			rowTexts(p["groups"], "consumerGroup", "hasCursor", "state", "nextOffset", "pending", "haltedOffset", "skipOffset", "conflation", "lastError"))
 	}
+	o.do("eu/7", "pause", "")
+	paused := getObject(t, o.b, resourcesPath+"queues/"+o.queue+"/partitions/eu/7")
+	require.Equal(t, object{"pausedGroups": 1.0, "waitingGroups": 0.0}, part(paused, "pausedGroups", "waitingGroups"))
+	require.Equal(t, []string{"pending false", "halted true"}, rowTexts(paused["groups"], "state", "partitionPaused"))
 	for _, path := range []string{o.queue + "/partitions/eu", o.queue + "-not/partitions/eu/7"} {
 		require.Equal(t, http.StatusNotFound, o.b.Get(t, resourcesPath+"queues/"+path).Status, path)
 	}

@@ -4837,7 +4837,7 @@ components:
         newestMessage: {type: [string, "null"], format: date-time}
     PartitionSummary:
       type: object
-      required: [id, name, queue, createdAt, lastWriteAt, firstOffset, lastOffset, messages, pending, lagSeconds, deadLetters, haltedGroups]
+      required: [id, name, queue, createdAt, lastWriteAt, firstOffset, lastOffset, messages, pending, lagSeconds, deadLetters, haltedGroups, waitingGroups, pausedGroups]
       properties:
         id: {type: string, format: uuid}
         name: {type: string}
@@ -4851,6 +4851,8 @@ components:
         lagSeconds: {type: integer, minimum: 0, description: Age of the oldest of them; 0 without one.}
         deadLetters: {type: integer, minimum: 0}
         haltedGroups: {type: integer, minimum: 0}
+        waitingGroups: {type: integer, minimum: 0, description: Groups that wait for a retry.}
+        pausedGroups: {type: integer, minimum: 0, description: Paused groups that have a cursor here.}
     PartitionPage:
       type: object
       required: [partitions]
@@ -5700,7 +5702,7 @@ components:
     Cursor:
       description: The position of one group in one partition.
       type: object
-      required: [consumerGroup, partition, partitionId, state, hasCursor, nextOffset, pending, nextMessageAt, lagSeconds, leaseExpiresAt, leaseEndOffset, attempts, retriesUsed, lastError, failedAt, haltedOffset, skipOffset, until, groupPaused, conflation, totalConsumed]
+      required: [consumerGroup, partition, partitionId, state, hasCursor, nextOffset, pending, nextMessageAt, lagSeconds, leaseExpiresAt, leaseEndOffset, attempts, retriesUsed, lastError, failedAt, haltedOffset, skipOffset, until, groupPaused, partitionPaused, conflation, totalConsumed]
       properties:
         consumerGroup: {type: string}
         partition: {type: string}
@@ -5721,6 +5723,7 @@ components:
         skipOffset: {type: [integer, "null"], minimum: 0, description: The message that a skip would dead-letter; null if none is pending.}
         until: {type: [string, "null"], format: date-time, description: The end of the wait or pause; null without one or if only an operator ends it.}
         groupPaused: {type: boolean, description: Whether the group is paused in the whole queue.}
+        partitionPaused: {type: boolean, description: 'Whether it is paused in this partition, which it can also be while halted.'}
         conflation: {type: boolean}
         totalConsumed: {type: integer, minimum: 0}
     CursorPage:

@@ -110,8 +110,11 @@ test("retries, pauses and seeks one partition, and pages its timeline", async ({
   await page.getByRole("link", { name: "further back" }).click();
   await expect(entry(page, 0)).toHaveAttribute("aria-current", "true");
 
+  await button(page, "Pause").click();
+  await confirm(page, "Pause", "40 pending messages", "The partition is paused");
+  await expect(page.getByText("also paused here")).toBeVisible();
   await button(page, "Retry").click();
-  await confirm(page, "Retry", "40 pending messages", "with its next pop");
+  await confirm(page, "Retry", "also ends that pause", "with its next pop");
   await button(page, "Pause").click();
   await confirm(page, "Pause", "40 pending messages", "The partition is paused");
   await expect(summary(page)).toContainText("is paused for this key");

@@ -3139,6 +3139,10 @@ export interface components {
             lagSeconds: number;
             deadLetters: number;
             haltedGroups: number;
+            /** @description Groups that wait for a retry. */
+            waitingGroups: number;
+            /** @description Paused groups that have a cursor here. */
+            pausedGroups: number;
         };
         PartitionPage: {
             partitions: components["schemas"]["PartitionSummary"][];
@@ -3925,6 +3929,8 @@ export interface components {
             until: string | null;
             /** @description Whether the group is paused in the whole queue. */
             groupPaused: boolean;
+            /** @description Whether it is paused in this partition, which it can also be while halted. */
+            partitionPaused: boolean;
             conflation: boolean;
             totalConsumed: number;
         };

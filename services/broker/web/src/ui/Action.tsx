@@ -125,7 +125,7 @@ function Dialog({ action }: { action: ActionProps }) {
             disabled={running}
             onClick={() => dialog.current?.close()}
           >
-            {done ? "Close" : "Cancel"}
+            {done ? "Close" : action.label.startsWith("Cancel") ? "Keep it" : "Cancel"}
           </button>
           {!done && (
             <button

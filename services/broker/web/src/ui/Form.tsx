@@ -1,5 +1,6 @@
 import type { ComponentChildren } from "preact";
 import { go, hrefWith, useRoute } from "../app/router";
+import { UnknownChoice } from "./Page";
 
 /** Labels one input. */
 export function Field({ label, help, children }: { label: string; help?: ComponentChildren; children: ComponentChildren }) {
@@ -65,6 +66,7 @@ export function Filters({ filters }: { filters: Filter[] }) {
         </Field>
       ))}
       <button>Apply</button>
+      {filters.map(({ name, options }) => options && <UnknownChoice key={name} param={name} options={options} />)}
     </form>
   );
 }

@@ -1,4 +1,5 @@
 import type { ComponentChildren } from "preact";
+import { ApiError } from "../api/client";
 import { reloadAll } from "../app/clock";
 import type { Query } from "../app/query";
 import { localTime } from "./format";
@@ -8,11 +9,15 @@ import { Notice } from "./Page";
 export function Loaded<T>({ query, children }: { query: Query<T>; children: (data: T) => ComponentChildren }) {
   const { data, at, error, outdated } = query;
   return (
-    <div class="stack" aria-busy={outdated && !error}>
+    <div class={outdated && data !== undefined ? "stack outdated" : "stack"} aria-busy={outdated && !error}>
       {error && (
         <Notice tone="bad">
           <strong>Loading failed.</strong> {error.message} {at && `Showing the data of ${localTime(at)}. `}
-          <button onClick={reloadAll}>Try again</button>
+          {!(error instanceof ApiError && error.status === 400) && (
+            <button type="button" onClick={reloadAll}>
+              Try again
+            </button>
+          )}
         </Notice>
       )}
       {data !== undefined ? children(data) : !error && <p class="muted loading">Loading…</p>}

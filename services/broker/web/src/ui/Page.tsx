@@ -118,6 +118,19 @@ export function Tabs({ label, param, options }: { label: string; param: string; 
           {text}
         </a>
       ))}
+      <UnknownChoice param={param} options={options} />
     </nav>
+  );
+}
+
+/** Reports a parameter of the address that is none of its options. */
+export function UnknownChoice({ param, options }: { param: string; options: [value: string, text: string][] }) {
+  const given = useRoute().params[param];
+  if (!given || options.some(([value]) => value === given)) return null;
+  const allowed = options.map(([value]) => value).filter(Boolean);
+  return (
+    <Notice tone="warn">
+      “{param}={given}” in the address is ignored. It can be {allowed.join(", ")}.
+    </Notice>
   );
 }

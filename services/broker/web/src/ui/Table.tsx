@@ -20,7 +20,7 @@ interface Props<Row> {
   empty: ComponentChildren;
 }
 
-const minColumnRem = 11;
+const minColumnRem = 9;
 
 export function Table<Row>({ label, columns, rows, rowKey, empty }: Props<Row>) {
   if (rows.length === 0) return <>{empty}</>;

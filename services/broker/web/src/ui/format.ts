@@ -50,7 +50,8 @@ export function localTime(at: Date): string {
 export function instant(text: string | undefined): string | undefined {
   const [, day, time = "00:00"] = /^(\d{4}-\d\d-\d\d)(?:[ T](\d\d:\d\d(?::\d\d)?))?$/.exec(text ?? "") ?? [];
   const date = new Date(`${day}T${time}`);
-  return day && !Number.isNaN(date.getTime()) ? date.toISOString() : text;
+  // Date would read 31 February as a day in March. Left as it is, the broker rejects it.
+  return day && localTime(date).startsWith(day) ? date.toISOString() : text;
 }
 
 export function groupName(group: string): string {

@@ -10,6 +10,7 @@ import { Loaded } from "../../ui/Loaded";
 import { Card, Facts, Notice } from "../../ui/Page";
 import { Pager, Table } from "../../ui/Table";
 import { Time } from "../../ui/Time";
+import { UnknownQueue } from "../queues/UnknownQueue";
 import { DeleteOne, RedriveOne } from "./actions";
 import "./dead-letters.css";
 import { isFiltered, type Filter } from "./selection";
@@ -94,8 +95,11 @@ export function NoDeadLetters({ queue, filter }: { queue?: string; filter: Filte
   }
   const ack = { transactionId: "TRANSACTION_ID", partitionId: "PARTITION_ID", leaseId: "LEASE_ID", status: "dlq", error: "why" };
   return (
-    <Empty command={curl("/api/v1/ack", ack)}>
-      There are no dead letters. A message becomes one when its retries run out, or when a consumer acknowledges it like this:
-    </Empty>
+    <>
+      {queue && <UnknownQueue queue={queue} />}
+      <Empty command={curl("/api/v1/ack", ack)}>
+        There are no dead letters. A message becomes one when its retries run out, or when a consumer acknowledges it like this:
+      </Empty>
+    </>
   );
 }

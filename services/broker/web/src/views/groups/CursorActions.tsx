@@ -32,7 +32,7 @@ async function resume(props: Props): Promise<string> {
   const path = pathOf(props);
   const { resumed } = await api.post("/api/v1/consumer-groups/{group}/queues/{queue}/partitions/{partition}/resume", { path });
   if (!resumed) return "The partition was not held any more, so nothing changed.";
-  return `The group receives the next message with its next pop${props.cursor.groupPaused ? " after its pause" : ""}.`;
+  return `The group continues where it stood with its next pop${props.cursor.groupPaused ? " after its pause" : ""}.`;
 }
 
 export function RetryPartition(props: Props) {
@@ -51,7 +51,8 @@ export function RetryPartition(props: Props) {
               {now.state === "halted" ? ", with all its retries" : ", without waiting any longer"}. If it succeeds, the partition
               continues. The group has <strong>{counted(now.pending, "pending message")}</strong> here, including that one.
             </p>
-            <p>{now.groupPaused ? "The whole group is paused, and stays so." : "It also ends a pause of this partition."}</p>
+            {now.partitionPaused && <p>This partition is paused. The retry also ends that pause.</p>}
+            {now.groupPaused && <p>The whole group is paused, and stays so.</p>}
           </>
         );
       }}
@@ -126,7 +127,7 @@ export function SkipMessage(props: Props) {
               Moves <strong>1 message</strong>, #{offset}, to the dead letters of this group, from where it can be replayed. The
               group then continues with{" "}
               {later > 0 ? `the ${counted(later, "message")} after it` : "the next message that arrives"}
-              {now.state === "paused" || now.groupPaused ? ", once its pause ends" : ""}. Other groups are not affected.
+              {now.partitionPaused || now.groupPaused ? ", once its pause ends" : ""}. Other groups are not affected.
             </p>
             {earlier > 0 && (
               <p>

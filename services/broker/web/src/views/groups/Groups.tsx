@@ -25,7 +25,7 @@ export function Groups() {
   return (
     <Page
       title="Groups"
-      note="Who is behind, and by how long. A group is lagging when its oldest pending message is over 5 minutes old."
+      note="Who is behind, and by how long. A group is lagging when its oldest pending message is over 5 minutes old, and paused when the whole group is."
     >
       <Filters
         filters={[

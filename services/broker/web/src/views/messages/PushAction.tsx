@@ -21,7 +21,7 @@ export function PushAction({ queue, partition, copyOf }: Props) {
     try {
       return {
         queue,
-        partition: partition ?? (values.partition || "Default"),
+        partition: partition ?? (values.partition?.trim() || "Default"),
         transactionId,
         payload: parseExact(values.payload ?? ""),
       };

@@ -60,7 +60,7 @@ function OnePartition({ queue, partition }: Props) {
       {missing ? (
         <Card>
           <Empty command={pushCommand(queue, partition)}>
-            There is no such partition in this queue. Letter case matters, and empty partitions are removed after a while. The
+            There is no such partition, or no such queue. Letter case matters, and empty partitions are removed after a while. The
             first push to a key creates its partition:
           </Empty>
         </Card>

@@ -34,7 +34,7 @@ export function Positions({ detail }: { detail: Detail }) {
 
 function Position({ cursor, detail }: { cursor: Cursor; detail: Detail }) {
   const { queue, name: partition } = detail;
-  const { state, consumerGroup: group, groupPaused } = cursor;
+  const { state, consumerGroup: group, partitionPaused } = cursor;
   const { payloads } = useRoute().params;
   const head = failedOffset(cursor) ?? cursor.nextOffset;
   return (
@@ -58,8 +58,8 @@ function Position({ cursor, detail }: { cursor: Cursor; detail: Detail }) {
       <div class="row position-actions">
         {(state === "halted" || state === "waiting") && <RetryPartition queue={queue} cursor={cursor} />}
         {cursor.hasCursor && <SkipMessage queue={queue} cursor={cursor} />}
-        {state === "paused" && !groupPaused && <ResumePartition queue={queue} cursor={cursor} />}
-        {state !== "paused" && <PausePartition queue={queue} cursor={cursor} />}
+        {state === "paused" && partitionPaused && <ResumePartition queue={queue} cursor={cursor} />}
+        {state !== "paused" && !partitionPaused && <PausePartition queue={queue} cursor={cursor} />}
         <SeekAction group={group} queue={queue} partition={partition} />
       </div>
       {cursor.lastError !== null && (
@@ -81,6 +81,7 @@ function Progress({ cursor, retryLimit }: { cursor: Cursor; retryLimit: number }
       {cursor.retriesUsed > 0 && ` · ${count(cursor.retriesUsed)} of ${count(retryLimit)} retries used`}
       {!cursor.hasCursor && " · not read yet"}
       {cursor.conflation && " · receives only the newest message"}
+      {cursor.state === "halted" && cursor.partitionPaused && " · also paused here"}
       {cursor.groupPaused && " · paused in the whole queue"}
       {cursor.leaseExpiresAt && (
         <>

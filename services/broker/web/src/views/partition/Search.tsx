@@ -53,7 +53,7 @@ function Matches() {
               columns={[
                 { title: "Partition", cell: (row) => <PartitionLink queue={row.queue} partition={row.name} /> },
                 { title: "Queue", cell: (row) => <QueueLink queue={row.queue} /> },
-                { title: "State", width: 7, cell: stateOf },
+                { title: "State", width: 8.5, cell: stateOf },
                 { title: "Behind by", width: 8, number: true, cell: (row) => (row.pending > 0 ? duration(row.lagSeconds) : "–") },
                 { title: "Pending", width: 6.5, number: true, cell: (row) => count(row.pending) },
                 { title: "Dead letters", width: 7, number: true, cell: (row) => count(row.deadLetters) },
@@ -69,8 +69,10 @@ function Matches() {
   );
 }
 
-function stateOf({ haltedGroups, pending, messages }: Schema<"PartitionSummary">) {
+function stateOf({ haltedGroups, pausedGroups, waitingGroups, pending, messages }: Schema<"PartitionSummary">) {
   if (haltedGroups > 0) return <StateBadge state="halted" />;
+  if (pausedGroups > 0) return <StateBadge state="paused" />;
+  if (waitingGroups > 0) return <StateBadge state="waiting" />;
   if (messages === 0) return <Badge tone="neutral">Empty</Badge>;
   return <StateBadge state={pending > 0 ? "pending" : "caught_up"} />;
 }

@@ -45,7 +45,7 @@ export const sections: { id: string; title: string; note: string; options: Optio
         unit: "seconds",
         min: 1,
         effect:
-          "A batch that is not acknowledged within this time is delivered again. A queue that a push or pop created starts with 60.",
+          "A batch that is not acknowledged within this time is delivered again. A queue that a push or pop created starts with 60 seconds instead of the default.",
       },
       {
         key: "dedupWindowSeconds",

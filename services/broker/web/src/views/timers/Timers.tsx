@@ -8,6 +8,7 @@ import { Loaded } from "../../ui/Loaded";
 import { Badge, Card, Page, Tabs } from "../../ui/Page";
 import { Pager, Table } from "../../ui/Table";
 import { Time } from "../../ui/Time";
+import { UnknownQueue } from "../queues/UnknownQueue";
 import { readTimer } from "./actions";
 import { TimerTable } from "./TimerTable";
 
@@ -21,9 +22,12 @@ export function Timers() {
 function NoTimers({ queue }: { queue?: string }) {
   const timer = { op: "schedule", queue: queue ?? "reminders", timerKey: "cart-7", txn: "remind-cart-7", delayMs: 600_000 };
   return (
-    <Empty command={curl("/api/v1/timers", { operations: [{ ...timer, payload: btoa('{"cart":7}') }] })}>
-      No timer is waiting. A timer leaves this list when it fires. This schedules one for ten minutes from now:
-    </Empty>
+    <>
+      {queue && <UnknownQueue queue={queue} />}
+      <Empty command={curl("/api/v1/timers", { operations: [{ ...timer, payload: btoa('{"cart":7}') }] })}>
+        No timer is waiting. A timer leaves this list when it fires. This schedules one for ten minutes from now:
+      </Empty>
+    </>
   );
 }
 
