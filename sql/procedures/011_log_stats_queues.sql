@@ -208,6 +208,7 @@ CREATE OR REPLACE FUNCTION queen.get_queue_v2(
 )
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
+SET jit = off
 AS $$
 DECLARE
     v_queue    queen.queues;
@@ -258,6 +259,7 @@ CREATE OR REPLACE FUNCTION queen.get_queue_detail_v2(
 )
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
+SET jit = off
 AS $$
 DECLARE
     v_queue   queen.queues;
