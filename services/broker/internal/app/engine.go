@@ -12,12 +12,12 @@ import (
 
 	"github.com/queenmq/queen/pkg/boot"
 	"github.com/queenmq/queen/pkg/collector"
+	"github.com/queenmq/queen/pkg/dedup"
 	"github.com/queenmq/queen/pkg/encryption"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/cache/dedup"
 	"github.com/queenmq/queen/services/broker/internal/cache/hotlist"
 	"github.com/queenmq/queen/services/broker/internal/cache/leases"
 	"github.com/queenmq/queen/services/broker/internal/cache/partitions"

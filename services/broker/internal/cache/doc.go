@@ -2,7 +2,6 @@
 // stale or vanish at any instant without losing or reordering a message.
 //
 //	hotlist     which partitions may have messages for a consumer group
-//	dedup       the transaction ids within each partition's dedup window
 //	leases      the batches that this broker delivered under a lease
 //	partitions  the queue and name of a partition id
 //	settings    the options of each queue
