@@ -14,6 +14,17 @@
 //	  u16     psub_len, then the producer sub   only with flag 2
 //	  ...     payload, to the end of the body
 //
+// If a message has headers, a block follows the last frame:
+//
+//	u32 body_len
+//	body:
+//	  u8      128
+//	  for each message with headers, in order: u32 frame index, u32 length, then a JSON object
+//
+// Readers of generation 5 read only as many frames as the segment has messages, so they deliver
+// them without headers. Inside the zstd frame, the block is compressed, and covered by the checksum
+// and the content size.
+//
 // The zstd frame carries its content size, which lets SQL bound a response without decoding, and
 // zstd's content checksum, because PostgreSQL's page checksums are often off. Segments of schema
 // generation 5 have no checksum; readers of every generation accept both forms. Data that would

@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -47,11 +48,12 @@ type Frame struct {
 	TransactionID string
 	ProducerSub   string // "" when absent
 	Payload       []byte // JSON as the client sent it, or an encryption envelope
+	Headers       []byte // a JSON object of strings, or nil; never encrypted
 }
 
-// Size is the encoded length, length prefix included.
+// Size is the encoded length, with the length prefix and the headers.
 func (f *Frame) Size() int {
-	n := lenSize + minBody + len(f.TransactionID) + len(f.Payload)
+	n := lenSize + minBody + len(f.TransactionID) + len(f.Payload) + headerSize(f.Headers)
 	if f.HasTrace {
 		n += idSize
 	}
@@ -94,7 +96,7 @@ func (f *Frame) appendTo(dst []byte, key *envelope.Key) ([]byte, error) {
 	if key != nil {
 		flags |= flagEncrypted | flagSealed
 	}
-	dst = binary.LittleEndian.AppendUint32(dst, uint32(f.sizeWith(key)-lenSize))
+	dst = binary.LittleEndian.AppendUint32(dst, uint32(f.sizeWith(key)-lenSize-headerSize(f.Headers)))
 	dst = append(dst, flags)
 	dst = append(dst, f.MessageID[:]...)
 	if f.HasTrace {
@@ -165,6 +167,7 @@ func (f Frame) clone() Frame {
 	f.TransactionID = strings.Clone(f.TransactionID)
 	f.ProducerSub = strings.Clone(f.ProducerSub)
 	f.Payload = append([]byte(nil), f.Payload...)
+	f.Headers = bytes.Clone(f.Headers)
 	return f
 }
 

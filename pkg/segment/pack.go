@@ -121,10 +121,14 @@ func (p *Packer) pack(frames []Frame, key *envelope.Key) (blob, hashes []byte, e
 	if len(frames) == 0 {
 		return nil, nil, errors.New("a segment needs at least one frame")
 	}
-	total := 0
+	total, block := 0, 0
 	for i := range frames {
 		total += frames[i].sizeWith(key)
+		if len(frames[i].Headers) > 0 {
+			block = blockOverhead
+		}
 	}
+	total += block
 	if total > MaxDecodedBytes {
 		return nil, nil, fmt.Errorf("%w: %d bytes, %d allowed", ErrTooLarge, total, MaxDecodedBytes)
 	}
@@ -144,6 +148,7 @@ func (p *Packer) pack(frames []Frame, key *envelope.Key) (blob, hashes []byte, e
 		}
 		hashes = AppendHash(hashes, frames[i].TransactionID)
 	}
+	b.raw = appendHeaderBlock(b.raw, frames)
 	if key != nil { // ciphertext is not worth compressing at any level
 		return store(keyPrefix+key.ID(), b.raw), hashes, nil
 	}

@@ -122,6 +122,7 @@ func DecodedSize(blob []byte) (size uint64, known bool, err error) {
 
 // eachFrame calls fn for a range of frames. It skips the frames before start without parsing them.
 func eachFrame(raw []byte, start, take int, fn func(int, Frame) error) error {
+	raw, headers := splitHeaders(raw)
 	for i := 0; i < start || i-start < take; i++ {
 		body, rest, err := cutBody(raw)
 		if err != nil {
@@ -132,6 +133,9 @@ func eachFrame(raw []byte, start, take int, fn func(int, Frame) error) error {
 			continue
 		}
 		f, err := parseBody(body)
+		if err == nil {
+			f.Headers, err = headers.of(i)
+		}
 		if err != nil {
 			return fmt.Errorf("frame %d: %w", i, err)
 		}
@@ -156,6 +160,7 @@ func (r *Reader) Frame(blob []byte, index int) (Frame, error) {
 // frame are ErrCorrupt.
 func (r *Reader) Count(blob []byte) (n int, err error) {
 	err = r.decoded(blob, func(raw []byte) error {
+		raw, headers := splitHeaders(raw)
 		for ; len(raw) > 0; n++ {
 			body, rest, err := cutBody(raw)
 			if err != nil {
@@ -166,7 +171,8 @@ func (r *Reader) Count(blob []byte) (n int, err error) {
 			}
 			raw = rest
 		}
-		return nil
+		_, err := headers.of(n)
+		return err
 	})
 	return n, err
 }
