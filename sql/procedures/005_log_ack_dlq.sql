@@ -7,6 +7,9 @@
 -- If it is not NULL, the payload is an envelope under this key (invariant encryption-in-sql). Otherwise
 -- the payload is the user's, whatever its form.
 ALTER TABLE queen.log_dlq ADD COLUMN IF NOT EXISTS key_id TEXT;
+
+-- The headers of the message, or NULL.
+ALTER TABLE queen.log_dlq ADD COLUMN IF NOT EXISTS headers JSONB;
 CREATE INDEX IF NOT EXISTS idx_log_dlq_key ON queen.log_dlq (key_id) WHERE key_id IS NOT NULL;
 
 -- Stores a dead letter and moves the cursor to its message. The lease, a wait and a halt end, and the

@@ -51,6 +51,9 @@ CREATE INDEX IF NOT EXISTS idx_log_timers_visible ON queen.log_timers (shard, vi
 ALTER TABLE queen.log_timers ADD COLUMN IF NOT EXISTS key_id TEXT;
 CREATE INDEX IF NOT EXISTS idx_log_timers_key ON queen.log_timers (key_id) WHERE key_id IS NOT NULL;
 
+-- The headers of the message, or NULL.
+ALTER TABLE queen.log_timers ADD COLUMN IF NOT EXISTS headers JSONB;
+
 -- Returns the first validation error of an operation, or NULL. The name limits are those of the
 -- log, because the timer will become a message: a queue name over 255 characters could never be
 -- created.

@@ -13,6 +13,7 @@ AS $$
     SELECT t.name, string_to_array(t.changes, ' ')
     FROM (VALUES
         ('queen.schema_files', ''),
+        ('queen.application_roles', ''),
         ('queen.kv_quota', ''),
         ('queen_streams.quota', ''),
         ('queen.ephemeral_quota', ''),
@@ -32,6 +33,10 @@ AS $$
         ('queen.log_pauses', 'INSERT UPDATE DELETE'),
         ('queen.log_dlq', 'INSERT UPDATE DELETE'),
         ('queen.log_timers', 'INSERT UPDATE DELETE'),
+        ('queen.log_staged', 'INSERT UPDATE DELETE'),
+        ('queen.log_staged_delayed', 'UPDATE DELETE'),
+        ('queen.log_staged_shards', 'INSERT UPDATE'),
+        ('queen.log_schedules', 'INSERT UPDATE DELETE'),
         ('queen.kv', 'INSERT UPDATE DELETE'),
         ('queen.spool_files', 'INSERT UPDATE DELETE'),
         ('queen.spool_fences', 'INSERT UPDATE DELETE'),

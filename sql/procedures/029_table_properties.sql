@@ -96,7 +96,9 @@ BEGIN
         CROSS JOIN unnest('SELECT'::TEXT || t.r_changes) AS p (name)
         WHERE c.oid = 'queen.log_segments'::regclass AND x.privilege_type = 'INSERT'
           AND t.r_table IN ('queen.log_segment_keys', 'queen.spool_files', 'queen.spool_fences', 'queen.ephemeral_queues',
-                            'queen.ephemeral_quota', 'queen_streams.quota', 'queen.log_pauses', 'queen.message_traces')
+                            'queen.ephemeral_quota', 'queen_streams.quota', 'queen.log_pauses', 'queen.message_traces',
+                            'queen.log_staged', 'queen.log_staged_delayed', 'queen.log_staged_shards', 'queen.log_schedules',
+                            'queen.application_roles')
           AND NOT has_table_privilege(r.oid, t.r_table, p.name)
         GROUP BY r.rolname, t.r_table
     LOOP
