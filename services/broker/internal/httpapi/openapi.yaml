@@ -68,6 +68,9 @@ paths:
         of each.
       tags: [messages]
       x-queen-access: write-only
+      parameters:
+        - {$ref: '#/components/parameters/traceparent'}
+        - {$ref: '#/components/parameters/tracestate'}
       requestBody:
         required: true
         content:
@@ -312,6 +315,9 @@ paths:
         `success: false`, a `reason` and no results.
       tags: [messages]
       x-queen-access: read-write
+      parameters:
+        - {$ref: '#/components/parameters/traceparent'}
+        - {$ref: '#/components/parameters/tracestate'}
       requestBody:
         required: true
         content:
@@ -3565,6 +3571,16 @@ components:
       schema: {type: integer, minimum: 1}
 
   parameters:
+    traceparent:
+      name: traceparent
+      in: header
+      description: With `QUEEN_PROPAGATE_TRACE=true`, a valid W3C trace context becomes a header of each pushed message that has none.
+      schema: {type: string}
+    tracestate:
+      name: tracestate
+      in: header
+      description: Is propagated together with `traceparent`.
+      schema: {type: string}
     partitionIdInPath:
       name: partitionId
       in: path
@@ -4134,6 +4150,7 @@ components:
               transactionId: {type: [string, number, "null"], description: The default is the message id.}
               messageId: {type: [string, "null"], format: uuid}
               traceId: {type: [string, "null"], format: uuid}
+              headers: {$ref: '#/components/schemas/SentHeaders'}
         ack:
           type: [object, "null"]
           description: Absent or null in an idle flush, which needs no lease.
@@ -4366,6 +4383,19 @@ components:
 
     AnyJSON:
       description: Any JSON value.
+    Headers:
+      description: The headers of a message. The member is absent if there are none.
+      type: object
+      minProperties: 1
+      maxProperties: 64
+      additionalProperties: {type: string}
+    SentHeaders:
+      description: |
+        Headers that are delivered with the message and are never encrypted. Names and values together
+        take at most 8192 bytes of UTF-8. A name must not be empty. Null and `{}` mean none.
+      type: [object, "null"]
+      maxProperties: 64
+      additionalProperties: {type: string}
 
     PushRequest:
       type: object
@@ -4382,6 +4412,7 @@ components:
           type: [string, "null"]
           description: A second message with this id within the queue's dedup window is a duplicate. Generated if omitted.
         payload: {$ref: '#/components/schemas/AnyJSON'}
+        headers: {$ref: '#/components/schemas/SentHeaders'}
     PushResult:
       type: object
       required: [index, message_id, transaction_id, queueName, status]
@@ -4453,6 +4484,7 @@ components:
         offset: {type: integer, minimum: 0, description: Position in the partition. An ack may carry it.}
         traceId: {type: [string, "null"], format: uuid, description: Set by a push in a transaction.}
         data: {$ref: '#/components/schemas/AnyJSON'}
+        headers: {$ref: '#/components/schemas/Headers'}
         producerSub: {type: [string, "null"], description: Subject of the sender's token.}
         createdAt: {type: string, format: date-time, description: When it was stored.}
         partitionId: {type: string, format: uuid, description: Acknowledge with this.}
@@ -4568,6 +4600,7 @@ components:
         traceId: {type: [string, "null"], format: uuid, description: Delivered with the message.}
         payload: {$ref: '#/components/schemas/AnyJSON'}
         data: {$ref: '#/components/schemas/AnyJSON'}
+        headers: {$ref: '#/components/schemas/SentHeaders'}
     TransactionAck:
       allOf:
         - {$ref: '#/components/schemas/AckRequest'}
@@ -6154,6 +6187,7 @@ components:
         leaseExpiresAt: {type: [string, "null"], format: date-time}
         data: {$ref: '#/components/schemas/AnyJSON'}
         payload: {$ref: '#/components/schemas/AnyJSON'}
+        headers: {$ref: '#/components/schemas/Headers'}
         payloadBytes: {type: integer, description: Length of a payload that is too long to be shown.}
         payloadPreview: {type: string, description: The start of that payload.}
     MessageDetail:
@@ -6171,6 +6205,7 @@ components:
         task: {type: string}
         data: {$ref: '#/components/schemas/AnyJSON'}
         payload: {$ref: '#/components/schemas/AnyJSON'}
+        headers: {$ref: '#/components/schemas/Headers'}
         traceId: {type: [string, "null"], format: uuid}
         producerSub: {type: [string, "null"]}
         createdAt: {type: string, format: date-time}
@@ -6265,7 +6300,7 @@ components:
         id: {type: string, format: uuid, description: Id of the dead letter.}
         transactionId: {type: string}
         partitionId: {type: string, format: uuid}
-        offset: {type: [integer, "null"], format: int64, minimum: 0, description: The offset that the message had. Null for a timer.}
+        offset: {type: [integer, "null"], format: int64, minimum: 0, description: The offset that the message had. Null for a timer and for a row of `queen.send`.}
         queue: {type: string}
         partition: {type: string}
         consumerGroup: {type: string}
@@ -6274,6 +6309,7 @@ components:
         error: {type: string, description: Why an encrypted payload could not be decrypted. `data` is then null.}
         retryCount: {type: integer}
         data: {$ref: '#/components/schemas/AnyJSON'}
+        headers: {$ref: '#/components/schemas/Headers'}
         producerSub: {type: "null"}
         createdAt: {type: string, format: date-time, description: The same as `failedAt`.}
         failedAt: {type: string, format: date-time}
@@ -6406,6 +6442,7 @@ components:
         payload: {type: string, contentEncoding: base64, description: The message as JSON.}
         payloadZstd: {type: boolean, default: false, description: The payload is compressed with zstd.}
         encrypted: {type: boolean, default: false, description: The client has encrypted the payload itself. A queue that encrypts rejects this with `timers_encrypted_conflict`.}
+        headers: {$ref: '#/components/schemas/SentHeaders'}
     TimerStatus:
       type: string
       enum: [scheduled, rescheduled, cancelled, absent, too_late]
@@ -6434,6 +6471,7 @@ components:
         payloadZstd: {type: boolean}
         encrypted: {type: boolean}
         producerSub: {type: [string, "null"]}
+        headers: {$ref: '#/components/schemas/Headers'}
         attempts: {type: integer, minimum: 0, description: Failed deliveries.}
         lastError: {type: [string, "null"]}
         claimed: {type: boolean, description: It is being delivered.}
