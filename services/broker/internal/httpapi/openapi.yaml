@@ -217,6 +217,39 @@ paths:
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
+  /api/v1/fetch:
+    post:
+      operationId: fetch
+      summary: Read partitions from an offset
+      description: |
+        Takes no lease, moves no cursor and creates nothing. With `maxWaitMs`, it waits until an
+        entry has records or an error. A response holds at most 16 MiB of records, or one larger
+        record; the entries take turns when they do not all fit. A partition that does not exist
+        yet reads as empty. The call is cancelled if its client closes the connection.
+      tags: [messages]
+      x-queen-access: read-only
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/FetchRequest'}
+            example: {entries: [{queue: orders, partition: customer-7, offset: 0}]}
+      responses:
+        "200":
+          description: One result for each entry, in request order.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Fetched'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/Overloaded'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
   /api/v1/ack:
     post:
       operationId: ack
@@ -881,6 +914,27 @@ paths:
                           required: [task]
                           properties:
                             task: {type: string}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
+  /api/v1/staging:
+    get:
+      operationId: getStaging
+      summary: Show the messages that wait to be moved into the log
+      description: |
+        Counts the messages from `queen.send` and from schedules that no sweeper has moved yet.
+        Their queue need not exist yet.
+      tags: [queues]
+      x-queen-access: read-only
+      responses:
+        "200":
+          description: The staging backlog.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Staging'}
+        "400": {$ref: '#/components/responses/BadRequest'}
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
@@ -5034,6 +5088,72 @@ components:
       type: integer
       minimum: -1
       description: Seconds since the last reconciliation; -1 before the first.
+    FetchRequest:
+      type: object
+      required: [entries]
+      properties:
+        entries:
+          type: array
+          maxItems: 1024
+          items:
+            type: object
+            required: [queue, offset]
+            properties:
+              queue: {type: string, minLength: 1, maxLength: 255}
+              partition: {type: [string, "null"], default: Default}
+              offset: {type: integer, format: int64, minimum: 0, description: The first offset to read.}
+              maxBytes:
+                type: [integer, "null"]
+                minimum: 0
+                default: 1048576
+                description: Limits the JSON of this entry's records, except for the first one. Lowered to 16 MiB.
+        maxWaitMs: {type: [integer, "null"], minimum: 0, default: 0, description: How long to wait for a record. Lowered to 60000.}
+    Fetched:
+      type: object
+      required: [entries]
+      properties:
+        entries: {type: array, items: {$ref: '#/components/schemas/FetchedEntry'}}
+        paused: {const: true, description: Present while pop maintenance withholds all records.}
+    FetchedEntry:
+      type: object
+      required: [queue, partition, records]
+      properties:
+        queue: {type: string}
+        partition: {type: string}
+        records: {type: array, items: {$ref: '#/components/schemas/FetchedRecord'}, description: 'Consecutive, from the requested offset. Empty with an error.'}
+        highWatermark: {type: integer, format: int64, minimum: 0, description: The next offset to be written. Absent for an unknown queue.}
+        logStartOffset: {type: integer, format: int64, minimum: 0, description: The lowest offset that can be read. Absent for an unknown queue.}
+        error: {type: string, enum: [UNKNOWN_TOPIC_OR_PARTITION, OFFSET_OUT_OF_RANGE, segment_corrupt, encryption_key_missing]}
+        detail: {type: string, description: The cause of the error in words.}
+    FetchedRecord:
+      type: object
+      required: [offset, transactionId, payload, ts]
+      properties:
+        offset: {type: integer, format: int64, minimum: 0}
+        transactionId: {type: string}
+        payload: {$ref: '#/components/schemas/AnyJSON'}
+        headers: {type: object, additionalProperties: {type: string}, description: Absent if the message has none.}
+        ts: {type: string, format: date-time, description: When it was stored.}
+    Staging:
+      type: object
+      required: [ready, delayed, oldestAgeMs, capped, queues]
+      properties:
+        ready: {type: integer, minimum: 0, description: Messages that are due and wait for a sweeper.}
+        delayed: {type: integer, minimum: 0, description: Messages whose `deliver_at` is in the future.}
+        oldestAgeMs: {type: integer, minimum: 0, description: 'How long the oldest ready message has waited, or 0 if there is none.'}
+        capped: {type: boolean, description: 'The backlog is too large to be read in full, so all numbers are lower bounds and queues may be missing.'}
+        queues:
+          type: array
+          maxItems: 1000
+          description: The queues with such messages, beginning with the one that has waited longest.
+          items:
+            type: object
+            required: [queue, ready, delayed, oldestAgeMs]
+            properties:
+              queue: {type: string}
+              ready: {type: integer, minimum: 0}
+              delayed: {type: integer, minimum: 0}
+              oldestAgeMs: {type: integer, minimum: 0}
     ChangedRequest:
       type: object
       required: [queue]
@@ -6054,7 +6174,7 @@ components:
           type: object
           required: [messages, deadLetters, traces]
           properties:
-            messages: {type: integer, minimum: 0, description: Includes retained messages that had been completed.}
+            messages: {type: integer, minimum: 0, description: 'Includes retained messages that had been completed, and staged ones.'}
             deadLetters: {type: integer, minimum: 0}
             traces: {type: integer, minimum: 0}
     DeadLetterGone:
