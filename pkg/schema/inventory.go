@@ -72,7 +72,7 @@ func functionDetail(head, body string) string {
 	if volatility := volatilityForm.FindString(head); volatility != "" {
 		detail += " " + volatility
 	}
-	for _, attribute := range []string{" STRICT", " SECURITY DEFINER"} {
+	for _, attribute := range []string{" STRICT", " SECURITY DEFINER", " SET search_path = pg_catalog, pg_temp"} {
 		if strings.Contains(head, attribute) {
 			detail += attribute
 		}

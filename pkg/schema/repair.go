@@ -25,7 +25,8 @@ WITH rel AS (
 )
 SELECT 'function ' || f.name, concat(encode(sha256(convert_to(f.prosrc, pg_client_encoding())), 'hex'),
 	CASE f.provolatile WHEN 'i' THEN ' IMMUTABLE' WHEN 's' THEN ' STABLE' END,
-	CASE WHEN f.proisstrict THEN ' STRICT' END, CASE WHEN f.prosecdef THEN ' SECURITY DEFINER' END), ''
+	CASE WHEN f.proisstrict THEN ' STRICT' END, CASE WHEN f.prosecdef THEN ' SECURITY DEFINER' END,
+	CASE WHEN 'search_path=pg_catalog, pg_temp' = ANY (f.proconfig) THEN ' SET search_path = pg_catalog, pg_temp' END), ''
 FROM fun AS f
 UNION ALL
 SELECT CASE r.relkind WHEN 'S' THEN 'sequence ' ELSE 'table ' END || r.name, '', '' FROM rel AS r WHERE r.relkind IN ('r', 'p', 'S')

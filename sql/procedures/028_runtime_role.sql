@@ -5,7 +5,7 @@
 
 -- Lists every table with the privileges that the services need on it besides SELECT. SELECT ... FOR
 -- UPDATE needs UPDATE. Cascaded deletes need nothing, because they run as the owner. Only operators
--- write the quota tables.
+-- write the quota tables and application_roles.
 CREATE OR REPLACE FUNCTION queen.runtime_tables_v1()
 RETURNS TABLE (r_table TEXT, r_changes TEXT[])
 LANGUAGE sql IMMUTABLE
@@ -85,6 +85,8 @@ AS $$
         SELECT 5, 'EXECUTE', format('FUNCTION %s', p.oid::regprocedure)
         FROM pg_catalog.pg_proc AS p JOIN pg_catalog.pg_namespace AS n ON n.oid = p.pronamespace
         WHERE n.nspname IN ('queen', 'queen_streams') AND p.prorettype <> 'trigger'::regtype
+          -- These are for applications and for the owner, who admits them.
+          AND p.proname NOT IN ('send', 'ack', 'grant_application', 'revoke_application') AND NOT starts_with(p.proname, 'application_')
           AND NOT has_function_privilege(p_role, p.oid, 'EXECUTE')
     ) AS m
 $$;

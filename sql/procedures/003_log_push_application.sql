@@ -1,0 +1,142 @@
+-- The roles of applications, which may call queen.send and queen.ack and nothing else.
+--
+-- Locks: a grant or a revocation takes SHARE ROW EXCLUSIVE on application_roles, which blocks only
+-- other grants and revocations.
+-- Re-applying is safe: CREATE OR REPLACE keeps the privileges of a function.
+
+-- The functions are created and closed to PUBLIC in one transaction.
+BEGIN;
+
+-- Revokes the privilege that PUBLIC has on a new function. If repair has created the function again,
+-- the roles of applications get it back. A function that PUBLIC cannot call is left as it is.
+CREATE OR REPLACE FUNCTION queen.application_restrict_v1(p_function REGPROCEDURE)
+RETURNS VOID
+LANGUAGE plpgsql
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+    v_role NAME;
+BEGIN
+    IF NOT has_function_privilege('public', p_function, 'EXECUTE') THEN
+        RETURN;
+    END IF;
+    EXECUTE format('REVOKE ALL ON FUNCTION %s FROM PUBLIC', p_function);
+    FOR v_role IN SELECT r.rolname FROM queen.application_roles AS a JOIN pg_roles AS r ON r.oid = a.role LOOP
+        EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO %I', p_function, v_role);
+    END LOOP;
+END
+$$;
+
+-- Returns the tenant of the session's role, or raises if it has none. Only functions that run with
+-- their owner's rights call it, so current_user is the owner. The role's own grant comes first, then
+-- ownership, then the grants that it inherits.
+--
+-- It relies on its caller's search_path, because setting one costs time in every queen.send. The types
+-- are qualified, because a session resolves them only once.
+CREATE OR REPLACE FUNCTION queen.application_tenant_v1()
+RETURNS UUID
+LANGUAGE plpgsql STABLE
+AS $$
+DECLARE
+    v_name    pg_catalog.TEXT := COALESCE(NULLIF(current_setting('role'), 'none'), session_user);
+    v_role    pg_catalog.OID := to_regrole(quote_ident(v_name));
+    v_tenant  pg_catalog.UUID;
+    v_tenants pg_catalog.UUID[];
+BEGIN
+    SELECT a.tenant_id INTO v_tenant FROM queen.application_roles AS a WHERE a.role = v_role;
+    IF FOUND THEN
+        RETURN v_tenant;
+    ELSIF pg_has_role(v_role, current_user, 'USAGE') THEN
+        RETURN '00000000-0000-0000-0000-000000000001';
+    END IF;
+    SELECT array_agg(DISTINCT a.tenant_id) INTO v_tenants
+    FROM queen.application_roles AS a WHERE pg_has_role(v_role, a.role, 'USAGE');
+    IF v_tenants IS NULL THEN
+        RAISE EXCEPTION 'role "%" may not call queen.send or queen.ack', v_name USING ERRCODE = 'insufficient_privilege',
+            HINT = format('The owner of the schema allows it with SELECT queen.grant_application(%L).', v_name);
+    ELSIF cardinality(v_tenants) > 1 THEN
+        RAISE EXCEPTION 'role "%" inherits grants for different tenants', v_name USING ERRCODE = 'insufficient_privilege',
+            HINT = 'Choose one of its roles with SET ROLE, or give it a grant of its own.';
+    END IF;
+    RETURN v_tenants[1];
+END
+$$;
+
+-- Begins a grant or a revocation: checks the caller, waits for other such changes, and returns the role.
+CREATE OR REPLACE FUNCTION queen.application_lock_v1(p_role TEXT)
+RETURNS REGROLE
+LANGUAGE plpgsql
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+    v_owner REGROLE := (SELECT p.proowner FROM pg_proc AS p WHERE p.oid = 'queen.send(text, jsonb, text, text, jsonb, timestamptz)'::regprocedure);
+    v_role  REGROLE := (SELECT r.oid FROM pg_roles AS r WHERE r.rolname::TEXT = p_role COLLATE "C");
+BEGIN
+    -- GRANT and REVOKE would only warn.
+    IF NOT pg_has_role(v_owner, 'USAGE') THEN
+        RAISE EXCEPTION 'only the owner of the schema (%) or a superuser may change the grants of applications', v_owner
+            USING ERRCODE = 'insufficient_privilege';
+    ELSIF p_role IS NULL THEN
+        RAISE EXCEPTION 'role is NULL; the name of a database role is needed' USING ERRCODE = 'null_value_not_allowed';
+    ELSIF v_role IS NULL THEN
+        RAISE EXCEPTION 'role "%" does not exist', p_role USING ERRCODE = 'undefined_object',
+            HINT = 'Give the name as pg_roles shows it, without double quotes.';
+    END IF;
+    -- Concurrent GRANTs on one function would fail with "tuple concurrently updated".
+    LOCK TABLE queen.application_roles IN SHARE ROW EXCLUSIVE MODE;
+    -- DROP ROLE leaves a role's row behind.
+    DELETE FROM queen.application_roles AS a WHERE NOT EXISTS (SELECT 1 FROM pg_roles AS r WHERE r.oid = a.role);
+    RETURN v_role;
+END
+$$;
+
+-- Lets a role, and the roles that inherit from it, call queen.send and queen.ack for one tenant. A
+-- second call replaces the tenant.
+CREATE OR REPLACE FUNCTION queen.grant_application(role TEXT, tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001')
+RETURNS VOID
+LANGUAGE plpgsql
+SET search_path = pg_catalog, pg_temp
+AS $$
+#variable_conflict use_column
+DECLARE
+    v_role REGROLE := queen.application_lock_v1(grant_application.role);
+BEGIN
+    IF tenant IS NULL OR tenant = '00000000-0000-0000-0000-000000000000' THEN
+        RAISE EXCEPTION 'tenant is NULL or all zeros; give any other UUID, or omit it for the default tenant'
+            USING ERRCODE = 'invalid_parameter_value';
+    END IF;
+    INSERT INTO queen.application_roles (role, tenant_id) VALUES (v_role, tenant)
+    ON CONFLICT (role) DO UPDATE SET tenant_id = EXCLUDED.tenant_id;
+    IF NOT has_schema_privilege(v_role, 'queen', 'USAGE') THEN
+        EXECUTE format('GRANT USAGE ON SCHEMA queen TO %s', v_role);
+    END IF;
+    EXECUTE format('GRANT EXECUTE ON FUNCTION queen.send(text, jsonb, text, text, jsonb, timestamptz), '
+                   'queen.ack(uuid, text, text, bigint) TO %s', v_role);
+END
+$$;
+
+-- Removes a role's own grant. Messages that it has sent are still delivered.
+CREATE OR REPLACE FUNCTION queen.revoke_application(role TEXT)
+RETURNS VOID
+LANGUAGE plpgsql
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+    v_role REGROLE := queen.application_lock_v1(role);
+BEGIN
+    DELETE FROM queen.application_roles AS a WHERE a.role = v_role;
+    IF NOT FOUND THEN
+        RAISE WARNING 'role "%" has no grant of its own', role USING ERRCODE = 'privilege_not_revoked';
+    END IF;
+    -- REVOKE would also take the privilege from an owner, who needs no grant.
+    IF NOT EXISTS (SELECT 1 FROM pg_proc AS p WHERE p.pronamespace = 'queen'::regnamespace AND p.proname = 'send' AND p.proowner = v_role) THEN
+        EXECUTE format('REVOKE ALL ON FUNCTION queen.send(text, jsonb, text, text, jsonb, timestamptz), '
+                       'queen.ack(uuid, text, text, bigint) FROM %s', v_role);
+    END IF;
+END
+$$;
+
+REVOKE ALL ON FUNCTION queen.application_restrict_v1(REGPROCEDURE), queen.application_tenant_v1(), queen.application_lock_v1(TEXT),
+    queen.grant_application(TEXT, UUID), queen.revoke_application(TEXT) FROM PUBLIC;
+
+COMMIT;
