@@ -51,6 +51,7 @@ tags:
   - {name: figures, description: Time series about queues and brokers.}
   - {name: keys, description: Key/value state.}
   - {name: timers, description: Messages that are delivered later.}
+  - {name: schedules, description: Messages that are pushed by a cron expression or at an interval.}
   - {name: streams, description: 'Stream queries, their state and their cycles.'}
   - {name: ephemeral, description: Queues in the memory of brokers.}
   - {name: system, description: Switches and shared state; for operators.}
@@ -2939,6 +2940,133 @@ paths:
         "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/RefusedFailure'}
         "503": {$ref: '#/components/responses/RefusedUnavailable'}
+
+  /api/v1/schedules:
+    get:
+      operationId: listScheduleQueues
+      summary: List the queues that have schedules
+      description: In byte order of their names. Such a queue need not exist yet.
+      tags: [schedules]
+      x-queen-access: read-only
+      parameters:
+        - {name: after, in: query, description: 'The `next` of the previous page.', schema: {type: string}}
+        - {name: limit, in: query, description: 'Size of the page.', schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+      responses:
+        "200":
+          description: A page of queues.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ScheduleQueuePage'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
+  /api/v1/schedules/{queue}:
+    get:
+      operationId: listSchedules
+      summary: List the schedules of a queue
+      description: In byte order of their keys, without payloads and headers.
+      tags: [schedules]
+      x-queen-access: read-only
+      parameters:
+        - {$ref: '#/components/parameters/queueInPath'}
+        - {name: prefix, in: query, description: 'Only keys that start with this text.', schema: {type: string}}
+        - {name: after, in: query, description: '`nextAfter` of the previous page.', schema: {type: string}}
+        - {name: limit, in: query, description: 'Size of the page.', schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+      responses:
+        "200":
+          description: A page of schedules.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/SchedulePage'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
+  /api/v1/schedules/{queue}/{key}:
+    parameters:
+      - {$ref: '#/components/parameters/queueInPath'}
+      - name: key
+        in: path
+        required: true
+        description: Key of the schedule; at most 1024 bytes.
+        x-queen-rest-of-path: true
+        schema: {type: string, minLength: 1}
+    put:
+      operationId: putSchedule
+      summary: Create or replace a schedule
+      description: |
+        An unchanged timing keeps its next instant. A changed one, and one that was paused, counts
+        from now. The members that only a response has are accepted and ignored. The switch, the
+        quota and the rate limit of timers apply.
+      tags: [schedules]
+      x-queen-access: write-only
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ScheduleRequest'}
+            example: {cron: 0 9 * * mon-fri, timezone: Europe/Berlin, partition: customer-7, payload: {report: daily}}
+      responses:
+        "200":
+          description: The stored schedule.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Schedule'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/RefusedForbidden'}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/RefusedForNow'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+    get:
+      operationId: getSchedule
+      summary: Show a schedule
+      description: The response is a valid body for a PUT. An encrypted payload is shown decrypted.
+      tags: [schedules]
+      x-queen-access: read-only
+      responses:
+        "200":
+          description: The schedule.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Schedule'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+    delete:
+      operationId: deleteSchedule
+      summary: Delete a schedule
+      description: Switches and quotas never block a deletion. Messages of earlier instants are still delivered.
+      tags: [schedules]
+      x-queen-access: read-write
+      responses:
+        "200":
+          description: The schedule does not exist any more.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [queue, key, deleted]
+                properties:
+                  queue: {type: string}
+                  key: {type: string}
+                  deleted: {type: boolean, description: False if there was no such schedule.}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/ephemeral/push:
     post:
@@ -6640,6 +6768,67 @@ components:
         rows: {type: array, items: {$ref: '#/components/schemas/TimerRow'}}
         truncated: {type: boolean, description: More keys follow.}
         nextAfter: {type: [string, "null"], description: Where the next page begins.}
+
+    ScheduleRequest:
+      type: object
+      description: Exactly one of `cron` and `everyMs` is required.
+      required: [payload]
+      properties:
+        cron: {type: [string, "null"], description: 'Minute, hour, day of month, month and day of week, or a name such as `@daily`.'}
+        timezone: {type: [string, "null"], description: An IANA time zone for `cron`. The default is UTC.}
+        everyMs: {type: [integer, "null"], format: int64, minimum: 1000, maximum: 315360000000}
+        partition: {type: string, default: Default}
+        payload: {description: 'Any JSON value, of at most `QUEEN_TIMERS_MAX_PAYLOAD_BYTES`.'}
+        headers: {type: [object, "null"], additionalProperties: {type: string}, maxProperties: 64}
+        paused: {type: boolean, default: false}
+    ScheduleRow:
+      type: object
+      required: [queue, key, cron, timezone, everyMs, partition, paused, nextAt, lastAt, lastError, producerSub, createdAt, updatedAt]
+      properties:
+        queue: {type: string}
+        key: {type: string}
+        cron: {type: [string, "null"]}
+        timezone: {type: [string, "null"], description: Null for an interval.}
+        everyMs: {type: [integer, "null"], format: int64}
+        partition: {type: string}
+        paused: {type: boolean}
+        nextAt: {type: [string, "null"], format: date-time, description: 'The next instant, which is in the past while it is due. Null while paused.'}
+        lastAt: {type: [string, "null"], format: date-time, description: The instant of the last message.}
+        lastError: {type: [string, "null"], description: Why a sweeper could not fire the instant that is due.}
+        producerSub: {type: [string, "null"]}
+        createdAt: {type: string, format: date-time}
+        updatedAt: {type: string, format: date-time}
+    Schedule:
+      allOf:
+        - {$ref: '#/components/schemas/ScheduleRow'}
+        - type: object
+          required: [payload]
+          properties:
+            payload: {description: As it was sent.}
+            headers: {type: object, additionalProperties: {type: string}, description: Absent if there are none.}
+    SchedulePage:
+      type: object
+      required: [rows, truncated, nextAfter]
+      properties:
+        rows: {type: array, items: {$ref: '#/components/schemas/ScheduleRow'}}
+        truncated: {type: boolean, description: More keys follow.}
+        nextAfter: {type: [string, "null"], description: Where the next page begins.}
+    ScheduleQueuePage:
+      type: object
+      required: [queues]
+      properties:
+        queues:
+          type: array
+          items:
+            type: object
+            required: [queue, count, paused, stuck, nextAt]
+            properties:
+              queue: {type: string}
+              count: {type: integer, minimum: 1}
+              paused: {type: integer, minimum: 0}
+              stuck: {type: integer, minimum: 0, description: Schedules that have a `lastError` or have been due for over a minute.}
+              nextAt: {type: [string, "null"], format: date-time, description: The earliest next instant. Null if all are paused.}
+        next: {$ref: '#/components/schemas/Next'}
 
     Switches:
       type: object
