@@ -1,6 +1,7 @@
 -- Ack: moving a group's cursor and ending its lease. This file holds the dead-letter table and the acks
 -- by offset ("positional" acks).
 --
+--   005_log_ack_application   queen.ack, which applications call in their own transactions
 --   005_log_ack_dlq           storing a dead letter
 --   005_log_ack_failure       the retry delay, and where a partition waits or has stopped
 --   005_log_ack_find          finding the offsets of acknowledged transaction ids
@@ -83,13 +84,28 @@ AS $$
                 WHEN p_whole AND (p_committed < p_first) IS NOT TRUE THEN 'batch partly committed' END
 $$;
 
+-- Returns the most retries that a message above an offset has used (see log_retry_counts_v1).
+CREATE OR REPLACE FUNCTION queen.log_retries_above_v1(p_counts JSONB, p_offset BIGINT)
+RETURNS INTEGER
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+    RETURN (SELECT COALESCE(max(e.value::INT), 0) FROM jsonb_each(p_counts) AS e WHERE e.key::BIGINT > p_offset);
+END
+$$;
+
 -- Commits a leased batch up to an offset. If p_ok is false or the offset is NULL, it only releases the
--- lease. The lease ends in either case, unless p_keep_lease leaves it on the rest of the batch.
+-- lease. The lease ends in either case, unless p_keep_lease leaves it on the rest of the batch, whose
+-- messages then keep their retry counts.
 --
 -- A valid ack is a single UPDATE, which waits for a locked row and checks the version it gets. Locking
 -- the row first would cost about half as much again in time and a third in WAL. Only a rejected ack
 -- reads the row again, to find the reason. So does the ack of a conflated lease, because an UPDATE cannot
 -- return the old cursor. Its result has "conflated", the number of offsets skipped.
+--
+-- queen.ack calls this function with the owner's rights. Without a pinned search_path, an application
+-- could call it first, so that its session compiles it with types from pg_temp.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_ack_at_v1(UUID, TEXT, TEXT, BIGINT, BOOLEAN, INTEGER);
 DROP FUNCTION IF EXISTS queen.log_ack_at_v1(UUID, TEXT, TEXT, BIGINT, BOOLEAN, INTEGER, BOOLEAN);
@@ -105,6 +121,7 @@ CREATE OR REPLACE FUNCTION queen.log_ack_at_v1(
 )
 RETURNS JSONB
 LANGUAGE plpgsql
+SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
     c         queen.log_consumers%ROWTYPE;
@@ -121,7 +138,9 @@ BEGIN
             worker_id = CASE WHEN p_keep_lease THEN l.worker_id END,
             lease_expires_at = CASE WHEN p_keep_lease THEN l.lease_expires_at END,
             batch_end = CASE WHEN p_keep_lease THEN l.batch_end END,
-            batch_retry_count = CASE WHEN v_upto > l.committed THEN 0 ELSE l.batch_retry_count END,
+            batch_retry_count = CASE WHEN (v_upto > l.committed) IS NOT TRUE THEN l.batch_retry_count
+                                     WHEN p_keep_lease AND l.batch_retry_count > 0 THEN queen.log_retries_above_v1(l.retry_counts, v_upto)
+                                     ELSE 0 END,
             attempt_offset = CASE WHEN v_upto >= l.batch_end THEN NULL ELSE l.attempt_offset END,
             attempt_count = CASE WHEN v_upto >= l.batch_end THEN 0 ELSE l.attempt_count END,
             total_consumed = l.total_consumed + v_count + COALESCE(v_skipped, 0)
