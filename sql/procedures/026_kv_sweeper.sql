@@ -80,10 +80,22 @@ BEGIN
 END
 $$;
 
+-- Lists what counts against the quota of timers: timers and schedules. The planner inlines it.
+CREATE OR REPLACE FUNCTION queen.log_timers_stored_v1()
+RETURNS TABLE (tenant_id UUID, shard SMALLINT, bytes INT, deliver_at TIMESTAMPTZ)
+LANGUAGE sql STABLE PARALLEL SAFE
+AS $$
+    SELECT t.tenant_id, t.shard, octet_length(t.payload) + COALESCE(pg_column_size(t.headers), 0), t.deliver_at
+    FROM queen.log_timers AS t
+    UNION ALL
+    SELECT s.tenant_id, (hashtextextended(s.schedule_key, 0) & 63)::SMALLINT, octet_length(s.payload) + COALESCE(pg_column_size(s.headers), 0), NULL
+    FROM queen.log_schedules AS s
+$$;
+
 -- Measures each tenant's usage and writes it to queen.kv_usage: live keys with the stored size of
--- their values, and all timers with the length of their payloads. Nothing is detoasted. The
--- returned ratios show how close each tenant is to its quota. An older measurement never overwrites
--- a newer one.
+-- their values, and all timers and schedules with the size of their payloads and headers. Nothing is
+-- detoasted. The returned ratios show how close each tenant is to its quota. An older measurement
+-- never overwrites a newer one.
 --
 -- If the planner estimates more than 200,000 keys and more than 8 shards are given, only the lowest
 -- 8 shards are counted and the result is scaled up. This saves aggregation but reads the same
@@ -118,8 +130,8 @@ BEGIN
         WHERE (v_all OR k.shard = ANY (v_read)) AND queen.kv_live_v1(k.expires_at, v_now)
         GROUP BY k.tenant_id
     ), timers AS (
-        SELECT t.tenant_id, count(*) AS n, sum(octet_length(t.payload)) AS bytes, min(t.deliver_at) AS oldest
-        FROM queen.log_timers AS t
+        SELECT t.tenant_id, count(*) AS n, sum(t.bytes) AS bytes, min(t.deliver_at) AS oldest
+        FROM queen.log_timers_stored_v1() AS t
         WHERE v_all OR t.shard = ANY (v_read)
         GROUP BY t.tenant_id
     ), met AS (
@@ -139,8 +151,8 @@ BEGIN
             WHERE x.tenant_id = u.tenant_id AND x.shard = ANY (v_given) AND queen.kv_live_v1(x.expires_at, v_now)
         ) AS k
         CROSS JOIN LATERAL (
-            SELECT count(*) AS n, COALESCE(sum(octet_length(x.payload)), 0) AS bytes, min(x.deliver_at) AS oldest
-            FROM queen.log_timers AS x
+            SELECT count(*) AS n, COALESCE(sum(x.bytes), 0) AS bytes, min(x.deliver_at) AS oldest
+            FROM queen.log_timers_stored_v1() AS x
             WHERE x.tenant_id = u.tenant_id AND x.shard = ANY (v_given)
         ) AS t
         WHERE u.tenant_id NOT IN (SELECT m.tenant_id FROM met AS m)
