@@ -100,6 +100,7 @@ const (
 	KeySSLTrust          = "ssl_trust"
 	KeySSLVerified       = "ssl_verified"
 	KeySampled           = "sampled"
+	KeyScheduleKey       = "schedule_key"
 	KeySegmentCacheBytes = "segment_cache_bytes"
 	KeySegments          = "segments"
 	KeySegmentsDeleted   = "segments_deleted"

@@ -1,0 +1,256 @@
+package schedules
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
+	"go.opentelemetry.io/otel/metric/noop"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/queenmq/queen/pkg/logtest"
+	"github.com/queenmq/queen/pkg/longtest"
+	"github.com/queenmq/queen/pkg/pgdb"
+	"github.com/queenmq/queen/pkg/pgtest"
+	"github.com/queenmq/queen/pkg/store"
+)
+
+func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
+
+// fixture is a Firer on a database whose time the test sets.
+type fixture struct {
+	*testing.T
+	db    *pgdb.DB
+	store *store.Store
+	firer *Firer
+	log   *logtest.Recorder
+	now   time.Time // zero for the real time
+}
+
+func newFixture(t *testing.T) *fixture {
+	t.Helper()
+	db := pgtest.New(t)
+	log, recorder := logtest.NewRecorder()
+	f := &fixture{T: t, db: db, store: store.New(db), log: recorder}
+	var err error
+	f.firer, err = New(Deps{Store: f, Log: log, Meter: noop.NewMeterProvider().Meter("")})
+	require.NoError(t, err)
+	return f
+}
+
+func (f *fixture) FireSchedules(ctx context.Context, _ time.Time, limit int, plan func([]store.DueSchedule) []store.ScheduleFire) error {
+	return f.store.FireSchedules(ctx, f.now, limit, plan)
+}
+
+// lines returns the one text column of a statement.
+func (f *fixture) lines(sql string, args ...any) (out []string) {
+	f.Helper()
+	require.NoError(f, f.db.Do(f.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
+		rows, err := conn.Query(ctx, sql, args...)
+		if err == nil {
+			out, err = pgx.CollectRows(rows, pgx.RowTo[string])
+		}
+		return err
+	}))
+	return out
+}
+
+// add inserts schedules. query yields their key, cron, timezone, every_ms, next_at and payload.
+func (f *fixture) add(query string, args ...any) {
+	f.Helper()
+	f.lines(`INSERT INTO queen.log_schedules (tenant_id, queue, schedule_key, cron, timezone, every_ms, next_at, payload)
+		SELECT '`+store.DefaultTenant().String()+`', 'q', k, c, z, e::bigint, n::timestamptz, p FROM (`+query+`) AS s (k, c, z, e, n, p)`, args...)
+}
+
+// fireAt runs one step at a time in RFC 3339, or at the real time for "".
+func (f *fixture) fireAt(now string) int {
+	f.Helper()
+	f.now = time.Time{}
+	if now != "" {
+		require.NoError(f, f.now.UnmarshalText([]byte(now)))
+	}
+	fired, err := f.firer.FireDue(f.Context())
+	require.NoError(f, err)
+	return fired
+}
+
+// staged removes the staged messages and returns their transaction ids.
+func (f *fixture) staged() []string {
+	f.Helper()
+	return f.lines(`WITH s AS (DELETE FROM queen.log_staged RETURNING id, txn) SELECT substr(txn, length('schedule:') + 1) FROM s ORDER BY id`)
+}
+
+// put stores a schedule as a broker does, with a guess of the database's time that is always right.
+func (f *fixture) put(s store.Schedule) {
+	f.Helper()
+	s.Queue, s.Partition, s.Payload, s.Next = "q", "p", []byte("1"), time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)
+	put, err := f.store.PutSchedule(f.Context(), store.DefaultTenant(), s, true)
+	require.NoError(f, err)
+	require.NotNil(f, put.View, put.Status)
+}
+
+func TestLocalTimesThatAreSkippedOrRepeatedFireOnce(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	for _, c := range []struct{ cron, zone, instants string }{ // the first is the day before the change
+		{"30 2 * * *", "Europe/Berlin", "2027-03-27T01:30 2027-03-28T01:00 2027-03-29T00:30"},
+		{"30 2 * * *", "Europe/Berlin", "2027-10-30T00:30 2027-10-31T00:30 2027-11-01T01:30"},
+		{"30 2 * * *", "America/New_York", "2027-03-13T07:30 2027-03-14T07:00 2027-03-15T06:30"},
+		{"30 1 * * *", "America/New_York", "2027-11-06T05:30 2027-11-07T05:30 2027-11-08T06:30"},
+		{"15 2 * * *", "Australia/Lord_Howe", "2027-10-01T15:45 2027-10-02T15:30 2027-10-03T15:15"},
+		{"45 1 * * *", "Australia/Lord_Howe", "2027-04-02T14:45 2027-04-03T14:45 2027-04-04T15:15"},
+		{"0 0 * * *", "America/Havana", "2025-03-08T05:00 2025-03-09T05:00 2025-03-10T04:00"},
+		{"0 0 * * *", "America/Havana", "2025-11-01T04:00 2025-11-02T04:00 2025-11-03T05:00"},
+		{"30 * * * *", "Europe/Berlin", "2027-10-31T00:30 2027-10-31T01:30 2027-10-31T02:30"},
+	} {
+		instants := strings.Fields(c.instants)
+		f.add(`SELECT 'k', $1::text, $2::text, NULL, $3::text, '1'`, c.cron, c.zone, instants[0]+"Z")
+		for _, instant := range instants {
+			at, err := time.Parse("2006-01-02T15:04", instant)
+			require.NoError(t, err)
+			require.Zero(t, f.fireAt(at.Add(-time.Microsecond).Format(time.RFC3339Nano)), "%v before %s", c, instant)
+			f.fireAt(instant + ":00Z")
+			f.fireAt(instant + ":00Z")
+			require.Equal(t, []string{"k:" + instant + ":00.000Z"}, f.staged(), c)
+		}
+		f.lines(`DELETE FROM queen.log_schedules`)
+	}
+}
+
+func TestMissedInstantsBecomeOneMessageAndAnIntervalDoesNotDrift(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.add(`VALUES ('cron', '*/5 * * * *', 'UTC', NULL, '2027-01-01T00:00:00Z', '1'), ('every', NULL, NULL, 7000, '2027-01-01T00:00:00.250Z', '1'),
+		('paused', NULL, NULL, 1000, NULL, '1')`)
+	require.Equal(t, 2, f.fireAt("2027-01-08T00:00:03Z"))
+	require.Zero(t, f.fireAt("2027-01-08T00:00:07.249Z"))
+	require.Equal(t, 1, f.fireAt("2027-01-08T00:00:07.250Z"))
+	require.Equal(t, 2, f.fireAt("2027-01-08T00:05:00Z"))
+	require.Equal(t, []string{
+		"cron:2027-01-01T00:00:00.000Z", "every:2027-01-01T00:00:00.250Z", "every:2027-01-08T00:00:07.250Z",
+		"every:2027-01-08T00:00:14.250Z", "cron:2027-01-08T00:05:00.000Z",
+	}, f.staged())
+}
+
+func TestPutKeepsADueInstantOnlyWithTheSameTiming(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	same := store.Schedule{Cron: "@daily", Timezone: "UTC"}
+	for key, puts := range map[string][]store.Schedule{
+		"same": {same, same}, "zone": {{Cron: "@daily", Timezone: "Asia/Tokyo"}}, "interval": {{EveryMs: 3_600_000}},
+		"paused": {{Cron: "@daily", Timezone: "UTC", Paused: true}}, "resumed": {{Cron: "@daily", Timezone: "UTC", Paused: true}, same},
+	} {
+		f.add(`SELECT $1::text, '@daily', 'UTC', NULL, '2020-01-01Z', '1'`, key)
+		for _, s := range puts {
+			s.Key = key
+			f.put(s)
+		}
+	}
+	require.Equal(t, 1, f.fireAt(""))
+	same.Key = "same"
+	f.put(same)
+	require.Zero(t, f.fireAt("2020-01-02T00:00:00Z"))
+	require.Equal(t, []string{"same:2020-01-01T00:00:00.000Z"}, f.staged())
+}
+
+func TestPutRejectsAnInstantComputedFromAnotherClock(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	for _, skew := range []time.Duration{-time.Hour, time.Hour} {
+		from := time.Now().Add(skew)
+		s := store.Schedule{Queue: "q", Key: "k", Cron: "* * * * *", Timezone: "UTC", Payload: []byte("1"), From: from, Next: from.Add(time.Minute)}
+		put, err := f.store.PutSchedule(t.Context(), store.DefaultTenant(), s, true)
+		require.NoError(t, err)
+		require.Equal(t, store.ScheduleStale, put.Status)
+		require.WithinDuration(t, time.Now(), put.Now, time.Minute)
+	}
+	require.Empty(t, f.lines(`SELECT schedule_key FROM queen.log_schedules`))
+}
+
+func TestSweepersShareABacklogInBoundedSteps(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	n := longtest.Pick(2*stepRows+1, 100_000)
+	f.add(`SELECT 'k' || g, '0 0 1 1 *', 'Europe/Berlin', NULL, '2020-01-01Z', '1' FROM generate_series(1, $1::int) AS g`, n)
+	require.Equal(t, stepRows, f.fireAt("2020-01-01T00:00:00Z"))
+	var (
+		sweepers errgroup.Group
+		total    atomic.Int64
+	)
+	for range 3 {
+		sweepers.Go(func() error {
+			for {
+				fired, err := f.firer.FireDue(t.Context())
+				if total.Add(int64(fired)); fired == 0 {
+					return err
+				}
+			}
+		})
+	}
+	require.NoError(t, sweepers.Wait())
+	require.EqualValues(t, n-stepRows, total.Load())
+	require.Equal(t, []string{fmt.Sprint(n, n, n)}, f.lines(`SELECT concat_ws(' ', count(*), count(DISTINCT txn), count(DISTINCT message_id)) FROM queen.log_staged`))
+}
+
+func TestAStepIsBoundedInBytes(t *testing.T) {
+	t.Parallel()
+	sized := func(sizes ...int) (due []store.DueSchedule) {
+		for _, size := range sizes {
+			due = append(due, store.DueSchedule{EveryMs: 1000, Bytes: size})
+		}
+		return due
+	}
+	require.Len(t, plan(sized(stepBytes-1, 1, 1)), 2)
+	require.Len(t, plan(sized(stepBytes+1, 1)), 1)
+}
+
+func TestASchedulesFailureIsReportedAndHoldsNothingUp(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.add(`SELECT 'zone' || g, '@daily', 'Mars/Olympus', NULL, '2020-01-01Z', '1' FROM generate_series(1, $1::int) AS g
+		UNION ALL VALUES ('sealed', '@daily', 'UTC', NULL, '2020-01-01T00:00:00.5Z', '1'), ('sound', '@daily', 'UTC', NULL, '2020-01-01T00:00:00.5Z', '1')`, stepRows)
+	f.lines(`UPDATE queen.log_schedules SET key_id = 'feed' WHERE schedule_key = 'sealed'`)
+	failures := func() []string {
+		return f.lines(`SELECT DISTINCT last_error FROM queen.log_schedules WHERE last_error IS NOT NULL ORDER BY 1`)
+	}
+
+	require.Equal(t, 1, f.fireAt("2020-01-01T00:00:01Z")+f.fireAt("2020-01-01T00:00:01Z"))
+	require.Contains(t, f.log.String(), "Mars/Olympus")
+	require.Len(t, failures(), 1, "the sealed one is left to a sweeper that has the key")
+	require.Zero(t, f.fireAt("2020-01-01T00:00:03Z")+f.fireAt("2020-01-01T00:00:03Z"))
+	require.Contains(t, failures()[0], "needs the encryption key feed")
+
+	f.lines(`UPDATE queen.log_schedules SET timezone = 'UTC', key_id = NULL`)
+	require.Equal(t, stepRows+1, f.fireAt("2020-01-01T00:00:05Z")+f.fireAt("2020-01-01T00:00:05Z"))
+	require.Contains(t, f.staged(), "zone1:2020-01-01T00:00:00.000Z")
+	require.Empty(t, failures())
+}
+
+func TestTheSwitchStopsFiringAndTheProbe(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.add(`SELECT 'k', '@daily', 'UTC', NULL, '2020-01-01Z', '1'`)
+	const probe = `SELECT COALESCE(queen.iso_ms_v1(queen.log_schedules_next_v1()), 'none')`
+	require.NoError(t, f.store.SetFlags(t.Context(), map[store.Flag]bool{store.FlagTimersFire: false}))
+	require.Equal(t, []string{"none"}, f.lines(probe))
+	require.Zero(t, f.fireAt(""))
+	require.NoError(t, f.store.SetFlags(t.Context(), map[store.Flag]bool{store.FlagTimersFire: true}))
+	require.Equal(t, []string{"2020-01-01T00:00:00.000Z"}, f.lines(probe))
+	require.Equal(t, 1, f.fireAt(""))
+}
+
+func TestEveryKeyGivesAValidTransactionID(t *testing.T) {
+	t.Parallel()
+	const instant, longest = ":1970-01-01T00:00:00.000Z", 990
+	key := strings.Repeat("k", longest)
+	require.Equal(t, "schedule:"+key+instant, transactionID(key, time.Unix(0, 0)))
+	for _, key := range []string{key + "k", "a\tb"} {
+		require.Regexp(t, "^schedule:[0-9a-f]{64}"+instant+"$", transactionID(key, time.Unix(0, 0)))
+	}
+}
