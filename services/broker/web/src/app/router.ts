@@ -17,7 +17,28 @@ function read(): Route {
 }
 
 const route = new Store(read());
-addEventListener("hashchange", () => route.set(read()));
+
+let guard: ((to: Route) => boolean) | undefined;
+
+addEventListener("hashchange", () => {
+  const to = read();
+  if (!guard || guard(to)) route.set(to);
+});
+
+/** Keeps the current view on the screen when the address changes to one that `allows` rejects. Returns a function that ends this. */
+export function guardRoute(allows: (to: Route) => boolean): () => void {
+  guard = allows;
+  return () => {
+    if (guard === allows) guard = undefined;
+  };
+}
+
+/** Opens an address even if the current view is guarded. */
+export function leave(address: string): void {
+  guard = undefined;
+  go(address);
+  route.set(read());
+}
 
 export function useRoute(): Route {
   return useStore(route);

@@ -5,7 +5,7 @@ import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { ApiError } from "../api/client";
 import { reloadAll } from "../app/clock";
 import { useQuery } from "../app/query";
-import { go } from "../app/router";
+import { leave } from "../app/router";
 import { useAllowed, type Access } from "../app/session";
 import { Store, useStore } from "../app/store";
 import { Loaded } from "./Loaded";
@@ -17,12 +17,16 @@ export type Values = Record<string, string | undefined>;
 interface ActionProps {
   /** The text of the button, and of the one that confirms. */
   label: string;
+  /** The text of the button that confirms, if it differs. */
+  confirmLabel?: string;
   title: string;
   access: Access;
   destructive?: boolean;
   small?: boolean;
   /** Uncontrolled inputs with names. */
   fields?: ComponentChildren;
+  /** Returns inputs that need a call, such as those that show what is stored. */
+  loadFields?: () => Promise<ComponentChildren>;
   /** Says what the action will do, and to how many messages. It cannot be confirmed until this has succeeded for the current values. */
   describe: (values: Values) => ComponentChildren | Promise<ComponentChildren>;
   /** Makes the change and says what was done. */
@@ -70,10 +74,12 @@ function Dialog({ action }: { action: ActionProps }) {
   const [ready, setReady] = useState<Values>();
   const [progress, setProgress] = useState<Progress>({ step: "asking" });
   const readValues = () => setValues(Object.fromEntries(new FormData(form.current ?? undefined)) as Values);
+  const loaded = useQuery(async () => ({ fields: await action.loadFields?.() }), []);
+  const hasFields = !action.loadFields || loaded.data !== undefined;
+  useLayoutEffect(() => dialog.current?.showModal(), []);
   useLayoutEffect(() => {
-    dialog.current?.showModal();
-    readValues();
-  }, []);
+    if (hasFields) readValues();
+  }, [hasFields]);
 
   const confirm = async () => {
     if (!values || ready !== values || progress.step === "running") return;
@@ -91,7 +97,7 @@ function Dialog({ action }: { action: ActionProps }) {
   }, [progress, action]);
   const closed = () => {
     opened.set(undefined);
-    if (progress.step === "done" && action.leaveTo) go(action.leaveTo);
+    if (progress.step === "done" && action.leaveTo) leave(action.leaveTo);
   };
   const done = progress.step === "done";
   const running = progress.step === "running";
@@ -113,6 +119,7 @@ function Dialog({ action }: { action: ActionProps }) {
         ) : (
           <>
             {action.fields}
+            {action.loadFields && <Loaded query={loaded}>{({ fields }) => fields}</Loaded>}
             {values && <Description action={action} values={values} onReady={setReady} />}
             {progress.step === "failed" && <Notice tone="bad">{progress.error}</Notice>}
           </>
@@ -132,7 +139,7 @@ function Dialog({ action }: { action: ActionProps }) {
               class={action.destructive ? "primary destructive" : "primary"}
               disabled={running || !values || ready !== values}
             >
-              {running ? "Working…" : action.label}
+              {running ? "Working…" : (action.confirmLabel ?? action.label)}
             </button>
           )}
         </div>

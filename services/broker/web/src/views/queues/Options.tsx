@@ -1,8 +1,9 @@
 import { useEffect, useState } from "preact/hooks";
 import type { Schema } from "../../api/client";
-import { useRoute } from "../../app/router";
+import { useRoute, type Route } from "../../app/router";
 import { useAllowed } from "../../app/session";
 import { counted } from "../../ui/format";
+import { LeaveWarning } from "../../ui/LeaveWarning";
 import { Card } from "../../ui/Page";
 import { sections, type Option } from "./catalog";
 import { changes, inEffect, inWords, problem, type Draft } from "./changes";
@@ -17,6 +18,7 @@ export function Options({ detail }: { detail: Schema<"QueueDetail"> }) {
   const value = (key: Option["key"]) => draft[key] ?? inEffect(detail.options, key);
   const changed = changes(detail.options, draft);
   const invalid = changed.filter(({ option, to }) => problem(option, to));
+  const keepsDraft = ({ view, params }: Route) => view === "queue" && params.queue === detail.name && params.tab === "options";
   return (
     <>
       {sections.map(({ id, title, note, options }) => (
@@ -37,6 +39,11 @@ export function Options({ detail }: { detail: Schema<"QueueDetail"> }) {
           </Card>
         </div>
       ))}
+      {changed.length > 0 && (
+        <LeaveWarning keepsEdits={keepsDraft}>
+          You have not saved {counted(changed.length, "change")} to the options of {detail.name}.
+        </LeaveWarning>
+      )}
       {changed.length > 0 && (
         <div class="card title-row unsaved">
           <p role="status">
