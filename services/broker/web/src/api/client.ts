@@ -1,13 +1,13 @@
 // Typed calls of the broker's public API. The types come from openapi.yaml.
 
 import type { PathsWithMethod, SuccessResponseJSON, OperationRequestBodyContent } from "openapi-typescript-helpers";
-import { parseExact } from "./json";
+import { parseExact, parseKeepingText, stringify } from "./json";
 import type { components, paths } from "./schema";
 import { token } from "./token";
 
 export type Schema<Name extends keyof components["schemas"]> = components["schemas"][Name];
 
-type Method = "get" | "post" | "delete";
+type Method = "get" | "post" | "put" | "delete";
 type Operation<M extends Method, P extends keyof paths> = NonNullable<paths[P][M]>;
 type Parameters<O, In extends string> = O extends { parameters: { [K in In]?: infer T } } ? NonNullable<T> : never;
 
@@ -21,6 +21,8 @@ interface Options<O> {
   body?: OperationRequestBodyContent<O>;
   /** Keeps the digits of numbers that a float would change. Every call that returns payloads needs it. */
   exact?: boolean;
+  /** A member of the response to return as JsonText, so that it can be written back unchanged. */
+  keepText?: string;
 }
 
 /** A failed call. The status is 0 if no response arrived. */
@@ -90,7 +92,7 @@ async function send(method: Method, template: string, options: Options<unknown> 
     response = await fetch(url, {
       method: method.toUpperCase(),
       headers,
-      body: JSON.stringify(options.body),
+      body: stringify(options.body),
       cache: "no-store",
       signal: method === "get" ? AbortSignal.timeout(readTimeoutMs) : null,
     });
@@ -101,6 +103,7 @@ async function send(method: Method, template: string, options: Options<unknown> 
   if (response.status === 401 && bearer !== null && bearer === token.get()) token.clear(errorText(response, text));
   if (!response.ok) throw new ApiError(response.status, errorText(response, text));
   if (text === "") return undefined;
+  if (options.keepText) return parseKeepingText(text, options.keepText);
   return options.exact ? parseExact(text) : JSON.parse(text);
 }
 
@@ -111,7 +114,7 @@ function method<M extends Method>(name: M) {
   };
 }
 
-export const api = { get: method("get"), post: method("post"), delete: method("delete") };
+export const api = { get: method("get"), post: method("post"), put: method("put"), delete: method("delete") };
 
 /** The broker's address as this page reaches it, without a trailing slash, for commands to copy. */
 export const brokerUrl = new URL(".", location.href).href.slice(0, -1);

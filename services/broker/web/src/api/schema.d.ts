@@ -88,6 +88,29 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/fetch": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Read partitions from an offset
+         * @description Takes no lease, moves no cursor and creates nothing. With `maxWaitMs`, it waits until an
+         *     entry has records or an error. A response holds at most 16 MiB of records, or one larger
+         *     record; the entries take turns when they do not all fit. A partition that does not exist
+         *     yet reads as empty. The call is cancelled if its client closes the connection.
+         */
+        post: operations["fetch"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/ack": {
         parameters: {
             query?: never;
@@ -482,6 +505,27 @@ export interface paths {
         };
         /** List the tasks of queues */
         get: operations["listTasks"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/staging": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Show the messages that wait to be moved into the log
+         * @description Counts the messages from `queen.send` and from schedules that no sweeper has moved yet.
+         *     Their queue need not exist yet.
+         */
+        get: operations["getStaging"];
         put?: never;
         post?: never;
         delete?: never;
@@ -1625,6 +1669,81 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/schedules": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List the queues that have schedules
+         * @description In byte order of their names. Such a queue need not exist yet.
+         */
+        get: operations["listScheduleQueues"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/schedules/{queue}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List the schedules of a queue
+         * @description In byte order of their keys, without payloads and headers.
+         */
+        get: operations["listSchedules"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/schedules/{queue}/{key}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description Name of the queue; at most 255 characters. */
+                queue: components["parameters"]["queueInPath"];
+                /** @description Key of the schedule; at most 1024 bytes. */
+                key: string;
+            };
+            cookie?: never;
+        };
+        /**
+         * Show a schedule
+         * @description The response is a valid body for a PUT. An encrypted payload is shown decrypted.
+         */
+        get: operations["getSchedule"];
+        /**
+         * Create or replace a schedule
+         * @description An unchanged timing keeps its next instant. A changed one, and one that was paused, counts
+         *     from now. The members that only a response has are accepted and ignored. The switch, the
+         *     quota and the rate limit of timers apply.
+         */
+        put: operations["putSchedule"];
+        post?: never;
+        /**
+         * Delete a schedule
+         * @description Switches and quotas never block a deletion. Messages of earlier instants are still delivered.
+         */
+        delete: operations["deleteSchedule"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/ephemeral/push": {
         parameters: {
             query?: never;
@@ -2259,6 +2378,7 @@ export interface components {
                 messageId?: string | null;
                 /** Format: uuid */
                 traceId?: string | null;
+                headers?: components["schemas"]["SentHeaders"];
             }[] | null;
             /** @description Absent or null in an idle flush, which needs no lease. */
             ack?: {
@@ -2474,6 +2594,17 @@ export interface components {
         };
         /** @description Any JSON value. */
         AnyJSON: unknown;
+        /** @description The headers of a message. The member is absent if there are none. */
+        Headers: {
+            [key: string]: string;
+        };
+        /**
+         * @description Headers that are delivered with the message and are never encrypted. Names and values together
+         *     take at most 8192 bytes of UTF-8. A name must not be empty. Null and `{}` mean none.
+         */
+        SentHeaders: {
+            [key: string]: string;
+        } | null;
         PushRequest: {
             items: components["schemas"]["PushItem"][];
         };
@@ -2487,6 +2618,7 @@ export interface components {
             /** @description A second message with this id within the queue's dedup window is a duplicate. Generated if omitted. */
             transactionId?: string | null;
             payload: components["schemas"]["AnyJSON"];
+            headers?: components["schemas"]["SentHeaders"];
         };
         PushResult: {
             /** @description Position in `items`. */
@@ -2586,6 +2718,7 @@ export interface components {
              */
             traceId: string | null;
             data: components["schemas"]["AnyJSON"];
+            headers?: components["schemas"]["Headers"];
             /** @description Subject of the sender's token. */
             producerSub: string | null;
             /**
@@ -2716,6 +2849,7 @@ export interface components {
             traceId?: string | null;
             payload?: components["schemas"]["AnyJSON"];
             data?: components["schemas"]["AnyJSON"];
+            headers?: components["schemas"]["SentHeaders"];
         };
         TransactionAck: components["schemas"]["AckRequest"] & {
             /** @constant */
@@ -3274,6 +3408,88 @@ export interface components {
         };
         /** @description Seconds since the last reconciliation; -1 before the first. */
         StatsAge: number;
+        FetchRequest: {
+            entries: {
+                queue: string;
+                /** @default Default */
+                partition?: string | null;
+                /**
+                 * Format: int64
+                 * @description The first offset to read.
+                 */
+                offset: number;
+                /**
+                 * @description Limits the JSON of this entry's records, except for the first one. Lowered to 16 MiB.
+                 * @default 1048576
+                 */
+                maxBytes?: number | null;
+            }[];
+            /**
+             * @description How long to wait for a record. Lowered to 60000.
+             * @default 0
+             */
+            maxWaitMs?: number | null;
+        };
+        Fetched: {
+            entries: components["schemas"]["FetchedEntry"][];
+            /**
+             * @description Present while pop maintenance withholds all records.
+             * @constant
+             */
+            paused?: true;
+        };
+        FetchedEntry: {
+            queue: string;
+            partition: string;
+            /** @description Consecutive, from the requested offset. Empty with an error. */
+            records: components["schemas"]["FetchedRecord"][];
+            /**
+             * Format: int64
+             * @description The next offset to be written. Absent for an unknown queue.
+             */
+            highWatermark?: number;
+            /**
+             * Format: int64
+             * @description The lowest offset that can be read. Absent for an unknown queue.
+             */
+            logStartOffset?: number;
+            /** @enum {string} */
+            error?: "UNKNOWN_TOPIC_OR_PARTITION" | "OFFSET_OUT_OF_RANGE" | "segment_corrupt" | "encryption_key_missing";
+            /** @description The cause of the error in words. */
+            detail?: string;
+        };
+        FetchedRecord: {
+            /** Format: int64 */
+            offset: number;
+            transactionId: string;
+            payload: components["schemas"]["AnyJSON"];
+            /** @description Absent if the message has none. */
+            headers?: {
+                [key: string]: string;
+            };
+            /**
+             * Format: date-time
+             * @description When it was stored.
+             */
+            ts: string;
+        };
+        Staging: {
+            /** @description Messages that are due and wait for a sweeper. */
+            ready: number;
+            /** @description Messages whose `deliver_at` is in the future. */
+            delayed: number;
+            /** @description How long the oldest ready message has waited, or 0 if there is none. */
+            oldestAgeMs: number;
+            /** @description The backlog is too large to be read in full, so all numbers are lower bounds and queues may be missing. */
+            capped: boolean;
+            /** @description The queues with such messages, beginning with the one that has waited longest. */
+            queues: {
+                queue: string;
+                ready: number;
+                delayed: number;
+                oldestAgeMs: number;
+            }[];
+        };
         ChangedRequest: {
             queue: string;
             /** Format: date-time */
@@ -4246,7 +4462,7 @@ export interface components {
             partition: string | null;
             dryRun: boolean;
             deleted: {
-                /** @description Includes retained messages that had been completed. */
+                /** @description Includes retained messages that had been completed, and staged ones. */
                 messages: number;
                 deadLetters: number;
                 traces: number;
@@ -4416,6 +4632,7 @@ export interface components {
             leaseExpiresAt: string | null;
             data: components["schemas"]["AnyJSON"];
             payload: components["schemas"]["AnyJSON"];
+            headers?: components["schemas"]["Headers"];
             /** @description Length of a payload that is too long to be shown. */
             payloadBytes?: number;
             /** @description The start of that payload. */
@@ -4436,6 +4653,7 @@ export interface components {
             task: string;
             data: components["schemas"]["AnyJSON"];
             payload: components["schemas"]["AnyJSON"];
+            headers?: components["schemas"]["Headers"];
             /** Format: uuid */
             traceId: string | null;
             producerSub: string | null;
@@ -4524,7 +4742,7 @@ export interface components {
             partitionId: string;
             /**
              * Format: int64
-             * @description The offset that the message had. Null for a timer.
+             * @description The offset that the message had. Null for a timer and for a row of `queen.send`.
              */
             offset: number | null;
             queue: string;
@@ -4540,6 +4758,7 @@ export interface components {
             error?: string;
             retryCount: number;
             data: components["schemas"]["AnyJSON"];
+            headers?: components["schemas"]["Headers"];
             producerSub: null;
             /**
              * Format: date-time
@@ -4707,6 +4926,7 @@ export interface components {
              * @default false
              */
             encrypted?: boolean;
+            headers?: components["schemas"]["SentHeaders"];
         };
         /**
          * @description `too_late` is a timer that is being delivered.
@@ -4740,6 +4960,7 @@ export interface components {
             payloadZstd: boolean;
             encrypted: boolean;
             producerSub: string | null;
+            headers?: components["schemas"]["Headers"];
             /** @description Failed deliveries. */
             attempts: number;
             lastError: string | null;
@@ -4787,6 +5008,82 @@ export interface components {
             truncated: boolean;
             /** @description Where the next page begins. */
             nextAfter: string | null;
+        };
+        /** @description Exactly one of `cron` and `everyMs` is required. */
+        ScheduleRequest: {
+            /** @description Minute, hour, day of month, month and day of week, or a name such as `@daily`. */
+            cron?: string | null;
+            /** @description An IANA time zone for `cron`. The default is UTC. */
+            timezone?: string | null;
+            /** Format: int64 */
+            everyMs?: number | null;
+            /** @default Default */
+            partition?: string;
+            /** @description Any JSON value, of at most `QUEEN_TIMERS_MAX_PAYLOAD_BYTES`. */
+            payload: unknown;
+            headers?: {
+                [key: string]: string;
+            } | null;
+            /** @default false */
+            paused?: boolean;
+        };
+        ScheduleRow: {
+            queue: string;
+            key: string;
+            cron: string | null;
+            /** @description Null for an interval. */
+            timezone: string | null;
+            /** Format: int64 */
+            everyMs: number | null;
+            partition: string;
+            paused: boolean;
+            /**
+             * Format: date-time
+             * @description The next instant, which is in the past while it is due. Null while paused.
+             */
+            nextAt: string | null;
+            /**
+             * Format: date-time
+             * @description The instant of the last message.
+             */
+            lastAt: string | null;
+            /** @description Why a sweeper could not fire the instant that is due. */
+            lastError: string | null;
+            producerSub: string | null;
+            /** Format: date-time */
+            createdAt: string;
+            /** Format: date-time */
+            updatedAt: string;
+        };
+        Schedule: components["schemas"]["ScheduleRow"] & {
+            /** @description As it was sent. */
+            payload: unknown;
+            /** @description Absent if there are none. */
+            headers?: {
+                [key: string]: string;
+            };
+        };
+        SchedulePage: {
+            rows: components["schemas"]["ScheduleRow"][];
+            /** @description More keys follow. */
+            truncated: boolean;
+            /** @description Where the next page begins. */
+            nextAfter: string | null;
+        };
+        ScheduleQueuePage: {
+            queues: {
+                queue: string;
+                count: number;
+                paused: number;
+                /** @description Schedules that have a `lastError` or have been due for over a minute. */
+                stuck: number;
+                /**
+                 * Format: date-time
+                 * @description The earliest next instant. Null if all are paused.
+                 */
+                nextAt: string | null;
+            }[];
+            next?: components["schemas"]["Next"];
         };
         Switches: {
             kvEnabled: boolean;
@@ -5307,6 +5604,10 @@ export interface components {
         };
     };
     parameters: {
+        /** @description With `QUEEN_PROPAGATE_TRACE=true`, a valid W3C trace context becomes a header of each pushed message that has none. */
+        traceparent: string;
+        /** @description Is propagated together with `traceparent`. */
+        tracestate: string;
         /** @description Id of the partition. A value that is not a UUID matches no partition. */
         partitionIdInPath: string;
         /** @description Transaction id of the message; at most 1024 bytes. */
@@ -5408,7 +5709,12 @@ export interface operations {
     push: {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                /** @description With `QUEEN_PROPAGATE_TRACE=true`, a valid W3C trace context becomes a header of each pushed message that has none. */
+                traceparent?: components["parameters"]["traceparent"];
+                /** @description Is propagated together with `traceparent`. */
+                tracestate?: components["parameters"]["tracestate"];
+            };
             path?: never;
             cookie?: never;
         };
@@ -5629,6 +5935,50 @@ export interface operations {
             503: components["responses"]["Unavailable"];
         };
     };
+    fetch: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                /**
+                 * @example {
+                 *       "entries": [
+                 *         {
+                 *           "queue": "orders",
+                 *           "partition": "customer-7",
+                 *           "offset": 0
+                 *         }
+                 *       ]
+                 *     }
+                 */
+                "application/json": components["schemas"]["FetchRequest"];
+            };
+        };
+        responses: {
+            /** @description One result for each entry, in request order. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Fetched"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            408: components["responses"]["TooSlow"];
+            413: components["responses"]["TooLarge"];
+            415: components["responses"]["UnsupportedEncoding"];
+            429: components["responses"]["Overloaded"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
     ack: {
         parameters: {
             query?: never;
@@ -5724,7 +6074,12 @@ export interface operations {
     transaction: {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                /** @description With `QUEEN_PROPAGATE_TRACE=true`, a valid W3C trace context becomes a header of each pushed message that has none. */
+                traceparent?: components["parameters"]["traceparent"];
+                /** @description Is propagated together with `traceparent`. */
+                tracestate?: components["parameters"]["tracestate"];
+            };
             path?: never;
             cookie?: never;
         };
@@ -6443,6 +6798,31 @@ export interface operations {
                     };
                 };
             };
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
+    getStaging: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The staging backlog. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Staging"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
             500: components["responses"]["Failure"];
@@ -8915,6 +9295,185 @@ export interface operations {
             403: components["responses"]["Forbidden"];
             500: components["responses"]["RefusedFailure"];
             503: components["responses"]["RefusedUnavailable"];
+        };
+    };
+    listScheduleQueues: {
+        parameters: {
+            query?: {
+                /** @description The `next` of the previous page. */
+                after?: string;
+                /** @description Size of the page. */
+                limit?: number;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description A page of queues. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ScheduleQueuePage"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
+    listSchedules: {
+        parameters: {
+            query?: {
+                /** @description Only keys that start with this text. */
+                prefix?: string;
+                /** @description `nextAfter` of the previous page. */
+                after?: string;
+                /** @description Size of the page. */
+                limit?: number;
+            };
+            header?: never;
+            path: {
+                /** @description Name of the queue; at most 255 characters. */
+                queue: components["parameters"]["queueInPath"];
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description A page of schedules. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SchedulePage"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
+    getSchedule: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description Name of the queue; at most 255 characters. */
+                queue: components["parameters"]["queueInPath"];
+                /** @description Key of the schedule; at most 1024 bytes. */
+                key: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The schedule. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Schedule"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            404: components["responses"]["NotFound"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
+    putSchedule: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description Name of the queue; at most 255 characters. */
+                queue: components["parameters"]["queueInPath"];
+                /** @description Key of the schedule; at most 1024 bytes. */
+                key: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                /**
+                 * @example {
+                 *       "cron": "0 9 * * mon-fri",
+                 *       "timezone": "Europe/Berlin",
+                 *       "partition": "customer-7",
+                 *       "payload": {
+                 *         "report": "daily"
+                 *       }
+                 *     }
+                 */
+                "application/json": components["schemas"]["ScheduleRequest"];
+            };
+        };
+        responses: {
+            /** @description The stored schedule. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Schedule"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["RefusedForbidden"];
+            408: components["responses"]["TooSlow"];
+            413: components["responses"]["TooLarge"];
+            415: components["responses"]["UnsupportedEncoding"];
+            429: components["responses"]["RefusedForNow"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
+    deleteSchedule: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description Name of the queue; at most 255 characters. */
+                queue: components["parameters"]["queueInPath"];
+                /** @description Key of the schedule; at most 1024 bytes. */
+                key: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The schedule does not exist any more. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": {
+                        queue: string;
+                        key: string;
+                        /** @description False if there was no such schedule. */
+                        deleted: boolean;
+                    };
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
         };
     };
     ephemeralPush: {

@@ -12,6 +12,7 @@ import { Search } from "../views/partition/Search";
 import { Queue } from "../views/queues/Queue";
 import { Queues } from "../views/queues/Queues";
 import { Retention } from "../views/retention/Retention";
+import { Schedules } from "../views/schedules/Schedules";
 import { Streams } from "../views/streams/Streams";
 import { System } from "../views/system/System";
 import { Timers } from "../views/timers/Timers";
@@ -42,6 +43,7 @@ export const views: View[] = [
   { name: "message", component: Message, parent: "messages", subject: ["queue", "partition", "offset"] },
   { name: "dead-letters", component: DeadLetters, label: "Dead letters", subject: ["queue"] },
   { name: "timers", component: Timers, label: "Timers", subject: ["queue"] },
+  { name: "schedules", component: Schedules, label: "Schedules", subject: ["queue"] },
   { name: "keys", component: Keys, label: "Keys", subject: ["namespace"] },
   { name: "traces", component: Traces, label: "Traces" },
   { name: "retention", component: Retention, label: "Retention" },

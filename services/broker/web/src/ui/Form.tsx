@@ -1,4 +1,5 @@
 import type { ComponentChildren } from "preact";
+import { parseExact } from "../api/json";
 import { go, hrefWith, useRoute } from "../app/router";
 import { UnknownChoice } from "./Page";
 
@@ -13,6 +14,20 @@ export function Field({ label, help, children }: { label: string; help?: Compone
       {help && <p class="muted small">{help}</p>}
     </div>
   );
+}
+
+/** Places fields side by side where there is room. */
+export function FieldRow({ children }: { children: ComponentChildren }) {
+  return <div class="field-row">{children}</div>;
+}
+
+/** Parses the JSON in an input. `subject` begins the error, such as "The payload is". */
+export function parseField(subject: string, text = ""): unknown {
+  try {
+    return parseExact(text);
+  } catch (error) {
+    throw new Error(`${subject} not JSON. ${error instanceof Error ? error.message : ""}`);
+  }
 }
 
 export interface Filter {

@@ -54,6 +54,13 @@ export function instant(text: string | undefined): string | undefined {
   return day && localTime(date).startsWith(day) ? date.toISOString() : text;
 }
 
+/** The names that Queen uses in place of a group. */
+const reservedGroups = new Map([
+  ["__QUEUE_MODE__", "(no group)"],
+  ["__timer__", "(timer)"],
+  ["__send__", "(queen.send)"],
+]);
+
 export function groupName(group: string): string {
-  return group === "__QUEUE_MODE__" ? "(no group)" : group;
+  return reservedGroups.get(group) ?? group;
 }

@@ -3,7 +3,8 @@ import { useQuery } from "../../app/query";
 import { href, links, useRoute } from "../../app/router";
 import { curl, Empty } from "../../ui/Empty";
 import { Fold } from "../../ui/Fold";
-import { count } from "../../ui/format";
+import { count, groupName } from "../../ui/format";
+import { HeaderBlock } from "../../ui/Headers";
 import { Json, JsonPreview } from "../../ui/Json";
 import { GroupLink, PartitionLink } from "../../ui/Links";
 import { Loaded } from "../../ui/Loaded";
@@ -13,6 +14,7 @@ import { Time } from "../../ui/Time";
 import { UnknownQueue } from "../queues/UnknownQueue";
 import { DeleteOne, RedriveOne } from "./actions";
 import "./dead-letters.css";
+import { origin } from "./origin";
 import { isFiltered, type Filter } from "./selection";
 
 export function List({ queue, filter }: { queue: string; filter: Filter }) {
@@ -36,7 +38,12 @@ export function List({ queue, filter }: { queue: string; filter: Filter }) {
                 {
                   title: "Group",
                   width: 8,
-                  cell: (row) => (row.offset === null ? "(timer)" : <GroupLink group={row.consumerGroup} queue={row.queue} />),
+                  cell: (row) =>
+                    row.offset === null ? (
+                      groupName(row.consumerGroup)
+                    ) : (
+                      <GroupLink group={row.consumerGroup} queue={row.queue} />
+                    ),
                 },
                 { title: "Failed", width: 11, cell: (row) => <Time at={row.failedAt} /> },
                 {
@@ -72,6 +79,7 @@ function Details({ deadLetter }: { deadLetter: Schema<"DeadLetter"> }) {
   );
   return (
     <Fold id={id} summary={summary}>
+      {offset === null && <p class="muted">{origin(deadLetter).explanation}</p>}
       <Facts
         of={{
           Error: errorMessage && <span class="dead-letter-error">{errorMessage}</span>,
@@ -81,6 +89,7 @@ function Details({ deadLetter }: { deadLetter: Schema<"DeadLetter"> }) {
         }}
       />
       {error ? <Notice tone="warn">{error}</Notice> : <Json value={data} />}
+      <HeaderBlock headers={deadLetter.headers} />
     </Fold>
   );
 }

@@ -2,6 +2,7 @@ import { api, ApiError, type Schema } from "../../api/client";
 import { useQuery } from "../../app/query";
 import { href, links, useRoute } from "../../app/router";
 import { Empty } from "../../ui/Empty";
+import { HeaderList } from "../../ui/Headers";
 import { Json } from "../../ui/Json";
 import { PartitionLink, QueueLink } from "../../ui/Links";
 import { Loaded } from "../../ui/Loaded";
@@ -83,6 +84,9 @@ function Contents({ message }: { message: Schema<"MessageDetail"> }) {
       <Card title="Payload" actions={<PayloadSwitch />}>
         {hidden ? <p class="muted">Hidden</p> : <Json value={message.payload} />}
       </Card>
+      {message.headers && (
+        <Card title="Headers">{hidden ? <p class="muted">Hidden</p> : <HeaderList headers={message.headers} />}</Card>
+      )}
       <Columns>
         <Readers message={message} />
         <Card title="Details">

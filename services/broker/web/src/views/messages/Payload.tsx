@@ -4,6 +4,7 @@ import { useState } from "preact/hooks";
 import type { Schema } from "../../api/client";
 import { go, hrefWith, links, useRoute } from "../../app/router";
 import { bytes } from "../../ui/format";
+import { HeaderBlock } from "../../ui/Headers";
 import { Json, JsonPreview } from "../../ui/Json";
 import "./messages.css";
 
@@ -51,16 +52,26 @@ export function PayloadLine({ message }: { message: Message }) {
 export function FoldedPayload({ message, unfolded }: { message: Message; unfolded: boolean }) {
   const cut = message.payloadPreview !== undefined;
   if (usePayloadsHidden()) return null;
-  if (message.payloadAvailable && !message.error && !cut) return <FoldedJson value={message.payload} unfolded={unfolded} />;
+  if (message.payloadAvailable && !message.error && !cut)
+    return <FoldedJson value={message.payload} headers={message.headers} unfolded={unfolded} />;
   return (
-    <p>
-      <PayloadLine message={message} />{" "}
-      {cut && <a href={links.message(message.queue, message.partition, message.offset)}>Show all of it</a>}
-    </p>
+    <>
+      <p>
+        <PayloadLine message={message} />{" "}
+        {cut && <a href={links.message(message.queue, message.partition, message.offset)}>Show all of it</a>}
+      </p>
+      {!cut && <HeaderBlock headers={message.headers} />}
+    </>
   );
 }
 
-export function FoldedJson({ value, unfolded = false }: { value: unknown; unfolded?: boolean }) {
+interface FoldedProps {
+  value: unknown;
+  headers?: Message["headers"];
+  unfolded?: boolean;
+}
+
+export function FoldedJson({ value, headers, unfolded = false }: FoldedProps) {
   const [open, setOpen] = useState(unfolded);
   if (usePayloadsHidden()) return null;
   return (
@@ -69,6 +80,7 @@ export function FoldedJson({ value, unfolded = false }: { value: unknown; unfold
         <JsonPreview value={value} />
       </summary>
       {open && <Json value={value} />}
+      {open && <HeaderBlock headers={headers} />}
     </details>
   );
 }

@@ -1,15 +1,15 @@
 import { api } from "../../api/client";
-import { parseExact } from "../../api/json";
 import { links } from "../../app/router";
 import { Action, type Values } from "../../ui/Action";
-import { Field } from "../../ui/Form";
+import { Field, parseField } from "../../ui/Form";
+import { HeadersField, readHeaders } from "../../ui/Headers";
 
 interface Props {
   queue: string;
   /** Without it, the dialog asks for one. */
   partition?: string;
   /** The message to start from. */
-  copyOf?: { payload: unknown; transactionId: string };
+  copyOf?: { payload: unknown; transactionId: string; headers?: Record<string, string> };
 }
 
 /** Pushes one message to a partition. */
@@ -18,23 +18,20 @@ export function PushAction({ queue, partition, copyOf }: Props) {
     const transactionId = values.transactionId?.trim() || undefined;
     if (copyOf && transactionId === copyOf.transactionId)
       throw new Error("A copy needs another transaction id than the original.");
-    try {
-      return {
-        queue,
-        partition: partition ?? (values.partition?.trim() || "Default"),
-        transactionId,
-        payload: parseExact(values.payload ?? ""),
-      };
-    } catch (error) {
-      throw new Error(`The payload is not JSON. ${error instanceof Error ? error.message : ""}`);
-    }
+    return {
+      queue,
+      partition: partition ?? (values.partition?.trim() || "Default"),
+      transactionId,
+      payload: parseField("The payload is", values.payload),
+      headers: readHeaders(values.headers),
+    };
   };
   return (
     <Action
       label={copyOf ? "Push a copy" : "Push message"}
       title={`Push ${copyOf ? "a copy" : "a message"} to ${partition ?? queue}`}
       access="write-only"
-      fields={<Fields askPartition={partition === undefined} payload={copyOf ? copyOf.payload : {}} />}
+      fields={<Fields askPartition={partition === undefined} copyOf={copyOf} />}
       describe={(values) => (
         <p>
           Adds <strong>1 message</strong> to the end of partition {item(values).partition} in {queue}.{" "}
@@ -64,7 +61,7 @@ export function PushAction({ queue, partition, copyOf }: Props) {
   );
 }
 
-function Fields({ askPartition, payload }: { askPartition: boolean; payload: unknown }) {
+function Fields({ askPartition, copyOf }: Pick<Props, "copyOf"> & { askPartition: boolean }) {
   return (
     <>
       {askPartition && (
@@ -73,8 +70,14 @@ function Fields({ askPartition, payload }: { askPartition: boolean; payload: unk
         </Field>
       )}
       <Field label="Payload (JSON)">
-        <textarea name="payload" rows={10} spellcheck={false} defaultValue={JSON.stringify(payload, null, 2)} />
+        <textarea
+          name="payload"
+          rows={8}
+          spellcheck={false}
+          defaultValue={JSON.stringify(copyOf ? copyOf.payload : {}, null, 2)}
+        />
       </Field>
+      <HeadersField headers={copyOf?.headers} />
       <Field label="Transaction id" help="Leave it empty to get a new one.">
         <input name="transactionId" autocomplete="off" />
       </Field>

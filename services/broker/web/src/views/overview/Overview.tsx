@@ -6,6 +6,7 @@ import { Loaded } from "../../ui/Loaded";
 import { Card, Page, Stat, Stats } from "../../ui/Page";
 import { LargerBacklog } from "../queues/LargerBacklog";
 import { NoQueues, QueueTable } from "../queues/QueueTable";
+import { StagingCard } from "../staging/Staging";
 import { useChecks } from "./checks";
 import "./overview.css";
 import { Traffic } from "./Traffic";
@@ -13,7 +14,7 @@ import { Verdict } from "./Verdict";
 
 export function Overview() {
   const results = useChecks();
-  const { totals } = results.checks;
+  const { totals, staging } = results.checks;
   return (
     <Page
       title="Overview"
@@ -33,6 +34,7 @@ export function Overview() {
           <MostPending />
         </>
       )}
+      {staging.data && staging.data.queues.length > 0 && <StagingCard staging={staging} rows={5} />}
     </Page>
   );
 }

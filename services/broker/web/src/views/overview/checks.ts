@@ -3,6 +3,7 @@
 import { api, ApiError, type Schema } from "../../api/client";
 import { useQuery } from "../../app/query";
 import { useAllowed } from "../../app/session";
+import { useStaging } from "../staging/backlog";
 
 /** The findings of one kind that are listed singly. One more finding sums up the others. */
 export const listedPerKind = 3;
@@ -39,7 +40,9 @@ export function useChecks() {
       [],
       15,
     ),
+    staging: useStaging(),
     timers: useQuery(() => api.get("/api/v1/resources/timers", { query: { limit: 1000 } }), [], 60),
+    schedules: useQuery(() => api.get("/api/v1/schedules", { query: { limit: 1000 } }), [], 60),
     retention: useQuery(() => api.get("/api/v1/resources/retention", { query: { limit: listedPerKind } }), [], 60),
   };
 

@@ -4,6 +4,8 @@ import type { ComponentChildren } from "preact";
 import type { Schema } from "../../api/client";
 import { href, links } from "../../app/router";
 import { count, counted, duration, groupName } from "../../ui/format";
+import { stuckAdvice } from "../schedules/schedule";
+import { advice, isOverdue } from "../staging/backlog";
 import { listedPerKind, type Checks } from "./checks";
 
 export interface Finding {
@@ -23,7 +25,9 @@ export const laggingSeconds = 300;
 
 /** Returns the findings, the worst first. */
 export function findings(results: Checks): Finding[] {
-  const all = [installation, groups, pausedPartitions, unread, deadLetters, timers, retention].flatMap((find) => find(results));
+  const all = [installation, staging, groups, pausedPartitions, unread, deadLetters, timers, schedules, retention].flatMap(
+    (find) => find(results),
+  );
   return all.toSorted((a, b) => Number(b.tone === "bad") - Number(a.tone === "bad"));
 }
 
@@ -46,6 +50,27 @@ function installation({ checks }: Checks): Finding[] {
     add("warn", "Statistics", text, "Check that a maintainer is running. Retention needs it too.");
   }
   return found;
+}
+
+function staging({ checks }: Checks): Finding[] {
+  const queues = checks.staging.data?.queues.filter(isOverdue) ?? [];
+  const [oldest] = queues;
+  if (!oldest) return [];
+  return [
+    {
+      tone: "warn",
+      kind: "Staging",
+      text: (
+        <>
+          Messages from queen.send or a schedule have waited for up to {duration(oldest.oldestAgeMs / 1000)} to enter{" "}
+          <b>{oldest.queue}</b>
+          {queues.length > 1 && ` and ${counted(queues.length - 1, "other queue")}`}.
+        </>
+      ),
+      detail: advice,
+      to: links.queue(oldest.queue),
+    },
+  ];
 }
 
 const groupKinds = [
@@ -179,22 +204,34 @@ function deadLetters({ checks }: Checks): Finding[] {
 }
 
 function timers({ checks }: Checks): Finding[] {
-  const queues = checks.timers.data?.queues.filter(({ stuck }) => stuck > 0) ?? [];
+  return notFired("timer", checks.timers.data?.queues, { kind: "Timers" });
+}
+
+function schedules({ checks }: Checks): Finding[] {
+  return notFired("schedule", checks.schedules.data?.queues, { kind: "Schedules", detail: stuckAdvice });
+}
+
+function notFired(
+  noun: "timer" | "schedule",
+  all: { queue: string; stuck: number }[] = [],
+  about: Pick<Finding, "kind" | "detail">,
+): Finding[] {
+  const queues = all.filter(({ stuck }) => stuck > 0);
   const [first] = queues;
   if (!first) return [];
   const stuck = queues.reduce((sum, queue) => sum + queue.stuck, 0);
   const only = queues.length === 1 ? first.queue : undefined;
   return [
     {
+      ...about,
       tone: "warn",
-      kind: "Timers",
       text: (
         <>
-          {counted(stuck, "timer")} of <b>{only ?? `${count(queues.length)} queues`}</b> {stuck === 1 ? "has" : "have"} not fired
-          on time.
+          {counted(stuck, noun)} of <b>{only ?? `${count(queues.length)} queues`}</b> {stuck === 1 ? "has" : "have"} not fired on
+          time.
         </>
       ),
-      to: href("timers", { queue: only }),
+      to: href(`${noun}s`, { queue: only }),
     },
   ];
 }

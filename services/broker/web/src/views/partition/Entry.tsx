@@ -5,6 +5,7 @@ import { links, useRoute } from "../../app/router";
 import { duration, groupName } from "../../ui/format";
 import { Badge } from "../../ui/Page";
 import { Time } from "../../ui/Time";
+import { origin } from "../dead-letters/origin";
 import { SeekToMessage } from "../groups/SeekAction";
 import { failedOffset, type Cursor } from "../groups/state";
 import { CursorFailure, DeadLetterFailure } from "../messages/Failure";
@@ -81,11 +82,15 @@ export function DeletedEntry({ deadLetter }: { deadLetter: Schema<"DeadLetter"> 
       </div>
       <div class="timeline-body">
         <div class="timeline-heading">
-          <strong>{deadLetter.offset === null ? "Timer" : `#${deadLetter.offset}`}</strong>
+          <strong>{deadLetter.offset === null ? origin(deadLetter).name : `#${deadLetter.offset}`}</strong>
           <Badge tone="warn">Only the dead letter is stored</Badge>
           <span class="muted small timeline-id">{deadLetter.transactionId}</span>
         </div>
-        {deadLetter.error ? <span class="muted">{deadLetter.error}</span> : <FoldedJson value={deadLetter.data} />}
+        {deadLetter.error ? (
+          <span class="muted">{deadLetter.error}</span>
+        ) : (
+          <FoldedJson value={deadLetter.data} headers={deadLetter.headers} />
+        )}
         <DeadLetterFailure deadLetter={deadLetter} />
       </div>
     </li>

@@ -96,12 +96,12 @@ function Erase({ queue, partition }: Props) {
       describe={async () => (
         <>
           <p>
-            Deletes <strong>{await purge(true)}</strong> for all groups, whether they were processed or not. This cannot be
-            undone.
+            Deletes <strong>{await purge(true)}</strong> for all groups, whether they were processed or not. Messages from
+            queen.send that are still staged are included. This cannot be undone.
           </p>
           <p class="muted">
-            It does not delete timers, keys, stream state, messages in other queues or in a broker's spool, or backups. The name
-            of the partition stays until empty partitions are cleaned up.
+            It does not delete timers, schedules, keys, stream state, messages in other queues or in a broker's spool, or backups.
+            The name of the partition stays until empty partitions are cleaned up.
           </p>
         </>
       )}

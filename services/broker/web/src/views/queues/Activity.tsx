@@ -10,6 +10,7 @@ import { popCommand } from "../groups/commands";
 import { GroupTable } from "../groups/GroupTable";
 import { lastSeconds } from "../overview/range";
 import { Traffic } from "../overview/Traffic";
+import { QueueStaging } from "../staging/Staging";
 import { optionsLink } from "./detail";
 import { LargerBacklog } from "./LargerBacklog";
 
@@ -70,6 +71,7 @@ export function Activity({ detail }: { detail: Schema<"QueueDetail"> }) {
         </Stat>
       </Stats>
       <LargerBacklog pending={totals.pending} groups={page.data?.groups} />
+      <QueueStaging queue={queue} />
       <Readers queue={queue} page={page} />
       <Traffic queue={queue} />
     </>

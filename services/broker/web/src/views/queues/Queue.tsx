@@ -6,6 +6,7 @@ import { Loaded } from "../../ui/Loaded";
 import { Card, Page, Tabs } from "../../ui/Page";
 import { pushCommand } from "../groups/commands";
 import { PushAction } from "../messages/PushAction";
+import { QueueStaging } from "../staging/Staging";
 import { DeleteQueue, PurgeQueue } from "./actions";
 import { Activity } from "./Activity";
 import { findQueue } from "./detail";
@@ -19,6 +20,7 @@ const related = [
   ["messages", "Messages"],
   ["dead-letters", "Dead letters"],
   ["timers", "Timers"],
+  ["schedules", "Schedules"],
   ["retention", "Retention"],
 ] as const;
 
@@ -79,6 +81,7 @@ function NamedQueue({ queue }: { queue: string }) {
                 There is no queue with this name. <a href={href("queues", { name: queue })}>Look for similar names</a>, or create
                 it with a push:
               </Empty>
+              <QueueStaging queue={queue} />
             </Card>
           )
         }

@@ -76,14 +76,26 @@ export function PurgeQueue({ queue }: { queue: string }) {
         </div>
       }
       describe={async (values) => {
-        const [what, pending] = await Promise.all([purge(values, true), requireQueue(queue).then(pendingAtStake)]);
+        const [what, pending, staging] = await Promise.all([
+          purge(values, true),
+          requireQueue(queue).then(pendingAtStake),
+          api.get("/api/v1/staging"),
+        ]);
+        const { ready = 0, delayed = 0 } = staging.queues.find((row) => row.queue === queue) ?? {};
         return (
           <>
             <p>
               This deletes <b>{what}</b>, and whatever is pushed until you confirm. Of the messages, {count(pending)}{" "}
               {pending === 1 ? "is" : "are"} still pending. It cannot be undone.
             </p>
-            <p>Leases, retry delays and halts end. Options, groups, pauses and timers stay.</p>
+            {ready + delayed > 0 && (
+              <p>
+                That includes {staging.capped && "at least "}
+                <b>{counted(ready + delayed, "staged message")}</b> from queen.send or a schedule, of which {count(delayed)} would
+                be delivered later.
+              </p>
+            )}
+            <p>Leases, retry delays and halts end. Options, groups, pauses, timers and schedules stay.</p>
           </>
         );
       }}

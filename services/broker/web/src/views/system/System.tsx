@@ -5,6 +5,8 @@ import { useAllowed } from "../../app/session";
 import { Action } from "../../ui/Action";
 import { counted } from "../../ui/format";
 import { Page, Tabs } from "../../ui/Page";
+import { useStaging } from "../staging/backlog";
+import { StagingCard } from "../staging/Staging";
 import { Brokers } from "./Brokers";
 import { Database } from "./Database";
 import { Diagnosis } from "./Diagnosis";
@@ -22,6 +24,7 @@ export function System() {
     ["", "Brokers"],
     ["database", "Database"],
     ["spool", admin ? "Spool and mesh" : "Spool"],
+    ["staging", "Staging"],
   ];
   if (admin) tabs.push(["switches", "Switches"]);
   const shown = tabs.find(([value]) => value === tab)?.[0];
@@ -33,9 +36,14 @@ export function System() {
       {shown === "database" && <Database postgres={postgres} />}
       {shown === "spool" && <Spool spool={spool} />}
       {shown === "spool" && admin && <Mesh />}
+      {shown === "staging" && <Staging />}
       {shown === "switches" && <Switches />}
     </Page>
   );
+}
+
+function Staging() {
+  return <StagingCard staging={useStaging()} rows={50} />;
 }
 
 function RefreshStatistics() {

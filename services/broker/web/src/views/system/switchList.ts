@@ -53,18 +53,19 @@ export const switches: Switch[] = [
     onResume: "Applications can read and write keys again.",
   },
   {
-    name: "New timers",
+    name: "New timers and schedules",
     paused: (state) => !state.timersScheduleEnabled,
     setPaused: (paused) => api.post("/api/v1/system/kv-timers", { body: { timersSchedule: !paused } }),
-    whilePaused: "Scheduling a timer is rejected. Existing timers still fire and can be cancelled.",
-    onResume: "Applications can schedule timers again.",
+    whilePaused:
+      "Setting a timer is rejected, and so is saving, pausing or resuming a schedule. Existing ones still fire and can be removed.",
+    onResume: "Applications can set timers and save schedules again.",
   },
   {
-    name: "Timer deliveries",
+    name: "Timer and schedule deliveries",
     paused: (state) => !state.timersFireEnabled,
     setPaused: (paused) => api.post("/api/v1/system/kv-timers", { body: { timersFire: !paused } }),
-    whilePaused: "Timers that are due wait instead of firing.",
-    onResume: "All timers that are due fire, the oldest first.",
+    whilePaused: "Timers and schedules that are due wait instead of firing.",
+    onResume: "All timers that are due fire, the oldest first. A schedule sends one message for all the times that it missed.",
   },
   {
     name: "Ephemeral queues",

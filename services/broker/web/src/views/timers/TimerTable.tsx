@@ -5,6 +5,7 @@ import { useQuery } from "../../app/query";
 import { Command } from "../../ui/Empty";
 import { Fold } from "../../ui/Fold";
 import { count } from "../../ui/format";
+import { HeaderBlock } from "../../ui/Headers";
 import { Json } from "../../ui/Json";
 import { PartitionLink } from "../../ui/Links";
 import { Loaded } from "../../ui/Loaded";
@@ -74,7 +75,16 @@ function Details({ timer }: { timer: Timer }) {
         }}
       />
       <Loaded query={read}>
-        {({ found }) => (found ? <Payload timer={found} /> : <p class="muted">The timer has fired or was cancelled.</p>)}
+        {({ found }) =>
+          found ? (
+            <>
+              <Payload timer={found} />
+              <HeaderBlock headers={found.headers} />
+            </>
+          ) : (
+            <p class="muted">The timer has fired or was cancelled.</p>
+          )
+        }
       </Loaded>
     </>
   );

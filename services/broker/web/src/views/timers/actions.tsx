@@ -63,17 +63,19 @@ export function FireNow({ timer }: { timer: Timer }) {
               <Time at={deliverAt} />. Every group of that queue receives it, and the timer {timerKey} does not fire again.
             </p>
             <p class="muted">
-              The message keeps its payload and transaction id. It gets a new message id, and you are its producer.
+              The message keeps its payload, headers and transaction id. It gets a new message id, and you are its producer.
             </p>
           </>
         );
       }}
       run={async () => {
         // Read it again, because scheduling a timer that has fired would send a second message.
-        const { queue, timerKey, partition, txn, payload, payloadZstd, encrypted } = await current(timer);
+        const { queue, timerKey, partition, txn, payload, payloadZstd, headers, encrypted } = await current(timer);
         if (encrypted) throw new Error("The timer was replaced by an encrypted one, which cannot be fired early.");
         const { results } = await api.post("/api/v1/timers", {
-          body: { operations: [{ op: "reschedule", queue, timerKey, partition, txn, payload, payloadZstd, delayMs: 0 }] },
+          body: {
+            operations: [{ op: "reschedule", queue, timerKey, partition, txn, payload, payloadZstd, headers, delayMs: 0 }],
+          },
         });
         if (!results[0]?.ok) throw new Error(firing);
         return results[0].status === "rescheduled"
