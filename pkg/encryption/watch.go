@@ -153,7 +153,7 @@ func (w *Watch) check(ctx context.Context) {
 	}
 	if now.inactive > before.inactive {
 		w.log.WarnContext(ctx, "queues have encryptionEnabled, but this process has no key; "+
-			"such a broker stores payloads in the clear, and such a sweeper may leave timers waiting",
+			"such a broker stores payloads in the clear, and such a sweeper may leave timers and staged messages waiting",
 			slog.String(logging.KeyVariable, keyVariable), slog.Int64(logging.KeyQueues, now.inactive))
 	}
 }

@@ -19,8 +19,9 @@ AS $$
 $$;
 
 -- Messages that are ready to be moved. The id gives their order, so its sequence must not be cached
--- per session. The table has a single index and no foreign key, which keeps an insert cheap and free
--- of locks on the log. A NULL txn stands for the message id. With a key_id, the payload is an envelope.
+-- per session. A sent row enters a single index and has no foreign key, which keeps its insert cheap and
+-- free of locks on the log. A NULL txn stands for the message id.
+-- With a key_id, which only a schedule sets, the payload is an envelope.
 CREATE TABLE IF NOT EXISTS queen.log_staged (
     id           BIGINT GENERATED ALWAYS AS IDENTITY (CACHE 1),
     created_at   TIMESTAMPTZ NOT NULL DEFAULT clock_timestamp(),
@@ -41,6 +42,8 @@ CREATE TABLE IF NOT EXISTS queen.log_staged (
     autovacuum_vacuum_cost_delay = 0,
     vacuum_truncate = off
 );
+
+CREATE INDEX IF NOT EXISTS idx_log_staged_key ON queen.log_staged (key_id) WHERE key_id IS NOT NULL;
 
 -- Messages that were sent with a later deliver_at. A sweeper transfers them to log_staged when they
 -- are due, so that moving never reads past them.
@@ -63,7 +66,7 @@ CREATE TABLE IF NOT EXISTS queen.log_staged_delayed (
     vacuum_truncate = off
 );
 
--- A sweeper locks the row of a shard while it moves that shard's messages.
+-- A sweeper locks the row of a shard while it stores that shard's messages.
 CREATE TABLE IF NOT EXISTS queen.log_staged_shards (
     shard SMALLINT PRIMARY KEY
 );

@@ -13,8 +13,9 @@ import (
 const usage = `usage: sweeper [run-once [--json] | version]
 
   (no argument)  work until SIGINT or SIGTERM
-  run-once       sweep once and print what was done: fire the timers that are
-                 due, prune expired keys, measure what tenants use
+  run-once       sweep once and print what was done: fire the timers and
+                 schedules that are due, move staged messages, prune expired
+                 keys, measure what tenants use
     --json       print one JSON object instead of a table
   version        print the version
 

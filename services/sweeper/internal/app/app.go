@@ -16,10 +16,15 @@ import (
 	"github.com/queenmq/queen/pkg/worker"
 	"github.com/queenmq/queen/services/sweeper/internal/config"
 	"github.com/queenmq/queen/services/sweeper/internal/mesh"
+	"github.com/queenmq/queen/services/sweeper/internal/schedules"
+	"github.com/queenmq/queen/services/sweeper/internal/staging"
 	"github.com/queenmq/queen/services/sweeper/internal/timers"
 )
 
-const component = "sweeper"
+const (
+	component        = "sweeper"
+	stagingComponent = "staging"
+)
 
 // App is one sweeper.
 type App struct {
@@ -27,6 +32,7 @@ type App struct {
 	cfg      *config.Config
 	log      *slog.Logger
 	sweeper  *timers.Sweeper
+	mover    *staging.Mover
 	mesh     *mesh.Mesh
 	keyWatch *encryption.Watch
 	fired    *atomic.Int64 // timers whose messages are stored
@@ -81,7 +87,20 @@ func assemble(w *worker.Worker, cfg *config.Config, log *slog.Logger) (*App, err
 		return nil, fmt.Errorf("build the sweeper: %w", err)
 	}
 	w.Tell(sweeper.Rates)
-	return &App{Worker: w, cfg: cfg, log: log, sweeper: sweeper, mesh: peers, keyWatch: keyWatch, fired: fired}, nil
+	firer, err := schedules.New(schedules.Deps{
+		Store: w.Store(), Log: log.With(slog.String(logging.KeyComponent, "schedules")), Meter: w.Meter("schedules"),
+	})
+	if err != nil {
+		return nil, fmt.Errorf("build the firing of schedules: %w", err)
+	}
+	mover, err := staging.New(cfg.Sweeper.Staging, staging.Deps{
+		Store: w.Store(), Packer: packer, Keys: cfg.Postgres.Keys, FireDue: firer.FireDue, Announce: peers.Pushed,
+		Log: log.With(slog.String(logging.KeyComponent, stagingComponent)), Meter: w.Meter(stagingComponent), Phases: sweeper.Phases(),
+	})
+	if err != nil {
+		return nil, fmt.Errorf("build the staging loop: %w", err)
+	}
+	return &App{Worker: w, cfg: cfg, log: log, sweeper: sweeper, mover: mover, mesh: peers, keyWatch: keyWatch, fired: fired}, nil
 }
 
 // Run runs the sweeper until ctx ends. A disabled sweeper stays up but does no work.
@@ -91,6 +110,7 @@ func (a *App) Run(ctx context.Context) error {
 			slog.String(logging.KeyVariable, "QUEEN_SWEEPER"))
 		return a.Worker.Run(ctx)
 	}
-	// The mesh stops after the loop, so that the last fires are still announced.
-	return a.Worker.Run(ctx, a.keyWatch.Component(), a.mesh.Component(), lifecycle.Component{Name: component, Run: a.sweeper.Run})
+	// The mesh stops after the loops, so that their last messages are still announced.
+	return a.Worker.Run(ctx, a.keyWatch.Component(), a.mesh.Component(),
+		lifecycle.Component{Name: component, Run: a.sweeper.Run}, lifecycle.Component{Name: stagingComponent, Run: a.mover.Run})
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/collector"
@@ -21,6 +22,7 @@ import (
 	"github.com/queenmq/queen/pkg/worker"
 	"github.com/queenmq/queen/pkg/worker/workertest"
 	"github.com/queenmq/queen/services/sweeper/internal/config"
+	"github.com/queenmq/queen/services/sweeper/internal/staging"
 	"github.com/queenmq/queen/services/sweeper/internal/timers"
 )
 
@@ -31,7 +33,7 @@ func configFor(pg pgdb.Config) *config.Config {
 		Process:  worker.Process{ServerID: "test", BootDBWait: 30 * time.Second, ShutdownTimeout: 20 * time.Second},
 		Ops:      opsserver.Config{Addr: "127.0.0.1:0"},
 		Postgres: pg,
-		Sweeper:  config.Sweeper{Enabled: true, Cycle: timers.Defaults(), ZstdLevel: 3},
+		Sweeper:  config.Sweeper{Enabled: true, Cycle: timers.Defaults(), Staging: staging.Defaults(), ZstdLevel: 3},
 		Metrics:  collector.Config{Flush: time.Second},
 	}
 }
@@ -47,6 +49,7 @@ func build(t *testing.T, cfg *config.Config, log *slog.Logger) *App {
 type bundle struct {
 	t     *testing.T
 	pg    pgdb.Config
+	db    *pgdb.DB
 	store *store.Store
 }
 
@@ -56,7 +59,7 @@ func setup(t *testing.T) *bundle {
 	db, err := pgdb.Open(t.Context(), pg)
 	require.NoError(t, err)
 	t.Cleanup(db.Close)
-	return &bundle{t: t, pg: pg, store: store.New(db)}
+	return &bundle{t: t, pg: pg, db: db, store: store.New(db)}
 }
 
 // schedule adds a due timer and an expiring key.
@@ -98,6 +101,7 @@ func TestMetricsExistAtStartup(t *testing.T) {
 		for _, family := range []string{
 			"queen_timers_due", "queen_timers_oldest_late_seconds", "queen_timers_lateness_seconds_count 0\n", `queen_timers_fired_total{`,
 			"queen_kv_expired_not_pruned", "queen_kv_expiry_lag_seconds", "queen_sweeper_", "queen_mesh_members", "queen_db_pool_size",
+			`queen_staging_messages_total{`, "queen_staging_failures_total", "queen_staging_held_partitions",
 		} {
 			if !strings.Contains(metrics, "\n"+family) {
 				t.Logf("%s is not there yet", family)
@@ -133,12 +137,17 @@ func TestRunOnceSweepsAndCloses(t *testing.T) {
 	b := setup(t)
 	b.schedule("one")
 	b.schedule("two")
+	require.NoError(t, b.db.Do(t.Context(), "send", func(ctx context.Context, conn *pgx.Conn) error {
+		_, err := conn.Exec(ctx, `SELECT queen.send('sent', '1')`)
+		return err
+	}))
 	cfg := configFor(b.pg)
 	cfg.Sweeper.Enabled = false // this setting does not apply to run-once
 	a := build(t, cfg, logtest.New(t))
 	r, err := a.RunOnce(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, 2, r.Fired)
+	require.Equal(t, staging.Report{Moved: 1}, r.Staging)
 	require.Equal(t, 2, int(a.fired.Load()))
 	require.False(t, b.pending())
 	require.ErrorIs(t, a.Ready(t.Context()), pgdb.ErrPool, "the pool is closed")

@@ -2,24 +2,28 @@ package app
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"time"
 
 	"github.com/queenmq/queen/pkg/logging"
-	"github.com/queenmq/queen/services/sweeper/internal/timers"
+	"github.com/queenmq/queen/services/sweeper/internal/report"
 )
 
 // progressEvery is how often a long sweep logs its progress.
 const progressEvery = 5 * time.Second
 
-// RunOnce fires due timers, prunes keys and measures usage once, even if the sweeper is disabled.
-// It does not join the mesh, so brokers find the new messages by polling. The App cannot be used
-// afterwards.
-func (a *App) RunOnce(ctx context.Context) (r timers.Report, err error) {
-	err = a.Once(ctx, func(ctx context.Context) (err error) {
+// RunOnce fires due timers and schedules, moves staged messages, prunes keys and measures usage once,
+// even if the sweeper is disabled. It does not join the mesh, so brokers find the new messages by
+// polling. The App cannot be used afterwards.
+func (a *App) RunOnce(ctx context.Context) (r report.Sweep, err error) {
+	err = a.Once(ctx, func(ctx context.Context) error {
 		defer a.progress(ctx, progressEvery)()
-		r, err = a.sweeper.Once(ctx)
-		return err
+		var errs [2]error
+		r.Report, errs[0] = a.sweeper.Once(ctx)
+		r.Staging, errs[1] = a.mover.Once(ctx)
+		r.Elapsed = time.Since(r.Began)
+		return errors.Join(errs[:]...)
 	})
 	return r, err
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/queenmq/queen/pkg/rates"
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/pkg/worker"
+	"github.com/queenmq/queen/services/sweeper/internal/staging"
 	"github.com/queenmq/queen/services/sweeper/internal/timers"
 )
 
@@ -26,8 +27,8 @@ type Config struct {
 	Process worker.Process
 	// Each service has its own default operations port, so that all can run on one host.
 	Ops opsserver.Config `defaults:"QUEEN_OPS_ADDR=:6642"`
-	// Probes and claims, key maintenance, the switches and the metrics use one connection each. The
-	// rest of the pool is for fires.
+	// Probes and claims, key maintenance, the switches, staging and the metrics use one connection
+	// each. The rest of the pool is for fires.
 	Postgres   pgdb.Config `defaults:"DB_POOL_SIZE=8"`
 	Sweeper    Sweeper
 	Encryption encryption.Config
@@ -42,10 +43,11 @@ type Config struct {
 
 // Sweeper holds the settings specific to this service.
 type Sweeper struct {
-	// Enabled turns on firing and pruning. If it is false, the process runs but does no work.
+	// Enabled turns on firing, moving and pruning. If it is false, the process runs but does no work.
 	Enabled bool `envconfig:"QUEEN_SWEEPER" default:"true"`
 	Cycle   timers.Config
-	// ZstdLevel is the compression level for the messages of fired timers.
+	Staging staging.Config
+	// ZstdLevel is the compression level for the messages that the sweeper stores.
 	ZstdLevel int `envconfig:"QUEEN_V2_ZSTD_LEVEL" default:"3"`
 }
 
@@ -81,7 +83,7 @@ func (c *Config) Validate() error {
 	return nil
 }
 
-// Validate checks the compression level. Cycle has its own Validate.
+// Validate checks the compression level. Cycle and Staging have their own Validate.
 func (s Sweeper) Validate() error {
 	return env.Between("QUEEN_V2_ZSTD_LEVEL", s.ZstdLevel, minZstdLevel, maxZstdLevel)
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/pkg/worker"
 	"github.com/queenmq/queen/services/sweeper/internal/config"
+	"github.com/queenmq/queen/services/sweeper/internal/staging"
 	"github.com/queenmq/queen/services/sweeper/internal/timers"
 )
 
@@ -48,7 +49,7 @@ func TestDefaults(t *testing.T) {
 			ClaimBatch: 200, CycleMaxRows: 5000, DueCap: 2000, MaxFireBytes: 8 << 20, Parallelism: 1, MaxAttempts: 5,
 			BackoffMin: time.Second, BackoffMax: time.Minute, TransientBackoff: time.Second, IsolateOnPermanent: true,
 			FireRatePerTenant: 50, ExpireEvery: time.Second, ExpireBatch: 1000, UsageEvery: 5 * time.Minute,
-		}},
+		}, Staging: staging.Defaults()},
 		Mesh: hints.Config{
 			Enabled: true, Port: 6633, BindAddr: "0.0.0.0", Heartbeat: time.Second, DeadThreshold: 5 * time.Second,
 		},
@@ -227,7 +228,8 @@ func TestShowMasksSecretsAndWarnNamesMistakes(t *testing.T) {
 		`msg="config: operations" QUEEN_OPS_ADDR=:6642`,
 		`DB_POOL_SIZE=8`,
 		`msg="config: sweeper" QUEEN_SWEEPER=true QUEEN_SWEEPER_MIN_SLEEP_MS=5 QUEEN_SWEEPER_MAX_SLEEP_MS=1000 `,
-		`QUEEN_KV_EXPIRE_EVERY_MS=1000 QUEEN_KV_EXPIRE_BATCH=1000 QUEEN_KV_USAGE_EVERY_MS=300000 QUEEN_V2_ZSTD_LEVEL=3`,
+		`QUEEN_KV_EXPIRE_EVERY_MS=1000 QUEEN_KV_EXPIRE_BATCH=1000 QUEEN_KV_USAGE_EVERY_MS=300000 `,
+		`QUEEN_SWEEPER_STAGING_POLL_MS=20 QUEEN_SWEEPER_DEDUP_CACHE_MB=64 QUEEN_V2_ZSTD_LEVEL=3`,
 		`msg="config: mesh" `, `QUEEN_SYNC_SECRET="<set:6 chars>"`, `on=true`,
 		`level=WARN msg="environment variable is not read" variable=QUEEN_SWEEPER_SHARDS`,
 		`variable=QUEEN_SWEEPER_LEASE_MS lease=29.999s statement_timeout=30s`,

@@ -1,5 +1,5 @@
-// Package phases records the metrics common to the sweeper's three phases: firing timers, pruning
-// keys and measuring usage.
+// Package phases records the metrics common to the sweeper's phases: firing timers, pruning keys,
+// measuring usage and moving staged messages.
 package phases
 
 import (
@@ -21,11 +21,12 @@ const (
 	Fire   Phase = iota // timers delivered or dead-lettered
 	Prune               // keys deleted
 	Rollup              // tenants measured
+	Move                // staged messages stored, dropped as duplicates or dead-lettered
 	phases
 )
 
 // String returns the metric label of the phase.
-func (p Phase) String() string { return [phases]string{"fire", "prune", "rollup"}[p] }
+func (p Phase) String() string { return [phases]string{"fire", "prune", "rollup", "move"}[p] }
 
 // Recorder records metrics by phase. It is safe for concurrent use, and a nil Recorder does
 // nothing.
@@ -41,7 +42,7 @@ func New(meter metric.Meter) (*Recorder, error) {
 	r := &Recorder{}
 	var errs [5]error
 	r.rows, errs[0] = meter.Int64Counter("queen.sweeper.rows",
-		metric.WithDescription("Rows by phase: timers fired or dead-lettered, keys pruned, tenants measured."))
+		metric.WithDescription("Rows by phase: timers fired or dead-lettered, keys pruned, tenants measured, staged messages moved."))
 	r.skipped, errs[1] = meter.Int64Counter("queen.sweeper.phase_skipped",
 		metric.WithDescription("Times that a due phase was skipped, by phase: switched off, or shed under pressure."))
 	r.locked, errs[2] = meter.Int64Counter("queen.sweeper.skip_locked",

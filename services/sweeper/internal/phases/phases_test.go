@@ -38,7 +38,7 @@ func TestPhasesAreCounted(t *testing.T) {
 	r, err := phases.New(sdk.NewMeterProvider(sdk.WithReader(reader)).Meter("test"))
 	require.NoError(t, err)
 	want := map[string]float64{"queen.sweeper.sleep ": 0}
-	for _, phase := range []string{"fire", "prune", "rollup"} {
+	for _, phase := range []string{"fire", "prune", "rollup", "move"} {
 		for _, name := range []string{"rows", "phase_skipped", "skip_locked", "cycle"} {
 			want["queen.sweeper."+name+" phase="+phase] = 0
 		}

@@ -9,8 +9,15 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/queenmq/queen/services/sweeper/internal/staging"
 	"github.com/queenmq/queen/services/sweeper/internal/timers"
 )
+
+// Sweep describes the work of one run.
+type Sweep struct {
+	timers.Report
+	Staging staging.Report
+}
 
 // sweep is the JSON form of a report. Durations are in milliseconds.
 type sweep struct {
@@ -18,6 +25,7 @@ type sweep struct {
 	ElapsedMS int64     `json:"elapsedMs"`
 	FireOff   bool      `json:"fireOff"` // an operator has disabled firing
 	Timers    fired     `json:"timers"`
+	Staged    staged    `json:"staged"`
 	Keys      pruned    `json:"keys"`
 	Usage     usage     `json:"usage"`
 }
@@ -34,6 +42,15 @@ type fired struct {
 	DeadLettered int   `json:"deadLettered"`
 }
 
+type staged struct {
+	Scheduled    int `json:"scheduled"`
+	Promoted     int `json:"promoted"`
+	Moved        int `json:"moved"`
+	Duplicates   int `json:"duplicates"`
+	DeadLettered int `json:"deadLettered"`
+	Held         int `json:"heldPartitions"`
+}
+
 type pruned struct {
 	Pruned         int   `json:"pruned"`
 	Unpruned       int   `json:"unpruned"`
@@ -47,15 +64,16 @@ type usage struct {
 }
 
 // JSON writes the report as one object on one line.
-func JSON(w io.Writer, r timers.Report) error {
+func JSON(w io.Writer, r Sweep) error {
 	out := sweep{
 		Began: r.Began, ElapsedMS: r.Elapsed.Milliseconds(), FireOff: r.FireOff,
 		Timers: fired{
 			Due: r.Due, DueCapped: r.DueCapped, LateMS: r.Late.Milliseconds(), Claimed: r.Claimed, Fired: r.Fired,
 			Segments: r.Segments, Stale: r.Stale, Failed: r.Failed, DeadLettered: r.DeadLettered,
 		},
-		Keys:  pruned{Pruned: r.Pruned, Unpruned: r.Unpruned, UnprunedCapped: r.UnprunedCapped, LagMS: r.ExpiryLag.Milliseconds()},
-		Usage: usage{Tenants: r.Tenants, Sampled: r.Sampled},
+		Staged: staged(r.Staging),
+		Keys:   pruned{Pruned: r.Pruned, Unpruned: r.Unpruned, UnprunedCapped: r.UnprunedCapped, LagMS: r.ExpiryLag.Milliseconds()},
+		Usage:  usage{Tenants: r.Tenants, Sampled: r.Sampled},
 	}
 	if err := json.NewEncoder(w).Encode(out); err != nil {
 		return fmt.Errorf("write the report: %w", err)
@@ -69,7 +87,7 @@ const (
 )
 
 // Table writes the report as a table, followed by a summary and notes.
-func Table(w io.Writer, r timers.Report) error {
+func Table(w io.Writer, r Sweep) error {
 	table := tabwriter.NewWriter(w, 0, 0, gap, ' ', 0)
 	fmt.Fprint(table, header)
 	for _, row := range rows(r) {
@@ -84,7 +102,7 @@ func Table(w io.Writer, r timers.Report) error {
 	return nil
 }
 
-func rows(r timers.Report) [][3]string {
+func rows(r Sweep) [][3]string {
 	tenants := strconv.Itoa(r.Tenants)
 	if r.Sampled {
 		tenants += " (estimated)"
@@ -98,6 +116,11 @@ func rows(r timers.Report) [][3]string {
 		{"timers", "stale", strconv.Itoa(r.Stale)},
 		{"timers", "failed", strconv.Itoa(r.Failed)},
 		{"timers", "dead-lettered", strconv.Itoa(r.DeadLettered)},
+		{"staged", "from schedules", strconv.Itoa(r.Staging.Scheduled)},
+		{"staged", "delayed and due", strconv.Itoa(r.Staging.Promoted)},
+		{"staged", "moved", strconv.Itoa(r.Staging.Moved)},
+		{"staged", "duplicates", strconv.Itoa(r.Staging.Duplicates)},
+		{"staged", "dead-lettered", strconv.Itoa(r.Staging.DeadLettered)},
 		{"keys", "pruned", strconv.Itoa(r.Pruned)},
 		{"keys", "expired and left", capped(r.Unpruned, r.UnprunedCapped)},
 		{"keys", "left for up to", short(r.ExpiryLag)},
@@ -116,15 +139,19 @@ func capped(n int, more bool) string {
 func short(d time.Duration) string { return d.Round(time.Millisecond).String() }
 
 // summary returns a one-line summary.
-func summary(r timers.Report) string {
-	if r.Fired == 0 && r.Pruned == 0 && r.DeadLettered == 0 {
-		return fmt.Sprintf("Nothing was fired or pruned. The sweep took %s.\n", short(r.Elapsed))
+func summary(r Sweep) string {
+	moved := ""
+	if r.Staging.Moved > 0 {
+		moved = fmt.Sprintf(" Moved %d staged messages.", r.Staging.Moved)
 	}
-	return fmt.Sprintf("Fired %d timers and pruned %d expired keys. It took %s.\n", r.Fired, r.Pruned, short(r.Elapsed))
+	if r.Fired == 0 && r.Pruned == 0 && r.DeadLettered == 0 {
+		return fmt.Sprintf("Nothing was fired or pruned.%s The sweep took %s.\n", moved, short(r.Elapsed))
+	}
+	return fmt.Sprintf("Fired %d timers and pruned %d expired keys.%s It took %s.\n", r.Fired, r.Pruned, moved, short(r.Elapsed))
 }
 
 // notes describes the conditions that may need an operator's attention.
-func notes(r timers.Report) string {
+func notes(r Sweep) string {
 	var b strings.Builder
 	if r.FireOff {
 		b.WriteString("timers: an operator has switched the fire off (timersFire); they wait.\n")
@@ -137,6 +164,12 @@ func notes(r timers.Report) string {
 	}
 	if r.DeadLettered > 0 {
 		fmt.Fprintf(&b, "timers: %d failed too often and are now dead letters of the group __timer__.\n", r.DeadLettered)
+	}
+	if n := r.Staging.DeadLettered; n > 0 {
+		fmt.Fprintf(&b, "staged: %d could not be stored and are now dead letters of the group __send__.\n", n)
+	}
+	if n := r.Staging.Held; n > 0 {
+		fmt.Fprintf(&b, "staged: %d partitions were put off: locked, failing, without a key, or moved by another sweeper.\n", n)
 	}
 	if r.Unpruned > 0 {
 		fmt.Fprintf(&b, "keys: %s expired ones are left, locked by others or too many for one sweep.\n", capped(r.Unpruned, r.UnprunedCapped))

@@ -19,6 +19,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/worker/giveway"
 	"github.com/queenmq/queen/services/sweeper/internal/kv"
+	"github.com/queenmq/queen/services/sweeper/internal/phases"
 )
 
 const (
@@ -103,6 +104,9 @@ func newSweeper(cfg Config, deps Deps, db database) (*Sweeper, error) {
 	}, kv.Deps{Store: s.db, Log: deps.Log, Meter: deps.Meter, Tracer: s.tracer, Phases: m.phases})
 	return s, err
 }
+
+// Phases returns the recorder of the metrics that all phases of a sweeper share.
+func (s *Sweeper) Phases() *phases.Recorder { return s.metrics.phases }
 
 // fireSwitched updates the gauge, and wakes the loop when firing is enabled again.
 func (s *Sweeper) fireSwitched(fire bool) {

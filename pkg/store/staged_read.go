@@ -1,0 +1,121 @@
+package store
+
+import (
+	"context"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
+)
+
+// StagedWork describes what waits for a sweeper outside the log.
+type StagedWork struct {
+	Shards []int16 // those with rows that are ready, ascending
+	// Delayed and Schedule are the times until the next delayed row and the next schedule are due.
+	// They are negative if that is overdue, and nil if there is none.
+	Delayed, Schedule *time.Duration
+}
+
+// StagedProbe looks for staged rows and due schedules (log_staged_probe_v1).
+func (s *Store) StagedProbe(ctx context.Context) (w StagedWork, err error) {
+	var delayed, schedule *int64
+	err = s.scanOne(ctx, "probe staged messages", `SELECT r_shards, r_delayed_ms, r_schedule_ms FROM queen.log_staged_probe_v1()`, nil,
+		&w.Shards, &delayed, &schedule)
+	if delayed != nil {
+		w.Delayed = new(millis(*delayed))
+	}
+	if schedule != nil {
+		w.Schedule = new(millis(*schedule))
+	}
+	return w, err
+}
+
+// StagedRef identifies a staged row.
+type StagedRef struct {
+	Shard int16
+	ID    int64
+	place pgtype.TID
+}
+
+// StagedRow is a message that waits to be moved into the log.
+type StagedRow struct {
+	StagedRef
+	Tenant           uuid.UUID
+	Queue, Partition string
+	MessageID        uuid.UUID
+	Txn              string // "" if the sender gave none
+	Payload          []byte
+	Headers          []byte // nil for none
+	ProducerSub      string
+	KeyID            string        // set if Payload is an envelope under this key
+	Age              time.Duration // since it was sent or became due
+}
+
+// StagedSkip names a partition, or a whole queue, whose rows a read leaves out.
+type StagedSkip struct {
+	Tenant           uuid.UUID
+	Queue, Partition string
+	WholeQueue       bool
+}
+
+// StagedLimit bounds the rows of one call. The row that reaches Bytes is the last.
+type StagedLimit struct{ Rows, Bytes int }
+
+// StagedRead returns the first rows of the shards, shard after shard and in order within each
+// (log_staged_read_v1). It takes no locks. If cut is true, the rows reached the limit, and more may
+// follow the last one.
+func (s *Store) StagedRead(ctx context.Context, shards []int16, skip []StagedSkip, limit StagedLimit) (staged []StagedRow, cut bool, err error) {
+	const call = `SELECT r_shard, r_id, r_place, r_tenant, r_queue, r_partition, r_message_id, COALESCE(r_txn, ''), r_payload, r_headers,
+		COALESCE(r_producer_sub, ''), COALESCE(r_key_id, ''), now() - r_created, r_size FROM queen.log_staged_read_v1($1, $2, $3, $4, $5, $6)`
+	var tenants []uuid.UUID
+	var queues []string
+	var partitions []pgtype.Text
+	for _, k := range skip {
+		tenants, queues = append(tenants, k.Tenant), append(queues, k.Queue)
+		partitions = append(partitions, pgtype.Text{String: k.Partition, Valid: !k.WholeQueue})
+	}
+	err = s.db.Do(ctx, "read staged messages", func(ctx context.Context, conn *pgx.Conn) error {
+		rows, err := conn.Query(ctx, call, shards, limit.Rows, limit.Bytes, tenants, queues, partitions)
+		if err != nil {
+			return err
+		}
+		var r StagedRow
+		var size, bytes int
+		staged = staged[:0]
+		// As byte arrays, the ids are copied instead of formatted and parsed.
+		_, err = pgx.ForEachRow(rows, []any{
+			&r.Shard, &r.ID, &r.place, (*[16]byte)(&r.Tenant), &r.Queue, &r.Partition, (*[16]byte)(&r.MessageID), &r.Txn, &r.Payload, &r.Headers,
+			&r.ProducerSub, &r.KeyID, &r.Age, &size,
+		}, func() error {
+			staged, bytes = append(staged, r), bytes+size
+			return nil
+		})
+		cut = len(staged) >= limit.Rows || bytes >= limit.Bytes
+		return err
+	})
+	return staged, cut, err
+}
+
+// StagedQueue holds what a move must know about a queue.
+type StagedQueue struct {
+	Exists      bool
+	DedupWindow int  // seconds
+	Encrypts    bool // the queue has encryptionEnabled, and this process has a key to encrypt with
+	Writable    bool // false if the queue needs a key and this process has none
+}
+
+// StagedQueues describes the queues with the given tenants and names, in that order
+// (log_staged_queues_v1).
+func (s *Store) StagedQueues(ctx context.Context, tenants []uuid.UUID, names []string) (queues []StagedQueue, err error) {
+	const call = `SELECT r_window IS NOT NULL, COALESCE(r_window, 0), r_encrypts, r_writable FROM queen.log_staged_queues_v1($1, $2)`
+	err = s.of(tenants...).db.Do(ctx, "read the queues of staged messages", func(ctx context.Context, conn *pgx.Conn) error {
+		rows, err := conn.Query(ctx, call, tenants, names)
+		if err != nil {
+			return err
+		}
+		queues, err = pgx.CollectRows(rows, pgx.RowToStructByPos[StagedQueue])
+		return err
+	})
+	return queues, err
+}

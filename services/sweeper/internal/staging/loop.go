@@ -1,0 +1,141 @@
+package staging
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/queenmq/queen/pkg/lifecycle"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/sweeper/internal/phases"
+)
+
+const (
+	// idlePoll is the longest time between probes. It is also the shortest interval of a schedule.
+	idlePoll = time.Second
+	// busyFor is how long Config.Poll applies after the last message.
+	busyFor = 5 * time.Second
+	// probeShare limits probes to this fraction of the time. They slow down while an open transaction
+	// keeps deleted rows from being vacuumed.
+	probeShare = 4
+	// onceRows limits the rows that Once moves, so that it ends even if messages keep coming.
+	onceRows = 10_000_000
+)
+
+// Run runs cycles until ctx ends. It then finishes the statement that is storing messages, so that
+// they are announced. Errors do not stop it.
+func (m *Mover) Run(ctx context.Context) error {
+	for failures := 0; ctx.Err() == nil; {
+		c := m.cycle(ctx, new(Report))
+		if c.err != nil {
+			m.failed(ctx, c.err)
+		}
+		if c.aborted {
+			c.wake = time.Now().Add(lifecycle.Backoff(failures, lifecycle.LoopBackoffMin, idlePoll))
+			failures++
+		} else {
+			failures = 0
+		}
+		if c.aborted || !c.more {
+			lifecycle.Sleep(ctx, time.Until(c.wake))
+		}
+	}
+	return nil
+}
+
+// Once runs cycles until none has work left. The report is valid even if there is an error.
+func (m *Mover) Once(ctx context.Context) (r Report, err error) {
+	for r.settled() < onceRows && ctx.Err() == nil {
+		if c := m.cycle(ctx, &r); c.err != nil || !c.more {
+			return r, c.err
+		}
+	}
+	return r, ctx.Err()
+}
+
+// outcome tells the loop how to go on after a cycle.
+type outcome struct {
+	more    bool      // work is left
+	wake    time.Time // otherwise, when the next cycle is due
+	err     error
+	aborted bool // the probe or the move failed as a whole
+}
+
+// by brings the next cycle forward.
+func (o *outcome) by(at time.Time) {
+	if at.Before(o.wake) {
+		o.wake = at
+	}
+}
+
+// cycle probes and does one step of each kind of work that is due. It adds the counts to r.
+func (m *Mover) cycle(ctx context.Context, r *Report) outcome {
+	began := time.Now()
+	m.metrics.probes.Add(ctx, 1)
+	work, err := m.Store.StagedProbe(ctx)
+	if err != nil {
+		return outcome{err: err, aborted: true}
+	}
+	probed := time.Now()
+	o := outcome{wake: began.Add(idlePoll)}
+	scheduled := o.step(ctx, probed, work.Schedule, &m.schedules, m.FireDue)
+	promoted := o.step(ctx, probed, work.Delayed, &m.promotion, m.promote)
+	r.Scheduled, r.Promoted = r.Scheduled+scheduled, r.Promoted+promoted
+
+	ready := work.Shards
+	if scheduled+promoted > 0 {
+		ready = store.Shards(0)
+	}
+	before := r.settled()
+	more, err := m.moveBatch(ctx, ready, r)
+	o.more, o.err, o.aborted = o.more || more, errors.Join(o.err, err), err != nil
+	r.Held = m.shards.held()
+	m.metrics.held.Store(int64(r.Held))
+	if n := r.settled() - before; n > 0 {
+		m.Phases.Rows(ctx, phases.Move, n)
+		m.Phases.Took(phases.Move, time.Since(began))
+		if len(work.Shards) > 0 { // the probe predicts schedules and delayed rows, so they need no polling
+			m.lastSent = time.Now()
+		}
+	}
+
+	poll := began.Add(min(max(m.cfg.Poll, probeShare*probed.Sub(began)), idlePoll))
+	if at, ok := m.shards.nextRetry(began); time.Since(m.lastSent) < busyFor || ok && at.Before(poll) {
+		o.by(poll)
+	} else if ok {
+		o.by(at)
+	}
+	return o
+}
+
+// step calls do if its work is due, and returns its count. Otherwise it sets the time of the next
+// cycle. Due work on which do makes no progress, because another sweeper has it or it keeps failing, is
+// tried again with backoff.
+func (o *outcome) step(ctx context.Context, now time.Time, in *time.Duration, b *backoff, do func(context.Context) (int, error)) int {
+	if in == nil || *in > 0 {
+		*b = backoff{}
+		if in != nil {
+			o.by(now.Add(*in))
+		}
+		return 0
+	}
+	if !now.Before(b.until) {
+		n, err := do(ctx)
+		o.err = errors.Join(o.err, err)
+		if n > 0 {
+			*b, o.more = backoff{}, true
+			return n
+		}
+		b.fail(time.Now())
+	}
+	o.by(b.until)
+	return 0
+}
+
+func (m *Mover) promote(ctx context.Context) (int, error) {
+	n, err := m.Store.StagedPromote(ctx, m.limit)
+	if store.Locked(err) { // another sweeper is promoting the same rows
+		return 0, nil
+	}
+	return n, err
+}

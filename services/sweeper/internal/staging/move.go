@@ -1,0 +1,219 @@
+package staging
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/queenmq/queen/pkg/pgdb"
+	"github.com/queenmq/queen/pkg/store"
+)
+
+// CallPartitions is the maximum number of partitions per statement. Pushes to them wait for its commit.
+const CallPartitions = 100
+
+// move is the work on one batch. Its methods return an error only if the database cannot be reached
+// or the sweeper is stopping. Any other failure is confined to the partitions that cause it.
+type move struct {
+	*Mover
+	report *Report
+	readAt time.Time
+	// timedOut is set once a wait for a partition has timed out. The move then waits for no other.
+	timedOut bool
+}
+
+// moveBatch moves one batch from the ready shards, and reports whether more rows may be waiting.
+func (m *Mover) moveBatch(ctx context.Context, ready []int16, r *Report) (more bool, err error) {
+	began := time.Now()
+	shards, skip := m.shards.plan(ready, began)
+	if len(shards) == 0 {
+		return false, nil
+	}
+	rows, cut, err := m.Store.StagedRead(ctx, shards, skip, m.limit)
+	if err != nil {
+		return false, err
+	}
+	v := &move{Mover: m, report: r, readAt: time.Now()}
+	if len(rows) > 0 {
+		err = v.run(ctx, group(rows))
+	}
+	m.shards.finish(shards, rows, cut, v.readAt.Sub(began))
+	return cut, err
+}
+
+func (v *move) run(ctx context.Context, parts []*part) error {
+	if err := v.describe(ctx, parts); err != nil {
+		return err
+	}
+	var rest []*part
+	for chunk := range slices.Chunk(v.withKeys(parts), CallPartitions) {
+		left, err := v.storeAll(ctx, chunk)
+		if err != nil {
+			return err
+		}
+		rest = append(rest, left...)
+	}
+	for _, p := range rest {
+		if err := v.storeAlone(ctx, p); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// withKeys returns the parts that this sweeper has the keys for, and holds the others. A part ends before
+// its first row that needs a missing key.
+func (v *move) withKeys(parts []*part) []*part {
+	type shardQueue struct {
+		queueKey
+		shard int16
+	}
+	held := map[shardQueue]bool{}
+	return slices.DeleteFunc(parts, func(p *part) bool {
+		if !p.queue.Writable {
+			if k := (shardQueue{p.queueKey(), p.shard}); !held[k] {
+				held[k] = true
+				v.shards.hold(p.shard, store.StagedSkip{Tenant: p.Tenant, Queue: p.Queue, WholeQueue: true})
+			}
+			return true
+		}
+		i := slices.IndexFunc(p.rows, func(r *store.StagedRow) bool {
+			return r.KeyID != "" && (!v.Keys.Has(r.KeyID) || v.Keys.Current() == nil)
+		})
+		if i == 0 {
+			v.hold(p)
+		} else if i > 0 {
+			p.rows, p.take = p.rows[:i], i
+		}
+		return i == 0
+	})
+}
+
+func (v *move) hold(parts ...*part) {
+	for _, p := range parts {
+		v.shards.hold(p.shard, p.skip())
+	}
+}
+
+// storeAll stores parts in shared transactions, which do not wait for a partition (invariant
+// no-head-of-line-blocking). It returns those that need a transaction of their own.
+func (v *move) storeAll(ctx context.Context, parts []*part) (rest []*part, err error) {
+	for len(parts) > 0 {
+		var packed []*part
+		for _, p := range parts {
+			if v.pack(ctx, p) != nil {
+				rest = append(rest, p)
+			} else {
+				packed = append(packed, p)
+			}
+		}
+		if len(packed) == 0 {
+			break
+		}
+		results, err := v.call(ctx, packed, false)
+		if err != nil {
+			left, err := v.divide(ctx, packed, err)
+			return append(rest, left...), err
+		}
+		parts = nil
+		for i, p := range packed {
+			switch v.settle(ctx, p, results[i]); results[i].Status {
+			case store.PushBusy:
+				rest = append(rest, p)
+			case store.PushDuplicate:
+				parts = append(parts, p)
+			}
+		}
+	}
+	return rest, nil
+}
+
+// divide repeats a failed shared transaction in halves.
+func (v *move) divide(ctx context.Context, parts []*part, cause error) (rest []*part, err error) {
+	switch {
+	case unreachable(cause):
+		return nil, cause
+	case store.Locked(cause) && parts[0].queueKey() == parts[len(parts)-1].queueKey():
+		// The queue is being created or deleted, and each further attempt would wait as well.
+		v.hold(parts...)
+		return nil, nil
+	case len(parts) == 1:
+		return parts, nil
+	}
+	for half := range slices.Chunk(parts, (len(parts)+1)/2) {
+		left, err := v.storeAll(ctx, half)
+		if err != nil {
+			return nil, err
+		}
+		rest = append(rest, left...)
+	}
+	return rest, nil
+}
+
+// call stores the segments of packed parts. Once it is sent, a shutdown does not interrupt it.
+func (v *move) call(ctx context.Context, parts []*part, wait bool) ([]store.PushVerdict, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	segs, refs := make([]store.PushSegment, len(parts)), make([][]store.StagedRef, len(parts))
+	for i, p := range parts {
+		segs[i], refs[i] = p.segment, make([]store.StagedRef, p.take)
+		for j, r := range p.rows[:p.take] {
+			refs[i][j] = r.StagedRef
+		}
+	}
+	results, err := v.Store.StagedMove(context.WithoutCancel(ctx), segs, refs, wait)
+	if store.Ambiguous(err) { // a needless hint costs consumers one poll at worst
+		for _, p := range parts {
+			v.announce(p)
+		}
+	}
+	return results, err
+}
+
+func (v *move) announce(p *part) {
+	if p.segment.Count > 0 {
+		v.Announce(p.Tenant, p.Queue, p.Partition.Partition, p.segment.Count)
+	}
+}
+
+// settle applies the result of a part's segment.
+func (v *move) settle(ctx context.Context, p *part, result store.PushVerdict) {
+	switch result.Status {
+	case store.PushStale:
+		v.hold(p)
+	case store.PushDuplicate:
+		if p.known == nil {
+			p.known = map[string]bool{}
+		}
+		for _, d := range result.Dups {
+			p.known[transactionID(p.messages[d.Index])] = true
+		}
+	case store.PushQueued:
+		v.announce(p)
+		v.marks.Wrote(p.Partition, result.PartitionID, result.BaseOffset, result.CreatedAt, p.segment.Hashes)
+		since := time.Since(v.readAt)
+		for _, r := range p.messages {
+			v.metrics.lateness.Record(ctx, max(r.Age+since, 0).Seconds())
+		}
+		moved, duplicates := len(p.messages), p.take-len(p.messages)
+		v.metrics.count(ctx, resultMoved, moved)
+		v.metrics.count(ctx, resultDuplicate, duplicates)
+		v.report.Moved, v.report.Duplicates = v.report.Moved+moved, v.report.Duplicates+duplicates
+		v.advance(p)
+	}
+}
+
+// advance drops the rows of a part that have left the staging table.
+func (v *move) advance(p *part) {
+	p.rows = p.rows[p.take:]
+	p.take = min(2*p.take, len(p.rows))
+	v.shards.moved(p.shard, p.skip())
+}
+
+// unreachable reports whether a call failed for a reason that has nothing to do with its rows.
+func unreachable(err error) bool {
+	return store.Ambiguous(err) || store.NotSent(err) || errors.Is(err, pgdb.ErrPool) ||
+		errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
+}

@@ -1,0 +1,99 @@
+package staging
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"time"
+
+	"github.com/google/uuid"
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/queenmq/queen/pkg/dedup"
+	"github.com/queenmq/queen/pkg/envelope"
+	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/pkg/segment"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/sweeper/internal/phases"
+)
+
+const (
+	// BatchRows and BatchBytes bound one move, and one promotion of delayed rows. The row that reaches
+	// BatchBytes is the last.
+	BatchRows  = 5000
+	BatchBytes = 4 << 20
+	// logInterval is the minimum time between log lines of one kind.
+	logInterval = 30 * time.Second
+)
+
+// Deps are the dependencies of a Mover.
+type Deps struct {
+	Store  *store.Store
+	Packer *segment.Packer
+	Keys   *envelope.Keyring // those that the sessions of Store declare; may be nil
+	// FireDue stages the messages of some due schedules and returns their number.
+	FireDue func(ctx context.Context) (int, error)
+	// Announce is called for each partition after its messages are committed. It must not block.
+	Announce func(tenant uuid.UUID, queue, partition string, count int)
+	Log      *slog.Logger
+	Meter    metric.Meter
+	Phases   *phases.Recorder // may be nil
+}
+
+// Mover runs the staging loop of one process. Any number of processes may do so. It is not safe for
+// concurrent use.
+type Mover struct {
+	Deps
+	cfg     Config
+	limit   store.StagedLimit
+	marks   *dedup.Cache
+	windows map[queueKey]int // the dedup windows for which marks was last used
+	metrics *metrics
+	shards  shards
+
+	lastSent  time.Time // when a probe last found rows that could be moved
+	schedules backoff   // of due schedules that were not fired
+	promotion backoff   // of due rows that were not promoted
+
+	failureLog, deadLetterLog logging.Quiet
+}
+
+// New returns a Mover. It does not connect to the database.
+func New(cfg Config, deps Deps) (*Mover, error) {
+	m := &Mover{
+		Deps: deps, cfg: cfg, limit: store.StagedLimit{Rows: BatchRows, Bytes: BatchBytes}, windows: map[queueKey]int{},
+		failureLog: logging.Quiet{Every: logInterval}, deadLetterLog: logging.Quiet{Every: logInterval},
+	}
+	m.shards.next = int16(rand.IntN(store.SweepShards))
+	var err error
+	if m.metrics, err = newMetrics(deps.Meter); err != nil {
+		return nil, fmt.Errorf("create the metrics of staging: %w", err)
+	}
+	m.marks, err = dedup.New(dedup.Config{Bytes: int64(cfg.DedupCacheMB) << 20}, dedup.Deps{Store: deps.Store, Meter: deps.Meter, Logger: deps.Log})
+	return m, err
+}
+
+// Report counts the work of one or more cycles.
+type Report struct {
+	Scheduled int // messages that schedules have staged
+	Promoted  int // delayed rows that became ready
+
+	Moved, Duplicates, DeadLettered int
+	Held                            int // partitions, or whole queues, that are held after the last cycle
+}
+
+// settled returns the number of rows that have left the staging table.
+func (r *Report) settled() int { return r.Moved + r.Duplicates + r.DeadLettered }
+
+// failed counts a failure and logs it, at most once per logInterval.
+func (m *Mover) failed(ctx context.Context, err error, attrs ...slog.Attr) {
+	if ctx.Err() != nil {
+		return
+	}
+	m.metrics.failures.Add(ctx, 1)
+	if left, ok := m.failureLog.Speak(); ok {
+		m.Log.LogAttrs(ctx, slog.LevelWarn, "work on staged messages failed and will be tried again",
+			append(attrs, slog.Int(logging.KeyNotLogged, left), logging.Err(err))...)
+	}
+}

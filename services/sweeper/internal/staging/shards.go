@@ -1,0 +1,131 @@
+package staging
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/queenmq/queen/pkg/lifecycle"
+	"github.com/queenmq/queen/pkg/store"
+)
+
+const (
+	// retryMin is the first delay of a backoff, which doubles up to idlePoll.
+	retryMin = 20 * time.Millisecond
+	// forgetAfter is how long an expired hold is kept, so that its backoff continues if it is renewed.
+	forgetAfter = 2 * idlePoll
+	// restFactor is how many times as long as a read took a shard is left alone if the read returned
+	// nothing from it. Passing over a large held backlog then takes a bounded share of the time.
+	restFactor = 10
+)
+
+// backoff delays the next attempt at something that keeps failing.
+type backoff struct {
+	failures int
+	until    time.Time
+}
+
+func (b *backoff) fail(now time.Time) {
+	b.until = now.Add(lifecycle.Backoff(b.failures, retryMin, idlePoll))
+	b.failures++
+}
+
+// shard is this sweeper's state of one shard.
+type shard struct {
+	holds map[store.StagedSkip]backoff
+	// blocked is set while no read has got past the held rows. Until then no hold expires, or a sweeper
+	// with much other work would find the same held rows at every visit.
+	blocked   bool
+	restUntil time.Time
+}
+
+// shards chooses what the next read covers.
+type shards struct {
+	each [store.SweepShards]shard
+	next int16 // where the next read starts
+}
+
+// plan returns those of the ready shards that may be read now, in turn, and the partitions to leave out.
+func (s *shards) plan(ready []int16, now time.Time) (read []int16, skip []store.StagedSkip) {
+	for _, n := range store.Shards(int(s.next)) {
+		h := &s.each[n]
+		if !slices.Contains(ready, n) {
+			*h = shard{}
+			continue
+		}
+		if now.Before(h.restUntil) {
+			continue
+		}
+		read = append(read, n)
+		maps.DeleteFunc(h.holds, func(k store.StagedSkip, b backoff) bool {
+			if h.blocked || now.Before(b.until) {
+				skip = append(skip, k)
+				return false
+			}
+			return now.Sub(b.until) > forgetAfter
+		})
+	}
+	return read, skip
+}
+
+// hold leaves a partition or a queue out of the next reads.
+func (s *shards) hold(n int16, k store.StagedSkip) {
+	h := &s.each[n]
+	if h.holds == nil {
+		h.holds = map[store.StagedSkip]backoff{}
+	}
+	b := h.holds[k]
+	b.fail(time.Now())
+	h.holds[k], h.blocked = b, true
+}
+
+// moved records that rows of a partition have left the shard.
+func (s *shards) moved(n int16, k store.StagedSkip) {
+	delete(s.each[n].holds, k)
+	s.each[n].blocked = false
+}
+
+// finish records a read of the given shards, after its rows have been dealt with.
+func (s *shards) finish(read []int16, rows []store.StagedRow, cut bool, took time.Duration) {
+	if cut {
+		last := rows[len(rows)-1].Shard
+		read, s.next = read[:slices.Index(read, last)], (last+1)%store.SweepShards
+	}
+	var returned [store.SweepShards]bool
+	for i := range rows {
+		returned[rows[i].Shard] = true
+	}
+	for _, n := range read { // each was read to its end
+		h := &s.each[n]
+		if h.blocked = false; !returned[n] && len(h.holds) > 0 {
+			h.restUntil = time.Now().Add(min(restFactor*took, idlePoll))
+		}
+	}
+}
+
+// nextRetry returns the first time after since at which a hold or a rest ends.
+func (s *shards) nextRetry(since time.Time) (at time.Time, ok bool) {
+	consider := func(t time.Time) {
+		if t.After(since) && (!ok || t.Before(at)) {
+			at, ok = t, true
+		}
+	}
+	for i := range s.each {
+		h := &s.each[i]
+		consider(h.restUntil)
+		for _, b := range h.holds {
+			if b.until.After(h.restUntil) {
+				consider(b.until)
+			}
+		}
+	}
+	return at, ok
+}
+
+// held returns the number of holds.
+func (s *shards) held() (n int) {
+	for i := range s.each {
+		n += len(s.each[i].holds)
+	}
+	return n
+}

@@ -1,0 +1,102 @@
+-- What a sweeper reads before it moves staged messages (003_log_push_staged.sql).
+--
+-- Locks: only those of a SELECT.
+-- Re-applying is safe: CREATE OR REPLACE only.
+
+-- Returns the shards that have rows, and the milliseconds until the next delayed row and the next
+-- schedule are due. Those are negative if overdue, and NULL if there is none. It costs one index probe
+-- per shard. The scan runs backwards, because deleted rows gather at the front.
+CREATE OR REPLACE FUNCTION queen.log_staged_probe_v1(OUT r_shards SMALLINT[], OUT r_delayed_ms BIGINT, OUT r_schedule_ms BIGINT)
+LANGUAGE plpgsql STABLE
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+SET jit = off
+AS $$
+DECLARE
+    -- Later times count as this one, because an infinite time has no distance.
+    v_far  TIMESTAMPTZ := now() + INTERVAL '1 day';
+    v_next TIMESTAMPTZ;
+BEGIN
+    r_shards := ARRAY(
+        SELECT g.shard
+        FROM generate_series(0, 63) AS g (shard)
+        CROSS JOIN LATERAL (SELECT FROM queen.log_staged AS s WHERE s.shard = g.shard ORDER BY s.id DESC LIMIT 1) AS s
+        ORDER BY g.shard);
+    v_next := (SELECT d.deliver_at FROM queen.log_staged_delayed AS d WHERE d.deliver_at < v_far ORDER BY d.deliver_at LIMIT 1);
+    r_delayed_ms := ceil(extract(EPOCH FROM v_next - now()) * 1000);
+    r_schedule_ms := ceil(extract(EPOCH FROM queen.log_schedules_next_v1() - now()) * 1000);
+END
+$$;
+
+-- Returns the first rows of the given shards, shard after shard and in order within each. It stops after
+-- p_max_rows, or once their sizes reach p_max_bytes. Payloads beyond that are not detoasted. Every call
+-- starts at the front of a shard, because a transaction that commits late has low ids.
+--
+-- The rows of the partitions in the p_skip arrays are left out. A NULL partition stands for a whole queue.
+CREATE OR REPLACE FUNCTION queen.log_staged_read_v1(
+    p_shards          SMALLINT[],
+    p_max_rows        INT,
+    p_max_bytes       INT,
+    p_skip_tenants    UUID[],
+    p_skip_queues     TEXT[],
+    p_skip_partitions TEXT[]
+)
+RETURNS TABLE (
+    r_shard SMALLINT, r_id BIGINT, r_place TID, r_tenant UUID, r_queue TEXT, r_partition TEXT, r_message_id UUID, r_txn TEXT,
+    r_payload TEXT, r_headers TEXT, r_producer_sub TEXT, r_key_id TEXT, r_created TIMESTAMPTZ, r_size INT
+)
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+SET jit = off
+SET work_mem = '16MB'
+AS $$
+BEGIN
+    RETURN QUERY
+    SELECT w.shard, w.id, w.place, w.tenant_id, w.queue, w."partition", w.message_id, w.txn,
+           w.payload, w.headers::TEXT, w.producer_sub, w.key_id, w.created_at, w.size
+    FROM (
+        SELECT r.*, sum(r.size) OVER (ROWS UNBOUNDED PRECEDING) - r.size AS before
+        FROM unnest(p_shards) AS u (shard)
+        CROSS JOIN LATERAL (
+            SELECT s.*, s.ctid AS place,
+                   octet_length(s.payload) + COALESCE(octet_length(s.headers::TEXT), 0) + COALESCE(octet_length(s.txn), 0) AS size
+            FROM queen.log_staged AS s
+            WHERE s.shard = u.shard
+              AND (p_skip_queues IS NULL OR
+                   (s.tenant_id, s.queue) NOT IN (
+                       SELECT k.tenant, k.queue FROM unnest(p_skip_tenants, p_skip_queues, p_skip_partitions) AS k (tenant, queue, name)
+                       WHERE k.name IS NULL)
+                   AND (s.tenant_id, s.queue, s."partition") NOT IN (
+                       SELECT * FROM unnest(p_skip_tenants, p_skip_queues, p_skip_partitions) AS k (tenant, queue, name)
+                       WHERE k.name IS NOT NULL))
+            ORDER BY s.id
+            LIMIT p_max_rows) AS r
+        LIMIT p_max_rows
+    ) AS w
+    WHERE w.before < p_max_bytes;
+END
+$$;
+
+-- Returns what a move must know about each queue, in input order: its dedup window, whether this
+-- session must encrypt its messages, and whether it has the key that this takes (invariant
+-- encryption-in-sql). The window is NULL for a queue that does not exist yet.
+CREATE OR REPLACE FUNCTION queen.log_staged_queues_v1(p_tenants UUID[], p_queues TEXT[])
+RETURNS TABLE (r_window INT, r_encrypts BOOLEAN, r_writable BOOLEAN)
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET jit = off
+AS $$
+BEGIN
+    RETURN QUERY
+    SELECT q.dedup_window_seconds, q.encryption_enabled IS TRUE AND queen.current_key_id_v1() IS NOT NULL,
+           CASE WHEN q.encryption_enabled THEN queen.log_timer_fireable_v1(u.tenant, u.queue, NULL) ELSE TRUE END
+    FROM unnest(p_tenants, p_queues) WITH ORDINALITY AS u (tenant, queue, ord)
+    LEFT JOIN LATERAL (
+        SELECT x.dedup_window_seconds, x.encryption_enabled FROM queen.queues AS x
+        WHERE x.tenant_id = u.tenant AND x.name = u.queue LIMIT 1) AS q ON TRUE
+    ORDER BY u.ord;
+END
+$$;
