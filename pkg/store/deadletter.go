@@ -56,9 +56,9 @@ func (s *Store) dlqSnapshot(ctx context.Context, d DeadLetter) (DLQOutcome, erro
 
 func (s *Store) dlqHead(ctx context.Context, d DeadLetter, payload []byte) (DLQOutcome, error) {
 	text, err := s.rawJSON(ctx, "dead-letter",
-		`SELECT queen.log_dlq_head_v2($1, $2, $3, $4, $5, $6, $7::text::jsonb, $8, NULLIF($9, ''), NULLIF($10, ''))`,
+		`SELECT queen.log_dlq_head_v2($1, $2, $3, $4, $5, $6, $7::text::jsonb, $8, NULLIF($9, ''), NULLIF($10, ''), NULLIF($11, '')::jsonb)`,
 		d.PartitionID, d.Group, d.Worker, d.Offset, d.MessageID, d.TransactionID, pgtype.Text{String: string(payload), Valid: !d.Gone},
-		d.Error, d.KeyID, string(d.Cause))
+		d.Error, d.KeyID, string(d.Cause), string(d.Headers))
 	if err != nil {
 		return DLQOutcome{}, err
 	}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
+
+	"github.com/queenmq/queen/pkg/headers"
 )
 
 // DLQFilter selects dead-lettered messages. Zero values do not filter.
@@ -80,6 +82,7 @@ type Letter struct {
 	Group            string
 	TransactionID    string
 	Payload          []byte // decrypted, and equal in value to the pushed JSON; jsonb does not keep formatting
+	Headers          []byte // from headers.Parse
 }
 
 // DLQLetter reads a dead letter by id (log_dlq_find_v2). It returns false if the tenant has no such
@@ -98,13 +101,18 @@ func (s *Store) findDeadLetter(ctx context.Context, args ...any) (Letter, bool, 
 	var l Letter
 	var sealed bool
 	err := s.scanOne(ctx, "read dead letter",
-		`SELECT r_id, r_queue, r_partition, r_group, r_txn, r_payload, r_key_id IS NOT NULL FROM queen.log_dlq_find_v2($1, $2, $3, $4)`, args,
-		&l.ID, &l.Queue, &l.Partition, &l.Group, &l.TransactionID, &l.Payload, &sealed)
+		`SELECT r_id, r_queue, r_partition, r_group, r_txn, r_payload, r_headers, r_key_id IS NOT NULL FROM queen.log_dlq_find_v2($1, $2, $3, $4)`, args,
+		&l.ID, &l.Queue, &l.Partition, &l.Group, &l.TransactionID, &l.Payload, &l.Headers, &sealed)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return Letter{}, false, nil
 	}
 	if err == nil {
 		l.Payload, err = s.openSnapshot(l.Payload, sealed)
+	}
+	if err == nil {
+		if l.Headers, err = headers.Parse(l.Headers); err != nil {
+			err = fmt.Errorf("read dead letter: %w: %w", errUnreadable, err)
+		}
 	}
 	return l, err == nil, err
 }

@@ -7,6 +7,8 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
+
+	"github.com/queenmq/queen/pkg/headers"
 )
 
 // RedriveFilter selects the dead letters of a redrive. The queue and ToQueue are required, and the
@@ -30,7 +32,7 @@ func (f RedriveFilter) json() (string, error) {
 type RedriveCounts struct {
 	Ready      int64 `json:"ready"`
 	Replayed   int64 `json:"replayed"` // their message is already in ToQueue
-	Timer      int64 `json:"timer"`
+	Timer      int64 `json:"timer"`   
 	KeyMissing int64 `json:"keyMissing"`
 	Unreadable int64 `json:"unreadable"`
 }
@@ -84,7 +86,8 @@ func (s *Store) RedrivePlan(ctx context.Context, f RedriveFilter, limit int) (pl
 type RedriveMessage struct {
 	Index     int // in the list that was read
 	Partition string
-	Payload   []byte // decrypted; nil if that failed
+	Payload   []byte // decrypted; nil if the dead letter is unreadable
+	Headers   []byte // from headers.Parse
 }
 
 // RedriveRead reads messages of a plan in order, up to the one that exceeds maxBytes
@@ -95,13 +98,18 @@ func (s *Store) RedriveRead(ctx context.Context, f RedriveFilter, messages [][]u
 		firsts[i] = ids[0]
 	}
 	err = s.of(f.Tenant).db.Do(ctx, "read dead letters", func(ctx context.Context, conn *pgx.Conn) (err error) {
-		rows, _ := conn.Query(ctx, `SELECT r_ord - 1, r_partition, r_payload, r_sealed FROM queen.log_redrive_read_v1($1, $2, $3)`, firsts, f.ToQueue, maxBytes)
+		rows, _ := conn.Query(ctx, `SELECT r_ord - 1, r_partition, r_payload, r_headers, r_sealed FROM queen.log_redrive_read_v1($1, $2, $3)`, firsts, f.ToQueue, maxBytes)
 		out, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (m RedriveMessage, err error) {
 			var sealed bool
-			if err = row.Scan(&m.Index, &m.Partition, &m.Payload, &sealed); err == nil {
-				m.Payload, _ = s.openSnapshot(m.Payload, sealed)
+			var payload []byte
+			if err = row.Scan(&m.Index, &m.Partition, &payload, &m.Headers, &sealed); err != nil {
+				return m, err
 			}
-			return m, err
+			if parsed, invalid := headers.Parse(m.Headers); invalid == nil {
+				m.Headers = parsed
+				m.Payload, _ = s.openSnapshot(payload, sealed)
+			}
+			return m, nil
 		})
 		return err
 	})

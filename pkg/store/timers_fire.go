@@ -58,6 +58,7 @@ type ClaimedTimer struct {
 	Txn         string
 	MessageID   uuid.UUID
 	Payload     []byte
+	Headers     []byte // the text of the jsonb value, or nil
 	PayloadZstd bool
 	Encrypted   bool
 	ProducerSub string // "" if the producer was not authenticated
@@ -89,7 +90,7 @@ type TimerClaim struct {
 // PerTenant is below the share.
 func (s *Store) TimersClaim(ctx context.Context, c TimerClaim) (claimed []ClaimedTimer, err error) {
 	const call = `SELECT r_tenant, r_queue, r_timer_key, r_partition, r_txn, r_message_id, r_payload, r_payload_zstd, r_encrypted,
-		COALESCE(r_producer_sub, ''), r_attempts, r_late_ms, r_token, COALESCE(r_key_id, ''), r_encrypts
+		COALESCE(r_producer_sub, ''), r_attempts, r_late_ms, r_token, COALESCE(r_key_id, ''), r_encrypts, r_headers
 		FROM queen.log_timers_claim_v2($1, NULL, $2, $3, $4)`
 	var perTenant *int
 	if c.PerTenant > 0 {
@@ -109,7 +110,7 @@ func (s *Store) TimersClaim(ctx context.Context, c TimerClaim) (claimed []Claime
 func scanClaim(row pgx.CollectableRow) (t ClaimedTimer, err error) {
 	var late int64
 	err = row.Scan(&t.Tenant, &t.Queue, &t.Key, &t.Partition, &t.Txn, &t.MessageID, &t.Payload, &t.PayloadZstd, &t.Encrypted,
-		&t.ProducerSub, &t.Attempts, &late, &t.Token, &t.KeyID, &t.Encrypts)
+		&t.ProducerSub, &t.Attempts, &late, &t.Token, &t.KeyID, &t.Encrypts, &t.Headers)
 	t.Late = millis(late)
 	return t, err
 }

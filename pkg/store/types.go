@@ -263,6 +263,7 @@ type DeadLetter struct {
 	MessageID     uuid.UUID
 	TransactionID string
 	Payload       []byte // the JSON as pushed; stored as {"$raw": base64} if jsonb rejects it
+	Headers       []byte // a JSON object, or nil
 	Error         string
 	KeyID         string // set if Payload is an envelope under this key
 	// Cause is set if no ack asked for the dead letter. Worker is then empty.

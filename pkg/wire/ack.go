@@ -54,7 +54,7 @@ var (
 func ackItemNames(more ...string) *Names {
 	return NewNames(append([]string{KindTransactionID, KindPartitionID, "status", KindLease, "error", KindGroup, "offset", "delayMs"}, more...)...).
 		Mistake("success", "status").
-		Ignoring("id", "data", "queue", "partition", "traceId", "producerSub", "createdAt", "deliveryAttempt", "retryCount", "errorMessage")
+		Ignoring("id", "data", memberHeaders, "queue", "partition", "traceId", "producerSub", "createdAt", "deliveryAttempt", "retryCount", "errorMessage")
 }
 
 // ackItem reads one ack. Its group is "" if the ack names none. Strings that equal those of the

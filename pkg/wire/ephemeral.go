@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"net/url"
+	"slices"
 	"time"
 )
 
@@ -26,11 +27,11 @@ const ephemeralGroup = "group"
 
 var (
 	ephemeralPushNames    = NewNames(KindQueue, KindPartition, "messages").Mistake("items", "messages")
-	ephemeralMessageNames = NewNames("payload").Mistake("body", "payload").Mistake("data", "payload")
+	ephemeralMessageNames = NewNames("payload", memberHeaders).Mistake("body", "payload").Mistake("data", "payload")
 	ephemeralPopNames     = NewNames(KindQueue, KindPartition, ephemeralGroup, "batch", "wait", "timeout", "autoAck").Mistake(KindGroup, ephemeralGroup)
 	ephemeralAcksNames    = NewNames(KindQueue, ephemeralGroup, "acks").Mistake(KindGroup, ephemeralGroup)
 	// A consumer may send a popped message back unchanged.
-	ephemeralAckNames = NewNames("id", "status", "error").Mistake("success", "status").Ignoring(KindPartition, "attempts", "payload")
+	ephemeralAckNames = NewNames("id", "status", "error").Mistake("success", "status").Ignoring(KindPartition, "attempts", "payload", memberHeaders)
 	// An option outside "options" must not be ignored, because the call replaces all options.
 	ephemeralConfigureNames = NewNames(KindQueue, "options").Inside("options", ephemeralOptionNames)
 	ephemeralOptionNames    = NewNames("maxBytes", "maxLength", "policy", "ttlSeconds", "leaseSeconds", "retryLimit", "windowBuffer").Strict()
@@ -96,7 +97,10 @@ func readEphemeralList(body []byte, names *Names, list string, item *Names, each
 // EphemeralPush is the body of POST /api/v1/ephemeral/push.
 type EphemeralPush struct {
 	Queue, Partition string
-	Payloads         [][]byte // alias the body
+	// Payloads holds the text that a pop puts after "payload": for each message. That is its payload
+	// and then its member "headers", if it has any, so both count towards every bound of the queue.
+	// The texts may alias the body.
+	Payloads [][]byte
 }
 
 // ReadEphemeralPush reads a push to an ephemeral queue.
@@ -105,7 +109,7 @@ func ReadEphemeralPush(body []byte) (push EphemeralPush, _ Warnings, _ error) {
 		if !f.Has("payload") {
 			f.Fail(f.failure("missing field `payload`: any JSON value is allowed, null included"))
 		}
-		push.Payloads = append(push.Payloads, f.Raw("payload"))
+		push.Payloads = append(push.Payloads, appendHeaders(slices.Clip(f.Raw("payload")), f.Headers()))
 	})
 	push.Queue, push.Partition = top.ephemeralQueue(), cmp.Or(top.EphemeralName(KindPartition), DefaultPartition)
 	return push, top.Warnings(), top.err

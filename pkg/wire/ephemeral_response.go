@@ -47,7 +47,7 @@ type EphemeralMessage struct {
 	Partition string
 	Sequence  uint64
 	Attempts  int
-	Payload   []byte
+	Payload   []byte // an element of EphemeralPush.Payloads
 }
 
 // Size returns an upper bound of the rendered size of the message. The partition appears twice, and

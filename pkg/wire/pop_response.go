@@ -30,6 +30,7 @@ type PopMessage struct {
 	TraceID       uuid.UUID
 	HasTrace      bool
 	Data          []byte // JSON, copied into the response unchanged
+	Headers       []byte // a JSON object, or nil
 	ProducerSub   string // "" is rendered as null
 }
 
@@ -76,7 +77,7 @@ func AppendPopMessage(dst []byte, first bool, m *PopMessage, tail []byte) []byte
 		dst = append(dst, "null"...)
 	}
 	dst = append(dst, `,"data":`...)
-	dst = append(dst, m.Data...)
+	dst = appendHeaders(append(dst, m.Data...), m.Headers)
 	dst = append(dst, `,"producerSub":`...)
 	dst = appendOptional(dst, m.ProducerSub)
 	return append(dst, tail...)

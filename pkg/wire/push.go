@@ -11,6 +11,7 @@ type PushItem struct {
 	Partition     string // DefaultPartition when the item names none
 	TransactionID string // "" if the broker is to generate it
 	Payload       []byte // aliases the body
+	Headers       []byte // from headers.Parse; items may share them
 }
 
 // minPushItem is the length of the shortest item, with its comma. It limits preallocation for a
@@ -25,7 +26,7 @@ var (
 
 // itemNames returns the members of a push item, plus the given ones.
 func itemNames(more ...string) *Names {
-	return NewNames(append([]string{KindQueue, KindPartition, KindTransactionID, "payload"}, more...)...).
+	return NewNames(append([]string{KindQueue, KindPartition, KindTransactionID, "payload", memberHeaders}, more...)...).
 		Ignoring("producerSub").Mistake("body", "payload").Mistake("partitionKey", KindPartition).
 		Unsupported("delayMs", "a timer (POST /api/v1/timers) or the queue option delayedProcessing")
 }
@@ -67,6 +68,7 @@ func pushItem(f *Fields, last *PushItem, payload []byte) PushItem {
 		Partition:     cmp.Or(f.name(KindPartition, KindPartition, last.Partition), DefaultPartition),
 		TransactionID: f.Name(KindTransactionID, KindTransactionID),
 		Payload:       payload,
+		Headers:       f.headersAfter(last.Headers),
 	}
 	switch {
 	case item.Queue == "":

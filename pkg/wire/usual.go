@@ -29,6 +29,7 @@ const (
 	bitStatus
 	bitError
 	bitGroup
+	bitHeaders
 )
 
 // decoders pools parsers that are only used to find the end of a payload. Allocating one costs more
@@ -67,6 +68,8 @@ func (u *usual) pushItem(p *parser, last *PushItem) (item PushItem) {
 		case "payload":
 			u.need(item.Payload == nil)
 			item.Payload = u.payload(p)
+		case memberHeaders:
+			item.Headers = u.headers(p, &seen, last.Headers)
 		default:
 			u.need(false)
 		}
@@ -237,6 +240,18 @@ func (u *usual) offset() (n int64) {
 	}
 	u.rest = u.rest[end:]
 	return n
+}
+
+// headers reads the headers of an item. Their form says nothing about that of the payloads, so they
+// leave notPlainSeen as it is.
+func (u *usual) headers(p *parser, seen *uint, previous []byte) []byte {
+	u.need(*seen&(1<<bitHeaders) == 0)
+	*seen |= 1 << bitHeaders
+	notPlainSeen := u.notPlainSeen
+	parsed, err := parseHeaders(u.payload(p), previous)
+	u.notPlainSeen = notPlainSeen
+	u.need(err == nil)
+	return parsed
 }
 
 func (u *usual) payload(p *parser) []byte {

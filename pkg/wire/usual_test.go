@@ -13,6 +13,8 @@ import (
 func usualBodies() []string {
 	return []string{
 		`{"items":[{"queue":"q","partition":"p","payload":{"a":[1,"é\n"]},"transactionId":"t"},{"payload":1,"queue":"q"}]}`,
+		`{"items":[{"headers":{"a":"b"},"queue":"q","payload":1},{"queue":"q","headers":{"a":"b"},"payload":1},{"queue":"q","payload":1},` +
+			`{"queue":"q","payload":1,"headers": { "é": "\"\n", "b": "" }},{"queue":"q","payload":1,"headers":null},{"queue":"q","payload":1,"headers":{}}]}`,
 		`{"items": [{"queue": "` + strings.Repeat("q", MaxQueueNameChars) + `", "partition": null, "payload": null}]}` + "\n",
 		`{"transactionId":"t","partitionId":"p","leaseId":"l","status":"failed","error":"no","consumerGroup":"g"}`,
 		`{"acknowledgments":[{"transactionId":"t","partitionId":"p","status":"ok","error":null,"offset":10},` +
@@ -54,7 +56,7 @@ func requireAsParsed(t *testing.T, body []byte) (taken bool) {
 func TestFastReaderAgreesWithParserOnMutatedBodies(t *testing.T) {
 	t.Parallel()
 	insertions := append(strings.Split("\"\\,:{}[] \x00\x0b\x7f\xffx1é", ""),
-		"", "null", `"queue":"r",`, `"payload":2,`, `"status":"",`, `"status":null,`, `"acknowledgments":[{"error":""}],`)
+		"", "null", `"queue":"r",`, `"payload":2,`, `"headers":{"a":"b"},`, `"status":"",`, `"status":null,`, `"acknowledgments":[{"error":""}],`)
 	step := longtest.Pick(4, 1) // a short run tries a quarter of the insertions at each position
 	for _, body := range usualBodies() {
 		require.True(t, requireAsParsed(t, []byte(body)), body)

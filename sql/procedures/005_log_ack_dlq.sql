@@ -23,6 +23,7 @@ CREATE INDEX IF NOT EXISTS idx_log_dlq_key ON queen.log_dlq (key_id) WHERE key_i
 -- With these, a NULL payload means that retention has deleted the message, and only the cursor moves.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_dlq_head_v2(UUID, TEXT, TEXT, BIGINT, UUID, TEXT, JSONB, TEXT, TEXT);
+DROP FUNCTION IF EXISTS queen.log_dlq_head_v2(UUID, TEXT, TEXT, BIGINT, UUID, TEXT, JSONB, TEXT, TEXT, TEXT);
 CREATE OR REPLACE FUNCTION queen.log_dlq_head_v2(
     p_partition_id UUID,
     p_group        TEXT,
@@ -33,7 +34,8 @@ CREATE OR REPLACE FUNCTION queen.log_dlq_head_v2(
     p_payload      JSONB,
     p_error        TEXT,
     p_key_id       TEXT,
-    p_cause        TEXT DEFAULT NULL
+    p_cause        TEXT DEFAULT NULL,
+    p_headers      JSONB DEFAULT NULL
 )
 RETURNS JSONB
 LANGUAGE plpgsql
@@ -76,8 +78,8 @@ BEGIN
 
     IF v_store THEN
         INSERT INTO queen.log_dlq
-            (partition_id, consumer_group, "offset", message_id, transaction_id, payload, error, key_id, retry_count)
-        VALUES (p_partition_id, p_group, p_off, p_message_id, p_txn, p_payload, p_error, p_key_id,
+            (partition_id, consumer_group, "offset", message_id, transaction_id, payload, headers, error, key_id, retry_count)
+        VALUES (p_partition_id, p_group, p_off, p_message_id, p_txn, p_payload, p_headers, p_error, p_key_id,
             COALESCE((queen.log_retry_counts_v1(c.committed, c.batch_retry_count, c.retry_counts) ->> p_off::TEXT)::INT, 0))
         RETURNING id INTO v_id;
     END IF;
@@ -92,7 +94,7 @@ END
 $$;
 COMMIT;
 
--- Serves brokers of generation 5, which have no keys.
+-- Serves brokers of generation 5, which have no keys and do not read headers.
 CREATE OR REPLACE FUNCTION queen.log_dlq_head_v1(
     p_partition_id UUID, p_group TEXT, p_worker TEXT, p_off BIGINT, p_message_id UUID, p_txn TEXT, p_payload JSONB, p_error TEXT)
 RETURNS JSONB

@@ -5,7 +5,8 @@
 -- delete_queue_v1, which holds the partitions while it deletes dead letters. The delete functions
 -- lock only dead letters, by ascending id. An upgrade adds a column to log_dlq, which changes only
 -- the catalogue, and builds an index under SHARE.
--- Re-applying is safe: CREATE OR REPLACE, and a column and an index that are added only if missing.
+-- Re-applying is safe: CREATE OR REPLACE, a DROP that shares a transaction with its CREATE, and a
+-- column and an index that are added only if missing.
 
 -- The queues to which this dead letter's message has been replayed from another dead letter, such as
 -- that of another group. A redrive to one of them does not replay it again.
@@ -15,20 +16,22 @@ CREATE INDEX IF NOT EXISTS idx_log_dlq_replayed ON queen.log_dlq (partition_id) 
 -- Finds one of a tenant's dead letters by id, or the newest one with a partition and transaction
 -- id. Timer dead letters sort last, because they cannot be replayed. If r_key_id is not NULL, the
 -- payload is an envelope under that key, and a session that lacks the key gets QE002.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_dlq_find_v2(UUID, UUID, TEXT, UUID);
 CREATE OR REPLACE FUNCTION queen.log_dlq_find_v2(
     p_id     UUID,
     p_pid    UUID,
     p_txn    TEXT,
     p_tenant UUID
 )
-RETURNS TABLE (r_id UUID, r_queue TEXT, r_partition TEXT, r_group TEXT, r_txn TEXT, r_payload TEXT, r_key_id TEXT)
+RETURNS TABLE (r_id UUID, r_queue TEXT, r_partition TEXT, r_group TEXT, r_txn TEXT, r_payload TEXT, r_key_id TEXT, r_headers TEXT)
 LANGUAGE plpgsql STABLE
 SET plan_cache_mode = force_custom_plan
 SET jit = off
 AS $$
 BEGIN
-    SELECT d.id, q.name::TEXT, p.name, d.consumer_group, COALESCE(d.transaction_id, ''), COALESCE(d.payload::TEXT, 'null'), d.key_id
-    INTO r_id, r_queue, r_partition, r_group, r_txn, r_payload, r_key_id
+    SELECT d.id, q.name::TEXT, p.name, d.consumer_group, COALESCE(d.transaction_id, ''), COALESCE(d.payload::TEXT, 'null'), d.key_id, d.headers::TEXT
+    INTO r_id, r_queue, r_partition, r_group, r_txn, r_payload, r_key_id, r_headers
     FROM queen.log_dlq AS d
     JOIN queen.log_partitions AS p ON p.id = d.partition_id
     JOIN queen.queues AS q ON q.id = p.queue_id
@@ -43,6 +46,7 @@ BEGIN
     END IF;
 END
 $$;
+COMMIT;
 
 -- Is log_dlq_find_v2 for brokers of generation 5, which have no keys.
 CREATE OR REPLACE FUNCTION queen.log_dlq_find_v1(
@@ -81,12 +85,13 @@ BEGIN
     IF v_found < cardinality(p_counts) THEN
         RAISE EXCEPTION 'QDLQ a partition of queue % vanished', p_queue USING ERRCODE = 'serialization_failure';
     END IF;
-    v_ids := ARRAY(
+    -- Dead letters with the offset -1 were never in the log, so each is a message of its own.
+    v_ids := p_ids || ARRAY(
         SELECT s.id
         FROM queen.log_dlq AS d
         CROSS JOIN LATERAL (
             SELECT x.id FROM queen.log_dlq AS x WHERE x.partition_id = d.partition_id AND x."offset" = d."offset" OFFSET 0) AS s
-        WHERE d.id = ANY (p_ids));
+        WHERE d.id = ANY (p_ids) AND d."offset" >= 0);
     PERFORM FROM queen.log_dlq AS d WHERE d.id = ANY (v_ids) ORDER BY d.id FOR UPDATE;
     SELECT count(*) FILTER (WHERE (p_once AND p_queue = ANY (d.replayed_to)) IS NOT TRUE), bool_or(d.key_id IS NOT NULL) INTO v_found, v_sealed
     FROM queen.log_dlq AS d WHERE d.id = ANY (p_ids);

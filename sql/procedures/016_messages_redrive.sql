@@ -1,7 +1,8 @@
 -- Redrive: replaying the dead letters of a queue that match a filter. The broker chooses messages
 -- with log_redrive_plan_v1, reads them with log_redrive_read_v1, and commits them in batches with
 -- log_redrive_move_v1. A message is identified by its partition and offset, and has one dead letter
--- for each group that gave it up.
+-- for each group that gave it up. A dead letter of the group __send__ has the offset -1 and is a
+-- message of its own.
 --
 -- The filter keys are _tenant, queue, toQueue and, optionally, consumerGroup, partition, from and to
 -- (failed_at, inclusive), errorContains (plain text), cause, and unreadable (the ids of dead letters
@@ -9,7 +10,7 @@
 --
 -- Locks: log_redrive_move_v1 runs the provisioning inserts and then takes the locks of
 -- log_dlq_move_v1. log_redrive_drop_v1 locks only dead letters, by ascending id.
--- Re-applying is safe: CREATE OR REPLACE only.
+-- Re-applying is safe: CREATE OR REPLACE, and the DROP shares a transaction with its CREATE.
 
 -- Lists the dead letters that match a filter, each with what a redrive does with it:
 --   ready       it is replayed
@@ -73,7 +74,8 @@ BEGIN
                    'keyMissing', COALESCE(sum(c.key_missing), 0), 'unreadable', COALESCE(sum(c.unreadable), 0))
         FROM queen.log_redrive_partitions_v1(p_filters, f.r_queue_id) AS p
         CROSS JOIN LATERAL (
-            SELECT count(DISTINCT m.r_offset) FILTER (WHERE m.r_state = 'ready') AS ready,
+            SELECT count(DISTINCT m.r_offset) FILTER (WHERE m.r_state = 'ready' AND m.r_offset >= 0)
+                       + count(*) FILTER (WHERE m.r_state = 'ready' AND m.r_offset < 0) AS ready,
                    count(*) FILTER (WHERE m.r_state = 'replayed') AS replayed, count(*) FILTER (WHERE m.r_state = 'timer') AS timer,
                    count(*) FILTER (WHERE m.r_state = 'keyMissing') AS key_missing, count(*) FILTER (WHERE m.r_state = 'unreadable') AS unreadable
             FROM queen.log_redrive_matches_v1(p_filters, f.r_from, f.r_to, f.r_unreadable) AS m
@@ -84,7 +86,7 @@ $$;
 
 -- Chooses up to p_limit ready messages, each with the ids of its matching dead letters. The oldest
 -- dead letters decide how many messages each partition contributes. Those are its lowest offsets,
--- because groups need not give messages up in offset order.
+-- because groups need not give messages up in offset order. Those without an offset come first, by age.
 --
 -- r_oldest is the oldest failure in the partition. The first row's value is the oldest of all, and a
 -- later call can use it as the filter key "from". r_now lets that call leave out newer dead letters.
@@ -101,7 +103,8 @@ BEGIN
     RETURN QUERY
     SELECT x.ids, s.oldest, now()
     FROM (
-        SELECT o.r_pid, count(DISTINCT o.r_offset) AS n, min(o.r_failed_at) AS oldest
+        SELECT o.r_pid, count(DISTINCT o.r_offset) FILTER (WHERE o.r_offset >= 0) + count(*) FILTER (WHERE o.r_offset < 0) AS n,
+               min(o.r_failed_at) AS oldest
         FROM (
             SELECT m.r_pid, m.r_offset, m.r_failed_at
             FROM queen.log_redrive_partitions_v1(p_filters, f.r_queue_id) AS p
@@ -113,22 +116,32 @@ BEGIN
         GROUP BY o.r_pid
     ) AS s
     CROSS JOIN LATERAL (
-        SELECT m.r_offset, array_agg(m.r_id) AS ids
-        FROM queen.log_redrive_matches_v1(p_filters, f.r_from, f.r_to, f.r_unreadable) AS m
-        WHERE m.r_pid = s.r_pid AND COALESCE(m.r_state = 'ready', FALSE)
-        GROUP BY m.r_offset
-        ORDER BY m.r_offset
+        (SELECT m.r_offset, m.r_failed_at, ARRAY[m.r_id] AS ids
+         FROM queen.log_redrive_matches_v1(p_filters, f.r_from, f.r_to, f.r_unreadable) AS m
+         WHERE m.r_pid = s.r_pid AND m.r_offset < 0 AND COALESCE(m.r_state = 'ready', FALSE)
+         ORDER BY m.r_failed_at, m.r_id
+         LIMIT s.n)
+        UNION ALL
+        (SELECT m.r_offset, NULL, array_agg(m.r_id)
+         FROM queen.log_redrive_matches_v1(p_filters, f.r_from, f.r_to, f.r_unreadable) AS m
+         WHERE m.r_pid = s.r_pid AND m.r_offset >= 0 AND COALESCE(m.r_state = 'ready', FALSE)
+         GROUP BY m.r_offset
+         ORDER BY m.r_offset
+         LIMIT s.n)
+        ORDER BY 1, 2, 3
         LIMIT s.n
     ) AS x
-    ORDER BY s.oldest, s.r_pid, x.r_offset;
+    ORDER BY s.oldest, s.r_pid, x.r_offset, x.r_failed_at, x.ids;
 END
 $$;
 
 -- Reads the dead letters of a plan in order, up to the one that exceeds p_bytes. r_ord is the
 -- position in p_ids. Those that are gone, or whose message has been replayed to p_to_queue since the
 -- plan was made, are left out.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_redrive_read_v1(UUID[], TEXT, BIGINT);
 CREATE OR REPLACE FUNCTION queen.log_redrive_read_v1(p_ids UUID[], p_to_queue TEXT, p_bytes BIGINT)
-RETURNS TABLE (r_ord INT, r_partition TEXT, r_payload TEXT, r_sealed BOOLEAN)
+RETURNS TABLE (r_ord INT, r_partition TEXT, r_payload TEXT, r_sealed BOOLEAN, r_headers TEXT)
 LANGUAGE plpgsql STABLE
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
@@ -138,8 +151,8 @@ DECLARE
     v_bytes   BIGINT := 0;
     v_payload JSONB;
 BEGIN
-    FOR r_ord, r_partition, v_payload, r_sealed IN
-        SELECT u.ord, (SELECT p.name FROM queen.log_partitions AS p WHERE p.id = d.partition_id), d.payload, d.key_id IS NOT NULL
+    FOR r_ord, r_partition, v_payload, r_sealed, r_headers IN
+        SELECT u.ord, (SELECT p.name FROM queen.log_partitions AS p WHERE p.id = d.partition_id), d.payload, d.key_id IS NOT NULL, d.headers::TEXT
         FROM unnest(p_ids) WITH ORDINALITY AS u (id, ord)
         CROSS JOIN LATERAL (SELECT * FROM queen.log_dlq AS x WHERE x.id = u.id OFFSET 0) AS d
         WHERE (p_to_queue = ANY (d.replayed_to)) IS NOT TRUE
@@ -147,11 +160,12 @@ BEGIN
     LOOP
         r_payload := COALESCE(v_payload::TEXT, 'null');
         RETURN NEXT;
-        v_bytes := v_bytes + octet_length(r_payload);
+        v_bytes := v_bytes + octet_length(r_payload) + COALESCE(octet_length(r_headers), 0);
         EXIT WHEN v_bytes >= p_bytes;
     END LOOP;
 END
 $$;
+COMMIT;
 
 -- Appends one segment to each of the named partitions, which must be distinct, and deletes the dead
 -- letters p_ids. Returns FALSE and stores no message if another call has taken one of them. The

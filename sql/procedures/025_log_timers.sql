@@ -110,6 +110,7 @@ AS $$
                 AND substr(p_op ->> '_messageId', 9, 1) || substr(p_op ->> '_messageId', 14, 1)
                     || substr(p_op ->> '_messageId', 19, 1) || substr(p_op ->> '_messageId', 24, 1) = '----') IS NOT TRUE
             THEN '_messageId must be a UUID'
+        WHEN p_op ? 'headers' THEN queen.headers_fault_v1(p_op -> 'headers')
     END
 $$;
 
@@ -131,6 +132,7 @@ DECLARE
     v_key_id    TEXT := CASE WHEN p_op -> '_sealed' = 'true' THEN queen.current_key_id_v1() END;
     v_encrypted BOOLEAN := v_key_id IS NOT NULL OR COALESCE(p_op -> 'encrypted' = 'true', FALSE);
     v_partition TEXT := COALESCE(p_op ->> 'partition', 'Default');
+    v_headers   JSONB := NULLIF(NULLIF(p_op -> 'headers', 'null'), '{}');
     v_status    TEXT;
 BEGIN
     IF v_key_id IS NULL AND queen.current_key_id_v1() IS NOT NULL AND queen.queue_encrypts_v1(p_tenant, p_op ->> 'queue') THEN
@@ -138,9 +140,9 @@ BEGIN
     END IF;
     LOOP
         INSERT INTO queen.log_timers AS t (tenant_id, queue, timer_key, "partition", deliver_at, txn, message_id, payload,
-            payload_zstd, encrypted, key_id, producer_sub, created_at, updated_at)
+            payload_zstd, encrypted, key_id, headers, producer_sub, created_at, updated_at)
         VALUES (p_tenant, p_op ->> 'queue', p_op ->> 'timerKey', v_partition, v_at, p_op ->> 'txn', v_id, v_payload,
-            v_zstd, v_encrypted, v_key_id, NULLIF(p_producer_sub, ''), p_now, p_now)
+            v_zstd, v_encrypted, v_key_id, v_headers, NULLIF(p_producer_sub, ''), p_now, p_now)
         ON CONFLICT (tenant_id, queue, timer_key) DO NOTHING;
         IF FOUND THEN
             v_status := 'scheduled';
@@ -149,7 +151,7 @@ BEGIN
         UPDATE queen.log_timers AS t
         SET "partition" = v_partition, deliver_at = v_at, txn = p_op ->> 'txn', message_id = v_id, payload = v_payload,
             payload_zstd = v_zstd, encrypted = v_encrypted, key_id = v_key_id, producer_sub = NULLIF(p_producer_sub, ''),
-            attempts = 0, last_error = NULL, claimed_until = NULL, claim_token = NULL, updated_at = p_now
+            headers = v_headers, attempts = 0, last_error = NULL, claimed_until = NULL, claim_token = NULL, updated_at = p_now
         WHERE t.tenant_id = p_tenant AND t.queue = p_op ->> 'queue' AND t.timer_key = p_op ->> 'timerKey'
           AND NOT queen.log_timer_claimed_v1(t.claim_token, t.claimed_until, p_now);
         IF FOUND THEN
@@ -247,7 +249,7 @@ BEGIN
         END IF;
         IF v_error IS NOT NULL THEN
             RAISE EXCEPTION 'QTIMER operation %: %', v_i, v_error USING ERRCODE = '22023', TABLE = 'log_timers', HINT =
-                'A schedule is {"op": "schedule", "queue", "timerKey", "delayMs", "txn", "payload" (base64)}, and optionally "partition", "payloadZstd", "encrypted"; a cancel {"op": "cancel", "queue", "timerKey"}. Tenant, message id, producer and the instant of delivery are the server''s.';
+                'A schedule is {"op": "schedule", "queue", "timerKey", "delayMs", "txn", "payload" (base64)}, and optionally "partition", "payloadZstd", "encrypted", "headers"; a cancel {"op": "cancel", "queue", "timerKey"}. Tenant, message id, producer and the instant of delivery are the server''s.';
         END IF;
     END LOOP;
     IF v_n = 0 THEN
@@ -284,6 +286,7 @@ AS $$
         'attempts', t.attempts, 'lastError', t.last_error,
         'claimed', queen.log_timer_claimed_v1(t.claim_token, t.claimed_until, p_now),
         'createdAt', queen.iso_us_v1(t.created_at), 'updatedAt', queen.iso_us_v1(t.updated_at))
+        || CASE WHEN t.headers IS NULL THEN '{}' ELSE jsonb_build_object('headers', t.headers) END
 $$;
 
 -- Returns one timer with its stored payload, in base64 without line breaks.
@@ -304,7 +307,7 @@ BEGIN
 END
 $$;
 
--- Returns a page of a queue's timers in key order.
+-- Returns a page of a queue's timers in key order. It ends early if their headers exceed page_bytes_v1.
 CREATE OR REPLACE FUNCTION queen.log_timers_list_v1(p_tenant UUID, p_queue TEXT, p_after TEXT DEFAULT NULL, p_limit INT DEFAULT 100)
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -315,24 +318,26 @@ AS $$
 DECLARE
     v_limit INT := greatest(least(COALESCE(p_limit, 100), 1000), 1);
     v_rows  JSONB;
-    v_n     INT;
+    v_more  BOOLEAN;
     v_last  TEXT;
 BEGIN
     IF p_tenant IS NULL OR COALESCE(p_queue, '') = '' THEN
         RAISE EXCEPTION 'QTIMER a tenant and a queue are needed' USING ERRCODE = '22023', TABLE = 'log_timers';
     END IF;
     -- Build the JSON inside the subquery, because passing out whole rows would copy the payloads.
-    SELECT COALESCE(jsonb_agg(p.row ORDER BY p.place) FILTER (WHERE p.place <= v_limit), '[]'), count(*),
-           max(p.timer_key) FILTER (WHERE p.place <= v_limit)
-    INTO v_rows, v_n, v_last
+    SELECT COALESCE(jsonb_agg(p.row ORDER BY p.timer_key) FILTER (WHERE p.fits), '[]'), COALESCE(bool_or(NOT p.fits), FALSE),
+           max(p.timer_key) FILTER (WHERE p.fits)
+    INTO v_rows, v_more, v_last
     FROM (
-        SELECT queen.log_timer_view_v1(t, now()) AS row, t.timer_key, row_number() OVER (ORDER BY t.timer_key) AS place
+        SELECT queen.log_timer_view_v1(t, now()) AS row, t.timer_key,
+               row_number() OVER w <= v_limit AND sum(COALESCE(octet_length(t.headers::TEXT), 0)) OVER w <= queen.page_bytes_v1() AS fits
         FROM queen.log_timers AS t
         WHERE t.tenant_id = p_tenant AND t.queue = p_queue AND t.timer_key > COALESCE(p_after, '')
+        WINDOW w AS (ORDER BY t.timer_key ROWS UNBOUNDED PRECEDING)
         ORDER BY t.timer_key
         LIMIT v_limit + 1
     ) AS p;
-    RETURN jsonb_build_object('rows', v_rows, 'truncated', v_n > v_limit, 'nextAfter', CASE WHEN v_n > v_limit THEN v_last END);
+    RETURN jsonb_build_object('rows', v_rows, 'truncated', v_more, 'nextAfter', CASE WHEN v_more THEN v_last END);
 END
 $$;
 

@@ -106,14 +106,16 @@ $$;
 -- tried, up to three times. Locked rows are addressed by ctid, which cannot change. A row that
 -- changed after the statement began is left for the next claim.
 --
--- The payloads total at most 32 MiB, or one row, because the caller holds them all in memory. Their
--- sizes are read without detoasting.
+-- Payloads and headers total at most 32 MiB, or one row, because the caller holds them all in memory.
+-- The sizes of payloads are read without detoasting.
 --
 -- The commit is asynchronous. If a crash loses a claim, firing with its tokens is reported as
 -- stale.
 --
 -- Timers that this session cannot fire are left as they are. r_key_id is the key of an encrypted
 -- payload, and r_encrypts tells the caller that the queue requires it to encrypt the message.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_timers_claim_v2(SMALLINT[], TIMESTAMPTZ, INT, INT, INT);
 CREATE OR REPLACE FUNCTION queen.log_timers_claim_v2(
     p_shards     SMALLINT[],
     p_now        TIMESTAMPTZ DEFAULT NULL,
@@ -136,7 +138,8 @@ RETURNS TABLE (
     r_late_ms      BIGINT,
     r_token        TEXT,
     r_key_id       TEXT,
-    r_encrypts     BOOLEAN
+    r_encrypts     BOOLEAN,
+    r_headers      TEXT
 )
 LANGUAGE plpgsql
 SET plan_cache_mode = force_generic_plan
@@ -218,7 +221,7 @@ BEGIN
         SELECT array_agg(c.ctid), array_agg(c.visible_at), array_agg(c.shard), array_agg(c.size), sum(c.size)
         INTO v_rows, v_due, v_shard_of, v_sizes, v_bytes
         FROM (
-            SELECT t.ctid, t.visible_at, t.shard, octet_length(t.payload) AS size
+            SELECT t.ctid, t.visible_at, t.shard, octet_length(t.payload) + COALESCE(octet_length(t.headers::TEXT), 0) AS size
             FROM unnest(v_places) AS p (place)
             JOIN queen.log_timers AS t ON t.ctid = p.place
             WHERE t.visible_at <= v_now
@@ -265,13 +268,14 @@ BEGIN
     )
     SELECT k.tenant_id::TEXT, k.queue, k.timer_key, k."partition", k.txn, k.message_id::TEXT, k.payload, k.payload_zstd, k.encrypted,
            k.producer_sub, k.attempts, greatest(floor(extract(EPOCH FROM v_now - k.deliver_at) * 1000), 0)::BIGINT, k.claim_token::TEXT,
-           k.key_id, v_has_key AND queen.queue_encrypts_v1(k.tenant_id, k.queue)
+           k.key_id, v_has_key AND queen.queue_encrypts_v1(k.tenant_id, k.queue), k.headers::TEXT
     FROM taken AS k
     ORDER BY k.due, k.tenant_id, k.queue, k.timer_key;
 END
 $$;
+COMMIT;
 
--- Is log_timers_claim_v2 for sweepers of generation 5, which have no keys.
+-- Is log_timers_claim_v2 for sweepers of generation 5, which have no keys and do not store headers.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_timers_claim_v1(SMALLINT[], TIMESTAMPTZ, INT, INT, INT);
 CREATE OR REPLACE FUNCTION queen.log_timers_claim_v1(
@@ -586,9 +590,9 @@ BEGIN
             RAISE EXCEPTION 'QTIMERDLQ a partition vanished' USING ERRCODE = 'serialization_failure';
         END IF;
         INSERT INTO queen.log_dlq
-            (partition_id, consumer_group, "offset", message_id, transaction_id, payload, error, retry_count, failed_at, key_id)
+            (partition_id, consumer_group, "offset", message_id, transaction_id, payload, error, retry_count, failed_at, key_id, headers)
         SELECT h.pid, '__timer__', -1, t.message_id, t.txn, p_payloads[h.ord], p_errors[h.ord], t.attempts, COALESCE(p_now, now()),
-               NULLIF(p_key_ids[h.ord], '')
+               NULLIF(p_key_ids[h.ord], ''), t.headers
         FROM unnest(v_rows, v_ords, v_pids) AS h (place, ord, pid)
         JOIN queen.log_timers AS t ON t.ctid = h.place;
         DELETE FROM queen.log_timers AS t WHERE t.ctid = ANY (v_rows);

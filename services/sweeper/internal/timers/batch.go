@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/pkg/envelope"
+	"github.com/queenmq/queen/pkg/headers"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 )
@@ -140,8 +141,12 @@ func (l *batchBuilder) frame(h *claimedTimer) (segment.Frame, error) {
 	if err != nil {
 		return segment.Frame{}, err
 	}
+	parsed, err := headers.Parse(h.Headers)
+	if err != nil {
+		return segment.Frame{}, err
+	}
 	return segment.Frame{
-		MessageID: h.MessageID, TransactionID: h.Txn, ProducerSub: h.ProducerSub, Payload: store.AsJSON(payload),
+		MessageID: h.MessageID, TransactionID: h.Txn, ProducerSub: h.ProducerSub, Payload: store.AsJSON(payload), Headers: parsed,
 		Encrypted: h.Encrypted && h.KeyID == "", // the client's own flag
 	}, nil
 }

@@ -20,6 +20,7 @@ type Message struct {
 	Offset          int64           `json:"offset"`
 	TraceID         *string         `json:"traceId"`
 	Data            json.RawMessage `json:"data"`
+	Headers         json.RawMessage `json:"headers,omitempty"`
 	ProducerSub     *string         `json:"producerSub"`
 	CreatedAt       string          `json:"createdAt"`
 	PartitionID     string          `json:"partitionId"`

@@ -16,6 +16,7 @@ type Item struct {
 	Partition     string `json:"partition,omitempty"`
 	TransactionID string `json:"transactionId,omitempty"`
 	Payload       any    `json:"payload"`
+	Headers       any    `json:"headers,omitempty"`
 }
 
 // PushResult is the result for one item.

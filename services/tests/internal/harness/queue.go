@@ -41,6 +41,7 @@ type DeadLetter struct {
 	ErrorMessage  string          `json:"errorMessage"`
 	RetryCount    int             `json:"retryCount"`
 	Data          json.RawMessage `json:"data"`
+	Headers       json.RawMessage `json:"headers,omitempty"`
 	ProducerSub   *string         `json:"producerSub"`
 	CreatedAt     string          `json:"createdAt"`
 	FailedAt      string          `json:"failedAt"`

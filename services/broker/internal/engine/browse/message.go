@@ -63,6 +63,9 @@ func (s *Service) detail(ctx context.Context, tenant, partition uuid.UUID, m *fo
 	} {
 		doc[key] = value
 	}
+	if m.frame.Headers != nil {
+		doc["headers"] = json.RawMessage(m.frame.Headers)
+	}
 	return encode(doc)
 }
 

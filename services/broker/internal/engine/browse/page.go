@@ -50,6 +50,7 @@ type message struct {
 	LeaseExpiresAt   *string         `json:"leaseExpiresAt"`
 	Data             json.RawMessage `json:"data"`
 	Payload          json.RawMessage `json:"payload"`
+	Headers          json.RawMessage `json:"headers,omitempty"`
 	// Error is set if the message has no contents because its segment is damaged or its key is missing.
 	Error string `json:"error,omitempty"`
 	// PayloadBytes and PayloadPreview give the length and the start of a payload that is too long
@@ -166,6 +167,7 @@ func (s *Service) copyFrame(m *message, f *segment.Frame) {
 		m.TraceID = &copied
 	}
 	m.ProducerSub = orNil(strings.Clone(f.ProducerSub))
+	m.Headers = bytes.Clone(f.Headers)
 	m.PayloadAvailable = true
 	if len(f.Payload) > s.cfg.PreviewBytes {
 		m.PayloadBytes = len(f.Payload)

@@ -106,6 +106,7 @@ func (f *Filer) read(ctx context.Context, deadline time.Time, p Poison) (store.D
 		return store.DeadLetter{}, Rejected, nil
 	}
 	dead.MessageID, dead.TransactionID, dead.Payload, dead.KeyID = frame.MessageID, frame.TransactionID, frame.Payload, keyID
+	dead.Headers = frame.Headers
 	dead.Error = storable(cmp.Or(p.Reason, DefaultReason))
 	return dead, "", nil
 }

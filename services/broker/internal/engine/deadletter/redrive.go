@@ -139,11 +139,11 @@ func (r *redrive) replayBatch(ctx context.Context, planned [][]uuid.UUID) (done 
 		}
 		done++
 		own := planned[m.Index]
-		if m.Payload == nil || len(m.Payload) > payloadMax {
+		if m.Payload == nil || len(m.Payload)+len(m.Headers) > payloadMax {
 			f.Unreadable = append(f.Unreadable, own[0])
 			continue
 		}
-		frame, err := r.frame(own[0], m.Payload, r.req.ProducerSub)
+		frame, err := r.frame(own[0], m.Payload, m.Headers, r.req.ProducerSub)
 		if err != nil {
 			return 0, err
 		}

@@ -78,7 +78,7 @@ type Moved struct {
 // and then announces the message. An error means that nothing was changed, unless store.Ambiguous
 // reports that the response was lost.
 func (s *Replayer) Move(ctx context.Context, m Move) (Moved, error) {
-	frame, err := s.frame(m.Letter.ID, m.Letter.Payload, m.ProducerSub)
+	frame, err := s.frame(m.Letter.ID, m.Letter.Payload, m.Letter.Headers, m.ProducerSub)
 	if err != nil {
 		return Moved{}, err
 	}
@@ -99,9 +99,11 @@ func (s *Replayer) Move(ctx context.Context, m Move) (Moved, error) {
 }
 
 // frame builds the new message for a dead letter.
-func (s *Replayer) frame(deadLetter uuid.UUID, payload []byte, producerSub string) (segment.Frame, error) {
+func (s *Replayer) frame(deadLetter uuid.UUID, payload, headers []byte, producerSub string) (segment.Frame, error) {
 	id, err := s.IDs.New()
-	return segment.Frame{MessageID: id, TransactionID: ReplayPrefix + deadLetter.String(), ProducerSub: producerSub, Payload: payload}, err
+	return segment.Frame{
+		MessageID: id, TransactionID: ReplayPrefix + deadLetter.String(), ProducerSub: producerSub, Payload: payload, Headers: headers,
+	}, err
 }
 
 // batch holds the new messages of one partition.

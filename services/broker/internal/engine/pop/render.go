@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// messageOverhead is the approximate size of a message in a response, without its payload.
+	// messageOverhead is the approximate size of a message in a response, without its payload and headers.
 	messageOverhead = 512
 	// messageBytes is how much larger a typical message is in a response than as a frame, not
 	// counting queue, partition and group names.
@@ -53,6 +53,7 @@ func (r *rendering) write(index int, f segment.Frame) error {
 	m := &r.message
 	m.ID, m.TransactionID, m.ProducerSub, m.Data = f.MessageID, f.TransactionID, f.ProducerSub, store.AsJSON(f.Payload)
 	m.Offset, m.HasOffset, m.TraceID, m.HasTrace = r.base+int64(index), true, f.TraceID, f.HasTrace
+	m.Headers = f.Headers
 	r.dst = wire.AppendPopMessage(r.dst, r.count == 0, m, r.tail)
 	r.count++
 	if r.hash {

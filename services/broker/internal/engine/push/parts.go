@@ -21,7 +21,7 @@ func (r *request) parts(deadline time.Time) []pushfusion.Part {
 		for _, n := range g.items {
 			messages = append(messages, pushfusion.Message{Frame: segment.Frame{
 				MessageID: r.results[n].MessageID, TransactionID: r.results[n].TransactionID,
-				ProducerSub: r.sub, Payload: r.items[n].Payload,
+				ProducerSub: r.sub, Payload: r.items[n].Payload, Headers: r.items[n].Headers,
 			}})
 		}
 		parts[i] = pushfusion.Part{

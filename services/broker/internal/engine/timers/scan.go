@@ -11,6 +11,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/google/uuid"
 
+	"github.com/queenmq/queen/pkg/headers"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
 )
@@ -45,6 +46,7 @@ const (
 	fieldPayload
 	fieldZstd
 	fieldEncrypted
+	fieldHeaders
 	fields
 )
 
@@ -68,6 +70,8 @@ func fieldOf(key []byte) int {
 		return fieldZstd
 	case "encrypted":
 		return fieldEncrypted
+	case "headers":
+		return fieldHeaders
 	}
 	return fields
 }
@@ -269,6 +273,9 @@ func (s *scan) check() error {
 	}
 	if err := s.checkDelay(); err != nil {
 		return err
+	}
+	if _, err := headers.Parse(s.values[fieldHeaders]); err != nil {
+		return s.reject(ReasonBadOp, "%v", err)
 	}
 	return s.checkPayload()
 }

@@ -94,7 +94,7 @@ func (b *Batch) Add(op *wire.TxOp, id uuid.UUID, producerSub string) Message {
 	p.given = p.given || op.Push.TransactionID != ""
 	p.frames = append(p.frames, segment.Frame{
 		MessageID: id, TransactionID: m.TransactionID, ProducerSub: producerSub, Payload: op.Push.Payload,
-		TraceID: op.TraceID, HasTrace: op.HasTrace,
+		Headers: op.Push.Headers, TraceID: op.TraceID, HasTrace: op.HasTrace,
 	})
 	return m
 }

@@ -68,19 +68,31 @@ func hashOf(p *Partition) uint32 {
 	return h
 }
 
-// texts returns the fields of variable length. The last one is reserved for message headers.
-func (m *Message) texts() [5]string {
-	return [...]string{m.Partition.Queue, m.Partition.Partition, m.Frame.TransactionID, m.Frame.ProducerSub, ""}
+// texts returns the names, which are stored in this order.
+func (m *Message) texts() [4]string {
+	return [...]string{m.Partition.Queue, m.Partition.Partition, m.Frame.TransactionID, m.Frame.ProducerSub}
+}
+
+// fieldSize returns the stored size of a field of n bytes.
+func fieldSize(n int) int { return (bits.Len(uint(n)|1)+6)/7 + n }
+
+// cutField returns the field at the start of body, and what follows it.
+func cutField(body []byte) (field, rest []byte, err error) {
+	n, width := binary.Uvarint(body)
+	if width <= 0 || n > uint64(len(body)-width) {
+		return nil, nil, fmt.Errorf("%w: a field is cut short", ErrUnreadable)
+	}
+	return body[width:][:n], body[width:][n:], nil
 }
 
 // size returns the length of the record.
 func (m *Message) size(key *envelope.Key) int64 {
-	n := fixedSize + len(m.Frame.Payload)
+	n := fixedSize + fieldSize(len(m.Frame.Headers)) + len(m.Frame.Payload)
 	if m.Frame.HasTrace {
 		n += len(m.Frame.TraceID)
 	}
 	for _, text := range m.texts() {
-		n += (bits.Len(uint(len(text))|1)+6)/7 + len(text)
+		n += fieldSize(len(text))
 	}
 	if key != nil {
 		n = envelope.Size(n)
@@ -99,6 +111,7 @@ func (m *Message) appendBody(dst []byte) []byte {
 	for _, text := range m.texts() {
 		dst = append(binary.AppendUvarint(dst, uint64(len(text))), text...)
 	}
+	dst = append(binary.AppendUvarint(dst, uint64(len(m.Frame.Headers))), m.Frame.Headers...)
 	return append(dst, m.Frame.Payload...)
 }
 
@@ -146,8 +159,8 @@ type Record struct {
 	body       []byte
 }
 
-// Decode reads the message of a record into m, whose payload then shares memory with the record.
-// The names that m already has are reused if they are the same. The error wraps
+// Decode reads the message of a record into m, whose payload and headers then share memory with
+// the record. The names that m already has are reused if they are the same. The error wraps
 // envelope.ErrUnknownKey or ErrUnreadable.
 func (r *Record) Decode(keys *envelope.Keyring, m *Message) (err error) {
 	body := r.body
@@ -167,20 +180,17 @@ func (r *Record) Decode(keys *envelope.Keyring, m *Message) (err error) {
 	if body = body[fixedSize:]; m.Frame.HasTrace {
 		body = body[copy(m.Frame.TraceID[:], body):]
 	}
-	var headers string
-	for _, text := range [...]*string{&m.Partition.Queue, &m.Partition.Partition, &m.Frame.TransactionID, &m.Frame.ProducerSub, &headers} {
-		n, width := binary.Uvarint(body)
-		if width <= 0 || n > uint64(len(body)-width) {
-			return fmt.Errorf("%w: a field is cut short", ErrUnreadable)
+	var field []byte
+	for _, text := range [...]*string{&m.Partition.Queue, &m.Partition.Partition, &m.Frame.TransactionID, &m.Frame.ProducerSub} {
+		if field, body, err = cutField(body); err != nil {
+			return err
 		}
-		if field := body[width:][:n]; *text != string(field) {
+		if *text != string(field) {
 			*text = string(field)
 		}
-		body = body[width+int(n):]
 	}
-	if headers != "" {
-		return fmt.Errorf("%w: it has message headers, which need a newer version", ErrUnreadable)
+	if m.Frame.Headers, m.Frame.Payload, err = cutField(body); len(m.Frame.Headers) == 0 {
+		m.Frame.Headers = nil
 	}
-	m.Frame.Payload = body
-	return nil
+	return err
 }
