@@ -66,6 +66,9 @@ type Server struct {
 	MaxInflightBytes int64 `envconfig:"QUEEN_MAX_INFLIGHT_BYTES" default:"268435456"`
 	// FastPath serves connections that only push, pop and acknowledge with less work.
 	FastPath bool `envconfig:"QUEEN_HTTP_FAST_PATH" default:"true"`
+	// PropagateTrace copies the trace context of a push or a transaction into the headers of its
+	// messages.
+	PropagateTrace bool `envconfig:"QUEEN_PROPAGATE_TRACE" default:"false"`
 	// Dashboard serves the web dashboard at / of the API's port.
 	Dashboard bool `envconfig:"QUEEN_DASHBOARD" default:"true"`
 	// ApplySchema brings the database to this binary's schema at start.

@@ -91,6 +91,7 @@ type body struct {
 	held     budget.Hold // the reserved bytes, plus the encoded input during decoding
 	items    budget.Hold
 	itemCost int64
+	trace    *traceContext // what is added to the headers of its items, or nil
 	left     time.Duration // remaining time to wait for a budget
 }
 

@@ -41,7 +41,7 @@ func (b *body) expectItems(ctx context.Context) error {
 		return fmt.Errorf(
 			"%w: %d items in %d bytes need %d bytes (%d for each item and %d times the body), "+
 				"and with QUEEN_MAX_INFLIGHT_BYTES=%d the limit for one request is %d; send fewer items at a time",
-			errMemory, count, size, size+b.workFor(count), b.itemCost, 1+payloadCopies, inflight, most)
+			errMemory, count, size, size+b.workFor(count), b.perItem(), 1+payloadCopies, inflight, most)
 	}
 	return b.wait(ctx, &b.items, work)
 }
@@ -56,8 +56,11 @@ func (b *body) haveItems(count int) {
 
 // workFor estimates the memory needed to process the body if it has count items.
 func (b *body) workFor(count int) int64 {
-	return int64(count)*b.itemCost + payloadCopies*int64(len(b.bytes()))
+	return int64(count)*b.perItem() + payloadCopies*int64(len(b.bytes()))
 }
+
+// perItem includes the propagated trace context, which is not part of the body.
+func (b *body) perItem() int64 { return b.itemCost + (1+payloadCopies)*b.trace.size() }
 
 // countItems counts the objects in the lists of a push, an ack batch or a transaction,
 // without allocating, and returns what each costs. Objects inside payloads do not count.

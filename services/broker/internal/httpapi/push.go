@@ -20,6 +20,9 @@ func (a *API) push(c echo.Context) error {
 		}
 		a.warn(c, warnings)
 		b.haveItems(len(items))
+		for i := range items {
+			b.trace.addTo(&items[i])
+		}
 		describePush(c.Request().Context(), items)
 		results, err := a.deps.Push.Push(c.Request().Context(), a.tenant(c), a.producer(c), items)
 		status := http.StatusCreated

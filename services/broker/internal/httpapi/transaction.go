@@ -26,6 +26,11 @@ func (a *API) transaction(c echo.Context) error {
 		}
 		a.warn(c, w)
 		b.haveItems(len(req.Ops))
+		for i := range req.Ops {
+			if op := &req.Ops[i]; op.Kind == wire.TxPush {
+				b.trace.addTo(&op.Push)
+			}
+		}
 		result, err := a.deps.Transaction.Run(c.Request().Context(), a.tenant(c), a.producer(c), req)
 		if err != nil {
 			return rejectTransaction(c, err)
