@@ -83,11 +83,12 @@ linters:
             - {pkg: github.com/queenmq/queen/services, desc: "pkg never imports a service"}
         leaves:
           list-mode: lax
-          files: ["**/pkg/wire/**", "**/pkg/segment/**", "**/pkg/envelope/**", "**/pkg/buildinfo/**", "**/pkg/socket/**", "!$test"]
+          files: ["**/pkg/wire/**", "**/pkg/segment/**", "**/pkg/envelope/**", "**/pkg/headers/**", "**/pkg/buildinfo/**", "**/pkg/socket/**", "!$test"]
           deny:
-            - {pkg: github.com/queenmq/queen/pkg, desc: "leaf packages import no other package of pkg, apart from the cipher"}
+            - {pkg: github.com/queenmq/queen/pkg, desc: "leaf packages import no other package of pkg, apart from the cipher and the rules for headers"}
           allow:
             - github.com/queenmq/queen/pkg/envelope
+            - github.com/queenmq/queen/pkg/headers
         platform:
           list-mode: lax
           files: ["**/pkg/config/**", "**/pkg/logging/**", "**/pkg/telemetry/**", "**/pkg/lifecycle/**", "**/pkg/opsserver/**", "!$test"]

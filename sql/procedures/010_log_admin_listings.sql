@@ -97,7 +97,7 @@ BEGIN
     FROM (
         SELECT m.id, m.failed_at, row_number() OVER w AS n, sum(m.size) OVER w AS sum
         FROM (
-            SELECT d.id, d.failed_at, COALESCE(pg_column_size(d.payload), 0) AS size
+            SELECT d.id, d.failed_at, COALESCE(pg_column_size(d.payload), 0) + COALESCE(pg_column_size(d.headers), 0) AS size
             FROM queen.queues AS q
             JOIN queen.log_partitions AS p ON p.queue_id = q.id
             JOIN queen.log_dlq AS d ON d.partition_id = p.id
@@ -120,7 +120,7 @@ BEGIN
     -- full.
     FOR v_dead IN
         SELECT d.id, d.transaction_id, d.partition_id, q.name AS queue, p.name AS partition_name, d.consumer_group, d.error,
-               COALESCE(d.retry_count, q.retry_limit, 3) AS retries, d."offset", d.payload, d.key_id, d.failed_at
+               COALESCE(d.retry_count, q.retry_limit, 3) AS retries, d."offset", d.payload, d.headers, d.key_id, d.failed_at
         FROM unnest(v_ids[:v_fits::INT]) WITH ORDINALITY AS u (id, ord)
         JOIN queen.log_dlq AS d ON d.id = u.id
         JOIN queen.log_partitions AS p ON p.id = d.partition_id
@@ -133,7 +133,7 @@ BEGIN
             'partitionId', v_dead.partition_id,
             'queue', v_dead.queue,
             'partition', v_dead.partition_name,
-            'offset', NULLIF(v_dead."offset", -1), -- a timer never had one
+            'offset', NULLIF(v_dead."offset", -1), -- a timer or a staged row never had one
             'consumerGroup', v_dead.consumer_group,
             'errorMessage', v_dead.error,
             'retryCount', v_dead.retries,
@@ -141,6 +141,9 @@ BEGIN
             'producerSub', NULL,
             'createdAt', queen.iso_ms_v1(v_dead.failed_at),
             'failedAt', queen.iso_ms_v1(v_dead.failed_at));
+        IF v_dead.headers IS NOT NULL THEN
+            v_row := v_row || jsonb_build_object('headers', v_dead.headers);
+        END IF;
         -- The broker replaces an envelope with its payload (invariant encryption-in-sql).
         IF v_dead.key_id IS NOT NULL THEN
             v_row := v_row || '{"isEncrypted": true}' || CASE WHEN queen.has_key_v1(v_dead.key_id)

@@ -44,6 +44,7 @@ func (a *App) listeners() error {
 		MaxItemBytes:     a.cfg.ItemBytes(),
 		MaxWaiting:       a.cfg.Budget.MaxWaiting,
 		FetchSafeFloor:   a.cfg.Sink.SafeFloor,
+		PropagateTrace:   a.cfg.Server.PropagateTrace,
 		PopDefaults:      popDefaults(a.cfg),
 	}, deps)
 	if err != nil {

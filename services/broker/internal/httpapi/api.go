@@ -204,6 +204,9 @@ func (a *API) withItems(c echo.Context, l requestClass, use func(b *body) error)
 		return err
 	}
 	defer b.release()
+	if a.cfg.PropagateTrace && l == classPush {
+		b.trace = readTraceContext(c.Request().Header)
+	}
 	if err := b.expectItems(c.Request().Context()); err != nil {
 		return err
 	}

@@ -155,6 +155,8 @@ type Config struct {
 	// FetchSafeFloor is how old a change to a partition must be to count as settled when the start
 	// times of other sessions' transactions are not visible (default 30 s).
 	FetchSafeFloor time.Duration
+	// PropagateTrace copies the trace context of a push or a transaction into the headers of its items.
+	PropagateTrace bool
 	// PopDefaults supplies the parameters that a pop omits.
 	PopDefaults wire.PopDefaults
 }

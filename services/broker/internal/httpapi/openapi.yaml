@@ -3093,6 +3093,7 @@ paths:
                     required: [payload]
                     properties:
                       payload: {description: Any JSON value.}
+                      headers: {$ref: '#/components/schemas/SentHeaders'}
       responses:
         "201":
           description: The messages are stored.
@@ -4421,6 +4422,7 @@ components:
               partition: {type: string}
               attempts: {type: integer, minimum: 0, description: 'Earlier deliveries to this group.'}
               payload: {description: The JSON value as it was pushed.}
+              headers: {$ref: '#/components/schemas/Headers'}
     EphemeralAcked:
       type: object
       required: [results]
