@@ -30,18 +30,16 @@ $$;
 -- Returns the tenant of the session's role, or raises if it has none. Only functions that run with
 -- their owner's rights call it, so current_user is the owner. The role's own grant comes first, then
 -- ownership, then the grants that it inherits.
---
--- It relies on its caller's search_path, because setting one costs time in every queen.send. The types
--- are qualified, because a session resolves them only once.
 CREATE OR REPLACE FUNCTION queen.application_tenant_v1()
 RETURNS UUID
 LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-    v_name    pg_catalog.TEXT := COALESCE(NULLIF(current_setting('role'), 'none'), session_user);
-    v_role    pg_catalog.OID := to_regrole(quote_ident(v_name));
-    v_tenant  pg_catalog.UUID;
-    v_tenants pg_catalog.UUID[];
+    v_name    TEXT := COALESCE(NULLIF(current_setting('role'), 'none'), session_user);
+    v_role    OID := to_regrole(quote_ident(v_name));
+    v_tenant  UUID;
+    v_tenants UUID[];
 BEGIN
     SELECT a.tenant_id INTO v_tenant FROM queen.application_roles AS a WHERE a.role = v_role;
     IF FOUND THEN

@@ -7,6 +7,9 @@ BEGIN;
 
 -- Stages a message and returns its id. A sweeper moves it into the log after the commit.
 --
+-- PostgreSQL prepares each expression anew in every transaction that reaches it, which is most of the
+-- cost of a call. The usual message therefore passes one condition and runs one statement.
+--
 -- The caller chooses the session's settings and the collation of the arguments, so the body uses
 -- E'' strings and COLLATE "C".
 CREATE OR REPLACE FUNCTION queen.send(
@@ -22,52 +25,65 @@ LANGUAGE plpgsql SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-    v_tenant    UUID := queen.application_tenant_v1();
-    v_partition TEXT := COALESCE(NULLIF("partition" COLLATE "C", ''), 'Default');
-    v_payload   TEXT := payload::TEXT;
-    v_micros    BIGINT := date_part('epoch', clock_timestamp()) * 1000000;
-    -- A version 7 UUID like a broker's: milliseconds, the version, steps of 256 ns, and random bits.
-    v_id        UUID := encode(overlay(uuid_send(gen_random_uuid())
-                               PLACING int8send((v_micros / 1000 << 16) | 28672 | (v_micros % 1000 * 1000 >> 8)) FROM 1), 'hex');
-    v_problem   TEXT;
+    v_payload TEXT := payload;
+    -- A version 7 UUID: the time in 4096ths of a millisecond, with the version before the fraction,
+    -- followed by the variant and the random bits of a version 4 UUID.
+    v_id      UUID := lpad(overlay(to_hex((date_part('epoch', clock_timestamp()) * 4096000)::BIGINT) PLACING '7' FROM 12 FOR 0), 16, '0')
+                      || right(gen_random_uuid()::TEXT, 17);
+    v_problem TEXT;
 BEGIN
-    IF queue IS NULL OR payload IS NULL THEN
-        RAISE EXCEPTION USING ERRCODE = 'null_value_not_allowed', MESSAGE = CASE
-            WHEN queue IS NULL THEN 'queue is NULL; a name of 1 to 255 characters is needed'
-            ELSE 'payload is NULL; any JSON value is allowed, including ''null''::jsonb' END;
-    END IF;
-    v_problem := CASE
-        WHEN length(queue) NOT BETWEEN 1 AND 255 THEN 'queue must have 1 to 255 characters, not ' || length(queue)
-        WHEN octet_length(v_partition) > 1024 THEN 'partition is longer than the 1024 bytes that are allowed'
-        WHEN octet_length(transaction_id) > 1024 THEN 'transaction_id is longer than the 1024 bytes that are allowed'
-        WHEN queue COLLATE "C" ~ E'[\\x01-\\x1f\\x7f-\\x9f]' THEN 'queue has a control character; any other character is allowed'
-        WHEN v_partition COLLATE "C" ~ E'[\\x01-\\x1f\\x7f-\\x9f]' THEN 'partition has a control character; any other character is allowed'
-        WHEN transaction_id COLLATE "C" ~ E'[\\x01-\\x1f\\x7f-\\x9f]' THEN 'transaction_id has a control character; any other character is allowed'
-        WHEN NOT isfinite(deliver_at) THEN 'deliver_at is infinite; a finite time is allowed, or NULL to deliver at once'
-        WHEN headers IS NOT NULL THEN queen.headers_fault_v1(headers)
-    END;
-    IF v_problem IS NOT NULL THEN
-        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = v_problem;
-    END IF;
-    -- A shorter text cannot be nested too deeply.
-    IF octet_length(v_payload) > 1024 THEN
-        IF octet_length(v_payload) > 16777216 THEN
-            RAISE EXCEPTION 'payload has % bytes as text; at most 16777216 (16 MiB) are allowed', octet_length(v_payload)
-                USING ERRCODE = 'program_limit_exceeded';
-        ELSIF payload @? 'strict $.**{512} ? (@.type() == "array" || @.type() == "object")' THEN
-            RAISE EXCEPTION 'payload is nested deeper than the 512 levels that are allowed' USING ERRCODE = 'program_limit_exceeded';
+    IF (queue COLLATE "C" <> '' AND "partition" COLLATE "C" <> '' AND COALESCE(transaction_id, '-') COLLATE "C" <> ''
+        AND octet_length(concat(queue, "partition", transaction_id)) <= 255
+        AND concat(queue, "partition", transaction_id) COLLATE "C" !~ E'[\\x01-\\x1f\\x7f-\\x9f]'
+        AND octet_length(v_payload) <= 1024 AND headers IS NULL AND deliver_at IS NULL) IS NOT TRUE
+    THEN
+        IF queue IS NULL OR payload IS NULL THEN
+            RAISE EXCEPTION USING ERRCODE = 'null_value_not_allowed', MESSAGE = CASE
+                WHEN queue IS NULL THEN 'queue is NULL; a name of 1 to 255 characters is needed'
+                ELSE 'payload is NULL; any JSON value is allowed, including ''null''::jsonb' END;
+        END IF;
+        v_problem := CASE
+            WHEN length(queue) NOT BETWEEN 1 AND 255 THEN 'queue must have 1 to 255 characters, not ' || length(queue)
+            WHEN octet_length("partition") > 1024 THEN 'partition is longer than the 1024 bytes that are allowed'
+            WHEN octet_length(transaction_id) > 1024 THEN 'transaction_id is longer than the 1024 bytes that are allowed'
+            WHEN queue COLLATE "C" ~ E'[\\x01-\\x1f\\x7f-\\x9f]'
+                THEN 'queue has a control character; any other character is allowed'
+            WHEN "partition" COLLATE "C" ~ E'[\\x01-\\x1f\\x7f-\\x9f]'
+                THEN 'partition has a control character; any other character is allowed'
+            WHEN transaction_id COLLATE "C" ~ E'[\\x01-\\x1f\\x7f-\\x9f]'
+                THEN 'transaction_id has a control character; any other character is allowed'
+            WHEN octet_length(v_payload) > 16777216
+                THEN 'payload is longer as text than the 16777216 bytes (16 MiB) that are allowed'
+            WHEN payload @? 'strict $.**{512} ? (@.type() == "array" || @.type() == "object")'
+                THEN 'payload is nested deeper than the 512 levels that are allowed'
+            WHEN NOT isfinite(deliver_at) THEN 'deliver_at is infinite; a finite time is allowed, or NULL to deliver at once'
+            WHEN headers IS NOT NULL THEN queen.headers_fault_v1(headers)
+        END;
+        IF v_problem IS NOT NULL THEN
+            RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = v_problem;
+        END IF;
+
+        -- As in a push, an empty value counts as absent.
+        "partition" := COALESCE(NULLIF("partition" COLLATE "C", ''), 'Default');
+        transaction_id := NULLIF(transaction_id COLLATE "C", '');
+        headers := NULLIF(NULLIF(headers, 'null'), '{}');
+        IF deliver_at > clock_timestamp() THEN
+            INSERT INTO queen.log_staged_delayed (deliver_at, tenant_id, message_id, queue, "partition", txn, payload, headers)
+            VALUES (deliver_at, queen.application_tenant_v1(), v_id, queue, "partition", transaction_id, v_payload, headers);
+            RETURN v_id;
         END IF;
     END IF;
 
-    IF deliver_at > clock_timestamp() THEN
-        INSERT INTO queen.log_staged_delayed (deliver_at, tenant_id, message_id, queue, "partition", txn, payload, headers)
-        VALUES (deliver_at, v_tenant, v_id, queue, v_partition,
-                NULLIF(transaction_id COLLATE "C", ''), v_payload, NULLIF(NULLIF(headers, 'null'), '{}'));
-    ELSE
-        INSERT INTO queen.log_staged (shard, tenant_id, message_id, queue, "partition", txn, payload, headers)
-        VALUES (queen.log_staged_shard_v1(queue, v_partition), v_tenant, v_id, queue, v_partition,
-                NULLIF(transaction_id COLLATE "C", ''), v_payload, NULLIF(NULLIF(headers, 'null'), '{}'));
-    END IF;
+    INSERT INTO queen.log_staged (shard, tenant_id, message_id, queue, "partition", txn, payload, headers)
+    VALUES (
+        queen.log_staged_shard_v1(queue, "partition"),
+        -- This saves the call of application_tenant_v1 for a role with a grant of its own, and for the owner.
+        COALESCE(
+            (SELECT a.tenant_id FROM queen.application_roles AS a
+             WHERE a.role = to_regrole(quote_ident(COALESCE(NULLIF(current_setting('role'), 'none'), session_user)))),
+            CASE WHEN session_user = current_user AND current_setting('role') = 'none' THEN '00000000-0000-0000-0000-000000000001'
+                 ELSE queen.application_tenant_v1() END),
+        v_id, queue, "partition", transaction_id, v_payload, headers);
     RETURN v_id;
 END
 $$;
