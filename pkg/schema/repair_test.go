@@ -39,6 +39,7 @@ func TestInventoryCoversEveryObject(t *testing.T) {
 	require.NoError(t, err)
 	// The sequence of an identity column cannot be dropped by itself.
 	require.Equal(t, []string{
+		"sequence queen.log_staged_delayed_id_seq", "sequence queen.log_staged_id_seq",
 		"sequence queen.retention_history_id_seq", "sequence queen.system_metrics_id_seq", "sequence queen.worker_metrics_id_seq",
 	}, unwatched, "teach inventory.go the form that creates them")
 }

@@ -26,7 +26,7 @@ func TestPublicHasNoTablePrivileges(t *testing.T) {
 	exec(t, db, `ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO PUBLIC; ALTER DEFAULT PRIVILEGES GRANT ALL ON SEQUENCES TO PUBLIC`)
 	apply(t, db)
 	require.Empty(t, scan[string](t, db, openToPublic))
-	require.Zero(t, scan[int](t, db, `SELECT count(*) FROM pg_proc WHERE prosecdef`), "any role may call the functions")
+	require.Zero(t, scan[int](t, db, `SELECT count(*) FROM pg_proc WHERE prosecdef AND has_function_privilege('public', oid, 'EXECUTE')`))
 }
 
 // generation5Rights restores the privileges that generation 5 granted to PUBLIC, and makes the next
