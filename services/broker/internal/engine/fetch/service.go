@@ -1,0 +1,132 @@
+package fetch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/google/uuid"
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/queenmq/queen/pkg/envelope"
+	"github.com/queenmq/queen/pkg/segment"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/limits/admission"
+	"github.com/queenmq/queen/services/broker/internal/limits/budget"
+	"github.com/queenmq/queen/services/broker/internal/notify/wake"
+)
+
+// A waiting fetch keeps its goroutine and its HTTP buffers, so it counts as basePlaces parked pops,
+// and as one more for every entriesPerPlace entries.
+const (
+	basePlaces      = 4
+	entriesPerPlace = 8
+)
+
+// Store is the part of the store that fetching needs.
+type Store interface {
+	Fetch(ctx context.Context, tenant uuid.UUID, entries []store.FetchEntry, limits store.FetchLimits) ([]store.Fetched, int64, error)
+	ProbeFetches(ctx context.Context, positions []store.FetchPosition) ([]int, error)
+}
+
+// Parking limits the requests that wait at a broker.
+type Parking interface {
+	TakePlace() bool
+	ReturnPlace()
+}
+
+// Buffers lends response buffers. Sent returns one together with its share of the budget.
+type Buffers interface {
+	Get(n int) []byte
+	Put(buf []byte)
+	Sent(response []byte)
+	Budget() *budget.Budget
+}
+
+// Deps holds the dependencies of a Service.
+type Deps struct {
+	Store     Store
+	Reader    *segment.Reader
+	Keys      *envelope.Keyring // nil if the broker has no encryption keys
+	Admission *admission.Gate
+	Hub       *wake.Hub
+	Parking   Parking
+	Replies   Buffers
+	Decoding  *budget.Budget // for the segments that are read and decoded
+	Suspended func() bool    // reports pop maintenance mode
+	Meter     metric.Meter
+	Logger    *slog.Logger
+}
+
+// Service serves fetches. It is safe for concurrent use.
+type Service struct {
+	Deps
+	watches *watches
+	metrics *metrics
+	waiting atomic.Int64
+}
+
+// New builds a Service. It fails only when an instrument cannot be created.
+func New(deps Deps) (*Service, error) {
+	s := &Service{Deps: deps, watches: newWatches(deps.Hub)}
+	var err error
+	if s.metrics, err = newMetrics(deps.Meter, &s.waiting); err != nil {
+		return nil, fmt.Errorf("create fetch metrics: %w", err)
+	}
+	return s, nil
+}
+
+// Fetch serves one request. It waits up to req.MaxWait for an entry to have records or an error, or
+// until the hub is closed. The caller passes the response to Buffers.Sent.
+func (s *Service) Fetch(ctx context.Context, tenant uuid.UUID, req wire.Fetch) ([]byte, error) {
+	deadline := time.Now().Add(req.MaxWait)
+	r := s.newRead(tenant, req.Entries)
+	defer r.release()
+	err := r.run(ctx)
+	if err == nil && !r.decided() && len(req.Entries) > 0 && time.Until(deadline) > 0 {
+		err = s.wait(ctx, r, deadline)
+	}
+	if err != nil {
+		return nil, err
+	}
+	s.metrics.records.Add(int64(r.count))
+	return r.response(), nil
+}
+
+// wait repeats the read whenever a probe has found something. If the wait ends first, r keeps the
+// result of its last run.
+func (s *Service) wait(ctx context.Context, r *read, deadline time.Time) error {
+	r.release()
+	for range basePlaces + len(r.entries)/entriesPerPlace {
+		if !s.Parking.TakePlace() {
+			return admission.ErrOverloaded
+		}
+		defer s.Parking.ReturnPlace()
+	}
+	found, leave := s.watches.join(r.tenant, r.entries)
+	defer leave()
+	s.waiting.Add(1)
+	defer s.waiting.Add(-1)
+	timer := time.NewTimer(time.Until(deadline))
+	defer timer.Stop()
+	for {
+		select {
+		case <-found:
+		case <-timer.C:
+			return nil
+		case <-s.Hub.Done():
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		// After an overload the fetch keeps waiting, and the next re-check signals it again.
+		if err := r.run(ctx); err != nil && !errors.Is(err, admission.ErrOverloaded) || r.decided() {
+			return err
+		}
+		r.release()
+	}
+}
