@@ -18,6 +18,7 @@ type PrometheusMetrics struct {
 	Cluster     WorkerMetrics
 	Rates       []QueueRate
 	DeadLetters []QueueDeadLetters
+	Staging     StagingMetrics
 }
 
 // QueueRate is a queue's activity in its most recent recorded minute. The lag is the age of
@@ -51,19 +52,21 @@ type metricsColumns struct {
 	pushRequests, pushMessages, popMessages, popEmpty, ackSuccess, ackFailed, txns, dlq []int64
 	conflated                                                                           []int64
 	ages, parked, avgLags, maxLags                                                      []float64
+	staging                                                                             StagingMetrics
 }
 
 // PrometheusMetrics reads the installation totals and the rates and dead letter counts of queues
-// (get_prometheus_metrics_v2). The maxQueues oldest queues are reported by name, and the rest are
-// summed as the queue "other".
+// (get_prometheus_metrics_v2), and the staging backlog (staging_metrics_v1). The maxQueues oldest
+// queues are reported by name, and the rest are summed as the queue "other".
 func (s *Store) PrometheusMetrics(ctx context.Context, maxQueues int) (PrometheusMetrics, error) {
 	var c metricsColumns
 	err := s.scanOne(ctx, "read metrics", `SELECT r_cluster, r_queue, r_age_seconds, r_push_requests, r_push_messages, r_pop_messages,
 			r_pop_empty, r_ack_success, r_ack_failed, r_transactions, r_parked, r_avg_lag_ms, r_max_lag_ms, r_dlq_queue, r_dead_letters,
-			r_conflated
-		FROM queen.get_prometheus_metrics_v2($1)`, []any{maxQueues},
+			r_conflated, r_staged, r_staged_seconds, r_schedule_seconds
+		FROM queen.get_prometheus_metrics_v2($1), queen.staging_metrics_v1($2)`, []any{maxQueues, StagingRowsCounted},
 		&c.cluster, &c.queues, &c.ages, &c.pushRequests, &c.pushMessages, &c.popMessages,
-		&c.popEmpty, &c.ackSuccess, &c.ackFailed, &c.txns, &c.parked, &c.avgLags, &c.maxLags, &c.dlqQueues, &c.dlq, &c.conflated)
+		&c.popEmpty, &c.ackSuccess, &c.ackFailed, &c.txns, &c.parked, &c.avgLags, &c.maxLags, &c.dlqQueues, &c.dlq, &c.conflated,
+		&c.staging.Messages, &c.staging.OldestSeconds, &c.staging.ScheduleLateSeconds)
 	if err != nil {
 		return PrometheusMetrics{}, err
 	}
@@ -71,7 +74,7 @@ func (s *Store) PrometheusMetrics(ctx context.Context, maxQueues int) (Prometheu
 }
 
 func (c *metricsColumns) metrics() (PrometheusMetrics, error) {
-	m := PrometheusMetrics{Rates: make([]QueueRate, len(c.queues)), DeadLetters: make([]QueueDeadLetters, len(c.dlqQueues))}
+	m := PrometheusMetrics{Rates: make([]QueueRate, len(c.queues)), DeadLetters: make([]QueueDeadLetters, len(c.dlqQueues)), Staging: c.staging}
 	if c.cluster != nil {
 		if err := json.Unmarshal(c.cluster, &m.Cluster); err != nil {
 			return m, fmt.Errorf("read metrics: %w: %w", errUnreadable, err)

@@ -1,5 +1,5 @@
-// Package scrape exports installation-wide metrics from a broker: lifetime totals, per-queue rates
-// and dead-letter counts from the database, and the pops waiting on this broker.
+// Package scrape exports installation-wide metrics from a broker: lifetime totals, per-queue rates,
+// dead-letter counts and the staging backlog from the database, and the pops waiting on this broker.
 //
 // One database call with a timeout reads all values, and its result is cached for a few seconds. If
 // a recent result exists, a scrape does not wait for a slow call, which with thousands of active

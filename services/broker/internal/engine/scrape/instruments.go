@@ -18,6 +18,9 @@ type instruments struct {
 	ackRate, lag            metric.Float64ObservableGauge
 	totalDeadLetters, depth metric.Int64ObservableGauge
 
+	staged, stagedCapped    metric.Int64ObservableGauge
+	stagedAge, scheduleLate metric.Float64ObservableGauge
+
 	parked, healthy metric.Int64ObservableGauge
 }
 
@@ -79,6 +82,22 @@ func (in *instruments) queues(meter metric.Meter) error {
 	return errors.Join(errs...)
 }
 
+// staging creates the gauges of the sweepers' backlog. Brokers export them, because they matter most
+// when no sweeper runs.
+func (in *instruments) staging(meter metric.Meter) error {
+	var errs [4]error
+	in.staged, errs[0] = meter.Int64ObservableGauge("queen.staging.backlog_messages",
+		metric.WithDescription("Staged messages that are due and wait for a sweeper."))
+	in.stagedCapped, errs[1] = meter.Int64ObservableGauge("queen.staging.backlog_capped",
+		metric.WithDescription("1 if the count of staged messages stopped at its limit."))
+	in.stagedAge, errs[2] = meter.Float64ObservableGauge("queen.staging.oldest_age", metric.WithUnit("s"),
+		metric.WithDescription("How long the oldest staged message has been due."))
+	in.scheduleLate, errs[3] = meter.Float64ObservableGauge("queen.schedules.oldest_late", metric.WithUnit("s"),
+		metric.WithDescription("How late the most overdue schedule is."))
+	in.all = append(in.all, in.staged, in.stagedCapped, in.stagedAge, in.scheduleLate)
+	return errors.Join(errs[:]...)
+}
+
 func (in *instruments) local(meter metric.Meter) error {
 	var errs [2]error
 	in.parked, errs[0] = meter.Int64ObservableGauge("queen.parked_long_polls",
@@ -108,6 +127,10 @@ func (in *instruments) observe(s *snapshot, o metric.Observer) {
 		o.ObserveFloat64(in.lag, r.AvgLagMillis, r.mean)
 		o.ObserveFloat64(in.lag, r.MaxLagMillis, r.longest)
 	}
+	o.ObserveInt64(in.staged, s.staging.Messages)
+	o.ObserveInt64(in.stagedCapped, bit(s.staging.Messages >= store.StagingRowsCounted))
+	o.ObserveFloat64(in.stagedAge, s.staging.OldestSeconds)
+	o.ObserveFloat64(in.scheduleLate, s.staging.ScheduleLateSeconds)
 	o.ObserveInt64(in.totalDeadLetters, s.totalDeadLetters, cluster)
 	for i := range s.deadLetters {
 		o.ObserveInt64(in.depth, s.deadLetters[i].count, s.deadLetters[i].queue)

@@ -21,6 +21,7 @@ type snapshot struct {
 	rates            []rate
 	deadLetters      []deadLetterCount
 	totalDeadLetters int64
+	staging          store.StagingMetrics
 }
 
 type rate struct {
@@ -34,7 +35,7 @@ type deadLetterCount struct {
 }
 
 func newSnapshot(m *store.PrometheusMetrics) *snapshot {
-	s := &snapshot{cluster: m.Cluster, rates: make([]rate, len(m.Rates)), deadLetters: make([]deadLetterCount, len(m.DeadLetters))}
+	s := &snapshot{cluster: m.Cluster, staging: m.Staging, rates: make([]rate, len(m.Rates)), deadLetters: make([]deadLetterCount, len(m.DeadLetters))}
 	for i := range m.Rates {
 		queue := queueKey.String(m.Rates[i].Queue)
 		s.rates[i] = rate{

@@ -1,0 +1,69 @@
+-- The staging backlog, for the brokers' metrics and for GET /api/v1/staging. A delayed message counts
+-- as ready from its deliver_at on.
+--
+-- Both functions read at most p_cap rows of each table. They force index scans, because the tables
+-- keep their size after a backlog is gone.
+--
+-- Locks: only those of a SELECT.
+-- Re-applying is safe: CREATE OR REPLACE only.
+
+-- Returns the ready messages of all tenants, up to p_cap, and the age of the oldest, and how late the
+-- most overdue schedule is. The age comes from the first row of each shard, so the cap does not affect it.
+CREATE OR REPLACE FUNCTION queen.staging_metrics_v1(
+    p_cap INT, OUT r_staged BIGINT, OUT r_staged_seconds DOUBLE PRECISION, OUT r_schedule_seconds DOUBLE PRECISION)
+LANGUAGE plpgsql STABLE
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+SET jit = off
+AS $$
+DECLARE
+    v_now TIMESTAMPTZ := statement_timestamp();
+BEGIN
+    SELECT count(*) INTO r_staged
+    FROM (SELECT FROM queen.log_staged UNION ALL SELECT FROM queen.log_staged_delayed AS d WHERE d.deliver_at <= v_now LIMIT p_cap) AS x;
+    SELECT EXTRACT(EPOCH FROM v_now - LEAST(v_now, min(h.created_at), (SELECT min(d.deliver_at) FROM queen.log_staged_delayed AS d)))
+    INTO r_staged_seconds
+    FROM queen.log_staged_shards AS n
+    CROSS JOIN LATERAL (SELECT s.created_at FROM queen.log_staged AS s WHERE s.shard = n.shard ORDER BY s.id LIMIT 1) AS h;
+    -- A schedule that waits for a retry has a later visible_at, but is still overdue.
+    r_schedule_seconds := EXTRACT(EPOCH FROM v_now - LEAST(v_now,
+        (SELECT min(s.visible_at) FROM queen.log_schedules AS s),
+        (SELECT min(s.next_at) FROM queen.log_schedules AS s WHERE s.retry_at IS NOT NULL)));
+END
+$$;
+
+-- Returns a tenant's backlog in total, and for the p_queues queues that have waited longest. No index
+-- leads to a tenant, because every queen.send would pay for it, so p_cap counts the rows of all tenants.
+CREATE OR REPLACE FUNCTION queen.staging_backlog_v1(p_tenant UUID, p_cap INT, p_queues INT)
+RETURNS JSONB
+LANGUAGE plpgsql STABLE
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+SET jit = off
+AS $$
+DECLARE
+    v_now TIMESTAMPTZ := statement_timestamp();
+BEGIN
+    RETURN (
+        WITH examined AS (
+            (SELECT s.tenant_id, s.queue, LEAST(s.created_at, v_now) AS due, row_number() OVER (ORDER BY s.shard, s.id) AS n
+             FROM queen.log_staged AS s ORDER BY s.shard, s.id LIMIT p_cap + 1)
+            UNION ALL
+            (SELECT d.tenant_id, d.queue, d.deliver_at, row_number() OVER (ORDER BY d.deliver_at, d.id)
+             FROM queen.log_staged_delayed AS d ORDER BY d.deliver_at, d.id LIMIT p_cap + 1)
+        ), queues AS (
+            SELECT x.queue, count(*) FILTER (WHERE x.due <= v_now) AS ready, count(*) FILTER (WHERE x.due > v_now) AS delayed,
+                   floor(EXTRACT(EPOCH FROM v_now - LEAST(v_now, min(x.due))) * 1000)::BIGINT AS age,
+                   row_number() OVER (ORDER BY min(x.due), x.queue COLLATE "C") AS place
+            FROM examined AS x
+            WHERE x.tenant_id = p_tenant AND x.n <= p_cap
+            GROUP BY x.queue
+        )
+        SELECT jsonb_build_object(
+            'ready', COALESCE(sum(q.ready), 0), 'delayed', COALESCE(sum(q.delayed), 0), 'oldestAgeMs', COALESCE(max(q.age), 0),
+            'capped', count(*) > p_queues OR EXISTS (SELECT FROM examined AS x WHERE x.n > p_cap),
+            'queues', COALESCE(jsonb_agg(jsonb_build_object('queue', q.queue, 'ready', q.ready, 'delayed', q.delayed, 'oldestAgeMs', q.age)
+                                         ORDER BY q.place) FILTER (WHERE q.place <= p_queues), '[]'))
+        FROM queues AS q);
+END
+$$;
