@@ -40,7 +40,7 @@ func (a *API) purgeQueue(c echo.Context) error {
 	}); err != nil {
 		return err
 	}
-	kinds := []store.PurgeKind{store.PurgeMessages}
+	kinds := []store.PurgeKind{store.PurgeDelayed, store.PurgeStaged, store.PurgeMessages}
 	if req.DeadLetters {
 		kinds = append(kinds, store.PurgeDeadLetters)
 	}
@@ -78,10 +78,16 @@ func (a *API) purgeInSteps(ctx context.Context, p store.Purge, kinds []store.Pur
 				step, err = a.deps.Purger.PurgeStep(ctx, p, kind, step)
 				return nil, err
 			})
-			if err != nil || step.Missing != "" {
+			switch {
+			case err == nil && step.Missing != "" && deleted[store.PurgeMessages] > 0:
+				return deleted, "", nil // the queue or partition had only staged messages
+			case err != nil || step.Missing != "":
 				return nil, step.Missing, err
+			case kind == store.PurgeDelayed, kind == store.PurgeStaged:
+				deleted[store.PurgeMessages] += step.Deleted
+			default:
+				deleted[kind] += step.Deleted
 			}
-			deleted[kind] += step.Deleted
 			for _, group := range step.Groups {
 				released[group] = true
 			}

@@ -1,0 +1,84 @@
+-- The first two passes of a purge: deleting the delayed and the ready messages that wait for a
+-- sweeper. No index leads to a queue, so each step examines p_rows rows in key order and commits on
+-- its own. r_id is NULL after the last step, and otherwise the key from which the next one continues.
+--
+-- Only what was staged before the cutoff is deleted. The first step of a pass passes NULL and returns
+-- the cutoff for the others. The passes run in the order in which a message is transferred (delayed,
+-- ready, log), so the next pass finds a message that a sweeper has transferred in the meantime.
+--
+-- Locks: the rows that it deletes from one staging table, in key order. A step takes no lock of the
+-- log, because a move locks staged rows first (invariant lock-order).
+-- Re-applying is safe: CREATE OR REPLACE only.
+
+-- Deletes, or with p_dry_run counts, one page of delayed messages. A NULL p_partition means all.
+CREATE OR REPLACE FUNCTION queen.log_purge_delayed_step_v1(
+    p_tenant UUID, p_queue TEXT, p_partition TEXT, p_dry_run BOOLEAN, p_cutoff TIMESTAMPTZ, p_deliver_at TIMESTAMPTZ, p_id BIGINT, p_rows INT,
+    OUT r_cutoff TIMESTAMPTZ, OUT r_deliver_at TIMESTAMPTZ, OUT r_id BIGINT, OUT r_deleted BIGINT)
+LANGUAGE plpgsql
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+SET enable_hashjoin = off
+SET enable_mergejoin = off
+SET jit = off
+AS $$
+DECLARE
+    v_times TIMESTAMPTZ[];
+    v_ids   BIGINT[];
+BEGIN
+    r_cutoff := COALESCE(p_cutoff, clock_timestamp());
+    SELECT array_agg(x.deliver_at ORDER BY x.n) FILTER (WHERE x.chosen), array_agg(x.id ORDER BY x.n) FILTER (WHERE x.chosen),
+           min(x.deliver_at) FILTER (WHERE x.n = p_rows), min(x.id) FILTER (WHERE x.n = p_rows), count(*) FILTER (WHERE x.chosen)
+    INTO v_times, v_ids, r_deliver_at, r_id, r_deleted
+    FROM (
+        SELECT d.deliver_at, d.id, row_number() OVER (ORDER BY d.deliver_at, d.id) AS n,
+               d.tenant_id = p_tenant AND d.queue = p_queue AND d."partition" = COALESCE(p_partition, d."partition") AND d.created_at < r_cutoff AS chosen
+        FROM queen.log_staged_delayed AS d
+        WHERE (d.deliver_at, d.id) > (COALESCE(p_deliver_at, '-infinity'), COALESCE(p_id, 0))
+        ORDER BY d.deliver_at, d.id
+        LIMIT p_rows
+    ) AS x;
+    IF r_deleted > 0 AND NOT p_dry_run THEN
+        DELETE FROM queen.log_staged_delayed AS d USING unnest(v_times, v_ids) AS u (deliver_at, id)
+        WHERE d.deliver_at = u.deliver_at AND d.id = u.id;
+        GET DIAGNOSTICS r_deleted = ROW_COUNT;
+    END IF;
+END
+$$;
+
+-- Deletes, or with p_dry_run counts, one page of ready messages. A NULL p_partition means all.
+CREATE OR REPLACE FUNCTION queen.log_purge_staged_step_v1(
+    p_tenant UUID, p_queue TEXT, p_partition TEXT, p_dry_run BOOLEAN, p_cutoff TIMESTAMPTZ, p_shard SMALLINT, p_id BIGINT, p_rows INT,
+    OUT r_cutoff TIMESTAMPTZ, OUT r_shard SMALLINT, OUT r_id BIGINT, OUT r_deleted BIGINT)
+LANGUAGE plpgsql
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+SET enable_hashjoin = off
+SET enable_mergejoin = off
+SET jit = off
+AS $$
+DECLARE
+    v_only   SMALLINT := CASE WHEN p_partition IS NOT NULL THEN queen.log_staged_shard_v1(p_queue, p_partition) END;
+    v_shards SMALLINT[];
+    v_ids    BIGINT[];
+BEGIN
+    r_cutoff := COALESCE(p_cutoff, clock_timestamp());
+    SELECT array_agg(x.shard ORDER BY x.n) FILTER (WHERE x.chosen), array_agg(x.id ORDER BY x.n) FILTER (WHERE x.chosen),
+           min(x.shard) FILTER (WHERE x.n = p_rows), min(x.id) FILTER (WHERE x.n = p_rows), count(*) FILTER (WHERE x.chosen)
+    INTO v_shards, v_ids, r_shard, r_id, r_deleted
+    FROM (
+        SELECT s.shard, s.id, row_number() OVER (ORDER BY s.shard, s.id) AS n,
+               s.tenant_id = p_tenant AND s.queue = p_queue AND s."partition" = COALESCE(p_partition, s."partition") AND s.created_at < r_cutoff AS chosen
+        FROM queen.log_staged AS s
+        WHERE (s.shard, s.id) > (COALESCE(p_shard, v_only, 0::SMALLINT), COALESCE(p_id, 0)) AND s.shard <= COALESCE(v_only, 32767::SMALLINT)
+        ORDER BY s.shard, s.id
+        LIMIT p_rows
+    ) AS x;
+    IF r_deleted > 0 AND NOT p_dry_run THEN
+        -- This waits for a move that has locked one of the rows, so the purge of the log sees its segment.
+        DELETE FROM queen.log_staged AS s USING unnest(v_shards, v_ids) AS u (shard, id) WHERE s.shard = u.shard AND s.id = u.id;
+        GET DIAGNOSTICS r_deleted = ROW_COUNT;
+    END IF;
+END
+$$;
