@@ -35,6 +35,8 @@ func attemptsToRead() []attempt {
 		{"POST /api/v1/consumer-groups/{group}/queues/{queue}/seek-preview", "", `{"toEnd":true}`},
 		{"POST /api/v1/consumer-groups/{group}/queues/{queue}/partitions/{partition}/seek-preview", "", `{"toEnd":true}`},
 		{"POST /api/v1/partitions/changed", "", `{"entries":[{"queue":"{queue}"}]}`},
+		{"POST /api/v1/fetch", "", `{"entries":[{"queue":"{queue}","partition":"{partition}","offset":0}]}`},
+		{"GET /api/v1/staging", "", ""},
 		{"GET /api/v1/consumer-groups/lagging", "minLagSeconds=0", ""},
 		{"GET /api/v1/dlq", "queue={queue}", ""},
 		{"GET /api/v1/dlq/summary", "", ""},
@@ -208,6 +210,8 @@ func populate(t *testing.T, b *harness.Broker, c *harness.Client, tenant string)
 	} {
 		require.Less(t, ids.send(t, c, a).Status, 300, a)
 	}
+	stageRows(t, b.DB, tenant, q, "p", 1, 0)
+	stageRows(t, b.DB, tenant, q, "p", 1, time.Hour)
 	b.DB.Exec(t, `INSERT INTO queen.retention_history (partition_id, messages_deleted, retention_type) VALUES ($1, 5, 'retention')`, ids.partition)
 	b.DB.Exec(t, `INSERT INTO queen.queue_parked_replica (bucket_time, queue_id, hostname, worker_id, parked_count)
 		SELECT date_trunc('minute', now()), id, 'host', 0, 1 FROM queen.queues WHERE tenant_id = $1`, tenant)
@@ -237,7 +241,7 @@ func tenantRows(t *testing.T, db *harness.Database, tenant string) map[string]st
 	rows := map[string]string{}
 	for _, from := range []string{
 		"queen.queues" + byTenant, "queen.consumer_groups_metadata" + byTenant, "queen.kv" + byTenant, "queen.log_timers" + byTenant,
-		"queen.ephemeral_queues" + byTenant,
+		"queen.ephemeral_queues" + byTenant, "queen.log_staged" + byTenant, "queen.log_staged_delayed" + byTenant,
 		"queen.log_partitions" + byQueue, "queen.consumer_watermarks" + byQueue, "queen.stats" + byQueue, "queen.log_pauses" + byQueue,
 		`(SELECT queue_id, sum(push_requests + pop_requests + ack_requests + ack_failed + transactions) FROM queen.queue_lag_metrics GROUP BY 1)` + byQueue,
 		"queen.log_segments" + byPartition, "queen.log_txns" + byPartition, "queen.log_consumers" + byPartition,

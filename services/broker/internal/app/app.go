@@ -144,7 +144,7 @@ func (a *App) Run(ctx context.Context) error {
 		Stopping: func() {
 			a.leave()
 			a.log.InfoContext(ctx, "broker is stopping")
-			// Parked pops get an empty response, so that the listener can drain.
+			// Parked pops and waiting fetches get an empty response, so that the listener can drain.
 			a.engine.pops.Close()
 			a.engine.ephemeral.Leave()
 		},
@@ -178,6 +178,7 @@ func (a *App) Run(ctx context.Context) error {
 		g.Add(lifecycle.Component{Name: "hot list", Run: a.engine.hot.Run})
 	}
 	g.Add(lifecycle.Component{Name: "parked pops", Run: a.engine.pops.Run})
+	g.Add(lifecycle.Component{Name: "waiting fetches", Run: a.engine.fetches.Run})
 	g.Add(lifecycle.Component{Name: "lookout", Run: a.engine.timerPoller.Run})
 	if s := a.engine.spool; s != nil {
 		g.Add(lifecycle.Component{Name: "spool drain", Run: s.Run, Stop: s.Flush})

@@ -28,6 +28,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/browse"
 	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
 	"github.com/queenmq/queen/services/broker/internal/engine/ephemeral"
+	"github.com/queenmq/queen/services/broker/internal/engine/fetch"
 	"github.com/queenmq/queen/services/broker/internal/engine/holds"
 	"github.com/queenmq/queen/services/broker/internal/engine/kv"
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
@@ -86,6 +87,7 @@ type engine struct {
 	spool        *spool.Spool // nil without a folder
 	pushes       *push.Service
 	pops         *pop.Service
+	fetches      *fetch.Service
 	acks         *ack.Service
 	transactions *transact.Service
 	streams      *streams.Service
@@ -108,7 +110,7 @@ func newEngine(cfg *config.Config, db, keysDB *boot.Database, tel *telemetry.Tel
 	}
 	for _, step := range []func() error{
 		e.buildBasics, e.buildLimits, e.buildMesh, e.buildCaches, e.buildPops, e.buildAnnouncer, e.buildSpool, e.buildPushes, e.buildWriters,
-		e.buildStreams, e.buildReports, e.buildEphemeral,
+		e.buildFetches, e.buildStreams, e.buildReports, e.buildEphemeral,
 	} {
 		if err := step(); err != nil {
 			return nil, err
@@ -231,6 +233,14 @@ func (e *engine) buildPops() (err error) {
 		Partitions: e.partitions, Settings: e.settings, HotList: e.hot, Registry: e.registry, DeadLetters: deadletter.NewFiler(e.store, e.reader, e.log),
 		Replies: pop.NewBufferPool(budget.New(cfg.ResponseBytes())), Decoding: budget.New(cfg.SegmentBytes()),
 		IDs: e.ids, Counters: e.counters, Suspended: e.modes.PopMaintenance, Meter: e.meter("pop"), Logger: e.log,
+	})
+	return err
+}
+
+func (e *engine) buildFetches() (err error) {
+	e.fetches, err = fetch.New(fetch.Deps{
+		Store: e.store, Reader: e.reader, Keys: e.db.Keys(), Admission: e.gate, Hub: e.hub, Parking: e.pops,
+		Replies: e.pops.Replies, Decoding: e.pops.Decoding, Suspended: e.modes.PopMaintenance, Meter: e.meter("fetch"), Logger: e.log,
 	})
 	return err
 }

@@ -24,6 +24,7 @@ func (a *App) listeners() error {
 		Store: e.store, Groups: e.store, Analytics: e.store, DeadLetters: e.store, Purger: e.store, Traces: e.store, TimerOverview: e.store, Database: a.db,
 		Spool: e.spool, Modes: e.modes, Switches: e.quotas, Browser: e.browser, Mover: e.replayer, Admit: e.admitMaintenance, Replies: e.pops.Replies,
 		Pauses: e.store, Holds: e.holds, GroupListener: e.announcer, QueueChanged: e.announcer.QueueChanged, FlagsChanged: e.announcer.FlagsChanged,
+		Fetch: e.fetches, Staging: e.store,
 		Notify: e.announcer.Wake, MeshStats: e.mesh.Stats,
 		Log: a.log, Meter: e.meter("httpapi"), Prometheus: a.tel.Handler(a.log), Propagator: a.tel.Propagator,
 	}

@@ -91,6 +91,7 @@ func (a *API) addRoutes() {
 	a.add(http.MethodGet, popPath+"/queue/:queue", ReadWrite, a.popping(a.popQueue))
 	// A client that does not escape the slashes of a partition sends more segments.
 	a.add(http.MethodGet, popPath+"/queue/:queue/partition/*", ReadWrite, a.popping(a.popPartition))
+	a.route(http.MethodPost, fetchPath, ReadOnly, a.fetch)
 	a.route(http.MethodPost, ackPath, ReadWrite, a.ack)
 	a.route(http.MethodPost, ackBatchPath, ReadWrite, a.ackBatch)
 	a.route(http.MethodPost, "/api/v1/lease/:leaseId/extend", ReadWrite, a.extend)
@@ -98,6 +99,7 @@ func (a *API) addRoutes() {
 
 	a.route(http.MethodPost, "/api/v1/configure", ReadWrite, a.configure)
 	a.addResourceRoutes()
+	a.read("/api/v1/staging", ReadOnly, a.stagingBacklog)
 	a.addAnalyticsRoutes()
 	a.add(http.MethodDelete, "/api/v1/resources/queues/:queue", Admin, a.rejectingQuery(a.rejectingBody(a.deleteQueue)))
 	a.add(http.MethodPost, "/api/v1/resources/queues/:queue/purge", Admin, a.rejectingQuery(a.purgeQueue))

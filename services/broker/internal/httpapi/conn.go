@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
@@ -159,11 +160,11 @@ func unwatch(ctx context.Context) {
 
 // outliveClient keeps a request that changes something running when its client closes
 // the connection. The server cannot tell a client that has left from one that closed
-// only its sending half and waits for the response. Reads and pops are cancelled, because
-// a pop would lease messages that no client receives.
+// only its sending half and waits for the response. Reads, fetches and pops are cancelled,
+// because a pop would lease messages that no client receives.
 func outliveClient(c echo.Context) {
 	switch r := c.Request(); {
-	case r.Method == http.MethodGet, r.Method == http.MethodHead:
+	case r.Method == http.MethodGet, r.Method == http.MethodHead, strings.HasPrefix(c.Path(), fetchPath):
 	case r.TLS == nil && (c.Path() == pushPath || c.Path() == ackPath || c.Path() == ackBatchPath):
 		// These call unwatch, which has the same effect on a clientConn without copying the request.
 	default:

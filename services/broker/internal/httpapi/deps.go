@@ -87,6 +87,7 @@ type Deps struct {
 	Auth          *auth.Authenticator
 	Push          Pusher
 	Pop           Popper
+	Fetch         Fetcher
 	Ack           Acker
 	Transaction   Transactor
 	Streams       Streams
@@ -98,6 +99,7 @@ type Deps struct {
 	Ephemeral     *ephemeral.Service
 	Store         Store
 	TimerOverview TimerOverview
+	Staging       Staging
 	Browser       Browser
 	DeadLetters   DeadLetters
 	Mover         Mover
