@@ -36,6 +36,7 @@ type KVDemand struct {
 // TimersDemand summarizes the resources that a call of timer operations needs.
 type TimersDemand struct {
 	Schedules     int  // number of schedules and reschedules
+	ReplacesOnly  bool // they add no rows, so the quota does not apply
 	Others        bool // the call also has other operations
 	InTransaction bool // the operations are part of a transaction
 }
@@ -87,10 +88,11 @@ func (k *Keeper) schedule(id uuid.UUID, d TimersDemand) (*Charge, *wire.Refusal)
 		return nil, switchedOff(CodeTimersDisabled,
 			"scheduling timers is switched off by an operator; timers that are pending are delivered and can be cancelled", d.InTransaction)
 	}
-	return k.admit(id, request{
-		noun: "timers", absent: CodeTimersUnavailable, quota: CodeTimersQuota, rejected: k.metrics.rejectedTimers,
-		writes: d.Schedules, more: [resources]int64{timers: int64(d.Schedules)},
-	})
+	q := request{noun: "timers", absent: CodeTimersUnavailable, quota: CodeTimersQuota, rejected: k.metrics.rejectedTimers, writes: d.Schedules}
+	if !d.ReplacesOnly {
+		q.more[timers] = int64(d.Schedules)
+	}
+	return k.admit(id, q)
 }
 
 // request is the common form of KVDemand and TimersDemand.

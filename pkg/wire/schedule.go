@@ -1,0 +1,45 @@
+package wire
+
+import "cmp"
+
+// Bounds of a schedule's interval, in milliseconds: a second and ten years.
+const (
+	MinEveryMs = 1000
+	MaxEveryMs = 10 * 365 * 24 * 60 * 60 * 1000
+)
+
+// Schedule is the body of PUT /api/v1/schedules/:queue/*. It has either Cron or EveryMs. Cron and
+// Timezone are not validated.
+type Schedule struct {
+	Cron, Timezone string
+	EveryMs        int
+	Partition      string
+	Payload        []byte // aliases the body
+	Headers        []byte
+	Paused         bool
+}
+
+// scheduleBodyNames ignores the members that only a response has, so that a response can be sent back.
+var scheduleBodyNames = NewNames("cron", "timezone", "everyMs", KindPartition, "payload", memberHeaders, "paused").
+	Ignoring(KindQueue, "key", "nextAt", "lastAt", "lastError", "producerSub", "createdAt", "updatedAt").
+	Mistake("body", "payload").Mistake("partitionKey", KindPartition).Mistake("tz", "timezone").Mistake("zone", "timezone").
+	Mistake("every", "everyMs").Mistake("interval", "everyMs").Mistake("intervalMs", "everyMs").Mistake("enabled", "paused")
+
+// ReadSchedule reads the body of a schedule.
+func ReadSchedule(body []byte) (Schedule, Warnings, error) {
+	f := ReadObject(body, scheduleBodyNames)
+	s := Schedule{
+		Cron: f.Text("cron"), Timezone: f.Text("timezone"), EveryMs: f.Int("everyMs", 0, MinEveryMs, MaxEveryMs),
+		Partition: cmp.Or(f.Name(KindPartition, KindPartition), DefaultPartition),
+		Payload:   f.Raw("payload"), Headers: f.Headers(), Paused: f.Bool("paused", false),
+	}
+	switch {
+	case (s.Cron == "") == (s.EveryMs == 0):
+		f.Fail(f.failure("exactly one of `cron` (five fields, such as \"0 9 * * *\") and `everyMs` (from %d) is required", MinEveryMs))
+	case s.EveryMs != 0 && s.Timezone != "":
+		f.Reject("timezone", "is allowed only with `cron`; `everyMs` counts elapsed time")
+	case s.Payload == nil:
+		f.Fail(f.failure("missing field `payload`: any JSON value is allowed, null included"))
+	}
+	return s, f.Warnings(), f.err
+}
