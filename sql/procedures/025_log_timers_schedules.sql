@@ -38,6 +38,8 @@ CREATE TABLE IF NOT EXISTS queen.log_schedules (
 CREATE INDEX IF NOT EXISTS idx_log_schedules_visible ON queen.log_schedules (visible_at) WITH (deduplicate_items = off)
     WHERE visible_at IS NOT NULL;
 CREATE INDEX IF NOT EXISTS idx_log_schedules_key ON queen.log_schedules (key_id) WHERE key_id IS NOT NULL;
+-- The metric of the most overdue schedule finds those that wait for a retry here.
+CREATE INDEX IF NOT EXISTS idx_log_schedules_failing ON queen.log_schedules (next_at) WHERE retry_at IS NOT NULL;
 
 -- Formats a schedule for a response, without its payload and headers.
 CREATE OR REPLACE FUNCTION queen.log_schedule_view_v1(s queen.log_schedules)
