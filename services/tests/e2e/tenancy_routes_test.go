@@ -62,6 +62,7 @@ func attemptsToRead() []attempt {
 		"status/queues", "status/queues/{queue}", "status/analytics", "analytics/queue-lag", "analytics/queue-ops",
 		"analytics/queue-parked-replicas", "analytics/retention", "analytics/workload", "analytics/partition-liveness",
 		"kv/{ns}/{key}", "resources/kv/namespaces", "timers/{queue}", "timers/{queue}/{timerKey}",
+		"schedules", "schedules/{queue}", "schedules/{queue}/{key}",
 		"ephemeral/queues", "ephemeral/queues/{queue}/depth",
 	} {
 		all = append(all, attempt{route: "GET /api/v1/" + path})
@@ -123,6 +124,7 @@ func attemptsByName() []attempt {
 		{"DELETE /api/v1/dlq", "queue={queue}", ""},
 		{"DELETE /api/v1/kv/{ns}/{key}", "", ""},
 		{"DELETE /api/v1/timers/{queue}/{timerKey}", "", ""},
+		{"DELETE /api/v1/schedules/{queue}/{key}", "", ""},
 		{"DELETE /api/v1/resources/queues/{queue}", "", ""},
 		{"DELETE /streams/v1/queries/{name}", "", ""},
 		{"GET /api/v1/ephemeral/pop", "queue={queue}", ""},
@@ -140,6 +142,7 @@ func attemptsByName() []attempt {
 		{"POST /api/v1/ephemeral/push", "", `{"queue":"{queue}","partition":"other","messages":[]}`},
 		{"PUT /api/v1/kv/{ns}/{key}", "", `{"value":1,"forever":true}`},
 		{"POST /api/v1/timers", "", scheduleTimer("{queue}", "{timerKey}", "3600000", "MQ==")},
+		{"PUT /api/v1/schedules/{queue}/{key}", "", `{"everyMs":7200000,"payload":1}`},
 		{"POST /streams/v1/queries", "", `{"name":"{name}","source_queue":"{queue}","config_hash":"second","reset":true}`},
 	}, destructive)
 }
@@ -207,6 +210,7 @@ func populate(t *testing.T, b *harness.Broker, c *harness.Client, tenant string)
 		{"POST /api/v1/ephemeral/push", "", `{"queue":"{queue}","messages":[{"payload":"` + ownerSecret + `"}]}`},
 		{"PUT /api/v1/kv/{ns}/{key}", "", `{"value":"` + ownerSecret + `","forever":true}`},
 		{"POST /api/v1/timers", "", scheduleTimer("{queue}", "{timerKey}", "3600000", "Mg==")},
+		{"PUT /api/v1/schedules/{queue}/{key}", "", `{"everyMs":3600000,"payload":"` + ownerSecret + `"}`},
 	} {
 		require.Less(t, ids.send(t, c, a).Status, 300, a)
 	}
@@ -241,7 +245,7 @@ func tenantRows(t *testing.T, db *harness.Database, tenant string) map[string]st
 	rows := map[string]string{}
 	for _, from := range []string{
 		"queen.queues" + byTenant, "queen.consumer_groups_metadata" + byTenant, "queen.kv" + byTenant, "queen.log_timers" + byTenant,
-		"queen.ephemeral_queues" + byTenant, "queen.log_staged" + byTenant, "queen.log_staged_delayed" + byTenant,
+		"queen.ephemeral_queues" + byTenant, "queen.log_schedules" + byTenant, "queen.log_staged" + byTenant, "queen.log_staged_delayed" + byTenant,
 		"queen.log_partitions" + byQueue, "queen.consumer_watermarks" + byQueue, "queen.stats" + byQueue, "queen.log_pauses" + byQueue,
 		`(SELECT queue_id, sum(push_requests + pop_requests + ack_requests + ack_failed + transactions) FROM queen.queue_lag_metrics GROUP BY 1)` + byQueue,
 		"queen.log_segments" + byPartition, "queen.log_txns" + byPartition, "queen.log_consumers" + byPartition,

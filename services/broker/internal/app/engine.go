@@ -34,6 +34,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 	"github.com/queenmq/queen/services/broker/internal/engine/push"
+	"github.com/queenmq/queen/services/broker/internal/engine/schedules"
 	"github.com/queenmq/queen/services/broker/internal/engine/scrape"
 	"github.com/queenmq/queen/services/broker/internal/engine/spool"
 	"github.com/queenmq/queen/services/broker/internal/engine/streams"
@@ -93,6 +94,7 @@ type engine struct {
 	streams      *streams.Service
 	keys         *kv.Service
 	timers       *timers.Service
+	schedules    *schedules.Service
 	ephemeral    *ephemeral.Service
 	browser      *browse.Service
 	replayer     *deadletter.Replayer
@@ -331,6 +333,9 @@ func (e *engine) buildWriters() (err error) {
 	})
 	if err != nil {
 		return err
+	}
+	e.schedules = &schedules.Service{
+		Store: e.keysStore, Quota: e.quotas, Settings: e.settings, Keys: e.db.Keys(), MaxPayloadBytes: cfg.Timers.MaxPayloadBytes,
 	}
 	e.replayer = deadletter.NewReplayer(cfg.Engine.PushDeadline, deadletter.ReplayDeps{
 		Store: e.store, Packer: e.packer, Settings: e.settings, IDs: e.ids, Announcer: e.announcer, Counters: e.counters,

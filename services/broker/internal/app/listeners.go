@@ -21,6 +21,7 @@ func (a *App) listeners() error {
 	deps := httpapi.Deps{
 		Auth: a.auth,
 		Push: e.pushes, Pop: e.pops, Ack: e.acks, Transaction: e.transactions, Keys: e.keys, Timers: e.timers, Streams: e.streams, Ephemeral: e.ephemeral,
+		Schedules: e.schedules, ScheduleLists: e.store,
 		Store: e.store, Groups: e.store, Analytics: e.store, DeadLetters: e.store, Purger: e.store, Traces: e.store, TimerOverview: e.store, Database: a.db,
 		Spool: e.spool, Modes: e.modes, Switches: e.quotas, Browser: e.browser, Mover: e.replayer, Admit: e.admitMaintenance, Replies: e.pops.Replies,
 		Pauses: e.store, Holds: e.holds, GroupListener: e.announcer, QueueChanged: e.announcer.QueueChanged, FlagsChanged: e.announcer.FlagsChanged,

@@ -7,6 +7,7 @@
 //	txpush           prepares the pushes of transactions and cycles
 //	ephemeral        keeps queues in memory and forwards requests to their owners
 //	kv, timers       key/value state and timers
+//	schedules        stores and reads schedules
 //	deadletter       stores dead letters and replays them
 //	browse, scrape   show messages and installation-wide metrics
 //	grouplist        sorts and pages the consumer groups

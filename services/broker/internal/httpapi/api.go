@@ -109,6 +109,7 @@ func (a *API) addRoutes() {
 	a.addGroupRoutes()
 	a.addHoldRoutes()
 	a.addTimerRoutes()
+	a.addScheduleRoutes()
 	a.addKVRoutes()
 	a.addStreamRoutes()
 	a.addEphemeralRoutes()

@@ -96,6 +96,8 @@ type Deps struct {
 	Modes         Modes
 	Spool         *spool.Spool // nil without one
 	Timers        Timers
+	Schedules     Schedules
+	ScheduleLists ScheduleLists
 	Ephemeral     *ephemeral.Service
 	Store         Store
 	TimerOverview TimerOverview

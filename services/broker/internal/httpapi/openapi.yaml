@@ -6781,7 +6781,7 @@ components:
         everyMs: {type: [integer, "null"], format: int64, minimum: 1000, maximum: 315360000000}
         partition: {type: string, default: Default}
         payload: {description: 'Any JSON value, of at most `QUEEN_TIMERS_MAX_PAYLOAD_BYTES`.'}
-        headers: {type: [object, "null"], additionalProperties: {type: string}, maxProperties: 64}
+        headers: {$ref: '#/components/schemas/SentHeaders'}
         paused: {type: boolean, default: false}
     ScheduleRow:
       type: object
@@ -6807,7 +6807,7 @@ components:
           required: [payload]
           properties:
             payload: {description: As it was sent.}
-            headers: {type: object, additionalProperties: {type: string}, description: Absent if there are none.}
+            headers: {$ref: '#/components/schemas/Headers'}
     SchedulePage:
       type: object
       required: [rows, truncated, nextAfter]
