@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -118,4 +119,31 @@ func TestWaitingFetchesShareTheirRechecks(t *testing.T) {
 	for i, response := range responses {
 		require.Equal(t, numbers(i, i+1), entriesOf(t, response())[0].payloads())
 	}
+}
+
+func TestWaitingFetchEndsWhenItsTokenExpires(t *testing.T) {
+	t.Parallel()
+	b := harness.StartOne(t, harness.TenancyByClaim()...)
+	b.WithToken(harness.DefaultTenant).Configure(t, "q", `{}`)
+	token, err := b.Run(t, nil, "token", "--role", "read-only", "--tenant", harness.DefaultTenant, "--ttl", "2s")
+	require.NoError(t, err, token)
+	began := time.Now()
+	a, err := b.Call(t.Context(), http.MethodPost, fetchPath, []byte(fetchBody(60_000, fetchAt("q", "p", 0))), "Authorization", "Bearer "+strings.TrimSpace(token))
+	require.NoError(t, err)
+	require.Equal(t, "0 of [0,0)", entriesOf(t, a)[0].summary())
+	require.Less(t, time.Since(began), 50*time.Second)
+}
+
+func TestWaitingFetchGetsWhatASweeperWrites(t *testing.T) {
+	t.Parallel()
+	b := harness.StartSetup(t, harness.Setup{Brokers: 1, Sweepers: 1, NoMesh: true}).Broker
+	b.Configure(t, "q", `{}`)
+	timer, sent := startFetch(t.Context(), t, b, fetchAt("q", "Default", 0)), startFetch(t.Context(), t, b, fetchAt("q", "sent", 0))
+	awaitFetches(t, b, 2)
+	require.Equal(t, http.StatusOK, postTimers(t, b, timerOf("q", "k", 0, "1", "")).Status)
+	b.DB.Exec(t, `INSERT INTO queen.log_staged (shard, tenant_id, message_id, queue, "partition", payload, headers)
+		VALUES (queen.log_staged_shard_v1('q', 'sent'), $1, gen_random_uuid(), 'q', 'sent', '2', '{"kind":"paid"}')`, harness.Tenant())
+	require.Equal(t, []string{"1"}, entriesOf(t, timer())[0].payloads())
+	got := entriesOf(t, sent())[0]
+	require.Equal(t, []any{[]string{"2"}, map[string]string{"kind": "paid"}}, []any{got.payloads(), got.Records[0].Headers})
 }
