@@ -344,6 +344,8 @@ broker:
   maxBodyMiB: null
   # -- Serve the web dashboard at `/` of the API's port
   dashboard: true
+  # -- Copy the `traceparent` and `tracestate` of a push request into the headers of its messages
+  propagateTrace: false
   longPoll:
     # -- How long a pop without a `timeout` waits
     defaultSeconds: 30

@@ -194,6 +194,10 @@ k8s.namespace.name=$(POD_NAMESPACE),k8s.pod.name=$(QUEEN_SERVER_ID),k8s.pod.uid=
 - name: QUEEN_DASHBOARD
   value: "false"
 {{- end }}
+{{- if .set.propagateTrace }}
+- name: QUEEN_PROPAGATE_TRACE
+  value: "true"
+{{- end }}
 {{- include "queen.env.spool" . }}
 {{- include "queen.env.auth" .root }}
 {{- include "queen.env.tls" .root }}

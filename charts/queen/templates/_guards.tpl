@@ -207,6 +207,7 @@ QUEEN_SEGMENT_CACHE_MB: memory.segmentCacheMiB
 QUEEN_MAX_INFLIGHT_BYTES: memory.requestBodiesMiB
 QUEEN_MAX_BODY_BYTES: maxBodyMiB
 QUEEN_DASHBOARD: dashboard
+QUEEN_PROPAGATE_TRACE: propagateTrace
 QUEEN_MAX_PARKED_POPS: longPoll.maxParked
 DEFAULT_TIMEOUT: longPoll.defaultSeconds
 QUEEN_SHUTDOWN_DELAY_MS: shutdown.delaySeconds
