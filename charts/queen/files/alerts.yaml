@@ -48,7 +48,7 @@ groups:
         annotations:
           summary: Messages were dead-lettered; there are {{ $value }} now.
           runbook: |
-            A message failed more often than its queue's retryLimit, or a timer could not be fired.
+            A message failed more often than its queue's retryLimit, or a timer or a staged message could not be stored.
             1. Find the queue in dashboard "Queen / Overview", "Dead letters by queue". The errorMessage in GET
                /api/v1/dlq?queue=... gives the reason.
             2. For a single bad message, fix the consumer and call POST /api/v1/dlq/<id>/replay. To drop the message
@@ -57,6 +57,8 @@ groups:
                you replay.
             4. Dead letters of the group __timer__ cannot be replayed. Fix the timer's queue or payload, and schedule
                it again.
+            5. Dead letters of the group __send__ come from queen.send or a schedule, and never reached the log. Fix
+               the cause and replay them.
   - name: queen-timers
     rules:
       - alert: QueenSweeperDown
@@ -64,13 +66,13 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: No sweeper is running. Timers do not fire and expired keys are not deleted.
+          summary: No sweeper is running. Timers, schedules and messages sent from SQL wait, and expired keys are not deleted.
           runbook: |
             1. Check that the sweeper's pods are running. If one keeps restarting, the last lines of its log name the
                setting or the database error.
             2. If a pod is running but unready, GET /ready on its operations listener shows whether it waits for the
                schema or the database.
-            3. No timer is lost. They fire late, oldest first, when a sweeper is back.
+            3. No timer or staged message is lost. They are delivered late, when a sweeper is back.
       - alert: QueenTimersLate
         expr: max(queen_timers_oldest_late_seconds) > 10
         for: 2m
@@ -99,6 +101,46 @@ groups:
                "queen-broker migrate".
             3. "permanent" means that a timer cannot be turned into a message. It is dead-lettered after
                QUEEN_SWEEPER_MAX_ATTEMPTS. GET /api/v1/dlq?consumerGroup=__timer__ shows the queue and the cause.
+      - alert: QueenStagingBacklog
+        expr: max(queen_staging_oldest_age_seconds) > 10
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: A staged message has waited for {{ $value | humanizeDuration }}.
+          runbook: |
+            Messages from queen.send or from schedules are not moved into the log. None is lost.
+            1. If QueenSweeperDown fires too, start a sweeper. A sweeper of an earlier release moves nothing.
+            2. GET /api/v1/staging names the queues concerned.
+            3. If the backlog falls in dashboard "Queen / Sweeper", "Staging backlog", the sweepers are working through
+               it. More sweepers help while PostgreSQL has spare cores.
+            4. If dashboard "Queen / Sweeper", "Staging problems" stays above zero, a partition is locked, a sweeper
+               lacks an encryption key, or the database fails. The sweeper's log has the cause.
+      - alert: QueenStagingFails
+        expr: sum(rate(queen_staging_failures_total[5m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Sweepers keep failing to move staged messages.
+          runbook: |
+            The sweeper's log has the cause, and the SQLSTATE if PostgreSQL returned one.
+            1. For broken connections, or a server that is out of disk, memory or connections, see the queen-database
+               alerts. The messages stay staged and are retried.
+            2. A message that cannot be stored is dead-lettered. GET /api/v1/dlq?consumerGroup=__send__ shows the queue
+               and the cause.
+      - alert: QueenSchedulesLate
+        expr: max(queen_schedules_oldest_late_seconds) > 10
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: A schedule is {{ $value | humanizeDuration }} late.
+          runbook: |
+            A late schedule sends one message for all the instants that it has missed.
+            1. If QueenSweeperDown fires too, start a sweeper. A sweeper of an earlier release fires no schedule.
+            2. Check dashboard "Queen / Sweeper", "Firing". If it is off, turn it on with POST
+               /api/v1/system/kv-timers {"timersFire":true}.
+            3. GET /api/v1/schedules/<queue> shows a lastError for a schedule that cannot be fired, for example because
+               the sweepers lack its encryption key. Their log names its queue and key.
+            4. If many schedules are due at the same instant, more sweepers help while PostgreSQL has spare cores.
       - alert: QueenPruneBacklog
         expr: max(queen_kv_expired_not_pruned) > 0 and max(queen_kv_expiry_lag_seconds) > 300
         for: 10m
