@@ -4,4 +4,6 @@
 // A "sh" block that calls curl is an example. If a "json" block follows it directly, that
 // block must equal the example's output, apart from ids and timestamps. All examples run
 // on one installation, in page order, so each page uses queue names of its own.
+//
+// The "sql" and "go" blocks of docs/sql.md run too, with psql and as a compiled program.
 package manual
