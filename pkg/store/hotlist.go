@@ -157,3 +157,12 @@ func scanRingState(row pgx.CollectableRow) (s HotlistSight, err error) {
 	}
 	return s, nil
 }
+
+// HotlistUnleased returns the positions of the keys whose cursor has no lease and is behind its
+// partition's last offset (log_hotlist_unleased_v1).
+func (s *Store) HotlistUnleased(ctx context.Context, keys []LaneGroup) (positions []int, err error) {
+	tenants, queues, partitions, groups := keyColumns(keys)
+	err = s.of(tenants...).scanOne(ctx, "check leases", `SELECT queen.log_hotlist_unleased_v1($1, $2, $3, $4)`,
+		[]any{tenants, queues, partitions, groups}, &positions)
+	return positions, err
+}

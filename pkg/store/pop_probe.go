@@ -81,11 +81,7 @@ func (s *Store) ProbeDiscovery(ctx context.Context, tenant uuid.UUID, namespace,
 // ProbePartitions returns a probe for each key (log_probe_partitions_v1). That of a partition that
 // does not exist is zero.
 func (s *Store) ProbePartitions(ctx context.Context, keys []LaneGroup) ([]Probe, error) {
-	tenants, queues, groups := make([]uuid.UUID, len(keys)), make([]string, len(keys)), make([]string, len(keys))
-	partitions := make([]string, len(keys))
-	for i, l := range keys {
-		tenants[i], queues[i], groups[i], partitions[i] = l.Tenant, l.Queue, l.Group, l.Partition
-	}
+	tenants, queues, partitions, groups := keyColumns(keys)
 	probes := make([]Probe, len(keys))
 	err := s.of(tenants...).db.Do(ctx, "probe partitions", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, `SELECT r_ord - 1, `+probeColumns+` FROM queen.log_probe_partitions_v1($1, $2, $3, $4)`,
@@ -102,4 +98,13 @@ func (s *Store) ProbePartitions(ctx context.Context, keys []LaneGroup) ([]Probe,
 		return nil, err
 	}
 	return probes, nil
+}
+
+func keyColumns(keys []LaneGroup) (tenants []uuid.UUID, queues, partitions, groups []string) {
+	tenants, queues = make([]uuid.UUID, len(keys)), make([]string, len(keys))
+	partitions, groups = make([]string, len(keys)), make([]string, len(keys))
+	for i, l := range keys {
+		tenants[i], queues[i], partitions[i], groups[i] = l.Tenant, l.Queue, l.Partition, l.Group
+	}
+	return tenants, queues, partitions, groups
 }

@@ -221,3 +221,23 @@ AS $$
     SELECT x.r_age, x.r_moved_at, x.r_delay, x.r_window, x.r_ids, x.r_names
     FROM queen.log_hotlist_watch_v2(p_tenants, p_queues, p_groups, p_seconds, p_limit, p_doubt_rings, p_doubt_names, 0) AS x
 $$;
+
+-- Returns the positions, from 0, of the given cursors that have no lease and are probably pending. An
+-- expired lease still counts, because the transaction that will end it may be open.
+CREATE OR REPLACE FUNCTION queen.log_hotlist_unleased_v1(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_groups TEXT[])
+RETURNS INTEGER[]
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET jit = off
+AS $$
+BEGIN
+    RETURN ARRAY(
+        SELECT i - 1
+        FROM generate_series(1, cardinality(p_tenants)) AS i
+        CROSS JOIN LATERAL (SELECT k.id FROM queen.queues AS k WHERE k.tenant_id = p_tenants[i] AND k.name = p_queues[i] OFFSET 0) AS q
+        CROSS JOIN LATERAL queen.log_partition_named_v1(q.id, p_partitions[i]) AS p
+        CROSS JOIN LATERAL queen.log_consumer_of_v1(p.id, p_groups[i]) AS c
+        WHERE c.worker_id IS NULL AND p.last_offset > c.committed);
+END
+$$;

@@ -112,6 +112,7 @@ type Store interface {
 	HotlistWatchAhead(
 		ctx context.Context, rings []store.HotlistRing, recheck [][]string, within time.Duration, limit int, ahead time.Duration,
 	) ([]store.HotlistSight, error)
+	HotlistUnleased(ctx context.Context, keys []store.LaneGroup) ([]int, error)
 }
 
 // Waker wakes the pops that wait for a partition. An empty partition means any partition.

@@ -64,6 +64,10 @@
 // if the claim left messages, is placed as after a signal if it is only fresh, and becomes idle
 // otherwise. If the partition is checked out at that time, the check-in does this.
 //
+// queen.ack ends a lease without a hint. A new pop that finds nothing therefore calls CheckLeases, which
+// asks the database about the leased partitions that have further messages, and promotes those whose
+// lease has ended. One query at a time serves all rings, and it is throttled while it finds nothing.
+//
 // # Holds
 //
 // A partition is held while it waits for a retry, is halted or is paused. Its slot is parked until
@@ -129,6 +133,6 @@
 // # Locks
 //
 // The lock order is List.mu, queue.mu, shard.mu, List.timerMu. rescanState.mu may be taken under
-// queue.mu, and rescanStats.mu under rescanState.mu. The locks of idIndex and debouncer are never
-// held with another.
+// queue.mu, and rescanStats.mu under rescanState.mu. The locks of idIndex, debouncer and
+// leaseChecks are never held with another.
 package hotlist

@@ -191,6 +191,10 @@ type fakeStore struct {
 	onPage     func(after uuid.UUID)
 }
 
+func (*fakeStore) HotlistUnleased(context.Context, []store.LaneGroup) ([]int, error) {
+	return nil, nil
+}
+
 func (f *fakeStore) QueueSettings(_ context.Context, _ uuid.UUID, queue string) (store.QueueSettings, bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

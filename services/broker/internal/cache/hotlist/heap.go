@@ -58,6 +58,12 @@ func (h heap) sink(i int, v heapEntry) {
 	h[i] = v
 }
 
+// visit calls f for the entries at and below position i that are due no later than limit, until f
+// returns false. It skips the later entries without reading them all.
+func (h heap) visit(i int, limit int64, f func(heapEntry) bool) bool {
+	return i >= len(h) || h[i].due > limit || f(h[i]) && h.visit(2*i+1, limit, f) && h.visit(2*i+2, limit, f)
+}
+
 // prune removes the entries for which keep returns false.
 func (h *heap) prune(keep func(heapEntry) bool) {
 	q := (*h)[:0]

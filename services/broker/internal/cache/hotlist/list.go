@@ -18,7 +18,7 @@ type key struct {
 }
 
 // List is the hot list of one broker. It is safe for concurrent use, and a nil List stores nothing.
-// Deferred wakes, the wheel and background rescans need Run to be running.
+// Deferred wakes, the wheel, lease checks and background rescans need Run to be running.
 type List struct {
 	cfg     Config
 	deps    Deps
@@ -29,6 +29,8 @@ type List struct {
 	byID    idIndex
 	buffers sync.Pool // holds *[]taken
 	stats   rescanStats
+
+	leaseChecks leaseChecks
 
 	// mu protects queues, serial and last. It is taken before queue.mu.
 	mu     sync.RWMutex
@@ -56,7 +58,7 @@ func New(cfg Config, deps Deps) (*List, error) {
 	l := &List{
 		cfg: cfg.withDefaults(), deps: deps, limits: limits{PageSize, MaxPages, MaxPartitions}, start: deps.Now(), seed: maphash.MakeSeed(),
 		queues: make(map[key]*queue), serial: make(map[uint32]*queue),
-		timerKick: make(chan struct{}, 1), rescanKick: make(chan struct{}, 1),
+		timerKick: make(chan struct{}, 1), rescanKick: make(chan struct{}, 1), leaseChecks: leaseChecks{kick: make(chan struct{}, 1)},
 	}
 	l.buffers.New = func() any { return new([]taken) }
 	var err error

@@ -20,7 +20,7 @@ func (l *List) Run(ctx context.Context) error {
 		return nil
 	}
 	var g errgroup.Group
-	for _, loop := range []func(context.Context){l.timerLoop, l.rescanLoop, l.watchLoop, l.sweepLoop} {
+	for _, loop := range []func(context.Context){l.timerLoop, l.rescanLoop, l.watchLoop, l.leaseLoop, l.sweepLoop} {
 		g.Go(func() error { loop(ctx); return nil })
 	}
 	return g.Wait()

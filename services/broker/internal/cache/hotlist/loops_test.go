@@ -450,3 +450,7 @@ func TestPollRunsTheWatchQueryImmediately(t *testing.T) {
 	})
 	require.NoError(t, (*List)(nil).Poll(t.Context()))
 }
+
+func (*sharedDatabase) HotlistUnleased(context.Context, []store.LaneGroup) ([]int, error) {
+	return nil, nil
+}

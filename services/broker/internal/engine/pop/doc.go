@@ -17,6 +17,9 @@
 // hot list's watch query stands in for it. The pop tries again if it only lost a race for a
 // database lock, or for partitions that other pops have checked out.
 //
+// Nothing announces a queen.ack, so a new pop that gets nothing from the ring has the hot list check
+// its leases. A pop that waits is parked meanwhile.
+//
 // Every candidate is returned to the ring with its result. It is returned unchanged if the claim
 // did not reach it or failed, or if the client disconnected.
 //

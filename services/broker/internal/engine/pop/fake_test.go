@@ -55,6 +55,9 @@ type fakeStore struct {
 	lastOffset int64
 	pending    []store.PartitionRef
 
+	unleased    string // the partition whose lease has ended without a hint
+	leaseChecks int
+
 	stored map[uuid.UUID]store.Segment // by partition
 }
 
@@ -294,6 +297,19 @@ func (f *fakeStore) HotlistWatchAhead(ctx context.Context, rings []store.Hotlist
 		sights[r.Ring].Lanes = append(sights[r.Ring].Lanes, r.PartitionRef)
 	}
 	return sights, err
+}
+
+// HotlistUnleased counts its calls apart from the others.
+func (f *fakeStore) HotlistUnleased(_ context.Context, keys []store.LaneGroup) (positions []int, err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.leaseChecks++
+	for i, k := range keys {
+		if k.Partition == f.unleased {
+			positions = append(positions, i)
+		}
+	}
+	return positions, nil
 }
 
 // idOf returns the id under which a partition is listed as recently written.

@@ -55,7 +55,7 @@ func (s *Service) Begin(ctx context.Context, req Request) ([]byte, *Parked, erro
 	p.memory.response, p.memory.segments = s.Replies.Budget().Hold(), s.Decoding.Hold()
 	if err = p.assumePolicy(ctx); err != nil || !req.Query.Wait || req.Query.Timeout <= 0 {
 		if err == nil {
-			err = p.attemptPastRaces(ctx, first)
+			err = p.attemptWithoutWait(ctx)
 		}
 		if err != nil {
 			err = p.explain(ctx, err)
@@ -72,6 +72,7 @@ func (s *Service) Begin(ctx context.Context, req Request) ([]byte, *Parked, erro
 	if p.run(ctx, first) {
 		return p.body, nil, p.err
 	}
+	s.checkLeases(&req) // the hot list wakes a pop for each lease that has ended
 	return nil, p, nil
 }
 

@@ -1,0 +1,41 @@
+package pop
+
+import (
+	"context"
+	"time"
+)
+
+// leaseCheckWait limits how long a pop that does not wait for messages waits for a lease check.
+const leaseCheckWait = 2 * time.Second
+
+// checkLeases is called when a new request has found nothing. Its consumer may just have ended a lease
+// with queen.ack, which the hot list has to ask the database about. The result is as for
+// hotlist.List.CheckLeases.
+func (s *Service) checkLeases(req *Request) <-chan struct{} {
+	if s.HotList == nil || req.Route != Wildcard || s.suspended() {
+		return nil
+	}
+	return s.HotList.CheckLeases(req.Tenant, req.Queue, req.Query.Group)
+}
+
+// attemptWithoutWait serves a request that does not wait for messages.
+func (p *poll) attemptWithoutWait(ctx context.Context) error {
+	if err := p.attemptPastRaces(ctx, first); err != nil || p.body != nil || p.race.searched {
+		return err
+	}
+	if checked := p.checkLeases(&p.req); checked != nil {
+		limit := time.NewTimer(leaseCheckWait)
+		defer limit.Stop()
+		select {
+		case <-checked:
+		case <-limit.C:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	// The check of another pop may have made a partition ready too.
+	if !p.inRing() || !p.anyReady() {
+		return nil
+	}
+	return p.attemptPastRaces(ctx, claim)
+}
