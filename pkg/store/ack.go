@@ -60,7 +60,7 @@ func (v ackResult) outcome() AckOutcome {
 
 func (s *Store) ack(ctx context.Context, name, call string, args ...any) (ackResult, error) {
 	var v ackResult
-	text, err := s.rawJSON(ctx, name, call, args...)
+	text, err := s.ackJSON(ctx, name, call, args...)
 	if err != nil {
 		return v, err
 	}
@@ -168,7 +168,7 @@ func (s *Store) AckMulti(ctx context.Context, rows []AckRow) ([]AckOutcome, erro
 // (log_ack_at_v1), because it delays no other row.
 func (s *Store) AckWhole(ctx context.Context, rows []AckRow, wait bool) ([]AckOutcome, error) {
 	call, args := ackWhole(rows, wait)
-	text, err := s.rawJSON(ctx, "ack batch", call, args...)
+	text, err := s.ackJSON(ctx, "ack batch", call, args...)
 	if err != nil {
 		return nil, err
 	}
@@ -238,31 +238,39 @@ func (s *Store) Cursor(ctx context.Context, pid uuid.UUID, group string) (commit
 // (log_renew_lease_v1). expiresAt is the earliest resulting expiry in the API's format, or "" if
 // nothing was renewed. It scans all cursors; see RenewLanes.
 func (s *Store) RenewLease(ctx context.Context, worker string, seconds int) (renewed int, expiresAt string, err error) {
-	return s.renew(ctx, `SELECT queen.log_renew_lease_v1($1, $2)`, worker, min(seconds, math.MaxInt32))
+	r, err := s.renew(ctx, `SELECT queen.log_renew_lease_v1($1, $2)`, worker, min(seconds, math.MaxInt32))
+	return r.Renewed, r.ExpiresAt, err
 }
 
 // RenewLanes is RenewLease restricted to the given cursors (log_renew_lanes_v1).
 func (s *Store) RenewLanes(ctx context.Context, worker string, seconds int, at []CursorKey) (renewed int, expiresAt string, err error) {
-	pids, groups := make([]uuid.UUID, len(at)), make([]string, len(at))
-	for i, k := range at {
-		pids[i], groups[i] = k.PartitionID, k.Group
-	}
-	return s.renew(ctx, `SELECT queen.log_renew_lanes_v1($1, $2, $3, $4)`, worker, min(seconds, math.MaxInt32), pids, groups)
+	r, err := s.RenewCursors(ctx, worker, seconds, at, true)
+	return r.Renewed, r.ExpiresAt, err
 }
 
-func (s *Store) renew(ctx context.Context, call string, args ...any) (renewed int, expiresAt string, err error) {
+// Renewal is the result of renewing a lease.
+type Renewal struct {
+	Renewed   int    `json:"renewed"`
+	Locked    int    `json:"locked"`    // cursors that were skipped
+	ExpiresAt string `json:"expiresAt"` // as for RenewLease
+}
+
+// RenewCursors is RenewLanes. Without wait, it skips the cursors that another transaction has locked.
+func (s *Store) RenewCursors(ctx context.Context, worker string, seconds int, at []CursorKey, wait bool) (Renewal, error) {
+	pids, groups := cursorColumns(at)
+	return s.renew(ctx, `SELECT queen.log_renew_lanes_v1($1, $2, $3, $4, $5)`, worker, min(seconds, math.MaxInt32), pids, groups, wait)
+}
+
+func (s *Store) renew(ctx context.Context, call string, args ...any) (Renewal, error) {
 	text, err := s.rawJSON(ctx, "renew lease", call, args...)
 	if err != nil {
-		return 0, "", err
+		return Renewal{}, err
 	}
-	var resp struct {
-		Renewed   int    `json:"renewed"`
-		ExpiresAt string `json:"expiresAt"`
+	var r Renewal
+	if err := json.Unmarshal(text, &r); err != nil {
+		return Renewal{}, fmt.Errorf("renew lease: %w: %w", errUnreadable, err)
 	}
-	if err := json.Unmarshal(text, &resp); err != nil {
-		return 0, "", fmt.Errorf("renew lease: %w: %w", errUnreadable, err)
-	}
-	return resp.Renewed, resp.ExpiresAt, nil
+	return r, nil
 }
 
 // FindLeases returns the cursors on which workers hold live leases

@@ -54,7 +54,7 @@ func (s *Store) SeekStep(ctx context.Context, tenant uuid.UUID, queue, group str
 // SeekPartition moves the cursor of a group in one partition (log_seek_partition_v1).
 func (s *Store) SeekPartition(ctx context.Context, tenant uuid.UUID, queue, partition, group string, to SeekTo) (RawJSON, error) {
 	end, at := to.args()
-	return s.of(tenant).rawJSON(ctx, "seek partition", `SELECT queen.log_seek_partition_v1($1, $2, $3, $4, $5, $6, $7)`,
+	return s.of(tenant).operationJSON(ctx, "seek partition", `SELECT queen.log_seek_partition_v1($1, $2, $3, $4, $5, $6, $7)`,
 		group, queue, partition, end, at, tenant, to.Offset)
 }
 
@@ -97,7 +97,7 @@ func (s *Store) groupStep(ctx context.Context, name, call string, args ...any) (
 	var next GroupStep
 	var after *uuid.UUID
 	var out []byte
-	if err := s.scanOne(ctx, name, call, args, &after, &next.done, &out); err != nil {
+	if err := s.scanOperation(ctx, name, call, args, &after, &next.done, &out); err != nil {
 		return GroupStep{}, err
 	}
 	next.Answer = out

@@ -39,7 +39,7 @@ func (s *Store) Configure(ctx context.Context, tenant uuid.UUID, queue string, o
 
 // DeleteQueue deletes a queue and all its data (delete_queue_v1).
 func (s *Store) DeleteQueue(ctx context.Context, tenant uuid.UUID, queue string) (RawJSON, error) {
-	return s.of(tenant).rawJSON(ctx, "delete queue", `SELECT queen.delete_queue_v1($1, $2)`, queue, tenant)
+	return s.of(tenant).operationJSON(ctx, "delete queue", `SELECT queen.delete_queue_v1($1, $2)`, queue, tenant)
 }
 
 // ListQueues lists a tenant's queues (list_queues_v1). If cached is true, all counts come from the

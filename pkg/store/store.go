@@ -29,7 +29,8 @@ func New(db *pgdb.DB) *Store { return &Store{db: db} }
 
 // NewStrict is New for a program that serves requests. Every call for the tenant uuid.Nil fails with
 // ErrNoTenant, so a forgotten argument cannot read or write anything. Set tenancy if the requests
-// come from different tenants; it affects Overview and RecordTrace.
+// come from different tenants; it affects Overview and RecordTrace. Seeks, skips, purges and
+// deletions do not keep their locks while they wait long for another; see OperatorLockTimeout.
 func NewStrict(db *pgdb.DB, tenancy bool) *Store {
 	return &Store{db: db, strict: true, tenancy: tenancy}
 }

@@ -31,6 +31,9 @@ $$;
 --   held     the partition waits, is halted or is paused, for r_delay_us or, if that is NULL, without an end
 --   locked   it could be claimed, so another transaction had locked the cursor
 -- For the last three, r_until is the time at which the caller should try again, if there is one.
+--
+-- A locked cursor whose lease has expired counts as leased, because the caller retries a locked one at
+-- once. Its holder is either a pop that takes the lease over, or a queen.ack that may stay open for long.
 CREATE OR REPLACE FUNCTION queen.log_claim_skipped_v1(
     p_group TEXT, p_pids UUID[], p_queue_id UUID, p_names TEXT[], p_skip_window BOOLEAN, p_examined INTEGER, p_served INTEGER[])
 RETURNS TABLE (r_ord INTEGER, r_state TEXT, r_until TIMESTAMPTZ, r_delay_us BIGINT)
@@ -47,7 +50,8 @@ BEGIN
     RETURN QUERY
     SELECT x.ord,
            CASE WHEN x.due > v_now THEN CASE WHEN x.held > v_now THEN 'held' ELSE 'delayed' END
-                WHEN x.due <= v_now THEN 'locked' WHEN x.expires >= v_now THEN 'leased' ELSE 'empty' END,
+                WHEN x.due <= v_now AND x.expires IS NULL THEN 'locked'
+                WHEN x.due <= v_now OR x.expires >= v_now THEN 'leased' ELSE 'empty' END,
            CASE WHEN isfinite(x.due) THEN v_now + interval '250 milliseconds' WHEN x.expires >= v_now THEN x.expires END,
            queen.log_micros_until_v1(x.due, v_now)
     FROM (
@@ -66,6 +70,7 @@ $$;
 -- Explains why a claim from these partitions was empty, as members for its meta:
 --   contended  a partition can be claimed or has no cursor yet, so another transaction held a lock
 --   dueUs      otherwise, the microseconds until the first of them can be claimed
+-- As above, a cursor with an expired lease is not contended, but due again shortly.
 CREATE OR REPLACE FUNCTION queen.log_pop_outlook_v1(p_pids UUID[], p_group TEXT)
 RETURNS JSONB
 LANGUAGE plpgsql VOLATILE
@@ -81,7 +86,8 @@ DECLARE
 BEGIN
     SELECT min(CASE WHEN (c.cursor).partition_id IS NULL THEN v_now
                     WHEN p.last_offset >= p.log_start
-                    THEN queen.log_due_at_v1(p.queue, p.id, p.name, p.last_offset, p_group, c.cursor, FALSE, v_now) END)
+                    THEN queen.log_due_at_v1(p.queue, p.id, p.name, p.last_offset, p_group, c.cursor, FALSE, v_now)
+                         + CASE WHEN (c.cursor).worker_id IS NULL THEN interval '0' ELSE interval '250 milliseconds' END END)
     INTO v_due
     FROM unnest(p_pids) AS x (pid)
     CROSS JOIN LATERAL queen.log_candidate_v1(x.pid, NULL, NULL) AS p

@@ -7,6 +7,7 @@
 --   005_log_ack_find          finding the offsets of acknowledged transaction ids
 --   005_log_ack_hash          acks by transaction id: the decision to retry, halt or dead-letter
 --   005_log_ack_lease         renewing, reading and transferring leases
+--   005_log_ack_locks         limits on the wait for a cursor
 --   005_log_ack_transaction   pushes, acks, keys and timers in one transaction
 --
 -- Locks: an ack takes its log_consumers row FOR UPDATE and no partition row. Several rows are locked in

@@ -4,7 +4,7 @@
 -- takes them FOR UPDATE SKIP LOCKED and updates each twice, so it also takes the partition rows FOR KEY
 -- SHARE. The other functions take none.
 --
--- Re-applying is safe because every function is replaced with the same signature.
+-- Re-applying is safe because each function is replaced, or dropped and created in one transaction.
 
 -- Returns the cursors on which the workers hold live leases, by scanning all cursors. An index on
 -- worker_id would prevent HOT updates and add over half to the WAL of every lease and ack, while few
@@ -20,23 +20,38 @@ AS $$
 $$;
 
 -- Renews the live leases of a worker on the given cursors. It never shortens a lease or revives an
--- expired one.
-CREATE OR REPLACE FUNCTION queen.log_renew_lanes_v1(p_worker TEXT, p_seconds INTEGER, p_pids UUID[], p_groups TEXT[])
+-- expired one. Without p_wait, locked cursors are skipped, and "locked" is their number if there are any.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_renew_lanes_v1(TEXT, INTEGER, UUID[], TEXT[]);
+CREATE OR REPLACE FUNCTION queen.log_renew_lanes_v1(
+    p_worker TEXT, p_seconds INTEGER, p_pids UUID[], p_groups TEXT[], p_wait BOOLEAN DEFAULT TRUE)
 RETURNS JSONB
 LANGUAGE plpgsql
 AS $$
 DECLARE
     v_now     TIMESTAMPTZ := clock_timestamp();
     v_renewed INT;
+    v_locked  INT;
     v_expires TIMESTAMPTZ;
 BEGIN
-    WITH held AS (
-        SELECT c.partition_id, c.consumer_group
-        FROM unnest(p_pids, p_groups) AS u (pid, grp)
+    IF p_wait THEN
+        PERFORM FROM unnest(p_pids, p_groups) AS u (pid, grp)
         JOIN queen.log_consumers AS c ON c.partition_id = u.pid AND c.consumer_group = u.grp
         WHERE c.worker_id = p_worker AND p_worker <> '' AND c.lease_expires_at > v_now
         ORDER BY c.partition_id, c.consumer_group COLLATE "C"
-        FOR UPDATE OF c
+        FOR UPDATE OF c;
+    END IF;
+    WITH live AS MATERIALIZED (
+        SELECT DISTINCT c.partition_id, c.consumer_group
+        FROM unnest(p_pids, p_groups) AS u (pid, grp)
+        CROSS JOIN LATERAL queen.log_consumer_of_v1(u.pid, u.grp) AS c
+        WHERE c.worker_id = p_worker AND p_worker <> '' AND c.lease_expires_at > v_now
+    ), held AS (
+        SELECT c.partition_id, c.consumer_group
+        FROM live AS l
+        JOIN queen.log_consumers AS c USING (partition_id, consumer_group)
+        WHERE c.worker_id = p_worker AND c.lease_expires_at > v_now
+        FOR UPDATE OF c SKIP LOCKED
     ), renewed AS (
         UPDATE queen.log_consumers AS c
         SET lease_expires_at = greatest(c.lease_expires_at,
@@ -45,10 +60,12 @@ BEGIN
         WHERE c.partition_id = h.partition_id AND c.consumer_group = h.consumer_group
         RETURNING c.lease_expires_at
     )
-    SELECT count(*), min(r.lease_expires_at) INTO v_renewed, v_expires FROM renewed AS r;
-    RETURN jsonb_build_object('renewed', v_renewed, 'expiresAt', queen.iso_us_v1(v_expires));
+    SELECT count(*), (SELECT count(*) FROM live) - count(*), min(r.lease_expires_at) INTO v_renewed, v_locked, v_expires FROM renewed AS r;
+    RETURN jsonb_build_object('renewed', v_renewed, 'expiresAt', queen.iso_us_v1(v_expires))
+        || CASE WHEN v_locked > 0 THEN jsonb_build_object('locked', v_locked) ELSE '{}' END;
 END
 $$;
+COMMIT;
 
 -- Renews every live lease of a worker.
 CREATE OR REPLACE FUNCTION queen.log_renew_lease_v1(p_worker TEXT, p_seconds INTEGER)

@@ -78,7 +78,9 @@ BEGIN
         RETURN jsonb_build_object('success', FALSE, 'error', 'Queue not found');
     END IF;
     PERFORM FROM queen.log_partitions AS p WHERE p.id = v_pid FOR KEY SHARE;
-    SELECT * INTO v_cursor FROM queen.log_consumers AS c WHERE c.partition_id = v_pid AND c.consumer_group = p_group FOR UPDATE;
+    SELECT * INTO v_cursor FROM queen.log_consumers AS c
+    WHERE c.partition_id = v_pid AND c.consumer_group = p_group AND num_nonnulls(c.halted_offset, c.retry_at) > 0
+    FOR UPDATE;
     IF v_cursor.halted_offset IS NOT NULL THEN
         PERFORM queen.log_release_holds_v1(ARRAY[v_pid], p_group);
     ELSIF v_cursor.retry_at > now() THEN

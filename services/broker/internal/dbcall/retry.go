@@ -31,12 +31,12 @@ func Definite(err error) bool {
 
 // Retry calls op until it succeeds, fails with an error that is not Definite, or runs out of time,
 // and returns the last error. No retry starts after the deadline. A running attempt is bounded by
-// pgdb.Until and the statement timeout.
+// pgdb.Until and the statement timeout. store.ErrLocked is left to WhileLocked.
 func Retry(ctx context.Context, deadline time.Time, op func(context.Context) error) error {
 	ctx = pgdb.Until(ctx, deadline)
 	for attempt := 0; ; attempt++ {
 		err := op(ctx)
-		if err == nil || !Definite(err) || !Pause(ctx, attempt, deadline) {
+		if err == nil || !Definite(err) || errors.Is(err, store.ErrLocked) || !Pause(ctx, attempt, deadline) {
 			return err
 		}
 	}

@@ -140,9 +140,9 @@ func (f *fakeStore) DLQHead(_ context.Context, d store.DeadLetter) (store.DLQOut
 	return f.filed, nil
 }
 
-func (f *fakeStore) RenewLanes(_ context.Context, worker string, seconds int, at []store.CursorKey) (int, string, error) {
+func (f *fakeStore) RenewCursors(_ context.Context, worker string, seconds int, at []store.CursorKey, _ bool) (store.Renewal, error) {
 	f.renewal = []any{worker, seconds, at}
-	return f.renewed, f.expires, f.renewErr
+	return store.Renewal{Renewed: f.renewed, ExpiresAt: f.expires}, f.renewErr
 }
 
 type bundle struct {

@@ -27,21 +27,41 @@ func (s *Service) Extend(ctx context.Context, tenant uuid.UUID, leaseID string, 
 	if err != nil || len(at) == 0 {
 		return res, err
 	}
-	release, err := s.Admission.Acquire(ctx, admission.Ack)
-	if err != nil {
-		return res, err
-	}
-	defer release()
-	err = dbcall.Retry(ctx, deadline, func(ctx context.Context) error {
-		var err error
-		res.Renewed, res.ExpiresAt, err = s.Store.RenewLanes(ctx, leaseID, seconds, at)
+	began := time.Now()
+	err = dbcall.WhileLocked(ctx, deadline, func(ctx context.Context) error {
+		r, err := s.renew(ctx, deadline, leaseID, seconds, at)
+		res.Renewed, res.ExpiresAt = r.Renewed, r.ExpiresAt
+		if r.Locked > 0 && (r.Renewed == 0 || time.Since(began) < partialRenewalAfter) {
+			return store.ErrLocked
+		}
 		return err
 	})
-	if err == nil && res.Renewed > 0 {
+	if res.Renewed > 0 {
+		return res, nil
+	}
+	return res, err
+}
+
+// partialRenewalAfter is how long a renewal repeats for locked cursors once it has renewed others. It
+// then responds without them, so that the client's next renewal of the others is not late.
+const partialRenewalAfter = time.Second
+
+// renew renews the cursors that are not locked.
+func (s *Service) renew(ctx context.Context, deadline time.Time, leaseID string, seconds int, at []store.CursorKey) (r store.Renewal, err error) {
+	release, err := s.Admission.Acquire(ctx, admission.Ack)
+	if err != nil {
+		return r, err
+	}
+	defer release()
+	err = dbcall.Retry(ctx, deadline, func(ctx context.Context) (err error) {
+		r, err = s.Store.RenewCursors(ctx, leaseID, seconds, at, false)
+		return err
+	})
+	if err == nil && r.Renewed > 0 {
 		s.Admission.Commit()
 		s.Registry.Keep(leaseID, partitionsOf(at), time.Duration(min(seconds, maxKeep))*time.Second)
 	}
-	return res, err
+	return r, err
 }
 
 // maxKeep limits how long the registry remembers a renewed lease, in seconds. After that, the next

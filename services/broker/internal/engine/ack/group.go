@@ -2,6 +2,7 @@ package ack
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -151,6 +152,13 @@ func (g *group) completed() bool {
 	return true
 }
 
+// locked reports whether the group's last attempt found its cursor locked.
+func (g *group) locked() bool { return errors.Is(g.err, store.ErrLocked) }
+
+func (g *group) sharesCursor(other *group) bool {
+	return g.partition == other.partition && g.group == other.group
+}
+
 // runGroup acknowledges one group by hash and fills in its results.
 func (s *Service) runGroup(
 	ctx context.Context, calls *dbcall.RetrySeries, deadline time.Time, tenant uuid.UUID, items []wire.AckItem, results []wire.AckResult, g *group,
@@ -161,8 +169,9 @@ func (s *Service) runGroup(
 		out, err = s.settled(ctx, deadline, g, out)
 	}
 	if err != nil {
-		s.logFailure(ctx, "acknowledge", g, err)
-		g.abort(results, err)
+		if g.abort(results, err); !g.locked() {
+			s.logFailure(ctx, "acknowledge", g, err)
+		}
 		return
 	}
 	if !out.OK {

@@ -48,7 +48,7 @@ type Store interface {
 	FindLeases(ctx context.Context, workers []string) (map[string][]store.CursorKey, error)
 	HasOtherTenants(ctx context.Context) (bool, error)
 	OwnedPartitions(ctx context.Context, tenant uuid.UUID, partitions []uuid.UUID) ([]uuid.UUID, error)
-	RenewLanes(ctx context.Context, worker string, seconds int, at []store.CursorKey) (renewed int, expiresAt string, err error)
+	RenewCursors(ctx context.Context, worker string, seconds int, at []store.CursorKey, wait bool) (store.Renewal, error)
 }
 
 // Batches commits full batches. ackfusion.Fuser and ackfusion.Direct implement it.
@@ -165,15 +165,18 @@ func unavailable(results []wire.AckResult, groups []*group) error {
 // run acknowledges the groups in three steps: those that need hashes, the full batches, and then,
 // by hash, the full batches that were rejected. Groups on the same cursor keep their order, because
 // a group that shares its cursor is never treated as a full batch. The two steps by hash share a
-// deadline, and an outage that lasts through the first step ends the request.
+// deadline, and an outage that lasts through the first step ends the request. Groups whose cursor is
+// locked are repeated last, so that they do not delay the others.
 func (s *Service) run(ctx context.Context, tenant uuid.UUID, items []wire.AckItem, results []wire.AckResult, groups []*group) error {
 	full, rest := s.classify(groups)
 	deadline := time.Now().Add(s.deadline)
 	var calls dbcall.RetrySeries
+	ctx = store.WithCursorWait(ctx, dbcall.CursorWait)
 	if err := s.byHash(ctx, &calls, deadline, tenant, items, results, rest); err != nil {
 		s.putBack(full...)
 		return err
 	}
+	defer s.repeatLocked(context.WithoutCancel(ctx), &calls, deadline, tenant, items, results, groups)
 	if outage := calls.Outage(); outage != nil {
 		for _, g := range full {
 			s.fail(ctx, results, g, outage)
@@ -209,8 +212,34 @@ func (s *Service) byHash(
 	defer release()
 	// A client that disconnects must not leave a group half done.
 	work := context.WithoutCancel(ctx)
+	var locked []*group
 	for _, g := range groups {
-		s.runGroup(work, calls, deadline, tenant, items, results, g)
+		// Groups on the same cursor keep their order.
+		if i := slices.IndexFunc(locked, g.sharesCursor); i >= 0 {
+			g.abort(results, locked[i].err)
+			continue
+		}
+		g.err = nil
+		if s.runGroup(work, calls, deadline, tenant, items, results, g); g.locked() {
+			locked = append(locked, g)
+		}
 	}
 	return nil
+}
+
+// repeatLocked repeats the groups whose cursor was locked, without a slot between the attempts. Those
+// that remain at the deadline keep their error.
+func (s *Service) repeatLocked(
+	ctx context.Context, calls *dbcall.RetrySeries, deadline time.Time, tenant uuid.UUID, items []wire.AckItem, results []wire.AckResult, groups []*group,
+) {
+	if !slices.ContainsFunc(groups, (*group).locked) {
+		return
+	}
+	_ = dbcall.WhileLocked(ctx, deadline, func(ctx context.Context) error { // the errors are in the groups
+		locked := slices.DeleteFunc(slices.Clone(groups), func(g *group) bool { return !g.locked() })
+		if err := s.byHash(ctx, calls, deadline, tenant, items, results, locked); err != nil || !slices.ContainsFunc(locked, (*group).locked) {
+			return err
+		}
+		return store.ErrLocked
+	})
 }

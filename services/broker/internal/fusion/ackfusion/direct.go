@@ -3,6 +3,7 @@ package ackfusion
 import (
 	"cmp"
 	"context"
+	"errors"
 	"time"
 
 	"github.com/queenmq/queen/pkg/store"
@@ -28,7 +29,7 @@ func (d *Direct) Ack(ctx context.Context, rows []store.AckRow) ([]Result, error)
 		return nil, err
 	}
 	defer release()
-	ctx = context.WithoutCancel(ctx)
+	ctx = store.WithCursorWait(context.WithoutCancel(ctx), dbcall.CursorWait)
 	results := make([]Result, len(rows))
 	var calls dbcall.RetrySeries
 	for i := range rows {
@@ -50,7 +51,7 @@ func (d *Direct) commit(ctx context.Context, calls *dbcall.RetrySeries, deadline
 	case err == nil && out[0].OK:
 		d.Admission.Commit()
 		return committed(&out[0])
-	case err == nil:
+	case err == nil, errors.Is(err, store.ErrLocked):
 		return Result{State: Rejected}
 	case store.Ambiguous(err):
 		return Result{State: Unknown, Err: err}

@@ -2,6 +2,7 @@ package ackfusion
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -37,6 +38,8 @@ func (f *Fuser) flush(batch []*waiter) {
 				fusion.FinishAll(waiters[i], Result{State: Rejected}, nil)
 			}
 		}
+	case errors.Is(err, store.ErrLocked):
+		fusion.FinishAll(batch, Result{State: Rejected}, nil)
 	case store.Ambiguous(err):
 		fusion.FinishAll(batch, Result{State: Unknown, Err: err}, nil)
 	case len(rows) > 1 && store.Classify(err) == store.Permanent:
@@ -85,12 +88,15 @@ func merge(batch []*waiter) (rows []store.AckRow, waiters [][]*waiter) {
 	return rows, waiters
 }
 
-// commit moves the cursors. A single row waits for its lock; several skip locked cursors.
+// commit moves the cursors. A single row waits briefly for its lock; several skip locked cursors.
 func (f *Fuser) commit(batch []*waiter, rows []store.AckRow) (out []store.AckOutcome, err error) {
 	ctx, span := fusion.StartSpan(context.Background(), "ack flush", batch)
 	defer span.End()
 	if span.IsRecording() {
 		span.SetAttributes(rowsKey.Int(len(rows)))
+	}
+	if len(rows) == 1 {
+		ctx = store.WithCursorWait(ctx, dbcall.CursorWait)
 	}
 	oldest := slices.MinFunc(batch, func(a, b *waiter) int { return a.Since.Compare(b.Since) })
 	left := max(f.cfg.Deadline-time.Since(oldest.Since), min(f.cfg.Deadline, minRetry))

@@ -23,7 +23,7 @@ type State int
 // The values of State.
 const (
 	Committed State = iota // the cursor has moved and the lease has ended
-	Rejected               // the database rejected the row and changed nothing
+	Rejected               // the database rejected the row, or its cursor stayed locked; nothing changed
 	Unknown                // the database's response was lost
 	Failed                 // the call failed and changed nothing
 )
