@@ -42,7 +42,7 @@ func services(table string) []string {
 	case tableTimers:
 		return []string{"broker", "sweeper"}
 	}
-	return []string{"broker"}
+	return []string{"broker", "sweeper"}
 }
 
 func brokerRows(o options) []row {
@@ -66,6 +66,7 @@ func brokerRows(o options) []row {
 		{name: "three-balanced", what: "row three behind a per-request load balancer", run: runThreeBalanced, extra: true},
 		{name: "big-segments", what: "pops of 1 from segments of 10,000 messages against segments of 1", run: runBigSegments},
 		{name: "spool", what: "the drain of a spool against direct pushes: w2, and 100 messages over 100 of 10,000 partitions per request", run: runSpool},
+		{name: "schedules", what: fmt.Sprintf("sweeper cycles with %d schedules that are not due against as many timers; then all due at once", o.scale.Timers), run: runSchedules},
 		{name: "hop", what: "push on one broker to delivery at a pop parked on another, idle", run: runHop},
 		{name: "parked", what: "memory of 10,000 parked pops", run: runParked},
 		{name: "streams", what: "stream cycles of 100 messages and of 1, each with state and sink messages, against the same work by /transaction", run: runStreams},
