@@ -57,7 +57,7 @@ func (s *Store) PurgeStep(ctx context.Context, p Purge, kind PurgeKind, last Pur
 	if kind == PurgeDelayed || kind == PurgeStaged {
 		return s.purgeStagingStep(ctx, p, kind, last)
 	}
-	err = s.of(p.Tenant).scanOne(ctx, "purge", `SELECT COALESCE(r_missing, ''), r_cutoff, r_next IS NOT NULL, COALESCE(r_next, ''), r_deleted, r_groups
+	err = s.of(p.Tenant).scanOperation(ctx, "purge", `SELECT COALESCE(r_missing, ''), r_cutoff, r_next IS NOT NULL, COALESCE(r_next, ''), r_deleted, r_groups
 		FROM queen.log_purge_step_v1($1, $2, NULLIF($3, ''), $4, $5, $6, $7, $8, $9)`,
 		[]any{p.Tenant, p.Queue, p.Partition, string(kind), p.DryRun, last.cutoff, last.next, PurgeStepPartitions, PurgeStepRows},
 		&step.Missing, &step.cutoff, &step.More, &step.next, &step.Deleted, &step.Groups)

@@ -82,7 +82,12 @@ func (s *Store) StreamCycle(ctx context.Context, c Cycle) (CycleResult, error) {
 	if err != nil {
 		return CycleResult{}, fmt.Errorf("stream cycle: write the request: %w", err)
 	}
-	text, err := s.of(c.Tenant).rawJSON(ctx, "stream cycle", `SELECT queen.log_streams_cycle_v1($1, $2) -> 0 -> 'result'`, body, c.Tenant)
+	var cursors []CursorKey
+	if c.Ack != nil {
+		cursors = []CursorKey{{c.PartitionID, c.Group}}
+	}
+	text, err := s.of(c.Tenant).cursorsLastJSON(ctx, "stream cycle", c.Tenant, cursors,
+		`SELECT queen.log_streams_cycle_v1($1, $2) -> 0 -> 'result'`, body, c.Tenant)
 	if err != nil {
 		return CycleResult{}, err
 	}

@@ -194,7 +194,11 @@ func (s *Store) Transaction(ctx context.Context, t Transaction) (TransactionResu
 	if err != nil {
 		return TransactionResult{}, fmt.Errorf("transaction: write the request: %w", err)
 	}
-	text, err := s.of(t.Tenant).rawJSON(ctx, "transaction", `SELECT queen.log_transaction_wire_v1($1)`, body)
+	cursors := make([]CursorKey, len(t.Acks))
+	for i := range t.Acks {
+		cursors[i] = CursorKey{t.Acks[i].PartitionID, t.Acks[i].Group}
+	}
+	text, err := s.of(t.Tenant).cursorsLastJSON(ctx, "transaction", t.Tenant, cursors, `SELECT queen.log_transaction_wire_v1($1)`, body)
 	if err != nil {
 		var lost *KVPrecondition
 		if errors.As(kvError(err), &lost) {

@@ -253,6 +253,7 @@ BEGIN
             ) THEN 'invalid_parameter_value' ELSE 'serialization_failure' END;
     END IF;
 
+    PERFORM queen.log_limit_cursor_wait_v1();
     FOR r IN
         SELECT a.ack, a.ord, (a.ack ->> 'partitionId')::UUID AS pid, g.name AS grp
         FROM jsonb_array_elements(v_acks) WITH ORDINALITY AS a (ack, ord)

@@ -286,6 +286,7 @@ BEGIN
             END IF;
 
             IF jsonb_typeof(e -> 'ack') = 'object' THEN
+                PERFORM queen.log_limit_cursor_wait_v1();
                 v_acked := queen.streams_ack_v1(v_pid, COALESCE(NULLIF(e ->> 'consumer_group', ''), '__QUEUE_MODE__'), e ->> 'worker',
                     e -> 'ack', COALESCE((e ->> 'release_lease')::BOOLEAN, TRUE));
             ELSIF v_applied > 0 THEN

@@ -279,14 +279,13 @@ func codeOf(t *testing.T, err error) string {
 	return rejection.Code
 }
 
-// A transaction that is interrupted while it waits for any of its locks changes nothing.
+// A transaction that is interrupted while it waits for a lock changes nothing.
 func TestInterruptedTransactionChangesNothing(t *testing.T) {
 	t.Parallel()
 	for name, held := range map[string]string{
 		"a key":       `SELECT FROM queen.kv WHERE key = 'count' FOR UPDATE`,
 		"a timer":     `SELECT FROM queen.log_timers WHERE timer_key = 'moved' FOR UPDATE`,
 		"a partition": `SELECT FROM queen.log_partitions FOR UPDATE`,
-		"a cursor":    `SELECT FROM queen.log_consumers FOR UPDATE`,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

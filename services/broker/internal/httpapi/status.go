@@ -142,6 +142,8 @@ func classify(err error) failure {
 	// Errors of the broker or the database.
 	case errors.Is(err, errNotStored), errors.Is(err, errMaintenance), errors.Is(err, errUnhealthy):
 		return failure{status: http.StatusServiceUnavailable}
+	case errors.Is(err, store.ErrLocked):
+		return failure{status: http.StatusServiceUnavailable, text: store.ErrLocked.Error(), detail: lockedDetail}
 	case errors.Is(err, push.ErrHeld), errors.Is(err, errProcedure):
 		return failure{status: http.StatusInternalServerError}
 	case errors.Is(err, pgdb.ErrPool), errors.Is(err, pop.ErrPool):
@@ -199,3 +201,6 @@ func statusOf(err error) int {
 func (f failure) retryLater() bool {
 	return f.status == http.StatusTooManyRequests || f.status == http.StatusServiceUnavailable
 }
+
+// lockedDetail explains store.ErrLocked.
+const lockedDetail = "another transaction kept a row locked that the request needs; queen.ack locks its cursor until its transaction ends"

@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -81,16 +82,8 @@ func (c *cycle) commit(ctx context.Context) (out store.CycleResult, err error) {
 	if err := batch.SetWatermarks(ctx); err != nil {
 		return out, err
 	}
-	release, err := c.Admission.Acquire(ctx, admission.Push)
-	if err != nil {
-		return out, err
-	}
-	defer release()
-	if c.request.Worker != "" {
-		c.Registry.Forget(c.request.PartitionID, c.request.Group, c.request.Worker)
-	}
-	var last, unpackable error
-	err = dbcall.Retry(context.WithoutCancel(ctx), c.until, func(ctx context.Context) (err error) {
+	var last, unpackable, notAdmitted error
+	submit := func(ctx context.Context) (err error) {
 		if store.MustEncrypt(last) {
 			if unpackable = batch.Pack(ctx, true); unpackable != nil {
 				return nil //nolint:nilerr // ends the retries; the error is returned below
@@ -101,9 +94,20 @@ func (c *cycle) commit(ctx context.Context) (out store.CycleResult, err error) {
 		}
 		out, last = c.Store.StreamCycle(ctx, c.request)
 		return last
+	}
+	err = dbcall.WhileLocked(ctx, c.until, func(ctx context.Context) error {
+		var release func()
+		if release, notAdmitted = c.Admission.Acquire(ctx, admission.Push); notAdmitted != nil {
+			return notAdmitted
+		}
+		defer release()
+		if c.request.Worker != "" {
+			c.Registry.Forget(c.request.PartitionID, c.request.Group, c.request.Worker)
+		}
+		return dbcall.Retry(context.WithoutCancel(ctx), c.until, submit)
 	})
-	if unpackable != nil {
-		return out, unpackable
+	if err := cmp.Or(notAdmitted, unpackable); err != nil {
+		return out, err
 	}
 	if err == nil && out.Code == "" {
 		c.Admission.Commit()

@@ -163,13 +163,19 @@ func (s *Service) execute(ctx context.Context, tenant uuid.UUID, producerSub str
 	if err := t.pushes.SetWatermarks(ctx); err != nil {
 		return wire.TxResponse{}, err
 	}
-	release, err := s.Admission.Acquire(ctx, admission.Push)
-	if err != nil {
-		return wire.TxResponse{}, err
-	}
-	defer release()
-	t.takeFullBatches()
-	return t.commit(context.WithoutCancel(ctx))
+	var resp wire.TxResponse
+	err = dbcall.WhileLocked(ctx, t.until, func(ctx context.Context) error {
+		release, err := s.Admission.Acquire(ctx, admission.Push)
+		if err != nil {
+			return err
+		}
+		defer release()
+		t.byHash() // an earlier attempt has put its batches back
+		t.takeFullBatches()
+		resp, err = t.commit(context.WithoutCancel(ctx))
+		return err
+	})
+	return resp, err
 }
 
 // commit submits the transaction and does the work that follows a commit. It submits again if
