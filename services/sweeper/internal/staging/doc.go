@@ -13,8 +13,9 @@
 // its rows are still there (invariant staged-order). The sweeper holds no lock and no lease between
 // statements, so it may be killed or frozen anywhere, and it need not know the result of a call.
 //
-// Sweepers share a backlog by starting at random shards. If two read the same rows, one finds them
-// stale and leaves the partition alone for a while.
+// During a backlog, two moves run at once, on different shards. Sweepers share a backlog by
+// starting at random shards. If two read the same rows, one finds them stale and
+// leaves the partition alone for a while.
 //
 // # Held partitions
 //

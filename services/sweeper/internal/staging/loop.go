@@ -87,7 +87,7 @@ func (m *Mover) cycle(ctx context.Context, r *Report) outcome {
 		ready = store.Shards(0)
 	}
 	before := r.settled()
-	more, err := m.moveBatch(ctx, ready, r)
+	more, err := m.moveBatches(ctx, ready, r)
 	o.more, o.err, o.aborted = o.more || more, errors.Join(o.err, err), err != nil
 	r.Held = m.shards.held()
 	m.metrics.held.Store(int64(r.Held))

@@ -44,6 +44,7 @@ func newMetrics(meter metric.Meter) (*metrics, error) {
 	}
 	// rate() misses the first increment of a series that did not exist before.
 	ctx := context.Background()
+	m.probes.Add(ctx, 0)
 	m.failures.Add(ctx, 0)
 	for _, result := range []string{resultMoved, resultDuplicate, resultDeadLettered} {
 		m.count(ctx, result, 0)

@@ -1,45 +1,77 @@
 package staging
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// CallPartitions is the maximum number of partitions per statement. Pushes to them wait for its commit.
-const CallPartitions = 100
+const (
+	// CallPartitions is the maximum number of partitions per statement. Pushes to them wait for its commit.
+	CallPartitions = 100
+	// backlogMoves is the number of concurrent moves while there is a backlog. A single one leaves the
+	// database idle while it packs and while it waits for its commit.
+	backlogMoves = 2
+)
 
 // move is the work on one batch. Its methods return an error only if the database cannot be reached
 // or the sweeper is stopping. Any other failure is confined to the partitions that cause it.
 type move struct {
 	*Mover
-	report *Report
-	readAt time.Time
+	read     []int16 // its shards, which no concurrent move has
+	rows     []store.StagedRow
+	cut      bool // more rows may follow
+	readAt   time.Time
+	readTook time.Duration
 	// timedOut is set once a wait for a partition has timed out. The move then waits for no other.
 	timedOut bool
+	report   Report
+	err      error
 }
 
-// moveBatch moves one batch from the ready shards, and reports whether more rows may be waiting.
-func (m *Mover) moveBatch(ctx context.Context, ready []int16, r *Report) (more bool, err error) {
+// moveBatches moves one batch from the ready shards, or backlogMoves of them if the last call has left
+// rows behind. It reports whether more rows may be waiting.
+func (m *Mover) moveBatches(ctx context.Context, ready []int16, r *Report) (more bool, err error) {
+	shards, skip := m.shards.plan(ready, time.Now())
+	each := len(shards)
+	if m.backlog {
+		each = (each + backlogMoves - 1) / backlogMoves
+	}
+	var moves []*move
+	var running sync.WaitGroup
+	for read := range slices.Chunk(shards, max(each, 1)) {
+		v := &move{Mover: m, read: read}
+		moves = append(moves, v)
+		running.Go(func() { v.err = v.readAndRun(ctx, skip) })
+	}
+	running.Wait()
+	for _, v := range slices.Backward(moves) { // the first one decides where the next read starts
+		if !v.readAt.IsZero() {
+			m.shards.finish(v.read, v.rows, v.cut, v.readTook)
+		}
+		r.Moved, r.Duplicates, r.DeadLettered = r.Moved+v.report.Moved, r.Duplicates+v.report.Duplicates, r.DeadLettered+v.report.DeadLettered
+		more, err = more || v.cut, cmp.Or(v.err, err)
+	}
+	m.backlog = more
+	return more, err
+}
+
+func (v *move) readAndRun(ctx context.Context, skip []store.StagedSkip) (err error) {
 	began := time.Now()
-	shards, skip := m.shards.plan(ready, began)
-	if len(shards) == 0 {
-		return false, nil
+	if v.rows, v.cut, err = v.Store.StagedRead(ctx, v.read, skip, v.limit); err != nil {
+		return err
 	}
-	rows, cut, err := m.Store.StagedRead(ctx, shards, skip, m.limit)
-	if err != nil {
-		return false, err
+	v.readAt, v.readTook = time.Now(), time.Since(began)
+	if len(v.rows) == 0 {
+		return nil
 	}
-	v := &move{Mover: m, report: r, readAt: time.Now()}
-	if len(rows) > 0 {
-		err = v.run(ctx, group(rows))
-	}
-	m.shards.finish(shards, rows, cut, v.readAt.Sub(began))
-	return cut, err
+	return v.run(ctx, group(v.rows))
 }
 
 func (v *move) run(ctx context.Context, parts []*part) error {

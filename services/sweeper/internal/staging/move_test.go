@@ -84,9 +84,9 @@ func TestAnOldReadStoresNothing(t *testing.T) {
 	require.Equal(t, Report{Moved: 3}, f.once(f.mover()))
 	f.exec(`TRUNCATE queen.log_staged`)
 	f.exec(`SELECT queen.send('q', to_jsonb(g)) FROM generate_series(4, 6) AS g`)
-	v := &move{Mover: frozen, report: new(Report)}
+	v := &move{Mover: frozen}
 	require.NoError(t, v.run(t.Context(), group(rows)))
-	require.Zero(t, *v.report)
+	require.Zero(t, v.report)
 	f.until(frozen, 0)
 	require.Equal(t, numbers(6), f.payloads("q", "Default"))
 }

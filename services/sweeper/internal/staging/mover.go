@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"github.com/google/uuid"
@@ -48,14 +49,16 @@ type Mover struct {
 	cfg     Config
 	limit   store.StagedLimit
 	marks   *dedup.Cache
-	windows map[queueKey]int // the dedup windows for which marks was last used
 	metrics *metrics
 	shards  shards
 
+	backlog   bool      // the last move left rows behind
 	lastSent  time.Time // when a probe last found rows that could be moved
 	schedules backoff   // of due schedules that were not fired
 	promotion backoff   // of due rows that were not promoted
 
+	mu                        sync.Mutex       // protects the fields below, which concurrent moves share
+	windows                   map[queueKey]int // the dedup windows for which marks was last used
 	failureLog, deadLetterLog logging.Quiet
 }
 
@@ -86,13 +89,19 @@ type Report struct {
 // settled returns the number of rows that have left the staging table.
 func (r *Report) settled() int { return r.Moved + r.Duplicates + r.DeadLettered }
 
+func (m *Mover) speak(q *logging.Quiet) (left int, ok bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return q.Speak()
+}
+
 // failed counts a failure and logs it, at most once per logInterval.
 func (m *Mover) failed(ctx context.Context, err error, attrs ...slog.Attr) {
 	if ctx.Err() != nil {
 		return
 	}
 	m.metrics.failures.Add(ctx, 1)
-	if left, ok := m.failureLog.Speak(); ok {
+	if left, ok := m.speak(&m.failureLog); ok {
 		m.Log.LogAttrs(ctx, slog.LevelWarn, "work on staged messages failed and will be tried again",
 			append(attrs, slog.Int(logging.KeyNotLogged, left), logging.Err(err))...)
 	}

@@ -179,12 +179,15 @@ func (m *Mover) pack(ctx context.Context, p *part) error {
 // mark returns the dedup watermark of a packed part (invariant no-dedup-scan-under-lock). SQL would
 // ignore one that was made for a shorter window, so the cache forgets a queue whose window has changed.
 func (m *Mover) mark(ctx context.Context, p *part) dedup.Mark {
-	if last, ok := m.windows[p.queueKey()]; ok && last != p.queue.DedupWindow {
-		m.marks.ForgetQueue(p.Tenant, p.Queue)
-	}
+	m.mu.Lock()
+	last, ok := m.windows[p.queueKey()]
 	if len(m.windows) >= windowsMax {
 		clear(m.windows)
 	}
 	m.windows[p.queueKey()] = p.queue.DedupWindow
+	m.mu.Unlock()
+	if ok && last != p.queue.DedupWindow {
+		m.marks.ForgetQueue(p.Tenant, p.Queue)
+	}
 	return m.marks.Mark(ctx, p.Partition, p.segment.Hashes)
 }

@@ -39,7 +39,8 @@ type shard struct {
 	restUntil time.Time
 }
 
-// shards chooses what the next read covers.
+// shards chooses what the next read covers. Calls of hold and moved for different shards may be
+// concurrent.
 type shards struct {
 	each [store.SweepShards]shard
 	next int16 // where the next read starts

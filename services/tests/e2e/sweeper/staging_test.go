@@ -1,0 +1,99 @@
+package sweeper_test
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/services/tests/internal/harness"
+)
+
+// These procedure names identify the statements of the staging loop.
+const (
+	stagedProbeCall = "log_staged_probe_v1"
+	stagedMoveCall  = "log_staged_move_v1"
+)
+
+// sendRound sends ten messages to each of three partitions in one transaction, and appends their ids
+// to want.
+func (c *fixture) sendRound(t *testing.T, want map[string][]string) {
+	t.Helper()
+	ids := harness.Value[[]string](t, c.DB,
+		`SELECT array_agg(queen.send($1, to_jsonb(g), 'part-' || g % 3)::TEXT) FROM generate_series(0, 29) AS g`, c.queue)
+	for i, id := range ids {
+		partition := fmt.Sprint("part-", i%3)
+		want[partition] = append(want[partition], id)
+	}
+}
+
+func (c *fixture) moved(t *testing.T) {
+	t.Helper()
+	harness.Eventually(t, timeout, "nothing is staged", func() bool {
+		return harness.Value[bool](t, c.DB, `SELECT NOT EXISTS (SELECT FROM queen.log_staged)`)
+	})
+}
+
+// Wherever a sweeper stops in a move, each message is stored once and in order, without a dedup window.
+func TestSweeperFailsDuringAMove(t *testing.T) {
+	t.Parallel()
+	c := own(t)
+	want := map[string][]string{}
+	c.DB.Exec(t, `SELECT queen.log_provision_v1('{00000000-0000-0000-0000-000000000001}', ARRAY[$1], '{part-0}')`, c.queue)
+	c.DB.Exec(t, `UPDATE queen.queues SET dedup_window_seconds = 0`)
+	proxy := harness.NewProxy(t, c.DB)
+	s := harness.StartSweeper(t, c.DB, through(proxy)...)
+
+	lost := proxy.DropResponse(stagedMoveCall)
+	c.sendRound(t, want)
+	await(t, lost, "the response to the move")
+	for _, hold := range []func(string) *harness.Held{proxy.HoldStatement, proxy.HoldResponse} {
+		c.moved(t)
+		held := hold(stagedMoveCall)
+		c.sendRound(t, want)
+		await(t, held.Caught, "the move")
+		s.Kill()
+		s.Restart(t)
+	}
+	c.moved(t)
+
+	// A frozen sweeper delays no other, and what it stores when it continues is stale.
+	frozen := proxy.HoldStatement(stagedMoveCall)
+	c.sendRound(t, want)
+	await(t, frozen.Caught, "the move")
+	other := harness.StartSweeper(t, c.DB)
+	c.sendRound(t, want)
+	c.moved(t)
+	probes := s.Metric(t, "queen_staging_probes_total")
+	frozen.Release()
+	harness.Eventually(t, timeout, "both have finished", func() bool {
+		return s.Metric(t, "queen_staging_probes_total") > probes && other.Metric(t, "queen_staging_lateness_seconds_count") == 60
+	})
+	require.Equal(t, want, c.messages(t))
+	require.Equal(t, 150, c.stored(t))
+}
+
+// While nothing is ready, the staging loop runs one statement a second and no other.
+func TestAnIdleStagingLoopOnlyProbes(t *testing.T) {
+	t.Parallel()
+	inst := harness.StartSetup(t, harness.Setup{Brokers: 1, Server: true})
+	c := newFixture(inst.Broker)
+	c.DB.Exec(t, `CREATE ROLE sweeper SUPERUSER LOGIN`)
+	c.DB.Exec(t, `ALTER ROLE sweeper SET log_statement = 'all'`)
+	c.DB.Exec(t, `SELECT queen.send($1, '1', deliver_at => now() + INTERVAL '1 hour')`, c.queue)
+	began := time.Now()
+	s := harness.StartSweeper(t, c.DB, "PG_USER=sweeper")
+	harness.Eventually(t, timeout, "it has probed three times", func() bool { return s.Metric(t, "queen_staging_probes_total") >= 3 })
+	s.Terminate(t)
+	seconds := int(time.Since(began).Seconds())
+	log, err := os.ReadFile(harness.Value[string](t, c.DB, `SHOW data_directory`) + ".log")
+	require.NoError(t, err)
+	probes := strings.Count(string(log), stagedProbeCall)
+	require.GreaterOrEqual(t, probes, 2)
+	require.LessOrEqual(t, probes, seconds+1)
+	require.Equal(t, probes, strings.Count(string(log), "queen.log_staged"))
+	require.NotContains(t, string(log), "queen.log_schedule")
+}
