@@ -440,7 +440,8 @@ maintainer:
 
 # Sweepers fire timers and delete expired keys. They share the work.
 sweeper:
-  # -- Run sweepers. Without them, timers do not fire and expired keys are not deleted
+  # -- Run sweepers. Without them, timers and schedules do not fire, messages from `queen.send` are
+  # not delivered, and expired keys are not deleted
   enabled: true
   image:
     # -- Image repository
@@ -455,7 +456,9 @@ sweeper:
   # -- Database connections per sweeper. Add one for each additional parallel transaction
   # (`QUEEN_SWEEPER_PARALLELISM`)
   poolSize: 4
-  # -- Resources. Timer payloads of 1 MiB or more need several hundred MiB of memory
+  # -- Memory for the dedup windows of messages from `queen.send`, in MiB
+  dedupCacheMiB: 64
+  # -- Resources. Payloads of 1 MiB or more need several hundred MiB of memory
   resources:
     requests:
       cpu: 50m

@@ -81,6 +81,7 @@ func TestBadValuesAreRejected(t *testing.T) {
 		"broker.poolSize=1":                            "at '/broker/poolSize': minimum: got 1, want 2",
 		"broker.keyValuePoolSize=-4":                   "at '/broker/keyValuePoolSize': minimum: got -4",
 		"broker.memory.dedupCacheMiB=0":                "at '/broker/memory/dedupCacheMiB': minimum: got 0, want 1",
+		"sweeper.dedupCacheMiB=0":                      "at '/sweeper/dedupCacheMiB': minimum: got 0, want 1",
 		"broker.memory.dedupCacheMiB=512Mi":            "at '/broker/memory/dedupCacheMiB': got string, want null or integer",
 		"broker.shutdown.delaySeconds=-1":              "at '/broker/shutdown/delaySeconds': minimum: got -1, want 0",
 		"broker.shutdown.delaySeconds=301":             "at '/broker/shutdown/delaySeconds': maximum: got 301, want 300",

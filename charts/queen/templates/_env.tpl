@@ -264,6 +264,9 @@ old pod that restarts during an update keeps its old settings, and a rollback re
 {{- include "queen.env.runtime" . }}
 {{- if eq .name "broker" }}
 {{ include "queen.env.broker" . }}
+{{- else if eq .name "sweeper" }}
+- name: QUEEN_SWEEPER_DEDUP_CACHE_MB
+  value: {{ int (.set.dedupCacheMiB | default 64) | quote }}
 {{- end }}
 {{- include "queen.env.encryption" . }}
 {{- include "queen.env.hints" . }}

@@ -202,6 +202,7 @@ letter and have no dots. Helm and values.schema.json already require lowercase.
 DB_POOL_SIZE: poolSize
 QUEEN_KV_POOL_SIZE: keyValuePoolSize
 QUEEN_DEDUP_CACHE_MB: memory.dedupCacheMiB
+QUEEN_SWEEPER_DEDUP_CACHE_MB: dedupCacheMiB
 QUEEN_ACK_REGISTRY_MB: memory.ackRegistryMiB
 QUEEN_SEGMENT_CACHE_MB: memory.segmentCacheMiB
 QUEEN_MAX_INFLIGHT_BYTES: memory.requestBodiesMiB
