@@ -47,9 +47,9 @@ func New(deps Deps) (*Firer, error) {
 	return &Firer{store: deps.Store, log: deps.Log, metrics: m}, nil
 }
 
-// FireDue runs one bounded step and returns the number of messages that it staged. More schedules may
-// be due afterwards. It skips those that another sweeper holds.
-func (f *Firer) FireDue(ctx context.Context) (fired int, err error) {
+// FireDue runs one bounded step and returns how many schedules it fired, and how many it could not fire
+// and postponed. More may be due afterwards. It skips those that another sweeper holds.
+func (f *Firer) FireDue(ctx context.Context) (fired, postponed int, err error) {
 	var (
 		due   []store.DueSchedule
 		fires []store.ScheduleFire
@@ -59,7 +59,7 @@ func (f *Firer) FireDue(ctx context.Context) (fired int, err error) {
 		return fires
 	})
 	if err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	for i, fire := range fires {
 		if fire.Error != "" {
@@ -70,7 +70,7 @@ func (f *Firer) FireDue(ctx context.Context) (fired int, err error) {
 		f.metrics.lag.Record(ctx, due[i].Now.Sub(due[i].DueAt).Seconds())
 	}
 	f.metrics.fired.Add(int64(fired))
-	return fired, nil
+	return fired, len(fires) - fired, nil
 }
 
 func (f *Firer) reportFailure(ctx context.Context, d *store.DueSchedule, reason string) {

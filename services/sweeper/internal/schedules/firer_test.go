@@ -75,7 +75,7 @@ func (f *fixture) fireAt(now string) int {
 	if now != "" {
 		require.NoError(f, f.now.UnmarshalText([]byte(now)))
 	}
-	fired, err := f.firer.FireDue(f.Context())
+	fired, _, err := f.firer.FireDue(f.Context())
 	require.NoError(f, err)
 	return fired
 }
@@ -186,7 +186,7 @@ func TestSweepersShareABacklogInBoundedSteps(t *testing.T) {
 	for range 3 {
 		sweepers.Go(func() error {
 			for {
-				fired, err := f.firer.FireDue(t.Context())
+				fired, _, err := f.firer.FireDue(t.Context())
 				if total.Add(int64(fired)); fired == 0 {
 					return err
 				}

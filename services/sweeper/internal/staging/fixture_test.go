@@ -109,7 +109,7 @@ func (f *fixture) mover() *Mover {
 	packer, err := segment.NewPacker(segment.DefaultLevel)
 	require.NoError(f.t, err)
 	m, err := New(Defaults(), Deps{
-		Store: store.New(f.open()), Packer: packer, Keys: f.keys, FireDue: func(context.Context) (int, error) { return 0, nil },
+		Store: store.New(f.open()), Packer: packer, Keys: f.keys, FireDue: func(context.Context) (int, int, error) { return 0, 0, nil },
 		Announce: func(_ uuid.UUID, _, _ string, count int) { f.announced.Add(int64(count)) },
 		Log:      logtest.New(f.t), Meter: noop.Meter{},
 	})

@@ -78,7 +78,12 @@ func (m *Mover) cycle(ctx context.Context, r *Report) outcome {
 	}
 	probed := time.Now()
 	o := outcome{wake: began.Add(idlePoll)}
-	scheduled := o.step(ctx, probed, work.Schedule, &m.schedules, m.FireDue)
+	scheduled := 0
+	o.step(ctx, probed, work.Schedule, &m.schedules, func(ctx context.Context) (int, error) {
+		fired, postponed, err := m.FireDue(ctx)
+		scheduled = fired
+		return fired + postponed, err // postponing is progress too: other schedules are due behind those
+	})
 	promoted := o.step(ctx, probed, work.Delayed, &m.promotion, m.promote)
 	r.Scheduled, r.Promoted = r.Scheduled+scheduled, r.Promoted+promoted
 

@@ -33,8 +33,9 @@ type Deps struct {
 	Store  *store.Store
 	Packer *segment.Packer
 	Keys   *envelope.Keyring // those that the sessions of Store declare; may be nil
-	// FireDue stages the messages of some due schedules and returns their number.
-	FireDue func(ctx context.Context) (int, error)
+	// FireDue stages the messages of some due schedules and returns their number, and that of the
+	// schedules that it postponed.
+	FireDue func(ctx context.Context) (fired, postponed int, err error)
 	// Announce is called for each partition after its messages are committed. It must not block.
 	Announce func(tenant uuid.UUID, queue, partition string, count int)
 	Log      *slog.Logger
