@@ -114,7 +114,13 @@ BEGIN
             last_error = NULLIF(u.error, '')
         FROM unnest(p_tenants, p_queues, p_keys, p_times, p_errors, p_message_ids, p_txns) WITH ORDINALITY
             AS u (tenant_id, queue, schedule_key, at, error, message_id, txn, place)
-        WHERE s.tenant_id = u.tenant_id AND s.queue = u.queue AND s.schedule_key = u.schedule_key
+        -- With a plain join, a plan made for a nearly empty table would read all schedules.
+        CROSS JOIN LATERAL (
+            SELECT x.ctid AS row_id FROM queen.log_schedules AS x
+            WHERE x.tenant_id = u.tenant_id AND x.queue = u.queue AND x.schedule_key = u.schedule_key
+            OFFSET 0
+        ) AS l
+        WHERE s.ctid = l.row_id
         RETURNING s.tenant_id, s.queue, s."partition", s.payload, s.headers, s.producer_sub, s.key_id, u.error, u.message_id, u.txn, u.place
     )
     INSERT INTO queen.log_staged (shard, tenant_id, message_id, queue, "partition", txn, payload, headers, producer_sub, key_id)
