@@ -2478,6 +2478,7 @@ export interface components {
                 attempts: number;
                 /** @description The JSON value as it was pushed. */
                 payload: unknown;
+                headers?: components["schemas"]["Headers"];
             }[];
         };
         EphemeralAcked: {
@@ -5021,9 +5022,7 @@ export interface components {
             partition?: string;
             /** @description Any JSON value, of at most `QUEEN_TIMERS_MAX_PAYLOAD_BYTES`. */
             payload: unknown;
-            headers?: {
-                [key: string]: string;
-            } | null;
+            headers?: components["schemas"]["SentHeaders"];
             /** @default false */
             paused?: boolean;
         };
@@ -5058,10 +5057,7 @@ export interface components {
         Schedule: components["schemas"]["ScheduleRow"] & {
             /** @description As it was sent. */
             payload: unknown;
-            /** @description Absent if there are none. */
-            headers?: {
-                [key: string]: string;
-            };
+            headers?: components["schemas"]["Headers"];
         };
         SchedulePage: {
             rows: components["schemas"]["ScheduleRow"][];
@@ -9495,6 +9491,7 @@ export interface operations {
                     messages: {
                         /** @description Any JSON value. */
                         payload: unknown;
+                        headers?: components["schemas"]["SentHeaders"];
                     }[];
                 };
             };

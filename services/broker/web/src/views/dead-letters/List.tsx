@@ -51,7 +51,7 @@ export function List({ queue, filter }: { queue: string; filter: Filter }) {
                   width: 10.5,
                   cell: (row) => (
                     <div class="row">
-                      {row.offset !== null && <RedriveOne deadLetter={row} />}
+                      {(row.offset !== null || origin(row).redrivable) && <RedriveOne deadLetter={row} />}
                       <DeleteOne deadLetter={row} />
                     </div>
                   ),

@@ -42,7 +42,7 @@ function Scope({ selection: { queue, filter, newest }, cause }: Pick<MatchesProp
 function NotSent({ result: { alreadyReplayed, remaining, skipped } }: { result: Redriven }) {
   const reasons: [number, string][] = [
     [alreadyReplayed, "Only deleted, because their message was redriven before"],
-    [skipped.timers, "Skipped and kept, because they never reached their queue from a timer, a schedule or queen.send"],
+    [skipped.timers, "Skipped and kept, because they come from timers"],
     [skipped.keyMissing, "Skipped and kept, because the broker lacks their encryption key"],
     [skipped.unreadable, "Skipped and kept, because they are damaged or too large"],
     [remaining, "Still waiting for another redrive"],

@@ -92,7 +92,10 @@ function OfQueue({ queue }: { queue: string }) {
   return (
     <Page title={`Schedules of ${queue}`} above={<a href={href("schedules")}>Schedules</a>} actions={<Create queue={queue} />}>
       <Filters filters={[{ name: "prefix", label: "Key starts with" }]} />
-      <Card title="Schedules" note="They are in the order of their keys. Select a key to see its payload and headers.">
+      <Card
+        title="Schedules"
+        note="Select a key to see its payload and headers. Firing times are shown in your browser's time zone."
+      >
         <Loaded query={page}>
           {({ rows, nextAfter }) => (
             <>
