@@ -1,23 +1,6 @@
 // Dead letters, timers, keys, traces, streams, ephemeral queues and the system.
-import type { Locator, Page } from "@playwright/test";
 import { api, expect, expectAccessible, stack, test, token, unique } from "./support";
-
-const markup = "<img src=x onerror=alert(1)><script>alert(2)</script>";
-const longInteger = "12345678901234567891";
-
-const address = (view: string, params: Record<string, string> = {}) => `/#/${view}?${new URLSearchParams(params).toString()}`;
-const row = (page: Page, table: string, text: string) =>
-  page.getByRole("table", { name: table, exact: true }).getByRole("row").filter({ hasText: text });
-
-/** Opens an action, checks what it announces, confirms it, and checks its result. */
-async function act(page: Page, within: Locator, label: string, announced: string | RegExp, result: string) {
-  await within.getByRole("button", { name: label, exact: true }).click();
-  const dialog = page.getByRole("dialog");
-  await expect(dialog).toContainText(announced);
-  await dialog.getByRole("button", { name: label, exact: true }).click();
-  await expect(dialog).toContainText(result);
-  await dialog.getByRole("button", { name: "Close" }).click();
-}
+import { act, address, longInteger, markup, row } from "./support/page";
 
 async function deadLetterErrors(queue: string): Promise<string[]> {
   const { messages } = await api.get<{ messages: { errorMessage: string }[] }>(`/api/v1/dlq?queue=${queue}`);
@@ -75,13 +58,13 @@ test("a deletion spares the dead letters that the view does not show", async ({ 
   expect(await deadLetterErrors(queue)).toEqual(["mailbox full"]);
 });
 
-test("one timer is cancelled, and another fires early with its payload, partition and id", async ({ page }) => {
+test("one timer is cancelled, and another fires early with its payload, headers, partition and id", async ({ page }) => {
   const queue = unique("reminders");
   const payload = `{"account":${longInteger},"name":"Zoë"}`;
   const timer = { op: "schedule", queue, partition: "ada", delayMs: 3_600_000, payload: Buffer.from(payload).toString("base64") };
   const operations = [
     { ...timer, timerKey: markup, txn: "unwanted" },
-    { ...timer, timerKey: "cart/7", txn: "wanted" },
+    { ...timer, timerKey: "cart/7", txn: "wanted", headers: { source: "<b>shop" } },
   ];
   await api.post("/api/v1/timers", { operations });
 
@@ -89,6 +72,7 @@ test("one timer is cancelled, and another fires early with its payload, partitio
   await page.getByRole("link", { name: queue }).click();
   await page.getByRole("link", { name: "cart/7" }).click();
   await expect(page.getByText(`account: ${longInteger}`)).toBeVisible();
+  await expect(page.getByRole("group", { name: "Headers" }).getByRole("definition")).toHaveText("<b>shop");
   await expectAccessible(page);
 
   await act(page, row(page, "Timers", markup), "Cancel timer", "1 message will never be pushed", "The timer is cancelled.");
@@ -98,6 +82,7 @@ test("one timer is cancelled, and another fires early with its payload, partitio
   await act(page, row(page, "Timers", "cart/7"), "Fire now", "pushes 1 message", "The timer is due now.");
   const popped = await (await fetch(`${stack().url}/api/v1/pop/queue/${queue}/partition/ada?wait=true`)).text();
   expect(popped).toContain(payload);
+  expect(JSON.parse(popped)).toMatchObject({ messages: [{ headers: { source: "<b>shop" } }] });
   expect(popped).toContain('"transactionId":"wanted"');
 });
 

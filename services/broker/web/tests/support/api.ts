@@ -1,4 +1,5 @@
-// Prepares and inspects data through the broker without authentication.
+// Prepares and inspects data through the broker without authentication, or through SQL.
+import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { stack } from "./stack";
 
@@ -87,4 +88,10 @@ export async function deadLetter(
 /** Brings the statistics of all queues up to date. */
 export async function refreshStats(): Promise<void> {
   await post("/api/v1/stats/refresh");
+}
+
+/** Runs statements with psql. They refer to a value as `:'name'`. */
+export function sql(statements: string, values: Record<string, string> = {}): void {
+  const variables = Object.entries({ ...values, ON_ERROR_STOP: "1" }).map(([name, value]) => `--set=${name}=${value}`);
+  execFileSync("psql", ["--no-psqlrc", "--quiet", ...variables, stack().database], { input: statements });
 }

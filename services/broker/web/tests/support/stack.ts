@@ -17,6 +17,8 @@ export interface Stack {
   /** The broker that requires tokens. */
   secureUrl: string;
   secret: string;
+  /** The URL of PostgreSQL, as its superuser. */
+  database: string;
 }
 
 /** Returns the running stack. Playwright passes the environment of the set-up on to the tests. */
@@ -86,6 +88,7 @@ export default async function setUp(): Promise<() => Promise<void>> {
       url: `http://127.0.0.1:${port}`,
       secureUrl: `http://127.0.0.1:${securePort}`,
       secret: randomBytes(32).toString("hex"),
+      database,
     };
     const secure = start(binary, ["broker"], {
       PG_URL: database,
