@@ -29,7 +29,7 @@ func fillLarge(ctx context.Context, api *client, queues, partitions int) error {
 		items[i] = item{name(queue), fmt.Sprintf("account-%06d", i), "opened", object{"type": "account.opened", "account": i}}
 	}
 	for chunk := range slices.Chunk(items, itemsPerPush) {
-		if err := api.push(ctx, chunk); err != nil {
+		if err := api.push(ctx, chunk, nil); err != nil {
 			return err
 		}
 	}

@@ -1,11 +1,12 @@
 // Command demo fills a Queen installation with the queues of an example shop, a few problems
 // included, and keeps its traffic going until it is interrupted:
 //
-//	demo -url http://127.0.0.1:6632
+//	demo -url http://127.0.0.1:6632 -pg postgres://postgres@127.0.0.1:5432/postgres
 //	demo -queen .bin/queen -dir .demo
 //
-// The second form starts an empty local stack first. The demo uses only the public HTTP API. A
-// second run against the same installation adds traffic but does not repeat the problems.
+// The second form starts an empty local stack first. The demo uses only the public HTTP API and
+// queen.send, which it leaves out if -url comes without -pg. A second run against the same
+// installation adds traffic but does not repeat the problems.
 package main
 
 import (
@@ -32,8 +33,13 @@ const (
 const roundInterval = 2 * time.Second
 
 type options struct {
-	url, queen, dir string
-	large, once     bool
+	url, pg, queen, dir string
+	large, once         bool
+}
+
+// addresses are the URLs of an installation.
+type addresses struct {
+	broker, database string
 }
 
 func main() {
@@ -52,9 +58,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		fmt.Fprintln(stderr, "demo: "+err.Error())
 		return exitUsage
 	}
-	fill := func(ctx context.Context, url string) error { return demo(ctx, url, opts, stdout, stderr) }
+	fill := func(ctx context.Context, at addresses) error { return demo(ctx, at, opts, stdout, stderr) }
 	if opts.queen == "" {
-		err = fill(ctx, opts.url)
+		err = fill(ctx, addresses{opts.url, opts.pg})
 	} else {
 		err = withStack(ctx, opts.queen, opts.dir, stdout, stderr, fill)
 	}
@@ -70,6 +76,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	flags := flag.NewFlagSet("demo", flag.ContinueOnError)
 	flags.SetOutput(stderr)
 	flags.StringVar(&o.url, "url", "", "address of a running broker without authentication")
+	flags.StringVar(&o.pg, "pg", "", "URL of that broker's database, to send messages with queen.send too")
 	flags.StringVar(&o.queen, "queen", "", "path of the queen binary, to start an empty local stack instead")
 	flags.StringVar(&o.dir, "dir", ".demo", "folder of that stack; its database is deleted first")
 	flags.BoolVar(&o.large, "large", false, "also create 1,000 queues with 100,000 partitions in all")
@@ -83,15 +90,17 @@ func parse(args []string, stderr io.Writer) (options, error) {
 		return o, fmt.Errorf("unknown arguments %q", flags.Args())
 	case (o.url == "") == (o.queen == ""):
 		return o, errors.New("exactly one of -url and -queen is required")
+	case o.pg != "" && o.url == "":
+		return o, errors.New("-pg is allowed only with -url")
 	case o.url != "" && !strings.HasPrefix(o.url, "http://") && !strings.HasPrefix(o.url, "https://"):
 		return o, fmt.Errorf("-url %q: an address that starts with http:// or https:// is allowed", o.url)
 	}
 	return o, nil
 }
 
-// demo fills the installation at url, and then sends traffic until ctx ends.
-func demo(ctx context.Context, url string, opts options, stdout, stderr io.Writer) error {
-	s := newShop(newClient(url))
+// demo fills the installation, and then sends traffic until ctx ends.
+func demo(ctx context.Context, at addresses, opts options, stdout, stderr io.Writer) error {
+	s := newShop(newClient(at.broker), at.database)
 	fmt.Fprintln(stdout, "  Filling in the example shop.")
 	if err := s.seed(ctx); err != nil {
 		return err
@@ -102,7 +111,7 @@ func demo(ctx context.Context, url string, opts options, stdout, stderr io.Write
 			return err
 		}
 	}
-	fmt.Fprintf(stdout, "\n  The demo is ready:  %s/\n  Look up %s to see a halted partition.\n\n", url, haltedCustomer)
+	fmt.Fprintf(stdout, "\n  The demo is ready:  %s/\n  Look up %s to see a halted partition.\n\n", at.broker, haltedCustomer)
 	if opts.once {
 		return nil
 	}

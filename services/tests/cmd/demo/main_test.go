@@ -19,6 +19,7 @@ func TestArguments(t *testing.T) {
 	for args, want := range map[string]string{
 		"":                       "exactly one of -url and -queen",
 		"-url http://a -queen q": "exactly one of -url and -queen",
+		"-queen q -pg p":         "-pg is allowed only with -url",
 		"-url localhost":         "http://",
 		"-url http://a more":     `unknown arguments ["more"]`,
 	} {
@@ -33,7 +34,7 @@ func TestTwoRunsLeaveEachProblemOnce(t *testing.T) {
 	b := harness.StartOne(t)
 	for range 2 {
 		var stderr bytes.Buffer
-		require.Equal(t, exitOK, run(t.Context(), []string{"-url", b.URL, "-once"}, io.Discard, &stderr), stderr.String())
+		require.Equal(t, exitOK, run(t.Context(), []string{"-url", b.URL, "-pg", b.DB.Pool.Config().ConnString(), "-once"}, io.Discard, &stderr), stderr.String())
 	}
 	stuck := func(group, queue string) map[string]string {
 		var list struct {
@@ -48,11 +49,28 @@ func TestTwoRunsLeaveEachProblemOnce(t *testing.T) {
 	}
 	require.Equal(t, map[string]string{haltedCustomer: "halted"}, stuck("ledger", payments))
 	require.Equal(t, map[string]string{waitingCustomer: "waiting", pausedCustomer: "paused"}, stuck("dispatch", shipments))
-	require.Len(t, b.Get(t, "/api/v1/dlq?queue="+emails).Object(t)["messages"], 23)
+	var dead struct {
+		Messages []struct{ Headers map[string]string }
+	}
+	b.Get(t, "/api/v1/dlq?queue="+emails).Into(t, &dead)
+	require.Len(t, dead.Messages, 23)
+	require.Equal(t, "back-office", dead.Messages[0].Headers["source"])
+	require.Len(t, b.Get(t, "/api/v1/schedules/"+reminders).Object(t)["rows"], 8)
+	// No sweeper runs, so all that was sent is still staged.
+	var staged struct{ Ready, Delayed int }
+	b.Get(t, "/api/v1/staging").Into(t, &staged)
+	require.Equal(t, 2*seedRounds, staged.Ready)
+	require.Equal(t, 2*dueDates, staged.Delayed)
 
 	require.NoError(t, fillLarge(t.Context(), newClient(b.URL), 4, 40))
 	require.Len(t, b.Get(t, "/api/v1/resources/queues/store-000.orders").Object(t)["partitions"], 25)
 	require.Len(t, b.Get(t, "/api/v1/resources/queues/store-000.reviews").Object(t)["partitions"], 5)
+}
+
+func TestAddressesComeFromTheOutputOfTheStack(t *testing.T) {
+	t.Parallel()
+	output := "  PostgreSQL is up at postgres://me@127.0.0.1:5/db, with its data in a, b\n  Queen is ready:  http://127.0.0.1:6\n"
+	require.Equal(t, addresses{"http://127.0.0.1:6", "postgres://me@127.0.0.1:5/db"}, readAddresses(strings.NewReader(output), io.Discard))
 }
 
 func TestStackIgnoresTheUsersDatabase(t *testing.T) {

@@ -40,7 +40,7 @@ func (s *shop) seedProblems(ctx context.Context) error {
 	if err := s.api.post(ctx, "/api/v1/consumer-groups/dispatch/queues/"+shipments+"/partitions/"+pausedCustomer+"/pause", nil); err != nil {
 		return err
 	}
-	if err := s.api.push(ctx, items); err != nil {
+	if err := s.api.push(ctx, items, tracedFrom("back-office")); err != nil {
 		return err
 	}
 	// This group reads once and never again, which keeps retention from deleting page views.

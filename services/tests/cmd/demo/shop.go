@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"net/url"
 	"time"
 )
 
@@ -13,6 +14,7 @@ import (
 const (
 	orders    = "shop.orders"
 	payments  = "billing.payments"
+	invoices  = "billing.invoices"
 	shipments = "warehouse.shipments"
 	stock     = "warehouse.stock"
 	emails    = "notify.emails"
@@ -46,6 +48,7 @@ func queueOptions() map[string]object {
 		payments: labelled("billing", "payments", object{
 			"onExhausted": "halt", "retryLimit": 3, "retryDelay": 20, "retryBackoff": 2, "maxDeliveries": 5, "dedupWindowSeconds": day,
 		}),
+		invoices:  labelled("billing", "invoices", object{"retentionEnabled": true, "completedRetentionSeconds": hour}),
 		shipments: labelled("warehouse", "shipments", object{"retryLimit": 10, "retryDelay": 30000, "dedupWindowSeconds": day}),
 		stock:     labelled("warehouse", "stock", object{"retentionEnabled": true, "retentionSeconds": 2 * minute}),
 		emails:    labelled("notify", "emails", object{"retryLimit": 1, "retentionEnabled": true, "completedRetentionSeconds": 10 * minute, "dedupWindowSeconds": day}),
@@ -58,15 +61,16 @@ func queueOptions() map[string]object {
 // shop is the example application.
 type shop struct {
 	api      *client
+	database string             // the URL for queen.send, or empty to do without it
 	failures map[string]failure // by transaction id
 	queryID  string             // of the stream query
 	order    int64              // the number of the last order
 	rounds   int
 }
 
-func newShop(api *client) *shop {
+func newShop(api *client, database string) *shop {
 	// Order numbers start at the time, so that a later run does not repeat them.
-	return &shop{api: api, failures: map[string]failure{}, order: time.Now().UnixMilli() / 10 % 1e8}
+	return &shop{api: api, database: database, failures: map[string]failure{}, order: time.Now().UnixMilli() / 10 % 1e8}
 }
 
 // seed creates the queues and their first contents.
@@ -76,7 +80,7 @@ func (s *shop) seed(ctx context.Context) error {
 			return err
 		}
 	}
-	for _, step := range []func(context.Context) error{s.seedStream, s.seedEphemeral, s.seedKeys, s.seedTimers, s.seedProblems} {
+	for _, step := range []func(context.Context) error{s.seedStream, s.seedEphemeral, s.seedKeys, s.seedTimers, s.seedSchedules, s.seedDueDates, s.seedProblems} {
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -125,11 +129,36 @@ func (s *shop) seedTimers(ctx context.Context) error {
 	return s.api.post(ctx, "/api/v1/timers", object{"operations": ops})
 }
 
+func (s *shop) seedSchedules(ctx context.Context) error {
+	schedules := map[string]object{
+		"abandoned-carts": {"everyMs": 30_000, "payload": object{"reminder": "abandoned-carts"}},
+		"daily-report": {
+			"cron": "0 7 * * *", "timezone": "Europe/Berlin", "partition": "reports", "headers": object{"source": "finance"},
+			"payload": object{"reminder": "daily-report", "fromLedgerEntry": json.Number(ledgerEntry)},
+		},
+		"winter-sale": {"cron": "0 10 * 12 6", "paused": true, "payload": object{"reminder": "winter-sale"}},
+	}
+	for i := range 5 {
+		who := customer(7 * i)
+		schedules["refill/"+who] = object{
+			"cron": fmt.Sprintf("30 9 %d * *", 1+5*i), "timezone": "America/New_York", "partition": who,
+			"payload": object{"reminder": "refill", "customer": who, "sku": "sku-beans"},
+		}
+	}
+	for key, schedule := range schedules {
+		if err := s.api.call(ctx, http.MethodPut, "/api/v1/schedules/"+reminders+"/"+url.PathEscape(key), schedule, nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // timer returns the operation that schedules a reminder for a customer.
 func timer(kind, customer string, delay time.Duration) object {
 	key := kind + "/" + customer
 	return object{
 		"op": "schedule", "queue": reminders, "partition": customer, "timerKey": key, "delayMs": delay.Milliseconds(),
+		"headers": object{"source": "campaigns"},
 		"txn":     fmt.Sprintf("%s-%s-%d", kind, customer, time.Now().Unix()),
 		"payload": fmt.Appendf(nil, `{"reminder":%q,"customer":%q}`, kind, customer), // bytes are sent as base64
 	}

@@ -12,12 +12,15 @@ import (
 	"strings"
 )
 
-// readyPrefix begins the line with which `queen dev` reports its address.
-const readyPrefix = "Queen is ready:"
+// The words before the addresses in the output of `queen dev`.
+const (
+	databasePrefix = "PostgreSQL is up at "
+	readyPrefix    = "Queen is ready:"
+)
 
-// withStack runs `queen dev` with an empty database in dir, and calls use with its address. Taking
-// the address from its output ensures that no other broker on the same port is filled.
-func withStack(ctx context.Context, queen, dir string, stdout, stderr io.Writer, use func(context.Context, string) error) error {
+// withStack runs `queen dev` with an empty database in dir, and calls use with its addresses. Taking
+// them from its output ensures that no other broker on the same port is filled.
+func withStack(ctx context.Context, queen, dir string, stdout, stderr io.Writer, use func(context.Context, addresses) error) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	cmd := exec.CommandContext(ctx, queen, "dev", "--dir", dir, "--reset") //nolint:gosec // the user names the binary
@@ -30,15 +33,15 @@ func withStack(ctx context.Context, queen, dir string, stdout, stderr io.Writer,
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start queen dev: %w", err)
 	}
-	address := readAddress(out, stdout)
+	at := readAddresses(out, stdout)
 	drained := make(chan struct{})
 	go func() {
 		defer close(drained)
 		_, _ = io.Copy(io.Discard, out) // the services' logs are also in dir
 		stop()
 	}()
-	if address != "" {
-		err = use(ctx, address)
+	if at.broker != "" {
+		err = use(ctx, at)
 		stop()
 	}
 	<-drained
@@ -48,16 +51,21 @@ func withStack(ctx context.Context, queen, dir string, stdout, stderr io.Writer,
 	return err
 }
 
-// readAddress copies the output of `queen dev` up to its address, and returns that. It returns ""
-// if the output ends first.
-func readAddress(from io.Reader, to io.Writer) string {
+// readAddresses copies the output of `queen dev` up to the broker's address, which comes last. That
+// address is empty if the output ends first.
+func readAddresses(from io.Reader, to io.Writer) addresses {
+	var at addresses
 	for lines := bufio.NewScanner(from); lines.Scan(); {
-		if _, address, ok := strings.Cut(lines.Text(), readyPrefix); ok {
-			return strings.TrimSpace(address)
+		if _, rest, ok := strings.Cut(lines.Text(), databasePrefix); ok {
+			at.database, _, _ = strings.Cut(rest, ", ")
+		}
+		if _, rest, ok := strings.Cut(lines.Text(), readyPrefix); ok {
+			at.broker = strings.TrimSpace(rest)
+			break
 		}
 		fmt.Fprintln(to, lines.Text())
 	}
-	return ""
+	return at
 }
 
 // stackEnv removes the variables that would select the user's own database or require credentials.

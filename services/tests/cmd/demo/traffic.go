@@ -47,6 +47,11 @@ func orderPlaced(order int64, customer string) object {
 	return object{"type": "order.placed", "order": order, "customer": customer, "currency": "EUR", "lines": orderLines()}
 }
 
+// tracedFrom returns the headers of a request to a service, with a new W3C trace context.
+func tracedFrom(service string) object {
+	return object{"source": service, "traceparent": fmt.Sprintf("00-%016x%016x-%016x-01", random(math.MaxInt), random(math.MaxInt), random(math.MaxInt))}
+}
+
 // consumer is a group that reads a queue in every round.
 type consumer struct {
 	queue, group, query string
@@ -58,6 +63,7 @@ func consumers() []consumer {
 		{orders, "fulfilment", everything},
 		{orders, "analytics", "batch=2"}, // slower than the orders arrive
 		{payments, "ledger", everything},
+		{invoices, "accounting", everything},
 		{shipments, "dispatch", everything},
 		{stock, "storefront", everything + "&conflation=true"},
 		{emails, "mailer", everything},
@@ -69,7 +75,7 @@ func consumers() []consumer {
 // round sends the traffic of one interval, and lets every consumer read once.
 func (s *shop) round(ctx context.Context) error {
 	s.rounds++
-	errs := []error{s.produce(ctx), s.countViews(ctx), s.reportPresence(ctx)}
+	errs := []error{s.produce(ctx), s.sendInvoice(ctx), s.countViews(ctx), s.reportPresence(ctx)}
 	for _, c := range consumers() {
 		errs = append(errs, s.consume(ctx, c))
 	}
@@ -94,7 +100,7 @@ func (s *shop) produce(ctx context.Context) error {
 			items = append(items, item{pageViews, p.sku, "", object{"path": "/products/" + p.sku, "visitor": who}})
 		}
 	}
-	return errors.Join(s.api.push(ctx, items),
+	return errors.Join(s.api.push(ctx, items, tracedFrom("checkout")),
 		s.api.post(ctx, "/api/v1/kv", object{"operations": []object{
 			{"op": "incr", "ns": "counters", "key": "orders/" + time.Now().Format(time.DateOnly), "delta": count, "ttlSeconds": 7 * day},
 		}}),
