@@ -36,6 +36,20 @@ func BenchmarkParsePush100x256(b *testing.B) {
 	}
 }
 
+func BenchmarkParsePush100x256WithHeaders(b *testing.B) {
+	body := string(pushBody(100))
+	for i := range 100 {
+		body = strings.Replace(body, `{"queue"`, fmt.Sprintf(`{"headers":{"source":"web","request":"r-%d"},"queue"`, i), 1)
+	}
+	text := []byte(body)
+	b.ReportAllocs()
+	for b.Loop() {
+		if _, err := wire.ParsePush(text); err != nil {
+			b.Fatal(err)
+		}
+	}
+}
+
 func ackBody(n int) []byte {
 	partition, lease := uuid.NewString(), uuid.NewString()
 	acks := make([]string, n)
