@@ -66,7 +66,9 @@ func TestEveryQueryReturnsData(t *testing.T) {
 
 // unknownUntilItHappens lists the metrics that are exported only after their first event.
 func unknownUntilItHappens() map[string]bool {
-	return map[string]bool{"queen_postgres_wal_size_bytes": true, "queen_dlq_depth_by_queue": true, "queen_queue_retained_bytes": true}
+	return map[string]bool{
+		"queen_postgres_wal_size_bytes": true, "queen_dlq_depth_by_queue": true, "queen_queue_retained_bytes": true, "queen_schedules_failed_total": true,
+	}
 }
 
 // requireKnown requires that some service exports every metric in an expression.
