@@ -192,9 +192,13 @@ func (s *stack) idleProbes(ctx context.Context, n int) (float64, error) {
 
 // awaitProbe returns just after the next probe of the staging loop.
 func (s *stack) awaitProbe(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
 	before, err := s.sweepers[0].metrics(ctx)
 	for probes := 0.0; err == nil && probes == 0; {
-		wait(ctx, 5*time.Millisecond, nil)
+		if !waitUntil(ctx, time.Now().Add(5*time.Millisecond)) {
+			return fmt.Errorf("wait for a probe of the staging loop: %w", ctx.Err())
+		}
 		var now series
 		if now, err = s.sweepers[0].metrics(ctx); err == nil {
 			probes, err = now.since(before, seriesStagingProbes)

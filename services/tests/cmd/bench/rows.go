@@ -70,6 +70,7 @@ func brokerRows(o options) []row {
 		{name: "hop", what: "push on one broker to delivery at a pop parked on another, idle", run: runHop},
 		{name: "parked", what: "memory of 10,000 parked pops", run: runParked},
 		{name: "streams", what: "stream cycles of 100 messages and of 1, each with state and sink messages, against the same work by /transaction", run: runStreams},
+		{name: "send", what: "queen.send in a transaction against an INSERT of the same payload in a transaction, 8 clients", run: runSend},
 		{name: "move", what: fmt.Sprintf("one sweeper moves %d sent messages into %d partitions, against the pushes of w2", 2*o.scale.Timers, movePartitions), run: runMove},
 		{name: "sent", what: "queen.send to delivery at a parked pop, while messages keep coming and after a silence; probes without any send", run: runSent},
 		{name: "custom", what: "the load that -partitions, -pushers, -batch and so on describe, against baselines A and B", run: runCustom(o.custom), extra: true},
