@@ -42,7 +42,7 @@ func services(table string) []string {
 	case tableBroker, tableTimers:
 		return []string{"broker", "sweeper"}
 	}
-	return []string{"broker", "sweeper"}
+	return []string{"broker"}
 }
 
 func brokerRows(o options) []row {
