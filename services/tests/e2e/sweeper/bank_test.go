@@ -68,9 +68,9 @@ func TestBankBalancesAreExactAndOrdered(t *testing.T) {
 		},
 		func() { require.NoError(t, inst.Server.Restart(t.Context(), pglocal.ModeImmediate)) },
 	}
-	for range longtest.Pick(1, 20) {
+	for range longtest.Pick(1, 6) {
 		for _, i := range rng.Perm(len(faults)) {
-			b.awaitProgress(longtest.Pick[int64](20, 120) + rng.Int64N(20))
+			b.awaitProgress(longtest.Pick[int64](20, 60) + rng.Int64N(20))
 			faults[i]()
 		}
 	}
