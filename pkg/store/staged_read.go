@@ -75,7 +75,7 @@ func (s *Store) StagedRead(ctx context.Context, shards []int16, skip []StagedSki
 		tenants, queues = append(tenants, k.Tenant), append(queues, k.Queue)
 		partitions = append(partitions, pgtype.Text{String: k.Partition, Valid: !k.WholeQueue})
 	}
-	err = s.db.Do(ctx, "read staged messages", func(ctx context.Context, conn *pgx.Conn) error {
+	err = s.of(tenants...).db.Do(ctx, "read staged messages", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, call, shards, limit.Rows, limit.Bytes, tenants, queues, partitions)
 		if err != nil {
 			return err
