@@ -19,6 +19,7 @@ const (
 	sentSilence = 6
 	// idleProbesLimit is one probe a second, plus the error of timing them by scrapes.
 	idleProbesLimit = 1.01
+	timedProbes     = 10
 
 	seriesStagingProbes = "queen_staging_probes_total"
 )
@@ -119,7 +120,7 @@ func (s *stack) awaitStored(ctx context.Context, queue string, n int) error {
 // which is the worst case.
 func runSent(ctx context.Context, b *bench, out *outcome) error {
 	return b.testbed.withStack(ctx, hinted, func(s *stack) error {
-		rate, err := s.idleProbes(ctx, 2*b.scale.Rounds)
+		rate, err := s.idleProbes(ctx, timedProbes)
 		if err != nil {
 			return err
 		}
