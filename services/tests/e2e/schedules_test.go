@@ -147,11 +147,11 @@ func TestSchedulesShareTheQuotaSwitchAndEncryptionOfTimers(t *testing.T) {
 	harness.Eventually(t, time.Minute, "the quota is read", func() bool {
 		response := tryPutSchedule(t, b, "q/b", body)
 		b.Delete(t, schedulesPath+"q/b")
-		return response.Status == http.StatusForbidden && response.ErrorText(t) == "timers_quota_exceeded"
+		return response.Status == http.StatusForbidden && response.Object(t)["error"] == "timers_quota_exceeded"
 	})
 	require.Equal(t, true, putSchedule(t, b, "q/a", `{"cron":"@yearly","payload":1,"paused":true}`)["paused"])
 
 	require.Equal(t, http.StatusOK, b.Post(t, "/api/v1/system/kv-timers", `{"timersSchedule":false}`).Status)
-	require.Equal(t, "timers_disabled", tryPutSchedule(t, b, "q/a", body).ErrorText(t))
+	require.Equal(t, "timers_disabled", tryPutSchedule(t, b, "q/a", body).Object(t)["error"])
 	require.Equal(t, true, b.Delete(t, schedulesPath+"q/a").Object(t)["deleted"])
 }
