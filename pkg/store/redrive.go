@@ -32,7 +32,7 @@ func (f RedriveFilter) json() (string, error) {
 type RedriveCounts struct {
 	Ready      int64 `json:"ready"`
 	Replayed   int64 `json:"replayed"` // their message is already in ToQueue
-	Timer      int64 `json:"timer"`   
+	Timer      int64 `json:"timer"`
 	KeyMissing int64 `json:"keyMissing"`
 	Unreadable int64 `json:"unreadable"`
 }

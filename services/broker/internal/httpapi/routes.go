@@ -40,8 +40,6 @@ func (a *API) serve(method string, route Route, h echo.HandlerFunc) {
 }
 
 // route adds a route without parameters.
-//
-//nolint:unparam // every route states its method
 func (a *API) route(method, path string, access Access, h echo.HandlerFunc) {
 	a.add(method, path, access, a.ignoringQuery(h))
 }

@@ -20,9 +20,9 @@ import (
 )
 
 const (
-	// BatchRows and BatchBytes bound one move, and one promotion of delayed rows. The row that reaches
-	// BatchBytes is the last.
-	BatchRows  = 5000
+	// BatchRows bounds one move, and one promotion of delayed rows.
+	BatchRows = 5000
+	// BatchBytes bounds their size. The row that reaches it is the last.
 	BatchBytes = 4 << 20
 	// logInterval is the minimum time between log lines of one kind.
 	logInterval = 30 * time.Second

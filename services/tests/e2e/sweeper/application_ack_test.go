@@ -27,7 +27,7 @@ func beginAck(t *testing.T, b *harness.Broker, m harness.Message) pgx.Tx {
 	return tx
 }
 
-func TestConsumingWithAcksInSQL(t *testing.T) {
+func TestConsumingWithAcksInSQL(t *testing.T) { //nolint:tparallel // the subtests count one broker's parked pops
 	t.Parallel()
 	b := harness.StartOne(t, "DB_POOL_SIZE=3")
 

@@ -152,7 +152,7 @@ func (b *bank) consume(ctx context.Context, rng *rand.Rand, stalls *atomic.Bool)
 		popped, err := b.broker.TryPop(ctx, harness.PopPath(bankQueue, "consumerGroup=ledger&subscriptionMode=all&batch=40&wait=true&timeout=500"))
 		if err != nil {
 			bankPause(ctx, 20*time.Millisecond) // a broker or the database is down
-			return nil                          //nolint:nilerr // the session is intact
+			return nil
 		}
 		if len(popped.Messages) == 0 {
 			return nil

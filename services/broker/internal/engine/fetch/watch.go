@@ -107,7 +107,8 @@ func (ws *watches) take(all bool) (due []*watch) {
 			continue
 		}
 		// Rest reports an announcement that arrived while the waiter was busy, which this probe covers.
-		if w.waiter.Rest() && w.waiter.Rest() {
+		// One that arrives between the two calls leaves the waiter busy, so it gets the next probe.
+		if covered := w.waiter.Rest(); covered && w.waiter.Rest() {
 			ws.announce(w)
 		}
 		due = append(due, w)
