@@ -52,7 +52,7 @@ func Parse(text string) (*Expression, error) {
 	if len(text) > MaxBytes {
 		return nil, fmt.Errorf("longer than %d bytes", MaxBytes)
 	}
-	standard, err := standardForm(strings.Fields(strings.ToLower(text)))
+	standard, err := standardForm(text)
 	if err != nil {
 		return nil, err
 	}
@@ -73,7 +73,8 @@ func Parse(text string) (*Expression, error) {
 func (e *Expression) String() string { return e.text }
 
 // standardForm checks the words of an expression and returns it as the library reads it.
-func standardForm(words []string) (string, error) {
+func standardForm(text string) (string, error) {
+	words := strings.Fields(strings.ToLower(text))
 	switch {
 	case len(words) == 1 && slices.Contains(descriptors, words[0]):
 		return words[0], nil
@@ -87,7 +88,8 @@ func standardForm(words []string) (string, error) {
 	for i, f := range fields {
 		standard, ok := f.read(words[i])
 		if !ok {
-			return "", fmt.Errorf("the %s is %.40q; allowed are *, %s, rising ranges, lists, and steps from 1 to %d", f.name, words[i], f.values, f.maxStep)
+			return "", fmt.Errorf("the %s is %.40q; allowed are *, %s, rising ranges, lists, and steps from 1 to %d",
+				f.name, strings.Fields(text)[i], f.values, f.maxStep)
 		}
 		words[i] = standard
 	}
