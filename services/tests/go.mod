@@ -99,6 +99,7 @@ require (
 	github.com/prometheus/otlptranslator v1.0.0 // indirect
 	github.com/prometheus/procfs v0.22.0 // indirect
 	github.com/prometheus/sigv4 v0.5.0 // indirect
+	github.com/queenmq/queen/pkg/client v0.0.0-00010101000000-000000000000
 	github.com/santhosh-tekuri/jsonschema/v6 v6.0.1 // indirect
 	github.com/sirupsen/logrus v1.10.1 // indirect
 	github.com/xhit/go-str2duration/v2 v2.1.0 // indirect
@@ -133,3 +134,5 @@ replace (
 	github.com/queenmq/queen/pkg => ../../pkg
 	github.com/queenmq/queen/sql => ../../sql
 )
+
+replace github.com/queenmq/queen/pkg/client => ../../pkg/client

@@ -1,0 +1,131 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+)
+
+// AckStatus is a consumer's decision about a message.
+type AckStatus string
+
+// The statuses of an ack.
+const (
+	// AckCompleted completes the message and all earlier ones of its partition.
+	AckCompleted AckStatus = "completed"
+	// AckFailed delivers the message again and uses one of its retries.
+	AckFailed AckStatus = "failed"
+	// AckRetry delivers the message again without using a retry.
+	AckRetry AckStatus = "retry"
+	// AckDeadLetter makes the message a dead letter.
+	AckDeadLetter AckStatus = "dlq"
+)
+
+// Ack acknowledges one message. [Message.Ack] fills it in.
+type Ack struct {
+	PartitionID   string `json:"partitionId"`
+	TransactionID string `json:"transactionId"`
+	Group         string `json:"consumerGroup,omitempty"`
+	LeaseID       string `json:"leaseId,omitempty"`
+	// Offset selects the message if transaction ids repeat.
+	Offset *int64 `json:"offset,omitempty"`
+	// Status defaults to AckCompleted.
+	Status AckStatus `json:"status,omitempty"`
+	// Error is the reason to record for a failure.
+	Error string `json:"error,omitempty"`
+	// Delay is how long the partition waits after AckFailed or AckRetry.
+	Delay time.Duration `json:"-"`
+}
+
+// Ack returns an ack of the message, for [Client.Ack].
+func (m *Message) Ack(status AckStatus) Ack {
+	return Ack{PartitionID: m.PartitionID, TransactionID: m.TransactionID, Group: m.Group, LeaseID: m.LeaseID, Offset: new(m.Offset), Status: status}
+}
+
+// ackItem is an ack as the API takes it.
+type ackItem struct {
+	Ack
+	DelayMs int64 `json:"delayMs,omitempty"`
+}
+
+func (a Ack) item() (ackItem, error) {
+	switch a.Status {
+	case "", AckCompleted, AckFailed, AckRetry, AckDeadLetter:
+		return ackItem{a, roundUp(a.Delay, time.Millisecond)}, nil
+	}
+	return ackItem{}, invalid("ack status %q is not one of completed, failed, retry and dlq", a.Status)
+}
+
+// AckResult is the broker's result for one ack.
+type AckResult struct {
+	TransactionID string `json:"transactionId"`
+	Success       bool   `json:"success"`
+	// Error and Detail say why the ack was rejected.
+	Error  string `json:"error,omitempty"`
+	Detail string `json:"detail,omitempty"`
+	// Noop reports that the cursor had already passed the message.
+	Noop          bool `json:"noop"`
+	LeaseReleased bool `json:"leaseReleased"`
+	DeadLettered  bool `json:"dlq"`
+	Halted        bool `json:"halted,omitempty"`
+	// Applied points to false if the ack had no effect and its message will be delivered again.
+	Applied *bool `json:"applied,omitempty"`
+	// DelayMs is how long the partition now waits.
+	DelayMs int64 `json:"delayMs,omitempty"`
+	// Conflated is the number of messages that the ack passed without their delivery.
+	Conflated int64 `json:"conflated,omitempty"`
+}
+
+// Ack sends the acks in one request. If the broker rejects some, it returns all results and an
+// [*ItemError] for each rejection. One that matches [ErrLeaseLost] came too late, or repeats an ack
+// whose response was lost.
+func (c *Client) Ack(ctx context.Context, acks ...Ack) ([]AckResult, error) {
+	if len(acks) == 0 {
+		return nil, nil
+	}
+	items := make([]ackItem, len(acks))
+	// Without its lease id, a repeated failure could use a second retry.
+	idempotent := true
+	for i, a := range acks {
+		var err error
+		if items[i], err = a.item(); err != nil {
+			return nil, err
+		}
+		idempotent = idempotent && (a.LeaseID != "" || a.Status == "" || a.Status == AckCompleted)
+	}
+	results := make([]AckResult, 0, len(acks))
+	request := Request{Method: http.MethodPost, Path: "/api/v1/ack/batch", Body: map[string]any{"acknowledgments": items}, Idempotent: idempotent}
+	if err := c.Do(ctx, request, &results); err != nil {
+		return nil, err
+	}
+	if len(results) != len(acks) {
+		return nil, fmt.Errorf("the response to %d acks has %d results", len(acks), len(results))
+	}
+	var rejections []error
+	for i, r := range results {
+		if !r.Success {
+			rejections = append(rejections, &ItemError{Index: i, TransactionID: r.TransactionID, Message: r.Error, Detail: r.Detail})
+		}
+	}
+	return results, errors.Join(rejections...)
+}
+
+// ExtendLease makes a lease last at least d from now, rounded up to seconds, and returns its end by
+// the database's clock. It returns [ErrLeaseLost] if the lease holds no partition any more.
+func (c *Client) ExtendLease(ctx context.Context, leaseID string, d time.Duration) (time.Time, error) {
+	if d <= 0 {
+		return time.Time{}, invalid("the extension of a lease is %s; it must be positive", d)
+	}
+	var response struct {
+		Success   bool      `json:"success"`
+		ExpiresAt time.Time `json:"expiresAt"`
+	}
+	body := map[string]int64{"seconds": roundUp(d, time.Second)}
+	err := c.Do(ctx, Request{Method: http.MethodPost, Path: Path("/api/v1/lease/%s/extend", leaseID), Body: body, Idempotent: true}, &response)
+	if err == nil && !response.Success {
+		err = ErrLeaseLost
+	}
+	return response.ExpiresAt, err
+}

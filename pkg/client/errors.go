@@ -1,0 +1,131 @@
+package client
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+	"time"
+)
+
+// Kinds of errors, for errors.Is. An [*Error] matches the kind of its status.
+var (
+	// ErrInvalid means that the SDK or the broker (400) rejected the input.
+	ErrInvalid = errors.New("invalid input")
+	// ErrUnauthenticated means that the token is missing, invalid or expired (401).
+	ErrUnauthenticated = errors.New("not authenticated")
+	// ErrForbidden means that a role, a grant or a quota does not allow the call (403).
+	ErrForbidden = errors.New("forbidden")
+	// ErrNotFound means that the object does not exist (404).
+	ErrNotFound = errors.New("not found")
+	// ErrTooLarge means that the request exceeds a limit (413).
+	ErrTooLarge = errors.New("too large")
+	// ErrQueueFull means that a queue has reached its maxSize, and nothing was stored (429).
+	ErrQueueFull = errors.New("queue full")
+	// ErrToken wraps an error of [Config.Token].
+	ErrToken = errors.New("get the token")
+	// ErrLeaseLost means that a lease has expired or ended, so another consumer may have its messages.
+	ErrLeaseLost = errors.New("the lease has ended")
+)
+
+// Error is a response with a status other than 2xx.
+type Error struct {
+	StatusCode int
+	// Message, Code and Detail are the response's error, code and detail. Only Message is always set.
+	Message, Code, Detail string
+	// RetryAfter is how long the broker asks the client to wait, or zero.
+	RetryAfter time.Duration
+	// Body is the whole response.
+	Body []byte
+}
+
+func newError(response *http.Response, body []byte) *Error {
+	type members struct{ Error, Code, Detail string }
+	var one members
+	// A failed push or ack keeps its array of results. A proxy's response may not be JSON at all.
+	if json.Unmarshal(body, &one) != nil {
+		var items []members
+		if json.Unmarshal(body, &items) == nil && len(items) > 0 {
+			one = items[0]
+		}
+	}
+	e := &Error{StatusCode: response.StatusCode, Code: one.Code, Detail: one.Detail, Body: body}
+	e.Message = cmp.Or(one.Error, http.StatusText(response.StatusCode), "unknown status")
+	if location := response.Header.Get("Location"); location != "" && e.Detail == "" {
+		e.Detail = "the server redirects to " + location
+	}
+	after := response.Header.Get("Retry-After")
+	if seconds, err := strconv.ParseUint(after, 10, 32); err == nil {
+		e.RetryAfter = time.Duration(seconds) * time.Second
+	} else if at, err := http.ParseTime(after); err == nil {
+		e.RetryAfter = max(time.Until(at), 0)
+	}
+	return e
+}
+
+func (e *Error) Error() string {
+	return fmt.Sprintf("%s (HTTP %d)", withDetail(e.Message, e.Detail), e.StatusCode)
+}
+
+// Is reports whether target is the kind of this error.
+func (e *Error) Is(target error) bool {
+	switch e.StatusCode {
+	case http.StatusBadRequest:
+		return target == ErrInvalid
+	case http.StatusUnauthorized:
+		return target == ErrUnauthenticated
+	case http.StatusForbidden:
+		return target == ErrForbidden
+	case http.StatusNotFound:
+		return target == ErrNotFound
+	case http.StatusRequestEntityTooLarge:
+		return target == ErrTooLarge
+	}
+	return target == ErrQueueFull && e.Code == "queue_full"
+}
+
+// ConnectionError means that no complete response arrived. The request may have taken effect.
+type ConnectionError struct {
+	URL string
+	Err error
+}
+
+func (e *ConnectionError) Error() string { return "no response from " + e.URL + ": " + e.Err.Error() }
+
+func (e *ConnectionError) Unwrap() error { return e.Err }
+
+// ItemError is the failure of one item of a request that succeeded as a whole.
+type ItemError struct {
+	// Index is the item's position in the call.
+	Index           int
+	TransactionID   string
+	Message, Detail string
+}
+
+func (e *ItemError) Error() string {
+	return fmt.Sprintf("message %q: %s", e.TransactionID, withDetail(e.Message, e.Detail))
+}
+
+// Is matches [ErrLeaseLost] for an ack that came after the end of its lease.
+func (e *ItemError) Is(target error) bool {
+	return target == ErrLeaseLost && e.Message == "invalid or expired lease"
+}
+
+// inputError is input that the SDK rejects without asking the broker.
+type inputError struct{ error }
+
+func (e inputError) Is(target error) bool { return target == ErrInvalid }
+
+func (e inputError) Unwrap() error { return e.error }
+
+// invalid returns an error that matches ErrInvalid.
+func invalid(format string, args ...any) error { return inputError{fmt.Errorf(format, args...)} }
+
+func withDetail(message, detail string) string {
+	if detail == "" || detail == message {
+		return message
+	}
+	return message + ": " + detail
+}

@@ -1,0 +1,138 @@
+package client
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"time"
+	"unicode/utf8"
+)
+
+// DefaultPartition is the partition of a message that names none.
+const DefaultPartition = "Default"
+
+// Outgoing is a message to send.
+type Outgoing struct {
+	// Queue is required. The first message creates the queue.
+	Queue string
+	// Partition is the unit of order, such as a user or an order. The default is DefaultPartition.
+	Partition string
+	// TransactionID identifies the message within its partition: a second message with this id is a
+	// duplicate. If it is empty, the SDK generates one before the first attempt.
+	TransactionID string
+	// Payload is encoded by encoding/json. A json.RawMessage is sent byte for byte.
+	Payload any
+	Headers map[string]string
+}
+
+// Message is a message that a pop delivered.
+type Message struct {
+	ID string `json:"id"`
+	// Queue is empty in a pop by labels.
+	Queue         string            `json:"queue,omitempty"`
+	Partition     string            `json:"partition"`
+	PartitionID   string            `json:"partitionId"`
+	TransactionID string            `json:"transactionId"`
+	Offset        int64             `json:"offset"`
+	Data          json.RawMessage   `json:"data"`
+	Headers       map[string]string `json:"headers,omitempty"`
+	CreatedAt     time.Time         `json:"createdAt"`
+	TraceID       string            `json:"traceId,omitempty"`
+	// ProducerSub is the subject of the sender's token.
+	ProducerSub string `json:"producerSub,omitempty"`
+	Group       string `json:"consumerGroup"`
+	LeaseID     string `json:"leaseId,omitempty"`
+	// DeliveryAttempt is 1 for the first delivery.
+	DeliveryAttempt int `json:"deliveryAttempt"`
+}
+
+// Decode decodes the payload into value.
+func (m *Message) Decode(value any) error {
+	if err := json.Unmarshal(m.Data, value); err != nil {
+		return fmt.Errorf("decode the payload: %w", err)
+	}
+	return nil
+}
+
+// pushItem is a checked message with its id and its encoded payload. It shares no map with the caller.
+type pushItem struct {
+	queue, partition, transactionID string
+	payload                         json.RawMessage
+	headers                         map[string]string
+}
+
+// prepare applies OnSend and the defaults to a message, and checks what JSON could not carry.
+func (c *Client) prepare(ctx context.Context, m Outgoing) (pushItem, error) {
+	m.Headers = maps.Clone(m.Headers)
+	if m.Partition == "" {
+		m.Partition = DefaultPartition
+	}
+	if m.TransactionID == "" {
+		m.TransactionID = rand.Text()
+	}
+	if c.config.OnSend != nil {
+		if m.Headers == nil {
+			m.Headers = map[string]string{}
+		}
+		if err := c.config.OnSend(ctx, &m); err != nil {
+			return pushItem{}, err
+		}
+	}
+	if m.Queue == "" {
+		return pushItem{}, invalid("the message has no queue")
+	}
+	// encoding/json would replace invalid bytes, and so give different names the same partition.
+	valid := utf8.ValidString(m.Queue) && utf8.ValidString(m.Partition) && utf8.ValidString(m.TransactionID)
+	for name, value := range m.Headers {
+		valid = valid && utf8.ValidString(name) && utf8.ValidString(value)
+	}
+	if !valid {
+		return pushItem{}, invalid("the queue, partition, transaction id and headers of a message must be valid UTF-8")
+	}
+	payload, err := encodePayload(m.Payload)
+	return pushItem{m.Queue, m.Partition, m.TransactionID, payload, m.Headers}, err
+}
+
+// encodePayload is encodeJSON for a value of the caller, whose raw JSON needs a check.
+func encodePayload(value any) (json.RawMessage, error) {
+	if raw, ok := value.(json.RawMessage); ok && (!json.Valid(raw) || !utf8.Valid(raw)) {
+		return nil, invalid("the payload is not valid JSON in UTF-8")
+	}
+	payload, err := encodeJSON(value)
+	if err != nil {
+		return nil, invalid("encode the payload: %w", err)
+	}
+	return payload, nil
+}
+
+// appendJSON appends the item as the API takes it. It is written by hand because encoding/json
+// would reformat the payload.
+func (i pushItem) appendJSON(b []byte) []byte {
+	b = appendString(append(b, `{"queue":`...), i.queue)
+	b = appendString(append(b, `,"partition":`...), i.partition)
+	b = appendString(append(b, `,"transactionId":`...), i.transactionID)
+	if len(i.headers) > 0 {
+		headers, _ := json.Marshal(i.headers) // strings always encode
+		b = append(append(b, `,"headers":`...), headers...)
+	}
+	b = append(append(b, `,"payload":`...), i.payload...)
+	return append(b, '}')
+}
+
+// appendString appends valid UTF-8 as a JSON string.
+func appendString(b []byte, s string) []byte {
+	b = append(b, '"')
+	for i := range len(s) {
+		switch c := s[i]; {
+		case c == '"' || c == '\\':
+			b = append(b, '\\', c)
+		case c < ' ':
+			b = fmt.Appendf(b, `\u%04x`, c)
+		default:
+			b = append(b, c)
+		}
+	}
+	return append(b, '"')
+}

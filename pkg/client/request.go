@@ -1,0 +1,175 @@
+package client
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+)
+
+// connectTimeout is short, so that a broker that has vanished delays the next one only briefly.
+const connectTimeout = 5 * time.Second
+
+// Request is one call of the API, for routes that have no method of their own.
+type Request struct {
+	// Method defaults to GET.
+	Method string
+	// Path is the escaped path. Use [Path] to put names into it.
+	Path   string
+	Query  url.Values
+	Header http.Header
+	// Body is encoded as JSON. A json.RawMessage is sent as it is.
+	Body any
+	// Wait is how long the broker may hold the request, and extends [Config.Timeout].
+	Wait time.Duration
+	// Idempotent allows another attempt after one that may have taken effect. It is implied by GET.
+	// Other requests are repeated only if they cannot have taken effect.
+	Idempotent bool
+	// MaxAttempts overrides [Config.MaxAttempts].
+	MaxAttempts int
+}
+
+// Path replaces each %s of the format by an escaped name.
+func Path(format string, names ...string) string {
+	escaped := make([]any, len(names))
+	for i, name := range names {
+		escaped[i] = url.PathEscape(name)
+	}
+	return fmt.Sprintf(format, escaped...)
+}
+
+// Do sends the request and decodes the response into out. A *[]byte receives the body as it is, and
+// nil discards it. A 204 leaves out unchanged. Any status other than 2xx is an [*Error].
+func (c *Client) Do(ctx context.Context, r Request, out any) error {
+	if r.Method == "" {
+		r.Method = http.MethodGet
+	}
+	// An empty name would select another route, for example all queues instead of one.
+	if !strings.HasPrefix(r.Path, "/") || strings.HasSuffix(r.Path, "/") || strings.Contains(r.Path, "//") {
+		return invalid("a name in the path %q is empty", r.Path)
+	}
+	var body []byte
+	if r.Body != nil {
+		var err error
+		if body, err = encodeJSON(r.Body); err != nil {
+			return invalid("encode the request: %w", err)
+		}
+	}
+	var response []byte
+	err := c.retry(ctx, r, func() (err error) {
+		response, err = c.attempt(ctx, r, body)
+		return err
+	})
+	if err != nil || out == nil || response == nil {
+		return err
+	}
+	if raw, ok := out.(*[]byte); ok {
+		*raw = response
+		return nil
+	}
+	if err := json.Unmarshal(response, out); err != nil {
+		return fmt.Errorf("decode the response to %s %s: %w", r.Method, r.Path, err)
+	}
+	return nil
+}
+
+// attempt sends the request once. It returns a nil body for a 204, and moves to the next broker if
+// this one fails.
+func (c *Client) attempt(ctx context.Context, r Request, body []byte) ([]byte, error) {
+	broker := c.current.Load()
+	attemptCtx, cancel := context.WithTimeout(ctx, c.config.Timeout+r.Wait)
+	defer cancel()
+	request, err := c.newRequest(attemptCtx, c.urls[broker], r, body)
+	if err != nil {
+		return nil, err
+	}
+	response, data, err := c.exchange(request)
+	if err != nil && ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
+	if err != nil || response.StatusCode >= http.StatusInternalServerError {
+		c.current.CompareAndSwap(broker, (broker+1)%int64(len(c.urls)))
+	}
+	if err != nil {
+		if wrapper, ok := errors.AsType[*url.Error](err); ok {
+			err = wrapper.Err
+		}
+		return nil, &ConnectionError{URL: c.urls[broker], Err: err}
+	}
+	for _, warning := range response.Header.Values("Queen-Warning") {
+		c.log.WarnContext(ctx, "queen: the broker warns about a request", "path", r.Path, "warning", warning)
+	}
+	switch {
+	case response.StatusCode >= http.StatusMultipleChoices:
+		return nil, newError(response, data)
+	case response.StatusCode == http.StatusNoContent:
+		return nil, nil
+	}
+	return data, nil
+}
+
+func (c *Client) newRequest(ctx context.Context, base string, r Request, body []byte) (*http.Request, error) {
+	target := base + r.Path
+	if len(r.Query) > 0 {
+		target += "?" + r.Query.Encode()
+	}
+	request, err := http.NewRequestWithContext(ctx, r.Method, target, bytes.NewReader(body))
+	if err != nil {
+		return nil, invalid("build the request: %w", err)
+	}
+	maps.Copy(request.Header, c.config.Header)
+	maps.Copy(request.Header, r.Header)
+	if body != nil {
+		request.Header.Set("Content-Type", "application/json")
+	}
+	if c.config.Token != nil {
+		token, err := c.config.Token(ctx)
+		if err != nil {
+			return nil, fmt.Errorf("%w: %w", ErrToken, err)
+		}
+		// A token that was read from a file often ends in a line break.
+		if token = strings.TrimSpace(token); strings.ContainsFunc(token, func(r rune) bool { return r < ' ' || r > '~' }) {
+			return nil, invalid("the token has a character that is not printable ASCII")
+		} else if token != "" {
+			request.Header.Set("Authorization", "Bearer "+token)
+		}
+	}
+	return request, nil
+}
+
+func (c *Client) exchange(request *http.Request) (*http.Response, []byte, error) {
+	response, err := c.http.Do(request)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer response.Body.Close()
+	data, err := io.ReadAll(response.Body)
+	return response, data, err
+}
+
+func dial(ctx context.Context, network, address string) (net.Conn, error) {
+	dialer := net.Dialer{Timeout: connectTimeout}
+	return dialer.DialContext(ctx, network, address)
+}
+
+// encodeJSON returns a json.RawMessage unchanged, and encodes other values without escaping HTML.
+func encodeJSON(value any) (json.RawMessage, error) {
+	if raw, ok := value.(json.RawMessage); ok {
+		return raw, nil
+	}
+	var buffer bytes.Buffer
+	encoder := json.NewEncoder(&buffer)
+	encoder.SetEscapeHTML(false)
+	if err := encoder.Encode(value); err != nil {
+		return nil, err
+	}
+	return bytes.TrimSuffix(buffer.Bytes(), []byte("\n")), nil
+}

@@ -1,0 +1,84 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"time"
+)
+
+// The wait between attempts doubles from minBackoff to maxBackoff, unless the broker asks for a
+// time, which is honoured up to maxRetryAfter.
+const (
+	minBackoff    = 50 * time.Millisecond
+	maxBackoff    = 5 * time.Second
+	maxRetryAfter = time.Minute
+)
+
+// Temporary reports whether a call that failed with err may succeed later: the broker was
+// unreachable or overloaded, it or its database failed, or no token could be had.
+func Temporary(err error) bool {
+	if e, ok := errors.AsType[*Error](err); ok {
+		return e.StatusCode >= http.StatusInternalServerError ||
+			e.StatusCode == http.StatusTooManyRequests || e.StatusCode == http.StatusRequestTimeout
+	}
+	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok || errors.Is(err, http.ErrSchemeMismatch) {
+		return false
+	}
+	_, ok := errors.AsType[*ConnectionError](err)
+	return ok || errors.Is(err, ErrToken)
+}
+
+// withoutEffect reports whether a request that failed with a temporary error cannot have been applied.
+func withoutEffect(err error) bool {
+	if e, ok := errors.AsType[*Error](err); ok {
+		return e.StatusCode < http.StatusInternalServerError
+	}
+	if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "dial" {
+		return true
+	}
+	return errors.Is(err, ErrToken)
+}
+
+// retry calls attempt until it succeeds, or until the request may not be repeated.
+func (c *Client) retry(ctx context.Context, r Request, attempt func() error) error {
+	repeatable := r.Idempotent || r.Method == http.MethodGet
+	for failures := 1; ; failures++ {
+		err := attempt()
+		if err == nil || failures >= cmp.Or(r.MaxAttempts, c.config.MaxAttempts) || !Temporary(err) || !repeatable && !withoutEffect(err) {
+			return err
+		}
+		c.log.DebugContext(ctx, "queen: repeating a request", "path", r.Path, "error", err)
+		if !sleep(ctx, backoff(failures, err)) {
+			return fmt.Errorf("%w after: %w", ctx.Err(), err)
+		}
+	}
+}
+
+// backoff returns the wait after a number of consecutive failures, the last of which was err. The
+// jitter keeps clients that failed together from returning together.
+func backoff(failures int, err error) time.Duration {
+	if e, ok := errors.AsType[*Error](err); ok && e.RetryAfter > 0 {
+		wait := min(e.RetryAfter, maxRetryAfter)
+		return wait + rand.N(wait/4+1)
+	}
+	wait := min(minBackoff<<min(max(failures-1, 0), 10), maxBackoff)
+	return wait/2 + rand.N(wait/2)
+}
+
+// sleep waits, and returns false if the context ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
