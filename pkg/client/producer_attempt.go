@@ -1,0 +1,150 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+)
+
+// attempt sends those of the records that may be sent now. Afterwards each is finished, or its
+// partition is marked for a retry, or the batch has an outage. The finished records of a partition
+// are always its oldest.
+func (p *Producer) attempt(b *producerBatch, records []*producerRecord) {
+	records = slices.DeleteFunc(slices.Clone(records), func(r *producerRecord) bool { return r.finished() || r.partition.retry })
+	if len(records) == 0 || b.outage != nil {
+		return
+	}
+	results, err := p.request(records)
+	if err == nil {
+		p.setOutage(nil)
+		applyResults(records, results)
+		return
+	}
+	if at := splitPoint(records, err); at > 0 {
+		p.attempt(b, records[:at])
+		p.attempt(b, records[at:])
+		return
+	}
+	interrupted := errors.Is(err, errInterrupted)
+	if !interrupted && !Temporary(err) {
+		for _, r := range records {
+			r.fail(err)
+		}
+		return
+	}
+	for _, r := range records {
+		cause := err
+		if interrupted {
+			cause = r.partition.cause
+		}
+		r.partition.markForRetry(cause)
+	}
+	if !isQueueFull(err) {
+		b.outage = err
+		if !interrupted {
+			p.setOutage(err)
+		}
+	}
+}
+
+// errInterrupted means that the producer itself ended a request. The next batch fails its records
+// with the reason.
+var errInterrupted = errors.New("the request was interrupted")
+
+// request sends the records once, and gives up when the last of them has timed out.
+func (p *Producer) request(records []*producerRecord) ([]PushResult, error) {
+	items := make([]pushItem, len(records))
+	var deadline time.Time
+	for i, r := range records {
+		items[i] = r.item
+		if r.deadline.After(deadline) {
+			deadline = r.deadline
+		}
+	}
+	ctx, cancel := context.WithDeadline(p.aborted, deadline)
+	defer cancel()
+	results, err := p.client.push(ctx, items, 1)
+	if err != nil && ctx.Err() != nil {
+		return nil, errInterrupted
+	}
+	return results, err
+}
+
+// splitPoint returns where to divide a request that the broker rejected as a whole because of some
+// of its records, or 0 if dividing does not help. It may reorder records of different queues.
+func splitPoint(records []*producerRecord, err error) int {
+	if errors.Is(err, ErrInvalid) || errors.Is(err, ErrTooLarge) {
+		return len(records) / 2
+	}
+	if !isQueueFull(err) {
+		return 0
+	}
+	slices.SortStableFunc(records, func(a, b *producerRecord) int { return strings.Compare(a.item.queue, b.item.queue) })
+	var starts []int
+	for i, r := range records {
+		if i == 0 || r.item.queue != records[i-1].item.queue {
+			starts = append(starts, i)
+		}
+	}
+	return starts[len(starts)/2]
+}
+
+// applyResults finishes each partition's records up to its first failed item. The rest is sent
+// again, including duplicates, so that callbacks stay in order.
+func applyResults(records []*producerRecord, results []PushResult) {
+	// lastStored is the index of each partition's last stored item, and is only needed after a failure.
+	var lastStored map[*producerPartition]int
+	for i, r := range records {
+		switch result := results[i]; {
+		case r.partition.retry:
+		case result.Status == Queued || result.Status == Duplicate || result.Status == Buffered:
+			r.result, r.partition.failures, r.partition.cause = result, 0, nil
+		default:
+			if lastStored == nil {
+				lastStored = lastStoredItems(records, results)
+			}
+			err := &ItemError{TransactionID: r.item.transactionID, Message: result.Error, Detail: result.Detail}
+			if lastStored[r.partition] > i {
+				// The database rejected this message alone. A retry would put it behind a later one.
+				r.fail(err)
+			} else {
+				r.partition.markForRetry(err)
+			}
+		}
+	}
+}
+
+func lastStoredItems(records []*producerRecord, results []PushResult) map[*producerPartition]int {
+	last := map[*producerPartition]int{}
+	for i, result := range results {
+		if result.Status == Queued || result.Status == Buffered {
+			last[records[i].partition] = i
+		}
+	}
+	return last
+}
+
+func (partition *producerPartition) markForRetry(cause error) {
+	if !partition.retry {
+		partition.retry, partition.cause = true, cause
+		partition.failures++
+	}
+}
+
+// setOutage records the outcome of a request, and logs the start and the end of an outage.
+func (p *Producer) setOutage(err error) {
+	p.mu.Lock()
+	before := p.outage
+	p.outage = err
+	p.mu.Unlock()
+	switch {
+	case before == nil && err != nil:
+		p.client.log.Warn("queen: the producer cannot send, and keeps trying", "error", err)
+	case before != nil && err == nil:
+		p.client.log.Info("queen: the producer sends again")
+	}
+}
+
+func isQueueFull(err error) bool { return errors.Is(err, ErrQueueFull) }
