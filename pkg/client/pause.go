@@ -1,0 +1,90 @@
+package client
+
+import (
+	"context"
+	"iter"
+	"time"
+)
+
+// Paused is the result of [Client.Pause].
+type Paused struct {
+	Original
+	Since time.Time `json:"since"`
+	Until time.Time `json:"until"`
+	// Warning says, for example, that the group or the partition is not known yet.
+	Warning string `json:"warning"`
+}
+
+// Pause stops deliveries to a group until the given time, or until a resume if that is zero. Pushes
+// continue, and leases end normally. The group and the partition need not exist yet.
+func (c *Client) Pause(ctx context.Context, scope Scope, until time.Time) (Paused, error) {
+	request := scope.post("pause", struct {
+		Until string `json:"until,omitempty"`
+	}{timeParameter(until)})
+	request.Idempotent = true
+	return callFor[Paused](ctx, c, request)
+}
+
+// Resumed is the result of [Client.Resume].
+type Resumed struct {
+	Original
+	// Resumed tells whether the call ended a pause, a halt or a retry delay.
+	Resumed bool `json:"resumed"`
+	// Paused tells whether the group is still paused in the whole queue.
+	Paused bool `json:"paused"`
+	// PartitionsResumed counts the halts that a resume of a whole queue ended, and PausesRemaining
+	// the pauses of single partitions that it left.
+	PartitionsResumed int64  `json:"partitionsResumed"`
+	PausesRemaining   int64  `json:"pausesRemaining"`
+	Warning           string `json:"warning"`
+}
+
+// Resume ends the pause of a group and all its halts in a queue. With a partition, it ends that
+// partition's pause, halt and retry delay. A halted message gets all its retries back.
+func (c *Client) Resume(ctx context.Context, scope Scope) (Resumed, error) {
+	request := scope.post("resume", nil)
+	request.Wait = bulkWait
+	return callFor[Resumed](ctx, c, request)
+}
+
+// Skipped is the result of [Client.Skip].
+type Skipped struct {
+	Original
+	Offset int64 `json:"offset"`
+	// DeadLettered is false if retention had already deleted the message.
+	DeadLettered bool `json:"deadLettered"`
+}
+
+// Skip dead-letters the message at the head of a partition, so that the group continues with the next.
+// Take the offset from [StuckPartition.Offset] or [Cursor.SkipOffset]. If another message is at the
+// head, nothing is skipped and the error has the status 409, so a repeated call cannot skip a second one.
+func (c *Client) Skip(ctx context.Context, scope Scope, offset int64) (Skipped, error) {
+	if scope.Partition == "" {
+		return Skipped{}, invalid("a skip needs a partition")
+	}
+	return callFor[Skipped](ctx, c, scope.post("skip", map[string]int64{"offset": offset}))
+}
+
+// StuckPartition is a partition that delivers nothing to a group at present.
+type StuckPartition struct {
+	Original
+	Partition   string `json:"partition"`
+	PartitionID string `json:"partitionId"`
+	// State is the first that applies of halted, paused and waiting.
+	State string `json:"state"`
+	// Offset and TransactionID name the message at the head. Offset is nil if none is pending.
+	Offset        *int64    `json:"offset"`
+	TransactionID string    `json:"transactionId"`
+	Attempts      int       `json:"attempts"`
+	LastError     string    `json:"lastError"`
+	Since         time.Time `json:"since"`
+	// Until is zero if only a resume or a skip ends the state.
+	Until time.Time `json:"until"`
+}
+
+// Stuck lists the halted, paused and waiting partitions of a group by name. A state that is not
+// empty selects one of the three.
+func (c *Client) Stuck(ctx context.Context, scope Scope, state string) iter.Seq2[StuckPartition, error] {
+	query := pageQueryOf(listPageSize, "partition", scope.Partition, "state", state)
+	return listOf[StuckPartition](ctx, c, Path(groupOfQueuePath+"/stuck", scope.Group, scope.Queue), query, "partitions")
+}

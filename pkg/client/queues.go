@@ -1,0 +1,222 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"net/http"
+	"time"
+)
+
+const queuePath = "/api/v1/resources/queues/%s"
+
+// MessageCounts counts the messages of a queue by state.
+type MessageCounts struct {
+	// Total counts the retained messages.
+	Total int64 `json:"total"`
+	// Pending counts the messages that the slowest group has not acknowledged, and Processing those
+	// of them that are under a lease.
+	Pending    int64 `json:"pending"`
+	Processing int64 `json:"processing"`
+	// Completed is not counted in lists.
+	Completed   int64 `json:"completed"`
+	DeadLetters int64 `json:"deadLetter"`
+}
+
+// QueueSummary is a queue in a list.
+type QueueSummary struct {
+	Original
+	Name          string        `json:"name"`
+	Namespace     string        `json:"namespace"`
+	Task          string        `json:"task"`
+	CreatedAt     time.Time     `json:"createdAt"`
+	Partitions    int64         `json:"partitions"`
+	RetainedBytes int64         `json:"retainedBytes"`
+	Messages      MessageCounts `json:"messages"`
+	// Lag is the age of the oldest pending message.
+	Lag Seconds `json:"lagSeconds"`
+}
+
+// QueueFilter selects and orders queues. The zero value lists all by name.
+type QueueFilter struct {
+	Namespace, Task string
+	// NameContains matches in any letter case.
+	NameContains string
+	// Sort is name, or one of pending, lag, deadLetters, size and partitions for the largest first.
+	Sort string
+}
+
+// Queues lists queues. Their statistics date from the maintainer's last cycle or from
+// [Client.RefreshStats]; [Client.Queue] and [Client.Depth] are live.
+func (c *Client) Queues(ctx context.Context, filter QueueFilter) iter.Seq2[QueueSummary, error] {
+	query := pageQueryOf(listPageSize, "sort", cmp.Or(filter.Sort, "name"), "name", filter.NameContains,
+		"namespace", filter.Namespace, "task", filter.Task)
+	return listOf[QueueSummary](ctx, c, "/api/v1/resources/queues", query, "queues")
+}
+
+// Queue is a queue with its options and live counts.
+type Queue struct {
+	Original
+	Name          string        `json:"name"`
+	Namespace     string        `json:"namespace"`
+	Task          string        `json:"task"`
+	CreatedAt     time.Time     `json:"createdAt"`
+	Options       QueueOptions  `json:"options"`
+	Messages      MessageCounts `json:"totals"`
+	RetainedBytes int64         `json:"retainedBytes"`
+}
+
+// Queue returns a queue without its partitions, or an error that matches [ErrNotFound].
+func (c *Client) Queue(ctx context.Context, name string) (Queue, error) {
+	return callFor[Queue](ctx, c, Request{Path: Path(queuePath, name), Query: queryOf("includePartitions", "false")})
+}
+
+// Configured is a queue after a change of its options.
+type Configured struct {
+	Original
+	Queue     string       `json:"queue"`
+	Namespace string       `json:"namespace"`
+	Task      string       `json:"task"`
+	Options   QueueOptions `json:"options"`
+	// EncryptionActive is true if the queue asks for encryption and the broker has a key.
+	EncryptionActive bool `json:"encryptionActive"`
+	// Warnings name the options that were accepted and have no effect.
+	Warnings []OptionWarning `json:"warnings"`
+}
+
+// OptionWarning says why an option has no effect.
+type OptionWarning struct {
+	Option  string `json:"option"`
+	Message string `json:"message"`
+}
+
+// ConfigureQueue sets the options that are not nil, and keeps the others. It creates the queue if needed.
+func (c *Client) ConfigureQueue(ctx context.Context, name string, options QueueOptions) (Configured, error) {
+	return c.configureQueue(ctx, name, "merge", options)
+}
+
+// ReplaceQueueOptions sets the options that are not nil, and returns all others to their defaults,
+// including the labels. It creates the queue if needed.
+func (c *Client) ReplaceQueueOptions(ctx context.Context, name string, options QueueOptions) (Configured, error) {
+	return c.configureQueue(ctx, name, "replace", options)
+}
+
+func (c *Client) configureQueue(ctx context.Context, name, mode string, options QueueOptions) (Configured, error) {
+	if err := checkUTF8(name); err != nil {
+		return Configured{}, err
+	}
+	members, err := options.members()
+	if err != nil {
+		return Configured{}, err
+	}
+	body := map[string]any{"queue": name, "mode": mode, "options": members}
+	return callFor[Configured](ctx, c, Request{Method: http.MethodPost, Path: "/api/v1/configure", Body: body, Idempotent: true})
+}
+
+// Depth is the live backlog of a queue.
+type Depth struct {
+	Original
+	Queue string `json:"queue"`
+	Group string `json:"group"`
+	// Pending counts the unacknowledged messages, Processing those under a lease, and Ready those
+	// that a pop can get now.
+	Pending           int64 `json:"pending"`
+	Processing        int64 `json:"processing"`
+	Ready             int64 `json:"ready"`
+	PartitionsPending int64 `json:"partitionsPending"`
+	PartitionsReady   int64 `json:"partitionsReady"`
+	// PartitionsWithWork is how many consumers can be busy at once, and PartitionsHeld counts the
+	// partitions that are paused, halted or waiting. Both need a group.
+	PartitionsWithWork int64 `json:"partitionsWithWork"`
+	PartitionsHeld     int64 `json:"partitionsHeld"`
+	// EffectivePending and EffectiveReady count one message per partition if the group conflates.
+	EffectivePending int64 `json:"effectivePending"`
+	EffectiveReady   int64 `json:"effectiveReady"`
+	// Partitions is set on request. It has at most 10,000 elements, and PartitionsTruncated tells
+	// whether there are more.
+	Partitions          []PartitionDepth `json:"partitions"`
+	PartitionsTruncated bool             `json:"partitionsTruncated"`
+}
+
+// PartitionDepth is the backlog of one partition.
+type PartitionDepth struct {
+	Partition  string `json:"partition"`
+	Pending    int64  `json:"pending"`
+	Processing int64  `json:"processing"`
+	Ready      int64  `json:"ready"`
+}
+
+// DepthOptions are the options of [Client.Depth].
+type DepthOptions struct {
+	// Group defaults to the slowest one. For a group that has not read the queue, all messages count.
+	Group string
+	// Partitions asks for the backlog of each partition too.
+	Partitions bool
+}
+
+// Depth returns the backlog of a queue.
+func (c *Client) Depth(ctx context.Context, queue string, options DepthOptions) (Depth, error) {
+	query := queryOf("group", options.Group)
+	if !options.Partitions {
+		query.Set("includePartitions", "false")
+	}
+	return callFor[Depth](ctx, c, Request{Path: Path(queuePath+"/depth", queue), Query: query})
+}
+
+// PurgeOptions are the options of [Client.Purge].
+type PurgeOptions struct {
+	// Partition limits the purge to one partition.
+	Partition string `json:"partition,omitempty"`
+	// DeadLetters and Traces delete those too.
+	DeadLetters bool `json:"deadLetters"`
+	Traces      bool `json:"traces"`
+	// DryRun only counts.
+	DryRun bool `json:"dryRun"`
+}
+
+// Purged counts what a purge deleted.
+type Purged struct {
+	Original
+	Deleted struct {
+		Messages    int64 `json:"messages"`
+		DeadLetters int64 `json:"deadLetters"`
+		Traces      int64 `json:"traces"`
+	} `json:"deleted"`
+}
+
+// bulkWait extends the timeout of calls whose duration grows with the size of a queue.
+const bulkWait = 10 * time.Minute
+
+// Purge deletes the messages of a queue, and keeps its options, groups and pauses. After an error
+// some may be left, and the call can be repeated.
+func (c *Client) Purge(ctx context.Context, queue string, options PurgeOptions) (Purged, error) {
+	if err := checkUTF8(options.Partition); err != nil {
+		return Purged{}, err
+	}
+	return callFor[Purged](ctx, c, Request{
+		Method: http.MethodPost, Path: Path(queuePath+"/purge", queue), Body: options, Wait: bulkWait, Idempotent: options.DryRun,
+	})
+}
+
+// QueueDeleted is the result of [Client.DeleteQueue].
+type QueueDeleted struct {
+	Original
+	Existed bool `json:"existed"`
+}
+
+// DeleteQueue deletes a queue with its messages, cursors and dead letters. An unknown queue is not an error.
+func (c *Client) DeleteQueue(ctx context.Context, name string) (QueueDeleted, error) {
+	return callFor[QueueDeleted](ctx, c, Request{Method: http.MethodDelete, Path: Path(queuePath, name), Wait: bulkWait})
+}
+
+// StatsRefreshed is the result of [Client.RefreshStats].
+type StatsRefreshed struct {
+	Original
+	Queues      int64     `json:"queuesUpdated"`
+	RefreshedAt time.Time `json:"refreshedAt"`
+}
+
+// RefreshStats updates the statistics that [Client.Queues] reports, without waiting for a maintainer.
+func (c *Client) RefreshStats(ctx context.Context) (StatsRefreshed, error) {
+	return callFor[StatsRefreshed](ctx, c, Request{Method: http.MethodPost, Path: "/api/v1/stats/refresh", Wait: bulkWait, Idempotent: true})
+}

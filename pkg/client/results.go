@@ -1,0 +1,138 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"iter"
+	"maps"
+	"net/url"
+	"strconv"
+	"time"
+	"unicode/utf8"
+)
+
+// Page sizes of the lists. Pages whose elements carry payloads are shorter, to bound memory.
+const (
+	listPageSize    = 1000
+	payloadPageSize = 100
+)
+
+// Original is part of the results of administrative calls.
+type Original struct {
+	// Raw is the result as the broker sent it, including the members that have no field.
+	Raw json.RawMessage `json:"-"`
+}
+
+// JSON returns Raw.
+func (o Original) JSON() json.RawMessage { return o.Raw }
+
+func (o *Original) keep(raw json.RawMessage) { o.Raw = raw }
+
+// decodeResult decodes a result, and stores its JSON in it if it embeds Original.
+func decodeResult[T any](raw json.RawMessage) (T, error) {
+	var result T
+	if err := json.Unmarshal(raw, &result); err != nil {
+		return result, fmt.Errorf("decode the response: %w", err)
+	}
+	if original, ok := any(&result).(interface{ keep(json.RawMessage) }); ok {
+		original.keep(raw)
+	}
+	return result, nil
+}
+
+// callFor sends a request whose response is one result.
+func callFor[T any](ctx context.Context, c *Client, r Request) (T, error) {
+	var raw json.RawMessage
+	if err := c.Do(ctx, r, &raw); err != nil {
+		var zero T
+		return zero, err
+	}
+	return decodeResult[T](raw)
+}
+
+// listOf yields the elements of the array named member from every page, passing each page's next
+// as after. An error ends the sequence.
+func listOf[T any](ctx context.Context, c *Client, path string, query url.Values, member string) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		// The copy lets a caller range over the sequence more than once.
+		pageQuery := url.Values{}
+		maps.Copy(pageQuery, query)
+		for {
+			elements, next, err := c.listPage(ctx, Request{Path: path, Query: pageQuery}, member)
+			if !yieldResults(elements, err, yield) || next == "" {
+				return
+			}
+			pageQuery.Set("after", next)
+		}
+	}
+}
+
+func (c *Client) listPage(ctx context.Context, r Request, member string) (elements []json.RawMessage, next string, err error) {
+	var page map[string]json.RawMessage
+	if err := c.Do(ctx, r, &page); err != nil {
+		return nil, "", err
+	}
+	if err = json.Unmarshal(page[member], &elements); err == nil && page["next"] != nil {
+		err = json.Unmarshal(page["next"], &next)
+	}
+	if err != nil {
+		return nil, "", fmt.Errorf("decode %q in the response to GET %s: %w", member, r.Path, err)
+	}
+	return elements, next, nil
+}
+
+// yieldResults yields the error of a page, or else its elements. It reports whether to continue.
+func yieldResults[T any](elements []json.RawMessage, err error, yield func(T, error) bool) bool {
+	if err != nil {
+		var zero T
+		yield(zero, err)
+		return false
+	}
+	for _, raw := range elements {
+		if result, err := decodeResult[T](raw); !yield(result, err) || err != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// queryOf builds a query from pairs of names and values, without those whose value is empty.
+func queryOf(pairs ...string) url.Values {
+	query := url.Values{}
+	for i := 0; i < len(pairs); i += 2 {
+		if pairs[i+1] != "" {
+			query.Set(pairs[i], pairs[i+1])
+		}
+	}
+	return query
+}
+
+// pageQueryOf is queryOf with a page size.
+func pageQueryOf(size int, pairs ...string) url.Values {
+	return queryOf(append(pairs, "limit", strconv.Itoa(size))...)
+}
+
+// timeParameter formats a time for the API. The zero time is empty.
+func timeParameter(t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return t.UTC().Format(time.RFC3339Nano)
+}
+
+// checkUTF8 rejects names that encoding/json would turn into other names.
+func checkUTF8(names ...string) error {
+	for _, name := range names {
+		if !utf8.ValidString(name) {
+			return invalid("%q is not valid UTF-8", name)
+		}
+	}
+	return nil
+}
+
+// Seconds is a duration that the broker reports in whole seconds.
+type Seconds int64
+
+// Duration converts the seconds.
+func (s Seconds) Duration() time.Duration { return time.Duration(s) * time.Second }
