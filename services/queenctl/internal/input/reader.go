@@ -1,0 +1,193 @@
+package input
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"strings"
+)
+
+// Format is the layout of the records in a text.
+type Format string
+
+// The formats. Detect chooses one of the others by the start of the text.
+const (
+	Detect    Format = "auto"
+	JSONLines Format = "jsonl"
+	JSONArray Format = "array"
+	CSV       Format = "csv"
+)
+
+// lookahead is how much of the text decides its format.
+const lookahead = 1 << 20
+
+// ParseFormat returns the format with this name or a usual synonym.
+func ParseFormat(name string) (Format, error) {
+	switch strings.ToLower(name) {
+	case "auto":
+		return Detect, nil
+	case "jsonl", "ndjson", "lines":
+		return JSONLines, nil
+	case "array", "json":
+		return JSONArray, nil
+	case "csv", "tsv":
+		return CSV, nil
+	}
+	return "", fmt.Errorf("unknown format %q; use auto, jsonl, array or csv", name)
+}
+
+// FormatOf returns the format that a file name implies. Files named .json have either JSON format.
+func FormatOf(file string) Format {
+	switch strings.ToLower(filepath.Ext(file)) {
+	case ".jsonl", ".ndjson":
+		return JSONLines
+	case ".csv", ".tsv":
+		return CSV
+	}
+	return Detect
+}
+
+// Options say how to read records. The zero value detects everything.
+type Options struct {
+	Format Format
+	// Delimiter separates the fields of CSV. Zero detects a comma, a semicolon, a tab or a bar.
+	Delimiter rune
+	// JSONColumns names the columns of CSV whose fields are JSON. Other fields become strings.
+	JSONColumns []string
+	// MaxRecordBytes limits one record. The default is MaxBytes.
+	MaxRecordBytes int
+}
+
+// Record is one JSON value of the input. A row of CSV is an object.
+type Record struct {
+	// Line is where the record starts, counted from 1.
+	Line int
+	// Data has the bytes of the input, except that a value over several lines is compacted.
+	Data json.RawMessage
+}
+
+// LineError is a fault in the input.
+type LineError struct {
+	Line int
+	// Skippable says that the fault is confined to one record, so that Next can be called again.
+	Skippable bool
+	Err       error
+}
+
+func (e *LineError) Error() string { return fmt.Sprintf("line %d: %v", e.Line, e.Err) }
+
+func (e *LineError) Unwrap() error { return e.Err }
+
+// Reader reads records one at a time, in memory that does not grow with the input.
+type Reader struct {
+	text    *bufio.Reader
+	options Options
+	next    func() (Record, error)
+}
+
+// NewReader returns a reader of the records in r, which is decoded as by [Text].
+func NewReader(r io.Reader, options Options) *Reader {
+	if options.MaxRecordBytes == 0 {
+		options.MaxRecordBytes = MaxBytes
+	}
+	return &Reader{text: bufio.NewReaderSize(&lineEndReader{source: Text(r)}, lookahead), options: options}
+}
+
+// Next returns the next record, io.EOF after the last one, or a [*LineError].
+func (r *Reader) Next() (Record, error) {
+	if r.next == nil {
+		if err := r.start(); err != nil {
+			return Record{}, err
+		}
+	}
+	return r.next()
+}
+
+// start chooses the format.
+func (r *Reader) start() error {
+	scanner := &jsonScanner{text: r.text, line: 1, limit: r.options.MaxRecordBytes}
+	if _, err := scanner.skipSpace(); err != nil {
+		return scanner.readError(err)
+	}
+	format, detected := r.options.Format, false
+	if format == "" || format == Detect {
+		format, detected = r.detect(), true
+	}
+	if format != CSV && (r.options.Delimiter != 0 || len(r.options.JSONColumns) > 0) {
+		return &LineError{Line: scanner.line, Err: errors.New("a delimiter and JSON columns apply only to CSV, and the input is read as JSON")}
+	}
+	switch format {
+	case CSV:
+		table, err := newCSVReader(r.text, scanner.line, scanner.indent, r.options, detected)
+		if err != nil {
+			return err
+		}
+		r.next = table.next
+	case JSONArray:
+		r.next = scanner.nextItem
+	default:
+		r.next = scanner.nextLine
+	}
+	return nil
+}
+
+// detect chooses the format by the first line, which is not blank.
+func (r *Reader) detect() Format {
+	if start, _ := r.text.Peek(1); start[0] == '{' {
+		return JSONLines
+	}
+	line := peekLine(r.text)
+	switch {
+	case line[0] == '[':
+		// An array with more text after it is the first of several payloads that are arrays.
+		if json.Valid(line) && hasTextAfter(r.text, len(line)) {
+			return JSONLines
+		}
+		return JSONArray
+	case r.options.Delimiter != 0 || len(r.options.JSONColumns) > 0:
+		return CSV
+	case json.Valid(line) || line[0] == '"' && len(line) == lookahead || bytes.HasPrefix(line, []byte("//")):
+		return JSONLines
+	case bytes.ContainsAny(line, delimiters) || bytes.HasPrefix(line, []byte("sep=")):
+		return CSV
+	}
+	return JSONLines
+}
+
+// peekLine returns the next line, or as much of it as fits the lookahead, without consuming it.
+func peekLine(text *bufio.Reader) []byte {
+	for searched := 0; ; {
+		_, err := text.Peek(searched + 1)
+		buffered, _ := text.Peek(text.Buffered())
+		if end := bytes.IndexByte(buffered[searched:], '\n'); end >= 0 {
+			return buffered[:searched+end]
+		}
+		if err != nil {
+			return buffered
+		}
+		searched = len(buffered)
+	}
+}
+
+func hasTextAfter(text *bufio.Reader, offset int) bool {
+	for ; ; offset++ {
+		buffered, err := text.Peek(offset + 1)
+		if err != nil {
+			return false
+		}
+		if !isSpace(buffered[offset]) {
+			return true
+		}
+	}
+}
+
+func isSpace(b byte) bool { return b == ' ' || b == '\t' || b == '\n' }
+
+func tooLong(limit int) error { return fmt.Errorf("the record has more than %d bytes", limit) }
+
+// IsEncoding reports whether err says that the text is not in the encoding that it was read in.
+func IsEncoding(err error) bool { return errors.Is(err, errUTF8) || errors.Is(err, errUTF16) }
