@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/pkg/client"
 )
 
 // cleanupTimeout limits the cleanup after the last step, even if the check was interrupted.
@@ -21,7 +23,8 @@ var errInterrupted = errors.New("interrupted")
 
 // check is the state of one run.
 type check struct {
-	*client
+	sdk     *client.Client
+	last    *recorder
 	queue   string
 	timeout time.Duration
 	report  *Report
@@ -29,17 +32,23 @@ type check struct {
 	passed  map[string]bool
 
 	began    bool // a step may have created something to clean up
-	messages []message
+	messages []*client.Message
 }
 
-// Run runs the check, reports its progress to out, and returns whether it passed.
-func Run(ctx context.Context, o Options, out reporter) bool {
+// Run runs the check, reports its progress to out, and returns whether it passed. It returns an
+// error, and reports nothing, if the options are invalid.
+func Run(ctx context.Context, o Options, out reporter) (bool, error) {
+	last := &recorder{transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: o.TLS}}
+	defer last.transport.CloseIdleConnections()
+	sdk, err := newClient(o, last)
+	if err != nil {
+		return false, err
+	}
 	queue := "queen-check-" + uuid.NewString()[:13]
 	c := &check{
-		client: newClient(o), queue: queue, timeout: o.Timeout, out: out, passed: map[string]bool{},
+		sdk: sdk, last: last, queue: queue, timeout: o.Timeout, out: out, passed: map[string]bool{},
 		report: &Report{URL: redacted(o.URL), Queue: queue, OK: true},
 	}
-	defer c.http.CloseIdleConnections()
 	start := time.Now()
 	out.begin(c.report)
 	for _, s := range c.steps() {
@@ -48,7 +57,7 @@ func Run(ctx context.Context, o Options, out reporter) bool {
 	c.cleanup(ctx)
 	c.report.ElapsedMs = millis(time.Since(start))
 	out.end(c.report)
-	return c.report.OK
+	return c.report.OK, nil
 }
 
 // redacted returns a URL with its password masked.
@@ -118,10 +127,25 @@ func (c *check) cleanup(ctx context.Context) {
 // remove deletes everything that a check can create, whether or not it exists. It cancels the timer
 // first, because a firing timer would recreate the queue.
 func (c *check) remove(ctx context.Context) error {
-	_, keyErr := c.call(ctx, http.MethodDelete, c.keyPath(), nil, nil, http.StatusOK)
+	keyErr := c.removeKey(ctx)
 	timerErr := c.cancelTimer(ctx)
-	_, queueErr := c.call(ctx, http.MethodDelete, "/api/v1/resources/queues/"+c.queue, nil, nil, http.StatusOK)
+	_, queueErr := c.removeQueue(ctx)
 	return errors.Join(keyErr, timerErr, queueErr)
+}
+
+func (c *check) removeKey(ctx context.Context) error {
+	return c.write(ctx, func(ctx context.Context) error {
+		return c.sdk.Do(ctx, client.Request{Method: http.MethodDelete, Path: c.keyPath()}, nil)
+	})
+}
+
+func (c *check) removeQueue(ctx context.Context) (existed bool, err error) {
+	err = c.write(ctx, func(ctx context.Context) error {
+		r, err := c.sdk.DeleteQueue(ctx, c.queue)
+		existed = r.Existed
+		return err
+	})
+	return existed, err
 }
 
 // cancelTimer cancels the timer, and retries while it is being delivered.
@@ -130,7 +154,10 @@ func (c *check) cancelTimer(ctx context.Context) error {
 		var r struct {
 			Status string `json:"status"`
 		}
-		if _, err := c.call(ctx, http.MethodDelete, "/api/v1/timers/"+c.queue+"/"+timerKey, nil, &r, http.StatusOK); err != nil {
+		err := c.write(ctx, func(ctx context.Context) error {
+			return c.sdk.Do(ctx, client.Request{Method: http.MethodDelete, Path: client.Path("/api/v1/timers/%s/%s", c.queue, timerKey)}, &r)
+		})
+		if err != nil {
 			return err
 		}
 		if r.Status != "too_late" {

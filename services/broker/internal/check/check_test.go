@@ -15,6 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/client"
 	"github.com/queenmq/queen/pkg/freeport"
 )
 
@@ -148,7 +149,7 @@ func (b *broken) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusTooManyRequests)
 		fmt.Fprint(w, `{"error":"too busy"}`)
 	case r.Method == http.MethodDelete:
-		fmt.Fprint(w, `{"status":"cancelled","deleted":true}`)
+		fmt.Fprint(w, `{"status":"cancelled","deleted":true,"existed":true}`)
 	case r.URL.Path == "/api/v1/configure":
 		fmt.Fprint(w, `{}`)
 	default:
@@ -184,7 +185,9 @@ func TestTheCleanupDoesNotOvertakeAnInterruptedWrite(t *testing.T) {
 		}
 		b.ServeHTTP(w, r)
 	})
-	require.False(t, Run(ctx, Options{URL: url, Timeout: time.Minute}, &textReporter{out: io.Discard}))
+	passed, err := Run(ctx, Options{URL: url, Timeout: time.Minute}, &textReporter{out: io.Discard})
+	require.NoError(t, err)
+	require.False(t, passed)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	require.Regexp(t, `^GET /health ,POST /api/v1/configure (,DELETE [^,]+){3}$`, strings.Join(b.requests, ","))
@@ -219,9 +222,20 @@ func TestJSONIsComparedByValue(t *testing.T) {
 
 func TestRetryAfterIsCapped(t *testing.T) {
 	t.Parallel()
-	for text, want := range map[string]time.Duration{"": time.Second, "0": time.Second, "2": 2 * time.Second, "9999": maxRetryAfter, "soon": time.Second} {
-		require.Equal(t, want, response{header: http.Header{"Retry-After": {text}}}.retryAfter(), text)
+	for asked, want := range map[time.Duration]time.Duration{0: time.Second, 2 * time.Second: 2 * time.Second, time.Hour: maxRetryAfter} {
+		require.Equal(t, want, retryAfter(&client.Error{RetryAfter: asked}), asked)
 	}
+}
+
+func TestAPasswordInTheURLIsSentButNotShown(t *testing.T) {
+	t.Parallel()
+	b := &broken{}
+	url := strings.Replace(serve(t, b.ServeHTTP), "://", "://user:sesame@", 1)
+	_, stdout, _ := runCheck(url)
+	require.NotContains(t, stdout, "sesame")
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	require.Equal(t, "GET /health Basic dXNlcjpzZXNhbWU=", b.requests[0])
 }
 
 func TestVariablesLoseTheirCarriageReturn(t *testing.T) {

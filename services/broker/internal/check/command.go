@@ -76,8 +76,7 @@ func Command(args []string, getenv func(string) string, stdout, stderr io.Writer
 	}
 	o, err := parse(args, trimmed)
 	if err != nil {
-		fmt.Fprintf(stderr, "broker check: %v\n\n%s", err, usage)
-		return exitUsage
+		return wrongUse(stderr, err)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -86,10 +85,18 @@ func Command(args []string, getenv func(string) string, stdout, stderr io.Writer
 	if o.JSON {
 		progress = &jsonReporter{out: stdout}
 	}
-	if !Run(ctx, o, progress) {
+	switch passed, err := Run(ctx, o, progress); {
+	case err != nil:
+		return wrongUse(stderr, err)
+	case !passed:
 		return exitFailed
 	}
 	return exitOK
+}
+
+func wrongUse(stderr io.Writer, err error) int {
+	fmt.Fprintf(stderr, "broker check: %v\n\n%s", err, usage)
+	return exitUsage
 }
 
 // parse reads the arguments. Flags may come before or after the URL.

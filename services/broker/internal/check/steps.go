@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"net/http"
 	"time"
+
+	"github.com/queenmq/queen/pkg/client"
 )
 
 // The steps, in their order.
@@ -54,39 +56,29 @@ func (c *check) steps() []step {
 	}
 }
 
-// message is a popped message.
-type message struct {
-	TransactionID string          `json:"transactionId"`
-	PartitionID   string          `json:"partitionId"`
-	LeaseID       string          `json:"leaseId"`
-	ID            string          `json:"id"`
-	Data          json.RawMessage `json:"data"`
-}
-
 func (c *check) health(ctx context.Context) (string, error) {
-	var r struct {
-		Status   string `json:"status"`
-		Database string `json:"database"`
-		Version  string `json:"version"`
-	}
-	status, err := c.call(ctx, http.MethodGet, "/health", nil, &r, http.StatusOK, http.StatusServiceUnavailable)
-	switch {
-	case err != nil:
-		return "", err
-	case r.Status == "" || r.Database == "":
-		return "", fmt.Errorf("response %d has no health report: is this a Queen broker?", status)
-	case status != http.StatusOK:
-		return "", fmt.Errorf("the broker is %s: its database is %s", r.Status, r.Database)
-	}
-	c.report.Version = r.Version
-	return "version " + r.Version, nil
+	err := c.read(ctx, func(ctx context.Context) error {
+		r, err := c.sdk.Health(ctx)
+		switch {
+		case r.Status != "" && r.Database != "":
+			if err != nil {
+				return fmt.Errorf("the broker is %s: its database is %s", r.Status, r.Database)
+			}
+			c.report.Version = r.Version
+		case len(r.JSON()) > 0:
+			return fmt.Errorf("response %d has no health report: is this a Queen broker?", c.last.response.StatusCode)
+		}
+		return err
+	})
+	return "version " + c.report.Version, err
 }
 
 func (c *check) configure(ctx context.Context) (string, error) {
 	c.began = true
-	_, err := c.call(ctx, http.MethodPost, "/api/v1/configure",
-		map[string]any{"queue": c.queue, "options": map[string]any{}}, nil, http.StatusOK, http.StatusCreated)
-	return "", err
+	return "", c.write(ctx, func(ctx context.Context) error {
+		_, err := c.sdk.ReplaceQueueOptions(ctx, c.queue, client.QueueOptions{})
+		return err
+	})
 }
 
 func (c *check) payload(n int) json.RawMessage {
@@ -94,47 +86,39 @@ func (c *check) payload(n int) json.RawMessage {
 }
 
 func (c *check) push(ctx context.Context) (string, error) {
-	items := make([]map[string]any, count)
-	for i := range items {
-		items[i] = map[string]any{
-			"queue": c.queue, "partition": partition, "transactionId": fmt.Sprintf("%s-%d", c.queue, i), "payload": c.payload(i),
-		}
+	messages := make([]client.Outgoing, count)
+	for i := range messages {
+		messages[i] = client.Outgoing{Queue: c.queue, Partition: partition, TransactionID: fmt.Sprintf("%s-%d", c.queue, i), Payload: c.payload(i)}
 	}
-	var results []struct {
-		Status string `json:"status"`
-		Error  string `json:"error"`
-	}
-	_, err := c.call(ctx, http.MethodPost, "/api/v1/push", map[string]any{"items": items}, &results, http.StatusCreated, http.StatusOK)
-	if err != nil {
-		return "", err
-	}
-	if len(results) != count {
-		return "", fmt.Errorf("pushed %d messages but got %d results", count, len(results))
-	}
+	var results []client.PushResult
+	err := c.write(ctx, func(ctx context.Context) (err error) {
+		results, err = c.sdk.Push(ctx, messages...)
+		return err
+	})
 	for i, r := range results {
 		// A proxy may have sent it twice.
-		if r.Status != "queued" && r.Status != "duplicate" {
+		if r.Status != client.Queued && r.Status != client.Duplicate {
 			return "", fmt.Errorf("message %d is %q: %s", i, r.Status, shorten(r.Error))
 		}
 	}
-	return fmt.Sprintf("%d messages", count), nil
+	return fmt.Sprintf("%d messages", count), err
 }
 
-// popPartition pops from a partition. It waits for messages if wait is positive.
-func (c *check) popPartition(ctx context.Context, partition, query string, wait time.Duration) ([]message, error) {
-	path := fmt.Sprintf("/api/v1/pop/queue/%s/partition/%s?batch=%d%s", c.queue, partition, count+1, query)
-	if wait > 0 {
-		path += fmt.Sprintf("&wait=true&timeout=%d", wait.Milliseconds())
-	}
-	var r struct {
-		Messages []message `json:"messages"`
-	}
-	_, err := c.call(ctx, http.MethodGet, path, nil, &r, http.StatusOK, http.StatusNoContent)
-	return r.Messages, err
+// popWith pops from the check's queue, and asks for one message more than was pushed.
+func (c *check) popWith(ctx context.Context, options client.PopOptions) (messages []*client.Message, err error) {
+	options.Queue, options.Batch = c.queue, count+1
+	err = c.read(ctx, func(ctx context.Context) error {
+		batch, err := c.sdk.Pop(ctx, options)
+		if err == nil {
+			messages = batch.Messages
+		}
+		return err
+	})
+	return messages, err
 }
 
 func (c *check) pop(ctx context.Context) (string, error) {
-	got, err := c.popPartition(ctx, partition, "", min(popWait, c.timeout/2))
+	got, err := c.popWith(ctx, client.PopOptions{Partition: partition, Wait: min(popWait, c.timeout/2)})
 	switch {
 	case err != nil:
 		return "", err
@@ -156,29 +140,21 @@ func (c *check) pop(ctx context.Context) (string, error) {
 }
 
 func (c *check) ack(ctx context.Context) (string, error) {
-	acks := make([]map[string]any, len(c.messages))
+	acks := make([]client.Ack, len(c.messages))
 	for i, m := range c.messages {
-		acks[i] = map[string]any{
-			"transactionId": m.TransactionID, "partitionId": m.PartitionID, "leaseId": m.LeaseID, "status": "completed",
-		}
+		acks[i] = m.Ack(client.AckCompleted)
 	}
-	var results []struct {
-		Success bool   `json:"success"`
-		Error   string `json:"error"`
+	err := c.write(ctx, func(ctx context.Context) error {
+		_, err := c.sdk.Ack(ctx, acks...)
+		return err
+	})
+	if rejected, ok := errors.AsType[*client.ItemError](err); ok {
+		return "", fmt.Errorf("message %d was not acknowledged: %s", rejected.Index, shorten(rejected.Message))
 	}
-	_, err := c.call(ctx, http.MethodPost, "/api/v1/ack/batch", map[string]any{"acknowledgments": acks}, &results, http.StatusOK)
 	if err != nil {
 		return "", err
 	}
-	for i, r := range results {
-		if !r.Success {
-			return "", fmt.Errorf("message %d was not acknowledged: %s", i, shorten(r.Error))
-		}
-	}
-	if len(results) != len(acks) {
-		return "", fmt.Errorf("sent %d acknowledgements but got %d results", len(acks), len(results))
-	}
-	left, err := c.popPartition(ctx, partition, "", 0)
+	left, err := c.popWith(ctx, client.PopOptions{Partition: partition})
 	if err == nil && len(left) > 0 {
 		err = fmt.Errorf("%d messages were redelivered", len(left))
 	}
@@ -192,7 +168,7 @@ func (c *check) timer(ctx context.Context) (string, error) {
 	}
 	due := time.Now().Add(timerDelay)
 	for {
-		got, err := c.popPartition(ctx, timed, "&autoAck=true", popWait)
+		got, err := c.popWith(ctx, client.PopOptions{Partition: timed, AutoAck: true, Wait: popWait})
 		if ctx.Err() != nil {
 			return "", fmt.Errorf("no message %s after the time of its timer: does a sweeper run on this database, and is it ready?",
 				time.Since(due).Round(time.Second))
@@ -208,7 +184,7 @@ func (c *check) timer(ctx context.Context) (string, error) {
 }
 
 // delivered verifies the message that the timer produced.
-func (c *check) delivered(got []message, id string, due time.Time) (string, error) {
+func (c *check) delivered(got []*client.Message, id string, due time.Time) (string, error) {
 	late := time.Since(due)
 	switch {
 	case len(got) != 1 || got[0].ID != id:
@@ -232,7 +208,9 @@ func (c *check) schedule(ctx context.Context) (messageID string, err error) {
 		"op": "schedule", "queue": c.queue, "partition": timed, "timerKey": timerKey, "txn": timerKey,
 		"delayMs": timerDelay.Milliseconds(), "payload": []byte(c.payload(count)), // base64 in JSON
 	}
-	_, err = c.call(ctx, http.MethodPost, "/api/v1/timers", map[string]any{"operations": []any{op}}, &r, http.StatusOK)
+	err = c.write(ctx, func(ctx context.Context) error {
+		return c.sdk.Do(ctx, client.Request{Method: http.MethodPost, Path: "/api/v1/timers", Body: map[string]any{"operations": []any{op}}}, &r)
+	})
 	if err != nil {
 		return "", err
 	}
@@ -270,16 +248,22 @@ const keyTTL = time.Hour
 func (c *check) writeKey(ctx context.Context) error {
 	var r keyResponse
 	body := map[string]any{"value": c.payload(0), "ttlSeconds": int(keyTTL.Seconds())}
-	_, err := c.call(ctx, http.MethodPut, c.keyPath(), body, &r, http.StatusOK)
+	err := c.write(ctx, func(ctx context.Context) error {
+		return c.sdk.Do(ctx, client.Request{Method: http.MethodPut, Path: c.keyPath(), Body: body}, &r)
+	})
 	if err == nil && !r.Applied {
 		err = errors.New("it was not applied")
 	}
 	return err
 }
 
+func (c *check) getKey(ctx context.Context) (r keyResponse, err error) {
+	err = c.read(ctx, func(ctx context.Context) error { return c.sdk.Do(ctx, client.Request{Path: c.keyPath()}, &r) })
+	return r, err
+}
+
 func (c *check) readKey(ctx context.Context) error {
-	var r keyResponse
-	_, err := c.call(ctx, http.MethodGet, c.keyPath(), nil, &r, http.StatusOK)
+	r, err := c.getKey(ctx)
 	if err == nil && (!r.Found || !sameJSON(r.Value, c.payload(0))) {
 		err = fmt.Errorf("got a different value: %s", shorten(string(r.Value)))
 	}
@@ -287,11 +271,10 @@ func (c *check) readKey(ctx context.Context) error {
 }
 
 func (c *check) deleteKey(ctx context.Context) error {
-	if _, err := c.call(ctx, http.MethodDelete, c.keyPath(), nil, nil, http.StatusOK); err != nil {
+	if err := c.removeKey(ctx); err != nil {
 		return err
 	}
-	var r keyResponse
-	_, err := c.call(ctx, http.MethodGet, c.keyPath(), nil, &r, http.StatusOK)
+	r, err := c.getKey(ctx)
 	if err == nil && r.Found {
 		err = errors.New("the key is still there")
 	}
@@ -306,17 +289,15 @@ func (c *check) delete(ctx context.Context) (string, error) {
 		}
 	}
 	if !c.passed[stepKey] {
-		if _, err := c.call(ctx, http.MethodDelete, c.keyPath(), nil, nil, http.StatusOK); err != nil {
+		if err := c.removeKey(ctx); err != nil {
 			return "", fmt.Errorf("delete the key: %w", err)
 		}
 	}
-	var r struct {
-		Deleted bool `json:"deleted"`
-	}
-	if _, err := c.call(ctx, http.MethodDelete, "/api/v1/resources/queues/"+c.queue, nil, &r, http.StatusOK); err != nil {
+	existed, err := c.removeQueue(ctx)
+	if err != nil {
 		return "", err
 	}
-	if !r.Deleted {
+	if !existed {
 		return "", errors.New("the queue did not exist")
 	}
 	return "nothing is left", nil
