@@ -1,73 +1,48 @@
 package soak
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
-	"net/url"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/queenmq/queen/pkg/client"
 )
-
-// message holds the members of a delivered message that a consumer needs.
-type message struct {
-	TransactionID string  `json:"transactionId"`
-	PartitionID   string  `json:"partitionId"`
-	Partition     string  `json:"partition"`
-	LeaseID       string  `json:"leaseId"`
-	Attempt       int     `json:"deliveryAttempt"`
-	Data          payload `json:"data"`
-}
-
-type ack struct {
-	TransactionID string `json:"transactionId"`
-	PartitionID   string `json:"partitionId"`
-	LeaseID       string `json:"leaseId"`
-	Status        string `json:"status"`
-}
-
-type ackResult struct {
-	Success bool    `json:"success"`
-	Error   *string `json:"error"`
-}
 
 // consumer pops and acknowledges for a group.
 type consumer struct {
 	cfg      *Config
-	client   *client
+	caller   *caller
 	tally    *tally
 	groupLog *groupLog
-	group    string
-	path     string
+	options  client.PopOptions
 }
 
-func newConsumer(cfg *Config, c *client, t *tally, b *groupLog, queue, group string) *consumer {
-	q := url.Values{
-		"consumerGroup": {group}, "subscriptionMode": {"all"}, "batch": {strconv.Itoa(cfg.Batch)}, "partitions": {strconv.Itoa(cfg.Claim)},
-		"leaseSeconds": {strconv.Itoa(int(cfg.Lease / time.Second))}, "wait": {"true"}, "timeout": {strconv.FormatInt(cfg.Poll.Milliseconds(), 10)},
-	}
-	return &consumer{
-		cfg: cfg, client: c, tally: t, groupLog: b, group: group,
-		path: "/api/v1/pop/queue/" + url.PathEscape(queue) + "?" + q.Encode(),
-	}
+func newConsumer(cfg *Config, c *caller, t *tally, b *groupLog, queue, group string) *consumer {
+	return &consumer{cfg: cfg, caller: c, tally: t, groupLog: b, options: client.PopOptions{
+		Queue: queue, Group: group, FromOldest: true, Batch: cfg.Batch, Partitions: cfg.Claim,
+		Lease: cfg.Lease.Truncate(time.Second), Wait: cfg.Poll,
+	}}
 }
 
 // run consumes until ctx ends.
 func (c *consumer) run(ctx context.Context) {
 	for ctx.Err() == nil {
-		got, err := c.client.send(ctx, request{"pop", http.MethodGet, c.path, nil, http.StatusOK})
+		var popped *client.Batch
+		got, err := c.caller.send(ctx, "pop", func(ctx context.Context, sdk *client.Client) (err error) {
+			popped, err = sdk.Pop(ctx, c.options)
+			return err
+		})
 		if err != nil || got.status == http.StatusNoContent {
 			sleep(ctx, pauseMin) // a stopping broker returns at once
 			continue
 		}
 		arrived := time.Now()
-		var popped struct {
-			Messages []message `json:"messages"`
-		}
-		if err := json.Unmarshal(got.body, &popped); err != nil || len(popped.Messages) == 0 {
-			c.tally.unexpectedly("pop unreadable", "%v: %.200s", err, got.body)
+		if got.fault != nil || len(popped.Messages) == 0 {
+			c.tally.unexpectedly("pop unreadable", "status %d without messages: %v", got.status, got.fault)
 			continue
 		}
 		if deliveries, err := c.note(popped.Messages, got.sent, arrived); err != nil {
@@ -79,13 +54,17 @@ func (c *consumer) run(ctx context.Context) {
 }
 
 // note passes each partition of a pop response to the group's log for checking.
-func (c *consumer) note(messages []message, sent, arrived time.Time) ([]*delivery, error) {
+func (c *consumer) note(messages []*client.Message, sent, arrived time.Time) ([]*delivery, error) {
 	var out []*delivery
 	for from := 0; from < len(messages); {
 		to, numbers := from, []int(nil)
 		for ; to < len(messages) && messages[to].Partition == messages[from].Partition; to++ {
-			numbers = append(numbers, messages[to].Data.N)
-			if messages[to].Attempt > 1 {
+			var data payload
+			if err := messages[to].Decode(&data); err != nil {
+				return nil, err
+			}
+			numbers = append(numbers, data.N)
+			if messages[to].DeliveryAttempt > 1 {
 				c.tally.reclaimed.Add(1)
 			}
 		}
@@ -101,30 +80,26 @@ func (c *consumer) note(messages []message, sent, arrived time.Time) ([]*deliver
 
 // settle acks all messages of a pop response. A delivery whose lease has expired meanwhile is
 // redelivered.
-func (c *consumer) settle(ctx context.Context, messages []message, deliveries []*delivery) {
-	acks := make([]ack, len(messages))
+func (c *consumer) settle(ctx context.Context, messages []*client.Message, deliveries []*delivery) {
+	acks := make([]client.Ack, len(messages))
 	for i, m := range messages {
-		acks[i] = ack{m.TransactionID, m.PartitionID, m.LeaseID, "completed"}
+		acks[i] = m.Ack(client.AckCompleted)
 	}
-	body, err := json.Marshal(map[string]any{"consumerGroup": c.group, "acknowledgments": acks})
-	if err != nil {
-		c.tally.unexpectedly("ack", "encode: %v", err)
-		return
-	}
-	got, err := c.client.send(ctx, request{"ack", http.MethodPost, "/api/v1/ack/batch", body, http.StatusOK})
+	var results []client.AckResult
+	got, err := c.caller.send(ctx, "ack", func(ctx context.Context, sdk *client.Client) (err error) {
+		results, err = sdk.Ack(ctx, acks...)
+		return err
+	})
 	if err != nil || got.lost > 0 {
 		for _, d := range deliveries {
 			c.groupLog.lose(d)
 		}
 	}
-	var results []ackResult
-	if err == nil {
-		err = json.Unmarshal(got.body, &results)
+	if err != nil {
+		return
 	}
-	if err != nil || len(results) != len(messages) {
-		if err == nil || got.status != 0 {
-			c.tally.unexpectedly("ack unreadable", "%v: %.200s", err, got.body)
-		}
+	if results == nil {
+		c.tally.unexpectedly("ack unreadable", "%v", got.fault)
 		return
 	}
 	at := 0
@@ -135,22 +110,15 @@ func (c *consumer) settle(ctx context.Context, messages []message, deliveries []
 }
 
 // conclude records the outcome of the ack of one delivery.
-func (c *consumer) conclude(d *delivery, results []ackResult, unsure bool) {
+func (c *consumer) conclude(d *delivery, results []client.AckResult, unsure bool) {
 	for _, r := range results {
 		if r.Success {
 			continue
 		}
 		if held := time.Since(d.sent); held < c.groupLog.lease && !unsure {
-			c.tally.unexpectedly("ack rejected", "%s: partition %d from %d after %v: %s", c.groupLog.name, d.partition, d.first, held, text(r.Error))
+			c.tally.unexpectedly("ack rejected", "%s: partition %d from %d after %v: %s", c.groupLog.name, d.partition, d.first, held, cmp.Or(r.Error, "no reason"))
 		}
 		return
 	}
 	c.groupLog.acknowledge(d)
-}
-
-func text(s *string) string {
-	if s == nil {
-		return "no reason"
-	}
-	return *s
 }

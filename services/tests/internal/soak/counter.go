@@ -2,10 +2,10 @@ package soak
 
 import (
 	"context"
-	"encoding/json"
 	"net/http"
-	"net/url"
 	"time"
+
+	"github.com/queenmq/queen/pkg/client"
 )
 
 // countEvery is the pause between two increments of one client.
@@ -14,13 +14,13 @@ const countEvery = 50 * time.Millisecond
 const counterKey = "counter"
 
 func counterPath(cfg *Config) string {
-	return "/api/v1/kv/" + url.PathEscape(cfg.Queue) + "/" + counterKey
+	return client.Path("/api/v1/kv/%s/%s", cfg.Queue, counterKey)
 }
 
 // counter increments a key and tracks the bounds on its value.
 type counter struct {
 	cfg    *Config
-	client *client
+	caller *caller
 	tally  *tally
 }
 
@@ -33,25 +33,23 @@ func (c *counter) run(ctx context.Context) {
 
 // increment adds one. Each attempt without a response may have added another.
 func (c *counter) increment(ctx context.Context) {
-	body, err := json.Marshal(map[string]any{"operations": []any{map[string]any{
+	body := map[string]any{"operations": []any{map[string]any{
 		"op": "incr", "ns": c.cfg.Queue, "key": counterKey, "delta": 1, "forever": true,
-	}}})
-	if err != nil {
-		c.tally.unexpectedly("count", "encode: %v", err)
-		return
-	}
-	got, err := c.client.send(ctx, request{"count", http.MethodPost, "/api/v1/kv", body, http.StatusOK})
-	c.tally.unknown.Add(int64(got.lost))
-	if err != nil {
-		return
-	}
+	}}}
 	var response struct {
 		Results []struct {
 			Applied bool `json:"applied"`
 		} `json:"results"`
 	}
-	if err := json.Unmarshal(got.body, &response); err != nil || len(response.Results) != 1 || !response.Results[0].Applied {
-		c.tally.unexpectedly("count unreadable", "%v: %.200s", err, got.body)
+	got, err := c.caller.send(ctx, "count", func(ctx context.Context, sdk *client.Client) error {
+		return sdk.Do(ctx, client.Request{Method: http.MethodPost, Path: "/api/v1/kv", Body: body}, &response)
+	})
+	c.tally.unknown.Add(int64(got.lost))
+	if err != nil {
+		return
+	}
+	if got.fault != nil || len(response.Results) != 1 || !response.Results[0].Applied {
+		c.tally.unexpectedly("count unreadable", "%+v: %v", response, got.fault)
 		return
 	}
 	c.tally.incremented.Add(1)
@@ -60,15 +58,17 @@ func (c *counter) increment(ctx context.Context) {
 // verify reads the key. It must include every confirmed increment, plus at most the number of
 // unconfirmed ones.
 func (c *counter) verify(ctx context.Context) {
-	got, err := c.client.send(ctx, request{"read", http.MethodGet, counterPath(c.cfg), nil, http.StatusOK})
-	if err != nil {
-		return
-	}
 	var response struct {
 		Value int64 `json:"value"`
 	}
-	if err := json.Unmarshal(got.body, &response); err != nil {
-		c.tally.unexpectedly("read unreadable", "%v: %.200s", err, got.body)
+	got, err := c.caller.send(ctx, "read", func(ctx context.Context, sdk *client.Client) error {
+		return sdk.Do(ctx, client.Request{Path: counterPath(c.cfg)}, &response)
+	})
+	if err != nil {
+		return
+	}
+	if got.fault != nil {
+		c.tally.unexpectedly("read unreadable", "%v", got.fault)
 		return
 	}
 	c.tally.value.Store(response.Value)

@@ -1,6 +1,6 @@
 // Package soak runs a realistic load against an installation and verifies the outcome. The load has
 // many partitions with numbered messages, groups that consume and ack them, a timer for each
-// partition, and a counter. It uses only HTTP and a base address, so it works against local
+// partition, and a counter. It uses only the SDK and a base address, so it works against local
 // processes and against a cluster.
 //
 // One goroutine pushes to each partition, one message at a time, so the order is known. It resends

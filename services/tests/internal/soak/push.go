@@ -2,18 +2,12 @@ package soak
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
-	"net/http"
 	"strings"
 	"sync/atomic"
 	"time"
-)
 
-// The statuses of a pushed message.
-const (
-	statusQueued    = "queued"
-	statusDuplicate = "duplicate" // it was already stored
+	"github.com/queenmq/queen/pkg/client"
 )
 
 // padding gives messages the size of small events.
@@ -25,17 +19,10 @@ type payload struct {
 	D string `json:"d"`
 }
 
-type item struct {
-	Queue         string  `json:"queue"`
-	Partition     string  `json:"partition"`
-	TransactionID string  `json:"transactionId"`
-	Payload       payload `json:"payload"`
-}
-
 // pushers holds the state of the producers. Each partition has one producer.
 type pushers struct {
 	cfg       *Config
-	client    *client
+	caller    *caller
 	tally     *tally
 	logs      []*groupLog
 	attempted []atomic.Int64 // the highest number of each partition that was ever sent
@@ -43,8 +30,8 @@ type pushers struct {
 	began     time.Time
 }
 
-func newPushers(cfg *Config, c *client, t *tally, logs []*groupLog) *pushers {
-	return &pushers{cfg: cfg, client: c, tally: t, logs: logs, attempted: make([]atomic.Int64, cfg.Partitions), began: time.Now()}
+func newPushers(cfg *Config, c *caller, t *tally, logs []*groupLog) *pushers {
+	return &pushers{cfg: cfg, caller: c, tally: t, logs: logs, attempted: make([]atomic.Int64, cfg.Partitions), began: time.Now()}
 }
 
 // run pushes to every n-th partition, one message to each in turn, until ctx ends.
@@ -78,44 +65,36 @@ func (p *pushers) throttle(ctx context.Context) bool {
 // then cannot continue.
 func (p *pushers) push(ctx context.Context, partition, n int) bool {
 	p.attempted[partition].Store(int64(n))
-	body, err := json.Marshal(map[string][]item{"items": {{
+	message := client.Outgoing{
 		Queue: p.cfg.Queue, Partition: partitionName(partition), TransactionID: fmt.Sprintf("%d-%d", partition, n),
 		Payload: payload{N: n, D: strings.Repeat("x", padding)},
-	}}})
-	if err != nil {
-		p.tally.unexpectedly("push", "encode: %v", err)
-		return false
 	}
 	for lost, until := 0, time.Now().Add(p.cfg.Timeout); ; {
-		got, err := p.client.send(ctx, request{"push", http.MethodPost, "/api/v1/push", body, http.StatusCreated})
+		var results []client.PushResult
+		got, err := p.caller.send(ctx, "push", func(ctx context.Context, sdk *client.Client) (err error) {
+			results, err = sdk.Push(ctx, message)
+			return err
+		})
 		if err != nil {
 			return false
 		}
 		lost += got.lost
-		status := statusOf(got.body)
-		if status == statusQueued || status == statusDuplicate && lost > 0 {
+		status := client.PushStatus("unreadable")
+		if results != nil {
+			status = results[0].Status
+		}
+		if status == client.Queued || status == client.Duplicate && lost > 0 {
 			p.tally.pushed.Add(1)
 			for _, b := range p.logs {
 				b.store(partition, n)
 			}
 			return true
 		}
-		p.tally.unexpectedly("push "+status, "partition %d, %d: %.200s", partition, n, got.body)
-		if status == statusDuplicate || time.Now().After(until) {
+		p.tally.unexpectedly("push "+string(status), "partition %d, %d: %+v, error %v", partition, n, results, got.fault)
+		if status == client.Duplicate || time.Now().After(until) {
 			return false
 		}
 		lost++
 		sleep(ctx, pauseMax)
 	}
-}
-
-// statusOf returns the status of the only item in a push response.
-func statusOf(body []byte) string {
-	var results []struct {
-		Status string `json:"status"`
-	}
-	if err := json.Unmarshal(body, &results); err != nil || len(results) != 1 {
-		return "unreadable"
-	}
-	return results[0].Status
 }

@@ -3,10 +3,11 @@ package soak
 import (
 	"context"
 	"net/http"
-	"net/url"
 	"strconv"
 	"sync"
 	"time"
+
+	"github.com/queenmq/queen/pkg/client"
 )
 
 const (
@@ -18,7 +19,7 @@ const (
 type run struct {
 	cfg     *Config
 	tally   *tally
-	client  *client
+	caller  *caller
 	logs    []*groupLog // one per group
 	timers  *scheduler  // nil without timers
 	pushers *pushers
@@ -32,19 +33,22 @@ func Run(ctx context.Context, cfg Config) (Result, error) {
 		return Result{}, err
 	}
 	r := &run{cfg: &cfg, tally: newTally(), began: time.Now()}
-	r.client = newClient(&cfg, r.tally)
-	defer r.client.http.CloseIdleConnections()
+	var err error
+	if r.caller, err = newCaller(&cfg, r.tally); err != nil {
+		return Result{}, err
+	}
+	defer r.caller.transport.CloseIdleConnections()
 	for g := range cfg.Groups {
 		r.logs = append(r.logs, newGroupLog(groupName(g), &cfg, r.tally))
 	}
 	if cfg.Timers {
 		b := newGroupLog("timers", &cfg, r.tally)
 		b.delivered, b.acknowledged = &r.tally.fired, &r.tally.done
-		r.timers = &scheduler{cfg: &cfg, client: r.client, tally: r.tally, groupLog: b}
+		r.timers = &scheduler{cfg: &cfg, caller: r.caller, tally: r.tally, groupLog: b}
 	}
 	background, stopTasks := context.WithCancel(context.WithoutCancel(ctx))
 	var tasks sync.WaitGroup
-	tasks.Go(func() { r.client.renew(background) })
+	tasks.Go(func() { r.caller.renew(background) })
 	tasks.Go(func() { r.progress(background) })
 	r.consume(background, &tasks)
 	r.load(ctx)
@@ -65,12 +69,12 @@ func (r *run) load(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.For)
 	defer cancel()
 	var wg sync.WaitGroup
-	r.pushers = newPushers(r.cfg, r.client, r.tally, r.logs)
+	r.pushers = newPushers(r.cfg, r.caller, r.tally, r.logs)
 	for i := range r.cfg.Pushers {
 		wg.Go(func() { r.pushers.run(ctx, i) })
 	}
 	for range r.cfg.Counters {
-		wg.Go(func() { (&counter{r.cfg, r.client, r.tally}).run(ctx) })
+		wg.Go(func() { (&counter{r.cfg, r.caller, r.tally}).run(ctx) })
 	}
 	if r.timers != nil {
 		wg.Go(func() { r.timers.run(ctx) })
@@ -82,12 +86,12 @@ func (r *run) load(ctx context.Context) {
 func (r *run) consume(ctx context.Context, wg *sync.WaitGroup) {
 	for _, b := range r.logs {
 		for range r.cfg.Consumers {
-			c := newConsumer(r.cfg, r.client, r.tally, b, r.cfg.Queue, b.name)
+			c := newConsumer(r.cfg, r.caller, r.tally, b, r.cfg.Queue, b.name)
 			wg.Go(func() { c.run(ctx) })
 		}
 	}
 	if r.timers != nil {
-		c := newConsumer(r.cfg, r.client, r.tally, r.timers.groupLog, timerQueue(r.cfg), r.timers.groupLog.name)
+		c := newConsumer(r.cfg, r.caller, r.tally, r.timers.groupLog, timerQueue(r.cfg), r.timers.groupLog.name)
 		wg.Go(func() { c.run(ctx) })
 	}
 }
@@ -130,21 +134,27 @@ func (r *run) verify(ctx context.Context) {
 		r.timers.groupLog.close(func(int) int { return r.timers.rounds })
 	}
 	if r.cfg.Counters > 0 {
-		(&counter{r.cfg, r.client, r.tally}).verify(ctx)
+		(&counter{r.cfg, r.caller, r.tally}).verify(ctx)
 	}
 }
 
 // remove deletes the run's queues and key.
 func (r *run) remove(ctx context.Context) {
-	paths := []string{"/api/v1/resources/queues/" + url.PathEscape(r.cfg.Queue)}
+	queues := []string{r.cfg.Queue}
 	if r.timers != nil {
-		paths = append(paths, "/api/v1/resources/queues/"+url.PathEscape(timerQueue(r.cfg)))
+		queues = append(queues, timerQueue(r.cfg))
+	}
+	// send counts any error.
+	for _, queue := range queues {
+		_, _ = r.caller.send(ctx, "delete", func(ctx context.Context, sdk *client.Client) error {
+			_, err := sdk.DeleteQueue(ctx, queue)
+			return err
+		})
 	}
 	if r.cfg.Counters > 0 {
-		paths = append(paths, counterPath(r.cfg))
-	}
-	for _, path := range paths {
-		_, _ = r.client.send(ctx, request{"delete", http.MethodDelete, path, nil, http.StatusOK}) // send has counted any error
+		_, _ = r.caller.send(ctx, "delete", func(ctx context.Context, sdk *client.Client) error {
+			return sdk.Do(ctx, client.Request{Method: http.MethodDelete, Path: counterPath(r.cfg)}, nil)
+		})
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"net/http"
 	"time"
+
+	"github.com/queenmq/queen/pkg/client"
 )
 
 // timersAtOnce is the number of timers scheduled in one request.
@@ -37,7 +39,7 @@ type timer struct {
 // arrived.
 type scheduler struct {
 	cfg      *Config
-	client   *client
+	caller   *caller
 	tally    *tally
 	groupLog *groupLog
 	rounds   int // rounds started
@@ -70,27 +72,24 @@ func (s *scheduler) schedule(ctx context.Context, from, to int) bool {
 		name := fmt.Sprintf("%d-%d", l, s.rounds)
 		timers = append(timers, timer{"schedule", timerQueue(s.cfg), partitionName(l), name, name, due.Milliseconds(), message})
 	}
-	body, err := json.Marshal(map[string]any{"operations": timers})
-	if err != nil {
-		s.tally.unexpectedly("timer", "encode: %v", err)
-		return false
-	}
-	got, err := s.client.send(ctx, request{"timer", http.MethodPost, "/api/v1/timers", body, http.StatusOK})
-	if err != nil {
-		return false
-	}
 	var response struct {
 		Results []struct {
 			OK bool `json:"ok"`
 		} `json:"results"`
 	}
-	if err := json.Unmarshal(got.body, &response); err != nil || len(response.Results) != len(timers) {
-		s.tally.unexpectedly("timer unreadable", "%v: %.200s", err, got.body)
+	got, err := s.caller.send(ctx, "timer", func(ctx context.Context, sdk *client.Client) error {
+		return sdk.Do(ctx, client.Request{Method: http.MethodPost, Path: "/api/v1/timers", Body: map[string]any{"operations": timers}}, &response)
+	})
+	if err != nil {
+		return false
+	}
+	if got.fault != nil || len(response.Results) != len(timers) {
+		s.tally.unexpectedly("timer unreadable", "%d results for %d timers: %v", len(response.Results), len(timers), got.fault)
 		return false
 	}
 	for i, r := range response.Results {
 		if !r.OK {
-			s.tally.unexpectedly("timer rejected", "%.200s", got.body)
+			s.tally.unexpectedly("timer rejected", "%s", timers[i].TimerKey)
 			return false
 		}
 		s.tally.scheduled.Add(1)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/client"
 	"github.com/queenmq/queen/pkg/freeport"
 )
 
@@ -30,17 +31,25 @@ func plan(t *testing.T, statuses ...int) (*httptest.Server, *atomic.Int64) {
 	return srv, &n
 }
 
+// request returns a call that ignores the body of the response.
+func request(method string) call {
+	return func(ctx context.Context, sdk *client.Client) error {
+		return sdk.Do(ctx, client.Request{Method: method, Path: "/any"}, nil)
+	}
+}
+
 func send(t *testing.T, timeout time.Duration, urls ...string) (reply, Result, error) {
 	t.Helper()
 	cfg := Config{URLs: urls, Timeout: timeout}
 	tally := newTally()
-	c := newClient(&cfg, tally)
-	defer c.http.CloseIdleConnections()
-	got, err := c.send(t.Context(), request{"push", http.MethodPost, "/", []byte("{}"), http.StatusCreated})
+	c, err := newCaller(&cfg, tally)
+	require.NoError(t, err)
+	defer c.transport.CloseIdleConnections()
+	got, err := c.send(t.Context(), "push", request(http.MethodPost))
 	return got, tally.result(), err
 }
 
-func TestClientRetriesRetryableStatuses(t *testing.T) {
+func TestCallerRetriesRetryableStatuses(t *testing.T) {
 	t.Parallel()
 	srv, _ := plan(t, http.StatusTooManyRequests, http.StatusServiceUnavailable, http.StatusCreated)
 	got, v, err := send(t, time.Minute, srv.URL)
@@ -51,7 +60,7 @@ func TestClientRetriesRetryableStatuses(t *testing.T) {
 	require.Equal(t, map[string]int64{"push 429 busy": 1, "push 503 busy": 1}, v.Deferred)
 }
 
-func TestClientCountsAttemptsThatMayHaveTakenEffect(t *testing.T) {
+func TestCallerCountsAttemptsThatMayHaveTakenEffect(t *testing.T) {
 	t.Parallel()
 	srv, _ := plan(t, 0, 0, http.StatusCreated)
 	got, v, err := send(t, time.Minute, srv.URL)
@@ -61,7 +70,7 @@ func TestClientCountsAttemptsThatMayHaveTakenEffect(t *testing.T) {
 	require.Equal(t, map[string]map[string]int64{"push": {kindClosed: 2}}, v.Errors)
 }
 
-func TestClientGoesToTheNextAddress(t *testing.T) {
+func TestCallerGoesToTheNextAddress(t *testing.T) {
 	t.Parallel()
 	srv, _ := plan(t, http.StatusCreated)
 	got, v, err := send(t, time.Minute, "http://"+freeport.Address(freeport.For(t)), srv.URL)
@@ -71,7 +80,7 @@ func TestClientGoesToTheNextAddress(t *testing.T) {
 	require.Equal(t, map[string]map[string]int64{"push": {kindRejected: 1}}, v.Errors)
 }
 
-func TestClientReportsUnexpectedStatuses(t *testing.T) {
+func TestCallerReportsUnexpectedStatuses(t *testing.T) {
 	t.Parallel()
 	srv, _ := plan(t, http.StatusInternalServerError, http.StatusCreated)
 	_, v, err := send(t, time.Minute, srv.URL)
@@ -80,7 +89,7 @@ func TestClientReportsUnexpectedStatuses(t *testing.T) {
 	require.Equal(t, map[string]int64{"push 500": 1}, v.Unexpected)
 }
 
-func TestClientGivesUp(t *testing.T) {
+func TestCallerGivesUp(t *testing.T) {
 	t.Parallel()
 	srv, n := plan(t, http.StatusServiceUnavailable)
 	_, v, err := send(t, time.Second, srv.URL)
@@ -90,7 +99,7 @@ func TestClientGivesUp(t *testing.T) {
 	require.EqualValues(t, 1, v.Unanswered)
 }
 
-func TestClientCountsRetriesOfTheTransport(t *testing.T) {
+func TestCallerCountsRetriesOfTheTransport(t *testing.T) {
 	t.Parallel()
 	var n atomic.Int64
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -102,10 +111,11 @@ func TestClientCountsRetriesOfTheTransport(t *testing.T) {
 	t.Cleanup(srv.Close)
 	cfg := Config{URLs: []string{srv.URL}, Timeout: time.Minute}
 	tally := newTally()
-	c := newClient(&cfg, tally)
-	defer c.http.CloseIdleConnections()
+	c, err := newCaller(&cfg, tally)
+	require.NoError(t, err)
+	defer c.transport.CloseIdleConnections()
 	for want := range 2 {
-		got, err := c.send(context.WithoutCancel(t.Context()), request{"pop", http.MethodGet, "/", nil, http.StatusOK})
+		got, err := c.send(context.WithoutCancel(t.Context()), "pop", request(http.MethodGet))
 		require.NoError(t, err)
 		require.Equal(t, want, got.lost)
 	}
