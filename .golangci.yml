@@ -81,6 +81,21 @@ linters:
           files: ["**/pkg/**"]
           deny:
             - {pkg: github.com/queenmq/queen/services, desc: "pkg never imports a service"}
+        # Applications import the SDK, so each of its dependencies becomes theirs.
+        sdk:
+          list-mode: strict
+          files: ["**/pkg/client/**", "!**/pkg/client/otelqueen/**", "!$test"]
+          allow:
+            - $gostd
+            - github.com/queenmq/queen/pkg/client
+        clients:
+          list-mode: lax
+          files: ["**/pkg/client/**", "**/services/queenctl/**"]
+          deny:
+            - {pkg: github.com/queenmq/queen, desc: "the SDK and queenctl import nothing of the server"}
+          allow:
+            - github.com/queenmq/queen/pkg/client
+            - github.com/queenmq/queen/services/queenctl
         leaves:
           list-mode: lax
           files: ["**/pkg/wire/**", "**/pkg/segment/**", "**/pkg/envelope/**", "**/pkg/headers/**", "**/pkg/buildinfo/**", "**/pkg/socket/**", "!$test"]
@@ -188,6 +203,12 @@ linters:
           deny:
             - {pkg: github.com/queenmq/queen/pkg/wire, desc: "expected JSON is written by hand"}
             - {pkg: github.com/queenmq/queen/pkg/store, desc: "the suite drives built binaries"}
+        # The broker's tests must not share a mistake with the SDK.
+        harness:
+          list-mode: lax
+          files: ["**/services/tests/internal/harness/**", "**/services/tests/e2e/*.go"]
+          deny:
+            - {pkg: github.com/queenmq/queen/pkg/client, desc: "the harness and the end-to-end suite stay independent of the SDK"}
         # The chart is judged from outside, as a user has it.
         charts:
           list-mode: lax

@@ -4,7 +4,7 @@ SHELL       := bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
 
-MODULES  := sql pkg services/broker services/maintainer services/queen services/sweeper services/tests charts/tests
+MODULES  := sql pkg pkg/client services/broker services/maintainer services/queen services/queenctl services/sweeper services/tests charts/tests
 PACKAGES := $(addsuffix /...,$(addprefix ./,$(MODULES)))
 BIN      := $(CURDIR)/.bin
 
@@ -19,7 +19,7 @@ TOOL_PACKAGES = $(shell go list ./pkg/pglocal ./pkg/pgtest ./services/tests/cmd/
 
 # The packages among them in which many goroutines share memory. RACE=1 tests these with the race
 # detector; `make test-race` does so for all packages.
-CONCURRENT_PACKAGES = $(shell go list $(addprefix ./pkg/,collector hints lifecycle) ./services/sweeper/internal/staging \
+CONCURRENT_PACKAGES = $(shell go list $(addprefix ./pkg/,client/... collector hints lifecycle) ./services/sweeper/internal/staging \
 	$(addprefix ./services/broker/internal/,cache/hotlist cache/leases engine/ack engine/kv engine/pop fusion/... httpapi/fastpath limits/... notify/...))
 RACE_PACKAGES = $(if $(filter 1,$(RACE)),$(CONCURRENT_PACKAGES))
 
@@ -27,11 +27,13 @@ RACE_PACKAGES = $(if $(filter 1,$(RACE)),$(CONCURRENT_PACKAGES))
 # these always run with -count=1. The compat and install suites have their own targets.
 SUITES         = ./services/tests/e2e
 CLUSTER_SUITES = $(addprefix ./services/tests/e2e/,retention sweeper rolling)
+CLIENT_SUITES  = $(addprefix ./services/tests/e2e/,sdk queenctl)
 DEPLOY_SUITES  = ./services/tests/deploy/... ./services/tests/e2e/manual
 
-# The suites use one build of the services instead of linking their own.
+# The suites use one build of the programs instead of linking their own.
 TEST_BIN      := $(BIN)/test
-WITH_BINARIES := QUEEN_BROKER_BIN=$(TEST_BIN)/broker QUEEN_MAINTAINER_BIN=$(TEST_BIN)/maintainer QUEEN_SWEEPER_BIN=$(TEST_BIN)/sweeper
+WITH_BINARIES := QUEEN_BROKER_BIN=$(TEST_BIN)/broker QUEEN_MAINTAINER_BIN=$(TEST_BIN)/maintainer QUEEN_SWEEPER_BIN=$(TEST_BIN)/sweeper \
+	QUEEN_CTL_BIN=$(TEST_BIN)/queenctl
 
 # `make lint` runs go vet, so the tests do not repeat it.
 GO_TEST := go test -vet=off
@@ -45,7 +47,10 @@ CLUSTER_TESTS := Client|ConsumeLoop|Consumers|ManualAcks|LateAck|FiftyRequests|U
 # The pattern skips the tags of Go modules, such as services/queen/v1.2.3.
 VERSION ?= $(shell git describe --tags --match 'v[0-9]*' --always --dirty 2>/dev/null || echo devel)
 COMMIT  ?= $(shell git rev-parse HEAD 2>/dev/null)
-LDFLAGS := -X github.com/queenmq/queen/pkg/buildinfo.version=$(VERSION) -X github.com/queenmq/queen/pkg/buildinfo.commit=$(COMMIT)
+
+# queenctl imports nothing of the server, so it keeps its version in its main package.
+LDFLAGS := -X github.com/queenmq/queen/pkg/buildinfo.version=$(VERSION) -X github.com/queenmq/queen/pkg/buildinfo.commit=$(COMMIT) \
+	-X main.version=$(VERSION)
 
 # Omits gRPC's trace pages, which Queen does not serve. That makes a binary a sixth smaller.
 TAGS := grpcnotrace
@@ -58,8 +63,9 @@ IMAGE    := deploy/image
 PACKAGER := deploy/dist
 BUILDERS := $(IMAGE) $(PACKAGER)
 
-# services/queen requires its siblings at a commit instead of replacing them, so `make pin` tidies it.
-UNPINNED_MODULES := $(filter-out services/queen,$(MODULES))
+# The modules for `go install` require their siblings at a commit instead of replacing them, so
+# `make pin` tidies them.
+UNPINNED_MODULES := $(filter-out services/queen services/queenctl,$(MODULES))
 
 CHART       := charts/queen
 CHART_TOOLS := $(addprefix $(BIN)/,helm helm-unittest helm-docs)
@@ -103,10 +109,11 @@ web-test: web-check ## Check the dashboard and test it in Chromium against a rea
 	cd $(WEB) && QUEEN_BIN=$(TEST_BIN)/queen npm test --silent -- $(ARGS)
 
 .PHONY: build
-build: ## Build the services into .bin/
+build: ## Build the services and queenctl into .bin/
 	@mkdir -p $(BIN)
 	@for s in $(SERVICES); do echo "build $$s"; \
 		go build -trimpath -tags $(TAGS) -ldflags '$(LDFLAGS)' -o $(BIN)/queen-$$s ./services/$$s || exit 1; done
+	@echo "build queenctl"; go build -trimpath -tags $(TAGS) -ldflags '$(LDFLAGS)' -o $(BIN)/ ./services/queenctl
 
 # Images get the chart's appVersion and the time of the last commit, so that the same commit gives
 # the same digests.
@@ -127,7 +134,7 @@ DIST           ?= $(BIN)/dist
 DIST_PLATFORMS ?= linux/amd64,linux/arm64,darwin/amd64,darwin/arm64
 
 # The programs in the archives and the Debian packages, as NAME=PACKAGE.
-DIST_PROGRAMS := queen=./services/queen $(foreach s,broker maintainer sweeper,queen-$(s)=./services/$(s))
+DIST_PROGRAMS := queen=./services/queen queenctl=./services/queenctl $(foreach s,broker maintainer sweeper,queen-$(s)=./services/$(s))
 
 DIST_VERSION = $(VERSION:v%=%)
 HOST         = $(shell go env GOHOSTOS)/$(shell go env GOHOSTARCH)
@@ -139,9 +146,10 @@ dist: $(BIN)/packager $(BIN)/nfpm $(BIN)/helm ## Build the archives, Debian pack
 	@$(PACKAGE) -platforms '$(DIST_PLATFORMS)' -nfpm $(BIN)/nfpm -helm $(BIN)/helm $(DIST_PROGRAMS)
 
 .PHONY: build-windows
-build-windows: ## Build the three services for Windows into .bin/windows/
+build-windows: ## Build the three services and queenctl for Windows into .bin/windows/
 	@for s in $(filter-out queen,$(SERVICES)); do echo "build $$s"; CGO_ENABLED=0 GOOS=windows \
 		go build -trimpath -tags $(TAGS) -ldflags '$(LDFLAGS)' -o $(BIN)/windows/queen-$$s.exe ./services/$$s; done
+	@echo "build queenctl"; CGO_ENABLED=0 GOOS=windows go build -trimpath -tags $(TAGS) -ldflags '$(LDFLAGS)' -o $(BIN)/windows/ ./services/queenctl
 
 .PHONY: dist-test
 dist-test: ## Test the builder of the release files, and type-check the programs for Windows and macOS
@@ -152,7 +160,7 @@ archive: $(BIN)/packager ## Build only the release archive for this machine into
 	@$(PACKAGE) -platforms $(HOST) $(DIST_PROGRAMS)
 
 .PHONY: install-test
-install-test: archive ## Install from the archive and from git outside the checkout, and run queen dev
+install-test: archive ## Install from the archive and from git outside the checkout, and run queen dev, queenctl and a program on the SDK
 	QUEEN_TEST_ARCHIVE=$(ARCHIVE) $(GO_TEST) -count=1 -timeout 20m ./services/tests/e2e/install
 
 .PHONY: pin
@@ -185,6 +193,10 @@ test-cluster: test-binaries ## Test several processes together: maintainers, swe
 	@$(WITH_BINARIES) $(GO_TEST) -count=1 -p 2 $(CLUSTER_SUITES)
 	@$(WITH_BINARIES) QUEEN_TEST_BROKERS=3 QUEEN_TEST_AUTH=1 $(GO_TEST) -count=1 ./services/tests/e2e -run '$(CLUSTER_TESTS)'
 
+.PHONY: client-test
+client-test: test-binaries ## Test the Go SDK and queenctl against real brokers
+	@$(WITH_BINARIES) $(GO_TEST) -count=1 -p 2 $(CLIENT_SUITES)
+
 .PHONY: deploy-test
 deploy-test: test-binaries ## Test the manual, and the dashboards, alerts, runbooks and compose file in deploy/
 	@$(WITH_BINARIES) $(GO_TEST) -count=1 -p 2 $(DEPLOY_SUITES)
@@ -196,12 +208,12 @@ tools-test: test-binaries ## Test the local PostgreSQL, the test harness and the
 # One package runs at a time, because some long tests measure time or memory.
 .PHONY: test-long
 test-long: test-binaries ## Run the tests at full size, including the long and timing-bound ones
-	@QUEEN_TEST_LONG=1 $(WITH_BINARIES) $(GO_TEST) -count=1 -p 1 -timeout 60m $(UNIT_PACKAGES) $(TOOL_PACKAGES) $(SUITES) $(CLUSTER_SUITES) $(DEPLOY_SUITES)
+	@QUEEN_TEST_LONG=1 $(WITH_BINARIES) $(GO_TEST) -count=1 -p 1 -timeout 60m $(UNIT_PACKAGES) $(TOOL_PACKAGES) $(SUITES) $(CLUSTER_SUITES) $(CLIENT_SUITES) $(DEPLOY_SUITES)
 	@QUEEN_TEST_LONG=1 $(MAKE) --no-print-directory image-test dist-test chart-test
 
 .PHONY: test-binaries
 test-binaries:
-	@go build -ldflags=-w -o $(TEST_BIN)/ ./services/broker ./services/maintainer ./services/sweeper
+	@go build -ldflags=-w -o $(TEST_BIN)/ ./services/broker ./services/maintainer ./services/sweeper ./services/queenctl
 
 .PHONY: compat-test
 compat-test: ## Check that the last release's data, binaries, Go API, routes, variables, metrics and chart values keep working

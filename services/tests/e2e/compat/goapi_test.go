@@ -40,6 +40,7 @@ func goBreaks(t *testing.T, tool, module, before, after string) []string {
 func TestExportedGoNames(t *testing.T) {
 	t.Parallel()
 	tool := apidiff(t)
+	// In the workspace, the packages under pkg include those of the SDK.
 	for _, dir := range []string{"pkg", "sql"} {
 		t.Run(dir, func(t *testing.T) {
 			t.Parallel()
