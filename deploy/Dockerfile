@@ -2,7 +2,7 @@
 #
 #   docker build -f deploy/Dockerfile --target broker -t queenmq/queen-broker:0.1.0 .
 #
-# The targets are broker, maintainer, sweeper, and queen (all services, for trials).
+# The targets are broker, maintainer, sweeper, queen (all services, for trials) and queenctl.
 # `make image` builds the same without an engine.
 ARG GO_VERSION=1.26
 
@@ -13,13 +13,13 @@ ARG TARGETOS
 ARG TARGETARCH
 ARG VERSION=devel
 ARG REVISION
-# One stage builds all services, because they share most packages. deploy/image/build.go
+# One stage builds all programs, because they share most packages. deploy/image/build.go
 # explains the build tag.
 RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache/go-build \
-    for service in broker maintainer sweeper queen; do \
+    for program in broker maintainer sweeper queen queenctl; do \
         CGO_ENABLED=0 GOOS=$TARGETOS GOARCH=$TARGETARCH go build -trimpath -buildvcs=false -tags=grpcnotrace \
-            -ldflags "-s -w -X github.com/queenmq/queen/pkg/buildinfo.version=$VERSION -X github.com/queenmq/queen/pkg/buildinfo.commit=$REVISION" \
-            -o /out/$service ./services/$service || exit 1; \
+            -ldflags "-s -w -X github.com/queenmq/queen/pkg/buildinfo.version=$VERSION -X github.com/queenmq/queen/pkg/buildinfo.commit=$REVISION -X main.version=$VERSION" \
+            -o /out/$program ./services/$program || exit 1; \
     done
 
 FROM scratch AS base
@@ -60,3 +60,9 @@ LABEL org.opencontainers.image.title="Queen" \
       org.opencontainers.image.description="All services of Queen, a partitioned message queue on PostgreSQL, for trials"
 COPY --from=build /out/queen /ko-app/queen
 ENTRYPOINT ["/ko-app/queen"]
+
+FROM base AS queenctl
+LABEL org.opencontainers.image.title="queenctl" \
+      org.opencontainers.image.description="Command line of Queen, a partitioned message queue on PostgreSQL"
+COPY --from=build /out/queenctl /ko-app/queenctl
+ENTRYPOINT ["/ko-app/queenctl"]

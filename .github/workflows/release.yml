@@ -44,7 +44,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     permissions:
-      contents: write # the release and the tag of the Go module
+      contents: write # the release and the tags of the Go modules
       packages: write # the chart
     env:
       TAG: ${{ github.ref_name }}
@@ -79,16 +79,18 @@ jobs:
           .bin/helm push ".bin/dist/queen-${TAG#v}.tgz" "oci://ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/charts"
 
       # Go finds the versions of a module in a subfolder under tags with that folder as their prefix.
-      # The tag exists already if this job is repeated.
-      - name: Tag the module for go install
+      # A tag exists already if this job is repeated.
+      - name: Tag the modules for go get and go install
         env:
           GH_TOKEN: ${{ github.token }}
         run: |
           commit=$(git rev-parse HEAD)
-          tagged=$(gh api "repos/$GITHUB_REPOSITORY/git/ref/tags/services/queen/$TAG" --jq .object.sha) || tagged=
-          if [ "$tagged" != "$commit" ]; then
-            gh api "repos/$GITHUB_REPOSITORY/git/refs" -f ref="refs/tags/services/queen/$TAG" -f sha="$commit"
-          fi
+          for module in pkg/client services/queen services/queenctl; do
+            tagged=$(gh api "repos/$GITHUB_REPOSITORY/git/ref/tags/$module/$TAG" --jq .object.sha) || tagged=
+            if [ "$tagged" != "$commit" ]; then
+              gh api "repos/$GITHUB_REPOSITORY/git/refs" -f ref="refs/tags/$module/$TAG" -f sha="$commit"
+            fi
+          done
 
       - name: Publish the release
         env:

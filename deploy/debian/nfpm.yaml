@@ -11,7 +11,7 @@ description: |-
   partitioned message queue on PostgreSQL
   Queen keeps queues, keys and timers in PostgreSQL 15 or newer and serves them
   over HTTP. This package contains the broker, the maintainer and the sweeper
-  with their systemd units, and the queen command.
+  with their systemd units, and the commands queen and queenctl.
 suggests:
   - postgresql (>= 15)
 contents:

@@ -16,9 +16,9 @@ import (
 func TestProgramsTypeCheckOnOtherSystems(t *testing.T) {
 	t.Chdir("../..")
 	t.Setenv("GOWORK", "")
-	services := []program{{pkg: "./services/broker"}, {pkg: "./services/maintainer"}, {pkg: "./services/sweeper"}}
-	require.Empty(t, typeErrors(t, platform{"windows", "amd64"}, services...))
-	require.Empty(t, typeErrors(t, platform{"darwin", "arm64"}, append(services, program{pkg: "./services/queen"})...))
+	portable := []program{{pkg: "./services/broker"}, {pkg: "./services/maintainer"}, {pkg: "./services/sweeper"}, {pkg: "./services/queenctl"}}
+	require.Empty(t, typeErrors(t, platform{"windows", "amd64"}, portable...))
+	require.Empty(t, typeErrors(t, platform{"darwin", "arm64"}, append(portable, program{pkg: "./services/queen"})...))
 }
 
 func TestTypeCheckFindsAMissingSystemCall(t *testing.T) {

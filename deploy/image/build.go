@@ -34,7 +34,7 @@ func compile(ctx context.Context, o options, i image) (build.Result, error) {
 		build.WithTrimpath(true),
 		// The revision is set by the linker, and the source may not be in a repository.
 		build.WithDefaultFlags([]string{"-buildvcs=false", "-tags=" + tags}),
-		build.WithLdflags([]string{"-s", "-w", "-X " + buildVar + "version=" + o.version, "-X " + buildVar + "commit=" + o.revision}),
+		build.WithLdflags(linkerFlags(o)),
 		build.WithDisabledSBOM(),
 		build.WithUser(user),
 		build.WithJobs(1),
@@ -54,6 +54,12 @@ func compile(ctx context.Context, o options, i image) (build.Result, error) {
 		return nil, fmt.Errorf("%s: %w", i.path, err)
 	}
 	return b.Build(ctx, path)
+}
+
+// linkerFlags strips a program and sets its version. queenctl imports nothing of the server, so it
+// keeps its version in its main package. The linker skips a variable that a program does not have.
+func linkerFlags(o options) []string {
+	return []string{"-s", "-w", "-X " + buildVar + "version=" + o.version, "-X " + buildVar + "commit=" + o.revision, "-X main.version=" + o.version}
 }
 
 // describe returns an image's OCI labels.

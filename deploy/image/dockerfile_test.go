@@ -77,18 +77,20 @@ func TestTheDockerfileMakesTheSameImages(t *testing.T) {
 	require.NoError(t, err)
 	byName, warnings := stages(t, string(text))
 	require.Empty(t, warnings)
-	for _, i := range services() {
+	for _, i := range released() {
 		name := filepath.Base(i.path)
 		d := follow(t, byName, name)
 		want := describe(options{version: "$VERSION", revision: "$REVISION", created: time.Unix(0, 0)}, i)
 		want["org.opencontainers.image.created"] = "$CREATED"
 		require.Equal(t, want, d.labels, name)
 		require.Equal(t, user, d.user, name)
+		require.Regexp(t, `for program in [a-z ]*\b`+name+`\b`, string(text), "the build stage compiles it")
 		require.Equal(t, []string{"/ko-app/" + name}, d.entrypoint)
 		require.Empty(t, d.others, "%s: no other instruction is allowed; health checks belong to the orchestrator", name)
 	}
 	require.Subset(t, slices.Collect(maps.Keys(byName)), []string{"build", "base"})
-	for _, flag := range []string{"CGO_ENABLED=0", "-trimpath", "-buildvcs=false", "-tags=" + tags, "-s -w"} {
+	linker := strings.Join(linkerFlags(options{version: "$VERSION", revision: "$REVISION"}), " ")
+	for _, flag := range []string{"CGO_ENABLED=0", "-trimpath", "-buildvcs=false", "-tags=" + tags, linker} {
 		require.True(t, bytes.Contains(text, []byte(flag)), flag)
 	}
 }

@@ -52,9 +52,9 @@ func read(t *testing.T, folder string) (v1.ImageIndex, v1.Descriptor) {
 	return index, m.Manifests[0]
 }
 
-func TestImagesOfTheServices(t *testing.T) {
+func TestImagesOfARelease(t *testing.T) {
 	out := images(t, workspace, "-platforms", host, "-version", "1.2.3")
-	for _, i := range services() {
+	for _, i := range released() {
 		name := filepath.Base(i.name)
 		t.Run(name, func(t *testing.T) {
 			index, d := read(t, filepath.Join(out, name))
@@ -65,7 +65,7 @@ func TestImagesOfTheServices(t *testing.T) {
 			require.NoError(t, err)
 			require.Less(t, size, int64(maxPulled))
 			checkConfig(t, img, i)
-			checkProgram(t, img)
+			checkProgram(t, img, name)
 			checkTar(t, filepath.Join(out, name+".tar"), i.name+":1.2.3", img)
 		})
 	}
@@ -93,7 +93,7 @@ func checkConfig(t *testing.T, img v1.Image, i image) {
 }
 
 // checkProgram requires one static program and no other file, and runs it.
-func checkProgram(t *testing.T, img v1.Image) {
+func checkProgram(t *testing.T, img v1.Image, name string) {
 	t.Helper()
 	program := onlyFile(t, img)
 	require.Less(t, len(program), maxUnpacked)
@@ -102,9 +102,14 @@ func checkProgram(t *testing.T, img v1.Image) {
 	for _, p := range f.Progs {
 		require.NotEqual(t, elf.PT_INTERP, p.Type, "the program is not static")
 	}
+	require.True(t, bytes.Contains(program, []byte("golang.org/x/crypto/x509roots/fallback")), "the image has no other CA certificates")
 	path := filepath.Join(t.TempDir(), "program")
 	require.NoError(t, os.WriteFile(path, program, 0o700))
-	got, err := exec.CommandContext(t.Context(), path, "version").Output()
+	args := []string{"version"}
+	if name == "queenctl" {
+		args = append(args, "--short")
+	}
+	got, err := exec.CommandContext(t.Context(), path, args...).Output()
 	require.NoError(t, err)
 	require.Equal(t, "1.2.3\n", string(got))
 }

@@ -3,7 +3,7 @@
 // load`, `ctr images import` and `kind load image-archive`.
 //
 //	image -source DIR -out DIR [-platforms linux/amd64,linux/arm64] [-version V] [-revision R] [-created SECONDS]
-//	image ... NAME=IMPORTPATH ...     other images than those of the services
+//	image ... NAME=IMPORTPATH ...     other images than those of a release
 //
 // The same source gives the same digests.
 package main
@@ -77,13 +77,14 @@ type image struct {
 
 const prefix = "github.com/queenmq/queen/"
 
-// services returns the images of a release.
-func services() []image {
+// released returns the images of a release.
+func released() []image {
 	return []image{
 		{"queenmq/queen-broker", prefix + "services/broker", "Queen broker", "HTTP service of Queen, a partitioned message queue on PostgreSQL"},
 		{"queenmq/queen-maintainer", prefix + "services/maintainer", "Queen maintainer", "Retention and statistics of Queen, a partitioned message queue on PostgreSQL"},
 		{"queenmq/queen-sweeper", prefix + "services/sweeper", "Queen sweeper", "Timers and key expiry of Queen, a partitioned message queue on PostgreSQL"},
 		{"queenmq/queen", prefix + "services/queen", "Queen", "All services of Queen, a partitioned message queue on PostgreSQL, for trials"},
+		{"queenmq/queenctl", prefix + "services/queenctl", "queenctl", "Command line of Queen, a partitioned message queue on PostgreSQL"},
 	}
 }
 
@@ -123,10 +124,10 @@ func parse(args []string, stderr io.Writer) (options, []image, error) {
 	return o, images, err
 }
 
-// named parses NAME=IMPORTPATH arguments. Without any it returns the services.
+// named parses NAME=IMPORTPATH arguments. Without any it returns the images of a release.
 func named(args []string) ([]image, error) {
 	if len(args) == 0 {
-		return services(), nil
+		return released(), nil
 	}
 	var out []image
 	for _, a := range args {

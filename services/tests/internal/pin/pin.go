@@ -19,11 +19,11 @@ import (
 // Prefix is the start of all of Queen's module paths.
 const Prefix = "github.com/queenmq/queen/"
 
-// installable is the module from which the current pin is read.
-const installable = "services/queen"
+// installable returns the modules for `go install`.
+func installable() []string { return []string{"services/queen", "services/queenctl"} }
 
-// published returns the modules that others install or import.
-func published() []string { return []string{"pkg", installable} }
+// published returns the modules that others install or import and that have siblings. The SDK has none.
+func published() []string { return append(installable(), "pkg") }
 
 type module struct{ Path, Version string }
 
@@ -108,12 +108,25 @@ func write(ctx context.Context, root, version string, env []string) error {
 	return err
 }
 
-// Check returns an error unless the pinned commit is in the history of the checkout and contains
-// the whole changelog. Otherwise an installed binary would lack changes that the changelog announces.
+// Check returns an error unless every installable module is pinned to a commit that is in the history
+// of the checkout and contains the whole changelog. Otherwise an installed binary would lack changes
+// that the changelog announces.
 func Check(ctx context.Context, root string) error {
-	file, err := read(ctx, filepath.Join(root, installable), "mod")
+	for _, dir := range installable() {
+		if err := check(ctx, root, dir); err != nil {
+			return fmt.Errorf("%s: %w", dir, err)
+		}
+	}
+	return nil
+}
+
+func check(ctx context.Context, root, dir string) error {
+	file, err := read(ctx, filepath.Join(root, dir), "mod")
 	if err != nil {
 		return err
+	}
+	if len(file.Replace) > 0 {
+		return fmt.Errorf("go.mod replaces %s, which go install rejects; remove the directive and run make pin", file.Replace[0].Old.Path)
 	}
 	for _, m := range file.siblings() {
 		commit := m.Version[strings.LastIndex(m.Version, "-")+1:]

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestCheckRejectsAPinThatIsOlderThanTheChangelog(t *testing.T) {
+func TestCheckRejectsAnOutdatedOrUnusablePin(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()
 	git := func(args ...string) string {
@@ -26,8 +26,13 @@ func TestCheckRejectsAPinThatIsOlderThanTheChangelog(t *testing.T) {
 		git("commit", "--message=change")
 		return git("rev-parse", "--short=12", "HEAD")
 	}
+	pinned := func(dir, hash string) string {
+		return "module " + Prefix + dir + "\nrequire " + Prefix + "pkg/client v0.0.0-20260101000000-" + hash + "\n"
+	}
 	pinTo := func(hash string) {
-		put(installable+"/go.mod", "module "+Prefix+installable+"\nrequire "+Prefix+"pkg v0.0.0-20260101000000-"+hash+"\n")
+		for _, dir := range installable() {
+			put(dir+"/go.mod", pinned(dir, hash))
+		}
 		commit()
 	}
 	git("init")
@@ -46,6 +51,9 @@ func TestCheckRejectsAPinThatIsOlderThanTheChangelog(t *testing.T) {
 	pinTo(latest)
 	require.NoError(t, Check(t.Context(), root))
 
-	pinTo("0123456789ab")
+	const last = "services/queenctl"
+	put(last+"/go.mod", pinned(last, latest)+"replace "+Prefix+"pkg/client => ../../pkg/client\n")
+	require.ErrorContains(t, Check(t.Context(), root), last+": go.mod replaces "+Prefix+"pkg/client")
+	put(last+"/go.mod", pinned(last, "0123456789ab"))
 	require.ErrorContains(t, Check(t.Context(), root), "not in this history")
 }
