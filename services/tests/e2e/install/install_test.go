@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -38,6 +39,14 @@ func fromGit(t *testing.T) (commit string, env []string) {
 	return run(t, checkout, nil, "git", "rev-parse", "HEAD"), env
 }
 
+// goInstall installs a program of services/ into a new folder, and returns its path.
+func goInstall(t *testing.T, name, commit string, env []string) string {
+	t.Helper()
+	bin := t.TempDir()
+	run(t, bin, append(slices.Clip(env), "GOBIN="+bin), "go", "install", pin.Prefix+"services/"+name+"@"+commit)
+	return filepath.Join(bin, name)
+}
+
 func TestPinContainsTheChangelog(t *testing.T) {
 	t.Parallel()
 	require.NoError(t, pin.Check(t.Context(), checkout))
@@ -46,15 +55,16 @@ func TestPinContainsTheChangelog(t *testing.T) {
 func TestGoInstall(t *testing.T) {
 	t.Parallel()
 	commit, env := fromGit(t)
-	bin := t.TempDir()
-	run(t, bin, append(env, "GOBIN="+bin), "go", "install", pin.Prefix+"services/queen@"+commit)
-	queen := filepath.Join(bin, "queen")
+	queenctl, program := installQueenctl(t, commit, env), buildOnTheSDK(t, commit, env)
+	queen := goInstall(t, "queen", commit, env)
+	bin := filepath.Dir(queen)
 	require.Contains(t, run(t, bin, nil, queen, "version"), commit[:12])
 
 	home := dataFolder(t)
 	d := startDev(t, queen, []string{"XDG_DATA_HOME=" + home})
 	require.DirExists(t, filepath.Join(home, "queen", "postgres", "data"))
 	run(t, bin, nil, queen, "broker", "check", d.url)
+	d.exchange(t, queenctl, program)
 	d.stop(t)
 }
 
@@ -87,11 +97,14 @@ func TestArchive(t *testing.T) {
 	for _, service := range []string{"broker", "maintainer", "sweeper"} {
 		require.Equal(t, version, run(t, bin, nil, filepath.Join(bin, "queen-"+service), "version"))
 	}
+	queenctl := filepath.Join(bin, "queenctl")
+	require.Equal(t, version, run(t, bin, nil, queenctl, "version", "--short"))
 
 	dir := filepath.Join(dataFolder(t), "my data")
 	d := startDev(t, queen, nil, "--dir", dir)
 	run(t, bin, nil, queen, "broker", "check", d.url)
 	require.Equal(t, http.StatusCreated, d.status(t, http.MethodPost, "/api/v1/push", `{"items":[{"queue":"kept","payload":1}]}`))
+	require.Contains(t, d.queenctl(t, queenctl, "queue", "list"), `"kept"`)
 	d.stop(t)
 
 	d = startDev(t, queen, nil, "--dir", dir)
