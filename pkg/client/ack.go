@@ -37,11 +37,16 @@ type Ack struct {
 	Error string `json:"error,omitempty"`
 	// Delay is how long the partition waits after AckFailed or AckRetry.
 	Delay time.Duration `json:"-"`
+
+	claim *claim
 }
 
 // Ack returns an ack of the message, for [Client.Ack].
 func (m *Message) Ack(status AckStatus) Ack {
-	return Ack{PartitionID: m.PartitionID, TransactionID: m.TransactionID, Group: m.Group, LeaseID: m.LeaseID, Offset: new(m.Offset), Status: status}
+	return Ack{
+		PartitionID: m.PartitionID, TransactionID: m.TransactionID, Group: m.Group, LeaseID: m.LeaseID, Offset: new(m.Offset),
+		Status: status, claim: m.claim,
+	}
 }
 
 // ackItem is an ack as the API takes it.
@@ -53,6 +58,7 @@ type ackItem struct {
 func (a Ack) item() (ackItem, error) {
 	switch a.Status {
 	case "", AckCompleted, AckFailed, AckRetry, AckDeadLetter:
+		a.claim.noteOwnAck(a, false)
 		return ackItem{a, roundUp(a.Delay, time.Millisecond)}, nil
 	}
 	return ackItem{}, invalid("ack status %q is not one of completed, failed, retry and dlq", a.Status)
@@ -107,6 +113,8 @@ func (c *Client) Ack(ctx context.Context, acks ...Ack) ([]AckResult, error) {
 	for i, r := range results {
 		if !r.Success {
 			rejections = append(rejections, &ItemError{Index: i, TransactionID: r.TransactionID, Message: r.Error, Detail: r.Detail})
+		} else {
+			acks[i].claim.noteOwnAck(acks[i], true)
 		}
 	}
 	return results, errors.Join(rejections...)

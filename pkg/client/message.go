@@ -46,6 +46,9 @@ type Message struct {
 	LeaseID     string `json:"leaseId,omitempty"`
 	// DeliveryAttempt is 1 for the first delivery.
 	DeliveryAttempt int `json:"deliveryAttempt"`
+
+	// claim is set if a Consumer delivered the message.
+	claim *claim
 }
 
 // Decode decodes the payload into value.

@@ -1,0 +1,166 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+// ackLinger is how long the acks of a finished partition wait for the other partitions of their pop.
+const ackLinger = 5 * time.Millisecond
+
+// lease is the partitions of one pop, which are renewed together.
+type lease struct {
+	id     string
+	claims []*claim
+	// results receives the acks of each claim when it ends, and has room for all of them.
+	results chan []Ack
+	// expires is by this machine's clock, because the database's may differ.
+	expires atomic.Pointer[time.Time]
+}
+
+func newLease(handlers context.Context, batch *Batch, expires time.Time) *lease {
+	l := &lease{id: batch.LeaseID}
+	l.expires.Store(&expires)
+	byPartition := map[string]*claim{}
+	for _, m := range batch.Messages {
+		p := byPartition[m.PartitionID]
+		if p == nil {
+			p = &claim{lease: l, partitionID: m.PartitionID, done: make(chan struct{})}
+			p.ctx, p.cancel = context.WithCancelCause(handlers)
+			byPartition[m.PartitionID], l.claims = p, append(l.claims, p)
+		}
+		p.messages = append(p.messages, m)
+	}
+	l.results = make(chan []Ack, len(l.claims))
+	return l
+}
+
+func (l *lease) expiry() time.Time { return *l.expires.Load() }
+
+// keep renews the lease until its claims have ended, and writes their acks. If the handlers are fast,
+// one request acknowledges the whole pop.
+func (c *Consumer) keep(ctx context.Context, l *lease) {
+	renewing, stopRenewing := context.WithCancel(ctx)
+	defer stopRenewing()
+	c.writing.Go(func() { c.renew(renewing, l) })
+	for open := len(l.claims); open > 0; {
+		acks := <-l.results
+		open--
+		for linger := time.After(ackLinger); open > 0 && linger != nil; {
+			select {
+			case more := <-l.results:
+				acks = append(acks, more...)
+				open--
+			case <-linger:
+				linger = nil
+			}
+		}
+		c.writing.Go(func() { c.write(ctx, l, acks) })
+	}
+}
+
+// renew extends the lease whenever a third of it has passed. If it cannot, the claims are lost.
+func (c *Consumer) renew(ctx context.Context, l *lease) {
+	var err error
+	for err == nil && sleep(ctx, time.Until(l.expiry())-c.options.Lease*2/3) {
+		err = c.extend(ctx, l)
+	}
+	if ctx.Err() != nil {
+		return
+	}
+	if !errors.Is(err, ErrLeaseLost) {
+		c.fail(fmt.Errorf("extend a lease: %w", err))
+		if !sleep(ctx, time.Until(l.expiry())) {
+			return
+		}
+	}
+	for _, p := range l.claims {
+		if p.ctx.Err() == nil && p.own.Load() == nil {
+			c.log.WarnContext(ctx, "queen: a lease was lost", "partition", p.messages[0].Partition, "error", err)
+		}
+		p.lose()
+	}
+}
+
+// extend extends the lease once, and keeps trying until it expires.
+func (c *Consumer) extend(ctx context.Context, l *lease) error {
+	ctx, cancel := context.WithDeadline(ctx, l.expiry())
+	defer cancel()
+	for failures := 1; ; failures++ {
+		expires := time.Now().Add(c.options.Lease)
+		_, err := c.client.ExtendLease(ctx, l.id, c.options.Lease)
+		switch {
+		case err == nil:
+			l.expires.Store(&expires)
+			return nil
+		case ctx.Err() == nil && !Temporary(err):
+			return err
+		case !sleep(ctx, min(backoff(failures, err), c.options.Lease/6)):
+			return fmt.Errorf("%w before it could be extended: %w", ErrLeaseLost, err)
+		}
+	}
+}
+
+// write sends acks, and reports whether the broker accepted all. It repeats those that failed for a
+// temporary reason until the lease expires, after which their messages are delivered again.
+func (c *Consumer) write(ctx context.Context, l *lease, acks []Ack) bool {
+	accepted := true
+	for failures := 1; len(acks) > 0; failures++ {
+		c.ackSlots <- struct{}{}
+		results, err := c.client.Ack(ctx, acks...)
+		<-c.ackSlots
+		switch {
+		case results != nil:
+			var rejected bool
+			acks, rejected = c.unsettled(ctx, l, acks, results)
+			accepted = accepted && !rejected
+		case ctx.Err() == nil && !Temporary(err):
+			c.fail(fmt.Errorf("ack: %w", err))
+			return false
+		}
+		if len(acks) > 0 && (time.Now().After(l.expiry()) || !sleep(ctx, backoff(failures, err))) {
+			c.log.WarnContext(ctx, "queen: acks were not written, so their messages may be delivered again", "acks", len(acks), "error", err)
+			return false
+		}
+	}
+	return accepted
+}
+
+// unsettled returns the acks to send again, and reports whether any other was rejected.
+func (c *Consumer) unsettled(ctx context.Context, l *lease, acks []Ack, results []AckResult) (again []Ack, rejected bool) {
+	logged := ""
+	for i, r := range results {
+		switch {
+		case r.Halted:
+			c.log.ErrorContext(ctx, "queen: a partition has halted", "partitionId", acks[i].PartitionID, "transactionId", r.TransactionID)
+		case r.Success:
+		case !finalRejection(r.Error):
+			again = append(again, acks[i])
+		case acks[i].PartitionID != logged:
+			rejected, logged = true, acks[i].PartitionID
+			// Before the expiry, the usual cause is a handler's own ack, or a repeat after a lost response.
+			level := slog.LevelDebug
+			if time.Now().After(l.expiry()) {
+				level = slog.LevelWarn
+			}
+			c.log.Log(ctx, level, "queen: an ack was rejected", "partitionId", logged, "transactionId", r.TransactionID,
+				"error", withDetail(r.Error, r.Detail))
+		}
+	}
+	return again, rejected
+}
+
+// finalRejection reports whether the broker would reject an ack again. Results have no code, and
+// any other text is that of a database error.
+func finalRejection(text string) bool {
+	return slices.ContainsFunc([]string{
+		"invalid or expired lease", "already committed", "consumer not found", "unresolvable", "invalid offset",
+		"partition halted", "maxDeliveries reached",
+	}, func(prefix string) bool { return strings.HasPrefix(text, prefix) })
+}
