@@ -56,6 +56,7 @@ type suite struct {
 	broker     func() (string, error) // path of the binary
 	maintainer func() (string, error)
 	sweeper    func() (string, error)
+	queenctl   func() (string, error)
 	seed       func() (string, error) // data folder that private servers are copied from
 	postgres   func() (*postgres, error)
 	template   func() (string, error) // database with the schema, to copy
@@ -134,6 +135,7 @@ func newSuite(dir, data string) *suite {
 	s.broker = sync.OnceValues(func() (string, error) { return s.build("broker", "QUEEN_BROKER_BIN") })
 	s.maintainer = sync.OnceValues(func() (string, error) { return s.build("maintainer", "QUEEN_MAINTAINER_BIN") })
 	s.sweeper = sync.OnceValues(func() (string, error) { return s.build("sweeper", "QUEEN_SWEEPER_BIN") })
+	s.queenctl = sync.OnceValues(func() (string, error) { return s.build("queenctl", "QUEEN_CTL_BIN") })
 	s.seed = sync.OnceValues(s.makeSeed)
 	s.postgres = sync.OnceValues(s.startPostgres)
 	s.template = sync.OnceValues(s.makeTemplate)

@@ -1,0 +1,71 @@
+package commands
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/tidwall/gjson"
+
+	"github.com/queenmq/queen/services/queenctl/internal/output"
+)
+
+const (
+	// completionTimeout bounds the time for which a shell waits for the broker.
+	completionTimeout = 3 * time.Second
+	// completionLimit is the number of names that a completion asks for.
+	completionLimit = "500"
+)
+
+// completeArgs completes each argument with the function at its position. nil completes nothing.
+//
+//	ValidArgsFunction: completeArgs(a.completeGroups, a.completeQueues)
+func completeArgs(positions ...cobra.CompletionFunc) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
+		if len(args) >= len(positions) || positions[len(args)] == nil {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		return positions[len(args)](cmd, args, prefix)
+	}
+}
+
+// completeFlag completes the values of a flag, if the command has it and nothing completes it yet.
+func completeFlag(cmd *cobra.Command, name string, complete cobra.CompletionFunc) {
+	_ = cmd.RegisterFlagCompletionFunc(name, complete) // fails in just those two cases
+}
+
+// completeNameFlags completes the flags that take a name in every command.
+func (a *app) completeNameFlags(cmd *cobra.Command) {
+	completeFlag(cmd, "queue", a.completeQueues)
+	completeFlag(cmd, "cg", a.completeGroups)
+	completeFlag(cmd, "group", a.completeGroups)
+}
+
+func (a *app) completeQueues(cmd *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
+	return a.completeNames(cmd, "/api/v1/resources/queues", "queues.#.name", prefix)
+}
+
+func (a *app) completeGroups(cmd *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
+	return a.completeNames(cmd, "/api/v1/resources/consumer-groups", "groups.#.name", prefix)
+}
+
+// completeNames returns the names at namesPath in a page of a list that start with prefix. After
+// an error it returns none, because a shell has no place for a message.
+func (a *app) completeNames(cmd *cobra.Command, route, namesPath, prefix string) ([]string, cobra.ShellCompDirective) {
+	if a.prepare(cmd) != nil || a.client == nil {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
+	defer cancel()
+	page, _ := a.get(ctx, route, queryOf("sort", "name", "name", prefix, "limit", completionLimit))
+	var names []string
+	for _, name := range gjson.GetBytes(page, namesPath).Array() {
+		if strings.HasPrefix(name.Str, prefix) && output.Escape(name.Str) == name.Str {
+			names = append(names, name.Str)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names), cobra.ShellCompDirectiveNoFileComp
+}

@@ -1,0 +1,105 @@
+package commands
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/http"
+
+	"github.com/spf13/cobra"
+
+	"github.com/queenmq/queen/pkg/client"
+	"github.com/queenmq/queen/services/queenctl/internal/output"
+)
+
+// The exit codes.
+const (
+	exitOK          = 0
+	exitUsage       = 1 // wrong use or input, or a failure that a retry would repeat
+	exitServer      = 2 // server error, unreachable, or unclassified
+	exitAuth        = 3
+	exitNothing     = 4
+	exitInterrupted = 130
+)
+
+// errNothing ends a command that had nothing to do. It is never printed.
+var errNothing = errors.New("nothing to do")
+
+// exitError is an error with a chosen exit code.
+type exitError struct {
+	code int
+	err  error
+}
+
+func (e *exitError) Error() string { return e.err.Error() }
+func (e *exitError) Unwrap() error { return e.err }
+
+// withExit gives an error an exit code. It returns nil for nil.
+func withExit(code int, err error) error {
+	if err == nil {
+		return nil
+	}
+	return &exitError{code, err}
+}
+
+// usagef returns an error for wrong use or wrong input.
+func usagef(format string, args ...any) error {
+	return withExit(exitUsage, fmt.Errorf(format, args...))
+}
+
+// addYes adds --yes to a command that destroys something. The command calls the returned function
+// first, with a phrase such as `delete queue "orders"`, and gets an error if the flag is missing.
+func addYes(cmd *cobra.Command) (confirm func(format string, args ...any) error) {
+	yes := cmd.Flags().BoolP("yes", "y", false, "confirm the change")
+	return func(format string, args ...any) error {
+		if *yes {
+			return nil
+		}
+		return usagef("this would %s; add --yes to confirm", fmt.Sprintf(format, args...))
+	}
+}
+
+// exitCode classifies the error of a command.
+func exitCode(err error) int {
+	if chosen, ok := errors.AsType[*exitError](err); ok {
+		return chosen.code
+	}
+	if response, ok := errors.AsType[*client.Error](err); ok {
+		switch status := response.StatusCode; {
+		case status == http.StatusUnauthorized || status == http.StatusForbidden:
+			return exitAuth
+		case status == http.StatusRequestTimeout || status == http.StatusTooManyRequests || status >= 500:
+			return exitServer
+		}
+		return exitUsage
+	}
+	file, isFile := errors.AsType[*fs.PathError](err)
+	switch {
+	case errors.Is(err, client.ErrToken):
+		return exitAuth
+	case errors.Is(err, client.ErrInvalid), errors.Is(err, client.ErrNotFound), errors.Is(err, client.ErrTooLarge),
+		errors.Is(err, client.ErrLeaseLost), errors.Is(err, output.ErrNoMatch), isFile && file.Op != "write":
+		return exitUsage
+	}
+	return exitServer
+}
+
+// exit prints the error of a command, and returns the exit code.
+func (a *app) exit(ctx context.Context, cmd *cobra.Command, err error) int {
+	switch {
+	case err == nil, errors.Is(err, errOutputClosed):
+		return exitOK
+	case errors.Is(err, errNothing):
+		return exitNothing
+	}
+	code, text := exitCode(err), output.Escape(err.Error())
+	switch {
+	case !a.running:
+		code, text = exitUsage, fmt.Sprintf("%s\nRun '%s --help' for usage.", text, cmd.CommandPath())
+	case ctx.Err() != nil && (errors.Is(err, context.Canceled) || errors.Is(err, context.Cause(ctx))):
+		code = exitInterrupted
+	}
+	_, _ = fmt.Fprintf(a.stderr, "queenctl: %s\n", text)
+	return code
+}

@@ -1,0 +1,30 @@
+package commands
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/queenmq/queen/services/queenctl/internal/output"
+)
+
+func newPing(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "ping",
+		Short: "Check that the broker and its database respond",
+		Long:  "Check that the broker and its database respond. The exit code is 2 unless the broker is healthy.",
+		Example: `  queenctl ping
+  queenctl ping --server https://queen.example.com`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			health, err := a.get(cmd.Context(), "/health", nil)
+			if err != nil {
+				return withExit(exitServer, fmt.Errorf("check the broker's health: %w", err))
+			}
+			return a.out.Object(health,
+				output.Column{Header: "Status", Path: "status", Color: output.StateColor},
+				output.Column{Header: "Database", Path: "database"},
+				output.Column{Header: "Version", Path: "version"},
+			)
+		},
+	}
+}

@@ -1,0 +1,8 @@
+package commands
+
+import "github.com/spf13/cobra"
+
+// registerAdmin adds the commands that administer queues, groups and dead letters.
+func registerAdmin(root *cobra.Command, a *app) {
+	addCommands(root, groupAdmin)
+}

@@ -1,0 +1,90 @@
+package output
+
+import (
+	"fmt"
+	"io"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// progressInterval is the time between updates. Work that ends sooner shows no progress.
+	progressInterval = 250 * time.Millisecond
+
+	clearLine = "\r\x1b[K"
+)
+
+// Progress shows a count and its rate on standard error, if that is a terminal and -q is not set.
+// It is safe for concurrent use.
+type Progress struct {
+	count, done, total atomic.Int64
+	stop               func()
+}
+
+// Progress starts a line such as "1200 messages pushed, 400/s", where label is "messages pushed".
+// The caller must call Stop.
+func (p *Printer) Progress(label string) *Progress {
+	progress := &Progress{stop: func() {}}
+	if p.options.Quiet || !p.options.ErrTerminal {
+		return progress
+	}
+	stop := make(chan struct{})
+	var running sync.WaitGroup
+	running.Go(func() {
+		start, ticker := time.Now(), time.NewTicker(progressInterval)
+		defer ticker.Stop()
+		for {
+			select {
+			case <-ticker.C:
+				p.showProgress(progress.line(label, time.Since(start)))
+			case <-stop:
+				p.mu.Lock()
+				defer p.mu.Unlock()
+				p.clearProgress()
+				return
+			}
+		}
+	})
+	progress.stop = sync.OnceFunc(func() {
+		close(stop)
+		running.Wait()
+	})
+	return progress
+}
+
+// Add raises the count.
+func (p *Progress) Add(n int) { p.count.Add(int64(n)) }
+
+// SetFraction adds a percentage to the line. done and total may have any unit, such as bytes.
+func (p *Progress) SetFraction(done, total int64) {
+	p.done.Store(done)
+	p.total.Store(total)
+}
+
+// Stop removes the line. It may be called more than once.
+func (p *Progress) Stop() { p.stop() }
+
+func (p *Progress) line(label string, elapsed time.Duration) string {
+	count := p.count.Load()
+	line := fmt.Sprintf("%d %s, %.0f/s", count, Escape(label), float64(count)/elapsed.Seconds())
+	if total := p.total.Load(); total > 0 {
+		line += fmt.Sprintf(", %d%%", min(100, 100*p.done.Load()/total))
+	}
+	return line
+}
+
+func (p *Printer) showProgress(line string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	_, _ = io.WriteString(p.stderr, clearLine+line)
+	p.progressShown = true
+}
+
+// clearProgress makes room for other output. The caller holds mu.
+func (p *Printer) clearProgress() {
+	if p.progressShown {
+		_, _ = io.WriteString(p.stderr, clearLine)
+		p.progressShown = false
+	}
+}

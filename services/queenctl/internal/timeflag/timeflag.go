@@ -1,0 +1,120 @@
+// Package timeflag parses the times and durations that commands accept.
+package timeflag
+
+import (
+	"fmt"
+	"math"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Forms lists the accepted times, for help texts and errors.
+const Forms = `RFC 3339, a date, Unix seconds, "5m ago", "now" or "beginning"`
+
+// maxUnixSeconds is the end of the year 9999. A larger number is probably in milliseconds.
+const maxUnixSeconds = 253402300799
+
+var (
+	unixSeconds = regexp.MustCompile(`^\d+$`)
+	daysOrWeeks = regexp.MustCompile(`[\d.]+[dw]`)
+)
+
+// Parse reads a time in one of the Forms. A time without a zone is in UTC. A duration counts back
+// from now, with or without "ago", and forward after "in" or "+".
+func Parse(text string, now time.Time) (time.Time, error) {
+	word := strings.ToLower(strings.TrimSpace(text))
+	switch word {
+	case "now":
+		return now.UTC(), nil
+	case "beginning", "earliest", "start":
+		return time.Unix(0, 0).UTC(), nil
+	}
+	if unixSeconds.MatchString(word) {
+		seconds, err := strconv.ParseInt(word, 10, 64)
+		if err != nil || seconds > maxUnixSeconds {
+			return time.Time{}, fmt.Errorf("%q is after the year 9999: a number is read as Unix seconds, not milliseconds", text)
+		}
+		return time.Unix(seconds, 0).UTC(), nil
+	}
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04Z07:00", "2006-01-02T15:04", time.DateOnly} {
+		if t, err := time.Parse(layout, strings.Replace(strings.ToUpper(word), " ", "T", 1)); err == nil {
+			return t.UTC(), nil
+		}
+	}
+	sign, span := time.Duration(-1), strings.TrimPrefix(strings.TrimSuffix(word, "ago"), "-")
+	if strings.HasPrefix(word, "in ") || strings.HasPrefix(word, "+") {
+		sign, span = 1, strings.TrimPrefix(word, "in ")
+	}
+	if d, err := ParseDuration(span); err == nil {
+		return now.Add(sign * d).UTC(), nil
+	}
+	return time.Time{}, fmt.Errorf("%q is not a time: use %s", text, Forms)
+}
+
+// IsEnd reports whether the target of a seek means the end of the queue.
+func IsEnd(text string) bool {
+	word := strings.ToLower(strings.TrimSpace(text))
+	return word == "now" || word == "end" || word == "latest"
+}
+
+// ParseDuration reads a duration that is not negative. It accepts the units of time.ParseDuration,
+// and d and w for days and weeks.
+func ParseDuration(text string) (time.Duration, error) {
+	inHours := daysOrWeeks.ReplaceAllStringFunc(strings.TrimSpace(text), func(part string) string {
+		n, err := strconv.ParseFloat(part[:len(part)-1], 64)
+		if err != nil {
+			n = math.NaN() // rejected below
+		}
+		if strings.HasSuffix(part, "w") {
+			n *= 7
+		}
+		return strconv.FormatFloat(n*24, 'f', -1, 64) + "h"
+	})
+	d, err := time.ParseDuration(inHours)
+	if err != nil || d < 0 {
+		return 0, fmt.Errorf("%q is not a duration: use a number and a unit (ms, s, m, h, d or w), as in 90s or 1d12h", text)
+	}
+	return d, nil
+}
+
+// Time is the value of a flag that takes a time. It is zero if the flag was not given.
+type Time struct{ time.Time }
+
+// Set implements pflag.Value.
+func (t *Time) Set(text string) (err error) {
+	t.Time, err = Parse(text, time.Now())
+	return err
+}
+
+// String returns the time in RFC 3339, or "" if it is zero.
+func (t *Time) String() string {
+	if t.IsZero() {
+		return ""
+	}
+	return t.Format(time.RFC3339Nano)
+}
+
+// Type implements pflag.Value.
+func (*Time) Type() string { return "time" }
+
+// Duration is the value of a flag that takes a duration, in the units of ParseDuration.
+type Duration struct{ time.Duration }
+
+// Set implements pflag.Value.
+func (d *Duration) Set(text string) (err error) {
+	d.Duration, err = ParseDuration(text)
+	return err
+}
+
+// String returns "" for zero, so that the help shows no default.
+func (d *Duration) String() string {
+	if d.Duration == 0 {
+		return ""
+	}
+	return d.Duration.String()
+}
+
+// Type implements pflag.Value.
+func (*Duration) Type() string { return "duration" }

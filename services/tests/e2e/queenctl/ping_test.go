@@ -1,0 +1,30 @@
+package queenctl_test
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestPing(t *testing.T) {
+	t.Parallel()
+	c := shared(t)
+
+	require.Equal(t, "healthy", c.ok(t, "ping").object(t)["status"])
+	require.Equal(t, "Status:    healthy", c.ok(t, "ping", "-o", "table").lines()[0])
+	require.Contains(t, c.terminal(t, "ping").wait(t).exits(t, 0).stdout, "\x1b[32mhealthy")
+	c.run(t, "", "ping", "extra").exits(t, 1, "queenctl: ", "usage: queenctl ping")
+}
+
+func TestPingFailsUnlessTheBrokerIsHealthy(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		_, _ = w.Write([]byte(`{"status":"unhealthy","database":"disconnected"}`))
+	}))
+	defer server.Close()
+
+	shared(t).run(t, "", "ping", "--server", server.URL).exits(t, 2, "503")
+}
