@@ -1,0 +1,129 @@
+package manifest
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// option describes a queue option. The API has no dry run for /configure, so a manifest can be
+// checked and compared beforehand only with a copy of its rules. A test compares it with a broker.
+type option struct {
+	name     string
+	fallback any
+	read     func(*yaml.Node) (any, error)
+}
+
+var options = []option{
+	{"namespace", "", readLabel},
+	{"task", "", readLabel},
+	{"leaseTime", 300.0, integer(0, time.Second)},
+	{"dedupWindowSeconds", 3600.0, integer(math.MinInt32, time.Second)},
+	{"delayedProcessing", 0.0, integer(0, time.Second)},
+	{"windowBuffer", 0.0, integer(0, time.Second)},
+	{"minPopWaitTime", 0.0, integer(math.MinInt32, time.Millisecond)},
+	{"retryLimit", 3.0, integer(0, 0)},
+	{"retryDelay", 1000.0, integer(0, time.Millisecond)},
+	{"retryDelayActive", false, readBool},
+	{"retryBackoff", 1.0, readFactor},
+	{"retryMaxDelay", 300000.0, integer(0, time.Millisecond)},
+	{"maxDeliveries", 0.0, integer(0, 0)},
+	{"onExhausted", "dlq", readOnExhausted},
+	{"deadLetterQueue", true, readBool},
+	{"dlqAfterMaxRetries", true, readBool},
+	{"maxSize", 0.0, integer(0, 0)},
+	{"maxSizeActive", true, readBool},
+	{"retentionEnabled", false, readBool},
+	{"retentionSeconds", 0.0, integer(0, time.Second)},
+	{"completedRetentionSeconds", 0.0, integer(0, time.Second)},
+	{"maxWaitTimeSeconds", 0.0, integer(0, time.Second)},
+	{"encryptionEnabled", false, readBool},
+	{"priority", 0.0, integer(math.MinInt32, 0)},
+	{"ttl", 3600.0, integer(0, time.Second)},
+}
+
+func optionNames() []string {
+	names := make([]string, len(options))
+	for i, o := range options {
+		names[i] = o.name
+	}
+	return names
+}
+
+// withDefaults returns all options, with the default for each one that given lacks.
+func withDefaults(given map[string]any) map[string]any {
+	all := map[string]any{}
+	for _, o := range options {
+		all[o.name] = o.fallback
+	}
+	maps.Copy(all, given)
+	return all
+}
+
+// stored returns the options that a queue has after given has replaced its options.
+func stored(given map[string]any) map[string]any {
+	const maxPopWaitMillis = 60000
+	all := withDefaults(given)
+	number := func(name string) float64 { n, _ := all[name].(float64); return n }
+	if _, ok := given["retryDelayActive"]; !ok {
+		all["retryDelayActive"] = all["retryDelay"] != withDefaults(nil)["retryDelay"]
+	}
+	if number("maxSize") == 0 {
+		all["maxSizeActive"] = true
+	}
+	all["minPopWaitTime"] = min(max(number("minPopWaitTime"), 0), maxPopWaitMillis)
+	all["dedupWindowSeconds"] = max(number("dedupWindowSeconds"), 0)
+	return all
+}
+
+// readNumber reads decimal digits, so that 010 is ten and not YAML's octal eight.
+func readNumber(n *yaml.Node) (float64, error) {
+	return strconv.ParseFloat(strings.ReplaceAll(n.Value, "_", ""), 64)
+}
+
+// integer returns the reader of an integer from lowest up. unit is 0 unless it is a duration.
+func integer(lowest float64, unit time.Duration) func(*yaml.Node) (any, error) {
+	units := map[time.Duration]string{time.Second: " of seconds", time.Millisecond: " of milliseconds"}[unit]
+	return func(n *yaml.Node) (any, error) {
+		number, err := readNumber(n)
+		if err == nil && number == math.Trunc(number) && number >= lowest && number <= math.MaxInt32 {
+			return float64(int64(number)), nil
+		}
+		if d, err := time.ParseDuration(n.Value); err == nil && unit > 0 && d > 0 && d%unit == 0 {
+			return nil, fmt.Errorf("it must be a number%s, so write %d", units, int64(d/unit))
+		}
+		return nil, fmt.Errorf("it must be a whole number%s from %.0f to %d", units, lowest, math.MaxInt32)
+	}
+}
+
+func readFactor(n *yaml.Node) (any, error) {
+	if number, err := readNumber(n); err == nil && number >= 1 && number <= math.MaxInt32 {
+		return number, nil
+	}
+	return nil, fmt.Errorf("it must be a number from 1 to %d", math.MaxInt32)
+}
+
+func readBool(n *yaml.Node) (any, error) {
+	switch strings.ToLower(n.Value) {
+	case "true", "yes", "on":
+		return true, nil
+	case "false", "no", "off":
+		return false, nil
+	}
+	return nil, errors.New("it must be true or false")
+}
+
+func readOnExhausted(n *yaml.Node) (any, error) {
+	if word, ok := find(n.Value, []string{"dlq", "halt"}); ok {
+		return word, nil
+	}
+	return nil, errors.New("it must be dlq or halt")
+}
+
+func readLabel(n *yaml.Node) (any, error) { return n.Value, checkName(n, false) }

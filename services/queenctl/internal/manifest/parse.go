@@ -1,0 +1,269 @@
+package manifest
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/queenmq/queen/pkg/client"
+	"github.com/queenmq/queen/services/queenctl/internal/timeflag"
+)
+
+// The kinds of documents.
+const (
+	KindQueue = "Queue"
+	KindGroup = "ConsumerGroup"
+)
+
+// The broker's limits for names.
+const (
+	maxNameChars  = 255
+	maxGroupBytes = 1024
+)
+
+// maxMistakes limits how many mistakes one error lists.
+const maxMistakes = 20
+
+// Document is one valid document of a manifest.
+type Document struct {
+	// Number counts the documents of the file from 1, and Line is where this one starts.
+	Number, Line int
+	Kind, Name   string
+
+	// Options are the options and labels that a Queue sets, as bool, float64 or string.
+	Options map[string]any
+
+	// Queue is the queue of a ConsumerGroup, and SeekTo its target as written. SeekTo can be empty.
+	Queue, SeekTo string
+	Seek          client.SeekTarget
+}
+
+// String names the document in an error.
+func (d Document) String() string {
+	return fmt.Sprintf("document %d, line %d: %s %q", d.Number, d.Line, d.Kind, d.Name)
+}
+
+// Parse validates all documents of a manifest in YAML or JSON, and returns either the documents or
+// an error that lists the mistakes. Relative times count from now.
+func Parse(text []byte, now time.Time) ([]Document, error) {
+	roots, syntaxErr := split(text)
+	p := parser{now: now, declared: map[[3]string]int{}}
+	var documents []Document
+	for _, root := range roots {
+		p.number++
+		if !isNull(root) {
+			documents = append(documents, p.document(root))
+		}
+	}
+	if syntaxErr != nil {
+		p.mistakes = append(p.mistakes, fmt.Errorf("document %d, %w", p.number+1, syntaxErr))
+	}
+	if more := len(p.mistakes) - maxMistakes; more > 0 {
+		p.mistakes = append(p.mistakes[:maxMistakes], fmt.Errorf("and %d more", more))
+	}
+	if len(p.mistakes) > 0 {
+		return nil, errors.Join(p.mistakes...)
+	}
+	return documents, nil
+}
+
+type parser struct {
+	now      time.Time
+	number   int               // of the current document
+	declared map[[3]string]int // document numbers by kind, name and queue
+	mistakes []error
+}
+
+// field is a key of a mapping, as it was written, and its value.
+type field struct {
+	key   string
+	line  int
+	value *yaml.Node
+}
+
+func (p *parser) reject(line int, format string, args ...any) {
+	p.mistakes = append(p.mistakes, fmt.Errorf("document %d, line %d: %s", p.number, line, fmt.Sprintf(format, args...)))
+}
+
+func (p *parser) document(root *yaml.Node) Document {
+	d := Document{Number: p.number, Line: root.Line, Kind: KindQueue}
+	before := len(p.mistakes)
+	fields := p.fields(root, "a document", "name: orders")
+	for _, f := range fields {
+		if fold(f.key) == "kind" && !isNull(f.value) {
+			d.Kind = p.kind(f)
+		}
+	}
+	if len(p.mistakes) > before {
+		return d
+	}
+	if d.Kind == KindQueue {
+		p.queue(&d, fields)
+	} else {
+		p.group(&d, fields)
+	}
+	id := [3]string{d.Kind, d.Name, d.Queue}
+	if first, ok := p.declared[id]; ok && d.Name != "" {
+		p.reject(d.Line, "%s %q is already in document %d; keep one of the two", d.Kind, d.Name, first)
+	} else {
+		p.declared[id] = d.Number
+	}
+	return d
+}
+
+func (p *parser) kind(f field) string {
+	kinds := []string{KindQueue, KindGroup}
+	kind, ok := find(f.value.Value, kinds)
+	if !ok {
+		p.reject(f.line, "unknown kind %s; %s", describe(f.value), suggest(f.value.Value, kinds))
+	}
+	return kind
+}
+
+func (p *parser) queue(d *Document, fields []field) {
+	known := p.known(fields, "key", []string{"kind", "name", "namespace", "task", "config"}, func(key string) string {
+		if fold(key) == "options" {
+			return `did you mean "config"?`
+		}
+		if _, ok := find(key, optionNames()); ok {
+			return `it is an option, so put it below "config"`
+		}
+		if _, ok := find(key, []string{"queue", "seek-to"}); ok {
+			return `it needs "kind: ConsumerGroup", and a queue's name is in "name"`
+		}
+		return ""
+	})
+	d.Name = p.name(d, known, "name")
+	d.Options = map[string]any{}
+	set := map[string]field{}
+	if config, ok := known["config"]; ok && !isNull(config.value) {
+		set = p.known(p.fields(config.value, "config", "leaseTime: 60"), "option", optionNames(), func(string) string { return "" })
+	}
+	for _, label := range []string{"namespace", "task"} {
+		outer, ok := known[label]
+		if !ok {
+			continue
+		}
+		if inner, ok := set[label]; ok && inner.value.Value != outer.value.Value {
+			p.reject(inner.line, "%s has another value in line %d; keep one of the two", label, outer.line)
+		}
+		set[label] = outer
+	}
+	for _, o := range options {
+		f, ok := set[o.name]
+		if !ok || isNull(f.value) {
+			continue
+		}
+		value, err := o.read(f.value)
+		if err != nil {
+			p.reject(f.line, "%s is %s; %v", o.name, describe(f.value), err)
+		}
+		d.Options[o.name] = value
+	}
+}
+
+func (p *parser) group(d *Document, fields []field) {
+	known := p.known(fields, "key", []string{"kind", "name", "queue", "seek-to"}, func(string) string { return "" })
+	d.Name = p.name(d, known, "name")
+	d.Queue = p.name(d, known, "queue")
+	f, ok := known["seek-to"]
+	if !ok || isNull(f.value) {
+		return
+	}
+	if f.value.Kind != yaml.ScalarNode {
+		p.reject(f.line, "seek-to is %s; write beginning, end or a time", describe(f.value))
+		return
+	}
+	d.SeekTo, d.Seek = f.value.Value, client.ToEnd()
+	if timeflag.IsEnd(d.SeekTo) {
+		return
+	}
+	at, err := timeflag.Parse(d.SeekTo, p.now)
+	if err != nil {
+		p.reject(f.line, `seek-to: %v, or "end"`, err)
+	}
+	d.Seek = client.ToTime(at)
+}
+
+// name returns the value of a required key that names a queue or a group.
+func (p *parser) name(d *Document, known map[string]field, key string) string {
+	f, ok := known[key]
+	if !ok || isNull(f.value) || f.value.Kind == yaml.ScalarNode && strings.TrimSpace(f.value.Value) == "" {
+		p.reject(cmp.Or(f.line, d.Line), "a %s needs %q", d.Kind, key)
+		return ""
+	}
+	if err := checkName(f.value, d.Kind == KindGroup && key == "name"); err != nil {
+		p.reject(f.line, "%s is %s; %v", key, describe(f.value), err)
+	}
+	return f.value.Value
+}
+
+func checkName(n *yaml.Node, group bool) error {
+	switch {
+	case n.Kind != yaml.ScalarNode:
+		return errors.New("it must be text")
+	case strings.ContainsFunc(n.Value, unicode.IsControl):
+		return errors.New("it must not have control characters")
+	case group && len(n.Value) > maxGroupBytes:
+		return fmt.Errorf("it must have at most %d bytes", maxGroupBytes)
+	case !group && utf8.RuneCountInString(n.Value) > maxNameChars:
+		return fmt.Errorf("it must have at most %d characters", maxNameChars)
+	}
+	return nil
+}
+
+// fields returns the entries of a mapping in the order of their lines, with aliases and merge keys
+// resolved.
+func (p *parser) fields(n *yaml.Node, what, example string) []field {
+	if n.Kind != yaml.MappingNode {
+		p.reject(n.Line, "%s is %s; it must have keys and values, such as %q", what, describe(n), example)
+		return nil
+	}
+	keyLines := map[string]int{}
+	for pair := range slices.Chunk(n.Content, 2) {
+		key := pair[0]
+		if first, ok := keyLines[key.Value]; ok {
+			p.reject(key.Line, "%s is already in line %d; remove one, or start a new document with ---", describe(key), first)
+			return nil
+		}
+		keyLines[key.Value] = key.Line
+	}
+	var values map[string]yaml.Node
+	if err := n.Decode(&values); err != nil {
+		p.reject(n.Line, "%s", strings.Join(strings.Fields(strings.TrimPrefix(err.Error(), "yaml: ")), " "))
+		return nil
+	}
+	var fields []field
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		value := values[key]
+		fields = append(fields, field{key, cmp.Or(keyLines[key], value.Line), resolve(&value)})
+	}
+	slices.SortStableFunc(fields, func(a, b field) int { return a.line - b.line })
+	return fields
+}
+
+// known returns the fields by their proper names, and rejects the others. hint may return better
+// advice for an unknown key than the most similar name.
+func (p *parser) known(fields []field, what string, names []string, hint func(key string) string) map[string]field {
+	known := map[string]field{}
+	for _, f := range fields {
+		name, ok := find(f.key, names)
+		if !ok {
+			p.reject(f.line, "unknown %s %s; %s", what, quote(f.key), cmp.Or(hint(f.key), suggest(f.key, names)))
+			continue
+		}
+		if first, ok := known[name]; ok {
+			p.reject(f.line, "%s is already in line %d as %s; remove one", quote(f.key), first.line, quote(first.key))
+		}
+		known[name] = f
+	}
+	return known
+}
