@@ -1,0 +1,92 @@
+package commands
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/queenmq/queen/services/queenctl/internal/doctor"
+	"github.com/queenmq/queen/services/queenctl/internal/output"
+)
+
+func newDoctor(a *app) *cobra.Command {
+	var limits doctor.Limits
+	cmd := &cobra.Command{
+		Use:   "doctor",
+		Short: "Say what is wrong, and what to do about it",
+		Long: `Check the configuration, the connection, the token, the services, PostgreSQL, and
+all queues and groups. doctor changes nothing, and skips the checks that the
+token may not run. A missing sweeper shows only once its work is overdue.
+
+Exit codes: 0 no findings, 1 only warnings or a wrong configuration, 2 errors,
+3 the token is not accepted.`,
+		Example: `  queenctl doctor
+  queenctl doctor --max-lag 1m -o json | jq '.findings[].problem'`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if min(limits.Lag, limits.Overdue) < 0 || limits.Retained < 0 {
+				return usagef("--max-lag, --max-overdue and --max-retained must not be negative")
+			}
+			var report doctor.Report
+			if err := a.connect(); err != nil {
+				report = doctor.Misconfigured(err)
+			} else {
+				report = doctor.Run(cmd.Context(), a.client, limits)
+			}
+			if err := cmd.Context().Err(); err != nil {
+				return err
+			}
+			// The findings decide the exit code even if the reader of the output has gone.
+			if err := a.printReport(report); len(report.Findings) == 0 {
+				return err
+			}
+			return withExit(doctorExit(report.Findings[0]), fmt.Errorf("findings: %d", len(report.Findings)))
+		},
+	}
+	f := cmd.Flags()
+	f.DurationVar(&limits.Lag, "max-lag", 5*time.Minute, "report groups that are further behind")
+	f.DurationVar(&limits.Overdue, "max-overdue", time.Minute, "report work of sweepers and maintainers that is later")
+	f.Int64Var(&limits.Retained, "max-retained", 100_000, "report queues without retention that hold more `messages`")
+	// A broken configuration is a finding, so doctor connects by itself.
+	return offline(cmd)
+}
+
+func doctorExit(worst doctor.Finding) int {
+	switch {
+	case worst.Severity == doctor.Warning || worst.Check == doctor.CheckConfiguration:
+		return exitUsage
+	case worst.Check == doctor.CheckToken:
+		return exitAuth
+	}
+	return exitServer
+}
+
+func (a *app) printReport(report doctor.Report) error {
+	if !a.out.Tabular() {
+		return a.out.Rows(report, "findings")
+	}
+	var text strings.Builder
+	line := func(label, content string) {
+		if content != "" {
+			fmt.Fprintf(&text, "%s %s\n", a.out.Paint(output.StateColor(label), fmt.Sprintf("%-8s", label)), output.Escape(content))
+		}
+	}
+	for _, finding := range report.Findings {
+		line(finding.Severity, finding.Check+": "+finding.Problem)
+		line("", finding.Advice)
+	}
+	for _, note := range report.Notes {
+		line("note", note)
+	}
+	line(doctor.OK, strings.Join(report.Passed, ", "))
+	if len(report.Skipped) > 0 {
+		line("skipped", strings.Join(report.Skipped, ", ")+" (these need an admin token of the default tenant)")
+	}
+	if len(report.Findings) == 0 {
+		text.WriteString("Nothing is wrong.\n")
+	}
+	_, err := io.WriteString(a.stdout, text.String())
+	return err
+}
