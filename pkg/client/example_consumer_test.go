@@ -1,0 +1,89 @@
+package client_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/queenmq/queen/pkg/client"
+	"github.com/queenmq/queen/pkg/client/clienttest"
+)
+
+// What a handler returns decides what happens to its message.
+func ExampleHandler() {
+	charge := func(_ context.Context, d *client.Delivery[int]) error {
+		switch cents := d.Value; {
+		case cents <= 0:
+			return client.GiveUp(errors.New("the amount is not positive"))
+		case cents > 100_000:
+			return client.RetryAfter(time.Hour, errors.New("the amount needs an approval"))
+		case cents == 13:
+			return errors.New("the bank did not respond")
+		}
+		return nil
+	}
+	for _, payload := range []any{500, 13, 200_000, -1, "five"} {
+		result := clienttest.Handle(context.Background(), charge, client.Outgoing{Payload: payload})
+		fmt.Println(payload, result.Status, result.Delay)
+	}
+	// Output:
+	// 500 completed 0s
+	// 13 failed 0s
+	// 200000 retry 1h0m0s
+	// -1 dlq 0s
+	// five dlq 0s
+}
+
+// After a signal, handlers get 20 seconds to finish, and are then cancelled.
+func ExampleConsumer_Stop() {
+	c, err := client.New(client.Config{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	consumer, err := client.NewConsumer(c, client.ConsumerConfig{Queue: "reports", Group: "printer", Concurrency: 8},
+		func(_ context.Context, d *client.Delivery[json.RawMessage]) error {
+			_, err := fmt.Printf("%s\n", d.Value)
+			return err
+		})
+	if err != nil {
+		log.Fatal(err)
+	}
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	go func() {
+		<-signals
+		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+		defer cancel()
+		if consumer.Stop(ctx) != nil {
+			_ = consumer.StopAndCancel(context.Background())
+		}
+	}()
+	if err := consumer.Run(context.Background()); err != nil {
+		log.Fatal(err)
+	}
+}
+
+// This middleware limits the time of every handler. A timeout uses one of the message's retries.
+func ExampleMiddleware() {
+	timeout := func(next client.MessageHandler) client.MessageHandler {
+		return func(ctx context.Context, m *client.Message) error {
+			ctx, cancel := context.WithTimeout(ctx, time.Millisecond)
+			defer cancel()
+			return next(ctx, m)
+		}
+	}
+	hang := func(ctx context.Context, _ *client.Delivery[string]) error {
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	// A consumer takes it in ConsumerConfig.Middleware.
+	result := clienttest.Handle(context.Background(), hang, client.Outgoing{Payload: "report"}, timeout)
+	fmt.Println(result.Status, result.Err)
+	// Output: failed context deadline exceeded
+}

@@ -1,0 +1,27 @@
+package client_test
+
+import (
+	"context"
+	"log"
+
+	"github.com/queenmq/queen/pkg/client"
+)
+
+type Email struct{ To, Subject string }
+
+func Example() {
+	ctx := context.Background()
+	c, _ := client.New(client.Config{}) // Only an invalid configuration is an error.
+	_, err := c.Push(ctx, client.Outgoing{Queue: "emails", Partition: "ann", Payload: Email{"ann@example.com", "Welcome"}})
+	if err != nil {
+		log.Fatal(err)
+	}
+	consumer, _ := client.NewConsumer(c, client.ConsumerConfig{Queue: "emails", Group: "mailer"},
+		func(_ context.Context, d *client.Delivery[Email]) error {
+			log.Printf("sending %q to %s", d.Value.Subject, d.Value.To)
+			return nil // An error would have the message delivered again.
+		})
+	if err := consumer.Run(ctx); err != nil {
+		log.Fatal(err)
+	}
+}
