@@ -64,6 +64,8 @@ type pushItem struct {
 	queue, partition, transactionID string
 	payload                         json.RawMessage
 	headers                         map[string]string
+	// generatedID reports that neither the caller nor OnSend chose the transaction id.
+	generatedID bool
 }
 
 // prepare applies OnSend and the defaults to a message, and checks what JSON could not carry.
@@ -72,8 +74,10 @@ func (c *Client) prepare(ctx context.Context, m Outgoing) (pushItem, error) {
 	if m.Partition == "" {
 		m.Partition = DefaultPartition
 	}
+	generated := ""
 	if m.TransactionID == "" {
-		m.TransactionID = rand.Text()
+		generated = rand.Text()
+		m.TransactionID = generated
 	}
 	if c.config.OnSend != nil {
 		if m.Headers == nil {
@@ -95,7 +99,7 @@ func (c *Client) prepare(ctx context.Context, m Outgoing) (pushItem, error) {
 		return pushItem{}, invalid("the queue, partition, transaction id and headers of a message must be valid UTF-8")
 	}
 	payload, err := encodePayload(m.Payload)
-	return pushItem{m.Queue, m.Partition, m.TransactionID, payload, m.Headers}, err
+	return pushItem{m.Queue, m.Partition, m.TransactionID, payload, m.Headers, generated != "" && m.TransactionID == generated}, err
 }
 
 // encodePayload is encodeJSON for a value of the caller, whose raw JSON needs a check.

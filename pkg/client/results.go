@@ -73,11 +73,14 @@ func (c *Client) listPage(ctx context.Context, r Request, member string) (elemen
 	if err := c.Do(ctx, r, &page); err != nil {
 		return nil, "", err
 	}
-	if err = json.Unmarshal(page[member], &elements); err == nil && page["next"] != nil {
-		err = json.Unmarshal(page["next"], &next)
+	err = json.Unmarshal(page[member], &elements)
+	for _, name := range []string{"next", "nextAfter"} { // Keys, timers and schedules use the second.
+		if err == nil && page[name] != nil {
+			err = json.Unmarshal(page[name], &next)
+		}
 	}
 	if err != nil {
-		return nil, "", fmt.Errorf("decode %q in the response to GET %s: %w", member, r.Path, err)
+		return nil, "", fmt.Errorf("decode %q in the response from %s: %w", member, r.Path, err)
 	}
 	return elements, next, nil
 }

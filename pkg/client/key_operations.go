@@ -1,0 +1,169 @@
+package client
+
+import (
+	"fmt"
+	"time"
+)
+
+// KeyOp is a [KeyGet], [KeyGetMany], [KeyGetPrefix], [KeyPut], [KeyIncr] or [KeyDelete].
+type KeyOp interface {
+	members() (map[string]any, error)
+}
+
+// KeyGet reads one key.
+type KeyGet struct{ Namespace, Key string }
+
+// KeyGetMany reads several keys.
+type KeyGetMany struct {
+	Namespace string
+	Keys      []string
+}
+
+// KeyGetPrefix reads one page of the keys with a prefix. [Client.Keys] reads all pages.
+type KeyGetPrefix struct {
+	Namespace, Prefix string
+	// After is the NextAfter of the previous page.
+	After string
+	// Limit is the size of the page. The broker's default is 100.
+	Limit    int
+	KeysOnly bool
+}
+
+// KeyPut writes a key.
+type KeyPut struct {
+	Namespace, Key string
+	// Value is encoded by encoding/json.
+	Value any
+	// TTL is the key's lifetime, rounded up to seconds. Set either TTL or Forever.
+	TTL     time.Duration
+	Forever bool
+	// IfAbsent writes only if the key does not exist.
+	IfAbsent bool
+	// Expect writes only if the key has this version. A key that does not exist has version 0.
+	Expect *int64
+	// Required rolls back the whole request or transaction unless this write is applied.
+	Required bool
+}
+
+// KeyIncr adds to the number in a key. A missing key counts as 0.
+type KeyIncr struct {
+	Namespace, Key string
+	// Delta is a number of any Go type, or a json.Number. The default is 1.
+	Delta any
+	// Min and Max are optional numbers. An increment whose result would lie beyond them is not applied.
+	Min, Max any
+	// TTL and Forever are as in [KeyPut], but apply only if the key is created.
+	TTL     time.Duration
+	Forever bool
+	// Required is as in [KeyPut].
+	Required bool
+}
+
+// KeyDelete deletes a key.
+type KeyDelete struct {
+	Namespace, Key string
+	// Expect and Required are as in [KeyPut].
+	Expect   *int64
+	Required bool
+}
+
+func (o KeyGet) members() (map[string]any, error) {
+	return map[string]any{"op": "get", "ns": o.Namespace, "key": o.Key}, checkUTF8(o.Key)
+}
+
+func (o KeyGetMany) members() (map[string]any, error) {
+	return map[string]any{"op": "getMany", "ns": o.Namespace, "keys": append([]string{}, o.Keys...)}, checkUTF8(o.Keys...)
+}
+
+func (o KeyGetPrefix) members() (map[string]any, error) {
+	if o.Limit < 0 {
+		return nil, invalid("the limit is %d; it must be positive, or zero for the default", o.Limit)
+	}
+	m := map[string]any{"op": "getPrefix", "ns": o.Namespace, "prefix": o.Prefix}
+	setIfGiven(m, "after", o.After)
+	setIfGiven(m, "limit", o.Limit)
+	setIfGiven(m, "keysOnly", o.KeysOnly)
+	return m, checkUTF8(o.Prefix, o.After)
+}
+
+func (o KeyPut) members() (map[string]any, error) {
+	value, err := encodePayload(o.Value)
+	if err != nil {
+		return nil, err
+	}
+	m := map[string]any{"op": "put", "ns": o.Namespace, "key": o.Key, "value": value}
+	if o.IfAbsent {
+		if o.Expect != nil {
+			return nil, invalid("set only one of IfAbsent and Expect")
+		}
+		m["op"] = "putIfAbsent"
+	}
+	setIfGiven(m, "expect", o.Expect)
+	setIfGiven(m, "required", o.Required)
+	if err := setLifetime(m, o.TTL, o.Forever); err != nil {
+		return nil, err
+	}
+	return m, checkUTF8(o.Key)
+}
+
+func (o KeyIncr) members() (map[string]any, error) {
+	m := map[string]any{"op": "incr", "ns": o.Namespace, "key": o.Key, "delta": 1}
+	setIfGiven(m, "delta", o.Delta)
+	setIfGiven(m, "min", o.Min)
+	setIfGiven(m, "max", o.Max)
+	setIfGiven(m, "required", o.Required)
+	if err := setLifetime(m, o.TTL, o.Forever); err != nil {
+		return nil, err
+	}
+	return m, checkUTF8(o.Key)
+}
+
+func (o KeyDelete) members() (map[string]any, error) {
+	m := map[string]any{"op": "delete", "ns": o.Namespace, "key": o.Key}
+	setIfGiven(m, "expect", o.Expect)
+	setIfGiven(m, "required", o.Required)
+	return m, checkUTF8(o.Key)
+}
+
+// setIfGiven sets a member unless the value is the zero value of its type.
+func setIfGiven[T comparable](members map[string]any, name string, value T) {
+	var zero T
+	if value != zero {
+		members[name] = value
+	}
+}
+
+func setLifetime(members map[string]any, ttl time.Duration, forever bool) error {
+	if ttl < 0 || (ttl > 0) == forever {
+		return invalid("a write of a key needs either a positive TTL or Forever")
+	}
+	setIfGiven(members, "ttlSeconds", roundUp(ttl, time.Second))
+	setIfGiven(members, "forever", forever)
+	return nil
+}
+
+// keyOperations returns the operations as the API takes them.
+func keyOperations(ops []KeyOp) ([]map[string]any, error) {
+	all := make([]map[string]any, len(ops))
+	for i, op := range ops {
+		if op == nil {
+			return nil, invalid("key operation %d is nil", i)
+		}
+		var err error
+		if all[i], err = op.members(); err != nil {
+			return nil, fmt.Errorf("key operation %d: %w", i, err)
+		}
+	}
+	return all, nil
+}
+
+// repeatable reports whether a second attempt of the operation has the result of the first.
+func repeatable(op KeyOp) bool {
+	switch op := op.(type) {
+	case KeyGet, KeyGetMany, KeyGetPrefix:
+		return true
+	case KeyPut:
+		return !op.IfAbsent && op.Expect == nil
+	}
+	return false
+}

@@ -1,0 +1,129 @@
+package client
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+)
+
+// Tx is the caller's open transaction on Queen's database. [Pgx] and [SQL] return one.
+//
+// The transaction's role needs queen.grant_application, and that grant alone selects the tenant.
+// The client's token and Header play no part.
+type Tx struct {
+	queryRow func(ctx context.Context, query string, args ...any) Row
+}
+
+// Row is the result of a query for one row, such as a pgx.Row.
+type Row interface {
+	Scan(dest ...any) error
+}
+
+// PgxTx is the part of pgx.Tx that the SDK needs. Commit is never called, but keeps a pool or a
+// connection from being passed by mistake.
+type PgxTx[R Row] interface {
+	QueryRow(ctx context.Context, query string, args ...any) R
+	Commit(ctx context.Context) error
+}
+
+// Pgx adapts a pgx.Tx.
+func Pgx[R Row](tx PgxTx[R]) Tx {
+	return Tx{func(ctx context.Context, query string, args ...any) Row { return tx.QueryRow(ctx, query, args...) }}
+}
+
+// SQL adapts a transaction of database/sql.
+func SQL(tx *sql.Tx) Tx {
+	return Tx{func(ctx context.Context, query string, args ...any) Row {
+		return tx.QueryRowContext(ctx, query, args...)
+	}}
+}
+
+// SendTx sends a message if and when the transaction commits, and returns the message's id. A sweeper
+// must be running. Consumers get the payload as PostgreSQL's jsonb prints it.
+func (c *Client) SendTx(ctx context.Context, tx Tx, message Outgoing) (string, error) {
+	return c.SendTxAfter(ctx, tx, 0, message)
+}
+
+// SendTxAfter is [Client.SendTx] for a message that is delivered after a delay. The delay counts from
+// this call by the database's clock, and holds up no other message.
+func (c *Client) SendTxAfter(ctx context.Context, tx Tx, delay time.Duration, message Outgoing) (string, error) {
+	item, err := c.prepare(ctx, message)
+	if err != nil {
+		return "", err
+	}
+	var headers, delayMicroseconds any // NULL unless they are given
+	if len(item.headers) > 0 {
+		encoded, _ := json.Marshal(item.headers) // strings always encode
+		headers = string(encoded)
+	}
+	if delay > 0 {
+		delayMicroseconds = roundUp(delay, time.Microsecond)
+	}
+	// Text and bigint are the types that every driver and protocol mode passes in the same way.
+	const query = `SELECT queen.send($1::text, $2::text::jsonb, $3::text, $4::text, $5::text::jsonb,
+		clock_timestamp() + $6::bigint * interval '1 microsecond')::text`
+	id, err := tx.call(ctx, query, item.queue, string(item.payload), item.partition, item.transactionID, headers, delayMicroseconds)
+	if err != nil {
+		return "", fmt.Errorf("queen.send: %w", err)
+	}
+	return id, nil
+}
+
+// AckTx completes a message, and the earlier ones of its partition, if and when the transaction
+// commits. Call it first: it checks the lease and locks the cursor, so the commit counts even if the
+// lease expires meanwhile. The error matches [ErrLeaseLost] if the lease has already ended.
+//
+// A [Handler] that calls AckTx ends its transaction before it returns, and returns nil only if that committed.
+func (c *Client) AckTx(ctx context.Context, tx Tx, m *Message) error {
+	if m == nil || m.LeaseID == "" {
+		return invalid("AckTx needs a message that was popped with a lease")
+	}
+	const query = `SELECT queen.ack($1::text::uuid, $2::text, $3::text, $4::bigint)::text`
+	if _, err := tx.call(ctx, query, m.PartitionID, m.Group, m.LeaseID, m.Offset); err != nil {
+		return fmt.Errorf("queen.ack: %w", err)
+	}
+	m.claim.noteOwnAck(m.Ack(AckCompleted), false)
+	return nil
+}
+
+// call runs a query for one text.
+func (tx Tx) call(ctx context.Context, query string, args ...any) (string, error) {
+	if tx.queryRow == nil {
+		return "", invalid("the Tx is empty; make it with Pgx or SQL")
+	}
+	var result sql.NullString
+	err := tx.queryRow(ctx, query, args...).Scan(&result)
+	if cause, ok := errors.AsType[stateError](err); ok {
+		err = databaseError{err, cause.SQLState()}
+	}
+	return result.String, err
+}
+
+// stateError is an error of PostgreSQL, as pgx and lib/pq return it.
+type stateError interface {
+	error
+	SQLState() string
+}
+
+// databaseError gives a driver's error the kind of its SQLSTATE.
+type databaseError struct {
+	error
+	state string
+}
+
+func (e databaseError) Unwrap() error { return e.error }
+
+func (e databaseError) Is(target error) bool {
+	const dataException = "22" // the class of all states for bad values
+	switch e.state {
+	case "QA001":
+		return target == ErrLeaseLost
+	case "42501":
+		return target == ErrForbidden
+	}
+	return target == ErrInvalid && strings.HasPrefix(e.state, dataException)
+}

@@ -1,0 +1,219 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+	"net/http"
+	"time"
+)
+
+// TimerOp is a [TimerSet] or a [TimerCancel].
+type TimerOp interface {
+	timerMembers(ctx context.Context, c *Client) (map[string]any, error)
+}
+
+// TimerSet schedules a message. It replaces the timer that has the same queue and key.
+type TimerSet struct {
+	Key string
+	// Delay counts from now by the database's clock. With zero or less, the timer is due at once.
+	Delay time.Duration
+	// Message is pushed when the timer fires. Deduplication does not apply to it.
+	Message Outgoing
+}
+
+// TimerCancel cancels a timer.
+type TimerCancel struct{ Queue, Key string }
+
+func (o TimerSet) timerMembers(ctx context.Context, c *Client) (map[string]any, error) {
+	item, err := c.prepare(ctx, o.Message)
+	if err != nil {
+		return nil, err
+	}
+	m := map[string]any{
+		"op": "schedule", "queue": item.queue, "timerKey": o.Key, "partition": item.partition, "txn": item.transactionID,
+		"delayMs": roundUp(max(o.Delay, 0), time.Millisecond), "payload": []byte(item.payload), // base64 in JSON
+	}
+	if len(item.headers) > 0 {
+		m["headers"] = item.headers
+	}
+	return m, checkUTF8(o.Key)
+}
+
+func (o TimerCancel) timerMembers(context.Context, *Client) (map[string]any, error) {
+	return map[string]any{"op": "cancel", "queue": o.Queue, "timerKey": o.Key}, checkUTF8(o.Queue, o.Key)
+}
+
+// timerOperations returns the operations as the API takes them.
+func (c *Client) timerOperations(ctx context.Context, ops []TimerOp) ([]map[string]any, error) {
+	all := make([]map[string]any, len(ops))
+	for i, op := range ops {
+		if op == nil {
+			return nil, invalid("timer operation %d is nil", i)
+		}
+		var err error
+		if all[i], err = op.timerMembers(ctx, c); err != nil {
+			return nil, fmt.Errorf("timer operation %d: %w", i, err)
+		}
+	}
+	return all, nil
+}
+
+// TimerStatus is the outcome of a [TimerOp].
+type TimerStatus string
+
+// The statuses of an operation on a timer.
+const (
+	TimerScheduled   TimerStatus = "scheduled"
+	TimerRescheduled TimerStatus = "rescheduled"
+	TimerCancelled   TimerStatus = "cancelled"
+	// TimerAbsent means that the timer to cancel has fired or never existed.
+	TimerAbsent TimerStatus = "absent"
+	// TimerTooLate means that the timer is being fired, so the operation was not applied.
+	TimerTooLate TimerStatus = "too_late"
+)
+
+// TimerResult is the result of a [TimerOp].
+type TimerResult struct {
+	Original
+	// OK is false if the operation was not applied.
+	OK            bool        `json:"ok"`
+	Status        TimerStatus `json:"status"`
+	Queue         string      `json:"queue"`
+	Key           string      `json:"timerKey"`
+	TransactionID string      `json:"txn"`
+	// MessageID is the id that the message will have.
+	MessageID string    `json:"messageId"`
+	DeliverAt time.Time `json:"deliverAt"`
+}
+
+// ErrTimerTooLate means that a timer is being fired, so it can no longer be replaced or cancelled.
+var ErrTimerTooLate = errors.New("the timer is being fired and can no longer be changed")
+
+// SetTimer schedules a message, or returns [ErrTimerTooLate].
+func (c *Client) SetTimer(ctx context.Context, timer TimerSet) (TimerResult, error) {
+	result, err := only(c.ApplyTimers(ctx, timer))
+	return result, cmp.Or(err, result.tooLate())
+}
+
+// CancelTimer cancels a timer, or returns [ErrTimerTooLate]. The status is [TimerAbsent] if there is none.
+func (c *Client) CancelTimer(ctx context.Context, queue, key string) (TimerResult, error) {
+	// Unlike a batch, this route is never blocked by a switch or a quota.
+	var raw json.RawMessage
+	if err := c.DoOnce(ctx, Request{Method: http.MethodDelete, Path: Path(timerPath, queue, key)}, &raw); err != nil {
+		return TimerResult{}, err
+	}
+	result, err := decodeResult[TimerResult](raw)
+	return result, cmp.Or(err, result.tooLate())
+}
+
+func (r TimerResult) tooLate() error {
+	if r.Status == TimerTooLate {
+		return ErrTimerTooLate
+	}
+	return nil
+}
+
+// ApplyTimers runs up to 256 operations in one database transaction, one for each timer. Check OK
+// in each result. After a lost response the error matches [ErrOutcomeUnknown], because a repeat would
+// schedule a timer again that has fired meanwhile.
+func (c *Client) ApplyTimers(ctx context.Context, ops ...TimerOp) ([]TimerResult, error) {
+	operations, err := c.timerOperations(ctx, ops)
+	if err != nil || len(ops) == 0 {
+		return nil, err
+	}
+	var response struct{ Results []json.RawMessage }
+	request := Request{Method: http.MethodPost, Path: "/api/v1/timers", Body: map[string]any{"operations": operations}}
+	if err := c.DoOnce(ctx, request, &response); err != nil {
+		return nil, err
+	}
+	if len(response.Results) != len(ops) {
+		return nil, fmt.Errorf("the response to %d timer operations has %d results", len(ops), len(response.Results))
+	}
+	var results []TimerResult
+	err = decodeEach(response.Results, &results)
+	return results, err
+}
+
+const (
+	timersPath = "/api/v1/timers/%s"
+	timerPath  = timersPath + "/%s"
+)
+
+// Timer is a message that waits for its time.
+type Timer struct {
+	Original
+	Queue         string            `json:"queue"`
+	Key           string            `json:"timerKey"`
+	Partition     string            `json:"partition"`
+	TransactionID string            `json:"txn"`
+	MessageID     string            `json:"messageId"`
+	DeliverAt     time.Time         `json:"deliverAt"`
+	Headers       map[string]string `json:"headers"`
+	// Payload is nil in a list. It is as it was sent, so PayloadZstd and Encrypted describe it.
+	Payload     []byte `json:"payload"`
+	PayloadZstd bool   `json:"payloadZstd"`
+	Encrypted   bool   `json:"encrypted"`
+	ProducerSub string `json:"producerSub"`
+	// Attempts counts the failed deliveries, and LastError describes the last one.
+	Attempts  int    `json:"attempts"`
+	LastError string `json:"lastError"`
+	// Claimed reports that the timer is being fired.
+	Claimed   bool      `json:"claimed"`
+	CreatedAt time.Time `json:"createdAt"`
+	UpdatedAt time.Time `json:"updatedAt"`
+}
+
+// GetTimer reads a timer. The error matches [ErrNotFound] if it has fired or never existed.
+func (c *Client) GetTimer(ctx context.Context, queue, key string) (Timer, error) {
+	result, err := callFor[struct {
+		Timer
+		Found bool
+	}](ctx, c, Request{Path: Path(timerPath, queue, key)})
+	if err == nil && !result.Found {
+		return Timer{}, fmt.Errorf("timer %q of queue %q: %w", key, queue, ErrNotFound)
+	}
+	return result.Timer, err
+}
+
+// Timers lists the timers of a queue in byte order of their keys.
+func (c *Client) Timers(ctx context.Context, queue string) iter.Seq2[Timer, error] {
+	return listOf[Timer](ctx, c, Path(timersPath, queue), pageQueryOf(listPageSize), "rows")
+}
+
+// CountTimers counts the timers of a queue whose keys start with a prefix of 1 to 128 bytes.
+func (c *Client) CountTimers(ctx context.Context, queue, prefix string) (int64, error) {
+	result, err := callFor[struct{ Count int64 }](ctx, c, Request{Path: Path(timersPath, queue), Query: queryOf("mode", "count", "prefix", prefix)})
+	return result.Count, err
+}
+
+// TimerQueue sums up the timers of one queue.
+type TimerQueue struct {
+	Original
+	Queue string `json:"queue"`
+	Count int64  `json:"count"`
+	// Stuck counts the timers that have had a failed delivery or have been due for over a minute.
+	Stuck         int64     `json:"stuck"`
+	NextDeliverAt time.Time `json:"nextDeliverAt"`
+}
+
+// TimerQueues lists the queues that have timers.
+func (c *Client) TimerQueues(ctx context.Context) iter.Seq2[TimerQueue, error] {
+	return listOf[TimerQueue](ctx, c, "/api/v1/resources/timers", pageQueryOf(listPageSize), "queues")
+}
+
+// StuckTimers returns the 1000 stuck timers that were due first, and the number of all. An empty
+// queue means all queues.
+func (c *Client) StuckTimers(ctx context.Context, queue string) (timers []Timer, total int64, err error) {
+	page, err := callFor[struct {
+		Rows  []json.RawMessage
+		Total int64
+	}](ctx, c, Request{Path: "/api/v1/resources/timers/stuck", Query: pageQueryOf(listPageSize, "queue", queue)})
+	if err == nil {
+		err = decodeEach(page.Rows, &timers)
+	}
+	return timers, page.Total, err
+}
