@@ -123,6 +123,8 @@ func (s *jsonScanner) value(inArray bool) (Record, error) {
 	if err != nil {
 		return Record{}, s.readError(err)
 	}
+	data = bytes.TrimRight(data, " \t\n")
+	oneLine := bytes.IndexByte(data, '\n') < 0
 	fault := func(line int, err error) (Record, error) {
 		if line != first {
 			err = fmt.Errorf("%w, in the value that starts on line %d", err, first)
@@ -130,9 +132,8 @@ func (s *jsonScanner) value(inArray bool) (Record, error) {
 		if inArray {
 			err = fmt.Errorf("item %d of the array: %w", s.items, err)
 		}
-		return Record{}, &LineError{Line: line, Skippable: complete && !inArray, Err: err}
+		return Record{}, &LineError{Line: line, Start: first, Skippable: complete && oneLine && !inArray, Err: err}
 	}
-	data = bytes.TrimRight(data, " \t\n")
 	if !json.Valid(data) {
 		// An unclosed bracket makes a value too long as well, and its syntax error says more.
 		syntax, _ := errors.AsType[*json.SyntaxError](json.Unmarshal(data, new(json.RawMessage)))
@@ -146,7 +147,7 @@ func (s *jsonScanner) value(inArray bool) (Record, error) {
 	if !utf8.Valid(data) {
 		return fault(first+linesBeforeInvalid(data), errUTF8)
 	}
-	if bytes.IndexByte(data, '\n') >= 0 {
+	if !oneLine {
 		var compact bytes.Buffer
 		if err := json.Compact(&compact, data); err != nil {
 			return fault(first, err)

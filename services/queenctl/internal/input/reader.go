@@ -73,6 +73,8 @@ type Record struct {
 // LineError is a fault in the input.
 type LineError struct {
 	Line int
+	// Start is the first line of a JSON value that has the fault, or zero.
+	Start int
 	// Skippable says that the fault is confined to one record, so that Next can be called again.
 	Skippable bool
 	Err       error

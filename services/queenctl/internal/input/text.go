@@ -135,7 +135,7 @@ func decode(source *bufio.Reader) (io.Reader, error) {
 }
 
 // guessUTF16 returns the byte order of UTF-16 without a mark, or nil. Punctuation, digits and line
-// ends have a zero byte in UTF-16, always on the same side, while other text has next to none.
+// ends have a zero byte in UTF-16, mostly on the same side, while other text has next to none.
 func guessUTF16(start []byte) binary.ByteOrder {
 	var zeros [2]int
 	for i, b := range start {
@@ -145,9 +145,9 @@ func guessUTF16(start []byte) binary.ByteOrder {
 	}
 	const leastShare = 16 // one byte in so many
 	switch {
-	case zeros[1] > 4*zeros[0] && (start[1] == 0 || zeros[1] > 1 && zeros[1]*leastShare >= len(start)):
+	case zeros[1] > zeros[0] && (start[1] == 0 || zeros[1] > 1 && zeros[1]*leastShare >= len(start)):
 		return binary.LittleEndian
-	case zeros[0] > 4*zeros[1] && (start[0] == 0 || zeros[0] > 1 && zeros[0]*leastShare >= len(start)):
+	case zeros[0] > zeros[1] && (start[0] == 0 || zeros[0] > 1 && zeros[0]*leastShare >= len(start)):
 		return binary.BigEndian
 	}
 	return nil

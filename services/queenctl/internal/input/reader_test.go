@@ -1,0 +1,141 @@
+package input
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+	"testing/iotest"
+	"unicode/utf16"
+
+	"github.com/stretchr/testify/require"
+)
+
+// readAll returns each record as "line data".
+func readAll(r io.Reader, options Options) (records []string, err error) {
+	for reader := NewReader(r, options); ; {
+		record, err := reader.Next()
+		if errors.Is(err, io.EOF) {
+			return records, nil
+		} else if err != nil {
+			return records, err
+		}
+		records = append(records, fmt.Sprintf("%d %s", record.Line, record.Data))
+	}
+}
+
+func inUTF16(text string, bigEndian bool) string {
+	var encoded []byte
+	for _, unit := range utf16.Encode([]rune(text)) {
+		if bigEndian {
+			unit = unit>>8 | unit<<8
+		}
+		encoded = append(encoded, byte(unit), byte(unit>>8))
+	}
+	return string(encoded)
+}
+
+func TestEveryEncodingAndLineEndGivesTheSameRecords(t *testing.T) {
+	for text, want := range map[string][]string{
+		"\n{\"n\": 12345678901234567890}\n  \n\"é😀\"\n": {`2 {"n": 12345678901234567890}`, `4 "é😀"`},
+		"{\n  \"a\": [\n    1\n  ]\n}\n{}":              {`1 {"a":[1]}`, `6 {}`},
+		"[\n  {\n    \"a\": \"],\\\"\"\n  },\n  2\n]\n": {`2 {"a":"],\""}`, `5 2`},
+		"[1,[2]]\n":                       {`1 1`, `1 [2]`},
+		"[1,2]\n[3]\n":                    {`1 [1,2]`, `2 [3]`},
+		"[ ]\n":                           nil,
+		" \n":                             nil,
+		"1\n\uFEFF2\n":                    {`1 1`, `2 2`},
+		"a,b\n007,\"x\ny\"\n\n,\n<, z\n":  {`2 {"a":"007","b":"x\ny"}`, `6 {"a":"<","b":" z"}`},
+		"\na ;price, net;\n1;2,5;\n;;\n":  {`3 {"a":"1","price, net":"2,5"}`},
+		"a\tb\n\t2\n":                     {`2 {"a":"","b":"2"}`},
+		"sep=:\na:b\n1:2\n":               {`3 {"a":"1","b":"2"}`},
+		"\"a\", \"b;\"\n\"1\", \"2,3\"\n": {`2 {"a":"1","b;":"2,3"}`},
+	} {
+		for _, end := range []string{"\n", "\r\n", "\r"} {
+			text := strings.ReplaceAll(text, "\n", end)
+			marked := byteOrderMark + text
+			for _, saved := range []string{text, marked, inUTF16(text, false), inUTF16(text, true), inUTF16(marked, false), inUTF16(marked, true)} {
+				for _, r := range []io.Reader{strings.NewReader(saved), iotest.OneByteReader(strings.NewReader(saved))} {
+					got, err := readAll(r, Options{})
+					require.NoError(t, err, "%q", saved)
+					require.Equal(t, want, got, "%q", saved)
+				}
+			}
+		}
+	}
+}
+
+func TestAFaultNamesItsLine(t *testing.T) {
+	for _, c := range []struct {
+		text    string
+		options Options
+		before  int
+		err     string
+	}{
+		{text: "{}\n{\"a\":1\n{}\n", before: 1, err: "line 2: not valid JSON"},
+		{text: "{}\n{},\n", before: 1, err: "line 2: not valid JSON"},
+		{text: "{}\n\"\xe9\"\n", before: 1, err: "line 2: the text is not valid UTF-8"},
+		{text: inUTF16("1\n2", false) + "\x00\xd8", before: 1, err: "line 2: the text is not valid UTF-16"},
+		{text: "hello\nworld\n", err: "line 1: not valid JSON"},
+		{text: "hello, world\n", err: "line 1: not valid JSON"},
+		{text: "\x1f\x8b\x08", err: "gunzip"},
+		{text: "[\n1,\n{\n\"a\" 1\n}]", before: 1, err: "line 4: item 2 of the array"},
+		{text: "[1,\n2,\n]", before: 2, err: "line 3: the array has a comma too many"},
+		{text: "[1,\n2", before: 2, err: "line 2: the array has no closing"},
+		{text: "[1,\n2]\n3", before: 2, err: "line 3: text follows"},
+		{text: "a,b\n1,2\n3\n", before: 1, err: "line 3: the row has 1 fields"},
+		{text: "a,b\n1,2,3\n", err: "line 2: the row has 3 fields"},
+		{text: "a,b\n1,2\n3,\"x\n4,5\n", before: 1, err: "line 3: extraneous or missing"},
+		{text: "a,a\n1,2\n", err: "two columns named"},
+		{text: "1,2\n3,4\n", err: "only numbers"},
+		{text: "Report,\n\na,b\n", err: "line 3: column 2 has a value, and no name"},
+		{text: "Report\na;b\n", options: Options{Format: CSV}, err: "remove a title"},
+		{text: "# Exported\n# By\na,b\n", options: Options{Format: CSV}, err: "is not a header"},
+		{text: "a\n1\n1,5\n", options: Options{Delimiter: ';', JSONColumns: []string{"a"}}, before: 1, err: `line 3: column "a"`},
+		{text: "a\n1\n", options: Options{JSONColumns: []string{"b"}}, err: `no column "b"`},
+		{text: "{}\n", options: Options{Delimiter: ';'}, err: "only to CSV"},
+		{text: "12345\n123456\n", options: Options{MaxRecordBytes: 5}, before: 1, err: "line 2: the record has more than 5 bytes"},
+		{text: "a,b\n12,45\n\n12,456\n", options: Options{MaxRecordBytes: 5}, before: 1, err: "line 4: the record has more than 5 bytes"},
+	} {
+		got, err := readAll(strings.NewReader(c.text), c.options)
+		require.ErrorContains(t, err, c.err, "%q", c.text)
+		require.Len(t, got, c.before, "%q", c.text)
+	}
+}
+
+func TestJSONColumnsKeepTheirDigits(t *testing.T) {
+	got, err := readAll(strings.NewReader("a,b\n12345678901234567890,1\n,2\n"), Options{JSONColumns: []string{"a"}})
+	require.NoError(t, err)
+	require.Equal(t, []string{`2 {"a":12345678901234567890,"b":"1"}`, `3 {"a":null,"b":"2"}`}, got)
+}
+
+// silentReader stands for a pipe that has nothing more yet.
+type silentReader struct{ t *testing.T }
+
+func (r silentReader) Read([]byte) (int, error) {
+	r.t.Error("waited for input beyond the record")
+	return 0, io.EOF
+}
+
+func TestARecordNeedsNoLaterInput(t *testing.T) {
+	for _, text := range []string{"1\n", "{}\r", "[{},\n", "a,b\n1,2\n", inUTF16("{}\n", false)} {
+		_, err := NewReader(io.MultiReader(strings.NewReader(text), silentReader{t}), Options{}).Next()
+		require.NoError(t, err, "%q", text)
+	}
+}
+
+func TestReadFileDecodesAndLimitsTheText(t *testing.T) {
+	text, err := ReadFile(Stdin, strings.NewReader(inUTF16("名前: é\r\n", false)))
+	require.NoError(t, err)
+	require.Equal(t, "名前: é\r\n", string(text))
+
+	_, err = ReadFile(Stdin, strings.NewReader("a\n\xe9\n"))
+	require.ErrorContains(t, err, "standard input, line 2")
+
+	large := strings.Repeat("a", MaxBytes+1)
+	_, err = ReadFile(Stdin, strings.NewReader(large[1:]))
+	require.NoError(t, err)
+	_, err = ReadFile(Stdin, strings.NewReader(large))
+	require.ErrorContains(t, err, "more than 64 MiB")
+}
