@@ -1,0 +1,104 @@
+package commands
+
+import (
+	"encoding/json"
+	"io"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"github.com/queenmq/queen/services/queenctl/internal/input"
+)
+
+// traceIDHeader carries --trace-id, because a push has no member for it.
+const traceIDHeader = "traceId"
+
+func newPush(a *app) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "push QUEUE",
+		Short: "Push messages from standard input, a file or --data",
+		Long: `Push a message for each line of JSON Lines, each item of a JSON array, or each
+row of CSV with a header. A row becomes an object of strings. A single line that
+is an array counts as a JSON array; with --format jsonl it is one payload.
+
+` + loadHelp,
+		Example: `  queenctl push orders --data '{"id":1}'
+  queenctl push orders -f orders.csv --partition-key customer --json-columns cents
+  tail -f events.jsonl | queenctl push events --header source=web`,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: completeArgs(a.completeQueues),
+	}
+	flags := addLoadFlags(cmd)
+	f, mapping := cmd.Flags(), &flags.options.Mapping
+	data := f.StringArray("data", nil, "a `JSON` payload instead of the input; may be repeated")
+	traceID := f.String("trace-id", "", "`id` to store in the header "+traceIDHeader+" of every message")
+	f.StringVar(&mapping.Partition, "partition", "", "`name` of the partition for records that name none (default Default)")
+	f.StringVar(&mapping.PartitionKey, "partition-key", "", "`path` of the member or column that names the partition, such as user.id")
+	f.StringVar(&mapping.TransactionID, "transaction-id", "", "`id` of the first message; the others get ID-2, ID-3 and so on")
+	f.BoolVar(&mapping.Wrapped, "wrapped", false, "each record has data, and may have partition, transactionId and headers")
+	f.StringVar(&flags.delimiter, "delimiter", "", "`character` between the fields of CSV, or tab (default: detected)")
+	f.StringSliceVar(&flags.jsonColumns, "json-columns", nil, "`columns` of CSV to read as JSON, such as numbers, instead of strings")
+
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if *traceID != "" {
+			flags.headers = append(flags.headers, traceIDHeader+"="+*traceID)
+		}
+		if len(*data) == 0 {
+			return a.loadFile(cmd.Context(), args[0], flags)
+		}
+		for _, name := range []string{"file", "format", "encoding", "delimiter", "json-columns", "start-line", "skip", "restart"} {
+			if f.Changed(name) {
+				return usagef("--data and --%s exclude each other", name)
+			}
+		}
+		next, err := dataRecords(*data)
+		if err != nil {
+			return err
+		}
+		progress := a.out.Progress(loadProgressLabel)
+		defer progress.Stop()
+		_, err = a.load(cmd.Context(), args[0], flags, next, progress)
+		return err
+	}
+	return cmd
+}
+
+func newImport(a *app) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "import QUEUE",
+		Short: "Push the messages that export wrote",
+		Long: `Push the messages that export wrote, with their partitions, order, transaction ids,
+headers and payloads. They get new offsets and creation times. A message whose id
+the partition received within its dedup window is a duplicate.
+
+` + loadHelp,
+		Example: `  queenctl import orders -f orders.jsonl
+  queenctl export orders | queenctl import orders-copy`,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: completeArgs(a.completeQueues),
+	}
+	flags := addLoadFlags(cmd)
+	flags.options.Wrapped = true
+	cmd.RunE = func(cmd *cobra.Command, args []string) error { return a.loadFile(cmd.Context(), args[0], flags) }
+	return cmd
+}
+
+// dataRecords checks the values of --data, and returns them as the records of an input.
+func dataRecords(values []string) (func() (input.Record, error), error) {
+	for _, value := range values {
+		if err := json.Unmarshal([]byte(value), new(json.RawMessage)); err != nil {
+			return nil, usagef(`--data %.40q is not valid JSON: %w; a text needs double quotes, as in '"hello"'`, value, err)
+		} else if !utf8.ValidString(value) {
+			return nil, usagef("--data %.40q is not valid UTF-8", value)
+		}
+	}
+	var read int
+	return func() (input.Record, error) {
+		if read == len(values) {
+			return input.Record{}, io.EOF
+		}
+		read++
+		return input.Record{Line: read, Data: json.RawMessage(strings.TrimSpace(values[read-1]))}, nil
+	}, nil
+}

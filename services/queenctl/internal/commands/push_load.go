@@ -1,0 +1,220 @@
+package commands
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/text/encoding/htmlindex"
+
+	"github.com/queenmq/queen/services/queenctl/internal/input"
+	"github.com/queenmq/queen/services/queenctl/internal/load"
+	"github.com/queenmq/queen/services/queenctl/internal/output"
+)
+
+const (
+	defaultPushBatch  = 100
+	maxPushBatch      = 100_000
+	loadProgressLabel = "messages"
+)
+
+const loadHelp = `The command prints queued=N duplicate=N failed=N, and exits with 4 if the input is
+empty. At a bad record it stops, with all records before it stored. Correct the
+record and run the same command again: within the queue's dedup window, nothing is
+stored twice. Later, use the --start-line that the error names.`
+
+// loadFlags holds the flags of push and import.
+type loadFlags struct {
+	options                           load.Options
+	file, format, encoding, delimiter string
+	headers, jsonColumns              []string
+	restart                           bool
+}
+
+func addLoadFlags(cmd *cobra.Command) *loadFlags {
+	flags, f := &loadFlags{}, cmd.Flags()
+	f.StringVarP(&flags.file, "file", "f", input.Stdin, "`file` to read, or - for standard input")
+	f.StringVar(&flags.format, "format", string(input.Detect), "`format` of the input: auto, jsonl, array or csv")
+	f.StringVar(&flags.encoding, "encoding", "", "`name` of the input's encoding, such as windows-1252 (default: UTF-8 or UTF-16)")
+	f.StringArrayVar(&flags.headers, "header", nil, "`name=value` to add to the headers of every message; may be repeated")
+	f.IntVar(&flags.options.Batch, "batch", defaultPushBatch, "most messages in one request")
+	f.IntVar(&flags.options.StartLine, "start-line", 1, "leave out the records that start before this line")
+	f.IntVar(&flags.options.Skip, "skip", 0, "leave out the first so many records, as in an array on one line")
+	f.BoolVar(&flags.restart, "restart", false, "store everything, even if an earlier run of this input stopped halfway")
+	f.BoolVar(&flags.options.DryRun, "dry-run", false, "check the input and show its first message, but send nothing")
+	completeFlag(cmd, "format", cobra.FixedCompletions([]string{"auto", "jsonl", "array", "csv"}, cobra.ShellCompDirectiveNoFileComp))
+	return flags
+}
+
+func (f *loadFlags) inputOptions() (input.Options, error) {
+	format, err := input.ParseFormat(f.format)
+	if err != nil {
+		return input.Options{}, usagef("--format: %w", err)
+	}
+	if format == input.Detect {
+		format = input.FormatOf(f.file)
+	}
+	options := input.Options{Format: format, JSONColumns: f.jsonColumns}
+	switch {
+	case f.delimiter == "":
+	case f.delimiter == "tab" || f.delimiter == `\t`:
+		options.Delimiter = '\t'
+	case utf8.RuneCountInString(f.delimiter) != 1 || strings.ContainsAny(f.delimiter, "\"\r\n\uFFFD"):
+		return options, usagef("--delimiter is %q; it must be tab, or one character other than a quote or a line end", f.delimiter)
+	default:
+		options.Delimiter, _ = utf8.DecodeRuneInString(f.delimiter)
+	}
+	return options, nil
+}
+
+func (f *loadFlags) loadOptions(queue string) (load.Options, error) {
+	options := f.options
+	switch {
+	case queue == "":
+		return options, usagef("the name of the queue is empty")
+	case options.Batch < 1 || options.Batch > maxPushBatch:
+		return options, usagef("--batch is %d; it must be between 1 and %d", options.Batch, maxPushBatch)
+	case options.StartLine < 1:
+		return options, usagef("--start-line is %d; the first line is 1", options.StartLine)
+	case options.Skip < 0:
+		return options, usagef("--skip is %d; it must not be negative", options.Skip)
+	}
+	options.Queue, options.Headers = queue, map[string]string{}
+	for _, header := range f.headers {
+		at := strings.IndexAny(header, "=:")
+		if at < 1 {
+			return options, usagef("--header %q is not of the form name=value", header)
+		}
+		name, value := header[:at], header[at+1:]
+		if header[at] == ':' {
+			value = strings.TrimSpace(value)
+		}
+		if _, repeated := options.Headers[name]; repeated {
+			return options, usagef("the header %q is given twice", name)
+		}
+		options.Headers[name] = value
+	}
+	return options, nil
+}
+
+// loadFile pushes the records of the file that the flags name.
+func (a *app) loadFile(ctx context.Context, queue string, flags *loadFlags) error {
+	options, err := flags.inputOptions()
+	if err != nil {
+		return err
+	}
+	file, err := input.Open(flags.file, a.stdin)
+	if err != nil {
+		return withExit(exitUsage, err)
+	}
+	defer file.Close()
+	if flags.file == input.Stdin && a.stdinTerminal {
+		a.out.Notef("Type one JSON value per line, and end with Ctrl-D.")
+	}
+	progress := a.out.Progress(loadProgressLabel)
+	defer progress.Stop()
+	var source io.Reader = file
+	if opened, ok := file.(*os.File); ok {
+		if info, err := opened.Stat(); err == nil {
+			source = &fractionReader{reader: file, size: info.Size(), progress: progress}
+		}
+	}
+	if flags.encoding != "" {
+		encoding, err := htmlindex.Get(flags.encoding)
+		if err != nil {
+			return usagef("--encoding %q is unknown; use a name such as windows-1252, shift_jis or utf-16le", flags.encoding)
+		}
+		// The decoder of UTF-8 would replace invalid bytes instead of reporting them.
+		if name, _ := htmlindex.Name(encoding); name != "utf-8" {
+			source = encoding.NewDecoder().Reader(source)
+		}
+	}
+	flags.options.Runs = &load.Runs{Restart: flags.restart}
+	if cache, err := os.UserCacheDir(); err == nil {
+		flags.options.Runs.Dir = filepath.Join(cache, "queenctl", "push")
+	}
+	stop, err := a.load(ctx, queue, flags, input.NewReader(source, options).Next, progress)
+	if stop != nil {
+		return fmt.Errorf("%w; %s", err, continuation(stop, flags.options.DryRun))
+	}
+	return err
+}
+
+// load pushes records and prints the counts. If it stops before their end, it also says where.
+func (a *app) load(ctx context.Context, queue string, flags *loadFlags, next func() (input.Record, error), progress *output.Progress) (*load.StopError, error) {
+	options, err := flags.loadOptions(queue)
+	if err != nil {
+		return nil, err
+	}
+	options.Progress, options.Warnf, options.Notef = progress.Add, a.out.Warnf, a.out.Notef
+	counts, stop := load.Push(ctx, a.client, next, options)
+	progress.Stop()
+	switch {
+	case stop == nil && counts.Queued+counts.Duplicate == 0:
+		return nil, errNothing
+	case !options.DryRun:
+		err = a.out.Summary(counts, "queued=%d duplicate=%d failed=%d", counts.Queued, counts.Duplicate, counts.Failed)
+	case stop == nil:
+		err = a.out.Summary(map[string]any{"dryRun": true, "messages": counts.Queued}, "dry run: would push %s to %q", messageCount(counts.Queued), queue)
+	}
+	if counts.Buffered > 0 {
+		a.out.Notef("%d of the queued messages are in the broker's spool, and will be stored when its database is back.", counts.Buffered)
+	}
+	switch {
+	case stop == nil:
+		return nil, err
+	case input.IsEncoding(stop):
+		return stop, usagef("%w; save it as UTF-8, or name its --encoding, such as windows-1252", stop)
+	case stop.BadInput:
+		return stop, withExit(exitUsage, stop)
+	}
+	return stop, stop
+}
+
+// continuation says what was sent before a run stopped, and how to go on.
+func continuation(stop *load.StopError, dryRun bool) string {
+	if dryRun {
+		return fmt.Sprintf("a real run would send %s before it", messageCount(stop.Sent))
+	}
+	if stop.Sent == 0 && (stop.BadInput || stop.Repeatable) {
+		return "0 messages sent before it"
+	}
+	advice := messageCount(stop.Sent) + " sent before it. Run"
+	if stop.BadInput {
+		advice = messageCount(stop.Sent) + " sent before it. Correct it and run"
+	}
+	flag := fmt.Sprintf("--start-line %d", stop.StartLine)
+	if stop.StartLine == 0 {
+		flag = fmt.Sprintf("--skip %d", stop.Number-1)
+	}
+	if !stop.Repeatable {
+		return advice + " the command again with " + flag
+	}
+	return advice + " the same command again to go on without duplicates; after the queue's dedup window, add " + flag
+}
+
+func messageCount(n int) string {
+	if n == 1 {
+		return "1 message"
+	}
+	return fmt.Sprintf("%d messages", n)
+}
+
+// fractionReader reports how much of a file has been read.
+type fractionReader struct {
+	reader     io.Reader
+	read, size int64
+	progress   *output.Progress
+}
+
+func (r *fractionReader) Read(p []byte) (int, error) {
+	n, err := r.reader.Read(p)
+	r.read += int64(n)
+	r.progress.SetFraction(r.read, r.size)
+	return n, err
+}

@@ -1,0 +1,311 @@
+// Package load pushes the records of an input to a queue, in order, and stops at the first one that
+// it cannot store. A second run continues without duplicates.
+//
+// It sends one request at a time instead of using a client.Producer, which would go on after a
+// rejected message: the corrected record would then be stored behind later ones.
+package load
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/queenmq/queen/pkg/client"
+	"github.com/queenmq/queen/services/queenctl/internal/input"
+)
+
+const (
+	// maxBatchBytes ends a batch early, so that large records do not multiply the memory in use.
+	maxBatchBytes = 4 << 20
+	// maxBatchWait is how long a batch waits for a slow input to fill it.
+	maxBatchWait = 50 * time.Millisecond
+)
+
+// Options say where the records go.
+type Options struct {
+	Mapping
+	// Batch is the largest number of messages in a request.
+	Batch int
+	// StartLine and Skip leave out the records before a line, and the first so many.
+	StartLine, Skip int
+	// DryRun checks the records and sends nothing.
+	DryRun bool
+	// Runs gives a stopped run's ids to the next one. With nil, the SDK generates random ids.
+	Runs *Runs
+	// Progress is called with the size of each finished batch.
+	Progress func(messages int)
+	// Warnf reports a problem that does not stop the run. Notef shows the first message of a dry run.
+	Warnf, Notef func(format string, args ...any)
+}
+
+// Counts are the results of a run. Queued includes Buffered, and in a dry run all valid records.
+// Failed includes a bad record.
+type Counts struct {
+	Queued    int `json:"queued"`
+	Duplicate int `json:"duplicate"`
+	Failed    int `json:"failed"`
+	Buffered  int `json:"buffered,omitempty"`
+	Skipped   int `json:"skipped,omitempty"`
+}
+
+// StopError says at which record a run stopped. All records before it are stored or were skipped.
+type StopError struct {
+	// Line is the line of the fault. Number counts the records from 1.
+	Line, Number int
+	// StartLine is where the record starts, or 0 if a stored record starts on the same line.
+	StartLine int
+	// Sent counts the messages of this run before the record.
+	Sent int
+	// BadInput says that the record needs a correction.
+	BadInput bool
+	// Repeatable says that the next run of the same input will use the same ids.
+	Repeatable bool
+	Err        error
+}
+
+func (e *StopError) Error() string { return fmt.Sprintf("line %d: %v", e.Line, e.Err) }
+
+func (e *StopError) Unwrap() error { return e.Err }
+
+// position is the place of a record in the input.
+type position struct{ line, number int }
+
+type loader struct {
+	Options
+	client *client.Client
+	counts Counts
+
+	// read is the last record read, and done the last of the stored or skipped ones at the start.
+	read, done position
+	sent       int
+	// The current batch.
+	messages  []client.Outgoing
+	positions []position
+	size      int
+
+	// first is the input's first record, by which a later run recognizes it.
+	first []byte
+	run   *run
+	// repeated counts the duplicates of a stopped run's messages.
+	repeated                     int
+	warnedUnknown, warnedRepeats bool
+}
+
+// Push stores the records that next returns until io.EOF. If it stops early, a
+// call of next may still be under way, because a read of a pipe cannot be canceled.
+func Push(ctx context.Context, c *client.Client, next func() (input.Record, error), options Options) (Counts, *StopError) {
+	l := &loader{Options: options, client: c}
+	stop := l.pushAll(ctx, next)
+	if l.repeated > 0 {
+		l.Warnf("an earlier run of this input had stopped, and %d of its messages were not stored again; --restart ignores such a run", l.repeated)
+	}
+	if stop == nil {
+		l.run.finish()
+		return l.counts, nil
+	}
+	stop.Sent, stop.Repeatable = l.sent, l.run.suspend(l.done.number)
+	return l.counts, stop
+}
+
+type readResult struct {
+	record input.Record
+	err    error
+}
+
+// readAhead reads in the background, so that a batch can be sent while the input is silent.
+func readAhead(ctx context.Context, next func() (input.Record, error)) <-chan readResult {
+	results := make(chan readResult)
+	go func() {
+		for {
+			record, err := next()
+			select {
+			case results <- readResult{record, err}:
+			case <-ctx.Done():
+				return
+			}
+			if err != nil && !skippable(err) {
+				return
+			}
+		}
+	}()
+	return results
+}
+
+func skippable(err error) bool {
+	fault, ok := errors.AsType[*input.LineError](err)
+	return ok && fault.Skippable
+}
+
+func (l *loader) pushAll(ctx context.Context, next func() (input.Record, error)) *StopError {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	results := readAhead(ctx, next)
+	var due <-chan time.Time
+	for {
+		select {
+		case result := <-results:
+			if errors.Is(result.err, io.EOF) {
+				return l.flush(ctx)
+			}
+			if fault := l.add(result); fault != nil {
+				return l.stopAtFault(ctx, fault)
+			}
+			if due == nil {
+				due = time.After(maxBatchWait)
+			}
+			if len(l.messages) < l.Batch && l.size < maxBatchBytes {
+				continue
+			}
+		case <-due:
+		case <-ctx.Done():
+			return l.stopBeforeUnsent(ctx.Err())
+		}
+		if stop := l.flush(ctx); stop != nil {
+			return stop
+		}
+		due = nil
+	}
+}
+
+// add puts a record into the batch, unless it is skipped.
+func (l *loader) add(result readResult) *input.LineError {
+	fault, _ := errors.AsType[*input.LineError](result.err)
+	if fault == nil && result.err != nil {
+		fault = &input.LineError{Line: l.read.line + 1, Err: result.err}
+	}
+	l.read = position{result.record.Line, l.read.number + 1}
+	if fault != nil {
+		l.read.line = cmp.Or(fault.Start, fault.Line)
+	} else if l.first == nil {
+		l.first = result.record.Data
+	}
+	if (l.read.line < l.StartLine || l.read.number <= l.Skip) && (fault == nil || fault.Skippable) {
+		l.counts.Skipped++
+		l.done = l.read
+		return nil
+	}
+	if fault != nil {
+		return fault
+	}
+	message, unknown, err := l.message(result.record.Data, l.read.number)
+	if err != nil {
+		return &input.LineError{Line: l.read.line, Err: err}
+	}
+	if unknown != "" && !l.warnedUnknown {
+		l.warnedUnknown = true
+		l.Warnf("line %d: the member %q is ignored; %s", l.read.line, unknown, wrappedMembers)
+	}
+	if message.TransactionID == "" && l.Runs != nil && !l.DryRun {
+		if l.run == nil {
+			l.run = l.Runs.begin(l.client.URL(), l.Queue, l.first)
+		}
+		message.TransactionID = l.run.transactionID(l.read.number, result.record.Data)
+	}
+	l.messages, l.positions = append(l.messages, message), append(l.positions, l.read)
+	l.size += len(result.record.Data)
+	return nil
+}
+
+// stopAtFault sends the records before a fault, so that the result does not depend on the batch size.
+func (l *loader) stopAtFault(ctx context.Context, fault *input.LineError) *StopError {
+	if ctx.Err() != nil {
+		return l.stopBeforeUnsent(ctx.Err())
+	}
+	if stop := l.flush(ctx); stop != nil {
+		return stop
+	}
+	l.counts.Failed++
+	stop := l.stopAt(l.read, fault.Err)
+	stop.BadInput = true
+	stop.Line = fault.Line
+	return stop
+}
+
+func (l *loader) stopBeforeUnsent(err error) *StopError {
+	if len(l.positions) > 0 {
+		return l.stopAt(l.positions[0], err)
+	}
+	return l.stopAt(position{l.done.line + 1, l.done.number + 1}, err)
+}
+
+func (l *loader) stopAt(at position, err error) *StopError {
+	stop := &StopError{Line: at.line, Number: at.number, Err: err}
+	if at.line > l.done.line {
+		stop.StartLine = at.line
+	}
+	return stop
+}
+
+func (l *loader) flush(ctx context.Context) *StopError {
+	if len(l.messages) == 0 {
+		return nil
+	}
+	stop := l.send(ctx, l.messages, l.positions)
+	clear(l.messages)
+	l.messages, l.positions, l.size = l.messages[:0], l.positions[:0], 0
+	return stop
+}
+
+// send stores the messages. It halves a batch that the broker rejects, to find the record at fault
+// and to store those before it.
+func (l *loader) send(ctx context.Context, messages []client.Outgoing, positions []position) *StopError {
+	results := slices.Repeat([]client.PushResult{{Status: client.Queued}}, len(messages))
+	var err error
+	if !l.DryRun {
+		results, err = l.client.Push(ctx, messages...)
+	} else if l.sent == 0 {
+		l.Notef("The first message goes to partition %q: %.500s", cmp.Or(messages[0].Partition, client.DefaultPartition), messages[0].Payload)
+	}
+	rejected := errors.Is(err, client.ErrInvalid) || errors.Is(err, client.ErrTooLarge)
+	if half := len(messages) / 2; rejected && half > 0 {
+		if stop := l.send(ctx, messages[:half], positions[:half]); stop != nil {
+			return stop
+		}
+		return l.send(ctx, messages[half:], positions[half:])
+	}
+	if results == nil {
+		l.counts.Failed += len(messages)
+		stop := l.stopAt(positions[0], err)
+		stop.BadInput = rejected
+		return stop
+	}
+	var stop *StopError
+	for i, result := range results {
+		if !l.count(result.Status, positions[i]) && stop == nil {
+			stop = l.stopAt(positions[i], &client.ItemError{TransactionID: result.TransactionID, Message: result.Error, Detail: result.Detail})
+		}
+		if stop == nil {
+			l.done, l.sent = positions[i], l.sent+1
+		}
+	}
+	l.Progress(len(messages))
+	return stop
+}
+
+// count adds a result to the counts, and reports whether the message is stored.
+func (l *loader) count(status client.PushStatus, at position) bool {
+	switch status {
+	case client.Queued:
+		l.counts.Queued++
+		if l.run != nil && at.number <= l.run.storedBefore && !l.warnedRepeats {
+			l.warnedRepeats = true
+			l.Warnf("line %d is stored although an earlier run got past it: it has changed, or the queue's dedup window has passed", at.line)
+		}
+	case client.Buffered:
+		l.counts.Queued++
+		l.counts.Buffered++
+	case client.Duplicate:
+		l.counts.Duplicate++
+		if l.run != nil && l.run.continued {
+			l.repeated++
+		}
+	default:
+		l.counts.Failed++
+		return false
+	}
+	return true
+}

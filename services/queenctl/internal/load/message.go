@@ -1,0 +1,144 @@
+package load
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/queenmq/queen/pkg/client"
+)
+
+const wrappedMembers = "a message has data, and may have partition, transactionId and headers"
+
+// Mapping says how a record becomes a message.
+type Mapping struct {
+	Queue string
+	// Partition is for the records that name none.
+	Partition string
+	// PartitionKey is the path of the payload's member that names the partition, such as user.id.
+	PartitionKey string
+	// TransactionID is the id of the first record. The others get it with "-" and their number.
+	TransactionID string
+	Headers       map[string]string
+	// Wrapped says that a record is an object with the payload in data. What it names takes
+	// precedence over the other fields.
+	Wrapped bool
+}
+
+// message returns the message of a record, and the name of a member of the wrapper that has no meaning.
+func (m *Mapping) message(record json.RawMessage, number int) (message client.Outgoing, unknown string, err error) {
+	message = client.Outgoing{Queue: m.Queue, Headers: m.Headers}
+	if m.Wrapped {
+		if record, unknown, err = unwrap(record, &message); err != nil {
+			return message, "", err
+		}
+	}
+	message.Payload = record
+	if message.Partition == "" && m.PartitionKey != "" {
+		if message.Partition, err = name(m.PartitionKey, lookUp(gjson.ParseBytes(record), m.PartitionKey)); err != nil {
+			return message, "", err
+		}
+		if message.Partition == "" && m.Partition == "" {
+			return message, "", fmt.Errorf("the payload has no value for --partition-key %q; add one, or name a --partition for such records", m.PartitionKey)
+		}
+	}
+	message.Partition = cmp.Or(message.Partition, m.Partition)
+	if message.TransactionID == "" && m.TransactionID != "" {
+		if message.TransactionID = m.TransactionID; number > 1 {
+			message.TransactionID = fmt.Sprintf("%s-%d", m.TransactionID, number)
+		}
+	}
+	return message, unknown, nil
+}
+
+// spelling removes the differences between transactionId, transaction_id and Transaction ID.
+var spelling = strings.NewReplacer("_", "", "-", "", " ", "")
+
+// unwrap copies the members of a wrapper to the message, and returns the payload.
+func unwrap(record json.RawMessage, message *client.Outgoing) (payload json.RawMessage, unknown string, err error) {
+	wrapper := gjson.ParseBytes(record)
+	if !wrapper.IsObject() {
+		return nil, "", errors.New("not an object; " + wrappedMembers)
+	}
+	for key, value := range wrapper.ForEach {
+		switch strings.ToLower(spelling.Replace(key.Str)) {
+		case "data":
+			payload = json.RawMessage(value.Raw)
+		case "partition":
+			message.Partition, err = name(key.Str, value)
+		case "transactionid":
+			message.TransactionID, err = name(key.Str, value)
+		case "headers":
+			message.Headers, err = withHeaders(message.Headers, value)
+		case "queue", "offset", "createdat", "partitionid", "id", "leaseid", "retrycount", "producersub", "consumergroup", "deliveryattempt":
+			// export, pop and tail describe a stored message with these.
+		default:
+			unknown = cmp.Or(unknown, key.Str)
+		}
+		if err != nil {
+			return nil, "", err
+		}
+	}
+	if payload == nil {
+		return nil, "", errors.New(`"data" is missing; ` + wrappedMembers)
+	}
+	return payload, unknown, nil
+}
+
+func withHeaders(common map[string]string, own gjson.Result) (map[string]string, error) {
+	if own.Type == gjson.Null {
+		return common, nil
+	}
+	if !own.IsObject() {
+		return nil, errors.New(`"headers" must be an object of strings`)
+	}
+	headers := map[string]string{}
+	maps.Copy(headers, common)
+	for key, value := range own.ForEach {
+		if value.Type != gjson.String {
+			return nil, fmt.Errorf("the header %q must be a string", key.Str)
+		}
+		headers[key.Str] = value.Str
+	}
+	return headers, nil
+}
+
+// name returns a string, or a number or boolean as it is written. It is empty for null or no value.
+func name(member string, value gjson.Result) (string, error) {
+	switch value.Type {
+	case gjson.Null:
+		return "", nil
+	case gjson.String:
+		return value.Str, nil
+	case gjson.JSON:
+		return "", fmt.Errorf("%q must be a string or a number, not an object or an array", member)
+	}
+	return value.Raw, nil
+}
+
+// lookUp follows a path of names and indexes that are separated by dots. A name may itself contain
+// dots, as that of a column can, and matches in another letter case if none matches exactly.
+func lookUp(value gjson.Result, path string) gjson.Result {
+	if value.Type != gjson.JSON {
+		return gjson.Result{}
+	}
+	for _, equal := range []func(a, b string) bool{func(a, b string) bool { return a == b }, strings.EqualFold} {
+		for key, member := range value.ForEach {
+			step := key.String()
+			if equal(step, path) {
+				return member
+			}
+			if len(path) > len(step) && path[len(step)] == '.' && equal(step, path[:len(step)]) {
+				if found := lookUp(member, path[len(step)+1:]); found.Exists() {
+					return found
+				}
+			}
+		}
+	}
+	return gjson.Result{}
+}
