@@ -1,0 +1,107 @@
+package sdk
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/pkg/client"
+	"github.com/queenmq/queen/services/tests/internal/harness"
+)
+
+func TestHandlerAcknowledgesInAQueenTransaction(t *testing.T) {
+	t.Parallel()
+	for name, tc := range map[string]struct {
+		own     map[int]client.AckStatus
+		handled []int
+	}{
+		"every message":               {map[int]client.AckStatus{0: "completed", 1: "completed", 2: "completed"}, []int{0, 1, 2}},
+		"the middle of the batch":     {map[int]client.AckStatus{1: "completed"}, []int{0, 1, 2}},
+		"the end of the batch":        {map[int]client.AckStatus{2: "completed"}, []int{0, 1, 2}},
+		"a dead letter in the middle": {map[int]client.AckStatus{1: "dlq"}, []int{0, 1, 2}},
+		"a retry at the start":        {map[int]client.AckStatus{0: "retry"}, []int{0, 0, 1, 2}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			q := newConsumed(t)
+			q.fill(3, "p")
+			out := q.queue + "-out"
+			consumer := q.start(client.ConsumerConfig{}, func(ctx context.Context, d *client.Delivery[int], call int) (err error) {
+				if status, ok := tc.own[d.Value]; ok && call == 1 {
+					_, err = q.c.Commit(ctx, client.Transaction{Acks: []client.Ack{d.Ack(status)}, Pushes: []client.Outgoing{{Queue: out, Payload: d.Value}}})
+				}
+				return err
+			})
+			q.awaitCommitted(2, "p")
+			require.NoError(t, consumer.Stop(t.Context()))
+			require.Equal(t, tc.handled, q.handled("p"))
+			require.Len(t, q.Pop(t, out, "wait=true").Messages, len(tc.own))
+		})
+	}
+}
+
+func TestHandlerAcknowledgesInAnSQLTransaction(t *testing.T) {
+	t.Parallel()
+	if harness.Tenant() != harness.DefaultTenant {
+		t.Skip("the schema's owner acts as the default tenant")
+	}
+	failure := errors.New("no luck")
+	// inTx and afterCommit are the results of the first call for message 1.
+	for name, tc := range map[string]struct {
+		inTx, afterCommit error
+		handled           []int
+	}{
+		"a commit completes the message":           {nil, nil, []int{0, 1, 2}},
+		"a rollback brings it back":                {failure, nil, []int{0, 1, 1, 2}},
+		"an error after the commit blocks nothing": {nil, failure, []int{0, 1, 2}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			q := newConsumed(t)
+			q.fill(3, "p")
+			consumer := q.start(client.ConsumerConfig{}, func(ctx context.Context, d *client.Delivery[int], call int) error {
+				chosen := d.Value == 1 && call == 1
+				err := pgx.BeginFunc(ctx, q.DB.Pool, func(tx pgx.Tx) error {
+					if err := q.c.AckTx(ctx, client.Pgx(tx), d.Message); err != nil || !chosen {
+						return err
+					}
+					return tc.inTx
+				})
+				if err == nil && chosen {
+					return tc.afterCommit
+				}
+				return err
+			})
+			q.awaitCommitted(2, "p")
+			require.NoError(t, consumer.Stop(t.Context()))
+			require.Equal(t, tc.handled, q.handled("p"))
+			require.EqualValues(t, 3, q.DB.Cursor(t, q.queue, "p", consumerGroup).TotalConsumed)
+		})
+	}
+}
+
+func TestHandlerIsNotCancelledByTheEndOfTheLeaseThatItReleased(t *testing.T) {
+	t.Parallel()
+	q := newConsumed(t)
+	q.fill(1, "p")
+	const lease = 3 * time.Second
+	result := make(chan error, 9)
+	q.start(client.ConsumerConfig{Lease: lease}, func(ctx context.Context, d *client.Delivery[int], _ int) error {
+		if _, err := q.c.Commit(ctx, client.Transaction{Acks: []client.Ack{d.Ack(client.AckCompleted)}}); err != nil {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			result <- fmt.Errorf("cancelled: %w", context.Cause(ctx))
+		case <-time.After(lease): // A renewal finds the lease gone meanwhile.
+			result <- nil
+		}
+		return nil
+	})
+	require.NoError(t, fromHandler(t, result))
+}
