@@ -22,6 +22,9 @@ const (
 	CSV       Format = "csv"
 )
 
+// likelyLines is JSON Lines, unless the text starts with an array that spans lines.
+const likelyLines Format = "likely jsonl"
+
 // lookahead is how much of the text decides its format.
 const lookahead = 1 << 20
 
@@ -44,7 +47,7 @@ func ParseFormat(name string) (Format, error) {
 func FormatOf(file string) Format {
 	switch strings.ToLower(filepath.Ext(file)) {
 	case ".jsonl", ".ndjson":
-		return JSONLines
+		return likelyLines
 	case ".csv", ".tsv":
 		return CSV
 	}
@@ -118,6 +121,11 @@ func (r *Reader) start() error {
 	format, detected := r.options.Format, false
 	if format == "" || format == Detect {
 		format, detected = r.detect(), true
+	} else if format == likelyLines {
+		format = JSONLines
+		if line := peekLine(r.text); line[0] == '[' && len(line) < lookahead && !json.Valid(line) {
+			format = JSONArray
+		}
 	}
 	if format != CSV && (r.options.Delimiter != 0 || len(r.options.JSONColumns) > 0) {
 		return &LineError{Line: scanner.line, Err: errors.New("a delimiter and JSON columns apply only to CSV, and the input is read as JSON")}

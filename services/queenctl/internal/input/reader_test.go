@@ -139,3 +139,11 @@ func TestReadFileDecodesAndLimitsTheText(t *testing.T) {
 	_, err = ReadFile(Stdin, strings.NewReader(large))
 	require.ErrorContains(t, err, "more than 64 MiB")
 }
+
+func TestAFileNamedAsLinesMayHoldAnIndentedArray(t *testing.T) {
+	for text, want := range map[string][]string{"[1,2]\n": {"1 [1,2]"}, "[\n 1,\n 2\n]\n": {"2 1", "3 2"}} {
+		got, err := readAll(strings.NewReader(text), Options{Format: FormatOf("a.JSONL")})
+		require.NoError(t, err)
+		require.Equal(t, want, got)
+	}
+}
