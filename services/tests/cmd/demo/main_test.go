@@ -34,7 +34,7 @@ func TestTwoRunsLeaveEachProblemOnce(t *testing.T) {
 	b := harness.StartOne(t)
 	for range 2 {
 		var stderr bytes.Buffer
-		require.Equal(t, exitOK, run(t.Context(), []string{"-url", b.URL, "-pg", b.DB.Pool.Config().ConnString(), "-once"}, io.Discard, &stderr), stderr.String())
+		require.Equal(t, exitOK, run(t.Context(), []string{"-url", b.URL, "-pg", b.DB.Application(t, harness.Tenant()).URL(), "-once"}, io.Discard, &stderr), stderr.String())
 	}
 	stuck := func(group, queue string) map[string]string {
 		var list struct {
