@@ -64,7 +64,7 @@ func unverified() Mark { return Mark{Verified: store.VerifiedNone} }
 
 // Store is the part of the store that the cache reads from.
 type Store interface {
-	Lane(ctx context.Context, tenant uuid.UUID, queue, partition string, slack int, known uuid.UUID, window int) (store.LaneState, bool, error)
+	DedupStates(ctx context.Context, queries []store.DedupQuery, slack int) ([]*store.LaneState, error)
 	SidecarPage(ctx context.Context, partition uuid.UUID, after int64, maxOffsets int) (store.Sidecar, error)
 	SidecarRows(ctx context.Context, partition uuid.UUID, bases []int64) (store.Sidecar, error)
 }
@@ -150,7 +150,7 @@ func (c *Cache) Mark(ctx context.Context, partition Partition, hashes []byte) Ma
 			return c.narrow(ctx, m, q)
 		}
 	}
-	if seen, ok := c.windowless.Get(queueKey{partition.Tenant, partition.Queue}); ok && now.Sub(seen) < stateTTL {
+	if c.isWindowless(partition, now) {
 		return unverified()
 	}
 	return c.load(ctx, partition, q, now)
@@ -169,8 +169,13 @@ func (c *Cache) TryMark(partition Partition, hashes []byte) (m Mark, ok bool) {
 			return c.listSuspects(m, q)
 		}
 	}
-	seen, known := c.windowless.Get(queueKey{partition.Tenant, partition.Queue})
-	return unverified(), known && now.Sub(seen) < stateTTL
+	return unverified(), c.isWindowless(partition, now)
+}
+
+// isWindowless reports whether the partition's queue was recently seen without a dedup window.
+func (c *Cache) isWindowless(partition Partition, now time.Time) bool {
+	seen, ok := c.windowless.Get(queueKey{partition.Tenant, partition.Queue})
+	return ok && now.Sub(seen) < stateTTL
 }
 
 // listSuspects adds the rows of q to m. It returns false if there are too many.

@@ -57,6 +57,28 @@ func TestHitListsItsRowAsASuspect(t *testing.T) {
 	require.Equal(t, b.Mark(t.Context(), partition, hashes(3, 77, 5)), m)
 }
 
+func TestRefreshReadsManyPartitionsInOneQuery(t *testing.T) {
+	t.Parallel()
+	b := setup(t, Config{})
+	b.warm(t, partition, 10)
+	partitions := []Partition{partition}
+	for _, name := range []string{"old", "new", "new"} {
+		partitions = append(partitions, Partition{partition.Tenant, partition.Queue, name})
+	}
+	b.store.write(partitions[1], hashes(1))
+	b.store.takeReads()
+
+	b.Refresh(t.Context(), partitions)
+	require.Equal(t, []string{"state"}, b.store.takeReads())
+	for _, p := range partitions[1:3] {
+		m, ok := b.TryMark(p, hashes(1))
+		require.True(t, ok, p.Partition)
+		require.EqualValues(t, -1, m.Verified, "SQL must search all of %s", p.Partition)
+	}
+	b.Refresh(t.Context(), partitions)
+	require.Empty(t, b.store.takeReads(), "all states are fresh")
+}
+
 func TestTryMarkReadsNothing(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
@@ -470,9 +492,9 @@ type delayedStore struct {
 	meanwhile func()
 }
 
-func (o delayedStore) Lane(ctx context.Context, tenant uuid.UUID, queue, partition string, slack int, known uuid.UUID, window int) (store.LaneState, bool, error) {
+func (o delayedStore) DedupStates(ctx context.Context, queries []store.DedupQuery, slack int) ([]*store.LaneState, error) {
 	defer o.meanwhile()
-	return o.Store.Lane(ctx, tenant, queue, partition, slack, known, window)
+	return o.Store.DedupStates(ctx, queries, slack)
 }
 
 func TestLocalWriteDuringAReadDoesNotResetTheEntry(t *testing.T) {

@@ -89,7 +89,7 @@ func (e *entry) nextLocked(now time.Time, gap int64) step {
 func (e *entry) tryMark(q *query, now time.Time) (Mark, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.dead || e.nextLocked(now, gapSmall) != stepMark {
+	if next := e.nextLocked(now, gapSmall); e.dead || next != stepMark && next != stepNothing {
 		return Mark{}, false
 	}
 	return e.markLocked(q), true
@@ -176,17 +176,17 @@ func (e *entry) known() (from position, window int) {
 
 // applyState applies the result of a state read. cold is true if the window must be loaded from its
 // start, and next is then the generation to pass to hydrate.
-func (e *entry) applyState(from position, l store.LaneState, found bool, sent, got time.Time) (cold bool, next int, grown int64) {
+func (e *entry) applyState(from position, l store.LaneState, sent, got time.Time) (cold bool, next int, grown int64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	switch {
 	case from.gen != e.gen || e.dead:
 		return false, e.gen, 0
-	case !found || l.PartitionID == uuid.Nil || l.Window <= 0:
+	case l.PartitionID == uuid.Nil || l.Window <= 0:
 		e.resetLocked()
 		// A missing queue has no window yet. A push may create it with the default window, or a
 		// client with any other.
-		e.absent, e.window, e.seen = !found || l.PartitionID == uuid.Nil, l.Window, got
+		e.absent, e.window, e.seen = l.PartitionID == uuid.Nil, l.Window, got
 	case l.Start != store.NoStart:
 		e.resetLocked()
 		cold = true

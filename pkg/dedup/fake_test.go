@@ -77,22 +77,29 @@ func (f *fakeStore) begin(kind string) error {
 	return err
 }
 
-func (f *fakeStore) Lane(_ context.Context, tenant uuid.UUID, queue, partition string, slack int, known uuid.UUID, window int) (store.LaneState, bool, error) {
+func (f *fakeStore) DedupStates(_ context.Context, queries []store.DedupQuery, slack int) (states []*store.LaneState, err error) {
 	if err := f.begin("state"); err != nil {
-		return store.LaneState{}, false, err
+		return nil, err
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	secs, ok := f.windows[queue]
-	if !ok {
-		return store.LaneState{}, false, nil
+	for _, q := range queries {
+		states = append(states, f.state(q, slack))
 	}
-	l := f.partitions[Partition{tenant, queue, partition}]
+	return states, nil
+}
+
+func (f *fakeStore) state(q store.DedupQuery, slack int) *store.LaneState {
+	secs, ok := f.windows[q.Queue]
+	if !ok {
+		return nil
+	}
+	l := f.partitions[Partition{q.Tenant, q.Queue, q.Partition}]
 	if l == nil {
-		return store.LaneState{Window: secs, Last: -1, Start: store.NoStart}, true, nil
+		return &store.LaneState{Window: secs, Last: -1, Start: store.NoStart}
 	}
 	s := store.LaneState{Window: secs, PartitionID: l.id, Last: l.last, Start: store.NoStart}
-	if secs > 0 && (known != l.id || secs > window) {
+	if secs > 0 && (q.Known != l.id || secs > q.Window) {
 		s.Start = l.last + 1
 		since := f.clock.Now().Add(-time.Duration(secs+slack) * time.Second)
 		for _, r := range slices.Backward(l.rows) {
@@ -101,7 +108,7 @@ func (f *fakeStore) Lane(_ context.Context, tenant uuid.UUID, queue, partition s
 			}
 		}
 	}
-	return s, true, nil
+	return &s
 }
 
 func (f *fakeStore) partition(id uuid.UUID) *fakePartition {

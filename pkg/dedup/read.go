@@ -1,6 +1,7 @@
 package dedup
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"slices"
@@ -62,7 +63,7 @@ func (c *Cache) advance(ctx context.Context, e *entry, gap int64) error {
 	}
 	switch e.next(c.now(), gap) {
 	case stepReadPartition:
-		return c.readPartition(ctx, e)
+		return c.readStates(ctx, e)
 	case stepReadPage:
 		return c.readPage(ctx, e)
 	}
@@ -80,43 +81,102 @@ func (c *Cache) acquireReader(ctx context.Context) (done func(), err error) {
 	}
 }
 
-func (c *Cache) readPartition(ctx context.Context, e *entry) error {
-	from, window := e.known()
+// Refresh reads the states of those partitions that are unknown or expired, in one query. A caller
+// with many partitions calls it before TryMark or Mark, which would read each state separately.
+func (c *Cache) Refresh(ctx context.Context, partitions []Partition) {
+	if c == nil {
+		return
+	}
+	now := c.now()
+	var stale []*entry
+	for _, partition := range partitions {
+		if c.isWindowless(partition, now) {
+			continue
+		}
+		e := c.entry(partition, now)
+		if e.next(now, gapSmall) != stepReadPartition {
+			continue
+		}
+		// Waiting for a token while holding others could deadlock. Mark waits for that read instead.
+		select {
+		case e.token <- struct{}{}:
+			stale = append(stale, e)
+		default:
+		}
+	}
+	if len(stale) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.Wait)
+	defer cancel()
+	err := c.readStates(ctx, stale...)
+	for _, e := range stale {
+		<-e.token
+	}
+	if err != nil {
+		c.failed(ctx, err, logAttrs(stale[0].partition)...)
+	}
+}
+
+// readStates reads and applies the states of entries whose tokens the caller holds.
+func (c *Cache) readStates(ctx context.Context, entries ...*entry) error {
+	from, queries := make([]position, len(entries)), make([]store.DedupQuery, len(entries))
+	for i, e := range entries {
+		var window int
+		from[i], window = e.known()
+		queries[i] = e.partition.query(from[i].id, window)
+	}
 	sent := c.now()
-	l, found, err := c.partitionState(ctx, e.partition, from.id, window)
+	states, err := c.states(ctx, queries...)
 	if err != nil {
 		return err
 	}
-	cold, gen, grown := e.applyState(from, l, found, sent, c.now())
+	for i, e := range entries {
+		c.applyState(ctx, e, from[i], states[i], sent)
+	}
+	return nil
+}
+
+func (c *Cache) applyState(ctx context.Context, e *entry, from position, state *store.LaneState, sent time.Time) {
+	l := *cmp.Or(state, &store.LaneState{})
+	cold, gen, grown := e.applyState(from, l, sent, c.now())
 	c.account(grown)
 	if !cold {
-		return nil
+		return
 	}
 	reserve := (l.Last - l.Start + 1) * bytesPerID
 	if !c.admit(e, reserve, sent) {
 		c.suppress(ctx, e)
-		return nil
+		return
 	}
 	grown, ok := e.hydrate(gen, l, sent, reserve)
 	c.account(grown - reserve)
 	if ok {
 		c.metrics.hydrations.Add(ctx, 1)
 	}
-	return nil
 }
 
-func (c *Cache) partitionState(ctx context.Context, partition Partition, known uuid.UUID, window int) (store.LaneState, bool, error) {
+func (p Partition) query(known uuid.UUID, window int) store.DedupQuery {
+	return store.DedupQuery{Tenant: p.Tenant, Queue: p.Queue, Partition: p.Partition, Known: known, Window: window}
+}
+
+func (c *Cache) states(ctx context.Context, queries ...store.DedupQuery) ([]*store.LaneState, error) {
 	done, err := c.acquireReader(ctx)
 	if err != nil {
-		return store.LaneState{}, false, err
+		return nil, err
 	}
 	defer done()
 	sent := c.now()
-	l, found, err := c.store.Lane(ctx, partition.Tenant, partition.Queue, partition.Partition, slack, known, window)
-	if err == nil && found && l.Window <= 0 {
-		c.windowless.Add(queueKey{partition.Tenant, partition.Queue}, sent)
+	states, err := c.store.DedupStates(ctx, queries, slack)
+	if err != nil {
+		return nil, err
 	}
-	return l, found, err
+	for i, state := range states {
+		if state != nil && state.Window <= 0 {
+			c.windowless.Add(queueKey{queries[i].Tenant, queries[i].Queue}, sent)
+		}
+	}
+	return states, nil
 }
 
 func (c *Cache) readPage(ctx context.Context, e *entry) error {
@@ -144,12 +204,13 @@ func (c *Cache) page(ctx context.Context, id uuid.UUID, after int64) (store.Side
 // scan returns a Mark for a suppressed partition. It reads and compares the window without caching
 // it.
 func (c *Cache) scan(ctx context.Context, partition Partition, q *query) Mark {
-	l, found, err := c.partitionState(ctx, partition, uuid.Nil, 0)
-	switch {
-	case err != nil:
+	states, err := c.states(ctx, partition.query(uuid.Nil, 0))
+	if err != nil {
 		c.failed(ctx, err, logAttrs(partition)...)
 		return unverified()
-	case !found || l.PartitionID == uuid.Nil || l.Window <= 0:
+	}
+	l := states[0]
+	if l == nil || l.PartitionID == uuid.Nil || l.Window <= 0 {
 		return unverified()
 	}
 	c.metrics.scans.Add(ctx, 1)

@@ -2,7 +2,6 @@ package store
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -59,32 +58,46 @@ func (p *Sidecar) valid() bool {
 	return frames*sidecarHash == int64(len(p.Hashes))
 }
 
-// Lane reads a partition by name without locking it (log_lane_v1). It returns false for an unknown
-// queue. It also looks up the start of the dedup window, extended by slack seconds, unless the
-// partition's id is known and its window is at most window.
-func (s *Store) Lane(ctx context.Context, tenant uuid.UUID, queue, partition string, slack int, known uuid.UUID, window int) (LaneState, bool, error) {
-	var l LaneState
-	var pid *uuid.UUID
-	var last, start *int64
-	err := s.of(tenant).scanOne(ctx, "read lane", `SELECT r_window, r_pid, r_last, r_start FROM queen.log_lane_v1($1, $2, $3, $4, $5, $6)`,
-		[]any{tenant, queue, partition, slack, known, window}, &l.Window, &pid, &last, &start)
-	if errors.Is(err, pgx.ErrNoRows) {
-		return LaneState{}, false, nil
+// DedupQuery names a partition whose state is wanted. The start of its window is not looked up if
+// its id is Known and its window is at most Window.
+type DedupQuery struct {
+	Tenant           uuid.UUID
+	Queue, Partition string
+	Known            uuid.UUID
+	Window           int
+}
+
+// DedupStates reads partitions by name without locking them (log_dedup_states_v1), with the start
+// of each dedup window extended by slack seconds. The state is nil for an unknown queue.
+func (s *Store) DedupStates(ctx context.Context, queries []DedupQuery, slack int) ([]*LaneState, error) {
+	n := len(queries)
+	tenants, known := make([]uuid.UUID, n), make([]uuid.UUID, n)
+	queues, partitions, windows := make([]string, n), make([]string, n), make([]int, n)
+	for i, q := range queries {
+		tenants[i], queues[i], partitions[i], known[i], windows[i] = q.Tenant, q.Queue, q.Partition, q.Known, q.Window
 	}
-	if err != nil {
+	states := make([]*LaneState, n)
+	err := s.of(tenants...).db.Do(ctx, "read dedup states", func(ctx context.Context, conn *pgx.Conn) error {
+		rows, _ := conn.Query(ctx, `SELECT r_ord, r_window, COALESCE(r_pid, $7), COALESCE(r_last, -1), COALESCE(r_start, -1)
+			FROM queen.log_dedup_states_v1($1, $2, $3, $4, $5, $6)`, tenants, queues, partitions, slack, known, windows, uuid.Nil)
+		var position int
+		var state LaneState
+		_, err := pgx.ForEachRow(rows, []any{&position, &state.Window, &state.PartitionID, &state.Last, &state.Start}, func() error {
+			states[position-1] = new(state)
+			return nil
+		})
+		return err
+	})
+	return states, err
+}
+
+// Lane is DedupStates for one partition. It returns false for an unknown queue.
+func (s *Store) Lane(ctx context.Context, tenant uuid.UUID, queue, partition string, slack int, known uuid.UUID, window int) (LaneState, bool, error) {
+	states, err := s.DedupStates(ctx, []DedupQuery{{tenant, queue, partition, known, window}}, slack)
+	if err != nil || states[0] == nil {
 		return LaneState{}, false, err
 	}
-	l.Last, l.Start = -1, NoStart
-	if pid != nil {
-		l.PartitionID = *pid
-	}
-	if last != nil {
-		l.Last = *last
-	}
-	if start != nil {
-		l.Start = *start
-	}
-	return l, true, nil
+	return *states[0], true, nil
 }
 
 // SidecarPage reads the sidecar rows after an offset that start within maxOffsets of the first,

@@ -33,6 +33,31 @@ func TestLookupOfUnknownPartition(t *testing.T) {
 	require.Equal(t, store.LaneState{PartitionID: pid, Last: 0, Start: store.NoStart}, b.partitionState("off", "p", uuid.Nil, 0), "no window, no start")
 }
 
+func TestDedupStatesKeepTheOrderOfTheQueries(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.configure("q", `{"dedupWindowSeconds": 60}`, false)
+	first, second := b.queued(segment("q", "a", 1)).PartitionID, b.queued(segment("q", "b", 1, 2)).PartitionID
+	tenant := store.DefaultTenant()
+	states, err := b.store.DedupStates(t.Context(), []store.DedupQuery{
+		{Tenant: tenant, Queue: "q", Partition: "b"},
+		{Tenant: uuid.New(), Queue: "q", Partition: "a"},
+		{Tenant: tenant, Queue: "q", Partition: "new"},
+		{Tenant: tenant, Queue: "q", Partition: "a", Known: first, Window: 60},
+	}, 5)
+	require.NoError(t, err)
+	require.Equal(t, []*store.LaneState{
+		{Window: 60, PartitionID: second, Last: 1, Start: 0},
+		nil,
+		{Window: 60, Last: -1, Start: store.NoStart},
+		{Window: 60, PartitionID: first, Last: 0, Start: store.NoStart},
+	}, states)
+
+	var last, start int64
+	b.one([]any{&last, &start}, `SELECT r_last, r_start FROM queen.log_lane_v1($1, 'q', 'b', 5)`, tenant)
+	require.Equal(t, []int64{1, 0}, []int64{last, start}, "the function that released brokers call")
+}
+
 func TestPartitionLookupReturnsWindowStart(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -44,6 +69,7 @@ func TestPartitionLookupReturnsWindowStart(t *testing.T) {
 	age := func(below int64, age time.Duration) {
 		b.exec(`UPDATE queen.log_txns SET created_at = clock_timestamp() - make_interval(secs => $3) WHERE partition_id = $1 AND base_offset < $2`,
 			pid, below, age.Seconds())
+		b.exec(`UPDATE queen.log_partitions SET oldest_txn_at = (SELECT min(created_at) FROM queen.log_txns WHERE partition_id = $1) WHERE id = $1`, pid)
 	}
 	require.Equal(t, store.LaneState{Window: 60, PartitionID: pid, Last: 60, Start: 0}, b.partitionState("q", "p", uuid.Nil, 0))
 	age(22, 100*time.Second)

@@ -64,11 +64,47 @@ BEGIN
 END
 $$;
 
--- Looks up a partition by name. Returns the queue's dedup window, the partition's id and last
--- offset, and the sidecar offset at which the window, extended by p_slack seconds, starts. Returns
--- no row for an unknown queue, and NULL partition columns for an unknown partition. r_start is NULL
--- if the window is 0, or if the caller already knows the partition (p_known) for a window at least
--- as long (p_window).
+-- Looks up partitions by name. For each it returns the queue's dedup window, the partition's id and
+-- last offset, and the sidecar offset at which the window, extended by p_slack seconds, starts.
+-- r_ord is the position in the arrays. There is no row for an unknown queue, and the partition's
+-- columns are NULL for an unknown partition. r_start is NULL if the window is 0, or if the caller
+-- already knows the partition (p_known) for a window at least as long (p_windows).
+CREATE OR REPLACE FUNCTION queen.log_dedup_states_v1(
+    p_tenants    UUID[],
+    p_queues     TEXT[],
+    p_partitions TEXT[],
+    p_slack      INT,
+    p_known      UUID[],
+    p_windows    INT[]
+)
+RETURNS TABLE (r_ord INT, r_window INT, r_pid UUID, r_last BIGINT, r_start BIGINT)
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+AS $$
+BEGIN
+    RETURN QUERY
+    SELECT u.ord::INT, q.seconds, p.id, p.last_offset,
+           CASE
+               WHEN q.seconds <= 0 OR p.id IS NULL THEN NULL
+               WHEN p.id = u.known AND q.seconds <= u.seconds THEN NULL
+               -- The search is needed only if the sidecar has rows from before the window.
+               WHEN p.txns_start > p.last_offset OR p.oldest_txn_at >= q.since THEN p.txns_start
+               ELSE queen.log_sidecar_start_v1(p.id, p.txns_start, p.last_offset, q.since)
+           END
+    FROM unnest(p_tenants, p_queues, p_partitions, p_known, p_windows)
+         WITH ORDINALITY AS u (tenant, queue, partition, known, seconds, ord)
+    CROSS JOIN LATERAL (
+        SELECT x.id, x.dedup_window_seconds AS seconds,
+               statement_timestamp() - make_interval(secs => x.dedup_window_seconds::FLOAT8 + p_slack) AS since
+        FROM queen.queues AS x
+        WHERE x.tenant_id = u.tenant AND x.name = u.queue
+        OFFSET 0) AS q
+    LEFT JOIN LATERAL queen.log_partition_named_v1(q.id, u.partition) AS p ON TRUE;
+END
+$$;
+
+-- log_dedup_states_v1 for one partition.
 CREATE OR REPLACE FUNCTION queen.log_lane_v1(
     p_tenant    UUID,
     p_queue     TEXT,
@@ -79,19 +115,9 @@ CREATE OR REPLACE FUNCTION queen.log_lane_v1(
 )
 RETURNS TABLE (r_window INT, r_pid UUID, r_last BIGINT, r_start BIGINT)
 LANGUAGE sql STABLE
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
 AS $$
-    SELECT q.dedup_window_seconds, p.id, p.last_offset,
-           CASE
-               WHEN q.dedup_window_seconds <= 0 THEN NULL
-               WHEN p.id = p_known AND q.dedup_window_seconds <= p_window THEN NULL
-               WHEN p.id IS NOT NULL THEN queen.log_sidecar_start_v1(p.id, p.txns_start, p.last_offset,
-                   clock_timestamp() - make_interval(secs => q.dedup_window_seconds::FLOAT8 + p_slack))
-           END
-    FROM queen.queues AS q
-    LEFT JOIN queen.log_partitions AS p ON p.queue_id = q.id AND p.name = p_partition
-    WHERE q.tenant_id = p_tenant AND q.name = p_queue
+    SELECT s.r_window, s.r_pid, s.r_last, s.r_start
+    FROM queen.log_dedup_states_v1(ARRAY[p_tenant], ARRAY[p_queue], ARRAY[p_partition], p_slack, ARRAY[p_known], ARRAY[p_window]) AS s
 $$;
 
 -- Returns one page of a partition's sidecar: the rows after p_after, in order, that start within

@@ -534,9 +534,9 @@ func TestRolledBackTransactionCanBeRetried(t *testing.T) {
 // silentWindows is a store whose reads of dedup windows never return.
 type silentWindows struct{ dedup.Store }
 
-func (silentWindows) Lane(ctx context.Context, _ uuid.UUID, _, _ string, _ int, _ uuid.UUID, _ int) (store.LaneState, bool, error) {
+func (silentWindows) DedupStates(ctx context.Context, _ []store.DedupQuery, _ int) ([]*store.LaneState, error) {
 	<-ctx.Done()
-	return store.LaneState{}, false, ctx.Err()
+	return nil, ctx.Err()
 }
 
 func TestReadsOfColdPartitionsShareOneDeadline(t *testing.T) {

@@ -73,6 +73,8 @@ type Announcer interface {
 type Marks interface {
 	// TryMark returns the watermark for the hashes of one segment, if it is in memory.
 	TryMark(partition Key, hashes []byte) (dedup.Mark, bool)
+	// Refresh reads the states of several partitions at once, after which most need no further read.
+	Refresh(ctx context.Context, partitions []Key)
 	// Mark also loads the window if necessary, which can take seconds.
 	Mark(ctx context.Context, partition Key, hashes []byte) dedup.Mark
 	// Wrote records a committed segment.

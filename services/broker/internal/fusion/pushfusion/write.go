@@ -170,7 +170,29 @@ func (w *writer) prepare(batches []*batch) []*batch {
 		}
 		return append(kept, cold...)
 	}
-	return append(kept, w.read(cold)...)
+	marked, cold := w.refresh(cold)
+	return slices.Concat(kept, marked, w.read(cold))
+}
+
+// refresh reads the states of cold partitions in one query. That gives a watermark to those with few
+// ids in their window, which is the usual case in a queue of many partitions.
+func (w *writer) refresh(batches []*batch) (marked, cold []*batch) {
+	if len(batches) < 2 {
+		return nil, batches
+	}
+	keys := make([]Key, len(batches))
+	for i, pb := range batches {
+		keys[i] = pb.partition.Key
+	}
+	w.Marks.Refresh(w.ctx, keys)
+	for _, pb := range batches {
+		if w.tryWatermark(pb) {
+			marked = append(marked, pb)
+		} else {
+			cold = append(cold, pb)
+		}
+	}
+	return marked, cold
 }
 
 // read loads the dedup windows of cold partitions concurrently. It returns the batches that were
