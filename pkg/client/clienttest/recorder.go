@@ -108,10 +108,13 @@ func (r *Recorder) push(body io.Reader) (any, error) {
 func (r *Recorder) commit(body io.Reader) (any, error) {
 	var request struct {
 		Operations []struct {
+			Type string
 			client.Ack
-			Type    string
 			DelayMs int64
-			Items   []Sent
+			// A push has these members and TransactionID.
+			Queue, Partition string
+			Payload          json.RawMessage
+			Headers          map[string]string
 		}
 		KV, Timers []json.RawMessage
 	}
@@ -129,11 +132,10 @@ func (r *Recorder) commit(body io.Reader) (any, error) {
 			op.Delay = time.Duration(op.DelayMs) * time.Millisecond
 			tx.Acks = append(tx.Acks, op.Ack)
 			add("ack", object{"success": true, "transactionId": op.TransactionID, "dlq": op.Status == client.AckDeadLetter})
+			continue
 		}
-		for _, m := range op.Items {
-			tx.Messages = append(tx.Messages, m)
-			add("push", object{"success": true, "transactionId": m.TransactionID, "messageId": newUUID(), "queueName": m.Queue})
-		}
+		tx.Messages = append(tx.Messages, Sent{op.Queue, op.Partition, op.TransactionID, op.Payload, op.Headers})
+		add("push", object{"success": true, "transactionId": op.TransactionID, "messageId": newUUID(), "queueName": op.Queue})
 	}
 	for i := range tx.Keys {
 		add("kv", object{"opIndex": i, "applied": true})
