@@ -10,8 +10,13 @@ import (
 	"time"
 )
 
-// TimerGroup is the group of the dead letters of timers, which cannot be replayed.
-const TimerGroup = "__timer__"
+// The groups of dead letters that no consumer gave up.
+const (
+	// TimerGroup has those of timers, which cannot be replayed.
+	TimerGroup = "__timer__"
+	// SendGroup has those of schedules and of messages that were sent in SQL.
+	SendGroup = "__send__"
+)
 
 // DeadLetter is a message that a group gave up.
 type DeadLetter struct {

@@ -1,0 +1,192 @@
+package commands
+
+import (
+	"context"
+	"iter"
+	"math"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/tidwall/gjson"
+
+	"github.com/queenmq/queen/pkg/client"
+	"github.com/queenmq/queen/services/queenctl/internal/output"
+)
+
+func newGroup(a *app) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "cg",
+		Short: "List, inspect, move and delete consumer groups",
+		Example: `  queenctl cg list
+  queenctl cg describe billing`,
+	}
+	cmd.AddCommand(newGroupList(a), newGroupDescribe(a), newGroupSeek(a), newGroupDelete(a), newRefreshStats(a), newLag(a))
+	return cmd
+}
+
+func newGroupList(a *app) *cobra.Command {
+	var queue string
+	cmd := &cobra.Command{
+		Use:   "list",
+		Short: "List the groups with their backlog in each queue",
+		Example: `  queenctl cg list
+  queenctl cg list --queue orders`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := a.checkNames(cmd.Context(), client.Scope{Queue: queue}); err != nil {
+				return err
+			}
+			groups, err := a.get(cmd.Context(), liveGroupsRoute, nil)
+			if err != nil {
+				return err
+			}
+			return a.printMatching(gjson.ParseBytes(groups), map[string]string{"queueName": queue},
+				output.Column{Header: "GROUP", Path: "name"},
+				output.Column{Header: "QUEUE", Path: "queueName"},
+				output.Column{Header: "STATE", Path: "state"},
+				output.Column{Header: "PENDING", Path: "totalLag"},
+				output.Column{Header: "LAG", Path: "maxTimeLag", Format: output.Seconds},
+				output.Column{Header: "PARTITIONS", Path: "partitionCursors"},
+				output.Column{Header: "HALTED", Path: "haltedPartitions"},
+				output.Column{Header: "START", Path: "subscriptionMode", Wide: true},
+				output.Column{Header: "CONFLATION", Path: "conflation", Wide: true},
+			)
+		},
+	}
+	addNameFlag(cmd, &queue, "queue", "only the groups of this queue")
+	return cmd
+}
+
+// acrossGroups yields the rows of each pair of queue and group that matches the scope, and adds the
+// queue to each row.
+func acrossGroups[T brokerResult](ctx context.Context, a *app, scope client.Scope, rows func(client.Scope) iter.Seq2[T, error]) iter.Seq2[client.Original, error] {
+	return unlessMisspelt(func(yield func(client.Original, error) bool) {
+		// A pause can precede a group's first pop, so a pair that is named in full is not looked up.
+		scopes := []client.Scope{scope}
+		if scope.Queue == "" || scope.Group == "" {
+			var err error
+			if scopes, err = a.groupScopes(ctx, scope.Queue, scope.Group); err != nil {
+				yield(client.Original{}, err)
+				return
+			}
+		}
+		for _, one := range scopes {
+			one.Partition = scope.Partition
+			for row, err := range rows(one) {
+				if err != nil {
+					yield(client.Original{}, a.explainNotFound(ctx, one, err))
+					return
+				}
+				if !yield(client.Original{Raw: withMember(row.JSON(), "queue", one.Queue)}, nil) {
+					return
+				}
+			}
+		}
+	}, func() error { return a.checkNames(ctx, scope) })
+}
+
+func newGroupDescribe(a *app) *cobra.Command {
+	var queue string
+	var filter client.CursorFilter
+	var window listWindow
+	cmd := &cobra.Command{
+		Use:   "describe GROUP",
+		Short: "Show the position of a group in each partition",
+		Long:  "Show the position of a group in each partition. Within a queue, the longest lag comes first.",
+		Example: `  queenctl cg describe billing
+  queenctl cg describe billing --queue orders --state leased`,
+		Args:              nameArgs(1, 1),
+		ValidArgsFunction: completeArgs(a.completeGroups),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			list := acrossGroups(cmd.Context(), a, client.Scope{Queue: queue, Group: args[0]}, func(s client.Scope) iter.Seq2[client.Cursor, error] {
+				return a.client.Cursors(cmd.Context(), s.Queue, s.Group, filter)
+			})
+			return printList(a, list, window, cursorColumns(
+				output.Column{Header: "QUEUE", Path: "queue"}, output.Column{Header: "PARTITION", Path: "partition"})...)
+		},
+	}
+	addNameFlag(cmd, &queue, "queue", "only this queue")
+	addNameFlag(cmd, &filter.State, "state", "only partitions that are halted, paused, waiting, leased, pending or caught_up")
+	window.add(cmd, 0)
+	return cmd
+}
+
+func newGroupDelete(a *app) *cobra.Command {
+	var queue string
+	cmd := &cobra.Command{
+		Use:   "delete GROUP",
+		Short: "Delete a group, whose next pop starts it again",
+		Example: `  queenctl cg delete billing --yes
+  queenctl cg delete billing --queue orders --yes`,
+		Args:              nameArgs(1, 1),
+		ValidArgsFunction: completeArgs(a.completeGroups),
+	}
+	confirm := addYes(cmd)
+	addNameFlag(cmd, &queue, "queue", "delete the group only from this queue")
+	metadata := cmd.Flags().Bool("metadata", true, "also delete the group's starting position and pauses")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		scope := client.Scope{Queue: queue, Group: args[0]}
+		if err := confirm("delete %s", describeScope(scope)); err != nil {
+			return err
+		}
+		if err := a.checkNames(cmd.Context(), scope); err != nil {
+			return err
+		}
+		deleted, err := a.client.DeleteGroup(cmd.Context(), scope.Group, client.DeleteGroupOptions{Queue: queue, KeepRegistration: !*metadata})
+		if err != nil {
+			return err
+		}
+		return a.out.Result(deleted.Raw, "Deleted %s with %s.", describeScope(scope), counted(deleted.Cursors, "cursor"))
+	}
+	return cmd
+}
+
+func newRefreshStats(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:     "refresh-stats",
+		Short:   "Update the statistics of all queues now",
+		Example: `  queenctl cg refresh-stats`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			refreshed, err := a.client.RefreshStats(cmd.Context())
+			if err != nil {
+				return err
+			}
+			return a.out.Result(refreshed.Raw, "Updated the statistics of %s.", counted(refreshed.Queues, "queue"))
+		},
+	}
+}
+
+func newLag(a *app) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "lag",
+		Short: "List the partitions in which groups are furthest behind",
+		Example: `  queenctl lag
+  queenctl cg lag --min-seconds 300`,
+	}
+	minSeconds := cmd.Flags().Uint("min-seconds", 0, "only partitions whose oldest pending message is at least this old")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if *minSeconds > math.MaxInt32 {
+			return usagef("--min-seconds is %d; the most is %d", *minSeconds, math.MaxInt32)
+		}
+		rows := 0
+		list := func(yield func(client.LaggingPartition, error) bool) {
+			for row, err := range a.client.Lagging(cmd.Context(), time.Duration(*minSeconds)*time.Second) {
+				if rows++; !yield(row, err) {
+					return
+				}
+			}
+		}
+		err := printList(a, list, listWindow{},
+			output.Column{Header: "GROUP", Path: "consumer_group"},
+			output.Column{Header: "QUEUE", Path: "queue_name"},
+			output.Column{Header: "PARTITION", Path: "partition_name"},
+			output.Column{Header: "PENDING", Path: "offset_lag"},
+			output.Column{Header: "LAG", Path: "time_lag_seconds", Format: output.Seconds},
+			output.Column{Header: "OLDEST", Path: "oldest_unconsumed_at", Format: output.Time, Wide: true},
+		)
+		if rows == client.MaxLagging {
+			a.out.Notef("These are the %d longest lags; 'queenctl cg describe GROUP' lists all partitions of a group.", rows)
+		}
+		return err
+	}
+	return cmd
+}

@@ -1,0 +1,81 @@
+package commands
+
+import (
+	"encoding/json"
+	"iter"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/queenmq/queen/services/queenctl/internal/output"
+)
+
+// defaultListLimit is the default of --limit for lists whose rows carry payloads.
+const defaultListLimit = 100
+
+// brokerResult is a result of the SDK that has kept the broker's JSON.
+type brokerResult interface{ JSON() json.RawMessage }
+
+// listWindow holds --limit and --offset. The zero value selects all rows.
+type listWindow struct{ limit, offset uint }
+
+func (w *listWindow) add(cmd *cobra.Command, limit uint) {
+	cmd.Flags().UintVar(&w.limit, "limit", limit, "most rows to print; 0 prints all")
+	cmd.Flags().UintVar(&w.offset, "offset", 0, "rows to skip")
+}
+
+// printList prints the rows of a list that the window selects, and says so if more follow.
+func printList[T brokerResult](a *app, list iter.Seq2[T, error], window listWindow, columns ...output.Column) error {
+	progress := a.out.Progress("rows read")
+	defer progress.Stop()
+	more := false
+	err := output.Each(a.out, func(yield func(json.RawMessage, error) bool) {
+		var seen uint
+		for row, err := range list {
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			progress.Add(1)
+			if seen++; seen <= window.offset {
+				continue
+			}
+			if more = window.limit > 0 && seen-window.offset > window.limit; more || !yield(row.JSON(), nil) {
+				return
+			}
+		}
+	}, columns...)
+	if more {
+		a.out.Notef("More rows follow; use --offset %d for the next ones, or --limit 0 for all.", window.offset+window.limit)
+	}
+	return err
+}
+
+// withMember returns a JSON object that is not empty with one more member at its start.
+func withMember(object json.RawMessage, name, value string) json.RawMessage {
+	member, _ := json.Marshal(map[string]string{name: value}) // strings always encode
+	return slices.Concat(member[:len(member)-1], []byte(","), object[1:])
+}
+
+// warnIfAny prints a warning of the broker.
+func (a *app) warnIfAny(warning string) {
+	if warning != "" {
+		a.out.Warnf("warning: %s", warning)
+	}
+}
+
+// printMatching prints the elements of an array whose members have the wanted values. An empty
+// value matches all.
+func (a *app) printMatching(array output.Value, wanted map[string]string, columns ...output.Column) error {
+	return output.Each(a.out, func(yield func(json.RawMessage, error) bool) {
+		for _, row := range array.ForEach {
+			matches := true
+			for member, value := range wanted {
+				matches = matches && (value == "" || row.Get(member).Str == value)
+			}
+			if matches && !yield(json.RawMessage(row.Raw), nil) {
+				return
+			}
+		}
+	}, columns...)
+}

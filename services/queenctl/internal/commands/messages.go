@@ -1,0 +1,184 @@
+package commands
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/queenmq/queen/pkg/client"
+	"github.com/queenmq/queen/services/queenctl/internal/output"
+	"github.com/queenmq/queen/services/queenctl/internal/timeflag"
+)
+
+// The widths at which tables cut errors and payloads, except with -o wide.
+const (
+	errorCellWidth   = 50
+	payloadCellWidth = 50
+)
+
+func newMessages(a *app) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "messages",
+		Short: "Browse stored messages without consuming them",
+		Example: `  queenctl messages list --queue orders
+  queenctl messages get PARTITION_ID TXN`,
+	}
+	cmd.AddCommand(newMessagesList(a), newMessagesGet(a), newMessagesTraces(a), newMessagesDelete(a))
+	return cmd
+}
+
+// timeRange holds --from and --to.
+type timeRange struct{ from, to timeflag.Time }
+
+func (r *timeRange) add(cmd *cobra.Command, what string) {
+	cmd.Flags().Var(&r.from, "from", "only "+what+" from this time on: "+timeflag.Forms)
+	cmd.Flags().Var(&r.to, "to", "only "+what+" up to this time")
+}
+
+func (r *timeRange) check() error {
+	if !r.to.IsZero() && r.from.After(r.to.Time) {
+		return usagef("--from (%s) is after --to (%s)", &r.from, &r.to)
+	}
+	return nil
+}
+
+func newMessagesList(a *app) *cobra.Command {
+	var filter client.MessageFilter
+	var times timeRange
+	var window listWindow
+	cmd := &cobra.Command{
+		Use:   "list",
+		Short: "List messages, newest first",
+		Long: `List messages, newest first. The list omits old messages whose transaction ids a
+maintainer has deleted, unless --queue and --partition are the only filters. Long payloads
+are cut to a preview; 'messages get' shows all of one. --to is rounded up to a minute.`,
+		Example: `  queenctl messages list --queue orders --status pending
+  queenctl messages list --queue orders --contains customer-7 --from "1d ago" -o wide`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := times.check(); err != nil {
+				return err
+			}
+			filter.From, filter.To = times.from.Time, times.to.Time
+			if err := a.checkNames(cmd.Context(), client.Scope{Queue: filter.Queue, Partition: filter.Partition}); err != nil {
+				return err
+			}
+			list := a.client.Messages(cmd.Context(), filter)
+			if filter.Queue != "" && filter.Partition != "" && filter == (client.MessageFilter{Queue: filter.Queue, Partition: filter.Partition}) {
+				list = a.client.PartitionMessages(cmd.Context(), filter.Queue, filter.Partition)
+			}
+			return printList(a, list, window,
+				output.Column{Header: "QUEUE", Path: "queue"},
+				output.Column{Header: "PARTITION", Path: "partition"},
+				output.Column{Header: "OFFSET", Path: "offset"},
+				output.Column{Header: "PARTITION_ID", Path: "partitionId", Wide: true},
+				output.Column{Header: "TXN", Path: "transactionId"},
+				output.Column{Header: "STATUS", Path: "status", Color: output.StateColor},
+				output.Column{Header: "CREATED", Path: "createdAt", Format: output.Time},
+				output.Column{Header: "DATA", Format: payloadCell, Max: payloadCellWidth},
+			)
+		},
+	}
+	addNameFlag(cmd, &filter.Queue, "queue", "only this queue")
+	addNameFlag(cmd, &filter.Partition, "partition", "only this partition")
+	addLabelFilters(cmd, &filter.Namespace, &filter.Task)
+	addNameFlag(cmd, &filter.Status, "status", "only messages that are pending, processing, completed or dead_letter")
+	addNameFlag(cmd, &filter.Contains, "contains", "only payloads that contain this `text`")
+	times.add(cmd, "messages")
+	window.add(cmd, defaultListLimit)
+	return cmd
+}
+
+// payloadCell shows the payload of a row, its preview, or why it cannot be read.
+func payloadCell(row output.Value) string {
+	if problem := row.Get("error"); problem.Exists() {
+		return "(" + problem.Str + ")"
+	}
+	if preview := row.Get("payloadPreview"); preview.Exists() {
+		return preview.Str + "…"
+	}
+	return row.Get("data").Raw
+}
+
+// explainAddress names the message in a 404.
+func explainAddress(address []string, missing string, err error) error {
+	if errors.Is(err, client.ErrNotFound) {
+		return usagef("the partition with the id %q has no %s with the transaction id %q; lists show both ids with -o wide", address[0], missing, address[1])
+	}
+	return err
+}
+
+func newMessagesGet(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:     "get PARTITION_ID TXN",
+		Aliases: []string{"describe"},
+		Short:   "Show a message with its whole payload",
+		Example: `  queenctl messages get 0198c3a2-7b1e-7c40-9d52-3f6a1e8b4c07 order-42 -o jsonpath=.data`,
+		Args:    nameArgs(2, 2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			message, err := a.client.Message(cmd.Context(), args[0], args[1])
+			if err != nil {
+				return explainAddress(args, "message", err)
+			}
+			return a.out.Object(message.Raw,
+				output.Column{Header: "Queue", Path: "queue"},
+				output.Column{Header: "Partition", Path: "partition"},
+				output.Column{Header: "Offset", Path: "offset"},
+				output.Column{Header: "Transaction", Path: "transactionId"},
+				output.Column{Header: "Status", Path: "status", Color: output.StateColor},
+				output.Column{Header: "Created", Path: "createdAt"},
+				output.Column{Header: "Producer", Path: "producerSub"},
+				output.Column{Header: "Consumed by", Path: "consumerGroups.#(consumed==true)#.name"},
+				output.Column{Header: "Error", Path: "errorMessage"},
+				output.Column{Header: "Headers", Path: "headers"},
+				output.Column{Header: "Data", Format: payloadCell},
+			)
+		},
+	}
+}
+
+func newMessagesTraces(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:     "traces PARTITION_ID TXN",
+		Short:   "List the traces of a message, oldest first",
+		Example: `  queenctl messages traces 0198c3a2-7b1e-7c40-9d52-3f6a1e8b4c07 order-42`,
+		Args:    nameArgs(2, 2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			list := unlessMisspelt(a.client.MessageTraces(cmd.Context(), args[0], args[1]), func() error {
+				_, err := a.client.Message(cmd.Context(), args[0], args[1])
+				return explainAddress(args, "message", err)
+			})
+			return printList(a, list, listWindow{},
+				output.Column{Header: "TIME", Path: "created_at"},
+				output.Column{Header: "EVENT", Path: "event_type"},
+				output.Column{Header: "GROUP", Path: "consumer_group"},
+				output.Column{Header: "NAMES", Path: "trace_names"},
+				output.Column{Header: "DATA", Format: payloadCell, Max: payloadCellWidth},
+			)
+		},
+	}
+}
+
+func newMessagesDelete(a *app) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "delete PARTITION_ID TXN",
+		Short: "Delete the dead letters of a message",
+		Long: `Delete the dead letters that any group has of a message. A message cannot be deleted
+from its partition by itself; see 'queenctl skip' and 'queenctl purge'.`,
+		Example: `  queenctl messages delete 0198c3a2-7b1e-7c40-9d52-3f6a1e8b4c07 order-42 --yes`,
+		Args:    nameArgs(2, 2),
+	}
+	confirm := addYes(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		what := fmt.Sprintf("the dead letters of message %q", args[1])
+		if err := confirm("delete %s", what); err != nil {
+			return err
+		}
+		deleted, err := a.client.DeleteMessageDeadLetters(cmd.Context(), args[0], args[1])
+		if err != nil {
+			return explainAddress(args, "dead letter", err)
+		}
+		return a.out.Result(deleted.Raw, "Deleted %s.", what)
+	}
+	return cmd
+}

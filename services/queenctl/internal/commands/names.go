@@ -1,0 +1,151 @@
+package commands
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"github.com/tidwall/gjson"
+
+	"github.com/queenmq/queen/pkg/client"
+)
+
+// nameValue is a flag that rejects an empty value. Otherwise an unset variable of a script would
+// widen a command, for example from one partition to the whole queue.
+type nameValue string
+
+func (n *nameValue) Set(text string) error {
+	if text == "" {
+		return errors.New("it must not be empty")
+	}
+	*n = nameValue(text)
+	return nil
+}
+
+func (n *nameValue) String() string { return string(*n) }
+func (*nameValue) Type() string     { return "string" }
+
+// addNameFlag adds a flag that may be absent but not empty.
+func addNameFlag(cmd *cobra.Command, target *string, name, usage string) {
+	cmd.Flags().Var((*nameValue)(target), name, usage)
+}
+
+// nameArgs accepts from least to most arguments, none of which is empty.
+func nameArgs(least, most int) cobra.PositionalArgs {
+	count := cobra.RangeArgs(least, most)
+	if least == most {
+		count = cobra.ExactArgs(least)
+	}
+	return cobra.MatchAll(count, func(_ *cobra.Command, args []string) error {
+		if i := slices.Index(args, ""); i >= 0 {
+			return fmt.Errorf("argument %d is empty", i+1)
+		}
+		return nil
+	})
+}
+
+// addGroupFlag adds a required --cg.
+func addGroupFlag(cmd *cobra.Command, group *string) {
+	addNameFlag(cmd, group, "cg", "consumer `group` (required); "+client.QueueModeGroup+" is that of pops without one")
+	_ = cmd.MarkFlagRequired("cg") // fails only for an unknown flag
+}
+
+func unknownQueue(name string) error {
+	return usagef("queue %q does not exist; see 'queenctl queue list'", name)
+}
+
+// queueExists uses the list, because a queue's own route counts the messages of all its partitions.
+func (a *app) queueExists(ctx context.Context, name string) (bool, error) {
+	for queue, err := range a.client.Queues(ctx, client.QueueFilter{NameContains: name}) {
+		if err != nil || queue.Name == name {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
+
+// checkNames returns an error for the first name of the scope that does not exist. Empty names are
+// not checked. Many routes treat an unknown name as an empty result, which would hide a misspelling.
+func (a *app) checkNames(ctx context.Context, scope client.Scope) error {
+	if scope.Queue != "" {
+		if exists, err := a.queueExists(ctx, scope.Queue); err != nil {
+			return err
+		} else if !exists {
+			return unknownQueue(scope.Queue)
+		}
+	}
+	if scope.Queue != "" && scope.Partition != "" {
+		if _, err := a.client.Partition(ctx, scope.Queue, scope.Partition); errors.Is(err, client.ErrNotFound) {
+			return usagef("queue %q has no partition %q; see 'queenctl partition list'", scope.Queue, scope.Partition)
+		} else if err != nil {
+			return err
+		}
+	}
+	if scope.Group == "" {
+		return nil
+	}
+	found, err := a.groupScopes(ctx, scope.Queue, scope.Group)
+	switch {
+	case err != nil || len(found) > 0:
+		return err
+	case scope.Queue != "":
+		return usagef("queue %q has no group %q; see 'queenctl cg list'", scope.Queue, scope.Group)
+	}
+	return usagef("group %q does not exist; see 'queenctl cg list'", scope.Group)
+}
+
+// explainNotFound replaces a 404 by an error that says which name is unknown.
+func (a *app) explainNotFound(ctx context.Context, scope client.Scope, err error) error {
+	if errors.Is(err, client.ErrNotFound) {
+		if unknown := a.checkNames(ctx, scope); unknown != nil {
+			return unknown
+		}
+	}
+	return err
+}
+
+// liveGroupsRoute lists the groups that have cursors. Unlike the paged list, it is never cached.
+const liveGroupsRoute = "/api/v1/consumer-groups"
+
+// groupScopes returns the pairs of queue and group that exist now. An empty name matches all.
+func (a *app) groupScopes(ctx context.Context, queue, group string) ([]client.Scope, error) {
+	var scopes []client.Scope
+	if queue != "" {
+		for g, err := range a.client.Groups(ctx, client.GroupFilter{Queue: queue, Group: group, Sort: "name"}) {
+			if err != nil {
+				return nil, err
+			}
+			scopes = append(scopes, client.Scope{Queue: g.Queue, Group: g.Name})
+		}
+		return scopes, nil
+	}
+	list, err := a.get(ctx, liveGroupsRoute, nil)
+	for _, g := range gjson.ParseBytes(list).Array() {
+		if name := g.Get("name").Str; group == "" || name == group {
+			scopes = append(scopes, client.Scope{Queue: g.Get("queueName").Str, Group: name})
+		}
+	}
+	return scopes, err
+}
+
+// unlessMisspelt yields the list. If that is empty, it yields the error of check.
+func unlessMisspelt[T any](list iter.Seq2[T, error], check func() error) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		empty := true
+		for element, err := range list {
+			if empty = false; !yield(element, err) {
+				return
+			}
+		}
+		if !empty {
+			return
+		}
+		if err := check(); err != nil {
+			var zero T
+			yield(zero, err)
+		}
+	}
+}

@@ -1,0 +1,99 @@
+package commands
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/queenmq/queen/pkg/client"
+	"github.com/queenmq/queen/services/queenctl/internal/output"
+)
+
+func newPartition(a *app) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "partition",
+		Short: "List and inspect the partitions of a queue",
+		Example: `  queenctl partition list orders
+  queenctl partition describe orders customer-7`,
+	}
+	cmd.AddCommand(newPartitionList(a), newPartitionDescribe(a), newPartitionSeek(a))
+	return cmd
+}
+
+func newPartitionList(a *app) *cobra.Command {
+	var filter client.PartitionFilter
+	var window listWindow
+	cmd := &cobra.Command{
+		Use:   "list QUEUE",
+		Short: "List the partitions of a queue by name",
+		Example: `  queenctl partition list orders
+  queenctl partition list orders --prefix customer- --limit 20`,
+		Args:              nameArgs(1, 1),
+		ValidArgsFunction: completeArgs(a.completeQueues),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			filter.Queue = args[0]
+			list := unlessMisspelt(a.client.Partitions(cmd.Context(), filter), func() error {
+				return a.checkNames(cmd.Context(), client.Scope{Queue: filter.Queue})
+			})
+			return printList(a, list, window,
+				output.Column{Header: "NAME", Path: "name"},
+				output.Column{Header: "MESSAGES", Path: "messages"},
+				output.Column{Header: "PENDING", Path: "pending"},
+				output.Column{Header: "LAG", Path: "lagSeconds", Format: output.Seconds},
+				output.Column{Header: "DEAD", Path: "deadLetters"},
+				output.Column{Header: "WRITTEN", Path: "lastWriteAt", Format: output.Time},
+				output.Column{Header: "FIRST", Path: "firstOffset", Wide: true},
+				output.Column{Header: "LAST", Path: "lastOffset", Wide: true},
+				output.Column{Header: "ID", Path: "id", Wide: true},
+			)
+		},
+	}
+	addNameFlag(cmd, &filter.Prefix, "prefix", "only names that start with this `text`")
+	window.add(cmd, 0)
+	return cmd
+}
+
+func newPartitionDescribe(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:               "describe QUEUE PARTITION",
+		Short:             "Show a partition and the position of each group in it",
+		Example:           `  queenctl partition describe orders customer-7`,
+		Args:              nameArgs(2, 2),
+		ValidArgsFunction: completeArgs(a.completeQueues),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			partition, err := a.client.Partition(cmd.Context(), args[0], args[1])
+			if err != nil {
+				return a.explainNotFound(cmd.Context(), client.Scope{Queue: args[0], Partition: args[1]}, err)
+			}
+			err = a.out.Object(partition.Raw,
+				output.Column{Header: "Queue", Path: "queue"},
+				output.Column{Header: "Partition", Path: "name"},
+				output.Column{Header: "ID", Path: "id"},
+				output.Column{Header: "Messages", Path: "messages"},
+				output.Column{Header: "First offset", Path: "firstOffset"},
+				output.Column{Header: "Last offset", Path: "lastOffset"},
+				output.Column{Header: "Dead letters", Path: "deadLetters"},
+				output.Column{Header: "Last write", Path: "lastWriteAt", Format: output.Time},
+			)
+			if err != nil || !a.out.Tabular() || len(partition.Groups) == 0 {
+				return err
+			}
+			if err := a.out.Printf("\n"); err != nil {
+				return err
+			}
+			return a.out.Rows(partition.Raw, "groups", cursorColumns(output.Column{Header: "GROUP", Path: "consumerGroup"})...)
+		},
+	}
+}
+
+// cursorColumns appends the columns of a group's position to those that identify it.
+func cursorColumns(identity ...output.Column) []output.Column {
+	return append(identity,
+		output.Column{Header: "STATE", Path: "state", Color: output.StateColor},
+		output.Column{Header: "NEXT", Path: "nextOffset"},
+		output.Column{Header: "PENDING", Path: "pending"},
+		output.Column{Header: "LAG", Path: "lagSeconds", Format: output.Seconds},
+		output.Column{Header: "ATTEMPTS", Path: "attempts"},
+		output.Column{Header: "CONSUMED", Path: "totalConsumed", Wide: true},
+		output.Column{Header: "LEASE-END", Path: "leaseExpiresAt", Format: output.Time, Wide: true},
+		output.Column{Header: "ERROR", Path: "lastError", Max: errorCellWidth},
+	)
+}

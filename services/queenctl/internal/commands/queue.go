@@ -1,0 +1,248 @@
+package commands
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+	"github.com/tidwall/gjson"
+
+	"github.com/queenmq/queen/pkg/client"
+	"github.com/queenmq/queen/services/queenctl/internal/output"
+)
+
+func newQueue(a *app) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "queue",
+		Short: "List, inspect, configure and delete queues",
+		Example: `  queenctl queue list
+  queenctl queue configure orders --lease-time 45s`,
+	}
+	cmd.AddCommand(newQueueList(a), newQueueDescribe(a), newQueueDepth(a), newQueueStats(a), newQueueConfigure(a), newQueueDelete(a))
+	return cmd
+}
+
+func addLabelFilters(cmd *cobra.Command, namespace, task *string) {
+	addNameFlag(cmd, namespace, "namespace", "only queues with this namespace")
+	addNameFlag(cmd, task, "task", "only queues with this task")
+}
+
+func newQueueList(a *app) *cobra.Command {
+	var namespace, task string
+	cmd := &cobra.Command{
+		Use:   "list",
+		Short: "List the queues",
+		Long: `List the queues by name. The counts of partitions and messages are live. The other
+values date from the maintainer's last cycle; 'queue depth' has the live backlog.`,
+		Example: `  queenctl queue list
+  queenctl queue list --namespace shop -o wide`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			// Only the list without pages has live counts, and it takes no filters.
+			response, err := a.get(cmd.Context(), "/api/v1/resources/queues", nil)
+			if err != nil {
+				return err
+			}
+			return a.printMatching(gjson.GetBytes(response, "queues"), map[string]string{"namespace": namespace, "task": task},
+				output.Column{Header: "NAME", Path: "name"},
+				output.Column{Header: "NAMESPACE", Path: "namespace"},
+				output.Column{Header: "TASK", Path: "task"},
+				output.Column{Header: "PARTITIONS", Path: "partitions"},
+				output.Column{Header: "MESSAGES", Path: "messages.total"},
+				output.Column{Header: "PENDING", Path: "messages.pending"},
+				output.Column{Header: "SIZE", Path: "retainedBytes", Format: output.Bytes, Wide: true},
+				output.Column{Header: "CREATED", Path: "createdAt", Format: output.Time, Wide: true},
+			)
+		},
+	}
+	addLabelFilters(cmd, &namespace, &task)
+	return cmd
+}
+
+func newQueueDescribe(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "describe QUEUE",
+		Short: "Show the options and counts of a queue",
+		Example: `  queenctl queue describe orders
+  queenctl queue describe orders -o jsonpath=.options.leaseTime`,
+		Args:              nameArgs(1, 1),
+		ValidArgsFunction: completeArgs(a.completeQueues),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			queue, err := a.client.Queue(cmd.Context(), args[0])
+			if err != nil {
+				return a.explainNotFound(cmd.Context(), client.Scope{Queue: args[0]}, err)
+			}
+			return a.out.Object(queue.Raw)
+		},
+	}
+}
+
+func newQueueDepth(a *app) *cobra.Command {
+	var options client.DepthOptions
+	cmd := &cobra.Command{
+		Use:   "depth QUEUE",
+		Short: "Show the live backlog of a queue",
+		Example: `  queenctl queue depth orders
+  queenctl queue depth orders --group billing -o jsonpath=.pending`,
+		Args:              nameArgs(1, 1),
+		ValidArgsFunction: completeArgs(a.completeQueues),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := a.checkNames(cmd.Context(), client.Scope{Queue: args[0], Group: options.Group}); err != nil {
+				return err
+			}
+			depth, err := a.client.Depth(cmd.Context(), args[0], options)
+			if err != nil {
+				return err
+			}
+			return a.out.Object(depth.Raw)
+		},
+	}
+	addNameFlag(cmd, &options.Group, "group", "consumer `group` (default: the slowest)")
+	addNameFlag(cmd, &options.Group, "cg", "the same as --group")
+	cmd.MarkFlagsMutuallyExclusive("group", "cg")
+	cmd.Flags().BoolVar(&options.Partitions, "partitions", false, "also show each partition, up to 10,000")
+	return cmd
+}
+
+func newQueueStats(a *app) *cobra.Command {
+	var filter client.QueueFilter
+	var window listWindow
+	cmd := &cobra.Command{
+		Use:   "stats [QUEUE]",
+		Short: "Show the statistics of all queues, or of one",
+		Long: `Show the statistics of all queues as of the maintainer's last cycle, or the live
+statistics of one queue. 'cg refresh-stats' updates the former at once.`,
+		Example: `  queenctl queue stats --sort lag --limit 10
+  queenctl queue stats orders`,
+		Args:              nameArgs(0, 1),
+		ValidArgsFunction: completeArgs(a.completeQueues),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return printList(a, a.client.Queues(cmd.Context(), filter), window,
+					output.Column{Header: "NAME", Path: "name"},
+					output.Column{Header: "PARTITIONS", Path: "partitions"},
+					output.Column{Header: "MESSAGES", Path: "messages.total"},
+					output.Column{Header: "PENDING", Path: "messages.pending"},
+					output.Column{Header: "PROCESSING", Path: "messages.processing"},
+					output.Column{Header: "DEAD", Path: "messages.deadLetter"},
+					output.Column{Header: "LAG", Path: "lagSeconds", Format: output.Seconds},
+					output.Column{Header: "SIZE", Path: "retainedBytes", Format: output.Bytes},
+				)
+			}
+			if filter != (client.QueueFilter{}) || window != (listWindow{}) {
+				return usagef("--namespace, --task, --sort, --limit and --offset apply to the list; omit them or the queue")
+			}
+			stats, err := a.get(cmd.Context(), client.Path("/api/v1/status/queues/%s", args[0]), queryOf("includePartitions", "false"))
+			if err != nil {
+				return a.explainNotFound(cmd.Context(), client.Scope{Queue: args[0]}, err)
+			}
+			return a.out.Object(stats,
+				output.Column{Header: "Queue", Path: "queue.name"},
+				output.Column{Header: "Messages", Path: "totals.messages.total"},
+				output.Column{Header: "Pending", Path: "totals.messages.pending"},
+				output.Column{Header: "Processing", Path: "totals.messages.processing"},
+				output.Column{Header: "Completed", Path: "totals.messages.completed"},
+				output.Column{Header: "Dead letters", Path: "totals.messages.deadLetter"},
+			)
+		},
+	}
+	addLabelFilters(cmd, &filter.Namespace, &filter.Task)
+	addNameFlag(cmd, &filter.Sort, "sort", "name, or the largest first by pending, lag, deadLetters, size or partitions")
+	window.add(cmd, 0)
+	return cmd
+}
+
+func newQueueDelete(a *app) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:               "delete QUEUE",
+		Short:             "Delete a queue with its messages, groups and dead letters",
+		Example:           `  queenctl queue delete orders --yes`,
+		Args:              nameArgs(1, 1),
+		ValidArgsFunction: completeArgs(a.completeQueues),
+	}
+	confirm := addYes(cmd)
+	ifExists := cmd.Flags().Bool("if-exists", false, "succeed if there is no such queue")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := confirm("delete queue %q with everything in it", args[0]); err != nil {
+			return err
+		}
+		deleted, err := a.client.DeleteQueue(cmd.Context(), args[0])
+		switch {
+		case err != nil:
+			return err
+		case deleted.Existed:
+			return a.out.Result(deleted.Raw, "Deleted queue %q.", args[0])
+		case *ifExists:
+			return a.out.Result(deleted.Raw, "Queue %q does not exist.", args[0])
+		}
+		return unknownQueue(args[0])
+	}
+	return cmd
+}
+
+func newPurge(a *app) *cobra.Command {
+	var options client.PurgeOptions
+	cmd := &cobra.Command{
+		Use:   "purge QUEUE",
+		Short: "Delete the messages of a queue or a partition",
+		Long: `Delete the messages of a queue or of one partition, consumed or not. Options, groups
+and pauses stay. Repeat a purge that was interrupted.`,
+		Example: `  queenctl purge orders --dry-run
+  queenctl purge orders --partition customer-7 --dead-letters --traces --yes`,
+		Args:              nameArgs(1, 1),
+		ValidArgsFunction: completeArgs(a.completeQueues),
+	}
+	confirm := addYes(cmd)
+	addNameFlag(cmd, &options.Partition, "partition", "purge only this partition")
+	cmd.Flags().BoolVar(&options.DeadLetters, "dead-letters", false, "also delete the dead letters")
+	cmd.Flags().BoolVar(&options.Traces, "traces", false, "also delete the traces")
+	cmd.Flags().BoolVar(&options.DryRun, "dry-run", false, "only count")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		scope := client.Scope{Queue: args[0], Partition: options.Partition}
+		if err := confirm("delete the messages of %s", describeScope(scope)); err != nil && !options.DryRun {
+			return err
+		}
+		purged, err := a.client.Purge(cmd.Context(), scope.Queue, options)
+		if err != nil {
+			return a.explainNotFound(cmd.Context(), scope, err)
+		}
+		deleted := purged.Deleted
+		// Staged messages and dead letters can exist without their partition, so the check comes last.
+		if deleted.Messages+deleted.DeadLetters+deleted.Traces == 0 {
+			if err := a.checkNames(cmd.Context(), scope); err != nil {
+				return err
+			}
+		}
+		return a.out.Result(purged.Raw, "%s %s, %s and %s of %s.", deleteVerb(options.DryRun), counted(deleted.Messages, "message"),
+			counted(deleted.DeadLetters, "dead letter"), counted(deleted.Traces, "trace"), describeScope(scope))
+	}
+	return cmd
+}
+
+func deleteVerb(dryRun bool) string {
+	if dryRun {
+		return "Would delete"
+	}
+	return "Deleted"
+}
+
+// counted returns a number with a noun whose plural ends in s.
+func counted(n int64, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+// describeScope names a scope in a sentence.
+func describeScope(scope client.Scope) string {
+	if scope.Queue == "" {
+		return fmt.Sprintf("group %q in all queues", scope.Group)
+	}
+	text := fmt.Sprintf("queue %q", scope.Queue)
+	if scope.Partition != "" {
+		text = fmt.Sprintf("partition %q of %s", scope.Partition, text)
+	}
+	if scope.Group != "" {
+		text = fmt.Sprintf("group %q in %s", scope.Group, text)
+	}
+	return text
+}

@@ -1,0 +1,215 @@
+package commands
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/queenmq/queen/pkg/client"
+	"github.com/queenmq/queen/services/queenctl/internal/timeflag"
+)
+
+// optionKind is the type of a queue option's flag.
+type optionKind struct {
+	name string
+	// parse returns the value in the unit of the API.
+	parse func(text string) (any, error)
+}
+
+var (
+	secondsOption = durationOption(time.Second)
+	millisOption  = durationOption(time.Millisecond)
+	textOption    = optionKind{"string", func(text string) (any, error) { return text, nil }}
+	boolOption    = optionKind{"bool", func(text string) (any, error) {
+		value, err := strconv.ParseBool(text)
+		if err != nil {
+			return nil, errors.New("use true or false")
+		}
+		return value, nil
+	}}
+	intOption = optionKind{"int", func(text string) (any, error) {
+		value, err := strconv.ParseInt(text, 10, 32)
+		if err != nil {
+			return nil, fmt.Errorf("use a whole number up to %d", math.MaxInt32)
+		}
+		return value, nil
+	}}
+	factorOption = optionKind{"float", func(text string) (any, error) {
+		value, err := strconv.ParseFloat(text, 64)
+		if err != nil || !(value >= 1 && value <= math.MaxInt32) {
+			return nil, fmt.Errorf("use a number from 1 to %d", math.MaxInt32)
+		}
+		return value, nil
+	}}
+)
+
+// durationOption takes a duration, or a number that counts the unit.
+func durationOption(unit time.Duration) optionKind {
+	return optionKind{"duration", func(text string) (any, error) {
+		count, err := strconv.ParseInt(text, 10, 64)
+		if err != nil {
+			d, err := timeflag.ParseDuration(text)
+			if err != nil {
+				return nil, err
+			}
+			if d%unit != 0 {
+				return nil, fmt.Errorf("use a multiple of %s", unit)
+			}
+			count = int64(d / unit)
+		}
+		if count < 0 || count > math.MaxInt32 {
+			return nil, fmt.Errorf("use 0 to %d times %s", math.MaxInt32, unit)
+		}
+		return count, nil
+	}}
+}
+
+// optionFlag is a flag that sets queue options.
+type optionFlag struct {
+	flag    string
+	kind    optionKind
+	options []string
+	// enables is an option without which this one has no effect. It is set unless the user sets it.
+	enables string
+	usage   string
+}
+
+var optionFlags = []optionFlag{
+	{"namespace", textOption, []string{"namespace"}, "", "label for pops and lists"},
+	{"task", textOption, []string{"task"}, "", "label for pops and lists"},
+	{"lease-time", secondsOption, []string{"leaseTime"}, "", "length of a lease"},
+	{"dedup-window", secondsOption, []string{"dedupWindowSeconds"}, "", "how long a transaction id is a duplicate; 0 turns that off"},
+	{"delayed-processing", secondsOption, []string{"delayedProcessing"}, "", "hide every message for this long after its push"},
+	{"window-buffer", secondsOption, []string{"windowBuffer"}, "", "hold a partition back until its oldest message is this old"},
+	{"min-pop-wait", millisOption, []string{"minPopWaitTime"}, "", "how long a waiting pop lingers to fill its batch (a number is milliseconds)"},
+	{"retry-limit", intOption, []string{"retryLimit"}, "", "how often a failed message is delivered again"},
+	{"retry-delay", millisOption, []string{"retryDelay"}, "retryDelayActive", "wait after a failure (a number is milliseconds)"},
+	{"retry-delay-active", boolOption, []string{"retryDelayActive"}, "", "turn the retry delay on or off"},
+	{"retry-backoff", factorOption, []string{"retryBackoff"}, "", "multiply the delay by this for each further failure"},
+	{"retry-max-delay", millisOption, []string{"retryMaxDelay"}, "", "longest retry delay (a number is milliseconds)"},
+	{"max-deliveries", intOption, []string{"maxDeliveries"}, "", "leases that may expire on one message; 0 means no limit"},
+	{"on-exhausted", textOption, []string{"onExhausted"}, "", "dlq or halt: what happens when a message is given up"},
+	{"dlq", boolOption, []string{"deadLetterQueue", "dlqAfterMaxRetries"}, "", "keep a message with no retry left as a dead letter; false drops it"},
+	{"max-size", intOption, []string{"maxSize"}, "", "reject pushes from this many pending messages; 0 means no limit"},
+	{"retention", secondsOption, []string{"retentionSeconds"}, "retentionEnabled", "delete messages at this age; 0 means never"},
+	{"completed-retention", secondsOption, []string{"completedRetentionSeconds"}, "retentionEnabled", "delete consumed messages at this age; 0 means never"},
+	{"retention-enabled", boolOption, []string{"retentionEnabled"}, "", "turn both kinds of retention on or off"},
+	{"max-wait-time", secondsOption, []string{"maxWaitTimeSeconds"}, "", "delete messages at this age even without retention; 0 means never"},
+	{"encrypt", boolOption, []string{"encryptionEnabled"}, "", "encrypt new payloads"},
+}
+
+// optionValue is the pflag.Value of an optionFlag. It writes to the options that all flags share.
+type optionValue struct {
+	optionFlag
+	typed map[string]any
+}
+
+func (v optionValue) Set(text string) error {
+	value, err := v.kind.parse(text)
+	if err != nil {
+		return err
+	}
+	for _, option := range v.options {
+		v.typed[option] = value
+	}
+	if _, set := v.typed[v.enables]; v.enables != "" && !set {
+		v.typed[v.enables] = true
+	}
+	return nil
+}
+
+func (optionValue) String() string { return "" }
+func (v optionValue) Type() string { return v.kind.name }
+
+// typedOptions converts the values of the flags, and adds the options of the flags named in reset.
+func typedOptions(typed map[string]any, reset []string) (options client.QueueOptions, err error) {
+	for _, name := range reset {
+		i := slices.IndexFunc(optionFlags, func(f optionFlag) bool { return f.flag == name })
+		if i < 0 {
+			return options, usagef("--reset %q: name the flag of an option, such as lease-time", name)
+		}
+		for _, option := range optionFlags[i].options {
+			if typed[option] != nil {
+				return options, usagef("--reset %s contradicts another flag, which sets %s", name, option)
+			}
+			typed[option] = nil
+		}
+	}
+	encoded, err := json.Marshal(typed)
+	if err != nil {
+		return options, err
+	}
+	err = json.Unmarshal(encoded, &options)
+	return options, err
+}
+
+func newQueueConfigure(a *app) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "configure QUEUE",
+		Short: "Create a queue, or change its options",
+		Long: `Create a queue, or change its options. Options without a flag keep their values.
+
+A duration has a unit, as in 500ms, 45s or 7d. A plain number is seconds unless its
+flag says otherwise. To turn something off, write --dlq=false.`,
+		Example: `  queenctl queue configure orders --lease-time 45s --retention 7d
+  queenctl queue configure orders --retry-limit 5 --retry-delay 1s --retry-backoff 2 --on-exhausted halt
+  queenctl queue configure orders --reset lease-time,retention`,
+		Args:              nameArgs(1, 1),
+		ValidArgsFunction: completeArgs(a.completeQueues),
+	}
+	typed := map[string]any{}
+	var names []string
+	for _, f := range optionFlags {
+		names = append(names, f.flag)
+		if flag := cmd.Flags().VarPF(optionValue{f, typed}, f.flag, "", f.usage); f.kind.name == boolOption.name {
+			flag.NoOptDefVal = "true"
+		}
+	}
+	reset := cmd.Flags().StringSlice("reset", nil, "return the options of these `flags` to their defaults")
+	completeFlag(cmd, "reset", cobra.FixedCompletions(names, cobra.ShellCompDirectiveNoFileComp))
+	completeFlag(cmd, "on-exhausted", cobra.FixedCompletions([]string{"dlq", "halt"}, cobra.ShellCompDirectiveNoFileComp))
+
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		options, err := typedOptions(typed, *reset)
+		if err != nil {
+			return err
+		}
+		existed, err := a.queueExists(cmd.Context(), args[0])
+		if err != nil {
+			return err
+		}
+		configured, err := a.client.ConfigureQueue(cmd.Context(), args[0], options)
+		if err != nil {
+			return err
+		}
+		a.warnAboutOptions(options, configured)
+		if !existed {
+			return a.out.Result(configured.Raw, "Created queue %q.", args[0])
+		}
+		return a.out.Result(configured.Raw, "Configured queue %q.", args[0])
+	}
+	return cmd
+}
+
+// warnAboutOptions names the options that were stored but do not do what the user asked for.
+func (a *app) warnAboutOptions(sent client.QueueOptions, result client.Configured) {
+	for _, warning := range result.Warnings {
+		a.warnIfAny(warning.Option + ": " + warning.Message)
+	}
+	stored := result.Options
+	if sent.EncryptionEnabled != nil && *sent.EncryptionEnabled && !result.EncryptionActive {
+		a.warnIfAny("the broker has no encryption key, so --encrypt has no effect yet")
+	}
+	if (sent.RetryBackoff != nil || sent.RetryMaxDelay != nil) && stored.RetryDelayActive != nil && !*stored.RetryDelayActive {
+		a.warnIfAny("--retry-backoff and --retry-max-delay have no effect until you set --retry-delay")
+	}
+	if sent.MinPopWaitTime != nil && stored.MinPopWaitTime != nil && *sent.MinPopWaitTime != *stored.MinPopWaitTime {
+		a.warnIfAny("the broker has limited --min-pop-wait to " + stored.MinPopWaitTime.String())
+	}
+}

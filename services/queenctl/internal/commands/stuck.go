@@ -1,0 +1,217 @@
+package commands
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/queenmq/queen/pkg/client"
+	"github.com/queenmq/queen/services/queenctl/internal/output"
+	"github.com/queenmq/queen/services/queenctl/internal/timeflag"
+)
+
+func newStuck(a *app) *cobra.Command {
+	var scope client.Scope
+	var state string
+	var window listWindow
+	states := []string{"halted", "paused", "waiting"}
+	cmd := &cobra.Command{
+		Use:   "stuck [QUEUE]",
+		Short: "List the partitions that are halted, paused or waiting for a retry",
+		Example: `  queenctl stuck
+  queenctl stuck orders --cg billing --state halted`,
+		Args:              nameArgs(0, 1),
+		ValidArgsFunction: completeArgs(a.completeQueues),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				scope.Queue = args[0]
+			}
+			if state != "" && !slices.Contains(states, state) {
+				return usagef("--state is %q; use halted, paused or waiting", state)
+			}
+			list := acrossGroups(cmd.Context(), a, scope, func(s client.Scope) iter.Seq2[client.StuckPartition, error] {
+				return func(yield func(client.StuckPartition, error) bool) {
+					for row, err := range a.client.Stuck(cmd.Context(), s, state) {
+						if err == nil {
+							row.Raw = withMember(row.Raw, "consumerGroup", s.Group)
+						}
+						if !yield(row, err) {
+							return
+						}
+					}
+				}
+			})
+			return printList(a, list, window,
+				output.Column{Header: "QUEUE", Path: "queue"},
+				output.Column{Header: "GROUP", Path: "consumerGroup"},
+				output.Column{Header: "PARTITION", Path: "partition"},
+				output.Column{Header: "STATE", Path: "state", Color: output.StateColor},
+				output.Column{Header: "OFFSET", Path: "offset"},
+				output.Column{Header: "ATTEMPTS", Path: "attempts"},
+				output.Column{Header: "TXN", Path: "transactionId", Wide: true},
+				output.Column{Header: "SINCE", Path: "since", Format: output.Time, Wide: true},
+				output.Column{Header: "UNTIL", Path: "until", Format: output.Time},
+				output.Column{Header: "ERROR", Path: "lastError", Max: errorCellWidth},
+			)
+		},
+	}
+	addNameFlag(cmd, &scope.Group, "cg", "only this consumer `group`")
+	addNameFlag(cmd, &scope.Partition, "partition", "only this partition")
+	addNameFlag(cmd, &state, "state", "only partitions that are halted, paused or waiting")
+	completeFlag(cmd, "state", cobra.FixedCompletions(states, cobra.ShellCompDirectiveNoFileComp))
+	window.add(cmd, 0)
+	return cmd
+}
+
+func newPause(a *app) *cobra.Command {
+	var scope client.Scope
+	var until timeflag.Time
+	var length timeflag.Duration
+	var allowNew bool
+	cmd := &cobra.Command{
+		Use:   "pause QUEUE",
+		Short: "Stop deliveries to a group",
+		Long: `Stop deliveries to a group, in a whole queue or in one partition. Pushes continue, and
+leases end normally. Without --for or --until, the pause lasts until 'queenctl resume'.`,
+		Example: `  queenctl pause orders --cg billing --for 30m
+  queenctl pause orders --cg billing --partition customer-7`,
+		Args:              nameArgs(1, 1),
+		ValidArgsFunction: completeArgs(a.completeQueues),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			scope.Queue = args[0]
+			if cmd.Flags().Changed("for") {
+				until.Time = time.Now().Add(length.Duration)
+			}
+			if cmd.Flags().Changed("for") && length.Duration == 0 || cmd.Flags().Changed("until") && !until.After(time.Now()) {
+				return usagef(`the pause must end in the future, as with --for 30m or --until "in 30m"`)
+			}
+			known := scope
+			if allowNew {
+				known = client.Scope{Queue: scope.Queue}
+			}
+			if err := a.checkNames(cmd.Context(), known); err != nil {
+				return err
+			}
+			paused, err := a.client.Pause(cmd.Context(), scope, until.Time)
+			if err != nil {
+				return err
+			}
+			a.warnIfAny(paused.Warning)
+			end := "it is resumed"
+			if !paused.Until.IsZero() {
+				end = paused.Until.Format(time.RFC3339)
+			}
+			return a.out.Result(paused.Raw, "Paused %s until %s.", describeScope(scope), end)
+		},
+	}
+	addGroupFlag(cmd, &scope.Group)
+	addNameFlag(cmd, &scope.Partition, "partition", "pause only this partition")
+	cmd.Flags().Var(&length, "for", "end the pause after this long")
+	cmd.Flags().Var(&until, "until", "end the pause at this time")
+	cmd.MarkFlagsMutuallyExclusive("for", "until")
+	cmd.Flags().BoolVar(&allowNew, "allow-new", false, "accept a group or a partition that does not exist yet")
+	return cmd
+}
+
+func newResume(a *app) *cobra.Command {
+	var scope client.Scope
+	cmd := &cobra.Command{
+		Use:   "resume QUEUE",
+		Short: "End a pause, and retry halted partitions",
+		Long: `End the pause of a group, and retry all its halted partitions. With --partition, end
+the pause, halt or retry delay of that partition.`,
+		Example: `  queenctl resume orders --cg billing
+  queenctl resume orders --cg billing --partition customer-7`,
+		Args:              nameArgs(1, 1),
+		ValidArgsFunction: completeArgs(a.completeQueues),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			scope.Queue = args[0]
+			resumed, err := a.client.Resume(cmd.Context(), scope)
+			if err != nil {
+				return a.explainNotFound(cmd.Context(), scope, err)
+			}
+			text := "Resumed %s."
+			if !resumed.Resumed {
+				if err := a.checkNames(cmd.Context(), scope); err != nil {
+					return err
+				}
+				text = "Nothing to resume for %s."
+			}
+			a.warnIfAny(resumed.Warning)
+			if resumed.Paused {
+				a.warnIfAny("the group is still paused in the whole queue; resume it without --partition")
+			}
+			if resumed.PausesRemaining > 0 {
+				a.warnIfAny("the group is still paused in " + counted(resumed.PausesRemaining, "partition") + "; resume each with --partition")
+			}
+			return a.out.Result(resumed.Raw, text, describeScope(scope))
+		},
+	}
+	addGroupFlag(cmd, &scope.Group)
+	addNameFlag(cmd, &scope.Partition, "partition", "resume only this partition")
+	return cmd
+}
+
+func newSkip(a *app) *cobra.Command {
+	var scope client.Scope
+	cmd := &cobra.Command{
+		Use:   "skip QUEUE",
+		Short: "Dead-letter the message at the head of a partition",
+		Long: `Dead-letter the message at which a partition is halted or waits, or else its next one,
+so that the group continues. With the --offset that 'queenctl stuck' shows, repeating
+the command cannot skip a second message. The exit code is 4 if no message is pending.`,
+		Example: `  queenctl skip orders --cg billing --partition customer-7 --dry-run
+  queenctl skip orders --cg billing --partition customer-7 --offset 42 --yes`,
+		Args:              nameArgs(1, 1),
+		ValidArgsFunction: completeArgs(a.completeQueues),
+	}
+	confirm := addYes(cmd)
+	addGroupFlag(cmd, &scope.Group)
+	addNameFlag(cmd, &scope.Partition, "partition", "the partition (required)")
+	_ = cmd.MarkFlagRequired("partition") // fails only for an unknown flag
+	offset := cmd.Flags().Int64("offset", 0, "skip only if the message at the head has this offset")
+	dryRun := cmd.Flags().Bool("dry-run", false, "only show which message would be skipped")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		scope.Queue = args[0]
+		if err := confirm("dead-letter the next message of %s", describeScope(scope)); err != nil && !*dryRun {
+			return err
+		}
+		head, err := a.headOffset(cmd.Context(), scope)
+		switch {
+		case err != nil:
+			return err
+		case cmd.Flags().Changed("offset") && head != *offset:
+			return usagef("the message at the head has offset %d, not %d; nothing was skipped", head, *offset)
+		case *dryRun:
+			result := map[string]any{"dryRun": true, "queueName": scope.Queue, "consumerGroup": scope.Group, "partitionName": scope.Partition, "offset": head}
+			return a.out.Result(result, "Would skip offset %d for %s.", head, describeScope(scope))
+		}
+		skipped, err := a.client.Skip(cmd.Context(), scope, head)
+		if err != nil {
+			return err
+		}
+		if !skipped.DeadLettered {
+			a.warnIfAny("retention had deleted the message, so there is no dead letter")
+		}
+		return a.out.Result(skipped.Raw, "Skipped offset %d for %s.", skipped.Offset, describeScope(scope))
+	}
+	return cmd
+}
+
+// headOffset returns the message that a skip would dead-letter, or errNothing.
+func (a *app) headOffset(ctx context.Context, scope client.Scope) (int64, error) {
+	partition, err := a.client.Partition(ctx, scope.Queue, scope.Partition)
+	if err != nil {
+		return 0, a.explainNotFound(ctx, scope, err)
+	}
+	for _, cursor := range partition.Groups {
+		if cursor.Group == scope.Group && cursor.SkipOffset != nil {
+			return *cursor.SkipOffset, nil
+		}
+	}
+	return 0, cmp.Or(a.checkNames(ctx, scope), errNothing)
+}

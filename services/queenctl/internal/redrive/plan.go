@@ -1,0 +1,112 @@
+// Package redrive replays dead letters one by one. Unlike the broker's own redrive, which passes over
+// a dead letter that it cannot replay, it stops that partition, so that no later one overtakes it.
+package redrive
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+
+	"github.com/queenmq/queen/pkg/client"
+)
+
+// ErrSeveralGroups means that a redrive would replay one message more than once.
+var ErrSeveralGroups = errors.New("several groups gave up the same message")
+
+// Plan holds the dead letters to replay, without their payloads.
+type Plan struct {
+	// Partitions has the ids of each partition's dead letters, in the order of their messages.
+	Partitions [][]string
+	// Matched counts all dead letters, Selected those in Partitions, and Timers those of timers,
+	// which cannot be replayed.
+	Matched, Selected, Timers int
+}
+
+// position identifies a message. The offset is -1 if the message never reached its partition.
+type position struct {
+	partition string
+	offset    int64
+}
+
+func positionOf(d client.DeadLetter) position {
+	if d.Offset == nil {
+		return position{d.Partition, -1}
+	}
+	return position{d.Partition, *d.Offset}
+}
+
+type entry struct {
+	position
+	id, group string
+	failedAt  int64
+}
+
+// NewPlan selects the oldest dead letters of one queue, up to most. It may read the list twice, and
+// reports each dead letter that it reads to progress.
+func NewPlan(list iter.Seq2[client.DeadLetter, error], most int, progress func(n int)) (Plan, error) {
+	var plan Plan
+	var entries []entry
+	groups := map[string]bool{}
+	for d, err := range list {
+		if err != nil {
+			return Plan{}, err
+		}
+		progress(1)
+		if plan.Matched++; d.Group == client.TimerGroup {
+			plan.Timers++
+			continue
+		}
+		groups[d.Group] = true
+		if entries = append(entries, entry{positionOf(d), d.ID, d.Group, d.FailedAt.UnixNano()}); len(entries) >= 2*most {
+			entries = oldest(entries, most)
+		}
+	}
+	entries = oldest(entries, most)
+	if len(groups) > 1 {
+		if err := checkGroups(list, entries, progress); err != nil {
+			return Plan{}, err
+		}
+	}
+	plan.Selected = len(entries)
+	slices.SortStableFunc(entries, func(a, b entry) int {
+		return cmp.Or(cmp.Compare(a.partition, b.partition), cmp.Compare(a.offset, b.offset))
+	})
+	for i, e := range entries {
+		if i == 0 || e.partition != entries[i-1].partition {
+			plan.Partitions = append(plan.Partitions, nil)
+		}
+		last := &plan.Partitions[len(plan.Partitions)-1]
+		*last = append(*last, e.id)
+	}
+	return plan, nil
+}
+
+// oldest keeps the n entries that failed first. One ack can give up several messages at one instant,
+// and their offsets then decide.
+func oldest(entries []entry, n int) []entry {
+	slices.SortFunc(entries, func(a, b entry) int {
+		return cmp.Or(cmp.Compare(a.failedAt, b.failedAt), cmp.Compare(a.offset, b.offset))
+	})
+	return entries[:min(n, len(entries))]
+}
+
+// checkGroups reads the list again, because the second dead letter of a selected message may be
+// among those that were not selected.
+func checkGroups(list iter.Seq2[client.DeadLetter, error], selected []entry, progress func(n int)) error {
+	groupOf := make(map[position]string, len(selected))
+	for _, e := range selected {
+		groupOf[e.position] = e.group
+	}
+	for d, err := range list {
+		if err != nil {
+			return err
+		}
+		progress(1)
+		if group, ok := groupOf[positionOf(d)]; ok && d.Offset != nil && group != d.Group {
+			return fmt.Errorf("%w: %q and %q have dead letters of %q in partition %q", ErrSeveralGroups, group, d.Group, d.TransactionID, d.Partition)
+		}
+	}
+	return nil
+}
