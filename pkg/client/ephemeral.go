@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"strconv"
 	"time"
 )
@@ -91,13 +90,7 @@ func (q EphemeralQueue) Pop(ctx context.Context, options EphemeralPopOptions) ([
 	if options.Batch < 0 || options.Wait < 0 {
 		return nil, invalid("the batch and wait of a pop must not be negative")
 	}
-	query := url.Values{"queue": {q.name}, "batch": {strconv.Itoa(max(options.Batch, 1))}}
-	if options.Partition != "" {
-		query.Set("partition", options.Partition)
-	}
-	if options.Group != "" {
-		query.Set("group", options.Group)
-	}
+	query := queryOf("queue", q.name, "partition", options.Partition, "group", options.Group, "batch", strconv.Itoa(max(options.Batch, 1)))
 	if options.Wait > 0 {
 		query.Set("wait", "true")
 		query.Set("timeout", strconv.FormatInt(roundUp(options.Wait, time.Millisecond), 10))

@@ -77,6 +77,7 @@ func (o *EphemeralOptions) UnmarshalJSON(data []byte) error {
 
 // EphemeralDeclaration is the stored declaration of an ephemeral queue.
 type EphemeralDeclaration struct {
+	Original
 	Queue     string           `json:"queue"`
 	Options   EphemeralOptions `json:"options"`
 	UpdatedAt time.Time        `json:"updatedAt"`
@@ -84,37 +85,48 @@ type EphemeralDeclaration struct {
 
 // Configure declares the queue, or replaces all its options. A declared queue is back, empty, after
 // a restart.
-func (q EphemeralQueue) Configure(ctx context.Context, options EphemeralOptions) (declaration EphemeralDeclaration, err error) {
+func (q EphemeralQueue) Configure(ctx context.Context, options EphemeralOptions) (EphemeralDeclaration, error) {
 	if options.TTL < 0 || options.Lease < 0 || options.Window < 0 {
-		return declaration, invalid("the TTL, lease and window of an ephemeral queue must not be negative")
+		return EphemeralDeclaration{}, invalid("the TTL, lease and window of an ephemeral queue must not be negative")
+	}
+	if err := checkUTF8(q.name); err != nil {
+		return EphemeralDeclaration{}, err
 	}
 	body := map[string]any{"queue": q.name, "options": options}
-	err = q.client.Do(ctx, Request{Method: http.MethodPost, Path: "/api/v1/ephemeral/configure", Body: body, Idempotent: true}, &declaration)
-	return declaration, err
+	return callFor[EphemeralDeclaration](ctx, q.client, Request{Method: http.MethodPost, Path: "/api/v1/ephemeral/configure", Body: body, Idempotent: true})
 }
 
-// Reset removes the messages and leases, keeps options and groups, and returns the number of messages.
-func (q EphemeralQueue) Reset(ctx context.Context) (int64, error) {
-	var response struct{ Dropped int64 }
-	err := q.client.Do(ctx, Request{Method: http.MethodPost, Path: "/api/v1/ephemeral/reset", Body: map[string]string{"queue": q.name}}, &response)
-	return response.Dropped, err
+// EphemeralReset says how many messages a reset removed.
+type EphemeralReset struct {
+	Original
+	Dropped int64 `json:"dropped"`
+}
+
+// Reset removes the messages and leases, and keeps the options and groups.
+func (q EphemeralQueue) Reset(ctx context.Context) (EphemeralReset, error) {
+	if err := checkUTF8(q.name); err != nil {
+		return EphemeralReset{}, err
+	}
+	body := map[string]string{"queue": q.name}
+	return callFor[EphemeralReset](ctx, q.client, Request{Method: http.MethodPost, Path: "/api/v1/ephemeral/reset", Body: body})
 }
 
 // EphemeralDeletion says whether a deleted queue existed, and whether it was declared.
 type EphemeralDeletion struct {
+	Original
 	Queue    string `json:"queue"`
 	Deleted  bool   `json:"deleted"`
 	Declared bool   `json:"declared"`
 }
 
 // Delete removes the queue with its messages, groups and declaration.
-func (q EphemeralQueue) Delete(ctx context.Context) (deletion EphemeralDeletion, err error) {
-	err = q.client.Do(ctx, Request{Method: http.MethodDelete, Path: Path("/api/v1/ephemeral/queue/%s", q.name)}, &deletion)
-	return deletion, err
+func (q EphemeralQueue) Delete(ctx context.Context) (EphemeralDeletion, error) {
+	return callFor[EphemeralDeletion](ctx, q.client, Request{Method: http.MethodDelete, Path: Path("/api/v1/ephemeral/queue/%s", q.name)})
 }
 
 // EphemeralDepth counts the messages of an ephemeral queue.
 type EphemeralDepth struct {
+	Original
 	// Tier is "declared" or "implicit".
 	Tier              string `json:"tier"`
 	Pending           int64  `json:"pending"`
@@ -137,17 +149,13 @@ type EphemeralDepth struct {
 
 // Depth counts the messages that a group could pop, or all messages if the group is empty. The
 // error for an unknown queue matches [ErrNotFound].
-func (q EphemeralQueue) Depth(ctx context.Context, group string) (depth EphemeralDepth, err error) {
-	request := Request{Path: Path("/api/v1/ephemeral/queues/%s/depth", q.name)}
-	if group != "" {
-		request.Query = url.Values{"group": {group}}
-	}
-	err = q.client.Do(ctx, request, &depth)
-	return depth, err
+func (q EphemeralQueue) Depth(ctx context.Context, group string) (EphemeralDepth, error) {
+	return callFor[EphemeralDepth](ctx, q.client, Request{Path: Path("/api/v1/ephemeral/queues/%s/depth", q.name), Query: queryOf("group", group)})
 }
 
 // EphemeralSummary is an ephemeral queue in a list.
 type EphemeralSummary struct {
+	Original
 	Queue string `json:"queue"`
 	// Tier is "declared" or "implicit".
 	Tier string `json:"tier"`
@@ -173,18 +181,13 @@ func (c *Client) EphemeralQueues(ctx context.Context) iter.Seq2[EphemeralSummary
 		partial := false
 		for query := (url.Values{}); ; {
 			var page struct {
-				Queues  []EphemeralSummary
+				Queues  []json.RawMessage
 				Next    string
 				Partial bool
 			}
-			if err := c.Do(ctx, Request{Path: "/api/v1/ephemeral/queues", Query: query}, &page); err != nil {
-				yield(EphemeralSummary{}, err)
+			err := c.Do(ctx, Request{Path: "/api/v1/ephemeral/queues", Query: query}, &page)
+			if !yieldResults(page.Queues, err, yield) {
 				return
-			}
-			for _, queue := range page.Queues {
-				if !yield(queue, nil) {
-					return
-				}
 			}
 			if partial = partial || page.Partial; page.Next == "" {
 				break

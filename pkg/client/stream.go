@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"iter"
 	"net/http"
-	"net/url"
 	"time"
 )
 
@@ -59,27 +58,7 @@ type StreamQuerySummary struct {
 
 // StreamQueries lists the stream queries by name.
 func (c *Client) StreamQueries(ctx context.Context) iter.Seq2[StreamQuerySummary, error] {
-	return func(yield func(StreamQuerySummary, error) bool) {
-		for query := (url.Values{}); ; {
-			var page struct {
-				Queries []StreamQuerySummary
-				Next    string
-			}
-			if err := c.Do(ctx, Request{Path: "/streams/v1/queries", Query: query}, &page); err != nil {
-				yield(StreamQuerySummary{}, err)
-				return
-			}
-			for _, summary := range page.Queries {
-				if !yield(summary, nil) {
-					return
-				}
-			}
-			if page.Next == "" {
-				return
-			}
-			query.Set("after", page.Next)
-		}
-	}
+	return listOf[StreamQuerySummary](ctx, c, "/streams/v1/queries", nil, "queries")
 }
 
 // DeleteStreamQuery deletes a query and its state, and reports whether it existed. The consumer

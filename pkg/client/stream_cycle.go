@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"unicode/utf8"
 )
 
 // ErrStateConflict means that a row of state did not have the version that a cycle expected.
@@ -162,9 +161,9 @@ func (c Cycle) addAck(members map[string]any) error {
 
 func (op StateOp) members() (map[string]any, error) {
 	members := map[string]any{"type": "delete", "key": op.Key, "expected_version": op.IfVersion}
-	switch {
-	case !utf8.ValidString(op.Key):
-		return nil, invalid("the key is not valid UTF-8")
+	switch err := checkUTF8(op.Key); {
+	case err != nil:
+		return nil, err
 	case op.Delete && op.Value != nil:
 		return nil, invalid("set only one of Value and Delete")
 	case op.Delete:
