@@ -32,9 +32,10 @@ func TestArguments(t *testing.T) {
 func TestTwoRunsLeaveEachProblemOnce(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t)
+	database := b.DB.Application(t, harness.Tenant()).URL()
 	for range 2 {
 		var stderr bytes.Buffer
-		require.Equal(t, exitOK, run(t.Context(), []string{"-url", b.URL, "-pg", b.DB.Application(t, harness.Tenant()).URL(), "-once"}, io.Discard, &stderr), stderr.String())
+		require.Equal(t, exitOK, run(t.Context(), []string{"-url", b.URL, "-pg", database, "-once"}, io.Discard, &stderr), stderr.String())
 	}
 	stuck := func(group, queue string) map[string]string {
 		var list struct {
