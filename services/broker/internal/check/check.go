@@ -135,7 +135,8 @@ func (c *check) remove(ctx context.Context) error {
 
 func (c *check) removeKey(ctx context.Context) error {
 	return c.write(ctx, func(ctx context.Context) error {
-		return c.sdk.Do(ctx, client.Request{Method: http.MethodDelete, Path: c.keyPath()}, nil)
+		_, err := c.sdk.DeleteKey(ctx, client.KeyDelete{Namespace: c.queue, Key: keyName})
+		return err
 	})
 }
 
@@ -151,17 +152,12 @@ func (c *check) removeQueue(ctx context.Context) (existed bool, err error) {
 // cancelTimer cancels the timer, and retries while it is being delivered.
 func (c *check) cancelTimer(ctx context.Context) error {
 	for {
-		var r struct {
-			Status string `json:"status"`
-		}
 		err := c.write(ctx, func(ctx context.Context) error {
-			return c.sdk.Do(ctx, client.Request{Method: http.MethodDelete, Path: client.Path("/api/v1/timers/%s/%s", c.queue, timerKey)}, &r)
-		})
-		if err != nil {
+			_, err := c.sdk.CancelTimer(ctx, c.queue, timerKey)
 			return err
-		}
-		if r.Status != "too_late" {
-			return nil
+		})
+		if !errors.Is(err, client.ErrTimerTooLate) {
+			return err
 		}
 		if err := pause(ctx, cleanupPause); err != nil {
 			return err

@@ -139,6 +139,11 @@ type broken struct {
 func (b *broken) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	body, _ := io.ReadAll(r.Body)
+	deletesKey := r.URL.Path == "/api/v1/kv" && bytes.Contains(body, []byte(`"op":"delete"`))
+	if deletesKey {
+		r.Method = http.MethodDelete // so that the tests find all deletions under one method
+	}
 	b.requests = append(b.requests, r.Method+" "+r.URL.Path+" "+r.Header.Get("Authorization"))
 	switch {
 	case r.URL.Path == "/health":
@@ -148,6 +153,8 @@ func (b *broken) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Retry-After", "1")
 		w.WriteHeader(http.StatusTooManyRequests)
 		fmt.Fprint(w, `{"error":"too busy"}`)
+	case deletesKey:
+		fmt.Fprint(w, `{"results":[{"applied":true}]}`)
 	case r.Method == http.MethodDelete:
 		fmt.Fprint(w, `{"status":"cancelled","deleted":true,"existed":true}`)
 	case r.URL.Path == "/api/v1/configure":
@@ -168,7 +175,7 @@ func TestAFailedStepLeavesNothingBehind(t *testing.T) {
 	require.Contains(t, stdout, "3 of 8 steps failed")
 	requests := strings.Join(b.requests, "\n")
 	require.Equal(t, 2, strings.Count(requests, "POST /api/v1/push"), "the push is retried after the 429")
-	for _, path := range []string{"/api/v1/kv/queen-check-", "/api/v1/timers/queen-check-", "/api/v1/resources/queues/queen-check-"} {
+	for _, path := range []string{"/api/v1/kv ", "/api/v1/timers/queen-check-", "/api/v1/resources/queues/queen-check-"} {
 		require.Contains(t, requests, "DELETE "+path)
 	}
 	require.Equal(t, len(b.requests), strings.Count(requests, " Bearer pass"))

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"time"
 
 	"github.com/queenmq/queen/pkg/client"
@@ -196,31 +195,19 @@ func (c *check) delivered(got []*client.Message, id string, due time.Time) (stri
 }
 
 func (c *check) schedule(ctx context.Context) (messageID string, err error) {
-	var r struct {
-		Results []struct {
-			OK        bool   `json:"ok"`
-			Status    string `json:"status"`
-			Error     string `json:"error"`
-			MessageID string `json:"messageId"`
-		} `json:"results"`
-	}
-	op := map[string]any{
-		"op": "schedule", "queue": c.queue, "partition": timed, "timerKey": timerKey, "txn": timerKey,
-		"delayMs": timerDelay.Milliseconds(), "payload": []byte(c.payload(count)), // base64 in JSON
-	}
+	timer := client.TimerSet{Key: timerKey, Delay: timerDelay, Message: client.Outgoing{
+		Queue: c.queue, Partition: timed, TransactionID: timerKey, Payload: c.payload(count),
+	}}
 	err = c.write(ctx, func(ctx context.Context) error {
-		return c.sdk.Do(ctx, client.Request{Method: http.MethodPost, Path: "/api/v1/timers", Body: map[string]any{"operations": []any{op}}}, &r)
+		r, err := c.sdk.SetTimer(ctx, timer)
+		if err == nil && !r.OK {
+			err = fmt.Errorf("it was not scheduled: %s", shorten(string(r.Raw)))
+		}
+		messageID = r.MessageID
+		return err
 	})
-	if err != nil {
-		return "", err
-	}
-	if len(r.Results) != 1 || !r.Results[0].OK {
-		return "", fmt.Errorf("it was not scheduled: %+v", r.Results)
-	}
-	return r.Results[0].MessageID, nil
+	return messageID, err
 }
-
-func (c *check) keyPath() string { return "/api/v1/kv/" + c.queue + "/" + keyName }
 
 func (c *check) key(ctx context.Context) (string, error) {
 	c.began = true
@@ -235,37 +222,37 @@ func (c *check) key(ctx context.Context) (string, error) {
 	return "written, read, deleted", nil
 }
 
-// keyResponse is the response to an operation on a key.
-type keyResponse struct {
-	Applied bool            `json:"applied"`
-	Found   bool            `json:"found"`
-	Value   json.RawMessage `json:"value"`
-}
-
 // keyTTL makes the key expire if the check is killed before its cleanup.
 const keyTTL = time.Hour
 
 func (c *check) writeKey(ctx context.Context) error {
-	var r keyResponse
-	body := map[string]any{"value": c.payload(0), "ttlSeconds": int(keyTTL.Seconds())}
-	err := c.write(ctx, func(ctx context.Context) error {
-		return c.sdk.Do(ctx, client.Request{Method: http.MethodPut, Path: c.keyPath(), Body: body}, &r)
+	return c.write(ctx, func(ctx context.Context) error {
+		r, err := c.sdk.PutKey(ctx, client.KeyPut{Namespace: c.queue, Key: keyName, Value: c.payload(0), TTL: keyTTL})
+		if err == nil && !r.Applied {
+			err = errors.New("it was not applied")
+		}
+		return err
 	})
-	if err == nil && !r.Applied {
-		err = errors.New("it was not applied")
-	}
-	return err
 }
 
-func (c *check) getKey(ctx context.Context) (r keyResponse, err error) {
-	err = c.read(ctx, func(ctx context.Context) error { return c.sdk.Do(ctx, client.Request{Path: c.keyPath()}, &r) })
-	return r, err
+// keyValue returns the value of the key, or nil if there is no key.
+func (c *check) keyValue(ctx context.Context) (value json.RawMessage, err error) {
+	err = c.read(ctx, func(ctx context.Context) error {
+		key, err := c.sdk.GetKey(ctx, c.queue, keyName)
+		// A missing key comes with status 200. A 404 would be a missing route.
+		if errors.Is(err, client.ErrNotFound) && !errors.As(err, new(*client.Error)) {
+			return nil
+		}
+		value = key.Value
+		return err
+	})
+	return value, err
 }
 
 func (c *check) readKey(ctx context.Context) error {
-	r, err := c.getKey(ctx)
-	if err == nil && (!r.Found || !sameJSON(r.Value, c.payload(0))) {
-		err = fmt.Errorf("got a different value: %s", shorten(string(r.Value)))
+	value, err := c.keyValue(ctx)
+	if err == nil && !sameJSON(value, c.payload(0)) {
+		err = fmt.Errorf("got a different value: %s", shorten(string(value)))
 	}
 	return err
 }
@@ -274,8 +261,8 @@ func (c *check) deleteKey(ctx context.Context) error {
 	if err := c.removeKey(ctx); err != nil {
 		return err
 	}
-	r, err := c.getKey(ctx)
-	if err == nil && r.Found {
+	value, err := c.keyValue(ctx)
+	if err == nil && value != nil {
 		err = errors.New("the key is still there")
 	}
 	return err

@@ -2,7 +2,7 @@ package soak
 
 import (
 	"context"
-	"net/http"
+	"errors"
 	"time"
 
 	"github.com/queenmq/queen/pkg/client"
@@ -12,10 +12,6 @@ import (
 const countEvery = 50 * time.Millisecond
 
 const counterKey = "counter"
-
-func counterPath(cfg *Config) string {
-	return client.Path("/api/v1/kv/%s/%s", cfg.Queue, counterKey)
-}
 
 // counter increments a key and tracks the bounds on its value.
 type counter struct {
@@ -33,23 +29,17 @@ func (c *counter) run(ctx context.Context) {
 
 // increment adds one. Each attempt without a response may have added another.
 func (c *counter) increment(ctx context.Context) {
-	body := map[string]any{"operations": []any{map[string]any{
-		"op": "incr", "ns": c.cfg.Queue, "key": counterKey, "delta": 1, "forever": true,
-	}}}
-	var response struct {
-		Results []struct {
-			Applied bool `json:"applied"`
-		} `json:"results"`
-	}
-	got, err := c.caller.send(ctx, "count", func(ctx context.Context, sdk *client.Client) error {
-		return sdk.Do(ctx, client.Request{Method: http.MethodPost, Path: "/api/v1/kv", Body: body}, &response)
+	var result client.KeyResult
+	got, err := c.caller.send(ctx, "count", func(ctx context.Context, sdk *client.Client) (err error) {
+		result, err = sdk.IncrKey(ctx, client.KeyIncr{Namespace: c.cfg.Queue, Key: counterKey, Forever: true})
+		return err
 	})
 	c.tally.unknown.Add(int64(got.lost))
 	if err != nil {
 		return
 	}
-	if got.fault != nil || len(response.Results) != 1 || !response.Results[0].Applied {
-		c.tally.unexpectedly("count unreadable", "%+v: %v", response, got.fault)
+	if got.fault != nil || !result.Applied {
+		c.tally.unexpectedly("count unreadable", "%.200s: %v", result.Raw, got.fault)
 		return
 	}
 	c.tally.incremented.Add(1)
@@ -58,22 +48,24 @@ func (c *counter) increment(ctx context.Context) {
 // verify reads the key. It must include every confirmed increment, plus at most the number of
 // unconfirmed ones.
 func (c *counter) verify(ctx context.Context) {
-	var response struct {
-		Value int64 `json:"value"`
-	}
+	var value int64
 	got, err := c.caller.send(ctx, "read", func(ctx context.Context, sdk *client.Client) error {
-		return sdk.Do(ctx, client.Request{Path: counterPath(c.cfg)}, &response)
+		key, err := sdk.GetKey(ctx, c.cfg.Queue, counterKey)
+		if err != nil {
+			return err
+		}
+		return key.Decode(&value)
 	})
 	if err != nil {
 		return
 	}
-	if got.fault != nil {
+	if got.fault != nil && !errors.Is(got.fault, client.ErrNotFound) { // a missing key counts as 0
 		c.tally.unexpectedly("read unreadable", "%v", got.fault)
 		return
 	}
-	c.tally.value.Store(response.Value)
+	c.tally.value.Store(value)
 	least, more := c.tally.incremented.Load(), c.tally.unknown.Load()
-	if response.Value < least || response.Value > least+more {
-		c.tally.unexpectedly("counter", "it is %d after %d confirmed increments and %d without a response", response.Value, least, more)
+	if value < least || value > least+more {
+		c.tally.unexpectedly("counter", "it is %d after %d confirmed increments and %d without a response", value, least, more)
 	}
 }

@@ -2,7 +2,6 @@ package soak
 
 import (
 	"context"
-	"net/http"
 	"strconv"
 	"sync"
 	"time"
@@ -153,7 +152,8 @@ func (r *run) remove(ctx context.Context) {
 	}
 	if r.cfg.Counters > 0 {
 		_, _ = r.caller.send(ctx, "delete", func(ctx context.Context, sdk *client.Client) error {
-			return sdk.Do(ctx, client.Request{Method: http.MethodDelete, Path: counterPath(r.cfg)}, nil)
+			_, err := sdk.DeleteKey(ctx, client.KeyDelete{Namespace: r.cfg.Queue, Key: counterKey})
+			return err
 		})
 	}
 }

@@ -2,9 +2,7 @@ package soak
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
-	"net/http"
 	"time"
 
 	"github.com/queenmq/queen/pkg/client"
@@ -22,18 +20,6 @@ const (
 
 // timerQueue returns the queue that the timers deliver to.
 func timerQueue(cfg *Config) string { return cfg.Queue + "-timers" }
-
-// timer is a scheduled message. Its transaction id prevents a second delivery if the request is
-// retried.
-type timer struct {
-	Op        string `json:"op"`
-	Queue     string `json:"queue"`
-	Partition string `json:"partition"`
-	TimerKey  string `json:"timerKey"`
-	Txn       string `json:"txn"`
-	DelayMS   int64  `json:"delayMs"`
-	Payload   []byte `json:"payload"`
-}
 
 // scheduler schedules one message for each partition, and starts the next round when all have
 // arrived.
@@ -61,35 +47,29 @@ func (s *scheduler) run(ctx context.Context) {
 
 // schedule returns false if the partitions cannot continue.
 func (s *scheduler) schedule(ctx context.Context, from, to int) bool {
-	message, err := json.Marshal(payload{N: s.rounds})
-	if err != nil {
-		s.tally.unexpectedly("timer", "encode: %v", err)
-		return false
-	}
-	var timers []timer
+	var timers []client.TimerOp
 	for l := from; l < to; l++ {
 		due := timersAfter + timersOver*time.Duration(l)/time.Duration(s.cfg.Partitions)
 		name := fmt.Sprintf("%d-%d", l, s.rounds)
-		timers = append(timers, timer{"schedule", timerQueue(s.cfg), partitionName(l), name, name, due.Milliseconds(), message})
+		timers = append(timers, client.TimerSet{Key: name, Delay: due, Message: client.Outgoing{
+			Queue: timerQueue(s.cfg), Partition: partitionName(l), TransactionID: name, Payload: payload{N: s.rounds},
+		}})
 	}
-	var response struct {
-		Results []struct {
-			OK bool `json:"ok"`
-		} `json:"results"`
-	}
-	got, err := s.caller.send(ctx, "timer", func(ctx context.Context, sdk *client.Client) error {
-		return sdk.Do(ctx, client.Request{Method: http.MethodPost, Path: "/api/v1/timers", Body: map[string]any{"operations": timers}}, &response)
+	var results []client.TimerResult
+	got, err := s.caller.send(ctx, "timer", func(ctx context.Context, sdk *client.Client) (err error) {
+		results, err = sdk.ApplyTimers(ctx, timers...)
+		return err
 	})
 	if err != nil {
 		return false
 	}
-	if got.fault != nil || len(response.Results) != len(timers) {
-		s.tally.unexpectedly("timer unreadable", "%d results for %d timers: %v", len(response.Results), len(timers), got.fault)
+	if got.fault != nil {
+		s.tally.unexpectedly("timer unreadable", "%v", got.fault)
 		return false
 	}
-	for i, r := range response.Results {
+	for i, r := range results {
 		if !r.OK {
-			s.tally.unexpectedly("timer rejected", "%s", timers[i].TimerKey)
+			s.tally.unexpectedly("timer rejected", "%.200s", r.Raw)
 			return false
 		}
 		s.tally.scheduled.Add(1)
