@@ -8,6 +8,8 @@ import (
 	"os/signal"
 	"syscall"
 
+	_ "golang.org/x/crypto/x509roots/fallback" // the container image has no system CA certificates
+
 	"github.com/queenmq/queen/services/queenctl/internal/commands"
 )
 
