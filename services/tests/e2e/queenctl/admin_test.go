@@ -1,0 +1,225 @@
+package queenctl_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/services/tests/internal/harness"
+)
+
+// orders is a tenant whose queue "orders" has the messages 0, 1 and 2 in each of the partitions a and b.
+type orders struct {
+	*ctl
+	t *testing.T
+}
+
+func withOrders(t *testing.T) orders {
+	t.Parallel()
+	o := orders{newTenant(t), t}
+	o.PushTogether(t, "orders", "a", 3)
+	o.PushTogether(t, "orders", "b", 3)
+	return o
+}
+
+// settle acknowledges the next n messages of a partition with a status, and returns the last.
+func (o orders) settle(group, partition, status string, n int) (m harness.Message) {
+	for range n {
+		m = o.PopPartition(o.t, "orders", partition, "batch=1&wait=true&consumerGroup="+group).Messages[0]
+		ack := m.Ack(status)
+		ack.Error = "bad\x1b[2J input"
+		o.AckOK(o.t, group, ack)
+	}
+	return m
+}
+
+// sh runs a command line whose arguments have no spaces, and requires an exit code.
+func (o orders) sh(line string, code int, inStderr ...string) result {
+	o.t.Helper()
+	return o.run(o.t, "", strings.Fields(line)...).exits(o.t, code, inStderr...)
+}
+
+// prints requires success and the output, whose white space does not matter.
+func (o orders) prints(line, want string) {
+	o.t.Helper()
+	require.Equal(o.t, want, strings.Join(strings.Fields(o.sh(line, 0).stdout), " "), line)
+}
+
+// column requires the values of one member in the rows of a list.
+func (o orders) column(line, member, want string) {
+	o.t.Helper()
+	var rows []map[string]any
+	o.sh(line, 0).into(o.t, &rows)
+	var values []string
+	for _, row := range rows {
+		values = append(values, fmt.Sprint(row[member]))
+	}
+	require.Equal(o.t, want, strings.Join(values, " "), line)
+}
+
+func (o orders) pending(want string) {
+	o.t.Helper()
+	o.prints("queue depth orders --group g -o jsonpath=.pending", want)
+}
+
+func TestQueueCommands(t *testing.T) {
+	o := withOrders(t)
+	o.prints("queue configure mail --task send --lease-time 1m --retry-delay 1000 --retention 2d -o table", `Created queue "mail".`)
+	o.sh("queue configure mail --retry-limit 0 --dlq=false --max-size 2147483647 --reset lease-time", 0)
+	require.Subset(t, o.sh("q get mail", 0).object(t)["options"], map[string]any{
+		"leaseTime": 300.0, "retryLimit": 0.0, "retryDelayActive": true, "retentionSeconds": 172800.0,
+		"retentionEnabled": true, "deadLetterQueue": false, "dlqAfterMaxRetries": false, "task": "send",
+	})
+	o.sh("queue configure mail --max-size 2147483648", 1, "up to 2147483647")
+	o.sh("queue configure mail --lease-time 1500ms", 1, "multiple of 1s")
+	o.sh("queue configure mail --on-exhausted drop", 1, "halt")
+	o.sh("queue configure mail --reset dlq --dlq", 1, "contradicts")
+
+	o.column("q ls", "name", "mail orders")
+	o.column("queue list --task send", "name", "mail")
+	o.prints("queue stats orders -o jsonpath=.totals.messages.pending", "6")
+	o.column("queue stats --offset 1", "name", "orders")
+	o.column("p ls orders", "messages", "3 3")
+	o.prints("partition describe orders a -o jsonpath=.lastOffset", "2")
+
+	o.sh("purge orders", 1, "--yes")
+	o.sh("purge orders --partition= --yes", 1, "must not be empty")
+	o.prints("purge orders --dry-run -o table", `Would delete 6 messages, 0 dead letters and 0 traces of queue "orders".`)
+	o.prints("purge orders --partition a --yes -o jsonpath=.deleted.messages", "3")
+	o.sh("queue delete mail", 1, "--yes")
+	o.prints("queue rm mail --yes -o table", `Deleted queue "mail".`)
+	o.sh("queue delete mail --yes --if-exists", 0)
+	o.prints("queue depth orders -o jsonpath=.pending", "3")
+}
+
+func TestRefreshStats(t *testing.T) {
+	t.Parallel()
+	require.Contains(t, shared(t).ok(t, "cg", "refresh-stats", "-o", "table").stdout, "Updated the statistics of")
+}
+
+func TestMisspeltNamesAreErrors(t *testing.T) {
+	o := withOrders(t)
+	o.settle("g", "a", "completed", 1)
+	for _, line := range []string{
+		"queue describe typo", "queue depth typo", "queue depth orders --group typo", "queue stats typo", "queue delete typo --yes",
+		"purge typo --yes", "purge orders --partition typo --yes", "partition list typo", "partition describe orders typo",
+		"partition seek orders typo --cg g", "cg list --queue typo", "cg describe typo", "cg delete typo --yes",
+		"cg seek typo orders --to end", "replay typo --cg g --to 1h", "stuck typo", "stuck orders --cg typo",
+		"pause orders --cg typo", "resume orders --cg typo", "skip orders --cg typo --partition a --yes",
+		"messages list --queue typo", "messages get typo x", "messages traces typo x", "dlq list --queue typo",
+		"dlq describe typo", "dlq drain --queue orders --cg typo --yes", "dlq redrive --queue typo --yes",
+	} {
+		require.Empty(t, o.sh(line, 1, `"typo"`).stdout, line)
+	}
+	o.column("cg list", "name", "g")
+}
+
+func TestGroupCommands(t *testing.T) {
+	o := withOrders(t)
+	o.settle("g", "a", "completed", 1)
+	o.prints("cg seek g orders --to end --dry-run -o jsonpath=.skipped", "5")
+	o.pending("5")
+	o.sh("partition seek orders a --cg g", 0)
+	o.pending("3")
+	o.column("lag", "partition_name", "b")
+	o.prints("cg lag --min-seconds 3600", "[]")
+	o.column("cg describe g --state pending", "partition", "b")
+	o.sh("replay orders --cg g", 1, "--to is required")
+	o.prints("replay orders --cg g --to beginning -o table", `Moved 2 cursors of group "g" in queue "orders".`)
+	o.sh("cg seek g orders --partition a --offset 2", 0)
+	o.pending("4")
+	o.sh("cg seek fresh orders --to now --allow-new", 0)
+	o.sh("cg delete g", 1, "--yes")
+	o.prints("cg delete g --yes -o jsonpath=.deletedPartitions", "2")
+	o.column("cg list --queue orders", "name", "fresh")
+}
+
+func TestStuckPartitionsAreSkippedPausedAndResumed(t *testing.T) {
+	o := withOrders(t)
+	o.sh("queue configure orders --retry-limit 0 --on-exhausted halt", 0)
+	o.settle("g", "a", "failed", 1)
+	o.column("stuck", "state", "halted")
+	require.Contains(t, o.sh("stuck orders -o table", 0).stdout, `bad\x1b[2J input`)
+
+	const skip = "skip orders --cg g --partition a "
+	o.sh(skip, 1, "--yes")
+	o.prints(skip+"--dry-run -o jsonpath=.offset", "0")
+	o.prints(skip+"--offset 0 --yes -o jsonpath=.deadLettered", "true")
+	o.sh(skip+"--offset 0 --yes", 1, "offset 1, not 0")
+	o.settle("g", "a", "completed", 2)
+	require.Empty(t, o.sh(skip+"--yes", 4).stderr)
+
+	o.sh("pause orders --cg g --until 5m", 1, "future")
+	o.sh("pause orders --cg g --for 1h", 0)
+	o.column("stuck orders --cg g --state paused", "partition", "b")
+	o.prints("resume orders --cg g -o table", `Resumed group "g" in queue "orders".`)
+	o.prints("stuck", "[]")
+}
+
+func TestMessageAndDeadLetterCommands(t *testing.T) {
+	o := withOrders(t)
+	o.PushQueued(t, harness.Item{Queue: "orders", Partition: "c", Payload: json.RawMessage("12345678901234567890123")})
+	m := o.settle("g", "c", "dlq", 1)
+	address := m.PartitionID + " " + m.TransactionID
+	o.Post(t, "/api/v1/traces", fmt.Sprintf(`{"partitionId":%q,"transactionId":%q,"eventType":"seen","data":1}`, m.PartitionID, m.TransactionID))
+
+	o.column("msg ls --queue orders --partition a --offset 1", "offset", "1 0")
+	o.sh("messages list --queue orders --limit 6", 0, "--offset 6")
+	require.Empty(t, o.sh("messages list --queue orders --limit 7", 0).stderr)
+	o.prints("messages get -o jsonpath=.data "+address, "12345678901234567890123")
+	o.column("messages traces "+address, "event_type", "seen")
+	o.prints("dlq describe -o jsonpath=.data "+address, "12345678901234567890123")
+	o.sh("dlq retry "+address, 1, "--yes")
+	o.sh("dlq retry --dry-run "+address, 0)
+	o.prints("dlq retry --yes -o jsonpath=.result "+o.DLQ(t, "orders", "")[0].ID, "moved")
+
+	m = o.settle("g", "a", "dlq", 3)
+	o.sh("messages delete "+m.PartitionID+" "+m.TransactionID, 1, "--yes")
+	o.sh("messages delete --yes "+m.PartitionID+" "+m.TransactionID, 0)
+	o.column("dlq list --queue orders", "partition", "a a")
+	o.sh("dlq drain --queue orders", 1, "--yes")
+	o.prints("dlq drain --queue orders --dry-run -o jsonpath=.deleted", "2")
+	o.prints("dlq drain --queue orders --yes -o table", `Deleted 2 dead letters of queue "orders".`)
+	require.Empty(t, o.sh("dlq drain --queue orders --yes", 4).stderr)
+}
+
+func TestRedriveKeepsTheOrderOfAPartition(t *testing.T) {
+	o := withOrders(t)
+	o.settle("g", "a", "dlq", 3)
+	o.settle("g", "b", "dlq", 3)
+	o.settle("other", "a", "dlq", 1)
+	o.sh("dlq redrive --queue orders --max 1 --yes", 1, "several groups", "--cg")
+
+	const redrive = "dlq redrive --queue orders --cg g --to-queue again "
+	o.sh(redrive, 1, "--yes")
+	o.sh(redrive+"--dry-run --parallel 65", 1, "1 to 64")
+	o.sh(redrive+"--dry-run --max 1000001", 1, "1 to 1000000")
+	o.prints(redrive+"--dry-run --parallel 64 --max 1000000", "would-replay=6 partitions=2 not-sent=0")
+	require.Equal(t, "replayed=1 duplicate=0 gone=0 failed=0 not-sent=5\n", o.sh(redrive+"--max 1 --yes", 2, "5 of 6").stdout)
+
+	var failing string
+	for _, d := range o.DLQ(t, "orders", "") {
+		if d.Partition == "a" && *d.Offset == 1 {
+			failing = d.ID
+		}
+	}
+	broker, err := url.Parse(o.broker.URL)
+	require.NoError(t, err)
+	mux := http.NewServeMux()
+	mux.Handle("/", httputil.NewSingleHostReverseProxy(broker))
+	mux.HandleFunc("/api/v1/dlq/"+failing+"/replay", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) })
+	proxy := httptest.NewServer(mux)
+	defer proxy.Close()
+	require.Equal(t, "replayed=3 duplicate=0 gone=0 failed=1 not-sent=1\n", o.sh(redrive+"--yes --server "+proxy.URL, 2, failing).stdout)
+
+	o.prints(redrive+"--yes", "replayed=2 duplicate=0 gone=0 failed=0 not-sent=0")
+	o.column("messages list --queue again --partition a", "data", "2 1 0")
+	require.Empty(t, o.sh(redrive+"--yes", 4).stderr)
+}
