@@ -122,8 +122,8 @@ type LaggingPartition struct {
 	OldestAt time.Time `json:"oldest_unconsumed_at"`
 }
 
-// Lagging lists the partitions of all queues in which a group is at least minLag behind, rounded down
-// to seconds. It lists the [MaxLagging] with the longest lag; [Client.Cursors] has all of one group.
+// Lagging lists the partitions of all queues in which a group is more than minLag behind, in whole
+// seconds. It lists the [MaxLagging] with the longest lag; [Client.Cursors] has all of one group.
 func (c *Client) Lagging(ctx context.Context, minLag time.Duration) iter.Seq2[LaggingPartition, error] {
 	query := pageQueryOf(MaxLagging, "minLagSeconds", strconv.FormatInt(int64(minLag/time.Second), 10))
 	return func(yield func(LaggingPartition, error) bool) {

@@ -159,10 +159,12 @@ func newLag(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "lag",
 		Short: "List the partitions in which groups are furthest behind",
+		Long: `List the partitions in which groups are furthest behind. It omits lags of less than a
+second, and partitions in which a group has no cursor yet.`,
 		Example: `  queenctl lag
   queenctl cg lag --min-seconds 300`,
 	}
-	minSeconds := cmd.Flags().Uint("min-seconds", 0, "only partitions whose oldest pending message is at least this old")
+	minSeconds := cmd.Flags().Uint("min-seconds", 0, "only partitions whose oldest pending message is older than this")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if *minSeconds > math.MaxInt32 {
 			return usagef("--min-seconds is %d; the most is %d", *minSeconds, math.MaxInt32)

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -128,13 +129,16 @@ func TestGroupCommands(t *testing.T) {
 	o.pending("5")
 	o.sh("partition seek orders a --cg g", 0)
 	o.pending("3")
-	o.column("lag", "partition_name", "b")
 	o.prints("cg lag --min-seconds 3600", "[]")
-	o.column("cg describe g --state pending", "partition", "b")
+	o.column("cg describe g --state caught_up", "partition", "a")
 	o.sh("replay orders --cg g", 1, "--to is required")
 	o.prints("replay orders --cg g --to beginning -o table", `Moved 2 cursors of group "g" in queue "orders".`)
 	o.sh("cg seek g orders --partition a --offset 2", 0)
 	o.pending("4")
+	o.sh("partition seek orders a --cg g", 0)
+	o.column("cg describe g --state pending", "partition", "b")
+	harness.Eventually(t, time.Minute, "the lag is a second long", func() bool { return strings.Contains(o.sh("lag", 0).stdout, "partition_name") })
+	o.column("lag", "partition_name", "b")
 	o.sh("cg seek fresh orders --to now --allow-new", 0)
 	o.sh("cg delete g", 1, "--yes")
 	o.prints("cg delete g --yes -o jsonpath=.deletedPartitions", "2")
