@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
@@ -103,11 +102,14 @@ func (l *faultLoad) send(c *client.Client) (stop func()) {
 			}
 			message := client.Outgoing{Queue: faultQueue, Partition: fmt.Sprint("p", i%faultPartitions), Payload: i / faultPartitions}
 			err := producer.Produce(context.WithoutCancel(ctx), message, func(_ client.PushResult, err error) {
-				if assert.NoError(l.t, err) {
-					l.stored.Add(1)
+				if err != nil {
+					l.t.Errorf("deliver: %v", err)
+					return
 				}
+				l.stored.Add(1)
 			})
-			if !assert.NoError(l.t, err) {
+			if err != nil {
+				l.t.Errorf("produce: %v", err)
 				return
 			}
 			l.sent.Add(1)
