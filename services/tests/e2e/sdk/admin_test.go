@@ -178,7 +178,8 @@ func TestListsFollowTheirPages(t *testing.T) {
 		all := listed(t, list)
 		require.Len(t, all, messages)
 		assert.Equal(t, "m0", all[messages-1].TransactionID)
-		for newest := range list {
+		for newest, err := range list {
+			require.NoError(t, err)
 			assert.Equal(t, "m100", newest.TransactionID)
 			break
 		}
