@@ -264,7 +264,8 @@ linters:
         linters: [goconst, noctx, unparam, bodyclose]
       - path: (_test\.go|pkg/segment/|services/tests/)
         linters: [forbidigo]
-      - path: (_test\.go|services/tests/)
+      # The SDK cannot import the keys from pkg/logging.
+      - path: (_test\.go|services/tests/|pkg/client/|services/queenctl/)
         text: key should be a constant
         linters: [sloglint]
 
