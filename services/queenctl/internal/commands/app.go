@@ -40,7 +40,7 @@ type globalFlags struct {
 
 func newApp(ctx context.Context, version string, stdin io.Reader, stdout, stderr io.Writer) *app {
 	return &app{
-		version:        version,
+		version:        buildVersion(version),
 		stdin:          &interruptibleReader{ctx: ctx, reader: stdin},
 		stdout:         pipeWriter{stdout},
 		stderr:         stderr,
@@ -64,6 +64,7 @@ func (a *app) addGlobalFlags(root *cobra.Command) {
 	f.BoolVar(&a.flags.output.NoHeaders, "no-headers", false, "print tables without their headers")
 	f.BoolVar(&a.flags.color, "color", false, "use colors even in a pipe")
 	f.BoolVar(&a.flags.noColor, "no-color", false, "use no colors (also NO_COLOR)")
+	completeFlag(root, "context", a.completeContexts)
 	completeFlag(root, "output", cobra.FixedCompletions(
 		[]string{"table", "wide", "json", "ndjson", "jsonl", "yaml", "raw", "jsonpath="}, cobra.ShellCompDirectiveNoFileComp))
 }
@@ -81,7 +82,10 @@ func (a *app) prepare(cmd *cobra.Command) error {
 	if a.flags.color && a.flags.noColor {
 		return usagef("--color and --no-color exclude each other")
 	}
-	var err error
+	err := a.flags.connection.rejectEmpty()
+	if err != nil {
+		return err
+	}
 	if a.out, err = a.newPrinter(a.stdout); err != nil {
 		return usagef("-o: %w", err)
 	}

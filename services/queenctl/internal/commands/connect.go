@@ -2,37 +2,127 @@ package commands
 
 import (
 	"cmp"
+	"errors"
+	"log/slog"
 	"os"
 	"strings"
 
 	"github.com/spf13/pflag"
 
 	"github.com/queenmq/queen/pkg/client"
+	"github.com/queenmq/queen/services/queenctl/internal/config"
+	"github.com/queenmq/queen/services/queenctl/internal/output"
 )
 
 // connectionFlags holds the global flags that say how to reach the broker.
 type connectionFlags struct {
-	server, token string
+	set                    *pflag.FlagSet
+	given                  config.Context
+	token, context, config string
+	trace                  bool
 }
 
 func (c *connectionFlags) add(f *pflag.FlagSet) {
-	f.StringVar(&c.server, "server", "", "`URL` of the broker, or several separated by commas (also QUEEN_SERVER)")
-	f.StringVar(&c.token, "token", "", "bearer token (also QUEEN_TOKEN)")
+	c.set = f
+	f.StringVar(&c.given.Server, "server", "", "`URL` of the broker, or several separated by commas (QUEEN_SERVER)")
+	f.StringVar(&c.token, "token", "", "bearer token (QUEEN_TOKEN)")
+	f.StringVar(&c.context, "context", "", "`name` of the context to use instead of the current one (QUEEN_CONTEXT)")
+	f.StringVar(&c.config, "config", "", "configuration `file` instead of ~/.queen/config.yaml (QUEEN_CONFIG)")
+	f.BoolVar(&c.given.Insecure, "insecure", false, "do not verify the broker's certificate")
+	f.StringVar(&c.given.CACert, "ca-cert", "", "PEM `file` of the CAs to trust (QUEEN_CA_CERT)")
+	f.StringVar(&c.given.ClientCert, "client-cert", "", "PEM `file` of the certificate to present (QUEEN_CLIENT_CERT)")
+	f.StringVar(&c.given.ClientKey, "client-key", "", "PEM `file` of that certificate's key (QUEEN_CLIENT_KEY)")
+	f.StringVar(&c.given.ServerName, "server-name", "", "`name` to expect in the broker's certificate (QUEEN_SERVER_NAME)")
+	f.BoolVar(&c.trace, "trace", false, "print the API calls on standard error, without the token")
+}
+
+// override returns a context with the settings of the flags.
+func (c *connectionFlags) override(context config.Context) config.Context {
+	context = context.With(c.given).With(config.Context{TokenRef: config.Literal(config.CleanToken(c.token))})
+	if c.set.Changed("insecure") {
+		context.Insecure = c.given.Insecure
+	}
+	return context
+}
+
+// rejectEmpty guards against an unset shell variable, as in --context "$NAME", which would send the
+// command to another installation.
+func (c *connectionFlags) rejectEmpty() error {
+	for _, name := range []string{"server", "context", "config"} {
+		if flag := c.set.Lookup(name); flag.Changed && flag.Value.String() == "" {
+			return usagef("--%s is empty; give it a value or omit it", name)
+		}
+	}
+	return nil
+}
+
+func (a *app) loadConfig() (*config.File, error) {
+	file, err := config.Load(cmp.Or(a.flags.connection.config, os.Getenv("QUEEN_CONFIG")))
+	return file, withExit(exitUsage, err)
+}
+
+// contextName returns the name of the context in use, or "" if there is none.
+func (a *app) contextName(file *config.File) string {
+	return cmp.Or(a.flags.connection.context, os.Getenv("QUEEN_CONTEXT"), file.CurrentContext)
+}
+
+// settings returns what is in effect: a flag, else a variable, else the value of the context.
+func (a *app) settings(stored config.Context) config.Context {
+	flags, variables := &a.flags.connection, config.FromEnvironment()
+	if flags.context != "" && flags.given.Server == "" && stored.Server != "" && cmp.Or(variables.Server, stored.Server) != stored.Server {
+		a.out.Warnf("QUEEN_SERVER overrides the server of context %q", stored.Name)
+	}
+	return flags.override(stored.With(variables))
 }
 
 // clientConfig returns the settings of the client, for a command that needs to change them.
 func (a *app) clientConfig() (client.Config, error) {
-	f := a.flags.connection
-	return client.Config{
-		URLs:  strings.Split(cmp.Or(f.server, os.Getenv("QUEEN_SERVER"), client.DefaultURL), ","),
-		Token: client.StaticToken(cmp.Or(f.token, os.Getenv("QUEEN_TOKEN"))),
-	}, nil
+	file, err := a.loadConfig()
+	if err != nil {
+		return client.Config{}, err
+	}
+	var stored config.Context
+	if name := a.contextName(file); name != "" {
+		if stored, err = file.Find(name); err != nil {
+			return client.Config{}, withExit(exitUsage, err)
+		}
+	}
+	return a.clientConfigOf(a.settings(stored))
+}
+
+func (a *app) clientConfigOf(settings config.Context) (client.Config, error) {
+	c, err := settings.ClientConfig()
+	if errors.Is(err, client.ErrToken) {
+		return c, err
+	}
+	c.Logger = slog.New(slog.NewTextHandler(warningWriter{a.out}, &slog.HandlerOptions{
+		Level: slog.LevelWarn,
+		ReplaceAttr: func(_ []string, attr slog.Attr) slog.Attr {
+			if attr.Key == slog.TimeKey || attr.Key == slog.LevelKey {
+				return slog.Attr{}
+			}
+			return attr
+		},
+	}))
+	if a.flags.connection.trace {
+		c.HTTPClient, c.TLS = tracingClient(a.out, c.TLS), nil
+	}
+	return c, withExit(exitUsage, err)
 }
 
 func (a *app) connect() error {
-	config, err := a.clientConfig()
-	if err == nil {
-		a.client, err = client.New(config)
+	c, err := a.clientConfig()
+	if err != nil {
+		return err
 	}
+	a.client, err = client.New(c)
 	return withExit(exitUsage, err)
+}
+
+// warningWriter prints the lines of the SDK's log as warnings.
+type warningWriter struct{ out *output.Printer }
+
+func (w warningWriter) Write(line []byte) (int, error) {
+	w.out.Warnf("%s", strings.TrimSpace(string(line)))
+	return len(line), nil
 }

@@ -2,10 +2,13 @@ package commands
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"net/http"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -85,6 +88,20 @@ func exitCode(err error) int {
 	return exitServer
 }
 
+// errorAdvice returns what to do about the errors that the setup of queenctl can cause.
+func errorAdvice(err error) string {
+	if errors.Is(err, client.ErrUnauthenticated) {
+		return "; give a valid token with --token, QUEEN_TOKEN or 'queenctl login'"
+	}
+	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
+		return "; name the CA with --ca-cert"
+	}
+	if network, ok := errors.AsType[*net.OpError](err); ok && network.Op == "dial" {
+		return "; start a broker there, or name another with --server or QUEEN_SERVER"
+	}
+	return ""
+}
+
 // exit prints the error of a command, and returns the exit code.
 func (a *app) exit(ctx context.Context, cmd *cobra.Command, err error) int {
 	switch {
@@ -99,6 +116,11 @@ func (a *app) exit(ctx context.Context, cmd *cobra.Command, err error) int {
 		code, text = exitUsage, fmt.Sprintf("%s\nRun '%s --help' for usage.", text, cmd.CommandPath())
 	case ctx.Err() != nil && (errors.Is(err, context.Canceled) || errors.Is(err, context.Cause(ctx))):
 		code = exitInterrupted
+	default:
+		text += errorAdvice(err)
+	}
+	if code == exitInterrupted {
+		text = strings.ReplaceAll(text, context.Canceled.Error(), "interrupted")
 	}
 	_, _ = fmt.Fprintf(a.stderr, "queenctl: %s\n", text)
 	return code

@@ -1,7 +1,7 @@
 package commands
 
 import (
-	"fmt"
+	"cmp"
 
 	"github.com/spf13/cobra"
 
@@ -16,15 +16,18 @@ func newPing(a *app) *cobra.Command {
 		Example: `  queenctl ping
   queenctl ping --server https://queen.example.com`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			health, err := a.get(cmd.Context(), "/health", nil)
-			if err != nil {
-				return withExit(exitServer, fmt.Errorf("check the broker's health: %w", err))
+			health, err := a.client.Health(cmd.Context())
+			if err != nil && exitCode(err) == exitUsage {
+				err = withExit(exitServer, err) // for example a 404 from something that is not a broker
 			}
-			return a.out.Object(health,
+			if health.Status == "" {
+				return err
+			}
+			return cmp.Or(err, a.out.Object(health.Raw,
 				output.Column{Header: "Status", Path: "status", Color: output.StateColor},
 				output.Column{Header: "Database", Path: "database"},
 				output.Column{Header: "Version", Path: "version"},
-			)
+			))
 		},
 	}
 }

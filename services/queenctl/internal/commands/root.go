@@ -48,9 +48,11 @@ Exit codes: 0 done, 1 wrong use or input, 2 server error or unreachable,
 		Example: `  queenctl push orders --data '{"id":1}'
   queenctl peek orders
   queenctl queue list`,
+		Version:       a.version,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 	}
+	root.SetVersionTemplate("queenctl {{.Version}}\n")
 	root.SetIn(a.stdin)
 	root.SetOut(a.stdout)
 	root.SetErr(a.stderr)

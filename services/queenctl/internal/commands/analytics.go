@@ -1,0 +1,114 @@
+package commands
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/queenmq/queen/services/queenctl/internal/output"
+	"github.com/queenmq/queen/services/queenctl/internal/timeflag"
+)
+
+// analyticsSeries is a route that returns points in a window of time.
+type analyticsSeries struct {
+	name, short, path string
+	// rows is the path of the array that a table shows.
+	rows    string
+	byQueue bool
+	columns []output.Column
+}
+
+func analyticsRoutes() []analyticsSeries {
+	at := func(path string) output.Column { return output.Column{Header: "TIME", Path: path, Format: output.Time} }
+	queue := output.Column{Header: "QUEUE", Path: "queueName"}
+	return []analyticsSeries{
+		{"overview", "Show the pushed messages over time", "/api/v1/status/analytics", "dataPoints", true, []output.Column{
+			at("timestamp"), {Header: "MESSAGES", Path: "messages"},
+		}},
+		{"queue-lag", "Show how old messages were when they were delivered", "/api/v1/analytics/queue-lag", "", true, []output.Column{
+			at("bucketTime"), queue, {Header: "POPPED", Path: "popCount"}, {Header: "AVG-MS", Path: "avgLagMs"}, {Header: "MAX-MS", Path: "maxLagMs"},
+		}},
+		{"queue-ops", "Show the pushes, pops and acks of queues over time", "/api/v1/analytics/queue-ops", "series", true, []output.Column{
+			at("bucket"), queue, {Header: "PUSHED", Path: "pushMessages"}, {Header: "POPPED", Path: "popMessages"},
+			{Header: "ACKED", Path: "ackSuccess"}, {Header: "FAILED", Path: "ackFailed"},
+			{Header: "EMPTY-POPS", Path: "popEmpty", Wide: true}, {Header: "TRANSACTIONS", Path: "transactions", Wide: true},
+		}},
+		{"queue-parked", "Show the waiting pops by queue and broker", "/api/v1/analytics/queue-parked-replicas", "series", true, []output.Column{
+			at("bucket"), queue, {Header: "HOST", Path: "hostname"}, {Header: "WAITING", Path: "parkedCount"},
+		}},
+		{"retention", "Show what retention deleted over time", "/api/v1/analytics/retention", "series", true, []output.Column{
+			at("bucket"), {Header: "RETENTION", Path: "retentionMsgs"}, {Header: "COMPLETED", Path: "completedRetentionMsgs"},
+			{Header: "EVICTED", Path: "evictionMsgs"}, {Header: "TOTAL", Path: "totalMsgs"},
+		}},
+		{"system", "Show the memory and the pool of every process", "/api/v1/analytics/system-metrics", "replicas", false, []output.Column{
+			{Header: "HOST", Path: "hostname"}, {Header: "SERVICE", Path: "service"}, {Header: "PORT", Path: "port"},
+			{Header: "POINTS", Path: "timeSeries.#"},
+			{Header: "MAX-MEMORY", Path: "timeSeries.#.metrics.memory.rss_bytes.max", Format: func(v output.Value) string { return output.Bytes(largestValue(v)) }},
+			{Header: "MAX-ACTIVE-CONNECTIONS", Path: "timeSeries.#.metrics.database.pool_active.max", Format: func(v output.Value) string { return output.Text(largestValue(v)) }},
+		}},
+		{"worker", "Show the activity of all processes over time", "/api/v1/analytics/worker-metrics", "timeSeries", true, []output.Column{
+			at("timestamp"), {Header: "PUSHED", Path: "pushMessages"}, {Header: "POPPED", Path: "popMessages"}, {Header: "ACKED", Path: "ackMessages"},
+			{Header: "MAX-LAG-MS", Path: "maxLagMs"}, {Header: "DB-ERRORS", Path: "dbErrors"},
+		}},
+	}
+}
+
+// largestValue returns the largest number in an array.
+func largestValue(numbers output.Value) (largest output.Value) {
+	for _, n := range numbers.Array() {
+		if n.Float() >= largest.Float() {
+			largest = n
+		}
+	}
+	return largest
+}
+
+func newAnalytics(a *app) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "analytics",
+		Short:   "Show statistics over time",
+		Long:    "Show statistics over time. A table has the main values, and -o json has all.",
+		Example: `  queenctl analytics queue-ops --queue orders --from "2h ago"`,
+	}
+	var from, to timeflag.Time
+	cmd.PersistentFlags().Var(&from, "from", "start of the window: "+timeflag.Forms)
+	cmd.PersistentFlags().Var(&to, "to", "end of the window (default now)")
+	for _, series := range analyticsRoutes() {
+		cmd.AddCommand(newAnalyticsSeries(a, series, &from, &to))
+	}
+	cmd.AddCommand(&cobra.Command{
+		Use:     "postgres",
+		Short:   "Show PostgreSQL's caches, dead rows, sizes and running queries",
+		Example: "  queenctl analytics postgres -o yaml",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if !from.IsZero() || !to.IsZero() {
+				a.out.Warnf("--from and --to have no effect here, because PostgreSQL reports only its current statistics")
+			}
+			statistics, err := a.get(cmd.Context(), "/api/v1/analytics/postgres-stats", nil)
+			if err != nil {
+				return fmt.Errorf("read the statistics: %w", err)
+			}
+			return a.out.Object(statistics)
+		},
+	})
+	return cmd
+}
+
+func newAnalyticsSeries(a *app, series analyticsSeries, from, to *timeflag.Time) *cobra.Command {
+	cmd := &cobra.Command{Use: series.name, Short: series.short, Example: "  queenctl analytics " + series.name + ` --from "2h ago"`}
+	var queue string
+	if series.byQueue {
+		cmd.Flags().StringVar(&queue, "queue", "", "only this queue")
+	}
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if !to.IsZero() && from.After(to.Time) {
+			return usagef("--from (%s) is after --to (%s)", from, to)
+		}
+		points, err := a.get(cmd.Context(), series.path, queryOf("from", from.String(), "to", to.String(), "queue", queue))
+		if err != nil {
+			return fmt.Errorf("read the statistics: %w", err)
+		}
+		return a.out.Rows(points, series.rows, series.columns...)
+	}
+	return cmd
+}

@@ -1,0 +1,147 @@
+package commands
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+
+	"github.com/spf13/cobra"
+	"github.com/tidwall/gjson"
+
+	"github.com/queenmq/queen/pkg/client"
+	"github.com/queenmq/queen/services/queenctl/internal/output"
+)
+
+func newStatus(a *app) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "status [QUEUE]",
+		Short: "Show the totals of all queues, or of one",
+		Long:  "Show the totals of all queues, which date from the last reconciliation, or the live totals of one queue.",
+		Example: `  queenctl status
+  queenctl status orders --partitions`,
+		Args:              cobra.MaximumNArgs(1),
+		ValidArgsFunction: completeArgs(a.completeQueues),
+	}
+	partitions := cmd.Flags().Bool("partitions", false, "list the queue's partitions")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 1 {
+			return a.showQueueStatus(cmd.Context(), args[0], *partitions)
+		}
+		if *partitions {
+			return usagef("--partitions needs a queue")
+		}
+		overview, err := a.get(cmd.Context(), "/api/v1/resources/overview", nil)
+		if err != nil {
+			return fmt.Errorf("read the overview: %w", err)
+		}
+		return a.out.Object(overview,
+			output.Column{Header: "Queues", Path: "queues"},
+			output.Column{Header: "Partitions", Path: "partitions"},
+			output.Column{Header: "Namespaces", Path: "namespaces", Wide: true},
+			output.Column{Header: "Tasks", Path: "tasks", Wide: true},
+			output.Column{Header: "Messages", Path: "messages.total"},
+			output.Column{Header: "Pending", Path: "messages.pending"},
+			output.Column{Header: "Processing", Path: "messages.processing"},
+			output.Column{Header: "Completed", Path: "messages.completed"},
+			output.Column{Header: "Dead letters", Path: "messages.deadLetter"},
+			output.Column{Header: "Largest lag", Path: "lag.time.max", Format: output.Seconds},
+			output.Column{Header: "Pushed per second", Path: "throughput.ingestedPerSecond"},
+			output.Column{Header: "Processed per second", Path: "throughput.processedPerSecond"},
+			output.Column{Header: "Age of statistics", Path: "statsAge", Format: statisticsAge},
+		)
+	}
+	return cmd
+}
+
+// statisticsAge formats statsAge, which is negative before the first reconciliation.
+func statisticsAge(v output.Value) string {
+	if v.Int() < 0 {
+		return "not computed yet"
+	}
+	return output.Seconds(v)
+}
+
+func (a *app) showQueueStatus(ctx context.Context, queue string, partitions bool) error {
+	status, err := a.get(ctx, client.Path("/api/v1/status/queues/%s", queue), queryOf("includePartitions", strconv.FormatBool(partitions)))
+	if err != nil {
+		return fmt.Errorf("read the status of queue %q: %w", queue, err)
+	}
+	if !partitions {
+		return a.out.Object(status,
+			output.Column{Header: "Queue", Path: "queue.name"},
+			output.Column{Header: "Namespace", Path: "queue.namespace"},
+			output.Column{Header: "Task", Path: "queue.task"},
+			output.Column{Header: "Messages", Path: "totals.messages.total"},
+			output.Column{Header: "Pending", Path: "totals.messages.pending"},
+			output.Column{Header: "Processing", Path: "totals.messages.processing"},
+			output.Column{Header: "Completed", Path: "totals.messages.completed"},
+			output.Column{Header: "Dead letters", Path: "totals.messages.deadLetter"},
+		)
+	}
+	if gjson.GetBytes(status, "partitionsTruncated").Bool() {
+		a.out.Warnf("the queue has more partitions than this; 'queenctl partition list' lists all")
+	}
+	return a.out.Rows(status, "partitions",
+		output.Column{Header: "PARTITION", Path: "name"},
+		output.Column{Header: "MESSAGES", Path: "messages.total"},
+		output.Column{Header: "PENDING", Path: "messages.pending"},
+		output.Column{Header: "PROCESSING", Path: "messages.processing"},
+		output.Column{Header: "COMPLETED", Path: "messages.completed"},
+		output.Column{Header: "DEAD", Path: "messages.deadLetter"},
+		output.Column{Header: "ACTIVE", Path: "lastActivity", Format: output.Time},
+		output.Column{Header: "ID", Path: "id", Wide: true},
+	)
+}
+
+func newMetrics(a *app) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "metrics",
+		Short: "Show the counters of one broker",
+		Example: `  queenctl metrics
+  queenctl metrics --prometheus | grep queen_`,
+	}
+	prometheus := cmd.Flags().Bool("prometheus", false, "print all metrics in the text format of Prometheus")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if !*prometheus {
+			counters, err := a.get(cmd.Context(), "/metrics", nil)
+			if err != nil {
+				return fmt.Errorf("read the metrics: %w", err)
+			}
+			return a.out.Object(counters)
+		}
+		if a.out.Structured() && a.out.Format() != output.Raw {
+			return usagef("--prometheus prints text, so it excludes -o %s", a.out.Format())
+		}
+		var text []byte
+		if err := a.client.Do(cmd.Context(), client.Request{Path: "/metrics/prometheus"}, &text); err != nil {
+			return fmt.Errorf("read the metrics: %w", err)
+		}
+		return a.out.Printf("%s", text)
+	}
+	return cmd
+}
+
+// newLabelCommand returns the command for a label of queues, which is namespace or task.
+func newLabelCommand(a *app, label string) *cobra.Command {
+	example := "  queenctl " + label + " list"
+	cmd := &cobra.Command{Use: label, Short: "Show the " + label + "s of queues", Example: example}
+	cmd.AddCommand(&cobra.Command{
+		Use:     "list",
+		Short:   "List the " + label + "s with the totals of their queues",
+		Example: example,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			list, err := a.get(cmd.Context(), "/api/v1/resources/"+label+"s", nil)
+			if err != nil {
+				return fmt.Errorf("list the %ss: %w", label, err)
+			}
+			return a.out.Rows(list, label+"s",
+				output.Column{Header: "NAME", Path: label},
+				output.Column{Header: "QUEUES", Path: "queues"},
+				output.Column{Header: "PARTITIONS", Path: "partitions"},
+				output.Column{Header: "MESSAGES", Path: "messages.total"},
+				output.Column{Header: "PENDING", Path: "messages.pending"},
+			)
+		},
+	})
+	return cmd
+}
