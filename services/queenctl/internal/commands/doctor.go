@@ -47,7 +47,7 @@ Exit codes: 0 no findings, 1 only warnings or a wrong configuration, 2 errors,
 	}
 	f := cmd.Flags()
 	f.DurationVar(&limits.Lag, "max-lag", 5*time.Minute, "report groups that are further behind")
-	f.DurationVar(&limits.Overdue, "max-overdue", time.Minute, "report work of sweepers and maintainers that is later")
+	f.DurationVar(&limits.Overdue, "max-overdue", time.Minute, "report late work of sweepers and maintainers, and stalled PostgreSQL sessions, after this time")
 	f.Int64Var(&limits.Retained, "max-retained", 100_000, "report queues without retention that hold more `messages`")
 	// A broken configuration is a finding, so doctor connects by itself.
 	return offline(cmd)

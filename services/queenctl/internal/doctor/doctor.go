@@ -55,7 +55,8 @@ type Report struct {
 type Limits struct {
 	// Lag is the age of a group's oldest pending message.
 	Lag time.Duration
-	// Overdue is how late timers, schedules and staged messages are, and how old the statistics.
+	// Overdue is how late timers, schedules and staged messages are, how old the statistics are, and
+	// how long a PostgreSQL session has been idle in a transaction or blocked.
 	Overdue time.Duration
 	// Retained is the number of messages in a queue without retention.
 	Retained int64

@@ -10,13 +10,11 @@ import (
 	"github.com/queenmq/queen/services/queenctl/internal/output"
 )
 
-// The limits for PostgreSQL are those of the alert rules in deploy/prometheus, where one exists.
+// A query or a table beyond these limits is a finding. Small tables are often mostly dead rows.
 const (
-	maxIdleTransaction = time.Minute
-	maxLockWait        = time.Minute
-	maxQueryTime       = 15 * time.Minute
-	minDeadRows        = 100_000
-	maxDeadPercentage  = 50
+	maxQueryTime      = 15 * time.Minute
+	minDeadRows       = 100_000
+	maxDeadPercentage = 50
 )
 
 // firstStatisticsWait gives a maintainer that has just started the time for its first cycle.
@@ -130,9 +128,9 @@ func (e *exam) postgres(ctx context.Context) error {
 	for _, q := range stats.ActiveQueries {
 		end := fmt.Sprintf("It holds locks and blocks vacuum. Have its owner end it, or run SELECT pg_terminate_backend(%d).", q.PID)
 		switch age := time.Duration(q.Duration * float64(time.Second)); {
-		case strings.HasPrefix(q.State, "idle in transaction") && age > maxIdleTransaction:
+		case strings.HasPrefix(q.State, "idle in transaction") && age > e.limits.Overdue:
 			e.add(Warning, end, "PostgreSQL session %d has been idle in a transaction for %s.", q.PID, output.Duration(age))
-		case q.WaitEventType == "Lock" && age > maxLockWait:
+		case q.WaitEventType == "Lock" && age > e.limits.Overdue:
 			e.add(Warning, fmt.Sprintf("Find the lock's holder with SELECT pg_blocking_pids(%d).", q.PID),
 				"PostgreSQL session %d waits for a lock, in a query that began %s ago.", q.PID, output.Duration(age))
 		case age > maxQueryTime:

@@ -1,6 +1,7 @@
 package queenctl_test
 
 import (
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -103,12 +104,19 @@ func TestDoctorExplainsWhyItCannotConnect(t *testing.T) {
 	c.with("QUEEN_TOKEN=").awaitFindings(t, 3, "", "queenctl login")
 }
 
-func TestDoctorFindsAnOutage(t *testing.T) {
+func TestDoctorFindsTroubleInPostgreSQL(t *testing.T) {
 	t.Parallel()
 	db := harness.NewDatabase(t)
+	harness.Migrate(t, db)
 	proxy := harness.NewProxy(t, db)
 	host, port, _ := strings.Cut(proxy.Addr(), ":")
-	c := newCtl(t, harness.StartOn(t, db, "PG_HOST="+host, "PG_PORT="+port), harness.DefaultTenant)
+	c := newCtl(t, harness.StartOn(t, db, append(db.Monitor(t), "PG_HOST="+host, "PG_PORT="+port)...), harness.DefaultTenant)
+	c.Post(t, "/api/v1/stats/refresh", `{}`)
+	idle, err := db.Pool.Begin(t.Context())
+	require.NoError(t, err)
+	defer func() { _ = idle.Rollback(t.Context()) }()
+	c.awaitFindings(t, 1, "--max-overdue 0s", fmt.Sprintf("session %d has been idle in a transaction", idle.Conn().PgConn().PID()))
+
 	proxy.Cut()
 	c.awaitFindings(t, 2, "", "cannot reach its database")
 	proxy.Heal()
