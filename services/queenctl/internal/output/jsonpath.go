@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -67,14 +68,19 @@ func newStep(name, index string) step {
 	}
 }
 
-func selectPath(v Value, steps []step) []Value {
+// selectPath returns the values at a path. It reports false if there are none, unless the path
+// leads through an empty array, where it may well be right.
+func selectPath(v Value, steps []step) ([]Value, bool) {
 	values := []Value{v}
 	for _, step := range steps {
 		var next []Value
 		for _, value := range values {
 			next = append(next, step(value)...)
 		}
+		if len(next) == 0 {
+			return nil, slices.ContainsFunc(values, func(v Value) bool { return v.Raw == "[]" })
+		}
 		values = next
 	}
-	return values
+	return values, true
 }

@@ -198,8 +198,8 @@ func (p *Printer) document(v Value) error {
 	case Raw:
 		text = p.rawLine(v)
 	case JSONPath:
-		selected := selectPath(v, p.path)
-		if len(selected) == 0 && v.Raw != "[]" {
+		selected, ok := selectPath(v, p.path)
+		if !ok {
 			return fmt.Errorf("-o %s: %w", p.options.Format, ErrNoMatch)
 		}
 		for _, value := range selected {

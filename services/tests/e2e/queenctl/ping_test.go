@@ -2,7 +2,6 @@ package queenctl_test
 
 import (
 	"net/http"
-	"net/http/httptest"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -20,11 +19,13 @@ func TestPing(t *testing.T) {
 
 func TestPingFailsUnlessTheBrokerIsHealthy(t *testing.T) {
 	t.Parallel()
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	c := shared(t)
+	unhealthy := mockServer(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusServiceUnavailable)
 		_, _ = w.Write([]byte(`{"status":"unhealthy","database":"disconnected"}`))
-	}))
-	defer server.Close()
+	})
 
-	shared(t).run(t, "", "ping", "--server", server.URL).exits(t, 2, "503")
+	require.Equal(t, "unhealthy", c.run(t, "", "ping", "--server", unhealthy).exits(t, 2, "disconnected").object(t)["status"])
+	c.run(t, "", "ping", "--server", mockServer(t, http.NotFound)).exits(t, 2, "HTTP 404")
+	c.run(t, "", "ping", "--server", closedServer(t)).exits(t, 2, "no response from")
 }
