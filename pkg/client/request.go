@@ -91,7 +91,7 @@ func (c *Client) attempt(ctx context.Context, r Request, body []byte) ([]byte, e
 	if err != nil {
 		return nil, err
 	}
-	response, data, err := c.exchange(request)
+	response, data, err := c.exchange(request) //nolint:bodyclose // exchange closes it
 	if err != nil && ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
