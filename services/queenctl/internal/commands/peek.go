@@ -1,0 +1,141 @@
+package commands
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/queenmq/queen/pkg/client"
+	"github.com/queenmq/queen/services/queenctl/internal/output"
+)
+
+const defaultPeekLimit = 10
+
+// recordLine is a line of peek, tail --no-group and export.
+type recordLine struct {
+	Queue         string            `json:"queue"`
+	Partition     string            `json:"partition"`
+	TransactionID string            `json:"transactionId"`
+	Offset        int64             `json:"offset"`
+	CreatedAt     time.Time         `json:"createdAt"`
+	Headers       map[string]string `json:"headers,omitempty"`
+	Data          json.RawMessage   `json:"data,omitempty"`
+}
+
+func lineOfRecord(r *client.Record) recordLine {
+	return recordLine{r.Queue, r.Partition, r.TransactionID, r.Offset, r.CreatedAt, r.Headers, r.Data}
+}
+
+func newPeek(a *app) *cobra.Command {
+	var (
+		read   client.ReadOptions
+		from   startFlag
+		limit  int
+		offset int64
+	)
+	cmd := &cobra.Command{
+		Use:   "peek QUEUE",
+		Short: "Show messages without consuming them",
+		Long: `Show stored messages, including those that groups have completed. peek takes no
+lease and creates no group, so the read-only role is enough.
+
+It goes through the partitions by name, and shows each in order. It prints a table
+on a terminal, and a line of JSON for each message in a pipe or with -f. The exit
+code is 4 if there is no message.`,
+		Example: `  queenctl peek orders
+  queenctl peek orders --from "5m ago" -n 0
+  queenctl peek orders --partition ann --offset 42 -n 1`,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: completeArgs(a.completeQueues),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if read.From, read.FromEnd = from.at, from.end; cmd.Flags().Changed("offset") {
+				read.Offset = &offset
+			}
+			if read.Follow && !cmd.Flags().Changed("limit") {
+				limit = 0
+			}
+			return a.peek(cmd.Context(), args[0], read, limit)
+		},
+	}
+	f := cmd.Flags()
+	f.IntVarP(&limit, "limit", "n", defaultPeekLimit, "number of messages; 0, the default with -f, means all")
+	f.StringVar(&read.Partition, "partition", "", "read only this partition")
+	f.Var(&from, "from", startUsage)
+	f.Int64Var(&offset, "offset", 0, "start at this offset of --partition")
+	f.BoolVarP(&read.Follow, "follow", "f", false, "wait for new messages")
+	cmd.MarkFlagsMutuallyExclusive("from", "offset")
+	return cmd
+}
+
+func (a *app) peek(ctx context.Context, queue string, read client.ReadOptions, limit int) error {
+	if limit < 0 {
+		return usagef("-n must not be negative")
+	}
+	list := a.out.List(
+		output.Column{Header: "PARTITION", Path: "partition", Max: 40},
+		output.Column{Header: "OFFSET", Path: "offset"},
+		output.Column{Header: "CREATED", Path: "createdAt", Format: output.Time},
+		output.Column{Header: "TRANSACTION", Path: "transactionId", Wide: true},
+		output.Column{Header: "HEADERS", Path: "headers", Wide: true},
+		output.Column{Header: "DATA", Path: "data", Max: 80, Format: func(v output.Value) string { return v.Raw }},
+	)
+	asList := !read.Follow && (a.out.Tabular() || a.out.Structured() && a.out.Format() == output.JSON)
+	write := a.out.Line
+	if asList {
+		write = list.Add
+	}
+	n, err := a.browse(ctx, queue, read, limit, 0, write)
+	switch {
+	case n > 0 && asList:
+		return errors.Join(err, list.Close())
+	case n == 0 && err == nil && !read.Follow:
+		return errNothing
+	}
+	return err
+}
+
+// browse writes up to limit messages without consuming them, and returns their number. If idle is
+// set, it ends after waiting that long for a message.
+func (a *app) browse(ctx context.Context, queue string, read client.ReadOptions, limit int, idle time.Duration, write func(any) error) (int, error) {
+	if read.FromEnd && !read.Follow {
+		return 0, usagef("there is no message after the end; add -f to wait for new ones")
+	}
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	var idleTimer *time.Timer // runs from catching up until the next message
+	announced := false
+	read.CaughtUp = func() {
+		if !announced {
+			a.out.Notef("waiting for new messages in %q", queue)
+			announced = true
+		}
+		if idle > 0 && idleTimer == nil {
+			idleTimer = time.AfterFunc(idle, stop)
+		}
+	}
+	n := 0
+	for record, err := range a.client.Read(ctx, queue, read) {
+		switch {
+		case errors.Is(err, client.ErrDelayed):
+			a.out.Warnf("%v", err)
+			return n, nil
+		case errors.Is(err, client.ErrOffsetOutOfRange):
+			return n, withExit(exitUsage, err)
+		case err != nil:
+			return n, endOfFollow(ctx, read.Follow, err)
+		case idleTimer != nil:
+			idleTimer.Stop()
+			idleTimer = nil
+		}
+		if err := write(lineOfRecord(record)); err != nil {
+			return n, err
+		}
+		if n++; n == limit {
+			break
+		}
+	}
+	return n, nil
+}
