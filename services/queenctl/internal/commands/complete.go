@@ -2,6 +2,7 @@ package commands
 
 import (
 	"context"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -54,12 +55,17 @@ func (a *app) completeGroups(cmd *cobra.Command, _ []string, prefix string) ([]s
 // completeNames returns the names at namesPath in a page of a list that start with prefix. After
 // an error it returns none, because a shell has no place for a message.
 func (a *app) completeNames(cmd *cobra.Command, route, namesPath, prefix string) ([]string, cobra.ShellCompDirective) {
+	return a.completeNamesAt(cmd, route, queryOf("sort", "name", "name", prefix, "limit", completionLimit), namesPath, prefix)
+}
+
+// completeNamesAt is completeNames for a route that takes another query.
+func (a *app) completeNamesAt(cmd *cobra.Command, route string, query url.Values, namesPath, prefix string) ([]string, cobra.ShellCompDirective) {
 	if a.prepare(cmd) != nil || a.client == nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
 	defer cancel()
-	page, _ := a.get(ctx, route, queryOf("sort", "name", "name", prefix, "limit", completionLimit))
+	page, _ := a.get(ctx, route, query)
 	var names []string
 	for _, name := range gjson.GetBytes(page, namesPath).Array() {
 		if strings.HasPrefix(name.Str, prefix) && output.Escape(name.Str) == name.Str {
