@@ -101,7 +101,7 @@ func (a *app) tail(cmd *cobra.Command, args []string, flags *tailFlags) error {
 
 // noteExistingGroup says so if a starting point has no effect. The pop reports any error.
 func (a *app) noteExistingGroup(ctx context.Context, pop client.PopOptions) {
-	for _, err := range a.client.Cursors(ctx, pop.Group, pop.Queue) {
+	for _, err := range a.client.Cursors(ctx, pop.Queue, pop.Group, client.CursorFilter{}) {
 		if err == nil {
 			a.out.Notef("group %q exists and continues where it was; to start elsewhere, use --no-group or \"cg seek\"", pop.Group)
 		}

@@ -119,9 +119,10 @@ func (r *Reader) start() error {
 		return scanner.readError(err)
 	}
 	format, detected := r.options.Format, false
-	if format == "" || format == Detect {
+	switch format {
+	case "", Detect:
 		format, detected = r.detect(), true
-	} else if format == likelyLines {
+	case likelyLines:
 		format = JSONLines
 		if line := peekLine(r.text); line[0] == '[' && len(line) < lookahead && !json.Valid(line) {
 			format = JSONArray
