@@ -49,7 +49,9 @@ const (
 
 func (m *pushMock) RoundTrip(request *http.Request) (*http.Response, error) {
 	var body struct{ Items []mockItem }
-	assert.NoError(m.t, json.NewDecoder(request.Body).Decode(&body))
+	if err := json.NewDecoder(request.Body).Decode(&body); !assert.NoError(m.t, err) {
+		return nil, err
+	}
 	m.mark(body.Items, true)
 	sleep(request.Context(), pushLatency)
 	m.mark(body.Items, false)
@@ -105,7 +107,7 @@ func producerTest(t *testing.T, config ProducerConfig, test func(t *testing.T, p
 		p, err := c.NewProducer(config)
 		require.NoError(t, err)
 		defer func() {
-			assert.NoError(t, p.Close(context.Background()))
+			require.NoError(t, p.Close(context.Background()))
 			assert.Empty(t, p.partitions)
 		}()
 		test(t, p, m)

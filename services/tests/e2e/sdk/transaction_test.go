@@ -69,7 +69,7 @@ func TestCommitAppliesAllOrNothing(t *testing.T) {
 	require.ErrorIs(t, err, client.ErrLeaseLost)
 }
 
-func TestCommitAppliesOnceAfterALostResponse(t *testing.T) {
+func TestCommitAppliesOnceAfterALostResponse(t *testing.T) { //nolint:tparallel // the subtests share their setup
 	t.Parallel()
 	for name, test := range map[string]struct {
 		push   bool
@@ -154,7 +154,7 @@ func inDatabaseSQL(ctx context.Context, url string, work func(client.Tx) error) 
 	return tx.Commit()
 }
 
-func TestSendTxAndAckTxFollowTheCallersTransaction(t *testing.T) {
+func TestSendTxAndAckTxFollowTheCallersTransaction(t *testing.T) { //nolint:tparallel // the subtests share their setup
 	t.Parallel()
 	b, tenant := harness.StartOne(t, harness.TenancyByHeader()...), uuid.NewString()
 	harness.StartSweeper(t, b.DB)
