@@ -1,0 +1,148 @@
+package queenctl_test
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/services/tests/internal/harness"
+)
+
+// printedMember returns the JSON of one member of each printed line, without the quotes of a string.
+func printedMember(t *testing.T, r result, name string) (values []string) {
+	t.Helper()
+	for _, line := range r.lines() {
+		var members map[string]json.RawMessage
+		require.NoError(t, json.Unmarshal([]byte(line), &members), line)
+		values = append(values, strings.Trim(string(members[name]), `"`))
+	}
+	return values
+}
+
+func TestPopAckAndLeaseExtend(t *testing.T) {
+	t.Parallel()
+	c, queue := shared(t), unique("pop")
+	c.PushTogether(t, queue, "a", 3)
+	c.PushTogether(t, queue, "b", 2)
+
+	first := c.ok(t, "pop", queue, "--cg", "g", "-n", "9")
+	require.Len(t, first.lines(), 5)
+	lease := printedMember(t, first, "leaseId")[0]
+	require.Equal(t, true, c.ok(t, "lease", "extend", lease, "--seconds", "600").object(t)["success"])
+	c.run(t, first.stdout, "ack", "--batch", "-", "--cg", "other").exits(t, 1, "line 1", `popped by group "g"`)
+	c.run(t, first.stdout, "ack", "--batch", "-", "--failed", "--error", "no").exits(t, 0)
+	c.run(t, "", "lease", "extend", lease).exits(t, 1, "the lease has ended")
+	c.run(t, first.stdout, "ack", "--batch", "-").exits(t, 1, "rejected 5 of 5")
+
+	one := c.ok(t, "pop", queue, "--cg", "g", "--partition", "a").object(t)
+	require.EqualValues(t, 1, one["retryCount"])
+	c.ok(t, "ack", one["transactionId"].(string), "--partition-id", one["partitionId"].(string), "--cg", "g")
+	rest := c.ok(t, "pop", queue, "--cg", "g", "-n", "4")
+	require.Equal(t, "acked=4 rejected=0\n", c.run(t, rest.stdout, "ack", "--batch", "-", "-o", "table").exits(t, 0).stdout)
+	require.Empty(t, c.run(t, "", "pop", queue, "--cg", "g", "--wait=false").exits(t, 4).stderr)
+	require.Empty(t, c.run(t, "\n", "ack", "--batch", "-").exits(t, 4).stderr)
+
+	require.Len(t, c.ok(t, "pop", queue, "-n", "4", "--batch", "1", "--auto-ack").lines(), 4)
+	require.Len(t, c.ok(t, "pop", queue, "-n", "4").lines(), 1)
+	c.run(t, "", "pop").exits(t, 1, "name either a queue")
+}
+
+func TestPopAndTailHandBackWhatTheyCouldNotPrint(t *testing.T) {
+	t.Parallel()
+	c, queue := shared(t), unique("closed")
+	c.PushTogether(t, queue, "a", 3)
+	for _, command := range []string{"pop", "tail"} {
+		reader, writer, err := os.Pipe()
+		require.NoError(t, err)
+		require.NoError(t, reader.Close())
+		cmd := c.command(t, command, queue, "--cg", command, "-n", "3", "--auto-ack")
+		cmd.Stdout = writer
+		require.NoError(t, cmd.Run())
+		require.NoError(t, writer.Close())
+		require.Len(t, c.Pop(t, queue, "wait=true&consumerGroup="+command).Payloads(), 3)
+	}
+}
+
+func TestTailContinuesAndLeavesNoLease(t *testing.T) {
+	t.Parallel()
+	c, queue := shared(t), unique("tail")
+	c.PushTogether(t, queue, "a", 5)
+	require.Equal(t, []string{"0", "1", "2"}, printedMember(t, c.ok(t, "tail", queue, "-n", "3", "--batch", "2", "--concurrency", "64"), "offset"))
+	rest := c.ok(t, "tail", queue, "--from", "beginning", "--idle-millis", "50").exits(t, 0, "continues where it was")
+	require.Equal(t, []string{"3", "4"}, printedMember(t, rest, "offset"))
+
+	following := c.start(t, nil, "tail", queue, "-f")
+	c.PushQueued(t, harness.Item{Queue: queue, Partition: "a", Payload: "later"})
+	following.await(t, "later")
+	following.interrupt(t).exits(t, 0)
+	require.EqualValues(t, 5, c.broker.DB.Committed(t, queue, "a", "queenctl-tail"))
+	c.run(t, "", "tail", queue, "--concurrency", "65").exits(t, 1, "from 1 to 64")
+}
+
+func TestPeekAndTailWithoutAGroupConsumeNothing(t *testing.T) {
+	t.Parallel()
+	c, queue := shared(t), unique("peek")
+	c.PushTogether(t, queue, "a", 11)
+	require.Len(t, c.ok(t, "peek", queue).lines(), 10)
+	require.Equal(t, []string{"10"}, printedMember(t, c.ok(t, "peek", queue, "--partition", "a", "--offset", "10"), "offset"))
+	require.Contains(t, c.ok(t, "peek", queue, "-o", "table").lines()[0], "OFFSET")
+	require.Empty(t, c.run(t, "", "peek", queue, "--from", "in 1h").exits(t, 4).stderr)
+	c.run(t, "", "peek", queue+"-missing").exits(t, 1, "does not exist")
+	require.Len(t, c.ok(t, "tail", queue, "--no-group", "--idle-millis", "50").lines(), 11)
+	c.run(t, "", "tail", queue, "--no-group", "--cg", "g").exits(t, 1, "--cg")
+
+	following := c.start(t, nil, "tail", queue, "--no-group", "--from", "end", "-f")
+	following.await(t, "waiting for new messages")
+	c.PushQueued(t, harness.Item{Queue: queue, Partition: "new", Payload: "later"})
+	following.await(t, "later")
+	require.Equal(t, []string{"new"}, printedMember(t, following.interrupt(t).exits(t, 0), "partition"))
+	require.NotContains(t, c.Get(t, "/api/v1/consumer-groups").String(), queue)
+}
+
+func TestExportAndImportKeepTheMessages(t *testing.T) {
+	t.Parallel()
+	c, queue, copied := shared(t), unique("export"), unique("import")
+	c.Post(t, "/api/v1/push", `{"items":[
+		{"queue":"`+queue+`","partition":"a","transactionId":"1","headers":{"k":"v"},"payload":{"n": 12345678901234567890,`+"\n"+`"s":"<\n>"}},
+		{"queue":"`+queue+`","partition":"a","transactionId":"2","payload":null}]}`)
+	require.Equal(t, "exported=2\n", c.ok(t, "export", queue, "-f", "out.jsonl").stdout)
+	c.run(t, "", "export", queue+"-missing", "-f", "out.jsonl").exits(t, 1, "was not written")
+	c.run(t, "", "export", queue, "-f", ".").exits(t, 1, "not a regular file")
+	leftovers, err := filepath.Glob(filepath.Join(c.home, ".queenctl-export-*"))
+	require.NoError(t, err)
+	require.Empty(t, leftovers)
+
+	c.ok(t, "import", copied, "-f", "out.jsonl")
+	exported := c.ok(t, "export", copied)
+	require.Equal(t, []string{`{"n": 12345678901234567890, "s":"<\n>"}`, "null"}, printedMember(t, exported, "data"))
+	require.Equal(t, []string{"1", "2"}, printedMember(t, exported, "transactionId"))
+	require.Equal(t, []string{"a", "a"}, printedMember(t, exported, "partition"))
+	require.Equal(t, []string{`{"k":"v"}`, ""}, printedMember(t, exported, "headers"))
+}
+
+func TestEphemeralBatchesBadInputAndUnknownQueues(t *testing.T) {
+	t.Parallel()
+	c, queue := shared(t), unique("ephemeral")
+	require.Equal(t, queue, c.ok(t, "eph", "configure", queue, "--lease-seconds", "600").object(t)["queue"])
+	require.EqualValues(t, 2, c.ok(t, "eph", "push", queue, "--data", "1", "--data", "2").object(t)["pushed"])
+	c.run(t, "{\"n\":3}\n{oops\n", "eph", "push", queue).exits(t, 1, "line 2", "pushed=1")
+	c.run(t, "", "eph", "push", queue).exits(t, 4)
+	require.Contains(t, c.ok(t, "eph", "queues").stdout, queue)
+
+	require.Equal(t, []string{"1", "2"}, printedMember(t, c.ok(t, "eph", "pop", queue, "--cg", "g", "-n", "2", "--batch", "1", "--auto-ack"), "payload"))
+	id := printedMember(t, c.ok(t, "eph", "pop", queue, "--group", "g"), "id")[0]
+	require.Contains(t, c.ok(t, "eph", "ack", queue, id, "--group", "g").stdout, "acked")
+	c.run(t, "", "eph", "ack", queue, id, "--group", "g").exits(t, 1, "not leased")
+	c.run(t, "", "eph", "pop", queue, "--group", "g").exits(t, 4)
+	require.EqualValues(t, 0, c.ok(t, "eph", "depth", queue).object(t)["pending"])
+
+	c.run(t, "", "eph", "reset", queue).exits(t, 1, "--yes")
+	require.Contains(t, c.ok(t, "eph", "reset", queue, "--yes").object(t), "dropped")
+	require.Equal(t, true, c.ok(t, "eph", "delete", queue, "--yes").object(t)["deleted"])
+	require.Empty(t, c.run(t, "", "eph", "delete", queue, "--yes").exits(t, 4).stderr)
+	c.run(t, "", "eph", "reset", queue, "--yes").exits(t, 4)
+}
