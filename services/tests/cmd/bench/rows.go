@@ -58,6 +58,8 @@ func brokerRows(o options) []row {
 		{name: "r", what: "pushes of w1 against a plain INSERT of one row per transaction (baseline R)", run: runR},
 		{name: "w4", what: "100 messages over 100 of 100,000 partitions per request, random, pops over 64 partitions", run: runW4},
 		{name: "rss", what: "resident memory of the broker after w4", run: runResident},
+		{name: "sdk-w1", what: "w1 through the Go SDK with its defaults against this driver, both in a closed loop", run: runSDKW1},
+		{name: "sdk-w4", what: "w4 through the Go SDK with its defaults against this driver, both in a closed loop", run: runSDKW4},
 		{name: "idle-lanes", what: "100 active among 100,000 partitions against 100 partitions", run: runIdlePartitions},
 		{name: "holds", what: "100 active partitions beside 100,000 waiting or halted ones against the 100 alone; queries of idle pops", run: runHolds},
 		{name: "due", what: "end of a retry delay to delivery at a pop parked on another broker, idle, on each route", run: runDue},
