@@ -63,6 +63,10 @@ IMAGE    := deploy/image
 PACKAGER := deploy/dist
 BUILDERS := $(IMAGE) $(PACKAGER)
 
+# So is the comparison with other queues, whose client libraries must stay out of the other modules.
+COMPARE    := services/tests/compare
+STANDALONE := $(BUILDERS) $(COMPARE)
+
 # The modules for `go install` require their siblings at a commit instead of replacing them, so
 # `make pin` tidies them.
 UNPINNED_MODULES := $(filter-out services/queen services/queenctl,$(MODULES))
@@ -271,6 +275,11 @@ test-rolling: ## Replace every process repeatedly under load and check for lost 
 test-race: ## Run every quick test with the race detector, in the service binaries too
 	QUEEN_TEST_RACE=1 go test -count=1 -race -timeout 30m $(PACKAGES)
 
+.PHONY: compare
+compare: ## Compare Queen with River, Redis, RabbitMQ and NATS, in about 20 minutes (ARGS="-only many -systems queen", ARGS=-list)
+	@cd $(COMPARE) && GOWORK=off go build -o $(BIN)/compare .
+	@exec $(BIN)/compare $(ARGS)
+
 .PHONY: bench
 bench: ## Benchmark the broker against its targets (ARGS="-quick -only w1,w2", ARGS=-list)
 	@go run ./services/tests/cmd/bench $(ARGS)
@@ -295,7 +304,7 @@ bench-admin: ## Benchmark management routes and scrapes on 5 million messages (A
 lint: $(GOLANGCI) $(BIN)/actionlint ## Run golangci-lint, including go vet and the import rules, and actionlint
 	$(BIN)/actionlint .github/workflows/*.yml
 	GOGC=400 GOMEMLIMIT=3GiB $(GOLANGCI) run $(PACKAGES)
-	for m in $(BUILDERS); do (cd $$m && GOWORK=off $(GOLANGCI) run --config $(CURDIR)/.golangci.yml ./...); done
+	for m in $(STANDALONE); do (cd $$m && GOWORK=off $(GOLANGCI) run --config $(CURDIR)/.golangci.yml ./...); done
 
 .PHONY: fmt
 fmt: $(GOLANGCI) ## Format the Go code
@@ -303,14 +312,14 @@ fmt: $(GOLANGCI) ## Format the Go code
 
 .PHONY: tidy
 tidy: ## Tidy the go.mod files
-	@for m in $(UNPINNED_MODULES) $(BUILDERS); do echo "tidy $$m"; (cd $$m && GOWORK=off go mod tidy); done
+	@for m in $(UNPINNED_MODULES) $(STANDALONE); do echo "tidy $$m"; (cd $$m && GOWORK=off go mod tidy); done
 
 .PHONY: verify
 verify: ## Check formatting, go.mod files, and that every module builds on its own
 	@out=$$(find $(MODULES) $(BUILDERS) -name node_modules -prune -o -name '*.go' -exec gofmt -l {} +); [ -z "$$out" ] || { echo "gofmt would change:"; echo "$$out"; exit 1; }
 	@for m in $(UNPINNED_MODULES); do echo "verify $$m"; \
 		(cd $$m && GOWORK=off go mod tidy -diff && GOWORK=off go build -ldflags=-w -o /dev/null ./...); done
-	@for m in $(BUILDERS); do echo "verify $$m"; (cd $$m && GOWORK=off go mod tidy -diff); done
+	@for m in $(STANDALONE); do echo "verify $$m"; (cd $$m && GOWORK=off go mod tidy -diff); done
 	@for f in deploy/grafana/queen-*.json; do cmp $$f $(CHART)/files/dashboards/$${f##*/} || exit 1; done
 	@cmp deploy/prometheus/alerts.yaml $(CHART)/files/alerts.yaml
 

@@ -1,0 +1,147 @@
+package main
+
+import (
+	"fmt"
+
+	"github.com/queenmq/queen/services/tests/compare/internal/workload"
+)
+
+// metric is one statistic of a result.
+type metric struct {
+	name  string
+	value func(*workload.Result) float64
+}
+
+var (
+	throughput   = metric{"throughput", func(r *workload.Result) float64 { return r.Rate }}
+	p99          = metric{"p99", func(r *workload.Result) float64 { return r.P99 }}
+	postgresTime = metric{"PostgreSQL time per message", func(r *workload.Result) float64 { return r.Postgres }}
+	serverTime   = metric{"server time per message", func(r *workload.Result) float64 { return r.Servers }}
+	wal          = metric{"WAL per message", func(r *workload.Result) float64 { return r.WAL }}
+)
+
+// bound limits a ratio from one side. The zero value is for a ratio that has no aim.
+type bound struct {
+	AtLeast float64 `json:"at_least,omitempty"`
+	AtMost  float64 `json:"at_most,omitempty"`
+}
+
+func atLeast(ratio float64) bound { return bound{AtLeast: ratio} }
+func atMost(ratio float64) bound  { return bound{AtMost: ratio} }
+
+func (b bound) String() string {
+	switch {
+	case b.AtLeast > 0:
+		return fmt.Sprintf("at least %g", b.AtLeast)
+	case b.AtMost > 0:
+		return fmt.Sprintf("at most %g", b.AtMost)
+	}
+	return ""
+}
+
+// aims lists the ratios of Queen in a row to a system in another or the same row.
+var aims = []struct {
+	row                   string
+	metric                metric
+	otherRow, otherSystem string
+	bound                 bound
+}{
+	{rowMany, throughput, rowMany, river, atLeast(4)},
+	{rowMany, throughput, rowMany, pgmq, atLeast(2)},
+	{rowMany, postgresTime, rowMany, queenB, atMost(0.6)},
+	{rowMany, wal, rowMany, queenB, atMost(0.6)},
+	{rowAutopilot, throughput, rowMany, queen, bound{}},
+	{rowManyNew, throughput, rowMany, queen, atLeast(0.75)},
+	{rowSingle, throughput, rowSingle, river, atLeast(1.5)},
+	{rowSingleNew, throughput, rowSingleNew, river, atLeast(1.5)},
+	{rowFew, throughput, rowFew, rabbitmq, atLeast(1.5)},
+	{rowFew, throughput, rowFew, redis, atLeast(0.7)},
+	{rowBatches, throughput, rowBatches, redis, atLeast(1.3)},
+	{rowLatency1, p99, rowLatency1, rabbitmq, atMost(3)},
+	{rowLatency4, p99, rowLatency4, rabbitmq, atMost(3)},
+	{rowThreeMany, postgresTime, rowMany, queen, atMost(1.3)},
+	{rowThreeMany, throughput, rowMany, queen, bound{}},
+	{rowThreeFew, postgresTime, rowFew, queen, bound{}},
+	{rowThreeFew, throughput, rowFew, queen, bound{}},
+	{rowMillion, throughput, rowMany, queen, atLeast(0.85)},
+}
+
+// flat is the most that a size may grow between the first and the last period of the long run.
+const flat = 1.1
+
+// longAims lists the ratios of the long run's last period to its first.
+var longAims = []struct {
+	what  string
+	value func(workload.Period) float64
+	bound bound
+}{
+	{"throughput", func(p workload.Period) float64 { return p.Rate }, atLeast(0.9)},
+	{"database size", func(p workload.Period) float64 { return float64(p.Database) }, atMost(flat)},
+	{"database size without sidecars", func(p workload.Period) float64 { return float64(p.Database - p.Sidecars) }, atMost(flat)},
+	{"memory of the services", func(p workload.Period) float64 { return float64(p.ServiceMemory) }, atMost(flat)},
+}
+
+// outcome is one aim with its ratio in each round.
+type outcome struct {
+	Row    string    `json:"row"`
+	What   string    `json:"what"`
+	Ratios []float64 `json:"ratios"`
+	Aim    bound     `json:"aim"`
+	Status string    `json:"status,omitempty"`
+}
+
+func newOutcome(row, what string, ratios []float64, aim bound) outcome {
+	o := outcome{Row: row, What: what, Ratios: ratios, Aim: aim}
+	switch {
+	case len(ratios) == 0:
+		o.Status = "not measured"
+	case aim == bound{}:
+	case median(ratios) < aim.AtLeast, aim.AtMost > 0 && median(ratios) > aim.AtMost:
+		o.Status = "MISS"
+	default:
+		o.Status = "OK"
+	}
+	return o
+}
+
+// evaluate returns the aims of the selected rows, apart from those against a system that was not
+// selected.
+func (r *report) evaluate() (outcomes []outcome) {
+	if !r.selected(queen) {
+		return nil
+	}
+	for _, a := range aims {
+		if !r.hasRow(a.row) || !r.selected(a.otherSystem) {
+			continue
+		}
+		other := a.otherSystem
+		if a.otherRow != a.row {
+			other = "row `" + a.otherRow + "`"
+		}
+		ratios := r.ratios(a.metric, r.results(a.row, queen), r.results(a.otherRow, a.otherSystem))
+		outcomes = append(outcomes, newOutcome(a.row, a.metric.name+" against "+other, ratios, a.bound))
+	}
+	if !r.hasRow(rowLong) {
+		return outcomes
+	}
+	for _, a := range longAims {
+		var ratios []float64
+		for _, result := range r.results(rowLong, queen) {
+			if first := a.value(result.Periods[0]); first > 0 {
+				ratios = append(ratios, a.value(result.Periods[workload.Periods-1])/first)
+			}
+		}
+		outcomes = append(outcomes, newOutcome(rowLong, a.what+", last period against first", ratios, a.bound))
+	}
+	return outcomes
+}
+
+// ratios divides a metric round by round. It skips a round in which either side has no value.
+func (r *report) ratios(m metric, a, b map[int]*workload.Result) (ratios []float64) {
+	for round := 1; round <= r.options.rounds; round++ {
+		if a[round] != nil && b[round] != nil && m.value(b[round]) > 0 {
+			ratios = append(ratios, m.value(a[round])/m.value(b[round]))
+		}
+	}
+	return ratios
+}

@@ -1,0 +1,130 @@
+// Package probe measures servers from outside: processor time and memory from /proc, and the WAL
+// and size of a PostgreSQL database.
+package probe
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/prometheus/procfs"
+)
+
+// clockTick is the unit of the times in /proc/PID/stat, which Linux fixes for user space.
+const clockTick = time.Second / 100
+
+// Servers names what a sample reads.
+type Servers struct {
+	Postgres int           // process id of the postmaster, or 0
+	Database *pgxpool.Pool // set if Postgres is
+	Others   []int         // process ids of the other servers
+}
+
+// Sample holds cumulative resource use. The time of a server includes that of its children.
+type Sample struct {
+	Postgres, Others, Driver time.Duration // processor time
+	WAL                      int64         // bytes
+}
+
+// Sample reads the resource use so far. It fails if a server has exited.
+func (s Servers) Sample(ctx context.Context) (sample Sample, err error) {
+	all, err := readProcesses()
+	if err != nil {
+		return sample, err
+	}
+	own := all[os.Getpid()]
+	sample.Driver = time.Duration(own.UTime+own.STime) * clockTick
+	if sample.Others, err = all.processorTime(s.Others...); err != nil || s.Postgres == 0 {
+		return sample, err
+	}
+	if sample.Postgres, err = all.processorTime(s.Postgres); err != nil {
+		return sample, err
+	}
+	const q = `SELECT pg_wal_lsn_diff(pg_current_wal_lsn(), '0/0')::bigint`
+	if err := s.Database.QueryRow(ctx, q).Scan(&sample.WAL); err != nil {
+		return sample, fmt.Errorf("read the WAL position: %w", err)
+	}
+	return sample, nil
+}
+
+// Size holds the space that Queen takes at one moment, in bytes.
+type Size struct {
+	Database       int64 `json:"database_bytes"`
+	Sidecars       int64 `json:"sidecar_bytes"` // the part of Database that holds transaction ids
+	PostgresMemory int64 `json:"postgres_memory_bytes"`
+	ServiceMemory  int64 `json:"service_memory_bytes"`
+}
+
+// Size reads the size of Queen's database and the memory of its servers. The kernel walks every
+// page table for that, which slows the servers down, so it is not part of Sample.
+func (s Servers) Size(ctx context.Context) (Size, error) {
+	all, err := readProcesses()
+	if err != nil {
+		return Size{}, err
+	}
+	size := Size{PostgresMemory: all.memory(s.Postgres), ServiceMemory: all.memory(s.Others...)}
+	const q = `SELECT pg_database_size(current_database()), pg_total_relation_size('queen.log_txns')`
+	if err := s.Database.QueryRow(ctx, q).Scan(&size.Database, &size.Sidecars); err != nil {
+		return size, fmt.Errorf("read the size of the database: %w", err)
+	}
+	return size, nil
+}
+
+// processes holds the machine's processes by id.
+type processes map[int]procfs.ProcStat
+
+func readProcesses() (processes, error) {
+	list, err := procfs.AllProcs()
+	if err != nil {
+		return nil, fmt.Errorf("list the processes: %w", err)
+	}
+	all := processes{}
+	for _, p := range list {
+		// A process that has just exited is counted with its parent.
+		if stat, err := p.Stat(); err == nil {
+			all[p.PID] = stat
+		}
+	}
+	return all, nil
+}
+
+// trees returns the roots and all their descendants.
+func (all processes) trees(roots []int) []int {
+	children := map[int][]int{}
+	for pid, stat := range all {
+		children[stat.PPID] = append(children[stat.PPID], pid)
+	}
+	pids := append([]int(nil), roots...)
+	for i := 0; i < len(pids); i++ {
+		pids = append(pids, children[pids[i]]...)
+	}
+	return pids
+}
+
+func (all processes) processorTime(roots ...int) (time.Duration, error) {
+	var ticks int
+	for _, pid := range all.trees(roots) {
+		stat, ok := all[pid]
+		if !ok {
+			return 0, fmt.Errorf("the server with process id %d has exited", pid)
+		}
+		ticks += int(stat.UTime+stat.STime) + stat.CUTime + stat.CSTime
+	}
+	return time.Duration(ticks) * clockTick, nil
+}
+
+// memory sums the proportional set sizes, in which PostgreSQL's shared buffers count once.
+func (all processes) memory(roots ...int) (bytes int64) {
+	for _, pid := range all.trees(roots) {
+		p, err := procfs.NewProc(pid)
+		if err != nil {
+			continue // it has just exited
+		}
+		if maps, err := p.ProcSMapsRollup(); err == nil {
+			bytes += int64(maps.Pss)
+		}
+	}
+	return bytes
+}

@@ -1,0 +1,162 @@
+package system
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net/http"
+	"strconv"
+	"sync/atomic"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/queenmq/queen/services/tests/compare/internal/workload"
+)
+
+const (
+	partitionPrefix = "p-"
+	popPath         = "/api/v1/pop/queue/" + queueName + "?consumerGroup=" + groupName + "&wait=true&timeout=5000"
+)
+
+// queenClient sends every request to the next broker, as a balancer of single requests does. It
+// writes its JSON by hand, because the driver shares the processors with the servers.
+type queenClient struct {
+	load     workload.Load
+	urls     []string
+	http     *http.Client
+	requests atomic.Int64
+	messages atomic.Int64 // source of transaction ids
+}
+
+func newQueenClient(load workload.Load, urls []string) *queenClient {
+	transport := &http.Transport{MaxIdleConnsPerHost: load.Producers + load.Consumers, DisableCompression: true}
+	return &queenClient{load: load, urls: urls, http: &http.Client{Transport: transport}}
+}
+
+// call sends one request and reads the response into out. A status of 300 or more is an error.
+func (q *queenClient) call(ctx context.Context, method, path string, body []byte, out *bytes.Buffer) error {
+	url := q.urls[q.requests.Add(1)%int64(len(q.urls))]
+	req, err := http.NewRequestWithContext(ctx, method, url+path, bytes.NewReader(body))
+	if err != nil {
+		return err
+	}
+	if body != nil {
+		req.Header.Set("Content-Type", "application/json")
+	}
+	res, err := q.http.Do(req)
+	if err != nil {
+		return err
+	}
+	defer res.Body.Close()
+	out.Reset()
+	if _, err := out.ReadFrom(res.Body); err != nil {
+		return err
+	}
+	if res.StatusCode >= http.StatusMultipleChoices {
+		return fmt.Errorf("%s %s: %s: %.200s", method, req.URL.Path, res.Status, out)
+	}
+	return nil
+}
+
+// expectAll checks that a response is an array of n objects whose member has the given JSON value.
+func expectAll(response []byte, member, want string, n int) (err error) {
+	confirmed := 0
+	gjson.ParseBytes(response).ForEach(func(_, item gjson.Result) bool {
+		if item.Get(member).Raw != want {
+			err = fmt.Errorf("%s is not %s in %.200s", member, want, item.Raw)
+		}
+		confirmed++
+		return err == nil
+	})
+	if err != nil {
+		return err
+	}
+	return expectCount(confirmed, n)
+}
+
+func (q *queenClient) Producer(context.Context, int) (workload.Producer, error) {
+	return &queenProducer{client: q}, nil
+}
+
+type queenProducer struct {
+	client   *queenClient
+	request  []byte
+	response bytes.Buffer
+}
+
+func (p *queenProducer) Push(ctx context.Context, partition int, payloads [][]byte) error {
+	return p.push(ctx, partition, 0, payloads)
+}
+
+// push sends payload i to partition first+i*step.
+func (p *queenProducer) push(ctx context.Context, first, step int, payloads [][]byte) error {
+	id := p.client.messages.Add(int64(len(payloads)))
+	b := append(p.request[:0], `{"items":[`...)
+	for i, payload := range payloads {
+		b = append(b, `{"queue":"`+queueName+`","partition":"`+partitionPrefix...)
+		b = strconv.AppendInt(b, int64(first+i*step), 10)
+		// The ids have the length of a UUID, as those of real clients do.
+		b = append(b, `","transactionId":"00000000-0000-4000-8000-`...)
+		b = strconv.AppendInt(b, 1<<44+id-int64(i), 16)
+		b = append(b, `","payload":`...)
+		b = append(append(b, payload...), "},"...)
+	}
+	p.request = append(b[:len(b)-1], "]}"...)
+	if err := p.client.call(ctx, http.MethodPost, "/api/v1/push", p.request, &p.response); err != nil {
+		return err
+	}
+	return expectAll(p.response.Bytes(), "status", `"queued"`, len(payloads))
+}
+
+func (q *queenClient) Consumer(context.Context, int) (workload.Consumer, error) {
+	if q.load.Autopilot {
+		return &queenConsumer{client: q, path: popPath + "&autopilot=true"}, nil
+	}
+	return q.consumer(q.load.PopBatch, q.load.PopPartitions), nil
+}
+
+func (q *queenClient) consumer(batch, partitions int) *queenConsumer {
+	return &queenConsumer{client: q, path: fmt.Sprintf("%s&batch=%d&partitions=%d", popPath, batch, partitions)}
+}
+
+type queenConsumer struct {
+	client   *queenClient
+	path     string
+	response bytes.Buffer
+	payloads [][]byte
+	ack      []byte // the request that acknowledges payloads
+}
+
+func (c *queenConsumer) Receive(ctx context.Context) ([][]byte, error) {
+	if err := c.client.call(ctx, http.MethodGet, c.path, nil, &c.response); err != nil {
+		return nil, err
+	}
+	c.payloads = c.payloads[:0]
+	response := c.response.String()
+	lease := gjson.Get(response, "leaseId").Raw
+	b := append(c.ack[:0], `{"consumerGroup":"`+groupName+`","acknowledgments":[`...)
+	gjson.Get(response, "messages").ForEach(func(_, message gjson.Result) bool {
+		b = append(append(b, `{"status":"completed","leaseId":`...), lease...)
+		message.ForEach(func(key, value gjson.Result) bool {
+			switch key.Str {
+			case "data":
+				c.payloads = append(c.payloads, []byte(value.Raw))
+			case "transactionId", "partitionId":
+				b = append(append(b, ','), key.Raw...)
+				b = append(append(b, ':'), value.Raw...)
+			}
+			return true
+		})
+		b = append(b, "},"...)
+		return true
+	})
+	c.ack = append(b[:len(b)-1], "]}"...)
+	return c.payloads, nil
+}
+
+func (c *queenConsumer) Ack(ctx context.Context) error {
+	if err := c.client.call(ctx, http.MethodPost, "/api/v1/ack/batch", c.ack, &c.response); err != nil {
+		return err
+	}
+	return expectAll(c.response.Bytes(), "success", "true", len(c.payloads))
+}

@@ -1,0 +1,183 @@
+// Command compare puts the same load on Queen and on other message queues, checks every message,
+// and prints throughput, latency and cost as Markdown. Run it from the root of the repository with
+// `make compare`. docs/performance.md describes the method.
+//
+// It exits with 1 if a system could not be measured, and with 2 for invalid flags. A missed aim
+// does not change the status.
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"text/tabwriter"
+	"time"
+
+	"github.com/queenmq/queen/services/tests/compare/internal/system"
+	"github.com/queenmq/queen/services/tests/compare/internal/workload"
+)
+
+func main() {
+	o, err := parseOptions(os.Args[1:], os.Stderr)
+	switch {
+	case errors.Is(err, flag.ErrHelp):
+		return
+	case errors.Is(err, errUsage):
+		os.Exit(2)
+	case err != nil:
+		progress("compare: %v", err)
+		os.Exit(2)
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err = run(ctx, o)
+	stop()
+	if err != nil {
+		progress("compare: %v", err)
+		os.Exit(1)
+	}
+}
+
+func progress(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args...) }
+
+func run(ctx context.Context, o options) error {
+	if o.list {
+		w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
+		for _, r := range o.rows {
+			fmt.Fprintf(w, "%s\t%s\t%s\n", r.name, r.what, strings.Join(r.peers, ", "))
+		}
+		return w.Flush()
+	}
+	r := newReport(o)
+	// The file is written first, so that a wrong path does not cost a whole run.
+	if err := r.save(o.json); err != nil {
+		return err
+	}
+	systems, err := provide(ctx, o, r)
+	if err != nil {
+		return err
+	}
+	steps := slices.DeleteFunc(o.plan(), func(s step) bool { return r.Unavailable[s.System] != "" })
+	for i, s := range steps {
+		progress("%d/%d: round %d, %s, %s", i+1, len(steps), s.Round, s.Row, s.System)
+		m := measure(ctx, o, systems[s.System], s)
+		if ctx.Err() != nil {
+			break
+		}
+		r.Measurements = append(r.Measurements, m)
+		if err := r.save(o.json); err != nil {
+			return err
+		}
+	}
+	r.print(os.Stdout)
+	switch {
+	case ctx.Err() != nil:
+		return errors.New("interrupted")
+	case !r.complete():
+		return errors.New("not everything was measured: see the notes")
+	}
+	return nil
+}
+
+// provide builds, finds or installs the selected systems. It records a peer that is unavailable in
+// the report, so that the others still run.
+func provide(ctx context.Context, o options, r *report) (map[string]system.System, error) {
+	bin, err := filepath.Abs(".bin")
+	if err != nil {
+		return nil, err
+	}
+	if o.queen == "" && (slices.Contains(o.systems, queen) || o.queenB == "" && len(o.envB) > 0) {
+		progress("building Queen")
+		o.queen = filepath.Join(bin, "compare-queen")
+		if err := system.BuildQueen(ctx, ".", o.queen); err != nil {
+			return nil, err
+		}
+	}
+	peers := system.Installer{Dir: filepath.Join(bin, "peers"), Logf: progress}
+	systems := map[string]system.System{}
+	for _, name := range o.systems {
+		// A problem with a flag is an error, and one with the machine makes the peer unavailable.
+		var invalid, unavailable error
+		switch name {
+		case queen:
+			systems[name], invalid = system.Queen(o.queen, o.env, progress)
+		case queenB:
+			systems[name], invalid = system.Queen(cmp.Or(o.queenB, o.queen), slices.Concat(o.env, o.envB), progress)
+		case river:
+			systems[name] = system.River()
+		case pgmq:
+			if o.pgmq == "" {
+				r.Unavailable[name] = noPGMQ
+				continue
+			}
+			systems[name], invalid = system.PGMQ(o.pgmq)
+		case redis:
+			systems[name], unavailable = peers.Redis(ctx)
+		case rabbitmq:
+			systems[name], unavailable = peers.RabbitMQ(ctx)
+		case nats:
+			systems[name], unavailable = peers.NATS(ctx)
+		}
+		if err := cmp.Or(ctx.Err(), invalid); err != nil {
+			return nil, err
+		}
+		if unavailable != nil {
+			progress("%s is not measured: %v", name, unavailable)
+			r.Unavailable[name] = unavailable.Error()
+		}
+	}
+	return systems, r.save(o.json)
+}
+
+func measure(ctx context.Context, o options, sys system.System, s step) measurement {
+	m := measurement{step: s, At: time.Now()}
+	err := sys.Run(ctx, s.Load, func(in *system.Instance) error {
+		run := workload.Run{Load: s.Load, Queue: in.Queue, Servers: in.Servers, Ordered: sys.Ordered, Warmup: o.warmup, Duration: o.duration}
+		if s.Load.Retention {
+			run.Duration = o.long
+		}
+		result, err := run.Measure(ctx)
+		if err == nil {
+			m.Version, m.Result = in.Version, &result
+		}
+		return err
+	})
+	switch {
+	case ctx.Err() != nil:
+	case err != nil:
+		m.Error = err.Error()
+		progress("  failed: %v", err)
+	default:
+		r := m.Result
+		progress("  %s messages per second, p99 %s ms; per message: PostgreSQL %s µs, all servers %s µs, driver %s µs, WAL %s B",
+			number(r.Rate), number(r.P99), number(r.Postgres), number(r.Servers), number(r.Driver), number(r.WAL))
+	}
+	return m
+}
+
+// save writes the report as JSON. It replaces the file in one step.
+func (r *report) save(file string) error {
+	r.Aims = r.evaluate()
+	text, err := json.MarshalIndent(r, "", "  ")
+	if err == nil {
+		err = os.MkdirAll(filepath.Dir(file), 0o755)
+	}
+	if err == nil {
+		err = os.WriteFile(file+".new", append(text, '\n'), 0o644)
+	}
+	if err == nil {
+		err = os.Rename(file+".new", file)
+	}
+	if err != nil {
+		return fmt.Errorf("write %s: %w", file, err)
+	}
+	return nil
+}

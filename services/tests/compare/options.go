@@ -1,0 +1,165 @@
+package main
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+)
+
+// maxDivisor leaves the rows with 10,000 partitions as many as one pop takes.
+const maxDivisor = 100
+
+type options struct {
+	rows    []row
+	systems []string
+	list    bool
+
+	rounds, divisor        int
+	warmup, duration, long time.Duration
+
+	queen, queenB string   // directories of binaries
+	env, envB     []string // NAME=VALUE
+	pgmq, json    string   // files
+}
+
+// errUsage means that the flag package has already printed the problem.
+var errUsage = errors.New("invalid flags")
+
+func parseOptions(args []string, stderr io.Writer) (options, error) {
+	var o options
+	flags := flag.NewFlagSet("compare", flag.ContinueOnError)
+	flags.SetOutput(stderr)
+	only := flags.String("only", "", "comma-separated `rows` to run (default: all but "+rowLong+")")
+	systems := flags.String("systems", "", "comma-separated `systems` to run, of "+strings.Join(systemNames, ", ")+" (default: all)")
+	flags.BoolVar(&o.list, "list", false, "describe the rows and exit")
+	flags.IntVar(&o.rounds, "rounds", 3, "measurements of each row and system")
+	flags.DurationVar(&o.warmup, "warmup", 3*time.Second, "time under load before each measured window")
+	flags.DurationVar(&o.duration, "duration", 8*time.Second, "length of each measured window")
+	flags.DurationVar(&o.long, "long-duration", 30*time.Minute, "length of the one window of row "+rowLong)
+	flags.IntVar(&o.divisor, "divide-partitions", 1, "divide partition counts of 10,000 and more by this `number`, for a quick trial")
+	flags.StringVar(&o.queen, "queen", "", "`directory` with Queen's broker, maintainer and sweeper (default: build the working tree)")
+	flags.StringVar(&o.queenB, "b-queen", "", "`directory` with the binaries of a second Queen, "+queenB+", which alternates with the first")
+	flags.Func("env", "`NAME=VALUE` for the services of both Queens; may be repeated", addVariable(&o.env))
+	flags.Func("b-env", "`NAME=VALUE` for "+queenB+" only, which it adds if there is no -b-queen; may be repeated", addVariable(&o.envB))
+	flags.StringVar(&o.pgmq, "pgmq", "", "the SQL `file` that installs pgmq; without it pgmq is not measured")
+	flags.StringVar(&o.json, "json", ".bin/compare.json", "`file` for all measurements")
+	if err := flags.Parse(args); err != nil {
+		return o, errors.Join(errUsage, err)
+	}
+	switch {
+	case flags.NArg() > 0:
+		return o, fmt.Errorf("unexpected argument %q: select rows with -only", flags.Arg(0))
+	case o.rounds < 1:
+		return o, errors.New("-rounds must be at least 1")
+	case o.warmup < 0:
+		return o, errors.New("-warmup must not be negative")
+	case o.duration <= 0 || o.long <= 0:
+		return o, errors.New("-duration and -long-duration must be positive")
+	case o.divisor < 1 || o.divisor > maxDivisor:
+		return o, fmt.Errorf("-divide-partitions must be from 1 to %d", maxDivisor)
+	}
+	if err := o.selectRows(*only); err != nil {
+		return o, err
+	}
+	return o, o.selectSystems(*systems)
+}
+
+func addVariable(env *[]string) func(string) error {
+	return func(setting string) error {
+		if name, _, ok := strings.Cut(setting, "="); !ok || name == "" {
+			return errors.New("want NAME=VALUE")
+		}
+		*env = append(*env, setting)
+		return nil
+	}
+}
+
+// parseNames splits a comma-separated list, and rejects names that are not allowed.
+func parseNames(flag, list string, allowed []string) ([]string, error) {
+	names := strings.Fields(strings.ToLower(strings.ReplaceAll(list, ",", " ")))
+	for _, name := range names {
+		if !slices.Contains(allowed, name) {
+			return nil, fmt.Errorf("%s: unknown name %q, choose from %s", flag, name, strings.Join(allowed, ", "))
+		}
+	}
+	return names, nil
+}
+
+func (o *options) selectRows(list string) error {
+	rows := allRows(o.divisor)
+	allowed := make([]string, len(rows))
+	for i, r := range rows {
+		allowed[i] = r.name
+	}
+	names, err := parseNames("-only", list, allowed)
+	o.rows = slices.DeleteFunc(rows, func(r row) bool {
+		if len(names) == 0 {
+			return r.name == rowLong && !o.list
+		}
+		return !slices.Contains(names, r.name)
+	})
+	return err
+}
+
+func (o *options) selectSystems(list string) error {
+	names, err := parseNames("-systems", list, systemNames)
+	if err != nil {
+		return err
+	}
+	second := o.queenB != "" || len(o.envB) > 0
+	switch {
+	case slices.Contains(names, queenB) && !second:
+		return errors.New("-systems: " + queenB + " needs -b-queen or -b-env")
+	case slices.Contains(names, pgmq) && o.pgmq == "":
+		return errors.New("-systems: " + pgmq + " needs its SQL file in -pgmq")
+	}
+	for _, name := range systemNames {
+		selected := len(names) == 0 || slices.Contains(names, name)
+		if name == queenB {
+			selected = second
+		}
+		if selected && slices.ContainsFunc(o.rows, func(r row) bool { return slices.Contains(r.systems(), name) }) {
+			o.systems = append(o.systems, name)
+		}
+	}
+	if len(o.systems) == 0 {
+		return errors.New("none of the selected rows runs one of the selected systems: see -list")
+	}
+	return nil
+}
+
+// step is one measurement to take.
+type step struct {
+	cell
+	Round int    `json:"round"`
+	Row   string `json:"row"` // the first row that needs it
+}
+
+// plan returns the measurements in order. Each round runs every row, so that a slow phase of the
+// machine affects all systems alike.
+func (o options) plan() []step {
+	var steps []step
+	for round := 1; round <= o.rounds; round++ {
+		planned := map[cell]bool{}
+		for _, r := range o.rows {
+			if r.load.Retention && round > 1 {
+				continue
+			}
+			systems := r.systems()
+			if round%2 == 0 { // the two Queens take turns at going first
+				systems[0], systems[1] = systems[1], systems[0]
+			}
+			for _, name := range systems {
+				if c := r.cell(name); slices.Contains(o.systems, name) && !planned[c] {
+					planned[c] = true
+					steps = append(steps, step{c, round, r.name})
+				}
+			}
+		}
+	}
+	return steps
+}

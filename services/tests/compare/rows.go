@@ -1,0 +1,104 @@
+package main
+
+import (
+	"slices"
+
+	"github.com/queenmq/queen/services/tests/compare/internal/workload"
+)
+
+// The names of the systems.
+const (
+	queen    = "queen"
+	queenB   = "queen-b"
+	river    = "river"
+	pgmq     = "pgmq"
+	redis    = "redis"
+	rabbitmq = "rabbitmq"
+	nats     = "nats"
+)
+
+var systemNames = []string{queen, queenB, river, pgmq, redis, rabbitmq, nats}
+
+// The names of the rows.
+const (
+	rowBatches   = "batches"
+	rowFew       = "few"
+	rowMany      = "many"
+	rowAutopilot = "autopilot"
+	rowManyNew   = "many-new"
+	rowSingle    = "single"
+	rowSingleNew = "single-new"
+	rowLatency1  = "latency-1"
+	rowLatency4  = "latency-4"
+	rowThreeFew  = "three-few"
+	rowThreeMany = "three-many"
+	rowMillion   = "million"
+	rowLong      = "long"
+)
+
+// row is one workload, with the peers that run it beside Queen.
+type row struct {
+	name, what string
+	load       workload.Load
+	peers      []string
+}
+
+// fewLoad is the load that the rows vary.
+var fewLoad = workload.Load{
+	Partitions: 8, Batch: 1, Producers: 32, Consumers: 8, PopBatch: 100, Backlog: 2000, Brokers: 1, PopPartitions: 1,
+}
+
+// allRows returns the rows in the order in which they run. Partition counts of 10,000 and more are
+// divided by divisor.
+func allRows(divisor int) []row {
+	type load = workload.Load
+	vary := func(l load, change func(*load)) load {
+		change(&l)
+		return l
+	}
+	manyLoad := vary(fewLoad, func(l *load) { l.Partitions, l.PopPartitions, l.Old = 10_000/divisor, 100, true })
+	singleLoad := vary(manyLoad, func(l *load) { l.Consumers, l.PopPartitions = 64, 1 })
+	// The ordered peers need a queue or a subject per partition, each with a fixed consumer. They
+	// run only the rows with few partitions.
+	all, unordered, latency := []string{river, pgmq, redis, rabbitmq, nats}, []string{river, pgmq}, []string{pgmq, rabbitmq}
+	return []row{
+		{rowBatches, "batches of 100, 64 partitions", vary(fewLoad, func(l *load) {
+			l.Partitions, l.Batch, l.Producers, l.PopBatch, l.PopPartitions, l.Backlog = 64, 100, 16, 1000, 8, 20_000
+		}), all},
+		{rowFew, "8 partitions", fewLoad, all},
+		{rowMany, "10,000 old partitions, pops of up to 100 partitions", manyLoad, unordered},
+		{rowAutopilot, "10,000 old partitions, pops with autopilot", vary(manyLoad, func(l *load) { l.Autopilot = true }), unordered},
+		{rowManyNew, "100,000 partitions, mostly new, pops of up to 100 partitions",
+			vary(manyLoad, func(l *load) { l.Partitions, l.Old = 100_000/divisor, false }), unordered},
+		{rowSingle, "10,000 old partitions, pops of one partition, 64 consumers", singleLoad, unordered},
+		// 10,000 partitions would be old after the warm-up, so this row has more than a run can use.
+		{rowSingleNew, "a new partition for each message, pops of one partition, 64 consumers",
+			vary(singleLoad, func(l *load) { l.Partitions, l.Old = 1_000_000/divisor, false }), unordered},
+		{rowLatency1, "one producer, 8 partitions", vary(fewLoad, func(l *load) { l.Producers = 1 }), latency},
+		{rowLatency4, "four producers, 8 partitions", vary(fewLoad, func(l *load) { l.Producers = 4 }), latency},
+		{rowThreeFew, "8 partitions, three brokers behind a balancer of single requests", vary(fewLoad, func(l *load) { l.Brokers = 3 }), nil},
+		{rowThreeMany, "10,000 old partitions, three brokers behind a balancer of single requests", vary(manyLoad, func(l *load) { l.Brokers = 3 }), nil},
+		{rowMillion, "a million old partitions, 10,000 of them active", vary(manyLoad, func(l *load) { l.Idle = 990_000 / divisor }), nil},
+		{rowLong, "10,000 old partitions with retention, in one long run", vary(manyLoad, func(l *load) { l.Retention = true }), nil},
+	}
+}
+
+// systems returns the systems that run the row.
+func (r row) systems() []string { return slices.Concat([]string{queen, queenB}, r.peers) }
+
+// cell identifies what is measured. Rows with equal cells share their measurements.
+type cell struct {
+	System string        `json:"system"`
+	Load   workload.Load `json:"load"`
+}
+
+// cell returns what a system runs for the row. River and pgmq have no partitions, so only the
+// pushes of the row apply to them.
+func (r row) cell(system string) cell {
+	if system != river && system != pgmq {
+		return cell{system, r.load}
+	}
+	l := fewLoad
+	l.Batch, l.Producers, l.PopBatch, l.Backlog = r.load.Batch, r.load.Producers, r.load.PopBatch, r.load.Backlog
+	return cell{system, l}
+}
