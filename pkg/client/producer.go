@@ -39,7 +39,8 @@ type ProducerConfig struct {
 	// MaxBatchMessages and MaxBatchBytes limit one request. A larger message is sent alone.
 	MaxBatchMessages, MaxBatchBytes int
 	// MaxBufferedMessages and MaxBufferedBytes limit the messages that have no result yet, over all
-	// queues. A message above MaxBufferedBytes is rejected with ErrTooLarge.
+	// queues. One queue can take nine tenths of the room that the others leave. A message above
+	// MaxBufferedBytes is rejected with ErrTooLarge.
 	MaxBufferedMessages, MaxBufferedBytes int
 	// MaxRequests limits the requests under way. A partition is in only one of them at a time.
 	MaxRequests int
@@ -60,21 +61,18 @@ type ProducerConfig struct {
 // later ones are still sent. Where that gap is not acceptable, wait for each result with
 // [Producer.Send], or send the messages in one transaction.
 //
-// The messages of a full queue wait in the buffer while other queues go on. Give a queue that is
-// often full its own producer, so that it cannot take the buffer from the others.
+// The messages of a full queue wait in the buffer. Other queues go on, because no queue can take the
+// whole buffer.
 type Producer struct {
 	client *Client
 	config ProducerConfig
 	// aborted ends when Close stops waiting for results.
-	aborted context.Context
-	abort   context.CancelFunc
-	closing chan struct{}
-	// turn is held by the one caller that waits for room, so that small messages cannot starve a
-	// large one. freed wakes that caller.
-	turn, freed chan struct{}
-	goroutines  sync.WaitGroup
+	aborted    context.Context
+	abort      context.CancelFunc
+	closing    chan struct{}
+	goroutines sync.WaitGroup
 
-	// mu protects the fields below, and a partition's records and next.
+	// mu protects the fields below, the entries of queues, and a partition's records and next.
 	mu sync.Mutex
 	// partitions has only the partitions with buffered messages. Each of them is either in ready, in
 	// a batch, or delayed.
@@ -82,9 +80,12 @@ type Producer struct {
 	ready      partitionList
 	fullQueues map[string]*delayedPartitions
 	// senders counts the goroutines that send, and idleSenders those of them without a batch.
-	senders, idleSenders            int
-	bufferedMessages, bufferedBytes int
-	waitingCallers                  int
+	senders, idleSenders int
+	buffered             bufferUsage
+	// queues has only the queues with buffered messages or waiting callers.
+	queues map[string]*producerQueue
+	// freed is closed and replaced whenever room has been freed.
+	freed chan struct{}
 	// accepted and reported count the messages that entered the buffer, and whose callback has returned.
 	accepted, reported uint64
 	flushes            []*flushWaiter
@@ -127,7 +128,7 @@ func (c *Client) NewProducer(config ProducerConfig) (*Producer, error) {
 
 	p := &Producer{
 		client: c, config: config,
-		closing: make(chan struct{}), turn: make(chan struct{}, 1), freed: make(chan struct{}, 1),
+		closing: make(chan struct{}), freed: make(chan struct{}), queues: map[string]*producerQueue{},
 		partitions: map[partitionKey]*producerPartition{}, fullQueues: map[string]*delayedPartitions{},
 	}
 	p.aborted, p.abort = context.WithCancel(context.Background())
@@ -177,14 +178,15 @@ func (p *Producer) TryProduce(ctx context.Context, message Outgoing, callback fu
 	if err != nil {
 		return err
 	}
-	return p.tryAdd(r, false)
+	_, err = p.tryAdd(r, false)
+	return err
 }
 
 // Buffered returns the number and the size of the messages that have no result yet.
 func (p *Producer) Buffered() (messages, size int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.bufferedMessages, p.bufferedBytes
+	return p.buffered.messages, p.buffered.bytes
 }
 
 // Flush waits until every message accepted before the call has its result and its callback has
@@ -235,77 +237,9 @@ func (p *Producer) newRecord(ctx context.Context, message Outgoing, callback fun
 	return &producerRecord{item: item, size: size, callback: callback}, nil
 }
 
-// add puts the record into the buffer, behind the callers that already wait for room.
-func (p *Producer) add(ctx context.Context, r *producerRecord) error {
-	if err := p.tryAdd(r, false); !errors.Is(err, ErrBufferFull) {
-		return err
-	}
-	p.countWaiting(1)
-	defer p.countWaiting(-1)
-	select {
-	case p.turn <- struct{}{}:
-		defer func() { <-p.turn }()
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	for {
-		if err := p.tryAdd(r, true); !errors.Is(err, ErrBufferFull) {
-			return err
-		}
-		select {
-		case <-p.freed:
-		case <-p.closing:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-}
-
-func (p *Producer) countWaiting(change int) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.waitingCallers += change
-}
-
-func (p *Producer) tryAdd(r *producerRecord, hasTurn bool) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.closed {
-		return ErrProducerClosed
-	}
-	if p.waitingCallers > 0 && !hasTurn ||
-		p.bufferedMessages >= p.config.MaxBufferedMessages || p.bufferedBytes+r.size > p.config.MaxBufferedBytes {
-		return ErrBufferFull
-	}
-	p.bufferedMessages++
-	p.bufferedBytes += r.size
-	p.accepted++
-	r.sequence, r.deadline = p.accepted, time.Now().Add(p.config.DeliveryTimeout)
-
-	key := partitionKey{r.item.queue, r.item.partition}
-	if r.partition = p.partitions[key]; r.partition == nil {
-		r.partition = &producerPartition{key: key}
-		p.partitions[key] = r.partition
-		p.ready.pushBack(r.partition)
-		p.startSender()
-	}
-	r.partition.records = append(r.partition.records, r)
-	return nil
-}
-
 // report frees the room of records that have their result, and calls their callbacks.
 func (p *Producer) report(records []*producerRecord) {
-	p.mu.Lock()
-	p.bufferedMessages -= len(records)
-	for _, r := range records {
-		p.bufferedBytes -= r.size
-	}
-	p.mu.Unlock()
-	select {
-	case p.freed <- struct{}{}:
-	default:
-	}
-
+	p.free(records)
 	var lost int
 	var firstLoss error
 	for _, r := range records {

@@ -109,6 +109,7 @@ func producerTest(t *testing.T, config ProducerConfig, test func(t *testing.T, p
 		defer func() {
 			require.NoError(t, p.Close(context.Background()))
 			assert.Empty(t, p.partitions)
+			assert.Empty(t, p.queues)
 		}()
 		test(t, p, m)
 	})
@@ -208,14 +209,47 @@ func TestProducerNeverStoresAMessageBehindALaterOne(t *testing.T) {
 	})
 }
 
+func rejectFullQueues(items []mockItem) int {
+	if slices.ContainsFunc(items, func(item mockItem) bool { return strings.HasPrefix(item.Queue, "full") }) {
+		return http.StatusTooManyRequests
+	}
+	return 0
+}
+
+func TestFullQueuesLeaveRoomInTheBuffer(t *testing.T) {
+	const size = 20
+	message := func(queue string) Outgoing {
+		return Outgoing{Queue: queue, Partition: "p", TransactionID: "t", Payload: strings.Repeat("x", size-len(queue+`pt""`))}
+	}
+	for _, config := range []ProducerConfig{{MaxBufferedMessages: 100}, {MaxBufferedBytes: 100 * size}} {
+		producerTest(t, config, func(t *testing.T, p *Producer, m *pushMock) {
+			m.reject = rejectFullQueues
+			ctx, cancel := context.WithCancel(t.Context())
+			var callers sync.WaitGroup
+			for i, want := range []int{90, 99} {
+				callers.Go(func() {
+					for ctx.Err() == nil {
+						_ = p.Produce(ctx, message(fmt.Sprint("full", i)), func(PushResult, error) {})
+					}
+				})
+				synctest.Wait()
+				buffered, _ := p.Buffered()
+				require.Equal(t, want, buffered)
+			}
+			start := time.Now()
+			for range 3 {
+				require.NoError(t, p.Produce(ctx, message("open"), nil))
+			}
+			require.Less(t, time.Since(start), 20*pushLatency)
+			cancel()
+			callers.Wait()
+		})
+	}
+}
+
 func TestProducerServesOtherQueuesWhileOneIsFull(t *testing.T) {
 	producerTest(t, ProducerConfig{MaxRequests: 1}, func(t *testing.T, p *Producer, m *pushMock) {
-		m.reject = func(items []mockItem) int {
-			if slices.ContainsFunc(items, func(item mockItem) bool { return item.Queue == "full" }) {
-				return http.StatusTooManyRequests
-			}
-			return 0
-		}
+		m.reject = rejectFullQueues
 		produceTo(t, p, "open", "p", 0)
 		synctest.Wait()
 		waiting, start := produceTo(t, p, "full", "p", 1), time.Now()
