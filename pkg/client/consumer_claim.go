@@ -55,7 +55,7 @@ func (p *claim) lose() {
 
 // process handles the messages in order until one is not completed, and returns the acks that end
 // the claim. Acks are sent only between handlers, so they never wait for a handler's transaction.
-func (c *Consumer) process(writes context.Context, p *claim) []Ack {
+func (c *Consumer) process(p *claim) []Ack {
 	written, writtenAt := 0, time.Now() // The broker has the acks of messages[:written].
 	wholeBatch := true                  // No message has been acknowledged yet.
 	// ending returns acks for messages[i:], after the one that keeps earlier messages from returning.
@@ -69,10 +69,11 @@ func (c *Consumer) process(writes context.Context, p *claim) []Ack {
 		p.running.Store(m.Offset)
 		p.own.Store(nil)
 		if i > written && time.Since(writtenAt) >= progressInterval && c.mayBegin(p) {
-			if !c.write(writes, p.lease, ending(i)) {
+			if c.writeProgress(p, ending(i)) {
+				written, writtenAt, wholeBatch = i, time.Now(), false
+			} else {
 				p.lose()
 			}
-			written, writtenAt, wholeBatch = i, time.Now(), false
 		}
 		if !c.mayBegin(p) {
 			return ending(i, m.Ack(AckRetry))
@@ -109,6 +110,14 @@ func (c *Consumer) process(writes context.Context, p *claim) []Ack {
 		acks[i] = m.Ack(AckCompleted)
 	}
 	return acks
+}
+
+// writeProgress writes acks between two handlers. It has a deadline of its own, because the lease is
+// renewed while the claim lasts. If it gives up or is cancelled, the claim's last acks replace these.
+func (c *Consumer) writeProgress(p *claim, acks []Ack) bool {
+	ctx, cancel := context.WithDeadline(p.ctx, p.lease.expiry())
+	defer cancel()
+	return c.write(ctx, p.lease, acks)
 }
 
 // mayBegin reports whether the claim's next message may be handled. It reads the clock itself,

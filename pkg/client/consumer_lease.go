@@ -112,9 +112,7 @@ func (c *Consumer) extend(ctx context.Context, l *lease) error {
 func (c *Consumer) write(ctx context.Context, l *lease, acks []Ack) bool {
 	accepted := true
 	for failures := 1; len(acks) > 0; failures++ {
-		c.ackSlots <- struct{}{}
-		results, err := c.client.Ack(ctx, acks...)
-		<-c.ackSlots
+		results, err := c.sendAcks(ctx, acks)
 		switch {
 		case results != nil:
 			var rejected bool
@@ -130,6 +128,17 @@ func (c *Consumer) write(ctx context.Context, l *lease, acks []Ack) bool {
 		}
 	}
 	return accepted
+}
+
+// sendAcks sends acks when an ack request is free.
+func (c *Consumer) sendAcks(ctx context.Context, acks []Ack) ([]AckResult, error) {
+	select {
+	case c.ackSlots <- struct{}{}:
+		defer func() { <-c.ackSlots }()
+		return c.client.Ack(ctx, acks...)
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 }
 
 // unsettled returns the acks to send again, and reports whether any other was rejected.
@@ -157,10 +166,10 @@ func (c *Consumer) unsettled(ctx context.Context, l *lease, acks []Ack, results 
 }
 
 // finalRejection reports whether the broker would reject an ack again. Results have no code, and
-// any other text is that of a database error.
+// any other text is taken for a database error, which at worst repeats the ack until its lease ends.
 func finalRejection(text string) bool {
 	return slices.ContainsFunc([]string{
-		"invalid or expired lease", "already committed", "consumer not found", "unresolvable", "invalid offset",
+		leaseLostText, "already committed", "consumer not found", "unresolvable", "invalid offset",
 		"partition halted", "maxDeliveries reached",
 	}, func(prefix string) bool { return strings.HasPrefix(text, prefix) })
 }

@@ -76,9 +76,9 @@ func (c *Consumer) accept(run contexts, batch *Batch, sent time.Time) {
 	granted := sent.Add(min(time.Since(sent), c.options.Wait))
 	l := newLease(run.handlers, batch, granted.Add(c.options.Lease))
 	c.writing.Go(func() { c.keep(run.writes, l) })
-	for _, p := range c.register(run, l.claims) {
+	for _, p := range c.register(l.claims) {
 		slot := c.acquireHandler(p)
-		c.handling.Go(func() { c.serve(run, p, slot) })
+		c.handling.Go(func() { c.serve(p, slot) })
 	}
 }
 
@@ -98,7 +98,7 @@ func (c *Consumer) checkConflation(ctx context.Context, batch *Batch) {
 
 // register records the claims, and returns those that can begin. The others begin by themselves,
 // when the handler that still runs on their partition under an earlier lease has returned.
-func (c *Consumer) register(run contexts, claims []*claim) (ready []*claim) {
+func (c *Consumer) register(claims []*claim) (ready []*claim) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, p := range claims {
@@ -111,7 +111,7 @@ func (c *Consumer) register(run contexts, claims []*claim) (ready []*claim) {
 		previous.lose()
 		c.handling.Go(func() {
 			<-previous.done
-			c.serve(run, p, c.acquireHandler(p))
+			c.serve(p, c.acquireHandler(p))
 		})
 	}
 	return ready
@@ -129,7 +129,7 @@ func (c *Consumer) acquireHandler(p *claim) bool {
 }
 
 // serve handles a claim and passes its acks to the lease. slot says whether it holds a handler slot.
-func (c *Consumer) serve(run contexts, p *claim, slot bool) {
+func (c *Consumer) serve(p *claim, slot bool) {
 	var acks []Ack
 	// This is deferred so that a handler that calls runtime.Goexit does not block the consumer.
 	defer func() {
@@ -145,5 +145,5 @@ func (c *Consumer) serve(run contexts, p *claim, slot bool) {
 			<-c.handlerSlots
 		}
 	}()
-	acks = c.process(run.writes, p)
+	acks = c.process(p)
 }

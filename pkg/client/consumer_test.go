@@ -108,6 +108,11 @@ func (b *scriptedBroker) run(t *testing.T, d time.Duration, config client.Consum
 
 func succeed(context.Context, *client.Delivery[int]) error { return nil }
 
+func takeTwoSeconds(context.Context, *client.Delivery[int]) error {
+	time.Sleep(2 * time.Second)
+	return nil
+}
+
 func always(route string, status int, body string) func(string, int) (int, string) {
 	return func(r string, _ int) (int, string) {
 		if r == route {
@@ -203,6 +208,26 @@ func TestCancelledConsumerDoesNotWaitLongForABrokerThatHangs(t *testing.T) {
 		b := &scriptedBroker{partitions: 1, each: 1, override: always(route, noResponse, "")}
 		require.NoError(t, b.run(t, time.Second, client.ConsumerConfig{}, succeed))
 	}
+}
+
+func TestCancelledConsumerDoesNotWaitForAnAckOfProgress(t *testing.T) {
+	t.Parallel()
+	b := &scriptedBroker{partitions: 64, each: 2, override: always("ack", noResponse, "")}
+	require.NoError(t, b.run(t, 10*time.Second, client.ConsumerConfig{}, takeTwoSeconds))
+}
+
+func TestConsumerHandsBackAPartitionWhoseProgressItCannotWrite(t *testing.T) {
+	t.Parallel()
+	b := &scriptedBroker{partitions: 1, each: 2}
+	b.override = func(route string, n int) (int, string) {
+		if route == "ack" && len(b.acks[n-1]) == 1 {
+			return http.StatusOK, `[{"success":false,"error":"a text of a later version"}]`
+		}
+		return 0, ""
+	}
+	require.NoError(t, b.run(t, time.Hour, client.ConsumerConfig{}, takeTwoSeconds))
+	require.Equal(t, []string{"p0/0 completed", "p0/1 retry"}, b.acks[len(b.acks)-1])
+	require.Less(t, b.counts["extend"], 5, "the lease is not renewed for ever")
 }
 
 func TestConsumerDoesNotSpinOnPopsThatReturnAtOnce(t *testing.T) {
