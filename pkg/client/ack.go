@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 )
 
@@ -91,16 +92,12 @@ func (c *Client) Ack(ctx context.Context, acks ...Ack) ([]AckResult, error) {
 	if len(acks) == 0 {
 		return nil, nil
 	}
-	items := make([]ackItem, len(acks))
-	// Without its lease id, a repeated failure could use a second retry.
-	idempotent := true
-	for i, a := range acks {
-		var err error
-		if items[i], err = a.item(); err != nil {
-			return nil, err
-		}
-		idempotent = idempotent && (a.LeaseID != "" || a.Status == "" || a.Status == AckCompleted)
+	items, err := convertEach("ack", acks, Ack.item)
+	if err != nil {
+		return nil, err
 	}
+	// Without its lease id, a repeated failure could use a second retry.
+	idempotent := !slices.ContainsFunc(acks, func(a Ack) bool { return a.LeaseID == "" && a.Status != "" && a.Status != AckCompleted })
 	results := make([]AckResult, 0, len(acks))
 	request := Request{Method: http.MethodPost, Path: "/api/v1/ack/batch", Body: map[string]any{"acknowledgments": items}, Idempotent: idempotent}
 	if err := c.Do(ctx, request, &results); err != nil {

@@ -49,11 +49,7 @@ func (q EphemeralQueue) Push(ctx context.Context, partition string, messages ...
 		} else {
 			body = append(body, ",{"...)
 		}
-		if len(item.headers) > 0 {
-			headers, _ := json.Marshal(item.headers) // strings always encode
-			body = append(append(append(body, `"headers":`...), headers...), ',')
-		}
-		body = append(append(append(body, `"payload":`...), item.payload...), '}')
+		body = appendContent(body, item.headers, item.payload)
 	}
 	return q.client.Do(ctx, Request{Method: http.MethodPost, Path: "/api/v1/ephemeral/push", Body: append(body, "]}"...)}, nil)
 }

@@ -1,9 +1,8 @@
 package client
 
-import (
-	"fmt"
-	"time"
-)
+import "time"
+
+var errNilOperation = invalid("it is nil")
 
 // KeyOp is a [KeyGet], [KeyGetMany], [KeyGetPrefix], [KeyPut], [KeyIncr] or [KeyDelete].
 type KeyOp interface {
@@ -144,17 +143,12 @@ func setLifetime(members map[string]any, ttl time.Duration, forever bool) error 
 
 // keyOperations returns the operations as the API takes them.
 func keyOperations(ops []KeyOp) ([]map[string]any, error) {
-	all := make([]map[string]any, len(ops))
-	for i, op := range ops {
+	return convertEach("key operation", ops, func(op KeyOp) (map[string]any, error) {
 		if op == nil {
-			return nil, invalid("key operation %d is nil", i)
+			return nil, errNilOperation
 		}
-		var err error
-		if all[i], err = op.members(); err != nil {
-			return nil, fmt.Errorf("key operation %d: %w", i, err)
-		}
-	}
-	return all, nil
+		return op.members()
+	})
 }
 
 // repeatable reports whether a second attempt of the operation has the result of the first.

@@ -108,12 +108,8 @@ func (c *Client) ApplyKeys(ctx context.Context, ops ...KeyOp) ([]KeyResult, erro
 		return nil, err
 	case response.Reason != "":
 		return nil, &response.RollbackError
-	case len(response.Results) != len(ops):
-		return nil, fmt.Errorf("the response to %d key operations has %d results", len(ops), len(response.Results))
 	}
-	var results []KeyResult
-	err = decodeEach(response.Results, &results)
-	return results, err
+	return decodeResults[KeyResult](response.Results, len(ops))
 }
 
 // KeyFilter selects the keys of a namespace.

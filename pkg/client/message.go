@@ -22,7 +22,8 @@ type Outgoing struct {
 	// TransactionID identifies the message within its partition: a second message with this id is a
 	// duplicate. If it is empty, the SDK generates one before the first attempt.
 	TransactionID string
-	// Payload is encoded by encoding/json. A json.RawMessage is sent byte for byte.
+	// Payload is encoded by encoding/json, which makes a []byte a base64 string. A json.RawMessage is
+	// sent byte for byte.
 	Payload any
 	Headers map[string]string
 }
@@ -102,6 +103,11 @@ func (c *Client) prepare(ctx context.Context, m Outgoing) (pushItem, error) {
 	return pushItem{m.Queue, m.Partition, m.TransactionID, payload, m.Headers, generated != "" && m.TransactionID == generated}, err
 }
 
+// prepareAll prepares the messages of one call.
+func (c *Client) prepareAll(ctx context.Context, messages []Outgoing) ([]pushItem, error) {
+	return convertEach("message", messages, func(m Outgoing) (pushItem, error) { return c.prepare(ctx, m) })
+}
+
 // encodePayload is encodeJSON for a value of the caller, whose raw JSON needs a check.
 func encodePayload(value any) (json.RawMessage, error) {
 	if raw, ok := value.(json.RawMessage); ok && (!json.Valid(raw) || !utf8.Valid(raw)) {
@@ -120,12 +126,28 @@ func (i pushItem) appendJSON(b []byte) []byte {
 	b = appendString(append(b, `{"queue":`...), i.queue)
 	b = appendString(append(b, `,"partition":`...), i.partition)
 	b = appendString(append(b, `,"transactionId":`...), i.transactionID)
-	if len(i.headers) > 0 {
-		headers, _ := json.Marshal(i.headers) // strings always encode
-		b = append(append(b, `,"headers":`...), headers...)
+	return appendContent(append(b, ','), i.headers, i.payload)
+}
+
+// appendItems appends the items as a JSON array.
+func appendItems(b []byte, items []pushItem) []byte {
+	b = append(b, '[')
+	for i, item := range items {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		b = item.appendJSON(b)
 	}
-	b = append(append(b, `,"payload":`...), i.payload...)
-	return append(b, '}')
+	return append(b, ']')
+}
+
+// appendContent appends the headers and the payload as the last members of an object, and ends it.
+func appendContent(b []byte, headers map[string]string, payload json.RawMessage) []byte {
+	if len(headers) > 0 {
+		encoded, _ := json.Marshal(headers) // strings always encode
+		b = append(append(append(b, `"headers":`...), encoded...), ',')
+	}
+	return append(append(append(b, `"payload":`...), payload...), '}')
 }
 
 // appendString appends valid UTF-8 as a JSON string.

@@ -99,7 +99,7 @@ func applyResults(records []*producerRecord, results []PushResult) {
 	for i, r := range records {
 		switch result := results[i]; {
 		case r.partition.retry:
-		case result.Status == Queued || result.Status == Duplicate || result.Status == Buffered:
+		case result.Status.stored():
 			r.result, r.partition.failures, r.partition.cause = result, 0, nil
 		default:
 			if lastStored == nil {

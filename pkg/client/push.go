@@ -23,6 +23,8 @@ const (
 	PushFailed PushStatus = "failed"
 )
 
+func (s PushStatus) stored() bool { return s == Queued || s == Duplicate || s == Buffered }
+
 // PushResult is the broker's result for one message.
 type PushResult struct {
 	MessageID     string     `json:"message_id"`
@@ -40,12 +42,9 @@ func (c *Client) Push(ctx context.Context, messages ...Outgoing) ([]PushResult, 
 	if len(messages) == 0 {
 		return nil, nil
 	}
-	items := make([]pushItem, len(messages))
-	for i, m := range messages {
-		var err error
-		if items[i], err = c.prepare(ctx, m); err != nil {
-			return nil, fmt.Errorf("message %d: %w", i, err)
-		}
+	items, err := c.prepareAll(ctx, messages)
+	if err != nil {
+		return nil, err
 	}
 	results, err := c.push(ctx, items, c.config.MaxAttempts)
 	if err != nil {
@@ -53,7 +52,7 @@ func (c *Client) Push(ctx context.Context, messages ...Outgoing) ([]PushResult, 
 	}
 	var failures []error
 	for i, r := range results {
-		if r.Status != Queued && r.Status != Duplicate && r.Status != Buffered {
+		if !r.Status.stored() {
 			failures = append(failures, &ItemError{Index: i, TransactionID: r.TransactionID, Message: r.Error, Detail: r.Detail})
 		}
 	}
@@ -67,14 +66,8 @@ func (c *Client) push(ctx context.Context, items []pushItem, attempts int) ([]Pu
 	for _, item := range items {
 		size += len(item.payload) + overhead
 	}
-	body := append(make(json.RawMessage, 0, size), `{"items":[`...)
-	for i, item := range items {
-		if i > 0 {
-			body = append(body, ',')
-		}
-		body = item.appendJSON(body)
-	}
-	body = append(body, "]}"...)
+	body := append(make(json.RawMessage, 0, size), `{"items":`...)
+	body = append(appendItems(body, items), '}')
 
 	results := make([]PushResult, 0, len(items))
 	request := Request{Method: http.MethodPost, Path: "/api/v1/push", Body: body, Idempotent: true, MaxAttempts: attempts}

@@ -160,6 +160,18 @@ func dial(ctx context.Context, network, address string) (net.Conn, error) {
 	return dialer.DialContext(ctx, network, address)
 }
 
+// convertEach converts the inputs of a call. Its error names the input by its kind and position.
+func convertEach[In, Out any](kind string, inputs []In, convert func(In) (Out, error)) ([]Out, error) {
+	outputs := make([]Out, len(inputs))
+	for i, input := range inputs {
+		var err error
+		if outputs[i], err = convert(input); err != nil {
+			return nil, fmt.Errorf("%s %d: %w", kind, i, err)
+		}
+	}
+	return outputs, nil
+}
+
 // encodeJSON returns a json.RawMessage unchanged, and encodes other values without escaping HTML.
 func encodeJSON(value any) (json.RawMessage, error) {
 	if raw, ok := value.(json.RawMessage); ok {

@@ -41,6 +41,18 @@ func decodeResult[T any](raw json.RawMessage) (T, error) {
 	return result, nil
 }
 
+// decodeResults decodes the results of a number of operations.
+func decodeResults[T any](elements []json.RawMessage, operations int) ([]T, error) {
+	if len(elements) != operations {
+		return nil, fmt.Errorf("the response to %d operations has %d results", operations, len(elements))
+	}
+	return decodeEach[T](elements)
+}
+
+func decodeEach[T any](elements []json.RawMessage) ([]T, error) {
+	return convertEach("result", elements, decodeResult[T])
+}
+
 // callFor sends a request whose response is one result.
 func callFor[T any](ctx context.Context, c *Client, r Request) (T, error) {
 	var raw json.RawMessage

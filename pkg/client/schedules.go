@@ -71,12 +71,9 @@ func (c *Client) putSchedule(ctx context.Context, s Schedule) (Schedule, error) 
 	setIfGiven(members, "cron", s.Cron)
 	setIfGiven(members, "timezone", s.Timezone)
 	setIfGiven(members, "everyMs", s.EveryMs)
-	if len(s.Headers) > 0 {
-		members["headers"] = s.Headers
-	}
 	body, _ := json.Marshal(members) // strings, integers and booleans always encode
 	// The payload is appended by hand, so that it stays as it is.
-	body = append(append(append(body[:len(body)-1], `,"payload":`...), s.Payload...), '}')
+	body = appendContent(append(body[:len(body)-1], ','), s.Headers, s.Payload)
 	request := Request{Method: http.MethodPut, Path: Path(schedulePath, s.Queue, s.Key), Body: json.RawMessage(body), Idempotent: true}
 	return callFor[Schedule](ctx, c, request)
 }

@@ -119,19 +119,13 @@ func (c *Client) cycleBody(ctx context.Context, cycle Cycle) (json.RawMessage, e
 	if err != nil {
 		return nil, invalid("encode the cycle: %w", err)
 	}
-	// The sink messages are appended by hand, so that their payloads stay as they are.
-	body = append(body[:len(body)-1], `,"push_items":[`...)
-	for i, m := range cycle.Push {
-		item, err := c.prepare(ctx, m)
-		if err != nil {
-			return nil, fmt.Errorf("sink message %d: %w", i, err)
-		}
-		if i > 0 {
-			body = append(body, ',')
-		}
-		body = item.appendJSON(body)
+	items, err := c.prepareAll(ctx, cycle.Push)
+	if err != nil {
+		return nil, err
 	}
-	return append(body, "]}"...), nil
+	// The sink messages are appended by hand, so that their payloads stay as they are.
+	body = append(body[:len(body)-1], `,"push_items":`...)
+	return append(appendItems(body, items), '}'), nil
 }
 
 // addAck adds the members that follow from Source.

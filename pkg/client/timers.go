@@ -49,17 +49,12 @@ func (o TimerCancel) timerMembers(context.Context, *Client) (map[string]any, err
 
 // timerOperations returns the operations as the API takes them.
 func (c *Client) timerOperations(ctx context.Context, ops []TimerOp) ([]map[string]any, error) {
-	all := make([]map[string]any, len(ops))
-	for i, op := range ops {
+	return convertEach("timer operation", ops, func(op TimerOp) (map[string]any, error) {
 		if op == nil {
-			return nil, invalid("timer operation %d is nil", i)
+			return nil, errNilOperation
 		}
-		var err error
-		if all[i], err = op.timerMembers(ctx, c); err != nil {
-			return nil, fmt.Errorf("timer operation %d: %w", i, err)
-		}
-	}
-	return all, nil
+		return op.timerMembers(ctx, c)
+	})
 }
 
 // TimerStatus is the outcome of a [TimerOp].
@@ -130,12 +125,7 @@ func (c *Client) ApplyTimers(ctx context.Context, ops ...TimerOp) ([]TimerResult
 	if err := c.DoOnce(ctx, request, &response); err != nil {
 		return nil, err
 	}
-	if len(response.Results) != len(ops) {
-		return nil, fmt.Errorf("the response to %d timer operations has %d results", len(ops), len(response.Results))
-	}
-	var results []TimerResult
-	err = decodeEach(response.Results, &results)
-	return results, err
+	return decodeResults[TimerResult](response.Results, len(ops))
 }
 
 const (
@@ -213,7 +203,7 @@ func (c *Client) StuckTimers(ctx context.Context, queue string) (timers []Timer,
 		Total int64
 	}](ctx, c, Request{Path: "/api/v1/resources/timers/stuck", Query: pageQueryOf(listPageSize, "queue", queue)})
 	if err == nil {
-		err = decodeEach(page.Rows, &timers)
+		timers, err = decodeEach[Timer](page.Rows)
 	}
 	return timers, page.Total, err
 }

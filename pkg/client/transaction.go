@@ -178,12 +178,12 @@ func (c *Client) transactionBody(ctx context.Context, t Transaction) (json.RawMe
 		object, _ := json.Marshal(item) // strings and integers always encode
 		add("ack", object)
 	}
-	pushes := make([]pushItem, len(t.Pushes))
-	for i, m := range t.Pushes {
-		if pushes[i], err = c.prepare(ctx, m); err != nil {
-			return nil, nil, fmt.Errorf("push %d: %w", i, err)
-		}
-		add("push", pushes[i].appendJSON(nil))
+	pushes, err := c.prepareAll(ctx, t.Pushes)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, item := range pushes {
+		add("push", item.appendJSON(nil))
 	}
 	return append(body, "]}"...), pushes, nil
 }
@@ -207,15 +207,16 @@ func (t Transaction) result(raw json.RawMessage) (TransactionResult, error) {
 	}
 	var result TransactionResult
 	var errs [4]error
-	var pushed []struct {
+	type pushedMessage struct {
 		MessageID, TransactionID string
 		Duplicate                bool
 	}
+	var pushed []pushedMessage
 	all := response.Results
-	errs[0] = decodeEach(all[:len(t.Acks)], &result.Acks)
-	errs[1] = decodeEach(all[len(t.Acks):operations], &pushed)
-	errs[2] = decodeEach(all[operations:operations+len(t.Keys)], &result.Keys)
-	errs[3] = decodeEach(all[operations+len(t.Keys):], &result.Timers)
+	result.Acks, errs[0] = decodeEach[AckResult](all[:len(t.Acks)])
+	pushed, errs[1] = decodeEach[pushedMessage](all[len(t.Acks):operations])
+	result.Keys, errs[2] = decodeEach[KeyResult](all[operations : operations+len(t.Keys)])
+	result.Timers, errs[3] = decodeEach[TimerResult](all[operations+len(t.Keys):])
 	if err := cmp.Or(errs[:]...); err != nil {
 		return TransactionResult{}, fmt.Errorf("the transaction committed: %w", err)
 	}
@@ -227,16 +228,4 @@ func (t Transaction) result(raw json.RawMessage) (TransactionResult, error) {
 		result.Pushes = append(result.Pushes, PushResult{MessageID: p.MessageID, TransactionID: p.TransactionID, Status: status})
 	}
 	return result, nil
-}
-
-// decodeEach appends the decoded elements to results.
-func decodeEach[T any](elements []json.RawMessage, results *[]T) error {
-	for _, raw := range elements {
-		result, err := decodeResult[T](raw)
-		if err != nil {
-			return err
-		}
-		*results = append(*results, result)
-	}
-	return nil
 }
