@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"iter"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -240,6 +241,25 @@ func TestReadFollowsNewPartitionsAndThoseThatWereIdle(t *testing.T) {
 
 	got = r.follow(client.ReadOptions{Partition: "busy", FromEnd: true}, r.pushing("idle", "busy"))
 	require.Equal(t, [][]string{nil, {"busy:3"}}, got)
+}
+
+func TestReadFollowsMorePartitionsThanOnePageHolds(t *testing.T) {
+	t.Parallel()
+	r := setupRead(t)
+	partitions := longtest.Pick(1100, 20_000)
+	push := func() { r.pushPartitions("p", partitions) }
+	push()
+	rounds := r.follow(client.ReadOptions{}, push, func() {})
+	require.Len(t, rounds, 3)
+	for offset, places := range rounds[:2] {
+		want := make([]string, partitions)
+		for i := range want {
+			want[i] = fmt.Sprintf("p%06d:%d", i, offset)
+		}
+		slices.Sort(places)
+		require.Equal(t, want, places)
+	}
+	require.Empty(t, rounds[2])
 }
 
 func TestReadReportsDelayedMessagesAndFollowsThemLater(t *testing.T) {
