@@ -37,16 +37,21 @@ func (q EphemeralQueue) Push(ctx context.Context, partition string, messages ...
 		return nil
 	}
 	var body json.RawMessage
+	var destination partitionKey
 	for i, m := range messages {
 		item, err := q.client.prepare(ctx, Outgoing{Queue: q.name, Partition: partition, Payload: m.Payload, Headers: m.Headers})
 		if err != nil {
 			return fmt.Errorf("message %d: %w", i, err)
 		}
-		if i == 0 {
+		switch key := (partitionKey{item.queue, item.partition}); {
+		case i == 0:
+			destination = key
 			body = appendString(append(body, `{"queue":`...), item.queue)
 			body = appendString(append(body, `,"partition":`...), item.partition)
 			body = append(body, `,"messages":[{`...)
-		} else {
+		case key != destination:
+			return invalid("OnSend gave message %d another queue or partition than the first; an ephemeral push has only one", i)
+		default:
 			body = append(body, ",{"...)
 		}
 		body = appendContent(body, item.headers, item.payload)

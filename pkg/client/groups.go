@@ -159,7 +159,7 @@ func (c *Client) DeleteGroup(ctx context.Context, name string, options DeleteGro
 
 // Scope names the cursors that a seek, a pause, a resume or a skip applies to.
 type Scope struct {
-	// Queue and Group are required.
+	// Queue and Group are required. The default group is named [QueueModeGroup].
 	Queue, Group string
 	// Partition limits the call to one partition.
 	Partition string

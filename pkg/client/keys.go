@@ -34,7 +34,7 @@ func (k Key) Decode(value any) error {
 }
 
 // KeyResult is the result of a [KeyOp]. After a write it has the key's current value and version,
-// even if the write was not applied.
+// even if the write was not applied, but not its ExpiresAt and UpdatedAt.
 type KeyResult struct {
 	Key
 	// Found is the result of a KeyGet.

@@ -57,7 +57,7 @@ func (o ReadOptions) check(queue string) error {
 //
 // Without Follow, it ends after the messages that were stored when it began, even if producers go
 // on; some of the next seconds can be included. Memory does not grow with the size of the queue.
-// An error is the last element.
+// An error is the last element. It matches [ErrNotFound] if the queue does not exist, also with Follow.
 func (c *Client) Read(ctx context.Context, queue string, options ReadOptions) iter.Seq2[*Record, error] {
 	return func(yield func(*Record, error) bool) {
 		r := &reader{client: c, queue: queue, options: options, yield: yield, floor: options.From, positions: map[string]position{}}

@@ -54,6 +54,9 @@ func (c *Client) Do(ctx context.Context, r Request, out any) error {
 	}
 	// An empty name would select another route, for example all queues instead of one.
 	if !strings.HasPrefix(r.Path, "/") || strings.HasSuffix(r.Path, "/") || strings.Contains(r.Path, "//") {
+		if strings.Contains(r.Path, "/consumer-groups//") {
+			return invalid("the group is empty; the default group is named %s", QueueModeGroup)
+		}
 		return invalid("a name in the path %q is empty", r.Path)
 	}
 	var body []byte

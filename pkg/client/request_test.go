@@ -139,7 +139,22 @@ func TestAnEmptyNameNeverReachesAnotherRoute(t *testing.T) {
 	for _, path := range []string{Path("/queues/%s", ""), Path("/queues/%s/depth", "")} {
 		require.ErrorIs(t, c.Do(t.Context(), Request{Path: path}, nil), ErrInvalid)
 	}
+	_, err := c.Seek(t.Context(), Scope{Queue: "q"}, ToEnd())
+	require.ErrorContains(t, err, QueueModeGroup)
 	require.Zero(t, requests.Load())
+}
+
+func TestOnSendCannotSplitAnEphemeralPush(t *testing.T) {
+	t.Parallel()
+	url, requests := respondWith(t, 201)
+	c := mustNew(t, Config{URLs: []string{url}, OnSend: func(_ context.Context, m *Outgoing) error {
+		m.Partition = fmt.Sprint(m.Payload)
+		return nil
+	}})
+	one, two := EphemeralOutgoing{Payload: 1}, EphemeralOutgoing{Payload: 2}
+	require.NoError(t, c.Ephemeral("q").Push(t.Context(), "", one, one))
+	require.ErrorIs(t, c.Ephemeral("q").Push(t.Context(), "", one, two), ErrInvalid)
+	require.EqualValues(t, 1, requests.Load())
 }
 
 func TestBackoff(t *testing.T) {

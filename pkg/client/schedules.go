@@ -12,6 +12,7 @@ const schedulePath = "/api/v1/schedules/%s/%s"
 
 // ScheduleSet describes a message that is pushed again and again.
 type ScheduleSet struct {
+	// Key is required, and names the schedule within the message's queue.
 	Key string
 	// Cron has five fields or is a name such as @daily. Set either Cron or Every.
 	Cron string

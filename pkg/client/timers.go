@@ -18,6 +18,7 @@ type TimerOp interface {
 
 // TimerSet schedules a message. It replaces the timer that has the same queue and key.
 type TimerSet struct {
+	// Key is required, and names the timer within the message's queue.
 	Key string
 	// Delay counts from now by the database's clock. With zero or less, the timer is due at once.
 	Delay time.Duration
@@ -29,6 +30,9 @@ type TimerSet struct {
 type TimerCancel struct{ Queue, Key string }
 
 func (o TimerSet) timerMembers(ctx context.Context, c *Client) (map[string]any, error) {
+	if o.Key == "" {
+		return nil, invalid("the timer has no Key")
+	}
 	item, err := c.prepare(ctx, o.Message)
 	if err != nil {
 		return nil, err
@@ -88,7 +92,7 @@ type TimerResult struct {
 // ErrTimerTooLate means that a timer is being fired, so it can no longer be replaced or cancelled.
 var ErrTimerTooLate = errors.New("the timer is being fired and can no longer be changed")
 
-// SetTimer schedules a message, or returns [ErrTimerTooLate].
+// SetTimer schedules a message, or returns [ErrTimerTooLate]. Timers fire only while a sweeper runs.
 func (c *Client) SetTimer(ctx context.Context, timer TimerSet) (TimerResult, error) {
 	result, err := only(c.ApplyTimers(ctx, timer))
 	return result, cmp.Or(err, result.tooLate())
