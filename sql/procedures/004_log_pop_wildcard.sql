@@ -104,7 +104,7 @@ SET jit = off
 AS $$
 DECLARE
     c_sample_max CONSTANT INTEGER := 4096;
-    v_sample     INTEGER := CASE WHEN COALESCE(p_max, 0) <= 0 OR p_max >= 128 THEN 512 ELSE GREATEST(4 * p_max, 64) END;
+    v_sample     INTEGER := CASE WHEN COALESCE(p_max, 0) <= 0 OR p_max >= 128 THEN 1024 ELSE GREATEST(4 * p_max, 64) END;
     v_now        TIMESTAMPTZ := clock_timestamp();
     v_since      TIMESTAMPTZ;
     v_verified   TIMESTAMPTZ;
