@@ -13,6 +13,9 @@ const (
 	DefaultPartitions = 1
 )
 
+// MaxPopPartitions limits the partitions of a pop, even if it asks for more or for no limit.
+const MaxPopPartitions = 1000
+
 // MaxConflatedPartitions limits the partitions, and so the messages, of a pop that conflates.
 const MaxConflatedPartitions = 64
 
@@ -39,7 +42,7 @@ const (
 // PopQuery is the query of any pop route.
 type PopQuery struct {
 	Batch        int // at least 1
-	Partitions   int // 0: no limit
+	Partitions   int // 0: as many as allowed
 	LeaseSeconds int // 0: the queue's own
 	AutoAck      bool
 	Wait         bool
@@ -50,8 +53,12 @@ type PopQuery struct {
 	Namespace    string
 	Task         string
 	Conflation   Conflation
-	// PartitionsGiven is false if Partitions is the default, which conflation replaces.
+	// PartitionsGiven is false if Partitions is the default, which conflation and autopilot replace.
 	PartitionsGiven bool
+	// BatchGiven is false if Batch is the default, which autopilot replaces.
+	BatchGiven bool
+	// Autopilot lets the broker choose the limits that were not given.
+	Autopilot bool
 }
 
 // ConflatedPartitions returns the limit on partitions that applies if the group conflates. Each
@@ -69,7 +76,6 @@ type PopDefaults struct {
 	SubMode string
 }
 
-// autopilot is accepted for compatibility and ignored.
 var popNames = NewNames("batch", "partitions", "leaseSeconds", "autoAck", "wait", "timeout", KindGroup, "subscriptionMode",
 	"subscriptionFrom", KindNamespace, KindTask, "autopilot", "conflation").
 	Unsupported(KindPartition, `the path /api/v1/pop/queue/{queue}/partition/{partition}, or "partitions"`)
@@ -88,7 +94,7 @@ type Pop struct {
 func ReadPop(values url.Values, d PopDefaults) (Pop, error) {
 	f := ReadQuery(values, popNames)
 	q := PopQuery{
-		Batch:        popInt(f, "batch", DefaultBatch),
+		Batch:        popInt(f, "batch", 0),
 		Partitions:   max(popInt(f, "partitions", DefaultPartitions), 0),
 		LeaseSeconds: max(popInt(f, "leaseSeconds", 0), 0),
 		AutoAck:      popBool(f, "autoAck"),
@@ -99,13 +105,13 @@ func ReadPop(values url.Values, d PopDefaults) (Pop, error) {
 		Namespace:    f.Name(KindNamespace, KindNamespace),
 		Task:         f.Name(KindTask, KindTask),
 	}
-	if q.Batch <= 0 {
+	if q.BatchGiven = q.Batch > 0; !q.BatchGiven {
 		q.Batch = DefaultBatch
 	}
 	if q.Timeout < 0 {
 		rejectPop(f, "timeout", "0 or more milliseconds")
 	}
-	popBool(f, "autopilot")
+	q.Autopilot = popBool(f, "autopilot")
 	q.PartitionsGiven, q.Conflation = f.Has("partitions"), conflation(f, &q)
 	if len(q.Group)+len(q.Namespace)+len(q.Task) > MaxSubscriptionBytes {
 		f.Fail(badRequest("consumerGroup, namespace and task: longer than %d bytes together", MaxSubscriptionBytes))

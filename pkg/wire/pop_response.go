@@ -16,7 +16,12 @@ type PopHeader struct {
 	PartitionsClaimed int
 	Conflation        bool // the group conflates on every queue of the pop
 	Conflict          bool // the request asked for another conflation policy than the stored one
+	Autopilot         PopAutopilot
 }
+
+// PopAutopilot holds the limits of a pop for which the broker chose at least one. The zero value is
+// not rendered.
+type PopAutopilot struct{ Partitions, Batch int }
 
 // PopPausedConflation is the response to a pop with conflation=true during pop maintenance.
 const PopPausedConflation = `{"success":true,"messages":[],"paused":true,"conflation":true}`
@@ -140,6 +145,11 @@ func AppendPopEndDamaged(dst []byte, h PopHeader, damaged []PopDamage) []byte {
 	}
 	if h.Conflict {
 		dst = append(dst, `,"conflationConflict":true`...)
+	}
+	if a := h.Autopilot; a != (PopAutopilot{}) {
+		dst = strconv.AppendInt(append(dst, `,"autopilot":{"partitions":`...), int64(a.Partitions), 10)
+		dst = strconv.AppendInt(append(dst, `,"batch":`...), int64(a.Batch), 10)
+		dst = append(dst, '}')
 	}
 	return append(dst, '}')
 }

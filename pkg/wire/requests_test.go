@@ -310,13 +310,14 @@ func TestPopQueries(t *testing.T) {
 	}
 	for query, want := range map[string]wire.PopQuery{
 		"":                             base,
-		"unknown=1&autopilot=true":     base,
+		"unknown=1&autopilot=false":    base,
+		"autopilot=true":               with(func(q *wire.PopQuery) { q.Autopilot = true }),
 		"conflation=false":             with(func(q *wire.PopQuery) { q.Conflation = wire.ConflationOff }),
 		"conflation=1&consumerGroup=g": with(func(q *wire.PopQuery) { q.Conflation, q.Group = wire.ConflationOn, "g" }),
 		"batch=0":                      base,
 		"batch=-5":                     base,
-		"batch=7":                      with(func(q *wire.PopQuery) { q.Batch = 7 }),
-		"batch=7&batch=8":              with(func(q *wire.PopQuery) { q.Batch = 7 }),
+		"batch=7":                      with(func(q *wire.PopQuery) { q.Batch, q.BatchGiven = 7, true }),
+		"batch=7&batch=8":              with(func(q *wire.PopQuery) { q.Batch, q.BatchGiven = 7, true }),
 		"partitions=0":                 with(func(q *wire.PopQuery) { q.Partitions, q.PartitionsGiven = 0, true }),
 		"partitions=-1":                with(func(q *wire.PopQuery) { q.Partitions, q.PartitionsGiven = 0, true }),
 		"leaseSeconds=-1":              base,
@@ -340,7 +341,7 @@ func TestPopQueries(t *testing.T) {
 		"subscriptionFrom=now":         with(func(q *wire.PopQuery) { q.SubFrom = "now" }),
 		"namespace=n&task=t%2Fu":       with(func(q *wire.PopQuery) { q.Namespace, q.Task = "n", "t/u" }),
 		"wait=false&autoAck=false":     base,
-		"batch=2147483647&timeout=1":   with(func(q *wire.PopQuery) { q.Batch, q.Timeout = 2147483647, time.Millisecond }),
+		"batch=2147483647&timeout=1":   with(func(q *wire.PopQuery) { q.Batch, q.BatchGiven, q.Timeout = 2147483647, true, time.Millisecond }),
 	} {
 		values, err := url.ParseQuery(query)
 		require.NoError(t, err)

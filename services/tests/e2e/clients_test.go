@@ -112,12 +112,12 @@ func TestJavaScriptSingleAckAndBatchOfOne(t *testing.T) {
 
 func TestJavaScriptAutopilotOmitsBatchAndPartitions(t *testing.T) {
 	t.Parallel()
-	b, q := shared(t)
+	b, q := startAutopilot(t), queueName(t)
 	b.PushTogether(t, q, "p1", 3)
 	b.PushTogether(t, q, "p2", 3)
 	a := send(t, b, asJS(), "GET", "/api/v1/pop/queue/"+q+"?wait=true&timeout=30000&consumerGroup=g&autopilot=true", "")
-	require.Len(t, a.Object(t)["messages"], 3, "200 messages, one partition")
-	require.NotContains(t, a.Object(t), "autopilot")
+	require.Len(t, a.Object(t)["messages"], 6)
+	requireKeys(t, a.Object(t)["autopilot"].(object), "partitions", "batch")
 }
 
 func TestGoClient(t *testing.T) {

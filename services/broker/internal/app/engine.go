@@ -230,6 +230,7 @@ func (e *engine) buildPops() (err error) {
 	e.pops, err = pop.New(pop.Config{
 		InitialInterval: flow.InitialInterval, BackoffThreshold: flow.Threshold, BackoffMultiplier: flow.Multiplier, MaxInterval: flow.MaxInterval,
 		PendingGate: flow.PendingGate, MaxParked: flow.MaxParked, SegmentCache: cmp.Or(int64(flow.SegmentCacheMB)<<20, -1),
+		AutopilotOff: !cfg.Autopilot.On(), AutopilotBatch: cfg.Autopilot.Batch,
 	}, pop.Deps{
 		Store: e.store, Reader: e.reader, Keys: e.db.Keys(), Admission: e.gate, Hub: e.hub, Fusion: fuser, Batches: e.batches,
 		Partitions: e.partitions, Settings: e.settings, HotList: e.hot, Registry: e.registry, DeadLetters: deadletter.NewFiler(e.store, e.reader, e.log),

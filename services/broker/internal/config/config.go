@@ -34,6 +34,7 @@ type Config struct {
 	Dedup      Dedup
 	Hotlist    Hotlist
 	PopFusion  PopFusion
+	Autopilot  Autopilot
 	Acks       Acks
 	Budget     Budget
 	Flow       Flow
@@ -266,6 +267,7 @@ func (c *Config) Show(ctx context.Context, log *slog.Logger) {
 	env.Show(ctx, log, "dedup", &c.Dedup)
 	env.Show(ctx, log, "hotlist", &c.Hotlist)
 	env.Show(ctx, log, "popFusion", &c.PopFusion)
+	env.Show(ctx, log, "autopilot", &c.Autopilot)
 	env.Show(ctx, log, "acks", &c.Acks)
 	env.Show(ctx, log, "admission", &c.Budget)
 	env.Show(ctx, log, "flow", &c.Flow)

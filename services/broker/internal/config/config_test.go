@@ -49,6 +49,7 @@ func TestDefaultsAreTheDocumentedOnes(t *testing.T) {
 			Enabled: true, Reseed: 30 * time.Second, IdleSweep: 5 * time.Minute, WindowBatch: 100,
 		},
 		PopFusion: config.PopFusion{Enabled: true, MaxClaims: 64, MaxPace: 20 * time.Millisecond},
+		Autopilot: config.Autopilot{Mode: "on", Batch: 100},
 		Acks:      config.Acks{Registry: true, RegistryMB: 64, Fusion: true, FusionShards: 1, FusionHold: 3 * time.Millisecond},
 		Budget: config.Budget{
 			ShareAck: 0.30, SharePop: 0.40, SharePush: 0.25, ShareMaint: 0.05,
@@ -111,6 +112,23 @@ func TestMetricsAreWrittenOnceASecondAtMost(t *testing.T) {
 	cleanEnv(t, "METRICS_FLUSH_MS", "86400001")
 	_, err := config.Load()
 	require.ErrorContains(t, err, `METRICS_FLUSH_MS="86400001"`)
+}
+
+func TestAutopilotHasModesAndABoundedBatch(t *testing.T) {
+	for mode, on := range map[string]bool{"on": true, "ON": true, "off": false, "shadow": false} {
+		for _, batch := range []string{"1", "10000"} {
+			cleanEnv(t, "QUEEN_POP_AUTOPILOT", mode, "QUEEN_POP_AUTOPILOT_BATCH", batch)
+			got, err := config.Load()
+			require.NoError(t, err)
+			require.Equal(t, on, got.Autopilot.On())
+		}
+	}
+	for _, batch := range []string{"0", "10001"} {
+		cleanEnv(t, "QUEEN_POP_AUTOPILOT", "auto", "QUEEN_POP_AUTOPILOT_BATCH", batch)
+		_, err := config.Load()
+		require.ErrorContains(t, err, `QUEEN_POP_AUTOPILOT="auto": on, off or shadow is allowed`)
+		require.ErrorContains(t, err, `QUEEN_POP_AUTOPILOT_BATCH="`+batch+`": a whole number between 1 and 10000 is allowed`)
+	}
 }
 
 func TestShutdownDelayHasBounds(t *testing.T) {

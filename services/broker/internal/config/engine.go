@@ -3,7 +3,9 @@ package config
 import (
 	"cmp"
 	"errors"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	env "github.com/queenmq/queen/pkg/config"
@@ -55,6 +57,20 @@ type PopFusion struct {
 	// switches the throttle off.
 	MaxPace time.Duration `envconfig:"QUEEN_POP_FUSION_PACE_MS" default:"20"`
 }
+
+// Autopilot configures pops with autopilot=true.
+type Autopilot struct {
+	// Mode is on or off. Shadow is accepted for compatibility and means off.
+	Mode string `envconfig:"QUEEN_POP_AUTOPILOT" default:"on"`
+	// Batch is the largest batch that the broker chooses.
+	Batch int `envconfig:"QUEEN_POP_AUTOPILOT_BATCH" default:"100"`
+}
+
+// maxAutopilotBatch is the largest QUEEN_POP_AUTOPILOT_BATCH.
+const maxAutopilotBatch = 10_000
+
+// On reports whether the broker chooses the limits that such a pop omits.
+func (a Autopilot) On() bool { return strings.EqualFold(a.Mode, "on") }
 
 // Acks configures the optimisations of acks. None of them changes a response.
 type Acks struct {
@@ -130,6 +146,15 @@ func (p PopFusion) Validate() error {
 		env.Between("QUEEN_POP_FUSION_MAX_JOBS", p.MaxClaims, 1, maxPartitions),
 		env.MillisBetween("QUEEN_POP_FUSION_PACE_MS", p.MaxPace, 0, time.Second),
 	)
+}
+
+// Validate checks the mode and the batch of autopilot.
+func (a Autopilot) Validate() error {
+	var mode error
+	if !slices.Contains([]string{"on", "off", "shadow"}, strings.ToLower(a.Mode)) {
+		mode = &env.ValueError{Name: "QUEEN_POP_AUTOPILOT", Value: a.Mode, Allowed: "on, off or shadow"}
+	}
+	return errors.Join(mode, env.Between("QUEEN_POP_AUTOPILOT_BATCH", a.Batch, 1, maxAutopilotBatch))
 }
 
 // Validate checks the bounds of the ack accelerators.

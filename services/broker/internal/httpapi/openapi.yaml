@@ -3853,7 +3853,7 @@ components:
     partitions:
       name: partitions
       in: query
-      description: Maximum number of partitions; below 1 means no limit. If the group conflates, the default is `batch` and the maximum is 64.
+      description: Maximum number of partitions; below 1 or above 1000 means 1000. If the group conflates, the default is `batch` and the maximum is 64.
       schema: {type: integer, format: int32, default: 1}
     autoAck:
       name: autoAck
@@ -3904,7 +3904,10 @@ components:
     autopilot:
       name: autopilot
       in: query
-      description: Accepted for compatibility and ignored.
+      description: |
+        Lets the broker choose whichever of `batch` and `partitions` is omitted. It applies to a pop
+        from a queue with a `consumerGroup` that does not conflate. Other pops keep the defaults, as
+        all do if the broker has autopilot or its hot list switched off.
       schema: {type: boolean, default: false}
     queue:
       name: queue
@@ -4631,6 +4634,13 @@ components:
         partitionsClaimed: {type: integer, minimum: 1}
         conflation: {const: true, description: The group conflates on every queue of the pop.}
         conflationConflict: {const: true, description: 'The `conflation` parameter contradicts the stored policy, which was applied.'}
+        autopilot:
+          type: object
+          description: The limits of this pop. Present if the broker chose at least one of them.
+          required: [partitions, batch]
+          properties:
+            partitions: {type: integer, minimum: 1, maximum: 1000}
+            batch: {type: integer, minimum: 1}
         errors:
           type: array
           description: |

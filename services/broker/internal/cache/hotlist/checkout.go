@@ -372,6 +372,11 @@ func (s *shard) took(i int32, v *Result, vc resultContext) {
 	} else if vc.skipped {
 		x.flags |= windowDone
 	}
+	// Up to one more batch counts as pending, so that the next checkout of this partition leaves the
+	// others to other pops. With a deferral, messages may be hidden, and the count drives the window.
+	if !vc.o.defers() {
+		x.pending = max(x.pending, frames(int(min(v.LastOffset-v.BatchEnd, int64(v.Count)))))
+	}
 	if v.Kind == Took {
 		// A lease that ended during the checkout may be this one or an earlier one, so even a
 		// drained partition is checked again.

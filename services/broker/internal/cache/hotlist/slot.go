@@ -50,7 +50,7 @@ const none = -1 // no slot
 type slot struct {
 	at         int64  // due time on the wheel; otherwise the time it entered its state
 	prev, next int32  // links of the ready list
-	pending    uint32 // messages signalled since the checkout
+	pending    uint32 // messages signalled since the checkout, or left by its claim
 	epoch      uint16 // incremented by each checkout
 	state      state
 	flags      flags

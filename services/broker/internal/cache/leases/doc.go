@@ -6,7 +6,7 @@
 // Delivered adds a batch and replaces the previous one of its partition and group. The batch is
 // removed when an ack matches it (Match, Take), before any other operation on its cursor (Forget),
 // shortly after its lease expires, or by eviction. The partitions of a lease are kept for as
-// long as the lease may be live (Released, Keep).
+// long as the lease may be live (Keep, Released).
 //
 // The registry does not decide whether an ack is valid. Under the cursor's lock, the database
 // checks the lease and that no part of the batch has been committed. It cannot check that the acked

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/binary"
 	"hash/maphash"
-	"slices"
 	"time"
 	"unique"
 
@@ -74,7 +73,7 @@ type Registry struct {
 	mix     *mixer
 	seed    maphash.Seed
 	batches [shardCount]*shard[key, batch]
-	leases  [shardCount]*shard[string, []key]
+	leases  [shardCount]*shard[string, covered]
 }
 
 // Bytes returns the approximate memory use of the registry.
@@ -98,7 +97,7 @@ func New(cfg Config) *Registry {
 	each := cmp.Or(cfg.Bytes, BytesDefault) / shardCount / 2
 	for i := range shardCount {
 		r.batches[i] = newShard[key, batch](each, r.now())
-		r.leases[i] = newShard[string, []key](each, r.now())
+		r.leases[i] = newShard[string, covered](each, r.now())
 	}
 	return r
 }
@@ -108,7 +107,7 @@ func (r *Registry) batchesOf(k key) *shard[key, batch] {
 	return r.batches[binary.BigEndian.Uint32(k.partition[12:])%shardCount]
 }
 
-func (r *Registry) leasesOf(worker string) *shard[string, []key] {
+func (r *Registry) leasesOf(worker string) *shard[string, covered] {
 	return r.leases[maphash.String(r.seed, worker)%shardCount]
 }
 
@@ -117,15 +116,11 @@ func (r *Registry) leasesOf(worker string) *shard[string, []key] {
 // arguments, only worker is retained. A batch with a repeated hash removes its predecessor but is
 // not stored.
 func (r *Registry) Delivered(partition uuid.UUID, group, worker string, end int64, hashes []byte, lease time.Duration) {
-	if r == nil || len(hashes) < hashSize || worker == "" {
+	if r == nil || !r.sets || len(hashes) < hashSize || worker == "" {
 		return
 	}
 	now, k := r.now(), key{partition, unique.Make(group)}
 	expires := now.Add(lease + Slack)
-	r.cover(worker, k, now, expires)
-	if !r.sets {
-		return
-	}
 	m := r.batchesOf(k)
 	ids, ok := r.mix.distinct(hashes)
 	if !ok {
@@ -183,55 +178,6 @@ func (r *Registry) Forget(partition uuid.UUID, group, worker string) {
 	r.batchesOf(k).take(k, func(held batch) bool { return worker == "" || held.worker == worker })
 }
 
-// cover adds a partition to a lease. One pop adds all partitions of a lease in quick succession.
-// Evicting the entry in between would take thousands of concurrent leases, even with the smallest
-// memory limit.
-func (r *Registry) cover(worker string, k key, now, expires time.Time) {
-	m := r.leasesOf(worker)
-	m.change(worker, now, expires, func(partitions []key) ([]key, int64) {
-		if !slices.Contains(partitions, k) {
-			partitions = append(partitions, k)
-		}
-		return partitions, leaseCost(worker, partitions)
-	})
-}
-
-func leaseCost(worker string, partitions []key) int64 {
-	return int64(leaseBytes + len(worker) + cap(partitions)*partitionBytes)
-}
-
-// Released records that a lease has ended on one of its partitions.
-func (r *Registry) Released(partition uuid.UUID, group, worker string) {
-	if r == nil || worker == "" {
-		return
-	}
-	k := key{partition, unique.Make(group)}
-	r.leasesOf(worker).change(worker, time.Time{}, time.Time{}, func(partitions []key) ([]key, int64) {
-		if i := slices.Index(partitions, k); i >= 0 {
-			partitions = slices.Delete(partitions, i, i+1)
-		}
-		if len(partitions) == 0 {
-			return nil, 0
-		}
-		return partitions, leaseCost(worker, partitions)
-	})
-}
-
-// Partitions returns all partitions on which a lease may be live. ok is false if the lease is
-// unknown.
-func (r *Registry) Partitions(worker string) (partitions []Partition, ok bool) {
-	if r == nil {
-		return nil, false
-	}
-	r.leasesOf(worker).view(worker, r.now(), func(keys []key) {
-		partitions, ok = make([]Partition, len(keys)), true
-		for i, k := range keys {
-			partitions[i] = Partition{k.partition, k.group.Value()}
-		}
-	})
-	return partitions, ok
-}
-
 // Foreign reports whether a lease is unknown, which usually means that another broker issued it. It
 // returns false if the registry does not store batches.
 func (r *Registry) Foreign(worker string) bool {
@@ -240,17 +186,4 @@ func (r *Registry) Foreign(worker string) bool {
 	}
 	_, known := r.leasesOf(worker).get(worker, r.now())
 	return !known
-}
-
-// Keep records a renewed lease, with all partitions on which it may be live.
-func (r *Registry) Keep(worker string, partitions []Partition, lease time.Duration) {
-	if r == nil || worker == "" || len(partitions) == 0 {
-		return
-	}
-	keys := make([]key, len(partitions))
-	for i, l := range partitions {
-		keys[i] = key{l.Partition, unique.Make(l.Group)}
-	}
-	now := r.now()
-	r.leasesOf(worker).put(worker, keys, leaseCost(worker, keys), now, now.Add(lease+Slack))
 }

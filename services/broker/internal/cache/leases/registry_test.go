@@ -14,6 +14,7 @@ import (
 	"go.uber.org/goleak"
 	"pgregory.net/rapid"
 
+	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/cache/leases"
 )
 
@@ -59,6 +60,12 @@ func flat(hashes [][16]byte) (out []byte) {
 		out = append(out, hashes[i][:]...)
 	}
 	return out
+}
+
+// deliverOne records a pop of one message.
+func deliverOne(r *leases.Registry, partition uuid.UUID, lease string) {
+	r.Delivered(partition, group, lease, 1, flat(ids(1)), minute)
+	r.Keep(lease, []leases.Partition{{Partition: partition, Group: group}}, minute)
 }
 
 func TestAnAckOfTheWholeBatchMatchesOnce(t *testing.T) {
@@ -126,15 +133,12 @@ func TestBatchWithARepeatedIDIsNotStored(t *testing.T) {
 	require.False(t, ok)
 	_, ok = r.Match(pid, group, "before", ids(1, 2))
 	require.False(t, ok, "the previous batch is removed too")
-	partitions, ok := r.Partitions(worker)
-	require.True(t, ok)
-	require.Equal(t, []leases.Partition{{Partition: pid, Group: group}}, partitions)
 }
 
 func TestEntriesOutliveTheirLeaseBySlack(t *testing.T) {
 	t.Parallel()
 	r, c := setup(t, 0)
-	deliver := func() { r.Delivered(pid, group, worker, 41, flat(ids(1)), minute) }
+	deliver := func() { deliverOne(r, pid, worker) }
 	deliver()
 	c.advance(minute + leases.Slack - 1)
 	_, ok := r.Partitions(worker)
@@ -155,7 +159,7 @@ func TestOldestEntryIsEvictedAtTheByteLimit(t *testing.T) {
 	r, _ := setup(t, bytes)
 	n := 2 * bytes / 256
 	for i := range n {
-		r.Delivered(partition(i), group, strconv.Itoa(i), 1, flat(ids(1)), minute)
+		deliverOne(r, partition(i), strconv.Itoa(i))
 	}
 	kept := 0
 	for i := range n {
@@ -184,7 +188,7 @@ func TestAccountedSizeCoversHeapUse(t *testing.T) { //nolint:paralleltest // see
 	runtime.GC()
 	runtime.ReadMemStats(&before)
 	for i := range n {
-		r.Delivered(partition(i), group, uuid.NewString(), 1, flat(ids(1)), minute)
+		deliverOne(r, partition(i), uuid.NewString())
 	}
 	runtime.GC()
 	runtime.ReadMemStats(&after)
@@ -218,12 +222,11 @@ func TestPartitionsFollowDeliveriesAndReleases(t *testing.T) {
 	r, c := setup(t, 0)
 	other := leases.Partition{Partition: uuid.New(), Group: group}
 	mine := leases.Partition{Partition: pid, Group: group}
-	r.Delivered(pid, group, worker, 1, flat(ids(1)), minute)
-	r.Delivered(other.Partition, group, worker, 1, flat(ids(1)), minute)
+	r.Keep(worker, []leases.Partition{mine, other}, minute)
 	r.Forget(pid, group, "")
 	partitions, ok := r.Partitions(worker)
 	require.True(t, ok)
-	require.Equal(t, []leases.Partition{mine, other}, partitions)
+	require.ElementsMatch(t, []leases.Partition{mine, other}, partitions)
 
 	r.Released(pid, group, worker)
 	r.Released(pid, group, worker)
@@ -240,6 +243,23 @@ func TestPartitionsFollowDeliveriesAndReleases(t *testing.T) {
 	partitions, ok = r.Partitions(worker)
 	require.True(t, ok)
 	require.Equal(t, []leases.Partition{mine}, partitions)
+}
+
+func TestTheWidestLeaseIsKeptWholeAndReleasedInAnyOrder(t *testing.T) {
+	t.Parallel()
+	r, _ := setup(t, 1<<20) // the smallest limit that can be configured
+	all := make([]leases.Partition, wire.MaxPopPartitions)
+	for i := range all {
+		all[i] = leases.Partition{Partition: uuid.New(), Group: group}
+	}
+	r.Keep(worker, all, minute)
+	for _, p := range all[2:] {
+		r.Released(p.Partition, group, worker)
+	}
+	r.Released(all[0].Partition, "another group", worker)
+	left, ok := r.Partitions(worker)
+	require.True(t, ok)
+	require.ElementsMatch(t, all[:2], left)
 }
 
 func TestPutBackRestoresATakenBatch(t *testing.T) {
@@ -278,7 +298,7 @@ func TestForgetRemovesOnlyTheBatchOfItsLease(t *testing.T) {
 func TestLeasesAreRememberedWithoutBatches(t *testing.T) {
 	t.Parallel()
 	r := leases.New(leases.Config{LeasesOnly: true})
-	r.Delivered(pid, group, worker, 1, flat(ids(1)), minute)
+	deliverOne(r, pid, worker)
 	_, ok := r.Match(pid, group, worker, ids(1))
 	require.False(t, ok)
 	_, ok = r.Partitions(worker)

@@ -99,23 +99,20 @@ func (m *shard[K, V]) drop(k K) {
 	m.items.Remove(k)
 }
 
-// change replaces an item with the result of edit, and removes it if its new size is 0. If expires
-// is not zero, a missing item is created, and the item lives at least until then.
-func (m *shard[K, V]) change(k K, now, expires time.Time, edit func(V) (V, int64)) {
+// change replaces an item, if it is present, with the result of edit, or removes it unless keep is
+// true. The item keeps its size and its expiry.
+func (m *shard[K, V]) change(k K, edit func(V) (v V, keep bool)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	it, ok := m.items.Peek(k)
-	if !ok && expires.IsZero() {
+	it, keep := m.items.Peek(k)
+	if !keep {
 		return
 	}
-	if it.expires.Before(expires) {
-		it.expires = expires
-	}
-	if it.value, it.bytes = edit(it.value); it.bytes == 0 {
+	if it.value, keep = edit(it.value); keep {
+		m.items.Add(k, it)
+	} else {
 		m.items.Remove(k)
-		return
 	}
-	m.set(k, it, now)
 }
 
 // size returns the total size of the items in bytes.

@@ -30,6 +30,8 @@ func (b *bundle) delivered(partition uuid.UUID, worker string, end int64, ids ..
 		hashes = append(hashes, h[:]...)
 	}
 	b.registry.Delivered(partition, "g", worker, end, hashes, time.Minute)
+	held, _ := b.registry.Partitions(worker)
+	b.registry.Keep(worker, append(held, leases.Partition{Partition: partition, Group: "g"}), time.Minute)
 }
 
 func (b *bundle) known(partition uuid.UUID, worker string, ids ...string) bool {

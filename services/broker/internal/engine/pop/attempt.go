@@ -30,6 +30,7 @@ type poll struct {
 
 	race   race
 	memory memory
+	chosen autopilot
 
 	conflation   store.Conflation
 	cachedPolicy bool            // the group is cached as conflating
@@ -156,6 +157,7 @@ func (p *poll) deliver(ctx context.Context, claimed []store.Popped) error {
 	p.tally(claimed)
 	if !p.req.Query.AutoAck {
 		p.remember(claimed)
+		p.measure(claimed)
 	}
 	return nil
 }
@@ -166,7 +168,7 @@ func (p *poll) args() store.Pop {
 	budget := max(min(p.budget(), int(response)/2/p.overhead()), 1)
 	args := store.Pop{
 		Tenant: p.req.Tenant, Group: q.Group, Budget: budget, LeaseSeconds: q.LeaseSeconds,
-		Worker: p.worker, AutoAck: q.AutoAck, MaxPartitions: q.Partitions,
+		Worker: p.worker, AutoAck: q.AutoAck, MaxPartitions: p.partitionLimit(),
 		SubMode: q.SubMode, SubFrom: q.SubFrom, MaxBytes: max(response-int64(budget*p.overhead()), 1), MaxStoredBytes: stored,
 		GivenUp: &p.givenUp,
 	}
@@ -212,7 +214,7 @@ func (p *poll) overhead() int {
 // budget returns the batch size, reduced so that the overhead of its messages fills at most half a
 // response. The database may fill the rest with payloads.
 func (p *poll) budget() int {
-	return min(p.req.Query.Batch, maxReply/2/p.overhead())
+	return min(p.batch(), maxReply/2/p.overhead())
 }
 
 // pending is the cheap probe. It can return true wrongly, but never false.

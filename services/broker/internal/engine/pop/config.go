@@ -25,6 +25,10 @@ type Config struct {
 	// SegmentCache is the memory in bytes for partly delivered segments (32 MiB). A negative value
 	// switches the cache off.
 	SegmentCache int64
+	// AutopilotOff makes pops ignore autopilot=true.
+	AutopilotOff bool
+	// AutopilotBatch is the largest batch that autopilot chooses (100).
+	AutopilotBatch int
 }
 
 // Defaults of Config.
@@ -35,6 +39,7 @@ const (
 	MaxIntervalDefault       = time.Second
 	MaxParkedDefault         = 20_000
 	SegmentCacheDefault      = 32 << 20
+	AutopilotBatchDefault    = 100
 )
 
 func (c Config) withDefaults() Config {
@@ -44,6 +49,7 @@ func (c Config) withDefaults() Config {
 	c.MaxInterval = cmp.Or(c.MaxInterval, MaxIntervalDefault)
 	c.MaxParked = cmp.Or(c.MaxParked, MaxParkedDefault)
 	c.SegmentCache = cmp.Or(c.SegmentCache, SegmentCacheDefault)
+	c.AutopilotBatch = cmp.Or(c.AutopilotBatch, AutopilotBatchDefault)
 	return c
 }
 

@@ -85,12 +85,12 @@ func (p *poll) cachePolicy() {
 	}
 }
 
-// maxPartitions returns the limit on the partitions of the response, or 0 for none.
+// maxPartitions returns the limit on the partitions of the response.
 func (p *poll) maxPartitions() int {
 	if p.conflation.All {
 		return p.conflation.MaxPartitions
 	}
-	return p.req.Query.Partitions
+	return p.partitionLimit()
 }
 
 // conflict reports whether the request asks for a policy other than the stored one.

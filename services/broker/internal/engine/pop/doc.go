@@ -32,6 +32,12 @@
 //
 // The database decides whether a claim conflates, and reports the policy for the response.
 //
+// # Autopilot
+//
+// With autopilot=true, the broker chooses the limits that a request omits. The batch is the configured
+// size, or as many messages as the group finishes in half a lease if that is less (speed.go). The
+// partitions are an even share of the ready ones (autopilot.go).
+//
 // # Waiting
 //
 // A pop that waits registers with the wake hub before its first attempt. Its states are:

@@ -58,6 +58,10 @@ type fakeStore struct {
 	unleased    string // the partition whose lease has ended without a hint
 	leaseChecks int
 
+	committed    int64 // of every cursor
+	released     bool  // no lease is held
+	cursorChecks int
+
 	stored map[uuid.UUID]store.Segment // by partition
 }
 
@@ -217,6 +221,19 @@ func (f *fakeStore) PopList(_ context.Context, queue string, partitions []string
 		result.States = append(result.States, store.CandidateState{Partition: c.Partition, State: store.StateTook, LastOffset: f.lastOffset})
 	}
 	return result, err
+}
+
+func (f *fakeStore) Cursor(context.Context, uuid.UUID, string) (int64, bool, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.cursorChecks++
+	return f.committed, true, nil
+}
+
+func (f *fakeStore) BatchEnd(context.Context, store.CursorKey, string, int) (int64, bool, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return 0, !f.released, nil
 }
 
 // PopMulti claims those prepared claims whose partitions are asked for.

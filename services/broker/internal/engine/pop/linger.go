@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/queenmq/queen/pkg/pgdb"
+	"github.com/queenmq/queen/services/broker/internal/cache/settings"
 )
 
 const (
@@ -24,10 +25,12 @@ func (p *Parked) attemptAfterLinger(ctx context.Context, how mode) error {
 	if how == skip || p.suspended() {
 		return nil
 	}
+	p.chooseBatch(ctx)
 	window := p.window(ctx)
 	if window <= 0 {
 		return p.attemptAndSchedule(ctx, how)
 	}
+	p.chosen.lingers = true
 	if p.inRing() && p.ringEmpty() {
 		return nil
 	}
@@ -96,12 +99,17 @@ func (p *poll) linger(ctx context.Context, window time.Duration, g *batchFill) b
 	}
 }
 
-// window returns how long this request lingers. One request at a time refreshes the queue's
-// options. The others use the previous value, as all do while the database is unavailable.
+// window returns how long this request lingers.
 func (p *poll) window(ctx context.Context) time.Duration {
-	if p.req.Route != Wildcard || p.req.Query.Batch <= 1 {
+	if p.req.Route != Wildcard || p.batch() <= 1 {
 		return 0
 	}
+	return min(time.Duration(p.queueOptions(ctx).MinPopWaitMillis)*time.Millisecond, maxLinger)
+}
+
+// queueOptions returns the options of the queue. One request at a time refreshes them. The others
+// use the previous value, as all do while the database is unavailable.
+func (p *poll) queueOptions(ctx context.Context) settings.Queue {
 	q, refresh := p.Settings.Last(p.req.Tenant, p.req.Queue)
 	if refresh {
 		if release, err := p.admit(ctx); err == nil {
@@ -111,5 +119,5 @@ func (p *poll) window(ctx context.Context) time.Duration {
 			}
 		}
 	}
-	return min(time.Duration(q.MinPopWaitMillis)*time.Millisecond, maxLinger)
+	return q
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/cache/hotlist"
+	"github.com/queenmq/queen/services/broker/internal/cache/leases"
 	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
 	"github.com/queenmq/queen/services/broker/internal/cache/settings"
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
@@ -68,6 +69,9 @@ func (b *fixture) Delivered(partition uuid.UUID, group, worker string, end int64
 	defer b.mu.Unlock()
 	b.told = append(b.told, batch{partition, group, worker, end, bytes.Clone(hashes), lease})
 }
+
+// Keep ignores the partitions of a lease.
+func (*fixture) Keep(string, []leases.Partition, time.Duration) {}
 
 // setup makes a service without a hot list.
 func setup(t testing.TB, cfg pop.Config) *fixture {

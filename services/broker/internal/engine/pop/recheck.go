@@ -97,6 +97,16 @@ func (r *rechecks) leave(w *watch, served bool) {
 	}
 }
 
+// waiting returns the number of parked pops of a topic.
+func (r *rechecks) waiting(t wake.Topic) int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if w := r.watches[t]; w != nil {
+		return w.users
+	}
+	return 0
+}
+
 // resetBackoff resets the back-off of a topic.
 func (r *rechecks) resetBackoff(w *watch) {
 	r.mu.Lock()
@@ -164,11 +174,12 @@ func (r *rechecks) take() (due [routes][]*watch) {
 }
 
 // Run does the background work of pops until ctx ends: one re-check for each topic of parked pops,
-// and the creation of missing rings and cursors.
+// the creation of missing rings and cursors, and the measurements of autopilot.
 func (s *Service) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { s.runCursors(ctx) })
+	wg.Go(func() { s.runSamples(ctx) })
 	for range seeders {
 		wg.Go(func() { s.runSeeds(ctx) })
 	}

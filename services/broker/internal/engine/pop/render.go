@@ -1,6 +1,7 @@
 package pop
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/cache/leases"
 )
 
 const (
@@ -23,8 +25,8 @@ const (
 	// maxReply limits one response, unless its first message alone is larger (invariant
 	// byte-bounds).
 	maxReply = 16 << 20
-	// queueLease replaces the queue's lease time where it only decides how long a delivered batch
-	// is remembered.
+	// queueLease is the default lease time of a queue. It also replaces the queue's own where that only
+	// decides how long a delivered batch is remembered.
 	queueLease = time.Minute
 	// maxScratch keeps one huge batch from pinning its memory for ever.
 	maxScratch = 1 << 20
@@ -39,6 +41,7 @@ type rendering struct {
 	base    int64  // offset of the first message in the current segment
 	count   int    // messages written
 	hash    bool
+	leased  []leases.Partition // the partitions written, if the registry needs them
 	keys    *envelope.Keyring
 	opened  []byte // the current payload, if it was encrypted
 }
@@ -64,7 +67,8 @@ func (r *rendering) write(index int, f segment.Frame) error {
 
 // reset drops the references to the previous response.
 func (r *rendering) reset() {
-	*r = rendering{tail: r.tail[:0], hashes: r.hashes[:0], opened: r.opened[:0]}
+	clear(r.leased)
+	*r = rendering{tail: r.tail[:0], leased: r.leased[:0], hashes: r.hashes[:0], opened: r.opened[:0]}
 	if cap(r.opened) > maxScratch {
 		r.opened = nil
 	}
@@ -114,6 +118,9 @@ func (p *poll) render(ctx context.Context, claimed []store.Popped) error {
 	if h.PartitionsClaimed == 0 {
 		return failure
 	}
+	if r.hash {
+		p.Registry.Keep(p.worker, r.leased, p.rememberedFor())
+	}
 	p.body, p.count, p.partitions = wire.AppendPopEndDamaged(r.dst, h, damaged), r.count, h.PartitionsClaimed
 	return nil
 }
@@ -121,6 +128,7 @@ func (p *poll) render(ctx context.Context, claimed []store.Popped) error {
 // header returns the members of the response that do not depend on its messages.
 func (p *poll) header() wire.PopHeader {
 	h := wire.PopHeader{Queue: p.req.Queue, LeaseID: p.worker, Group: p.req.Query.Group, Conflation: p.conflation.All, Conflict: p.conflict()}
+	h.Autopilot = p.choice()
 	if p.req.Query.AutoAck {
 		h.LeaseID = ""
 	}
@@ -173,11 +181,13 @@ func (p *poll) renderPartition(ctx context.Context, r *rendering, h *wire.PopHea
 		}
 	}
 	if r.hash {
-		lease := queueLease
-		if n := p.req.Query.LeaseSeconds; n > 0 {
-			lease = time.Duration(n) * time.Second
-		}
-		p.Registry.Delivered(c.PartitionID, p.req.Query.Group, p.worker, batchEnd(c), r.hashes, lease)
+		p.Registry.Delivered(c.PartitionID, p.req.Query.Group, p.worker, batchEnd(c), r.hashes, p.rememberedFor())
+		r.leased = append(r.leased, leases.Partition{Partition: c.PartitionID, Group: p.req.Query.Group})
 	}
 	return nil
+}
+
+// rememberedFor returns how long the registry keeps the lease.
+func (p *poll) rememberedFor() time.Duration {
+	return cmp.Or(time.Duration(p.req.Query.LeaseSeconds)*time.Second, queueLease)
 }

@@ -19,10 +19,9 @@ import (
 )
 
 const (
-	// minCandidates and maxCandidates limit the partitions that one claim names. It names twice as
-	// many as it may deliver.
-	minCandidates = 2
-	maxCandidates = 64
+	// smallBatchCandidates is how many partitions a claim may name although its batch needs fewer.
+	// Some may turn out to be leased or empty.
+	smallBatchCandidates = 64
 	// maxRounds limits the empty claims of one attempt. Each removes its candidates from the ring.
 	maxRounds = 8
 	// trustEmptyFor is how long a pop that does not wait trusts an empty ring. Only parked pops get the
@@ -105,7 +104,7 @@ func (p *poll) claimFor(c *hotlist.Checkout) (store.PopClaim, bool) {
 // fullness returns how many messages the request got and how many it wanted. A response with the
 // maximum number of partitions counts as full.
 func (p *poll) fullness() (took, want int) {
-	if p.count == 0 || p.partitions == p.maxPartitions() || p.partitions >= maxCandidates {
+	if p.count == 0 || p.partitions == p.maxPartitions() {
 		return p.count, p.count
 	}
 	return p.count, p.budget()
@@ -134,13 +133,13 @@ func (p *Parked) passOn() {
 	}
 }
 
-// checkout takes candidates from the ring, four times as many after each empty claim.
+// checkout takes twice as many candidates from the ring as the claim may deliver, and four times as
+// many again after each empty claim.
 func (p *poll) checkout(emptyClaims int) (*hotlist.Checkout, hotlist.State) {
 	q := &p.req.Query
-	k, messages := maxCandidates, p.budget()<<(2*emptyClaims)
-	if most := p.maxPartitions(); most > 0 && most < maxCandidates {
-		k = min(max(most*2, minCandidates)<<(2*emptyClaims), maxCandidates)
-	}
+	p.chooseShare()
+	most := min(2*p.maxPartitions(), max(2*p.budget(), smallBatchCandidates))
+	k, messages := min(most<<(2*emptyClaims), max(most, smallBatchCandidates)), p.budget()<<(2*emptyClaims)
 	if p.conflation.All { // a partition delivers one message, however many are pending
 		messages = math.MaxInt32
 	}
@@ -153,7 +152,8 @@ func (p *poll) checkout(emptyClaims int) (*hotlist.Checkout, hotlist.State) {
 func (p *poll) claimFromRing(ctx context.Context, how mode) error {
 	ready := p.anyReady()
 	if ready {
-		if p.req.Query.Partitions == 1 && !p.conflation.All && p.Fusion.Fuses(p.fusionKey()) {
+		p.chooseShare()
+		if p.partitionLimit() == 1 && !p.conflation.All && p.Fusion.Fuses(p.fusionKey()) {
 			return p.claimFused(ctx, how)
 		}
 		done, err := p.Fusion.Pace(ctx, p.fusionKey())

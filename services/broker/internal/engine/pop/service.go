@@ -19,6 +19,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/cache/hotlist"
+	"github.com/queenmq/queen/services/broker/internal/cache/leases"
 	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
 	"github.com/queenmq/queen/services/broker/internal/cache/settings"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
@@ -74,6 +75,8 @@ type Store interface {
 	PopList(ctx context.Context, queue string, partitions []string, skipWindow bool, p store.Pop) (store.PopListResult, error)
 	ResolveConflation(ctx context.Context, tenant uuid.UUID, queue, group string, autoAck bool, c *store.Conflation) error
 	SegmentAt(ctx context.Context, partition uuid.UUID, offset int64) (store.Segment, bool, error)
+	Cursor(ctx context.Context, partition uuid.UUID, group string) (committed int64, found bool, err error)
+	BatchEnd(ctx context.Context, at store.CursorKey, worker string, count int) (end int64, ok bool, err error)
 	UndoAutoAck(ctx context.Context, partition uuid.UUID, group, worker string, first, last int64) (bool, error)
 	ProbeQueue(ctx context.Context, tenant uuid.UUID, queue, group string) (store.Probe, error)
 	ProbePartitions(ctx context.Context, partitions []store.LaneGroup) ([]store.Probe, error)
@@ -118,9 +121,10 @@ type Deps struct {
 
 // Registry records the batch that was delivered from a partition under a lease. hashes has 16 bytes
 // for each frame in delivery order, end is the last offset and lease is the lease's duration. The
-// registry must not retain group or hashes.
+// registry must not retain group or hashes. Keep records all partitions of the lease, for its renewals.
 type Registry interface {
 	Delivered(partition uuid.UUID, group, worker string, end int64, hashes []byte, lease time.Duration)
+	Keep(worker string, partitions []leases.Partition, lease time.Duration)
 }
 
 // Service serves pops. It is safe for concurrent use.
@@ -131,6 +135,7 @@ type Service struct {
 	rechecks    *rechecks
 	contacts    *contacts
 	policies    *policies
+	speeds      *speeds
 	unseeded    chan struct{} // signals that a group's cursors are still to be created
 	firstParked chan struct{}
 	segments    *segments
@@ -157,6 +162,9 @@ func New(cfg Config, deps Deps) (*Service, error) {
 		return nil, err
 	}
 	if s.policies, err = newPolicies(); err != nil {
+		return nil, err
+	}
+	if s.speeds, err = newSpeeds(s.cfg.AutopilotBatch); err != nil {
 		return nil, err
 	}
 	if s.segments, err = newSegments(s.cfg.SegmentCache); err != nil {

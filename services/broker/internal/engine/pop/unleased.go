@@ -20,6 +20,7 @@ func (s *Service) checkLeases(req *Request) <-chan struct{} {
 
 // attemptWithoutWait serves a request that does not wait for messages.
 func (p *poll) attemptWithoutWait(ctx context.Context) error {
+	p.chooseBatch(ctx)
 	if err := p.attemptPastRaces(ctx, first); err != nil || p.body != nil || p.race.searched {
 		return err
 	}

@@ -2669,6 +2669,11 @@ export interface components {
              * @constant
              */
             conflationConflict?: true;
+            /** @description The limits of this pop. Present if the broker chose at least one of them. */
+            autopilot?: {
+                partitions: number;
+                batch: number;
+            };
             /**
              * @description Partitions that were claimed too, and are left out because a stored segment is damaged. A pop
              *     that has no other partition is a 500 with the same `code`.
@@ -5638,7 +5643,7 @@ export interface components {
         deleteMetadata: boolean;
         /** @description Maximum number of messages across all partitions; fewer are returned while memory is short. Below 1 means the default. */
         batch: number;
-        /** @description Maximum number of partitions; below 1 means no limit. If the group conflates, the default is `batch` and the maximum is 64. */
+        /** @description Maximum number of partitions; below 1 or above 1000 means 1000. If the group conflates, the default is `batch` and the maximum is 64. */
         partitions: number;
         /** @description Acknowledges on delivery, without a lease. */
         autoAck: boolean;
@@ -5664,7 +5669,11 @@ export interface components {
          *     `autoAck` is a 400 for a group that conflates.
          */
         conflation: boolean;
-        /** @description Accepted for compatibility and ignored. */
+        /**
+         * @description Lets the broker choose whichever of `batch` and `partitions` is omitted. It applies to a pop
+         *     from a queue with a `consumerGroup` that does not conflate. Other pops keep the defaults, as
+         *     all do if the broker has autopilot or its hot list switched off.
+         */
         autopilot: boolean;
         /** @description Only this queue. */
         queue: string;
@@ -5780,7 +5789,7 @@ export interface operations {
                 task?: string;
                 /** @description Maximum number of messages across all partitions; fewer are returned while memory is short. Below 1 means the default. */
                 batch?: components["parameters"]["batch"];
-                /** @description Maximum number of partitions; below 1 means no limit. If the group conflates, the default is `batch` and the maximum is 64. */
+                /** @description Maximum number of partitions; below 1 or above 1000 means 1000. If the group conflates, the default is `batch` and the maximum is 64. */
                 partitions?: components["parameters"]["partitions"];
                 /** @description Acknowledges on delivery, without a lease. */
                 autoAck?: components["parameters"]["autoAck"];
@@ -5806,7 +5815,11 @@ export interface operations {
                  *     `autoAck` is a 400 for a group that conflates.
                  */
                 conflation?: components["parameters"]["conflation"];
-                /** @description Accepted for compatibility and ignored. */
+                /**
+                 * @description Lets the broker choose whichever of `batch` and `partitions` is omitted. It applies to a pop
+                 *     from a queue with a `consumerGroup` that does not conflate. Other pops keep the defaults, as
+                 *     all do if the broker has autopilot or its hot list switched off.
+                 */
                 autopilot?: components["parameters"]["autopilot"];
             };
             header?: never;
@@ -5838,7 +5851,7 @@ export interface operations {
             query?: {
                 /** @description Maximum number of messages across all partitions; fewer are returned while memory is short. Below 1 means the default. */
                 batch?: components["parameters"]["batch"];
-                /** @description Maximum number of partitions; below 1 means no limit. If the group conflates, the default is `batch` and the maximum is 64. */
+                /** @description Maximum number of partitions; below 1 or above 1000 means 1000. If the group conflates, the default is `batch` and the maximum is 64. */
                 partitions?: components["parameters"]["partitions"];
                 /** @description Acknowledges on delivery, without a lease. */
                 autoAck?: components["parameters"]["autoAck"];
@@ -5864,7 +5877,11 @@ export interface operations {
                  *     `autoAck` is a 400 for a group that conflates.
                  */
                 conflation?: components["parameters"]["conflation"];
-                /** @description Accepted for compatibility and ignored. */
+                /**
+                 * @description Lets the broker choose whichever of `batch` and `partitions` is omitted. It applies to a pop
+                 *     from a queue with a `consumerGroup` that does not conflate. Other pops keep the defaults, as
+                 *     all do if the broker has autopilot or its hot list switched off.
+                 */
                 autopilot?: components["parameters"]["autopilot"];
             };
             header?: never;
