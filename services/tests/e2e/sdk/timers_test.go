@@ -20,7 +20,8 @@ func reminder(queue string) client.Outgoing {
 
 func requireReminder(t *testing.T, m *client.Message) {
 	t.Helper()
-	require.Equal(t, reminder(m.Queue), client.Outgoing{Queue: m.Queue, Partition: m.Partition, Payload: m.Data, Headers: m.Headers})
+	got := client.Outgoing{Queue: m.Queue, Partition: m.Partition, Payload: m.Data, Headers: m.Headers}
+	require.Equal(t, reminder(m.Queue), got)
 }
 
 func TestTimersAndSchedulesFire(t *testing.T) { //nolint:tparallel // the subtests share their setup
