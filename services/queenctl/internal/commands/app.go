@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"os"
+	"sync/atomic"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
@@ -25,8 +26,13 @@ type app struct {
 
 	stdinTerminal, stdoutTerminal, stderrTerminal bool
 
-	flags   globalFlags
-	version string
+	flags       globalFlags
+	version     string
+	lastWarning atomic.Value
+	// hints are printed when the command ends.
+	hints []string
+	// withheld explains why the token of the context is not sent, if it is not.
+	withheld string
 	// running is false while cobra checks the command line, so that its errors count as wrong use.
 	running bool
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/queenmq/queen/services/queenctl/internal/bench"
 	"github.com/queenmq/queen/services/queenctl/internal/output"
+	"github.com/queenmq/queen/services/queenctl/internal/timeflag"
 )
 
 // The limits of bench. The last one bounds what a run writes to the database.
@@ -62,7 +63,7 @@ wait in the producer's buffer. To measure latency, set a rate below the maximum.
 	f.IntVar(&config.Partitions, "partitions", 100, "number of partitions")
 	f.IntVar(&config.Size, "size", 256, "`bytes` of random text in each payload")
 	f.IntVar(&config.Rate, "rate", 0, "messages to push per second (default: as many as possible)")
-	f.DurationVar(&config.Timeout, "timeout", 5*time.Minute, "give up after this time")
+	timeflag.DurationVar(f, &config.Timeout, "timeout", 5*time.Minute, "give up after this time")
 	return cmd
 }
 

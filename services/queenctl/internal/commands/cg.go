@@ -32,7 +32,7 @@ func newGroupList(a *app) *cobra.Command {
 		Example: `  queenctl cg list
   queenctl cg list --queue orders`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := a.checkNames(cmd.Context(), client.Scope{Queue: queue}); err != nil {
+			if err := a.tolerateUnknown(a.checkNames(cmd.Context(), client.Scope{Queue: queue})); err != nil {
 				return err
 			}
 			groups, err := a.get(cmd.Context(), liveGroupsRoute, nil)
@@ -128,14 +128,14 @@ func newGroupDelete(a *app) *cobra.Command {
 		if err := confirm("delete %s", describeScope(scope)); err != nil {
 			return err
 		}
-		if err := a.checkNames(cmd.Context(), scope); err != nil {
+		if err := a.tolerateUnknown(a.checkNames(cmd.Context(), scope)); err != nil {
 			return err
 		}
 		deleted, err := a.client.DeleteGroup(cmd.Context(), scope.Group, client.DeleteGroupOptions{Queue: queue, KeepRegistration: !*metadata})
 		if err != nil {
 			return err
 		}
-		return a.out.Result(deleted.Raw, "Deleted %s with %s.", describeScope(scope), counted(deleted.Cursors, "cursor"))
+		return a.out.Result(deleted.Raw, "Deleted %s with %s.", describeScope(scope), output.Counted(deleted.Cursors, "cursor"))
 	}
 	return cmd
 }
@@ -150,7 +150,7 @@ func newRefreshStats(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.out.Result(refreshed.Raw, "Updated the statistics of %s.", counted(refreshed.Queues, "queue"))
+			return a.out.Result(refreshed.Raw, "Updated the statistics of %s.", output.Counted(refreshed.Queues, "queue"))
 		},
 	}
 }

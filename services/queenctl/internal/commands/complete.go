@@ -75,3 +75,12 @@ func (a *app) completeNamesAt(cmd *cobra.Command, route string, query url.Values
 	slices.Sort(names)
 	return slices.Compact(names), cobra.ShellCompDirectiveNoFileComp
 }
+
+// withQueueCommands adds subcommands whose first argument is a queue.
+func (a *app) withQueueCommands(cmd *cobra.Command, subcommands ...*cobra.Command) *cobra.Command {
+	for _, sub := range subcommands {
+		sub.ValidArgsFunction = completeArgs(a.completeQueues)
+		cmd.AddCommand(sub)
+	}
+	return cmd
+}

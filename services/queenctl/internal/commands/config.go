@@ -17,11 +17,15 @@ func newConfig(a *app) *cobra.Command {
 		Long: `Manage the contexts in the configuration file, which is ~/.queen/config.yaml by default.
 
 A context holds the server, the token and the certificates of one installation.
-Each setting comes from its flag, else from its variable, else from the context.`,
+Each setting comes from its flag, else from its variable, else from the context.
+The token of a context is sent only to the servers of that context.`,
 		Example: `  queenctl config set-context prod --server https://queen.example.com --token-ref env
   queenctl config use-context prod`,
 	}
-	cmd.AddCommand(newConfigView(a), newGetContexts(a), newCurrentContext(a), newSetContext(a), newUseContext(a), newDeleteContext(a))
+	cmd.AddCommand(newConfigView(a), newGetContexts(a), newCurrentContext(a), newSetContext(a),
+		newContextChange(a, "use-context", "Make a context the current one", "The current context is %q.",
+			func(file *config.File, name string) { file.CurrentContext = name }),
+		newContextChange(a, "delete-context", "Delete a context and its stored token", "Deleted context %q.", (*config.File).Delete))
 	return cmd
 }
 
@@ -184,30 +188,12 @@ func (a *app) saveConfig(file *config.File, previousTokenRef string) error {
 	return nil
 }
 
-func newUseContext(a *app) *cobra.Command {
+// newContextChange returns a command that changes the file for a stored context. done has a %q for its name.
+func newContextChange(a *app, verb, short, done string, change func(file *config.File, name string)) *cobra.Command {
 	return a.withConfig(&cobra.Command{
-		Use:               "use-context NAME",
-		Short:             "Make a context the current one",
-		Example:           `  queenctl config use-context prod`,
-		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: completeArgs(a.completeContexts),
-	}, func(file *config.File, args []string) error {
-		if _, err := file.Find(args[0]); err != nil {
-			return withExit(exitUsage, err)
-		}
-		file.CurrentContext = args[0]
-		if err := a.saveConfig(file, ""); err != nil {
-			return err
-		}
-		return a.out.Result(map[string]string{"context": args[0]}, "The current context is %q.", args[0])
-	})
-}
-
-func newDeleteContext(a *app) *cobra.Command {
-	return a.withConfig(&cobra.Command{
-		Use:               "delete-context NAME",
-		Short:             "Delete a context and its stored token",
-		Example:           `  queenctl config delete-context staging`,
+		Use:               verb + " NAME",
+		Short:             short,
+		Example:           "  queenctl config " + verb + " staging",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: completeArgs(a.completeContexts),
 	}, func(file *config.File, args []string) error {
@@ -215,11 +201,11 @@ func newDeleteContext(a *app) *cobra.Command {
 		if err != nil {
 			return withExit(exitUsage, err)
 		}
-		file.Delete(c.Name)
+		change(file, c.Name)
 		if err := a.saveConfig(file, c.TokenRef); err != nil {
 			return err
 		}
-		return a.out.Result(map[string]string{"context": c.Name}, "Deleted context %q.", c.Name)
+		return a.out.Result(map[string]string{"context": c.Name}, done, c.Name)
 	})
 }
 

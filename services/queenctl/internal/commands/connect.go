@@ -2,7 +2,9 @@ package commands
 
 import (
 	"cmp"
+	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"strings"
@@ -11,7 +13,6 @@ import (
 
 	"github.com/queenmq/queen/pkg/client"
 	"github.com/queenmq/queen/services/queenctl/internal/config"
-	"github.com/queenmq/queen/services/queenctl/internal/output"
 )
 
 // connectionFlags holds the global flags that say how to reach the broker.
@@ -37,12 +38,12 @@ func (c *connectionFlags) add(f *pflag.FlagSet) {
 }
 
 // override returns a context with the settings of the flags.
-func (c *connectionFlags) override(context config.Context) config.Context {
-	context = context.With(c.given).With(config.Context{TokenRef: config.Literal(config.CleanToken(c.token))})
+func (c *connectionFlags) override(stored config.Context) config.Context {
+	changed := stored.With(c.given).With(config.Context{TokenRef: config.Literal(config.CleanToken(c.token))})
 	if c.set.Changed("insecure") {
-		context.Insecure = c.given.Insecure
+		changed.Insecure = c.given.Insecure
 	}
-	return context
+	return changed
 }
 
 // rejectEmpty guards against an unset shell variable, as in --context "$NAME", which would send the
@@ -66,13 +67,19 @@ func (a *app) contextName(file *config.File) string {
 	return cmp.Or(a.flags.connection.context, os.Getenv("QUEEN_CONTEXT"), file.CurrentContext)
 }
 
-// settings returns what is in effect: a flag, else a variable, else the value of the context.
+// settings returns what is in effect: a flag, else a variable, else the value of the context. The
+// context's token is left out if another server is named, which must not learn it.
 func (a *app) settings(stored config.Context) config.Context {
 	flags, variables := &a.flags.connection, config.FromEnvironment()
 	if flags.context != "" && flags.given.Server == "" && stored.Server != "" && cmp.Or(variables.Server, stored.Server) != stored.Server {
 		a.out.Warnf("QUEEN_SERVER overrides the server of context %q", stored.Name)
 	}
-	return flags.override(stored.With(variables))
+	inEffect := flags.override(stored.With(variables))
+	if stored.TokenRef != "" && config.CleanToken(flags.token) == "" && variables.TokenRef == "" && !stored.Covers(inEffect) {
+		inEffect.TokenRef = ""
+		a.withheld = fmt.Sprintf("the token of context %q is sent only to %s", stored.Name, strings.Join(stored.URLs(), ","))
+	}
+	return inEffect
 }
 
 // clientConfig returns the settings of the client, for a command that needs to change them.
@@ -95,15 +102,7 @@ func (a *app) clientConfigOf(settings config.Context) (client.Config, error) {
 	if errors.Is(err, client.ErrToken) {
 		return c, err
 	}
-	c.Logger = slog.New(slog.NewTextHandler(warningWriter{a.out}, &slog.HandlerOptions{
-		Level: slog.LevelWarn,
-		ReplaceAttr: func(_ []string, attr slog.Attr) slog.Attr {
-			if attr.Key == slog.TimeKey || attr.Key == slog.LevelKey {
-				return slog.Attr{}
-			}
-			return attr
-		},
-	}))
+	c.Logger = slog.New(warningHandler{a})
 	if a.flags.connection.trace {
 		c.HTTPClient, c.TLS = tracingClient(a.out, c.TLS), nil
 	}
@@ -119,10 +118,27 @@ func (a *app) connect() error {
 	return withExit(exitUsage, err)
 }
 
-// warningWriter prints the lines of the SDK's log as warnings.
-type warningWriter struct{ out *output.Printer }
+// warningHandler prints the warnings of the SDK's log as sentences.
+type warningHandler struct{ app *app }
 
-func (w warningWriter) Write(line []byte) (int, error) {
-	w.out.Warnf("%s", strings.TrimSpace(string(line)))
-	return len(line), nil
+func (warningHandler) Enabled(_ context.Context, level slog.Level) bool {
+	return level >= slog.LevelWarn
+}
+
+func (h warningHandler) WithAttrs([]slog.Attr) slog.Handler { return h }
+
+func (h warningHandler) WithGroup(string) slog.Handler { return h }
+
+func (h warningHandler) Handle(_ context.Context, record slog.Record) error {
+	text := strings.TrimPrefix(record.Message, "queen: ")
+	for attr := range record.Attrs {
+		switch attr.Key {
+		case "warning":
+			text = attr.Value.String()
+		case "error":
+			text += ": " + attr.Value.String()
+		}
+	}
+	h.app.warnIfAny(text)
+	return nil
 }

@@ -58,7 +58,7 @@ func (a *app) checkDeadLetterNames(ctx context.Context, filter client.DeadLetter
 	if filter.Group == client.TimerGroup || filter.Group == client.SendGroup {
 		filter.Group = ""
 	}
-	return a.checkNames(ctx, client.Scope{Queue: filter.Queue, Group: filter.Group, Partition: filter.Partition})
+	return a.tolerateUnknown(a.checkNames(ctx, client.Scope{Queue: filter.Queue, Group: filter.Group, Partition: filter.Partition}))
 }
 
 func newDLQList(a *app) *cobra.Command {
@@ -197,7 +197,7 @@ func newDLQDrain(a *app) *cobra.Command {
 		if deleted.Deleted == 0 {
 			return cmp.Or(a.checkDeadLetterNames(cmd.Context(), filter), errNothing)
 		}
-		return a.out.Result(deleted.Raw, "%s %s of queue %q.", deleteVerb(options.DryRun), counted(deleted.Deleted, "dead letter"), filter.Queue)
+		return a.out.Result(deleted.Raw, "%s %s of queue %q.", deleteVerb(options.DryRun), output.Counted(deleted.Deleted, "dead letter"), filter.Queue)
 	}
 	return cmd
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/queenmq/queen/pkg/client"
+	"github.com/queenmq/queen/services/queenctl/internal/output"
 	"github.com/queenmq/queen/services/queenctl/internal/redrive"
 )
 
@@ -78,7 +79,7 @@ func (a *app) planRedrive(ctx context.Context, filter client.DeadLetterFilter, m
 		return plan, cmp.Or(a.checkDeadLetterNames(ctx, filter), errNothing)
 	}
 	if plan.Timers > 0 {
-		a.warnIfAny(counted(int64(plan.Timers), "dead letter") + " of timers cannot be replayed; 'dlq drain --cg " + client.TimerGroup + "' deletes them")
+		a.warnIfAny(output.Counted(plan.Timers, "dead letter") + " of timers cannot be replayed; 'dlq drain --cg " + client.TimerGroup + "' deletes them")
 	}
 	return plan, nil
 }

@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/queenmq/queen/services/queenctl/internal/doctor"
 	"github.com/queenmq/queen/services/queenctl/internal/output"
+	"github.com/queenmq/queen/services/queenctl/internal/timeflag"
 )
 
 func newDoctor(a *app) *cobra.Command {
@@ -26,14 +28,17 @@ Exit codes: 0 no findings, 1 only warnings or a wrong configuration, 2 errors,
 		Example: `  queenctl doctor
   queenctl doctor --max-lag 1m -o json | jq '.findings[].problem'`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if min(limits.Lag, limits.Overdue) < 0 || limits.Retained < 0 {
-				return usagef("--max-lag, --max-overdue and --max-retained must not be negative")
+			if limits.Retained < 0 {
+				return usagef("--max-retained must not be negative")
 			}
 			var report doctor.Report
 			if err := a.connect(); err != nil {
 				report = doctor.Misconfigured(err)
 			} else {
 				report = doctor.Run(cmd.Context(), a.client, limits)
+			}
+			if a.withheld != "" {
+				a.hint(a.withheld)
 			}
 			if err := cmd.Context().Err(); err != nil {
 				return err
@@ -42,12 +47,12 @@ Exit codes: 0 no findings, 1 only warnings or a wrong configuration, 2 errors,
 			if err := a.printReport(report); len(report.Findings) == 0 {
 				return err
 			}
-			return withExit(doctorExit(report.Findings[0]), fmt.Errorf("findings: %d", len(report.Findings)))
+			return withExit(doctorExit(report.Findings[0]), errors.New("doctor has "+output.Counted(len(report.Findings), "finding")))
 		},
 	}
 	f := cmd.Flags()
-	f.DurationVar(&limits.Lag, "max-lag", 5*time.Minute, "report groups that are further behind")
-	f.DurationVar(&limits.Overdue, "max-overdue", time.Minute, "report late work of sweepers and maintainers, and stalled PostgreSQL sessions, after this time")
+	timeflag.DurationVar(f, &limits.Lag, "max-lag", 5*time.Minute, "report groups that are further behind")
+	timeflag.DurationVar(f, &limits.Overdue, "max-overdue", time.Minute, "report late work of sweepers and maintainers, and stalled PostgreSQL sessions, after this time")
 	f.Int64Var(&limits.Retained, "max-retained", 100_000, "report queues without retention that hold more `messages`")
 	// A broken configuration is a finding, so doctor connects by itself.
 	return offline(cmd)

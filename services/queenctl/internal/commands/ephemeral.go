@@ -23,7 +23,11 @@ when that broker stops. A durable queue of the same name is unrelated.`,
 	cmd.AddCommand(newEphemeralQueues(a))
 	for _, sub := range []*cobra.Command{
 		newEphemeralPush(a), newEphemeralPop(a), newEphemeralAck(a),
-		newEphemeralConfigure(a), newEphemeralDepth(a), newEphemeralReset(a), newEphemeralDelete(a),
+		newEphemeralConfigure(a), newEphemeralDepth(a),
+		newEphemeralRemoval("reset", "Remove the messages of an ephemeral queue",
+			"Remove the messages and leases, and keep the options and groups.", "remove all messages of ephemeral queue %q", a.resetEphemeral),
+		newEphemeralRemoval("delete", "Delete an ephemeral queue",
+			"Delete an ephemeral queue with its messages, groups and declaration.", "delete ephemeral queue %q with its messages", a.deleteEphemeral),
 	} {
 		if sub.Args == nil {
 			sub.Args = cobra.ExactArgs(1)
@@ -89,14 +93,7 @@ func newEphemeralQueues(a *app) *cobra.Command {
 		Short:   "List the ephemeral queues of all brokers",
 		Example: "  queenctl ephemeral queues -o wide",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			queues := func(yield func(any, error) bool) {
-				for queue, err := range a.client.EphemeralQueues(cmd.Context()) {
-					if !yield(queue.Raw, err) {
-						return
-					}
-				}
-			}
-			return output.Each(a.out, queues,
+			return printList(a, a.client.EphemeralQueues(cmd.Context()), listWindow{},
 				output.Column{Header: "QUEUE", Path: "queue"},
 				output.Column{Header: "TIER", Path: "tier"},
 				output.Column{Header: "DEPTH", Path: "depth"},
@@ -139,51 +136,43 @@ func newEphemeralDepth(a *app) *cobra.Command {
 	return cmd
 }
 
-func newEphemeralReset(a *app) *cobra.Command {
+// newEphemeralRemoval returns a command that needs --yes. effect has a %q for the queue's name.
+func newEphemeralRemoval(verb, short, long, effect string, run func(cmd *cobra.Command, queue string) error) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "reset QUEUE",
-		Short:   "Remove the messages of an ephemeral queue",
-		Long:    "Remove the messages and leases, and keep the options and groups. The exit code is 4 if the queue is unknown.",
-		Example: "  queenctl ephemeral reset inbox --yes",
+		Use:     verb + " QUEUE",
+		Short:   short,
+		Long:    long + " The exit code is 4 if the queue is unknown.",
+		Example: "  queenctl ephemeral " + verb + " inbox --yes",
 	}
 	confirm := addYes(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := confirm("remove all messages of ephemeral queue %q", args[0]); err != nil {
+		if err := confirm(effect, args[0]); err != nil {
 			return err
 		}
-		// The response to a reset is the same for an unknown queue and an empty one.
-		if _, err := a.ephemeralDepth(cmd, args[0], ""); err != nil {
-			return err
-		}
-		reset, err := a.client.Ephemeral(args[0]).Reset(cmd.Context())
-		if err != nil {
-			return err
-		}
-		return a.out.Result(reset.Raw, "dropped=%d", reset.Dropped)
+		return run(cmd, args[0])
 	}
 	return cmd
 }
 
-func newEphemeralDelete(a *app) *cobra.Command {
-	cmd := &cobra.Command{
-		Use:     "delete QUEUE",
-		Short:   "Delete an ephemeral queue",
-		Long:    "Delete an ephemeral queue with its messages, groups and declaration. The exit code is 4 if the queue is unknown.",
-		Example: "  queenctl ephemeral delete inbox --yes",
+func (a *app) resetEphemeral(cmd *cobra.Command, queue string) error {
+	// The response to a reset is the same for an unknown queue and an empty one.
+	if _, err := a.ephemeralDepth(cmd, queue, ""); err != nil {
+		return err
 	}
-	confirm := addYes(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := confirm("delete ephemeral queue %q with its messages", args[0]); err != nil {
-			return err
-		}
-		deletion, err := a.client.Ephemeral(args[0]).Delete(cmd.Context())
-		if err != nil {
-			return err
-		}
-		if !deletion.Deleted && !deletion.Declared {
-			return errNothing
-		}
-		return a.out.Result(deletion.Raw, "deleted ephemeral queue %q", args[0])
+	reset, err := a.client.Ephemeral(queue).Reset(cmd.Context())
+	if err != nil {
+		return err
 	}
-	return cmd
+	return a.out.Result(reset.Raw, "dropped=%d", reset.Dropped)
+}
+
+func (a *app) deleteEphemeral(cmd *cobra.Command, queue string) error {
+	deletion, err := a.client.Ephemeral(queue).Delete(cmd.Context())
+	if err != nil {
+		return err
+	}
+	if !deletion.Deleted && !deletion.Declared {
+		return errNothing
+	}
+	return a.out.Result(deletion.Raw, "deleted ephemeral queue %q", queue)
 }

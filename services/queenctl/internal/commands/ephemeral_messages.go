@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -41,16 +41,19 @@ is left. The exit code is 4 if the input is empty.`,
 			if batch < 1 || batch > client.MaxEphemeralBatch {
 				return usagef("--batch is %d; it must be from 1 to %d", batch, client.MaxEphemeralBatch)
 			}
-			records := input.NewReader(strings.NewReader(strings.Join(data, "\n")), input.Options{Format: input.JSONLines})
+			next, err := dataRecords(data)
+			if err != nil {
+				return err
+			}
 			if len(data) == 0 {
 				source, err := input.Open(file, a.stdin)
 				if err != nil {
 					return err
 				}
 				defer source.Close()
-				records = input.NewReader(source, input.Options{Format: input.FormatOf(file)})
+				next = input.NewReader(source, input.Options{Format: input.FormatOf(file)}).Next
 			}
-			n, err := pushEphemeral(cmd.Context(), a.client.Ephemeral(args[0]), partition, records, batch)
+			n, err := pushEphemeral(cmd.Context(), a.client.Ephemeral(args[0]), partition, next, batch)
 			switch {
 			case err != nil:
 				return fmt.Errorf("%w; pushed=%d", err, n)
@@ -70,12 +73,12 @@ is left. The exit code is 4 if the input is empty.`,
 }
 
 // pushEphemeral pushes the records up to the end or the first bad one, and returns their number.
-func pushEphemeral(ctx context.Context, queue client.EphemeralQueue, partition string, records *input.Reader, batch int) (pushed int, err error) {
+func pushEphemeral(ctx context.Context, queue client.EphemeralQueue, partition string, next func() (input.Record, error), batch int) (pushed int, err error) {
 	for err == nil {
 		var messages []client.EphemeralOutgoing
 		for size := 0; err == nil && len(messages) < batch && size < ephemeralBatchBytes; {
 			var record input.Record
-			if record, err = records.Next(); err == nil {
+			if record, err = next(); err == nil {
 				messages = append(messages, client.EphemeralOutgoing{Payload: record.Data})
 				size += len(record.Data)
 			}
@@ -99,7 +102,7 @@ func newEphemeralPop(a *app) *cobra.Command {
 		options       client.EphemeralPopOptions
 		limit         int
 		wait, autoAck bool
-		timeout       = timeflag.Duration{Duration: defaultPopTimeout}
+		timeout       time.Duration
 	)
 	cmd := &cobra.Command{
 		Use:   "pop QUEUE",
@@ -115,10 +118,8 @@ func newEphemeralPop(a *app) *cobra.Command {
 			switch {
 			case limit < 1 || options.Batch < 1:
 				return usagef("-n and --batch must be at least 1")
-			case !wait && f.Changed("wait") && f.Changed("timeout"):
-				return usagef("--timeout has no effect with --wait=false")
-			case wait || f.Changed("timeout"):
-				options.Wait = timeout.Duration
+			case waits(cmd, wait):
+				options.Wait = timeout
 			}
 			return a.popEphemeral(cmd.Context(), args[0], options, limit, autoAck)
 		},
@@ -129,7 +130,7 @@ func newEphemeralPop(a *app) *cobra.Command {
 	f.IntVarP(&limit, "limit", "n", 1, "number of messages")
 	f.IntVar(&options.Batch, "batch", defaultEphemeralBatch, "most messages of one request; without -n, also their number")
 	f.BoolVar(&wait, "wait", false, "wait for the first message (implied by --timeout)")
-	f.Var(&timeout, "timeout", "how long --wait waits")
+	timeflag.DurationVar(f, &timeout, "timeout", defaultPopTimeout, "how long --wait waits")
 	f.BoolVar(&autoAck, "auto-ack", false, "acknowledge each message after printing it")
 	return cmd
 }

@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"io/fs"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -70,7 +72,7 @@ func exitCode(err error) int {
 	}
 	if response, ok := errors.AsType[*client.Error](err); ok {
 		switch status := response.StatusCode; {
-		case status == http.StatusUnauthorized || status == http.StatusForbidden:
+		case status == http.StatusUnauthorized || status == http.StatusForbidden && !isLimit(response):
 			return exitAuth
 		case status == http.StatusRequestTimeout || status == http.StatusTooManyRequests || status >= 500:
 			return exitServer
@@ -88,10 +90,23 @@ func exitCode(err error) int {
 	return exitServer
 }
 
+// isLimit reports whether a 403 comes from a quota, a grant or a switch, which no other token changes.
+// Some routes put the code into the member error.
+func isLimit(response *client.Error) bool {
+	return slices.Contains([]string{
+		"feature_gated", "kv_quota_exceeded", "timers_quota_exceeded", "ephemeral_quota_exceeded",
+		"timer_horizon_exceeded", "kv_disabled", "timers_disabled",
+	}, cmp.Or(response.Code, response.Message))
+}
+
 // errorAdvice returns what to do about the errors that the setup of queenctl can cause.
-func errorAdvice(err error) string {
+func (a *app) errorAdvice(err error) string {
 	if errors.Is(err, client.ErrUnauthenticated) {
-		return "; give a valid token with --token, QUEEN_TOKEN or 'queenctl login'"
+		advice := "; give a valid token with --token, QUEEN_TOKEN or 'queenctl login'"
+		if a.withheld != "" {
+			return "; " + a.withheld + advice
+		}
+		return advice
 	}
 	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
 		return "; name the CA with --ca-cert"
@@ -102,8 +117,17 @@ func errorAdvice(err error) string {
 	return ""
 }
 
+// hint warns of a likely mistake that must not fail a script. The warning appears when the command ends.
+func (a *app) hint(text string) { a.hints = append(a.hints, text) }
+
 // exit prints the error of a command, and returns the exit code.
 func (a *app) exit(ctx context.Context, cmd *cobra.Command, err error) int {
+	// Scripts expect nothing on standard error with exit code 4.
+	if a.stderrTerminal || !errors.Is(err, errNothing) {
+		for _, hint := range a.hints {
+			a.warnIfAny(hint)
+		}
+	}
 	switch {
 	case err == nil, errors.Is(err, errOutputClosed):
 		return exitOK
@@ -117,7 +141,7 @@ func (a *app) exit(ctx context.Context, cmd *cobra.Command, err error) int {
 	case ctx.Err() != nil && (errors.Is(err, context.Canceled) || errors.Is(err, context.Cause(ctx))):
 		code = exitInterrupted
 	default:
-		text += errorAdvice(err)
+		text += a.errorAdvice(err)
 	}
 	if code == exitInterrupted {
 		text = strings.ReplaceAll(text, context.Canceled.Error(), "interrupted")

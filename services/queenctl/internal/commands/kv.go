@@ -3,6 +3,7 @@ package commands
 import (
 	"encoding/json"
 	"errors"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/tidwall/gjson"
@@ -69,13 +70,13 @@ func nothingIfAbsent(err error) error {
 
 // keyLifetime holds the flags of which a write needs one.
 type keyLifetime struct {
-	ttl     timeflag.Duration
+	ttl     time.Duration
 	forever bool
 }
 
 func addKeyLifetime(cmd *cobra.Command) *keyLifetime {
 	l := &keyLifetime{}
-	cmd.Flags().Var(&l.ttl, "ttl", "lifetime of the key, such as 90s or 7d")
+	timeflag.DurationVar(cmd.Flags(), &l.ttl, "ttl", 0, "lifetime of the key, such as 90s or 7d")
 	cmd.Flags().BoolVar(&l.forever, "forever", false, "keep the key until it is deleted")
 	cmd.MarkFlagsOneRequired("ttl", "forever")
 	cmd.MarkFlagsMutuallyExclusive("ttl", "forever")
@@ -130,7 +131,7 @@ func newKVPut(a *app) *cobra.Command {
 		}
 		result, err := a.client.PutKey(cmd.Context(), client.KeyPut{
 			Namespace: args[0], Key: args[1], Value: raw,
-			TTL: lifetime.ttl.Duration, Forever: lifetime.forever, IfAbsent: *ifAbsent, Expect: expect(),
+			TTL: lifetime.ttl, Forever: lifetime.forever, IfAbsent: *ifAbsent, Expect: expect(),
 		})
 		if err != nil {
 			return err
@@ -173,7 +174,7 @@ func newKVIncr(a *app) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		result, err := a.client.IncrKey(cmd.Context(), client.KeyIncr{
 			Namespace: args[0], Key: args[1], Delta: by.value, Min: least.value, Max: most.value,
-			TTL: lifetime.ttl.Duration, Forever: lifetime.forever,
+			TTL: lifetime.ttl, Forever: lifetime.forever,
 		})
 		if err != nil {
 			return err
@@ -220,7 +221,7 @@ func newKVList(a *app) *cobra.Command {
 			if !filter.KeysOnly {
 				columns = append(columns, keyValueColumn(valueWidth))
 			}
-			return printOriginals(a, a.client.Keys(cmd.Context(), args[0], filter), columns...)
+			return printList(a, a.client.Keys(cmd.Context(), args[0], filter), listWindow{}, columns...)
 		},
 	}
 	cmd.Flags().StringVar(&filter.Prefix, "prefix", "", "only keys that start with this `text`")
@@ -233,7 +234,7 @@ func newKVNamespaces(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "namespaces", Short: "List the namespaces that have keys", Example: "  queenctl kv namespaces",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return printOriginals(a, a.client.KeyNamespaces(cmd.Context()),
+			return printList(a, a.client.KeyNamespaces(cmd.Context()), listWindow{},
 				output.Column{Header: "Namespace", Path: "namespace"}, output.Column{Header: "Keys", Path: "keys"})
 		},
 	}

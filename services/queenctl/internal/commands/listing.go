@@ -57,9 +57,10 @@ func withMember(object json.RawMessage, name, value string) json.RawMessage {
 	return slices.Concat(member[:len(member)-1], []byte(","), object[1:])
 }
 
-// warnIfAny prints a warning of the broker.
+// warnIfAny prints a warning, unless it repeats the last one: the broker puts some into both a header
+// and the body, and others into every response.
 func (a *app) warnIfAny(warning string) {
-	if warning != "" {
+	if warning != "" && a.lastWarning.Swap(warning) != warning {
 		a.out.Warnf("warning: %s", warning)
 	}
 }

@@ -60,11 +60,12 @@ are cut to a preview; 'messages get' shows all of one. --to is rounded up to a m
 				return err
 			}
 			filter.From, filter.To = times.from.Time, times.to.Time
-			if err := a.checkNames(cmd.Context(), client.Scope{Queue: filter.Queue, Partition: filter.Partition}); err != nil {
+			unknown := a.checkNames(cmd.Context(), client.Scope{Queue: filter.Queue, Partition: filter.Partition})
+			if err := a.tolerateUnknown(unknown); err != nil {
 				return err
 			}
 			list := a.client.Messages(cmd.Context(), filter)
-			if filter.Queue != "" && filter.Partition != "" && filter == (client.MessageFilter{Queue: filter.Queue, Partition: filter.Partition}) {
+			if unknown == nil && filter.Queue != "" && filter.Partition != "" && filter == (client.MessageFilter{Queue: filter.Queue, Partition: filter.Partition}) {
 				list = a.client.PartitionMessages(cmd.Context(), filter.Queue, filter.Partition)
 			}
 			return printList(a, list, window,

@@ -53,8 +53,15 @@ func addGroupFlag(cmd *cobra.Command, group *string) {
 	_ = cmd.MarkFlagRequired("cg") // fails only for an unknown flag
 }
 
+// unknownNameError is the error for a queue, a partition or a group that does not exist.
+type unknownNameError struct{ error }
+
+func unknownf(format string, args ...any) error {
+	return withExit(exitUsage, unknownNameError{fmt.Errorf(format, args...)})
+}
+
 func unknownQueue(name string) error {
-	return usagef("queue %q does not exist; see 'queenctl queue list'", name)
+	return unknownf("queue %q does not exist; see 'queenctl queue list'", name)
 }
 
 // queueExists uses the list, because a queue's own route counts the messages of all its partitions.
@@ -79,11 +86,15 @@ func (a *app) checkNames(ctx context.Context, scope client.Scope) error {
 	}
 	if scope.Queue != "" && scope.Partition != "" {
 		if _, err := a.client.Partition(ctx, scope.Queue, scope.Partition); errors.Is(err, client.ErrNotFound) {
-			return usagef("queue %q has no partition %q; see 'queenctl partition list'", scope.Queue, scope.Partition)
+			return unknownf("queue %q has no partition %q; see 'queenctl partition list'", scope.Queue, scope.Partition)
 		} else if err != nil {
 			return err
 		}
 	}
+	return a.checkGroup(ctx, scope)
+}
+
+func (a *app) checkGroup(ctx context.Context, scope client.Scope) error {
 	if scope.Group == "" {
 		return nil
 	}
@@ -92,9 +103,27 @@ func (a *app) checkNames(ctx context.Context, scope client.Scope) error {
 	case err != nil || len(found) > 0:
 		return err
 	case scope.Queue != "":
-		return usagef("queue %q has no group %q; see 'queenctl cg list'", scope.Queue, scope.Group)
+		return unknownf("queue %q has no group %q; see 'queenctl cg list'", scope.Queue, scope.Group)
 	}
-	return usagef("group %q does not exist; see 'queenctl cg list'", scope.Group)
+	return unknownf("group %q does not exist; see 'queenctl cg list'", scope.Group)
+}
+
+// tolerateUnknown turns the error for an unknown name into a hint. It is for the commands that scripts
+// run before the name exists or after it is gone.
+func (a *app) tolerateUnknown(err error) error {
+	if _, unknown := errors.AsType[unknownNameError](err); unknown {
+		a.hint(err.Error())
+		return nil
+	}
+	return err
+}
+
+// checkQueueOfNewGroup is checkNames for a group that need not have read the queue yet.
+func (a *app) checkQueueOfNewGroup(ctx context.Context, scope client.Scope) error {
+	if err := a.checkNames(ctx, client.Scope{Queue: scope.Queue, Partition: scope.Partition}); err != nil {
+		return err
+	}
+	return a.tolerateUnknown(a.checkGroup(ctx, scope))
 }
 
 // explainNotFound replaces a 404 by an error that says which name is unknown.

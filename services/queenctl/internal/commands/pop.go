@@ -24,7 +24,7 @@ type popFlags struct {
 	options       client.PopOptions
 	limit         int
 	autoAck, wait bool
-	timeout       timeflag.Duration
+	timeout       time.Duration
 	fromMode      string
 	since         timeflag.Time
 }
@@ -32,22 +32,20 @@ type popFlags struct {
 // add adds the flags whose meaning and default are the same in both commands.
 func (p *popFlags) add(cmd *cobra.Command) {
 	f, o := cmd.Flags(), &p.options
-	p.timeout.Duration = defaultPopTimeout
 	f.StringVar(&o.Partition, "partition", "", "read only this partition")
 	f.IntVar(&o.Batch, "batch", defaultPopBatch, "most messages of one request")
 	f.IntVar(&o.Partitions, "max-partitions", 0, "most partitions of one request (default: as many as it needs)")
-	f.Var(&p.timeout, "timeout", "how long --wait waits")
+	timeflag.DurationVar(f, &p.timeout, "timeout", defaultPopTimeout, "how long --wait waits")
 	f.StringVar(&o.Namespace, "namespace", "", "instead of QUEUE, read the queues with this namespace")
 	f.StringVar(&o.Task, "task", "", "instead of QUEUE, read the queues with this task")
 	f.StringVar(&p.fromMode, "from-mode", "", "where a new group starts: all or new")
 	f.Var(&p.since, "since", "start a new group at this time: "+timeflag.Forms)
 	f.BoolVar(&o.Conflation, "conflation", false, "make a new group get only the newest message of each partition")
 	completeFlag(cmd, "from-mode", cobra.FixedCompletions([]string{"all", "new"}, cobra.ShellCompDirectiveNoFileComp))
-	cmd.MarkFlagsMutuallyExclusive("partition", "max-partitions")
 }
 
 // popOptions checks the flags and returns the pop that they describe.
-func (p *popFlags) popOptions(cmd *cobra.Command, args []string) (client.PopOptions, error) {
+func (p *popFlags) popOptions(args []string) (client.PopOptions, error) {
 	o := p.options
 	if len(args) > 0 {
 		o.Queue = args[0]
@@ -57,8 +55,6 @@ func (p *popFlags) popOptions(cmd *cobra.Command, args []string) (client.PopOpti
 		return o, usagef("name either a queue, or labels with --namespace or --task")
 	case p.limit < 0 || o.Batch < 0 || o.Partitions < 0:
 		return o, usagef("-n, --batch and --max-partitions must not be negative")
-	case !p.wait && cmd.Flags().Changed("wait") && cmd.Flags().Changed("timeout"):
-		return o, usagef("--timeout has no effect with --wait=false")
 	case mode != "" && mode != "all" && mode != "new":
 		return o, usagef("--from-mode %q is neither all nor new", p.fromMode)
 	case !p.since.IsZero(): // as in the API, a time overrides the mode
@@ -67,10 +63,16 @@ func (p *popFlags) popOptions(cmd *cobra.Command, args []string) (client.PopOpti
 		o.FromNew, o.FromOldest = mode == "new", mode == "all"
 	}
 	o.Batch = min(cmp.Or(o.Batch, defaultPopBatch), math.MaxInt32)
-	if o.Partition == "" {
-		o.Partitions = min(cmp.Or(o.Partitions, -1), math.MaxInt32)
+	o.Partitions = min(cmp.Or(o.Partitions, -1), math.MaxInt32)
+	if o.Partition != "" {
+		o.Partitions = 0
 	}
 	return o, nil
+}
+
+// waits reports whether a command that does not wait by default was asked to. --timeout implies --wait.
+func waits(cmd *cobra.Command, wait bool) bool {
+	return wait || cmd.Flags().Changed("timeout") && !cmd.Flags().Changed("wait")
 }
 
 // poppedLine is a line of pop and tail, and the input of ack --batch.
@@ -82,13 +84,16 @@ type poppedLine struct {
 
 // receive prints the messages that the options select, and returns their number.
 func (a *app) receive(cmd *cobra.Command, options receive.Options) (int, error) {
+	if format := a.flags.output.Format; format == "yaml" || strings.HasPrefix(format, "jsonpath") {
+		a.hint("-o has no effect, because a group's messages are always printed as lines of JSON")
+	}
 	options.Warnf = a.out.Warnf
 	options.Write = func(m *client.Message) error {
 		line := poppedLine{Queue: m.Queue, Message: *m, RetryCount: m.DeliveryAttempt - 1}
 		if options.Ack {
 			line.LeaseID = "" // the lease ends with the command's own ack
 		}
-		return a.out.Line(line)
+		return a.out.JSONLine(line)
 	}
 	return receive.Run(cmd.Context(), a.client, options)
 }
@@ -111,24 +116,25 @@ message is acknowledged after it has been printed, and there is no such limit.`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: completeArgs(a.completeQueues),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			pop, err := flags.popOptions(cmd, args)
+			pop, err := flags.popOptions(args)
 			switch {
 			case err != nil:
 				return err
 			case flags.limit == 0:
 				return usagef("-n must be at least 1; tail reads without a limit")
 			case pop.Group == "" && (pop.FromNew || !pop.From.IsZero()):
-				return usagef("--from-mode new and --since need --cg, because the default group always starts at the oldest message")
+				a.hint("--from-mode new and --since have no effect without --cg, because the default group starts at the oldest message")
+				pop.FromNew, pop.From = false, time.Time{}
 			}
 			if !flags.autoAck {
 				if cmd.Flags().Changed("batch") && pop.Batch < flags.limit {
-					a.out.Notef("--batch is raised to -n, because a leased partition delivers no second batch")
+					a.hint("--batch is raised to -n, because a leased partition delivers no second batch")
 				}
 				pop.Batch = min(flags.limit, math.MaxInt32)
 			}
 			options := receive.Options{Pop: pop, Limit: flags.limit, Ack: flags.autoAck}
 			if flags.wait {
-				options.FirstWait = flags.timeout.Duration
+				options.FirstWait = flags.timeout
 			}
 			n, err := a.receive(cmd, options)
 			if err == nil && n == 0 {

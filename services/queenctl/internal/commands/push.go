@@ -19,8 +19,9 @@ func newPush(a *app) *cobra.Command {
 		Use:   "push QUEUE",
 		Short: "Push messages from standard input, a file or --data",
 		Long: `Push a message for each line of JSON Lines, each item of a JSON array, or each
-row of CSV with a header. A row becomes an object of strings. A single line that
-is an array counts as a JSON array; with --format jsonl it is one payload.
+row of CSV with a header. A row becomes an object of strings. A single line such as
+[1,2] is one payload, unless it holds objects or its file is named .json. To choose,
+use --format jsonl or --format array.
 
 ` + loadHelp,
 		Example: `  queenctl push orders --data '{"id":1}'

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
@@ -15,11 +16,13 @@ import (
 	"github.com/queenmq/queen/services/queenctl/internal/input"
 	"github.com/queenmq/queen/services/queenctl/internal/load"
 	"github.com/queenmq/queen/services/queenctl/internal/output"
+	"github.com/queenmq/queen/services/queenctl/internal/timeflag"
 )
 
 const (
 	defaultPushBatch  = 100
 	maxPushBatch      = 100_000
+	defaultRetryFor   = 2 * time.Minute
 	loadProgressLabel = "messages"
 )
 
@@ -45,6 +48,7 @@ func addLoadFlags(cmd *cobra.Command) *loadFlags {
 	f.IntVar(&flags.options.Batch, "batch", defaultPushBatch, "most messages in one request")
 	f.IntVar(&flags.options.StartLine, "start-line", 1, "leave out the records that start before this line")
 	f.IntVar(&flags.options.Skip, "skip", 0, "leave out the first so many records, as in an array on one line")
+	timeflag.DurationVar(f, &flags.options.RetryFor, "retry-for", defaultRetryFor, "how long to wait for a broker that fails or a queue that fills after the first batch")
 	f.BoolVar(&flags.restart, "restart", false, "store everything, even if an earlier run of this input stopped halfway")
 	f.BoolVar(&flags.options.DryRun, "dry-run", false, "check the input and show its first message, but send nothing")
 	completeFlag(cmd, "format", cobra.FixedCompletions([]string{"auto", "jsonl", "array", "csv"}, cobra.ShellCompDirectiveNoFileComp))
@@ -84,22 +88,10 @@ func (f *loadFlags) loadOptions(queue string) (load.Options, error) {
 	case options.Skip < 0:
 		return options, usagef("--skip is %d; it must not be negative", options.Skip)
 	}
-	options.Queue, options.Headers = queue, map[string]string{}
-	for _, header := range f.headers {
-		at := strings.IndexAny(header, "=:")
-		if at < 1 {
-			return options, usagef("--header %q is not of the form name=value", header)
-		}
-		name, value := header[:at], header[at+1:]
-		if header[at] == ':' {
-			value = strings.TrimSpace(value)
-		}
-		if _, repeated := options.Headers[name]; repeated {
-			return options, usagef("the header %q is given twice", name)
-		}
-		options.Headers[name] = value
-	}
-	return options, nil
+	var err error
+	options.Queue = queue
+	options.Headers, err = parseHeaders(f.headers)
+	return options, err
 }
 
 // loadFile pushes the records of the file that the flags name.
@@ -118,10 +110,12 @@ func (a *app) loadFile(ctx context.Context, queue string, flags *loadFlags) erro
 	}
 	progress := a.out.Progress(loadProgressLabel)
 	defer progress.Stop()
-	var source io.Reader = file
+	counter := &countingReader{reader: file}
+	var source io.Reader = counter
+	var size int64
 	if opened, ok := file.(*os.File); ok {
 		if info, err := opened.Stat(); err == nil {
-			source = &fractionReader{reader: file, size: info.Size(), progress: progress}
+			size = info.Size()
 		}
 	}
 	if flags.encoding != "" {
@@ -138,9 +132,23 @@ func (a *app) loadFile(ctx context.Context, queue string, flags *loadFlags) erro
 	if cache, err := os.UserCacheDir(); err == nil {
 		flags.options.Runs.Dir = filepath.Join(cache, "queenctl", "push")
 	}
-	stop, err := a.load(ctx, queue, flags, input.NewReader(source, options).Next, progress)
+	reader := input.NewReader(source, options)
+	var records, arrays int
+	stop, err := a.load(ctx, queue, flags, func() (input.Record, error) {
+		record, err := reader.Next()
+		progress.SetFraction(max(counter.read-int64(reader.Buffered()), 0), size)
+		if err == nil {
+			if records++; record.Data[0] == '[' {
+				arrays++
+			}
+		}
+		return record, err
+	}, progress)
 	if stop != nil {
 		return fmt.Errorf("%w; %s", err, continuation(stop, flags.options.DryRun))
+	}
+	if err == nil && records == 1 && arrays == 1 && options.Format == input.Detect {
+		a.out.Notef("The array is one payload. For a message per item, use --format array.")
 	}
 	return err
 }
@@ -160,7 +168,7 @@ func (a *app) load(ctx context.Context, queue string, flags *loadFlags, next fun
 	case !options.DryRun:
 		err = a.out.Summary(counts, "queued=%d duplicate=%d failed=%d", counts.Queued, counts.Duplicate, counts.Failed)
 	case stop == nil:
-		err = a.out.Summary(map[string]any{"dryRun": true, "messages": counts.Queued}, "dry run: would push %s to %q", messageCount(counts.Queued), queue)
+		err = a.out.Summary(map[string]any{"dryRun": true, "messages": counts.Queued}, "dry run: would push %s to %q", output.Counted(counts.Queued, "message"), queue)
 	}
 	if counts.Buffered > 0 {
 		a.out.Notef("%d of the queued messages are in the broker's spool, and will be stored when its database is back.", counts.Buffered)
@@ -178,15 +186,16 @@ func (a *app) load(ctx context.Context, queue string, flags *loadFlags, next fun
 
 // continuation says what was sent before a run stopped, and how to go on.
 func continuation(stop *load.StopError, dryRun bool) string {
+	sent := output.Counted(stop.Sent, "message")
 	if dryRun {
-		return fmt.Sprintf("a real run would send %s before it", messageCount(stop.Sent))
+		return fmt.Sprintf("a real run would send %s before it", sent)
 	}
 	if stop.Sent == 0 && (stop.BadInput || stop.Repeatable) {
 		return "0 messages sent before it"
 	}
-	advice := messageCount(stop.Sent) + " sent before it. Run"
+	advice := sent + " sent before it. Run"
 	if stop.BadInput {
-		advice = messageCount(stop.Sent) + " sent before it. Correct it and run"
+		advice = sent + " sent before it. Correct it and run"
 	}
 	flag := fmt.Sprintf("--start-line %d", stop.StartLine)
 	if stop.StartLine == 0 {
@@ -198,23 +207,14 @@ func continuation(stop *load.StopError, dryRun bool) string {
 	return advice + " the same command again to go on without duplicates; after the queue's dedup window, add " + flag
 }
 
-func messageCount(n int) string {
-	if n == 1 {
-		return "1 message"
-	}
-	return fmt.Sprintf("%d messages", n)
+// countingReader counts the bytes that have been read.
+type countingReader struct {
+	reader io.Reader
+	read   int64
 }
 
-// fractionReader reports how much of a file has been read.
-type fractionReader struct {
-	reader     io.Reader
-	read, size int64
-	progress   *output.Progress
-}
-
-func (r *fractionReader) Read(p []byte) (int, error) {
+func (r *countingReader) Read(p []byte) (int, error) {
 	n, err := r.reader.Read(p)
 	r.read += int64(n)
-	r.progress.SetFraction(r.read, r.size)
 	return n, err
 }

@@ -85,7 +85,7 @@ func newQueueDepth(a *app) *cobra.Command {
 		Args:              nameArgs(1, 1),
 		ValidArgsFunction: completeArgs(a.completeQueues),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := a.checkNames(cmd.Context(), client.Scope{Queue: args[0], Group: options.Group}); err != nil {
+			if err := a.checkQueueOfNewGroup(cmd.Context(), client.Scope{Queue: args[0], Group: options.Group}); err != nil {
 				return err
 			}
 			depth, err := a.client.Depth(cmd.Context(), args[0], options)
@@ -159,7 +159,6 @@ func newQueueDelete(a *app) *cobra.Command {
 		ValidArgsFunction: completeArgs(a.completeQueues),
 	}
 	confirm := addYes(cmd)
-	ifExists := cmd.Flags().Bool("if-exists", false, "succeed if there is no such queue")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := confirm("delete queue %q with everything in it", args[0]); err != nil {
 			return err
@@ -170,10 +169,9 @@ func newQueueDelete(a *app) *cobra.Command {
 			return err
 		case deleted.Existed:
 			return a.out.Result(deleted.Raw, "Deleted queue %q.", args[0])
-		case *ifExists:
-			return a.out.Result(deleted.Raw, "Queue %q does not exist.", args[0])
 		}
-		return unknownQueue(args[0])
+		a.hint(unknownQueue(args[0]).Error())
+		return a.out.Result(deleted.Raw, "Deleted nothing.")
 	}
 	return cmd
 }
@@ -211,8 +209,8 @@ and pauses stay. Repeat a purge that was interrupted.`,
 				return err
 			}
 		}
-		return a.out.Result(purged.Raw, "%s %s, %s and %s of %s.", deleteVerb(options.DryRun), counted(deleted.Messages, "message"),
-			counted(deleted.DeadLetters, "dead letter"), counted(deleted.Traces, "trace"), describeScope(scope))
+		return a.out.Result(purged.Raw, "%s %s, %s and %s of %s.", deleteVerb(options.DryRun), output.Counted(deleted.Messages, "message"),
+			output.Counted(deleted.DeadLetters, "dead letter"), output.Counted(deleted.Traces, "trace"), describeScope(scope))
 	}
 	return cmd
 }
@@ -222,14 +220,6 @@ func deleteVerb(dryRun bool) string {
 		return "Would delete"
 	}
 	return "Deleted"
-}
-
-// counted returns a number with a noun whose plural ends in s.
-func counted(n int64, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
 }
 
 // describeScope names a scope in a sentence.

@@ -190,6 +190,9 @@ flag says otherwise. To turn something off, write --dlq=false.`,
 		}
 		a.warnAboutOptions(options, configured)
 		if !existed {
+			if !a.out.Tabular() { // the JSON does not tell, and the name may be misspelt
+				a.out.Notef("Created queue %q.", args[0])
+			}
 			return a.out.Result(configured.Raw, "Created queue %q.", args[0])
 		}
 		return a.out.Result(configured.Raw, "Configured queue %q.", args[0])
@@ -203,9 +206,6 @@ func (a *app) warnAboutOptions(sent client.QueueOptions, result client.Configure
 		a.warnIfAny(warning.Option + ": " + warning.Message)
 	}
 	stored := result.Options
-	if sent.EncryptionEnabled != nil && *sent.EncryptionEnabled && !result.EncryptionActive {
-		a.warnIfAny("the broker has no encryption key, so --encrypt has no effect yet")
-	}
 	if (sent.RetryBackoff != nil || sent.RetryMaxDelay != nil) && stored.RetryDelayActive != nil && !*stored.RetryDelayActive {
 		a.warnIfAny("--retry-backoff and --retry-max-delay have no effect until you set --retry-delay")
 	}

@@ -17,13 +17,9 @@ func newSchedule(a *app) *cobra.Command {
 		Use: "schedule", Aliases: []string{"schedules"}, Short: "Push messages by a cron expression or at an interval",
 		Example: "  queenctl schedule set reports daily '{}' --cron @daily\n  queenctl schedule list reports",
 	}
-	cmd.AddCommand(newScheduleSet(a), newScheduleGet(a), newScheduleList(a), newScheduleDelete(a),
+	return a.withQueueCommands(cmd, newScheduleSet(a), newScheduleGet(a), newScheduleList(a), newScheduleDelete(a),
 		newScheduleChange(a, "pause", "Stop a schedule and keep it", (*client.Client).PauseSchedule),
 		newScheduleChange(a, "resume", "Start a paused schedule again", (*client.Client).ResumeSchedule))
-	for _, sub := range cmd.Commands() {
-		sub.ValidArgsFunction = completeArgs(a.completeQueues)
-	}
-	return cmd
 }
 
 func scheduleColumns() []output.Column {
@@ -56,16 +52,16 @@ func newScheduleSet(a *app) *cobra.Command {
 	}
 	message := a.addLaterMessage(cmd)
 	var schedule client.ScheduleSet
-	var every timeflag.Duration
+	var every time.Duration
 	cmd.Flags().StringVar(&schedule.Cron, "cron", "", "cron `expression` of five fields, or a name such as @daily")
 	cmd.Flags().StringVar(&schedule.Timezone, "timezone", "", "IANA time `zone` for --cron (default: UTC)")
-	cmd.Flags().Var(&every, "every", "interval of at least 1s")
+	timeflag.DurationVar(cmd.Flags(), &every, "every", 0, "interval of at least 1s")
 	cmd.Flags().BoolVar(&schedule.Paused, "paused", false, "store the schedule without starting it")
 	cmd.MarkFlagsOneRequired("cron", "every")
 	cmd.MarkFlagsMutuallyExclusive("cron", "every")
 	cmd.MarkFlagsMutuallyExclusive("timezone", "every")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		schedule.Key, schedule.Every = args[1], every.Duration
+		schedule.Key, schedule.Every = args[1], every
 		if schedule.Message, err = message(args); err != nil {
 			return err
 		}
@@ -104,12 +100,12 @@ func newScheduleList(a *app) *cobra.Command {
 	prefix := cmd.Flags().String("prefix", "", "only keys that start with this `text`")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 1 {
-			return printOriginals(a, a.client.Schedules(cmd.Context(), args[0], *prefix), scheduleColumns()...)
+			return printList(a, a.client.Schedules(cmd.Context(), args[0], *prefix), listWindow{}, scheduleColumns()...)
 		}
 		if *prefix != "" {
 			return usagef("--prefix selects keys, so it needs a queue")
 		}
-		return printOriginals(a, a.client.ScheduleQueues(cmd.Context()),
+		return printList(a, a.client.ScheduleQueues(cmd.Context()), listWindow{},
 			output.Column{Header: "Queue", Path: "queue"}, output.Column{Header: "Schedules", Path: "count"},
 			output.Column{Header: "Paused", Path: "paused"}, output.Column{Header: "Stuck", Path: "stuck"},
 			output.Column{Header: "Next", Path: "nextAt", Format: output.Time})

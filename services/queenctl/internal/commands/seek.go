@@ -8,15 +8,16 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/queenmq/queen/pkg/client"
+	"github.com/queenmq/queen/services/queenctl/internal/output"
 	"github.com/queenmq/queen/services/queenctl/internal/timeflag"
 )
 
 // seekFlags holds the flags of the commands that move cursors.
 type seekFlags struct {
-	cmd              *cobra.Command
-	to               string
-	offset           int64
-	dryRun, allowNew bool
+	cmd    *cobra.Command
+	to     string
+	offset int64
+	dryRun bool
 }
 
 func addSeekFlags(cmd *cobra.Command) *seekFlags {
@@ -24,7 +25,6 @@ func addSeekFlags(cmd *cobra.Command) *seekFlags {
 	addNameFlag(cmd, &f.to, "to", `"end", or a `+"`time`: "+timeflag.Forms)
 	cmd.Flags().Int64Var(&f.offset, "offset", 0, "offset of the next message to deliver, in one partition")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only count what the seek would skip and deliver again")
-	cmd.Flags().BoolVar(&f.allowNew, "allow-new", false, "accept a group that has not read the queue yet")
 	cmd.MarkFlagsMutuallyExclusive("to", "offset")
 	completeFlag(cmd, "to", cobra.FixedCompletions([]string{"beginning", "end"}, cobra.ShellCompDirectiveNoFileComp))
 	return f
@@ -53,12 +53,7 @@ func (a *app) seek(ctx context.Context, scope client.Scope, f *seekFlags) error 
 	if err != nil {
 		return err
 	}
-	// A seek of a misspelt group would create it, and its cursors would hold back retention.
-	known := scope
-	if f.allowNew {
-		known.Group = ""
-	}
-	if err := a.checkNames(ctx, known); err != nil {
+	if err := a.checkQueueOfNewGroup(ctx, scope); err != nil {
 		return err
 	}
 	if f.dryRun {
@@ -67,18 +62,18 @@ func (a *app) seek(ctx context.Context, scope client.Scope, f *seekFlags) error 
 			return err
 		}
 		return a.out.Result(preview.Raw, "Would move %s: skip %s, deliver %d again, and end %s and %s.",
-			counted(preview.Partitions, "cursor"), counted(preview.Skipped, "message"), preview.Redelivered,
-			counted(preview.LeasesEnded, "lease"), counted(preview.HaltsEnded, "halt"))
+			output.Counted(preview.Partitions, "cursor"), output.Counted(preview.Skipped, "message"), preview.Redelivered,
+			output.Counted(preview.LeasesEnded, "lease"), output.Counted(preview.HaltsEnded, "halt"))
 	}
 	sought, err := a.client.Seek(ctx, scope, target)
 	if err != nil {
 		return err
 	}
 	a.warnIfAny(sought.Warning)
-	return a.out.Result(sought.Raw, "Moved %s of %s.", counted(sought.Partitions, "cursor"), describeScope(scope))
+	return a.out.Result(sought.Raw, "Moved %s of %s.", output.Counted(sought.Partitions, "cursor"), describeScope(scope))
 }
 
-const seekEffects = "\nLeases, retry delays and halts end. Pauses stay."
+const seekEffects = "\nLeases, retry delays and halts end. Pauses stay. An unknown group is created, with a warning."
 
 func newGroupSeek(a *app) *cobra.Command {
 	var partition string

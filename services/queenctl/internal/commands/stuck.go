@@ -70,7 +70,7 @@ func newStuck(a *app) *cobra.Command {
 func newPause(a *app) *cobra.Command {
 	var scope client.Scope
 	var until timeflag.Time
-	var length timeflag.Duration
+	var length time.Duration
 	var allowNew bool
 	cmd := &cobra.Command{
 		Use:   "pause QUEUE",
@@ -84,9 +84,9 @@ leases end normally. Without --for or --until, the pause lasts until 'queenctl r
 		RunE: func(cmd *cobra.Command, args []string) error {
 			scope.Queue = args[0]
 			if cmd.Flags().Changed("for") {
-				until.Time = time.Now().Add(length.Duration)
+				until.Time = time.Now().Add(length)
 			}
-			if cmd.Flags().Changed("for") && length.Duration == 0 || cmd.Flags().Changed("until") && !until.After(time.Now()) {
+			if cmd.Flags().Changed("for") && length == 0 || cmd.Flags().Changed("until") && !until.After(time.Now()) {
 				return usagef(`the pause must end in the future, as with --for 30m or --until "in 30m"`)
 			}
 			known := scope
@@ -110,7 +110,7 @@ leases end normally. Without --for or --until, the pause lasts until 'queenctl r
 	}
 	addGroupFlag(cmd, &scope.Group)
 	addNameFlag(cmd, &scope.Partition, "partition", "pause only this partition")
-	cmd.Flags().Var(&length, "for", "end the pause after this long")
+	timeflag.DurationVar(cmd.Flags(), &length, "for", 0, "end the pause after this long")
 	cmd.Flags().Var(&until, "until", "end the pause at this time")
 	cmd.MarkFlagsMutuallyExclusive("for", "until")
 	cmd.Flags().BoolVar(&allowNew, "allow-new", false, "accept a group or a partition that does not exist yet")
@@ -146,7 +146,7 @@ the pause, halt or retry delay of that partition.`,
 				a.warnIfAny("the group is still paused in the whole queue; resume it without --partition")
 			}
 			if resumed.PausesRemaining > 0 {
-				a.warnIfAny("the group is still paused in " + counted(resumed.PausesRemaining, "partition") + "; resume each with --partition")
+				a.warnIfAny("the group is still paused in " + output.Counted(resumed.PausesRemaining, "partition") + "; resume each with --partition")
 			}
 			return a.out.Result(resumed.Raw, text, describeScope(scope))
 		},

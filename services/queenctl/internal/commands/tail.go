@@ -34,7 +34,8 @@ func newTail(a *app) *cobra.Command {
 		Long: `Print messages as lines of JSON until none is left, or with -f until Ctrl-C.
 
 tail reads as a consumer group and acknowledges what it has printed, so the next
-run continues there, and --from only applies to the first. It leaves no lease.
+run continues there, and --from only applies to the first. It leaves no lease,
+except with --auto-ack=false, where a partition yields one batch for each lease.
 
 The group stays when tail ends. Its cursor holds back the retention of completed
 messages, and its backlog counts as lag and towards the queue's maxSize. Remove
@@ -56,15 +57,13 @@ no group, consumes nothing and holds nothing back.`,
 	f.Var(&flags.from, "from", startUsage)
 	f.Int32Var(&flags.idleMillis, "idle-millis", 0, "wait for new messages, and end after this many `milliseconds` without one")
 	f.IntVar(&flags.concurrency, "concurrency", 1, "requests under way; each partition stays in order")
-	f.BoolVar(&flags.autoAck, "auto-ack", true, "acknowledge each message after printing it, as tail always does")
+	f.BoolVar(&flags.autoAck, "auto-ack", true, "acknowledge each message after printing it")
 	f.BoolVar(&flags.wait, "wait", false, "wait for the first message (implied by --timeout)")
-	cmd.MarkFlagsMutuallyExclusive("from", "since")
-	cmd.MarkFlagsMutuallyExclusive("from", "from-mode")
 	return cmd
 }
 
 func (a *app) tail(cmd *cobra.Command, args []string, flags *tailFlags) error {
-	pop, err := flags.popOptions(cmd, args)
+	pop, err := flags.popOptions(args)
 	switch {
 	case err != nil:
 		return err
@@ -73,27 +72,28 @@ func (a *app) tail(cmd *cobra.Command, args []string, flags *tailFlags) error {
 	case flags.concurrency < 1 || flags.concurrency > maxTailConcurrency:
 		return usagef("--concurrency is %d; it must be from 1 to %d", flags.concurrency, maxTailConcurrency)
 	case cmd.Flags().Changed("from"):
-		pop.From, pop.FromNew = flags.from.at, flags.from.end
+		if flags.fromMode != "" || !flags.since.IsZero() {
+			a.hint("--from overrides --from-mode and --since")
+		}
+		pop.From, pop.FromNew, pop.FromOldest = flags.from.at, flags.from.end, false
 	}
 	idle := time.Duration(flags.idleMillis) * time.Millisecond
 	if flags.noGroup {
 		return a.tailWithoutGroup(cmd, pop, flags, idle)
 	}
 	switch {
-	case !flags.autoAck:
-		return usagef("tail always acknowledges; use --no-group to consume nothing, or pop to keep the lease")
 	case pop.Group == "":
 		return usagef("--cg is empty; name a group, or use --no-group")
 	case pop.Queue != "" && (pop.FromNew || pop.FromOldest || !pop.From.IsZero()):
 		a.noteExistingGroup(cmd.Context(), pop)
 	}
-	pop.Wait = flags.timeout.Duration
-	options := receive.Options{Pop: pop, Limit: flags.limit, Idle: idle, Ack: true, Workers: flags.concurrency}
+	pop.Wait = flags.timeout
+	options := receive.Options{Pop: pop, Limit: flags.limit, Idle: idle, Ack: flags.autoAck, Workers: flags.concurrency}
 	if flags.follow && idle == 0 {
 		options.Idle = receive.Forever
 	}
-	if idle == 0 && (flags.wait || cmd.Flags().Changed("timeout")) {
-		options.FirstWait = flags.timeout.Duration
+	if idle == 0 && waits(cmd, flags.wait) {
+		options.FirstWait = flags.timeout
 	}
 	_, err = a.receive(cmd, options)
 	return endOfFollow(cmd.Context(), flags.follow, err)

@@ -16,11 +16,7 @@ func newTimer(a *app) *cobra.Command {
 		Use: "timer", Aliases: []string{"timers"}, Short: "Schedule single messages for later",
 		Example: "  queenctl timer set reminders cart-7 '{\"cart\":7}' --in 30m\n  queenctl timer list reminders",
 	}
-	cmd.AddCommand(newTimerSet(a), newTimerGet(a), newTimerList(a), newTimerCount(a), newTimerStuck(a), newTimerCancel(a))
-	for _, sub := range cmd.Commands() {
-		sub.ValidArgsFunction = completeArgs(a.completeQueues)
-	}
-	return cmd
+	return a.withQueueCommands(cmd, newTimerSet(a), newTimerGet(a), newTimerList(a), newTimerCount(a), newTimerStuck(a), newTimerCancel(a))
 }
 
 func timerColumns() []output.Column {
@@ -51,9 +47,9 @@ func newTimerSet(a *app) *cobra.Command {
   queenctl timer set reminders renewal-7 -f renewal.json --at 2030-01-01T09:00:00Z`,
 	}
 	message := a.addLaterMessage(cmd)
-	var in timeflag.Duration
+	var in time.Duration
 	var at timeflag.Time
-	cmd.Flags().Var(&in, "in", "delay from now, such as 90s or 2d")
+	timeflag.DurationVar(cmd.Flags(), &in, "in", 0, "delay from now, such as 90s or 2d")
 	cmd.Flags().Var(&at, "at", "future time of delivery, by this machine's clock: RFC 3339, a date or Unix seconds")
 	id := cmd.Flags().String("transaction-id", "", "`id` of the message (default: a random one)")
 	cmd.MarkFlagsOneRequired("in", "at")
@@ -64,7 +60,7 @@ func newTimerSet(a *app) *cobra.Command {
 			return err
 		}
 		m.TransactionID = *id
-		timer := client.TimerSet{Key: args[1], Delay: in.Duration, Message: m}
+		timer := client.TimerSet{Key: args[1], Delay: in, Message: m}
 		if cmd.Flags().Changed("at") {
 			// "--at 5m" means five minutes ago, and would fire at once.
 			if timer.Delay = time.Until(at.Time); timer.Delay < 0 {
@@ -105,9 +101,9 @@ func newTimerList(a *app) *cobra.Command {
 		Example: "  queenctl timer list\n  queenctl timer list reminders",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {
-				return printOriginals(a, a.client.Timers(cmd.Context(), args[0]), timerColumns()[1:]...)
+				return printList(a, a.client.Timers(cmd.Context(), args[0]), listWindow{}, timerColumns()[1:]...)
 			}
-			return printOriginals(a, a.client.TimerQueues(cmd.Context()),
+			return printList(a, a.client.TimerQueues(cmd.Context()), listWindow{},
 				output.Column{Header: "Queue", Path: "queue"}, output.Column{Header: "Timers", Path: "count"},
 				output.Column{Header: "Stuck", Path: "stuck"}, output.Column{Header: "Next", Path: "nextDeliverAt", Format: output.Time})
 		},

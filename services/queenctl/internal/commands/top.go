@@ -12,6 +12,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/queenmq/queen/pkg/client"
+	"github.com/queenmq/queen/services/queenctl/internal/timeflag"
 	"github.com/queenmq/queen/services/queenctl/internal/top"
 )
 
@@ -76,7 +77,7 @@ more than half of the interval, top reads less often.`,
 			return err
 		},
 	}
-	cmd.Flags().DurationVar(&view.interval, "interval", 2*time.Second, "time between samples")
+	timeflag.DurationVar(cmd.Flags(), &view.interval, "interval", 2*time.Second, "time between samples")
 	cmd.Flags().IntVarP(&view.count, "count", "n", 0, "stop after this many samples (default: no end)")
 	cmd.Flags().IntVar(&sampler.Limit, "limit", 20, "watch this many of the busiest queues")
 	return cmd

@@ -17,7 +17,8 @@ func newTx(a *app) *cobra.Command {
 		Use:   "tx -f FILE",
 		Short: "Commit pushes, acks, keys and timers together",
 		Long: `Commit pushes, acks, keys and timers together or not at all. The file holds the body of
-POST /api/v1/transaction. The exit code is 1 if the transaction is rolled back.
+POST /api/v1/transaction. The exit code is 1 if the transaction is rolled back. It is 0, with
+a warning, if the reason is a duplicate message, as when a committed file is sent again.
 
 --dry-run checks the outline of the file and counts its operations. It does not ask the broker.`,
 		Example: `  queenctl tx -f transfer.json --dry-run
@@ -51,7 +52,7 @@ POST /api/v1/transaction. The exit code is 1 if the transaction is rolled back.
 	return cmd
 }
 
-// printRollback prints the response to a transaction that was rolled back, and returns its error.
+// printRollback prints the response to a transaction that was rolled back, and returns its error, if any.
 func (a *app) printRollback(response json.RawMessage) error {
 	if !a.out.Tabular() {
 		if err := a.out.Object(response); err != nil {
@@ -60,7 +61,11 @@ func (a *app) printRollback(response json.RawMessage) error {
 	}
 	reason := gjson.GetBytes(response, "reason").Str
 	err := fmt.Errorf("nothing was committed (%s): %s", reason, gjson.GetBytes(response, "error").Str)
-	if reason == "db_error" || reason == "misaligned" {
+	switch reason {
+	case "duplicate":
+		a.warnIfAny(err.Error())
+		return nil
+	case "db_error", "misaligned":
 		return err
 	}
 	return withExit(exitUsage, err)

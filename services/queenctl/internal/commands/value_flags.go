@@ -3,14 +3,12 @@ package commands
 import (
 	"bytes"
 	"encoding/json"
-	"iter"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/queenmq/queen/pkg/client"
 	"github.com/queenmq/queen/services/queenctl/internal/input"
-	"github.com/queenmq/queen/services/queenctl/internal/output"
 )
 
 // addValue lets a command take one JSON value as its third argument, from --data or from -f.
@@ -57,26 +55,31 @@ func (a *app) addLaterMessage(cmd *cobra.Command) (read func(args []string) (cli
 	partition := cmd.Flags().String("partition", "", "`partition` of the message (default: Default)")
 	headers := cmd.Flags().StringArray("header", nil, "`name=value` of a header of the message; may be repeated")
 	return func(args []string) (m client.Outgoing, err error) {
-		m = client.Outgoing{Queue: args[0], Partition: *partition, Headers: map[string]string{}}
-		for _, header := range *headers {
-			name, value, ok := strings.Cut(header, "=")
-			if _, repeated := m.Headers[name]; !ok || name == "" || repeated {
-				return m, usagef("--header %q: give each header once, as name=value", header)
-			}
-			m.Headers[name] = value
+		m = client.Outgoing{Queue: args[0], Partition: *partition}
+		if m.Headers, err = parseHeaders(*headers); err != nil {
+			return m, err
 		}
 		m.Payload, err = payload(args)
 		return m, err
 	}
 }
 
-// printOriginals prints a list of the SDK as the broker wrote its elements.
-func printOriginals[T interface{ JSON() json.RawMessage }](a *app, list iter.Seq2[T, error], columns ...output.Column) error {
-	return output.Each(a.out, func(yield func(json.RawMessage, error) bool) {
-		for element, err := range list {
-			if !yield(element.JSON(), err) {
-				return
-			}
+// parseHeaders reads the values of --header, which are name=value or, as for curl, "name: value".
+func parseHeaders(flags []string) (map[string]string, error) {
+	headers := map[string]string{}
+	for _, header := range flags {
+		at := strings.IndexAny(header, "=:")
+		if at < 1 {
+			return nil, usagef("--header %q is not of the form name=value", header)
 		}
-	}, columns...)
+		name, value := header[:at], header[at+1:]
+		if header[at] == ':' {
+			value = strings.TrimSpace(value)
+		}
+		if _, repeated := headers[name]; repeated {
+			return nil, usagef("the header %q is given twice", name)
+		}
+		headers[name] = value
+	}
+	return headers, nil
 }

@@ -67,3 +67,20 @@ func TestSaveKeepsASymbolicLink(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "a", saved.CurrentContext)
 }
+
+func TestAContextCoversOnlyItsOwnServers(t *testing.T) {
+	stored := Context{Server: "https://a.example.com,b.example.com:6632"}
+	for server, want := range map[string]bool{
+		"HTTPS://A.example.com:443/":                       true,
+		"http://b.example.com:6632, https://a.example.com": true,
+		"http://a.example.com":                             false,
+		"https://a.example.com:8443":                       false,
+		"https://a.example.com.example.org":                false,
+		"https://a.example.com,https://c.example.com":      false,
+		"": false,
+	} {
+		require.Equal(t, want, stored.Covers(Context{Server: server}), server)
+	}
+	require.True(t, Context{}.Covers(Context{Server: "localhost:6632"}))
+	require.False(t, Context{}.Covers(stored))
+}

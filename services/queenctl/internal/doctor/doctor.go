@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/queenmq/queen/pkg/client"
+	"github.com/queenmq/queen/services/queenctl/internal/output"
 )
 
 // The severities. An error means that messages do not flow. A warning needs attention.
@@ -95,7 +96,7 @@ func Run(ctx context.Context, c *client.Client, limits Limits) Report {
 		{"connection", e.connection, true}, {CheckToken, e.token, true}, {"spool", e.spool, false}, {"database", e.database, true},
 		{"maintenance", e.maintenance, false}, {"switches", e.switches, false}, {"maintainer", e.maintainer, false},
 		{"staging", e.staging, false}, {"timers", e.timers, false}, {"schedules", e.schedules, false},
-		{"groups", e.groups, false}, {"dead-letters", e.deadLetters, false}, {"retention", e.retention, false},
+		{"groups", e.groups, false}, {"max-size", e.maxSize, false}, {"dead-letters", e.deadLetters, false}, {"retention", e.retention, false},
 		{"postgres", e.postgres, false}, {"metrics", e.metrics, false},
 	} {
 		e.check = check.name
@@ -117,7 +118,7 @@ func Run(ctx context.Context, c *client.Client, limits Limits) Report {
 		if more := len(found) - maxPerCheck; more > 0 {
 			severity := found[maxPerCheck].Severity
 			e.report.Findings = e.report.Findings[:before+maxPerCheck]
-			e.add(severity, "Solve those above, and run doctor again.", "This check has %s.", counted(int64(more), "more finding"))
+			e.add(severity, "Solve those above, and run doctor again.", "This check has %s.", output.Counted(more, "more finding"))
 		}
 	}
 	return e.finish()
@@ -156,13 +157,6 @@ func queuesOf[T any](ctx context.Context, c *client.Client, path string) ([]T, e
 		}
 		query.Set("after", page.Next)
 	}
-}
-
-func counted(n int64, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
 }
 
 var plainWord = regexp.MustCompile(`^\w[\w.:/-]*$`)

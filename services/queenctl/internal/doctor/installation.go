@@ -35,11 +35,11 @@ func (e *exam) spool(ctx context.Context) error {
 	err := e.get(ctx, "/api/v1/status/buffers", &spool)
 	if spool.Pending > 0 {
 		e.add(Warning, "It drains when the database is reachable and push maintenance is off. Keep this broker and its disk until then.",
-			"The broker's spool holds %s.", counted(spool.Pending, "message"))
+			"The broker's spool holds %s.", output.Counted(spool.Pending, "message"))
 	}
 	if spool.Failed > 0 {
 		e.add(Warning, "Check the free space in FILE_BUFFER_DIR, and FILE_BUFFER_MAX_BYTES. Producers must send those messages again.",
-			"The broker could not spool %s since it started.", counted(spool.Failed, "message"))
+			"The broker could not spool %s since it started.", output.Counted(spool.Failed, "message"))
 	}
 	return err
 }
@@ -155,13 +155,13 @@ func (e *exam) metrics(ctx context.Context) error {
 		}
 	}
 	if n := gauges["queen_encryption_missing_keys"]; n > 0 {
-		e.add(Error, "Add them to QUEEN_ENCRYPTION_OLD_KEYS.", "The broker lacks %s that stored data needs.", counted(n, "encryption key"))
+		e.add(Error, "Add them to QUEEN_ENCRYPTION_OLD_KEYS.", "The broker lacks %s that stored data needs.", output.Counted(n, "encryption key"))
 	}
 	if n := gauges["queen_encryption_inactive_queues"]; n > 0 {
-		e.add(Warning, "Set QUEEN_ENCRYPTION_KEY for brokers and sweepers.", "The broker has no key for %s with encryptionEnabled.", counted(n, "queue"))
+		e.add(Warning, "Set QUEEN_ENCRYPTION_KEY for brokers and sweepers.", "The broker has no key for %s with encryptionEnabled.", output.Counted(n, "queue"))
 	}
 	if n := gauges["queen_file_buffer_failed_files"]; n > 0 {
-		e.add(Warning, "Look into the folder failed in FILE_BUFFER_DIR. The broker's log has the reason.", "The spool could not drain %s.", counted(n, "file"))
+		e.add(Warning, "Look into the folder failed in FILE_BUFFER_DIR. The broker's log has the reason.", "The spool could not drain %s.", output.Counted(n, "file"))
 	}
 	if gauges["queen_db_durability_off"] > 0 {
 		e.report.Notes = append(e.report.Notes, "PostgreSQL runs with fsync or synchronous_commit off, so a crash can lose confirmed messages.")

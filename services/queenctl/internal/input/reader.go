@@ -25,6 +25,9 @@ const (
 // likelyLines is JSON Lines, unless the text starts with an array that spans lines.
 const likelyLines Format = "likely jsonl"
 
+// likelyArray is Detect, except that a single line that is an array holds the records, whatever its items are.
+const likelyArray Format = "likely array"
+
 // lookahead is how much of the text decides its format.
 const lookahead = 1 << 20
 
@@ -48,6 +51,8 @@ func FormatOf(file string) Format {
 	switch strings.ToLower(filepath.Ext(file)) {
 	case ".jsonl", ".ndjson":
 		return likelyLines
+	case ".json":
+		return likelyArray
 	case ".csv", ".tsv":
 		return CSV
 	}
@@ -112,6 +117,9 @@ func (r *Reader) Next() (Record, error) {
 	return r.next()
 }
 
+// Buffered returns the size of the text that has been read ahead of the last record.
+func (r *Reader) Buffered() int { return r.text.Buffered() }
+
 // start chooses the format.
 func (r *Reader) start() error {
 	scanner := &jsonScanner{text: r.text, line: 1, limit: r.options.MaxRecordBytes}
@@ -120,7 +128,7 @@ func (r *Reader) start() error {
 	}
 	format, detected := r.options.Format, false
 	switch format {
-	case "", Detect:
+	case "", Detect, likelyArray:
 		format, detected = r.detect(), true
 	case likelyLines:
 		format = JSONLines
@@ -155,7 +163,7 @@ func (r *Reader) detect() Format {
 	switch {
 	case line[0] == '[':
 		// An array with more text after it is the first of several payloads that are arrays.
-		if json.Valid(line) && hasTextAfter(r.text, len(line)) {
+		if r.options.Format != likelyArray && isListPayload(line) || json.Valid(line) && hasTextAfter(r.text, len(line)) {
 			return JSONLines
 		}
 		return JSONArray
@@ -167,6 +175,13 @@ func (r *Reader) detect() Format {
 		return CSV
 	}
 	return JSONLines
+}
+
+// isListPayload reports whether a line is a whole array of something other than objects, such as [1,2].
+// Scripts send that as one payload, whereas an array of objects is a list of records.
+func isListPayload(line []byte) bool {
+	items := bytes.TrimSpace(line[1:])
+	return len(line) < lookahead && bytes.HasSuffix(items, []byte("]")) && items[0] != '{' && items[0] != ']'
 }
 
 // peekLine returns the next line, or as much of it as fits the lookahead, without consuming it.

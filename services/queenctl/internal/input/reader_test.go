@@ -41,7 +41,8 @@ func TestEveryEncodingAndLineEndGivesTheSameRecords(t *testing.T) {
 		"\n{\"n\": 12345678901234567890}\n  \n\"é😀\"\n": {`2 {"n": 12345678901234567890}`, `4 "é😀"`},
 		"{\n  \"a\": [\n    1\n  ]\n}\n{}":              {`1 {"a":[1]}`, `6 {}`},
 		"[\n  {\n    \"a\": \"],\\\"\"\n  },\n  2\n]\n": {`2 {"a":"],\""}`, `5 2`},
-		"[1,[2]]\n":                       {`1 1`, `1 [2]`},
+		"[1,[2]]\n":                       {`1 [1,[2]]`},
+		"[ {},2]\n":                       {`1 {}`, `1 2`},
 		"[1,2]\n[3]\n":                    {`1 [1,2]`, `2 [3]`},
 		"[ ]\n":                           nil,
 		" \n":                             nil,
@@ -143,6 +144,14 @@ func TestReadFileDecodesAndLimitsTheText(t *testing.T) {
 func TestAFileNamedAsLinesMayHoldAnIndentedArray(t *testing.T) {
 	for text, want := range map[string][]string{"[1,2]\n": {"1 [1,2]"}, "[\n 1,\n 2\n]\n": {"2 1", "3 2"}} {
 		got, err := readAll(strings.NewReader(text), Options{Format: FormatOf("a.JSONL")})
+		require.NoError(t, err)
+		require.Equal(t, want, got)
+	}
+}
+
+func TestAFileNamedJSONHoldsAnArrayOrLines(t *testing.T) {
+	for text, want := range map[string][]string{"[1,2]\n": {"1 1", "1 2"}, "[1]\n[2]\n": {"1 [1]", "2 [2]"}} {
+		got, err := readAll(strings.NewReader(text), Options{Format: FormatOf("a.json")})
 		require.NoError(t, err)
 		require.Equal(t, want, got)
 	}

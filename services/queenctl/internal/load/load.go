@@ -8,6 +8,7 @@ package load
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -23,6 +24,8 @@ const (
 	maxBatchBytes = 4 << 20
 	// maxBatchWait is how long a batch waits for a slow input to fill it.
 	maxBatchWait = 50 * time.Millisecond
+	// retryPause is the time between the SDK's rounds of attempts.
+	retryPause = time.Second
 )
 
 // Options say where the records go.
@@ -32,9 +35,11 @@ type Options struct {
 	Batch int
 	// StartLine and Skip leave out the records before a line, and the first so many.
 	StartLine, Skip int
+	// RetryFor is how long a batch after the first is repeated while its error is temporary.
+	RetryFor time.Duration
 	// DryRun checks the records and sends nothing.
 	DryRun bool
-	// Runs gives a stopped run's ids to the next one. With nil, the SDK generates random ids.
+	// Runs gives a stopped run's ids to the next one. With nil, the ids are random.
 	Runs *Runs
 	// Progress is called with the size of each finished batch.
 	Progress func(messages int)
@@ -205,6 +210,9 @@ func (l *loader) add(result readResult) *input.LineError {
 		}
 		message.TransactionID = l.run.transactionID(l.read.number, result.record.Data)
 	}
+	if message.TransactionID == "" { // the SDK would generate another for each retry
+		message.TransactionID = rand.Text()
+	}
 	l.messages, l.positions = append(l.messages, message), append(l.positions, l.read)
 	l.size += len(result.record.Data)
 	return nil
@@ -256,7 +264,7 @@ func (l *loader) send(ctx context.Context, messages []client.Outgoing, positions
 	results := slices.Repeat([]client.PushResult{{Status: client.Queued}}, len(messages))
 	var err error
 	if !l.DryRun {
-		results, err = l.client.Push(ctx, messages...)
+		results, err = l.push(ctx, messages)
 	} else if l.sent == 0 {
 		l.Notef("The first message goes to partition %q: %.500s", cmp.Or(messages[0].Partition, client.DefaultPartition), messages[0].Payload)
 	}
@@ -284,6 +292,29 @@ func (l *loader) send(ctx context.Context, messages []client.Outgoing, positions
 	}
 	l.Progress(len(messages))
 	return stop
+}
+
+// push sends a batch, and outlasts a restart of the broker or a full queue. The first batch fails at
+// once, because a wrong address is then the likelier cause.
+func (l *loader) push(ctx context.Context, messages []client.Outgoing) ([]client.PushResult, error) {
+	var deadline time.Time
+	for {
+		results, err := l.client.Push(ctx, messages...)
+		if l.sent == 0 || l.RetryFor == 0 || ctx.Err() != nil || !client.Temporary(err) {
+			return results, err
+		}
+		if deadline.IsZero() {
+			deadline = time.Now().Add(l.RetryFor)
+			l.Warnf("%v; trying again for %s", err, l.RetryFor)
+		} else if time.Now().After(deadline) {
+			return nil, err
+		}
+		select {
+		case <-time.After(retryPause):
+		case <-ctx.Done():
+			return nil, fmt.Errorf("%w after: %w", ctx.Err(), err)
+		}
+	}
 }
 
 // count adds a result to the counts, and reports whether the message is stored.

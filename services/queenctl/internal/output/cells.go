@@ -96,3 +96,11 @@ func (p *Printer) paint(color Color, text string) string {
 	}
 	return "\x1b[" + string(color) + "m" + text + "\x1b[0m"
 }
+
+// Counted returns a number with its noun, such as "1 message" or "2 messages".
+func Counted[N int | int64](n N, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}

@@ -141,6 +141,15 @@ func (p *Printer) Line(v any) error {
 	return p.write(jsonLine(value))
 }
 
+// JSONLine prints v as a line of JSON, whatever the format is.
+func (p *Printer) JSONLine(v any) error {
+	value, err := parse(v)
+	if err != nil {
+		return err
+	}
+	return p.write(jsonLine(value))
+}
+
 // Result reports a change: as a line of text instead of a table, and as v in the other formats.
 // With -q it prints only what -o asks for.
 func (p *Printer) Result(v any, format string, args ...any) error {

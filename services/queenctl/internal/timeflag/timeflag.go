@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/spf13/pflag"
 )
 
 // Forms lists the accepted times, for help texts and errors.
@@ -99,22 +101,27 @@ func (t *Time) String() string {
 // Type implements pflag.Value.
 func (*Time) Type() string { return "time" }
 
-// Duration is the value of a flag that takes a duration, in the units of ParseDuration.
-type Duration struct{ time.Duration }
+// DurationVar adds a flag that takes a duration, in the units of ParseDuration.
+func DurationVar(flags *pflag.FlagSet, target *time.Duration, name string, value time.Duration, usage string) {
+	*target = value
+	flags.Var((*duration)(target), name, usage)
+}
 
-// Set implements pflag.Value.
-func (d *Duration) Set(text string) (err error) {
-	d.Duration, err = ParseDuration(text)
+// duration implements pflag.Value.
+type duration time.Duration
+
+func (d *duration) Set(text string) error {
+	parsed, err := ParseDuration(text)
+	*d = duration(parsed)
 	return err
 }
 
 // String returns "" for zero, so that the help shows no default.
-func (d *Duration) String() string {
-	if d.Duration == 0 {
+func (d *duration) String() string {
+	if *d == 0 {
 		return ""
 	}
-	return d.Duration.String()
+	return time.Duration(*d).String()
 }
 
-// Type implements pflag.Value.
-func (*Duration) Type() string { return "duration" }
+func (*duration) Type() string { return "duration" }

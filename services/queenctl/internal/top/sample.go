@@ -97,7 +97,10 @@ func (s *Sampler) busiestFirst(ctx context.Context) ([]string, error) {
 	for _, queue := range list.Queues {
 		now, before := queue.Messages, s.listed[queue.Name]
 		listed[queue.Name] = now
-		change[queue.Name] = max(now.Total-before.Total, before.Total-now.Total) + max(before.Pending-now.Pending, 0)
+		// The first call has seen no change. Otherwise the second would pick other queues, which have no rates.
+		if s.listed != nil {
+			change[queue.Name] = max(now.Total-before.Total, before.Total-now.Total) + max(before.Pending-now.Pending, 0)
+		}
 	}
 	s.listed = listed
 	return slices.SortedFunc(maps.Keys(listed), func(a, b string) int {

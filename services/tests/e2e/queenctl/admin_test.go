@@ -4,9 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -96,7 +93,6 @@ func TestQueueCommands(t *testing.T) {
 	o.prints("purge orders --partition a --yes -o jsonpath=.deleted.messages", "3")
 	o.sh("queue delete mail", 1, "--yes")
 	o.prints("queue rm mail --yes -o table", `Deleted queue "mail".`)
-	o.sh("queue delete mail --yes --if-exists", 0)
 	o.prints("queue depth orders -o jsonpath=.pending", "3")
 }
 
@@ -109,17 +105,36 @@ func TestMisspeltNamesAreErrors(t *testing.T) {
 	o := withOrders(t)
 	o.settle("g", "a", "completed", 1)
 	for _, line := range []string{
-		"queue describe typo", "queue depth typo", "queue depth orders --group typo", "queue stats typo", "queue delete typo --yes",
+		"queue describe typo", "queue depth typo", "queue stats typo",
 		"purge typo --yes", "purge orders --partition typo --yes", "partition list typo", "partition describe orders typo",
-		"partition seek orders typo --cg g", "cg list --queue typo", "cg describe typo", "cg delete typo --yes",
-		"cg seek typo orders --to end", "replay typo --cg g --to 1h", "stuck typo", "stuck orders --cg typo",
+		"partition seek orders typo --cg g", "cg describe typo",
+		"replay typo --cg g --to 1h", "stuck typo", "stuck orders --cg typo",
 		"pause orders --cg typo", "resume orders --cg typo", "skip orders --cg typo --partition a --yes",
-		"messages list --queue typo", "messages get typo x", "messages traces typo x", "dlq list --queue typo",
-		"dlq describe typo", "dlq drain --queue orders --cg typo --yes", "dlq redrive --queue typo --yes",
+		"messages get typo x", "messages traces typo x", "dlq describe typo",
 	} {
 		require.Empty(t, o.sh(line, 1, `"typo"`).stdout, line)
 	}
 	o.column("cg list", "name", "g")
+}
+
+// Scripts clean up what may be gone, and list what may not exist yet.
+func TestUnknownNamesDoNotFailScripts(t *testing.T) {
+	o := withOrders(t)
+	for _, line := range []string{"queue delete typo --yes", "cg delete typo --yes", "cg delete typo --queue orders --yes", "queue depth orders --group typo"} {
+		o.sh(line, 0, "warning", `"typo"`)
+	}
+	for _, line := range []string{
+		"cg list --queue typo", "messages list --queue typo", "messages list --queue orders --partition typo",
+		"dlq list --queue typo", "dlq list --queue orders --cg typo",
+	} {
+		require.JSONEq(t, "[]", o.sh(line, 0, "warning", `"typo"`).stdout, line)
+	}
+	for _, line := range []string{"dlq drain --queue orders --cg typo --yes", "dlq redrive --queue typo --yes"} {
+		require.Empty(t, o.sh(line, 4).stderr, line)
+		require.Contains(t, o.terminal(t, strings.Fields(line)...).wait(t).exits(t, 4).stdout, `"typo"`, line)
+	}
+	o.sh("queue configure odrers --retry-limit 1", 0, `Created queue "odrers"`)
+	require.Empty(t, o.sh("queue configure orders --retry-limit 1", 0).stderr)
 }
 
 func TestGroupCommands(t *testing.T) {
@@ -139,7 +154,7 @@ func TestGroupCommands(t *testing.T) {
 	o.column("cg describe g --state pending", "partition", "b")
 	harness.Eventually(t, time.Minute, "the lag is a second long", func() bool { return strings.Contains(o.sh("lag", 0).stdout, "partition_name") })
 	o.column("lag", "partition_name", "b")
-	o.sh("cg seek fresh orders --to now --allow-new", 0)
+	o.sh("cg seek fresh orders --to now", 0, `no group "fresh"`)
 	o.sh("cg delete g", 1, "--yes")
 	o.prints("cg delete g --yes -o jsonpath=.deletedPartitions", "2")
 	o.column("cg list --queue orders", "name", "fresh")
@@ -165,6 +180,7 @@ func TestStuckPartitionsAreSkippedPausedAndResumed(t *testing.T) {
 	o.column("stuck orders --cg g --state paused", "partition", "b")
 	o.prints("resume orders --cg g -o table", `Resumed group "g" in queue "orders".`)
 	o.prints("stuck", "[]")
+	require.Equal(t, "queenctl: warning: the group has not read this queue yet\n", o.sh("pause orders --cg new --allow-new", 0).stderr)
 }
 
 func TestMessageAndDeadLetterCommands(t *testing.T) {
@@ -214,14 +230,10 @@ func TestRedriveKeepsTheOrderOfAPartition(t *testing.T) {
 			failing = d.ID
 		}
 	}
-	broker, err := url.Parse(o.broker.URL)
-	require.NoError(t, err)
-	mux := http.NewServeMux()
-	mux.Handle("/", httputil.NewSingleHostReverseProxy(broker))
-	mux.HandleFunc("/api/v1/dlq/"+failing+"/replay", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) })
-	proxy := httptest.NewServer(mux)
-	defer proxy.Close()
-	require.Equal(t, "replayed=3 duplicate=0 gone=0 failed=1 not-sent=1\n", o.sh(redrive+"--yes --server "+proxy.URL, 2, failing).stdout)
+	proxy := o.proxy(t, "/api/v1/dlq/"+failing+"/replay", func(w http.ResponseWriter, _ *http.Request, _ http.Handler) {
+		w.WriteHeader(http.StatusInternalServerError)
+	})
+	require.Equal(t, "replayed=3 duplicate=0 gone=0 failed=1 not-sent=1\n", o.sh(redrive+"--yes --server "+proxy, 2, failing).stdout)
 
 	o.prints(redrive+"--yes", "replayed=2 duplicate=0 gone=0 failed=0 not-sent=0")
 	o.column("messages list --queue again --partition a", "data", "2 1 0")

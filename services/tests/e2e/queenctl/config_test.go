@@ -2,10 +2,12 @@ package queenctl_test
 
 import (
 	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"runtime"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -91,7 +93,29 @@ func TestAFlagBeatsAVariableWhichBeatsTheFile(t *testing.T) {
 	c.run(t, "", "status", "--context", "lost").exits(t, 3, "token.missing")
 	c.run(t, "", "status", "--context", "other").exits(t, 1, "good, bad, lost")
 	c.run(t, "", "status", "--context", "").exits(t, 1, "--context is empty")
-	c.ok(t, "status", "--server", closed+", "+c.URL+"/")
+	c.ok(t, "status", "--server", closed+", "+c.URL+"/", "--token", c.token)
+}
+
+func TestTheTokenOfAContextGoesOnlyToItsServer(t *testing.T) {
+	t.Parallel()
+	c := shared(t).unconfigured()
+	var tokens atomic.Int64
+	other := c.proxy(t, "/api/", func(w http.ResponseWriter, r *http.Request, broker http.Handler) {
+		if r.Header.Get("Authorization") != "" {
+			tokens.Add(1)
+		}
+		broker.ServeHTTP(w, r)
+	})
+	c.ok(t, "config", "set-context", "prod", "--server", c.URL, "--token", c.token, "--no-keychain")
+	c.ok(t, "status", "--server", c.URL+"/")
+
+	const reason = `the token of context "prod" is sent only to`
+	c.run(t, "", "status", "--server", other).exits(t, 3, reason)
+	c.run(t, "", "status", "--context", "prod", "--server", other+","+c.URL).exits(t, 3, reason)
+	c.with("QUEEN_SERVER="+other).run(t, "", "doctor").exits(t, 3, reason)
+	require.Zero(t, tokens.Load())
+	c.ok(t, "status", "--server", other, "--token", c.token)
+	c.with("QUEEN_TOKEN="+c.token).ok(t, "status", "--server", other)
 }
 
 func TestABrokenConfigurationIsNamed(t *testing.T) {

@@ -89,6 +89,39 @@ func TestDoctorExitsWithOneForWarnings(t *testing.T) {
 	require.Equal(t, "warning", c.run(t, "", "doctor").exits(t, 1).object(t)["status"])
 }
 
+func TestDoctorFindsAFullQueue(t *testing.T) {
+	t.Parallel()
+	c := newTenant(t)
+	c.PushTogether(t, "orders", "p", 3)
+	c.Configure(t, "orders", `{"maxSize":4}`)
+	require.NotContains(t, c.run(t, "", "doctor").stdout, "rejects pushes")
+	c.Configure(t, "orders", `{"maxSize":3}`)
+	c.awaitFindings(t, 2, "", `"orders" rejects pushes: it has 3 messages pending`, "--max-size")
+
+	const note = "Only the 100 largest queues"
+	var items []harness.Item
+	for i := range 99 {
+		items = append(items, harness.Item{Queue: fmt.Sprint("small-", i), Payload: i})
+	}
+	c.PushQueued(t, items...)
+	require.NotContains(t, c.run(t, "", "doctor").stdout, note)
+	c.PushTogether(t, "one-more", "p", 1)
+	c.awaitFindings(t, 2, "", note, `"orders" rejects pushes`)
+}
+
+func TestDoctorFindsPausedPartitionsAndFailingTimers(t *testing.T) {
+	t.Parallel()
+	c, queue := ownBroker(t), "orders"
+	c.PushTogether(t, queue, "p", 1)
+	c.ok(t, "pop", queue, "--cg", "g")
+	c.ok(t, "pause", queue, "--cg", "g", "--partition", "p")
+	c.ok(t, "timer", "set", queue, "k", "1", "--in", "1d")
+	c.broker.DB.Exec(t, `UPDATE queen.log_timers SET attempts = 1`)
+	c.ok(t, "queue", "configure", queue, "--encrypt")
+	c.ok(t, "cg", "refresh-stats")
+	c.awaitFindings(t, 1, "--max-lag 1d", "is paused in 1 partition", `"orders" has 1 stuck timer`, "no key for 1 queue")
+}
+
 func TestDoctorExplainsWhyItCannotConnect(t *testing.T) {
 	t.Parallel()
 	c := newTenant(t)

@@ -3,6 +3,10 @@ package queenctl_test
 
 import (
 	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -80,6 +84,19 @@ func (c *ctl) file(t *testing.T, name, content string) string {
 	require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
 	require.NoError(t, os.WriteFile(path, []byte(content), 0o600))
 	return path
+}
+
+// proxy returns the URL of a server that passes requests to the broker, except those that match the pattern.
+func (c *ctl) proxy(t *testing.T, pattern string, handle func(w http.ResponseWriter, r *http.Request, broker http.Handler)) string {
+	t.Helper()
+	target, err := url.Parse(c.broker.URL)
+	require.NoError(t, err)
+	broker, mux := httputil.NewSingleHostReverseProxy(target), http.NewServeMux()
+	mux.Handle("/", broker)
+	mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { handle(w, r, broker) })
+	server := httptest.NewServer(mux)
+	t.Cleanup(server.Close)
+	return server.URL
 }
 
 var uniqueNames atomic.Int64

@@ -2,6 +2,7 @@ package queenctl_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
@@ -49,6 +51,27 @@ func TestPopAckAndLeaseExtend(t *testing.T) {
 	require.Len(t, c.ok(t, "pop", queue, "-n", "4", "--batch", "1", "--auto-ack").lines(), 4)
 	require.Len(t, c.ok(t, "pop", queue, "-n", "4").lines(), 1)
 	c.run(t, "", "pop").exits(t, 1, "name either a queue")
+}
+
+func TestPopAndTailAcceptFlagsWithoutEffect(t *testing.T) {
+	t.Parallel()
+	c, queue := shared(t), unique("pop")
+	c.PushTogether(t, queue, "a", 2)
+	for _, flags := range []string{"--since=now", "--from-mode=new"} {
+		require.Len(t, c.run(t, "", "pop", queue, "--auto-ack", flags).exits(t, 0, "no effect without --cg").lines(), 1)
+	}
+	require.Empty(t, c.run(t, "", "pop", queue, "--since=now", "-n=2", "--batch=1", "--wait=false", "--timeout=1h").exits(t, 4).stderr)
+	require.Equal(t, queue, c.run(t, "", "pop", queue, "--cg=yaml", "-o", "yaml").exits(t, 0, "-o has no effect").object(t)["queue"])
+	require.Len(t, c.ok(t, "pop", queue, "--cg=g", "--partition=a", "--max-partitions=4").lines(), 1)
+	require.Len(t, c.run(t, "", "tail", queue, "--from=beginning", "--from-mode=new").exits(t, 0, "--from overrides").lines(), 2)
+}
+
+func TestTailWithoutAutoAckLeavesTheLease(t *testing.T) {
+	t.Parallel()
+	c, queue := shared(t), unique("tail")
+	c.PushTogether(t, queue, "a", 3)
+	leased := c.ok(t, "tail", queue, "--auto-ack=false")
+	require.Equal(t, "acked=3 rejected=0\n", c.run(t, leased.stdout, "ack", "--batch", "-", "-o", "table").exits(t, 0).stdout)
 }
 
 func TestPopAndTailHandBackWhatTheyCouldNotPrint(t *testing.T) {
@@ -124,6 +147,17 @@ func TestExportAndImportKeepTheMessages(t *testing.T) {
 	require.Equal(t, []string{`{"k":"v"}`, ""}, printedMember(t, exported, "headers"))
 }
 
+func TestExportReadsMorePartitionsThanAPageHolds(t *testing.T) {
+	t.Parallel()
+	c, queue, count := shared(t), unique("export"), longtest.Pick(1100, 12_000)
+	var lines strings.Builder
+	for i := range count {
+		fmt.Fprintf(&lines, "{\"k\":%d}\n", i)
+	}
+	c.run(t, lines.String(), "push", queue, "--partition-key", "k", "--batch", "500").exits(t, 0)
+	require.ElementsMatch(t, strings.Fields(lines.String()), printedMember(t, c.ok(t, "export", queue), "data"))
+}
+
 func TestEphemeralBatchesBadInputAndUnknownQueues(t *testing.T) {
 	t.Parallel()
 	c, queue := shared(t), unique("ephemeral")
@@ -131,6 +165,7 @@ func TestEphemeralBatchesBadInputAndUnknownQueues(t *testing.T) {
 	require.EqualValues(t, 2, c.ok(t, "eph", "push", queue, "--data", "1", "--data", "2").object(t)["pushed"])
 	c.run(t, "{\"n\":3}\n{oops\n", "eph", "push", queue).exits(t, 1, "line 2", "pushed=1")
 	c.run(t, "", "eph", "push", queue).exits(t, 4)
+	c.run(t, "", "eph", "push", queue, "--data", "1\n2").exits(t, 1, "not valid JSON")
 	require.Contains(t, c.ok(t, "eph", "queues").stdout, queue)
 
 	require.Equal(t, []string{"1", "2"}, printedMember(t, c.ok(t, "eph", "pop", queue, "--cg", "g", "-n", "2", "--batch", "1", "--auto-ack"), "payload"))

@@ -1,12 +1,17 @@
 package queenctl_test
 
 import (
+	"encoding/json"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/freeport"
@@ -78,8 +83,8 @@ func TestPushStartsWhereItIsTold(t *testing.T) {
 	t.Parallel()
 	c, queue := shared(t), unique("push")
 	c.run(t, "1\n{\"a\":\n{}\n", "push", queue, "--start-line", "3").exits(t, 0)
-	c.run(t, "[4,5,x]", "push", queue).exits(t, 1, "item 3", "--skip 2")
-	c.run(t, "[4,5,6]", "push", queue, "--skip", "2").exits(t, 0)
+	c.run(t, "[4,5,x]", "push", queue, "--format", "array").exits(t, 1, "item 3", "--skip 2")
+	c.run(t, "[4,5,6]", "push", queue, "--format", "array", "--skip", "2").exits(t, 0)
 	c.run(t, "7\nx\n", "push", queue).exits(t, 1)
 	c.run(t, "7\n", "push", queue, "--restart").exits(t, 0)
 	require.Equal(t, []string{"{}", "4", "5", "6", "7", "7"}, pushed(t, c, queue, "Default").Payloads())
@@ -106,6 +111,65 @@ func TestPushSendsASlowPipeAndContinuesAfterAKill(t *testing.T) {
 	require.Equal(t, "queued=1 duplicate=1 failed=0\n", c.run(t, "1\n2\n", "push", queue).exits(t, 0).stdout)
 }
 
+func TestPushTellsAnArrayOfRecordsFromAPayload(t *testing.T) {
+	t.Parallel()
+	c, queue := shared(t), unique("push")
+	c.run(t, "[1,2]\n", "push", queue).exits(t, 0, "--format array")
+	c.run(t, `[{"a":3},{"a":4}]`, "push", queue).exits(t, 0)
+	c.ok(t, "push", queue, "-f", c.file(t, "in.json", "[5,6]"))
+	c.run(t, `[{"a":7}]`, "push", queue, "--format", "jsonl").exits(t, 0)
+	require.Equal(t, []string{"[1,2]", `{"a":3}`, `{"a":4}`, "5", "6", `[{"a":7}]`}, pushed(t, c, queue, "Default").Payloads())
+}
+
+func TestPushOutlastsAnOutage(t *testing.T) {
+	t.Parallel()
+	c := shared(t)
+	// The broker stores every batch, but the responses to the second one are lost so many times.
+	push := func(lost int64, flags ...string) (result, []string) {
+		var requests atomic.Int64
+		server := c.proxy(t, "/api/v1/push", func(w http.ResponseWriter, r *http.Request, broker http.Handler) {
+			if n := requests.Add(1); n > 1 && n <= 1+lost {
+				w.WriteHeader(http.StatusBadGateway)
+				w = httptest.NewRecorder()
+			}
+			broker.ServeHTTP(w, r)
+		})
+		queue := unique("push")
+		r := c.run(t, "", append([]string{"push", queue, "--server", server, "--batch=1", "--data=1", "--data=2", "--data=3"}, flags...)...)
+		return r, pushed(t, c, queue, "Default").Payloads()
+	}
+	r, stored := push(6)
+	r.exits(t, 0, "trying again")
+	require.Equal(t, []string{"1", "2", "3"}, stored)
+
+	r, stored = push(1000, "--retry-for=1ms")
+	require.Equal(t, "queued=1 duplicate=0 failed=1\n", r.exits(t, 2, "line 2", "HTTP 502").stdout)
+	require.Equal(t, []string{"1", "2"}, stored)
+}
+
+func TestPushFailsForAFailedItemOfACreatedResponse(t *testing.T) {
+	t.Parallel()
+	c := shared(t)
+	server := c.proxy(t, "/api/v1/push", func(w http.ResponseWriter, r *http.Request, _ http.Handler) {
+		var request struct{ Items []struct{ Payload int } }
+		if err := json.NewDecoder(r.Body).Decode(&request); err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return
+		}
+		var results []map[string]any
+		for i, item := range request.Items {
+			results = append(results, map[string]any{"index": i, "status": "queued"})
+			if item.Payload == 2 {
+				results[i]["status"], results[i]["error"] = "failed", "the spool is full"
+			}
+		}
+		w.WriteHeader(http.StatusCreated)
+		assert.NoError(t, json.NewEncoder(w).Encode(results))
+	})
+	r := c.run(t, "1\n2\n", "push", "q", "--server", server).exits(t, 2, "line 2", "the spool is full", "1 message sent before it")
+	require.Equal(t, "queued=1 duplicate=0 failed=1\n", r.stdout)
+}
+
 func TestPushExitCodes(t *testing.T) {
 	t.Parallel()
 	c, queue := shared(t), unique("push")
@@ -114,7 +178,7 @@ func TestPushExitCodes(t *testing.T) {
 	c.with(fmt.Sprintf("QUEEN_SERVER=http://127.0.0.1:%d", freeport.For(t))).run(t, "1\n", "push", queue).exits(t, 2)
 	c.run(t, "1\n", "push", queue, "--batch", "100000").exits(t, 0)
 	for args, text := range map[string]string{
-		"--batch 0": "--batch", "--batch 100001": "--batch", "--data x": "not valid JSON", "--data 1 -f x": "exclude",
+		"--retry-for -1s": "--retry-for", "--batch 0": "--batch", "--batch 100001": "--batch", "--data x": "not valid JSON", "--data 1 -f x": "exclude",
 		"-f missing": "missing", "--header a": "name=value", "--format xml": "jsonl", "--partition-key a": "line 1",
 	} {
 		c.run(t, "1\n", append([]string{"push", queue}, strings.Fields(args)...)...).exits(t, 1, text)

@@ -1,9 +1,16 @@
 package queenctl_test
 
 import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
 	"testing"
 
+	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
 func TestKV(t *testing.T) {
@@ -69,6 +76,35 @@ func TestSchedule(t *testing.T) {
 	c.run(t, "", "schedule", "get", queue, "k").exits(t, 4)
 }
 
+func TestALimitIsNoErrorOfAuthentication(t *testing.T) {
+	t.Parallel()
+	shared(t).run(t, "", "timer", "set", unique("timer"), "k", "1", "--in", "91d").exits(t, 1, "horizon", "HTTP 403")
+	c := newTenant(t)
+	c.run(t, "", "ephemeral", "push", "inbox", "--data", "1").exits(t, 1, "HTTP 403")
+	c.run(t, "", "maintenance", "get").exits(t, 3, "HTTP 403")
+}
+
+func TestListsOfTimersAndSchedulesHaveAllPages(t *testing.T) {
+	t.Parallel()
+	const count = 1001 // the SDK asks for pages of 1000
+	c, queue := shared(t), unique("many")
+	var timers []string
+	for i := range count {
+		timers = append(timers, fmt.Sprintf(`{"op":"schedule","queue":%q,"timerKey":"k%d","txn":"t","delayMs":86400000,"payload":"MQ=="}`, queue, i))
+	}
+	for some := range slices.Chunk(timers, 100) {
+		require.Equal(t, http.StatusOK, c.Post(t, "/api/v1/timers", `{"operations":[`+strings.Join(some, ",")+`]}`).Status)
+	}
+	c.broker.DB.Exec(t, `INSERT INTO queen.log_schedules (tenant_id, queue, schedule_key, every_ms, payload)
+		SELECT $1, $2, 'k' || n, 1000, '1' FROM generate_series(1, $3::int) n`, harness.DefaultTenant, queue, count)
+	for _, noun := range []string{"timer", "schedule"} {
+		lines := c.ok(t, noun, "list", queue, "-o", "ndjson").lines()
+		slices.Sort(lines)
+		require.Len(t, lines, count, noun)
+		require.Len(t, slices.Compact(lines), count, noun)
+	}
+}
+
 func TestTx(t *testing.T) {
 	t.Parallel()
 	c := shared(t)
@@ -76,7 +112,8 @@ func TestTx(t *testing.T) {
 
 	require.Contains(t, c.ok(t, "tx", "-f", file, "--dry-run", "-o", "table").stdout, "would commit pushes=1 acks=0")
 	require.Equal(t, true, c.ok(t, "tx", "-f", file).object(t)["success"])
-	require.Equal(t, "duplicate", c.run(t, "", "tx", "-f", file).exits(t, 1, "nothing was committed").object(t)["reason"])
+	require.Equal(t, "duplicate", c.run(t, "", "tx", "-f", file).exits(t, 0, "nothing was committed").object(t)["reason"])
+	c.run(t, `{"operations":[{"type":"ack","transactionId":"a","partitionId":"`+uuid.NewString()+`"}]}`, "tx", "-f", "-").exits(t, 1, "nothing was committed")
 	c.run(t, `{"keys":[]}`, "tx", "-f", "-", "--dry-run").exits(t, 1, `unknown member "keys"`)
 	c.run(t, `{"operations":[{"type":"pop"}]}`, "tx", "-f", "-").exits(t, 1, "operation 0")
 	c.run(t, "\n", "tx", "-f", "-").exits(t, 4)

@@ -39,6 +39,7 @@ func TestTopCountsAndLimits(t *testing.T) {
 	lines := c.ok(t, "top", "--interval", "100ms", "--count", "2", "--limit", "1").lines()
 	require.Len(t, lines, 2)
 	require.Contains(t, lines[0], `"otherQueues":1`)
+	require.Contains(t, lines[0], `"pushPerSecond":0`, "both samples read the same queue")
 	require.Regexp(t, `^QUEUE/GROUP .*\nb +0 +0 +0 +2 .*\n$`, c.ok(t, "top", "b", "--interval", "100ms", "-n", "1", "-o", "table").stdout)
 	c.run(t, "", "top", "missing").exits(t, 1, `"missing"`)
 	c.run(t, "", "top", "--interval", "99ms").exits(t, 1, "at least 100ms")
