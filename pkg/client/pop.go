@@ -18,7 +18,7 @@ type PopOptions struct {
 	// Batch is the most messages to return, over all partitions. The broker's default is 200.
 	Batch int
 	// Partitions is the most partitions to claim. The broker's default is 1, and a negative
-	// number means as many as the batch needs.
+	// number means as many as the batch needs. The broker claims at most 1000.
 	Partitions int
 	// Wait is how long to wait for messages. With zero, the pop returns at once.
 	Wait time.Duration
@@ -32,6 +32,15 @@ type PopOptions struct {
 	From                time.Time
 	// Conflation makes a new group receive only the newest message of each partition.
 	Conflation bool
+	// Autopilot lets the broker choose whichever of Batch and Partitions is zero, instead of using
+	// its default. It needs Queue and Group, and excludes Partition and Conflation.
+	Autopilot bool
+}
+
+// PopLimits are the most partitions and messages that a pop could return.
+type PopLimits struct {
+	Partitions int `json:"partitions"`
+	Batch      int `json:"batch"`
 }
 
 // Batch is the response to a pop. Its messages are grouped by partition, in order within each.
@@ -45,6 +54,8 @@ type Batch struct {
 	ConflationConflict bool `json:"conflationConflict"`
 	// Paused reports that pop maintenance is on. The broker says so only in a pop with conflation.
 	Paused bool `json:"paused"`
+	// Autopilot holds the limits of the pop if the broker chose one of them, and is nil otherwise.
+	Autopilot *PopLimits `json:"autopilot"`
 	// Damaged lists the partitions that were left out because a stored segment cannot be read.
 	Damaged []DamagedPartition `json:"errors"`
 }
@@ -80,6 +91,8 @@ func (o PopOptions) check() error {
 		return invalid("a pop needs either a queue, or a namespace or task")
 	case o.Partition != "" && o.Queue == "":
 		return invalid("a pop of one partition needs a queue")
+	case o.Autopilot && (labels || o.Group == "" || o.Partition != "" || o.Conflation):
+		return invalid("Autopilot needs a Queue and a Group, and excludes Partition and Conflation")
 	case o.Batch < 0 || o.Wait < 0 || o.Lease < 0:
 		return invalid("the batch, wait and lease of a pop must not be negative")
 	case o.FromNew && o.FromOldest || (o.FromNew || o.FromOldest) && !o.From.IsZero():
@@ -108,6 +121,7 @@ func (o PopOptions) request() (Request, error) {
 	set(o.FromOldest, "subscriptionMode", "all")
 	set(!o.From.IsZero(), "subscriptionFrom", o.From.UTC().Format(time.RFC3339Nano))
 	set(o.Conflation, "conflation", "true")
+	set(o.Autopilot, "autopilot", "true")
 
 	request := Request{Path: "/api/v1/pop", Query: query, Wait: o.Wait}
 	switch {

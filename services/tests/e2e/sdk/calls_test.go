@@ -31,6 +31,28 @@ func TestNamesAndPayloadsArriveUnchanged(t *testing.T) {
 	}
 }
 
+func TestAutopilotReportsWhatTheBrokerChose(t *testing.T) {
+	t.Parallel()
+	c, ctx := connect(t, harness.StartOne(t, "QUEEN_HOTLIST=1")), t.Context()
+	_, err := c.Push(ctx, client.Outgoing{Queue: "q", Partition: "a", Payload: 1}, client.Outgoing{Queue: "q", Partition: "b", Payload: 2})
+	require.NoError(t, err)
+	batch, err := c.Pop(ctx, client.PopOptions{Queue: "q", Group: "g", Batch: 20, Autopilot: true})
+	require.NoError(t, err)
+	require.Len(t, batch.Messages, 2)
+	require.Equal(t, &client.PopLimits{Partitions: 20, Batch: 20}, batch.Autopilot)
+
+	batch, err = c.Pop(ctx, client.PopOptions{Queue: "q", Group: "other"})
+	require.NoError(t, err)
+	require.Nil(t, batch.Autopilot)
+	for _, options := range []client.PopOptions{
+		{Queue: "q"}, {Namespace: "q", Group: "g"}, {Queue: "q", Group: "g", Partition: "a"}, {Queue: "q", Group: "g", Conflation: true},
+	} {
+		options.Autopilot = true
+		_, err = c.Pop(ctx, options)
+		require.ErrorIs(t, err, client.ErrInvalid)
+	}
+}
+
 func TestALeaseEndsWithItsAck(t *testing.T) {
 	t.Parallel()
 	c, ctx := connect(t, harness.Shared(t)), t.Context()
