@@ -1,0 +1,146 @@
+package main
+
+import (
+	"io"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/services/tests/compare/internal/probe"
+	"github.com/queenmq/queen/services/tests/compare/internal/workload"
+)
+
+func parse(t *testing.T, args string) options {
+	t.Helper()
+	o, err := parseOptions(strings.Fields(args), io.Discard)
+	require.NoError(t, err)
+	return o
+}
+
+func TestInvalidFlagsAreNamed(t *testing.T) {
+	t.Parallel()
+	for args, want := range map[string]string{
+		"-only many,w1":             `unknown name "w1", choose from batches,`,
+		"-systems kafka":            `unknown name "kafka", choose from queen,`,
+		"-systems pgmq":             "-pgmq",
+		"-systems queen-b":          "-b-queen",
+		"-only many -systems redis": "none of the selected rows",
+		"-rounds 0":                 "-rounds",
+		"-warmup -1s":               "-warmup",
+		"-duration 0":               "-duration",
+		"-long-duration 0":          "-long-duration",
+		"-divide-partitions 0":      "from 1 to 100",
+		"-divide-partitions 101":    "from 1 to 100",
+		"-env NAME":                 "NAME=VALUE",
+		"-b-env =1":                 "NAME=VALUE",
+		"many":                      "-only",
+	} {
+		_, err := parseOptions(strings.Fields(args), io.Discard)
+		require.ErrorContains(t, err, want, args)
+	}
+	parse(t, "-rounds 1 -warmup 0 -divide-partitions 100 -env NAME= -only Many,few,")
+}
+
+func planned(o options) string {
+	var steps []string
+	for _, s := range o.plan() {
+		steps = append(steps, s.Row+"/"+s.System)
+	}
+	return strings.Join(steps, " ")
+}
+
+func TestPlan(t *testing.T) {
+	t.Parallel()
+	require.Equal(t, "batches/river few/river", planned(parse(t, "-systems river -rounds 1")), "rows share River's measurement")
+	require.Equal(t, "many/queen many/queen-b long/queen long/queen-b many/queen-b many/queen",
+		planned(parse(t, "-systems queen -b-env A=1 -only long,many -rounds 2")))
+	require.NotContains(t, planned(parse(t, "")), rowLong)
+}
+
+// printed fills a report with the results that result returns, where nil is a failure.
+func printed(o options, result func(step) *workload.Result) (*report, string) {
+	r := newReport(o)
+	for _, s := range o.plan() {
+		m := measurement{step: s, Version: "1.0", Result: result(s)}
+		if m.Result == nil {
+			m.Error = "messages lost: 1\nthe log"
+		}
+		r.Measurements = append(r.Measurements, m)
+	}
+	var out strings.Builder
+	r.print(&out)
+	return r, out.String()
+}
+
+func TestReportHasMediansAndAims(t *testing.T) {
+	t.Parallel()
+	r, out := printed(parse(t, "-only many,single,million -systems queen,river -b-env A=1"), func(s step) *workload.Result {
+		if s.System == queen {
+			return &workload.Result{Rate: []float64{9000, 3000, 4004}[s.Round-1], P99: 12.34, Postgres: 120, Servers: 200, WAL: 700}
+		}
+		return &workload.Result{Rate: 2000, P99: 12.34, Postgres: 200, Servers: 400, WAL: 1000}
+	})
+	require.True(t, r.complete())
+	for _, line := range []string{
+		"partitions | queen | 4,000 (3,000–9,000) | 12.3 (12.3–12.3) | 120 (120–120) | 200 (200–200) | 700 (700–700) |",
+		"| `many` | 2.00 (1.50–4.50) | 1.00 (1.00–1.00) | 0.60 (0.60–0.60) | 0.50 (0.50–0.50) | 0.70 (0.70–0.70) |",
+		"| `many` | throughput against river | 2.00 (1.50–4.50) | at least 4 | MISS |",
+		"| `single` | throughput against river | 2.00 (1.50–4.50) | at least 1.5 | OK |",
+		"| `many` | PostgreSQL time per message against queen-b | 0.60 (0.60–0.60) | at most 0.6 | OK |",
+		"| `many` | WAL per message against queen-b | 0.70 (0.70–0.70) | at most 0.6 | MISS |",
+		"| `million` | throughput against row `many` | 1.00 (1.00–1.00) | at least 0.85 | OK |",
+	} {
+		require.Contains(t, out, line+"\n")
+	}
+}
+
+func TestReportNamesFailures(t *testing.T) {
+	t.Parallel()
+	r, out := printed(parse(t, "-only few -systems queen,redis -rounds 1"), func(s step) *workload.Result {
+		if s.System == redis {
+			return nil
+		}
+		return &workload.Result{Rate: 1, FailedRequests: 2, FirstFailure: "push: 503"}
+	})
+	require.False(t, r.complete())
+	require.Contains(t, out, "| | redis | not measured |")
+	require.Contains(t, out, "| at least 0.7 | not measured |")
+	require.Contains(t, out, "- `few`, redis, round 1: failed: messages lost: 1\n")
+	require.Contains(t, out, "- `few`, queen, round 1: 2 requests failed, the first with push: 503\n")
+}
+
+func TestLongRunComparesItsLastPeriodWithItsFirst(t *testing.T) {
+	t.Parallel()
+	_, out := printed(parse(t, "-only long"), func(step) *workload.Result {
+		result := &workload.Result{Rate: 1}
+		for i := range int64(workload.Periods) {
+			size := probe.Size{Database: (10 + i) << 20, Sidecars: i << 20, ServiceMemory: 1 << 20}
+			result.Periods = append(result.Periods, workload.Period{Rate: float64(100 - i), Size: size})
+		}
+		return result
+	})
+	require.Contains(t, out, "| 30m0s | queen | 95.0 | 15.0 | 5.00 | 1.00 |")
+	require.Contains(t, out, "throughput, last period against first | 0.95 | at least 0.9 | OK |")
+	require.Contains(t, out, "database size, last period against first | 1.50 | at most 1.1 | MISS |")
+	require.Contains(t, out, "without sidecars, last period against first | 1.00 | at most 1.1 | OK |")
+}
+
+func TestUnavailablePeersAreNamed(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv("PATH", t.TempDir())
+	o := parse(t, "-only few -systems redis,nats")
+	require.ErrorContains(t, run(t.Context(), o), "not everything was measured")
+
+	r := newReport(o)
+	_, err := provide(t.Context(), o, r)
+	require.NoError(t, err)
+	require.Equal(t, []string{
+		"redis was not measured: put redis-server on the PATH, or micromamba to install it",
+		"nats was not measured: put nats-server on the PATH, or micromamba to install it",
+	}, r.notes())
+	require.FileExists(t, filepath.FromSlash(o.json))
+
+	require.ErrorContains(t, run(t.Context(), parse(t, "-systems queen -queen .")), "has no program named broker or queen-broker")
+}
