@@ -208,6 +208,7 @@ deploy-test: test-binaries ## Test the manual, and the dashboards, alerts, runbo
 .PHONY: tools-test
 tools-test: test-binaries ## Test the local PostgreSQL, the test harness and the load generators
 	@$(WITH_BINARIES) $(GO_TEST) -count=1 -p 3 $(TOOL_PACKAGES)
+	@cd $(COMPARE) && GOWORK=off $(GO_TEST) ./...
 
 # One package runs at a time, because some long tests measure time or memory.
 .PHONY: test-long
@@ -281,7 +282,7 @@ compare: ## Compare Queen with River, Redis, RabbitMQ and NATS, in about 20 minu
 	@exec $(BIN)/compare $(ARGS)
 
 .PHONY: bench
-bench: ## Benchmark the broker against its targets (ARGS="-quick -only w1,w2", ARGS=-list)
+bench: ## Benchmark the broker against its targets (ARGS="-quick -only w2,dedup", ARGS=-list)
 	@go run ./services/tests/cmd/bench $(ARGS)
 
 .PHONY: bench-retention

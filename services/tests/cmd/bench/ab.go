@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -49,7 +50,7 @@ type abSide struct {
 // sides returns side A, followed by the B sides.
 func (o abOptions) sides() []abSide {
 	sides := []abSide{{name: "A"}}
-	if len(o.envs) == 0 {
+	if len(o.envs) == 0 && o.enabled() {
 		return append(sides, abSide{name: "B", broker: o.broker})
 	}
 	for _, env := range o.envs {
@@ -89,8 +90,20 @@ func abFlow(c stackSpec, f flow, outstanding int64, setup func(context.Context, 
 	return l
 }
 
-// abRows are the rows of an A/B run. They have the names and loads of the rows
-// in the tables.
+// abOnly describes the loads that have no row with targets, because `make compare` measures them.
+var abOnly = map[string]string{
+	"w2e":            "w2 end to end, pops of up to 1000, ack/batch",
+	"w1":             "one message per request, 64 pushers, 8 partitions, pops of up to 100, ack/batch",
+	"w4":             "100 messages over 100 of 100,000 partitions per request, random, pops over 64 partitions",
+	"three":          "w1 on three brokers, used round-robin by each client",
+	"three-balanced": "w1 on three brokers behind a per-request load balancer",
+}
+
+// threeRate is the open-loop rate with three brokers. It is well below their capacity.
+const threeRate = 3000
+
+// abRows are the rows of an A/B run. Apart from those in abOnly, they have the names and loads of
+// the rows in the tables.
 func abRows(o options) []row {
 	sc, one := o.scale, brokerSpec(1)
 	at := func(f flow, rate float64) flow {
@@ -154,7 +167,7 @@ func abRow(name string, extra bool, l abLoad) row {
 		}
 		return b.testbed.withStacks(ctx, specs, func(stacks []*stack) error { return b.runAB(ctx, out, l, sides, stacks) })
 	}
-	return row{name: name, what: "A/B of the load of row " + name, extra: extra, run: run}
+	return row{name: name, what: cmp.Or(abOnly[name], "A/B of the load of row "+name), extra: extra, run: run}
 }
 
 // runAB alternates the sides, first in the open loop, if there is one, and then

@@ -24,8 +24,6 @@ type bench struct {
 	opts    options
 	scale   scale
 	testbed *testbed
-	// afterPartitions is the broker's resident memory after row w4, in MB.
-	afterPartitions []float64
 	// peaks holds the peak resident memory of each maintainer, in bytes.
 	peaks []float64
 }

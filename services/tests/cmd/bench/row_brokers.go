@@ -2,59 +2,8 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"time"
 )
-
-// threeRate is the open-loop rate at which latencies are compared. It is well below the capacity of
-// either side.
-const threeRate = 3000
-
-// runThree compares three brokers with one under the load of w1. Each client uses the brokers in
-// round-robin order, so an ack goes to a different broker than its pop.
-func runThree(ctx context.Context, b *bench, out *outcome) error {
-	return b.threeAgainstOne(ctx, out, w1Flow())
-}
-
-// runThreeBalanced is runThree behind a per-request load balancer, which scatters requests that one
-// broker could have batched.
-func runThreeBalanced(ctx context.Context, b *bench, out *outcome) error {
-	f := w1Flow()
-	f.balanced = true
-	return b.threeAgainstOne(ctx, out, f)
-}
-
-func (b *bench) threeAgainstOne(ctx context.Context, out *outcome, f flow) error {
-	f.outstanding = w1Outstanding
-	return b.testbed.withBrokers(ctx, 3, func(three *stack) error {
-		return b.single(ctx, func(one *stack) error {
-			got, err := b.compare(ctx, side{"three brokers", three, f}, side{"one broker", one, f})
-			if err != nil {
-				return err
-			}
-			f.rate, f.outstanding = b.scale.rate(threeRate), 0
-			open, err := b.compare(ctx, side{"three brokers, open loop", three, f}, side{"one broker, open loop", one, f})
-			if err != nil {
-				return err
-			}
-			out.addFailures(append(got, open...)...)
-			out.add("throughput, ratio", "", ratios(got[0], got[1], block.ackRate), atLeast(0.9))
-			out.add("end to end p99, ratio", "", ratios(got[0], got[1], block.endP99), atMost(1.5))
-			out.add(fmt.Sprintf("end to end p99 ratio at %d msg/s", threeRate/b.scale.RateDivisor), "", ratios(open[0], open[1], block.endP99), atMost(1.5))
-			out.addInfo("three", "msg/s", each(got[0], block.ackRate))
-			out.addInfo("one", "msg/s", each(got[1], block.ackRate))
-			out.addInfo("p99, three", "ms", each(got[0], block.endP99))
-			out.addInfo("p99, one", "ms", each(got[1], block.endP99))
-			out.addInfo("server CPU, three", "µs/msg", each(got[0], block.serverCPU))
-			out.addInfo("server CPU, one", "µs/msg", each(got[1], block.serverCPU))
-			out.addInfo("open loop: p99, three", "ms", each(open[0], block.endP99))
-			out.addInfo("open loop: p99, one", "ms", each(open[1], block.endP99))
-			out.addInfo("open loop: server CPU, three", "µs/msg", each(open[0], block.serverCPU))
-			out.addInfo("open loop: server CPU, one", "µs/msg", each(open[1], block.serverCPU))
-			return nil
-		})
-	})
-}
 
 const (
 	hopQueue = "hop"

@@ -24,26 +24,6 @@ func w1Flow() flow {
 	}
 }
 
-func runW1(ctx context.Context, b *bench, out *outcome) error {
-	f := w1Flow()
-	f.rate = b.scale.rate(w1Rate)
-	return b.single(ctx, func(s *stack) error {
-		got, err := b.endToEnd(ctx, s, f)
-		if err != nil {
-			return err
-		}
-		out.addFailures(got)
-		out.add("acknowledged", "msg/s", each(got, block.ackRate), b.atRate(w1Rate))
-		out.add("end to end p99", "ms", each(got, block.endP99), under(w1P99))
-		out.add("server CPU", "µs/msg", each(got, block.serverCPU), atMost(150))
-		out.add("commits per message", "", each(got, block.commits), under(0.5))
-		out.addInfo("end to end p50", "ms", each(got, block.endP50))
-		out.addInfo("push p99", "ms", each(got, block.pushP99))
-		out.addCosts(got)
-		return b.closedLoop(ctx, s, out, f, w1Outstanding)
-	})
-}
-
 // w1SingleFlow pushes, pops and acknowledges one message per request.
 func w1SingleFlow(partitions int) flow {
 	f := w1Flow()

@@ -65,26 +65,6 @@ func w2eFlow() flow {
 	return flow{shape: w2Shape(), pushers: w2Pushers, groups: 1, consumers: 4, popBatch: 1000, popPartitions: 16}
 }
 
-func runW2E(ctx context.Context, b *bench, out *outcome) error {
-	f := w2eFlow()
-	f.rate = b.scale.rate(w2Rate)
-	return b.single(ctx, func(s *stack) error {
-		got, err := b.endToEnd(ctx, s, f)
-		if err != nil {
-			return err
-		}
-		out.addFailures(got)
-		out.add("acknowledged", "msg/s", each(got, block.ackRate), b.atRate(w2Rate))
-		out.add("end to end p99", "ms", each(got, block.endP99), under(100))
-		out.add("server CPU", "µs/msg", each(got, block.serverCPU), atMost(15))
-		out.addInfo("end to end p50", "ms", each(got, block.endP50))
-		out.addInfo("push p99", "ms", each(got, block.pushP99))
-		out.addInfo("commits per message", "", each(got, block.commits))
-		out.addCosts(got)
-		return b.closedLoop(ctx, s, out, f, w2Outstanding)
-	})
-}
-
 // endToEnd measures an open-loop flow in several blocks. It limits GOMAXPROCS, because the driver
 // needs less than one processor, and waking further threads takes processor time from the servers.
 // Delays in the driver count as latency.

@@ -21,54 +21,25 @@ func (s scale) w4Flow() flow {
 	}
 }
 
-func runW4(ctx context.Context, b *bench, out *outcome) error {
+// runResident measures the broker's memory after the load of w4.
+func runResident(ctx context.Context, b *bench, out *outcome) error {
 	f := b.scale.w4Flow()
 	return b.single(ctx, func(s *stack) error {
-		got, err := b.manyPartitions(ctx, s, f)
+		if err := s.makePartitions(ctx, f.shape.Queue, f.shape.Partitions); err != nil {
+			return err
+		}
+		got, err := b.endToEnd(ctx, s, f)
 		if err != nil {
 			return err
 		}
 		out.addFailures(got)
-		out.add("acknowledged", "msg/s", each(got, block.ackRate), b.atRate(w4Rate))
-		out.add("end to end p99", "ms", each(got, block.endP99), under(250))
-		out.addInfo("end to end p50", "ms", each(got, block.endP50))
-		out.addInfo("push p99", "ms", each(got, block.pushP99))
-		out.addInfo("server CPU", "µs/msg", each(got, block.serverCPU))
-		out.addInfo("commits per message", "", each(got, block.commits))
-		out.addCosts(got)
-		out.addInfo("broker resident", "MB", b.afterPartitions)
-		return b.closedLoop(ctx, s, out, f, w4Outstanding)
-	})
-}
-
-// manyPartitions runs w4 and records the broker's memory afterwards.
-func (b *bench) manyPartitions(ctx context.Context, s *stack, f flow) ([]block, error) {
-	if err := s.makePartitions(ctx, f.shape.Queue, f.shape.Partitions); err != nil {
-		return nil, err
-	}
-	got, err := b.endToEnd(ctx, s, f)
-	if err != nil {
-		return nil, err
-	}
-	bytes, err := resident(s.brokers[0].proc.PID())
-	b.afterPartitions = []float64{bytes / 1e6}
-	return got, err
-}
-
-// runResident reports the memory recorded by w4, and runs that load first if necessary.
-func runResident(ctx context.Context, b *bench, out *outcome) error {
-	if b.afterPartitions == nil {
-		err := b.single(ctx, func(s *stack) error {
-			got, err := b.manyPartitions(ctx, s, b.scale.w4Flow())
-			out.addFailures(got)
-			return err
-		})
+		bytes, err := resident(s.brokers[0].proc.PID())
 		if err != nil {
 			return err
 		}
-	}
-	out.add("broker resident after w4", "MB", b.afterPartitions, atMost(residentLimit))
-	return nil
+		out.add("broker resident after w4", "MB", []float64{bytes / 1e6}, atMost(residentLimit))
+		return nil
+	})
 }
 
 const idleActive = 100 // partitions with traffic

@@ -31,7 +31,15 @@ func rows(o options) []row {
 	case tableAdmin:
 		return adminRows(o)
 	}
-	return append(brokerRows(o), beforeRows(o)...)
+	all := append(brokerRows(o), beforeRows(o)...)
+	// A load that only A/B runs have can still be selected by name. It then runs side A alone.
+	for _, r := range abRows(o) {
+		if abOnly[r.name] != "" {
+			r.extra = true
+			all = append(all, r)
+		}
+	}
+	return all
 }
 
 // services returns the services that a table needs.
@@ -48,15 +56,12 @@ func services(table string) []string {
 func brokerRows(o options) []row {
 	return []row{
 		{name: "w2", what: "100 messages per request, 64 partitions, 8 pushers, push only, against baselines A and B", run: runW2},
-		{name: "w2e", what: "w2 end to end, pops of up to 1000, ack/batch", run: runW2E},
-		{name: "w1", what: "one message per request, 64 pushers, 8 partitions, pops of up to 100, ack/batch", run: runW1},
 		{name: "auth", what: "w1 with an HS256 token on every request against w1 without authentication", run: runAuth},
 		{name: "encryption", what: "w2e on an encrypted queue against w2e without a key", run: runEncryption},
 		{name: "w1s", what: "push 1, pop 1, ack 1 on the partitions of w1", run: w1single(w1Partitions)},
 		{name: "ephemeral", what: "w1s on an ephemeral queue against w1s on a durable one, both in a closed loop", run: runEphemeral},
 		{name: "w1s-64", what: "w1s on 64 partitions", run: w1single(64), extra: true},
 		{name: "r", what: "pushes of w1 against a plain INSERT of one row per transaction (baseline R)", run: runR},
-		{name: "w4", what: "100 messages over 100 of 100,000 partitions per request, random, pops over 64 partitions", run: runW4},
 		{name: "rss", what: "resident memory of the broker after w4", run: runResident},
 		{name: "sdk-w1", what: "w1 through the Go SDK with its defaults against this driver, both in a closed loop", run: runSDKW1},
 		{name: "sdk-w4", what: "w4 through the Go SDK with its defaults against this driver, both in a closed loop", run: runSDKW4},
@@ -64,8 +69,6 @@ func brokerRows(o options) []row {
 		{name: "holds", what: "100 active partitions beside 100,000 waiting or halted ones against the 100 alone; queries of idle pops", run: runHolds},
 		{name: "due", what: "end of a retry delay to delivery at a pop parked on another broker, idle, on each route", run: runDue},
 		{name: "dedup", what: fmt.Sprintf("client ids, a window of 1 h with %d ids of the last ten minutes against no window; restarts", o.scale.History), run: runDedup},
-		{name: "three", what: "w1 on three brokers, used round-robin by each client, against one broker", run: runThree},
-		{name: "three-balanced", what: "row three behind a per-request load balancer", run: runThreeBalanced, extra: true},
 		{name: "big-segments", what: "pops of 1 from segments of 10,000 messages against segments of 1", run: runBigSegments},
 		{name: "spool", what: "the drain of a spool against direct pushes: w2, and 100 messages over 100 of 10,000 partitions per request", run: runSpool},
 		{name: "schedules", what: fmt.Sprintf("sweeper cycles with %d schedules that are not due against as many timers; then all due at once", o.scale.Timers), run: runSchedules},
