@@ -31,8 +31,6 @@ type app struct {
 	lastWarning atomic.Value
 	// hints are printed when the command ends.
 	hints []string
-	// withheld explains why the token of the context is not sent, if it is not.
-	withheld string
 	// running is false while cobra checks the command line, so that its errors count as wrong use.
 	running bool
 }

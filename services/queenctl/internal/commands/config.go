@@ -17,8 +17,7 @@ func newConfig(a *app) *cobra.Command {
 		Long: `Manage the contexts in the configuration file, which is ~/.queen/config.yaml by default.
 
 A context holds the server, the token and the certificates of one installation.
-Each setting comes from its flag, else from its variable, else from the context.
-The token of a context is sent only to the servers of that context.`,
+Each setting comes from its flag, else from its variable, else from the context.`,
 		Example: `  queenctl config set-context prod --server https://queen.example.com --token-ref env
   queenctl config use-context prod`,
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"os"
 	"strings"
@@ -67,17 +66,15 @@ func (a *app) contextName(file *config.File) string {
 	return cmp.Or(a.flags.connection.context, os.Getenv("QUEEN_CONTEXT"), file.CurrentContext)
 }
 
-// settings returns what is in effect: a flag, else a variable, else the value of the context. The
-// context's token is left out if another server is named, which must not learn it.
+// settings returns what is in effect: a flag, else a variable, else the value of the context.
 func (a *app) settings(stored config.Context) config.Context {
 	flags, variables := &a.flags.connection, config.FromEnvironment()
 	if flags.context != "" && flags.given.Server == "" && stored.Server != "" && cmp.Or(variables.Server, stored.Server) != stored.Server {
 		a.out.Warnf("QUEEN_SERVER overrides the server of context %q", stored.Name)
 	}
 	inEffect := flags.override(stored.With(variables))
-	if stored.TokenRef != "" && config.CleanToken(flags.token) == "" && variables.TokenRef == "" && !stored.Covers(inEffect) {
-		inEffect.TokenRef = ""
-		a.withheld = fmt.Sprintf("the token of context %q is sent only to %s", stored.Name, strings.Join(stored.URLs(), ","))
+	if stored.TokenRef != "" && stored.Server != "" && config.CleanToken(flags.token) == "" && variables.TokenRef == "" && !stored.Covers(inEffect) {
+		a.out.Warnf("the token of context %q is sent to %s, which is not its server", stored.Name, strings.Join(inEffect.URLs(), ","))
 	}
 	return inEffect
 }

@@ -37,9 +37,6 @@ Exit codes: 0 no findings, 1 only warnings or a wrong configuration, 2 errors,
 			} else {
 				report = doctor.Run(cmd.Context(), a.client, limits)
 			}
-			if a.withheld != "" {
-				a.hint(a.withheld)
-			}
 			if err := cmd.Context().Err(); err != nil {
 				return err
 			}

@@ -102,11 +102,7 @@ func isLimit(response *client.Error) bool {
 // errorAdvice returns what to do about the errors that the setup of queenctl can cause.
 func (a *app) errorAdvice(err error) string {
 	if errors.Is(err, client.ErrUnauthenticated) {
-		advice := "; give a valid token with --token, QUEEN_TOKEN or 'queenctl login'"
-		if a.withheld != "" {
-			return "; " + a.withheld + advice
-		}
-		return advice
+		return "; give a valid token with --token, QUEEN_TOKEN or 'queenctl login'"
 	}
 	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
 		return "; name the CA with --ca-cert"

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -96,26 +95,17 @@ func TestAFlagBeatsAVariableWhichBeatsTheFile(t *testing.T) {
 	c.ok(t, "status", "--server", closed+", "+c.URL+"/", "--token", c.token)
 }
 
-func TestTheTokenOfAContextGoesOnlyToItsServer(t *testing.T) {
+func TestSendingTheTokenOfAContextToAnotherServerWarns(t *testing.T) {
 	t.Parallel()
 	c := shared(t).unconfigured()
-	var tokens atomic.Int64
-	other := c.proxy(t, "/api/", func(w http.ResponseWriter, r *http.Request, broker http.Handler) {
-		if r.Header.Get("Authorization") != "" {
-			tokens.Add(1)
-		}
-		broker.ServeHTTP(w, r)
-	})
+	other := c.proxy(t, "/api/", func(w http.ResponseWriter, r *http.Request, broker http.Handler) { broker.ServeHTTP(w, r) })
 	c.ok(t, "config", "set-context", "prod", "--server", c.URL, "--token", c.token, "--no-keychain")
-	c.ok(t, "status", "--server", c.URL+"/")
 
-	const reason = `the token of context "prod" is sent only to`
-	c.run(t, "", "status", "--server", other).exits(t, 3, reason)
-	c.run(t, "", "status", "--context", "prod", "--server", other+","+c.URL).exits(t, 3, reason)
-	c.with("QUEEN_SERVER="+other).run(t, "", "doctor").exits(t, 3, reason)
-	require.Zero(t, tokens.Load())
-	c.ok(t, "status", "--server", other, "--token", c.token)
-	c.with("QUEEN_TOKEN="+c.token).ok(t, "status", "--server", other)
+	const warning = `the token of context "prod" is sent to `
+	require.NotContains(t, c.run(t, "", "status", "--server", c.URL+"/").stderr, warning)
+	c.run(t, "", "status", "--server", other).exits(t, 0, warning+other)
+	c.with("QUEEN_SERVER="+other).run(t, "", "status").exits(t, 0, warning+other)
+	require.NotContains(t, c.run(t, "", "status", "--server", other, "--token", c.token).stderr, warning)
 }
 
 func TestABrokenConfigurationIsNamed(t *testing.T) {
