@@ -17,7 +17,7 @@ AS $$
     SELECT CASE
         WHEN (length(p_namespace) <= 64 AND strpos('._-', left(p_namespace, 1)) = 0
               AND translate(p_namespace, 'abcdefghijklmnopqrstuvwxyz0123456789._-', '') = '') IS NOT TRUE
-            THEN 'kv_bad_namespace a namespace has 1 to 64 characters: lowercase dlq_rows, digits, and after the first also dots, underscores and hyphens'
+            THEN 'kv_bad_namespace a namespace has 1 to 64 characters: lowercase letters, digits, and after the first also dots, underscores and hyphens'
         WHEN (p_key <> '') IS NOT TRUE THEN 'kv_bad_key a key is a text that is not empty'
         WHEN octet_length(p_key) > 512 THEN 'kv_key_too_large a key has at most 512 bytes'
     END
