@@ -33,7 +33,7 @@ const (
 	absentTTL   = time.Second
 	cooldown    = 30 * time.Second // how long a partition stays suppressed
 
-	gapSmall  = 256   // gap left to SQL without reading, a fraction of a millisecond of work
+	gapSmall  = 256   // gap that a state read closes, or that is left to SQL: a fraction of a millisecond of work
 	gapLarge  = 16384 // gap left to SQL after slowAfter, about 10 ms of work at most
 	slowAfter = 500 * time.Millisecond
 
@@ -64,7 +64,7 @@ func unverified() Mark { return Mark{Verified: store.VerifiedNone} }
 
 // Store is the part of the store that the cache reads from.
 type Store interface {
-	DedupStates(ctx context.Context, queries []store.DedupQuery, slack int) ([]*store.LaneState, error)
+	DedupStates(ctx context.Context, queries []store.DedupQuery, slack, maxOffsets int) ([]*store.DedupState, error)
 	SidecarPage(ctx context.Context, partition uuid.UUID, after int64, maxOffsets int) (store.Sidecar, error)
 	SidecarRows(ctx context.Context, partition uuid.UUID, bases []int64) (store.Sidecar, error)
 }

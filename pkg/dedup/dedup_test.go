@@ -70,11 +70,13 @@ func TestRefreshReadsManyPartitionsInOneQuery(t *testing.T) {
 
 	b.Refresh(t.Context(), partitions)
 	require.Equal(t, []string{"state"}, b.store.takeReads())
-	for _, p := range partitions[1:3] {
-		m, ok := b.TryMark(p, hashes(1))
-		require.True(t, ok, p.Partition)
-		require.EqualValues(t, -1, m.Verified, "SQL must search all of %s", p.Partition)
-	}
+	m, ok := b.TryMark(partitions[1], hashes(1))
+	require.True(t, ok)
+	require.Zero(t, m.Verified)
+	require.Equal(t, []int64{0}, m.Suspects, "the same query has read its ids")
+	m, ok = b.TryMark(partitions[2], hashes(1))
+	require.True(t, ok)
+	require.Equal(t, unverified(), m)
 	b.Refresh(t.Context(), partitions)
 	require.Empty(t, b.store.takeReads(), "all states are fresh")
 }
@@ -171,18 +173,22 @@ func TestColdPartitionIsReadOnce(t *testing.T) {
 	require.Equal(t, b.used.Load(), b.charged())
 }
 
-func TestSmallColdPartitionIsLoadedOnTheSecondPush(t *testing.T) {
+func TestSmallColdPartitionIsLoadedWithItsState(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	b.store.write(partition, random(gapSmall))
-	require.EqualValues(t, -1, b.Mark(t.Context(), partition, hash(1)).Verified, "a small gap is left to SQL")
+	require.EqualValues(t, gapSmall-1, b.Mark(t.Context(), partition, hash(1)).Verified)
 	require.Equal(t, []string{"state"}, b.store.takeReads())
-	require.EqualValues(t, gapSmall-1, b.Mark(t.Context(), partition, hash(2)).Verified)
-	require.Equal(t, []string{"page"}, b.store.takeReads())
+
+	b.store.write(partition, random(gapSmall))
+	b.clock.pass(stateTTL)
+	require.EqualValues(t, 2*gapSmall-1, b.Mark(t.Context(), partition, hash(2)).Verified, "so are the writes of another broker")
+	require.Equal(t, []string{"state"}, b.store.takeReads())
 
 	other := Partition{partition.Tenant, "orders", "b"}
 	b.store.write(other, random(gapSmall+1))
 	require.EqualValues(t, gapSmall, b.Mark(t.Context(), other, hash(1)).Verified)
+	require.Equal(t, []string{"state", "page"}, b.store.takeReads())
 }
 
 // Writes by other brokers are read starting from the verified offset, and only once the gap is too
@@ -492,9 +498,9 @@ type delayedStore struct {
 	meanwhile func()
 }
 
-func (o delayedStore) DedupStates(ctx context.Context, queries []store.DedupQuery, slack int) ([]*store.LaneState, error) {
+func (o delayedStore) DedupStates(ctx context.Context, queries []store.DedupQuery, slack, maxOffsets int) ([]*store.DedupState, error) {
 	defer o.meanwhile()
-	return o.Store.DedupStates(ctx, queries, slack)
+	return o.Store.DedupStates(ctx, queries, slack, maxOffsets)
 }
 
 func TestLocalWriteDuringAReadDoesNotResetTheEntry(t *testing.T) {

@@ -32,7 +32,8 @@
 //
 // A partition's id, window and tip are read again after 30 s, or sooner while other writers are
 // active. Between these reads the cache may not know what other brokers wrote, and SQL searches it.
-// Refresh reads them for many partitions in one query.
+// Refresh reads them for many partitions in one query. Such a read also closes a small gap, so a
+// partition with few messages never needs a query of its own.
 //
 // Two changes can go unnoticed for up to 30 s, unless ForgetQueue is called or the partition is
 // written locally. If the window grew, SQL ignores the watermark and searches the whole window. If

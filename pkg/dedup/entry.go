@@ -43,10 +43,8 @@ type entry struct {
 	tipAt           time.Time // when tip was last confirmed by a read
 	// foreign is true if another broker has written to the partition since the read before the
 	// last.
-	foreign bool
-	// cold is true until the window has been read to its end. asked is true once a Mark was
-	// returned.
-	cold, asked   bool
+	foreign       bool
+	cold          bool // the window has not been read to its end
 	verified, tip int64
 	memory        memory
 	reserved      int64 // bytes reserved while the partition is hydrated
@@ -78,8 +76,7 @@ func (e *entry) nextLocked(now time.Time, gap int64) step {
 		return stepNothing
 	case !e.ready || e.foreign && now.Sub(e.tipAt) >= busyTTL:
 		return stepReadPartition
-	case e.tip-e.verified > gap, e.cold && e.asked && gap <= gapSmall && e.tip > e.verified:
-		// A cold partition with few ids is read only when it receives a second push.
+	case e.tip-e.verified > gap:
 		return stepReadPage
 	}
 	return stepMark
@@ -106,7 +103,6 @@ func (e *entry) markLocked(q *query) Mark {
 	if e.dead || !e.ready {
 		return unverified()
 	}
-	e.asked = true
 	e.memory.find(q)
 	return Mark{PartitionID: e.id, Window: e.window, Verified: e.verified}
 }
@@ -148,7 +144,7 @@ func (e *entry) appendLocked(p *builders, base int64, hashes []byte, at int64) {
 // resetLocked discards the cached ids and forces the partition's state to be read again.
 func (e *entry) resetLocked() {
 	e.gen++
-	e.absent, e.ready, e.foreign, e.cold, e.asked, e.seen = false, false, false, false, false, time.Time{}
+	e.absent, e.ready, e.foreign, e.cold, e.seen = false, false, false, false, time.Time{}
 	e.memory, e.reserved = memory{}, 0
 }
 

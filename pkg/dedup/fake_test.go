@@ -77,16 +77,30 @@ func (f *fakeStore) begin(kind string) error {
 	return err
 }
 
-func (f *fakeStore) DedupStates(_ context.Context, queries []store.DedupQuery, slack int) (states []*store.LaneState, err error) {
+func (f *fakeStore) DedupStates(_ context.Context, queries []store.DedupQuery, slack, maxOffsets int) (states []*store.DedupState, err error) {
 	if err := f.begin("state"); err != nil {
 		return nil, err
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, q := range queries {
-		states = append(states, f.state(q, slack))
+		states = append(states, f.withRows(f.state(q, slack), q.Verified, maxOffsets))
 	}
 	return states, nil
+}
+
+func (f *fakeStore) withRows(l *store.LaneState, after int64, maxOffsets int) *store.DedupState {
+	if l == nil {
+		return nil
+	}
+	s := &store.DedupState{LaneState: *l}
+	if l.Start != store.NoStart {
+		after = l.Start - 1
+	}
+	if gap := l.Last - after; l.Window > 0 && gap >= 1 && gap <= int64(maxOffsets) {
+		s.Rows = new(f.page(l.PartitionID, after, maxOffsets))
+	}
+	return s
 }
 
 func (f *fakeStore) state(q store.DedupQuery, slack int) *store.LaneState {
@@ -127,14 +141,17 @@ func (f *fakeStore) SidecarPage(ctx context.Context, id uuid.UUID, after int64, 
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.pages = append(f.pages, after)
-	var p store.Sidecar
+	return f.page(id, after, maxOffsets), nil
+}
+
+func (f *fakeStore) page(id uuid.UUID, after int64, maxOffsets int) (p store.Sidecar) {
 	for _, r := range f.partition(id).rows {
 		if r.base > after && (len(p.Bases) == 0 || r.base < p.Bases[0]+int64(maxOffsets)) {
 			p.Bases, p.Ends, p.Newest = append(p.Bases, r.base), append(p.Ends, r.end), r.at
 			p.Hashes = append(p.Hashes, r.hashes...)
 		}
 	}
-	return p, nil
+	return p
 }
 
 func (f *fakeStore) SidecarRows(ctx context.Context, id uuid.UUID, bases []int64) (store.Sidecar, error) {

@@ -124,7 +124,7 @@ func (c *Cache) readStates(ctx context.Context, entries ...*entry) error {
 	for i, e := range entries {
 		var window int
 		from[i], window = e.known()
-		queries[i] = e.partition.query(from[i].id, window)
+		queries[i] = e.partition.query(from[i], window)
 	}
 	sent := c.now()
 	states, err := c.states(ctx, queries...)
@@ -137,37 +137,49 @@ func (c *Cache) readStates(ctx context.Context, entries ...*entry) error {
 	return nil
 }
 
-func (c *Cache) applyState(ctx context.Context, e *entry, from position, state *store.LaneState, sent time.Time) {
-	l := *cmp.Or(state, &store.LaneState{})
-	cold, gen, grown := e.applyState(from, l, sent, c.now())
+func (c *Cache) applyState(ctx context.Context, e *entry, from position, state *store.DedupState, sent time.Time) {
+	state = cmp.Or(state, &store.DedupState{})
+	cold, gen, grown := e.applyState(from, state.LaneState, sent, c.now())
 	c.account(grown)
-	if !cold {
-		return
+	if cold {
+		if !c.hydrate(ctx, e, gen, state.LaneState, sent) {
+			return
+		}
+		from.gen = gen
 	}
+	if state.Rows != nil {
+		from.tip, from.cold = state.Last, cold
+		c.applyPage(ctx, e, from, state.Rows)
+	}
+}
+
+// hydrate reserves memory for the window of a cold partition, and reports whether it may be loaded.
+func (c *Cache) hydrate(ctx context.Context, e *entry, gen int, l store.LaneState, sent time.Time) bool {
 	reserve := (l.Last - l.Start + 1) * bytesPerID
 	if !c.admit(e, reserve, sent) {
 		c.suppress(ctx, e)
-		return
+		return false
 	}
 	grown, ok := e.hydrate(gen, l, sent, reserve)
 	c.account(grown - reserve)
 	if ok {
 		c.metrics.hydrations.Add(ctx, 1)
 	}
+	return ok
 }
 
-func (p Partition) query(known uuid.UUID, window int) store.DedupQuery {
-	return store.DedupQuery{Tenant: p.Tenant, Queue: p.Queue, Partition: p.Partition, Known: known, Window: window}
+func (p Partition) query(known position, window int) store.DedupQuery {
+	return store.DedupQuery{Tenant: p.Tenant, Queue: p.Queue, Partition: p.Partition, Known: known.id, Window: window, Verified: known.verified}
 }
 
-func (c *Cache) states(ctx context.Context, queries ...store.DedupQuery) ([]*store.LaneState, error) {
+func (c *Cache) states(ctx context.Context, queries ...store.DedupQuery) ([]*store.DedupState, error) {
 	done, err := c.acquireReader(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
 	sent := c.now()
-	states, err := c.store.DedupStates(ctx, queries, slack)
+	states, err := c.store.DedupStates(ctx, queries, slack, gapSmall)
 	if err != nil {
 		return nil, err
 	}
@@ -185,11 +197,15 @@ func (c *Cache) readPage(ctx context.Context, e *entry) error {
 	if err != nil {
 		return err
 	}
+	c.applyPage(ctx, e, from, &page)
+	return nil
+}
+
+func (c *Cache) applyPage(ctx context.Context, e *entry, from position, page *store.Sidecar) {
 	if !from.cold {
 		c.metrics.catchUps.Add(ctx, 1)
 	}
-	c.charge(e, e.applyPage(&c.builders, from, &page))
-	return nil
+	c.charge(e, e.applyPage(&c.builders, from, page))
 }
 
 func (c *Cache) page(ctx context.Context, id uuid.UUID, after int64) (store.Sidecar, error) {
@@ -204,7 +220,7 @@ func (c *Cache) page(ctx context.Context, id uuid.UUID, after int64) (store.Side
 // scan returns a Mark for a suppressed partition. It reads and compares the window without caching
 // it.
 func (c *Cache) scan(ctx context.Context, partition Partition, q *query) Mark {
-	states, err := c.states(ctx, partition.query(uuid.Nil, 0))
+	states, err := c.states(ctx, partition.query(position{}, 0))
 	if err != nil {
 		c.failed(ctx, err, logAttrs(partition)...)
 		return unverified()

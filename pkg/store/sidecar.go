@@ -42,6 +42,14 @@ func (p *Sidecar) Rows(fn func(base, end int64, hashes []byte)) {
 	}
 }
 
+// check returns an error unless the rows are valid.
+func (p *Sidecar) check() error {
+	if !p.valid() {
+		return fmt.Errorf("%w: %d rows, %d bytes of hashes", errUnreadable, len(p.Bases), len(p.Hashes))
+	}
+	return nil
+}
+
 // valid reports whether the rows are in order and match their hashes. PostgreSQL does not guarantee
 // that an aggregate keeps its input order.
 func (p *Sidecar) valid() bool {
@@ -65,26 +73,45 @@ type DedupQuery struct {
 	Queue, Partition string
 	Known            uuid.UUID
 	Window           int
+	// Verified is the offset up to which the caller has the sidecar of the Known partition.
+	Verified int64
+}
+
+// DedupState is the result of a DedupQuery.
+type DedupState struct {
+	LaneState
+	// Rows holds the sidecar from Start on, or else above Verified. It is nil if that range is empty or
+	// too long.
+	Rows *Sidecar
 }
 
 // DedupStates reads partitions by name without locking them (log_dedup_states_v1), with the start
-// of each dedup window extended by slack seconds. The state is nil for an unknown queue.
-func (s *Store) DedupStates(ctx context.Context, queries []DedupQuery, slack int) ([]*LaneState, error) {
+// of each dedup window extended by slack seconds and with up to maxOffsets of its sidecar. The state
+// is nil for an unknown queue.
+func (s *Store) DedupStates(ctx context.Context, queries []DedupQuery, slack, maxOffsets int) ([]*DedupState, error) {
 	n := len(queries)
-	tenants, known := make([]uuid.UUID, n), make([]uuid.UUID, n)
+	tenants, known, verified := make([]uuid.UUID, n), make([]uuid.UUID, n), make([]int64, n)
 	queues, partitions, windows := make([]string, n), make([]string, n), make([]int, n)
 	for i, q := range queries {
-		tenants[i], queues[i], partitions[i], known[i], windows[i] = q.Tenant, q.Queue, q.Partition, q.Known, q.Window
+		tenants[i], queues[i], partitions[i], known[i], windows[i], verified[i] = q.Tenant, q.Queue, q.Partition, q.Known, q.Window, q.Verified
 	}
-	states := make([]*LaneState, n)
+	states := make([]*DedupState, n)
 	err := s.of(tenants...).db.Do(ctx, "read dedup states", func(ctx context.Context, conn *pgx.Conn) error {
-		rows, _ := conn.Query(ctx, `SELECT r_ord, r_window, COALESCE(r_pid, $7), COALESCE(r_last, -1), COALESCE(r_start, -1)
-			FROM queen.log_dedup_states_v1($1, $2, $3, $4, $5, $6)`, tenants, queues, partitions, slack, known, windows, uuid.Nil)
+		rows, _ := conn.Query(ctx, `SELECT r_ord, r_window, COALESCE(r_pid, $9), COALESCE(r_last, -1), COALESCE(r_start, -1),
+				r_loaded, r_bases, r_ends, COALESCE(r_newest, 'epoch'), r_hashes
+			FROM queen.log_dedup_states_v1($1, $2, $3, $4, $5, $6, $7, $8)`,
+			tenants, queues, partitions, slack, known, windows, verified, maxOffsets, uuid.Nil)
 		var position int
 		var state LaneState
-		_, err := pgx.ForEachRow(rows, []any{&position, &state.Window, &state.PartitionID, &state.Last, &state.Start}, func() error {
-			states[position-1] = new(state)
-			return nil
+		var loaded bool
+		var page Sidecar
+		dest := []any{&position, &state.Window, &state.PartitionID, &state.Last, &state.Start, &loaded, &page.Bases, &page.Ends, &page.Newest, &page.Hashes}
+		_, err := pgx.ForEachRow(rows, dest, func() error {
+			states[position-1] = &DedupState{LaneState: state}
+			if loaded {
+				states[position-1].Rows = new(page)
+			}
+			return page.check()
 		})
 		return err
 	})
@@ -93,11 +120,11 @@ func (s *Store) DedupStates(ctx context.Context, queries []DedupQuery, slack int
 
 // Lane is DedupStates for one partition. It returns false for an unknown queue.
 func (s *Store) Lane(ctx context.Context, tenant uuid.UUID, queue, partition string, slack int, known uuid.UUID, window int) (LaneState, bool, error) {
-	states, err := s.DedupStates(ctx, []DedupQuery{{tenant, queue, partition, known, window}}, slack)
+	states, err := s.DedupStates(ctx, []DedupQuery{{Tenant: tenant, Queue: queue, Partition: partition, Known: known, Window: window}}, slack, 0)
 	if err != nil || states[0] == nil {
 		return LaneState{}, false, err
 	}
-	return *states[0], true, nil
+	return states[0].LaneState, true, nil
 }
 
 // SidecarPage reads the sidecar rows after an offset that start within maxOffsets of the first,
@@ -120,8 +147,8 @@ func (s *Store) sidecar(ctx context.Context, name, call string, args ...any) (Si
 	if err := s.scanOne(ctx, name, call, args, &p.Bases, &p.Ends, &newest, &p.Hashes); err != nil {
 		return Sidecar{}, err
 	}
-	if !p.valid() {
-		return Sidecar{}, fmt.Errorf("%s: %w: %d rows, %d bytes of hashes", name, errUnreadable, len(p.Bases), len(p.Hashes))
+	if err := p.check(); err != nil {
+		return Sidecar{}, fmt.Errorf("%s: %w", name, err)
 	}
 	if newest != nil {
 		p.Newest = *newest

@@ -44,18 +44,41 @@ func TestDedupStatesKeepTheOrderOfTheQueries(t *testing.T) {
 		{Tenant: uuid.New(), Queue: "q", Partition: "a"},
 		{Tenant: tenant, Queue: "q", Partition: "new"},
 		{Tenant: tenant, Queue: "q", Partition: "a", Known: first, Window: 60},
-	}, 5)
+	}, 5, 1)
 	require.NoError(t, err)
-	require.Equal(t, []*store.LaneState{
-		{Window: 60, PartitionID: second, Last: 1, Start: 0},
+	require.Equal(t, []*store.DedupState{
+		{LaneState: store.LaneState{Window: 60, PartitionID: second, Last: 1, Start: 0}},
 		nil,
-		{Window: 60, Last: -1, Start: store.NoStart},
-		{Window: 60, PartitionID: first, Last: 0, Start: store.NoStart},
+		{LaneState: store.LaneState{Window: 60, Last: -1, Start: store.NoStart}},
+		{LaneState: store.LaneState{Window: 60, PartitionID: first, Last: 0, Start: store.NoStart}},
 	}, states)
 
 	var last, start int64
 	b.one([]any{&last, &start}, `SELECT r_last, r_start FROM queen.log_lane_v1($1, 'q', 'b', 5)`, tenant)
 	require.Equal(t, []int64{1, 0}, []int64{last, start}, "the function that released brokers call")
+}
+
+func TestDedupStatesIncludeFewMissingRows(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	first, second := b.queued(segment("q", "a", 1)).PartitionID, b.queued(segment("q", "b", 2, 3)).PartitionID
+	b.queued(segment("q", "a", 4, 5))
+	tenant := store.DefaultTenant()
+	states, err := b.store.DedupStates(t.Context(), []store.DedupQuery{
+		{Tenant: tenant, Queue: "q", Partition: "b", Known: uuid.New(), Window: 3600, Verified: 1},
+		{Tenant: tenant, Queue: "q", Partition: "a", Known: first, Window: 3600, Verified: 0},
+		{Tenant: tenant, Queue: "q", Partition: "a"},
+	}, 5, 2)
+	require.NoError(t, err)
+	for i, want := range []struct {
+		id    uuid.UUID
+		after int64
+	}{{second, -1}, {first, 0}} {
+		page, err := b.store.SidecarPage(t.Context(), want.id, want.after, 10)
+		require.NoError(t, err)
+		require.Equal(t, &page, states[i].Rows)
+	}
+	require.Nil(t, states[2].Rows, "three offsets are too many")
 }
 
 func TestPartitionLookupReturnsWindowStart(t *testing.T) {

@@ -69,40 +69,62 @@ $$;
 -- r_ord is the position in the arrays. There is no row for an unknown queue, and the partition's
 -- columns are NULL for an unknown partition. r_start is NULL if the window is 0, or if the caller
 -- already knows the partition (p_known) for a window at least as long (p_windows).
+--
+-- The caller lacks the sidecar rows from r_start on, or else those above p_verified. If they hold between
+-- 1 and p_max offsets, r_loaded is true and they follow in the format of log_sidecar_page_v1. That saves
+-- a query for each partition of a queue whose partitions have few messages.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_dedup_states_v1(UUID[], TEXT[], TEXT[], INT, UUID[], INT[]);
 CREATE OR REPLACE FUNCTION queen.log_dedup_states_v1(
     p_tenants    UUID[],
     p_queues     TEXT[],
     p_partitions TEXT[],
     p_slack      INT,
     p_known      UUID[],
-    p_windows    INT[]
+    p_windows    INT[],
+    p_verified   BIGINT[] DEFAULT NULL,
+    p_max        INT DEFAULT 0
 )
-RETURNS TABLE (r_ord INT, r_window INT, r_pid UUID, r_last BIGINT, r_start BIGINT)
+RETURNS TABLE (r_ord INT, r_window INT, r_pid UUID, r_last BIGINT, r_start BIGINT,
+               r_loaded BOOLEAN, r_bases BIGINT[], r_ends BIGINT[], r_newest TIMESTAMPTZ, r_hashes BYTEA)
 LANGUAGE plpgsql STABLE
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
+SET enable_bitmapscan = off
+SET jit = off
 AS $$
 BEGIN
     RETURN QUERY
-    SELECT u.ord::INT, q.seconds, p.id, p.last_offset,
-           CASE
-               WHEN q.seconds <= 0 OR p.id IS NULL THEN NULL
-               WHEN p.id = u.known AND q.seconds <= u.seconds THEN NULL
-               -- The search is needed only if the sidecar has rows from before the window.
-               WHEN p.txns_start > p.last_offset OR p.oldest_txn_at >= q.since THEN p.txns_start
-               ELSE queen.log_sidecar_start_v1(p.id, p.txns_start, p.last_offset, q.since)
-           END
-    FROM unnest(p_tenants, p_queues, p_partitions, p_known, p_windows)
-         WITH ORDINALITY AS u (tenant, queue, partition, known, seconds, ord)
+    SELECT s.ord, s.seconds, s.id, s.last_offset, s.start, g.few IS TRUE, r.bases, r.ends, r.newest, r.hashes
+    FROM (
+        SELECT u.ord::INT, q.seconds, p.id, p.last_offset,
+               CASE
+                   WHEN q.seconds <= 0 OR p.id IS NULL THEN NULL
+                   WHEN p.id = u.known AND q.seconds <= u.seconds THEN NULL
+                   -- The search is needed only if the sidecar has rows from before the window.
+                   WHEN p.txns_start > p.last_offset OR p.oldest_txn_at >= q.since THEN p.txns_start
+                   ELSE queen.log_sidecar_start_v1(p.id, p.txns_start, p.last_offset, q.since)
+               END AS start
+        FROM unnest(p_tenants, p_queues, p_partitions, p_known, p_windows)
+             WITH ORDINALITY AS u (tenant, queue, partition, known, seconds, ord)
+        CROSS JOIN LATERAL (
+            SELECT x.id, x.dedup_window_seconds AS seconds,
+                   statement_timestamp() - make_interval(secs => x.dedup_window_seconds::FLOAT8 + p_slack) AS since
+            FROM queen.queues AS x
+            WHERE x.tenant_id = u.tenant AND x.name = u.queue
+            OFFSET 0) AS q
+        LEFT JOIN LATERAL queen.log_partition_named_v1(q.id, u.partition) AS p ON TRUE
+        OFFSET 0) AS s
+    CROSS JOIN LATERAL (SELECT COALESCE(s.start - 1, p_verified[s.ord])) AS a (after)
+    CROSS JOIN LATERAL (SELECT s.seconds > 0 AND s.last_offset - a.after BETWEEN 1 AND p_max) AS g (few)
     CROSS JOIN LATERAL (
-        SELECT x.id, x.dedup_window_seconds AS seconds,
-               statement_timestamp() - make_interval(secs => x.dedup_window_seconds::FLOAT8 + p_slack) AS since
-        FROM queen.queues AS x
-        WHERE x.tenant_id = u.tenant AND x.name = u.queue
-        OFFSET 0) AS q
-    LEFT JOIN LATERAL queen.log_partition_named_v1(q.id, u.partition) AS p ON TRUE;
+        SELECT array_agg(t.base_offset), array_agg(t.end_offset), max(t.created_at), string_agg(t.hashes, ''::BYTEA)
+        FROM (
+            SELECT x.* FROM queen.log_txns AS x WHERE g.few AND x.partition_id = s.id AND x.base_offset > a.after ORDER BY x.base_offset) AS t
+    ) AS r (bases, ends, newest, hashes);
 END
 $$;
+COMMIT;
 
 -- log_dedup_states_v1 for one partition.
 CREATE OR REPLACE FUNCTION queen.log_lane_v1(

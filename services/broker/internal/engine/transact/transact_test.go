@@ -534,7 +534,7 @@ func TestRolledBackTransactionCanBeRetried(t *testing.T) {
 // silentWindows is a store whose reads of dedup windows never return.
 type silentWindows struct{ dedup.Store }
 
-func (silentWindows) DedupStates(ctx context.Context, _ []store.DedupQuery, _ int) ([]*store.LaneState, error) {
+func (silentWindows) DedupStates(ctx context.Context, _ []store.DedupQuery, _, _ int) ([]*store.DedupState, error) {
 	<-ctx.Done()
 	return nil, ctx.Err()
 }
