@@ -5,18 +5,25 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/go-json-experiment/json"
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5/pgtype"
 )
 
 // StateHeld is the state of a candidate that waits for a retry, is halted or is paused. Its Delayed
 // is the time left, or 0 if the hold has no end.
 const StateHeld = "held"
 
+// createdAtLayout is the format of PoppedSegment.CreatedAt.
+const createdAtLayout = "2006-01-02T15:04:05.000000Z"
+
+const popList = `SELECT seg_at, seg_pid, seg_try, seg_last, seg_base, seg_start, seg_take, seg_count, seg_time, queen.log_pop_fit_v1(blobs, $16),
+		skip_at, skip_state, skip_until, skip_delay, unseeded, conflated, given_up
+	FROM queen.log_pop_list_v2($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14::text[]::timestamptz[], $15, $17, $18)`
+
 // PopList claims from the caller's candidates and reports the state of each one that it examined
-// (log_pop_list_v1).
+// (log_pop_list_v2). A repeated candidate is ignored.
 func (s *Store) PopList(ctx context.Context, queue string, partitions []string, skipWindow bool, p Pop) (PopListResult, error) {
-	const call = `SELECT meta, queen.log_pop_fit_v1(blobs, $16), states
-		FROM queen.log_pop_list_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14::text[]::timestamptz[], $15, $17, $18)`
+	partitions = distinct(partitions)
 	k := knownColumns(p.Known)
 	var conflatedMax *int
 	if p.Conflation != nil {
@@ -26,55 +33,92 @@ func (s *Store) PopList(ctx context.Context, queue string, partitions []string, 
 		queue, p.Group, partitions, p.Budget, p.LeaseSeconds, p.Worker, p.AutoAck, p.MaxPartitions, p.SubMode, p.SubFrom, skipWindow, p.Tenant,
 		k.partitions, k.times, p.MaxBytes, p.MaxStoredBytes, conflatedMax, p.Conflation != nil && p.Conflation.Asked,
 	}
-	var text, states []byte
-	resp := popResult{name: "pop list"}
-	if err := s.of(p.Tenant).scanOne(ctx, "pop list", call, args, &text, &resp.blobs, &states); err != nil {
+	var row listRow
+	if err := s.of(p.Tenant).scanOne(ctx, "pop list", popList, args, row.dest()...); err != nil {
 		return PopListResult{}, err
 	}
-	if err := json.Unmarshal(text, &resp.meta); err != nil {
-		return PopListResult{}, fmt.Errorf("pop list: %w: %w", errUnreadable, err)
+	if row.meta != nil {
+		row.meta.reportGivenUp(p.GivenUp)
 	}
-	resp.meta.reportGivenUp(p.GivenUp)
 	if c := p.Conflation; c != nil {
-		c.Any, c.All = resp.meta.Conflation, resp.meta.Conflation
+		c.Any, c.All = row.conflated, row.conflated
 	}
-	var result PopListResult
-	var err error
-	if result.Claimed, err = resp.popped(); err != nil {
-		return result, err
-	}
-	if result.States, result.Unseeded, err = parseStates(states); err != nil {
-		return result, fmt.Errorf("pop list: %w", err)
+	result, err := row.result(partitions)
+	if err != nil {
+		return PopListResult{}, fmt.Errorf("pop list: %w", err)
 	}
 	return result, nil
 }
 
-// parseStates decodes the states of a list pop. unseeded reports that the group is not registered
-// on the queue.
-func parseStates(text []byte) (states []CandidateState, unseeded bool, err error) {
-	var rows []struct {
-		Partition string    `json:"p"`
-		State     string    `json:"s"`
-		Until     time.Time `json:"until"`
-		LastOff   int64     `json:"lastOff"`
-		Locked    bool      `json:"locked"`
-		DelayedUs int64     `json:"delayedUs"`
-		Held      bool      `json:"held"`
-		Unseeded  bool      `json:"unseeded"`
-	}
-	if err := json.Unmarshal(text, &rows); err != nil {
-		return nil, false, fmt.Errorf("%w: %w", errUnreadable, err)
-	}
-	states = make([]CandidateState, len(rows))
-	for i, r := range rows {
-		states[i] = CandidateState{
-			Partition: r.Partition, State: r.State, Until: r.Until, LastOffset: r.LastOff, Locked: r.Locked,
-			Delayed: time.Duration(r.DelayedUs) * time.Microsecond,
+// distinct returns the first occurrence of each name.
+func distinct(names []string) []string {
+	seen, first := make(map[string]bool, len(names)), make([]string, 0, len(names))
+	for _, name := range names {
+		if !seen[name] {
+			seen[name], first = true, append(first, name)
 		}
-		if r.Held {
-			states[i].State = StateHeld
-		}
-		unseeded = unseeded || r.Unseeded
 	}
-	return states, unseeded, nil
+	return first
+}
+
+// listRow is the result row of log_pop_list_v2.
+type listRow struct {
+	slices              multiResult
+	times               []time.Time
+	skipAt              []int32
+	skipStates          []string
+	skipUntil           []pgtype.Timestamptz
+	skipDelays          []pgtype.Int8 // microseconds
+	unseeded, conflated bool
+	meta                *popMeta
+}
+
+func (r *listRow) dest() []any {
+	c := &r.slices
+	return []any{
+		&c.segAt, &c.pids, &c.tries, &c.lasts, &c.bases, &c.starts, &c.takes, &c.counts, &r.times, &c.blobs,
+		&r.skipAt, &r.skipStates, &r.skipUntil, &r.skipDelays, &r.unseeded, &r.conflated, &r.meta,
+	}
+}
+
+// result lists the claims and the states in the order of the candidates.
+func (r *listRow) result(candidates []string) (PopListResult, error) {
+	r.slices.partitionAt, r.slices.times = r.slices.segAt, make([]string, len(r.times))
+	for i, at := range r.times {
+		r.slices.times[i] = at.UTC().Format(createdAtLayout)
+	}
+	served, err := r.slices.assign(len(candidates), func(i int) string { return candidates[i] })
+	if err != nil {
+		return PopListResult{}, err
+	}
+	result := PopListResult{Claimed: make([]Popped, 0, len(served)), States: make([]CandidateState, 0, len(served))}
+	skipped := 0
+	for i := range served {
+		switch s := &served[i]; {
+		case s.PartitionID != uuid.Nil:
+			result.Claimed = append(result.Claimed, s.Popped)
+			result.States = append(result.States, CandidateState{Partition: s.Partition, State: StateTook, LastOffset: s.LastOffset})
+		case skipped < len(r.skipAt) && int(r.skipAt[skipped]) == i+1:
+			result.States = append(result.States, r.skipped(skipped, candidates[i]))
+			skipped++
+		}
+	}
+	result.Unseeded = r.unseeded && len(result.States) > 0
+	return result, nil
+}
+
+// skipped returns the state of the i-th skipped candidate. One that has messages is never empty:
+// it counts as leased until it is worth another try.
+func (r *listRow) skipped(i int, name string) CandidateState {
+	s := CandidateState{
+		Partition: name, State: StateEmpty, Until: r.skipUntil[i].Time.UTC(), Locked: r.skipStates[i] == "locked",
+		Delayed: time.Duration(r.skipDelays[i].Int64) * time.Microsecond,
+	}
+	switch {
+	case r.skipStates[i] == StateHeld:
+		s.State = StateHeld
+	case r.skipUntil[i].Valid:
+		s.State = StateLeased
+	}
+	return s
 }

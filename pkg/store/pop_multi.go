@@ -37,6 +37,8 @@ type MultiPop struct {
 	// MaxStoredBytes bounds the blobs that are sent; <= 0: no bound. A claim of more is rolled
 	// back, with an error for which OversizeClaim reports true.
 	MaxStoredBytes int64
+	// CreateCursors gives a registered group a cursor in each partition where it has none.
+	CreateCursors bool
 }
 
 // Bound divides a limit on decoded bytes evenly among the claims. A claim keeps its own limit if
@@ -49,7 +51,7 @@ func (m *MultiPop) Bound(bytes int64) {
 
 const popMulti = `SELECT lane_at, lane_pid, lane_try, lane_last, seg_at, seg_base, seg_start, seg_take, seg_count, seg_time,
 	queen.log_pop_fit_v1(blobs, $14)
-	FROM queen.log_pop_multi_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13::text[]::timestamptz[])`
+	FROM queen.log_pop_multi_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13::text[]::timestamptz[], $15)`
 
 // args returns the arguments of popMulti. It rejects a repeated partition, which would be
 // delivered to two consumers under one lease.
@@ -62,7 +64,7 @@ func (m *MultiPop) args() ([]any, error) {
 	}
 	return []any{
 		m.Tenant, m.Queue, m.Group, c.partitions, c.budgets, c.leases, c.workers, c.bytes, c.skips, m.AutoAck,
-		c.known.partitions, c.known.bases, c.known.times, m.MaxStoredBytes,
+		c.known.partitions, c.known.bases, c.known.times, m.MaxStoredBytes, m.CreateCursors,
 	}, nil
 }
 
@@ -106,8 +108,8 @@ func claimColumns(claims []PopClaim) columns {
 	return c
 }
 
-// multiResult is the result row of log_pop_multi_v1. It has arrays for the served partitions and
-// for their slices; both refer to a claim by its position, counted from 1.
+// multiResult is the result row of log_pop_multi_v1. It has arrays for the served partitions, which
+// may repeat, and for their slices; both refer to a claim by its position, counted from 1.
 type multiResult struct {
 	partitionAt, tries, segAt, starts, takes, counts []int32
 	pids                                             []uuid.UUID
@@ -122,28 +124,29 @@ func (a *multiResult) dest() []any {
 
 // served groups the slices by claim.
 func (a *multiResult) served(claims []PopClaim) ([]PopServed, error) {
-	served, err := a.assign(claims)
+	served, err := a.assign(len(claims), func(i int) string { return claims[i].Partition })
 	if err != nil {
 		return nil, fmt.Errorf("pop multi: %w", err)
 	}
 	return served, nil
 }
 
-func (a *multiResult) assign(claims []PopClaim) ([]PopServed, error) {
-	served := make([]PopServed, len(claims))
+// assign groups the slices by their position among n named partitions.
+func (a *multiResult) assign(n int, name func(int) string) ([]PopServed, error) {
+	served := make([]PopServed, n)
 	for i, at := range a.partitionAt {
-		if at < 1 || int(at) > len(claims) {
-			return nil, fmt.Errorf("%w: claim %d of %d", errUnreadable, at, len(claims))
+		if at < 1 || int(at) > n {
+			return nil, fmt.Errorf("%w: claim %d of %d", errUnreadable, at, n)
 		}
 		s := &served[at-1]
-		s.Partition, s.PartitionID, s.DeliveryAttempt, s.LastOffset = claims[at-1].Partition, a.pids[i], max(int(a.tries[i]), 1), a.lasts[i]
+		s.Partition, s.PartitionID, s.DeliveryAttempt, s.LastOffset = name(int(at)-1), a.pids[i], max(int(a.tries[i]), 1), a.lasts[i]
 	}
 	for i, at := range a.segAt {
-		if at < 1 || int(at) > len(claims) || served[at-1].PartitionID == uuid.Nil {
-			return nil, fmt.Errorf("%w: a slice of claim %d of %d", errUnreadable, at, len(claims))
+		if at < 1 || int(at) > n || served[at-1].PartitionID == uuid.Nil {
+			return nil, fmt.Errorf("%w: a slice of claim %d of %d", errUnreadable, at, n)
 		}
 		s := &served[at-1]
-		if n := len(s.Segments); n > 0 && s.Segments[n-1].Base >= a.bases[i] {
+		if k := len(s.Segments); k > 0 && s.Segments[k-1].Base >= a.bases[i] {
 			return nil, fmt.Errorf("%w: slices out of order", errUnreadable) // only a wrong query plan could cause this
 		}
 		s.Segments = append(s.Segments, PoppedSegment{

@@ -87,6 +87,19 @@ func TestPopMultiClaimsInOneTransaction(t *testing.T) {
 	require.Equal(t, int64(2), started, "one transaction for each call that claimed")
 }
 
+func TestPopMultiCreatesCursorsOnRequest(t *testing.T) {
+	t.Parallel()
+	b := setupPop(t)
+	b.partitions(7, "a", "b", "c", "d")
+	b.exec(`DELETE FROM queen.log_consumers AS c USING queen.log_partitions AS p WHERE p.id = c.partition_id AND p.name <> 'a'`)
+	m := claims(1, "a", "b", "c", "d")
+	m.CreateCursors = true
+	require.Equal(t, [][]span{{{"a", 0, 0}}, {{"b", 0, 0}}, {{"c", 0, 0}}, {{"d", 0, 0}}}, spansOf(b.multi(m)))
+
+	b.exec(`DELETE FROM queen.log_consumers; DELETE FROM queen.consumer_groups_metadata`)
+	require.Equal(t, [][]span{nil, nil, nil, nil}, spansOf(b.multi(m)), "the group is not registered")
+}
+
 func TestPopMultiLeavesUnservedCursorsUnchanged(t *testing.T) {
 	t.Parallel()
 	for name, before := range map[string]string{

@@ -32,8 +32,6 @@ type popMeta struct {
 		} `json:"segments"`
 	} `json:"partitions"`
 	GivenUp []GivenUp `json:"givenUp"`
-	// Conflation is set by a list pop that conflated.
-	Conflation bool `json:"conflation"`
 	// Seeding is set while pages of the group's cursors remain to be created.
 	Seeding bool `json:"seeding"`
 	// See PopMiss for the rest.

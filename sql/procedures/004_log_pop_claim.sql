@@ -200,7 +200,7 @@ BEGIN
                         SELECT p.id, i AS ord FROM generate_series(r_ord, v_count) AS i
                         CROSS JOIN LATERAL queen.log_candidate_v1(p_pids[i], p_queue_id, p_names[i]) AS p
                         WHERE (SELECT 1 FROM queen.log_consumer_of_v1(p.id, p_group)) IS NULL
-                        LIMIT LEAST(v_max - v_n, v_left)) AS x;
+                        LIMIT CASE WHEN v_requests = 1 THEN LEAST(v_max - v_n, v_left) END) AS x;
                     PERFORM queen.log_first_contact_v1(v_new, p_group, p_sub_mode, p_sub_from);
                     v_from := r_ord;
                     EXIT;

@@ -270,13 +270,16 @@ BEGIN
 END
 $$;
 
--- Creates those cursors of a group that it can create without waiting. Their positions are computed in
--- a statement after the locks, which sees the record and the cursors that the previous holder wrote.
+-- Creates those cursors of a group that it can create without waiting, at the position of log_pop_seed_v1.
+-- The positions are computed in a statement after the locks, which sees the record and the cursors that
+-- the previous holder wrote. A new partition usually lies wholly after the start of the subscription, and
+-- checking its first segment for that costs a fraction of the call.
 CREATE OR REPLACE FUNCTION queen.log_first_contact_v1(p_pids UUID[], p_group TEXT, p_sub_mode TEXT, p_sub_from TEXT)
 RETURNS VOID
 LANGUAGE plpgsql VOLATILE
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
+SET enable_bitmapscan = off
 SET jit = off
 AS $$
 DECLARE
@@ -285,14 +288,24 @@ BEGIN
     IF v_locked = '{}' THEN
         RETURN;
     END IF;
-    v_locked := ARRAY(SELECT p.id FROM queen.log_partitions AS p WHERE p.id = ANY (v_locked) ORDER BY p.id FOR KEY SHARE SKIP LOCKED);
+    WITH locked AS MATERIALIZED (
+        SELECT p.id, p.queue_id, p.log_start, p.last_offset FROM queen.log_partitions AS p
+        WHERE p.id = ANY (v_locked)
+        ORDER BY p.id
+        FOR KEY SHARE SKIP LOCKED
+    ), starts AS MATERIALIZED (
+        SELECT q.queue_id, (SELECT r.r_at FROM queen.log_subscription_record_v1(q.queue_id, p_group) AS r) AS at
+        FROM (SELECT DISTINCT l.queue_id FROM locked AS l) AS q
+    )
     INSERT INTO queen.log_consumers (partition_id, consumer_group, committed)
     SELECT p.id, p_group,
-           queen.log_pop_seed_v1(p.id, p.queue_id, p_group, p.log_start, p.last_offset, p_sub_mode, p_sub_from)
-    FROM queen.log_partitions AS p
+           CASE WHEN p.log_start = 0 AND (
+                    SELECT s.created_at FROM queen.log_segments AS s WHERE s.partition_id = p.id AND s.base_offset = 0
+                ) >= (SELECT t.at FROM starts AS t WHERE t.queue_id = p.queue_id) THEN -1
+                ELSE queen.log_pop_seed_v1(p.id, p.queue_id, p_group, p.log_start, p.last_offset, p_sub_mode, p_sub_from) END
+    FROM locked AS p
     LEFT JOIN LATERAL queen.log_consumer_of_v1(p.id, p_group) AS c ON TRUE
-    WHERE p.id = ANY (v_locked) AND c.partition_id IS NULL
-    ORDER BY p.id
+    WHERE c.partition_id IS NULL
     ON CONFLICT DO NOTHING;
 END
 $$;

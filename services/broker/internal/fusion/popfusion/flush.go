@@ -19,7 +19,7 @@ const claimsKey = attribute.Key("queen.claims")
 // flush lets each pop name its partition and claims for all of them in one call. A partition
 // that is named twice would be delivered twice, so the second pop misses.
 func (g *group) flush(batch []*waiter) {
-	m := store.MultiPop{Tenant: g.key.Tenant, Queue: g.key.Queue, Group: g.key.Group, AutoAck: g.key.AutoAck}
+	m := store.MultiPop{Tenant: g.key.Tenant, Queue: g.key.Queue, Group: g.key.Group, AutoAck: g.key.AutoAck, CreateCursors: true}
 	var claiming []*waiter
 	for _, w := range batch {
 		c, ok := w.In.Choose()

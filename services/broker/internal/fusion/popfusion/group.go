@@ -104,8 +104,7 @@ func (g *group) record(served bool) {
 	}
 }
 
-// backOff stops sharing calls for a time that doubles. It starts short because partitions that
-// are new to a group are missed too, but only once.
+// backOff stops sharing calls for a time that doubles.
 func (g *group) backOff() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
