@@ -28,8 +28,8 @@ const (
 
 	slack       = 5 // seconds for which ids are kept beyond the window
 	pageOffsets = 32768
-	stateTTL    = 30 * time.Second // lifetime of a partition's cached id and window
-	busyTTL     = 3 * time.Second  // lifetime of the cached tip while other brokers write to the partition
+	stateTTL    = 30 * time.Second       // lifetime of a partition's cached id and window
+	busyTTL     = 100 * time.Millisecond // lifetime of the cached tip while other brokers write to the partition
 	absentTTL   = time.Second
 	cooldown    = 30 * time.Second // how long a partition stays suppressed
 
