@@ -175,6 +175,14 @@ func setup(t *testing.T) *bundle {
 	return build(t)
 }
 
+// setupByHash is setup with a registry that stores no batches, so that every ack goes by hash.
+func setupByHash(t *testing.T) *bundle {
+	t.Helper()
+	b := setup(t)
+	b.svc.Registry = leases.New(leases.Config{LeasesOnly: true})
+	return b
+}
+
 func build(t testing.TB) *bundle {
 	t.Helper()
 	return buildWith(t, ack.Config{})
@@ -226,7 +234,7 @@ func (b *bundle) ack(t *testing.T, items ...wire.AckItem) []wire.AckResult {
 
 func TestItemsAreGroupedByPartitionLeaseAndGroup(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := setupByHash(t)
 	other := item("e", pid1, wire.AckCompleted, "w1")
 	other.Group = "h"
 	b.ack(t, item("a", pid1, wire.AckCompleted, "w1"), item("b", pid2, wire.AckRetry, "w1"),
@@ -304,7 +312,7 @@ func TestRequestIsUnavailableIfNoItemSucceedsDuringAnOutage(t *testing.T) {
 		"the database cannot be reached":   fmt.Errorf("ack: %w", pgdb.ErrPool),
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			b := setup(t)
+			b := setupByHash(t)
 			b.store.errs[pid1], b.store.fullErr = slices.Repeat([]error{failure}, 1000), slices.Repeat([]error{failure}, 1000)
 			b.delivered(pid1, "whole", 7, "a")
 			for _, lease := range []string{"w", "whole"} {
@@ -357,7 +365,7 @@ func TestFailingGroupDoesNotAffectOthers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				b := setup(t)
+				b := setupByHash(t)
 				b.store.errs[pid1] = c.errs
 				rs := b.ack(t, item("a", pid1, wire.AckCompleted, "w"), item("b", pid2, wire.AckCompleted, "w"))
 				require.Equal(t, c.text, rs[0].Error)
@@ -409,7 +417,7 @@ func TestRejectedDeadLetterFailsItsItem(t *testing.T) {
 
 func TestOnlyAReleasedPartitionIsAnnounced(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := setupByHash(t)
 	b.ack(t, item("a", pid1, wire.AckCompleted, "w"))
 	require.Empty(t, b.ended)
 	b.store.outcomes[pid1] = store.AckOutcome{OK: true, Released: true}

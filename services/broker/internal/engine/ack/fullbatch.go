@@ -22,7 +22,7 @@ func (s *Service) classify(groups []*group) (full, rest []*group) {
 		ok := g.lease != "" && !shared[store.CursorKey{PartitionID: g.partition, Group: g.group}] && g.completed()
 		if ok {
 			g.batch, ok = s.Registry.Take(g.partition, g.group, g.lease, g.hashes, g.offsets)
-			g.foreign = !ok && s.foreign(g)
+			g.foreign = !ok && s.foreign(g, len(groups) == 1)
 		}
 		if ok || g.foreign {
 			full = append(full, g)
@@ -34,10 +34,10 @@ func (s *Service) classify(groups []*group) (full, rest []*group) {
 }
 
 // foreign reports whether a group is probably a full batch that another broker delivered. The
-// database makes the final check. A single message does not qualify, because it is just as likely
-// to be part of a larger batch.
-func (s *Service) foreign(g *group) bool {
-	return len(g.hashes) > 1 && s.Registry.Foreign(g.lease) && !s.partial.Contains(g.lease) &&
+// database makes the final check. A single message that is alone in its request does not qualify,
+// because it is just as likely to be part of a larger batch.
+func (s *Service) foreign(g *group, alone bool) bool {
+	return (len(g.hashes) > 1 || !alone) && s.Registry.Foreign(g.lease) && !s.partial.Contains(g.lease) &&
 		(g.offsets == nil || store.Consecutive(g.offsets))
 }
 

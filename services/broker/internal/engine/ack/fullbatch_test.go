@@ -120,6 +120,17 @@ func TestForeignBatchIsSentWithItsHashes(t *testing.T) {
 	}
 }
 
+func TestForeignBatchOfManyPartitionsIsAFullBatch(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	require.True(t, done(b.ack(t, item("a", pid1, wire.AckCompleted, "w"), item("b", pid2, wire.AckCompleted, "w"))))
+	require.Empty(t, b.store.calls)
+	require.Equal(t, []store.AckRow{
+		{PartitionID: pid1, Group: "g", Worker: "w", Count: 1, Hashes: [][16]byte{segment.Hash("a")}},
+		{PartitionID: pid2, Group: "g", Worker: "w", Count: 1, Hashes: [][16]byte{segment.Hash("b")}},
+	}, slices.Concat(b.store.full...))
+}
+
 func TestFullBatchMayIncludeOffsets(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
