@@ -159,7 +159,7 @@ func (e *engine) buildLimits() (err error) {
 		Slots: e.cfg.Slots(), Min: b.Min, Init: b.Init, Max: b.Max, NoSync: b.NoSync,
 		Tick: b.Tick, TrainGap: time.Duration(b.TrainGap) * time.Microsecond,
 		Shares:     admission.Shares{Push: b.SharePush, Pop: b.SharePop, Ack: b.ShareAck, Maint: b.ShareMaint},
-		MaxWaiting: b.MaxWaiting,
+		MaxWaiting: b.MaxWaiting, BusyRequests: b.BusyRequests,
 	}
 	if b.Trace {
 		c.Trace = e.log
@@ -209,7 +209,7 @@ func (e *engine) buildCaches() (err error) {
 		e.hot, err = hotlist.New(hotlist.Config{
 			Shards: cfg.HotlistShards(), Reseed: cfg.Hotlist.Reseed, IdleSweep: cfg.Hotlist.IdleSweep, WindowBatch: cfg.Hotlist.WindowBatch,
 		}, hotlist.Deps{
-			Store: e.store, Settings: e.settings, Waker: e.hub, Peers: e.mesh.Peers(), Admit: e.admitMaintenance,
+			Store: e.store, Settings: e.settings, Waker: e.hub, Peers: e.mesh.Peers(), Admit: e.admitMaintenance, Delay: e.gate.Delay,
 			Meter: e.meter("hotlist"), Logger: e.log,
 		})
 	}

@@ -53,7 +53,7 @@ func TestDefaultsAreTheDocumentedOnes(t *testing.T) {
 		Acks:      config.Acks{Registry: true, RegistryMB: 64, Fusion: true, FusionShards: 1, FusionHold: 3 * time.Millisecond},
 		Budget: config.Budget{
 			ShareAck: 0.30, SharePop: 0.40, SharePush: 0.25, ShareMaint: 0.05,
-			Tick: 500 * time.Millisecond, TrainGap: 300, MaxWaiting: 4096, NoSync: 64,
+			Tick: 500 * time.Millisecond, TrainGap: 300, MaxWaiting: 4096, BusyRequests: 12, NoSync: 64,
 		},
 		Flow: config.Flow{
 			DefaultTimeout: 30 * time.Second, InitialInterval: 100 * time.Millisecond, Threshold: 3, Multiplier: 2,

@@ -104,6 +104,9 @@ type Budget struct {
 	// MaxWaiting limits the requests of a class that wait for a slot or a shared transaction, and
 	// those that wait for memory for their bodies.
 	MaxWaiting int `envconfig:"QUEEN_ADMISSION_MAX_WAITING" default:"4096"`
+	// BusyRequests is the number of requests at the database from which pushes linger and pops are
+	// throttled in full. With 0 they always are.
+	BusyRequests int `envconfig:"QUEEN_ADMISSION_BUSY_REQUESTS" default:"12"`
 	// NoSync is the budget while commits are too fast to measure, as without fsync.
 	NoSync int  `envconfig:"QUEEN_ADMISSION_NOSYNC_BUDGET" default:"64"`
 	Trace  bool `envconfig:"QUEEN_ADMISSION_TRACE" default:"false"` // log every decision
@@ -175,6 +178,7 @@ func (b Budget) Validate() error {
 		env.MillisBetween("QUEEN_ADMISSION_TICK_MS", b.Tick, 10*time.Millisecond, time.Minute),
 		env.Between("QUEEN_ADMISSION_TRAIN_GAP_US", b.TrainGap, 1, 1_000_000),
 		env.Between("QUEEN_ADMISSION_MAX_WAITING", b.MaxWaiting, 1, 1_000_000),
+		env.Between("QUEEN_ADMISSION_BUSY_REQUESTS", b.BusyRequests, 0, 10000),
 		env.Between("QUEEN_ADMISSION_NOSYNC_BUDGET", b.NoSync, 1, 10000),
 	}
 	for _, share := range []struct {

@@ -25,8 +25,8 @@ const (
 
 // Intervals and limits.
 const (
-	// WakeTick is the interval over which the wakes of a busy queue are coalesced. The first wake
-	// after a pause is delivered immediately.
+	// WakeTick is the interval over which the wakes of a queue are coalesced while the database is
+	// busy. The first wake after a pause is delivered immediately.
 	WakeTick = 5 * time.Millisecond
 	// WheelTick is the resolution of the wheel for partitions that are not due soon.
 	WheelTick = 50 * time.Millisecond
@@ -134,7 +134,9 @@ type Deps struct {
 	Settings *settings.Cache
 	Waker    Waker
 	// Admit acquires an admission slot for one page of a rescan. If it is nil, no slot is needed.
-	Admit  func(ctx context.Context) (release func(), err error)
+	Admit func(ctx context.Context) (release func(), err error)
+	// Delay shortens WakeTick while the database is not busy. If it is nil, WakeTick always applies.
+	Delay  func(most time.Duration) time.Duration
 	Peers  Peers // nil if there are no other brokers
 	Meter  metric.Meter
 	Logger *slog.Logger

@@ -1,6 +1,9 @@
 package hotlist
 
-import "sync"
+import (
+	"sync"
+	"time"
+)
 
 // wakeAction tells the caller of debouncer.add what to do.
 type wakeAction int
@@ -12,7 +15,7 @@ const (
 )
 
 // debouncer coalesces the wakes of one queue. The first wake after a pause is delivered
-// immediately, and those within the next WakeTick are delivered together.
+// immediately, and those within the next interval are delivered together.
 type debouncer struct {
 	mu         sync.Mutex // protects the fields below; never held with another lock
 	last       int64
@@ -21,10 +24,10 @@ type debouncer struct {
 	queued     bool
 }
 
-func (b *debouncer) add(partition string, now int64) wakeAction {
+func (b *debouncer) add(partition string, now int64, interval time.Duration) wakeAction {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if !b.queued && (b.last == 0 || now-b.last >= int64(WakeTick)) {
+	if !b.queued && (b.last == 0 || now-b.last >= int64(interval)) {
 		b.last = now
 		return wakeNow
 	}
@@ -52,11 +55,11 @@ func (b *debouncer) take(now int64) (partitions []string, many bool) {
 }
 
 // deferWakes schedules a tick that delivers the deferred wakes of a queue.
-func (l *List) deferWakes(q *queue) {
+func (l *List) deferWakes(q *queue, interval time.Duration) {
 	l.timerMu.Lock()
 	l.dirty = append(l.dirty, q)
 	l.timerMu.Unlock()
-	l.scheduleTick(l.now() + int64(WakeTick))
+	l.scheduleTick(l.now() + int64(interval))
 }
 
 // flushWakes delivers the deferred wakes of all queues.

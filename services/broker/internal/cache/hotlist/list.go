@@ -55,6 +55,9 @@ func New(cfg Config, deps Deps) (*List, error) {
 	if deps.Now == nil {
 		deps.Now = time.Now
 	}
+	if deps.Delay == nil {
+		deps.Delay = func(most time.Duration) time.Duration { return most }
+	}
 	l := &List{
 		cfg: cfg.withDefaults(), deps: deps, limits: limits{PageSize, MaxPages, MaxPartitions}, start: deps.Now(), seed: maphash.MakeSeed(),
 		queues: make(map[key]*queue), serial: make(map[uint32]*queue),

@@ -229,10 +229,11 @@ func (q *queue) dropGroup(group string) {
 
 // wake wakes a pop for a partition, immediately after a pause and otherwise at the next tick.
 func (q *queue) wake(partition string) {
-	switch q.debouncer.add(partition, q.list.now()) {
+	interval := q.list.deps.Delay(WakeTick)
+	switch q.debouncer.add(partition, q.list.now(), interval) {
 	case wakeNow:
 		q.list.deps.Waker.Wake(q.tenant, q.queue, partition)
 	case wakeNeedsTick:
-		q.list.deferWakes(q)
+		q.list.deferWakes(q, interval)
 	}
 }

@@ -22,12 +22,12 @@
 //
 // # Throttle
 //
-// A call costs nearly the same for one message as for fifty. So while no pop of a group gets a
-// full batch, its calls are spaced by paceFactor times the duration of a call, up to MaxPace.
-// Calls get slower under load, and the interval grows with them. There is no delay for the first
-// call after an idle period, after a full batch (unless the two calls before it had none), or
-// for a group whose partitions have waited longer than the throttle explains. Pops of several
-// partitions claim alone but keep the same interval.
+// A call costs nearly the same for one message as for fifty. So while no pop of a group gets a full
+// batch, its calls are spaced by paceFactor times the duration of a call, up to MaxPace. Calls get
+// slower under load, and the interval grows with them. There is no delay unless the database is
+// busy (admission.Gate.Delay), and none for the first call after an idle period, after a full batch
+// (unless the two calls before it had none), or for a group whose partitions have waited longer
+// than the throttle explains. Pops of several partitions claim alone but keep the same interval.
 //
 // When other brokers also claim for the group, the interval counts from the arrival of the first
 // pop, including the time it was parked. A single pop waits the whole interval, and many pops

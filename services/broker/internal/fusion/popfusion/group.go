@@ -73,6 +73,7 @@ func (g *group) notBefore(waiting []*waiter, previous time.Time) time.Time {
 // throttle adjusts the interval after a call that delivered messages. full reports whether a
 // pop got all that it asked for.
 func (g *group) throttle(lasted time.Duration, full bool) {
+	most := g.Admission.Delay(g.cfg.MaxPace)
 	g.mu.Lock()
 	if g.took == 0 {
 		g.took = lasted
@@ -80,7 +81,7 @@ func (g *group) throttle(lasted time.Duration, full bool) {
 	g.took += (lasted - g.took) / 4
 	g.interval = 0
 	if !full || g.small >= settled {
-		g.interval = min(paceFactor*g.took, g.cfg.MaxPace)
+		g.interval = min(paceFactor*g.took, most)
 	}
 	if g.small++; full {
 		g.small = 0

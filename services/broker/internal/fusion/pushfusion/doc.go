@@ -50,7 +50,8 @@
 //   - A partition that was idle for a second becomes ready.
 //   - parallelPartitions are ready, or parallelBytes arrived as fast as they are written.
 //   - Most requests have arrived and an idle gap follows.
-//   - MaxGather has passed since the last bundle (less for few producers).
+//   - MaxGather has passed since the last bundle. It is less for few producers, and nothing unless
+//     the database is busy (admission.Gate.Delay).
 //
 // A gap in the offsets shows that other brokers write to the same partitions, and producers may
 // be rotating among the brokers. The estimate is then kept for a few bundles. A minority of the

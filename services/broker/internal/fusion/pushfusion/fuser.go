@@ -349,7 +349,7 @@ func (f *Fuser) startBeside(s *shard) {
 
 // drain writes bundles until the shard has no ready partition.
 func (f *Fuser) drain(s *shard) {
-	for s.linger(f.cfg.MaxGather) {
+	for s.linger(f.Admission.Delay(f.cfg.MaxGather)) {
 		release, err := f.Admission.AcquireShared(context.Background(), admission.Push)
 		if err != nil {
 			// Requests that have waited that long withdraw their parts themselves.

@@ -56,6 +56,9 @@ type Config struct {
 	MaxWaiting int
 	// MaxWait is the longest time that a request may wait (default 10 s).
 	MaxWait time.Duration
+	// BusyRequests is the average number of requests that use the database or wait for it, from which
+	// Delay counts it as the bottleneck. With 0 it always does.
+	BusyRequests int
 
 	shares [classes]float64 // Shares, normalized to be positive and to sum to 1
 }

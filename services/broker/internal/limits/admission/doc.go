@@ -21,6 +21,11 @@
 // AcquireShared. Enter counts such requests against the same limit as the queue, and the caller
 // withdraws those that have waited for MaxWait.
 //
+// # Load
+//
+// The gate averages the requests that use the database or wait for it. Delay scales the waits that let
+// requests share transactions by that number, so a quiet system does not wait at all.
+//
 // # The budget
 //
 // The best concurrency depends on how long the database takes to flush its WAL, because one flush

@@ -35,6 +35,7 @@ type Gate struct {
 	classes    [classes]class
 	live       queue   // admitted requests, oldest first
 	turn       float64 // virtual start time of the most recent turn
+	load       load
 	groups     commitGroups
 	counters   tickCounters // collected since the last tick
 	lastGroups groupSample  // from the last tick, for the metrics
@@ -81,6 +82,7 @@ func (g *Gate) acquire(ctx context.Context, c Class, bounded bool) (release func
 	}
 	t := &waiter{class: c}
 	g.mu.Lock()
+	g.measureLoad()
 	l := &g.classes[c]
 	if l.waiting.len == 0 && g.admits(c) {
 		g.take(c)
@@ -112,6 +114,7 @@ func (g *Gate) wait(ctx context.Context, t *waiter) (func(), error) {
 		err = ErrOverloaded
 	}
 	g.mu.Lock()
+	g.measureLoad()
 	select {
 	case <-t.granted:
 		// The slot was granted while the request was giving up, so pass it on.
@@ -140,10 +143,12 @@ func (g *Gate) Enter(ctx context.Context, c Class) (leave func(), err error) {
 		g.metrics.rejected(ctx, c)
 		return nil, ErrOverloaded
 	}
+	g.measureLoad()
 	g.classes[c].entered++
 	g.mu.Unlock()
 	return func() {
 		g.mu.Lock()
+		g.measureLoad()
 		g.classes[c].entered--
 		g.mu.Unlock()
 	}, nil
@@ -192,6 +197,7 @@ func (g *Gate) releaser(t *waiter) func() {
 	return func() {
 		g.mu.Lock()
 		defer g.mu.Unlock()
+		g.measureLoad()
 		g.live.remove(t)
 		g.counters.record(t.class, time.Since(t.since))
 		g.free(t.class)

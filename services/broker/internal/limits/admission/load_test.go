@@ -1,0 +1,57 @@
+package admission
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"go.opentelemetry.io/otel/metric/noop"
+)
+
+func TestDelayFollowsTheRequestsAtTheDatabase(t *testing.T) {
+	t.Parallel()
+	const most = 20 * time.Millisecond
+	for name, c := range map[string]struct {
+		busy, pushes, throttledPops, claims int
+		want                                time.Duration
+	}{
+		"half of the limit":      {busy: 12, pushes: 6},
+		"between":                {busy: 12, pushes: 6, claims: 3, want: most / 2},
+		"the limit":              {busy: 12, pushes: 12, want: most},
+		"beyond it":              {busy: 12, pushes: 100, want: most},
+		"pops that are held":     {busy: 12, throttledPops: 100},
+		"a limit of 0 when idle": {want: most},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				g := newGate(t, Config{BusyRequests: c.busy}, noop.Meter{})
+				var ends []func()
+				keep := func(end func(), err error) {
+					require.NoError(t, err)
+					ends = append(ends, end)
+				}
+				for range c.pushes {
+					keep(g.Enter(t.Context(), Push))
+				}
+				for range c.throttledPops {
+					keep(g.Enter(t.Context(), Pop))
+				}
+				for range c.claims {
+					keep(g.Acquire(t.Context(), Pop))
+				}
+				idle := most * time.Duration(1-min(c.busy, 1))
+				require.Equal(t, idle, g.Delay(most), "a burst alone is no load")
+				time.Sleep(loadSpan)
+				require.Equal(t, c.want, g.Delay(most))
+
+				for _, end := range ends {
+					end()
+				}
+				time.Sleep(loadSpan)
+				require.Equal(t, idle, g.Delay(most))
+			})
+		})
+	}
+}
