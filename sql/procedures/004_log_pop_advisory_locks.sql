@@ -156,7 +156,7 @@ $$;
 -- queue, else the group. If the wider lock is taken, it locks a few partitions and leaves the
 -- others to the next pop.
 --
--- The limit admits the 64 candidates of a hot-list pop. With a lower one, concurrent consumers of
+-- The limit admits a full batch of fused pops. With a lower one, concurrent consumers of
 -- new partitions would each need the whole queue, and all but one would come back empty.
 CREATE OR REPLACE FUNCTION queen.log_lock_new_cursors_v1(p_pids UUID[], p_group TEXT)
 RETURNS UUID[]
