@@ -65,9 +65,6 @@ func TestTwoSweepersFireEachInstantOnce(t *testing.T) {
 	proxy.Cut()
 	c.awaitSchedules(t)
 	require.Equal(t, n, c.stored(t))
-	harness.Eventually(t, timeout, "the sweepers count their messages", func() bool {
-		return metricOf(t, sweepers[0], "queen_schedules_fired_total")+metricOf(t, sweepers[1], "queen_schedules_fired_total") == float64(n-scheduleStep)
-	})
 
 	// An application repeats its PUT all the time.
 	const payload = `{"b": 1.0,"a":2}`
@@ -98,6 +95,12 @@ func TestTwoSweepersFireEachInstantOnce(t *testing.T) {
 		require.Equal(t, map[string]string{"h": "v"}, m.Headers)
 		previous = at
 	}
+
+	// A held sweeper goes on once PostgreSQL ends its idle transaction, so its share is unknown.
+	harness.Eventually(t, timeout, "the sweepers count their messages", func() bool {
+		fired := int(metricOf(t, sweepers[0], "queen_schedules_fired_total") + metricOf(t, sweepers[1], "queen_schedules_fired_total"))
+		return fired >= len(popped.Messages) && fired <= n+len(popped.Messages)
+	})
 }
 
 func TestAScheduleWaitsForASweeperWithItsKey(t *testing.T) {
