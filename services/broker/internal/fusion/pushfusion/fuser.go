@@ -269,6 +269,11 @@ func (f *Fuser) pushTogether(ctx context.Context, parts []Part) (stored bool) {
 	if len(parts) == 0 {
 		return false
 	}
+	// A client that batches keeps the database busy with a few requests.
+	if others := len(parts) - 1; others > 0 {
+		f.Admission.AddLoad(others)
+		defer f.Admission.AddLoad(-others)
+	}
 	b := &request{ctx: ctx, span: dbcall.RecordedSpan(ctx), done: make(chan struct{})}
 	b.left.Store(int32(len(parts)))
 	for rest := parts; len(rest) > 0; {

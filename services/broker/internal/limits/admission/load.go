@@ -9,11 +9,12 @@ const loadSpan = 100 * time.Millisecond
 type load struct {
 	average float64
 	at      time.Time
+	extra   int // see AddLoad
 }
 
 // measureLoad brings the average up to date. Call it under g.mu, before a count changes.
 func (g *Gate) measureLoad() {
-	requests := 0
+	requests := g.load.extra
 	for c := range classes {
 		l := &g.classes[c]
 		own := l.inUse + l.waiting.len
@@ -26,6 +27,15 @@ func (g *Gate) measureLoad() {
 	now := time.Now()
 	g.load.average += (float64(requests) - g.load.average) * min(1, float64(now.Sub(g.load.at))/float64(loadSpan))
 	g.load.at = now
+}
+
+// AddLoad changes the number of requests that count as load, without admitting any. It is for a request
+// that gives the database the work of several.
+func (g *Gate) AddLoad(requests int) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.measureLoad()
+	g.load.extra += requests
 }
 
 // Delay returns how much of a delay that lets requests share transactions is worth waiting now:

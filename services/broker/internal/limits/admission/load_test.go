@@ -13,15 +13,16 @@ func TestDelayFollowsTheRequestsAtTheDatabase(t *testing.T) {
 	t.Parallel()
 	const most = 20 * time.Millisecond
 	for name, c := range map[string]struct {
-		busy, pushes, throttledPops, claims int
-		want                                time.Duration
+		busy, pushes, throttledPops, claims, added int
+		want                                       time.Duration
 	}{
-		"half of the limit":      {busy: 12, pushes: 6},
-		"between":                {busy: 12, pushes: 6, claims: 3, want: most / 2},
-		"the limit":              {busy: 12, pushes: 12, want: most},
-		"beyond it":              {busy: 12, pushes: 100, want: most},
-		"pops that are held":     {busy: 12, throttledPops: 100},
-		"a limit of 0 when idle": {want: most},
+		"half of the limit":       {busy: 12, pushes: 6},
+		"between":                 {busy: 12, pushes: 6, claims: 3, want: most / 2},
+		"the limit":               {busy: 12, pushes: 12, want: most},
+		"a push of 12 partitions": {busy: 12, pushes: 1, added: 11, want: most},
+		"beyond it":               {busy: 12, pushes: 100, want: most},
+		"pops that are held":      {busy: 12, throttledPops: 100},
+		"a limit of 0 when idle":  {want: most},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -41,11 +42,13 @@ func TestDelayFollowsTheRequestsAtTheDatabase(t *testing.T) {
 				for range c.claims {
 					keep(g.Acquire(t.Context(), Pop))
 				}
+				g.AddLoad(c.added)
 				idle := most * time.Duration(1-min(c.busy, 1))
 				require.Equal(t, idle, g.Delay(most), "a burst alone is no load")
 				time.Sleep(loadSpan)
 				require.Equal(t, c.want, g.Delay(most))
 
+				g.AddLoad(-c.added)
 				for _, end := range ends {
 					end()
 				}
