@@ -17,8 +17,8 @@ const (
 	// maintenance is the timeout for anything that needs a maintainer cycle.
 	maintenance = 20 * time.Second
 
-	// maintainerMemory is the limit on a maintainer's peak resident memory.
-	maintainerMemory = 40 << 20
+	// maintainerMemory is the limit on the memory that a maintainer allocates, which is about half of it.
+	maintainerMemory = 24 << 20
 
 	leaderLock = 737001
 )
@@ -330,5 +330,7 @@ func TestMaintainerStaysSmall(t *testing.T) {
 		m.Get(t, "/metrics")
 		return totalMessages(t, b, q) == 0
 	})
-	require.Less(t, m.PeakMemory(t), int64(maintainerMemory))
+	used := m.PeakMemory(t)
+	t.Logf("%d MiB", used>>20)
+	require.Less(t, used, int64(maintainerMemory))
 }

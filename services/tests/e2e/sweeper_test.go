@@ -16,8 +16,8 @@ const (
 	// sweeping is the timeout for anything that needs a sweeper cycle.
 	sweeping = 20 * time.Second
 
-	// sweeperMemory is the limit on an idle sweeper's peak resident memory.
-	sweeperMemory = 40 << 20
+	// sweeperMemory is the limit on the memory that an idle sweeper allocates, which is about half of it.
+	sweeperMemory = 24 << 20
 )
 
 // scheduleInDatabase schedules a timer that is due now, without going through a broker.

@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -95,7 +94,9 @@ func (s *service) Ended() <-chan struct{} { return s.proc.Done() }
 // Err returns the process's exit error, which is nil for a clean exit.
 func (s *service) Err() error { return s.proc.Err() }
 
-// PeakMemory returns the process's peak resident memory in bytes, or 0 on a system without /proc.
+// PeakMemory returns the peak of the resident memory that the process has allocated, in bytes, or 0
+// on a system without /proc. It leaves out the pages of the binary, because the kernel maps more or
+// fewer of them depending on what its cache holds.
 func (s *service) PeakMemory(t testing.TB) int64 {
 	t.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.PID()))
@@ -103,14 +104,14 @@ func (s *service) PeakMemory(t testing.TB) int64 {
 		return 0
 	}
 	require.NoError(t, err)
-	for line := range strings.Lines(string(text)) {
-		if value, found := strings.CutPrefix(line, "VmHWM:"); found {
-			kib, err := strconv.ParseInt(strings.TrimSpace(strings.TrimSuffix(strings.TrimSpace(value), "kB")), 10, 64)
-			require.NoError(t, err, line)
-			return kib << 10
-		}
+	size := func(name string) int64 {
+		_, rest, _ := strings.Cut(string(text), "\n"+name+":")
+		var kib int64
+		_, err := fmt.Sscan(rest, &kib)
+		require.NoError(t, err, name)
+		return kib << 10
 	}
-	return 0
+	return size("VmHWM") - size("RssFile")
 }
 
 // Log returns the output of the process, across restarts.
