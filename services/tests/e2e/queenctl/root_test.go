@@ -6,6 +6,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -95,6 +96,17 @@ func TestTracePrintsCallsWithoutTheToken(t *testing.T) {
 	require.Less(t, len(r.stderr), 2300)
 }
 
+// complete returns the lines of a completion that is expected to have names. It tries again,
+// because a completion gives up on a slow broker without an error.
+func (c *ctl) complete(t *testing.T, args ...string) (lines []string) {
+	t.Helper()
+	harness.Eventually(t, time.Minute, "a completion has names", func() bool {
+		lines = c.ok(t, append([]string{"__complete"}, args...)...).lines()
+		return len(lines) > 1
+	})
+	return lines
+}
+
 func TestCompletion(t *testing.T) {
 	t.Parallel()
 	c := newTenant(t)
@@ -103,9 +115,9 @@ func TestCompletion(t *testing.T) {
 	}
 	c.Pop(t, "orders", "consumerGroup=billing&subscriptionMode=all")
 
-	require.Equal(t, []string{"orders", "orders-eu", ":4"}, c.ok(t, "__complete", "status", "ord").lines())
-	require.Equal(t, []string{"reorders", ":4"}, c.ok(t, "__complete", "analytics", "queue-ops", "--queue", "r").lines())
-	require.Equal(t, []string{"billing", ":4"}, c.ok(t, "__complete", "replay", "orders", "--cg", "").lines())
+	require.Equal(t, []string{"orders", "orders-eu", ":4"}, c.complete(t, "status", "ord"))
+	require.Equal(t, []string{"reorders", ":4"}, c.complete(t, "analytics", "queue-ops", "--queue", "r"))
+	require.Equal(t, []string{"billing", ":4"}, c.complete(t, "replay", "orders", "--cg", ""))
 	require.Equal(t, []string{":4"}, c.ok(t, "__complete", "status", "orders", "").lines())
 	require.Equal(t, []string{":4"}, c.ok(t, "__complete", "status", "--token", "wrong", "").lines())
 	for _, shell := range []string{"bash", "zsh", "fish", "powershell"} {

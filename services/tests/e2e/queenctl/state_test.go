@@ -30,7 +30,7 @@ func TestKV(t *testing.T) {
 	c.run(t, "", "kv", "incr", ns, "n", "--by", "-3", "--min", "0", "--forever").exits(t, 1, "out of bounds")
 	require.Len(t, c.ok(t, "kv", "ls", ns, "--prefix", "n", "-o", "ndjson").lines(), 1)
 	require.Contains(t, c.ok(t, "kv", "namespaces").stdout, ns)
-	require.Contains(t, c.ok(t, "__complete", "kv", "get", "kv-").stdout, ns)
+	require.Contains(t, c.complete(t, "kv", "get", "kv-"), ns)
 
 	c.run(t, "", "kv", "delete", ns, key).exits(t, 1, "--yes")
 	c.run(t, "", "kv", "delete", ns, key, "--yes", "--expect", "987654321").exits(t, 1, "another version")

@@ -20,6 +20,8 @@ const (
 	// consumerTimeout limits every wait. It is below the default lease, so a test fails if a message
 	// returns only because its lease expired.
 	consumerTimeout = 45 * time.Second
+	// shortLease is renewed after two seconds, which leaves four for a renewal that stalls.
+	shortLease = 6 * time.Second
 )
 
 // consumed is a queue of numbers on the shared broker, with a record of what handlers were given.

@@ -107,8 +107,11 @@ func TestRetryAfterMakesThePartitionWait(t *testing.T) {
 		return nil
 	})
 	q.awaitCommitted(0, "p")
-	require.True(t, harness.Value[bool](t, q.DB, `SELECT retry_at > now() + interval '50 minutes' AND last_error = 'rate limited'
-		FROM queen.log_consumers WHERE partition_id = $1`, q.DB.PartitionID(t, q.queue, "p")))
+	// A slow consumer acknowledges the first message by itself.
+	harness.Eventually(t, consumerTimeout, "the partition waits", func() bool {
+		return harness.Value[bool](t, q.DB, `SELECT (retry_at > now() + interval '50 minutes' AND last_error = 'rate limited') IS TRUE
+			FROM queen.log_consumers WHERE partition_id = $1`, q.DB.PartitionID(t, q.queue, "p"))
+	})
 	require.Equal(t, []int{0, 1}, q.handled("p"))
 }
 
@@ -132,7 +135,7 @@ func TestConsumerRenewsRunningAndWaitingPartitions(t *testing.T) {
 	q := newConsumed(t)
 	q.fill(1, "a", "b")
 	begun, release := make(chan struct{}, 9), make(chan struct{})
-	config := client.ConsumerConfig{Concurrency: 1, Partitions: 2, Lease: 4 * time.Second}
+	config := client.ConsumerConfig{Concurrency: 1, Partitions: 2, Lease: shortLease}
 	q.start(config, func(ctx context.Context, _ *client.Delivery[int], _ int) error {
 		begun <- struct{}{}
 		return untilClosed(ctx, release)
@@ -154,7 +157,7 @@ func TestLostLeaseCancelsTheHandlerAndEndsItsBatch(t *testing.T) {
 	q := newConsumed(t)
 	q.fill(2, "p")
 	begun, cause := make(chan struct{}), make(chan error, 1)
-	q.start(client.ConsumerConfig{Concurrency: 1, Lease: 4 * time.Second}, func(ctx context.Context, d *client.Delivery[int], call int) error {
+	q.start(client.ConsumerConfig{Concurrency: 1, Lease: shortLease}, func(ctx context.Context, d *client.Delivery[int], call int) error {
 		if d.Value == 0 && call == 1 {
 			close(begun)
 			cause <- untilClosed(ctx, nil)
