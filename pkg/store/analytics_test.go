@@ -352,8 +352,10 @@ func TestChangedPartitionsReportErrorsPerEntry(t *testing.T) {
 func TestTheSafeTimeIsBehindTheOldestTransaction(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
+	before := time.Now()
 	_, safe := b.changed()
-	require.WithinDuration(t, time.Now().Add(-5*time.Second), safe, 4*time.Second)
+	// The lower bound allows for a transaction of autovacuum.
+	require.WithinRange(t, safe, before.Add(-9*time.Second), time.Now().Add(-5*time.Second))
 	b.inside(`SELECT 1`, func() {
 		var at time.Time
 		b.one([]any{&at}, `SELECT min(xact_start) FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()`)

@@ -38,8 +38,18 @@ func TestTheLoopPollsOftenOnlyWhileMessagesCome(t *testing.T) {
 	m.lastSent = m.lastSent.Add(-busyFor)
 	idle("the last message is old")
 
-	f.exec(`UPDATE queen.log_staged_delayed SET deliver_at = now() + INTERVAL '500 milliseconds'`)
-	require.LessOrEqual(t, time.Until(m.cycle(t.Context(), new(Report)).wake), 500*time.Millisecond)
+	for deadline := time.Now().Add(timeout); ; {
+		f.exec(`SELECT queen.send('q', '1', deliver_at => now() + INTERVAL '1 hour')`)
+		f.exec(`UPDATE queen.log_staged_delayed SET deliver_at = now() + INTERVAL '500 milliseconds'`)
+		var r Report
+		// After a stall the rows are due already, which says nothing about the wait for them.
+		if o := m.cycle(t.Context(), &r); r.Promoted == 0 {
+			require.NoError(t, o.err)
+			require.LessOrEqual(t, time.Until(o.wake), 500*time.Millisecond)
+			return
+		}
+		require.True(t, time.Now().Before(deadline), "the rows are always promoted at once")
+	}
 }
 
 func TestDueWorkWithoutProgressIsTriedWithBackoff(t *testing.T) {
