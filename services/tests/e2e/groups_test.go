@@ -491,8 +491,9 @@ func TestMeshSeekWakesAPopOnAnotherBroker(t *testing.T) {
 		w.requireParked(t, 200*time.Millisecond)
 		a := change(here)
 		require.Equal(t, http.StatusOK, a.Status, a)
+		changed := time.Now()
 		require.Equal(t, numbers(0, 2), w.wait(t).Payloads())
-		require.Less(t, w.took, 3*time.Second, "change %d: a consumer's idle timeout is 3 s", i)
+		require.Less(t, w.began.Add(w.took).Sub(changed), lostHintLimit(), "change %d", i)
 	}
 }
 

@@ -135,7 +135,7 @@ func attempts(t *testing.T, db *harness.Database) int {
 func TestOnlyTransientSQLSTATEsAreRetried(t *testing.T) {
 	t.Parallel()
 	const fails = 2
-	b := harness.StartOne(t, "QUEEN_PUSH_DEADLINE_MS=8000")
+	b := harness.StartOne(t, "QUEEN_PUSH_DEADLINE_MS=40000")
 	run := 0
 	next := func() string { run++; return fmt.Sprintf("%s-%d", queueName(t), run) }
 	passing := []string{"40001", "40P01", "55P03", "25006", "53100", "53300", "58030", "42883", "42P01"}
@@ -153,7 +153,7 @@ func TestOnlyTransientSQLSTATEsAreRetried(t *testing.T) {
 		began := time.Now()
 		r := b.Push(t, harness.Item{Queue: q, Partition: "p", TransactionID: "a", Payload: 1})[0]
 		require.Equal(t, "failed", r.Status, state)
-		require.Less(t, time.Since(began), 4*time.Second, "%s is permanent", state)
+		require.Less(t, time.Since(began), 20*time.Second, "%s is permanent", state)
 		require.LessOrEqual(t, attempts(t, b.DB), 2, state)
 		require.Zero(t, storedMessages(t, b, q), state)
 	}

@@ -139,14 +139,14 @@ func TestExtendCoversEveryPartitionOfThePop(t *testing.T) {
 func TestRenewedLeaseOutlivesItsFirstTerm(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	b.Configure(t, q, `{"leaseTime":3}`)
+	b.Configure(t, q, `{"leaseTime":5}`)
 	b.PushEach(t, q, "", 1)
 	p := b.Pop(t, q, "")
 	first := *b.DB.Cursor(t, q, "Default", harness.QueueMode).ExpiresAt
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	for time.Now().Before(first.Add(500 * time.Millisecond)) {
-		require.True(t, b.Extend(t, p.LeaseID, `{"seconds":5}`).Success)
+		require.True(t, b.Extend(t, p.LeaseID, `{"seconds":60}`).Success)
 		got, err := b.TryPop(ctx, harness.PopPath(q, "wait=true&timeout=300"))
 		require.NoError(t, err)
 		got.RequireEmpty(t)
