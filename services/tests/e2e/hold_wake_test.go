@@ -60,10 +60,9 @@ func TestAHeldPartitionReachesAPopOnAnotherBrokerWithoutPolling(t *testing.T) {
 				postOK(t, one, scope+"/resume", "")
 				served(w, time.Time{})
 
-				until := time.Now().Add(2 * time.Second)
-				postOK(t, one, scope+"/pause", fmt.Sprintf(`{"until":%q}`, until.Format(time.RFC3339Nano)))
+				until := pauseBriefly(t, one, scope+"/pause", func(at time.Time) any { return at.Format(time.RFC3339Nano) })
 				retryIn(t, one, p, 0)
-				served(park(t.Context(), other, path), until.Truncate(time.Millisecond))
+				served(park(t.Context(), other, path), until)
 			}
 		})
 	}

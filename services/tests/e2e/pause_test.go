@@ -158,6 +158,20 @@ func TestAPauseMayPrecedeItsPartitionAndItsGroup(t *testing.T) {
 	require.Equal(t, held[0], o.next().TransactionID)
 }
 
+// pauseBriefly pauses for two seconds and returns the end, which encode turns into the request's
+// until. It tries again if that time had passed before the broker saw it.
+func pauseBriefly(t *testing.T, b *harness.Broker, path string, encode func(time.Time) any) (until time.Time) {
+	t.Helper()
+	var a harness.Response
+	harness.Eventually(t, time.Minute, "a pause arrives before its end", func() bool {
+		until = time.Now().Add(2 * time.Second).Truncate(time.Millisecond)
+		a = b.Post(t, path, mustJSON(t, object{"until": encode(until)}))
+		return a.Status != http.StatusBadRequest || time.Now().Before(until)
+	})
+	require.Equal(t, http.StatusOK, a.Status, a)
+	return until
+}
+
 func TestAPauseEndsAtItsTime(t *testing.T) {
 	t.Parallel()
 	for _, partition := range []string{"", "p"} {
@@ -170,8 +184,7 @@ func TestAPauseEndsAtItsTime(t *testing.T) {
 			_, rows := o.stuck("")
 			require.Equal(t, "2200-01-01T00:00:00.000Z", rows[0]["until"])
 
-			until := time.Now().Add(2 * time.Second).Truncate(time.Millisecond)
-			o.do(partition, "pause", fmt.Sprintf(`{"until":%d}`, until.UnixMilli()))
+			until := pauseBriefly(t, o.b, o.path(partition, "pause"), func(at time.Time) any { return at.UnixMilli() })
 			o.next()
 			require.False(t, time.Now().Before(until))
 			require.Empty(t, o.states(""))

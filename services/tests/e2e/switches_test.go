@@ -1,6 +1,7 @@
 package e2e_test
 
 import (
+	"net/http"
 	"testing"
 	"time"
 
@@ -188,11 +189,22 @@ func leaseScenario(t *testing.T, b *harness.Broker, q string) {
 	b.AckOK(t, "", again.Acks("completed")...)
 }
 
+// popNowOrWait pops without waiting, and then with a long poll if that got nothing. After a stall
+// the first pop is right to deliver, so the caller checks the age of the messages.
+func popNowOrWait(t *testing.T, b *harness.Broker, q string) harness.Popped {
+	t.Helper()
+	p, err := b.TryPop(t.Context(), harness.PopPath(q, "batch=10"))
+	require.NoError(t, err)
+	if p.Status == http.StatusNoContent {
+		return b.Pop(t, q, "batch=10&wait=true&timeout=20000")
+	}
+	return p
+}
+
 func windowScenario(t *testing.T, b *harness.Broker, q string) {
 	b.Configure(t, q, `{"windowBuffer":2}`)
 	b.PushTogether(t, q, "", 3)
-	b.RequireNone(t, harness.PopPath(q, "batch=10"))
-	p := b.Pop(t, q, "batch=10&wait=true&timeout=20000")
+	p := popNowOrWait(t, b, q)
 	require.Equal(t, numbers(0, 3), p.Payloads())
 	require.GreaterOrEqual(t, time.Since(createdAt(t, p.Messages[0])), 2*time.Second)
 }
@@ -200,8 +212,7 @@ func windowScenario(t *testing.T, b *harness.Broker, q string) {
 func delayScenario(t *testing.T, b *harness.Broker, q string) {
 	b.Configure(t, q, `{"delayedProcessing":2}`)
 	b.PushEach(t, q, "", 2)
-	b.RequireNone(t, harness.PopPath(q, ""))
-	p := b.Pop(t, q, "batch=10&wait=true&timeout=20000")
+	p := popNowOrWait(t, b, q)
 	require.NotEmpty(t, p.Messages)
 	require.Equal(t, numbers(0, len(p.Messages)), p.Payloads())
 	require.GreaterOrEqual(t, time.Since(createdAt(t, p.Messages[0])), 2*time.Second)

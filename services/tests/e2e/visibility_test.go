@@ -48,9 +48,10 @@ func TestDelayedProcessingHidesYoungMessages(t *testing.T) {
 			b.PushEach(t, q, "", 1)
 			p, err := b.TryPop(t.Context(), path(q))
 			require.NoError(t, err)
-			p.RequireEmpty(t)
-			require.Equal(t, int64(-1), cursorOr(b.DB.Cursor(t, q, "Default", harness.QueueMode), -1), "hidden is not consumed")
-			p = popUntil(t, b, path(q))
+			if p.Status == http.StatusNoContent { // after a stall, the message is old enough already
+				require.Equal(t, int64(-1), cursorOr(b.DB.Cursor(t, q, "Default", harness.QueueMode), -1), "hidden is not consumed")
+				p = popUntil(t, b, path(q))
+			}
 			require.Len(t, p.Messages, 1)
 			require.GreaterOrEqual(t, time.Since(createdAt(t, p.Messages[0])), 2*time.Second)
 		})
