@@ -390,9 +390,13 @@ func TestDoOnKeepsSessionAfterStatementTimeout(t *testing.T) {
 	require.Equal(t, "57014", pg.Code)
 	require.NoError(t, run(t.Context(), "SELECT 1"), "it is still open")
 
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-	defer cancel()
-	require.ErrorIs(t, run(ctx, "SELECT pg_sleep(300)"), context.DeadlineExceeded)
+	// A deadline that passes before the statement is sent leaves the connection open.
+	for limit := 20 * time.Millisecond; limit < 10*time.Second && !own.IsClosed(); limit *= 4 {
+		ctx, cancel := context.WithTimeout(t.Context(), limit)
+		err := run(ctx, "SELECT pg_sleep(300)")
+		cancel()
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+	}
 	require.True(t, own.IsClosed(), "a cancel request may still be on its way")
 }
 

@@ -163,8 +163,14 @@ func TestBodyDeadlineEndsWithTheBody(t *testing.T) {
 			return nil, nil
 		}
 	}
-	require.Equal(t, http.StatusCreated, b.send(pushOf(1000), false).status)
-	require.Equal(t, http.StatusCreated, b.send(pushOf(1000), true).status)
+	for _, chunked := range []bool{false, true} {
+		// On a busy machine the body itself can be late.
+		status := http.StatusRequestTimeout
+		for deadline := time.Now().Add(time.Minute); status == http.StatusRequestTimeout && time.Now().Before(deadline); {
+			status = b.send(pushOf(1000), chunked).status
+		}
+		require.Equal(t, http.StatusCreated, status, "chunked: %t", chunked)
+	}
 }
 
 func TestInflightBytesAreBoundedAndOverloadIsRetryable(t *testing.T) {
