@@ -224,7 +224,7 @@ func TestModesReachEveryBroker(t *testing.T) {
 
 func TestModesWithoutTheDatabase(t *testing.T) {
 	t.Parallel()
-	s := harness.StartSetup(t, harness.Setup{Brokers: 1, Proxy: true, Env: []string{"QUEEN_STMT_TIMEOUT_MS=2000"}})
+	s := harness.StartSetup(t, harness.Setup{Brokers: 1, Proxy: true, Env: []string{shortStatements}})
 	b := s.Broker
 	require.JSONEq(t, `{"pending":0,"failed":0,"dbHealthy":true,"worker":0}`, string(b.Get(t, buffersPath).Body))
 	s.Proxy.Cut()

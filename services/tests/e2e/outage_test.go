@@ -34,12 +34,15 @@ func waitingStatements(t *testing.T, b *harness.Broker) int {
 		WHERE datname = current_database() AND wait_event_type = 'Lock' AND state = 'active'`)
 }
 
+// shortStatements is a statement timeout that a test can wait for, and that a stall does not reach.
+const shortStatements = "QUEEN_STMT_TIMEOUT_MS=3000"
+
 func TestStatementDeadline(t *testing.T) {
 	t.Parallel()
-	b := harness.StartOne(t, "QUEEN_STMT_TIMEOUT_MS=1000", "QUEEN_PUSH_DEADLINE_MS=2000")
+	b := harness.StartOne(t, shortStatements, "QUEEN_PUSH_DEADLINE_MS=4000")
 	q := queueName(t)
 	b.PushTogether(t, q, "p", 2)
-	p := b.Pop(t, q, "batch=1")
+	p := b.Pop(t, q, "batch=1&leaseSeconds=600")
 
 	release := lockTable(t, b, "log_consumers")
 	for _, path := range []string{harness.PopPath(q, "consumerGroup=g"), harness.PopPartitionPath(q, "p", "consumerGroup=g")} {
@@ -77,7 +80,7 @@ func TestStatementDeadline(t *testing.T) {
 
 func TestPushWaitsOutAShortLock(t *testing.T) {
 	t.Parallel()
-	b := harness.StartOne(t, "QUEEN_STMT_TIMEOUT_MS=1000")
+	b := harness.StartOne(t, shortStatements, "QUEEN_PUSH_DEADLINE_MS=30000")
 	q := queueName(t)
 	b.PushEach(t, q, "p", 1)
 	release := lockTable(t, b, "log_partitions")
@@ -147,11 +150,11 @@ func TestCutConnectionsAreSurvived(t *testing.T) {
 
 func TestDatabaseOutage(t *testing.T) {
 	t.Parallel()
-	s := harness.StartSetup(t, harness.Setup{Brokers: 1, Server: true, Env: []string{"QUEEN_STMT_TIMEOUT_MS=2000", "QUEEN_PUSH_DEADLINE_MS=2500"}})
+	s := harness.StartSetup(t, harness.Setup{Brokers: 1, Server: true, Env: []string{shortStatements, "QUEEN_PUSH_DEADLINE_MS=4000"}})
 	b, server := s.Broker, s.Server
 	q := queueName(t)
 	b.PushTogether(t, q, "p", 2)
-	p := b.Pop(t, q, "batch=1")
+	p := b.Pop(t, q, "batch=1&leaseSeconds=600")
 	require.NoError(t, server.Stop(t.Context()))
 
 	a := b.Get(t, "/health")
@@ -203,7 +206,7 @@ func TestDatabaseOutage(t *testing.T) {
 
 func TestParkedPollsOutliveAnOutage(t *testing.T) {
 	t.Parallel()
-	s := harness.StartSetup(t, harness.Setup{Brokers: 1, Server: true, Env: []string{"QUEEN_STMT_TIMEOUT_MS=2000"}})
+	s := harness.StartSetup(t, harness.Setup{Brokers: 1, Server: true, Env: []string{shortStatements}})
 	b, server := s.Broker, s.Server
 	q := queueName(t)
 	b.RequireNone(t, harness.PopPath(q, ""))

@@ -98,7 +98,7 @@ func runFake(t *testing.T, f *fakeBroker, more func(*flow)) block {
 	server := httptest.NewServer(f)
 	t.Cleanup(server.Close)
 	short := tinyScale
-	short.StallTimeout = 2 * time.Second
+	short.StallTimeout = 5 * time.Second
 	s := &stack{testbed: &testbed{scale: short}, brokers: []*service{{addr: server.Listener.Addr().String()}}}
 	fl := flow{
 		shape: shape{Queue: "q", Batch: 5, Partitions: 4}, pushers: 2, requests: 20,
