@@ -101,7 +101,7 @@ func (l *List) Checkout(tenant uuid.UUID, queue, group string, k, batch int) (*C
 	q.used.Store(true)
 	// Read this before looking for partitions. Otherwise a rescan that finished in between could
 	// make a ring that it just filled appear empty.
-	cold := r.rescan.cold(now, l.cfg.Reseed)
+	cold := r.rescan.cold(now, r.watched.Load(), l.cfg.Reseed)
 	if r.ready.Load() == 0 && !r.armed.Load() {
 		return nil, r.emptyState(now, cold)
 	}

@@ -68,6 +68,8 @@ const (
 	phaseSpread     = 15 * time.Second      // shortest period over which rescans are staggered
 	rescanPause     = 50 * time.Millisecond // shortest pause between two rescans of a ring
 	rescanShare     = 4                     // a requested rescan waits this multiple of the last one's duration
+	periodicShare   = 20                    // periodic rescans are this multiple of their duration apart
+	stretchMax      = 10                    // but at most this multiple of Config.Reseed
 	maxRescans      = 2                     // concurrent background rescans
 	watchBatch      = 256                   // rings per watch query
 	watchLimit      = 5000                  // partitions per ring and watch query

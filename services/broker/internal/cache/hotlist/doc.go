@@ -104,7 +104,8 @@
 // Reseed registers a ring before it reads the first page, so that no signal is lost in between. An
 // empty ring reports Cold until its first rescan has finished, and while a requested rescan is due.
 // Rescans always read all partitions and ignore watermarks. Rings without recent pops are not
-// rescanned.
+// rescanned. A rescan of a million partitions takes seconds, so the interval grows up to tenfold to
+// keep periodic rescans at a twentieth of the time.
 //
 // A rescan reads at most 200 pages of 10,000 partitions, and a queue's table holds at most
 // 2,000,000 partitions. A rescan that reaches either limit stops, and the next one resumes from

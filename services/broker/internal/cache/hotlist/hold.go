@@ -29,9 +29,9 @@ func (s *shard) hold(i int32, now int64, wait time.Duration) {
 	s.park(i, now+int64(min(wait, HoldMax)), held)
 }
 
-// lookAhead is how far ahead a rescan lists the ends of holds. A ring turns cold if it goes that long
-// without a rescan, so a ring that is not cold knows when its partitions are due.
-func (l *List) lookAhead() time.Duration { return 2*l.cfg.Reseed + RescanTick }
+// lookAhead is how far ahead rescans at the given interval list the ends of holds. A ring turns cold if
+// it goes that long without a rescan, so a ring that is not cold knows when its partitions are due.
+func lookAhead(interval time.Duration) time.Duration { return 2*interval + RescanTick }
 
 // setPause records how long the whole group stays paused. Until then, a write parks its partition.
 func (r *ring) setPause(left time.Duration) {

@@ -34,6 +34,8 @@ type rescanState struct {
 	ended     int64
 	retryAt   int64 // earliest time of the next pass after a failure
 	failed    int   // consecutive failed passes
+	// stretched is the interval after the last pass, if the one before took too long for Config.Reseed.
+	stretched time.Duration
 
 	// Passes are numbered, so that all callers that arrive before a pass starts can share it.
 	begun, done uint64
@@ -72,7 +74,7 @@ func (w *rescanState) due(interval time.Duration) int64 {
 }
 
 func (w *rescanState) dueLocked(interval time.Duration) int64 {
-	step, cost := int64(interval), w.ended-w.began
+	step, cost := int64(max(interval, w.stretched)), w.ended-w.began
 	at := max(w.began-mod(w.began-w.phase, step)+step, w.ended+cost)
 	switch {
 	case !w.seeded && !w.requested:
@@ -86,11 +88,13 @@ func (w *rescanState) dueLocked(interval time.Duration) int64 {
 func mod(a, b int64) int64 { return (a%b + b) % b }
 
 // cold reports whether the ring may be incomplete: it has never been rescanned, a requested rescan
-// is due, or it was inactive for so long that rescans stopped.
-func (w *rescanState) cold(now int64, interval time.Duration) bool {
+// is due, or it was inactive for so long that rescans stopped. A stretched interval counts only while
+// the watch query, which last ran at the time watched, finds the writes in between.
+func (w *rescanState) cold(now, watched int64, interval time.Duration) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return !w.seeded || w.requested && w.dueLocked(interval) <= now || now-w.began > 2*int64(interval)+int64(RescanTick) && w.retryAt <= now
+	stale := now-w.began > int64(lookAhead(max(interval, w.stretched))) || now-max(w.began, watched) > int64(lookAhead(interval))
+	return !w.seeded || w.requested && w.dueLocked(interval) <= now || stale && w.retryAt <= now
 }
 
 // Reseed rescans the ring of a group and waits for the result, creating the ring if necessary.
@@ -143,13 +147,18 @@ func (r *ring) reseed(ctx context.Context) error {
 	}
 	w.begun++
 	w.running = make(chan struct{})
+	interval := r.queue.list.cfg.Reseed
+	if w.err == nil {
+		w.stretched = min(periodicShare*time.Duration(w.ended-w.began), stretchMax*interval)
+	}
+	ahead := lookAhead(max(interval, w.stretched))
 	w.began, w.requested = r.queue.list.now(), false
 	k := row
 	if w.moved {
 		k, w.moved = moved, false
 	}
 	w.mu.Unlock()
-	rows, err := r.pass(ctx, k)
+	rows, err := r.pass(ctx, k, ahead)
 	if err != nil && k == moved {
 		w.requestRepair()
 	}
@@ -181,8 +190,8 @@ func (r *ring) endPass(ctx context.Context, rows int, err error) {
 }
 
 // pass reads pages until it wraps around to its starting point or reaches a limit. It marks the
-// partitions with signals of kind k.
-func (r *ring) pass(ctx context.Context, k kind) (rows int, err error) {
+// partitions with signals of kind k, including held ones that are due within ahead.
+func (r *ring) pass(ctx context.Context, k kind, ahead time.Duration) (rows int, err error) {
 	q := r.queue
 	// The rescan can proceed without settings. The ring then defers nothing.
 	_ = q.refresh(ctx)
@@ -194,7 +203,7 @@ func (r *ring) pass(ctx context.Context, k kind) (rows int, err error) {
 	r.rescan.mu.Unlock()
 	after, wrapped := start, start == uuid.Nil
 	for range q.list.limits.pages {
-		refs, waits, err := r.page(ctx, after)
+		refs, waits, err := r.page(ctx, after, ahead)
 		if err != nil {
 			return rows, err
 		}
@@ -231,7 +240,7 @@ func (w *rescanState) resumeAfter(after uuid.UUID) {
 }
 
 // page reads one page while holding an admission slot.
-func (r *ring) page(ctx context.Context, after uuid.UUID) ([]store.PartitionRef, store.Waits, error) {
+func (r *ring) page(ctx context.Context, after uuid.UUID, ahead time.Duration) ([]store.PartitionRef, store.Waits, error) {
 	q, deps := r.queue, &r.queue.list.deps
 	if deps.Admit != nil {
 		release, err := deps.Admit(ctx)
@@ -240,7 +249,7 @@ func (r *ring) page(ctx context.Context, after uuid.UUID) ([]store.PartitionRef,
 		}
 		defer release()
 	}
-	return deps.Store.HotlistRescan(ctx, r.key(), after, q.list.limits.page, q.list.lookAhead())
+	return deps.Store.HotlistRescan(ctx, r.key(), after, q.list.limits.page, ahead)
 }
 
 // markRows marks the partitions of a page, and returns how many fitted into the table. It wakes

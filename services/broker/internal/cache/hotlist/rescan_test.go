@@ -272,6 +272,32 @@ func TestRescansOfRingsAreStaggered(t *testing.T) {
 	require.Greater(t, len(phases), 40)
 }
 
+func TestSlowRescansAreRarer(t *testing.T) {
+	t.Parallel()
+	for cost, want := range map[time.Duration]time.Duration{
+		time.Second: ReseedDefault, 5 * time.Second: 100 * time.Second, 25 * time.Second: stretchMax * ReseedDefault,
+	} {
+		b := setup(t, Config{})
+		var began []int64
+		b.store.onPage = func(uuid.UUID) {
+			began = append(began, b.List.now())
+			b.advance(cost)
+		}
+		b.reseed()
+		for len(began) < 5 {
+			b.advance(time.Second)
+			_, state := b.ask()
+			require.Equal(t, Empty, state, "the ring stays warm while a pop waits")
+			require.NoError(t, b.Poll(t.Context()))
+			b.rescanDue(t.Context())
+		}
+		require.Equal(t, want, time.Duration(began[4]-began[3]), "rescans of %v", cost)
+		b.advance(lookAhead(ReseedDefault) + time.Second)
+		_, state := b.ask()
+		require.Equal(t, Cold, state, "nothing has looked for lost hints meanwhile")
+	}
+}
+
 func TestOnlyActiveRingsAreRescanned(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})

@@ -58,7 +58,7 @@ func (l *List) watchSome(ctx context.Context, rings []*ring, span time.Duration)
 		asked[i], recheck[i] = r.key(), r.takeUnverified()
 	}
 	now := l.now()
-	results, err := l.deps.Store.HotlistWatchAhead(ctx, asked, recheck, span, watchLimit, l.lookAhead())
+	results, err := l.deps.Store.HotlistWatchAhead(ctx, asked, recheck, span, watchLimit, lookAhead(l.cfg.Reseed))
 	if err != nil {
 		for i, r := range rings {
 			if len(recheck[i]) > 0 {
