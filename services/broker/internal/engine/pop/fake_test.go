@@ -39,6 +39,7 @@ type fakeStore struct {
 	errs         []error   // for the next claims
 	minWait      int
 	onClaim      func()
+	onSearch     func() // runs without the lock
 	onProbe      func()
 	pendingPages int // pages of cursors still to be seeded
 	settings     int
@@ -148,6 +149,9 @@ func (f *fakeStore) count(name string) (n int) {
 }
 
 func (f *fakeStore) PopWildcard(_ context.Context, queue string, p store.Pop) ([]store.Popped, error) {
+	if f.onSearch != nil {
+		f.onSearch()
+	}
 	return f.claim("wildcard", queue, "", p)
 }
 

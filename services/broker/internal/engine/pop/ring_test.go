@@ -2,6 +2,8 @@ package pop_test
 
 import (
 	"context"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -51,6 +53,32 @@ func TestFirstContactSearchesAndDerivesTheRing(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, 1, b.store.count("wildcard"), "from now on the ring knows")
 		require.Equal(t, [][]string{{"b"}}, b.store.listed)
+	})
+}
+
+func TestWaitingPopsTakeTurnsToSearch(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := setupRing(t, pop.Config{})
+		b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1")}, []store.Popped{b.claimOf(t, "b", 0, "2")})
+		b.store.pending = []store.PartitionRef{{ID: uuid.New(), Name: "b"}}
+		var searches, delivered atomic.Int32
+		slow := make(chan struct{})
+		b.store.onSearch = func() { searches.Add(1); <-slow }
+		var pops sync.WaitGroup
+		for range 4 {
+			pops.Go(func() {
+				if body, _ := b.svc.Pop(t.Context(), wildcard(query(true, 10*time.Second))); body != nil {
+					delivered.Add(1)
+				}
+			})
+		}
+		synctest.Wait()
+		require.EqualValues(t, 1, searches.Load())
+		close(slow)
+		synctest.Wait()
+		require.EqualValues(t, 2, delivered.Load(), "the others do not wait for their next re-check")
+		pops.Wait()
 	})
 }
 
