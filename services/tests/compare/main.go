@@ -144,6 +144,9 @@ func measure(ctx context.Context, o options, sys system.System, s step) measurem
 		if s.Load.Retention {
 			run.Duration = o.long
 		}
+		if s.Load.Idle > 0 {
+			run.Warmup, run.Duration = idleTimeFactor*o.warmup, idleTimeFactor*o.duration
+		}
 		result, err := run.Measure(ctx)
 		if err == nil {
 			m.Version, m.Result = in.Version, &result

@@ -36,6 +36,10 @@ const (
 	rowLong      = "long"
 )
 
+// idleTimeFactor lengthens the row with idle partitions. Their cost is that of the rescans and the
+// statistics, which run about once a minute, so a few seconds would see either all of it or none.
+const idleTimeFactor = 6
+
 // row is one workload, with the peers that run it beside Queen.
 type row struct {
 	name, what string
