@@ -4627,7 +4627,7 @@ components:
         success: {const: true}
         queue: {type: string, description: Queue of the path; empty for a pop by label.}
         partition: {type: string, description: Name of the first partition.}
-        partitionId: {type: string, format: uuid, description: Name of the first partition.}
+        partitionId: {type: string, format: uuid, description: Id of the first partition.}
         leaseId: {type: string, description: One for all messages; empty with `autoAck`.}
         consumerGroup: {type: string}
         messages: {type: array, minItems: 1, items: {$ref: '#/components/schemas/PoppedMessage'}}

@@ -2651,7 +2651,7 @@ export interface components {
             partition: string;
             /**
              * Format: uuid
-             * @description Name of the first partition.
+             * @description Id of the first partition.
              */
             partitionId: string;
             /** @description One for all messages; empty with `autoAck`. */
