@@ -186,6 +186,20 @@ func (l *List) Age(tenant uuid.UUID, queue, group string) (oldestReady time.Dura
 	return r.age(l.now()), ready
 }
 
+// Unclaimed returns how many partitions of a group are ready or checked out.
+func (l *List) Unclaimed(tenant uuid.UUID, queue, group string) int {
+	q := l.queue(tenant, queue)
+	if q == nil {
+		return 0
+	}
+	r := q.find(group)
+	if r == nil {
+		return 0
+	}
+	n := r.counts()
+	return n[ready] + n[inflight]
+}
+
 // Contended reports whether a pop that got nothing may succeed if it retries shortly. That is the
 // case if partitions are ready, are checked out by pops that may not claim them all, or were just
 // found locked by another transaction.

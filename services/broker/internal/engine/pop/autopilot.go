@@ -8,6 +8,10 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
+// throttledShares limits the shares of a throttled group. Its pops claim one after another, so small
+// shares would only make messages wait for more turns.
+const throttledShares = 2
+
 // autopilot holds what the broker chose for a request. A limit is 0 if the request's own applies.
 type autopilot struct {
 	batch, partitions int
@@ -59,12 +63,16 @@ func (p *poll) chooseShare() {
 	if p.deadline.IsZero() {
 		pops++ // this one
 	}
+	if p.Fusion.Throttles(p.fusionKey()) {
+		pops = min(pops, throttledShares)
+	}
 	if p.HotList.Shared(p.req.Tenant, p.req.Queue, p.req.Query.Group) {
 		pops *= 2 // the pops that wait at other brokers are unknown
 	}
 	most := min(p.batch(), wire.MaxPopPartitions)
-	_, ready := p.HotList.Age(p.req.Tenant, p.req.Queue, p.req.Query.Group)
-	p.chosen.partitions = min((cmp.Or(ready, most)+pops-1)/pops, most)
+	// A pop that is claiming still counts as waiting, so its candidates count too.
+	unclaimed := p.HotList.Unclaimed(p.req.Tenant, p.req.Queue, p.req.Query.Group)
+	p.chosen.partitions = min((cmp.Or(unclaimed, most)+pops-1)/pops, most)
 }
 
 // batch returns the limit on the messages of the response.

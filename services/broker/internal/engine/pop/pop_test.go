@@ -37,6 +37,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 var tenant = store.DefaultTenant()
 
 type fixture struct {
+	fuser      *popfusion.Fuser
 	svc        *pop.Service
 	store      *fakeStore
 	hub        *wake.Hub
@@ -117,13 +118,12 @@ func assemble(t testing.TB, cfg pop.Config, kind int) *fixture {
 		require.NoError(t, err)
 		b.run(t, b.list.Run)
 	}
-	var fuser *popfusion.Fuser
 	if kind == fused {
-		fuser, err = popfusion.New(popfusion.Config{}, popfusion.Deps{Store: b.store, Admission: b.gate, Meter: noop.Meter{}})
+		b.fuser, err = popfusion.New(popfusion.Config{}, popfusion.Deps{Store: b.store, Admission: b.gate, Meter: noop.Meter{}})
 		require.NoError(t, err)
 	}
 	b.svc, err = pop.New(cfg, pop.Deps{
-		Store: b.store, Settings: options, Reader: reader, Admission: b.gate, Hub: b.hub, Partitions: b.partitions, HotList: b.list, Fusion: fuser, Registry: b,
+		Store: b.store, Settings: options, Reader: reader, Admission: b.gate, Hub: b.hub, Partitions: b.partitions, HotList: b.list, Fusion: b.fuser, Registry: b,
 		IDs: mint.NewSource(), Counters: collector.NewCounters(64), Meter: noop.Meter{}, Logger: slog.New(slog.NewTextHandler(b.log, nil)),
 	})
 	require.NoError(t, err)

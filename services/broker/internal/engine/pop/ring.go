@@ -25,22 +25,28 @@ func (p *poll) fusionKey() popfusion.Key {
 	return popfusion.Key{Tenant: p.req.Tenant, Queue: p.req.Queue, Group: p.req.Query.Group, AutoAck: p.req.Query.AutoAck}
 }
 
+// fusionClaim returns a claim with what the throttle needs to know.
+func (p *poll) fusionClaim() popfusion.Claim {
+	age, _ := p.HotList.Age(p.req.Tenant, p.req.Queue, p.req.Query.Group)
+	return popfusion.Claim{Age: age, Shared: p.HotList.Shared(p.req.Tenant, p.req.Queue, p.req.Query.Group), Waited: time.Since(p.came)}
+}
+
 // claimFused claims one partition in a transaction shared with other pops of the group. If the
 // ring was wrong about that partition, the pop claims it alone. That claim is not throttled, since
 // the request has already waited once.
 func (p *poll) claimFused(ctx context.Context, how mode) error {
 	var c *hotlist.Checkout
 	defer func() { c.Abandon() }()
-	age, _ := p.HotList.Age(p.req.Tenant, p.req.Queue, p.req.Query.Group)
-	shared := p.HotList.Shared(p.req.Tenant, p.req.Queue, p.req.Query.Group)
-	choose := func() (store.PopClaim, bool) {
+	claim := p.fusionClaim()
+	claim.Want, claim.MaxStoredBytes = p.budget(), &p.memory.stored
+	claim.Choose = func() (store.PopClaim, bool) {
 		if p.suspended() {
 			return store.PopClaim{}, false
 		}
 		c, _ = p.HotList.Checkout(p.req.Tenant, p.req.Queue, p.req.Query.Group, 1, p.budget())
 		return p.claimFor(c)
 	}
-	out, err := p.Fusion.Do(ctx, p.fusionKey(), popfusion.Claim{Want: p.budget(), Age: age, Shared: shared, Waited: time.Since(p.came), Choose: choose, MaxStoredBytes: &p.memory.stored})
+	out, err := p.Fusion.Do(ctx, p.fusionKey(), claim)
 	switch {
 	case err != nil:
 		return err
@@ -84,9 +90,9 @@ func (p *poll) claimFor(c *hotlist.Checkout) (store.PopClaim, bool) {
 }
 
 // fullness returns how many messages the request got and how many it wanted. A response with the
-// maximum number of partitions counts as full.
+// maximum number of partitions counts as full, unless autopilot chose that number.
 func (p *poll) fullness() (took, want int) {
-	if p.count == 0 || p.partitions == p.maxPartitions() {
+	if p.count == 0 || p.partitions == p.maxPartitions() && p.chosen.partitions == 0 {
 		return p.count, p.count
 	}
 	return p.count, p.budget()
@@ -138,7 +144,7 @@ func (p *poll) claimFromRing(ctx context.Context, how mode) error {
 		if p.partitionLimit() == 1 && !p.conflation.All && p.Fusion.Fuses(p.fusionKey()) {
 			return p.claimFused(ctx, how)
 		}
-		done, err := p.Fusion.Pace(ctx, p.fusionKey())
+		done, err := p.Fusion.Pace(ctx, p.fusionKey(), p.fusionClaim())
 		if err != nil {
 			return err
 		}

@@ -27,7 +27,7 @@
 // slower under load, and the interval grows with them. There is no delay unless the database is
 // busy (admission.Gate.Delay), and none for the first call after an idle period, after a full batch
 // (unless the two calls before it had none), or for a group whose partitions have waited longer
-// than the throttle explains. Pops of several partitions claim alone but keep the same interval.
+// than the throttle explains. Pops of several partitions claim alone under the same throttle.
 //
 // When other brokers also claim for the group, the interval counts from the arrival of the first
 // pop, including the time it was parked. A single pop waits the whole interval, and many pops

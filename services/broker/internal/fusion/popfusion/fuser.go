@@ -161,6 +161,17 @@ func (f *Fuser) Fuses(k Key) bool {
 	return !time.Now().Before(s.aloneUntil)
 }
 
+// Throttles reports whether the group's claims are currently delayed.
+func (f *Fuser) Throttles(k Key) bool {
+	if f == nil {
+		return false
+	}
+	s := f.group(k)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return f.Admission.Delay(s.interval) > 0
+}
+
 // Do claims one partition together with others. An error means that nothing was claimed,
 // unless it is ambiguous.
 func (f *Fuser) Do(ctx context.Context, k Key, c Claim) (Outcome, error) {
@@ -172,14 +183,14 @@ func (f *Fuser) Do(ctx context.Context, k Key, c Claim) (Outcome, error) {
 	return f.group(k).shared.Do(ctx, c, f.Admission.Timeout())
 }
 
-// Pace throttles a pop that claims alone. Call done exactly once, with the number of messages that
-// it delivered and that it wanted. A call with 0 and 0 is ignored.
-func (f *Fuser) Pace(ctx context.Context, k Key) (done func(took, want int), err error) {
+// Pace throttles a pop that claims alone. Of c, it reads Age, Shared and Waited. Call done exactly once,
+// with the number of messages that the pop delivered and that it wanted. A call with 0 and 0 is ignored.
+func (f *Fuser) Pace(ctx context.Context, k Key, c Claim) (done func(took, want int), err error) {
 	if f == nil {
 		return func(int, int) {}, nil
 	}
 	g := f.group(k)
-	if _, err := g.alone.Do(ctx, Claim{}, nil); err != nil {
+	if _, err := g.alone.Do(ctx, c, nil); err != nil {
 		return nil, err
 	}
 	started := time.Now()

@@ -278,7 +278,7 @@ func TestErrors(t *testing.T) {
 			}
 			for range 4 {
 				miss()
-				done, err := b.fuser.Pace(t.Context(), keyOf("g"))
+				done, err := b.fuser.Pace(t.Context(), keyOf("g"), popfusion.Claim{})
 				require.NoError(t, err)
 				done(1, 1)
 			}
@@ -290,7 +290,7 @@ func TestErrors(t *testing.T) {
 	t.Run("no fuser fuses nothing", func(t *testing.T) {
 		var none *popfusion.Fuser
 		require.False(t, none.Fuses(keyOf("g")))
-		done, err := none.Pace(t.Context(), keyOf("g"))
+		done, err := none.Pace(t.Context(), keyOf("g"), popfusion.Claim{})
 		require.NoError(t, err)
 		done(1, 1)
 	})
@@ -459,14 +459,14 @@ func TestPopsOfOneMessageAreNeverHeld(t *testing.T) {
 func TestPopsOfSeveralPartitionsAreThrottled(t *testing.T) {
 	on(t, popfusion.Config{}, func(t *testing.T, b *fixture) {
 		start := time.Now()
-		done, err := b.fuser.Pace(t.Context(), keyOf("g"))
+		done, err := b.fuser.Pace(t.Context(), keyOf("g"), popfusion.Claim{})
 		require.NoError(t, err)
 		time.Sleep(time.Millisecond)
 		done(1, 100)
 		at := make(chan time.Duration, 3)
 		for range cap(at) {
 			b.wg.Go(func() {
-				_, _ = b.fuser.Pace(context.Background(), keyOf("g"))
+				_, _ = b.fuser.Pace(context.Background(), keyOf("g"), popfusion.Claim{})
 				at <- time.Since(start)
 			})
 		}
@@ -476,10 +476,10 @@ func TestPopsOfSeveralPartitionsAreThrottled(t *testing.T) {
 		done(0, 0)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		_, err = b.fuser.Pace(ctx, keyOf("g"))
+		_, err = b.fuser.Pace(ctx, keyOf("g"), popfusion.Claim{})
 		require.ErrorIs(t, err, context.Canceled)
 		done(100, 100)
-		_, err = b.fuser.Pace(t.Context(), keyOf("g"))
+		_, err = b.fuser.Pace(t.Context(), keyOf("g"), popfusion.Claim{})
 		require.NoError(t, err)
 		require.Equal(t, 30*time.Millisecond, time.Since(start), "full: at once")
 	})
