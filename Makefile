@@ -277,7 +277,7 @@ test-race: ## Run every quick test with the race detector, in the service binari
 	QUEEN_TEST_RACE=1 go test -count=1 -race -timeout 30m $(PACKAGES)
 
 .PHONY: compare
-compare: ## Compare Queen with River, Redis, RabbitMQ and NATS, in about 20 minutes (ARGS="-only many -systems queen", ARGS=-list)
+compare: ## Compare Queen with River, Redis, RabbitMQ and NATS, in about 25 minutes (ARGS="-only many -systems queen", ARGS=-list)
 	@cd $(COMPARE) && GOWORK=off go build -o $(BIN)/compare .
 	@exec $(BIN)/compare $(ARGS)
 
