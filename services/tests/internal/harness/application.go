@@ -31,6 +31,9 @@ func (d *Database) Application(t testing.TB, tenant string) *Database {
 // override the connection variables.
 func (d *Database) URL(env ...string) string {
 	c := Database{env: slices.Concat(d.env, env)}
+	if whole := c.setting("PG_URL"); whole != "" {
+		return whole
+	}
 	u := url.URL{
 		Scheme: "postgres", User: url.UserPassword(c.setting("PG_USER"), c.setting("PG_PASSWORD")),
 		Host: net.JoinHostPort(c.setting("PG_HOST"), c.setting("PG_PORT")), Path: d.Name, RawQuery: "sslmode=disable",

@@ -24,7 +24,7 @@ func (b Binaries) binary(service string) func() (string, error) {
 func (b Binaries) StartBroker(t testing.TB, db *Database, env ...string) *Broker {
 	t.Helper()
 	s := &suite{broker: b.binary("broker")}
-	broker, err := s.newBroker(t.Context(), db, true, slices.Concat([]string{"DB_POOL_SIZE=12"}, env))
+	broker, err := s.newBroker(t.Context(), db, Setup{Ops: true}, slices.Concat([]string{"DB_POOL_SIZE=12"}, env))
 	require.NoError(t, err)
 	broker.verify = nil
 	broker.cleanup(t)

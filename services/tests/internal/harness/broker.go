@@ -38,6 +38,8 @@ type Broker struct {
 type Setup struct {
 	// Brokers is the number of brokers on the database. 0 means QUEEN_TEST_BROKERS.
 	Brokers int
+	// Database is an existing database to run on, such as that of a Pair.
+	Database *Database
 	// Server gives the test a PostgreSQL server of its own.
 	Server bool
 	// MaxConnections is max_connections for that server. 0 means 100.
@@ -51,6 +53,8 @@ type Setup struct {
 	Sweepers int
 	// Ops gives every broker an operations listener, which Ready needs.
 	Ops bool
+	// Spool gives every broker a spool in a folder of its own.
+	Spool bool
 	// NoMesh starts brokers and sweepers without a mesh, so they exchange no hints.
 	NoMesh bool
 	// Env holds NAME=value for every broker, SweeperEnv for every sweeper.
@@ -148,6 +152,9 @@ func (s *Installation) awaitMesh(t testing.TB, setup Setup) {
 // database creates the installation's database, on the suite's server or on a private one.
 func (s *Installation) database(t testing.TB, setup Setup) *Database {
 	t.Helper()
+	if setup.Database != nil {
+		return setup.Database
+	}
 	if setup.Server {
 		var err error
 		folder := "postgres-" + strconv.FormatInt(time.Now().UnixNano(), 36)
@@ -250,7 +257,7 @@ func (s *suite) newBrokers(ctx context.Context, db *Database, setup Setup) (*Bro
 	}
 	var urls []string
 	for i := range n {
-		b, err := s.newBroker(ctx, db, setup.Ops, slices.Concat(mesh[i], setup.Env))
+		b, err := s.newBroker(ctx, db, setup, slices.Concat(mesh[i], setup.Env))
 		if b != nil {
 			all.Each = append(all.Each, b)
 		}
@@ -293,7 +300,7 @@ func meshEnvironment(n int) ([][]string, error) {
 	return out, nil
 }
 
-func (s *suite) newBroker(ctx context.Context, db *Database, ops bool, env []string) (*Broker, error) {
+func (s *suite) newBroker(ctx context.Context, db *Database, setup Setup, env []string) (*Broker, error) {
 	path, err := s.broker()
 	if err != nil {
 		return nil, err
@@ -304,12 +311,19 @@ func (s *suite) newBroker(ctx context.Context, db *Database, ops bool, env []str
 	}
 	url := "http://127.0.0.1:" + strconv.Itoa(port)
 	address := ""
-	if ops {
+	if setup.Ops {
 		opsPort, err := freeport.Reserve()
 		if err != nil {
 			return nil, err
 		}
 		address = freeport.Address(opsPort)
+	}
+	if setup.Spool {
+		dir, err := os.MkdirTemp(s.dir, "spool-")
+		if err != nil {
+			return nil, err
+		}
+		env = append(env, "FILE_BUFFER_DIR="+dir)
 	}
 	env, client := authenticate(env, s.brokerClient(url))
 	env = slices.Concat(cleanEnvironment(), db.brokerEnv(), []string{
