@@ -168,6 +168,7 @@ func (c Config) connConfig() (*pgx.ConnConfig, error) {
 	cc.BuildContextWatcherHandler = func(conn *pgconn.PgConn) ctxwatch.Handler {
 		return newInterrupter(conn)
 	}
+	cc.OnNotice = noteCancelledWait
 	return cc, nil
 }
 

@@ -190,6 +190,9 @@ func (db *DB) run(
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, db.errStatement)
 	defer cancel()
 	err := fn(ctx, conn)
+	if waitCancelled(conn.PgConn()) {
+		err = ErrStandbyWait
+	}
 	if sqlState(err) == codeReadOnly {
 		// The primary was demoted, and all pooled sessions are connected to it.
 		db.Reconnect()

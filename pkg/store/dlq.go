@@ -97,10 +97,12 @@ func (s *Store) DLQNewest(ctx context.Context, tenant, partition uuid.UUID, txn 
 	return s.of(tenant).findDeadLetter(ctx, nil, partition, txn, tenant)
 }
 
+// findDeadLetter is the first step of a replay, whose client takes a missing dead letter for a
+// replayed one.
 func (s *Store) findDeadLetter(ctx context.Context, args ...any) (Letter, bool, error) {
 	var l Letter
 	var sealed bool
-	err := s.scanOne(ctx, "read dead letter",
+	err := s.confirmedIf(func() bool { return false }).scanOne(ctx, "read dead letter",
 		`SELECT r_id, r_queue, r_partition, r_group, r_txn, r_payload, r_headers, r_key_id IS NOT NULL FROM queen.log_dlq_find_v2($1, $2, $3, $4)`, args,
 		&l.ID, &l.Queue, &l.Partition, &l.Group, &l.TransactionID, &l.Payload, &l.Headers, &sealed)
 	if errors.Is(err, pgx.ErrNoRows) {
@@ -156,7 +158,7 @@ type Replayed struct {
 // DLQReplay moves a dead letter to the end of a partition, in one transaction
 // (log_dlq_replay_v1).
 func (s *Store) DLQReplay(ctx context.Context, r Replay) (Replayed, error) {
-	text, err := s.of(r.Tenant).rawJSON(ctx, "replay dead letter", `SELECT queen.log_dlq_replay_v1($1, $2, $3, $4, $5, $6)`,
+	text, err := s.of(r.Tenant).confirmed().rawJSON(ctx, "replay dead letter", `SELECT queen.log_dlq_replay_v1($1, $2, $3, $4, $5, $6)`,
 		r.ID, r.Queue, r.Partition, r.Hash, r.Blob, r.Tenant)
 	if err != nil {
 		return Replayed{}, err
@@ -171,7 +173,7 @@ func (s *Store) DLQReplay(ctx context.Context, r Replay) (Replayed, error) {
 // DLQDelete deletes the dead letters of all groups for a partition and transaction id, and returns
 // their number (log_dlq_delete_v1).
 func (s *Store) DLQDelete(ctx context.Context, tenant, partition uuid.UUID, txn string) (n int64, err error) {
-	err = s.of(tenant).scanOne(ctx, "delete dead letters", `SELECT queen.log_dlq_delete_v1($1, $2, $3)`, []any{partition, txn, tenant}, &n)
+	err = s.of(tenant).confirmed().scanOne(ctx, "delete dead letters", `SELECT queen.log_dlq_delete_v1($1, $2, $3)`, []any{partition, txn, tenant}, &n)
 	return n, err
 }
 
@@ -182,6 +184,6 @@ func (s *Store) DLQPurge(ctx context.Context, f DLQFilter, rows int) (n int64, e
 	if err != nil {
 		return 0, fmt.Errorf("purge dead letters: %w", err)
 	}
-	err = s.of(f.Tenant).scanOne(ctx, "purge dead letters", `SELECT queen.log_dlq_purge_step_v1($1, $2)`, []any{body, rows}, &n)
+	err = s.of(f.Tenant).confirmed().scanOne(ctx, "purge dead letters", `SELECT queen.log_dlq_purge_step_v1($1, $2)`, []any{body, rows}, &n)
 	return n, err
 }

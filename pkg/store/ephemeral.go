@@ -20,7 +20,7 @@ type EphemeralDeclaration struct {
 // DeclareEphemeral stores the options of an ephemeral queue and returns its declaration
 // (eph_config_set_v1).
 func (s *Store) DeclareEphemeral(ctx context.Context, tenant uuid.UUID, queue string, options json.RawMessage) (RawJSON, error) {
-	return s.of(tenant).rawJSON(ctx, "declare ephemeral queue", `SELECT queen.eph_config_set_v1($1, $2, $3::TEXT::JSONB)`, tenant.String(), queue, string(options))
+	return s.of(tenant).confirmed().rawJSON(ctx, "declare ephemeral queue", `SELECT queen.eph_config_set_v1($1, $2, $3::TEXT::JSONB)`, tenant.String(), queue, string(options))
 }
 
 // EphemeralOptions returns the stored options of a queue, or nil if it is not declared
@@ -31,7 +31,7 @@ func (s *Store) EphemeralOptions(ctx context.Context, tenant uuid.UUID, queue st
 
 // UndeclareEphemeral removes a declaration and reports whether there was one (eph_config_delete_v1).
 func (s *Store) UndeclareEphemeral(ctx context.Context, tenant uuid.UUID, queue string) (deleted bool, err error) {
-	err = s.of(tenant).scanOne(ctx, "delete ephemeral queue", `SELECT (queen.eph_config_delete_v1($1, $2) -> 'deleted')::BOOLEAN`,
+	err = s.of(tenant).confirmed().scanOne(ctx, "delete ephemeral queue", `SELECT (queen.eph_config_delete_v1($1, $2) -> 'deleted')::BOOLEAN`,
 		[]any{tenant.String(), queue}, &deleted)
 	return deleted, err
 }

@@ -53,9 +53,9 @@ func Classify(err error) Class {
 }
 
 // Ambiguous reports whether a failed call may have committed, because its response was lost or
-// unreadable (invariant ambiguous-commits). A server that returned an error has rolled back, unless
-// it was shutting down. A call that got no connection, or failed before sending anything, did
-// nothing.
+// unreadable (invariant ambiguous-commits), or no synchronous standby has confirmed it. A server that
+// returned an error has rolled back, unless it was shutting down. A call that got no connection, or
+// failed before sending anything, did nothing.
 func Ambiguous(err error) bool {
 	if err == nil || isRejected(err) || errors.Is(err, pgdb.ErrPool) || pgconn.SafeToRetry(err) {
 		return false

@@ -55,7 +55,7 @@ func (s *Store) SetFlags(ctx context.Context, flags map[Flag]bool) error {
 	for i, key := range keys {
 		values[i] = flags[key]
 	}
-	err := s.db.Do(ctx, "set flags", func(ctx context.Context, conn *pgx.Conn) error {
+	err := s.confirmed().db.Do(ctx, "set flags", func(ctx context.Context, conn *pgx.Conn) error {
 		_, err := conn.Exec(ctx, call, keys, values)
 		return err
 	})

@@ -110,5 +110,5 @@ func (s *Store) groupStep(ctx context.Context, name, call string, args ...any) (
 // Subscribe sets where a group starts in partitions that it has not read yet
 // (update_consumer_group_subscription_v1).
 func (s *Store) Subscribe(ctx context.Context, tenant uuid.UUID, group string, at time.Time) (RawJSON, error) {
-	return s.of(tenant).rawJSON(ctx, "set subscription", `SELECT queen.update_consumer_group_subscription_v1($1, $2, $3)`, group, at, tenant)
+	return s.of(tenant).confirmed().rawJSON(ctx, "set subscription", `SELECT queen.update_consumer_group_subscription_v1($1, $2, $3)`, group, at, tenant)
 }

@@ -29,7 +29,7 @@ func (s *Store) Pause(ctx context.Context, at Scope, until time.Time) (RawJSON, 
 	if !until.IsZero() {
 		end = &until
 	}
-	return s.of(at.Tenant).rawJSON(ctx, "pause", `SELECT queen.log_pause_v1($1, $2, NULLIF($3, ''), $4, $5)`,
+	return s.of(at.Tenant).confirmed().rawJSON(ctx, "pause", `SELECT queen.log_pause_v1($1, $2, NULLIF($3, ''), $4, $5)`,
 		at.Group, at.Queue, at.Partition, end, at.Tenant)
 }
 
@@ -37,7 +37,7 @@ func (s *Store) Pause(ctx context.Context, at Scope, until time.Time) (RawJSON, 
 // (log_resume_partition_v1). For an unknown queue or partition the result is an object with the key
 // "error".
 func (s *Store) ResumePartition(ctx context.Context, at Scope) (RawJSON, error) {
-	return s.of(at.Tenant).rawJSON(ctx, "resume partition", `SELECT queen.log_resume_partition_v1($1, $2, $3, $4)`,
+	return s.of(at.Tenant).confirmed().rawJSON(ctx, "resume partition", `SELECT queen.log_resume_partition_v1($1, $2, $3, $4)`,
 		at.Group, at.Queue, at.Partition, at.Tenant)
 }
 
@@ -128,5 +128,5 @@ func (s *Store) BeginSkip(ctx context.Context, at Scope, offset *int64) (Head, e
 // EndSkip records that a skip has moved a cursor, so that brokers without a hint find the partition
 // (log_skip_end_v1).
 func (s *Store) EndSkip(ctx context.Context, at Scope) error {
-	return s.of(at.Tenant).scanOne(ctx, "end skip", `SELECT queen.log_skip_end_v1($1, $2, $3)`, []any{at.Group, at.Queue, at.Tenant}, nil)
+	return s.of(at.Tenant).confirmed().scanOne(ctx, "end skip", `SELECT queen.log_skip_end_v1($1, $2, $3)`, []any{at.Group, at.Queue, at.Tenant}, nil)
 }

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -55,15 +56,42 @@ func (e *KVPrecondition) Unwrap() error { return e.cause }
 // result is an array with one element per operation. Invalid operations return *KVRefused, and a
 // required write that was not applied returns *KVPrecondition.
 func (s *Store) KVApply(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (RawJSON, error) {
-	out, err := s.of(tenant).rawJSON(ctx, "key/value operations", `SELECT queen.kv_apply_v1($1, $2)`, []byte(ops), tenant)
-	return out, kvError(err)
+	return s.kvOperations(ctx, `SELECT queen.kv_apply_v1($1, $2)`, tenant, ops)
 }
 
 // KVTogether is like KVApply for a batch of operations from several callers (kv_together_v1). It
 // waits only briefly for a locked key. After any error the operations must be retried one by one.
 func (s *Store) KVTogether(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (RawJSON, error) {
-	out, err := s.of(tenant).rawJSON(ctx, "key/value operations", `SELECT queen.kv_together_v1($1, $2)`, []byte(ops), tenant)
-	return out, kvError(err)
+	return s.kvOperations(ctx, `SELECT queen.kv_together_v1($1, $2)`, tenant, ops)
+}
+
+func (s *Store) kvOperations(ctx context.Context, call string, tenant uuid.UUID, ops json.RawMessage) (RawJSON, error) {
+	var out []byte
+	s = s.of(tenant).confirmedIf(func() bool { return noWriteApplied(out) })
+	if err := s.scanOne(ctx, "key/value operations", call, []any{[]byte(ops), tenant}, &out); err != nil {
+		return nil, kvError(err)
+	}
+	return out, nil
+}
+
+// noWriteApplied reports whether the results include writes, and none of those was applied.
+func noWriteApplied(text []byte) (none bool) {
+	if !bytes.Contains(text, []byte(`"applied": false`)) { // saves decoding the usual result
+		return false
+	}
+	var results []struct {
+		Applied *bool `json:"applied"` // nil for a read
+	}
+	if json.Unmarshal(text, &results) != nil {
+		return true
+	}
+	for _, r := range results {
+		if r.Applied != nil && *r.Applied {
+			return false
+		}
+		none = none || r.Applied != nil
+	}
+	return none
 }
 
 // KVPage selects one page of a namespace. A zero Limit means 100.

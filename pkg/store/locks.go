@@ -67,7 +67,7 @@ func (s *Store) cursorsLastJSON(ctx context.Context, name string, tenant uuid.UU
 // On a Store that serves requests, an attempt that has to wait is rolled back, and the next one follows
 // after twice as long. The call fails with ErrLocked after OperatorLockTimeout.
 func (s *Store) scanOperation(ctx context.Context, name, call string, args []any, dest ...any) error {
-	if !s.strict {
+	if s = s.confirmed(); !s.strict {
 		return s.scanOne(ctx, name, call, args, dest...)
 	}
 	deadline := time.Now().Add(OperatorLockTimeout)

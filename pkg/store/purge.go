@@ -72,7 +72,7 @@ func (s *Store) purgeStagingStep(ctx context.Context, p Purge, kind PurgeKind, l
 	if kind == PurgeDelayed {
 		call, from, next = `SELECT * FROM queen.log_purge_delayed_step_v1($1, $2, NULLIF($3, ''), $4, $5, $6, $7, $8)`, last.deliverAt, &step.deliverAt
 	}
-	err = s.of(p.Tenant).scanOne(ctx, "purge staged messages", call,
+	err = s.of(p.Tenant).confirmed().scanOne(ctx, "purge staged messages", call,
 		[]any{p.Tenant, p.Queue, p.Partition, p.DryRun, last.cutoff, from, last.id, PurgeStepRows}, &step.cutoff, next, &step.id, &step.Deleted)
 	if step.More = step.id != nil; !step.More {
 		step.cutoff = nil

@@ -32,7 +32,7 @@ func (s *Store) Configure(ctx context.Context, tenant uuid.UUID, queue string, o
 	if len(options) == 0 {
 		options = json.RawMessage("{}")
 	}
-	return s.of(tenant).rawJSON(ctx, "configure",
+	return s.of(tenant).confirmed().rawJSON(ctx, "configure",
 		`SELECT queen.configure_queue_v2($1, $2::JSONB || jsonb_build_object('_merge', $3::BOOLEAN), $4)`,
 		queue, string(options), merge, tenant)
 }

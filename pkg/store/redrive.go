@@ -65,7 +65,7 @@ func (s *Store) RedrivePlan(ctx context.Context, f RedriveFilter, limit int) (pl
 	if err != nil {
 		return plan, fmt.Errorf("plan redrive: %w", err)
 	}
-	err = s.of(f.Tenant).db.Do(ctx, "plan redrive", func(ctx context.Context, conn *pgx.Conn) error {
+	err = s.of(f.Tenant).confirmed().db.Do(ctx, "plan redrive", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, _ := conn.Query(ctx, `SELECT r_ids, r_oldest, r_now FROM queen.log_redrive_plan_v1($1, $2)`, body, limit)
 		var ids []uuid.UUID
 		var oldest time.Time
@@ -132,7 +132,7 @@ func (s *Store) RedriveMove(ctx context.Context, f RedriveFilter, segments []Red
 	for i, g := range segments {
 		partitions[i], counts[i], hashes[i], blobs[i] = g.Partition, g.Count, g.Hashes, g.Blob
 	}
-	err = s.of(f.Tenant).scanOne(ctx, "redrive dead letters", `SELECT queen.log_redrive_move_v1($1, $2, $3, $4, $5, $6, $7)`,
+	err = s.of(f.Tenant).confirmed().scanOne(ctx, "redrive dead letters", `SELECT queen.log_redrive_move_v1($1, $2, $3, $4, $5, $6, $7)`,
 		[]any{f.Tenant, f.ToQueue, partitions, counts, hashes, blobs, ids}, &moved)
 	return moved, err
 }
@@ -144,6 +144,6 @@ func (s *Store) RedriveDrop(ctx context.Context, f RedriveFilter, rows int) (n i
 	if err != nil {
 		return 0, fmt.Errorf("delete replayed dead letters: %w", err)
 	}
-	err = s.of(f.Tenant).scanOne(ctx, "delete replayed dead letters", `SELECT queen.log_redrive_drop_v1($1, $2)`, []any{body, rows}, &n)
+	err = s.of(f.Tenant).confirmed().scanOne(ctx, "delete replayed dead letters", `SELECT queen.log_redrive_drop_v1($1, $2)`, []any{body, rows}, &n)
 	return n, err
 }

@@ -43,7 +43,7 @@ type SchedulePut struct {
 func (s *Store) PutSchedule(ctx context.Context, tenant uuid.UUID, in Schedule, create bool) (out SchedulePut, err error) {
 	const call = `SELECT r_status, r_now, r_view FROM queen.log_schedule_put_v1(
 		$1, $2, $3, $4, NULLIF($5, ''), NULLIF($6, ''), NULLIF($7::BIGINT, 0), $8, $9, $10, $11, NULLIF($12, ''), $13, $14, $15)`
-	err = s.of(tenant).scanOne(ctx, "put schedule", call, []any{
+	err = s.of(tenant).confirmed().scanOne(ctx, "put schedule", call, []any{
 		tenant, in.Queue, in.Key, in.Partition, in.Cron, in.Timezone, in.EveryMs, in.Paused, in.Payload, in.Sealed, in.Headers,
 		in.ProducerSub, in.From, in.Next, create,
 	}, &out.Status, &out.Now, &out.View)
@@ -66,7 +66,7 @@ func (s *Store) GetSchedule(ctx context.Context, tenant uuid.UUID, queue, key st
 
 // DeleteSchedule deletes a schedule and reports whether it existed (log_schedule_delete_v1).
 func (s *Store) DeleteSchedule(ctx context.Context, tenant uuid.UUID, queue, key string) (deleted bool, err error) {
-	err = s.of(tenant).scanOne(ctx, "delete schedule", `SELECT queen.log_schedule_delete_v1($1, $2, $3)`, []any{tenant, queue, key}, &deleted)
+	err = s.of(tenant).confirmed().scanOne(ctx, "delete schedule", `SELECT queen.log_schedule_delete_v1($1, $2, $3)`, []any{tenant, queue, key}, &deleted)
 	return deleted, err
 }
 

@@ -42,7 +42,7 @@ type StreamRegistered struct {
 
 // RegisterStreamQuery creates, updates or resets a query (streams_register_query_v1).
 func (s *Store) RegisterStreamQuery(ctx context.Context, tenant uuid.UUID, q StreamQuery) (out StreamRegistered, err error) {
-	err = s.of(tenant).scanOne(ctx, "register a stream query",
+	err = s.of(tenant).confirmed().scanOne(ctx, "register a stream query",
 		`SELECT queen.streams_register_query_v1($1, $2) -> 0 -> 'result'`, []any{[]StreamQuery{q}, tenant}, &out)
 	return out, err
 }
@@ -50,7 +50,7 @@ func (s *Store) RegisterStreamQuery(ctx context.Context, tenant uuid.UUID, q Str
 // DeleteStreamQuery deletes a query with its state (streams_delete_query_v1). If pending is true, it
 // has deleted only a part of the state and must be called again.
 func (s *Store) DeleteStreamQuery(ctx context.Context, tenant uuid.UUID, name string) (deleted, pending bool, err error) {
-	err = s.of(tenant).scanOne(ctx, "delete a stream query",
+	err = s.of(tenant).confirmed().scanOne(ctx, "delete a stream query",
 		`SELECT (r -> 'deleted')::boolean, (r -> 'pending')::boolean FROM queen.streams_delete_query_v1($1, $2) AS r`,
 		[]any{name, tenant}, &deleted, &pending)
 	return deleted, pending, err

@@ -86,7 +86,8 @@ func (s *Store) StreamCycle(ctx context.Context, c Cycle) (CycleResult, error) {
 	if c.Ack != nil {
 		cursors = []CursorKey{{c.PartitionID, c.Group}}
 	}
-	text, err := s.of(c.Tenant).cursorsLastJSON(ctx, "stream cycle", c.Tenant, cursors,
+	s = s.of(c.Tenant).confirmedIf(func() bool { return c.Ack == nil })
+	text, err := s.cursorsLastJSON(ctx, "stream cycle", c.Tenant, cursors,
 		`SELECT queen.log_streams_cycle_v1($1, $2) -> 0 -> 'result'`, body, c.Tenant)
 	if err != nil {
 		return CycleResult{}, err

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -42,7 +43,11 @@ type TimersApplied struct {
 // (log_timers_apply_v1). ops is a JSON array, and producerSub is the authenticated caller or "".
 // Invalid operations return *TimersRefused.
 func (s *Store) TimersApply(ctx context.Context, tenant uuid.UUID, producerSub string, ops json.RawMessage) (TimersApplied, error) {
-	text, err := s.of(tenant).rawJSON(ctx, "timer operations", `SELECT queen.log_timers_apply_v1($1, $2, $3)`, []byte(ops), tenant, producerSub)
+	var text []byte
+	s = s.of(tenant).confirmedIf(func() bool {
+		return bytes.Contains(text, []byte(`"absent"`)) || bytes.Contains(text, []byte(`"too_late"`))
+	})
+	err := s.scanOne(ctx, "timer operations", `SELECT queen.log_timers_apply_v1($1, $2, $3)`, []any{[]byte(ops), tenant, producerSub}, &text)
 	if err != nil {
 		return TimersApplied{}, timersError(err)
 	}

@@ -41,7 +41,7 @@ func (s *Store) recordTrace(ctx context.Context, t Trace, data []byte) (RawJSON,
 	if err != nil {
 		return nil, fmt.Errorf("record trace: write it: %w", err)
 	}
-	return s.of(t.Tenant).rawJSON(ctx, "record trace", `SELECT queen.record_trace_v1($1)`, string(body))
+	return s.of(t.Tenant).confirmed().rawJSON(ctx, "record trace", `SELECT queen.record_trace_v1($1)`, string(body))
 }
 
 // MessageTraces lists the traces of a message, oldest first (get_message_traces_v1).

@@ -198,7 +198,8 @@ func (s *Store) Transaction(ctx context.Context, t Transaction) (TransactionResu
 	for i := range t.Acks {
 		cursors[i] = CursorKey{t.Acks[i].PartitionID, t.Acks[i].Group}
 	}
-	text, err := s.of(t.Tenant).cursorsLastJSON(ctx, "transaction", t.Tenant, cursors, `SELECT queen.log_transaction_wire_v1($1)`, body)
+	s = s.of(t.Tenant).confirmedIf(func() bool { return len(t.Pushes)+len(t.Acks) == 0 })
+	text, err := s.cursorsLastJSON(ctx, "transaction", t.Tenant, cursors, `SELECT queen.log_transaction_wire_v1($1)`, body)
 	if err != nil {
 		var lost *KVPrecondition
 		if errors.As(kvError(err), &lost) {

@@ -58,7 +58,7 @@ CREATE OR REPLACE FUNCTION queen.runtime_missing_v1(p_role TEXT)
 RETURNS TEXT[]
 LANGUAGE sql STABLE
 AS $$
-    SELECT COALESCE(array_agg(format('GRANT %s ON %s TO %I', m.rights, m.object, p_role) ORDER BY m.place, m.object COLLATE "C"), '{}')
+    SELECT COALESCE(array_agg(format('GRANT %s ON %s TO %I', m.rights, m.object, p_role) ORDER BY m.place, m.object COLLATE "C", m.rights), '{}')
     FROM (
         SELECT 1 AS place, 'CONNECT' AS rights, format('DATABASE %I', current_database()) AS object
         WHERE NOT has_database_privilege(p_role, current_database(), 'CONNECT')
@@ -81,6 +81,9 @@ AS $$
           -- The sequence of an identity column needs no privilege of its own.
           AND NOT EXISTS (SELECT 1 FROM pg_catalog.pg_depend AS d
                           WHERE d.classid = 'pg_catalog.pg_class'::regclass AND d.objid = k.oid AND d.deptype = 'i')
+        UNION ALL
+        SELECT 4, 'UPDATE', 'SEQUENCE queen.commit_check'
+        WHERE NOT has_sequence_privilege(p_role, 'queen.commit_check', 'UPDATE')
         UNION ALL
         SELECT 5, 'EXECUTE', format('FUNCTION %s', p.oid::regprocedure)
         FROM pg_catalog.pg_proc AS p JOIN pg_catalog.pg_namespace AS n ON n.oid = p.pronamespace

@@ -53,6 +53,8 @@ BEGIN
             UNION ALL
             SELECT 'queen.kv_version_seq'::regclass::oid, '{USAGE}'
             UNION ALL
+            SELECT 'queen.commit_check'::regclass::oid, '{USAGE,UPDATE}'
+            UNION ALL
             -- The sequences of identity columns, which need no right of their own.
             SELECT d.objid, '{}' FROM queen.runtime_tables_v1() AS t
             JOIN pg_catalog.pg_depend AS d ON d.refobjid = t.r_table::regclass AND d.deptype = 'i'
@@ -78,6 +80,22 @@ BEGIN
         IF NOT pg_has_role(v_object.owner, 'USAGE') THEN
             RAISE EXCEPTION 'must be owner of % to revoke the rights of PUBLIC', v_object.name USING ERRCODE = 'insufficient_privilege';
         END IF;
+    END LOOP;
+END
+$$;
+
+-- A role that may write segments calls await_standby_v1, also if the upgrade does not name it.
+DO $$
+DECLARE
+    v_role NAME;
+BEGIN
+    FOR v_role IN
+        SELECT r.rolname
+        FROM pg_catalog.pg_class AS c CROSS JOIN aclexplode(c.relacl) AS x JOIN pg_catalog.pg_roles AS r ON r.oid = x.grantee
+        WHERE c.oid = 'queen.log_segments'::regclass AND x.privilege_type = 'INSERT'
+          AND NOT has_sequence_privilege(r.oid, 'queen.commit_check', 'UPDATE')
+    LOOP
+        EXECUTE format('GRANT USAGE, UPDATE ON SEQUENCE queen.commit_check TO %I', v_role);
     END LOOP;
 END
 $$;

@@ -163,7 +163,7 @@ func classify(err error) failure {
 	case errors.Is(err, transact.ErrFailed):
 		return databaseFailure(transact.ErrFailed.Error(), err)
 	case errors.Is(err, transact.ErrUnknown):
-		return failure{status: http.StatusInternalServerError, text: transact.ErrUnknown.Error()}
+		return failure{status: http.StatusInternalServerError, text: transact.ErrUnknown.Error(), detail: errtext.Detail(err)}
 	case errors.As(err, &call):
 		return databaseFailure(call.Error(), err)
 	}

@@ -265,7 +265,7 @@ func (s *Service) storeDeadLetter(ctx context.Context, deadline time.Time, items
 // abort fails every item of the group with err.
 func (g *group) abort(results []wire.AckResult, err error) {
 	g.err = err
-	g.reject(results, errtext.Of(err), errtext.Detail(err))
+	g.reject(results, errtext.Of(err), errtext.DetailAfter(g.unsure, err))
 }
 
 // reject gives every item of the group the same error.

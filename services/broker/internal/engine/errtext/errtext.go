@@ -29,7 +29,7 @@ func Of(err error) string {
 		return text
 	case errors.Is(err, pgdb.ErrPool):
 		return Pool
-	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
+	case errors.Is(err, pgdb.ErrStandbyWait), errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return Timeout
 	default:
 		return err.Error()

@@ -12,7 +12,8 @@ import (
 )
 
 // Outage reports whether a call failed because the database cannot be reached or
-// cannot do any work: it is stopped, out of connections or disk space, or read-only.
+// cannot do any work: it is stopped, out of connections or disk space, read-only, or without its
+// synchronous standby.
 func Outage(err error) bool { return outageCause(err) != "" }
 
 // Unavailable reports whether a call failed for a reason that lies with the database
@@ -22,9 +23,13 @@ func Unavailable(err error) bool { return cause(err) != "" }
 
 // Detail explains an Unavailable error to a client, and is empty for any other. It
 // never names a host or a role, which the driver's own messages do.
-func Detail(err error) string {
+func Detail(err error) string { return DetailAfter(false, err) }
+
+// DetailAfter is Detail for the last of several attempts. unsure says that an earlier one may have
+// committed.
+func DetailAfter(unsure bool, err error) string {
 	text := cause(err)
-	if text != "" && store.Ambiguous(err) {
+	if text != "" && (unsure || store.Ambiguous(err)) {
 		text += "; it may have committed the request all the same"
 	}
 	return text
@@ -33,6 +38,8 @@ func Detail(err error) string {
 func outageCause(err error) string {
 	var network *net.OpError
 	switch state := sqlState(err); {
+	case errors.Is(err, pgdb.ErrStandbyWait):
+		return "the database waits for a synchronous standby"
 	case state == "53100":
 		return "the disk of the database is full"
 	case state == "53300":

@@ -61,6 +61,8 @@ func failure(err error) *wire.Refusal {
 		return unavailable("kv_pool_exhausted", "all connections for keys are in use")
 	case errors.Is(err, pgdb.ErrPool):
 		return unavailable("connection", "the database cannot be reached")
+	case errors.Is(err, pgdb.ErrStandbyWait):
+		return unavailable("kv_timeout", errtext.Detail(err))
 	case errors.Is(err, context.DeadlineExceeded), sqlState(err) == codeCanceled:
 		return unavailable("kv_timeout", errtext.Timeout)
 	case !fromServer:

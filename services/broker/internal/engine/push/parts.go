@@ -57,7 +57,7 @@ func (r *request) collect(parts []pushfusion.Part) {
 			case pushfusion.Duplicate:
 				res.Status, res.MessageID, r.stored = wire.StatusDuplicate, out.Original, true
 			default:
-				res.Status, res.Error, res.Detail = wire.StatusFailed, errtext.Of(out.Err), errtext.Detail(out.Err)
+				res.Status, res.Error, res.Detail = wire.StatusFailed, errtext.Of(out.Err), errtext.DetailAfter(out.Unsure, out.Err)
 				r.outage = r.outage || errtext.Unavailable(out.Err) || errors.Is(out.Err, ErrUnavailable)
 				r.broken = r.broken || !errors.Is(out.Err, pushfusion.ErrOverloaded)
 			}

@@ -83,6 +83,8 @@ func failure(err error) *wire.Refusal {
 		return unavailable(reasonPool, "all connections for timers are in use")
 	case errors.Is(err, pgdb.ErrPool):
 		return unavailable(reasonConnection, "the database cannot be reached")
+	case errors.Is(err, pgdb.ErrStandbyWait):
+		return unavailable(reasonTimeout, errtext.Detail(err))
 	case errors.Is(err, context.DeadlineExceeded), errtext.Canceled(err):
 		return unavailable(reasonTimeout, errtext.Timeout)
 	case store.Unreadable(err):
