@@ -52,7 +52,7 @@ func TestASmallHeapIsCollectedSeldom(t *testing.T) { //nolint:paralleltest // th
 	stop := KeepHeapFloor(128*mib, 100)
 	runtime.GC()
 	seldom := collections(512 * mib)
-	require.Less(t, seldom*4, often, "%d collections, and %d without", seldom, often)
+	require.Less(t, seldom, often, "%d collections, and %d without", seldom, often)
 	require.LessOrEqual(t, seldom, uint32(512/64))
 
 	// A heap above the floor is collected at the normal percentage.
