@@ -195,10 +195,15 @@ func (g *Group) stopAll(ctx context.Context) error {
 	}
 	stopping, cancel := context.WithTimeoutCause(context.WithoutCancel(ctx), g.cfg.StopTimeout, ErrStopTimeout)
 	defer cancel()
+	return g.stopRunning(stopping)
+}
+
+// stopRunning stops the started components in reverse order, by the deadline of ctx.
+func (g *Group) stopRunning(ctx context.Context) error {
 	var problems []error
 	for i := len(g.running) - 1; i >= 0; i-- {
 		r := g.running[i]
-		if err := r.stop(stopping); err != nil {
+		if err := r.stop(ctx); err != nil {
 			g.log.ErrorContext(ctx, "component did not stop cleanly",
 				slog.String(logging.KeyComponent, r.Name), logging.Err(err))
 			problems = append(problems, fmt.Errorf("stop %s: %w", r.Name, err))
