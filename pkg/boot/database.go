@@ -17,6 +17,8 @@ type Database struct {
 	*pgdb.DB
 	wait time.Duration
 	log  *slog.Logger
+	// keepWaiting may be nil. It is a pointer so that the released type stays comparable.
+	keepWaiting *func(context.Context, error) bool
 
 	settings atomic.Pointer[map[string]string] // as last read by checkSettings
 }
@@ -38,7 +40,7 @@ func Open(ctx context.Context, cfg pgdb.Config, wait time.Duration, tel *telemet
 // Connect waits until PostgreSQL responds or the configured wait has passed. It warns about unsafe
 // server settings.
 func (d *Database) Connect(ctx context.Context) error {
-	err := d.retryFor(ctx, d.wait, componentServer, d.checkSettings, func(err error) bool { return !incompatible(err) })
+	err := d.retryFor(ctx, d.wait, componentServer, d.reach, func(err error) bool { return !incompatible(err) })
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
@@ -48,6 +50,23 @@ func (d *Database) Connect(ctx context.Context) error {
 	return fmt.Errorf("PostgreSQL at %s did not answer within %s (PG_URL, or PG_HOST and PG_PORT; QUEEN_BOOT_DB_WAIT_MS is how long to wait): %w",
 		d.Config().Address(), d.wait, err)
 }
+
+func (d *Database) reach(ctx context.Context) error {
+	if err := d.Locate(ctx); err != nil {
+		return err
+	}
+	return d.checkSettings(ctx)
+}
+
+// Run follows the database through failovers until ctx ends.
+func (d *Database) Run(ctx context.Context) error {
+	d.Watch(ctx, d.log)
+	return nil
+}
+
+// KeepWaiting registers a function that is called for each failed attempt of a startup step. While it
+// returns true, the configured wait does not end the step. Call it before the first step.
+func (d *Database) KeepWaiting(keep func(context.Context, error) bool) { d.keepWaiting = &keep }
 
 // Reserve opens the first connection of another pool if there is a pooler. Otherwise this pool
 // could take all of the pooler's sessions before the other is used.

@@ -16,6 +16,9 @@ const (
 	// minAttemptTime is the minimum timeout of one attempt, even close to the deadline.
 	minAttemptTime = time.Second
 
+	// keptAttemptTime is the minimum timeout of an attempt that KeepWaiting has asked for.
+	keptAttemptTime = time.Minute
+
 	// waitLogInterval is how often the "waiting" log line is repeated.
 	waitLogInterval = 10 * time.Second
 
@@ -39,7 +42,12 @@ func (d *Database) retryFor(ctx context.Context, wait time.Duration, what string
 			return ctx.Err()
 		}
 		pause := lifecycle.Backoff(attempt, pauseMin, pauseMax)
-		if !retryable(err) || time.Now().Add(pause).After(deadline) {
+		switch {
+		case !retryable(err):
+			return err
+		case d.keepWaiting != nil && (*d.keepWaiting)(ctx, err):
+			deadline = time.Now().Add(max(wait, keptAttemptTime))
+		case time.Now().Add(pause).After(deadline):
 			return err
 		}
 		if time.Since(logged) >= waitLogInterval {

@@ -220,6 +220,17 @@ func (c *Cache) ForgetQueue(tenant uuid.UUID, queue string) {
 	}
 }
 
+// Reset drops all partitions, as after a failover that may have assigned their offsets again.
+func (c *Cache) Reset() {
+	if c == nil {
+		return
+	}
+	c.windowless.Purge()
+	for _, partition := range c.known(func(Partition) bool { return true }) {
+		c.remove(partition)
+	}
+}
+
 // narrow completes m with its suspects. If there are too many to list, it first reads them and
 // keeps only those that really contain a hash.
 func (c *Cache) narrow(ctx context.Context, m Mark, q *query) Mark {

@@ -35,10 +35,10 @@
 // Refresh reads them for many partitions in one query. Such a read also closes a small gap, so a
 // partition with few messages never needs a query of its own.
 //
-// Two changes can go unnoticed for up to 30 s, unless ForgetQueue is called or the partition is
-// written locally. If the window grew, SQL ignores the watermark and searches the whole window. If
-// a failover lost commits and another broker reassigned their offsets, a watermark may cover
-// offsets that this broker never read.
+// A window that grew can go unnoticed for up to 30 s, unless ForgetQueue is called. SQL then ignores
+// the watermark and searches the whole window. A failover can take commits back and assign their
+// offsets again, so the owner of the cache must call Reset when the database changes, and must not
+// send an earlier Mark to the new one (invariant one-database-at-a-time).
 //
 // # Memory
 //

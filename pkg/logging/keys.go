@@ -123,6 +123,7 @@ const (
 	KeyTenant     = "tenant"
 	KeyTenants    = "tenants"
 	KeyTimedOut   = "timed_out"
+	KeyTimeline   = "timeline"
 	KeyTimerKey   = "timer_key"
 	KeyTo         = "to"
 	KeyTrace      = "trace_id"

@@ -76,6 +76,9 @@ type Config struct {
 	// Keys are the encryption keys of the process. Every session declares their ids to SQL
 	// (invariant encryption-in-sql).
 	Keys *envelope.Keyring `ignored:"true"`
+	// Follows is another pool of the process on the same database, or nil. When either notices that
+	// the database has changed, both renew their connections.
+	Follows *DB `ignored:"true"`
 	// EmptiedSearchPath makes a missing schema qualifier fail; for tests.
 	EmptiedSearchPath bool `ignored:"true"`
 }

@@ -34,6 +34,7 @@ type DB struct {
 	resets  resetThrottle
 	backoff *connectBackoff
 	pooler  pooler
+	tracker *tracker
 
 	errStatement, errAcquire, errConnect, errLate error // context causes of the timeouts
 }
@@ -67,6 +68,9 @@ func Open(ctx context.Context, cfg Config, opts ...Option) (*DB, error) {
 		errLate:      fmt.Errorf("no connection before the deadline: %w", context.DeadlineExceeded),
 		errConnect:   fmt.Errorf("no new connection within %s: %w", connectTimeout, context.DeadlineExceeded),
 	}
+	if db.tracker = newTracker(); cfg.Follows != nil {
+		db.tracker = cfg.Follows.tracker
+	}
 	pc.BeforeConnect, pc.AfterConnect = db.beforeConnect, db.afterConnect
 	for _, o := range opts {
 		o(pc)
@@ -74,11 +78,20 @@ func Open(ctx context.Context, cfg Config, opts ...Option) (*DB, error) {
 	if db.pool, err = pgxpool.NewWithConfig(ctx, pc); err != nil {
 		return nil, fmt.Errorf("build the pool: %w", err)
 	}
+	db.tracker.add(db)
 	return db, nil
 }
 
+// connConfig returns the configuration for a new connection outside the pool.
+func (db *DB) connConfig() (*pgx.ConnConfig, error) {
+	cc := db.conn.Copy()
+	db.tracker.attach(&cc.Config)
+	return cc, nil
+}
+
 // beforeConnect blocks new connections while the server or pooler is at its connection limit.
-func (db *DB) beforeConnect(context.Context, *pgx.ConnConfig) error {
+func (db *DB) beforeConnect(_ context.Context, cc *pgx.ConnConfig) error {
+	db.tracker.attach(&cc.Config)
 	if limit := db.pooler.limit(); limit > 0 && db.open() >= limit {
 		return errPoolerFull
 	}
@@ -116,7 +129,15 @@ func (db *DB) Config() Config { return db.cfg }
 // Session opens a dedicated connection outside the pool, with the same settings as a pooled one.
 // Use it for session-scoped locks. The caller must close it.
 func (db *DB) Session(ctx context.Context) (*pgx.Conn, error) {
-	conn, err := pgx.ConnectConfig(ctx, db.conn.Copy())
+	return acrossChanges(ctx, db.tracker, db.openSession)
+}
+
+func (db *DB) openSession(ctx context.Context) (*pgx.Conn, error) {
+	cc, err := db.connConfig()
+	if err != nil {
+		return nil, err
+	}
+	conn, err := pgx.ConnectConfig(ctx, cc)
 	if err != nil {
 		return nil, fmt.Errorf("connect: %w", err)
 	}
@@ -167,6 +188,9 @@ func (db *DB) try(ctx context.Context, fn func(ctx context.Context, conn *pgx.Co
 		return err
 	}
 	defer db.release(ctx, conn)
+	if err := db.tracker.checkUnchanged(ctx); err != nil {
+		return err
+	}
 	if db.cfg.ServerEnds {
 		return db.run(ctx, conn.Conn(), fn, sessionSuspect)
 	}
@@ -248,7 +272,7 @@ func (db *DB) acquire(ctx context.Context) (*pgxpool.Conn, error) {
 	if most := db.cfg.MaxWaiting; most > 0 && waiting > int64(most) {
 		return nil, fmt.Errorf("%w: %d callers are waiting", ErrExhausted, most)
 	}
-	conn, err := db.take(ctx)
+	conn, err := acrossChanges(ctx, db.tracker, db.take)
 	if err == nil {
 		return conn, nil
 	}

@@ -82,8 +82,8 @@ func (c Config) sessionSettings(serverEncoding string) string {
 // Keys returns the encryption keys that the sessions declare. It may be nil.
 func (db *DB) Keys() *envelope.Keyring { return db.cfg.Keys }
 
-// prepareSession checks that a pooler does not share the session, and applies the settings in one
-// round trip.
+// prepareSession checks that a pooler does not share the session, applies the settings, and finds out
+// whether the database has changed.
 func (db *DB) prepareSession(ctx context.Context, conn *pgx.Conn) error {
 	acceptUUIDs(conn.TypeMap())
 	acceptArrays(conn.TypeMap())
@@ -99,7 +99,8 @@ func (db *DB) prepareSession(ctx context.Context, conn *pgx.Conn) error {
 	if err != nil {
 		return fmt.Errorf("set session parameters: %w", err)
 	}
-	return nil
+	_, err = db.tracker.identify(ctx, conn.PgConn())
+	return err
 }
 
 // set runs both scripts in one transaction. If the server rejects a value, that transaction rolls

@@ -104,7 +104,7 @@ func (w *Worker) assemble(ctx context.Context) (err error) {
 		return fmt.Errorf("build the metrics collector: %w", err)
 	}
 	w.ops = opsserver.New(w.cfg.Ops, opsserver.Deps{
-		Log: w.log, Metrics: w.tel.Handler(w.log), Ready: w.Ready, Health: w.db.Ping,
+		Log: w.log, Metrics: w.tel.Handler(w.log), Ready: w.Ready, Health: w.db.Health,
 	})
 	return nil
 }
@@ -114,6 +114,9 @@ func (w *Worker) Tell(source rates.Source) { w.rates = append(w.rates, source) }
 
 // Store returns the store for the jobs.
 func (w *Worker) Store() *store.Store { return w.store }
+
+// OnDatabaseChange registers a function that drops cached data, as pgdb.DB.OnChange does.
+func (w *Worker) OnDatabaseChange(forget func()) { w.db.OnChange(forget) }
 
 // Meter returns the meter for one part of the service.
 func (w *Worker) Meter(part string) metric.Meter { return w.tel.Meters.Meter(w.name() + "/" + part) }
@@ -154,7 +157,7 @@ func (w *Worker) Run(ctx context.Context, jobs ...lifecycle.Component) error {
 	g.Add(w.ops.Component())
 	// The pool already exists, so it must be closed even if connecting fails.
 	g.Add(lifecycle.Component{Name: "connection pool", Stop: w.db.Disconnect})
-	g.Add(lifecycle.Component{Name: "database", Start: w.db.Connect})
+	g.Add(lifecycle.Component{Name: "database", Start: w.db.Connect, Run: w.db.Run})
 	g.Add(lifecycle.Component{Name: "schema", Start: w.db.AwaitSchema})
 	g.Add(lifecycle.Component{Name: "metrics", Run: w.metrics.Run})
 	g.Add(lifecycle.Component{Name: "rates", Run: rates.New(w.cfg.Rates, w.log.With(w.service()), append(w.rates, w.db.Rates)...).Run})

@@ -100,6 +100,8 @@ func assemble(w *worker.Worker, cfg *config.Config, log *slog.Logger) (*App, err
 	if err != nil {
 		return nil, fmt.Errorf("build the staging loop: %w", err)
 	}
+	w.OnDatabaseChange(mover.Reset)
+	w.OnDatabaseChange(hints.Kick)
 	return &App{Worker: w, cfg: cfg, log: log, sweeper: sweeper, mover: mover, mesh: peers, keyWatch: keyWatch, fired: fired}, nil
 }
 

@@ -71,7 +71,9 @@ func (v *move) readAndRun(ctx context.Context, skip []store.StagedSkip) (err err
 	if len(v.rows) == 0 {
 		return nil
 	}
-	return v.run(ctx, group(v.rows))
+	// Another server may have given the ids of these rows, and the offsets below the watermarks, to
+	// other messages.
+	return v.run(pgdb.UnchangedSince(ctx, began), group(v.rows))
 }
 
 func (v *move) run(ctx context.Context, parts []*part) error {

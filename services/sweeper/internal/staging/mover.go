@@ -78,6 +78,9 @@ func New(cfg Config, deps Deps) (*Mover, error) {
 	return m, err
 }
 
+// Reset drops the cached dedup windows. It is safe for concurrent use.
+func (m *Mover) Reset() { m.marks.Reset() }
+
 // Report counts the work of one or more cycles.
 type Report struct {
 	Scheduled int // messages that schedules have staged
