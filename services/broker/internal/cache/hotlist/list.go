@@ -262,6 +262,16 @@ func (l *List) DropQueue(tenant uuid.UUID, queue string) {
 	l.drop(key{tenant, queue}, nil)
 }
 
+// Reset removes all queues, so that the next pops search the database.
+func (l *List) Reset() {
+	if l == nil {
+		return
+	}
+	for _, q := range l.all() {
+		l.drop(q.key, nil)
+	}
+}
+
 // drop removes a queue if may is nil or returns true for it.
 func (l *List) drop(k key, may func(q *queue) bool) {
 	l.mu.Lock()

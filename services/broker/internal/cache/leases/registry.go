@@ -187,3 +187,11 @@ func (r *Registry) Foreign(worker string) bool {
 	_, known := r.leasesOf(worker).get(worker, r.now())
 	return !known
 }
+
+// Reset drops all batches and leases.
+func (r *Registry) Reset() {
+	for i := range shardCount {
+		r.batches[i].reset()
+		r.leases[i].reset()
+	}
+}

@@ -121,3 +121,9 @@ func (m *shard[K, V]) size() int64 {
 	defer m.mu.Unlock()
 	return m.bytes
 }
+
+func (m *shard[K, V]) reset() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.items.Purge()
+}

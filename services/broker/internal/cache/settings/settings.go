@@ -135,3 +135,10 @@ func (c *Cache) QueueChanged(tenant uuid.UUID, queue string, _ bool) {
 	defer c.mu.Unlock()
 	c.entries.Remove(key{tenant, queue})
 }
+
+// Reset drops all entries.
+func (c *Cache) Reset() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.entries.Purge()
+}

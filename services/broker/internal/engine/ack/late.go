@@ -90,6 +90,13 @@ func (r *LateResolver) Forget(l Lease) {
 	r.cache.Remove(l)
 }
 
+// Reset drops the ids of all leases.
+func (r *LateResolver) Reset() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.cache.Purge()
+}
+
 // Read reads and caches the ids of the offsets that the database requested. It retries until the
 // deadline.
 func (r *LateResolver) Read(ctx context.Context, deadline time.Time, l Lease, purged store.OffsetRange) (*store.OldIDs, error) {

@@ -199,3 +199,18 @@ func (s *Service) reload(ctx context.Context) error {
 	finish()
 	return skipped
 }
+
+// Reload has the declarations read again within a second. It does not block.
+func (s *Service) Reload() { s.reloaded.Store(nil) }
+
+func (s *Service) reloadIfDue(ctx context.Context) error {
+	if at := s.reloaded.Load(); at != nil && time.Since(*at) < reloadInterval {
+		return nil
+	}
+	s.reloaded.Store(new(time.Now()))
+	err := s.reload(ctx)
+	if err != nil {
+		s.Reload()
+	}
+	return err
+}

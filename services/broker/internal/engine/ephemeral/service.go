@@ -82,6 +82,7 @@ type Service struct {
 	// declaring is held from reading a declaration until it is applied, so that an older one cannot
 	// replace a newer one.
 	declaring *semaphore.Weighted
+	reloaded  atomic.Pointer[time.Time] // when the declarations were last read; nil if they are due
 
 	serving context.Context // ends with Leave
 	stop    context.CancelFunc
@@ -142,7 +143,7 @@ func (s *Service) run(ctx context.Context) error {
 	loops.Go(func() { _ = s.gate.switches.Run(ctx) })
 	for _, loop := range []lifecycle.Loop{
 		{Name: "ephemeral grants", Interval: grantsInterval, RunOnce: s.gate.readGrants, Log: s.Logger},
-		{Name: "ephemeral declarations", Interval: reloadInterval, RunOnce: s.reload, Log: s.Logger},
+		{Name: "ephemeral declarations", Interval: time.Second, RunOnce: s.reloadIfDue, Log: s.Logger},
 	} {
 		loops.Go(func() {
 			lifecycle.Sleep(ctx, grantsInterval) // start has just read them

@@ -57,6 +57,9 @@ func New(s Store) *List {
 	return &List{s, recent}
 }
 
+// Reset drops the lists that were kept for reuse.
+func (l *List) Reset() { l.recent.Purge() }
+
 // Query selects a page. Empty values do not filter.
 type Query struct {
 	Queue    string

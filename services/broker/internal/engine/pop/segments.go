@@ -112,6 +112,15 @@ func (s *segments) drop(p place) {
 	s.entries.Remove(p)
 }
 
+func (s *segments) reset() {
+	if s == nil {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.entries.Purge()
+}
+
 // known lists the cached segments of the partitions, which the database need not send.
 func (p *poll) known(partitions ...string) (known []store.KnownSegment) {
 	p.held = p.held[:0]

@@ -184,6 +184,13 @@ func (s *Service) Waiting() int { return int(s.parked.Load()) }
 // FirstParked signals that a pop began to wait while no other did.
 func (s *Service) FirstParked() <-chan struct{} { return s.firstParked }
 
+// Reset drops what the service remembers of the database.
+func (s *Service) Reset() {
+	s.segments.reset()
+	s.policies.conflating.Purge()
+	s.contacts.searched.Purge()
+}
+
 // Close ends every parked pop, present and future, with an empty response.
 func (s *Service) Close() { s.Hub.Close() }
 

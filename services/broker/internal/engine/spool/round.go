@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/pkg/envelope"
+	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/engine/spool/disk"
@@ -128,6 +129,8 @@ func (b *batch) add(m *disk.Message) {
 
 // store commits a round without the messages that are stored already or are duplicates.
 func (d *drain) store(ctx context.Context, r *round) error {
+	// What one server has stored says nothing about the next.
+	ctx = pgdb.UnchangedSince(ctx, time.Now())
 	if err := d.dropStored(ctx, r); err != nil {
 		return err
 	}

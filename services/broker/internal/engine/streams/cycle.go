@@ -92,7 +92,7 @@ func (c *cycle) commit(ctx context.Context) (out store.CycleResult, err error) {
 		if c.request.Sinks, err = batch.Submit(ctx); err != nil {
 			return err
 		}
-		out, last = c.Store.StreamCycle(ctx, c.request)
+		out, last = c.Store.StreamCycle(batch.Context(ctx), c.request)
 		return last
 	}
 	err = dbcall.WhileLocked(ctx, c.until, func(ctx context.Context) error {

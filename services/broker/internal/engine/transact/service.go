@@ -285,7 +285,7 @@ func (t *request) submit(ctx context.Context) (out store.TransactionResult, err 
 		if t.kvTimers != nil {
 			t.kvTimers.began = time.Now()
 		}
-		out, last = t.Store.Transaction(ctx, t.tx)
+		out, last = t.Store.Transaction(t.pushes.Context(ctx), t.tx)
 		return last
 	})
 	return out, err

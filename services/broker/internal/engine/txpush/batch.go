@@ -40,6 +40,7 @@ type Batch struct {
 	first      map[idKey]uuid.UUID // the id of the first message with each transaction id
 
 	segments  []store.TxPush
+	markedAt  time.Time      // before the cache was asked for their watermarks
 	submitted bool           // the database may have seen the segments
 	stored    []store.TxPush // the segments that the commit stored
 }
@@ -144,6 +145,7 @@ func (b *Batch) Pack(ctx context.Context, exact bool) error {
 // If a read times out after the deadline, it returns admission.ErrOverloaded, so that the request does
 // not wait for an unresponsive database once per partition.
 func (b *Batch) SetWatermarks(ctx context.Context) error {
+	b.markedAt = time.Now()
 	segments := slices.Clone(b.segments) // a slice that was passed to the store must not change
 	for i := range segments {
 		p := &segments[i]
@@ -174,6 +176,12 @@ func (b *Batch) Submit(ctx context.Context) ([]store.TxPush, error) {
 	}
 	b.submitted = true
 	return b.segments, nil
+}
+
+// Context returns the context for the call that stores the segments from Submit. The call fails, and
+// can be repeated, if their watermarks describe another database.
+func (b *Batch) Context(ctx context.Context) context.Context {
+	return pgdb.UnchangedSince(ctx, b.markedAt)
 }
 
 // Remember records which segments a commit has stored, and adds them to the dedup cache.

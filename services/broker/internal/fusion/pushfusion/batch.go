@@ -31,8 +31,9 @@ type batch struct {
 	submitted bool
 	unsure    error // the error of a submission that may have committed
 	packed    bool
-	recheck   bool // SQL has rejected plaintext, so the cached option must not be used
-	marked    bool // the segment has a watermark that no submission has used
+	recheck   bool      // SQL has rejected plaintext, so the cached option must not be used
+	marked    bool      // the segment has a watermark that no submission has used
+	markedAt  time.Time // before the cache was asked for that watermark
 	segment   store.PushSegment
 }
 
@@ -161,6 +162,7 @@ func (f *Fuser) tryWatermark(pb *batch) bool {
 	if pb.marked {
 		return true
 	}
+	pb.markedAt = time.Now()
 	if pb.minted && !pb.submitted {
 		pb.setWatermark(dedup.Mark{PartitionID: f.known(pb.partition.Key), Verified: store.VerifiedMinted})
 		return true

@@ -235,7 +235,9 @@ func (w *writer) call(batches []*batch, wait store.LockWait) ([]store.PushVerdic
 		messages += pb.segment.Count
 	}
 	began := time.Now()
-	results, err := w.Store.PushBundle(pgdb.Until(w.ctx, lastDeadline(batches)), segments, wait)
+	oldest := slices.MinFunc(batches, func(a, b *batch) int { return a.markedAt.Compare(b.markedAt) })
+	ctx := pgdb.UnchangedSince(pgdb.Until(w.ctx, lastDeadline(batches)), oldest.markedAt)
+	results, err := w.Store.PushBundle(ctx, segments, wait)
 	w.Batches.Fired(w.ctx, dbcall.Push, messages, time.Since(began))
 	if err == nil {
 		w.Admission.Commit()

@@ -110,6 +110,12 @@ func (g *Guard) Run(ctx context.Context) error {
 // QueueChanged makes the next push read the list again.
 func (g *Guard) QueueChanged(uuid.UUID, string, bool) { g.changes.Add(1) }
 
+// Reset drops the list of bounded queues and their counts.
+func (g *Guard) Reset() {
+	g.changes.Add(1)
+	g.list.Store(&list{})
+}
+
 // Admit returns a *wire.Refusal if any queue of a request is full. pushes yields queue names with
 // numbers of messages, and may repeat a name.
 //

@@ -30,6 +30,7 @@ type Keeper struct {
 	tenants *lru.Cache[uuid.UUID, *tenant]
 	cell    *rate.Limiter
 	hot     atomic.Int64
+	stale   atomic.Bool // the quotas must be read whatever their age
 }
 
 // snapshot is the result of one read of all quotas and usage.
@@ -78,7 +79,7 @@ func (k *Keeper) watchQuotas(ctx context.Context) {
 	var outage outage
 	var last time.Time
 	for {
-		if k.countHot(); time.Since(last) >= k.maxAge(outage.on) {
+		if k.countHot(); k.stale.Swap(false) || time.Since(last) >= k.maxAge(outage.on) {
 			outage.tell(ctx, k.log, k.readQuotas(ctx))
 			last = time.Now()
 		}
@@ -88,6 +89,12 @@ func (k *Keeper) watchQuotas(ctx context.Context) {
 		case <-every.C:
 		}
 	}
+}
+
+// Reload has the switches and the quotas read again within a second. It does not block.
+func (k *Keeper) Reload() {
+	k.stale.Store(true)
+	k.Kick()
 }
 
 // maxAge returns the time after which the quotas can be read again.
