@@ -9,7 +9,8 @@ import (
 // Health is the state of one broker.
 type Health struct {
 	Original
-	// Status is healthy or unhealthy, and Database is connected or disconnected.
+	// Status is healthy or unhealthy, and Database is "connected", "disconnected" or "waiting for a
+	// synchronous standby".
 	Status   string `json:"status"`
 	Database string `json:"database"`
 	Version  string `json:"version"`

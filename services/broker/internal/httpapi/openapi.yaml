@@ -3669,7 +3669,7 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/Healthy'}
         "503":
-          description: The database is unreachable.
+          description: The database is unreachable, or its commits wait for a synchronous standby.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Unhealthy'}
@@ -6999,7 +6999,7 @@ components:
       required: [status, database, engine, version]
       properties:
         status: {const: unhealthy}
-        database: {const: disconnected}
+        database: {enum: [disconnected, waiting for a synchronous standby]}
         engine: {const: segments-rust}
         version: {type: string}
     Counters:

@@ -26,6 +26,14 @@ test("an empty installation shows the first command, and is well only while its 
   await refresh.click();
   await expect(verdict).toHaveText("All is well");
 
+  allowErrors(/503/);
+  await page.route(/\/health$/, (route) =>
+    route.fulfill({ status: 503, json: { status: "unhealthy", database: "waiting for a synchronous standby" } }),
+  );
+  await refresh.click();
+  await expect(page.getByText("Commits wait for a synchronous standby.")).toBeVisible();
+  await page.unrouteAll();
+
   allowErrors(/ERR_FAILED/);
   await page.route(/resources\/consumer-groups/, (route) => route.abort());
   await refresh.click();

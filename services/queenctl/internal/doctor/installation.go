@@ -22,6 +22,11 @@ const firstStatisticsWait = 3 * time.Second
 
 func (e *exam) database(ctx context.Context) error {
 	health, err := e.client.Health(ctx)
+	if health.Database == "waiting for a synchronous standby" {
+		e.add(Error, "Start the standby, or correct synchronous_standby_names on the primary. pg_stat_replication lists the connected standbys.",
+			"Commits wait for a synchronous standby, so no write is confirmed.")
+		return nil
+	}
 	if err != nil && health.Database != "" {
 		e.add(Error, "Check that PostgreSQL runs and has free connections, and check the broker's PG_* variables. The broker's log has the error.",
 			"The broker cannot reach its database.")

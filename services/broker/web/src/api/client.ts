@@ -30,6 +30,7 @@ export class ApiError extends Error {
   constructor(
     readonly status: number,
     message: string,
+    readonly body = "",
   ) {
     super(message);
   }
@@ -101,7 +102,7 @@ async function send(method: Method, template: string, options: Options<unknown> 
     throw new ApiError(0, "The broker did not respond." + (method === "get" ? "" : " The change may have been made."));
   }
   if (response.status === 401 && bearer !== null && bearer === token.get()) token.clear(errorText(response, text));
-  if (!response.ok) throw new ApiError(response.status, errorText(response, text));
+  if (!response.ok) throw new ApiError(response.status, errorText(response, text), text);
   if (text === "") return undefined;
   if (options.keepText) return parseKeepingText(text, options.keepText);
   return options.exact ? parseExact(text) : JSON.parse(text);

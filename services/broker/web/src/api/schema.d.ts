@@ -5222,8 +5222,8 @@ export interface components {
         Unhealthy: {
             /** @constant */
             status: "unhealthy";
-            /** @constant */
-            database: "disconnected";
+            /** @enum {unknown} */
+            database: "disconnected" | "waiting for a synchronous standby";
             /** @constant */
             engine: "segments-rust";
             version: string;
@@ -10234,7 +10234,7 @@ export interface operations {
                     "application/json": components["schemas"]["Healthy"];
                 };
             };
-            /** @description The database is unreachable. */
+            /** @description The database is unreachable, or its commits wait for a synchronous standby. */
             503: {
                 headers: {
                     [name: string]: unknown;

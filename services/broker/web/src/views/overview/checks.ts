@@ -8,12 +8,14 @@ import { useStaging } from "../staging/backlog";
 /** The findings of one kind that are listed singly. One more finding sums up the others. */
 export const listedPerKind = 3;
 
-async function databaseIsUp(): Promise<boolean> {
+const standbyWait: Schema<"Unhealthy">["database"] = "waiting for a synchronous standby";
+
+async function databaseState(): Promise<"up" | "down" | "no standby"> {
   try {
     await api.get("/health");
-    return true;
+    return "up";
   } catch (error) {
-    if (error instanceof ApiError && error.status === 503) return false;
+    if (error instanceof ApiError && error.status === 503) return error.body.includes(standbyWait) ? "no standby" : "down";
     throw error;
   }
 }
@@ -32,7 +34,7 @@ export function useChecks() {
   const checks = {
     totals: useQuery(() => api.get("/api/v1/resources/overview"), [], 5),
     groups: useQuery(() => api.get("/api/v1/resources/consumer-groups", { query: { sort: "worst", limit: 100 } }), [], 5),
-    database: useQuery(databaseIsUp, [], 10),
+    database: useQuery(databaseState, [], 10),
     spool: useQuery(async () => (readsSpool ? api.get("/api/v1/status/buffers") : null), [readsSpool], 15),
     maintenance: useQuery(async () => (readsModes ? api.get("/api/v1/system/maintenance") : null), [readsModes], 15),
     deadLetters: useQuery(

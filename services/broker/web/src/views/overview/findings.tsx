@@ -38,7 +38,10 @@ function installation({ checks }: Checks): Finding[] {
   const add = (tone: Finding["tone"], kind: string, text: string, detail?: string) =>
     found.push({ tone, kind, text, detail, to: spool === null ? undefined : href("system") });
 
-  if (checks.database.data === false) add("bad", "Database", "The broker cannot reach the database.");
+  if (checks.database.data === "down") add("bad", "Database", "The broker cannot reach the database.");
+  if (checks.database.data === "no standby") {
+    add("bad", "Database", "Commits wait for a synchronous standby.", "No write is confirmed until replication resumes.");
+  }
   if (modes?.maintenanceMode) add("bad", "Maintenance", "Push maintenance is on, so no push reaches the database.");
   if (modes?.popMaintenanceMode) add("bad", "Maintenance", "Pop maintenance is on, so nothing is delivered.");
   if (spool?.pending) add("warn", "Spool", `This broker's spool holds ${counted(spool.pending, "message")} for the database.`);

@@ -43,7 +43,7 @@ export function Diagnosis({ recent, postgres, spool }: Props) {
         title="The database"
         sources={[postgres, recent, spool]}
         problems={[
-          !dbHealthy && "This broker cannot reach the database.",
+          !dbHealthy && "This broker cannot write to the database.",
           pending > 0 && `This broker's spool holds ${counted(pending, "message")} for the database.`,
           dbErrors > 0 && `${counted(dbErrors, "database call")} failed in the last 5 minutes.`,
           longest >= slowQuerySeconds && `A query has been running for ${duration(longest)}.`,

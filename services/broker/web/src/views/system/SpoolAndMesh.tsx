@@ -16,7 +16,7 @@ export function Spool({ spool }: { spool: Query<Schema<"Buffers">> }) {
         {({ pending, failed, dbHealthy }) => (
           <Facts
             of={{
-              Database: dbHealthy ? <Badge tone="good">Reachable</Badge> : <Badge tone="bad">Unreachable</Badge>,
+              Database: dbHealthy ? <Badge tone="good">Reachable</Badge> : <Badge tone="bad">Unavailable</Badge>,
               "Messages in the spool": `${count(pending)} now`,
               "Could not be written": `${count(failed)} since the broker started`,
             }}
