@@ -15,7 +15,7 @@ import (
 	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/opsserver"
-	"github.com/queenmq/queen/pkg/schema"
+	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
@@ -54,11 +54,13 @@ type App struct {
 	state     atomic.Int32
 	schemaErr atomic.Pointer[error] // set while the schema is too new for this build
 	started   chan struct{}         // closed once it serves
+	buffering chan struct{}         // closed if it is to serve before it has reached the database
+	prepared  int64                 // the changes of the database that watchSchema has dealt with
 }
 
 // New assembles a broker. Nothing is connected or bound yet.
 func New(ctx context.Context, cfg *config.Config, log *slog.Logger) (*App, error) {
-	a := &App{cfg: cfg, log: log, started: make(chan struct{})}
+	a := &App{cfg: cfg, log: log, started: make(chan struct{}), buffering: make(chan struct{})}
 	var err error
 	a.tel, err = telemetry.New(ctx, telemetry.Config{
 		Service: serviceName, Version: buildinfo.Version(), Instance: cfg.Server.ServerID,
@@ -87,7 +89,7 @@ func (a *App) assemble(ctx context.Context) (err error) {
 	if err := a.db.Observe(a.tel.Meters.Meter(serviceName)); err != nil {
 		return err
 	}
-	if a.keysDB, err = openKeysPool(ctx, a.cfg, a.tel, a.log); err != nil {
+	if a.keysDB, err = openKeysPool(ctx, a.cfg, a.db, a.tel, a.log); err != nil {
 		return err
 	}
 	defer func() {
@@ -146,7 +148,9 @@ func (a *App) Run(ctx context.Context) error {
 			a.log.InfoContext(ctx, "broker is stopping")
 			// Parked pops and waiting fetches get an empty response, so that the listener can drain.
 			a.engine.pops.Close()
-			a.engine.ephemeral.Leave()
+			if a.engine.connected.Load() {
+				a.engine.ephemeral.Leave()
+			}
 		},
 	}, a.log)
 	g.Add(lifecycle.Component{Name: "telemetry", Stop: a.tel.Shutdown})
@@ -156,8 +160,27 @@ func (a *App) Run(ctx context.Context) error {
 	g.Add(lifecycle.Component{Name: "connection pool for keys", Stop: a.keysDB.Disconnect})
 	if s := a.engine.spool; s != nil {
 		g.Add(lifecycle.Component{Name: "spool", Start: s.Open, Stop: s.Close})
+		a.db.KeepWaiting(a.bufferIfAway)
+		a.keysDB.KeepWaiting(a.bufferIfAway)
 	}
-	g.Add(lifecycle.Component{Name: "database", Start: a.db.Connect})
+	g.Add(lifecycle.Component{Name: "backlog", Run: a.engine.backlog.Run})
+	g.Add(lifecycle.Component{Name: "scrape", Run: a.engine.scrape.Run})
+	g.Add(lifecycle.Component{Name: "admission", Run: a.engine.gate.Run})
+	g.Add(lifecycle.Component{Name: "authentication", Start: a.auth.Start, Run: a.auth.Run})
+	g.Add(a.onDatabase().Component("engine", a.buffering))
+	g.Add(lifecycle.Component{Name: "client listener", Start: a.server.Start, Run: a.server.Run, Stop: a.drain})
+	err := g.Run(ctx)
+	if err == nil {
+		a.log.InfoContext(ctx, "broker has stopped")
+	}
+	return err
+}
+
+// onDatabase returns the components that need the database to start. A broker with a spool does not
+// wait for them during an outage.
+func (a *App) onDatabase() *lifecycle.Group {
+	g := lifecycle.NewGroup(lifecycle.Config{StopTimeout: a.cfg.Server.ShutdownTimeout, Started: func() { a.engine.connected.Store(true) }}, a.log)
+	g.Add(lifecycle.Component{Name: "database", Start: a.db.Connect, Run: a.db.Run})
 	g.Add(lifecycle.Component{Name: "database for keys", Start: func(ctx context.Context) error { return a.db.Reserve(ctx, a.keysDB) }})
 	g.Add(lifecycle.Component{Name: "schema", Start: a.prepareSchema})
 	g.Add(lifecycle.Component{Name: "schema watch", Run: lifecycle.Loop{
@@ -166,13 +189,10 @@ func (a *App) Run(ctx context.Context) error {
 	g.Add(a.engine.keyWatch.Component())
 	g.Add(lifecycle.Component{Name: "modes", Start: a.engine.modes.Start, Run: a.engine.modes.Run})
 	g.Add(lifecycle.Component{Name: "quotas", Start: a.engine.quotas.Start, Run: a.engine.quotas.Run})
-	g.Add(lifecycle.Component{Name: "backlog", Run: a.engine.backlog.Run})
 	g.Add(lifecycle.Component{Name: "tenants", Start: a.engine.acks.Start})
-	g.Add(lifecycle.Component{Name: "scrape", Run: a.engine.scrape.Run})
 	// The collector stops after every component that it counts.
 	g.Add(lifecycle.Component{Name: "metrics", Run: a.engine.collector.Run})
 	g.Add(lifecycle.Component{Name: "rates", Run: a.newRates().Run})
-	g.Add(lifecycle.Component{Name: "admission", Run: a.engine.gate.Run})
 	g.Add(a.engine.mesh.Component(&a.engine.announcer.Local))
 	if a.engine.hot != nil {
 		g.Add(lifecycle.Component{Name: "hot list", Run: a.engine.hot.Run})
@@ -183,14 +203,8 @@ func (a *App) Run(ctx context.Context) error {
 	if s := a.engine.spool; s != nil {
 		g.Add(lifecycle.Component{Name: "spool drain", Run: s.Run, Stop: s.Flush})
 	}
-	g.Add(lifecycle.Component{Name: "authentication", Start: a.auth.Start, Run: a.auth.Run})
 	g.Add(a.engine.ephemeral.Component())
-	g.Add(lifecycle.Component{Name: "client listener", Start: a.server.Start, Run: a.server.Run, Stop: a.drain})
-	err := g.Run(ctx)
-	if err == nil {
-		a.log.InfoContext(ctx, "broker has stopped")
-	}
-	return err
+	return g
 }
 
 // heapTarget counts ephemeral queues only as far as they are filled. Otherwise a broker that has none
@@ -204,35 +218,6 @@ func (a *App) heapTarget() int64 {
 func (a *App) leave() {
 	a.state.Store(stopping)
 	a.server.Leave()
-}
-
-// prepareSchema applies the schema, or waits until another process has.
-func (a *App) prepareSchema(ctx context.Context) error {
-	if a.cfg.Server.ApplySchema {
-		return a.db.InstallSchema(ctx, a.cfg.Server.RuntimeRoles()...)
-	}
-	err := a.db.RequireSchema(ctx)
-	if err == nil || ctx.Err() != nil {
-		return err
-	}
-	return fmt.Errorf("check schema (QUEEN_APPLY_SCHEMA is off; `broker migrate` applies it): %w", err)
-}
-
-// schemaWatch is how often a broker checks whether a newer version has changed the schema.
-const schemaWatch = 5 * time.Second
-
-// watchSchema records whether the schema is still compatible with this build.
-func (a *App) watchSchema(ctx context.Context) error {
-	err := a.db.Usable(ctx)
-	switch {
-	case errors.Is(err, schema.ErrTooNew):
-		if a.schemaErr.Swap(&err) == nil {
-			a.log.ErrorContext(ctx, "the schema no longer admits this version, which is unready from now on", logging.Err(err))
-		}
-	case err == nil && a.schemaErr.Swap(nil) != nil:
-		a.log.WarnContext(ctx, "the schema admits this version again")
-	}
-	return nil // other components report an unreachable database
 }
 
 // drain closes the port and waits for running requests. It leaves some of the time to the
@@ -252,6 +237,9 @@ func (a *App) Migrate(ctx context.Context) error {
 	err := a.db.Connect(ctx)
 	if err == nil {
 		err = a.db.InstallSchema(ctx, a.cfg.Server.RuntimeRoles()...)
+	}
+	if err == nil { // an earlier run may have applied the schema without a standby
+		err = a.db.Do(ctx, "confirm the schema", pgdb.AwaitStandby)
 	}
 	a.keysDB.Close()
 	a.db.Close()

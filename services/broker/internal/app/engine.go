@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"os"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -29,6 +30,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
 	"github.com/queenmq/queen/services/broker/internal/engine/ephemeral"
 	"github.com/queenmq/queen/services/broker/internal/engine/fetch"
+	"github.com/queenmq/queen/services/broker/internal/engine/grouplist"
 	"github.com/queenmq/queen/services/broker/internal/engine/holds"
 	"github.com/queenmq/queen/services/broker/internal/engine/kv"
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
@@ -61,6 +63,7 @@ type engine struct {
 	log       *slog.Logger
 	store     *store.Store
 	keysStore *store.Store // on the pool for keys and timers
+	connected atomic.Bool  // the components that need the database have started
 
 	packer   *segment.Packer
 	reader   *segment.Reader
@@ -97,6 +100,7 @@ type engine struct {
 	schedules    *schedules.Service
 	ephemeral    *ephemeral.Service
 	browser      *browse.Service
+	groups       *grouplist.List
 	replayer     *deadletter.Replayer
 	holds        *holds.Service
 	collector    *collector.Collector
@@ -118,6 +122,7 @@ func newEngine(cfg *config.Config, db, keysDB *boot.Database, tel *telemetry.Tel
 			return nil, err
 		}
 	}
+	db.OnChange(e.forgetDatabase)
 	return e, nil
 }
 
@@ -314,7 +319,7 @@ func (e *engine) buildWriters() (err error) {
 	late, filer := ack.NewLateResolver(e.store, e.reader), deadletter.NewFiler(e.store, e.reader, e.log)
 	e.acks, err = ack.New(ack.Config{Tenancy: cfg.Security.Tenancy()}, ack.Deps{
 		Store: e.store, Batches: wholeBatches, Registry: e.registry, DeadLetters: filer, Late: late, Admission: e.gate, Announcer: e.announcer,
-		Counters: e.counters, Partitions: e.partitions, Meter: e.meter("ack"), Logger: e.log,
+		Counters: e.counters, Partitions: e.partitions, Connected: e.connected.Load, Meter: e.meter("ack"), Logger: e.log,
 	})
 	if err != nil {
 		return err
@@ -353,6 +358,7 @@ func (e *engine) buildWriters() (err error) {
 // buildReports builds what operators read: messages, stored metrics and scraped metrics.
 func (e *engine) buildReports() (err error) {
 	cfg := e.cfg
+	e.groups = grouplist.New(e.store)
 	e.browser = browse.New(browse.Config{PreviewBytes: cfg.Browse.PreviewBytes}, browse.Deps{
 		Store: e.store, Reader: e.reader, Keys: e.db.Keys(), Logger: e.log,
 	})

@@ -24,8 +24,10 @@ const (
 )
 
 // openKeysPool opens the separate connection pool for keys and timers.
-func openKeysPool(ctx context.Context, cfg *config.Config, tel *telemetry.Telemetry, log *slog.Logger) (*boot.Database, error) {
-	db, err := boot.Open(ctx, kvPostgres(cfg), cfg.Server.BootDBWait, tel, log)
+func openKeysPool(ctx context.Context, cfg *config.Config, main *boot.Database, tel *telemetry.Telemetry, log *slog.Logger) (*boot.Database, error) {
+	pool := kvPostgres(cfg)
+	pool.Follows = main.DB
+	db, err := boot.Open(ctx, pool, cfg.Server.BootDBWait, tel, log)
 	if err != nil {
 		return nil, err
 	}

@@ -25,7 +25,7 @@ func (a *App) listeners() error {
 		Store: e.store, Groups: e.store, Analytics: e.store, DeadLetters: e.store, Purger: e.store, Traces: e.store, TimerOverview: e.store, Database: a.db,
 		Spool: e.spool, Modes: e.modes, Switches: e.quotas, Browser: e.browser, Mover: e.replayer, Admit: e.admitMaintenance, Replies: e.pops.Replies,
 		Pauses: e.store, Holds: e.holds, GroupListener: e.announcer, QueueChanged: e.announcer.QueueChanged, FlagsChanged: e.announcer.FlagsChanged,
-		Fetch: e.fetches, Staging: e.store,
+		Fetch: e.fetches, Staging: e.store, GroupList: e.groups, Connected: e.connected.Load,
 		Notify: e.announcer.Wake, MeshStats: e.mesh.Stats,
 		Log: a.log, Meter: e.meter("httpapi"), Prometheus: a.tel.Handler(a.log), Propagator: a.tel.Propagator,
 	}
@@ -61,7 +61,7 @@ func (a *App) listeners() error {
 		}
 	}
 	a.ops = opsserver.New(a.cfg.Ops, opsserver.Deps{
-		Log: a.log, Metrics: deps.Prometheus, Ready: func(context.Context) error { return a.ready() }, Health: a.db.Ping,
+		Log: a.log, Metrics: deps.Prometheus, Ready: func(context.Context) error { return a.ready() }, Health: a.db.Health,
 	})
 	return nil
 }

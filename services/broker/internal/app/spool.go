@@ -13,7 +13,7 @@ func (e *engine) buildSpool() (err error) {
 		}, spool.Deps{
 			Store: e.store, Settings: e.settings, Keys: e.db.Keys(), Packer: e.packer, Reader: e.reader, Dedup: e.dedup,
 			Announcer: e.announcer, Counters: e.counters, Large: e.pops.Decoding, Admit: e.admitMaintenance,
-			Reconnect: e.db.Reconnect, Held: e.modes.PushMaintenance, Meter: meter, Logger: e.log,
+			MissingKeys: e.keyWatch.Err, Held: e.modes.PushMaintenance, Meter: meter, Logger: e.log,
 		})
 		if err != nil {
 			return err

@@ -57,6 +57,9 @@ func New(cfg Config, deps Deps) (*API, error) {
 	if deps.FlagsChanged == nil {
 		deps.FlagsChanged = func() {}
 	}
+	if deps.Connected == nil {
+		deps.Connected = func() bool { return true }
+	}
 	a := &API{
 		cfg: cfg, deps: deps, echo: echo.New(), bodies: newBodies(cfg), began: time.Now(), rules: map[routeKey]*rule{},
 		outage: rate.Sometimes{First: 1, Interval: outageLogInterval}, slots: newManagementSlots(deps.Admit),

@@ -16,6 +16,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/engine/ephemeral"
+	"github.com/queenmq/queen/services/broker/internal/engine/grouplist"
 	"github.com/queenmq/queen/services/broker/internal/engine/kv"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 	"github.com/queenmq/queen/services/broker/internal/engine/spool"
@@ -78,7 +79,7 @@ type Store interface {
 
 // Database is the connection pool, as GET /health and GET /metrics use it.
 type Database interface {
-	Ping(ctx context.Context) error
+	Health(ctx context.Context) error
 	Stat() pgdb.Stat
 }
 
@@ -108,12 +109,16 @@ type Deps struct {
 	Purger        Purger
 	Traces        Traces
 	Groups        Groups
+	GroupList     *grouplist.List
 	GroupListener GroupListener
 	Pauses        Pauses
 	Holds         Holds
 	Analytics     Analytics
 	Database      Database
 	Dashboard     web.Dashboard // nil if it is switched off
+	// Connected reports whether the broker has reached its database since it started. Until then it
+	// serves only what a spool can. It may be nil.
+	Connected func() bool
 	// Admit waits until a management call may use the database, and returns a function that
 	// releases the slot. If Admit is nil, calls are admitted at once.
 	Admit func(ctx context.Context) (release func(), err error)

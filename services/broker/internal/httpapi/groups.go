@@ -22,7 +22,6 @@ type Groups interface {
 	Groups(ctx context.Context, tenant uuid.UUID) (store.RawJSON, error)
 	LaggingLanes(ctx context.Context, tenant uuid.UUID, seconds, limit int) (store.RawJSON, error)
 	GroupDetails(ctx context.Context, tenant uuid.UUID, p store.GroupPage) (store.RawJSON, error)
-	GroupSummaries(ctx context.Context, tenant uuid.UUID, queue string) ([]store.GroupSummary, error)
 	CursorPage(ctx context.Context, tenant uuid.UUID, queue, group, state string, p store.SortedPage) (store.RawJSON, error)
 	PreviewSeek(ctx context.Context, tenant uuid.UUID, queue string, partition *string, group string, to store.SeekTo) (store.RawJSON, error)
 	Subscribe(ctx context.Context, tenant uuid.UUID, group string, at time.Time) (store.RawJSON, error)

@@ -44,7 +44,10 @@ func (a *API) ruleOf(c echo.Context) *rule {
 // guard returns nil if the handler of a request may run.
 func (a *API) guard(c echo.Context, r *rule) error {
 	if r != nil {
-		return a.authorize(c, r)
+		if err := a.authorize(c, r); err != nil || a.deps.Connected() {
+			return err
+		}
+		return r.whileUnconnected()
 	}
 	// Only a caller who may use the API learns which routes exist.
 	if err := a.authorize(c, &rule{Route: Route{Access: ReadWrite}}); err != nil {

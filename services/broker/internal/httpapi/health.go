@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/collector"
 	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/pkg/pgdb"
 )
 
 // engine is the label that clients and dashboards of the original system know.
@@ -29,7 +31,13 @@ func (a *API) health(c echo.Context) error {
 	ctx, cancel := context.WithTimeout(c.Request().Context(), healthTimeout)
 	defer cancel()
 	body, status := healthBody{"healthy", "connected", engine, a.cfg.Version}, http.StatusOK
-	if err := a.deps.Database.Ping(ctx); err != nil {
+	err := errNotConnected
+	if a.deps.Connected() {
+		err = a.deps.Database.Health(ctx)
+	}
+	if errors.Is(err, pgdb.ErrStandbyWait) {
+		body.Status, body.Database, status = "unhealthy", "waiting for a synchronous standby", statusOf(errUnhealthy)
+	} else if err != nil {
 		a.outage.Do(func() { a.deps.Log.WarnContext(ctx, "database is unreachable", logging.Err(err)) })
 		body.Status, body.Database, status = "unhealthy", "disconnected", statusOf(errUnhealthy)
 	}

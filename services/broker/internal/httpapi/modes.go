@@ -168,7 +168,7 @@ func (a *API) sharedState(c echo.Context) error {
 func (a *API) buffers(c echo.Context) error {
 	ctx, cancel := context.WithTimeout(c.Request().Context(), healthTimeout)
 	defer cancel()
-	healthy := !a.deps.Spool.Away() && a.deps.Database.Ping(ctx) == nil
+	healthy := !a.deps.Spool.Away() && a.deps.Database.Health(ctx) == nil
 	s := a.deps.Spool.Stats()
 	return respondValue(c, http.StatusOK, struct {
 		Pending   int64 `json:"pending"`

@@ -29,7 +29,7 @@ func (a *API) addPageRoutes() {
 	a.readWith("/api/v1/resources/partitions", ReadOnly, names("name", "queue"), a.partitionPage)
 	a.readWith("/api/v1/resources/retention", ReadOnly, names("name", "queue"), a.retentionPage)
 	a.readWith("/api/v1/resources/consumer-groups", ReadOnly, names("name", "queue", wire.KindGroup, "state", "sort"),
-		a.groupPage(grouplist.New(a.deps.Groups)))
+		a.groupPage(a.deps.GroupList))
 	a.readWith("/api/v1/consumer-groups/:group/queues/:queue/cursors", ReadOnly, names("state", "sort"), a.cursorPage)
 }
 

@@ -129,8 +129,8 @@ func (f storeFake) GetQueue(_ context.Context, _ uuid.UUID, queue string) (store
 func (f deadLettersFake) DLQMessages(_ context.Context, filter store.DLQFilter) (store.RawJSON, error) {
 	return f.dlq(filter)
 }
-func (f dbFake) Ping(ctx context.Context) error { return f.ping(ctx) }
-func (f dbFake) Stat() pgdb.Stat                { return pgdb.Stat{Size: 7, Idle: 3} }
+func (f dbFake) Health(ctx context.Context) error { return f.ping(ctx) }
+func (f dbFake) Stat() pgdb.Stat                  { return pgdb.Stat{Size: 7, Idle: 3} }
 
 // modesFake keeps the modes in memory. A non-nil err simulates an unreachable database.
 type modesFake struct {

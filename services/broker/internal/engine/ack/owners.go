@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
@@ -83,6 +84,9 @@ func (s *Service) notOwned(ctx context.Context, tenant uuid.UUID, n int, partiti
 // ownGroups returns the groups whose partitions belong to the tenant, and rejects the others as the
 // database rejects a missing partition. After an error, groups is unchanged.
 func (s *Service) ownGroups(ctx context.Context, tenant uuid.UUID, results []wire.AckResult, groups []*group) ([]*group, error) {
+	if s.Connected != nil && !s.Connected() && len(groups) > 0 {
+		return groups, pgdb.ErrPool // Start has not decided yet
+	}
 	if !s.checksOwners.Load() {
 		return groups, nil
 	}

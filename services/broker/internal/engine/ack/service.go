@@ -77,8 +77,10 @@ type Deps struct {
 	Announcer   Announcer
 	Counters    *collector.Counters // nil disables counting
 	Partitions  *partitions.Memo    // maps partitions to queues for Counters
-	Meter       metric.Meter
-	Logger      *slog.Logger
+	// Connected reports whether the broker has reached its database since it started. It may be nil.
+	Connected func() bool
+	Meter     metric.Meter
+	Logger    *slog.Logger
 }
 
 // Service handles acknowledgements and lease renewals. It is safe for concurrent use.

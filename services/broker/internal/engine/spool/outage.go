@@ -50,6 +50,11 @@ func newFence() int64 { return math.MaxUint32 + rand.Int64N(math.MaxInt64-math.M
 // Away reports whether the spool has found that the database cannot store messages.
 func (s *Spool) Away() bool { return s != nil && s.period.Load().ctx.Err() != nil }
 
+// BeginOutage sends pushes to disk until Run has found that the database commits.
+func (s *Spool) BeginOutage(ctx context.Context, cause error) {
+	s.beginOutage(ctx, s.period.Load(), cause)
+}
+
 // beginOutage ends a period, and with it all its pushes.
 func (s *Spool) beginOutage(ctx context.Context, p *period, cause error) {
 	s.mu.Lock()
@@ -77,7 +82,8 @@ func (s *Spool) endOutage(ctx context.Context, p *period) {
 // provesOutage reports whether an error shows that the database is away. One lost connection or a
 // busy pool does not.
 func provesOutage(err error) bool {
-	return errtext.Outage(err) && !store.Ambiguous(err) && !store.NotSent(err) && !errors.Is(err, pgdb.ErrExhausted) ||
+	return errors.Is(err, pgdb.ErrStandbyWait) ||
+		errtext.Outage(err) && !store.Ambiguous(err) && !store.NotSent(err) && !errors.Is(err, pgdb.ErrExhausted) ||
 		errors.Is(err, pgdb.ErrPool) && !errors.Is(err, pgdb.ErrExhausted)
 }
 
@@ -130,9 +136,6 @@ func (s *Spool) test(ctx context.Context) bool {
 		s.endOutage(ctx, p)
 	case err != nil && limited.Err() != nil:
 		s.beginOutage(ctx, p, errNoCommit)
-		// After a failover every idle connection may lead to the silent server, and trying them one by
-		// one would take minutes.
-		s.Reconnect()
 	case provesOutage(err):
 		s.beginOutage(ctx, p, err)
 	}

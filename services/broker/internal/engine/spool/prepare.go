@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/queenmq/queen/pkg/dedup"
+	"github.com/queenmq/queen/pkg/envelope"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 )
@@ -97,7 +98,23 @@ func inParallel(batches []*batch, fn func(*batch) error) error {
 	return group.Wait()
 }
 
+// checkKey keeps a broker without a key from draining into a queue that the other brokers encrypt. Such
+// a broker is unready, but it cannot know that if it starts during an outage.
+func (d *drain) checkKey(ctx context.Context, b *batch) error {
+	if d.Settings.HasKey() || d.MissingKeys() == nil {
+		return nil
+	}
+	q, err := d.Settings.Get(ctx, b.to.Tenant, b.to.Queue)
+	if q.EncryptionEnabled {
+		return fmt.Errorf("queue %q encrypts, so set QUEEN_ENCRYPTION_KEY: %w", b.to.Queue, envelope.ErrUnknownKey)
+	}
+	return err
+}
+
 func (d *drain) pack(ctx context.Context, b *batch, reread bool) error {
+	if err := d.checkKey(ctx, b); err != nil {
+		return err
+	}
 	key := d.Settings.Key(ctx, b.to.Tenant, b.to.Queue, reread)
 	packed, err := d.Packer.Build(segment.Destination{Tenant: b.to.Tenant, Queue: b.to.Queue, Partition: b.to.Partition, Key: key}, b.frames)
 	if err != nil {

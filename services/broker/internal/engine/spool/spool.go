@@ -48,8 +48,8 @@ type Deps struct {
 	Large *budget.Budget
 	// Admit waits until a round may use the database.
 	Admit func(ctx context.Context) (release func(), err error)
-	// Reconnect replaces the connections of Store.
-	Reconnect func()
+	// MissingKeys returns an error while the stored data needs encryption keys that this broker lacks.
+	MissingKeys func() error
 	// Held reports whether push maintenance is on.
 	Held   func() bool
 	Meter  metric.Meter
@@ -101,6 +101,12 @@ func (s *Spool) Open(ctx context.Context) error {
 		return fmt.Errorf("FILE_BUFFER_DIR %s cannot be used: %w", s.cfg.Dir, err)
 	}
 	s.log.Store(log)
+	if s.Keys.Current() != nil {
+		s.markKeyed(ctx, true)
+	} else if s.LostKey() {
+		s.Logger.WarnContext(ctx, "the spool was last used with an encryption key, so without one this broker needs the database to start",
+			slog.String(logging.KeyVariable, "QUEEN_ENCRYPTION_KEY"))
+	}
 	if log.Pending() > 0 {
 		s.Logger.InfoContext(ctx, "the spool holds messages from an earlier run", s.content()...)
 	}
@@ -123,6 +129,9 @@ func (s *Spool) content() []any {
 
 // Run drains the spool and watches the database until ctx ends.
 func (s *Spool) Run(ctx context.Context) error {
+	if s.LostKey() && s.MissingKeys() == nil { // the key was removed on purpose
+		s.markKeyed(ctx, false)
+	}
 	var watching sync.WaitGroup
 	watching.Go(func() { s.watch(ctx) })
 	newDrain(s).run(ctx)

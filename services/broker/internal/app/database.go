@@ -1,0 +1,85 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/pkg/schema"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
+)
+
+// schemaWatch is how often a broker checks whether a newer version has changed the schema.
+const schemaWatch = 5 * time.Second
+
+// prepareSchema applies the schema, or waits until another process has.
+func (a *App) prepareSchema(ctx context.Context) error {
+	if a.cfg.Server.ApplySchema {
+		return a.db.InstallSchema(ctx, a.cfg.Server.RuntimeRoles()...)
+	}
+	err := a.db.RequireSchema(ctx)
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
+	return fmt.Errorf("check schema (QUEEN_APPLY_SCHEMA is off; `broker migrate` applies it): %w", err)
+}
+
+// watchSchema records whether the schema is still compatible with this build. It repeats the repairs
+// of the startup after a change of the database, which may now be a copy. It installs no schema into
+// an empty database, where a restore may be about to run.
+func (a *App) watchSchema(ctx context.Context) error {
+	changes := a.db.Changes()
+	err := a.db.Usable(ctx)
+	switch {
+	case errors.Is(err, schema.ErrTooNew):
+		if a.schemaErr.Swap(&err) == nil {
+			a.log.ErrorContext(ctx, "the schema no longer admits this version, which is unready from now on", logging.Err(err))
+		}
+	case err == nil && a.schemaErr.Swap(nil) != nil:
+		a.log.WarnContext(ctx, "the schema admits this version again")
+	}
+	if changes == a.prepared || err != nil && !errors.Is(err, schema.ErrNotReady) {
+		return nil // other components report an unreachable database
+	}
+	if err == nil {
+		err = a.prepareSchema(ctx)
+	}
+	if !errtext.Outage(err) {
+		a.prepared = changes
+	}
+	return err
+}
+
+// bufferIfAway is called for each failed attempt of the startup of a broker with a spool. If the
+// database is away, it lets the broker serve meanwhile, and reports that the startup must not give up.
+// A login that the server rejects is a mistake in the configuration, which a ready broker would hide.
+func (a *App) bufferIfAway(ctx context.Context, err error) bool {
+	if a.engine.connected.Load() || a.engine.spool.LostKey() {
+		return false
+	}
+	if !a.engine.spool.Away() && errtext.Outage(err) && store.Classify(err) == store.Transient {
+		a.engine.spool.BeginOutage(ctx, err)
+		close(a.buffering)
+	}
+	return a.engine.spool.Away()
+}
+
+// forgetDatabase drops what the engine has cached, because a failover may have taken commits back and
+// assigned their offsets again. What is cached by partition id alone stays true.
+func (e *engine) forgetDatabase() {
+	e.settings.Reset()
+	e.dedup.Reset()
+	e.registry.Reset()
+	e.acks.Late.Reset()
+	e.backlog.Reset()
+	e.groups.Reset()
+	e.hot.Reset()
+	e.pops.Reset()
+	e.modes.Kick()
+	e.quotas.Reload()
+	e.ephemeral.Reload()
+	e.hub.WakeAll()
+}
