@@ -27,6 +27,7 @@ RACE_PACKAGES = $(if $(filter 1,$(RACE)),$(CONCURRENT_PACKAGES))
 # these always run with -count=1. The compat and install suites have their own targets.
 SUITES         = ./services/tests/e2e
 CLUSTER_SUITES = $(addprefix ./services/tests/e2e/,retention sweeper rolling)
+FAILOVER_SUITE = ./services/tests/e2e/failover
 CLIENT_SUITES  = $(addprefix ./services/tests/e2e/,sdk queenctl)
 DEPLOY_SUITES  = ./services/tests/deploy/... ./services/tests/e2e/manual
 
@@ -193,8 +194,8 @@ test: test-binaries ## Run the quick tests (RACE=1 uses the race detector on the
 	@echo "end-to-end suite"; $(WITH_BINARIES) $(GO_TEST) -count=1 $(SUITES)
 
 .PHONY: test-cluster
-test-cluster: test-binaries ## Test several processes together: maintainers, sweepers, rolling restarts, three brokers
-	@$(WITH_BINARIES) $(GO_TEST) -count=1 -p 2 $(CLUSTER_SUITES)
+test-cluster: test-binaries ## Test several processes together: maintainers, sweepers, rolling restarts, failovers, three brokers
+	@$(WITH_BINARIES) $(GO_TEST) -count=1 -p 2 $(FAILOVER_SUITE) $(CLUSTER_SUITES)
 	@$(WITH_BINARIES) QUEEN_TEST_BROKERS=3 QUEEN_TEST_AUTH=1 $(GO_TEST) -count=1 ./services/tests/e2e -run '$(CLUSTER_TESTS)'
 
 .PHONY: client-test
@@ -214,14 +215,14 @@ tools-test: test-binaries ## Test the local PostgreSQL, the test harness and the
 .PHONY: test-long
 test-long: test-binaries ## Run the tests at full size, including the long and timing-bound ones
 	@QUEEN_TEST_LONG=1 $(WITH_BINARIES) $(GO_TEST) -count=1 -p 1 -timeout 60m $(UNIT_PACKAGES) $(TOOL_PACKAGES) $(SUITES) $(CLUSTER_SUITES) $(CLIENT_SUITES) $(DEPLOY_SUITES)
-	@QUEEN_TEST_LONG=1 $(MAKE) --no-print-directory image-test dist-test chart-test
+	@QUEEN_TEST_LONG=1 $(MAKE) --no-print-directory test-failover image-test dist-test chart-test
 
 .PHONY: test-binaries
 test-binaries:
 	@go build -ldflags=-w -o $(TEST_BIN)/ ./services/broker ./services/maintainer ./services/sweeper ./services/queenctl
 
 .PHONY: compat-test
-compat-test: ## Check that the last release's data, binaries, Go API, routes, variables, metrics and chart values keep working
+compat-test: ## Check that every release's data, binaries, Go API, routes, variables, metrics and chart values keep working
 	$(GO_TEST) -count=1 -timeout 30m ./services/tests/e2e/compat
 
 # A newer planner may sort rows and evaluate conditions in a different order, which exposes
@@ -271,6 +272,11 @@ test-sweeper: ## Run the long sweeper tests for timers that fire twice or never
 .PHONY: test-rolling
 test-rolling: ## Replace every process repeatedly under load and check for lost messages and errors
 	QUEEN_TEST_LONG=1 go test -count=1 -timeout 20m ./services/tests/e2e/rolling
+
+.PHONY: test-failover
+test-failover: test-binaries ## Install Patroni and etcd, fail over repeatedly under load, and report the time to the first delivery
+	@if ! { command -v patroni && command -v etcd && command -v pgrep; } >/dev/null; then .ci/install patroni python3-etcd etcd-server procps; fi
+	QUEEN_TEST_LONG=1 $(WITH_BINARIES) $(GO_TEST) -count=1 -timeout 45m -v $(FAILOVER_SUITE)
 
 .PHONY: test-race
 test-race: ## Run every quick test with the race detector, in the service binaries too

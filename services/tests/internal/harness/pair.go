@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -118,7 +119,18 @@ func (n *Node) remove(ctx context.Context) error {
 	if n.server == nil {
 		return nil
 	}
-	return errors.Join(n.frozen.Kill(), n.server.StopImmediate(ctx), pglocal.Remove(ctx, n.options.Dir))
+	return errors.Join(n.crash(ctx), pglocal.Remove(ctx, n.options.Dir))
+}
+
+// crash ends the server without a checkpoint. Frozen backends do not run again. The postmaster does,
+// to free its shared memory, which would otherwise stay until the machine restarts.
+func (n *Node) crash(ctx context.Context) error {
+	var err error
+	if len(n.frozen) > 0 {
+		backends := n.frozen[1:]
+		err = errors.Join(backends.Kill(), syscall.Kill(n.server.PID(), syscall.SIGQUIT), n.frozen.Thaw())
+	}
+	return errors.Join(err, n.server.StopImmediate(ctx))
 }
 
 // Stop shuts the server down cleanly. A primary first sends all its WAL to a connected standby.
@@ -140,7 +152,7 @@ func (n *Node) Start(t testing.TB) {
 func (n *Node) Kill(t testing.TB) {
 	t.Helper()
 	n.Freeze(t)
-	require.NoError(t, errors.Join(n.frozen.Kill(), n.server.Kill()))
+	require.NoError(t, n.crash(t.Context()))
 }
 
 // Freeze suspends all processes of the server. Its connections stay open, and nothing responds.

@@ -10,7 +10,7 @@ import (
 	"syscall"
 )
 
-// Frozen holds the ids of suspended processes.
+// Frozen holds the ids of suspended processes, each parent before its children.
 type Frozen []int
 
 // Freeze suspends a process and its children. A signal to the process group would not do for

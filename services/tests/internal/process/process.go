@@ -34,16 +34,31 @@ type Process struct {
 // the parent, which then stops its children in order. On Linux the child gets SIGTERM when its
 // parent dies. Both output streams go to log.
 func Start(name, path string, env []string, log io.Writer, args ...string) (*Process, error) {
+	return prepare(name, path, env, log, args).start()
+}
+
+// StartAs is Start for another account, in a folder that it can enter. A nil account is the caller's.
+func StartAs(account *syscall.Credential, dir, path string, env []string, log io.Writer, args ...string) (*Process, error) {
+	p := prepare(filepath.Base(path), path, env, log, args)
+	p.cmd.SysProcAttr.Credential, p.cmd.Dir = account, dir
+	return p.start()
+}
+
+func prepare(name, path string, env []string, log io.Writer, args []string) *Process {
 	p := &Process{name: name, done: make(chan struct{})}
 	// The caller stops the process, so it needs no context.
 	p.cmd = exec.CommandContext(context.Background(), path, args...)
 	p.cmd.Env = env
 	p.cmd.Stdout, p.cmd.Stderr = log, log
 	p.cmd.SysProcAttr = childAttributes()
+	return p
+}
+
+func (p *Process) start() (*Process, error) {
 	started := make(chan error, 1)
 	go p.run(started)
 	if err := <-started; err != nil {
-		return nil, fmt.Errorf("start %s: %w", name, err)
+		return nil, fmt.Errorf("start %s: %w", p.name, err)
 	}
 	return p, nil
 }
