@@ -1,0 +1,85 @@
+package pgdb
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/queenmq/queen/pkg/lifecycle"
+)
+
+type untilKey struct{}
+
+// Until returns a context whose calls wait for a connection only until deadline, but for at least
+// the connect timeout. Unlike a context deadline, it never interrupts a statement, so it cannot
+// cause an ambiguous commit.
+func Until(ctx context.Context, deadline time.Time) context.Context {
+	return context.WithValue(ctx, untilKey{}, deadline)
+}
+
+// timeout returns how long to wait for a connection. A short AcquireTimeout is meant to shed load
+// from a full pool. It does not apply while the pool can grow, because the server may be slow to
+// accept connections.
+func (db *DB) timeout(ctx context.Context) (limit time.Duration, cause error) {
+	if limit = db.cfg.acquireTimeout(); limit < connectTimeout {
+		if s := db.pool.Stat(); s.TotalConns() < s.MaxConns() {
+			return connectTimeout, db.errConnect
+		}
+	}
+	if deadline, ok := ctx.Value(untilKey{}).(time.Time); ok {
+		if left := max(time.Until(deadline), connectTimeout); left < limit {
+			return left, db.errLate
+		}
+	}
+	return limit, db.errAcquire
+}
+
+func (db *DB) acquire(ctx context.Context) (*pgxpool.Conn, error) {
+	limit, cause := db.timeout(ctx)
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, cause)
+	defer cancel()
+	waiting := db.waiting.Add(1)
+	defer db.waiting.Add(-1)
+	if most := db.cfg.MaxWaiting; most > 0 && waiting > int64(most) {
+		return nil, fmt.Errorf("%w: %d callers are waiting", ErrExhausted, most)
+	}
+	conn, err := acrossChanges(ctx, db.tracker, db.take)
+	if err == nil {
+		return conn, nil
+	}
+	if ctx.Err() != nil {
+		err = withContextCause(ctx, err)
+		if s := db.pool.Stat(); s.AcquiredConns() >= s.MaxConns() {
+			return nil, fmt.Errorf("%w: %w", ErrExhausted, err)
+		}
+	}
+	return nil, fmt.Errorf("%w: %w", ErrPool, err)
+}
+
+// take returns an idle or new connection. If the server or pooler rejects a new one and the pool
+// already has connections, take waits for one of those.
+func (db *DB) take(ctx context.Context) (*pgxpool.Conn, error) {
+	for {
+		conn, err := db.pool.Acquire(ctx)
+		if err == nil {
+			return conn, nil
+		}
+		db.backoff.record(err, time.Now())
+		full := sqlState(err) == codeTooMany || errors.Is(err, errPoolerFull)
+		if !full || db.open() == 0 || !lifecycle.Sleep(ctx, sharePause) {
+			return nil, err
+		}
+	}
+}
+
+// release returns a connection to the pool. It closes the connection first if the pool has to
+// shrink for a full pooler.
+func (db *DB) release(ctx context.Context, conn *pgxpool.Conn) {
+	if limit := db.pooler.limit(); limit > 0 && db.open() > limit {
+		closeConn(ctx, conn.Conn())
+	}
+	conn.Release()
+}
