@@ -76,9 +76,11 @@ func TestBrokerThatStartedDuringAnOutageServesOnlyPushes(t *testing.T) {
 	s.Launch(t)
 	c, ids := s.WithTenantHeader(harness.DefaultTenant), ownerIDs{zeroUUID, zeroUUID, zeroUUID, zeroUUID}
 	for _, route := range describedRoutes(t, c) {
-		a := attempt{route: route}
-		if res := ids.send(t, c, a); !storesNothing(a) && route != "POST /api/v1/push" || strings.Contains(route, "/pop/") {
-			require.Equal(t, http.StatusServiceUnavailable, res.Status, "%s: %s", route, res)
+		ids.send(t, c, attempt{route: route})
+	}
+	for _, a := range allWrites() {
+		if res := ids.send(t, c, a); a.route != "POST /api/v1/push" {
+			require.Equal(t, http.StatusServiceUnavailable, res.Status, "%v: %s", a, res)
 		}
 	}
 }
