@@ -17,7 +17,7 @@ const (
 	tagAlias   = "alias"   // further names, comma separated, in order of preference
 	tagSecret  = "secret"  // "true": never printed
 	tagAllowed = "allowed" // comma separated values; blanks and case do not matter
-	tagWithout = "without" // a variable that replaces this one; setting both is an error
+	tagWithout = "without" // variables that replace this one, comma separated; setting both is an error
 	// tagDefaults on a nested struct overrides the defaults of its variables, as comma-separated
 	// NAME=value. It lets services share a struct but use different defaults.
 	tagDefaults = "defaults"
@@ -30,7 +30,7 @@ type field struct {
 	def     string
 	secret  bool
 	choices []string
-	without string
+	without []string
 	value   reflect.Value
 }
 
@@ -59,7 +59,7 @@ func fieldsOf(spec any) []field {
 		fields = append(fields, field{
 			name: name, aliases: list(ft.Tag.Get(tagAlias)), def: ft.Tag.Get("default"),
 			secret:  ft.Tag.Get(tagSecret) == "true" || fv.Type() == reflect.TypeFor[Secret](),
-			choices: list(ft.Tag.Get(tagAllowed)), without: ft.Tag.Get(tagWithout), value: fv,
+			choices: list(ft.Tag.Get(tagAllowed)), without: list(ft.Tag.Get(tagWithout)), value: fv,
 		})
 	}
 	return fields
@@ -126,19 +126,26 @@ func (f field) source() (string, bool) {
 	return f.name, false
 }
 
-// replaced reports whether the variable that replaces this one is set.
-func (f field) replaced() bool { return f.without != "" && TrimCR(os.Getenv(f.without)) != "" }
+// replacement returns a variable that replaces this one and is set, or "".
+func (f field) replacement() string {
+	for _, name := range f.without {
+		if TrimCR(os.Getenv(name)) != "" {
+			return name
+		}
+	}
+	return ""
+}
 
 // conflict returns an error if both this variable and its replacement are set.
 func (f field) conflict() error {
-	if !f.replaced() {
+	if f.replacement() == "" {
 		return nil
 	}
 	name, given := f.source()
 	if !given || strings.TrimSpace(os.Getenv(name)) == "" {
 		return nil
 	}
-	return fmt.Errorf("%s and %s are both set: only one of them is allowed", name, f.without)
+	return fmt.Errorf("%s and %s are both set: only one of them is allowed", name, f.replacement())
 }
 
 // load decodes one field through envconfig, using a struct that holds only this field. envconfig

@@ -85,9 +85,9 @@ func WarnUnknown(ctx context.Context, log *slog.Logger, environ []string, specs 
 	for _, name := range slices.Sorted(maps.Keys(instead)) {
 		attrs := []slog.Attr{slog.String(logging.KeyVariable, name)}
 		switch hint, f := instead[name], known[instead[name]]; {
-		case f.replaced(): // setting it as well would be an error
-			attrs = append(attrs, slog.String(logging.KeyDidYouMean, f.without),
-				slog.String(logging.KeyReason, f.without+" is set and takes the place of "+hint))
+		case f.replacement() != "": // setting it as well would be an error
+			attrs = append(attrs, slog.String(logging.KeyDidYouMean, f.replacement()),
+				slog.String(logging.KeyReason, f.replacement()+" is set and takes the place of "+hint))
 		case hint != "":
 			attrs = append(attrs, slog.String(logging.KeyDidYouMean, hint))
 		}

@@ -59,26 +59,37 @@ func (db *DB) acquire(ctx context.Context) (*pgxpool.Conn, error) {
 	return nil, fmt.Errorf("%w: %w", ErrPool, err)
 }
 
-// take returns an idle or new connection. If the server or pooler rejects a new one and the pool
-// already has connections, take waits for one of those.
+// take returns an idle or new connection. If no new one can be opened and the pool already has
+// connections, take waits for one of those. They end at once if the server has stopped.
 func (db *DB) take(ctx context.Context) (*pgxpool.Conn, error) {
 	for {
+		during := db.tracker.epoch.Load()
 		conn, err := db.pool.Acquire(ctx)
-		if err == nil {
-			return conn, nil
+		if err == nil || ctx.Err() != nil || db.tracker.settled() != during {
+			return conn, err
 		}
-		db.backoff.record(err, time.Now())
-		full := sqlState(err) == codeTooMany || errors.Is(err, errPoolerFull)
-		if !full || db.open() == 0 || !lifecycle.Sleep(ctx, sharePause) {
+		if !errors.Is(err, errBackoff) {
+			db.tracker.noteLogin(err)
+		}
+		share, rejected := db.open() > 0, loginRejected(err) || sqlState(err) == codeTooMany
+		if share && !errors.Is(err, errPoolerFull) || rejected {
+			db.backoff.record(err, time.Now())
+		}
+		if !share && !rejected && errors.Is(err, errBackoff) { // an outage needs no backoff, which would delay the recovery
+			db.backoff.reset()
+			continue
+		}
+		if !share || !lifecycle.Sleep(ctx, sharePause) {
 			return nil, err
 		}
 	}
 }
 
-// release returns a connection to the pool. It closes the connection first if the pool has to
-// shrink for a full pooler.
+// release returns a connection to the pool. It closes the connection first if the pool has to shrink
+// for a full pooler, or if the connection is old and can be replaced.
 func (db *DB) release(ctx context.Context, conn *pgxpool.Conn) {
-	if limit := db.pooler.limit(); limit > 0 && db.open() > limit {
+	expiry, known := conn.Conn().PgConn().CustomData()[expiryKey].(time.Time)
+	if limit := db.pooler.limit(); limit > 0 && db.open() > limit || known && time.Until(expiry) < 0 && !db.LoginFailing() {
 		closeConn(ctx, conn.Conn())
 	}
 	conn.Release()

@@ -1,6 +1,7 @@
 package pgdb
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -45,23 +46,32 @@ const (
 type Config struct {
 	// URL is a postgres:// URL that replaces the individual fields below. Resolve fills them in
 	// from it.
-	URL      config.Secret `envconfig:"PG_URL"`
-	Host     string        `envconfig:"PG_HOST" default:"localhost" without:"PG_URL"` // name, address, or Unix socket directory
-	Port     int           `envconfig:"PG_PORT" default:"5432" without:"PG_URL"`
-	User     string        `envconfig:"PG_USER" default:"postgres" without:"PG_URL"`
-	Password config.Secret `envconfig:"PG_PASSWORD" default:"postgres" without:"PG_URL"`
-	Database string        `envconfig:"PG_DATABASE" default:"postgres" alias:"PG_DB" without:"PG_URL"`
+	URL      config.Secret `envconfig:"PG_URL" without:"PG_URL_FILE"`
+	Host     string        `envconfig:"PG_HOST" default:"localhost" without:"PG_URL,PG_URL_FILE"` // name, address, or Unix socket directory
+	Port     int           `envconfig:"PG_PORT" default:"5432" without:"PG_URL,PG_URL_FILE"`
+	User     string        `envconfig:"PG_USER" default:"postgres" without:"PG_URL,PG_URL_FILE"`
+	Password config.Secret `envconfig:"PG_PASSWORD" default:"postgres" without:"PG_URL,PG_URL_FILE,PG_PASSWORD_FILE"`
+	Database string        `envconfig:"PG_DATABASE" default:"postgres" alias:"PG_DB" without:"PG_URL,PG_URL_FILE"`
 	// UseSSL enables TLS and verifies the certificate chain and host name. The connection never
 	// falls back to plain text.
-	UseSSL bool `envconfig:"PG_USE_SSL" default:"false" without:"PG_URL"`
+	UseSSL bool `envconfig:"PG_USE_SSL" default:"false" without:"PG_URL,PG_URL_FILE"`
 	// SSLVerify set to false accepts any certificate, unless SSLRootCert is set.
-	SSLVerify   bool   `envconfig:"PG_SSL_REJECT_UNAUTHORIZED" default:"true" without:"PG_URL"`
-	SSLRootCert string `envconfig:"PG_SSL_ROOT_CERT"` // PEM content, not a path
-	PoolSize    int    `envconfig:"DB_POOL_SIZE" default:"40"`
+	SSLVerify   bool   `envconfig:"PG_SSL_REJECT_UNAUTHORIZED" default:"true" without:"PG_URL,PG_URL_FILE"`
+	SSLRootCert string `envconfig:"PG_SSL_ROOT_CERT" without:"PG_SSL_ROOT_CERT_FILE"` // PEM content, not a path
+
+	// These files are read for each new connection. URLFile replaces URL. The others work with and
+	// without a URL, whose password PasswordFile overrides.
+	URLFile         string `envconfig:"PG_URL_FILE"`
+	PasswordFile    string `envconfig:"PG_PASSWORD_FILE"`
+	SSLRootCertFile string `envconfig:"PG_SSL_ROOT_CERT_FILE"`
+	SSLCertFile     string `envconfig:"PG_SSL_CERT_FILE"`
+	SSLKeyFile      string `envconfig:"PG_SSL_KEY_FILE"`
+
+	PoolSize int `envconfig:"DB_POOL_SIZE" default:"40"`
 	// StatementTimeout is the timeout of one call to Do, in milliseconds.
 	StatementTimeout int `envconfig:"QUEEN_STMT_TIMEOUT_MS" default:"30000"`
 
-	// ApplicationName appears in pg_stat_activity. The default is "queen".
+	// ApplicationName appears in pg_stat_activity, unless URL has a name. The default is "queen".
 	ApplicationName string `ignored:"true"`
 	// AcquireTimeout limits the wait for a connection when the pool is full. The default is 10 s. A
 	// caller that opens a new connection gets at least the connect timeout.
@@ -77,7 +87,8 @@ type Config struct {
 	// (invariant encryption-in-sql).
 	Keys *envelope.Keyring `ignored:"true"`
 	// Follows is another pool of the process on the same database, or nil. When either notices that
-	// the database has changed, both renew their connections.
+	// the database has changed, both renew their connections. While logins fail, this pool uses the
+	// other if it has no connection of its own.
 	Follows *DB `ignored:"true"`
 	// EmptiedSearchPath makes a missing schema qualifier fail; for tests.
 	EmptiedSearchPath bool `ignored:"true"`
@@ -107,15 +118,20 @@ func (c Config) acquireTimeout() time.Duration {
 // Validate reports every invalid value with the name of its variable.
 func (c Config) Validate() error {
 	_, rootsErr := c.roots()
+	_, certErr := c.clientCertificates()
+	_, passwordErr := c.filePassword()
 	return errors.Join(
 		c.validateServer(),
 		config.Between("DB_POOL_SIZE", c.PoolSize, minPoolSize, maxPoolSize),
 		config.Between("QUEEN_STMT_TIMEOUT_MS", c.StatementTimeout, 1, int(MaxStatementTimeout.Milliseconds())),
-		rootsErr,
+		rootsErr, certErr, passwordErr,
 	)
 }
 
 func (c Config) validateServer() error {
+	if err := c.readURL(); err != nil {
+		return err
+	}
 	if c.URL != "" {
 		_, err := c.parseURL()
 		return err
@@ -126,6 +142,9 @@ func (c Config) validateServer() error {
 		config.Between("PG_PORT", c.Port, 1, maxPort),
 		present("PG_USER", c.User),
 		present("PG_DATABASE", c.Database),
+	}
+	if !c.UseSSL && (c.SSLCertFile != "" || c.SSLRootCertFile != "") {
+		problems = append(problems, &config.ValueError{Name: "PG_USE_SSL", Value: "false", Allowed: "with " + rootsFileVariable + " or " + certVariable + " only true"})
 	}
 	if c.UseSSL && isSocket(c.Host) {
 		problems = append(problems, &config.ValueError{
@@ -158,7 +177,7 @@ func (c Config) connConfig() (*pgx.ConnConfig, error) {
 	if err != nil {
 		return nil, err
 	}
-	cc.RuntimeParams = map[string]string{"application_name": c.applicationName()}
+	cc.RuntimeParams = map[string]string{paramApplication: cmp.Or(cc.RuntimeParams[paramApplication], c.ApplicationName, applicationDefault)}
 	dialer := &net.Dialer{KeepAliveConfig: net.KeepAliveConfig{
 		Enable: true, Idle: keepaliveIdle, Interval: keepaliveInterval, Count: keepaliveCount,
 	}}
@@ -177,9 +196,19 @@ func (c Config) connConfig() (*pgx.ConnConfig, error) {
 
 // serverConfig returns the address, credentials and TLS settings.
 func (c Config) serverConfig() (*pgx.ConnConfig, error) {
+	build := c.fieldsConfig
 	if c.URL != "" {
-		return c.urlConfig()
+		build = c.urlConfig
 	}
+	cc, err := build()
+	if err == nil && c.PasswordFile != "" {
+		cc.Password, err = c.filePassword()
+	}
+	return cc, err
+}
+
+// fieldsConfig returns the configuration for the individual fields.
+func (c Config) fieldsConfig() (*pgx.ConnConfig, error) {
 	blank, err := blankPoolConfig()
 	if err != nil {
 		return nil, err
@@ -189,11 +218,4 @@ func (c Config) serverConfig() (*pgx.ConnConfig, error) {
 	cc.User, cc.Password, cc.Database = c.User, c.Password.Reveal(), c.Database
 	cc.TLSConfig, err = c.tlsConfig()
 	return cc, err
-}
-
-func (c Config) applicationName() string {
-	if c.ApplicationName != "" {
-		return c.ApplicationName
-	}
-	return applicationDefault
 }

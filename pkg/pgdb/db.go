@@ -3,6 +3,7 @@ package pgdb
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"sync/atomic"
 	"time"
 
@@ -11,8 +12,13 @@ import (
 )
 
 const (
-	pingTimeout    = 5 * time.Second
-	closeTimeout   = time.Second
+	pingTimeout  = 5 * time.Second
+	closeTimeout = time.Second
+
+	// lifetime is the age at which a pooled connection is replaced. Its custom data has that time
+	// under expiryKey.
+	lifetime       = time.Hour
+	expiryKey      = "queen.expiry"
 	lifetimeJitter = 5 * time.Minute // keeps connections opened together from expiring together
 
 	// planAttempts is the maximum number of attempts for a statement whose functions are replaced
@@ -55,7 +61,7 @@ func Open(ctx context.Context, cfg Config, opts ...Option) (*DB, error) {
 	}
 	pc.ConnConfig = cc
 	pc.MaxConns = int32(cfg.PoolSize)
-	pc.MaxConnLifetimeJitter = lifetimeJitter
+	pc.MaxConnLifetime = 0 // release enforces the lifetime
 	pc.PingTimeout = pingTimeout
 	limit, _ := cfg.limits()
 	db := &DB{
@@ -82,21 +88,33 @@ func Open(ctx context.Context, cfg Config, opts ...Option) (*DB, error) {
 // connConfig returns the configuration for a new connection outside the pool.
 func (db *DB) connConfig() (*pgx.ConnConfig, error) {
 	cc := db.conn.Copy()
-	db.tracker.attach(&cc.Config)
-	return cc, nil
+	return cc, db.complete(cc)
 }
 
-// beforeConnect blocks new connections while the server or pooler is at its connection limit.
-func (db *DB) beforeConnect(_ context.Context, cc *pgx.ConnConfig) error {
+// complete adds to a configuration what may change from one connection to the next.
+func (db *DB) complete(cc *pgx.ConnConfig) error {
+	if err := db.cfg.loadCredentials(&cc.Config); err != nil {
+		return err
+	}
 	db.tracker.attach(&cc.Config)
+	return nil
+}
+
+// beforeConnect blocks new connections while the server or pooler rejects them.
+func (db *DB) beforeConnect(_ context.Context, cc *pgx.ConnConfig) error {
 	if limit := db.pooler.limit(); limit > 0 && db.open() >= limit {
 		return errPoolerFull
 	}
-	return db.backoff.admit(time.Now())
+	if err := db.backoff.admit(time.Now()); err != nil {
+		return err
+	}
+	return db.complete(cc)
 }
 
 func (db *DB) afterConnect(ctx context.Context, conn *pgx.Conn) error {
 	db.backoff.reset()
+	db.tracker.noteLogin(nil)
+	conn.PgConn().CustomData()[expiryKey] = time.Now().Add(lifetime + rand.N(lifetimeJitter))
 	if err := db.pooler.admit(ctx, conn.PgConn(), db.open); err != nil {
 		return err
 	}
@@ -126,7 +144,9 @@ func (db *DB) Config() Config { return db.cfg }
 // Session opens a dedicated connection outside the pool, with the same settings as a pooled one.
 // Use it for session-scoped locks. The caller must close it.
 func (db *DB) Session(ctx context.Context) (*pgx.Conn, error) {
-	return acrossChanges(ctx, db.tracker, db.openSession)
+	conn, err := acrossChanges(ctx, db.tracker, db.openSession)
+	db.tracker.noteLogin(err)
+	return conn, err
 }
 
 func (db *DB) openSession(ctx context.Context) (*pgx.Conn, error) {
@@ -182,6 +202,9 @@ func withRetries(ctx context.Context, name string, try func(ctx context.Context)
 func (db *DB) try(ctx context.Context, fn func(ctx context.Context, conn *pgx.Conn) error) error {
 	conn, err := db.acquire(ctx)
 	if err != nil {
+		if other := db.cfg.Follows; other != nil && loginRejected(err) && db.open() == 0 {
+			return other.try(ctx, fn)
+		}
 		return err
 	}
 	defer db.release(ctx, conn)

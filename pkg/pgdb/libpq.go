@@ -13,7 +13,7 @@ import (
 // neutral holds defaults for parameters that a URL omits. Without them, the parser would look for
 // passwords and certificates in the home directory.
 var neutral = map[string]string{
-	paramRoots: "", "passfile": "", "sslcert": "", "sslkey": "",
+	paramRoots: "", paramPassfile: "", paramCert: "", "sslkey": "",
 	"connect_timeout": strconv.Itoa(int(connectTimeout.Seconds())),
 }
 

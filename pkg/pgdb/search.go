@@ -96,11 +96,11 @@ func (c *candidate) beats(other *candidate) bool {
 
 // Locate finds the primary if there are several hosts, so that a silent one delays no connection.
 func (db *DB) Locate(ctx context.Context) error {
-	if cc, err := db.connConfig(); err != nil || len(cc.Fallbacks) == 0 {
-		return err
+	if len(db.conn.Fallbacks) == 0 {
+		return nil
 	}
 	found, err := acrossChanges(ctx, db.tracker, db.search)
-	if err != nil {
+	if db.tracker.noteLogin(err); err != nil {
 		return fmt.Errorf("%w: %w", ErrPool, err)
 	}
 	closeConn(ctx, found.conn)

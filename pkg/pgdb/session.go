@@ -87,7 +87,7 @@ func (db *DB) Keys() *envelope.Keyring { return db.cfg.Keys }
 func (db *DB) prepareSession(ctx context.Context, conn *pgx.Conn) error {
 	acceptUUIDs(conn.TypeMap())
 	acceptArrays(conn.TypeMap())
-	if err := db.pooler.check(ctx, conn.PgConn(), &db.conn.Config); err != nil {
+	if err := db.pooler.check(ctx, conn.PgConn(), &conn.Config().Config); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)

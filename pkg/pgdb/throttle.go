@@ -1,6 +1,7 @@
 package pgdb
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -13,7 +14,7 @@ const (
 	// reset a second still finds a new primary within a second after the address points to it.
 	resetPause = time.Second
 
-	// Backoff bounds for connecting to a server that is out of connections. Each attempt makes the
+	// Backoff bounds for connecting to a server that rejects connections. Each attempt makes the
 	// server fork a process, and without backoff a loaded broker would make hundreds of attempts a
 	// second.
 	firstRejectionPause = 20 * time.Millisecond
@@ -41,7 +42,9 @@ func (r *resetThrottle) due(now time.Time) bool {
 	return true
 }
 
-// connectBackoff limits connection attempts to a server that is out of connections. After a
+var errBackoff = errors.New("backing off after the server rejected a connection")
+
+// connectBackoff limits connection attempts to a server that rejects them. After a
 // rejection it allows one attempt at a time, with jittered exponential backoff, until one succeeds.
 // In between, callers get the last rejection as their error. It is safe for concurrent use.
 type connectBackoff struct {
@@ -59,7 +62,7 @@ func (r *connectBackoff) admit(now time.Time) error {
 		return nil
 	}
 	if now.Before(r.next) {
-		return fmt.Errorf("backing off after the server rejected a connection: %w", r.last)
+		return fmt.Errorf("%w: %w", errBackoff, r.last)
 	}
 	r.wait(now, min(2*r.pause, lastRejectionPause))
 	return nil
@@ -72,9 +75,9 @@ func (r *connectBackoff) wait(now time.Time, pause time.Duration) {
 	r.next = now.Add(pause/2 + rand.N(pause/2))
 }
 
-// record starts the backoff if err is too_many_connections. Concurrent failures share one backoff.
+// record starts the backoff after a failed attempt. Concurrent failures share one backoff.
 func (r *connectBackoff) record(err error, now time.Time) {
-	if sqlState(err) != codeTooMany {
+	if errors.Is(err, errBackoff) {
 		return
 	}
 	r.mu.Lock()

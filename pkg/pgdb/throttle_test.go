@@ -2,7 +2,6 @@ package pgdb
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"runtime"
@@ -33,9 +32,7 @@ func TestRejectedConnectionsBackOff(t *testing.T) {
 	var r connectBackoff
 	now := time.Now()
 	full := fmt.Errorf("connect: %w", &pgconn.PgError{Code: codeTooMany})
-	r.record(errors.New("connection reset"), now)
-	r.record(&pgconn.PgError{Code: "57P03"}, now)
-	require.NoError(t, r.admit(now), "only too_many_connections starts a backoff")
+	require.NoError(t, r.admit(now))
 
 	r.record(full, now)
 	r.record(full, now.Add(firstRejectionPause/4)) // a concurrent attempt

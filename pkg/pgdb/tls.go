@@ -4,6 +4,8 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -11,7 +13,12 @@ import (
 	"github.com/queenmq/queen/pkg/config"
 )
 
-const rootsVariable = "PG_SSL_ROOT_CERT"
+const (
+	rootsVariable     = "PG_SSL_ROOT_CERT"
+	rootsFileVariable = "PG_SSL_ROOT_CERT_FILE"
+	certVariable      = "PG_SSL_CERT_FILE"
+	keyVariable       = "PG_SSL_KEY_FILE"
+)
 
 // tlsConfig returns nil for a plain-text connection. If a CA is configured, it is the only one
 // trusted, and verification is on regardless of SSLVerify.
@@ -19,12 +26,13 @@ func (c Config) tlsConfig() (*tls.Config, error) {
 	if !c.UseSSL {
 		return nil, nil
 	}
-	roots, err := c.roots()
-	if err != nil {
+	roots, rootsErr := c.roots()
+	own, ownErr := c.clientCertificates()
+	if err := errors.Join(rootsErr, ownErr); err != nil {
 		return nil, err
 	}
 	return &tls.Config{
-		ServerName: c.Host, RootCAs: roots, MinVersion: tls.VersionTLS12,
+		ServerName: c.Host, RootCAs: roots, Certificates: own, MinVersion: tls.VersionTLS12,
 		// The operator chose encryption without verification.
 		InsecureSkipVerify: roots == nil && !c.SSLVerify,
 	}, nil
@@ -37,8 +45,9 @@ func (c Config) urlConfig() (*pgx.ConnConfig, error) {
 	if err != nil {
 		return nil, err
 	}
-	roots, err := c.roots()
-	if err != nil {
+	roots, rootsErr := c.roots()
+	own, ownErr := c.clientCertificates()
+	if err := errors.Join(rootsErr, ownErr); err != nil {
 		return nil, err
 	}
 	configs := []*tls.Config{t.conn.TLSConfig}
@@ -53,6 +62,9 @@ func (c Config) urlConfig() (*pgx.ConnConfig, error) {
 		if roots != nil {
 			tc.RootCAs = roots
 		}
+		if own != nil {
+			tc.Certificates = own
+		}
 	}
 	return t.conn, nil
 }
@@ -60,24 +72,34 @@ func (c Config) urlConfig() (*pgx.ConnConfig, error) {
 // roots parses the configured root certificates. Every PEM block must be a certificate, because
 // skipping one silently would surface much later as a failed connection.
 func (c Config) roots() (*x509.CertPool, error) {
-	if c.SSLRootCert == "" {
+	if !c.hasRoots() {
 		return nil, nil
 	}
+	text := c.SSLRootCert
+	if c.SSLRootCertFile != "" {
+		var err error
+		if text, err = readText(rootsFileVariable, c.SSLRootCertFile); err != nil {
+			return nil, err
+		}
+	}
 	// Environment files often hold line breaks as the two characters \n.
-	text := strings.ReplaceAll(c.SSLRootCert, `\n`, "\n")
+	text = strings.ReplaceAll(text, `\n`, "\n")
 	blocks := strings.Count(text, "-----BEGIN ")
+	if blocks == 0 && c.SSLRootCertFile != "" {
+		return nil, c.rootsProblem("only a file of PEM certificates")
+	}
 	if blocks == 0 {
-		return nil, rootsProblem("the content of PEM certificates, not a path,")
+		return nil, c.rootsProblem("the content of PEM certificates, not a path,")
 	}
 	pool := x509.NewCertPool()
 	for rest := []byte(text); blocks > 0; blocks-- {
 		var block *pem.Block
 		if block, rest = pem.Decode(rest); block == nil {
-			return nil, rootsProblem("only complete PEM blocks with base64 content")
+			return nil, c.rootsProblem("only complete PEM blocks with base64 content")
 		}
 		cert, err := x509.ParseCertificate(block.Bytes)
 		if block.Type != "CERTIFICATE" || err != nil {
-			return nil, rootsProblem("only PEM blocks that hold certificates")
+			return nil, c.rootsProblem("only PEM blocks that hold certificates")
 		}
 		pool.AddCert(cert)
 	}
@@ -85,6 +107,33 @@ func (c Config) roots() (*x509.CertPool, error) {
 }
 
 // rootsProblem omits the value, which may be a private key pasted by mistake.
-func rootsProblem(allowed string) error {
+func (c Config) rootsProblem(allowed string) error {
+	if c.SSLRootCertFile != "" {
+		return &config.ValueError{Name: rootsFileVariable, Value: c.SSLRootCertFile, Allowed: allowed}
+	}
 	return &config.ValueError{Name: rootsVariable, Value: "...", Allowed: allowed}
+}
+
+func (c Config) hasRoots() bool { return c.SSLRootCert != "" || c.SSLRootCertFile != "" }
+
+// clientCertificates reads the client certificate and its key. It returns nil if none is configured.
+func (c Config) clientCertificates() ([]tls.Certificate, error) {
+	if c.SSLCertFile == "" && c.SSLKeyFile == "" {
+		return nil, nil
+	}
+	if c.SSLCertFile == "" || c.SSLKeyFile == "" {
+		return nil, fmt.Errorf("only one of %s and %s is set: both or neither is allowed", certVariable, keyVariable)
+	}
+	cert, certErr := readText(certVariable, c.SSLCertFile)
+	key, keyErr := readText(keyVariable, c.SSLKeyFile)
+	if err := errors.Join(certErr, keyErr); err != nil {
+		return nil, err
+	}
+	pair, err := tls.X509KeyPair([]byte(cert), []byte(key))
+	if err != nil {
+		return nil, &config.ValueError{
+			Name: certVariable, Value: c.SSLCertFile, Allowed: fmt.Sprintf("only a PEM certificate whose unencrypted key is in %s (%s)", keyVariable, err),
+		}
+	}
+	return []tls.Certificate{pair}, nil
 }

@@ -34,6 +34,7 @@ func (changedError) SafeToRetry() bool { return true }
 type tracker struct {
 	epoch       atomic.Pointer[epoch]    // replaced under mu
 	preferred   atomic.Pointer[endpoint] // where the last search found the server
+	loginErr    atomic.Pointer[error]    // why the last login was rejected; nil after one that succeeded
 	noTimeline  atomic.Bool
 	standbyWait atomic.Bool
 
@@ -145,6 +146,7 @@ func (t *tracker) record(s *serverState, during *epoch) error {
 	}
 	for _, db := range t.pools {
 		db.pool.Reset()
+		db.backoff.reset()
 	}
 	for _, forget := range t.listeners {
 		forget()

@@ -18,7 +18,7 @@ const (
 const variableVerify = "PG_SSL_REJECT_UNAUTHORIZED"
 
 func (c Config) trust() (name string, verified bool) {
-	supplied := c.SSLRootCert != ""
+	supplied := c.hasRoots()
 	if t, err := c.parseURL(); c.URL != "" && err == nil {
 		supplied = supplied || t.roots != "" && t.roots != rootsSystem
 	}

@@ -29,19 +29,22 @@ const (
 
 // URL parameters. urlParams lists all that are allowed.
 const (
-	paramHost     = "host"
-	paramPort     = "port"
-	paramUser     = "user"
-	paramPassword = "password"
-	paramDatabase = "dbname"
-	paramMode     = "sslmode"
-	paramRoots    = "sslrootcert"
-	paramSession  = "target_session_attrs"
+	paramHost        = "host"
+	paramPort        = "port"
+	paramUser        = "user"
+	paramPassword    = "password"
+	paramDatabase    = "dbname"
+	paramMode        = "sslmode"
+	paramRoots       = "sslrootcert"
+	paramPassfile    = "passfile"
+	paramCert        = "sslcert"
+	paramApplication = "application_name"
+	paramSession     = "target_session_attrs"
 )
 
 var urlParams = []string{
 	paramHost, paramPort, paramUser, paramPassword, paramDatabase, paramMode, paramRoots, paramSession,
-	"sslcert", "sslkey", "sslpassword", "sslnegotiation", "channel_binding", "connect_timeout",
+	paramCert, "sslkey", "sslpassword", "sslnegotiation", "channel_binding", "connect_timeout", paramPassfile, paramApplication,
 }
 
 // rootsSystem as sslrootcert trusts the authorities of the operating system.
@@ -72,7 +75,7 @@ func (c Config) parseURL() (target, error) {
 	}
 	mode, modeErr := c.urlMode(params)
 	session, sessionErr := urlSession(params)
-	if err := errors.Join(urlServer(params), modeErr, sessionErr); err != nil {
+	if err := errors.Join(urlServer(params), modeErr, sessionErr, c.urlCredentials(params, mode)); err != nil {
 		return target{}, err
 	}
 	added := withNeutral(url.Values{paramMode: {mode}, paramSession: {session}}, params)
@@ -86,6 +89,11 @@ func (c Config) parseURL() (target, error) {
 	}
 	if conn.ConnectTimeout < time.Second || conn.ConnectTimeout > maxConnectTimeout {
 		return target{}, urlError("only a connect_timeout between 1 and 60 seconds")
+	}
+	if path := params[paramPassfile]; path != "" {
+		if err := usePassfile(&conn.Config, path); err != nil {
+			return target{}, err
+		}
 	}
 	return target{conn: conn, mode: mode, roots: params[paramRoots]}, nil
 }
@@ -166,15 +174,28 @@ func urlServer(params map[string]string) error {
 	return nil
 }
 
+// urlCredentials rejects the combinations in which a credential would be ignored.
+func (c Config) urlCredentials(params map[string]string, mode string) error {
+	switch {
+	case params[paramPassfile] != "" && (params[paramPassword] != "" || c.PasswordFile != ""):
+		return urlError("a passfile only without a password and without " + passwordFileVariable)
+	case params[paramCert] != "" && c.SSLCertFile != "":
+		return urlError("either sslcert or " + certVariable)
+	case mode == modeDisable && c.SSLCertFile != "":
+		return urlError("with " + certVariable + " only an sslmode of require, verify-ca or verify-full")
+	}
+	return nil
+}
+
 func urlHosts(params map[string]string) []string { return strings.Split(params[paramHost], ",") }
 
 // urlMode returns the effective sslmode. The default is verify-full if a CA is configured, and
 // disable otherwise.
 func (c Config) urlMode(params map[string]string) (string, error) {
 	mode, roots := params[paramMode], params[paramRoots]
-	authority := roots != "" || c.SSLRootCert != ""
+	authority := roots != "" || c.hasRoots()
 	switch {
-	case roots != "" && c.SSLRootCert != "":
+	case roots != "" && c.hasRoots():
 		return "", urlError("either sslrootcert or " + rootsVariable)
 	case !slices.Contains([]string{"", modeDisable, modeRequire, modeVerifyCA, modeVerifyFull}, mode):
 		return "", urlError("only an sslmode of disable, require, verify-ca or verify-full")
@@ -220,6 +241,7 @@ func urlSession(params map[string]string) (string, error) {
 // Resolve fills in the individual fields from the URL, so that they can be logged. An invalid URL
 // is left for Validate to report.
 func (c *Config) Resolve() {
+	_ = c.readURL()
 	// Secrets are normally not trimmed, but a URL never ends in a carriage return.
 	c.URL = config.Secret(config.TrimCR(c.URL.Reveal()))
 	if c.URL == "" {

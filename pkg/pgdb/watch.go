@@ -17,8 +17,8 @@ const (
 	watchInterval = time.Second
 	// checkTimeout is how long the server has to respond to a check, and a standby to confirm a test commit.
 	checkTimeout = 2 * time.Second
-	// redialInterval is how often a new connection shows where the address leads. Open connections
-	// stay with a former primary that nobody has stopped.
+	// redialInterval is how often a new connection shows where the address leads, and whether logins
+	// work. Open connections stay with a former primary that nobody has stopped.
 	redialInterval = 10 * time.Second
 
 	// testCommit also works on a connection without the session settings.
@@ -64,8 +64,8 @@ type watcher struct {
 	searched int64
 
 	// The state at the last report.
-	changes int64
-	waiting bool
+	changes           int64
+	waiting, rejected bool
 }
 
 // check uses a pooled connection while all is well, so that it needs no connection of its own.
@@ -156,5 +156,11 @@ func (w *watcher) report(ctx context.Context) {
 	} else if w.waiting && !waiting {
 		w.log.InfoContext(ctx, "commits no longer wait for a synchronous standby")
 	}
-	w.waiting = waiting
+	loginErr := w.tracker.loginErr.Load()
+	if loginErr != nil && !w.rejected {
+		w.log.ErrorContext(ctx, "logins to the database fail, so only the open connections are used", logging.Err(*loginErr))
+	} else if w.rejected && loginErr == nil {
+		w.log.InfoContext(ctx, "logins to the database succeed again")
+	}
+	w.waiting, w.rejected = waiting, loginErr != nil
 }

@@ -2,10 +2,14 @@ package store
 
 import "context"
 
-// OthersAtWork reports whether a session with a different application name is running a statement
-// in the database. A role that cannot see other roles' sessions considers only its own.
+// anotherProgram recognises brokers by their statements too, because a URL can give all services one
+// application name.
+const anotherProgram = `(a.application_name <> current_setting('application_name') OR a.query ~ 'queen\.log_(push_multi|pop|ack|transaction)')`
+
+// OthersAtWork reports whether a broker, or a session with a different application name, is running a
+// statement in the database. A role that cannot see other roles' sessions considers only its own.
 func (s *Store) OthersAtWork(ctx context.Context) (busy bool, err error) {
-	err = s.scanOne(ctx, "look for others at work", atWork(`a.application_name <> current_setting('application_name')`), nil, &busy)
+	err = s.scanOne(ctx, "look for others at work", atWork(anotherProgram), nil, &busy)
 	return busy, err
 }
 

@@ -60,7 +60,7 @@ func (a *App) bufferIfAway(ctx context.Context, err error) bool {
 	if a.engine.connected.Load() || a.engine.spool.LostKey() {
 		return false
 	}
-	if !a.engine.spool.Away() && errtext.Outage(err) && store.Classify(err) == store.Transient {
+	if !a.engine.spool.Away() && errtext.Outage(err) && store.Classify(err) == store.Transient && !a.db.LoginFailing() {
 		a.engine.spool.BeginOutage(ctx, err)
 		close(a.buffering)
 	}
