@@ -138,7 +138,8 @@ func (e *entry) wrote(p *builders, id uuid.UUID, base, at int64, hashes []byte) 
 func (e *entry) appendLocked(p *builders, base int64, hashes []byte, at int64) {
 	e.memory.append(p, base, hashes, at)
 	e.verified = base + int64(len(hashes)/hashSize) - 1
-	e.memory.expire(e.memory.newest - int64(e.window+slack)*1e6)
+	// A row from a database clock that was ahead must not expire the ids that SQL still counts.
+	e.memory.expire(min(e.memory.newest, time.Now().UnixMicro()) - int64(e.window+slack)*1e6)
 }
 
 // resetLocked discards the cached ids and forces the partition's state to be read again.

@@ -19,6 +19,9 @@ type ChangedEntry struct {
 	Limit int        `json:"limit"`
 }
 
+// safeTimeMargin is the least distance from now that log_safe_time_v1 keeps.
+const safeTimeMargin = 5 * time.Second
+
 // PartitionsChanged lists the requested partitions (log_partitions_changed_v1) together with a safe
 // time, before which all writes are visible. The safe time is read first, in its own statement
 // (log_safe_time_v1), so that earlier writes have committed by the time the tables are read. floor
@@ -36,6 +39,11 @@ func (s *Store) PartitionsChanged(ctx context.Context, tenant uuid.UUID, entries
 		err := conn.QueryRow(ctx, `SELECT r_at, r_degraded FROM queen.log_safe_time_v1($1)`, floor.Milliseconds()).Scan(&safe, &degraded)
 		if err != nil {
 			return err
+		}
+		// Clients pass this time back. If the database's clock is ahead, they would miss what is written
+		// after its correction. An earlier time is always safe.
+		if local := time.Now().Add(-safeTimeMargin); local.Before(safe) {
+			safe = local
 		}
 		return conn.QueryRow(ctx, `SELECT queen.log_partitions_changed_v1($1, $2, $3, $4)`, string(doc), safe, degraded, tenant).Scan(&out)
 	})

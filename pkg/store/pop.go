@@ -57,9 +57,11 @@ func (s *Store) PopSpecific(ctx context.Context, queue, partition string, p Pop)
 	k := knownColumns(p.Known)
 	resp, err := s.pop(ctx, "pop partition", popScope{queue: &queue, storePolicy: true}, p,
 		`SELECT meta, queen.log_pop_fit_v1(blobs, $14), now()
-		FROM queen.log_pop_specific_bin_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13::text[]::timestamptz[])`,
+		FROM queen.log_pop_specific_bin_v1($1, $2, $3, $4, $5, $6, $7, $8,
+			CASE WHEN $15::interval > '0' THEN queen.iso_us_v1(least(queen.try_timestamptz($9), now() - $15)) ELSE $9 END,
+			$10, $11, $12, $13::text[]::timestamptz[])`,
 		queue, partition, p.Group, p.Budget, p.LeaseSeconds, p.Worker, p.AutoAck, p.SubMode, p.SubFrom, p.Tenant,
-		k.partitions, k.bases, k.times, p.MaxStoredBytes)
+		k.partitions, k.bases, k.times, p.MaxStoredBytes, p.SubFromAge)
 	if err != nil {
 		return nil, err
 	}

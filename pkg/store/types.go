@@ -99,6 +99,9 @@ type Pop struct {
 	Seeding func()
 	// Began, if not nil, receives the database time of the pop. PopList does not set it.
 	Began *time.Time
+	// SubFromAge, if positive, says that SubFrom was read from the database's clock at least this long
+	// ago. PopSpecific then starts no later than that, in case the clock was set back meanwhile.
+	SubFromAge time.Duration
 	// Miss, if not nil, receives the reason why the pop found nothing. PopList does not set it.
 	Miss *PopMiss
 	// MaxStoredBytes limits the total size of the returned blobs; <= 0 means no limit. A larger

@@ -168,7 +168,7 @@ BEGIN
                     WHERE t.partition_id = u.pid
                       AND t.base_offset >= COALESCE(b.base_offset, u.floor_off)
                       AND t.end_offset > u.from_off
-                      AND t.created_at >= u.since
+                      AND COALESCE(t.clock_at, t.created_at) >= u.since
                     OFFSET 0
                 ) AS w
                 WHERE u.from_off IS NOT NULL
@@ -182,7 +182,7 @@ BEGIN
                       AND t.base_offset = u.base
                       AND t.base_offset >= p_floor[u.ord]
                       AND t.end_offset <= p_from[u.ord]
-                      AND t.created_at >= p_since[u.ord]
+                      AND COALESCE(t.clock_at, t.created_at) >= p_since[u.ord]
                     OFFSET 0
                 ) AS w
             ) AS s
@@ -213,7 +213,8 @@ $$;
 --
 -- created_at is read after all locks are held and is never before the partition's last_write_at or
 -- newest sidecar row, so it cannot decrease when the clock steps back. last_write_at lags by at
--- most a second, so the sidecar is not read for a partition that has been idle for longer.
+-- most a second, so the sidecar is not read for a partition that has been idle for longer. If that puts
+-- created_at ahead of the clock, clock_at records the clock.
 --
 -- A blob may begin with a key id (see log_blob_key_id_v1). If it does not and its queue has
 -- encryptionEnabled, a session with a key gets QE001 (invariant encryption-in-sql).
@@ -261,6 +262,7 @@ DECLARE
     v_ord       INT;
     v_probe     BOOLEAN := FALSE;
     v_now       TIMESTAMPTZ;
+    v_clock     TIMESTAMPTZ;
     v_partition RECORD;
     v_secs      INT;
     v_encrypts  BOOLEAN;
@@ -314,13 +316,14 @@ BEGIN
            AND (v_partition.last_offset > v_start OR p_suspect_ords IS NOT NULL) THEN
             SELECT ('[' || d.r_verdict || ']')::JSONB INTO v_out
             FROM queen.log_push_probe_v1(p_pids, p_hashes, ARRAY[v_start], ARRAY[v_partition.txns_start],
-                ARRAY[greatest(v_now, v_partition.last_write_at) - make_interval(secs => v_secs)],
+                ARRAY[v_now - make_interval(secs => v_secs)],
                 p_suspect_ords, p_suspect_bases) AS d;
             IF FOUND THEN
                 RETURN v_out;
             END IF;
         END IF;
         IF v_now <= v_partition.last_write_at + INTERVAL '1 second' THEN
+            v_clock := v_now;
             v_now := greatest(v_now, v_partition.last_write_at, (
                 SELECT t.created_at FROM queen.log_txns AS t
                 WHERE t.partition_id = p_pids[1] AND t.base_offset >= v_partition.txns_start
@@ -332,11 +335,11 @@ BEGIN
             oldest_txn_at = CASE WHEN p.txns_start > v_partition.last_offset THEN v_now ELSE p.oldest_txn_at END,
             last_write_at = CASE WHEN v_now > p.last_write_at + INTERVAL '1 second' THEN v_now ELSE p.last_write_at END
         WHERE p.ctid = v_partition.held;
-        INSERT INTO queen.log_segments (partition_id, base_offset, end_offset, created_at, key_id, blob)
-        VALUES (p_pids[1], v_partition.last_offset + 1, v_partition.last_offset + p_msg_counts[1], v_now, v_key_id,
+        INSERT INTO queen.log_segments (partition_id, base_offset, end_offset, created_at, clock_at, key_id, blob)
+        VALUES (p_pids[1], v_partition.last_offset + 1, v_partition.last_offset + p_msg_counts[1], v_now, NULLIF(v_clock, v_now), v_key_id,
             CASE WHEN v_key_id IS NULL THEN p_blobs[1] ELSE substring(p_blobs[1] FROM 25) END);
-        INSERT INTO queen.log_txns (partition_id, base_offset, end_offset, created_at, hashes)
-        VALUES (p_pids[1], v_partition.last_offset + 1, v_partition.last_offset + p_msg_counts[1], v_now, p_hashes[1]);
+        INSERT INTO queen.log_txns (partition_id, base_offset, end_offset, created_at, clock_at, hashes)
+        VALUES (p_pids[1], v_partition.last_offset + 1, v_partition.last_offset + p_msg_counts[1], v_now, NULLIF(v_clock, v_now), p_hashes[1]);
         IF v_key_id IS NOT NULL THEN
             INSERT INTO queen.log_segment_keys (key_id, partition_id, base_offset) VALUES (v_key_id, p_pids[1], v_partition.last_offset + 1)
             ON CONFLICT (key_id, partition_id) DO UPDATE SET base_offset = EXCLUDED.base_offset;
@@ -419,7 +422,7 @@ BEGIN
                 v_probe := TRUE;
                 v_from[v_ord] := v_start;
                 v_floors[v_ord] := v_floor[v_i];
-                v_since[v_ord] := greatest(v_now, v_written[v_i]) - make_interval(secs => v_window[v_i]);
+                v_since[v_ord] := v_now - make_interval(secs => v_window[v_i]);
             END IF;
         END LOOP;
         IF v_probe THEN
@@ -454,13 +457,13 @@ BEGIN
         RETURNING u.ord, p.id AS pid, p.last_offset - p_msg_counts[u.ord] + 1 AS base, p.last_offset AS tip, u.stamp,
                   queen.log_blob_key_id_v1(p_blobs[u.ord]) AS key_id
     ), stored AS (
-        INSERT INTO queen.log_segments (partition_id, base_offset, end_offset, created_at, key_id, blob)
-        SELECT l.pid, l.base, l.tip, l.stamp, l.key_id,
+        INSERT INTO queen.log_segments (partition_id, base_offset, end_offset, created_at, clock_at, key_id, blob)
+        SELECT l.pid, l.base, l.tip, l.stamp, NULLIF(v_now, l.stamp), l.key_id,
                CASE WHEN l.key_id IS NULL THEN p_blobs[l.ord] ELSE substring(p_blobs[l.ord] FROM 25) END
         FROM part AS l
     ), hashed AS (
-        INSERT INTO queen.log_txns (partition_id, base_offset, end_offset, created_at, hashes)
-        SELECT l.pid, l.base, l.tip, l.stamp, p_hashes[l.ord] FROM part AS l
+        INSERT INTO queen.log_txns (partition_id, base_offset, end_offset, created_at, clock_at, hashes)
+        SELECT l.pid, l.base, l.tip, l.stamp, NULLIF(v_now, l.stamp), p_hashes[l.ord] FROM part AS l
     )
     SELECT ('[' || string_agg(v.result, ',' ORDER BY v.ord) || ']')::JSONB, bool_or(v.sealed)
     INTO v_out, v_sealed

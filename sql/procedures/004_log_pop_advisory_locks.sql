@@ -146,7 +146,7 @@ RETURNS TIMESTAMPTZ
 LANGUAGE plpgsql STABLE
 AS $$
 BEGIN
-    RETURN (SELECT m.seed_from FROM queen.consumer_groups_metadata AS m
+    RETURN (SELECT queen.log_subscription_start_v1(m.subscription_mode, m.created_at, m.seed_from) FROM queen.consumer_groups_metadata AS m
             WHERE m.queue_id = p_queue_id AND m.consumer_group = p_group AND m.seed_page IS NOT NULL);
 END
 $$;

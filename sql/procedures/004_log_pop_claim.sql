@@ -11,6 +11,7 @@
 -- Re-applying is safe because each function is replaced, or dropped and created in one transaction.
 
 -- Returns the creation time of the first stored message at or after an offset, or NULL if there is none.
+-- It remains because it was released; claims use log_next_delay_start_v1.
 CREATE OR REPLACE FUNCTION queen.log_next_written_v1(p_pid UUID, p_offset BIGINT)
 RETURNS TIMESTAMPTZ
 LANGUAGE plpgsql STABLE
@@ -41,7 +42,8 @@ AS $$
             p_now,
             queen.log_held_until_v1(q.id, q.has_pauses, p_group, p_name, c),
             CASE WHEN q.delayed_processing > 0 OR q.window_buffer > 0 AND p_skip_window IS NOT TRUE THEN
-                queen.log_next_written_v1(p_pid, COALESCE(c.committed, -1) + 1)
+                queen.log_next_delay_start_v1(p_pid, COALESCE(c.committed, -1) + 1,
+                    GREATEST(q.delayed_processing, CASE WHEN p_skip_window IS NOT TRUE THEN q.window_buffer END))
                 + make_interval(secs => GREATEST(q.delayed_processing, CASE WHEN p_skip_window IS NOT TRUE THEN q.window_buffer END))
             END) END
 $$;
@@ -160,7 +162,8 @@ BEGIN
                    CASE WHEN c.attempt_offset = GREATEST(c.wanted, s.base_offset) AND p_auto_ack IS NOT TRUE THEN c.attempt_count + 1 ELSE 1 END,
                    CASE WHEN p_lease_seconds[u.request] > 0 THEN p_lease_seconds[u.request]
                         WHEN (p.queue).lease_time > 0 THEN (p.queue).lease_time ELSE 60 END,
-                   (p.queue).delayed_processing > 0 AND s.created_at > v_now - make_interval(secs => (p.queue).delayed_processing),
+                   (p.queue).delayed_processing > 0 AND queen.log_delay_start_v1(s.created_at, s.clock_at, (p.queue).delayed_processing)
+                       > v_now - make_interval(secs => (p.queue).delayed_processing),
                    s.key_id, c.suspect
             FROM (SELECT i AS ord, LEAST(i, v_requests) AS request FROM generate_series(v_from, v_count) AS i) AS u
             CROSS JOIN LATERAL queen.log_candidate_v1(p_pids[u.ord], p_queue_id, p_names[u.ord]) AS p
@@ -172,7 +175,7 @@ BEGIN
                   AND queen.log_claimable_at_v1(p.queue, p.id, p.name, p.last_offset, p_group, x, p_skip_window[u.request], v_now) <= v_now
                 FOR UPDATE SKIP LOCKED) AS c ON TRUE
             LEFT JOIN LATERAL (
-                SELECT g.base_offset, g.end_offset, g.created_at, g.blob, g.key_id
+                SELECT g.base_offset, g.end_offset, g.created_at, g.clock_at, g.blob, g.key_id
                 FROM queen.log_segments AS g
                 WHERE g.partition_id = p.id AND g.end_offset >= c.wanted
                   AND g.base_offset >= COALESCE((

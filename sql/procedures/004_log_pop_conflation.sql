@@ -144,8 +144,8 @@ AS $$
     CROSS JOIN LATERAL (
         SELECT g.* FROM queen.log_segments AS g
         WHERE g.partition_id = p.id
-          AND g.created_at <= CASE WHEN (p.queue).delayed_processing > 0 THEN p_now - make_interval(secs => (p.queue).delayed_processing)
-                                   ELSE 'infinity' END
+          AND queen.log_delay_start_v1(g.created_at, g.clock_at, (p.queue).delayed_processing)
+              <= CASE WHEN (p.queue).delayed_processing > 0 THEN p_now - make_interval(secs => (p.queue).delayed_processing) ELSE 'infinity' END
         ORDER BY g.base_offset DESC LIMIT 1) AS s
     WHERE s.end_offset > c.committed
 $$;

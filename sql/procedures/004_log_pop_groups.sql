@@ -51,13 +51,13 @@ DECLARE
 BEGIN
     SELECT q.tenant_id, q.namespace, q.task INTO v_queue FROM queen.queues AS q WHERE q.id = p_queue_id;
     RETURN QUERY
-    SELECT TRUE, m.subscription_mode, COALESCE(m.seed_from, m.subscription_timestamp)
+    SELECT TRUE, m.subscription_mode, queen.log_subscription_start_v1(m.subscription_mode, m.created_at, COALESCE(m.seed_from, m.subscription_timestamp))
     FROM queen.consumer_groups_metadata AS m
     WHERE m.tenant_id = v_queue.tenant_id AND m.consumer_group = p_group AND m.queue_id = p_queue_id
       AND m.partition_name = '' AND m.namespace = '' AND m.task = '';
     IF NOT FOUND THEN
         RETURN QUERY
-        SELECT FALSE, m.subscription_mode, m.subscription_timestamp
+        SELECT FALSE, m.subscription_mode, queen.log_subscription_start_v1(m.subscription_mode, m.created_at, m.subscription_timestamp)
         FROM queen.consumer_groups_metadata AS m
         WHERE m.tenant_id = v_queue.tenant_id AND m.consumer_group = p_group AND m.queue_id IS NULL
           AND m.partition_name = '' AND m.namespace IN ('', v_queue.namespace) AND m.task IN ('', v_queue.task)

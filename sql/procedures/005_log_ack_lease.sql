@@ -30,6 +30,7 @@ LANGUAGE plpgsql
 AS $$
 DECLARE
     v_now     TIMESTAMPTZ := clock_timestamp();
+    v_until   TIMESTAMPTZ := v_now + make_interval(secs => greatest(COALESCE(p_seconds, 60), 1));
     v_renewed INT;
     v_locked  INT;
     v_expires TIMESTAMPTZ;
@@ -54,8 +55,9 @@ BEGIN
         FOR UPDATE OF c SKIP LOCKED
     ), renewed AS (
         UPDATE queen.log_consumers AS c
-        SET lease_expires_at = greatest(c.lease_expires_at,
-                v_now + make_interval(secs => greatest(COALESCE(p_seconds, 60), 1)))
+        SET lease_expires_at = greatest(c.lease_expires_at, v_until),
+            -- clock_repair_cursors_v1 needs the time from which the expiry was counted.
+            lease_acquired_at = CASE WHEN v_until > c.lease_expires_at THEN v_now ELSE c.lease_acquired_at END
         FROM held AS h
         WHERE c.partition_id = h.partition_id AND c.consumer_group = h.consumer_group
         RETURNING c.lease_expires_at

@@ -184,7 +184,7 @@ DECLARE
     v_task      TEXT := NULLIF(p_filters ->> 'task', '');
     v_status    TEXT := NULLIF(p_filters ->> 'status', '');
     v_since     TIMESTAMPTZ := COALESCE(NULLIF(p_filters ->> 'from', '')::TIMESTAMPTZ, now() - INTERVAL '1 hour');
-    v_until     TIMESTAMPTZ := date_trunc('minute', COALESCE(NULLIF(p_filters ->> 'to', '')::TIMESTAMPTZ, now())) + INTERVAL '1 minute';
+    v_until     TIMESTAMPTZ := date_trunc('minute', COALESCE(NULLIF(p_filters ->> 'to', '')::TIMESTAMPTZ, 'infinity')) + INTERVAL '1 minute';
     v_limit     BIGINT := greatest(COALESCE((p_filters ->> 'limit')::BIGINT, 200), 0);
     v_offset    BIGINT := greatest(COALESCE((p_filters ->> 'offset')::BIGINT, 0), 0);
     v_after     TEXT := NULLIF(p_filters ->> 'after', '');

@@ -230,6 +230,7 @@ AS $$
         SELECT floor(1000 * EXTRACT(EPOCH FROM clock_timestamp() - c.updated_at))::BIGINT AS since
     ) AS a
     WHERE c.key = p_lane AND a.since >= 0
+      AND a.since + 1000 >= (c.value ->> 'elapsedMs')::BIGINT -- otherwise the clock was ahead when the run ended
 $$;
 
 -- Records that a run of the statistics job p_lane started with this transaction.

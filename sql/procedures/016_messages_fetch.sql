@@ -10,7 +10,7 @@
 --   empty         no message is there yet, or delayedProcessing still hides it
 --   ready         there is a message to read
 --
--- A partition that does not exist counts as one that was never written. Segments that were created
+-- A partition that does not exist counts as one that was never written. Segments whose delay starts
 -- after r_visible are hidden. The body is a single SELECT, so that the planner inlines it.
 CREATE OR REPLACE FUNCTION queen.log_fetch_positions_v1(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_offsets BIGINT[])
 RETURNS TABLE (r_ord INT, r_state TEXT, r_start BIGINT, r_high BIGINT, r_pid UUID, r_visible TIMESTAMPTZ)
@@ -21,12 +21,13 @@ AS $$
                 WHEN u.off NOT BETWEEN w.low AND w.high THEN 'out of range'
                 WHEN u.off = w.high THEN 'empty'
                 WHEN q.visible IS NULL THEN 'ready'
-                WHEN queen.log_next_written_v1(p.id, u.off) > q.visible THEN 'empty'
+                WHEN queen.log_next_delay_start_v1(p.id, u.off, q.delayed_processing) > q.visible THEN 'empty'
                 ELSE 'ready' END,
            w.low, w.high, p.id, COALESCE(q.visible, 'infinity')
     FROM unnest(p_tenants, p_queues, p_partitions, p_offsets) WITH ORDINALITY AS u (tenant, queue, name, off, ord)
     LEFT JOIN LATERAL (
-        SELECT x.id, CASE WHEN x.delayed_processing > 0 THEN statement_timestamp() - make_interval(secs => x.delayed_processing) END AS visible
+        SELECT x.id, x.delayed_processing,
+               CASE WHEN x.delayed_processing > 0 THEN statement_timestamp() - make_interval(secs => x.delayed_processing) END AS visible
         FROM queen.queues AS x
         WHERE x.tenant_id = u.tenant AND x.name = u.queue
         OFFSET 0
@@ -101,6 +102,7 @@ DECLARE
 BEGIN
     FOR e IN
         SELECT p.*, p_offsets[p.r_ord] AS off, p_max_bytes[p.r_ord] AS wanted,
+               CASE WHEN isfinite(p.r_visible) THEN extract(EPOCH FROM statement_timestamp() - p.r_visible)::INT END AS delay,
                sum(p_max_bytes[p.r_ord]) FILTER (WHERE p.r_state = 'ready') OVER () AS all_wanted,
                count(*) FILTER (WHERE p.r_state = 'ready') OVER () AS all_ready
         FROM queen.log_fetch_positions_v1(array_fill(p_tenant, ARRAY[cardinality(p_queues)]), p_queues, p_partitions, p_offsets) AS p
@@ -124,14 +126,14 @@ BEGIN
             CONTINUE;
         END IF;
         FOR s IN
-            SELECT g.base_offset, g.end_offset, g.created_at, g.key_id, g.blob
+            SELECT g.base_offset, g.end_offset, g.created_at, g.clock_at, g.key_id, g.blob
             FROM queen.log_segments AS g
             WHERE g.partition_id = e.r_pid AND g.base_offset >= r_base
             ORDER BY g.base_offset
             LIMIT GREATEST(p_segments / e.all_ready, 1)
         LOOP
             -- The records end before a gap and before a hidden segment (invariant delay-is-a-prefix).
-            EXIT WHEN s.base_offset > v_next OR s.created_at > e.r_visible;
+            EXIT WHEN s.base_offset > v_next OR queen.log_delay_start_v1(s.created_at, s.clock_at, e.delay) > e.r_visible;
             IF s.key_id IS NOT NULL AND NOT queen.has_key_v1(s.key_id) THEN
                 IF v_next = e.off THEN
                     r_kind := 'no key';

@@ -6,6 +6,8 @@
 -- the cutoff for the others. The passes run in the order in which a message is transferred (delayed,
 -- ready, log), so the next pass finds a message that a sweeper has transferred in the meantime.
 --
+-- A row that is dated ahead of the clock was written before the clock was set back, and counts as old.
+--
 -- Locks: the rows that it deletes from one staging table, in key order. A step takes no lock of the
 -- log, because a move locks staged rows first (invariant lock-order).
 -- Re-applying is safe: CREATE OR REPLACE only.
@@ -32,7 +34,8 @@ BEGIN
     INTO v_times, v_ids, r_deliver_at, r_id, r_deleted
     FROM (
         SELECT d.deliver_at, d.id, row_number() OVER (ORDER BY d.deliver_at, d.id) AS n,
-               d.tenant_id = p_tenant AND d.queue = p_queue AND d."partition" = COALESCE(p_partition, d."partition") AND d.created_at < r_cutoff AS chosen
+               d.tenant_id = p_tenant AND d.queue = p_queue AND d."partition" = COALESCE(p_partition, d."partition")
+                   AND d.created_at NOT BETWEEN r_cutoff AND clock_timestamp() AS chosen
         FROM queen.log_staged_delayed AS d
         WHERE (d.deliver_at, d.id) > (COALESCE(p_deliver_at, '-infinity'), COALESCE(p_id, 0))
         ORDER BY d.deliver_at, d.id
@@ -69,7 +72,8 @@ BEGIN
     INTO v_shards, v_ids, r_shard, r_id, r_deleted
     FROM (
         SELECT s.shard, s.id, row_number() OVER (ORDER BY s.shard, s.id) AS n,
-               s.tenant_id = p_tenant AND s.queue = p_queue AND s."partition" = COALESCE(p_partition, s."partition") AND s.created_at < r_cutoff AS chosen
+               s.tenant_id = p_tenant AND s.queue = p_queue AND s."partition" = COALESCE(p_partition, s."partition")
+                   AND s.created_at NOT BETWEEN r_cutoff AND clock_timestamp() AS chosen
         FROM queen.log_staged AS s
         WHERE (s.shard, s.id) > (COALESCE(p_shard, v_only, 0::SMALLINT), COALESCE(p_id, 0)) AND s.shard <= COALESCE(v_only, 32767::SMALLINT)
         ORDER BY s.shard, s.id

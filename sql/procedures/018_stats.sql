@@ -294,7 +294,7 @@ BEGIN
         SELECT COALESCE(sum(m.push_messages), 0) AS pushed, COALESCE(sum(m.ack_success), 0) AS acked INTO v_rates
         FROM queen.queues AS q
         JOIN queen.queue_lag_metrics AS m ON m.queue_id = q.id
-        WHERE q.tenant_id = p_tenant AND m.bucket_time > now() - INTERVAL '5 minutes';
+        WHERE q.tenant_id = p_tenant AND m.bucket_time > now() - INTERVAL '5 minutes' AND m.bucket_time <= now();
         RETURN queen.get_stats_overview_v1(p_tenant) || queen.overview_throughput_v1(v_rates.pushed, v_rates.acked);
     END IF;
     SELECT COALESCE(max(s.push_messages), 0) AS pushed, COALESCE(max(s.ack_success), 0) AS acked, COALESCE(max(s.ack_failed), 0) AS failed
@@ -302,7 +302,7 @@ BEGIN
     FROM queen.worker_metrics_summary AS s;
     SELECT COALESCE(sum(w.push_messages), 0) AS pushed, COALESCE(sum(w.ack_success), 0) AS acked INTO v_rates
     FROM queen.worker_metrics AS w
-    WHERE w.captured_at > now() - INTERVAL '5 minutes';
+    WHERE w.captured_at > now() - INTERVAL '5 minutes' AND w.captured_at <= now();
     SELECT COALESCE(sum(s.child_count), 0) AS partitions, COALESCE(sum(s.total_messages), 0) AS total,
            COALESCE(sum(s.pending_messages), 0) AS pending, COALESCE(sum(s.processing_messages), 0) AS processing,
            COALESCE(sum(s.completed_messages), 0) AS completed, COALESCE(sum(s.dead_letter_messages), 0) AS dead_letter

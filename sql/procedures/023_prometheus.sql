@@ -63,7 +63,7 @@ BEGIN
     newest AS MATERIALIZED (
         SELECT m.queue_id, max(m.bucket_time) AS at
         FROM queen.queue_lag_metrics AS m
-        WHERE m.bucket_time >= v_since
+        WHERE m.bucket_time BETWEEN v_since AND now()
           AND (m.push_requests + m.pop_requests + m.ack_requests + m.transactions > 0 OR m.parked_count > 0)
         GROUP BY m.queue_id
     ),

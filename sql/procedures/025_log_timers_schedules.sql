@@ -34,12 +34,24 @@ CREATE TABLE IF NOT EXISTS queen.log_schedules (
     vacuum_truncate = off
 );
 
+-- When next_at or retry_at was computed. It is NULL in rows that were last written under generation 6.
+ALTER TABLE queen.log_schedules ADD COLUMN IF NOT EXISTS planned_at TIMESTAMPTZ;
+
 -- Deduplication is off for the reason given at idx_log_timers_visible.
 CREATE INDEX IF NOT EXISTS idx_log_schedules_visible ON queen.log_schedules (visible_at) WITH (deduplicate_items = off)
     WHERE visible_at IS NOT NULL;
 CREATE INDEX IF NOT EXISTS idx_log_schedules_key ON queen.log_schedules (key_id) WHERE key_id IS NOT NULL;
 -- The metric of the most overdue schedule finds those that wait for a retry here.
 CREATE INDEX IF NOT EXISTS idx_log_schedules_failing ON queen.log_schedules (next_at) WHERE retry_at IS NOT NULL;
+
+-- Reports whether a schedule waits for a time that was computed while the clock was ahead.
+CREATE OR REPLACE FUNCTION queen.log_schedule_ahead_v1(s queen.log_schedules)
+RETURNS BOOLEAN
+LANGUAGE sql VOLATILE
+AS $$
+    SELECT s.next_at IS NOT NULL
+       AND greatest(COALESCE(s.planned_at, greatest(s.last_at, s.updated_at)), s.next_at - s.every_ms * INTERVAL '1 millisecond') > clock_timestamp()
+$$;
 
 -- Formats a schedule for a response, without its payload and headers.
 CREATE OR REPLACE FUNCTION queen.log_schedule_view_v1(s queen.log_schedules)
@@ -60,7 +72,8 @@ $$;
 --           after p_from. That is also the first one after the database's time only if this time lies
 --           between the two. It does not, so the broker must compute again from r_now.
 --
--- The clock is read under the row's lock, so an instant that has been fired cannot become due again.
+-- The clock is read under the row's lock, so an instant that has been fired cannot become due again. If
+-- the clock was set back and p_next is the instant that was fired last, r_now asks for the one after it.
 CREATE OR REPLACE FUNCTION queen.log_schedule_put_v1(
     p_tenant       UUID,
     p_queue        TEXT,
@@ -94,25 +107,28 @@ BEGIN
         PERFORM queen.reject_plaintext_v1();
     END IF;
     LOOP
-        SELECT s.cron, s.timezone, s.every_ms, s.next_at, s.last_at INTO v_old
+        SELECT s.cron, s.timezone, s.every_ms, s.next_at, s.last_at,
+               queen.log_schedule_ahead_v1(s) AND s.next_at > clock_timestamp() AS ahead INTO v_old
         FROM queen.log_schedules AS s
         WHERE s.tenant_id = p_tenant AND s.queue = p_queue AND s.schedule_key = p_key
         FOR UPDATE;
         v_exists := FOUND;
-        r_now := greatest(clock_timestamp(), v_old.last_at); -- the clock may have been set back
+        r_now := clock_timestamp();
         IF NOT v_exists AND NOT p_create THEN
             r_status := 'absent';
             RETURN;
         ELSIF p_paused THEN
             v_next := NULL;
-        ELSIF v_old.next_at IS NOT NULL AND (v_old.cron, v_old.timezone, v_old.every_ms) IS NOT DISTINCT FROM (p_cron, p_timezone, p_every_ms) THEN
+        ELSIF v_old.next_at IS NOT NULL AND NOT v_old.ahead
+              AND (v_old.cron, v_old.timezone, v_old.every_ms) IS NOT DISTINCT FROM (p_cron, p_timezone, p_every_ms) THEN
             v_next := v_old.next_at;
         ELSIF p_every_ms IS NOT NULL THEN
             v_next := date_trunc('milliseconds', r_now, 'UTC') + p_every_ms * INTERVAL '1 millisecond';
-        ELSIF p_from <= r_now AND r_now < p_next THEN
+        ELSIF (p_from <= r_now OR p_from = v_old.last_at) AND r_now < p_next AND p_next IS DISTINCT FROM v_old.last_at THEN
             v_next := p_next;
         ELSE
             r_status := 'stale';
+            r_now := greatest(r_now, CASE WHEN p_from <= r_now AND p_next = v_old.last_at THEN p_next END);
             RETURN;
         END IF;
 
@@ -120,14 +136,14 @@ BEGIN
             UPDATE queen.log_schedules AS s
             SET "partition" = p_partition, cron = p_cron, timezone = p_timezone, every_ms = p_every_ms, payload = p_payload,
                 headers = p_headers, producer_sub = p_producer_sub, key_id = v_key_id, next_at = v_next, retry_at = NULL,
-                last_error = NULL, updated_at = r_now
+                last_error = NULL, updated_at = r_now, planned_at = r_now
             WHERE s.tenant_id = p_tenant AND s.queue = p_queue AND s.schedule_key = p_key
             RETURNING 'replaced', queen.log_schedule_view_v1(s) INTO r_status, r_view;
         ELSE
             INSERT INTO queen.log_schedules AS s (tenant_id, queue, schedule_key, "partition", cron, timezone, every_ms, payload,
-                headers, producer_sub, key_id, next_at, created_at, updated_at)
+                headers, producer_sub, key_id, next_at, created_at, updated_at, planned_at)
             VALUES (p_tenant, p_queue, p_key, p_partition, p_cron, p_timezone, p_every_ms, p_payload,
-                p_headers, p_producer_sub, v_key_id, v_next, r_now, r_now)
+                p_headers, p_producer_sub, v_key_id, v_next, r_now, r_now, r_now)
             ON CONFLICT (tenant_id, queue, schedule_key) DO NOTHING
             RETURNING 'created', queen.log_schedule_view_v1(s) INTO r_status, r_view;
         END IF;

@@ -111,7 +111,7 @@ BEGIN
         SET last_at = CASE WHEN u.error = '' THEN s.next_at ELSE s.last_at END,
             next_at = CASE WHEN u.error = '' THEN u.at ELSE s.next_at END,
             retry_at = CASE WHEN u.error <> '' THEN u.at END,
-            last_error = NULLIF(u.error, '')
+            last_error = NULLIF(u.error, ''), planned_at = now()
         FROM unnest(p_tenants, p_queues, p_keys, p_times, p_errors, p_message_ids, p_txns) WITH ORDINALITY
             AS u (tenant_id, queue, schedule_key, at, error, message_id, txn, place)
         -- With a plain join, a plan made for a nearly empty table would read all schedules.

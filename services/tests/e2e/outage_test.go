@@ -27,11 +27,11 @@ func lockTable(t *testing.T, b *harness.Broker, table string) (release func()) {
 	return release
 }
 
-// waitingStatements counts the statements that are waiting for a lock.
+// waitingStatements counts the statements that are waiting for a lock, apart from the periodic repair of times.
 func waitingStatements(t *testing.T, b *harness.Broker) int {
 	t.Helper()
 	return harness.Value[int](t, b.DB, `SELECT count(*) FROM pg_stat_activity
-		WHERE datname = current_database() AND wait_event_type = 'Lock' AND state = 'active'`)
+		WHERE datname = current_database() AND wait_event_type = 'Lock' AND state = 'active' AND query NOT LIKE '%queen.clock_repair%'`)
 }
 
 // shortStatements is a statement timeout that a test can wait for, and that a stall does not reach.
@@ -96,7 +96,7 @@ func TestPushWaitsOutAShortLock(t *testing.T) {
 	// their start time.
 	waitsSince := func() *time.Time {
 		return harness.Value[*time.Time](t, b.DB, `SELECT min(query_start) FROM pg_stat_activity
-			WHERE datname = current_database() AND wait_event_type = 'Lock' AND state = 'active'`)
+			WHERE datname = current_database() AND wait_event_type = 'Lock' AND state = 'active' AND query NOT LIKE '%queen.clock_repair%'`)
 	}
 	var first *time.Time
 	harness.Eventually(t, 10*time.Second, "the push waits", func() bool {

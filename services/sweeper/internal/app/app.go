@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/queenmq/queen/pkg/clockwatch"
 	"github.com/queenmq/queen/pkg/encryption"
 	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/pkg/logging"
@@ -35,6 +36,7 @@ type App struct {
 	mover    *staging.Mover
 	mesh     *mesh.Mesh
 	keyWatch *encryption.Watch
+	clock    *clockwatch.Watch
 	fired    *atomic.Int64 // timers whose messages are stored
 }
 
@@ -102,7 +104,8 @@ func assemble(w *worker.Worker, cfg *config.Config, log *slog.Logger) (*App, err
 	}
 	w.OnDatabaseChange(mover.Reset)
 	w.OnDatabaseChange(hints.Kick)
-	return &App{Worker: w, cfg: cfg, log: log, sweeper: sweeper, mover: mover, mesh: peers, keyWatch: keyWatch, fired: fired}, nil
+	clock := &clockwatch.Watch{Store: w.Store(), Log: log}
+	return &App{Worker: w, cfg: cfg, log: log, sweeper: sweeper, mover: mover, mesh: peers, keyWatch: keyWatch, clock: clock, fired: fired}, nil
 }
 
 // Run runs the sweeper until ctx ends. A disabled sweeper stays up but does no work.
@@ -113,6 +116,6 @@ func (a *App) Run(ctx context.Context) error {
 		return a.Worker.Run(ctx)
 	}
 	// The mesh stops after the loops, so that their last messages are still announced.
-	return a.Worker.Run(ctx, a.keyWatch.Component(), a.mesh.Component(),
+	return a.Worker.Run(ctx, a.keyWatch.Component(), a.clock.Component(), a.mesh.Component(),
 		lifecycle.Component{Name: component, Run: a.sweeper.Run}, lifecycle.Component{Name: stagingComponent, Run: a.mover.Run})
 }

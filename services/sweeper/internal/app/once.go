@@ -19,9 +19,10 @@ const progressEvery = 5 * time.Second
 func (a *App) RunOnce(ctx context.Context) (r report.Sweep, err error) {
 	err = a.Once(ctx, func(ctx context.Context) error {
 		defer a.progress(ctx, progressEvery)()
-		var errs [2]error
-		r.Report, errs[0] = a.sweeper.Once(ctx)
-		r.Staging, errs[1] = a.mover.Once(ctx)
+		var errs [3]error
+		errs[0] = a.clock.Check(ctx)
+		r.Report, errs[1] = a.sweeper.Once(ctx)
+		r.Staging, errs[2] = a.mover.Once(ctx)
 		r.Elapsed = time.Since(r.Began)
 		return errors.Join(errs[:]...)
 	})

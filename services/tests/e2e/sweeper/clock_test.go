@@ -26,10 +26,8 @@ func shiftClock(t *testing.T, db *harness.Database, by time.Duration) {
 	db.Exec(t, `GRANT USAGE ON SCHEMA machine TO PUBLIC`)
 	for name, c := range clocks {
 		db.Exec(t, fmt.Sprintf(`CREATE FUNCTION machine.%s() RETURNS timestamptz LANGUAGE internal %s AS '%s'`, name, c.volatility, c.code))
-		db.Exec(t, fmt.Sprintf(`CREATE OR REPLACE FUNCTION pg_catalog.%[1]s() RETURNS timestamptz LANGUAGE sql %[2]s
-			AS $$ SELECT machine.%[1]s() + interval '%[3]d seconds' $$`, name, c.volatility, int(by.Seconds())))
 	}
-	db.Pool.Reset()
+	setClock(t, db, by)
 	for name := range clocks {
 		require.WithinDuration(t, time.Now().Add(by), harness.Value[time.Time](t, db, `SELECT pg_catalog.`+name+`()`), time.Minute, name)
 	}
@@ -45,7 +43,6 @@ func TestClockOfTheHostIsWrong(t *testing.T) {
 			inst := harness.StartSetup(t, harness.Setup{Brokers: 1, Sweepers: 1, SweeperEnv: []string{shortLease}})
 			c := newFixture(inst.Broker)
 			shiftClock(t, c.DB, by)
-			c.DB.Exec(t, `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = current_database() AND application_name LIKE 'queen-%'`)
 
 			future := c.promise(t, schedule(c.queue, "future", "part", 1500))[0]
 			at, err := time.Parse(time.RFC3339Nano, future["deliverAt"].(string))

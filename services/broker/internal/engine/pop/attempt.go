@@ -27,6 +27,7 @@ type poll struct {
 	came         time.Time
 	deadline     time.Time // zero unless the request waits
 	firstAttempt time.Time // database time of the first attempt of a single-partition pop
+	firstEnded   time.Time // local time at which that attempt returned
 
 	race   race
 	memory memory
@@ -184,9 +185,11 @@ func (p *poll) search(ctx context.Context, args store.Pop) ([]store.Popped, erro
 	p.race.searched = true
 	switch p.req.Route {
 	case Specific:
-		args.Known, args.SubFrom = p.known(p.req.Partition), p.startsFrom()
+		args.Known = p.known(p.req.Partition)
+		args.SubFrom, args.SubFromAge = p.startsFrom()
 		if p.firstAttempt.IsZero() {
 			args.Began = &p.firstAttempt
+			defer func() { p.firstEnded = time.Now() }()
 		}
 		return p.Store.PopSpecific(ctx, p.req.Queue, p.req.Partition, args)
 	case Discover:
@@ -199,11 +202,11 @@ func (p *poll) search(ctx context.Context, args store.Pop) ([]store.Popped, erro
 // startsFrom returns where the group starts in the requested partition if it has no cursor there.
 // "now" means the time of the first attempt, because a partition that is created while the pop
 // waits holds exactly the messages that it waits for.
-func (p *poll) startsFrom() string {
+func (p *poll) startsFrom() (from string, age time.Duration) {
 	if q := &p.req.Query; !p.firstAttempt.IsZero() && (q.SubFrom == "now" || q.SubFrom == "" && q.SubMode == wire.ModeNew) {
-		return p.firstAttempt.UTC().Format(time.RFC3339Nano)
+		return p.firstAttempt.UTC().Format(time.RFC3339Nano), time.Since(p.firstEnded)
 	}
-	return p.req.Query.SubFrom
+	return p.req.Query.SubFrom, 0
 }
 
 // overhead estimates the bytes that this response adds to each payload.
