@@ -12,6 +12,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/boot"
 	"github.com/queenmq/queen/pkg/buildinfo"
+	"github.com/queenmq/queen/pkg/clockwatch"
 	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/opsserver"
@@ -187,6 +188,7 @@ func (a *App) onDatabase() *lifecycle.Group {
 		Name: "schema watch", Interval: schemaWatch, Log: a.log, RunOnce: a.watchSchema,
 	}.Run})
 	g.Add(a.engine.keyWatch.Component())
+	g.Add((&clockwatch.Watch{Store: a.engine.store, Log: a.log, Witness: true}).Component())
 	g.Add(lifecycle.Component{Name: "modes", Start: a.engine.modes.Start, Run: a.engine.modes.Run})
 	g.Add(lifecycle.Component{Name: "quotas", Start: a.engine.quotas.Start, Run: a.engine.quotas.Run})
 	g.Add(lifecycle.Component{Name: "tenants", Start: a.engine.acks.Start})

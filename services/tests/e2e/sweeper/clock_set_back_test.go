@@ -47,6 +47,7 @@ func TestEverythingGoesOnAfterTheClockIsSetBack(t *testing.T) {
 	c.Discover(t, discover).RequireEmpty(t)
 	require.Len(t, c.Pop(t, "leased", "wait=true").IDs(), 1)
 	c.AckOK(t, "", c.Pop(t, "retried", "wait=true").Acks("failed")...)
+	c.promise(t, schedule("timed", "k", "p", 600_000))
 	var changed struct {
 		SafeTime time.Time `json:"safeTime"`
 	}
@@ -63,6 +64,9 @@ func TestEverythingGoesOnAfterTheClockIsSetBack(t *testing.T) {
 		})
 	}
 	require.Equal(t, c.PushEach(t, "shop.orders", "new", 1), c.Discover(t, discover+"&wait=true").IDs())
+	harness.Eventually(t, timeout, "the broker moves the timer back", func() bool {
+		return harness.Value[bool](t, c.DB, `SELECT deliver_at < now() + interval '1 hour' FROM queen.log_timers`)
+	})
 	ticks := c.stored(t)
 	harness.Eventually(t, timeout, "the schedules go on", func() bool {
 		return c.stored(t) > ticks && harness.Value[bool](t, c.DB, `SELECT max(next_at) <= now() + interval '2 hours' FROM queen.log_schedules`)
