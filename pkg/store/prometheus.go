@@ -187,7 +187,7 @@ func (s *Store) groupLagPage(ctx context.Context, first uuid.UUID, partitions, m
 
 // DatabaseHealth holds the aspects of PostgreSQL's state that affect Queen. Times are in seconds.
 type DatabaseHealth struct {
-	OldestSnapshot      float64 `json:"oldestSnapshot"` // age of the snapshot that holds back vacuum
+	OldestSnapshot      float64 `json:"oldestSnapshot"` // of a session or a prepared transaction
 	LongestTransaction  float64 `json:"longestTransaction"`
 	LongTransactions    int64   `json:"longTransactions"` // open for more than a minute
 	LongestIdle         float64 `json:"longestIdle"`      // idle in a transaction
@@ -198,12 +198,13 @@ type DatabaseHealth struct {
 	ReservedConnections int64   `json:"reservedConnections"` // for superusers
 	// Horizons holds the age, in transactions, of the oldest snapshot per kind of holder: session,
 	// slot or prepared.
-	Horizons      map[string]int64 `json:"horizons"`
-	Tables        []TableRows      `json:"tables"`
-	DatabaseBytes int64            `json:"databaseBytes"`
-	FreezeAge     int64            `json:"freezeAge"`  // age of the oldest unfrozen transaction
-	WALWritten    int64            `json:"walWritten"` // bytes since the cluster was created
-	WALBytes      *int64           `json:"walBytes"`   // bytes on disk; nil if the role lacks the privilege
+	Horizons        map[string]int64 `json:"horizons"`
+	NextTransaction int64            `json:"nextTransaction"` // the id from which those ages count back
+	Tables          []TableRows      `json:"tables"`
+	DatabaseBytes   int64            `json:"databaseBytes"`
+	FreezeAge       int64            `json:"freezeAge"`  // age of the oldest unfrozen transaction
+	WALWritten      int64            `json:"walWritten"` // bytes since the cluster was created
+	WALBytes        *int64           `json:"walBytes"`   // bytes on disk; nil if the role lacks the privilege
 }
 
 // TableRows holds the estimated live and dead rows of a table.

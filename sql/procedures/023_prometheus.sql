@@ -210,8 +210,8 @@ AS $$
 $$;
 
 -- Returns the aspects of PostgreSQL's state that affect Queen: what holds back vacuum, sessions,
--- dead rows in the busiest tables, and sizes. Snapshots held by replication slots and prepared
--- transactions have no start time, so their age is given in transactions. Autovacuum workers are
+-- dead rows in the busiest tables, and sizes. Snapshots held by replication slots and standbys have no
+-- start time, so their age is given in transactions before nextTransaction. Autovacuum workers are
 -- ignored, because they do not hold back vacuum.
 CREATE OR REPLACE FUNCTION queen.database_health_v1()
 RETURNS JSONB
@@ -224,7 +224,8 @@ DECLARE
     v_wal      BIGINT;
 BEGIN
     SELECT jsonb_build_object(
-        'oldestSnapshot', COALESCE(max(s.age) FILTER (WHERE s.backend_xmin IS NOT NULL AND s.backend_type <> 'autovacuum worker'), 0),
+        'oldestSnapshot', greatest(0, max(s.age) FILTER (WHERE s.backend_xmin IS NOT NULL AND s.backend_type <> 'autovacuum worker'),
+            (SELECT EXTRACT(EPOCH FROM clock_timestamp() - min(x.prepared)) FROM pg_catalog.pg_prepared_xacts AS x)),
         'longestTransaction', COALESCE(max(s.age) FILTER (WHERE s.ours), 0),
         'longTransactions', count(*) FILTER (WHERE s.ours AND s.age > 60),
         'longestIdle', COALESCE(max(s.since) FILTER (WHERE s.ours AND s.idle), 0),
@@ -264,6 +265,7 @@ BEGIN
 
     RETURN v_sessions || jsonb_build_object(
         'horizons', v_horizons,
+        'nextTransaction', (SELECT x.id::TEXT::BIGINT + age(xid(x.id)) FROM pg_snapshot_xmin(pg_current_snapshot()) AS x (id)),
         'tables', v_tables,
         'databaseBytes', pg_database_size(current_database()),
         'freezeAge', (SELECT age(d.datfrozenxid) FROM pg_catalog.pg_database AS d WHERE d.datname = current_database()),

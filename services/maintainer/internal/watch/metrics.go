@@ -51,7 +51,7 @@ func (w *Watch) registerHealth(meter metric.Meter) error {
 		name, unit, help string
 		value            func(*store.DatabaseHealth) float64
 	}{
-		{"oldest_snapshot", "s", "Age of the oldest snapshot: vacuum cannot remove newer row versions.", func(h *store.DatabaseHealth) float64 { return h.OldestSnapshot }},
+		{"oldest_snapshot", "s", "Age of the oldest snapshot of a session, prepared transaction, replication slot or standby: vacuum cannot remove newer row versions.", func(h *store.DatabaseHealth) float64 { return h.OldestSnapshot }},
 		{"longest_transaction", "s", "Age of the longest transaction.", func(h *store.DatabaseHealth) float64 { return h.LongestTransaction }},
 		{"long_transactions", "", "Transactions that have lasted for more than a minute.", func(h *store.DatabaseHealth) float64 { return float64(h.LongTransactions) }},
 		{"longest_idle_transaction", "s", "Longest time that a session has been idle in a transaction.", func(h *store.DatabaseHealth) float64 { return h.LongestIdle }},

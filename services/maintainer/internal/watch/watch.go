@@ -58,6 +58,7 @@ type Watch struct {
 	cfg        Config
 	db         Store
 	log        *slog.Logger
+	horizon    horizonClock
 	nextLag    time.Time
 	roleNotice sync.Once // logs once that the role lacks pg_monitor
 
@@ -104,6 +105,7 @@ func (w *Watch) pollHealth(ctx context.Context) error {
 	defer w.mu.Unlock()
 	w.up = err == nil
 	if err == nil {
+		h.OldestSnapshot = max(h.OldestSnapshot, w.horizon.age(&h, time.Now()).Seconds())
 		w.health = sample[store.DatabaseHealth]{h, time.Now()}
 	}
 	if err == nil && h.WALBytes == nil {
