@@ -105,6 +105,16 @@ func (p *Pool) resolve(ctx context.Context) []peerAddr {
 	return found
 }
 
+// missingPeers counts the addresses of the last discovery that are not connected.
+func (p *Pool) missingPeers() (n int64) {
+	for _, peer := range p.Stats().Peers {
+		if peer.IP != "" && !peer.Connected {
+			n++
+		}
+	}
+	return n
+}
+
 // isConnected reports whether the address is a member or a known alias, and so needs no join.
 func (p *Pool) isConnected(at netip.AddrPort) bool {
 	if p.isMember(at) {

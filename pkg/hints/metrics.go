@@ -58,13 +58,19 @@ func newMetrics(meter metric.Meter, p *Pool) (*metrics, error) {
 	if err != nil {
 		return nil, err
 	}
+	missing, err := meter.Int64ObservableGauge("queen.mesh.missing_peers",
+		metric.WithDescription("Addresses of configured peers that are not members of the hint pool."))
+	if err != nil {
+		return nil, err
+	}
 	if _, err = meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
 		p.observe(func(role Role, n int64) {
 			o.ObserveInt64(members, n, metric.WithAttributes(roleKey.String(string(role))))
 		})
 		o.ObserveInt64(waiting, int64(p.batch.len()))
+		o.ObserveInt64(missing, p.missingPeers())
 		return nil
-	}, members, waiting); err != nil {
+	}, members, waiting, missing); err != nil {
 		return nil, err
 	}
 	return m, registerCounts(meter, &p.counts)

@@ -341,6 +341,33 @@ groups:
             They are in the folder "failed" below FILE_BUFFER_DIR.
             1. The broker's log says for each file whether it is damaged or why the database rejected its messages.
             2. Remove the cause, and replay or delete the files as docs/spool.md describes.
+      # A broker is its pod, whose address changes at a restart, or else its instance.
+      - alert: QueenSpoolLeftBehind
+        expr: >-
+          last_over_time((max by (namespace, broker) (label_replace(label_replace(queen_file_buffer_pending,
+          "broker", "$1", "instance", "(.+)"), "broker", "$1", "pod", "(.+)")))[7d:1m]) > 0
+          unless max by (namespace, broker) (label_replace(label_replace(queen_file_buffer_pending,
+          "broker", "$1", "instance", "(.+)"), "broker", "$1", "pod", "(.+)"))
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: The broker {{ $labels.broker }} is gone, and had {{ $value }} messages in its spool.
+          runbook: |
+            No other broker delivers them. Do not delete the volume. This alert ends after a week in any case.
+            1. Start the broker again on its volume. In Kubernetes, scale the StatefulSet up until the pod returns.
+            2. Remove it only after its queen_file_buffer_pending has been 0 for two minutes.
+      - alert: QueenMeshSplit
+        expr: max by (instance) (queen_mesh_missing_peers) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is not in one mesh with {{ $value }} of its peers."
+          runbook: |
+            Messages arrive up to two seconds late, and each side has ephemeral queues of its own.
+            1. GET /internal/api/shared-state/stats on a broker lists the peers that are not connected. Check that
+               they run and use the same database.
+            2. Check that all brokers and sweepers have the same QUEEN_SYNC_SECRET. They read it only at startup.
+            3. Check that QUEEN_MESH_PORT is open between them, for TCP and UDP.
   - name: queen-database
     rules:
       - alert: QueenDatabaseDown
@@ -355,6 +382,29 @@ groups:
                password).
             2. The maintainer's log has the driver's error.
             3. After a failover, check that PG_HOST points to the new primary.
+      - alert: QueenCommitsWaitForStandby
+        expr: max(queen_db_standby_wait) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Commits wait for a synchronous standby, so no write is confirmed.
+          runbook_page: deploy/runbooks/postgresql-failover.md#a-missing-standby
+          runbook: |
+            1. Compare `SELECT application_name, state, sync_state, flush_lag FROM pg_stat_replication` on the primary
+               with synchronous_standby_names.
+            2. Start or repair the standby. Writes then continue by themselves.
+            3. Without a standby in that setting, writes continue too, but a failover can lose them.
+      - alert: QueenDatabaseLoginsFail
+        expr: max by (instance) (queen_db_login_failing) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot open new connections to PostgreSQL."
+          runbook: |
+            It works on its open connections, and stops working when they end.
+            1. Its log line "logins to the database fail" says whether the cause is the password, a privilege or a
+               certificate.
+            2. Correct the file or the secret. A credential in a variable, such as PG_PASSWORD, also needs a restart.
       - alert: QueenCommitSlow
         expr: histogram_quantile(0.99, sum by (le) (rate(queen_commit_duration_seconds_bucket[5m]))) > 0.25
         for: 10m
