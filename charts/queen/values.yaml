@@ -40,8 +40,7 @@ image:
 # session mode.
 database:
   # -- Secret with the connection details. The application secret of a CloudNativePG cluster
-  # (`<cluster>-app`) works unchanged. After changing the secret, restart the pods with `kubectl
-  # rollout restart`
+  # (`<cluster>-app`) works unchanged. A new URL or password in it needs no restart
   existingSecret: ""
   # Keys of that secret.
   secretKeys:
@@ -87,6 +86,8 @@ database:
       name: ""
       # -- Key in that secret
       key: ca.crt
+    # -- Secret with `tls.crt` and `tls.key`, if PostgreSQL asks for a client certificate
+    clientCertSecret: ""
 
 # One small PostgreSQL inside the release. It is not for production: it has no replica, backup or
 # TLS, and the services connect as its superuser.
@@ -146,6 +147,9 @@ schema:
       existingSecret: ""
       # -- Keys of that secret, if they differ from `database.secretKeys`
       secretKeys: {}
+      # -- Secret with the schema owner's client certificate; defaults to
+      # `database.tls.clientCertSecret`
+      clientCertSecret: ""
     # -- Number of retries of a failed job
     backoffLimit: 3
     # -- Time after which the job, and with it the release, fails
@@ -229,8 +233,8 @@ defaults:
   # and alerts report the outage. Maintainers and sweepers serve no clients and do become
   # unready. The liveness probe never checks the database.
   probes:
-    # -- Startup probe, on /ready. It allows ten minutes for the database and the schema, after
-    # which the pod restarts and waits again. The path and port are fixed
+    # -- Startup probe, on /live, so that a pod that waits for the database is not restarted. The
+    # path and port are fixed
     startup:
       periodSeconds: 3
       timeoutSeconds: 6
@@ -253,8 +257,9 @@ defaults:
   # -- (int) Grace period of pods; defaults to the sum of the `shutdown` settings. Rendering
   # fails if it is shorter than the shutdown can take
   terminationGracePeriodSeconds: null
-  # -- How long a starting process waits for PostgreSQL before it exits
-  databaseWaitSeconds: 60
+  # -- (int) How long a starting process waits for PostgreSQL before it exits; defaults to a day,
+  # and to 60 for the schema job
+  databaseWaitSeconds: null
   # -- Percentage of the memory limit that the Go runtime may use (GOMEMLIMIT)
   goMemoryPercent: 90
   # -- Update strategy of Deployments
@@ -383,7 +388,8 @@ broker:
     # -- Additional metrics, in Kubernetes format
     metrics: []
     # -- Scaling behaviour. By default brokers can double in a minute, and after ten quiet
-    # minutes one is removed every two minutes
+    # minutes one is removed every two minutes. With a spool, `scaleDown.selectPolicy` defaults to
+    # `Disabled`
     behavior:
       scaleUp:
         stabilizationWindowSeconds: 30
@@ -649,9 +655,9 @@ service:
   # `PreferSameNode` (1.34)
   trafficDistribution: ""
   sessionAffinity:
-    # -- Route each client to the same broker. This is optional, because any broker can serve
-    # any request
-    enabled: false
+    # -- (bool) Route each client to the same broker; defaults to `spool.enabled`, because a spool
+    # keeps the order only of pushes through its own broker
+    enabled: null
     # -- Duration of that affinity
     timeoutSeconds: 10800
 

@@ -63,10 +63,10 @@ func TestRequiredVariablesAreSet(t *testing.T) {
 	t.Parallel()
 	objects := render(t, scenarios(t)[0], newestKube).objects
 	for component, names := range map[string][]string{
-		"broker": {"PG_URL", "DB_POOL_SIZE", "QUEEN_KV_POOL_SIZE", "QUEEN_APPLY_SCHEMA", "QUEEN_SHUTDOWN_DELAY_MS", "QUEEN_SHUTDOWN_TIMEOUT_MS",
+		"broker": {"PG_URL_FILE", "DB_POOL_SIZE", "QUEEN_KV_POOL_SIZE", "QUEEN_APPLY_SCHEMA", "QUEEN_SHUTDOWN_DELAY_MS", "QUEEN_SHUTDOWN_TIMEOUT_MS",
 			"QUEEN_MESH_PEERS", "QUEEN_SYNC_SECRET", "QUEEN_MESH_ADVERTISE_HOST", "QUEEN_SERVER_ID", "GOMEMLIMIT", "QUEEN_LOG_JSON"},
-		"maintainer": {"PG_URL", "DB_POOL_SIZE", "QUEEN_SHUTDOWN_TIMEOUT_MS", "GOMEMLIMIT", "QUEEN_SERVER_ID"},
-		"sweeper":    {"PG_URL", "DB_POOL_SIZE", "QUEEN_MESH_PEERS", "QUEEN_SYNC_SECRET", "QUEEN_MESH_ADVERTISE_HOST", "GOMEMLIMIT"},
+		"maintainer": {"PG_URL_FILE", "DB_POOL_SIZE", "QUEEN_SHUTDOWN_TIMEOUT_MS", "GOMEMLIMIT", "QUEEN_SERVER_ID"},
+		"sweeper":    {"PG_URL_FILE", "DB_POOL_SIZE", "QUEEN_MESH_PEERS", "QUEEN_SYNC_SECRET", "QUEEN_MESH_ADVERTISE_HOST", "GOMEMLIMIT"},
 	} {
 		pod, found := objects.Pod(component)
 		require.True(t, found, component)

@@ -123,7 +123,7 @@ func TestContradictionsAreRejected(t *testing.T) {
 		"job without secret":         {[]string{"database.url=postgres://u:p@h/d", "schema.mode=job"}, "schema.job.database.existingSecret"},
 		"secret without job":         {[]string{"database.existingSecret=x", "schema.job.database.existingSecret=y"}, "Set schema.mode=job"},
 		"role with schema mode none": {[]string{"database.existingSecret=x", "schema.mode=none", "schema.runtimeRole=r"}, "schema.runtimeRole"},
-		"probe shorter than a wait":  {[]string{"database.existingSecret=x", "defaults.probes.startup.failureThreshold=2"}, "probes.startup.failureThreshold"},
+		"client certificate, no TLS": {[]string{"database.existingSecret=x", "database.host=h", "database.tls.clientCertSecret=c"}, "database.tls.enabled=true"},
 		"node port on ClusterIP":     {[]string{"database.existingSecret=x", "service.nodePort=30001"}, "Set service.type=NodePort or LoadBalancer"},
 		"balancer class on NodePort": {[]string{"database.existingSecret=x", "service.type=NodePort", "service.loadBalancerClass=c"}, "Set service.type=LoadBalancer"},
 		"Ingress without hosts":      {[]string{"database.existingSecret=x", "ingress.enabled=true", "ingress.hosts=null"}, "ingress.hosts[0].host"},

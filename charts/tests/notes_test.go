@@ -70,7 +70,7 @@ func TestNotesWarn(t *testing.T) {
 		"of an open load balancer":          {[]string{"database.existingSecret=x", "service.type=LoadBalancer"}, "Authentication is off. Anyone who can reach the LoadBalancer Service"},
 		"of a test without a token":         {[]string{"database.existingSecret=x", "auth.enabled=true", "auth.jwks.url=https://id"}, "set tests.tokenSecret.name"},
 		"of a test without a certificate":   {[]string{"database.existingSecret=x", "tls.existingSecret=y", "tls.clientCASecret.name=z"}, "Set tests.clientCertSecret"},
-		"of a spool":                        {[]string{"database.existingSecret=x", "spool.enabled=true", "spool.volume.size=1Gi"}, "could not drain stays on its volume"},
+		"of a spool":                        {[]string{"database.existingSecret=x", "spool.enabled=true", "spool.volume.size=1Gi", "broker.autoscaling.behavior.scaleDown.selectPolicy=Max"}, "could not drain stays on its volume"},
 		"of deleted spools":                 {[]string{"database.existingSecret=x", "spool.enabled=true", "spool.volume.size=1Gi", "spool.volume.whenScaled=Delete"}, "deletes the buffered messages"},
 		"of no memory for the spool":        {[]string{"database.existingSecret=x", "spool.enabled=true", "spool.volume.size=1Gi", "broker.resources.limits.memory=256Mi"}, "at least 284Mi"},
 		"of no memory for ephemeral queues": {[]string{"database.existingSecret=x", "broker.memory.ephemeralMiB=0"}, "reject all messages"},

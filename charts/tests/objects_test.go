@@ -115,5 +115,6 @@ func or(value, otherwise string) string {
 	return value
 }
 
-// generatedKey matches the generated keys and the trial password, which differ in every rendering.
-var generatedKey = regexp.MustCompile(`(gossip-key"?|"jwt-secret"|  password): .*`)
+// generatedKey matches the generated keys, the trial password and their checksums, which differ in
+// every rendering.
+var generatedKey = regexp.MustCompile(`(gossip-key"?|"jwt-secret"|  password|checksum/(auth|hints|trial)"?): .*`)

@@ -106,7 +106,7 @@ func TestServicesAreProbed(t *testing.T) {
 	eachPod(t, func(t *testing.T, _ rendered, pod manifest.Pod) {
 		container := pod.Spec.Containers[0]
 		probes := map[string]*corev1.Probe{
-			"/ready": container.ReadinessProbe, "/live": container.LivenessProbe, "/ready ": container.StartupProbe,
+			"/ready": container.ReadinessProbe, "/live": container.LivenessProbe, "/live ": container.StartupProbe,
 		}
 		for path, probe := range probes {
 			if !pod.Service {

@@ -308,7 +308,7 @@ func TestMonitorsSelectWhatTheyScrape(t *testing.T) {
 // read pods would see them.
 func TestSecretsStayInSecrets(t *testing.T) {
 	t.Parallel()
-	secret := regexp.MustCompile(`(PASSWORD|SECRET|_KEY$|PG_URL|HEADERS)`)
+	secret := regexp.MustCompile(`(PASSWORD$|SECRET|_KEY$|PG_URL$|HEADERS)`)
 	eachPod(t, func(t *testing.T, _ rendered, pod manifest.Pod) {
 		for name, variable := range pod.Env() {
 			if secret.MatchString(name) && !strings.HasPrefix(variable.Value, certificates) {

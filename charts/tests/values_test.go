@@ -82,7 +82,7 @@ func at(all map[string]any, path []string) map[string]any {
 var changes = map[string]any{
 	"global.imagePullSecrets": []any{map[string]any{"name": "changed"}}, "image.pullSecrets": []any{map[string]any{"name": "changed"}},
 	"image.pullPolicy": "Never", "database.maxConnections": 20, "database.port": 7777, "schema.mode": "none",
-	"database.url": "postgres://u:p@h/d", "logging.level": "trace", "logging.json": false,
+	"database.url": "postgres://u:p@h/d", "logging.level": "trace", "logging.json": false, "service.sessionAffinity.enabled": false,
 	"defaults.tolerations": []any{map[string]any{"key": "changed"}}, "defaults.terminationGracePeriodSeconds": 77,
 	"defaults.topologySpreadConstraints": []any{}, "defaults.podSecurityContext.seccompProfile.type": "Localhost",
 	"defaults.securityContext.capabilities.drop": []any{"NET_RAW"}, "defaults.goMemoryPercent": 50, "defaults.strategy.type": "Recreate",

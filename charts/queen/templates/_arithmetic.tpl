@@ -8,7 +8,8 @@ Each pod has a pool of poolSize. In addition:
 - the schema job has one connection for the schema's lock.
 
 A broker's connection for the schema's lock is not counted, because its pool is still empty
-then. Cancel requests do not count against max_connections.
+then. Cancel requests do not count against max_connections. The reserve covers the connection that
+each process opens for a moment to check the server.
 */}}
 {{- define "queen.connections" -}}
 {{- $rows := list -}}

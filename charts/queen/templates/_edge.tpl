@@ -1,27 +1,44 @@
+{{/* Whether a client stays with one broker. A spool needs that, because other brokers can overtake it. */}}
+{{- define "queen.affinity" -}}
+{{- $enabled := .Values.service.sessionAffinity.enabled -}}
+{{- if ternary .Values.spool.enabled $enabled (kindIs "invalid" $enabled) }}true{{ end -}}
+{{- end -}}
+
 {{/*
 Ingress controllers time requests out after a minute by default, and some reject large bodies.
-Each has its own annotations for these limits, and for TLS to the brokers.
+Each has its own annotations for these limits, for TLS to the brokers, and for the affinity that a
+spool needs, because they do not go through the Service.
 */}}
 {{- define "queen.ingress.annotations" -}}
 {{- $seconds := int .Values.ingress.timeoutSeconds -}}
 {{- $body := int (include "queen.settings" (dict "root" . "name" "broker") | fromJson).maxBodyMiB -}}
 {{- $tls := include "queen.tls" . -}}
+{{- $sticky := and .Values.spool.enabled (include "queen.affinity" .) -}}
 {{- if eq .Values.ingress.controller "nginx" -}}
 nginx.ingress.kubernetes.io/proxy-read-timeout: {{ $seconds | quote }}
 nginx.ingress.kubernetes.io/proxy-send-timeout: {{ $seconds | quote }}
 nginx.ingress.kubernetes.io/proxy-body-size: "{{ $body }}m"
 nginx.ingress.kubernetes.io/proxy-buffering: "off"
+{{- if $sticky }}
+nginx.ingress.kubernetes.io/upstream-hash-by: $binary_remote_addr
+{{- end }}
 {{- if $tls }}
 nginx.ingress.kubernetes.io/backend-protocol: HTTPS
 {{- end -}}
 {{- else if eq .Values.ingress.controller "haproxy" -}}
 haproxy.org/timeout-server: "{{ $seconds }}s"
+{{- if $sticky }}
+haproxy.org/load-balance: source
+{{- end }}
 {{- if $tls }}
 haproxy.org/server-ssl: "true"
 {{- end -}}
 {{- else if eq .Values.ingress.controller "haproxy-ingress" -}}
 haproxy-ingress.github.io/timeout-server: "{{ $seconds }}s"
 haproxy-ingress.github.io/proxy-body-size: "{{ $body }}m"
+{{- if $sticky }}
+haproxy-ingress.github.io/balance-algorithm: source
+{{- end }}
 {{- if $tls }}
 haproxy-ingress.github.io/backend-protocol: h1-ssl
 {{- end -}}

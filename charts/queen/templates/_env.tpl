@@ -16,60 +16,6 @@ valueFrom:
     fieldPath: {{ . }}
 {{- end -}}
 
-{{/* Whether the database is given in parts rather than as a URL. */}}
-{{- define "queen.database.parts" -}}
-{{- if or .Values.database.host (and .Values.database.existingSecret (not .Values.database.secretKeys.uri)) -}}true{{- end -}}
-{{- end -}}
-
-{{- define "queen.database.secret" -}}
-{{- .Values.database.existingSecret | default (printf "%s-database" (include "queen.fullname" .)) -}}
-{{- end -}}
-
-{{/*
-The database variables of a service or, with owner set, of the schema job. A value overrides the
-secret, with two exceptions: the password, which never appears in a manifest, and the user of an
-owner that has its own secret. The port of a host defaults to 5432.
-*/}}
-{{- define "queen.env.database" -}}
-{{- $db := .root.Values.database -}}
-{{- $own := ternary .root.Values.schema.job.database.existingSecret "" (.owner | default false) -}}
-{{- $secret := $own | default (include "queen.database.secret" .root) -}}
-{{- $keys := merge (dict) (ternary .root.Values.schema.job.database.secretKeys dict (not (empty $own))) $db.secretKeys -}}
-{{- if include "queen.trial" .root }}
-{{- include "queen.trial.env" .root }}
-{{- else if include "queen.database.parts" .root }}
-{{- range $part := list
-  (dict "env" "PG_HOST" "value" $db.host "key" $keys.host)
-  (dict "env" "PG_PORT" "value" ($db.port | default (ternary 5432 "" (not (empty $db.host)))) "key" $keys.port "default" 5432)
-  (dict "env" "PG_DATABASE" "value" $db.name "key" $keys.name "default" "postgres")
-  (dict "env" "PG_USER" "value" (ternary $db.user "" (empty $own)) "key" $keys.user "default" "postgres") }}
-- name: {{ $part.env }}
-{{- if $part.value }}
-  value: {{ include "queen.text" $part.value | quote }}
-{{- else if and $db.existingSecret $part.key }}
-  {{- include "queen.env.secret" (dict "secret" $secret "key" $part.key) | nindent 2 }}
-{{- else }}
-  value: {{ include "queen.text" $part.default | quote }}
-{{- end }}
-{{- end }}
-- name: PG_PASSWORD
-  {{- include "queen.env.secret" (dict "secret" $secret "key" ($keys.password | default "password")) | nindent 2 }}
-{{- if $db.tls.enabled }}
-- name: PG_USE_SSL
-  value: "true"
-- name: PG_SSL_REJECT_UNAUTHORIZED
-  value: {{ $db.tls.verify | quote }}
-{{- end }}
-{{- else }}
-- name: PG_URL
-  {{- include "queen.env.secret" (dict "secret" $secret "key" ($keys.uri | default "uri")) | nindent 2 }}
-{{- end }}
-{{- if $db.tls.caSecret.name }}
-- name: PG_SSL_ROOT_CERT
-  {{- include "queen.env.secret" (dict "secret" $db.tls.caSecret.name "key" $db.tls.caSecret.key) | nindent 2 }}
-{{- end }}
-{{- end -}}
-
 {{- define "queen.env.logging" -}}
 - name: LOG_LEVEL
   value: {{ .Values.logging.level | quote }}
@@ -251,11 +197,11 @@ old pod that restarts during an update keeps its old settings, and a rollback re
 {{- define "queen.env" -}}
 - name: QUEEN_SERVER_ID
   {{- include "queen.env.field" "metadata.name" | nindent 2 }}
-{{- include "queen.env.database" (dict "root" .root) }}
+{{- include "queen.env.database" . }}
 - name: DB_POOL_SIZE
   value: {{ int .set.poolSize | quote }}
 - name: QUEEN_BOOT_DB_WAIT_MS
-  value: {{ mul .set.databaseWaitSeconds 1000 | quote }}
+  value: {{ mul (.set.databaseWaitSeconds | default 86400) 1000 | quote }}
 - name: QUEEN_SHUTDOWN_TIMEOUT_MS
   value: {{ mul .set.shutdown.timeoutSeconds 1000 | quote }}
 - name: QUEEN_OPS_ADDR
@@ -278,20 +224,4 @@ old pod that restarts during an update keeps its old settings, and a rollback re
 {{- with .set.extraEnv }}
 {{ toYaml . }}
 {{- end }}
-{{- end -}}
-
-{{/* Whether the chart creates the database secret from values. */}}
-{{- define "queen.database.inline" -}}
-{{- if and (not .Values.database.existingSecret) (or .Values.database.url .Values.database.host) -}}true{{- end -}}
-{{- end -}}
-
-{{/* The contents of that secret. */}}
-{{- define "queen.database.data" -}}
-{{- with .Values.database -}}
-{{- if .host -}}
-{{ .secretKeys.password | default "password" | quote }}: {{ .password | quote }}
-{{- else -}}
-{{ .secretKeys.uri | default "uri" | quote }}: {{ .url | quote }}
-{{- end -}}
-{{- end -}}
 {{- end -}}

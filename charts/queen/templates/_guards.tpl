@@ -17,7 +17,6 @@
 {{- include "queen.guard.budget" $ctx -}}
 {{- include "queen.guard.strategy" $ctx -}}
 {{- include "queen.guard.grace" $ctx -}}
-{{- include "queen.guard.startup" $ctx -}}
 {{- include "queen.guard.requests" $ctx -}}
 {{- include "queen.guard.variables" $ctx -}}
 {{- if eq $name "broker" -}}
@@ -71,6 +70,9 @@ letter and have no dots. Helm and values.schema.json already require lowercase.
 {{- end -}}
 {{- if and .tls.enabled (not (include "queen.database.parts" $)) -}}
 {{- fail "\n\ndatabase.tls.enabled applies only to a connection given in parts, but this one is a URL. Add sslmode=verify-full to the URL, or set database.tls.caSecret.name, which also enables verification.\n" -}}
+{{- end -}}
+{{- if and (or .tls.clientCertSecret $.Values.schema.job.database.clientCertSecret) (include "queen.database.parts" $) (not .tls.enabled) -}}
+{{- fail "\n\nA clientCertSecret is set for the database, but the connection does not use TLS. Set database.tls.enabled=true.\n" -}}
 {{- end -}}
 {{- if and .host (not .existingSecret) (not (and .name .user .password)) -}}
 {{- fail "\n\ndatabase.host is set without database.existingSecret. Name a secret that has the password (key database.secretKeys.password), or, only for a trial, set database.name, database.user and database.password.\n" -}}
@@ -178,13 +180,6 @@ letter and have no dots. Helm and values.schema.json already require lowercase.
 {{- end -}}
 {{- end -}}
 
-{{- define "queen.guard.startup" -}}
-{{- $room := mul (dig "startup" "periodSeconds" 10 .set.probes) (dig "startup" "failureThreshold" 3 .set.probes) -}}
-{{- if lt $room (int .set.databaseWaitSeconds) -}}
-{{- fail (printf "\n\n%s: probes.startup gives up after periodSeconds x failureThreshold = %d s, while the process may wait for PostgreSQL for databaseWaitSeconds = %d s. Raise %s.probes.startup.failureThreshold.\n" .name $room (int .set.databaseWaitSeconds) .name) -}}
-{{- end -}}
-{{- end -}}
-
 {{/* Kubernetes would accept the Deployment but reject its pods. */}}
 {{- define "queen.guard.requests" -}}
 {{- $limit := include "queen.memoryLimit" . -}}
@@ -223,6 +218,7 @@ because they would bypass its checks.
 */}}
 {{- define "queen.variables.chart" -}}
 PG_URL: database.url or database.existingSecret
+PG_URL_FILE: database.url or database.existingSecret
 PG_HOST: database.host
 PG_PORT: database.port
 PG_DATABASE: database.name

@@ -20,11 +20,11 @@ helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 {{- define "queen.schema.poolSize" -}}2{{- end -}}
 
 {{- define "queen.schema.env" -}}
-{{- include "queen.env.database" (dict "root" .root "owner" true) }}
+{{- include "queen.env.database" . }}
 - name: DB_POOL_SIZE
   value: {{ include "queen.schema.poolSize" . | quote }}
 - name: QUEEN_BOOT_DB_WAIT_MS
-  value: {{ mul .set.databaseWaitSeconds 1000 | quote }}
+  value: {{ mul (.set.databaseWaitSeconds | default 60) 1000 | quote }}
 {{ include "queen.env.logging" .root }}
 {{- include "queen.env.runtime" . }}
 {{- with .root.Values.schema.runtimeRole }}

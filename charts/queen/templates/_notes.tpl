@@ -67,8 +67,8 @@
 {{- if .Values.spool.enabled -}}
 {{- if eq .Values.spool.volume.whenScaled "Delete" -}}
 {{- $list = append $list "spool.volume.whenScaled is Delete. Scaling down during a database outage or push\nmaintenance deletes the buffered messages of the removed brokers." -}}
-{{- else if .Values.broker.autoscaling.enabled -}}
-{{- $list = append $list "Brokers with a spool are autoscaled (broker.autoscaling.enabled). What a removed broker\ncould not drain stays on its volume until that broker returns." -}}
+{{- else if and $broker.set.autoscaling.enabled (ne $broker.set.autoscaling.behavior.scaleDown.selectPolicy "Disabled") -}}
+{{- $list = append $list "The autoscaler may remove brokers that have a spool (scaleDown.selectPolicy). What a removed\nbroker could not drain stays on its volume until that broker returns." -}}
 {{- end -}}
 {{- end -}}
 {{- $total := int64 (include "queen.memory" $broker | fromJson).total -}}

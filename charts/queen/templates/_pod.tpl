@@ -3,7 +3,7 @@
 metadata:
   labels:
     {{- include "queen.podLabels" . | nindent 4 }}
-  {{- $annotations := dict }}
+  {{- $annotations := include "queen.generated.checksums" . | fromJson }}
   {{- if include "queen.database.inline" .root }}
   {{- $_ := set $annotations "checksum/database" (include "queen.database.data" .root | sha256sum) }}
   {{- end }}
@@ -125,7 +125,7 @@ ports:
     containerPort: {{ int .root.Values.hints.port }}
     protocol: UDP
   {{- end }}
-{{- range $probe, $path := dict "startup" "/ready" "readiness" "/ready" "liveness" "/live" }}
+{{- range $probe, $path := dict "startup" "/live" "readiness" "/ready" "liveness" "/live" }}
 {{ $probe }}Probe:
   httpGet:
     path: {{ $path }}

@@ -18,6 +18,10 @@ merged key by key, and other values are replaced. With the name "", no service's
 {{- range $hook, $handler := $own.lifecycle }}{{ $_ := set $set.lifecycle $hook $handler }}{{ end -}}
 {{- /* An autoscaler cannot have a minimum of 0. */ -}}
 {{- if and $set.autoscaling (not $set.replicas) }}{{ $_ := set $set.autoscaling "enabled" false }}{{ end -}}
+{{- /* Brokers are idle during an outage, and one that is removed then takes its spooled messages along. */ -}}
+{{- if and (eq .name "broker") .root.Values.spool.enabled (not ((($set.autoscaling).behavior).scaleDown).selectPolicy) -}}
+{{- include "queen.overlay" (dict "base" $set.autoscaling "over" (dict "behavior" (dict "scaleDown" (dict "selectPolicy" "Disabled")))) -}}
+{{- end -}}
 {{- if eq .name "broker" }}{{ include "queen.memory.derive" (dict "root" .root "name" .name "set" $set) }}{{ end -}}
 {{- if and .name (or $global.config $global.extraEnv) -}}
 {{- include "queen.global.dropVariables" (dict "root" .root "name" .name "set" $set) -}}

@@ -31,8 +31,8 @@ http{{ if include "queen.tls" . }}s{{ end }}
 {{- end -}}
 
 {{/*
-The volumes and mounts of a pod's certificates, as JSON. Each is a folder in /etc/queen. None uses
-subPath, because Kubernetes would then not update the files when the Secret changes.
+The volumes and mounts of a pod's certificates and credentials, as JSON. Each is a folder in /etc/queen.
+None uses subPath, because Kubernetes would then not update the files when the Secret changes.
 */}}
 {{- define "queen.certificates" -}}
 {{- $values := .root.Values -}}
@@ -51,6 +51,7 @@ subPath, because Kubernetes would then not update the files when the Secret chan
   (dict "name" "tls" "secret" (include "queen.tls" .root) "files" (pick $pair "tls.crt"))
   (dict "name" "client" "secret" $values.tests.clientCertSecret "files" $pair) -}}
 {{- end -}}
+{{- if ne .name "check" }}{{ $folders = concat $folders (include "queen.database.folders" . | fromJsonArray) }}{{ end -}}
 {{- $volumes := list -}}
 {{- $mounts := list -}}
 {{- range $folders -}}

@@ -38,7 +38,7 @@ would replace the pod and so delete its data.
 {{- $external := list -}}
 {{- range $name, $value := dict "database.existingSecret" $db.existingSecret "database.url" $db.url "database.host" $db.host
   "database.port" $db.port "database.name" $db.name "database.user" $db.user "database.password" $db.password
-  "database.tls.enabled" $db.tls.enabled "database.tls.caSecret.name" $db.tls.caSecret.name
+  "database.tls.enabled" $db.tls.enabled "database.tls.caSecret.name" $db.tls.caSecret.name "database.tls.clientCertSecret" $db.tls.clientCertSecret
   "schema.runtimeRole" .Values.schema.runtimeRole "schema.job.database.existingSecret" .Values.schema.job.database.existingSecret
   "networkPolicy.database.to" .Values.networkPolicy.database.to "networkPolicy.database.port" .Values.networkPolicy.database.port -}}
 {{- if $value }}{{ $external = append $external $name }}{{ end -}}

@@ -1,12 +1,9 @@
-{{- if and .Values.hints.enabled (not .Values.hints.existingSecret) -}}
-{{- $name := include "queen.hints.name" . -}}
-{{- $key := .Values.hints.secretKey -}}
-{{- $found := lookup "v1" "Secret" .Release.Namespace $name | default dict -}}
+{{- with (include "queen.generated" . | fromJson).hints -}}
 apiVersion: v1
 kind: Secret
 metadata:
-  {{- include "queen.metadata" (dict "root" . "as" $name) | nindent 2 }}
+  {{- include "queen.metadata" (dict "root" $ "as" (include "queen.hints.name" $)) | nindent 2 }}
 type: Opaque
 data:
-  {{ $key | quote }}: {{ dig "data" $key "" $found | default (randAlphaNum 48 | b64enc) | quote }}
+  {{ $.Values.hints.secretKey | quote }}: {{ . | quote }}
 {{- end }}

@@ -21,7 +21,10 @@ tests:
     asserts:
       - contains:
           path: spec.template.spec.containers[0].env
-          content: {name: PG_URL, valueFrom: {secretKeyRef: {name: "11", key: "12"}}}
+          content: {name: PG_URL_FILE, value: /etc/queen/database-login/uri}
+      - contains:
+          path: spec.template.spec.volumes
+          content: {name: queen-database-login, secret: {secretName: "11", items: [{key: "12", path: uri}]}}
   - it: renders object names as strings
     template: serviceaccount.yaml
     set:

@@ -7,7 +7,10 @@ tests:
     asserts:
       - equal: {path: "spec.template.spec.containers[0].readinessProbe.httpGet", value: {path: /ready, port: ops}}
       - equal: {path: "spec.template.spec.containers[0].livenessProbe.httpGet", value: {path: /live, port: ops}}
-      - equal: {path: "spec.template.spec.containers[0].startupProbe.httpGet", value: {path: /ready, port: ops}}
+      - equal: {path: "spec.template.spec.containers[0].startupProbe.httpGet", value: {path: /live, port: ops}}
+  - it: waits a day for the database
+    asserts:
+      - contains: {path: "spec.template.spec.containers[0].env", content: {name: QUEEN_BOOT_DB_WAIT_MS, value: "86400000"}}
   - it: uses a startup probe instead of initial delays
     asserts:
       - notExists: {path: "spec.template.spec.containers[0].readinessProbe.initialDelaySeconds"}

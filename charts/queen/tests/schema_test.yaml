@@ -41,7 +41,10 @@ tests:
     asserts:
       - contains:
           path: spec.template.spec.containers[0].env
-          content: {name: PG_URL, valueFrom: {secretKeyRef: {name: owner, key: dsn}}}
+          content: {name: PG_URL_FILE, value: /etc/queen/database-login/uri}
+      - contains:
+          path: spec.template.spec.volumes
+          content: {name: queen-database-login, secret: {secretName: owner, items: [{key: dsn, path: uri}]}}
       - contains: {path: "spec.template.spec.containers[0].env", content: {name: QUEEN_RUNTIME_ROLE, value: "app,reader"}}
   - it: does not give the job's credentials to brokers
     template: broker/workload.yaml
@@ -51,7 +54,10 @@ tests:
       - contains: {path: "spec.template.spec.containers[0].env", content: {name: QUEEN_APPLY_SCHEMA, value: "false"}}
       - contains:
           path: spec.template.spec.containers[0].env
-          content: {name: PG_URL, valueFrom: {secretKeyRef: {name: queen-db-app, key: uri}}}
+          content: {name: PG_URL_FILE, value: /etc/queen/database-login/uri}
+      - contains:
+          path: spec.template.spec.volumes
+          content: {name: queen-database-login, secret: {secretName: queen-db-app, items: [{key: uri, path: uri}]}}
   - it: is not applied in mode none
     template: broker/workload.yaml
     set:

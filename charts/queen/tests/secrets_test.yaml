@@ -8,8 +8,11 @@ tests:
     asserts:
       - contains:
           path: spec.template.spec.containers[0].env
-          content: {name: PG_URL, valueFrom: {secretKeyRef: {name: queen-db-app, key: uri}}}
-      - notContains: {path: "spec.template.spec.containers[0].env", content: {name: PG_PASSWORD}, any: true}
+          content: {name: PG_URL_FILE, value: /etc/queen/database-login/uri}
+      - contains:
+          path: spec.template.spec.volumes
+          content: {name: queen-database-login, secret: {secretName: queen-db-app, items: [{key: uri, path: uri}]}}
+      - notContains: {path: "spec.template.spec.containers[0].env", content: {name: PG_PASSWORD_FILE}, any: true}
   - it: creates no database secret when an existing one is named
     template: secret-database.yaml
     set:
@@ -29,8 +32,11 @@ tests:
           content: {name: PG_DATABASE, valueFrom: {secretKeyRef: {name: queen-db-app, key: dbname}}}
       - contains:
           path: spec.template.spec.containers[0].env
-          content: {name: PG_PASSWORD, valueFrom: {secretKeyRef: {name: queen-db-app, key: password}}}
-      - notContains: {path: "spec.template.spec.containers[0].env", content: {name: PG_URL}, any: true}
+          content: {name: PG_PASSWORD_FILE, value: /etc/queen/database-login/password}
+      - contains:
+          path: spec.template.spec.volumes
+          content: {name: queen-database-login, secret: {secretName: queen-db-app, items: [{key: password, path: password}]}}
+      - notContains: {path: "spec.template.spec.containers[0].env", content: {name: PG_URL_FILE}, any: true}
   - it: takes the host from values and the password from a secret
     template: broker/workload.yaml
     set:
@@ -41,7 +47,10 @@ tests:
       - contains: {path: "spec.template.spec.containers[0].env", content: {name: PG_USER, value: app}}
       - contains:
           path: spec.template.spec.containers[0].env
-          content: {name: PG_PASSWORD, valueFrom: {secretKeyRef: {name: queen-db, key: password}}}
+          content: {name: PG_PASSWORD_FILE, value: /etc/queen/database-login/password}
+      - contains:
+          path: spec.template.spec.volumes
+          content: {name: queen-database-login, secret: {secretName: queen-db, items: [{key: password, path: password}]}}
   - it: stores a URL from the values in a secret
     template: secret-database.yaml
     set:
@@ -57,7 +66,10 @@ tests:
       - matchRegex: {path: "spec.template.metadata.annotations['checksum/database']", pattern: "^[0-9a-f]{64}$"}
       - contains:
           path: spec.template.spec.containers[0].env
-          content: {name: PG_URL, valueFrom: {secretKeyRef: {name: RELEASE-NAME-queen-database, key: uri}}}
+          content: {name: PG_URL_FILE, value: /etc/queen/database-login/uri}
+      - contains:
+          path: spec.template.spec.volumes
+          content: {name: queen-database-login, secret: {secretName: RELEASE-NAME-queen-database, items: [{key: uri, path: uri}]}}
   - it: verifies TLS with a certificate authority from a secret
     template: broker/workload.yaml
     set:
@@ -67,7 +79,10 @@ tests:
       - contains: {path: "spec.template.spec.containers[0].env", content: {name: PG_SSL_REJECT_UNAUTHORIZED, value: "true"}}
       - contains:
           path: spec.template.spec.containers[0].env
-          content: {name: PG_SSL_ROOT_CERT, valueFrom: {secretKeyRef: {name: ca, key: root.pem}}}
+          content: {name: PG_SSL_ROOT_CERT_FILE, value: /etc/queen/database-ca/ca.crt}
+      - contains:
+          path: spec.template.spec.volumes
+          content: {name: queen-database-ca, secret: {secretName: ca, items: [{key: root.pem, path: ca.crt}]}}
   - it: generates a key for hints
     template: secret-hints.yaml
     set:
@@ -105,3 +120,12 @@ tests:
       - contains:
           path: spec.template.spec.containers[0].env
           content: {name: QUEEN_ENCRYPTION_KEY, valueFrom: {secretKeyRef: {name: queen-enc, key: k}}}
+  - it: mounts a client certificate for the database
+    template: broker/workload.yaml
+    set:
+      database: {existingSecret: queen-db-app, tls: {clientCertSecret: mine}}
+    asserts:
+      - contains: {path: "spec.template.spec.containers[0].env", content: {name: PG_SSL_KEY_FILE, value: /etc/queen/database-client/tls.key}}
+      - contains:
+          path: spec.template.spec.containers[0].volumeMounts
+          content: {name: queen-database-client, mountPath: /etc/queen/database-client, readOnly: true}

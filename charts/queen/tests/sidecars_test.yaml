@@ -16,8 +16,8 @@ tests:
     asserts:
       - equal: {path: spec.template.spec.initContainers, value: [{name: prepare}, {name: proxy, restartPolicy: Always}]}
       - lengthEqual: {path: spec.template.spec.containers, count: 1}
-      - equal: {path: spec.template.spec.volumes, value: [{name: socket, emptyDir: {}}]}
-      - equal: {path: "spec.template.spec.containers[0].volumeMounts", value: [{name: socket, mountPath: /socket}]}
+      - contains: {path: spec.template.spec.volumes, content: {name: socket, emptyDir: {}}}
+      - contains: {path: "spec.template.spec.containers[0].volumeMounts", content: {name: socket, mountPath: /socket}}
       - equal: {path: spec.template.spec.hostAliases, value: [{ip: 127.0.0.1, hostnames: [db]}]}
   - it: gives the test pod no sidecar
     template: tests/check.yaml

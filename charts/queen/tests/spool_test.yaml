@@ -1,5 +1,5 @@
 suite: spool
-templates: [broker/workload.yaml, service-hints.yaml]
+templates: [broker/workload.yaml, broker/service.yaml, broker/hpa.yaml, broker/ingress.yaml, service-hints.yaml]
 set:
   database.existingSecret: queen-db-app
 tests:
@@ -51,3 +51,23 @@ tests:
       spool.enabled: true
     asserts:
       - failedTemplate: {errorPattern: "set spool.volume.size"}
+  - it: keeps clients with one broker and removes no broker
+    set:
+      spool: {enabled: true, volume: {size: 5Gi}}
+      ingress.enabled: true
+    asserts:
+      - {template: broker/service.yaml, equal: {path: spec.sessionAffinity, value: ClientIP}}
+      - {template: broker/ingress.yaml, exists: {path: "metadata.annotations['nginx.ingress.kubernetes.io/upstream-hash-by']"}}
+      - {template: broker/hpa.yaml, equal: {path: spec.behavior.scaleDown.selectPolicy, value: Disabled}}
+  - it: lets values override both
+    set:
+      spool: {enabled: true, volume: {size: 5Gi}}
+      service.sessionAffinity.enabled: false
+      broker.autoscaling.behavior.scaleDown.selectPolicy: Max
+    asserts:
+      - {template: broker/service.yaml, notExists: {path: spec.sessionAffinity}}
+      - {template: broker/hpa.yaml, equal: {path: spec.behavior.scaleDown.selectPolicy, value: Max}}
+  - it: does neither without a spool
+    asserts:
+      - {template: broker/service.yaml, notExists: {path: spec.sessionAffinity}}
+      - {template: broker/hpa.yaml, notExists: {path: spec.behavior.scaleDown.selectPolicy}}

@@ -14,6 +14,7 @@ tests:
           value:
             - {name: queen-tls, mountPath: /etc/queen/tls, readOnly: true}
             - {name: queen-client-ca, mountPath: /etc/queen/client-ca, readOnly: true}
+            - {name: queen-database-login, mountPath: /etc/queen/database-login, readOnly: true}
       - contains:
           path: spec.template.spec.volumes
           content: {name: queen-client-ca, secret: {secretName: clients, items: [{key: bundle, path: ca.crt}]}}
@@ -21,7 +22,7 @@ tests:
   - it: gives the private key to no other pod
     asserts:
       - template: sweeper/deployment.yaml
-        notExists: {path: spec.template.spec.volumes}
+        notContains: {path: spec.template.spec.volumes, any: true, content: {name: queen-tls}}
       - template: tests/check.yaml
         equal: {path: spec.volumes, value: [{name: queen-tls, secret: {secretName: mine, items: [{key: tls.crt, path: tls.crt}]}}]}
   - it: tells clients of the Service to use TLS

@@ -28,6 +28,11 @@ tests:
   - it: keeps its pod when Queen's version changes
     template: postgresql/deployment.yaml
     chart: {version: 7.7.7, appVersion: 7.7.7}
+    kubernetesProvider:
+      scheme:
+        v1/Secret: {gvr: {version: v1, resource: secrets}, namespaced: true}
+      objects:
+        - {apiVersion: v1, kind: Secret, metadata: {name: queen-postgresql, namespace: shop}, data: {password: a2VwdA==}}
     asserts:
       - equal:
           path: spec.template.metadata

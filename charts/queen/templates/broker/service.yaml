@@ -19,7 +19,7 @@ spec:
   {{- with .trafficDistribution }}
   trafficDistribution: {{ . }}
   {{- end }}
-  {{- if .sessionAffinity.enabled }}
+  {{- if include "queen.affinity" $ }}
   sessionAffinity: ClientIP
   sessionAffinityConfig:
     clientIP:

@@ -19,6 +19,11 @@ spec:
     metadata:
       labels:
         {{- merge (include "queen.selector" $ctx | fromYaml) (.Values.commonLabels | default dict) | toYaml | nindent 8 }}
+      {{- /* The server reads its password when it creates its data. With a cluster, the password is kept. */}}
+      {{- if not (or $trial.existingSecret (lookup "v1" "Secret" .Release.Namespace "")) }}
+      annotations:
+        {{- include "queen.generated.checksums" $ctx | fromJson | toYaml | nindent 8 }}
+      {{- end }}
     spec:
       {{- include "queen.pod.common" $ctx | nindent 6 }}
       containers:

@@ -37,11 +37,11 @@ spec:
             {{- include "queen.schema.env" $ctx | trim | nindent 12 }}
           resources:
             {{- toYaml ($job.resources | default dict) | nindent 12 }}
-          {{- with $set.extraVolumeMounts }}
+          {{- with include "queen.mounts" $ctx | fromYamlArray }}
           volumeMounts:
             {{- toYaml . | nindent 12 }}
           {{- end }}
-      {{- with $set.extraVolumes }}
+      {{- with concat (include "queen.certificates" $ctx | fromJson).volumes ($set.extraVolumes | default list) }}
       volumes:
         {{- toYaml . | nindent 8 }}
       {{- end }}
