@@ -232,6 +232,15 @@ func (s *Store) TimersFail(ctx context.Context, timers []HeldTimer, f TimerFailu
 	return out, err
 }
 
+// TimersResume ends the leases and backoffs that end within the given time, whichever sweeper holds
+// them (log_timers_resume_v1). Timers that have used an attempt are left as they are.
+func (s *Store) TimersResume(ctx context.Context, within time.Duration) error {
+	return s.db.Do(ctx, "resume timers", func(ctx context.Context, conn *pgx.Conn) error {
+		_, err := conn.Exec(ctx, `SELECT queen.log_timers_resume_v1($1)`, within.Milliseconds())
+		return err
+	})
+}
+
 // TimerLetter is a timer to be dead-lettered.
 type TimerLetter struct {
 	TimerKey

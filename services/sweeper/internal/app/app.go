@@ -103,6 +103,7 @@ func assemble(w *worker.Worker, cfg *config.Config, log *slog.Logger) (*App, err
 		return nil, fmt.Errorf("build the staging loop: %w", err)
 	}
 	w.OnDatabaseChange(mover.Reset)
+	w.OnDatabaseChange(sweeper.DatabaseChanged)
 	w.OnDatabaseChange(hints.Kick)
 	clock := &clockwatch.Watch{Store: w.Store(), Log: log}
 	return &App{Worker: w, cfg: cfg, log: log, sweeper: sweeper, mover: mover, mesh: peers, keyWatch: keyWatch, clock: clock, fired: fired}, nil

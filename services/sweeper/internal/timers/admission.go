@@ -2,6 +2,7 @@ package timers
 
 import (
 	"context"
+	"time"
 
 	"golang.org/x/sync/semaphore"
 
@@ -15,6 +16,7 @@ type database interface {
 	TimersFire(ctx context.Context, segs []store.FireSegment) ([]store.FireVerdict, error)
 	TimersFail(ctx context.Context, timers []store.HeldTimer, f store.TimerFailure) (store.TimersFailed, error)
 	TimersDeadLetter(ctx context.Context, deadLetters []store.TimerLetter, minAttempts int) (archived, skipped int, err error)
+	TimersResume(ctx context.Context, within time.Duration) error
 	OthersAtWork(ctx context.Context) (bool, error)
 	KVSwitches(ctx context.Context) (store.KVSwitches, error)
 	KVExpire(ctx context.Context, shards []int16, rows int) (store.KVExpired, error)
@@ -69,6 +71,11 @@ func (a *admission) TimersDeadLetter(ctx context.Context, deadLetters []store.Ti
 		return n, err
 	})
 	return archived, skipped, err
+}
+
+func (a *admission) TimersResume(ctx context.Context, within time.Duration) error {
+	_, err := admitted(ctx, a, func() (struct{}, error) { return struct{}{}, a.db.TimersResume(ctx, within) })
+	return err
 }
 
 func (a *admission) OthersAtWork(ctx context.Context) (bool, error) {

@@ -72,6 +72,9 @@ func (s *Sweeper) drainOutcome(d *drain) outcome {
 // probe reads how many timers are due, and when the next one is.
 func (s *Sweeper) probe(ctx context.Context) (store.TimersDue, error) {
 	s.hints.wakeup.probing()
+	if err := s.resume(ctx); err != nil {
+		return store.TimersDue{}, err
+	}
 	due, err := s.db.TimersDue(ctx, store.Shards(s.first), s.cfg.DueCap)
 	if err != nil {
 		return due, err

@@ -48,10 +48,11 @@
 //
 // With one sweeper, a partition receives its timers in order of due time, for any backlog and any
 // Parallelism: each claim takes the earliest due timers, and a partition always goes to the same
-// worker. This applies to timers that were scheduled before the drain reached their due time. Order
-// is not guaranteed:
+// worker. This applies to timers that were scheduled before the drain reached their due time. After
+// an outage, the next probe first puts the interrupted timers back in that order. Order is not
+// guaranteed:
 //
-//   - for timers whose lease expired, or that were released after a failure or slow packing;
+//   - for timers whose lease expired, or that were released after another failure or slow packing;
 //   - when two sweepers fire into the same partition concurrently;
 //   - between claims, while one shard holds more than its share of the earliest quarter of
 //     a claim, which happens when many queues use the same timer key;

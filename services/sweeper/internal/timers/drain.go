@@ -99,7 +99,7 @@ func withGrace(ctx context.Context, grace time.Duration) (context.Context, conte
 // finished reports whether the drain must stop claiming.
 func (d *drain) finished() bool {
 	return d.noneLeft || d.stopped() || d.taken >= d.cfg.CycleMaxRows || time.Since(d.began) >= d.cfg.Lease/2 ||
-		!d.switches.fire() || d.mustBackOff()
+		!d.switches.fire() || d.mustBackOff() || d.interrupted.Load()
 }
 
 // capped reports whether the drain reached its row or time limit.
@@ -126,6 +126,9 @@ func (d *drain) mustBackOff() bool {
 
 // fail records an error that ends the drain.
 func (d *drain) fail(err error) {
+	if isOutage(err) {
+		d.interrupted.Store(true)
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.failed, d.lastErr = true, err

@@ -105,7 +105,7 @@ func (d *drain) release(ctx context.Context, timers []*claimedTimer, f store.Tim
 	}
 	if err != nil {
 		d.fail(err)
-		d.logFailure(ctx, "timers could not be released and wait for their lease to expire", timers, err)
+		d.logFailure(ctx, "timers could not be released", timers, err)
 		return out, false
 	}
 	return out, true

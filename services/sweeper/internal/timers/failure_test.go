@@ -242,7 +242,7 @@ func TestUnreleasedTimersWaitForLeaseExpiry(t *testing.T) {
 		b.db.set(func(f *fakeDB) {
 			f.inject = func(call string, n int) error {
 				if call == callFire && n == 1 || call == callFail {
-					return errGone
+					return errDeadlock
 				}
 				return nil
 			}

@@ -35,6 +35,7 @@ const (
 	callFire       = "fire"
 	callFail       = "fail"
 	callDeadLetter = "deadletter"
+	callResume     = "resume"
 	callOthers     = "others"
 	callSwitches   = "switches"
 	callExpire     = "expire"
@@ -242,6 +243,20 @@ func (f *fakeDB) TimersDeadLetter(ctx context.Context, deadLetters []store.Timer
 		f.deadLetters = append(f.deadLetters, l)
 	}
 	return archived, len(deadLetters) - archived, f.end(callDeadLetter)
+}
+
+func (f *fakeDB) TimersResume(ctx context.Context, _ time.Duration) error {
+	if err := f.begin(ctx, callResume, 0); err != nil {
+		return err
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, t := range f.timers {
+		if t.Attempts == 0 {
+			t.Token, t.leased, t.until = uuid.Nil, false, time.Time{}
+		}
+	}
+	return f.end(callResume)
 }
 
 func (f *fakeDB) OthersAtWork(ctx context.Context) (bool, error) {

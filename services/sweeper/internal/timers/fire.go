@@ -10,14 +10,17 @@ import (
 	"github.com/queenmq/queen/services/sweeper/internal/phases"
 )
 
-// fireAll fires batches in order. On shutdown or a database failure it releases the remaining
-// timers and returns false.
+// fireAll fires batches in order. On shutdown or a database failure it fires no further
+// batch and returns false.
 func (d *drain) fireAll(ctx context.Context, batches []fireBatch) bool {
 	for len(batches) > 0 {
 		d.yield()
 		if d.stopped() {
 			d.unclaim(ctx, timersOf(batches), stopping)
 			return false
+		}
+		if d.interrupted.Load() {
+			return false // resume releases the timers
 		}
 		var v fireBatch
 		if v, batches = next(batches, d.partitions()); !d.fire(ctx, v) {

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -57,6 +58,8 @@ type Sweeper struct {
 	switches *switches
 	hints    *Hints
 	totals   totals
+
+	interrupted atomic.Bool // by an outage; nothing is claimed or fired until resume has run
 
 	// Only the loop's goroutine uses these fields.
 	first       int   // shard at which this cycle begins

@@ -1,0 +1,37 @@
+-- Timers whose delivery an outage of the database has interrupted.
+--
+-- Locks: rows of queen.log_timers, with SKIP LOCKED.
+-- Re-applying is safe: CREATE OR REPLACE.
+
+-- Ends the leases and backoffs that end within p_within_ms, or have ended, and returns their number.
+-- Such timers are then claimed by their due time again, so later ones do not overtake them. Timers that
+-- have used an attempt keep their backoff.
+--
+-- A claim whose response was lost has a token that nobody knows, so this ends the leases of all sweepers.
+-- That is safe: a fire checks its tokens, and reports a segment without them as stale.
+CREATE OR REPLACE FUNCTION queen.log_timers_resume_v1(p_within_ms INT)
+RETURNS INT
+LANGUAGE sql
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+AS $$
+    WITH resumed AS (
+        UPDATE queen.log_timers AS t
+        SET claim_token = NULL, claimed_until = NULL
+        WHERE t.ctid = ANY (ARRAY(
+            SELECT l.ctid FROM queen.log_timers AS l
+            WHERE l.ctid = ANY (ARRAY(
+                SELECT x.ctid
+                FROM generate_series(0, 63) AS s (shard)
+                CROSS JOIN LATERAL (
+                    -- The limit keeps a large backlog from making the call time out.
+                    SELECT c.ctid, c.claimed_until, c.attempts FROM queen.log_timers AS c
+                    WHERE c.shard = s.shard AND c.visible_at <= now() + p_within_ms * INTERVAL '1 millisecond'
+                    ORDER BY c.visible_at LIMIT 4000
+                ) AS x
+                WHERE x.claimed_until IS NOT NULL AND x.attempts = 0))
+            FOR UPDATE SKIP LOCKED))
+        RETURNING 1
+    )
+    SELECT count(*)::INT FROM resumed
+$$;
