@@ -74,7 +74,14 @@ func (d *Database) RequireSchema(ctx context.Context) error { return d.checkSche
 func (d *Database) AwaitSchema(ctx context.Context) error { return d.checkSchema(ctx, forever) }
 
 func (d *Database) checkSchema(ctx context.Context, wait time.Duration) error {
-	return d.retryFor(ctx, wait, componentSchema, d.Usable, func(err error) bool { return !incompatible(err) })
+	if err := d.retryFor(ctx, wait, componentSchema, d.Usable, func(err error) bool { return !incompatible(err) }); err != nil {
+		return err
+	}
+	// The schema is usable, so a failure here must not keep the service from starting.
+	if err := schema.RepairCopy(ctx, d.DB, schema.Options{Logger: d.log}); err != nil && ctx.Err() == nil {
+		d.log.WarnContext(ctx, "if the database was restored or copied, run `broker migrate`", logging.Err(err))
+	}
+	return nil
 }
 
 // Usable returns nil if the database responds and has a schema compatible with this build. It also

@@ -97,6 +97,9 @@ func applyFiles(ctx context.Context, db *pgdb.DB, files []file, opts Options) (R
 	}
 	a := &applier{conn: conn, db: db, opts: opts, files: files}
 	result, err := a.run(ctx)
+	if err == nil {
+		err = a.repairCopy(ctx)
+	}
 	return result, explain(err, db.Config())
 }
 

@@ -3,13 +3,6 @@
 -- Locks: none on existing tables.
 -- Re-applying is safe: IF NOT EXISTS only.
 
--- The roles that may call queen.send and queen.ack, and their tenants. A regrole follows a renamed
--- role, and pg_dump writes it as a name.
-CREATE TABLE IF NOT EXISTS queen.application_roles (
-    role      REGROLE PRIMARY KEY,
-    tenant_id UUID NOT NULL
-);
-
 -- Returns the shard of a partition. All rows of a partition have the same one.
 CREATE OR REPLACE FUNCTION queen.log_staged_shard_v1(p_queue TEXT, p_partition TEXT)
 RETURNS SMALLINT

@@ -7,24 +7,13 @@
 -- The functions are created and closed to PUBLIC in one transaction.
 BEGIN;
 
--- Revokes the privilege that PUBLIC has on a new function. If repair has created the function again,
--- the roles of applications get it back. A function that PUBLIC cannot call is left as it is.
+-- Is application_close_v1 under the name that generation 6 has released.
 CREATE OR REPLACE FUNCTION queen.application_restrict_v1(p_function REGPROCEDURE)
 RETURNS VOID
-LANGUAGE plpgsql
+LANGUAGE sql
 SET search_path = pg_catalog, pg_temp
 AS $$
-DECLARE
-    v_role NAME;
-BEGIN
-    IF NOT has_function_privilege('public', p_function, 'EXECUTE') THEN
-        RETURN;
-    END IF;
-    EXECUTE format('REVOKE ALL ON FUNCTION %s FROM PUBLIC', p_function);
-    FOR v_role IN SELECT r.rolname FROM queen.application_roles AS a JOIN pg_roles AS r ON r.oid = a.role LOOP
-        EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO %I', p_function, v_role);
-    END LOOP;
-END
+    SELECT queen.application_close_v1()
 $$;
 
 -- Returns the tenant of the session's role, or raises if it has none. Only functions that run with
@@ -41,14 +30,18 @@ DECLARE
     v_tenant  UUID;
     v_tenants UUID[];
 BEGIN
-    SELECT a.tenant_id INTO v_tenant FROM queen.application_roles AS a WHERE a.role = v_role;
+    -- The index finds the grant unless the role was renamed or the database copied.
+    SELECT a.tenant_id INTO v_tenant FROM queen.application_roles AS a WHERE a.role = v_role AND a.role_name = v_name;
+    IF NOT FOUND THEN
+        SELECT g.r_tenant INTO v_tenant FROM queen.application_grants_v1() AS g WHERE g.r_role = v_role ORDER BY g.r_stored <> v_role;
+    END IF;
     IF FOUND THEN
         RETURN v_tenant;
     ELSIF pg_has_role(v_role, current_user, 'USAGE') THEN
         RETURN '00000000-0000-0000-0000-000000000001';
     END IF;
-    SELECT array_agg(DISTINCT a.tenant_id) INTO v_tenants
-    FROM queen.application_roles AS a WHERE pg_has_role(v_role, a.role, 'USAGE');
+    SELECT array_agg(DISTINCT g.r_tenant) INTO v_tenants
+    FROM queen.application_grants_v1() AS g WHERE pg_has_role(v_role, g.r_role, 'USAGE');
     IF v_tenants IS NULL THEN
         RAISE EXCEPTION 'role "%" may not call queen.send or queen.ack', v_name USING ERRCODE = 'insufficient_privilege',
             HINT = format('The owner of the schema allows it with SELECT queen.grant_application(%L).', v_name);
@@ -80,10 +73,7 @@ BEGIN
         RAISE EXCEPTION 'role "%" does not exist', p_role USING ERRCODE = 'undefined_object',
             HINT = 'Give the name as pg_roles shows it, without double quotes.';
     END IF;
-    -- Concurrent GRANTs on one function would fail with "tuple concurrently updated".
-    LOCK TABLE queen.application_roles IN SHARE ROW EXCLUSIVE MODE;
-    -- DROP ROLE leaves a role's row behind.
-    DELETE FROM queen.application_roles AS a WHERE NOT EXISTS (SELECT 1 FROM pg_roles AS r WHERE r.oid = a.role);
+    PERFORM queen.application_bind_v1();
     RETURN v_role;
 END
 $$;
@@ -103,13 +93,10 @@ BEGIN
         RAISE EXCEPTION 'tenant is NULL or all zeros; give any other UUID, or omit it for the default tenant'
             USING ERRCODE = 'invalid_parameter_value';
     END IF;
-    INSERT INTO queen.application_roles (role, tenant_id) VALUES (v_role, tenant)
-    ON CONFLICT (role) DO UPDATE SET tenant_id = EXCLUDED.tenant_id;
-    IF NOT has_schema_privilege(v_role, 'queen', 'USAGE') THEN
-        EXECUTE format('GRANT USAGE ON SCHEMA queen TO %s', v_role);
-    END IF;
-    EXECUTE format('GRANT EXECUTE ON FUNCTION queen.send(text, jsonb, text, text, jsonb, timestamptz), '
-                   'queen.ack(uuid, text, text, bigint) TO %s', v_role);
+    INSERT INTO queen.application_roles (role, tenant_id, role_name, origin)
+    VALUES (v_role, tenant, grant_application.role, queen.application_origin_v1())
+    ON CONFLICT (role, origin) DO UPDATE SET tenant_id = EXCLUDED.tenant_id;
+    PERFORM queen.application_allow_v1(v_role);
 END
 $$;
 
@@ -120,9 +107,18 @@ LANGUAGE plpgsql
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-    v_role REGROLE := queen.application_lock_v1(role);
+    v_role REGROLE;
 BEGIN
-    DELETE FROM queen.application_roles AS a WHERE a.role = v_role;
+    -- A copy of the database may have a grant without its role.
+    IF role <> '' AND to_regrole(quote_ident(role)) IS NULL THEN
+        PERFORM queen.application_lock_v1(current_user);
+        DELETE FROM queen.application_roles AS a WHERE a.role_name = revoke_application.role;
+        IF FOUND THEN
+            RETURN;
+        END IF;
+    END IF;
+    v_role := queen.application_lock_v1(role);
+    DELETE FROM queen.application_roles AS a WHERE a.role_name = revoke_application.role;
     IF NOT FOUND THEN
         RAISE WARNING 'role "%" has no grant of its own', role USING ERRCODE = 'privilege_not_revoked';
     END IF;
@@ -134,7 +130,6 @@ BEGIN
 END
 $$;
 
-REVOKE ALL ON FUNCTION queen.application_restrict_v1(REGPROCEDURE), queen.application_tenant_v1(), queen.application_lock_v1(TEXT),
-    queen.grant_application(TEXT, UUID), queen.revoke_application(TEXT) FROM PUBLIC;
+SELECT queen.application_close_v1();
 
 COMMIT;

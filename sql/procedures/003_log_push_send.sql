@@ -80,14 +80,17 @@ BEGIN
         -- This saves the call of application_tenant_v1 for a role with a grant of its own, and for the owner.
         COALESCE(
             (SELECT a.tenant_id FROM queen.application_roles AS a
-             WHERE a.role = to_regrole(quote_ident(COALESCE(NULLIF(current_setting('role'), 'none'), session_user)))),
-            CASE WHEN session_user = current_user AND current_setting('role') = 'none' THEN '00000000-0000-0000-0000-000000000001'
+             WHERE a.role = to_regrole(quote_ident(COALESCE(NULLIF(current_setting('role'), 'none'), session_user)))
+               AND a.role_name = COALESCE(NULLIF(current_setting('role'), 'none'), session_user) LIMIT 1),
+            CASE WHEN session_user = current_user AND current_setting('role') = 'none' AND NOT EXISTS (
+                     SELECT FROM queen.application_roles AS a WHERE a.role_name = session_user OR a.role = to_regrole(quote_ident(session_user)))
+                 THEN '00000000-0000-0000-0000-000000000001'
                  ELSE queen.application_tenant_v1() END),
         v_id, queue, "partition", transaction_id, v_payload, headers);
     RETURN v_id;
 END
 $$;
 
-SELECT queen.application_restrict_v1('queen.send(text, jsonb, text, text, jsonb, timestamptz)');
+SELECT queen.application_close_v1();
 
 COMMIT;

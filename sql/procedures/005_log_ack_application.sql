@@ -68,5 +68,5 @@ BEGIN
               HINT = 'Roll back. The lease has expired or ended, or the arguments are not those of the popped message.';
 END
 $$;
-SELECT queen.application_restrict_v1('queen.ack(uuid, text, text, bigint)');
+SELECT queen.application_close_v1();
 COMMIT;

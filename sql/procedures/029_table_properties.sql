@@ -1,5 +1,5 @@
 -- Properties that are set once all tables exist: every table has a replica identity, PUBLIC has no
--- privileges, and the key version sequence is ahead of all stored versions.
+-- privileges, and runtime roles can use what an upgrade has added.
 --
 -- Locks: setting a replica identity takes ACCESS EXCLUSIVE on one metrics table and changes only
 -- the catalogue. Grants block no reader or writer.
@@ -122,17 +122,5 @@ BEGIN
     LOOP
         EXECUTE format('GRANT %s ON %s TO %I', v_grant.privileges, v_grant.r_table, v_grant.rolname);
     END LOOP;
-END
-$$;
-
--- A sequence that was dropped and created again would repeat versions, and a stale
--- conditional write could then succeed. A sample of the keys shows that without a full scan.
-DO $$
-DECLARE
-    v_seen BIGINT := (SELECT max(s.version) FROM (SELECT k.version FROM queen.kv AS k LIMIT 100000) AS s);
-BEGIN
-    IF v_seen > (SELECT CASE WHEN q.is_called THEN q.last_value ELSE 0 END FROM queen.kv_version_seq AS q) THEN
-        PERFORM setval('queen.kv_version_seq', (SELECT max(k.version) FROM queen.kv AS k));
-    END IF;
 END
 $$;
