@@ -57,23 +57,25 @@ func commandBreaks(lines [][]string, p program) []string {
 
 func TestSubcommandsAndFlags(t *testing.T) {
 	t.Parallel()
-	// Every command fails right after parsing its arguments: the database setting is invalid, and
-	// `check` connects to a server that is not a broker.
-	server := httptest.NewServer(http.NotFoundHandler())
-	t.Cleanup(server.Close)
-	env := []string{"PG_PORT=invalid", "QUEEN_URL=" + server.URL, "PORT=" + server.URL[strings.LastIndex(server.URL, ":")+1:]}
-	for _, service := range append([]string{"queen"}, services...) {
-		t.Run(service, func(t *testing.T) {
-			t.Parallel()
-			of := func(v version) program {
-				return func(args ...string) harness.Ended { return v.Run(t, service, env, args...) }
-			}
-			lines := commandLines(of(released))
-			require.Contains(t, lines, []string{"version"})
-			require.Equal(t, exitUsage, of(current)("--no-such-flag").Code, "arguments are read before settings")
-			requireCompatible(t, commandBreaks(lines, of(current)))
-		})
-	}
+	eachRelease(t, 5, func(t *testing.T, released version) {
+		// Every command fails right after parsing its arguments: the database setting is invalid, and
+		// `check` connects to a server that is not a broker.
+		server := httptest.NewServer(http.NotFoundHandler())
+		t.Cleanup(server.Close)
+		env := []string{"PG_PORT=invalid", "QUEEN_URL=" + server.URL, "PORT=" + server.URL[strings.LastIndex(server.URL, ":")+1:]}
+		for _, service := range append([]string{"queen"}, services...) {
+			t.Run(service, func(t *testing.T) {
+				t.Parallel()
+				of := func(v version) program {
+					return func(args ...string) harness.Ended { return v.Run(t, service, env, args...) }
+				}
+				lines := commandLines(of(released))
+				require.Contains(t, lines, []string{"version"})
+				require.Equal(t, exitUsage, of(current)("--no-such-flag").Code, "arguments are read before settings")
+				requireCompatible(t, commandBreaks(lines, of(current)))
+			})
+		}
+	})
 }
 
 func TestPlantedBreaksOfCommandsAreFound(t *testing.T) {

@@ -1,5 +1,5 @@
-// Package compat compares the working tree with the last release, which it builds from git history.
-// The release's data must open, its services must run beside new ones, and no released name may be
+// Package compat compares the working tree with every release, which it builds from git history.
+// A release's data must open, its services must run beside new ones, and no released name may be
 // missing. `make compat-test` runs it.
 //
 // Every list of released names comes from the released binaries or their source.

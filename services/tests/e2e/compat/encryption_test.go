@@ -2,7 +2,6 @@ package compat_test
 
 import (
 	"net/http"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -12,7 +11,8 @@ import (
 
 func TestTheReleaseNeverHandsOutCiphertext(t *testing.T) {
 	t.Parallel()
-	db, key := harness.NewDatabaseFor(t, true), "QUEEN_ENCRYPTION_KEY="+strings.Repeat("5a", 32)
+	released := releases[0] // the only one without encryption
+	db, key := harness.NewDatabaseFor(t, true), encryptionKey
 	old := released.StartBroker(t, db, key)
 	released.StartSweeper(t, db, "QUEEN_SWEEPER_IDLE_MAX_SLEEP_MS=1000")
 	upgraded := current.StartBroker(t, db, key)

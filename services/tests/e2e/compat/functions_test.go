@@ -73,16 +73,18 @@ func functionBreaks(before, after []function) []string {
 // new one, and a forgotten DROP leaves an overload only in an upgraded one.
 func TestSQLFunctions(t *testing.T) {
 	t.Parallel()
-	upgraded, fresh := harness.NewDatabase(t), harness.NewDatabase(t)
-	released.Migrate(t, upgraded, false)
-	before := functions(t, upgraded)
-	for name, db := range map[string]*harness.Database{"upgraded": upgraded, "new": fresh} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			current.Migrate(t, db, false)
-			requireCompatible(t, functionBreaks(before, functions(t, db)))
-		})
-	}
+	eachRelease(t, 5, func(t *testing.T, released version) {
+		upgraded, fresh := harness.NewDatabase(t), harness.NewDatabase(t)
+		released.Migrate(t, upgraded, false)
+		before := functions(t, upgraded)
+		for name, db := range map[string]*harness.Database{"upgraded": upgraded, "new": fresh} {
+			t.Run(name, func(t *testing.T) {
+				t.Parallel()
+				current.Migrate(t, db, false)
+				requireCompatible(t, functionBreaks(before, functions(t, db)))
+			})
+		}
+	})
 }
 
 func TestPlantedBreaksOfFunctionsAreFound(t *testing.T) {

@@ -40,11 +40,12 @@ func goBreaks(t *testing.T, tool, module, before, after string) []string {
 func TestExportedGoNames(t *testing.T) {
 	t.Parallel()
 	tool := apidiff(t)
-	// In the workspace, the packages under pkg include those of the SDK.
-	for _, dir := range []string{"pkg", "sql"} {
+	for dir, since := range map[string]int{"pkg": 5, "sql": 5, "pkg/client": 6} {
 		t.Run(dir, func(t *testing.T) {
 			t.Parallel()
-			requireCompatible(t, goBreaks(t, tool, "github.com/queenmq/queen/"+dir, released.root, current.root))
+			eachRelease(t, since, func(t *testing.T, released version) {
+				requireCompatible(t, goBreaks(t, tool, "github.com/queenmq/queen/"+dir, released.root, current.root))
+			})
 		})
 	}
 

@@ -18,19 +18,35 @@ const (
 	pollInterval = 50 * time.Millisecond
 )
 
-// The two versions under test. TestMain builds them.
-var released, current version
+// The versions under test. TestMain builds them.
+var (
+	releases []version // oldest first
+	current  version
+)
 
 // services are the programs that connect to the database.
 var services = []string{"broker", "maintainer", "sweeper"}
 
 func TestMain(m *testing.M) {
 	var err error
-	if released, current, err = buildVersions(context.Background()); err != nil {
+	if releases, current, err = buildVersions(context.Background()); err != nil {
 		fmt.Fprintln(os.Stderr, "compat:", err)
 		os.Exit(1)
 	}
 	os.Exit(harness.Main(m))
+}
+
+// eachRelease runs a test for every release from a schema generation on.
+func eachRelease(t *testing.T, since int, test func(t *testing.T, released version)) {
+	t.Helper()
+	for _, released := range releases {
+		if released.generation >= since {
+			t.Run(released.name, func(t *testing.T) {
+				t.Parallel()
+				test(t, released)
+			})
+		}
+	}
 }
 
 // run runs a program in a folder and returns its standard output.
@@ -50,6 +66,6 @@ func run(ctx context.Context, dir string, command ...string) (string, error) {
 func requireCompatible(t *testing.T, breaks []string) {
 	t.Helper()
 	if len(breaks) > 0 {
-		t.Fatalf("incompatible with %s:\n  %s", released.name, strings.Join(breaks, "\n  "))
+		t.Fatalf("incompatible with the release:\n  %s", strings.Join(breaks, "\n  "))
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 func TestAReleasedSweeperLeavesSchedulesAlone(t *testing.T) {
 	t.Parallel()
+	released := releases[0] // the only one without schedules
 	db := harness.NewDatabaseFor(t, true)
 	old := released.StartBroker(t, db)
 	released.StartSweeper(t, db, "QUEEN_SWEEPER_IDLE_MAX_SLEEP_MS=1000")

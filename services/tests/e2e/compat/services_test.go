@@ -42,37 +42,39 @@ func (s *stack) scrape(t *testing.T, service string) metricFamilies {
 // metrics.
 func TestRoutesVariablesAndMetricsAreKept(t *testing.T) {
 	t.Parallel()
-	before, after := released.startUsed(t), current.startUsed(t)
+	eachRelease(t, 5, func(t *testing.T, released version) {
+		before, after := released.startUsed(t), current.startUsed(t)
 
-	t.Run("OpenAPI", func(t *testing.T) {
-		t.Parallel()
-		breaks := memberBreaks(servedRoutes(t, before.broker), servedRoutes(t, after.broker))
-		requireCompatible(t, missing(breaks, corrections))
-		require.Empty(t, missing(corrections, breaks), "these corrections no longer apply")
-	})
-	for _, service := range services {
-		oldSource, newSource := released.source(t, service), current.source(t, service)
-
-		t.Run("variables of the "+service, func(t *testing.T) {
+		t.Run("OpenAPI", func(t *testing.T) {
 			t.Parallel()
-			was := readVariables(before.logs()[service], oldSource)
-			require.Subset(t, was.logged, []string{"PG_DATABASE", "PG_DB"}, "settings and aliases are found")
-			requireCompatible(t, variableBreaks(was, readVariables(after.logs()[service], newSource)))
+			breaks := memberBreaks(servedRoutes(t, before.broker), servedRoutes(t, after.broker))
+			requireCompatible(t, missing(breaks, corrections[released.generation]))
+			require.Empty(t, missing(corrections[released.generation], breaks), "these corrections no longer apply")
 		})
-		t.Run("metrics of the "+service, func(t *testing.T) {
-			t.Parallel()
-			was, is := newMetrics(oldSource), newMetrics(newSource)
-			require.NotEmpty(t, was.declared)
-			harness.Eventually(t, timeout, "the release shows its late metrics", func() bool {
-				was.add(before.scrape(t, service))
-				return len(missing(lateMetrics[service], slices.Collect(maps.Keys(was.scraped)))) == 0
+		for _, service := range services {
+			oldSource, newSource := released.source(t, service), current.source(t, service)
+
+			t.Run("variables of the "+service, func(t *testing.T) {
+				t.Parallel()
+				was := readVariables(before.logs()[service], oldSource)
+				require.Subset(t, was.logged, []string{"PG_DATABASE", "PG_DB"}, "settings and aliases are found")
+				requireCompatible(t, variableBreaks(was, readVariables(after.logs()[service], newSource)))
 			})
-			for deadline := time.Now().Add(timeout); time.Now().Before(deadline); time.Sleep(pollInterval) {
-				if is.add(after.scrape(t, service)); len(metricBreaks(was, is)) == 0 {
-					break
+			t.Run("metrics of the "+service, func(t *testing.T) {
+				t.Parallel()
+				was, is := newMetrics(oldSource), newMetrics(newSource)
+				require.NotEmpty(t, was.declared)
+				harness.Eventually(t, timeout, "the release shows its late metrics", func() bool {
+					was.add(before.scrape(t, service))
+					return len(missing(lateMetrics[service], slices.Collect(maps.Keys(was.scraped)))) == 0
+				})
+				for deadline := time.Now().Add(timeout); time.Now().Before(deadline); time.Sleep(pollInterval) {
+					if is.add(after.scrape(t, service)); len(metricBreaks(was, is)) == 0 {
+						break
+					}
 				}
-			}
-			requireCompatible(t, metricBreaks(was, is))
-		})
-	}
+				requireCompatible(t, metricBreaks(was, is))
+			})
+		}
+	})
 }

@@ -148,53 +148,53 @@ func TestPlantedChangesOfValuesAreFound(t *testing.T) {
 
 // TestStoredDataOpensAfterTheUpgrade stops the release before the new version starts, so
 // that nothing is served from the memory of a broker.
-//
-//nolint:tparallel // the views are compared before the other subtests change the data
 func TestStoredDataOpensAfterTheUpgrade(t *testing.T) {
 	t.Parallel()
-	db := harness.NewDatabaseFor(t, true)
-	old := released.StartBroker(t, db)
-	s := fill(t, old)
-	s.requireRawAndCompressed(t, db)
-	before := s.views(t, old)
-	old.Terminate(t)
+	eachRelease(t, 5, func(t *testing.T, released version) {
+		db := harness.NewDatabaseFor(t, true)
+		old := released.StartBroker(t, db)
+		s := fill(t, old)
+		s.requireRawAndCompressed(t, db)
+		before := s.views(t, old)
+		old.Terminate(t)
 
-	b := current.StartBroker(t, db)
-	t.Run("views", func(t *testing.T) { requireCompatible(t, valueBreaks("", before, s.views(t, b))) })
-	t.Run("segments", func(t *testing.T) { s.requireMessages(t, b) })
-	t.Run("cursors", func(t *testing.T) { requireCursors(t, b) })
-	t.Run("lease", func(t *testing.T) {
-		b.PopPartition(t, "orders", "mixed", "consumerGroup=holder").RequireEmpty(t)
-		require.Equal(t, 1, b.Extend(t, s.lease.LeaseID, `{"seconds":7200}`).Renewed)
-		b.AckOK(t, "holder", s.lease.Messages[0].Ack("completed"))
-		b.AckOK(t, "holder", s.lease.Acks("completed")[1:]...)
-		require.Equal(t, []string{"b-1", "c-0"}, b.PopPartition(t, "orders", "mixed", "consumerGroup=holder&batch=10").IDs())
-	})
-	t.Run("dedup window", func(t *testing.T) {
-		for i, result := range b.Push(t, s.items...) {
-			require.Equal(t, "duplicate", result.Status, result.TransactionID)
-			require.Equal(t, s.results[i].MessageID, result.MessageID, result.TransactionID)
-		}
-	})
-	t.Run("dead letters", func(t *testing.T) {
-		var replayed []string
-		for _, deadLetter := range b.DLQ(t, "orders", "") {
-			post(t, b, "/api/v1/dlq/"+deadLetter.ID+"/replay", `{"queue":"replayed"}`)
-			replayed = append(replayed, pop(t, b, "replayed", "autoAck=true").Payloads()...)
-		}
-		require.ElementsMatch(t, []string{`1`, `null`}, replayed)
-	})
-	t.Run("keys", func(t *testing.T) {
-		require.EqualValues(t, 42, apply(t, b, "/api/v1/kv", `{"op":"incr","ns":"state","key":"count","delta":1,"forever":true}`)["value"])
-		put := fmt.Sprintf(`{"op":"put","ns":"state","key":"cart","value":0,"forever":true,"expect":%.0f}`, asObject(before["kv/state/cart"])["version"])
-		require.Equal(t, true, apply(t, b, "/api/v1/kv", put)["applied"])
-	})
-	t.Run("timers", func(t *testing.T) {
-		current.StartSweeper(t, db)
-		popped := pop(t, b, "reminders", "batch=10")
-		require.Equal(t, []string{`{"when":"now"}`}, popped.Payloads())
-		require.Equal(t, s.dueTimer, popped.Messages[0].ID)
-		require.Equal(t, true, get(t, b, "/api/v1/timers/reminders/tomorrow")["found"])
+		b := current.StartBroker(t, db)
+		t.Run("views", func(t *testing.T) { requireCompatible(t, valueBreaks("", before, s.views(t, b))) })
+		t.Run("segments", func(t *testing.T) { s.requireMessages(t, b) })
+		t.Run("cursors", func(t *testing.T) { requireCursors(t, b) })
+		t.Run("lease", func(t *testing.T) {
+			b.PopPartition(t, "orders", "mixed", "consumerGroup=holder").RequireEmpty(t)
+			require.Equal(t, 1, b.Extend(t, s.lease.LeaseID, `{"seconds":7200}`).Renewed)
+			b.AckOK(t, "holder", s.lease.Messages[0].Ack("completed"))
+			b.AckOK(t, "holder", s.lease.Acks("completed")[1:]...)
+			require.Equal(t, []string{"b-1", "c-0"}, b.PopPartition(t, "orders", "mixed", "consumerGroup=holder&batch=10").IDs())
+		})
+		t.Run("dedup window", func(t *testing.T) {
+			for i, result := range b.Push(t, s.items...) {
+				require.Equal(t, "duplicate", result.Status, result.TransactionID)
+				require.Equal(t, s.results[i].MessageID, result.MessageID, result.TransactionID)
+			}
+		})
+		t.Run("dead letters", func(t *testing.T) {
+			var replayed []string
+			for _, deadLetter := range b.DLQ(t, "orders", "") {
+				post(t, b, "/api/v1/dlq/"+deadLetter.ID+"/replay", `{"queue":"replayed"}`)
+				replayed = append(replayed, pop(t, b, "replayed", "autoAck=true").Payloads()...)
+			}
+			require.ElementsMatch(t, []string{`1`, `null`}, replayed)
+		})
+		t.Run("keys", func(t *testing.T) {
+			require.EqualValues(t, 42, apply(t, b, "/api/v1/kv", `{"op":"incr","ns":"state","key":"count","delta":1,"forever":true}`)["value"])
+			put := fmt.Sprintf(`{"op":"put","ns":"state","key":"cart","value":0,"forever":true,"expect":%.0f}`, asObject(before["kv/state/cart"])["version"])
+			require.Equal(t, true, apply(t, b, "/api/v1/kv", put)["applied"])
+		})
+		t.Run("timers", func(t *testing.T) {
+			current.StartSweeper(t, db)
+			popped := pop(t, b, "reminders", "batch=10")
+			require.Equal(t, []string{`{"when":"now"}`}, popped.Payloads())
+			require.Equal(t, s.dueTimer, popped.Messages[0].ID)
+			require.Equal(t, true, get(t, b, "/api/v1/timers/reminders/tomorrow")["found"])
+		})
 	})
 }
 

@@ -20,54 +20,63 @@ const releasesFile = "pkg/schema/testdata/released.txt"
 // version is a source tree and the binaries built from it.
 type version struct {
 	harness.Binaries
-	name string
-	root string
+	name       string // for a release, its git revision
+	root       string
+	generation int // 0 for the working tree
 }
 
-// buildVersions builds the last release and the working tree. Both keep their binaries
+// buildVersions builds the releases and the working tree. All keep their binaries
 // between runs, so that go build links only what has changed.
-func buildVersions(ctx context.Context) (release, tree version, err error) {
+func buildVersions(ctx context.Context) (released []version, tree version, err error) {
 	workspace, err := run(ctx, ".", "go", "env", "GOWORK")
 	if err != nil {
-		return release, tree, err
+		return nil, tree, err
 	}
 	if !filepath.IsAbs(workspace) {
-		return release, tree, errors.New("the tests need the workspace: unset GOWORK")
+		return nil, tree, errors.New("the tests need the workspace: unset GOWORK")
 	}
 	root := filepath.Dir(workspace)
-	releases, err := os.ReadFile(filepath.Join(root, releasesFile))
+	list, err := os.ReadFile(filepath.Join(root, releasesFile))
 	if err != nil {
-		return release, tree, err
+		return nil, tree, err
 	}
-	revision, err := lastRelease(string(releases))
-	if err != nil {
-		return release, tree, err
+	if released, err = parseReleases(string(list)); err != nil {
+		return nil, tree, err
 	}
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		cache = filepath.Join(root, ".bin")
 	}
-	dir, err := export(ctx, root, revision, filepath.Join(cache, "queen", "released"))
-	if err != nil {
-		return release, tree, err
-	}
-	release = version{harness.Binaries(filepath.Join(dir, ".bin")), "release " + revision, dir}
-	tree = version{harness.Binaries(filepath.Join(root, ".bin", "compat")), "the working tree", root}
-	return release, tree, errors.Join(release.build(ctx), tree.build(ctx))
-}
-
-// lastRelease returns the git revision in the last line of the list of releases.
-func lastRelease(releases string) (string, error) {
-	var last []string
-	for line := range strings.Lines(releases) {
-		if fields := strings.Fields(line); len(fields) > 0 && !strings.HasPrefix(line, "#") {
-			last = fields
+	for i := range released {
+		v := &released[i]
+		if v.root, err = export(ctx, root, v.name, filepath.Join(cache, "queen", "released")); err != nil {
+			return nil, tree, err
+		}
+		v.Binaries = harness.Binaries(filepath.Join(v.root, ".bin"))
+		if err := v.build(ctx); err != nil {
+			return nil, tree, err
 		}
 	}
-	if len(last) != 3 {
-		return "", fmt.Errorf("the last line of %s must hold a generation, a fingerprint and a git revision, not %q", releasesFile, last)
+	tree = version{Binaries: harness.Binaries(filepath.Join(root, ".bin", "compat")), name: "the working tree", root: root}
+	return released, tree, tree.build(ctx)
+}
+
+// parseReleases returns the generation and the git revision of each release.
+func parseReleases(list string) (released []version, err error) {
+	for line := range strings.Lines(list) {
+		if strings.TrimSpace(line) == "" || strings.HasPrefix(line, "#") {
+			continue
+		}
+		var v version
+		if _, err := fmt.Sscan(line, &v.generation, new(string), &v.name); err != nil {
+			return nil, fmt.Errorf("a line of %s must hold a generation, a fingerprint and a git revision, not %q", releasesFile, line)
+		}
+		released = append(released, v)
 	}
-	return last[2], nil
+	if len(released) == 0 {
+		return nil, fmt.Errorf("%s names no git revision", releasesFile)
+	}
+	return released, nil
 }
 
 // export returns a folder under cache with the files of a revision, named after its commit.
@@ -101,12 +110,15 @@ func export(ctx context.Context, repository, revision, cache string) (string, er
 	return dir, nil
 }
 
-// build passes neither -trimpath nor -race, so that both versions share the compiled
+// build passes neither -trimpath nor -race, so that all versions share the compiled
 // dependencies with the other tests.
 func (v version) build(ctx context.Context) error {
 	command := []string{"go", "build", "-buildvcs=false", "-ldflags=-w", "-o", string(v.Binaries) + "/", "./services/queen"}
 	for _, service := range services {
 		command = append(command, "./services/"+service)
+	}
+	if v.generation != 5 {
+		command = append(command, "./services/queenctl")
 	}
 	if _, err := run(ctx, v.root, command...); err != nil {
 		return fmt.Errorf("build %s: %w", v.name, err)
@@ -122,14 +134,14 @@ func (v version) read(t *testing.T, path string) []byte {
 	return text
 }
 
-func TestTheLastLineNamesTheRelease(t *testing.T) {
+func TestEachLineNamesARelease(t *testing.T) {
 	t.Parallel()
-	revision, err := lastRelease("# releases\n5 aaa 1234abc\n6 bbb v0.2.0\n\n# end\n")
+	released, err := parseReleases("# releases\n5 aaa 1234abc\n6 bbb v0.2.0\n\n# end\n")
 	require.NoError(t, err)
-	require.Equal(t, "v0.2.0", revision)
-	for _, releases := range []string{"# none\n", "5 aaa 1234abc\n6 bbb\n"} {
-		_, err = lastRelease(releases)
-		require.ErrorContains(t, err, "a git revision")
+	require.Equal(t, []version{{name: "1234abc", generation: 5}, {name: "v0.2.0", generation: 6}}, released)
+	for _, list := range []string{"# none\n", "5 aaa 1234abc\n6 bbb\n"} {
+		_, err = parseReleases(list)
+		require.ErrorContains(t, err, "git revision")
 	}
 }
 
