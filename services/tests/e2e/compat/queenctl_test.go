@@ -106,15 +106,15 @@ const script = `0 version
 0 kv put carts k {"items":2} --ttl 1d
 0 kv get carts k
 0 kv list carts
-0 kv delete carts k
+0 kv delete carts k --yes
 4 kv get carts k
 0 timer set reminders k 1 --in 1d
 0 timer list reminders
-0 timer cancel reminders k
+0 timer cancel reminders k --yes
 4 timer get reminders k
 0 schedule set reports k 1 --every 1h
 0 schedule list
-0 schedule delete reports k
+0 schedule delete reports k --yes
 0 maintenance get
 1 purge orders
 0 purge orders --yes
