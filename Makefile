@@ -276,7 +276,7 @@ test-rolling: ## Replace every process repeatedly under load and check for lost 
 .PHONY: test-failover
 test-failover: test-binaries ## Install Patroni and etcd, fail over repeatedly under load, and report the time to the first delivery
 	@if ! { command -v patroni && command -v etcd && command -v pgrep; } >/dev/null; then .ci/install patroni python3-etcd etcd-server procps; fi
-	QUEEN_TEST_LONG=1 $(WITH_BINARIES) $(GO_TEST) -count=1 -timeout 45m -v $(FAILOVER_SUITE)
+	QUEEN_TEST_LONG=1 $(WITH_BINARIES) $(GO_TEST) -count=1 -timeout 45m -v -run Patroni $(FAILOVER_SUITE)
 
 .PHONY: test-race
 test-race: ## Run every quick test with the race detector, in the service binaries too

@@ -14,7 +14,7 @@ func TestLoadSurvivesFailoversOfTwoServers(t *testing.T) {
 		pair := harness.StartPair(t, harness.Synchronous)
 		d := startDrill(t, harness.Setup{
 			Database: pair.DB, Spool: spool,
-			Env: []string{"QUEEN_PUSH_DEADLINE_MS=3000"}, SweeperEnv: []string{"QUEEN_SWEEPER_LEASE_MS=3000"},
+			Env: []string{"QUEEN_PUSH_DEADLINE_MS=3000"},
 		}, 2*time.Second)
 		primary, standby := pair.First, pair.Second
 		promote := func() {

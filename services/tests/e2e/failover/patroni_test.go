@@ -12,6 +12,7 @@ import (
 
 // The services keep their default timeouts, so that short ones do not improve the reported times.
 func TestLoadSurvivesTwentyFaultsOfPatroni(t *testing.T) {
+	t.Parallel()
 	longtest.Skip(t)
 	type fault struct {
 		name string

@@ -66,7 +66,7 @@ func StartPatroni(t testing.TB) *Patroni {
 // startEtcd returns the address for clients.
 func startEtcd(t testing.TB) string {
 	t.Helper()
-	dir, err := os.MkdirTemp(current.data, "etcd-")
+	dir, err := os.MkdirTemp(current.data, "etcd-") //nolint:usetesting // in memory, so that a slow disk causes no election
 	require.NoError(t, err)
 	address, peer := freeport.Address(freeport.For(t)), "http://"+freeport.Address(freeport.For(t))
 	log := &outputLog{}

@@ -67,7 +67,7 @@ type Member struct {
 
 func newMember(t testing.TB, name, etcd, programs string) *Member {
 	t.Helper()
-	dir, err := os.MkdirTemp(current.data, "patroni-")
+	dir, err := os.MkdirTemp(current.data, "patroni-") //nolint:usetesting // the account of PostgreSQL must reach it
 	require.NoError(t, err)
 	api := freeport.Address(freeport.For(t))
 	m := &Member{Name: name, DB: serverDatabase(t, freeport.For(t)), dir: dir, api: NewClient("http://" + api)}
