@@ -32,7 +32,7 @@ const (
 // partition. After the last fault no partition may be stuck and nothing may have leaked.
 func TestChaos(t *testing.T) {
 	longtest.Skip(t) // crash_test.go and outage_test.go inject each fault alone
-	rng, seed := seeded(t)
+	rng, seed := harness.Seeded(t)
 	t.Logf("seed %d", seed)
 	inst := harness.StartSetup(t, harness.Setup{Brokers: 3, Server: true, Env: []string{"QUEEN_STMT_TIMEOUT_MS=3000", "QUEEN_PUSH_DEADLINE_MS=4000"}})
 	before := footprints(t, inst.Broker)

@@ -23,7 +23,7 @@ func TestBrokerMayEndAtAnyMoment(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := harness.StartOne(t)
-			rng, _ := seeded(t)
+			rng, _ := harness.Seeded(t)
 			x := startLoad(t, b, queueName(t), rng, loadOptions{pushers: longtest.Pick(2, 6), readers: longtest.Pick(4, 6), pushSize: 8, popStyle: defaultPopStyle(), limit: 110 * time.Second})
 			for range longtest.Pick(2, 5) {
 				x.advance(longtest.Pick(20, 50), progressLimit)

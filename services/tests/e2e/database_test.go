@@ -58,7 +58,7 @@ func TestDatabaseFailsForAWhile(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := harness.StartSetup(t, harness.Setup{Proxy: true, Env: []string{"QUEEN_STMT_TIMEOUT_MS=2000", "QUEEN_PUSH_DEADLINE_MS=3000"}})
-			rng, _ := seeded(t)
+			rng, _ := harness.Seeded(t)
 			before := footprints(t, s.Broker)
 			x := startLoad(t, s.Broker, queueName(t), rng, loadOptions{pushers: longtest.Pick(2, 6), readers: longtest.Pick(4, 6), pushSize: 4, popStyle: defaultPopStyle(), limit: 3 * time.Minute})
 			x.advance(longtest.Pick(20, 100), progressLimit)

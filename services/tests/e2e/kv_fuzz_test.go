@@ -82,7 +82,7 @@ func TestKVRandomRequests(t *testing.T) {
 	b := harness.Shared(t)
 	const clients = 4
 	steps := longtest.Pick(50, 20000)
-	rng, _ := seeded(t)
+	rng, _ := harness.Seeded(t)
 	var wg sync.WaitGroup
 	responses := make([]map[int]int, clients)
 	for w := range clients {

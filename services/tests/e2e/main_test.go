@@ -6,14 +6,12 @@ import (
 	cryptorand "crypto/rand"
 	"encoding/json"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -43,24 +41,6 @@ func queueName(t *testing.T) string {
 	t.Helper()
 	name := regexp.MustCompile(`[^A-Za-z0-9]+`).ReplaceAllString(t.Name(), "-")
 	return name[:min(len(name), 80)] + "-" + cryptorand.Text()[:8]
-}
-
-// seeded returns a random source whose seed is printed if the test fails. Set QUEEN_TEST_SEED to
-// repeat a run.
-func seeded(t *testing.T) (*rand.Rand, uint64) {
-	t.Helper()
-	seed := uint64(time.Now().UnixNano())
-	if text := os.Getenv("QUEEN_TEST_SEED"); text != "" {
-		n, err := strconv.ParseUint(text, 10, 64)
-		require.NoError(t, err)
-		seed = n
-	}
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Logf("repeat with QUEEN_TEST_SEED=%d", seed)
-		}
-	})
-	return rand.New(rand.NewPCG(seed, 1)), seed
 }
 
 // numbers returns the integers in [from, to) as JSON texts, which are the payloads of PushEach.

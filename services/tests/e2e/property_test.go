@@ -38,7 +38,7 @@ func TestLogBehavesLikeTheModel(t *testing.T) {
 // The same check runs with a random subset of the optimizations switched off, and the broker killed.
 func TestLogBehavesLikeTheModelWithSwitchesOff(t *testing.T) {
 	t.Parallel()
-	rng, seed := seeded(t)
+	rng, seed := harness.Seeded(t)
 	off := slices.DeleteFunc(switches(), func(string) bool { return rng.IntN(2) == 0 })
 	t.Logf("seed %d, %s", seed, strings.Join(off, " "))
 	checkModel(t, harness.StartOne(t, off...), true)

@@ -102,7 +102,7 @@ func TestStreamWindowedCountIsExactWhileRunnersAndBrokersAreKilled(t *testing.T)
 	t.Parallel()
 	first := harness.StartOne(t)
 	brokers := []*harness.Broker{first, first.Sibling(t)}
-	rng, seed := seeded(t)
+	rng, seed := harness.Seeded(t)
 	names, each := partitions(longtest.Pick(10, 50)), longtest.Pick(300, 2000)
 	total, kills := len(names)*each, longtest.Pick(3, 20)
 	grantStreams(t, first, harness.Tenant())

@@ -353,7 +353,7 @@ func TestKeysAndTimersInOppositeOrdersDoNotDeadlock(t *testing.T) {
 	q, ns := queueName(t), namespace()
 	const workers, rounds, width = 8, 12, 8
 	b.PushTogether(t, q, "p", 1)
-	rng, _ := seeded(t)
+	rng, _ := harness.Seeded(t)
 	var bodies [workers * rounds]string
 	for i := range bodies {
 		order := rng.Perm(width)

@@ -44,7 +44,7 @@ func TestMaintainerMayEndAtAnyMoment(t *testing.T) {
 		letHashesGetOld(ctx, x.DB, l.partition(rng))
 		return nil
 	})
-	rng := seeded(t)
+	rng, _ := harness.Seeded(t)
 	for i := range longtest.Pick(5, 100) {
 		select { // a random moment is what the test needs
 		case <-t.Context().Done():

@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -16,24 +14,6 @@ import (
 	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
-
-// seeded returns a random source whose seed is printed if the test fails. Set QUEEN_TEST_SEED to
-// repeat a run.
-func seeded(t *testing.T) *rand.Rand {
-	t.Helper()
-	seed := uint64(time.Now().UnixNano())
-	if text := os.Getenv("QUEEN_TEST_SEED"); text != "" {
-		n, err := strconv.ParseUint(text, 10, 64)
-		require.NoError(t, err)
-		seed = n
-	}
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Logf("repeat with QUEEN_TEST_SEED=%d", seed)
-		}
-	})
-	return rand.New(rand.NewPCG(seed, 1))
-}
 
 // workload runs many operations concurrently, each in a loop until stop.
 type workload struct {
@@ -47,7 +27,8 @@ type workload struct {
 // newWorkload also returns the context that its loops should use.
 func newWorkload(t *testing.T) (context.Context, *workload) {
 	t.Helper()
-	x := &workload{t: t, rng: seeded(t)}
+	rng, _ := harness.Seeded(t)
+	x := &workload{t: t, rng: rng}
 	ctx, cancel := context.WithCancel(t.Context())
 	x.cancel = cancel
 	t.Cleanup(x.stop)

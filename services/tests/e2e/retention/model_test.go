@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/longtest"
+	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
 const (
@@ -126,7 +127,7 @@ func (m *model) configure(rng *rand.Rand) string {
 func TestRetentionBehavesLikeTheModel(t *testing.T) {
 	t.Parallel()
 	x := own(t)
-	rng := seeded(t)
+	rng, _ := harness.Seeded(t)
 	fixtures, models := make([]*fixture, modelQueues), make([]*model, modelQueues)
 	for i := range fixtures {
 		fixtures[i], models[i] = x.another(t), newModel()

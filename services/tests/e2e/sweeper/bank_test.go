@@ -24,7 +24,7 @@ import (
 func TestBankBalancesAreExactAndOrdered(t *testing.T) {
 	t.Parallel()
 	const tenant = "ba2cba2c-0000-4000-8000-000000000003"
-	rng := seeded(t)
+	rng, _ := harness.Seeded(t)
 	fork := func() *rand.Rand { return rand.New(rand.NewPCG(rng.Uint64(), 1)) }
 	inst := harness.StartSetup(t, harness.Setup{Brokers: 2, Sweepers: 2, Server: true, Env: harness.TenancyByHeader()})
 	app := inst.DB.Application(t, tenant)

@@ -143,7 +143,8 @@ func TestFireIsCappedInBytes(t *testing.T) {
 			var ops []object
 			for i, key := range evenKeys(t, c.DB, 20) {
 				op := schedule(c.queue, key, fmt.Sprintf("part-%02d", i), -1000)
-				op["payload"] = base64.StdEncoding.EncodeToString([]byte(`"` + noise(seeded(t), 1000) + `"`))
+				rng, _ := harness.Seeded(t)
+				op["payload"] = base64.StdEncoding.EncodeToString([]byte(`"` + noise(rng, 1000) + `"`))
 				ops = append(ops, op)
 			}
 			c.promise(t, ops...)

@@ -69,7 +69,7 @@ func TestSweepersStealLapsedLeases(t *testing.T) {
 	}
 	ctx, stop := context.WithTimeout(t.Context(), longtest.Pick(pauseTestTime, longPauseTestTime))
 	defer stop()
-	rng := seeded(t)
+	rng, _ := harness.Seeded(t)
 	var wg sync.WaitGroup
 	feeders := [2]*feeder{}
 	for i := range feeders {

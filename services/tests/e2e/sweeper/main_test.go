@@ -294,23 +294,6 @@ func timerPath(queue, key string) string {
 	return timersPath + "/" + url.PathEscape(queue) + "/" + url.PathEscape(key)
 }
 
-// seeded returns a random source whose seed is printed if the test fails.
-func seeded(t *testing.T) *rand.Rand {
-	t.Helper()
-	seed := uint64(time.Now().UnixNano())
-	if text := os.Getenv("QUEEN_TEST_SEED"); text != "" {
-		n, err := strconv.ParseUint(text, 10, 64)
-		require.NoError(t, err)
-		seed = n
-	}
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Logf("repeat with QUEEN_TEST_SEED=%d", seed)
-		}
-	})
-	return rand.New(rand.NewPCG(seed, 1))
-}
-
 func decode(a harness.Response, v any) error {
 	if a.Status != http.StatusOK {
 		return fmt.Errorf("returned %s", a)
