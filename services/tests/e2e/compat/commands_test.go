@@ -67,7 +67,15 @@ func TestSubcommandsAndFlags(t *testing.T) {
 			t.Run(service, func(t *testing.T) {
 				t.Parallel()
 				of := func(v version) program {
-					return func(args ...string) harness.Ended { return v.Run(t, service, env, args...) }
+					// queen dev writes to its folder, and --reset deletes the database there.
+					home := t.TempDir()
+					env := append(slices.Clone(env), "HOME="+home, "XDG_DATA_HOME="+home)
+					return func(args ...string) harness.Ended {
+						if i := slices.Index(args, "FOLDER"); i >= 0 {
+							args = slices.Replace(slices.Clone(args), i, i+1, home)
+						}
+						return v.Run(t, service, env, args...)
+					}
 				}
 				lines := commandLines(of(released))
 				require.Contains(t, lines, []string{"version"})
