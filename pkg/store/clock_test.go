@@ -134,6 +134,7 @@ func TestClockSetBackRestartsLeasesAndRetryDelays(t *testing.T) {
 		retry_at = now() + interval '20 minutes' WHERE consumer_group = 'waiting'`)
 	require.Zero(t, b.repairTimes(time.Now()))
 	b.dateAhead("1 day", "log_consumers", "lease_acquired_at", "lease_expires_at", "failed_at", "retry_at")
+	b.exec(`UPDATE queen.log_consumers SET lease_renewal = tstzrange(lower(lease_renewal) + '1 day', upper(lease_renewal) + '1 day')`)
 
 	release := b.hold(`SELECT FROM queen.log_consumers WHERE partition_id = $1 FOR UPDATE`, pid)
 	require.Zero(t, b.repairTimes(time.Now()), "a locked cursor is left for later")

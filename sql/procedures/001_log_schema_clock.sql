@@ -1,4 +1,4 @@
--- Reading the times of segments and subscriptions after the clock was set back (invariant
+-- Reading the times of segments, leases and subscriptions after the clock was set back (invariant
 -- clock-set-back). 025_log_timers_wrong_clock.sql repairs the other stored times.
 --
 -- Locks: none on an up-to-date database. An upgrade adds each missing column in its own transaction,
@@ -9,6 +9,18 @@
 -- partition. Otherwise NULL. Delays and the dedup window count from it.
 ALTER TABLE queen.log_segments ADD COLUMN IF NOT EXISTS clock_at TIMESTAMPTZ;
 ALTER TABLE queen.log_txns ADD COLUMN IF NOT EXISTS clock_at TIMESTAMPTZ;
+
+-- The time of the last renewal and the expiry that it set. Nothing clears it: it counts only while that
+-- expiry is the lease's.
+ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS lease_renewal TSTZRANGE;
+
+-- Returns the time from which the expiry of a lease was counted.
+CREATE OR REPLACE FUNCTION queen.log_lease_start_v1(c queen.log_consumers)
+RETURNS TIMESTAMPTZ
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT CASE WHEN upper(c.lease_renewal) = c.lease_expires_at THEN lower(c.lease_renewal) ELSE c.lease_acquired_at END
+$$;
 
 -- Returns the time from which a delay of p_seconds counts for a segment. One that is ahead of the clock
 -- by more than the delay counts as old. A small step of the clock thus releases nothing early, and a

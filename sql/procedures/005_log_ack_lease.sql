@@ -56,8 +56,7 @@ BEGIN
     ), renewed AS (
         UPDATE queen.log_consumers AS c
         SET lease_expires_at = greatest(c.lease_expires_at, v_until),
-            -- clock_repair_cursors_v1 needs the time from which the expiry was counted.
-            lease_acquired_at = CASE WHEN v_until > c.lease_expires_at THEN v_now ELSE c.lease_acquired_at END
+            lease_renewal = CASE WHEN v_until > c.lease_expires_at THEN tstzrange(v_now, v_until) ELSE c.lease_renewal END
         FROM held AS h
         WHERE c.partition_id = h.partition_id AND c.consumer_group = h.consumer_group
         RETURNING c.lease_expires_at

@@ -49,7 +49,7 @@ AS $$
 DECLARE
     v_rows   TID[] := ARRAY(
         SELECT x.ctid FROM queen.log_consumers AS x
-        WHERE x.worker_id IS NOT NULL AND x.lease_acquired_at > clock_timestamp() OR x.retry_at IS NOT NULL AND x.failed_at > clock_timestamp()
+        WHERE x.worker_id IS NOT NULL AND queen.log_lease_start_v1(x) > clock_timestamp() OR x.retry_at IS NOT NULL AND x.failed_at > clock_timestamp()
         LIMIT p_limit FOR UPDATE SKIP LOCKED);
     v_pids   UUID[];
     v_groups TEXT[];
@@ -59,7 +59,7 @@ BEGIN
     END IF;
     WITH repaired AS (
         UPDATE queen.log_consumers AS c
-        SET lease_expires_at = c.lease_expires_at - greatest(c.lease_acquired_at - clock_timestamp(), '0'),
+        SET lease_expires_at = c.lease_expires_at - greatest(queen.log_lease_start_v1(c) - clock_timestamp(), '0'),
             lease_acquired_at = c.lease_acquired_at - greatest(c.lease_acquired_at - clock_timestamp(), '0'),
             retry_at = c.retry_at - greatest(c.failed_at - clock_timestamp(), '0'),
             failed_at = c.failed_at - greatest(c.failed_at - clock_timestamp(), '0')
