@@ -110,7 +110,13 @@ func TestSpoolHidesNoMistakeAtStartup(t *testing.T) {
 	s.Proxy.Heal()
 	harness.Eventually(t, spoolWait, "the drain waits", func() bool { return s.Metric(t, "queen_file_buffer_key_missing") == 1 })
 	s.Terminate(t)
-	s.Launch(t, spoolKey)
+	waits := strings.Count(s.Log(), "encrypts, so set QUEEN_ENCRYPTION_KEY")
+	s.Launch(t, strings.Replace(spoolKey, "_KEY", "_OLD_KEYS", 1))
+	harness.Eventually(t, spoolWait, "a key that only decrypts is not enough", func() bool {
+		return strings.Count(s.Log(), "encrypts, so set QUEEN_ENCRYPTION_KEY") > waits
+	})
+	s.Kill()
+	s.Launch(t, spoolKey, "QUEEN_ENCRYPTION_OLD_KEYS=")
 	awaitDrained(t, s.Client, dir)
 	require.Equal(t, 2, harness.Value[int](t, s.DB, `SELECT count(key_id) FROM queen.log_segments`))
 }

@@ -160,13 +160,18 @@ func (e *exam) metrics(ctx context.Context) error {
 		}
 	}
 	if n := gauges["queen_encryption_missing_keys"]; n > 0 {
-		e.add(Error, "Add them to QUEEN_ENCRYPTION_OLD_KEYS.", "The broker lacks %s that stored data needs.", output.Counted(n, "encryption key"))
+		e.add(Error, "Put the current key into QUEEN_ENCRYPTION_KEY, and earlier ones into QUEEN_ENCRYPTION_OLD_KEYS.",
+			"The broker lacks %s that stored data needs.", output.Counted(n, "encryption key"))
 	}
 	if n := gauges["queen_encryption_inactive_queues"]; n > 0 {
 		e.add(Warning, "Set QUEEN_ENCRYPTION_KEY for brokers and sweepers.", "The broker has no key for %s with encryptionEnabled.", output.Counted(n, "queue"))
 	}
 	if n := gauges["queen_file_buffer_failed_files"]; n > 0 {
 		e.add(Warning, "Look into the folder failed in FILE_BUFFER_DIR. The broker's log has the reason.", "The spool could not drain %s.", output.Counted(n, "file"))
+	}
+	if gauges["queen_db_login_failing"] > 0 {
+		e.add(Error, "Update the broker's password or certificates. Its log has the reason.",
+			"New logins to the database fail, so the broker depends on its open connections.")
 	}
 	if gauges["queen_db_durability_off"] > 0 {
 		e.report.Notes = append(e.report.Notes, "PostgreSQL runs with fsync or synchronous_commit off, so a crash can lose confirmed messages.")

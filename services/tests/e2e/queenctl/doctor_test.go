@@ -156,3 +156,15 @@ func TestDoctorFindsTroubleInPostgreSQL(t *testing.T) {
 	c.broker.Terminate(t)
 	c.awaitFindings(t, 2, "", "No broker responds", "Start a broker")
 }
+
+func TestDoctorFindsFailingLogins(t *testing.T) {
+	t.Parallel()
+	db := harness.NewDatabase(t)
+	harness.Migrate(t, db)
+	role := db.Name + "_broker"
+	db.Exec(t, `CREATE ROLE `+role+` LOGIN SUPERUSER PASSWORD 'secret'`)
+	c := newCtl(t, harness.StartOn(t, db, "PG_USER="+role, "PG_PASSWORD=secret"), harness.DefaultTenant)
+	c.Post(t, "/api/v1/stats/refresh", `{}`)
+	db.Exec(t, `ALTER ROLE `+role+` NOLOGIN`)
+	c.awaitFindings(t, 2, "", "New logins to the database fail")
+}

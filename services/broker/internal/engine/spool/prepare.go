@@ -98,10 +98,10 @@ func inParallel(batches []*batch, fn func(*batch) error) error {
 	return group.Wait()
 }
 
-// checkKey keeps a broker without a key from draining into a queue that the other brokers encrypt. Such
-// a broker is unready, but it cannot know that if it starts during an outage.
+// checkKey keeps a broker that cannot encrypt from draining into a queue that should be encrypted. A missing
+// key or an old key shows that the installation encrypts.
 func (d *drain) checkKey(ctx context.Context, b *batch) error {
-	if d.Settings.HasKey() || d.MissingKeys() == nil {
+	if d.Settings.HasKey() || d.MissingKeys() == nil && len(d.Keys.IDs()) == 0 {
 		return nil
 	}
 	q, err := d.Settings.Get(ctx, b.to.Tenant, b.to.Queue)
