@@ -79,7 +79,7 @@ func (d *Database) checkSchema(ctx context.Context, wait time.Duration) error {
 	}
 	// The schema is usable, so a failure here must not keep the service from starting.
 	if err := schema.RepairCopy(ctx, d.DB, schema.Options{Logger: d.log}); err != nil && ctx.Err() == nil {
-		d.log.WarnContext(ctx, "if the database was restored or copied, run `broker migrate`", logging.Err(err))
+		d.log.WarnContext(ctx, "if the database was restored or copied, run `queen-broker migrate`", logging.Err(err))
 	}
 	return nil
 }

@@ -126,7 +126,7 @@ func TestALogicalReplicaContinuesItsSequences(t *testing.T) {
 	runtime := newRole(t, db, "runtime")
 	_, err := schema.Grant(t.Context(), db, runtime.Config().User)
 	require.NoError(t, err)
-	require.Contains(t, repairLog(t, runtime), "run `broker migrate` as the owner")
+	require.Contains(t, repairLog(t, runtime), "run `queen-broker migrate` as the owner")
 	early := session(t, db, `SELECT nextval('queen.kv_version_seq'); COMMIT`)
 
 	require.Empty(t, apply(t, db).Applied)

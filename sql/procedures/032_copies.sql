@@ -63,7 +63,7 @@ SET lock_timeout = '200ms'
 AS $$
 BEGIN
     IF NOT pg_has_role((SELECT c.relowner FROM pg_class AS c WHERE c.oid = 'queen.application_roles'::regclass), 'USAGE') THEN
-        RETURN QUERY SELECT s.r_fault || '; run `broker migrate` as the owner of the schema', NULL::TEXT FROM queen.copy_sequences_v1() AS s;
+        RETURN QUERY SELECT s.r_fault || '; run `queen-broker migrate` as the owner of the schema', NULL::TEXT FROM queen.copy_sequences_v1() AS s;
         RETURN;
     END IF;
     RETURN QUERY SELECT * FROM queen.copy_sequences_v1();
@@ -79,7 +79,7 @@ BEGIN
         WHERE EXISTS (SELECT FROM queen.application_outdated_v1());
 
         RETURN QUERY
-        SELECT format('role "%s" has a grant for queen.send but does not exist; create it and run `broker migrate`, '
+        SELECT format('role "%s" has a grant for queen.send but does not exist; create it and run `queen-broker migrate`, '
                       'or call queen.revoke_application', g.r_name), NULL::TEXT
         FROM queen.application_grants_v1() AS g
         WHERE g.r_role IS NULL AND g.r_origin <> queen.application_origin_v1();
