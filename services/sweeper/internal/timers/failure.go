@@ -104,6 +104,9 @@ func (d *drain) release(ctx context.Context, timers []*claimedTimer, f store.Tim
 		out, err = d.db.TimersFail(ctx, keys, f)
 	}
 	if err != nil {
+		if store.Classify(err) == store.Transient {
+			d.interrupted.Store(true) // an error that lasted for the whole timeout is an outage
+		}
 		d.fail(err)
 		d.logFailure(ctx, "timers could not be released", timers, err)
 		return out, false

@@ -236,24 +236,35 @@ func TestFireIsNotRetriedAfterLostResponse(t *testing.T) {
 	}
 }
 
-func TestUnreleasedTimersWaitForLeaseExpiry(t *testing.T) {
+func TestUnreleasedTimersFireLater(t *testing.T) {
 	t.Parallel()
-	inBubble(t, Defaults(), func(b *bubble) {
-		b.db.set(func(f *fakeDB) {
-			f.inject = func(call string, n int) error {
-				if call == callFire && n == 1 || call == callFail {
-					return errDeadlock
-				}
-				return nil
-			}
+	for name, c := range map[string]struct {
+		resumeFails bool
+		after       time.Duration
+	}{
+		"when they are resumed":    {false, ReleaseTimeout},
+		"when their lease expires": {true, Defaults().Lease},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			inBubble(t, Defaults(), func(b *bubble) {
+				b.db.set(func(f *fakeDB) {
+					f.inject = func(call string, n int) error {
+						if call == callFire && n == 1 || call == callFail || call == callResume && c.resumeFails {
+							return errDeadlock
+						}
+						return nil
+					}
+				})
+				b.db.add(3, 0)
+				b.start()
+				b.pass(c.after - time.Second)
+				require.Equal(b, 3, b.db.left())
+				b.pass(1100 * ms)
+				require.Zero(b, b.db.left())
+			})
 		})
-		b.db.add(3, 0)
-		b.start()
-		b.pass(29 * time.Second)
-		require.Equal(b, 3, b.db.left())
-		b.pass(1100 * ms)
-		require.Zero(b, b.db.left())
-	})
+	}
 }
 
 func TestStaleSegmentIsReleasedAndSweeperBacksOff(t *testing.T) {
