@@ -28,7 +28,11 @@ func TestOldSnapshotWithoutASessionIsReported(t *testing.T) {
 			s.DB.Exec(t, `SELECT pg_current_xact_id()`)
 
 			m := harness.StartMaintainer(t, s.DB)
-			harness.Eventually(t, time.Minute, "the age grows", func() bool { return m.Metric(t, "queen_postgres_oldest_snapshot_seconds") > 8 })
+			harness.Eventually(t, time.Minute, "the age grows", func() bool {
+				// The series is absent until the first sample.
+				age := harness.Families(t, m.Client)["queen_postgres_oldest_snapshot_seconds"].GetMetric()
+				return len(age) == 1 && age[0].GetGauge().GetValue() > 8
+			})
 		})
 	}
 }
