@@ -134,7 +134,7 @@ func TestStoppedSweeperRaisesAnAlert(t *testing.T) {
 	i := install(t)
 	i.awaitCalm(t)
 	i.sweeper.Kill()
-	i.awaitAlert(t, "QueenSweeperDown")
+	i.awaitAlert(t, "QueenSweeperDown", "QueenMeshSplit")
 }
 
 func TestExhaustedPoolRaisesAnAlert(t *testing.T) {

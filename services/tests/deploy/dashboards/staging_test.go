@@ -15,11 +15,11 @@ func TestWaitingStagedMessagesAndSchedulesRaiseAlerts(t *testing.T) {
 
 	i.DB.Exec(t, `INSERT INTO queen.log_staged (created_at, shard, tenant_id, message_id, queue, "partition", payload)
 		VALUES (now() - INTERVAL '1 minute', queen.log_staged_shard_v1('orders', 'p'), $1, gen_random_uuid(), 'orders', 'p', '1')`, harness.Tenant())
-	i.awaitAlert(t, "QueenStagingBacklog", "QueenSweeperDown")
+	i.awaitAlert(t, "QueenStagingBacklog", "QueenSweeperDown", "QueenMeshSplit")
 
 	i.DB.Exec(t, `INSERT INTO queen.log_schedules (tenant_id, queue, schedule_key, every_ms, payload, next_at)
 		VALUES ($1, 'reports', 'daily', 86400000, '1', now() - INTERVAL '1 minute')`, harness.Tenant())
-	i.awaitAlert(t, "QueenSchedulesLate", "QueenStagingBacklog", "QueenSweeperDown")
+	i.awaitAlert(t, "QueenSchedulesLate", "QueenStagingBacklog", "QueenSweeperDown", "QueenMeshSplit")
 }
 
 func TestFailingMovesRaiseAnAlert(t *testing.T) {
