@@ -51,8 +51,9 @@ func (s *Store) pop(ctx context.Context, name string, in popScope, p Pop, call s
 	return resp, nil
 }
 
-// PopSpecific claims from one partition (log_pop_specific_bin_v1). It returns at most one element,
-// and does not create the partition. It creates the queue only to store that the group conflates.
+// PopSpecific claims from one partition (log_pop_specific_bin_v1). It returns at most one element.
+// It creates the queue or the partition only to store that the group conflates, or that it starts
+// with new messages.
 func (s *Store) PopSpecific(ctx context.Context, queue, partition string, p Pop) ([]Popped, error) {
 	k := knownColumns(p.Known)
 	resp, err := s.pop(ctx, "pop partition", popScope{queue: &queue, storePolicy: true}, p,

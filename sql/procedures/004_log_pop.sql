@@ -23,8 +23,9 @@
 --   consumer_watermarks rows     FOR UPDATE SKIP LOCKED
 --   advisory locks               tried, never waited for
 --
--- There are two exceptions. Creating a queue waits, holding no lock, for a push that creates the same
--- queue. A pop that follows an ack in one transaction may wait for the cleanup (see 005_log_ack.sql).
+-- There are two exceptions. Creating a queue or a partition waits, holding no cursor, for a push that
+-- creates the same one. A pop that follows an ack in one transaction may wait for the cleanup
+-- (see 005_log_ack.sql).
 -- A pop that is empty because it skipped a lock reports that (log_pop_outlook_v1), and the broker
 -- retries it in a new transaction.
 --

@@ -1,8 +1,8 @@
 -- Pops of partitions given by id, the pop of one named partition, and the response format that these
 -- share with wildcard and discovery pops.
 --
--- Locks: those of log_claim_v1. Re-applying is safe because each function is replaced, or dropped and
--- created in one transaction.
+-- Locks: those of log_provision_v1 if a partition is created, then those of log_claim_v1.
+-- Re-applying is safe because each function is replaced, or dropped and created in one transaction.
 
 -- Lists the candidates that can be claimed or have no cursor yet, without locking them. r_pending is
 -- an upper bound on the batch, and r_visible is the newest creation time that may be delivered.
@@ -181,6 +181,27 @@ AS $$
     ) AS x
 $$;
 
+-- Renews the time of an idle cursor once an hour, so that the cleanup keeps its partition. The partition
+-- is locked first, because a second update of a cursor in one transaction rechecks the foreign key.
+CREATE OR REPLACE FUNCTION queen.log_keep_cursor_v1(p_pid UUID, p_group TEXT)
+RETURNS VOID
+LANGUAGE plpgsql VOLATILE
+SET enable_seqscan = off
+AS $$
+BEGIN
+    PERFORM FROM queen.log_partitions AS p
+    JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
+    WHERE p.id = p_pid AND c.created_at < now() - INTERVAL '1 hour'
+    FOR KEY SHARE OF p SKIP LOCKED FOR UPDATE OF c SKIP LOCKED;
+    IF FOUND THEN
+        UPDATE queen.log_consumers AS c SET created_at = now() WHERE c.partition_id = p_pid AND c.consumer_group = p_group;
+    END IF;
+END
+$$;
+
+-- Pops one partition by name. That registers no subscription, so if the group asks for new messages,
+-- only a cursor can record since when it waits. Such a pop therefore creates a missing partition, and
+-- keeps the cleanup from removing it.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_pop_specific_bin_v1(TEXT, TEXT, TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, TEXT, TEXT, UUID);
 DROP FUNCTION IF EXISTS queen.log_pop_specific_bin_v1(TEXT, TEXT, TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, TEXT, TEXT, UUID,
@@ -203,10 +224,28 @@ CREATE FUNCTION queen.log_pop_specific_bin_v1(
 RETURNS TABLE (meta JSONB, blobs BYTEA[])
 LANGUAGE plpgsql VOLATILE
 AS $$
+DECLARE
+    v_pid UUID := queen.log_partition_id_v1(p_tenant, p_queue, p_partition);
+    v_new BOOLEAN := p_group <> '__QUEUE_MODE__' AND (p_sub_from = 'now' OR COALESCE(p_sub_from, '') = '' AND p_sub_mode IN ('new', 'new-only'));
 BEGIN
-    RETURN QUERY SELECT x.meta, x.blobs FROM queen.log_pop_pack_v1(
-        ARRAY[queen.log_partition_id_v1(p_tenant, p_queue, p_partition)], p_group, p_budget, p_lease_seconds, p_worker,
+    IF v_new AND v_pid IS NULL THEN
+        PERFORM FROM queen.queues AS q CROSS JOIN LATERAL queen.log_subscription_record_v1(q.id, p_group)
+        WHERE q.tenant_id = p_tenant AND q.name = p_queue;
+        IF NOT FOUND THEN
+            PERFORM queen.log_provision_v1(ARRAY[p_tenant], ARRAY[p_queue], ARRAY[p_partition]);
+            v_pid := queen.log_partition_id_v1(p_tenant, p_queue, p_partition);
+            -- A push may have been faster, and its messages are new too.
+            p_sub_mode := 'all';
+            p_sub_from := '';
+        END IF;
+    END IF;
+    SELECT x.meta, x.blobs INTO meta, blobs FROM queen.log_pop_pack_v1(
+        ARRAY[v_pid], p_group, p_budget, p_lease_seconds, p_worker,
         p_auto_ack, 1, p_sub_mode, p_sub_from, p_known_pids, p_known_bases, p_known_times) AS x;
+    IF v_new AND blobs = '{}' THEN
+        PERFORM queen.log_keep_cursor_v1(v_pid, p_group);
+    END IF;
+    RETURN NEXT;
 END
 $$;
 COMMIT;

@@ -80,7 +80,12 @@ func (s *machine) keepCrashing() {
 
 func (s *machine) popPartition(p modelPop, partition string, batch int) (want int) {
 	r := reader{partition, p.group}
-	if len(s.m.partitions[partition]) > 0 {
+	_, exists := s.m.partitions[partition]
+	if !exists && p.tail && p.group != harness.QueueMode && !s.m.registered[p.group] {
+		s.m.seen["partition created by a pop"]++
+		s.m.partitions[partition], exists = nil, true
+	}
+	if exists {
 		s.m.seed(r, p.tail)
 		want = min(batch, s.m.due(r))
 		s.m.countExpiry(r)
