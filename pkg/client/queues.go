@@ -148,7 +148,7 @@ type PartitionDepth struct {
 
 // DepthOptions are the options of [Client.Depth].
 type DepthOptions struct {
-	// Group defaults to the slowest one. For a group that has not read the queue, all messages count.
+	// Group defaults to the slowest one. For a group without a subscription or a cursor, all messages count.
 	Group string
 	// Partitions asks for the backlog of each partition too.
 	Partitions bool

@@ -163,7 +163,7 @@ func TestTheLagOfGroups(t *testing.T) {
 	b.exec(`UPDATE queen.queues SET created_at = now() + interval '1 hour' WHERE name = 'hidden'`)
 	subscribe := func(group, mode string) {
 		b.exec(`INSERT INTO queen.consumer_groups_metadata (consumer_group, queue_id, subscription_mode, subscription_timestamp)
-			SELECT $1, id, $2, now() + interval '2 seconds' FROM queen.queues`, group, mode)
+			SELECT $1, id, $2, CASE $2 WHEN 'all' THEN 'epoch' ELSE now() + interval '2 seconds' END FROM queen.queues`, group, mode)
 	}
 	subscribe("slow", "all")  // has no cursor in new partitions
 	subscribe("late", "new")  // has never popped

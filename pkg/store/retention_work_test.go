@@ -325,7 +325,7 @@ func (b *retentionBench) readsOfCall(session *pgx.Conn, call string) map[string]
 }
 
 // A group that reads the queue holds back partitions in which it has no cursor yet, as far back as
-// its subscription reaches. A subscription without any cursors holds back nothing.
+// its subscription reaches.
 func TestGroupWithoutCursorHoldsBackRetention(t *testing.T) {
 	t.Parallel()
 	const record = `INSERT INTO queen.consumer_groups_metadata (tenant_id, consumer_group, queue_id, namespace, subscription_mode, subscription_timestamp) `
@@ -340,7 +340,7 @@ func TestGroupWithoutCursorHoldsBackRetention(t *testing.T) {
 		"registered for the namespace":  {record + `SELECT tenant_id, 'away', NULL, namespace, 'all', 'epoch' FROM queen.queues WHERE name = $1`, true, 0},
 		"registered for another one":    {record + `SELECT tenant_id, 'away', NULL, 'elsewhere', 'all', 'epoch' FROM queen.queues WHERE name = $1`, true, 3},
 		"its own record decides":        {record + `SELECT tenant_id, 'away', id, '', 'new', now() FROM queen.queues WHERE name = $1 UNION ALL SELECT tenant_id, 'away', NULL, namespace, 'all', 'epoch' FROM queen.queues WHERE name = $1`, true, 3},
-		"its cursors were deleted":      {record + `SELECT tenant_id, 'away', id, '', 'all', 'epoch' FROM queen.queues WHERE name = $1`, false, 3},
+		"it has no cursor at all":       {record + `SELECT tenant_id, 'away', id, '', 'all', 'epoch' FROM queen.queues WHERE name = $1`, false, 0},
 		"it is a reader without record": {`SELECT 1 FROM queen.queues WHERE name = $1`, true, 3},
 	}
 	b := setupRetention(t)

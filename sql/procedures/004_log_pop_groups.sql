@@ -37,33 +37,21 @@ END
 $$;
 COMMIT;
 
--- Returns the stored subscription of a group to a queue, or no row. That is its own record (r_own), else
--- the earliest namespace or task registration that covers the queue. The latter decides where the
--- group starts in a queue that was created after the registration.
+-- Returns the subscription of a group to a queue, or no row.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_subscription_record_v1(UUID, TEXT);
 CREATE FUNCTION queen.log_subscription_record_v1(p_queue_id UUID, p_group TEXT)
 RETURNS TABLE (r_own BOOLEAN, r_mode TEXT, r_at TIMESTAMPTZ)
 LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
 AS $$
 DECLARE
-    v_queue RECORD;
+    v_tenant UUID := (SELECT q.tenant_id FROM queen.queues AS q WHERE q.id = p_queue_id);
 BEGIN
-    SELECT q.tenant_id, q.namespace, q.task INTO v_queue FROM queen.queues AS q WHERE q.id = p_queue_id;
     RETURN QUERY
-    SELECT TRUE, m.subscription_mode, queen.log_subscription_start_v1(m.subscription_mode, m.created_at, COALESCE(m.seed_from, m.subscription_timestamp))
-    FROM queen.consumer_groups_metadata AS m
-    WHERE m.tenant_id = v_queue.tenant_id AND m.consumer_group = p_group AND m.queue_id = p_queue_id
-      AND m.partition_name = '' AND m.namespace = '' AND m.task = '';
-    IF NOT FOUND THEN
-        RETURN QUERY
-        SELECT FALSE, m.subscription_mode, queen.log_subscription_start_v1(m.subscription_mode, m.created_at, m.subscription_timestamp)
-        FROM queen.consumer_groups_metadata AS m
-        WHERE m.tenant_id = v_queue.tenant_id AND m.consumer_group = p_group AND m.queue_id IS NULL
-          AND m.partition_name = '' AND m.namespace IN ('', v_queue.namespace) AND m.task IN ('', v_queue.task)
-        ORDER BY m.subscription_timestamp
-        LIMIT 1;
-    END IF;
+    SELECT s.r_own, s.r_mode, s.r_at FROM queen.log_subscribers_v1() AS s
+    WHERE s.r_tenant = v_tenant AND s.r_queue_id = p_queue_id AND s.r_group = p_group;
 END
 $$;
 COMMIT;
@@ -94,23 +82,16 @@ BEGIN
 END
 $$;
 
--- Returns the cursor of a subscription that starts at p_at: just before the first retained segment that
--- is not older, else the end of the log. It scans the primary key forward from log_start. Checking the
--- newest segment first avoids that scan when the whole backlog is older.
+-- Returns the cursor of a subscription that starts at p_at.
 CREATE OR REPLACE FUNCTION queen.log_seed_offset_v1(p_pid UUID, p_log_start BIGINT, p_last BIGINT, p_at TIMESTAMPTZ)
 RETURNS BIGINT
 LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 AS $$
 BEGIN
-    IF (SELECT s.created_at >= p_at FROM queen.log_segments AS s
-        WHERE s.partition_id = p_pid ORDER BY s.base_offset DESC LIMIT 1) THEN
-        RETURN (SELECT s.base_offset - 1 FROM queen.log_segments AS s
-                WHERE s.partition_id = p_pid AND s.base_offset >= p_log_start AND s.created_at >= p_at
-                ORDER BY s.base_offset LIMIT 1);
-    END IF;
-    RETURN p_last;
+    RETURN (SELECT n.r_next - 1 FROM queen.log_start_offset_v1(p_pid, p_log_start, p_last, NULL, NULL, p_at) AS n);
 END
 $$;
 

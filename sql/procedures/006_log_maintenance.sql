@@ -101,48 +101,20 @@ BEGIN
 END
 $$;
 
--- Returns the groups that read a queue, with the time from which each wants messages. A group's
--- subscription to the queue takes precedence over one by namespace or task.
---
--- A subscription alone does not count. The group must still be seeding, or have a cursor on one of
--- the 100 least recently written partitions, as every group that has read the queue does. So a
--- group whose cursors were deleted does not hold back retention, even if its subscription remains.
+-- Returns the subscribers of a queue, with the time from which each wants messages.
 CREATE OR REPLACE FUNCTION queen.log_queue_groups_v1(p_queue_id UUID)
 RETURNS TABLE (r_group TEXT, r_at TIMESTAMPTZ)
 LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_generic_plan
+SET jit = off
 AS $$
-DECLARE
-    v_queue RECORD;
 BEGIN
-    SELECT q.tenant_id, q.namespace, q.task INTO v_queue FROM queen.queues AS q WHERE q.id = p_queue_id;
-    RETURN QUERY
-    SELECT DISTINCT ON (g.consumer_group) g.consumer_group,
-           CASE WHEN g.consumer_group = '__QUEUE_MODE__' THEN '-infinity' ELSE g.subscription_timestamp END
-    FROM (
-        SELECT m.consumer_group, COALESCE(m.seed_from, m.subscription_timestamp) AS subscription_timestamp, TRUE AS own, m.seed_page
-        FROM queen.consumer_groups_metadata AS m
-        WHERE m.queue_id = p_queue_id AND m.partition_name = '' AND m.namespace = '' AND m.task = ''
-        UNION ALL
-        SELECT m.consumer_group, m.subscription_timestamp, FALSE, NULL
-        FROM queen.consumer_groups_metadata AS m
-        WHERE m.queue_id IS NULL AND m.tenant_id = v_queue.tenant_id AND m.partition_name = ''
-          AND m.namespace IN ('', v_queue.namespace) AND m.task IN ('', v_queue.task)
-    ) AS g
-    WHERE g.seed_page IS NOT NULL OR EXISTS (
-        SELECT 1
-        FROM (
-            SELECT p.id FROM queen.log_partitions AS p
-            WHERE p.queue_id = p_queue_id
-            ORDER BY p.last_write_at
-            LIMIT 100
-        ) AS l
-        JOIN queen.log_consumers AS c ON c.partition_id = l.id AND c.consumer_group = g.consumer_group)
-    ORDER BY g.consumer_group, g.own DESC, g.subscription_timestamp;
+    RETURN QUERY SELECT s.r_group, s.r_at FROM queen.log_queue_subscribers_v1(p_queue_id) AS s;
 END
 $$;
 
 -- Returns the first offset that some group has not consumed (the lowest cursor + 1), or NULL if no
--- group has read the partition. A group that reads the queue but has no cursor here yet counts as
+-- group has read the partition. A subscribed group that has no cursor here yet counts as
 -- having consumed nothing that its subscription covers.
 CREATE OR REPLACE FUNCTION queen.log_consumed_v1(p_pid UUID, p_from BIGINT)
 RETURNS BIGINT

@@ -222,17 +222,16 @@ BEGIN
         LIMIT v_limit + 1 OFFSET v_offset
     ), parts AS MATERIALIZED (
         SELECT p.id, q.name AS queue, p.name AS partition_name, q.namespace, q.task, q.priority, g.*
-        FROM (SELECT DISTINCT x.pid FROM page AS x) AS x
-        JOIN queen.log_partitions AS p ON p.id = x.pid
+        FROM (SELECT array_agg(DISTINCT x.pid) AS pids FROM page AS x) AS x
+        CROSS JOIN LATERAL queen.log_consumption_v1(x.pids) AS g
+        JOIN queen.log_partitions AS p ON p.id = g.r_pid
         JOIN queen.queues AS q ON q.id = p.queue_id
-        CROSS JOIN LATERAL queen.log_lane_progress_v1(p.id) AS g
     ), entries AS (
         SELECT m.pid, m.base, m.off, m.at, l.*, encode(substring(t.hashes FROM (m.off - m.base)::INT * 16 + 1 FOR 16), 'hex') AS hash,
                queen.log_message_status_v1(EXISTS (
                    SELECT FROM queen.log_dlq AS d WHERE d.partition_id = m.pid AND d."offset" = m.off
                ), l.r_done, l.r_leased, m.off) AS status,
-               (SELECT count(*) FROM queen.log_consumers AS c
-                WHERE c.partition_id = m.pid AND c.consumer_group <> '__QUEUE_MODE__' AND c.committed >= m.off) AS consumed
+               (SELECT count(*) FROM unnest(l.r_committed) AS c (off) WHERE c.off >= m.off) AS consumed
         FROM page AS m
         JOIN parts AS l ON l.id = m.pid
         JOIN queen.log_txns AS t ON t.partition_id = m.pid AND t.base_offset = m.base

@@ -26,6 +26,22 @@ BEGIN
 END
 $$;
 
+-- Returns the cursor of a group. Without one, only committed is set, for a subscription from p_start.
+CREATE OR REPLACE FUNCTION queen.log_cursor_or_start_v1(p queen.log_partitions, p_group TEXT, p_start TIMESTAMPTZ)
+RETURNS queen.log_consumers
+LANGUAGE plpgsql STABLE
+AS $$
+DECLARE
+    c queen.log_consumers;
+BEGIN
+    SELECT * INTO c FROM queen.log_consumer_of_v1(p.id, p_group);
+    IF NOT FOUND AND p_start IS NOT NULL THEN
+        c.committed := queen.log_seed_offset_v1(p.id, p.log_start, p.last_offset, p_start);
+    END IF;
+    RETURN c;
+END
+$$;
+
 -- Returns the names of a group's held partitions in order, at most p_limit of them. A
 -- partition has one state: halted comes before paused, and paused before waiting. A pause of the whole
 -- group lists the partitions that have messages for it.
@@ -42,12 +58,14 @@ SET jit = off
 AS $$
 DECLARE
     v_paused BOOLEAN := EXISTS (SELECT FROM queen.log_group_pause_v1(p_queue_id, p_group));
+    v_start  TIMESTAMPTZ := COALESCE((SELECT r.r_at FROM queen.log_subscription_record_v1(p_queue_id, p_group) AS r), '-infinity');
 BEGIN
     RETURN QUERY
     WITH parts AS NOT MATERIALIZED (
-        SELECT p.name, c.halted_offset, c.retry_at, p.last_offset > greatest(c.committed, p.log_start - 1) AS pending
+        SELECT p.name, c.halted_offset, c.retry_at, p.last_offset > greatest(COALESCE(c.committed, n.r_next - 1), p.log_start - 1) AS pending
         FROM queen.log_partitions AS p
         LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
+        CROSS JOIN LATERAL queen.log_start_offset_v1(p.id, p.log_start, p.last_offset, p.oldest_live_at, p.last_write_at, v_start) AS n
         WHERE p.queue_id = p_queue_id AND (p_after IS NULL OR p.name > p_after) AND (p_partition IS NULL OR p.name = p_partition)
     ), pauses AS NOT MATERIALIZED (
         SELECT z.partition_name AS name FROM queen.log_pauses AS z
@@ -90,6 +108,7 @@ DECLARE
     v_queue     queen.queues;
     v_pause     queen.log_pauses;
     v_conflates BOOLEAN;
+    v_start     TIMESTAMPTZ;
     v_rows      JSONB[];
     v_names     TEXT[];
 BEGIN
@@ -99,6 +118,7 @@ BEGIN
     END IF;
     SELECT * INTO v_pause FROM queen.log_group_pause_v1(v_queue.id, p_group);
     v_conflates := queen.log_conflates_v1(p_tenant, v_queue.id, p_group);
+    v_start := (SELECT r.r_at FROM queen.log_subscription_record_v1(v_queue.id, p_group) AS r);
 
     SELECT array_agg(jsonb_build_object(
                'partition', n.r_name,
@@ -119,8 +139,7 @@ BEGIN
     ) AS n
     LEFT JOIN LATERAL (
         SELECT x::queen.log_partitions AS part FROM queen.log_partition_named_v1(v_queue.id, n.r_name) AS x OFFSET 0) AS p ON TRUE
-    LEFT JOIN LATERAL (
-        SELECT k AS cur FROM queen.log_consumers AS k WHERE k.partition_id = (p.part).id AND k.consumer_group = p_group OFFSET 0) AS c ON TRUE
+    CROSS JOIN LATERAL (SELECT queen.log_cursor_or_start_v1(p.part, p_group, v_start) AS cur OFFSET 0) AS c
     LEFT JOIN LATERAL (
         SELECT x.paused_at FROM queen.log_pauses AS x
         WHERE x.queue_id = v_queue.id AND x.consumer_group = p_group AND x.partition_name = n.r_name AND x.paused_until > now()

@@ -4,31 +4,6 @@
 -- Locks: only those of a SELECT.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
--- Returns the creation time of the segment that contains an offset, or of the next segment if
--- retention has deleted that one, or NULL if there is none. It costs two index probes, because the
--- end_offset test is outside the LIMIT 1 subquery. The body is a single SELECT so that the planner
--- inlines it in a FROM clause.
-CREATE OR REPLACE FUNCTION queen.log_pending_since_v1(p_pid UUID, p_wanted BIGINT)
-RETURNS TABLE (r_at TIMESTAMPTZ)
-LANGUAGE sql STABLE
-AS $$
-    SELECT COALESCE(
-        (SELECT h.created_at
-         FROM (
-             SELECT s.end_offset, s.created_at
-             FROM queen.log_segments AS s
-             WHERE s.partition_id = p_pid AND s.base_offset <= p_wanted
-             ORDER BY s.base_offset DESC
-             LIMIT 1
-         ) AS h
-         WHERE h.end_offset >= p_wanted),
-        (SELECT s.created_at
-         FROM queen.log_segments AS s
-         WHERE s.partition_id = p_pid AND s.base_offset > p_wanted
-         ORDER BY s.base_offset
-         LIMIT 1))
-$$;
-
 -- The scalar form of log_pending_since_v1.
 CREATE OR REPLACE FUNCTION queen.log_oldest_pending_at_v1(p_pid UUID, p_wanted BIGINT)
 RETURNS TIMESTAMPTZ
@@ -37,26 +12,104 @@ AS $$
     SELECT o.r_at FROM queen.log_pending_since_v1(p_pid, p_wanted) AS o
 $$;
 
--- Returns, for each partition that has cursors, the slowest cursor and the number of messages under
--- live leases. Named groups take precedence, so that one stray pop without a group does not keep
--- messages pending for ever.
+-- Returns, for each partition that has cursors, the slowest one of a named group, the slowest of all,
+-- the number of named groups and a checksum of their names, and the number of messages under live
+-- leases (NULL without any lease).
 --
 -- The function is inlined like a view, so the caller's condition on the partition limits what is
 -- read. For a single partition, call it in a subquery with OFFSET 0; otherwise the planner
 -- aggregates all partitions and joins the result.
-CREATE OR REPLACE FUNCTION queen.log_cursor_figures_v1()
-RETURNS TABLE (r_partition_id UUID, r_slowest BIGINT, r_leased NUMERIC)
+CREATE OR REPLACE FUNCTION queen.log_cursor_sums_v1()
+RETURNS TABLE (r_pid UUID, r_named BIGINT, r_any BIGINT, r_count BIGINT, r_checksum BIGINT, r_leased NUMERIC)
 LANGUAGE sql STABLE
 AS $$
-    SELECT k.partition_id,
-           COALESCE(min(k.committed) FILTER (WHERE k.consumer_group <> '__QUEUE_MODE__'), min(k.committed)),
+    SELECT k.partition_id, min(k.committed) FILTER (WHERE k.consumer_group <> '__QUEUE_MODE__'), min(k.committed),
+           count(*) FILTER (WHERE k.consumer_group <> '__QUEUE_MODE__'),
+           bit_xor(hashtextextended(k.consumer_group, 0)) FILTER (WHERE k.consumer_group <> '__QUEUE_MODE__'),
            sum(greatest(k.batch_end - k.committed, 0)) FILTER (WHERE k.lease_expires_at > now())
     FROM queen.log_consumers AS k
     GROUP BY k.partition_id
 $$;
 
--- Computes, for one partition, the next offset that the slowest cursor needs and the numbers of
--- retained and pending messages. A NULL p_slowest means that there is no cursor.
+-- The released form of log_cursor_sums_v1.
+CREATE OR REPLACE FUNCTION queen.log_cursor_figures_v1()
+RETURNS TABLE (r_partition_id UUID, r_slowest BIGINT, r_leased NUMERIC)
+LANGUAGE sql STABLE
+AS $$
+    SELECT k.r_pid, COALESCE(k.r_named, k.r_any), k.r_leased FROM queen.log_cursor_sums_v1() AS k
+$$;
+
+-- Returns the named subscribers of each queue that has any, as aligned arrays with the latest start first,
+-- and their checksum as in log_cursor_sums_v1.
+CREATE OR REPLACE FUNCTION queen.log_named_subscribers_v1()
+RETURNS TABLE (r_queue_id UUID, r_groups TEXT[], r_starts TIMESTAMPTZ[], r_checksum BIGINT)
+LANGUAGE sql STABLE
+AS $$
+    SELECT s.r_queue_id, array_agg(s.r_group ORDER BY s.r_at DESC, s.r_group), array_agg(s.r_at ORDER BY s.r_at DESC, s.r_group),
+           bit_xor(hashtextextended(s.r_group, 0))
+    FROM queen.log_subscribers_v1() AS s
+    WHERE s.r_group <> '__QUEUE_MODE__'
+    GROUP BY s.r_queue_id
+$$;
+
+-- Returns the last offset that the slowest group has completed in a partition, or NULL if no group has a
+-- position there. Named groups take precedence, so that one stray pop without a group does not keep
+-- messages pending for ever. The parameters are those of log_start_offset_v1, then the results of
+-- log_named_subscribers_v1 and of log_cursor_sums_v1.
+--
+-- Of the subscribers without a cursor, the one with the earliest start is the slowest. The usual cases
+-- need no subquery: the checksums show that there is none, or the partition is newer than every
+-- subscription. Collecting and comparing the names themselves is much slower.
+CREATE OR REPLACE FUNCTION queen.log_slowest_v1(
+    p_pid UUID, p_log_start BIGINT, p_last BIGINT, p_oldest TIMESTAMPTZ, p_written TIMESTAMPTZ,
+    p_groups TEXT[], p_starts TIMESTAMPTZ[], p_checksum BIGINT, p_named BIGINT, p_any BIGINT, p_count BIGINT, p_cursors_checksum BIGINT)
+RETURNS TABLE (r_slowest BIGINT)
+LANGUAGE sql STABLE
+AS $$
+    SELECT COALESCE(least(p_named, CASE
+        WHEN p_groups IS NULL OR p_checksum = p_cursors_checksum OR p_named < p_log_start THEN NULL
+        WHEN COALESCE(p_count, 0) < cardinality(p_groups) AND (p_starts[1] <= p_oldest OR p_last < p_log_start) THEN p_log_start - 1
+        ELSE (
+            SELECT n.r_next - 1
+            FROM (
+                SELECT min(u.at) AS at FROM (SELECT unnest(p_groups) AS name, unnest(p_starts) AS at) AS u
+                WHERE NOT EXISTS (SELECT FROM queen.log_consumers AS c WHERE c.partition_id = p_pid AND c.consumer_group = u.name OFFSET 0)
+            ) AS e
+            CROSS JOIN LATERAL queen.log_start_offset_v1(p_pid, p_log_start, p_last, p_oldest, p_written, e.at) AS n
+            WHERE e.at IS NOT NULL) END), p_any)
+$$;
+
+-- Reads the cursors of one partition, and returns log_slowest_v1 and the number of leased messages.
+CREATE OR REPLACE FUNCTION queen.log_progress_v1(
+    p_pid UUID, p_log_start BIGINT, p_last BIGINT, p_oldest TIMESTAMPTZ, p_written TIMESTAMPTZ,
+    p_groups TEXT[], p_starts TIMESTAMPTZ[], p_checksum BIGINT)
+RETURNS TABLE (r_slowest BIGINT, r_leased NUMERIC)
+LANGUAGE sql STABLE
+AS $$
+    SELECT w.r_slowest, c.r_leased
+    FROM (SELECT) AS one
+    LEFT JOIN (SELECT k.* FROM queen.log_cursor_sums_v1() AS k WHERE k.r_pid = p_pid OFFSET 0) AS c ON TRUE
+    CROSS JOIN LATERAL queen.log_slowest_v1(p_pid, p_log_start, p_last, p_oldest, p_written,
+        p_groups, p_starts, p_checksum, c.r_named, c.r_any, c.r_count, c.r_checksum) AS w
+    OFFSET 0
+$$;
+
+-- Returns log_named_subscribers_v1 for one queue, or NULLs. A function scan reads them once, however
+-- many partitions it is joined to.
+CREATE OR REPLACE FUNCTION queen.log_queue_starts_v1(p_queue_id UUID, OUT r_groups TEXT[], OUT r_starts TIMESTAMPTZ[], OUT r_checksum BIGINT)
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET jit = off
+AS $$
+BEGIN
+    SELECT s.r_groups, s.r_starts, s.r_checksum INTO r_groups, r_starts, r_checksum
+    FROM queen.log_named_subscribers_v1() AS s WHERE s.r_queue_id = p_queue_id;
+END
+$$;
+
+-- Computes, for one partition, the next offset that the slowest group needs and the numbers of
+-- retained and pending messages. A NULL p_slowest means that no group has a position.
 CREATE OR REPLACE FUNCTION queen.log_lane_figures_v1(p_log_start BIGINT, p_last_offset BIGINT, p_slowest BIGINT)
 RETURNS TABLE (r_wanted BIGINT, r_total BIGINT, r_pending BIGINT)
 LANGUAGE sql IMMUTABLE
@@ -92,10 +145,9 @@ AS $$
     SELECT p.id, p.name, p.created_at, w.r_wanted, w.r_total, w.r_pending,
            least(COALESCE(c.r_leased, 0), w.r_pending)::BIGINT,
            queen.log_completed_v1(w.r_total, w.r_pending, d.n), d.n
-    FROM queen.log_partitions AS p
-    LEFT JOIN LATERAL (
-        SELECT k.r_slowest, k.r_leased FROM queen.log_cursor_figures_v1() AS k WHERE k.r_partition_id = p.id OFFSET 0
-    ) AS c ON TRUE
+    FROM queen.log_queue_starts_v1(p_queue_id) AS s
+    CROSS JOIN queen.log_partitions AS p
+    CROSS JOIN LATERAL queen.log_progress_v1(p.id, p.log_start, p.last_offset, p.oldest_live_at, p.last_write_at, s.r_groups, s.r_starts, s.r_checksum) AS c
     CROSS JOIN LATERAL (SELECT count(*) AS n FROM queen.log_dlq AS x WHERE x.partition_id = p.id) AS d
     CROSS JOIN LATERAL queen.log_lane_figures_v1(p.log_start, p.last_offset, c.r_slowest) AS w
     WHERE p.queue_id = p_queue_id

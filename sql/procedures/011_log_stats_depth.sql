@@ -4,7 +4,7 @@
 -- Re-applying is safe: the DROP shares a transaction with its CREATE.
 
 -- Returns the backlog of a queue for its slowest group or for p_group, or NULL for an unknown
--- queue. A partition in which the group has no cursor counts as entirely pending. With p_list, at
+-- queue. A partition in which the group has no position counts as entirely pending. With p_list, at
 -- most 10,000 partitions are listed.
 --
 -- Holds and conflation belong to a group, so they count only if p_group is given. Nothing in a held
@@ -29,6 +29,8 @@ DECLARE
     v_queue      UUID;
     v_paused     BOOLEAN;
     v_conflation BOOLEAN;
+    v_start      TIMESTAMPTZ;
+    v_named      RECORD;
     v_sums       JSONB;
 BEGIN
     SELECT q.id INTO v_queue FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue;
@@ -37,20 +39,24 @@ BEGIN
     END IF;
     v_paused := EXISTS (SELECT FROM queen.log_group_pause_v1(v_queue, p_group));
     v_conflation := queen.log_conflates_v1(p_tenant, v_queue, p_group) IS TRUE;
+    v_start := COALESCE((SELECT r.r_at FROM queen.log_subscription_record_v1(v_queue, p_group) AS r), '-infinity');
+    SELECT * INTO v_named FROM queen.log_queue_starts_v1(v_queue);
     WITH parts AS MATERIALIZED (
         SELECT p.name, f.r_pending AS pending, n.processing, h.held, CASE WHEN h.held THEN 0 ELSE f.r_pending - n.processing END AS ready
         FROM queen.log_partitions AS p
         LEFT JOIN LATERAL (
             SELECT k.r_slowest AS slowest, k.r_leased AS leased, NULL::TIMESTAMPTZ AS held_until
-            FROM queen.log_cursor_figures_v1() AS k
-            WHERE p_group IS NULL AND k.r_partition_id = p.id
+            FROM queen.log_progress_v1(p.id, p.log_start, p.last_offset, p.oldest_live_at, p.last_write_at,
+                v_named.r_groups, v_named.r_starts, v_named.r_checksum) AS k
+            WHERE p_group IS NULL
             UNION ALL
             SELECT k.committed, CASE WHEN k.lease_expires_at > now() THEN greatest(k.batch_end - k.committed, 0) END,
                    queen.log_held_until_v1(v_queue, FALSE, p_group, NULL, k)
             FROM queen.log_consumers AS k
             WHERE k.partition_id = p.id AND k.consumer_group = p_group
         ) AS c ON TRUE
-        CROSS JOIN LATERAL queen.log_lane_figures_v1(p.log_start, p.last_offset, c.slowest) AS f
+        CROSS JOIN LATERAL queen.log_start_offset_v1(p.id, p.log_start, p.last_offset, p.oldest_live_at, p.last_write_at, v_start) AS o
+        CROSS JOIN LATERAL queen.log_lane_figures_v1(p.log_start, p.last_offset, COALESCE(c.slowest, o.r_next - 1)) AS f
         CROSS JOIN LATERAL (SELECT least(COALESCE(c.leased, 0), f.r_pending)::BIGINT AS processing) AS n
         -- The pauses are read once, which is much faster than a lookup for each partition.
         CROSS JOIN LATERAL (

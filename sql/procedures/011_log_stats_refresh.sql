@@ -44,6 +44,7 @@ RETURNS TABLE (
 LANGUAGE plpgsql STABLE
 SET plan_cache_mode = force_custom_plan
 SET enable_nestloop = off
+SET enable_sort = off
 SET work_mem = '32MB'
 SET max_parallel_workers_per_gather = 0
 SET jit = off
@@ -74,21 +75,25 @@ BEGIN
                array_agg(l.bound) FILTER (WHERE l.pending > 0 AND NOT l.exact) AS bounds
         FROM (
             SELECT p.id, p.queue_id, COALESCE(p.oldest_live_at, '-infinity') AS bound,
-                   c.r_leased AS leased, d.n AS dead_letter, f.r_wanted AS wanted, f.r_total AS total, f.r_pending AS pending,
+                   p.r_leased AS leased, d.n AS dead_letter, f.r_wanted AS wanted, f.r_total AS total, f.r_pending AS pending,
                    p.oldest_live_at IS NOT NULL AND f.r_wanted = p.log_start AS exact
-            FROM queen.log_partitions AS p
-            LEFT JOIN (
-                SELECT k.* FROM queen.log_cursor_figures_v1() AS k
-                WHERE k.r_partition_id >= p_first AND k.r_partition_id <= v_last
-            ) AS c ON c.r_partition_id = p.id
+            FROM (
+                SELECT x.id, x.queue_id, x.log_start, x.last_offset, x.oldest_live_at, w.r_slowest, c.r_leased
+                FROM queen.log_partitions AS x
+                LEFT JOIN queen.log_named_subscribers_v1() AS g ON g.r_queue_id = x.queue_id
+                LEFT JOIN (SELECT k.* FROM queen.log_cursor_sums_v1() AS k WHERE k.r_pid >= p_first AND k.r_pid <= v_last) AS c ON c.r_pid = x.id
+                CROSS JOIN LATERAL queen.log_slowest_v1(x.id, x.log_start, x.last_offset, x.oldest_live_at, x.last_write_at,
+                    g.r_groups, g.r_starts, g.r_checksum, c.r_named, c.r_any, c.r_count, c.r_checksum) AS w
+                WHERE x.id >= p_first AND x.id <= v_last
+                OFFSET 0
+            ) AS p
             LEFT JOIN (
                 SELECT x.partition_id, count(*) AS n
                 FROM queen.log_dlq AS x
                 WHERE x.partition_id >= p_first AND x.partition_id <= v_last
                 GROUP BY x.partition_id
             ) AS d ON d.partition_id = p.id
-            CROSS JOIN LATERAL queen.log_lane_figures_v1(p.log_start, p.last_offset, c.r_slowest) AS f
-            WHERE p.id >= p_first AND p.id <= v_last
+            CROSS JOIN LATERAL queen.log_lane_figures_v1(p.log_start, p.last_offset, p.r_slowest) AS f
         ) AS l
         GROUP BY l.queue_id
     ) AS s

@@ -27,10 +27,9 @@ AS $$
     FROM unnest(p_queues) WITH ORDINALITY AS u (id, position)
     CROSS JOIN LATERAL (
         SELECT COALESCE(sum(f.r_pending), 0)::BIGINT AS pending
-        FROM queen.log_partitions AS p
-        LEFT JOIN LATERAL (
-            SELECT k.r_slowest FROM queen.log_cursor_figures_v1() AS k WHERE k.r_partition_id = p.id OFFSET 0
-        ) AS c ON TRUE
+        FROM queen.log_queue_starts_v1(u.id) AS s
+        CROSS JOIN queen.log_partitions AS p
+        CROSS JOIN LATERAL queen.log_progress_v1(p.id, p.log_start, p.last_offset, p.oldest_live_at, p.last_write_at, s.r_groups, s.r_starts, s.r_checksum) AS c
         CROSS JOIN LATERAL queen.log_lane_figures_v1(p.log_start, p.last_offset, c.r_slowest) AS f
         WHERE p.queue_id = u.id AND p.last_offset >= p.log_start
     ) AS n

@@ -4,46 +4,8 @@
 -- Locks: only those of a SELECT.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
--- Returns the first retained offset whose segment is not older than p_at, or the next offset to be
--- written: one above log_seed_offset_v1. It reads segments only if p_at lies between the partition's
--- first and last write; last_write_at may be a second behind. The body is a single SELECT so that the
--- planner inlines it, because a function call for each partition is several times slower.
-CREATE OR REPLACE FUNCTION queen.log_next_at_v1(p queen.log_partitions, p_at TIMESTAMPTZ)
-RETURNS TABLE (r_next BIGINT)
-LANGUAGE sql STABLE
-AS $$
-    SELECT CASE WHEN p_at <= p.oldest_live_at THEN p.log_start
-                WHEN p.last_offset < p.log_start OR p_at > p.last_write_at + INTERVAL '2 seconds' THEN p.last_offset + 1
-                ELSE COALESCE((
-                    SELECT s.base_offset FROM queen.log_segments AS s
-                    WHERE s.partition_id = p.id AND s.base_offset >= p.log_start AND s.created_at >= p_at
-                    ORDER BY s.base_offset
-                    LIMIT 1), p.last_offset + 1) END
-$$;
-
--- Returns the groups that are subscribed to a tenant's queues, or to p_queue_id, with the time from
--- which each wants messages. It follows the rules of log_subscription_record_v1.
-CREATE OR REPLACE FUNCTION queen.log_subscriptions_v1(p_tenant UUID, p_queue_id UUID)
-RETURNS TABLE (r_queue_id UUID, r_group TEXT, r_at TIMESTAMPTZ)
-LANGUAGE sql STABLE
-AS $$
-    SELECT DISTINCT ON (s.queue_id, s.consumer_group) s.queue_id, s.consumer_group, s.at
-    FROM (
-        SELECT m.queue_id, m.consumer_group, COALESCE(m.seed_from, m.subscription_timestamp) AS at, TRUE AS own
-        FROM queen.consumer_groups_metadata AS m
-        WHERE m.tenant_id = p_tenant AND m.queue_id IS NOT NULL AND m.partition_name = '' AND m.namespace = '' AND m.task = ''
-        UNION ALL
-        SELECT q.id, m.consumer_group, m.subscription_timestamp, FALSE
-        FROM queen.consumer_groups_metadata AS m
-        JOIN queen.queues AS q ON q.tenant_id = m.tenant_id AND m.namespace IN ('', q.namespace) AND m.task IN ('', q.task)
-        WHERE m.tenant_id = p_tenant AND m.queue_id IS NULL AND m.partition_name = ''
-    ) AS s
-    WHERE p_queue_id IS NULL OR s.queue_id = p_queue_id
-    ORDER BY s.queue_id, s.consumer_group, s.own DESC, s.at
-$$;
-
 -- Returns one row for each group and partition of a tenant. Each of the other parameters filters
--- unless it is NULL. A subscribed group without a cursor stands where its first pop would start.
+-- unless it is NULL.
 --
 -- r_since is when the message at r_next was written, if that is known without reading a segment, and
 -- r_bound is a lower bound of that time. As in log_stuck_v1, a pause of the whole group marks only
@@ -64,38 +26,22 @@ RETURNS TABLE (
 )
 LANGUAGE sql STABLE
 AS $$
-    SELECT l.queue_id, l.consumer_group, l.id, l.name, l.next, greatest(l.last_offset - l.next + 1, 0),
-           CASE WHEN l.next = l.log_start THEN l.oldest_live_at END, COALESCE(l.oldest_live_at, '-infinity'),
-           l.total_consumed,
-           CASE WHEN l.halted THEN 'halted'
-                WHEN z.id IS NOT NULL OR g.id IS NOT NULL AND l.next <= l.last_offset THEN 'paused'
-                WHEN l.waiting THEN 'waiting'
-                WHEN l.leased THEN 'leased'
-                WHEN l.next <= l.last_offset THEN 'pending'
+    SELECT l.r_queue_id, l.r_group, l.r_pid, l.r_name, l.r_next, greatest(l.r_last - l.r_next + 1, 0),
+           CASE WHEN l.r_next = l.r_log_start THEN l.r_oldest END, COALESCE(l.r_oldest, '-infinity'),
+           l.r_consumed,
+           CASE WHEN l.r_halted THEN 'halted'
+                WHEN z.id IS NOT NULL OR g.id IS NOT NULL AND l.r_next <= l.r_last THEN 'paused'
+                WHEN l.r_retry_at > now() THEN 'waiting'
+                WHEN l.r_leased_until > now() THEN 'leased'
+                WHEN l.r_next <= l.r_last THEN 'pending'
                 ELSE 'caught_up' END
-    FROM (
-        SELECT p.queue_id, c.consumer_group, p.id, p.name, p.log_start, p.last_offset, p.oldest_live_at,
-               greatest(c.committed + 1, p.log_start) AS next, c.total_consumed, c.halted_offset IS NOT NULL AS halted,
-               c.retry_at > now() AS waiting, c.lease_expires_at > now() AS leased
-        FROM queen.queues AS q
-        JOIN queen.log_partitions AS p ON p.queue_id = q.id
-        JOIN queen.log_consumers AS c ON c.partition_id = p.id
-        WHERE q.tenant_id = p_tenant AND (p_queue_id IS NULL OR q.id = p_queue_id)
-          AND (p_group IS NULL OR c.consumer_group = p_group) AND (p_pid IS NULL OR p.id = p_pid)
-        UNION ALL
-        SELECT p.queue_id, s.r_group, p.id, p.name, p.log_start, p.last_offset, p.oldest_live_at,
-               n.r_next, 0, FALSE, FALSE, FALSE
-        FROM queen.log_subscriptions_v1(p_tenant, p_queue_id) AS s
-        JOIN queen.log_partitions AS p ON p.queue_id = s.r_queue_id
-        CROSS JOIN LATERAL queen.log_next_at_v1(p, s.r_at) AS n
-        WHERE (p_queue_id IS NULL OR p.queue_id = p_queue_id)
-          AND (p_group IS NULL OR s.r_group = p_group) AND (p_pid IS NULL OR p.id = p_pid)
-          AND NOT EXISTS (SELECT FROM queen.log_consumers AS c WHERE c.partition_id = p.id AND c.consumer_group = s.r_group)
-    ) AS l
+    FROM queen.log_readers_v1() AS l
     LEFT JOIN queen.log_pauses AS z
-        ON z.queue_id = l.queue_id AND z.consumer_group = l.consumer_group AND z.partition_name = l.name AND z.paused_until > now()
+        ON z.queue_id = l.r_queue_id AND z.consumer_group = l.r_group AND z.partition_name = l.r_name AND z.paused_until > now()
     LEFT JOIN queen.log_pauses AS g
-        ON g.queue_id = l.queue_id AND g.consumer_group = l.consumer_group AND g.partition_name IS NULL AND g.paused_until > now()
+        ON g.queue_id = l.r_queue_id AND g.consumer_group = l.r_group AND g.partition_name IS NULL AND g.paused_until > now()
+    WHERE l.r_tenant = p_tenant AND (p_queue_id IS NULL OR l.r_queue_id = p_queue_id)
+      AND (p_group IS NULL OR l.r_group = p_group) AND (p_pid IS NULL OR l.r_pid = p_pid)
 $$;
 
 -- Describes one row of log_positions_v1 in full. The attempts, retries and error are those of the
@@ -242,10 +188,7 @@ BEGIN
             FROM (SELECT * FROM queen.log_positions_v1(p_tenant, v_queue_id, NULL, NULL) OFFSET 0) AS l
             GROUP BY l.r_queue_id, l.r_group
         ), known AS (
-            SELECT s.r_queue_id AS queue_id, s.r_group AS name FROM queen.log_subscriptions_v1(p_tenant, v_queue_id) AS s
-            UNION
-            SELECT z.queue_id, z.consumer_group FROM queen.log_pauses AS z
-            WHERE z.partition_name IS NULL AND z.paused_until > now() AND (v_queue_id IS NULL OR z.queue_id = v_queue_id)
+            SELECT k.r_queue_id AS queue_id, k.r_group AS name FROM queen.log_known_groups_v1(p_tenant, v_queue_id) AS k
         )
         SELECT COALESCE(jsonb_agg(jsonb_build_object(
                    'name', g.name,

@@ -4,20 +4,12 @@
 -- Locks: only those of a SELECT.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
--- Returns the consumption state of a partition: the last completed offset, whether a lease is live,
--- and which kinds of cursor exist. A message is completed when all named groups have passed it or,
--- if there are none, when the queue mode has.
+-- Returns log_consumption_v1 for one partition.
 CREATE OR REPLACE FUNCTION queen.log_lane_progress_v1(p_pid UUID)
 RETURNS TABLE (r_done BIGINT, r_leased BOOLEAN, r_named BIGINT, r_queue_mode BOOLEAN, r_lease TIMESTAMPTZ)
 LANGUAGE sql STABLE
 AS $$
-    SELECT COALESCE(min(c.committed) FILTER (WHERE c.consumer_group <> '__QUEUE_MODE__'), max(c.committed), -1),
-           COALESCE(bool_or(c.lease_expires_at > now()), FALSE),
-           count(*) FILTER (WHERE c.consumer_group <> '__QUEUE_MODE__'),
-           COALESCE(bool_or(c.consumer_group = '__QUEUE_MODE__'), FALSE),
-           max(c.lease_expires_at) FILTER (WHERE c.consumer_group = '__QUEUE_MODE__' AND c.lease_expires_at > now())
-    FROM queen.log_consumers AS c
-    WHERE c.partition_id = p_pid
+    SELECT c.r_done, c.r_leased, c.r_named, c.r_queue_mode, c.r_lease FROM queen.log_consumption_v1(ARRAY[p_pid]) AS c
 $$;
 
 -- Returns the status of a message.
@@ -36,10 +28,9 @@ AS $$
     SELECT jsonb_build_object('hasQueueMode', m.plain, 'busGroupsCount', m.named,
         'type', CASE WHEN m.plain AND m.named > 0 THEN 'hybrid' WHEN m.plain THEN 'queue' WHEN m.named > 0 THEN 'bus' ELSE 'none' END)
     FROM (
-        SELECT COALESCE(bool_or(c.consumer_group = '__QUEUE_MODE__'), FALSE) AS plain,
-               count(DISTINCT c.consumer_group) FILTER (WHERE c.consumer_group <> '__QUEUE_MODE__') AS named
-        FROM queen.log_consumers AS c
-        WHERE c.partition_id = ANY (p_pids)
+        SELECT COALESCE(bool_or(c.r_group = '__QUEUE_MODE__'), FALSE) AS plain,
+               count(DISTINCT c.r_group) FILTER (WHERE c.r_group <> '__QUEUE_MODE__') AS named
+        FROM queen.log_readers_of_v1(p_pids) AS c
     ) AS m
 $$;
 
@@ -168,10 +159,10 @@ AS $$
         'retryCount', CASE WHEN d.id IS NULL THEN 0 ELSE COALESCE(d.retry_count, q.retry_limit, 3) END,
         'leaseExpiresAt', queen.iso_ms_v1(g.r_lease),
         'consumerGroups', COALESCE((
-            SELECT jsonb_agg(jsonb_build_object('name', c.consumer_group, 'group', c.consumer_group, 'consumed', c.committed >= p_off,
-                       'leaseExpiresAt', queen.iso_ms_v1(CASE WHEN c.lease_expires_at > now() THEN c.lease_expires_at END))
-                   ORDER BY c.consumer_group COLLATE "C")
-            FROM queen.log_consumers AS c WHERE c.partition_id = p.id), '[]'),
+            SELECT jsonb_agg(jsonb_build_object('name', c.r_group, 'group', c.r_group, 'consumed', c.r_committed >= p_off,
+                       'leaseExpiresAt', queen.iso_ms_v1(CASE WHEN c.r_leased_until > now() THEN c.r_leased_until END))
+                   ORDER BY c.r_group COLLATE "C")
+            FROM queen.log_readers_of_v1(ARRAY[p.id]) AS c), '[]'),
         'mode', queen.log_mode_v1(ARRAY[p.id]),
         'queueConfig', jsonb_build_object('leaseTime', q.lease_time, 'retryLimit', q.retry_limit, 'priority', q.priority,
             'ttl', q.ttl, 'retryDelay', q.retry_delay) || queen.queue_failure_options_v1(q))

@@ -14,19 +14,35 @@ ALTER TABLE queen.log_partitions ADD COLUMN IF NOT EXISTS purged_below BIGINT;
 
 -- Returns the range of offsets in a partition that can hold messages with p_status, or no row if
 -- there is none. A NULL status matches every message.
+-- The last three parameters are the result of log_queue_starts_v1.
+CREATE OR REPLACE FUNCTION queen.log_browse_span_v2(
+    p_pid UUID, p_floor BIGINT, p_last BIGINT, p_status TEXT,
+    p_log_start BIGINT, p_oldest TIMESTAMPTZ, p_written TIMESTAMPTZ, p_groups TEXT[], p_starts TIMESTAMPTZ[], p_checksum BIGINT)
+RETURNS TABLE (r_high BIGINT, r_low BIGINT)
+LANGUAGE sql STABLE
+AS $$
+    SELECT CASE WHEN p_status = 'completed' THEN least(g.r_slowest, p_last) ELSE p_last END,
+           CASE WHEN p_status IN ('pending', 'processing') THEN greatest(g.r_slowest + 1, p_floor) ELSE p_floor END
+    FROM (SELECT) AS x
+    LEFT JOIN LATERAL queen.log_progress_v1(p_pid, p_log_start, p_last, p_oldest, p_written, p_groups, p_starts, p_checksum) AS g ON p_status IS NOT NULL
+    WHERE p_last >= p_floor AND CASE p_status
+        WHEN 'completed' THEN g.r_slowest >= p_floor
+        WHEN 'pending' THEN COALESCE(g.r_slowest, -1) < p_last AND g.r_leased IS NULL
+        WHEN 'processing' THEN g.r_slowest < p_last AND g.r_leased IS NOT NULL
+        ELSE TRUE END
+$$;
+
+-- The same for a single partition.
 CREATE OR REPLACE FUNCTION queen.log_browse_span_v1(p_pid UUID, p_floor BIGINT, p_last BIGINT, p_status TEXT)
 RETURNS TABLE (r_high BIGINT, r_low BIGINT)
 LANGUAGE sql STABLE
 AS $$
-    SELECT CASE WHEN p_status = 'completed' THEN least(g.r_done, p_last) ELSE p_last END,
-           CASE WHEN p_status IN ('pending', 'processing') THEN greatest(g.r_done + 1, p_floor) ELSE p_floor END
-    FROM (SELECT) AS x
-    LEFT JOIN LATERAL queen.log_lane_progress_v1(p_pid) AS g ON p_status IS NOT NULL
-    WHERE p_last >= p_floor AND CASE p_status
-        WHEN 'completed' THEN g.r_done >= p_floor
-        WHEN 'pending' THEN g.r_done < p_last AND NOT g.r_leased
-        WHEN 'processing' THEN g.r_done < p_last AND g.r_leased
-        ELSE TRUE END
+    SELECT s.r_high, s.r_low
+    FROM queen.log_partitions AS p
+    CROSS JOIN LATERAL queen.log_queue_starts_v1(p.queue_id) AS g
+    CROSS JOIN LATERAL queen.log_browse_span_v2(p.id, p_floor, p_last, p_status,
+        p.log_start, p.oldest_live_at, p.last_write_at, g.r_groups, g.r_starts, g.r_checksum) AS s
+    WHERE p.id = p_pid
 $$;
 
 -- Returns the p_lanes most recently written partitions of some queues, not before p_since, with
@@ -76,10 +92,12 @@ BEGIN
     FROM (
         SELECT l.*, row_number() OVER (PARTITION BY u.id) AS n
         FROM unnest(p_queues) AS u (id)
+        LEFT JOIN LATERAL queen.log_queue_starts_v1(u.id) AS g ON p_status IS NOT NULL
         CROSS JOIN LATERAL (
             SELECT p.id, p.last_write_at, p.txns_start, s.r_high, s.r_low
             FROM queen.log_partitions AS p
-            CROSS JOIN LATERAL queen.log_browse_span_v1(p.id, greatest(p.txns_start, p.purged_below), p.last_offset, p_status) AS s
+            CROSS JOIN LATERAL queen.log_browse_span_v2(p.id, greatest(p.txns_start, p.purged_below), p.last_offset, p_status,
+                p.log_start, p.oldest_live_at, p.last_write_at, g.r_groups, g.r_starts, g.r_checksum) AS s
             WHERE p.queue_id = u.id AND p.last_write_at >= v_since
             ORDER BY p.last_write_at DESC, p.id DESC
             LIMIT v_few
@@ -98,10 +116,12 @@ BEGIN
     RETURN QUERY
     SELECT l.id, l.last_write_at, l.r_high, l.r_low, l.txns_start
     FROM unnest(p_queues) AS q (id)
+    LEFT JOIN LATERAL queen.log_queue_starts_v1(q.id) AS g ON p_status IS NOT NULL
     CROSS JOIN LATERAL (
         SELECT p.id, p.last_write_at, p.txns_start, s.r_high, s.r_low
         FROM queen.log_partitions AS p
-        CROSS JOIN LATERAL queen.log_browse_span_v1(p.id, greatest(p.txns_start, p.purged_below), p.last_offset, p_status) AS s
+        CROSS JOIN LATERAL queen.log_browse_span_v2(p.id, greatest(p.txns_start, p.purged_below), p.last_offset, p_status,
+            p.log_start, p.oldest_live_at, p.last_write_at, g.r_groups, g.r_starts, g.r_checksum) AS s
         WHERE p.queue_id = q.id AND p.last_write_at >= v_since
         ORDER BY p.last_write_at DESC, p.id DESC
         LIMIT p_lanes

@@ -16,13 +16,12 @@ AS $$
 DECLARE
     v RECORD;
 BEGIN
-    SELECT p.id, p.last_offset, g.r_done, g.r_leased, g.r_named, g.r_lease, q.namespace, q.task, q.priority,
-           (SELECT min(s.base_offset) FROM queen.log_segments AS s WHERE s.partition_id = p.id AND s.base_offset >= p.log_start) AS first_offset,
-           ARRAY(SELECT c.committed FROM queen.log_consumers AS c WHERE c.partition_id = p.id AND c.consumer_group <> '__QUEUE_MODE__') AS committed
+    SELECT p.id, p.last_offset, g.r_done, g.r_leased, g.r_named, g.r_lease, g.r_committed, q.namespace, q.task, q.priority,
+           (SELECT min(s.base_offset) FROM queen.log_segments AS s WHERE s.partition_id = p.id AND s.base_offset >= p.log_start) AS first_offset
     INTO v
     FROM queen.queues AS q
     CROSS JOIN LATERAL queen.log_partition_named_v1(q.id, p_partition) AS p
-    CROSS JOIN LATERAL queen.log_lane_progress_v1(p.id) AS g
+    CROSS JOIN LATERAL queen.log_consumption_v1(ARRAY[p.id]) AS g
     WHERE q.tenant_id = p_tenant AND q.name = p_queue;
     IF NOT FOUND THEN
         RETURN NULL;
@@ -35,7 +34,7 @@ BEGIN
                 'namespace', COALESCE(v.namespace, ''), 'task', COALESCE(v.task, ''), 'queuePriority', COALESCE(v.priority, 0),
                 'status', t.status, 'queueStatus', t.status,
                 'busStatus', jsonb_build_object('totalGroups', v.r_named,
-                    'consumedBy', (SELECT count(*) FROM unnest(v.committed) AS c (off) WHERE c.off >= m.off)),
+                    'consumedBy', (SELECT count(*) FROM unnest(v.r_committed) AS c (off) WHERE c.off >= m.off)),
                 'segment', jsonb_build_object('seq', m.base_offset, 'frameIdx', m.off - m.base_offset),
                 'createdAt', queen.iso_ms_v1(m.created_at), 'leaseExpiresAt', queen.iso_ms_v1(v.r_lease)) ORDER BY m.off DESC), '[]')
             FROM (

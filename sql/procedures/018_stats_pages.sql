@@ -54,20 +54,20 @@ BEGIN
 END
 $$;
 
--- Describes one partition of the queue p_queue.
-CREATE OR REPLACE FUNCTION queen.log_partition_json_v1(p_queue TEXT, p_pid UUID)
-RETURNS JSONB
+-- Describes some partitions, by name and then by queue.
+CREATE OR REPLACE FUNCTION queen.log_partitions_json_v1(p_pids UUID[])
+RETURNS JSONB[]
 LANGUAGE plpgsql STABLE
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET jit = off
 AS $$
 BEGIN
-    RETURN (
+    RETURN ARRAY(
         SELECT jsonb_build_object(
                    'id', p.id,
                    'name', p.name,
-                   'queue', p_queue,
+                   'queue', q.name,
                    'createdAt', queen.iso_ms_v1(p.created_at),
                    'lastWriteAt', queen.iso_ms_v1(p.last_write_at),
                    'firstOffset', p.log_start,
@@ -79,14 +79,23 @@ BEGIN
                    'haltedGroups', (SELECT count(c.halted_offset) FROM queen.log_consumers AS c WHERE c.partition_id = p.id),
                    'waitingGroups', (SELECT count(*) FROM queen.log_consumers AS c WHERE c.partition_id = p.id AND c.retry_at > now()),
                    'pausedGroups', (
-                       SELECT count(*) FROM queen.log_consumers AS c
-                       WHERE c.partition_id = p.id AND queen.log_paused_until_v1(p.queue_id, c.consumer_group, p.name) > now()))
-        FROM queen.log_partitions AS p
-        LEFT JOIN LATERAL (SELECT k.r_slowest FROM queen.log_cursor_figures_v1() AS k WHERE k.r_partition_id = p.id OFFSET 0) AS k ON TRUE
-        CROSS JOIN LATERAL queen.log_lane_figures_v1(p.log_start, p.last_offset, k.r_slowest) AS f
-        WHERE p.id = p_pid
+                       SELECT count(*) FROM queen.log_readers_of_v1(ARRAY[p.id]) AS r
+                       WHERE q.has_pauses AND queen.log_paused_until_v1(p.queue_id, r.r_group, p.name) > now()))
+        FROM queen.log_consumption_v1(p_pids) AS k
+        CROSS JOIN LATERAL (SELECT x.* FROM queen.log_partitions AS x WHERE x.id = k.r_pid OFFSET 0) AS p
+        CROSS JOIN LATERAL (SELECT x.name, x.has_pauses FROM queen.queues AS x WHERE x.id = p.queue_id OFFSET 0) AS q
+        CROSS JOIN LATERAL queen.log_lane_figures_v1(p.log_start, p.last_offset, k.r_done) AS f
+        ORDER BY p.name, q.name
     );
 END
+$$;
+
+-- Describes one partition of the queue p_queue.
+CREATE OR REPLACE FUNCTION queen.log_partition_json_v1(p_queue TEXT, p_pid UUID)
+RETURNS JSONB
+LANGUAGE sql STABLE
+AS $$
+    SELECT (queen.log_partitions_json_v1(ARRAY[p_pid]))[1]
 $$;
 
 -- Returns one partition with the position of every group that reads it.
@@ -135,7 +144,7 @@ DECLARE
     v_last        TEXT := CASE WHEN 'B' < 'a' AND 'Z' < '_' THEN p_prefix || chr(1114111) END;
 BEGIN
     RETURN (
-        SELECT queen.page_v1('partitions', array_agg(queen.log_partition_json_v1(l.queue, l.id) ORDER BY l.name, l.queue),
+        SELECT queen.page_v1('partitions', queen.log_partitions_json_v1(array_agg(l.id)),
                    array_agg(length(l.queue) || '.' || l.queue || l.name ORDER BY l.name, l.queue), p_limit)
         FROM (
             SELECT q.name::TEXT AS queue, p.id, p.name

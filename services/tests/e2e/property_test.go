@@ -29,10 +29,10 @@ const (
 )
 
 // TestLogBehavesLikeTheModel sends random sequences of the calls of producers, consumers and
-// operators over HTTP, and compares every response and every cursor with the model.
+// operators over HTTP, and compares every response, every cursor and every backlog with the model.
 func TestLogBehavesLikeTheModel(t *testing.T) {
 	t.Parallel()
-	checkModel(t, harness.Shared(t), false)
+	checkModel(t, harness.Start(t), false)
 }
 
 // The same check runs with a random subset of the optimizations switched off, and the broker killed.
@@ -73,6 +73,7 @@ func checkModel(t *testing.T, b *harness.Broker, kills bool) {
 		}
 		// Few groups let the steps of a sequence meet on the same cursors.
 		s.groups = rapid.SliceOfNDistinct(rapid.SampledFrom([]string{"g1", "g2", "g3", harness.QueueMode}), 1, 3, rapid.ID).Draw(rt, "groups")
+		defer b.DeleteQueue(t, s.queue) // the totals of the next sequence must be its own
 		s.configure()
 		s.push()
 		actions := s.actions(kills && limit < 0)
@@ -81,6 +82,7 @@ func checkModel(t *testing.T, b *harness.Broker, kills bool) {
 			s.kill()
 		}
 		rt.Repeat(actions)
+		s.compareAged()
 		passed++
 	})
 	t.Logf("%d sequences; rules applied: %v", run, seen)
@@ -111,6 +113,7 @@ type machine struct {
 	// unannounced has the partitions whose hold the test ended in the database, with "" for all
 	// of a group. A broker may go on leaving them out of pops of the whole queue.
 	unannounced map[reader]bool
+	compared    time.Time // when the latest comparison of backlogs began
 }
 
 // actions returns the steps by name. A step that is listed twice is chosen twice as often.
@@ -120,7 +123,7 @@ func (s *machine) actions(kills bool) map[string]func(*rapid.T) {
 		"ack": s.ack, "ack more": s.ack, "finish": s.finish, "transact": s.transact,
 		"keep failing": s.keepFailing, "keep crashing": s.keepCrashing, "expire": s.expire, "elapse": s.elapse,
 		"configure": s.configure, "pause": s.pause, "resume": s.resume, "resume more": s.resume, "skip": s.skip, "stuck": s.stuck,
-		"consume": s.consume, "seek": s.seek, "purge": s.purge,
+		"consume": s.consume, "seek": s.seek, "purge": s.purge, "backlog": s.compareBacklog,
 	}
 	if kills {
 		steps["kill"] = s.kill

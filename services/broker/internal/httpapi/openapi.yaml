@@ -189,7 +189,10 @@ paths:
     get:
       operationId: popPartition
       summary: Pop from one partition
-      description: Does not register the group and creates nothing. With an empty partition name this is a pop from the queue.
+      description: |
+        Does not subscribe the group to the queue. It creates a missing partition only for a group that
+        starts with new messages, so that the group gets the first one.
+        With an empty partition name this is a pop from the queue.
       tags: [messages]
       x-queen-access: read-write
       parameters:
@@ -716,7 +719,7 @@ paths:
         - {$ref: '#/components/parameters/queueInPath'}
         - name: group
           in: query
-          description: Shows the backlog of this group. Where it has no cursor, the whole partition counts.
+          description: Shows the backlog of this group. Where it has neither a cursor nor a subscription, the whole partition counts.
           schema: {type: string}
         - {name: consumerGroup, in: query, description: 'Another name for `group`.', schema: {type: string}}
         - {$ref: '#/components/parameters/includePartitions'}
@@ -790,8 +793,7 @@ paths:
       operationId: listGroupPage
       summary: List a page of groups, the worst first
       description: |
-        One element for each group and queue. Unlike `/api/v1/consumer-groups`, it includes
-        subscriptions without cursors, and counts the partitions that a group has not read yet.
+        One element for each group and queue.
         With `queue` the values are live. Otherwise a broker reuses them for up to 10 seconds.
       tags: [consumer groups]
       x-queen-access: read-only
@@ -1031,7 +1033,7 @@ paths:
     get:
       operationId: getGroup
       summary: Show the cursors of a group
-      description: A group without cursors yields an empty object. The response holds the cursors of at most 10,000 partitions.
+      description: A group that reads no partition yields an empty object. The response holds at most 10,000 partitions.
       tags: [consumer groups]
       x-queen-access: read-only
       parameters:
@@ -6370,7 +6372,7 @@ components:
       type: string
       enum: [pending, processing, completed, dead_letter]
     MessageMode:
-      description: Which kinds of consumers have cursors.
+      description: Which kinds of consumers read these partitions.
       type: object
       required: [hasQueueMode, busGroupsCount, type]
       properties:

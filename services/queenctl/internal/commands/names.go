@@ -136,7 +136,7 @@ func (a *app) explainNotFound(ctx context.Context, scope client.Scope, err error
 	return err
 }
 
-// liveGroupsRoute lists the groups that have cursors. Unlike the paged list, it is never cached.
+// liveGroupsRoute lists the groups of all queues. Unlike the paged list, it is never cached.
 const liveGroupsRoute = "/api/v1/consumer-groups"
 
 // groupScopes returns the pairs of queue and group that exist now. An empty name matches all.

@@ -4,7 +4,6 @@ import { href } from "../../app/router";
 import { count, counted, decimal, duration } from "../../ui/format";
 import { Loaded } from "../../ui/Loaded";
 import { Card, Page, Stat, Stats } from "../../ui/Page";
-import { LargerBacklog } from "../queues/LargerBacklog";
 import { NoQueues, QueueTable } from "../queues/QueueTable";
 import { StagingCard } from "../staging/Staging";
 import { useChecks } from "./checks";
@@ -29,7 +28,6 @@ export function Overview() {
       {totals.data && totals.data.queues > 0 && (
         <>
           <Totals totals={totals.data} failed={totals.error !== undefined} />
-          <LargerBacklog pending={totals.data.messages.pending} groups={results.checks.groups.data?.groups} />
           <Traffic />
           <MostPending />
         </>

@@ -12,7 +12,6 @@ import { lastSeconds } from "../overview/range";
 import { Traffic } from "../overview/Traffic";
 import { QueueStaging } from "../staging/Staging";
 import { optionsLink } from "./detail";
-import { LargerBacklog } from "./LargerBacklog";
 
 const rateSeconds = 300;
 
@@ -70,7 +69,6 @@ export function Activity({ detail }: { detail: Schema<"QueueDetail"> }) {
           {count(totals.total)}
         </Stat>
       </Stats>
-      <LargerBacklog pending={totals.pending} groups={page.data?.groups} />
       <QueueStaging queue={queue} />
       <Readers queue={queue} page={page} />
       <Traffic queue={queue} />

@@ -19,8 +19,8 @@ export async function requireQueue(queue: string): Promise<Schema<"QueueDetail">
 }
 
 /**
- * The pending messages that a deletion would take from a group. The queue's own figure omits the partitions that a
- * group has not read yet, so the largest backlog of a group can exceed it.
+ * The pending messages that a deletion would take from a group. The queue's own figure leaves out the default
+ * group where named groups read, so the largest backlog of a group can exceed it.
  */
 export async function pendingAtStake({ name: queue, totals }: Schema<"QueueDetail">): Promise<number> {
   const { groups } = await api.get("/api/v1/resources/consumer-groups", { query: { queue, sort: "pending", limit: 1 } });

@@ -1,0 +1,63 @@
+package e2e_test
+
+import (
+	"slices"
+
+	"github.com/queenmq/queen/services/tests/internal/harness"
+)
+
+// reads reports whether a group has a position in a partition.
+func (m *model) reads(r reader) bool { return m.registered[r.group] || m.peek(r).stored }
+
+// pending returns how many messages of a partition a group has yet to complete.
+func (m *model) pending(r reader) int { return len(m.partitions[r.partition]) - m.next(r) }
+
+// slowest returns the reader that decides what is pending in a partition. Named groups take precedence
+// over queue mode, which stands at the start if it has no position either.
+func (m *model) slowest(partition string, groups []string) reader {
+	var named []reader
+	for _, group := range groups {
+		if r := (reader{partition, group}); group != harness.QueueMode && m.reads(r) {
+			named = append(named, r)
+		}
+	}
+	if len(named) == 0 {
+		return reader{partition, harness.QueueMode}
+	}
+	return slices.MinFunc(named, func(a, b reader) int { return m.next(a) - m.next(b) })
+}
+
+// backlog is what some readers have yet to complete.
+type backlog struct {
+	messages int
+	behind   []reader // those with messages
+	withWork int      // those of them that are not held
+}
+
+func (b *backlog) add(m *model, r reader) {
+	if m.pending(r) == 0 {
+		return
+	}
+	b.messages += m.pending(r)
+	b.behind = append(b.behind, r)
+	if !m.held(r) {
+		b.withWork++
+	}
+}
+
+func (m *model) queueBacklog(groups []string) (b backlog) {
+	for partition := range m.partitions {
+		b.add(m, m.slowest(partition, groups))
+	}
+	return b
+}
+
+// groupBacklog sums the partitions that a group reads or, with everywhere, all of them.
+func (m *model) groupBacklog(group string, everywhere bool) (b backlog) {
+	for partition := range m.partitions {
+		if r := (reader{partition, group}); everywhere || m.reads(r) {
+			b.add(m, r)
+		}
+	}
+	return b
+}
