@@ -22,7 +22,8 @@ Prints a token that is signed with JWT_SECRET. Run it with the brokers' JWT_* va
 
   --role ROLE     admin, read-write, read-only or write-only; may be repeated
   --subject NAME  stored as producerSub with the messages, and logged for admin calls
-  --tenant UUID   needs JWT_TENANT_CLAIM; the default tenant if omitted
+  --tenant UUID   needs JWT_TENANT_CLAIM; the default tenant if omitted.
+                  With JWT_TENANT_FROM_NAME, give the tenant's name instead
   --ttl 24h       how long the token is valid, such as 15m, 12h or 90d
 `
 
@@ -72,6 +73,12 @@ func parseGrant(args []string, cfg auth.Config) (auth.Grant, error) {
 		return nil
 	})
 	flags.Func("tenant", "", func(text string) error {
+		if cfg.TenantFromName {
+			if g.TenantName = text; strings.TrimSpace(text) == "" {
+				return errors.New("a name is required")
+			}
+			return nil
+		}
 		var ok bool
 		if g.Tenant, ok = auth.ParseTenant(text); !ok {
 			return errors.New("a UUID is required")

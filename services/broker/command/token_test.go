@@ -61,3 +61,22 @@ func TestTokenNamesWhatIsWrong(t *testing.T) {
 		require.Contains(t, problems, want)
 	}
 }
+
+func TestTokenFitsTheSettingsOfAProvider(t *testing.T) {
+	configtest.Environment(t, []string{"JWT_"}, "JWT_ENABLED", "true", "JWT_SECRET", testSecret, "JWT_CLIENT_ID", `["a","b"]`,
+		"JWT_ROLES_CLAIM", "realm_access.roles", "JWT_ROLE_ADMIN", "staff", "JWT_ROLE_READ_ONLY", `["staff","viewer"]`,
+		"JWT_TENANT_CLAIM", "org.id", "JWT_TENANT_FROM_NAME", "true", "JWT_DEFAULT_TENANT_NAME", "ops")
+	var cfg auth.Config
+	require.NoError(t, config.Load(&cfg))
+	broker, err := auth.New(cfg, nil)
+	require.NoError(t, err)
+	for args, tenant := range map[string]string{"": "00000000-0000-0000-0000-000000000001", "--tenant org_x1": "c903a8e8-b837-5eba-844c-ef8e65861fc2"} {
+		code, token, problems := runToken("--role read-only " + args)
+		require.Equal(t, exitOK, code, problems)
+		caller, err := broker.Authenticate(t.Context(), http.Header{"Authorization": {token}})
+		require.NoError(t, err)
+		require.Equal(t, []any{auth.ReadOnly, tenant}, []any{caller.Roles, caller.Tenant.String()})
+	}
+	code, _, _ := runToken("--role admin --tenant=")
+	require.Equal(t, exitUsage, code, "an empty name must not select the default tenant")
+}

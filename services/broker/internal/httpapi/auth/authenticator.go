@@ -99,6 +99,12 @@ func (a *Authenticator) Start(ctx context.Context) error {
 	if !a.cfg.Enabled && (a.cfg.Secret != "" || a.cfg.PublicKey != "" || a.cfg.JWKSURL != "") {
 		a.log.WarnContext(ctx, "a key for tokens is set, but authentication is off", slog.String(logging.KeyVariable, "JWT_ENABLED"))
 	}
+	for _, r := range a.cfg.roles() {
+		if r.values.resemblesList() {
+			a.log.WarnContext(ctx, "a role's setting is read as one value; several values need a JSON array of strings",
+				slog.String(logging.KeyRole, r.name), slog.String(logging.KeyValue, string(r.values)))
+		}
+	}
 	url := slog.String(logging.KeyVariable, "JWT_JWKS_URL")
 	if a.jwks == nil {
 		if a.cfg.Enabled && a.cfg.JWKSURL != "" {
@@ -109,7 +115,7 @@ func (a *Authenticator) Start(ctx context.Context) error {
 	if strings.HasPrefix(a.cfg.JWKSURL.String(), "http:") {
 		a.log.WarnContext(ctx, "the JWKS is fetched without TLS, so anyone on the network path can forge tokens", url)
 	}
-	if a.cfg.Audience == "" {
+	if a.cfg.Audience == "" && a.cfg.ClientID == "" {
 		a.log.WarnContext(ctx, "tokens that the provider issued for other applications are accepted too", slog.String(logging.KeyVariable, "JWT_AUDIENCE"))
 	}
 	a.jwks.refresh(ctx)
@@ -205,22 +211,26 @@ func (a *Authenticator) verify(ctx context.Context, token string) (payload []byt
 	if err != nil {
 		return nil, nil, unauthenticated(textBadToken, "the header Authorization must be Bearer and a signed JWT")
 	}
-	header := signed.Signatures[0].Protected
-	var keys []any
-	switch alg := algorithm(header.Algorithm); {
+	switch alg := algorithm(signed.Signatures[0].Protected.Algorithm); {
 	case isHMAC(alg):
-		keys = []any{a.secret}
+		payload, err = verifyWith(signed, a.secret)
 	case a.jwks == nil:
-		keys = matching(a.static, alg, "")
+		payload, err = verifyWith(signed, matching(a.static, alg, "")...)
 	default:
-		if keys, set = a.jwks.find(ctx, alg, header.KeyID); len(keys) == 0 {
-			return nil, nil, unauthenticated("Unknown key ID", "")
-		}
+		return a.jwks.verify(ctx, signed)
+	}
+	return payload, nil, err
+}
+
+// verifyWith returns the payload of a token that one of the keys has signed.
+func verifyWith(signed *jose.JSONWebSignature, keys ...any) ([]byte, error) {
+	if len(keys) == 0 {
+		return nil, unauthenticated("Unknown key ID", "")
 	}
 	for _, key := range keys {
 		if payload, err := signed.Verify(key); err == nil {
-			return payload, set, nil
+			return payload, nil
 		}
 	}
-	return nil, nil, unauthenticated("Invalid token signature", "")
+	return nil, unauthenticated("Invalid token signature", "")
 }

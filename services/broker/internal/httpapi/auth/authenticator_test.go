@@ -33,6 +33,7 @@ func TestEachSettingAcceptsOnlyItsAlgorithms(t *testing.T) {
 	for setting, accepted := range map[string][]algorithm{
 		"auto": allAlgorithms(), "HS256": {"HS256"}, "HS384": {"HS384"}, "HS512": {"HS512"}, "RS256": {"RS256", "RS384", "RS512"},
 		"RS384": {"RS384"}, "RS512": {"RS512"}, "ES256": {"ES256"}, "ES384": {"ES384"}, "EdDSA": {"EdDSA"},
+		"PS256": {"PS256"}, "PS384": {"PS384"}, "PS512": {"PS512"},
 	} {
 		cfg.Algorithm = setting
 		a := build(t, cfg)
@@ -101,6 +102,10 @@ func TestUnsafeOrUselessSettingsAreRejected(t *testing.T) {
 		`JWT_JWKS_URL="ftp://example.test/"`: func(c *Config) { c.JWKSURL = "ftp://user:password@example.test/?key=secret" },
 		`JWT_SKIP_PATHS="health"`:            func(c *Config) { c.SkipPaths = "/, health" },
 		"with JWT_TENANT_CLAIM only true":    func(c *Config) { c.Enabled, c.TenantClaim = false, "org" },
+		"needs JWT_TENANT_CLAIM":             func(c *Config) { c.TenantFromName = true },
+		"needs JWT_TENANT_FROM_NAME":         func(c *Config) { c.TenantClaim, c.DefaultTenantName = "org", "ops" },
+		`JWT_CLIENT_ID="a,b"`:                func(c *Config) { c.ClientID = "a,b" },
+		`JWT_CLIENT_ID="[]"`:                 func(c *Config) { c.ClientID = "[]" },
 		"JWT_CLOCK_SKEW":                     func(c *Config) { c.SkewSeconds = -1 },
 	} {
 		cfg := testConfig()

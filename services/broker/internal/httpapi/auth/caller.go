@@ -18,9 +18,9 @@ const (
 )
 
 type role struct {
-	role  Roles
-	name  string // in the API and the manual
-	claim string // in tokens
+	role   Roles
+	name   string // in the API and the manual
+	values Values // in tokens
 }
 
 func (c Config) roles() []role {

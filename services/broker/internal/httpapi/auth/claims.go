@@ -3,7 +3,7 @@ package auth
 import (
 	"errors"
 	"fmt"
-	"slices"
+	"regexp"
 	"strings"
 	"time"
 	"unicode"
@@ -17,7 +17,10 @@ import (
 // MaxSubjectBytes limits the claim sub, which is stored with every message.
 const MaxSubjectBytes = 1024
 
-const textBadClaims = "Invalid token claims"
+const (
+	textBadClaims = "Invalid token claims"
+	clientIDClaim = "client_id"
+)
 
 // claims is the payload of a token.
 type claims map[string]json.RawMessage
@@ -28,6 +31,41 @@ func (c claims) read(name string, into any) error {
 		return json.Unmarshal(text, into)
 	}
 	return nil
+}
+
+// find returns the value at a path of member names that are joined by dots. Names can contain dots
+// themselves, as in kubernetes.io.namespace, so the longest name is tried first at each level.
+func (c claims) find(path string) (value any, found bool) {
+	if _, ok := c[path]; ok && path != "" {
+		_ = c.read(path, &value) // a value that cannot be read grants nothing
+		return value, true
+	}
+	for dot := strings.LastIndexByte(path, '.'); dot > 0 && !found; dot = strings.LastIndexByte(path[:dot], '.') {
+		var inner claims
+		if c.read(path[:dot], &inner) == nil && inner != nil {
+			value, found = inner.find(path[dot+1:])
+		}
+	}
+	return value, found
+}
+
+// scopeClaim matches the claims in which spaces separate values. Other claims are not split, or the
+// role "shop admin" would include the role "admin".
+var scopeClaim = regexp.MustCompile(`(^|[./:])(scope|scopes|scp)$`)
+
+// values returns the elements of the array at a path, or else the value there and its scopes.
+func (c claims) values(path string) []any {
+	value, _ := c.find(path)
+	if list, ok := value.([]any); ok {
+		return list
+	}
+	values := []any{value}
+	if text, ok := value.(string); ok && scopeClaim.MatchString(path) {
+		for scope := range strings.SplitSeq(text, " ") {
+			values = append(values, scope)
+		}
+	}
+	return values
 }
 
 // caller checks the verified payload of a token and returns its caller.
@@ -44,7 +82,10 @@ func (c Config) caller(payload []byte, now time.Time) (*Caller, error) {
 	if err := c.checkStandard(standard, now); err != nil {
 		return nil, err
 	}
-	caller := &Caller{Roles: c.rolesOf(all), Tenant: store.DefaultTenant()}
+	if id, _ := all.find(clientIDClaim); c.ClientID != "" && !c.ClientID.matches(id) {
+		return nil, unauthenticated("Invalid token client", "the claim client_id must name an accepted client; ID tokens do not have it")
+	}
+	caller := &Caller{Roles: c.rolesOf(all.values(c.RolesClaim)...) | c.rolesOf(all.values(c.RolesArrayClaim)...), Tenant: store.DefaultTenant()}
 	if standard.Expiry != nil {
 		caller.Expires = standard.Expiry.Time()
 		caller.acceptedUntil = caller.Expires.Add(c.skew())
@@ -54,11 +95,8 @@ func (c Config) caller(payload []byte, now time.Time) (*Caller, error) {
 		return nil, err
 	}
 	if c.TenantClaim != "" {
-		var text string
-		_ = all.read(c.TenantClaim, &text) // any other type leaves text empty
-		var ok bool
-		if caller.Tenant, ok = ParseTenant(text); !ok {
-			return nil, Forbid(fmt.Sprintf("the token must have the UUID of a tenant in its claim %q", c.TenantClaim))
+		if caller.Tenant, err = c.tenantOf(all); err != nil {
+			return nil, err
 		}
 	}
 	return caller, nil
@@ -86,21 +124,11 @@ func (c Config) checkStandard(standard jwt.Claims, now time.Time) error {
 	return unauthenticated(textBadClaims, "")
 }
 
-// rolesOf returns the known roles in the two role claims. Each may be a string or an array.
-func (c Config) rolesOf(all claims) Roles {
-	var values []any
-	for _, name := range []string{c.RolesClaim, c.RolesArrayClaim} {
-		var value any
-		_ = all.read(name, &value) // it is valid JSON
-		if list, ok := value.([]any); ok {
-			values = append(values, list...)
-		} else {
-			values = append(values, value)
-		}
-	}
+// rolesOf returns the roles that values of a role claim grant.
+func (c Config) rolesOf(values ...any) Roles {
 	var roles Roles
 	for _, r := range c.roles() {
-		if r.claim != "" && slices.Contains(values, any(r.claim)) {
+		if r.values.matches(values...) {
 			roles |= r.role
 		}
 	}

@@ -25,7 +25,7 @@ const (
 type Config struct {
 	Enabled bool `envconfig:"JWT_ENABLED" default:"false"`
 	// Algorithm selects the accepted algorithms; see Config.algorithms.
-	Algorithm       string     `envconfig:"JWT_ALGORITHM" default:"HS256" allowed:"hs256,hs384,hs512,rs256,rs384,rs512,es256,es384,eddsa,auto"`
+	Algorithm       string     `envconfig:"JWT_ALGORITHM" default:"HS256" allowed:"hs256,hs384,hs512,rs256,rs384,rs512,ps256,ps384,ps512,es256,es384,eddsa,auto"`
 	Secret          env.Secret `envconfig:"JWT_SECRET"`
 	AllowWeakSecret bool       `envconfig:"JWT_ALLOW_WEAK_SECRET" default:"false"`
 	// PublicKey holds one or more PEM blocks. If it is set, JWKSURL is not used.
@@ -39,18 +39,24 @@ type Config struct {
 	Issuer      string `envconfig:"JWT_ISSUER"`
 	Audience    string `envconfig:"JWT_AUDIENCE"`
 	SkewSeconds int    `envconfig:"JWT_CLOCK_SKEW" default:"30"`
+	// ClientID holds the accepted values of the claim client_id, for issuers that set no audience.
+	ClientID Values `envconfig:"JWT_CLIENT_ID"`
 	// SkipPaths lists paths that need no token. An entry that ends in a slash is a prefix.
 	SkipPaths string `envconfig:"JWT_SKIP_PATHS" default:"/health,/metrics/prometheus,/metrics,/"`
 
 	RolesClaim      string `envconfig:"JWT_ROLES_CLAIM" default:"role"`
 	RolesArrayClaim string `envconfig:"JWT_ROLES_ARRAY_CLAIM" default:"roles"`
-	RoleAdmin       string `envconfig:"JWT_ROLE_ADMIN" default:"admin"`
-	RoleReadWrite   string `envconfig:"JWT_ROLE_READ_WRITE" default:"read-write"`
-	RoleReadOnly    string `envconfig:"JWT_ROLE_READ_ONLY" default:"read-only"`
-	RoleWriteOnly   string `envconfig:"JWT_ROLE_WRITE_ONLY" default:"write-only"`
+	RoleAdmin       Values `envconfig:"JWT_ROLE_ADMIN" default:"admin"`
+	RoleReadWrite   Values `envconfig:"JWT_ROLE_READ_WRITE" default:"read-write"`
+	RoleReadOnly    Values `envconfig:"JWT_ROLE_READ_ONLY" default:"read-only"`
+	RoleWriteOnly   Values `envconfig:"JWT_ROLE_WRITE_ONLY" default:"write-only"`
 
 	// TenantClaim names the claim that holds the caller's tenant, and switches tenancy on.
 	TenantClaim string `envconfig:"JWT_TENANT_CLAIM"`
+	// TenantFromName says that the claim holds a name, from which the tenant's UUID is derived.
+	// DefaultTenantName is then the name that stands for the default tenant.
+	TenantFromName    bool   `envconfig:"JWT_TENANT_FROM_NAME" default:"false"`
+	DefaultTenantName string `envconfig:"JWT_DEFAULT_TENANT_NAME"`
 	// TenantHeader takes the tenant from a header instead. It requires TrustedProxy, the operator's
 	// statement that only a proxy which sets this header can reach the broker.
 	TenantHeader bool `envconfig:"QUEEN_TENANCY_HEADER" default:"false"`
@@ -105,6 +111,15 @@ func (c Config) Validate() error {
 		problems = append(problems, &env.ValueError{
 			Name: "QUEEN_KV_TRUSTED_PROXY", Value: "false", Allowed: "with QUEEN_TENANCY_HEADER only true (a proxy must set the tenant)",
 		})
+	}
+	if c.TenantFromName && c.TenantClaim == "" {
+		problems = append(problems, errors.New("JWT_TENANT_FROM_NAME=true needs JWT_TENANT_CLAIM"))
+	}
+	if c.DefaultTenantName != "" && !c.TenantFromName {
+		problems = append(problems, errors.New("JWT_DEFAULT_TENANT_NAME needs JWT_TENANT_FROM_NAME=true"))
+	}
+	if c.ClientID != "" && (len(c.ClientID.list()) == 0 || c.ClientID.resemblesList()) {
+		problems = append(problems, &env.ValueError{Name: "JWT_CLIENT_ID", Value: string(c.ClientID), Allowed: `one id, or a JSON array of ids such as ["a","b"],`})
 	}
 	if !c.Enabled {
 		if c.TenantClaim != "" {

@@ -8,6 +8,7 @@ const (
 	Unauthenticated Kind = iota + 1 // the token is missing or not valid
 	Forbidden                       // the caller is known, but may not do this
 	Malformed                       // the tenant header cannot be read
+	Unavailable                     // the token cannot be checked now, and may be valid
 )
 
 // Error rejects a request. Existing clients may match Text.
@@ -20,6 +21,8 @@ type Error struct {
 func (e *Error) Error() string { return e.Text }
 
 func unauthenticated(text, detail string) error { return &Error{Unauthenticated, text, detail} }
+
+func unavailable(detail string) error { return &Error{Unavailable, "Signing keys unavailable", detail} }
 
 // Forbid returns the error for a caller that lacks a permission.
 func Forbid(detail string) error { return &Error{Forbidden, "Insufficient permissions", detail} }

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -19,6 +18,7 @@ import (
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
+	lru "github.com/hashicorp/golang-lru/v2"
 
 	"github.com/queenmq/queen/pkg/logging"
 )
@@ -29,13 +29,9 @@ const (
 	// refetchInterval is the least time between two fetches for unknown key ids, which any client
 	// can cause.
 	refetchInterval = 5 * time.Second
+	// maxUnknownKeys limits the unknown key ids that are remembered. A forgotten one counts as new.
+	maxUnknownKeys = 1024
 )
-
-// keySet is one version of the endpoint's keys. It is never modified.
-type keySet struct {
-	digest [sha256.Size]byte // of the response
-	keys   []publicKey
-}
 
 // jwks holds the keys of a JWKS endpoint. A failed fetch keeps the known keys.
 type jwks struct {
@@ -43,9 +39,13 @@ type jwks struct {
 	client   *http.Client
 	log      *slog.Logger
 	current  atomic.Pointer[keySet]
+	fetches  atomic.Uint64 // how many have begun
+	// unknown maps the digest of an unknown key id to the value of fetches when it was first seen.
+	unknown *lru.Cache[[sha256.Size]byte, uint64]
 
-	mu        sync.Mutex // held during a fetch, so that waiting requests share it; protects refetched
+	mu        sync.Mutex // held during a fetch, so that waiting requests share it; protects the fields below
 	refetched time.Time
+	failing   bool // the last fetch failed
 }
 
 func newJWKS(cfg Config, log *slog.Logger) (*jwks, error) {
@@ -60,7 +60,11 @@ func newJWKS(cfg Config, log *slog.Logger) (*jwks, error) {
 			return nil, fmt.Errorf("JWT_JWKS_CA_CERT: %s holds no PEM certificate", cfg.JWKSCACert)
 		}
 	}
-	j := &jwks{endpoint: cfg.JWKSURL, log: log, client: &http.Client{
+	unknown, err := lru.New[[sha256.Size]byte, uint64](maxUnknownKeys)
+	if err != nil {
+		return nil, err
+	}
+	j := &jwks{endpoint: cfg.JWKSURL, log: log, unknown: unknown, client: &http.Client{
 		Timeout:       cfg.JWKSTimeout,
 		Transport:     transport,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -69,21 +73,51 @@ func newJWKS(cfg Config, log *slog.Logger) (*jwks, error) {
 	return j, nil
 }
 
-// find returns the keys for a token and the set that they belong to. If there are none, the issuer
-// may have a new key, so it fetches the set again.
-func (j *jwks) find(ctx context.Context, alg algorithm, id string) ([]any, *keySet) {
+// verify returns the payload of a token and the set that has its key. If the key is unknown, the
+// issuer may have a new one, so it fetches the set again.
+func (j *jwks) verify(ctx context.Context, signed *jose.JSONWebSignature) ([]byte, *keySet, error) {
+	header := signed.Signatures[0].Protected
+	alg, id := algorithm(header.Algorithm), header.KeyID
+	// A token without a key id has an unknown key if none of the keys verifies it.
+	try := func(set *keySet) (payload []byte, known bool, err error) {
+		keys := matching(set.keys, alg, id)
+		payload, err = verifyWith(signed, keys...)
+		return payload, err == nil || id != "" && len(keys) > 0, err
+	}
 	set := j.current.Load()
-	if keys := matching(set.keys, alg, id); len(keys) > 0 {
-		return keys, set
+	if payload, known, err := try(set); known {
+		return payload, set, err
+	}
+	set, outdated := j.refetch(ctx, set, id)
+	payload, known, err := try(set)
+	if !known && outdated != nil {
+		return nil, nil, outdated
+	}
+	return payload, set, err
+}
+
+// refetch returns the newest set after a key was not found in tried. It also returns an error if the
+// issuer may have the key although that set lacks it. Clients stop for good at a 401, so a key counts
+// as absent only if the last fetch succeeded and began after the key id was first seen.
+func (j *jwks) refetch(ctx context.Context, tried *keySet, id string) (*keySet, error) {
+	firstSeen := j.fetches.Load()
+	if earlier, ok, _ := j.unknown.PeekOrAdd(sha256.Sum256([]byte(id)), firstSeen); ok {
+		firstSeen = earlier
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.current.Load() == set && time.Since(j.refetched) >= refetchInterval {
+	if j.current.Load() == tried && time.Since(j.refetched) >= refetchInterval {
 		j.update(context.WithoutCancel(ctx)) // other requests wait for this fetch
 		j.refetched = time.Now()
 	}
-	set = j.current.Load()
-	return matching(set.keys, alg, id), set
+	set := j.current.Load()
+	switch {
+	case j.failing:
+		return set, unavailable("the token's key is unknown, and the broker cannot fetch the JWKS")
+	case j.fetches.Load() == firstSeen:
+		return set, unavailable(fmt.Sprintf("the token's key is unknown, and the broker fetches the JWKS at most once in %s", refetchInterval))
+	}
+	return set, nil
 }
 
 func (j *jwks) refresh(ctx context.Context) {
@@ -96,19 +130,24 @@ func (j *jwks) refresh(ctx context.Context) {
 func (j *jwks) update(ctx context.Context) {
 	known := j.current.Load()
 	endpoint := slog.String(logging.KeyAddr, j.endpoint.String())
+	j.fetches.Add(1)
 	set, err := j.fetch(ctx)
-	switch {
-	case ctx.Err() != nil:
-	case err != nil:
+	j.failing = err != nil
+	if err != nil && ctx.Err() == nil {
 		j.log.WarnContext(ctx, "cannot fetch the JWKS; any known keys stay in use", endpoint, slog.Int(logging.KeyCount, len(known.keys)), logging.Err(err))
-	case set.digest == known.digest:
-	case len(set.keys) == 0:
-		j.current.Store(set)
-		j.log.WarnContext(ctx, "the JWKS has no usable signing key", endpoint)
-	default:
-		j.current.Store(set)
-		j.log.InfoContext(ctx, "loaded the keys of the JWKS", endpoint, slog.Int(logging.KeyCount, len(set.keys)))
 	}
+	if j.failing || set.digest == known.digest {
+		return
+	}
+	j.current.Store(set)
+	for _, reason := range set.skipped {
+		j.log.WarnContext(ctx, "skipped a key of the JWKS", endpoint, logging.Err(reason))
+	}
+	if len(set.keys) == 0 {
+		j.log.WarnContext(ctx, "the JWKS has no usable signing key", endpoint)
+		return
+	}
+	j.log.InfoContext(ctx, "loaded the keys of the JWKS", endpoint, slog.Int(logging.KeyCount, len(set.keys)))
 }
 
 func (j *jwks) fetch(ctx context.Context) (*keySet, error) {
@@ -135,25 +174,4 @@ func (j *jwks) fetch(ctx context.Context) (*keySet, error) {
 		return nil, fmt.Errorf("the response is longer than %d bytes", MaxJWKSBytes)
 	}
 	return parseJWKS(body)
-}
-
-// parseJWKS reads a key set. As RFC 7517 asks, it skips the keys that it cannot use.
-func parseJWKS(body []byte) (*keySet, error) {
-	var doc struct {
-		Keys []json.RawMessage `json:"keys"`
-	}
-	if err := json.Unmarshal(body, &doc); err != nil || doc.Keys == nil {
-		return nil, errors.New(`the response is not a JSON object with "keys"; for OpenID Connect, use the provider's jwks_uri`)
-	}
-	set := &keySet{digest: sha256.Sum256(body)}
-	for _, text := range doc.Keys {
-		var jwk jose.JSONWebKey
-		if jwk.UnmarshalJSON(text) != nil || jwk.Use == "enc" {
-			continue
-		}
-		if key, err := newPublicKey(jwk.KeyID, jwk.Key); err == nil {
-			set.keys = append(set.keys, key)
-		}
-	}
-	return set, nil
 }

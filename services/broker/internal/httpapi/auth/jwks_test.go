@@ -9,6 +9,8 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -17,7 +19,11 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/pkg/logtest"
 )
+
+const keysUnavailable = "Signing keys unavailable"
 
 // provider is a JWKS endpoint without a socket, so that tests can use synctest's clock.
 type provider struct {
@@ -135,6 +141,13 @@ func TestFailedFetchKeepsTheKnownKeys(t *testing.T) {
 			a.cache.Purge()
 			_, err := present(t, a, signWith(jose.EdDSA, key, "k", `{}`))
 			require.NoError(t, err, "after %d %.20s", bad.status, bad.body)
+			for _, id := range []string{"new", "new", "other", ""} {
+				_, err = present(t, a, signWith(jose.EdDSA, newEd25519(), id, `{}`))
+				require.EqualError(t, err, keysUnavailable, "key %q after %d %.20s", id, bad.status, bad.body)
+			}
+			require.Equal(t, before+2, p.fetches)
+			_, err = present(t, a, signWith(jose.EdDSA, newEd25519(), "k", `{}`))
+			require.EqualError(t, err, "Invalid token signature")
 		}
 	})
 }
@@ -167,7 +180,7 @@ func TestJWKSBehindAPrivateCA(t *testing.T) {
 	cfg, token := testConfig(), signWith(jose.EdDSA, key, "k", `{}`)
 	cfg.Algorithm, cfg.JWKSURL = "EdDSA", Endpoint(server.URL)
 	_, err := present(t, build(t, cfg), token)
-	require.EqualError(t, err, "Unknown key ID", "the certificate is not trusted")
+	require.EqualError(t, err, keysUnavailable, "the certificate is not trusted")
 
 	cfg.JWKSCACert = filepath.Join(t.TempDir(), "ca.pem")
 	_, err = New(cfg, nil)
@@ -175,4 +188,70 @@ func TestJWKSBehindAPrivateCA(t *testing.T) {
 
 	require.NoError(t, os.WriteFile(cfg.JWKSCACert, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
 	must(present(t, build(t, cfg), token))
+}
+
+func TestKeyIsRejectedOnlyAfterAFetchThatCouldHaveFoundIt(t *testing.T) {
+	t.Parallel()
+	old, next, unnamed := newEd25519(), newEd25519(), newEd25519()
+	withProvider(t, 0, "", func(t *testing.T, a *Authenticator, p *provider) {
+		expect := func(id, want string) {
+			t.Helper()
+			_, err := present(t, a, signWith(jose.EdDSA, next, id, `{}`))
+			require.EqualError(t, err, want)
+		}
+		expect("absent", keysUnavailable)
+		p.serve(http.StatusOK, keysOf(jwk("old", old)))
+		expect("absent", keysUnavailable)
+		time.Sleep(time.Minute)
+		expect("absent", "Unknown key ID")
+
+		p.serve(http.StatusOK, keysOf(jwk("next", next)))
+		time.Sleep(refetchInterval - 1)
+		expect("next", keysUnavailable)
+		expect("also absent", keysUnavailable)
+		time.Sleep(1)
+		must(present(t, a, signWith(jose.EdDSA, next, "next", `{}`)))
+		expect("also absent", "Unknown key ID") // the fetch for another token counts
+
+		for i := range maxUnknownKeys - a.jwks.unknown.Len() {
+			expect(strconv.Itoa(i), keysUnavailable)
+		}
+		expect("absent", "Unknown key ID")
+		expect("one too many", keysUnavailable)
+		expect("absent", keysUnavailable)
+
+		p.serve(http.StatusOK, keysOf(jwk("", unnamed)))
+		time.Sleep(refetchInterval)
+		must(present(t, a, signWith(jose.EdDSA, unnamed, "", `{}`)))
+	})
+}
+
+func TestMalformedCertificateMembersAreIgnored(t *testing.T) {
+	t.Parallel()
+	key := privateKeys()[jose.RS256]
+	for _, member := range []string{
+		`"x5t":"2jmj7l5rSw0yVb/vlWAYkK/YBwk="`, `"x5t":"c2hvcnQ"`, `"x5t":7`, `"x5t#S256":"AB:CD"`,
+		`"x5c":["bm8gY2VydGlmaWNhdGU="]`, `"x5c":["-----BEGIN"]`, `"x5c":"text"`, `"x5u":"::"`,
+	} {
+		withProvider(t, http.StatusOK, keysOf("{"+member+","+jwk("k", key)[1:]), func(t *testing.T, a *Authenticator, _ *provider) {
+			_, err := present(t, a, signWith(jose.RS256, key, "k", `{}`))
+			require.NoError(t, err, member)
+		})
+	}
+}
+
+func TestSkippedKeysAreLoggedOnce(t *testing.T) {
+	t.Parallel()
+	for _, n := range []int{1, maxLoggedKeys, maxLoggedKeys + 1} {
+		log, lines := logtest.NewRecorder()
+		j := must(newJWKS(Config{JWKSURL: "https://example.test/keys"}, log))
+		keys := slices.Repeat([]string{`{"kty":"oct","kid":"shared","k":"c2VjcmV0"}`}, n)
+		j.client.Transport = &provider{status: http.StatusOK, body: keysOf(append(keys, jwk("k", newEd25519()))...)}
+		j.refresh(t.Context())
+		j.refresh(t.Context())
+		require.Len(t, j.current.Load().keys, 1)
+		require.Equal(t, min(n, maxLoggedKeys), strings.Count(lines.String(), "skipped a key"))
+		require.Regexp(t, `key 1 with the id \W+shared\W+an RSA key`, lines.String())
+		require.NotContains(t, lines.String(), "c2VjcmV0")
+	}
 }

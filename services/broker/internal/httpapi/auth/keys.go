@@ -26,7 +26,10 @@ const (
 type algorithm = jose.SignatureAlgorithm
 
 func allAlgorithms() []algorithm {
-	return []algorithm{jose.HS256, jose.HS384, jose.HS512, jose.RS256, jose.RS384, jose.RS512, jose.ES256, jose.ES384, jose.EdDSA}
+	return []algorithm{
+		jose.HS256, jose.HS384, jose.HS512, jose.RS256, jose.RS384, jose.RS512,
+		jose.PS256, jose.PS384, jose.PS512, jose.ES256, jose.ES384, jose.EdDSA,
+	}
 }
 
 // algorithms returns the algorithms that JWT_ALGORITHM accepts.
@@ -75,7 +78,7 @@ func newPublicKey(id string, key crypto.PublicKey) (publicKey, error) {
 	switch k := key.(type) {
 	case *rsa.PublicKey:
 		if k.N.BitLen() >= minRSABits {
-			p.algorithms = []algorithm{jose.RS256, jose.RS384, jose.RS512}
+			p.algorithms = []algorithm{jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512}
 		}
 	case *ecdsa.PublicKey:
 		p.algorithms = map[elliptic.Curve][]algorithm{elliptic.P256(): {jose.ES256}, elliptic.P384(): {jose.ES384}}[k.Curve]

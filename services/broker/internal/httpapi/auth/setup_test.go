@@ -58,7 +58,7 @@ func must[T any](value T, err error) T {
 var privateKeys = sync.OnceValue(func() map[algorithm]crypto.Signer {
 	r := must(rsa.GenerateKey(rand.Reader, minRSABits))
 	return map[algorithm]crypto.Signer{
-		jose.RS256: r, jose.RS384: r, jose.RS512: r, jose.EdDSA: newEd25519(),
+		jose.RS256: r, jose.RS384: r, jose.RS512: r, jose.PS256: r, jose.PS384: r, jose.PS512: r, jose.EdDSA: newEd25519(),
 		jose.ES256: must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)), jose.ES384: must(ecdsa.GenerateKey(elliptic.P384(), rand.Reader)),
 	}
 })

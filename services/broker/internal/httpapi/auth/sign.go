@@ -15,24 +15,26 @@ import (
 
 // Grant describes a token to be signed.
 type Grant struct {
-	Roles    Roles
-	Subject  string    // may be empty
-	Tenant   uuid.UUID // used if the configuration has a tenant claim
-	Lifetime time.Duration
+	Roles      Roles
+	Subject    string    // may be empty
+	Tenant     uuid.UUID // used if the configuration has a tenant claim
+	TenantName string    // used instead if that claim holds names; empty for the default tenant
+	Lifetime   time.Duration
 }
 
 // ParseRole returns the role with the given name, or with the given value in tokens.
 func (c Config) ParseRole(text string) (Roles, error) {
 	name := strings.ReplaceAll(strings.ToLower(text), "_", "-")
 	for _, r := range c.roles() {
-		if name == r.name || text != "" && text == r.claim {
+		if name == r.name || r.values.matches(text) {
 			return r.role, nil
 		}
 	}
 	return 0, fmt.Errorf("unknown role %q: %s are allowed", text, strings.Join((^Roles(0)).Names(), ", "))
 }
 
-// Sign returns a token that a broker with this configuration accepts.
+// Sign returns a token that a broker with this configuration accepts. A claim that is set as a path
+// is written under exactly that name, without nesting.
 func (c Config) Sign(g Grant, now time.Time) (string, error) {
 	accepted := c.algorithms()
 	at := slices.IndexFunc(accepted, isHMAC)
@@ -57,8 +59,17 @@ func (c Config) Sign(g Grant, now time.Time) (string, error) {
 		return "", err
 	}
 	token := jwt.Signed(signer).Claims(standard).Claims(roles)
+	if ids := c.ClientID.list(); len(ids) > 0 {
+		token = token.Claims(map[string]any{clientIDClaim: ids[0]})
+	}
+	tenant := g.Tenant.String()
+	if c.TenantFromName {
+		if tenant = cmp.Or(g.TenantName, c.DefaultTenantName); tenant == "" {
+			return "", errors.New("no token can be for the default tenant, because JWT_DEFAULT_TENANT_NAME is not set")
+		}
+	}
 	if c.TenantClaim != "" {
-		token = token.Claims(map[string]any{c.TenantClaim: g.Tenant.String()})
+		token = token.Claims(map[string]any{c.TenantClaim: tenant})
 	}
 	return token.Serialize()
 }
@@ -69,10 +80,13 @@ func (c Config) roleClaim(roles Roles) (map[string]any, error) {
 		if roles&r.role == 0 {
 			continue
 		}
-		if r.claim == "" {
+		list := r.values.list()
+		if len(list) == 0 {
 			return nil, fmt.Errorf("no token can have the role %s, because its JWT_ROLE variable is empty", r.name)
 		}
-		values = append(values, r.claim)
+		// A value can be listed for several roles, so prefer one that grants no more than was asked for.
+		exact := slices.IndexFunc(list, func(value string) bool { return c.rolesOf(value)&^roles == 0 })
+		values = append(values, list[max(exact, 0)])
 	}
 	if len(values) == 1 && c.RolesClaim != "" {
 		return map[string]any{c.RolesClaim: values[0]}, nil

@@ -1,10 +1,13 @@
 package auth
 
 import (
+	"fmt"
 	"net/http"
 	"strings"
 
 	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/pkg/store"
 )
 
 // HeaderTenant is the header that names the tenant of a request, in net/http's spelling.
@@ -15,6 +18,29 @@ const HeaderTenant = "X-Queen-Tenant"
 func ParseTenant(text string) (uuid.UUID, bool) {
 	id, err := uuid.Parse(text)
 	return id, err == nil && len(text) == len("00000000-0000-0000-0000-000000000000") && id != uuid.Nil
+}
+
+// tenantOf returns the tenant that a token names.
+func (c Config) tenantOf(all claims) (uuid.UUID, error) {
+	value, _ := all.find(c.TenantClaim)
+	if list, ok := value.([]any); ok && len(list) == 1 && c.TenantFromName {
+		value = list[0] // Keycloak sends a user's organization in an array
+	}
+	text, _ := value.(string)
+	switch {
+	case !c.TenantFromName:
+		if tenant, ok := ParseTenant(text); ok {
+			return tenant, nil
+		}
+		return uuid.Nil, Forbid(fmt.Sprintf("the token must have the UUID of a tenant in its claim %q", c.TenantClaim))
+	case strings.TrimSpace(text) == "":
+		return uuid.Nil, Forbid(fmt.Sprintf("the token must have the name of one tenant, as a string, in its claim %q", c.TenantClaim))
+	case text == c.DefaultTenantName:
+		return store.DefaultTenant(), nil
+	}
+	// Stored data depends on this formula. It also applies to a name in the form of a UUID, or anyone
+	// who may name an organization could choose another's tenant.
+	return uuid.NewSHA1(store.DefaultTenant(), []byte(text)), nil
 }
 
 // WithTenant applies the tenant header of a request to its caller. If the tenant comes from a

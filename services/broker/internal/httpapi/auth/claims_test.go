@@ -1,0 +1,93 @@
+package auth
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/pkg/logtest"
+)
+
+func TestWhichClaimsGrantARole(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct {
+		claim   string
+		values  Values
+		payload string
+		granted bool
+	}{
+		{"a.b", "x", `{"a":{"b":["x"]}}`, true},
+		{"a.b", "x", `{"a.b":"x","a":{"b":"y"}}`, true},
+		{"a.b", "x", `{"a.b":"y","a":{"b":"x"}}`, false},
+		{"a.b", "x", `{"a.b":null,"a":{"b":"x"}}`, false},
+		{"a.b", "x", `{"a":"x","b":"x"}`, false},
+		{"a.b", "x", `{"a":[{"b":"x"}]}`, false},
+		{"a.b", "x", `{"a":{"b":"x","b":"x"}}`, false},
+		{"a.b.c", "x", `{"a.b":{},"a":{"b":{"c":"x"}}}`, true},
+		{"access.queen.example.com.roles", "x", `{"access":{"queen.example.com":{"roles":["x"]}}}`, true},
+		{"https://example.com/app.roles", "x", `{"https://example.com/app":{"roles":["x"]}}`, true},
+		{"", "x", `{"":"x"}`, false},
+
+		{"scope", "x", `{"scope":"openid  x y"}`, true},
+		{"a.scp", "x", `{"a":{"scp":"y x"}}`, true},
+		{"scp", "x", `{"scp":["y","x"]}`, true},
+		{"scope", "x y", `{"scope":"x y"}`, true},
+		{"scope", "x", `{"scope":"xx y:x"}`, false},
+		{"role", "admin", `{"role":"shop admin"}`, false},
+		{"roles", "admin", `{"roles":["shop admin"]}`, false},
+
+		{"role", `["x", "y,z"]`, `{"role":"x"}`, true},
+		{"role", `["x", "y,z"]`, `{"role":"y,z"}`, true},
+		{"role", `["x", "y,z"]`, `{"role":"y"}`, false},
+		{"role", "CN=Queen Admins,DC=shop", `{"role":"CN=Queen Admins,DC=shop"}`, true},
+		{"role", "CN=Queen Admins,DC=shop", `{"role":["CN=Queen","CN=Queen Admins","DC=shop"]}`, false},
+		{"role", "[Queen] Admins", `{"role":"[Queen] Admins"}`, true},
+		{"role", "null", `{"role":"null"}`, true},
+		{"role", "[]", `{"role":["[]","admin",""]}`, false},
+		{"role", `[""]`, `{"role":""}`, false},
+		{"role", "", `{"role":""}`, false},
+	} {
+		for _, names := range [][2]string{{tc.claim, ""}, {"", tc.claim}} {
+			cfg := testConfig()
+			cfg.RolesClaim, cfg.RolesArrayClaim, cfg.RoleAdmin = names[0], names[1], tc.values
+			require.Equal(t, tc.granted, must(present(t, build(t, cfg), signed(tc.payload))).Roles == Admin, "%+v", tc)
+		}
+	}
+}
+
+func TestRoleThatResemblesAListIsWarnedAbout(t *testing.T) {
+	t.Parallel()
+	for values, warned := range map[Values]bool{"a": false, `["a,b", "c"]`: false, "a,b": true, "a b": true, "[a]": true} {
+		log, lines := logtest.NewRecorder()
+		cfg := testConfig()
+		cfg.RoleReadOnly = values
+		require.NoError(t, must(New(cfg, log)).Start(t.Context()))
+		require.Equal(t, warned, lines.String() != "", values)
+	}
+}
+
+// The UUIDs are those of Python's uuid.uuid5. If they changed, tenants would lose their data.
+func TestTenantFromAName(t *testing.T) {
+	t.Parallel()
+	const defaultTenant = "00000000-0000-0000-0000-000000000001"
+	cfg := testConfig()
+	cfg.TenantClaim, cfg.TenantFromName, cfg.DefaultTenantName = "org.id", true, "ops"
+	a := build(t, cfg)
+	for name, want := range map[string]string{
+		`"org_x1"`:                "c903a8e8-b837-5eba-844c-ef8e65861fc2",
+		`["org_x1"]`:              "c903a8e8-b837-5eba-844c-ef8e65861fc2",
+		`"org_X1"`:                "e5cca8e4-c329-5ddf-a13a-dc42ac08a499",
+		`"` + defaultTenant + `"`: "7801e9b1-99c4-5a95-a56d-fc7038764163",
+		`"ops"`:                   defaultTenant,
+	} {
+		require.Equal(t, want, must(present(t, a, signed(`{"org":{"id":`+name+`}}`))).Tenant.String(), name)
+	}
+	cfg.DefaultTenantName = ""
+	for _, name := range []string{`""`, `" "`, `null`, `7`, `{}`, `[]`, `["a","b"]`} {
+		_, err := present(t, build(t, cfg), signed(`{"org":{"id":`+name+`}}`))
+		require.EqualError(t, err, "Insufficient permissions", name)
+	}
+	_, err := cfg.Sign(Grant{Roles: Admin}, time.Now())
+	require.ErrorContains(t, err, "JWT_DEFAULT_TENANT_NAME")
+}
