@@ -92,6 +92,7 @@ const (
 	KeyReason            = "reason"
 	KeyRegistryBytes     = "registry_bytes"
 	KeyRequested         = "requested"
+	KeyReset             = "reset"
 	KeyRings             = "rings"
 	KeyRole              = "role"
 	KeyRoute             = "route"
@@ -116,6 +117,7 @@ const (
 	KeyStatement         = "statement"
 	KeyStatementTimeout  = "statement_timeout"
 	KeyStatus            = "status"
+	KeyStreamQuery       = "stream_query"
 	// KeyStep names a step of a larger job.
 	KeyStep       = "step"
 	KeySubject    = "subject"

@@ -65,12 +65,12 @@ func (r Route) audited() bool {
 	switch {
 	case r.Access == Admin, r.Method == http.MethodDelete:
 		return true
-	case r.Access != ReadWrite, r.Method == http.MethodGet:
+	case r.Access != ReadWrite && r.Access != WriteOnly, r.Method == http.MethodGet:
 		return false
 	}
 	switch r.Path {
 	case ackPath, ackBatchPath, "/api/v1/lease/:leaseId/extend", "/api/v1/transaction", "/api/v1/kv", "/api/v1/kv/:ns/*", "/api/v1/traces",
-		cyclePath, ephemeralAckPath:
+		cyclePath, ephemeralAckPath, pushPath, ephemeralPushPath, "/api/v1/timers":
 		return false
 	}
 	return true

@@ -9,6 +9,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 )
 
@@ -20,6 +21,7 @@ import (
 const (
 	callerKey = "caller" // the *auth.Caller
 	queueKey  = "queue"  // for the audit log, if the queue is named in the body
+	streamKey = "stream" // for the audit log: the wire.StreamQuery that is registered
 )
 
 type routeKey struct{ method, path string }
@@ -126,6 +128,9 @@ func (a *API) audit(c echo.Context, r *rule) {
 	}
 	if queue, ok := c.Get(queueKey).(string); ok {
 		attrs = append(attrs, slog.String(logging.KeyQueue, queue))
+	}
+	if q, ok := c.Get(streamKey).(wire.StreamQuery); ok {
+		attrs = append(attrs, slog.String(logging.KeyStreamQuery, q.Name), slog.Bool(logging.KeyReset, q.Reset))
 	}
 	a.deps.Log.LogAttrs(req.Context(), slog.LevelInfo, "audit", append(attrs, requestAttrs(c)...)...)
 }

@@ -350,6 +350,7 @@ func TestAdminAndDestructiveCallsAreLogged(t *testing.T) {
 		"GET /api/v1/system/maintenance": true, "POST /api/v1/configure": true, "POST /api/v1/dlq/id/replay": true,
 		"POST /api/v1/consumer-groups/g/queues/q/seek": true,
 		"POST /api/v1/push":                            false, "POST /api/v1/ack": false, "GET /api/v1/dlq": false, "PUT /api/v1/kv/n/k": false,
+		"PUT /api/v1/schedules/q/k": true, "POST /api/v1/timers": false, "POST /api/v1/ephemeral/push": false,
 	}
 	for request := range logged {
 		method, path, _ := strings.Cut(request, " ")

@@ -50,7 +50,12 @@ func (a *API) registerStreamQuery(c echo.Context) error {
 	if err != nil {
 		return rejectStreamRequest(c, err, streamRejection{})
 	}
+	c.Set(streamKey, q)
 	resp, err := a.deps.Streams.Register(c.Request().Context(), a.tenant(c), q)
+	if err == nil {
+		q.Reset = resp.Reset != nil && *resp.Reset // the same hash keeps the state, whatever the request says
+		c.Set(streamKey, q)
+	}
 	if err != nil && resp.Error == "" {
 		return err
 	}
