@@ -37,7 +37,8 @@ func Temporary(err error) bool {
 // withoutEffect reports whether a request that failed with a temporary error cannot have been applied.
 func withoutEffect(err error) bool {
 	if e, ok := errors.AsType[*Error](err); ok {
-		return e.StatusCode < http.StatusInternalServerError
+		// A broker that cannot check the token does not run the request.
+		return e.StatusCode < http.StatusInternalServerError || e.Code == "jwks_unavailable"
 	}
 	if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "dial" {
 		return true

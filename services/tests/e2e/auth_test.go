@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"go.yaml.in/yaml/v3"
 
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
@@ -90,14 +92,47 @@ func TestAuthentication(t *testing.T) {
 
 	call(worker, "POST", "/api/v1/configure", `{"queue":"changed"}`, 200)
 	call(ops, "DELETE", "/api/v1/resources/queues/pushed", "", 200)
+	call(shop, "PUT", "/api/v1/schedules/reports/daily", `{"everyMs":86400000,"payload":1}`, 200)
+	call(worker, "DELETE", "/api/v1/ephemeral/queue/presence", "", 200)
+	for range 2 { // the second call has the same hash, and resets nothing
+		call(worker, "POST", queriesPath, `{"name":"q","source_queue":"pushed","config_hash":"2","reset":true}`, 200)
+	}
 	metrics := call("", "GET", "/metrics/prometheus", "", 200)
 	b.Terminate(t) // flushes the spans
 	require.Regexp(t, `audit.*subject\W+ops.*DELETE.*/api/v1/resources/queues/pushed`, b.Log())
 	require.Regexp(t, `audit.*subject\W+worker.*/api/v1/configure.*queue\W+changed`, b.Log())
+	require.Regexp(t, `audit.*subject\W+shop.*write-only.*PUT.*/api/v1/schedules/reports/daily`, b.Log())
+	require.Regexp(t, `audit.*subject\W+worker.*DELETE.*/api/v1/ephemeral/queue/presence`, b.Log())
+	require.Len(t, regexp.MustCompile(`audit.*subject\W+worker.*stream_query\W+q\W+reset\W+true`).FindAllString(b.Log(), -1), 1)
 	require.NotEmpty(t, collector.Spans(t))
 	for what, text := range map[string]string{"log": b.Log(), "metrics": string(metrics.Body), "spans": fmt.Sprint(collector.Spans(t))} {
 		for _, part := range secrets {
 			require.NotContains(t, text, part, "the %s contain a token or the secret", what)
 		}
 	}
+}
+
+// The harness also checks each of these responses against the description of its route.
+func TestEveryRouteAsksForARetryWithoutTheJWKS(t *testing.T) {
+	t.Parallel()
+	issuer := harness.StartIssuer(t)
+	b := harness.StartOne(t, append(issuer.Env, "JWT_ENABLED=true", "JWT_ALGORITHM=RS256", "JWT_TENANT_CLAIM=tenant")...)
+	description, err := b.Call(t.Context(), http.MethodGet, "/openapi.yaml", nil)
+	require.NoError(t, err)
+	var doc struct{ Paths map[string]map[string]any }
+	require.NoError(t, yaml.Unmarshal(description.Body, &doc))
+	token, parameter, checked := issuer.Sign(t, "RS256", "k", `{}`), regexp.MustCompile(`\{\w+\}`), 0
+	for path, methods := range doc.Paths {
+		for method, value := range methods {
+			operation, _ := value.(map[string]any)
+			if responses, _ := operation["responses"].(map[string]any); responses["401"] == nil {
+				continue
+			}
+			checked++
+			a, err := b.Call(t.Context(), strings.ToUpper(method), parameter.ReplaceAllString(path, "x"), nil, "Authorization", "Bearer "+token)
+			require.NoError(t, err)
+			require.Equal(t, []any{503, "1", "jwks_unavailable"}, []any{a.Status, a.Header.Get("Retry-After"), a.Object(t)["code"]}, "%s %s", method, path)
+		}
+	}
+	require.Greater(t, checked, 50)
 }

@@ -89,3 +89,16 @@ test("a token that expires later leads back to the sign-in", async ({ page, cont
   await expect(signInTitle(page)).toBeVisible();
   await expect(page.getByRole("alert")).toHaveText(/expired/i);
 });
+
+test("a token that cannot be checked yet is kept and tried again", async ({ page, context, allowErrors }) => {
+  allowErrors(/status of (401|503)/);
+  await page.goto(stack().secureUrl);
+  await expect(signInTitle(page)).toBeVisible();
+  const json = { error: "Signing keys unavailable", code: "jwks_unavailable" };
+  await context.route("**/auth/me", (route) => route.fulfill({ status: 503, json }));
+  await signIn(page, token("read-only"));
+  await expect(page.getByRole("alert")).toContainText(json.error);
+  await expect(page.getByRole("button", { name: "Sign out" })).toBeVisible();
+  await context.unroute("**/auth/me");
+  await expect(navigation(page)).toBeVisible();
+});

@@ -1,11 +1,12 @@
-import { useErrorBoundary } from "preact/hooks";
+import { useEffect, useErrorBoundary } from "preact/hooks";
 import { api, ApiError } from "../api/client";
 import { keepsDigits } from "../api/json";
-import { tokenState } from "../api/token";
+import { token, tokenState } from "../api/token";
 import { ActionDialog } from "../ui/Action";
 import { Loaded } from "../ui/Loaded";
 import { Notice, Page } from "../ui/Page";
 import { SwitchBanner } from "../views/system/SwitchBanner";
+import { reloadAll } from "./clock";
 import { Header } from "./Header";
 import { Navigation } from "./Navigation";
 import { useQuery } from "./query";
@@ -14,6 +15,8 @@ import { allows, IdentityContext, type Identity } from "./session";
 import { SignIn } from "./SignIn";
 import { useStore } from "./store";
 import { views } from "./views";
+
+const retryMs = 2000;
 
 export function App() {
   const { value, rejection } = useStore(tokenState);
@@ -24,12 +27,18 @@ export function App() {
 function Session({ rejection }: { rejection?: string }) {
   const me = useQuery(() => api.get("/auth/me"), []);
   const status = me.error instanceof ApiError ? me.error.status : undefined;
+  // The broker cannot check the token now, which says nothing about the token.
+  useEffect(() => {
+    const timer = status === 503 && !me.data ? setTimeout(reloadAll, retryMs) : undefined;
+    return () => clearTimeout(timer);
+  }, [status, me.error, me.data]);
   if (status === 401) return <SignIn problem={rejection} />;
   if (status === 403) return <SignIn problem={me.error?.message} />;
   if (!me.data) {
     return (
       <main class="centered">
         <Loaded query={me}>{() => null}</Loaded>
+        {me.error && token.get() !== null && <button onClick={() => token.clear()}>Sign out</button>}
       </main>
     );
   }
