@@ -521,7 +521,8 @@ auth:
   # -- Require a JSON web token from clients
   enabled: false
   # -- Accepted algorithms: `HS256`, `HS384`, `HS512`, `RS256` (which includes the longer ones),
-  # `RS384`, `RS512`, `ES256`, `ES384`, `EdDSA`, or `auto` for all. Defaults to `auto` with a
+  # `RS384`, `RS512`, `PS256`, `PS384`, `PS512`,
+  # `ES256`, `ES384`, `EdDSA`, or `auto` for all. Defaults to `auto` with a
   # public key or `auth.jwks.url`, and otherwise to `HS256`
   algorithm: ""
   # -- Secret with the shared secret or the public key. If no key is given at all, a shared secret
@@ -553,6 +554,8 @@ auth:
   issuer: ""
   # -- Required audience of tokens
   audience: ""
+  # -- Accepted values of the claim `client_id`, for Cognito; empty accepts any
+  clientIds: []
   # -- Allowed clock skew
   clockSkewSeconds: 30
   # -- Paths that need no token. With `tenancy.claim`, the metrics need one regardless, because
@@ -568,19 +571,23 @@ auth:
     # -- Claim that holds a list of roles
     roles: ""
   roles:
-    # -- Name of the role that may do everything
+    # -- Name of the role that may do everything, or a list of names
     admin: ""
-    # -- Name of the role that may push and pop
+    # -- Name of the role that may push and pop, or a list of names
     readWrite: ""
-    # -- Name of the role that may only read
+    # -- Name of the role that may only read, or a list of names
     readOnly: ""
-    # -- Name of the role that may only push
+    # -- Name of the role that may only push, or a list of names
     writeOnly: ""
 
 # Tenants have separate queues, keys and timers. By default there is one tenant.
 tenancy:
   # -- Claim of the token that holds the tenant's UUID; needs `auth.enabled`
   claim: ""
+  # -- The claim holds a name, from which the tenant's UUID is derived
+  fromName: false
+  # -- Name that stands for the default tenant; needs `tenancy.fromName`
+  defaultName: ""
   # -- Take the tenant from the header `x-queen-tenant`
   header: false
   # -- Confirm that the brokers are reachable only through a proxy that sets this header

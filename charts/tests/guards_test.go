@@ -80,6 +80,8 @@ func TestLimitsAreEnforcedAtTheirBoundaries(t *testing.T) {
 		"a spool's volume":             {beside: []string{"spool.enabled=true"}, fits: "spool.volume.size=1Gi", fails: "spool.volume.size=", advice: []string{"set spool.volume.size", "spool.enabled=false"}},
 		"a gateway's parents":          {beside: []string{"gateway.enabled=true"}, fits: "gateway.parentRefs[0].name=g", fails: "gateway.hostnames[0]=h", advice: []string{"gateway.parentRefs[0].name=my-gateway"}},
 		"a token's key":                {beside: []string{"auth.enabled=true", "auth.algorithm=ES256"}, fits: "auth.existingSecret=y", fails: "auth.existingSecret=", advice: []string{"Set auth.existingSecret", "auth.jwks.url"}},
+		"a claim for tenant names":     {beside: []string{"auth.enabled=true", "tenancy.fromName=true"}, fits: "tenancy.claim=org", fails: "tenancy.claim=", advice: []string{"Set tenancy.claim"}},
+		"the default tenant's name":    {beside: []string{"auth.enabled=true", "tenancy.claim=org", "tenancy.defaultName=ops"}, fits: "tenancy.fromName=true", fails: "tenancy.fromName=false", advice: []string{"Set tenancy.fromName=true"}},
 		"an algorithm for JWKS":        {beside: []string{"auth.enabled=true", "auth.jwks.url=https://id"}, fits: "auth.algorithm=RS256", fails: "auth.algorithm=HS256", advice: []string{"Set auth.algorithm=auto"}},
 		"an authority for JWKS":        {beside: []string{"auth.enabled=true", "auth.jwks.caSecret.name=y"}, fits: "auth.jwks.url=https://id", fails: "auth.jwks.url=http://id", advice: []string{"not an https:// URL"}},
 		"tokens for tenants":           {beside: []string{"tenancy.claim=org"}, fits: "auth.enabled=true", fails: "auth.enabled=false", advice: []string{"Set auth.enabled=true"}},

@@ -93,7 +93,7 @@ var changes = map[string]any{
 	"defaults.extraContainers":   []any{map[string]any{"name": "changed"}}, "defaults.initContainers": []any{map[string]any{"name": "changed"}},
 	"defaults.hostAliases": []any{map[string]any{"ip": "10.9.9.9"}}, "broker.memory.baseMiB": 1000000, "broker.longPoll.maxSeconds": 1,
 	"defaults.databaseWaitSeconds": 61, "broker.pdb.maxUnavailable": 2, "maintainer.pdb.maxUnavailable": 2, "sweeper.pdb.maxUnavailable": 2,
-	"auth.algorithm": "HS512", "auth.skipPaths": []any{"/changed"}, "auth.jwks.url": "https://changed.example.com",
+	"auth.algorithm": "HS512", "auth.clientIds": []any{"changed"}, "auth.skipPaths": []any{"/changed"}, "auth.jwks.url": "https://changed.example.com",
 	"auth.publicKey": "-----BEGIN PUBLIC KEY-----", "networkPolicy.jwks.to": []any{map[string]any{"podSelector": map[string]any{}}},
 	"spool.volume.accessModes": []any{"ReadWriteOncePod"}, "spool.volume.size": "77Gi", "spool.mountPath": "/changed",
 	"spool.volume.whenDeleted": "Delete", "spool.volume.whenScaled": "Delete", "service.type": "NodePort", "service.nodePort": 30077,

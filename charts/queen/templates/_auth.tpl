@@ -33,7 +33,7 @@ No shared secret is generated beside public keys, because whoever can read it ca
 {{/* The brokers' variables for authentication and tenancy. */}}
 {{- define "queen.env.auth" -}}
 {{- $keys := include "queen.auth" . | fromJson -}}
-{{- $tenant := .Values.tenancy.claim -}}
+{{- $tenancy := .Values.tenancy -}}
 {{- with .Values.auth }}
 {{- if .enabled }}
 - name: JWT_ENABLED
@@ -60,12 +60,15 @@ No shared secret is generated beside public keys, because whoever can read it ca
   value: /etc/queen/jwks-ca/ca.crt
 {{- end }}
 {{- end }}
-{{- range $name, $value := dict "JWT_PUBLIC_KEY" .publicKey "JWT_ISSUER" .issuer "JWT_AUDIENCE" .audience "JWT_TENANT_CLAIM" $tenant
+{{- range $name, $value := dict "JWT_PUBLIC_KEY" .publicKey "JWT_ISSUER" .issuer "JWT_AUDIENCE" .audience "JWT_TENANT_CLAIM" $tenancy.claim
+  "JWT_TENANT_FROM_NAME" $tenancy.fromName "JWT_DEFAULT_TENANT_NAME" $tenancy.defaultName "JWT_CLIENT_ID" (.clientIds | default "")
   "JWT_ROLES_CLAIM" .claims.role "JWT_ROLES_ARRAY_CLAIM" .claims.roles "JWT_ROLE_ADMIN" .roles.admin
   "JWT_ROLE_READ_WRITE" .roles.readWrite "JWT_ROLE_READ_ONLY" .roles.readOnly "JWT_ROLE_WRITE_ONLY" .roles.writeOnly }}
+{{- /* An empty list is passed on, because it grants a role to nobody. */}}
+{{- if kindIs "slice" $value }}{{ $value = toJson $value }}{{ end }}
 {{- if $value }}
 - name: {{ $name }}
-  value: {{ $value | replace "$" "$$" | quote }}
+  value: {{ $value | toString | replace "$" "$$" | quote }}
 {{- end }}
 {{- end }}
 - name: JWT_CLOCK_SKEW
@@ -118,6 +121,12 @@ can switch authentication on or change what a token must contain.
 {{- end -}}
 {{- if and .Values.tenancy.claim (not .Values.auth.enabled) -}}
 {{- fail "\n\ntenancy.claim is set, but brokers read no tokens. Set auth.enabled=true.\n" -}}
+{{- end -}}
+{{- if and .Values.tenancy.fromName (not .Values.tenancy.claim) -}}
+{{- fail "\n\ntenancy.fromName is set, but no claim holds the name. Set tenancy.claim.\n" -}}
+{{- end -}}
+{{- if and .Values.tenancy.defaultName (not .Values.tenancy.fromName) -}}
+{{- fail "\n\ntenancy.defaultName is set, but tenants have no names. Set tenancy.fromName=true.\n" -}}
 {{- end -}}
 {{- if and .Values.tenancy.header (not .Values.tenancy.trustedProxy) -}}
 {{- fail "\n\ntenancy.header is set without tenancy.trustedProxy. Any client could read any tenant's data. Put a proxy in front of the brokers that sets x-queen-tenant, and confirm it with tenancy.trustedProxy=true. Without a proxy, use tenancy.claim.\n" -}}

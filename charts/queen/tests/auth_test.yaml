@@ -78,3 +78,16 @@ tests:
     template: tests/check.yaml
     asserts:
       - equal: {path: *test, value: [{name: QUEEN_TOKEN, valueFrom: {secretKeyRef: {name: mine, key: token}}}]}
+  - it: passes lists as JSON and a name unchanged
+    set:
+      auth.clientIds: [a, b]
+      auth.roles: {admin: "CN=Queen Admins,DC=shop", readWrite: [billing, shipping], readOnly: []}
+      tenancy: {claim: org_id, fromName: true, defaultName: org_ops}
+    template: broker/workload.yaml
+    asserts:
+      - contains: {path: *broker, content: {name: JWT_CLIENT_ID, value: '["a","b"]'}}
+      - contains: {path: *broker, content: {name: JWT_ROLE_ADMIN, value: 'CN=Queen Admins,DC=shop'}}
+      - contains: {path: *broker, content: {name: JWT_ROLE_READ_WRITE, value: '["billing","shipping"]'}}
+      - contains: {path: *broker, content: {name: JWT_ROLE_READ_ONLY, value: '[]'}}
+      - contains: {path: *broker, content: {name: JWT_TENANT_FROM_NAME, value: 'true'}}
+      - contains: {path: *broker, content: {name: JWT_DEFAULT_TENANT_NAME, value: 'org_ops'}}
