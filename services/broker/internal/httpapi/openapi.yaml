@@ -32,6 +32,8 @@ info:
     - With tenancy on, a request belongs to the tenant in its token or in the header `x-queen-tenant`.
       A header that is not one UUID is a 400 on every route that belongs to a tenant. With
       `JWT_TENANT_CLAIM`, the routes that cover all tenants need an admin token of the default tenant.
+    - Every route that reads a token returns 503 with the code `jwks_unavailable` if the token's key is
+      unknown and the JWKS cannot be fetched now. The request had no effect.
     - With authentication on, an unknown route or method is treated as `read-write`.
     - `x-queen-rest-of-path` marks a path parameter that may contain unescaped slashes.
   license: {name: Apache-2.0, identifier: Apache-2.0}
@@ -105,7 +107,7 @@ paths:
             Retry-After: {$ref: '#/components/headers/RetryAfter'}
           content:
             application/json:
-              schema: {type: array, items: {$ref: '#/components/schemas/PushResult'}}
+              schema: {anyOf: [{type: array, items: {$ref: '#/components/schemas/PushResult'}}, {$ref: '#/components/schemas/KeysUnavailable'}]}
 
   /api/v1/pop:
     get:
@@ -3335,6 +3337,7 @@ paths:
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/KeysUnavailable'}
     post:
       operationId: setEphemeral
       summary: Switch ephemeral queues on or off
@@ -3370,7 +3373,7 @@ paths:
             Retry-After: {$ref: '#/components/headers/RetryAfter'}
           content:
             application/json:
-              schema: {$ref: '#/components/schemas/EphemeralStatus'}
+              schema: {anyOf: [{$ref: '#/components/schemas/EphemeralStatus'}, {$ref: '#/components/schemas/KeysUnavailable'}]}
 
   /api/v1/system/kv-timers:
     get:
@@ -3387,6 +3390,7 @@ paths:
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/KeysUnavailable'}
     post:
       operationId: setSwitches
       summary: Switch keys or timers on or off
@@ -3436,6 +3440,7 @@ paths:
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/KeysUnavailable'}
     post:
       operationId: setMaintenance
       summary: Pause or resume pushes
@@ -3481,6 +3486,7 @@ paths:
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/KeysUnavailable'}
     post:
       operationId: setPopMaintenance
       summary: Pause or resume pops
@@ -3526,6 +3532,7 @@ paths:
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/KeysUnavailable'}
 
   /api/v1/status/buffers:
     get:
@@ -3545,6 +3552,7 @@ paths:
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/KeysUnavailable'}
 
   /auth/me:
     get:
@@ -3562,6 +3570,7 @@ paths:
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/KeysUnavailable'}
 
   /auth/login:
     get:
@@ -3632,6 +3641,7 @@ paths:
         "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/Overloaded'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/KeysUnavailable'}
 
   /internal/api/shared-state/stats:
     get:
@@ -3644,6 +3654,7 @@ paths:
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/KeysUnavailable'}
 
   /internal/api/inter-instance/stats:
     get:
@@ -3656,6 +3667,7 @@ paths:
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/KeysUnavailable'}
 
   /health:
     get:
@@ -3695,6 +3707,7 @@ paths:
                   engine: {const: segments-rust}
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
+        "503": {$ref: '#/components/responses/KeysUnavailable'}
 
   /metrics:
     get:
@@ -3712,6 +3725,7 @@ paths:
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/KeysUnavailable'}
 
   /metrics/prometheus:
     get:
@@ -3727,6 +3741,7 @@ paths:
               schema: {type: string}
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
+        "503": {$ref: '#/components/responses/KeysUnavailable'}
 
   /openapi.yaml:
     get:
@@ -3978,6 +3993,13 @@ components:
       schema: {type: integer, format: int32, minimum: 0, default: 0}
 
   responses:
+    KeysUnavailable:
+      description: The token's key is unknown, and the JWKS cannot be fetched now.
+      headers:
+        Retry-After: {$ref: '#/components/headers/RetryAfter'}
+      content:
+        application/json:
+          schema: {$ref: '#/components/schemas/KeysUnavailable'}
     Unauthenticated:
       description: The token is missing, malformed, expired or not trusted.
       headers:
@@ -4088,7 +4110,7 @@ components:
         Retry-After: {$ref: '#/components/headers/RetryAfter'}
       content:
         application/json:
-          schema: {type: array, items: {$ref: '#/components/schemas/AckResult'}}
+          schema: {anyOf: [{type: array, items: {$ref: '#/components/schemas/AckResult'}}, {$ref: '#/components/schemas/KeysUnavailable'}]}
     UnsupportedEncoding:
       description: A `Content-Encoding` other than gzip, zstd or identity.
       content:
@@ -4152,6 +4174,7 @@ components:
               - allOf: [{$ref: '#/components/schemas/Error'}, {$ref: '#/components/schemas/SwitchesSet'}]
               - allOf: [{$ref: '#/components/schemas/Error'}, {$ref: '#/components/schemas/MaintenanceSet'}]
               - allOf: [{$ref: '#/components/schemas/Error'}, {$ref: '#/components/schemas/PopMaintenance'}]
+              - {$ref: '#/components/schemas/KeysUnavailable'}
     KeyWritten:
       description: The result, or the failed precondition of a required write.
       content:
@@ -4208,7 +4231,7 @@ components:
         Retry-After: {$ref: '#/components/headers/RetryAfter'}
       content:
         application/json:
-          schema: {$ref: '#/components/schemas/Refusal'}
+          schema: {anyOf: [{$ref: '#/components/schemas/Refusal'}, {$ref: '#/components/schemas/KeysUnavailable'}]}
     MeshStats:
       description: The mesh as this broker sees it. A broker without peers has no mesh.
       content:
@@ -4541,6 +4564,14 @@ components:
         success: {const: false}
         error: {const: namespace or task is required}
         messages: {type: array, maxItems: 0}
+    KeysUnavailable:
+      description: The token could not be checked, and the request had no effect.
+      type: object
+      required: [error, code, detail]
+      properties:
+        error: {type: string}
+        code: {type: string, description: Always `jwks_unavailable`., pattern: '^jwks_unavailable$'}
+        detail: {type: string, description: Why the JWKS was not fetched.}
     Refusal:
       description: A rejected request on keys or timers. Clients branch on the code.
       type: object

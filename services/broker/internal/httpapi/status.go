@@ -66,6 +66,8 @@ func classify(err error) failure {
 		return failure{status: http.StatusUnauthorized, text: denied.Text, detail: denied.Detail}
 	case denied != nil && denied.Kind == auth.Malformed:
 		return failure{status: http.StatusBadRequest, text: denied.Text}
+	case denied != nil && denied.Kind == auth.Unavailable:
+		return failure{status: http.StatusServiceUnavailable, text: denied.Text, code: "jwks_unavailable", detail: denied.Detail}
 	case denied != nil:
 		return failure{status: http.StatusForbidden, text: denied.Text, detail: denied.Detail}
 
