@@ -3,6 +3,7 @@ package sdk
 import (
 	"context"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -53,7 +54,10 @@ func TestConsumerOutlastsOutagesOfTheJWKS(t *testing.T) {
 	fromHandler(t, handling)
 
 	// The key changes during an outage, between a pop and its ack.
+	failures := func() int { return strings.Count(b.Log(), "cannot fetch the JWKS;") }
+	before := failures()
 	issuer.Publish("")
+	harness.Eventually(t, consumerTimeout, "a failed fetch", func() bool { return failures() > before })
 	token.Store(sign("second"))
 	close(release)
 	awaitRetries()

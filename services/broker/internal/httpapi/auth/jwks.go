@@ -2,7 +2,6 @@ package auth
 
 import (
 	"context"
-	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -18,7 +17,6 @@ import (
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
-	lru "github.com/hashicorp/golang-lru/v2"
 
 	"github.com/queenmq/queen/pkg/logging"
 )
@@ -29,8 +27,6 @@ const (
 	// refetchInterval is the least time between two fetches for unknown key ids, which any client
 	// can cause.
 	refetchInterval = 5 * time.Second
-	// maxUnknownKeys limits the unknown key ids that are remembered. A forgotten one counts as new.
-	maxUnknownKeys = 1024
 )
 
 // jwks holds the keys of a JWKS endpoint. A failed fetch keeps the known keys.
@@ -39,9 +35,6 @@ type jwks struct {
 	client   *http.Client
 	log      *slog.Logger
 	current  atomic.Pointer[keySet]
-	fetches  atomic.Uint64 // how many have begun
-	// unknown maps the digest of an unknown key id to the value of fetches when it was first seen.
-	unknown *lru.Cache[[sha256.Size]byte, uint64]
 
 	mu        sync.Mutex // held during a fetch, so that waiting requests share it; protects the fields below
 	refetched time.Time
@@ -60,11 +53,7 @@ func newJWKS(cfg Config, log *slog.Logger) (*jwks, error) {
 			return nil, fmt.Errorf("JWT_JWKS_CA_CERT: %s holds no PEM certificate", cfg.JWKSCACert)
 		}
 	}
-	unknown, err := lru.New[[sha256.Size]byte, uint64](maxUnknownKeys)
-	if err != nil {
-		return nil, err
-	}
-	j := &jwks{endpoint: cfg.JWKSURL, log: log, unknown: unknown, client: &http.Client{
+	j := &jwks{endpoint: cfg.JWKSURL, log: log, client: &http.Client{
 		Timeout:       cfg.JWKSTimeout,
 		Transport:     transport,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -88,36 +77,23 @@ func (j *jwks) verify(ctx context.Context, signed *jose.JSONWebSignature) ([]byt
 	if payload, known, err := try(set); known {
 		return payload, set, err
 	}
-	set, outdated := j.refetch(ctx, set, id)
+	set, failing := j.refetch(ctx, set)
 	payload, known, err := try(set)
-	if !known && outdated != nil {
-		return nil, nil, outdated
+	if !known && failing { // the token may be valid, and clients stop for good at a 401
+		return nil, nil, unavailable("the token's key is unknown, and the broker cannot fetch the JWKS")
 	}
 	return payload, set, err
 }
 
-// refetch returns the newest set after a key was not found in tried. It also returns an error if the
-// issuer may have the key although that set lacks it. Clients stop for good at a 401, so a key counts
-// as absent only if the last fetch succeeded and began after the key id was first seen.
-func (j *jwks) refetch(ctx context.Context, tried *keySet, id string) (*keySet, error) {
-	firstSeen := j.fetches.Load()
-	if earlier, ok, _ := j.unknown.PeekOrAdd(sha256.Sum256([]byte(id)), firstSeen); ok {
-		firstSeen = earlier
-	}
+// refetch returns the newest set after a key was not found in tried, and whether the last fetch failed.
+func (j *jwks) refetch(ctx context.Context, tried *keySet) (set *keySet, failing bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.current.Load() == tried && time.Since(j.refetched) >= refetchInterval {
 		j.update(context.WithoutCancel(ctx)) // other requests wait for this fetch
 		j.refetched = time.Now()
 	}
-	set := j.current.Load()
-	switch {
-	case j.failing:
-		return set, unavailable("the token's key is unknown, and the broker cannot fetch the JWKS")
-	case j.fetches.Load() == firstSeen:
-		return set, unavailable(fmt.Sprintf("the token's key is unknown, and the broker fetches the JWKS at most once in %s", refetchInterval))
-	}
-	return set, nil
+	return j.current.Load(), j.failing
 }
 
 func (j *jwks) refresh(ctx context.Context) {
@@ -130,7 +106,6 @@ func (j *jwks) refresh(ctx context.Context) {
 func (j *jwks) update(ctx context.Context) {
 	known := j.current.Load()
 	endpoint := slog.String(logging.KeyAddr, j.endpoint.String())
-	j.fetches.Add(1)
 	set, err := j.fetch(ctx)
 	j.failing = err != nil
 	if err != nil && ctx.Err() == nil {

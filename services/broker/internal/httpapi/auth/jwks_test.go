@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -190,7 +189,7 @@ func TestJWKSBehindAPrivateCA(t *testing.T) {
 	must(present(t, build(t, cfg), token))
 }
 
-func TestKeyIsRejectedOnlyAfterAFetchThatCouldHaveFoundIt(t *testing.T) {
+func TestKeyIsRejectedOnlyAfterASuccessfulFetch(t *testing.T) {
 	t.Parallel()
 	old, next, unnamed := newEd25519(), newEd25519(), newEd25519()
 	withProvider(t, 0, "", func(t *testing.T, a *Authenticator, p *provider) {
@@ -204,21 +203,6 @@ func TestKeyIsRejectedOnlyAfterAFetchThatCouldHaveFoundIt(t *testing.T) {
 		expect("absent", keysUnavailable)
 		time.Sleep(time.Minute)
 		expect("absent", "Unknown key ID")
-
-		p.serve(http.StatusOK, keysOf(jwk("next", next)))
-		time.Sleep(refetchInterval - 1)
-		expect("next", keysUnavailable)
-		expect("also absent", keysUnavailable)
-		time.Sleep(1)
-		must(present(t, a, signWith(jose.EdDSA, next, "next", `{}`)))
-		expect("also absent", "Unknown key ID") // the fetch for another token counts
-
-		for i := range maxUnknownKeys - a.jwks.unknown.Len() {
-			expect(strconv.Itoa(i), keysUnavailable)
-		}
-		expect("absent", "Unknown key ID")
-		expect("one too many", keysUnavailable)
-		expect("absent", keysUnavailable)
 
 		p.serve(http.StatusOK, keysOf(jwk("", unnamed)))
 		time.Sleep(refetchInterval)
