@@ -103,8 +103,7 @@ func (c *Consumer) process(p *claim) []Ack {
 	if !wholeBatch {
 		return ending(len(p.messages))
 	}
-	// The last ack would be enough, but it costs the broker a commit for each partition. Acks that
-	// name a whole batch share one.
+	// The last ack would be enough, but the broker has a cheaper path for acks that name a whole batch.
 	acks := make([]Ack, len(p.messages))
 	for i, m := range p.messages {
 		acks[i] = m.Ack(AckCompleted)

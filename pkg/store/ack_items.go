@@ -117,7 +117,11 @@ func (s *Store) AckItems(ctx context.Context, a AckItems) (AckReport, error) {
 	if err != nil {
 		return AckReport{}, err
 	}
-	return AckReport{AckOutcome: v.outcome(), Effects: v.Effects, Purged: v.Purged}, nil
+	return v.report(), nil
+}
+
+func (v ackResult) report() AckReport {
+	return AckReport{AckOutcome: v.outcome(), Effects: v.Effects, Purged: v.Purged}
 }
 
 // failureColumns returns the delays in milliseconds and the error texts as the procedures take them.

@@ -308,7 +308,9 @@ func (e *engine) buildPushes() error {
 func (e *engine) buildWriters() (err error) {
 	cfg := e.cfg
 	var wholeBatches ack.Batches = &ackfusion.Direct{Store: e.store, Admission: e.gate, Batches: e.batches}
+	ackConfig := ack.Config{Tenancy: cfg.Security.Tenancy()}
 	if cfg.Acks.Fusion {
+		ackConfig.SharedTransactions = cfg.Acks.FusionShards
 		wholeBatches, err = ackfusion.New(ackfusion.Config{Shards: cfg.Acks.FusionShards, Hold: cfg.Acks.FusionHold}, ackfusion.Deps{
 			Store: e.store, Admission: e.gate, Batches: e.batches, Meter: e.meter("ackfusion"), Logger: e.log,
 		})
@@ -317,7 +319,7 @@ func (e *engine) buildWriters() (err error) {
 		}
 	}
 	late, filer := ack.NewLateResolver(e.store, e.reader), deadletter.NewFiler(e.store, e.reader, e.log)
-	e.acks, err = ack.New(ack.Config{Tenancy: cfg.Security.Tenancy()}, ack.Deps{
+	e.acks, err = ack.New(ackConfig, ack.Deps{
 		Store: e.store, Batches: wholeBatches, Registry: e.registry, DeadLetters: filer, Late: late, Admission: e.gate, Announcer: e.announcer,
 		Counters: e.counters, Partitions: e.partitions, Connected: e.connected.Load, Meter: e.meter("ack"), Logger: e.log,
 	})

@@ -78,7 +78,7 @@ type Acks struct {
 	Registry bool `envconfig:"QUEEN_ACK_REGISTRY" default:"true"`
 	// RegistryMB bounds the registry, in MiB.
 	RegistryMB int `envconfig:"QUEEN_ACK_REGISTRY_MB" default:"64"`
-	// Fusion lets full acks share transactions.
+	// Fusion lets acks share transactions.
 	Fusion bool `envconfig:"QUEEN_ACK_FUSION" default:"true"`
 	// FusionShards divides the partitions into shards that each run one transaction at a time. On
 	// few processors, more shards only split up acks that could share a commit.

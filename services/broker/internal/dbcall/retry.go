@@ -29,6 +29,11 @@ func Definite(err error) bool {
 	}
 }
 
+// Rejected reports whether a failed call changed nothing and would fail again with the same arguments.
+func Rejected(err error) bool {
+	return err != nil && store.Classify(err) == store.Permanent && !store.Ambiguous(err)
+}
+
 // Retry calls op until it succeeds, fails with an error that is not Definite, or runs out of time,
 // and returns the last error. No retry starts after the deadline. A running attempt is bounded by
 // pgdb.Until and the statement timeout. store.ErrLocked is left to WhileLocked.

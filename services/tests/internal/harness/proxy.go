@@ -25,6 +25,7 @@ type Proxy struct {
 	opened chan struct{} // closed while bytes flow
 	links  map[*link]bool
 	armed  []*rule
+	sent   map[string]int // how often each statement was run
 	taken  int
 }
 
@@ -135,6 +136,18 @@ func (p *Proxy) Taken() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.taken
+}
+
+// Count returns how many statements have been sent that contain one of the texts.
+func (p *Proxy) Count(texts ...string) (n int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for sql, times := range p.sent {
+		if slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(sql, text) }) {
+			n += times
+		}
+	}
+	return n
 }
 
 // DropResponse waits for the next statement whose text contains sql, and cuts its connection
@@ -342,6 +355,10 @@ func (l *link) match(sql string) *rule {
 	p := l.proxy
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.sent == nil {
+		p.sent = map[string]int{}
+	}
+	p.sent[sql]++
 	i := slices.IndexFunc(p.armed, func(o *rule) bool { return strings.Contains(sql, o.sql) })
 	if i < 0 {
 		return nil

@@ -54,6 +54,7 @@ type call struct {
 // fakeStore returns its queued errors first, in order, and then the outcome set for each partition.
 type fakeStore struct {
 	calls    []call
+	shared   []int // the number of cursors in each call of AckShared
 	outcomes map[uuid.UUID]store.AckOutcome
 	effects  store.AckEffects // returned by every call
 	errs     map[uuid.UUID][]error
@@ -131,8 +132,19 @@ func (f *fakeStore) AckItems(ctx context.Context, a store.AckItems) (store.AckRe
 	return store.AckReport{AckOutcome: f.outcomes[partition], Effects: f.effects}, nil
 }
 
-func (f *fakeStore) SegmentAt(context.Context, uuid.UUID, int64) (store.Segment, bool, error) {
-	return f.segment, f.segmentFound, nil
+func (f *fakeStore) SpanSegments(context.Context, []store.PartitionSpan) ([][]store.Segment, error) {
+	if !f.segmentFound {
+		return [][]store.Segment{nil}, nil
+	}
+	return [][]store.Segment{{f.segment}}, nil
+}
+
+func (f *fakeStore) DLQShared(ctx context.Context, letters []store.DeadLetter) (out []store.DLQOutcome, err error) {
+	out = make([]store.DLQOutcome, len(letters))
+	for i := 0; i < len(letters) && err == nil; i++ {
+		out[i], err = f.DLQHead(ctx, letters[i])
+	}
+	return out, err
 }
 
 func (f *fakeStore) DLQHead(_ context.Context, d store.DeadLetter) (store.DLQOutcome, error) {

@@ -9,6 +9,6 @@
 //	foreign     Several messages are completed under a lease that this broker does not know.
 //	            They take the same path, and the database checks that they are the leased batch.
 //	by hash     All other groups, and those that the first two paths reject. The database
-//	            resolves each message, in one call per group. For messages older than the
-//	            sidecar, a LateResolver supplies the ids.
+//	            resolves each message. Groups share transactions (shared.go), and so do their
+//	            dead letters. For messages older than the sidecar, a LateResolver supplies the ids.
 package ack

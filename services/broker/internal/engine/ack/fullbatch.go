@@ -19,7 +19,7 @@ var fullBatch = store.AckReport{AckOutcome: store.AckOutcome{OK: true, Released:
 func (s *Service) classify(groups []*group) (full, rest []*group) {
 	shared := cursorsOf(groups)
 	for _, g := range groups {
-		ok := g.lease != "" && !shared[store.CursorKey{PartitionID: g.partition, Group: g.group}] && g.completed()
+		ok := g.lease != "" && !shared[g.cursor()] && g.completed()
 		if ok {
 			g.batch, ok = s.Registry.Take(g.partition, g.group, g.lease, g.hashes, g.offsets)
 			g.foreign = !ok && s.foreign(g, len(groups) == 1)
@@ -61,7 +61,7 @@ func cursorsOf(groups []*group) map[store.CursorKey]bool {
 	}
 	shared := make(map[store.CursorKey]bool, len(groups))
 	for _, g := range groups {
-		k := store.CursorKey{PartitionID: g.partition, Group: g.group}
+		k := g.cursor()
 		_, seen := shared[k]
 		shared[k] = seen
 	}

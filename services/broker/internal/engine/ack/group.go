@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"time"
 
 	"github.com/google/uuid"
 
@@ -16,8 +15,6 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/cache/leases"
 	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
-	"github.com/queenmq/queen/services/broker/internal/dbcall"
-	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
 	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
 )
 
@@ -159,107 +156,17 @@ func (g *group) sharesCursor(other *group) bool {
 	return g.partition == other.partition && g.group == other.group
 }
 
-// runGroup acknowledges one group by hash and fills in its results.
-func (s *Service) runGroup(
-	ctx context.Context, calls *dbcall.RetrySeries, deadline time.Time, tenant uuid.UUID, items []wire.AckItem, results []wire.AckResult, g *group,
-) {
-	s.Registry.Forget(g.partition, g.group, g.lease)
-	out, err := s.submit(ctx, calls, deadline, g)
-	if err == nil && !out.OK && g.unsure {
-		out, err = s.settled(ctx, deadline, g, out)
-	}
-	if err != nil {
-		if g.abort(results, err); !g.locked() {
-			s.logFailure(ctx, "acknowledge", g, err)
-		}
-		return
-	}
-	if !out.OK {
-		g.reject(results, out.Error, out.Detail)
-		if g.unleased != nil { // an invalid lease does not affect items that named none
-			s.runGroup(ctx, calls, deadline, tenant, items, results, g.unleased)
-			g.err, g.skipped = g.unleased.err, g.unleased.skipped
-		}
-		return
-	}
-	s.Admission.Commit()
-	g.accept(results, &out)
-	if out.DLQ {
-		s.storeDeadLetter(ctx, deadline, items, results, g, &out)
-	}
-	if out.Released {
-		s.Late.Forget(g.lateLease())
-	}
-	// After a lost response the partition may have been leased again, so it must be checked
-	// instead of being marked as drained.
-	s.finish(tenant, g, &out.AckOutcome, g.completed() && !g.unsure)
+func (g *group) cursor() store.CursorKey {
+	return store.CursorKey{PartitionID: g.partition, Group: g.group}
 }
 
-// submit sends a group to the database. If the database needs the ids of old messages, submit reads
-// them and sends the group again. This repeats only if a purge or a new lease intervenes.
-func (s *Service) submit(ctx context.Context, calls *dbcall.RetrySeries, deadline time.Time, g *group) (out store.AckReport, err error) {
-	lease := g.lateLease()
-	acks := store.AckItems{
-		CursorKey: lease.CursorKey, Worker: g.lease, Hashes: g.hashes, Statuses: g.statuses, Offsets: g.offsets,
-		Failures: g.failures, Old: s.Late.Known(lease),
-	}
-	for {
-		err = calls.Do(ctx, deadline, func(ctx context.Context) (err error) {
-			out, err = s.Store.AckItems(ctx, acks)
-			return err
-		})
-		if err != nil || out.Purged.Empty() {
-			return out, err
-		}
-		if acks.Old, err = s.Late.Read(ctx, deadline, lease, out.Purged); err != nil {
-			return out, err
-		}
-	}
-}
+func (g *group) lateLease() Lease { return Lease{CursorKey: g.cursor(), Worker: g.lease} }
 
-func (g *group) lateLease() Lease {
-	return Lease{CursorKey: store.CursorKey{PartitionID: g.partition, Group: g.group}, Worker: g.lease}
-}
-
-// settled checks whether the group was rejected only because an earlier attempt, whose response was
-// lost, had already committed it. A cursor at or past the end of the batch proves that.
-func (s *Service) settled(ctx context.Context, deadline time.Time, g *group, rejection store.AckReport) (store.AckReport, error) {
-	var committed int64
-	var found bool
-	err := dbcall.RetryRead(ctx, deadline, func(ctx context.Context) error {
-		var err error
-		committed, found, err = s.Store.Cursor(ctx, g.partition, g.group)
-		return err
-	})
-	if err == nil && found && committed >= g.batch.End {
-		return fullBatch, nil
+// giveUp fails a group, and logs the error if it is the database's.
+func (s *Service) giveUp(ctx context.Context, r *request, g *group, err error) {
+	if g.abort(r.results, err); !g.locked() && !errors.Is(err, ErrOverloaded) {
+		s.logFailure(ctx, "acknowledge", g, err)
 	}
-	return rejection, err
-}
-
-// storeDeadLetter stores the dead letter that an ack produced and updates the results. On success the lease
-// ends. Otherwise the item that caused the dead letter fails.
-func (s *Service) storeDeadLetter(ctx context.Context, deadline time.Time, items []wire.AckItem, results []wire.AckResult, g *group, out *store.AckReport) {
-	head := out.Effects.Head()
-	rejection, err := s.DeadLetters.File(ctx, deadline, deadletter.Poison{
-		PartitionID: g.partition, Group: g.group, Worker: out.Worker, Offset: out.Offset,
-		Reason: deadletter.Reason(len(g.items), head, func(n int) *wire.AckItem { return &items[g.items[n]] }),
-	})
-	switch r := &results[g.items[head]]; {
-	case err != nil:
-		s.logFailure(ctx, "dead-letter", g, err)
-		g.err, r.Success, r.Error, r.Detail = err, false, errtext.Of(err), errtext.Detail(err)
-	case rejection != "":
-		r.Success, r.Error = false, rejection
-	default:
-		s.Counters.DeadLettered()
-		r.DLQ, out.Released = true, true
-		for _, i := range g.items {
-			results[i].LeaseReleased = true
-		}
-		return
-	}
-	results[g.items[head]].AckConsequence = wire.AckConsequence{} // the cursor has not moved
 }
 
 // abort fails every item of the group with err.
@@ -307,7 +214,7 @@ func (s *Service) finish(tenant uuid.UUID, g *group, out *store.AckOutcome, full
 		g.skipped = out.Skipped
 		s.Registry.Released(g.partition, g.group, g.lease)
 	}
-	Announce(s.Announcer, tenant, store.CursorKey{PartitionID: g.partition, Group: g.group}, out, full)
+	Announce(s.Announcer, tenant, g.cursor(), out, full)
 }
 
 func (s *Service) logFailure(ctx context.Context, step string, g *group, err error) {

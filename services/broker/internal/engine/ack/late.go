@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/google/uuid"
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 
 	"github.com/queenmq/queen/pkg/segment"
@@ -31,11 +30,6 @@ const (
 	lateEntryBytes = 256
 )
 
-// OldIDStore is the part of the store that a LateResolver needs.
-type OldIDStore interface {
-	PurgedSpan(ctx context.Context, partition uuid.UUID, first, last int64) (segments []store.Segment, purged bool, err error)
-}
-
 // Lease identifies a cursor and the lease id that an ack gives for it, which may be empty.
 type Lease struct {
 	store.CursorKey
@@ -45,7 +39,7 @@ type Lease struct {
 // LateResolver reads and caches the ids of old messages. It is safe for concurrent use. On a nil
 // LateResolver, Known returns nil, and the database then never requests ids.
 type LateResolver struct {
-	store  OldIDStore
+	store  dbcall.SegmentStore
 	reader *segment.Reader
 
 	mu sync.Mutex // protects cache and size
@@ -55,7 +49,7 @@ type LateResolver struct {
 }
 
 // NewLateResolver returns a LateResolver with an empty cache.
-func NewLateResolver(s OldIDStore, reader *segment.Reader) *LateResolver {
+func NewLateResolver(s dbcall.SegmentStore, reader *segment.Reader) *LateResolver {
 	r := &LateResolver{store: s, reader: reader}
 	// NewLRU fails only for a size below 1.
 	r.cache, _ = simplelru.NewLRU(math.MaxInt, func(l Lease, ids *store.OldIDs) { r.size -= cost(l, ids) })
@@ -97,23 +91,32 @@ func (r *LateResolver) Reset() {
 	r.cache.Purge()
 }
 
-// Read reads and caches the ids of the offsets that the database requested. It retries until the
+// PurgedIDs names the offsets of a lease whose ids the database requested.
+type PurgedIDs struct {
+	Lease   Lease
+	Offsets store.OffsetRange
+}
+
+// Read reads and caches ids, and calls use once for each element of wanted. It retries until the
 // deadline.
-func (r *LateResolver) Read(ctx context.Context, deadline time.Time, l Lease, purged store.OffsetRange) (*store.OldIDs, error) {
-	var segments []store.Segment
-	err := dbcall.RetryRead(ctx, deadline, func(ctx context.Context) (err error) {
-		segments, _, err = r.store.PurgedSpan(ctx, l.PartitionID, purged.From, purged.To-1)
-		return err
+func (r *LateResolver) Read(ctx context.Context, deadline time.Time, wanted []PurgedIDs, use func(i int, ids *store.OldIDs, err error)) {
+	if len(wanted) == 0 {
+		return
+	}
+	spans := make([]store.PartitionSpan, len(wanted))
+	for i, w := range wanted {
+		spans[i] = store.PartitionSpan{PartitionID: w.Lease.PartitionID, OffsetRange: w.Offsets}
+	}
+	dbcall.ReadSegments(ctx, deadline, r.store, spans, func(i int, segments []store.Segment, err error) {
+		ids := &store.OldIDs{OffsetRange: wanted[i].Offsets}
+		if err == nil {
+			ids.Hashes, err = r.hashes(segments, ids.OffsetRange)
+		}
+		if err == nil {
+			r.remember(wanted[i].Lease, ids)
+		}
+		use(i, ids, err)
 	})
-	if err != nil {
-		return nil, err
-	}
-	ids := &store.OldIDs{OffsetRange: purged}
-	if ids.Hashes, err = r.hashes(segments, purged); err != nil {
-		return nil, err
-	}
-	r.remember(l, ids)
-	return ids, nil
 }
 
 // hashes returns the id hashes of the longest suffix of span whose segments are still stored.

@@ -44,6 +44,7 @@ const partialLeases = 1024
 // Store is the part of the store that a Service needs.
 type Store interface {
 	AckItems(ctx context.Context, a store.AckItems) (store.AckReport, error)
+	AckShared(ctx context.Context, acks []store.AckItems) ([]store.AckReport, error)
 	Cursor(ctx context.Context, partition uuid.UUID, group string) (committed int64, found bool, err error)
 	FindLeases(ctx context.Context, workers []string) (map[string][]store.CursorKey, error)
 	HasOtherTenants(ctx context.Context) (bool, error)
@@ -64,6 +65,9 @@ type Config struct {
 	Tenancy bool
 	// Owners is the number of partitions whose tenant is cached (default 131,072).
 	Owners int
+	// SharedTransactions is how many transactions of acks by hash, each for many partitions, run at
+	// once. With 0, every partition gets a transaction of its own.
+	SharedTransactions int
 }
 
 // Deps are the dependencies of a Service.
@@ -89,6 +93,7 @@ type Service struct {
 	deadline time.Duration
 	metrics  *metrics
 	finder   *fusion.Batcher[string, []store.CursorKey]
+	sharer   *fusion.Batcher[*attempt, struct{}] // nil if acks by hash share no transactions
 	// partial holds the leases for which an ack was not a full batch. Their later acks cannot be
 	// full batches either, so they skip that path.
 	partial *lru.Cache[string, struct{}]
@@ -120,6 +125,9 @@ func New(cfg Config, deps Deps) (*Service, error) {
 	}
 	s.checksOwners.Store(cfg.Tenancy)
 	s.finder = fusion.NewBatcher(fusion.Policy[string, []store.CursorKey]{Flush: s.findLeases})
+	if cfg.SharedTransactions > 0 {
+		s.sharer = s.newSharer(cfg.SharedTransactions)
+	}
 	return s, nil
 }
 
@@ -164,6 +172,15 @@ func unavailable(results []wire.AckResult, groups []*group) error {
 	return fmt.Errorf("%w: %w", ErrUnavailable, groups[i].err)
 }
 
+// request is the state of one call of Ack. Shared transactions write the results of their own groups.
+type request struct {
+	tenant   uuid.UUID
+	items    []wire.AckItem
+	results  []wire.AckResult
+	deadline time.Time
+	calls    dbcall.RetrySeries
+}
+
 // run acknowledges the groups in three steps: those that need hashes, the full batches, and then,
 // by hash, the full batches that were rejected. Groups on the same cursor keep their order, because
 // a group that shares its cursor is never treated as a full batch. The two steps by hash share a
@@ -171,15 +188,14 @@ func unavailable(results []wire.AckResult, groups []*group) error {
 // locked are repeated last, so that they do not delay the others.
 func (s *Service) run(ctx context.Context, tenant uuid.UUID, items []wire.AckItem, results []wire.AckResult, groups []*group) error {
 	full, rest := s.classify(groups)
-	deadline := time.Now().Add(s.deadline)
-	var calls dbcall.RetrySeries
+	r := &request{tenant: tenant, items: items, results: results, deadline: time.Now().Add(s.deadline)}
 	ctx = store.WithCursorWait(ctx, dbcall.CursorWait)
-	if err := s.byHash(ctx, &calls, deadline, tenant, items, results, rest); err != nil {
+	if err := s.byHash(ctx, r, rest); err != nil {
 		s.putBack(full...)
 		return err
 	}
-	defer s.repeatLocked(context.WithoutCancel(ctx), &calls, deadline, tenant, items, results, groups)
-	if outage := calls.Outage(); outage != nil {
+	defer s.repeatLocked(context.WithoutCancel(ctx), r, groups)
+	if outage := r.calls.Outage(); outage != nil {
 		for _, g := range full {
 			s.fail(ctx, results, g, outage)
 		}
@@ -189,7 +205,7 @@ func (s *Service) run(ctx context.Context, tenant uuid.UUID, items []wire.AckIte
 	again, err := s.commit(ctx, tenant, results, full)
 	if err == nil {
 		undone = again
-		err = s.byHash(context.WithoutCancel(ctx), &calls, deadline, tenant, items, results, again)
+		err = s.byHash(context.WithoutCancel(ctx), r, again)
 	}
 	if err == nil || len(undone) == len(groups) && !slices.ContainsFunc(undone, func(g *group) bool { return g.unsure }) {
 		return err
@@ -200,10 +216,27 @@ func (s *Service) run(ctx context.Context, tenant uuid.UUID, items []wire.AckIte
 	return nil
 }
 
-// byHash acknowledges groups one after another, holding one admission slot.
-func (s *Service) byHash(
-	ctx context.Context, calls *dbcall.RetrySeries, deadline time.Time, tenant uuid.UUID, items []wire.AckItem, results []wire.AckResult, groups []*group,
-) error {
+// byHash acknowledges groups, in shared transactions where it can. An error means that nothing was
+// changed.
+func (s *Service) byHash(ctx context.Context, r *request, groups []*group) error {
+	together, alone := s.sharable(groups)
+	left, err := s.share(ctx, r, together)
+	if err != nil {
+		return err
+	}
+	if alone = append(alone, left...); len(alone) == len(groups) {
+		return s.oneByOne(ctx, r, alone)
+	}
+	if err := s.oneByOne(context.WithoutCancel(ctx), r, alone); err != nil {
+		for _, g := range alone {
+			g.abort(r.results, err)
+		}
+	}
+	return nil
+}
+
+// oneByOne acknowledges each group in a transaction of its own, holding one admission slot.
+func (s *Service) oneByOne(ctx context.Context, r *request, groups []*group) error {
 	if len(groups) == 0 {
 		return nil
 	}
@@ -218,11 +251,10 @@ func (s *Service) byHash(
 	for _, g := range groups {
 		// Groups on the same cursor keep their order.
 		if i := slices.IndexFunc(locked, g.sharesCursor); i >= 0 {
-			g.abort(results, locked[i].err)
+			g.abort(r.results, locked[i].err)
 			continue
 		}
-		g.err = nil
-		if s.runGroup(work, calls, deadline, tenant, items, results, g); g.locked() {
+		if s.runGroup(work, r, g); g.locked() {
 			locked = append(locked, g)
 		}
 	}
@@ -231,15 +263,13 @@ func (s *Service) byHash(
 
 // repeatLocked repeats the groups whose cursor was locked, without a slot between the attempts. Those
 // that remain at the deadline keep their error.
-func (s *Service) repeatLocked(
-	ctx context.Context, calls *dbcall.RetrySeries, deadline time.Time, tenant uuid.UUID, items []wire.AckItem, results []wire.AckResult, groups []*group,
-) {
+func (s *Service) repeatLocked(ctx context.Context, r *request, groups []*group) {
 	if !slices.ContainsFunc(groups, (*group).locked) {
 		return
 	}
-	_ = dbcall.WhileLocked(ctx, deadline, func(ctx context.Context) error { // the errors are in the groups
+	_ = dbcall.WhileLocked(ctx, r.deadline, func(ctx context.Context) error { // the errors are in the groups
 		locked := slices.DeleteFunc(slices.Clone(groups), func(g *group) bool { return !g.locked() })
-		if err := s.byHash(ctx, calls, deadline, tenant, items, results, locked); err != nil || !slices.ContainsFunc(locked, (*group).locked) {
+		if err := s.byHash(ctx, r, locked); err != nil || !slices.ContainsFunc(locked, (*group).locked) {
 			return err
 		}
 		return store.ErrLocked

@@ -35,13 +35,24 @@ type fakeStore struct {
 	deadLetters []store.DeadLetter
 }
 
-func (f *fakeStore) SegmentAt(context.Context, uuid.UUID, int64) (store.Segment, bool, error) {
+func (f *fakeStore) SpanSegments(context.Context, []store.PartitionSpan) ([][]store.Segment, error) {
 	if len(f.segErrs) > 0 {
 		err := f.segErrs[0]
 		f.segErrs = f.segErrs[1:]
-		return store.Segment{}, false, err
+		return nil, err
 	}
-	return f.segment, f.found, nil
+	if !f.found {
+		return [][]store.Segment{nil}, nil
+	}
+	return [][]store.Segment{{f.segment}}, nil
+}
+
+func (f *fakeStore) DLQShared(ctx context.Context, letters []store.DeadLetter) (out []store.DLQOutcome, err error) {
+	out = make([]store.DLQOutcome, len(letters))
+	for i := 0; i < len(letters) && err == nil; i++ {
+		out[i], err = f.DLQHead(ctx, letters[i])
+	}
+	return out, err
 }
 
 func (f *fakeStore) DLQHead(_ context.Context, d store.DeadLetter) (store.DLQOutcome, error) {

@@ -14,7 +14,7 @@ import (
 
 // Filer stores dead letters.
 type Filer interface {
-	File(ctx context.Context, deadline time.Time, p deadletter.Poison) (rejection string, err error)
+	FileAll(ctx context.Context, deadline time.Time, messages []deadletter.Poison, done func(i int, rejection string, err error))
 }
 
 // fileGivenUp stores the dead letters of the messages that the claims of an attempt found given up,
@@ -29,26 +29,30 @@ func (p *poll) fileGivenUp(ctx context.Context) (moved bool, err error) {
 	}
 	defer release()
 	done := make(map[uuid.UUID]bool, len(givenUp)) // several claims may have met one partition
+	var messages []deadletter.Poison
+	distinct := givenUp[:0:0]
 	for _, g := range givenUp {
-		if done[g.PartitionID] {
-			continue
+		if !done[g.PartitionID] {
+			done[g.PartitionID] = true
+			distinct, messages = append(distinct, g), append(messages, deadletter.Poison{
+				PartitionID: g.PartitionID, Group: p.req.Query.Group, Offset: g.Offset, Reason: g.Error, Cause: store.CauseGivenUp,
+			})
 		}
-		done[g.PartitionID] = true
-		rejection, err := p.DeadLetters.File(ctx, time.Now().Add(claimTimeout), deadletter.Poison{
-			PartitionID: g.PartitionID, Group: p.req.Query.Group, Offset: g.Offset, Reason: g.Error, Cause: store.CauseGivenUp,
-		})
+	}
+	p.DeadLetters.FileAll(ctx, time.Now().Add(claimTimeout), messages, func(i int, rejection string, failure error) {
 		switch {
-		case err != nil:
-			return moved, err
+		case failure != nil:
+			err = failure
+			return
 		case rejection == deadletter.Rejected: // the segment is damaged, which the filer has logged
-			continue
+			return
 		case rejection == "":
 			p.Counters.DeadLettered()
 		}
 		moved = true
-		p.HotList.MarkGroup(p.req.Tenant, g.Queue, g.Partition, p.req.Query.Group)
-	}
-	return moved, nil
+		p.HotList.MarkGroup(p.req.Tenant, distinct[i].Queue, distinct[i].Partition, p.req.Query.Group)
+	})
+	return moved, err
 }
 
 // settleGivenUp ends an attempt that met given-up messages. again means that the request is still

@@ -19,13 +19,11 @@ func (t *request) complete(ctx context.Context, out *store.TransactionResult) {
 	if next := out.Timers.Next; !next.IsZero() {
 		t.Announcer.TimerDue(next, t.kvTimers.soonest())
 	}
-	deadline := time.Now().Add(deadLetterTimeout)
+	t.storeDeadLetters(ctx, out)
 	for n := range out.Acks {
 		a, done := &t.tx.Acks[n], &out.Acks[n]
 		if done.DLQ {
-			head := out.Effects[n].Head()
-			done.Released = t.file(ctx, deadline, n, head, done)
-			r := &t.results[t.acks[n][head]]
+			r := &t.results[t.acks[n][out.Effects[n].Head()]]
 			r.DLQ, r.Unapplied = done.Released, !done.Released
 		}
 		if done.Released {
@@ -43,30 +41,35 @@ func (t *request) complete(ctx context.Context, out *store.TransactionResult) {
 	t.pushes.Announce(t.Announcer.Wake)
 }
 
-// file stores one dead letter and reports whether it succeeded. If not, the lease expires, the
-// message is redelivered, and its next negative ack dead-letters it again.
-func (t *request) file(ctx context.Context, deadline time.Time, n, head int, out *store.AckOutcome) bool {
-	a := &t.tx.Acks[n]
-	p := deadletter.Poison{
-		PartitionID: a.PartitionID, Group: a.Group, Worker: out.Worker, Offset: out.Offset,
-		Reason: deadletter.Reason(len(t.acks[n]), head, func(k int) *wire.AckItem { return &t.req.Ops[t.acks[n][k]].Ack }),
+// storeDeadLetters stores the dead letters of the acks, and sets Released for those that succeed. For
+// the others the lease expires, the message is redelivered, and its next negative ack dead-letters it.
+func (t *request) storeDeadLetters(ctx context.Context, out *store.TransactionResult) {
+	var messages []deadletter.Poison
+	var outcomes []*store.AckOutcome
+	for n := range out.Acks {
+		if a, done := &t.tx.Acks[n], &out.Acks[n]; done.DLQ {
+			outcomes, messages = append(outcomes, done), append(messages, deadletter.Poison{
+				PartitionID: a.PartitionID, Group: a.Group, Worker: done.Worker, Offset: done.Offset,
+				Reason: deadletter.Reason(len(t.acks[n]), out.Effects[n].Head(), func(k int) *wire.AckItem { return &t.req.Ops[t.acks[n][k]].Ack }),
+			})
+		}
 	}
-	rejection, err := t.DeadLetters.File(ctx, deadline, p)
-	place := []any{
-		slog.String(logging.KeyPartitionID, a.PartitionID.String()),
-		slog.String(logging.KeyGroup, a.Group), slog.Int64(logging.KeyOffset, out.Offset),
-	}
-	switch {
-	case err != nil:
-		t.Logger.ErrorContext(ctx, "storing a dead letter failed", append(place, logging.Err(err))...)
-	case rejection != "": // the partition or the lease is gone; if the message still exists, it is redelivered
-		t.Logger.WarnContext(ctx, "dead letter was rejected", append(place, slog.String(logging.KeyReason, rejection))...)
-	}
-	if rejection == "" && err == nil {
-		t.Counters.DeadLettered()
-		return true
-	}
-	return false
+	t.DeadLetters.FileAll(ctx, time.Now().Add(deadLetterTimeout), messages, func(i int, rejection string, err error) {
+		p := &messages[i]
+		place := []any{
+			slog.String(logging.KeyPartitionID, p.PartitionID.String()),
+			slog.String(logging.KeyGroup, p.Group), slog.Int64(logging.KeyOffset, p.Offset),
+		}
+		outcomes[i].Released = rejection == "" && err == nil
+		switch {
+		case err != nil:
+			t.Logger.ErrorContext(ctx, "storing a dead letter failed", append(place, logging.Err(err))...)
+		case rejection != "": // the partition or the lease is gone; if the message still exists, it is redelivered
+			t.Logger.WarnContext(ctx, "dead letter was rejected", append(place, slog.String(logging.KeyReason, rejection))...)
+		default:
+			t.Counters.DeadLettered()
+		}
+	})
 }
 
 func (t *request) committed(out *store.TransactionResult) (wire.TxResponse, error) {

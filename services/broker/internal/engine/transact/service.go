@@ -211,14 +211,17 @@ func (t *request) commit(ctx context.Context) (wire.TxResponse, error) {
 // requests them again only if a purge or a new lease intervenes.
 func (t *request) readOldIDs(ctx context.Context, purged []store.OffsetRange) (err error) {
 	t.tx.Acks = slices.Clone(t.tx.Acks) // a slice that was passed to the store must not change
+	var acks []*store.TxAck
+	var wanted []ack.PurgedIDs
 	for i, span := range purged {
 		if a := &t.tx.Acks[i]; !span.Empty() {
-			if a.Old, err = t.Late.Read(ctx, t.until, leaseOf(a), span); err != nil {
-				return err
-			}
+			acks, wanted = append(acks, a), append(wanted, ack.PurgedIDs{Lease: leaseOf(a), Offsets: span})
 		}
 	}
-	return nil
+	t.Late.Read(ctx, t.until, wanted, func(i int, ids *store.OldIDs, failure error) {
+		acks[i].Old, err = ids, cmp.Or(err, failure)
+	})
+	return err
 }
 
 func ackRejected(err error) bool {

@@ -79,8 +79,19 @@ func (f *fakeStore) Transaction(ctx context.Context, tx store.Transaction) (stor
 	}, nil
 }
 
-func (f *fakeStore) SegmentAt(context.Context, uuid.UUID, int64) (store.Segment, bool, error) {
-	return f.segment, f.found, nil
+func (f *fakeStore) SpanSegments(context.Context, []store.PartitionSpan) ([][]store.Segment, error) {
+	if !f.found {
+		return [][]store.Segment{nil}, nil
+	}
+	return [][]store.Segment{{f.segment}}, nil
+}
+
+func (f *fakeStore) DLQShared(ctx context.Context, letters []store.DeadLetter) (out []store.DLQOutcome, err error) {
+	out = make([]store.DLQOutcome, len(letters))
+	for i := 0; i < len(letters) && err == nil; i++ {
+		out[i], err = f.DLQHead(ctx, letters[i])
+	}
+	return out, err
 }
 
 func (f *fakeStore) DLQHead(_ context.Context, d store.DeadLetter) (store.DLQOutcome, error) {
