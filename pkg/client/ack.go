@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -34,7 +35,7 @@ type Ack struct {
 	Offset *int64 `json:"offset,omitempty"`
 	// Status defaults to AckCompleted.
 	Status AckStatus `json:"status,omitempty"`
-	// Error is the reason to record for a failure.
+	// Error is the reason to record for a failure. Only its first [MaxErrorBytes] are sent.
 	Error string `json:"error,omitempty"`
 	// Delay is how long the partition waits after AckFailed or AckRetry.
 	Delay time.Duration `json:"-"`
@@ -60,6 +61,9 @@ func (a Ack) item() (ackItem, error) {
 	switch a.Status {
 	case "", AckCompleted, AckFailed, AckRetry, AckDeadLetter:
 		a.claim.noteOwnAck(a, false)
+		if len(a.Error) > MaxErrorBytes {
+			a.Error = strings.ToValidUTF8(a.Error[:MaxErrorBytes], "")
+		}
 		return ackItem{a, roundUp(a.Delay, time.Millisecond)}, nil
 	}
 	return ackItem{}, invalid("ack status %q is not one of completed, failed, retry and dlq", a.Status)

@@ -122,7 +122,7 @@ func (s *Store) findDeadLetter(ctx context.Context, args ...any) (Letter, bool, 
 // openSnapshot returns the payload of a dead letter from its stored form.
 func (s *Store) openSnapshot(stored []byte, sealed bool) ([]byte, error) {
 	if !sealed {
-		return DecodeSnapshot(stored), nil
+		return DecodeSnapshot(restoreExponents(stored)), nil
 	}
 	payload, err := s.keyring().Open(nil, stored)
 	if err != nil {

@@ -18,6 +18,10 @@ const rawKey = "$raw"
 // ones but prints all their zeros, so ten bytes could become 131 kB of text.
 const maxExponent = 64
 
+// maxGrowth is the number of bytes by which exponents may lengthen a payload that is stored as jsonb.
+// A payload larger than that may double.
+const maxGrowth = 64 << 10
+
 // DecodeSnapshot returns the original bytes of a payload stored as {"$raw": base64}. It returns any
 // other snapshot unchanged.
 func DecodeSnapshot(snapshot []byte) []byte {
@@ -66,11 +70,11 @@ func isRawForm(payload []byte) bool {
 }
 
 // fitsJSONB scans for content that jsonb rejects or inflates: an escaped NUL or lone surrogate,
-// invalid UTF-8, and large exponents. It only saves a failed round trip; the server still enforces
+// invalid UTF-8, and exponents that are large or many. The server still enforces
 // its nesting and size limits. The payload is valid JSON, so a backslash occurs only inside a
 // string.
 func fitsJSONB(payload []byte) bool {
-	if !utf8.Valid(payload) {
+	if !utf8.Valid(payload) || wire.ExpandedLength(payload)-len(payload) > max(len(payload), maxGrowth) {
 		return false
 	}
 	inString := false

@@ -58,13 +58,13 @@ func TestStatusReadsEightMiBOfErrorsAtMost(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	const add = `INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset", error)
-		SELECT gen_random_uuid(), 'g', 0, repeat('x', 65536) FROM generate_series(1, $1::int)`
+		SELECT gen_random_uuid(), 'g', 0, repeat('x', 4096) FROM generate_series(1, $1::int)`
 	summary := func() []any {
 		d := b.deadLetterSummary()
 		return []any{d["currentMessages"], d["sampled"], d["topErrors"].([]any)[0].(document)["count"]}
 	}
-	b.exec(add, 128)
-	require.Equal(t, []any{128.0, false, 128.0}, summary())
+	b.exec(add, 2048)
+	require.Equal(t, []any{2048.0, false, 2048.0}, summary())
 	b.exec(add, 1)
-	require.Equal(t, []any{129.0, true, 128.0}, summary())
+	require.Equal(t, []any{2049.0, true, 2048.0}, summary())
 }

@@ -11,7 +11,7 @@ type AckItem struct {
 	PartitionID   string
 	Status        string // one of the Ack constants
 	LeaseID       string // "" acknowledges without a lease
-	Error         string // the consumer's reason
+	Error         string // the consumer's reason, shortened to MaxErrorBytes
 	Group         string
 	Offset        int64 // valid if HasOffset; selects one of several messages with this id
 	HasOffset     bool
@@ -62,10 +62,10 @@ func ackItemNames(more ...string) *Names {
 func ackItem(f *Fields, last *AckItem) AckItem {
 	item := AckItem{
 		TransactionID: f.Name(KindTransactionID, KindTransactionID),
-		PartitionID:   f.text(KindPartitionID, last.PartitionID),
+		PartitionID:   f.text(KindPartitionID, last.PartitionID, MaxTransactionIDBytes),
 		Status:        normaliseStatus(f.WordOr("status", AckFailed, ackStatuses...)),
 		LeaseID:       f.name(KindLease, KindLease, last.LeaseID),
-		Error:         f.text("error", last.Error),
+		Error:         f.errorText(last.Error),
 		Group:         f.name(KindGroup, KindGroup, last.Group),
 		Offset:        int64(f.Int("offset", 0, 0, math.MaxInt)),
 		HasOffset:     f.Given("offset"),

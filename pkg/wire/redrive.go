@@ -30,7 +30,7 @@ func ReadRedrive(body []byte) (Redrive, error) {
 	f.rejectNull("consumerGroup", KindPartition, "errorContains", "toQueue", "dryRun", "cause")
 	r := Redrive{
 		Queue: f.Name(KindQueue, KindQueue), ConsumerGroup: f.Name("consumerGroup", KindGroup), Partition: f.Name(KindPartition, KindPartition),
-		From: f.Time("from"), To: f.Time("to"), ErrorContains: f.Text("errorContains"), Cause: f.Cause("cause"),
+		From: f.Time("from"), To: f.Time("to"), ErrorContains: f.TextUpTo("errorContains", MaxErrorBytes), Cause: f.Cause("cause"),
 		Limit: f.Limit("limit", RedriveLimitDefault, 1, RedriveLimitMax), DryRun: f.Bool("dryRun", false),
 	}
 	r.ToQueue = cmp.Or(f.Name("toQueue", KindQueue), r.Queue)

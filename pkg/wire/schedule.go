@@ -8,6 +8,8 @@ const (
 	MaxEveryMs = 10 * 365 * 24 * 60 * 60 * 1000
 )
 
+const maxTimezoneBytes = 255
+
 // Schedule is the body of PUT /api/v1/schedules/:queue/*. It has either Cron or EveryMs. Cron and
 // Timezone are not validated.
 type Schedule struct {
@@ -29,7 +31,7 @@ var scheduleBodyNames = NewNames("cron", "timezone", "everyMs", KindPartition, "
 func ReadSchedule(body []byte) (Schedule, Warnings, error) {
 	f := ReadObject(body, scheduleBodyNames)
 	s := Schedule{
-		Cron: f.Text("cron"), Timezone: f.Text("timezone"), EveryMs: f.Int("everyMs", 0, MinEveryMs, MaxEveryMs),
+		Cron: f.Text("cron"), Timezone: f.TextUpTo("timezone", maxTimezoneBytes), EveryMs: f.Int("everyMs", 0, MinEveryMs, MaxEveryMs),
 		Partition: cmp.Or(f.Name(KindPartition, KindPartition), DefaultPartition),
 		Payload:   f.Raw("payload"), Headers: f.Headers(), Paused: f.Bool("paused", false),
 	}

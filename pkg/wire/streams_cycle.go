@@ -102,35 +102,10 @@ func (c *cycleReader) stateOp() error {
 		op.ExpectedVersion = new(int64(f.Int("expected_version", 0, 0, math.MaxInt)))
 	}
 	c.req.StateOps = append(c.req.StateOps, op)
-	if c.stateBytes += max(len(op.Key)+expandedLength(op.Value), MinStateRowBytes); c.stateBytes > MaxStateBytes {
+	if c.stateBytes += max(len(op.Key)+ExpandedLength(op.Value), MinStateRowBytes); c.stateBytes > MaxStateBytes {
 		f.Fail(ErrStateTooLarge)
 	}
 	return f.err
-}
-
-// expandedLength returns the length of a JSON value plus the exponents of its numbers. PostgreSQL
-// writes numbers out in full, so a short value could otherwise take gigabytes there.
-func expandedLength(value []byte) int {
-	n := len(value)
-	for i := 0; i < len(value) && n <= MaxStateBytes; i++ {
-		switch value[i] {
-		case '"':
-			for i++; value[i] != '"'; i++ {
-				if value[i] == '\\' {
-					i++
-				}
-			}
-		case 'e', 'E': // also the end of true and false, which no digit follows
-			exponent := 0
-			for ; i+1 < len(value) && (value[i+1] == '+' || value[i+1] == '-' || '0' <= value[i+1] && value[i+1] <= '9'); i++ {
-				if digit := value[i+1]; digit >= '0' {
-					exponent = min(10*exponent+int(digit-'0'), MaxStateBytes)
-				}
-			}
-			n += exponent
-		}
-	}
-	return n
 }
 
 func (c *cycleReader) sink() error {

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 )
 
-// Limits of the names that a trace carries.
+// Limits of the names that a trace carries. Its event type has the limit of a name.
 const (
 	MaxTraceNames     = 100
 	MaxTraceNameBytes = 1024
@@ -38,7 +38,7 @@ func ReadTrace(body []byte) (Trace, Warnings, error) {
 	t.TransactionID = f.Name(KindTransactionID, KindTransactionID)
 	t.PartitionID = f.Name(KindPartitionID, KindPartitionID)
 	t.ConsumerGroup = groupOrDefault(f.Name(KindGroup, KindGroup))
-	t.EventType = cmp.Or(f.Text("eventType"), "info")
+	t.EventType = cmp.Or(f.TextUpTo("eventType", MaxTraceNameBytes), "info")
 	t.Data = f.Raw("data")
 	switch {
 	case t.TransactionID == "" || t.PartitionID == "":

@@ -44,6 +44,10 @@ func (f *Fields) wrongKind(name, allowed string) {
 // scalar returns a value as text, without quotes and surrounding whitespace.
 func (f *Fields) scalar(name string) (text string, given bool) {
 	value := f.get(name)
+	if len(value) > MaxTextBytes {
+		f.tooLong(name, MaxTextBytes)
+		return "", false
+	}
 	if value != nil && !f.query && value[0] == '"' {
 		return strings.TrimSpace(string(unquoteKey(value))), true
 	}
@@ -51,18 +55,32 @@ func (f *Fields) scalar(name string) (text string, given bool) {
 	return text, text != ""
 }
 
-// Text returns a string, or "" if it is not given. In a body, characters that PostgreSQL cannot
-// store are replaced.
-func (f *Fields) Text(name string) string { return f.text(name, "") }
+// Text is TextUpTo with the limit MaxTextBytes.
+func (f *Fields) Text(name string) string { return f.TextUpTo(name, MaxTextBytes) }
 
-// text is like Text but returns previous if the two are equal, because items repeat most of their
+// TextUpTo returns a string, or "" if it is not given, and rejects one of more than limit bytes. In a
+// body, characters that PostgreSQL cannot store are replaced.
+func (f *Fields) TextUpTo(name string, limit int) string { return f.text(name, "", limit) }
+
+// text is like TextUpTo but returns previous if the two are equal, because items repeat most of their
 // strings.
-func (f *Fields) text(name, previous string) string {
+func (f *Fields) text(name, previous string, limit int) string {
+	text := f.textStart(name, previous, limit)
+	if len(text) > limit {
+		f.tooLong(name, limit)
+	}
+	return text
+}
+
+func (f *Fields) tooLong(name string, limit int) { f.Reject(name, "must have at most %d bytes", limit) }
+
+// textStart returns a string. Of one that exceeds limit it may return only a start that does too.
+func (f *Fields) textStart(name, previous string, limit int) string {
 	switch value := f.get(name); {
 	case value == nil || f.query:
 		return string(value)
 	case value[0] == '"':
-		return freeTextOf(value, previous)
+		return freeTextOf(quotedStart(value, limit), previous)
 	}
 	f.wrongKind(name, "a string")
 	return ""
@@ -185,7 +203,7 @@ func (f *Fields) WordOr(name, other string, words ...string) string {
 	if f.get(name) == nil {
 		return ""
 	}
-	sent := f.text(name, words[0])
+	sent := f.textStart(name, words[0], MaxTextBytes)
 	word, ok := MatchWord(strings.TrimSpace(sent), words...)
 	if ok {
 		return word

@@ -11,6 +11,7 @@
 --   QA002  the offset is at or below the cursor
 --   QA003  the offset is not in the leased batch
 --   22004  partition_id or offset is NULL
+--   22023  consumer_group or lease_id is too long
 --
 -- A halted cursor has no lease, so no call passes a halt (invariant no-ack-passes-a-halt). A sequential
 -- scan would make serializable transactions on different cursors conflict.
@@ -61,6 +62,11 @@ BEGIN
                                FALSE, ack."offset" < c.batch_end) -> 'ok' = 'true' THEN
             RETURN;
         END IF;
+    END IF;
+    -- No lease has such names, so a valid call does not pay for this check.
+    IF greatest(octet_length(v_group), octet_length(v_lease)) > 1024 THEN
+        RAISE EXCEPTION 'queen.ack: % is longer than the 1024 bytes that are allowed',
+            CASE WHEN octet_length(v_group) > 1024 THEN 'consumer_group' ELSE 'lease_id' END USING ERRCODE = 'invalid_parameter_value';
     END IF;
     RAISE EXCEPTION 'queen.ack: the lease is lost: group % has no live lease % on partition %',
         quote_literal(v_group), quote_nullable(v_lease), ack.partition_id

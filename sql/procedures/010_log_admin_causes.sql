@@ -30,12 +30,13 @@ $$;
 -- NULL in rows written before generation 6.
 ALTER TABLE queen.log_dlq ADD COLUMN IF NOT EXISTS cause TEXT;
 
--- Sets the cause of a dead letter.
+-- Shortens the error of a dead letter, whoever writes it, and sets its cause.
 CREATE OR REPLACE FUNCTION queen.log_dlq_set_cause_v1()
 RETURNS TRIGGER
 LANGUAGE plpgsql
 AS $$
 BEGIN
+    NEW.error := queen.short_error_v1(NEW.error);
     NEW.cause := queen.dlq_cause_v1(NEW.error);
     RETURN NEW;
 END
@@ -60,7 +61,7 @@ CREATE OR REPLACE FUNCTION queen.dlq_error_matches_v1(p_filters JSONB, p_error T
 RETURNS BOOLEAN
 LANGUAGE sql STABLE
 AS $$
-    SELECT (p_filters ->> 'errorContains' IS NULL OR strpos(p_error, p_filters ->> 'errorContains') > 0)
+    SELECT (p_filters ->> 'errorContains' IS NULL OR strpos(queen.short_error_v1(p_error), p_filters ->> 'errorContains') > 0)
        AND (p_filters ->> 'cause' IS NULL OR COALESCE(p_cause, queen.dlq_cause_v1(p_error)) = p_filters ->> 'cause')
 $$;
 

@@ -13,7 +13,7 @@ RETURNS JSONB
 LANGUAGE sql STABLE
 AS $$
     SELECT jsonb_build_object(
-        'id', t.id, 'event_type', t.event_type, 'data', t.data, 'consumer_group', t.consumer_group,
+        'id', t.id, 'event_type', queen.text_start_v1(t.event_type, 1024), 'data', t.data, 'consumer_group', t.consumer_group,
         'worker_id', t.worker_id, 'created_at', queen.iso_ms_v1(t.created_at),
         'trace_names', COALESCE((
             SELECT jsonb_agg(n.trace_name ORDER BY n.trace_name COLLATE "C")
@@ -42,7 +42,7 @@ BEGIN
         ORDER BY u.ord
     LOOP
         v_row := queen.trace_view_v1(v_trace) || COALESCE(p_places[v_n + 1], '{}');
-        v_size := v_size + pg_column_size(v_row);
+        SELECT r.r_row, v_size + r.r_bytes INTO v_row, v_size FROM queen.page_row_v1(v_row) AS r;
         EXIT WHEN v_size > queen.page_bytes_v1() AND v_n > 0;
         v_n := v_n + 1;
         v_rows := v_rows || v_row;

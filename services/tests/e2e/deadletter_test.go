@@ -72,7 +72,7 @@ func TestDeadLetterReason(t *testing.T) {
 		"any text": {func(p harness.Popped) []harness.Ack {
 			return []harness.Ack{named(p.Messages[0], "dlq", "zażółć \"quoted\" \\ \n\t<b>&")}
 		}, "zażółć \"quoted\" \\ \n\t<b>&"},
-		"a long text": {func(p harness.Popped) []harness.Ack { return []harness.Ack{named(p.Messages[0], "dlq", repeat(50000))} }, repeat(50000)},
+		"the start of a long text": {func(p harness.Popped) []harness.Ack { return []harness.Ack{named(p.Messages[0], "dlq", repeat(50000))} }, repeat(50000)[:4096]},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {

@@ -65,12 +65,10 @@ func (a *API) listMessages(c echo.Context, p *wire.Fields) error {
 
 // searchText reads the parameter contains.
 func searchText(p *wire.Fields) string {
-	text := p.Text("contains")
+	text := p.TextUpTo("contains", containsBytesMax)
 	switch problem := textProblem(text); {
 	case problem != "":
 		p.Reject("contains", "must be text (%s)", problem)
-	case len(text) > containsBytesMax:
-		p.Reject("contains", "must have at most %d bytes", containsBytesMax)
 	case text != "" && strings.TrimSpace(text) == "":
 		p.Reject("contains", "must have more than white space")
 	}

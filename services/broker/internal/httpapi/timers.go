@@ -254,9 +254,11 @@ func timerName(kind, called, value string) error {
 	return nil
 }
 
-// textProblem returns the reason why PostgreSQL cannot store s as text, or "" if it can.
+// textProblem returns the reason why s cannot be passed to PostgreSQL as text, or "" if it can.
 func textProblem(s string) string {
 	switch {
+	case len(s) > wire.MaxTextBytes:
+		return fmt.Sprintf("longer than %d bytes", wire.MaxTextBytes)
 	case !utf8.ValidString(s):
 		return "not valid UTF-8"
 	case strings.ContainsRune(s, 0):

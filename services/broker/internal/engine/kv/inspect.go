@@ -244,6 +244,9 @@ func (in *inspector) member(op *operation, name []byte) error {
 	if err != nil {
 		return badBody(err.Error())
 	}
+	if err := in.checkSize(m, name, value); err != nil {
+		return err
+	}
 	switch m {
 	case memberOp:
 		op.what = kindOf(unquoted(value))
@@ -268,6 +271,20 @@ func (in *inspector) member(op *operation, name []byte) error {
 	if op.value > in.limits.MaxValueBytes {
 		return in.reject(wire.CodePayloadTooLarge, reasonValue,
 			"the value has %d bytes as compact JSON with numbers written out in full, %d are allowed", op.value, in.limits.MaxValueBytes)
+	}
+	return nil
+}
+
+// checkSize limits the members that have no limit of their own, before the database reads them as text.
+func (in *inspector) checkSize(m uint, name, value []byte) error {
+	switch kind := jsontext.Value(value).Kind(); {
+	case m == memberValue, kind == '"' && (m == memberKey || m == memberPrefix):
+	case kind == '0':
+		if len(value) > MaxValueBytesDefault {
+			return in.reject(wire.CodePayloadTooLarge, reasonValue, "a number has at most %d digits", MaxValueBytesDefault)
+		}
+	case wire.ExpandedLength(value) > wire.MaxTextBytes+len(`""`):
+		return in.reject(CodeBadRequest, CodeBadRequest, "%.40q must have at most %d bytes, with numbers written out in full", name, wire.MaxTextBytes)
 	}
 	return nil
 }

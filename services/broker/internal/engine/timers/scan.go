@@ -220,6 +220,10 @@ func (s *scan) members() error {
 		if s.values[field] != nil {
 			return s.reject(ReasonBadOp, "%q is given twice", key)
 		}
+		// The database reads members as text before it checks them. A payload and headers have their own limits.
+		if field != fieldHeaders && (field != fieldPayload || value[0] != '"') && tooLong(value) {
+			return s.reject(ReasonBadOp, "%q must have at most %d bytes, with numbers written out in full", key, wire.MaxTextBytes)
+		}
 		// The decoder's bytes are valid only until its next call, so slice the input instead.
 		end := int(s.dec.InputOffset())
 		s.values[field] = s.ops[end-len(value) : end : end]
@@ -231,6 +235,12 @@ func (s *scan) members() error {
 		return s.unreadable("", err)
 	}
 	return nil
+}
+
+// tooLong reports whether a member exceeds wire.MaxTextBytes. PostgreSQL itself bounds the exponent of
+// a single number.
+func tooLong(value []byte) bool {
+	return len(value) > wire.MaxTextBytes || !isNumber(value) && wire.ExpandedLength(value) > wire.MaxTextBytes
 }
 
 // text returns the content of a JSON string, copying it only if it has escapes. ok is false if the

@@ -74,7 +74,7 @@ function Details({ deadLetter }: { deadLetter: Schema<"DeadLetter"> }) {
   const summary = (
     <>
       {errorMessage || "(no error text)"}
-      <span class="dead-letter-preview muted">{error ? "The payload cannot be decrypted." : <JsonPreview value={data} />}</span>
+      <span class="dead-letter-preview muted">{error ? "The payload cannot be shown." : <JsonPreview value={data} />}</span>
     </>
   );
   return (

@@ -56,7 +56,7 @@ export function MessageTraces({ message }: { message: Schema<"MessageDetail"> })
                     hidden ? (
                       <span class="muted">Hidden</span>
                     ) : (
-                      <Fold id={trace.id} summary={<JsonPreview value={trace.data} />}>
+                      <Fold id={trace.id} summary={trace.error ?? <JsonPreview value={trace.data} />}>
                         <Json value={trace.data} />
                       </Fold>
                     ),

@@ -127,7 +127,7 @@ function Event({ trace, previous, name }: { trace: Trace; previous?: Trace; name
             <GroupLink group={trace.consumer_group} queue={queue} />
           </span>
         </div>
-        <Fold id={trace.id} summary={<JsonPreview value={trace.data} />}>
+        <Fold id={trace.id} summary={trace.error ?? <JsonPreview value={trace.data} />}>
           <Json value={trace.data} />
           {otherNames.length > 0 && (
             <p class="row muted small">
