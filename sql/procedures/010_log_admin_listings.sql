@@ -135,7 +135,7 @@ BEGIN
             'partition', v_dead.partition_name,
             'offset', NULLIF(v_dead."offset", -1), -- a timer or a staged row never had one
             'consumerGroup', v_dead.consumer_group,
-            'errorMessage', v_dead.error,
+            'errorMessage', queen.short_error_v1(v_dead.error),
             'retryCount', v_dead.retries,
             'data', CASE WHEN v_dead.key_id IS NULL THEN v_dead.payload END,
             'producerSub', NULL,
@@ -150,7 +150,7 @@ BEGIN
                 THEN jsonb_build_object('envelope', v_dead.payload)
                 ELSE jsonb_build_object('error', format('this broker does not have the encryption key %s', v_dead.key_id)) END;
         END IF;
-        v_size := v_size + pg_column_size(v_row);
+        SELECT r.r_row, v_size + r.r_bytes INTO v_row, v_size FROM queen.page_row_v1(v_row) AS r;
         EXIT WHEN v_size > v_bytes AND v_rows IS NOT NULL;
         v_rows := v_rows || v_row;
     END LOOP;

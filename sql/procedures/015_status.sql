@@ -25,7 +25,7 @@ DECLARE
 BEGIN
     -- octet_length does not fetch a long text, so only those within c_bytes are read.
     WITH newest AS MATERIALIZED (
-        SELECT d.error, row_number() OVER w AS n, COALESCE(sum(octet_length(d.error)) OVER w, 0) AS bytes
+        SELECT d.error, row_number() OVER w AS n, COALESCE(sum(least(COALESCE(octet_length(d.error), 0), queen.error_bytes_v1())) OVER w, 0) AS bytes
         FROM (
             SELECT x.id, x.failed_at, x.error FROM queen.log_dlq AS x
             ORDER BY x.failed_at DESC, x.id DESC
@@ -33,7 +33,7 @@ BEGIN
         ) AS d
         WINDOW w AS (ORDER BY d.failed_at DESC, d.id DESC ROWS UNBOUNDED PRECEDING)
     ), errors AS (
-        SELECT COALESCE(NULLIF(s.error, ''), 'unknown') COLLATE "C" AS error, count(*) AS n
+        SELECT COALESCE(NULLIF(queen.short_error_v1(s.error), ''), 'unknown') COLLATE "C" AS error, count(*) AS n
         FROM newest AS s
         WHERE s.n <= c_rows AND s.bytes <= c_bytes
         GROUP BY 1

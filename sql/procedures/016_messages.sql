@@ -155,7 +155,7 @@ AS $$
         'namespace', COALESCE(NULLIF(q.namespace, ''), split_part(q.name, '.', 1)),
         'task', COALESCE(NULLIF(q.task, ''), split_part(q.name, '.', 2)),
         'status', queen.log_message_status_v1(d.id IS NOT NULL, g.r_done, g.r_leased, p_off),
-        'errorMessage', d.error,
+        'errorMessage', queen.short_error_v1(d.error),
         'retryCount', CASE WHEN d.id IS NULL THEN 0 ELSE COALESCE(d.retry_count, q.retry_limit, 3) END,
         'leaseExpiresAt', queen.iso_ms_v1(g.r_lease),
         'consumerGroups', COALESCE((

@@ -189,6 +189,9 @@ func unescape(raw, kind string) (string, error) {
 	if err != nil {
 		return "", badRequest(fmt.Sprintf("bad %s in the path: %v", kind, err))
 	}
+	if len(decoded) > wire.MaxTextBytes {
+		return "", badRequest(fmt.Sprintf("bad %s in the path: no text may have more than %d bytes", kind, wire.MaxTextBytes))
+	}
 	return decoded, nil
 }
 

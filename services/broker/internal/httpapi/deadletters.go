@@ -84,7 +84,7 @@ func dlqNames(more ...string) *wire.Names {
 }
 
 func dlqFilter(p *wire.Fields) store.DLQFilter {
-	if problem := textProblem(p.Text("errorContains")); problem != "" {
+	if problem := textProblem(p.TextUpTo("errorContains", wire.MaxErrorBytes)); problem != "" {
 		p.Reject("errorContains", "must be text (%s)", problem)
 	}
 	return store.DLQFilter{

@@ -1695,7 +1695,7 @@ paths:
                 partition: {type: string, minLength: 1}
                 from: {type: string, format: date-time, description: The earliest failure time.}
                 to: {type: string, format: date-time, description: The latest failure time.}
-                errorContains: {type: string, minLength: 1, description: Plain text that the error must contain. Letter case matters.}
+                errorContains: {type: string, minLength: 1, description: Plain text of at most 4096 bytes that the error must contain. Letter case matters.}
                 cause: {type: string, pattern: '^[0-9a-f]{32}$', description: A `cause` from `/api/v1/dlq/summary`.}
                 toQueue: {type: string, minLength: 1, description: The destination. It is created if needed. Partitions keep their names.}
                 limit: {type: integer, minimum: 1, default: 1000, description: 'Messages to replay; at most 100,000.'}
@@ -1958,7 +1958,7 @@ paths:
                 partitionId: {type: string, minLength: 1}
                 data: {$ref: '#/components/schemas/AnyJSON'}
                 consumerGroup: {type: [string, "null"], default: __QUEUE_MODE__}
-                eventType: {type: [string, "null"], default: info}
+                eventType: {type: [string, "null"], default: info, description: At most 1024 bytes.}
                 traceNames: {description: 'A name, or an array of at most 100. Anything else is ignored.'}
       responses:
         "201":
@@ -3821,7 +3821,7 @@ components:
     errorContains:
       name: errorContains
       in: query
-      description: Only dead letters whose error contains this plain text. Letter case matters.
+      description: Only dead letters whose error contains this plain text of at most 4096 bytes. Letter case matters.
       schema: {type: string}
     cause:
       name: cause
@@ -4730,7 +4730,7 @@ components:
         status: {$ref: '#/components/schemas/AckStatus'}
         offset: {type: [integer, "null"], minimum: 0, description: Selects one message if transaction ids repeat.}
         leaseId: {type: [string, "null"], description: Without one no lease is checked.}
-        error: {type: [string, "null"], description: 'The reason that is stored with a dead letter. A partition that waits or halts keeps its first 1,024 bytes.'}
+        error: {type: [string, "null"], description: 'The reason that is stored with a dead letter. Beyond 4,096 bytes it is shortened, with a warning. A partition that waits or halts keeps its first 1,024 bytes.'}
         delayMs:
           type: [integer, "null"]
           minimum: 0
@@ -6564,6 +6564,7 @@ components:
       properties:
         id: {type: string, format: uuid}
         event_type: {type: string}
+        error: {type: string, description: Present if `data` is null because it is too large with its numbers written out.}
         data: {$ref: '#/components/schemas/AnyJSON'}
         consumer_group: {type: string}
         worker_id: {type: string}
@@ -6599,7 +6600,7 @@ components:
         consumerGroup: {type: string}
         errorMessage: {type: [string, "null"]}
         isEncrypted: {const: true, description: Present if the payload is stored encrypted.}
-        error: {type: string, description: Why an encrypted payload could not be decrypted. `data` is then null.}
+        error: {type: string, description: 'Why `data` is null: the payload could not be decrypted, or is too large with its numbers written out.'}
         retryCount: {type: integer}
         data: {$ref: '#/components/schemas/AnyJSON'}
         headers: {$ref: '#/components/schemas/Headers'}
@@ -6820,7 +6821,7 @@ components:
       required: [payload]
       properties:
         cron: {type: [string, "null"], description: 'Minute, hour, day of month, month and day of week, or a name such as `@daily`.'}
-        timezone: {type: [string, "null"], description: An IANA time zone for `cron`. The default is UTC.}
+        timezone: {type: [string, "null"], description: An IANA time zone of at most 255 bytes for `cron`. The default is UTC.}
         everyMs: {type: [integer, "null"], format: int64, minimum: 1000, maximum: 315360000000}
         partition: {type: string, default: Default}
         payload: {description: 'Any JSON value, of at most `QUEEN_TIMERS_MAX_PAYLOAD_BYTES`.'}
