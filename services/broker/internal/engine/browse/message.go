@@ -55,18 +55,17 @@ func (s *Service) detail(ctx context.Context, tenant, partition uuid.UUID, m *fo
 	if err := json.Unmarshal(state, &doc); err != nil {
 		return nil, fmt.Errorf("read the state of a message: %w", err)
 	}
-	payload := shown(m.frame.Payload)
 	for key, value := range map[string]any{
 		"id": m.frame.MessageID, "transactionId": m.frame.TransactionID, "traceId": traceOf(&m.frame),
 		"producerSub": orNil(m.frame.ProducerSub), "createdAt": m.at.UTC().Format(millis),
-		"isEncrypted": m.frame.Encrypted, "data": payload, "payload": payload,
+		"isEncrypted": m.frame.Encrypted,
 	} {
 		doc[key] = value
 	}
 	if m.frame.Headers != nil {
 		doc["headers"] = json.RawMessage(m.frame.Headers)
 	}
-	return encode(doc)
+	return encodeWithPayload(doc, shown(m.frame.Payload))
 }
 
 // find reads a message at the offset recorded in the sidecar. If the sidecar has been purged, it

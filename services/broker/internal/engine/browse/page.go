@@ -90,7 +90,7 @@ func (s *Service) Page(ctx context.Context, f store.MessageFilter) ([]byte, erro
 			delete(segments, key) // lets the blob be collected while the others are processed
 		}
 	}
-	return encode(&p)
+	return encodePage(&p, &p.Messages)
 }
 
 func setOffsets(messages []message) {

@@ -48,7 +48,7 @@ func (s *Service) PartitionPage(ctx context.Context, r store.PartitionRange, tex
 	if text != "" {
 		p.Search = &sc.report
 	}
-	return encode(&p)
+	return encodePage(&p, &p.Messages)
 }
 
 // MessageAt is like Message, for the message at the offset r.Start. It can also return ErrNoPartition.

@@ -53,5 +53,5 @@ func (s *Service) Search(ctx context.Context, f store.MessageFilter, text string
 	if !sc.report.Complete {
 		out.Next = sc.last.token
 	}
-	return encode(&out)
+	return encodePage(&out, &out.Messages)
 }
