@@ -12,6 +12,7 @@ func (e *engine) buildEphemeral() (err error) {
 	e.ephemeral, err = ephemeral.New(ephemeral.Config{
 		MaxBytes: c.MaxBytes, QueueMaxBytes: c.QueueMaxBytes, QueueMaxLength: c.QueueMaxLength, LeaseSeconds: c.LeaseS, RetryLimit: c.RetryLimit,
 		Idle: time.Duration(c.ImplicitIdleS) * time.Second, RequireGrant: c.RequireGrant, ExemptDefault: c.ExemptDefault, Rate: c.Rate, Burst: c.Burst,
+		ParkedPopBytes: e.cfg.ParkedPopBytes(),
 	}, ephemeral.Deps{
 		Cluster: cluster.New(cluster.Config{ID: e.cfg.Server.ServerID, Identity: e.cfg.OwnerIdentity()}, e.mesh.Pool(), e.log),
 		Store:   e.store, Parking: e.pops, Replies: e.pops.Replies, Meter: e.meter("ephemeral"), Logger: e.log,

@@ -18,26 +18,30 @@ const (
 func (c *Config) MemoryBytes(ephemeral int64) int64 {
 	caches := (int64(c.Dedup.CacheMB) + int64(c.Acks.RegistryMB) + int64(c.Flow.SegmentCacheMB)) * mebibyte
 	inflight := c.Server.MaxInflightBytes
-	perPop := int64(parkedPopBytes)
-	if c.TLS.On() {
-		perPop = parkedTLSPopBytes
-	}
-	total := caches + ephemeral + 2*inflight + inflight/8 + int64(c.Flow.MaxParked)*perPop + baseBytes
+	total := caches + ephemeral + 2*inflight + inflight/8 + int64(c.Flow.MaxParked)*c.ParkedPopBytes() + baseBytes
 	if c.Spool.On() {
 		total += spoolBytes
 	}
 	return total
 }
 
+// ParkedPopBytes is what the formula allows for each of QUEEN_MAX_PARKED_POPS.
+func (c *Config) ParkedPopBytes() int64 {
+	if c.TLS.On() {
+		return parkedTLSPopBytes
+	}
+	return parkedPopBytes
+}
+
 // SegmentBytes is the budget for large segments that pops read. It is part of the base.
 func (*Config) SegmentBytes() int64 { return leastPopBytes }
 
-// ResponseBytes is the budget for pop responses. It is part of the base, and grows at the
+// ResponseBytes is the budget for all responses. It is part of the base, and grows at the
 // expense of ItemBytes.
 func (c *Config) ResponseBytes() int64 { return leastPopBytes + c.popShare() }
 
 // ItemBytes is the budget for the work on the items of requests.
 func (c *Config) ItemBytes() int64 { return c.Server.MaxInflightBytes - c.popShare() }
 
-// popShare is the part of the formula's second MaxInflightBytes that goes to pop responses.
+// popShare is the part of the formula's second MaxInflightBytes that goes to responses.
 func (c *Config) popShare() int64 { return max(c.Server.MaxInflightBytes-leastPopBytes, 0) / 4 * 3 }

@@ -8,6 +8,7 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/engine/ephemeral/rings"
+	"github.com/queenmq/queen/services/broker/internal/limits/budget"
 )
 
 // verb says what a call does. The verbs and the JSON of call and reply pass between brokers, also of
@@ -39,7 +40,9 @@ type call struct {
 	Acks      []wire.EphemeralAck `json:",omitzero"`
 	Limit     int                 `json:",omitzero"`
 	Sizes     []int               `json:",omitzero"` // of the payloads, which follow the JSON
+	Room      int                 `json:",omitzero"` // the limit on the response to a pop, in bytes
 	payloads  [][]byte
+	memory    budget.Hold // this broker's reservation for that response
 }
 
 func (c *call) key() rings.Key { return rings.Key{Tenant: c.Tenant, Queue: c.Queue} }
@@ -52,6 +55,8 @@ type reply struct {
 	Page     rings.Page              `json:",omitzero"`
 	Count    int                     `json:",omitzero"` // dropped messages, or deleted queues
 	Size     int                     `json:",omitzero"` // of the body, which follows the JSON
+	Need     int                     `json:",omitzero"` // the pop took nothing, because it needs this much call.Room
+	Empty    bool                    `json:",omitzero"` // the body has no messages
 	body     []byte                  // the response to a pop, from Deps.Replies
 }
 
@@ -63,7 +68,7 @@ func (s *Service) execute(ctx context.Context, c *call) (r reply, err error) {
 			err = s.rings.Push(key, c.Partition, c.payloads, s.gate.allowance(c.Tenant))
 		}
 	case verbPop:
-		r.body, err = s.popHere(ctx, key, c.Pop)
+		r, err = s.popHere(ctx, c)
 	case verbAck:
 		r.Outcomes, err = s.rings.Ack(key, c.Group, c.Acks)
 	case verbDepth:

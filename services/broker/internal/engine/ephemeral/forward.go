@@ -62,10 +62,10 @@ func (s *Service) attempt(ctx context.Context, owner *cluster.Member, c *call) (
 		return s.execute(ctx, c)
 	}
 	if c.Pop.Wait > 0 {
-		if err := s.park(); err != nil {
+		if err := s.park(forwarderWaitBytes); err != nil {
 			return reply{}, err
 		}
-		defer s.Parking.ReturnPlace()
+		defer s.unpark(forwarderWaitBytes)
 		var cancel context.CancelFunc
 		ctx, cancel = owner.WhileOwner(ctx)
 		defer cancel()
@@ -107,7 +107,7 @@ func (s *Service) everywhere(ctx context.Context, c *call) []result {
 func (s *Service) send(ctx context.Context, to *cluster.Member, c *call) (reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Pop.Wait+callTimeout)
 	defer cancel()
-	r, err := s.exchange(ctx, to, *c)
+	r, err := s.exchange(ctx, to, c)
 	switch {
 	case errors.Is(err, cluster.ErrNotSent):
 		return reply{}, &wire.EphemeralError{Code: wire.CodeEphemeralForwardFailed, Cause: err, Text: "the broker that owns the queue cannot be reached; nothing was done"}
@@ -119,11 +119,12 @@ func (s *Service) send(ctx context.Context, to *cluster.Member, c *call) (reply,
 	return r, nil
 }
 
-func (s *Service) exchange(ctx context.Context, to *cluster.Member, c call) (r reply, err error) {
+func (s *Service) exchange(ctx context.Context, to *cluster.Member, c *call) (r reply, err error) {
+	sent := *c // other goroutines may send the same call
 	for _, payload := range c.payloads {
-		c.Sizes = append(c.Sizes, len(payload))
+		sent.Sizes = append(sent.Sizes, len(payload))
 	}
-	head, err := json.Marshal(&c)
+	head, err := json.Marshal(&sent)
 	if err != nil {
 		return r, err
 	}
@@ -139,7 +140,7 @@ func (s *Service) exchange(ctx context.Context, to *cluster.Member, c call) (r r
 	if err = json.Unmarshal(head, &r); err != nil || r.Size <= 0 {
 		return r, err
 	}
-	r.body = s.borrow(r.Size)[:r.Size]
+	r.body = s.borrow(r.Size, &c.memory)[:r.Size]
 	if _, err := io.ReadFull(in, r.body); err != nil {
 		s.Replies.Sent(r.body)
 		return reply{}, fmt.Errorf("read the messages: %w", err)
@@ -163,14 +164,20 @@ func (s *Service) serveCall(w http.ResponseWriter, req *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	r, err := s.execute(ctx, c)
+	run := s.execute
+	if c.Verb == verbPop {
+		run = s.popForPeer
+	}
+	r, err := run(ctx, c)
 	defer s.Replies.Sent(r.body)
 	if err != nil && !errors.As(err, &r.Error) {
 		r.Error = wire.EphemeralErrorf(wire.CodeEphemeralUnavailable, "the broker that owns the queue could not serve the request")
 	}
 	r.Size = len(r.body)
 	_ = conn.SetWriteDeadline(time.Now().Add(callTimeout))
-	if json.NewEncoder(w).Encode(&r) == nil {
+	out := json.NewEncoder(w)
+	out.SetEscapeHTML(false) // escapes could make a list of names six times as long
+	if out.Encode(&r) == nil {
 		_, _ = w.Write(r.body) // the peer reports a reply that is cut off
 	}
 }

@@ -2,9 +2,13 @@ package ephemeral
 
 import (
 	"context"
+	"errors"
+
+	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/engine/ephemeral/rings"
+	"github.com/queenmq/queen/services/broker/internal/limits/budget"
 )
 
 // Push stores all messages or none. It does not read the payloads after it returns.
@@ -25,20 +29,21 @@ func (s *Service) Ack(ctx context.Context, by Caller, acks wire.EphemeralAcks) (
 	return r.Outcomes, err
 }
 
-// TryPop admits a pop, and serves it if that needs neither a wait nor another broker. If it returns
-// no body and no error, the caller goes on with Pop.
+// TryPop admits a pop, and serves it if that needs no wait, no reservation and no other broker. If
+// it returns no body and no error, the caller goes on with Pop.
 func (s *Service) TryPop(by Caller, req wire.EphemeralPop) ([]byte, error) {
 	if err := s.gate.admit(by.Tenant); err != nil || s.Replies.Budget().Overdrawn() {
 		return nil, err
 	}
-	messages, done, err := s.rings.TryPop(rings.Key{Tenant: by.Tenant, Queue: req.Queue}, req, s.gate.allowance(by.Tenant))
+	messages, done, err := s.rings.TryPop(rings.Key{Tenant: by.Tenant, Queue: req.Queue}, req, s.popAllowance(by.Tenant, smallResponse))
+	_, large := errors.AsType[*rings.RoomError](err)
 	switch {
-	case !done, hasCode(err, wire.CodeEphemeralOwnerMoved):
+	case !done, large, hasCode(err, wire.CodeEphemeralOwnerMoved):
 		return nil, nil
 	case err != nil:
 		return nil, err
 	}
-	return s.render(req.Queue, messages), nil
+	return s.render(req.Queue, messages, new(s.Replies.Budget().Hold())), nil
 }
 
 // Pop returns the response to a pop that TryPop has admitted. A wait ends when ctx does.
@@ -50,49 +55,32 @@ func (s *Service) Pop(ctx context.Context, by Caller, req wire.EphemeralPop) ([]
 		defer cancel()
 		defer context.AfterFunc(s.serving, cancel)()
 	}
-	err := s.awaitMemory(wait)
-	var r reply
-	if err == nil {
-		r, err = s.onOwner(wait, &call{Caller: by, Verb: verbPop, Queue: req.Queue, Pop: req})
-	}
+	r, err := s.popWithinBudget(wait, &call{Caller: by, Verb: verbPop, Queue: req.Queue, Pop: req}, s.onOwner)
 	if err != nil && wait.Err() != nil && ctx.Err() == nil { // this broker is stopping
-		return s.render(req.Queue, nil), nil
+		return s.render(req.Queue, nil, new(s.Replies.Budget().Hold())), nil
 	}
 	return r.body, err
 }
 
-func (s *Service) popHere(ctx context.Context, key rings.Key, req wire.EphemeralPop) ([]byte, error) {
-	if err := s.awaitMemory(ctx); err != nil {
-		return nil, err
+func (s *Service) popHere(ctx context.Context, c *call) (reply, error) {
+	messages, err := s.rings.Pop(ctx, c.key(), c.Pop, s.popAllowance(c.Tenant, c.Room))
+	if large, ok := errors.AsType[*rings.RoomError](err); ok {
+		return reply{Need: large.Need}, nil
 	}
-	messages, err := s.rings.Pop(ctx, key, req, s.gate.allowance(key.Tenant))
 	if err != nil {
-		return nil, err
+		return reply{}, err
 	}
-	return s.render(key.Queue, messages), nil
+	return reply{body: s.render(c.Queue, messages, &c.memory), Empty: len(messages) == 0}, nil
 }
 
-// awaitMemory holds a pop back while unread responses overdraw their budget. The size of a response
-// is known only after its messages are leased, when it is too late to fail.
-func (s *Service) awaitMemory(ctx context.Context) error {
-	if !s.Replies.Budget().Overdrawn() {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, callTimeout/2)
-	defer cancel()
-	if s.Replies.Budget().AwaitRepayment(ctx) != nil {
-		return wire.EphemeralErrorf(wire.CodeEphemeralUnavailable, "the broker's memory for responses is in use; try again")
-	}
-	return nil
+// popAllowance lets a pop with a reservation take a shorter batch, so that it does not start again
+// whenever more messages have arrived.
+func (s *Service) popAllowance(tenant uuid.UUID, room int) rings.Allowance {
+	allowed := s.gate.allowance(tenant)
+	allowed.Room, allowed.Shorten = room, room > smallResponse
+	return allowed
 }
 
-func (s *Service) render(queue string, messages []wire.EphemeralMessage) []byte {
-	return wire.AppendEphemeralPop(s.borrow(wire.EphemeralPopSize(queue, messages)), queue, s.rings.Epoch(), messages)
-}
-
-// borrow returns a buffer for a response, charged to the budget until Replies.Sent.
-func (s *Service) borrow(size int) []byte {
-	buf, charge := s.Replies.Get(size), s.Replies.Budget().Hold()
-	charge.Detach(int64(cap(buf)))
-	return buf
+func (s *Service) render(queue string, messages []wire.EphemeralMessage, reserved *budget.Hold) []byte {
+	return wire.AppendEphemeralPop(s.borrow(wire.EphemeralPopSize(queue, messages), reserved), queue, s.rings.Epoch(), messages)
 }

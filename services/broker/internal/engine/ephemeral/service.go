@@ -36,6 +36,8 @@ type Config struct {
 	// RequireGrant rejects tenants without a quota row, except the default one if ExemptDefault is set.
 	RequireGrant, ExemptDefault bool
 	Rate, Burst                 int // pushed messages of each tenant
+	// ParkedPopBytes is the memory that one place of Parking stands for.
+	ParkedPopBytes int64
 }
 
 // Store is the part of the store that ephemeral queues need.
@@ -50,8 +52,8 @@ type Store interface {
 
 // Parking is the limit on waiting pops, which durable queues share.
 type Parking interface {
-	TakePlace() bool
-	ReturnPlace()
+	TakePlaces(n int) bool
+	ReturnPlaces(n int)
 }
 
 // Deps holds the dependencies of a Service.
@@ -94,7 +96,8 @@ func New(cfg Config, deps Deps) (*Service, error) {
 	s.serving, s.stop = context.WithCancel(context.Background())
 	s.rings = rings.New(rings.Config{
 		MaxBytes: cfg.MaxBytes, Defaults: cfg.inForce(wire.EphemeralOptions{}), Idle: cfg.Idle,
-		Owns: func(key rings.Key) bool { return s.owner(key).Self }, Park: s.park, Unpark: deps.Parking.ReturnPlace,
+		Owns: func(key rings.Key) bool { return s.owner(key).Self },
+		Park: func() error { return s.park(ownerWaitBytes) }, Unpark: func() { s.unpark(ownerWaitBytes) },
 	})
 	var err error
 	if s.gate, err = newGate(cfg, deps.Store, deps.Logger); err != nil {
@@ -107,13 +110,6 @@ func New(cfg Config, deps Deps) (*Service, error) {
 }
 
 func (s *Service) owner(key rings.Key) *cluster.Member { return s.Cluster.Owner(key.Tenant, key.Queue) }
-
-func (s *Service) park() error {
-	if s.Parking.TakePlace() {
-		return nil
-	}
-	return wire.EphemeralErrorf(wire.CodeRateLimited, "too many pops are waiting: QUEEN_MAX_PARKED_POPS limits them")
-}
 
 // Component returns the lifecycle component, which must start after the mesh and before the client
 // listener.

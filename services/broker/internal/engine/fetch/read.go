@@ -23,6 +23,9 @@ import (
 const (
 	// leastResponse is the smallest reservation that a fetch waits for.
 	leastResponse = 4 << 10
+	// recordReserve limits the reservation for the first record of a large segment. Without one, many
+	// fetches could pass together and then overdraw the budget.
+	recordReserve = 4 << 20
 	// freeMemory is the memory for segments that needs no reservation, because admission limits how
 	// many fetches use it at once.
 	freeMemory = 256 << 10
@@ -99,7 +102,7 @@ func (r *read) run(ctx context.Context) error {
 func (r *read) reserve(ctx context.Context, segments int64) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, memoryTimeout, admission.ErrOverloaded)
 	defer cancel()
-	if err := r.reply.Grow(ctx, leastResponse); err != nil {
+	if err := r.reply.Grow(ctx, max(leastResponse, min(segments, recordReserve))); err != nil {
 		return err
 	}
 	if err := r.segments.Grow(ctx, segments); err != nil || r.Decoding.Small(segments) {

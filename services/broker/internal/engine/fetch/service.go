@@ -35,8 +35,8 @@ type Store interface {
 
 // Parking limits the requests that wait at a broker.
 type Parking interface {
-	TakePlace() bool
-	ReturnPlace()
+	TakePlaces(n int) bool
+	ReturnPlaces(n int)
 }
 
 // Buffers lends response buffers. Sent returns one together with its share of the budget.
@@ -101,12 +101,11 @@ func (s *Service) Fetch(ctx context.Context, tenant uuid.UUID, req wire.Fetch) (
 // result of its last run.
 func (s *Service) wait(ctx context.Context, r *read, deadline time.Time) error {
 	r.release()
-	for range basePlaces + len(r.entries)/entriesPerPlace {
-		if !s.Parking.TakePlace() {
-			return admission.ErrOverloaded
-		}
-		defer s.Parking.ReturnPlace()
+	places := basePlaces + len(r.entries)/entriesPerPlace
+	if !s.Parking.TakePlaces(places) {
+		return admission.ErrOverloaded
 	}
+	defer s.Parking.ReturnPlaces(places)
 	found, leave := s.watches.join(r.tenant, r.entries)
 	defer leave()
 	s.waiting.Add(1)

@@ -42,9 +42,19 @@ func (p *BufferPool) Sent(response []byte) {
 	p.Put(response)
 }
 
+// Capacity returns the capacity of the buffer that Get returns for n bytes.
+func (p *BufferPool) Capacity(n int) int {
+	if p == nil || classFor(n) > largestBits {
+		return n
+	}
+	return 1 << classFor(n)
+}
+
+func classFor(n int) int { return max(bits.Len(uint(max(n, 1)-1)), smallestBits) }
+
 // Get returns an empty buffer with room for n bytes.
 func (p *BufferPool) Get(n int) []byte {
-	class := max(bits.Len(uint(max(n, 1)-1)), smallestBits)
+	class := classFor(n)
 	if p == nil || class > largestBits {
 		return make([]byte, 0, n)
 	}

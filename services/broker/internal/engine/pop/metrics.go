@@ -93,9 +93,9 @@ func observeMemory(meter metric.Meter, responses, segments *budget.Budget) error
 		return err
 	}
 	return errors.Join(
-		gauge("queen.pop.memory", "By", "Bytes set aside for pop responses, and for large segments that are being read.", (*budget.Budget).Used),
+		gauge("queen.pop.memory", "By", "Bytes set aside for the responses of all routes, and for large segments that are being read.", (*budget.Budget).Used),
 		gauge("queen.pop.memory_limit", "By", "Size of those budgets.", (*budget.Budget).Size),
-		gauge("queen.pop.waiting_memory", "", "Pops waiting for room in them.", func(b *budget.Budget) int64 { return int64(b.Waiting()) }),
+		gauge("queen.pop.waiting_memory", "", "Requests waiting for room in them.", func(b *budget.Budget) int64 { return int64(b.Waiting()) }),
 	)
 }
 

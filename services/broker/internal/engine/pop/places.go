@@ -1,14 +1,15 @@
 package pop
 
-// TakePlace counts a waiting pop of an ephemeral queue against Config.MaxParked. It returns false if
-// the limit is reached. Waiting does not include such pops, because they need no poll.
-func (s *Service) TakePlace() bool {
-	if s.ephemeral.Add(1)+s.parked.Load() > int64(s.cfg.MaxParked) {
-		s.ephemeral.Add(-1)
+// TakePlaces counts a waiting fetch, or a waiting pop of an ephemeral queue, as n pops against
+// Config.MaxParked. It returns false if they do not fit. One request can always wait alone. Waiting
+// does not include such requests, because they need no poll.
+func (s *Service) TakePlaces(n int) bool {
+	if taken := s.ephemeral.Add(int64(n)) + s.parked.Load(); taken > int64(max(s.cfg.MaxParked, n)) {
+		s.ReturnPlaces(n)
 		return false
 	}
 	return true
 }
 
-// ReturnPlace undoes a successful TakePlace.
-func (s *Service) ReturnPlace() { s.ephemeral.Add(-1) }
+// ReturnPlaces undoes a successful TakePlaces.
+func (s *Service) ReturnPlaces(n int) { s.ephemeral.Add(-int64(n)) }

@@ -13,7 +13,7 @@
 //
 // The readers of a ring are the groups that have named it and those that have popped without a
 // partition. A retained message is kept only for groups that have yet to make their first pop. It
-// counts towards no depth or quota, and never causes a push to be rejected.
+// counts towards no depth, and is removed before a quota or a limit rejects a call.
 //
 // # Memory
 //

@@ -1,6 +1,10 @@
 package rings
 
-import "github.com/queenmq/queen/pkg/wire"
+import (
+	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/pkg/wire"
+)
 
 // The heap bytes of each kind of object, with its nodes in all trees that can hold it. A name is
 // charged in addition. TestHeapStaysWithinTheLimit compares them with the real heap.
@@ -35,8 +39,39 @@ const (
 	leastReserve = 1 << 10
 )
 
-// makeRoom removes retained messages until n more bytes fit. It may remove rings without cursors.
-func (s *Store) makeRoom(n int64, p purpose) error {
+// A tenant's queues may take freeOverhead bytes more than its quota, so that a small quota can be
+// used for payloads. Readers and leases each get a reserve on top, of at least leastTenantReserve.
+const (
+	freeOverhead       = 32 << 10
+	leastTenantReserve = 8 << 10
+)
+
+// makeTenantRoom removes a tenant's retained messages until n more bytes fit into its quota.
+func (s *Store) makeTenantRoom(tenant uuid.UUID, quota, n int64, p purpose) error {
+	extra := freeOverhead + int64(forContent-p)*max(quota/reserveShare, leastTenantReserve)
+	for u := s.usageOf(tenant); u.cost+n-extra > quota; u = s.usageOf(tenant) {
+		switch next, _ := s.retaining.Ceiling(position{major: u.id}); {
+		case next != nil && next.Key.major == u.id:
+			next.Value.evictRetained()
+		case p == forLeases: // consumers retry this code, and an ack makes room
+			return wire.EphemeralErrorf(wire.CodeRateLimited,
+				"the tenant's quota of %d bytes has no room for more leases: acknowledge messages first", quota)
+		default:
+			return wire.EphemeralErrorf(wire.CodeEphemeralQuota,
+				"the tenant's quota allows %d bytes in ephemeral queues, including the overhead of queues, partitions, groups and messages", quota)
+		}
+	}
+	return nil
+}
+
+// makeRoom removes retained messages until n more bytes fit, for the tenant and the broker.
+// It may remove rings without cursors.
+func (s *Store) makeRoom(tenant uuid.UUID, allowed Allowance, n int64, p purpose) error {
+	if allowed.Bytes != nil {
+		if err := s.makeTenantRoom(tenant, *allowed.Bytes, n, p); err != nil {
+			return err
+		}
+	}
 	limit := s.cfg.MaxBytes - int64(p)*max(s.cfg.MaxBytes/reserveShare, leastReserve)
 	for s.used+n > limit {
 		_, q := s.retaining.first()
@@ -52,5 +87,6 @@ func (s *Store) makeRoom(n int64, p purpose) error {
 // charge records that the queue takes n more bytes, or fewer if n is negative.
 func (q *queue) charge(n int64) {
 	q.cost += n
+	q.usage.cost += n
 	q.store.used += n
 }

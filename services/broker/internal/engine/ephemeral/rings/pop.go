@@ -10,9 +10,6 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-// MaxPopBytes limits the response to a pop, unless its first message is larger.
-const MaxPopBytes = 4 << 20
-
 // Pop delivers messages. If none is ready, it waits for up to req.Wait or until ctx ends, and then
 // returns none. A pop looks for messages and registers as a waiter under one lock, so it misses no
 // push.
@@ -76,7 +73,11 @@ func (p *poll) look() (_ []wire.EphemeralMessage, until int64, err error) {
 	if until = p.readyAt(); until > s.now {
 		return nil, until, nil
 	}
-	messages, err := p.queue.take(p.cursor, p.req)
+	req := p.req
+	if req.Batch, err = p.batchLength(); err != nil {
+		return nil, 0, err
+	}
+	messages, err := p.queue.take(p.cursor, req, p.allowed)
 	return messages, 0, err
 }
 
@@ -175,7 +176,7 @@ func (s *Store) join(key Key, req wire.EphemeralPop, allowed Allowance) (*queue,
 		}
 		q = s.create(key)
 	case cost > 0:
-		if err := s.makeRoom(cost, forReaders); err != nil {
+		if err := s.makeRoom(key.Tenant, allowed, cost, forReaders); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -270,18 +271,18 @@ func (q *queue) ready(c *cursor, enough int) (n int) {
 
 // take delivers a batch: first the messages to repeat, then new ones. The batch is shorter if the
 // memory for leases runs out.
-func (q *queue) take(c *cursor, req wire.EphemeralPop) (batch []wire.EphemeralMessage, err error) {
-	g, size := c.group, 0
+func (q *queue) take(c *cursor, req wire.EphemeralPop, allowed Allowance) (batch []wire.EphemeralMessage, err error) {
+	g := c.group
 	// add returns false if the batch is complete without m.
 	add := func(m *message, d *delivery) bool {
 		out := wire.EphemeralMessage{Partition: m.ring.name, Sequence: uint64(m.seq), Payload: m.payload}
-		if size += out.Size(); len(batch) == req.Batch || size > MaxPopBytes && len(batch) > 0 {
+		if len(batch) == req.Batch {
 			return false
 		}
 		if d != nil {
 			out.Attempts = d.attempts
 		}
-		if err = q.deliver(g, m, d, req.AutoAck); err != nil {
+		if err = q.deliver(g, m, d, req.AutoAck, allowed); err != nil {
 			return false
 		}
 		batch = append(batch, out)
@@ -306,7 +307,7 @@ func (q *queue) take(c *cursor, req wire.EphemeralPop) (batch []wire.EphemeralMe
 }
 
 // deliver leases or settles a message. d is its earlier delivery, or nil.
-func (q *queue) deliver(g *group, m *message, d *delivery, autoAck bool) error {
+func (q *queue) deliver(g *group, m *message, d *delivery, autoAck bool, allowed Allowance) error {
 	s := q.store
 	switch {
 	case autoAck && d != nil:
@@ -314,7 +315,10 @@ func (q *queue) deliver(g *group, m *message, d *delivery, autoAck bool) error {
 	case d != nil:
 		g.again.remove(m)
 	case !autoAck:
-		if err := s.makeRoom(deliveryCost, forLeases); err != nil {
+		if g.deliveries.Empty() {
+			allowed.Bytes = nil // every group can drain its queue, even after the quota was lowered
+		}
+		if err := s.makeRoom(q.key.Tenant, allowed, deliveryCost, forLeases); err != nil {
 			return err
 		}
 		d = &delivery{message: m, group: g}

@@ -52,7 +52,7 @@ func (s *Store) admitPush(key Key, partition string, payloads [][]byte, allowed 
 		if cost <= 0 {
 			return q, nil
 		}
-		return q, s.makeRoom(cost, forContent)
+		return q, s.makeRoom(key.Tenant, allowed, cost, forContent)
 	}
 	if err := s.admitQueue(key, allowed, cost, forContent); err != nil {
 		return nil, err

@@ -177,7 +177,7 @@ func (q *queue) settle(m *message) {
 	}
 	q.countLive(m, -1)
 	if q.retained.Empty() {
-		q.store.retaining.Put(position{minor: q.id}, q)
+		q.store.retaining.Put(position{q.usage.id, q.id}, q)
 	}
 	m.retainedAt = q.store.now
 	q.retained.Put(position{m.retainedAt, m.seq}, m)
@@ -189,7 +189,7 @@ func (q *queue) unretain(m *message) {
 	m.retainedAt = 0
 	q.countRetained(m, -1)
 	if q.retained.Empty() {
-		q.store.retaining.Remove(position{minor: q.id})
+		q.store.retaining.Remove(position{q.usage.id, q.id})
 	}
 }
 

@@ -38,8 +38,14 @@ type Window struct {
 	Count int `json:"count"`
 }
 
-// Allowance holds a tenant's limits. A nil limit means unlimited.
-type Allowance struct{ Bytes, Queues *int64 }
+// Allowance holds the limits of a call. The zero value has none.
+type Allowance struct {
+	Bytes, Queues *int64 // the tenant's quota
+	// Room limits the bytes of a pop's response. A larger batch is a *RoomError, unless Shorten is set
+	// and its first message fits.
+	Room    int
+	Shorten bool
+}
 
 // Config holds the settings of a Store.
 type Config struct {
@@ -73,7 +79,7 @@ type Store struct {
 	queues     tree[Key, queue]
 	tenants    tree[uuid.UUID, usage]
 	deadlines  tree[position, queue] // by due and id
-	retaining  tree[position, queue] // those with retained messages, by id
+	retaining  tree[position, queue] // those with retained messages, by the ids of usage and queue
 	used       int64                 // all charged bytes
 	retained   int64                 // the part of used that retained messages take
 	seq        int64                 // the last sequence number or id
@@ -84,6 +90,8 @@ type Store struct {
 
 // usage is what a tenant has on this broker.
 type usage struct {
+	id               int64
+	cost             int64 // all charged bytes
 	bytes            int64 // payloads of live messages
 	queues, declared int64
 }
@@ -130,7 +138,7 @@ func (s *Store) admitQueue(key Key, allowed Allowance, more int64, p purpose) er
 	if most := allowed.Queues; most != nil && s.usageOf(key.Tenant).queues >= *most {
 		return wire.EphemeralErrorf(wire.CodeEphemeralQuota, "the tenant's quota allows %d ephemeral queues", *most)
 	}
-	return s.makeRoom(queueCost+nameCost(key.Queue)+more, p)
+	return s.makeRoom(key.Tenant, allowed, queueCost+nameCost(key.Queue)+more, p)
 }
 
 // create adds an implicit queue.
@@ -142,7 +150,7 @@ func (s *Store) create(key Key) *queue {
 		leases: newTree[delivery](comparePositions), retained: newTree[message](comparePositions), named: newTree[ring](comparePositions),
 	}
 	if q.usage == nil {
-		q.usage = new(usage)
+		q.usage = &usage{id: q.id}
 		s.tenants.Put(key.Tenant, q.usage)
 	}
 	q.usage.queues++
@@ -155,8 +163,8 @@ func (s *Store) create(key Key) *queue {
 func (s *Store) remove(q *queue) {
 	s.queues.Remove(q.key)
 	s.deadlines.Remove(position{q.due, q.id})
-	s.retaining.Remove(position{minor: q.id})
-	s.used -= q.cost
+	s.retaining.Remove(position{q.usage.id, q.id})
+	q.charge(-q.cost)
 	s.retained -= q.retainedCost
 	q.usage.bytes -= q.live.bytes
 	if q.declared {
