@@ -44,6 +44,8 @@ func (a *App) listeners() error {
 		MaxBodyBytes:     a.cfg.Server.MaxBodyBytes,
 		MaxInflightBytes: a.cfg.Server.MaxInflightBytes,
 		MaxItemBytes:     a.cfg.ItemBytes(),
+		MaxKVValueBytes:  int64(a.cfg.KV.MaxValueBytes),
+		MaxKVReadBytes:   int64(a.cfg.KV.MaxReadBytes),
 		MaxWaiting:       a.cfg.Budget.MaxWaiting,
 		FetchSafeFloor:   a.cfg.Sink.SafeFloor,
 		PropagateTrace:   a.cfg.Server.PropagateTrace,

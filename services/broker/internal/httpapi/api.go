@@ -45,8 +45,9 @@ type API struct {
 	began   time.Time
 	leaving atomic.Bool // the broker is shutting down, so responses close their connections
 
-	warnings warnings
-	pops     *lru.Cache[string, wire.Pop] // parsed pop queries, by query string
+	responses *responseMemory
+	warnings  warnings
+	pops      *lru.Cache[string, wire.Pop] // parsed pop queries, by query string
 }
 
 // New builds the API. It fails only if a metric instrument cannot be created.
@@ -64,6 +65,7 @@ func New(cfg Config, deps Deps) (*API, error) {
 		cfg: cfg, deps: deps, echo: echo.New(), bodies: newBodies(cfg), began: time.Now(), rules: map[routeKey]*rule{},
 		outage: rate.Sometimes{First: 1, Interval: outageLogInterval}, slots: newManagementSlots(deps.Admit),
 	}
+	a.responses = newResponseMemory(cfg, deps.Replies.Budget())
 	a.parking = newParkedConns(a)
 	a.fast = a.newHTTPServer()
 	var err error

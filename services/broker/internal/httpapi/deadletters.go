@@ -214,6 +214,9 @@ func (a *API) retryDeadLetter(c echo.Context) error {
 	if a.deps.Modes.PushMaintenance() {
 		return respondValue(c, statusOf(errMaintenance), maintenanceResponse())
 	}
+	if err := exchangeOf(c).beginRendering(); err != nil {
+		return err
+	}
 	var deadLetter store.Letter
 	found := false
 	if at.exists {
@@ -262,6 +265,9 @@ func (a *API) replayDeadLetter(c echo.Context) error {
 		id, err := uuid.Parse(sent)
 		if err != nil {
 			return gone()
+		}
+		if err := exchangeOf(c).beginRendering(); err != nil {
+			return a.notMoved(c, err, false)
 		}
 		var deadLetter store.Letter
 		found := false

@@ -161,6 +161,13 @@ type Config struct {
 	// BodyTimeout is how long a client may pause while it sends a body, in addition to the transfer
 	// time at the slowest accepted rate (default 30 s).
 	BodyTimeout time.Duration
+	// ResponseWait is how long a request waits for the memory of its response (default 15 s).
+	ResponseWait time.Duration
+	// StallTimeout is how long a client may stop reading a response while other requests wait for
+	// memory (default 3 s).
+	StallTimeout time.Duration
+	// MaxKVValueBytes and MaxKVReadBytes are the limits on one value, and on the values in one response.
+	MaxKVValueBytes, MaxKVReadBytes int64
 	// FetchSafeFloor is how old a change to a partition must be to count as settled when the start
 	// times of other sessions' transactions are not visible (default 30 s).
 	FetchSafeFloor time.Duration
@@ -174,6 +181,7 @@ type Config struct {
 const (
 	MaxWaitingDefault   = 4096
 	InflightWaitDefault = 10 * time.Second
+	StallTimeoutDefault = 3 * time.Second
 	BodyTimeoutDefault  = 30 * time.Second
 
 	FetchSafeFloorDefault = 30 * time.Second

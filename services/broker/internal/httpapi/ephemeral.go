@@ -1,6 +1,8 @@
 package httpapi
 
 import (
+	"bytes"
+	"encoding/json"
 	"errors"
 	"net/http"
 	"strconv"
@@ -175,7 +177,7 @@ func (a *API) ephemeralList(c echo.Context, p *wire.Fields) error {
 	if err != nil {
 		return err
 	}
-	return respondValue(c, http.StatusOK, list)
+	return respondNames(c, list)
 }
 
 // ephemeralDepth handles GET /api/v1/ephemeral/queues/:queue/depth.
@@ -189,7 +191,19 @@ func (a *API) ephemeralDepth(c echo.Context, p *wire.Fields) error {
 	if err != nil {
 		return err
 	}
-	return respondValue(c, http.StatusOK, depth)
+	return respondNames(c, depth)
+}
+
+// respondNames responds with a value that can hold thousands of names. HTML escapes could make them
+// six times as long.
+func respondNames(c echo.Context, value any) error {
+	var body bytes.Buffer
+	out := json.NewEncoder(&body)
+	out.SetEscapeHTML(false)
+	if err := out.Encode(value); err != nil {
+		return err
+	}
+	return respond(c, http.StatusOK, bytes.TrimSpace(body.Bytes()))
 }
 
 // ephemeralStatus handles GET /api/v1/system/ephemeral.

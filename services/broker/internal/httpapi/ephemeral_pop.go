@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
@@ -43,6 +44,8 @@ func (a *API) awaitEphemeralPop(c echo.Context, req wire.EphemeralPop) ([]byte, 
 	if req.Wait <= parkAfter || !a.parking.canPark(c.Request()) {
 		return a.deps.Ephemeral.Pop(ctx, by, req)
 	}
+	// The names are parts of the request line, which can be much longer.
+	req.Queue, req.Partition, req.Group = strings.Clone(req.Queue), strings.Clone(req.Partition), strings.Clone(req.Group)
 	running, cancel := context.WithCancel(context.Background())
 	p := &runningPop{cancel: cancel, done: make(chan struct{})}
 	go func() { p.finish(a.deps.Ephemeral.Pop(running, by, req)) }() // the handler or the parked connection waits for it

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -94,10 +95,23 @@ func (a *API) counters(c echo.Context) error {
 
 // prometheus handles GET /metrics/prometheus.
 func (a *API) prometheus(c echo.Context) error {
-	expectWrite(c, 0)
-	a.deps.Prometheus.ServeHTTP(c.Response(), c.Request())
-	return nil
+	page := &bufferedResponse{header: c.Response().Header(), status: http.StatusOK}
+	a.deps.Prometheus.ServeHTTP(page, c.Request())
+	return respondAs(c, page.status, page.header.Get(echo.HeaderContentType), page.Bytes())
 }
+
+// bufferedResponse collects the response of an http.Handler, so that it can be charged.
+type bufferedResponse struct {
+	bytes.Buffer
+	header http.Header
+	status int
+}
+
+// Header implements http.ResponseWriter.
+func (r *bufferedResponse) Header() http.Header { return r.header }
+
+// WriteHeader implements http.ResponseWriter.
+func (r *bufferedResponse) WriteHeader(status int) { r.status = status }
 
 func respondValue(c echo.Context, status int, value any) error {
 	body, err := json.Marshal(value)

@@ -42,6 +42,9 @@ func (a *API) kvBatch(c echo.Context) error {
 			}
 		}
 		a.warn(c, warnings)
+		if err := a.reserveForKeys(c, ops.Array); err != nil {
+			return err
+		}
 		outcome, err := a.deps.Keys.Apply(c.Request().Context(), a.tenant(c), ops.Array)
 		if err != nil {
 			return err
@@ -97,6 +100,9 @@ func (a *API) kvWrite(c echo.Context, op string, read func(body []byte) ([]byte,
 			return err
 		}
 		if members, err = cond.appendTo(members); err != nil {
+			return err
+		}
+		if err := exchangeOf(c).reserve(a.cfg.MaxKVValueBytes); err != nil {
 			return err
 		}
 		outcome, err := a.kvOne(c, op, members)

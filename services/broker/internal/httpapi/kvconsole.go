@@ -35,6 +35,9 @@ func (a *API) kvList(c echo.Context) error {
 		}
 		a.warn(c, warnings)
 		a.warnOfCondition(c)
+		if err := exchangeOf(c).reserve(a.cfg.MaxKVReadBytes); err != nil {
+			return err
+		}
 		doc, err := a.deps.Keys.List(c.Request().Context(), a.tenant(c), store.KVPage(page))
 		if err != nil {
 			return err

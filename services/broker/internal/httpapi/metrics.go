@@ -16,11 +16,13 @@ import (
 // metrics holds the request metrics. Label values are bounded, because routes are recorded as
 // templates.
 type metrics struct {
-	duration metric.Float64Histogram
-	labels   sync.Map // labelKey to []metric.RecordOption
-	active   atomic.Int64
-	requests atomic.Int64 // since the start, for GET /metrics
-	messages atomic.Int64
+	duration  metric.Float64Histogram
+	labels    sync.Map // labelKey to []metric.RecordOption
+	active    atomic.Int64
+	requests  atomic.Int64 // since the start, for GET /metrics
+	messages  atomic.Int64
+	stalled   atomic.Int64 // responses that a stallWatch has interrupted
+	reserving atomic.Int64 // requests that wait for the memory of their response
 }
 
 type labelKey struct {
@@ -62,13 +64,25 @@ func newMetrics(meter metric.Meter, bs *bodies) (*metrics, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create request metrics: %w", err)
 	}
+	reserving, err := meter.Int64ObservableGauge("queen.http.waiting_response",
+		metric.WithDescription("Requests other than pops that wait until there is room for their response."))
+	if err != nil {
+		return nil, fmt.Errorf("create request metrics: %w", err)
+	}
+	stalled, err := meter.Int64ObservableCounter("queen.http.stalled_responses",
+		metric.WithDescription("Responses that were cut off because their client stopped reading while memory was short."))
+	if err != nil {
+		return nil, fmt.Errorf("create request metrics: %w", err)
+	}
 	_, err = meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
+		o.ObserveInt64(stalled, m.stalled.Load())
+		o.ObserveInt64(reserving, m.reserving.Load())
 		o.ObserveInt64(active, m.active.Load())
 		o.ObserveInt64(inflight, bs.prefixes.Used()+bs.budget.Used())
 		o.ObserveInt64(items, bs.items.Used())
 		o.ObserveInt64(waiting, bs.waiting[classPush].Load()+bs.waiting[classOther].Load())
 		return nil
-	}, active, inflight, items, waiting)
+	}, active, inflight, items, waiting, reserving, stalled)
 	if err != nil {
 		return nil, fmt.Errorf("create request metrics: %w", err)
 	}

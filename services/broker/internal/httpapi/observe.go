@@ -22,7 +22,9 @@ const (
 // observe is the middleware around every request. It runs the guard, turns errors and panics into
 // responses, and records the request metrics.
 func (a *API) observe(next echo.HandlerFunc) echo.HandlerFunc {
-	return func(c echo.Context) error {
+	return func(routed echo.Context) error {
+		c := &exchange{Context: routed, api: a, ofTotal: a.responses.total.Hold()}
+		defer c.release()
 		began := time.Now()
 		a.metrics.active.Add(1)
 		a.metrics.requests.Add(1)
@@ -35,6 +37,7 @@ func (a *API) observe(next echo.HandlerFunc) echo.HandlerFunc {
 			return nil
 		}
 		if err != nil {
+			c.kind = ordinary // no engine has charged the text of an error
 			a.fail(c, routingError(err))
 		}
 		a.audit(c, rule)
@@ -44,7 +47,7 @@ func (a *API) observe(next echo.HandlerFunc) echo.HandlerFunc {
 }
 
 // recovering runs the guard and the handler and recovers from a panic, so that only the request fails.
-func (a *API) recovering(c echo.Context, rule *rule, next echo.HandlerFunc) (err error) {
+func (a *API) recovering(c *exchange, rule *rule, next echo.HandlerFunc) (err error) {
 	defer func() {
 		p := recover()
 		if p == nil {
@@ -64,7 +67,7 @@ func (a *API) recovering(c echo.Context, rule *rule, next echo.HandlerFunc) (err
 		return err
 	}
 	outliveClient(c)
-	return next(c)
+	return c.serve(rule.Route, next)
 }
 
 func (a *API) account(ctx context.Context, route, method string, status int, took time.Duration) {

@@ -95,10 +95,25 @@ func (s *parkedConn) reply() bool {
 	stays := !s.owner.api.leaving.Load() && !httpguts.HeaderValuesContainsToken(s.header[echo.HeaderConnection], "close")
 	_ = s.conn.SetReadDeadline(time.Time{})
 	_ = s.conn.SetWriteDeadline(time.Now().Add(responseTimeout + transferTime(int64(len(body)))))
-	parts := net.Buffers{responseHead(status, s.header, len(body), stays), body}
-	_, err := parts.WriteTo(s.conn)
+	err := s.write(responseHead(status, s.header, len(body), stays), body)
 	_ = s.conn.SetWriteDeadline(time.Time{})
 	return stays && err == nil
+}
+
+// write sends the head together with the start of the body.
+func (s *parkedConn) write(head, body []byte) error {
+	parts := net.Buffers{head}
+	send := func(chunk []byte) (int, error) {
+		parts = append(parts, chunk)
+		n, err := parts.WriteTo(s.conn) // empties parts
+		return int(n), err
+	}
+	if len(body) <= serverBuffer {
+		_, err := send(body)
+		return err
+	}
+	watch := &stallWatch{api: s.owner.api, interrupt: func() { _ = s.conn.SetWriteDeadline(longAgo) }}
+	return watch.write(body, send)
 }
 
 // releaseBody returns the response buffer to its pool.

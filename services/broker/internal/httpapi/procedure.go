@@ -70,6 +70,9 @@ func (a *API) lookup(c echo.Context, verb string, call procedureCall) error {
 }
 
 func (a *API) passThrough(c echo.Context, verb string, meaning error, call procedureCall) error {
+	if e := exchangeOf(c); !e.repeatable && e.kind == bulky { // a POST, whose body cannot be read twice
+		return e.repeating(func() error { return a.passThrough(c, verb, meaning, call) })
+	}
 	ctx, cancel := context.WithTimeout(c.Request().Context(), managementTimeout)
 	defer cancel()
 	doc, err := a.manage(ctx, verb, call)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"io"
 	"log/slog"
 	"net/http"
 	"net/url"
@@ -31,19 +32,34 @@ func respond(c echo.Context, status int, body []byte) error {
 	return respondAs(c, status, jsonType, body)
 }
 
-// respondAs writes a response of any content type.
+// respondAs writes a response of any content type, and charges it to the budget for responses.
+// A handler must return its error.
 func respondAs(c echo.Context, status int, contentType string, body []byte) error {
+	e := exchangeOf(c)
+	if err := e.charge(body); err != nil {
+		return err
+	}
 	expectWrite(c, len(body))
 	announce(c.Request(), len(body))
 	header := c.Response().Header()
 	values := []string{contentType, strconv.Itoa(len(body))}
 	header[echo.HeaderContentType], header[echo.HeaderContentLength] = values[:1:1], values[1:]
 	c.Response().WriteHeader(status)
-	_, err := c.Response().Write(body)
-	if c.Request().Context().Err() != nil {
-		return nil //nolint:nilerr // the client has disconnected, so the error cannot be reported
+	e.write(body)
+	return nil
+}
+
+// write sends a body, unless its client stalls while the memory is needed. An error means that the
+// client is gone, so it cannot be reported.
+func (e *exchange) write(body []byte) {
+	if len(body) <= serverBuffer {
+		_, _ = e.Response().Write(body)
+		return
 	}
-	return err
+	out := e.Response().Writer
+	watch := &stallWatch{api: e.api, share: e.share, interrupt: func() { _ = http.NewResponseController(out).SetWriteDeadline(longAgo) }}
+	watch.conn, _ = e.Request().Context().Value(connKey{}).(io.Closer)
+	_ = watch.write(body, e.Response().Write)
 }
 
 // respondIn is like respond, but renders the body into a pooled buffer of about size bytes.

@@ -144,6 +144,8 @@ func classify(err error) failure {
 	// Errors of the broker or the database.
 	case errors.Is(err, errNotStored), errors.Is(err, errMaintenance), errors.Is(err, errUnhealthy):
 		return failure{status: http.StatusServiceUnavailable}
+	case errors.Is(err, errResponseMemory):
+		return failure{status: http.StatusServiceUnavailable, text: errResponseMemory.Error()}
 	case errors.Is(err, store.ErrLocked):
 		return failure{status: http.StatusServiceUnavailable, text: store.ErrLocked.Error(), detail: lockedDetail}
 	case errors.Is(err, push.ErrHeld), errors.Is(err, errProcedure):

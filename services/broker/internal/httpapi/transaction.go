@@ -31,6 +31,9 @@ func (a *API) transaction(c echo.Context) error {
 				b.trace.addTo(&op.Push)
 			}
 		}
+		if err := a.reserveForKeys(c, req.KV); err != nil {
+			return err
+		}
 		result, err := a.deps.Transaction.Run(c.Request().Context(), a.tenant(c), a.producer(c), req)
 		if err != nil {
 			return rejectTransaction(c, err)

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/labstack/echo/v4"
@@ -42,6 +43,9 @@ func (a *API) warn(c echo.Context, w wire.Warnings) {
 		return
 	}
 	ctx, header, text := c.Request().Context(), c.Response().Header(), w.String()
+	if strings.Contains(header.Get(wire.HeaderWarning), text) {
+		return // the read was repeated after a wait for memory
+	}
 	if earlier := header.Get(wire.HeaderWarning); earlier != "" {
 		header.Set(wire.HeaderWarning, earlier+"; "+text)
 	} else {
