@@ -3741,7 +3741,7 @@ paths:
               schema: {type: string}
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
-        "503": {$ref: '#/components/responses/KeysUnavailable'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /openapi.yaml:
     get:
