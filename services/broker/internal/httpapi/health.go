@@ -97,7 +97,11 @@ func (a *API) counters(c echo.Context) error {
 func (a *API) prometheus(c echo.Context) error {
 	page := &bufferedResponse{header: c.Response().Header(), status: http.StatusOK}
 	a.deps.Prometheus.ServeHTTP(page, c.Request())
-	return respondAs(c, page.status, page.header.Get(echo.HeaderContentType), page.Bytes())
+	err := respondAs(c, page.status, page.header.Get(echo.HeaderContentType), page.Bytes())
+	if err != nil {
+		page.header.Del(echo.HeaderContentEncoding) // a rejection is not compressed
+	}
+	return err
 }
 
 // bufferedResponse collects the response of an http.Handler, so that it can be charged.

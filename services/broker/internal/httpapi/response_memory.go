@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -138,23 +139,16 @@ func (a *API) reserveForKeys(c echo.Context, operations json.RawMessage) error {
 	if operations == nil {
 		return nil
 	}
-	var ops []struct {
-		Op   string     `json:"op"`
-		Keys []anyValue `json:"keys"`
+	// The engine has not checked the operations yet, so they are not decoded here. Counting characters
+	// can only overestimate: each operation is an object, and commas separate the keys of one.
+	has := func(text string) bool { return bytes.Contains(operations, []byte(text)) }
+	values := bytes.Count(operations, []byte("{"))
+	if has(`"keys"`) {
+		values += bytes.Count(operations, []byte(","))
 	}
-	_ = json.Unmarshal(operations, &ops) // the engine rejects malformed operations
-	var size int64
-	for _, op := range ops {
-		if op.Op == "getPrefix" {
-			size += a.cfg.MaxKVReadBytes
-		}
-		size += int64(max(len(op.Keys), 1)) * a.cfg.MaxKVValueBytes
+	size := min(int64(values)*a.cfg.MaxKVValueBytes, a.cfg.MaxKVReadBytes)
+	if has(`"getPrefix"`) || has(`\u005`) || has(`\u006`) || has(`\u007`) { // escapes could spell either name
+		size = a.cfg.MaxKVReadBytes
 	}
-	return exchangeOf(c).reserve(min(size, a.cfg.MaxKVReadBytes))
+	return exchangeOf(c).reserve(size)
 }
-
-// anyValue takes no memory, for counting the elements of a JSON array.
-type anyValue struct{}
-
-// UnmarshalJSON implements json.Unmarshaler.
-func (*anyValue) UnmarshalJSON([]byte) error { return nil }
