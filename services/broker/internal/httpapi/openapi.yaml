@@ -4098,7 +4098,8 @@ components:
     Unavailable:
       description: |
         The database is stopped, read-only, or out of connections or disk space; `detail` says which.
-        The error `pool` means that there was no connection.
+        The error `pool` means that there was no connection. A read also gets it if the memory for
+        responses stays full.
       headers:
         Retry-After: {$ref: '#/components/headers/RetryAfter'}
       content:

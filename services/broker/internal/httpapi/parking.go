@@ -18,6 +18,10 @@ import (
 // most pops finish sooner.
 const parkAfter = 50 * time.Millisecond
 
+// handlerPlaces is how many further parked pops a pop counts as while it waits in its handler. With
+// TLS the memory formula already allows for that.
+const handlerPlaces = 3
+
 // errParked means that the connection was parked and the response will be written later.
 var errParked = errors.New("parked")
 
@@ -49,12 +53,11 @@ func newParkedConns(a *API) *parkedConns {
 	return &parkedConns{api: a, conns: make(map[*parkedConn]struct{})}
 }
 
-// canPark reports whether the connection of a request can be parked. It must be a keep-alive
-// HTTP/1.1 connection of the Server, and the request must have no span that has to stay open until
+// canPark reports whether the connection of a request can be parked. It must be an
+// HTTP/1 connection of the Server, and the request must have no span that has to stay open until
 // the response. A connection with TLS stays with net/http, which alone sets Request.TLS.
 func (l *parkedConns) canPark(r *http.Request) bool {
-	return r.Context().Value(connKey{}) != nil && !trace.SpanFromContext(r.Context()).IsRecording() && r.TLS == nil && r.ProtoMajor == 1 && r.ProtoMinor == 1 &&
-		!r.Close && r.ContentLength == 0
+	return r.Context().Value(connKey{}) != nil && !trace.SpanFromContext(r.Context()).IsRecording() && r.TLS == nil && r.ProtoMajor == 1 && r.ContentLength == 0
 }
 
 // park takes over the connection of a waiting pop. It returns false if the connection cannot be
@@ -70,6 +73,9 @@ func (l *parkedConns) park(c echo.Context, parked waitingPop, logAttrs func() []
 	}
 	c.Response().Committed = true // parkedConn writes the response
 	s := &parkedConn{owner: l, conn: conn, parked: parked, logAttrs: logAttrs, began: began, route: c.Path(), completed: make(chan struct{})}
+	if r := c.Request(); r.Close || r.ProtoMinor == 0 {
+		c.Response().Header().Set(echo.HeaderConnection, "close")
+	}
 	if header := c.Response().Header(); len(header) > 0 {
 		s.header = header.Clone()
 	}

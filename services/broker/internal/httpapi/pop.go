@@ -94,6 +94,9 @@ func (a *API) runPop(c echo.Context, req pop.Request) ([]byte, error) {
 	began, ctx := time.Now(), c.Request().Context()
 	popper, ok := a.deps.Pop.(Parker)
 	if !ok || !a.parking.canPark(c.Request()) {
+		if ok && c.Request().TLS == nil {
+			req.ExtraPlaces = handlerPlaces
+		}
 		return a.deps.Pop.Pop(ctx, req)
 	}
 	body, parked, err := popper.Begin(ctx, req)

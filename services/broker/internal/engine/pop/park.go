@@ -79,8 +79,9 @@ func (s *Service) Begin(ctx context.Context, req Request) ([]byte, *Parked, erro
 // park registers the request before its first attempt.
 func (p *Parked) park(ctx context.Context) error {
 	parked := p.parked.Add(1)
-	if parked+p.ephemeral.Load() > int64(p.cfg.MaxParked) {
+	if extra := p.req.ExtraPlaces; parked+p.places.Add(int64(extra)) > int64(max(p.cfg.MaxParked, 1+extra)) {
 		p.parked.Add(-1)
+		p.ReturnPlaces(extra)
 		return ErrOverloaded
 	}
 	if parked == 1 {
@@ -222,6 +223,7 @@ func (p *Parked) finish(ctx context.Context, err error) {
 	p.waiter.Close()
 	p.rechecks.leave(p.watch, p.body != nil)
 	p.parked.Add(-1)
+	p.ReturnPlaces(p.req.ExtraPlaces)
 	p.Counters.Unpark(p.queue(), p.noted)
 	if err != nil {
 		err = p.explain(ctx, err)

@@ -4,7 +4,7 @@ package pop
 // Config.MaxParked. It returns false if they do not fit. One request can always wait alone. Waiting
 // does not include such requests, because they need no poll.
 func (s *Service) TakePlaces(n int) bool {
-	if taken := s.ephemeral.Add(int64(n)) + s.parked.Load(); taken > int64(max(s.cfg.MaxParked, n)) {
+	if taken := s.places.Add(int64(n)) + s.parked.Load(); taken > int64(max(s.cfg.MaxParked, n)) {
 		s.ReturnPlaces(n)
 		return false
 	}
@@ -12,4 +12,4 @@ func (s *Service) TakePlaces(n int) bool {
 }
 
 // ReturnPlaces undoes a successful TakePlaces.
-func (s *Service) ReturnPlaces(n int) { s.ephemeral.Add(-int64(n)) }
+func (s *Service) ReturnPlaces(n int) { s.places.Add(-int64(n)) }

@@ -64,6 +64,8 @@ type Request struct {
 	Queue     string // Wildcard and Specific
 	Partition string // Specific
 	Query     wire.PopQuery
+	// ExtraPlaces is what a wait costs the caller, as a number of pops of Config.MaxParked.
+	ExtraPlaces int
 }
 
 // Store is the part of the store that popping needs.
@@ -142,7 +144,7 @@ type Service struct {
 	sizes       *lru.Cache[source, sizes]
 	scratch     sync.Pool // *rendering
 	parked      atomic.Int64
-	ephemeral   atomic.Int64 // waiting pops of ephemeral queues
+	places      atomic.Int64 // what counts against Config.MaxParked besides the parked pops
 }
 
 // New builds a Service. It fails only when an instrument cannot be created.
