@@ -159,7 +159,7 @@ func newLag(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "lag",
 		Short: "List the partitions in which groups are furthest behind",
-		Long: `List the partitions in which groups are furthest behind. It omits lags of less than a second.`,
+		Long:  `List the partitions in which groups are furthest behind. It omits lags of less than a second.`,
 		Example: `  queenctl lag
   queenctl cg lag --min-seconds 300`,
 	}
