@@ -249,10 +249,9 @@ func TestDeleteQueueRemovesAllThatBelongsToIt(t *testing.T) {
 	require.NoError(t, err)
 	require.JSONEq(t, `{"deleted": true, "queue": "q", "existed": true}`, string(doc))
 	for _, table := range []string{"queues", "log_partitions", "log_segments", "log_txns", "log_consumers", "log_dlq",
-		"consumer_watermarks", "consumer_groups_metadata", "stats"} {
+		"consumer_watermarks", "consumer_groups_metadata", "stats", "message_traces"} {
 		require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.`+table), "%s keeps the other queue's row alone", table)
 	}
-	require.EqualValues(t, 2, b.count(`SELECT count(*) FROM queen.message_traces`), "traces stay")
 
 	doc, err = b.store.DeleteQueue(t.Context(), store.DefaultTenant(), "q")
 	require.NoError(t, err)

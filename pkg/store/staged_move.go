@@ -14,6 +14,7 @@ const PushStale PushStatus = "stale"
 
 // StagedPromote makes due delayed rows ready, in the order of their due times, and returns their
 // number (log_staged_promote_v1). If another session holds them for long, Locked reports the error.
+// The call also discards staged rows of a deleted queue, and counts them.
 func (s *Store) StagedPromote(ctx context.Context, limit StagedLimit) (n int, err error) {
 	err = s.scanOne(ctx, "promote delayed messages", `SELECT queen.log_staged_promote_v1($1, $2)`, []any{limit.Rows, limit.Bytes}, &n)
 	return n, err

@@ -62,9 +62,9 @@ type StagedSkip struct {
 // StagedLimit bounds the rows of one call. The row that reaches Bytes is the last.
 type StagedLimit struct{ Rows, Bytes int }
 
-// StagedRead returns the first rows of the shards, shard after shard and in order within each
-// (log_staged_read_v1). It takes no locks. If cut is true, the rows reached the limit, and more may
-// follow the last one.
+// StagedRead returns the first rows of partitions in the shards, shard after shard and in order within
+// each (log_staged_read_v1). It takes no locks. If cut is true, the rows reached the limit, which was
+// then shared among tenants and queues, and more may be waiting.
 func (s *Store) StagedRead(ctx context.Context, shards []int16, skip []StagedSkip, limit StagedLimit) (staged []StagedRow, cut bool, err error) {
 	const call = `SELECT r_shard, r_id, r_place, r_tenant, r_queue, r_partition, r_message_id, COALESCE(r_txn, ''), r_payload, r_headers,
 		COALESCE(r_producer_sub, ''), COALESCE(r_key_id, ''), now() - r_created, r_size FROM queen.log_staged_read_v1($1, $2, $3, $4, $5, $6)`

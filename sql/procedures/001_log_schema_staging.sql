@@ -1,6 +1,6 @@
 -- The tables of messages on their way into the log: those that queen.send has staged, and schedules.
 --
--- Locks: none on existing tables.
+-- Locks: none on an up-to-date database. An upgrade blocks queen.send while it indexes the waiting rows.
 -- Re-applying is safe: IF NOT EXISTS only.
 
 -- Returns the shard of a partition. All rows of a partition have the same one.
@@ -12,8 +12,8 @@ AS $$
 $$;
 
 -- Messages that are ready to be moved. The id gives their order, so its sequence must not be cached
--- per session. A sent row enters a single index and has no foreign key, which keeps its insert cheap and
--- free of locks on the log. A NULL txn stands for the message id.
+-- per session. A sent row has no foreign key, which keeps its insert cheap and free of locks on the log.
+-- A NULL txn stands for the message id.
 -- With a key_id, which only a schedule sets, the payload is an envelope.
 CREATE TABLE IF NOT EXISTS queen.log_staged (
     id           BIGINT GENERATED ALWAYS AS IDENTITY (CACHE 1),
@@ -57,6 +57,26 @@ CREATE TABLE IF NOT EXISTS queen.log_staged_delayed (
     autovacuum_vacuum_threshold = 500,
     autovacuum_vacuum_cost_delay = 0,
     vacuum_truncate = off
+);
+
+-- These indexes lead to the rows of each queue, past a backlog of other queues. The hash keeps the entries
+-- small. The condition is always true, and keeps queries that name no tenant on the primary key.
+CREATE INDEX IF NOT EXISTS idx_log_staged_queue
+    ON queen.log_staged (shard, tenant_id, hashtextextended(queue, 0), id) WHERE tenant_id IS NOT NULL;
+CREATE INDEX IF NOT EXISTS idx_log_staged_delayed_queue
+    ON queen.log_staged_delayed (tenant_id, hashtextextended(queue, 0), deliver_at, id) WHERE tenant_id IS NOT NULL;
+
+-- The sender's transaction. The deletion of a queue spares the messages that commit after it.
+ALTER TABLE queen.log_staged ADD COLUMN IF NOT EXISTS sent_in XID8 NOT NULL DEFAULT pg_current_xact_id();
+ALTER TABLE queen.log_staged_delayed ADD COLUMN IF NOT EXISTS sent_in XID8 NOT NULL DEFAULT pg_current_xact_id();
+
+-- One row per deleted queue that still has staged or delayed messages (003_log_push_staged_discard.sql).
+CREATE TABLE IF NOT EXISTS queen.log_staged_deletions (
+    tenant_id  UUID NOT NULL,
+    queue      TEXT NOT NULL,
+    deleted_at TIMESTAMPTZ NOT NULL,
+    committed  PG_SNAPSHOT NOT NULL,
+    PRIMARY KEY (tenant_id, queue, deleted_at)
 );
 
 -- A sweeper locks the row of a shard while it stores that shard's messages.

@@ -17,8 +17,9 @@
 -- the caller has left out, and a segment without messages only deletes.
 --
 -- The watermarks and the results are those of log_push_lanes_v1. A further status is 'stale': a row
--- of the segment is gone, or another session has locked it or its shard. Only a 'queued' segment
--- changes anything. With p_wait the call waits for a locked partition instead of reporting 'busy'.
+-- of the segment is gone, another session has locked it or its shard, or its queue was deleted. Only a
+-- 'queued' segment changes anything.
+-- With p_wait the call waits for a locked partition instead of reporting 'busy'.
 CREATE OR REPLACE FUNCTION queen.log_staged_move_v1(
     p_tenants       UUID[],
     p_queues        TEXT[],
@@ -70,12 +71,19 @@ BEGIN
             FOR UPDATE SKIP LOCKED) AS s
         GROUP BY u.seg
         HAVING count(*) = p_row_counts[u.seg]);
+    v_live := ARRAY(
+        SELECT l FROM unnest(v_live) AS l
+        WHERE NOT EXISTS (SELECT FROM queen.log_staged_deletions AS k WHERE k.tenant_id = p_tenants[l] AND k.queue = p_queues[l]));
     v_push := ARRAY(SELECT l FROM unnest(v_live) AS l WHERE p_msg_counts[l] > 0 ORDER BY l);
 
     IF v_push <> '{}' THEN
         v_pids := queen.log_timers_lanes_v1(
             ARRAY(SELECT p_tenants[l] FROM unnest(v_push) AS l), ARRAY(SELECT p_queues[l] FROM unnest(v_push) AS l),
             ARRAY(SELECT p_partitions[l] FROM unnest(v_push) AS l));
+        -- After a deletion since the check above, these would be the partitions of a new queue.
+        IF EXISTS (SELECT FROM unnest(v_push) AS l JOIN queen.log_staged_deletions AS k ON k.tenant_id = p_tenants[l] AND k.queue = p_queues[l]) THEN
+            RAISE EXCEPTION 'the queue of a staged message was deleted' USING ERRCODE = 'serialization_failure';
+        END IF;
         SELECT array_agg(array_position(v_push, u.seg)), array_agg(u.base) INTO v_suspects, v_bases
         FROM unnest(p_suspect_segs, p_suspect_bases) AS u (seg, base)
         WHERE u.seg = ANY (v_push);
@@ -137,7 +145,10 @@ END
 $$;
 
 -- Transfers due rows from log_staged_delayed to log_staged in the order of their due times, and returns
--- their number. It takes at most p_max_rows, and stops once their payloads reach p_max_bytes.
+-- their number. It takes at most p_max_rows, and stops once their payloads reach p_max_bytes. These limits are
+-- shared among tenants and queues (003_log_push_staged_choice.sql).
+--
+-- It also discards rows of a deleted queue and counts them, so that sweepers of every generation do that.
 --
 -- It waits for locked rows. If it skipped them, a second sweeper could give later rows lower ids.
 CREATE OR REPLACE FUNCTION queen.log_staged_promote_v1(p_max_rows INT, p_max_bytes INT)
@@ -152,26 +163,17 @@ AS $$
 DECLARE
     v_rows TID[];
 BEGIN
+    v_rows := queen.log_delayed_choose_v1(p_max_rows, p_max_bytes);
+    -- Sorting by an expression keeps the planner from reading the whole primary key for its order.
     v_rows := ARRAY(
-        SELECT w.place
-        FROM (
-            SELECT l.place, sum(l.size) OVER (ROWS UNBOUNDED PRECEDING) - l.size AS before
-            FROM (
-                SELECT d.ctid AS place, octet_length(d.payload) AS size
-                FROM queen.log_staged_delayed AS d
-                WHERE d.deliver_at <= now()
-                ORDER BY d.deliver_at, d.id
-                LIMIT p_max_rows
-                FOR UPDATE) AS l
-        ) AS w
-        WHERE w.before < p_max_bytes);
+        SELECT d.ctid FROM queen.log_staged_delayed AS d WHERE d.ctid = ANY (v_rows) ORDER BY d.deliver_at + INTERVAL '0', d.id FOR UPDATE);
 
     WITH due AS (DELETE FROM queen.log_staged_delayed AS d WHERE d.ctid = ANY (v_rows) RETURNING d.*)
-    INSERT INTO queen.log_staged (created_at, shard, tenant_id, message_id, queue, "partition", txn, payload, headers)
+    INSERT INTO queen.log_staged (created_at, shard, tenant_id, message_id, queue, "partition", txn, payload, headers, sent_in)
     SELECT d.deliver_at, queen.log_staged_shard_v1(d.queue, d."partition"), d.tenant_id, d.message_id, d.queue, d."partition",
-           d.txn, d.payload, d.headers
+           d.txn, d.payload, d.headers, d.sent_in
     FROM due AS d
     ORDER BY d.deliver_at, d.id;
-    RETURN cardinality(v_rows);
+    RETURN cardinality(v_rows) + queen.log_staged_discard_v1(NULL, NULL, p_max_rows);
 END
 $$;

@@ -23,14 +23,19 @@ BEGIN
         CROSS JOIN LATERAL (SELECT FROM queen.log_staged AS s WHERE s.shard = g.shard ORDER BY s.id DESC LIMIT 1) AS s
         ORDER BY g.shard);
     v_next := (SELECT d.deliver_at FROM queen.log_staged_delayed AS d WHERE d.deliver_at < v_far ORDER BY d.deliver_at LIMIT 1);
+    -- A promotion also discards the rows of deleted queues, and that is due at once.
+    IF EXISTS (SELECT FROM queen.log_staged_deletions) THEN
+        v_next := least(v_next, now());
+    END IF;
     r_delayed_ms := ceil(extract(EPOCH FROM v_next - now()) * 1000);
     r_schedule_ms := ceil(extract(EPOCH FROM queen.log_schedules_next_v1() - now()) * 1000);
 END
 $$;
 
--- Returns the first rows of the given shards, shard after shard and in order within each. It stops after
--- p_max_rows, or once their sizes reach p_max_bytes. Payloads beyond that are not detoasted. Every call
--- starts at the front of a shard, because a transaction that commits late has low ids.
+-- Returns the first rows of partitions in the given shards, shard after shard and in order within each. It
+-- stops after p_max_rows, or once their sizes reach p_max_bytes, and then shares these limits among tenants
+-- and queues (003_log_push_staged_choice.sql). Every call starts at the front, because a transaction that
+-- commits late has low ids.
 --
 -- The rows of the partitions in the p_skip arrays are left out. A NULL partition stands for a whole queue.
 CREATE OR REPLACE FUNCTION queen.log_staged_read_v1(
@@ -52,30 +57,29 @@ SET enable_bitmapscan = off
 SET jit = off
 SET work_mem = '16MB'
 AS $$
+DECLARE
+    v_places TID[];
 BEGIN
+    SELECT p_skip_tenants || array_agg(k.tenant_id), p_skip_queues || array_agg(k.queue), p_skip_partitions || array_agg(NULL::TEXT)
+    INTO p_skip_tenants, p_skip_queues, p_skip_partitions
+    FROM queen.log_staged_deletions AS k;
+    v_places := queen.log_staged_choose_v1(p_shards, p_max_rows, p_max_bytes, p_skip_tenants, p_skip_queues, p_skip_partitions);
+    IF v_places IS NULL THEN
+        RETURN QUERY
+        SELECT w.shard, w.id, w.place, w.tenant_id, w.queue, w."partition", w.message_id, w.txn,
+               w.payload, w.headers, w.producer_sub, w.key_id, w.created_at, w.size
+        FROM (
+            SELECT r.*, sum(r.size) OVER (ROWS UNBOUNDED PRECEDING) - r.size AS before
+            FROM queen.log_staged_oldest_v1(p_shards, p_max_rows, p_skip_tenants, p_skip_queues, p_skip_partitions) AS r) AS w
+        WHERE w.before < p_max_bytes;
+        RETURN;
+    END IF;
     RETURN QUERY
-    SELECT w.shard, w.id, w.place, w.tenant_id, w.queue, w."partition", w.message_id, w.txn,
-           w.payload, w.headers::TEXT, w.producer_sub, w.key_id, w.created_at, w.size
-    FROM (
-        SELECT r.*, sum(r.size) OVER (ROWS UNBOUNDED PRECEDING) - r.size AS before
-        FROM unnest(p_shards) AS u (shard)
-        CROSS JOIN LATERAL (
-            SELECT s.*, s.ctid AS place,
-                   octet_length(s.payload) + COALESCE(octet_length(s.headers::TEXT), 0) + COALESCE(octet_length(s.txn), 0) AS size
-            FROM queen.log_staged AS s
-            WHERE s.shard = u.shard
-              AND (p_skip_queues IS NULL OR
-                   (s.tenant_id, s.queue) NOT IN (
-                       SELECT k.tenant, k.queue FROM unnest(p_skip_tenants, p_skip_queues, p_skip_partitions) AS k (tenant, queue, name)
-                       WHERE k.name IS NULL)
-                   AND (s.tenant_id, s.queue, s."partition") NOT IN (
-                       SELECT * FROM unnest(p_skip_tenants, p_skip_queues, p_skip_partitions) AS k (tenant, queue, name)
-                       WHERE k.name IS NOT NULL))
-            ORDER BY s.id
-            LIMIT p_max_rows) AS r
-        LIMIT p_max_rows
-    ) AS w
-    WHERE w.before < p_max_bytes;
+    SELECT s.shard, s.id, s.ctid, s.tenant_id, s.queue, s."partition", s.message_id, s.txn,
+           s.payload, s.headers::TEXT, s.producer_sub, s.key_id, s.created_at, queen.log_staged_size_v1(s.payload, s.headers, s.txn)
+    FROM queen.log_staged AS s
+    WHERE s.ctid = ANY (v_places)
+    ORDER BY array_position(p_shards, s.shard), s.id;
 END
 $$;
 

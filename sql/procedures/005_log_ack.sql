@@ -132,6 +132,9 @@ DECLARE
     v_read    BOOLEAN; -- c holds the locked row
     v_skipped BIGINT;
 BEGIN
+    IF queen.log_partition_deleted_v1(p_partition_id) THEN
+        RETURN jsonb_build_object('ok', FALSE, 'error', 'consumer not found');
+    END IF;
     LOOP
         -- An offset beyond the batch counts as its end, and the cursor never moves back.
         UPDATE queen.log_consumers AS l
@@ -253,7 +256,7 @@ SET jit = off
 AS $$
 DECLARE
     v_n          INT := COALESCE(cardinality(p_pids), 0);
-    v_pids       UUID[] := p_pids::UUID[];
+    v_pids       UUID[] := queen.log_hide_deleted_v1(p_pids::UUID[]);
     v_ends       BIGINT[] := p_ends;
     v_mismatched INT[]; -- the rows whose hashes differ from the leased batch
     v_done       INT[];

@@ -93,7 +93,7 @@ BEGIN
     FROM queen.log_consumers AS l
     WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group
     FOR UPDATE;
-    IF NOT FOUND THEN
+    IF NOT FOUND OR queen.log_partition_deleted_v1(p_partition_id) THEN
         RETURN jsonb_build_object('ok', FALSE, 'error', 'consumer not found');
     END IF;
     v_error := queen.log_lease_fault_v1(p_worker, c.worker_id, c.lease_expires_at);
@@ -329,6 +329,7 @@ BEGIN
     WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group
       AND queen.log_lease_fault_v1(p_worker, l.worker_id, l.lease_expires_at) IS NULL
       AND (p_last IS NULL OR p_last = l.batch_end) AND l.conflated IS NOT TRUE
+      AND NOT queen.log_partition_deleted_v1(p_partition_id)
       -- A missing sidecar row makes the stored hashes shorter than the batch, so they cannot match.
       AND l.batch_end - l.committed = v_n
       AND p_hashes = (SELECT s.hashes FROM queen.log_span_hashes_v1(l.partition_id, l.committed, l.batch_end) AS s)

@@ -35,6 +35,7 @@ DECLARE
     v_locked  INT;
     v_expires TIMESTAMPTZ;
 BEGIN
+    p_pids := queen.log_hide_deleted_v1(p_pids);
     IF p_wait THEN
         PERFORM FROM unnest(p_pids, p_groups) AS u (pid, grp)
         JOIN queen.log_consumers AS c ON c.partition_id = u.pid AND c.consumer_group = u.grp

@@ -1,6 +1,6 @@
 -- Which tenant owns what. The ack and lease procedures address a partition by id and take no tenant,
 -- so their caller checks ownership first. The result cannot become wrong, because a partition never
--- changes its tenant and ids are never reused.
+-- passes to another tenant and ids are never reused.
 --
 -- Locks: only those of a SELECT.
 -- Re-applying is safe: CREATE OR REPLACE only.
@@ -20,12 +20,11 @@ BEGIN
 END
 $$;
 
--- Reports whether any queue belongs to a tenant other than the default one. The two ranges can use
--- the index on (tenant_id, name), which <> cannot.
+-- Reports whether any queue belongs to a tenant other than the default one. Only the tenant of deleted
+-- queues sorts before that.
 CREATE OR REPLACE FUNCTION queen.has_other_tenants_v1()
 RETURNS BOOLEAN
 LANGUAGE sql STABLE
 AS $$
     SELECT EXISTS (SELECT FROM queen.queues AS q WHERE q.tenant_id > '00000000-0000-0000-0000-000000000001')
-        OR EXISTS (SELECT FROM queen.queues AS q WHERE q.tenant_id < '00000000-0000-0000-0000-000000000001')
 $$;

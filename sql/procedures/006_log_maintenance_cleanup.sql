@@ -9,8 +9,8 @@
 --
 -- Dead letters and stream state keep the partition, because they have no foreign key and would
 -- become unreachable. A lease that expired before the cutoff does not, because no pop ever clears a
--- lease on an empty partition. Traces do not either: they are never purged and can be read without
--- the partition.
+-- lease on an empty partition. Traces do not either: they can be read without the partition. The
+-- partitions of a deleted queue are left to its deletion, which finds traces and history through them.
 --
 -- A halt or a retry delay keeps it even after retention has deleted the failed message, because the
 -- next push would otherwise be delivered at once. Pauses are stored by name and are not affected.
@@ -19,6 +19,7 @@ RETURNS BOOLEAN
 LANGUAGE sql STABLE
 AS $$
     SELECT p.created_at < p_cutoff AND p.last_write_at < p_cutoff
+       AND p.queue_id NOT IN (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = queen.deleted_tenant_v1())
        AND NOT EXISTS (SELECT 1 FROM queen.log_segments AS s WHERE s.partition_id = p.id)
        AND NOT EXISTS (SELECT 1 FROM queen.log_dlq AS d WHERE d.partition_id = p.id)
        AND NOT EXISTS (SELECT 1 FROM queen_streams.state AS x WHERE x.partition_id = p.id)

@@ -37,7 +37,7 @@ DECLARE
     v_repaired BIGINT := 0;
 BEGIN
     SELECT count(*) AS n, (array_agg(l.id ORDER BY l.id DESC))[1] AS last,
-           COALESCE(array_agg(l.id ORDER BY l.id) FILTER (WHERE l.wrong), '{}') AS wrong
+           COALESCE(array_agg(l.id ORDER BY l.id) FILTER (WHERE l.wrong AND NOT queen.log_partition_deleted_v1(l.id)), '{}') AS wrong
     INTO v_page
     FROM (
         SELECT p.id,

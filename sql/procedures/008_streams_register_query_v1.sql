@@ -174,5 +174,6 @@ AS $$
     FROM (SELECT * FROM listed AS l ORDER BY l.name COLLATE "C" LIMIT p_limit) AS q
     CROSS JOIN LATERAL (
         SELECT count(*) AS n, COALESCE(sum(queen.streams_row_bytes_v1(x.bytes, x.key, x.value)), 0) AS bytes
-        FROM queen_streams.state AS x WHERE x.query_id = q.id) AS s
+        FROM queen_streams.state AS x WHERE x.query_id = q.id
+          AND NOT ((SELECT queen.has_deleted_queues_v1()) AND queen.log_partition_deleted_v1(x.partition_id))) AS s
 $$;

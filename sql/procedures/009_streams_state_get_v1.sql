@@ -53,7 +53,8 @@ BEGIN
             RETURN v_failed || '{"code": "partition_not_found", "error": "partition not found"}';
         END IF;
     END IF;
-    IF NOT EXISTS (SELECT FROM queen_streams.queries AS q WHERE q.id = v_query AND q.tenant_id = p_tenant AND NOT q.clearing) THEN
+    IF NOT EXISTS (SELECT FROM queen_streams.queries AS q WHERE q.id = v_query AND q.tenant_id = p_tenant AND NOT q.clearing)
+       OR queen.log_partition_deleted_v1(v_pid) THEN
         RETURN '{"success": true, "rows": []}';
     END IF;
     IF jsonb_typeof(p_request -> 'keys') = 'array' THEN

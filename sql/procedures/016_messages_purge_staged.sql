@@ -1,5 +1,5 @@
 -- The first two passes of a purge: deleting the delayed and the ready messages that wait for a
--- sweeper. No index leads to a queue, so each step examines p_rows rows in key order and commits on
+-- sweeper. Each step examines p_rows rows in key order and commits on
 -- its own. r_id is NULL after the last step, and otherwise the key from which the next one continues.
 --
 -- Only what was staged before the cutoff is deleted. The first step of a pass passes NULL and returns

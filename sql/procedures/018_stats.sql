@@ -142,7 +142,8 @@ AS $$
 $$;
 
 -- Groups a tenant's queues by the label p_kind (namespace or task), in label order. Queue and
--- partition counts are live; message counts come from the last refresh.
+-- partition counts are live; message counts come from the last refresh. They are summed here, because the
+-- rollups still include a queue that was deleted since.
 CREATE OR REPLACE FUNCTION queen.stats_by_label_v1(p_kind TEXT, p_tenant UUID)
 RETURNS JSONB
 LANGUAGE sql STABLE
@@ -151,18 +152,18 @@ AS $$
                p_kind, g.label,
                'queues', g.queues,
                'partitions', g.partitions,
-               'messages', jsonb_build_object('total', COALESCE(s.total_messages, 0), 'pending', COALESCE(s.pending_messages, 0))
+               'messages', jsonb_build_object('total', g.total, 'pending', g.pending)
            ) ORDER BY g.label COLLATE "C"), '[]')
     FROM (
         SELECT COALESCE(CASE p_kind WHEN 'task' THEN q.task ELSE q.namespace END, '') AS label,
-               count(*) AS queues, COALESCE(sum(n.partitions), 0) AS partitions
+               count(*) AS queues, COALESCE(sum(n.partitions), 0) AS partitions,
+               COALESCE(sum(s.total_messages), 0) AS total, COALESCE(sum(s.pending_messages), 0) AS pending
         FROM queen.queues AS q
+        LEFT JOIN LATERAL queen.queue_figures_v1(q.id) AS s ON TRUE
         CROSS JOIN LATERAL (SELECT count(*) AS partitions FROM queen.log_partitions AS p WHERE p.queue_id = q.id) AS n
         WHERE q.tenant_id = p_tenant
         GROUP BY 1
     ) AS g
-    LEFT JOIN queen.stats AS s ON s.stat_type = p_kind AND s.stat_key = p_tenant || ':' || g.label
-        AND s.consumer_group = '__QUEUE_MODE__'
 $$;
 
 -- Lists a tenant's namespaces. Queues without one appear under the empty string.
@@ -308,7 +309,7 @@ BEGIN
            COALESCE(sum(s.completed_messages), 0) AS completed, COALESCE(sum(s.dead_letter_messages), 0) AS dead_letter
     INTO v_now
     FROM queen.stats AS s
-    WHERE s.stat_type = 'system' AND s.stat_key = 'global' AND s.consumer_group = '__QUEUE_MODE__';
+    WHERE s.stat_type = 'queue' AND s.consumer_group = '__QUEUE_MODE__';
     SELECT jsonb_build_object('queues', count(*), 'partitions', v_now.partitions,
                'namespaces', count(DISTINCT COALESCE(q.namespace, '')), 'tasks', count(DISTINCT COALESCE(q.task, '')),
                'messages', jsonb_build_object('total', greatest(v_life.pushed, v_now.total), 'pending', v_now.pending,
@@ -316,7 +317,8 @@ BEGIN
                    'failed', v_life.failed, 'deadLetter', v_now.dead_letter),
                'lag', queen.stats_lag_v1(NULL), 'timestamp', queen.iso_ms_v1(now()), 'statsAge', queen.stats_age_v1())
     INTO v_all
-    FROM queen.queues AS q;
+    FROM queen.queues AS q
+    WHERE q.tenant_id <> queen.deleted_tenant_v1();
     RETURN v_all || queen.overview_throughput_v1(v_rates.pushed, v_rates.acked);
 END
 $$;

@@ -25,6 +25,7 @@ AS $$
         FROM (
             SELECT x.name::TEXT AS name, row_number() OVER (ORDER BY min(x.created_at), x.name::TEXT COLLATE "C") AS place
             FROM queen.queues AS x
+            WHERE x.tenant_id <> queen.deleted_tenant_v1()
             GROUP BY x.name::TEXT
         ) AS a
     ) AS n ON n.name = q.name::TEXT

@@ -1,5 +1,5 @@
 -- The staging backlog, for the brokers' metrics and for GET /api/v1/staging. A delayed message counts
--- as ready from its deliver_at on.
+-- as ready from its deliver_at on. A queue whose messages are being discarded does not count.
 --
 -- Both functions read at most p_cap rows of each table. They force index scans, because the tables
 -- keep their size after a backlog is gone.
@@ -20,11 +20,19 @@ DECLARE
     v_now TIMESTAMPTZ := statement_timestamp();
 BEGIN
     SELECT count(*) INTO r_staged
-    FROM (SELECT FROM queen.log_staged UNION ALL SELECT FROM queen.log_staged_delayed AS d WHERE d.deliver_at <= v_now LIMIT p_cap) AS x;
-    SELECT EXTRACT(EPOCH FROM v_now - LEAST(v_now, min(h.created_at), (SELECT min(d.deliver_at) FROM queen.log_staged_delayed AS d)))
-    INTO r_staged_seconds
-    FROM queen.log_staged_shards AS n
-    CROSS JOIN LATERAL (SELECT s.created_at FROM queen.log_staged AS s WHERE s.shard = n.shard ORDER BY s.id LIMIT 1) AS h;
+    FROM (
+        SELECT s.tenant_id, s.queue FROM queen.log_staged AS s WHERE s.shard >= 0
+        UNION ALL
+        SELECT d.tenant_id, d.queue FROM queen.log_staged_delayed AS d WHERE d.deliver_at <= v_now
+        LIMIT p_cap) AS x
+    WHERE (x.tenant_id, x.queue) NOT IN (SELECT k.tenant_id, k.queue FROM queen.log_staged_deletions AS k);
+    SELECT EXTRACT(EPOCH FROM v_now - LEAST(v_now, min(x.created_at))) INTO r_staged_seconds
+    FROM (
+        SELECT h.* FROM queen.log_staged_shards AS n
+        CROSS JOIN LATERAL (SELECT s.tenant_id, s.queue, s.created_at FROM queen.log_staged AS s WHERE s.shard = n.shard ORDER BY s.id LIMIT 1) AS h
+        UNION ALL
+        (SELECT d.tenant_id, d.queue, d.deliver_at FROM queen.log_staged_delayed AS d ORDER BY d.deliver_at LIMIT 1)) AS x
+    WHERE (x.tenant_id, x.queue) NOT IN (SELECT k.tenant_id, k.queue FROM queen.log_staged_deletions AS k);
     -- A schedule that waits for a retry has a later visible_at, but is still overdue.
     r_schedule_seconds := EXTRACT(EPOCH FROM v_now - LEAST(v_now,
         (SELECT min(s.visible_at) FROM queen.log_schedules AS s),
@@ -32,8 +40,8 @@ BEGIN
 END
 $$;
 
--- Returns a tenant's backlog in total, and for the p_queues queues that have waited longest. No index
--- leads to a tenant, because every queen.send would pay for it, so p_cap counts the rows of all tenants.
+-- Returns a tenant's backlog in total, and for the p_queues queues that have waited longest.
+-- p_cap counts the rows of all tenants.
 CREATE OR REPLACE FUNCTION queen.staging_backlog_v1(p_tenant UUID, p_cap INT, p_queues INT)
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -57,6 +65,7 @@ BEGIN
                    row_number() OVER (ORDER BY min(x.due), x.queue COLLATE "C") AS place
             FROM examined AS x
             WHERE x.tenant_id = p_tenant AND x.n <= p_cap
+              AND (x.tenant_id, x.queue) NOT IN (SELECT k.tenant_id, k.queue FROM queen.log_staged_deletions AS k)
             GROUP BY x.queue
         )
         SELECT jsonb_build_object(

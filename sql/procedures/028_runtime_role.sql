@@ -35,6 +35,7 @@ AS $$
         ('queen.log_timers', 'INSERT UPDATE DELETE'),
         ('queen.log_staged', 'INSERT UPDATE DELETE'),
         ('queen.log_staged_delayed', 'UPDATE DELETE'),
+        ('queen.log_staged_deletions', 'INSERT UPDATE DELETE'),
         ('queen.log_staged_shards', 'INSERT UPDATE'),
         ('queen.log_schedules', 'INSERT UPDATE DELETE'),
         ('queen.kv', 'INSERT UPDATE DELETE'),

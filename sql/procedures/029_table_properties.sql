@@ -100,7 +100,7 @@ BEGIN
 END
 $$;
 
--- A role that may write segments also needs the tables that generation 6 adds, and DELETE on the traces
+-- A role that may write segments also needs the tables that later generations add, and DELETE on the traces
 -- for a purge. These grants keep the runtime roles of an upgraded database working if the upgrade does
 -- not name them.
 DO $$
@@ -116,7 +116,7 @@ BEGIN
           AND t.r_table IN ('queen.log_segment_keys', 'queen.spool_files', 'queen.spool_fences', 'queen.ephemeral_queues',
                             'queen.ephemeral_quota', 'queen_streams.quota', 'queen.log_pauses', 'queen.message_traces',
                             'queen.log_staged', 'queen.log_staged_delayed', 'queen.log_staged_shards', 'queen.log_schedules',
-                            'queen.application_roles')
+                            'queen.application_roles', 'queen.log_staged_deletions')
           AND NOT has_table_privilege(r.oid, t.r_table, p.name)
         GROUP BY r.rolname, t.r_table
     LOOP

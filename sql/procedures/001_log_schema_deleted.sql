@@ -1,0 +1,91 @@
+-- How a deleted queue is recognised while its rows are being removed (invariant deleted-queues). The
+-- deletion itself is in 013_analytics_delete_queue.sql.
+--
+-- Locks: log_admit_write_v1 takes the advisory locks log_writers_key_v1 shared. An upgrade blocks new
+-- traces and retention while it indexes their tables.
+-- Re-applying is safe: existing objects are left alone, and the functions keep their signatures.
+
+-- The queue of a trace, which still identifies it after cleanup has removed its partition. It is NULL
+-- in traces from before generation 7, and in those of an unknown partition.
+ALTER TABLE queen.message_traces ADD COLUMN IF NOT EXISTS queue_id UUID;
+CREATE INDEX IF NOT EXISTS idx_message_traces_queue ON queen.message_traces (queue_id) WHERE queue_id IS NOT NULL;
+
+CREATE INDEX IF NOT EXISTS idx_retention_history_partition ON queen.retention_history (partition_id);
+
+-- Returns the tenant of deleted queues. No caller can have it, so every query by tenant leaves them out.
+CREATE OR REPLACE FUNCTION queen.deleted_tenant_v1()
+RETURNS UUID
+LANGUAGE sql IMMUTABLE PARALLEL SAFE
+AS $$
+    SELECT '00000000-0000-0000-0000-000000000000'::pg_catalog.uuid
+$$;
+
+-- Reports whether any deleted queue still has rows. A query over many partitions asks this once,
+-- before it examines each of them.
+CREATE OR REPLACE FUNCTION queen.has_deleted_queues_v1()
+RETURNS BOOLEAN
+LANGUAGE plpgsql STABLE
+SET enable_seqscan = off
+AS $$
+BEGIN
+    RETURN EXISTS (SELECT FROM queen.queues AS q WHERE q.tenant_id = queen.deleted_tenant_v1());
+END
+$$;
+
+-- Reports whether a partition belongs to a deleted queue.
+CREATE OR REPLACE FUNCTION queen.log_partition_deleted_v1(p_pid UUID)
+RETURNS BOOLEAN
+LANGUAGE plpgsql STABLE
+SET enable_seqscan = off
+AS $$
+BEGIN
+    -- Acks call this function, and the first query is the cheaper one.
+    PERFORM FROM queen.queues AS q WHERE q.tenant_id = queen.deleted_tenant_v1() LIMIT 1;
+    IF NOT FOUND THEN
+        RETURN FALSE;
+    END IF;
+    RETURN EXISTS (
+        SELECT FROM queen.queues AS q
+        WHERE q.id = (SELECT p.queue_id FROM queen.log_partitions AS p WHERE p.id = p_pid) AND q.tenant_id = queen.deleted_tenant_v1());
+END
+$$;
+
+-- Returns p_pids with NULL in place of the partitions of deleted queues, so that no cursor is found for them.
+CREATE OR REPLACE FUNCTION queen.log_hide_deleted_v1(p_pids UUID[])
+RETURNS UUID[]
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+    IF NOT queen.has_deleted_queues_v1() THEN
+        RETURN p_pids;
+    END IF;
+    RETURN ARRAY(
+        SELECT CASE WHEN NOT queen.log_partition_deleted_v1(u.pid) THEN u.pid END
+        FROM unnest(p_pids) WITH ORDINALITY AS u (pid, ord) ORDER BY u.ord);
+END
+$$;
+
+-- Writers lock this key shared, so that a deletion can wait for them without locking every partition.
+-- All queues share 64 keys, which bounds the locks of a transaction that writes to many queues.
+CREATE OR REPLACE FUNCTION queen.log_writers_key_v1(p_queue_id UUID)
+RETURNS BIGINT
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT hashint4extended(uuid_hash(p_queue_id) & 63, 49)
+$$;
+
+-- Raises 40001 if one of the queues is deleted. Otherwise none is deleted before this transaction ends.
+-- The caller has locked the partitions that it will write, and has switched enable_seqscan off.
+CREATE OR REPLACE FUNCTION queen.log_admit_write_v1(p_queue_ids UUID[])
+RETURNS VOID
+LANGUAGE plpgsql VOLATILE
+AS $$
+BEGIN
+    PERFORM pg_advisory_xact_lock_shared(queen.log_writers_key_v1(unnest(p_queue_ids)));
+    -- A second statement, so that it sees a deletion that any of the locks has waited for.
+    PERFORM FROM queen.queues AS q WHERE q.tenant_id = queen.deleted_tenant_v1() AND array_position(p_queue_ids, q.id) > 0;
+    IF FOUND THEN
+        RAISE EXCEPTION 'QPUSH the queue was deleted during the push' USING ERRCODE = 'serialization_failure';
+    END IF;
+END
+$$;
