@@ -13,6 +13,9 @@
 // its rows are still there (invariant staged-order). The sweeper holds no lock and no lease between
 // statements, so it may be killed or frozen anywhere, and it need not know the result of a call.
 //
+// A batch that cannot take all waiting rows is shared among tenants and queues (invariant
+// staged-fairness). SQL divides its rows and bytes, and share its partitions.
+//
 // During a backlog, two moves run at once, on different shards. Sweepers share a backlog by
 // starting at random shards. If two read the same rows, one finds them stale and
 // leaves the partition alone for a while.

@@ -27,6 +27,7 @@ type move struct {
 	read     []int16 // its shards, which no concurrent move has
 	rows     []store.StagedRow
 	cut      bool // more rows may follow
+	sparse   bool // it read too many partitions, and nearly all had a single row
 	readAt   time.Time
 	readTook time.Duration
 	// timedOut is set once a wait for a partition has timed out. The move then waits for no other.
@@ -43,17 +44,21 @@ func (m *Mover) moveBatches(ctx context.Context, ready []int16, r *Report) (more
 	if m.backlog {
 		each = (each + backlogMoves - 1) / backlogMoves
 	}
+	limit := m.nextLimit()
 	var moves []*move
 	var running sync.WaitGroup
 	for read := range slices.Chunk(shards, max(each, 1)) {
 		v := &move{Mover: m, read: read}
 		moves = append(moves, v)
-		running.Go(func() { v.err = v.readAndRun(ctx, skip) })
+		running.Go(func() { v.err = v.readAndRun(ctx, skip, limit) })
 	}
 	running.Wait()
 	for _, v := range slices.Backward(moves) { // the first one decides where the next read starts
 		if !v.readAt.IsZero() {
 			m.shards.finish(v.read, v.rows, v.cut, v.readTook)
+		}
+		if v.sparse {
+			m.short = shortReads
 		}
 		r.Moved, r.Duplicates, r.DeadLettered = r.Moved+v.report.Moved, r.Duplicates+v.report.Duplicates, r.DeadLettered+v.report.DeadLettered
 		more, err = more || v.cut, cmp.Or(v.err, err)
@@ -62,18 +67,22 @@ func (m *Mover) moveBatches(ctx context.Context, ready []int16, r *Report) (more
 	return more, err
 }
 
-func (v *move) readAndRun(ctx context.Context, skip []store.StagedSkip) (err error) {
+func (v *move) readAndRun(ctx context.Context, skip []store.StagedSkip, limit store.StagedLimit) (err error) {
 	began := time.Now()
-	if v.rows, v.cut, err = v.Store.StagedRead(ctx, v.read, skip, v.limit); err != nil {
+	if v.rows, v.cut, err = v.Store.StagedRead(ctx, v.read, skip, limit); err != nil {
 		return err
 	}
 	v.readAt, v.readTook = time.Now(), time.Since(began)
 	if len(v.rows) == 0 {
 		return nil
 	}
+	parts := group(v.rows)
+	if len(parts) > BatchPartitions {
+		v.cut, v.sparse = true, len(parts) > len(v.rows)*9/10
+	}
 	// Another server may have given the ids of these rows, and the offsets below the watermarks, to
 	// other messages.
-	return v.run(pgdb.UnchangedSince(ctx, began), group(v.rows))
+	return v.run(pgdb.UnchangedSince(ctx, began), share(parts, BatchPartitions))
 }
 
 func (v *move) run(ctx context.Context, parts []*part) error {

@@ -54,6 +54,7 @@ type Mover struct {
 	shards  shards
 
 	backlog   bool      // the last move left rows behind
+	short     int       // cycles left of shortReads
 	lastSent  time.Time // when a probe last found rows that could be moved
 	schedules backoff   // of due schedules that were not fired
 	promotion backoff   // of due rows that were not promoted
@@ -84,7 +85,7 @@ func (m *Mover) Reset() { m.marks.Reset() }
 // Report counts the work of one or more cycles.
 type Report struct {
 	Scheduled int // messages that schedules have staged
-	Promoted  int // delayed rows that became ready
+	Promoted  int // delayed rows that became ready, and discarded rows of deleted queues
 
 	Moved, Duplicates, DeadLettered int
 	Held                            int // partitions, or whole queues, that are held after the last cycle

@@ -89,14 +89,14 @@ func (s *shards) moved(n int16, k store.StagedSkip) {
 // finish records a read of the given shards, after its rows have been dealt with.
 func (s *shards) finish(read []int16, rows []store.StagedRow, cut bool, took time.Duration) {
 	if cut {
-		last := rows[len(rows)-1].Shard
-		read, s.next = read[:slices.Index(read, last)], (last+1)%store.SweepShards
+		// A queue's share may have ended in the first shard, so the next read starts right after that.
+		read, s.next = read[:slices.Index(read, rows[len(rows)-1].Shard)], (rows[0].Shard+1)%store.SweepShards
 	}
 	var returned [store.SweepShards]bool
 	for i := range rows {
 		returned[rows[i].Shard] = true
 	}
-	for _, n := range read { // each was read to its end
+	for _, n := range read { // the read got past each of them
 		h := &s.each[n]
 		if h.blocked = false; !returned[n] && len(h.holds) > 0 {
 			h.restUntil = time.Now().Add(min(restFactor*took, idlePoll))
