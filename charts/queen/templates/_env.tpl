@@ -213,6 +213,9 @@ old pod that restarts during an update keeps its old settings, and a rollback re
 {{- else if eq .name "sweeper" }}
 - name: QUEEN_SWEEPER_DEDUP_CACHE_MB
   value: {{ int (.set.dedupCacheMiB | default 64) | quote }}
+{{- else if .set.traceRetentionDays }}
+- name: QUEEN_TRACE_RETENTION_DAYS
+  value: {{ int .set.traceRetentionDays | quote }}
 {{- end }}
 {{- include "queen.env.encryption" . }}
 {{- include "queen.env.hints" . }}

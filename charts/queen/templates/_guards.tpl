@@ -198,6 +198,7 @@ DB_POOL_SIZE: poolSize
 QUEEN_KV_POOL_SIZE: keyValuePoolSize
 QUEEN_DEDUP_CACHE_MB: memory.dedupCacheMiB
 QUEEN_SWEEPER_DEDUP_CACHE_MB: dedupCacheMiB
+QUEEN_TRACE_RETENTION_DAYS: traceRetentionDays
 QUEEN_ACK_REGISTRY_MB: memory.ackRegistryMiB
 QUEEN_SEGMENT_CACHE_MB: memory.segmentCacheMiB
 QUEEN_MAX_INFLIGHT_BYTES: memory.requestBodiesMiB

@@ -72,7 +72,7 @@ func TestTraceAsTheClientsSendIt(t *testing.T) {
 	require.Equal(t, "info", harness.Value[string](t, b.DB, `SELECT event_type FROM queen.message_traces WHERE id = $1::uuid AND message_id IS NULL`, odd))
 
 	b.DeleteQueue(t, q)
-	require.Len(t, b.Get(t, tracesPath+"/"+pid+"/a%2Fb").Object(t)["traces"], 2, "they can still be read by message")
+	require.Empty(t, b.Get(t, tracesPath+"/"+pid+"/a%2Fb").Object(t)["traces"], "they are deleted with their queue")
 	require.JSONEq(t, `{"traces":[],"total":0,"pagination":{"limit":100,"offset":0}}`, string(b.Get(t, tracesPath+"/by-name/"+url.PathEscape(name)).Body))
 }
 

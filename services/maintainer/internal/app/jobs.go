@@ -32,6 +32,7 @@ func newJobs(w *worker.Worker, cfg config.Jobs, log *slog.Logger) (*jobs, error)
 	j.retention, err = retention.New(retention.Config{
 		Interval: cfg.Retention.Interval, BatchSize: cfg.Retention.BatchSize,
 		Cleanup: cfg.Retention.Cleanup, CleanupAge: cfg.Retention.CleanupAge(), MetricsAge: cfg.Retention.MetricsAge(),
+		TraceAge: cfg.Retention.TraceAge(),
 	}, retention.Deps{Store: st, Log: log.With(slog.String(logging.KeyComponent, "retention")), Meter: w.Meter("retention"), Tracers: w.Tracers()})
 	if err != nil {
 		return nil, fmt.Errorf("build retention: %w", err)

@@ -53,6 +53,8 @@ type Retention struct {
 	CleanupDays int  `envconfig:"PARTITION_CLEANUP_DAYS" default:"30"`
 	// MetricsDays is how long metrics and the history of deletions are kept.
 	MetricsDays int `envconfig:"METRICS_RETENTION_DAYS" default:"90"`
+	// TraceDays is how long the traces of messages are kept. With 0 they have no maximum age.
+	TraceDays int `envconfig:"QUEEN_TRACE_RETENTION_DAYS" default:"0"`
 }
 
 // Stats configures the refresh of the statistics.
@@ -92,6 +94,7 @@ func (r Retention) Validate() error {
 		env.Between("RETENTION_BATCH_SIZE", r.BatchSize, 0, maxBatch),
 		env.Between("PARTITION_CLEANUP_DAYS", r.CleanupDays, 0, maxDays),
 		env.Between("METRICS_RETENTION_DAYS", r.MetricsDays, 0, maxDays),
+		env.Between("QUEEN_TRACE_RETENTION_DAYS", r.TraceDays, 0, maxDays),
 	)
 }
 
@@ -108,6 +111,9 @@ func (r Retention) CleanupAge() time.Duration { return time.Duration(r.CleanupDa
 
 // MetricsAge is how long metrics are kept.
 func (r Retention) MetricsAge() time.Duration { return time.Duration(r.MetricsDays) * day }
+
+// TraceAge is how long traces are kept, or 0 for no limit.
+func (r Retention) TraceAge() time.Duration { return time.Duration(r.TraceDays) * day }
 
 // Logger returns the logging configuration.
 func (c *Config) Logger() logging.Config { return c.Logging }

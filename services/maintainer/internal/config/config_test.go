@@ -76,6 +76,7 @@ func TestEveryVariableIsRead(t *testing.T) {
 func TestEveryProblemIsNamedAtOnce(t *testing.T) {
 	cleanEnv(t, "RETENTION_INTERVAL", "86400001", "RETENTION_BATCH_SIZE", "10001", "RETENTION_PARALLELISM", "two",
 		"QUEEN_PARTITION_CLEANUP_ENABLED", "maybe", "PARTITION_CLEANUP_DAYS", "-1", "METRICS_RETENTION_DAYS", "36501",
+		"QUEEN_TRACE_RETENTION_DAYS", "36501",
 		"STATS_INTERVAL_MS", "soon", "RETAINED_BYTES_INTERVAL_MS", "86400001", "METRICS_FLUSH_MS", "-5",
 		"DB_POOL_SIZE", "1", "PG_PORT", "0", "QUEEN_OPS_ADDR", "6641", "QUEEN_SHUTDOWN_TIMEOUT_MS", "0", "LOG_LEVEL", "chatty")
 	_, err := config.Load()
@@ -86,6 +87,7 @@ func TestEveryProblemIsNamedAtOnce(t *testing.T) {
 		`QUEEN_PARTITION_CLEANUP_ENABLED="maybe": true/false`,
 		`PARTITION_CLEANUP_DAYS="-1": a whole number between 0 and 36500 is allowed`,
 		`METRICS_RETENTION_DAYS="36501": a whole number between 0 and 36500 is allowed`,
+		`QUEEN_TRACE_RETENTION_DAYS="36501": a whole number between 0 and 36500 is allowed`,
 		`STATS_INTERVAL_MS="soon": a whole number of milliseconds, 0 or more, is allowed`,
 		`RETAINED_BYTES_INTERVAL_MS="86400001": a number of milliseconds between 0 and 86400000 is allowed`,
 		`METRICS_FLUSH_MS="-5": a whole number of milliseconds, 0 or more, is allowed`,
@@ -97,7 +99,7 @@ func TestEveryProblemIsNamedAtOnce(t *testing.T) {
 	} {
 		require.ErrorContains(t, err, want)
 	}
-	require.ErrorContains(t, err, "configuration: 14 problems\n")
+	require.ErrorContains(t, err, "configuration: 15 problems\n")
 }
 
 func TestLowSettingsAreRaisedWithAWarning(t *testing.T) {
@@ -134,7 +136,7 @@ func TestShowMasksSecretsAndWarnNamesMistakes(t *testing.T) {
 		`msg="config: postgres" PG_URL=<unset> PG_HOST=localhost PG_PORT=5432 PG_USER=postgres PG_PASSWORD="<set:7 chars>"`,
 		`DB_POOL_SIZE=4 QUEEN_STMT_TIMEOUT_MS=30000 ssl_trust=accept-any ssl_verified=false`,
 		`msg="config: jobs" RETENTION_INTERVAL=5000 RETENTION_BATCH_SIZE=1000 RETENTION_PARALLELISM=4 QUEEN_PARTITION_CLEANUP_ENABLED=true PARTITION_CLEANUP_DAYS=30 ` +
-			`METRICS_RETENTION_DAYS=90 STATS_INTERVAL_MS=10000 RETAINED_BYTES_INTERVAL_MS=600000 METRICS_FLUSH_MS=60000`,
+			`METRICS_RETENTION_DAYS=90 QUEEN_TRACE_RETENTION_DAYS=0 STATS_INTERVAL_MS=10000 RETAINED_BYTES_INTERVAL_MS=600000 METRICS_FLUSH_MS=60000`,
 		`msg="config: logging" RUST_LOG=info QUEEN_LOG_JSON=false`,
 		`level=WARN msg="any certificate of PostgreSQL is accepted"`,
 		`level=WARN msg="this variable is ignored: retention runs one step at a time" variable=RETENTION_PARALLELISM`,

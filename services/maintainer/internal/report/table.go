@@ -79,7 +79,8 @@ func summary(r retention.Report, dry bool) string {
 		verb = "Dry run, nothing was deleted. A cycle would now delete"
 	}
 	kept, evicted := r.Phase(retention.PhaseRetention), r.Phase(retention.PhaseEviction)
-	rows := r.Phase(retention.PhaseTxns).Rows + r.Phase(retention.PhaseMetrics).Rows
+	rows := r.Phase(retention.PhaseTxns).Rows + r.Phase(retention.PhaseMetrics).Rows +
+		r.Phase(retention.PhaseDeletion).Rows + r.Phase(retention.PhaseTraces).Rows
 	return fmt.Sprintf("%s %d segments with %d messages (%d bytes), %d partitions and %d rows of bookkeeping. It took %s.\n",
 		verb, kept.Segments+evicted.Segments, kept.Messages+evicted.Messages, kept.Bytes+evicted.Bytes,
 		r.Phase(retention.PhaseCleanup).Rows, rows, took)

@@ -90,6 +90,8 @@ type Config struct {
 	// MetricsAge is how long the rows of the metrics tables and the retention
 	// history are kept.
 	MetricsAge time.Duration
+	// TraceAge is how long traces are kept. With 0 they have no maximum age.
+	TraceAge time.Duration
 }
 
 func (c Config) withDefaults() Config {

@@ -78,6 +78,8 @@ var phases = []struct {
 	{PhaseTxns, (*cycle).sweepTxns},
 	{PhaseEviction, (*cycle).sweepEvictions},
 	{PhaseCleanup, (*cycle).cleanUp},
+	{PhaseDeletion, (*cycle).removeDeleted},
+	{PhaseTraces, (*cycle).expireTraces},
 	{PhaseMetrics, (*cycle).purgeMetrics},
 	{PhaseRescan, (*cycle).rescan},
 }

@@ -476,11 +476,11 @@ func TestFailedPhaseDoesNotStopTheOthers(t *testing.T) {
 				report, err := b.Once(t.Context())
 				require.ErrorIs(t, err, errBroken)
 				require.ErrorContains(t, err, phase)
-				require.Len(t, report.Phases, 6)
+				require.Len(t, report.Phases, len(phases))
 				for _, p := range report.Phases {
 					if p.Name == phase {
 						require.EqualValues(t, 1, p.Failed, p.Name)
-					} else if name != "NextEviction" {
+					} else if name != "NextEviction" && p.Name != PhaseDeletion && p.Name != PhaseTraces { // the fake has no rows for these
 						require.NotZero(t, p.Segments+p.Rows, p.Name)
 					}
 				}

@@ -12,14 +12,17 @@
 //	txns       deletes sidecar rows older than both the dedup and the ack window
 //	eviction   deletes segments that waited longer than maxWaitTimeSeconds
 //	cleanup    deletes empty partitions that were idle for CleanupAge, once a minute
+//	deletion   removes the rows of deleted queues
+//	traces     deletes traces older than TraceAge, if that is set
 //	metrics    deletes metrics and history rows older than MetricsAge, in batches
 //	walk       rescans partitions to repair wrong watermarks, once a minute
 //
 // If a phase fails, the later ones still run. The cycle ends early only if the plan cannot be read,
 // the session is lost or the process stops.
 //
-// A cycle is not a transaction. Each statement commits on its own and, except in cleanup, locks at
-// most one partition. All statements run on the connection that holds the lock, so a leader that
+// A cycle is not a transaction. Each statement commits on its own and, except in cleanup and deletion,
+// locks at most one partition.
+// All statements run on the connection that holds the lock, so a leader that
 // loses the lock cannot continue and two leaders never overlap. The server ends the session of a
 // leader that is idle for ten seconds.
 //
@@ -40,7 +43,7 @@
 // the next cycle starts immediately.
 //
 // Pushes are more sensitive to latency than a retention backlog. While other sessions are active,
-// the first two phases therefore sleep YieldFactor times as long as they work.
+// retention, txns, deletion and traces therefore sleep YieldFactor times as long as they work.
 //
 // A failed step is handled as follows:
 //

@@ -502,6 +502,12 @@ func (s *fakeSession) PurgeMetrics(ctx context.Context, _ time.Time, rows int) (
 	return n, nil
 }
 
+// The phases that use the next four methods are tested against a database.
+func (*fakeSession) DeletionStep(context.Context, int) (int64, error)            { return 0, nil }
+func (*fakeSession) ForecastDeletion(context.Context) (int64, int64, error)      { return 0, 0, nil }
+func (*fakeSession) ExpireTraces(context.Context, time.Time, int) (int64, error) { return 0, nil }
+func (*fakeSession) ForecastTraces(context.Context, time.Time) (int64, error)    { return 0, nil }
+
 func (s *fakeSession) WalkStep(ctx context.Context, after uuid.UUID, limit int, deep bool) (store.Walk, error) {
 	name := "WalkStep"
 	if deep {

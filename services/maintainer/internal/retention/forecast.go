@@ -49,6 +49,8 @@ func (f *forecast) run(ctx context.Context, report *Report) error {
 		{PhaseTxns, f.sweep(plan, &f.txns, f.purged)},
 		{PhaseEviction, f.sweep(plan, &f.eviction, f.evicted)},
 		{PhaseCleanup, f.emptyPartitions(plan.Now.Add(-f.cfg.CleanupAge))},
+		{PhaseDeletion, f.deletedRows},
+		{PhaseTraces, f.oldTraces(plan.Now)},
 		{PhaseMetrics, f.metricRows(plan.Now.Add(-f.cfg.MetricsAge))},
 	} {
 		out := Phase{Name: p.name}

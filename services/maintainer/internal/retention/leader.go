@@ -22,6 +22,7 @@ type leader struct {
 
 	retention, txns, eviction partitionPhase
 	cleanup                   stepSize
+	deletion, traces          rowPhase
 	held                      map[uuid.UUID]*heldPartitions // by queue
 
 	// single is set if no further cycle follows. Phases then do not stop for an eviction, since
@@ -43,6 +44,7 @@ func (r *Retention) newLeader() *leader {
 		purgeErrors: logging.Quiet{Every: PurgeLogInterval}, releaseErrors: logging.Quiet{Every: ErrorLogInterval},
 	}
 	l.retention, l.txns, l.eviction = l.retentionPhase(), l.txnsPhase(), l.evictionPhase()
+	l.deletion, l.traces = l.newRowPhase(), l.newRowPhase()
 	return l
 }
 

@@ -58,6 +58,12 @@ func (j *cycleLog) cycle(ctx context.Context, r Report, err error) {
 		slog.Int64(logging.KeyBackedOff, retention.Held),
 		slog.Int64(logging.KeyTimedOut, timedOut),
 		slog.Int64(logging.KeyElapsedMs, r.Elapsed.Milliseconds()))
+	if n := r.Phase(PhaseDeletion).Rows; n > 0 {
+		j.log.InfoContext(ctx, "removed rows of deleted queues", slog.Int64(logging.KeyCount, n))
+	}
+	if n := r.Phase(PhaseTraces).Rows; n > 0 {
+		j.log.InfoContext(ctx, "deleted old traces", slog.Int64(logging.KeyCount, n))
+	}
 	if n := r.Phase(PhaseRescan).Rows; n > 0 {
 		j.log.WarnContext(ctx, "watermarks of partitions were wrong and have been repaired", slog.Int64(logging.KeyCount, n))
 	}

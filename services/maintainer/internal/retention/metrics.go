@@ -18,6 +18,7 @@ type metrics struct {
 	cycles, evictionRuns                metric.Int64Counter
 	segments, messages, bytes           metric.Int64Counter
 	sidecar, partitions, rows, repaired metric.Int64Counter
+	deleted, traces                     metric.Int64Counter
 	timeouts, failures                  metric.Int64Counter
 	phases, durations                   metric.Float64Histogram
 
@@ -54,6 +55,8 @@ func newMetrics(meter metric.Meter, ledLatest func(context.Context) (bool, error
 		{&m.bytes, "bytes", "Stored bytes of the segments deleted, by phase.", []metric.Int64CounterOption{metric.WithUnit("By")}},
 		{&m.sidecar, "sidecar_rows", "Rows of the hash sidecar deleted.", nil},
 		{&m.partitions, "partitions", "Empty partitions deleted.", nil},
+		{&m.deleted, "deleted_queue_rows", "Rows of deleted queues removed.", nil},
+		{&m.traces, "traces", "Traces deleted because of their age.", nil},
 		{&m.rows, "metrics_rows", "Rows of the metrics tables deleted.", nil},
 		{&m.repaired, "repaired_watermarks", "Partitions whose watermark was wrong and has been repaired.", nil},
 		{&m.timeouts, "step_timeouts", "Steps that did not get their lock in time or took too long, by phase.", nil},
@@ -192,6 +195,10 @@ func (m *metrics) count(ctx context.Context, p Phase) {
 		m.sidecar.Add(ctx, p.Rows)
 	case PhaseCleanup:
 		m.partitions.Add(ctx, p.Rows)
+	case PhaseDeletion:
+		m.deleted.Add(ctx, p.Rows)
+	case PhaseTraces:
+		m.traces.Add(ctx, p.Rows)
 	case PhaseMetrics:
 		m.rows.Add(ctx, p.Rows)
 	case PhaseRescan:

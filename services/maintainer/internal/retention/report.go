@@ -16,6 +16,8 @@ const (
 	PhaseTxns      = "txns"
 	PhaseEviction  = "eviction"
 	PhaseCleanup   = "cleanup"
+	PhaseDeletion  = "deletion"
+	PhaseTraces    = "traces"
 	PhaseMetrics   = "metrics"
 	PhaseRescan    = "walk"
 )
@@ -36,8 +38,8 @@ type Phase struct {
 	Partitions int64 // partitions on which a step ran
 	// Segments, Messages and Bytes are what retention and eviction deleted.
 	Segments, Messages, Bytes int64
-	// Rows counts, depending on the phase, deleted sidecar rows, deleted partitions, deleted
-	// metrics rows or repaired watermarks.
+	// Rows counts, depending on the phase, deleted sidecar rows, deleted partitions, rows of
+	// deleted queues, deleted traces, deleted metrics rows or repaired watermarks.
 	Rows     int64
 	Held     int64 // partitions that are due and held by a slow group
 	TimedOut int64 // steps that hit a lock or statement timeout

@@ -266,7 +266,7 @@ func TestSeriesExistFromTheStart(t *testing.T) {
 			require.Zero(t, value, name)
 			names = append(names, strings.TrimPrefix(name, "queen.retention."))
 		}
-		want := []string{"leader", "eviction_turns", "sidecar_rows", "partitions", "metrics_rows", "repaired_watermarks"}
+		want := []string{"leader", "eviction_turns", "sidecar_rows", "partitions", "deleted_queue_rows", "traces", "metrics_rows", "repaired_watermarks"}
 		for _, outcome := range []string{outcomeFailed, outcomeIdle, outcomeSkipped, outcomeSwept} {
 			want = append(want, "cycles{"+outcome+"}")
 		}
@@ -298,7 +298,8 @@ func TestSpansOfACycle(t *testing.T) {
 			}
 		}
 		require.Equal(t, []string{
-			"retention retention", "retention txns", "retention eviction", "retention cleanup", "retention metrics", "retention walk", "retention cycle",
+			"retention retention", "retention txns", "retention eviction", "retention cleanup", "retention deletion", "retention traces",
+			"retention metrics", "retention walk", "retention cycle",
 		}, names)
 		require.Equal(t, []string{"retention walk", "retention cycle"}, failed)
 	})

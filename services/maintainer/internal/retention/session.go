@@ -32,7 +32,11 @@ type session interface {
 	ForecastTxns(ctx context.Context, pid uuid.UUID, cutoff time.Time) (int64, error)
 	ForecastCleanup(ctx context.Context, cutoff time.Time, after store.LaneKey, rows int) (store.Cleanup, error)
 	ForecastMetrics(ctx context.Context, cutoff time.Time) (int64, error)
+	ForecastDeletion(ctx context.Context) (queues, rows int64, err error)
+	ForecastTraces(ctx context.Context, cutoff time.Time) (int64, error)
 
+	DeletionStep(ctx context.Context, rows int) (int64, error)
+	ExpireTraces(ctx context.Context, cutoff time.Time, rows int) (int64, error)
 	CleanupStep(ctx context.Context, cutoff time.Time, after store.LaneKey, rows int) (store.Cleanup, error)
 	PurgeMetrics(ctx context.Context, cutoff time.Time, rows int) (int64, error)
 	WalkStep(ctx context.Context, after uuid.UUID, limit int, deep bool) (store.Walk, error)

@@ -1,0 +1,73 @@
+package retention
+
+import (
+	"context"
+	"time"
+
+	"github.com/queenmq/queen/pkg/worker/giveway"
+)
+
+// rowPhase is the state of a phase that repeats one step until it deletes nothing.
+type rowPhase struct {
+	size     stepSize
+	throttle *giveway.Rest
+}
+
+func (l *leader) newRowPhase() rowPhase {
+	return rowPhase{size: newStepSize(l.cfg.BatchSize), throttle: l.newThrottle()}
+}
+
+func (p *rowPhase) run(ctx context.Context, out *Phase, b budget, step func(ctx context.Context, rows int) (int64, error)) error {
+	for {
+		began := time.Now()
+		rows, err := step(ctx, p.size.rows)
+		if isTimeout(err) && ctx.Err() == nil {
+			out.TimedOut++
+			p.size.timedOut()
+			return nil
+		}
+		if err != nil || rows == 0 {
+			return err
+		}
+		out.Rows += rows
+		took := time.Since(began)
+		p.size.took(took)
+		p.throttle.Worked(took)
+		p.throttle.Take(ctx)
+		if b.over(true) {
+			out.Unfinished = true
+			return nil
+		}
+	}
+}
+
+// removeDeleted removes the rows of deleted queues.
+func (c *cycle) removeDeleted(ctx context.Context, out *Phase, b budget) error {
+	return c.deletion.run(ctx, out, b, c.session.DeletionStep)
+}
+
+// expireTraces deletes the traces that are older than TraceAge.
+func (c *cycle) expireTraces(ctx context.Context, out *Phase, b budget) error {
+	if c.cfg.TraceAge == 0 {
+		return nil
+	}
+	return c.traces.run(ctx, out, b, func(ctx context.Context, rows int) (int64, error) {
+		return c.session.ExpireTraces(ctx, c.plan.Now.Add(-c.cfg.TraceAge), rows)
+	})
+}
+
+// deletedRows forecasts removeDeleted.
+func (f *forecast) deletedRows(ctx context.Context, out *Phase) (err error) {
+	out.Queues, out.Rows, err = f.session.ForecastDeletion(ctx)
+	return err
+}
+
+// oldTraces forecasts expireTraces.
+func (f *forecast) oldTraces(now time.Time) phaseFunc {
+	return func(ctx context.Context, out *Phase) (err error) {
+		if f.cfg.TraceAge > 0 {
+			out.Rows, err = f.session.ForecastTraces(ctx, now.Add(-f.cfg.TraceAge))
+		}
+		return err
+	}
+}
