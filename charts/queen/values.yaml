@@ -428,6 +428,8 @@ maintainer:
   replicas: 2
   # -- Database connections per maintainer, not counting the one for the leader's lock
   poolSize: 4
+  # -- Days to keep the traces of messages; with 0 they have no maximum age
+  traceRetentionDays: 0
   # -- Resources
   resources:
     requests:

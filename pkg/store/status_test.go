@@ -50,7 +50,7 @@ func TestStatusReadsTenThousandDeadLettersAtMost(t *testing.T) {
 	require.Equal(t, []any{10000.0, 10000.0, false, []any{errorCount("old", 10000)}}, summary())
 	b.exec(add, "new", 1)
 	require.Equal(t, []any{10001.0, 10000.0, true, []any{errorCount("old", 9999), errorCount("new", 1)}}, summary())
-	b.exec(`INSERT INTO queen.stats (stat_type, stat_key, dead_letter_messages) VALUES ('system', 'global', 1000000)`)
+	b.exec(`INSERT INTO queen.stats (stat_type, stat_key, dead_letter_messages) VALUES ('queue', 'q', 1000000)`)
 	require.Equal(t, 1000000.0, b.deadLetterSummary()["currentMessages"], "the refreshed count is used")
 }
 

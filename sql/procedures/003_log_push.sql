@@ -7,6 +7,7 @@
 --      the provisioning inserts, each ordered by its unique key.
 --   2. All partition rows FOR NO KEY UPDATE, in one statement, by ascending id. FOR UPDATE would
 --      block the key-share lock that creating a cursor takes.
+--   3. The shared advisory locks of log_admit_write_v1.
 -- Segments, sidecar rows and rows of log_segment_keys are written last.
 -- Re-applying is safe: CREATE OR REPLACE, and each DROP shares a transaction with its CREATE. A
 -- running call finishes with the body that it started with.
@@ -250,6 +251,7 @@ DECLARE
     -- The locked partitions. v_ords holds their positions in the input.
     v_ords      INT[];
     v_rows      TID[];
+    v_queue_ids UUID[];
     v_last      BIGINT[];
     v_floor     BIGINT[];
     v_written   TIMESTAMPTZ[];
@@ -304,6 +306,7 @@ BEGIN
         IF NOT FOUND THEN
             RAISE EXCEPTION 'QPUSH partition % vanished mid-push', p_pids[1] USING ERRCODE = 'serialization_failure';
         END IF;
+        PERFORM queen.log_admit_write_v1(ARRAY[v_partition.queue_id]);
         v_key_id := queen.log_blob_key_id_v1(p_blobs[1]);
         IF v_encrypts AND v_key_id IS NULL THEN
             PERFORM queen.reject_plaintext_v1();
@@ -353,8 +356,8 @@ BEGIN
     -- forms lock in id order.
     IF p_wait_ms = 0 THEN
         SELECT count(*), array_agg(u.ord), array_agg(p.ctid), array_agg(p.last_offset), array_agg(p.txns_start), array_agg(p.last_write_at),
-               array_agg(COALESCE(p_windows[u.ord], q.dedup_window_seconds)), array_agg(u.ord) FILTER (WHERE q.encryption_enabled)
-        INTO v_found, v_ords, v_rows, v_last, v_floor, v_written, v_window, v_key_ords
+               array_agg(COALESCE(p_windows[u.ord], q.dedup_window_seconds)), array_agg(u.ord) FILTER (WHERE q.encryption_enabled), array_agg(p.queue_id)
+        INTO v_found, v_ords, v_rows, v_last, v_floor, v_written, v_window, v_key_ords, v_queue_ids
         FROM (SELECT generate_series(1, v_n), unnest(p_pids), unnest(p_queues), unnest(p_partitions) ORDER BY 2) AS u (ord, pid, queue, partition)
         CROSS JOIN LATERAL (
             SELECT x.ctid, x.queue_id, x.name, x.last_offset, x.txns_start, x.last_write_at
@@ -366,8 +369,8 @@ BEGIN
             OFFSET 0) AS q;
     ELSE
         SELECT count(*), array_agg(u.ord), array_agg(p.ctid), array_agg(p.last_offset), array_agg(p.txns_start), array_agg(p.last_write_at),
-               array_agg(COALESCE(p_windows[u.ord], q.dedup_window_seconds)), array_agg(u.ord) FILTER (WHERE q.encryption_enabled)
-        INTO v_found, v_ords, v_rows, v_last, v_floor, v_written, v_window, v_key_ords
+               array_agg(COALESCE(p_windows[u.ord], q.dedup_window_seconds)), array_agg(u.ord) FILTER (WHERE q.encryption_enabled), array_agg(p.queue_id)
+        INTO v_found, v_ords, v_rows, v_last, v_floor, v_written, v_window, v_key_ords, v_queue_ids
         FROM (SELECT generate_series(1, v_n), unnest(p_pids), unnest(p_queues), unnest(p_partitions) ORDER BY 2) AS u (ord, pid, queue, partition)
         CROSS JOIN LATERAL (
             SELECT x.ctid, x.queue_id, x.name, x.last_offset, x.txns_start, x.last_write_at
@@ -378,6 +381,7 @@ BEGIN
             WHERE x.id = p.queue_id AND (p_partitions IS NULL OR (p.name = u.partition AND x.name = u.queue AND x.tenant_id = p_tenants[u.ord]))
             OFFSET 0) AS q;
     END IF;
+    PERFORM queen.log_admit_write_v1(v_queue_ids);
     v_now := clock_timestamp();
 
     IF v_key_ords IS NOT NULL THEN

@@ -166,7 +166,7 @@ DECLARE
     v_at          TIMESTAMPTZ;
     v_tail        BOOLEAN := p_tail;
 BEGIN
-    PERFORM 1 FROM queen.queues AS q WHERE q.id = p_queue_id FOR KEY SHARE SKIP LOCKED;
+    PERFORM 1 FROM queen.queues AS q WHERE q.id = p_queue_id AND q.tenant_id <> queen.deleted_tenant_v1() FOR KEY SHARE SKIP LOCKED;
     IF NOT FOUND OR NOT queen.log_try_lock_queue_v1(p_tenant, p_queue_id, p_group, TRUE) THEN
         RETURN FOUND;
     END IF;

@@ -56,7 +56,7 @@ BEGIN
     FROM queen.log_consumers AS l
     WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group
     FOR UPDATE;
-    IF NOT FOUND THEN
+    IF NOT FOUND OR queen.log_partition_deleted_v1(p_partition_id) THEN
         RETURN jsonb_build_object('ok', FALSE, 'error', 'consumer not found');
     END IF;
 

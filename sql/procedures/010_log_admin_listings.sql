@@ -274,9 +274,10 @@ DECLARE
     v_partition UUID := (p_data ->> 'partitionId')::UUID;
     v_tenant    UUID := (p_data ->> '_tenant')::UUID;
     v_owner     UUID;
+    v_queue     UUID;
     v_id        UUID;
 BEGIN
-    SELECT q.tenant_id INTO v_owner
+    SELECT q.tenant_id, q.id INTO v_owner, v_queue
     FROM queen.log_partitions AS p
     JOIN queen.queues AS q ON q.id = p.queue_id
     WHERE p.id = v_partition;
@@ -285,9 +286,9 @@ BEGIN
     THEN
         RETURN jsonb_build_object('success', FALSE, 'error', 'Message not found');
     END IF;
-    INSERT INTO queen.message_traces (partition_id, transaction_id, consumer_group, event_type, data, worker_id, tenant_id)
+    INSERT INTO queen.message_traces (partition_id, transaction_id, consumer_group, event_type, data, worker_id, tenant_id, queue_id)
     VALUES (v_partition, p_data ->> 'transactionId', COALESCE(p_data ->> 'consumerGroup', '__QUEUE_MODE__'),
-        COALESCE(p_data ->> 'eventType', 'info'), COALESCE(p_data -> 'data', '{}'), p_data ->> 'workerId', COALESCE(v_owner, v_tenant))
+        COALESCE(p_data ->> 'eventType', 'info'), COALESCE(p_data -> 'data', '{}'), p_data ->> 'workerId', COALESCE(v_owner, v_tenant), v_queue)
     RETURNING id INTO v_id;
     INSERT INTO queen.message_trace_names (trace_id, trace_name)
     SELECT v_id, n.name

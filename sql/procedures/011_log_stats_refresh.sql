@@ -106,7 +106,7 @@ CREATE OR REPLACE FUNCTION queen.log_stats_queues_v1()
 RETURNS UUID[]
 LANGUAGE sql STABLE
 AS $$
-    SELECT COALESCE(array_agg(q.id ORDER BY q.id), '{}') FROM queen.queues AS q
+    SELECT COALESCE(array_agg(q.id ORDER BY q.id), '{}') FROM queen.queues AS q WHERE q.tenant_id <> queen.deleted_tenant_v1()
 $$;
 
 -- Locks the statistics rows of the given queues until the transaction ends, and returns the ids of
@@ -151,6 +151,7 @@ BEGIN
     FROM (
         SELECT q.id FROM queen.queues AS q
         WHERE q.id = ANY (v_missing) AND (SELECT s.queue_id FROM queen.queue_figures_v1(q.id) AS s) IS NULL
+          AND q.tenant_id <> queen.deleted_tenant_v1()
         ORDER BY q.id
         FOR SHARE SKIP LOCKED
     ) AS h;

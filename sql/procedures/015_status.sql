@@ -28,6 +28,7 @@ BEGIN
         SELECT d.error, row_number() OVER w AS n, COALESCE(sum(least(COALESCE(octet_length(d.error), 0), queen.error_bytes_v1())) OVER w, 0) AS bytes
         FROM (
             SELECT x.id, x.failed_at, x.error FROM queen.log_dlq AS x
+            WHERE NOT ((SELECT queen.has_deleted_queues_v1()) AND queen.log_partition_deleted_v1(x.partition_id))
             ORDER BY x.failed_at DESC, x.id DESC
             LIMIT c_rows + 1
         ) AS d
@@ -54,7 +55,8 @@ BEGIN
         ) AS x
         WHERE a.n < c_rows
     )
-    SELECT count(*) INTO v_partitions FROM affected;
+    SELECT count(*) INTO v_partitions FROM affected AS a
+    WHERE NOT ((SELECT queen.has_deleted_queues_v1()) AND queen.log_partition_deleted_v1(a.partition_id));
 
     RETURN jsonb_build_object(
         'currentMessages', CASE WHEN v_stored > c_rows THEN greatest(v_stored, p_reconciled) ELSE v_stored END,
@@ -129,17 +131,19 @@ BEGIN
            COALESCE(sum(s.retained_bytes), 0) AS bytes
     INTO v_now
     FROM queen.stats AS s
-    WHERE s.stat_type = 'system' AND s.stat_key = 'global' AND s.consumer_group = '__QUEUE_MODE__';
+    WHERE s.stat_type = 'queue' AND s.consumer_group = '__QUEUE_MODE__';
     SELECT count(*) AS total, count(*) FILTER (WHERE s.pending_messages > 0) AS pending,
            count(*) FILTER (WHERE s.dead_letter_messages > 0) AS with_dead
     INTO v_queues
     FROM queen.queues AS q
-    LEFT JOIN LATERAL queen.queue_figures_v1(q.id) AS s ON TRUE;
+    LEFT JOIN LATERAL queen.queue_figures_v1(q.id) AS s ON TRUE
+    WHERE q.tenant_id <> queen.deleted_tenant_v1();
     -- All columns are NULL before the first flush.
     SELECT s.* INTO v_life FROM queen.worker_metrics_summary AS s WHERE s.scope = 'cluster';
     v_dead := queen.dlq_summary_v1(v_now.dead_letter::BIGINT);
     IF pg_relation_size('queen.log_consumers') <= c_count_bytes THEN
-        SELECT count(*) INTO v_leases FROM queen.log_consumers AS k WHERE k.lease_expires_at > now();
+        SELECT count(*) INTO v_leases FROM queen.log_consumers AS k WHERE k.lease_expires_at > now()
+          AND NOT ((SELECT queen.has_deleted_queues_v1()) AND queen.log_partition_deleted_v1(k.partition_id));
     END IF;
 
     RETURN jsonb_build_object(

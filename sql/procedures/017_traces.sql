@@ -1,7 +1,7 @@
 -- Reading message traces. record_trace_v1, which writes them, and the paging helpers are in
 -- 010_log_admin_listings.sql.
 --
--- Only a purge deletes traces, and they outlive their partitions. Their tenant can still read them
+-- Traces outlive a partition that cleanup has removed. Their tenant can still read them
 -- by partition and transaction id. The listings by name show only traces whose partition exists.
 --
 -- Locks: only those of a SELECT.
@@ -84,7 +84,7 @@ BEGIN
               SELECT q.tenant_id FROM queen.log_partitions AS p
               JOIN queen.queues AS q ON q.id = p.queue_id
               WHERE p.id = p_partition_id
-          ), t.tenant_id, '00000000-0000-0000-0000-000000000001')
+          ), (SELECT q.tenant_id FROM queen.queues AS q WHERE q.id = t.queue_id), t.tenant_id, '00000000-0000-0000-0000-000000000001')
         ORDER BY t.created_at, t.id
         LIMIT p_limit + 1
     ) AS x;

@@ -654,7 +654,9 @@ paths:
     delete:
       operationId: deleteQueue
       summary: Delete a queue and its contents
-      description: Also deletes its messages, cursors and dead letters. An unknown queue is not an error.
+      description: >-
+        The queue disappears at once, with its messages, staged messages, cursors, dead letters, traces and stream state.
+        The maintainer removes the rows of a large queue afterwards. Timers and schedules stay. An unknown queue is not an error.
       tags: [queues]
       x-queen-access: admin
       responses:
