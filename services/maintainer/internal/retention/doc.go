@@ -21,8 +21,7 @@
 // the session is lost or the process stops.
 //
 // A cycle is not a transaction. Each statement commits on its own and, except in cleanup and deletion,
-// locks at most one partition.
-// All statements run on the connection that holds the lock, so a leader that
+// locks at most one partition. All statements run on the connection that holds the lock, so a leader that
 // loses the lock cannot continue and two leaders never overlap. The server ends the session of a
 // leader that is idle for ten seconds.
 //

@@ -77,7 +77,9 @@ export interface paths {
         };
         /**
          * Pop from one partition
-         * @description Does not register the group and creates nothing. With an empty partition name this is a pop from the queue.
+         * @description Does not subscribe the group to the queue. It creates a missing partition only for a group that
+         *     starts with new messages, so that the group gets the first one.
+         *     With an empty partition name this is a pop from the queue.
          */
         get: operations["popPartition"];
         put?: never;
@@ -329,7 +331,7 @@ export interface paths {
         post?: never;
         /**
          * Delete a queue and its contents
-         * @description Also deletes its messages, cursors and dead letters. An unknown queue is not an error.
+         * @description The queue disappears at once, with its messages, staged messages, cursors, dead letters, traces and stream state. The maintainer removes the rows of a large queue afterwards. Timers and schedules stay. An unknown queue is not an error.
          */
         delete: operations["deleteQueue"];
         options?: never;
@@ -429,8 +431,7 @@ export interface paths {
         };
         /**
          * List a page of groups, the worst first
-         * @description One element for each group and queue. Unlike `/api/v1/consumer-groups`, it includes
-         *     subscriptions without cursors, and counts the partitions that a group has not read yet.
+         * @description One element for each group and queue.
          *     With `queue` the values are live. Otherwise a broker reuses them for up to 10 seconds.
          */
         get: operations["listGroupPage"];
@@ -608,7 +609,7 @@ export interface paths {
         };
         /**
          * Show the cursors of a group
-         * @description A group without cursors yields an empty object. The response holds the cursors of at most 10,000 partitions.
+         * @description A group that reads no partition yields an empty object. The response holds at most 10,000 partitions.
          */
         get: operations["getGroup"];
         put?: never;
@@ -2578,6 +2579,14 @@ export interface components {
             error: "namespace or task is required";
             messages: unknown[];
         };
+        /** @description The token could not be checked, and the request had no effect. */
+        KeysUnavailable: {
+            error: string;
+            /** @description Always `jwks_unavailable`. */
+            code: string;
+            /** @description Why the JWKS was not fetched. */
+            detail: string;
+        };
         /** @description A rejected request on keys or timers. Clients branch on the code. */
         Refusal: {
             /**
@@ -2752,7 +2761,7 @@ export interface components {
             offset?: number | null;
             /** @description Without one no lease is checked. */
             leaseId?: string | null;
-            /** @description The reason that is stored with a dead letter. A partition that waits or halts keeps its first 1,024 bytes. */
+            /** @description The reason that is stored with a dead letter. Beyond 4,096 bytes it is shortened, with a warning. A partition that waits or halts keeps its first 1,024 bytes. */
             error?: string | null;
             /**
              * @description How long the partition waits after a `failed` or `retry`, in place of the queue's retry delay. It has no effect
@@ -4540,7 +4549,7 @@ export interface components {
         };
         /** @enum {string} */
         MessageStatus: "pending" | "processing" | "completed" | "dead_letter";
-        /** @description Which kinds of consumers have cursors. */
+        /** @description Which kinds of consumers read these partitions. */
         MessageMode: {
             hasQueueMode: boolean;
             busGroupsCount: number;
@@ -4716,6 +4725,8 @@ export interface components {
             /** Format: uuid */
             id: string;
             event_type: string;
+            /** @description Present if `data` is null because it is too large with its numbers written out. */
+            error?: string;
             data: components["schemas"]["AnyJSON"];
             consumer_group: string;
             worker_id: string;
@@ -4760,7 +4771,7 @@ export interface components {
              * @constant
              */
             isEncrypted?: true;
-            /** @description Why an encrypted payload could not be decrypted. `data` is then null. */
+            /** @description Why `data` is null: the payload could not be decrypted, or is too large with its numbers written out. */
             error?: string;
             retryCount: number;
             data: components["schemas"]["AnyJSON"];
@@ -5019,7 +5030,7 @@ export interface components {
         ScheduleRequest: {
             /** @description Minute, hour, day of month, month and day of week, or a name such as `@daily`. */
             cron?: string | null;
-            /** @description An IANA time zone for `cron`. The default is UTC. */
+            /** @description An IANA time zone of at most 255 bytes for `cron`. The default is UTC. */
             timezone?: string | null;
             /** Format: int64 */
             everyMs?: number | null;
@@ -5265,6 +5276,16 @@ export interface components {
         };
     };
     responses: {
+        /** @description The token's key is unknown, and the JWKS cannot be fetched now. */
+        KeysUnavailable: {
+            headers: {
+                "Retry-After": components["headers"]["RetryAfter"];
+                [name: string]: unknown;
+            };
+            content: {
+                "application/json": components["schemas"]["KeysUnavailable"];
+            };
+        };
         /** @description The token is missing, malformed, expired or not trusted. */
         Unauthenticated: {
             headers: {
@@ -5420,7 +5441,8 @@ export interface components {
         };
         /**
          * @description The database is stopped, read-only, or out of connections or disk space; `detail` says which.
-         *     The error `pool` means that there was no connection.
+         *     The error `pool` means that there was no connection. A read also gets it if the memory for
+         *     responses stays full.
          */
         Unavailable: {
             headers: {
@@ -5438,7 +5460,7 @@ export interface components {
                 [name: string]: unknown;
             };
             content: {
-                "application/json": components["schemas"]["AckResult"][];
+                "application/json": components["schemas"]["AckResult"][] | components["schemas"]["KeysUnavailable"];
             };
         };
         /** @description A `Content-Encoding` other than gzip, zstd or identity. */
@@ -5517,7 +5539,7 @@ export interface components {
                 [name: string]: unknown;
             };
             content: {
-                "application/json": (components["schemas"]["Error"] & components["schemas"]["SwitchesSet"]) | (components["schemas"]["Error"] & components["schemas"]["MaintenanceSet"]) | (components["schemas"]["Error"] & components["schemas"]["PopMaintenance"]);
+                "application/json": (components["schemas"]["Error"] & components["schemas"]["SwitchesSet"]) | (components["schemas"]["Error"] & components["schemas"]["MaintenanceSet"]) | (components["schemas"]["Error"] & components["schemas"]["PopMaintenance"]) | components["schemas"]["KeysUnavailable"];
             };
         };
         /** @description The result, or the failed precondition of a required write. */
@@ -5591,7 +5613,7 @@ export interface components {
                 [name: string]: unknown;
             };
             content: {
-                "application/json": components["schemas"]["Refusal"];
+                "application/json": components["schemas"]["Refusal"] | components["schemas"]["KeysUnavailable"];
             };
         };
         /** @description The mesh as this broker sees it. A broker without peers has no mesh. */
@@ -5625,7 +5647,7 @@ export interface components {
          *     amount, which `search` describes, so an empty page can have a next one.
          */
         contains: string;
-        /** @description Only dead letters whose error contains this plain text. Letter case matters. */
+        /** @description Only dead letters whose error contains this plain text of at most 4096 bytes. Letter case matters. */
         errorContains: string;
         /** @description Only dead letters with this `cause` from `/api/v1/dlq/summary`. */
         cause: string;
@@ -5775,7 +5797,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["PushResult"][];
+                    "application/json": components["schemas"]["PushResult"][] | components["schemas"]["KeysUnavailable"];
                 };
             };
         };
@@ -6565,7 +6587,7 @@ export interface operations {
     getQueueDepth: {
         parameters: {
             query?: {
-                /** @description Shows the backlog of this group. Where it has no cursor, the whole partition counts. */
+                /** @description Shows the backlog of this group. Where it has neither a cursor nor a subscription, the whole partition counts. */
                 group?: string;
                 /** @description Another name for `group`. */
                 consumerGroup?: string;
@@ -7669,7 +7691,7 @@ export interface operations {
                 from?: components["parameters"]["from"];
                 /** @description Only up to this instant. */
                 to?: components["parameters"]["to"];
-                /** @description Only dead letters whose error contains this plain text. Letter case matters. */
+                /** @description Only dead letters whose error contains this plain text of at most 4096 bytes. Letter case matters. */
                 errorContains?: components["parameters"]["errorContains"];
                 /** @description Only dead letters with this `cause` from `/api/v1/dlq/summary`. */
                 cause?: components["parameters"]["cause"];
@@ -7715,7 +7737,7 @@ export interface operations {
                 from?: components["parameters"]["from"];
                 /** @description Only up to this instant. */
                 to?: components["parameters"]["to"];
-                /** @description Only dead letters whose error contains this plain text. Letter case matters. */
+                /** @description Only dead letters whose error contains this plain text of at most 4096 bytes. Letter case matters. */
                 errorContains?: components["parameters"]["errorContains"];
                 /** @description Only dead letters with this `cause` from `/api/v1/dlq/summary`. */
                 cause?: components["parameters"]["cause"];
@@ -7757,7 +7779,7 @@ export interface operations {
                 from?: components["parameters"]["from"];
                 /** @description Only up to this instant. */
                 to?: components["parameters"]["to"];
-                /** @description Only dead letters whose error contains this plain text. Letter case matters. */
+                /** @description Only dead letters whose error contains this plain text of at most 4096 bytes. Letter case matters. */
                 errorContains?: components["parameters"]["errorContains"];
                 /** @description Only dead letters with this `cause` from `/api/v1/dlq/summary`. */
                 cause?: components["parameters"]["cause"];
@@ -7815,7 +7837,7 @@ export interface operations {
                      * @description The latest failure time.
                      */
                     to?: string;
-                    /** @description Plain text that the error must contain. Letter case matters. */
+                    /** @description Plain text of at most 4096 bytes that the error must contain. Letter case matters. */
                     errorContains?: string;
                     /** @description A `cause` from `/api/v1/dlq/summary`. */
                     cause?: string;
@@ -8126,7 +8148,10 @@ export interface operations {
                     data: components["schemas"]["AnyJSON"];
                     /** @default __QUEUE_MODE__ */
                     consumerGroup?: string | null;
-                    /** @default info */
+                    /**
+                     * @description At most 1024 bytes.
+                     * @default info
+                     */
                     eventType?: string | null;
                     /** @description A name, or an array of at most 100. Anything else is ignored. */
                     traceNames?: unknown;
@@ -9812,6 +9837,7 @@ export interface operations {
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
             500: components["responses"]["Failure"];
+            503: components["responses"]["KeysUnavailable"];
         };
     };
     setEphemeral: {
@@ -9853,7 +9879,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["EphemeralStatus"];
+                    "application/json": components["schemas"]["EphemeralStatus"] | components["schemas"]["KeysUnavailable"];
                 };
             };
         };
@@ -9879,6 +9905,7 @@ export interface operations {
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
             500: components["responses"]["Failure"];
+            503: components["responses"]["KeysUnavailable"];
         };
     };
     setSwitches: {
@@ -9942,6 +9969,7 @@ export interface operations {
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
             500: components["responses"]["Failure"];
+            503: components["responses"]["KeysUnavailable"];
         };
     };
     setMaintenance: {
@@ -9998,6 +10026,7 @@ export interface operations {
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
             500: components["responses"]["Failure"];
+            503: components["responses"]["KeysUnavailable"];
         };
     };
     setPopMaintenance: {
@@ -10054,6 +10083,7 @@ export interface operations {
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
             500: components["responses"]["Failure"];
+            503: components["responses"]["KeysUnavailable"];
         };
     };
     getBuffers: {
@@ -10077,6 +10107,7 @@ export interface operations {
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
             500: components["responses"]["Failure"];
+            503: components["responses"]["KeysUnavailable"];
         };
     };
     me: {
@@ -10100,6 +10131,7 @@ export interface operations {
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
             500: components["responses"]["Failure"];
+            503: components["responses"]["KeysUnavailable"];
         };
     };
     login: {
@@ -10184,6 +10216,7 @@ export interface operations {
             415: components["responses"]["UnsupportedEncoding"];
             429: components["responses"]["Overloaded"];
             500: components["responses"]["Failure"];
+            503: components["responses"]["KeysUnavailable"];
         };
     };
     getMeshStats: {
@@ -10199,6 +10232,7 @@ export interface operations {
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
             500: components["responses"]["Failure"];
+            503: components["responses"]["KeysUnavailable"];
         };
     };
     getMeshStatsByOldName: {
@@ -10214,6 +10248,7 @@ export interface operations {
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
             500: components["responses"]["Failure"];
+            503: components["responses"]["KeysUnavailable"];
         };
     };
     health: {
@@ -10270,6 +10305,7 @@ export interface operations {
             };
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
+            503: components["responses"]["KeysUnavailable"];
         };
     };
     counters: {
@@ -10293,6 +10329,7 @@ export interface operations {
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
             500: components["responses"]["Failure"];
+            503: components["responses"]["KeysUnavailable"];
         };
     };
     prometheus: {
@@ -10315,6 +10352,7 @@ export interface operations {
             };
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
+            503: components["responses"]["Unavailable"];
         };
     };
     openapi: {

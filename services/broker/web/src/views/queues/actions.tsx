@@ -120,10 +120,11 @@ export function DeleteQueue({ queue }: { queue: string }) {
           <>
             <p>
               This deletes the queue with its <b>{counted(totals.total, "message")}</b> ({count(pending)} pending), its{" "}
-              <b>{counted(totals.deadLetter, "dead letter")}</b>, its options and the positions of all its groups. It cannot be
-              undone.
+              <b>{counted(totals.deadLetter, "dead letter")}</b>, its options and the positions of all its groups. Its traces,
+              stream state and staged messages go too. It cannot be undone.
             </p>
             <p>Stop its producers and consumers first: a push or a pop creates the queue again, with the default options.</p>
+            <p>Timers and schedules stay, and also create it again.</p>
           </>
         );
       }}
