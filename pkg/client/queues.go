@@ -80,11 +80,12 @@ type Configured struct {
 	Options   QueueOptions `json:"options"`
 	// EncryptionActive is true if the queue asks for encryption and the broker has a key.
 	EncryptionActive bool `json:"encryptionActive"`
-	// Warnings name the options that were accepted and have no effect.
+	// Warnings name the options that were accepted and have no effect, and those for encryption,
+	// halting, limits and retention that [Client.ReplaceQueueOptions] switched off because they were nil.
 	Warnings []OptionWarning `json:"warnings"`
 }
 
-// OptionWarning says why an option has no effect.
+// OptionWarning says why an option has no effect or was switched off.
 type OptionWarning struct {
 	Option  string `json:"option"`
 	Message string `json:"message"`

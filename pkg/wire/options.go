@@ -73,7 +73,8 @@ var queueOptions = []QueueOption{
 // QueueOptions returns the declarations of all queue options.
 func QueueOptions() []QueueOption { return slices.Clone(queueOptions) }
 
-// OptionWarning tells the client that an option in its request has no effect.
+// OptionWarning tells the client that an option in its request has no effect, or that omitting one
+// has switched it off.
 type OptionWarning struct {
 	Option  string `json:"option"`
 	Message string `json:"message"`

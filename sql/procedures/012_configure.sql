@@ -120,11 +120,35 @@ BEGIN
 END
 $$;
 
+-- Returns the options for encryption, halting, limits and retention that a replacement by p_given
+-- switches off by omitting them, with their values in p_queue, or NULL if there are none. The default
+-- of each is off. An option does not count if its flag was off, or if the request switches the flag off.
+CREATE OR REPLACE FUNCTION queen.queue_switched_off_v1(p_queue queen.queues, p_given JSONB)
+RETURNS JSONB
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT jsonb_object_agg(o.key, queen.queue_options_v1(p_queue) -> o.key)
+    FROM (VALUES
+        ('encryptionEnabled',         NULL,               p_queue.encryption_enabled),
+        ('onExhausted',               NULL,               p_queue.on_exhausted = 'halt'),
+        ('maxDeliveries',             NULL,               p_queue.max_deliveries > 0),
+        ('maxSize',                   'maxSizeActive',    p_queue.max_size_active AND p_queue.max_queue_size > 0),
+        ('maxWaitTimeSeconds',        NULL,               p_queue.max_wait_time_seconds > 0),
+        ('retentionEnabled',          NULL,               p_queue.retention_enabled),
+        ('retentionSeconds',          'retentionEnabled', p_queue.retention_enabled AND p_queue.retention_seconds > 0),
+        ('completedRetentionSeconds', 'retentionEnabled', p_queue.retention_enabled AND p_queue.completed_retention_seconds > 0)
+    ) AS o (key, flag, was_on)
+    WHERE o.was_on AND NOT p_given ? o.key AND p_given -> o.flag IS DISTINCT FROM 'false'
+$$;
+
 -- Writes the options of a queue and creates the queue if needed. An omitted option is reset to
 -- its default, unless p_options has "_merge": true and the queue already exists. JSON null selects
 -- the default in both modes. Unknown keys are ignored.
 --
 -- Naming a retryDelay other than the default, or a maxSize, activates it unless its flag is given.
+--
+-- "switchedOff" in the result is queue_switched_off_v1 of the locked row, so that of several concurrent
+-- calls only the one that changed an option reports it.
 --
 -- An invalid value writes nothing and returns {"error": text, "invalid": option}.
 CREATE OR REPLACE FUNCTION queen.configure_queue_v2(p_queue TEXT, p_options JSONB, p_tenant UUID)
@@ -139,6 +163,7 @@ DECLARE
     v_queue   queen.queues;
     v_created BOOLEAN := FALSE;
     v_active  BOOLEAN;
+    v_off     JSONB;
     v_bad     RECORD;
 BEGIN
     IF p_queue IS NULL OR char_length(p_queue) > 255 THEN
@@ -180,6 +205,9 @@ BEGIN
     END LOOP;
 
     v_merge := COALESCE(v_given -> '_merge' = 'true', FALSE) AND NOT v_created;
+    IF NOT v_merge AND NOT v_created THEN
+        v_off := queen.queue_switched_off_v1(v_queue, v_given);
+    END IF;
     SELECT string_agg(quote_ident(o.r_column), ', '),
            jsonb_object_agg(o.r_column, CASE
                WHEN v_merge AND NOT v_given ? o.r_key AND o.r_type = 'text' THEN to_jsonb(COALESCE(stored ->> o.r_column, ''))
@@ -211,6 +239,7 @@ BEGIN
         'task', v_queue.task,
         'storage', 'segments',
         'options', queen.queue_options_v1(v_queue) - 'namespace' - 'task')
+        || jsonb_strip_nulls(jsonb_build_object('switchedOff', v_off))
         || CASE WHEN v_active THEN '{"encryptionActive": true}'::JSONB ELSE '{}' END;
 END
 $$;

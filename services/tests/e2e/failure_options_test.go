@@ -111,6 +111,7 @@ func TestWarningsNameTheCauseOrTheAlternative(t *testing.T) {
 		`{"retryDelay":50,"retryBackoff":2,"retryMaxDelay":99,"maxDeliveries":2,"onExhausted":"halt","maxSize":5}`: {},
 		mustJSON(t, optionDefaults()): {},
 	} {
+		b.Configure(t, q, `{}`) // or omitting the options of the previous case would add warnings
 		warnings, _ := b.Configure(t, q, options)["warnings"].([]any)
 		if want[0] == "" {
 			require.Empty(t, warnings, options)

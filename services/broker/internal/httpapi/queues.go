@@ -1,10 +1,16 @@
 package httpapi
 
 import (
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"maps"
 	"net/http"
+	"slices"
 
 	"github.com/labstack/echo/v4"
 
+	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/wire"
 )
 
@@ -26,13 +32,34 @@ func (a *API) configure(c echo.Context) error {
 			return respond(c, statusOf(err), doc)
 		}
 		a.deps.QueueChanged(tenant, req.Queue, false)
-		if ineffective := req.Ineffective(doc); len(ineffective) > 0 {
+		off := switchedOff(doc)
+		for _, o := range off {
+			a.deps.Log.WarnContext(c.Request().Context(), "configure switched off an option that the request omitted",
+				slog.String(logging.KeyTenant, tenant.String()), slog.String(logging.KeyQueue, req.Queue),
+				slog.String(logging.KeySetting, o.Option), slog.String(logging.KeyReason, o.Message))
+		}
+		if all := slices.Concat(off, req.Ineffective(doc)); len(all) > 0 {
 			doc = extended(doc, struct {
 				Warnings []wire.OptionWarning `json:"warnings"`
-			}{ineffective})
+			}{all})
 		}
 		return respond(c, http.StatusOK, doc)
 	})
+}
+
+// switchedOff returns a warning for each option that the configure procedure has switched off because
+// the request omitted it.
+func switchedOff(result []byte) (off []wire.OptionWarning) {
+	var stored struct{ SwitchedOff map[string]json.RawMessage }
+	if json.Unmarshal(result, &stored) != nil { // it does not come from the client
+		return nil
+	}
+	for _, option := range slices.Sorted(maps.Keys(stored.SwitchedOff)) {
+		off = append(off, wire.OptionWarning{Option: option, Message: fmt.Sprintf(
+			`was %s and is now switched off, because the request replaced all options and omitted it; send it again to restore it`,
+			stored.SwitchedOff[option])})
+	}
+	return off
 }
 
 // deleteQueue handles DELETE /api/v1/resources/queues/:queue.
