@@ -1,4 +1,3 @@
-// Package push handles push requests. It generates message ids, resolves duplicates within the
-// request, passes each partition's messages to pushfusion, and returns the results in request
-// order.
+// Package push handles push requests. It generates message ids, passes each partition's messages to
+// pushfusion, and returns the results in request order.
 package push

@@ -8,9 +8,6 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-// leader is the value of request.follows for an item that does not repeat an earlier one.
-const leader = -1
-
 // request is the state of one push request. One goroutine owns it.
 type request struct {
 	*Service
@@ -18,7 +15,6 @@ type request struct {
 	sub     string
 	items   []wire.PushItem
 	results []wire.PushResult
-	follows []int32 // index of the first item with the same id in the same partition, or leader
 	groups  []group
 	broken  bool // a database error failed at least one item
 	stored  bool // at least one item is stored, by this request or an earlier one
@@ -34,18 +30,12 @@ type group struct {
 
 type partitionKey struct{ queue, partition string }
 
-type idKey struct {
-	group int32
-	id    string
-}
-
-// plan generates ids, finds duplicates within the request, and groups the other items by partition
-// in request order.
+// plan generates ids and groups the items by partition in request order. Repeated transaction ids are
+// left to the Writer, because the queue's dedup window decides what happens to them.
 func (s *Service) plan(tenant uuid.UUID, sub string, items []wire.PushItem) (*request, error) {
 	r := &request{
 		Service: s, tenant: tenant, sub: sub, items: items,
 		results: make([]wire.PushResult, len(items)),
-		follows: make([]int32, len(items)),
 	}
 	if err := r.mint(); err != nil {
 		return nil, err
@@ -118,27 +108,10 @@ func (r *request) partitions() []int32 {
 	return partitionOf
 }
 
-// assign adds the first item with each id to its group, and links later items with that id to it.
+// assign adds each item to its group.
 func (r *request) assign(partitionOf []int32) {
-	var seen map[idKey]int32
 	sizes := make([]int32, len(r.groups))
-	for i := range r.items {
-		r.follows[i] = leader
-		partition := partitionOf[i]
-		if id := r.items[i].TransactionID; id != "" {
-			r.groups[partition].minted = false
-			first, repeated := seen[idKey{partition, id}]
-			if repeated {
-				r.follows[i] = first
-				continue
-			}
-			if len(r.items) > 1 {
-				if seen == nil {
-					seen = make(map[idKey]int32, len(r.items))
-				}
-				seen[idKey{partition, id}] = int32(i)
-			}
-		}
+	for _, partition := range partitionOf {
 		sizes[partition]++
 	}
 	backing := make([]int32, 0, len(r.items))
@@ -148,24 +121,9 @@ func (r *request) assign(partitionOf []int32) {
 		backing = backing[:end]
 	}
 	for i := range r.items {
-		if r.follows[i] == leader {
-			g := &r.groups[partitionOf[i]]
-			g.items = append(g.items, int32(i))
-		}
-	}
-}
-
-// settleFollowers gives each duplicate within the request the result of its leader.
-func (r *request) settleFollowers() {
-	for i, first := range r.follows {
-		if first == leader {
-			continue
-		}
-		res, from := &r.results[i], &r.results[first]
-		res.MessageID, res.Status, res.Error, res.Detail = from.MessageID, from.Status, from.Error, from.Detail
-		if from.Status == wire.StatusQueued || from.Status == wire.StatusBuffered {
-			res.Status = wire.StatusDuplicate
-		}
+		g := &r.groups[partitionOf[i]]
+		g.items = append(g.items, int32(i))
+		g.minted = g.minted && r.items[i].TransactionID == ""
 	}
 }
 

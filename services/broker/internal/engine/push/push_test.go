@@ -178,7 +178,7 @@ func TestDuplicatesInOneRequestGetTheFirstItemsResult(t *testing.T) {
 	b.store.windows["off"] = 0
 	rs := b.push(t, item("q", "a", "x", "1"), item("q", "b", "x", "2"), item("q", "a", "x", "3"),
 		item("off", "a", "x", "4"), item("off", "a", "x", "5"))
-	require.Equal(t, []string{"queued", "queued", "duplicate", "queued", "duplicate"}, statuses(rs))
+	require.Equal(t, []string{"queued", "queued", "duplicate", "queued", "queued"}, statuses(rs))
 	require.Equal(t, rs[0].MessageID, rs[2].MessageID)
 	require.Equal(t, "x", rs[2].TransactionID)
 	require.Len(t, b.stored(t, "q", "a"), 1)

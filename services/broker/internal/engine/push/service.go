@@ -107,7 +107,6 @@ func (s *Service) Push(ctx context.Context, tenant uuid.UUID, producerSub string
 		return nil, ErrOverloaded
 	}
 	r.collect(parts)
-	r.settleFollowers()
 	s.metrics.results(r.results)
 	r.count()
 	if r.outage && !r.stored {

@@ -45,7 +45,10 @@ func (w Writer) Push(ctx context.Context, parts []pushfusion.Part) {
 	e := w.arrive(parts)
 	a := arrivalOf(e)
 	var fence int64
-	if a.period != nil {
+	var repeats []repeat
+	if a.period == nil {
+		repeats = w.markRepeats(ctx, parts)
+	} else {
 		fence = a.period.fence
 		w.fuser.PushUntil(ctx, a.period.ctx, parts)
 		left := w.takeBack(ctx, a.period, parts)
@@ -63,6 +66,7 @@ func (w Writer) Push(ctx context.Context, parts []pushfusion.Part) {
 	w.leave(e)
 	w.mu.Unlock()
 	w.settle(ctx, parts, write.Wait())
+	failRepeats(repeats)
 }
 
 // arrive decides where a push goes, and adds it to the arrivals. A push that must go behind spooled

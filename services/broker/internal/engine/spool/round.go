@@ -176,11 +176,11 @@ func (d *drain) dropRepeated(ctx context.Context, r *round) error {
 		if clear(seen); len(b.frames) < 2 || !slices.ContainsFunc(b.frames, repeated) {
 			continue
 		}
-		q, err := d.Settings.Read(ctx, b.to.Tenant, b.to.Queue)
+		windowed, err := d.Settings.Deduplicates(ctx, b.to.Tenant, b.to.Queue)
 		if err != nil {
 			return err
 		}
-		if clear(seen); !q.Exists || q.DedupWindow > 0 {
+		if clear(seen); windowed {
 			r.duplicates += b.drop(func(i int) bool { return repeated(b.frames[i]) })
 		}
 	}

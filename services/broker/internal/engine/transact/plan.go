@@ -40,7 +40,7 @@ type ackKey struct {
 }
 
 // plan turns the operations into segments and ack groups, in order of first appearance.
-func (s *Service) plan(tenant uuid.UUID, sub string, req wire.TxRequest, r *kvTimerOps) (*request, error) {
+func (s *Service) plan(ctx context.Context, tenant uuid.UUID, sub string, req wire.TxRequest, r *kvTimerOps) (*request, error) {
 	ids := make([]uuid.UUID, len(req.Ops)+1)
 	if err := s.IDs.Fill(ids); err != nil {
 		return nil, err
@@ -52,24 +52,30 @@ func (s *Service) plan(tenant uuid.UUID, sub string, req wire.TxRequest, r *kvTi
 	}
 	t.pushes = txpush.NewBatch(txpush.Deps{Packer: s.Packer, Settings: s.Settings, Dedup: s.Dedup, Backlog: s.Backlog}, tenant, t.until)
 	r.join(&t.tx, sub)
-	t.planPushes(sub, ids)
+	if err := t.planPushes(ctx, sub, ids); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrFailed, err)
+	}
 	t.planAcks()
 	return t, nil
 }
 
-// planPushes groups the pushes by partition. A transaction id that repeats within a partition is
-// stored once, and its duplicates get the first message's id.
-func (t *request) planPushes(sub string, ids []uuid.UUID) {
+// planPushes groups the pushes by partition. If the queue has a dedup window, a transaction id that
+// repeats within a partition is stored once, and its duplicates get the first message's id.
+func (t *request) planPushes(ctx context.Context, sub string, ids []uuid.UUID) error {
 	for i := range t.req.Ops {
 		op := &t.req.Ops[i]
 		if op.Kind != wire.TxPush {
 			continue
 		}
-		m := t.pushes.Add(op, ids[i], sub)
+		m, err := t.pushes.Add(ctx, op, ids[i], sub)
+		if err != nil {
+			return err
+		}
 		t.results[i] = wire.TxResult{
 			Op: wire.TxPush, TransactionID: m.TransactionID, MessageID: m.MessageID, QueueName: op.Push.Queue, Duplicate: m.Repeated,
 		}
 	}
+	return nil
 }
 
 // pack builds the segments, and encrypts the messages and timers of the queues that ask for it.

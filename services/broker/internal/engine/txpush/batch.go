@@ -15,6 +15,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/cache/settings"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 	"github.com/queenmq/queen/services/broker/internal/limits/backlog"
 )
@@ -22,7 +23,7 @@ import (
 // Deps are the dependencies of a Batch.
 type Deps struct {
 	Packer   *segment.Packer
-	Settings *settings.Cache // nil disables encryption
+	Settings *settings.Cache // nil disables encryption, and gives every queue a dedup window
 	Dedup    *dedup.Cache    // nil disables dedup watermarks
 	Backlog  *backlog.Guard  // nil disables maxSize
 }
@@ -38,6 +39,7 @@ type Batch struct {
 	partitions []*partition // in order of first appearance
 	byName     map[partitionKey]*partition
 	first      map[idKey]uuid.UUID // the id of the first message with each transaction id
+	windows    map[string]bool     // whether a queue deduplicates; read when one of its ids repeats
 
 	segments  []store.TxPush
 	markedAt  time.Time      // before the cache was asked for their watermarks
@@ -63,8 +65,8 @@ type partition struct {
 type Message struct {
 	MessageID     uuid.UUID
 	TransactionID string
-	// Repeated is set if an earlier message for the partition has the same transaction id. Only that
-	// one is stored, and MessageID is its id.
+	// Repeated is set if an earlier message for the partition has the same transaction id, and the
+	// queue has a dedup window. Only that message is stored, and MessageID is its id.
 	Repeated bool
 }
 
@@ -74,16 +76,22 @@ func NewBatch(deps Deps, tenant uuid.UUID, until time.Time) *Batch {
 }
 
 // Add appends a message to the segment of its partition. If the push has no transaction id, id must be
-// newly generated, and serves as both.
-func (b *Batch) Add(op *wire.TxOp, id uuid.UUID, producerSub string) Message {
+// newly generated, and serves as both. Its error is that of a read from the database.
+func (b *Batch) Add(ctx context.Context, op *wire.TxOp, id uuid.UUID, producerSub string) (Message, error) {
 	m := Message{MessageID: id, TransactionID: op.Push.TransactionID}
 	if m.TransactionID == "" {
 		m.TransactionID = id.String()
 	}
 	key := partitionKey{op.Push.Queue, op.Push.Partition}
 	if first, repeated := b.first[idKey{key, m.TransactionID}]; repeated {
-		m.MessageID, m.Repeated = first, true
-		return m
+		drop, err := b.deduplicates(ctx, key.queue)
+		if err != nil {
+			return Message{}, err
+		}
+		if drop {
+			m.MessageID, m.Repeated = first, true
+			return m, nil
+		}
 	}
 	b.first[idKey{key, m.TransactionID}] = id
 	p := b.byName[key]
@@ -97,7 +105,28 @@ func (b *Batch) Add(op *wire.TxOp, id uuid.UUID, producerSub string) Message {
 		MessageID: id, TransactionID: m.TransactionID, ProducerSub: producerSub, Payload: op.Push.Payload,
 		Headers: op.Push.Headers, TraceID: op.TraceID, HasTrace: op.HasTrace,
 	})
-	return m
+	return m, nil
+}
+
+// deduplicates reports whether a queue has a dedup window. It reads each queue once, so that all
+// messages of the batch are treated alike.
+func (b *Batch) deduplicates(ctx context.Context, queue string) (bool, error) {
+	on, known := b.windows[queue]
+	if known {
+		return on, nil
+	}
+	err := dbcall.RetryRead(ctx, b.until, func(ctx context.Context) (err error) {
+		on, err = b.deps.Settings.Deduplicates(ctx, b.tenant, queue)
+		return err
+	})
+	if err != nil {
+		return false, err
+	}
+	if b.windows == nil {
+		b.windows = make(map[string]bool)
+	}
+	b.windows[queue] = on
+	return on, nil
 }
 
 // Admit returns a *wire.Refusal if a queue of the batch has reached its maxSize. acked is as for

@@ -1,6 +1,7 @@
 package pushfusion
 
 import (
+	"bytes"
 	"context"
 	"slices"
 	"time"
@@ -22,7 +23,7 @@ type batch struct {
 	// complete when all of them are.
 	root *batch
 	open int
-	// messages are still to be stored, in order and without repeated transaction ids.
+	// messages are still to be stored, in order. Transaction ids repeat only without a dedup window.
 	messages []*Message
 	listed   bool
 	// minted means that every transaction id was generated for its request and has not been
@@ -60,19 +61,22 @@ func lastDeadline(batches []*batch) (last time.Time) {
 	return last
 }
 
-// listMessages lists the messages of the parts. If several requests use the same transaction id, the
-// first message is stored and the others take its result. Without a dedup window all are stored.
+// listMessages lists the messages of the parts. If several have the same transaction id, the
+// first is stored and the others take its result. Without a dedup window all are stored.
 func (w *writer) listMessages(pb *batch) error {
 	if pb.listed {
 		return nil
 	}
+	// The requests are concurrent, so any order is valid. In that of their ids, a pop has no
+	// createdAt to raise within the segment (invariant sortable-batches).
+	slices.SortStableFunc(pb.parts, func(a, b *Part) int { return bytes.Compare(a.firstID(), b.firstID()) })
 	n := 0
 	for _, p := range pb.parts {
 		n += len(p.Messages)
 	}
 	pb.messages = make([]*Message, 0, n)
 	var first map[string]*Message
-	if len(pb.parts) > 1 && !pb.minted {
+	if n > 1 && !pb.minted {
 		first = make(map[string]*Message, n)
 	}
 	repeats := 0
@@ -101,6 +105,13 @@ func (w *writer) listMessages(pb *batch) error {
 	return nil
 }
 
+func (p *Part) firstID() []byte {
+	if len(p.Messages) == 0 {
+		return nil
+	}
+	return p.Messages[0].Frame.MessageID[:]
+}
+
 // fold removes the repeated messages from the list or, without a window, makes them independent.
 func (pb *batch) fold(open bool) {
 	kept := pb.messages[:0]
@@ -115,13 +126,10 @@ func (pb *batch) fold(open bool) {
 	pb.messages = kept
 }
 
-// windowOpen reports whether the batch's queue has a dedup window. A queue that does not exist yet
-// will have the default one. This always reads the database, because a cached value would drop
-// messages after the window was switched off on another broker.
+// windowOpen reports whether the batch's queue has a dedup window.
 func (w *writer) windowOpen(pb *batch) (open bool, err error) {
-	err = w.reads.Read(w.ctx, pb.deadline(), func(ctx context.Context) error {
-		q, err := w.Settings.Read(ctx, pb.partition.Tenant, pb.partition.Queue)
-		open = !q.Exists || q.DedupWindow > 0
+	err = w.reads.Read(w.ctx, pb.deadline(), func(ctx context.Context) (err error) {
+		open, err = w.Settings.Deduplicates(ctx, pb.partition.Tenant, pb.partition.Queue)
 		return err
 	})
 	return open, err
@@ -314,6 +322,6 @@ func (m *Message) follow() {
 	case Duplicate:
 		m.Outcome, m.Original = Duplicate, l.Original
 	default:
-		m.Outcome, m.Err = l.Outcome, l.Err
+		m.Outcome, m.Err, m.Unsure = l.Outcome, l.Err, l.Unsure
 	}
 }

@@ -166,7 +166,7 @@ func part(partition string, ids ...string) pushfusion.Part {
 	}
 	for _, id := range ids {
 		p.Messages = append(p.Messages, pushfusion.Message{Frame: segment.Frame{
-			MessageID: uuid.New(), TransactionID: id, Payload: []byte(`{}`),
+			MessageID: uuid.Must(uuid.NewV7()), TransactionID: id, Payload: []byte(`{}`),
 		}})
 	}
 	return p
