@@ -18,7 +18,7 @@ type Cycle struct {
 	Sinks       []TxPush  `json:"-"`
 	Worker      string    `json:"worker"` // the lease that Ack requires
 	Ack         *CycleAck `json:"ack"`    // nil for an idle flush
-	// ReleaseLease commits the whole batch. Otherwise Ack commits Count messages and keeps the lease.
+	// ReleaseLease commits the whole batch. Otherwise Ack commits a part of it and keeps the lease.
 	ReleaseLease bool `json:"release_lease"`
 }
 
@@ -35,9 +35,11 @@ type StateOp struct {
 type CycleAck struct {
 	OK    bool `json:"ok"` // false only releases the lease
 	Count int  `json:"count"`
-	// Hash is the hash of the last acknowledged transaction id, or nil. It detects the repetition of
-	// a cycle that keeps its lease.
+	// Hash is the hash of the last acknowledged transaction id, or nil. In a cycle that keeps its lease,
+	// it takes precedence over Count if a message of the batch has it.
 	Hash []byte `json:"hashB64,omitempty"`
+	// Old holds the ids of the batch that the sidecar no longer has. If it is nil, they are never requested.
+	Old *OldIDs `json:"old,omitempty"`
 }
 
 // CycleResult is the outcome of a cycle. If Code is set, the cycle was rolled back, and the other
@@ -53,7 +55,12 @@ type CycleResult struct {
 		Count    int  `json:"count"`
 		Released bool `json:"lease_released"`
 	} `json:"ack_result"`
+	// Purged, unless it is empty, asks for the cycle again with the ids of these offsets in Ack.Old.
+	Purged OffsetRange `json:"-"`
 }
+
+// streamPurged is the code of a result whose error text is the range for CycleResult.Purged.
+const streamPurged = "purged"
 
 type sinkJSON struct {
 	Queue       string    `json:"queue"`
@@ -97,6 +104,9 @@ func (s *Store) StreamCycle(ctx context.Context, c Cycle) (CycleResult, error) {
 		Results json.RawMessage `json:"push_results"`
 	}
 	err = json.Unmarshal(text, &out)
+	if err == nil && out.Code == streamPurged {
+		err = json.Unmarshal([]byte(out.Error), &out.Purged)
+	}
 	if err == nil && (out.Code == "" || string(out.Results) != "[]") {
 		out.Pushes, err = parseResults(out.Results, len(c.Sinks))
 	}

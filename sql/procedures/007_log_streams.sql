@@ -153,14 +153,52 @@ BEGIN
 END
 $$;
 
+-- Returns the ascending offsets from p_first to p_last whose transaction id has the hash p_hash.
+--
+-- Ids below txns_start are only in the segments, which SQL cannot decode. p_old supplies them as
+-- {from, to, hashesB64}, where the hashes end before "to". If it does not cover them, the element is
+-- rejected with the code "purged" and the missing range as its text. Without p_old they are not found.
+CREATE OR REPLACE FUNCTION queen.streams_find_v1(p_pid UUID, p_first BIGINT, p_last BIGINT, p_hash BYTEA, p_old JSONB)
+RETURNS BIGINT[]
+LANGUAGE plpgsql
+AS $$
+DECLARE
+    v_old    BYTEA := decode(p_old ->> 'hashesB64', 'base64');
+    v_old_to BIGINT := p_old ->> 'to';
+    v_start  BIGINT;
+    v_hashes BYTEA;
+BEGIN
+    -- One statement reads both, so that a purge cannot come between them.
+    SELECT least(greatest(p.txns_start, p_first), p_last + 1), s.hashes INTO v_start, v_hashes
+    FROM queen.log_partitions AS p
+    LEFT JOIN LATERAL queen.log_span_hashes_v1(p_pid, greatest(p.txns_start, p_first) - 1, p_last) AS s ON TRUE
+    WHERE p.id = p_pid;
+    IF v_start > p_first AND ((p_old ->> 'from')::BIGINT > p_first OR v_old_to < v_start) THEN
+        PERFORM queen.streams_reject_v1('purged', jsonb_build_object('from', p_first, 'to', v_start)::TEXT);
+    END IF;
+    RETURN ARRAY(
+        SELECT f.off
+        FROM (
+            SELECT v_start + x.idx FROM queen.log_unnest_hashes(v_hashes) AS x WHERE x.h = p_hash
+            UNION
+            SELECT v_old_to - octet_length(v_old) / 16 + x.idx FROM queen.log_unnest_hashes(v_old) AS x WHERE x.h = p_hash
+        ) AS f (off)
+        WHERE f.off BETWEEN p_first AND p_last
+        ORDER BY f.off);
+END
+$$;
+
 -- Applies the ack of a cycle, which always needs a live lease. The cursor stays locked until the
 -- commit, so no pop can take the batch over, and read the state, while the cycle is in progress.
 --
--- Without p_release, the cursor moves by "count" messages, at most to the end of the batch. They are
--- counted from the first one delivered, not in the segments: retention may have removed some since.
+-- Without p_release, the cursor moves to the message of the batch that "hashB64" names, because a
+-- runner may count its own records instead of messages. If several have that id, "count" selects one of
+-- them, or else the first is taken, which skips nothing. If none has it, the cursor moves by "count"
+-- messages, at most to the end of the batch. They are counted from the first one delivered, not in the
+-- segments: retention may have removed some since.
 --
--- Such an ack keeps its lease, so a client that repeats the request would apply the cycle twice.
--- "hashB64", the hash of the last acknowledged transaction id, detects that.
+-- Such an ack keeps its lease, so a client that repeats the request would apply the cycle twice. An
+-- id that names an acknowledged message of the batch is therefore rejected.
 CREATE OR REPLACE FUNCTION queen.streams_ack_v1(p_pid UUID, p_group TEXT, p_worker TEXT, p_ack JSONB, p_release BOOLEAN)
 RETURNS JSONB
 LANGUAGE plpgsql
@@ -173,6 +211,7 @@ DECLARE
     v_hash   BYTEA := decode(p_ack ->> 'hashB64', 'base64');
     v_upto   BIGINT := 9223372036854775807; -- log_ack_at_v1 lowers it to the end of the batch
     v_from   BIGINT;
+    v_named  BIGINT[];
     v_result JSONB;
 BEGIN
     IF COALESCE(p_worker, '') = '' THEN
@@ -182,11 +221,17 @@ BEGIN
         SELECT * INTO c FROM queen.log_consumers AS l WHERE l.partition_id = p_pid AND l.consumer_group = p_group FOR UPDATE;
         v_from := greatest(c.committed, CASE WHEN c.conflated THEN c.batch_end ELSE c.attempt_offset END - 1);
         v_upto := COALESCE(least(v_from + v_count, c.batch_end), -1);
-        IF c.worker_id = p_worker AND v_count > 0 AND (c.committed < c.attempt_offset) IS NOT TRUE
-           AND v_hash = (SELECT s.hashes FROM queen.log_span_hashes_v1(p_pid, c.committed - 1, c.committed) AS s)
-           AND v_hash IS DISTINCT FROM (
-               SELECT s.hashes FROM queen.log_span_hashes_v1(p_pid, greatest(v_upto - 1, c.committed), v_upto) AS s) THEN
-            PERFORM queen.streams_reject_v1('ack_rejected', 'already committed: an earlier cycle acknowledged this message');
+        IF c.worker_id = p_worker AND v_hash IS NOT NULL THEN
+            -- attempt_offset is NULL once the whole batch is acknowledged.
+            v_named := queen.streams_find_v1(p_pid,
+                greatest(COALESCE(CASE WHEN c.conflated THEN c.batch_end ELSE c.attempt_offset END, c.committed), 0),
+                COALESCE(c.batch_end, c.committed), v_hash, p_ack -> 'old');
+        END IF;
+        IF v_named <> '{}' AND NOT (v_count > 0 AND v_from + v_count = ANY (v_named)) THEN
+            SELECT min(n) INTO v_upto FROM unnest(v_named) AS n WHERE n > v_from;
+            IF v_upto IS NULL OR v_from = ANY (v_named) THEN
+                PERFORM queen.streams_reject_v1('ack_rejected', 'already committed: an earlier cycle acknowledged this message');
+            END IF;
         END IF;
         v_count := greatest(v_upto - v_from, 0);
     END IF;

@@ -10,7 +10,7 @@ func (e *engine) buildStreams() (err error) {
 	e.streams, err = streams.New(streams.Config{Tenancy: e.cfg.Security.Tenancy()}, streams.Deps{
 		Store: e.store, Pushes: txpush.Deps{Packer: e.packer, Settings: e.settings, Dedup: e.dedup, Backlog: e.backlog},
 		Admission: e.gate, Announcer: e.announcer, Registry: e.registry, Responses: e.pops.Replies.Budget(),
-		IDs: e.ids, Counters: e.counters, Meter: e.meter("streams"),
+		Late: e.acks.Late, IDs: e.ids, Counters: e.counters, Meter: e.meter("streams"),
 	})
 	return err
 }

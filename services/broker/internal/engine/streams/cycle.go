@@ -12,6 +12,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/broker/internal/engine/ack"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
@@ -31,10 +32,18 @@ func (s *Service) Cycle(ctx context.Context, tenant uuid.UUID, producerSub strin
 	if c.sinks, err = c.newSinks(producerSub, req.Sinks); err != nil {
 		return resp, err
 	}
+	if a := c.request.Ack; a != nil && a.Hash != nil {
+		a.Old = s.Late.Known(c.lease())
+	}
 	out, err := c.commit(ctx)
-	for err == nil && out.Code == store.StreamDuplicate {
+	for err == nil && (out.Code == store.StreamDuplicate || !out.Purged.Empty()) {
 		if time.Until(c.until) <= 0 { // other writers keep storing ids of this cycle
 			return resp, admission.ErrOverloaded
+		}
+		if !out.Purged.Empty() {
+			if c.request.Ack.Old, err = s.Late.Read(ctx, c.until, c.lease(), out.Purged); err != nil {
+				return resp, s.failure(err)
+			}
 		}
 		c.sinks.record(out.Pushes, false)
 		out, err = c.commit(ctx)
@@ -49,6 +58,10 @@ func (s *Service) Cycle(ctx context.Context, tenant uuid.UUID, producerSub strin
 		c.complete(&out)
 	}
 	return c.response(&out), nil
+}
+
+func (c *cycle) lease() ack.Lease {
+	return ack.Lease{CursorKey: store.CursorKey{PartitionID: c.request.PartitionID, Group: c.request.Group}, Worker: c.request.Worker}
 }
 
 func storeCycle(tenant uuid.UUID, req *wire.CycleRequest) store.Cycle {
@@ -72,7 +85,10 @@ func storeCycle(tenant uuid.UUID, req *wire.CycleRequest) store.Cycle {
 // commit packs the sink messages that are not known to be duplicates, and submits the cycle. It retries
 // errors after which nothing was written.
 func (c *cycle) commit(ctx context.Context) (out store.CycleResult, err error) {
-	batch := c.sinks.newBatch()
+	batch, err := c.sinks.newBatch(ctx)
+	if err != nil {
+		return out, c.failure(err)
+	}
 	if err := batch.Admit(ctx, c.request.PartitionID); err != nil {
 		return out, err
 	}

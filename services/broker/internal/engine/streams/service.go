@@ -15,6 +15,7 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/cache/leases"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/broker/internal/engine/ack"
 	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
 	"github.com/queenmq/queen/services/broker/internal/engine/txpush"
@@ -63,6 +64,7 @@ type Config struct {
 type Deps struct {
 	Store     Store
 	Pushes    txpush.Deps
+	Late      *ack.LateResolver
 	Admission *admission.Gate
 	Announcer Announcer
 	Registry  *leases.Registry // nil disables the registry

@@ -2,6 +2,7 @@ package streams
 
 import (
 	"cmp"
+	"context"
 
 	"github.com/google/uuid"
 
@@ -27,9 +28,9 @@ type sinks struct {
 type destination struct {
 	result  wire.SinkResult
 	items   []*wire.SinkItem
-	frames  []*wire.SinkItem // the items in the current segment
-	offsets map[string]int64 // by transaction id, where a message is known to be stored
-	written map[string]bool  // the ids in offsets that this cycle stored
+	frames  []*wire.SinkItem        // the items in the current segment
+	offsets map[string]int64        // by transaction id, where a message is known to be stored
+	written map[*wire.SinkItem]bool // the items with a transaction id that this cycle stored
 }
 
 // newSinks gives the items their message ids and groups them by partition.
@@ -48,7 +49,7 @@ func (c *cycle) newSinks(producerSub string, items []wire.SinkItem) (*sinks, err
 		if d == nil {
 			d = &destination{
 				result:  wire.SinkResult{Queue: name[0], Partition: name[1], Status: wire.StatusDuplicate},
-				offsets: make(map[string]int64), written: make(map[string]bool),
+				offsets: make(map[string]int64), written: make(map[*wire.SinkItem]bool),
 			}
 			byName[name], s.destinations = d, append(s.destinations, d)
 		}
@@ -58,12 +59,19 @@ func (c *cycle) newSinks(producerSub string, items []wire.SinkItem) (*sinks, err
 }
 
 // newBatch collects the items that are not known to be stored.
-func (s *sinks) newBatch() *txpush.Batch {
+func (s *sinks) newBatch(ctx context.Context) (*txpush.Batch, error) {
 	s.batch, s.submitted = txpush.NewBatch(s.cycle.Pushes, s.cycle.request.Tenant, s.cycle.until), nil
 	for _, d := range s.destinations {
 		d.frames = d.frames[:0]
 		for _, item := range d.items {
-			if _, stored := d.offsets[item.Push.TransactionID]; !stored && !s.batch.Add(&item.TxOp, item.MessageID, s.producerSub).Repeated {
+			if _, stored := d.offsets[item.Push.TransactionID]; stored {
+				continue
+			}
+			m, err := s.batch.Add(ctx, &item.TxOp, item.MessageID, s.producerSub)
+			if err != nil {
+				return nil, err
+			}
+			if !m.Repeated {
 				d.frames = append(d.frames, item)
 			}
 		}
@@ -71,7 +79,7 @@ func (s *sinks) newBatch() *txpush.Batch {
 			s.submitted = append(s.submitted, d)
 		}
 	}
-	return s.batch
+	return s.batch, nil
 }
 
 // record notes the duplicates that a submission found and, if it committed, the messages that it stored.
@@ -90,7 +98,7 @@ func (s *sinks) record(results []store.PushVerdict, committed bool) {
 		d.result.Status, d.result.BaseOffset, d.result.CreatedAt = wire.StatusQueued, &v.BaseOffset, v.CreatedAt.UTC().Format(createdAtLayout)
 		for k, item := range d.frames {
 			if id := item.Push.TransactionID; id != "" {
-				d.offsets[id], d.written[id] = v.BaseOffset+int64(k), true
+				d.offsets[id], d.written[item] = v.BaseOffset+int64(k), true
 			}
 		}
 	}
@@ -102,11 +110,9 @@ func (s *sinks) results() []wire.SinkResult {
 	for n, d := range s.destinations {
 		results[n] = d.result
 		for i, item := range d.items {
-			id := item.Push.TransactionID
-			if offset, stored := d.offsets[id]; stored && !d.written[id] {
+			if offset, stored := d.offsets[item.Push.TransactionID]; stored && !d.written[item] {
 				results[n].Dups = append(results[n].Dups, wire.SinkDup{Index: i, Offset: offset})
 			}
-			delete(d.written, id) // later items with this id are duplicates of this one
 		}
 	}
 	return results
