@@ -44,7 +44,7 @@ func (b *fixture) segments(t testing.TB, messages, size int) store.Popped {
 		frames := make([]segment.Frame, size)
 		for i := range frames {
 			payload := strings.Repeat(string(rune('a'+(base+i)%26)), 100) + uuid.NewString() + uuid.NewString() + strings.Repeat("x", 70)
-			frames[i] = segment.Frame{MessageID: uuid.New(), TransactionID: uuid.NewString(), Payload: fmt.Appendf(nil, `{"d":%q}`, payload)}
+			frames[i] = segment.Frame{MessageID: uuid.Must(uuid.NewV7()), TransactionID: uuid.NewString(), Payload: fmt.Appendf(nil, `{"d":%q}`, payload)}
 		}
 		blob, _, err := b.packer.Pack(frames)
 		require.NoError(t, err)

@@ -147,7 +147,7 @@ func (b *fixture) claimOf(t testing.TB, partition string, start int, payloads ..
 	t.Helper()
 	frames := make([]segment.Frame, 0, start+len(payloads))
 	for i := range start + len(payloads) {
-		f := segment.Frame{MessageID: uuid.New(), TransactionID: fmt.Sprint("t", i), Payload: []byte(`"before"`)}
+		f := segment.Frame{MessageID: uuid.Must(uuid.NewV7()), TransactionID: fmt.Sprint("t", i), Payload: []byte(`"before"`)}
 		if i >= start {
 			f.Payload = []byte(payloads[i-start])
 		}

@@ -36,7 +36,11 @@ const (
 type rendering struct {
 	dst     []byte
 	message wire.PopMessage
-	tail    []byte // the JSON that ends each message of the current segment
+	header  wire.PopHeader
+	shared  wire.PopTail // the members that consecutive messages have in common
+	tail    []byte       // the JSON of shared, which ends each message
+	stored  string       // the time of the current segment
+	last    sortKey
 	hashes  []byte // of the current partition, if the registry needs them
 	base    int64  // offset of the first message in the current segment
 	count   int    // messages written
@@ -52,6 +56,10 @@ type rendering struct {
 func (r *rendering) write(index int, f segment.Frame) error {
 	if err := f.Open(r.keys, &r.opened); err != nil {
 		return err
+	}
+	if at := r.last.next(r.stored, f.MessageID); at != r.shared.CreatedAt || len(r.tail) == 0 {
+		r.shared.CreatedAt = at
+		r.tail = wire.AppendPopTail(r.tail[:0], &r.header, &r.shared)
 	}
 	m := &r.message
 	m.ID, m.TransactionID, m.ProducerSub, m.Data = f.MessageID, f.TransactionID, f.ProducerSub, store.AsJSON(f.Payload)
@@ -162,23 +170,28 @@ func decodedSize(blob []byte) int {
 }
 
 func (p *poll) renderPartition(ctx context.Context, r *rendering, h *wire.PopHeader, c *store.Popped) error {
-	tail := wire.PopTail{PartitionID: c.PartitionID.String(), Partition: c.Partition, Attempt: max(1, c.DeliveryAttempt)}
-	r.hashes = r.hashes[:0]
+	r.shared = wire.PopTail{PartitionID: c.PartitionID.String(), Partition: c.Partition, Attempt: max(1, c.DeliveryAttempt)}
+	r.header, r.tail, r.hashes = *h, r.tail[:0], r.hashes[:0]
 	for i := range c.Segments {
 		s := &c.Segments[i]
-		tail.CreatedAt, r.base = s.CreatedAt, s.Base
-		r.tail = wire.AppendPopTail(r.tail[:0], h, &tail)
+		r.stored, r.base = s.CreatedAt, s.Base
+		if i == 0 {
+			r.last = p.ends.before(c.PartitionID, s.Base+int64(s.Start), s.CreatedAt)
+		}
 		if err := p.unpack(ctx, r, c, s); err != nil {
 			// The partition cannot get past this segment, so the log names its position.
 			p.Logger.ErrorContext(ctx, "segment not readable", slog.String(logging.KeyTenant, p.req.Tenant.String()), slog.String(logging.KeyQueue, p.req.Queue),
-				slog.String(logging.KeyPartition, c.Partition), slog.String(logging.KeyPartitionID, tail.PartitionID),
+				slog.String(logging.KeyPartition, c.Partition), slog.String(logging.KeyPartitionID, r.shared.PartitionID),
 				slog.Int64(logging.KeyOffset, s.Base+int64(s.Start)), logging.Err(err))
 			// The claim has checked the segment's key, so an envelope that names another one is damaged.
 			if errors.Is(err, segment.ErrCorrupt) || errors.Is(err, segment.ErrTooLarge) || errors.Is(err, envelope.ErrUnknownKey) {
-				return &DamagedError{wire.PopDamage{Partition: c.Partition, PartitionID: tail.PartitionID, Offset: s.Base + int64(s.Start)}, err}
+				return &DamagedError{wire.PopDamage{Partition: c.Partition, PartitionID: r.shared.PartitionID, Offset: s.Base + int64(s.Start)}, err}
 			}
 			return fmt.Errorf("%w: %w", ErrFailed, err)
 		}
+	}
+	if len(c.Segments) > 0 {
+		p.ends.remember(c.PartitionID, batchEnd(c), r.last)
 	}
 	if r.hash {
 		p.Registry.Delivered(c.PartitionID, p.req.Query.Group, p.worker, batchEnd(c), r.hashes, p.rememberedFor())

@@ -143,6 +143,7 @@ type Service struct {
 	segments    *segments
 	sizes       *lru.Cache[source, sizes]
 	scratch     sync.Pool // *rendering
+	ends        batchEnds
 	parked      atomic.Int64
 	places      atomic.Int64 // what counts against Config.MaxParked besides the parked pops
 }
