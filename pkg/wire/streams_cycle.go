@@ -65,7 +65,7 @@ func ReadCycle(body []byte) (CycleRequest, Warnings, error) {
 	c.req.QueryID, c.req.PartitionID = f.requiredUUID("query_id"), f.requiredUUID("partition_id")
 	c.req.Group = groupOrDefault(f.Name("consumer_group", KindGroup))
 	c.req.ReleaseLease = f.Bool("release_lease", true)
-	if a := c.req.Ack; a != nil && a.OK && !c.req.ReleaseLease && !c.counted {
+	if a := c.req.Ack; a != nil && a.OK && !c.req.ReleaseLease && !c.counted && a.TransactionID == "" {
 		f.Warn(`an ack without "count" acknowledges nothing when "release_lease" is false`)
 	}
 	return c.req, f.Warnings(), f.err

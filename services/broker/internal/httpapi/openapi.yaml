@@ -4340,7 +4340,7 @@ components:
         query_id: {type: string, format: uuid}
         partition_id: {type: string, format: uuid, description: The source partition.}
         consumer_group: {type: [string, "null"], description: The group of the pop.}
-        release_lease: {type: boolean, default: true, description: If false the ack commits `count` messages and keeps the lease.}
+        release_lease: {type: boolean, default: true, description: "If false the ack keeps the lease. It commits up to the message of the batch that its `transactionId` names, or else `count` messages."}
         state_ops:
           type: [array, "null"]
           items:
@@ -4372,7 +4372,7 @@ components:
             leaseId: {type: string}
             status: {type: string, default: completed, description: A status other than `completed` or its synonyms only releases the lease.}
             count: {type: integer, default: 0}
-            transactionId: {type: string, description: Of the last message acknowledged. It detects a repeated partial ack.}
+            transactionId: {type: string, description: Of the last message acknowledged. In a partial ack it takes precedence over `count` and detects a repeated request.}
     StreamCycle:
       type: object
       required: [success, query_id, partition_id, queueName, state_ops_applied, push_results, ack_result]
@@ -4716,7 +4716,7 @@ components:
         data: {$ref: '#/components/schemas/AnyJSON'}
         headers: {$ref: '#/components/schemas/Headers'}
         producerSub: {type: [string, "null"], description: Subject of the sender's token.}
-        createdAt: {type: string, format: date-time, description: When it was stored.}
+        createdAt: {type: string, format: date-time, description: "When it was stored, raised where needed so that a partition's batch sorts by `createdAt` and `id` in offset order."}
         partitionId: {type: string, format: uuid, description: Acknowledge with this.}
         partition: {type: string}
         leaseId: {type: string}
@@ -5007,9 +5007,13 @@ components:
         task: {type: string}
         storage: {const: segments}
         options: {$ref: '#/components/schemas/QueueOptions'}
+        switchedOff:
+          type: object
+          additionalProperties: true
+          description: The previous values of the options for encryption, halting, limits and retention that the request switched off by omitting them.
         warnings:
           type: array
-          description: Options that were accepted and have no effect.
+          description: The options in `switchedOff`, and those that were accepted and have no effect.
           items:
             type: object
             required: [option, message]

@@ -41,7 +41,10 @@ func (s *Service) Cycle(ctx context.Context, tenant uuid.UUID, producerSub strin
 			return resp, admission.ErrOverloaded
 		}
 		if !out.Purged.Empty() {
-			if c.request.Ack.Old, err = s.Late.Read(ctx, c.until, c.lease(), out.Purged); err != nil {
+			s.Late.Read(ctx, c.until, []ack.PurgedIDs{{Lease: c.lease(), Offsets: out.Purged}}, func(_ int, ids *store.OldIDs, failure error) {
+				c.request.Ack.Old, err = ids, failure
+			})
+			if err != nil {
 				return resp, s.failure(err)
 			}
 		}

@@ -143,7 +143,7 @@ func (s *Service) run(ctx context.Context, tenant uuid.UUID, producerSub string,
 
 // execute plans a transaction, takes an admission slot and commits it.
 func (s *Service) execute(ctx context.Context, tenant uuid.UUID, producerSub string, req wire.TxRequest, r *kvTimerOps) (wire.TxResponse, error) {
-	t, err := s.plan(tenant, producerSub, req, r)
+	t, err := s.plan(ctx, tenant, producerSub, req, r)
 	if err != nil {
 		return wire.TxResponse{}, err
 	}

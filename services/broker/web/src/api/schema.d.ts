@@ -2351,7 +2351,7 @@ export interface components {
             /** @description The group of the pop. */
             consumer_group?: string | null;
             /**
-             * @description If false the ack commits `count` messages and keeps the lease.
+             * @description If false the ack keeps the lease. It commits up to the message of the batch that its `transactionId` names, or else `count` messages.
              * @default true
              */
             release_lease?: boolean;
@@ -2391,7 +2391,7 @@ export interface components {
                 status?: string;
                 /** @default 0 */
                 count?: number;
-                /** @description Of the last message acknowledged. It detects a repeated partial ack. */
+                /** @description Of the last message acknowledged. In a partial ack it takes precedence over `count` and detects a repeated request. */
                 transactionId?: string;
             } | null;
         };
@@ -2738,7 +2738,7 @@ export interface components {
             producerSub: string | null;
             /**
              * Format: date-time
-             * @description When it was stored.
+             * @description When it was stored, raised where needed so that a partition's batch sorts by `createdAt` and `id` in offset order.
              */
             createdAt: string;
             /**
@@ -3165,7 +3165,11 @@ export interface components {
             /** @constant */
             storage: "segments";
             options: components["schemas"]["QueueOptions"];
-            /** @description Options that were accepted and have no effect. */
+            /** @description The previous values of the options for encryption, halting, limits and retention that the request switched off by omitting them. */
+            switchedOff?: {
+                [key: string]: unknown;
+            };
+            /** @description The options in `switchedOff`, and those that were accepted and have no effect. */
             warnings?: {
                 option: string;
                 message: string;
