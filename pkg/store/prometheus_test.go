@@ -187,14 +187,15 @@ func TestTheLagOfGroups(t *testing.T) {
 
 	b.exec(`UPDATE queen.log_consumers SET halted_offset = committed + 1 WHERE consumer_group = 'fast'`)
 	b.exec(`UPDATE queen.log_consumers SET retry_at = now() + interval '1 hour' WHERE consumer_group = '__QUEUE_MODE__'`)
-	b.exec(`UPDATE queen.log_partitions SET last_write_at = now() + interval '1 hour' WHERE name = 'new-0'`)
+	b.exec(`WITH p AS (UPDATE queen.log_partitions SET last_write_at = now() + interval '1 hour' WHERE name = 'new-0' RETURNING id, last_write_at)
+		UPDATE queen.log_segments SET created_at = p.last_write_at FROM p WHERE partition_id = p.id`)
 	for _, at := range []store.Scope{{Group: "whole"}, {Group: "slow", Partition: "busy"}, {Group: "slow", Partition: "new-1"}} {
 		at.Tenant, at.Queue = store.DefaultTenant(), "q"
 		_, err = b.store.Pause(t.Context(), at, time.Time{})
 		require.NoError(t, err)
 	}
 	want[0].Partitions, want[1].Partitions, want[1].Halted, want[2].Partitions, want[3].Partitions = 3, 0, 1, 0, 0
-	want[4].Partitions = 1 // written after the subscription
+	want[4].Partitions, want[4].Messages = 1, 2 // written after the subscription
 	got, err = b.store.GroupLagsPaged(t.Context(), 1, 2)
 	require.NoError(t, err)
 	require.ElementsMatch(t, want, got, "held partitions are no work")
