@@ -12,12 +12,13 @@ CREATE INDEX IF NOT EXISTS idx_message_traces_queue ON queen.message_traces (que
 
 CREATE INDEX IF NOT EXISTS idx_retention_history_partition ON queen.retention_history (partition_id);
 
--- Returns the tenant of deleted queues. No caller can have it, so every query by tenant leaves them out.
+-- Returns the tenant of deleted queues. Brokers reject it in requests, so every query by tenant leaves
+-- them out. It is not the nil UUID, under which programs that use pkg/store may have queues.
 CREATE OR REPLACE FUNCTION queen.deleted_tenant_v1()
 RETURNS UUID
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
 AS $$
-    SELECT '00000000-0000-0000-0000-000000000000'::pg_catalog.uuid
+    SELECT 'de1e7ed0-7c3b-4f69-a1d4-52e08b96c7f3'::pg_catalog.uuid
 $$;
 
 -- Reports whether any deleted queue still has rows. A query over many partitions asks this once,

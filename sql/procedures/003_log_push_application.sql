@@ -92,6 +92,8 @@ BEGIN
     IF tenant IS NULL OR tenant = '00000000-0000-0000-0000-000000000000' THEN
         RAISE EXCEPTION 'tenant is NULL or all zeros; give any other UUID, or omit it for the default tenant'
             USING ERRCODE = 'invalid_parameter_value';
+    ELSIF tenant = queen.deleted_tenant_v1() THEN
+        RAISE EXCEPTION 'tenant % is reserved for deleted queues; give any other UUID', tenant USING ERRCODE = 'invalid_parameter_value';
     END IF;
     INSERT INTO queen.application_roles (role, tenant_id, role_name, origin)
     VALUES (v_role, tenant, grant_application.role, queen.application_origin_v1())

@@ -44,7 +44,7 @@ DECLARE
     v_lowest BIGINT;
     v_first  BIGINT;
 BEGIN
-    r_tenant := queen.deleted_tenant_v1();
+    r_tenant := '00000000-0000-0000-0000-000000000000';
     LOOP
         SELECT s.tenant_id, hashtextextended(s.queue, 0) INTO r_tenant, v_lowest FROM queen.log_staged AS s
         WHERE s.shard = p_shard AND s.tenant_id > r_tenant ORDER BY 1, 2 LIMIT 1;
@@ -74,7 +74,7 @@ DECLARE
     v_first  BIGINT;
     v_due    TIMESTAMPTZ;
 BEGIN
-    r_tenant := queen.deleted_tenant_v1();
+    r_tenant := '00000000-0000-0000-0000-000000000000';
     LOOP
         SELECT d.tenant_id, hashtextextended(d.queue, 0) AS key, d.deliver_at INTO v_lowest FROM queen.log_staged_delayed AS d
         WHERE d.tenant_id > r_tenant ORDER BY 1, 2, 3 LIMIT 1;

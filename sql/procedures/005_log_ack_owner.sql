@@ -20,11 +20,12 @@ BEGIN
 END
 $$;
 
--- Reports whether any queue belongs to a tenant other than the default one. Only the tenant of deleted
--- queues sorts before that.
+-- Reports whether any queue belongs to a tenant other than the default one. The ranges use the index, and
+-- deleted queues do not count.
 CREATE OR REPLACE FUNCTION queen.has_other_tenants_v1()
 RETURNS BOOLEAN
 LANGUAGE sql STABLE
 AS $$
-    SELECT EXISTS (SELECT FROM queen.queues AS q WHERE q.tenant_id > '00000000-0000-0000-0000-000000000001')
+    SELECT EXISTS (SELECT FROM queen.queues AS q WHERE q.tenant_id > '00000000-0000-0000-0000-000000000001' AND q.tenant_id <> queen.deleted_tenant_v1())
+        OR EXISTS (SELECT FROM queen.queues AS q WHERE q.tenant_id < '00000000-0000-0000-0000-000000000001')
 $$;

@@ -13,11 +13,14 @@ import (
 // HeaderTenant is the header that names the tenant of a request, in net/http's spelling.
 const HeaderTenant = "X-Queen-Tenant"
 
+// deletedTenant is queen.deleted_tenant_v1, which owns the deleted queues of all tenants.
+const deletedTenant = "de1e7ed0-7c3b-4f69-a1d4-52e08b96c7f3"
+
 // ParseTenant reads a UUID in its canonical form, in either letter case. The nil UUID is no
 // tenant, because it is what a forgotten argument looks like.
 func ParseTenant(text string) (uuid.UUID, bool) {
 	id, err := uuid.Parse(text)
-	return id, err == nil && len(text) == len("00000000-0000-0000-0000-000000000000") && id != uuid.Nil
+	return id, err == nil && len(text) == len("00000000-0000-0000-0000-000000000000") && id != uuid.Nil && !strings.EqualFold(text, deletedTenant)
 }
 
 // tenantOf returns the tenant that a token names.
