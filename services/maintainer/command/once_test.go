@@ -70,7 +70,7 @@ func TestReportIsPrintedDespiteAFailure(t *testing.T) {
 	}
 	require.NoError(t, json.Unmarshal(stdout.Bytes(), &report), stdout.String())
 	require.True(t, report.Led)
-	require.Len(t, report.Phases, 6)
+	require.Len(t, report.Phases, 8)
 	require.Equal(t, 1, report.Phases[0].Segments)
 	require.Equal(t, 1, report.Phases[0].Failed)
 	require.Equal(t, 1, report.Phases[4].Rows, "the later phases run")

@@ -78,10 +78,10 @@ var phases = []struct {
 	{PhaseTxns, (*cycle).sweepTxns},
 	{PhaseEviction, (*cycle).sweepEvictions},
 	{PhaseCleanup, (*cycle).cleanUp},
-	{PhaseDeletion, (*cycle).removeDeleted},
-	{PhaseTraces, (*cycle).expireTraces},
 	{PhaseMetrics, (*cycle).purgeMetrics},
 	{PhaseRescan, (*cycle).rescan},
+	{PhaseDeletion, (*cycle).removeDeleted},
+	{PhaseTraces, (*cycle).expireTraces},
 }
 
 func (c *cycle) evictions(ctx context.Context) error {

@@ -12,10 +12,10 @@
 //	txns       deletes sidecar rows older than both the dedup and the ack window
 //	eviction   deletes segments that waited longer than maxWaitTimeSeconds
 //	cleanup    deletes empty partitions that were idle for CleanupAge, once a minute
-//	deletion   removes the rows of deleted queues
-//	traces     deletes traces older than TraceAge, if that is set
 //	metrics    deletes metrics and history rows older than MetricsAge, in batches
 //	walk       rescans partitions to repair wrong watermarks, once a minute
+//	deletion   removes the rows of deleted queues
+//	traces     deletes traces older than TraceAge, if that is set
 //
 // If a phase fails, the later ones still run. The cycle ends early only if the plan cannot be read,
 // the session is lost or the process stops.

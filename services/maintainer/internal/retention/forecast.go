@@ -49,9 +49,9 @@ func (f *forecast) run(ctx context.Context, report *Report) error {
 		{PhaseTxns, f.sweep(plan, &f.txns, f.purged)},
 		{PhaseEviction, f.sweep(plan, &f.eviction, f.evicted)},
 		{PhaseCleanup, f.emptyPartitions(plan.Now.Add(-f.cfg.CleanupAge))},
+		{PhaseMetrics, f.metricRows(plan.Now.Add(-f.cfg.MetricsAge))},
 		{PhaseDeletion, f.deletedRows},
 		{PhaseTraces, f.oldTraces(plan.Now)},
-		{PhaseMetrics, f.metricRows(plan.Now.Add(-f.cfg.MetricsAge))},
 	} {
 		out := Phase{Name: p.name}
 		began := time.Now()

@@ -16,10 +16,10 @@ const (
 	PhaseTxns      = "txns"
 	PhaseEviction  = "eviction"
 	PhaseCleanup   = "cleanup"
-	PhaseDeletion  = "deletion"
-	PhaseTraces    = "traces"
 	PhaseMetrics   = "metrics"
 	PhaseRescan    = "walk"
+	PhaseDeletion  = "deletion"
+	PhaseTraces    = "traces"
 )
 
 // Report describes what one cycle did or, from DryRun, would do.

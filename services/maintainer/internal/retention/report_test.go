@@ -298,8 +298,8 @@ func TestSpansOfACycle(t *testing.T) {
 			}
 		}
 		require.Equal(t, []string{
-			"retention retention", "retention txns", "retention eviction", "retention cleanup", "retention deletion", "retention traces",
-			"retention metrics", "retention walk", "retention cycle",
+			"retention retention", "retention txns", "retention eviction", "retention cleanup", "retention metrics", "retention walk",
+			"retention deletion", "retention traces", "retention cycle",
 		}, names)
 		require.Equal(t, []string{"retention walk", "retention cycle"}, failed)
 	})
