@@ -38,6 +38,7 @@ func TestBatchSortsInOffsetOrder(t *testing.T) {
 	brokers := []*harness.Broker{b, b.Sibling(t)}
 
 	t.Run("pushes and transactions on two brokers", func(t *testing.T) {
+		t.Parallel()
 		const producers = 64
 		item, each := harness.Item{Queue: "busy", Partition: "p", Payload: 1}, longtest.Pick(5, 50)
 		var wg sync.WaitGroup
@@ -59,6 +60,7 @@ func TestBatchSortsInOffsetOrder(t *testing.T) {
 	})
 
 	t.Run("descending ids in segments of one millisecond", func(t *testing.T) {
+		t.Parallel()
 		s := newStream(t, b, 1)
 		id := func(n int) string { return fmt.Sprintf("00000000-0000-4000-8000-%012d", 100-n) }
 		for n := 0; n < 6; n += 2 {
@@ -76,6 +78,7 @@ func TestBatchSortsInOffsetOrder(t *testing.T) {
 	})
 
 	t.Run("timers that fire in reverse, and sends", func(t *testing.T) {
+		t.Parallel()
 		for n := range 5 {
 			timers(t, b, nil, schedule("later", fmt.Sprint(n), 1, object{}, "partition", "p"))
 		}

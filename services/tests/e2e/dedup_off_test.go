@@ -9,7 +9,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-func TestOnlyADedupWindowDropsRepeatsWithinARequest(t *testing.T) {
+func TestOnlyADedupWindowDropsRepeatsWithinARequest(t *testing.T) { //nolint:tparallel // maintenance mode applies to the whole broker
 	t.Parallel()
 	b := harness.StartOne(t, "FILE_BUFFER_DIR="+t.TempDir())
 	s := newStream(t, b, 1)

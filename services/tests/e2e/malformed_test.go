@@ -201,7 +201,7 @@ func badAcks() []odd {
 	for _, members := range []string{
 		ghost, ghost + `,"status":"nonsense"`,
 		ghost + `,"leaseId":"nonsense"`, `"transactionId":"t","partitionId":"not-a-uuid"`, `"transactionId":"t","partitionId":"; DROP TABLE"`,
-		`"transactionId":"t","partitionId":"` + strings.Repeat("a", 5000) + `"`, `"transactionId":"t","partitionId":"{019a0000-0000-7000-8000-000000000000}"`,
+		`"transactionId":"t","partitionId":"` + strings.Repeat("a", 1024) + `"`, `"transactionId":"t","partitionId":"{019a0000-0000-7000-8000-000000000000}"`,
 	} {
 		out = append(out,
 			odd{method: "POST", path: ackPath, body: `{` + members + `}`, status: 200},

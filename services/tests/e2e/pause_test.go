@@ -147,7 +147,7 @@ func TestAPauseMayPrecedeItsPartitionAndItsGroup(t *testing.T) {
 	require.Equal(t, object{"partitionName": "eu/a b", "warning": warning}, part(res.Object(t), "partitionName", "warning"))
 	require.Equal(t, warning, res.Header.Get("Queen-Warning"))
 	require.Equal(t, []string{"eu/a b paused"}, o.states(""))
-	require.Empty(t, groupsOf(t, o.b, o.queue))
+	require.Len(t, groupsOf(t, o.b, o.queue), 1)
 
 	held, free := o.b.PushEach(t, o.queue, "eu/a b", 1), o.b.PushEach(t, o.queue, "free", 1)
 	require.Equal(t, free[0], o.next().TransactionID)

@@ -147,11 +147,13 @@ func tenantsHaveOwnRetention(t *testing.T, s twoTenants) {
 	})
 
 	// History and traces outlive the partition that told their tenant.
-	s.at(1, 0).DeleteQueue(t, q)
+	s.DB.Exec(t, `DELETE FROM queen.log_partitions WHERE id = $1`, pid)
 	require.Equal(t, []any{0.0, 3.0}, []any{deleted(0), deleted(1)})
 	for i := range s.ids {
 		require.Len(t, s.at(i, 0).Get(t, tracesPath+"/"+pid+"/t").Object(t)["traces"], i)
 	}
+	s.at(1, 0).DeleteQueue(t, q)
+	require.Empty(t, s.at(1, 0).Get(t, tracesPath+"/"+pid+"/t").Object(t)["traces"])
 	require.Len(t, s.at(0, 0).Pop(t, q, "batch=10").Messages, 2)
 }
 
