@@ -170,6 +170,11 @@ var ephemeralBehaviour = map[string]func(t *testing.T, q ephemeralQueue){
 		require.JSONEq(t, `{"maxBytes":16777216,"maxLength":10000,"policy":"reject","ttlSeconds":9,"leaseSeconds":30,"retryLimit":5,
 			"windowBuffer":{"ms":0,"count":0}}`, string(q.listed()["options"]))
 	},
+	"a limit that is removed by omission gets a warning": func(t *testing.T, q ephemeralQueue) {
+		require.Empty(t, q.configure(`{"maxBytes":500,"maxLength":5,"ttlSeconds":9}`).Header.Get("Queen-Warning"))
+		require.Regexp(t, "^maxLength was 5 and is now 10000, .*; ttlSeconds was 9 and is now 0, ", q.configure(`{"maxBytes":0}`).Header.Get("Queen-Warning"))
+		require.Empty(t, q.configure(`{}`).Header.Get("Queen-Warning"))
+	},
 	"the list has pages": func(t *testing.T, q ephemeralQueue) {
 		for _, n := range numbers(0, 5) {
 			ephemeralQueue{t, q.c, q.name + n}.push("", "1")

@@ -66,6 +66,24 @@ func (c Config) clamped(sent wire.EphemeralOptions) (w wire.Warnings) {
 	return w
 }
 
+// removedLimits returns a warning for each limit that a declaration removes by omitting it.
+func (c Config) removedLimits(previous json.RawMessage, sent wire.EphemeralOptions) (w wire.Warnings) {
+	var stored wire.EphemeralOptions
+	if json.Unmarshal(previous, &stored) != nil { // the queue was not declared
+		return nil
+	}
+	before, after := c.inForce(stored), c.inForce(sent)
+	check := func(name string, sent *int, before, after int) {
+		if sent == nil && before != after {
+			w = w.With(fmt.Sprintf("%s was %d and is now %d, because the request replaced all options and omitted it", name, before, after))
+		}
+	}
+	check("maxBytes", sent.MaxBytes, int(before.MaxBytes), int(after.MaxBytes))
+	check("maxLength", sent.MaxLength, before.MaxLength, after.MaxLength)
+	check("ttlSeconds", sent.TTLSeconds, before.TTLSeconds, after.TTLSeconds)
+	return w
+}
+
 // Configure stores a declaration, applies it on all brokers and returns it.
 func (s *Service) Configure(ctx context.Context, by Caller, queue string, options wire.EphemeralOptions) (store.RawJSON, wire.Warnings, error) {
 	c := &call{Caller: by, Verb: verbDeclared, Queue: queue}
@@ -81,11 +99,15 @@ func (s *Service) Configure(ctx context.Context, by Caller, queue string, option
 	}
 	storing, cancel := context.WithTimeout(ctx, databaseTimeout)
 	defer cancel()
-	stored, err := s.Store.DeclareEphemeral(storing, by.Tenant, queue, text)
+	var stored store.RawJSON
+	previous, err := s.Store.EphemeralOptions(storing, by.Tenant, queue)
+	if err == nil {
+		stored, err = s.Store.DeclareEphemeral(storing, by.Tenant, queue, text)
+	}
 	if err != nil {
 		return nil, nil, databaseError(wire.CodeEphemeralConfigureFailed, "the declaration could not be stored", err)
 	}
-	warnings := s.cfg.clamped(options)
+	warnings := s.cfg.clamped(options).With(s.cfg.removedLimits(previous, options)...)
 	if _, err := s.onAll(ctx, c); err != nil {
 		warnings = warnings.With("the options are stored, but the broker that owns the queue has not applied them yet")
 	}
