@@ -62,7 +62,10 @@ CREATE TABLE IF NOT EXISTS queen.queues (
 CREATE UNIQUE INDEX IF NOT EXISTS queues_tenant_name_uk ON queen.queues (tenant_id, name);
 
 -- The subscription of a consumer group, written at its first pop. queue_id is NULL only for
--- subscriptions by namespace or task, which name no queue.
+-- subscriptions by namespace or task, which name no queue. partition_name tells three kinds of row apart:
+--   ''      a registration
+--   '*'     only a conflation policy, for a group that pops partitions by name
+--   'seek'  only a subscription, for a group that a seek created; its first pop registers it
 CREATE TABLE IF NOT EXISTS queen.consumer_groups_metadata (
     id                     UUID PRIMARY KEY DEFAULT gen_random_uuid(),
     tenant_id              UUID NOT NULL DEFAULT '00000000-0000-0000-0000-000000000001',
@@ -101,6 +104,10 @@ $$;
 
 -- Whether the group gets only the newest message of each partition. The first pop decides.
 ALTER TABLE queen.consumer_groups_metadata ADD COLUMN IF NOT EXISTS conflation BOOLEAN NOT NULL DEFAULT FALSE;
+
+-- On a subscription by namespace or task: the queues from which the group was deleted. It has no backlog
+-- in them unless a pop registers it there again.
+ALTER TABLE queen.consumer_groups_metadata ADD COLUMN IF NOT EXISTS deleted_from UUID[] NOT NULL DEFAULT '{}';
 
 -- The cascade from queues looks rows up by queue_id alone.
 CREATE INDEX IF NOT EXISTS idx_cgm_queue ON queen.consumer_groups_metadata (queue_id);

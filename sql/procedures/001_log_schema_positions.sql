@@ -9,9 +9,10 @@
 -- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns one row for each group and queue to which it is subscribed, with the time from which it wants
--- messages. The subscription to the queue itself (r_own) decides, else the earliest one by namespace or
--- task. Queue mode wants every message.
-CREATE OR REPLACE FUNCTION queen.log_subscribers_v1()
+-- messages. The registration on the queue itself (r_own) decides, else the earliest subscription by seek,
+-- namespace or task. Queue mode wants every message. p_deleted includes a group that was deleted from
+-- the queue, but would return with its subscription by namespace or task.
+CREATE OR REPLACE FUNCTION queen.log_subscribers_v1(p_deleted BOOLEAN DEFAULT FALSE)
 RETURNS TABLE (r_tenant UUID, r_queue_id UUID, r_group TEXT, r_own BOOLEAN, r_mode TEXT, r_at TIMESTAMPTZ)
 LANGUAGE sql STABLE
 AS $$
@@ -19,15 +20,15 @@ AS $$
            CASE WHEN s.consumer_group = '__QUEUE_MODE__' THEN '1970-01-01T00:00:00Z'
                 ELSE queen.log_subscription_start_v1(s.subscription_mode, s.created_at, s.at) END
     FROM (
-        SELECT m.tenant_id, m.queue_id, m.consumer_group, TRUE AS own, m.subscription_mode, m.created_at,
+        SELECT m.tenant_id, m.queue_id, m.consumer_group, m.partition_name = '' AS own, m.subscription_mode, m.created_at,
                COALESCE(m.seed_from, m.subscription_timestamp) AS at
         FROM queen.consumer_groups_metadata AS m
-        WHERE m.queue_id IS NOT NULL AND m.partition_name = ''
+        WHERE m.queue_id IS NOT NULL AND m.partition_name <> '*'
         UNION ALL
         SELECT m.tenant_id, q.id, m.consumer_group, FALSE, m.subscription_mode, m.created_at, m.subscription_timestamp
         FROM queen.consumer_groups_metadata AS m
         JOIN queen.queues AS q ON q.tenant_id = m.tenant_id AND m.namespace IN ('', q.namespace) AND m.task IN ('', q.task)
-        WHERE m.queue_id IS NULL AND m.partition_name = ''
+        WHERE m.queue_id IS NULL AND m.partition_name = '' AND (p_deleted OR q.id <> ALL (m.deleted_from))
     ) AS s
     ORDER BY s.tenant_id, s.queue_id, s.consumer_group, s.own DESC, s.at
 $$;

@@ -17,7 +17,7 @@ SET enable_seqscan = off
 AS $$
 BEGIN
     RETURN (SELECT m.conflation FROM queen.consumer_groups_metadata AS m
-            WHERE m.tenant_id = p_tenant AND m.consumer_group = p_group AND m.queue_id = p_queue_id
+            WHERE m.tenant_id = p_tenant AND m.consumer_group = p_group AND m.queue_id = p_queue_id AND m.partition_name <> 'seek'
             ORDER BY m.partition_name LIMIT 1);
 END
 $$;

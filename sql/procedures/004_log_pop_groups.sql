@@ -50,7 +50,7 @@ DECLARE
     v_tenant UUID := (SELECT q.tenant_id FROM queen.queues AS q WHERE q.id = p_queue_id);
 BEGIN
     RETURN QUERY
-    SELECT s.r_own, s.r_mode, s.r_at FROM queen.log_subscribers_v1() AS s
+    SELECT s.r_own, s.r_mode, s.r_at FROM queen.log_subscribers_v1(TRUE) AS s
     WHERE s.r_tenant = v_tenant AND s.r_queue_id = p_queue_id AND s.r_group = p_group;
 END
 $$;
@@ -164,7 +164,7 @@ DECLARE
     v_pids        UUID[];
     v_mode        TEXT;
     v_at          TIMESTAMPTZ;
-    v_tail        BOOLEAN := p_tail;
+    v_tail        BOOLEAN;
 BEGIN
     PERFORM 1 FROM queen.queues AS q WHERE q.id = p_queue_id AND q.tenant_id <> queen.deleted_tenant_v1() FOR KEY SHARE SKIP LOCKED;
     IF NOT FOUND OR NOT queen.log_try_lock_queue_v1(p_tenant, p_queue_id, p_group, TRUE) THEN
@@ -176,6 +176,7 @@ BEGIN
     END IF;
     v_mode := v_stored.r_mode;
     v_at := v_stored.r_at;
+    v_tail := p_tail AND v_at >= now(); -- an earlier subscription has a backlog
     IF v_mode IS NULL THEN
         SELECT s.r_mode, s.r_at INTO v_mode, v_at FROM queen.log_subscription_v1(p_group, p_sub_mode, p_sub_from) AS s;
         v_tail := TRUE;

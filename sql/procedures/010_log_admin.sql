@@ -7,7 +7,7 @@
 --   4. The advisory lock log_seeding_key_v1, so that seeding creates none either.
 --   5. Partition rows FOR KEY SHARE, which excludes cleanup.
 --   6. Cursor rows, by partition id.
---   7. The group's subscription row.
+--   7. The group's subscription rows.
 --   8. The empty-scan watermark. It comes last, so that a concurrent empty scan finishes first
 --      and its watermark is then deleted.
 -- The broker works in steps of a few thousand partitions, one transaction each, so a failure can
@@ -42,9 +42,11 @@ CREATE OR REPLACE FUNCTION queen.log_group_moved_v1(p_queue_id UUID, p_group TEX
 RETURNS VOID
 LANGUAGE sql VOLATILE
 AS $$
-    SELECT 1 FROM queen.consumer_groups_metadata AS m WHERE m.queue_id = p_queue_id AND m.consumer_group = p_group FOR NO KEY UPDATE;
+    SELECT 1 FROM queen.consumer_groups_metadata AS m
+    WHERE m.queue_id = p_queue_id AND m.consumer_group = p_group AND m.partition_name = '' FOR NO KEY UPDATE;
     DELETE FROM queen.consumer_watermarks AS w WHERE w.queue_id = p_queue_id AND w.consumer_group = p_group;
-    UPDATE queen.consumer_groups_metadata AS m SET moved_at = clock_timestamp() WHERE m.queue_id = p_queue_id AND m.consumer_group = p_group;
+    UPDATE queen.consumer_groups_metadata AS m SET moved_at = clock_timestamp()
+    WHERE m.queue_id = p_queue_id AND m.consumer_group = p_group AND m.partition_name = '';
 $$;
 
 -- Converts an autoAck claim of the offsets p_first to p_last, which the broker could not deliver,
@@ -152,6 +154,21 @@ AS $$
             'offset %s is out of range: this partition allows %s (its start) to %s (its end)', p_offset, p.log_start, p.last_offset + 1)) END
 $$;
 
+-- Subscribes a group that a seek over the queue has created, so that later partitions count as its
+-- backlog. A named group that has popped has a conflation policy, and reads what its pops have chosen.
+-- The caller holds the locks of log_group_hold_v1.
+CREATE OR REPLACE FUNCTION queen.log_seek_subscribe_v1(p_tenant UUID, p_queue_id UUID, p_group TEXT, p_to_end BOOLEAN, p_timestamp TIMESTAMPTZ)
+RETURNS VOID
+LANGUAGE sql VOLATILE
+AS $$
+    INSERT INTO queen.consumer_groups_metadata (tenant_id, consumer_group, queue_id, partition_name, subscription_mode, subscription_timestamp)
+    SELECT p_tenant, p_group, p_queue_id, 'seek',
+           CASE WHEN p_to_end OR p_timestamp > now() THEN 'new' WHEN p_timestamp > 'epoch' THEN 'timestamp' ELSE 'all' END,
+           CASE WHEN p_to_end OR p_timestamp > now() THEN now() ELSE greatest(p_timestamp, 'epoch') END
+    WHERE p_group <> '__QUEUE_MODE__'
+      AND NOT EXISTS (SELECT FROM queen.consumer_groups_metadata AS m WHERE m.queue_id = p_queue_id AND m.consumer_group = p_group)
+$$;
+
 -- Runs one step of a seek over a queue: at most p_limit partitions with ids above p_after. r_after
 -- is where the next step starts, or NULL after the last step. r_done is p_done plus the partitions
 -- moved by this step. r_answer is the response to send if this was the last step.
@@ -197,6 +214,9 @@ BEGIN
         FOR KEY SHARE
     ) AS l;
     PERFORM queen.log_seek_set_v1(v_pids, v_lasts, v_starts, p_group, v_to_end, p_timestamp);
+    IF v_n > 0 THEN
+        PERFORM queen.log_seek_subscribe_v1(p_tenant, v_queue, p_group, v_to_end, p_timestamp);
+    END IF;
     PERFORM queen.log_group_moved_v1(v_queue, p_group);
 
     r_done := p_done + v_n;
@@ -299,6 +319,7 @@ AS $$
 DECLARE
     v_queue UUID := queen.log_group_hold_v1(p_group, p_queue, p_tenant);
     v_pids  UUID[];
+    v_rows  UUID[];
 BEGIN
     v_pids := ARRAY(
         SELECT c.partition_id
@@ -310,15 +331,19 @@ BEGIN
         FOR UPDATE OF c);
     DELETE FROM queen.log_consumers AS c WHERE c.partition_id = ANY (v_pids) AND c.consumer_group = p_group;
     IF p_delete_metadata AND p_after = '00000000-0000-0000-0000-000000000000' AND (p_queue IS NULL OR v_queue IS NOT NULL) THEN
-        DELETE FROM queen.consumer_groups_metadata AS d WHERE d.id = ANY (ARRAY(
+        v_rows := ARRAY(
             SELECT m.id FROM queen.consumer_groups_metadata AS m
-            WHERE m.tenant_id = p_tenant AND m.consumer_group = p_group AND m.queue_id IS NOT DISTINCT FROM v_queue
+            WHERE m.tenant_id = p_tenant AND m.consumer_group = p_group AND (m.queue_id = v_queue OR m.queue_id IS NULL)
             ORDER BY m.id
-            FOR UPDATE));
+            FOR UPDATE);
+        DELETE FROM queen.consumer_groups_metadata AS m WHERE m.id = ANY (v_rows) AND m.queue_id IS NOT DISTINCT FROM v_queue;
+        UPDATE queen.consumer_groups_metadata AS m -- those that are left are by namespace or task
+        SET deleted_from = ARRAY(SELECT q.id FROM queen.queues AS q WHERE q.id = ANY (m.deleted_from || v_queue))
+        WHERE m.id = ANY (v_rows);
     END IF;
     IF p_after = '00000000-0000-0000-0000-000000000000' THEN
         UPDATE queen.consumer_groups_metadata AS m SET seed_page = NULL, seed_from = NULL
-        WHERE m.queue_id = v_queue AND m.consumer_group = p_group;
+        WHERE m.queue_id = v_queue AND m.consumer_group = p_group AND m.partition_name = '';
     END IF;
     PERFORM queen.log_group_moved_v1(v_queue, p_group);
     IF p_delete_metadata AND p_after = '00000000-0000-0000-0000-000000000000' THEN

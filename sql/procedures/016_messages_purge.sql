@@ -65,7 +65,7 @@ BEGIN
         v_groups := v_groups || v_group.name;
         -- Seeding holds this row while it may wait for a cursor, so waiting for it could deadlock.
         PERFORM FROM queen.consumer_groups_metadata AS m
-        WHERE m.queue_id = p_queue_id AND m.consumer_group = v_group.name
+        WHERE m.queue_id = p_queue_id AND m.consumer_group = v_group.name AND m.partition_name = ''
         FOR NO KEY UPDATE SKIP LOCKED;
         IF FOUND THEN
             PERFORM queen.log_group_moved_v1(p_queue_id, v_group.name);

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
 // expire moves the end of every lease into the past.
@@ -128,6 +130,9 @@ func (s *machine) seek() {
 		if r.partition == "" || r.partition == partition {
 			s.m.seek(reader{partition, r.group}, map[bool]int{false: s.m.start[partition], true: len(log)}[toEnd])
 		}
+	}
+	if _, popped := s.m.conflates[r.group]; !popped && r.partition == "" && r.group != harness.QueueMode {
+		s.m.registered[r.group] = true
 	}
 }
 

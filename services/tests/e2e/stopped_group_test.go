@@ -31,7 +31,10 @@ func TestStoppedGroupShowsItsBacklog(t *testing.T) {
 			b.PushQueued(t, harness.Item{Queue: queue, Partition: "a", Payload: 0})
 			_, err := b.TryPop(t.Context(), tc.pop)
 			require.NoError(t, err)
-			require.Equal(t, http.StatusOK, b.Delete(t, fmt.Sprint(group, "?deleteMetadata=", name == "by namespace alone")).Status)
+			require.Equal(t, http.StatusOK, b.Delete(t, group+"?deleteMetadata=false").Status)
+			if name == "by namespace alone" { // as in a queue that was created after the last pop
+				b.DB.Exec(t, `DELETE FROM queen.consumer_groups_metadata WHERE queue_id IS NOT NULL`)
+			}
 			for _, partition := range []string{"a", "b", "c"} {
 				b.PushQueued(t, harness.Item{Queue: queue, Partition: partition, Payload: 1})
 			}
@@ -64,6 +67,61 @@ func TestStoppedGroupShowsItsBacklog(t *testing.T) {
 			require.EqualValues(t, tc.pending, delivered, "the group gets what was reported")
 		})
 	}
+}
+
+// queuePending returns the backlog of a queue's slowest groups.
+func queuePending(t *testing.T, b *harness.Broker, queue string) int64 {
+	t.Helper()
+	return gjson.GetBytes(b.Get(t, "/api/v1/resources/queues/"+queue+"/depth").Body, "pending").Int()
+}
+
+func TestSeekSubscribesTheGroupThatItCreates(t *testing.T) {
+	t.Parallel()
+	b := harness.Shared(t)
+	for target, earlier := range map[string]int{`"toStart":true`: 1, `"timestamp":"1h ago"`: 1, `"toEnd":true`: 0, `"timestamp":"2999-01-01"`: 0} {
+		queue := queueName(t)
+		b.PushEach(t, queue, "earlier", 1)
+		require.Equal(t, http.StatusOK, b.Post(t, "/api/v1/consumer-groups/billing/queues/"+queue+"/seek", "{"+target+"}").Status)
+		b.PushEach(t, queue, "later", 2)
+		require.Len(t, b.Pop(t, queue, "consumerGroup=shipping&autoAck=true&batch=9&partitions=9").Messages, 3)
+		require.EqualValues(t, earlier+2, queuePending(t, b, queue), target)
+
+		first := b.Pop(t, queue, "consumerGroup=billing&subscriptionMode=new&conflation=true&batch=9&partitions=9")
+		require.Len(t, first.Messages, earlier+1, "%s: the seek decides the start, and the first pop the conflation", target)
+	}
+}
+
+func TestGroupOfANamespaceIsDeletedFromOneQueue(t *testing.T) {
+	t.Parallel()
+	const billing = "/api/v1/pop?namespace=shop&consumerGroup=billing&subscriptionMode=new&batch=9&partitions=9"
+	b := harness.StartOne(t)
+	_, err := b.TryPop(t.Context(), billing)
+	require.NoError(t, err)
+	for _, queue := range []string{"shop.orders", "shop.refunds"} {
+		b.PushEach(t, queue, "a", 1)
+		require.Len(t, b.Pop(t, queue, "consumerGroup=shipping&autoAck=true").Messages, 1)
+	}
+	require.Equal(t, http.StatusOK, b.Delete(t, "/api/v1/consumer-groups/billing/queues/shop.orders").Status)
+	require.Zero(t, queuePending(t, b, "shop.orders"))
+	require.Len(t, groupsOf(t, b, "shop.orders"), 1)
+	require.EqualValues(t, 1, queuePending(t, b, "shop.refunds"))
+
+	again, err := b.TryPop(t.Context(), billing)
+	require.NoError(t, err)
+	require.Len(t, again.Messages, 2, "it returns where its subscription starts")
+	require.EqualValues(t, 1, queuePending(t, b, "shop.orders"))
+}
+
+func TestSecondSubscriptionKeepsTheBacklogOfTheFirst(t *testing.T) {
+	t.Parallel()
+	const pop = "/api/v1/pop?consumerGroup=billing&subscriptionMode=new&"
+	b := harness.StartOne(t)
+	_, err := b.TryPop(t.Context(), pop+"namespace=shop")
+	require.NoError(t, err)
+	b.PushEach(t, "shop.orders", "a", 1)
+	got, err := b.TryPop(t.Context(), pop+"task=orders")
+	require.NoError(t, err)
+	require.Len(t, got.Messages, 1)
 }
 
 // queenctl stuck finds its groups in these two lists.
