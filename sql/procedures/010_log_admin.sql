@@ -155,7 +155,7 @@ AS $$
 $$;
 
 -- Subscribes a group that a seek over the queue has created, so that later partitions count as its
--- backlog. A named group that has popped has a conflation policy, and reads what its pops have chosen.
+-- backlog. A named group that has popped the queue already has a row, and is left unchanged.
 -- The caller holds the locks of log_group_hold_v1.
 CREATE OR REPLACE FUNCTION queen.log_seek_subscribe_v1(p_tenant UUID, p_queue_id UUID, p_group TEXT, p_to_end BOOLEAN, p_timestamp TIMESTAMPTZ)
 RETURNS VOID
