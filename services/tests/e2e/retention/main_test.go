@@ -105,6 +105,9 @@ func (c *fixture) cycle(t *testing.T, env ...string) string {
 		printed += end.Stdout
 		unfinished := strings.Contains(end.Stdout, timeUp)
 		require.False(t, unfinished && time.Since(began) < leastTime, "a phase gave up before its time: %s", end.Stdout)
+		if unfinished {
+			forgetClocks(t, c.DB) // the next cycle would skip the phases that run once a minute
+		}
 		return !unfinished
 	})
 	c.sweep.completed = number

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -189,14 +190,18 @@ func traceIsPropagated(t *testing.T, b *harness.Broker, q string) {
 
 func traceIsPropagatedOnTheFastPath(t *testing.T, b *harness.Broker, q string) {
 	var want []object
-	for i := range 40 { // the connection moves to the fast path, which caches heads
-		parent := fmt.Sprintf("%s%x-01", sampleTraceparent[:51], i%3)
-		sendWith(t, b, "/api/v1/push", object{"items": itemsWith(q, nil)}, "traceparent", parent)
-		sendWith(t, b, "/api/v1/push", object{"items": itemsWith(q, nil)})
-		want = append(want, object{"traceparent": parent}, nil)
-	}
-	other := &harness.Broker{Client: harness.NewClient(b.URL)} // asks without disturbing the connection
-	require.Regexp(t, `(?m)^queen_http_fast_path_connections(\{.*\})? [1-9]`, string(other.Get(t, "/metrics/prometheus").Body))
+	other := harness.NewClient(b.URL) // asks without disturbing the connection
+	onFastPath := regexp.MustCompile(`(?m)^queen_http_fast_path_connections(\{.*\})? [1-9]`)
+	// On a busy machine net/http's client may replace a connection, and the new one starts over.
+	harness.Eventually(t, timeout, "the connection moves to the fast path, which caches heads", func() bool {
+		for i := range 40 {
+			parent := fmt.Sprintf("%s%x-01", sampleTraceparent[:51], i%3)
+			sendWith(t, b, "/api/v1/push", object{"items": itemsWith(q, nil)}, "traceparent", parent)
+			sendWith(t, b, "/api/v1/push", object{"items": itemsWith(q, nil)})
+			want = append(want, object{"traceparent": parent}, nil)
+		}
+		return onFastPath.Match(other.Get(t, "/metrics/prometheus").Body)
+	})
 	require.Equal(t, want, poppedHeaders(t, b, q, len(want)))
 }
 
