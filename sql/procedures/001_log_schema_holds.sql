@@ -57,23 +57,7 @@ CREATE TABLE IF NOT EXISTS queen.log_pauses (
     paused_until   TIMESTAMPTZ NOT NULL DEFAULT 'infinity',
     UNIQUE NULLS NOT DISTINCT (queue_id, consumer_group, partition_name)
 );
-
--- Running services of the previous release reach this table through the functions that the next files
--- replace, so their roles cannot wait for the grants in 029_table_properties.sql.
-DO $$
-DECLARE
-    v_role NAME;
-BEGIN
-    FOR v_role IN
-        SELECT DISTINCT r.rolname
-        FROM pg_catalog.pg_class AS c CROSS JOIN aclexplode(c.relacl) AS x JOIN pg_catalog.pg_roles AS r ON r.oid = x.grantee
-        WHERE c.oid = 'queen.log_segments'::regclass AND x.privilege_type = 'INSERT'
-          AND NOT has_table_privilege(r.oid, 'queen.log_pauses', 'SELECT')
-    LOOP
-        EXECUTE format('GRANT SELECT, INSERT, UPDATE, DELETE ON queen.log_pauses TO %I', v_role);
-    END LOOP;
-END
-$$;
+SELECT queen.grant_added_table_v1('queen.log_pauses', '{INSERT,UPDATE,DELETE}');
 
 -- Returns the end of the pause of a group in a partition or in its whole queue, whichever is later,
 -- or NULL if there is none. The time may lie in the past.

@@ -27,6 +27,7 @@ CREATE TABLE IF NOT EXISTS queen.log_segment_keys (
     autovacuum_vacuum_cost_delay = 0,
     vacuum_truncate = off
 );
+SELECT queen.grant_added_table_v1('queen.log_segment_keys', '{INSERT,UPDATE,DELETE}');
 
 -- Deletes the row of log_segment_keys that names a deleted segment. As a trigger, it also covers
 -- cascades and the maintainers of generation 5.

@@ -1,7 +1,7 @@
 -- The tables of messages on their way into the log: those that queen.send has staged, and schedules.
 --
 -- Locks: none on an up-to-date database. An upgrade blocks queen.send while it indexes the waiting rows.
--- Re-applying is safe: IF NOT EXISTS only.
+-- Re-applying is safe: only missing objects and privileges are added.
 
 -- Returns the shard of a partition. All rows of a partition have the same one.
 CREATE OR REPLACE FUNCTION queen.log_staged_shard_v1(p_queue TEXT, p_partition TEXT)
@@ -35,6 +35,7 @@ CREATE TABLE IF NOT EXISTS queen.log_staged (
     autovacuum_vacuum_cost_delay = 0,
     vacuum_truncate = off
 );
+SELECT queen.grant_added_table_v1('queen.log_staged', '{INSERT,UPDATE,DELETE}');
 
 CREATE INDEX IF NOT EXISTS idx_log_staged_key ON queen.log_staged (key_id) WHERE key_id IS NOT NULL;
 
@@ -58,6 +59,7 @@ CREATE TABLE IF NOT EXISTS queen.log_staged_delayed (
     autovacuum_vacuum_cost_delay = 0,
     vacuum_truncate = off
 );
+SELECT queen.grant_added_table_v1('queen.log_staged_delayed', '{UPDATE,DELETE}');
 
 -- These indexes lead to the rows of each queue, past a backlog of other queues. The hash keeps the entries
 -- small. The condition is always true, and keeps queries that name no tenant on the primary key.
@@ -78,6 +80,7 @@ CREATE TABLE IF NOT EXISTS queen.log_staged_deletions (
     committed  PG_SNAPSHOT NOT NULL,
     PRIMARY KEY (tenant_id, queue, deleted_at)
 );
+SELECT queen.grant_added_table_v1('queen.log_staged_deletions', '{INSERT,UPDATE,DELETE}');
 
 -- A sweeper locks the row of a shard while it stores that shard's messages.
 CREATE TABLE IF NOT EXISTS queen.log_staged_shards (

@@ -93,12 +93,3 @@ BEGIN
 END
 $$;
 COMMIT;
-
--- Serves brokers of generation 5, which have no keys and do not read headers.
-CREATE OR REPLACE FUNCTION queen.log_dlq_head_v1(
-    p_partition_id UUID, p_group TEXT, p_worker TEXT, p_off BIGINT, p_message_id UUID, p_txn TEXT, p_payload JSONB, p_error TEXT)
-RETURNS JSONB
-LANGUAGE sql
-AS $$
-    SELECT queen.log_dlq_head_v2(p_partition_id, p_group, p_worker, p_off, p_message_id, p_txn, p_payload, p_error, NULL)
-$$;

@@ -52,3 +52,16 @@ AS $$
         WHEN c.conflated AND c.batch_end > c.committed THEN c.batch_end
         WHEN greatest(c.committed + 1, p_log_start) <= p_last_offset THEN greatest(c.committed + 1, p_log_start) END
 $$;
+
+-- Returns the queue options that generation 5 does not know, except maxSizeActive.
+CREATE OR REPLACE FUNCTION queen.queue_failure_options_v1(p_queue queen.queues)
+RETURNS JSONB
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT jsonb_build_object(
+        'retryDelayActive', p_queue.retry_delay_active,
+        'retryBackoff', p_queue.retry_backoff,
+        'retryMaxDelay', p_queue.retry_max_delay,
+        'maxDeliveries', p_queue.max_deliveries,
+        'onExhausted', p_queue.on_exhausted)
+$$;

@@ -71,19 +71,6 @@ BEGIN
 END
 $$;
 
--- Returns the options that generation 5 does not know, except maxSizeActive.
-CREATE OR REPLACE FUNCTION queen.queue_failure_options_v1(p_queue queen.queues)
-RETURNS JSONB
-LANGUAGE sql IMMUTABLE
-AS $$
-    SELECT jsonb_build_object(
-        'retryDelayActive', p_queue.retry_delay_active,
-        'retryBackoff', p_queue.retry_backoff,
-        'retryMaxDelay', p_queue.retry_max_delay,
-        'maxDeliveries', p_queue.max_deliveries,
-        'onExhausted', p_queue.on_exhausted)
-$$;
-
 -- Returns why a value is invalid for an option type, or NULL if it is valid. JSON null is always
 -- valid and selects the default.
 CREATE OR REPLACE FUNCTION queen.queue_option_problem_v1(p_type TEXT, p_value JSONB)

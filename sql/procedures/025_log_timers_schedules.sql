@@ -33,6 +33,7 @@ CREATE TABLE IF NOT EXISTS queen.log_schedules (
     autovacuum_vacuum_cost_delay = 0,
     vacuum_truncate = off
 );
+SELECT queen.grant_added_table_v1('queen.log_schedules', '{INSERT,UPDATE,DELETE}');
 
 -- When next_at or retry_at was computed. It is NULL in rows that were last written under generation 6.
 ALTER TABLE queen.log_schedules ADD COLUMN IF NOT EXISTS planned_at TIMESTAMPTZ;

@@ -103,24 +103,9 @@ $$;
 -- A role that may write segments also needs the tables that later generations add, and DELETE on the traces
 -- for a purge. These grants keep the runtime roles of an upgraded database working if the upgrade does
 -- not name them.
-DO $$
-DECLARE
-    v_grant RECORD;
-BEGIN
-    FOR v_grant IN
-        SELECT r.rolname, t.r_table, string_agg(p.name, ', ') AS privileges
-        FROM pg_catalog.pg_class AS c CROSS JOIN aclexplode(c.relacl) AS x JOIN pg_catalog.pg_roles AS r ON r.oid = x.grantee
-        CROSS JOIN queen.runtime_tables_v1() AS t
-        CROSS JOIN unnest('SELECT'::TEXT || t.r_changes) AS p (name)
-        WHERE c.oid = 'queen.log_segments'::regclass AND x.privilege_type = 'INSERT'
-          AND t.r_table IN ('queen.log_segment_keys', 'queen.spool_files', 'queen.spool_fences', 'queen.ephemeral_queues',
-                            'queen.ephemeral_quota', 'queen_streams.quota', 'queen.log_pauses', 'queen.message_traces',
-                            'queen.log_staged', 'queen.log_staged_delayed', 'queen.log_staged_shards', 'queen.log_schedules',
-                            'queen.application_roles', 'queen.log_staged_deletions')
-          AND NOT has_table_privilege(r.oid, t.r_table, p.name)
-        GROUP BY r.rolname, t.r_table
-    LOOP
-        EXECUTE format('GRANT %s ON %s TO %I', v_grant.privileges, v_grant.r_table, v_grant.rolname);
-    END LOOP;
-END
-$$;
+SELECT queen.grant_added_table_v1(t.r_table::regclass, t.r_changes)
+FROM queen.runtime_tables_v1() AS t
+WHERE t.r_table IN ('queen.log_segment_keys', 'queen.spool_files', 'queen.spool_fences', 'queen.ephemeral_queues',
+                    'queen.ephemeral_quota', 'queen_streams.quota', 'queen.log_pauses', 'queen.message_traces',
+                    'queen.log_staged', 'queen.log_staged_delayed', 'queen.log_staged_shards', 'queen.log_schedules',
+                    'queen.application_roles', 'queen.log_staged_deletions');
