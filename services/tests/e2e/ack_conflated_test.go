@@ -43,7 +43,7 @@ func TestAckOfAConflatedLeaseCountsWhatItSkips(t *testing.T) {
 	require.EqualValues(t, 3*105, b.DB.Cursor(t, q, "p", "g").TotalConsumed)
 
 	var window object
-	harness.Eventually(t, 20*time.Second, "the workload has every ack", func() bool {
+	harness.Eventually(t, time.Minute, "the workload has every ack", func() bool {
 		window = getObject(t, b, "/api/v1/analytics/workload")["tenant"].(object)["window"].(object)
 		return window["ackSuccess"] == 3.0*4
 	})

@@ -114,7 +114,7 @@ func TestAutopilotSharesPartitionsAmongWaitingPops(t *testing.T) {
 	for range 4 {
 		park(ctx, b, harness.PopPath(q, autopilot+"&wait=true&timeout=50000"))
 	}
-	harness.Eventually(t, 20*time.Second, "all are parked and the hot list serves them", func() bool {
+	harness.Eventually(t, time.Minute, "all are parked and the hot list serves them", func() bool {
 		return b.Metric(t, "queen_pop_parked") == 4 && b.Metric(t, "queen_hotlist_rings") == 1
 	})
 	pushSpread(t, b, q, 80, 1) // one batch could hold them all

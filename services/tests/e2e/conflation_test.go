@@ -200,7 +200,7 @@ func TestConflationPolicyOnTwoBrokers(t *testing.T) {
 			p, _ := one.TryPop(t.Context(), harness.PopPath(q, conflate+"&wait=true"))
 			parked <- p
 		}()
-		harness.Eventually(t, 10*time.Second, "the pop is parked", func() bool { return one.Metric(t, "queen_pop_parked") == 1 })
+		harness.Eventually(t, time.Minute, "the pop is parked", func() bool { return one.Metric(t, "queen_pop_parked") == 1 })
 		require.Equal(t, http.StatusOK, one.Post(t, "/api/v1/system/maintenance/pop", `{"enabled":true}`).Status)
 		require.JSONEq(t, paused, string((<-parked).Body))
 		for _, path := range routes(q) {

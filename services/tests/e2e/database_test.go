@@ -125,7 +125,7 @@ func TestSessionsSendKeepalivesInBothDirections(t *testing.T) {
 	}
 	b := harness.StartOne(t)
 	b.PushEach(t, queueName(t), "", 1)
-	harness.Eventually(t, 10*time.Second, "both ends of every idle session probe", func() bool {
+	harness.Eventually(t, time.Minute, "both ends of every idle session probe", func() bool {
 		sessions := idleSessions(t, b)
 		probing := 0
 		for _, s := range sockets(t) {
@@ -240,6 +240,6 @@ func stuckPop(t *testing.T, b *harness.Broker) stuckRequest {
 	ctx, cancel := context.WithCancel(t.Context())
 	w := park(ctx, b, harness.PopPartitionPath(q, "p", ""))
 	t.Cleanup(func() { cancel(); <-w.done })
-	harness.Eventually(t, 10*time.Second, "the claim waits", func() bool { return waitingStatements(t, b) > 0 })
+	harness.Eventually(t, time.Minute, "the claim waits", func() bool { return waitingStatements(t, b) > 0 })
 	return stuckRequest{cancel}
 }

@@ -483,7 +483,7 @@ func TestMeshSeekWakesAPopOnAnotherBroker(t *testing.T) {
 		func(b *harness.Broker) harness.Response { return b.Delete(t, groupPath("g")) },
 	} {
 		there, here := m.brokers[i%2], m.brokers[(i+1)%2]
-		harness.Eventually(t, 20*time.Second, "the rest is taken", func() bool {
+		harness.Eventually(t, time.Minute, "the rest is taken", func() bool {
 			p, err := there.TryPop(t.Context(), harness.PopPath(q, "consumerGroup=g&batch=10&autoAck=true"))
 			return err == nil && len(p.Messages) == 0 && there.DB.Cursor(t, q, "p", "g") != nil && there.DB.Committed(t, q, "p", "g") == 1
 		})

@@ -109,7 +109,7 @@ func TestPushesToAPausedGroupCauseNoClaimEach(t *testing.T) {
 	postOK(t, b, "/api/v1/consumer-groups/g/queues/held/pause", "")
 	b.PushEach(t, q, "p", 1)
 	queue, partition := park(t.Context(), b, waitingPaths(q)[0]), park(t.Context(), b, waitingPaths(q)[1])
-	harness.Eventually(t, 10*time.Second, "the partition was probed twice", func() bool {
+	harness.Eventually(t, time.Minute, "the partition was probed twice", func() bool {
 		n := 0.0
 		for _, m := range harness.Families(t, b.Client)["queen_pop_rechecks_total"].GetMetric() {
 			n += m.GetCounter().GetValue()

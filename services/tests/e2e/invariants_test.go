@@ -356,7 +356,7 @@ func holdPartition(t *testing.T, b *harness.Broker, q string, waiting int) (rele
 			done <- err
 		}()
 	}
-	harness.Eventually(t, 10*time.Second, "a push waits for the partition", func() bool { return waitingStatements(t, b) > 0 })
+	harness.Eventually(t, time.Minute, "a push waits for the partition", func() bool { return waitingStatements(t, b) > 0 })
 	return func() {
 		require.Empty(t, done, "the partition is still locked")
 		unlock()

@@ -315,7 +315,7 @@ func TestKVClientTimeToLive(t *testing.T) {
 			sent = time.Now()
 			requireApplied(t, k.do(t, put(key, "text", "ttlSeconds", 1)), key, "text")
 		}
-		harness.Eventually(t, 5*time.Second, "the keys expire", func() bool { return k.do(t, fetch("gone"))["found"] == false })
+		harness.Eventually(t, time.Minute, "the keys expire", func() bool { return k.do(t, fetch("gone"))["found"] == false })
 		require.GreaterOrEqual(t, time.Since(sent), time.Second, "and not before their time")
 		requireApplied(t, k.do(t, putIfAbsent("lock", "next")), "lock", "next")
 		requireApplied(t, k.do(t, incr("counter", 2, "max", 2)), "counter", 2.0)

@@ -57,7 +57,7 @@ func (w *parked) wait(t *testing.T) harness.Popped {
 // new to the group.
 func awaitRegistered(t *testing.T, b *harness.Broker, queue, group string) {
 	t.Helper()
-	harness.Eventually(t, 20*time.Second, "the group is registered", func() bool {
+	harness.Eventually(t, time.Minute, "the group is registered", func() bool {
 		return harness.Value[bool](t, b.DB, `SELECT EXISTS (SELECT 1 FROM queen.consumer_groups_metadata m
 			JOIN queen.queues q ON q.id = m.queue_id WHERE q.name = $1 AND m.consumer_group = $2)`, queue, group)
 	})
@@ -289,7 +289,7 @@ func TestGracefulStopWakesParkedPolls(t *testing.T) {
 	} {
 		polls = append(polls, park(t.Context(), b, path))
 	}
-	harness.Eventually(t, 20*time.Second, "all of them are parked", func() bool { return b.Metric(t, "queen_pop_parked") == float64(len(polls)) })
+	harness.Eventually(t, time.Minute, "all of them are parked", func() bool { return b.Metric(t, "queen_pop_parked") == float64(len(polls)) })
 	b.Terminate(t)
 	for _, w := range polls {
 		w.wait(t).RequireEmpty(t)

@@ -15,7 +15,7 @@ import (
 
 const (
 	// maintenance is the timeout for anything that needs a maintainer cycle.
-	maintenance = 20 * time.Second
+	maintenance = time.Minute
 
 	// maintainerMemory is the limit on the memory that a maintainer allocates, which is about half of it.
 	maintainerMemory = 24 << 20
@@ -66,7 +66,7 @@ func leaderLocks(t *testing.T, db *harness.Database) int {
 // statement, the lock is released only when the server ends the session.
 func awaitNoLeader(t *testing.T, db *harness.Database) {
 	t.Helper()
-	harness.Eventually(t, 10*time.Second, "the lock is free", func() bool { return leaderLocks(t, db) == 0 })
+	harness.Eventually(t, time.Minute, "the lock is free", func() bool { return leaderLocks(t, db) == 0 })
 }
 
 func TestMaintainerDeletesWhatAConfigureAllows(t *testing.T) {

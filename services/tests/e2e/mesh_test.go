@@ -118,7 +118,7 @@ func TestMeshStatistics(t *testing.T) {
 	m.brokers[0].PushEach(t, q, "p", 1)
 	for i, b := range m.brokers {
 		var s map[string]any
-		harness.Eventually(t, 20*time.Second, "hints are counted", func() bool {
+		harness.Eventually(t, time.Minute, "hints are counted", func() bool {
 			s = b.Get(t, "/internal/api/inter-instance/stats").Object(t)
 			return s[[]string{"messages_sent", "messages_received"}[i]].(float64) > 0
 		})

@@ -99,7 +99,7 @@ func TestPushWaitsOutAShortLock(t *testing.T) {
 			WHERE datname = current_database() AND wait_event_type = 'Lock' AND state = 'active' AND query NOT LIKE '%queen.clock_repair%'`)
 	}
 	var first *time.Time
-	harness.Eventually(t, 10*time.Second, "the push waits", func() bool {
+	harness.Eventually(t, time.Minute, "the push waits", func() bool {
 		first = waitsSince()
 		return first != nil
 	})

@@ -58,7 +58,7 @@ func TestWaitingForTheDatabaseIsBounded(t *testing.T) {
 	p := b.Pop(t, q, "batch=1")
 	release := lockTable(t, b, "log_consumers")
 	first := park(t.Context(), b, harness.PopPath(q, "consumerGroup=g"))
-	harness.Eventually(t, 10*time.Second, "the slot is taken", func() bool { return waitingStatements(t, b) > 0 })
+	harness.Eventually(t, time.Minute, "the slot is taken", func() bool { return waitingStatements(t, b) > 0 })
 
 	type call struct{ method, path, body string }
 	responses := make(chan harness.Response)

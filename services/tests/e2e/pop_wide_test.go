@@ -19,7 +19,7 @@ func TestAPopClaimsUpToAThousandPartitions(t *testing.T) {
 	for asked := range limits { // these groups then pop from the hot list
 		b.Pop(t, q, fmt.Sprintf("consumerGroup=listed%d", asked)).RequireEmpty(t)
 	}
-	harness.Eventually(t, 20*time.Second, "the hot list has the groups", func() bool {
+	harness.Eventually(t, time.Minute, "the hot list has the groups", func() bool {
 		return b.Metric(t, "queen_hotlist_rings") == float64(len(limits))
 	})
 	pushSpread(t, b, q, 1100, 1)

@@ -14,7 +14,7 @@ import (
 
 const (
 	// sweeping is the timeout for anything that needs a sweeper cycle.
-	sweeping = 20 * time.Second
+	sweeping = time.Minute
 
 	// sweeperMemory is the limit on the memory that an idle sweeper allocates, which is about half of it.
 	sweeperMemory = 24 << 20

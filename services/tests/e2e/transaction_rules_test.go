@@ -62,7 +62,7 @@ func TestTransactionalNacksKeepTheirMeaning(t *testing.T) {
 		last.Error = "poison"
 		response := b.Commit(t, tx(ack(last)))
 		require.True(t, response.Results[0].DLQ)
-		harness.Eventually(t, 10*time.Second, "the dead letter", func() bool { return len(b.DLQ(t, q, "")) == 1 })
+		harness.Eventually(t, time.Minute, "the dead letter", func() bool { return len(b.DLQ(t, q, "")) == 1 })
 		require.Equal(t, "poison", b.DLQ(t, q, "")[0].ErrorMessage)
 		b.RequireNone(t, harness.PopPath(q, ""))
 	})
@@ -77,7 +77,7 @@ func TestTransactionalNacksKeepTheirMeaning(t *testing.T) {
 		p = b.Pop(t, q, "batch=2")
 		require.Equal(t, numbers(0, 2), p.Payloads())
 		b.Commit(t, tx(ack(p.Messages[0].Ack("failed"))))
-		harness.Eventually(t, 10*time.Second, "the dead letter", func() bool { return len(b.DLQ(t, q, "")) == 1 })
+		harness.Eventually(t, time.Minute, "the dead letter", func() bool { return len(b.DLQ(t, q, "")) == 1 })
 		require.Equal(t, numbers(1, 2), popUntil(t, b, harness.PopPath(q, "")).Payloads())
 	})
 	t.Run("limit zero with a push commits", func(t *testing.T) {
@@ -90,7 +90,7 @@ func TestTransactionalNacksKeepTheirMeaning(t *testing.T) {
 		a.LeaseID = ""
 		b.Commit(t, harness.Transaction{Operations: []any{ack(a), push(harness.Item{Queue: q + "-to", Payload: 1})}, RequiredLeases: []string{p.LeaseID}})
 		require.Len(t, b.Pop(t, q+"-to", "").Messages, 1)
-		harness.Eventually(t, 10*time.Second, "the dead letter", func() bool { return len(b.DLQ(t, q, "")) == 1 })
+		harness.Eventually(t, time.Minute, "the dead letter", func() bool { return len(b.DLQ(t, q, "")) == 1 })
 		b.RequireNone(t, harness.PopPath(q, ""))
 	})
 	t.Run("drop", func(t *testing.T) {

@@ -13,7 +13,8 @@ import (
 
 // suiteWait is how long after the last push the existing clients' test suites wait for data with a
 // ten-second window to disappear.
-const suiteWait = 15 * time.Second
+// The quick tests allow for a slow machine, but stay below the longest interval that they set.
+func suiteWait() time.Duration { return longtest.Pick[time.Duration](50, 15) * time.Second }
 
 // window returns the age in seconds at which these tests expect messages to be removed. The long
 // tests use the clients' own value.
@@ -45,7 +46,7 @@ func TestClientSuites(t *testing.T) {
 		x := start(t, `{"retentionEnabled":true,"retentionSeconds":300,"completedRetentionSeconds":5}`)
 		x.push(t, 20)
 		x.consume(t, "g", 20)
-		harness.Eventually(t, suiteWait, "they are gone", func() bool { return x.watermarks(t).start == 20 })
+		harness.Eventually(t, suiteWait(), "they are gone", func() bool { return x.watermarks(t).start == 20 })
 		require.Equal(t, map[string]int64{byConsumed: 20}, x.removed(t))
 	})
 	t.Run("eviction after the window", func(t *testing.T) {
@@ -77,7 +78,7 @@ func TestClientSuites(t *testing.T) {
 		p := x.lease(t, "g", 4)
 		agePartitions(t, b.DB, []string{p.PartitionID}, 1, 20*time.Minute, sidecar)
 		agePartitions(t, b.DB, []string{p.PartitionID}, 3, 10*time.Minute, sidecar)
-		harness.Eventually(t, suiteWait, "the window has passed", func() bool { return x.watermarks(t).txns == 2 })
+		harness.Eventually(t, suiteWait(), "the window has passed", func() bool { return x.watermarks(t).txns == 2 })
 		x.AckOK(t, "g", p.Messages[1].Ack("completed"))
 		require.EqualValues(t, 1, b.DB.Committed(t, x.queue, partition, "g"))
 		x.AckOK(t, "g", p.Messages[3].Ack("completed"))
@@ -105,10 +106,10 @@ func (c *fixture) requireGone(t *testing.T, n int64, rule string) {
 	pid := c.pid(t, partition)
 	last := harness.Value[time.Time](t, c.DB, `SELECT max(created_at) FROM queen.log_segments WHERE partition_id = $1`, pid)
 	first := harness.Value[time.Time](t, c.DB, `SELECT min(created_at) FROM queen.log_segments WHERE partition_id = $1`, pid)
-	harness.Eventually(t, suiteWait+5*time.Second, "they are gone", func() bool { return c.watermarks(t).start == n })
+	harness.Eventually(t, timeout, "they are gone", func() bool { return c.watermarks(t).start == n })
 	var began, ended time.Time
 	c.DB.Row(t, `SELECT min(executed_at), max(executed_at) FROM queen.retention_history WHERE partition_id = $1`, []any{pid}, []any{&began, &ended})
-	require.Less(t, ended.Sub(last), suiteWait)
+	require.Less(t, ended.Sub(last), suiteWait())
 	require.GreaterOrEqual(t, began.Sub(first), time.Duration(window())*time.Second)
 	require.Equal(t, map[string]int64{rule: n}, c.removed(t))
 	c.PopPartition(t, c.queue, partition, "batch=100&consumerGroup="+queueName(t)).RequireEmpty(t)
@@ -131,10 +132,10 @@ func TestEvictionIsPunctualWhateverTheInterval(t *testing.T) {
 				<-pushes.C
 			}
 			harness.StartMaintainer(t, x.DB, "RETENTION_INTERVAL="+interval)
-			harness.Eventually(t, suiteWait+5*time.Second, "all are evicted", func() bool { return x.watermarks(t).start == 8 })
+			harness.Eventually(t, timeout, "all are evicted", func() bool { return x.watermarks(t).start == 8 })
 			last := harness.Value[time.Time](t, x.DB, `SELECT last_write_at FROM queen.log_partitions`)
 			ended := harness.Value[time.Time](t, x.DB, `SELECT max(executed_at) FROM queen.retention_history`)
-			require.Less(t, ended.Sub(last), suiteWait)
+			require.Less(t, ended.Sub(last), suiteWait())
 			require.Equal(t, map[string]int64{byMaxWait: 8}, x.removed(t))
 		})
 	}

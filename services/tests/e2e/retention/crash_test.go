@@ -62,7 +62,7 @@ func TestMaintainerMayEndAtAnyMoment(t *testing.T) {
 		m.Restart(t)
 	}
 	requireSweeping(t, x.DB)
-	harness.Eventually(t, time.Minute, "every rule has removed something, and hashes were purged", func() bool {
+	harness.Eventually(t, timeout, "every rule has removed something, and hashes were purged", func() bool {
 		kinds := (&stress{fixture: x}).kinds(t)
 		return kinds[byAge] > 0 && kinds[byConsumed] > 0 && kinds[byMaxWait] > 0 &&
 			harness.Value[int64](t, x.DB, `SELECT max(txns_start) FROM queen.log_partitions`) > 0
@@ -82,7 +82,7 @@ func requireSweeping(t *testing.T, db *harness.Database) {
 		return harness.Value[int64](t, db, `SELECT COALESCE(max(id), 0) FROM queen.retention_history`)
 	}
 	before := swept()
-	harness.Eventually(t, 20*time.Second, "sweeping goes on", func() bool { return swept() > before })
+	harness.Eventually(t, timeout, "sweeping goes on", func() bool { return swept() > before })
 }
 
 // partition returns one of the ledger's partitions at random.

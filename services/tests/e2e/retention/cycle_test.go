@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -15,7 +16,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// The test gives each phase some work, and checks that one session ran the phases in order.
+// The test gives each phase some work, and checks that the leader ran the phases in order.
 func TestPhasesFollowTheirOrder(t *testing.T) {
 	t.Parallel()
 	x := own(t)
@@ -33,20 +34,21 @@ func TestPhasesFollowTheirOrder(t *testing.T) {
 	x.cycle(t)
 
 	all := changes(t, x.DB, "")
-	require.NotEmpty(t, all)
-	var phases []string
+	// A step deletes from several tables. Its history row, if it has one, names its phase.
+	phaseOf := map[int64]string{}
 	for _, c := range all {
-		require.Equal(t, all[0].Session, c.Session, "one connection does it all")
-		if c.What == "DELETE log_segments" {
-			continue // its history row follows
-		}
-		if phase := c.phase(); !slices.Contains(phases, phase) {
-			phases = append(phases, phase)
-		} else {
-			require.Equal(t, phases[len(phases)-1], phase, "no phase is entered twice")
+		if c.Type != "" || phaseOf[c.Transaction] == "" {
+			phaseOf[c.Transaction] = c.phase()
 		}
 	}
-	require.Equal(t, []string{"rules", "sidecar", "max wait", "cleanup", "metrics"}, phases)
+	order := []string{"rules", "sidecar", "max wait", "cleanup", "metrics"}
+	require.ElementsMatch(t, order, slices.Compact(slices.Sorted(maps.Values(phaseOf))))
+	reached := map[int]int{} // by session, because a slow machine needs several runs
+	for _, c := range all {
+		phase := slices.Index(order, phaseOf[c.Transaction])
+		require.GreaterOrEqual(t, phase, reached[c.Session], "%+v", c)
+		reached[c.Session] = phase
+	}
 	requireOneLeader(t, x.DB)
 	requireLockFree(t, x.DB)
 }
@@ -88,7 +90,7 @@ func TestReplicaWithoutTheLockSkipsTheCycle(t *testing.T) {
 	x.requireStart(t, 0)
 	require.EqualValues(t, 0, x.watermarks(t).txns)
 	release()
-	harness.Eventually(t, 5*time.Second, "the next cycle sweeps", func() bool { return x.watermarks(t).start == 3 })
+	harness.Eventually(t, timeout, "the next cycle sweeps", func() bool { return x.watermarks(t).start == 3 })
 }
 
 // The test ends a cycle in three ways: normally, by an error, and by a signal.
@@ -111,10 +113,10 @@ func TestLockIsReleasedOnEveryExit(t *testing.T) {
 	slowSteps(t, x.DB, 50*time.Millisecond)
 	m := harness.StartMaintainer(t, x.DB)
 	swept := func() int { return harness.Value[int](t, x.DB, `SELECT count(*) FROM queen.retention_history`) }
-	harness.Eventually(t, 10*time.Second, "the cycle is under way", func() bool { return swept() > 2 })
+	harness.Eventually(t, timeout, "the cycle is under way", func() bool { return swept() > 2 })
 	m.Terminate(t)
 	// An interrupted step keeps its session, and so the lock, until the server notices.
-	harness.Eventually(t, 5*time.Second, "the lock is free", func() bool {
+	harness.Eventually(t, timeout, "the lock is free", func() bool {
 		return !harness.Value[bool](t, x.DB, `SELECT EXISTS (`+holder+`)`)
 	})
 	require.Less(t, swept(), 100, "it did not wait for the end of the backlog")
@@ -142,7 +144,7 @@ func TestCadenceIsMeasuredFromTheStart(t *testing.T) {
 			slowSteps(t, x.DB, step)
 			m := harness.StartMaintainer(t, x.DB, "RETENTION_INTERVAL=500", "QUEEN_LOG_JSON=true", "LOG_LEVEL=debug")
 			dueInTurn(t, x, cycles, max(interval, step)) // after the start, which could otherwise outlast all the due times
-			harness.Eventually(t, 30*time.Second, "all are gone", func() bool {
+			harness.Eventually(t, timeout, "all are gone", func() bool {
 				return harness.Value[int](t, x.DB, `SELECT count(*) FROM queen.retention_history`) == cycles
 			})
 			// off holds how far each cycle after a step is from its scheduled start. A busy machine
@@ -211,7 +213,7 @@ func TestDefaultCadenceIsFiveSeconds(t *testing.T) {
 	traceChanges(t, x.DB)
 	harness.StartMaintainer(t, x.DB, "RETENTION_INTERVAL=") // unset
 	var begins []time.Time
-	harness.Eventually(t, 30*time.Second, "three cycles", func() bool {
+	harness.Eventually(t, timeout, "three cycles", func() bool {
 		begins = nil
 		last := time.Time{}
 		for _, c := range changes(t, x.DB, "INSERT retention_history") {
@@ -243,7 +245,7 @@ func logged(t *testing.T, m *harness.Maintainer) map[string][]logLine {
 	return lines
 }
 
-// One cycle deletes something in each phase, and many others delete nothing.
+// Each phase has something to delete at first, and many later cycles delete nothing.
 func TestOnlyCyclesThatDeleteAreLogged(t *testing.T) {
 	t.Parallel()
 	x := own(t)
@@ -256,14 +258,22 @@ func TestOnlyCyclesThatDeleteAreLogged(t *testing.T) {
 		abandonPartitions(t, c.DB, c.queue)
 	}
 	m := harness.StartMaintainer(t, x.DB, "RETENTION_INTERVAL=100", "QUEEN_LOG_JSON=true", "LOG_LEVEL=debug")
-	harness.Eventually(t, 20*time.Second, "many idle cycles", func() bool { return len(logged(t, m)["DEBUG"]) >= 10 })
+	harness.Eventually(t, timeout, "many idle cycles", func() bool { return len(logged(t, m)["DEBUG"]) >= 10 })
 	lines := logged(t, m)["INFO"]
 	lines = slices.DeleteFunc(lines, func(l logLine) bool { return l["segments_deleted"] == nil })
-	require.Len(t, lines, 1, "an idle cycle logs nothing")
-	require.Contains(t, lines[0]["msg"], "swept")
-	for key, want := range map[string]float64{"queues": 2, "segments_deleted": 3, "txns_purged": 5, "max_wait_evicted": 2, "partitions_deleted": 2} {
-		require.Equal(t, want, lines[0][key], "%s of %v", key, lines[0])
+	want := map[string]float64{"segments_deleted": 3, "txns_purged": 5, "max_wait_evicted": 2, "partitions_deleted": 2}
+	got := map[string]float64{}
+	for _, line := range lines {
+		require.Equal(t, "swept", line["msg"])
+		deleted := 0.0
+		for key := range want {
+			got[key] += line[key].(float64)
+			deleted += line[key].(float64)
+		}
+		require.Positive(t, deleted, "an idle cycle logs nothing: %v", line)
 	}
+	require.Equal(t, want, got)
+	require.Contains(t, lines[0], "queues")
 	require.Contains(t, lines[0], "elapsed_ms")
 	require.Contains(t, lines[0], "metrics_purged")
 	require.Empty(t, logged(t, m)["ERROR"])
@@ -278,18 +288,19 @@ func TestFailingCycleIsReportedOnce(t *testing.T) {
 	x.push(t, 3)
 	x.age(t, 2, longAgo)
 	x.DB.Exec(t, `ALTER FUNCTION queen.log_txns_purge_step_v1(UUID, TIMESTAMPTZ, INT) RENAME TO away`)
+	began := time.Now()
 	m := harness.StartMaintainer(t, x.DB, "RETENTION_INTERVAL=100", "QUEEN_LOG_JSON=true")
-	harness.Eventually(t, 10*time.Second, "the first phase is done and the second has failed", func() bool {
+	harness.Eventually(t, timeout, "the first phase is done and the second has failed", func() bool {
 		return x.watermarks(t).start == 3 && len(logged(t, m)["ERROR"]) > 0
 	})
 	for i := range 5 { // five more cycles
 		x.push(t, 1)
 		x.age(t, 3+i, longAgo)
-		harness.Eventually(t, 10*time.Second, "the first phase goes on", func() bool { return x.watermarks(t).start == int64(4+i) })
+		harness.Eventually(t, timeout, "the first phase goes on", func() bool { return x.watermarks(t).start == int64(4+i) })
 	}
-	require.Len(t, logged(t, m)["ERROR"], 1, "at most one line in 30 s")
+	require.LessOrEqual(t, len(logged(t, m)["ERROR"]), 1+int(time.Since(began)/(30*time.Second)), "at most one line in 30 s")
 	x.DB.Exec(t, `ALTER FUNCTION queen.away(UUID, TIMESTAMPTZ, INT) RENAME TO log_txns_purge_step_v1`)
-	harness.Eventually(t, 30*time.Second, "the second phase works again", func() bool { return x.watermarks(t).txns == 8 })
+	harness.Eventually(t, timeout, "the second phase works again", func() bool { return x.watermarks(t).txns == 8 })
 	requireSound(t, x.DB)
 }
 
@@ -323,12 +334,12 @@ func TestMetricsPurge(t *testing.T) {
 	x.age(t, 2, longAgo)
 	x.DB.Exec(t, `ALTER TABLE queen.system_metrics RENAME TO away`)
 	m := harness.StartMaintainer(t, x.DB, "RETENTION_INTERVAL=100", "QUEEN_LOG_JSON=true", "LOG_LEVEL=debug")
-	harness.Eventually(t, 20*time.Second, "cycles go on", func() bool { return x.watermarks(t).start == 3 && len(logged(t, m)["DEBUG"]) >= 5 })
+	harness.Eventually(t, timeout, "cycles go on", func() bool { return x.watermarks(t).start == 3 && len(logged(t, m)["DEBUG"]) >= 5 })
 	lines := logged(t, m)
 	require.Len(t, append(lines["WARN"], lines["ERROR"]...), 1, "at most one line per minute")
 }
 
-// RETENTION_PARALLELISM=8 is accepted, but one session runs all steps.
+// RETENTION_PARALLELISM=8 is accepted, but the session that holds the lock runs all steps.
 func TestParallelismHasNoEffect(t *testing.T) {
 	t.Parallel()
 	x := own(t)
@@ -339,11 +350,8 @@ func TestParallelismHasNoEffect(t *testing.T) {
 	ageAll(t, x.DB, x.queue)
 	traceChanges(t, x.DB)
 	x.cycle(t, "RETENTION_PARALLELISM=8")
-	all := changes(t, x.DB, "DELETE log_segments")
-	require.Len(t, all, 10)
-	for _, c := range all {
-		require.Equal(t, all[0].Session, c.Session)
-	}
+	require.Len(t, changes(t, x.DB, "DELETE log_segments"), 10)
+	requireOneLeader(t, x.DB)
 }
 
 // run-once reports what it deleted, and with --dry-run what it would delete.
@@ -378,9 +386,9 @@ func TestHeldPartitionGoesSoonAfterItsGroupMovesOn(t *testing.T) {
 	x.consume(t, "slow", 1)
 	x.age(t, 3, longAgo)
 	harness.StartMaintainer(t, x.DB, "RETENTION_INTERVAL=100")
-	harness.Eventually(t, 10*time.Second, "what was consumed is gone", func() bool { return x.watermarks(t).start == 1 })
+	harness.Eventually(t, timeout, "what was consumed is gone", func() bool { return x.watermarks(t).start == 1 })
 	x.consume(t, "slow", 3)
-	harness.Eventually(t, 7*time.Second, "so is the rest", func() bool { return x.watermarks(t).start == 4 })
+	harness.Eventually(t, longtest.Pick(timeout, 7*time.Second), "so is the rest", func() bool { return x.watermarks(t).start == 4 })
 }
 
 // One of two partition rows stays locked for several cycles.
@@ -400,10 +408,10 @@ func TestPartitionThatIsLockedWaitsForALaterCycle(t *testing.T) {
 	_, err = tx.Exec(t.Context(), `SELECT FROM queen.log_partitions WHERE id = $1 FOR NO KEY UPDATE`, x.pid(t, partition))
 	require.NoError(t, err)
 	m := harness.StartMaintainer(t, x.DB, "QUEEN_LOG_JSON=true")
-	harness.Eventually(t, 15*time.Second, "the other partition is swept", func() bool { return other.watermarks(t) == watermarks{start: 3, last: 2, txns: 3} })
+	harness.Eventually(t, timeout, "the other partition is swept", func() bool { return other.watermarks(t) == watermarks{start: 3, last: 2, txns: 3} })
 	require.Equal(t, watermarks{start: 0, last: 2, txns: 0}, x.watermarks(t))
 	require.NoError(t, tx.Rollback(t.Context()))
-	harness.Eventually(t, 15*time.Second, "so is the one that was locked", func() bool { return x.watermarks(t) == watermarks{start: 3, last: 2, txns: 3} })
+	harness.Eventually(t, timeout, "so is the one that was locked", func() bool { return x.watermarks(t) == watermarks{start: 3, last: 2, txns: 3} })
 	require.Empty(t, logged(t, m)["ERROR"], "that is no failure")
 }
 

@@ -2,7 +2,6 @@ package retention_test
 
 import (
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -17,7 +16,7 @@ func TestOnlyTheLatestLeaderReportsThatItLeads(t *testing.T) {
 	harness.Migrate(t, db)
 	lead := func() *harness.Maintainer {
 		m := harness.StartMaintainer(t, db, "RETENTION_INTERVAL=3600000")
-		harness.Eventually(t, 30*time.Second, "the maintainer has led a cycle", func() bool {
+		harness.Eventually(t, timeout, "the maintainer has led a cycle", func() bool {
 			return m.Metric(t, `queen_retention_cycles_total{outcome="idle"}`) == 1
 		})
 		return m

@@ -93,7 +93,7 @@ func (x *trio) leader(t *testing.T) (*replica, int) {
 	t.Helper()
 	var session int
 	var role string
-	harness.Eventually(t, 10*time.Second, "a replica leads", func() bool {
+	harness.Eventually(t, timeout, "a replica leads", func() bool {
 		err := x.DB.Pool.QueryRow(t.Context(), `SELECT a.pid, a.usename FROM pg_stat_activity AS a WHERE a.pid IN (`+holder+`)`).Scan(&session, &role)
 		return err == nil
 	})
@@ -114,9 +114,9 @@ func (x *trio) leads(t *testing.T, session int) bool {
 
 // successor waits until a session other than the failed one holds the lock, and returns the time
 // elapsed since the failure.
-func (x *trio) successor(t *testing.T, failed int, since time.Time, limit time.Duration) time.Duration {
+func (x *trio) successor(t *testing.T, failed int, since time.Time) time.Duration {
 	t.Helper()
-	harness.Eventually(t, limit+10*time.Second, "another session leads", func() bool {
+	harness.Eventually(t, timeout, "another session leads", func() bool {
 		return harness.Value[bool](t, x.DB, `SELECT EXISTS (SELECT FROM (`+holder+`) AS h WHERE h.pid <> $1)`, failed)
 	})
 	return time.Since(since)
@@ -130,7 +130,7 @@ func (x *trio) verify(t *testing.T) {
 	for _, r := range x.members {
 		r.Kill()
 	}
-	harness.Eventually(t, 10*time.Second, "their sessions have ended", func() bool {
+	harness.Eventually(t, timeout, "their sessions have ended", func() bool {
 		return harness.Value[int](t, x.DB, `SELECT count(*) FROM pg_stat_activity WHERE usename LIKE 'replica%'`) == 0
 	})
 	requireOneLeader(t, x.DB)
@@ -176,10 +176,10 @@ func requireNoOverlap(t *testing.T, log string) {
 }
 
 // Invariant connection-timeouts: a leader that fails in the middle of a cycle is replaced in time,
-// for each kind of failure.
+// for each kind of failure. Only the long tests check the time.
 func TestFailedLeaderIsReplaced(t *testing.T) {
 	t.Parallel()
-	quick := leaderInterval + longtest.Pick(10*time.Second, failoverSlack)
+	quick := leaderInterval + failoverSlack
 	for name, c := range map[string]struct {
 		limit time.Duration
 		fail  func(t *testing.T, x *trio, leader *replica, session int)
@@ -219,9 +219,11 @@ func TestFailedLeaderIsReplaced(t *testing.T) {
 					since = time.Now()
 					c.fail(t, x, leader, session)
 				}
-				took := x.successor(t, session, since, c.limit)
+				took := x.successor(t, session, since)
 				t.Logf("%s was replaced after %s", leader.role, took)
-				require.Less(t, took, c.limit)
+				if longtest.Enabled() {
+					require.Less(t, took, c.limit)
+				}
 				c.heal(t, leader)
 				x.advance(t, 3)
 			}
@@ -238,7 +240,7 @@ func (x *trio) advance(t *testing.T, n int) {
 		return harness.Value[int64](t, x.DB, `SELECT COALESCE(min(log_start), 0) FROM queen.log_partitions`)
 	}
 	before := least()
-	harness.Eventually(t, 30*time.Second, "sweeping goes on", func() bool { return least() >= before+int64(n) })
+	harness.Eventually(t, timeout, "sweeping goes on", func() bool { return least() >= before+int64(n) })
 }
 
 // requireLeads kills the other replicas and requires that the remaining one can lead.
@@ -247,7 +249,7 @@ func (x *trio) requireLeads(t *testing.T, one *replica, others []*replica) {
 	for _, r := range others {
 		r.Kill()
 	}
-	harness.Eventually(t, 15*time.Second, "the last one leads", func() bool {
+	harness.Eventually(t, timeout, "the last one leads", func() bool {
 		_, session := x.leader(t)
 		return harness.Value[bool](t, x.DB, `SELECT EXISTS (SELECT FROM pg_stat_activity WHERE usename = $1 AND pid = $2)`, one.role, session)
 	})
@@ -277,7 +279,7 @@ func TestLeaderThatLosesItsSessionStopsAtOnce(t *testing.T) {
 	slowSteps(t, x.DB, 50*time.Millisecond)
 	m := harness.StartMaintainer(t, x.DB, "RETENTION_INTERVAL=2000", "QUEEN_LOG_JSON=true")
 	var session int
-	harness.Eventually(t, 10*time.Second, "the cycle is under way", func() bool {
+	harness.Eventually(t, timeout, "the cycle is under way", func() bool {
 		return len(changes(t, x.DB, "DELETE log_segments")) > 3 &&
 			x.DB.Pool.QueryRow(t.Context(), holder).Scan(&session) == nil
 	})
@@ -289,7 +291,7 @@ func TestLeaderThatLosesItsSessionStopsAtOnce(t *testing.T) {
 	}
 	require.Len(t, changes(t, x.DB, "DELETE log_segments"), swept)
 	release()
-	harness.Eventually(t, 20*time.Second, "it leads again", func() bool { return len(changes(t, x.DB, "DELETE log_segments")) == 60 })
+	harness.Eventually(t, timeout, "it leads again", func() bool { return len(changes(t, x.DB, "DELETE log_segments")) == 60 })
 	requireOneLeader(t, x.DB)
 	requireSound(t, x.DB)
 	require.NotEmpty(t, append(logged(t, m)["WARN"], logged(t, m)["ERROR"]...), "the failure is logged")

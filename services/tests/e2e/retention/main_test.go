@@ -28,6 +28,9 @@ func TestMain(m *testing.M) {
 // partition is the partition that a test uses where one is enough.
 const partition = "part"
 
+// timeout ends a wait for something that never happens. It is no statement about speed.
+const timeout = 2 * time.Minute
+
 // longAgo exceeds every window that a test sets, unless the test says otherwise.
 const (
 	longAgo = 1000 * time.Hour
@@ -98,7 +101,7 @@ func (c *fixture) cycle(t *testing.T, env ...string) string {
 	}
 	number := c.sweep.begun.Add(1)
 	printed := ""
-	harness.Eventually(t, time.Minute, "a cycle completes", func() bool {
+	harness.Eventually(t, timeout, "a cycle completes", func() bool {
 		began := time.Now()
 		end := runOnce(t, c.DB, env...)
 		require.Zero(t, end.Code, "%+v", end)

@@ -120,7 +120,7 @@ func TestSegmentLeavesWhenItsWindowHasEnded(t *testing.T) {
 	x.together(t, 5)
 	pid := x.pid(t, partition)
 	stored := harness.Value[time.Time](t, x.DB, `SELECT created_at FROM queen.log_segments WHERE partition_id = $1`, pid)
-	harness.Eventually(t, 20*time.Second, "the segment is gone", func() bool {
+	harness.Eventually(t, timeout, "the segment is gone", func() bool {
 		x.cycle(t)
 		return x.watermarks(t).start > 0
 	})

@@ -44,8 +44,8 @@ func TestNoDeadlockAndNoLostWrite(t *testing.T) {
 	case <-t.Context().Done():
 	case <-time.After(2 * time.Minute):
 	}
-	harness.Eventually(t, time.Minute, "every kind of removal has happened", func() bool { return h.sawEveryKind(t) })
-	harness.Eventually(t, time.Minute, "a partition has been removed and made again", func() bool { return h.madeAgain(t) > 0 })
+	harness.Eventually(t, timeout, "every kind of removal has happened", func() bool { return h.sawEveryKind(t) })
+	harness.Eventually(t, timeout, "a partition has been removed and made again", func() bool { return h.madeAgain(t) > 0 })
 	x.stop()
 	x.requireProgress()
 	h.verify(t)
@@ -252,7 +252,7 @@ func TestPushThatMeetsACleanupIsStoredUnderANewID(t *testing.T) {
 		}
 		pushed <- err
 	}()
-	harness.Eventually(t, 10*time.Second, "the push waits for the partition", func() bool {
+	harness.Eventually(t, timeout, "the push waits for the partition", func() bool {
 		return harness.Value[bool](t, x.DB, `SELECT EXISTS (SELECT FROM pg_stat_activity WHERE datname = current_database()
 			AND application_name = 'queen-broker' AND wait_event_type = 'Lock')`)
 	})
