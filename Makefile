@@ -24,7 +24,8 @@ CONCURRENT_PACKAGES = $(shell go list $(addprefix ./pkg/,client/... collector hi
 RACE_PACKAGES = $(if $(filter 1,$(RACE)),$(CONCURRENT_PACKAGES))
 
 # Packages whose tests run the service binaries. The test cache does not track those binaries, so
-# these always run with -count=1. The compat and install suites have their own targets.
+# these always run with -count=1. They run one at a time (-p 1), because the load of one slows the
+# services of another until they time out. The compat and install suites have their own targets.
 SUITES         = ./services/tests/e2e
 CLUSTER_SUITES = $(addprefix ./services/tests/e2e/,retention sweeper rolling)
 FAILOVER_SUITE = ./services/tests/e2e/failover
@@ -36,8 +37,9 @@ TEST_BIN      := $(BIN)/test
 WITH_BINARIES := QUEEN_BROKER_BIN=$(TEST_BIN)/broker QUEEN_MAINTAINER_BIN=$(TEST_BIN)/maintainer QUEEN_SWEEPER_BIN=$(TEST_BIN)/sweeper \
 	QUEEN_CTL_BIN=$(TEST_BIN)/queenctl
 
-# `make lint` runs go vet, so the tests do not repeat it.
-GO_TEST := go test -vet=off
+# `make lint` runs go vet, so the tests do not repeat it. Go's default timeout of ten minutes is too
+# close to what the largest suite takes on a busy machine.
+GO_TEST := go test -vet=off -timeout 20m
 
 # Settings that disable an optimization. No response may depend on them.
 SWITCHES := QUEEN_HOTLIST=0 QUEEN_ACK_FUSION=0 QUEEN_ACK_REGISTRY=0 QUEEN_DEDUP_CACHE=0 QUEEN_POP_FUSION=0 QUEEN_HTTP_FAST_PATH=0 QUEEN_KV_FLIGHTS=-1
@@ -195,16 +197,16 @@ test: test-binaries ## Run the quick tests (RACE=1 uses the race detector on the
 
 .PHONY: test-cluster
 test-cluster: test-binaries ## Test several processes together: maintainers, sweepers, rolling restarts, failovers, three brokers
-	@$(WITH_BINARIES) $(GO_TEST) -count=1 -p 2 $(FAILOVER_SUITE) $(CLUSTER_SUITES)
+	@$(WITH_BINARIES) $(GO_TEST) -count=1 -p 1 $(FAILOVER_SUITE) $(CLUSTER_SUITES)
 	@$(WITH_BINARIES) QUEEN_TEST_BROKERS=3 QUEEN_TEST_AUTH=1 $(GO_TEST) -count=1 ./services/tests/e2e -run '$(CLUSTER_TESTS)'
 
 .PHONY: client-test
 client-test: test-binaries ## Test the Go SDK and queenctl against real brokers
-	@$(WITH_BINARIES) $(GO_TEST) -count=1 -p 2 $(CLIENT_SUITES)
+	@$(WITH_BINARIES) $(GO_TEST) -count=1 -p 1 $(CLIENT_SUITES)
 
 .PHONY: deploy-test
 deploy-test: test-binaries ## Test the manual, and the dashboards, alerts, runbooks and compose file in deploy/
-	@$(WITH_BINARIES) $(GO_TEST) -count=1 -p 2 $(DEPLOY_SUITES)
+	@$(WITH_BINARIES) $(GO_TEST) -count=1 -p 1 $(DEPLOY_SUITES)
 
 .PHONY: tools-test
 tools-test: test-binaries ## Test the local PostgreSQL, the test harness and the load generators
@@ -221,9 +223,10 @@ test-long: test-binaries ## Run the tests at full size, including the long and t
 test-binaries:
 	@go build -ldflags=-w -o $(TEST_BIN)/ ./services/broker ./services/maintainer ./services/sweeper ./services/queenctl
 
+# These tests compile code or run two versions of every service, so only a few may run at once.
 .PHONY: compat-test
 compat-test: ## Check that every release's data, binaries, Go API, routes, variables, metrics and chart values keep working
-	$(GO_TEST) -count=1 -timeout 30m ./services/tests/e2e/compat
+	$(GO_TEST) -count=1 -parallel 3 -timeout 30m ./services/tests/e2e/compat
 
 # A newer planner may sort rows and evaluate conditions in a different order, which exposes
 # procedures that depend on that order by accident.
@@ -236,7 +239,7 @@ test-postgres: ## Test the SQL on a newer PostgreSQL, which micromamba installs 
 	@command -v micromamba >/dev/null || { echo "micromamba must be on the PATH; or put a newer PostgreSQL on the PATH and run make test" >&2; exit 1; }
 	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && chmod 755 "$$dir" && \
 		micromamba create --yes --quiet --prefix "$$dir/env" --override-channels --channel conda-forge postgresql=$(PG_MAJOR) && \
-		export PATH="$$dir/env/bin:$$PATH" QUEEN_TEST_PG_MAJOR=$(PG_MAJOR) && postgres --version && $(GO_TEST) -count=1 -p 2 -timeout 20m -run '$(PG_RUN)' $(PG_TESTS)
+		export PATH="$$dir/env/bin:$$PATH" QUEEN_TEST_PG_MAJOR=$(PG_MAJOR) && postgres --version && $(GO_TEST) -count=1 -p 2 -run '$(PG_RUN)' $(PG_TESTS)
 
 .PHONY: chart-test
 chart-test: $(CHART_TOOLS) ## Check the Helm chart: unit tests, rendered manifests and documentation
