@@ -60,8 +60,8 @@ func TestRoutesVariablesAndMetricsAreKept(t *testing.T) {
 				require.Subset(t, was.logged, []string{"PG_DATABASE", "PG_DB"}, "settings and aliases are found")
 				requireCompatible(t, variableBreaks(was, readVariables(after.logs()[service], newSource)))
 			})
+			// Not parallel: the per-minute metrics would expire while it waits for other tests.
 			t.Run("metrics of the "+service, func(t *testing.T) {
-				t.Parallel()
 				was, is := newMetrics(oldSource), newMetrics(newSource)
 				require.NotEmpty(t, was.declared)
 				harness.Eventually(t, timeout, "the release shows its late metrics", func() bool {
