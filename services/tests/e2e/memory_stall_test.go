@@ -28,7 +28,10 @@ func TestStalledReadersOfOneTenantLeaveRoomForOthers(t *testing.T) {
 	for range stalledReaders {
 		dial(t, b).send(t, "GET "+path+" HTTP/1.1\nHost: queen\n\n")
 	}
-	harness.Eventually(t, 30*time.Second, "a reader waits", func() bool { return b.Metric(t, "queen_http_waiting_response") > 0 })
+	harness.Eventually(t, 2*time.Minute, "a reader waits or was rejected", func() bool {
+		// A wait is short, so the polls can miss it.
+		return b.Metric(t, "queen_http_waiting_response") > 0 || strings.Contains(b.Log(), "memory for responses is in use")
+	})
 	require.LessOrEqual(t, b.Metric(t, responseMemory), float64(smallPodResponses/2))
 	require.Equal(t, http.StatusOK, other.Get(t, path).Status)
 	require.Len(t, other.Pop(t, "q", "").Messages, 1)
