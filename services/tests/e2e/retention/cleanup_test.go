@@ -254,7 +254,8 @@ func TestCleanupRunsOnceAMinute(t *testing.T) {
 	harness.Eventually(t, timeout, "cycles go on", func() bool { return y.watermarks(t).start == 3 })
 	require.Equal(t, 1, x.partitions(t))
 	forgetClocks(t, x.DB)
-	harness.Eventually(t, timeout, "the second partition is removed", func() bool { return x.partitions(t) == 0 })
+	// Well under a minute, after which the cleanup would run in any case.
+	harness.Eventually(t, 30*time.Second, "the second partition is removed", func() bool { return x.partitions(t) == 0 })
 }
 
 // The test locks one of two partition rows, as a push does. The cycle must not wait for it.

@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 // partition is the partition that a test uses where one is enough.
 const partition = "part"
 
-// timeout ends a wait for something that never happens. It is no statement about speed.
+// timeout bounds a wait for a condition. Only a failing test waits that long.
 const timeout = 2 * time.Minute
 
 // longAgo exceeds every window that a test sets, unless the test says otherwise.
