@@ -168,7 +168,7 @@ archive: $(BIN)/packager ## Build only the release archive for this machine into
 
 .PHONY: install-test
 install-test: archive ## Install from the archive and from git outside the checkout, and run queen dev, queenctl and a program on the SDK
-	QUEEN_TEST_ARCHIVE=$(ARCHIVE) $(GO_TEST) -count=1 -timeout 20m ./services/tests/e2e/install
+	QUEEN_TEST_ARCHIVE=$(ARCHIVE) $(GO_TEST) -count=1 ./services/tests/e2e/install
 
 .PHONY: pin
 pin: ## Make the installable modules require their siblings at the last commit
