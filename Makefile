@@ -193,7 +193,7 @@ chart-e2e: $(BIN)/image $(BIN)/helm ## Install the chart into the cluster of KUB
 test: test-binaries ## Run the quick tests (RACE=1 uses the race detector on the concurrent packages)
 	@echo "unit and SQL tests"; $(GO_TEST) -p 4 $(filter-out $(RACE_PACKAGES),$(UNIT_PACKAGES))
 	$(if $(RACE_PACKAGES),@echo "with the race detector"; GORACE=atexit_sleep_ms=0 $(GO_TEST) -race -p 3 $(RACE_PACKAGES))
-	@echo "end-to-end suite"; $(WITH_BINARIES) $(GO_TEST) -count=1 $(SUITES)
+	@echo "end-to-end suite"; $(WITH_BINARIES) $(GO_TEST) -count=1 -parallel 12 $(SUITES) # few of these tests run a load
 
 .PHONY: test-cluster
 test-cluster: test-binaries ## Test several processes together: maintainers, sweepers, rolling restarts, failovers, three brokers

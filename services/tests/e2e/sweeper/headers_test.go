@@ -73,7 +73,7 @@ func TestHeaders(t *testing.T) {
 	harness.StartSweeper(t, b.DB, append(slices.Clone(quickAttempts), key, "QUEEN_SWEEPER_IDLE_MAX_SLEEP_MS=1000")...)
 	for name, run := range map[string]func(*testing.T, *harness.Broker, string){
 		"timers": timersKeepHeaders, "encryption": headersStayInTheClear, "spool": spoolKeepsHeaders, "ephemeral": ephemeralMessagesKeepHeaders,
-		"trace": traceIsPropagated, "trace-fast-path": traceIsPropagatedOnTheFastPath, "bounds": headersCountTowardsBounds,
+		"trace": traceIsPropagated, "trace-fast-path": traceIsPropagatedOnTheFastPath,
 	} {
 		t.Run(name, func(t *testing.T) { run(t, b, name) })
 	}
@@ -206,7 +206,9 @@ func traceIsPropagatedOnTheFastPath(t *testing.T, b *harness.Broker, q string) {
 }
 
 // The payloads are tiny, so only the headers can reach the bounds of a pop and of a page of timers.
-func headersCountTowardsBounds(t *testing.T, b *harness.Broker, q string) {
+// The test runs alone: beside tests with a load, a full page can exceed the statement timeout for timers.
+func TestHeadersCountTowardsBounds(t *testing.T) {
+	b, q := harness.StartOne(t), "bounds"
 	const count = 400 // of 48 KB each, because JSON escapes the characters
 	large := object{"k": strings.Repeat("\x01", 8000)}
 	for range count / 50 { // in segments that are much smaller than a response

@@ -24,9 +24,10 @@ const (
 	// startTimeout bounds building, initdb and the first boot.
 	startTimeout = 5 * time.Minute
 
-	// parallelTests is the number of tests that run at once. They mostly wait for a server, so the
-	// default of one per processor is too few.
-	parallelTests = "12"
+	// parallelTests is the number of tests that run at once. They often wait for a server, so the
+	// default of one per processor is too few. With more, the tests that run a load slow the others
+	// until the services' own timeouts expire.
+	parallelTests = "6"
 
 	dataPattern = "queen-e2e-data-"
 )
