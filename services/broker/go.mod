@@ -22,6 +22,7 @@ require (
 	github.com/pb33f/libopenapi-validator v0.16.3
 	github.com/queenmq/queen/pkg v0.0.0-00010101000000-000000000000
 	github.com/queenmq/queen/pkg/client v0.0.0-00010101000000-000000000000
+	github.com/queenmq/queen/services/internal v0.0.0-00010101000000-000000000000
 	github.com/stretchr/testify v1.12.1
 	go.opentelemetry.io/otel v1.47.0
 	go.opentelemetry.io/otel/metric v1.47.0
@@ -122,5 +123,6 @@ require (
 replace (
 	github.com/queenmq/queen/pkg => ../../pkg
 	github.com/queenmq/queen/pkg/client => ../../pkg/client
+	github.com/queenmq/queen/services/internal => ../internal
 	github.com/queenmq/queen/sql => ../../sql
 )

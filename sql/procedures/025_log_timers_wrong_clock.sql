@@ -1,6 +1,6 @@
 -- Repairing stored times after the clock was set back (invariant clock-set-back). A row that was written
 -- later than now counts as written now, and its deadline moves back with it. Brokers and sweepers call
--- these functions through pkg/clockwatch.
+-- these functions through services/internal/clockwatch.
 --
 -- Rows are compared with clock_timestamp(). An earlier reading would make a row that has just been
 -- committed look as if it were ahead. Each function changes at most p_limit rows of a table, and returns

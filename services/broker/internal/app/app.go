@@ -12,7 +12,6 @@ import (
 
 	"github.com/queenmq/queen/pkg/boot"
 	"github.com/queenmq/queen/pkg/buildinfo"
-	"github.com/queenmq/queen/pkg/clockwatch"
 	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/opsserver"
@@ -21,6 +20,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
+	"github.com/queenmq/queen/services/internal/clockwatch"
 )
 
 const serviceName = "queen-broker"

@@ -9,12 +9,12 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/queenmq/queen/pkg/clockwatch"
 	"github.com/queenmq/queen/pkg/encryption"
 	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/worker"
+	"github.com/queenmq/queen/services/internal/clockwatch"
 	"github.com/queenmq/queen/services/sweeper/internal/config"
 	"github.com/queenmq/queen/services/sweeper/internal/mesh"
 	"github.com/queenmq/queen/services/sweeper/internal/schedules"
