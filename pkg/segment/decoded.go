@@ -68,24 +68,6 @@ func (d *Decoded) Holds(start, take int) bool {
 	return start >= d.first && take >= 0 && start-d.first+take <= len(d.starts)
 }
 
-// Span returns the encoded size of the take frames that begin at index start. d must hold them.
-func (d *Decoded) Span(start, take int) int {
-	end := len(d.raw)
-	if next := start - d.first + take; next < len(d.starts) {
-		end = int(d.starts[next])
-	}
-	if take == 0 {
-		return 0
-	}
-	size := end - int(d.starts[start-d.first])
-	if d.headers != nil {
-		for _, h := range d.headers[start-d.first:][:take] {
-			size += headerSize(h)
-		}
-	}
-	return size
-}
-
 // Unpack is like Reader.Unpack for the frames that d holds. The frames passed to fn stay valid
 // after it returns.
 func (d *Decoded) Unpack(start, take int, fn func(index int, f Frame) error) error {

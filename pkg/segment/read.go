@@ -155,24 +155,3 @@ func (r *Reader) Frame(blob []byte, index int) (Frame, error) {
 	})
 	return found, err
 }
-
-// Count validates a whole segment and returns its number of frames. Bytes after the last complete
-// frame are ErrCorrupt.
-func (r *Reader) Count(blob []byte) (n int, err error) {
-	err = r.decoded(blob, func(raw []byte) error {
-		raw, headers := splitHeaders(raw)
-		for ; len(raw) > 0; n++ {
-			body, rest, err := cutBody(raw)
-			if err != nil {
-				return fmt.Errorf("frame %d: %w", n, err)
-			}
-			if _, err := parseBody(body); err != nil {
-				return fmt.Errorf("frame %d: %w", n, err)
-			}
-			raw = rest
-		}
-		_, err := headers.of(n)
-		return err
-	})
-	return n, err
-}

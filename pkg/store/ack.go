@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// AckRow acknowledges one whole batch in AckMulti.
+// AckRow acknowledges one whole batch in AckWhole.
 type AckRow struct {
 	PartitionID uuid.UUID
 	Group       string
@@ -70,14 +70,6 @@ func (s *Store) ack(ctx context.Context, name, call string, args ...any) (ackRes
 	return v, nil
 }
 
-// AckByHash is AckItems for items without offsets and a caller that reads no segments.
-// worker "" skips the lease check. statuses has the length of hashes; nil stands for all
-// completed.
-func (s *Store) AckByHash(ctx context.Context, pid uuid.UUID, group, worker string, hashes [][16]byte, statuses []AckStatus) (AckOutcome, error) {
-	report, err := s.AckItems(ctx, AckItems{CursorKey: CursorKey{pid, group}, Worker: worker, Hashes: hashes, Statuses: statuses})
-	return report.AckOutcome, err
-}
-
 // allCompleted reports whether the statuses of n messages are all completed; nil counts as that.
 // It returns false for a wrong number of statuses, which the database then rejects.
 func allCompleted(statuses []AckStatus, n int) bool {
@@ -90,15 +82,6 @@ func allCompleted(statuses []AckStatus, n int) bool {
 		}
 	}
 	return true
-}
-
-// Distinct reports whether no two hashes are equal.
-func Distinct(hashes [][16]byte) bool {
-	seen := make(map[[16]byte]struct{}, len(hashes))
-	for i := range hashes {
-		seen[hashes[i]] = struct{}{}
-	}
-	return len(seen) == len(hashes)
 }
 
 // joined concatenates hashes.
@@ -130,20 +113,6 @@ func texts(statuses []AckStatus) []string {
 	return list
 }
 
-// AckAt commits a leased batch up to an offset, or only releases the lease if ok is false
-// (log_ack_at_v1). The lease ends in either case.
-func (s *Store) AckAt(ctx context.Context, pid uuid.UUID, group, worker string, upto int64, ok bool, count int) (AckOutcome, error) {
-	v, err := s.ack(ctx, "ack position", `SELECT queen.log_ack_at_v1($1, $2, $3, $4, $5, $6)`, pid, group, worker, upto, ok, count)
-	return released(v), err
-}
-
-// Ack is AckAt for a partition addressed by names (log_ack_v1).
-func (s *Store) Ack(ctx context.Context, tenant uuid.UUID, queue, partition, group, worker string, upto int64, ok bool, count int) (AckOutcome, error) {
-	v, err := s.of(tenant).ack(ctx, "ack by name", `SELECT queen.log_ack_v1($1, $2, $3, $4, $5, $6, $7, $8)`,
-		queue, partition, group, worker, upto, ok, count, tenant)
-	return released(v), err
-}
-
 // released is the outcome of a positional ack, which ends the lease when it is
 // accepted.
 func released(v ackResult) AckOutcome {
@@ -152,18 +121,8 @@ func released(v ackResult) AckOutcome {
 	return out
 }
 
-// AckMulti commits many leased batches in one transaction (log_ack_multi_v1).
-// Outcomes are aligned with rows.
-func (s *Store) AckMulti(ctx context.Context, rows []AckRow) ([]AckOutcome, error) {
-	call, args := ackMulti(rows, false, true)
-	text, err := s.rawJSON(ctx, "ack batch", call, args...)
-	if err != nil {
-		return nil, err
-	}
-	return ackOutcomes(text, len(rows))
-}
-
-// AckWhole is AckMulti, except that it rejects a batch that is partly committed. Without wait, a
+// AckWhole commits many leased batches in one transaction (log_ack_multi_v1), and returns outcomes
+// that are aligned with rows. It rejects a batch that is partly committed. Without wait, a
 // locked cursor is rejected with AckBusy. A single row without Hashes always waits
 // (log_ack_at_v1), because it delays no other row.
 func (s *Store) AckWhole(ctx context.Context, rows []AckRow, wait bool) ([]AckOutcome, error) {
@@ -234,28 +193,26 @@ func (s *Store) Cursor(ctx context.Context, pid uuid.UUID, group string) (commit
 	return *at, true, nil
 }
 
-// RenewLease extends every live lease of a worker to at least seconds from now
-// (log_renew_lease_v1). expiresAt is the earliest resulting expiry in the API's format, or "" if
-// nothing was renewed. It scans all cursors; see RenewLanes.
-func (s *Store) RenewLease(ctx context.Context, worker string, seconds int) (renewed int, expiresAt string, err error) {
-	r, err := s.renew(ctx, `SELECT queen.log_renew_lease_v1($1, $2)`, worker, min(seconds, math.MaxInt32))
-	return r.Renewed, r.ExpiresAt, err
-}
-
-// RenewLanes is RenewLease restricted to the given cursors (log_renew_lanes_v1).
-func (s *Store) RenewLanes(ctx context.Context, worker string, seconds int, at []CursorKey) (renewed int, expiresAt string, err error) {
-	r, err := s.RenewCursors(ctx, worker, seconds, at, true)
-	return r.Renewed, r.ExpiresAt, err
+// BatchEnd returns the last offset of the batch that a worker holds under a live lease, if the
+// batch has count messages and none of them is committed (log_batch_end_v1).
+func (s *Store) BatchEnd(ctx context.Context, at CursorKey, worker string, count int) (end int64, ok bool, err error) {
+	var found *int64
+	err = s.scanOne(ctx, "read batch", `SELECT queen.log_batch_end_v1($1, $2, $3, $4)`, []any{at.PartitionID, at.Group, worker, count}, &found)
+	if err != nil || found == nil {
+		return 0, false, err
+	}
+	return *found, true, nil
 }
 
 // Renewal is the result of renewing a lease.
 type Renewal struct {
 	Renewed   int    `json:"renewed"`
 	Locked    int    `json:"locked"`    // cursors that were skipped
-	ExpiresAt string `json:"expiresAt"` // as for RenewLease
+	ExpiresAt string `json:"expiresAt"` // the earliest expiry in the API's format, or "" if nothing was renewed
 }
 
-// RenewCursors is RenewLanes. Without wait, it skips the cursors that another transaction has locked.
+// RenewCursors extends a worker's live leases on the given cursors to at least seconds from now
+// (log_renew_lanes_v1). Without wait, it skips the cursors that another transaction has locked.
 func (s *Store) RenewCursors(ctx context.Context, worker string, seconds int, at []CursorKey, wait bool) (Renewal, error) {
 	pids, groups := cursorColumns(at)
 	return s.renew(ctx, `SELECT queen.log_renew_lanes_v1($1, $2, $3, $4, $5)`, worker, min(seconds, math.MaxInt32), pids, groups, wait)

@@ -12,6 +12,8 @@ import (
 
 // Handover leases a partition again in the transaction that acknowledges its batch. It is for a
 // caller that has the next messages in memory.
+//
+// Deprecated: Only [Store.AckAndPop] uses it.
 type Handover struct {
 	Row          int    // index of the ack that releases the partition
 	Worker       string // becomes the lease id
@@ -23,12 +25,16 @@ type Handover struct {
 }
 
 // Next holds the claims that AckAndPop makes in the transaction of its acks.
+//
+// Deprecated: Only [Store.AckAndPop] uses it.
 type Next struct {
 	Handovers []Handover
 	Pops      []MultiPop
 }
 
 // NextServed is the result of a Next.
+//
+// Deprecated: Only [Store.AckAndPop] uses it.
 type NextServed struct {
 	// Handed has the last offset of the partition of each handover, or Refused.
 	Handed []int64
@@ -37,12 +43,16 @@ type NextServed struct {
 
 // Refused marks a handover that was rejected: the acknowledged batch is not the leased one,
 // another transaction has locked the cursor, or a claim would yield a different batch.
+//
+// Deprecated: Only [Store.AckAndPop] uses it.
 const Refused = -1
 
 // AckAndPop runs AckWhole, the handovers and a PopMulti for each pop in one transaction, so that
 // the claims can take the partitions that the acks release. A row whose handover is rejected is
 // not committed and gets AckBusy. A cursor may have one handover at most. If there are handovers,
 // no locked row is waited for.
+//
+// Deprecated: Use [Store.AckWhole] and then [Store.PopMulti].
 func (s *Store) AckAndPop(ctx context.Context, rows []AckRow, wait bool, next Next) ([]AckOutcome, NextServed, error) {
 	c, err := newAckAndPop(rows, wait, next)
 	if err != nil {

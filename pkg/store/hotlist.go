@@ -43,12 +43,6 @@ func (s *Store) HotlistRescan(ctx context.Context, r HotlistRing, after uuid.UUI
 	return refs, waits, err
 }
 
-// HotlistReseed is HotlistRescan without held partitions.
-func (s *Store) HotlistReseed(ctx context.Context, tenant uuid.UUID, queue, group string, after uuid.UUID, limit int) ([]PartitionRef, error) {
-	refs, _, err := s.HotlistRescan(ctx, HotlistRing{Tenant: tenant, Queue: queue, Group: group}, after, limit, 0)
-	return refs, err
-}
-
 // HotlistRing identifies the hot list of one group on one queue.
 type HotlistRing struct {
 	Tenant       uuid.UUID
@@ -103,11 +97,6 @@ type HotlistSight struct {
 	// PausedFor is how long the group stays paused in the whole queue, at most a year. It is 0 or
 	// less if the group is not paused.
 	PausedFor time.Duration
-}
-
-// HotlistWatch is HotlistWatchAhead without held partitions.
-func (s *Store) HotlistWatch(ctx context.Context, rings []HotlistRing, recheck [][]string, within time.Duration, limit int) (states []HotlistSight, err error) {
-	return s.HotlistWatchAhead(ctx, rings, recheck, within, limit, 0)
 }
 
 // HotlistWatchAhead returns, for each ring, the partitions of HotlistRecent and everything else that

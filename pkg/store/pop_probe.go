@@ -8,13 +8,6 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// HasPending reports whether a pop of the queue may find messages (log_has_pending_v1). It can
-// return a false positive.
-func (s *Store) HasPending(ctx context.Context, tenant uuid.UUID, queue, group string) (pending bool, err error) {
-	err = s.of(tenant).scanOne(ctx, "probe queue", `SELECT queen.log_has_pending_v1($1, $2, $3)`, []any{queue, group, tenant}, &pending)
-	return pending, err
-}
-
 // PopEstimate counts, up to limit, the messages that one wildcard pop could take now from the
 // given number of partitions (0: all) (log_pop_estimate_v1).
 func (s *Store) PopEstimate(ctx context.Context, tenant uuid.UUID, queue, group string, partitions, limit int) (n int, err error) {
@@ -23,28 +16,15 @@ func (s *Store) PopEstimate(ctx context.Context, tenant uuid.UUID, queue, group 
 	return n, err
 }
 
-// PartitionHasPending is HasPending for one partition
-// (log_partition_has_pending_v1).
+// PartitionHasPending reports whether a pop of the partition may find messages
+// (log_partition_has_pending_v1). It can return a false positive.
 func (s *Store) PartitionHasPending(ctx context.Context, tenant uuid.UUID, queue, partition, group string) (pending bool, err error) {
 	err = s.of(tenant).scanOne(ctx, "probe partition", `SELECT queen.log_partition_has_pending_v1($1, $2, $3, $4)`,
 		[]any{queue, partition, group, tenant}, &pending)
 	return pending, err
 }
 
-// LanesPending is PartitionHasPending for many partitions and groups. It returns the positions of
-// the existing partitions for which that is true.
-func (s *Store) LanesPending(ctx context.Context, keys []LaneGroup) ([]int, error) {
-	probes, err := s.ProbePartitions(ctx, keys)
-	found := []int{}
-	for i := range probes {
-		if probes[i].Pending {
-			found = append(found, i)
-		}
-	}
-	return found, err
-}
-
-// DiscoverHasPending is HasPending for the queues that carry the labels
+// DiscoverHasPending is PartitionHasPending for the queues that carry the labels
 // (log_discover_has_pending_v1).
 func (s *Store) DiscoverHasPending(ctx context.Context, tenant uuid.UUID, namespace, task, group string) (pending bool, err error) {
 	err = s.of(tenant).scanOne(ctx, "probe discovery", `SELECT queen.log_discover_has_pending_v1($1, $2, $3, $4)`,

@@ -118,15 +118,6 @@ func (s *Store) DedupStates(ctx context.Context, queries []DedupQuery, slack, ma
 	return states, err
 }
 
-// Lane is DedupStates for one partition. It returns false for an unknown queue.
-func (s *Store) Lane(ctx context.Context, tenant uuid.UUID, queue, partition string, slack int, known uuid.UUID, window int) (LaneState, bool, error) {
-	states, err := s.DedupStates(ctx, []DedupQuery{{Tenant: tenant, Queue: queue, Partition: partition, Known: known, Window: window}}, slack, 0)
-	if err != nil || states[0] == nil {
-		return LaneState{}, false, err
-	}
-	return states[0].LaneState, true, nil
-}
-
 // SidecarPage reads the sidecar rows after an offset that start within maxOffsets of the first,
 // without locking (log_sidecar_page_v1). An empty page means that no rows follow.
 func (s *Store) SidecarPage(ctx context.Context, pid uuid.UUID, after int64, maxOffsets int) (Sidecar, error) {

@@ -55,11 +55,6 @@ func (s *Store) Tasks(ctx context.Context, tenant uuid.UUID) (RawJSON, error) {
 	return s.of(tenant).rawJSON(ctx, "list tasks", `SELECT queen.get_tasks_v1($1)`, tenant)
 }
 
-// StatsOverview sums a tenant's refreshed statistics (get_stats_overview_v1).
-func (s *Store) StatsOverview(ctx context.Context, tenant uuid.UUID) (RawJSON, error) {
-	return s.of(tenant).rawJSON(ctx, "read the statistics", `SELECT queen.get_stats_overview_v1($1)`, tenant)
-}
-
 // Overview returns a tenant's overview (get_overview_v2). For the default tenant it covers the whole
 // installation, unless tenancy is on and another tenant has a queue.
 func (s *Store) Overview(ctx context.Context, tenant uuid.UUID) (RawJSON, error) {

@@ -34,6 +34,15 @@ func TestParseNotify(t *testing.T) {
 	}
 }
 
+func TestParseEnabled(t *testing.T) {
+	t.Parallel()
+	enabled, err := wire.ParseEnabled([]byte(`{"enabled":true}`))
+	require.NoError(t, err)
+	require.True(t, enabled)
+	_, err = wire.ParseEnabled([]byte(`{}`))
+	require.ErrorContains(t, err, "enabled (boolean) is required")
+}
+
 func TestMeshResponsesKeepTheirMemberNames(t *testing.T) {
 	t.Parallel()
 	for want, value := range map[string]any{

@@ -33,12 +33,6 @@ func ReadKVDelete(body []byte) ([]byte, Warnings, error) {
 	return kvMembers(ReadOptionalObject(body, kvDeleteNames))
 }
 
-// ParseKVPut is ReadKVPut without the warnings.
-func ParseKVPut(body []byte) ([]byte, error) { return withoutWarnings(ReadKVPut(body)) }
-
-// ParseKVDelete is ReadKVDelete without the warnings.
-func ParseKVDelete(body []byte) ([]byte, error) { return withoutWarnings(ReadKVDelete(body)) }
-
 func kvMembers(f *Fields) ([]byte, Warnings, error) {
 	for _, other := range f.others {
 		if name, ok := MatchWord(string(other), "op", "ns", "namespace", "key"); ok {
@@ -83,9 +77,6 @@ func ReadKVPage(body []byte) (KVPage, Warnings, error) {
 	}
 	return page, f.Warnings(), f.err
 }
-
-// ParseKVPage is ReadKVPage without the warnings.
-func ParseKVPage(body []byte) (KVPage, error) { return withoutWarnings(ReadKVPage(body)) }
 
 // keyText is like Text but rejects characters that PostgreSQL cannot store, because replacing them
 // would select other keys.
@@ -163,9 +154,4 @@ func ReadSwitchChange(body []byte) (SwitchChange, Warnings, error) {
 		return SwitchChange{}, nil, f.err
 	}
 	return c, f.Warnings(), nil
-}
-
-// ParseSwitchChange is ReadSwitchChange without the warnings.
-func ParseSwitchChange(body []byte) (SwitchChange, error) {
-	return withoutWarnings(ReadSwitchChange(body))
 }

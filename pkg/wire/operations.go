@@ -28,16 +28,6 @@ func ReadTimerOperations(body []byte) (Operations, Warnings, error) {
 	return readOperations(body, timerOperations.read)
 }
 
-// ParseOperations returns the array of operations from either form of the body, exactly as it was
-// sent.
-func ParseOperations(body []byte) (json.RawMessage, error) {
-	ops, _, err := readOperations(body, func(p *parser) (Operations, error) {
-		array, err := p.raw()
-		return Operations{Array: array}, err
-	})
-	return ops.Array, err
-}
-
 var (
 	operationsNames = NewNames("operations")
 	opNames         = NewNames("op")

@@ -69,9 +69,3 @@ func appendBool(dst []byte, v bool) []byte {
 	}
 	return append(dst, "false"...)
 }
-
-// AppendError renders the generic error envelope.
-func AppendError(dst []byte, text string) []byte {
-	dst = append(dst, `{"error":`...)
-	return append(appendString(dst, text), '}')
-}

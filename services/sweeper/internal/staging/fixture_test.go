@@ -141,12 +141,13 @@ func (f *fixture) frames(queue, partition string) (all []segment.Frame, sealed b
 	f.t.Helper()
 	reader, err := segment.NewReader(segment.MaxDecodedBytes)
 	require.NoError(f.t, err)
-	for _, blob := range value[[][]byte](f, `SELECT array_agg(s.blob ORDER BY s.base_offset) FROM queen.log_segments AS s
+	const inOrder = ` ORDER BY s.base_offset) FROM queen.log_segments AS s
 		JOIN queen.log_partitions AS p ON p.id = s.partition_id JOIN queen.queues AS q ON q.id = p.queue_id
-		WHERE q.name = $1 AND p.name = $2`, queue, partition) {
-		n, err := reader.Count(blob)
-		require.NoError(f.t, err)
-		require.NoError(f.t, reader.Unpack(blob, 0, n, func(_ int, frame segment.Frame) error {
+		WHERE q.name = $1 AND p.name = $2`
+	blobs := value[[][]byte](f, `SELECT array_agg(s.blob`+inOrder, queue, partition)
+	counts := value[[]int](f, `SELECT array_agg(s.end_offset - s.base_offset + 1`+inOrder, queue, partition)
+	for i, blob := range blobs {
+		require.NoError(f.t, reader.Unpack(blob, 0, counts[i], func(_ int, frame segment.Frame) error {
 			sealed = sealed || frame.Sealed
 			err := frame.Open(f.keys, new([]byte))
 			frame.TransactionID, frame.Payload, frame.Headers = strings.Clone(frame.TransactionID), bytes.Clone(frame.Payload), bytes.Clone(frame.Headers)
