@@ -1,10 +1,11 @@
-# Tasks for building, testing and running Queen. `make` or `make help` lists them.
+# Tasks for building, testing and running Queen. `make` or `make help` lists the main ones: those
+# with a `##` comment, under the `##@` headings. The others are parts of these, or rarely needed.
 
 SHELL       := bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
 
-MODULES  := sql pkg pkg/client services/broker services/maintainer services/queen services/queenctl services/sweeper services/tests charts/tests
+MODULES  := sql pkg pkg/client services/broker services/internal services/maintainer services/queen services/queenctl services/sweeper services/tests charts/tests
 PACKAGES := $(addsuffix /...,$(addprefix ./,$(MODULES)))
 BIN      := $(CURDIR)/.bin
 
@@ -79,8 +80,10 @@ CHART_TOOLS := $(addprefix $(BIN)/,helm helm-unittest helm-docs)
 HELM_DOCS   := $(BIN)/helm-docs --chart-search-root $(CHART) --sort-values-order file --log-level warn
 
 .PHONY: help
-help: ## List the targets
-	@awk 'BEGIN {FS = ":.*## "} /^[a-z-]+:.*## / {printf "  %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+help: # List the targets
+	@awk 'BEGIN {FS = ":.*## "} /^##@ / {print substr($$0, 5)} /^[a-z0-9-]+:.*## / {printf "  %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+
+##@ Run and build
 
 .PHONY: run
 run: ## Start PostgreSQL and Queen locally and check them with a first message (RESET=1 starts empty)
@@ -89,6 +92,20 @@ run: ## Start PostgreSQL and Queen locally and check them with a first message (
 .PHONY: demo
 demo: ## Start a local stack with an example shop and a few problems, for the dashboard (LARGE=1 adds 1,000 queues)
 	@go build -o $(BIN)/ ./services/queen ./services/tests/cmd/demo && exec $(BIN)/demo -queen $(BIN)/queen -dir .demo $(if $(LARGE),-large='$(LARGE)')
+
+.PHONY: build
+build: ## Build the services and queenctl into .bin/
+	@mkdir -p $(BIN)
+	@for s in $(SERVICES); do echo "build $$s"; \
+		go build -trimpath -tags $(TAGS) -ldflags '$(LDFLAGS)' -o $(BIN)/queen-$$s ./services/$$s || exit 1; done
+	@echo "build queenctl"; go build -trimpath -tags $(TAGS) -ldflags '$(LDFLAGS)' -o $(BIN)/ ./services/queenctl
+
+##@ Generate and check
+
+.PHONY: generate
+generate: ## Regenerate the committed files: option tables, the dashboard, and the chart's README and copies
+	go run ./services/tests/cmd/generate
+	@$(MAKE) --no-print-directory web chart-docs chart-files
 
 WEB := services/broker/web
 
@@ -100,94 +117,50 @@ $(WEB_PACKAGES): $(WEB)/package.json $(WEB)/package-lock.json
 	cd $(WEB) && npm ci
 
 .PHONY: web
-web: $(WEB_PACKAGES) ## Regenerate the dashboard's API types and built files, which are committed
+web: $(WEB_PACKAGES) # Regenerate the dashboard's API types and built files, which are committed
 	cd $(WEB) && npm run --silent types && npm run --silent build
 
+.PHONY: chart-docs
+chart-docs: $(CHART_TOOLS) # Write charts/queen/README.md from its template and the comments of the values
+	$(HELM_DOCS)
+
+.PHONY: chart-files
+chart-files: # Copy dashboards and alerts of deploy/ into the chart, which can read only its own files
+	@mkdir -p $(CHART)/files/dashboards
+	cp deploy/grafana/queen-*.json $(CHART)/files/dashboards/
+	cp deploy/prometheus/alerts.yaml $(CHART)/files/
+
+.PHONY: fmt
+fmt: $(GOLANGCI) ## Format the Go code
+	$(GOLANGCI) fmt $(PACKAGES)
+
+.PHONY: tidy
+tidy: ## Tidy the go.mod files
+	@for m in $(UNPINNED_MODULES) $(STANDALONE); do echo "tidy $$m"; (cd $$m && GOWORK=off go mod tidy); done
+
+.PHONY: lint
+lint: $(GOLANGCI) $(BIN)/actionlint ## Run golangci-lint, including go vet and the import rules, and actionlint
+	$(BIN)/actionlint .github/workflows/*.yml
+	GOGC=400 GOMEMLIMIT=3GiB $(GOLANGCI) run $(PACKAGES)
+	for m in $(STANDALONE); do (cd $$m && GOWORK=off $(GOLANGCI) run --config $(CURDIR)/.golangci.yml ./...); done
+
+.PHONY: verify
+verify: ## Check formatting, go.mod files, and that every module builds on its own
+	@out=$$(find $(MODULES) $(BUILDERS) -name node_modules -prune -o -name '*.go' -exec gofmt -l {} +); [ -z "$$out" ] || { echo "gofmt would change:"; echo "$$out"; exit 1; }
+	@for m in $(UNPINNED_MODULES); do echo "verify $$m"; \
+		(cd $$m && GOWORK=off go mod tidy -diff && GOWORK=off go build -ldflags=-w -o /dev/null ./...); done
+	@for m in $(STANDALONE); do echo "verify $$m"; (cd $$m && GOWORK=off go mod tidy -diff); done
+	@for f in deploy/grafana/queen-*.json; do cmp $$f $(CHART)/files/dashboards/$${f##*/} || exit 1; done
+	@cmp deploy/prometheus/alerts.yaml $(CHART)/files/alerts.yaml
+
 .PHONY: web-check
-web-check: $(WEB_PACKAGES) ## Run the dashboard's type checker and ESLint, and check that its generated files are current
+web-check: $(WEB_PACKAGES) # Run the dashboard's type checker and ESLint, and check that its generated files are current
 	cd $(WEB) && npm run --silent check
 	@cd $(WEB) && npm run --silent types -- --check || { echo "run make web to regenerate $(WEB)/src/api/schema.d.ts"; exit 1; }
 	@cd $(WEB) && npm run --silent build -- --logLevel warn --emptyOutDir --outDir $(BIN)/web-dist
 	@diff --recursive --brief $(WEB)/dist $(BIN)/web-dist || { echo "run make web to regenerate $(WEB)/dist"; exit 1; }
 
-.PHONY: web-test
-web-test: web-check ## Check the dashboard and test it in Chromium against a real stack (ARGS="queues --headed")
-	@go build -ldflags=-w -o $(TEST_BIN)/ ./services/queen
-	cd $(WEB) && QUEEN_BIN=$(TEST_BIN)/queen npm test --silent -- $(ARGS)
-
-.PHONY: build
-build: ## Build the services and queenctl into .bin/
-	@mkdir -p $(BIN)
-	@for s in $(SERVICES); do echo "build $$s"; \
-		go build -trimpath -tags $(TAGS) -ldflags '$(LDFLAGS)' -o $(BIN)/queen-$$s ./services/$$s || exit 1; done
-	@echo "build queenctl"; go build -trimpath -tags $(TAGS) -ldflags '$(LDFLAGS)' -o $(BIN)/ ./services/queenctl
-
-# Images get the chart's appVersion and the time of the last commit, so that the same commit gives
-# the same digests.
-IMAGE_VERSION     ?= $(shell awk '$$1 == "appVersion:" {gsub(/"/, "", $$2); print $$2}' $(CHART)/Chart.yaml)
-PLATFORMS         ?= linux/amd64,linux/arm64
-SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
-
-.PHONY: image
-image: $(BIN)/image ## Build the container images into .bin/images/, without a container engine (PLATFORMS=, IMAGE_VERSION=)
-	$(BIN)/image -source . -out $(BIN)/images -platforms $(PLATFORMS) -version $(IMAGE_VERSION) \
-		-revision $(COMMIT) -created $(SOURCE_DATE_EPOCH) $(IMAGES)
-
-.PHONY: image-test
-image-test: ## Test the size and content of the images
-	cd $(IMAGE) && GOWORK=off $(GO_TEST) -count=1 ./...
-
-DIST           ?= $(BIN)/dist
-DIST_PLATFORMS ?= linux/amd64,linux/arm64,darwin/amd64,darwin/arm64
-
-# The programs in the archives and the Debian packages, as NAME=PACKAGE.
-DIST_PROGRAMS := queen=./services/queen queenctl=./services/queenctl $(foreach s,broker maintainer sweeper,queen-$(s)=./services/$(s))
-
-DIST_VERSION = $(VERSION:v%=%)
-HOST         = $(shell go env GOHOSTOS)/$(shell go env GOHOSTARCH)
-ARCHIVE      = $(abspath $(DIST))/queen_$(DIST_VERSION)_$(subst /,_,$(HOST)).tar.gz
-PACKAGE      = $(BIN)/packager -out '$(DIST)' -version '$(DIST_VERSION)' -created $(SOURCE_DATE_EPOCH) -tags $(TAGS) -ldflags '$(LDFLAGS)'
-
-.PHONY: dist
-dist: $(BIN)/packager $(BIN)/nfpm $(BIN)/helm ## Build the archives, Debian packages, chart and checksums into .bin/dist/ (DIST=, DIST_PLATFORMS=, VERSION=)
-	@$(PACKAGE) -platforms '$(DIST_PLATFORMS)' -nfpm $(BIN)/nfpm -helm $(BIN)/helm $(DIST_PROGRAMS)
-
-.PHONY: build-windows
-build-windows: ## Build the three services and queenctl for Windows into .bin/windows/
-	@for s in $(filter-out queen,$(SERVICES)); do echo "build $$s"; CGO_ENABLED=0 GOOS=windows \
-		go build -trimpath -tags $(TAGS) -ldflags '$(LDFLAGS)' -o $(BIN)/windows/queen-$$s.exe ./services/$$s; done
-	@echo "build queenctl"; CGO_ENABLED=0 GOOS=windows go build -trimpath -tags $(TAGS) -ldflags '$(LDFLAGS)' -o $(BIN)/windows/ ./services/queenctl
-
-.PHONY: dist-test
-dist-test: ## Test the builder of the release files, and type-check the programs for Windows and macOS
-	cd $(PACKAGER) && GOWORK=off GOGC=400 $(GO_TEST) -count=1 ./...
-
-.PHONY: archive
-archive: $(BIN)/packager ## Build only the release archive for this machine into .bin/dist/ (DIST=)
-	@$(PACKAGE) -platforms $(HOST) $(DIST_PROGRAMS)
-
-.PHONY: install-test
-install-test: archive ## Install from the archive and from git outside the checkout, and run queen dev, queenctl and a program on the SDK
-	QUEEN_TEST_ARCHIVE=$(ARCHIVE) $(GO_TEST) -count=1 ./services/tests/e2e/install
-
-.PHONY: pin
-pin: ## Make the installable modules require their siblings at the last commit
-	go run ./services/tests/cmd/pin
-
-# The cluster test builds images for this machine's architecture under a new tag, because a cluster
-# keeps its cached image for a tag that it has seen.
-IMAGE_TAG ?= e2e-$(shell date +%s)
-E2E       := $(BIN)/chart-e2e
-
-.PHONY: chart-e2e
-chart-e2e: $(BIN)/image $(BIN)/helm ## Install the chart into the cluster of KUBECONFIG and test it there under load (IMAGE_LOADER=)
-	@rm -rf $(E2E) && mkdir -p $(E2E)
-	QUEEN_TEST_CLUSTER=1 go test -count=1 ./charts/tests/cluster -run Requirements
-	$(BIN)/image -source . -out $(E2E)/images -platforms linux/$$(go env GOARCH) -version $(IMAGE_TAG) -revision $(COMMIT)
-	$(BIN)/image -source . -out $(E2E)/images -platforms linux/$$(go env GOARCH) -version $(IMAGE_TAG) -revision $(COMMIT) \
-		queenmq/queen-soak=github.com/queenmq/queen/services/tests/cmd/soak \
-		queenmq/queen-test-proxy=github.com/queenmq/queen/charts/tests/cluster/proxy
-	QUEEN_TEST_CLUSTER=1 IMAGE_TAG=$(IMAGE_TAG) go test -count=1 -timeout 60m -v ./charts/tests/cluster -run Chart
+##@ Quick tests
 
 .PHONY: test
 test: test-binaries ## Run the quick tests (RACE=1 uses the race detector on the concurrent packages)
@@ -213,20 +186,67 @@ tools-test: test-binaries ## Test the local PostgreSQL, the test harness and the
 	@$(WITH_BINARIES) $(GO_TEST) -count=1 -p 3 $(TOOL_PACKAGES)
 	@cd $(COMPARE) && GOWORK=off $(GO_TEST) ./...
 
+# These tests compile code or run two versions of every service, so only a few may run at once.
+.PHONY: compat-test
+compat-test: ## Check that every release's data, binaries, Go API, routes, variables, metrics and chart values keep working
+	$(GO_TEST) -count=1 -parallel 3 -timeout 30m ./services/tests/e2e/compat
+
+.PHONY: web-test
+web-test: web-check ## Check the dashboard and test it in Chromium against a real stack (ARGS="queues --headed")
+	@go build -ldflags=-w -o $(TEST_BIN)/ ./services/queen
+	cd $(WEB) && QUEEN_BIN=$(TEST_BIN)/queen npm test --silent -- $(ARGS)
+
+.PHONY: chart-test
+chart-test: $(CHART_TOOLS) ## Check the Helm chart: unit tests, rendered manifests and documentation
+	@echo "unit tests of the templates"; $(BIN)/helm-unittest --strict $(CHART)
+	@echo "rendered manifests and rejected values"; $(GO_TEST) -count=1 ./charts/tests/... # the test cache does not track Helm
+	@echo "documentation of the values"; $(HELM_DOCS) --dry-run \
+		| diff --unified $(CHART)/README.md - || { echo "run make chart-docs to regenerate $(CHART)/README.md"; exit 1; }
+
+.PHONY: test-binaries
+test-binaries:
+	@go build -ldflags=-w -o $(TEST_BIN)/ ./services/broker ./services/maintainer ./services/sweeper ./services/queenctl
+
+##@ Long tests and benchmarks
+
 # One package runs at a time, because some long tests measure time or memory.
 .PHONY: test-long
 test-long: test-binaries ## Run the tests at full size, including the long and timing-bound ones
 	@QUEEN_TEST_LONG=1 $(WITH_BINARIES) $(GO_TEST) -count=1 -p 1 -timeout 60m $(UNIT_PACKAGES) $(TOOL_PACKAGES) $(SUITES) $(CLUSTER_SUITES) $(CLIENT_SUITES) $(DEPLOY_SUITES)
 	@QUEEN_TEST_LONG=1 $(MAKE) --no-print-directory test-failover image-test dist-test chart-test
 
-.PHONY: test-binaries
-test-binaries:
-	@go build -ldflags=-w -o $(TEST_BIN)/ ./services/broker ./services/maintainer ./services/sweeper ./services/queenctl
+.PHONY: test-faults
+test-faults: # Run the long tests of crashes, database outages, overload and a million partitions
+	QUEEN_TEST_LONG=1 go test -count=1 -timeout 20m ./services/tests/e2e -run 'Chaos|DatabaseFails|TwentyTimes|MillionPartitions|LockedPartitionDoesNotDelay'
 
-# These tests compile code or run two versions of every service, so only a few may run at once.
-.PHONY: compat-test
-compat-test: ## Check that every release's data, binaries, Go API, routes, variables, metrics and chart values keep working
-	$(GO_TEST) -count=1 -parallel 3 -timeout 30m ./services/tests/e2e/compat
+.PHONY: test-retention
+test-retention: # Run the long retention tests for deadlocks, lost writes and crashes
+	QUEEN_TEST_LONG=1 go test -count=1 -timeout 20m ./services/tests/e2e/retention
+
+.PHONY: test-sweeper
+test-sweeper: # Run the long sweeper tests for timers that fire twice or never
+	QUEEN_TEST_LONG=1 go test -count=1 -timeout 20m ./services/tests/e2e/sweeper
+
+.PHONY: test-rolling
+test-rolling: # Replace every process repeatedly under load and check for lost messages and errors
+	QUEEN_TEST_LONG=1 go test -count=1 -timeout 20m ./services/tests/e2e/rolling
+
+.PHONY: test-failover
+test-failover: test-binaries ## Install Patroni and etcd, fail over repeatedly under load, and report the time to the first delivery
+	@if ! { command -v patroni && command -v etcd && command -v pgrep; } >/dev/null; then .ci/install patroni python3-etcd etcd-server procps; fi
+	QUEEN_TEST_LONG=1 $(WITH_BINARIES) $(GO_TEST) -count=1 -timeout 45m -v -run Patroni $(FAILOVER_SUITE)
+
+.PHONY: test-engine
+test-engine: ## Run the end-to-end suite with three brokers, with tokens and tenants, and with each optimization switched off
+	QUEEN_TEST_BROKERS=3 go test -count=1 -timeout 20m ./services/tests/e2e
+	QUEEN_TEST_AUTH=1 go test -count=1 -timeout 20m ./services/tests/e2e
+	@for switch in $(SWITCHES); do echo "end-to-end suite with $$switch"; \
+		QUEEN_TEST_BROKER_ENV=$$switch go test -count=1 -timeout 20m ./services/tests/e2e || exit 1; done
+	QUEEN_TEST_BROKERS=3 QUEEN_TEST_BROKER_ENV="$(SWITCHES)" go test -count=1 -timeout 20m ./services/tests/e2e
+
+.PHONY: test-race
+test-race: ## Run every quick test with the race detector, in the service binaries too
+	QUEEN_TEST_RACE=1 go test -count=1 -race -timeout 30m $(PACKAGES)
 
 # A newer planner may sort rows and evaluate conditions in a different order, which exposes
 # procedures that depend on that order by accident.
@@ -241,49 +261,30 @@ test-postgres: ## Test the SQL on a newer PostgreSQL, which micromamba installs 
 		micromamba create --yes --quiet --prefix "$$dir/env" --override-channels --channel conda-forge postgresql=$(PG_MAJOR) && \
 		export PATH="$$dir/env/bin:$$PATH" QUEEN_TEST_PG_MAJOR=$(PG_MAJOR) && postgres --version && $(GO_TEST) -count=1 -p 2 -run '$(PG_RUN)' $(PG_TESTS)
 
-.PHONY: chart-test
-chart-test: $(CHART_TOOLS) ## Check the Helm chart: unit tests, rendered manifests and documentation
-	@echo "unit tests of the templates"; $(BIN)/helm-unittest --strict $(CHART)
-	@echo "rendered manifests and rejected values"; $(GO_TEST) -count=1 ./charts/tests/... # the test cache does not track Helm
-	@echo "documentation of the values"; $(HELM_DOCS) --dry-run \
-		| diff --unified $(CHART)/README.md - || { echo "run make chart-docs to regenerate $(CHART)/README.md"; exit 1; }
+FUZZTIME ?= 10s
 
-.PHONY: chart-docs
-chart-docs: $(CHART_TOOLS) ## Write charts/queen/README.md from its template and the comments of the values
-	$(HELM_DOCS)
+# go test fuzzes one function of one package at a time. A failure does not keep the others from running.
+.PHONY: fuzz
+fuzz: test-binaries ## Run every fuzz test for a short time (FUZZTIME=10s)
+	@found=$$(grep -rEo --include='*_test.go' --exclude-dir=node_modules '^func Fuzz[[:alnum:]_]*' $(MODULES) | sed 's|/[^/]*:func |:|' | sort -u); \
+	failed=; for f in $$found; do echo "fuzz $$f"; \
+		$(WITH_BINARIES) $(GO_TEST) -run '^$$' -fuzz "^$${f#*:}\$$" -fuzztime $(FUZZTIME) ./$${f%:*} || failed+=" $$f"; done; \
+	[ -z "$$failed" ] || { echo "failed:$$failed" >&2; exit 1; }
 
-.PHONY: test-engine
-test-engine: ## Run the end-to-end suite with three brokers, with tokens and tenants, and with each optimization switched off
-	QUEEN_TEST_BROKERS=3 go test -count=1 -timeout 20m ./services/tests/e2e
-	QUEEN_TEST_AUTH=1 go test -count=1 -timeout 20m ./services/tests/e2e
-	@for switch in $(SWITCHES); do echo "end-to-end suite with $$switch"; \
-		QUEEN_TEST_BROKER_ENV=$$switch go test -count=1 -timeout 20m ./services/tests/e2e || exit 1; done
-	QUEEN_TEST_BROKERS=3 QUEEN_TEST_BROKER_ENV="$(SWITCHES)" go test -count=1 -timeout 20m ./services/tests/e2e
+# The cluster test builds images for this machine's architecture under a new tag, because a cluster
+# keeps its cached image for a tag that it has seen.
+IMAGE_TAG ?= e2e-$(shell date +%s)
+E2E       := $(BIN)/chart-e2e
 
-.PHONY: test-faults
-test-faults: ## Run the long tests of crashes, database outages, overload and a million partitions
-	QUEEN_TEST_LONG=1 go test -count=1 -timeout 20m ./services/tests/e2e -run 'Chaos|DatabaseFails|TwentyTimes|MillionPartitions|LockedPartitionDoesNotDelay'
-
-.PHONY: test-retention
-test-retention: ## Run the long retention tests for deadlocks, lost writes and crashes
-	QUEEN_TEST_LONG=1 go test -count=1 -timeout 20m ./services/tests/e2e/retention
-
-.PHONY: test-sweeper
-test-sweeper: ## Run the long sweeper tests for timers that fire twice or never
-	QUEEN_TEST_LONG=1 go test -count=1 -timeout 20m ./services/tests/e2e/sweeper
-
-.PHONY: test-rolling
-test-rolling: ## Replace every process repeatedly under load and check for lost messages and errors
-	QUEEN_TEST_LONG=1 go test -count=1 -timeout 20m ./services/tests/e2e/rolling
-
-.PHONY: test-failover
-test-failover: test-binaries ## Install Patroni and etcd, fail over repeatedly under load, and report the time to the first delivery
-	@if ! { command -v patroni && command -v etcd && command -v pgrep; } >/dev/null; then .ci/install patroni python3-etcd etcd-server procps; fi
-	QUEEN_TEST_LONG=1 $(WITH_BINARIES) $(GO_TEST) -count=1 -timeout 45m -v -run Patroni $(FAILOVER_SUITE)
-
-.PHONY: test-race
-test-race: ## Run every quick test with the race detector, in the service binaries too
-	QUEEN_TEST_RACE=1 go test -count=1 -race -timeout 30m $(PACKAGES)
+.PHONY: chart-e2e
+chart-e2e: $(BIN)/image $(BIN)/helm ## Install the chart into the cluster of KUBECONFIG and test it there under load (IMAGE_LOADER=)
+	@rm -rf $(E2E) && mkdir -p $(E2E)
+	QUEEN_TEST_CLUSTER=1 go test -count=1 ./charts/tests/cluster -run Requirements
+	$(BIN)/image -source . -out $(E2E)/images -platforms linux/$$(go env GOARCH) -version $(IMAGE_TAG) -revision $(COMMIT)
+	$(BIN)/image -source . -out $(E2E)/images -platforms linux/$$(go env GOARCH) -version $(IMAGE_TAG) -revision $(COMMIT) \
+		queenmq/queen-soak=github.com/queenmq/queen/services/tests/cmd/soak \
+		queenmq/queen-test-proxy=github.com/queenmq/queen/charts/tests/cluster/proxy
+	QUEEN_TEST_CLUSTER=1 IMAGE_TAG=$(IMAGE_TAG) go test -count=1 -timeout 60m -v ./charts/tests/cluster -run Chart
 
 .PHONY: compare
 compare: ## Compare Queen with River, Redis, RabbitMQ and NATS, in about 25 minutes (ARGS="-only many -systems queen", ARGS=-list)
@@ -291,53 +292,78 @@ compare: ## Compare Queen with River, Redis, RabbitMQ and NATS, in about 25 minu
 	@exec $(BIN)/compare $(ARGS)
 
 .PHONY: bench
-bench: ## Benchmark the broker against its targets (ARGS="-quick -only w2,dedup", ARGS=-list)
+bench: # Benchmark the broker against its targets (ARGS="-quick -only w2,dedup", ARGS=-list)
 	@go run ./services/tests/cmd/bench $(ARGS)
 
 .PHONY: bench-retention
-bench-retention: ## Benchmark the maintainer against its targets (ARGS as for bench)
+bench-retention: # Benchmark the maintainer against its targets (ARGS as for bench)
 	@go run ./services/tests/cmd/bench -table retention -json .bin/bench-retention.json $(ARGS)
 
 .PHONY: bench-timers
-bench-timers: ## Benchmark timers and the sweeper against their targets (ARGS as for bench)
+bench-timers: # Benchmark timers and the sweeper against their targets (ARGS as for bench)
 	@go run ./services/tests/cmd/bench -table timers -json .bin/bench-timers.json $(ARGS)
 
 .PHONY: bench-kv
-bench-kv: ## Benchmark key/value state against its targets and pgbench (ARGS as for bench)
+bench-kv: # Benchmark key/value state against its targets and pgbench (ARGS as for bench)
 	@go run ./services/tests/cmd/bench -table kv -json .bin/bench-kv.json $(ARGS)
 
 .PHONY: bench-admin
-bench-admin: ## Benchmark management routes and scrapes on 5 million messages (ARGS as for bench)
+bench-admin: # Benchmark management routes and scrapes on 5 million messages (ARGS as for bench)
 	@go run ./services/tests/cmd/bench -table admin -json .bin/bench-admin.json $(ARGS)
 
-.PHONY: lint
-lint: $(GOLANGCI) $(BIN)/actionlint ## Run golangci-lint, including go vet and the import rules, and actionlint
-	$(BIN)/actionlint .github/workflows/*.yml
-	GOGC=400 GOMEMLIMIT=3GiB $(GOLANGCI) run $(PACKAGES)
-	for m in $(STANDALONE); do (cd $$m && GOWORK=off $(GOLANGCI) run --config $(CURDIR)/.golangci.yml ./...); done
+##@ Release
 
-.PHONY: fmt
-fmt: $(GOLANGCI) ## Format the Go code
-	$(GOLANGCI) fmt $(PACKAGES)
+# Images get the chart's appVersion and the time of the last commit, so that the same commit gives
+# the same digests.
+IMAGE_VERSION     ?= $(shell awk '$$1 == "appVersion:" {gsub(/"/, "", $$2); print $$2}' $(CHART)/Chart.yaml)
+PLATFORMS         ?= linux/amd64,linux/arm64
+SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
 
-.PHONY: tidy
-tidy: ## Tidy the go.mod files
-	@for m in $(UNPINNED_MODULES) $(STANDALONE); do echo "tidy $$m"; (cd $$m && GOWORK=off go mod tidy); done
+.PHONY: image
+image: $(BIN)/image ## Build the container images into .bin/images/, without a container engine (PLATFORMS=, IMAGE_VERSION=)
+	$(BIN)/image -source . -out $(BIN)/images -platforms $(PLATFORMS) -version $(IMAGE_VERSION) \
+		-revision $(COMMIT) -created $(SOURCE_DATE_EPOCH) $(IMAGES)
 
-.PHONY: verify
-verify: ## Check formatting, go.mod files, and that every module builds on its own
-	@out=$$(find $(MODULES) $(BUILDERS) -name node_modules -prune -o -name '*.go' -exec gofmt -l {} +); [ -z "$$out" ] || { echo "gofmt would change:"; echo "$$out"; exit 1; }
-	@for m in $(UNPINNED_MODULES); do echo "verify $$m"; \
-		(cd $$m && GOWORK=off go mod tidy -diff && GOWORK=off go build -ldflags=-w -o /dev/null ./...); done
-	@for m in $(STANDALONE); do echo "verify $$m"; (cd $$m && GOWORK=off go mod tidy -diff); done
-	@for f in deploy/grafana/queen-*.json; do cmp $$f $(CHART)/files/dashboards/$${f##*/} || exit 1; done
-	@cmp deploy/prometheus/alerts.yaml $(CHART)/files/alerts.yaml
+.PHONY: image-test
+image-test: # Test the size and content of the images
+	cd $(IMAGE) && GOWORK=off $(GO_TEST) -count=1 ./...
 
-.PHONY: chart-files
-chart-files: ## Copy dashboards and alerts of deploy/ into the chart, which can read only its own files
-	@mkdir -p $(CHART)/files/dashboards
-	cp deploy/grafana/queen-*.json $(CHART)/files/dashboards/
-	cp deploy/prometheus/alerts.yaml $(CHART)/files/
+DIST           ?= $(BIN)/dist
+DIST_PLATFORMS ?= linux/amd64,linux/arm64,darwin/amd64,darwin/arm64
+
+# The programs in the archives and the Debian packages, as NAME=PACKAGE.
+DIST_PROGRAMS := queen=./services/queen queenctl=./services/queenctl $(foreach s,broker maintainer sweeper,queen-$(s)=./services/$(s))
+
+DIST_VERSION = $(VERSION:v%=%)
+HOST         = $(shell go env GOHOSTOS)/$(shell go env GOHOSTARCH)
+ARCHIVE      = $(abspath $(DIST))/queen_$(DIST_VERSION)_$(subst /,_,$(HOST)).tar.gz
+PACKAGE      = $(BIN)/packager -out '$(DIST)' -version '$(DIST_VERSION)' -created $(SOURCE_DATE_EPOCH) -tags $(TAGS) -ldflags '$(LDFLAGS)'
+
+.PHONY: dist
+dist: $(BIN)/packager $(BIN)/nfpm $(BIN)/helm ## Build the archives, Debian packages, chart and checksums into .bin/dist/ (DIST=, DIST_PLATFORMS=, VERSION=)
+	@$(PACKAGE) -platforms '$(DIST_PLATFORMS)' -nfpm $(BIN)/nfpm -helm $(BIN)/helm $(DIST_PROGRAMS)
+
+.PHONY: archive
+archive: $(BIN)/packager # Build only the release archive for this machine into .bin/dist/ (DIST=)
+	@$(PACKAGE) -platforms $(HOST) $(DIST_PROGRAMS)
+
+.PHONY: build-windows
+build-windows: # Build the three services and queenctl for Windows into .bin/windows/
+	@for s in $(filter-out queen,$(SERVICES)); do echo "build $$s"; CGO_ENABLED=0 GOOS=windows \
+		go build -trimpath -tags $(TAGS) -ldflags '$(LDFLAGS)' -o $(BIN)/windows/queen-$$s.exe ./services/$$s; done
+	@echo "build queenctl"; CGO_ENABLED=0 GOOS=windows go build -trimpath -tags $(TAGS) -ldflags '$(LDFLAGS)' -o $(BIN)/windows/ ./services/queenctl
+
+.PHONY: dist-test
+dist-test: # Test the builder of the release files, and type-check the programs for Windows and macOS
+	cd $(PACKAGER) && GOWORK=off GOGC=400 $(GO_TEST) -count=1 ./...
+
+.PHONY: install-test
+install-test: archive ## Install from the archive and from git outside the checkout, and run queen dev, queenctl and a program on the SDK
+	QUEEN_TEST_ARCHIVE=$(ARCHIVE) $(GO_TEST) -count=1 ./services/tests/e2e/install
+
+.PHONY: pin
+pin: ## Make the installable modules require their siblings at the last commit
+	go run ./services/tests/cmd/pin
 
 $(BIN)/image: $(wildcard $(IMAGE)/*.go) $(IMAGE)/go.mod $(IMAGE)/go.sum
 	@mkdir -p $(BIN)
