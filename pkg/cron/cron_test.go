@@ -178,3 +178,22 @@ func TestOnlyIANAZonesAreAllowed(t *testing.T) {
 		require.ErrorContains(t, err, "an IANA name", name)
 	}
 }
+
+func FuzzAcceptedExpressionsBecomeDue(f *testing.F) {
+	for _, text := range []string{"* * * * *", "@daily", "30 2 * MAR sun", "*/7 1-5,23 29 2 *", "0 0 31 2 *"} {
+		f.Add(text, uint32(1_800_000_000))
+	}
+	zone, err := cron.Zone("Europe/Rome")
+	require.NoError(f, err)
+	f.Fuzz(func(t *testing.T, text string, seconds uint32) {
+		e, err := cron.Parse(text)
+		if err != nil {
+			return
+		}
+		stored, err := cron.Parse(e.String())
+		require.NoError(t, err)
+		after := time.Unix(int64(seconds), 0)
+		require.True(t, e.Next(after, zone).After(after))
+		require.Equal(t, e.Next(after, zone), stored.Next(after, zone))
+	})
+}

@@ -1,6 +1,7 @@
 package input
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -8,6 +9,7 @@ import (
 	"testing"
 	"testing/iotest"
 	"unicode/utf16"
+	"unicode/utf8"
 
 	"github.com/stretchr/testify/require"
 )
@@ -155,4 +157,19 @@ func TestAFileNamedJSONHoldsAnArrayOrLines(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, want, got)
 	}
+}
+
+func FuzzRecordsAreJSON(f *testing.F) {
+	for _, text := range []string{"{\"a\":1}\r\n2\n", "[\n{\"a\":\n1}, 2]", "a;b\n1;\"x\ny\"\n", inUTF16("\ufeffa,b\n1,2", true)} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		for _, format := range []Format{Detect, JSONLines, JSONArray, CSV} {
+			records, _ := readAll(strings.NewReader(text), Options{Format: format})
+			for _, record := range records {
+				_, data, _ := strings.Cut(record, " ")
+				require.True(t, json.Valid([]byte(data)) && utf8.ValidString(data), "%s: %q", format, data)
+			}
+		}
+	})
 }

@@ -149,3 +149,19 @@ func TestConcurrentWritersKeepTheirOrderWhileFilesAreDrained(t *testing.T) {
 	}
 	require.Equal(t, Stats{}, l.Stats())
 }
+
+func FuzzDecodedRecordsSurviveEncoding(f *testing.F) {
+	f.Add((&Message{}).appendBody(nil))
+	f.Add((&Message{Partition: Partition{Queue: "q"}, Frame: segment.Frame{HasTrace: true, Headers: []byte("{}"), Payload: []byte("1")}}).appendBody(nil))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		var m, again Message
+		if err := (&Record{body: body}).Decode(nil, &m); err != nil {
+			require.ErrorIs(t, err, ErrUnreadable)
+			return
+		}
+		encoded := m.appendBody(nil)
+		require.EqualValues(t, headerSize+len(encoded), m.size(nil))
+		require.NoError(t, (&Record{body: encoded}).Decode(nil, &again))
+		require.Equal(t, m, again)
+	})
+}
