@@ -17,27 +17,9 @@ defaults:
 
 jobs:
   check:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    uses: ./.github/workflows/check.yml
     permissions:
       contents: read
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          fetch-depth: 0 # the compatibility test builds the last release
-          persist-credentials: false
-      - uses: actions/setup-go@v6
-        with:
-          go-version-file: go.work
-          cache: false
-      - uses: actions/setup-node@v5
-        with:
-          node-version: 22
-          package-manager-cache: false
-      - run: .ci/run
-        env:
-          QUEEN_CHROMIUM: /usr/bin/google-chrome # part of the runner; Ubuntu's own Chromium is a snap
-      - run: make build-windows
 
   publish:
     needs: check
@@ -58,7 +40,7 @@ jobs:
           cache: false
 
       - name: Build everything before anything is published
-        run: make dist image "$PWD/.bin/crane" VERSION="$TAG" IMAGE_VERSION="${TAG#v}"
+        run: make build-windows dist image "$PWD/.bin/crane" VERSION="$TAG" IMAGE_VERSION="${TAG#v}"
 
       # The chart names its images without a registry, which means Docker Hub.
       - name: Publish the images
