@@ -131,9 +131,9 @@ func TestNewGroupGetsTheMessageThatCreatesItsPartition(t *testing.T) {
 	_, parked, err := e.pop.Begin(t.Context(), req)
 	require.NoError(t, err)
 	e.queued(item("q", "reply", "awaited"))
-	body, err := parked.Wait(t.Context())
+	result, err := parked.Wait(t.Context())
 	require.NoError(t, err)
-	require.Contains(t, string(body), "awaited")
+	require.Equal(t, "awaited", result.Messages()[0].TransactionID)
 }
 
 // A fused claim skips a partition in which the group has no cursor yet.

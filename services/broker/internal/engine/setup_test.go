@@ -266,12 +266,13 @@ func (e *engine) try(ctx context.Context, queue string, options ...option) ([]me
 	for _, o := range options {
 		o(&req)
 	}
-	body, err := e.pop.Pop(ctx, req)
-	if err != nil || body == nil {
-		return nil, err
+	result, err := e.pop.Pop(ctx, req)
+	defer result.Release()
+	var ms []message
+	for _, m := range result.Messages() {
+		ms = append(ms, message{m.ID, m.TransactionID, m.PartitionID, m.Partition, result.LeaseID, append([]byte(nil), m.Data...), m.Attempt})
 	}
-	var reply struct{ Messages []message }
-	return reply.Messages, json.Unmarshal(body, &reply)
+	return ms, err
 }
 
 func (e *engine) popped(queue string, options ...option) []message {

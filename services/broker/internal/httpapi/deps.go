@@ -31,15 +31,15 @@ type Pusher interface {
 	Push(ctx context.Context, tenant uuid.UUID, producerSub string, items []wire.PushItem) ([]wire.PushResult, error)
 }
 
-// Popper serves pops. A nil body means that there is nothing to deliver.
+// Popper serves pops. A nil result means that there is nothing to deliver.
 type Popper interface {
-	Pop(ctx context.Context, req pop.Request) ([]byte, error)
+	Pop(ctx context.Context, req pop.Request) (*pop.Result, error)
 }
 
 // Parker is a Popper whose waiting pops need no goroutine. Begin returns either the response or a
 // handle to the waiting pop.
 type Parker interface {
-	Begin(ctx context.Context, req pop.Request) ([]byte, *pop.Parked, error)
+	Begin(ctx context.Context, req pop.Request) (*pop.Result, *pop.Parked, error)
 }
 
 // Acker acknowledges delivered messages and extends leases.

@@ -12,6 +12,8 @@ import (
 
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/engine/ephemeral"
+	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 )
 
 // ephemeralPop handles GET /api/v1/ephemeral/pop.
@@ -26,29 +28,41 @@ func (a *API) ephemeralPop(c echo.Context) error {
 	}
 	a.warn(c, warnings)
 	req.Wait = a.caller(c).Wait(req.Wait)
-	body, err := a.deps.Ephemeral.TryPop(a.ephemeralCaller(c), req)
-	if body == nil && err == nil {
+	body, err := ephemeralBody(a.deps.Ephemeral.TryPop(a.ephemeralCaller(c), req))
+	if body.Bytes == nil && err == nil {
 		body, err = a.awaitEphemeralPop(c, req)
 	}
-	defer a.deps.Replies.Sent(body)
+	defer body.Release()
 	a.closeIfLeaving(c.Response()) // checked again, because the pop may have waited
 	if err != nil {
 		return err
 	}
-	return respond(c, http.StatusOK, body)
+	return respond(c, http.StatusOK, body.Bytes)
+}
+
+// ephemeralBody returns the body for the outcome of a pop. Brokers forward messages in the JSON that
+// clients get, so those are passed on unchanged.
+func ephemeralBody(p *ephemeral.Popped, err error) (pop.Buffer, error) {
+	if p == nil {
+		return pop.Buffer{}, err
+	}
+	if !p.Forwarded {
+		p.Buffer.Bytes = wire.AppendEphemeralPop(p.Buffer.Bytes, p.Queue, p.Epoch, p.Messages)
+	}
+	return p.Buffer, err
 }
 
 // awaitEphemeralPop runs a pop, and parks its connection if it waits longer than parkAfter.
-func (a *API) awaitEphemeralPop(c echo.Context, req wire.EphemeralPop) ([]byte, error) {
+func (a *API) awaitEphemeralPop(c echo.Context, req wire.EphemeralPop) (pop.Buffer, error) {
 	began, ctx, by := time.Now(), c.Request().Context(), a.ephemeralCaller(c)
 	if req.Wait <= parkAfter || !a.parking.canPark(c.Request()) {
-		return a.deps.Ephemeral.Pop(ctx, by, req)
+		return ephemeralBody(a.deps.Ephemeral.Pop(ctx, by, req))
 	}
 	// The names are parts of the request line, which can be much longer.
 	req.Queue, req.Partition, req.Group = strings.Clone(req.Queue), strings.Clone(req.Partition), strings.Clone(req.Group)
 	running, cancel := context.WithCancel(context.Background())
 	p := &runningPop{cancel: cancel, done: make(chan struct{})}
-	go func() { p.finish(a.deps.Ephemeral.Pop(running, by, req)) }() // the handler or the parked connection waits for it
+	go func() { p.finish(ephemeralBody(a.deps.Ephemeral.Pop(running, by, req))) }() // the handler or the parked connection waits for it
 	timer := time.NewTimer(parkAfter)
 	defer timer.Stop()
 	for {
@@ -61,7 +75,7 @@ func (a *API) awaitEphemeralPop(c echo.Context, req wire.EphemeralPop) ([]byte, 
 		case <-timer.C:
 			attrs := func() []slog.Attr { return []slog.Attr{slog.String(logging.KeyQueue, req.Queue)} }
 			if a.parking.park(c, p, attrs, began) {
-				return nil, errParked
+				return pop.Buffer{}, errParked
 			}
 		}
 	}
@@ -71,14 +85,14 @@ func (a *API) awaitEphemeralPop(c echo.Context, req wire.EphemeralPop) ([]byte, 
 type runningPop struct {
 	cancel context.CancelFunc
 	done   chan struct{} // closed when body and err are set
-	body   []byte
+	body   pop.Buffer
 	err    error
 
 	mu      sync.Mutex // protects respond and the closing of done
-	respond func(body []byte, err error)
+	respond func(body pop.Buffer, err error)
 }
 
-func (p *runningPop) finish(body []byte, err error) {
+func (p *runningPop) finish(body pop.Buffer, err error) {
 	p.cancel()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -90,7 +104,7 @@ func (p *runningPop) finish(body []byte, err error) {
 }
 
 // OnResult implements waitingPop.
-func (p *runningPop) OnResult(f func(body []byte, err error)) {
+func (p *runningPop) OnResult(f func(body pop.Buffer, err error)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	select {

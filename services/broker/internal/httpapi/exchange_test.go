@@ -66,11 +66,8 @@ func TestStalledReaderIsCutOffOnlyIfItsMemoryIsNeeded(t *testing.T) {
 	require.Equal(t, 1, strings.Count(res.Header.Get(wire.HeaderWarning), "zebra"), "the read ran twice")
 	require.Error(t, finish())
 
-	b.pop = func(context.Context, pop.Request) ([]byte, error) {
-		charge := total.Hold()
-		charge.Detach(largeResponse)
-		return make([]byte, largeResponse), nil
-	}
+	b.replies = pop.NewBufferPool(total)
+	b.pop = func(context.Context, pop.Request) ([]byte, error) { return make([]byte, largeResponse), nil }
 	finish = stallOn(b, "/api/v1/pop/queue/q")
 	all := total.Hold()
 	require.NoError(t, all.Grow(t.Context(), responseBudget))

@@ -8,13 +8,14 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/engine/fetch"
 )
 
 const fetchPath = "/api/v1/fetch"
 
-// Fetcher reads partitions from an offset. Its response is returned with Deps.Replies.Sent.
+// Fetcher reads partitions from an offset.
 type Fetcher interface {
-	Fetch(ctx context.Context, tenant uuid.UUID, req wire.Fetch) ([]byte, error)
+	Fetch(ctx context.Context, tenant uuid.UUID, req wire.Fetch, encoder fetch.Encoder) (*fetch.Result, error)
 }
 
 // fetch handles POST /api/v1/fetch. The memory of the request body is released before it waits.
@@ -30,11 +31,28 @@ func (a *API) fetch(c echo.Context) error {
 	a.warn(c, warnings)
 	caller := a.caller(c)
 	req.MaxWait = caller.Wait(req.MaxWait)
-	body, err := a.deps.Fetch.Fetch(c.Request().Context(), caller.Tenant, req)
-	defer a.deps.Replies.Sent(body)
+	result, err := a.deps.Fetch.Fetch(c.Request().Context(), caller.Tenant, req, fetchJSON{})
 	a.closeIfLeaving(c.Response()) // checked again, because the fetch may have waited
 	if err != nil {
 		return &callError{"fetch", err}
 	}
-	return respond(c, http.StatusOK, body)
+	defer result.Release()
+	return respond(c, http.StatusOK, result.Buffer.Bytes)
+}
+
+// fetchJSON renders the response to a fetch.
+type fetchJSON struct{}
+
+// Append implements fetch.Encoder.
+func (fetchJSON) Append(dst []byte, first bool, m *wire.FetchRecord) []byte {
+	return wire.AppendFetchRecord(dst, first, m)
+}
+
+// Finish implements fetch.Encoder.
+func (fetchJSON) Finish(dst []byte, r *fetch.Result) []byte {
+	entries := make([]wire.FetchResult, len(r.Entries))
+	for i := range entries {
+		entries[i] = r.Entries[i].FetchResult
+	}
+	return wire.AppendFetchResponse(dst, entries, r.Paused)
 }

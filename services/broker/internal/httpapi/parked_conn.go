@@ -15,6 +15,8 @@ import (
 
 	"github.com/labstack/echo/v4"
 	"golang.org/x/net/http/httpguts"
+
+	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 )
 
 // parkedConn is one parked connection. Its goroutine blocks in a read to detect a disconnect, and
@@ -32,7 +34,7 @@ type parkedConn struct {
 	header http.Header // of the response, as middleware and the handler left it; nil if empty
 
 	completed chan struct{}
-	body      []byte
+	body      pop.Buffer
 	err       error
 
 	mu   sync.Mutex // protects idle and the read deadline while idle; taken after parkedConns.mu
@@ -45,7 +47,7 @@ var longAgo = time.Unix(1, 0)
 func (s *parkedConn) run() {
 	defer s.owner.leave(s)
 	if !s.watch() {
-		s.releaseBody()
+		s.body.Release()
 		s.account(statusClientGone)
 		_ = s.conn.Close()
 		return
@@ -58,7 +60,7 @@ func (s *parkedConn) run() {
 }
 
 // complete receives the result of the pop. It runs on the goroutine that produced the result.
-func (s *parkedConn) complete(body []byte, err error) {
+func (s *parkedConn) complete(body pop.Buffer, err error) {
 	s.body, s.err = body, err
 	_ = s.conn.SetReadDeadline(longAgo) // before the close, or it could interrupt the read of the next request
 	close(s.completed)
@@ -88,7 +90,7 @@ func (s *parkedConn) reply() bool {
 	}
 	status, body := s.outcome()
 	defer s.account(status)
-	defer s.releaseBody()
+	defer s.body.Release()
 	if status == statusClientGone {
 		return false
 	}
@@ -116,12 +118,6 @@ func (s *parkedConn) write(head, body []byte) error {
 	return watch.write(body, send)
 }
 
-// releaseBody returns the response buffer to its pool.
-func (s *parkedConn) releaseBody() {
-	s.owner.api.deps.Replies.Sent(s.body)
-	s.body = nil
-}
-
 // outcome returns the status and body of the response, and sets Retry-After if it applies.
 func (s *parkedConn) outcome() (status int, body []byte) {
 	switch {
@@ -136,10 +132,10 @@ func (s *parkedConn) outcome() (status int, body []byte) {
 			s.header.Set(echo.HeaderRetryAfter, retryAfter())
 		}
 		return f.status, errorJSON(f)
-	case s.body == nil:
+	case s.body.Bytes == nil:
 		return http.StatusNoContent, nil
 	}
-	return http.StatusOK, s.body
+	return http.StatusOK, s.body.Bytes
 }
 
 // responseHead completes header and returns it with the status line.
@@ -161,7 +157,7 @@ func responseHead(status int, header http.Header, size int, stays bool) []byte {
 
 // next waits for the client to begin its next request.
 func (s *parkedConn) next() bool {
-	s.body, s.parked, s.logAttrs, s.header = nil, nil, nil, nil
+	s.parked, s.logAttrs, s.header = nil, nil, nil
 	if len(s.early) > 0 {
 		return true
 	}

@@ -12,6 +12,8 @@ import (
 
 	"github.com/labstack/echo/v4"
 	"go.opentelemetry.io/otel/trace"
+
+	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 )
 
 // parkAfter is how long a pop waits in its handler before its connection is parked. On a busy queue
@@ -28,7 +30,7 @@ var errParked = errors.New("parked")
 // waitingPop is a pop whose result is still to come.
 type waitingPop interface {
 	// OnResult calls f once with the result, at once if it is available.
-	OnResult(f func(body []byte, err error))
+	OnResult(f func(body pop.Buffer, err error))
 	// Cancel ends the wait because the client has disconnected.
 	Cancel()
 }

@@ -70,16 +70,17 @@ func (a *API) pop(c echo.Context, req pop.Request) error {
 	caller := a.caller(c)
 	req.Tenant, req.Query.Timeout = caller.Tenant, caller.Wait(req.Query.Timeout)
 	describePop(c.Request().Context(), &req)
-	body, err := a.runPop(c, req)
-	defer a.deps.Replies.Sent(body)
+	req.Encoder = new(popJSON)
+	body, err := popBody(a.runPop(c, req))
+	defer body.Release()
 	a.closeIfLeaving(c.Response()) // checked again, because the pop may have waited
 	switch {
 	case err != nil:
 		return err
-	case body == nil:
+	case body.Bytes == nil:
 		return noContent(c)
 	}
-	return respond(c, http.StatusOK, body)
+	return respond(c, http.StatusOK, body.Bytes)
 }
 
 // Consumers repeat the same query, so up to keptQueries parsed queries are cached. Requests longer
@@ -90,7 +91,7 @@ const (
 )
 
 // runPop runs a pop, and parks its connection if it waits longer than parkAfter.
-func (a *API) runPop(c echo.Context, req pop.Request) ([]byte, error) {
+func (a *API) runPop(c echo.Context, req pop.Request) (*pop.Result, error) {
 	began, ctx := time.Now(), c.Request().Context()
 	popper, ok := a.deps.Pop.(Parker)
 	if !ok || !a.parking.canPark(c.Request()) {
@@ -99,16 +100,21 @@ func (a *API) runPop(c echo.Context, req pop.Request) ([]byte, error) {
 		}
 		return a.deps.Pop.Pop(ctx, req)
 	}
-	body, parked, err := popper.Begin(ctx, req)
-	if parked == nil || parked.WaitFor(ctx, parkAfter) {
-		if parked != nil {
-			return parked.Wait(ctx)
-		}
-		return body, err
+	result, parked, err := popper.Begin(ctx, req)
+	if parked == nil {
+		return result, err
 	}
 	attrs := func() []slog.Attr { return popAttrs(new(parked.Request())) }
-	if a.parking.park(c, parked, attrs, began) {
+	if !parked.WaitFor(ctx, parkAfter) && a.parking.park(c, parkedPop{parked}, attrs, began) {
 		return nil, errParked
 	}
 	return parked.Wait(ctx)
+}
+
+// parkedPop is the waitingPop of a durable queue.
+type parkedPop struct{ *pop.Parked }
+
+// OnResult implements waitingPop.
+func (p parkedPop) OnResult(f func(body pop.Buffer, err error)) {
+	p.Parked.OnResult(func(r *pop.Result, err error) { f(popBody(r, err)) })
 }

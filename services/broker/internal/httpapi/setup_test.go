@@ -35,6 +35,7 @@ func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
 // recognisable values.
 type fakes struct {
 	push      func(ctx context.Context, items []wire.PushItem) ([]wire.PushResult, error)
+	replies   *pop.BufferPool // charged for the bodies of pop; may be nil
 	pop       func(ctx context.Context, req pop.Request) ([]byte, error)
 	ack       func(req wire.AckRequest) []wire.AckResult
 	ackErr    error // fails the whole ack request
@@ -101,7 +102,13 @@ type (
 func (f pushFake) Push(ctx context.Context, _ uuid.UUID, _ string, items []wire.PushItem) ([]wire.PushResult, error) {
 	return f.push(ctx, items)
 }
-func (f popFake) Pop(ctx context.Context, req pop.Request) ([]byte, error) { return f.pop(ctx, req) }
+func (f popFake) Pop(ctx context.Context, req pop.Request) (*pop.Result, error) {
+	body, err := f.pop(ctx, req)
+	if body == nil {
+		return nil, err
+	}
+	return &pop.Result{PopHeader: wire.PopHeader{PartitionsClaimed: 1}, Buffer: f.replies.Charge(body, new(f.replies.Budget().Hold()))}, err
+}
 func (f ackFake) Ack(_ context.Context, _ uuid.UUID, req wire.AckRequest) ([]wire.AckResult, error) {
 	return f.ack(req), f.ackErr
 }

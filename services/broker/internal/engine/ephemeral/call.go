@@ -57,7 +57,7 @@ type reply struct {
 	Size     int                     `json:",omitzero"` // of the body, which follows the JSON
 	Need     int                     `json:",omitzero"` // the pop took nothing, because it needs this much call.Room
 	Empty    bool                    `json:",omitzero"` // the body has no messages
-	body     []byte                  // the response to a pop, from Deps.Replies
+	popped   *Popped                 // travels as the body
 }
 
 // execute runs a call on this broker. It never forwards it.

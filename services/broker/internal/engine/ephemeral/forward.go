@@ -140,9 +140,9 @@ func (s *Service) exchange(ctx context.Context, to *cluster.Member, c *call) (r 
 	if err = json.Unmarshal(head, &r); err != nil || r.Size <= 0 {
 		return r, err
 	}
-	r.body = s.borrow(r.Size, &c.memory)[:r.Size]
-	if _, err := io.ReadFull(in, r.body); err != nil {
-		s.Replies.Sent(r.body)
+	r.popped = &Popped{Forwarded: true, Buffer: s.Replies.Charge(s.Replies.Get(r.Size)[:r.Size], &c.memory)}
+	if _, err := io.ReadFull(in, r.popped.Buffer.Bytes); err != nil {
+		r.popped.Release()
 		return reply{}, fmt.Errorf("read the messages: %w", err)
 	}
 	return r, nil
@@ -169,16 +169,20 @@ func (s *Service) serveCall(w http.ResponseWriter, req *http.Request) {
 		run = s.popForPeer
 	}
 	r, err := run(ctx, c)
-	defer s.Replies.Sent(r.body)
+	defer r.popped.Release()
 	if err != nil && !errors.As(err, &r.Error) {
 		r.Error = wire.EphemeralErrorf(wire.CodeEphemeralUnavailable, "the broker that owns the queue could not serve the request")
 	}
-	r.Size = len(r.body)
+	var body []byte
+	if p := r.popped; p != nil {
+		body = wire.AppendEphemeralPop(p.Buffer.Bytes, p.Queue, p.Epoch, p.Messages)
+	}
+	r.Size = len(body)
 	_ = conn.SetWriteDeadline(time.Now().Add(callTimeout))
 	out := json.NewEncoder(w)
 	out.SetEscapeHTML(false) // escapes could make a list of names six times as long
 	if out.Encode(&r) == nil {
-		_, _ = w.Write(r.body) // the peer reports a reply that is cut off
+		_, _ = w.Write(body) // the peer reports a reply that is cut off
 	}
 }
 

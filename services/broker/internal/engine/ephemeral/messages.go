@@ -8,6 +8,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/engine/ephemeral/rings"
+	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 	"github.com/queenmq/queen/services/broker/internal/limits/budget"
 )
 
@@ -29,9 +30,27 @@ func (s *Service) Ack(ctx context.Context, by Caller, acks wire.EphemeralAcks) (
 	return r.Outcomes, err
 }
 
+// Popped is the result of a pop. The caller releases it.
+type Popped struct {
+	Queue, Epoch string
+	Messages     []wire.EphemeralMessage // their payloads belong to the queue and must not be changed
+	// Buffer is empty, and has room for the encoded messages.
+	Buffer pop.Buffer
+	// Forwarded means that another broker owns the queue. Only Buffer is set then. It holds the messages
+	// as they pass between brokers, in the format of wire.AppendEphemeralPop.
+	Forwarded bool
+}
+
+// Release returns the memory of the result to the budget.
+func (p *Popped) Release() {
+	if p != nil {
+		p.Buffer.Release()
+	}
+}
+
 // TryPop admits a pop, and serves it if that needs no wait, no reservation and no other broker. If
-// it returns no body and no error, the caller goes on with Pop.
-func (s *Service) TryPop(by Caller, req wire.EphemeralPop) ([]byte, error) {
+// it returns no result and no error, the caller goes on with Pop.
+func (s *Service) TryPop(by Caller, req wire.EphemeralPop) (*Popped, error) {
 	if err := s.gate.admit(by.Tenant); err != nil || s.Replies.Budget().Overdrawn() {
 		return nil, err
 	}
@@ -43,11 +62,11 @@ func (s *Service) TryPop(by Caller, req wire.EphemeralPop) ([]byte, error) {
 	case err != nil:
 		return nil, err
 	}
-	return s.render(req.Queue, messages, new(s.Replies.Budget().Hold())), nil
+	return s.popped(req.Queue, messages, new(s.Replies.Budget().Hold())), nil
 }
 
-// Pop returns the response to a pop that TryPop has admitted. A wait ends when ctx does.
-func (s *Service) Pop(ctx context.Context, by Caller, req wire.EphemeralPop) ([]byte, error) {
+// Pop returns the result of a pop that TryPop has admitted. A wait ends when ctx does.
+func (s *Service) Pop(ctx context.Context, by Caller, req wire.EphemeralPop) (*Popped, error) {
 	wait := ctx
 	if req.Wait > 0 {
 		var cancel context.CancelFunc
@@ -57,9 +76,9 @@ func (s *Service) Pop(ctx context.Context, by Caller, req wire.EphemeralPop) ([]
 	}
 	r, err := s.popWithinBudget(wait, &call{Caller: by, Verb: verbPop, Queue: req.Queue, Pop: req}, s.onOwner)
 	if err != nil && wait.Err() != nil && ctx.Err() == nil { // this broker is stopping
-		return s.render(req.Queue, nil, new(s.Replies.Budget().Hold())), nil
+		return s.popped(req.Queue, nil, new(s.Replies.Budget().Hold())), nil
 	}
-	return r.body, err
+	return r.popped, err
 }
 
 func (s *Service) popHere(ctx context.Context, c *call) (reply, error) {
@@ -70,7 +89,7 @@ func (s *Service) popHere(ctx context.Context, c *call) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
-	return reply{body: s.render(c.Queue, messages, &c.memory), Empty: len(messages) == 0}, nil
+	return reply{popped: s.popped(c.Queue, messages, &c.memory), Empty: len(messages) == 0}, nil
 }
 
 // popAllowance lets a pop with a reservation take a shorter batch, so that it does not start again
@@ -81,6 +100,7 @@ func (s *Service) popAllowance(tenant uuid.UUID, room int) rings.Allowance {
 	return allowed
 }
 
-func (s *Service) render(queue string, messages []wire.EphemeralMessage, reserved *budget.Hold) []byte {
-	return wire.AppendEphemeralPop(s.borrow(wire.EphemeralPopSize(queue, messages), reserved), queue, s.rings.Epoch(), messages)
+func (s *Service) popped(queue string, messages []wire.EphemeralMessage, reserved *budget.Hold) *Popped {
+	room := s.Replies.Get(wire.EphemeralPopSize(queue, messages))
+	return &Popped{Queue: queue, Epoch: s.rings.Epoch(), Messages: messages, Buffer: s.Replies.Charge(room, reserved)}
 }

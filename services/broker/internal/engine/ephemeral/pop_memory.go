@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/limits/budget"
 )
 
 // A waiting pop holds no memory for its response, and one push can wake thousands of them. So a pop
@@ -20,7 +19,7 @@ const (
 )
 
 // The memory of a waiting pop beyond that of its connection, in bytes. Unlike a pop of a durable
-// queue it keeps a goroutine, and a forwarded one also an HTTP/2 stream on both brokers.
+// queue it keeps a goroutine, and a forwarded one also an open call on both brokers.
 const (
 	ownerWaitBytes     = 24 << 10
 	forwarderWaitBytes = 40 << 10
@@ -44,7 +43,7 @@ func (s *Service) popWithinBudget(ctx context.Context, c *call, run func(context
 		case r.Need > 0:
 			c.Room, c.Pop.Wait = r.Need, 0
 		case r.Empty && c.Room > smallResponse && left > 0: // another pop was faster
-			s.Replies.Sent(r.body)
+			r.popped.Release()
 			c.Room, c.Pop.Wait = smallResponse, left
 		default:
 			return r, nil
@@ -77,14 +76,6 @@ func (s *Service) reserve(ctx context.Context, c *call, wait time.Duration) erro
 		return responses.AwaitRepayment(ctx)
 	}
 	return c.memory.Grow(ctx, int64(s.Replies.Capacity(c.Room)))
-}
-
-// borrow returns a buffer for a response. It turns the reservation into a charge that lasts until
-// Replies.Sent.
-func (s *Service) borrow(size int, reserved *budget.Hold) []byte {
-	buf := s.Replies.Get(size)
-	reserved.Detach(int64(cap(buf)))
-	return buf
 }
 
 // places returns how many parked pops take the memory of a connection and of that many further bytes.

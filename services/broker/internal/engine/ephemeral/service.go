@@ -61,7 +61,7 @@ type Deps struct {
 	Store   Store
 	Cluster *cluster.Cluster
 	Parking Parking
-	// Replies lends the responses of pops, which the caller returns with Replies.Sent.
+	// Replies lends the buffers of pops.
 	Replies *pop.BufferPool
 	Meter   metric.Meter
 	Logger  *slog.Logger

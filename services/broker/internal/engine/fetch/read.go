@@ -50,16 +50,18 @@ type read struct {
 	*Service
 	tenant  uuid.UUID
 	entries []store.FetchEntry
+	encoder Encoder
 
 	reply, segments budget.Hold
-	results         []wire.FetchResult
-	records         []byte // of all entries, in the order in which they were served
-	count           int    // of records
-	opened          []byte // the current payload, if it was encrypted
+	results         []Entry
+	records         []byte           // of all entries, in the order in which they were served
+	count           int              // of records
+	record          wire.FetchRecord // the current one; a local variable would escape through the encoder
+	opened          []byte           // the current payload, if it was encrypted
 }
 
-func (s *Service) newRead(tenant uuid.UUID, entries []wire.FetchEntry) *read {
-	r := &read{Service: s, tenant: tenant, entries: make([]store.FetchEntry, len(entries)), reply: s.Replies.Budget().Hold(), segments: s.Decoding.Hold()}
+func (s *Service) newRead(tenant uuid.UUID, entries []wire.FetchEntry, encoder Encoder) *read {
+	r := &read{Service: s, tenant: tenant, encoder: encoder, entries: make([]store.FetchEntry, len(entries)), reply: s.Replies.Budget().Hold(), segments: s.Decoding.Hold()}
 	for i, e := range entries {
 		r.entries[i] = store.FetchEntry(e)
 	}
@@ -76,7 +78,7 @@ func (r *read) release() {
 
 // decided reports whether an entry has records or an error.
 func (r *read) decided() bool {
-	return r.count > 0 || slices.ContainsFunc(r.results, func(e wire.FetchResult) bool { return e.Error != "" })
+	return r.count > 0 || slices.ContainsFunc(r.results, func(e Entry) bool { return e.Error != "" })
 }
 
 // run reads all entries. It starts at a random one, so that the same entries cannot use up every response.
@@ -111,7 +113,7 @@ func (r *read) reserve(ctx context.Context, segments int64) error {
 	return r.Replies.Budget().AwaitRepayment(ctx)
 }
 
-// attempt runs the statement and renders its result, unless it needs more memory for a segment.
+// attempt runs the statement and decodes its result, unless it needs more memory for a segment.
 func (r *read) attempt(ctx context.Context, first int) (need int64, err error) {
 	leave, err := r.Admission.Acquire(ctx, admission.Pop)
 	if err != nil {
@@ -127,7 +129,7 @@ func (r *read) attempt(ctx context.Context, first int) (need int64, err error) {
 	if err != nil || need > 0 {
 		return need, err
 	}
-	r.render(ctx, fetched, limits)
+	r.decode(ctx, fetched, limits)
 	r.segments.Release()
 	return 0, nil
 }
@@ -148,15 +150,15 @@ func (r *read) limits(first int) store.FetchLimits {
 	return store.FetchLimits{First: first, Bytes: bytes, Memory: freeMemory + r.segments.Extend(3*bytes)}
 }
 
-// render turns the result of the statement into r.results.
-func (r *read) render(ctx context.Context, fetched []store.Fetched, limits store.FetchLimits) {
-	r.results = make([]wire.FetchResult, len(fetched))
+// decode turns the result of the statement into r.results.
+func (r *read) decode(ctx context.Context, fetched []store.Fetched, limits store.FetchLimits) {
+	r.results = make([]Entry, len(fetched))
 	r.records = r.Replies.Get(int(min(estimate(fetched), limits.Bytes)))
 	spans := make([][2]int, len(fetched))
 	for n := range fetched {
 		i := (limits.First + n) % len(fetched)
 		spans[i][0] = len(r.records)
-		r.results[i] = r.renderEntry(ctx, &r.entries[i], &fetched[i], int(limits.Bytes))
+		r.results[i] = r.decodeEntry(ctx, &r.entries[i], &fetched[i], int(limits.Bytes))
 		spans[i][1] = len(r.records)
 	}
 	for i, span := range spans {
@@ -177,9 +179,9 @@ func estimate(fetched []store.Fetched) (n int64) {
 	return n
 }
 
-// renderEntry appends the records of an entry to r.records, and returns the rest of its result.
-func (r *read) renderEntry(ctx context.Context, e *store.FetchEntry, f *store.Fetched, limit int) wire.FetchResult {
-	result := wire.FetchResult{Queue: e.Queue, Partition: e.Partition, HasWatermarks: f.State != store.FetchUnknown, High: f.High, Start: f.Start}
+// decodeEntry appends the records of an entry to r.records, and returns the rest of its result.
+func (r *read) decodeEntry(ctx context.Context, e *store.FetchEntry, f *store.Fetched, limit int) Entry {
+	result := Entry{FetchResult: wire.FetchResult{Queue: e.Queue, Partition: e.Partition, HasWatermarks: f.State != store.FetchUnknown, High: f.High, Start: f.Start}}
 	var damage error
 	switch f.State {
 	case store.FetchUnknown:
@@ -191,7 +193,7 @@ func (r *read) renderEntry(ctx context.Context, e *store.FetchEntry, f *store.Fe
 	case store.FetchMissing:
 		damage = errors.New("its segment is missing")
 	case store.FetchReady:
-		damage = r.renderRecords(e, f, limit)
+		damage = r.decodeRecords(&result, e, f, limit)
 	case store.FetchEmpty:
 	}
 	if damage != nil {
@@ -202,10 +204,10 @@ func (r *read) renderEntry(ctx context.Context, e *store.FetchEntry, f *store.Fe
 	return result
 }
 
-// renderRecords appends records until the entry's share or the limit of the response is reached. The
+// decodeRecords appends records until the entry's share or the limit of the response is reached. The
 // first record of an entry may exceed the former, and the first of the response the latter. Damage is
 // an error only at the entry's offset, so that a reader gets everything before it.
-func (r *read) renderRecords(e *store.FetchEntry, f *store.Fetched, limit int) error {
+func (r *read) decodeRecords(result *Entry, e *store.FetchEntry, f *store.Fetched, limit int) error {
 	began, next := len(r.records), e.Offset
 	for i := range f.Segments {
 		s := &f.Segments[i]
@@ -217,15 +219,16 @@ func (r *read) renderRecords(e *store.FetchEntry, f *store.Fetched, limit int) e
 			if next > e.Offset {
 				end = min(limit, began+int(f.Share))
 			}
-			record := wire.FetchRecord{
+			r.record = wire.FetchRecord{
 				Offset: next, TransactionID: frame.TransactionID, Payload: store.AsJSON(frame.Payload), Headers: frame.Headers, StoredAt: s.CreatedAt,
 			}
-			if !r.add(&record, next == e.Offset, end) {
+			if !r.add(result, next == e.Offset, end) {
 				return errFull
 			}
 			next++
 			return nil
 		})
+		r.record = wire.FetchRecord{} // it would keep the decoded segment in memory
 		if errors.Is(err, errFull) || err != nil && next > e.Offset {
 			return nil
 		}
@@ -236,28 +239,34 @@ func (r *read) renderRecords(e *store.FetchEntry, f *store.Fetched, limit int) e
 	return nil
 }
 
-// add appends a record if it is the first of the response, or if r.records stays within end bytes.
-func (r *read) add(record *wire.FetchRecord, first bool, end int) bool {
+// add appends r.record if it is the first of the response, or if r.records stays within end bytes.
+func (r *read) add(to *Entry, first bool, end int) bool {
 	size := len(r.records)
-	if r.count > 0 && size+len(record.Payload) > end {
+	if r.count > 0 && size+len(r.record.Payload) > end {
 		return false
 	}
-	grown := wire.AppendFetchRecord(r.records, first, record)
+	grown := r.encoder.Append(r.records, first, &r.record)
 	if r.count > 0 && len(grown) > end {
 		return false
+	}
+	if _, keep := r.encoder.(keepMessages); keep {
+		to.Messages = append(to.Messages, r.record)
 	}
 	r.records = grown
 	r.count++
 	return true
 }
 
-// response returns the body, which stays charged to the budget until Buffers.Sent.
-func (r *read) response() []byte {
+// result puts the records into the order of the request, in a buffer that stays charged to the budget.
+func (r *read) result() *Result {
 	size := len(r.records) + entryBytes
 	for i := range r.results {
 		size += entryBytes + len(r.results[i].Queue) + len(r.results[i].Partition) + len(r.results[i].Detail)
 	}
-	body := wire.AppendFetchResponse(r.Replies.Get(size), r.results, r.count == 0 && r.Suspended())
-	r.reply.Detach(int64(cap(body)))
-	return body
+	result := &Result{Entries: r.results, Paused: r.count == 0 && r.Suspended()}
+	result.Buffer = r.Replies.Charge(r.encoder.Finish(r.Replies.Get(size), result), &r.reply)
+	for i := range result.Entries {
+		result.Entries[i].Records = nil // release returns their memory
+	}
+	return result
 }

@@ -15,12 +15,13 @@ import (
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 	"github.com/queenmq/queen/services/broker/internal/limits/budget"
 	"github.com/queenmq/queen/services/broker/internal/notify/wake"
 )
 
-// A waiting fetch keeps its goroutine and its HTTP buffers, so it counts as basePlaces parked pops,
+// A waiting fetch keeps its goroutine and its caller's buffers, so it counts as basePlaces parked pops,
 // and as one more for every entriesPerPlace entries.
 const (
 	basePlaces      = 4
@@ -39,14 +40,6 @@ type Parking interface {
 	ReturnPlaces(n int)
 }
 
-// Buffers lends response buffers. Sent returns one together with its share of the budget.
-type Buffers interface {
-	Get(n int) []byte
-	Put(buf []byte)
-	Sent(response []byte)
-	Budget() *budget.Budget
-}
-
 // Deps holds the dependencies of a Service.
 type Deps struct {
 	Store     Store
@@ -55,7 +48,7 @@ type Deps struct {
 	Admission *admission.Gate
 	Hub       *wake.Hub
 	Parking   Parking
-	Replies   Buffers
+	Replies   *pop.BufferPool
 	Decoding  *budget.Budget // for the segments that are read and decoded
 	Suspended func() bool    // reports pop maintenance mode
 	Meter     metric.Meter
@@ -81,10 +74,13 @@ func New(deps Deps) (*Service, error) {
 }
 
 // Fetch serves one request. It waits up to req.MaxWait for an entry to have records or an error, or
-// until the hub is closed. The caller passes the response to Buffers.Sent.
-func (s *Service) Fetch(ctx context.Context, tenant uuid.UUID, req wire.Fetch) ([]byte, error) {
+// until the hub is closed. encoder may be nil. The caller releases the result.
+func (s *Service) Fetch(ctx context.Context, tenant uuid.UUID, req wire.Fetch, encoder Encoder) (*Result, error) {
+	if encoder == nil {
+		encoder = keepMessages{}
+	}
 	deadline := time.Now().Add(req.MaxWait)
-	r := s.newRead(tenant, req.Entries)
+	r := s.newRead(tenant, req.Entries, encoder)
 	defer r.release()
 	err := r.run(ctx)
 	if err == nil && !r.decided() && len(req.Entries) > 0 && time.Until(deadline) > 0 {
@@ -94,7 +90,7 @@ func (s *Service) Fetch(ctx context.Context, tenant uuid.UUID, req wire.Fetch) (
 		return nil, err
 	}
 	s.metrics.records.Add(int64(r.count))
-	return r.response(), nil
+	return r.result(), nil
 }
 
 // wait repeats the read whenever a probe has found something. If the wait ends first, r keeps the

@@ -38,7 +38,7 @@ type poll struct {
 	givenUp      []store.GivenUp // met by the claims of this attempt
 
 	held       []cachedFrames // cached segments that the database need not send
-	body       []byte         // the response, once messages were claimed
+	result     *Result        // set once messages were claimed
 	count      int            // messages in it
 	partitions int            // partitions in it
 	// delivered is added to the queue's counters when the request ends.
@@ -117,7 +117,7 @@ func (p *poll) admit(ctx context.Context) (release func(), err error) {
 	return release, err
 }
 
-// take claims messages with one database call (or commits them, under autoAck) and renders them.
+// take claims messages with one database call (or commits them, under autoAck) and decodes them.
 func (p *poll) take(ctx context.Context, call func(ctx context.Context, args store.Pop) ([]store.Popped, error)) error {
 	args := p.args()
 	var claimed []store.Popped
@@ -150,9 +150,9 @@ func messagesOf(claimed []store.Popped) (n int) {
 	return n
 }
 
-// deliver renders and counts the claimed messages.
+// deliver decodes and counts the claimed messages.
 func (p *poll) deliver(ctx context.Context, claimed []store.Popped) error {
-	if err := p.renderWithinBudget(ctx, claimed); err != nil {
+	if err := p.decodeWithinBudget(ctx, claimed); err != nil {
 		return err
 	}
 	p.tally(claimed)

@@ -1,7 +1,6 @@
 package pop_test
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"testing"
@@ -29,11 +28,9 @@ func (b *fixture) chosenFor(t *testing.T, q wire.PopQuery, n int) wire.PopAutopi
 	t.Helper()
 	b.list.MarkGroup(tenant, "q", "a", "g")
 	b.store.add([]store.Popped{b.claimOf(t, "a", 0, slices.Repeat([]string{"1"}, n)...)})
-	body, err := b.svc.Pop(t.Context(), wildcard(q))
+	popped, err := b.svc.Pop(t.Context(), wildcard(q))
 	require.NoError(t, err)
-	var r struct{ Autopilot wire.PopAutopilot }
-	require.NoError(t, json.Unmarshal(body, &r))
-	return r.Autopilot
+	return popped.Autopilot
 }
 
 // after lets time pass and then changes what the database reports.
@@ -135,17 +132,16 @@ func TestAutopilotSharesAmongEightPopsUnlessThrottled(t *testing.T) {
 			defer theirs.Abandon()
 			q := autopilotQuery()
 			q.Wait, q.Timeout = true, time.Minute
-			bodies := make(chan []byte, 8)
+			results := make(chan *pop.Result, 8)
 			for range 8 {
 				_, parked, err := b.svc.Begin(t.Context(), wildcard(q))
 				require.NoError(t, err)
-				parked.OnResult(func(body []byte, _ error) { bodies <- body })
+				parked.OnResult(func(popped *pop.Result, _ error) { results <- popped })
 				defer parked.Cancel()
 			}
 			b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1")})
 			b.list.MarkGroup(tenant, "q", "a", "g")
-			var r struct{ Autopilot wire.PopAutopilot }
-			require.NoError(t, json.Unmarshal(<-bodies, &r))
+			r := <-results
 			require.Equal(t, want, r.Autopilot.Partitions)
 		})
 	}

@@ -13,7 +13,15 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 )
 
-// BenchmarkPop renders 1000 messages of 256 bytes, out of segments of several
+// payloads is an Encoder that writes only the payloads.
+type payloads struct{}
+
+func (payloads) Append(dst []byte, _ *pop.Result, m *pop.Message) []byte {
+	return append(dst, m.Data...)
+}
+func (payloads) Finish(dst []byte, _ *pop.Result) []byte { return dst }
+
+// BenchmarkPop decodes 1000 messages of 256 bytes, out of segments of several
 // sizes, under a lease.
 func BenchmarkPop(b *testing.B) {
 	for _, size := range []int{1, 10, 100, 1000} {
@@ -26,12 +34,13 @@ func benchmarkPop(b *testing.B, messages, size int) {
 	s.forget = true
 	c := []store.Popped{s.segments(b, messages, size)}
 	req := wildcard(query(false, 0))
+	req.Encoder = payloads{}
 	b.ReportAllocs()
 	for b.Loop() {
 		s.store.claims, s.store.calls = append(s.store.claims[:0], c), s.store.calls[:0]
-		body, err := s.svc.Pop(b.Context(), req)
+		popped, err := s.svc.Pop(b.Context(), req)
 		require.NoError(b, err)
-		require.NotEmpty(b, body)
+		require.NotNil(b, popped)
 	}
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/float64(messages), "ns/msg")
 }
@@ -55,14 +64,15 @@ func (b *fixture) segments(t testing.TB, messages, size int) store.Popped {
 	return c
 }
 
-// Rendering allocates one body and a few objects per partition, but nothing per message. The race
+// Encoding allocates one buffer and a few objects per partition, but nothing per message. The race
 // detector makes pools drop items at random.
-func TestRenderingAllocatesNothingForAMessage(t *testing.T) {
+func TestEncodingAllocatesNothingForAMessage(t *testing.T) {
 	count := func(messages, size int) float64 {
 		b := setup(t, pop.Config{})
 		b.forget = true
 		c := []store.Popped{b.segments(t, messages, size)}
 		req := wildcard(query(false, 0))
+		req.Encoder = payloads{}
 		return testing.AllocsPerRun(20, func() {
 			b.store.claims, b.store.calls = append(b.store.claims[:0], c), b.store.calls[:0]
 			_, err := b.svc.Pop(t.Context(), req)

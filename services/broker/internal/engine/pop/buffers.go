@@ -34,12 +34,36 @@ func (p *BufferPool) Budget() *budget.Budget {
 	return p.budget
 }
 
-// Sent is Put for the response of a pop, and also releases its budget. Call it exactly once for
-// every response, whether or not the client received it.
-func (p *BufferPool) Sent(response []byte) {
-	charge := p.Budget().Adopt(int64(cap(response)))
+// Buffer is the memory of a result. One that did not come from Charge needs no Release.
+type Buffer struct {
+	Bytes []byte // must keep its capacity, which is the size of the charge
+	pool  *BufferPool
+}
+
+// Charge turns a reservation into a charge for the capacity of buf, which lasts until Release.
+func (p *BufferPool) Charge(buf []byte, reserved *budget.Hold) Buffer {
+	reserved.Detach(int64(cap(buf)))
+	return Buffer{buf, p}
+}
+
+// Release returns the buffer to its pool and its budget. Call it on exactly one copy of a Buffer,
+// whether or not the client received it.
+func (b *Buffer) Release() {
+	charge := b.pool.Budget().Adopt(int64(cap(b.Bytes)))
 	charge.Release()
-	p.Put(response)
+	b.pool.Put(b.Bytes)
+	*b = Buffer{}
+}
+
+// Keep appends the parts to dst and points them there, so that they outlive their decoded segment.
+func Keep(dst []byte, parts ...*[]byte) []byte {
+	for _, part := range parts {
+		if start := len(dst); *part != nil {
+			dst = append(dst, *part...)
+			*part = dst[start:len(dst):len(dst)]
+		}
+	}
+	return dst
 }
 
 // Capacity returns the capacity of the buffer that Get returns for n bytes.

@@ -105,33 +105,26 @@ func (p *poll) conflict() bool {
 	}
 }
 
-// conclude finishes the response of a request that succeeded. An empty response needs a body if it
-// has something to say about conflation, because clients take a 204 for a broker without it.
+// conclude finishes a request that succeeded. An empty one gets a result if there is something to
+// report about conflation.
 func (p *poll) conclude(ctx context.Context) {
 	if !p.conflation.Any && !p.conflation.Asked {
 		return
 	}
 	switch {
-	case p.body != nil:
+	case p.result != nil:
 	case p.suspended():
 		if p.conflation.Asked {
-			p.setEmptyBody([]byte(wire.PopPausedConflation))
+			p.result = &Result{Paused: true}
 		}
 		return
 	case p.conflation.All || p.conflict():
-		h := p.header()
-		h.LeaseID = ""
-		p.setEmptyBody(wire.AppendPopEnd(wire.AppendPopStart(nil, h), h))
+		p.result = &Result{PopHeader: p.header()}
+		p.result.LeaseID = ""
 	}
 	if p.conflict() {
 		p.reportConflict(ctx)
 	}
-}
-
-// setEmptyBody sets a response without messages, and charges it as BufferPool.Sent expects.
-func (p *poll) setEmptyBody(body []byte) {
-	p.body = body
-	p.memory.response.Detach(int64(cap(body)))
 }
 
 func (p *poll) reportConflict(ctx context.Context) {

@@ -32,14 +32,13 @@ const (
 	maxScratch = 1 << 20
 )
 
-// rendering is the reusable state of a response while it is written.
-type rendering struct {
+// decoding is the reusable state of a result while its segments are decoded.
+type decoding struct {
+	result  *Result
+	encoder Encoder
 	dst     []byte
-	message wire.PopMessage
-	header  wire.PopHeader
-	shared  wire.PopTail // the members that consecutive messages have in common
-	tail    []byte       // the JSON of shared, which ends each message
-	stored  string       // the time of the current segment
+	message Message
+	stored  string // the time of the current segment
 	last    sortKey
 	hashes  []byte // of the current partition, if the registry needs them
 	base    int64  // offset of the first message in the current segment
@@ -50,22 +49,18 @@ type rendering struct {
 	opened  []byte // the current payload, if it was encrypted
 }
 
-// write renders one frame. Its payload is checked although pushes check theirs: timers
+// write encodes one frame. Its payload is checked although pushes check theirs: timers
 // of generation 5 and replayed dead letters can store bytes that are not JSON, and one
 // such payload would make the whole response unparsable after every lease.
-func (r *rendering) write(index int, f segment.Frame) error {
+func (r *decoding) write(index int, f segment.Frame) error {
 	if err := f.Open(r.keys, &r.opened); err != nil {
 		return err
-	}
-	if at := r.last.next(r.stored, f.MessageID); at != r.shared.CreatedAt || len(r.tail) == 0 {
-		r.shared.CreatedAt = at
-		r.tail = wire.AppendPopTail(r.tail[:0], &r.header, &r.shared)
 	}
 	m := &r.message
 	m.ID, m.TransactionID, m.ProducerSub, m.Data = f.MessageID, f.TransactionID, f.ProducerSub, store.AsJSON(f.Payload)
 	m.Offset, m.HasOffset, m.TraceID, m.HasTrace = r.base+int64(index), true, f.TraceID, f.HasTrace
-	m.Headers = f.Headers
-	r.dst = wire.AppendPopMessage(r.dst, r.count == 0, m, r.tail)
+	m.Headers, m.CreatedAt = f.Headers, r.last.next(r.stored, f.MessageID)
+	r.dst = r.encoder.Append(r.dst, r.result, m)
 	r.count++
 	if r.hash {
 		r.hashes = segment.AppendHash(r.hashes, f.TransactionID)
@@ -73,10 +68,10 @@ func (r *rendering) write(index int, f segment.Frame) error {
 	return nil
 }
 
-// reset drops the references to the previous response.
-func (r *rendering) reset() {
+// reset drops the references to the previous result.
+func (r *decoding) reset() {
 	clear(r.leased)
-	*r = rendering{tail: r.tail[:0], leased: r.leased[:0], hashes: r.hashes[:0], opened: r.opened[:0]}
+	*r = decoding{leased: r.leased[:0], hashes: r.hashes[:0], opened: r.opened[:0]}
 	if cap(r.opened) > maxScratch {
 		r.opened = nil
 	}
@@ -85,34 +80,35 @@ func (r *rendering) reset() {
 	}
 }
 
-// render writes the response into p.body, decoding one segment at a time and copying payload bytes
-// unchanged. It leaves p.body nil if nothing was claimed. A damaged partition must not hold up
-// those that were claimed with it, so it is left out and listed in the response. It becomes the
-// error only if no other partition remains.
-func (p *poll) render(ctx context.Context, claimed []store.Popped) error {
+// decode passes the claimed messages to the encoder, one segment at a time, and sets p.result unless
+// nothing was claimed. A damaged partition must not hold up those that were claimed with it, so it is
+// left out and listed in the result. It becomes the error only if no other partition remains.
+func (p *poll) decode(ctx context.Context, claimed []store.Popped) error {
 	room := p.room(claimed)
 	if room == 0 {
 		return nil
 	}
-	h := p.header()
-	r, _ := p.scratch.Get().(*rendering)
+	result := &Result{PopHeader: p.header()}
+	r, _ := p.scratch.Get().(*decoding)
 	defer func() {
 		r.reset()
 		p.scratch.Put(r)
 	}()
 	r.hash, r.keys = p.Registry != nil && !p.req.Query.AutoAck, p.Keys
-	r.dst = p.Replies.Get(room)
-	var damaged []wire.PopDamage
+	r.result, r.encoder, r.dst = result, p.req.Encoder, p.Replies.Get(room)
+	if r.encoder == nil {
+		r.encoder = keepMessages{}
+	}
 	var failure error
 	for i := range claimed {
-		c, size, count := &claimed[i], len(r.dst), r.count
-		if h.PartitionsClaimed == 0 { // the header names the first partition that is delivered
-			h.Partition, h.PartitionID = c.Partition, c.PartitionID.String()
-			r.dst = wire.AppendPopStart(r.dst, h)
+		c, size, count, kept := &claimed[i], len(r.dst), r.count, result.messages
+		r.message.PopTail = wire.PopTail{PartitionID: c.PartitionID.String(), Partition: c.Partition, Attempt: max(1, c.DeliveryAttempt)}
+		if result.PartitionsClaimed == 0 { // the header names the first partition that is delivered
+			result.Partition, result.PartitionID = c.Partition, r.message.PartitionID
 		}
-		err := p.renderPartition(ctx, r, &h, c)
+		err := p.decodePartition(ctx, r, c)
 		if err == nil {
-			h.PartitionsClaimed++
+			result.PartitionsClaimed++
 			continue
 		}
 		damage, ok := errors.AsType[*DamagedError](err)
@@ -120,20 +116,21 @@ func (p *poll) render(ctx context.Context, claimed []store.Popped) error {
 			return err
 		}
 		p.keepUndelivered(ctx, c)
-		r.dst, r.count = r.dst[:size], count
-		damaged, failure = append(damaged, damage.PopDamage), err
+		r.dst, r.count, result.messages = r.dst[:size], count, kept
+		result.Damaged, failure = append(result.Damaged, damage.PopDamage), err
 	}
-	if h.PartitionsClaimed == 0 {
+	if result.PartitionsClaimed == 0 {
 		return failure
 	}
 	if r.hash {
 		p.Registry.Keep(p.worker, r.leased, p.rememberedFor())
 	}
-	p.body, p.count, p.partitions = wire.AppendPopEndDamaged(r.dst, h, damaged), r.count, h.PartitionsClaimed
+	result.Buffer = p.Replies.Charge(r.encoder.Finish(r.dst, result), &p.memory.response)
+	p.result, p.count, p.partitions = result, r.count, result.PartitionsClaimed
 	return nil
 }
 
-// header returns the members of the response that do not depend on its messages.
+// header returns the fields of the result that do not depend on its messages.
 func (p *poll) header() wire.PopHeader {
 	h := wire.PopHeader{Queue: p.req.Queue, LeaseID: p.worker, Group: p.req.Query.Group, Conflation: p.conflation.All, Conflict: p.conflict()}
 	h.Autopilot = p.choice()
@@ -169,9 +166,8 @@ func decodedSize(blob []byte) int {
 	return int(min(size, maxReply))
 }
 
-func (p *poll) renderPartition(ctx context.Context, r *rendering, h *wire.PopHeader, c *store.Popped) error {
-	r.shared = wire.PopTail{PartitionID: c.PartitionID.String(), Partition: c.Partition, Attempt: max(1, c.DeliveryAttempt)}
-	r.header, r.tail, r.hashes = *h, r.tail[:0], r.hashes[:0]
+func (p *poll) decodePartition(ctx context.Context, r *decoding, c *store.Popped) error {
+	r.hashes = r.hashes[:0]
 	for i := range c.Segments {
 		s := &c.Segments[i]
 		r.stored, r.base = s.CreatedAt, s.Base
@@ -181,11 +177,11 @@ func (p *poll) renderPartition(ctx context.Context, r *rendering, h *wire.PopHea
 		if err := p.unpack(ctx, r, c, s); err != nil {
 			// The partition cannot get past this segment, so the log names its position.
 			p.Logger.ErrorContext(ctx, "segment not readable", slog.String(logging.KeyTenant, p.req.Tenant.String()), slog.String(logging.KeyQueue, p.req.Queue),
-				slog.String(logging.KeyPartition, c.Partition), slog.String(logging.KeyPartitionID, r.shared.PartitionID),
+				slog.String(logging.KeyPartition, c.Partition), slog.String(logging.KeyPartitionID, r.message.PartitionID),
 				slog.Int64(logging.KeyOffset, s.Base+int64(s.Start)), logging.Err(err))
 			// The claim has checked the segment's key, so an envelope that names another one is damaged.
 			if errors.Is(err, segment.ErrCorrupt) || errors.Is(err, segment.ErrTooLarge) || errors.Is(err, envelope.ErrUnknownKey) {
-				return &DamagedError{wire.PopDamage{Partition: c.Partition, PartitionID: r.shared.PartitionID, Offset: s.Base + int64(s.Start)}, err}
+				return &DamagedError{wire.PopDamage{Partition: c.Partition, PartitionID: r.message.PartitionID, Offset: s.Base + int64(s.Start)}, err}
 			}
 			return fmt.Errorf("%w: %w", ErrFailed, err)
 		}

@@ -1,5 +1,9 @@
-// Package pop claims messages for a request, waits for them if asked to, and renders the
-// response.
+// Package pop claims messages for a request, waits for them if asked to, and hands them to the
+// caller:
+//
+//	result, err := service.Pop(ctx, request)
+//	defer result.Release()
+//	for _, m := range result.Messages() { ... }
 //
 // # Attempts
 //
@@ -58,8 +62,11 @@
 // timer, which wakes its pops until one finds nothing. While a probe finds the whole topic held,
 // writes cause no claims.
 //
-// # Rendering
+// # Decoding
 //
-// Segments are decoded into pooled buffers and copied into the response. A partly delivered
-// segment stays cached for the next pop, which tells the database not to send it again.
+// Segments are decoded one at a time into pooled buffers. A result never refers to them, because a
+// slow client of one message would then hold a whole segment. Each payload is written once, into the
+// result's buffer: by the request's Encoder if the caller has a wire format, and unchanged otherwise.
+//
+// A partly delivered segment stays cached for the next pop, which tells the database not to send it again.
 package pop

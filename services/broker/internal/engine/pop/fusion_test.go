@@ -35,7 +35,7 @@ func TestPopsOfOnePartitionShareACall(t *testing.T) {
 		for _, out := range outs {
 			a := <-out
 			require.NoError(t, a.err)
-			r := decode(t, a.body)
+			r := a.popped
 			got[r.Partition], leases[r.LeaseID] = true, true
 		}
 		require.Len(t, got, 3)
@@ -52,9 +52,9 @@ func TestAPartitionMissedByASharedClaimIsClaimedAlone(t *testing.T) {
 		b := setupFused(t, pop.Config{})
 		b.known(t, "a")
 		b.store.states = map[string]store.CandidateState{"a": {Partition: "a", State: store.StateEmpty}}
-		body, err := b.svc.Pop(t.Context(), wildcard(query(false, 0)))
+		popped, err := b.svc.Pop(t.Context(), wildcard(query(false, 0)))
 		require.NoError(t, err)
-		require.Nil(t, body)
+		require.Nil(t, popped)
 		require.Equal(t, 1, b.store.count("multi"))
 		require.Equal(t, [][]string{{"a"}}, b.store.listed)
 		require.Zero(t, b.ready())
@@ -69,9 +69,9 @@ func TestPopsOfSeveralPartitionsGoAlone(t *testing.T) {
 		b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1")})
 		q := query(false, 0)
 		q.Partitions = 2
-		body, err := b.svc.Pop(t.Context(), wildcard(q))
+		popped, err := b.svc.Pop(t.Context(), wildcard(q))
 		require.NoError(t, err)
-		require.NotNil(t, body)
+		require.NotNil(t, popped)
 		require.Zero(t, b.store.count("multi"))
 		require.Equal(t, 1, b.store.count("list"))
 	})

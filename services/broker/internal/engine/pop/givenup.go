@@ -60,7 +60,7 @@ func (p *poll) fileGivenUp(ctx context.Context) (moved bool, err error) {
 // even if a dead letter could not be stored.
 func (p *poll) settleGivenUp(ctx context.Context) (again bool, err error) {
 	moved, err := p.fileGivenUp(ctx)
-	if p.body == nil {
+	if p.result == nil {
 		return moved && err == nil, err
 	}
 	if err != nil && ctx.Err() == nil {

@@ -34,7 +34,7 @@ func TestParkedPopsAreServedWhenAHoldEndsWithoutAHint(t *testing.T) {
 				b.store.holdFor(wait)
 				first, second := b.start(t.Context(), parkedOn(route, time.Minute)), b.start(t.Context(), parkedOn(route, time.Minute))
 				for _, a := range []result{<-first, <-second} {
-					require.NotNil(t, a.body)
+					require.NotNil(t, a.popped)
 					require.Equal(t, wait, a.took, route)
 				}
 			})
@@ -53,7 +53,7 @@ func TestAHoldAddsNoQueriesToAnIdlePop(t *testing.T) {
 					b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1")})
 					b.store.holdFor(time.Hour)
 				}
-				require.Nil(t, (<-b.start(t.Context(), parkedOn(route, 10_050*time.Millisecond))).body)
+				require.Nil(t, (<-b.start(t.Context(), parkedOn(route, 10_050*time.Millisecond))).popped)
 				queries = append(queries, b.store.total())
 			})
 		}
@@ -78,7 +78,7 @@ func TestWritesToAHeldTopicCauseNoClaimsUntilItIsResumed(t *testing.T) {
 			b.store.holdFor(0)
 			b.hub.Unblock(tenant, "q", "a", "g")
 			a := <-out
-			require.NotNil(t, a.body)
+			require.NotNil(t, a.popped)
 			require.Equal(t, 1150*time.Millisecond, a.took)
 		})
 	}
@@ -106,7 +106,7 @@ func TestTheRingClaimsAHeldPartitionOnceAndAgainWhenItIsDue(t *testing.T) {
 			time.Sleep(200 * time.Millisecond)
 		}
 		a := <-out
-		require.NotNil(t, a.body)
+		require.NotNil(t, a.popped)
 		require.InDelta(t, wait, a.took, float64(5*time.Millisecond))
 		require.Equal(t, 2, b.store.count("list"))
 	})

@@ -164,9 +164,8 @@ func (p *poll) oversize(err error) bool {
 	return ok
 }
 
-// renderWithinBudget renders the claimed messages. The response stays charged to the budget until
-// BufferPool.Sent.
-func (p *poll) renderWithinBudget(ctx context.Context, claimed []store.Popped) error {
+// decodeWithinBudget decodes the claimed messages, and remembers their sizes for later pops.
+func (p *poll) decodeWithinBudget(ctx context.Context, claimed []store.Popped) error {
 	if len(claimed) == 0 {
 		return nil
 	}
@@ -179,11 +178,10 @@ func (p *poll) renderWithinBudget(ctx context.Context, claimed []store.Popped) e
 			return err
 		}
 	}
-	if err := p.render(ctx, claimed); err != nil || p.body == nil {
+	if err := p.decode(ctx, claimed); err != nil || p.result == nil {
 		return err
 	}
-	m.response.Detach(int64(cap(p.body)))
-	seen.message = int64(len(p.body) / p.count)
+	seen.message = int64(len(p.result.Buffer.Bytes) / p.count)
 	p.noteSizes(seen)
 	return nil
 }
@@ -217,7 +215,7 @@ func segmentMemory(claimed []store.Popped, decrypts bool) (need int64, sent bool
 			if len(blob) == 0 {
 				continue
 			}
-			decoded, _, _ := segment.DecodedSize(blob) // 0 for a damaged one, which rendering reports
+			decoded, _, _ := segment.DecodedSize(blob) // 0 for a damaged one, which decoding reports
 			frames := int64(min(cmp.Or(decoded, uint64(len(blob))), segment.MaxDecodedBytes))
 			if decrypts {
 				frames += frames * 3 / 4 / int64(max(claimed[i].Segments[j].Count, 1))

@@ -12,7 +12,7 @@ import (
 // millisecondText is the length of a timestamp up to and including its milliseconds.
 const millisecondText = len("2006-01-02T15:04:05.000")
 
-// sortKey is the createdAt and the id of the last message rendered for a partition. Stream runners
+// sortKey is the createdAt and the id of the last message delivered from a partition. Stream runners
 // sort a batch by these, so they must ascend with the offsets (invariant sortable-batches).
 type sortKey struct {
 	createdAt string

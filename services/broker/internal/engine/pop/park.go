@@ -27,8 +27,8 @@ type Parked struct {
 	left    bool               // the client disconnected during an attempt
 	cancel  context.CancelFunc // cancels the running attempt
 	gone    func() error       // the context error of the caller of Wait
-	respond func(body []byte, err error)
-	err     error // the result, together with body
+	respond func(*Result, error)
+	err     error // the outcome, together with result
 }
 
 // state is what a parked pop is doing.
@@ -46,7 +46,7 @@ func (p *Parked) Request() Request { return p.req }
 
 // Begin makes one attempt. It returns either the result or a Parked pop, on which the caller must
 // then call OnResult or Wait.
-func (s *Service) Begin(ctx context.Context, req Request) ([]byte, *Parked, error) {
+func (s *Service) Begin(ctx context.Context, req Request) (*Result, *Parked, error) {
 	worker, err := s.IDs.New()
 	if err != nil {
 		return nil, nil, errors.Join(ErrFailed, err)
@@ -63,14 +63,14 @@ func (s *Service) Begin(ctx context.Context, req Request) ([]byte, *Parked, erro
 			p.conclude(ctx)
 		}
 		p.countResult(ctx, err)
-		return p.body, nil, err
+		return p.result, nil, err
 	}
 	if err := p.park(ctx); err != nil {
 		p.countResult(ctx, err)
 		return nil, nil, err
 	}
 	if p.run(ctx, first) {
-		return p.body, nil, p.err
+		return p.result, nil, p.err
 	}
 	s.checkLeases(&req) // the hot list wakes a pop for each lease that has ended
 	return nil, p, nil
@@ -108,7 +108,7 @@ func (p *Parked) run(ctx context.Context, how mode) (over bool) {
 		if errors.Is(err, ErrOverloaded) && how != first {
 			err = nil // a pop that is already parked keeps waiting
 		}
-		if err == nil && p.body != nil {
+		if err == nil && p.result != nil {
 			p.waiter.Served()
 			p.passOn()
 		}
@@ -125,7 +125,7 @@ func (p *Parked) run(ctx context.Context, how mode) (over bool) {
 
 // mayIdle reports whether the request should keep waiting after an attempt.
 func (p *Parked) mayIdle(err error) bool {
-	if err != nil || p.body != nil || p.stopping() || p.suspended() {
+	if err != nil || p.result != nil || p.stopping() || p.suspended() {
 		return false
 	}
 	p.mu.Lock()
@@ -221,7 +221,7 @@ func (p *Parked) Cancel() {
 func (p *Parked) finish(ctx context.Context, err error) {
 	p.timer.Stop()
 	p.waiter.Close()
-	p.rechecks.leave(p.watch, p.body != nil)
+	p.rechecks.leave(p.watch, p.result != nil)
 	p.parked.Add(-1)
 	p.ReturnPlaces(p.req.ExtraPlaces)
 	p.Counters.Unpark(p.queue(), p.noted)
@@ -229,7 +229,7 @@ func (p *Parked) finish(ctx context.Context, err error) {
 		err = p.explain(ctx, err)
 	}
 	p.mu.Lock()
-	if err == nil && p.left && p.body == nil {
+	if err == nil && p.left && p.result == nil {
 		err = context.Canceled
 	}
 	if err == nil {
@@ -240,28 +240,28 @@ func (p *Parked) finish(ctx context.Context, err error) {
 	p.mu.Unlock()
 	p.countResult(ctx, err)
 	if answer != nil {
-		answer(p.body, err)
+		answer(p.result, err)
 	}
 }
 
 // OnResult calls f with the result: at once if it is available, otherwise later on a goroutine of
 // this package. It replaces an earlier OnResult or Wait.
-func (p *Parked) OnResult(f func(body []byte, err error)) { p.subscribe(f, nil) }
+func (p *Parked) OnResult(f func(*Result, error)) { p.subscribe(f, nil) }
 
-func (p *Parked) subscribe(f func(body []byte, err error), gone func() error) {
+func (p *Parked) subscribe(f func(*Result, error), gone func() error) {
 	p.mu.Lock()
 	p.respond, p.gone = f, gone
 	there := p.state == finished
 	p.mu.Unlock()
 	if there {
-		f(p.body, p.err)
+		f(p.result, p.err)
 	}
 }
 
 // Wait blocks until the result is available and returns it.
-func (p *Parked) Wait(ctx context.Context) ([]byte, error) {
+func (p *Parked) Wait(ctx context.Context) (*Result, error) {
 	p.wait(ctx, nil)
-	return p.body, p.err
+	return p.result, p.err
 }
 
 // WaitFor waits up to d, or until ctx ends, and reports whether the result is available. If so,
@@ -277,7 +277,7 @@ func (p *Parked) wait(ctx context.Context, limit <-chan time.Time) bool {
 		return true
 	}
 	over := make(chan struct{})
-	p.subscribe(func([]byte, error) { close(over) }, ctx.Err)
+	p.subscribe(func(*Result, error) { close(over) }, ctx.Err)
 	select {
 	case <-over:
 	case <-limit:

@@ -3,7 +3,6 @@ package pop_test
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -29,6 +28,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 	"github.com/queenmq/queen/services/broker/internal/fusion/popfusion"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
+	"github.com/queenmq/queen/services/broker/internal/limits/budget"
 	"github.com/queenmq/queen/services/broker/internal/notify/wake"
 )
 
@@ -169,29 +169,12 @@ func wildcard(q wire.PopQuery) pop.Request {
 	return pop.Request{Tenant: tenant, Route: pop.Wildcard, Queue: "q", Query: q}
 }
 
-type reply struct {
-	Success                                               bool
-	Queue, Partition, PartitionID, LeaseID, ConsumerGroup string
-	PartitionsClaimed                                     int
-	Messages                                              []struct {
-		ID, TransactionID, CreatedAt, PartitionID, Partition, LeaseID, ConsumerGroup string
-		Data                                                                         json.RawMessage
-		DeliveryAttempt                                                              int
-	}
-}
-
-func decode(t testing.TB, body []byte) (r reply) {
-	t.Helper()
-	require.NoError(t, json.Unmarshal(body, &r))
-	return r
-}
-
 func TestEmptyPopIsNil(t *testing.T) {
 	t.Parallel()
 	b := setup(t, pop.Config{})
-	body, err := b.svc.Pop(t.Context(), wildcard(query(false, time.Hour)))
+	popped, err := b.svc.Pop(t.Context(), wildcard(query(false, time.Hour)))
 	require.NoError(t, err)
-	require.Nil(t, body)
+	require.Nil(t, popped)
 	require.Equal(t, 1, b.store.count("wildcard"))
 }
 
@@ -210,28 +193,26 @@ func TestHugeBatchesAreCutToTheResponseLimit(t *testing.T) {
 	}
 }
 
-func TestReplySplicesPayloadsOfEveryClaimedPartition(t *testing.T) {
+func TestResultHasTheMessagesOfEveryClaimedPartition(t *testing.T) {
 	t.Parallel()
 	b := setup(t, pop.Config{})
 	one, two := b.claimOf(t, "a", 2, `{"n": 1.0}`, `null`), b.claimOf(t, "b", 0, `[ ]`)
 	b.store.add([]store.Popped{one, two})
-	body, err := b.svc.Pop(t.Context(), wildcard(query(false, 0)))
+	r, err := b.svc.Pop(t.Context(), wildcard(query(false, 0)))
 	require.NoError(t, err)
-	require.Contains(t, string(body), `"data":{"n": 1.0},`, "not serialised again")
-	r := decode(t, body)
-	require.True(t, r.Success)
+	require.Equal(t, `{"n": 1.0}`, string(r.Messages()[0].Data), "not serialised again")
+	require.EqualValues(t, 102, r.Messages()[0].Offset)
 	require.Equal(t, "q", r.Queue)
 	require.Equal(t, "a", r.Partition)
 	require.Equal(t, one.PartitionID.String(), r.PartitionID)
 	require.Equal(t, 2, r.PartitionsClaimed)
-	require.Equal(t, "g", r.ConsumerGroup)
-	require.Len(t, r.Messages, 3)
-	require.Equal(t, "t2", r.Messages[0].TransactionID)
-	require.Equal(t, `null`, string(r.Messages[1].Data))
-	require.Equal(t, two.PartitionID.String(), r.Messages[2].PartitionID)
-	for _, m := range r.Messages {
-		require.Equal(t, r.LeaseID, m.LeaseID)
-		require.Equal(t, 2, m.DeliveryAttempt)
+	require.Equal(t, "g", r.Group)
+	require.Len(t, r.Messages(), 3)
+	require.Equal(t, "t2", r.Messages()[0].TransactionID)
+	require.Equal(t, `null`, string(r.Messages()[1].Data))
+	require.Equal(t, two.PartitionID.String(), r.Messages()[2].PartitionID)
+	for _, m := range r.Messages() {
+		require.Equal(t, 2, m.Attempt)
 		require.Equal(t, "2026-03-01T08:00:00.000123Z", m.CreatedAt)
 	}
 	worker, err := uuid.Parse(r.LeaseID)
@@ -250,11 +231,9 @@ func TestAutoAckHasNoLease(t *testing.T) {
 	b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1")})
 	q := query(false, 0)
 	q.AutoAck = true
-	body, err := b.svc.Pop(t.Context(), wildcard(q))
+	popped, err := b.svc.Pop(t.Context(), wildcard(q))
 	require.NoError(t, err)
-	r := decode(t, body)
-	require.Empty(t, r.LeaseID)
-	require.Empty(t, r.Messages[0].LeaseID)
+	require.Empty(t, popped.LeaseID)
 	require.True(t, b.store.calls[0].args.AutoAck)
 }
 
@@ -299,9 +278,9 @@ func TestErrors(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				b := setup(t, pop.Config{})
 				b.store.errs = c.errs
-				body, err := b.svc.Pop(t.Context(), wildcard(query(false, 0)))
+				popped, err := b.svc.Pop(t.Context(), wildcard(query(false, 0)))
 				require.ErrorIs(t, err, c.want)
-				require.Nil(t, body)
+				require.Nil(t, popped)
 			})
 		})
 	}
@@ -321,13 +300,33 @@ func TestACorruptSegmentIsNamedAndFails(t *testing.T) {
 	bad := b.claimOf(t, "broken", 3, "1")
 	bad.Segments[0].Blob = bad.Segments[0].Blob[:len(bad.Segments[0].Blob)/2]
 	b.store.add([]store.Popped{bad})
-	body, err := b.svc.Pop(t.Context(), wildcard(query(false, 0)))
+	popped, err := b.svc.Pop(t.Context(), wildcard(query(false, 0)))
 	require.ErrorIs(t, err, pop.ErrFailed)
 	require.ErrorIs(t, err, segment.ErrCorrupt)
-	require.Nil(t, body)
+	require.Nil(t, popped)
 	for _, attr := range []string{"queue=q", "partition=broken", "offset=103", "partition_id="} {
 		require.Contains(t, b.log.String(), attr)
 	}
+}
+
+func TestResultLeavesOutADamagedPartitionAndIsChargedUntilRelease(t *testing.T) {
+	t.Parallel()
+	b, memory := setup(t, pop.Config{}), budget.New(1<<20)
+	b.svc.Replies = pop.NewBufferPool(memory)
+	bad := b.claimOf(t, "broken", 0, "2")
+	bad.Segments[0].Take++ // fails after its first message
+	b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1"), bad, b.claimOf(t, "c", 0, "3")})
+	r, err := b.svc.Pop(t.Context(), wildcard(query(false, 0)))
+	require.NoError(t, err)
+	var got []string
+	for _, m := range r.Messages() {
+		got = append(got, m.Partition+string(m.Data))
+	}
+	require.Equal(t, []string{"a1", "c3"}, got)
+	require.Equal(t, []wire.PopDamage{{Partition: "broken", PartitionID: bad.PartitionID.String(), Offset: 100}}, r.Damaged)
+	require.Positive(t, memory.Used())
+	r.Release()
+	require.Zero(t, memory.Used())
 }
 
 func TestAClientThatLeftClaimsNothing(t *testing.T) {
@@ -354,9 +353,9 @@ func TestALeasedBatchIsRemembered(t *testing.T) {
 	b.store.add([]store.Popped{one, two})
 	q := query(false, 0)
 	q.LeaseSeconds = 7
-	body, err := b.svc.Pop(t.Context(), wildcard(q))
+	popped, err := b.svc.Pop(t.Context(), wildcard(q))
 	require.NoError(t, err)
-	worker := decode(t, body).LeaseID
+	worker := popped.LeaseID
 	hashes := func(ids ...string) (h []byte) {
 		for _, id := range ids {
 			h = segment.AppendHash(h, id)

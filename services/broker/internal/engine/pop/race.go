@@ -37,7 +37,7 @@ func (p *poll) attemptPastRaces(ctx context.Context, how mode) error {
 	began := time.Now()
 	p.race = race{}
 	for attempt := 0; ; attempt++ {
-		if err := p.attempt(ctx, how); err != nil || p.body != nil || !p.lostRace() {
+		if err := p.attempt(ctx, how); err != nil || p.result != nil || !p.lostRace() {
 			return err
 		}
 		if time.Since(began) >= raceTimeout {

@@ -29,9 +29,9 @@ func TestAPopThatLosesRacesRetriesUntilItsTimeout(t *testing.T) {
 				b := assemble(t, pop.Config{}, kind)
 				b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1")})
 				b.store.missUntil(time.Now().Add(lost), func() store.PopMiss { return store.PopMiss{Contended: true} })
-				body, err := b.svc.Pop(t.Context(), wildcard(query(false, 0)))
+				popped, err := b.svc.Pop(t.Context(), wildcard(query(false, 0)))
 				require.ErrorIs(t, err, want)
-				require.Equal(t, want == nil, body != nil)
+				require.Equal(t, want == nil, popped != nil)
 			})
 		}
 	}
@@ -67,9 +67,9 @@ func TestAPopWaitsForPartitionsThatOthersHaveCheckedOut(t *testing.T) {
 			b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1")})
 			other, _ := b.list.Checkout(tenant, "q", "g", 1, 1)
 			defer time.AfterFunc(held, other.Abandon).Stop()
-			body, err := b.svc.Pop(t.Context(), wildcard(query(false, 0)))
+			popped, err := b.svc.Pop(t.Context(), wildcard(query(false, 0)))
 			require.NoError(t, err)
-			require.NotNil(t, body)
+			require.NotNil(t, popped)
 			require.Equal(t, 1, b.store.count(by))
 		})
 	}
@@ -91,7 +91,7 @@ func TestAParkedPopClaimsWhenItsMessageIsDue(t *testing.T) {
 			b.store.hidden = false
 			b.store.mu.Unlock()
 			a := <-out
-			require.NotNil(t, a.body)
+			require.NotNil(t, a.popped)
 			require.Equal(t, window, a.took, route)
 		})
 	}

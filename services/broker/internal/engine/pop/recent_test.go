@@ -45,7 +45,7 @@ func TestPollFindsUnannouncedMessages(t *testing.T) {
 				b.pollNow(t)
 				a := <-out
 				require.NoError(t, a.err)
-				require.Len(t, decode(t, a.body).Messages, 1)
+				require.Len(t, a.popped.Messages(), 1)
 				require.Equal(t, time.Millisecond, a.took)
 				b.svc.Close()
 			})
@@ -64,7 +64,7 @@ func TestPollConcernsOnlyThePartitionsOfItsTopic(t *testing.T) {
 		b.store.write("q", "other", "p")
 		b.pollNow(t)
 		require.Equal(t, 2, b.store.count("specific"))
-		require.Nil(t, (<-out).body)
+		require.Nil(t, (<-out).popped)
 	})
 }
 
@@ -91,7 +91,7 @@ func TestPollClaimsForUndeliverableMessagesOnlyOnce(t *testing.T) {
 		time.Sleep(1001 * time.Millisecond)
 		b.pollNow(t)
 		require.Equal(t, 5, b.store.count("wildcard"), "what was seen long ago is news")
-		require.Nil(t, (<-out).body)
+		require.Nil(t, (<-out).popped)
 	})
 }
 
@@ -106,7 +106,7 @@ func TestPollFindsTheNextMessageOfAServedPartition(t *testing.T) {
 		for _, out := range []<-chan result{first, second} {
 			b.store.add([]store.Popped{b.claimOf(t, "p", 0, "1")})
 			b.pollNow(t)
-			require.NotNil(t, (<-out).body)
+			require.NotNil(t, (<-out).popped)
 		}
 		b.svc.Close()
 	})
@@ -126,7 +126,7 @@ func TestPollWakesAPopForEachPartition(t *testing.T) {
 		b.store.write("q", "a", "b", "c")
 		b.pollNow(t)
 		for _, out := range outs[:3] {
-			require.NotNil(t, (<-out).body)
+			require.NotNil(t, (<-out).popped)
 		}
 		require.Equal(t, 8, b.store.count("wildcard"), "no claim was empty")
 		b.svc.Close()

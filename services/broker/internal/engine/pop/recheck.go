@@ -148,7 +148,7 @@ func (r *rechecks) wakeIn(w *watch, d time.Duration) {
 func (p *Parked) attemptAndSchedule(ctx context.Context, how mode) error {
 	err := p.attemptPastRaces(ctx, how)
 	switch miss := &p.race.miss; {
-	case p.body != nil:
+	case p.result != nil:
 	case miss.Contended:
 		p.rechecks.advance(p.watch)
 	default:

@@ -183,7 +183,7 @@ func (p *poll) claimAlone(ctx context.Context, how mode, c *hotlist.Checkout) er
 		}
 		unseeded, err := p.serve(ctx, c)
 		switch {
-		case err != nil || p.body != nil:
+		case err != nil || p.result != nil:
 			return err
 		case unseeded:
 			return p.unserved(ctx, how, hotlist.Unknown)
@@ -211,7 +211,7 @@ func (p *poll) unserved(ctx context.Context, how mode, state hotlist.State) erro
 	}
 	// A search that lost a race, or found a partition that the ring lacks, does not confirm the
 	// ring.
-	if !p.race.lost() && (state != hotlist.Empty || p.body == nil) {
+	if !p.race.lost() && (state != hotlist.Empty || p.result == nil) {
 		p.contacts.searched.Add(p.groupKey(), time.Now())
 	}
 	if state != hotlist.Empty {

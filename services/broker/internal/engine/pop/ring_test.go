@@ -40,9 +40,9 @@ func TestFirstContactSearchesAndDerivesTheRing(t *testing.T) {
 		b := setupRing(t, pop.Config{})
 		b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1")})
 		b.store.pending = []store.PartitionRef{{ID: uuid.New(), Name: "b"}}
-		body, err := b.svc.Pop(t.Context(), wildcard(query(false, 0)))
+		popped, err := b.svc.Pop(t.Context(), wildcard(query(false, 0)))
 		require.NoError(t, err)
-		require.NotNil(t, body)
+		require.NotNil(t, popped)
 		synctest.Wait()
 		require.Equal(t, 1, b.store.count("wildcard"))
 		require.Positive(t, b.store.count("reseed"))
@@ -68,7 +68,7 @@ func TestWaitingPopsTakeTurnsToSearch(t *testing.T) {
 		var pops sync.WaitGroup
 		for range 4 {
 			pops.Go(func() {
-				if body, _ := b.svc.Pop(t.Context(), wildcard(query(true, 10*time.Second))); body != nil {
+				if popped, _ := b.svc.Pop(t.Context(), wildcard(query(true, 10*time.Second))); popped != nil {
 					delivered.Add(1)
 				}
 			})
@@ -97,9 +97,9 @@ func TestCandidatesGoBackWithTheirResults(t *testing.T) {
 		}
 		q := query(false, 0)
 		q.Partitions = 3
-		body, err := b.svc.Pop(t.Context(), wildcard(q))
+		popped, err := b.svc.Pop(t.Context(), wildcard(q))
 		require.NoError(t, err)
-		require.Len(t, decode(t, body).Messages, 2)
+		require.Len(t, popped.Messages(), 2)
 		require.Len(t, b.store.listed[0], 5)
 		require.Equal(t, 1, b.ready(), "the claim did not come to it")
 		time.Sleep(100 * time.Millisecond)
@@ -118,9 +118,9 @@ func TestAPopContinuesPastStaleCandidates(t *testing.T) {
 		for _, name := range []string{"a", "b", "c", "d", "e"} {
 			b.store.states[name] = store.CandidateState{Partition: name, State: store.StateEmpty}
 		}
-		body, err := b.svc.Pop(t.Context(), wildcard(query(true, time.Second)))
+		popped, err := b.svc.Pop(t.Context(), wildcard(query(true, time.Second)))
 		require.NoError(t, err)
-		require.Nil(t, body)
+		require.Nil(t, popped)
 		require.Equal(t, 2, b.store.count("list"), "two, then eight")
 		require.Zero(t, b.ready())
 	})
@@ -139,7 +139,7 @@ func TestAnEmptyRingCostsNothing(t *testing.T) {
 		require.Equal(t, 1, b.svc.Waiting(), "it is parked, and does not stand in line for a slot")
 		a := <-out
 		require.NoError(t, a.err)
-		require.Nil(t, a.body)
+		require.Nil(t, a.popped)
 		require.Equal(t, 5*time.Second, a.took)
 		require.Equal(t, b.store.total(), b.store.count("recent")+b.store.count("reseed"), "only what all pops share")
 		for _, release := range releases {
@@ -194,10 +194,10 @@ func TestAPopThatDoesNotWaitRevalidatesAnEmptyRingOnceASecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := setupRing(t, pop.Config{})
 		b.known(t)
-		now := func() []byte {
-			body, err := b.svc.Pop(t.Context(), wildcard(query(false, 0)))
+		now := func() *pop.Result {
+			popped, err := b.svc.Pop(t.Context(), wildcard(query(false, 0)))
 			require.NoError(t, err)
-			return body
+			return popped
 		}
 		for range 5 {
 			require.Nil(t, now())
@@ -220,17 +220,17 @@ func TestAnUnregisteredGroupIsRegistered(t *testing.T) {
 		b.store.states = map[string]store.CandidateState{
 			"a": {Partition: "a", State: store.StateEmpty}, "b": {Partition: "b", State: store.StateEmpty},
 		}
-		body, err := b.svc.Pop(t.Context(), wildcard(query(false, 0)))
+		popped, err := b.svc.Pop(t.Context(), wildcard(query(false, 0)))
 		require.NoError(t, err)
-		require.Nil(t, body)
+		require.Nil(t, popped)
 		require.Equal(t, []int{1, 1}, []int{b.store.count("list"), b.store.count("wildcard")}, "at once")
 		synctest.Wait()
 
 		// Messages that were claimed anyway are delivered, and the next pop registers the group.
 		b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1")})
-		body, err = b.svc.Pop(t.Context(), wildcard(query(false, 0)))
+		popped, err = b.svc.Pop(t.Context(), wildcard(query(false, 0)))
 		require.NoError(t, err)
-		require.NotNil(t, body)
+		require.NotNil(t, popped)
 		require.Equal(t, []int{2, 1}, []int{b.store.count("list"), b.store.count("wildcard")})
 		_, err = b.svc.Pop(t.Context(), wildcard(query(false, 0)))
 		require.NoError(t, err)
@@ -265,11 +265,11 @@ func TestADisconnectCancelsTheRunningAttempt(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				b := setupRing(t, pop.Config{})
 				b.known(t)
-				body, parked, err := b.svc.Begin(t.Context(), wildcard(query(true, 10*time.Second)))
+				popped, parked, err := b.svc.Begin(t.Context(), wildcard(query(true, 10*time.Second)))
 				require.NoError(t, err)
-				require.Nil(t, body)
+				require.Nil(t, popped)
 				var got result
-				parked.OnResult(func(body []byte, err error) { got = result{body: body, err: err} })
+				parked.OnResult(func(popped *pop.Result, err error) { got = result{popped: popped, err: err} })
 				b.store.onClaim = parked.Cancel
 				b.store.states = map[string]store.CandidateState{"a": {Partition: "a", State: store.StateEmpty}}
 				if pending {
@@ -277,7 +277,7 @@ func TestADisconnectCancelsTheRunningAttempt(t *testing.T) {
 				}
 				b.list.Pushed(tenant, "q", "a", 1)
 				synctest.Wait()
-				require.Equal(t, pending, got.body != nil)
+				require.Equal(t, pending, got.popped != nil)
 				if !pending {
 					require.ErrorIs(t, got.err, context.Canceled)
 				}
@@ -299,7 +299,7 @@ func TestCandidatesAreNotHeldInTheAdmissionQueue(t *testing.T) {
 		for _, release := range releases {
 			release()
 		}
-		require.NotNil(t, (<-out).body)
+		require.NotNil(t, (<-out).popped)
 	})
 }
 
@@ -323,7 +323,7 @@ func TestOnePopIsWokenForEachReadyPartition(t *testing.T) {
 		for _, out := range outs {
 			select {
 			case a := <-out:
-				require.NotNil(t, a.body)
+				require.NotNil(t, a.popped)
 				served++
 			default:
 			}
@@ -348,7 +348,7 @@ func TestMinPopWaitHoldsPopsOfTheRing(t *testing.T) {
 		q.Batch = 2
 		b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1")})
 		a := <-b.start(t.Context(), wildcard(q))
-		require.NotNil(t, a.body)
+		require.NotNil(t, a.popped)
 		require.Equal(t, 300*time.Millisecond, a.took, "also a first contact")
 
 		b.known(t)
@@ -358,7 +358,7 @@ func TestMinPopWaitHoldsPopsOfTheRing(t *testing.T) {
 		b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1")})
 		b.list.Pushed(tenant, "q", "a", 1)
 		a = <-out
-		require.NotNil(t, a.body)
+		require.NotNil(t, a.popped)
 		require.Equal(t, 5800*time.Millisecond, a.took)
 		require.Equal(t, 1, b.store.count("estimate"), "the ring would have heard of more")
 
@@ -372,7 +372,7 @@ func TestMinPopWaitHoldsPopsOfTheRing(t *testing.T) {
 		b.store.mu.Unlock()
 		b.list.Pushed(tenant, "q", "b", 1)
 		a = <-out
-		require.Len(t, decode(t, a.body).Messages, 2)
+		require.Len(t, a.popped.Messages(), 2)
 		require.Less(t, a.took, 200*time.Millisecond)
 	})
 }

@@ -137,8 +137,8 @@ func (p *poll) known(partitions ...string) (known []store.KnownSegment) {
 	return known
 }
 
-// unpack renders a claimed slice of a segment, from the cache if possible.
-func (p *poll) unpack(ctx context.Context, r *rendering, c *store.Popped, s *store.PoppedSegment) error {
+// unpack decodes a claimed slice of a segment, from the cache if possible.
+func (p *poll) unpack(ctx context.Context, r *decoding, c *store.Popped, s *store.PoppedSegment) error {
 	key := store.KnownSegment{PartitionID: c.PartitionID, Base: s.Base, CreatedAt: s.CreatedAt}
 	if s.Blob == nil {
 		if a := p.decoded(key, s); a != nil {

@@ -38,7 +38,7 @@ func (b *fixture) one(t testing.TB, whole store.Popped, at int, sent bool) (data
 	b.store.add([]store.Popped{whole})
 	q := query(false, 0)
 	q.Batch = 1
-	body, err := b.svc.Pop(t.Context(), pop.Request{
+	popped, err := b.svc.Pop(t.Context(), pop.Request{
 		Tenant: tenant, Route: pop.Specific, Queue: "q", Partition: whole.Partition, Query: q,
 	})
 	for _, c := range b.store.calls {
@@ -49,7 +49,7 @@ func (b *fixture) one(t testing.TB, whole store.Popped, at int, sent bool) (data
 	if err != nil {
 		return "", known, err
 	}
-	return string(decode(t, body).Messages[0].Data), known, nil
+	return string(popped.Messages()[0].Data), known, nil
 }
 
 func TestPartsOfALargeSegmentAreSentOnce(t *testing.T) {

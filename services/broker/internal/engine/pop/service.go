@@ -64,6 +64,8 @@ type Request struct {
 	Queue     string // Wildcard and Specific
 	Partition string // Specific
 	Query     wire.PopQuery
+	// Encoder receives the messages. If it is nil, they are in Result.Messages.
+	Encoder Encoder
 	// ExtraPlaces is what a wait costs the caller, as a number of pops of Config.MaxParked.
 	ExtraPlaces int
 }
@@ -107,8 +109,7 @@ type Deps struct {
 	Fusion *popfusion.Fuser
 	// Registry remembers leased batches for their acks. It may be nil.
 	Registry Registry
-	// Replies lends response buffers, which the caller returns with Replies.Sent. If it is nil,
-	// they are allocated.
+	// Replies lends the buffers of results. If it is nil, they are allocated.
 	Replies *BufferPool
 	// Decoding limits the memory of large segments being fetched and decoded. It may be nil.
 	Decoding *budget.Budget
@@ -142,7 +143,7 @@ type Service struct {
 	firstParked chan struct{}
 	segments    *segments
 	sizes       *lru.Cache[source, sizes]
-	scratch     sync.Pool // *rendering
+	scratch     sync.Pool // *decoding
 	ends        batchEnds
 	parked      atomic.Int64
 	places      atomic.Int64 // what counts against Config.MaxParked besides the parked pops
@@ -150,7 +151,7 @@ type Service struct {
 
 // New builds a Service. It fails only when an instrument cannot be created.
 func New(cfg Config, deps Deps) (*Service, error) {
-	s := &Service{Deps: deps, cfg: cfg.withDefaults(), scratch: sync.Pool{New: func() any { return new(rendering) }}}
+	s := &Service{Deps: deps, cfg: cfg.withDefaults(), scratch: sync.Pool{New: func() any { return new(decoding) }}}
 	var err error
 	if s.metrics, err = newMetrics(deps.Meter, &s.parked); err != nil {
 		return nil, fmt.Errorf("create pop metrics: %w", err)
@@ -197,12 +198,12 @@ func (s *Service) Reset() {
 // Close ends every parked pop, present and future, with an empty response.
 func (s *Service) Close() { s.Hub.Close() }
 
-// Pop serves one request. It returns the response body, or nil if there is nothing to deliver or
-// to report. A request whose context has ended claims nothing more.
-func (s *Service) Pop(ctx context.Context, req Request) ([]byte, error) {
-	body, parked, err := s.Begin(ctx, req)
+// Pop serves one request. The caller releases the result. A request whose context has ended claims
+// nothing more.
+func (s *Service) Pop(ctx context.Context, req Request) (*Result, error) {
+	result, parked, err := s.Begin(ctx, req)
 	if parked != nil {
 		return parked.Wait(ctx)
 	}
-	return body, err
+	return result, err
 }

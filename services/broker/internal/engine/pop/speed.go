@@ -89,7 +89,7 @@ func (s *speeds) fitting(g *speed, allowed time.Duration) int {
 
 // measure follows the delivered batch if the broker chose its size and the group is due for a sample.
 func (p *poll) measure(claimed []store.Popped) {
-	if p.chosen.lease == 0 || p.body == nil || !p.autopiloted() {
+	if p.chosen.lease == 0 || p.result == nil || !p.autopiloted() {
 		return
 	}
 	s, k, now := p.speeds, p.groupKey(), time.Now()

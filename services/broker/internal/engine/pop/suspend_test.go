@@ -38,7 +38,7 @@ func TestSuspendedPopsReturnEmptyWithoutAQuery(t *testing.T) {
 						own.Query.Wait = wait
 						a := <-b.start(t.Context(), own)
 						require.NoError(t, a.err)
-						require.Nil(t, a.body)
+						require.Nil(t, a.popped)
 						require.Zero(t, a.took)
 					}
 					require.Len(t, b.store.calls, before)
@@ -66,12 +66,12 @@ func TestWaitingPopsEndWhenTheyAreSuspended(t *testing.T) {
 				for _, out := range outs {
 					a := <-out
 					require.NoError(t, a.err)
-					require.Nil(t, a.body)
+					require.Nil(t, a.popped)
 					require.Equal(t, 2*time.Second, a.took)
 				}
 				suspended.Store(false)
 				a := <-b.start(t.Context(), req)
-				require.Len(t, decode(t, a.body).Messages, 1, "and goes on afterwards")
+				require.Len(t, a.popped.Messages(), 1, "and goes on afterwards")
 			})
 		})
 	}
@@ -92,7 +92,7 @@ func TestLingeringPopEndsWhenItIsSuspended(t *testing.T) {
 		b.hub.WakeAll()
 		a := <-out
 		require.NoError(t, a.err)
-		require.Nil(t, a.body)
+		require.Nil(t, a.popped)
 		require.InDelta(t, 2, a.took.Seconds(), 0.3)
 	})
 }

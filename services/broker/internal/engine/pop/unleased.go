@@ -21,7 +21,7 @@ func (s *Service) checkLeases(req *Request) <-chan struct{} {
 // attemptWithoutWait serves a request that does not wait for messages.
 func (p *poll) attemptWithoutWait(ctx context.Context) error {
 	p.chooseBatch(ctx)
-	if err := p.attemptPastRaces(ctx, first); err != nil || p.body != nil || p.race.searched {
+	if err := p.attemptPastRaces(ctx, first); err != nil || p.result != nil || p.race.searched {
 		return err
 	}
 	if checked := p.checkLeases(&p.req); checked != nil {

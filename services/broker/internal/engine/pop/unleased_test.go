@@ -24,11 +24,11 @@ func leasedRing(t *testing.T, last int64) *fixture {
 	return b
 }
 
-func (b *fixture) popOnce(t *testing.T, wait time.Duration) []byte {
+func (b *fixture) popOnce(t *testing.T, wait time.Duration) *pop.Result {
 	t.Helper()
-	body, err := b.svc.Pop(t.Context(), wildcard(query(wait > 0, wait)))
+	popped, err := b.svc.Pop(t.Context(), wildcard(query(wait > 0, wait)))
 	require.NoError(t, err)
-	return body
+	return popped
 }
 
 func (f *fakeStore) leaseChecksSoFar() int {

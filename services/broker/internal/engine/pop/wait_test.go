@@ -15,9 +15,9 @@ import (
 )
 
 type result struct {
-	body []byte
-	err  error
-	took time.Duration
+	popped *pop.Result
+	err    error
+	took   time.Duration
 }
 
 // start runs a pop in the background until it has finished or is idle.
@@ -25,8 +25,8 @@ func (b *fixture) start(ctx context.Context, req pop.Request) <-chan result {
 	out := make(chan result, 1)
 	begin := time.Now()
 	go func() {
-		body, err := b.svc.Pop(ctx, req)
-		out <- result{body, err, time.Since(begin)}
+		popped, err := b.svc.Pop(ctx, req)
+		out <- result{popped, err, time.Since(begin)}
 	}()
 	synctest.Wait()
 	return out
@@ -45,7 +45,7 @@ func TestEmptyLongPollTakesItsTimeout(t *testing.T) {
 				b := setup(t, pop.Config{})
 				a := <-b.start(t.Context(), wildcard(query(true, timeout)))
 				require.NoError(t, a.err)
-				require.Nil(t, a.body)
+				require.Nil(t, a.popped)
 				require.Equal(t, want, a.took)
 			})
 		})
@@ -83,7 +83,7 @@ func TestAWakeIsServedAtOnce(t *testing.T) {
 				b.hub.Wake(tenant, "q", "p")
 				a := <-out
 				require.NoError(t, a.err)
-				require.Len(t, decode(t, a.body).Messages, 1)
+				require.Len(t, a.popped.Messages(), 1)
 				require.Equal(t, 4*time.Second, a.took)
 				b.svc.Close()
 			})
@@ -98,7 +98,7 @@ func TestMessagesThatOnlyTimeMakesVisibleAreFound(t *testing.T) {
 		b.store.add([]store.Popped{b.claimOf(t, "p", 0, "1")})
 		b.store.due = time.Now().Add(2500 * time.Millisecond)
 		a := <-b.start(t.Context(), wildcard(query(true, 10*time.Second)))
-		require.NotNil(t, a.body)
+		require.NotNil(t, a.popped)
 		require.LessOrEqual(t, a.took, 3500*time.Millisecond)
 	})
 }
@@ -174,7 +174,7 @@ func TestCloseEndsParkedPopsEmpty(t *testing.T) {
 		b.svc.Close()
 		a := <-out
 		require.NoError(t, a.err)
-		require.Nil(t, a.body)
+		require.Nil(t, a.popped)
 		require.Equal(t, time.Second, a.took)
 
 		a = <-b.start(t.Context(), wildcard(query(true, 10*time.Second)))
@@ -196,7 +196,7 @@ func TestWakeOfALeavingClientServesAnother(t *testing.T) {
 		a := <-first
 		require.ErrorIs(t, a.err, context.Canceled)
 		a = <-second
-		require.NotNil(t, a.body)
+		require.NotNil(t, a.popped)
 		require.Equal(t, 5*time.Second, a.took)
 		b.svc.Close()
 	})
@@ -252,7 +252,7 @@ func TestOverload(t *testing.T) {
 		}
 		a = <-parked
 		require.NoError(t, a.err)
-		require.NotNil(t, a.body)
+		require.NotNil(t, a.popped)
 	})
 }
 
@@ -272,7 +272,7 @@ func TestMinPopWaitHoldsTheClaim(t *testing.T) {
 			0,
 		} {
 			a := <-b.start(t.Context(), wildcard(q))
-			require.NotNil(t, a.body)
+			require.NotNil(t, a.popped)
 			require.Equal(t, want, a.took)
 		}
 		require.Equal(t, 1, b.store.settings, "the setting is remembered")
@@ -287,7 +287,7 @@ func TestMinPopWaitHoldsTheClaim(t *testing.T) {
 			wildcard(one), wildcard(now), {Tenant: tenant, Route: pop.Specific, Queue: "q", Partition: "p", Query: q},
 		} {
 			a := <-b.start(t.Context(), req)
-			require.NotNil(t, a.body)
+			require.NotNil(t, a.popped)
 			require.Zero(t, a.took)
 		}
 	})
@@ -308,7 +308,7 @@ func TestMinPopWaitEndsWhenTheBatchIsFull(t *testing.T) {
 		b.store.claims[0] = full
 		b.store.mu.Unlock()
 		a := <-out
-		require.NotNil(t, a.body)
+		require.NotNil(t, a.popped)
 		require.Equal(t, time.Second, a.took)
 	})
 }
@@ -320,7 +320,7 @@ func TestMinPopWaitEndsAtTheDeadline(t *testing.T) {
 		b.store.minWait = 60_000
 		b.store.add([]store.Popped{b.claimOf(t, "p", 0, "1")})
 		a := <-b.start(t.Context(), wildcard(wire.PopQuery{Batch: 10, Wait: true, Timeout: 2 * time.Second, Group: "g"}))
-		require.NotNil(t, a.body)
+		require.NotNil(t, a.popped)
 		require.Equal(t, 2*time.Second, a.took)
 	})
 }
