@@ -117,7 +117,7 @@ linters:
             - {pkg: github.com/queenmq/queen/services/maintainer, desc: "services meet only in the database"}
             - {pkg: github.com/queenmq/queen/services/sweeper, desc: "services meet only in the database"}
             - {pkg: github.com/queenmq/queen/services/tests, desc: "product code never imports tests"}
-        # The broker's layers: app -> httpapi -> engine -> fusion, notify -> cache, limits, dbcall.
+        # The broker's layers: app -> httpapi -> engine -> fusion, notify, peers -> cache, limits, dbcall.
         # Each rule denies all of the broker and then allows its own folder and the layers below.
         broker-httpapi:
           list-mode: lax
@@ -133,11 +133,12 @@ linters:
           list-mode: lax
           files: ["**/broker/internal/engine/**", "!$test"]
           deny:
-            - {pkg: github.com/queenmq/queen/services/broker/internal, desc: "engine imports fusion, notify, cache, limits and dbcall"}
+            - {pkg: github.com/queenmq/queen/services/broker/internal, desc: "engine imports fusion, notify, peers, cache, limits and dbcall"}
           allow:
             - github.com/queenmq/queen/services/broker/internal/engine
             - github.com/queenmq/queen/services/broker/internal/fusion
             - github.com/queenmq/queen/services/broker/internal/notify
+            - github.com/queenmq/queen/services/broker/internal/peers
             - github.com/queenmq/queen/services/broker/internal/cache
             - github.com/queenmq/queen/services/broker/internal/limits
             - github.com/queenmq/queen/services/broker/internal/dbcall
@@ -161,6 +162,13 @@ linters:
             - github.com/queenmq/queen/services/broker/internal/cache
             - github.com/queenmq/queen/services/broker/internal/limits
             - github.com/queenmq/queen/services/broker/internal/dbcall
+        broker-peers:
+          list-mode: lax
+          files: ["**/broker/internal/peers/**", "!$test"]
+          deny:
+            - {pkg: github.com/queenmq/queen/services/broker/internal, desc: "peers imports limits"}
+          allow:
+            - github.com/queenmq/queen/services/broker/internal/limits
         broker-cache:
           list-mode: lax
           files: ["**/broker/internal/cache/**", "!$test"]

@@ -15,7 +15,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/engine/ephemeral/cluster"
+	"github.com/queenmq/queen/services/broker/internal/peers"
 )
 
 // A call and its reply each travel as one line of JSON, followed by raw bytes.
@@ -48,7 +48,7 @@ func (s *Service) onOwner(ctx context.Context, c *call) (reply, error) {
 			return r, nil
 		}
 		now := time.Now()
-		unapplied := hasCode(err, wire.CodeEphemeralOwnerMoved) || errors.Is(err, cluster.ErrNotSent)
+		unapplied := hasCode(err, wire.CodeEphemeralOwnerMoved) || errors.Is(err, peers.ErrNotSent)
 		waiting := now.Before(waitUntil) && (unapplied || hasCode(err, wire.CodeEphemeralForwardFailed))
 		if !waiting && (!unapplied || now.After(giveUp)) || !lifecycle.Sleep(ctx, lifecycle.Backoff(attempt, leastPause, mostPause)) {
 			return r, err
@@ -57,7 +57,7 @@ func (s *Service) onOwner(ctx context.Context, c *call) (reply, error) {
 	}
 }
 
-func (s *Service) attempt(ctx context.Context, owner *cluster.Member, c *call) (reply, error) {
+func (s *Service) attempt(ctx context.Context, owner *peers.Member, c *call) (reply, error) {
 	if owner.Self {
 		return s.execute(ctx, c)
 	}
@@ -77,19 +77,19 @@ func (s *Service) attempt(ctx context.Context, owner *cluster.Member, c *call) (
 // result is the outcome of a call on one broker.
 type result struct {
 	reply
-	member *cluster.Member // nil for this broker
+	member *peers.Member // nil for this broker
 	err    error
 }
 
 // from reports whether the result is that of the given broker.
-func (r *result) from(m *cluster.Member) bool { return r.member == m || r.member == nil && m.Self }
+func (r *result) from(m *peers.Member) bool { return r.member == m || r.member == nil && m.Self }
 
 // everywhere runs a call on all brokers at once. The first result is this broker's.
 func (s *Service) everywhere(ctx context.Context, c *call) []result {
-	peers := s.Cluster.Peers()
-	results := make([]result, 1+len(peers))
+	others := s.Cluster.Peers()
+	results := make([]result, 1+len(others))
 	var calls sync.WaitGroup
-	for i, peer := range peers {
+	for i, peer := range others {
 		calls.Go(func() {
 			ctx, cancel := peer.WhileOwner(ctx)
 			defer cancel()
@@ -104,12 +104,12 @@ func (s *Service) everywhere(ctx context.Context, c *call) []result {
 }
 
 // send runs a call on a peer.
-func (s *Service) send(ctx context.Context, to *cluster.Member, c *call) (reply, error) {
+func (s *Service) send(ctx context.Context, to *peers.Member, c *call) (reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Pop.Wait+callTimeout)
 	defer cancel()
 	r, err := s.exchange(ctx, to, c)
 	switch {
-	case errors.Is(err, cluster.ErrNotSent):
+	case errors.Is(err, peers.ErrNotSent):
 		return reply{}, &wire.EphemeralError{Code: wire.CodeEphemeralForwardFailed, Cause: err, Text: "the broker that owns the queue cannot be reached; nothing was done"}
 	case err != nil:
 		return reply{}, &wire.EphemeralError{Code: wire.CodeEphemeralForwardFailed, Cause: err, Text: "the broker that owns the queue did not respond; it may have applied the request"}
@@ -119,7 +119,7 @@ func (s *Service) send(ctx context.Context, to *cluster.Member, c *call) (reply,
 	return r, nil
 }
 
-func (s *Service) exchange(ctx context.Context, to *cluster.Member, c *call) (r reply, err error) {
+func (s *Service) exchange(ctx context.Context, to *peers.Member, c *call) (r reply, err error) {
 	sent := *c // other goroutines may send the same call
 	for _, payload := range c.payloads {
 		sent.Sizes = append(sent.Sizes, len(payload))

@@ -18,11 +18,11 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/engine/ephemeral/cluster"
 	"github.com/queenmq/queen/services/broker/internal/engine/ephemeral/rings"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 	"github.com/queenmq/queen/services/broker/internal/limits/budget"
 	"github.com/queenmq/queen/services/broker/internal/limits/modes"
+	"github.com/queenmq/queen/services/broker/internal/peers"
 )
 
 // Config holds the limits of ephemeral queues on this broker.
@@ -59,7 +59,7 @@ type Parking interface {
 // Deps holds the dependencies of a Service.
 type Deps struct {
 	Store   Store
-	Cluster *cluster.Cluster
+	Cluster *peers.Cluster
 	Parking Parking
 	// Replies lends the buffers of pops.
 	Replies *pop.BufferPool
@@ -109,7 +109,7 @@ func New(cfg Config, deps Deps) (*Service, error) {
 	return s, nil
 }
 
-func (s *Service) owner(key rings.Key) *cluster.Member { return s.Cluster.Owner(key.Tenant, key.Queue) }
+func (s *Service) owner(key rings.Key) *peers.Member { return s.Cluster.Owner(key.Tenant, key.Queue) }
 
 // Component returns the lifecycle component, which must start after the mesh and before the client
 // listener.
