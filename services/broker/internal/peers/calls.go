@@ -14,9 +14,13 @@ import (
 )
 
 const (
-	// callPath carries the version of the protocol.
-	callPath    = "/ephemeral/v1"
-	dialTimeout = 2 * time.Second
+	// TransferTimeout bounds the reading of a large request, and the writing of a reply.
+	TransferTimeout = 8 * time.Second
+	// incomingBytes limits the large calls of peers that are in memory. Smaller ones are bounded by
+	// the limits of their senders.
+	incomingBytes = 32 << 20
+	smallCall     = 16 << 10
+	dialTimeout   = 2 * time.Second
 	// closeTimeout is short, because a broker that has left only rejects calls.
 	closeTimeout = 250 * time.Millisecond
 	// pingAfter is the silence after which a connection is probed, and the time for the reply.
@@ -32,7 +36,47 @@ const (
 // ErrNotSent marks the error of a call that never reached the peer, and is safe to repeat.
 var ErrNotSent = errors.New("no connection")
 
-func (c *Cluster) serve(calls http.Handler) {
+// Handler serves the call of a peer, which TLS has authenticated. It returns an error only for a
+// request that it cannot parse, before it writes a reply.
+type Handler func(ctx context.Context, request []byte, reply io.Writer) error
+
+// Handle registers the handler of a protocol, such as "ephemeral/v1". Call it before Join.
+func (c *Cluster) Handle(protocol string, handle Handler) {
+	c.handlers.HandleFunc("POST /"+protocol, func(w http.ResponseWriter, req *http.Request) {
+		if req.ContentLength > smallCall {
+			memory := c.incoming.Hold()
+			defer memory.Release()
+			if memory.Grow(req.Context(), 2*req.ContentLength) != nil { // the handler may copy the payloads
+				return // the peer has given up
+			}
+			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(TransferTimeout))
+		}
+		request := make([]byte, max(req.ContentLength, 0))
+		_, err := io.ReadFull(req.Body, request)
+		if err == nil {
+			err = handle(req.Context(), request, &replyWriter{w: w})
+		}
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+		}
+	})
+}
+
+// replyWriter starts the timeout of a reply with its first byte, because a handler may wait before it.
+type replyWriter struct {
+	w       http.ResponseWriter
+	started bool
+}
+
+func (r *replyWriter) Write(p []byte) (int, error) {
+	if !r.started {
+		r.started = true
+		_ = http.NewResponseController(r.w).SetWriteDeadline(time.Now().Add(TransferTimeout))
+	}
+	return r.w.Write(p)
+}
+
+func (c *Cluster) serve() {
 	h2 := &http.HTTP2Config{
 		MaxConcurrentStreams: maxStreams, SendPingTimeout: pingAfter, PingTimeout: pingAfter,
 		MaxReceiveBufferPerStream: streamWindow, MaxReceiveBufferPerConnection: connectionWindow,
@@ -48,19 +92,17 @@ func (c *Cluster) serve(calls http.Handler) {
 			return conn, nil
 		},
 	}
-	mux := http.NewServeMux()
-	mux.Handle(http.MethodPost+" "+callPath, calls)
 	c.server = &http.Server{
-		Handler: mux, TLSConfig: c.pool.TLS(), HTTP2: h2, ReadHeaderTimeout: dialTimeout,
+		Handler: &c.handlers, TLSConfig: c.pool.TLS(), HTTP2: h2, ReadHeaderTimeout: dialTimeout,
 		ErrorLog: slog.NewLogLogger(c.log.Handler(), slog.LevelDebug),
 	}
 	// The listener fails only when it is closed.
 	c.serving.Go(func() { _ = c.server.ServeTLS(c.pool.Listener(), "", "") })
 }
 
-// Call sends a request to a peer, and returns the body of the response, which the caller closes.
-func (c *Cluster) Call(ctx context.Context, to *Member, request []byte) (io.ReadCloser, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+to.Addr+callPath, bytes.NewReader(request))
+// Call sends a request to a peer's handler for the protocol, and returns the reply, which the caller closes.
+func (c *Cluster) Call(ctx context.Context, to *Member, protocol string, request []byte) (io.ReadCloser, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+to.Addr+"/"+protocol, bytes.NewReader(request))
 	if err != nil {
 		return nil, err
 	}

@@ -3,4 +3,6 @@
 //
 // There is no consensus. Brokers that see the same members compute the same owners, and the owner
 // checks each call against its own view.
+//
+// Of the broker, this package may import only limits.
 package peers

@@ -14,6 +14,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/pkg/hints"
+	"github.com/queenmq/queen/services/broker/internal/limits/budget"
 )
 
 // joinTimeout bounds the wait of a starting broker for peers that do not respond.
@@ -56,6 +57,8 @@ type Cluster struct {
 	mu   sync.Mutex // serializes changes of view; taken after the lock of memberlist
 	view atomic.Pointer[view]
 
+	handlers  http.ServeMux
+	incoming  *budget.Budget // for the requests of peers
 	transport *http.Transport
 	server    *http.Server
 	serving   sync.WaitGroup
@@ -65,7 +68,7 @@ type Cluster struct {
 // if the mesh is off.
 func New(cfg Config, pool *hints.Pool, log *slog.Logger) *Cluster {
 	cfg.Identity = strconv.FormatUint(xxhash.Sum64String(cfg.Identity), 16) // the metadata of a member must be short
-	c := &Cluster{cfg: cfg, pool: pool, log: log, changed: make(chan struct{}, 1)}
+	c := &Cluster{cfg: cfg, pool: pool, log: log, changed: make(chan struct{}, 1), incoming: budget.New(incomingBytes)}
 	c.view.Store(&view{})
 	c.setOwners(nil)
 	if pool != nil {
@@ -146,11 +149,11 @@ func (c *Cluster) Peers() (peers []*Member) {
 // Join starts to serve calls and takes over this broker's share of the queues. It first waits until
 // the mesh has tried its peers, because a broker that believes it is alone would accept messages for
 // the queues of others. Call it after the mesh has started, and Close afterwards.
-func (c *Cluster) Join(ctx context.Context, calls http.Handler) {
+func (c *Cluster) Join(ctx context.Context) {
 	if c.pool == nil {
 		return
 	}
-	c.serve(calls)
+	c.serve()
 	select {
 	case <-c.pool.Discovered():
 	case <-time.After(joinTimeout):

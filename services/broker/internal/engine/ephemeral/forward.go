@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -21,18 +20,16 @@ import (
 // A call and its reply each travel as one line of JSON, followed by raw bytes.
 
 const (
+	// protocol names these calls and their version.
+	protocol = "ephemeral/v1"
 	// callTimeout bounds a call to a peer, in addition to the wait of a pop.
-	callTimeout = 8 * time.Second
+	callTimeout = peers.TransferTimeout
 	// settleTime is how long a call is repeated while brokers disagree about the owner, or the owner
 	// accepts no connection.
 	settleTime = time.Second
 	// Pauses between those attempts.
 	leastPause = 5 * time.Millisecond
 	mostPause  = 250 * time.Millisecond
-	// incomingBytes limits the large calls of peers that are in memory. Smaller ones are bounded by
-	// the limits of their senders.
-	incomingBytes = 32 << 20
-	smallCall     = 16 << 10
 	// lineBuffer is small, because every waiting pop has one.
 	lineBuffer = 256
 )
@@ -128,7 +125,7 @@ func (s *Service) exchange(ctx context.Context, to *peers.Member, c *call) (r re
 	if err != nil {
 		return r, err
 	}
-	body, err := s.Cluster.Call(ctx, to, slices.Concat(append([][]byte{head, {'\n'}}, c.payloads...)...))
+	body, err := s.Cluster.Call(ctx, to, protocol, slices.Concat(append([][]byte{head, {'\n'}}, c.payloads...)...))
 	if err != nil {
 		return r, err
 	}
@@ -148,21 +145,11 @@ func (s *Service) exchange(ctx context.Context, to *peers.Member, c *call) (r re
 	return r, nil
 }
 
-// serveCall runs the call of a peer, which TLS has authenticated.
-func (s *Service) serveCall(w http.ResponseWriter, req *http.Request) {
-	ctx, conn := req.Context(), http.NewResponseController(w)
-	if req.ContentLength > smallCall {
-		memory := s.incoming.Hold()
-		defer memory.Release()
-		if memory.Grow(ctx, 2*req.ContentLength) != nil { // the rings copy the payloads
-			return // the peer has given up
-		}
-		_ = conn.SetReadDeadline(time.Now().Add(callTimeout))
-	}
-	c, err := readCall(req)
+// serveCall runs the call of a peer.
+func (s *Service) serveCall(ctx context.Context, request []byte, w io.Writer) error {
+	c, err := readCall(request)
 	if err != nil {
-		http.Error(w, err.Error(), http.StatusBadRequest)
-		return
+		return err
 	}
 	run := s.execute
 	if c.Verb == verbPop {
@@ -178,20 +165,16 @@ func (s *Service) serveCall(w http.ResponseWriter, req *http.Request) {
 		body = wire.AppendEphemeralPop(p.Buffer.Bytes, p.Queue, p.Epoch, p.Messages)
 	}
 	r.Size = len(body)
-	_ = conn.SetWriteDeadline(time.Now().Add(callTimeout))
 	out := json.NewEncoder(w)
 	out.SetEscapeHTML(false) // escapes could make a list of names six times as long
 	if out.Encode(&r) == nil {
 		_, _ = w.Write(body) // the peer reports a reply that is cut off
 	}
+	return nil
 }
 
-func readCall(req *http.Request) (*call, error) {
-	body := make([]byte, max(req.ContentLength, 0))
-	if _, err := io.ReadFull(req.Body, body); err != nil {
-		return nil, err
-	}
-	head, rest, _ := bytes.Cut(body, []byte{'\n'})
+func readCall(request []byte) (*call, error) {
+	head, rest, _ := bytes.Cut(request, []byte{'\n'})
 	c := new(call)
 	if err := json.Unmarshal(head, c); err != nil {
 		return nil, err

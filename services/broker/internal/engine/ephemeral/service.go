@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
-	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,7 +19,6 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/engine/ephemeral/rings"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
-	"github.com/queenmq/queen/services/broker/internal/limits/budget"
 	"github.com/queenmq/queen/services/broker/internal/limits/modes"
 	"github.com/queenmq/queen/services/broker/internal/peers"
 )
@@ -79,7 +77,6 @@ type Service struct {
 	cfg       Config
 	rings     *rings.Store
 	gate      *gate
-	incoming  *budget.Budget // for the bodies of calls from peers
 	forwarded atomic.Int64
 	// declaring is held from reading a declaration until it is applied, so that an older one cannot
 	// replace a newer one.
@@ -92,7 +89,7 @@ type Service struct {
 
 // New builds a Service. It fails only when an instrument cannot be created.
 func New(cfg Config, deps Deps) (*Service, error) {
-	s := &Service{Deps: deps, cfg: cfg, incoming: budget.New(incomingBytes), declaring: semaphore.NewWeighted(1)}
+	s := &Service{Deps: deps, cfg: cfg, declaring: semaphore.NewWeighted(1)}
 	s.serving, s.stop = context.WithCancel(context.Background())
 	s.rings = rings.New(rings.Config{
 		MaxBytes: cfg.MaxBytes, Defaults: cfg.inForce(wire.EphemeralOptions{}), Idle: cfg.Idle,
@@ -128,7 +125,8 @@ func (s *Service) start(ctx context.Context) error {
 			s.Logger.WarnContext(ctx, "the settings of ephemeral queues cannot be loaded", logging.Err(err))
 		}
 	}
-	s.Cluster.Join(ctx, http.HandlerFunc(s.serveCall))
+	s.Cluster.Handle(protocol, s.serveCall)
+	s.Cluster.Join(ctx)
 	return nil
 }
 
