@@ -7,15 +7,6 @@
 -- The functions are created and closed to PUBLIC in one transaction.
 BEGIN;
 
--- Is application_close_v1 under the name that generation 6 has released.
-CREATE OR REPLACE FUNCTION queen.application_restrict_v1(p_function REGPROCEDURE)
-RETURNS VOID
-LANGUAGE sql
-SET search_path = pg_catalog, pg_temp
-AS $$
-    SELECT queen.application_close_v1()
-$$;
-
 -- Returns the tenant of the session's role, or raises if it has none. Only functions that run with
 -- their owner's rights call it, so current_user is the owner. The role's own grant comes first, then
 -- ownership, then the grants that it inherits.

@@ -126,22 +126,6 @@ END
 $$;
 COMMIT;
 
--- log_dedup_states_v1 for one partition.
-CREATE OR REPLACE FUNCTION queen.log_lane_v1(
-    p_tenant    UUID,
-    p_queue     TEXT,
-    p_partition TEXT,
-    p_slack     INT,
-    p_known     UUID DEFAULT NULL,
-    p_window    INT DEFAULT NULL
-)
-RETURNS TABLE (r_window INT, r_pid UUID, r_last BIGINT, r_start BIGINT)
-LANGUAGE sql STABLE
-AS $$
-    SELECT s.r_window, s.r_pid, s.r_last, s.r_start
-    FROM queen.log_dedup_states_v1(ARRAY[p_tenant], ARRAY[p_queue], ARRAY[p_partition], p_slack, ARRAY[p_known], ARRAY[p_window]) AS s
-$$;
-
 -- Returns one page of a partition's sidecar: the rows after p_after, in order, that start within
 -- p_max offsets of the first. p_max therefore also bounds the bytes, apart from the length of the
 -- last row. The hashes are concatenated for the caller to compare, which is much faster than

@@ -49,22 +49,6 @@ BEGIN
 END
 $$;
 
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_hotlist_reseed_v1(TEXT, TEXT, UUID, INTEGER, UUID);
-CREATE FUNCTION queen.log_hotlist_reseed_v1(
-    p_queue    TEXT,
-    p_group    TEXT,
-    p_after_id UUID,
-    p_limit    INTEGER,
-    p_tenant   UUID DEFAULT '00000000-0000-0000-0000-000000000001'
-)
-RETURNS TABLE (r_id UUID, r_name TEXT)
-LANGUAGE sql STABLE
-AS $$
-    SELECT x.r_id, x.r_name FROM queen.log_hotlist_reseed_v2(p_queue, p_group, p_after_id, p_limit, p_tenant, 0) AS x
-$$;
-COMMIT;
-
 -- Returns, for each ring, up to p_limit probably pending partitions that were written in the last
 -- p_seconds, with the end of their hold. r_ring is the position in the arrays, from 0. It reads only the
 -- queue's range of the write index, so it is cheap enough to call every second. last_write_at lags by
@@ -204,22 +188,6 @@ BEGIN
     LEFT JOIN parts AS l ON l.r_ring = r.ring
     ORDER BY r.ring;
 END
-$$;
-
-CREATE OR REPLACE FUNCTION queen.log_hotlist_watch_v1(
-    p_tenants     UUID[],
-    p_queues      TEXT[],
-    p_groups      TEXT[],
-    p_seconds     INTEGER,
-    p_limit       INTEGER,
-    p_doubt_rings INTEGER[],
-    p_doubt_names TEXT[]
-)
-RETURNS TABLE (r_age INTERVAL, r_moved_at TIMESTAMPTZ, r_delay INTEGER, r_window INTEGER, r_ids UUID[], r_names TEXT[])
-LANGUAGE sql STABLE
-AS $$
-    SELECT x.r_age, x.r_moved_at, x.r_delay, x.r_window, x.r_ids, x.r_names
-    FROM queen.log_hotlist_watch_v2(p_tenants, p_queues, p_groups, p_seconds, p_limit, p_doubt_rings, p_doubt_names, 0) AS x
 $$;
 
 -- Returns the positions, from 0, of the given cursors that have no lease and are probably pending. An

@@ -133,16 +133,6 @@ BEGIN
 END
 $$;
 
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_lanes_pending_v1(UUID[], TEXT[], TEXT[], TEXT[]);
-CREATE FUNCTION queen.log_lanes_pending_v1(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_groups TEXT[])
-RETURNS TABLE (r_ord INTEGER)
-LANGUAGE sql STABLE
-AS $$
-    SELECT x.r_ord FROM queen.log_probe_partitions_v1(p_tenants, p_queues, p_partitions, p_groups) AS x WHERE x.r_pending
-$$;
-COMMIT;
-
 -- Returns TRUE also while a named group is not registered for the labels or for one of their queues,
 -- because the pop has to register it.
 CREATE OR REPLACE FUNCTION queen.log_discover_has_pending_v1(

@@ -195,27 +195,6 @@ END
 $$;
 COMMIT;
 
-CREATE OR REPLACE FUNCTION queen.log_pop_wildcard_wire_v1(
-    p_queue          TEXT,
-    p_group          TEXT,
-    p_budget         INTEGER,
-    p_lease_seconds  INTEGER,
-    p_worker         TEXT,
-    p_auto_ack       BOOLEAN,
-    p_max_partitions INTEGER,
-    p_sub_mode       TEXT,
-    p_sub_from       TEXT,
-    p_tenant         UUID DEFAULT '00000000-0000-0000-0000-000000000001'
-)
-RETURNS JSONB
-LANGUAGE plpgsql VOLATILE
-AS $$
-BEGIN
-    RETURN (SELECT queen.log_pop_inline_v1(x.meta, x.blobs) FROM queen.log_pop_wildcard_bin_v1(
-        p_queue, p_group, p_budget, p_lease_seconds, p_worker, p_auto_ack, p_max_partitions, p_sub_mode, p_sub_from, p_tenant) AS x);
-END
-$$;
-
 -- Pops from all queues of a tenant that carry the labels. The group is registered for the labels. The
 -- time of that registration decides where it starts in queues created later, so it misses nothing
 -- pushed since. If another pop is registering the group at this moment, nothing is delivered and meta
@@ -281,29 +260,6 @@ BEGIN
 END
 $$;
 COMMIT;
-
-CREATE OR REPLACE FUNCTION queen.log_pop_discover_wire_v1(
-    p_namespace      TEXT,
-    p_task           TEXT,
-    p_group          TEXT,
-    p_budget         INTEGER,
-    p_lease_seconds  INTEGER,
-    p_worker         TEXT,
-    p_auto_ack       BOOLEAN,
-    p_max_partitions INTEGER,
-    p_sub_mode       TEXT,
-    p_sub_from       TEXT,
-    p_tenant         UUID DEFAULT '00000000-0000-0000-0000-000000000001'
-)
-RETURNS JSONB
-LANGUAGE plpgsql VOLATILE
-AS $$
-BEGIN
-    RETURN (SELECT queen.log_pop_inline_v1(x.meta, x.blobs) FROM queen.log_pop_discover_bin_v1(
-        p_namespace, p_task, p_group, p_budget, p_lease_seconds, p_worker, p_auto_ack, p_max_partitions, p_sub_mode, p_sub_from,
-        p_tenant) AS x);
-END
-$$;
 
 -- Functions of earlier generations are dropped last, after all their callers have been replaced.
 BEGIN;

@@ -6,7 +6,7 @@
 --   005_log_ack_failure       the retry delay, and where a partition waits or has stopped
 --   005_log_ack_find          finding the offsets of acknowledged transaction ids
 --   005_log_ack_hash          acks by transaction id: the decision to retry, halt or dead-letter
---   005_log_ack_lease         renewing, reading and transferring leases
+--   005_log_ack_lease         finding, renewing and reading leases
 --   005_log_ack_locks         limits on the wait for a cursor
 --   005_log_ack_transaction   pushes, acks, keys and timers in one transaction
 --
@@ -175,30 +175,6 @@ BEGIN
 END
 $$;
 COMMIT;
-
--- Calls log_ack_at_v1 for a partition given by name.
-CREATE OR REPLACE FUNCTION queen.log_ack_v1(
-    p_queue       TEXT,
-    p_partition   TEXT,
-    p_group       TEXT,
-    p_worker      TEXT,
-    p_upto        BIGINT,
-    p_ok          BOOLEAN DEFAULT TRUE,
-    p_acked_count INTEGER DEFAULT 0,
-    p_tenant      UUID DEFAULT '00000000-0000-0000-0000-000000000001'
-)
-RETURNS JSONB
-LANGUAGE plpgsql
-AS $$
-DECLARE
-    v_pid UUID := queen.log_partition_id_v1(p_tenant, p_queue, p_partition);
-BEGIN
-    IF v_pid IS NULL THEN
-        RETURN jsonb_build_object('ok', FALSE, 'error', 'partition not found');
-    END IF;
-    RETURN queen.log_ack_at_v1(v_pid, p_group, p_worker, p_upto, p_ok, p_acked_count);
-END
-$$;
 
 -- Returns the concatenated hashes of the offsets in (p_after, p_end]; fewer if a sidecar row is missing.
 -- The body is a single SELECT, so that the planner inlines it.

@@ -267,16 +267,6 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION queen.get_lagging_partitions_v1(
-    p_min_lag_seconds INTEGER DEFAULT 0,
-    p_tenant          UUID DEFAULT '00000000-0000-0000-0000-000000000001'
-)
-RETURNS JSONB
-LANGUAGE sql STABLE
-AS $$
-    SELECT queen.log_lagging_list_v1(COALESCE(p_min_lag_seconds, 0), p_tenant, NULL)
-$$;
-
 -- Lists one group's positions by queue, in queue and partition order. A NULL p_limit returns all of
 -- them. p_queue restricts the list to one queue, and p_after to partitions whose names sort after
 -- it. haltedPartitions covers the whole queue, whatever the page.
@@ -332,14 +322,4 @@ BEGIN
         ) AS h ON h.queue_id = d.queue_id
     );
 END
-$$;
-
-CREATE OR REPLACE FUNCTION queen.get_consumer_group_details_v1(
-    p_consumer_group TEXT,
-    p_tenant         UUID DEFAULT '00000000-0000-0000-0000-000000000001'
-)
-RETURNS JSONB
-LANGUAGE sql STABLE
-AS $$
-    SELECT queen.log_group_details_v1(p_consumer_group, p_tenant, NULL, NULL, NULL)
 $$;

@@ -31,14 +31,6 @@ AS $$
     GROUP BY k.partition_id
 $$;
 
--- The released form of log_cursor_sums_v1.
-CREATE OR REPLACE FUNCTION queen.log_cursor_figures_v1()
-RETURNS TABLE (r_partition_id UUID, r_slowest BIGINT, r_leased NUMERIC)
-LANGUAGE sql STABLE
-AS $$
-    SELECT k.r_pid, COALESCE(k.r_named, k.r_any), k.r_leased FROM queen.log_cursor_sums_v1() AS k
-$$;
-
 -- Returns the named subscribers of each queue that has any, as aligned arrays with the latest start first,
 -- and their checksum as in log_cursor_sums_v1.
 CREATE OR REPLACE FUNCTION queen.log_named_subscribers_v1()

@@ -44,21 +44,6 @@ AS $$
     GROUP BY p.queue_id
 $$;
 
--- Counts the partitions, segments and messages of every queue of a tenant. Segments are counted
--- before the join, which would otherwise repeat a partition's messages once per segment.
-CREATE OR REPLACE FUNCTION queen.log_queue_stats_all_v1(
-    p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001'
-)
-RETURNS TABLE (queue_name TEXT, partitions BIGINT, segments BIGINT, messages BIGINT)
-LANGUAGE sql STABLE
-AS $$
-    SELECT q.name::TEXT, COALESCE(l.r_partitions, 0), COALESCE(s.r_segments, 0), COALESCE(l.r_messages, 0)
-    FROM queen.queues AS q
-    LEFT JOIN queen.log_queue_lanes_all_v1(p_tenant) AS l ON l.r_queue = q.id
-    LEFT JOIN queen.log_queue_segments_all_v1(p_tenant) AS s ON s.r_queue = q.id
-    WHERE q.tenant_id = p_tenant
-$$;
-
 -- Returns a tenant's key and timer usage from the last rollup. The function is PL/pgSQL because
 -- kv_usage is created by a later file.
 CREATE OR REPLACE FUNCTION queen.tenant_usage_v1(p_tenant UUID)

@@ -44,14 +44,6 @@ AS $$
     ) AS o (key, col, type, def, clamp_min, clamp_max)
 $$;
 
--- Returns the option table without column names. Kept because it was released.
-CREATE OR REPLACE FUNCTION queen.queue_option_list_v1()
-RETURNS TABLE (r_key TEXT, r_type TEXT, r_default JSONB, r_clamp_min BIGINT, r_clamp_max BIGINT)
-LANGUAGE sql IMMUTABLE PARALLEL SAFE
-AS $$
-    SELECT o.r_key, o.r_type, o.r_default, o.r_clamp_min, o.r_clamp_max FROM queen.queue_option_table_v1() AS o
-$$;
-
 -- Returns the options of a queue row under their API names. A NULL text option becomes "".
 -- maxSizeActive appears only beside an inactive maxSize. Otherwise a client that reads the options,
 -- sets a maxSize and writes them back would send false with it.
@@ -231,36 +223,6 @@ BEGIN
 END
 $$;
 
--- configure_queue_v2 for brokers of generation 5. They drop the options that they do not know from
--- a request, so those keep their values even without "_merge". Their retryDelay and maxSize are
--- documented to have no effect, so neither becomes active. One that is active stays active until
--- it is set back to its default.
-CREATE OR REPLACE FUNCTION queen.configure_queue_v1(
-    p_queue   TEXT,
-    p_options JSONB,
-    p_tenant  UUID DEFAULT '00000000-0000-0000-0000-000000000001'
-)
-RETURNS JSONB
-LANGUAGE plpgsql
-AS $$
-DECLARE
-    v_given JSONB := COALESCE(p_options, '{}');
-    v_queue queen.queues;
-    v_kept  JSONB;
-BEGIN
-    IF jsonb_typeof(v_given) <> 'object' THEN
-        RETURN queen.configure_queue_v2(p_queue, v_given, p_tenant);
-    END IF;
-    SELECT q.* INTO v_queue FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue FOR NO KEY UPDATE;
-    v_kept := queen.queue_failure_options_v1(v_queue) || jsonb_build_object('maxSizeActive', v_queue.max_size_active IS TRUE);
-    IF NOT FOUND OR (v_queue.retry_delay <> 1000 AND COALESCE(v_given ->> 'retryDelay', '1000') = '1000'
-                     AND (v_given ? 'retryDelay' OR v_given -> '_merge' IS DISTINCT FROM 'true')) THEN
-        v_kept := v_kept || '{"retryDelayActive": false}';
-    END IF;
-    RETURN queen.configure_queue_v2(p_queue, v_kept || v_given, p_tenant);
-END
-$$;
-
 -- Returns the id and all options of a queue, for the broker's settings cache. Returns no row for
 -- an unknown queue.
 CREATE OR REPLACE FUNCTION queen.queue_settings_v2(p_queue TEXT, p_tenant UUID)
@@ -268,27 +230,4 @@ RETURNS TABLE (r_id UUID, r_options JSONB)
 LANGUAGE sql STABLE
 AS $$
     SELECT q.id, queen.queue_options_v1(q) FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue
-$$;
-
--- Returns a fixed subset of the options, for brokers of generation 5. New options are not added here.
-CREATE OR REPLACE FUNCTION queen.queue_settings_v1(
-    p_queue  TEXT,
-    p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001'
-)
-RETURNS TABLE (
-    r_id                 UUID,
-    r_dedup_window       INT,
-    r_encryption_enabled BOOLEAN,
-    r_min_pop_wait       INT,
-    r_window_buffer      INT,
-    r_delayed_processing INT,
-    r_lease_time         INT
-)
-LANGUAGE sql STABLE
-AS $$
-    SELECT q.id, greatest(q.dedup_window_seconds, 0), COALESCE(q.encryption_enabled, FALSE),
-           COALESCE(q.min_pop_wait_time, 0), COALESCE(q.window_buffer, 0),
-           COALESCE(q.delayed_processing, 0), COALESCE(q.lease_time, 60)
-    FROM queen.queues AS q
-    WHERE q.tenant_id = p_tenant AND q.name = p_queue
 $$;

@@ -1,24 +1,7 @@
--- Consumer groups: deleting a group from one queue, and changing its subscription time. The other
--- group operations are in 010_log_admin.sql.
+-- Consumer groups: changing the subscription time. Seeks and deletions are in 010_log_admin.sql.
 --
--- Locks: the deletion takes those of log_delete_group_step_v1. The subscription change locks the
--- subscriptions by ascending id, then the watermarks by ascending queue id.
+-- Locks: the subscriptions by ascending id, then the watermarks by ascending queue id.
 -- Re-applying is safe: CREATE OR REPLACE only.
-
--- Deletes a group from one queue in one transaction.
-CREATE OR REPLACE FUNCTION queen.delete_consumer_group_for_queue_v1(
-    p_group           TEXT,
-    p_queue           TEXT,
-    p_delete_metadata BOOLEAN DEFAULT TRUE,
-    p_tenant          UUID DEFAULT '00000000-0000-0000-0000-000000000001'
-)
-RETURNS JSONB
-LANGUAGE sql VOLATILE
-AS $$
-    SELECT s.r_answer || jsonb_build_object('queueName', p_queue)
-    FROM queen.log_delete_group_step_v1(p_group, COALESCE(p_queue, ''), p_delete_metadata, p_tenant,
-                                        '00000000-0000-0000-0000-000000000000', 2147483647, 0) AS s
-$$;
 
 -- Sets, on all of a group's subscriptions, where the group starts in partitions that it has not
 -- read yet. It affects neither existing cursors nor those that an unfinished seeding will create.

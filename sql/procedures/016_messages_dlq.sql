@@ -48,19 +48,6 @@ END
 $$;
 COMMIT;
 
--- Is log_dlq_find_v2 for brokers of generation 5, which have no keys.
-CREATE OR REPLACE FUNCTION queen.log_dlq_find_v1(
-    p_id     UUID,
-    p_pid    UUID,
-    p_txn    TEXT,
-    p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001'
-)
-RETURNS TABLE (r_id UUID, r_queue TEXT, r_partition TEXT, r_group TEXT, r_txn TEXT, r_payload TEXT)
-LANGUAGE sql STABLE
-AS $$
-    SELECT d.r_id, d.r_queue, d.r_partition, d.r_group, d.r_txn, d.r_payload FROM queen.log_dlq_find_v2(p_id, p_pid, p_txn, p_tenant) AS d
-$$;
-
 -- Pushes segments to partitions of p_queue and deletes the dead letters that they were made from.
 -- Other dead letters of the same messages get the queue added to replayed_to. The arrays and the
 -- result are those of log_push_lanes_v1; a duplicate in the first segment deletes nothing. Returns

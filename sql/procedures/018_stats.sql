@@ -323,16 +323,6 @@ BEGIN
 END
 $$;
 
--- Returns the overview with tenancy off, for a broker of generation 5.
-CREATE OR REPLACE FUNCTION queen.get_overview_v1(
-    p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001'
-)
-RETURNS JSONB
-LANGUAGE sql STABLE
-AS $$
-    SELECT queen.get_overview_v2(p_tenant, FALSE)
-$$;
-
 -- Converts five-minute counts to messages per second.
 CREATE OR REPLACE FUNCTION queen.overview_throughput_v1(p_pushed NUMERIC, p_acked NUMERIC)
 RETURNS JSONB

@@ -161,33 +161,6 @@ AS $$
     ) AS d
 $$;
 
--- The next two functions serve brokers of generation 5, whose results lack r_conflated.
-CREATE OR REPLACE FUNCTION queen.queue_rates_v1(p_max_queues INTEGER)
-RETURNS TABLE (
-    r_queue TEXT, r_age_seconds DOUBLE PRECISION, r_push_requests BIGINT, r_push_messages BIGINT, r_pop_messages BIGINT,
-    r_pop_empty BIGINT, r_ack_success BIGINT, r_ack_failed BIGINT, r_transactions BIGINT, r_parked DOUBLE PRECISION,
-    r_avg_lag_ms DOUBLE PRECISION, r_max_lag_ms DOUBLE PRECISION)
-LANGUAGE sql STABLE
-AS $$
-    SELECT r.r_queue, r.r_age_seconds, r.r_push_requests, r.r_push_messages, r.r_pop_messages, r.r_pop_empty, r.r_ack_success,
-           r.r_ack_failed, r.r_transactions, r.r_parked, r.r_avg_lag_ms, r.r_max_lag_ms
-    FROM queen.queue_rates_v2(p_max_queues) AS r
-$$;
-
-CREATE OR REPLACE FUNCTION queen.get_prometheus_metrics_v1(p_max_queues INTEGER DEFAULT 1000)
-RETURNS TABLE (
-    r_cluster JSONB, r_queue TEXT[], r_age_seconds DOUBLE PRECISION[], r_push_requests BIGINT[], r_push_messages BIGINT[],
-    r_pop_messages BIGINT[], r_pop_empty BIGINT[], r_ack_success BIGINT[], r_ack_failed BIGINT[], r_transactions BIGINT[],
-    r_parked DOUBLE PRECISION[], r_avg_lag_ms DOUBLE PRECISION[], r_max_lag_ms DOUBLE PRECISION[], r_dlq_queue TEXT[],
-    r_dead_letters BIGINT[])
-LANGUAGE sql STABLE
-AS $$
-    SELECT m.r_cluster, m.r_queue, m.r_age_seconds, m.r_push_requests, m.r_push_messages, m.r_pop_messages, m.r_pop_empty,
-           m.r_ack_success, m.r_ack_failed, m.r_transactions, m.r_parked, m.r_avg_lag_ms, m.r_max_lag_ms, m.r_dlq_queue,
-           m.r_dead_letters
-    FROM queen.get_prometheus_metrics_v2(p_max_queues) AS m
-$$;
-
 -- Returns the refreshed queue statistics for the maintainer's gauges.
 CREATE OR REPLACE FUNCTION queen.queue_backlogs_v1(p_max_queues INTEGER)
 RETURNS TABLE (

@@ -54,11 +54,3 @@ BEGIN
     END IF;
 END
 $$;
-
--- The form of group_lag_page_v2 that maintainers of generation 5 call.
-CREATE OR REPLACE FUNCTION queen.group_lag_page_v1(p_first UUID, p_limit INTEGER, p_max_queues INTEGER)
-RETURNS TABLE (r_queue TEXT, r_group TEXT, r_lag BIGINT, r_next UUID)
-LANGUAGE sql STABLE
-AS $$
-    SELECT g.r_queue, g.r_group, g.r_lag, g.r_next FROM queen.group_lag_page_v2(p_first, p_limit, p_max_queues) AS g
-$$;

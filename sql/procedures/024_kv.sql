@@ -81,14 +81,6 @@ AS $$
     SELECT $1 IS NULL OR ($1 > $2) IS TRUE
 $$;
 
--- (version, expiry, now): returns the version of a live row, or 0 for an absent or expired one.
-CREATE OR REPLACE FUNCTION queen.kv_ver_v1(BIGINT, TIMESTAMPTZ, TIMESTAMPTZ)
-RETURNS BIGINT
-LANGUAGE sql IMMUTABLE PARALLEL SAFE
-AS $$
-    SELECT CASE WHEN $1 IS NOT NULL AND ($2 IS NULL OR ($2 > $3) IS TRUE) THEN $1 ELSE 0 END
-$$;
-
 -- (value, expiry, now): returns the value of a live counter, or 0 for anything else.
 CREATE OR REPLACE FUNCTION queen.kv_num_v1(JSONB, TIMESTAMPTZ, TIMESTAMPTZ)
 RETURNS NUMERIC

@@ -275,28 +275,6 @@ END
 $$;
 COMMIT;
 
--- Is log_timers_claim_v2 for sweepers of generation 5, which have no keys and do not store headers.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_timers_claim_v1(SMALLINT[], TIMESTAMPTZ, INT, INT, INT);
-CREATE OR REPLACE FUNCTION queen.log_timers_claim_v1(
-    p_shards     SMALLINT[],
-    p_now        TIMESTAMPTZ DEFAULT NULL,
-    p_lease_ms   INT DEFAULT 30000,
-    p_max_rows   INT DEFAULT 200,
-    p_per_tenant INT DEFAULT NULL
-)
-RETURNS TABLE (
-    r_tenant TEXT, r_queue TEXT, r_timer_key TEXT, r_partition TEXT, r_txn TEXT, r_message_id TEXT, r_payload BYTEA,
-    r_payload_zstd BOOLEAN, r_encrypted BOOLEAN, r_producer_sub TEXT, r_attempts INT, r_late_ms BIGINT, r_token TEXT
-)
-LANGUAGE sql
-AS $$
-    SELECT c.r_tenant, c.r_queue, c.r_timer_key, c.r_partition, c.r_txn, c.r_message_id, c.r_payload,
-           c.r_payload_zstd, c.r_encrypted, c.r_producer_sub, c.r_attempts, c.r_late_ms, c.r_token
-    FROM queen.log_timers_claim_v2(p_shards, p_now, p_lease_ms, p_max_rows, p_per_tenant) AS c
-$$;
-COMMIT;
-
 -- Fires claimed timers: pushes the segments that a sweeper has packed from them and deletes their
 -- rows. p_keys, p_seg_of (1-based segment position) and p_tokens list the timers, in message order
 -- within each segment. A segment is stale if the caller no longer holds one of its timers. It then

@@ -1,0 +1,128 @@
+-- Released functions for managing queues, groups and roles that this build does not call.
+--
+-- Locks: configure_queue_v1 takes the queue row FOR NO KEY UPDATE, then those of configure_queue_v2. Seeks
+-- and deletions take those listed in 010_log_admin.sql. They handle whole queues in one transaction, so
+-- they hold many locks for long.
+-- Re-applying is safe: CREATE OR REPLACE only.
+
+-- configure_queue_v2 for brokers of generation 5. They drop the options that they do not know from
+-- a request, so those keep their values even without "_merge". Their retryDelay and maxSize are
+-- documented to have no effect, so neither becomes active. One that is active stays active until
+-- it is set back to its default.
+CREATE OR REPLACE FUNCTION queen.configure_queue_v1(
+    p_queue   TEXT,
+    p_options JSONB,
+    p_tenant  UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+)
+RETURNS JSONB
+LANGUAGE plpgsql
+AS $$
+DECLARE
+    v_given JSONB := COALESCE(p_options, '{}');
+    v_queue queen.queues;
+    v_kept  JSONB;
+BEGIN
+    IF jsonb_typeof(v_given) <> 'object' THEN
+        RETURN queen.configure_queue_v2(p_queue, v_given, p_tenant);
+    END IF;
+    SELECT q.* INTO v_queue FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue FOR NO KEY UPDATE;
+    v_kept := queen.queue_failure_options_v1(v_queue) || jsonb_build_object('maxSizeActive', v_queue.max_size_active IS TRUE);
+    IF NOT FOUND OR (v_queue.retry_delay <> 1000 AND COALESCE(v_given ->> 'retryDelay', '1000') = '1000'
+                     AND (v_given ? 'retryDelay' OR v_given -> '_merge' IS DISTINCT FROM 'true')) THEN
+        v_kept := v_kept || '{"retryDelayActive": false}';
+    END IF;
+    RETURN queen.configure_queue_v2(p_queue, v_kept || v_given, p_tenant);
+END
+$$;
+
+-- Seeks over a whole queue in one transaction.
+CREATE OR REPLACE FUNCTION queen.log_seek_consumer_group_v1(
+    p_group     TEXT,
+    p_queue     TEXT,
+    p_to_end    BOOLEAN DEFAULT FALSE,
+    p_timestamp TIMESTAMPTZ DEFAULT NULL,
+    p_tenant    UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+)
+RETURNS JSONB
+LANGUAGE sql VOLATILE
+AS $$
+    SELECT s.r_answer
+    FROM queen.log_seek_step_v1(p_group, p_queue, p_to_end, p_timestamp, p_tenant,
+                                '00000000-0000-0000-0000-000000000000', 2147483647, 0) AS s
+$$;
+
+-- Deletes a group in one transaction. All queues, subscriptions and cursors are locked in order
+-- before anything is deleted.
+CREATE OR REPLACE FUNCTION queen.log_delete_consumer_group_v1(
+    p_group           TEXT,
+    p_delete_metadata BOOLEAN DEFAULT TRUE,
+    p_tenant          UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+)
+RETURNS JSONB
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+    v_queues TEXT[];
+    v_queue  TEXT;
+    v_step   RECORD;
+BEGIN
+    SELECT COALESCE(array_agg(l.name ORDER BY l.id), '{}') INTO v_queues
+    FROM (
+        SELECT q.id, q.name::TEXT AS name FROM queen.queues AS q
+        WHERE q.tenant_id = p_tenant AND q.name IN (SELECT g.r_queue FROM queen.log_group_queues_v1(p_group, p_tenant) AS g)
+        ORDER BY q.id
+        FOR KEY SHARE
+    ) AS l;
+    -- One lock covers all queues. The second call records that it is held, so the steps take no
+    -- more.
+    PERFORM pg_advisory_xact_lock(queen.log_group_key_v1(p_tenant, p_group));
+    PERFORM queen.log_try_lock_group_v1(p_tenant, p_group);
+    PERFORM 1
+    FROM queen.queues AS q
+    JOIN queen.log_partitions AS p ON p.queue_id = q.id
+    JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
+    WHERE q.tenant_id = p_tenant AND q.name = ANY (v_queues)
+    ORDER BY c.partition_id
+    FOR UPDATE OF c;
+    PERFORM 1 FROM queen.consumer_groups_metadata AS m WHERE m.tenant_id = p_tenant AND m.consumer_group = p_group ORDER BY m.id FOR UPDATE;
+
+    SELECT * INTO v_step FROM queen.log_delete_group_step_v1(
+        p_group, NULL, p_delete_metadata, p_tenant, '00000000-0000-0000-0000-000000000000', 2147483647, 0);
+    FOREACH v_queue IN ARRAY v_queues LOOP
+        SELECT * INTO v_step FROM queen.log_delete_group_step_v1(
+            p_group, v_queue, p_delete_metadata, p_tenant, '00000000-0000-0000-0000-000000000000', 2147483647, v_step.r_done);
+    END LOOP;
+    RETURN v_step.r_answer;
+END
+$$;
+
+-- Deletes a group from one queue in one transaction.
+CREATE OR REPLACE FUNCTION queen.delete_consumer_group_for_queue_v1(
+    p_group           TEXT,
+    p_queue           TEXT,
+    p_delete_metadata BOOLEAN DEFAULT TRUE,
+    p_tenant          UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+)
+RETURNS JSONB
+LANGUAGE sql VOLATILE
+AS $$
+    SELECT s.r_answer || jsonb_build_object('queueName', p_queue)
+    FROM queen.log_delete_group_step_v1(p_group, COALESCE(p_queue, ''), p_delete_metadata, p_tenant,
+                                        '00000000-0000-0000-0000-000000000000', 2147483647, 0) AS s
+$$;
+
+-- One transaction, so that PUBLIC can never execute the function.
+BEGIN;
+
+-- Is application_close_v1 under the name that generation 6 has released.
+CREATE OR REPLACE FUNCTION queen.application_restrict_v1(p_function REGPROCEDURE)
+RETURNS VOID
+LANGUAGE sql
+SET search_path = pg_catalog, pg_temp
+AS $$
+    SELECT queen.application_close_v1()
+$$;
+
+SELECT queen.application_close_v1();
+
+COMMIT;
