@@ -191,3 +191,21 @@ LANGUAGE sql STABLE PARALLEL SAFE
 AS $$
     SELECT to_char(p_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"')
 $$;
+
+-- Parses an RFC 3339 or ISO 8601 timestamp, in UTC if it has no zone. It returns NULL for anything
+-- else, including forms such as "yesterday" that PostgreSQL would accept. A plus sign that query-string
+-- decoding has turned into a space is restored.
+CREATE OR REPLACE FUNCTION queen.try_timestamptz(p TEXT)
+RETURNS TIMESTAMPTZ
+LANGUAGE plpgsql STABLE STRICT
+SET TimeZone = 'UTC'
+AS $$
+BEGIN
+    IF p !~ '^\s*\d{4}-\d{2}-\d{2}([Tt ]\d{2}:\d{2}(:\d{2}(\.\d+)?)?\s*([Zz]|[+ -]\d{2}(:?\d{2})?)?)?\s*$' THEN
+        RETURN NULL;
+    END IF;
+    RETURN regexp_replace(btrim(p), '(\d{2}:\d{2}\S*) (\d{2}(:?\d{2})?)$', '\1+\2')::timestamptz;
+EXCEPTION WHEN data_exception THEN
+    RETURN NULL; -- well formed, but not a valid date
+END
+$$;

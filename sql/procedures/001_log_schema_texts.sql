@@ -3,6 +3,15 @@
 -- Locks: none.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
+-- The byte limit of a page whose rows can be large. The first row is returned even if it exceeds
+-- the limit.
+CREATE OR REPLACE FUNCTION queen.page_bytes_v1()
+RETURNS BIGINT
+LANGUAGE sql IMMUTABLE PARALLEL SAFE
+AS $$
+    SELECT 8388608::BIGINT
+$$;
+
 -- Returns the whole characters within the first p_bytes of a text, without fetching the rest of it.
 CREATE OR REPLACE FUNCTION queen.text_start_v1(p_text TEXT, p_bytes INT)
 RETURNS TEXT

@@ -1,4 +1,4 @@
--- Reads of the log by offset: the segment that contains an offset, and the sidecar rows from which
+-- Reads of the log by offset: the segments that contain given offsets, and the sidecar rows from which
 -- a broker fills its dedup cache.
 --
 -- Locks: only those of a SELECT. A partition's rows become visible in offset order, because a
@@ -168,4 +168,28 @@ AS $$
         JOIN queen.log_txns AS t ON t.partition_id = p_pid AND t.base_offset = b.base
         ORDER BY t.base_offset
     ) AS s
+$$;
+
+-- Returns one row for each range of offsets, in order, with the stored segments that overlap it. It
+-- stops after the row with which the blobs reach p_bytes.
+CREATE OR REPLACE FUNCTION queen.log_span_segments_v1(p_pids UUID[], p_firsts BIGINT[], p_lasts BIGINT[], p_bytes BIGINT)
+RETURNS TABLE (r_bases BIGINT[], r_ends BIGINT[], r_blobs BYTEA[])
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET jit = off
+AS $$
+DECLARE
+    v_bytes BIGINT := 0;
+BEGIN
+    FOR i IN 1..cardinality(p_pids) LOOP
+        SELECT array_agg(g.base_offset), array_agg(g.end_offset), array_agg(g.blob), v_bytes + COALESCE(sum(octet_length(g.blob)), 0)
+        INTO r_bases, r_ends, r_blobs, v_bytes
+        FROM queen.log_segments AS g
+        WHERE g.partition_id = p_pids[i] AND g.base_offset <= p_lasts[i]
+          AND g.base_offset >= COALESCE((SELECT h.r_base FROM queen.log_segment_at_v1(p_pids[i], p_firsts[i]) AS h), p_firsts[i]);
+        RETURN NEXT;
+        EXIT WHEN v_bytes >= p_bytes;
+    END LOOP;
+END
 $$;

@@ -110,24 +110,6 @@ AS $$
     SELECT CASE WHEN p_max > 0 AND pg_column_size(p_blobs) > p_max THEN queen.log_pop_reject_v1(pg_column_size(p_blobs)) ELSE p_blobs END
 $$;
 
--- Parses an RFC 3339 or ISO 8601 timestamp, in UTC if it has no zone. It returns NULL for anything
--- else, including forms such as "yesterday" that PostgreSQL would accept. A plus sign that query-string
--- decoding has turned into a space is restored.
-CREATE OR REPLACE FUNCTION queen.try_timestamptz(p TEXT)
-RETURNS TIMESTAMPTZ
-LANGUAGE plpgsql STABLE STRICT
-SET TimeZone = 'UTC'
-AS $$
-BEGIN
-    IF p !~ '^\s*\d{4}-\d{2}-\d{2}([Tt ]\d{2}:\d{2}(:\d{2}(\.\d+)?)?\s*([Zz]|[+ -]\d{2}(:?\d{2})?)?)?\s*$' THEN
-        RETURN NULL;
-    END IF;
-    RETURN regexp_replace(btrim(p), '(\d{2}:\d{2}\S*) (\d{2}(:?\d{2})?)$', '\1+\2')::timestamptz;
-EXCEPTION WHEN data_exception THEN
-    RETURN NULL; -- well formed, but not a valid date
-END
-$$;
-
 CREATE OR REPLACE FUNCTION queen.log_partition_id_v1(p_tenant UUID, p_queue TEXT, p_partition TEXT)
 RETURNS UUID
 LANGUAGE plpgsql STABLE

@@ -116,27 +116,3 @@ BEGIN
     RETURN jsonb_build_object('results', v_results);
 END
 $$;
-
--- Returns one row for each range of offsets, in order, with the stored segments that overlap it. It
--- stops after the row with which the blobs reach p_bytes.
-CREATE OR REPLACE FUNCTION queen.log_span_segments_v1(p_pids UUID[], p_firsts BIGINT[], p_lasts BIGINT[], p_bytes BIGINT)
-RETURNS TABLE (r_bases BIGINT[], r_ends BIGINT[], r_blobs BYTEA[])
-LANGUAGE plpgsql STABLE
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET jit = off
-AS $$
-DECLARE
-    v_bytes BIGINT := 0;
-BEGIN
-    FOR i IN 1..cardinality(p_pids) LOOP
-        SELECT array_agg(g.base_offset), array_agg(g.end_offset), array_agg(g.blob), v_bytes + COALESCE(sum(octet_length(g.blob)), 0)
-        INTO r_bases, r_ends, r_blobs, v_bytes
-        FROM queen.log_segments AS g
-        WHERE g.partition_id = p_pids[i] AND g.base_offset <= p_lasts[i]
-          AND g.base_offset >= COALESCE((SELECT h.r_base FROM queen.log_segment_at_v1(p_pids[i], p_firsts[i]) AS h), p_firsts[i]);
-        RETURN NEXT;
-        EXIT WHEN v_bytes >= p_bytes;
-    END LOOP;
-END
-$$;

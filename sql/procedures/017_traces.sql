@@ -1,11 +1,52 @@
--- Reading message traces. record_trace_v1, which writes them, and the paging helpers are in
--- 010_log_admin_listings.sql.
+-- Recording and reading message traces. The paging helpers are in 010_log_admin_listings.sql.
 --
 -- Traces outlive a partition that cleanup has removed. Their tenant can still read them
 -- by partition and transaction id. The listings by name show only traces whose partition exists.
 --
--- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
+-- Locks: only those of a SELECT. record_trace_v1 inserts new rows and locks no existing ones.
+-- Adding its column takes ACCESS EXCLUSIVE on message_traces briefly and changes only the catalogue.
+-- Re-applying is safe: CREATE OR REPLACE, and a column that is added only if it is missing.
+
+-- The owner of a trace after its partition has been deleted. NULL means the default tenant.
+ALTER TABLE queen.message_traces ADD COLUMN IF NOT EXISTS tenant_id UUID;
+
+-- Records a consumer's trace event for a message, which need not exist. The keys are transactionId,
+-- partitionId, consumerGroup (default __QUEUE_MODE__), eventType (info), data ({}), workerId,
+-- traceNames (strings; duplicates are ignored), _tenant and _tenancy.
+--
+-- A partition of another tenant is rejected. If _tenancy is true and several tenants may exist, so is
+-- a missing partition, because a different result would reveal which ids are in use.
+CREATE OR REPLACE FUNCTION queen.record_trace_v1(p_data JSONB)
+RETURNS JSONB
+LANGUAGE plpgsql
+AS $$
+DECLARE
+    v_partition UUID := (p_data ->> 'partitionId')::UUID;
+    v_tenant    UUID := (p_data ->> '_tenant')::UUID;
+    v_owner     UUID;
+    v_queue     UUID;
+    v_id        UUID;
+BEGIN
+    SELECT q.tenant_id, q.id INTO v_owner, v_queue
+    FROM queen.log_partitions AS p
+    JOIN queen.queues AS q ON q.id = p.queue_id
+    WHERE p.id = v_partition;
+    IF v_owner <> v_tenant OR v_owner IS NULL AND p_data -> '_tenancy' = 'true'
+        AND (v_tenant <> '00000000-0000-0000-0000-000000000001' OR queen.has_other_tenants_v1())
+    THEN
+        RETURN jsonb_build_object('success', FALSE, 'error', 'Message not found');
+    END IF;
+    INSERT INTO queen.message_traces (partition_id, transaction_id, consumer_group, event_type, data, worker_id, tenant_id, queue_id)
+    VALUES (v_partition, p_data ->> 'transactionId', COALESCE(p_data ->> 'consumerGroup', '__QUEUE_MODE__'),
+        COALESCE(p_data ->> 'eventType', 'info'), COALESCE(p_data -> 'data', '{}'), p_data ->> 'workerId', COALESCE(v_owner, v_tenant), v_queue)
+    RETURNING id INTO v_id;
+    INSERT INTO queen.message_trace_names (trace_id, trace_name)
+    SELECT v_id, n.name
+    FROM jsonb_array_elements_text(CASE jsonb_typeof(p_data -> 'traceNames') WHEN 'array' THEN p_data -> 'traceNames' ELSE '[]' END) AS n (name)
+    ON CONFLICT DO NOTHING;
+    RETURN jsonb_build_object('success', TRUE, 'traceId', v_id);
+END
+$$;
 
 -- Formats a trace for a response.
 CREATE OR REPLACE FUNCTION queen.trace_view_v1(t queen.message_traces)

@@ -1,0 +1,289 @@
+-- Firing, failing and dead-lettering the timers that a sweeper has claimed.
+--
+-- A timer is delivered exactly once because the push and the deletion of its row commit together;
+-- the dedup window plays no part. The holder of a row's claim token may fire it until
+-- claimed_until. The cost of firing grows mainly with the number of partitions (see
+-- BenchmarkTimersDrain).
+--
+-- Locks, in this order: rows of queen.log_timers in ascending byte order of (tenant_id, queue,
+-- timer_key); then, for firing and dead-lettering, the locks of a push (003_log_push.sql). No timer
+-- row is locked after a row of the log. Firing uses SKIP LOCKED on timer rows, so it
+-- cannot deadlock on them.
+-- Re-applying is safe: CREATE OR REPLACE, and each DROP shares a transaction with its CREATE.
+
+-- Fires claimed timers: pushes the segments that a sweeper has packed from them and deletes their
+-- rows. p_keys, p_seg_of (1-based segment position) and p_tokens list the timers, in message order
+-- within each segment. A segment is stale if the caller no longer holds one of its timers. It then
+-- writes and provisions nothing, and its other timers can be claimed again at once.
+--
+-- log_push_lanes_v1 locks the partitions and assigns the offsets. Its dedup probe is skipped,
+-- because deleting the row is what makes a timer fire once.
+CREATE OR REPLACE FUNCTION queen.log_timers_fire_v1(
+    p_tenants    UUID[],
+    p_queues     TEXT[],
+    p_partitions TEXT[],
+    p_msg_counts INT[],
+    p_hashes     BYTEA[],
+    p_blobs      BYTEA[],
+    p_keys       TEXT[],
+    p_seg_of     INT[],
+    p_tokens     UUID[],
+    p_now        TIMESTAMPTZ DEFAULT NULL
+)
+RETURNS JSONB
+LANGUAGE plpgsql
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+SET enable_hashjoin = off
+SET enable_mergejoin = off
+AS $$
+DECLARE
+    v_now      TIMESTAMPTZ := COALESCE(p_now, now());
+    v_n        INT := COALESCE(cardinality(p_tenants), 0);
+    v_keys     INT := COALESCE(cardinality(p_keys), 0);
+    v_error    TEXT;
+    v_rows     TID[];
+    v_segs     INT[];
+    v_live     INT[];
+    v_distinct INT;
+    v_pids     UUID[];
+    v_pushed   JSONB := '[]';
+    v_done     INT;
+BEGIN
+    v_error := queen.log_timers_fire_fault_v1(v_n, cardinality(p_queues), cardinality(p_partitions), p_msg_counts, p_hashes,
+        cardinality(p_blobs), v_keys, p_seg_of, cardinality(p_tokens));
+    IF v_error IS NOT NULL THEN
+        RAISE EXCEPTION 'QFIRE %', v_error USING ERRCODE = 'invalid_parameter_value';
+    ELSIF v_n = 0 THEN
+        RETURN '[]';
+    END IF;
+
+    -- Lock the timers that the caller still holds: the token matches and the lease has not expired.
+    SELECT array_agg(h.ctid), array_agg(h.seg), count(DISTINCT h.ctid) INTO v_rows, v_segs, v_done
+    FROM (
+        SELECT t.ctid, u.seg
+        FROM unnest(p_keys, p_seg_of, p_tokens) AS u (key, seg, token)
+        JOIN queen.log_timers AS t ON t.tenant_id = p_tenants[u.seg] AND t.queue = p_queues[u.seg] AND t.timer_key = u.key
+        WHERE t.claim_token = u.token AND t.claimed_until > v_now
+        ORDER BY t.tenant_id, t.queue, t.timer_key
+        FOR UPDATE OF t SKIP LOCKED
+    ) AS h;
+    IF v_done < cardinality(v_rows) THEN
+        RAISE EXCEPTION 'QFIRE a timer is named twice' USING ERRCODE = 'invalid_parameter_value';
+    END IF;
+
+    SELECT COALESCE(array_agg(s.seg ORDER BY s.seg), '{}'), count(DISTINCT (p_tenants[s.seg], p_queues[s.seg], p_partitions[s.seg]))
+    INTO v_live, v_distinct
+    FROM (SELECT h.seg FROM unnest(v_segs) AS h (seg) GROUP BY h.seg HAVING count(*) = p_msg_counts[h.seg]) AS s;
+    IF v_distinct < cardinality(v_live) THEN
+        RAISE EXCEPTION 'QFIRE two segments of one partition' USING ERRCODE = 'invalid_parameter_value';
+    END IF;
+
+    IF v_live <> '{}' THEN
+        v_pids := queen.log_timers_lanes_v1(
+            ARRAY(SELECT p_tenants[l] FROM unnest(v_live) AS l), ARRAY(SELECT p_queues[l] FROM unnest(v_live) AS l),
+            ARRAY(SELECT p_partitions[l] FROM unnest(v_live) AS l));
+        IF cardinality(v_live) = v_n THEN
+            v_pushed := queen.log_push_lanes_v1(v_pids, p_msg_counts, p_hashes, array_fill(-2::BIGINT, ARRAY[v_n]), p_blobs, NULL, v_pids, NULL);
+        ELSE
+            v_pushed := queen.log_push_lanes_v1(v_pids,
+                ARRAY(SELECT p_msg_counts[l] FROM unnest(v_live) AS l), ARRAY(SELECT p_hashes[l] FROM unnest(v_live) AS l),
+                array_fill(-2::BIGINT, ARRAY[cardinality(v_live)]), ARRAY(SELECT p_blobs[l] FROM unnest(v_live) AS l), NULL, v_pids, NULL);
+        END IF;
+
+        DELETE FROM queen.log_timers AS t
+        WHERE t.ctid = ANY (ARRAY(SELECT h.place FROM unnest(v_rows, v_segs) AS h (place, seg) WHERE h.seg = ANY (v_live)));
+        GET DIAGNOSTICS v_done = ROW_COUNT;
+        IF v_done <> (SELECT sum(p_msg_counts[l]) FROM unnest(v_live) AS l) OR jsonb_array_length(v_pushed) <> cardinality(v_live)
+           OR jsonb_path_exists(v_pushed, '$[*].status ? (@ != "queued")') THEN
+            RAISE EXCEPTION 'QFIRE delivered % timers in % segments: %', v_done, cardinality(v_live), v_pushed USING ERRCODE = 'internal_error';
+        END IF;
+    END IF;
+
+    UPDATE queen.log_timers AS t
+    SET claim_token = NULL, claimed_until = v_now, updated_at = v_now
+    WHERE t.ctid = ANY (ARRAY(SELECT h.place FROM unnest(v_rows, v_segs) AS h (place, seg) WHERE h.seg <> ALL (v_live)));
+
+    RETURN (
+        SELECT jsonb_agg(CASE WHEN l.place IS NULL
+            THEN jsonb_build_object('result', 'stale', 'queue', p_queues[s], 'partition', p_partitions[s])
+            ELSE jsonb_build_object('result', 'fired', 'queue', p_queues[s], 'partition', p_partitions[s], 'timers', p_msg_counts[s],
+                'partitionId', v_pids[l.place], 'baseOffset', v_pushed -> (l.place - 1) -> 'baseOffset',
+                'createdAt', v_pushed -> (l.place - 1) -> 'createdAt') END ORDER BY s)
+        FROM generate_series(1, v_n) AS s
+        CROSS JOIN LATERAL (SELECT array_position(v_live, s) AS place) AS l
+    );
+END
+$$;
+
+-- Returns why the arguments of log_timers_fire_v1 are inconsistent, or NULL if they are valid.
+CREATE OR REPLACE FUNCTION queen.log_timers_fire_fault_v1(
+    p_segments   INT,
+    p_queues     INT,
+    p_partitions INT,
+    p_msg_counts INT[],
+    p_hashes     BYTEA[],
+    p_blobs      INT,
+    p_keys       INT,
+    p_seg_of     INT[],
+    p_tokens     INT
+)
+RETURNS TEXT
+LANGUAGE plpgsql IMMUTABLE
+AS $$
+BEGIN
+    IF ROW (p_segments, p_segments, p_segments, p_segments, p_segments, p_keys, p_keys) IS DISTINCT FROM ROW (
+        COALESCE(p_queues, 0), COALESCE(p_partitions, 0), COALESCE(cardinality(p_msg_counts), 0), COALESCE(cardinality(p_hashes), 0),
+        COALESCE(p_blobs, 0), COALESCE(cardinality(p_seg_of), 0), COALESCE(p_tokens, 0)) THEN
+        RETURN 'misaligned arrays';
+    ELSIF p_segments > 0 AND p_keys = 0 THEN
+        RETURN 'no timers';
+    ELSIF EXISTS (SELECT FROM unnest(p_seg_of) AS g (seg) WHERE (g.seg BETWEEN 1 AND p_segments) IS NOT TRUE) THEN
+        RETURN 'a timer refers to an unknown segment';
+    ELSIF EXISTS (
+        SELECT FROM unnest(p_msg_counts, p_hashes) AS s (n, hashes)
+        WHERE (s.n >= 1) IS NOT TRUE OR octet_length(s.hashes) IS DISTINCT FROM 16 * s.n::BIGINT
+    ) THEN
+        RETURN 'bad segment: the count is below 1 or does not match the hashes';
+    ELSIF p_segments <> (
+        SELECT count(*)
+        FROM (SELECT FROM unnest(p_seg_of) AS g (seg) GROUP BY g.seg HAVING count(*) = p_msg_counts[g.seg]) AS s
+    ) THEN
+        RETURN 'a segment has different numbers of timers and messages';
+    END IF;
+    RETURN NULL;
+END
+$$;
+
+-- Releases claimed timers after a failure and hides them for a backoff period. The result lists
+-- those that have used up their attempts, for the caller to dead-letter. The commit is
+-- asynchronous; if a crash loses it, the lease simply expires.
+CREATE OR REPLACE FUNCTION queen.log_timers_fail_v1(
+    p_tenants       UUID[],
+    p_queues        TEXT[],
+    p_keys          TEXT[],
+    p_tokens        UUID[],
+    p_backoff_ms    INT DEFAULT 1000,
+    p_error         TEXT DEFAULT NULL,
+    p_count_attempt BOOLEAN DEFAULT TRUE,
+    p_max_attempts  INT DEFAULT 5,
+    p_now           TIMESTAMPTZ DEFAULT NULL
+)
+RETURNS JSONB
+LANGUAGE plpgsql
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+SET enable_hashjoin = off
+SET enable_mergejoin = off
+AS $$
+DECLARE
+    v_n    INT := COALESCE(cardinality(p_keys), 0);
+    v_rows TID[];
+    v_out  JSONB;
+BEGIN
+    IF ROW (v_n, v_n, v_n) IS DISTINCT FROM ROW (
+        COALESCE(cardinality(p_tenants), 0), COALESCE(cardinality(p_queues), 0), COALESCE(cardinality(p_tokens), 0)) THEN
+        RAISE EXCEPTION 'QTIMERFAIL misaligned arrays' USING ERRCODE = 'invalid_parameter_value';
+    END IF;
+    PERFORM set_config('synchronous_commit', 'off', TRUE);
+    SELECT array_agg(h.ctid) INTO v_rows
+    FROM (
+        SELECT t.ctid
+        FROM unnest(p_tenants, p_queues, p_keys, p_tokens) AS u (tenant, queue, key, token)
+        JOIN queen.log_timers AS t ON t.tenant_id = u.tenant AND t.queue = u.queue AND t.timer_key = u.key
+        WHERE t.claim_token = u.token
+        ORDER BY t.tenant_id, t.queue, t.timer_key
+        FOR UPDATE OF t
+    ) AS h;
+    WITH failed AS (
+        UPDATE queen.log_timers AS t
+        SET claim_token = NULL, last_error = p_error, updated_at = COALESCE(p_now, now()),
+            claimed_until = COALESCE(p_now, now()) + greatest(COALESCE(p_backoff_ms, 1000), 0) * INTERVAL '1 millisecond',
+            attempts = t.attempts + CASE WHEN COALESCE(p_count_attempt, TRUE) THEN 1 ELSE 0 END
+        WHERE t.ctid = ANY (v_rows)
+        RETURNING t.tenant_id, t.queue, t.timer_key, t.attempts
+    )
+    SELECT jsonb_build_object('failed', count(*), 'exhausted', COALESCE(jsonb_agg(
+               jsonb_build_object('tenant', f.tenant_id, 'queue', f.queue, 'timerKey', f.timer_key, 'attempts', f.attempts)
+               ORDER BY f.queue, f.timer_key, f.tenant_id) FILTER (WHERE f.attempts >= COALESCE(p_max_attempts, 5)), '[]'))
+    INTO v_out
+    FROM failed AS f;
+    RETURN v_out;
+END
+$$;
+
+-- Moves timers that have used up their attempts to the dead letters of their partition, with group
+-- __timer__ and offset -1. The partition is created if needed, and locked so that cleanup cannot
+-- delete it before the dead letter is visible. Timers that were rescheduled or are claimed are
+-- skipped. An entry of p_key_ids that is not empty marks the payload as an envelope under that key.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_timers_dlq_v1(UUID[], TEXT[], TEXT[], JSONB[], TEXT[], INT, TIMESTAMPTZ);
+CREATE OR REPLACE FUNCTION queen.log_timers_dlq_v1(
+    p_tenants      UUID[],
+    p_queues       TEXT[],
+    p_keys         TEXT[],
+    p_payloads     JSONB[],
+    p_errors       TEXT[],
+    p_min_attempts INT DEFAULT 5,
+    p_now          TIMESTAMPTZ DEFAULT NULL,
+    p_key_ids      TEXT[] DEFAULT NULL
+)
+RETURNS JSONB
+LANGUAGE plpgsql
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+SET enable_hashjoin = off
+SET enable_mergejoin = off
+AS $$
+DECLARE
+    v_n       INT := COALESCE(cardinality(p_keys), 0);
+    v_rows    TID[];
+    v_ords    INT[];
+    v_tenants UUID[];
+    v_queues  TEXT[];
+    v_parts   TEXT[];
+    v_pids    UUID[];
+    v_locked  INT;
+BEGIN
+    IF ROW (v_n, v_n, v_n, v_n) IS DISTINCT FROM ROW (COALESCE(cardinality(p_tenants), 0), COALESCE(cardinality(p_queues), 0),
+        COALESCE(cardinality(p_payloads), 0), COALESCE(cardinality(p_errors), 0)) THEN
+        RAISE EXCEPTION 'QTIMERDLQ misaligned arrays' USING ERRCODE = 'invalid_parameter_value';
+    END IF;
+    SELECT array_agg(h.ctid), array_agg(h.ord), array_agg(h.tenant_id), array_agg(h.queue), array_agg(h.partition_name)
+    INTO v_rows, v_ords, v_tenants, v_queues, v_parts
+    FROM (
+        SELECT t.ctid, u.ord::INT AS ord, t.tenant_id, t.queue, t."partition" AS partition_name
+        FROM (
+            SELECT DISTINCT ON (d.tenant, d.queue, d.key) d.*
+            FROM unnest(p_tenants, p_queues, p_keys) WITH ORDINALITY AS d (tenant, queue, key, ord)
+        ) AS u
+        JOIN queen.log_timers AS t ON t.tenant_id = u.tenant AND t.queue = u.queue AND t.timer_key = u.key
+        WHERE t.attempts >= COALESCE(p_min_attempts, 5) AND t.claim_token IS NULL
+        ORDER BY t.tenant_id, t.queue, t.timer_key
+        FOR UPDATE OF t
+    ) AS h;
+    IF v_rows IS NOT NULL THEN
+        PERFORM queen.reject_plaintext_v1()
+        FROM unnest(v_ords) AS o
+        WHERE COALESCE(p_key_ids[o], '') = '' AND queen.queue_encrypts_v1(p_tenants[o], p_queues[o]);
+        v_pids := queen.log_timers_lanes_v1(v_tenants, v_queues, v_parts);
+        PERFORM FROM queen.log_partitions AS p WHERE p.id = ANY (v_pids) ORDER BY p.id FOR KEY SHARE;
+        GET DIAGNOSTICS v_locked = ROW_COUNT;
+        IF v_locked < (SELECT count(DISTINCT u.pid) FROM unnest(v_pids) AS u (pid)) THEN
+            RAISE EXCEPTION 'QTIMERDLQ a partition vanished' USING ERRCODE = 'serialization_failure';
+        END IF;
+        INSERT INTO queen.log_dlq
+            (partition_id, consumer_group, "offset", message_id, transaction_id, payload, error, retry_count, failed_at, key_id, headers)
+        SELECT h.pid, '__timer__', -1, t.message_id, t.txn, p_payloads[h.ord], p_errors[h.ord], t.attempts, COALESCE(p_now, now()),
+               NULLIF(p_key_ids[h.ord], ''), t.headers
+        FROM unnest(v_rows, v_ords, v_pids) AS h (place, ord, pid)
+        JOIN queen.log_timers AS t ON t.ctid = h.place;
+        DELETE FROM queen.log_timers AS t WHERE t.ctid = ANY (v_rows);
+    END IF;
+    RETURN jsonb_build_object('archived', COALESCE(cardinality(v_rows), 0), 'skipped', v_n - COALESCE(cardinality(v_rows), 0));
+END
+$$;
+COMMIT;
