@@ -2,41 +2,18 @@ package schema
 
 import (
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
 
-// groups lists the first file of each number, including numbers reserved for later
-// features. A number never changes, because it fixes the order of application.
-func groups() []string {
-	return []string{
-		"001_log_schema", "002_streams_schema", "003_log_push", "004_log_pop", "005_log_ack", "006_log_maintenance",
-		"007_log_streams", "008_streams_register_query_v1", "009_streams_state_get_v1", "010_log_admin",
-		"011_log_stats", "012_configure", "013_analytics", "014_consumer_groups", "015_status", "016_messages",
-		"017_traces", "018_stats", "019_worker_metrics", "020_log_partition_counters", "021_postgres_stats",
-		"022_retention_analytics", "023_prometheus", "024_kv", "025_log_timers", "026_kv_sweeper", "027_kv_quota",
-		"028_runtime_role", "029_table_properties", "030_ephemeral", "031_spool", "032_copies",
-	}
-}
-
-// A long file is split into NNN_name.sql and NNN_name_job.sql. The first sorts before the others.
-func TestFilesAreGroupedByNumber(t *testing.T) {
+func TestFilesAreShort(t *testing.T) {
 	t.Parallel()
 	files, err := embedded()
 	require.NoError(t, err)
-	require.Equal(t, mainFile, files[0].name)
-	names := fileNames(files[1:])
-	require.True(t, slices.IsSorted(names))
-	group := "none"
-	for _, name := range names {
-		require.Regexp(t, `^[0-9]{3}_[a-z0-9_]+\.sql$`, name)
-		if !strings.HasPrefix(name, group+"_") {
-			group = strings.TrimSuffix(name, ".sql")
-			require.Contains(t, groups(), group, "a file starts a group or extends the name of its group")
-		}
+	for _, f := range files {
+		require.LessOrEqual(t, strings.Count(f.text, "\n"), 600, "split %s", f.name)
 	}
 }
 

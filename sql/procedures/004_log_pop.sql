@@ -10,7 +10,7 @@
 --   004_log_pop_hotlist          reads that maintain the broker's hot list
 --   004_log_pop_list             pops of partitions that the broker names
 --   004_log_pop_list_released    their forms for brokers of generation 5
---   004_log_pop_partition        pops by partition id, and the response format
+--   004_log_pop_partition        the pop of one partition, and the response format
 --   004_log_pop_probes           cheap checks for waiting pops
 --   004_log_pop_wildcard         pops over a queue or over labels
 --

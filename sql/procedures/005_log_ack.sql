@@ -8,6 +8,8 @@
 --   005_log_ack_hash          acks by transaction id: the decision to retry, halt or dead-letter
 --   005_log_ack_lease         finding, renewing and reading leases
 --   005_log_ack_locks         limits on the wait for a cursor
+--   005_log_ack_owner         which tenant owns a partition
+--   005_log_ack_shared        acks and dead letters of many cursors in one transaction
 --   005_log_ack_transaction   pushes, acks, keys and timers in one transaction
 --
 -- Locks: an ack takes its log_consumers row FOR UPDATE and no partition row. Several rows are locked in

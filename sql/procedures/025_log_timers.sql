@@ -1,5 +1,5 @@
 -- Timers, which are messages that are delivered later: the table, scheduling and cancelling, and
--- the read functions. Delivery is in 025_log_timers_sweeper.sql.
+-- the read functions. Delivery starts in 025_log_timers_sweeper.sql.
 --
 -- Only the database clock is used. The p_now parameters exist for tests, and NULL means the start
 -- of the transaction.

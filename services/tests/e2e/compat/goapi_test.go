@@ -37,6 +37,21 @@ func goBreaks(t *testing.T, tool, module, before, after string) []string {
 	return breaks
 }
 
+// A released package can never be removed, so new shared code belongs in services/internal.
+func TestPkgGainsNoPackage(t *testing.T) {
+	t.Parallel()
+	packages := func(t *testing.T, root string) []string {
+		list, err := run(t.Context(), root, "go", "list", "-find", "-f",
+			`{{if eq .Module.Path "github.com/queenmq/queen/pkg"}}{{.ImportPath}}{{end}}`, "./pkg/...")
+		require.NoError(t, err)
+		require.NotEmpty(t, list)
+		return strings.Fields(list)
+	}
+	eachRelease(t, 6, func(t *testing.T, released version) {
+		require.ElementsMatch(t, packages(t, released.root), packages(t, current.root), "put a new package in services/internal")
+	})
+}
+
 func TestExportedGoNames(t *testing.T) {
 	t.Parallel()
 	tool := apidiff(t)
