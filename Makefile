@@ -67,7 +67,7 @@ IMAGE    := deploy/image
 PACKAGER := deploy/dist
 BUILDERS := $(IMAGE) $(PACKAGER)
 
-# So is the comparison with other queues, whose client libraries must stay out of the other modules.
+# So is the benchmark, because the client libraries of other queues must stay out of the other modules.
 COMPARE    := services/tests/compare
 STANDALONE := $(BUILDERS) $(COMPARE)
 
@@ -213,6 +213,7 @@ test-binaries:
 .PHONY: test-long
 test-long: test-binaries ## Run the tests at full size, including the long and timing-bound ones
 	@QUEEN_TEST_LONG=1 $(WITH_BINARIES) $(GO_TEST) -count=1 -p 1 -timeout 60m $(UNIT_PACKAGES) $(TOOL_PACKAGES) $(SUITES) $(CLUSTER_SUITES) $(CLIENT_SUITES) $(DEPLOY_SUITES)
+	@cd $(COMPARE) && GOWORK=off QUEEN_TEST_LONG=1 $(GO_TEST) -count=1 -timeout 40m .
 	@QUEEN_TEST_LONG=1 $(MAKE) --no-print-directory test-failover image-test dist-test chart-test
 
 .PHONY: test-faults
@@ -287,29 +288,27 @@ chart-e2e: $(BIN)/image $(BIN)/helm ## Install the chart into the cluster of KUB
 	QUEEN_TEST_CLUSTER=1 IMAGE_TAG=$(IMAGE_TAG) go test -count=1 -timeout 60m -v ./charts/tests/cluster -run Chart
 
 .PHONY: compare
-compare: ## Compare Queen with River, Redis, RabbitMQ and NATS, in about 25 minutes (ARGS="-only many -systems queen", ARGS=-list)
-	@cd $(COMPARE) && GOWORK=off go build -o $(BIN)/compare .
+compare: compare-binary ## Benchmark Queen against other queues or another commit (ARGS=-list, ARGS="-only many -systems queen -before main")
 	@exec $(BIN)/compare $(ARGS)
 
-.PHONY: bench
-bench: # Benchmark the broker against its targets (ARGS="-quick -only w2,dedup", ARGS=-list)
-	@go run ./services/tests/cmd/bench $(ARGS)
+.PHONY: compare-binary
+compare-binary:
+	@cd $(COMPARE) && GOWORK=off go build -o $(BIN)/compare .
 
-.PHONY: bench-retention
-bench-retention: # Benchmark the maintainer against its targets (ARGS as for bench)
-	@go run ./services/tests/cmd/bench -table retention -json .bin/bench-retention.json $(ARGS)
+# These aliases of compare each select a table of rows.
+BENCH = @exec $(BIN)/compare -json .bin/$@.json -table
 
-.PHONY: bench-timers
-bench-timers: # Benchmark timers and the sweeper against their targets (ARGS as for bench)
-	@go run ./services/tests/cmd/bench -table timers -json .bin/bench-timers.json $(ARGS)
-
-.PHONY: bench-kv
-bench-kv: # Benchmark key/value state against its targets and pgbench (ARGS as for bench)
-	@go run ./services/tests/cmd/bench -table kv -json .bin/bench-kv.json $(ARGS)
-
-.PHONY: bench-admin
-bench-admin: # Benchmark management routes and scrapes on 5 million messages (ARGS as for bench)
-	@go run ./services/tests/cmd/bench -table admin -json .bin/bench-admin.json $(ARGS)
+.PHONY: bench bench-retention bench-timers bench-kv bench-admin
+bench: compare-binary
+	$(BENCH) broker $(ARGS)
+bench-retention: compare-binary
+	$(BENCH) retention $(ARGS)
+bench-timers: compare-binary
+	$(BENCH) timers $(ARGS)
+bench-kv: compare-binary
+	$(BENCH) kv $(ARGS)
+bench-admin: compare-binary
+	$(BENCH) admin $(ARGS)
 
 ##@ Release
 

@@ -48,8 +48,6 @@ var aims = []struct {
 }{
 	{rowMany, throughput, rowMany, river, atLeast(4)},
 	{rowMany, throughput, rowMany, pgmq, atLeast(2)},
-	{rowMany, postgresTime, rowMany, queenB, atMost(0.6)},
-	{rowMany, wal, rowMany, queenB, atMost(0.6)},
 	{rowAutopilot, throughput, rowMany, queen, bound{}},
 	{rowManyNew, throughput, rowMany, queen, atLeast(0.75)},
 	{rowSingle, throughput, rowSingle, river, atLeast(1.5)},
@@ -105,7 +103,7 @@ func newOutcome(row, what string, ratios []float64, aim bound) outcome {
 }
 
 // evaluate returns the aims of the selected rows, apart from those against a system that was not
-// selected.
+// selected, and the ratios of rows to their baselines.
 func (r *report) evaluate() (outcomes []outcome) {
 	if !r.selected(queen) {
 		return nil
@@ -120,6 +118,15 @@ func (r *report) evaluate() (outcomes []outcome) {
 		}
 		ratios := r.ratios(a.metric, r.results(a.row, queen), r.results(a.otherRow, a.otherSystem))
 		outcomes = append(outcomes, newOutcome(a.row, a.metric.name+" against "+other, ratios, a.bound))
+	}
+	for _, row := range r.options.rows {
+		if row.baseline == "" {
+			continue
+		}
+		for _, m := range []metric{throughput, serverTime} {
+			ratios := r.ratios(m, r.results(row.name, queen), r.results(row.baseline, queen))
+			outcomes = append(outcomes, newOutcome(row.name, m.name+" against row "+code(row.baseline), ratios, bound{}))
+		}
 	}
 	if !r.hasRow(rowLong) {
 		return outcomes

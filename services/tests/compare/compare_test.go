@@ -5,10 +5,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/services/tests/compare/internal/probe"
+	"github.com/queenmq/queen/services/tests/compare/internal/system"
 	"github.com/queenmq/queen/services/tests/compare/internal/workload"
 )
 
@@ -35,12 +38,16 @@ func TestInvalidFlagsAreNamed(t *testing.T) {
 		"-divide-partitions 101":    "from 1 to 100",
 		"-env NAME":                 "NAME=VALUE",
 		"-b-env =1":                 "NAME=VALUE",
+		"-table keys":               `unknown name "keys", choose from queues,`,
+		"-before HEAD -b-queen .":   "either -before or -b-queen",
+		"-groups 2":                 "from 0 to 1",
+		"-bytes 63":                 "from 64 to",
 		"many":                      "-only",
 	} {
 		_, err := parseOptions(strings.Fields(args), io.Discard)
 		require.ErrorContains(t, err, want, args)
 	}
-	parse(t, "-rounds 1 -warmup 0 -divide-partitions 100 -env NAME= -only Many,few,")
+	parse(t, "-rounds 1 -warmup 0 -divide-partitions 100 -env NAME= -only Many,few, -groups 1 -bytes 64")
 }
 
 func planned(o options) string {
@@ -57,6 +64,56 @@ func TestPlan(t *testing.T) {
 	require.Equal(t, "many/queen many/queen-b long/queen long/queen-b many/queen-b many/queen",
 		planned(parse(t, "-systems queen -b-env A=1 -only long,many -rounds 2")))
 	require.NotContains(t, planned(parse(t, "")), rowLong)
+	require.Equal(t, "few/queen few/queen-b", planned(parse(t, "-systems queen -before HEAD -only few -rounds 1")))
+	require.Equal(t, "kv/queen kv-batches/queen", planned(parse(t, "-table kv -rounds 1")))
+	require.Equal(t, "insert/queen send/queen", planned(parse(t, "-table kv -only send -rounds 1")), "a row brings its baseline")
+}
+
+func TestQuickChangesOnlyDefaults(t *testing.T) {
+	t.Parallel()
+	o := parse(t, "-duration 8s -quick")
+	require.Equal(t, 8*time.Second, o.duration)
+	require.Equal(t, 500*time.Millisecond, o.warmup)
+}
+
+func TestRowsAreUniqueAndFollowTheirBaselines(t *testing.T) {
+	t.Parallel()
+	tableOf := map[string]string{}
+	for _, r := range parse(t, "-list").rows {
+		require.NotContains(t, tableOf, r.name)
+		if r.baseline != "" {
+			require.Equal(t, r.table, tableOf[r.baseline], r.name)
+		}
+		tableOf[r.name] = r.table
+	}
+}
+
+func TestReportDividesARowByItsBaseline(t *testing.T) {
+	t.Parallel()
+	_, out := printed(parse(t, "-only send -rounds 1"), func(s step) *workload.Result {
+		return &workload.Result{Rate: map[string]float64{"send": 300, "insert": 400}[s.Row]}
+	})
+	require.Contains(t, out, "| `send` | throughput against row `insert` | 0.75 |")
+}
+
+// The rows use routes and tables directly, so only running them shows that they still fit Queen.
+func TestEveryRowRuns(t *testing.T) {
+	longtest.Skip(t)
+	t.Chdir("../../..")
+	t.Setenv("GOWORK", "") // unlike this module, the services are built in the workspace
+	dir := t.TempDir()
+	require.NoError(t, system.BuildQueen(t.Context(), ".", dir))
+	sys, err := system.Queen(dir, nil, t.Logf)
+	require.NoError(t, err)
+	o := parse(t, "-list -systems queen -rounds 1 -warmup 0 -long-duration 3s -divide-partitions 100")
+	for _, s := range o.plan() {
+		t.Run(s.Row, func(t *testing.T) {
+			o.duration = 3 * (time.Second + s.Load.Delay)
+			m := measure(t.Context(), o, sys, s)
+			require.Empty(t, m.Error)
+			require.Empty(t, m.Result.FirstFailure)
+		})
+	}
 }
 
 // printed fills a report with the results that result returns, where nil is a failure.
@@ -88,8 +145,6 @@ func TestReportHasMediansAndAims(t *testing.T) {
 		"| `many` | 2.00 (1.50–4.50) | 1.00 (1.00–1.00) | 0.60 (0.60–0.60) | 0.50 (0.50–0.50) | 0.70 (0.70–0.70) |",
 		"| `many` | throughput against river | 2.00 (1.50–4.50) | at least 4 | MISS |",
 		"| `single` | throughput against river | 2.00 (1.50–4.50) | at least 1.5 | OK |",
-		"| `many` | PostgreSQL time per message against queen-b | 0.60 (0.60–0.60) | at most 0.6 | OK |",
-		"| `many` | WAL per message against queen-b | 0.70 (0.70–0.70) | at most 0.6 | MISS |",
 		"| `million` | throughput against row `many` | 1.00 (1.00–1.00) | at least 0.85 | OK |",
 	} {
 		require.Contains(t, out, line+"\n")

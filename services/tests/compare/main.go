@@ -1,6 +1,6 @@
-// Command compare puts the same load on Queen and on other message queues, checks every message,
-// and prints throughput, latency and cost as Markdown. Run it from the root of the repository with
-// `make compare`. docs/performance.md describes the method.
+// Command compare is Queen's benchmark. It puts the same load on Queen and on other message queues
+// or another build of Queen, checks every message, and prints throughput, latency and cost as
+// Markdown. Run it from the root of the repository with `make compare`. See docs/benchmarks.md.
 //
 // It exits with 1 if a system could not be measured, and with 2 for invalid flags. A missed aim
 // does not change the status.
@@ -51,8 +51,9 @@ func progress(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", 
 func run(ctx context.Context, o options) error {
 	if o.list {
 		w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
+		fmt.Fprintln(w, "ROW\tTABLE\tLOAD\tAGAINST")
 		for _, r := range o.rows {
-			fmt.Fprintf(w, "%s\t%s\t%s\n", r.name, r.what, strings.Join(r.peers, ", "))
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", r.name, r.table, r.what, cmp.Or(r.baseline, strings.Join(r.peers, ", ")))
 		}
 		return w.Flush()
 	}
@@ -93,6 +94,13 @@ func provide(ctx context.Context, o options, r *report) (map[string]system.Syste
 	bin, err := filepath.Abs(".bin")
 	if err != nil {
 		return nil, err
+	}
+	if o.before != "" {
+		progress("building commit %s", o.before)
+		o.queenB = filepath.Join(bin, "compare-before")
+		if err := system.BuildCommit(ctx, o.before, o.queenB); err != nil {
+			return nil, err
+		}
 	}
 	if o.queen == "" && (slices.Contains(o.systems, queen) || o.queenB == "" && len(o.envB) > 0) {
 		progress("building Queen")
@@ -141,6 +149,9 @@ func measure(ctx context.Context, o options, sys system.System, s step) measurem
 	m := measurement{step: s, At: time.Now()}
 	err := sys.Run(ctx, s.Load, func(in *system.Instance) error {
 		run := workload.Run{Load: s.Load, Queue: in.Queue, Servers: in.Servers, Ordered: sys.Ordered, Warmup: o.warmup, Duration: o.duration}
+		if s.Load.Feature == system.Ephemeral {
+			run.Ordered = false // a lease covers one message, so consumers share a partition
+		}
 		if s.Load.Retention {
 			run.Duration = o.long
 		}
@@ -166,8 +177,11 @@ func measure(ctx context.Context, o options, sys system.System, s step) measurem
 	return m
 }
 
-// save writes the report as JSON. It replaces the file in one step.
+// save writes the report as JSON, unless file is empty. It replaces the file in one step.
 func (r *report) save(file string) error {
+	if file == "" {
+		return nil
+	}
 	r.Aims = r.evaluate()
 	text, err := json.MarshalIndent(r, "", "  ")
 	if err == nil {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -22,6 +23,7 @@ type options struct {
 	warmup, duration, long time.Duration
 
 	queen, queenB string   // directories of binaries
+	before        string   // the commit from which queenB is built
 	env, envB     []string // NAME=VALUE
 	pgmq, json    string   // files
 }
@@ -33,26 +35,42 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	var o options
 	flags := flag.NewFlagSet("compare", flag.ContinueOnError)
 	flags.SetOutput(stderr)
-	only := flags.String("only", "", "comma-separated `rows` to run (default: all but "+rowLong+")")
+	only := flags.String("only", "", "comma-separated `rows` to run (default: those of the table, without "+rowLong+")")
+	table := flags.String("table", "", "the `set` of rows to run or list, of "+strings.Join(tableNames(), ", ")+" (default: run the first, list all)")
+	quick := flags.Bool("quick", false, "change the defaults to -warmup 500ms -duration 3s")
 	systems := flags.String("systems", "", "comma-separated `systems` to run, of "+strings.Join(systemNames, ", ")+" (default: all)")
 	flags.BoolVar(&o.list, "list", false, "describe the rows and exit")
 	flags.IntVar(&o.rounds, "rounds", 3, "measurements of each row and system")
 	flags.DurationVar(&o.warmup, "warmup", 3*time.Second, "time under load before each measured window")
 	flags.DurationVar(&o.duration, "duration", 8*time.Second, "length of each measured window")
 	flags.DurationVar(&o.long, "long-duration", 30*time.Minute, "length of the one window of row "+rowLong)
-	flags.IntVar(&o.divisor, "divide-partitions", 1, "divide partition counts of 10,000 and more by this `number`, for a quick trial")
+	flags.IntVar(&o.divisor, "divide-partitions", 1, "divide counts of 10,000 and more partitions or stored items by this `number`, for a quick trial")
 	flags.StringVar(&o.queen, "queen", "", "`directory` with Queen's broker, maintainer and sweeper (default: build the working tree)")
 	flags.StringVar(&o.queenB, "b-queen", "", "`directory` with the binaries of a second Queen, "+queenB+", which alternates with the first")
+	flags.StringVar(&o.before, "before", "", "`commit` to build and run as "+queenB)
 	flags.Func("env", "`NAME=VALUE` for the services of both Queens; may be repeated", addVariable(&o.env))
 	flags.Func("b-env", "`NAME=VALUE` for "+queenB+" only, which it adds if there is no -b-queen; may be repeated", addVariable(&o.envB))
 	flags.StringVar(&o.pgmq, "pgmq", "", "the SQL `file` that installs pgmq; without it pgmq is not measured")
-	flags.StringVar(&o.json, "json", ".bin/compare.json", "`file` for all measurements")
+	flags.StringVar(&o.json, "json", ".bin/compare.json", "`file` for all measurements; empty for none")
+	custom := customFlags(flags)
 	if err := flags.Parse(args); err != nil {
 		return o, errors.Join(errUsage, err)
+	}
+	given := map[string]bool{}
+	flags.Visit(func(f *flag.Flag) { given[f.Name] = true })
+	if *quick && !given["warmup"] {
+		o.warmup = 500 * time.Millisecond
+	}
+	if *quick && !given["duration"] {
+		o.duration = 3 * time.Second
 	}
 	switch {
 	case flags.NArg() > 0:
 		return o, fmt.Errorf("unexpected argument %q: select rows with -only", flags.Arg(0))
+	case o.before != "" && o.queenB != "":
+		return o, errors.New("give either -before or -b-queen")
+	case *table != "" && !slices.Contains(tableNames(), *table):
+		return o, fmt.Errorf("-table: unknown name %q, choose from %s", *table, strings.Join(tableNames(), ", "))
 	case o.rounds < 1:
 		return o, errors.New("-rounds must be at least 1")
 	case o.warmup < 0:
@@ -62,7 +80,7 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	case o.divisor < 1 || o.divisor > maxDivisor:
 		return o, fmt.Errorf("-divide-partitions must be from 1 to %d", maxDivisor)
 	}
-	if err := o.selectRows(*only); err != nil {
+	if err := o.selectRows(allRows(o.divisor, custom()), *table, *only); err != nil {
 		return o, err
 	}
 	return o, o.selectSystems(*systems)
@@ -89,18 +107,33 @@ func parseNames(flag, list string, allowed []string) ([]string, error) {
 	return names, nil
 }
 
-func (o *options) selectRows(list string) error {
-	rows := allRows(o.divisor)
+func tableNames() (names []string) {
+	for _, t := range tables {
+		names = append(names, t.name)
+	}
+	return names
+}
+
+// selectRows selects the listed rows of any table with their baselines, or else a whole table.
+func (o *options) selectRows(rows []row, table, list string) error {
 	allowed := make([]string, len(rows))
 	for i, r := range rows {
 		allowed[i] = r.name
 	}
 	names, err := parseNames("-only", list, allowed)
-	o.rows = slices.DeleteFunc(rows, func(r row) bool {
-		if len(names) == 0 {
-			return r.name == rowLong && !o.list
+	for _, r := range rows {
+		if slices.Contains(names, r.name) {
+			names = append(names, r.baseline)
 		}
-		return !slices.Contains(names, r.name)
+	}
+	o.rows = slices.DeleteFunc(rows, func(r row) bool {
+		switch {
+		case len(names) > 0:
+			return !slices.Contains(names, r.name)
+		case o.list:
+			return table != "" && r.table != table
+		}
+		return r.name == rowLong || r.table != cmp.Or(table, tables[0].name)
 	})
 	return err
 }
@@ -110,10 +143,10 @@ func (o *options) selectSystems(list string) error {
 	if err != nil {
 		return err
 	}
-	second := o.queenB != "" || len(o.envB) > 0
+	second := o.before != "" || o.queenB != "" || len(o.envB) > 0
 	switch {
 	case slices.Contains(names, queenB) && !second:
-		return errors.New("-systems: " + queenB + " needs -b-queen or -b-env")
+		return errors.New("-systems: " + queenB + " needs -before, -b-queen or -b-env")
 	case slices.Contains(names, pgmq) && o.pgmq == "":
 		return errors.New("-systems: " + pgmq + " needs its SQL file in -pgmq")
 	}

@@ -39,7 +39,7 @@ type measurement struct {
 func newReport(o options) *report {
 	method := fmt.Sprintf("Cores: %d. Rounds: %d, each of %s after a warm-up of %s.", runtime.NumCPU(), o.rounds, o.duration, o.warmup)
 	if o.divisor > 1 {
-		method += fmt.Sprintf(" Partition counts of 10,000 and more are divided by %d.", o.divisor)
+		method += fmt.Sprintf(" Counts of 10,000 and more partitions or stored items are divided by %d.", o.divisor)
 	}
 	return &report{options: o, Arguments: os.Args[1:], Method: method, Unavailable: map[string]string{}}
 }

@@ -34,6 +34,7 @@ const (
 	rowThreeMany = "three-many"
 	rowMillion   = "million"
 	rowLong      = "long"
+	rowCustom    = "custom"
 )
 
 // idleTimeFactor lengthens the row with idle partitions. Their cost is that of the rescans and the
@@ -43,47 +44,79 @@ const idleTimeFactor = 6
 // row is one workload, with the peers that run it beside Queen.
 type row struct {
 	name, what string
-	load       workload.Load
+	load       load
 	peers      []string
+	baseline   string // an earlier row, which runs whenever this one does and by which it is divided
+	table      string
+}
+
+type load = workload.Load
+
+func vary(l load, change func(*load)) load {
+	change(&l)
+	return l
+}
+
+// tables holds the sets of rows that -table selects. The first is the default. Counts of 10,000 and
+// more partitions or stored items are divided by divisor.
+var tables = []struct {
+	name string
+	rows func(divisor int) []row
+}{
+	{"queues", queueRows}, {"broker", brokerRows}, {"retention", retentionRows}, {"timers", timerRows}, {"kv", keyRows}, {"admin", adminRows},
+}
+
+// allRows returns the rows in the order in which they run.
+func allRows(divisor int, custom load) (rows []row) {
+	for _, t := range tables {
+		for _, r := range t.rows(divisor) {
+			r.table = t.name
+			rows = append(rows, r)
+		}
+	}
+	return append(rows, row{name: rowCustom, what: "the load that the flags describe", load: custom})
+}
+
+func newRow(name, what string, l load, peers ...string) row {
+	return row{name: name, what: what, load: l, peers: peers}
+}
+
+func (r row) against(baseline string) row {
+	r.baseline = baseline
+	return r
 }
 
 // fewLoad is the load that the rows vary.
-var fewLoad = workload.Load{
+var fewLoad = load{
 	Partitions: 8, Batch: 1, Producers: 32, Consumers: 8, PopBatch: 100, Backlog: 2000, Brokers: 1, PopPartitions: 1,
 }
 
-// allRows returns the rows in the order in which they run. Partition counts of 10,000 and more are
-// divided by divisor.
-func allRows(divisor int) []row {
-	type load = workload.Load
-	vary := func(l load, change func(*load)) load {
-		change(&l)
-		return l
-	}
+// queueRows returns the comparison with other queues.
+func queueRows(divisor int) []row {
 	manyLoad := vary(fewLoad, func(l *load) { l.Partitions, l.PopPartitions, l.Old = 10_000/divisor, 100, true })
 	singleLoad := vary(manyLoad, func(l *load) { l.Consumers, l.PopPartitions = 64, 1 })
 	// The ordered peers need a queue or a subject per partition, each with a fixed consumer. They
 	// run only the rows with few partitions.
 	all, unordered, latency := []string{river, pgmq, redis, rabbitmq, nats}, []string{river, pgmq}, []string{pgmq, rabbitmq}
 	return []row{
-		{rowBatches, "batches of 100, 64 partitions", vary(fewLoad, func(l *load) {
+		newRow(rowBatches, "batches of 100, 64 partitions", vary(fewLoad, func(l *load) {
 			l.Partitions, l.Batch, l.Producers, l.PopBatch, l.PopPartitions, l.Backlog = 64, 100, 16, 1000, 8, 20_000
-		}), all},
-		{rowFew, "8 partitions", fewLoad, all},
-		{rowMany, "10,000 old partitions, pops of up to 100 partitions", manyLoad, unordered},
-		{rowAutopilot, "10,000 old partitions, pops with autopilot", vary(manyLoad, func(l *load) { l.Autopilot = true }), unordered},
-		{rowManyNew, "100,000 partitions, mostly new, pops of up to 100 partitions",
-			vary(manyLoad, func(l *load) { l.Partitions, l.Old = 100_000/divisor, false }), unordered},
-		{rowSingle, "10,000 old partitions, pops of one partition, 64 consumers", singleLoad, unordered},
+		}), all...),
+		newRow(rowFew, "8 partitions", fewLoad, all...),
+		newRow(rowMany, "10,000 old partitions, pops of up to 100 partitions", manyLoad, unordered...),
+		newRow(rowAutopilot, "10,000 old partitions, pops with autopilot", vary(manyLoad, func(l *load) { l.Autopilot = true }), unordered...),
+		newRow(rowManyNew, "100,000 partitions, mostly new, pops of up to 100 partitions",
+			vary(manyLoad, func(l *load) { l.Partitions, l.Old = 100_000/divisor, false }), unordered...),
+		newRow(rowSingle, "10,000 old partitions, pops of one partition, 64 consumers", singleLoad, unordered...),
 		// 10,000 partitions would be old after the warm-up, so this row has more than a run can use.
-		{rowSingleNew, "a new partition for each message, pops of one partition, 64 consumers",
-			vary(singleLoad, func(l *load) { l.Partitions, l.Old = 1_000_000/divisor, false }), unordered},
-		{rowLatency1, "one producer, 8 partitions", vary(fewLoad, func(l *load) { l.Producers = 1 }), latency},
-		{rowLatency4, "four producers, 8 partitions", vary(fewLoad, func(l *load) { l.Producers = 4 }), latency},
-		{rowThreeFew, "8 partitions, three brokers behind a balancer of single requests", vary(fewLoad, func(l *load) { l.Brokers = 3 }), nil},
-		{rowThreeMany, "10,000 old partitions, three brokers behind a balancer of single requests", vary(manyLoad, func(l *load) { l.Brokers = 3 }), nil},
-		{rowMillion, "a million old partitions, 10,000 of them active", vary(manyLoad, func(l *load) { l.Idle = 990_000 / divisor }), nil},
-		{rowLong, "10,000 old partitions with retention, in one long run", vary(manyLoad, func(l *load) { l.Retention = true }), nil},
+		newRow(rowSingleNew, "a new partition for each message, pops of one partition, 64 consumers",
+			vary(singleLoad, func(l *load) { l.Partitions, l.Old = 1_000_000/divisor, false }), unordered...),
+		newRow(rowLatency1, "one producer, 8 partitions", vary(fewLoad, func(l *load) { l.Producers = 1 }), latency...),
+		newRow(rowLatency4, "four producers, 8 partitions", vary(fewLoad, func(l *load) { l.Producers = 4 }), latency...),
+		newRow(rowThreeFew, "8 partitions, three brokers behind a balancer of single requests", vary(fewLoad, func(l *load) { l.Brokers = 3 })),
+		newRow(rowThreeMany, "10,000 old partitions, three brokers behind a balancer of single requests", vary(manyLoad, func(l *load) { l.Brokers = 3 })),
+		newRow(rowMillion, "a million old partitions, 10,000 of them active", vary(manyLoad, func(l *load) { l.Idle = 990_000 / divisor })),
+		newRow(rowLong, "10,000 old partitions with retention, in one long run", vary(manyLoad, func(l *load) { l.Retention = true })),
 	}
 }
 

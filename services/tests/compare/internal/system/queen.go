@@ -3,6 +3,7 @@ package system
 import (
 	"context"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -30,6 +31,25 @@ func BuildQueen(ctx context.Context, root, dir string) error {
 		}
 	}
 	return nil
+}
+
+// BuildCommit compiles the services of a commit of the current repository into dir.
+func BuildCommit(ctx context.Context, commit, dir string) error {
+	tree, err := os.MkdirTemp("", "queen-compare-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(tree)
+	archive := filepath.Join(tree, "source.tar")
+	for _, cmd := range []*exec.Cmd{
+		exec.CommandContext(ctx, "git", "archive", "-o", archive, "--end-of-options", commit),
+		exec.CommandContext(ctx, "tar", "-xf", archive, "-C", tree),
+	} {
+		if text, err := cmd.CombinedOutput(); err != nil {
+			return fmt.Errorf("export commit %s: %w: %s", commit, err, text)
+		}
+	}
+	return BuildQueen(ctx, tree, dir)
 }
 
 // queenStack starts the brokers, a maintainer and a sweeper.
@@ -69,7 +89,12 @@ func (s queenStack) start(ctx context.Context, in *Instance) (workload.Queue, er
 		"PG_HOST=" + pg.Host(), "PG_PORT=" + strconv.Itoa(pg.Port()), "PG_USER=" + pg.User(),
 		"PG_PASSWORD=", "PG_DATABASE=" + database, "PG_USE_SSL=false",
 	}
-	mesh, err := meshSettings(in.load.Brokers)
+	f := features[in.load.Feature]
+	s.env = slices.Concat(f.env, s.env)
+	if f.spool {
+		common = append(common, "FILE_BUFFER_DIR="+filepath.Join(in.dir, "spool"))
+	}
+	mesh, err := meshSettings(in.load.Brokers, f)
 	if err != nil {
 		return nil, err
 	}
@@ -86,16 +111,25 @@ func (s queenStack) start(ctx context.Context, in *Instance) (workload.Queue, er
 		}
 		urls, operations = append(urls, "http://"+freeport.Address(port)), append(operations, ops)
 	}
-	if _, err := s.startService(ctx, in, sweeper, slices.Concat(common, mesh[in.load.Brokers])); err != nil {
-		return nil, err
+	if !f.noSweeper {
+		if _, err := s.startService(ctx, in, sweeper, slices.Concat(common, mesh[in.load.Brokers])); err != nil {
+			return nil, err
+		}
 	}
 	if _, err := s.startService(ctx, in, maintainer, common); err != nil {
 		return nil, err
 	}
 	s.logf("  database %s, metrics %s/metrics", pg.URL(database), operations[0])
-	q := newQueenClient(in.load, urls)
-	in.onStop(q.http.CloseIdleConnections)
-	return q, q.prepare(ctx, in.Servers.Database)
+	q := newQueenClient(in, urls)
+	if in.load.Feature == Auth {
+		if err := s.authenticate(ctx, q); err != nil {
+			return nil, err
+		}
+	}
+	if err := q.prepare(ctx, f.options); err != nil || f.start == nil {
+		return q, err
+	}
+	return f.start(ctx, q)
 }
 
 // startService waits until the service is healthy, and returns the URL of its operations listener.
@@ -122,10 +156,10 @@ func (s queenStack) startService(ctx context.Context, in *Instance, name string,
 }
 
 // meshSettings returns the variables of each broker and then of the sweeper. A single broker runs
-// without a mesh, which is the default.
-func meshSettings(brokers int) ([][]string, error) {
+// without a mesh, which is the default, unless the feature needs one.
+func meshSettings(brokers int, f feature) ([][]string, error) {
 	settings := make([][]string, brokers+1)
-	if brokers == 1 {
+	if brokers == 1 && !f.mesh || f.noMesh {
 		return settings, nil
 	}
 	ports, err := reservePorts(len(settings))

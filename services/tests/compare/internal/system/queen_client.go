@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"sync/atomic"
 
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/tidwall/gjson"
 
 	"github.com/queenmq/queen/services/tests/compare/internal/workload"
@@ -16,6 +17,9 @@ import (
 const (
 	partitionPrefix = "p-"
 	popPath         = "/api/v1/pop/queue/" + queueName + "?consumerGroup=" + groupName + "&wait=true&timeout=5000"
+
+	completed = `"status":"completed"`
+	failed    = `"status":"failed"`
 )
 
 // queenClient sends every request to the next broker, as a balancer of single requests does. It
@@ -24,13 +28,33 @@ type queenClient struct {
 	load     workload.Load
 	urls     []string
 	http     *http.Client
+	db       *pgxpool.Pool
+	onStop   func(cleanup func())
+	token    string // sent with every request, if set
+	status   string // the JSON value that confirms a pushed message
 	requests atomic.Int64
 	messages atomic.Int64 // source of transaction ids
 }
 
-func newQueenClient(load workload.Load, urls []string) *queenClient {
-	transport := &http.Transport{MaxIdleConnsPerHost: load.Producers + load.Consumers, DisableCompression: true}
-	return &queenClient{load: load, urls: urls, http: &http.Client{Transport: transport}}
+func newQueenClient(in *Instance, urls []string) *queenClient {
+	transport := &http.Transport{MaxIdleConnsPerHost: in.load.Producers + in.load.Consumers, DisableCompression: true}
+	in.onStop(transport.CloseIdleConnections)
+	return &queenClient{
+		load: in.load, urls: urls, http: &http.Client{Transport: transport}, db: in.Servers.Database, onStop: in.onStop, status: `"queued"`,
+	}
+}
+
+// post sends a formatted body and returns the response.
+func (q *queenClient) post(ctx context.Context, path, format string, args ...any) (gjson.Result, error) {
+	var out bytes.Buffer
+	err := q.call(ctx, http.MethodPost, path, fmt.Appendf(nil, format, args...), &out)
+	return gjson.Parse(out.String()), err
+}
+
+func (q *queenClient) get(ctx context.Context, path string) (gjson.Result, error) {
+	var out bytes.Buffer
+	err := q.call(ctx, http.MethodGet, path, nil, &out)
+	return gjson.Parse(out.String()), err
 }
 
 // call sends one request and reads the response into out. A status of 300 or more is an error.
@@ -42,6 +66,9 @@ func (q *queenClient) call(ctx context.Context, method, path string, body []byte
 	}
 	if body != nil {
 		req.Header.Set("Content-Type", "application/json")
+	}
+	if q.token != "" {
+		req.Header.Set("Authorization", "Bearer "+q.token)
 	}
 	res, err := q.http.Do(req)
 	if err != nil {
@@ -85,16 +112,26 @@ type queenProducer struct {
 }
 
 func (p *queenProducer) Push(ctx context.Context, partition int, payloads [][]byte) error {
-	return p.push(ctx, partition, 0, payloads)
+	return p.push(ctx, payloads, func(i int) int { return p.client.partitionOf(partition, i) })
 }
 
-// push sends payload i to partition first+i*step.
-func (p *queenProducer) push(ctx context.Context, first, step int, payloads [][]byte) error {
+// partitionOf returns the partition of message i of a push that starts at partition first.
+func (q *queenClient) partitionOf(first, i int) int {
+	if q.load.Spread {
+		return (first + i) % q.load.Partitions
+	}
+	return first
+}
+
+func partitionName(partition int) string { return partitionPrefix + strconv.Itoa(partition) }
+
+// push sends payload i to partition(i).
+func (p *queenProducer) push(ctx context.Context, payloads [][]byte, partition func(i int) int) error {
 	id := p.client.messages.Add(int64(len(payloads)))
 	b := append(p.request[:0], `{"items":[`...)
 	for i, payload := range payloads {
 		b = append(b, `{"queue":"`+queueName+`","partition":"`+partitionPrefix...)
-		b = strconv.AppendInt(b, int64(first+i*step), 10)
+		b = strconv.AppendInt(b, int64(partition(i)), 10)
 		// The ids have the length of a UUID, as those of real clients do.
 		b = append(b, `","transactionId":"00000000-0000-4000-8000-`...)
 		b = strconv.AppendInt(b, 1<<44+id-int64(i), 16)
@@ -105,23 +142,24 @@ func (p *queenProducer) push(ctx context.Context, first, step int, payloads [][]
 	if err := p.client.call(ctx, http.MethodPost, "/api/v1/push", p.request, &p.response); err != nil {
 		return err
 	}
-	return expectAll(p.response.Bytes(), "status", `"queued"`, len(payloads))
+	return expectAll(p.response.Bytes(), "status", p.client.status, len(payloads))
 }
 
 func (q *queenClient) Consumer(context.Context, int) (workload.Consumer, error) {
 	if q.load.Autopilot {
-		return &queenConsumer{client: q, path: popPath + "&autopilot=true"}, nil
+		return &queenConsumer{client: q, path: popPath + "&autopilot=true", outcome: completed}, nil
 	}
 	return q.consumer(q.load.PopBatch, q.load.PopPartitions), nil
 }
 
 func (q *queenClient) consumer(batch, partitions int) *queenConsumer {
-	return &queenConsumer{client: q, path: fmt.Sprintf("%s&batch=%d&partitions=%d", popPath, batch, partitions)}
+	return &queenConsumer{client: q, path: fmt.Sprintf("%s&batch=%d&partitions=%d", popPath, batch, partitions), outcome: completed}
 }
 
 type queenConsumer struct {
 	client   *queenClient
 	path     string
+	outcome  string // the members that tell what became of each message
 	response bytes.Buffer
 	payloads [][]byte
 	ack      []byte // the request that acknowledges payloads
@@ -136,7 +174,8 @@ func (c *queenConsumer) Receive(ctx context.Context) ([][]byte, error) {
 	lease := gjson.Get(response, "leaseId").Raw
 	b := append(c.ack[:0], `{"consumerGroup":"`+groupName+`","acknowledgments":[`...)
 	gjson.Get(response, "messages").ForEach(func(_, message gjson.Result) bool {
-		b = append(append(b, `{"status":"completed","leaseId":`...), lease...)
+		b = append(append(b, '{'), c.outcome...)
+		b = append(append(b, `,"leaseId":`...), lease...)
 		message.ForEach(func(key, value gjson.Result) bool {
 			switch key.Str {
 			case "data":
@@ -155,8 +194,20 @@ func (c *queenConsumer) Receive(ctx context.Context) ([][]byte, error) {
 }
 
 func (c *queenConsumer) Ack(ctx context.Context) error {
-	if err := c.client.call(ctx, http.MethodPost, "/api/v1/ack/batch", c.ack, &c.response); err != nil {
+	if !c.client.load.SingleAck {
+		return c.send(ctx, "/api/v1/ack/batch", c.ack, len(c.payloads))
+	}
+	for _, ack := range gjson.GetBytes(c.ack, "acknowledgments").Array() {
+		if err := c.send(ctx, "/api/v1/ack", []byte(`{"consumerGroup":"`+groupName+`",`+ack.Raw[1:]), 1); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *queenConsumer) send(ctx context.Context, path string, body []byte, acks int) error {
+	if err := c.client.call(ctx, http.MethodPost, path, body, &c.response); err != nil {
 		return err
 	}
-	return expectAll(c.response.Bytes(), "success", "true", len(c.payloads))
+	return expectAll(c.response.Bytes(), "success", "true", acks)
 }

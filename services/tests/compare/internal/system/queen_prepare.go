@@ -1,13 +1,10 @@
 package system
 
 import (
-	"bytes"
 	"context"
 	"fmt"
-	"net/http"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/queenmq/queen/services/tests/compare/internal/verify"
 	"github.com/queenmq/queen/services/tests/compare/internal/workload"
@@ -20,48 +17,85 @@ const (
 	retentionSeconds = 60
 )
 
+// configure replaces the options of the queue. Each further option starts with a comma.
+func (q *queenClient) configure(ctx context.Context, options string) error {
+	_, err := q.post(ctx, "/api/v1/configure", `{"queue":%q,"options":{"leaseTime":%.0f%s}}`, queueName, workload.Lease.Seconds(), options)
+	return err
+}
+
 // prepare creates the queue, and the partitions that exist before the run.
-func (q *queenClient) prepare(ctx context.Context, db *pgxpool.Pool) error {
-	options := fmt.Sprintf(`"leaseTime":%.0f`, workload.Lease.Seconds())
+func (q *queenClient) prepare(ctx context.Context, options string) error {
 	if q.load.Retention {
 		options += fmt.Sprintf(`,"retentionEnabled":true,"completedRetentionSeconds":%d`, retentionSeconds)
 	}
-	request := fmt.Appendf(nil, `{"queue":%q,"options":{%s}}`, queueName, options)
-	if err := q.call(ctx, http.MethodPost, "/api/v1/configure", request, new(bytes.Buffer)); err != nil || !q.load.Old {
+	if err := q.configure(ctx, options); err != nil || !q.load.Old {
 		return err
 	}
-	for first := 0; first < q.load.Partitions; first += prepareBatch {
-		if err := q.writeAndConsume(ctx, first, min(prepareBatch, q.load.Partitions-first)); err != nil {
-			return fmt.Errorf("create the old partitions: %w", err)
-		}
+	if err := q.createPartitions(ctx, 0, q.load.Partitions, completed); err != nil {
+		return err
 	}
 	if q.load.Idle > 0 {
-		if err := pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error { return q.addIdlePartitions(ctx, tx) }); err != nil {
+		if err := pgx.BeginFunc(ctx, q.db, func(tx pgx.Tx) error { return q.addIdlePartitions(ctx, tx) }); err != nil {
 			return fmt.Errorf("create the idle partitions: %w", err)
 		}
 	}
-	// A database with old partitions has statistics, and has long since written them to disk.
+	return q.vacuum(ctx)
+}
+
+// vacuum makes prepared rows like old ones, which have statistics and have long been on disk.
+func (q *queenClient) vacuum(ctx context.Context) error {
 	for _, statement := range []string{"VACUUM (ANALYZE)", "CHECKPOINT"} {
-		if _, err := db.Exec(ctx, statement); err != nil {
+		if _, err := q.db.Exec(ctx, statement); err != nil {
 			return fmt.Errorf("%s: %w", statement, err)
 		}
 	}
 	return nil
 }
 
-// writeAndConsume sends one message through each of n partitions.
-func (q *queenClient) writeAndConsume(ctx context.Context, first, n int) error {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
+// fillers returns n payloads with a sequence that no run sends, so a run fails if it receives one.
+func fillers(n int) [][]byte {
 	payloads := make([][]byte, n)
 	for i := range payloads {
-		// The run never sends this sequence, so it fails if one of these messages is delivered again.
-		payloads[i] = verify.Append(nil, verify.Message{Partition: first + i, Sequence: -1})
+		payloads[i] = verify.Append(nil, verify.Message{Sequence: -1}, verify.PayloadSize)
 	}
-	if err := (&queenProducer{client: q}).push(ctx, first, 1, payloads); err != nil {
+	return payloads
+}
+
+// fill pushes n messages in requests like those of the load.
+func (q *queenClient) fill(ctx context.Context, n int) error {
+	p := queenProducer{client: q}
+	for sent := 0; sent < n; sent += q.load.Batch {
+		first := sent / q.load.Batch
+		if q.load.Spread {
+			first = sent
+		}
+		if err := p.Push(ctx, first%q.load.Partitions, fillers(min(q.load.Batch, n-sent))); err != nil {
+			return fmt.Errorf("fill the queue: %w", err)
+		}
+	}
+	return q.vacuum(ctx)
+}
+
+// createPartitions gives each of n partitions one message, which is acknowledged with the outcome.
+func (q *queenClient) createPartitions(ctx context.Context, first, n int, outcome string) error {
+	for done := 0; done < n; done += prepareBatch {
+		if err := q.writeAndConsume(ctx, first+done, min(prepareBatch, n-done), outcome); err != nil {
+			return fmt.Errorf("create partitions: %w", err)
+		}
+	}
+	return nil
+}
+
+// writeAndConsume sends one message through each of n partitions.
+func (q *queenClient) writeAndConsume(ctx context.Context, first, n int, outcome string) error {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	if err := (&queenProducer{client: q}).push(ctx, fillers(n), func(i int) int { return first + i }); err != nil {
 		return err
 	}
-	for c := q.consumer(n, n); n > 0; {
+	c := q.consumer(n, n)
+	c.outcome = outcome
+	for n > 0 {
 		got, err := c.Receive(ctx)
 		if err == nil && len(got) > 0 {
 			err = c.Ack(ctx)

@@ -10,8 +10,11 @@ import (
 	"strconv"
 )
 
-// PayloadSize is the size of every payload in bytes.
-const PayloadSize = 256
+// The usual size of a payload in bytes, and the smallest that holds every Message of a run.
+const (
+	PayloadSize    = 256
+	MinPayloadSize = 64
+)
 
 // Message is the part of a payload that the checks need.
 type Message struct {
@@ -30,8 +33,8 @@ const (
 )
 
 // Append adds the payload of m to dst. The filler is random text, which compresses little.
-func Append(dst []byte, m Message) []byte {
-	end := len(dst) + PayloadSize - len(suffix)
+func Append(dst []byte, m Message, size int) []byte {
+	end := len(dst) + size - len(suffix)
 	dst = append(dst, prefix...)
 	sum := len(dst)
 	dst = append(dst, make([]byte, checksumDigits)...)

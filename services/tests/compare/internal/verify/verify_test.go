@@ -12,7 +12,7 @@ import (
 func TestPayloadRoundTrip(t *testing.T) {
 	t.Parallel()
 	for _, want := range []Message{{}, {Sequence: -1}, {Partition: 999_999, Sequence: math.MaxInt64, SentAt: math.MaxInt64}} {
-		payload := Append([]byte("before"), want)[len("before"):]
+		payload := Append([]byte("before"), want, PayloadSize)[len("before"):]
 		require.Len(t, payload, PayloadSize)
 		require.True(t, json.Valid(payload))
 		for _, text := range []string{string(payload), strings.Replace(string(payload), ":", ": ", 1)} {
@@ -25,7 +25,7 @@ func TestPayloadRoundTrip(t *testing.T) {
 
 func TestParseRejectsEveryChangedByteAndTruncation(t *testing.T) {
 	t.Parallel()
-	payload := Append(nil, Message{Partition: 1, Sequence: 42, SentAt: 99})
+	payload := Append(nil, Message{Partition: 1, Sequence: 42, SentAt: 99}, MinPayloadSize)
 	for i := range payload {
 		_, err := Parse(payload[:i])
 		require.Error(t, err, "first %d bytes", i)

@@ -1,4 +1,4 @@
-// Package workload drives one queue in a closed loop, checks every message and measures the cost.
+// Package workload puts a load on one queue, checks every message and measures the cost.
 package workload
 
 import (
@@ -14,17 +14,36 @@ type Load struct {
 	Partitions int `json:"partitions"`
 	Batch      int `json:"batch"` // messages per push
 	Producers  int `json:"producers"`
-	Consumers  int `json:"consumers"`
+	Consumers  int `json:"consumers"` // with none, a message counts as delivered when its push returns
 	PopBatch   int `json:"pop_batch"` // most messages per receive
 	Backlog    int `json:"backlog"`   // producers wait while this many messages are undelivered
 
+	Bytes int           `json:"bytes,omitempty"`    // of a payload, if not verify.PayloadSize
+	Rate  int           `json:"rate,omitempty"`     // offered messages per second; with 0 the loop is closed
+	Pause time.Duration `json:"pause_ns,omitempty"` // longest random wait before a push, so that pushes meet every phase of a poll
+
 	// Only Queen uses the remaining fields.
 	Brokers       int  `json:"brokers"`
-	PopPartitions int  `json:"pop_partitions"`      // most partitions per pop
-	Autopilot     bool `json:"autopilot,omitempty"` // the broker chooses PopBatch and PopPartitions
-	Old           bool `json:"old,omitempty"`       // each partition is written and consumed before the run
-	Idle          int  `json:"idle,omitempty"`      // further old partitions, which get no traffic
-	Retention     bool `json:"retention,omitempty"` // consumed messages are deleted
+	PopPartitions int  `json:"pop_partitions"`       // most partitions per pop
+	Autopilot     bool `json:"autopilot,omitempty"`  // the broker chooses PopBatch and PopPartitions
+	Old           bool `json:"old,omitempty"`        // each partition is written and consumed before the run
+	Idle          int  `json:"idle,omitempty"`       // further old partitions, which get no traffic
+	Retention     bool `json:"retention,omitempty"`  // consumed messages are deleted
+	Spread        bool `json:"spread,omitempty"`     // each message of a push goes to the next partition
+	SingleAck     bool `json:"single_ack,omitempty"` // each message is acknowledged in its own request
+
+	Feature string        `json:"feature,omitempty"`  // what is measured, if not plain pushes and pops
+	Stored  int           `json:"stored,omitempty"`   // messages, keys or timers that the feature writes before the run
+	Delay   time.Duration `json:"delay_ns,omitempty"` // a wait that the feature asks for, which is not latency
+	Route   string        `json:"route,omitempty"`    // the path that the feature reads
+}
+
+// perPartition returns the number of messages that a push has for each of its partitions.
+func (l Load) perPartition() int {
+	if l.Spread {
+		return 1
+	}
+	return l.Batch
 }
 
 // Queue is an empty queue of a running system.
@@ -35,7 +54,15 @@ type Queue interface {
 	Consumer(ctx context.Context, i int) (Consumer, error)
 }
 
-// Producer pushes messages. One goroutine uses it.
+// Job is a Queue whose servers work through Load.Stored items without any client.
+type Job interface {
+	// Start makes the items available to the servers.
+	Start(ctx context.Context) error
+	// Done returns the number of finished items.
+	Done(ctx context.Context) (int64, error)
+}
+
+// Producer pushes messages, or makes one operation of a feature for each. One goroutine uses it.
 type Producer interface {
 	// Push sends the payloads to one partition in as few requests as the system allows, and returns
 	// nil once all of them are durable. The caller reuses the payloads afterwards.

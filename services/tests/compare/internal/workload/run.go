@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -79,12 +80,15 @@ type running struct {
 // error instead of statistics if a message was lost, changed, invented or, in an ordered system,
 // delivered out of order.
 func (run Run) Measure(ctx context.Context) (Result, error) {
+	if job, ok := run.Queue.(Job); ok {
+		return run.measureJob(ctx, job)
+	}
 	producers, consumers, err := run.open(ctx)
 	if err != nil {
 		return Result{}, err
 	}
 	r := &running{
-		Run: run, began: time.Now(), checker: verify.NewChecker(run.Load.Partitions, run.Load.Batch),
+		Run: run, began: time.Now(), checker: verify.NewChecker(run.Load.Partitions, run.Load.perPartition()),
 		latency: hdrhistogram.New(1, time.Hour.Microseconds(), 3),
 	}
 	clients, stop := context.WithCancel(ctx)
@@ -183,35 +187,70 @@ func (r *running) window(ctx context.Context) (result Result, err error) {
 			result.Periods = append(result.Periods, Period{last.rateSince(previous), size})
 		}
 	}
-	messages := float64(max(last.delivered-first.delivered, 1))
-	result.Rate = last.rateSince(first)
-	result.Postgres = float64((last.Postgres - first.Postgres).Microseconds()) / messages
-	result.Servers = result.Postgres + float64((last.Others-first.Others).Microseconds())/messages
-	result.Driver = float64((last.Driver - first.Driver).Microseconds()) / messages
-	result.WAL = float64(last.WAL-first.WAL) / messages
+	result.setCosts(first, last)
 	return result, nil
 }
 
+// setCosts sets the throughput and the costs per message between two samples.
+func (r *Result) setCosts(first, last sample) {
+	messages := float64(max(last.delivered-first.delivered, 1))
+	r.Rate = last.rateSince(first)
+	r.Postgres = float64((last.Postgres - first.Postgres).Microseconds()) / messages
+	r.Servers = r.Postgres + float64((last.Others-first.Others).Microseconds())/messages
+	r.Driver = float64((last.Driver - first.Driver).Microseconds()) / messages
+	r.WAL = float64(last.WAL-first.WAL) / messages
+}
+
+// awaitTurn waits until push number n is due, and returns the time from which its latency counts. At
+// a fixed rate that is the planned time, so a slow response counts against the pushes that it delays.
+func (r *running) awaitTurn(ctx context.Context, n int) time.Duration {
+	if r.Load.Rate > 0 {
+		due := time.Duration(float64(n*r.Load.Batch) / float64(r.Load.Rate) * float64(time.Second))
+		sleep(ctx, min(due, r.Warmup+r.Duration)-r.elapsed())
+		return due
+	}
+	if r.Load.Pause > 0 {
+		sleep(ctx, rand.N(r.Load.Pause))
+	}
+	return r.elapsed()
+}
+
 func (r *running) produce(ctx context.Context, p Producer) {
-	payloads := make([][]byte, r.Load.Batch)
-	for ctx.Err() == nil && r.elapsed() < r.Warmup+r.Duration {
+	payloads, size := make([][]byte, r.Load.Batch), cmp.Or(r.Load.Bytes, verify.PayloadSize)
+	each := r.Load.perPartition()
+	firsts := make([]verify.Message, r.Load.Batch/each) // of each partition of a push
+	for end := r.Warmup + r.Duration; ctx.Err() == nil && r.elapsed() < end; {
 		if r.checker.Counts().Missing >= int64(r.Load.Backlog) {
 			sleep(ctx, time.Millisecond)
 			continue
 		}
-		partition := int((r.pushes.Add(1) - 1) % int64(r.Load.Partitions))
-		first, now := r.checker.Start(partition), int64(r.elapsed())
+		n := int(r.pushes.Add(1) - 1)
+		sent := r.awaitTurn(ctx, n)
+		if sent >= end {
+			return
+		}
+		for i := range firsts {
+			partition := (n*len(firsts) + i) % r.Load.Partitions
+			firsts[i] = verify.Message{Partition: partition, Sequence: r.checker.Start(partition), SentAt: int64(sent + r.Load.Delay)}
+		}
 		for i := range payloads {
-			payloads[i] = verify.Append(payloads[i][:0], verify.Message{Partition: partition, Sequence: first + int64(i), SentAt: now})
+			m := firsts[i/each]
+			m.Sequence += int64(i % each)
+			payloads[i] = verify.Append(payloads[i][:0], m, size)
 		}
 		limited, cancel := context.WithTimeout(ctx, pushTimeout)
-		err := p.Push(limited, partition, payloads)
+		err := p.Push(limited, firsts[0].Partition, payloads)
 		cancel()
 		if err != nil {
 			r.failed(ctx, "push", err)
 			continue
 		}
-		r.checker.Accept(partition, first)
+		if r.Load.Consumers == 0 {
+			r.record(payloads)
+		}
+		for _, m := range firsts {
+			r.checker.Accept(m.Partition, m.Sequence)
+		}
 	}
 }
 

@@ -48,14 +48,18 @@ func (q *memoryQueue) Receive(ctx context.Context) ([][]byte, error) {
 }
 
 // measure runs the queue on a fake clock.
-func measure(t *testing.T, q *memoryQueue, ordered bool) (result Result, err error) {
+func measure(t *testing.T, q *memoryQueue, ordered bool, changes ...func(*Run)) (result Result, err error) {
 	if runtime.GOOS != "linux" {
 		t.Skip("a measurement reads /proc")
 	}
 	synctest.Test(t, func(t *testing.T) {
 		q.batches = make(chan [][]byte, 1000)
 		load := Load{Partitions: 4, Batch: 2, Producers: 1, Consumers: 1, Backlog: 10}
-		result, err = Run{Load: load, Queue: q, Ordered: ordered, Warmup: 105 * time.Millisecond, Duration: time.Second}.Measure(t.Context())
+		run := Run{Load: load, Queue: q, Ordered: ordered, Warmup: 105 * time.Millisecond, Duration: time.Second}
+		for _, change := range changes {
+			change(&run)
+		}
+		result, err = run.Measure(t.Context())
 	})
 	return result, err
 }
@@ -80,6 +84,51 @@ func TestProducersWaitForSlowConsumers(t *testing.T) {
 	require.Equal(t, 20.0, result.Rate)
 	require.LessOrEqual(t, q.pushes, 11+5, "the receives until the end of the window, and the backlog")
 	require.EqualValues(t, 2*q.pushes, result.Messages.Delivered, "the backlog is checked too")
+}
+
+func TestVariantsOfTheLoad(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		change    func(*Run)
+		rate, p99 float64
+	}{
+		"no consumers":          {func(r *Run) { r.Load.Consumers = 0 }, 200, 10},
+		"spread":                {func(r *Run) { r.Load.Spread = true }, 200, 10},
+		"intended delay":        {func(r *Run) { r.Load.Delay = 4 * time.Millisecond }, 200, 6},
+		"fixed rate":            {func(r *Run) { r.Load.Rate = 40 }, 40, 10},
+		"too high a fixed rate": {func(r *Run) { r.Load.Rate = 400 }, 200, 555},
+	} {
+		result, err := measure(t, &memoryQueue{}, true, c.change)
+		require.NoError(t, err, name)
+		require.Equal(t, c.rate, result.Rate, name)
+		require.InEpsilon(t, c.p99, result.P99, 0.02, name)
+	}
+}
+
+// lateJob waits for a second, and then finishes an item each millisecond, up to 500.
+type lateJob struct {
+	Queue
+	began time.Time
+}
+
+func (lateJob) Start(context.Context) error { return nil }
+
+func (j lateJob) Done(context.Context) (int64, error) {
+	return min(max(time.Since(j.began).Milliseconds()-1000, 0), 500), nil
+}
+
+func TestJobIsTimedFromItsFirstProgress(t *testing.T) {
+	t.Parallel()
+	of := func(items int) (Result, error) {
+		return measure(t, &memoryQueue{}, true, func(r *Run) { r.Queue, r.Load.Stored = lateJob{began: time.Now()}, items })
+	}
+	result, err := of(500)
+	require.NoError(t, err)
+	require.Equal(t, 1000.0, result.Rate)
+	_, err = of(501)
+	require.ErrorContains(t, err, "finished 500 of 501")
+	_, err = of(499)
+	require.ErrorContains(t, err, "finished 500 of 499")
 }
 
 func swap(b [][]byte) ([][]byte, error) { return [][]byte{b[1], b[0]}, nil }
