@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
 )
 
@@ -33,5 +34,6 @@ func writeChart(ctx context.Context, o options) error {
 	if err != nil {
 		return err
 	}
+	linkToRepository(files, path.Dir(chartSource), o.version)
 	return writeArchive(filepath.Join(o.out, name), "", o.created, files)
 }

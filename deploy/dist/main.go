@@ -161,6 +161,7 @@ func documents(ctx context.Context, o options, p platform) ([]file, error) {
 		}
 		files = append(files, file{name, 0o644, data})
 	}
+	linkToRepository(files, "", o.version)
 	return files, nil
 }
 

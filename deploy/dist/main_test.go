@@ -58,6 +58,7 @@ func TestArchive(t *testing.T) {
 	files["lib/used/COPYING"], files["lib/unused/COPYING"] = "terms of linked code", "terms of other code"
 	files["page.go"] = "package main\nimport \"embed\"\n//go:embed dist\nvar dist embed.FS\n"
 	files["dist/NOTICE.txt"] = "terms of bundled scripts"
+	files["README.md"] = "[a](docs/a.md#b) ![c](docs/c.png) [d](#d) [e](https://example.com/e)"
 	module(t, files)
 	out, err := build(t)
 	require.NoError(t, err)
@@ -71,6 +72,8 @@ func TestArchive(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "v1.2.3", string(version))
 	require.Equal(t, "own terms", read(t, out, name, "LICENSE"))
+	require.Equal(t, "[a](https://github.com/queenmq/queen/blob/v1.2.3/docs/a.md#b) "+
+		"![c](https://github.com/queenmq/queen/raw/v1.2.3/docs/c.png) [d](#d) [e](https://example.com/e)", read(t, out, name, "README.md"))
 	licenses := read(t, out, name, "THIRD_PARTY_LICENSES")
 	for _, want := range []string{"example.com/lib v1.0.0", "terms of the module", "notice of the module", "terms of linked code", "terms of bundled scripts", "The Go Authors"} {
 		require.Contains(t, licenses, want)
