@@ -6,4 +6,5 @@
 // on one installation, in page order, so each page uses queue names of its own.
 //
 // The "sql" and "go" blocks of docs/sql.md run too, with psql and as a compiled program.
+// The commands of docs/tutorial.md run against queen dev.
 package manual

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"os"
 	"os/exec"
 	"regexp"
 	"strings"
@@ -25,11 +26,7 @@ curl() { command curl -q --noproxy '*' --show-error --fail-with-body --max-time 
 
 func TestExamplesReturnTheResponsesShown(t *testing.T) {
 	t.Parallel()
-	for _, program := range []string{"bash", "curl", "jq"} {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Skipf("the examples need %s", program)
-		}
-	}
+	needPrograms(t, "bash", "curl", "jq")
 	url := harness.StartSetup(t, harness.Setup{Brokers: 1, Sweepers: 1}).URL
 	dir := t.TempDir()
 	compared := 0
@@ -53,6 +50,18 @@ func TestExamplesReturnTheResponsesShown(t *testing.T) {
 		}
 	}
 	require.Positive(t, compared)
+}
+
+// needPrograms skips the test if a program is missing. In CI it fails the test instead.
+func needPrograms(t *testing.T, programs ...string) {
+	t.Helper()
+	for _, program := range programs {
+		_, err := exec.LookPath(program)
+		if err != nil && os.Getenv("CI") == "" {
+			t.Skipf("the test needs %s", program)
+		}
+		require.NoError(t, err)
+	}
 }
 
 // runExample runs a script in dir against the broker at url, and returns its output.

@@ -1,0 +1,177 @@
+package manual
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/pkg/freeport"
+	"github.com/queenmq/queen/services/tests/internal/harness"
+	"github.com/queenmq/queen/services/tests/internal/process"
+)
+
+const (
+	tutorial = "docs/tutorial.md"
+	scripts  = "docs/tutorial"
+	// stepTimeout only ends a test that would otherwise hang.
+	stepTimeout = 3 * time.Minute
+)
+
+func TestTutorialShowsItsSourceFiles(t *testing.T) {
+	t.Parallel()
+	shown := map[string][]string{}
+	for _, b := range readBlocks(t, tutorial) {
+		shown[b.language] = append(shown[b.language], b.text)
+	}
+	require.Equal(t, []string{string(concat(t, scripts+"/consumer.mjs"))}, shown["js"])
+	require.Equal(t, []string{string(concat(t, scripts+"/consumer.py"))}, shown["python"])
+	require.NotEmpty(t, shown["go"])
+	for _, excerpt := range shown["go"] {
+		require.Contains(t, string(concat(t, "services/queenctl/examples/shop/main.go")), excerpt)
+	}
+}
+
+// The first "sh" block starts Queen. The others run in one shell, and each must print the block
+// that follows it.
+func TestTutorialPrintsTheOutputShown(t *testing.T) {
+	t.Parallel()
+	needPrograms(t, "bash", "curl", "psql", "node", "python3")
+	blocks := readBlocks(t, tutorial)
+	first := slices.IndexFunc(blocks, func(b block) bool { return b.language == "sh" })
+	w := newWorkspace(t)
+	databasePort := w.startQueen(t, blocks[first].text)
+	shell, output := w.startShell(t)
+
+	var want string
+	for i, b := range blocks {
+		if i <= first || b.language != "sh" {
+			continue
+		}
+		where := fmt.Sprintf("%s:%d", tutorial, b.line)
+		if strings.Contains(b.text, "queenctl stuck") {
+			// The handler prints its line before its ack halts the partition.
+			harness.Eventually(t, stepTimeout, "the dashboard's route reports the halt", func() bool {
+				return regexp.MustCompile(`"state": ?"halted"`).MatchString(w.get(t, "/api/v1/resources/queues/orders/partitions/ann"))
+			})
+			require.Contains(t, w.get(t, "/"), "<title>Queen")
+		}
+		_, err := io.WriteString(shell, strings.ReplaceAll(b.text, ":PORT/", ":"+databasePort+"/"))
+		require.NoError(t, err, where)
+		want += blocks[i+1].text
+		harness.Eventually(t, stepTimeout, where+" prints its lines", func() bool {
+			return strings.Count(output.text(t), "\n") >= strings.Count(want, "\n")
+		})
+		require.Equal(t, bySubject(want), bySubject(output.text(t)), where)
+	}
+	require.NotEmpty(t, want)
+}
+
+// bySubject groups lines by the text before their colon, which for a consumer is its group and
+// partition. Queen promises an order only within those.
+func bySubject(text string) map[string][]string {
+	lines := map[string][]string{}
+	for line := range strings.Lines(text) {
+		subject, rest, _ := strings.Cut(line, ":")
+		lines[subject] = append(lines[subject], rest)
+	}
+	return lines
+}
+
+// workspace is the folder and the environment in which the tutorial's commands run.
+type workspace struct {
+	dir, url string
+	env      []string
+}
+
+func newWorkspace(t *testing.T) *workspace {
+	t.Helper()
+	// Under root, PostgreSQL runs as another user, who could not enter t.TempDir.
+	dir, err := os.MkdirTemp("", "queen-tutorial-") //nolint:usetesting // See above.
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	require.NoError(t, os.Chmod(dir, 0o755))
+	require.NoError(t, os.CopyFS(dir, os.DirFS(filepath.Join(root, scripts))))
+
+	port := freeport.For(t)
+	w := &workspace{dir: dir, url: "http://" + freeport.Address(port)}
+	w.env = []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "HOME=" + dir, "QUEEN_SERVER=" + w.url, fmt.Sprint("PORT=", port)}
+	for _, variable := range []string{"OPS_PORT", "MAINTAINER_OPS_PORT", "SWEEPER_OPS_PORT", "MESH_PORT", "SWEEPER_MESH_PORT"} {
+		w.env = append(w.env, fmt.Sprint(variable, "=", freeport.For(t)))
+	}
+	return w
+}
+
+// startQueen builds the programs that the commands install, from the checkout. It then runs the
+// last command until the test ends, and returns the port of PostgreSQL.
+func (w *workspace) startQueen(t *testing.T, commands string) string {
+	t.Helper()
+	install := regexp.MustCompile(`go install (\S+/(\w+))@latest\n`)
+	for _, m := range install.FindAllStringSubmatch(commands, -1) {
+		require.NoError(t, process.Build(t.Context(), root, m[1], filepath.Join(w.dir, m[2]), "-ldflags=-w"))
+	}
+	output := newTranscript(t)
+	queen, err := process.StartAs(nil, w.dir, "bash", w.env, output.File, "-c", "exec "+install.ReplaceAllString(commands, ""))
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, queen.Stop()) })
+	harness.Eventually(t, stepTimeout, "Queen is ready", func() bool { return strings.Contains(output.text(t), "Queen is ready") })
+	database := regexp.MustCompile(`PostgreSQL is up at \S+:(\d+)/`).FindStringSubmatch(output.text(t))
+	require.NotNil(t, database)
+	return database[1]
+}
+
+// startShell starts a shell that exits when a command fails, and returns its input and output.
+func (w *workspace) startShell(t *testing.T) (io.Writer, transcript) {
+	t.Helper()
+	output := newTranscript(t)
+	shell := exec.Command("bash", "-e")
+	// The page does not show the SDK's log, which goes to standard error.
+	shell.Dir, shell.Env, shell.Stdout, shell.Stderr = w.dir, w.env, output.File, t.Output()
+	shell.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	input, err := shell.StdinPipe()
+	require.NoError(t, err)
+	require.NoError(t, shell.Start())
+	t.Cleanup(func() {
+		_ = syscall.Kill(-shell.Process.Pid, syscall.SIGKILL) // The group includes the background jobs.
+		_ = shell.Wait()
+	})
+	return input, output
+}
+
+func (w *workspace) get(t *testing.T, path string) string {
+	t.Helper()
+	return runExample(t, path, "curl -s "+address+path, w.url, w.dir)
+}
+
+// transcript is a file that collects the output of running processes. A failed test logs it.
+type transcript struct{ *os.File }
+
+func newTranscript(t *testing.T) transcript {
+	t.Helper()
+	file, err := os.Create(filepath.Join(t.TempDir(), "output"))
+	require.NoError(t, err)
+	output := transcript{file}
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(output.text(t))
+		}
+		_ = file.Close()
+	})
+	return output
+}
+
+func (o transcript) text(t *testing.T) string {
+	t.Helper()
+	text, err := os.ReadFile(o.Name())
+	require.NoError(t, err)
+	return string(text)
+}
