@@ -2,7 +2,6 @@ package wire
 
 import (
 	"encoding/json"
-	"math"
 	"slices"
 	"strings"
 )
@@ -34,40 +33,6 @@ type QueueOption struct {
 	Min int
 	// Doc describes the option in openapi.yaml.
 	Doc string
-}
-
-// queueOptions is the only list of queue options in Go. An option is declared in three places:
-// a line here, a column of queen.queues in sql/schema.sql, and a row of the option table in
-// sql/procedures/012_configure.sql, which holds its default. After a change, check that they
-// agree and regenerate openapi.yaml:
-//
-//	go test ./services/broker/internal/httpapi -run QueueOptionsAgree -update
-var queueOptions = []QueueOption{
-	{"leaseTime", OptionInteger, 0, "Duration of a lease, in seconds."},
-	{"retryLimit", OptionInteger, 0, "How often a failed message is retried."},
-	{"retryDelay", OptionInteger, 0, "Milliseconds that a partition waits after a failed ack, if retryDelayActive is true."},
-	{"retryDelayActive", OptionBoolean, 0, "Enables retryDelay. If it is omitted, a retryDelay other than 1000 sets it."},
-	{"retryBackoff", OptionFactor, 0, "Multiplies the delay for each further failure of a message. Above 1, delays have 10 % jitter."},
-	{"retryMaxDelay", OptionInteger, 0, "Longest delay that retryDelay and retryBackoff lead to, in milliseconds."},
-	{"maxDeliveries", OptionInteger, 0, "Leases that may expire on one message before it is given up; 0 means no limit."},
-	{"onExhausted", "dlq|halt", 0, "Whether a message that is given up is dead-lettered, or halts its partition for the group."},
-	{"maxSize", OptionInteger, 0, "Soft bound on pending messages, beyond which pushes get 429; 0 means no bound."},
-	{"maxSizeActive", OptionBoolean, 0, "False keeps maxSize from taking effect. Responses have it only then, as for a maxSize that an earlier release stored."},
-	{"ttl", OptionInteger, 0, "Stored, but has no effect."},
-	{"delayedProcessing", OptionInteger, 0, "Seconds before a message can be delivered."},
-	{"windowBuffer", OptionInteger, 0, "Seconds that a partition is held back, counted from its oldest unconsumed message."},
-	{"retentionSeconds", OptionInteger, 0, "Age at which messages are deleted; 0 means never."},
-	{"completedRetentionSeconds", OptionInteger, 0, "Age at which consumed messages are deleted; 0 means never."},
-	{"maxWaitTimeSeconds", OptionInteger, 0, "Age at which messages are discarded, even without retentionEnabled; 0 means never."},
-	{"priority", OptionInteger, math.MinInt32, "Stored, but has no effect. May be negative."},
-	{"minPopWaitTime", OptionInteger, math.MinInt32, "Milliseconds that a waiting pop lingers to fill its batch. Clamped to its range."},
-	{"dedupWindowSeconds", OptionInteger, math.MinInt32, "How long a transaction id is remembered; 0 or less disables deduplication."},
-	{"deadLetterQueue", OptionBoolean, 0, "Keeps a message as a dead letter after its last retry."},
-	{"dlqAfterMaxRetries", OptionBoolean, 0, "Has the same effect as deadLetterQueue; either one is enough."},
-	{"retentionEnabled", OptionBoolean, 0, "Enables retentionSeconds and completedRetentionSeconds."},
-	{"encryptionEnabled", OptionBoolean, 0, "Payloads are encrypted before they are stored, if the broker has a key."},
-	{KindNamespace, OptionLabel, 0, "Label for pops by namespace."},
-	{KindTask, OptionLabel, 0, "Label for pops by task."},
 }
 
 // QueueOptions returns the declarations of all queue options.

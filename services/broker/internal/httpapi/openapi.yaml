@@ -4931,33 +4931,33 @@ components:
     QueueOptionsRequest:
       description: An option that is null gets its default. A negative number is a 400 unless the description of the option says otherwise.
       type: [object, "null"]
-      # Generated from pkg/wire/options.go and the SQL by `go test -run QueueOptionsAgree -update`.
+      # Generated from pkg/wire/queue_options.yaml: schemas. DO NOT EDIT.
       properties:
-        leaseTime: {type: [integer, "null"], format: int32, default: 300, description: "Duration of a lease, in seconds."}
-        retryLimit: {type: [integer, "null"], format: int32, default: 3, description: "How often a failed message is retried."}
-        retryDelay: {type: [integer, "null"], format: int32, default: 1000, description: "Milliseconds that a partition waits after a failed ack, if retryDelayActive is true."}
-        retryDelayActive: {type: [boolean, "null"], default: false, description: "Enables retryDelay. If it is omitted, a retryDelay other than 1000 sets it."}
-        retryBackoff: {type: [number, "null"], minimum: 1, maximum: 2147483647, default: 1, description: "Multiplies the delay for each further failure of a message. Above 1, delays have 10 % jitter."}
-        retryMaxDelay: {type: [integer, "null"], format: int32, default: 300000, description: "Longest delay that retryDelay and retryBackoff lead to, in milliseconds."}
-        maxDeliveries: {type: [integer, "null"], format: int32, default: 0, description: "Leases that may expire on one message before it is given up; 0 means no limit."}
-        onExhausted: {type: [string, "null"], enum: [dlq, halt, null], default: "dlq", description: "Whether a message that is given up is dead-lettered, or halts its partition for the group."}
-        maxSize: {type: [integer, "null"], format: int32, default: 0, description: "Soft bound on pending messages, beyond which pushes get 429; 0 means no bound."}
-        maxSizeActive: {type: [boolean, "null"], default: true, description: "False keeps maxSize from taking effect. Responses have it only then, as for a maxSize that an earlier release stored."}
-        ttl: {type: [integer, "null"], format: int32, default: 3600, description: "Stored, but has no effect."}
-        delayedProcessing: {type: [integer, "null"], format: int32, default: 0, description: "Seconds before a message can be delivered."}
-        windowBuffer: {type: [integer, "null"], format: int32, default: 0, description: "Seconds that a partition is held back, counted from its oldest unconsumed message."}
-        retentionSeconds: {type: [integer, "null"], format: int32, default: 0, description: "Age at which messages are deleted; 0 means never."}
-        completedRetentionSeconds: {type: [integer, "null"], format: int32, default: 0, description: "Age at which consumed messages are deleted; 0 means never."}
-        maxWaitTimeSeconds: {type: [integer, "null"], format: int32, default: 0, description: "Age at which messages are discarded, even without retentionEnabled; 0 means never."}
-        priority: {type: [integer, "null"], format: int32, default: 0, description: "Stored, but has no effect. May be negative."}
-        minPopWaitTime: {type: [integer, "null"], format: int32, minimum: 0, maximum: 60000, default: 0, description: "Milliseconds that a waiting pop lingers to fill its batch. Clamped to its range."}
-        dedupWindowSeconds: {type: [integer, "null"], format: int32, default: 3600, description: "How long a transaction id is remembered; 0 or less disables deduplication."}
-        deadLetterQueue: {type: [boolean, "null"], default: true, description: "Keeps a message as a dead letter after its last retry."}
-        dlqAfterMaxRetries: {type: [boolean, "null"], default: true, description: "Has the same effect as deadLetterQueue; either one is enough."}
-        retentionEnabled: {type: [boolean, "null"], default: false, description: "Enables retentionSeconds and completedRetentionSeconds."}
-        encryptionEnabled: {type: [boolean, "null"], default: false, description: "Payloads are encrypted before they are stored, if the broker has a key."}
-        namespace: {type: [string, "null"], maxLength: 255, default: "", description: "Label for pops by namespace."}
-        task: {type: [string, "null"], maxLength: 255, default: "", description: "Label for pops by task."}
+        leaseTime: {type: [integer, "null"], format: int32, default: 300, description: "How long a consumer has to acknowledge a message. In whole seconds."}
+        retryLimit: {type: [integer, "null"], format: int32, default: 3, description: "How often a message is redelivered after failed, per group. The next failure gives it up."}
+        retryDelay: {type: [integer, "null"], format: int32, default: 1000, description: "How long the partition waits after a failed ack, if retryDelayActive is true. In whole milliseconds."}
+        retryDelayActive: {type: [boolean, "null"], default: false, description: "Turns retryDelay on. If you omit it, a retryDelay other than 1000 sets it."}
+        retryBackoff: {type: [number, "null"], minimum: 1, maximum: 2147483647, default: 1, description: "Multiplies the delay for each further failure of the same message. Above 1, delays have 10 % jitter."}
+        retryMaxDelay: {type: [integer, "null"], format: int32, default: 300000, description: "The longest retry delay. It also limits the first one. In whole milliseconds."}
+        maxDeliveries: {type: [integer, "null"], format: int32, default: 0, description: "How many leases may expire on one message before it is given up. 0 means no limit."}
+        onExhausted: {type: [string, "null"], enum: [dlq, halt, null], default: "dlq", description: "What happens to a message that is given up: dlq dead-letters it, and halt halts its partition for the group."}
+        maxSize: {type: [integer, "null"], format: int32, default: 0, description: "With this many messages pending, pushes are rejected with 429. The limit is soft, and 0 means none."}
+        maxSizeActive: {type: [boolean, "null"], default: true, description: "false keeps maxSize from taking effect. Responses have it only then."}
+        ttl: {type: [integer, "null"], format: int32, default: 3600, description: "Has no effect. Use retentionSeconds or maxWaitTimeSeconds instead. In whole seconds."}
+        delayedProcessing: {type: [integer, "null"], format: int32, default: 0, description: "Hides every message for this long after its push. For a delay per message, use a timer. In whole seconds."}
+        windowBuffer: {type: [integer, "null"], format: int32, default: 0, description: "Holds a partition back until its oldest unconsumed message is this old, so that a burst arrives as one batch. In whole seconds."}
+        retentionSeconds: {type: [integer, "null"], format: int32, default: 0, description: "Deletes messages older than this, whether or not they were consumed. 0 means never. In whole seconds."}
+        completedRetentionSeconds: {type: [integer, "null"], format: int32, default: 0, description: "Deletes messages older than this that every group has consumed. The age counts from the push. 0 means never. In whole seconds."}
+        maxWaitTimeSeconds: {type: [integer, "null"], format: int32, default: 0, description: "Deletes messages older than this within seconds, consumed or not, and regardless of retentionEnabled. They do not become dead letters. 0 means never. In whole seconds."}
+        priority: {type: [integer, "null"], format: int32, default: 0, description: "Has no effect and may be negative. Use separate queues instead."}
+        minPopWaitTime: {type: [integer, "null"], format: int32, minimum: 0, maximum: 60000, default: 0, description: "Lets a pop that finds fewer than batch messages wait this long for more. It applies to pops of a whole queue with wait=true and a batch above 1. It is clamped to between 0 and one minute. In whole milliseconds."}
+        dedupWindowSeconds: {type: [integer, "null"], format: int32, default: 3600, description: "How long a transaction id is rejected as a duplicate. 0 or less turns that off. In whole seconds."}
+        deadLetterQueue: {type: [boolean, "null"], default: true, description: "If both this and dlqAfterMaxRetries are false, a message with no retry left is dropped instead of dead-lettered. An ack with dlq always dead-letters."}
+        dlqAfterMaxRetries: {type: [boolean, "null"], default: true, description: "The same as deadLetterQueue. Either one is enough."}
+        retentionEnabled: {type: [boolean, "null"], default: false, description: "Turns retentionSeconds and completedRetentionSeconds on."}
+        encryptionEnabled: {type: [boolean, "null"], default: false, description: "Encrypts new payloads before they are stored. It needs QUEEN_ENCRYPTION_KEY."}
+        namespace: {type: [string, "null"], maxLength: 255, default: "", description: "A label that selects queues in GET /api/v1/pop, in listings and in statistics."}
+        task: {type: [string, "null"], maxLength: 255, default: "", description: "A label that selects queues in GET /api/v1/pop, in listings and in statistics."}
     QueueOptions:
       type: object
       required: [leaseTime, retryLimit, retryDelay, retryDelayActive, retryBackoff, retryMaxDelay, maxDeliveries, onExhausted, maxSize, ttl, delayedProcessing, windowBuffer, retentionSeconds, completedRetentionSeconds, maxWaitTimeSeconds, priority, minPopWaitTime, dedupWindowSeconds, deadLetterQueue, dlqAfterMaxRetries, retentionEnabled, encryptionEnabled]

@@ -78,30 +78,7 @@ type optionFlag struct {
 	// enables is an option without which this one has no effect. It is set unless the user sets it.
 	enables string
 	usage   string
-}
-
-var optionFlags = []optionFlag{
-	{"namespace", textOption, []string{"namespace"}, "", "label for pops and lists"},
-	{"task", textOption, []string{"task"}, "", "label for pops and lists"},
-	{"lease-time", secondsOption, []string{"leaseTime"}, "", "length of a lease"},
-	{"dedup-window", secondsOption, []string{"dedupWindowSeconds"}, "", "how long a transaction id is a duplicate; 0 turns that off"},
-	{"delayed-processing", secondsOption, []string{"delayedProcessing"}, "", "hide every message for this long after its push"},
-	{"window-buffer", secondsOption, []string{"windowBuffer"}, "", "hold a partition back until its oldest message is this old"},
-	{"min-pop-wait", millisOption, []string{"minPopWaitTime"}, "", "how long a waiting pop lingers to fill its batch (a number is milliseconds)"},
-	{"retry-limit", intOption, []string{"retryLimit"}, "", "how often a failed message is delivered again"},
-	{"retry-delay", millisOption, []string{"retryDelay"}, "retryDelayActive", "wait after a failure (a number is milliseconds)"},
-	{"retry-delay-active", boolOption, []string{"retryDelayActive"}, "", "turn the retry delay on or off"},
-	{"retry-backoff", factorOption, []string{"retryBackoff"}, "", "multiply the delay by this for each further failure"},
-	{"retry-max-delay", millisOption, []string{"retryMaxDelay"}, "", "longest retry delay (a number is milliseconds)"},
-	{"max-deliveries", intOption, []string{"maxDeliveries"}, "", "leases that may expire on one message; 0 means no limit"},
-	{"on-exhausted", textOption, []string{"onExhausted"}, "", "dlq or halt: what happens when a message is given up"},
-	{"dlq", boolOption, []string{"deadLetterQueue", "dlqAfterMaxRetries"}, "", "keep a message with no retry left as a dead letter; false drops it"},
-	{"max-size", intOption, []string{"maxSize"}, "", "reject pushes from this many pending messages; 0 means no limit"},
-	{"retention", secondsOption, []string{"retentionSeconds"}, "retentionEnabled", "delete messages at this age; 0 means never"},
-	{"completed-retention", secondsOption, []string{"completedRetentionSeconds"}, "retentionEnabled", "delete consumed messages at this age; 0 means never"},
-	{"retention-enabled", boolOption, []string{"retentionEnabled"}, "", "turn both kinds of retention on or off"},
-	{"max-wait-time", secondsOption, []string{"maxWaitTimeSeconds"}, "", "delete messages at this age even without retention; 0 means never"},
-	{"encrypt", boolOption, []string{"encryptionEnabled"}, "", "encrypt new payloads"},
+	words   []string // the values that the shell completes
 }
 
 // optionValue is the pflag.Value of an optionFlag. It writes to the options that all flags share.
@@ -170,10 +147,12 @@ flag says otherwise. To turn something off, write --dlq=false.`,
 		if flag := cmd.Flags().VarPF(optionValue{f, typed}, f.flag, "", f.usage); f.kind.name == boolOption.name {
 			flag.NoOptDefVal = "true"
 		}
+		if len(f.words) > 0 {
+			completeFlag(cmd, f.flag, cobra.FixedCompletions(f.words, cobra.ShellCompDirectiveNoFileComp))
+		}
 	}
 	reset := cmd.Flags().StringSlice("reset", nil, "return the options of these `flags` to their defaults")
 	completeFlag(cmd, "reset", cobra.FixedCompletions(names, cobra.ShellCompDirectiveNoFileComp))
-	completeFlag(cmd, "on-exhausted", cobra.FixedCompletions([]string{"dlq", "halt"}, cobra.ShellCompDirectiveNoFileComp))
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		options, err := typedOptions(typed, *reset)

@@ -20,34 +20,6 @@ type option struct {
 	read     func(*yaml.Node) (any, error)
 }
 
-var options = []option{
-	{"namespace", "", readLabel},
-	{"task", "", readLabel},
-	{"leaseTime", 300.0, integer(0, time.Second)},
-	{"dedupWindowSeconds", 3600.0, integer(math.MinInt32, time.Second)},
-	{"delayedProcessing", 0.0, integer(0, time.Second)},
-	{"windowBuffer", 0.0, integer(0, time.Second)},
-	{"minPopWaitTime", 0.0, integer(math.MinInt32, time.Millisecond)},
-	{"retryLimit", 3.0, integer(0, 0)},
-	{"retryDelay", 1000.0, integer(0, time.Millisecond)},
-	{"retryDelayActive", false, readBool},
-	{"retryBackoff", 1.0, readFactor},
-	{"retryMaxDelay", 300000.0, integer(0, time.Millisecond)},
-	{"maxDeliveries", 0.0, integer(0, 0)},
-	{"onExhausted", "dlq", readOnExhausted},
-	{"deadLetterQueue", true, readBool},
-	{"dlqAfterMaxRetries", true, readBool},
-	{"maxSize", 0.0, integer(0, 0)},
-	{"maxSizeActive", true, readBool},
-	{"retentionEnabled", false, readBool},
-	{"retentionSeconds", 0.0, integer(0, time.Second)},
-	{"completedRetentionSeconds", 0.0, integer(0, time.Second)},
-	{"maxWaitTimeSeconds", 0.0, integer(0, time.Second)},
-	{"encryptionEnabled", false, readBool},
-	{"priority", 0.0, integer(math.MinInt32, 0)},
-	{"ttl", 3600.0, integer(0, time.Second)},
-}
-
 func optionNames() []string {
 	names := make([]string, len(options))
 	for i, o := range options {
@@ -68,7 +40,6 @@ func withDefaults(given map[string]any) map[string]any {
 
 // stored returns the options that a queue has after given has replaced its options.
 func stored(given map[string]any) map[string]any {
-	const maxPopWaitMillis = 60000
 	all := withDefaults(given)
 	number := func(name string) float64 { n, _ := all[name].(float64); return n }
 	if _, ok := given["retryDelayActive"]; !ok {
@@ -77,8 +48,9 @@ func stored(given map[string]any) map[string]any {
 	if number("maxSize") == 0 {
 		all["maxSizeActive"] = true
 	}
-	all["minPopWaitTime"] = min(max(number("minPopWaitTime"), 0), maxPopWaitMillis)
-	all["dedupWindowSeconds"] = max(number("dedupWindowSeconds"), 0)
+	for name, to := range clamps {
+		all[name] = min(max(number(name), to.lowest), to.highest)
+	}
 	return all
 }
 
@@ -119,11 +91,13 @@ func readBool(n *yaml.Node) (any, error) {
 	return nil, errors.New("it must be true or false")
 }
 
-func readOnExhausted(n *yaml.Node) (any, error) {
-	if word, ok := find(n.Value, []string{"dlq", "halt"}); ok {
-		return word, nil
+func oneOf(words ...string) func(*yaml.Node) (any, error) {
+	return func(n *yaml.Node) (any, error) {
+		if word, ok := find(n.Value, words); ok {
+			return word, nil
+		}
+		return nil, errors.New("it must be " + strings.Join(words, " or "))
 	}
-	return nil, errors.New("it must be dlq or halt")
 }
 
 func readLabel(n *yaml.Node) (any, error) { return n.Value, checkName(n, false) }

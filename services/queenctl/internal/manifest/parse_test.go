@@ -6,14 +6,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/queenmq/queen/pkg/client"
 )
-
-func TestOptionsAreThoseOfTheSDK(t *testing.T) {
-	t.Parallel()
-	require.ElementsMatch(t, client.QueueOptionNames(), optionNames())
-}
 
 func TestVariantsGiveTheSameDocuments(t *testing.T) {
 	t.Parallel()

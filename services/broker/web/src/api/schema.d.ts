@@ -2978,142 +2978,142 @@ export interface components {
         QueueOptionsRequest: {
             /**
              * Format: int32
-             * @description Duration of a lease, in seconds.
+             * @description How long a consumer has to acknowledge a message. In whole seconds.
              * @default 300
              */
             leaseTime?: number | null;
             /**
              * Format: int32
-             * @description How often a failed message is retried.
+             * @description How often a message is redelivered after failed, per group. The next failure gives it up.
              * @default 3
              */
             retryLimit?: number | null;
             /**
              * Format: int32
-             * @description Milliseconds that a partition waits after a failed ack, if retryDelayActive is true.
+             * @description How long the partition waits after a failed ack, if retryDelayActive is true. In whole milliseconds.
              * @default 1000
              */
             retryDelay?: number | null;
             /**
-             * @description Enables retryDelay. If it is omitted, a retryDelay other than 1000 sets it.
+             * @description Turns retryDelay on. If you omit it, a retryDelay other than 1000 sets it.
              * @default false
              */
             retryDelayActive?: boolean | null;
             /**
-             * @description Multiplies the delay for each further failure of a message. Above 1, delays have 10 % jitter.
+             * @description Multiplies the delay for each further failure of the same message. Above 1, delays have 10 % jitter.
              * @default 1
              */
             retryBackoff?: number | null;
             /**
              * Format: int32
-             * @description Longest delay that retryDelay and retryBackoff lead to, in milliseconds.
+             * @description The longest retry delay. It also limits the first one. In whole milliseconds.
              * @default 300000
              */
             retryMaxDelay?: number | null;
             /**
              * Format: int32
-             * @description Leases that may expire on one message before it is given up; 0 means no limit.
+             * @description How many leases may expire on one message before it is given up. 0 means no limit.
              * @default 0
              */
             maxDeliveries?: number | null;
             /**
-             * @description Whether a message that is given up is dead-lettered, or halts its partition for the group.
+             * @description What happens to a message that is given up: dlq dead-letters it, and halt halts its partition for the group.
              * @default dlq
              * @enum {string|null}
              */
             onExhausted?: "dlq" | "halt" | null;
             /**
              * Format: int32
-             * @description Soft bound on pending messages, beyond which pushes get 429; 0 means no bound.
+             * @description With this many messages pending, pushes are rejected with 429. The limit is soft, and 0 means none.
              * @default 0
              */
             maxSize?: number | null;
             /**
-             * @description False keeps maxSize from taking effect. Responses have it only then, as for a maxSize that an earlier release stored.
+             * @description false keeps maxSize from taking effect. Responses have it only then.
              * @default true
              */
             maxSizeActive?: boolean | null;
             /**
              * Format: int32
-             * @description Stored, but has no effect.
+             * @description Has no effect. Use retentionSeconds or maxWaitTimeSeconds instead. In whole seconds.
              * @default 3600
              */
             ttl?: number | null;
             /**
              * Format: int32
-             * @description Seconds before a message can be delivered.
+             * @description Hides every message for this long after its push. For a delay per message, use a timer. In whole seconds.
              * @default 0
              */
             delayedProcessing?: number | null;
             /**
              * Format: int32
-             * @description Seconds that a partition is held back, counted from its oldest unconsumed message.
+             * @description Holds a partition back until its oldest unconsumed message is this old, so that a burst arrives as one batch. In whole seconds.
              * @default 0
              */
             windowBuffer?: number | null;
             /**
              * Format: int32
-             * @description Age at which messages are deleted; 0 means never.
+             * @description Deletes messages older than this, whether or not they were consumed. 0 means never. In whole seconds.
              * @default 0
              */
             retentionSeconds?: number | null;
             /**
              * Format: int32
-             * @description Age at which consumed messages are deleted; 0 means never.
+             * @description Deletes messages older than this that every group has consumed. The age counts from the push. 0 means never. In whole seconds.
              * @default 0
              */
             completedRetentionSeconds?: number | null;
             /**
              * Format: int32
-             * @description Age at which messages are discarded, even without retentionEnabled; 0 means never.
+             * @description Deletes messages older than this within seconds, consumed or not, and regardless of retentionEnabled. They do not become dead letters. 0 means never. In whole seconds.
              * @default 0
              */
             maxWaitTimeSeconds?: number | null;
             /**
              * Format: int32
-             * @description Stored, but has no effect. May be negative.
+             * @description Has no effect and may be negative. Use separate queues instead.
              * @default 0
              */
             priority?: number | null;
             /**
              * Format: int32
-             * @description Milliseconds that a waiting pop lingers to fill its batch. Clamped to its range.
+             * @description Lets a pop that finds fewer than batch messages wait this long for more. It applies to pops of a whole queue with wait=true and a batch above 1. It is clamped to between 0 and one minute. In whole milliseconds.
              * @default 0
              */
             minPopWaitTime?: number | null;
             /**
              * Format: int32
-             * @description How long a transaction id is remembered; 0 or less disables deduplication.
+             * @description How long a transaction id is rejected as a duplicate. 0 or less turns that off. In whole seconds.
              * @default 3600
              */
             dedupWindowSeconds?: number | null;
             /**
-             * @description Keeps a message as a dead letter after its last retry.
+             * @description If both this and dlqAfterMaxRetries are false, a message with no retry left is dropped instead of dead-lettered. An ack with dlq always dead-letters.
              * @default true
              */
             deadLetterQueue?: boolean | null;
             /**
-             * @description Has the same effect as deadLetterQueue; either one is enough.
+             * @description The same as deadLetterQueue. Either one is enough.
              * @default true
              */
             dlqAfterMaxRetries?: boolean | null;
             /**
-             * @description Enables retentionSeconds and completedRetentionSeconds.
+             * @description Turns retentionSeconds and completedRetentionSeconds on.
              * @default false
              */
             retentionEnabled?: boolean | null;
             /**
-             * @description Payloads are encrypted before they are stored, if the broker has a key.
+             * @description Encrypts new payloads before they are stored. It needs QUEEN_ENCRYPTION_KEY.
              * @default false
              */
             encryptionEnabled?: boolean | null;
             /**
-             * @description Label for pops by namespace.
+             * @description A label that selects queues in GET /api/v1/pop, in listings and in statistics.
              * @default
              */
             namespace?: string | null;
             /**
-             * @description Label for pops by task.
+             * @description A label that selects queues in GET /api/v1/pop, in listings and in statistics.
              * @default
              */
             task?: string | null;

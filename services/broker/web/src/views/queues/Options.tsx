@@ -5,7 +5,7 @@ import { useAllowed } from "../../app/session";
 import { counted } from "../../ui/format";
 import { LeaveWarning } from "../../ui/LeaveWarning";
 import { Card } from "../../ui/Page";
-import { sections, type Option } from "./catalog";
+import { inactive, sections, type Option } from "./catalog";
 import { changes, inEffect, inWords, problem, type Draft } from "./changes";
 import { SaveOptions } from "./SaveOptions";
 
@@ -31,7 +31,7 @@ export function Options({ detail }: { detail: Schema<"QueueDetail"> }) {
                   option={option}
                   value={value(option.key)}
                   changed={changed.some((change) => change.option === option)}
-                  warning={option.inactive?.(value)}
+                  warning={inactive(option, value)}
                   onInput={editable ? (text) => setDraft((last) => ({ ...last, [option.key]: text })) : undefined}
                 />
               ))}

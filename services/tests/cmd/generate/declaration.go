@@ -1,0 +1,113 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"maps"
+	"os"
+	"regexp"
+	"slices"
+
+	"go.yaml.in/yaml/v3"
+)
+
+const declarationPath = "pkg/wire/queue_options.yaml"
+
+type declaration struct {
+	Options       []option
+	ReleasedOrder []string `yaml:"releasedOrder"`
+	Section       string   `yaml:"-"` // the part of a file that is being generated
+}
+
+type option struct {
+	Definition `yaml:"option"`
+	// Flag is optional. It gives the option Also the same value, and switches the option Enables on.
+	Flag *struct{ Name, Also, Enables, Usage string }
+	// Form is optional, and has members of Option in the dashboard's catalog.ts.
+	Form map[string]any
+	Doc  struct {
+		Section, Text string // the table in docs/options.md, and the description in Markdown
+		Range         string // replaces the text that follows from Definition
+		DefaultNote   string `yaml:"defaultNote"`
+	}
+}
+
+// Definition has the names and the values of an option.
+type Definition struct {
+	Name, Field string   // in the API and in the SDK
+	Type        string   // integer, factor, boolean, text or enum
+	Words       []string // the values of an enum
+	Unit        string   // seconds or milliseconds, for an integer that is a duration
+	Default     any
+	Negative    bool // integers below 0 are accepted
+	Optional    bool // responses may omit the option
+	ClampMin    *int `yaml:"clampMin"`
+	ClampMax    *int `yaml:"clampMax"`
+}
+
+// kind has the names that the generated files use for a type with a unit.
+type kind struct{ JSON, Wire, Go, Flag, Reader, Unit, FormUnit string }
+
+var kinds = map[[2]string]kind{
+	{"integer"}:                 {"integer", "OptionInteger", "int", "intOption", "", "", ""},
+	{"integer", "seconds"}:      {"integer", "OptionInteger", "time.Duration", "secondsOption", "", "time.Second", "seconds"},
+	{"integer", "milliseconds"}: {"integer", "OptionInteger", "time.Duration", "millisOption", "", "time.Millisecond", "ms"},
+	{"factor"}:                  {"number", "OptionFactor", "float64", "factorOption", "readFactor", "", ""},
+	{"boolean"}:                 {"boolean", "OptionBoolean", "bool", "boolOption", "readBool", "", ""},
+	{"text"}:                    {"string", "OptionLabel", "string", "textOption", "readLabel", "", ""},
+	{"enum"}:                    {"string", "", "string", "textOption", "", "", ""},
+}
+
+func readDeclaration() (d declaration, err error) {
+	text, err := os.ReadFile(declarationPath)
+	if err != nil {
+		return d, err
+	}
+	decoder := yaml.NewDecoder(bytes.NewReader(text))
+	decoder.KnownFields(true)
+	if err := decoder.Decode(&d); err != nil {
+		return d, fmt.Errorf("read %s: %w", declarationPath, err)
+	}
+	for _, o := range d.Options {
+		if o.Kind() == (kind{}) || o.Default == nil || o.Field == "" || o.Doc.Text == "" {
+			return d, fmt.Errorf("option %q needs a known type and unit, a default, a field and a text", o.Name)
+		}
+	}
+	return d, nil
+}
+
+// InAPIOrder returns the released options in their order, and then the others.
+func (d declaration) InAPIOrder() []option {
+	rank := func(o option) int { return cmp.Or(slices.Index(d.ReleasedOrder, o.Name)+1, len(d.ReleasedOrder)+1) }
+	return slices.SortedStableFunc(slices.Values(d.Options), func(a, b option) int { return rank(a) - rank(b) })
+}
+
+func (o option) Kind() kind { return kinds[[2]string{o.Type, o.Unit}] }
+
+var markup = regexp.MustCompile("[`*]|" + `\[(.*?)\]\(.*?\)`)
+
+// Description returns the text without Markdown, for openapi.yaml and the SDK.
+func (o option) Description() string {
+	text := markup.ReplaceAllString(o.Doc.Text, "$1")
+	if o.Unit != "" {
+		text += " In whole " + o.Unit + "."
+	}
+	return text
+}
+
+// FormEntry returns Form, with what follows from Definition for the members that it lacks.
+func (o option) FormEntry() map[string]any {
+	entry := map[string]any{"key": o.Name, "default": o.Default}
+	if o.Unit != "" {
+		entry["unit"] = o.Kind().FormUnit
+	}
+	if o.ClampMax != nil {
+		entry["max"] = o.ClampMax
+	}
+	if o.Type == "factor" {
+		entry["min"], entry["fractions"] = 1, true
+	}
+	maps.Copy(entry, o.Form)
+	return entry
+}
