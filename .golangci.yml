@@ -129,11 +129,19 @@ linters:
             - github.com/queenmq/queen/services/broker/internal/engine
             - github.com/queenmq/queen/services/broker/internal/cache
             - github.com/queenmq/queen/services/broker/internal/limits
+        broker-listener:
+          list-mode: lax
+          files: ["**/broker/internal/httpapi/listener/**", "**/broker/internal/httpapi/fastpath/**"]
+          deny:
+            - {pkg: github.com/queenmq/queen/services/broker/internal, desc: "the listener knows neither routes nor the engine"}
+          allow:
+            - github.com/queenmq/queen/services/broker/internal/httpapi/fastpath
         broker-engine:
           list-mode: lax
           files: ["**/broker/internal/engine/**", "!$test"]
           deny:
             - {pkg: github.com/queenmq/queen/services/broker/internal, desc: "engine imports fusion, notify, peers, cache, limits and dbcall"}
+            - {pkg: net/http, desc: "the engine serves every protocol, and only httpapi knows statuses"}
           allow:
             - github.com/queenmq/queen/services/broker/internal/engine
             - github.com/queenmq/queen/services/broker/internal/fusion

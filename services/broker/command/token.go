@@ -13,6 +13,7 @@ import (
 	"github.com/queenmq/queen/pkg/cli"
 	"github.com/queenmq/queen/pkg/config"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/engine/entry"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 )
 
@@ -128,7 +129,7 @@ func getenvWithToken(stderr io.Writer) func(string) string {
 	var signed string
 	err := config.Load(&cfg)
 	if err == nil {
-		signed, err = cfg.Sign(auth.Grant{Roles: auth.Admin, Subject: "queen-check", Tenant: store.DefaultTenant(), Lifetime: time.Hour}, time.Now())
+		signed, err = cfg.Sign(auth.Grant{Roles: entry.Admin, Subject: "queen-check", Tenant: store.DefaultTenant(), Lifetime: time.Hour}, time.Now())
 	}
 	if err != nil {
 		fmt.Fprintln(stderr, "broker check: warning: cannot sign a token: "+err.Error())

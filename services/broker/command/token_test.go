@@ -11,6 +11,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/config"
 	"github.com/queenmq/queen/pkg/config/configtest"
+	"github.com/queenmq/queen/services/broker/internal/engine/entry"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 )
 
@@ -34,7 +35,7 @@ func TestTokenIsAcceptedUnderTheSameSettings(t *testing.T) {
 	require.Equal(t, exitOK, code, problems)
 	caller, err := broker.Authenticate(t.Context(), http.Header{"Authorization": {token}})
 	require.NoError(t, err)
-	require.Equal(t, []any{"billing", auth.ReadOnly | auth.WriteOnly, tenant}, []any{caller.Subject, caller.Roles, caller.Tenant.String()})
+	require.Equal(t, []any{"billing", entry.ReadOnly | entry.WriteOnly, tenant}, []any{caller.Subject, caller.Roles, caller.Tenant.String()})
 	require.WithinDuration(t, time.Now().Add(maxTokenDays*day), caller.Expires, time.Hour)
 }
 
@@ -75,7 +76,7 @@ func TestTokenFitsTheSettingsOfAProvider(t *testing.T) {
 		require.Equal(t, exitOK, code, problems)
 		caller, err := broker.Authenticate(t.Context(), http.Header{"Authorization": {token}})
 		require.NoError(t, err)
-		require.Equal(t, []any{auth.ReadOnly, tenant}, []any{caller.Roles, caller.Tenant.String()})
+		require.Equal(t, []any{entry.ReadOnly, tenant}, []any{caller.Roles, caller.Tenant.String()})
 	}
 	code, _, _ := runToken("--role admin --tenant=")
 	require.Equal(t, exitUsage, code, "an empty name must not select the default tenant")

@@ -18,8 +18,8 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/services/broker/internal/config"
-	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
+	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
 	"github.com/queenmq/queen/services/internal/clockwatch"
 )
 
@@ -50,7 +50,7 @@ type App struct {
 	keysDB    *boot.Database
 	engine    *engine
 	auth      *auth.Authenticator
-	server    *httpapi.Server
+	server    *listener.Server
 	ops       *opsserver.Server
 	state     atomic.Int32
 	schemaErr atomic.Pointer[error] // set while the schema is too new for this build

@@ -33,6 +33,7 @@ type fixture struct {
 	*App
 	t      *testing.T
 	client *http.Client
+	token  string // of the client
 	cancel context.CancelFunc
 	done   chan error
 }
@@ -98,6 +99,7 @@ func (b *fixture) get(method, url, body string) (int, string) {
 	b.t.Helper()
 	req, err := http.NewRequestWithContext(b.t.Context(), method, url, strings.NewReader(body))
 	require.NoError(b.t, err)
+	req.Header.Set("Authorization", b.token)
 	res, err := b.client.Do(req)
 	require.NoError(b.t, err)
 	defer func() { _ = res.Body.Close() }()

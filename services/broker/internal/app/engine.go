@@ -26,13 +26,16 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/engine/ack"
+	"github.com/queenmq/queen/services/broker/internal/engine/admin"
 	"github.com/queenmq/queen/services/broker/internal/engine/browse"
 	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
+	"github.com/queenmq/queen/services/broker/internal/engine/entry"
 	"github.com/queenmq/queen/services/broker/internal/engine/ephemeral"
 	"github.com/queenmq/queen/services/broker/internal/engine/fetch"
 	"github.com/queenmq/queen/services/broker/internal/engine/grouplist"
 	"github.com/queenmq/queen/services/broker/internal/engine/holds"
 	"github.com/queenmq/queen/services/broker/internal/engine/kv"
+	"github.com/queenmq/queen/services/broker/internal/engine/messages"
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 	"github.com/queenmq/queen/services/broker/internal/engine/push"
@@ -105,6 +108,10 @@ type engine struct {
 	holds        *holds.Service
 	collector    *collector.Collector
 	scrape       *scrape.Scrape
+
+	entry    *entry.Gate
+	messages *messages.Service
+	admin    *admin.Service
 }
 
 // newEngine builds the engine in steps. Each step uses only what the earlier ones have built.
@@ -116,7 +123,7 @@ func newEngine(cfg *config.Config, db, keysDB *boot.Database, tel *telemetry.Tel
 	}
 	for _, step := range []func() error{
 		e.buildBasics, e.buildLimits, e.buildMesh, e.buildCaches, e.buildPops, e.buildAnnouncer, e.buildSpool, e.buildPushes, e.buildWriters,
-		e.buildFetches, e.buildStreams, e.buildReports, e.buildEphemeral,
+		e.buildFetches, e.buildStreams, e.buildReports, e.buildEphemeral, e.buildEntry,
 	} {
 		if err := step(); err != nil {
 			return nil, err

@@ -1,6 +1,11 @@
 // Package engine groups the handling of each kind of request, independent of HTTP.
 //
+//	entry            the rules that every call passes: roles, audit, budgets and validation
+//	messages         what front ends call to push, pop, fetch, ack and run transactions
+//	admin            what they call to change queues, groups, dead letters and modes
+//
 //	push, pop, ack   store, lease and acknowledge messages
+//	fetch            reads partitions from an offset
 //	spool            keeps pushes on disk while the database is away
 //	transact         runs pushes, acks, keys and timers in one transaction
 //	streams          registers queries, reads their state and commits their cycles
@@ -9,6 +14,7 @@
 //	kv, timers       key/value state and timers
 //	schedules        stores and reads schedules
 //	deadletter       stores dead letters and replays them
+//	holds            lists held partitions and skips messages
 //	browse, scrape   show messages and installation-wide metrics
 //	grouplist        sorts and pages the consumer groups
 //	mint, errtext    generate ids and per-item error texts for the others

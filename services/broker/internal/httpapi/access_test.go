@@ -138,12 +138,12 @@ var param = regexp.MustCompile(`:\w+`)
 
 func TestEveryRouteHasItsAccessClass(t *testing.T) {
 	t.Parallel()
-	promised := map[string]string{}
+	promised := map[string]httpapi.Access{}
 	for route, access := range accessOf() {
-		promised[param.ReplaceAllString(route, ":")] = access.String()
+		promised[param.ReplaceAllString(route, ":")] = access
 	}
-	require.NotEmpty(t, routes(t))
-	for _, r := range routes(t) {
-		require.Equal(t, promised[param.ReplaceAllString(r.Method+" "+r.Path, ":")], r.Access.String(), "%s %s", r.Method, r.Path)
+	require.NotEmpty(t, setup(t).api.Routes())
+	for _, r := range setup(t).api.Routes() {
+		require.Equal(t, promised[param.ReplaceAllString(r.Method+" "+r.Path, ":")], r.Access(), "%s %s", r.Method, r.Path)
 	}
 }

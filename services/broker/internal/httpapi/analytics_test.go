@@ -14,14 +14,14 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/httpapi"
+	"github.com/queenmq/queen/services/broker/internal/httpapi/routes"
 )
 
 // readers is a fake that returns its arguments as the result.
 type readers struct{ otherReaders }
 
 // otherReaders supplies the methods that no test calls.
-type otherReaders interface{ httpapi.Analytics }
+type otherReaders interface{ routes.Analytics }
 
 func told(reader string, asked any) (store.RawJSON, error) {
 	return json.Marshal(map[string]any{"reader": reader, "asked": asked})
@@ -109,7 +109,7 @@ const zeroTenant = `"_tenant":"00000000-0000-0000-0000-000000000000"`
 
 func setupReaders(t *testing.T) *bundle {
 	t.Helper()
-	return setupWith(t, func(d *httpapi.Deps) { d.Analytics = readers{} })
+	return setup(t, func(d *parts) { d.routes.Analytics = readers{} })
 }
 
 func TestAnalyticsQueriesBecomeFilters(t *testing.T) {

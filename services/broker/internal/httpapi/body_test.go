@@ -13,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/httpapi"
 )
 
 // pushOf is a push body of exactly n bytes.
@@ -28,7 +27,7 @@ const frame = len(`{"items":[{"queue":"q","payload":}]}`)
 func TestBodyLimitIsExact(t *testing.T) {
 	t.Parallel()
 	const limit = 200_000 // beyond the first reservation of a chunked body
-	b := setup(t, func(c *httpapi.Config) { c.MaxBodyBytes = limit })
+	b := setup(t, func(c *parts) { c.MaxBodyBytes = limit })
 	sizes := make(chan int, 1)
 	b.push = func(_ context.Context, items []wire.PushItem) ([]wire.PushResult, error) {
 		sizes <- len(items[0].Payload)
@@ -81,7 +80,7 @@ func TestOversizedContentLengthIsRejectedBeforeTheBody(t *testing.T) {
 
 func TestStalledBodyTimesOut(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(c *httpapi.Config) { c.MaxBodyBytes, c.BodyTimeout = 1000, 20*time.Millisecond })
+	b := setup(t, func(c *parts) { c.MaxBodyBytes, c.http.BodyTimeout = 1000, 20*time.Millisecond })
 	for _, framing := range []string{"Content-Length: 100\r\n\r\n{", "Transfer-Encoding: chunked\r\n\r\n1\r\n{\r\n"} {
 		conn, r := b.dial()
 		_, err := io.WriteString(conn, "POST /api/v1/push HTTP/1.1\r\nHost: x\r\n"+framing)
@@ -101,7 +100,7 @@ func announce(length int, sent string) string {
 
 func TestContentLengthAloneReservesNoMemory(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(c *httpapi.Config) {
+	b := setup(t, func(c *parts) {
 		c.MaxBodyBytes, c.MaxInflightBytes, c.InflightWait = large, 8*large, 10*time.Millisecond
 	})
 	for i := range 12 { // more than the whole budget
@@ -116,7 +115,7 @@ func TestContentLengthAloneReservesNoMemory(t *testing.T) {
 
 func TestLargeBodiesAreReadWithEveryPrefixSize(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(c *httpapi.Config) { c.MaxBodyBytes, c.MaxInflightBytes = 4*large, 16*large })
+	b := setup(t, func(c *parts) { c.MaxBodyBytes, c.MaxInflightBytes = 4*large, 16*large })
 	b.push = func(_ context.Context, items []wire.PushItem) ([]wire.PushResult, error) {
 		return []wire.PushResult{{QueueName: fmt.Sprint(len(items[0].Payload))}}, nil
 	}
@@ -134,8 +133,8 @@ func TestLargeBodiesAreReadWithEveryPrefixSize(t *testing.T) {
 
 func TestStalledLargeBodyTimesOutOrIsRejected(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(c *httpapi.Config) {
-		c.MaxBodyBytes, c.MaxInflightBytes, c.BodyTimeout = 100<<10, 8*large, 20*time.Millisecond
+	b := setup(t, func(c *parts) {
+		c.MaxBodyBytes, c.MaxInflightBytes, c.http.BodyTimeout = 100<<10, 8*large, 20*time.Millisecond
 	})
 	for _, sent := range []int{0, 1000, 64 << 10, 90 << 10} {
 		conn, r := b.dial()
@@ -153,7 +152,7 @@ func TestStalledLargeBodyTimesOutOrIsRejected(t *testing.T) {
 func TestBodyDeadlineEndsWithTheBody(t *testing.T) {
 	t.Parallel()
 	const timeout = 20 * time.Millisecond
-	b := setup(t, func(c *httpapi.Config) { c.BodyTimeout = timeout })
+	b := setup(t, func(c *parts) { c.http.BodyTimeout = timeout })
 	b.push = func(ctx context.Context, _ []wire.PushItem) ([]wire.PushResult, error) {
 		// Wait longer than the body timeout. The request must not be cancelled.
 		select {
@@ -178,7 +177,7 @@ func TestInflightBytesAreBoundedAndOverloadIsRetryable(t *testing.T) {
 	for _, chunked := range []bool{false, true} {
 		t.Run(fmt.Sprintf("chunked %v", chunked), func(t *testing.T) {
 			t.Parallel()
-			b := setup(t, func(c *httpapi.Config) {
+			b := setup(t, func(c *parts) {
 				c.MaxBodyBytes, c.MaxInflightBytes, c.InflightWait = 100_000, 150_000, 10*time.Millisecond
 			})
 			entered, leave := make(chan struct{}, 100), make(chan struct{})
@@ -250,7 +249,7 @@ func (b *bundle) holdPush(body string) (finish func()) {
 
 func TestTinyItemsAreChargedTheirMemoryCost(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(c *httpapi.Config) {
+	b := setup(t, func(c *parts) {
 		c.MaxBodyBytes, c.MaxInflightBytes, c.InflightWait = 100_000, 1<<20, 10*time.Millisecond
 	})
 	finish := b.holdPush(manyItems(930)) // 24 kB, which cost 977 KiB of 1024
@@ -268,7 +267,7 @@ func TestTinyItemsAreChargedTheirMemoryCost(t *testing.T) {
 
 func TestObjectsInPayloadsAreNotItems(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(c *httpapi.Config) {
+	b := setup(t, func(c *parts) {
 		c.MaxBodyBytes, c.MaxInflightBytes, c.InflightWait = 100_000, 1<<20, 10*time.Millisecond
 	})
 	nested := `{"items":[{"queue":"q","payload":[{}` + strings.Repeat(`,{}`, 900) + `]}]}`
@@ -279,7 +278,7 @@ func TestObjectsInPayloadsAreNotItems(t *testing.T) {
 
 func TestMoreItemsThanTheWholeBudgetAreServedAlone(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(c *httpapi.Config) {
+	b := setup(t, func(c *parts) {
 		c.MaxBodyBytes, c.MaxInflightBytes, c.InflightWait = 100_000, 100_000, 10*time.Millisecond
 	})
 	finish := b.holdPush(manyItems(3000))
@@ -289,7 +288,7 @@ func TestMoreItemsThanTheWholeBudgetAreServedAlone(t *testing.T) {
 
 func TestRequestsThatWaitForBytesAreBounded(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(c *httpapi.Config) {
+	b := setup(t, func(c *parts) {
 		c.MaxBodyBytes, c.MaxInflightBytes, c.InflightWait, c.MaxWaiting = 100_000, 100_000, time.Minute, 1
 	})
 	finish := b.holdPush(pushOf(90_000))
@@ -310,7 +309,7 @@ func TestRequestsThatWaitForBytesAreBounded(t *testing.T) {
 
 func TestKeyAndTimerRoutesRejectBodiesInTheirOwnFormat(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(c *httpapi.Config) {
+	b := setup(t, func(c *parts) {
 		c.MaxBodyBytes, c.MaxInflightBytes, c.InflightWait = 100_000, 100_000, 10*time.Millisecond
 	})
 	finish := b.holdPush(pushOf(90_000))
@@ -325,7 +324,7 @@ func TestKeyAndTimerRoutesRejectBodiesInTheirOwnFormat(t *testing.T) {
 
 func TestRejectedBodiesReleaseTheirBudget(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(c *httpapi.Config) {
+	b := setup(t, func(c *parts) {
 		c.MaxBodyBytes, c.MaxInflightBytes, c.InflightWait = 100_000, 100_000, 10*time.Second
 	})
 	for range 5 {
@@ -372,7 +371,7 @@ func TestPooledBuffersDoNotLeakBetweenRequests(t *testing.T) {
 func TestTransferTimeDoesNotCountAsBudgetWait(t *testing.T) {
 	t.Parallel()
 	const wait = 5 * time.Millisecond
-	b := setup(t, func(c *httpapi.Config) { c.InflightWait = wait })
+	b := setup(t, func(c *parts) { c.InflightWait = wait })
 	body := pushOf(200_000)
 	r, w := io.Pipe()
 	go func() {

@@ -2,17 +2,18 @@ package httpapi
 
 import (
 	"net/http"
-	"time"
+
+	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
 )
 
 // serveDashboard responds if the request reads a file of the dashboard, and reports whether it did.
 // The files hold no data, so they bypass the guard. Any other request is left to the router.
 func (a *API) serveDashboard(w http.ResponseWriter, r *http.Request) bool {
-	file := a.deps.Dashboard[r.URL.RawPath]
+	file := a.Dashboard[r.URL.RawPath]
 	if file == nil || r.Method != http.MethodGet && r.Method != http.MethodHead {
 		return false
 	}
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(responseTimeout + transferTime(int64(file.Size()))))
+	listener.ExpectWrite(w, file.Size())
 	file.ServeHTTP(w, r)
 	return true
 }

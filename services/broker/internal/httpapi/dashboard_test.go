@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/httpapi"
+	"github.com/queenmq/queen/services/broker/internal/engine/entry"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/fastpath"
 	"github.com/queenmq/queen/services/broker/web"
@@ -19,10 +19,9 @@ func setupDashboard(t *testing.T, cfg auth.Config) (*bundle, web.Dashboard) {
 	t.Helper()
 	files, err := web.Load()
 	require.NoError(t, err)
-	return setupWith(t, func(d *httpapi.Deps) {
+	return setup(t, func(d *parts) {
 		d.Dashboard = files
-		d.Auth, err = auth.New(cfg, d.Log)
-		require.NoError(t, err)
+		d.auth = cfg
 	}), files
 }
 
@@ -72,11 +71,11 @@ func TestIdentitySaysWhoReadsTheInstallation(t *testing.T) {
 		grant auth.Grant
 		reads bool
 	}{
-		"read-only":                  {jwtConfig(), auth.Grant{Roles: auth.ReadOnly}, true},
-		"write-only":                 {jwtConfig(), auth.Grant{Roles: auth.WriteOnly}, false},
-		"operator":                   {byClaim, auth.Grant{Roles: auth.Admin, Tenant: store.DefaultTenant()}, true},
-		"reader in a shared cluster": {byClaim, auth.Grant{Roles: auth.ReadOnly, Tenant: store.DefaultTenant()}, false},
-		"admin of another tenant":    {byClaim, auth.Grant{Roles: auth.Admin, Tenant: uuid.New()}, false},
+		"read-only":                  {jwtConfig(), auth.Grant{Roles: entry.ReadOnly}, true},
+		"write-only":                 {jwtConfig(), auth.Grant{Roles: entry.WriteOnly}, false},
+		"operator":                   {byClaim, auth.Grant{Roles: entry.Admin, Tenant: store.DefaultTenant()}, true},
+		"reader in a shared cluster": {byClaim, auth.Grant{Roles: entry.ReadOnly, Tenant: store.DefaultTenant()}, false},
+		"admin of another tenant":    {byClaim, auth.Grant{Roles: entry.Admin, Tenant: uuid.New()}, false},
 	} {
 		b, _ := setupDashboard(t, tc.cfg)
 		c, token := b.rawClient(t), bearer(t, tc.cfg, tc.grant)

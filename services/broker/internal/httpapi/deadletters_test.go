@@ -13,9 +13,10 @@ import (
 
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/engine/admin"
 	"github.com/queenmq/queen/services/broker/internal/engine/browse"
 	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
-	"github.com/queenmq/queen/services/broker/internal/httpapi"
+	"github.com/queenmq/queen/services/broker/internal/httpapi/routes"
 )
 
 var aLetter = store.Letter{
@@ -24,8 +25,8 @@ var aLetter = store.Letter{
 
 // fakeDeadLetters has one dead letter at every address and under every id.
 type fakeDeadLetters struct {
-	httpapi.DeadLetters
-	httpapi.Mover
+	admin.DeadLetters
+	admin.Mover
 	lookup, move, purge error
 	outcome             deadletter.Moved
 	moves               []deadletter.Move
@@ -61,8 +62,8 @@ func (g *fakeDeadLetters) Move(_ context.Context, m deadletter.Move) (deadletter
 func setupDeadLetters(t *testing.T, held bool) (*bundle, *fakeDeadLetters, []string) {
 	t.Helper()
 	g := &fakeDeadLetters{outcome: deadletter.Moved{Replayed: store.Replayed{Result: store.ReplayMoved}}}
-	b := setupWith(t, func(d *httpapi.Deps) {
-		d.DeadLetters, d.Mover = g, g
+	b := setup(t, func(d *parts) {
+		d.admin.DeadLetters, d.admin.Mover = g, g
 	})
 	b.modes.push.Store(held)
 	return b, g, []string{"/api/v1/dlq/" + aLetter.ID.String() + "/replay", "/api/v1/messages/" + uuid.NewString() + "/t/retry"}
@@ -127,8 +128,8 @@ func TestPurgeRepeatsUntilDone(t *testing.T) {
 
 // failingBrowser returns an error from every call.
 type failingBrowser struct {
-	httpapi.Browser
-	httpapi.Traces
+	routes.Browser
+	routes.Traces
 	err error
 }
 
@@ -162,7 +163,9 @@ func TestBrowseErrorStatuses(t *testing.T) {
 		{browse.ErrNotFound, "GET", message, "", `{"error":"Message not found"}`, 404},
 		{browse.ErrDecode, "GET", message, "", `{"error":"frame decode failed","code":"segment_corrupt"}`, 500},
 	} {
-		b := setupWith(t, func(d *httpapi.Deps) { d.Browser, d.Traces = failingBrowser{err: c.err}, failingBrowser{err: c.err} })
+		b := setup(t, func(d *parts) {
+			d.routes.Browser, d.routes.Traces = failingBrowser{err: c.err}, failingBrowser{err: c.err}
+		})
 		b.want(c.method, c.path, c.body, c.status, c.response)
 	}
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/httpapi"
 )
 
 func gzipOf(text string) string {
@@ -81,7 +80,7 @@ func TestBodiesAreDecoded(t *testing.T) {
 	const payload = "\"é€😀\ufffd\""
 	const body = `{"items":[{"queue":"q","payload":` + payload + `}]}`
 	for _, fast := range []bool{false, true} {
-		b := setup(t, func(c *httpapi.Config) { c.FastPath = fast })
+		b := setup(t, func(c *parts) { c.http.FastPath = fast })
 		payloads := make(chan string, 1)
 		b.push = func(_ context.Context, items []wire.PushItem) ([]wire.PushResult, error) {
 			payloads <- string(items[0].Payload)
@@ -144,7 +143,7 @@ func TestBodiesThatCannotBeDecodedAreRejected(t *testing.T) {
 func TestBodyLimitCountsDecodedBytes(t *testing.T) {
 	t.Parallel()
 	const limit = 200_000
-	b := setup(t, func(c *httpapi.Config) { c.MaxBodyBytes, c.MaxInflightBytes = limit, limit })
+	b := setup(t, func(c *parts) { c.MaxBodyBytes, c.MaxInflightBytes = limit, limit })
 	for size, want := range map[int]int{limit: http.StatusCreated, limit + 1: http.StatusRequestEntityTooLarge} {
 		// A euro sign takes two bytes in UTF-16 and three in UTF-8.
 		wide := utf16Of(strings.Replace(pushOf(size), "xxx", "€", 60_000), binary.BigEndian)

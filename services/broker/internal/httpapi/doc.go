@@ -1,10 +1,12 @@
-// Package httpapi is the broker's HTTP API. It parses requests, passes them to the engine and
-// writes the responses.
+// Package httpapi is the broker's HTTP front end. This package holds what every request passes: the
+// router, the identification of the caller (guard.go), the table that maps errors to statuses
+// (status.go), and the metrics and spans. openapi.yaml describes the API.
 //
-// Routes are registered in api.go and described in openapi.yaml. guard.go checks the caller of every
-// request against the classes in access.go. The table in status.go maps every error to its HTTP
-// status. body.go reads request bodies within memory budgets, and parking.go holds the connections
-// of waiting pops.
+//	routes    the handlers, each of which parses, calls the engine and renders
+//	listener  the port, TLS, connections and their deadlines, and parked connections
+//	fastpath  a small HTTP/1.1 server for connections that only push, pop and ack
+//	reqbody   reads and decompresses request bodies
+//	auth      verifies tokens
 //
-// This package may import engine, cache and limits.
+// These packages may import engine, cache and limits. The tests in this folder run them together.
 package httpapi

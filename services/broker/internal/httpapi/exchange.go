@@ -3,229 +3,141 @@ package httpapi
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net/http"
-	"strings"
-	"time"
 
-	"github.com/google/uuid"
 	"github.com/labstack/echo/v4"
 
-	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/limits/admission"
-	"github.com/queenmq/queen/services/broker/internal/limits/budget"
-	"github.com/queenmq/queen/services/broker/internal/limits/quota"
+	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/services/broker/internal/engine/entry"
+	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
+	"github.com/queenmq/queen/services/broker/internal/httpapi/reqbody"
+	"github.com/queenmq/queen/services/broker/internal/limits/memory"
 )
 
 // Every response is charged to the budget for responses until its client has read it. Its size is
-// known only once it is rendered, so respondAs charges it:
+// known only once it is rendered, so RespondAs charges it:
 //
 //   - A read that does not fit drops its response, waits for that much memory, and runs again. A
 //     waiting request therefore holds no response, and a small one does not wait behind large ones.
 //   - A write may have committed, so its response is always sent. Its size follows from the body,
-//     which has a budget, or else the handler calls reserve before it writes.
-//
-// A request waits in this order: its tenant's turn on the route, its tenant's share, the budget, a
-// rendering slot, a management slot.
+//     which has a budget, or else the handler reserves memory before it writes.
 
-var (
-	// errRepeat tells repeating that a read has dropped its response.
-	errRepeat = errors.New("the response does not fit into its budget")
-	// errResponseMemory means that a request waited too long for memory. It has changed nothing.
-	errResponseMemory = errors.New("the broker's memory for responses is in use; try again")
-)
+// errRepeat tells Repeating that a read has dropped its response.
+var errRepeat = errors.New("the response does not fit into its budget")
 
-// exchange is the echo.Context that handlers get. It holds the memory of one response.
-type exchange struct {
+// Exchange is one request and its response.
+type Exchange struct {
 	echo.Context
-	api    *API
-	tenant uuid.UUID
-	kind   responseKind
+	// Call has the caller and holds the memory.
+	Call *entry.Call
 
-	repeatable bool      // errRepeat would be handled
-	needed     int64     // size of the response that was dropped
-	deadline   time.Time // of all waits together; zero before the first
-
-	share            *tenantShare // nil until it is needed
-	ofShare, ofTotal budget.Hold
-	endTurn          func() // nil without a turn
-	rendering        bool   // it has a rendering slot
+	api        *API
+	body       *reqbody.Body // nil until it is read
+	size       memory.Size
+	repeatable bool  // errRepeat would be handled
+	needed     int64 // size of the response that was dropped
 }
 
-func exchangeOf(c echo.Context) *exchange { return c.(*exchange) }
+// Ctx returns the context of the request.
+func (c *Exchange) Ctx() context.Context { return c.Request().Context() }
 
 // serve runs the handler of a request that the guard has admitted.
-func (e *exchange) serve(r Route, handler echo.HandlerFunc) error {
-	e.tenant, e.kind = e.api.tenant(e), r.responseKind()
-	if r.Method != http.MethodGet || e.kind == precharged {
-		return handler(e)
+func (c *Exchange) serve(r *Route, handler echo.HandlerFunc) error {
+	defer c.ReleaseBody()
+	c.outliveClient(r)
+	if c.size = r.Size; r.Method != http.MethodGet || r.Size == memory.Precharged {
+		return handler(c)
 	}
-	return e.repeating(func() error { return handler(e) })
+	return c.Repeating(func() error { return handler(c) })
 }
 
-// repeating calls read, which must have no side effects, until its response fits.
-func (e *exchange) repeating(read func() error) error {
-	e.repeatable = true
-	defer func() { e.repeatable = false }()
-	for {
-		if err := e.beginRendering(); err != nil {
+// outliveClient keeps a request that changes something running when its client closes
+// the connection. The server cannot tell a client that has left from one that closed
+// only its sending half and waits for the response. Reads, fetches and pops are cancelled,
+// because a pop would lease messages that no client receives.
+func (c *Exchange) outliveClient(route *Route) {
+	switch r := c.Request(); {
+	case route.Method == http.MethodGet, route.Path == FetchPath:
+	case r.TLS == nil && (route.Operation == entry.Push || route.Operation == entry.Ack):
+		listener.Unwatch(r) // the same effect, without copying the request
+	default:
+		c.SetRequest(r.WithContext(context.WithoutCancel(r.Context())))
+	}
+}
+
+// Body returns the request body. It is valid until the handler returns or calls ReleaseBody.
+func (c *Exchange) Body() (_ []byte, err error) {
+	if c.body == nil {
+		if c.body, err = c.api.bodies.Read(c.Response(), c.Request(), &c.Call.Request); err != nil {
+			return nil, err
+		}
+	}
+	return c.body.Bytes(), nil
+}
+
+// ItemsBody is like Body for a body that may hold very many items, and also reserves memory for them.
+// added is the number of bytes that the handler will add to each.
+func (c *Exchange) ItemsBody(added int64) ([]byte, error) {
+	body, err := c.Body()
+	if err != nil {
+		return nil, err
+	}
+	return body, c.body.ReserveItems(c.Ctx(), added)
+}
+
+// ReleaseBody returns the memory of the body and its items.
+func (c *Exchange) ReleaseBody() {
+	if c.body != nil {
+		c.body.Release()
+		c.body = nil
+	}
+}
+
+// Repeating calls read, which must have no side effects, until its response fits. Every GET runs
+// this way.
+func (c *Exchange) Repeating(read func() error) error {
+	c.repeatable = true
+	defer func() { c.repeatable = false }()
+	for held := &c.Call.Response; ; {
+		if err := held.BeginRendering(c.Ctx(), c.Path(), c.size); err != nil {
 			return err
 		}
 		if err := read(); !errors.Is(err, errRepeat) {
 			return err
 		}
-		e.leaveSlot()
-		e.setCharge(0)
-		if err := e.reserve(e.needed + e.needed/16); err != nil { // the result may grow meanwhile
+		held.Drop()
+		if err := held.Reserve(c.Ctx(), c.needed+c.needed/16); err != nil { // the result may grow meanwhile
 			return err
 		}
 	}
-}
-
-// beginRendering waits until the request may load what its route returns.
-func (e *exchange) beginRendering() error {
-	if e.kind != medium && e.kind != bulky {
-		return nil
-	}
-	memory, first := e.api.responses, e.endTurn == nil
-	if first {
-		if err := e.awaitTurn(); err != nil {
-			return err
-		}
-	}
-	if e.kind != bulky {
-		return nil
-	}
-	return e.wait(func(ctx context.Context) (err error) {
-		if first { // later, its own reservation could be the overdraft
-			if err := memory.total.AwaitRepayment(ctx); err != nil {
-				return err
-			}
-		}
-		err = memory.rendering.Acquire(ctx, 1)
-		e.rendering = err == nil
-		return err
-	})
-}
-
-// awaitTurn waits behind the tenant's earlier requests of the route. That time counts against the
-// request's deadline only if memory was short, so a burst of clients that do read is served.
-func (e *exchange) awaitTurn() (err error) {
-	e.joinShare()
-	memory, began, shortages := e.api.responses, time.Now(), e.share.shortages.Load()
-	ctx, cancel := context.WithTimeout(e.Request().Context(), turnTimeout)
-	defer cancel()
-	if e.endTurn, err = memory.takeTurn(ctx, e.share, e.Path(), e.kind); err != nil {
-		return e.rejection()
-	}
-	if e.share.shortages.Load() != shortages {
-		if e.deadline = began.Add(memory.timeout); time.Now().After(e.deadline) {
-			return e.rejection()
-		}
-	}
-	return nil
-}
-
-// reserve waits until n bytes are set aside for the response.
-func (e *exchange) reserve(n int64) error {
-	if e.tryReserve(n) {
-		return nil
-	}
-	e.api.metrics.reserving.Add(1)
-	defer e.api.metrics.reserving.Add(-1)
-	return e.wait(func(ctx context.Context) error {
-		if err := e.ofShare.Grow(ctx, n); err != nil {
-			return err
-		}
-		return e.ofTotal.Grow(ctx, n)
-	})
-}
-
-func (e *exchange) tryReserve(n int64) bool {
-	e.joinShare()
-	return e.ofShare.TryGrow(n) && e.ofTotal.TryGrow(n)
-}
-
-func (e *exchange) joinShare() {
-	if e.share == nil {
-		e.share = e.api.responses.join(e.tenant)
-		e.ofShare = e.share.budget.Hold()
-	}
-}
-
-// wait runs acquire under the request's deadline.
-func (e *exchange) wait(acquire func(ctx context.Context) error) error {
-	began := time.Now()
-	if e.deadline.IsZero() {
-		e.deadline = began.Add(e.api.responses.timeout)
-	}
-	ctx, cancel := context.WithDeadline(e.Request().Context(), e.deadline)
-	defer cancel()
-	err := acquire(ctx)
-	if time.Since(began) >= shortageWait {
-		e.share.shortages.Add(1)
-	}
-	if err != nil {
-		return e.rejection()
-	}
-	return nil
-}
-
-// rejection returns errResponseMemory in the format of the route.
-func (e *exchange) rejection() error {
-	rejection := &wire.Refusal{Reason: "response_memory", Detail: errResponseMemory.Error(), RetryAfter: admission.RetryAfter, Cause: errResponseMemory}
-	switch path := e.Path(); {
-	case strings.HasPrefix(path, ephemeralPath):
-		return &wire.EphemeralError{Code: wire.CodeEphemeralUnavailable, Text: errResponseMemory.Error()}
-	case strings.HasPrefix(path, "/api/v1/kv"), strings.HasPrefix(path, "/api/v1/resources/kv"):
-		rejection.Code = quota.CodeKVUnavailable
-	case strings.HasPrefix(path, "/api/v1/timers"):
-		rejection.Code = quota.CodeTimersUnavailable
-	default:
-		return errResponseMemory
-	}
-	return rejection
 }
 
 // charge replaces the request's reservation by the size of its response, or returns errRepeat.
-func (e *exchange) charge(body []byte) error {
+func (c *Exchange) charge(body []byte) error {
 	size := int64(cap(body))
 	switch {
-	case e.kind == precharged:
+	case c.size == memory.Precharged:
 		return nil
-	case len(body) <= serverBuffer: // it is copied to the connection's buffer, so health checks never wait
+	case len(body) <= listener.BufferBytes: // it is copied to the connection's buffer, so health checks never wait
 		size = 0
-	case e.repeatable && !e.tryReserve(size):
-		e.needed = size
+	case c.repeatable && !c.Call.Response.TryReserve(size):
+		c.needed = size
 		return errRepeat
 	}
-	e.setCharge(size)
-	e.endRendering()
+	c.Call.Response.Charge(size)
 	return nil
 }
 
-func (e *exchange) setCharge(n int64) {
-	e.ofTotal.Set(n)
-	e.ofShare.Set(n)
-}
-
-func (e *exchange) leaveSlot() {
-	if e.rendering {
-		e.api.responses.rendering.Release(1)
-		e.rendering = false
+// end ends the Call, and describes the request for the audit log.
+func (c *Exchange) end() {
+	var how []slog.Attr
+	if r := c.Request(); c.Call.Audited() {
+		c.Call.Note(c.names()...)
+		how = []slog.Attr{
+			slog.String(logging.KeyAddr, r.RemoteAddr), slog.String(logging.KeyMethod, r.Method), slog.String(logging.KeyRoute, c.Path()),
+			slog.String(logging.KeyPath, r.URL.RawPath), slog.Int(logging.KeyStatus, c.Response().Status),
+		}
 	}
-}
-
-func (e *exchange) endRendering() {
-	if e.leaveSlot(); e.endTurn != nil {
-		e.endTurn()
-		e.endTurn = nil
-	}
-}
-
-// release returns all that the request holds.
-func (e *exchange) release() {
-	e.endRendering()
-	if e.setCharge(0); e.share != nil {
-		e.api.responses.leave(e.tenant, e.share)
-	}
+	c.Call.End(c.Ctx(), how...)
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
-	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/limits/budget"
 )
 
@@ -28,9 +27,10 @@ const (
 func setupResponses(t *testing.T, wait, stall time.Duration) (*bundle, *budget.Budget) {
 	t.Helper()
 	total := budget.New(responseBudget)
-	b := start(t, httpapi.Config{
-		MaxBodyBytes: 1 << 20, MaxInflightBytes: 4 << 20, ResponseWait: wait, StallTimeout: stall, MaxKVValueBytes: 1 << 16, MaxKVReadBytes: 4 << 20,
-	}, func(d *httpapi.Deps) { d.Replies = pop.NewBufferPool(total) })
+	b := setup(t, func(p *parts) {
+		p.ResponseWait, p.MaxKVValueBytes, p.MaxKVReadBytes = wait, 1<<16, 4<<20
+		p.http.StallTimeout, p.http.FastPath, p.Replies = stall, false, pop.NewBufferPool(total)
+	})
 	page := bytes.Repeat([]byte("1"), largeResponse)
 	b.dlq = func(store.DLQFilter) (store.RawJSON, error) { return page, nil }
 	return b, total
@@ -66,7 +66,6 @@ func TestStalledReaderIsCutOffOnlyIfItsMemoryIsNeeded(t *testing.T) {
 	require.Equal(t, 1, strings.Count(res.Header.Get(wire.HeaderWarning), "zebra"), "the read ran twice")
 	require.Error(t, finish())
 
-	b.replies = pop.NewBufferPool(total)
 	b.pop = func(context.Context, pop.Request) ([]byte, error) { return make([]byte, largeResponse), nil }
 	finish = stallOn(b, "/api/v1/pop/queue/q")
 	all := total.Hold()

@@ -11,11 +11,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/httpapi"
+	"github.com/queenmq/queen/services/broker/internal/engine/admin"
 )
 
 // otherGroups supplies the methods that no test calls.
-type otherGroups interface{ httpapi.Groups }
+type otherGroups interface{ admin.Groups }
 
 // groupsFake takes two steps for every queue, and records its calls and notifications.
 type groupsFake struct {
@@ -74,7 +74,7 @@ func (f *groupsFake) GroupDeleted(_ uuid.UUID, queue, group string) {
 
 func setupGroups(t *testing.T, f *groupsFake) *bundle {
 	t.Helper()
-	return setupWith(t, func(d *httpapi.Deps) { d.Groups, d.GroupListener = f, f })
+	return setup(t, func(d *parts) { d.admin.Groups, d.admin.GroupListener = f, f })
 }
 
 const (

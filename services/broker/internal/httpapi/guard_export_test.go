@@ -17,12 +17,13 @@ func (a *API) RouterEntries() []*echo.Route { return a.echo.Routes() }
 // queue and of /auth/me. It also adds GET /unclassified without a class. Call it before the first
 // request.
 func (a *API) ReportCallers() {
-	report := func(c echo.Context) error {
-		c.Response().Header().Set(HeaderAdmitted, a.tenant(c).String()+" "+a.producer(c))
-		return noContent(c)
+	report := func(routed echo.Context) error {
+		c := routed.(*Exchange)
+		c.Response().Header().Set(HeaderAdmitted, c.Call.Tenant.String()+" "+c.Call.Subject)
+		return c.RespondEmpty(http.StatusNoContent)
 	}
 	for _, r := range a.echo.Routes() {
-		if r.Path != popPath+"/queue/:queue" && !strings.HasPrefix(r.Path, identityPath) {
+		if r.Path != PopPath+"/queue/:queue" && !strings.HasPrefix(r.Path, IdentityPath) {
 			a.echo.Add(r.Method, r.Path, report)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/engine/entry"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/fastpath"
@@ -42,11 +43,7 @@ func bearer(t *testing.T, cfg auth.Config, g auth.Grant) string {
 // setupGuarded returns an API with real pops, whose other handlers only report their caller.
 func setupGuarded(t *testing.T, cfg auth.Config) *parking {
 	t.Helper()
-	p := setupParking(t, func(d *httpapi.Deps) {
-		var err error
-		d.Auth, err = auth.New(cfg, d.Log)
-		require.NoError(t, err)
-	})
+	p := setupParking(t, func(d *parts) { d.auth = cfg })
 	p.api.ReportCallers()
 	return p
 }
@@ -98,14 +95,14 @@ func guardedRoutes(t *testing.T, api *httpapi.API) []guardedRoute {
 		classes[param.ReplaceAllString(route, "x")] = class
 	}
 	var all []guardedRoute
-	for _, entry := range api.RouterEntries() {
-		if entry.Path == "/unclassified" {
+	for _, e := range api.RouterEntries() {
+		if e.Path == "/unclassified" {
 			continue
 		}
-		path := param.ReplaceAllString(entry.Path, "x")
-		class, ok := classes[strings.Replace(entry.Method, "HEAD", "GET", 1)+" "+strings.TrimSuffix(path, "/")]
-		require.True(t, ok, "%s %s has no class", entry.Method, entry.Path)
-		all = append(all, guardedRoute{entry.Method, strings.ReplaceAll(path, "*", "x"), class})
+		path := param.ReplaceAllString(e.Path, "x")
+		class, ok := classes[strings.Replace(e.Method, "HEAD", "GET", 1)+" "+strings.TrimSuffix(path, "/")]
+		require.True(t, ok, "%s %s has no class", e.Method, e.Path)
+		all = append(all, guardedRoute{e.Method, strings.ReplaceAll(path, "*", "x"), class})
 	}
 	require.Greater(t, len(all), len(classes))
 	return all
@@ -120,21 +117,21 @@ type credential struct {
 
 func credentials(t *testing.T, cfg auth.Config) []credential {
 	t.Helper()
-	role := func(r auth.Roles) string { return bearer(t, cfg, auth.Grant{Roles: r}) }
+	role := func(r entry.Roles) string { return bearer(t, cfg, auth.Grant{Roles: r}) }
 	otherSecret, otherAlgorithm, otherRoles := cfg, cfg, cfg
 	otherSecret.Secret += "x"
 	otherAlgorithm.Algorithm = "HS384"
 	otherRoles.RoleAdmin = "root"
-	admin := auth.Grant{Roles: auth.Admin}
+	admin := auth.Grant{Roles: entry.Admin}
 	encode := func(text string) string { return base64.RawURLEncoding.EncodeToString([]byte(text)) }
 	return []credential{
-		{name: "admin", header: role(auth.Admin), passes: []httpapi.Access{httpapi.ReadOnly, httpapi.WriteOnly, httpapi.ReadWrite, httpapi.Admin}},
+		{name: "admin", header: role(entry.Admin), passes: []httpapi.Access{httpapi.ReadOnly, httpapi.WriteOnly, httpapi.ReadWrite, httpapi.Admin}},
 		{name: "no token", rejection: "Authentication required"},
-		{name: "read-write", header: role(auth.ReadWrite), passes: []httpapi.Access{httpapi.ReadOnly, httpapi.WriteOnly, httpapi.ReadWrite}},
-		{name: "read-only", header: role(auth.ReadOnly), passes: []httpapi.Access{httpapi.ReadOnly}},
-		{name: "write-only", header: role(auth.WriteOnly), passes: []httpapi.Access{httpapi.WriteOnly}},
+		{name: "read-write", header: role(entry.ReadWrite), passes: []httpapi.Access{httpapi.ReadOnly, httpapi.WriteOnly, httpapi.ReadWrite}},
+		{name: "read-only", header: role(entry.ReadOnly), passes: []httpapi.Access{httpapi.ReadOnly}},
+		{name: "write-only", header: role(entry.WriteOnly), passes: []httpapi.Access{httpapi.WriteOnly}},
 		{name: "unknown role", header: bearer(t, otherRoles, admin)},
-		{name: "expired", header: bearer(t, cfg, auth.Grant{Roles: auth.Admin, Lifetime: -time.Hour}), rejection: "Token has expired"},
+		{name: "expired", header: bearer(t, cfg, auth.Grant{Roles: entry.Admin, Lifetime: -time.Hour}), rejection: "Token has expired"},
 		{name: "unsigned", header: "Authorization: Bearer " + encode(`{"alg":"none"}`) + "." + encode(`{"role":"admin"}`) + ".\r\n", rejection: "Unsupported token algorithm"},
 		{name: "wrongly signed", header: bearer(t, otherSecret, admin), rejection: "Invalid token signature"},
 		{name: "wrong algorithm", header: bearer(t, otherAlgorithm, admin), rejection: "Unsupported token algorithm"},
@@ -208,7 +205,7 @@ func TestEveryRouteChecksEveryTokenOnEveryKindOfConnection(t *testing.T) {
 					res, body := c.receive(http.MethodGet)
 					require.Equal(t, http.StatusNoContent, res.StatusCode, body)
 				}
-				parked += p.api.Parked()
+				parked += p.server.Parked()
 				for i, c := range clients {
 					c.try(routes[i], cred)
 				}
@@ -232,7 +229,7 @@ func TestEveryRouteChecksEveryTokenOnEveryKindOfConnection(t *testing.T) {
 func TestUnknownAndUnclassifiedRoutesAreDenied(t *testing.T) {
 	t.Parallel()
 	cfg := jwtConfig()
-	c, admin := setupGuarded(t, cfg).rawClient(t), bearer(t, cfg, auth.Grant{Roles: auth.Admin})
+	c, admin := setupGuarded(t, cfg).rawClient(t), bearer(t, cfg, auth.Grant{Roles: entry.Admin})
 	for request, status := range map[string]int{
 		"GET /unclassified": 404, "GET /api/v1/nothing": 404, "GET /api/v1/resources/queues/q/x/y": 404,
 		"PUT /api/v1/push": 405, "OPTIONS /api/v1/push": 405, "HEAD /api/v1/pop/queue/q": 405,
@@ -267,7 +264,7 @@ func TestTenantOfARequest(t *testing.T) {
 	header := func(value string) string { return "x-queen-tenant: " + value + "\r\n" }
 	byHeader, byClaim := auth.Config{TenantHeader: true}, jwtConfig()
 	byClaim.TenantClaim, byClaim.SkipPaths = "org", "/metrics/prometheus"
-	token := func(r auth.Roles, tenant uuid.UUID) string {
+	token := func(r entry.Roles, tenant uuid.UUID) string {
 		return bearer(t, byClaim, auth.Grant{Roles: r, Tenant: tenant})
 	}
 	const queues = "/api/v1/resources/queues"
@@ -285,12 +282,12 @@ func TestTenantOfARequest(t *testing.T) {
 			{"/api/v1/status", header("x"), 204, def}, {"/health", header("x"), 204, def},
 		},
 		byClaim: {
-			{queues, token(auth.ReadOnly, one), 204, one}, {queues, token(auth.ReadOnly, one) + header(one.String()), 204, one},
-			{queues, token(auth.Admin, one) + header(two.String()), 403, def}, {queues, token(auth.Admin, def) + header(two.String()), 403, def},
-			{queues, bearer(t, jwtConfig(), auth.Grant{Roles: auth.Admin}), 403, def},
-			{"/health", "", 204, def}, {"/metrics/prometheus", "", 401, def}, {"/metrics/prometheus/", token(auth.Admin, one), 403, def},
-			{"/api/v1/status", token(auth.ReadWrite, def), 403, def}, {"/api/v1/system/maintenance", token(auth.Admin, one), 403, def},
-			{"/metrics/prometheus", token(auth.Admin, def), 204, def}, {"/api/v1/system/maintenance", token(auth.Admin, def), 204, def},
+			{queues, token(entry.ReadOnly, one), 204, one}, {queues, token(entry.ReadOnly, one) + header(one.String()), 204, one},
+			{queues, token(entry.Admin, one) + header(two.String()), 403, def}, {queues, token(entry.Admin, def) + header(two.String()), 403, def},
+			{queues, bearer(t, jwtConfig(), auth.Grant{Roles: entry.Admin}), 403, def},
+			{"/health", "", 204, def}, {"/metrics/prometheus", "", 401, def}, {"/metrics/prometheus/", token(entry.Admin, one), 403, def},
+			{"/api/v1/status", token(entry.ReadWrite, def), 403, def}, {"/api/v1/system/maintenance", token(entry.Admin, one), 403, def},
+			{"/metrics/prometheus", token(entry.Admin, def), 204, def}, {"/api/v1/system/maintenance", token(entry.Admin, def), 204, def},
 		},
 	} {
 		c := setupGuarded(t, cfg).rawClient(t)
@@ -310,7 +307,7 @@ func TestUsersThatShareAConnectionKeepTheirIdentity(t *testing.T) {
 	cfg.TenantHeader = true
 	c := setupGuarded(t, cfg).rawClient(t)
 	tenants := []uuid.UUID{uuid.New(), uuid.New(), store.DefaultTenant()}
-	tokens := []string{bearer(t, cfg, auth.Grant{Roles: auth.WriteOnly, Subject: "0"}), bearer(t, cfg, auth.Grant{Roles: auth.WriteOnly, Subject: "1"})}
+	tokens := []string{bearer(t, cfg, auth.Grant{Roles: entry.WriteOnly, Subject: "0"}), bearer(t, cfg, auth.Grant{Roles: entry.WriteOnly, Subject: "1"})}
 	for i := range 4 * fastpath.Streak {
 		res, _ := c.call(http.MethodPost, "/api/v1/push", tokens[i%2]+"x-queen-tenant: "+tenants[i%3].String()+"\r\n")
 		require.Equal(t, fmt.Sprint(tenants[i%3], i%2), res.Header.Get(httpapi.HeaderAdmitted))
@@ -323,7 +320,7 @@ func TestWaitingPopEndsWhenItsTokenExpires(t *testing.T) {
 	cfg.SkewSeconds = 5 // lets a stalled test still present the token
 	c := setupGuarded(t, cfg).rawClient(t)
 	began := time.Now()
-	res, _ := c.call(http.MethodGet, "/api/v1/pop/queue/q?wait=true&timeout=86400000", bearer(t, cfg, auth.Grant{Roles: auth.ReadWrite, Lifetime: time.Second}))
+	res, _ := c.call(http.MethodGet, "/api/v1/pop/queue/q?wait=true&timeout=86400000", bearer(t, cfg, auth.Grant{Roles: entry.ReadWrite, Lifetime: time.Second}))
 	require.Equal(t, http.StatusNoContent, res.StatusCode)
 	require.Greater(t, time.Since(began), 900*time.Millisecond)
 }
@@ -335,7 +332,7 @@ func TestIdentityOfAToken(t *testing.T) {
 	c := setupGuarded(t, cfg).rawClient(t)
 	_, body := c.call(http.MethodGet, "/auth/me", "")
 	require.JSONEq(t, `{"error":"Authentication required","code":"auth_required"}`, body)
-	_, body = c.call(http.MethodGet, "/auth/me", bearer(t, cfg, auth.Grant{Roles: auth.Admin | auth.ReadOnly, Subject: "ops", Tenant: tenant}))
+	_, body = c.call(http.MethodGet, "/auth/me", bearer(t, cfg, auth.Grant{Roles: entry.Admin | entry.ReadOnly, Subject: "ops", Tenant: tenant}))
 	require.Contains(t, body, `{"authenticated":true,"subject":"ops","roles":["admin","read-only"],"tenant":"`+tenant.String()+`","expiresAt":"`)
 	require.Contains(t, body, `"is_operator":false`)
 }
@@ -354,7 +351,7 @@ func TestAdminAndDestructiveCallsAreLogged(t *testing.T) {
 	}
 	for request := range logged {
 		method, path, _ := strings.Cut(request, " ")
-		c.call(method, path, bearer(t, cfg, auth.Grant{Roles: auth.ReadWrite, Subject: "<" + request + ">"}))
+		c.call(method, path, bearer(t, cfg, auth.Grant{Roles: entry.ReadWrite, Subject: "<" + request + ">"}))
 	}
 	require.NoError(t, c.conn.Close())
 	require.NoError(t, p.stop()) // the line follows the response

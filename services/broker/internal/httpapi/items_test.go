@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/longtest"
-	"github.com/queenmq/queen/services/broker/internal/httpapi"
 )
 
 // repeated is n copies of an element, separated by commas.
@@ -20,7 +19,7 @@ func TestRequestThatCanNeverFitIsRejectedWithItsLimit(t *testing.T) {
 	// The limit is twice the budget and 96 MiB: 109,051,904 bytes. An item of manyItems
 	// needs 1,024 + 3 x 26 bytes.
 	const most = 98_958
-	b := setup(t, func(c *httpapi.Config) { c.MaxBodyBytes, c.MaxInflightBytes = 4<<20, 4<<20 })
+	b := setup(t, func(c *parts) { c.MaxBodyBytes, c.MaxInflightBytes = 4<<20, 4<<20 })
 	if longtest.Enabled() {
 		require.Equal(t, http.StatusCreated, b.send(manyItems(most), false).status)
 	}
@@ -57,14 +56,14 @@ func TestDefaultBudgetServesAnyNumberOfItems(t *testing.T) {
 	t.Parallel()
 	body := `{"items":[` + repeated("{}", 1_000_000) + `]}`
 	for budget, want := range map[int64]int{256<<20 - 1: http.StatusRequestEntityTooLarge, 256 << 20: http.StatusBadRequest} {
-		b := setup(t, func(c *httpapi.Config) { c.MaxBodyBytes, c.MaxInflightBytes = 64<<20, budget })
+		b := setup(t, func(c *parts) { c.MaxBodyBytes, c.MaxInflightBytes = 64<<20, budget })
 		require.Equal(t, want, b.send(body, false).status, "400 comes from the parser")
 	}
 }
 
 func TestSmallRequestsOvertakeLargeOnes(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(c *httpapi.Config) {
+	b := setup(t, func(c *parts) {
 		c.MaxBodyBytes, c.MaxInflightBytes, c.InflightWait = 1<<20, 1<<20, time.Minute
 	})
 	finish := b.holdPush(manyItems(4_000))

@@ -18,7 +18,6 @@ import (
 	"github.com/queenmq/queen/pkg/pgtest"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/engine/kv"
-	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/limits/quota"
 )
 
@@ -59,7 +58,7 @@ func BenchmarkBatch(b *testing.B) {
 	require.NoError(b, err)
 	keys, err := kv.New(kv.Config{}, kv.Deps{Store: store.New(db), Gate: gate, Meter: noop.Meter{}})
 	require.NoError(b, err)
-	s := start(b, httpapi.Config{MaxBodyBytes: 1 << 20, MaxInflightBytes: 64 << 20}, func(d *httpapi.Deps) { d.Keys = keys })
+	s := setup(b, func(d *parts) { d.routes.Keys, d.MaxInflightBytes = keys, 64<<20 })
 	const clients = 32
 	s.client.Transport = &http.Transport{MaxIdleConnsPerHost: clients}
 	for _, size := range []int{1, 25} {

@@ -19,7 +19,6 @@ import (
 	"github.com/queenmq/queen/pkg/pgtest"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/engine/kv"
-	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/limits/quota"
 )
 
@@ -27,7 +26,6 @@ import (
 type keysBundle struct {
 	*bundle
 	quotas *quota.Keeper
-	flags  int // number of FlagsChanged calls
 }
 
 // failing is a store that counts its calls and fails them with err if that is set.
@@ -63,8 +61,8 @@ func setupKeys(t testing.TB, cfg quota.Config) (*keysBundle, *failing) {
 	faults := &failing{Store: db}
 	keys, err := kv.New(kv.Config{}, kv.Deps{Store: faults, Gate: b.quotas, Meter: noop.Meter{}})
 	require.NoError(t, err)
-	b.bundle = start(t, httpapi.Config{MaxBodyBytes: 1 << 20, MaxInflightBytes: 4 << 20}, func(d *httpapi.Deps) {
-		d.Keys, d.Switches, d.FlagsChanged = keys, b.quotas, func() { b.flags++ }
+	b.bundle = setup(t, func(d *parts) {
+		d.routes.Keys, d.routes.Switches, d.admin.Switches = keys, b.quotas, b.quotas
 	})
 	return b, faults
 }
@@ -271,7 +269,7 @@ func TestSwitchDisablesAndEnablesKeys(t *testing.T) {
 	require.Equal(t, true, got["mirrored"])
 	require.Equal(t, false, got["kvEnabled"])
 	require.Equal(t, true, got["timersFireEnabled"])
-	require.Equal(t, 1, b.flags, "the change is announced")
+	require.Len(t, b.changed, 1, "the change is announced")
 	got = b.members("GET", path, "", 200)
 	require.Equal(t, false, got["kvEnabled"], "the mode is stored")
 	require.NotContains(t, got, "mirrored")
@@ -293,7 +291,7 @@ func TestSwitchDisablesAndEnablesKeys(t *testing.T) {
 	for _, bad := range []string{``, `{}`, `[]`, `{"kv":1}`, `{"kv":null}`, `{"other":true}`, `{"kv":true,"kv":false}`} {
 		b.members("POST", path, bad, 400)
 	}
-	require.Equal(t, 2, b.flags)
+	require.Len(t, b.changed, 2)
 }
 
 func TestRejectedTenantsGetTheirStatus(t *testing.T) {
@@ -357,7 +355,7 @@ func TestUnreadableKeyResultsAreServerErrors(t *testing.T) {
 	for response, reason := range map[string]string{"": "kv_result_missing", "null": "kv_result_missing", `{"a":1}`: "kv_result_unreadable"} {
 		keys, err := kv.New(kv.Config{}, kv.Deps{Store: fixed(response), Gate: openGate{}, Meter: noop.Meter{}})
 		require.NoError(t, err)
-		b := &keysBundle{bundle: setupWith(t, func(d *httpapi.Deps) { d.Keys = keys })}
+		b := &keysBundle{bundle: setup(t, func(d *parts) { d.routes.Keys = keys })}
 		b.rejected("GET", "/api/v1/kv/n/k", "", 500, "kv_error", reason)
 	}
 }

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -10,19 +11,17 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
-	"github.com/queenmq/queen/services/broker/internal/httpapi/fastpath"
+	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
+	"github.com/queenmq/queen/services/broker/internal/limits/memory"
 )
 
 // metrics holds the request metrics. Label values are bounded, because routes are recorded as
 // templates.
 type metrics struct {
-	duration  metric.Float64Histogram
-	labels    sync.Map // labelKey to []metric.RecordOption
-	active    atomic.Int64
-	requests  atomic.Int64 // since the start, for GET /metrics
-	messages  atomic.Int64
-	stalled   atomic.Int64 // responses that a stallWatch has interrupted
-	reserving atomic.Int64 // requests that wait for the memory of their response
+	duration metric.Float64Histogram
+	labels   sync.Map // labelKey to []metric.RecordOption
+	active   atomic.Int64
+	requests atomic.Int64
 }
 
 type labelKey struct {
@@ -35,73 +34,38 @@ func durationBuckets() []float64 {
 	return []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60}
 }
 
-func newMetrics(meter metric.Meter, bs *bodies) (*metrics, error) {
-	m := &metrics{}
-	var err error
+func newMetrics(meter metric.Meter, limits *memory.Limits, server *listener.Server) (m *metrics, err error) {
+	m = &metrics{}
 	m.duration, err = meter.Float64Histogram("http.server.request.duration", metric.WithUnit("s"),
 		metric.WithDescription("Duration of requests, long polls included."),
 		metric.WithExplicitBucketBoundaries(durationBuckets()...))
-	if err != nil {
-		return nil, fmt.Errorf("create request metrics: %w", err)
+	check := func(_ any, failed error) { err = errors.Join(err, failed) }
+	from := func(value func() int64) metric.Int64ObservableOption {
+		return metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
+			o.Observe(value())
+			return nil
+		})
 	}
-	active, err := meter.Int64ObservableGauge("http.server.active_requests",
-		metric.WithDescription("Requests being worked on, parked long polls included."))
-	if err != nil {
-		return nil, fmt.Errorf("create request metrics: %w", err)
-	}
-	inflight, err := meter.Int64ObservableGauge("queen.http.inflight_body", metric.WithUnit("By"),
-		metric.WithDescription("Bytes of request bodies being worked on."))
-	if err != nil {
-		return nil, fmt.Errorf("create request metrics: %w", err)
-	}
-	items, err := meter.Int64ObservableGauge("queen.http.inflight_items", metric.WithUnit("By"),
-		metric.WithDescription("Bytes set aside for the items of those bodies and for copies of their payloads."))
-	if err != nil {
-		return nil, fmt.Errorf("create request metrics: %w", err)
-	}
-	waiting, err := meter.Int64ObservableGauge("queen.http.waiting_body",
-		metric.WithDescription("Requests waiting until there is room for their body."))
-	if err != nil {
-		return nil, fmt.Errorf("create request metrics: %w", err)
-	}
-	reserving, err := meter.Int64ObservableGauge("queen.http.waiting_response",
-		metric.WithDescription("Requests other than pops that wait until there is room for their response."))
-	if err != nil {
-		return nil, fmt.Errorf("create request metrics: %w", err)
-	}
-	stalled, err := meter.Int64ObservableCounter("queen.http.stalled_responses",
-		metric.WithDescription("Responses that were cut off because their client stopped reading while memory was short."))
-	if err != nil {
-		return nil, fmt.Errorf("create request metrics: %w", err)
-	}
-	_, err = meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
-		o.ObserveInt64(stalled, m.stalled.Load())
-		o.ObserveInt64(reserving, m.reserving.Load())
-		o.ObserveInt64(active, m.active.Load())
-		o.ObserveInt64(inflight, bs.prefixes.Used()+bs.budget.Used())
-		o.ObserveInt64(items, bs.items.Used())
-		o.ObserveInt64(waiting, bs.waiting[classPush].Load()+bs.waiting[classOther].Load())
-		return nil
-	}, active, inflight, items, waiting, reserving, stalled)
-	if err != nil {
-		return nil, fmt.Errorf("create request metrics: %w", err)
-	}
-	return m, nil
+	check(meter.Int64ObservableGauge("http.server.active_requests", from(m.active.Load),
+		metric.WithDescription("Requests being worked on, parked long polls included.")))
+	check(meter.Int64ObservableGauge("queen.http.inflight_body", metric.WithUnit("By"),
+		from(func() int64 { return limits.Prefixes.Used() + limits.Bodies.Used() }),
+		metric.WithDescription("Bytes of request bodies being worked on.")))
+	check(meter.Int64ObservableGauge("queen.http.inflight_items", metric.WithUnit("By"), from(limits.Items.Used),
+		metric.WithDescription("Bytes set aside for the items of those bodies and for copies of their payloads.")))
+	check(meter.Int64ObservableGauge("queen.http.waiting_body", from(limits.WaitingRequests),
+		metric.WithDescription("Requests waiting until there is room for their body.")))
+	check(meter.Int64ObservableGauge("queen.http.waiting_response", from(limits.WaitingResponses),
+		metric.WithDescription("Requests other than pops that wait until there is room for their response.")))
+	check(meter.Int64ObservableCounter("queen.http.stalled_responses", from(server.Stalled),
+		metric.WithDescription("Responses that were cut off because their client stopped reading while memory was short.")))
+	check(meter.Int64ObservableGauge("queen.http.fast_path_connections", from(server.FastConnections),
+		metric.WithDescription("Connections that are served by the fast path.")))
+	return m, err
 }
 
-// countConnections registers the gauge of connections on the fast path.
-func countConnections(meter metric.Meter, fast *fastpath.Server) error {
-	_, err := meter.Int64ObservableGauge("queen.http.fast_path_connections",
-		metric.WithDescription("Connections that are served by the fast path."),
-		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
-			o.Observe(int64(fast.Connections()))
-			return nil
-		}))
-	if err != nil {
-		return fmt.Errorf("create connection metrics: %w", err)
-	}
-	return nil
-}
+// Requests returns the number of requests since the start.
+func (a *API) Requests() int64 { return a.metrics.requests.Load() }
 
 func (m *metrics) record(ctx context.Context, route, method string, status int, took time.Duration) {
 	m.duration.Record(ctx, took.Seconds(), m.label(route, method, status/100)...)

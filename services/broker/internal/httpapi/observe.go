@@ -12,6 +12,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/services/broker/internal/limits/memory"
 )
 
 const (
@@ -23,31 +24,30 @@ const (
 // responses, and records the request metrics.
 func (a *API) observe(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(routed echo.Context) error {
-		c := &exchange{Context: routed, api: a, ofTotal: a.responses.total.Hold()}
-		defer c.release()
+		c := &Exchange{Context: routed, Call: a.Gate.Begin(nil), api: a}
+		c.Call.Parsed = true
+		defer c.end()
 		began := time.Now()
 		a.metrics.active.Add(1)
 		a.metrics.requests.Add(1)
 		left := int64(1)
 		defer func() { a.metrics.active.Add(-left) }()
-		rule := a.ruleOf(c)
-		err := a.recovering(c, rule, next)
-		if errors.Is(err, errParked) {
-			left = 0 // parkedConn records the metrics
+		err := a.recovering(c, a.routeOf(c), next)
+		if errors.Is(err, ErrParked) {
+			left = 0 // parkedPop records the metrics
 			return nil
 		}
 		if err != nil {
-			c.kind = ordinary // no engine has charged the text of an error
-			a.fail(c, routingError(err))
+			c.size = memory.Ordinary // no engine has charged the text of an error
+			c.fail(c.inRouteFormat(err))
 		}
-		a.audit(c, rule)
-		a.account(c.Request().Context(), c.Path(), c.Request().Method, c.Response().Status, time.Since(began))
+		a.account(c.Ctx(), c.Path(), c.Request().Method, c.Response().Status, time.Since(began))
 		return nil
 	}
 }
 
 // recovering runs the guard and the handler and recovers from a panic, so that only the request fails.
-func (a *API) recovering(c *exchange, rule *rule, next echo.HandlerFunc) (err error) {
+func (a *API) recovering(c *Exchange, route *Route, next echo.HandlerFunc) (err error) {
 	defer func() {
 		p := recover()
 		if p == nil {
@@ -56,18 +56,17 @@ func (a *API) recovering(c *exchange, rule *rule, next echo.HandlerFunc) (err er
 		if cause, ok := p.(error); ok && errors.Is(cause, http.ErrAbortHandler) {
 			panic(p)
 		}
-		a.deps.Log.ErrorContext(c.Request().Context(), "request handler panicked", slog.String(logging.KeyMethod, c.Request().Method),
+		a.Log.ErrorContext(c.Ctx(), "request handler panicked", slog.String(logging.KeyMethod, c.Request().Method),
 			slog.String(logging.KeyRoute, c.Path()), slog.Any(logging.KeyPanic, p), slog.String(logging.KeyStack, string(debug.Stack())))
 		if c.Response().Committed {
 			panic(http.ErrAbortHandler) // a partial response must not look complete
 		}
 		err = fmt.Errorf("%w: %v", errPanic, p)
 	}()
-	if err := a.guard(c, rule); err != nil {
+	if err := a.guard(c, route); err != nil {
 		return err
 	}
-	outliveClient(c)
-	return c.serve(rule.Route, next)
+	return c.serve(route, next)
 }
 
 func (a *API) account(ctx context.Context, route, method string, status int, took time.Duration) {
@@ -76,8 +75,8 @@ func (a *API) account(ctx context.Context, route, method string, status int, too
 	}
 	method = knownMethod(method)
 	a.metrics.record(ctx, route, method, status, took)
-	if a.deps.Log.Enabled(ctx, slog.LevelDebug) {
-		a.deps.Log.DebugContext(ctx, "request", slog.String(logging.KeyMethod, method), slog.String(logging.KeyRoute, route),
+	if a.Log.Enabled(ctx, slog.LevelDebug) {
+		a.Log.DebugContext(ctx, "request", slog.String(logging.KeyMethod, method), slog.String(logging.KeyRoute, route),
 			slog.Int(logging.KeyStatus, status), slog.Duration(logging.KeyElapsed, took))
 	}
 }

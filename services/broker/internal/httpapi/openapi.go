@@ -3,8 +3,6 @@ package httpapi
 import (
 	_ "embed"
 	"net/http"
-
-	"github.com/labstack/echo/v4"
 )
 
 //go:embed openapi.yaml
@@ -13,8 +11,5 @@ var description []byte
 // yamlType is the media type of RFC 9512.
 const yamlType = "application/yaml"
 
-// openapi handles GET /openapi.yaml, which describes every route.
-func (a *API) openapi(c echo.Context) error {
-	expectWrite(c, len(description))
-	return respondAs(c, http.StatusOK, yamlType, description)
-}
+// Describe responds with the OpenAPI description of every route.
+func Describe(c *Exchange) error { return c.RespondAs(http.StatusOK, yamlType, description) }

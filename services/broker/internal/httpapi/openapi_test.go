@@ -121,8 +121,8 @@ func TestDescriptionNamesTheRoutesOfTheRouter(t *testing.T) {
 	t.Parallel()
 	_, doc := described(t)
 	var routed, named []string
-	for _, r := range routes(t) {
-		routed = append(routed, fmt.Sprintf("%s %s (%s)", r.Method, r.Path, r.Access))
+	for _, r := range setup(t).api.Routes() {
+		routed = append(routed, fmt.Sprintf("%s %s (%s)", r.Method, r.Path, r.Access()))
 	}
 	for _, o := range operations(doc) {
 		named = append(named, fmt.Sprintf("%s %s (%s)", o.method, o.route(), o.access()))

@@ -62,10 +62,9 @@ type parking struct {
 	svc   *pop.Service
 	store *claims
 	hub   *wake.Hub
-	deps  httpapi.Deps
 }
 
-func setupParking(t *testing.T, adjust ...func(*httpapi.Deps)) *parking {
+func setupParking(t *testing.T, adjust ...func(*parts)) *parking {
 	t.Helper()
 	p := &parking{store: &claims{}, hub: wake.NewHub()}
 	gate, err := admission.New(admission.Config{Slots: 6}, noop.Meter{})
@@ -79,13 +78,7 @@ func setupParking(t *testing.T, adjust ...func(*httpapi.Deps)) *parking {
 		Partitions: memo, IDs: mint.NewSource(), Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
 	})
 	require.NoError(t, err)
-	p.bundle = setupWith(t, func(d *httpapi.Deps) {
-		d.Pop = p.svc
-		for _, fn := range adjust {
-			fn(d)
-		}
-		p.deps = *d
-	})
+	p.bundle = setup(t, append(adjust, func(d *parts) { d.messages.Pops = p.svc })...)
 	t.Cleanup(p.svc.Close)
 	return p
 }
@@ -321,7 +314,7 @@ func TestStopClosesParkedPopsAtItsDeadline(t *testing.T) {
 	onBothPaths(t, func(t *testing.T, p *parking) {
 		conn, r := p.dial()
 		sendLongPoll(t, conn, 20*time.Second)
-		require.Eventually(t, func() bool { return p.api.Parked() == 1 }, 10*time.Second, time.Millisecond)
+		require.Eventually(t, func() bool { return p.server.Parked() == 1 }, 10*time.Second, time.Millisecond)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		require.ErrorContains(t, p.server.Stop(ctx), "drain parked pops")
@@ -393,14 +386,14 @@ func TestParkedPopKeepsTheHeadersOfMiddleware(t *testing.T) {
 			conn, r := p.dial()
 			_, err := fmt.Fprintf(conn, longPoll, 20_000)
 			require.NoError(t, err)
-			require.Eventually(t, func() bool { return p.api.Parked() == 1 }, 10*time.Second, time.Millisecond)
+			require.Eventually(t, func() bool { return p.server.Parked() == 1 }, 10*time.Second, time.Millisecond)
 			finish()
 			res, _ := readResponse(t, r)
 			require.Equal(t, status, res.StatusCode)
 			require.Equal(t, []string{"Origin", "Authorization"}, res.Header["Vary"])
 			require.Equal(t, "7", res.Header.Get("X-Request-Id"))
 			require.NoError(t, conn.Close())
-			require.Eventually(t, func() bool { return p.api.Parked() == 0 }, 10*time.Second, time.Millisecond)
+			require.Eventually(t, func() bool { return p.server.Parked() == 0 }, 10*time.Second, time.Millisecond)
 		}
 	})
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/httpapi"
+	"github.com/queenmq/queen/services/broker/internal/engine/admin"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
@@ -19,8 +19,8 @@ func TestManagementCallsAreAdmitted(t *testing.T) {
 	t.Parallel()
 	var inside, most, admitted atomic.Int64
 	var raising sync.Mutex // protects the update of the peak, so that a lower value cannot replace a higher one
-	b := setupWith(t, func(d *httpapi.Deps) {
-		d.Admit = func(context.Context) (func(), error) {
+	b := setup(t, func(d *parts) {
+		d.admin.Admit = func(context.Context) (func(), error) {
 			admitted.Add(1)
 			raising.Lock()
 			defer raising.Unlock()
@@ -41,24 +41,24 @@ func TestManagementCallsAreAdmitted(t *testing.T) {
 	for range calls {
 		work.Go(func() { b.want(http.MethodGet, "/api/v1/resources/queues", "", http.StatusOK, `{}`) })
 	}
-	for range httpapi.ManagementCalls {
+	for range admin.Slots {
 		<-arrived
 	}
 	require.Empty(t, arrived, "the others wait")
 	close(open)
 	work.Wait()
 	require.EqualValues(t, calls, admitted.Load())
-	require.EqualValues(t, httpapi.ManagementCalls, most.Load())
+	require.EqualValues(t, admin.Slots, most.Load())
 	require.Zero(t, inside.Load())
 }
 
 // The management routes never respond with 429.
 func TestManagementCallWithoutASlotReturnsPoolError(t *testing.T) {
 	t.Parallel()
-	b := setupWith(t, func(d *httpapi.Deps) {
-		d.Admit = func(context.Context) (func(), error) { return nil, admission.ErrOverloaded }
+	b := setup(t, func(d *parts) {
+		d.admin.Admit = func(context.Context) (func(), error) { return nil, admission.ErrOverloaded }
 	})
-	for range 2 * httpapi.ManagementCalls { // a rejected call must release its slot
+	for range 2 * admin.Slots { // a rejected call must release its slot
 		b.want(http.MethodGet, "/api/v1/resources/queues", "", http.StatusServiceUnavailable,
 			`{"error":"pool","detail":"the connections of this broker to the database are busy"}`)
 	}

@@ -3,7 +3,6 @@ package httpapi_test
 import (
 	"context"
 	"io"
-	"log/slog"
 	"net/http"
 	"regexp"
 	"slices"
@@ -11,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"go.opentelemetry.io/otel/metric/noop"
 
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
@@ -72,24 +70,18 @@ func matching(routes []httpapi.Route, path string) (methods []string, patterns i
 		}
 		seen[r.Path] = true
 		methods = append(methods, r.Method)
-		if r.Method == http.MethodGet && r.Access != httpapi.ReadWrite { // all but pops
+		if r.Method == http.MethodGet && r.Access() != httpapi.ReadWrite { // all but pops
 			methods = append(methods, http.MethodHead)
 		}
 	}
 	return methods, len(seen)
 }
 
-func routes(t *testing.T) []httpapi.Route {
-	t.Helper()
-	api, err := httpapi.New(httpapi.Config{MaxBodyBytes: 1, MaxInflightBytes: 1}, httpapi.Deps{Meter: noop.Meter{}, Log: slog.New(slog.DiscardHandler)})
-	require.NoError(t, err)
-	return api.Routes()
-}
-
 // The test covers every registered route, so new routes need no entry here.
 func TestMethodsThatAPathDoesNotHaveAreRejected(t *testing.T) {
 	t.Parallel()
-	b, all := setup(t), routes(t)
+	b := setup(t)
+	all := b.api.Routes()
 	for _, r := range all {
 		path := somewhere(r.Path)
 		known, patterns := matching(all, path)
@@ -112,7 +104,8 @@ func TestMethodsThatAPathDoesNotHaveAreRejected(t *testing.T) {
 
 func TestExtraPathSegmentsAreNotFound(t *testing.T) {
 	t.Parallel()
-	b, all := setup(t), routes(t)
+	b := setup(t)
+	all := b.api.Routes()
 	for _, r := range all {
 		path := somewhere(r.Path) + "/no/such/route"
 		if known, _ := matching(all, path); known != nil {

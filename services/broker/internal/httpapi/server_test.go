@@ -13,7 +13,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/logtest"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
-	"github.com/queenmq/queen/services/broker/internal/httpapi"
+	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
 )
 
 func TestStopDrainsRequestsAndClosesConnections(t *testing.T) {
@@ -106,7 +106,7 @@ func TestStopClosesConnectionsAtItsDeadline(t *testing.T) {
 func TestPortInUseErrorNamesThePort(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	err := httpapi.NewServer(b.addr, b.api, logtest.New(t)).Start(t.Context())
+	err := listener.New(listener.Config{Addr: b.addr, Log: logtest.New(t)}).Start(t.Context())
 	require.ErrorContains(t, err, b.addr)
 	require.ErrorContains(t, err, "another process uses this port, change PORT or QUEEN_BIND_ADDR")
 }
@@ -123,7 +123,7 @@ func TestFailureLogNamesQueuePartitionAndGroup(t *testing.T) {
 func TestTheFastPathCanBeSwitchedOff(t *testing.T) {
 	t.Parallel()
 	for on, connections := range map[bool]string{true: "1", false: "0"} {
-		b := setup(t, func(c *httpapi.Config) { c.FastPath = on })
+		b := setup(t, func(c *parts) { c.http.FastPath = on })
 		b.fast = true
 		b.dial()
 		_, metrics := b.call(http.MethodGet, "/metrics/prometheus", "")

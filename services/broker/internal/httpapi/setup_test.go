@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"os"
@@ -23,10 +24,16 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/engine/admin"
+	"github.com/queenmq/queen/services/broker/internal/engine/entry"
+	"github.com/queenmq/queen/services/broker/internal/engine/messages"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/fastpath"
+	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
+	"github.com/queenmq/queen/services/broker/internal/httpapi/routes"
+	"github.com/queenmq/queen/services/broker/internal/limits/memory"
 )
 
 func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
@@ -35,7 +42,6 @@ func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
 // recognisable values.
 type fakes struct {
 	push      func(ctx context.Context, items []wire.PushItem) ([]wire.PushResult, error)
-	replies   *pop.BufferPool // charged for the bodies of pop; may be nil
 	pop       func(ctx context.Context, req pop.Request) ([]byte, error)
 	ack       func(req wire.AckRequest) []wire.AckResult
 	ackErr    error // fails the whole ack request
@@ -46,6 +52,7 @@ type fakes struct {
 	dlq       func(f store.DLQFilter) (store.RawJSON, error)
 	ping      func(ctx context.Context) error
 	modes     modesFake
+	replies   *pop.BufferPool
 
 	mu      sync.Mutex // protects changed
 	changed []string
@@ -90,11 +97,14 @@ type (
 	popFake   struct{ *fakes }
 	ackFake   struct{ *fakes }
 	txFake    struct{ *fakes }
-	storeFake struct{ *fakes }
+	storeFake struct {
+		*fakes
+		admin.Queues
+	}
 	// deadLettersFake implements only the listing.
 	deadLettersFake struct {
 		*fakes
-		httpapi.DeadLetters
+		routes.DeadLetters
 	}
 	dbFake struct{ *fakes }
 )
@@ -102,12 +112,12 @@ type (
 func (f pushFake) Push(ctx context.Context, _ uuid.UUID, _ string, items []wire.PushItem) ([]wire.PushResult, error) {
 	return f.push(ctx, items)
 }
-func (f popFake) Pop(ctx context.Context, req pop.Request) (*pop.Result, error) {
+func (f popFake) Begin(ctx context.Context, req pop.Request) (*pop.Result, *pop.Parked, error) {
 	body, err := f.pop(ctx, req)
 	if body == nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return &pop.Result{PopHeader: wire.PopHeader{PartitionsClaimed: 1}, Buffer: f.replies.Charge(body, new(f.replies.Budget().Hold()))}, err
+	return &pop.Result{PopHeader: wire.PopHeader{PartitionsClaimed: 1}, Buffer: f.replies.Charge(body, new(f.replies.Budget().Hold()))}, nil, err
 }
 func (f ackFake) Ack(_ context.Context, _ uuid.UUID, req wire.AckRequest) ([]wire.AckResult, error) {
 	return f.ack(req), f.ackErr
@@ -157,7 +167,7 @@ func (f *modesFake) SetPop(_ context.Context, on bool) bool {
 	return f.err == nil
 }
 
-func (f *fakes) queueChanged(_ uuid.UUID, queue string, deleted bool) {
+func (f *fakes) QueueChanged(_ uuid.UUID, queue string, deleted bool) {
 	if deleted {
 		queue += " deleted"
 	}
@@ -166,7 +176,7 @@ func (f *fakes) queueChanged(_ uuid.UUID, queue string, deleted bool) {
 	f.changed = append(f.changed, queue)
 }
 
-func (f *fakes) flagsChanged() {
+func (f *fakes) FlagsChanged() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.changed = append(f.changed, "flags")
@@ -186,59 +196,66 @@ type bundle struct {
 	addr   string
 	client *http.Client
 	api    *httpapi.API
-	server *httpapi.Server
+	server *listener.Server
 	fast   bool         // dial moves new connections to the fast path
 	stop   func() error // stops the server and returns its error
 }
 
-func setup(t *testing.T, adjust ...func(*httpapi.Config)) *bundle {
-	t.Helper()
-	cfg := httpapi.Config{
-		Version: "1.2.3", MaxBodyBytes: 1 << 20, MaxInflightBytes: 4 << 20, FastPath: true,
-		PopDefaults: wire.PopDefaults{Timeout: 30e9, SubMode: wire.ModeAll},
+// parts is what an API is built from. A test may replace any of them.
+type parts struct {
+	httpapi.Deps
+	memory.Config
+	http     httpapi.Config
+	auth     auth.Config
+	tls      *listener.TLSConfig
+	messages messages.Deps
+	admin    admin.Deps
+	routes   routes.Deps
+}
+
+func (b *bundle) defaultParts(log *slog.Logger) *parts {
+	tel, err := telemetry.New(b.t.Context(), telemetry.Config{})
+	require.NoError(b.t, err)
+	b.t.Cleanup(func() { require.NoError(b.t, tel.Shutdown(context.WithoutCancel(b.t.Context()))) })
+	return &parts{
+		Deps:     httpapi.Deps{Log: log, Meter: tel.Meters.Meter(""), Tracers: tel.Tracers, Propagator: tel.Propagator},
+		Config:   memory.Config{MaxBodyBytes: 1 << 20, MaxInflightBytes: 4 << 20},
+		http:     httpapi.Config{Addr: "127.0.0.1:0", FastPath: true, PopDefaults: wire.PopDefaults{Timeout: 30e9, SubMode: wire.ModeAll}},
+		messages: messages.Deps{Pushes: pushFake{b.fakes}, Pops: popFake{b.fakes}, Acks: ackFake{b.fakes}, Transactions: txFake{b.fakes}},
+		admin: admin.Deps{
+			Queues: storeFake{fakes: b.fakes}, Modes: &b.modes, Announcer: b.fakes, Logger: log,
+			Admit: func(context.Context) (func(), error) { return func() {}, nil },
+		},
+		routes: routes.Deps{
+			Queues: storeFake{fakes: b.fakes}, DeadLetters: deadLettersFake{fakes: b.fakes}, Database: dbFake{b.fakes}, Notify: b.notified,
+			Modes: &b.modes, MeshStats: func() any { return map[string]string{"some": "stats"} }, Prometheus: tel.Handler(log),
+		},
 	}
-	for _, fn := range adjust {
-		fn(&cfg)
-	}
-	return start(t, cfg, func(*httpapi.Deps) {})
 }
 
-// noAuth returns an Authenticator with authentication and tenancy off.
-func noAuth(t testing.TB) *auth.Authenticator {
-	t.Helper()
-	a, err := auth.New(auth.Config{}, nil)
-	require.NoError(t, err)
-	return a
-}
-
-// setupWith replaces some of the fakes.
-func setupWith(t testing.TB, replace func(*httpapi.Deps)) *bundle {
-	t.Helper()
-	return start(t, httpapi.Config{
-		Version: "1.2.3", MaxBodyBytes: 1 << 20, MaxInflightBytes: 4 << 20, FastPath: true,
-		PopDefaults: wire.PopDefaults{Timeout: 30e9, SubMode: wire.ModeAll},
-	}, replace)
-}
-
-func start(t testing.TB, cfg httpapi.Config, replace func(*httpapi.Deps)) *bundle {
+func setup(t testing.TB, adjust ...func(*parts)) *bundle {
 	t.Helper()
 	log, lines := logtest.NewRecorder()
 	b := &bundle{fakes: newFakes(), t: t, log: lines, client: &http.Client{Transport: &http.Transport{}}}
-	tel, err := telemetry.New(t.Context(), telemetry.Config{})
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, tel.Shutdown(context.WithoutCancel(t.Context()))) })
-	deps := httpapi.Deps{
-		Auth: noAuth(t),
-		Push: pushFake{b.fakes}, Pop: popFake{b.fakes}, Ack: ackFake{b.fakes}, Transaction: txFake{b.fakes},
-		Store: storeFake{b.fakes}, DeadLetters: deadLettersFake{fakes: b.fakes}, Database: dbFake{b.fakes}, QueueChanged: b.queueChanged, Notify: b.notified,
-		Modes: &b.modes, FlagsChanged: b.flagsChanged,
-		MeshStats: func() any { return map[string]string{"some": "stats"} },
-		Log:       log, Meter: tel.Meters.Meter(""), Prometheus: tel.Handler(log), Tracers: tel.Tracers, Propagator: tel.Propagator,
+	p := b.defaultParts(log)
+	for _, fn := range adjust {
+		fn(p)
 	}
-	replace(&deps)
-	b.api, err = httpapi.New(cfg, deps)
+	p.Gate = &entry.Gate{Memory: memory.New(p.Config, p.Replies.Budget()), TenantsConnect: p.auth.TenantClaim != "", Connected: func() bool { return true }}
+	if p.auth.Enabled {
+		p.Gate.Audit = log
+	}
+	b.replies = p.Replies
+	var err error
+	p.Auth, err = auth.New(p.auth, log)
 	require.NoError(t, err)
-	b.server = httpapi.NewServer("127.0.0.1:0", b.api, log)
+	b.api, err = httpapi.New(p.http, p.Deps)
+	require.NoError(t, err)
+	p.routes.Messages, p.routes.Admin = messages.New(p.messages), admin.New(p.admin)
+	routes.Add(b.api, routes.Config{Version: "1.2.3"}, p.routes)
+	if b.server = b.api.Server; p.tls != nil {
+		require.NoError(t, b.server.UseTLS(*p.tls))
+	}
 	require.NoError(t, b.server.Start(t.Context()))
 	b.addr = b.server.Addr()
 

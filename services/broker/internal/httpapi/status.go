@@ -11,7 +11,9 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/engine/ack"
+	"github.com/queenmq/queen/services/broker/internal/engine/admin"
 	"github.com/queenmq/queen/services/broker/internal/engine/browse"
+	"github.com/queenmq/queen/services/broker/internal/engine/entry"
 	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
 	"github.com/queenmq/queen/services/broker/internal/engine/holds"
 	"github.com/queenmq/queen/services/broker/internal/engine/kv"
@@ -21,8 +23,10 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/timers"
 	"github.com/queenmq/queen/services/broker/internal/engine/transact"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
+	"github.com/queenmq/queen/services/broker/internal/httpapi/reqbody"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 	"github.com/queenmq/queen/services/broker/internal/limits/backlog"
+	"github.com/queenmq/queen/services/broker/internal/limits/memory"
 	"github.com/queenmq/queen/services/broker/internal/limits/quota"
 )
 
@@ -30,6 +34,21 @@ import (
 // closed the connection. The response is still written: a client that closed only its
 // sending half keeps reading, and would otherwise get the empty 200 of net/http.
 const statusClientGone = 499
+
+// Errors that the HTTP front end raises itself.
+var (
+	ErrNoRoute   = errors.New("no such route")
+	ErrUnhealthy = errors.New("database is unreachable")
+	errMethod    = errors.New("method not allowed")
+	errPanic     = errors.New("panic")
+)
+
+const (
+	// CodeConditionFailed is the code of a *wire.Refusal for a conditional header that is false.
+	CodeConditionFailed = "kv_precondition_failed"
+	// NoMessage is the error text for a message that does not exist.
+	NoMessage = "Message not found"
+)
 
 // failure describes the response to an error. Some routes use only the status and write
 // a body of their own.
@@ -50,9 +69,10 @@ func classify(err error) failure {
 		code      string
 		malformed *wire.Error
 		filter    *store.BrowseRefused
-		call      *callError
+		call      *errtext.CallError
 		damaged   *pop.DamagedError
 		denied    *auth.Error
+		forbidden *entry.ForbiddenError
 		inMemory  *wire.EphemeralError
 		held      *holds.RejectedError
 	)
@@ -68,12 +88,12 @@ func classify(err error) failure {
 		return failure{status: http.StatusBadRequest, text: denied.Text}
 	case denied != nil && denied.Kind == auth.Unavailable:
 		return failure{status: http.StatusServiceUnavailable, text: denied.Text, code: "jwks_unavailable", detail: denied.Detail}
-	case denied != nil:
-		return failure{status: http.StatusForbidden, text: denied.Text, detail: denied.Detail}
+	case errors.As(err, &forbidden):
+		return failure{status: http.StatusForbidden, text: forbidden.Error(), detail: forbidden.Detail}
 
 	case errors.As(err, &inMemory): // by its code, regardless of its cause
 		return failure{status: cmp.Or(ephemeralStatuses[inMemory.Code], http.StatusInternalServerError), text: inMemory.Text, code: inMemory.Code}
-	case errors.Is(err, errEncoding):
+	case errors.Is(err, reqbody.ErrEncoding):
 		return failure{status: http.StatusUnsupportedMediaType, text: err.Error()}
 	case errors.Is(err, push.ErrUnavailable), errors.Is(err, ack.ErrUnavailable): // regardless of their cause
 		return failure{status: http.StatusServiceUnavailable}
@@ -86,7 +106,7 @@ func classify(err error) failure {
 	case code == wire.CodeFeatureGated, code == quota.CodeKVQuota, code == quota.CodeTimersQuota, code == timers.CodeHorizonExceeded,
 		switchedOff && rejection.RetryAfter == 0: // inside a transaction, which clients must not retry
 		return failure{status: http.StatusForbidden}
-	case code == codeConditionFailed:
+	case code == CodeConditionFailed:
 		return failure{status: http.StatusPreconditionFailed}
 	case code == wire.CodePayloadTooLarge:
 		return failure{status: http.StatusRequestEntityTooLarge}
@@ -103,7 +123,7 @@ func classify(err error) failure {
 	case errors.Is(err, streams.ErrDenied):
 		return failure{status: http.StatusForbidden}
 	case errors.Is(err, streams.ErrNotOwned):
-		return failure{status: http.StatusNotFound, text: errNotFound.Error()}
+		return failure{status: http.StatusNotFound, text: admin.ErrNotFound.Error()}
 	case errors.Is(err, wire.ErrStateTooLarge):
 		return failure{status: http.StatusRequestEntityTooLarge, text: wire.CodeStateTooLarge, code: wire.CodeStateTooLarge, detail: err.Error()}
 
@@ -114,41 +134,41 @@ func classify(err error) failure {
 		return failure{status: http.StatusBadRequest, text: malformed.Text, detail: wire.SeekTargets}
 	case errors.As(err, &malformed):
 		return failure{status: http.StatusBadRequest, text: malformed.Text}
-	case errors.Is(err, errInvalid):
+	case errors.Is(err, admin.ErrInvalid):
 		return failure{status: http.StatusBadRequest}
-	case errors.Is(err, errCutOff):
-		return failure{status: http.StatusBadRequest, text: "bad body: " + errCutOff.Error()}
-	case errors.Is(err, errNoRoute):
+	case errors.Is(err, reqbody.ErrCutOff):
+		return failure{status: http.StatusBadRequest, text: "bad body: " + reqbody.ErrCutOff.Error()}
+	case errors.Is(err, ErrNoRoute):
 		return failure{status: http.StatusNotFound, text: "Not Found", code: "no_such_route"}
 	case errors.Is(err, browse.ErrNotFound):
-		return failure{status: http.StatusNotFound, text: noMessage}
+		return failure{status: http.StatusNotFound, text: NoMessage}
 	case errors.As(err, &held) && held.Missing:
 		return failure{status: http.StatusNotFound, text: held.Text}
 	case held != nil:
 		return failure{status: http.StatusConflict, text: held.Text}
-	case errors.Is(err, errNotFound):
+	case errors.Is(err, admin.ErrNotFound):
 		return failure{status: http.StatusNotFound}
 	case errors.Is(err, errMethod):
 		return failure{status: http.StatusMethodNotAllowed, text: errMethod.Error()}
-	case errors.Is(err, errSlow):
-		return failure{status: http.StatusRequestTimeout, text: errSlow.Error()}
-	case errors.Is(err, errTooLarge):
-		return failure{status: http.StatusRequestEntityTooLarge, text: errTooLarge.Error(), detail: err.Error()}
-	case errors.Is(err, errMemory):
+	case errors.Is(err, reqbody.ErrSlow):
+		return failure{status: http.StatusRequestTimeout, text: reqbody.ErrSlow.Error()}
+	case errors.Is(err, memory.ErrTooLarge):
+		return failure{status: http.StatusRequestEntityTooLarge, text: memory.ErrTooLarge.Error(), detail: err.Error()}
+	case errors.Is(err, memory.ErrTooManyItems):
 		return failure{status: http.StatusRequestEntityTooLarge, text: err.Error()}
-	case errors.Is(err, errBusy), errors.Is(err, admission.ErrOverloaded):
+	case errors.Is(err, memory.ErrBusy), errors.Is(err, admission.ErrOverloaded):
 		return failure{status: http.StatusTooManyRequests, text: "overloaded, try again later"}
-	case errors.Is(err, errFraming): // last, because it wraps any error of a read
-		return failure{status: http.StatusBadRequest, text: "bad body: " + errFraming.Error()}
+	case errors.Is(err, reqbody.ErrFraming): // last, because it wraps any error of a read
+		return failure{status: http.StatusBadRequest, text: "bad body: " + reqbody.ErrFraming.Error()}
 
 	// Errors of the broker or the database.
-	case errors.Is(err, errNotStored), errors.Is(err, errMaintenance), errors.Is(err, errUnhealthy):
+	case errors.Is(err, admin.ErrNotStored), errors.Is(err, admin.ErrMaintenance), errors.Is(err, ErrUnhealthy):
 		return failure{status: http.StatusServiceUnavailable}
-	case errors.Is(err, errResponseMemory):
-		return failure{status: http.StatusServiceUnavailable, text: errResponseMemory.Error()}
+	case errors.Is(err, memory.ErrResponses):
+		return failure{status: http.StatusServiceUnavailable, text: memory.ErrResponses.Error()}
 	case errors.Is(err, store.ErrLocked):
 		return failure{status: http.StatusServiceUnavailable, text: store.ErrLocked.Error(), detail: lockedDetail}
-	case errors.Is(err, push.ErrHeld), errors.Is(err, errProcedure):
+	case errors.Is(err, push.ErrHeld), errors.Is(err, admin.ErrProcedure):
 		return failure{status: http.StatusInternalServerError}
 	case errors.Is(err, pgdb.ErrPool), errors.Is(err, pop.ErrPool):
 		return failure{status: http.StatusServiceUnavailable, text: errtext.Pool, detail: errtext.Detail(err)}
@@ -186,15 +206,15 @@ func databaseFailure(text string, err error) failure {
 // database calls fail, so such errors are not reported as errors of the broker.
 func failureOf(ctx context.Context, err error) failure {
 	f := classify(err)
-	if ctx.Err() != nil && (f.status >= http.StatusInternalServerError || f.status == http.StatusBadRequest && errors.Is(err, errFraming)) {
+	if ctx.Err() != nil && (f.status >= http.StatusInternalServerError || f.status == http.StatusBadRequest && errors.Is(err, reqbody.ErrFraming)) {
 		return failure{status: statusClientGone, text: "client closed the request"}
 	}
 	f.rejection, _ = errors.AsType[*wire.Refusal](err)
 	return f
 }
 
-// statusOf returns the status for err, or 200 if err is nil.
-func statusOf(err error) int {
+// StatusOf returns the status for err, or 200 if err is nil.
+func StatusOf(err error) int {
 	if err == nil {
 		return http.StatusOK
 	}
@@ -208,3 +228,19 @@ func (f failure) retryLater() bool {
 
 // lockedDetail explains store.ErrLocked.
 const lockedDetail = "another transaction kept a row locked that the request needs; queen.ack locks its cursor until its transaction ends"
+
+// ephemeralStatuses is the part of classify for ephemeral queues.
+var ephemeralStatuses = map[string]int{
+	wire.CodeEphemeralBadRequest:      http.StatusBadRequest,
+	wire.CodeEphemeralQuota:           http.StatusForbidden,
+	wire.CodeFeatureGated:             http.StatusForbidden,
+	wire.CodeEphemeralNotFound:        http.StatusNotFound,
+	wire.CodeEphemeralFull:            http.StatusTooManyRequests,
+	wire.CodeRateLimited:              http.StatusTooManyRequests,
+	wire.CodeEphemeralConfigureFailed: http.StatusInternalServerError,
+	wire.CodeEphemeralDeleteFailed:    http.StatusInternalServerError,
+	wire.CodeEphemeralUnavailable:     http.StatusServiceUnavailable,
+	wire.CodeEphemeralOwnerMoved:      http.StatusServiceUnavailable,
+	wire.CodeEphemeralForwardFailed:   http.StatusServiceUnavailable,
+	wire.CodeEphemeralDisabled:        http.StatusServiceUnavailable,
+}

@@ -23,7 +23,6 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
 	"github.com/queenmq/queen/services/broker/internal/engine/timers"
-	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/limits/quota"
 )
 
@@ -63,7 +62,7 @@ func (f *timersFake) Count(_ context.Context, _ uuid.UUID, queue, prefix string)
 func setupTimers(t *testing.T) (*bundle, *timersFake) {
 	t.Helper()
 	fake := &timersFake{}
-	return setupWith(t, func(d *httpapi.Deps) { d.Timers = fake }), fake
+	return setup(t, func(d *parts) { d.routes.Timers = fake }), fake
 }
 
 func TestTimerOperationsComeInBothForms(t *testing.T) {
@@ -223,7 +222,7 @@ func newTimers(t testing.TB, db *store.Store) *timers.Service {
 func TestTimersOverHTTP(t *testing.T) {
 	t.Parallel()
 	service := newTimers(t, store.New(pgtest.New(t)))
-	b := setupWith(t, func(d *httpapi.Deps) { d.Timers = service })
+	b := setup(t, func(d *parts) { d.routes.Timers = service })
 	payload := base64.StdEncoding.EncodeToString([]byte(`{"a":1}`))
 	res, body := b.call("POST", "/api/v1/timers", `{"operations":[`+
 		`{"op":"schedule","queue":"q","timerKey":"k/1","delayMs":60000,"txn":"t","payload":"`+payload+`"},`+
@@ -251,7 +250,7 @@ func TestTimersThatCouldNotBeDeliveredAreListed(t *testing.T) {
 	t.Parallel()
 	db := store.New(pgtest.New(t))
 	service := newTimers(t, db)
-	b := setupWith(t, func(d *httpapi.Deps) { d.Timers, d.DeadLetters = service, db })
+	b := setup(t, func(d *parts) { d.routes.Timers, d.routes.DeadLetters = service, db })
 	var deadLetters []store.TimerLetter
 	for key, payload := range map[string]string{"json": `{"x":1}`, "text": `not JSON`, "nul": `"\u0000"`} {
 		res, body := b.call("POST", "/api/v1/timers", `[{"op":"schedule","queue":"q.task","timerKey":"`+key+`","delayMs":0,"txn":"txn-`+key+`",`+
@@ -307,9 +306,7 @@ func FuzzTimersBody(f *testing.F) {
 		f.Add([]byte(`{"operations":[` + op + `,{"op":"cancel","queue":"q","timerKey":"z"}]}`))
 	}
 	service := newTimers(f, store.New(pgtest.New(f)))
-	api, err := httpapi.New(httpapi.Config{MaxBodyBytes: 1 << 20, MaxInflightBytes: 4 << 20},
-		httpapi.Deps{Auth: noAuth(f), Timers: service, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{}})
-	require.NoError(f, err)
+	api := setup(f, func(p *parts) { p.routes.Timers, p.Log = service, slog.New(slog.DiscardHandler) }).api
 	f.Fuzz(func(t *testing.T, body []byte) {
 		res := httptest.NewRecorder()
 		api.ServeHTTP(res, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/api/v1/timers", strings.NewReader(string(body))))

@@ -14,8 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/certtest"
-	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/httpapi"
+	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
 )
 
 const tlsPush = `{"items":[{"queue":"q","payload":1}]}`
@@ -23,43 +22,16 @@ const tlsPush = `{"items":[{"queue":"q","payload":1}]}`
 // secure is an API over fakes and the real pop service that listens with TLS.
 type secure struct {
 	*parking
-	ca     *certtest.Cert
-	server *httpapi.Server
-	api    *httpapi.API
+	ca *certtest.Cert
 }
 
-// setupTLS serves the files of cfg. They are read again only by PollTLS.
-func setupTLS(t *testing.T, ca *certtest.Cert, cfg httpapi.TLSConfig, adjust ...func(*httpapi.Config)) *secure {
-	t.Helper()
-	s := &secure{parking: setupParking(t), ca: ca}
-	limits := httpapi.Config{
-		MaxBodyBytes: 1 << 20, MaxInflightBytes: 4 << 20, FastPath: true, PopDefaults: wire.PopDefaults{Timeout: time.Minute, SubMode: wire.ModeAll},
-	}
-	for _, fn := range adjust {
-		fn(&limits)
-	}
-	var err error
-	s.api, err = httpapi.New(limits, s.deps)
-	require.NoError(t, err)
-	s.server = httpapi.NewServer("127.0.0.1:0", s.api, s.deps.Log)
-	require.NoError(t, s.server.UseTLS(cfg))
-	require.NoError(t, s.server.Start(t.Context()))
-	served := make(chan error, 1)
-	go func() { served <- s.server.ServeTLSWithoutPolling() }()
-	t.Cleanup(func() {
-		s.svc.Close()
-		require.NoError(t, s.server.Stop(context.WithoutCancel(t.Context())))
-		require.ErrorIs(t, <-served, http.ErrServerClosed)
-	})
-	return s
-}
-
-// setupServerTLS is setupTLS with a new certificate and without client certificates.
-func setupServerTLS(t *testing.T, adjust ...func(*httpapi.Config)) *secure {
+func setupServerTLS(t *testing.T, adjust ...func(*parts)) *secure {
 	t.Helper()
 	ca := certtest.NewCA(t)
 	cert := ca.Issue(t, "127.0.0.1")
-	return setupTLS(t, ca, httpapi.TLSConfig{Cert: cert.CertFile, Key: cert.KeyFile, MaxParked: 300}, adjust...)
+	return &secure{ca: ca, parking: setupParking(t, append(adjust, func(p *parts) {
+		p.tls, p.http.PopDefaults.Timeout = &listener.TLSConfig{Cert: cert.CertFile, Key: cert.KeyFile, MaxParked: 300}, time.Minute
+	})...)}
 }
 
 // tlsClient speaks one version of HTTP and counts its connections.

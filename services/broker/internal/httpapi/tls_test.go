@@ -141,7 +141,7 @@ func TestWaitingPopsLeaveStreamsForOtherRequests(t *testing.T) {
 func TestPushesThatWaitForMemoryDoNotBlockTheirConnection(t *testing.T) {
 	t.Parallel()
 	const pushes = 80 // their unread bytes exceed a connection window of 4 MiB
-	s := setupServerTLS(t, func(c *httpapi.Config) { c.MaxInflightBytes, c.InflightWait = 1<<20, time.Minute })
+	s := setupServerTLS(t, func(c *parts) { c.MaxInflightBytes, c.InflightWait = 1<<20, time.Minute })
 	c := s.connect(2, s.ca.Trust(nil))
 	c.push(t)
 	release := make(chan struct{})
@@ -154,7 +154,7 @@ func TestPushesThatWaitForMemoryDoNotBlockTheirConnection(t *testing.T) {
 	for i := range results {
 		results[i] = c.begin(t.Context(), "/api/v1/push", strings.NewReader(large))
 	}
-	require.Eventually(t, func() bool { return s.api.WaitingPushes() >= pushes-5 }, 30*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return s.api.Gate.Memory.WaitingRequests() >= pushes-5 }, 30*time.Second, time.Millisecond)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	ack := c.send(ctx, "/api/v1/ack", strings.NewReader(`{"transactionId":"t","partitionId":"0198a1b2-0000-7000-8000-000000000000","status":"completed"}`))
@@ -168,7 +168,7 @@ func TestPushesThatWaitForMemoryDoNotBlockTheirConnection(t *testing.T) {
 
 func TestSlowBodyEndsOnlyItsOwnStream(t *testing.T) {
 	t.Parallel()
-	s := setupServerTLS(t, func(c *httpapi.Config) { c.MaxBodyBytes, c.BodyTimeout = 1<<10, 100*time.Millisecond })
+	s := setupServerTLS(t, func(c *parts) { c.MaxBodyBytes, c.http.BodyTimeout = 1<<10, 100*time.Millisecond })
 	c := s.connect(2, s.ca.Trust(nil))
 	pop := c.begin(t.Context(), waitingPop, nil)
 	s.awaitWaiting(1)

@@ -13,8 +13,6 @@ import (
 	"go.opentelemetry.io/otel/propagation"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
-
-	"github.com/queenmq/queen/services/broker/internal/httpapi"
 )
 
 // tracing lists the tracing configurations to compare.
@@ -64,7 +62,7 @@ func median(took []time.Duration) time.Duration {
 
 // apiWithSampler builds an API that traces requests with the given sampler.
 func apiWithSampler(b *testing.B, sampler sdktrace.Sampler) *bundle {
-	return setupWith(b, func(d *httpapi.Deps) {
+	return setup(b, func(d *parts) {
 		d.Tracers, d.Propagator = nil, propagation.TraceContext{}
 		if sampler != nil {
 			d.Tracers = provider(b, sampler)

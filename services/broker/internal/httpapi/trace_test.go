@@ -13,8 +13,6 @@ import (
 	"go.opentelemetry.io/otel/propagation"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
-
-	"github.com/queenmq/queen/services/broker/internal/httpapi"
 )
 
 const (
@@ -27,7 +25,7 @@ const (
 func tracedAPI(t *testing.T) (*bundle, *tracetest.SpanRecorder) {
 	t.Helper()
 	spans := tracetest.NewSpanRecorder()
-	b := setupWith(t, func(d *httpapi.Deps) {
+	b := setup(t, func(d *parts) {
 		d.Tracers = provider(t, sdktrace.ParentBased(sdktrace.AlwaysSample()), sdktrace.WithSpanProcessor(spans))
 		d.Propagator = propagation.TraceContext{}
 	})

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/labstack/echo/v4"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 	"golang.org/x/time/rate"
@@ -36,9 +35,9 @@ func newWarnings(meter metric.Meter) (warnings, error) {
 	return warnings{requests, rate.NewLimiter(rate.Every(warningLogInterval), warningLogBurst)}, nil
 }
 
-// warn reports warnings in the response header, the counter and the log. It must be called
+// Warn reports warnings in the response header, the counter and the log. It must be called
 // before the response is written, and may be called for the query and again for the body.
-func (a *API) warn(c echo.Context, w wire.Warnings) {
+func (c *Exchange) Warn(w wire.Warnings) {
 	if len(w) == 0 {
 		return
 	}
@@ -50,10 +49,10 @@ func (a *API) warn(c echo.Context, w wire.Warnings) {
 		header.Set(wire.HeaderWarning, earlier+"; "+text)
 	} else {
 		header.Set(wire.HeaderWarning, text)
-		a.warnings.requests.Add(ctx, 1, metric.WithAttributes(attribute.String("http.route", c.Path())))
+		c.api.warnings.requests.Add(ctx, 1, metric.WithAttributes(attribute.String("http.route", c.Path())))
 	}
-	if a.warnings.log.Allow() {
-		a.deps.Log.WarnContext(ctx, "part of a request was not understood", slog.String(logging.KeyMethod, c.Request().Method),
+	if c.api.warnings.log.Allow() {
+		c.api.Log.WarnContext(ctx, "part of a request was not understood", slog.String(logging.KeyMethod, c.Request().Method),
 			slog.String(logging.KeyRoute, c.Path()), slog.String(logging.KeyReason, text))
 	}
 }

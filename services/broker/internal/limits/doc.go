@@ -2,7 +2,8 @@
 //
 //	admission  how many requests use the database at once
 //	backlog    how many messages a queue may have pending
-//	budget     how many bytes requests hold in memory
+//	budget     a number of bytes that requests wait for
+//	memory     how many bytes requests and their responses may hold
 //	quota      how many keys and timers a tenant may use
 //	modes      the operator's maintenance flags and switches
 //

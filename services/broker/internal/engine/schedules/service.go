@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/cache/settings"
+	"github.com/queenmq/queen/services/broker/internal/engine/entry"
 	"github.com/queenmq/queen/services/broker/internal/limits/quota"
 )
 
@@ -104,7 +104,7 @@ func (s *Service) validate(in wire.Schedule) (v validated, err error) {
 }
 
 func badMember(name string, err error) error {
-	return &wire.Error{Status: http.StatusBadRequest, Text: fmt.Sprintf("bad body: %s: %v", name, err)}
+	return entry.Invalid("bad body: %s: %v", name, err)
 }
 
 // write stores a schedule. It tries again if the database knows better whether the queue encrypts, or

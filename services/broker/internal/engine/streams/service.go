@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"time"
 
 	"github.com/google/uuid"
@@ -16,6 +15,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/cache/leases"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/engine/ack"
+	"github.com/queenmq/queen/services/broker/internal/engine/entry"
 	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
 	"github.com/queenmq/queen/services/broker/internal/engine/txpush"
@@ -106,8 +106,8 @@ func (s *Service) failure(err error) error {
 	case err == nil, errors.Is(err, admission.ErrOverloaded):
 		return err
 	case store.UnstorableJSON(err):
-		return &wire.Error{Status: http.StatusBadRequest, Text: fmt.Sprintf(
-			`bad body: %s; state may hold any JSON except \u0000, unpaired surrogates and numbers beyond PostgreSQL's range`, errtext.Of(err))}
+		return entry.Invalid(
+			`bad body: %s; state may hold any JSON except \u0000, unpaired surrogates and numbers beyond PostgreSQL's range`, errtext.Of(err))
 	}
 	s.Counters.DatabaseFailed()
 	return fmt.Errorf("%w: %w", ErrFailed, err)

@@ -4,13 +4,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/engine/entry"
 	"github.com/queenmq/queen/services/broker/internal/engine/kv"
 	"github.com/queenmq/queen/services/broker/internal/engine/timers"
 	"github.com/queenmq/queen/services/broker/internal/limits/quota"
@@ -158,7 +158,7 @@ func (s *Service) decline(err error) (wire.TxResponse, error) {
 	case timers.CodeHorizonExceeded:
 		return s.rejection(wire.ReasonTimerHorizon, text)
 	case kv.CodeBadRequest, timers.CodeBadRequest:
-		return wire.TxResponse{}, &wire.Error{Status: http.StatusBadRequest, Text: text}
+		return wire.TxResponse{}, entry.Invalid("%s", text)
 	}
 	return wire.TxResponse{}, rejection
 }

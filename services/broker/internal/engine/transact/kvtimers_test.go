@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
-	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -315,7 +314,6 @@ func TestKeysAndTimersAreValidatedBeforeSubmission(t *testing.T) {
 				if c.reason == wire.ReasonBadRequest {
 					var malformed *wire.Error
 					require.ErrorAs(t, err, &malformed)
-					require.Equal(t, http.StatusBadRequest, malformed.Status)
 					require.True(t, strings.HasPrefix(malformed.Text, c.text), malformed.Text)
 					continue
 				}

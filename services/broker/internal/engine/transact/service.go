@@ -258,7 +258,7 @@ func (t *request) failed(ctx context.Context, err error) (wire.TxResponse, error
 	return resp, nil
 }
 
-// logFailure logs an unexpected database error. The client receives it with status 200, so the
+// logFailure logs an unexpected database error. The client receives it as a result, so the
 // operator would otherwise not see it. Only the first partition is logged.
 func (t *request) logFailure(ctx context.Context, err error) {
 	t.failures.Do(func() {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/engine/entry"
 )
 
 const (
@@ -29,7 +30,7 @@ const textBadToken = "Bad token header"
 
 // verified is a cached token.
 type verified struct {
-	caller *Caller
+	caller *entry.Caller
 	// set is the version of the JWKS that verified the token, or nil. The token is verified again
 	// when the keys change, so that removing a key ends its tokens.
 	set *keySet
@@ -44,7 +45,7 @@ type Authenticator struct {
 	static     []publicKey
 	jwks       *jwks // nil unless it is in use
 	skipPaths  []string
-	anonymous  *Caller
+	anonymous  *entry.Caller
 
 	// cache is keyed by the digest of a token, so that the size of an entry does not depend on it.
 	cache *lru.Cache[[sha256.Size]byte, verified]
@@ -53,7 +54,7 @@ type Authenticator struct {
 // New builds an Authenticator from a valid configuration. With the zero Config, every caller is an
 // admin of the default tenant.
 func New(cfg Config, log *slog.Logger) (*Authenticator, error) {
-	a := &Authenticator{cfg: cfg, log: log, anonymous: &Caller{Roles: Admin, Tenant: store.DefaultTenant()}}
+	a := &Authenticator{cfg: cfg, log: log, anonymous: &entry.Caller{Roles: entry.Admin, Tenant: store.DefaultTenant()}}
 	if !cfg.Enabled {
 		return a, nil
 	}
@@ -64,7 +65,7 @@ func New(cfg Config, log *slog.Logger) (*Authenticator, error) {
 	if a.cache, err = lru.New[[sha256.Size]byte, verified](MaxCachedTokens); err != nil {
 		return nil, err
 	}
-	a.anonymous.Roles = 0
+	a.anonymous.Roles, a.anonymous.Exempt = 0, true
 	a.algorithms, a.secret, a.skipPaths = cfg.usableAlgorithms(a.static), cfg.hmacKey(), cfg.skipPaths()
 	if cfg.usesJWKS() {
 		if a.jwks, err = newJWKS(cfg, log); err != nil {
@@ -77,14 +78,8 @@ func New(cfg Config, log *slog.Logger) (*Authenticator, error) {
 // Enabled reports whether callers need a token.
 func (a *Authenticator) Enabled() bool { return a.cfg.Enabled }
 
-// Identifies reports whether callers can be told apart, by token or by tenant.
-func (a *Authenticator) Identifies() bool { return a.cfg.Enabled || a.cfg.Tenancy() }
-
-// TenantByClaim reports whether tokens name the tenant, so that tenants reach the broker directly.
-func (a *Authenticator) TenantByClaim() bool { return a.cfg.TenantClaim != "" }
-
 // Anonymous returns the caller of a request whose token is not examined.
-func (a *Authenticator) Anonymous() *Caller { return a.anonymous }
+func (a *Authenticator) Anonymous() *entry.Caller { return a.anonymous }
 
 // Skips reports whether JWT_SKIP_PATHS opens a path.
 func (a *Authenticator) Skips(path string) bool {
@@ -102,7 +97,7 @@ func (a *Authenticator) Start(ctx context.Context) error {
 	for _, r := range a.cfg.roles() {
 		if r.values.resemblesList() {
 			a.log.WarnContext(ctx, "a role's setting is read as one value; several values need a JSON array of strings",
-				slog.String(logging.KeyRole, r.name), slog.String(logging.KeyValue, string(r.values)))
+				slog.String(logging.KeyRole, r.name()), slog.String(logging.KeyValue, string(r.values)))
 		}
 	}
 	url := slog.String(logging.KeyVariable, "JWT_JWKS_URL")
@@ -151,8 +146,9 @@ func (a *Authenticator) Ready() error {
 	return nil
 }
 
-// Authenticate returns the caller that the Authorization header identifies. Its errors are *Error.
-func (a *Authenticator) Authenticate(ctx context.Context, header http.Header) (*Caller, error) {
+// Authenticate returns the caller that the Authorization header identifies. Its errors are *Error
+// or *entry.ForbiddenError.
+func (a *Authenticator) Authenticate(ctx context.Context, header http.Header) (*entry.Caller, error) {
 	if !a.cfg.Enabled {
 		return a.anonymous, nil
 	}
@@ -162,7 +158,7 @@ func (a *Authenticator) Authenticate(ctx context.Context, header http.Header) (*
 	}
 	digest, now := sha256.Sum256([]byte(token)), time.Now()
 	if v, ok := a.cache.Get(digest); ok {
-		if (v.caller.Expires.IsZero() || !now.After(v.caller.acceptedUntil)) && (v.set == nil || v.set == a.jwks.current.Load()) {
+		if (v.caller.Expires.IsZero() || !now.After(v.caller.AcceptedUntil)) && (v.set == nil || v.set == a.jwks.current.Load()) {
 			return v.caller, nil
 		}
 		a.cache.Remove(digest)

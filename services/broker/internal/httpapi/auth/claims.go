@@ -12,6 +12,7 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/engine/entry"
 )
 
 // MaxSubjectBytes limits the claim sub, which is stored with every message.
@@ -69,7 +70,7 @@ func (c claims) values(path string) []any {
 }
 
 // caller checks the verified payload of a token and returns its caller.
-func (c Config) caller(payload []byte, now time.Time) (*Caller, error) {
+func (c Config) caller(payload []byte, now time.Time) (*entry.Caller, error) {
 	var all claims
 	if err := json.Unmarshal(payload, &all); err != nil || all == nil {
 		return nil, unauthenticated(textBadClaims, "the payload must be a JSON object without repeated members")
@@ -85,10 +86,10 @@ func (c Config) caller(payload []byte, now time.Time) (*Caller, error) {
 	if id, _ := all.find(clientIDClaim); c.ClientID != "" && !c.ClientID.matches(id) {
 		return nil, unauthenticated("Invalid token client", "the claim client_id must name an accepted client; ID tokens do not have it")
 	}
-	caller := &Caller{Roles: c.rolesOf(all.values(c.RolesClaim)...) | c.rolesOf(all.values(c.RolesArrayClaim)...), Tenant: store.DefaultTenant()}
+	caller := &entry.Caller{Roles: c.rolesOf(all.values(c.RolesClaim)...) | c.rolesOf(all.values(c.RolesArrayClaim)...), Tenant: store.DefaultTenant()}
 	if standard.Expiry != nil {
 		caller.Expires = standard.Expiry.Time()
-		caller.acceptedUntil = caller.Expires.Add(c.skew())
+		caller.AcceptedUntil = caller.Expires.Add(c.skew())
 	}
 	var err error
 	if caller.Subject, err = subjectOf(all); err != nil {
@@ -125,8 +126,8 @@ func (c Config) checkStandard(standard jwt.Claims, now time.Time) error {
 }
 
 // rolesOf returns the roles that values of a role claim grant.
-func (c Config) rolesOf(values ...any) Roles {
-	var roles Roles
+func (c Config) rolesOf(values ...any) entry.Roles {
+	var roles entry.Roles
 	for _, r := range c.roles() {
 		if r.values.matches(values...) {
 			roles |= r.role

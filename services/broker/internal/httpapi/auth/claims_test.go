@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/logtest"
+	"github.com/queenmq/queen/services/broker/internal/engine/entry"
 )
 
 func TestWhichClaimsGrantARole(t *testing.T) {
@@ -51,7 +52,7 @@ func TestWhichClaimsGrantARole(t *testing.T) {
 		for _, names := range [][2]string{{tc.claim, ""}, {"", tc.claim}} {
 			cfg := testConfig()
 			cfg.RolesClaim, cfg.RolesArrayClaim, cfg.RoleAdmin = names[0], names[1], tc.values
-			require.Equal(t, tc.granted, must(present(t, build(t, cfg), signed(tc.payload))).Roles == Admin, "%+v", tc)
+			require.Equal(t, tc.granted, must(present(t, build(t, cfg), signed(tc.payload))).Roles == entry.Admin, "%+v", tc)
 		}
 	}
 }
@@ -88,6 +89,6 @@ func TestTenantFromAName(t *testing.T) {
 		_, err := present(t, build(t, cfg), signed(`{"org":{"id":`+name+`}}`))
 		require.EqualError(t, err, "Insufficient permissions", name)
 	}
-	_, err := cfg.Sign(Grant{Roles: Admin}, time.Now())
+	_, err := cfg.Sign(Grant{Roles: entry.Admin}, time.Now())
 	require.ErrorContains(t, err, "JWT_DEFAULT_TENANT_NAME")
 }

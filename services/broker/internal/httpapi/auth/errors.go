@@ -1,12 +1,13 @@
 package auth
 
+import "github.com/queenmq/queen/services/broker/internal/engine/entry"
+
 // Kind says why a request is rejected.
 type Kind int
 
 // The kinds of rejection.
 const (
 	Unauthenticated Kind = iota + 1 // the token is missing or not valid
-	Forbidden                       // the caller is known, but may not do this
 	Malformed                       // the tenant header cannot be read
 	Unavailable                     // the token cannot be checked now, and may be valid
 )
@@ -24,5 +25,4 @@ func unauthenticated(text, detail string) error { return &Error{Unauthenticated,
 
 func unavailable(detail string) error { return &Error{Unavailable, "Signing keys unavailable", detail} }
 
-// Forbid returns the error for a caller that lacks a permission.
-func Forbid(detail string) error { return &Error{Forbidden, "Insufficient permissions", detail} }
+func forbid(detail string) error { return &entry.ForbiddenError{Detail: detail} }

@@ -22,6 +22,8 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/services/broker/internal/engine/entry"
 )
 
 const testSecret = "0123456789abcdef0123456789abcdef"
@@ -43,7 +45,7 @@ func build(t testing.TB, cfg Config) *Authenticator {
 	return a
 }
 
-func present(t testing.TB, a *Authenticator, token string) (*Caller, error) {
+func present(t testing.TB, a *Authenticator, token string) (*entry.Caller, error) {
 	return a.Authenticate(t.Context(), http.Header{"Authorization": {"Bearer " + token}})
 }
 

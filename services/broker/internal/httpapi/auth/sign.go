@@ -11,11 +11,13 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
 	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/services/broker/internal/engine/entry"
 )
 
 // Grant describes a token to be signed.
 type Grant struct {
-	Roles      Roles
+	Roles      entry.Roles
 	Subject    string    // may be empty
 	Tenant     uuid.UUID // used if the configuration has a tenant claim
 	TenantName string    // used instead if that claim holds names; empty for the default tenant
@@ -23,14 +25,14 @@ type Grant struct {
 }
 
 // ParseRole returns the role with the given name, or with the given value in tokens.
-func (c Config) ParseRole(text string) (Roles, error) {
+func (c Config) ParseRole(text string) (entry.Roles, error) {
 	name := strings.ReplaceAll(strings.ToLower(text), "_", "-")
 	for _, r := range c.roles() {
-		if name == r.name || r.values.matches(text) {
+		if name == r.name() || r.values.matches(text) {
 			return r.role, nil
 		}
 	}
-	return 0, fmt.Errorf("unknown role %q: %s are allowed", text, strings.Join((^Roles(0)).Names(), ", "))
+	return 0, fmt.Errorf("unknown role %q: %s are allowed", text, strings.Join((^entry.Roles(0)).Names(), ", "))
 }
 
 // Sign returns a token that a broker with this configuration accepts. A claim that is set as a path
@@ -74,7 +76,7 @@ func (c Config) Sign(g Grant, now time.Time) (string, error) {
 	return token.Serialize()
 }
 
-func (c Config) roleClaim(roles Roles) (map[string]any, error) {
+func (c Config) roleClaim(roles entry.Roles) (map[string]any, error) {
 	var values []string
 	for _, r := range c.roles() {
 		if roles&r.role == 0 {
@@ -82,7 +84,7 @@ func (c Config) roleClaim(roles Roles) (map[string]any, error) {
 		}
 		list := r.values.list()
 		if len(list) == 0 {
-			return nil, fmt.Errorf("no token can have the role %s, because its JWT_ROLE variable is empty", r.name)
+			return nil, fmt.Errorf("no token can have the role %s, because its JWT_ROLE variable is empty", r.name())
 		}
 		// A value can be listed for several roles, so prefer one that grants no more than was asked for.
 		exact := slices.IndexFunc(list, func(value string) bool { return c.rolesOf(value)&^roles == 0 })

@@ -8,6 +8,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/engine/entry"
 )
 
 // HeaderTenant is the header that names the tenant of a request, in net/http's spelling.
@@ -35,9 +36,9 @@ func (c Config) tenantOf(all claims) (uuid.UUID, error) {
 		if tenant, ok := ParseTenant(text); ok {
 			return tenant, nil
 		}
-		return uuid.Nil, Forbid(fmt.Sprintf("the token must have the UUID of a tenant in its claim %q", c.TenantClaim))
+		return uuid.Nil, forbid(fmt.Sprintf("the token must have the UUID of a tenant in its claim %q", c.TenantClaim))
 	case strings.TrimSpace(text) == "":
-		return uuid.Nil, Forbid(fmt.Sprintf("the token must have the name of one tenant, as a string, in its claim %q", c.TenantClaim))
+		return uuid.Nil, forbid(fmt.Sprintf("the token must have the name of one tenant, as a string, in its claim %q", c.TenantClaim))
 	case text == c.DefaultTenantName:
 		return store.DefaultTenant(), nil
 	}
@@ -48,7 +49,7 @@ func (c Config) tenantOf(all claims) (uuid.UUID, error) {
 
 // WithTenant applies the tenant header of a request to its caller. If the tenant comes from a
 // claim, the header may only repeat it. Without tenancy the header is not read.
-func (a *Authenticator) WithTenant(caller *Caller, header http.Header) (*Caller, error) {
+func (a *Authenticator) WithTenant(caller *entry.Caller, header http.Header) (*entry.Caller, error) {
 	values := header[HeaderTenant]
 	if !a.cfg.Tenancy() || len(values) == 0 || len(values) == 1 && strings.TrimSpace(values[0]) == "" {
 		return caller, nil
@@ -60,7 +61,7 @@ func (a *Authenticator) WithTenant(caller *Caller, header http.Header) (*Caller,
 	case tenant == caller.Tenant:
 		return caller, nil
 	case a.cfg.TenantClaim != "":
-		return nil, Forbid("the header x-queen-tenant names another tenant than the token")
+		return nil, forbid("the header x-queen-tenant names another tenant than the token")
 	}
 	scoped := *caller
 	scoped.Tenant = tenant

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+
+	"github.com/queenmq/queen/services/broker/internal/engine/entry"
 )
 
 // Values is a setting that holds one value, or several as a JSON array of strings. It has no
@@ -33,4 +35,16 @@ func (v Values) matches(claimed ...any) bool {
 func (v Values) resemblesList() bool {
 	_, ok := v.array()
 	return !ok && strings.ContainsAny(string(v), "[, ")
+}
+
+type role struct {
+	role   entry.Roles
+	values Values // in tokens
+}
+
+// name returns the name of the role in the API and the manual.
+func (r role) name() string { return r.role.Names()[0] }
+
+func (c Config) roles() []role {
+	return []role{{entry.Admin, c.RoleAdmin}, {entry.ReadWrite, c.RoleReadWrite}, {entry.ReadOnly, c.RoleReadOnly}, {entry.WriteOnly, c.RoleWriteOnly}}
 }

@@ -1,0 +1,31 @@
+package app
+
+import (
+	"github.com/queenmq/queen/services/broker/internal/engine/admin"
+	"github.com/queenmq/queen/services/broker/internal/engine/entry"
+	"github.com/queenmq/queen/services/broker/internal/engine/messages"
+	"github.com/queenmq/queen/services/broker/internal/limits/memory"
+)
+
+// buildEntry builds what front ends call.
+func (e *engine) buildEntry() error {
+	cfg := e.cfg
+	e.entry = &entry.Gate{
+		TenantsConnect: cfg.Security.TenantClaim != "", Connected: e.connected.Load,
+		Memory: memory.New(memory.Config{
+			MaxBodyBytes: cfg.Server.MaxBodyBytes, MaxInflightBytes: cfg.Server.MaxInflightBytes, MaxItemBytes: cfg.ItemBytes(),
+			MaxWaiting: cfg.Budget.MaxWaiting, MaxKVValueBytes: int64(cfg.KV.MaxValueBytes), MaxKVReadBytes: int64(cfg.KV.MaxReadBytes),
+		}, e.pops.Replies.Budget()),
+	}
+	if cfg.Security.Enabled || cfg.Security.Tenancy() {
+		e.entry.Audit = e.log
+	}
+	e.messages = messages.New(messages.Deps{
+		Pushes: e.pushes, Pops: e.pops, Fetches: e.fetches, Acks: e.acks, Transactions: e.transactions, PopDefaults: popDefaults(cfg),
+	})
+	e.admin = admin.New(admin.Deps{
+		Queues: e.store, Groups: e.store, DeadLetters: e.store, Mover: e.replayer, Holds: e.holds, Modes: e.modes, Switches: e.quotas,
+		Announcer: e.announcer, GroupListener: e.announcer, Admit: e.admitMaintenance, Logger: e.log,
+	})
+	return nil
+}

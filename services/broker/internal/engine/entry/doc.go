@@ -1,0 +1,14 @@
+// Package entry holds the rules that every call to the engine must pass, whatever its protocol: the
+// caller's role and tenant, the audit log, the memory budgets, and the validation of names, headers
+// and payloads.
+//
+// A front end identifies the Caller, begins one Call for each request, and ends it after the response:
+//
+//	call := gate.Begin(caller)
+//	results, err := messages.Push(ctx, call, items)
+//	call.End(ctx, logging.Err(err))
+//
+// The packages messages and admin take the Call and apply the rules themselves. The other services
+// take a tenant, so a front end first calls Enter with their Operation. It may do so for any operation,
+// to reject a request before reading it.
+package entry

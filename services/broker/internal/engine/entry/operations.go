@@ -1,0 +1,69 @@
+package entry
+
+import "github.com/queenmq/queen/services/broker/internal/limits/memory"
+
+// Operation is a kind of call, with the rules for making it.
+type Operation struct {
+	// Name identifies the operation in the audit log.
+	Name string
+	// Roles may make the call, unless it is Public.
+	Roles Roles
+	// Public operations are open to anyone, also without credentials.
+	Public bool
+	// AllTenants operations show or change the state of all tenants together.
+	AllTenants bool
+
+	// audited holds for all admin operations and deletions, and for any other change that is not part
+	// of the traffic of applications.
+	audited bool
+	// early operations are served before the broker has reached its database.
+	early bool
+	class memory.Class
+}
+
+// The sets of roles that operations admit, besides Admin alone. They are not ordered: a write-only
+// role cannot read, and a read-only role cannot write.
+const (
+	Readers   = Admin | ReadWrite | ReadOnly
+	Producers = Admin | ReadWrite | WriteOnly
+	Consumers = Admin | ReadWrite
+)
+
+// The traffic of applications.
+var (
+	Push          = &Operation{Name: "push", Roles: Producers, early: true, class: memory.Push} // into the spool
+	Pop           = &Operation{Name: "pop", Roles: Consumers}
+	Ack           = &Operation{Name: "ack", Roles: Consumers, early: true} // fails each item
+	Extend        = &Operation{Name: "extend lease", Roles: Consumers}
+	Transact      = &Operation{Name: "transaction", Roles: Consumers, class: memory.Push} // also a stream cycle
+	PushEphemeral = &Operation{Name: "ephemeral push", Roles: Producers, class: memory.Push}
+	AckEphemeral  = &Operation{Name: "ephemeral ack", Roles: Consumers}
+	WriteTimers   = &Operation{Name: "write timers", Roles: Producers, class: memory.Push}
+	WriteKeys     = &Operation{Name: "write keys", Roles: Consumers}
+	WriteTrace    = &Operation{Name: "write trace", Roles: Consumers}
+	Read          = &Operation{Name: "read", Roles: Readers} // anything of the caller's tenant
+)
+
+// The administration of one tenant.
+var (
+	Configure      = &Operation{Name: "configure", Roles: Consumers, audited: true}
+	ControlGroup   = &Operation{Name: "control group", Roles: Consumers, audited: true} // subscribe, seek, pause, resume, skip
+	Replay         = &Operation{Name: "replay", Roles: Consumers, audited: true}        // also a redrive
+	WriteSchedule  = &Operation{Name: "write schedule", Roles: Producers, audited: true}
+	RegisterStream = &Operation{Name: "register stream query", Roles: Consumers, audited: true}
+	DeleteItem     = &Operation{Name: "delete item", Roles: Consumers, audited: true} // a key, timer, schedule or dead letter
+	ClearEphemeral = &Operation{Name: "clear ephemeral queue", Roles: Consumers, audited: true}
+	Delete         = &Operation{Name: "delete", Roles: Admin, audited: true} // a queue, group or stream query
+	Purge          = &Operation{Name: "purge", Roles: Admin, audited: true}
+	Notify         = &Operation{Name: "notify", Roles: Admin, audited: true, early: true}
+)
+
+// The operations on the whole installation.
+var (
+	ReadPublic        = &Operation{Name: "public read", Public: true, early: true}
+	ReadMetrics       = &Operation{Name: "read metrics", Public: true, AllTenants: true, early: true}
+	ReadBroker        = &Operation{Name: "read broker status", Roles: Readers, AllTenants: true, early: true}
+	ReadStatistics    = &Operation{Name: "read statistics", Roles: Readers, AllTenants: true}
+	RefreshStatistics = &Operation{Name: "refresh statistics", Roles: Admin, AllTenants: true, audited: true}
+	Operate           = &Operation{Name: "operate", Roles: Admin, AllTenants: true, audited: true, early: true} // modes, switches, the mesh
+)

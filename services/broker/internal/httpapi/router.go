@@ -1,0 +1,65 @@
+package httpapi
+
+import (
+	"net/http"
+	"strings"
+
+	"github.com/labstack/echo/v4"
+
+	"github.com/queenmq/queen/services/broker/internal/engine/entry"
+	"github.com/queenmq/queen/services/broker/internal/limits/memory"
+)
+
+// Handler serves a request that the guard has admitted. It responds, or returns an error for which the
+// API responds.
+type Handler func(c *Exchange) error
+
+// Route is one method of one path, in the notation of the router.
+type Route struct {
+	Method, Path string
+	Operation    *entry.Operation
+	// Size says how large its responses can be.
+	Size memory.Size
+}
+
+type routeKey struct{ method, path string }
+
+// Add registers a route. Unless the path ends in a parameter, it is also served with a trailing slash.
+func (a *API) Add(method, path string, op *entry.Operation, h Handler) *Route {
+	return a.serve(method, &Route{Method: method, Path: path, Operation: op}, h)
+}
+
+// AddRead is like Add for a GET without side effects, and also serves HEAD.
+func (a *API) AddRead(path string, op *entry.Operation, h Handler) *Route {
+	return a.serve(http.MethodHead, a.Add(http.MethodGet, path, op, h), h)
+}
+
+func (a *API) serve(method string, route *Route, h Handler) *Route {
+	paths := []string{route.Path}
+	if last := route.Path[strings.LastIndexByte(route.Path, '/')+1:]; !strings.ContainsAny(last, ":*") {
+		paths = append(paths, route.Path+"/")
+	}
+	for _, path := range paths {
+		a.echo.Add(method, path, func(c echo.Context) error { return h(c.(*Exchange)) })
+		a.routes[routeKey{method, path}] = route
+	}
+	return route
+}
+
+// routeOf returns the route that the router has found, or nil.
+func (a *API) routeOf(c echo.Context) *Route {
+	r := a.routes[routeKey{c.Request().Method, c.Path()}]
+	if r == nil || hasExtraSegments(c) {
+		return nil
+	}
+	c.SetPath(r.Path) // logs and metrics show the form with a trailing slash as the same route
+	return r
+}
+
+// hasExtraSegments reports whether the last path parameter contains slashes. The router assigns the
+// whole rest of the path to that parameter if no longer route exists.
+func hasExtraSegments(c echo.Context) bool {
+	route := c.Path()
+	return strings.HasPrefix(route[strings.LastIndexByte(route, '/')+1:], ":") &&
+		strings.Count(c.Request().URL.RawPath, "/") != strings.Count(route, "/")
+}

@@ -1,0 +1,153 @@
+package routes
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/engine/admin"
+	"github.com/queenmq/queen/services/broker/internal/engine/entry"
+	"github.com/queenmq/queen/services/broker/internal/httpapi"
+	"github.com/queenmq/queen/services/broker/internal/limits/memory"
+)
+
+// DeadLetters is the part of the store that lists dead letters.
+type DeadLetters interface {
+	DLQMessages(ctx context.Context, filter store.DLQFilter) (store.RawJSON, error)
+	DLQSummary(ctx context.Context, filter store.DLQFilter, examine int) (store.RawJSON, error)
+}
+
+const (
+	dlqLimitDefault = 100
+	// dlqLimitMax limits one response, whose rows carry whole payloads. The response reports the
+	// limit that was applied.
+	dlqLimitMax = 1000
+	// causeRows is how many of the newest dead letters a summary groups by cause.
+	causeRows = 100_000
+)
+
+func (a *api) addDeadLetterRoutes() {
+	a.readWith("/api/v1/dlq", entry.Read, dlqNames("limit", "offset", "after"), a.listDeadLetters).Size = memory.Bulky
+	a.readWith("/api/v1/dlq/summary", entry.Read, dlqNames("limit"), a.summariseDeadLetters)
+	a.Add(http.MethodDelete, "/api/v1/dlq", entry.Purge, rejectingBody(withQuery(dlqNames("dryRun").Strict(), a.purgeDeadLetters)))
+	a.Add(http.MethodPost, "/api/v1/dlq/redrive", entry.Replay, rejectingQuery(a.redrive))
+	a.Add(http.MethodPost, "/api/v1/dlq/:id/replay", entry.Replay, rejectingQuery(a.replayDeadLetter))
+}
+
+// listDeadLetters handles GET /api/v1/dlq.
+func (a *api) listDeadLetters(c *httpapi.Exchange, p *wire.Fields) error {
+	f := dlqFilter(p)
+	f.Limit = p.Limit("limit", dlqLimitDefault, 0, dlqLimitMax)
+	f.Offset = p.Int("offset", 0, 0, pageOffsetMax)
+	f.After = pageToken(p, f.Offset)
+	if err := p.Err(); err != nil {
+		return err
+	}
+	f.Tenant = c.Call.Tenant
+	return a.procedure(c, "dlq lookup", func(ctx context.Context) (store.RawJSON, error) {
+		return a.DeadLetters.DLQMessages(ctx, f)
+	})
+}
+
+// summariseDeadLetters handles GET /api/v1/dlq/summary.
+func (a *api) summariseDeadLetters(c *httpapi.Exchange, p *wire.Fields) error {
+	f := dlqFilter(p)
+	f.Limit = p.Limit("limit", dlqLimitDefault, 1, dlqLimitMax)
+	if err := p.Err(); err != nil {
+		return err
+	}
+	f.Tenant = c.Call.Tenant
+	return a.procedure(c, "dlq summary", func(ctx context.Context) (store.RawJSON, error) {
+		return a.DeadLetters.DLQSummary(ctx, f, causeRows)
+	})
+}
+
+// dlqNames returns the parameters that dlqFilter reads, plus the given ones.
+func dlqNames(more ...string) *wire.Names {
+	return wire.NewNames(append([]string{"queue", "consumerGroup", "partition", "from", "to", "errorContains", "cause"}, more...)...)
+}
+
+func dlqFilter(p *wire.Fields) store.DLQFilter {
+	if problem := entry.TextProblem(p.TextUpTo("errorContains", wire.MaxErrorBytes)); problem != "" {
+		p.Reject("errorContains", "must be text (%s)", problem)
+	}
+	return store.DLQFilter{
+		Queue:         p.Name("queue", wire.KindQueue),
+		ConsumerGroup: p.Name("consumerGroup", wire.KindGroup),
+		Partition:     p.Name("partition", wire.KindPartition),
+		From:          p.Time("from"),
+		To:            p.Time("to"),
+		ErrorContains: p.Text("errorContains"),
+		Cause:         p.Cause("cause"),
+	}
+}
+
+// purgeDeadLetters handles DELETE /api/v1/dlq.
+func (a *api) purgeDeadLetters(c *httpapi.Exchange, p *wire.Fields) error {
+	f, dryRun := dlqFilter(p), p.Bool("dryRun", false)
+	if f.Queue == "" {
+		p.Reject("queue", "is required")
+	}
+	if err := p.Err(); err != nil {
+		return err
+	}
+	deleted, err := a.Admin.PurgeDeadLetters(c.Ctx(), c.Call, f, dryRun)
+	if err != nil {
+		return err
+	}
+	return c.RespondValue(http.StatusOK, struct {
+		Success       bool    `json:"success"`
+		Deleted       int64   `json:"deleted"`
+		Queue         string  `json:"queue"`
+		ConsumerGroup *string `json:"consumerGroup"`
+		DryRun        bool    `json:"dryRun,omitempty"`
+	}{true, deleted, f.Queue, orNull(f.ConsumerGroup), dryRun})
+}
+
+// orNull returns nil for the empty string, which encodes as null.
+func orNull(text string) *string {
+	if text == "" {
+		return nil
+	}
+	return &text
+}
+
+// deadLetterResponse is the body that reports either deleted dead letters or an address without
+// any.
+type deadLetterResponse struct {
+	Success       bool   `json:"success"`
+	PartitionID   string `json:"partitionId"`
+	TransactionID string `json:"transactionId"`
+	Error         string `json:"error,omitempty"`
+	Message       string `json:"message"`
+}
+
+const (
+	deletedText      = "Message deleted successfully"
+	noDeadLetterText = "there is no dead letter at this address; a live message cannot be deleted or replayed"
+)
+
+func noDeadLetter(c *httpapi.Exchange, at address) error {
+	return c.RespondValue(httpapi.StatusOf(admin.ErrNotFound), deadLetterResponse{
+		PartitionID: at.partitionID, TransactionID: at.txn, Error: httpapi.NoMessage, Message: noDeadLetterText,
+	})
+}
+
+// deleteDeadLetters handles DELETE /api/v1/messages/:partitionId/:transactionId.
+func (a *api) deleteDeadLetters(c *httpapi.Exchange) error {
+	at, err := addressOf(c)
+	if err != nil {
+		return err
+	}
+	switch err := a.Admin.DeleteDeadLetters(c.Ctx(), c.Call, at.partitionID, at.txn); {
+	case errors.Is(err, admin.ErrNoDeadLetter):
+		return noDeadLetter(c, at)
+	case err != nil:
+		return err
+	}
+	return c.RespondValue(http.StatusOK, deadLetterResponse{
+		Success: true, PartitionID: at.partitionID, TransactionID: at.txn, Message: deletedText,
+	})
+}

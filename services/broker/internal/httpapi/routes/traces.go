@@ -1,0 +1,118 @@
+package routes
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
+	"github.com/queenmq/queen/services/broker/internal/engine/admin"
+	"github.com/queenmq/queen/services/broker/internal/engine/entry"
+	"github.com/queenmq/queen/services/broker/internal/httpapi"
+	"github.com/queenmq/queen/services/broker/internal/limits/memory"
+)
+
+// Traces is the part of the store that the trace routes use.
+type Traces interface {
+	RecordTrace(ctx context.Context, t store.Trace) (store.RawJSON, error)
+	MessageTraces(ctx context.Context, tenant, partition uuid.UUID, txn string, p store.PageArgs) (store.RawJSON, error)
+	TracesByName(ctx context.Context, tenant uuid.UUID, name string, p store.PageArgs) (store.RawJSON, error)
+	TraceNames(ctx context.Context, tenant uuid.UUID, p store.PageArgs) (store.RawJSON, error)
+}
+
+const (
+	// traceWorker is the worker that dashboards of the original system expect.
+	traceWorker = "seg-rust"
+
+	tracesLimitDefault     = 100
+	traceNamesLimitDefault = 50
+)
+
+// kindTraceName identifies a trace name in error messages.
+const kindTraceName = "traceName"
+
+func (a *api) addTraceRoutes() {
+	a.route(http.MethodPost, "/api/v1/traces", entry.WriteTrace, a.recordTrace)
+	paged := wire.NewNames("limit", "offset", "after")
+	a.readWith("/api/v1/traces/names", entry.Read, paged, a.traceNames)
+	a.readWith("/api/v1/traces/by-name/:traceName", entry.Read, paged, a.tracesByName).Size = memory.Bulky
+	a.readWith("/api/v1/traces/:partitionId/:transactionId", entry.Read, wire.NewNames("limit", "after"), a.messageTraces).Size = memory.Bulky
+}
+
+// recordTrace handles POST /api/v1/traces.
+func (a *api) recordTrace(c *httpapi.Exchange) error {
+	t, err := parse(c, wire.ReadTrace)
+	if err != nil {
+		return err
+	}
+	if _, err := partitions.ParseID(t.PartitionID); err != nil {
+		return entry.Invalid("bad body: partitionId: the UUID that a popped message carries is needed")
+	}
+	doc, err := a.Admin.Run(c.Ctx(), "trace", admin.ErrNotFound, func(ctx context.Context) (store.RawJSON, error) {
+		return a.Traces.RecordTrace(ctx, store.Trace{
+			Tenant: c.Call.Tenant, PartitionID: t.PartitionID, TransactionID: t.TransactionID, ConsumerGroup: t.ConsumerGroup,
+			EventType: t.EventType, Data: t.Data, WorkerID: traceWorker, Names: t.Names,
+		})
+	})
+	if err != nil {
+		return err
+	}
+	return c.Respond(http.StatusCreated, doc)
+}
+
+// messageTraces handles GET /api/v1/traces/:partitionId/:transactionId.
+func (a *api) messageTraces(c *httpapi.Exchange, p *wire.Fields) error {
+	at, err := addressOf(c)
+	if err != nil {
+		return err
+	}
+	page := store.PageArgs{Limit: p.Limit("limit", pageLimitMax, 1, pageLimitMax), After: pageToken(p, 0)}
+	if err := p.Err(); err != nil {
+		return err
+	}
+	if !at.exists {
+		return c.Respond(http.StatusOK, []byte(`{"traces":[]}`))
+	}
+	return a.procedure(c, "trace lookup", func(ctx context.Context) (store.RawJSON, error) {
+		return a.Traces.MessageTraces(ctx, c.Call.Tenant, at.partition, at.txn, page)
+	})
+}
+
+// tracesByName handles GET /api/v1/traces/by-name/:traceName.
+func (a *api) tracesByName(c *httpapi.Exchange, p *wire.Fields) error {
+	traceName, err := unescape(c.Param("traceName"), kindTraceName)
+	if err != nil {
+		return err
+	}
+	if problem := entry.TextProblem(traceName); problem != "" {
+		return entry.Invalid("%s: %s", kindTraceName, problem)
+	}
+	page, err := tracePage(p, tracesLimitDefault)
+	if err != nil {
+		return err
+	}
+	return a.procedure(c, "trace lookup", func(ctx context.Context) (store.RawJSON, error) {
+		return a.Traces.TracesByName(ctx, c.Call.Tenant, traceName, page)
+	})
+}
+
+// traceNames handles GET /api/v1/traces/names.
+func (a *api) traceNames(c *httpapi.Exchange, p *wire.Fields) error {
+	page, err := tracePage(p, traceNamesLimitDefault)
+	if err != nil {
+		return err
+	}
+	return a.procedure(c, "trace lookup", func(ctx context.Context) (store.RawJSON, error) {
+		return a.Traces.TraceNames(ctx, c.Call.Tenant, page)
+	})
+}
+
+func tracePage(p *wire.Fields, limit int) (store.PageArgs, error) {
+	var page store.PageArgs
+	page.Limit, page.Offset = pageBounds(p, limit)
+	page.After = pageToken(p, page.Offset)
+	return page, p.Err()
+}
