@@ -3,7 +3,6 @@ module github.com/queenmq/queen/services/tests
 go 1.26.7
 
 require (
-	github.com/HdrHistogram/hdrhistogram-go v1.4.0
 	github.com/compose-spec/compose-go/v2 v2.16.2
 	github.com/google/uuid v1.6.0
 	github.com/jackc/pgx/v5 v5.13.0
@@ -23,6 +22,12 @@ require (
 	golang.org/x/sys v0.49.0
 	google.golang.org/protobuf v1.36.12
 	pgregory.net/rapid v1.3.0
+)
+
+require (
+	github.com/exaring/otelpgx v0.13.0 // indirect
+	github.com/kelseyhightower/envconfig v1.4.0 // indirect
+	github.com/queenmq/queen/sql v0.0.0-20261229234120-9e3e3b469a34 // indirect
 )
 
 require (
