@@ -19,6 +19,6 @@
 //	grouplist        sorts and pages the consumer groups
 //	mint, errtext    generate ids and per-item error texts for the others
 //
-// These packages may import each other, fusion, notify, cache, limits and dbcall. The tests in this
-// folder run them together against PostgreSQL.
+// These packages may import each other, fusion, notify, peers, cache, limits and dbcall. The tests in
+// this folder run them together against PostgreSQL.
 package engine
