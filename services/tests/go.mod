@@ -27,7 +27,7 @@ require (
 require (
 	github.com/exaring/otelpgx v0.13.0 // indirect
 	github.com/kelseyhightower/envconfig v1.4.0 // indirect
-	github.com/queenmq/queen/sql v0.0.0-20261230033558-db57d482acf4 // indirect
+	github.com/queenmq/queen/sql v0.0.0-20261230033752-fad70298feed // indirect
 )
 
 require (
