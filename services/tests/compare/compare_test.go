@@ -25,7 +25,7 @@ func parse(t *testing.T, args string) options {
 func TestInvalidFlagsAreNamed(t *testing.T) {
 	t.Parallel()
 	for args, want := range map[string]string{
-		"-only many,w1":             `unknown name "w1", choose from batches,`,
+		"-only many,w9":             `unknown name "w9", choose from batches,`,
 		"-systems kafka":            `unknown name "kafka", choose from queen,`,
 		"-systems pgmq":             "-pgmq",
 		"-systems queen-b":          "-b-queen",
@@ -40,14 +40,15 @@ func TestInvalidFlagsAreNamed(t *testing.T) {
 		"-b-env =1":                 "NAME=VALUE",
 		"-table keys":               `unknown name "keys", choose from queues,`,
 		"-before HEAD -b-queen .":   "either -before or -b-queen",
-		"-groups 2":                 "from 0 to 1",
+		"-groups 101":               "from 0 to 100",
+		"-client-ids=false":         "always sent",
 		"-bytes 63":                 "from 64 to",
 		"many":                      "-only",
 	} {
 		_, err := parseOptions(strings.Fields(args), io.Discard)
 		require.ErrorContains(t, err, want, args)
 	}
-	parse(t, "-rounds 1 -warmup 0 -divide-partitions 100 -env NAME= -only Many,few, -groups 1 -bytes 64")
+	parse(t, "-rounds 1 -warmup 0 -divide-partitions 100 -env NAME= -only Many,few, -groups 100 -bytes 64")
 }
 
 func planned(o options) string {
@@ -67,6 +68,25 @@ func TestPlan(t *testing.T) {
 	require.Equal(t, "few/queen few/queen-b", planned(parse(t, "-systems queen -before HEAD -only few -rounds 1")))
 	require.Equal(t, "kv/queen kv-batches/queen", planned(parse(t, "-table kv -rounds 1")))
 	require.Equal(t, "insert/queen send/queen", planned(parse(t, "-table kv -only send -rounds 1")), "a row brings its baseline")
+}
+
+func TestNamesAndFlagsOfEarlierReleases(t *testing.T) {
+	t.Setenv("QUEEN_HOTLIST", "0")
+	t.Setenv("PG_URL", "other")
+	for _, r := range parse(t, "-list").rows {
+		require.NotContains(t, formerRows, r.name)
+	}
+	for name := range formerRows {
+		require.NotEmpty(t, parse(t, "-only "+name).rows)
+	}
+	o := parse(t, "-table broker -only w4,dedup -rounds 1 -history 500 -w4-partitions 200 -client-ids -broker a -b-broker b")
+	require.Equal(t, "spread/queen spread/queen-b pushes/queen pushes/queen-b dedup/queen dedup/queen-b", planned(o))
+	require.Contains(t, o.env, "QUEEN_HOTLIST=0")
+	require.NotContains(t, o.env, "PG_URL=other")
+	require.Empty(t, parse(t, "").env)
+	require.Equal(t, 200, o.rows[0].load.Partitions)
+	require.Equal(t, 500, o.rows[2].load.Stored)
+	require.Equal(t, []string{"A=1", "B=x=1,y=2"}, parse(t, "-b-env A=1,B=x=1,y=2").envB)
 }
 
 func TestQuickChangesOnlyDefaults(t *testing.T) {
@@ -103,9 +123,9 @@ func TestEveryRowRuns(t *testing.T) {
 	t.Setenv("GOWORK", "") // unlike this module, the services are built in the workspace
 	dir := t.TempDir()
 	require.NoError(t, system.BuildQueen(t.Context(), ".", dir))
-	sys, err := system.Queen(dir, nil, t.Logf)
+	sys, err := system.Queen(dir, "", nil, t.Logf)
 	require.NoError(t, err)
-	o := parse(t, "-list -systems queen -rounds 1 -warmup 0 -long-duration 3s -divide-partitions 100")
+	o := parse(t, "-list -systems queen -rounds 1 -warmup 0 -long-duration 3s -divide-partitions 100 -groups 2")
 	for _, s := range o.plan() {
 		t.Run(s.Row, func(t *testing.T) {
 			o.duration = 3 * (time.Second + s.Load.Delay)

@@ -102,12 +102,15 @@ func provide(ctx context.Context, o options, r *report) (map[string]system.Syste
 			return nil, err
 		}
 	}
-	if o.queen == "" && (slices.Contains(o.systems, queen) || o.queenB == "" && len(o.envB) > 0) {
+	if o.queen == "" && (slices.Contains(o.systems, queen) || o.queenB == "" && slices.Contains(o.systems, queenB)) {
 		progress("building Queen")
 		o.queen = filepath.Join(bin, "compare-queen")
 		if err := system.BuildQueen(ctx, ".", o.queen); err != nil {
 			return nil, err
 		}
+	}
+	if o.queenB == "" {
+		o.queenB, o.brokerB = o.queen, cmp.Or(o.brokerB, o.broker)
 	}
 	peers := system.Installer{Dir: filepath.Join(bin, "peers"), Logf: progress}
 	systems := map[string]system.System{}
@@ -116,9 +119,9 @@ func provide(ctx context.Context, o options, r *report) (map[string]system.Syste
 		var invalid, unavailable error
 		switch name {
 		case queen:
-			systems[name], invalid = system.Queen(o.queen, o.env, progress)
+			systems[name], invalid = system.Queen(o.queen, o.broker, o.env, progress)
 		case queenB:
-			systems[name], invalid = system.Queen(cmp.Or(o.queenB, o.queen), slices.Concat(o.env, o.envB), progress)
+			systems[name], invalid = system.Queen(o.queenB, o.brokerB, slices.Concat(o.env, o.envB), progress)
 		case river:
 			systems[name] = system.River()
 		case pgmq:

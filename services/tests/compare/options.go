@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -22,10 +23,11 @@ type options struct {
 	rounds, divisor        int
 	warmup, duration, long time.Duration
 
-	queen, queenB string   // directories of binaries
-	before        string   // the commit from which queenB is built
-	env, envB     []string // NAME=VALUE
-	pgmq, json    string   // files
+	queen, queenB   string   // directories of binaries
+	broker, brokerB string   // binaries that replace the brokers in those directories
+	before          string   // the commit from which queenB is built
+	env, envB       []string // NAME=VALUE
+	pgmq, json      string   // files
 }
 
 // errUsage means that the flag package has already printed the problem.
@@ -47,12 +49,14 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	flags.IntVar(&o.divisor, "divide-partitions", 1, "divide counts of 10,000 and more partitions or stored items by this `number`, for a quick trial")
 	flags.StringVar(&o.queen, "queen", "", "`directory` with Queen's broker, maintainer and sweeper (default: build the working tree)")
 	flags.StringVar(&o.queenB, "b-queen", "", "`directory` with the binaries of a second Queen, "+queenB+", which alternates with the first")
+	flags.StringVar(&o.broker, "broker", "", "`path` of a binary that replaces Queen's broker")
+	flags.StringVar(&o.brokerB, "b-broker", "", "`path` of a binary that replaces the broker of "+queenB+", which it adds")
 	flags.StringVar(&o.before, "before", "", "`commit` to build and run as "+queenB)
 	flags.Func("env", "`NAME=VALUE` for the services of both Queens; may be repeated", addVariable(&o.env))
 	flags.Func("b-env", "`NAME=VALUE` for "+queenB+" only, which it adds if there is no -b-queen; may be repeated", addVariable(&o.envB))
 	flags.StringVar(&o.pgmq, "pgmq", "", "the SQL `file` that installs pgmq; without it pgmq is not measured")
 	flags.StringVar(&o.json, "json", ".bin/compare.json", "`file` for all measurements; empty for none")
-	custom := customFlags(flags)
+	custom, resize := customFlags(flags), formerFlags(flags)
 	if err := flags.Parse(args); err != nil {
 		return o, errors.Join(errUsage, err)
 	}
@@ -80,25 +84,33 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	case o.divisor < 1 || o.divisor > maxDivisor:
 		return o, fmt.Errorf("-divide-partitions must be from 1 to %d", maxDivisor)
 	}
-	if err := o.selectRows(allRows(o.divisor, custom()), *table, *only); err != nil {
+	if *table != "" && *table != tables[0].name {
+		o.env = append(inherited(), o.env...)
+	}
+	if err := o.selectRows(resize(allRows(o.divisor, custom())), *table, *only); err != nil {
 		return o, err
 	}
 	return o, o.selectSystems(*systems)
 }
+
+// nextVariable matches a comma that starts another variable, and not one inside a value.
+var nextVariable = regexp.MustCompile(`,([A-Z][A-Z0-9_]*=)`)
 
 func addVariable(env *[]string) func(string) error {
 	return func(setting string) error {
 		if name, _, ok := strings.Cut(setting, "="); !ok || name == "" {
 			return errors.New("want NAME=VALUE")
 		}
-		*env = append(*env, setting)
+		*env = append(*env, strings.Split(nextVariable.ReplaceAllString(setting, "\x00$1"), "\x00")...)
 		return nil
 	}
 }
 
-// parseNames splits a comma-separated list, and rejects names that are not allowed.
-func parseNames(flag, list string, allowed []string) ([]string, error) {
-	names := strings.Fields(strings.ToLower(strings.ReplaceAll(list, ",", " ")))
+// parseNames splits a comma-separated list, replaces aliases, and rejects names that are not allowed.
+func parseNames(flag, list string, allowed []string, aliases map[string]string) (names []string, err error) {
+	for name := range strings.FieldsSeq(strings.ToLower(strings.ReplaceAll(list, ",", " "))) {
+		names = append(names, strings.Fields(cmp.Or(aliases[name], name))...)
+	}
 	for _, name := range names {
 		if !slices.Contains(allowed, name) {
 			return nil, fmt.Errorf("%s: unknown name %q, choose from %s", flag, name, strings.Join(allowed, ", "))
@@ -120,7 +132,7 @@ func (o *options) selectRows(rows []row, table, list string) error {
 	for i, r := range rows {
 		allowed[i] = r.name
 	}
-	names, err := parseNames("-only", list, allowed)
+	names, err := parseNames("-only", list, allowed, formerRows)
 	for _, r := range rows {
 		if slices.Contains(names, r.name) {
 			names = append(names, r.baseline)
@@ -139,14 +151,14 @@ func (o *options) selectRows(rows []row, table, list string) error {
 }
 
 func (o *options) selectSystems(list string) error {
-	names, err := parseNames("-systems", list, systemNames)
+	names, err := parseNames("-systems", list, systemNames, nil)
 	if err != nil {
 		return err
 	}
-	second := o.before != "" || o.queenB != "" || len(o.envB) > 0
+	second := o.before != "" || o.queenB != "" || o.brokerB != "" || len(o.envB) > 0
 	switch {
 	case slices.Contains(names, queenB) && !second:
-		return errors.New("-systems: " + queenB + " needs -before, -b-queen or -b-env")
+		return errors.New("-systems: " + queenB + " needs -before, -b-queen, -b-broker or -b-env")
 	case slices.Contains(names, pgmq) && o.pgmq == "":
 		return errors.New("-systems: " + pgmq + " needs its SQL file in -pgmq")
 	}

@@ -60,8 +60,9 @@ type queenStack struct {
 }
 
 // Queen returns the Queen whose binaries are in dir, named like broker or like queen-broker. The
-// services get the variables in env, and none from the driver's environment.
-func Queen(dir string, env []string, logf func(format string, args ...any)) (System, error) {
+// services get the variables in env, and none from the driver's environment. otherBroker is empty
+// or the path of a binary that replaces the broker.
+func Queen(dir, otherBroker string, env []string, logf func(format string, args ...any)) (System, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return System{}, err
@@ -77,7 +78,12 @@ func Queen(dir string, env []string, logf func(format string, args ...any)) (Sys
 		}
 		s.binaries[name] = path
 	}
-	return System{Ordered: true, start: s.start}, nil
+	if otherBroker != "" {
+		if otherBroker, err = exec.LookPath(otherBroker); err == nil {
+			s.binaries[broker], err = filepath.Abs(otherBroker)
+		}
+	}
+	return System{Ordered: true, start: s.start}, err
 }
 
 func (s queenStack) start(ctx context.Context, in *Instance) (workload.Queue, error) {

@@ -16,7 +16,7 @@ import (
 
 const (
 	partitionPrefix = "p-"
-	popPath         = "/api/v1/pop/queue/" + queueName + "?consumerGroup=" + groupName + "&wait=true&timeout=5000"
+	popPath         = "/api/v1/pop/queue/" + queueName + "?wait=true&timeout=5000"
 
 	completed = `"status":"completed"`
 	failed    = `"status":"failed"`
@@ -145,20 +145,25 @@ func (p *queenProducer) push(ctx context.Context, payloads [][]byte, partition f
 	return expectAll(p.response.Bytes(), "status", p.client.status, len(payloads))
 }
 
-func (q *queenClient) Consumer(context.Context, int) (workload.Consumer, error) {
+func (q *queenClient) Consumer(_ context.Context, i int) (workload.Consumer, error) {
+	c := q.consumer(q.load.PopBatch, q.load.PopPartitions)
 	if q.load.Autopilot {
-		return &queenConsumer{client: q, path: popPath + "&autopilot=true", outcome: completed}, nil
+		c.path = popPath + "&autopilot=true"
 	}
-	return q.consumer(q.load.PopBatch, q.load.PopPartitions), nil
+	if group := q.load.GroupOf(i); group > 0 {
+		c.group += strconv.Itoa(group)
+	}
+	return c, nil
 }
 
 func (q *queenClient) consumer(batch, partitions int) *queenConsumer {
-	return &queenConsumer{client: q, path: fmt.Sprintf("%s&batch=%d&partitions=%d", popPath, batch, partitions), outcome: completed}
+	return &queenConsumer{client: q, path: fmt.Sprintf("%s&batch=%d&partitions=%d", popPath, batch, partitions), group: groupName, outcome: completed}
 }
 
 type queenConsumer struct {
 	client   *queenClient
 	path     string
+	group    string
 	outcome  string // the members that tell what became of each message
 	response bytes.Buffer
 	payloads [][]byte
@@ -166,13 +171,13 @@ type queenConsumer struct {
 }
 
 func (c *queenConsumer) Receive(ctx context.Context) ([][]byte, error) {
-	if err := c.client.call(ctx, http.MethodGet, c.path, nil, &c.response); err != nil {
+	if err := c.client.call(ctx, http.MethodGet, c.path+"&consumerGroup="+c.group, nil, &c.response); err != nil {
 		return nil, err
 	}
 	c.payloads = c.payloads[:0]
 	response := c.response.String()
 	lease := gjson.Get(response, "leaseId").Raw
-	b := append(c.ack[:0], `{"consumerGroup":"`+groupName+`","acknowledgments":[`...)
+	b := append(c.ack[:0], `{"consumerGroup":"`+c.group+`","acknowledgments":[`...)
 	gjson.Get(response, "messages").ForEach(func(_, message gjson.Result) bool {
 		b = append(append(b, '{'), c.outcome...)
 		b = append(append(b, `,"leaseId":`...), lease...)
@@ -198,7 +203,7 @@ func (c *queenConsumer) Ack(ctx context.Context) error {
 		return c.send(ctx, "/api/v1/ack/batch", c.ack, len(c.payloads))
 	}
 	for _, ack := range gjson.GetBytes(c.ack, "acknowledgments").Array() {
-		if err := c.send(ctx, "/api/v1/ack", []byte(`{"consumerGroup":"`+groupName+`",`+ack.Raw[1:]), 1); err != nil {
+		if err := c.send(ctx, "/api/v1/ack", []byte(`{"consumerGroup":"`+c.group+`",`+ack.Raw[1:]), 1); err != nil {
 			return err
 		}
 	}

@@ -24,6 +24,7 @@ type Load struct {
 
 	// Only Queen uses the remaining fields.
 	Brokers       int  `json:"brokers"`
+	Groups        int  `json:"groups,omitempty"`     // consumer groups, if more than one; each has a share of Consumers
 	PopPartitions int  `json:"pop_partitions"`       // most partitions per pop
 	Autopilot     bool `json:"autopilot,omitempty"`  // the broker chooses PopBatch and PopPartitions
 	Old           bool `json:"old,omitempty"`        // each partition is written and consumed before the run
@@ -37,6 +38,14 @@ type Load struct {
 	Delay   time.Duration `json:"delay_ns,omitempty"` // a wait that the feature asks for, which is not latency
 	Route   string        `json:"route,omitempty"`    // the path that the feature reads
 }
+
+// GroupOf returns the number of the group to which a consumer belongs.
+func (l Load) GroupOf(consumer int) int { return consumer % l.groups() }
+
+func (l Load) groups() int { return max(l.Groups, 1) }
+
+// checked returns the number under which the checker follows a partition for one group.
+func (l Load) checked(partition, group int) int { return partition*l.groups() + group }
 
 // perPartition returns the number of messages that a push has for each of its partitions.
 func (l Load) perPartition() int {

@@ -65,9 +65,10 @@ type Period struct {
 // running is the state of a run in progress.
 type running struct {
 	Run
-	began   time.Time
-	checker *verify.Checker
-	pushes  atomic.Int64
+	began    time.Time
+	checker  *verify.Checker
+	pushes   atomic.Int64
+	starting sync.Mutex // gives a push the same sequences in every group
 
 	mu           sync.Mutex              // protects the fields below
 	latency      *hdrhistogram.Histogram // microseconds
@@ -88,14 +89,14 @@ func (run Run) Measure(ctx context.Context) (Result, error) {
 		return Result{}, err
 	}
 	r := &running{
-		Run: run, began: time.Now(), checker: verify.NewChecker(run.Load.Partitions, run.Load.perPartition()),
+		Run: run, began: time.Now(), checker: verify.NewChecker(run.Load.Partitions*run.Load.groups(), run.Load.perPartition()),
 		latency: hdrhistogram.New(1, time.Hour.Microseconds(), 3),
 	}
 	clients, stop := context.WithCancel(ctx)
 	defer stop()
 	var producing, consuming sync.WaitGroup
-	for _, c := range consumers {
-		consuming.Go(func() { r.consume(clients, c) })
+	for i, c := range consumers {
+		consuming.Go(func() { r.consume(clients, c, run.Load.GroupOf(i)) })
 	}
 	for _, p := range producers {
 		producing.Go(func() { r.produce(clients, p) })
@@ -154,7 +155,7 @@ type sample struct {
 
 func (r *running) sampleAt(ctx context.Context, at time.Duration) (s sample, err error) {
 	sleep(ctx, at-r.elapsed())
-	s.at, s.delivered = r.elapsed(), r.checker.Counts().Delivered
+	s.at, s.delivered = r.elapsed(), r.checker.Counts().Delivered/int64(r.Load.groups())
 	s.Sample, err = r.Servers.Sample(ctx)
 	return s, err
 }
@@ -220,7 +221,7 @@ func (r *running) produce(ctx context.Context, p Producer) {
 	each := r.Load.perPartition()
 	firsts := make([]verify.Message, r.Load.Batch/each) // of each partition of a push
 	for end := r.Warmup + r.Duration; ctx.Err() == nil && r.elapsed() < end; {
-		if r.checker.Counts().Missing >= int64(r.Load.Backlog) {
+		if r.checker.Counts().Missing >= int64(r.Load.Backlog*r.Load.groups()) {
 			sleep(ctx, time.Millisecond)
 			continue
 		}
@@ -231,7 +232,7 @@ func (r *running) produce(ctx context.Context, p Producer) {
 		}
 		for i := range firsts {
 			partition := (n*len(firsts) + i) % r.Load.Partitions
-			firsts[i] = verify.Message{Partition: partition, Sequence: r.checker.Start(partition), SentAt: int64(sent + r.Load.Delay)}
+			firsts[i] = verify.Message{Partition: partition, Sequence: r.start(partition), SentAt: int64(sent + r.Load.Delay)}
 		}
 		for i := range payloads {
 			m := firsts[i/each]
@@ -246,15 +247,27 @@ func (r *running) produce(ctx context.Context, p Producer) {
 			continue
 		}
 		if r.Load.Consumers == 0 {
-			r.record(payloads)
+			r.record(payloads, 0)
 		}
 		for _, m := range firsts {
-			r.checker.Accept(m.Partition, m.Sequence)
+			for group := range r.Load.groups() {
+				r.checker.Accept(r.Load.checked(m.Partition, group), m.Sequence)
+			}
 		}
 	}
 }
 
-func (r *running) consume(ctx context.Context, c Consumer) {
+// start reserves the sequences of a push, and returns the first.
+func (r *running) start(partition int) (first int64) {
+	r.starting.Lock()
+	defer r.starting.Unlock()
+	for group := range r.Load.groups() {
+		first = r.checker.Start(r.Load.checked(partition, group))
+	}
+	return first
+}
+
+func (r *running) consume(ctx context.Context, c Consumer, group int) {
 	for ctx.Err() == nil {
 		payloads, err := c.Receive(ctx)
 		if err != nil {
@@ -263,14 +276,14 @@ func (r *running) consume(ctx context.Context, c Consumer) {
 		if len(payloads) == 0 {
 			continue
 		}
-		r.record(payloads)
+		r.record(payloads, group)
 		if err := c.Ack(ctx); err != nil {
 			r.failed(ctx, "ack", err)
 		}
 	}
 }
 
-func (r *running) record(payloads [][]byte) {
+func (r *running) record(payloads [][]byte, group int) {
 	arrived := r.elapsed()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -280,6 +293,7 @@ func (r *running) record(payloads [][]byte) {
 			r.corrupt = err
 			continue
 		}
+		m.Partition = r.Load.checked(m.Partition, group)
 		if sent := time.Duration(m.SentAt); r.checker.Receive(m) && sent >= r.Warmup {
 			_ = r.latency.RecordValue(min(arrived-sent, time.Hour).Microseconds()) // within its range
 		}
