@@ -212,6 +212,13 @@ linters:
             - {pkg: github.com/queenmq/queen/services/broker, desc: "services meet only in the database"}
             - {pkg: github.com/queenmq/queen/services/maintainer, desc: "services meet only in the database"}
             - {pkg: github.com/queenmq/queen/services/tests, desc: "product code never imports tests"}
+        shared:
+          list-mode: lax
+          files: ["**/services/internal/**"]
+          deny:
+            - {pkg: github.com/queenmq/queen/services, desc: "shared code imports no service"}
+          allow:
+            - github.com/queenmq/queen/services/internal
         # The suite writes its expected JSON by hand, so that a wrong type cannot hide itself.
         tests:
           list-mode: lax

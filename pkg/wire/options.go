@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// OptionType is the type of a queue option, as queen.queue_option_list_v1 names it.
+// OptionType is the type of a queue option, as queen.queue_option_table_v1 names it.
 type OptionType string
 
 // The types of queue options.
