@@ -418,8 +418,8 @@ func TestDetailsListABoundedNumberOfPartitions(t *testing.T) {
 	const shown = 10_000
 	b := setup(t)
 	b.configure("q", `{}`, false)
-	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset)
-		SELECT q.id, lpad(n::text, 6, '0'), 0 FROM queen.queues AS q, generate_series(1, $1::int) AS n`, shown)
+	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset, oldest_live_at)
+		SELECT q.id, lpad(n::text, 6, '0'), 0, now() FROM queen.queues AS q, generate_series(1, $1::int) AS n`, shown)
 	tenant := store.DefaultTenant()
 	details := map[string]func() (store.RawJSON, error){
 		"detail": func() (store.RawJSON, error) { return b.store.GetQueue(t.Context(), tenant, "q") },
@@ -431,7 +431,7 @@ func TestDetailsListABoundedNumberOfPartitions(t *testing.T) {
 		require.Len(t, doc["partitions"], shown, name)
 		require.NotContains(t, doc, "partitionsTruncated", name)
 	}
-	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset) SELECT q.id, '000000', 6 FROM queen.queues AS q`)
+	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset, oldest_live_at) SELECT q.id, '000000', 6, now() FROM queen.queues AS q`)
 	for name, detail := range details {
 		doc := read[document](t)(detail())
 		require.Len(t, doc["partitions"], shown, name)
