@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Error reports a malformed request. Text is sent to the client. Status is always 400.
+// Error reports a malformed request. Text is sent to the client. The readers set Status to 400.
 type Error struct {
 	Status int
 	Text   string

@@ -126,6 +126,7 @@ func TestStreamRequestsRejectBadInput(t *testing.T) {
 	s := newStream(t, harness.Shared(t), 1)
 	ids := `{"query_id":"` + s.id + `","partition_id":"` + s.partitionID + `",`
 	op := func(rest string) string { return ids + `"state_ops":[{"type":"upsert",` + rest + `}]}` }
+	require.Contains(t, s.b.Post(t, queriesPath, `{"name":"n","zzz":"q"}`).Header.Get("Queen-Warning"), "zzz", "a rejection also warns")
 	for _, c := range []struct{ path, body, want string }{
 		{queriesPath, `{"source_queue":"q","config_hash":"h"}`, "name is required"},
 		{queriesPath, `{"name":"n","source_queue":"","config_hash":"h"}`, "source_queue is required"},

@@ -61,7 +61,7 @@ func (c *Exchange) inRouteFormat(err error) error {
 	}
 	switch path := c.Path(); {
 	case strings.HasPrefix(path, EphemeralPath):
-		return &wire.EphemeralError{Code: wire.CodeEphemeralUnavailable, Text: rejection.Detail}
+		return &wire.EphemeralError{Code: wire.CodeEphemeralUnavailable, Text: rejection.Detail, Cause: err}
 	case strings.HasPrefix(path, "/api/v1/kv"), strings.HasPrefix(path, "/api/v1/resources/kv"):
 		rejection.Code = quota.CodeKVUnavailable
 	case strings.HasPrefix(path, "/api/v1/timers"):

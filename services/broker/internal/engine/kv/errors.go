@@ -18,7 +18,7 @@ const (
 	codeError         = "kv_error"
 )
 
-// retryAfter is the Retry-After of a call that found the database busy or unavailable.
+// retryAfter is the delay before the retry of a call that found the database busy or unavailable.
 const retryAfter = time.Second
 
 // codeCanceled is the SQLSTATE of a statement timeout.

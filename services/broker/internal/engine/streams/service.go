@@ -74,7 +74,8 @@ type Deps struct {
 	Meter     metric.Meter
 }
 
-// Service serves stream queries. It is safe for concurrent use.
+// Service serves stream queries. It is safe for concurrent use. A method must not read its request after
+// it returns, because the next request reuses the buffer.
 type Service struct {
 	Deps
 	cfg     Config

@@ -51,7 +51,7 @@ const (
 	reasonMissing    = "timers_result_missing"
 )
 
-// retryAfter is the Retry-After of a call that found the database busy or unavailable.
+// retryAfter is the delay before the retry of a call that found the database busy or unavailable.
 const retryAfter = time.Second
 
 // procedurePrefix starts the texts of the errors that the timer procedures raise.

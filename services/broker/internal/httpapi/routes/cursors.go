@@ -60,7 +60,7 @@ func (a *api) onPartition(c *httpapi.Exchange, at admin.Scope) (err error) {
 	if slash < 0 || action == nil {
 		return httpapi.ErrNoRoute
 	}
-	if at.Partition, err = unescape(path[:slash], wire.KindPartition); err != nil {
+	if at.Partition, err = decodeName(path[:slash], wire.KindPartition); err != nil {
 		return err
 	}
 	if at.Partition == "" && path[slash+1:] != "seek" { // it would mean the whole group; a seek gets 404

@@ -10,7 +10,11 @@ import (
 
 // name decodes and checks a name in the path.
 func name(c *httpapi.Exchange, param, kind string) (string, error) {
-	decoded, err := unescape(c.Param(param), kind)
+	return decodeName(c.Param(param), kind)
+}
+
+func decodeName(raw, kind string) (string, error) {
+	decoded, err := unescape(raw, kind)
 	if err != nil {
 		return "", err
 	}

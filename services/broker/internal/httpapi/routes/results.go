@@ -19,7 +19,7 @@ func (a *api) lookup(c *httpapi.Exchange, verb string, call admin.Procedure) err
 	return c.Result(a.Admin.Read(c.Ctx(), verb, admin.ErrNotFound, call))
 }
 
-// extended returns the JSON object doc with the members of the struct more appended.
+// extended returns the JSON object doc with the members of more appended.
 func extended(doc store.RawJSON, more any) store.RawJSON {
 	members, err := json.Marshal(more)
 	if err != nil || len(members) < 2 { // strings and booleans always encode

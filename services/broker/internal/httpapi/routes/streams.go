@@ -31,11 +31,14 @@ func (a *api) addStreamRoutes() {
 
 // registerStreamQuery handles POST /streams/v1/queries.
 func (a *api) registerStreamQuery(c *httpapi.Exchange) error {
-	q, err := parse(c, wire.ReadStreamQuery)
+	q, err := parseStrict(c, func(body []byte) (wire.StreamQuery, error) {
+		q, warnings, err := wire.ReadStreamQuery(body)
+		c.Warn(warnings) // also with an error, because a missing member may be a misspelled one
+		return q, err
+	})
 	if err != nil {
 		return rejectStreamRequest(c, err, streamRejection{})
 	}
-	c.ReleaseBody()
 	resp, err := a.Streams.Register(c.Ctx(), c.Call.Tenant, q)
 	if err == nil {
 		q.Reset = resp.Reset != nil && *resp.Reset // the same hash keeps the state, whatever the request says
