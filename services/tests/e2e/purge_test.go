@@ -120,6 +120,13 @@ func largeShapes() map[string]struct{ partitions, each int } {
 	}
 }
 
+// parallelUnlessLong lets the full sizes run alone. Beside each other, a request outlasts the client's timeout.
+func parallelUnlessLong(t *testing.T) {
+	if !longtest.Enabled() {
+		t.Parallel()
+	}
+}
+
 // largeBroker keeps the full sizes out of the shared database.
 func largeBroker(t *testing.T) (*harness.Broker, string) {
 	t.Helper()
@@ -161,10 +168,10 @@ func besidePushes(t *testing.T, b *harness.Broker, queue string, work func()) (p
 }
 
 func TestSeekAndPurgeOfALargeQueue(t *testing.T) {
-	t.Parallel()
+	parallelUnlessLong(t)
 	for name, shape := range largeShapes() {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			parallelUnlessLong(t)
 			b, q := largeBroker(t)
 			total := shape.partitions * shape.each
 			fillInSQL(t, b, q, shape.partitions, shape.each, shape.each)

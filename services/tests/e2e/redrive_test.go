@@ -160,11 +160,11 @@ func TestConcurrentAndAbandonedRedrivesReplayEachMessageOnce(t *testing.T) {
 }
 
 func TestRedriveOfALargeQueue(t *testing.T) {
-	t.Parallel()
+	parallelUnlessLong(t)
 	const limit = 60_000 // more than one plan, and well within the client's timeout
 	for name, shape := range largeShapes() {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			parallelUnlessLong(t)
 			b, q := largeBroker(t)
 			total := shape.partitions * shape.each
 			fillInSQL(t, b, q, shape.partitions, 0, shape.each)
