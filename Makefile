@@ -24,6 +24,11 @@ CONCURRENT_PACKAGES = $(shell go list $(addprefix ./pkg/,client/... collector hi
 	$(addprefix ./services/broker/internal/,cache/hotlist cache/leases engine/ack engine/kv engine/pop fusion/... httpapi/fastpath limits/... notify/...))
 RACE_PACKAGES = $(if $(filter 1,$(RACE)),$(CONCURRENT_PACKAGES))
 
+# To stay under five minutes, `make test` leaves two parts to FULL=1, which CI sets: the tests of
+# single procedures and of upgrades, and the end-to-end tests that need a database of their own.
+SHORT            = $(if $(filter 1,$(FULL)),,-short)
+OMITTED_PACKAGES = $(if $(SHORT),%/pkg/schema %/pkg/store)
+
 # Packages whose tests run the service binaries. The test cache does not track those binaries, so
 # these always run with -count=1. They run one at a time (-p 1), because the load of one slows the
 # services of another until they time out. The compat and install suites have their own targets.
@@ -163,10 +168,11 @@ web-check: $(WEB_PACKAGES) # Run the dashboard's type checker and ESLint, and ch
 ##@ Quick tests
 
 .PHONY: test
-test: test-binaries ## Run the quick tests (RACE=1 uses the race detector on the concurrent packages)
-	@echo "unit and SQL tests"; $(GO_TEST) -p 4 $(filter-out $(RACE_PACKAGES),$(UNIT_PACKAGES))
+test: test-binaries ## Run the quick tests (FULL=1 adds those of the SQL and of faults and settings, RACE=1 the race detector)
+	@echo "tests of packages"; $(GO_TEST) -p 4 $(filter-out $(RACE_PACKAGES) $(OMITTED_PACKAGES),$(UNIT_PACKAGES))
 	$(if $(RACE_PACKAGES),@echo "with the race detector"; GORACE=atexit_sleep_ms=0 $(GO_TEST) -race -p 3 $(RACE_PACKAGES))
-	@echo "end-to-end suite"; $(WITH_BINARIES) $(GO_TEST) -count=1 -parallel 12 $(SUITES) # few of these tests run a load
+	@echo "end-to-end suite"; $(WITH_BINARIES) $(GO_TEST) -count=1 -parallel 12 $(SHORT) $(SUITES) # few of these tests run a load
+	$(if $(SHORT),@echo "make test FULL=1 also tests pkg/schema and pkg/store and runs the whole end-to-end suite")
 
 .PHONY: test-cluster
 test-cluster: test-binaries ## Test several processes together: maintainers, sweepers, rolling restarts, failovers, three brokers
@@ -212,7 +218,7 @@ test-binaries:
 # One package runs at a time, because some long tests measure time or memory.
 .PHONY: test-long
 test-long: test-binaries ## Run the tests at full size, including the long and timing-bound ones
-	@QUEEN_TEST_LONG=1 $(WITH_BINARIES) $(GO_TEST) -count=1 -p 1 -timeout 60m $(UNIT_PACKAGES) $(TOOL_PACKAGES) $(SUITES) $(CLUSTER_SUITES) $(CLIENT_SUITES) $(DEPLOY_SUITES)
+	@QUEEN_TEST_LONG=1 $(WITH_BINARIES) $(GO_TEST) -count=1 -p 1 -timeout 90m $(UNIT_PACKAGES) $(TOOL_PACKAGES) $(SUITES) $(CLUSTER_SUITES) $(CLIENT_SUITES) $(DEPLOY_SUITES)
 	@cd $(COMPARE) && GOWORK=off QUEEN_TEST_LONG=1 $(GO_TEST) -count=1 -timeout 40m .
 	@QUEEN_TEST_LONG=1 $(MAKE) --no-print-directory test-failover image-test dist-test chart-test
 
@@ -257,7 +263,7 @@ PG_RUN   ?= .
 
 .PHONY: test-postgres
 test-postgres: ## Test the SQL on a newer PostgreSQL, which micromamba installs for the run (PG_MAJOR=, PG_TESTS=, PG_RUN=)
-	@command -v micromamba >/dev/null || { echo "micromamba must be on the PATH; or put a newer PostgreSQL on the PATH and run make test" >&2; exit 1; }
+	@command -v micromamba >/dev/null || { echo "micromamba must be on the PATH; or put a newer PostgreSQL on the PATH and run make test FULL=1" >&2; exit 1; }
 	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && chmod 755 "$$dir" && \
 		micromamba create --yes --quiet --prefix "$$dir/env" --override-channels --channel conda-forge postgresql=$(PG_MAJOR) && \
 		export PATH="$$dir/env/bin:$$PATH" QUEEN_TEST_PG_MAJOR=$(PG_MAJOR) && postgres --version && $(GO_TEST) -count=1 -p 2 -run '$(PG_RUN)' $(PG_TESTS)

@@ -156,6 +156,7 @@ func (s *Installation) database(t testing.TB, setup Setup) *Database {
 		return setup.Database
 	}
 	if setup.Server {
+		skipIfShort(t)
 		var err error
 		folder := "postgres-" + strconv.FormatInt(time.Now().UnixNano(), 36)
 		s.Server, err = current.startSeeded(t.Context(), folder, cmp.Or(setup.MaxConnections, connectionsOfOneTest))
@@ -191,6 +192,7 @@ func NewDatabase(t testing.TB) *Database {
 
 func newDatabase(t testing.TB, create func(context.Context, *postgres) (*Database, error)) *Database {
 	t.Helper()
+	skipIfShort(t)
 	pg, err := current.postgres()
 	require.NoError(t, err)
 	db, err := create(t.Context(), pg)

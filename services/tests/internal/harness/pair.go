@@ -54,6 +54,7 @@ type Node struct {
 // StartPair runs a primary with the schema and its standby until the test ends.
 func StartPair(t testing.TB, replication Replication) *Pair {
 	t.Helper()
+	skipIfShort(t)
 	p := &Pair{First: newNode(t, replication), Second: newNode(t, replication)}
 	p.First.other, p.Second.other = p.Second, p.First
 	seed, err := current.seed()

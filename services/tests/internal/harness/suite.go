@@ -103,6 +103,14 @@ func Main(m *testing.M) int {
 	return code
 }
 
+// skipIfShort limits go test -short to the shared installation. The other tests take most of a suite's time.
+func skipIfShort(t testing.TB) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("needs a database of its own: run make test FULL=1")
+	}
+}
+
 func flagGiven(name string) bool {
 	given := false
 	flag.Visit(func(f *flag.Flag) { given = given || f.Name == name })
