@@ -59,7 +59,6 @@ func operation(ops, fields []string, plausible map[string][]string) *rapid.Gener
 func fuzzed(t *testing.T, op *rapid.Generator[json.RawMessage], states []string, call func(ctx context.Context, conn *pgx.Conn, ops string, flag bool) (int, error)) {
 	t.Helper()
 	b := setup(t)
-	answered := 0
 	rapid.Check(t, func(r *rapid.T) {
 		ops := rapid.SliceOfN(op, 0, 4).Draw(r, "ops")
 		text, err := json.Marshal(ops)
@@ -74,7 +73,6 @@ func fuzzed(t *testing.T, op *rapid.Generator[json.RawMessage], states []string,
 		var pg *pgconn.PgError
 		switch {
 		case err == nil:
-			answered++
 			require.Equal(r, len(ops), n, "%s", text)
 		case errors.As(err, &pg):
 			require.True(r, slices.Contains(states, pg.Code), "%s: %s for %s", pg.Code, pg.Message, text)
@@ -82,7 +80,16 @@ func fuzzed(t *testing.T, op *rapid.Generator[json.RawMessage], states []string,
 			require.NoError(r, err, "%s", text)
 		}
 	})
-	require.Positive(t, answered, "some of it must be admitted")
+	// A few random calls may all be invalid, so fixed seeds show that the generator makes valid ones.
+	for seed := range 2000 {
+		if b.db.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
+			_, err := call(ctx, conn, "["+string(op.Example(seed))+"]", false)
+			return err
+		}) == nil {
+			return
+		}
+	}
+	t.Fatal("no generated operation is accepted")
 }
 
 func TestKVFuzz(t *testing.T) {
