@@ -55,7 +55,7 @@ func Documented(t *testing.T, file string, spec any) {
 // describes reports whether name refers to variable. first is the first name on the same line.
 func describes(first, name, variable string) bool {
 	if family, ok := strings.CutSuffix(name, "*"); ok {
-		return family != "QUEEN_" && strings.HasPrefix(variable, family) // that one would cover nearly all
+		return family != "QUEEN_" && strings.HasPrefix(variable, family) // QUEEN_* would match nearly every variable
 	}
 	if strings.HasPrefix(name, "_") {
 		start, ok := strings.CutSuffix(variable, name)

@@ -11,7 +11,7 @@ import (
 	"github.com/queenmq/queen/services/tests/compare/internal/system"
 )
 
-// formerRows maps the row names of earlier releases to the rows that measure the same thing.
+// formerRows maps the row names of earlier releases to the rows with the nearest load.
 var formerRows = map[string]string{
 	"w1": "busy", "w1-before": "busy", "w1s": "one-by-one", "w2": "pushes", "w2e": "unencrypted", "w4": "spread", "w4-before": "spread",
 	"three": rowThreeFew, "three-balanced": rowThreeFew, "sdk-w1": "sdk", "sdk-w4": "sdk-spread", "idle-lanes": rowMillion,
