@@ -27,7 +27,7 @@ require (
 require (
 	github.com/exaring/otelpgx v0.13.0 // indirect
 	github.com/kelseyhightower/envconfig v1.4.0 // indirect
-	github.com/queenmq/queen/sql v0.0.0-20261230082127-1ea8d0cc1373 // indirect
+	github.com/queenmq/queen/sql v0.0.0-20261230082343-21a27b9e7639 // indirect
 )
 
 require (
