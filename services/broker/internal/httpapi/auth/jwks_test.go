@@ -51,6 +51,12 @@ func (p *provider) serve(status int, body string) {
 	p.status, p.body = status, body
 }
 
+func (p *provider) fetchCount() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.fetches
+}
+
 func jwk(id string, key crypto.Signer) string {
 	return string(must(jose.JSONWebKey{KeyID: id, Key: key.Public()}.MarshalJSON()))
 }
@@ -102,7 +108,7 @@ func TestJWKSRotation(t *testing.T) {
 			_, err := present(t, a, nextToken)
 			require.EqualError(t, err, "Unknown key ID")
 		}
-		require.Equal(t, 2, p.fetches, "unknown key ids cause one fetch in a while")
+		require.Equal(t, 2, p.fetchCount(), "unknown key ids cause one fetch in a while")
 
 		p.serve(http.StatusOK, keysOf(jwk("old", old), jwk("next", next)))
 		time.Sleep(refetchInterval)
@@ -133,10 +139,10 @@ func TestFailedFetchKeepsTheKnownKeys(t *testing.T) {
 			body   string
 		}{{0, ""}, {500, keysOf()}, {302, keysOf()}, {200, "<html>"}, {200, "{}"}, {200, padded(keysOf(), MaxJWKSBytes+1)}} {
 			p.serve(bad.status, bad.body)
-			before := p.fetches
+			before := p.fetchCount()
 			time.Sleep(time.Hour)
 			synctest.Wait()
-			require.Equal(t, before+1, p.fetches)
+			require.Equal(t, before+1, p.fetchCount())
 			a.cache.Purge()
 			_, err := present(t, a, signWith(jose.EdDSA, key, "k", `{}`))
 			require.NoError(t, err, "after %d %.20s", bad.status, bad.body)
@@ -144,7 +150,7 @@ func TestFailedFetchKeepsTheKnownKeys(t *testing.T) {
 				_, err = present(t, a, signWith(jose.EdDSA, newEd25519(), id, `{}`))
 				require.EqualError(t, err, keysUnavailable, "key %q after %d %.20s", id, bad.status, bad.body)
 			}
-			require.Equal(t, before+2, p.fetches)
+			require.Equal(t, before+2, p.fetchCount())
 			_, err = present(t, a, signWith(jose.EdDSA, newEd25519(), "k", `{}`))
 			require.EqualError(t, err, "Invalid token signature")
 		}
