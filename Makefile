@@ -253,7 +253,7 @@ test-engine: ## Run the end-to-end suite with three brokers, with tokens and ten
 
 .PHONY: test-race
 test-race: ## Run every quick test with the race detector, in the service binaries too
-	QUEEN_TEST_RACE=1 go test -count=1 -race -timeout 30m $(PACKAGES)
+	QUEEN_TEST_RACE=1 go test -count=1 -race -p 1 -timeout 30m $(PACKAGES)
 
 # A newer planner may sort rows and evaluate conditions in a different order, which exposes
 # procedures that depend on that order by accident.

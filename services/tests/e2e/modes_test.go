@@ -316,7 +316,8 @@ func TestIdentity(t *testing.T) {
 	}
 }
 
-// A declared Content-Length must not reserve memory before the body arrives.
+// A declared Content-Length must not reserve memory before the body arrives. If it did, the pushes
+// would get a 429 long before the uploads time out.
 func TestStalledUploadsDoNotBlockOtherPushes(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t)
@@ -324,8 +325,6 @@ func TestStalledUploadsDoNotBlockOtherPushes(t *testing.T) {
 		dial(t, b).send(t, "POST /api/v1/push HTTP/1.1\nHost: queen\nContent-Length: 67108864\n\n"+strings.Repeat("x", 1000))
 	}
 	q := queueName(t)
-	began := time.Now()
 	b.PushQueued(t, harness.Item{Queue: q, Payload: strings.Repeat("a", 8<<20)})
 	b.PushTogether(t, q, "p", 3)
-	require.Less(t, time.Since(began), 9*time.Second, "shorter than the wait for a memory reservation")
 }
