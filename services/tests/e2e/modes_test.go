@@ -324,7 +324,9 @@ func TestStalledUploadsDoNotBlockOtherPushes(t *testing.T) {
 	for range 6 {
 		dial(t, b).send(t, "POST /api/v1/push HTTP/1.1\nHost: queen\nContent-Length: 67108864\n\n"+strings.Repeat("x", 1000))
 	}
-	q := queueName(t)
-	b.PushQueued(t, harness.Item{Queue: q, Payload: strings.Repeat("a", 8<<20)})
-	b.PushTogether(t, q, "p", 3)
+	for _, size := range []int{8 << 20, 1} { // with Post, because Push retries a 429
+		a := b.Post(t, "/api/v1/push", `{"items":[{"queue":"q","payload":"`+strings.Repeat("a", size)+`"}]}`)
+		require.Equal(t, http.StatusCreated, a.Status, a)
+		require.Contains(t, string(a.Body), `"queued"`)
+	}
 }
