@@ -268,11 +268,11 @@ test-postgres: ## Test the SQL on a newer PostgreSQL, which micromamba installs 
 		micromamba create --yes --quiet --prefix "$$dir/env" --override-channels --channel conda-forge postgresql=$(PG_MAJOR) && \
 		export PATH="$$dir/env/bin:$$PATH" QUEEN_TEST_PG_MAJOR=$(PG_MAJOR) && postgres --version && $(GO_TEST) -count=1 -p 2 -run '$(PG_RUN)' $(PG_TESTS)
 
-FUZZTIME ?= 10s
+FUZZTIME ?= 30s
 
 # go test fuzzes one function of one package at a time. A failure does not keep the others from running.
 .PHONY: fuzz
-fuzz: test-binaries ## Run every fuzz test for a short time (FUZZTIME=10s)
+fuzz: test-binaries ## Run every fuzz test for a short time (FUZZTIME=30s)
 	@found=$$(grep -rEo --include='*_test.go' --exclude-dir=node_modules '^func Fuzz[[:alnum:]_]*' $(MODULES) | sed 's|/[^/]*:func |:|' | sort -u); \
 	failed=; for f in $$found; do echo "fuzz $$f"; \
 		$(WITH_BINARIES) $(GO_TEST) -run '^$$' -fuzz "^$${f#*:}\$$" -fuzztime $(FUZZTIME) ./$${f%:*} || failed+=" $$f"; done; \
