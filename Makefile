@@ -47,6 +47,9 @@ WITH_BINARIES := QUEEN_BROKER_BIN=$(TEST_BIN)/broker QUEEN_MAINTAINER_BIN=$(TEST
 # close to what the largest suite takes on a busy machine.
 GO_TEST := go test -vet=off -timeout 20m
 
+# Few tests of the end-to-end suite run a load, so many run at once.
+TEST_SUITES = $(WITH_BINARIES) $(GO_TEST) -count=1 -parallel 12 $(SUITES)
+
 # Settings that disable an optimization. No response may depend on them.
 SWITCHES := QUEEN_HOTLIST=0 QUEEN_ACK_FUSION=0 QUEEN_ACK_REGISTRY=0 QUEEN_DEDUP_CACHE=0 QUEEN_POP_FUSION=0 QUEEN_HTTP_FAST_PATH=0 QUEEN_KV_FLIGHTS=-1
 
@@ -171,7 +174,7 @@ web-check: $(WEB_PACKAGES) # Run the dashboard's type checker and ESLint, and ch
 test: test-binaries ## Run the quick tests (FULL=1 adds those of the SQL and of faults and settings, RACE=1 the race detector)
 	@echo "tests of packages"; $(GO_TEST) -p 4 $(filter-out $(RACE_PACKAGES) $(OMITTED_PACKAGES),$(UNIT_PACKAGES))
 	$(if $(RACE_PACKAGES),@echo "with the race detector"; GORACE=atexit_sleep_ms=0 $(GO_TEST) -race -p 3 $(RACE_PACKAGES))
-	@echo "end-to-end suite"; $(WITH_BINARIES) $(GO_TEST) -count=1 -parallel 12 $(SHORT) $(SUITES) # few of these tests run a load
+	@echo "end-to-end suite"; $(TEST_SUITES) $(SHORT)
 	$(if $(SHORT),@echo "make test FULL=1 also tests pkg/schema and pkg/store and runs the whole end-to-end suite")
 
 .PHONY: test-cluster
@@ -244,12 +247,12 @@ test-failover: test-binaries ## Install Patroni and etcd, fail over repeatedly u
 	QUEEN_TEST_LONG=1 $(WITH_BINARIES) $(GO_TEST) -count=1 -timeout 45m -v -run Patroni $(FAILOVER_SUITE)
 
 .PHONY: test-engine
-test-engine: ## Run the end-to-end suite with three brokers, with tokens and tenants, and with each optimization switched off
-	QUEEN_TEST_BROKERS=3 go test -count=1 -timeout 20m ./services/tests/e2e
-	QUEEN_TEST_AUTH=1 go test -count=1 -timeout 20m ./services/tests/e2e
+test-engine: test-binaries ## Run the end-to-end suite with three brokers, with tokens and tenants, and with each optimization switched off
+	QUEEN_TEST_BROKERS=3 $(TEST_SUITES)
+	QUEEN_TEST_AUTH=1 $(TEST_SUITES)
 	@for switch in $(SWITCHES); do echo "end-to-end suite with $$switch"; \
-		QUEEN_TEST_BROKER_ENV=$$switch go test -count=1 -timeout 20m ./services/tests/e2e || exit 1; done
-	QUEEN_TEST_BROKERS=3 QUEEN_TEST_BROKER_ENV="$(SWITCHES)" go test -count=1 -timeout 20m ./services/tests/e2e
+		QUEEN_TEST_BROKER_ENV=$$switch $(TEST_SUITES) || exit 1; done
+	QUEEN_TEST_BROKERS=3 QUEEN_TEST_BROKER_ENV="$(SWITCHES)" $(TEST_SUITES)
 
 .PHONY: test-race
 test-race: ## Run every quick test with the race detector, in the service binaries too
