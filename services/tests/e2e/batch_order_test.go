@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/longtest"
@@ -83,7 +84,11 @@ func TestBatchSortsInOffsetOrder(t *testing.T) {
 			timers(t, b, nil, schedule("later", fmt.Sprint(n), 1, object{}, "partition", "p"))
 		}
 		b.DB.Exec(t, `UPDATE queen.log_timers SET deliver_at = now() - timer_key::int * interval '1 second'`)
-		b.DB.Application(t, harness.Tenant()).Exec(t, `SELECT queen.send('later', to_jsonb(g), 'p') FROM generate_series(1, 50) AS g`)
+		app, err := pgx.Connect(t.Context(), b.DB.Application(t, harness.Tenant()).URL())
+		require.NoError(t, err)
+		_, err = app.Exec(t.Context(), `SELECT queen.send('later', to_jsonb(g), 'p') FROM generate_series(1, 50) AS g`)
+		require.NoError(t, err)
+		require.NoError(t, app.Close(t.Context()))
 		harness.StartSweeper(t, b.DB)
 		harness.Eventually(t, arrival, "the messages are stored", func() bool {
 			return harness.Value[bool](t, b.DB, `SELECT NOT EXISTS (SELECT FROM queen.log_staged UNION ALL SELECT FROM queen.log_timers)`)

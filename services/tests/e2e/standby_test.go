@@ -130,7 +130,8 @@ func TestEveryServiceReportsThatCommitsWaitForAStandby(t *testing.T) {
 	ready, why := s.Ready(t.Context())
 	require.True(t, ready, why)
 	doctor := exec.CommandContext(t.Context(), harness.Queenctl(t), "doctor", "--server", s.URL)
-	doctor.Env = []string{"HOME=" + t.TempDir()}
+	_, bearer := s.Identity("/status")
+	doctor.Env = []string{"HOME=" + t.TempDir(), "QUEEN_TOKEN=" + strings.TrimPrefix(bearer, "Bearer ")}
 	out, err := doctor.CombinedOutput()
 	require.Error(t, err)
 	require.Contains(t, string(out), "Commits wait for a synchronous standby")
