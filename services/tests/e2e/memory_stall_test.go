@@ -78,6 +78,9 @@ func TestWaitingEphemeralPopsStayWithinTheBudgets(t *testing.T) {
 	t.Parallel()
 	b := harness.StartSetup(t, harness.Setup{Brokers: 2, Env: []string{"QUEEN_MAX_INFLIGHT_BYTES=67108864", "QUEEN_MAX_PARKED_POPS=120"}})
 	for i, pops := range []int{120 / 4, 120 / 6} { // at the owner, and forwarded
+		if i > 0 && harness.Race() {
+			t.Skip("with the race detector, forwarding these responses can take longer than a call between brokers may")
+		}
 		at := b.Each[i]
 		q := ownedBy(t, b.Each[0], at.Client, `{}`)
 		var stalled []*rawConn
