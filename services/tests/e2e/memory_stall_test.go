@@ -76,7 +76,9 @@ func TestStalledHTTP2ConnectionIsClosed(t *testing.T) {
 
 func TestWaitingEphemeralPopsStayWithinTheBudgets(t *testing.T) {
 	t.Parallel()
-	b := harness.StartSetup(t, harness.Setup{Brokers: 2, Env: []string{"QUEEN_MAX_INFLIGHT_BYTES=67108864", "QUEEN_MAX_PARKED_POPS=120"}})
+	b := harness.StartSetup(t, harness.Setup{Brokers: 2, Env: []string{
+		"QUEEN_MAX_INFLIGHT_BYTES=67108864", "QUEEN_MAX_PARKED_POPS=120", "QUEEN_EPHEMERAL_REQUIRE_GRANT=false",
+	}})
 	for i, pops := range []int{120 / 4, 120 / 6} { // at the owner, and forwarded
 		if i > 0 && harness.Race() {
 			t.Skip("with the race detector, forwarding these responses can take longer than a call between brokers may")

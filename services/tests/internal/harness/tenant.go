@@ -48,7 +48,7 @@ func authenticate(env []string, c *Client) ([]string, *Client) {
 	}) {
 		return env, c
 	}
-	return slices.Concat(TenancyByClaim(), []string{"QUEEN_KV_REQUIRE_GRANT=false", "QUEEN_EPHEMERAL_REQUIRE_GRANT=false"}, env), c.WithToken(suiteTenant)
+	return slices.Concat(TenancyByClaim(), []string{"QUEEN_KV_REQUIRE_GRANT=false"}, env), c.WithToken(suiteTenant)
 }
 
 // WithToken returns a client that sends an admin token of the tenant, or of the default tenant on the
