@@ -27,7 +27,7 @@ require (
 require (
 	github.com/exaring/otelpgx v0.13.0 // indirect
 	github.com/kelseyhightower/envconfig v1.4.0 // indirect
-	github.com/queenmq/queen/sql v0.0.0-20261230115400-f1522e30a686 // indirect
+	github.com/queenmq/queen/sql v0.0.0-20261230120500-15c95f483d9d // indirect
 )
 
 require (
