@@ -78,7 +78,8 @@ var current *suite
 // non-zero if a service crashed or reported a data race, even if every assertion held.
 func Main(m *testing.M) int {
 	flag.Parse()
-	if f := flag.Lookup("test.parallel"); f != nil && !flagGiven("test.parallel") {
+	// When fuzzing, the flag counts worker processes, each of which starts a PostgreSQL and a broker.
+	if f := flag.Lookup("test.parallel"); f != nil && !flagGiven("test.parallel") && !flagGiven("test.fuzz") {
 		_ = f.Value.Set(parallelTests)
 	}
 	dir, err := os.MkdirTemp("", "queen-e2e-")
