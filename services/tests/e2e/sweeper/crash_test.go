@@ -215,17 +215,15 @@ func TestBrokerKilledBetweenTransactionAndResponse(t *testing.T) {
 	require.Equal(t, 2, c.stored(t))
 }
 
-// If the response to a claim is lost, its timers stay unavailable until the lease ends, and no
-// longer.
+// If the response to a claim is lost, the sweeper releases its timers and does not wait for the lease
+// to end, which here takes an hour.
 func TestSweeperLosesTheResponseToAClaim(t *testing.T) {
 	t.Parallel()
 	c := own(t)
 	proxy := harness.NewProxy(t, c.DB)
 	c.promise(t, c.backlog(t, 40, 4)...)
 	lost := proxy.DropResponse(claimCall)
-	began := time.Now()
-	harness.StartSweeper(t, c.DB, append(through(proxy), shortLease)...)
+	harness.StartSweeper(t, c.DB, append(through(proxy), "QUEEN_SWEEPER_LEASE_MS=3600000")...)
 	await(t, lost, "the response to the claim")
 	c.requireOnce(t)
-	require.Greater(t, time.Since(began), 900*time.Millisecond, "they are not fired before the lease ends")
 }
