@@ -56,6 +56,9 @@ SWITCHES := QUEEN_HOTLIST=0 QUEEN_ACK_FUSION=0 QUEEN_ACK_REGISTRY=0 QUEEN_DEDUP_
 # The part of the end-to-end suite that `make test-cluster` repeats with three brokers, tokens and tenants.
 CLUSTER_TESTS := Client|ConsumeLoop|Consumers|ManualAcks|LateAck|FiftyRequests|UnderConcurrentLoad|TransactionResults|TransactionAcksUpdates
 
+# The end-to-end tests that need a broker without a key or a queue that does not encrypt.
+PLAINTEXT_TESTS := WithoutAKey|WithoutTheKey
+
 # The pattern skips the tags of Go modules, such as services/queen/v1.2.3.
 VERSION ?= $(shell git describe --tags --match 'v[0-9]*' --always --dirty 2>/dev/null || echo devel)
 COMMIT  ?= $(shell git rev-parse HEAD 2>/dev/null)
@@ -250,9 +253,14 @@ test-failover: test-binaries ## Install Patroni and etcd, fail over repeatedly u
 test-engine: test-binaries ## Run the end-to-end suite with three brokers, with tokens and tenants, and with each optimization switched off
 	QUEEN_TEST_BROKERS=3 $(TEST_SUITES)
 	QUEEN_TEST_AUTH=1 $(TEST_SUITES)
+	@$(MAKE) --no-print-directory test-secured
 	@for switch in $(SWITCHES); do echo "end-to-end suite with $$switch"; \
 		QUEEN_TEST_BROKER_ENV=$$switch $(TEST_SUITES) || exit 1; done
 	QUEEN_TEST_BROKERS=3 QUEEN_TEST_BROKER_ENV="$(SWITCHES)" $(TEST_SUITES)
+
+.PHONY: test-secured
+test-secured: test-binaries # Run the end-to-end suite and the model on three brokers with tokens, tenants and encryption (ARGS="-run Model")
+	QUEEN_TEST_BROKERS=3 QUEEN_TEST_AUTH=1 QUEEN_TEST_ENCRYPTION=1 $(TEST_SUITES) -skip '$(PLAINTEXT_TESTS)' $(ARGS)
 
 .PHONY: test-race
 test-race: ## Run every quick test with the race detector, in the service binaries too

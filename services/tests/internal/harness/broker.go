@@ -91,6 +91,9 @@ func (s *suite) startShared() (*Broker, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := db.encrypt(ctx, Setup{}); err != nil {
+		return nil, err
+	}
 	b, err := s.newBrokers(ctx, db, Setup{Env: []string{"DB_POOL_SIZE=30", "QUEEN_KV_POOL_SIZE=8"}})
 	if err != nil {
 		return nil, err
@@ -122,6 +125,7 @@ func StartSetup(t testing.TB, setup Setup) *Installation {
 	t.Helper()
 	inst := &Installation{}
 	db := inst.database(t, setup)
+	require.NoError(t, db.encrypt(t.Context(), setup))
 	if setup.Proxy {
 		inst.Proxy = NewProxy(t, db)
 		db.proxied(inst.Proxy)
@@ -277,6 +281,9 @@ func (s *suite) newBrokers(ctx context.Context, db *Database, setup Setup) (*Bro
 	return all, nil
 }
 
+// meshSecret is in every mesh, because brokers forward calls only if they have a secret.
+const meshSecret = "the-secret-of-the-mesh-under-test"
+
 // meshEnvironment returns the mesh settings for n processes. A single process gets none.
 func meshEnvironment(n int) ([][]string, error) {
 	out := make([][]string, n)
@@ -296,7 +303,7 @@ func meshEnvironment(n int) ([][]string, error) {
 	for i := range out {
 		out[i] = []string{
 			"QUEEN_MESH_PORT=" + ports[i], "QUEEN_MESH_PEERS=" + strings.Join(peers, ","),
-			"QUEEN_MESH_BIND_ADDR=127.0.0.1", "QUEEN_MESH_ADVERTISE_HOST=127.0.0.1",
+			"QUEEN_MESH_BIND_ADDR=127.0.0.1", "QUEEN_MESH_ADVERTISE_HOST=127.0.0.1", "QUEEN_SYNC_SECRET=" + meshSecret,
 		}
 	}
 	return out, nil
