@@ -189,3 +189,14 @@ func TestAProxyInTheSchemaJobGetsTheExtraEgress(t *testing.T) {
 		require.Equal(t, open, network.Egress(policies, all[component], all["internet"], ports["https"]), component)
 	}
 }
+
+func TestBrokersCanForwardToEachOther(t *testing.T) {
+	t.Parallel()
+	objects := renderYAML(t, "{networkPolicy: {enabled: true}, hints: {port: 7000}, sweeper: {enabled: false}}")
+	policies := manifest.All[*networkingv1.NetworkPolicy](objects)
+	all := places(objects)
+	mesh := network.Port{Number: 7000, Protocol: corev1.ProtocolTCP}
+	require.True(t, network.Egress(policies, all["broker"], all["broker"], mesh))
+	require.True(t, network.Ingress(policies, all["broker"], all["broker"], mesh))
+	require.False(t, network.Ingress(policies, all["other release"], all["broker"], mesh))
+}

@@ -22,7 +22,8 @@ broker:
   # With three, one broker still serves while one is being updated and another loses its node.
   replicas: 3
   autoscaling:
-    # Eight brokers plus one during an update use 153 of the 180 available connections.
+    # Eight brokers plus one during an update use 153 of the 180 available connections. More
+    # brokers add capacity only while PostgreSQL has some to spare, so enlarge the database first.
     maxReplicas: 8
   topologySpreadConstraints:
     # Unlike the default, this requires different nodes, so three brokers never share one. A

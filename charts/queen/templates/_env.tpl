@@ -140,6 +140,10 @@ k8s.namespace.name=$(POD_NAMESPACE),k8s.pod.name=$(QUEEN_SERVER_ID),k8s.pod.uid=
 - name: QUEEN_DASHBOARD
   value: "false"
 {{- end }}
+{{- if eq (toString .set.forwarding) "false" }}
+- name: QUEEN_FORWARDING
+  value: "0"
+{{- end }}
 {{- if .set.propagateTrace }}
 - name: QUEEN_PROPAGATE_TRACE
   value: "true"

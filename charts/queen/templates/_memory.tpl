@@ -16,19 +16,21 @@ request items. The requests and responses of streams use those same budgets.
 {{- $parked := div (add (mul (int .set.longPoll.maxParked) $each) 1023) 1024 -}}
 {{- $eighth := div (add $bodies 7) 8 -}}
 {{- $spool := ternary 32 0 (not (empty .root.Values.spool.enabled)) -}}
-{{- $total := add (int $memory.dedupCacheMiB) (int $memory.ackRegistryMiB) (int $memory.segmentCacheMiB) (int $memory.ephemeralMiB) (mul 2 $bodies) $eighth $parked $spool (int $memory.baseMiB) -}}
-{{- $text := printf "dedupCacheMiB %d + ackRegistryMiB %d + segmentCacheMiB %d + ephemeralMiB %d + requestBodiesMiB 2 x %d + an eighth of it %d + parked pops %d (longPoll.maxParked x %d KiB) + spool %d + baseMiB %d = %d MiB"
-  (int $memory.dedupCacheMiB) (int $memory.ackRegistryMiB) (int $memory.segmentCacheMiB) (int $memory.ephemeralMiB) $bodies $eighth $parked $each $spool (int $memory.baseMiB) $total -}}
-{{- toJson (dict "total" $total "spool" $spool "text" $text) -}}
+{{- $forwarding := ternary 32 0 (and (not (empty .root.Values.hints.enabled)) (ne (toString .set.forwarding) "false")) -}}
+{{- $total := add (int $memory.dedupCacheMiB) (int $memory.ackRegistryMiB) (int $memory.segmentCacheMiB) (int $memory.ephemeralMiB) (mul 2 $bodies) $eighth $parked $spool $forwarding (int $memory.baseMiB) -}}
+{{- $text := printf "dedupCacheMiB %d + ackRegistryMiB %d + segmentCacheMiB %d + ephemeralMiB %d + requestBodiesMiB 2 x %d + an eighth of it %d + parked pops %d (longPoll.maxParked x %d KiB) + spool %d + forwarding %d + baseMiB %d = %d MiB"
+  (int $memory.dedupCacheMiB) (int $memory.ackRegistryMiB) (int $memory.segmentCacheMiB) (int $memory.ephemeralMiB) $bodies $eighth $parked $each $spool $forwarding (int $memory.baseMiB) $total -}}
+{{- toJson (dict "total" $total "spool" $spool "forwarding" $forwarding "text" $text) -}}
 {{- end -}}
 
 {{/*
 Fills in the memory settings of a broker that the values leave unset, in place.
 
 Each has a full size, which is the broker's own default, and a smallest size. The smallest sizes
-add up to 256 MiB. If the full sizes do not fit the limit, all unset sizes are lowered by the same
-fraction of their range. If the sum is still too large, ephemeral queues get only what is left, so
-that values written without them in mind still render. queen.guard.memory rejects the rest.
+add up to 256 MiB without forwarding and the spool. If the full sizes do not fit the limit, all
+unset sizes are lowered by the same fraction of their range. If the sum is still too large,
+ephemeral queues get only what is left, so that values written without them in mind still render.
+queen.guard.memory rejects the rest.
 */}}
 {{- define "queen.memory.derive" -}}
 {{- $set := .set -}}
@@ -64,7 +66,9 @@ that values written without them in mind still render. queen.guard.memory reject
 {{- $needed := add (int64 (include "queen.memory" $ | fromJson).total) (max 0 (sub 192 $set.memory.baseMiB)) 2 -}}
 {{- $spare := mul (max 0 (sub $limit $needed)) 1024 -}}
 {{- range $unset }}{{ $_ := set .in .key (add .least (div (mul (sub .full .least) $spare) $range)) }}{{ end -}}
-{{- $excess := sub (int64 (include "queen.memory" $ | fromJson).total) $limit -}}
+{{- /* Forwarding is on by default, so counting it here would disable ephemeral queues in an upgrade. */ -}}
+{{- $sum := include "queen.memory" $ | fromJson -}}
+{{- $excess := sub (sub $sum.total $sum.forwarding) $limit -}}
 {{- if and $ephemeralUnset (gt $excess 0) -}}
 {{- $_ := set $set.memory "ephemeralMiB" (max 0 (sub $set.memory.ephemeralMiB $excess)) -}}
 {{- end -}}

@@ -60,7 +60,7 @@
 {{- toJson (concat $list (include "queen.warnings.security" . | fromJsonArray)) -}}
 {{- end -}}
 
-{{/* The warnings about the spool and ephemeral queues, as a JSON list. */}}
+{{/* The warnings about the spool, memory and ephemeral queues, as a JSON list. */}}
 {{- define "queen.warnings.broker" -}}
 {{- $list := list -}}
 {{- $broker := dict "root" . "name" "broker" "set" (include "queen.settings" (dict "root" . "name" "broker") | fromJson) -}}
@@ -71,10 +71,14 @@
 {{- $list = append $list "The autoscaler may remove brokers that have a spool (scaleDown.selectPolicy). What a removed\nbroker could not drain stays on its volume until that broker returns." -}}
 {{- end -}}
 {{- end -}}
-{{- $total := int64 (include "queen.memory" $broker | fromJson).total -}}
+{{- $memory := include "queen.memory" $broker | fromJson -}}
+{{- $total := int64 $memory.total -}}
 {{- with include "queen.memoryLimit" $broker -}}
 {{- if gt (mul $total 1048576) (int64 .) -}}
-{{- $list = append $list (printf "The brokers' memory limit leaves no room for the spool. Set\nbroker.resources.limits.memory to at least %dMi." $total) -}}
+{{- $parts := list -}}
+{{- if $memory.spool }}{{ $parts = append $parts "the spool" }}{{ end -}}
+{{- if $memory.forwarding }}{{ $parts = append $parts "forwarding" }}{{ end -}}
+{{- $list = append $list (printf "The brokers' memory limit leaves no room for %s. Set\nbroker.resources.limits.memory to at least %dMi." (join " and " $parts) $total) -}}
 {{- end -}}
 {{- end -}}
 {{- if not $broker.set.memory.ephemeralMiB -}}

@@ -1,0 +1,18 @@
+suite: forwarding
+templates: [broker/workload.yaml]
+set:
+  database.existingSecret: queen-db-app
+tests:
+  - it: is on by default
+    asserts:
+      - notContains: {path: "spec.template.spec.containers[0].env", content: {name: QUEEN_FORWARDING}, any: true}
+  - it: is on with the reused values of a release that lacks the setting
+    set:
+      broker.forwarding: null
+    asserts:
+      - notContains: {path: "spec.template.spec.containers[0].env", content: {name: QUEEN_FORWARDING}, any: true}
+  - it: can be switched off
+    set:
+      broker.forwarding: false
+    asserts:
+      - contains: {path: "spec.template.spec.containers[0].env", content: {name: QUEEN_FORWARDING, value: "0"}}
