@@ -18,6 +18,8 @@ var (
 	postgresTime = metric{"PostgreSQL time per message", func(r *workload.Result) float64 { return r.Postgres }}
 	serverTime   = metric{"server time per message", func(r *workload.Result) float64 { return r.Servers }}
 	wal          = metric{"WAL per message", func(r *workload.Result) float64 { return r.WAL }}
+
+	busiestBroker = metric{"busiest broker's time per message", func(r *workload.Result) float64 { return r.BusiestBroker }}
 )
 
 // bound limits a ratio from one side. The zero value is for a ratio that has no aim.
@@ -64,6 +66,35 @@ var aims = []struct {
 	{rowMillion, throughput, rowMany, queen, atLeast(0.85)},
 }
 
+// scalingAims returns the aims of a row of the scaling table.
+func (r *report) scalingAims(row row) (outcomes []outcome) {
+	add := func(what string, values []float64, aim bound) {
+		outcomes = append(outcomes, newOutcome(row.name, what, values, aim))
+	}
+	s, against := r.scaled(row, queen), " against row "+code(row.baseline)
+	switch {
+	case row.load.Brokers == 1:
+		// In an open loop, every build has the same throughput.
+		if r.selected(queenB) && row.load.Rate == 0 {
+			ratios := r.ratios(throughput, r.results(row.name, queen), r.results(row.name, queenB))
+			add(throughput.name+" against "+queenB, ratios, atLeast(0.97))
+		}
+	case row.scales == manyQueues || row.scales == rowBatches:
+		if row.load.Brokers == 3 {
+			add(busiestBroker.name+against, s.BusiestBroker, atMost(0.55))
+		}
+	default:
+		add(postgresTime.name+against, s.Postgres, atMost(1.25))
+		if row.load.Rate > 0 {
+			add("added p99 in ms"+against, s.AddedP99, atMost(3))
+		}
+		if row.scales == rowMany && row.load.Brokers == 3 {
+			add(throughput.name+against, s.Throughput, atLeast(0.8))
+		}
+	}
+	return outcomes
+}
+
 // flat is the most that a size may grow between the first and the last period of the long run.
 const flat = 1.1
 
@@ -79,7 +110,7 @@ var longAims = []struct {
 	{"memory of the services", func(p workload.Period) float64 { return float64(p.ServiceMemory) }, atMost(flat)},
 }
 
-// outcome is one aim with its ratio in each round.
+// outcome is one aim with its ratio in each round, or its difference for an added latency.
 type outcome struct {
 	Row    string    `json:"row"`
 	What   string    `json:"what"`
@@ -94,7 +125,7 @@ func newOutcome(row, what string, ratios []float64, aim bound) outcome {
 	case len(ratios) == 0:
 		o.Status = "not measured"
 	case aim == bound{}:
-	case median(ratios) < aim.AtLeast, aim.AtMost > 0 && median(ratios) > aim.AtMost:
+	case aim.AtLeast > 0 && median(ratios) < aim.AtLeast, aim.AtMost > 0 && median(ratios) > aim.AtMost:
 		o.Status = "MISS"
 	default:
 		o.Status = "OK"
@@ -120,7 +151,10 @@ func (r *report) evaluate() (outcomes []outcome) {
 		outcomes = append(outcomes, newOutcome(a.row, a.metric.name+" against "+other, ratios, a.bound))
 	}
 	for _, row := range r.options.rows {
-		if row.baseline == "" {
+		if row.table == tableScaling {
+			outcomes = append(outcomes, r.scalingAims(row)...)
+		}
+		if row.baseline == "" || row.scales != "" {
 			continue
 		}
 		for _, m := range []metric{throughput, serverTime} {
@@ -143,12 +177,17 @@ func (r *report) evaluate() (outcomes []outcome) {
 	return outcomes
 }
 
-// ratios divides a metric round by round. It skips a round in which either side has no value.
-func (r *report) ratios(m metric, a, b map[int]*workload.Result) (ratios []float64) {
+// ratios divides a metric round by round.
+func (r *report) ratios(m metric, a, b map[int]*workload.Result) []float64 {
+	return r.byRound(m, a, b, func(a, b float64) float64 { return a / b })
+}
+
+// byRound compares a metric in each round in which both sides have a value.
+func (r *report) byRound(m metric, a, b map[int]*workload.Result, compare func(a, b float64) float64) (values []float64) {
 	for round := 1; round <= r.options.rounds; round++ {
 		if a[round] != nil && b[round] != nil && m.value(b[round]) > 0 {
-			ratios = append(ratios, m.value(a[round])/m.value(b[round]))
+			values = append(values, compare(m.value(a[round]), m.value(b[round])))
 		}
 	}
-	return ratios
+	return values
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"io"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -42,6 +43,11 @@ func TestInvalidFlagsAreNamed(t *testing.T) {
 		"-before HEAD -b-queen .":   "either -before or -b-queen",
 		"-groups 101":               "from 0 to 100",
 		"-client-ids=false":         "always sent",
+		"-balancing queue":          "connection or request",
+		"-random":                   "needs -rate",
+		"-queues 65":                "-partitions",
+		"-old -groups 2":            "only one",
+		"-auto-ack -single-ack":     "either",
 		"-bytes 63":                 "from 64 to",
 		"many":                      "-only",
 	} {
@@ -68,6 +74,7 @@ func TestPlan(t *testing.T) {
 	require.Equal(t, "few/queen few/queen-b", planned(parse(t, "-systems queen -before HEAD -only few -rounds 1")))
 	require.Equal(t, "kv/queen kv-batches/queen", planned(parse(t, "-table kv -rounds 1")))
 	require.Equal(t, "insert/queen send/queen", planned(parse(t, "-table kv -only send -rounds 1")), "a row brings its baseline")
+	require.Equal(t, "custom-1/queen custom/queen", planned(parse(t, "-only custom -brokers 2 -rounds 1")))
 }
 
 func TestNamesAndFlagsOfEarlierReleases(t *testing.T) {
@@ -116,6 +123,28 @@ func TestReportDividesARowByItsBaseline(t *testing.T) {
 	require.Contains(t, out, "| `send` | throughput against row `insert` | 0.75 |")
 }
 
+func TestReportComparesWithOneBroker(t *testing.T) {
+	t.Parallel()
+	o := parse(t, "-only many-3-request,few300-2-connection,batches-3-request -before HEAD -rounds 1")
+	_, out := printed(o, func(s step) *workload.Result {
+		if s.Load.Brokers == 1 {
+			return &workload.Result{Rate: 100, P99: 5, Postgres: 100, BusiestBroker: 40}
+		}
+		return &workload.Result{Rate: 90, P99: 4, Postgres: 130, BusiestBroker: 20}
+	})
+	for _, line := range []string{
+		"by request | queen | 90.0 | 4.00 | 130 | | | 20.0 |",
+		"| `many-3-request` | queen-b | 0.90 | -1.00 | 1.30 | 0.50 |",
+		"throughput against row `many-1` | 0.90 | at least 0.8 | OK |",
+		"PostgreSQL time per message against row `many-1` | 1.30 | at most 1.25 | MISS |",
+		"added p99 in ms against row `few300-1` | -1.00 | at most 3 | OK |",
+		"busiest broker's time per message against row `batches-1` | 0.50 | at most 0.55 | OK |",
+		"| `many-1` | throughput against queen-b | 1.00 | at least 0.97 | OK |",
+	} {
+		require.Contains(t, out, line+"\n")
+	}
+}
+
 // The rows use routes and tables directly, so only running them shows that they still fit Queen.
 func TestEveryRowRuns(t *testing.T) {
 	longtest.Skip(t)
@@ -126,6 +155,10 @@ func TestEveryRowRuns(t *testing.T) {
 	sys, err := system.Queen(dir, "", nil, t.Logf)
 	require.NoError(t, err)
 	o := parse(t, "-list -systems queen -rounds 1 -warmup 0 -long-duration 3s -divide-partitions 100 -groups 2")
+	// The generated rows differ in little, and all of them would take minutes.
+	sample := []string{"few300-5-request", "queues24-3-connection"}
+	o.rows = slices.DeleteFunc(o.rows, func(r row) bool { return r.table == tableScaling && !slices.Contains(sample, r.name) })
+	o.rows = append(o.rows, parse(t, "-only custom -brokers 2 -queues 2 -groups 2 -batch 1 -auto-ack -no-ids").rows[1])
 	for _, s := range o.plan() {
 		t.Run(s.Row, func(t *testing.T) {
 			o.duration = 3 * (time.Second + s.Load.Delay)

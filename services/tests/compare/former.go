@@ -25,9 +25,9 @@ func formerFlags(flags *flag.FlagSet) func([]row) []row {
 	var history, partitions int
 	flags.Func("history", "row dedup: `number` of ids in the dedup window", setNumber(&history, 0, 100_000_000))
 	flags.Func("w4-partitions", "`number` of partitions that the spread rows use, or that wait or are halted", setNumber(&partitions, 100, 1_000_000))
-	flags.BoolFunc("client-ids", "send transaction ids, as every row does", func(text string) error {
+	flags.BoolFunc("client-ids", "send transaction ids, which is the default", func(text string) error {
 		if on, _ := strconv.ParseBool(text); !on {
-			return errors.New("want true, because transaction ids are always sent")
+			return errors.New("want true, because transaction ids are always sent, except by row custom with -no-ids")
 		}
 		return nil
 	})

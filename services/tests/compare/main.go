@@ -155,6 +155,9 @@ func measure(ctx context.Context, o options, sys system.System, s step) measurem
 		if s.Load.Feature == system.Ephemeral {
 			run.Ordered = false // a lease covers one message, so consumers share a partition
 		}
+		if s.Load.AutoAck {
+			run.Ordered = false // without a lease, the response to a later pop can arrive first
+		}
 		if s.Load.Retention {
 			run.Duration = o.long
 		}
@@ -185,7 +188,7 @@ func (r *report) save(file string) error {
 	if file == "" {
 		return nil
 	}
-	r.Aims = r.evaluate()
+	r.Aims, r.Scaling = r.evaluate(), r.scaling()
 	text, err := json.MarshalIndent(r, "", "  ")
 	if err == nil {
 		err = os.MkdirAll(filepath.Dir(file), 0o755)

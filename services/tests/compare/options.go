@@ -84,10 +84,14 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	case o.divisor < 1 || o.divisor > maxDivisor:
 		return o, fmt.Errorf("-divide-partitions must be from 1 to %d", maxDivisor)
 	}
-	if *table != "" && *table != tables[0].name {
+	if *table != "" && *table != tables[0].name && *table != tableScaling {
 		o.env = append(inherited(), o.env...)
 	}
-	if err := o.selectRows(resize(allRows(o.divisor, custom())), *table, *only); err != nil {
+	customLoad, err := custom()
+	if err != nil {
+		return o, err
+	}
+	if err := o.selectRows(resize(allRows(o.divisor, customLoad)), *table, *only); err != nil {
 		return o, err
 	}
 	return o, o.selectSystems(*systems)

@@ -24,6 +24,7 @@ type report struct {
 	Method       string            `json:"method"`
 	Unavailable  map[string]string `json:"unavailable"` // reason by system
 	Aims         []outcome         `json:"aims"`
+	Scaling      []scaled          `json:"scaling,omitempty"`
 	Measurements []measurement     `json:"measurements"`
 }
 
@@ -78,6 +79,7 @@ func (r *report) print(w io.Writer) {
 	fmt.Fprintln(w, r.Method+" Each value is the median, with the lowest and highest round in parentheses.")
 	r.printResults(w)
 	r.printPeriods(w)
+	r.printScaling(w)
 	var lines [][]string
 	for _, row := range r.options.rows {
 		if a, b := r.results(row.name, queen), r.results(row.name, queenB); len(a) > 0 && len(b) > 0 {
@@ -101,6 +103,13 @@ func (r *report) print(w io.Writer) {
 }
 
 func (r *report) printResults(w io.Writer) {
+	metrics := []metric{throughput, p99, postgresTime, serverTime, wal}
+	header := []string{
+		"Row", "System", "Messages per second", "p99, ms", "PostgreSQL, µs per message", "All servers, µs per message", "WAL, bytes per message",
+	}
+	if slices.ContainsFunc(r.options.rows, func(x row) bool { return x.scales != "" }) {
+		metrics, header = append(metrics, busiestBroker), append(header, "Busiest broker, µs per message")
+	}
 	var lines [][]string
 	for _, row := range r.options.rows {
 		label := code(row.name) + ": " + row.what
@@ -109,7 +118,7 @@ func (r *report) printResults(w io.Writer) {
 				continue
 			}
 			line, results := []string{label, system}, r.results(row.name, system)
-			for _, m := range []metric{throughput, p99, postgresTime, serverTime, wal} {
+			for _, m := range metrics {
 				var values []float64
 				for _, result := range results {
 					// A system without PostgreSQL has neither its time nor WAL.
@@ -125,8 +134,7 @@ func (r *report) printResults(w io.Writer) {
 			lines, label = append(lines, line), ""
 		}
 	}
-	printTable(w, lines, "Row", "System", "Messages per second", "p99, ms",
-		"PostgreSQL, µs per message", "All servers, µs per message", "WAL, bytes per message")
+	printTable(w, lines, header...)
 }
 
 func (r *report) printPeriods(w io.Writer) {

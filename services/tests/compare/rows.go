@@ -48,6 +48,7 @@ type row struct {
 	peers      []string
 	baseline   string // an earlier row, which runs whenever this one does and by which it is divided
 	table      string
+	scales     string // the name of the load, if the row is one of several that differ in their brokers
 }
 
 type load = workload.Load
@@ -64,6 +65,7 @@ var tables = []struct {
 	rows func(divisor int) []row
 }{
 	{"queues", queueRows}, {"broker", brokerRows}, {"retention", retentionRows}, {"timers", timerRows}, {"kv", keyRows}, {"admin", adminRows},
+	{tableScaling, scalingRows},
 }
 
 // allRows returns the rows in the order in which they run.
@@ -74,7 +76,12 @@ func allRows(divisor int, custom load) (rows []row) {
 			rows = append(rows, r)
 		}
 	}
-	return append(rows, row{name: rowCustom, what: "the load that the flags describe", load: custom})
+	r := newRow(rowCustom, "the load that the flags describe", custom)
+	if custom.Brokers > 1 {
+		one := onOneBroker(r)
+		rows, r.baseline, r.scales = append(rows, one), one.name, one.scales
+	}
+	return append(rows, r)
 }
 
 func newRow(name, what string, l load, peers ...string) row {

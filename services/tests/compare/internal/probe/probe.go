@@ -20,12 +20,14 @@ type Servers struct {
 	Postgres int           // process id of the postmaster, or 0
 	Database *pgxpool.Pool // set if Postgres is
 	Others   []int         // process ids of the other servers
+	Brokers  []int         // those of Others that are Queen's brokers
 }
 
 // Sample holds cumulative resource use. The time of a server includes that of its children.
 type Sample struct {
-	Postgres, Others, Driver time.Duration // processor time
-	WAL                      int64         // bytes
+	Postgres, Others, Driver time.Duration   // processor time
+	WAL                      int64           // bytes
+	Brokers                  []time.Duration // processor time of each, which is part of Others
 }
 
 // Sample reads the resource use so far. It fails if a server has exited.
@@ -36,6 +38,12 @@ func (s Servers) Sample(ctx context.Context) (sample Sample, err error) {
 	}
 	own := all[os.Getpid()]
 	sample.Driver = time.Duration(own.UTime+own.STime) * clockTick
+	sample.Brokers = make([]time.Duration, len(s.Brokers))
+	for i, pid := range s.Brokers {
+		if sample.Brokers[i], err = all.processorTime(pid); err != nil {
+			return sample, err
+		}
+	}
 	if sample.Others, err = all.processorTime(s.Others...); err != nil || s.Postgres == 0 {
 		return sample, err
 	}

@@ -71,7 +71,7 @@ func startRetries(ctx context.Context, q *queenClient) (workload.Queue, error) {
 	if err := q.fill(ctx, 1); err != nil {
 		return nil, err
 	}
-	c := q.consumer(1, 1)
+	c := q.consumer(queueName, 1, 1)
 	c.outcome = fmt.Sprintf(`%s,"delayMs":%d`, failed, q.load.Delay.Milliseconds())
 	receive := func(ctx context.Context) error {
 		payloads, err := c.Receive(ctx)

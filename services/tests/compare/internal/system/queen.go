@@ -125,6 +125,11 @@ func (s queenStack) start(ctx context.Context, in *Instance) (workload.Queue, er
 	if _, err := s.startService(ctx, in, maintainer, common); err != nil {
 		return nil, err
 	}
+	if in.load.Brokers > 1 && !f.noMesh && !s.turnedOff("QUEEN_SYNC_ENABLED") {
+		if err := s.awaitMesh(ctx, in, operations); err != nil {
+			return nil, err
+		}
+	}
 	s.logf("  database %s, metrics %s/metrics", pg.URL(database), operations[0])
 	q := newQueenClient(in, urls)
 	if in.load.Feature == Auth {
@@ -154,6 +159,9 @@ func (s queenStack) startService(ctx context.Context, in *Instance, name string,
 	p, err := in.startServer(ctx, s.binaries[name], port, slices.Concat(s.env, own))
 	if err != nil {
 		return "", err
+	}
+	if name == broker {
+		in.Servers.Brokers = append(in.Servers.Brokers, p.PID())
 	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()

@@ -16,7 +16,6 @@ import (
 
 const (
 	partitionPrefix = "p-"
-	popPath         = "/api/v1/pop/queue/" + queueName + "?wait=true&timeout=5000"
 
 	completed = `"status":"completed"`
 	failed    = `"status":"failed"`
@@ -32,8 +31,8 @@ type queenClient struct {
 	onStop   func(cleanup func())
 	token    string // sent with every request, if set
 	status   string // the JSON value that confirms a pushed message
-	requests atomic.Int64
-	messages atomic.Int64 // source of transaction ids
+	requests *atomic.Int64
+	messages *atomic.Int64 // source of transaction ids
 }
 
 func newQueenClient(in *Instance, urls []string) *queenClient {
@@ -41,8 +40,31 @@ func newQueenClient(in *Instance, urls []string) *queenClient {
 	in.onStop(transport.CloseIdleConnections)
 	return &queenClient{
 		load: in.load, urls: urls, http: &http.Client{Transport: transport}, db: in.Servers.Database, onStop: in.onStop, status: `"queued"`,
+		requests: new(atomic.Int64), messages: new(atomic.Int64),
 	}
 }
+
+// balanced returns the client for connection number i, which keeps one broker if the load says so.
+func (q *queenClient) balanced(i int) *queenClient {
+	if !q.load.ByConnection {
+		return q
+	}
+	pinned := *q
+	pinned.urls = []string{q.urls[i%len(q.urls)]}
+	return &pinned
+}
+
+func (q *queenClient) queues() int { return max(q.load.Queues, 1) }
+
+// queueOf returns the name of a partition's queue. Partitions take the queues in turn.
+func (q *queenClient) queueOf(partition int) string {
+	if i := partition % q.queues(); i > 0 {
+		return queueName + strconv.Itoa(i)
+	}
+	return queueName
+}
+
+func popPath(queue string) string { return "/api/v1/pop/queue/" + queue + "?wait=true&timeout=5000" }
 
 // post sends a formatted body and returns the response.
 func (q *queenClient) post(ctx context.Context, path, format string, args ...any) (gjson.Result, error) {
@@ -101,8 +123,8 @@ func expectAll(response []byte, member, want string, n int) (err error) {
 	return expectCount(confirmed, n)
 }
 
-func (q *queenClient) Producer(context.Context, int) (workload.Producer, error) {
-	return &queenProducer{client: q}, nil
+func (q *queenClient) Producer(_ context.Context, i int) (workload.Producer, error) {
+	return &queenProducer{client: q.balanced(i)}, nil
 }
 
 type queenProducer struct {
@@ -130,11 +152,14 @@ func (p *queenProducer) push(ctx context.Context, payloads [][]byte, partition f
 	id := p.client.messages.Add(int64(len(payloads)))
 	b := append(p.request[:0], `{"items":[`...)
 	for i, payload := range payloads {
-		b = append(b, `{"queue":"`+queueName+`","partition":"`+partitionPrefix...)
+		b = append(append(b, `{"queue":"`...), p.client.queueOf(partition(i))...)
+		b = append(b, `","partition":"`+partitionPrefix...)
 		b = strconv.AppendInt(b, int64(partition(i)), 10)
-		// The ids have the length of a UUID, as those of real clients do.
-		b = append(b, `","transactionId":"00000000-0000-4000-8000-`...)
-		b = strconv.AppendInt(b, 1<<44+id-int64(i), 16)
+		if !p.client.load.NoIDs {
+			// The ids have the length of a UUID, as those of real clients do.
+			b = append(b, `","transactionId":"00000000-0000-4000-8000-`...)
+			b = strconv.AppendInt(b, 1<<44+id-int64(i), 16)
+		}
 		b = append(b, `","payload":`...)
 		b = append(append(b, payload...), "},"...)
 	}
@@ -146,9 +171,16 @@ func (p *queenProducer) push(ctx context.Context, payloads [][]byte, partition f
 }
 
 func (q *queenClient) Consumer(_ context.Context, i int) (workload.Consumer, error) {
-	c := q.consumer(q.load.PopBatch, q.load.PopPartitions)
+	// Consumers take the pairs of group and queue in turn. The consumers of one pair take the brokers in
+	// turn, or a queue's pops would all reach one broker whenever the brokers divide the pairs evenly.
+	groups := max(q.load.Groups, 1)
+	pairs, queue := groups*q.queues(), q.queueOf(i/groups)
+	c := q.balanced(i%pairs+i/pairs).consumer(queue, q.load.PopBatch, q.load.PopPartitions)
 	if q.load.Autopilot {
-		c.path = popPath + "&autopilot=true"
+		c.path = popPath(queue) + "&autopilot=true"
+	}
+	if q.load.AutoAck {
+		c.path, c.autoAck = c.path+"&autoAck=true", true
 	}
 	if group := q.load.GroupOf(i); group > 0 {
 		c.group += strconv.Itoa(group)
@@ -156,14 +188,15 @@ func (q *queenClient) Consumer(_ context.Context, i int) (workload.Consumer, err
 	return c, nil
 }
 
-func (q *queenClient) consumer(batch, partitions int) *queenConsumer {
-	return &queenConsumer{client: q, path: fmt.Sprintf("%s&batch=%d&partitions=%d", popPath, batch, partitions), group: groupName, outcome: completed}
+func (q *queenClient) consumer(queue string, batch, partitions int) *queenConsumer {
+	return &queenConsumer{client: q, path: fmt.Sprintf("%s&batch=%d&partitions=%d", popPath(queue), batch, partitions), group: groupName, outcome: completed}
 }
 
 type queenConsumer struct {
 	client   *queenClient
 	path     string
 	group    string
+	autoAck  bool
 	outcome  string // the members that tell what became of each message
 	response bytes.Buffer
 	payloads [][]byte
@@ -199,6 +232,9 @@ func (c *queenConsumer) Receive(ctx context.Context) ([][]byte, error) {
 }
 
 func (c *queenConsumer) Ack(ctx context.Context) error {
+	if c.autoAck {
+		return nil
+	}
 	if !c.client.load.SingleAck {
 		return c.send(ctx, "/api/v1/ack/batch", c.ack, len(c.payloads))
 	}

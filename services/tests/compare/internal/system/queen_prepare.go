@@ -17,13 +17,18 @@ const (
 	retentionSeconds = 60
 )
 
-// configure replaces the options of the queue. Each further option starts with a comma.
+// configure replaces the options of every queue. Each further option starts with a comma.
 func (q *queenClient) configure(ctx context.Context, options string) error {
-	_, err := q.post(ctx, "/api/v1/configure", `{"queue":%q,"options":{"leaseTime":%.0f%s}}`, queueName, workload.Lease.Seconds(), options)
-	return err
+	for i := range q.queues() {
+		_, err := q.post(ctx, "/api/v1/configure", `{"queue":%q,"options":{"leaseTime":%.0f%s}}`, q.queueOf(i), workload.Lease.Seconds(), options)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-// prepare creates the queue, and the partitions that exist before the run.
+// prepare creates the queues, and the partitions that exist before the run.
 func (q *queenClient) prepare(ctx context.Context, options string) error {
 	if q.load.Retention {
 		options += fmt.Sprintf(`,"retentionEnabled":true,"completedRetentionSeconds":%d`, retentionSeconds)
@@ -93,7 +98,18 @@ func (q *queenClient) writeAndConsume(ctx context.Context, first, n int, outcome
 	if err := (&queenProducer{client: q}).push(ctx, fillers(n), func(i int) int { return first + i }); err != nil {
 		return err
 	}
-	c := q.consumer(n, n)
+	for i := range min(n, q.queues()) {
+		share := (n - i + q.queues() - 1) / q.queues()
+		if err := q.consume(ctx, q.queueOf(first+i), share, outcome); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// consume receives n messages of a queue, and acknowledges them with the outcome.
+func (q *queenClient) consume(ctx context.Context, queue string, n int, outcome string) error {
+	c := q.consumer(queue, n, n)
 	c.outcome = outcome
 	for n > 0 {
 		got, err := c.Receive(ctx)

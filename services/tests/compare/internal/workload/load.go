@@ -18,9 +18,10 @@ type Load struct {
 	PopBatch   int `json:"pop_batch"` // most messages per receive
 	Backlog    int `json:"backlog"`   // producers wait while this many messages are undelivered
 
-	Bytes int           `json:"bytes,omitempty"`    // of a payload, if not verify.PayloadSize
-	Rate  int           `json:"rate,omitempty"`     // offered messages per second; with 0 the loop is closed
-	Pause time.Duration `json:"pause_ns,omitempty"` // longest random wait before a push, so that pushes meet every phase of a poll
+	Bytes  int           `json:"bytes,omitempty"`    // of a payload, if not verify.PayloadSize
+	Rate   int           `json:"rate,omitempty"`     // offered messages per second; with 0 the loop is closed
+	Random bool          `json:"random,omitempty"`   // each producer offers its share of Rate at random times
+	Pause  time.Duration `json:"pause_ns,omitempty"` // longest random wait before a push, so that pushes meet every phase of a poll
 
 	// Only Queen uses the remaining fields.
 	Brokers       int  `json:"brokers"`
@@ -32,6 +33,11 @@ type Load struct {
 	Retention     bool `json:"retention,omitempty"`  // consumed messages are deleted
 	Spread        bool `json:"spread,omitempty"`     // each message of a push goes to the next partition
 	SingleAck     bool `json:"single_ack,omitempty"` // each message is acknowledged in its own request
+
+	Queues       int  `json:"queues,omitempty"`        // if more than one; each has a share of Partitions and Consumers
+	ByConnection bool `json:"by_connection,omitempty"` // each producer and consumer keeps one broker
+	AutoAck      bool `json:"auto_ack,omitempty"`      // a pop acknowledges its messages
+	NoIDs        bool `json:"no_ids,omitempty"`        // the broker generates the transaction ids
 
 	Feature string        `json:"feature,omitempty"`  // what is measured, if not plain pushes and pops
 	Stored  int           `json:"stored,omitempty"`   // messages, keys or timers that the feature writes before the run

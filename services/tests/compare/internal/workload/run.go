@@ -49,6 +49,10 @@ type Result struct {
 	Driver   float64 `json:"driver_us"`
 	WAL      float64 `json:"wal_bytes"`
 
+	// Processor time of Queen's brokers in microseconds, per message of the whole load.
+	Brokers       []float64 `json:"brokers_us,omitempty"`
+	BusiestBroker float64   `json:"busiest_broker_us,omitempty"`
+
 	Periods []Period `json:"periods,omitempty"`
 
 	Messages       verify.Counts `json:"messages"`
@@ -98,8 +102,8 @@ func (run Run) Measure(ctx context.Context) (Result, error) {
 	for i, c := range consumers {
 		consuming.Go(func() { r.consume(clients, c, run.Load.GroupOf(i)) })
 	}
-	for _, p := range producers {
-		producing.Go(func() { r.produce(clients, p) })
+	for i, p := range producers {
+		producing.Go(func() { r.produce(clients, p, r.Load.schedule(i)) })
 	}
 	result, err := r.window(ctx)
 	if err != nil {
@@ -200,13 +204,35 @@ func (r *Result) setCosts(first, last sample) {
 	r.Servers = r.Postgres + float64((last.Others-first.Others).Microseconds())/messages
 	r.Driver = float64((last.Driver - first.Driver).Microseconds()) / messages
 	r.WAL = float64(last.WAL-first.WAL) / messages
+	for i := range last.Brokers {
+		cost := float64((last.Brokers[i] - first.Brokers[i]).Microseconds()) / messages
+		r.Brokers, r.BusiestBroker = append(r.Brokers, cost), max(r.BusiestBroker, cost)
+	}
+}
+
+// schedule returns the time at which a producer's next push is due, which is number n of the run.
+type schedule func(n int) time.Duration
+
+// schedule returns the schedule of a producer in an open loop.
+func (l Load) schedule(producer int) schedule {
+	interval := float64(l.Batch) * float64(time.Second) / float64(l.Rate)
+	if !l.Random {
+		return func(n int) time.Duration { return time.Duration(float64(n) * interval) }
+	}
+	// The seed is fixed, so that both sides of a ratio get the same bursts.
+	random := rand.New(rand.NewPCG(uint64(producer), uint64(producer)))
+	var due time.Duration
+	return func(int) time.Duration {
+		due += time.Duration(random.ExpFloat64() * interval * float64(l.Producers))
+		return due
+	}
 }
 
 // awaitTurn waits until push number n is due, and returns the time from which its latency counts. At
 // a fixed rate that is the planned time, so a slow response counts against the pushes that it delays.
-func (r *running) awaitTurn(ctx context.Context, n int) time.Duration {
+func (r *running) awaitTurn(ctx context.Context, next schedule, n int) time.Duration {
 	if r.Load.Rate > 0 {
-		due := time.Duration(float64(n*r.Load.Batch) / float64(r.Load.Rate) * float64(time.Second))
+		due := next(n)
 		sleep(ctx, min(due, r.Warmup+r.Duration)-r.elapsed())
 		return due
 	}
@@ -216,7 +242,7 @@ func (r *running) awaitTurn(ctx context.Context, n int) time.Duration {
 	return r.elapsed()
 }
 
-func (r *running) produce(ctx context.Context, p Producer) {
+func (r *running) produce(ctx context.Context, p Producer, next schedule) {
 	payloads, size := make([][]byte, r.Load.Batch), cmp.Or(r.Load.Bytes, verify.PayloadSize)
 	each := r.Load.perPartition()
 	firsts := make([]verify.Message, r.Load.Batch/each) // of each partition of a push
@@ -226,7 +252,7 @@ func (r *running) produce(ctx context.Context, p Producer) {
 			continue
 		}
 		n := int(r.pushes.Add(1) - 1)
-		sent := r.awaitTurn(ctx, n)
+		sent := r.awaitTurn(ctx, next, n)
 		if sent >= end {
 			return
 		}

@@ -105,6 +105,21 @@ func TestVariantsOfTheLoad(t *testing.T) {
 	}
 }
 
+func TestRandomProducersAreIndependent(t *testing.T) {
+	t.Parallel()
+	l := Load{Batch: 1, Rate: 300, Producers: 300, Random: true}
+	pushes, intervals := 0, map[time.Duration]bool{}
+	for producer := range l.Producers {
+		next := l.schedule(producer)
+		for due := next(0); due < 10*time.Second; due = next(0) {
+			pushes++
+			intervals[due/(time.Second/300)] = true
+		}
+	}
+	require.InEpsilon(t, 3000, pushes, 0.05)
+	require.InEpsilon(t, 0.632*3000, len(intervals), 0.05, "a Poisson process leaves 1/e of its mean intervals empty")
+}
+
 // lateJob waits for a second, and then finishes an item each millisecond, up to 500.
 type lateJob struct {
 	Queue
