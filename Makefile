@@ -56,8 +56,12 @@ SWITCHES := QUEEN_HOTLIST=0 QUEEN_ACK_FUSION=0 QUEEN_ACK_REGISTRY=0 QUEEN_DEDUP_
 # The part of the end-to-end suite that `make test-cluster` repeats with three brokers, tokens and tenants.
 CLUSTER_TESTS := Client|ConsumeLoop|Consumers|ManualAcks|LateAck|FiftyRequests|UnderConcurrentLoad|TransactionResults|TransactionAcksUpdates
 
-# The end-to-end tests that need a broker without a key or a queue that does not encrypt.
-PLAINTEXT_TESTS := WithoutAKey|WithoutTheKey
+# The end-to-end tests that expect the options, rows, sizes or calls of a queue that does not encrypt.
+PLAINTEXT_TESTS := WithoutAKey WithoutTheKey WarningsNameTheCause NeitherActivatesNorResets WhatAnOmissionSwitchesOff \
+	OptionsWithoutEffect TestQueueStatusDetail TestMessageDetail ListedMessageHasItsKeys TestDeadLetterRow DeadLetterTakesAnyPayload \
+	NumbersDoNotExpandInDeadLetters RowsOfEarlierReleases FailingManyPartitions FetchKeepsItsByteLimits PopReplyStaysUnder16MiB \
+	SpoolDuringMaintenance TestTraces$$
+PLAINTEXT_PATTERN := $(subst $() ,|,$(PLAINTEXT_TESTS))
 
 # The pattern skips the tags of Go modules, such as services/queen/v1.2.3.
 VERSION ?= $(shell git describe --tags --match 'v[0-9]*' --always --dirty 2>/dev/null || echo devel)
@@ -260,7 +264,8 @@ test-engine: test-binaries ## Run the end-to-end suite with three brokers, with 
 
 .PHONY: test-secured
 test-secured: test-binaries # Run the end-to-end suite and the model on three brokers with tokens, tenants and encryption (ARGS="-run Model")
-	QUEEN_TEST_BROKERS=3 QUEEN_TEST_AUTH=1 QUEEN_TEST_ENCRYPTION=1 $(TEST_SUITES) -skip '$(PLAINTEXT_TESTS)' $(ARGS)
+	QUEEN_TEST_BROKERS=3 QUEEN_TEST_AUTH=1 QUEEN_TEST_ENCRYPTION=1 $(TEST_SUITES) -skip '$(PLAINTEXT_PATTERN)' $(ARGS)
+	$(if $(ARGS),,QUEEN_TEST_BROKERS=3 QUEEN_TEST_AUTH=1 $(TEST_SUITES) -run '$(PLAINTEXT_PATTERN)')
 
 .PHONY: test-race
 test-race: ## Run every quick test with the race detector, in the service binaries too
