@@ -3,6 +3,7 @@ package hints
 import (
 	"encoding/binary"
 	"errors"
+	"math"
 	"time"
 	"unicode/utf8"
 
@@ -113,6 +114,9 @@ func (h *Hint) appendBody(b []byte) []byte {
 	case Released:
 		b = append(append(b, flag(h.Full, flagFull)), h.PartitionID[:]...)
 		b = appendText(appendText(b, h.Partition), h.Group)
+		if h.Lease != 0 {
+			b = binary.AppendUvarint(b, uint64(h.Lease))
+		}
 	case Taken:
 		b = append(b, flag(h.Emptied, flagEmptied)|flag(h.Leased, flagLeased))
 		b = binary.AppendUvarint(b, uint64(max(h.Count, 0)))
@@ -186,6 +190,9 @@ func (h *Hint) readBody(r *reader) {
 		h.Full = r.byte()&flagFull != 0
 		h.PartitionID = r.id()
 		h.Partition, h.Group = r.text(), r.text()
+		if len(r.rest) > 0 {
+			h.Lease = uint32(r.uvarint(math.MaxUint32))
+		}
 	case Taken:
 		flags := r.byte()
 		h.Emptied, h.Leased = flags&flagEmptied != 0, flags&flagLeased != 0

@@ -18,7 +18,7 @@ const (
 	// CursorMoved: a group's cursor moved back (Tenant, Queue, Partition, Group). An empty
 	// Partition means the whole queue.
 	CursorMoved
-	// Released: a lease has ended (Tenant, PartitionID, Group, Full; Queue and
+	// Released: a lease has ended (Tenant, PartitionID, Group, Full; Lease, Queue and
 	// Partition where they are known).
 	Released
 	// TimerDue: a timer is due at At, which may be sooner than those known so far.
@@ -28,7 +28,7 @@ const (
 	// FlagsChanged: a runtime flag in the database has changed.
 	FlagsChanged
 	// Taken: a claim took messages from a partition (Tenant, Queue, Partition, Group,
-	// Count, Emptied, Leased).
+	// Count, Emptied, Leased). Only brokers of generations 5 and 6 send and use it.
 	Taken
 	// Held: an ack left a partition waiting for Wait, or halted if Wait is negative (Tenant,
 	// PartitionID, Group, Wait; Queue and Partition where they are known).
@@ -83,7 +83,8 @@ type Hint struct {
 	Count       int
 	At          time.Time
 	Wait        time.Duration
-	Full        bool // the lease's whole batch was acknowledged
+	Lease       uint32 // a checksum of the lease id, or 0 if it is unknown
+	Full        bool   // the lease's whole batch was acknowledged
 	Deleted     bool
 	Emptied     bool // the partition's last message was taken
 	Leased      bool // not yet acknowledged

@@ -221,7 +221,7 @@ func (e *engine) buildCaches() (err error) {
 		e.hot, err = hotlist.New(hotlist.Config{
 			Shards: cfg.HotlistShards(), Reseed: cfg.Hotlist.Reseed, IdleSweep: cfg.Hotlist.IdleSweep, WindowBatch: cfg.Hotlist.WindowBatch,
 		}, hotlist.Deps{
-			Store: e.store, Settings: e.settings, Waker: e.hub, Peers: e.mesh.Peers(), Admit: e.admitMaintenance, Delay: e.gate.Delay,
+			Store: e.store, Settings: e.settings, Waker: e.hub, Admit: e.admitMaintenance, Delay: e.gate.Delay,
 			Meter: e.meter("hotlist"), Logger: e.log,
 		})
 	}

@@ -55,6 +55,7 @@ type Result struct {
 	PartitionID uuid.UUID // uuid.Nil if unknown
 	Kind        Kind
 	Until       time.Time // set for Took, Leased, Delayed and Held
+	Lease       LeaseTag  // set for Took
 	// BatchEnd is the last offset served, and LastOffset is the partition's last offset. Took and
 	// TookAutoAck must set both, because they determine whether messages remain.
 	BatchEnd, LastOffset int64
@@ -77,7 +78,7 @@ type taken struct {
 	partition int32
 	pending   uint32
 	epoch     uint16
-	fresh     flags // only the fresh and listed bits
+	fresh     flags // only the fresh bit
 	result    int16 // index of its Result, or none
 }
 
@@ -181,12 +182,12 @@ func (s *shard) take(c *Checkout, now int64, o *deferral) (pending int, ok bool)
 // checkOut adds a partition to c and returns its pending count.
 func (s *shard) checkOut(c *Checkout, i int32, now int64, o *deferral) (pending uint32) {
 	x := s.slots.at(i)
-	t := taken{since: x.at, partition: s.partition(i), pending: x.pending, fresh: x.flags & (fresh | listed), result: none}
+	t := taken{since: x.at, partition: s.partition(i), pending: x.pending, fresh: x.flags & fresh, result: none}
 	s.leave(x)
 	s.enter(x, inflight, now)
 	x.epoch++
 	x.pending = 0
-	x.flags &^= fresh | listed | promoted
+	x.flags &^= fresh | promoted
 	t.epoch = x.epoch
 	if seen := s.times(i, o); seen != nil {
 		t.first, seen.first = seen.first, 0
@@ -215,7 +216,6 @@ func (c *Checkout) Return(results []Result) {
 	defer c.finish()
 	c.matchResults(results)
 	c.recordIDs(results)
-	c.announce(results)
 	served := false
 	for i := range results {
 		served = served || results[i].Kind <= TookAutoAck
@@ -389,6 +389,7 @@ func (s *shard) took(i int32, v *Result, vc resultContext) {
 			pause = within(vc.until, WheelTick, LeaseParkMax)
 		}
 		s.park(i, vc.now+int64(pause), leased)
+		x.setLease(v.Lease)
 		return
 	}
 	switch {

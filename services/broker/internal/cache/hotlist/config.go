@@ -39,12 +39,6 @@ const (
 	WatchSpan = 3 * time.Second
 	// LeaseParkMax is the longest time for which a leased partition is parked.
 	LeaseParkMax = time.Second
-	// PeerLeasePark is how long a partition is parked after a peer leased it. It is short because
-	// the hint that the lease ended may already have arrived. If the lease lasts longer, the next
-	// claim returns its expiry.
-	PeerLeasePark = 20 * time.Millisecond
-	// SharedFor is how long after a peer's claim the group counts as shared between brokers.
-	SharedFor = 80 * time.Millisecond
 	// LockPark is how long a partition is parked after its row was found locked. A random time of
 	// up to LockJitter is added.
 	LockPark   = 20 * time.Millisecond
@@ -73,7 +67,6 @@ const (
 	maxRescans      = 2                     // concurrent background rescans
 	watchBatch      = 256                   // rings per watch query
 	watchLimit      = 5000                  // partitions per ring and watch query
-	revalidateMax   = 20_000                // partitions per ring revalidated by name; more trigger a rescan
 	watchSpanMax    = time.Minute
 	wakeMax         = 64   // pops woken per ring for one wheel tick or one page
 	debounceMax     = 4096 // partitions per debouncer; more become one wake for any partition
@@ -124,12 +117,6 @@ type Waker interface {
 	Free(tenant uuid.UUID, queue, group string)
 }
 
-// Peers sends hints to the other brokers. Its methods do not block.
-type Peers interface {
-	// Taken announces the result of a claim.
-	Taken(t PeerClaim)
-}
-
 // Deps holds the dependencies of a List.
 type Deps struct {
 	Store    Store
@@ -139,7 +126,6 @@ type Deps struct {
 	Admit func(ctx context.Context) (release func(), err error)
 	// Delay shortens WakeTick while the database is not busy. If it is nil, WakeTick always applies.
 	Delay  func(most time.Duration) time.Duration
-	Peers  Peers // nil if there are no other brokers
 	Meter  metric.Meter
 	Logger *slog.Logger
 	// Now is the clock (default time.Now).

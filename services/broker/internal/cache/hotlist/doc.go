@@ -81,15 +81,11 @@
 //
 // # Other brokers
 //
-// Every broker receives a hint for each push and each released lease, so all brokers would try to
-// claim the same partition and only one would succeed. Two mechanisms make this rare.
+// Normally only the preferred broker of a queue claims from it and has its rings. Claims are not
+// announced, so a partition that another broker has drained costs an empty claim.
 //
-// First, a claim is announced to the peers. They park the partition for 20 ms and subtract the
-// claimed messages from its pending count, so that a drained partition becomes idle when the lease
-// ends. Signals from rows and moved cursors carry no count, so their slots stay fresh.
-//
-// Second, the ring records that peers claim for its group (see List.Shared). Package popfusion then
-// delays claims briefly, so that consumers converge on one broker.
+// A peer's hint that a lease has ended makes a partition idle only if it names the lease under which
+// the partition is parked. Otherwise the partition stays parked until it is due, and a claim decides.
 //
 // # Windows
 //
@@ -121,14 +117,11 @@
 //	the queue's deferral differs                its settings are reloaded
 //	the group is gone or newer than the ring    the ring is dropped
 //
-// A peer's hint can be stale, so a partition that became idle because of a hint is revalidated: the
-// next watch query checks it by name.
-//
 // # Memory
 //
 // A partition with a known id takes at most 64 bytes plus its name, which TestMemoryPerPartition
 // enforces. Each further group adds a slot of 24 bytes. Parking a partition adds 16 bytes, as does
-// a deferral on its queue, and a pending revalidation adds 4. A checkout allocates twice, and a
+// a deferral on its queue. A checkout allocates twice, and a
 // signal for a known partition does not allocate.
 //
 // # Locks

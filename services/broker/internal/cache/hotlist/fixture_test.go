@@ -231,7 +231,7 @@ func cmpOr(a, b error) error {
 	return b
 }
 
-func (f *fakeStore) HotlistWatchAhead(_ context.Context, rings []store.HotlistRing, recheck [][]string, within time.Duration, limit int, _ time.Duration) ([]store.HotlistSight, error) {
+func (f *fakeStore) HotlistWatchAhead(_ context.Context, rings []store.HotlistRing, _ [][]string, within time.Duration, limit int, _ time.Duration) ([]store.HotlistSight, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.watches = append(f.watches, within)
@@ -239,11 +239,6 @@ func (f *fakeStore) HotlistWatchAhead(_ context.Context, rings []store.HotlistRi
 	for i, r := range rings {
 		refs, o := f.recent[r.Queue+"/"+r.Group], f.settings[r.Queue]
 		refs = slices.Clone(refs[:min(limit, len(refs))])
-		for _, ref := range f.partitions[r.Queue+"/"+r.Group] {
-			if slices.Contains(recheck[i], ref.Name) {
-				refs = append(refs, ref)
-			}
-		}
 		results[i] = store.HotlistSight{
 			Registered: true, Age: f.age, MovedAt: f.moved, DelayedProcessing: o.DelayedProcessing, WindowBuffer: o.WindowBuffer,
 			Lanes: refs, Waits: f.waits, PausedFor: f.paused,

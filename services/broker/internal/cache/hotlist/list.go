@@ -149,9 +149,8 @@ func (l *List) MarkGroup(tenant uuid.UUID, queue, partition, group string) {
 	l.deps.Waker.Wake(tenant, queue, partition)
 }
 
-// Promote unparks a partition after a lease ended with its whole batch settled. fromPeer is true if
-// the release came as a hint from another broker.
-func (l *List) Promote(partition uuid.UUID, group string, fromPeer bool) {
+// Promote unparks a partition after a lease ended with its whole batch settled.
+func (l *List) Promote(partition uuid.UUID, group string, lease LeaseTag) {
 	if l == nil {
 		return
 	}
@@ -161,7 +160,7 @@ func (l *List) Promote(partition uuid.UUID, group string, fromPeer bool) {
 		q := l.serial[p.queue]
 		l.mu.RUnlock()
 		if q != nil {
-			q.promote(p.partition, partition, group, fromPeer)
+			q.promote(p.partition, partition, group, lease)
 		}
 	}
 }

@@ -368,7 +368,7 @@ func TestPushersAndPoppersInParallel(t *testing.T) {
 					l.Mark(tenant, "q", partition, 1)
 				default:
 					l.Pushed(tenant, "q", partition, 1)
-					l.Promote(idOf(partition), "g", false)
+					l.Promote(idOf(partition), "g", CurrentLease)
 					l.Changed(tenant, "q")
 				}
 			}

@@ -179,7 +179,7 @@ func BenchmarkPromote(b *testing.B) {
 	for b.Loop() {
 		c, _ := l.Checkout(tenant, "q", "g", 2, 1000)
 		c.Return(v)
-		l.Promote(refs[0].ID, "g", false)
+		l.Promote(refs[0].ID, "g", CurrentLease)
 	}
 }
 

@@ -161,12 +161,9 @@ func (m *machine) step(t *rapid.T) {
 	case 11:
 		m.sweep()
 	case 12:
-		m.peerClaim(t, name, hinted)
+		m.peerClaim(t, name)
 	case 13: // a forged or very late hint
-		m.Taken(PeerClaim{
-			Tenant: tenant, Queue: "q", Partition: name, Group: "g", Count: rapid.IntRange(1, 4).Draw(t, "count"),
-			Emptied: rapid.Bool().Draw(t, "emptied"), Leased: rapid.Bool().Draw(t, "leased"),
-		})
+		m.Promote(idOf(name), "g", TagOf("earlier"))
 	}
 	m.check()
 }
@@ -181,7 +178,7 @@ func (m *machine) pop(t *rapid.T) {
 }
 
 // peerClaim models a claim by another broker.
-func (m *machine) peerClaim(t *rapid.T, name string, hinted bool) {
+func (m *machine) peerClaim(t *rapid.T, name string) {
 	l := m.partitions[name]
 	if l == nil || !l.pending() || l.leased && !l.until.Before(m.now()) {
 		return
@@ -193,9 +190,6 @@ func (m *machine) peerClaim(t *rapid.T, name string, hinted bool) {
 		l.until, l.batchEnd = m.now().Add(3*time.Second), end
 	} else {
 		l.committed = end
-	}
-	if hinted {
-		m.Taken(PeerClaim{Tenant: tenant, Queue: "q", Partition: name, Group: "g", Count: int(end - from), Emptied: end == l.last(), Leased: lease})
 	}
 }
 
@@ -226,13 +220,13 @@ func (m *machine) ack(t *rapid.T, name string, hinted bool) {
 	if rapid.Bool().Draw(t, "failed") {
 		if hinted {
 			m.MarkGroup(tenant, "q", name, "g")
-			m.Promote(idOf(name), "g", false)
+			m.Promote(idOf(name), "g", CurrentLease)
 		}
 		return
 	}
 	l.committed = max(l.committed, l.batchEnd)
 	if hinted {
-		m.Promote(idOf(name), "g", false)
+		m.Promote(idOf(name), "g", CurrentLease)
 	}
 }
 
@@ -244,7 +238,6 @@ func TestAllPartitionsAreServedAfterARescan(t *testing.T) {
 			rapid.Check(t, func(rt *rapid.T) {
 				b := setup(t, Config{Shards: rapid.IntRange(1, 3).Draw(rt, "shards"), WindowBatch: 5})
 				b.store.settings["q"] = settings
-				b.deps.Peers = &fakePeers{}
 				b.reseed()
 				m := &machine{database: &database{fixture: b, settings: settings, partitions: map[string]*partition{}}}
 				for range rapid.IntRange(1, longtest.Pick(60, 120)).Draw(rt, "steps") {

@@ -25,3 +25,15 @@ func TestReleasedPartitionWakesItsGroupImmediately(t *testing.T) {
 	require.Empty(t, b.waker.take(), "the partition is drained")
 	b.advance(time.Second)
 }
+
+func TestOnlyTheHintOfItsOwnLeaseMakesAPartitionIdle(t *testing.T) {
+	t.Parallel()
+	for ended, want := range map[string]state{"second": idle, "first": wheel, "": wheel} {
+		b := setupQueue(t, plain)
+		b.push(1)
+		c, _ := b.Checkout(tenant, "q", "g", 1, 1)
+		c.Return([]Result{{Partition: "p", PartitionID: idOf("p"), Kind: Took, Lease: TagOf("second")}})
+		b.Promote(idOf("p"), "g", TagOf(ended))
+		require.Equal(t, want, b.stateOf("p"), "lease %q", ended)
+	}
+}

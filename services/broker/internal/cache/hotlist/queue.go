@@ -141,14 +141,14 @@ func (q *queue) requestRepair(group string) {
 
 // promote handles the end of a lease, provided that the partition still has the given id. Holding
 // q.mu keeps its number from being reassigned.
-func (q *queue) promote(partition int32, id uuid.UUID, group string, fromPeer bool) {
+func (q *queue) promote(partition int32, id uuid.UUID, group string, lease LeaseTag) {
 	q.mu.RLock()
 	if q.table.id(partition) != id {
 		q.mu.RUnlock()
 		return
 	}
 	r := q.findLocked(group)
-	ready := r != nil && r.promote(partition, q.list.now(), q.options(), fromPeer)
+	ready := r != nil && r.promote(partition, q.list.now(), q.options(), lease)
 	q.mu.RUnlock()
 	if ready {
 		q.list.deps.Waker.Free(q.tenant, q.queue, group)

@@ -406,7 +406,7 @@ func TestRecreatedPartitionIsFoundByItsNewID(t *testing.T) {
 	b.result(Result{Partition: "p", PartitionID: id, Kind: Took, BatchEnd: 8, LastOffset: 9})
 	b.acked()
 	require.Equal(t, wheel, b.stateOf("p"))
-	b.Promote(id, "g", false)
+	b.Promote(id, "g", CurrentLease)
 	require.Equal(t, ready, b.stateOf("p"))
 }
 
@@ -416,7 +416,7 @@ func TestNilListRemembersNothing(t *testing.T) {
 	l.Pushed(tenant, "q", "p", 1)
 	l.Mark(tenant, "q", "p", 1)
 	l.MarkGroup(tenant, "q", "p", "g")
-	l.Promote(uuid.New(), "g", false)
+	l.Promote(uuid.New(), "g", CurrentLease)
 	l.DropQueue(tenant, "q")
 	l.DropGroup(tenant, "q", "g")
 	l.Changed(tenant, "q")

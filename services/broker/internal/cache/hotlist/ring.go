@@ -22,13 +22,11 @@ type ring struct {
 	announced   atomic.Int64  // running total of announced messages
 	turn        atomic.Uint32 // shard at which the next checkout starts
 	checkoutAt  atomic.Int64  // time of the last checkout
-	peerClaimAt atomic.Int64  // time of the last claim announced by a peer
 	emptyAt     atomic.Int64  // time of the last checkout that found nothing
 	locked      atomic.Int64  // time until which a slot may be parked because of a row lock
 	watched     atomic.Int64  // time of the last watch query
 	moved       atomic.Int64  // last cursor move seen by the watch query, in database microseconds
 	pausedUntil atomic.Int64  // end of the pause of the whole group, as the watch query last saw it
-	nameLost    atomic.Bool   // a partition awaiting revalidation lost its number
 	armed       atomic.Bool   // the ring is in List.armed
 	used        atomic.Bool   // set by checkouts and cleared by the idle sweep
 	dropped     atomic.Bool   // the ring was removed, and later check-ins are ignored
@@ -82,15 +80,12 @@ func (r *ring) mark(partition int32, m signal) bool {
 
 // promote calls shard.promote under the shard's lock, and reports whether the partition became
 // ready.
-func (r *ring) promote(partition int32, now int64, o *deferral, fromPeer bool) bool {
+func (r *ring) promote(partition int32, now int64, o *deferral, lease LeaseTag) bool {
 	s, i := r.shardOf(partition)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	was := s.slot(i).state
-	s.promote(i, now, o)
-	if fromPeer && was != idle && s.slots.at(i).state == idle {
-		s.revalidate(i)
-	}
+	s.promote(i, now, o, lease)
 	return was != ready && s.slots.at(i).state == ready
 }
 

@@ -33,11 +33,6 @@ const (
 	deferred
 	// promoted means that a lease ended while the slot was checked out.
 	promoted
-	// listed means that a row or a moved cursor marked the slot since the checkout. Such signals
-	// carry no message count.
-	listed
-	// unverified means that the slot is in shard.toRevalidate.
-	unverified
 
 	// held means that the slot is parked because of a retry delay, a halt or a pause. It shares two
 	// bits, which keeps a slot small. As with a lease, Promote unparks it.
@@ -49,7 +44,7 @@ const none = -1 // no slot
 // slot is the state of one partition in one ring. Keep it at 24 bytes.
 type slot struct {
 	at         int64  // due time on the wheel; otherwise the time it entered its state
-	prev, next int32  // links of the ready list
+	prev, next int32  // links of the ready list; see also setLease
 	pending    uint32 // messages signalled since the checkout, or left by its claim
 	epoch      uint16 // incremented by each checkout
 	state      state
@@ -68,15 +63,14 @@ type signalTimes struct {
 type shard struct {
 	// mu protects all mutable fields. It is taken after queue.mu and before List.timerMu, and
 	// is never held for two shards at once.
-	mu           sync.Mutex
-	ring         *ring
-	index        int32
-	slots        vector[slot]
-	signalTimes  vector[signalTimes]
-	head, tail   int32 // ends of the ready list
-	count        [states]int
-	heap         heap
-	toRevalidate []int32 // slots that a peer's hint made idle since the last watch query
+	mu          sync.Mutex
+	ring        *ring
+	index       int32
+	slots       vector[slot]
+	signalTimes vector[signalTimes]
+	head, tail  int32 // ends of the ready list
+	count       [states]int
+	heap        heap
 }
 
 func (s *shard) slot(i int32) *slot {
@@ -160,6 +154,7 @@ func (s *shard) park(i int32, due int64, why flags) {
 	s.leave(x)
 	s.enter(x, wheel, due)
 	x.flags |= why
+	x.setLease(UnknownLease)
 	if why == held {
 		s.ring.held.Add(1)
 	}
@@ -176,11 +171,11 @@ func (s *shard) parked(v heapEntry) bool {
 	return x.state == wheel && x.at == v.due
 }
 
-// clear makes a slot idle, keeping only its epoch and its unverified flag.
+// clear makes a slot idle, keeping only its epoch.
 func (s *shard) clear(i int32) {
 	x := s.slots.at(i)
 	s.leave(x)
-	*x = slot{epoch: x.epoch, flags: x.flags & unverified}
+	*x = slot{epoch: x.epoch}
 	s.enter(x, idle, 0)
 	if i < s.signalTimes.n {
 		*s.signalTimes.at(i) = signalTimes{}
@@ -211,9 +206,6 @@ func (s *shard) mark(i int32, m signal) {
 	before := x.pending
 	x.pending = add(x.pending, m.count)
 	x.flags |= fresh
-	if m.kind != written {
-		x.flags |= listed
-	}
 	if t := s.times(i, m.o); t != nil {
 		t.last = m.now
 		if m.kind == written && t.first == 0 {
@@ -281,19 +273,19 @@ func (s *shard) released(i int32, now int64, o *deferral) bool {
 }
 
 // promote handles the end of a lease whose whole batch was settled.
-func (s *shard) promote(i int32, now int64, o *deferral) {
+func (s *shard) promote(i int32, now int64, o *deferral, lease LeaseTag) {
 	x := s.slot(i)
 	switch {
 	case x.state == inflight:
 		x.flags |= promoted
-	case x.state == ready && x.is(emptied) && !x.is(fresh):
+	case x.state == ready && x.is(emptied) && !x.is(fresh) && x.leasedUnder(lease):
 		s.clear(i)
 	case x.state != wheel || !x.is(leased):
 	case !x.is(emptied):
 		s.append(i, now)
 	case x.is(fresh):
 		s.place(i, now, o)
-	default:
+	case x.leasedUnder(lease):
 		s.clear(i)
 	}
 }

@@ -32,7 +32,7 @@ func setupQueue(t testing.TB, s store.QueueSettings) *fixture {
 
 func (b *fixture) push(n int)    { b.Pushed(tenant, "q", "p", n) }
 func (b *fixture) back()         { b.MarkGroup(tenant, "q", "p", "g") }
-func (b *fixture) acked()        { b.Promote(idOf("p"), "g", false) }
+func (b *fixture) acked()        { b.Promote(idOf("p"), "g", CurrentLease) }
 func (b *fixture) rows()         { b.store.list("p"); b.reseed(); b.store.list() }
 func (b *fixture) is(k Kind)     { b.result(resultOf(b, k)) }
 func (b *fixture) taken(end int) { b.result(leasedTo(b, int64(end))) }

@@ -97,9 +97,6 @@ func (q *queue) collectSome(from int32) (gone []freedID, more bool) {
 		if id := q.table.id(partition); id != uuid.Nil {
 			gone = append(gone, freedID{partition, id})
 		}
-		for _, r := range q.rings {
-			r.forgetName(partition)
-		}
 		q.table.remove(partition)
 	}
 	return gone, to < q.table.names.n

@@ -146,7 +146,7 @@ func (v *leasedSlot) unpark() bool {
 	x := s.slots.at(i)
 	same := !v.ring.dropped.Load() && s.parked(heapEntry{v.due, i}) && x.flags&held == leased
 	if same {
-		s.promote(i, q.list.now(), q.options())
+		s.promote(i, q.list.now(), q.options(), CurrentLease)
 	}
 	isReady := same && x.state == ready
 	s.mu.Unlock()

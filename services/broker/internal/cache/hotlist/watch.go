@@ -53,18 +53,13 @@ func (l *List) watch(ctx context.Context, rings []*ring, span time.Duration) err
 }
 
 func (l *List) watchSome(ctx context.Context, rings []*ring, span time.Duration) error {
-	asked, recheck := make([]store.HotlistRing, len(rings)), make([][]string, len(rings))
+	asked := make([]store.HotlistRing, len(rings))
 	for i, r := range rings {
-		asked[i], recheck[i] = r.key(), r.takeUnverified()
+		asked[i] = r.key()
 	}
 	now := l.now()
-	results, err := l.deps.Store.HotlistWatchAhead(ctx, asked, recheck, span, watchLimit, lookAhead(l.cfg.Reseed))
+	results, err := l.deps.Store.HotlistWatchAhead(ctx, asked, nil, span, watchLimit, lookAhead(l.cfg.Reseed))
 	if err != nil {
-		for i, r := range rings {
-			if len(recheck[i]) > 0 {
-				r.requestRescan()
-			}
-		}
 		return err
 	}
 	for i := range results {
@@ -102,52 +97,4 @@ func (r *ring) applyWatch(ctx context.Context, s *store.HotlistSight, asked int6
 func (r *ring) requestRescan() {
 	r.rescan.request()
 	kick(r.queue.list.rescanKick)
-}
-
-// revalidate queues a slot for the next watch query after a peer's hint made it idle. The hint may
-// have arrived late and refer to an earlier lease.
-func (s *shard) revalidate(i int32) {
-	if x := s.slots.at(i); !x.is(unverified) {
-		x.flags |= unverified
-		s.toRevalidate = append(s.toRevalidate, i)
-	}
-}
-
-// takeUnverified returns the names of the partitions that were queued for revalidation since the
-// last call and are still idle. If it cannot name them all, it requests a rescan instead.
-func (r *ring) takeUnverified() (names []string) {
-	r.queue.mu.RLock()
-	defer r.queue.mu.RUnlock()
-	if r.dropped.Load() {
-		return nil
-	}
-	for shard := range r.shards {
-		s := &r.shards[shard]
-		s.mu.Lock()
-		for _, i := range s.toRevalidate {
-			x := s.slots.at(i)
-			x.flags &^= unverified
-			if x.state == idle && len(names) <= revalidateMax {
-				names = append(names, r.queue.table.name(s.partition(i)))
-			}
-		}
-		s.toRevalidate = nil
-		s.mu.Unlock()
-	}
-	if r.nameLost.Swap(false) || len(names) > revalidateMax {
-		r.requestRescan()
-		return nil
-	}
-	return names
-}
-
-// forgetName is called before a partition's number is freed. If the partition awaits revalidation,
-// the watch query cannot check it by name any more, and a rescan is needed.
-func (r *ring) forgetName(partition int32) {
-	s, i := r.shardOf(partition)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if i < s.slots.n && s.slots.at(i).is(unverified) {
-		r.nameLost.Store(true)
-	}
 }

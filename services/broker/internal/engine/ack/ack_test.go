@@ -174,7 +174,7 @@ type ended struct {
 	Full              bool
 }
 
-func (b *bundle) Released(t, partition uuid.UUID, group, _, _ string, full bool) {
+func (b *bundle) Released(t, partition uuid.UUID, group, _, _, _ string, full bool) {
 	b.ended = append(b.ended, ended{t, partition, group, full})
 }
 

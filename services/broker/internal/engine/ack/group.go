@@ -214,7 +214,7 @@ func (s *Service) finish(tenant uuid.UUID, g *group, out *store.AckOutcome, full
 		g.skipped = out.Skipped
 		s.Registry.Released(g.partition, g.group, g.lease)
 	}
-	Announce(s.Announcer, tenant, g.cursor(), out, full)
+	Announce(s.Announcer, tenant, g.cursor(), g.lease, out, full)
 }
 
 func (s *Service) logFailure(ctx context.Context, step string, g *group, err error) {

@@ -14,20 +14,20 @@ import (
 
 // Announcer is notified when a lease or a wait ends.
 type Announcer interface {
-	Released(tenant, partition uuid.UUID, group, queue, name string, full bool)
+	Released(tenant, partition uuid.UUID, group, lease, queue, name string, full bool)
 	Held(tenant, partition uuid.UUID, group, queue, name string, wait time.Duration)
 }
 
 // Announce reports what an ack did to its partition, if it ended a lease or a wait. full is true if
 // every item was completed.
-func Announce(a Announcer, tenant uuid.UUID, at store.CursorKey, out *store.AckOutcome, full bool) {
+func Announce(a Announcer, tenant uuid.UUID, at store.CursorKey, lease string, out *store.AckOutcome, full bool) {
 	switch {
 	case out.Halted:
 		a.Held(tenant, at.PartitionID, at.Group, out.Queue, out.Partition, announce.NoEnd)
 	case out.Delay > 0:
 		a.Held(tenant, at.PartitionID, at.Group, out.Queue, out.Partition, out.Delay)
 	case out.Released || out.WaitEnded:
-		a.Released(tenant, at.PartitionID, at.Group, "", "", full && out.Released && !out.DLQ && !out.Dropped)
+		a.Released(tenant, at.PartitionID, at.Group, lease, "", "", full && out.Released && !out.DLQ && !out.Dropped)
 	}
 }
 

@@ -24,7 +24,6 @@ type poll struct {
 	*Service
 	req          Request
 	worker       string
-	came         time.Time
 	deadline     time.Time // zero unless the request waits
 	firstAttempt time.Time // database time of the first attempt of a single-partition pop
 	firstEnded   time.Time // local time at which that attempt returned

@@ -66,9 +66,6 @@ func (p *poll) chooseShare() {
 	if p.Fusion.Throttles(p.fusionKey()) {
 		pops = min(pops, throttledShares)
 	}
-	if p.HotList.Shared(p.req.Tenant, p.req.Queue, p.req.Query.Group) {
-		pops *= 2 // the pops that wait at other brokers are unknown
-	}
 	most := min(p.batch(), wire.MaxPopPartitions)
 	// A pop that is claiming still counts as waiting, so its candidates count too.
 	unclaimed := p.HotList.Unclaimed(p.req.Tenant, p.req.Queue, p.req.Query.Group)

@@ -11,7 +11,6 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/cache/hotlist"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 	"github.com/queenmq/queen/services/broker/internal/fusion/popfusion"
 )
@@ -89,24 +88,6 @@ func TestAutopilotRestoresTheBatchAfterACrash(t *testing.T) {
 			b.after(time.Second, func(f *fakeStore) { require.Zero(t, f.cursorChecks, "a fast group is sampled once in half a lease") })
 		}
 	})
-}
-
-func TestAutopilotLeavesHalfToOtherBrokers(t *testing.T) {
-	t.Parallel()
-	for shared, want := range map[bool]int{false: 40, true: 20} {
-		synctest.Test(t, func(t *testing.T) {
-			b := setupRing(t, pop.Config{})
-			b.known(t, "a", "theirs")
-			b.list.Mark(tenant, "q", "other", 1)
-			for i := range 37 {
-				b.list.Mark(tenant, "q", fmt.Sprint(i), 1)
-			}
-			if shared {
-				b.list.Taken(hotlist.PeerClaim{Tenant: tenant, Queue: "q", Partition: "theirs", Group: "g", Count: 1})
-			}
-			require.Equal(t, want, b.chosenFor(t, autopilotQuery(), 1).Partitions)
-		})
-	}
 }
 
 // Of 40 partitions, 39 are the candidates of a running claim. They count, because its pop does too.

@@ -51,7 +51,7 @@ func (s *Service) Begin(ctx context.Context, req Request) (*Result, *Parked, err
 	if err != nil {
 		return nil, nil, errors.Join(ErrFailed, err)
 	}
-	p := &Parked{poll: poll{Service: s, req: req, worker: worker.String(), came: time.Now()}}
+	p := &Parked{poll: poll{Service: s, req: req, worker: worker.String()}}
 	p.memory.response, p.memory.segments = s.Replies.Budget().Hold(), s.Decoding.Hold()
 	if err = p.assumePolicy(ctx); err != nil || !req.Query.Wait || req.Query.Timeout <= 0 {
 		if err == nil {

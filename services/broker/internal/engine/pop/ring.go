@@ -28,7 +28,7 @@ func (p *poll) fusionKey() popfusion.Key {
 // fusionClaim returns a claim with what the throttle needs to know.
 func (p *poll) fusionClaim() popfusion.Claim {
 	age, _ := p.HotList.Age(p.req.Tenant, p.req.Queue, p.req.Query.Group)
-	return popfusion.Claim{Age: age, Shared: p.HotList.Shared(p.req.Tenant, p.req.Queue, p.req.Query.Group), Waited: time.Since(p.came)}
+	return popfusion.Claim{Age: age}
 }
 
 // claimFused claims one partition in a transaction shared with other pops of the group. If the
@@ -271,7 +271,7 @@ func (p *poll) results(r *store.PopListResult) []hotlist.Result {
 
 // took fills in the result for a partition that delivered messages.
 func (p *poll) took(v *hotlist.Result, claimed []store.Popped) {
-	v.Kind = hotlist.Took
+	v.Kind, v.Lease = hotlist.Took, hotlist.TagOf(p.worker)
 	if p.req.Query.AutoAck {
 		v.Kind = hotlist.TookAutoAck
 	}

@@ -148,7 +148,7 @@ func (c *cycle) complete(out *store.CycleResult) {
 		tally.Add(collector.Queue(r.Tenant, out.Queue), &acked)
 		if out.Ack.Released {
 			c.Registry.Released(r.PartitionID, r.Group, r.Worker)
-			c.Announcer.Released(r.Tenant, r.PartitionID, r.Group, out.Queue, out.Partition, r.Ack.OK)
+			c.Announcer.Released(r.Tenant, r.PartitionID, r.Group, r.Worker, out.Queue, out.Partition, r.Ack.OK)
 		}
 	}
 	c.Counters.AddTally(&tally, &collector.Counts{Transactions: 1})

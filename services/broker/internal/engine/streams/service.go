@@ -51,7 +51,7 @@ type Store interface {
 // Announcer is notified of committed messages and of ended leases.
 type Announcer interface {
 	Wake(tenant uuid.UUID, queue, partition string)
-	Released(tenant, partition uuid.UUID, group, queue, name string, full bool)
+	Released(tenant, partition uuid.UUID, group, lease, queue, name string, full bool)
 }
 
 // Config holds the settings of a Service.

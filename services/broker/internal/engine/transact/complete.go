@@ -36,7 +36,7 @@ func (t *request) complete(ctx context.Context, out *store.TransactionResult) {
 			r, effect := &t.results[i], out.Effects[n].Of(k)
 			r.Unapplied, r.AckConsequence = r.Unapplied || effect == store.EffectUnapplied, ack.Consequence(done, effect)
 		}
-		ack.Announce(t.Announcer, t.tx.Tenant, cursorOf(a), done, completed(a))
+		ack.Announce(t.Announcer, t.tx.Tenant, cursorOf(a), a.Worker, done, completed(a))
 	}
 	t.pushes.Announce(t.Announcer.Wake)
 }

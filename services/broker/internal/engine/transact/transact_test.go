@@ -127,7 +127,7 @@ func (b *bundle) Wake(t uuid.UUID, queue, partition string) {
 	b.woken = append(b.woken, partitions.Partition{Tenant: t, Queue: queue, Partition: partition})
 }
 
-func (b *bundle) Released(t, partition uuid.UUID, _, _, _ string, full bool) {
+func (b *bundle) Released(t, partition uuid.UUID, _, _, _, _ string, full bool) {
 	b.full = append(b.full, full)
 	if partition, ok := b.partitions.Get(partition); ok {
 		b.Wake(t, partition.Queue, partition.Partition)

@@ -28,9 +28,4 @@
 // busy (admission.Gate.Delay), and none for the first call after an idle period, after a full batch
 // (unless the two calls before it had none), or for a group whose partitions have waited longer
 // than the throttle explains. Pops of several partitions claim alone under the same throttle.
-//
-// When other brokers also claim for the group, the interval counts from the arrival of the first
-// pop, including the time it was parked. A single pop waits the whole interval, and many pops
-// wait half of it. Consumers that rotate among brokers thus converge, and one call serves them
-// all. This never shortens the interval between two calls of one broker.
 package popfusion

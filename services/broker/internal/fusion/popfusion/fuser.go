@@ -29,10 +29,6 @@ type Claim struct {
 	Want int
 	// Age is how long the oldest partition of the group has been ready.
 	Age time.Duration
-	// Shared means that other brokers also claim for the group.
-	Shared bool
-	// Waited is how long the request has been at this broker.
-	Waited time.Duration
 	// Choose names the partition, or reports false when there is none left. It is called
 	// at most once, before Do returns, from another goroutine.
 	Choose func() (store.PopClaim, bool)
@@ -183,7 +179,7 @@ func (f *Fuser) Do(ctx context.Context, k Key, c Claim) (Outcome, error) {
 	return f.group(k).shared.Do(ctx, c, f.Admission.Timeout())
 }
 
-// Pace throttles a pop that claims alone. Of c, it reads Age, Shared and Waited. Call done exactly once,
+// Pace throttles a pop that claims alone. Of c, it reads only Age. Call done exactly once,
 // with the number of messages that the pop delivered and that it wanted. A call with 0 and 0 is ignored.
 func (f *Fuser) Pace(ctx context.Context, k Key, c Claim) (done func(took, want int), err error) {
 	if f == nil {

@@ -74,9 +74,7 @@ type fixture struct {
 	gate  *admission.Gate
 	wg    sync.WaitGroup
 	// These are copied into every claim.
-	age    time.Duration
-	shared bool
-	waited time.Duration
+	age time.Duration
 }
 
 const (
@@ -119,7 +117,7 @@ func (b *fixture) pop(ctx context.Context, group, partition string, want int) *r
 	b.t.Helper()
 	r := &request{}
 	b.wg.Go(func() {
-		claim := popfusion.Claim{Want: want, Age: b.age, Shared: b.shared, Waited: b.waited}
+		claim := popfusion.Claim{Want: want, Age: b.age}
 		claim.Choose = func() (store.PopClaim, bool) {
 			return store.PopClaim{Partition: partition, Budget: want, MaxBytes: 20 << 20}, partition != ""
 		}
@@ -361,49 +359,6 @@ func TestAGroupThatIsBehindIsNotThrottled(t *testing.T) {
 		b.next().response(response{takes: []int{1, 1}})
 		b.runCall(0, 100, 1)
 	})
-}
-
-func TestWithSeveralBrokersSmallBatchesWaitLongerThanLargeOnes(t *testing.T) {
-	on(t, popfusion.Config{}, func(t *testing.T, b *fixture) {
-		b.runCall(time.Millisecond, 100, 1)
-		b.shared = true
-		for pops, wait := range map[int]time.Duration{1: 10 * time.Millisecond, 5: 6 * time.Millisecond} {
-			time.Sleep(time.Second) // meanwhile only other brokers make calls
-			for i := range pops {
-				b.ask(strconv.Itoa(i), 100)
-			}
-			time.Sleep(wait - 1)
-			require.True(t, b.idle())
-			time.Sleep(time.Nanosecond)
-			c := b.next()
-			require.Len(t, c.Claims, pops)
-			time.Sleep(time.Millisecond)
-			c.response(response{takes: []int{1, 1, 1, 1, 1}})
-		}
-	})
-}
-
-func TestWithSeveralBrokersParkedTimeCountsButTheIntervalHolds(t *testing.T) {
-	t.Parallel()
-	const took, interval = time.Millisecond, 10 * time.Millisecond
-	for name, c := range map[string]struct{ rest, waited, want time.Duration }{
-		"the announcement came late":         {time.Second, 4 * time.Millisecond, interval - 4*time.Millisecond},
-		"parked for long: others may follow": {time.Second, time.Minute, took},
-		"right after a local call":           {0, time.Minute, interval - took},
-	} {
-		t.Run(name, func(t *testing.T) {
-			on(t, popfusion.Config{}, func(t *testing.T, b *fixture) {
-				b.runCall(took, 100, 1)
-				time.Sleep(c.rest)
-				b.shared, b.waited = true, c.waited
-				b.ask("a", 100)
-				time.Sleep(c.want - 1)
-				require.True(t, b.idle())
-				time.Sleep(time.Nanosecond)
-				b.next().response(response{})
-			})
-		})
-	}
 }
 
 func TestAGroupGoesAloneForLongerWhileItKeepsMissing(t *testing.T) {

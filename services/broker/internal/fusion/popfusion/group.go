@@ -2,7 +2,6 @@ package popfusion
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -47,27 +46,10 @@ func newGroup(f *Fuser, k Key) *group {
 func (g *group) notBefore(waiting []*waiter, previous time.Time) time.Time {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	first, last, n := waiting[0], waiting[len(waiting)-1], time.Duration(len(waiting))
-	switch {
-	case last.In.Age > behindPaces*g.cfg.MaxPace:
+	if waiting[len(waiting)-1].In.Age > behindPaces*g.cfg.MaxPace {
 		return previous
-	case !first.In.Shared:
-		return previous.Add(g.interval)
 	}
-	// The previous call was made by another broker. Delay a small batch longer than a large
-	// one, so that consumers converge on one broker. Extend the delay while pops still arrive.
-	from := first.Since
-	for _, w := range waiting {
-		if came := w.Since.Add(-w.In.Waited); came.Before(from) {
-			from = came
-		}
-	}
-	wait := max(g.interval*(n+1)/(2*n), last.Since.Sub(from)+g.took)
-	// A pop that was parked has waited already. It still waits for those woken with it, and
-	// for this broker's own interval.
-	return slices.MaxFunc([]time.Time{
-		from.Add(min(wait, g.interval)), first.Since.Add(min(g.took, g.interval)), previous.Add(g.interval),
-	}, time.Time.Compare)
+	return previous.Add(g.interval)
 }
 
 // throttle adjusts the interval after a call that delivered messages. full reports whether a

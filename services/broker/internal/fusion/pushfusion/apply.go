@@ -43,7 +43,7 @@ func (w *writer) apply(batches []*batch, results []store.PushVerdict) (again, he
 			}
 			over = append(over, pb)
 		}
-		w.recordResult(pb, v)
+		w.seen.Add(w.hash(pb.partition.Key), lastResult{id: v.PartitionID, at: time.Now()})
 	}
 	w.complete(over...)
 	w.remember(batches, results)
@@ -59,17 +59,6 @@ func (w *writer) remember(batches []*batch, results []store.PushVerdict) {
 			w.Marks.Wrote(pb.partition.Key, v.PartitionID, v.BaseOffset, v.CreatedAt, pb.segment.Hashes)
 		}
 	}
-}
-
-// recordResult records the partition's id and next offset from a result.
-func (w *writer) recordResult(pb *batch, v *store.PushVerdict) {
-	key, seen := w.hash(pb.partition.Key), lastResult{id: v.PartitionID, at: time.Now()}
-	before, _ := w.seen.Peek(key)
-	if seen.next = before.next; v.Status == store.PushQueued {
-		seen.next = v.BaseOffset + int64(pb.segment.Count)
-		w.shared = w.shared || before.next != 0 && before.next != v.BaseOffset
-	}
-	w.seen.Add(key, seen)
 }
 
 // stored marks the messages of a committed segment as queued and announces them.

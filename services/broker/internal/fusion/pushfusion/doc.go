@@ -52,10 +52,4 @@
 //   - Most requests have arrived and an idle gap follows.
 //   - MaxGather has passed since the last bundle. It is less for few producers, and nothing unless
 //     the database is busy (admission.Gate.Delay).
-//
-// A gap in the offsets shows that other brokers write to the same partitions, and producers may
-// be rotating among the brokers. The estimate is then kept for a few bundles. A minority of the
-// producers waits for twice the limit from its arrival, and a majority for half of it. The
-// producers thus converge, and brokers take turns instead of contending for partition locks. The
-// estimate is kept longer, and through one timeout, when all producers moved on together.
 package pushfusion

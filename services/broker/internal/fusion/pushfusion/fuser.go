@@ -387,7 +387,7 @@ func (f *Fuser) write(s *shard, bundle []*batch) {
 	if !slow.Stop() {
 		s.countSlow(-1)
 	}
-	s.ended(time.Since(began), w.shared)
+	s.ended(time.Since(began))
 }
 
 // fail fails the messages that are still pending.

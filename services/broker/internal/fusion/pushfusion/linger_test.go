@@ -95,36 +95,6 @@ func TestProducersOfOneBundleShareTheNext(t *testing.T) {
 	})
 }
 
-func TestAMinorityWaitsForProducersAtOtherBrokers(t *testing.T) {
-	lingering(t, maxGather, func(t *testing.T, r *rig) {
-		r.lingers(part("a", "ours"))
-		r.db.partitions["a"] = append(r.db.partitions["a"], "theirs")
-		r.primeWith(30)
-		time.Sleep(2 * maxGather) // after this, a single broker does not linger
-		r.push(part("a", "ahead"))
-		time.Sleep(2*maxGather - 1)
-		r.lingers(several(30)...)
-		require.Equal(t, 31, r.db.seen[len(r.db.seen)-1].segments[0].Count)
-		time.Sleep(2 * commit) // all producers have moved to another broker
-		r.db.partitions["a"] = append(r.db.partitions["a"], "theirs again")
-		require.Equal(t, 2*maxGather, r.lingers(part("a", "in vain")))
-		require.Equal(t, 2*maxGather, r.lingers(part("a", "in vain again")))
-		require.Zero(t, r.lingers(part("a", "alone")))
-	})
-}
-
-// This happens behind a balancer of single requests, where all brokers would otherwise wait for
-// each other.
-func TestProducersBehindABalancerAreAwaitedOnlyOnce(t *testing.T) {
-	lingering(t, maxGather, func(t *testing.T, r *rig) {
-		r.lingers(part("a", "ours"))
-		r.db.partitions["a"] = append(r.db.partitions["a"], "theirs")
-		r.primeWith(30)
-		require.Equal(t, 2*maxGather, r.lingers(part("a", "in vain")))
-		require.Zero(t, r.lingers(part("a", "alone")))
-	})
-}
-
 func TestConditionsThatEndLingering(t *testing.T) {
 	t.Parallel()
 	much := part("a", "1")

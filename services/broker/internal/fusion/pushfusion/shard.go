@@ -221,9 +221,8 @@ func (f *Fuser) hash(l Key) partitionHash { return partitionHash(maphash.Compara
 
 // lastResult is the last result that the database returned for a partition.
 type lastResult struct {
-	id   uuid.UUID
-	at   time.Time
-	next int64 // the offset after this broker's last write; 0 if there was none
+	id uuid.UUID
+	at time.Time
 }
 
 // known returns the id that this broker last saw for a partition, or uuid.Nil.

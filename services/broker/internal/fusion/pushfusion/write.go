@@ -34,7 +34,6 @@ type writer struct {
 	shard  *shard
 	ctx    context.Context
 	single bool // it writes one partition, so its waits delay no other
-	shared bool // another broker has written to one of the partitions
 	// splits is shared with the writers of batches that have left the bundle.
 	splits *atomic.Int32
 	reads  dbcall.RetrySeries

@@ -28,7 +28,6 @@ type Timers interface{ Due(in time.Duration) }
 // forward a hint. Its methods do not block.
 type Peers interface {
 	Pushed(tenant uuid.UUID, queue, partition string, count int)
-	Taken(t hotlist.PeerClaim)
 	Released(r Release)
 	Held(h Hold)
 	CursorMoved(tenant uuid.UUID, queue, partition, group string)
@@ -42,6 +41,7 @@ type Release struct {
 	Tenant      uuid.UUID
 	PartitionID uuid.UUID
 	Group       string
+	Lease       hotlist.LeaseTag
 	Queue       string // empty if unknown
 	Partition   string
 	// Full is true if the whole batch was settled. Otherwise some of its messages will be delivered
@@ -66,13 +66,14 @@ func (a *Announcer) Wake(tenant uuid.UUID, queue, partition string) {
 	}
 }
 
-// Released announces that a lease has ended. full is true if its whole batch was settled. queue and
-// partition may be empty if the caller does not know them.
-func (a *Announcer) Released(tenant, partitionID uuid.UUID, group, queue, partition string, full bool) {
-	r := Release{Tenant: tenant, PartitionID: partitionID, Group: group, Full: full}
+// Released announces that a lease has ended. full is true if its whole batch was settled. lease,
+// queue and partition may be empty if the caller does not know them.
+func (a *Announcer) Released(tenant, partitionID uuid.UUID, group, lease, queue, partition string, full bool) {
+	r := Release{Tenant: tenant, PartitionID: partitionID, Group: group, Lease: hotlist.CurrentLease, Full: full}
 	r.Queue, r.Partition = a.names(tenant, partitionID, queue, partition)
-	a.released(r, false)
+	a.Local.Released(r)
 	if a.Peers != nil {
+		r.Lease = hotlist.TagOf(lease)
 		a.Peers.Released(r)
 	}
 }

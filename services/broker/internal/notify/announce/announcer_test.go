@@ -49,20 +49,19 @@ type (
 func (h hotList) Pushed(_ uuid.UUID, q, p string, n int) { h.note("hot pushed %s/%s %d", q, p, n) }
 func (h hotList) Mark(_ uuid.UUID, q, p string, n int)   { h.note("hot mark %s/%s %d", q, p, n) }
 func (h hotList) MarkGroup(_ uuid.UUID, q, p, g string)  { h.note("hot mark %s/%s of %s", q, p, g) }
-func (h hotList) Taken(t hotlist.PeerClaim) {
-	h.note("hot taken %s/%s of %s", t.Queue, t.Partition, t.Group)
-}
-func (h hotList) DropGroup(_ uuid.UUID, q, g string) { h.note("hot drop %s of %s", g, q) }
+func (h hotList) DropGroup(_ uuid.UUID, q, g string)     { h.note("hot drop %s of %s", g, q) }
 func (h hotList) Repair(_ context.Context, _ uuid.UUID, q, g string) error {
 	h.note("hot repair %s of %s", g, q)
 	return errRepair
 }
-func (h hotList) Promote(id uuid.UUID, g string, _ bool) { h.note("hot promote %d of %s", id[15], g) }
-func (h hotList) Changed(_ uuid.UUID, q string)          { h.note("hot changed %s", q) }
-func (h hotList) DropQueue(_ uuid.UUID, q string)        { h.note("hot drop %s", q) }
-func (w waker) Wake(_ uuid.UUID, q, p string)            { w.note("wake %s/%s", q, p) }
-func (w waker) FreePinned(_ uuid.UUID, q, p, g string)   { w.note("free %s/%s/%s", q, p, g) }
-func (w waker) Unblock(_ uuid.UUID, q, p, _ string)      { w.note("unblock %s/%s", q, p) }
+func (h hotList) Promote(id uuid.UUID, g string, _ hotlist.LeaseTag) {
+	h.note("hot promote %d of %s", id[15], g)
+}
+func (h hotList) Changed(_ uuid.UUID, q string)        { h.note("hot changed %s", q) }
+func (h hotList) DropQueue(_ uuid.UUID, q string)      { h.note("hot drop %s", q) }
+func (w waker) Wake(_ uuid.UUID, q, p string)          { w.note("wake %s/%s", q, p) }
+func (w waker) FreePinned(_ uuid.UUID, q, p, g string) { w.note("free %s/%s/%s", q, p, g) }
+func (w waker) Unblock(_ uuid.UUID, q, p, _ string)    { w.note("unblock %s/%s", q, p) }
 func (h hotList) Hold(_ uuid.UUID, q, p, g string, d time.Duration) {
 	h.note("hot hold %s/%s of %s %s", q, p, g, d)
 }
@@ -73,13 +72,10 @@ func (p peers) Pushed(_ uuid.UUID, q, l string, n int)     { p.note("peers pushe
 func (p peers) CursorMoved(_ uuid.UUID, q, l, g string)    { p.note("peers moved %s/%s of %s", q, l, g) }
 func (p peers) QueueChanged(_ uuid.UUID, q string, d bool) { p.note("peers changed %s %t", q, d) }
 func (c cache) QueueChanged(_ uuid.UUID, q string, d bool) { c.note("cache changed %s %t", q, d) }
-func (p peers) Taken(t hotlist.PeerClaim) {
-	p.note("peers taken %s/%s of %s", t.Queue, t.Partition, t.Group)
-}
-func (p peers) TimerDue(at time.Time) { p.note("peers timer %s", at.UTC().Format(time.RFC3339)) }
-func (p peers) FlagsChanged()         { p.note("peers flags") }
-func (t timers) Due(in time.Duration) { t.note("timers %s", in) }
-func (s switches) Kick()              { s.note("switches") }
+func (p peers) TimerDue(at time.Time)                      { p.note("peers timer %s", at.UTC().Format(time.RFC3339)) }
+func (p peers) FlagsChanged()                              { p.note("peers flags") }
+func (t timers) Due(in time.Duration)                      { t.note("timers %s", in) }
+func (s switches) Kick()                                   { s.note("switches") }
 func (p peers) Released(r announce.Release) {
 	p.note("peers released %d %s/%s of %s %t", r.PartitionID[15], r.Queue, r.Partition, r.Group, r.Full)
 }
@@ -129,19 +125,19 @@ func TestAnnouncementsReachAllReceivers(t *testing.T) {
 			[]string{"wake /p"},
 		},
 		{
-			"a full release promotes", func(a *announce.Announcer) { a.Released(tenant, partition, "g", "q", "p", true) },
+			"a full release promotes", func(a *announce.Announcer) { a.Released(tenant, partition, "g", "lease", "q", "p", true) },
 			[]string{"hot promote 2 of g", "free q/p/g", "peers released 2 q/p of g true"},
 		},
 		{
-			"a partial release marks the partition first", func(a *announce.Announcer) { a.Released(tenant, partition, "g", "q", "p", false) },
+			"a partial release marks the partition first", func(a *announce.Announcer) { a.Released(tenant, partition, "g", "lease", "q", "p", false) },
 			[]string{"hot mark q/p of g", "hot promote 2 of g", "free q/p/g", "peers released 2 q/p of g false"},
 		},
 		{
-			"a full release needs no name", func(a *announce.Announcer) { a.Released(tenant, partition, "g", "", "", true) },
+			"a full release needs no name", func(a *announce.Announcer) { a.Released(tenant, partition, "g", "lease", "", "", true) },
 			[]string{"hot promote 2 of g", "peers released 2 / of g true"},
 		},
 		{
-			"a partial release without a name is not promoted", func(a *announce.Announcer) { a.Released(tenant, partition, "g", "", "", false) },
+			"a partial release without a name is not promoted", func(a *announce.Announcer) { a.Released(tenant, partition, "g", "lease", "", "", false) },
 			[]string{"peers released 2 / of g false"},
 		},
 		{
@@ -181,8 +177,8 @@ func TestAnnouncerWorksWithOnlyAWaker(t *testing.T) {
 	check(t, alone, []announcement{
 		{"pushed", func(a *announce.Announcer) { a.Pushed(tenant, "q", "p", 3) }, []string{"wake q/p"}},
 		{"wake", func(a *announce.Announcer) { a.Wake(tenant, "q", "p") }, []string{"wake q/p"}},
-		{"released", func(a *announce.Announcer) { a.Released(tenant, partition, "g", "q", "p", false) }, []string{"wake q/p"}},
-		{"released, unknown", func(a *announce.Announcer) { a.Released(tenant, partition, "g", "", "", true) }, nil},
+		{"released", func(a *announce.Announcer) { a.Released(tenant, partition, "g", "lease", "q", "p", false) }, []string{"wake q/p"}},
+		{"released, unknown", func(a *announce.Announcer) { a.Released(tenant, partition, "g", "lease", "", "", true) }, nil},
 		{"cursor moved", func(a *announce.Announcer) { a.CursorMoved(tenant, "q", "", "g") }, []string{"unblock q/"}},
 		{"cursors moved", func(a *announce.Announcer) { _ = a.CursorsMoved(context.Background(), tenant, "q", "g") }, []string{"unblock q/"}},
 		{"group deleted", func(a *announce.Announcer) { a.GroupDeleted(tenant, "q", "g") }, []string{"wake q/"}},
@@ -207,9 +203,9 @@ func TestReleasedPartitionsGetTheirNames(t *testing.T) {
 	c := &calls{}
 	a := full(c)
 	a.Partitions = memo
-	a.Released(tenant, partition, "g", "", "", false)
+	a.Released(tenant, partition, "g", "lease", "", "", false)
 	require.Equal(t, []string{"hot mark q/p of g", "hot promote 2 of g", "free q/p/g", "peers released 2 q/p of g false"}, c.take())
-	a.Released(uuid.UUID{9}, partition, "g", "", "", false)
+	a.Released(uuid.UUID{9}, partition, "g", "lease", "", "", false)
 	require.Equal(t, []string{"peers released 2 / of g false"}, c.take(), "another tenant's id is not resolved")
 }
 
@@ -251,15 +247,3 @@ func (noopWaker) Wake(uuid.UUID, string, string) {}
 
 func (noopWaker) Unblock(uuid.UUID, string, string, string)    {}
 func (noopWaker) FreePinned(uuid.UUID, string, string, string) {}
-
-func TestAPeersClaimReachesOnlyTheHotList(t *testing.T) {
-	t.Parallel()
-	c := &calls{}
-	taking := hotlist.PeerClaim{Queue: "q", Partition: "p", Group: "g"}
-	a := &announce.Announcer{Local: announce.Local{HotList: hotList{c}, Waker: waker{c}}, Peers: peers{c}}
-	a.Taken(taking)
-	require.Equal(t, []string{"hot taken q/p of g"}, c.take())
-	a.Peers, a.HotList = nil, nil
-	a.Taken(taking)
-	require.Empty(t, c.take())
-}

@@ -18,11 +18,8 @@
 //	TimerDue      timers scheduled    -          -              -         if earlier
 //	FlagsChanged  switch changed      -          -              switches  yes
 //
-// The hot list announces its claims itself, through Peers.Taken.
-//
 // If there is a hot list, it wakes the pops after a push, because only it knows whether the
-// messages are still hidden. Otherwise the hub is called directly. Wakes for a peer's push are
-// debounced like local ones, which leaves time for a hint that a peer has claimed the messages.
+// messages are still hidden. Otherwise the hub is called directly.
 //
 // Local applies an announcement to this process only. Hints from peers go through Local, so they
 // cannot be forwarded.

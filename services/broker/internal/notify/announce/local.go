@@ -33,14 +33,11 @@ type HotList interface {
 	MarkGroup(tenant uuid.UUID, queue, partition, group string)
 	// Hold parks a partition in one group for wait, or without an end if wait is negative.
 	Hold(tenant uuid.UUID, queue, partition, group string, wait time.Duration)
-	// Taken records a claim by another broker.
-	Taken(t hotlist.PeerClaim)
 	// Repair rescans the ring of a group whose cursors have moved, and DropGroup removes it.
 	Repair(ctx context.Context, tenant uuid.UUID, queue, group string) error
 	DropGroup(tenant uuid.UUID, queue, group string)
-	// Promote unparks a partition after a group's lease ended. fromPeer is true if the release came
-	// as a hint from another broker.
-	Promote(partition uuid.UUID, group string, fromPeer bool)
+	// Promote unparks a partition after a group's lease ended.
+	Promote(partition uuid.UUID, group string, lease hotlist.LeaseTag)
 	// Changed invalidates the settings of a queue, and DropQueue removes the queue.
 	Changed(tenant uuid.UUID, queue string)
 	DropQueue(tenant uuid.UUID, queue string)
@@ -87,22 +84,12 @@ func (l *Local) Marked(tenant uuid.UUID, queue, partition string, count int) {
 	l.Waker.Wake(tenant, queue, partition)
 }
 
-// Taken handles a claim by a peer.
-func (l *Local) Taken(t hotlist.PeerClaim) {
-	if l.HotList != nil {
-		l.HotList.Taken(t)
-	}
-}
-
-// Released handles a lease that ended at a peer.
-func (l *Local) Released(r Release) { l.released(r, true) }
-
-// released wakes the pops that the lease was blocking. The hot list cannot do this alone, because
+// Released wakes the pops that a lease was blocking. The hot list cannot do this alone, because
 // it does not track partitions that are only popped by name.
-func (l *Local) released(r Release, fromPeer bool) {
+func (l *Local) Released(r Release) {
 	r.Queue, r.Partition = l.names(r.Tenant, r.PartitionID, r.Queue, r.Partition)
 	if l.HotList != nil {
-		l.promote(r, fromPeer)
+		l.promote(r)
 	}
 	switch {
 	case r.Queue == "" && r.Partition == "":
@@ -117,14 +104,14 @@ func (l *Local) released(r Release, fromPeer bool) {
 // settled, the hot list decides whether messages remain. Otherwise some do remain, and the
 // partition must be marked first. That needs its name, so a partition without one stays parked
 // until it is due.
-func (l *Local) promote(r Release, fromPeer bool) {
+func (l *Local) promote(r Release) {
 	if !r.Full {
 		if r.Queue == "" || r.Partition == "" {
 			return
 		}
 		l.HotList.MarkGroup(r.Tenant, r.Queue, r.Partition, r.Group)
 	}
-	l.HotList.Promote(r.PartitionID, r.Group, fromPeer)
+	l.HotList.Promote(r.PartitionID, r.Group, r.Lease)
 }
 
 // names returns the given queue and partition names, or the cached ones if the queue is unknown.

@@ -57,7 +57,7 @@ func NewMesh(cfg hints.Config, deps MeshDeps) (*Mesh, error) {
 }
 
 // Component returns the lifecycle component that runs the pool and applies the hints of peers to
-// local. local cannot be passed to NewMesh, because its hot list depends on Peers.
+// local. local cannot be passed to NewMesh, because it is built later.
 func (m *Mesh) Component(local *Local) lifecycle.Component {
 	m.local = local
 	return m.pool.Component()
@@ -87,17 +87,15 @@ func (m *Mesh) receive(h hints.Hint) {
 	local := m.local
 	switch h.Kind {
 	case hints.Pushed:
-		// The wake is debounced, which leaves time for a hint that the messages were claimed.
 		local.Pushed(h.Tenant, h.Queue, h.Partition, h.Count)
 	case hints.Taken:
-		local.Taken(hotlist.PeerClaim{
-			Tenant: h.Tenant, Queue: h.Queue, Partition: h.Partition, Group: h.Group, Count: h.Count, Emptied: h.Emptied, Leased: h.Leased,
-		})
+		// Brokers of generations 5 and 6 send this hint. A claim finds out the same.
 	case hints.CursorMoved:
 		local.CursorMoved(h.Tenant, h.Queue, h.Partition, h.Group)
 	case hints.Released:
 		local.Released(Release{
 			Tenant: h.Tenant, PartitionID: h.PartitionID, Group: h.Group, Queue: h.Queue, Partition: h.Partition, Full: h.Full,
+			Lease: hotlist.LeaseTag(h.Lease),
 		})
 	case hints.Held:
 		local.Held(Hold{Tenant: h.Tenant, PartitionID: h.PartitionID, Group: h.Group, Queue: h.Queue, Partition: h.Partition, Wait: h.Wait})
@@ -117,16 +115,9 @@ func (p peers) Pushed(tenant uuid.UUID, queue, partition string, count int) {
 	p.pool.Send(hints.Hint{Kind: hints.Pushed, Tenant: tenant, Queue: queue, Partition: partition, Count: count})
 }
 
-func (p peers) Taken(t hotlist.PeerClaim) {
-	p.pool.Send(hints.Hint{
-		Kind: hints.Taken, Tenant: t.Tenant, Queue: t.Queue, Partition: t.Partition, Group: t.Group,
-		Count: t.Count, Emptied: t.Emptied, Leased: t.Leased,
-	})
-}
-
 func (p peers) Released(r Release) {
 	h := hints.Hint{
-		Kind: hints.Released, Tenant: r.Tenant, PartitionID: r.PartitionID, Group: r.Group, Full: r.Full,
+		Kind: hints.Released, Tenant: r.Tenant, PartitionID: r.PartitionID, Group: r.Group, Full: r.Full, Lease: uint32(r.Lease),
 	}
 	if r.Queue != "" { // a partition name is meaningless without its queue
 		h.Queue, h.Partition = r.Queue, r.Partition

@@ -49,15 +49,14 @@ func (b *broker) taken() []string {
 func (b *broker) Pushed(_ uuid.UUID, q, p string, n int) { b.note("pushed %s/%s %d", q, p, n) }
 func (b *broker) Mark(_ uuid.UUID, q, p string, n int)   { b.note("mark %s/%s %d", q, p, n) }
 func (b *broker) MarkGroup(_ uuid.UUID, q, p, g string)  { b.note("mark %s/%s of %s", q, p, g) }
-func (b *broker) Taken(k hotlist.PeerClaim)              { b.note("taken %+v", k) }
 func (b *broker) DropGroup(_ uuid.UUID, q, g string)     { b.note("drop %s of %s", g, q) }
 func (b *broker) Repair(_ context.Context, _ uuid.UUID, q, g string) error {
 	b.note("repair %s of %s", g, q)
 	return nil
 }
 
-func (b *broker) Promote(id uuid.UUID, g string, fromPeer bool) {
-	b.note("promote %d of %s, from peer %t", id[15], g, fromPeer)
+func (b *broker) Promote(id uuid.UUID, g string, lease hotlist.LeaseTag) {
+	b.note("promote %d of %s, same lease %t", id[15], g, lease == hotlist.TagOf("lease"))
 }
 
 func (b *broker) Changed(_ uuid.UUID, q string)   { b.note("changed %s", q) }
@@ -118,20 +117,14 @@ func TestAnnouncementsAreAppliedByPeers(t *testing.T) {
 		{func(a *announce.Announcer) { a.Pushed(tenant, "q", "p", 3) }, []string{"pushed q/p 3"}},
 		{func(a *announce.Announcer) { a.Wake(tenant, "q", "") }, []string{"pushed q/ 1"}},
 		{
-			func(a *announce.Announcer) {
-				a.Peers.Taken(hotlist.PeerClaim{Tenant: tenant, Queue: "q", Partition: "p", Group: "g", Count: 4, Emptied: true})
-			},
-			[]string{fmt.Sprintf("taken %+v", hotlist.PeerClaim{Tenant: tenant, Queue: "q", Partition: "p", Group: "g", Count: 4, Emptied: true})},
+			func(a *announce.Announcer) { a.Released(tenant, partition, "g", "lease", "q", "p", true) },
+			[]string{"promote 2 of g, same lease true", "wake q/p"},
 		},
 		{
-			func(a *announce.Announcer) { a.Released(tenant, partition, "g", "q", "p", true) },
-			[]string{"promote 2 of g, from peer true", "wake q/p"},
+			func(a *announce.Announcer) { a.Released(tenant, partition, "g", "lease", "q", "p", false) },
+			[]string{"mark q/p of g", "promote 2 of g, same lease true", "wake q/p"},
 		},
-		{
-			func(a *announce.Announcer) { a.Released(tenant, partition, "g", "q", "p", false) },
-			[]string{"mark q/p of g", "promote 2 of g, from peer true", "wake q/p"},
-		},
-		{func(a *announce.Announcer) { a.Released(tenant, partition, "h", "", "p", true) }, []string{"promote 2 of h, from peer true"}},
+		{func(a *announce.Announcer) { a.Released(tenant, partition, "h", "lease", "", "p", true) }, []string{"promote 2 of h, same lease true"}},
 		{
 			func(a *announce.Announcer) { a.CursorMoved(tenant, "q", "", "g") },
 			[]string{"mark q/ of g", "wake q/"},
@@ -155,9 +148,9 @@ func TestAnnouncementsAreAppliedByPeers(t *testing.T) {
 	}
 	s := b.Stats().(wire.MeshStats)
 	require.Zero(t, s.MessagesSent, "nothing is passed on")
-	require.Equal(t, int64(12), s.MessagesReceived)
+	require.Equal(t, int64(11), s.MessagesReceived)
 	// A hint is counted after it is sent, so it may arrive before the count changes.
-	require.Eventually(t, func() bool { return a.Stats().(wire.MeshStats).MessagesSent == 12 }, 20*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return a.Stats().(wire.MeshStats).MessagesSent == 11 }, 20*time.Second, time.Millisecond)
 	require.Equal(t, 2, s.PeerCount)
 	require.Zero(t, s.ServersDead)
 	require.Equal(t, wire.MeshPeer{Host: "127.0.0.1", Port: one, Connected: true, Resolved: true, ResolvedIP: "127.0.0.1"}, s.Peers[0])
