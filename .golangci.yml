@@ -176,6 +176,7 @@ linters:
           deny:
             - {pkg: github.com/queenmq/queen/services/broker/internal, desc: "peers imports limits"}
           allow:
+            - github.com/queenmq/queen/services/broker/internal/peers
             - github.com/queenmq/queen/services/broker/internal/limits
         broker-cache:
           list-mode: lax

@@ -88,6 +88,8 @@ type Hint struct {
 	Deleted     bool
 	Emptied     bool // the partition's last message was taken
 	Leased      bool // not yet acknowledged
+
+	except string // the address of a member that does not need the hint
 }
 
 // byID reports whether the hint carries a partition's id, and so may omit the names.

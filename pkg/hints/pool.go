@@ -175,6 +175,21 @@ func (p *Pool) Send(h Hint) {
 	}
 }
 
+// SendExcept is like Send, but leaves out the member at addr, which has the hint already.
+func (p *Pool) SendExcept(addr string, h Hint) {
+	h.except = addr
+	p.Send(h)
+}
+
+// Deliver counts a hint that a peer has sent in a call, and passes it to Deps.Receive, which must then be
+// safe for concurrent use.
+func (p *Pool) Deliver(h Hint) {
+	if h.Kind < kinds {
+		p.counts.received[h.Kind].Add(1)
+		p.deps.Receive(h)
+	}
+}
+
 // sender flushes once per interval on average. After an idle period it flushes as soon as
 // flushDelay has passed. Urgent hints have their own rate limit, so that push hints cannot delay
 // them.
@@ -226,8 +241,8 @@ func (p *Pool) flush(ctx context.Context) {
 	}
 	members := p.members.snapshot()
 	f := flush{pool: p, hints: hints}
-	for _, role := range rolesOf(members) {
-		f.pack(role, slices.Collect(withRole(members, role)))
+	for i := range members {
+		f.pack(&members[i])
 	}
 	outcome := &p.counts.sent
 	if len(members) == 0 {
@@ -246,13 +261,13 @@ type flush struct {
 	hints   []Hint
 }
 
-// pack encodes the hints that a role uses and sends them to its members.
-func (f *flush) pack(role Role, to []member) {
+// pack encodes the hints that a member needs and sends them.
+func (f *flush) pack(to *member) {
 	e := &f.encoder
 	e.reset()
 	for i := range f.hints {
 		h := f.hints[i]
-		for role.wants(h.Kind) && !e.add(&h) {
+		for to.role.wants(h.Kind) && h.except != to.addr && !e.add(&h) {
 			if e.records > 0 {
 				f.send(to)
 				e.reset()
@@ -269,12 +284,10 @@ func (f *flush) pack(role Role, to []member) {
 	}
 }
 
-func (f *flush) send(to []member) {
-	for _, m := range to {
-		// A send error is treated like any other lost datagram.
-		if f.pool.list.SendBestEffort(m.node, f.encoder.buf) == nil {
-			f.pool.counts.datagrams[dirSent].Add(1)
-		}
+func (f *flush) send(to *member) {
+	// A send error is treated like any other lost datagram.
+	if f.pool.list.SendBestEffort(to.node, f.encoder.buf) == nil {
+		f.pool.counts.datagrams[dirSent].Add(1)
 	}
 }
 
@@ -309,8 +322,7 @@ func (p *Pool) receiver(ctx context.Context) {
 				continue
 			}
 			for i := range list {
-				p.counts.received[list[i].Kind].Add(1)
-				p.deps.Receive(list[i])
+				p.Deliver(list[i])
 			}
 			clear(list)
 			hints = list

@@ -2,7 +2,6 @@ package hints
 
 import (
 	"iter"
-	"slices"
 )
 
 // Stats is a snapshot of a pool for the status routes.
@@ -45,17 +44,6 @@ func (p *Pool) Stats() Stats {
 		s.Peers = append(s.Peers, st)
 	}
 	return s
-}
-
-// rolesOf lists the roles that are present.
-func rolesOf(list []member) []Role {
-	var roles []Role
-	for _, m := range list {
-		if !slices.Contains(roles, m.role) {
-			roles = append(roles, m.role)
-		}
-	}
-	return roles
 }
 
 func withRole(list []member, role Role) iter.Seq[member] {

@@ -37,11 +37,22 @@ func (w LockWait) millis() *int32 {
 // partitions. The results are aligned with segs. A duplicate or busy segment was not written. After
 // an error nothing was written, unless Ambiguous reports otherwise.
 func (s *Store) PushBundle(ctx context.Context, segs []PushSegment, wait LockWait) ([]PushVerdict, error) {
-	text, err := s.pushBundle(ctx, segs, wait, true)
-	if vanished(err) && anyKnown(segs) {
-		text, err = s.pushBundle(ctx, segs, wait, false)
+	return s.pushBundle(ctx, nil, segs, wait)
+}
+
+// pushBundle pushes under the given fences and those of the segments.
+func (s *Store) pushBundle(ctx context.Context, fences []int64, segs []PushSegment, wait LockWait) ([]PushVerdict, error) {
+	const push = `queen.log_push_multi_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)`
+	for i := range segs {
+		fences = append(fences, segs[i].Fences...)
 	}
-	if err != nil {
+	call, more := `SELECT `+push, []any(nil)
+	if len(fences) > 0 {
+		slices.Sort(fences)
+		call, more = `SELECT CASE WHEN queen.spool_check_fences_v1($13) THEN `+push+` END`, []any{slices.Compact(fences)}
+	}
+	var text []byte
+	if err := s.scanBundle(ctx, "push", call, segs, wait, more, &text); err != nil {
 		return nil, err
 	}
 	results, err := parseResults(text, len(segs))
@@ -49,20 +60,6 @@ func (s *Store) PushBundle(ctx context.Context, segs []PushSegment, wait LockWai
 		return nil, fmt.Errorf("push: %w: %w", errUnreadable, err)
 	}
 	return results, nil
-}
-
-// pushBundle makes one call. If known is false, partitions are resolved by name and the segments'
-// watermarks are ignored.
-func (s *Store) pushBundle(ctx context.Context, segs []PushSegment, wait LockWait, known bool) ([]byte, error) {
-	c := pushColumns{segs: segs, known: known}
-	var suspectSegs, suspectBases any
-	if c.suspects() > 0 {
-		suspectSegs, suspectBases = column{&c, suspectSegColumn}, column{&c, suspectBaseColumn}
-	}
-	return ofEach(s, segs, func(g *PushSegment) uuid.UUID { return g.Tenant }).rawJSON(ctx, "push", `SELECT queen.log_push_multi_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)`,
-		column{&c, queueColumn}, column{&c, partitionColumn}, column{&c, countColumn}, column{&c, hashColumn},
-		column{&c, verifiedColumn}, column{&c, blobColumn}, column{&c, tenantColumn}, column{&c, pidColumn},
-		column{&c, windowColumn}, suspectSegs, suspectBases, wait.millis())
 }
 
 // anyKnown reports whether any segment has a partition id.

@@ -44,20 +44,9 @@ func (s *Store) scanBundle(ctx context.Context, name, call string, segs []PushSe
 }
 
 // PushFenced is PushBundle for a push that must not commit after RevokeFence has returned for its
-// fence (spool_check_fence_v1).
+// fence (spool_check_fences_v1).
 func (s *Store) PushFenced(ctx context.Context, fence int64, segs []PushSegment, wait LockWait) ([]PushVerdict, error) {
-	var text []byte
-	err := s.scanBundle(ctx, "push",
-		`SELECT CASE WHEN queen.spool_check_fence_v1($13) THEN queen.log_push_multi_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12) END`,
-		segs, wait, []any{fence}, &text)
-	if err != nil {
-		return nil, err
-	}
-	results, err := parseResults(text, len(segs))
-	if err != nil {
-		return nil, fmt.Errorf("push: %w: %w", errUnreadable, err)
-	}
-	return results, nil
+	return s.pushBundle(ctx, []int64{fence}, segs, wait)
 }
 
 // RevokeFence waits for the running pushes with a fence and rejects later ones

@@ -44,6 +44,8 @@ type PushSegment struct {
 	// Suspects holds the base offsets of sidecar rows at or below Verified that may contain one of
 	// Hashes. The database probes them too.
 	Suspects []int64
+	// Fences make PushBundle and PushFenced fail as a whole if RevokeFence was called for one of them.
+	Fences []int64
 }
 
 // PushStatus is the outcome of pushing one segment.

@@ -6,7 +6,7 @@
 --   005_log_ack_failure       the retry delay, and where a partition waits or has stopped
 --   005_log_ack_find          finding the offsets of acknowledged transaction ids
 --   005_log_ack_hash          acks by transaction id: the decision to retry, halt or dead-letter
---   005_log_ack_lease         finding, renewing and reading leases
+--   005_log_ack_lease         finding, renewing, reading and returning leases
 --   005_log_ack_locks         limits on the wait for a cursor
 --   005_log_ack_owner         which tenant owns a partition
 --   005_log_ack_shared        acks and dead letters of many cursors in one transaction

@@ -1,7 +1,7 @@
--- Finding, renewing and reading leases.
+-- Finding, renewing, reading and returning leases.
 --
--- Locks: a renewal takes log_consumers rows FOR UPDATE in the order given in 005_log_ack.sql.
--- The other functions take none.
+-- Locks: a renewal and a return take log_consumers rows FOR UPDATE in the order given in
+-- 005_log_ack.sql. The other functions take none.
 --
 -- Re-applying is safe because each function is replaced, or dropped and created in one transaction.
 
@@ -86,4 +86,30 @@ AS $$
     WHERE c.partition_id = p_partition_id AND c.consumer_group = p_group
       AND c.worker_id = p_worker AND c.lease_expires_at >= statement_timestamp()
       AND c.committed < c.attempt_offset AND CASE WHEN c.conflated THEN 1 ELSE c.batch_end - c.attempt_offset + 1 END = p_count
+$$;
+
+-- Ends leases whose messages reached no consumer, and takes back their delivery attempt. The arrays have
+-- an element for each cursor of a lease. The cursors of the leases in p_lost are searched for.
+CREATE OR REPLACE FUNCTION queen.log_return_leases_v1(p_workers TEXT[], p_pids UUID[], p_groups TEXT[], p_lost TEXT[])
+RETURNS TABLE (r_tenant UUID, r_queue TEXT, r_partition TEXT, r_pid UUID, r_group TEXT)
+LANGUAGE sql VOLATILE
+AS $$
+    WITH leases AS MATERIALIZED (
+        SELECT * FROM unnest(p_workers, p_pids, p_groups) AS u (worker, pid, grp)
+        UNION ALL
+        SELECT * FROM queen.log_find_leases_v1(p_lost) WHERE cardinality(p_lost) > 0
+    ), returned AS (
+        UPDATE queen.log_consumers AS l
+        SET worker_id = NULL, lease_expires_at = NULL, batch_end = NULL, attempt_count = greatest(l.attempt_count - 1, 0)
+        WHERE l.ctid = ANY (ARRAY(
+            SELECT held.ctid FROM (SELECT * FROM leases ORDER BY pid, grp COLLATE "C") AS u
+            CROSS JOIN LATERAL (
+                SELECT c.ctid FROM queen.log_consumers AS c
+                WHERE c.partition_id = u.pid AND c.consumer_group = u.grp AND c.worker_id = u.worker
+                FOR UPDATE) AS held))
+        RETURNING l.partition_id, l.consumer_group
+    )
+    SELECT (p.queue).tenant_id, (p.queue).name, p.name, p.id, r.consumer_group
+    FROM returned AS r
+    CROSS JOIN LATERAL queen.log_candidate_v1(r.partition_id, NULL, NULL) AS p
 $$;

@@ -1,20 +1,29 @@
 -- The disk spool of the brokers: how far each spool file is drained, and the fences that keep an
--- abandoned push from committing after the spool has taken over its messages.
+-- abandoned push from committing after the spool has taken over its messages. Forwarded pushes use
+-- the fences too.
 --
 -- Locks: spool_drain_v1 locks the row of its file and then takes the locks of log_push_multi_v1.
--- spool_check_fence_v1 takes a shared advisory lock before those of a push, and
--- spool_revoke_fence_v1 takes the same lock exclusively while it holds no other.
+-- spool_check_fences_v1 takes shared advisory locks in ascending order, before those of a push, and
+-- spool_revoke_fence_v1 takes one of them exclusively while it holds no other.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
--- Raises an error if a fence was revoked. Otherwise it cannot be revoked until the transaction ends.
-CREATE OR REPLACE FUNCTION queen.spool_check_fence_v1(p_fence BIGINT)
+-- Raises an error if one of the fences, which must ascend, was revoked. Otherwise they cannot be revoked
+-- until the transaction ends.
+CREATE OR REPLACE FUNCTION queen.spool_check_fences_v1(p_fences BIGINT[])
 RETURNS BOOLEAN
 LANGUAGE plpgsql
+SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 AS $$
+DECLARE
+    v_fence  BIGINT;
+    v_locked BOOLEAN;
 BEGIN
-    PERFORM pg_advisory_xact_lock_shared(p_fence);
-    IF EXISTS (SELECT 1 FROM queen.spool_fences AS f WHERE f.id = p_fence) THEN
+    FOREACH v_fence IN ARRAY p_fences LOOP
+        v_locked := pg_advisory_xact_lock_shared(v_fence) IS NOT NULL; -- PERFORM would start the executor
+    END LOOP;
+    PERFORM FROM queen.spool_fences AS f WHERE f.id = ANY (p_fences);
+    IF FOUND THEN
         RAISE EXCEPTION 'QSPOOL the broker has abandoned this push' USING ERRCODE = 'serialization_failure';
     END IF;
     RETURN TRUE;

@@ -2,7 +2,7 @@
 -- still do. This file holds the reads, and the other files of the area hold the functions that write.
 -- The area is applied last, so everything that it calls exists.
 --
--- Locks: only those of a SELECT.
+-- Locks: those of a SELECT, and the shared advisory lock of a fence.
 -- Re-applying is safe: CREATE OR REPLACE, and each DROP shares a transaction with its CREATE.
 
 -- log_dedup_states_v1 for one partition.
@@ -235,4 +235,12 @@ RETURNS BIGINT
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
 AS $$
     SELECT CASE WHEN $1 IS NOT NULL AND ($2 IS NULL OR ($2 > $3) IS TRUE) THEN $1 ELSE 0 END
+$$;
+
+-- spool_check_fences_v1 for one fence, with its lock.
+CREATE OR REPLACE FUNCTION queen.spool_check_fence_v1(p_fence BIGINT)
+RETURNS BOOLEAN
+LANGUAGE sql
+AS $$
+    SELECT queen.spool_check_fences_v1(ARRAY[p_fence])
 $$;

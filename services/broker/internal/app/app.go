@@ -114,14 +114,19 @@ func (a *App) ready() error {
 		if err := a.auth.Ready(); err != nil {
 			return err
 		}
-		if schemaErr := a.schemaErr.Load(); schemaErr != nil {
-			return *schemaErr
-		}
-		return a.engine.keyWatch.Err()
+		return a.fitsDatabase()
 	case stopping:
 		return errStopping
 	}
 	return errStarting
+}
+
+// fitsDatabase returns an error if the schema is too new or an encryption key is missing.
+func (a *App) fitsDatabase() error {
+	if schemaErr := a.schemaErr.Load(); schemaErr != nil {
+		return *schemaErr
+	}
+	return a.engine.keyWatch.Err()
 }
 
 // Run starts the broker, serves until ctx ends and stops it. Components start in the order listed
@@ -206,6 +211,7 @@ func (a *App) onDatabase() *lifecycle.Group {
 		g.Add(lifecycle.Component{Name: "spool drain", Run: s.Run, Stop: s.Flush})
 	}
 	g.Add(a.engine.ephemeral.Component())
+	a.addForwarding(g)
 	return g
 }
 

@@ -27,6 +27,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/engine/ack"
 	"github.com/queenmq/queen/services/broker/internal/engine/admin"
+	"github.com/queenmq/queen/services/broker/internal/engine/ambiguous"
 	"github.com/queenmq/queen/services/broker/internal/engine/browse"
 	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
 	"github.com/queenmq/queen/services/broker/internal/engine/entry"
@@ -56,6 +57,8 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/notify/announce"
 	"github.com/queenmq/queen/services/broker/internal/notify/timerpoll"
 	"github.com/queenmq/queen/services/broker/internal/notify/wake"
+	"github.com/queenmq/queen/services/broker/internal/peers"
+	"github.com/queenmq/queen/services/broker/internal/peers/forward"
 )
 
 // engine holds everything between the HTTP layer and the store.
@@ -88,10 +91,14 @@ type engine struct {
 	hot        *hotlist.List // nil when switched off
 
 	mesh        *announce.Mesh
+	cluster     *peers.Cluster
+	forwarder   *forward.Forwarder
 	timerPoller *timerpoll.Poller
 	announcer   *announce.Announcer
 
 	spool        *spool.Spool // nil without a folder
+	fuser        *pushfusion.Fuser
+	wholeBatches ack.Batches
 	pushes       *push.Service
 	pops         *pop.Service
 	fetches      *fetch.Service
@@ -122,8 +129,8 @@ func newEngine(cfg *config.Config, db, keysDB *boot.Database, tel *telemetry.Tel
 		ids: mint.NewSource(), counters: collector.NewCounters(collector.QueuesDefault), hub: wake.NewHub(),
 	}
 	for _, step := range []func() error{
-		e.buildBasics, e.buildLimits, e.buildMesh, e.buildCaches, e.buildPops, e.buildAnnouncer, e.buildSpool, e.buildPushes, e.buildWriters,
-		e.buildFetches, e.buildStreams, e.buildReports, e.buildEphemeral, e.buildEntry,
+		e.buildBasics, e.buildLimits, e.buildMesh, e.buildForwarder, e.buildCaches, e.buildAnnouncer, e.buildAckFusion, e.buildPops,
+		e.buildTimerPoller, e.buildSpool, e.buildPushes, e.buildWriters, e.buildFetches, e.buildStreams, e.buildReports, e.buildEphemeral, e.buildEntry,
 	} {
 		if err := step(); err != nil {
 			return nil, err
@@ -154,7 +161,7 @@ func (e *engine) buildBasics() (err error) {
 }
 
 func (e *engine) buildLimits() (err error) {
-	e.modes, err = modes.New(modes.Deps{Store: e.store, Meter: e.meter("modes"), Logger: e.log, PopsHeld: e.hub.WakeAll})
+	e.modes, err = modes.New(modes.Deps{Store: e.store, Meter: e.meter("modes"), Logger: e.log, PopsHeld: func() { e.pops.WakeAll() }})
 	if err != nil {
 		return err
 	}
@@ -246,6 +253,7 @@ func (e *engine) buildPops() (err error) {
 	}, pop.Deps{
 		Store: e.store, Reader: e.reader, Keys: e.db.Keys(), Admission: e.gate, Hub: e.hub, Fusion: fuser, Batches: e.batches,
 		Partitions: e.partitions, Settings: e.settings, HotList: e.hot, Registry: e.registry, DeadLetters: deadletter.NewFiler(e.store, e.reader, e.log),
+		Forwarder: e.forwarder, Acks: e.wholeBatches, Announcer: e.announcer,
 		Replies: pop.NewBufferPool(budget.New(cfg.ResponseBytes())), Decoding: budget.New(cfg.SegmentBytes()),
 		IDs: e.ids, Counters: e.counters, Suspended: e.modes.PopMaintenance, Meter: e.meter("pop"), Logger: e.log,
 	})
@@ -260,14 +268,16 @@ func (e *engine) buildFetches() (err error) {
 	return err
 }
 
-func (e *engine) buildAnnouncer() (err error) {
+func (e *engine) buildTimerPoller() (err error) {
 	e.timerPoller, err = timerpoll.New(timerpoll.Deps{
-		Store: e.store, Linked: e.mesh.Sweepers, Waiting: e.pops.Waiting, FirstParked: e.pops.FirstParked(),
+		Store: e.store, Linked: e.mesh.Sweepers, Waiting: e.pops.Waiters, FirstParked: e.pops.FirstParked(),
 		Polls: []func(context.Context) error{e.hot.Poll, e.pops.Poll}, Meter: e.meter("lookout"), Logger: e.log,
 	})
-	if err != nil {
-		return err
-	}
+	e.announcer.Timers = e.timerPoller
+	return err
+}
+
+func (e *engine) buildAnnouncer() error {
 	// A nil pointer in an interface is not nil, so what is switched off is left out.
 	var hot announce.HotList
 	if e.hot != nil {
@@ -281,53 +291,57 @@ func (e *engine) buildAnnouncer() (err error) {
 		Local: announce.Local{
 			Waker: e.hub, HotList: hot, Partitions: e.partitions, Caches: caches, Switches: []announce.Switches{e.modes, e.quotas},
 		},
-		Peers: e.mesh.Peers(), Timers: e.timerPoller,
+		Peers: e.mesh.Peers(e.forwarder.Hint),
 	}
 	return nil
 }
 
-func (e *engine) buildPushes() error {
+func (e *engine) buildPushes() (err error) {
 	c := e.cfg.Fusion
 	var to pushfusion.Store = e.store
 	if e.spool != nil {
 		to = e.spool.FencedStore()
 	}
-	fuser, err := pushfusion.New(pushfusion.Config{
+	e.fuser, err = pushfusion.New(pushfusion.Config{
 		Shards: c.Shards, MaxInflight: c.MaxInflight, BundleMax: c.BundleMax, MaxGather: c.MaxGather,
 	}, pushfusion.Deps{
 		Store: to, Settings: e.settings, Packer: e.packer, Reader: e.reader, Admission: e.gate, Announcer: e.announcer,
-		Marks: e.dedup, Batches: e.batches, Meter: e.meter("fusion"), Logger: e.log,
+		LocalAnnouncer: &e.announcer.Local, Marks: e.dedup, Batches: e.batches, Meter: e.meter("fusion"), Logger: e.log,
 	})
 	if err != nil {
 		return err
 	}
+	router := &push.Router{Fuser: e.fuser, Forwarder: e.forwarder, Finder: ambiguous.Finder{Store: e.store, Reader: e.reader}, Announcer: e.announcer}
 	deps := push.Deps{
-		Fuser: fuser, Admission: e.gate, Backlog: e.backlog, IDs: e.ids, Counters: e.counters, Held: e.modes.PushMaintenance, Meter: e.meter("push"),
+		Fuser: router, Admission: e.gate, Backlog: e.backlog, IDs: e.ids, Counters: e.counters, Held: e.modes.PushMaintenance, Meter: e.meter("push"),
 	}
 	if e.spool != nil {
-		deps.Fuser, deps.Held = e.spool.Wrap(fuser), nil
+		deps.Fuser, deps.Held = e.spool.Wrap(router), nil
 	}
 	e.pushes, err = push.New(push.Config{Deadline: e.cfg.Engine.PushDeadline}, deps)
+	return err
+}
+
+func (e *engine) buildAckFusion() (err error) {
+	e.wholeBatches = &ackfusion.Direct{Store: e.store, Admission: e.gate, Batches: e.batches}
+	if c := e.cfg.Acks; c.Fusion {
+		e.wholeBatches, err = ackfusion.New(ackfusion.Config{Shards: c.FusionShards, Hold: c.FusionHold}, ackfusion.Deps{
+			Store: e.store, Admission: e.gate, Batches: e.batches, Meter: e.meter("ackfusion"), Logger: e.log,
+		})
+	}
 	return err
 }
 
 // buildWriters builds acks, keys, timers, and the transactions that combine them.
 func (e *engine) buildWriters() (err error) {
 	cfg := e.cfg
-	var wholeBatches ack.Batches = &ackfusion.Direct{Store: e.store, Admission: e.gate, Batches: e.batches}
 	ackConfig := ack.Config{Tenancy: cfg.Security.Tenancy()}
 	if cfg.Acks.Fusion {
 		ackConfig.SharedTransactions = cfg.Acks.FusionShards
-		wholeBatches, err = ackfusion.New(ackfusion.Config{Shards: cfg.Acks.FusionShards, Hold: cfg.Acks.FusionHold}, ackfusion.Deps{
-			Store: e.store, Admission: e.gate, Batches: e.batches, Meter: e.meter("ackfusion"), Logger: e.log,
-		})
-		if err != nil {
-			return err
-		}
 	}
 	late, filer := ack.NewLateResolver(e.store, e.reader), deadletter.NewFiler(e.store, e.reader, e.log)
 	e.acks, err = ack.New(ackConfig, ack.Deps{
-		Store: e.store, Batches: wholeBatches, Registry: e.registry, DeadLetters: filer, Late: late, Admission: e.gate, Announcer: e.announcer,
+		Store: e.store, Batches: e.wholeBatches, Registry: e.registry, DeadLetters: filer, Late: late, Admission: e.gate, Announcer: e.announcer,
 		Counters: e.counters, Partitions: e.partitions, Connected: e.connected.Load, Meter: e.meter("ack"), Logger: e.log,
 	})
 	if err != nil {

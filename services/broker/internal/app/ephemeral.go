@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/queenmq/queen/services/broker/internal/engine/ephemeral"
-	"github.com/queenmq/queen/services/broker/internal/peers"
 )
 
 func (e *engine) buildEphemeral() (err error) {
@@ -14,7 +13,7 @@ func (e *engine) buildEphemeral() (err error) {
 		Idle: time.Duration(c.ImplicitIdleS) * time.Second, RequireGrant: c.RequireGrant, ExemptDefault: c.ExemptDefault, Rate: c.Rate, Burst: c.Burst,
 		ParkedPopBytes: e.cfg.ParkedPopBytes(),
 	}, ephemeral.Deps{
-		Cluster: peers.New(peers.Config{ID: e.cfg.Server.ServerID, Identity: e.cfg.OwnerIdentity()}, e.mesh.Pool(), e.log),
+		Cluster: e.cluster,
 		Store:   e.store, Parking: e.pops, Replies: e.pops.Replies, Meter: e.meter("ephemeral"), Logger: e.log,
 	})
 	return err

@@ -95,7 +95,13 @@ type Engine struct {
 	// CacheRefresh limits the age of cached queue options. Values above 30 s have no effect. An
 	// announced change applies at once.
 	CacheRefresh time.Duration `envconfig:"QUEEN_CACHE_REFRESH_INTERVAL_MS" default:"60000"`
+	// Forwarding sends small pushes and claims to the preferred broker of their queue.
+	Forwarding bool `envconfig:"QUEEN_FORWARDING" default:"true"`
 }
+
+// Forwards reports whether the broker forwards calls and serves those of its peers. A forwarded call names
+// its tenant and carries no token, so only the secret of the mesh keeps others from making one.
+func (c *Config) Forwards() bool { return c.Engine.Forwarding && c.Mesh.On() && c.Mesh.Secret != "" }
 
 // Flow configures how consumers wait.
 type Flow struct {

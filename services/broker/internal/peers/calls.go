@@ -8,8 +8,10 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
 	"net/http"
+	"slices"
 	"time"
 )
 
@@ -62,6 +64,34 @@ func (c *Cluster) Handle(protocol string, handle Handler) {
 	})
 }
 
+// ErrProtocol means that a peer does not serve a protocol.
+var ErrProtocol = errors.New("the peer does not serve the protocol")
+
+// HandleConn registers a protocol that has connections of its own, which TLS has authenticated. A
+// connection is closed when serve returns. Call it before Join.
+func (c *Cluster) HandleConn(protocol string, serve func(*tls.Conn)) {
+	c.protocols[protocol] = func(_ *http.Server, conn *tls.Conn, _ http.Handler) { serve(conn) }
+}
+
+// Dial opens a connection for a protocol that the peer has registered with HandleConn.
+func (c *Cluster) Dial(ctx context.Context, to *Member, protocol string) (*tls.Conn, error) {
+	conn, err := (&tls.Dialer{NetDialer: &net.Dialer{Timeout: dialTimeout}, Config: c.tls(protocol)}).DialContext(ctx, "tcp", to.Addr)
+	if err != nil {
+		return nil, err
+	}
+	if secure, ok := conn.(*tls.Conn); ok && secure.ConnectionState().NegotiatedProtocol == protocol {
+		return secure, nil
+	}
+	return nil, errors.Join(ErrProtocol, conn.Close())
+}
+
+// tls returns a configuration that prefers the given protocols to HTTP/2.
+func (c *Cluster) tls(protocols ...string) *tls.Config {
+	config := c.pool.TLS()
+	config.NextProtos = slices.Concat(protocols, config.NextProtos)
+	return config
+}
+
 // replyWriter starts the timeout of a reply with its first byte, because a handler may wait before it.
 type replyWriter struct {
 	w       http.ResponseWriter
@@ -93,9 +123,11 @@ func (c *Cluster) serve() {
 		},
 	}
 	c.server = &http.Server{
-		Handler: &c.handlers, TLSConfig: c.pool.TLS(), HTTP2: h2, ReadHeaderTimeout: dialTimeout,
+		Handler: &c.handlers, HTTP2: h2, ReadHeaderTimeout: dialTimeout, Protocols: new(http.Protocols),
+		TLSConfig: c.tls(slices.Collect(maps.Keys(c.protocols))...), TLSNextProto: c.protocols,
 		ErrorLog: slog.NewLogLogger(c.log.Handler(), slog.LevelDebug),
 	}
+	c.server.Protocols.SetHTTP2(true) // TLSNextProto switches the default off
 	// The listener fails only when it is closed.
 	c.serving.Go(func() { _ = c.server.ServeTLS(c.pool.Listener(), "", "") })
 }

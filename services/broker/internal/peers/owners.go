@@ -2,6 +2,7 @@ package peers
 
 import (
 	"context"
+	"crypto/tls"
 	"log/slog"
 	"net/http"
 	"strconv"
@@ -58,6 +59,7 @@ type Cluster struct {
 	view atomic.Pointer[view]
 
 	handlers  http.ServeMux
+	protocols map[string]func(*http.Server, *tls.Conn, http.Handler)
 	incoming  *budget.Budget // for the requests of peers
 	transport *http.Transport
 	server    *http.Server
@@ -69,6 +71,7 @@ type Cluster struct {
 func New(cfg Config, pool *hints.Pool, log *slog.Logger) *Cluster {
 	cfg.Identity = strconv.FormatUint(xxhash.Sum64String(cfg.Identity), 16) // the metadata of a member must be short
 	c := &Cluster{cfg: cfg, pool: pool, log: log, changed: make(chan struct{}, 1), incoming: budget.New(incomingBytes)}
+	c.protocols = map[string]func(*http.Server, *tls.Conn, http.Handler){}
 	c.view.Store(&view{})
 	c.setOwners(nil)
 	if pool != nil {

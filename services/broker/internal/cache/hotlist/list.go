@@ -201,7 +201,7 @@ func (l *List) Unclaimed(tenant uuid.UUID, queue, group string) int {
 
 // Contended reports whether a pop that got nothing may succeed if it retries shortly. That is the
 // case if partitions are ready, are checked out by pops that may not claim them all, or were just
-// found locked by another transaction.
+// found locked by another transaction, and until the ring is repaired after a seek.
 func (l *List) Contended(tenant uuid.UUID, queue, group string) bool {
 	if l == nil {
 		return false
@@ -216,7 +216,7 @@ func (l *List) Contended(tenant uuid.UUID, queue, group string) bool {
 	}
 	now := l.now()
 	n := r.counts()
-	return n[ready]+n[inflight] > 0 || now <= r.locked.Load()
+	return n[ready]+n[inflight] > 0 || now <= r.locked.Load() || r.rescan.awaitsRepair()
 }
 
 // Announced returns a running total of the messages announced to a group, including those that were
@@ -297,6 +297,16 @@ func (l *List) DropGroup(tenant uuid.UUID, queue, group string) {
 	}
 	for _, q := range l.all() {
 		if q.tenant == tenant && (queue == "" || q.queue == queue) {
+			q.dropGroup(group)
+		}
+	}
+}
+
+// DropUnused removes the ring of a group whose claims now go to another broker. It would otherwise fill up
+// with partitions that are long drained.
+func (l *List) DropUnused(tenant uuid.UUID, queue, group string) {
+	if q := l.queue(tenant, queue); q != nil {
+		if r := q.find(group); r != nil && l.now()-max(r.checkoutAt.Load(), r.createdAt) > int64(l.cfg.WaiterTimeout) {
 			q.dropGroup(group)
 		}
 	}

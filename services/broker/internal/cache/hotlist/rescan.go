@@ -40,6 +40,7 @@ type rescanState struct {
 	// Passes are numbered, so that all callers that arrive before a pass starts can share it.
 	begun, done uint64
 	running     chan struct{} // closed when the current pass ends; nil if none is running
+	repairing   bool          // the current pass is a repair
 	err         error         // result of the pass numbered done
 }
 
@@ -55,6 +56,13 @@ func (w *rescanState) requestRepair() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.requested, w.moved = true, true
+}
+
+// awaitsRepair reports whether a repair is requested or running.
+func (w *rescanState) awaitsRepair() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.moved || w.repairing && w.running != nil
 }
 
 // inProgress reports whether a pass is running.
@@ -154,7 +162,7 @@ func (r *ring) reseed(ctx context.Context) error {
 	ahead := lookAhead(max(interval, w.stretched))
 	w.began, w.requested = r.queue.list.now(), false
 	k := row
-	if w.moved {
+	if w.repairing = w.moved; w.moved {
 		k, w.moved = moved, false
 	}
 	w.mu.Unlock()

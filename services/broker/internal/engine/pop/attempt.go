@@ -31,6 +31,7 @@ type poll struct {
 	race   race
 	memory memory
 	chosen autopilot
+	peer   *peerClaim // set if the request is that of another broker
 
 	conflation   store.Conflation
 	cachedPolicy bool            // the group is cached as conflating
@@ -42,6 +43,10 @@ type poll struct {
 	partitions int            // partitions in it
 	// delivered is added to the queue's counters when the request ends.
 	delivered collector.Counts
+}
+
+func (s *Service) newPoll(req Request, worker string) poll {
+	return poll{Service: s, req: req, worker: worker, memory: memory{response: s.Replies.Budget().Hold(), segments: s.Decoding.Hold()}}
 }
 
 // mode is the kind of an attempt.
@@ -72,7 +77,7 @@ func (p *poll) attempt(ctx context.Context, how mode) error {
 func (p *poll) attemptWithinMemory(ctx context.Context, how mode) error {
 	defer p.releaseMemory()
 	for {
-		if err := p.attemptOnce(ctx, how); !p.oversize(err) {
+		if err := p.attemptOnce(ctx, how); p.peer != nil || !p.oversize(err) {
 			return err
 		}
 		p.releaseMemory()
@@ -125,6 +130,9 @@ func (p *poll) take(ctx context.Context, call func(ctx context.Context, args sto
 		if err := ctx.Err(); err != nil {
 			return err
 		}
+		if p.peer != nil {
+			ctx = context.WithoutCancel(ctx) // an interrupted claim could leave a lease that is not handed back
+		}
 		var err error
 		began := time.Now()
 		claimed, err = call(ctx, args)
@@ -151,6 +159,10 @@ func messagesOf(claimed []store.Popped) (n int) {
 
 // deliver decodes and counts the claimed messages.
 func (p *poll) deliver(ctx context.Context, claimed []store.Popped) error {
+	if p.peer != nil {
+		p.keepForPeer(claimed)
+		return nil
+	}
 	if err := p.decodeWithinBudget(ctx, claimed); err != nil {
 		return err
 	}

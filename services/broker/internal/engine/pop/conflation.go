@@ -60,6 +60,9 @@ func (p *poll) assumePolicy(ctx context.Context) error {
 	if c.Asked == p.cachedPolicy || p.anyReady() || p.suspended() {
 		return nil
 	}
+	if link, _ := p.route(); link != nil {
+		return nil // the preferred broker has the ring
+	}
 	release, err := p.admit(ctx)
 	if err != nil {
 		return err

@@ -36,6 +36,12 @@
 //
 // The database decides whether a claim conflates, and reports the policy for the response.
 //
+// # Forwarding
+//
+// If the queue's preferred broker is another one, that broker makes the attempts of a queue-wide pop
+// (peer.go), and wakes it. The broker of the client reserves the memory, decodes the segments and counts
+// the messages (forward.go). Leases that reach no client are handed back (handback.go).
+//
 // # Autopilot
 //
 // With autopilot=true, the broker chooses the limits that a request omits. The batch is the configured

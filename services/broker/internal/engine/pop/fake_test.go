@@ -361,3 +361,7 @@ func (f *fakeStore) SeedNext(context.Context) (bool, error) {
 	f.pendingPages = max(f.pendingPages-1, 0)
 	return f.pendingPages > 0, nil
 }
+
+func (*fakeStore) ReturnLeases(context.Context, map[string][]store.CursorKey) ([]store.ReturnedLease, error) {
+	panic("only forwarded claims are handed back")
+}

@@ -23,15 +23,19 @@ const (
 // connection, because a claimed batch cannot grow.
 func (p *Parked) attemptAfterLinger(ctx context.Context, how mode) error {
 	if how == skip || p.suspended() {
+		p.forwarded.Close()
 		return nil
 	}
 	p.chooseBatch(ctx)
 	window := p.window(ctx)
-	if window <= 0 {
-		return p.attemptAndSchedule(ctx, how)
+	p.chosen.lingers = window > 0
+	if done, err := p.forwardAttempt(ctx); done {
+		return err
 	}
-	p.chosen.lingers = true
-	if p.inRing() && p.ringEmpty() {
+	if window <= 0 {
+		return p.attemptAndSchedule(ctx, how, p.watch)
+	}
+	if p.inRing() && p.ringEmpty(p.groupKey()) {
 		return nil
 	}
 	var g batchFill
@@ -41,7 +45,7 @@ func (p *Parked) attemptAfterLinger(ctx context.Context, how mode) error {
 	if g.available > 0 && g.available < p.budget() && !p.linger(ctx, window, &g) {
 		return ctx.Err()
 	}
-	return p.attemptAndSchedule(ctx, how)
+	return p.attemptAndSchedule(ctx, how, p.watch)
 }
 
 // batchFill tracks how full the batch of a lingering pop is.

@@ -51,6 +51,7 @@ type source struct {
 type sizes struct {
 	message  int64 // in a response
 	segments int64 // of the budget for segments
+	claim    int64 // of all blobs of a claim, if that is near maxForwardedBytes or above
 }
 
 func newSizes() (*lru.Cache[source, sizes], error) {
@@ -140,6 +141,9 @@ func (p *poll) bounds() (response, stored int64) {
 	if responses == nil {
 		return maxReply, 0
 	}
+	if p.peer != nil { // only the blobs pass through this broker
+		return p.peer.MaxBytes, min(max(m.response.Extend(p.peer.MaxStoredBytes), smallSegment), p.peer.MaxStoredBytes)
+	}
 	if m.expected.message <= leastResponse {
 		m.response.Extend(usualResponse)
 	}
@@ -170,7 +174,8 @@ func (p *poll) decodeWithinBudget(ctx context.Context, claimed []store.Popped) e
 		return nil
 	}
 	m := &p.memory
-	seen := sizes{message: m.expected.message, segments: m.expected.segments}
+	seen := m.expected
+	seen.claim = max(storedBytes(claimed), seen.claim-seen.claim/8)
 	if need, sent := segmentMemory(claimed, len(p.Keys.IDs()) > 0); sent {
 		// Large segments are forgotten slowly: a queue may have small ones in between.
 		seen.segments = max(need, seen.segments-seen.segments/8)
@@ -227,6 +232,16 @@ func segmentMemory(claimed []store.Popped, decrypts bool) (need int64, sent bool
 	return need, sent
 }
 
+// storedBytes returns the size of the blobs of a claim.
+func storedBytes(claimed []store.Popped) (n int64) {
+	for i := range claimed {
+		for j := range claimed[i].Segments {
+			n += int64(len(claimed[i].Segments[j].Blob))
+		}
+	}
+	return n
+}
+
 // noteSizes remembers sizes for the next pops of the source, unless they are small.
 func (p *poll) noteSizes(s sizes) {
 	// Rounding up keeps the value from changing with every pop.
@@ -235,6 +250,9 @@ func (p *poll) noteSizes(s sizes) {
 	}
 	if s.segments <= smallSegment {
 		s.segments = 0
+	}
+	if s.claim <= maxForwardedBytes/2 {
+		s.claim = 0
 	}
 	k := p.source()
 	switch s {

@@ -9,6 +9,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/queenmq/queen/services/broker/internal/notify/wake"
+	"github.com/queenmq/queen/services/broker/internal/peers/forward"
 )
 
 // Parked is a pop that waits for messages. While it is idle it holds no goroutine, slot or
@@ -21,6 +22,8 @@ type Parked struct {
 	span   trace.Span
 	noted  bool // the queue's counters include it as parked
 
+	forwarded *forward.Pop // nil until a claim is forwarded
+
 	mu      sync.Mutex // protects the fields below; taken before the lock of the hub
 	state   state
 	expired bool               // the deadline passed during an attempt
@@ -29,6 +32,9 @@ type Parked struct {
 	gone    func() error       // the context error of the caller of Wait
 	respond func(*Result, error)
 	err     error // the outcome, together with result
+
+	awaitsPeer bool // it is idle until wokenByPeer
+	peerWoke   bool // wokenByPeer was called during an attempt
 }
 
 // state is what a parked pop is doing.
@@ -51,11 +57,10 @@ func (s *Service) Begin(ctx context.Context, req Request) (*Result, *Parked, err
 	if err != nil {
 		return nil, nil, errors.Join(ErrFailed, err)
 	}
-	p := &Parked{poll: poll{Service: s, req: req, worker: worker.String()}}
-	p.memory.response, p.memory.segments = s.Replies.Budget().Hold(), s.Decoding.Hold()
+	p := &Parked{poll: s.newPoll(req, worker.String())}
 	if err = p.assumePolicy(ctx); err != nil || !req.Query.Wait || req.Query.Timeout <= 0 {
 		if err == nil {
-			err = p.attemptWithoutWait(ctx)
+			err = p.serveWithoutWait(ctx)
 		}
 		if err != nil {
 			err = p.explain(ctx, err)
@@ -84,12 +89,7 @@ func (p *Parked) park(ctx context.Context) error {
 		p.ReturnPlaces(extra)
 		return ErrOverloaded
 	}
-	if parked == 1 {
-		select {
-		case p.firstParked <- struct{}{}:
-		default:
-		}
-	}
+	p.noteParked(parked)
 	p.noted = p.Counters.Park(p.queue())
 	left := p.cfg.timeout(p.req.Query.Timeout)
 	p.deadline = time.Now().Add(left)
@@ -109,8 +109,7 @@ func (p *Parked) run(ctx context.Context, how mode) (over bool) {
 			err = nil // a pop that is already parked keeps waiting
 		}
 		if err == nil && p.result != nil {
-			p.waiter.Served()
-			p.passOn()
+			p.passOn(p.waiter)
 		}
 		if p.mayIdle(err) && !p.goIdle() {
 			return false
@@ -133,9 +132,9 @@ func (p *Parked) mayIdle(err error) bool {
 	return !p.left && time.Until(p.deadline) > 0
 }
 
-func (p *Parked) stopping() bool {
+func (s *Service) stopping() bool {
 	select {
-	case <-p.Hub.Done():
+	case <-s.Hub.Done():
 		return true
 	default:
 		return false
@@ -146,7 +145,7 @@ func (p *Parked) stopping() bool {
 func (p *Parked) goIdle() (again bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.left || p.expired || p.waiter.Rest() {
+	if p.left || p.expired || p.rest() {
 		return true
 	}
 	p.state, p.cancel = idle, nil
@@ -220,6 +219,7 @@ func (p *Parked) Cancel() {
 // finish delivers the result. It is called once.
 func (p *Parked) finish(ctx context.Context, err error) {
 	p.timer.Stop()
+	p.forwarded.Close()
 	p.waiter.Close()
 	p.rechecks.leave(p.watch, p.result != nil)
 	p.parked.Add(-1)

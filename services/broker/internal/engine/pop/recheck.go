@@ -145,14 +145,14 @@ func (r *rechecks) wakeIn(w *watch, d time.Duration) {
 
 // attemptAndSchedule makes an attempt for a parked pop. Nothing announces the end of a window, a delay,
 // a pause or another transaction, so the topic is checked again at that time.
-func (p *Parked) attemptAndSchedule(ctx context.Context, how mode) error {
+func (p *poll) attemptAndSchedule(ctx context.Context, how mode, w *watch) error {
 	err := p.attemptPastRaces(ctx, how)
 	switch miss := &p.race.miss; {
 	case p.result != nil:
 	case miss.Contended:
-		p.rechecks.advance(p.watch)
+		p.rechecks.advance(w)
 	default:
-		p.rechecks.wakeIn(p.watch, miss.Due)
+		p.rechecks.wakeIn(w, miss.Due)
 	}
 	return err
 }

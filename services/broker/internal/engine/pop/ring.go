@@ -8,6 +8,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/cache/hotlist"
 	"github.com/queenmq/queen/services/broker/internal/fusion/popfusion"
+	"github.com/queenmq/queen/services/broker/internal/notify/wake"
 )
 
 const (
@@ -105,19 +106,20 @@ func (p *poll) anyReady() bool {
 }
 
 // ringEmpty reports whether a claim would find nothing.
-func (p *poll) ringEmpty() bool {
-	if p.anyReady() {
+func (s *Service) ringEmpty(k groupKey) bool {
+	if _, ready := s.HotList.Age(k.tenant, k.queue, k.group); ready > 0 {
 		return false
 	}
-	c, state := p.checkout(0)
+	c, state := s.HotList.Checkout(k.tenant, k.queue, k.group, 1, 1)
 	c.Abandon() // a partition may have become ready just now
 	return state == hotlist.Empty
 }
 
-// passOn wakes another waiter if more partitions are ready.
-func (p *Parked) passOn() {
+// passOn tells the hub that a waiter was served, and wakes another if more partitions are ready.
+func (p *poll) passOn(w *wake.Waiter) {
+	w.Served()
 	if p.inRing() && p.anyReady() {
-		p.waiter.Pass()
+		w.Pass()
 	}
 }
 

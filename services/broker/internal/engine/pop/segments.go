@@ -124,7 +124,7 @@ func (s *segments) reset() {
 // known lists the cached segments of the partitions, which the database need not send.
 func (p *poll) known(partitions ...string) (known []store.KnownSegment) {
 	p.held = p.held[:0]
-	if p.segments == nil {
+	if p.segments == nil || p.peer != nil {
 		return nil
 	}
 	at := place{p.req.Tenant, p.req.Queue, "", p.req.Query.Group}

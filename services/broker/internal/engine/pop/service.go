@@ -23,11 +23,14 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
 	"github.com/queenmq/queen/services/broker/internal/cache/settings"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/broker/internal/engine/ack"
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
+	"github.com/queenmq/queen/services/broker/internal/fusion"
 	"github.com/queenmq/queen/services/broker/internal/fusion/popfusion"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 	"github.com/queenmq/queen/services/broker/internal/limits/budget"
 	"github.com/queenmq/queen/services/broker/internal/notify/wake"
+	"github.com/queenmq/queen/services/broker/internal/peers/forward"
 )
 
 // The errors of Pop.
@@ -82,6 +85,7 @@ type Store interface {
 	Cursor(ctx context.Context, partition uuid.UUID, group string) (committed int64, found bool, err error)
 	BatchEnd(ctx context.Context, at store.CursorKey, worker string, count int) (end int64, ok bool, err error)
 	UndoAutoAck(ctx context.Context, partition uuid.UUID, group, worker string, first, last int64) (bool, error)
+	ReturnLeases(ctx context.Context, leases map[string][]store.CursorKey) ([]store.ReturnedLease, error)
 	ProbeQueue(ctx context.Context, tenant uuid.UUID, queue, group string) (store.Probe, error)
 	ProbePartitions(ctx context.Context, partitions []store.LaneGroup) ([]store.Probe, error)
 	ProbeDiscovery(ctx context.Context, tenant uuid.UUID, namespace, task, group string) (store.Probe, error)
@@ -107,6 +111,10 @@ type Deps struct {
 	Batches *dbcall.Recorder
 	// Fusion lets single-partition pops share transactions. It may be nil.
 	Fusion *popfusion.Fuser
+	// Forwarder sends claims to the preferred broker. If it is nil, Acks and Announcer are not needed.
+	Forwarder *forward.Forwarder
+	Acks      ack.Batches
+	Announcer Announcer
 	// Registry remembers leased batches for their acks. It may be nil.
 	Registry Registry
 	// Replies lends the buffers of results. If it is nil, they are allocated.
@@ -115,7 +123,7 @@ type Deps struct {
 	Decoding *budget.Budget
 	Counters *collector.Counters // nil counts nothing
 	// Suspended reports pop maintenance mode, in which pops return empty without querying the
-	// database. Hub.WakeAll ends the parked ones. It may be nil.
+	// database. WakeAll ends the parked ones. It may be nil.
 	Suspended func() bool
 	IDs       *mint.Source
 	Meter     metric.Meter
@@ -146,6 +154,8 @@ type Service struct {
 	scratch     sync.Pool // *decoding
 	ends        batchEnds
 	parked      atomic.Int64
+	peersParked atomic.Int64 // pops of other brokers that wait for a wake-up from this one
+	unused      *fusion.Batcher[unusedLease, struct{}]
 	places      atomic.Int64 // what counts against Config.MaxParked besides the parked pops
 }
 
@@ -175,6 +185,7 @@ func New(cfg Config, deps Deps) (*Service, error) {
 		return nil, err
 	}
 	s.unseeded, s.firstParked = make(chan struct{}, 1), make(chan struct{}, 1)
+	s.unused = fusion.NewBatcher(fusion.Policy[unusedLease, struct{}]{Flush: s.returnLeases})
 	s.rechecks = newRechecks(s.cfg, deps.Hub, deps.HotList != nil)
 	return s, nil
 }
@@ -185,8 +196,20 @@ func (s *Service) suspended() bool { return s.Suspended != nil && s.Suspended() 
 // Waiting returns the number of parked pops.
 func (s *Service) Waiting() int { return int(s.parked.Load()) }
 
+// Waiters is like Waiting, but includes the pops of other brokers that this one has to wake.
+func (s *Service) Waiters() int { return int(s.parked.Load() + s.peersParked.Load()) }
+
 // FirstParked signals that a pop began to wait while no other did.
 func (s *Service) FirstParked() <-chan struct{} { return s.firstParked }
+
+func (s *Service) noteParked(count int64) {
+	if count == 1 {
+		select {
+		case s.firstParked <- struct{}{}:
+		default:
+		}
+	}
+}
 
 // Reset drops what the service remembers of the database.
 func (s *Service) Reset() {
@@ -196,7 +219,16 @@ func (s *Service) Reset() {
 }
 
 // Close ends every parked pop, present and future, with an empty response.
-func (s *Service) Close() { s.Hub.Close() }
+func (s *Service) Close() {
+	s.Hub.Close()
+	s.Forwarder.WakeAll()
+}
+
+// WakeAll makes every parked pop check again.
+func (s *Service) WakeAll() {
+	s.Hub.WakeAll()
+	s.Forwarder.WakeAll()
+}
 
 // Pop serves one request. The caller releases the result. A request whose context has ended claims
 // nothing more.

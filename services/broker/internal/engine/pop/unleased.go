@@ -18,9 +18,17 @@ func (s *Service) checkLeases(req *Request) <-chan struct{} {
 	return s.HotList.CheckLeases(req.Tenant, req.Queue, req.Query.Group)
 }
 
-// attemptWithoutWait serves a request that does not wait for messages.
-func (p *poll) attemptWithoutWait(ctx context.Context) error {
+// serveWithoutWait serves a request that does not wait for messages.
+func (p *Parked) serveWithoutWait(ctx context.Context) error {
 	p.chooseBatch(ctx)
+	if done, err := p.forwardAttempt(ctx); done {
+		return err
+	}
+	return p.attemptWithoutWait(ctx)
+}
+
+// attemptWithoutWait claims for such a request on this broker.
+func (p *poll) attemptWithoutWait(ctx context.Context) error {
 	if err := p.attemptPastRaces(ctx, first); err != nil || p.result != nil || p.race.searched {
 		return err
 	}

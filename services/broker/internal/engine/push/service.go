@@ -42,7 +42,7 @@ type Config struct {
 	Deadline time.Duration
 }
 
-// Writer gives every message of a request an outcome. It is a pushfusion.Fuser, or the disk spool
+// Writer gives every message of a request an outcome. It is a Router, or the disk spool
 // around one.
 type Writer interface {
 	Push(ctx context.Context, parts []pushfusion.Part)

@@ -1,5 +1,5 @@
 // Package spool keeps pushed messages on disk while the database is away or push maintenance is on,
-// and stores them afterwards, once and in order. It wraps the fuser of the push service.
+// and stores them afterwards, once and in order. It wraps the router of the push service.
 //
 // # Where a push goes
 //
@@ -19,5 +19,6 @@
 // The time between two outages is a period, and every push carries the fence of its period. An
 // outage interrupts all running pushes, and those may have committed or may still commit. Their
 // records name the fence. The drain revokes it, which ends that uncertainty, and then looks for the
-// message ids among the recent messages of the partition.
+// message ids among the recent messages of the partition. The record of a forwarded push names the
+// fence of its link instead.
 package spool

@@ -3,14 +3,13 @@ package spool
 import (
 	"context"
 	"errors"
-	"math"
-	"math/rand/v2"
 	"time"
 
 	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/engine/ambiguous"
 	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
 )
 
@@ -39,13 +38,24 @@ type period struct {
 }
 
 func newPeriod() *period {
-	p := &period{fence: newFence(), began: time.Now()}
+	p := &period{fence: ambiguous.NewFence(), began: time.Now()}
 	p.ctx, p.end = context.WithCancelCause(context.Background())
 	return p
 }
 
-// newFence avoids the small numbers that other advisory locks use.
-func newFence() int64 { return math.MaxUint32 + rand.Int64N(math.MaxInt64-math.MaxUint32) }
+// withValues is a context that also has the values of another one.
+type withValues struct {
+	context.Context
+	values context.Context
+}
+
+// Value implements context.Context.
+func (c withValues) Value(key any) any {
+	if v := c.Context.Value(key); v != nil {
+		return v
+	}
+	return c.values.Value(key)
+}
 
 // Away reports whether the spool has found that the database cannot store messages.
 func (s *Spool) Away() bool { return s != nil && s.period.Load().ctx.Err() != nil }

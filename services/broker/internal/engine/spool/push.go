@@ -1,6 +1,7 @@
 package spool
 
 import (
+	"cmp"
 	"container/list"
 	"context"
 	"errors"
@@ -19,14 +20,14 @@ import (
 // maxThrottle is the longest that a push waits for the drain before it goes to disk.
 const maxThrottle = time.Second
 
-// Writer is a push.Writer that sends each request to a fuser or to disk.
+// Writer is a push.Writer that sends each request to the database or to disk.
 type Writer struct {
 	*Spool
-	fuser *pushfusion.Fuser
+	router *push.Router
 }
 
-// Wrap returns the Writer around a fuser whose store is FencedStore.
-func (s *Spool) Wrap(fuser *pushfusion.Fuser) Writer { return Writer{s, fuser} }
+// Wrap returns the Writer around a router whose fuser writes to FencedStore.
+func (s *Spool) Wrap(router *push.Router) Writer { return Writer{s, router} }
 
 // arrival is a push that may still go to disk.
 type arrival struct {
@@ -50,7 +51,7 @@ func (w Writer) Push(ctx context.Context, parts []pushfusion.Part) {
 		repeats = w.markRepeats(ctx, parts)
 	} else {
 		fence = a.period.fence
-		w.fuser.PushUntil(ctx, a.period.ctx, parts)
+		w.router.PushUntil(withValues{a.period.ctx, ctx}, parts)
 		left := w.takeBack(ctx, a.period, parts)
 		w.mu.Lock()
 		if w.direct--; !left {
@@ -67,6 +68,28 @@ func (w Writer) Push(ctx context.Context, parts []pushfusion.Part) {
 	w.mu.Unlock()
 	w.settle(ctx, parts, write.Wait())
 	failRepeats(repeats)
+}
+
+// Direct runs a push that must not be spooled, unless the database is away. The context that it passes
+// on ends only with an outage. s may be nil.
+func (s *Spool) Direct(ctx context.Context, write func(context.Context)) bool {
+	if s == nil {
+		write(context.WithoutCancel(ctx))
+		return true
+	}
+	s.mu.Lock()
+	p := s.period.Load()
+	if p.ctx.Err() != nil {
+		s.mu.Unlock()
+		return false
+	}
+	s.direct++
+	s.mu.Unlock()
+	write(withValues{p.ctx, ctx})
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.direct--
+	return true
 }
 
 // arrive decides where a push goes, and adds it to the arrivals. A push that must go behind spooled
@@ -187,7 +210,7 @@ func pending(parts []pushfusion.Part, at time.Time, fence int64) iter.Seq[*disk.
 					continue
 				}
 				if out.Frame, out.Fence = m.Frame, 0; m.Unsure {
-					out.Fence = fence
+					out.Fence = cmp.Or(m.Fence, fence)
 				}
 				if !yield(&out) {
 					return

@@ -20,6 +20,7 @@ import (
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/cache/settings"
+	"github.com/queenmq/queen/services/broker/internal/engine/ambiguous"
 	"github.com/queenmq/queen/services/broker/internal/engine/spool/disk"
 	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
 	"github.com/queenmq/queen/services/broker/internal/limits/budget"
@@ -82,7 +83,7 @@ type Spool struct {
 
 // New builds a Spool. It does not touch the folder yet.
 func New(cfg Config, deps Deps) (*Spool, error) {
-	s := &Spool{Deps: deps, cfg: cfg, testFence: newFence(), progress: make(chan struct{}), writeLog: rate.Sometimes{Interval: logInterval}}
+	s := &Spool{Deps: deps, cfg: cfg, testFence: ambiguous.NewFence(), progress: make(chan struct{}), writeLog: rate.Sometimes{Interval: logInterval}}
 	s.period.Store(newPeriod())
 	var err error
 	if s.metrics, err = newMetrics(deps.Meter); err != nil {

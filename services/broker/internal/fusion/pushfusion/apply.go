@@ -66,7 +66,7 @@ func (w *writer) stored(pb *batch) {
 	for _, m := range pb.messages {
 		m.Outcome = Queued
 	}
-	w.Announcer.Pushed(pb.partition.Tenant, pb.partition.Queue, pb.partition.Partition, len(pb.messages))
+	w.announce(pb)
 	pb.messages = nil
 }
 
@@ -74,7 +74,6 @@ func (w *writer) stored(pb *batch) {
 // left to submit.
 func (w *writer) strip(pb *batch, v *store.PushVerdict) (left bool) {
 	originals, unread := w.originals(pb, v)
-	mine := 0
 	for n, d := range v.Dups {
 		if d.Index < 0 || d.Index >= len(pb.messages) {
 			continue
@@ -83,16 +82,13 @@ func (w *writer) strip(pb *batch, v *store.PushVerdict) (left bool) {
 		switch {
 		case originals[n] == m.Frame.MessageID: // an attempt whose response was lost did commit
 			m.Outcome = Queued
-			mine++
 		case originals[n] == uuid.Nil && unread && pb.unsure != nil: // such an attempt may have committed
 			m.fail(pb.unsure)
 		default:
 			m.Outcome, m.Original = Duplicate, originals[n]
 		}
 	}
-	if mine > 0 {
-		w.Announcer.Pushed(pb.partition.Tenant, pb.partition.Queue, pb.partition.Partition, mine)
-	}
+	w.announce(pb)
 	before := len(pb.messages)
 	pb.messages = slices.DeleteFunc(pb.messages, func(m *Message) bool { return m.Outcome != Pending })
 	pb.packed, pb.marked = false, false

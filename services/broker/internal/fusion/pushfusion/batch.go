@@ -158,7 +158,7 @@ func (w *writer) pack(pb *batch) error {
 	}
 	pb.segment = store.PushSegment{
 		Tenant: pb.partition.Tenant, Queue: pb.partition.Queue, Partition: pb.partition.Partition,
-		Count: packed.Count, Hashes: packed.Hashes, Blob: packed.Blob,
+		Count: packed.Count, Hashes: packed.Hashes, Blob: packed.Blob, Fences: pb.fences(),
 	}
 	pb.packed = true
 	return nil
@@ -269,13 +269,14 @@ func (pb *batch) fail(err error) {
 	pb.messages = nil
 }
 
-// expire fails the messages of parts whose deadline has passed, and reports whether any are left.
+// expire fails the messages of parts whose deadline has passed or whose origin has closed, and
+// reports whether any are left.
 func (pb *batch) expire(now time.Time, err error) (left bool) {
 	if !pb.listed {
 		return true
 	}
 	for _, p := range pb.parts {
-		if now.Before(p.Deadline) {
+		if now.Before(p.Deadline) && !p.Origin.closed() {
 			continue
 		}
 		for i := range p.Messages {

@@ -109,10 +109,12 @@ type Deps struct {
 	Reader    *segment.Reader
 	Admission *admission.Gate
 	Announcer Announcer
-	Marks     Marks // if nil, the database checks the whole window
-	Batches   *dbcall.Recorder
-	Meter     metric.Meter
-	Logger    *slog.Logger
+	// LocalAnnouncer gets the forwarded messages. The broker that forwarded them tells the other brokers.
+	LocalAnnouncer Announcer
+	Marks          Marks // if nil, the database checks the whole window
+	Batches        *dbcall.Recorder
+	Meter          metric.Meter
+	Logger         *slog.Logger
 }
 
 // Fuser stores parts. It is safe for concurrent use.
@@ -167,6 +169,8 @@ type Part struct {
 	Minted bool
 	// Deadline is the time after which no retry starts.
 	Deadline time.Time
+	// Origin is set on all parts of a request that another broker has forwarded.
+	Origin *Origin
 
 	bytes int
 	owner *request
@@ -195,6 +199,8 @@ type Message struct {
 	Err      error // set if the outcome is Failed
 	// Unsure means that a submission of the message may have committed, although it failed.
 	Unsure bool
+	// Fence is the fence of that submission if it was forwarded. A Fuser never sets it.
+	Fence int64
 
 	owner   *request
 	follows *Message // has the same transaction id and came first
@@ -207,6 +213,7 @@ type request struct {
 	left   atomic.Int32    // parts without an outcome
 	stored atomic.Int32    // parts that have not failed
 	done   chan struct{}
+	origin *Origin
 }
 
 // finish counts one part of shard s as finished.
@@ -220,30 +227,12 @@ func (b *request) finish(s *shard) {
 // Push stores the parts of one request and returns when every message has an outcome. The parts
 // must have distinct partitions. Cancelling ctx has no effect.
 func (f *Fuser) Push(ctx context.Context, parts []Part) {
-	f.push(context.WithoutCancel(ctx), parts)
+	f.PushUntil(context.WithoutCancel(ctx), parts)
 }
 
-// PushUntil is Push, but stops waiting and retrying and interrupts its statements when abandon
-// ends. Requests share transactions, so all concurrent calls must pass the same abandon.
-func (f *Fuser) PushUntil(ctx, abandon context.Context, parts []Part) {
-	f.push(withValues{abandon, ctx}, parts)
-}
-
-// withValues is a context that also has the values of another one.
-type withValues struct {
-	context.Context
-	values context.Context
-}
-
-// Value implements context.Context.
-func (c withValues) Value(key any) any {
-	if v := c.Context.Value(key); v != nil {
-		return v
-	}
-	return c.values.Value(key)
-}
-
-func (f *Fuser) push(ctx context.Context, parts []Part) {
+// PushUntil is Push, but stops waiting and retrying and interrupts its statements when ctx ends.
+// Requests share transactions, so the contexts of all concurrent calls must end together.
+func (f *Fuser) PushUntil(ctx context.Context, parts []Part) {
 	if len(parts) <= partsAtOnce {
 		f.pushTogether(ctx, parts)
 		return
@@ -274,7 +263,7 @@ func (f *Fuser) pushTogether(ctx context.Context, parts []Part) (stored bool) {
 		f.Admission.AddLoad(others)
 		defer f.Admission.AddLoad(-others)
 	}
-	b := &request{ctx: ctx, span: dbcall.RecordedSpan(ctx), done: make(chan struct{})}
+	b := &request{ctx: ctx, span: dbcall.RecordedSpan(ctx), done: make(chan struct{}), origin: parts[0].Origin}
 	b.left.Store(int32(len(parts)))
 	for rest := parts; len(rest) > 0; {
 		rest = f.enqueue(b, rest)

@@ -28,9 +28,11 @@ type Timers interface{ Due(in time.Duration) }
 // forward a hint. Its methods do not block.
 type Peers interface {
 	Pushed(tenant uuid.UUID, queue, partition string, count int)
+	Forwarded(to string, tenant uuid.UUID, queue, partition string, count int)
 	Released(r Release)
 	Held(h Hold)
 	CursorMoved(tenant uuid.UUID, queue, partition, group string)
+	GroupDeleted(tenant uuid.UUID, queue, group string)
 	QueueChanged(tenant uuid.UUID, queue string, deleted bool)
 	TimerDue(at time.Time)
 	FlagsChanged()
@@ -55,6 +57,12 @@ func (a *Announcer) Pushed(tenant uuid.UUID, queue, partition string, count int)
 	if a.Peers != nil {
 		a.Peers.Pushed(tenant, queue, partition, count)
 	}
+}
+
+// Forwarded is like Pushed, for messages that the broker at the address to has stored for this one.
+func (a *Announcer) Forwarded(to string, tenant uuid.UUID, queue, partition string, count int) {
+	a.Local.Pushed(tenant, queue, partition, count)
+	a.Peers.Forwarded(to, tenant, queue, partition, count)
 }
 
 // Wake announces that a partition received messages from a transaction, a replay or a timer. An
@@ -100,15 +108,11 @@ func (a *Announcer) CursorsMoved(ctx context.Context, tenant uuid.UUID, queue, g
 	return err
 }
 
-// GroupDeleted announces that the cursors of a group in a queue were deleted. Peers receive this as
-// a cursor move, and detect the deletion when they query the database.
+// GroupDeleted announces that the cursors of a group in a queue were deleted.
 func (a *Announcer) GroupDeleted(tenant uuid.UUID, queue, group string) {
-	if a.HotList != nil {
-		a.HotList.DropGroup(tenant, queue, group)
-	}
-	a.Waker.Wake(tenant, queue, "")
+	a.Local.GroupDeleted(tenant, queue, group)
 	if a.Peers != nil {
-		a.Peers.CursorMoved(tenant, queue, "", group)
+		a.Peers.GroupDeleted(tenant, queue, group)
 	}
 }
 

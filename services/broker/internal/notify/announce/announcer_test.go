@@ -72,10 +72,14 @@ func (p peers) Pushed(_ uuid.UUID, q, l string, n int)     { p.note("peers pushe
 func (p peers) CursorMoved(_ uuid.UUID, q, l, g string)    { p.note("peers moved %s/%s of %s", q, l, g) }
 func (p peers) QueueChanged(_ uuid.UUID, q string, d bool) { p.note("peers changed %s %t", q, d) }
 func (c cache) QueueChanged(_ uuid.UUID, q string, d bool) { c.note("cache changed %s %t", q, d) }
-func (p peers) TimerDue(at time.Time)                      { p.note("peers timer %s", at.UTC().Format(time.RFC3339)) }
-func (p peers) FlagsChanged()                              { p.note("peers flags") }
-func (t timers) Due(in time.Duration)                      { t.note("timers %s", in) }
-func (s switches) Kick()                                   { s.note("switches") }
+func (p peers) Forwarded(to string, _ uuid.UUID, q, l string, n int) {
+	p.note("peers but %s pushed %s/%s %d", to, q, l, n)
+}
+func (p peers) GroupDeleted(t uuid.UUID, q, g string) { p.CursorMoved(t, q, "", g) }
+func (p peers) TimerDue(at time.Time)                 { p.note("peers timer %s", at.UTC().Format(time.RFC3339)) }
+func (p peers) FlagsChanged()                         { p.note("peers flags") }
+func (t timers) Due(in time.Duration)                 { t.note("timers %s", in) }
+func (s switches) Kick()                              { s.note("switches") }
 func (p peers) Released(r announce.Release) {
 	p.note("peers released %d %s/%s of %s %t", r.PartitionID[15], r.Queue, r.Partition, r.Group, r.Full)
 }

@@ -8,6 +8,7 @@
 //
 //	              event               hot list   waiting pops   caches    peers
 //	Pushed        push committed      mark       debounced      -         yes
+//	Forwarded     a peer stored it    mark       debounced      -         the others
 //	Wake          any other write     mark       yes            -         yes
 //	Released      lease ended         promote    per partition  -         yes
 //	Held          wait or halt        park       when it ends   -         yes

@@ -133,6 +133,14 @@ func (l *Local) CursorMoved(tenant uuid.UUID, queue, partition, group string) {
 	l.Waker.Unblock(tenant, queue, partition, group)
 }
 
+// GroupDeleted drops the ring of a group, so that its next pop registers it again.
+func (l *Local) GroupDeleted(tenant uuid.UUID, queue, group string) {
+	if l.HotList != nil {
+		l.HotList.DropGroup(tenant, queue, group)
+	}
+	l.Waker.Wake(tenant, queue, "")
+}
+
 // QueueChanged invalidates the cached state of a queue and wakes its pops, because the change may
 // have made messages visible. The caches are cleared first, so that the pops see the new settings.
 func (l *Local) QueueChanged(tenant uuid.UUID, queue string, deleted bool) {

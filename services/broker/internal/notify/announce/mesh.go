@@ -63,12 +63,13 @@ func (m *Mesh) Component(local *Local) lifecycle.Component {
 	return m.pool.Component()
 }
 
-// Peers returns the sender for announcements, or nil if the mesh is off.
-func (m *Mesh) Peers() Peers {
+// Peers returns the sender for announcements, or nil if the mesh is off. direct may send a hint to one
+// peer by other means, and then returns its address.
+func (m *Mesh) Peers(direct func(hints.Hint) string) Peers {
 	if !m.cfg.On() {
 		return nil
 	}
-	return peers{m.pool}
+	return peers{m.pool, direct}
 }
 
 // Pool returns the pool, or nil if the mesh is off.
@@ -91,6 +92,9 @@ func (m *Mesh) receive(h hints.Hint) {
 	case hints.Taken:
 		// Brokers of generations 5 and 6 send this hint. A claim finds out the same.
 	case hints.CursorMoved:
+		if h.Deleted {
+			local.GroupDeleted(h.Tenant, h.Queue, h.Group)
+		}
 		local.CursorMoved(h.Tenant, h.Queue, h.Partition, h.Group)
 	case hints.Released:
 		local.Released(Release{
@@ -109,10 +113,25 @@ func (m *Mesh) receive(h hints.Hint) {
 }
 
 // peers implements Peers by sending hints to the pool.
-type peers struct{ pool *hints.Pool }
+type peers struct {
+	pool   *hints.Pool
+	direct func(hints.Hint) string
+}
+
+func (p peers) send(h hints.Hint) { p.pool.SendExcept(p.direct(h), h) }
+
+func (p peers) Forwarded(to string, tenant uuid.UUID, queue, partition string, count int) {
+	p.pool.SendExcept(to, hints.Hint{Kind: hints.Pushed, Tenant: tenant, Queue: queue, Partition: partition, Count: count})
+}
+
+// GroupDeleted arrives as a plain cursor move in a datagram. Its receiver detects the deletion when it
+// queries the database.
+func (p peers) GroupDeleted(tenant uuid.UUID, queue, group string) {
+	p.send(hints.Hint{Kind: hints.CursorMoved, Tenant: tenant, Queue: queue, Group: group, Deleted: true})
+}
 
 func (p peers) Pushed(tenant uuid.UUID, queue, partition string, count int) {
-	p.pool.Send(hints.Hint{Kind: hints.Pushed, Tenant: tenant, Queue: queue, Partition: partition, Count: count})
+	p.send(hints.Hint{Kind: hints.Pushed, Tenant: tenant, Queue: queue, Partition: partition, Count: count})
 }
 
 func (p peers) Released(r Release) {
@@ -122,26 +141,26 @@ func (p peers) Released(r Release) {
 	if r.Queue != "" { // a partition name is meaningless without its queue
 		h.Queue, h.Partition = r.Queue, r.Partition
 	}
-	p.pool.Send(h)
+	p.send(h)
 }
 
 func (p peers) Held(h Hold) {
-	p.pool.Send(hints.Hint{
+	p.send(hints.Hint{
 		Kind: hints.Held, Tenant: h.Tenant, PartitionID: h.PartitionID, Group: h.Group, Queue: h.Queue, Partition: h.Partition, Wait: h.Wait,
 	})
 }
 
 func (p peers) CursorMoved(tenant uuid.UUID, queue, partition, group string) {
-	p.pool.Send(hints.Hint{Kind: hints.CursorMoved, Tenant: tenant, Queue: queue, Partition: partition, Group: group})
+	p.send(hints.Hint{Kind: hints.CursorMoved, Tenant: tenant, Queue: queue, Partition: partition, Group: group})
 }
 
 func (p peers) QueueChanged(tenant uuid.UUID, queue string, deleted bool) {
-	p.pool.Send(hints.Hint{Kind: hints.QueueChanged, Tenant: tenant, Queue: queue, Deleted: deleted})
+	p.send(hints.Hint{Kind: hints.QueueChanged, Tenant: tenant, Queue: queue, Deleted: deleted})
 }
 
-func (p peers) TimerDue(at time.Time) { p.pool.Send(hints.Hint{Kind: hints.TimerDue, At: at}) }
+func (p peers) TimerDue(at time.Time) { p.send(hints.Hint{Kind: hints.TimerDue, At: at}) }
 
-func (p peers) FlagsChanged() { p.pool.Send(hints.Hint{Kind: hints.FlagsChanged}) }
+func (p peers) FlagsChanged() { p.send(hints.Hint{Kind: hints.FlagsChanged}) }
 
 // Stats returns the state of the pool for the HTTP API: a wire.MeshStats, or a wire.SharedState
 // with the reason if the mesh is off. Only brokers count as live servers, because sweepers serve no

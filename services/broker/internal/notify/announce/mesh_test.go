@@ -86,7 +86,7 @@ func start(t *testing.T, port int, peers string) *broker {
 		ServerID: fmt.Sprint("broker-", port), Log: logtest.New(t), Meter: noop.Meter{}, Installation: installation,
 	})
 	require.NoError(t, err)
-	b.announcer.Peers = b.Peers()
+	b.announcer.Peers = b.Peers(func(hints.Hint) string { return "" })
 	hintstest.Start(t, b.Component(&b.announcer.Local))
 	return b
 }

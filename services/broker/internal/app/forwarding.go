@@ -1,0 +1,45 @@
+package app
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/queenmq/queen/pkg/lifecycle"
+	"github.com/queenmq/queen/services/broker/internal/engine/ambiguous"
+	"github.com/queenmq/queen/services/broker/internal/engine/push"
+	"github.com/queenmq/queen/services/broker/internal/peers"
+	"github.com/queenmq/queen/services/broker/internal/peers/forward"
+)
+
+func (e *engine) buildForwarder() (err error) {
+	e.cluster = peers.New(peers.Config{ID: e.cfg.Server.ServerID, Identity: e.cfg.OwnerIdentity()}, e.mesh.Pool(), e.log)
+	keys := e.db.Keys()
+	e.forwarder, err = forward.New(forward.Config{
+		On: e.cfg.Forwards(), Keys: keys.Current().ID() + "/" + strings.Join(slices.Sorted(slices.Values(keys.IDs())), ","),
+	}, forward.Deps{Cluster: e.cluster, NewFence: ambiguous.NewFence, Meter: e.meter("forwarding"), Logger: e.log})
+	return err
+}
+
+// addForwarding adds the components of forwarding, which must come after the one that joins the cluster.
+func (a *App) addForwarding(g *lifecycle.Group) {
+	if !a.cfg.Forwards() {
+		return
+	}
+	e := a.engine
+	server := e.forwarder.Serve(forward.Engine{
+		Push: push.Receiver{Fuser: e.fuser, Direct: e.spool.Direct}.Push, Pop: e.pops.ForPeer, Hint: e.mesh.Pool().Deliver,
+		Ready: a.servesPeers, Ping: a.db.Health, Tracer: a.tel.Tracers.Tracer(serviceName),
+	})
+	g.Add(lifecycle.Component{Name: "forwarded calls", Run: server.Run})
+	g.Add(lifecycle.Component{Name: "forwarding", Run: e.forwarder.Run})
+}
+
+// servesPeers is like ready, except that a stopping broker serves until it has handed its queues over.
+func (a *App) servesPeers() error {
+	select {
+	case <-a.engine.hub.Done():
+		return errStopping
+	default:
+		return a.fitsDatabase()
+	}
+}

@@ -1,0 +1,76 @@
+package pop
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/pkg/pgdb"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/broker/internal/fusion"
+)
+
+// lateClaim is when a lost claim is handed back a second time. The other broker may commit it until it
+// notices that the link has closed, and hands it back itself from then on.
+const lateClaim = 3 * time.Second
+
+// unusedLease is a lease whose messages no client has received (invariant forwarded-claims).
+type unusedLease struct {
+	id      string
+	cursors []store.CursorKey // nil if they are unknown
+}
+
+// Announcer is notified when a pop ends its own lease.
+type Announcer interface {
+	Released(tenant, partition uuid.UUID, group, lease, queue, name string, full bool)
+}
+
+// handBack ends the lease on the claimed partitions, without counting a delivery.
+func (p *poll) handBack(ctx context.Context, claimed []store.Popped) {
+	if len(claimed) == 0 {
+		return
+	}
+	lease := unusedLease{id: p.worker}
+	for i := range claimed {
+		lease.cursors = append(lease.cursors, store.CursorKey{PartitionID: claimed[i].PartitionID, Group: p.req.Query.Group})
+	}
+	_, _ = p.unused.Do(context.WithoutCancel(ctx), lease, nil) // returnLeases logs a failure
+}
+
+// abandonLease hands back whatever a claim without a result has leased. The pop continues under a new id.
+func (p *poll) abandonLease(ctx context.Context) error {
+	lease, unused := unusedLease{id: p.worker}, p.unused
+	ctx = context.WithoutCancel(ctx)
+	_, _ = unused.Do(ctx, lease, nil)
+	again := fusion.NewWaiter[unusedLease, struct{}](ctx, lease)
+	time.AfterFunc(lateClaim, func() { unused.Add(again) })
+	worker, err := p.IDs.New()
+	p.worker = worker.String()
+	return err
+}
+
+// returnLeases hands back a batch of leases. Those of a closed link thus share the search for their
+// cursors, which reads all of them.
+func (s *Service) returnLeases(batch []*fusion.Waiter[unusedLease, struct{}]) {
+	defer fusion.FinishAll(batch, struct{}{}, nil)
+	leases := make(map[string][]store.CursorKey, len(batch))
+	for _, w := range batch {
+		leases[w.In.id] = w.In.cursors
+	}
+	ctx, cancel := context.WithTimeoutCause(context.Background(), recheckTimeout, pgdb.ErrAbandoned)
+	defer cancel()
+	err := dbcall.RetryRead(ctx, time.Now().Add(claimTimeout), func(ctx context.Context) error {
+		returned, err := s.Store.ReturnLeases(ctx, leases)
+		for _, r := range returned {
+			s.Announcer.Released(r.Tenant, r.PartitionID, r.Group, "", r.Queue, r.Partition, false)
+		}
+		return err
+	})
+	if err != nil {
+		s.Logger.WarnContext(ctx, "could not hand back unused leases, which will expire", slog.Int(logging.KeyCount, len(batch)), logging.Err(err))
+	}
+}

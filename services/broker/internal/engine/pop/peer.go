@@ -1,0 +1,126 @@
+package pop
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/limits/budget"
+	"github.com/queenmq/queen/services/broker/internal/notify/wake"
+	"github.com/queenmq/queen/services/broker/internal/peers/forward"
+)
+
+// peerPop is a pop that has arrived at another broker, which forwards its claims to this one. Between
+// claims it is only a waiter in the hub, so the pops of all brokers are woken in one order.
+type peerPop struct {
+	*Service
+	woken  func()
+	waiter *wake.Waiter // nil unless the pop waits
+	watch  *watch
+}
+
+// peerClaim is the part of a poll that claims for another broker.
+type peerClaim struct {
+	*forward.Claim
+	claimed []store.Popped
+	memory  budget.Hold // for the blobs, until they are sent
+}
+
+// ForPeer is forward.Engine.Pop.
+func (s *Service) ForPeer(woken func()) forward.ServedPop { return &peerPop{Service: s, woken: woken} }
+
+// Claim implements forward.ServedPop.
+func (r *peerPop) Claim(ctx context.Context, c *forward.Claim, respond func(*forward.Claimed) bool) forward.Reason {
+	switch {
+	case r.HotList == nil:
+		return forward.Incompatible
+	case r.suspended():
+		return forward.Unavailable
+	}
+	p := r.newPoll(Request{Tenant: c.Tenant, Queue: c.Queue, Query: c.Query}, c.Lease)
+	p.peer = &peerClaim{Claim: c, memory: r.Replies.Budget().Hold()}
+	defer p.peer.memory.Release()
+	err := r.attempt(ctx, &p)
+	if errors.Is(err, ErrOverloaded) {
+		return forward.Overloaded
+	}
+	if result := p.resultForPeer(ctx, err); !respond(result) {
+		p.handBack(ctx, result.Partitions)
+	}
+	return ""
+}
+
+func (r *peerPop) attempt(ctx context.Context, p *poll) error {
+	if err := p.assumePolicy(ctx); err != nil {
+		return err
+	}
+	if p.chooseBatch(ctx); p.peer.Wait == 0 {
+		return p.attemptWithoutWait(ctx)
+	}
+	p.deadline = time.Now().Add(p.peer.Wait)
+	how := claim
+	if r.waiter == nil {
+		how, r.waiter, r.watch = first, r.Hub.Register(p.topic(), wake.Func(r.woken)), r.rechecks.join(p.topic(), &p.req)
+		r.noteParked(r.peersParked.Add(1))
+	}
+	err := p.attemptAndSchedule(ctx, how, r.watch)
+	if p.result != nil {
+		p.passOn(r.waiter)
+	} else if how == first {
+		r.checkLeases(&p.req)
+	}
+	return err
+}
+
+// keepForPeer takes the place of decoding, which the other broker does.
+func (p *poll) keepForPeer(claimed []store.Popped) {
+	if len(claimed) == 0 {
+		return
+	}
+	p.peer.claimed = claimed
+	p.peer.memory.Set(storedBytes(claimed))
+	p.result, p.count, p.partitions = &Result{}, messagesOf(claimed), len(claimed)
+	p.remember(claimed)
+	p.measure(claimed)
+}
+
+func (p *poll) resultForPeer(ctx context.Context, err error) *forward.Claimed {
+	if size, ok := store.OversizeClaim(err); ok {
+		return &forward.Claimed{Oversize: size}
+	}
+	if err != nil {
+		return &forward.Claimed{Failed: true, Unsure: !errors.Is(err, context.Canceled) && store.Ambiguous(err)}
+	}
+	claimed := p.peer.claimed
+	if size := storedBytes(claimed); size > p.peer.MaxStoredBytes { // a shared transaction limits only the sum of its claims
+		p.handBack(ctx, claimed)
+		return &forward.Claimed{Oversize: size}
+	}
+	return &forward.Claimed{
+		Partitions: claimed, Conflation: p.conflation, Waits: p.peer.Wait > 0 && len(claimed) == 0,
+		Autopilot: wire.PopAutopilot{Batch: p.chosen.batch, Partitions: p.chosen.partitions},
+	}
+}
+
+// Wait implements forward.ServedPop. A wake-up that finds the ring empty, as most re-checks do, goes no
+// further than this broker.
+func (r *peerPop) Wait(woken bool) (due bool) {
+	t := r.watch.topic
+	for ; woken || r.waiter.Rest(); woken = false {
+		if r.stopping() || r.suspended() || !r.ringEmpty(groupKey{t.Tenant, t.Queue, t.Class}) {
+			return true
+		}
+	}
+	return false
+}
+
+// Close implements forward.ServedPop.
+func (r *peerPop) Close() {
+	if r.waiter != nil {
+		r.waiter.Close()
+		r.rechecks.leave(r.watch, false)
+		r.peersParked.Add(-1)
+	}
+}
