@@ -45,8 +45,10 @@ type Deps struct {
 	Pool    func() pgdb.Stat
 	// Counters is nil in a process that serves no queues.
 	Counters *Counters
-	Meter    metric.Meter
-	Log      *slog.Logger
+	// Forwarding is nil in a process that is not a broker.
+	Forwarding func() ForwardingTotals
+	Meter      metric.Meter
+	Log        *slog.Logger
 }
 
 // Collector periodically writes a process's counters to the database. Run it as a lifecycle
@@ -59,6 +61,8 @@ type Collector struct {
 	failing  rate.Sometimes
 	// pending was taken from the counters and may not be stored yet.
 	pending *store.MetricsFlush
+	// lastTotals is the result of Forwarding at the previous sample.
+	lastTotals ForwardingTotals
 }
 
 // New builds a Collector. It fails only when an instrument cannot be created.
@@ -138,6 +142,7 @@ func (c *Collector) flush(ctx context.Context) error {
 	pool := c.Pool()
 	f.Worker.InUse, f.Worker.Idle = pool.InUse, pool.Idle
 	f.System.Database.Size, f.System.Database.Idle, f.System.Database.Active = pool.Size, pool.Idle, pool.InUse
+	f.System.Forwarding = c.sampleForwarding(f.Interval)
 	c.Counters.take(f)
 	c.pending = f
 	return c.write(ctx)

@@ -255,3 +255,25 @@ func TestProcessWithoutQueuesFlushesItsState(t *testing.T) {
 	require.Empty(t, fs.offers()[0].flush.Queues)
 	require.Positive(t, fs.offers()[0].flush.System.Memory.RSS)
 }
+
+func TestForwardingIsFlushedAsRates(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		fs := &fakeStore{}
+		c, err := New(Config{}, Deps{Store: fs, Pool: func() pgdb.Stat { return pgdb.Stat{} }, Meter: noop.Meter{}})
+		require.NoError(t, err)
+		flushAfter := func(d time.Duration) *store.ForwardingRates {
+			advance(d)
+			require.NoError(t, c.flush(t.Context()))
+			return fs.offered[len(fs.offered)-1].flush.System.Forwarding
+		}
+		require.Nil(t, flushAfter(time.Second), "only brokers report it")
+
+		totals := ForwardingTotals{Forwarded: 10, Local: 20, Received: 30}
+		c.Forwarding = func() ForwardingTotals { return totals }
+		require.Equal(t, &store.ForwardingRates{Forwarded: 1, Local: 2, Received: 3}, flushAfter(10*time.Second))
+		totals.Local++
+		require.Nil(t, flushAfter(0), "JSON cannot hold an infinite rate")
+		require.Equal(t, &store.ForwardingRates{Local: 0.5}, flushAfter(2*time.Second))
+	})
+}

@@ -88,6 +88,16 @@ type SystemMetrics struct {
 		Active int `json:"pool_active"`
 	} `json:"database"`
 	Uptime int64 `json:"uptime_seconds"`
+	// Forwarding is nil in a process that is not a broker.
+	Forwarding *ForwardingRates `json:"forwarding,omitempty"`
+}
+
+// ForwardingRates are a broker's pushes and claims per second, by where they were executed. Rates
+// can be compared between brokers that flush at different times, which counts cannot.
+type ForwardingRates struct {
+	Forwarded float64 `json:"forwarded_per_second"` // of its own clients, executed by a peer
+	Local     float64 `json:"local_per_second"`     // of its own clients, executed here
+	Received  float64 `json:"received_per_second"`  // executed here for a peer
 }
 
 // MetricsFlush holds one replica's counts since its previous flush.

@@ -2,6 +2,7 @@ package store_test
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"testing"
@@ -368,4 +369,29 @@ func TestPurgeDeletesOldRowsInBoundedSteps(t *testing.T) {
 		}
 	}
 	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.worker_metrics_summary`), "the totals stay")
+}
+
+func TestSystemMetricsHaveForwardingOnlyWhereItWasReported(t *testing.T) {
+	t.Parallel()
+	b := setupMetrics(t)
+	b.flush("old")
+	f := store.MetricsFlush{ID: uuid.New(), Replica: store.Replica{Service: "broker", Host: "new"}, Interval: time.Minute}
+	f.System.Forwarding = &store.ForwardingRates{Forwarded: 1.5, Local: 2, Received: 3}
+	_, err := b.store.FlushMetrics(t.Context(), &f)
+	require.NoError(t, err)
+
+	text, err := b.store.SystemMetrics(t.Context(), store.TimeseriesFilter{})
+	require.NoError(t, err)
+	var got struct {
+		Replicas []struct {
+			TimeSeries []struct{ Metrics map[string]json.RawMessage }
+		}
+	}
+	require.NoError(t, json.Unmarshal([]byte(text), &got))
+	require.Len(t, got.Replicas, 2)
+	require.JSONEq(t, `{
+		"forwarded_per_second": {"avg": 1.5, "min": 1.5, "max": 1.5, "last": 1.5},
+		"local_per_second": {"avg": 2, "min": 2, "max": 2, "last": 2},
+		"received_per_second": {"avg": 3, "min": 3, "max": 3, "last": 3}}`, string(got.Replicas[0].TimeSeries[0].Metrics["forwarding"]))
+	require.NotContains(t, got.Replicas[1].TimeSeries[0].Metrics, "forwarding")
 }

@@ -64,7 +64,8 @@ CREATE TABLE IF NOT EXISTS queen.worker_metrics_summary (
 
 -- One row per replica and flush with the state of the process. metrics holds cpu.user_us and
 -- cpu.system_us (per cent of one processor, times 100), memory.rss_bytes, database.pool_size,
--- pool_idle and pool_active, and uptime_seconds.
+-- pool_idle and pool_active, and uptime_seconds. Brokers add forwarding.forwarded_per_second,
+-- local_per_second and received_per_second.
 CREATE TABLE IF NOT EXISTS queen.system_metrics (
     id          BIGINT GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
     service     TEXT NOT NULL,

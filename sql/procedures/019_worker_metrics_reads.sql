@@ -207,7 +207,8 @@ $$;
 
 -- Returns the process metrics over time, by host name. The optional filter keys are from, to,
 -- hostname and workerId. threadpool and shared_state exist for compatibility and are null or 0,
--- because there is no thread pool and no shared state.
+-- because there is no thread pool and no shared state. A point has forwarding only if its process
+-- reported it, so the responses of older brokers do not change while only they run.
 CREATE OR REPLACE FUNCTION queen.get_system_metrics_v1(p_filters JSONB DEFAULT '{}')
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -232,6 +233,9 @@ BEGIN
                (m.metrics -> 'database' ->> 'pool_size')::DOUBLE PRECISION AS pool_size,
                (m.metrics -> 'database' ->> 'pool_idle')::DOUBLE PRECISION AS pool_idle,
                (m.metrics -> 'database' ->> 'pool_active')::DOUBLE PRECISION AS pool_active,
+               (m.metrics -> 'forwarding' ->> 'forwarded_per_second')::DOUBLE PRECISION AS forwarded_rate,
+               (m.metrics -> 'forwarding' ->> 'local_per_second')::DOUBLE PRECISION AS local_rate,
+               (m.metrics -> 'forwarding' ->> 'received_per_second')::DOUBLE PRECISION AS received_rate,
                (m.metrics ->> 'uptime_seconds')::DOUBLE PRECISION AS uptime
         FROM queen.system_metrics AS m
         WHERE m.captured_at >= v_window.r_from AND m.captured_at <= v_window.r_to
@@ -246,6 +250,9 @@ BEGIN
                avg(s.pool_size) AS size_avg, min(s.pool_size) AS size_min, max(s.pool_size) AS size_max,
                avg(s.pool_idle) AS idle_avg, min(s.pool_idle) AS idle_min, max(s.pool_idle) AS idle_max,
                avg(s.pool_active) AS active_avg, min(s.pool_active) AS active_min, max(s.pool_active) AS active_max,
+               avg(s.forwarded_rate) AS forwarded_avg, min(s.forwarded_rate) AS forwarded_min, max(s.forwarded_rate) AS forwarded_max,
+               avg(s.local_rate) AS local_avg, min(s.local_rate) AS local_min, max(s.local_rate) AS local_max,
+               avg(s.received_rate) AS received_avg, min(s.received_rate) AS received_min, max(s.received_rate) AS received_max,
                avg(s.uptime) AS uptime_avg, min(s.uptime) AS uptime_min, max(s.uptime) AS uptime_max
         FROM samples AS s
         GROUP BY s.service, s.hostname, s.worker_id, s.port, s.bucket
@@ -263,7 +270,12 @@ BEGIN
                    'uptime_seconds', queen.gauge_figures_v1(g.uptime_avg, g.uptime_min, g.uptime_max, g.last -> 'uptime_seconds'),
                    'threadpool', NULL,
                    'shared_state', '{"enabled": false, "queue_config_cache": {"size": 0, "hits": 0, "misses": 0},
-                       "transport": {"sent": 0, "received": 0, "dropped": 0}}'::JSONB) AS metrics
+                       "transport": {"sent": 0, "received": 0, "dropped": 0}}'::JSONB)
+               || CASE WHEN g.local_avg IS NULL THEN '{}' ELSE jsonb_build_object('forwarding', jsonb_build_object(
+                   'forwarded_per_second', queen.gauge_figures_v1(g.forwarded_avg, g.forwarded_min, g.forwarded_max, g.last #> '{forwarding,forwarded_per_second}'),
+                   'local_per_second', queen.gauge_figures_v1(g.local_avg, g.local_min, g.local_max, g.last #> '{forwarding,local_per_second}'),
+                   'received_per_second', queen.gauge_figures_v1(g.received_avg, g.received_min, g.received_max, g.last #> '{forwarding,received_per_second}')))
+               END AS metrics
         FROM grouped AS g
     ), replicas AS (
         SELECT p.hostname, p.port, count(*) AS points, jsonb_build_object(

@@ -5715,6 +5715,17 @@ components:
             pool_idle: {$ref: '#/components/schemas/GaugeFigures'}
             pool_active: {$ref: '#/components/schemas/GaugeFigures'}
         uptime_seconds: {$ref: '#/components/schemas/GaugeFigures'}
+        forwarding:
+          type: object
+          description: >-
+            A broker's pushes and claims per second. Those of its own clients are forwarded to the
+            queue's preferred broker or executed locally. It also executes those that it receives from
+            other brokers. Absent for other services and for brokers of earlier releases.
+          required: [forwarded_per_second, local_per_second, received_per_second]
+          properties:
+            forwarded_per_second: {$ref: '#/components/schemas/GaugeFigures'}
+            local_per_second: {$ref: '#/components/schemas/GaugeFigures'}
+            received_per_second: {$ref: '#/components/schemas/GaugeFigures'}
         threadpool: {type: "null"}
         shared_state:
           type: object

@@ -62,6 +62,12 @@ export function Brokers({ recent }: { recent: Query<Activity> }) {
       >
         <Loaded query={recent}>{({ workers }) => <Processes workers={workers} replicas={history.data?.replicas ?? []} />}</Loaded>
       </Card>
+      <Card
+        title="Pushes and claims"
+        note="Calls per second in each broker's latest report. Brokers forward small calls to the queue's preferred broker, so that of a busy queue has a larger share."
+      >
+        <Loaded query={recent}>{({ workers }) => <Shares workers={workers} replicas={history.data?.replicas ?? []} />}</Loaded>
+      </Card>
       <Tabs label="Time range" param="range" options={ranges} />
       <Columns>
         {chart("Processor", "A broker near its limit needs more cores, or more brokers beside it.", processor, percent)}
@@ -95,13 +101,54 @@ export function Brokers({ recent }: { recent: Query<Activity> }) {
   );
 }
 
-function Processes({ workers, replicas }: { workers: Schema<"Worker">[]; replicas: Replica[] }) {
+interface Reports {
+  workers: Schema<"Worker">[];
+  replicas: Replica[];
+}
+
+function withLatestMetrics({ workers, replicas }: Reports) {
   const latest = new Map(replicas.map((replica) => [idOf(replica), replica.timeSeries.at(-1)?.metrics]));
-  const rows = workers.map((worker) => ({ ...worker, metrics: latest.get(idOf(worker)) }));
+  return workers
+    .map((worker) => ({ ...worker, metrics: latest.get(idOf(worker)) }))
+    .toSorted((a, b) => idOf(a).localeCompare(idOf(b)));
+}
+
+/** Brokers report once a minute. One that is this far behind has stopped, and its last rates would distort the shares. */
+const staleMs = 90_000;
+
+function Shares(reports: Reports) {
+  const brokers = withLatestMetrics(reports).filter(({ service }) => service === "broker");
+  const newest = Math.max(...brokers.map(({ lastSeen }) => Date.parse(lastSeen)));
+  const rows = brokers
+    .filter(({ lastSeen }) => newest - Date.parse(lastSeen) < staleMs)
+    .map((broker) => {
+      const rates = broker.metrics?.forwarding;
+      return { ...broker, rates, executed: rates && (rates.local_per_second.last ?? 0) + (rates.received_per_second.last ?? 0) };
+    });
+  const total = rows.reduce((sum, { executed }) => sum + (executed ?? 0), 0);
+  const share = (executed?: number) => (executed === undefined || total === 0 ? null : (100 * executed) / total);
+  return (
+    <Table
+      label="Pushes and claims"
+      rows={rows}
+      rowKey={idOf}
+      columns={[
+        { title: "Broker", cell: (row) => row.hostname },
+        { title: "Share", width: 7, number: true, cell: ({ executed }) => percent(share(executed)) },
+        { title: "Executed", width: 8, number: true, cell: ({ executed }) => decimal(executed) },
+        { title: "Of these, for peers", width: 10, number: true, cell: ({ rates }) => decimal(rates?.received_per_second.last) },
+        { title: "Forwarded", width: 8, number: true, cell: ({ rates }) => decimal(rates?.forwarded_per_second.last) },
+      ]}
+      empty={<Empty>No broker has reported in the last 5 minutes.</Empty>}
+    />
+  );
+}
+
+function Processes(reports: Reports) {
   return (
     <Table
       label="Processes"
-      rows={rows.toSorted((a, b) => idOf(a).localeCompare(idOf(b)))}
+      rows={withLatestMetrics(reports)}
       rowKey={idOf}
       columns={[
         { title: "Name", cell: (row) => row.hostname },
