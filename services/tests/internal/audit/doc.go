@@ -4,4 +4,6 @@
 // Unlike package soak, it assumes that every failed request may have taken effect, and it knows
 // which order a spool keeps. It therefore remembers the outcome of every write, and reads all
 // partitions back at the end.
+//
+// Strict is a smaller load, for failures that must not cause any error.
 package audit

@@ -281,8 +281,8 @@ func (s *suite) newBrokers(ctx context.Context, db *Database, setup Setup) (*Bro
 	return all, nil
 }
 
-// meshSecret is in every mesh, because brokers forward calls only if they have a secret.
-const meshSecret = "the-secret-of-the-mesh-under-test"
+// MeshSecret is in every mesh, because brokers forward calls only if they have a secret.
+const MeshSecret = "the-secret-of-the-mesh-under-test"
 
 // meshEnvironment returns the mesh settings for n processes. A single process gets none.
 func meshEnvironment(n int) ([][]string, error) {
@@ -303,7 +303,7 @@ func meshEnvironment(n int) ([][]string, error) {
 	for i := range out {
 		out[i] = []string{
 			"QUEEN_MESH_PORT=" + ports[i], "QUEEN_MESH_PEERS=" + strings.Join(peers, ","),
-			"QUEEN_MESH_BIND_ADDR=127.0.0.1", "QUEEN_MESH_ADVERTISE_HOST=127.0.0.1", "QUEEN_SYNC_SECRET=" + meshSecret,
+			"QUEEN_MESH_BIND_ADDR=127.0.0.1", "QUEEN_MESH_ADVERTISE_HOST=127.0.0.1", "QUEEN_SYNC_SECRET=" + MeshSecret,
 		}
 	}
 	return out, nil

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -171,10 +170,7 @@ func openDatabase(ctx context.Context, url, name string) (*Database, error) {
 }
 
 // proxied makes brokers connect through a proxy. The suite's own pool does not.
-func (d *Database) proxied(p *Proxy) {
-	host, port, _ := strings.Cut(p.Addr(), ":")
-	d.env = append(d.env, "PG_HOST="+host, "PG_PORT="+port)
-}
+func (d *Database) proxied(p *Proxy) { d.env = append(d.env, p.Env()...) }
 
 // drop removes a database even if sessions are still connected.
 func (p *postgres) drop(ctx context.Context, db *Database) error {

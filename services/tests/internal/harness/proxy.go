@@ -19,6 +19,8 @@ type Proxy struct {
 	ln     net.Listener
 	target string
 	wg     sync.WaitGroup
+	// admit is set if the target is not PostgreSQL. It decides on a connection by its first byte.
+	admit func(first byte) bool
 
 	mu     sync.Mutex // protects target and the fields below
 	state  proxyState
@@ -44,6 +46,7 @@ type rule struct {
 	do     action
 	caught chan struct{} // closed when the rule has been applied
 	free   chan struct{} // closed to release what is held
+	done   chan struct{} // see Held.Done
 }
 
 type action int
@@ -58,6 +61,9 @@ const (
 type Held struct {
 	// Caught is closed once the proxy is holding it.
 	Caught <-chan struct{}
+	// Done is closed once the server has ended the transaction of a released statement, or the
+	// connection has ended.
+	Done <-chan struct{}
 
 	free func()
 }
@@ -69,19 +75,19 @@ func (h *Held) Release() { h.free() }
 // PG_HOST and PG_PORT point to Addr.
 func NewProxy(t testing.TB, db *Database) *Proxy {
 	t.Helper()
-	p, err := newProxy(t.Context(), db.address)
+	p, err := newProxy(t.Context(), "127.0.0.1:0", db.address, nil)
 	require.NoError(t, err)
 	t.Cleanup(p.Close)
 	return p
 }
 
-func newProxy(ctx context.Context, target string) (*Proxy, error) {
+func newProxy(ctx context.Context, address, target string, admit func(byte) bool) (*Proxy, error) {
 	var lc net.ListenConfig
-	ln, err := lc.Listen(ctx, "tcp", "127.0.0.1:0")
+	ln, err := lc.Listen(ctx, "tcp", address)
 	if err != nil {
 		return nil, fmt.Errorf("open the proxy: %w", err)
 	}
-	p := &Proxy{ln: ln, target: target, opened: make(chan struct{}), links: map[*link]bool{}}
+	p := &Proxy{ln: ln, target: target, admit: admit, opened: make(chan struct{}), links: map[*link]bool{}}
 	close(p.opened)
 	p.wg.Go(p.accept)
 	return p, nil
@@ -89,6 +95,12 @@ func newProxy(ctx context.Context, target string) (*Proxy, error) {
 
 // Addr returns the address that the proxy listens on.
 func (p *Proxy) Addr() string { return p.ln.Addr().String() }
+
+// Env returns the settings that make a service connect through the proxy.
+func (p *Proxy) Env() []string {
+	host, port, _ := strings.Cut(p.Addr(), ":")
+	return []string{"PG_HOST=" + host, "PG_PORT=" + port}
+}
 
 // Stall stops forwarding in both directions. Connections stay open, and new ones are accepted but
 // get no response.
@@ -165,13 +177,13 @@ func (p *Proxy) HoldResponse(sql string) *Held { return p.hold(sql, holdResponse
 
 func (p *Proxy) hold(sql string, do action) *Held {
 	o := p.arm(sql, do)
-	return &Held{Caught: o.caught, free: sync.OnceFunc(func() { close(o.free) })}
+	return &Held{Caught: o.caught, Done: o.done, free: sync.OnceFunc(func() { close(o.free) })}
 }
 
 func (p *Proxy) arm(sql string, do action) *rule {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	o := &rule{sql: sql, do: do, caught: make(chan struct{}), free: make(chan struct{})}
+	o := &rule{sql: sql, do: do, caught: make(chan struct{}), free: make(chan struct{}), done: make(chan struct{})}
 	p.armed = append(p.armed, o)
 	return o
 }
@@ -240,6 +252,9 @@ func (p *Proxy) serve(client net.Conn) {
 	wg.Go(func() { l.copy(l.server, l.client, l.fromClient) })
 	wg.Go(func() { l.copy(l.client, l.server, l.fromServer) })
 	wg.Wait()
+	if l.late != nil {
+		close(l.late.done)
+	}
 }
 
 func (p *Proxy) enter(l *link) bool {
@@ -268,9 +283,10 @@ type link struct {
 	ended      chan struct{}
 	end        sync.Once
 
-	mu      sync.Mutex // protects waiting and held; taken after Proxy.mu
+	mu      sync.Mutex // protects the fields below; taken after Proxy.mu
 	waiting *rule      // the rule for the response in progress
 	held    []byte     // the part of that response received so far
+	late    *rule      // the rule of a held statement whose transaction has not ended
 }
 
 func (l *link) reset() {
@@ -312,6 +328,12 @@ func (l *link) copy(dst, src net.Conn, see func([]byte) ([]byte, error)) {
 // fromClient inspects what the client sends. A Bind of a statement that matches a rule applies that
 // rule.
 func (l *link) fromClient(chunk []byte) ([]byte, error) {
+	if admit := l.proxy.admit; admit != nil {
+		if l.in.started = l.in.started || admit(chunk[0]); !l.in.started {
+			return nil, errLost
+		}
+		return chunk, nil
+	}
 	var held *rule
 	match := func(sql string) {
 		if o := l.match(sql); o != nil {
@@ -365,11 +387,12 @@ func (l *link) match(sql string) *rule {
 	}
 	o := p.armed[i]
 	p.armed = slices.Delete(p.armed, i, i+1)
-	if o.do == holdStatement {
-		return o
-	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if o.do == holdStatement {
+		l.late = o
+		return o
+	}
 	l.waiting = o
 	return nil
 }
@@ -381,11 +404,15 @@ var errLost = errors.New("the response was dropped")
 func (l *link) fromServer(chunk []byte) ([]byte, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	const ready = "Z\x00\x00\x00\x05" // ReadyForQuery, followed by the transaction status
+	if l.late != nil && strings.HasSuffix(string(chunk), ready+"I") {
+		close(l.late.done)
+		l.late = nil
+	}
 	if l.waiting == nil {
 		return chunk, nil
 	}
 	l.held = append(l.held, chunk...)
-	const ready = "Z\x00\x00\x00\x05" // ReadyForQuery, followed by the transaction status
 	text := string(l.held)
 	switch {
 	case strings.HasSuffix(text, ready+"I"):
