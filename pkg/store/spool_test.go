@@ -25,6 +25,10 @@ func TestRevokedFenceRejectsOnlyItsPushes(t *testing.T) {
 	require.NoError(t, s.RevokeFence(ctx, 1))
 	_, err = s.PushFenced(ctx, 1, []store.PushSegment{spooled("p", "b")}, store.WaitForLocks)
 	require.ErrorContains(t, err, "abandoned")
+	forwarded := spooled("other", "b")
+	forwarded.Fences = []int64{3, 1}
+	_, err = s.PushBundle(ctx, []store.PushSegment{spooled("p", "b"), forwarded}, store.WaitForLocks)
+	require.ErrorContains(t, err, "abandoned")
 	got, err := s.PushFenced(ctx, 2, []store.PushSegment{spooled("p", "b")}, store.WaitForLocks)
 	require.NoError(t, err)
 	require.Equal(t, store.PushQueued, got[0].Status)

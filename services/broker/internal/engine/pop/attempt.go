@@ -32,6 +32,7 @@ type poll struct {
 	memory memory
 	chosen autopilot
 	peer   *peerClaim // set if the request is that of another broker
+	remote bool       // the preferred broker makes the current attempt
 
 	conflation   store.Conflation
 	cachedPolicy bool            // the group is cached as conflating

@@ -52,6 +52,8 @@ func (p *Parked) forwardAttempt(ctx context.Context) (done bool, err error) {
 
 // claimAt forwards a claim and decodes its messages. It returns a reason if the claim must be made here.
 func (p *Parked) claimAt(ctx context.Context, link *forward.Link) (forward.Reason, error) {
+	p.remote = true
+	defer func() { p.remote = false }()
 	defer p.releaseMemory()
 	response, _ := p.expect()
 	if err := p.reserve(ctx, response, 0); err != nil {

@@ -144,7 +144,8 @@ func (p *poll) bounds() (response, stored int64) {
 	if p.peer != nil { // only the blobs pass through this broker
 		return p.peer.MaxBytes, min(max(m.response.Extend(p.peer.MaxStoredBytes), smallSegment), p.peer.MaxStoredBytes)
 	}
-	if m.expected.message <= leastResponse {
+	// No slot limits the number of forwarded claims, so they do not reserve more than they expect.
+	if m.expected.message <= leastResponse && !p.remote {
 		m.response.Extend(usualResponse)
 	}
 	want := int64(maxReply)

@@ -177,7 +177,7 @@ func (p *poll) decoded(key store.KnownSegment, s *store.PoppedSegment) *cachedFr
 // worthKeeping returns how many bytes of a segment to cache, starting at the claimed slice.
 func (p *poll) worthKeeping(s *store.PoppedSegment) int {
 	left := s.Count - s.Start - s.Take
-	if p.segments == nil || p.req.Route == Discover || left <= 0 {
+	if p.segments == nil || p.req.Route == Discover || p.remote || left <= 0 {
 		return 0
 	}
 	if s.Count < keptFrames {
