@@ -1,14 +1,13 @@
 package forward
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
-
-	"github.com/queenmq/queen/pkg/telemetry"
 )
 
 // Reason says why a broker serves a call itself. The values are metric labels and part of the protocol.
@@ -53,60 +52,67 @@ type Totals struct {
 	Received         int64 // those that it served for peers
 }
 
-type metrics struct {
-	forwarded, received [calls]*telemetry.Counter
-	local               [calls]map[Reason]*telemetry.Counter
-	total               struct{ forwarded, local, received atomic.Int64 }
+// counts holds the counters for one kind of call.
+type counts struct {
+	forwarded, received atomic.Int64
+	local               map[Reason]*atomic.Int64
 }
 
+// metrics exports every series from the start, because a rate would miss the first failure.
+type metrics [calls]counts
+
 func newMetrics(meter metric.Meter, links func() int) (*metrics, error) {
-	own, err1 := telemetry.NewCounters(meter, "queen.forwarding.calls", "Pushes and claims of this broker's clients, by where they were served and why.")
-	received, err2 := telemetry.NewCounters(meter, "queen.forwarding.received", "Pushes and claims that this broker served for other brokers.")
-	_, err3 := meter.Int64ObservableGauge("queen.forwarding.peers", metric.WithDescription("Brokers to which this one can forward."),
-		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
-			o.Observe(int64(links()))
-			return nil
-		}))
 	m := &metrics{}
-	for c, name := range [calls]string{"push", "claim"} {
-		call := attribute.String("call", name)
-		counter := func(outcome string, r Reason) *telemetry.Counter {
-			return own.With(call, attribute.String("outcome", outcome), attribute.String("reason", string(r)))
-		}
-		m.forwarded[c], m.received[c], m.local[c] = counter("forwarded", Preferred), received.With(call), map[Reason]*telemetry.Counter{}
+	for c := range m {
+		m[c].local = map[Reason]*atomic.Int64{}
 		for _, r := range []Reason{Preferred, Off, Large, Ineligible, Incompatible, Unavailable, Overloaded, Failed} {
-			m.local[c][r] = counter("local", r)
+			m[c].local[r] = new(atomic.Int64)
 		}
 	}
-	return m, errors.Join(err1, err2, err3)
+	own, err1 := meter.Int64ObservableCounter("queen.forwarding.calls",
+		metric.WithDescription("Pushes and claims of this broker's clients, by where they were served and why."))
+	received, err2 := meter.Int64ObservableCounter("queen.forwarding.received",
+		metric.WithDescription("Pushes and claims that this broker served for other brokers."))
+	linked, err3 := meter.Int64ObservableGauge("queen.forwarding.peers", metric.WithDescription("Brokers to which this one can forward."))
+	_, err4 := meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
+		o.ObserveInt64(linked, int64(links()))
+		for c, name := range [calls]string{"push", "claim"} {
+			call := attribute.String("call", name)
+			observe := func(n *atomic.Int64, outcome string, r Reason) {
+				o.ObserveInt64(own, n.Load(), metric.WithAttributes(call, attribute.String("outcome", outcome), attribute.String("reason", string(r))))
+			}
+			o.ObserveInt64(received, m[c].received.Load(), metric.WithAttributes(call))
+			observe(&m[c].forwarded, "forwarded", Preferred)
+			for r, n := range m[c].local {
+				observe(n, "local", r)
+			}
+		}
+		return nil
+	}, own, received, linked)
+	return m, errors.Join(err1, err2, err3, err4)
 }
 
 // CountForwarded counts a call that the preferred broker has served.
-func (f *Forwarder) CountForwarded(c Call) {
-	f.metrics.forwarded[c].Add(1)
-	f.metrics.total.forwarded.Add(1)
-}
+func (f *Forwarder) CountForwarded(c Call) { f.metrics[c].forwarded.Add(1) }
 
 // CountLocal counts a call that this broker serves itself.
 func (f *Forwarder) CountLocal(c Call, r Reason) {
-	if f == nil {
-		return
+	if f != nil {
+		local := f.metrics[c].local
+		cmp.Or(local[r], local[Unavailable]).Add(1) // a later release may have further reasons
 	}
-	counter, known := f.metrics.local[c][r]
-	if !known { // the reason of a later release
-		counter = f.metrics.local[c][Unavailable]
-	}
-	counter.Add(1)
-	f.metrics.total.local.Add(1)
 }
 
-func (m *metrics) countReceived(c Call) {
-	m.received[c].Add(1)
-	m.total.received.Add(1)
-}
+func (m *metrics) countReceived(c Call) { m[c].received.Add(1) }
 
 // Totals returns the counts of all kinds of calls together.
-func (f *Forwarder) Totals() Totals {
-	t := &f.metrics.total
-	return Totals{Forwarded: t.forwarded.Load(), Local: t.local.Load(), Received: t.received.Load()}
+func (f *Forwarder) Totals() (t Totals) {
+	for c := range f.metrics {
+		m := &f.metrics[c]
+		t.Forwarded, t.Received = t.Forwarded+m.forwarded.Load(), t.Received+m.received.Load()
+		for _, n := range m.local {
+			t.Local += n.Load()
+		}
+	}
+	return t
 }
