@@ -221,7 +221,7 @@ func checkProcesses(t *testing.T, b *harness.Broker, q string) {
 	sample := replica["timeSeries"].([]any)[0].(object)
 	requireMillisecond(t, sample["timestamp"])
 	metrics := sample["metrics"].(object)
-	requireKeys(t, metrics, "cpu", "memory", "database", "uptime_seconds", "threadpool", "shared_state")
+	requireKeys(t, metrics, "cpu", "memory", "database", "uptime_seconds", "forwarding", "threadpool", "shared_state")
 	require.Nil(t, metrics["threadpool"])
 	require.Equal(t, false, metrics["shared_state"].(object)["enabled"])
 	for _, leaf := range [][2]string{

@@ -387,7 +387,8 @@ func (e *engine) buildReports() (err error) {
 	})
 	e.collector, err = collector.New(cfg.Metrics, collector.Deps{
 		Store: e.store, Pool: e.db.Stat, Counters: e.counters, Meter: e.meter("collector"), Log: e.log,
-		Replica: store.Replica{Service: "broker", Host: cfg.Server.ServerID, Port: cfg.Server.Port, PID: os.Getpid()},
+		Replica:    store.Replica{Service: "broker", Host: cfg.Server.ServerID, Port: cfg.Server.Port, PID: os.Getpid()},
+		Forwarding: func() collector.ForwardingTotals { return collector.ForwardingTotals(e.forwarder.Totals()) },
 	})
 	if err != nil {
 		return err
