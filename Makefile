@@ -38,6 +38,9 @@ FAILOVER_SUITE = ./services/tests/e2e/failover
 CLIENT_SUITES  = $(addprefix ./services/tests/e2e/,sdk queenctl)
 DEPLOY_SUITES  = ./services/tests/deploy/... ./services/tests/e2e/manual
 
+# Each of these tests starts several brokers, so `make test` leaves them to FULL=1.
+FORWARDING_SUITE = ./services/tests/e2e/forwarding
+
 # The suites use one build of the programs instead of linking their own.
 TEST_BIN      := $(BIN)/test
 WITH_BINARIES := QUEEN_BROKER_BIN=$(TEST_BIN)/broker QUEEN_MAINTAINER_BIN=$(TEST_BIN)/maintainer QUEEN_SWEEPER_BIN=$(TEST_BIN)/sweeper \
@@ -182,6 +185,7 @@ test: test-binaries ## Run the quick tests (FULL=1 adds those of the SQL and of 
 	@echo "tests of packages"; $(GO_TEST) -p 4 $(filter-out $(RACE_PACKAGES) $(OMITTED_PACKAGES),$(UNIT_PACKAGES))
 	$(if $(RACE_PACKAGES),@echo "with the race detector"; GORACE=atexit_sleep_ms=0 $(GO_TEST) -race -p 3 $(RACE_PACKAGES))
 	@echo "end-to-end suite"; $(TEST_SUITES) $(SHORT)
+	$(if $(SHORT),,@echo "forwarding between brokers"; $(WITH_BINARIES) $(GO_TEST) -count=1 $(FORWARDING_SUITE))
 	$(if $(SHORT),@echo "make test FULL=1 also tests pkg/schema and pkg/store and runs the whole end-to-end suite")
 
 .PHONY: test-cluster
@@ -228,7 +232,7 @@ test-binaries:
 # One package runs at a time, because some long tests measure time or memory.
 .PHONY: test-long
 test-long: test-binaries ## Run the tests at full size, including the long and timing-bound ones
-	@QUEEN_TEST_LONG=1 $(WITH_BINARIES) $(GO_TEST) -count=1 -p 1 -timeout 90m $(UNIT_PACKAGES) $(TOOL_PACKAGES) $(SUITES) $(CLUSTER_SUITES) $(CLIENT_SUITES) $(DEPLOY_SUITES)
+	@QUEEN_TEST_LONG=1 $(WITH_BINARIES) $(GO_TEST) -count=1 -p 1 -timeout 90m $(UNIT_PACKAGES) $(TOOL_PACKAGES) $(SUITES) $(FORWARDING_SUITE) $(CLUSTER_SUITES) $(CLIENT_SUITES) $(DEPLOY_SUITES)
 	@cd $(COMPARE) && GOWORK=off QUEEN_TEST_LONG=1 $(GO_TEST) -count=1 -timeout 40m .
 	@QUEEN_TEST_LONG=1 $(MAKE) --no-print-directory test-failover image-test dist-test chart-test
 
