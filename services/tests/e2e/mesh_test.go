@@ -115,7 +115,7 @@ func TestMeshStatistics(t *testing.T) {
 	t.Parallel()
 	m := startMeshed(t, 2)
 	q := queueName(t)
-	m.brokers[0].PushEach(t, q, "p", 1)
+	m.brokers[0].PushTogether(t, q, "p", 100) // a small push may be forwarded, and then needs no hint
 	for i, b := range m.brokers {
 		var s map[string]any
 		harness.Eventually(t, time.Minute, "hints are counted", func() bool {

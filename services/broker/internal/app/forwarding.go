@@ -1,8 +1,10 @@
 package app
 
 import (
+	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/services/broker/internal/engine/ambiguous"
@@ -28,7 +30,7 @@ func (a *App) addForwarding(g *lifecycle.Group) {
 	e := a.engine
 	server := e.forwarder.Serve(forward.Engine{
 		Push: push.Receiver{Fuser: e.fuser, Direct: e.spool.Direct}.Push, Pop: e.pops.ForPeer, Hint: e.mesh.Pool().Deliver,
-		Ready: a.servesPeers, Ping: a.db.Health, Tracer: a.tel.Tracers.Tracer(serviceName),
+		Ready: a.servesPeers, Ping: a.reachesDatabase, Tracer: a.tel.Tracers.Tracer(serviceName),
 	})
 	g.Add(lifecycle.Component{Name: "forwarded calls", Run: server.Run})
 	g.Add(lifecycle.Component{Name: "forwarding", Run: e.forwarder.Run})
@@ -42,4 +44,14 @@ func (a *App) servesPeers() error {
 	default:
 		return a.fitsDatabase()
 	}
+}
+
+// reachesDatabase pings the database. Commits count as a response too: a server that is only slow would
+// get still more work if forwarding stopped.
+func (a *App) reachesDatabase(ctx context.Context) error {
+	began := time.Now()
+	if err := a.db.Health(ctx); !a.engine.gate.CommittedSince(began) {
+		return err
+	}
+	return nil
 }

@@ -137,11 +137,14 @@ func (w *writer) windowOpen(pb *batch) (open bool, err error) {
 
 // pack builds the segment of the messages that are left.
 func (w *writer) pack(pb *batch) error {
-	if pb.packed {
-		return nil
-	}
 	if err := w.listMessages(pb); err != nil {
 		return err
+	}
+	if pb.hasAbandoned() {
+		pb.dropAbandoned()
+	}
+	if pb.packed || len(pb.messages) == 0 {
+		return nil
 	}
 	frames := w.frames.get(len(pb.messages))
 	defer w.frames.put(frames)
@@ -269,14 +272,13 @@ func (pb *batch) fail(err error) {
 	pb.messages = nil
 }
 
-// expire fails the messages of parts whose deadline has passed or whose origin has closed, and
-// reports whether any are left.
+// expire fails the messages of parts whose deadline has passed, and reports whether any are left.
 func (pb *batch) expire(now time.Time, err error) (left bool) {
 	if !pb.listed {
 		return true
 	}
 	for _, p := range pb.parts {
-		if now.Before(p.Deadline) && !p.Origin.closed() {
+		if now.Before(p.Deadline) {
 			continue
 		}
 		for i := range p.Messages {

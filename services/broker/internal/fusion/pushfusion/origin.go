@@ -1,16 +1,23 @@
 package pushfusion
 
-import "slices"
+import (
+	"errors"
+	"slices"
+)
+
+var errAbandoned = errors.New("the broker that forwarded the push has abandoned it")
 
 // Origin is the connection over which another broker has forwarded a request.
 type Origin struct {
 	// Fence must not have been revoked when the request commits (invariant forwarded-pushes).
 	Fence int64
-	// Closed ends the retries of the request, whose fence would otherwise keep failing its bundle.
+	// Closed withdraws the request, whose fence would otherwise fail its bundle.
 	Closed <-chan struct{}
 }
 
-func (o *Origin) closed() bool {
+// abandoned reports whether the origin of a message has closed.
+func (m *Message) abandoned() bool {
+	o := m.owner.origin
 	if o == nil {
 		return false
 	}
@@ -19,6 +26,34 @@ func (o *Origin) closed() bool {
 		return true
 	default:
 		return false
+	}
+}
+
+func (pb *batch) hasAbandoned() bool { return slices.ContainsFunc(pb.messages, (*Message).abandoned) }
+
+// dropAbandoned fails the abandoned messages. The next message with the same transaction id, if there is
+// one, is stored instead.
+func (pb *batch) dropAbandoned() {
+	listed, successors := map[*Message]bool{}, map[*Message]*Message{}
+	for _, m := range pb.messages {
+		listed[m] = true
+	}
+	pb.messages, pb.packed, pb.marked = nil, false, false
+	for _, p := range pb.parts {
+		for i := range p.Messages {
+			switch m := &p.Messages[i]; {
+			case listed[m] && m.abandoned():
+				m.fail(errAbandoned)
+			case listed[m]:
+				pb.messages = append(pb.messages, m)
+			case !listed[m.follows] || m.follows.Outcome != Failed || m.abandoned():
+			case successors[m.follows] != nil:
+				m.follows = successors[m.follows]
+			default:
+				successors[m.follows], m.follows = m, nil
+				pb.messages = append(pb.messages, m)
+			}
+		}
 	}
 }
 

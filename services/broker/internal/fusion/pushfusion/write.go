@@ -131,6 +131,9 @@ func (w *writer) submit(batches []*batch, wait store.LockWait) (again, held []*b
 				pb.packed, pb.recheck = false, true
 			}
 		case dbcall.Definite(err):
+			if slices.ContainsFunc(batches, (*batch).hasAbandoned) {
+				continue // a revoked fence must not use up the time of the other requests
+			}
 		case store.Ambiguous(err):
 			// The bundle may have committed. Only the dedup check can tell, and that needs a window
 			// (invariant ambiguous-commits).
@@ -152,6 +155,8 @@ func (w *writer) prepare(batches []*batch) []*batch {
 		switch err := w.pack(pb); {
 		case err != nil:
 			w.reject(pb, err)
+			w.complete(pb)
+		case len(pb.messages) == 0:
 			w.complete(pb)
 		case pb.oversize() && w.single:
 			w.inOrder(pb.split(pb.bounds()...))

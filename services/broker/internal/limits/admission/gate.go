@@ -163,6 +163,13 @@ func (g *Gate) Commit() {
 	g.groups.commit(now)
 }
 
+// CommittedSince reports whether Commit has been called since a time.
+func (g *Gate) CommittedSince(t time.Time) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.groups.last.After(t)
+}
+
 // queueFull reports whether a class has reached MaxWaiting.
 func (g *Gate) queueFull(c Class) bool {
 	l := &g.classes[c]
