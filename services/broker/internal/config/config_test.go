@@ -42,7 +42,7 @@ func TestDefaultsAreTheDocumentedOnes(t *testing.T) {
 			Host: "localhost", Port: 5432, User: "postgres", Password: "postgres", Database: "postgres",
 			SSLVerify: true, PoolSize: 40, StatementTimeout: 30000, ApplicationName: "queen-broker",
 		},
-		Engine: config.Engine{PushDeadline: 10 * time.Second, ZstdLevel: 3, PoolReserve: 8, CacheRefresh: time.Minute},
+		Engine: config.Engine{PushDeadline: 10 * time.Second, ZstdLevel: 3, PoolReserve: 8, CacheRefresh: time.Minute, Forwarding: true},
 		Fusion: config.Fusion{Shards: 8, BundleMax: 128, MaxGather: 10 * time.Millisecond},
 		Dedup:  config.Dedup{Cache: true, CacheMB: 512},
 		Hotlist: config.Hotlist{
@@ -257,7 +257,7 @@ func TestShowMasksSecretsAndWarnsAboutMistakes(t *testing.T) {
 		`msg="config: server" PORT=6632 QUEEN_BIND_ADDR=0.0.0.0`,
 		`msg="config: postgres" PG_URL=<unset> PG_HOST=localhost PG_PORT=5432 PG_USER=postgres PG_PASSWORD="<set:7 chars>"`,
 		`ssl_trust=accept-any ssl_verified=false`,
-		`msg="config: engine" QUEEN_PUSH_DEADLINE_MS=10000 QUEEN_V2_ZSTD_LEVEL=3 QUEEN_ADMISSION_POOL_RESERVE=8 QUEEN_CACHE_REFRESH_INTERVAL_MS=60000 slots=32`,
+		`msg="config: engine" QUEEN_PUSH_DEADLINE_MS=10000 QUEEN_V2_ZSTD_LEVEL=3 QUEEN_ADMISSION_POOL_RESERVE=8 QUEEN_CACHE_REFRESH_INTERVAL_MS=60000 QUEEN_FORWARDING=true slots=32`,
 		`msg="config: flow" DEFAULT_TIMEOUT=30000`,
 		`msg="config: logging" RUST_LOG=info QUEEN_LOG_JSON=false`,
 		`level=WARN msg="environment variable is not read" variable=QUEEN_MAX_BODY_BYTE did_you_mean=QUEEN_MAX_BODY_BYTES`,

@@ -14,15 +14,22 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/fusion"
 )
 
-// lateClaim is when a lost claim is handed back a second time. The other broker may commit it until it
-// notices that the link has closed, and hands it back itself from then on.
-const lateClaim = 3 * time.Second
+// A lost claim may still wait in a pooler or run in the database, and its broker may be dead. It is
+// therefore handed back again after pauses that double from firstRepeat to lastRepeat. They add up to more
+// than the default statement timeout.
+const (
+	firstRepeat = 2 * time.Second
+	lastRepeat  = 32 * time.Second
+)
 
 // unusedLease is a lease whose messages no client has received (invariant forwarded-claims).
 type unusedLease struct {
 	id      string
 	cursors []store.CursorKey // nil if they are unknown
+	repeat  time.Duration     // the pause before it is handed back again; 0 for never
 }
+
+type leaseWaiter = fusion.Waiter[unusedLease, struct{}]
 
 // Announcer is notified when a pop ends its own lease.
 type Announcer interface {
@@ -43,11 +50,8 @@ func (p *poll) handBack(ctx context.Context, claimed []store.Popped) {
 
 // abandonLease hands back whatever a claim without a result has leased. The pop continues under a new id.
 func (p *poll) abandonLease(ctx context.Context) error {
-	lease, unused := unusedLease{id: p.worker}, p.unused
-	ctx = context.WithoutCancel(ctx)
-	_, _ = unused.Do(ctx, lease, nil)
-	again := fusion.NewWaiter[unusedLease, struct{}](ctx, lease)
-	time.AfterFunc(lateClaim, func() { unused.Add(again) })
+	lease := unusedLease{id: p.worker, repeat: firstRepeat}
+	_, _ = p.unused.Do(context.WithoutCancel(ctx), lease, nil)
 	worker, err := p.IDs.New()
 	p.worker = worker.String()
 	return err
@@ -55,8 +59,9 @@ func (p *poll) abandonLease(ctx context.Context) error {
 
 // returnLeases hands back a batch of leases. Those of a closed link thus share the search for their
 // cursors, which reads all of them.
-func (s *Service) returnLeases(batch []*fusion.Waiter[unusedLease, struct{}]) {
+func (s *Service) returnLeases(batch []*leaseWaiter) {
 	defer fusion.FinishAll(batch, struct{}{}, nil)
+	defer s.repeatLater(batch)
 	leases := make(map[string][]store.CursorKey, len(batch))
 	for _, w := range batch {
 		leases[w.In.id] = w.In.cursors
@@ -72,5 +77,18 @@ func (s *Service) returnLeases(batch []*fusion.Waiter[unusedLease, struct{}]) {
 	})
 	if err != nil {
 		s.Logger.WarnContext(ctx, "could not hand back unused leases, which will expire", slog.Int(logging.KeyCount, len(batch)), logging.Err(err))
+	}
+}
+
+// repeatLater schedules the next return of the lost leases of a batch, which stay together.
+func (s *Service) repeatLater(batch []*leaseWaiter) {
+	due := map[time.Duration][]*leaseWaiter{}
+	for _, w := range batch {
+		if pause := w.In.repeat; pause > 0 && pause <= lastRepeat && !s.stopping() {
+			due[pause] = append(due[pause], fusion.NewWaiter[unusedLease, struct{}](context.Background(), unusedLease{id: w.In.id, repeat: 2 * pause}))
+		}
+	}
+	for pause, leases := range due {
+		time.AfterFunc(pause, func() { s.unused.Add(leases...) })
 	}
 }
