@@ -12,7 +12,7 @@ import (
 )
 
 // lateBy is how long a late claim is held after its pop got a response. A broker hands a lost claim back
-// again after 3 seconds, and the machine's speed must not decide which of the two comes first.
+// repeatedly, and this makes the first repeat miss it too.
 const lateBy = 4 * time.Second
 
 // interruption is a failure of the preferred broker while its proxy holds a call to the database.
