@@ -253,3 +253,14 @@ func (s *Store) FindLeases(ctx context.Context, workers []string) (map[string][]
 	}
 	return held, nil
 }
+
+// Committed reports whether a cursor has passed messages with all of these hashes (log_ack_below_v1).
+func (s *Store) Committed(ctx context.Context, at CursorKey, hashes [][16]byte) (committed bool, err error) {
+	list := make([][]byte, len(hashes))
+	for i := range hashes {
+		list[i] = hashes[i][:]
+	}
+	err = s.scanOne(ctx, "check an ack", `SELECT (TRUE = ALL (queen.log_ack_below_v1($1, COALESCE(queen.log_cursor_v1($1, $2), -1), $3))) IS TRUE`,
+		[]any{at.PartitionID, at.Group, list}, &committed)
+	return committed, err
+}

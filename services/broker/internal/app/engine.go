@@ -342,7 +342,7 @@ func (e *engine) buildWriters() (err error) {
 	late, filer := ack.NewLateResolver(e.store, e.reader), deadletter.NewFiler(e.store, e.reader, e.log)
 	e.acks, err = ack.New(ackConfig, ack.Deps{
 		Store: e.store, Batches: e.wholeBatches, Registry: e.registry, DeadLetters: filer, Late: late, Admission: e.gate, Announcer: e.announcer,
-		Counters: e.counters, Partitions: e.partitions, Connected: e.connected.Load, Meter: e.meter("ack"), Logger: e.log,
+		Counters: e.counters, Partitions: e.partitions, Forwarder: e.forwarder, Connected: e.connected.Load, Meter: e.meter("ack"), Logger: e.log,
 	})
 	if err != nil {
 		return err

@@ -29,7 +29,7 @@ func (a *App) addForwarding(g *lifecycle.Group) {
 	}
 	e := a.engine
 	server := e.forwarder.Serve(forward.Engine{
-		Push: push.Receiver{Fuser: e.fuser, Direct: e.spool.Direct}.Push, Pop: e.pops.ForPeer, Hint: e.mesh.Pool().Deliver,
+		Push: push.Receiver{Fuser: e.fuser, Direct: e.spool.Direct}.Push, Pop: e.pops.ForPeer, Ack: e.acks.ForPeer, Hint: e.mesh.Pool().Deliver,
 		Ready: a.servesPeers, Ping: a.reachesDatabase, Tracer: a.tel.Tracers.Tracer(serviceName),
 	})
 	g.Add(lifecycle.Component{Name: "forwarded calls", Run: server.Run})

@@ -95,7 +95,7 @@ type Engine struct {
 	// CacheRefresh limits the age of cached queue options. Values above 30 s have no effect. An
 	// announced change applies at once.
 	CacheRefresh time.Duration `envconfig:"QUEEN_CACHE_REFRESH_INTERVAL_MS" default:"60000"`
-	// Forwarding sends small pushes and claims to the preferred broker of their queue.
+	// Forwarding sends small pushes, claims and acks to the preferred broker of their queue.
 	Forwarding bool `envconfig:"QUEEN_FORWARDING" default:"true"`
 }
 

@@ -127,6 +127,9 @@ func (c *Cluster) setOwners(owners []hints.Owner) {
 	}
 }
 
+// Identity returns the Identity of this broker as a Member, which is a hexadecimal number.
+func (c *Cluster) Identity() string { return c.cfg.Identity }
+
 // Changed signals that queues may have moved.
 func (c *Cluster) Changed() <-chan struct{} { return c.changed }
 

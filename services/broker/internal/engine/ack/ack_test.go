@@ -568,3 +568,7 @@ func TestRenewalWaitsForASearchUpToMaxWait(t *testing.T) {
 		time.Sleep(time.Minute) // let the pauses after the searches end
 	})
 }
+
+func (*fakeStore) Committed(context.Context, store.CursorKey, [][16]byte) (bool, error) {
+	panic("only forwarded acks are checked by their hashes")
+}

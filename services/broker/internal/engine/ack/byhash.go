@@ -6,6 +6,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/cache/leases"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
 	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
@@ -166,12 +167,21 @@ func (s *Service) conclude(a *attempt) {
 // was lost, had already committed it. A cursor at or past the end of the batch proves that.
 func (s *Service) checkCommitted(ctx context.Context, a *attempt) error {
 	return dbcall.RetryRead(ctx, a.deadline, func(ctx context.Context) error {
-		committed, found, err := s.Store.Cursor(ctx, a.g.partition, a.g.group)
-		if err == nil && found && committed >= a.g.batch.End {
+		committed, err := s.committed(ctx, a.g)
+		if err == nil && committed {
 			a.out = fullBatch
 			a.g.accept(a.results, &a.out)
 			s.conclude(a)
 		}
 		return err
 	})
+}
+
+// committed reports whether the cursor has passed the messages of a group.
+func (s *Service) committed(ctx context.Context, g *group) (bool, error) {
+	if g.batch == (leases.Taken{}) { // another broker has delivered them
+		return s.Store.Committed(ctx, g.cursor(), g.hashes)
+	}
+	at, found, err := s.Store.Cursor(ctx, g.partition, g.group)
+	return found && at >= g.batch.End, err
 }

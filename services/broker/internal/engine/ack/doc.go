@@ -11,4 +11,7 @@
 //	by hash     All other groups, and those that the first two paths reject. The database
 //	            resolves each message. Groups share transactions (shared.go), and so do their
 //	            dead letters. For messages older than the sidecar, a LateResolver supplies the ids.
+//
+// Before that, a small request is offered to the broker that made its claim, where the full batches of all
+// brokers share transactions (forward.go).
 package ack

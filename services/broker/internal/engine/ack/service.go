@@ -26,6 +26,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/fusion"
 	"github.com/queenmq/queen/services/broker/internal/fusion/ackfusion"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
+	"github.com/queenmq/queen/services/broker/internal/peers/forward"
 )
 
 // ErrOverloaded rejects a request before it has changed anything.
@@ -38,7 +39,7 @@ var ErrUnavailable = errors.New("database unavailable")
 // DeadlineDefault is the default of Config.Deadline.
 const DeadlineDefault = 10 * time.Second
 
-// partialLeases is the capacity of Service.partial.
+// partialLeases is the capacity of Service.partial and Service.declined.
 const partialLeases = 1024
 
 // Store is the part of the store that a Service needs.
@@ -46,6 +47,7 @@ type Store interface {
 	AckItems(ctx context.Context, a store.AckItems) (store.AckReport, error)
 	AckShared(ctx context.Context, acks []store.AckItems) ([]store.AckReport, error)
 	Cursor(ctx context.Context, partition uuid.UUID, group string) (committed int64, found bool, err error)
+	Committed(ctx context.Context, at store.CursorKey, hashes [][16]byte) (bool, error)
 	FindLeases(ctx context.Context, workers []string) (map[string][]store.CursorKey, error)
 	HasOtherTenants(ctx context.Context) (bool, error)
 	OwnedPartitions(ctx context.Context, tenant uuid.UUID, partitions []uuid.UUID) ([]uuid.UUID, error)
@@ -79,6 +81,7 @@ type Deps struct {
 	DeadLetters *deadletter.Filer
 	Admission   *admission.Gate
 	Announcer   Announcer
+	Forwarder   *forward.Forwarder  // may be nil
 	Counters    *collector.Counters // nil disables counting
 	Partitions  *partitions.Memo    // maps partitions to queues for Counters
 	// Connected reports whether the broker has reached its database since it started. It may be nil.
@@ -97,6 +100,8 @@ type Service struct {
 	// partial holds the leases for which an ack was not a full batch. Their later acks cannot be
 	// full batches either, so they skip that path.
 	partial *lru.Cache[string, struct{}]
+	// declined holds the leases for which forwarding an ack was useless.
+	declined *lru.Cache[string, struct{}]
 	// checksOwners is set if requests may name other tenants' partitions. owners maps partitions to
 	// the tenants that the database has confirmed.
 	checksOwners atomic.Bool
@@ -115,12 +120,13 @@ func New(cfg Config, deps Deps) (*Service, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create lease cache: %w", err)
 	}
+	declined, _ := lru.New[string, struct{}](partialLeases) // the size was accepted above
 	owners, err := lru.New[uuid.UUID, uuid.UUID](cmp.Or(cfg.Owners, OwnersDefault))
 	if err != nil {
 		return nil, fmt.Errorf("create ownership cache: %w", err)
 	}
 	s := &Service{
-		Deps: deps, deadline: cmp.Or(cfg.Deadline, DeadlineDefault), metrics: m, partial: partial, owners: owners,
+		Deps: deps, deadline: cmp.Or(cfg.Deadline, DeadlineDefault), metrics: m, partial: partial, declined: declined, owners: owners,
 		failures: rate.Sometimes{Interval: time.Second},
 	}
 	s.checksOwners.Store(cfg.Tenancy)
@@ -153,7 +159,7 @@ func (s *Service) Ack(ctx context.Context, tenant uuid.UUID, req wire.AckRequest
 		}
 		groups, err = nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
 	case len(groups) > 0:
-		if err := s.run(ctx, tenant, req.Items, results, groups); err != nil {
+		if err := s.forwardOrRun(ctx, tenant, req.Items, results, groups); err != nil {
 			return nil, err
 		}
 		err = unavailable(results, groups)
@@ -179,6 +185,24 @@ type request struct {
 	results  []wire.AckResult
 	deadline time.Time
 	calls    dbcall.RetrySeries
+}
+
+// forwardOrRun acknowledges the groups that no other broker takes. An error means that nothing was changed.
+func (s *Service) forwardOrRun(ctx context.Context, tenant uuid.UUID, items []wire.AckItem, results []wire.AckResult, groups []*group) error {
+	rest := s.forward(ctx, tenant, results, groups)
+	if len(rest) == len(groups) && !anyUnsure(rest) {
+		return s.run(ctx, tenant, items, results, rest)
+	}
+	if err := s.run(context.WithoutCancel(ctx), tenant, items, results, rest); err != nil {
+		for _, g := range rest {
+			g.abort(results, err)
+		}
+	}
+	return nil
+}
+
+func anyUnsure(groups []*group) bool {
+	return slices.ContainsFunc(groups, func(g *group) bool { return g.unsure })
 }
 
 // run acknowledges the groups in three steps: those that need hashes, the full batches, and then,
@@ -207,7 +231,7 @@ func (s *Service) run(ctx context.Context, tenant uuid.UUID, items []wire.AckIte
 		undone = again
 		err = s.byHash(context.WithoutCancel(ctx), r, again)
 	}
-	if err == nil || len(undone) == len(groups) && !slices.ContainsFunc(undone, func(g *group) bool { return g.unsure }) {
+	if err == nil || len(undone) == len(groups) && !anyUnsure(undone) {
 		return err
 	}
 	for _, g := range undone {

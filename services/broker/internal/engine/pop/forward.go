@@ -47,12 +47,13 @@ func (p *Parked) forwardAttempt(ctx context.Context) (done bool, err error) {
 	}
 	p.forwarded.Close()
 	p.Forwarder.CountLocal(forward.ClaimCall, reason)
+	p.worker = p.Forwarder.LeaseAt(nil, p.worker)
 	return false, nil
 }
 
 // claimAt forwards a claim and decodes its messages. It returns a reason if the claim must be made here.
 func (p *Parked) claimAt(ctx context.Context, link *forward.Link) (forward.Reason, error) {
-	p.remote = true
+	p.remote, p.worker = true, p.Forwarder.LeaseAt(link, p.worker)
 	defer func() { p.remote = false }()
 	defer p.releaseMemory()
 	response, _ := p.expect()

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"time"
 
+	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/cache/leases"
 	"github.com/queenmq/queen/services/broker/internal/limits/budget"
 	"github.com/queenmq/queen/services/broker/internal/notify/wake"
 	"github.com/queenmq/queen/services/broker/internal/peers/forward"
@@ -84,6 +86,31 @@ func (p *poll) keepForPeer(claimed []store.Popped) {
 	p.result, p.count, p.partitions = &Result{}, messagesOf(claimed), len(claimed)
 	p.remember(claimed)
 	p.measure(claimed)
+	p.registerForAck(claimed)
+}
+
+// registerForAck records a claim that is small enough for its ack to be forwarded.
+func (p *poll) registerForAck(claimed []store.Popped) {
+	if p.count > forward.MaxMessages || p.Registry == nil {
+		return
+	}
+	var hashes []byte
+	hash := func(_ int, f segment.Frame) error {
+		hashes = segment.AppendHash(hashes, f.TransactionID)
+		return nil
+	}
+	leased, left := make([]leases.Partition, len(claimed)), forward.MaxBytes
+	for i := range claimed {
+		c := &claimed[i]
+		hashes, leased[i] = hashes[:0], leases.Partition{Partition: c.PartitionID, Group: p.req.Query.Group}
+		for _, s := range c.Segments {
+			if left -= decodedSize(s.Blob); left < 0 || p.Reader.Unpack(s.Blob, s.Start, s.Take, hash) != nil {
+				return // the ack takes another path
+			}
+		}
+		p.Registry.Delivered(c.PartitionID, p.req.Query.Group, p.worker, batchEnd(c), hashes, p.rememberedFor())
+	}
+	p.Registry.Keep(p.worker, leased, p.rememberedFor())
 }
 
 func (p *poll) resultForPeer(ctx context.Context, err error) *forward.Claimed {

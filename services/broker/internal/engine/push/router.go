@@ -16,14 +16,8 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/peers/forward"
 )
 
-const (
-	// A request above either limit is worth a transaction of its own, and stays where it arrived. One busy
-	// queue can thus use the processors of all brokers.
-	maxForwardedMessages = 32
-	maxForwardedBytes    = 64 << 10
-	// fallbackTime is the least time for the retries that follow a failure of the preferred broker.
-	fallbackTime = time.Second
-)
+// fallbackTime is the least time for the retries that follow a failure of the preferred broker.
+const fallbackTime = time.Second
 
 // Announcer is notified of the messages that a peer has stored for this broker.
 type Announcer interface {
@@ -62,7 +56,7 @@ func (r *Router) PushUntil(ctx context.Context, parts []pushfusion.Part) {
 func large(parts []pushfusion.Part) bool {
 	messages, bytes := 0, 0
 	for i := range parts {
-		if messages += len(parts[i].Messages); messages > maxForwardedMessages {
+		if messages += len(parts[i].Messages); messages > forward.MaxMessages {
 			return true
 		}
 		for n := range parts[i].Messages {
@@ -70,7 +64,7 @@ func large(parts []pushfusion.Part) bool {
 			bytes += len(f.Payload) + len(f.Headers)
 		}
 	}
-	return bytes > maxForwardedBytes
+	return bytes > forward.MaxBytes
 }
 
 // destination is a link, or the reason for storing messages here.

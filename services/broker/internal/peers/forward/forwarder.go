@@ -48,6 +48,7 @@ type Forwarder struct {
 	deps    Deps
 	cfg     Config
 	metrics *metrics
+	suffix  string // of the leases that this broker takes
 
 	mu     sync.RWMutex // protects routes; taken before Link.mu
 	routes map[*peers.Member]route
@@ -61,7 +62,7 @@ type route struct {
 
 // New builds a Forwarder. It fails only when an instrument cannot be created.
 func New(cfg Config, deps Deps) (f *Forwarder, err error) {
-	f = &Forwarder{deps: deps, cfg: cfg, routes: map[*peers.Member]route{}}
+	f = &Forwarder{deps: deps, cfg: cfg, suffix: suffixOf(deps.Cluster.Identity()), routes: map[*peers.Member]route{}}
 	if f.metrics, err = newMetrics(deps.Meter, func() int { return len(f.links()) }); err != nil {
 		return nil, fmt.Errorf("create forwarding metrics: %w", err)
 	}
@@ -70,7 +71,10 @@ func New(cfg Config, deps Deps) (f *Forwarder, err error) {
 
 // Route returns the link to the preferred broker of a queue, or nil and the reason to serve a call here.
 func (f *Forwarder) Route(tenant uuid.UUID, queue string) (*Link, Reason) {
-	r := f.routeOf(tenant, queue)
+	return f.routeOf(tenant, queue).unlessPaused()
+}
+
+func (r route) unlessPaused() (*Link, Reason) {
 	if r.link != nil {
 		if p := r.link.paused.Load(); p != nil && time.Now().Before(p.until) {
 			return nil, p.reason
@@ -185,7 +189,7 @@ func (f *Forwarder) useLink(ctx context.Context, m *peers.Member, log *slog.Logg
 		return false, err
 	}
 	l := &Link{
-		Addr: m.Addr, Fence: f.deps.NewFence(), stream: newStream[request, response](conn),
+		Addr: m.Addr, Fence: f.deps.NewFence(), suffix: suffixOf(m.Identity), stream: newStream[request, response](conn),
 		calls: map[uint64]chan *response{}, pops: map[uint64]*Pop{},
 	}
 	closed := make(chan error, 1)

@@ -25,6 +25,7 @@ type Link struct {
 	// Fence guards the pushes of this link. It may be revoked once the link is closed.
 	Fence int64
 
+	suffix string // of the leases that the peer takes
 	stream *stream[request, response]
 	ids    atomic.Uint64
 	paused atomic.Pointer[pause]

@@ -18,7 +18,7 @@ const (
 	Preferred    Reason = "preferred"    // it is the preferred broker
 	Off          Reason = "off"          // forwarding is off
 	Large        Reason = "large"        // the call is worth a transaction of its own
-	Ineligible   Reason = "ineligible"   // this kind of pop is never forwarded
+	Ineligible   Reason = "ineligible"   // this kind of pop or ack is not forwarded
 	Incompatible Reason = "incompatible" // the peer is older or is configured differently
 	Unavailable  Reason = "unavailable"  // the peer is silent, unready or without its database
 	Overloaded   Reason = "overloaded"   // the peer has reached a limit
@@ -43,6 +43,7 @@ type Call int
 const (
 	PushCall Call = iota
 	ClaimCall
+	AckCall
 	calls
 )
 
@@ -70,13 +71,13 @@ func newMetrics(meter metric.Meter, links func() int) (*metrics, error) {
 		}
 	}
 	own, err1 := meter.Int64ObservableCounter("queen.forwarding.calls",
-		metric.WithDescription("Pushes and claims of this broker's clients, by where they were served and why."))
+		metric.WithDescription("Pushes, claims and acks of this broker's clients, by where they were served and why."))
 	received, err2 := meter.Int64ObservableCounter("queen.forwarding.received",
-		metric.WithDescription("Pushes and claims that this broker served for other brokers."))
+		metric.WithDescription("Pushes, claims and acks that this broker served for other brokers."))
 	linked, err3 := meter.Int64ObservableGauge("queen.forwarding.peers", metric.WithDescription("Brokers to which this one can forward."))
 	_, err4 := meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
 		o.ObserveInt64(linked, int64(links()))
-		for c, name := range [calls]string{"push", "claim"} {
+		for c, name := range [calls]string{"push", "claim", "ack"} {
 			call := attribute.String("call", name)
 			observe := func(n *atomic.Int64, outcome string, r Reason) {
 				o.ObserveInt64(own, n.Load(), metric.WithAttributes(call, attribute.String("outcome", outcome), attribute.String("reason", string(r))))

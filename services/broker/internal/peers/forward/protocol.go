@@ -17,12 +17,20 @@ import (
 // types of other packages below.
 const protocol = "queen-forward/1"
 
+// A push or an ack above either limit is worth a transaction of its own, and stays where it arrived. One
+// busy queue can thus use the processors of all brokers.
+const (
+	MaxMessages = 32
+	MaxBytes    = 64 << 10
+)
+
 // request is a frame from the broker that has opened the link. An empty one is a heartbeat.
 type request struct {
-	ID     uint64 // of a push, or of a pop with all its claims
+	ID     uint64 // of a push or an ack, or of a pop with all its claims
 	Hello  *hello
 	Push   *Push
 	Claim  *Claim
+	Ack    *Ack
 	Cancel bool // the pop has ended
 	Hint   *hints.Hint
 	Span   *parentSpan // set if the client's request is sampled
@@ -34,6 +42,7 @@ type response struct {
 	Rejected Reason // the call had no effect
 	Pushed   []Pushed
 	Claimed  *Claimed
+	Acked    []Acked
 	Wake     bool // the pop should claim again
 }
 
@@ -89,4 +98,28 @@ type Claimed struct {
 	Oversize   int64             // the size of blobs that exceeded the limit and were not claimed
 	Failed     bool
 	Unsure     bool // it failed, but may have taken the lease
+}
+
+// Ack completes messages of one lease.
+type Ack struct {
+	Tenant  uuid.UUID
+	Lease   string
+	Batches []Batch
+}
+
+// Batch holds the messages of one partition. It is committed only if they are all that the lease has there.
+type Batch struct {
+	PartitionID uuid.UUID
+	Group       string
+	Hashes      [][segment.HashSize]byte
+	Offsets     []int64 // nil if the client has sent none
+}
+
+// Acked is the result of one Batch. The zero value means that nothing has changed.
+type Acked struct {
+	Committed bool
+	Failed    bool // it may have committed all the same
+	// Conflated and Skipped are as in store.AckOutcome.
+	Conflated bool
+	Skipped   int64
 }

@@ -46,6 +46,8 @@ func (l *servedLink) receive(r *request) {
 		l.engine.Hint(*r.Hint)
 	case r.Push != nil:
 		l.work.Go(func() { l.push(r) })
+	case r.Ack != nil:
+		l.work.Go(func() { l.ack(r) })
 	case r.Claim != nil:
 		p := l.pop(r.ID, true)
 		l.work.Go(func() { p.claim(r) })
@@ -120,6 +122,17 @@ func (l *servedLink) push(r *request) {
 		if rejected == "" {
 			l.forwarder.metrics.countReceived(PushCall)
 			l.stream.send(&response{ID: r.ID, Pushed: results})
+		}
+		return rejected
+	})
+}
+
+func (l *servedLink) ack(r *request) {
+	l.serve(l.stream.open, r, "forwarded ack", len(r.Ack.Batches)*messageBytes, func(ctx context.Context) Reason {
+		results, rejected := l.engine.Ack(ctx, r.Ack)
+		if rejected == "" {
+			l.forwarder.metrics.countReceived(AckCall)
+			l.stream.send(&response{ID: r.ID, Acked: results})
 		}
 		return rejected
 	})

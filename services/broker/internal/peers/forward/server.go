@@ -49,6 +49,8 @@ type Engine struct {
 	// Push returns a result for each message, or the reason for a rejection.
 	Push func(ctx context.Context, from Origin, p *Push) ([]Pushed, Reason)
 	Pop  func(woken func()) ServedPop
+	// Ack returns a result for each batch, or the reason for a rejection.
+	Ack  func(ctx context.Context, a *Ack) ([]Acked, Reason)
 	Hint func(hints.Hint)
 	// Ready returns an error while the broker accepts no requests. Ping makes a round trip to the database.
 	Ready  func() error
