@@ -83,6 +83,10 @@ func (p *Parked) claimAt(ctx context.Context, link *forward.Link) (forward.Reaso
 		p.handBack(ctx, c.Partitions)
 		return forward.Failed, nil
 	}
+	if !p.memory.response.TryGrow(int64(p.room(c.Partitions))) { // a local claim waits for memory before it leases
+		p.handBack(ctx, c.Partitions)
+		return forward.Large, nil
+	}
 	p.Forwarder.CountForwarded(forward.ClaimCall)
 	p.HotList.DropUnused(p.req.Tenant, p.req.Queue, p.req.Query.Group)
 	return "", p.deliverForwarded(ctx, c)
@@ -94,8 +98,7 @@ func (p *poll) forwardedClaim() *forward.Claim {
 	if !p.deadline.IsZero() {
 		c.Wait = max(time.Until(p.deadline), 1)
 	}
-	c.MaxBytes, c.MaxStoredBytes = p.bounds()
-	c.MaxStoredBytes = min(c.MaxStoredBytes, maxForwardedBytes)
+	c.MaxBytes, c.MaxStoredBytes = p.forwardedBounds()
 	return c
 }
 

@@ -144,19 +144,39 @@ func (p *poll) bounds() (response, stored int64) {
 	if p.peer != nil { // only the blobs pass through this broker
 		return p.peer.MaxBytes, min(max(m.response.Extend(p.peer.MaxStoredBytes), smallSegment), p.peer.MaxStoredBytes)
 	}
-	// No slot limits the number of forwarded claims, so they do not reserve more than they expect.
-	if m.expected.message <= leastResponse && !p.remote {
+	if m.expected.message <= leastResponse {
 		m.response.Extend(usualResponse)
 	}
 	want := int64(maxReply)
-	// A single message is delivered whatever the limit. After a rollback, the queue's remembered
-	// sizes are known to be wrong.
-	ample := responses.Size()-responses.Used() >= min(ampleFree, responses.Size()/2)
-	if m.rejected == 0 && (p.budget() == 1 || !ample) {
-		want = min(want, 2*int64(p.budget())*max(m.expected.message, int64(p.overhead())))
+	// After a rollback, the queue's remembered sizes are known to be wrong.
+	if m.rejected == 0 && !p.mayFillResponse() {
+		want = p.expectedResponse()
 	}
 	response = min(m.response.Extend(want), maxReply)
 	return response, max(2*response, smallSegment) + m.segments.Bytes()
+}
+
+// mayFillResponse reports whether the pop gets the full byte limit. A single message is delivered whatever
+// the limit.
+func (p *poll) mayFillResponse() bool {
+	responses := p.Replies.Budget()
+	return p.budget() > 1 && responses.Size()-responses.Used() >= min(ampleFree, responses.Size()/2)
+}
+
+// expectedResponse returns twice the size of a full batch of the source's recent messages.
+func (p *poll) expectedResponse() int64 {
+	return min(2*int64(p.budget())*max(p.memory.expected.message, int64(p.overhead())), maxReply)
+}
+
+// forwardedBounds is bounds for a claim that another broker makes. No slot limits the number of those, so
+// a pop with the full byte limit reserves only room for the blobs, and the rest when they have arrived.
+func (p *poll) forwardedBounds() (response, stored int64) {
+	if p.mayFillResponse() {
+		p.memory.response.Extend(maxForwardedBytes)
+		return maxReply, maxForwardedBytes
+	}
+	response = min(p.memory.response.Extend(p.expectedResponse()), maxReply)
+	return response, min(max(2*response, smallSegment), maxForwardedBytes)
 }
 
 // oversize reports whether the database rolled a claim back for its size, and records that size.
