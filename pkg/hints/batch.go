@@ -5,18 +5,23 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 )
 
 // batchLimit bounds the hints that wait for a flush.
 const batchLimit = 200_000
 
+// waitInterval is the least time between two flushes for hints that may wait.
+const waitInterval = 100 * time.Millisecond
+
 // batch is a bounded queue without duplicates.
 type batch struct {
-	mu     sync.Mutex // protects list, index and base
+	mu     sync.Mutex // protects list, index, base and due
 	limit  int
 	list   []Hint
 	index  map[Hint]int // position in list of each key, offset by base
 	base   int
+	due    time.Time     // of the latest signal for hints that may wait
 	ready  chan struct{} // signalled when the batch may be non-empty
 	urgent chan struct{} // signalled when it may contain an urgent hint
 }
@@ -39,9 +44,11 @@ func (b *batch) add(h *Hint) bool {
 	}
 	b.index[key] = b.base + len(b.list)
 	b.list = append(b.list, *h)
-	if len(b.list) == 1 {
-		b.signal()
+	if h.mayWait {
+		b.signalLater()
+		return true
 	}
+	b.signal()
 	if h.Kind.urgent() {
 		raise(b.urgent)
 	}
@@ -49,6 +56,22 @@ func (b *batch) add(h *Hint) bool {
 }
 
 func (b *batch) signal() { raise(b.ready) }
+
+// signalLater schedules a signal unless one is still to come. The caller holds b.mu.
+func (b *batch) signalLater() {
+	if now := time.Now(); !now.Before(b.due) {
+		wait := max(b.due.Add(waitInterval).Sub(now), 0)
+		b.due = now.Add(wait)
+		time.AfterFunc(wait, b.signal)
+	}
+}
+
+func lower(token <-chan struct{}) {
+	select {
+	case <-token:
+	default:
+	}
+}
 
 func raise(token chan<- struct{}) {
 	select {
@@ -73,10 +96,8 @@ func (b *batch) take(budget int, into []Hint) []Hint {
 	b.base += n
 	if b.list = b.list[n:]; len(b.list) == 0 {
 		b.list, b.base = nil, 0 // release the memory of a burst
-		select {
-		case <-b.urgent:
-		default:
-		}
+		lower(b.ready)
+		lower(b.urgent)
 	}
 	b.mu.Unlock()
 	slices.SortStableFunc(into, func(x, y Hint) int {

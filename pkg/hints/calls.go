@@ -15,6 +15,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/queenmq/queen/pkg/socket"
 )
 
 // tlsHandshake is the first byte of a TLS connection. A stream of memberlist begins with 244, the
@@ -74,7 +76,7 @@ func (t *transport) route(conn net.Conn) {
 	_ = conn.SetReadDeadline(time.Time{})
 	to := t.streams
 	if first[0] == tlsHandshake {
-		to = t.calls.conns
+		to, conn = t.calls.conns, socket.Direct(conn)
 	}
 	select {
 	case to <- &peekedConn{conn, first}:

@@ -89,7 +89,8 @@ type Hint struct {
 	Emptied     bool // the partition's last message was taken
 	Leased      bool // not yet acknowledged
 
-	except string // the address of a member that does not need the hint
+	except  string // the address of a member that does not need the hint
+	mayWait bool   // see Pool.SendExcept
 }
 
 // byID reports whether the hint carries a partition's id, and so may omit the names.

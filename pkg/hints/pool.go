@@ -175,9 +175,10 @@ func (p *Pool) Send(h Hint) {
 	}
 }
 
-// SendExcept is like Send, but leaves out the member at addr, which has the hint already.
-func (p *Pool) SendExcept(addr string, h Hint) {
-	h.except = addr
+// SendExcept is like Send, but leaves out the member at addr, which has the hint already. With mayWait,
+// the hint causes at most ten flushes a second, and otherwise goes with the next one.
+func (p *Pool) SendExcept(addr string, h Hint, mayWait bool) {
+	h.except, h.mayWait = addr, mayWait
 	p.Send(h)
 }
 

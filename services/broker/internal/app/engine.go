@@ -291,7 +291,7 @@ func (e *engine) buildAnnouncer() error {
 		Local: announce.Local{
 			Waker: e.hub, HotList: hot, Partitions: e.partitions, Caches: caches, Switches: []announce.Switches{e.modes, e.quotas},
 		},
-		Peers: e.mesh.Peers(e.forwarder.Hint),
+		Peers: e.mesh.Peers(e.forwarder),
 	}
 	return nil
 }
@@ -306,7 +306,7 @@ func (e *engine) buildPushes() (err error) {
 		Shards: c.Shards, MaxInflight: c.MaxInflight, BundleMax: c.BundleMax, MaxGather: c.MaxGather,
 	}, pushfusion.Deps{
 		Store: to, Settings: e.settings, Packer: e.packer, Reader: e.reader, Admission: e.gate, Announcer: e.announcer,
-		LocalAnnouncer: &e.announcer.Local, Marks: e.dedup, Batches: e.batches, Meter: e.meter("fusion"), Logger: e.log,
+		LocalAnnouncer: &e.announcer.Local, Peers: e.forwarder.Peers, Marks: e.dedup, Batches: e.batches, Meter: e.meter("fusion"), Logger: e.log,
 	})
 	if err != nil {
 		return err

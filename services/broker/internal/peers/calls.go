@@ -13,6 +13,8 @@ import (
 	"net/http"
 	"slices"
 	"time"
+
+	"github.com/queenmq/queen/pkg/socket"
 )
 
 const (
@@ -75,14 +77,21 @@ func (c *Cluster) HandleConn(protocol string, serve func(*tls.Conn)) {
 
 // Dial opens a connection for a protocol that the peer has registered with HandleConn.
 func (c *Cluster) Dial(ctx context.Context, to *Member, protocol string) (*tls.Conn, error) {
-	conn, err := (&tls.Dialer{NetDialer: &net.Dialer{Timeout: dialTimeout}, Config: c.tls(protocol)}).DialContext(ctx, "tcp", to.Addr)
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	tcp, err := new(net.Dialer).DialContext(ctx, "tcp", to.Addr)
 	if err != nil {
 		return nil, err
 	}
-	if secure, ok := conn.(*tls.Conn); ok && secure.ConnectionState().NegotiatedProtocol == protocol {
-		return secure, nil
+	conn := tls.Client(socket.Direct(tcp), c.tls(protocol))
+	if err = conn.HandshakeContext(ctx); err == nil && conn.ConnectionState().NegotiatedProtocol != protocol {
+		err = ErrProtocol
 	}
-	return nil, errors.Join(ErrProtocol, conn.Close())
+	if err != nil {
+		_ = tcp.Close()
+		return nil, err
+	}
+	return conn, nil
 }
 
 // tls returns a configuration that prefers the given protocols to HTTP/2.

@@ -47,6 +47,9 @@ func (p *Parked) forwardAttempt(ctx context.Context) (done bool, err error) {
 	}
 	p.forwarded.Close()
 	p.Forwarder.CountLocal(forward.ClaimCall, reason)
+	if reason != forward.Preferred && (p.inRing() || !p.deadline.IsZero()) {
+		p.Forwarder.NeedHints()
+	}
 	p.worker = p.Forwarder.LeaseAt(nil, p.worker)
 	return false, nil
 }

@@ -200,6 +200,9 @@ func (s *Service) Run(ctx context.Context) error {
 // polls for recent writes.
 func (s *Service) recheck(ctx context.Context) {
 	due := s.rechecks.take()
+	if s.HotList == nil || len(due[Specific])+len(due[Discover]) > 0 || s.places.Load() > 0 { // fetches take places
+		s.Forwarder.NeedHints()
+	}
 	for _, w := range due[Wildcard] {
 		s.recheckTopic(ctx, w, !w.memory, func(ctx context.Context) (store.Probe, error) {
 			return s.Store.ProbeQueue(ctx, w.topic.Tenant, w.topic.Queue, w.query[0])

@@ -111,10 +111,12 @@ type Deps struct {
 	Announcer Announcer
 	// LocalAnnouncer gets the forwarded messages. The broker that forwarded them tells the other brokers.
 	LocalAnnouncer Announcer
-	Marks          Marks // if nil, the database checks the whole window
-	Batches        *dbcall.Recorder
-	Meter          metric.Meter
-	Logger         *slog.Logger
+	// Peers returns the number of other brokers that share the queues. It may be nil.
+	Peers   func() int
+	Marks   Marks // if nil, the database checks the whole window
+	Batches *dbcall.Recorder
+	Meter   metric.Meter
+	Logger  *slog.Logger
 }
 
 // Fuser stores parts. It is safe for concurrent use.
@@ -214,6 +216,7 @@ type request struct {
 	stored atomic.Int32    // parts that have not failed
 	done   chan struct{}
 	origin *Origin
+	shards int // in use when it arrived
 }
 
 // finish counts one part of shard s as finished.
@@ -263,7 +266,7 @@ func (f *Fuser) pushTogether(ctx context.Context, parts []Part) (stored bool) {
 		f.Admission.AddLoad(others)
 		defer f.Admission.AddLoad(-others)
 	}
-	b := &request{ctx: ctx, span: dbcall.RecordedSpan(ctx), done: make(chan struct{}), origin: parts[0].Origin}
+	b := &request{ctx: ctx, span: dbcall.RecordedSpan(ctx), done: make(chan struct{}), origin: parts[0].Origin, shards: f.shardsInUse()}
 	b.left.Store(int32(len(parts)))
 	for rest := parts; len(rest) > 0; {
 		rest = f.enqueue(b, rest)
@@ -274,8 +277,8 @@ func (f *Fuser) pushTogether(ctx context.Context, parts []Part) (stored bool) {
 
 // enqueue adds the leading parts that belong to one shard, and returns the rest.
 func (f *Fuser) enqueue(b *request, parts []Part) (rest []Part) {
-	s, idle := f.shardOf(parts[0].Queue), false
-	for ; len(parts) > 0 && f.shardOf(parts[0].Queue) == s; parts = parts[1:] {
+	s, idle := f.shardOf(b, parts[0].Queue), false
+	for ; len(parts) > 0 && f.shardOf(b, parts[0].Queue) == s; parts = parts[1:] {
 		p := &parts[0]
 		p.owner = b
 		for m := range p.Messages {
@@ -314,7 +317,7 @@ func (f *Fuser) await(b *request, parts []Part) {
 func (f *Fuser) withdraw(b *request, parts []Part) {
 	for i := range parts {
 		p := &parts[i]
-		if s := f.shardOf(p.Queue); s.withdraw(p) {
+		if s := f.shardOf(b, p.Queue); s.withdraw(p) {
 			p.fail(ErrOverloaded)
 			b.finish(s)
 		}
@@ -323,8 +326,18 @@ func (f *Fuser) withdraw(b *request, parts []Part) {
 
 // shardOf keeps the partitions of a queue together, so that one request's partitions share
 // a transaction.
-func (f *Fuser) shardOf(queue string) *shard {
-	return &f.shards[maphash.String(f.seed, queue)%uint64(len(f.shards))]
+func (f *Fuser) shardOf(b *request, queue string) *shard {
+	return &f.shards[maphash.String(f.seed, queue)%uint64(b.shards)]
+}
+
+// shardsInUse divides Config.Shards among the brokers. Each has only its share of the queues, whose bundles
+// would otherwise shrink with every further broker. Just after a change, a partition may be in two shards,
+// as it may be on two brokers.
+func (f *Fuser) shardsInUse() int {
+	if f.Peers == nil {
+		return len(f.shards)
+	}
+	return max(len(f.shards)/(1+f.Peers()), 1)
 }
 
 // start runs one more bundle of a shard, if there is work and room for it.

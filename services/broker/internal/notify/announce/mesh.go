@@ -63,9 +63,14 @@ func (m *Mesh) Component(local *Local) lifecycle.Component {
 	return m.pool.Component()
 }
 
-// Peers returns the sender for announcements, or nil if the mesh is off. direct may send a hint to one
-// peer by other means, and then returns its address.
-func (m *Mesh) Peers(direct func(hints.Hint) string) Peers {
+// Direct sends hints to the preferred brokers of their queues. forward.Forwarder implements it.
+type Direct interface {
+	Hint(h hints.Hint) (addr string, ok bool)
+	HintsMayWait() bool
+}
+
+// Peers returns the sender for announcements, or nil if the mesh is off.
+func (m *Mesh) Peers(direct Direct) Peers {
 	if !m.cfg.On() {
 		return nil
 	}
@@ -115,13 +120,24 @@ func (m *Mesh) receive(h hints.Hint) {
 // peers implements Peers by sending hints to the pool.
 type peers struct {
 	pool   *hints.Pool
-	direct func(hints.Hint) string
+	direct Direct
 }
 
-func (p peers) send(h hints.Hint) { p.pool.SendExcept(p.direct(h), h) }
+func (p peers) send(h hints.Hint) {
+	if preferred, ok := p.direct.Hint(h); ok {
+		p.sendToOthers(preferred, h)
+	} else {
+		p.pool.Send(h)
+	}
+}
+
+// sendToOthers sends a hint that the preferred broker has already.
+func (p peers) sendToOthers(preferred string, h hints.Hint) {
+	p.pool.SendExcept(preferred, h, (h.Kind == hints.Pushed || h.Kind == hints.Released) && p.direct.HintsMayWait())
+}
 
 func (p peers) Forwarded(to string, tenant uuid.UUID, queue, partition string, count int) {
-	p.pool.SendExcept(to, hints.Hint{Kind: hints.Pushed, Tenant: tenant, Queue: queue, Partition: partition, Count: count})
+	p.sendToOthers(to, hints.Hint{Kind: hints.Pushed, Tenant: tenant, Queue: queue, Partition: partition, Count: count})
 }
 
 // GroupDeleted arrives as a plain cursor move in a datagram. Its receiver detects the deletion when it

@@ -75,6 +75,11 @@ func config(port int, peers string) hints.Config {
 	}
 }
 
+type noForwarding struct{}
+
+func (noForwarding) Hint(hints.Hint) (string, bool) { return "", false }
+func (noForwarding) HintsMayWait() bool             { return false }
+
 func installation(context.Context) (uuid.UUID, error) { return uuid.UUID{9}, nil }
 
 func start(t *testing.T, port int, peers string) *broker {
@@ -86,7 +91,7 @@ func start(t *testing.T, port int, peers string) *broker {
 		ServerID: fmt.Sprint("broker-", port), Log: logtest.New(t), Meter: noop.Meter{}, Installation: installation,
 	})
 	require.NoError(t, err)
-	b.announcer.Peers = b.Peers(func(hints.Hint) string { return "" })
+	b.announcer.Peers = b.Peers(noForwarding{})
 	hintstest.Start(t, b.Component(&b.announcer.Local))
 	return b
 }

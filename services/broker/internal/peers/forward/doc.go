@@ -21,5 +21,6 @@
 // # Hints
 //
 // The preferred broker gets the hints about its queues over the link, so that a client's claim cannot
-// overtake the hint of its own ack, transaction or seek.
+// overtake the hint of its own ack, transaction or seek. The others get the hints of pushes and acks less
+// often, unless one of them has consumers that it serves itself.
 package forward

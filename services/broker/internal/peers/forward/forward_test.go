@@ -157,7 +157,8 @@ func TestAWaitingPopKeepsItsPlaceUntilItOrItsLinkEnds(t *testing.T) {
 	})
 	pop := NewPop(func() { woken <- struct{}{} })
 	claim := func() {
-		require.Equal(t, p.link.Addr, p.Hint(hints.Hint{Kind: hints.Released, Queue: p.queue}))
+		to, _ := p.Hint(hints.Hint{Kind: hints.Released, Queue: p.queue})
+		require.Equal(t, p.link.Addr, to)
 		_, err := pop.Claim(t.Context(), p.link, &Claim{})
 		require.NoError(t, err)
 		require.True(t, pop.Waits())
@@ -176,4 +177,14 @@ func TestAWaitingPopKeepsItsPlaceUntilItOrItsLinkEnds(t *testing.T) {
 	<-woken
 	require.Equal(t, "close", <-events)
 	require.Eventually(t, func() bool { return p.server.memory.Used() == 0 }, wait, time.Millisecond)
+}
+
+func TestHintsWaitUntilAPeerNeedsThem(t *testing.T) {
+	t.Parallel()
+	p := setup(t, Engine{})
+	peer := p.server.forwarder
+	require.Eventually(t, peer.HintsMayWait, wait, time.Millisecond)
+	p.NeedHints()
+	require.Eventually(t, func() bool { return !peer.HintsMayWait() }, wait, time.Millisecond)
+	require.True(t, p.HintsMayWait())
 }

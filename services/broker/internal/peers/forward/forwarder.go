@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
 	"go.opentelemetry.io/otel/metric"
 
-	"github.com/queenmq/queen/pkg/hints"
 	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/services/broker/internal/peers"
@@ -50,6 +50,11 @@ type Forwarder struct {
 	metrics *metrics
 	suffix  string // of the leases that this broker takes
 
+	askedForHints, peerNeedsHints moment
+	// These two summarize routes.
+	linked    atomic.Int32
+	allLinked atomic.Bool
+
 	mu     sync.RWMutex // protects routes; taken before Link.mu
 	routes map[*peers.Member]route
 }
@@ -63,7 +68,7 @@ type route struct {
 // New builds a Forwarder. It fails only when an instrument cannot be created.
 func New(cfg Config, deps Deps) (f *Forwarder, err error) {
 	f = &Forwarder{deps: deps, cfg: cfg, suffix: suffixOf(deps.Cluster.Identity()), routes: map[*peers.Member]route{}}
-	if f.metrics, err = newMetrics(deps.Meter, func() int { return len(f.links()) }); err != nil {
+	if f.metrics, err = newMetrics(deps.Meter, f.Peers); err != nil {
 		return nil, fmt.Errorf("create forwarding metrics: %w", err)
 	}
 	return f, nil
@@ -99,15 +104,6 @@ func (f *Forwarder) routeOf(tenant uuid.UUID, queue string) route {
 	return route{reason: Unavailable}
 }
 
-// Hint sends a hint to the preferred broker of its queue, and returns that broker's address. It returns
-// "" if it sent nothing, and never blocks.
-func (f *Forwarder) Hint(h hints.Hint) string {
-	if l := f.routeOf(h.Tenant, h.Queue).link; l != nil && h.Queue != "" && l.stream.trySend(&request{Hint: new(h)}) {
-		return l.Addr
-	}
-	return ""
-}
-
 // WakeAll wakes the pops that wait for the wake-up of a peer.
 func (f *Forwarder) WakeAll() {
 	if f == nil {
@@ -133,7 +129,23 @@ func (f *Forwarder) setRoute(m *peers.Member, r route) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.routes[m] = r
+	f.countLinks()
 }
+
+// countLinks follows each change of routes. The caller holds f.mu.
+func (f *Forwarder) countLinks() {
+	n := 0
+	for _, r := range f.routes {
+		if r.link != nil {
+			n++
+		}
+	}
+	f.linked.Store(int32(n))
+	f.allLinked.Store(n > 0 && n == len(f.routes))
+}
+
+// Peers returns the number of brokers to which this one can forward.
+func (f *Forwarder) Peers() int { return int(f.linked.Load()) }
 
 // Run keeps a link to every peer until ctx ends.
 func (f *Forwarder) Run(ctx context.Context) error {
@@ -144,6 +156,7 @@ func (f *Forwarder) Run(ctx context.Context) error {
 		for _, m := range f.deps.Cluster.Peers() {
 			if _, known := f.routes[m]; !known {
 				f.routes[m] = route{reason: Unavailable}
+				f.countLinks()
 				linked.Go(func() { f.keepLinked(ctx, m) })
 			}
 		}
@@ -180,6 +193,7 @@ func (f *Forwarder) keepLinked(ctx context.Context, m *peers.Member) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	delete(f.routes, m)
+	f.countLinks()
 }
 
 // useLink opens a link and offers it to calls until it closes. used is false if the peer never accepted it.

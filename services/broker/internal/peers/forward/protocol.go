@@ -34,6 +34,8 @@ type request struct {
 	Cancel bool // the pop has ended
 	Hint   *hints.Hint
 	Span   *parentSpan // set if the client's request is sampled
+
+	NeedsHints bool // see Forwarder.NeedHints
 }
 
 // response is a frame in the other direction. An empty one is a heartbeat.

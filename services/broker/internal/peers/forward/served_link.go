@@ -55,6 +55,8 @@ func (l *servedLink) receive(r *request) {
 		if p := l.pop(r.ID, false); p != nil {
 			l.work.Go(p.cancel)
 		}
+	case r.NeedsHints:
+		l.forwarder.peerNeedsHints.set()
 	case r.Hello != nil:
 		l.fence = r.Hello.Fence
 		l.work.Go(func() { l.stream.send(&response{ID: r.ID, Rejected: l.accept(r.Hello)}) })
