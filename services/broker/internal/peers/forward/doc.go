@@ -15,8 +15,8 @@
 //
 // # Waiting pops
 //
-// A pop whose claim was empty stays parked where it arrived. The preferred broker keeps only its place
-// among the waiters, and sends a wake-up when a further claim is worthwhile.
+// A pop whose claim has found nothing within holdTime stays parked where it arrived. The preferred broker
+// keeps only its place among the waiters, and sends a wake-up when a further claim is worthwhile.
 //
 // # Hints
 //

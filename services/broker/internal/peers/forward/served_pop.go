@@ -3,9 +3,14 @@ package forward
 import (
 	"context"
 	"sync"
+	"time"
 
 	"github.com/queenmq/queen/services/broker/internal/limits/budget"
 )
+
+// holdTime is how long the response to an empty claim is held back. On a busy queue, messages arrive within
+// that time, and the pop needs neither a wake-up nor a second claim.
+const holdTime = 100 * time.Millisecond
 
 // servedPop serializes the claims, the wake-ups and the end of one pop of a peer. It holds no goroutine
 // in between.
@@ -18,6 +23,11 @@ type servedPop struct {
 	mu     sync.Mutex // protects the fields below; held during a claim, so it comes before all other locks
 	engine ServedPop  // nil once the pop is closed
 	memory budget.Hold
+	// held is the claim that has no response yet, and empty is its latest result.
+	held      *request
+	empty     *Claimed
+	heldUntil time.Time
+	release   *time.Timer
 }
 
 // pop returns the pop with an id. It is nil if there is none and create is false.
@@ -37,40 +47,71 @@ func (l *servedLink) pop(id uint64, create bool) *servedPop {
 func (p *servedPop) claim(r *request) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	l, waits := p.link, false
 	if p.engine == nil { // its cancellation was quicker
-		l.stream.send(&response{ID: p.id, Claimed: &Claimed{Failed: true}})
+		p.link.stream.send(&response{ID: p.id, Claimed: &Claimed{Failed: true}})
 		return
 	}
-	l.serve(p.open, r, "forwarded claim", 0, func(ctx context.Context) Reason {
+	p.heldUntil = time.Now().Add(min(holdTime, r.Claim.Wait))
+	p.attempt(r)
+	if p.wait(false); p.held != nil {
+		p.release = time.AfterFunc(time.Until(p.heldUntil), func() {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			p.respondEmpty()
+		})
+	}
+}
+
+// attempt claims once, and then either holds the claim or closes the pop. The caller holds p.mu.
+func (p *servedPop) attempt(r *request) {
+	p.held = nil
+	p.link.serve(p.open, r, "forwarded claim", 0, func(ctx context.Context) Reason {
 		if !p.memory.TryGrow(int64(popBytes + len(r.Claim.Queue) + len(r.Claim.Query.Group))) {
 			return Overloaded
 		}
 		return p.engine.Claim(ctx, r.Claim, func(c *Claimed) bool {
-			waits = c.Waits
-			l.forwarder.metrics.countReceived(ClaimCall)
-			return l.stream.send(&response{ID: p.id, Claimed: c})
+			if c.Waits {
+				p.held, p.empty = r, c
+			}
+			return c.Waits || p.respond(c)
 		})
 	})
-	if waits {
-		p.wait(false)
-	} else {
+	if p.held == nil {
 		p.close()
 	}
+}
+
+func (p *servedPop) respond(c *Claimed) bool {
+	p.link.forwarder.metrics.countReceived(ClaimCall)
+	return p.link.stream.send(&response{ID: p.id, Claimed: c})
+}
+
+// respondEmpty ends a held claim, if there is one. The caller holds p.mu.
+func (p *servedPop) respondEmpty() {
+	if p.held != nil {
+		p.respond(p.empty)
+	}
+	if p.release != nil {
+		p.release.Stop()
+	}
+	p.held, p.empty, p.release = nil, nil, nil
 }
 
 func (p *servedPop) woken() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.engine != nil {
-		p.wait(true)
-	}
+	p.wait(true)
 }
 
-// wait sends the wake-up if it is due. The caller holds p.mu.
+// wait repeats a held claim, or sends the wake-up, if that is due. The caller holds p.mu.
 func (p *servedPop) wait(woken bool) {
-	if p.engine.Wait(woken) {
-		p.link.stream.send(&response{ID: p.id, Wake: true})
+	for ; p.engine != nil && p.engine.Wait(woken); woken = false {
+		if p.held == nil || time.Now().After(p.heldUntil) {
+			p.respondEmpty()
+			p.link.stream.send(&response{ID: p.id, Wake: true})
+			return
+		}
+		p.attempt(p.held)
 	}
 }
 
@@ -87,6 +128,7 @@ func (p *servedPop) close() {
 		return
 	}
 	p.end()
+	p.respondEmpty()
 	p.engine.Close()
 	p.engine = nil
 	p.memory.Release()

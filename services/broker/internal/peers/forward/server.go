@@ -38,7 +38,7 @@ type ServedPop interface {
 	// Claim either returns the reason for a rejection or calls respond, which reports whether the result
 	// was sent.
 	Claim(ctx context.Context, c *Claim, respond func(*Claimed) bool) Reason
-	// Wait follows a result with Waits, and each call of woken. It reports whether the peer should claim now.
+	// Wait follows a result with Waits, and each call of woken. It reports whether to claim again now.
 	// Otherwise woken is called later.
 	Wait(woken bool) (due bool)
 	Close()
