@@ -351,7 +351,7 @@ broker:
   dashboard: true
   # -- Copy the `traceparent` and `tracestate` of a push request into the headers of its messages
   propagateTrace: false
-  # -- Forward small pushes and claims to each queue's preferred broker, so that more brokers do
+  # -- Forward small pushes, claims and acks to each queue's preferred broker, so that more brokers do
   # not add work for PostgreSQL. Needs `hints.enabled`, and takes 32 MiB
   forwarding: true
   longPoll:

@@ -6,7 +6,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// ForwardingTotals count a broker's pushes and claims since it started. The fields mean the same as
+// ForwardingTotals count a broker's pushes, claims and acks since it started. The fields mean the same as
 // those of [store.ForwardingRates].
 type ForwardingTotals struct{ Forwarded, Local, Received int64 }
 

@@ -92,7 +92,7 @@ type SystemMetrics struct {
 	Forwarding *ForwardingRates `json:"forwarding,omitempty"`
 }
 
-// ForwardingRates are a broker's pushes and claims per second, by where they were executed. Rates
+// ForwardingRates are a broker's pushes, claims and acks per second, by where they were executed. Rates
 // can be compared between brokers that flush at different times, which counts cannot.
 type ForwardingRates struct {
 	Forwarded float64 `json:"forwarded_per_second"` // of its own clients, executed by a peer

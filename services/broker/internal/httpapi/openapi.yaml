@@ -5718,7 +5718,7 @@ components:
         forwarding:
           type: object
           description: >-
-            A broker's pushes and claims per second. Those of its own clients are forwarded to the
+            A broker's pushes, claims and acks per second. Those of its own clients are forwarded to the
             queue's preferred broker or executed locally. It also executes those that it receives from
             other brokers. Absent for other services and for brokers of earlier releases.
           required: [forwarded_per_second, local_per_second, received_per_second]

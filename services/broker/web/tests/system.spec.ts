@@ -14,7 +14,7 @@ function report(rates?: { local: number; received: number; forwarded: number }, 
   return host;
 }
 
-test("each running broker has its share of the pushes and claims, unless it reports none", async ({ page }) => {
+test("each running broker has its share of the pushes, claims and acks, unless it reports none", async ({ page }) => {
   // The reports copy their other counters from a real one.
   await expect
     .poll(async () => (await api.get<{ workers: unknown[] }>("/api/v1/analytics/worker-metrics")).workers)
@@ -26,7 +26,7 @@ test("each running broker has its share of the pushes and claims, unless it repo
   const older = report();
 
   await page.goto(address("system"));
-  const cells = (host: string) => row(page, "Pushes and claims", host).getByRole("cell");
+  const cells = (host: string) => row(page, "Pushes, claims and acks", host).getByRole("cell");
   await expect(cells(busy)).toHaveText([busy, "75.0 %", "3,000,000", "2,000,000", "0"]);
   await expect(cells(quiet)).toHaveText([quiet, "25.0 %", "1,000,000", "0", "2,000,000"]);
   await expect(cells(older)).toHaveText([older, "–", "–", "–", "–"]);

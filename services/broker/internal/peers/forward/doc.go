@@ -1,4 +1,4 @@
-// Package forward carries pushes and claims to the preferred broker of their queue, where they share
+// Package forward carries pushes, claims and acks to the preferred broker of their queue, where they share
 // transactions and caches with all others of that queue. The preferred broker is the one that
 // peers.Cluster.Owner names. It holds no lock: whenever a call cannot be forwarded, the caller serves it.
 // Small acks go to the broker that made their claim, which is normally the same one.

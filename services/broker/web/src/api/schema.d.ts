@@ -3843,7 +3843,7 @@ export interface components {
                 pool_active: components["schemas"]["GaugeFigures"];
             };
             uptime_seconds: components["schemas"]["GaugeFigures"];
-            /** @description A broker's pushes and claims per second. Those of its own clients are forwarded to the queue's preferred broker or executed locally. It also executes those that it receives from other brokers. Absent for other services and for brokers of earlier releases. */
+            /** @description A broker's pushes, claims and acks per second. Those of its own clients are forwarded to the queue's preferred broker or executed locally. It also executes those that it receives from other brokers. Absent for other services and for brokers of earlier releases. */
             forwarding?: {
                 forwarded_per_second: components["schemas"]["GaugeFigures"];
                 local_per_second: components["schemas"]["GaugeFigures"];

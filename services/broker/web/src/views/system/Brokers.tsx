@@ -63,7 +63,7 @@ export function Brokers({ recent }: { recent: Query<Activity> }) {
         <Loaded query={recent}>{({ workers }) => <Processes workers={workers} replicas={history.data?.replicas ?? []} />}</Loaded>
       </Card>
       <Card
-        title="Pushes and claims"
+        title="Pushes, claims and acks"
         note="Calls per second in each broker's latest report. Brokers forward small calls to the queue's preferred broker, so that of a busy queue has a larger share."
       >
         <Loaded query={recent}>{({ workers }) => <Shares workers={workers} replicas={history.data?.replicas ?? []} />}</Loaded>
@@ -129,7 +129,7 @@ function Shares(reports: Reports) {
   const share = (executed?: number) => (executed === undefined || total === 0 ? null : (100 * executed) / total);
   return (
     <Table
-      label="Pushes and claims"
+      label="Pushes, claims and acks"
       rows={rows}
       rowKey={idOf}
       columns={[
