@@ -97,13 +97,14 @@ func TestPushesBeyondTheBudgetAreRejectedAndTheOthersFinish(t *testing.T) {
 	for range (servingBytes + servingBytes/8) / (callBytes + messageBytes + 2*frame.Size()) {
 		pushes.Go(func() {
 			results, err := p.link.Push(t.Context(), push)
-			assert.NoError(t, err)
-			assert.Equal(t, []Pushed{{Original: &uuid.UUID{}}}, results, "a duplicate whose original is gone")
+			if assert.NoError(t, err) {
+				assert.Equal(t, []Pushed{{Original: &uuid.UUID{}}}, results, "a duplicate whose original is gone")
+			}
 		})
 		<-began
 	}
 	_, err := p.link.Push(t.Context(), push)
-	require.ErrorIs(t, err, Overloaded)
+	require.Equal(t, Overloaded, ReasonOf(err))
 	require.Equal(t, Overloaded, p.link.paused.Load().reason)
 	close(finish)
 	pushes.Wait()
@@ -130,7 +131,7 @@ func TestAPushWithoutAnOutcomeEndsItsFence(t *testing.T) {
 		require.ErrorIs(t, err, ErrLost)
 		require.Equal(t, p.link.Fence, fence.Load())
 		_, err = p.link.Push(t.Context(), &Push{})
-		require.ErrorIs(t, err, Unavailable)
+		require.Equal(t, Unavailable, ReasonOf(err))
 		away.Store(false)
 		p.awaitLink(t)
 		require.NotEqual(t, p.link.Fence, fence.Load())

@@ -173,7 +173,7 @@ func (f *Forwarder) keepLinked(ctx context.Context, m *peers.Member) {
 	for failures := 0; ctx.Err() == nil; failures++ {
 		began := time.Now()
 		used, err := f.useLink(ctx, m, log)
-		if errors.Is(err, peers.ErrProtocol) || errors.Is(err, Incompatible) {
+		if errors.Is(err, peers.ErrProtocol) || ReasonOf(err) == Incompatible {
 			f.setRoute(m, route{reason: Incompatible})
 			log.InfoContext(ctx, "not forwarding to a broker that is older, has forwarding off or has other encryption keys")
 			<-ctx.Done() // none of these changes without a restart
@@ -209,9 +209,8 @@ func (f *Forwarder) useLink(ctx context.Context, m *peers.Member, log *slog.Logg
 	closed := make(chan error, 1)
 	go func() { closed <- l.run() }()
 	if _, err := l.call(ctx, &request{ID: l.ids.Add(1), Hello: &hello{l.Fence, f.cfg.Keys}}, l.stream.end); err != nil {
-		l.stream.close(err)
-		<-closed
-		return false, err
+		l.stream.close(nil)
+		return false, errors.Join(err, <-closed)
 	}
 	f.setRoute(m, route{link: l})
 	log.InfoContext(ctx, "forwarding to a broker")

@@ -14,7 +14,7 @@ import (
 const rejectionPause = time.Second
 
 // ErrLost means that a link closed during a call, which may have taken effect or may still do so. Any
-// other error of a call is a Reason, and means that it had no effect.
+// other error of a call means that it had no effect.
 var ErrLost = errors.New("the response of the preferred broker was lost")
 
 var errUnsure = errors.New("the outcome of a push is unknown")
@@ -66,7 +66,7 @@ func (l *Link) call(ctx context.Context, req *request, interrupt func()) (*respo
 	l.calls[req.ID] = done
 	l.mu.Unlock()
 	if !l.stream.send(req) {
-		return nil, Unavailable
+		return nil, rejectedError(Unavailable)
 	}
 	for ended := ctx.Done(); ; ended = nil {
 		select {
@@ -76,7 +76,7 @@ func (l *Link) call(ctx context.Context, req *request, interrupt func()) (*respo
 				return nil, ErrLost
 			case r.Rejected != "":
 				l.paused.Store(&pause{r.Rejected, time.Now().Add(rejectionPause)})
-				return nil, r.Rejected
+				return nil, rejectedError(r.Rejected)
 			}
 			return r, nil
 		case <-ended:

@@ -25,13 +25,15 @@ const (
 	Failed       Reason = "failed"       // the forwarded call failed, or its response was lost
 )
 
-// Error implements error.
-func (r Reason) Error() string { return "the preferred broker is " + string(r) }
+// rejectedError is the error of a call that had no effect.
+type rejectedError Reason
+
+func (r rejectedError) Error() string { return "the preferred broker is " + string(r) }
 
 // ReasonOf returns the reason to count for the error of a call.
 func ReasonOf(err error) Reason {
-	if r, ok := errors.AsType[Reason](err); ok {
-		return r
+	if r, ok := errors.AsType[rejectedError](err); ok {
+		return Reason(r)
 	}
 	return Failed
 }
