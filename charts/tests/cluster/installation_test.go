@@ -77,6 +77,7 @@ func testInstall(t *testing.T, r *release) {
 	r.install(t, minBrokers)
 	r.requireRestricted(t)
 	r.requireOneMesh(t)
+	r.requireForwarding(t, minBrokers)
 	r.test(t)
 }
 
@@ -88,7 +89,9 @@ func (r *release) requireRestricted(t *testing.T) {
 	for i := range pods {
 		spec := &pods[i].Spec
 		require.True(t, *spec.SecurityContext.RunAsNonRoot, pods[i].Name)
-		require.Empty(t, spec.Volumes, "%s has a token or something else mounted", pods[i].Name)
+		for j := range spec.Volumes {
+			require.Equal(t, "queen-database-login", spec.Volumes[j].Name, "%s has a token or something else mounted", pods[i].Name)
+		}
 		for j := range spec.Containers {
 			require.True(t, *spec.Containers[j].SecurityContext.ReadOnlyRootFilesystem, pods[i].Name)
 		}

@@ -31,7 +31,13 @@ func (r *release) pushTo(t *testing.T, object, queue, text string) {
 // requirePop requires that the queue delivers exactly the message that push stored.
 func (r *release) requirePop(t *testing.T, queue, text string) {
 	t.Helper()
-	out := r.kube(t, "get", "--raw", r.api(r.service(), "/pop/queue/"+queue+"?batch=10&autoAck=true&wait=true&timeout=20000"))
+	r.requirePopFrom(t, r.service(), queue, text)
+}
+
+// requirePopFrom is requirePop through the given pod or Service.
+func (r *release) requirePopFrom(t *testing.T, object, queue, text string) {
+	t.Helper()
+	out := r.kube(t, "get", "--raw", r.api(object, "/pop/queue/"+queue+"?batch=10&autoAck=true&wait=true&timeout=20000"))
 	var popped struct {
 		Messages []struct{ Data struct{ Text string } }
 	}
