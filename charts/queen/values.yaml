@@ -351,8 +351,8 @@ broker:
   dashboard: true
   # -- Copy the `traceparent` and `tracestate` of a push request into the headers of its messages
   propagateTrace: false
-  # -- Forward small pushes, claims and acks to each queue's preferred broker, so that more brokers do
-  # not add work for PostgreSQL. Needs `hints.enabled`, and takes 32 MiB
+  # -- Forward small pushes, claims and acks to each queue's preferred broker, so that more brokers
+  # add less work for PostgreSQL. Needs `hints.enabled`, and takes 32 MiB
   forwarding: true
   longPoll:
     # -- How long a pop without a `timeout` waits

@@ -11,7 +11,7 @@
 //	Send -> batch (merges equal hints) -> flush -> one datagram per peer
 //
 // A flush starts half a millisecond after the first hint, so that the hints of one commit are sent
-// together. After a short burst, flushes are limited to one per FlushInterval. Hints about claims
+// together. After a short burst, flushes are limited to one per FlushInterval. Hints about holds
 // and released leases have a separate limit of the same size. A flush bypasses the slow gossip
 // queue and goes directly to every member that can use it, in datagrams small enough to avoid
 // fragmentation. A hint that is too large for a datagram is widened, for example from a partition
