@@ -316,7 +316,7 @@ broker:
   # -- Additional connections per broker, for keys and timers
   keyValuePoolSize: 4
   # -- Resources. There is no CPU limit, because a throttled broker holds its database
-  # transactions longer and so delays the other brokers. The memory limit can be as low as 288Mi
+  # transactions longer and so delays the other brokers. The memory limit can be as low as 336Mi
   # (256Mi without forwarding), and a request of 512Mi is lowered to a smaller limit
   resources:
     requests:

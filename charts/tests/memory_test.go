@@ -55,7 +55,7 @@ func TestSizesFollowTheMemoryLimitAsDocumented(t *testing.T) {
 	t.Parallel()
 	readme, err := os.ReadFile(helm.ChartDir + "/README.md")
 	require.NoError(t, err)
-	for limit, row := range map[string]string{"288Mi": "288Mi", "512Mi": "512Mi", "1Gi": "1Gi", "1789Mi": "or none", "8Gi": "or none"} {
+	for limit, row := range map[string]string{"336Mi": "336Mi", "512Mi": "512Mi", "1Gi": "1Gi", "1789Mi": "or none", "8Gi": "or none"} {
 		t.Run(limit, func(t *testing.T) {
 			t.Parallel()
 			s := renderSizes(t, limit)
@@ -67,25 +67,26 @@ func TestSizesFollowTheMemoryLimitAsDocumented(t *testing.T) {
 
 func TestSizesThatAreSetTakePrecedence(t *testing.T) {
 	t.Parallel()
-	s := renderSizes(t, "1G", "broker.memory.dedupCacheMiB=400", "broker.memory.segmentCacheMiB=0", "broker.maxBodyMiB=100", "broker.longPoll.maxParked=50")
+	s := renderSizes(t, "1G", "broker.memory.dedupCacheMiB=400", "broker.memory.segmentCacheMiB=0", "broker.maxBodyMiB=100", "broker.longPoll.maxParked=50",
+		"broker.forwarding=false")
 	require.Equal(t, brokerSizes{dedup: 400, segments: 0, body: 100, parked: 50, acks: s.acks, ephemeral: s.ephemeral, inflight: s.inflight}, s)
 }
 
 func TestALowerBaseDoesNotEnlargeDerivedSizes(t *testing.T) {
 	t.Parallel()
-	renderSizes(t, "300Mi", "broker.memory.baseMiB=0")
+	renderSizes(t, "300Mi", "broker.memory.baseMiB=0", "broker.forwarding=false")
 }
 
 func TestSizesFitTheLimitWithTLS(t *testing.T) {
 	t.Parallel()
-	for _, limit := range []string{"288Mi", "1789Mi"} {
+	for _, limit := range []string{"512Mi", "1789Mi"} {
 		renderSizes(t, limit, "tls.existingSecret=y")
 	}
 }
 
 func TestSizesLeaveRoomForTheSpool(t *testing.T) {
 	t.Parallel()
-	for _, limit := range []string{"320Mi", "1789Mi"} {
+	for _, limit := range []string{"368Mi", "1789Mi"} {
 		require.Positive(t, renderSizes(t, limit, "spool.enabled=true", "spool.volume.size=1Gi").ephemeral)
 	}
 }
@@ -105,9 +106,11 @@ func TestTheVariableForEphemeralMemoryIsCounted(t *testing.T) {
 	require.EqualValues(t, 600, renderSizes(t, "1Gi", "broker.config.QUEEN_EPHEMERAL_MAX_BYTES=629145600").ephemeral)
 }
 
-func TestForwardingTakesMemoryOnlyWhenItIsOn(t *testing.T) {
+// The other sizes decide which requests a broker accepts, so an upgrade must not lower them.
+func TestForwardingTakesItsMemoryFromTheCaches(t *testing.T) {
 	t.Parallel()
-	want := renderSizes(t, "544Mi")
+	want := renderSizes(t, "512Mi")
+	want.dedup = 93
 	for _, off := range []string{"broker.forwarding=false", "hints.enabled=false"} {
 		require.Equal(t, want, renderSizes(t, "512Mi", off), off)
 	}

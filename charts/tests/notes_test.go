@@ -73,7 +73,7 @@ func TestNotesWarn(t *testing.T) {
 		"of a spool":                        {[]string{"database.existingSecret=x", "spool.enabled=true", "spool.volume.size=1Gi", "broker.autoscaling.behavior.scaleDown.selectPolicy=Max"}, "could not drain stays on its volume"},
 		"of deleted spools":                 {[]string{"database.existingSecret=x", "spool.enabled=true", "spool.volume.size=1Gi", "spool.volume.whenScaled=Delete"}, "deletes the buffered messages"},
 		"of no memory for the spool":        {[]string{"database.existingSecret=x", "spool.enabled=true", "spool.volume.size=1Gi", "broker.resources.limits.memory=256Mi"}, "at least 316Mi"},
-		"of no memory for forwarding":       {[]string{"database.existingSecret=x", "broker.resources.limits.memory=256Mi"}, "at least 288Mi"},
+		"of no memory for forwarding":       {[]string{"database.existingSecret=x", "broker.resources.limits.memory=256Mi"}, "can need 288 MiB"},
 		"of no memory for ephemeral queues": {[]string{"database.existingSecret=x", "broker.memory.ephemeralMiB=0"}, "reject all messages"},
 		"of separate ephemeral queues":      {[]string{"database.existingSecret=x", "hints.enabled=false"}, "its own ephemeral queues"},
 		"of no broker":                      {[]string{"database.existingSecret=x", "broker.replicas=0"}, "No broker applies the schema"},

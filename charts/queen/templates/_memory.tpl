@@ -31,6 +31,9 @@ add up to 256 MiB without forwarding and the spool. If the full sizes do not fit
 unset sizes are lowered by the same fraction of their range. If the sum is still too large,
 ephemeral queues get only what is left, so that values written without them in mind still render.
 queen.guard.memory rejects the rest.
+
+Forwarding takes its memory from the caches alone. It is on by default, and lowering another size
+would reject requests that the same values accepted in earlier releases.
 */}}
 {{- define "queen.memory.derive" -}}
 {{- $set := .set -}}
@@ -43,9 +46,9 @@ queen.guard.memory rejects the rest.
 {{- $ephemeralUnset := kindIs "invalid" $set.memory.ephemeralMiB -}}
 {{- /* The cost of a unit is in KiB. */ -}}
 {{- $terms := list
-  (dict "in" $set.memory "key" "dedupCacheMiB" "least" 8 "full" 512 "cost" 1024)
-  (dict "in" $set.memory "key" "ackRegistryMiB" "least" 4 "full" 64 "cost" 1024)
-  (dict "in" $set.memory "key" "segmentCacheMiB" "least" 6 "full" 32 "cost" 1024)
+  (dict "in" $set.memory "key" "dedupCacheMiB" "least" 8 "full" 512 "cost" 1024 "cache" true)
+  (dict "in" $set.memory "key" "ackRegistryMiB" "least" 4 "full" 64 "cost" 1024 "cache" true)
+  (dict "in" $set.memory "key" "segmentCacheMiB" "least" 6 "full" 32 "cost" 1024 "cache" true)
   (dict "in" $set.memory "key" "ephemeralMiB" "least" 4 "full" 256 "cost" 1024)
   (dict "in" $set.memory "key" "requestBodiesMiB" "least" (max 16 $body) "full" (max 256 $body) "cost" 2176)
   (dict "in" $set.longPoll "key" "maxParked" "least" (div 8192 $parked) "full" 20000 "cost" $parked) -}}
@@ -60,19 +63,22 @@ queen.guard.memory rejects the rest.
 {{- end -}}
 {{- with include "queen.memoryLimit" . -}}
 {{- $limit := div (int64 .) 1048576 -}}
-{{- if and $range (gt (int64 (include "queen.memory" $ | fromJson).total) $limit) -}}
+{{- $withForwarding := add $limit (include "queen.memory" $ | fromJson).forwarding -}}
+{{- if and $range (gt (int64 (include "queen.memory" $ | fromJson).total) $withForwarding) -}}
 {{- range $unset }}{{ $_ := set .in .key .least }}{{ end -}}
 {{- /* The broker needs its base of 192 MiB whatever baseMiB says, and queen.memory rounds up two terms. */ -}}
 {{- $needed := add (int64 (include "queen.memory" $ | fromJson).total) (max 0 (sub 192 $set.memory.baseMiB)) 2 -}}
-{{- $spare := mul (max 0 (sub $limit $needed)) 1024 -}}
+{{- $spare := mul (max 0 (sub $withForwarding $needed)) 1024 -}}
 {{- range $unset }}{{ $_ := set .in .key (add .least (div (mul (sub .full .least) $spare) $range)) }}{{ end -}}
-{{- /* Forwarding is on by default, so counting it here would disable ephemeral queues in an upgrade. */ -}}
-{{- $sum := include "queen.memory" $ | fromJson -}}
-{{- $excess := sub (sub $sum.total $sum.forwarding) $limit -}}
+{{- $excess := sub (int64 (include "queen.memory" $ | fromJson).total) $withForwarding -}}
 {{- if and $ephemeralUnset (gt $excess 0) -}}
 {{- $_ := set $set.memory "ephemeralMiB" (max 0 (sub $set.memory.ephemeralMiB $excess)) -}}
 {{- end -}}
 {{- end -}}
+{{- range $unset }}{{ if .cache -}}
+{{- $excess := max 0 (sub (int64 (include "queen.memory" $ | fromJson).total) $limit) -}}
+{{- $_ := set .in .key (max .least (sub (index .in .key) $excess)) -}}
+{{- end }}{{ end -}}
 {{- /* Kubernetes rejects a request above the limit, so the one in values.yaml follows the limit down. */ -}}
 {{- if and (lt $limit 512) (eq (toString ($set.resources.requests).memory) "512Mi") -}}
 {{- $_ := set $set.resources.requests "memory" $set.resources.limits.memory -}}

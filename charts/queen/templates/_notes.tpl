@@ -74,11 +74,10 @@
 {{- $memory := include "queen.memory" $broker | fromJson -}}
 {{- $total := int64 $memory.total -}}
 {{- with include "queen.memoryLimit" $broker -}}
-{{- if gt (mul $total 1048576) (int64 .) -}}
-{{- $parts := list -}}
-{{- if $memory.spool }}{{ $parts = append $parts "the spool" }}{{ end -}}
-{{- if $memory.forwarding }}{{ $parts = append $parts "forwarding" }}{{ end -}}
-{{- $list = append $list (printf "The brokers' memory limit leaves no room for %s. Set\nbroker.resources.limits.memory to at least %dMi." (join " and " $parts) $total) -}}
+{{- if gt (mul (sub $total $memory.forwarding) 1048576) (int64 .) -}}
+{{- $list = append $list (printf "The brokers' memory limit leaves no room for the spool. Set\nbroker.resources.limits.memory to at least %dMi." $total) -}}
+{{- else if gt (mul $total 1048576) (int64 .) -}}
+{{- $list = append $list (printf "With forwarding, a broker can need %d MiB, which is more than its limit. Raise\nbroker.resources.limits.memory, or set lower sizes in broker.memory." $total) -}}
 {{- end -}}
 {{- end -}}
 {{- if not $broker.set.memory.ephemeralMiB -}}
