@@ -253,7 +253,7 @@ func (e *engine) buildPops() (err error) {
 	}, pop.Deps{
 		Store: e.store, Reader: e.reader, Keys: e.db.Keys(), Admission: e.gate, Hub: e.hub, Fusion: fuser, Batches: e.batches,
 		Partitions: e.partitions, Settings: e.settings, HotList: e.hot, Registry: e.registry, DeadLetters: deadletter.NewFiler(e.store, e.reader, e.log),
-		Forwarder: e.forwarder, Acks: e.wholeBatches, Announcer: e.announcer,
+		Forwarder: e.forwarder, Packer: e.packer, Acks: e.wholeBatches, Announcer: e.announcer,
 		Replies: pop.NewBufferPool(budget.New(cfg.ResponseBytes())), Decoding: budget.New(cfg.SegmentBytes()),
 		IDs: e.ids, Counters: e.counters, Suspended: e.modes.PopMaintenance, Meter: e.meter("pop"), Logger: e.log,
 	})

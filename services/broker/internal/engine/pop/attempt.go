@@ -32,7 +32,6 @@ type poll struct {
 	memory memory
 	chosen autopilot
 	peer   *peerClaim // set if the request is that of another broker
-	remote bool       // the preferred broker makes the current attempt
 
 	conflation   store.Conflation
 	cachedPolicy bool            // the group is cached as conflating
@@ -78,7 +77,7 @@ func (p *poll) attempt(ctx context.Context, how mode) error {
 func (p *poll) attemptWithinMemory(ctx context.Context, how mode) error {
 	defer p.releaseMemory()
 	for {
-		if err := p.attemptOnce(ctx, how); p.peer != nil || !p.oversize(err) {
+		if err := p.attemptOnce(ctx, how); !p.oversize(err) {
 			return err
 		}
 		p.releaseMemory()
@@ -161,8 +160,7 @@ func messagesOf(claimed []store.Popped) (n int) {
 // deliver decodes and counts the claimed messages.
 func (p *poll) deliver(ctx context.Context, claimed []store.Popped) error {
 	if p.peer != nil {
-		p.keepForPeer(claimed)
-		return nil
+		return p.keepForPeer(ctx, claimed)
 	}
 	if err := p.decodeWithinBudget(ctx, claimed); err != nil {
 		return err

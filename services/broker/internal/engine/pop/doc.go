@@ -39,8 +39,9 @@
 // # Forwarding
 //
 // If the queue's preferred broker is another one, that broker makes the attempts of a queue-wide pop
-// (peer.go), and wakes it. The broker of the client reserves the memory, decodes the segments and counts
-// the messages (forward.go). Leases that reach no client are handed back (handback.go).
+// (peer.go), and wakes it. It sends the stored segments, or only the claimed part of one that it caches
+// (trim.go). The broker of the client reserves the memory, decodes the segments and counts the messages
+// (forward.go). Leases that reach no client are handed back (handback.go).
 //
 // # Autopilot
 //

@@ -25,7 +25,7 @@ func (p *poll) route() (*forward.Link, forward.Reason) {
 	case !p.inRing(), p.chosen.lingers, q.AutoAck && (!q.Wait || q.Timeout <= 0), p.peer != nil:
 		return nil, forward.Ineligible
 	case link != nil:
-		if recent, _ := p.sizes.Peek(p.source()); recent.segments > 0 || recent.claim > 0 {
+		if recent, _ := p.sizes.Peek(p.source()); recent.claim > 0 {
 			return nil, forward.Large
 		}
 	}
@@ -56,8 +56,7 @@ func (p *Parked) forwardAttempt(ctx context.Context) (done bool, err error) {
 
 // claimAt forwards a claim and decodes its messages. It returns a reason if the claim must be made here.
 func (p *Parked) claimAt(ctx context.Context, link *forward.Link) (forward.Reason, error) {
-	p.remote, p.worker = true, p.Forwarder.LeaseAt(link, p.worker)
-	defer func() { p.remote = false }()
+	p.worker = p.Forwarder.LeaseAt(link, p.worker)
 	defer p.releaseMemory()
 	response, _ := p.expect()
 	if err := p.reserve(ctx, response, 0); err != nil {
@@ -80,7 +79,9 @@ func (p *Parked) claimAt(ctx context.Context, link *forward.Link) (forward.Reaso
 		p.handBack(ctx, c.Partitions)
 		return "", ctx.Err()
 	case c.Oversize > 0:
-		p.noteSizes(sizes{message: p.memory.expected.message, claim: c.Oversize})
+		seen := p.memory.expected
+		seen.claim = c.Oversize
+		p.noteSizes(seen)
 		return forward.Large, nil
 	case c.Failed, p.req.Query.AutoAck && c.Conflation.Any: // the local claim returns the error
 		p.handBack(ctx, c.Partitions)

@@ -51,7 +51,7 @@ type source struct {
 type sizes struct {
 	message  int64 // in a response
 	segments int64 // of the budget for segments
-	claim    int64 // of all blobs of a claim, if that is near maxForwardedBytes or above
+	claim    int64 // of the messages of a claim, if that is near maxForwardedBytes or above
 }
 
 func newSizes() (*lru.Cache[source, sizes], error) {
@@ -142,7 +142,7 @@ func (p *poll) bounds() (response, stored int64) {
 		return maxReply, 0
 	}
 	if p.peer != nil { // only the blobs pass through this broker
-		return p.peer.MaxBytes, min(max(m.response.Extend(p.peer.MaxStoredBytes), smallSegment), p.peer.MaxStoredBytes)
+		return p.peer.MaxBytes, max(m.response.Extend(p.peer.MaxStoredBytes), smallSegment) + m.segments.Bytes()
 	}
 	if m.expected.message <= leastResponse {
 		m.response.Extend(usualResponse)
@@ -194,22 +194,30 @@ func (p *poll) decodeWithinBudget(ctx context.Context, claimed []store.Popped) e
 	if len(claimed) == 0 {
 		return nil
 	}
-	m := &p.memory
-	seen := m.expected
-	seen.claim = max(storedBytes(claimed), seen.claim-seen.claim/8)
-	if need, sent := segmentMemory(claimed, len(p.Keys.IDs()) > 0); sent {
-		// Large segments are forgotten slowly: a queue may have small ones in between.
-		seen.segments = max(need, seen.segments-seen.segments/8)
-		if err := p.awaitDecoding(ctx, need); err != nil {
-			return err
-		}
+	seen, err := p.awaitSegments(ctx, claimed)
+	if err != nil {
+		return err
 	}
 	if err := p.decode(ctx, claimed); err != nil || p.result == nil {
 		return err
 	}
-	seen.message = int64(len(p.result.Buffer.Bytes) / p.count)
+	response := int64(len(p.result.Buffer.Bytes))
+	seen.message, seen.claim = response/int64(p.count), max(response-int64(p.count*messageBytes), seen.claim-seen.claim/8)
 	p.noteSizes(seen)
 	return nil
+}
+
+// awaitSegments waits for the memory to decode the segments of a claim. It returns the source's sizes, updated
+// for those segments.
+func (p *poll) awaitSegments(ctx context.Context, claimed []store.Popped) (sizes, error) {
+	seen := p.memory.expected
+	need, sent := segmentMemory(claimed, len(p.Keys.IDs()) > 0)
+	if !sent {
+		return seen, nil
+	}
+	// Large segments are forgotten slowly: a queue may have small ones in between.
+	seen.segments = max(need, seen.segments-seen.segments/8)
+	return seen, p.awaitDecoding(ctx, need)
 }
 
 // awaitDecoding waits for the memory to decode a large segment. Such a segment may hold a
@@ -251,16 +259,6 @@ func segmentMemory(claimed []store.Popped, decrypts bool) (need int64, sent bool
 		}
 	}
 	return need, sent
-}
-
-// storedBytes returns the size of the blobs of a claim.
-func storedBytes(claimed []store.Popped) (n int64) {
-	for i := range claimed {
-		for j := range claimed[i].Segments {
-			n += int64(len(claimed[i].Segments[j].Blob))
-		}
-	}
-	return n
 }
 
 // noteSizes remembers sizes for the next pops of the source, unless they are small.

@@ -26,9 +26,12 @@ type peerPop struct {
 // peerClaim is the part of a poll that claims for another broker.
 type peerClaim struct {
 	*forward.Claim
-	claimed []store.Popped
-	memory  budget.Hold // for the blobs, until they are sent
+	claimed  []store.Popped
+	memory   budget.Hold // for the blobs, until they are sent
+	oversize int64       // their size, if they were handed back for it
 }
+
+var errHandedBack = errors.New("the claim cannot be sent to the peer, and was handed back")
 
 // ForPeer is forward.Engine.Pop.
 func (s *Service) ForPeer(woken func()) forward.ServedPop { return &peerPop{Service: s, woken: woken} }
@@ -48,7 +51,7 @@ func (r *peerPop) Claim(ctx context.Context, c *forward.Claim, respond func(*for
 	if errors.Is(err, ErrOverloaded) {
 		return forward.Overloaded
 	}
-	if result := p.resultForPeer(ctx, err); !respond(result) {
+	if result := p.resultForPeer(err); !respond(result) {
 		p.handBack(ctx, result.Partitions)
 	}
 	return ""
@@ -76,17 +79,25 @@ func (r *peerPop) attempt(ctx context.Context, p *poll) error {
 	return err
 }
 
-// keepForPeer takes the place of decoding, which the other broker does.
-func (p *poll) keepForPeer(claimed []store.Popped) {
+// keepForPeer takes the place of decoding, which the other broker does. A claim that cannot be sent is handed back.
+func (p *poll) keepForPeer(ctx context.Context, claimed []store.Popped) error {
 	if len(claimed) == 0 {
-		return
+		return nil
+	}
+	size, err := p.trimAll(ctx, claimed)
+	if err != nil || size > p.peer.MaxStoredBytes { // the peer's own claim reports any damage
+		p.leaveSlot()
+		p.handBack(ctx, claimed)
+		p.peer.oversize = size
+		return errHandedBack
 	}
 	p.peer.claimed = claimed
-	p.peer.memory.Set(storedBytes(claimed))
+	p.peer.memory.Set(size)
 	p.result, p.count, p.partitions = &Result{}, messagesOf(claimed), len(claimed)
 	p.remember(claimed)
 	p.measure(claimed)
 	p.registerForAck(claimed)
+	return nil
 }
 
 // registerForAck records a claim that is small enough for its ack to be forwarded.
@@ -113,18 +124,14 @@ func (p *poll) registerForAck(claimed []store.Popped) {
 	p.Registry.Keep(p.worker, leased, p.rememberedFor())
 }
 
-func (p *poll) resultForPeer(ctx context.Context, err error) *forward.Claimed {
-	if size, ok := store.OversizeClaim(err); ok {
-		return &forward.Claimed{Oversize: size}
+func (p *poll) resultForPeer(err error) *forward.Claimed {
+	if errors.Is(err, errHandedBack) {
+		return &forward.Claimed{Oversize: p.peer.oversize, Failed: p.peer.oversize == 0}
 	}
 	if err != nil {
 		return &forward.Claimed{Failed: true, Unsure: !errors.Is(err, context.Canceled) && store.Ambiguous(err)}
 	}
 	claimed := p.peer.claimed
-	if size := storedBytes(claimed); size > p.peer.MaxStoredBytes { // a shared transaction limits only the sum of its claims
-		p.handBack(ctx, claimed)
-		return &forward.Claimed{Oversize: size}
-	}
 	return &forward.Claimed{
 		Partitions: claimed, Conflation: p.conflation, Waits: p.peer.Wait > 0 && len(claimed) == 0,
 		Autopilot: wire.PopAutopilot{Batch: p.chosen.batch, Partitions: p.chosen.partitions},

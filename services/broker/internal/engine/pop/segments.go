@@ -124,7 +124,7 @@ func (s *segments) reset() {
 // known lists the cached segments of the partitions, which the database need not send.
 func (p *poll) known(partitions ...string) (known []store.KnownSegment) {
 	p.held = p.held[:0]
-	if p.segments == nil || p.peer != nil {
+	if p.segments == nil {
 		return nil
 	}
 	at := place{p.req.Tenant, p.req.Queue, "", p.req.Query.Group}
@@ -139,29 +139,38 @@ func (p *poll) known(partitions ...string) (known []store.KnownSegment) {
 
 // unpack decodes a claimed slice of a segment, from the cache if possible.
 func (p *poll) unpack(ctx context.Context, r *decoding, c *store.Popped, s *store.PoppedSegment) error {
+	frames, err := p.cached(ctx, c, s)
+	switch {
+	case err != nil:
+		return err
+	case frames != nil:
+		return frames.Unpack(s.Start, s.Take, r.write)
+	}
+	return p.Reader.Unpack(s.Blob, s.Start, s.Take, r.write)
+}
+
+// cached returns decoded frames that contain a claimed slice, and keeps the following ones for the next pop.
+// It returns nil if the segment is not worth caching, and s then has its blob.
+func (p *poll) cached(ctx context.Context, c *store.Popped, s *store.PoppedSegment) (frames *segment.Decoded, err error) {
 	key := store.KnownSegment{PartitionID: c.PartitionID, Base: s.Base, CreatedAt: s.CreatedAt}
 	if s.Blob == nil {
 		if a := p.decoded(key, s); a != nil {
 			next := *a
 			next.next = s.Start + s.Take
 			p.segments.put(next)
-			return a.frames.Unpack(s.Start, s.Take, r.write)
+			return a.frames, nil
 		}
 		if err := p.fetch(ctx, c, s); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	if n := p.worthKeeping(s); n > 0 {
-		frames, err := p.Reader.Decode(s.Blob, s.Start, n)
-		if err != nil {
-			return err
-		}
-		if frames.Holds(s.Start, s.Take) {
+		if frames, err = p.Reader.Decode(s.Blob, s.Start, n); err == nil && frames.Holds(s.Start, s.Take) {
 			p.keep(c, cachedFrames{key: key, count: s.Count, next: s.Start + s.Take, frames: frames})
-			return frames.Unpack(s.Start, s.Take, r.write)
+			return frames, nil
 		}
 	}
-	return p.Reader.Unpack(s.Blob, s.Start, s.Take, r.write)
+	return nil, err
 }
 
 // decoded returns the cached frames that contain a claimed slice, or nil.
@@ -177,7 +186,7 @@ func (p *poll) decoded(key store.KnownSegment, s *store.PoppedSegment) *cachedFr
 // worthKeeping returns how many bytes of a segment to cache, starting at the claimed slice.
 func (p *poll) worthKeeping(s *store.PoppedSegment) int {
 	left := s.Count - s.Start - s.Take
-	if p.segments == nil || p.req.Route == Discover || p.remote || left <= 0 {
+	if p.segments == nil || p.req.Route == Discover || left <= 0 {
 		return 0
 	}
 	if s.Count < keptFrames {

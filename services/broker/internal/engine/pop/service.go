@@ -111,8 +111,9 @@ type Deps struct {
 	Batches *dbcall.Recorder
 	// Fusion lets single-partition pops share transactions. It may be nil.
 	Fusion *popfusion.Fuser
-	// Forwarder sends claims to the preferred broker. If it is nil, Acks and Announcer are not needed.
+	// Forwarder sends claims to the preferred broker. If it is nil, the next three are not needed.
 	Forwarder *forward.Forwarder
+	Packer    *segment.Packer
 	Acks      ack.Batches
 	Announcer Announcer
 	// Registry remembers leased batches for their acks. It may be nil.
