@@ -18,12 +18,12 @@ func TestOnlySmallAcksOfFullBatchesAreForwarded(t *testing.T) {
 		c.entry.PushQueued(t, items(q, 0, n)...)
 		return q, c.pop(t, q, "&batch=100")
 	}
-	q, popped := leased(32)
-	c.forwards(t, ack, func() { c.complete(t, q, popped, 0, 32) })
+	q, popped := leased(64)
+	c.forwards(t, ack, func() { c.complete(t, q, popped, 0, 64) })
 	require.False(t, c.entry.Ack(t, "g", popped.Acks("completed")...)[0].Success, "the lease has ended")
 
-	q, popped = leased(33)
-	c.serves(t, ack, "large", func() { c.complete(t, q, popped, 0, 33) })
+	q, popped = leased(65)
+	c.serves(t, ack, "large", func() { c.complete(t, q, popped, 0, 65) })
 
 	q, popped = leased(3)
 	received := c.preferred.Received(t, ack)

@@ -25,7 +25,7 @@ func TestAClientSeesItsOwnChangesInItsNextPop(t *testing.T) {
 		query  string
 		want   []string
 	}{
-		"large push": {want: numbers(2, 42), change: func(t *testing.T, q string, _ harness.Popped) { b.PushQueued(t, items(q, 2, 42)...) }},
+		"large push": {want: numbers(2, 72), change: func(t *testing.T, q string, _ harness.Popped) { b.PushQueued(t, items(q, 2, 72)...) }},
 		"transaction": {want: numbers(2, 3), change: func(t *testing.T, q string, _ harness.Popped) {
 			b.Commit(t, harness.Transaction{Operations: []any{harness.PushOp(items(q, 2, 3)...)}})
 		}},
@@ -71,7 +71,7 @@ func TestAWaitingPopStaysWhereItArrived(t *testing.T) {
 	}
 	n := 0
 	for _, producer := range c.brokers {
-		for _, size := range []int{1, 40} {
+		for _, size := range []int{1, 70} {
 			response := park()
 			c.forwards(t, claim, func() {
 				producer.PushQueued(t, items(q, n, n+size)...)

@@ -41,7 +41,7 @@ func TestOnlySmallPushesAreForwarded(t *testing.T) {
 		messages, size int
 		reason         string
 	}{
-		{32, 10, ""}, {33, 10, "large"},
+		{64, 10, ""}, {65, 10, "large"},
 		{1, 64 << 10, ""}, {1, 64<<10 + 1, "large"},
 		{2, 32 << 10, ""}, {2, 32<<10 + 1, "large"},
 	} {

@@ -1,6 +1,9 @@
 package admission
 
-import "time"
+import (
+	"math"
+	"time"
+)
 
 // loadSpan is the time over which the requests that depend on the database are averaged.
 const loadSpan = 100 * time.Millisecond
@@ -10,6 +13,7 @@ type load struct {
 	average float64
 	at      time.Time
 	extra   int // see AddLoad
+	peers   int // see SetPeerLoad; not part of average
 }
 
 // measureLoad brings the average up to date. Call it under g.mu, before a count changes.
@@ -38,6 +42,22 @@ func (g *Gate) AddLoad(requests int) {
 	g.load.extra += requests
 }
 
+// Load returns the average number of this broker's requests that use the database or wait for it.
+func (g *Gate) Load() int {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.measureLoad()
+	return int(math.Round(g.load.average))
+}
+
+// SetPeerLoad sets the sum of the other brokers' Load. They share the database, which would otherwise
+// seem less busy with every further broker.
+func (g *Gate) SetPeerLoad(requests int) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.load.peers = requests
+}
+
 // Delay returns how much of a delay that lets requests share transactions is worth waiting now:
 // none while at most half of Config.BusyRequests depend on the database, and all of it from that number
 // on. Sharing saves the database work, which helps only while requests queue up for it.
@@ -48,5 +68,6 @@ func (g *Gate) Delay(most time.Duration) time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.measureLoad()
-	return time.Duration(float64(most) * min(max(2*g.load.average/float64(g.cfg.BusyRequests)-1, 0), 1))
+	requests := g.load.average + float64(g.load.peers)
+	return time.Duration(float64(most) * min(max(2*requests/float64(g.cfg.BusyRequests)-1, 0), 1))
 }

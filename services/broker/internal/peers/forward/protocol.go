@@ -20,7 +20,7 @@ const protocol = "queen-forward/1"
 // A push or an ack above either limit is worth a transaction of its own, and stays where it arrived. One
 // busy queue can thus use the processors of all brokers.
 const (
-	MaxMessages = 32
+	MaxMessages = 64
 	MaxBytes    = 64 << 10
 )
 
@@ -36,6 +36,7 @@ type request struct {
 	Span   *parentSpan // set if the client's request is sampled
 
 	NeedsHints bool // see Forwarder.NeedHints
+	Load       *load
 }
 
 // response is a frame in the other direction. An empty one is a heartbeat.
@@ -53,6 +54,9 @@ type hello struct {
 	Fence int64
 	Keys  string // see Config.Keys
 }
+
+// load is sent when the result of Deps.Load has changed.
+type load struct{ Requests int }
 
 type parentSpan struct {
 	Trace trace.TraceID
@@ -97,7 +101,7 @@ type Claimed struct {
 	Conflation store.Conflation
 	Autopilot  wire.PopAutopilot // the limits that the broker chose; the others are 0
 	Waits      bool              // nothing was claimed, and a wake-up will follow
-	Oversize   int64             // the size of blobs that exceeded the limit and were not claimed
+	Oversize   int64             // the size of blobs that exceeded the limit and were handed back
 	Failed     bool
 	Unsure     bool // it failed, but may have taken the lease
 }

@@ -3,6 +3,7 @@ package forward
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -18,9 +19,11 @@ const (
 // servedLink is a link that a peer has opened.
 type servedLink struct {
 	*Server
-	stream *stream[response, request]
-	fence  int64
-	work   sync.WaitGroup
+	stream  *stream[response, request]
+	fence   int64
+	workers *workers
+	load    atomic.Int64 // that the peer has reported
+	held    atomic.Int32 // empty claims that have no response yet
 
 	mu      sync.Mutex // protects running and pops; no other lock is taken under it
 	running map[*request]time.Time
@@ -37,7 +40,7 @@ func (l *servedLink) run() {
 	for _, p := range pops {
 		p.cancel()
 	}
-	l.work.Wait()
+	l.workers.running.Wait()
 }
 
 func (l *servedLink) receive(r *request) {
@@ -45,21 +48,23 @@ func (l *servedLink) receive(r *request) {
 	case r.Hint != nil:
 		l.engine.Hint(*r.Hint)
 	case r.Push != nil:
-		l.work.Go(func() { l.push(r) })
+		l.workers.run(func() { l.push(r) })
 	case r.Ack != nil:
-		l.work.Go(func() { l.ack(r) })
+		l.workers.run(func() { l.ack(r) })
 	case r.Claim != nil:
 		p := l.pop(r.ID, true)
-		l.work.Go(func() { p.claim(r) })
+		l.workers.run(func() { p.claim(r) })
 	case r.Cancel:
 		if p := l.pop(r.ID, false); p != nil {
-			l.work.Go(p.cancel)
+			l.workers.run(p.cancel)
 		}
+	case r.Load != nil:
+		l.load.Store(int64(r.Load.Requests))
 	case r.NeedsHints:
 		l.forwarder.peerNeedsHints.set()
 	case r.Hello != nil:
 		l.fence = r.Hello.Fence
-		l.work.Go(func() { l.stream.send(&response{ID: r.ID, Rejected: l.accept(r.Hello)}) })
+		l.workers.run(func() { l.stream.send(&response{ID: r.ID, Rejected: l.accept(r.Hello)}) })
 	}
 }
 

@@ -8,9 +8,13 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/budget"
 )
 
-// holdTime is how long the response to an empty claim is held back. On a busy queue, messages arrive within
-// that time, and the pop needs neither a wake-up nor a second claim.
-const holdTime = 100 * time.Millisecond
+const (
+	// holdTime is how long the response to an empty claim is held back. On a busy queue, messages arrive
+	// within that time, and the pop needs neither a wake-up nor a second claim.
+	holdTime = 500 * time.Millisecond
+	// maxHeld limits the held claims of a link, because each keeps a goroutine of the peer waiting.
+	maxHeld = 128
+)
 
 // servedPop serializes the claims, the wake-ups and the end of one pop of a peer. It holds no goroutine
 // in between.
@@ -38,7 +42,7 @@ func (l *servedLink) pop(id uint64, create bool) *servedPop {
 	if p == nil && create {
 		p = &servedPop{link: l, id: id, memory: l.memory.Hold()}
 		p.open, p.end = context.WithCancel(l.stream.open)
-		p.engine = l.engine.Pop(func() { go p.woken() })
+		p.engine = l.engine.Pop(func() { l.workers.run(p.woken) })
 		l.pops[id] = p
 	}
 	return p
@@ -54,11 +58,19 @@ func (p *servedPop) claim(r *request) {
 	p.heldUntil = time.Now().Add(min(holdTime, r.Claim.Wait))
 	p.attempt(r)
 	if p.wait(false); p.held != nil {
-		p.release = time.AfterFunc(time.Until(p.heldUntil), func() {
-			p.mu.Lock()
-			defer p.mu.Unlock()
-			p.respondEmpty()
-		})
+		p.hold()
+	}
+}
+
+// hold schedules the response to an empty claim. The caller holds p.mu.
+func (p *servedPop) hold() {
+	p.release = time.AfterFunc(time.Until(p.heldUntil), func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.respondEmpty()
+	})
+	if p.link.held.Add(1) > maxHeld {
+		p.respondEmpty()
 	}
 }
 
@@ -93,6 +105,7 @@ func (p *servedPop) respondEmpty() {
 	}
 	if p.release != nil {
 		p.release.Stop()
+		p.link.held.Add(-1)
 	}
 	p.held, p.empty, p.release = nil, nil, nil
 }

@@ -52,6 +52,8 @@ type Engine struct {
 	// Ack returns a result for each batch, or the reason for a rejection.
 	Ack  func(ctx context.Context, a *Ack) ([]Acked, Reason)
 	Hint func(hints.Hint)
+	// PeerLoad receives the sum of the loads that the peers report.
+	PeerLoad func(requests int)
 	// Ready returns an error while the broker accepts no requests. Ping makes a round trip to the database.
 	Ready  func() error
 	Ping   func(ctx context.Context) error
@@ -77,6 +79,7 @@ func (f *Forwarder) Serve(engine Engine) *Server {
 
 func (s *Server) serve(conn *tls.Conn) {
 	l := &servedLink{Server: s, stream: newStream[response, request](conn), running: map[*request]time.Time{}, pops: map[uint64]*servedPop{}}
+	l.workers = newWorkers(l.stream.open.Done())
 	s.mu.Lock()
 	if s.links == nil {
 		s.mu.Unlock()
@@ -96,6 +99,13 @@ func (s *Server) all() []*servedLink {
 	return slices.Collect(maps.Keys(s.links))
 }
 
+func (s *Server) peerLoad() (requests int) {
+	for _, l := range s.all() {
+		requests += int(l.load.Load())
+	}
+	return requests
+}
+
 // runningFor reports whether a call on an open link is at least that old.
 func (s *Server) runningFor(age time.Duration) bool {
 	return slices.ContainsFunc(s.all(), func(l *servedLink) bool { return l.stream.open.Err() == nil && l.runningFor(age) })
@@ -105,6 +115,7 @@ func (s *Server) runningFor(age time.Duration) bool {
 // ctx ends, it lets the running calls finish.
 func (s *Server) Run(ctx context.Context) error {
 	for lifecycle.Sleep(ctx, tick) {
+		s.engine.PeerLoad(s.peerLoad())
 		if !s.runningFor(slowCall) {
 			continue
 		}
