@@ -45,7 +45,7 @@ func (p *poll) trim(ctx context.Context, c *store.Popped, s *store.PoppedSegment
 	if err != nil {
 		return err
 	}
-	blob, _, err := p.Packer.Pack(frames)
+	blob, _, err := p.Packer.Pack(frames) //nolint:forbidigo // this segment is only sent, and never stored
 	if err != nil {
 		return err
 	}

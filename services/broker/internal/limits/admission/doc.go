@@ -23,9 +23,9 @@
 //
 // # Load
 //
-// The gate averages the requests that use the database or wait for it. Delay scales the waits that let
-// requests share transactions by that number, together with those of the other brokers. A quiet system thus
-// does not wait at all.
+// The gate averages the requests that use the database or wait for it, and adds those of the other brokers.
+// Delay scales the waits that let requests share transactions by that number, so a quiet system does not
+// wait at all.
 //
 // # The budget
 //
