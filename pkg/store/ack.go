@@ -254,13 +254,14 @@ func (s *Store) FindLeases(ctx context.Context, workers []string) (map[string][]
 	return held, nil
 }
 
-// Committed reports whether a cursor has passed messages with all of these hashes (log_ack_below_v1).
-func (s *Store) Committed(ctx context.Context, at CursorKey, hashes [][16]byte) (committed bool, err error) {
+// LeaseCompleted reports whether a worker's lease has ended by completing the messages with these hashes
+// (log_lease_completed_v1). end is the offset of the last one, or nil if the caller does not know it.
+func (s *Store) LeaseCompleted(ctx context.Context, at CursorKey, worker string, end *int64, hashes [][16]byte) (completed bool, err error) {
 	list := make([][]byte, len(hashes))
 	for i := range hashes {
 		list[i] = hashes[i][:]
 	}
-	err = s.scanOne(ctx, "check an ack", `SELECT (TRUE = ALL (queen.log_ack_below_v1($1, COALESCE(queen.log_cursor_v1($1, $2), -1), $3))) IS TRUE`,
-		[]any{at.PartitionID, at.Group, list}, &committed)
-	return committed, err
+	err = s.scanOne(ctx, "check an ack", `SELECT queen.log_lease_completed_v1($1, $2, $3, $4, $5)`,
+		[]any{at.PartitionID, at.Group, worker, end, list}, &completed)
+	return completed, err
 }

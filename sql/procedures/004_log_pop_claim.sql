@@ -277,7 +277,8 @@ BEGIN
             UPDATE queen.log_consumers AS c
             SET committed = b_last[i], total_consumed = c.total_consumed + b_messages[i],
                 worker_id = NULL, batch_end = NULL, lease_acquired_at = NULL, lease_expires_at = NULL,
-                retry_at = NULL, failed_at = NULL, last_error = NULL, failed_attempts = NULL, conflated = NULL, alone = NULL
+                retry_at = NULL, failed_at = NULL, last_error = NULL, failed_attempts = NULL, conflated = NULL, alone = NULL,
+                superseded = queen.log_supersede_v1(c.superseded, c.worker_id)
             FROM generate_series(1, v_n) AS i
             WHERE c.ctid = b_cursor[i];
         ELSE
@@ -286,7 +287,8 @@ BEGIN
                 lease_acquired_at = v_now, lease_expires_at = v_now + make_interval(secs => b_seconds[i]),
                 attempt_offset = CASE WHEN b_conflated[b_ord[i]] THEN c.committed + 1 ELSE b_first[i] END, attempt_count = b_attempt[i],
                 retry_at = NULL, failed_at = NULL, last_error = NULL, failed_attempts = NULL, conflated = b_conflated[b_ord[i]],
-                alone = (v_requests > 1 OR v_n = 1) AND b_first[i] = b_last[i]
+                alone = (v_requests > 1 OR v_n = 1) AND b_first[i] = b_last[i],
+                superseded = queen.log_supersede_v1(c.superseded, c.worker_id)
             FROM generate_series(1, v_n) AS i
             WHERE c.ctid = b_cursor[i];
         END IF;

@@ -72,7 +72,7 @@ BEGIN
         END IF;
     END IF;
     UPDATE queen.log_consumers AS l
-    SET worker_id = NULL, batch_end = NULL, lease_expires_at = NULL,
+    SET worker_id = NULL, batch_end = NULL, lease_expires_at = NULL, superseded = queen.log_supersede_v1(l.superseded, l.worker_id),
         suspect_end = c.suspect_end, expired_offset = c.expired_offset, expired_count = c.expired_count,
         failed_at = c.failed_at, failed_attempts = c.failed_attempts, last_error = c.last_error,
         halted_offset = c.halted_offset, given_up_offset = c.given_up_offset,

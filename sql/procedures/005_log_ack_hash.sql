@@ -220,7 +220,7 @@ BEGIN
         v_now := clock_timestamp();
         UPDATE queen.log_consumers AS l
         SET committed = v_new, total_consumed = c.total_consumed + v_delta,
-            worker_id = NULL, batch_end = NULL, lease_expires_at = NULL,
+            worker_id = NULL, batch_end = NULL, lease_expires_at = NULL, superseded = queen.log_supersede_v1(l.superseded, l.worker_id),
             batch_retry_count = COALESCE(v_max_retries, 0), retry_counts = NULLIF(v_counts, '{}'),
             retry_at = v_now + v_delay * INTERVAL '1 millisecond',
             halted_offset = CASE WHEN v_action = 'halt' THEN v_signal_off END,
@@ -245,6 +245,7 @@ BEGIN
             total_consumed = c.total_consumed + v_delta + CASE WHEN v_action = 'drop' THEN 1 + COALESCE(v_skipped, 0) ELSE 0 END,
             worker_id = CASE WHEN NOT v_end THEN c.worker_id END,
             batch_end = CASE WHEN NOT v_end THEN c.batch_end END,
+            superseded = queen.log_supersede_v1(c.superseded, CASE WHEN v_end AND v_action <> 'complete' THEN c.worker_id END),
             -- The lease must last until log_dlq_head_v2 is called. An ack that names no lease may
             -- find one that has expired but has not been claimed again.
             lease_expires_at = CASE

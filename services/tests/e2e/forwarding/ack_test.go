@@ -1,6 +1,7 @@
 package forwarding_test
 
 import (
+	"net/http"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -64,4 +65,47 @@ func TestAnInterruptedAckSucceedsAndEndsNoLaterLease(t *testing.T) {
 			c.complete(t, q, next, 3, 4)
 		}
 	})
+}
+
+func TestAnInterruptedAckOfAnEndedLeaseIsRejected(t *testing.T) {
+	t.Parallel()
+	redeliver := func(status string) func(*testing.T, *cluster, string) {
+		return func(t *testing.T, c *cluster, q string) {
+			c.entry.DB.ExpireLeases(t, q)
+			for c.entry.DB.Committed(t, q, "p", "g") < 2 { // a dead letter ends the lease
+				c.entry.AckOK(t, "g", c.entry.PopPartition(t, q, "p", group+"&batch=1").Acks(status)...)
+			}
+		}
+	}
+	for name, end := range map[string]func(t *testing.T, c *cluster, q string){
+		"completed by another consumer":     redeliver("completed"),
+		"dead-lettered by another consumer": redeliver("dlq"),
+		"passed by a seek": func(t *testing.T, c *cluster, q string) {
+			require.Equal(t, http.StatusOK, c.entry.Post(t, "/api/v1/consumer-groups/g/queues/"+q+"/seek", `{"toEnd":true}`).Status)
+		},
+		"purged": func(t *testing.T, c *cluster, q string) {
+			require.Equal(t, http.StatusOK, c.entry.Post(t, "/api/v1/resources/queues/"+q+"/purge", `{}`).Status)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := start(t, harness.Setup{})
+			q := c.knownQueue(t)
+			popped := c.pop(t, q, "")
+			held := c.preferred.database.HoldStatement(ackSQL)
+			t.Cleanup(held.Release)
+			response := background(func() ([]harness.AckResult, error) {
+				return c.entry.TryAck(t.Context(), "g", popped.Acks("completed")...)
+			})
+			await(t, "the preferred broker calls the database", held.Caught)
+			c.serves(t, ack, "failed", func() {
+				end(t, c, q)
+				killed.begin(t, c)
+				for _, r := range response(t) {
+					require.False(t, r.Success)
+					require.Equal(t, "invalid or expired lease", r.ErrorText())
+				}
+			})
+		})
+	}
 }

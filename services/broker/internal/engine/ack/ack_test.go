@@ -104,8 +104,11 @@ func (f *fakeStore) AckWhole(_ context.Context, rows []store.AckRow, _ bool) ([]
 	return out, nil
 }
 
-func (f *fakeStore) Cursor(context.Context, uuid.UUID, string) (int64, bool, error) {
-	return f.committed, true, nil
+func (f *fakeStore) LeaseCompleted(_ context.Context, _ store.CursorKey, _ string, end *int64, hashes [][16]byte) (bool, error) {
+	if end == nil { // the messages are at the offsets from 0
+		return f.committed >= int64(len(hashes)-1), nil
+	}
+	return f.committed >= *end, nil
 }
 
 func (f *fakeStore) FindLeases(_ context.Context, workers []string) (map[string][]store.CursorKey, error) {
@@ -567,8 +570,4 @@ func TestRenewalWaitsForASearchUpToMaxWait(t *testing.T) {
 		require.NoError(t, <-first, "a renewal waits for a search that has started")
 		time.Sleep(time.Minute) // let the pauses after the searches end
 	})
-}
-
-func (*fakeStore) Committed(context.Context, store.CursorKey, [][16]byte) (bool, error) {
-	panic("only forwarded acks are checked by their hashes")
 }

@@ -164,10 +164,14 @@ func (s *Service) conclude(a *attempt) {
 }
 
 // checkCommitted accepts a group that was rejected only because an earlier attempt, whose response
-// was lost, had already committed it. A cursor at or past the end of the batch proves that.
+// was lost, had already committed it (invariant lost-acks).
 func (s *Service) checkCommitted(ctx context.Context, a *attempt) error {
+	var end *int64
+	if a.g.batch != (leases.Taken{}) { // otherwise another broker has delivered the messages
+		end = &a.g.batch.End
+	}
 	return dbcall.RetryRead(ctx, a.deadline, func(ctx context.Context) error {
-		committed, err := s.committed(ctx, a.g)
+		committed, err := s.Store.LeaseCompleted(ctx, a.g.cursor(), a.g.lease, end, a.g.hashes)
 		if err == nil && committed {
 			a.out = fullBatch
 			a.g.accept(a.results, &a.out)
@@ -175,13 +179,4 @@ func (s *Service) checkCommitted(ctx context.Context, a *attempt) error {
 		}
 		return err
 	})
-}
-
-// committed reports whether the cursor has passed the messages of a group.
-func (s *Service) committed(ctx context.Context, g *group) (bool, error) {
-	if g.batch == (leases.Taken{}) { // another broker has delivered them
-		return s.Store.Committed(ctx, g.cursor(), g.hashes)
-	}
-	at, found, err := s.Store.Cursor(ctx, g.partition, g.group)
-	return found && at >= g.batch.End, err
 }

@@ -95,10 +95,6 @@ func (s *Service) commit(ctx context.Context, tenant uuid.UUID, results []wire.A
 			s.partial.Add(g.lease, struct{}{})
 			again = append(again, g)
 		case ackfusion.Unknown:
-			if g.foreign { // the batch's end is unknown, so the cursor cannot show whether it committed
-				s.fail(ctx, results, g, v.Err)
-				continue
-			}
 			g.unsure = true
 			again = append(again, g)
 		default:

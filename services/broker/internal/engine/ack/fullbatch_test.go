@@ -113,10 +113,12 @@ func TestForeignBatchIsSentWithItsHashes(t *testing.T) {
 		{{PartitionID: pid1, Group: "g", Worker: "w", Count: 2, Hashes: [][16]byte{segment.Hash("a"), segment.Hash("b")}}},
 	}, b.store.full, "a single message is not treated as a full batch")
 
-	b.store.fullErr = []error{context.DeadlineExceeded}
-	b.store.outcomes[pid1], b.store.committed = store.AckOutcome{Error: "invalid or expired lease"}, 5
-	for _, r := range b.ack(t, one, two) {
-		require.False(t, r.Success, "the cursor cannot resolve a lost response if the batch's end is unknown")
+	for committed, want := range []bool{false, true} {
+		b.store.fullErr = []error{context.DeadlineExceeded}
+		b.store.outcomes[pid1], b.store.committed = store.AckOutcome{Error: "invalid or expired lease"}, int64(committed)
+		for _, r := range b.ack(t, one, two) {
+			require.Equal(t, want, r.Success, "the cursor resolves a lost response")
+		}
 	}
 }
 

@@ -46,8 +46,7 @@ const partialLeases = 1024
 type Store interface {
 	AckItems(ctx context.Context, a store.AckItems) (store.AckReport, error)
 	AckShared(ctx context.Context, acks []store.AckItems) ([]store.AckReport, error)
-	Cursor(ctx context.Context, partition uuid.UUID, group string) (committed int64, found bool, err error)
-	Committed(ctx context.Context, at store.CursorKey, hashes [][16]byte) (bool, error)
+	LeaseCompleted(ctx context.Context, at store.CursorKey, worker string, end *int64, hashes [][16]byte) (bool, error)
 	FindLeases(ctx context.Context, workers []string) (map[string][]store.CursorKey, error)
 	HasOtherTenants(ctx context.Context) (bool, error)
 	OwnedPartitions(ctx context.Context, tenant uuid.UUID, partitions []uuid.UUID) ([]uuid.UUID, error)
