@@ -51,7 +51,8 @@ func (g *Gate) Load() int {
 }
 
 // SetPeerLoad sets the sum of the other brokers' Load. They share the database, which would otherwise
-// seem less busy with every further broker.
+// seem less busy with every further broker. A forwarded push counts on both its brokers, which makes up for
+// the time that its producer spends on the hop. Otherwise producers would share fewer transactions than on one broker.
 func (g *Gate) SetPeerLoad(requests int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
