@@ -13,6 +13,9 @@ import (
 const (
 	// prepareBatch is the number of partitions per request while old partitions are created.
 	prepareBatch = 250
+	// preparePush is the largest push that brokers forward. The partitions are then in the dedup cache of
+	// their preferred broker, as they are in that of a single one.
+	preparePush = 64
 	// retentionSeconds is short, so that the first period of a long run already deletes messages.
 	retentionSeconds = 60
 )
@@ -95,8 +98,11 @@ func (q *queenClient) createPartitions(ctx context.Context, first, n int, outcom
 func (q *queenClient) writeAndConsume(ctx context.Context, first, n int, outcome string) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	if err := (&queenProducer{client: q}).push(ctx, fillers(n), func(i int) int { return first + i }); err != nil {
-		return err
+	for sent := 0; sent < n; sent += preparePush {
+		payloads := fillers(min(preparePush, n-sent))
+		if err := (&queenProducer{client: q}).push(ctx, payloads, func(i int) int { return first + sent + i }); err != nil {
+			return err
+		}
 	}
 	for i := range min(n, q.queues()) {
 		share := (n - i + q.queues() - 1) / q.queues()
