@@ -316,8 +316,8 @@ broker:
   # -- Additional connections per broker, for keys and timers
   keyValuePoolSize: 4
   # -- Resources. There is no CPU limit, because a throttled broker holds its database
-  # transactions longer and so delays the other brokers. The memory limit can be as low as 336Mi
-  # (256Mi without forwarding), and a request of 512Mi is lowered to a smaller limit
+  # transactions longer and so delays the other brokers. The memory limit can be as low as 256Mi,
+  # and a request of 512Mi is lowered to a smaller limit
   resources:
     requests:
       cpu: 500m
@@ -325,7 +325,7 @@ broker:
     limits:
       memory: 2Gi
   # Upper bounds of a broker's memory use. Sizes that are not set are derived from the memory
-  # limit, and are at their largest from 1789Mi. Rendering fails if the sum exceeds the limit.
+  # limit, and are at their largest from 1757Mi. Rendering fails if the sum exceeds the limit.
   memory:
     # -- (int) Cache of the transaction ids in dedup windows; 8 to 512, by the memory limit
     dedupCacheMiB: null
@@ -352,7 +352,7 @@ broker:
   # -- Copy the `traceparent` and `tracestate` of a push request into the headers of its messages
   propagateTrace: false
   # -- Forward small pushes, claims and acks to each queue's preferred broker, so that more brokers
-  # add less work for PostgreSQL. Needs `hints.enabled`, and takes 32 MiB
+  # add less work for PostgreSQL. Needs `hints.enabled`
   forwarding: true
   longPoll:
     # -- How long a pop without a `timeout` waits

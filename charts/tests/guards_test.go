@@ -41,7 +41,7 @@ func TestLimitsAreEnforcedAtTheirBoundaries(t *testing.T) {
 			"broker      (3 pods + 2 during an update)",
 		}},
 		"memory": {fits: "broker.resources.limits.memory=252Mi", fails: "broker.resources.limits.memory=251Mi", advice: []string{
-			"forwarding 32 + baseMiB 192 = 284 MiB", "Set broker.resources.limits.memory to at least 284Mi", "broker.memory.dedupCacheMiB", "broker.memory.requestBodiesMiB",
+			"= 252 MiB", "Set broker.resources.limits.memory to at least 252Mi", "broker.memory.dedupCacheMiB", "broker.memory.requestBodiesMiB",
 		}},
 		"memory by caches": {beside: []string{"broker.resources.limits.memory=2Gi"}, fits: "broker.memory.dedupCacheMiB=1804", fails: "broker.memory.dedupCacheMiB=1805", advice: []string{
 			"more than its limit of 2048 MiB",

@@ -42,9 +42,6 @@ func renderSizes(t *testing.T, limit string, set ...string) brokerSizes {
 	if pod.Env()["FILE_BUFFER_DIR"].Value != "" {
 		base += 32
 	}
-	if pod.Env()["QUEEN_MESH_PEERS"].Value != "" && pod.Env()["QUEEN_FORWARDING"].Value != "0" {
-		base += 32
-	}
 	require.LessOrEqual(t, (s.dedup+s.acks+s.segments+s.ephemeral+base)*mebibyte+s.inflight*mebibyte*17/8+s.parked*perPop, most)
 	require.LessOrEqual(t, s.body, s.inflight, "the broker would not start")
 	require.Equal(t, min(most, 512*mebibyte), resources.Requests.Memory().Value())
@@ -55,7 +52,7 @@ func TestSizesFollowTheMemoryLimitAsDocumented(t *testing.T) {
 	t.Parallel()
 	readme, err := os.ReadFile(helm.ChartDir + "/README.md")
 	require.NoError(t, err)
-	for limit, row := range map[string]string{"336Mi": "336Mi", "512Mi": "512Mi", "1Gi": "1Gi", "1789Mi": "or none", "8Gi": "or none"} {
+	for limit, row := range map[string]string{"256Mi": "256Mi", "512Mi": "512Mi", "1Gi": "1Gi", "1757Mi": "or none", "8Gi": "or none"} {
 		t.Run(limit, func(t *testing.T) {
 			t.Parallel()
 			s := renderSizes(t, limit)
@@ -67,26 +64,25 @@ func TestSizesFollowTheMemoryLimitAsDocumented(t *testing.T) {
 
 func TestSizesThatAreSetTakePrecedence(t *testing.T) {
 	t.Parallel()
-	s := renderSizes(t, "1G", "broker.memory.dedupCacheMiB=400", "broker.memory.segmentCacheMiB=0", "broker.maxBodyMiB=100", "broker.longPoll.maxParked=50",
-		"broker.forwarding=false")
+	s := renderSizes(t, "1G", "broker.memory.dedupCacheMiB=400", "broker.memory.segmentCacheMiB=0", "broker.maxBodyMiB=100", "broker.longPoll.maxParked=50")
 	require.Equal(t, brokerSizes{dedup: 400, segments: 0, body: 100, parked: 50, acks: s.acks, ephemeral: s.ephemeral, inflight: s.inflight}, s)
 }
 
 func TestALowerBaseDoesNotEnlargeDerivedSizes(t *testing.T) {
 	t.Parallel()
-	renderSizes(t, "300Mi", "broker.memory.baseMiB=0", "broker.forwarding=false")
+	renderSizes(t, "300Mi", "broker.memory.baseMiB=0")
 }
 
 func TestSizesFitTheLimitWithTLS(t *testing.T) {
 	t.Parallel()
-	for _, limit := range []string{"512Mi", "1789Mi"} {
+	for _, limit := range []string{"256Mi", "1757Mi"} {
 		renderSizes(t, limit, "tls.existingSecret=y")
 	}
 }
 
 func TestSizesLeaveRoomForTheSpool(t *testing.T) {
 	t.Parallel()
-	for _, limit := range []string{"368Mi", "1789Mi"} {
+	for _, limit := range []string{"288Mi", "1757Mi"} {
 		require.Positive(t, renderSizes(t, limit, "spool.enabled=true", "spool.volume.size=1Gi").ephemeral)
 	}
 }
@@ -95,7 +91,7 @@ func TestEphemeralQueuesGetWhatSetSizesLeave(t *testing.T) {
 	t.Parallel()
 	full := []string{
 		"broker.memory.dedupCacheMiB=512", "broker.memory.ackRegistryMiB=64", "broker.memory.segmentCacheMiB=32",
-		"broker.memory.requestBodiesMiB=256", "broker.longPoll.maxParked=20000", "broker.forwarding=false",
+		"broker.memory.requestBodiesMiB=256", "broker.longPoll.maxParked=20000",
 	}
 	require.EqualValues(t, 2, renderSizes(t, "1503Mi", full...).ephemeral)
 	require.Zero(t, renderSizes(t, "1502Mi", append(full, "broker.memory.baseMiB=193")...).ephemeral)
@@ -104,35 +100,4 @@ func TestEphemeralQueuesGetWhatSetSizesLeave(t *testing.T) {
 func TestTheVariableForEphemeralMemoryIsCounted(t *testing.T) {
 	t.Parallel()
 	require.EqualValues(t, 600, renderSizes(t, "1Gi", "broker.config.QUEEN_EPHEMERAL_MAX_BYTES=629145600").ephemeral)
-}
-
-// The other sizes decide which requests a broker accepts, so an upgrade must not lower them.
-func TestForwardingTakesItsMemoryFromTheCaches(t *testing.T) {
-	t.Parallel()
-	want := renderSizes(t, "512Mi")
-	want.dedup = 93
-	for _, off := range []string{"broker.forwarding=false", "hints.enabled=false"} {
-		require.Equal(t, want, renderSizes(t, "512Mi", off), off)
-	}
-}
-
-// Earlier releases accepted these values, so an upgrade must neither fail nor take a feature away.
-func TestLimitsWithoutRoomForForwardingStillRender(t *testing.T) {
-	t.Parallel()
-	const limit = "broker.resources.limits.memory="
-	for name, set := range map[string][]string{
-		"the smallest limit": {limit + "256Mi"},
-		"with a spool":       {limit + "288Mi", "spool.enabled=true", "spool.volume.size=1Gi"},
-		"sizes that fill it": {
-			limit + "1501Mi", "broker.memory.dedupCacheMiB=512", "broker.memory.ackRegistryMiB=64",
-			"broker.memory.segmentCacheMiB=32", "broker.memory.requestBodiesMiB=256", "broker.longPoll.maxParked=20000",
-		},
-	} {
-		set = append(set, "database.existingSecret=x")
-		on, _ := renderSet(t, set...).Pod("broker")
-		off, _ := renderSet(t, append(set, "broker.forwarding=false")...).Pod("broker")
-		want := off.Env()
-		delete(want, "QUEEN_FORWARDING")
-		require.Equal(t, want, on.Env(), name)
-	}
 }

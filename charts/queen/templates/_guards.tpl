@@ -277,8 +277,8 @@ QUEEN_LOG_JSON: logging.json
 {{- $memory := include "queen.memory" . | fromJson -}}
 {{- with include "queen.memoryLimit" . -}}
 {{- $limit := div (int64 .) 1048576 -}}
-{{- /* The spool and forwarding only cause a warning, because values that left no room for them must still render. */ -}}
-{{- if gt (sub $memory.total (add $memory.spool $memory.forwarding)) $limit -}}
+{{- /* The spool's share is only a warning, because values that left no room for it must still render. */ -}}
+{{- if gt (sub $memory.total $memory.spool) $limit -}}
 {{- fail (printf "\n\nbroker: its caches and budgets add up to more than its limit of %d MiB: %s. Set broker.resources.limits.memory to at least %dMi, or lower or remove the sizes that you set, such as broker.memory.dedupCacheMiB, broker.memory.requestBodiesMiB or broker.maxBodyMiB. Sizes that are not set follow the limit down to 256Mi.\n" $limit $memory.text (int64 $memory.total)) -}}
 {{- end -}}
 {{- end -}}

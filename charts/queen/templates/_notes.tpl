@@ -60,7 +60,7 @@
 {{- toJson (concat $list (include "queen.warnings.security" . | fromJsonArray)) -}}
 {{- end -}}
 
-{{/* The warnings about the spool, memory and ephemeral queues, as a JSON list. */}}
+{{/* The warnings about the spool and ephemeral queues, as a JSON list. */}}
 {{- define "queen.warnings.broker" -}}
 {{- $list := list -}}
 {{- $broker := dict "root" . "name" "broker" "set" (include "queen.settings" (dict "root" . "name" "broker") | fromJson) -}}
@@ -71,13 +71,10 @@
 {{- $list = append $list "The autoscaler may remove brokers that have a spool (scaleDown.selectPolicy). What a removed\nbroker could not drain stays on its volume until that broker returns." -}}
 {{- end -}}
 {{- end -}}
-{{- $memory := include "queen.memory" $broker | fromJson -}}
-{{- $total := int64 $memory.total -}}
+{{- $total := int64 (include "queen.memory" $broker | fromJson).total -}}
 {{- with include "queen.memoryLimit" $broker -}}
-{{- if gt (mul (sub $total $memory.forwarding) 1048576) (int64 .) -}}
+{{- if gt (mul $total 1048576) (int64 .) -}}
 {{- $list = append $list (printf "The brokers' memory limit leaves no room for the spool. Set\nbroker.resources.limits.memory to at least %dMi." $total) -}}
-{{- else if gt (mul $total 1048576) (int64 .) -}}
-{{- $list = append $list (printf "With forwarding, a broker can need %d MiB, which is more than its limit. Raise\nbroker.resources.limits.memory, or set lower sizes in broker.memory." $total) -}}
 {{- end -}}
 {{- end -}}
 {{- if not $broker.set.memory.ephemeralMiB -}}

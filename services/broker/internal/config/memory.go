@@ -9,8 +9,6 @@ const (
 	baseBytes         = 192 * mebibyte
 	// spoolBytes is for the spool's index of partitions and for one round of its drain.
 	spoolBytes = 32 * mebibyte
-	// forwardingBytes is for the calls that other brokers forward, and for the buffers of the links.
-	forwardingBytes = 32 * mebibyte
 	// leastPopBytes is room for four of the largest pop responses.
 	leastPopBytes = 64 * mebibyte
 )
@@ -23,9 +21,6 @@ func (c *Config) MemoryBytes(ephemeral int64) int64 {
 	total := caches + ephemeral + 2*inflight + inflight/8 + int64(c.Flow.MaxParked)*c.ParkedPopBytes() + baseBytes
 	if c.Spool.On() {
 		total += spoolBytes
-	}
-	if c.Forwards() {
-		total += forwardingBytes
 	}
 	return total
 }

@@ -32,7 +32,7 @@ type Budget struct {
 
 	mu      sync.Mutex // protects the fields below and those of every Hold
 	used    [classes]int64
-	stalled [classes]int64     // the part of used that belongs to holds waiting in Grow
+	stalled [classes]int64     // the part of used that belongs to idle holds and to those waiting in Grow
 	waiting [classes]list.List // of *waiter, oldest first
 	repaid  chan struct{}      // closed when an overdraft ends; nil until a caller asks for it
 }
@@ -73,6 +73,10 @@ func (b *Budget) Waiting() int {
 
 // Hold returns an empty share of the budget.
 func (b *Budget) Hold() Hold { return Hold{budget: b} }
+
+// IdleHold is like Hold, for a share that is kept for long. Requests that block each other do not wait for
+// its release. It must not call Grow.
+func (b *Budget) IdleHold() Hold { return Hold{budget: b, idle: true} }
 
 // Adopt returns the Hold of n bytes that Hold.Detach has left in the budget.
 func (b *Budget) Adopt(n int64) Hold {

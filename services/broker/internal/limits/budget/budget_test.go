@@ -84,6 +84,33 @@ func TestGrowingHoldsDoNotDeadlock(t *testing.T) {
 	})
 }
 
+func TestGrowingHoldsDoNotWaitForAnIdleOne(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := budget.New(size)
+		idle := b.IdleHold()
+		require.True(t, idle.TryGrow(50))
+		var holds []*budget.Hold
+		for range (size+size/8)/50 - 1 {
+			holds = append(holds, take(t, b, 50))
+		}
+		var grown []<-chan error
+		for _, h := range holds {
+			grown = append(grown, grow(t.Context(), h, 100))
+		}
+		for i, h := range holds {
+			require.NoError(t, <-grown[i])
+			h.Release()
+		}
+		idle.Release()
+		take(t, b, size)
+		for range 4 {
+			take(t, b, 100)
+		}
+		require.False(t, fits(b, 1), "the released hold no longer counts as idle")
+	})
+}
+
 func TestCancelledWaiterUnblocksTheNext(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -8,12 +8,17 @@ type Hold struct {
 	budget *Budget
 	bytes  int64
 	class  class
+	idle   bool // see Budget.IdleHold
 }
 
 // Bytes returns the size of the share.
 func (h *Hold) Bytes() int64 { return h.bytes }
 
 func (h *Hold) set(n int64, c class) {
+	if h.idle {
+		h.budget.stalled[h.class] -= h.bytes
+		h.budget.stalled[c] += n
+	}
 	h.budget.used[h.class] -= h.bytes
 	h.bytes, h.class = n, c
 	h.budget.used[c] += n

@@ -20,12 +20,16 @@ import (
 	"github.com/queenmq/queen/pkg/hints"
 	"github.com/queenmq/queen/pkg/hints/hintstest"
 	"github.com/queenmq/queen/pkg/segment"
+	"github.com/queenmq/queen/services/broker/internal/limits/budget"
 	"github.com/queenmq/queen/services/broker/internal/peers"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m, hintstest.ProbesUnderWay()) }
 
-const wait = 30 * time.Second
+const (
+	wait        = 30 * time.Second
+	memoryBytes = 16 << 20
+)
 
 // pair is a broker and the preferred broker of its queue.
 type pair struct {
@@ -65,7 +69,7 @@ func start(t *testing.T, port, peer int, engine Engine, load func() int) (*Forwa
 
 func setup(t *testing.T, engine Engine) *pair {
 	t.Helper()
-	engine.Ready = func() error { return nil }
+	engine.Ready, engine.Memory = func() error { return nil }, budget.New(memoryBytes)
 	if engine.Ping == nil {
 		engine.Ping = func(context.Context) error { return nil }
 	}
@@ -98,7 +102,7 @@ func TestPushesBeyondTheBudgetAreRejectedAndTheOthersFinish(t *testing.T) {
 	frame := segment.Frame{Payload: make([]byte, 64<<10)}
 	push := &Push{Parts: []Part{{Messages: []segment.Frame{frame}}}}
 	var pushes sync.WaitGroup
-	for range (servingBytes + servingBytes/8) / (callBytes + messageBytes + 2*frame.Size()) {
+	for range (memoryBytes + memoryBytes/8) / (callBytes + messageBytes + 2*frame.Size()) {
 		pushes.Go(func() {
 			results, err := p.link.Push(t.Context(), push)
 			if assert.NoError(t, err) {
@@ -113,7 +117,7 @@ func TestPushesBeyondTheBudgetAreRejectedAndTheOthersFinish(t *testing.T) {
 	close(finish)
 	pushes.Wait()
 	p.awaitLink(t)
-	require.Eventually(t, func() bool { return p.server.memory.Used() == 0 }, wait, time.Millisecond)
+	require.Eventually(t, func() bool { return p.server.engine.Memory.Used() == 0 }, wait, time.Millisecond)
 }
 
 func TestAPushWithoutAnOutcomeEndsItsFence(t *testing.T) {
@@ -181,7 +185,7 @@ func TestAWaitingPopKeepsItsPlaceUntilItOrItsLinkEnds(t *testing.T) {
 	p.link.stream.close(nil)
 	<-woken
 	require.Equal(t, "close", <-events)
-	require.Eventually(t, func() bool { return p.server.memory.Used() == 0 }, wait, time.Millisecond)
+	require.Eventually(t, func() bool { return p.server.engine.Memory.Used() == 0 }, wait, time.Millisecond)
 }
 
 func TestHintsWaitUntilAPeerNeedsThem(t *testing.T) {
@@ -234,4 +238,34 @@ func TestEmptyClaimsBeyondTheLimitAreNotHeld(t *testing.T) {
 	require.EqualValues(t, maxHeld, served.held.Load())
 	first.respondEmpty()
 	require.EqualValues(t, maxHeld-1, served.held.Load())
+}
+
+func TestWaitingPopsBeyondTheirShareOfMemoryPauseNoOtherCall(t *testing.T) {
+	t.Parallel()
+	const share = memoryBytes / waitingShare
+	const fitting = (share + share/8) / popBytes
+	p := setup(t, Engine{Pop: func(func()) ServedPop { return make(emptyPop, 2) }})
+	claim := func(wait time.Duration) (*Pop, error) {
+		pop := NewPop(func() {})
+		_, err := pop.Claim(t.Context(), p.link, &Claim{Wait: wait})
+		return pop, err
+	}
+	var last *Pop
+	var err error
+	for range fitting {
+		last, err = claim(1)
+		require.NoError(t, err)
+	}
+	_, err = claim(1)
+	require.Equal(t, Overloaded, ReasonOf(err))
+	require.Nil(t, p.link.paused.Load())
+	_, err = claim(0)
+	require.NoError(t, err, "a pop that does not wait")
+
+	large := p.server.engine.Memory.Hold()
+	require.True(t, large.TryGrow(memoryBytes), "the largest body still fits")
+	large.Release()
+
+	last.Close()
+	require.Eventually(t, func() bool { _, err := claim(1); return err == nil }, wait, time.Millisecond)
 }

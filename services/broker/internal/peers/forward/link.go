@@ -75,7 +75,9 @@ func (l *Link) call(ctx context.Context, req *request, interrupt func()) (*respo
 			case r == nil:
 				return nil, ErrLost
 			case r.Rejected != "":
-				l.paused.Store(&pause{r.Rejected, time.Now().Add(rejectionPause)})
+				if !r.NoPause {
+					l.paused.Store(&pause{r.Rejected, time.Now().Add(rejectionPause)})
+				}
 				return nil, rejectedError(r.Rejected)
 			}
 			return r, nil

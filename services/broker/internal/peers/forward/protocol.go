@@ -43,6 +43,7 @@ type request struct {
 type response struct {
 	ID       uint64
 	Rejected Reason // the call had no effect
+	NoPause  bool   // the rejection says nothing about other calls
 	Pushed   []Pushed
 	Claimed  *Claimed
 	Acked    []Acked

@@ -9,7 +9,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// These are charged to servingBytes, together with names and payloads.
+// These are charged to Engine.Memory, together with names and payloads.
 const (
 	callBytes    = 8 << 10 // mostly the stack of a goroutine
 	messageBytes = 512
@@ -90,7 +90,7 @@ func (l *servedLink) serve(ctx context.Context, r *request, name string, bytes i
 	l.mu.Lock()
 	l.running[r] = time.Now()
 	l.mu.Unlock()
-	memory, rejected := l.memory.Hold(), Overloaded
+	memory, rejected := l.engine.Memory.Hold(), Overloaded
 	defer memory.Release()
 	if l.engine.Ready() != nil || l.stream.open.Err() != nil {
 		rejected = Unavailable

@@ -26,7 +26,8 @@ type servedPop struct {
 
 	mu     sync.Mutex // protects the fields below; held during a claim, so it comes before all other locks
 	engine ServedPop  // nil once the pop is closed
-	memory budget.Hold
+	// A pop that may wait holds the same bytes in both budgets.
+	memory, waiting budget.Hold
 	// held is the claim that has no response yet, and empty is its latest result.
 	held      *request
 	empty     *Claimed
@@ -40,7 +41,7 @@ func (l *servedLink) pop(id uint64, create bool) *servedPop {
 	defer l.mu.Unlock()
 	p := l.pops[id]
 	if p == nil && create {
-		p = &servedPop{link: l, id: id, memory: l.memory.Hold()}
+		p = &servedPop{link: l, id: id, memory: l.engine.Memory.IdleHold(), waiting: l.waiting.Hold()}
 		p.open, p.end = context.WithCancel(l.stream.open)
 		p.engine = l.engine.Pop(func() { l.workers.run(p.woken) })
 		l.pops[id] = p
@@ -55,12 +56,19 @@ func (p *servedPop) claim(r *request) {
 		p.link.stream.send(&response{ID: p.id, Claimed: &Claimed{Failed: true}})
 		return
 	}
+	if r.Claim.Wait > 0 && !p.waiting.TryGrow(bytesOf(r.Claim)) {
+		p.link.stream.send(&response{ID: p.id, Rejected: Overloaded, NoPause: true})
+		p.close()
+		return
+	}
 	p.heldUntil = time.Now().Add(min(holdTime, r.Claim.Wait))
 	p.attempt(r)
 	if p.wait(false); p.held != nil {
 		p.hold()
 	}
 }
+
+func bytesOf(c *Claim) int64 { return int64(popBytes + len(c.Queue) + len(c.Query.Group)) }
 
 // hold schedules the response to an empty claim. The caller holds p.mu.
 func (p *servedPop) hold() {
@@ -78,7 +86,7 @@ func (p *servedPop) hold() {
 func (p *servedPop) attempt(r *request) {
 	p.held = nil
 	p.link.serve(p.open, r, "forwarded claim", 0, func(ctx context.Context) Reason {
-		if !p.memory.TryGrow(int64(popBytes + len(r.Claim.Queue) + len(r.Claim.Query.Group))) {
+		if !p.memory.TryGrow(bytesOf(r.Claim)) {
 			return Overloaded
 		}
 		return p.engine.Claim(ctx, r.Claim, func(c *Claimed) bool {
@@ -145,6 +153,7 @@ func (p *servedPop) close() {
 	p.engine.Close()
 	p.engine = nil
 	p.memory.Release()
+	p.waiting.Release()
 	p.link.mu.Lock()
 	defer p.link.mu.Unlock()
 	delete(p.link.pops, p.id)

@@ -22,9 +22,9 @@ const (
 	// With a tick, they add up to silenceLimit.
 	slowCall    = 400 * time.Millisecond
 	pingTimeout = 1500 * time.Millisecond
-	// servingBytes is the budget for the running calls and the waiting pops of all peers. The memory
-	// formula adds a margin for the buffers of the links.
-	servingBytes = 24 << 20
+	// waitingShare is the part of Engine.Memory that the waiting pops of all peers may hold. They hold it
+	// for long, so it is half of the reserve for small requests, which delays no large request.
+	waitingShare = 16
 )
 
 // Origin is the link over which a push has arrived.
@@ -52,6 +52,8 @@ type Engine struct {
 	// Ack returns a result for each batch, or the reason for a rejection.
 	Ack  func(ctx context.Context, a *Ack) ([]Acked, Reason)
 	Hint func(hints.Hint)
+	// Memory is the budget for request bodies, which the calls of peers share with the broker's clients.
+	Memory *budget.Budget
 	// PeerLoad receives the sum of the loads that the peers report.
 	PeerLoad func(requests int)
 	// Ready returns an error while the broker accepts no requests. Ping makes a round trip to the database.
@@ -64,7 +66,7 @@ type Engine struct {
 type Server struct {
 	forwarder *Forwarder
 	engine    Engine
-	memory    *budget.Budget
+	waiting   *budget.Budget // see waitingShare
 
 	mu    sync.Mutex               // protects links
 	links map[*servedLink]struct{} // nil once the server has stopped
@@ -72,7 +74,7 @@ type Server struct {
 
 // Serve registers a Server with the cluster. Call it before the broker joins.
 func (f *Forwarder) Serve(engine Engine) *Server {
-	s := &Server{forwarder: f, engine: engine, memory: budget.New(servingBytes), links: map[*servedLink]struct{}{}}
+	s := &Server{forwarder: f, engine: engine, waiting: budget.New(engine.Memory.Size() / waitingShare), links: map[*servedLink]struct{}{}}
 	f.deps.Cluster.HandleConn(protocol, s.serve)
 	return s
 }
