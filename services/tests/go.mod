@@ -27,7 +27,7 @@ require (
 require (
 	github.com/exaring/otelpgx v0.13.0 // indirect
 	github.com/kelseyhightower/envconfig v1.4.0 // indirect
-	github.com/queenmq/queen/sql v0.0.0-20261230215255-6bb3287f97de // indirect
+	github.com/queenmq/queen/sql v0.0.0-20261231010134-b198dba67bf3 // indirect
 )
 
 require (
