@@ -11,18 +11,6 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// AckRow acknowledges one whole batch in AckWhole.
-type AckRow struct {
-	PartitionID uuid.UUID
-	Group       string
-	Worker      string
-	End         int64 // inclusive end of the leased batch
-	Count       int
-	// Hashes lists the messages in order, for a caller that does not know End. The row is rejected
-	// unless they are the leased batch. If End is above 0, it must match as well.
-	Hashes [][16]byte
-}
-
 // ackResult is the JSON result of the ack procedures.
 type ackResult struct {
 	OK       bool        `json:"ok"`
@@ -119,69 +107,6 @@ func released(v ackResult) AckOutcome {
 	out := v.outcome()
 	out.Released = v.OK
 	return out
-}
-
-// AckWhole commits many leased batches in one transaction (log_ack_multi_v1), and returns outcomes
-// that are aligned with rows. It rejects a batch that is partly committed. Without wait, a
-// locked cursor is rejected with AckBusy. A single row without Hashes always waits
-// (log_ack_at_v1), because it delays no other row.
-func (s *Store) AckWhole(ctx context.Context, rows []AckRow, wait bool) ([]AckOutcome, error) {
-	call, args := ackWhole(rows, wait)
-	text, err := s.ackJSON(ctx, "ack batch", call, args...)
-	if err != nil {
-		return nil, err
-	}
-	return ackOutcomes(text, len(rows))
-}
-
-// ackWhole returns the statement and the arguments for AckWhole.
-func ackWhole(rows []AckRow, wait bool) (call string, args []any) {
-	if len(rows) != 1 || rows[0].Hashes != nil {
-		return ackMulti(rows, true, wait)
-	}
-	r := &rows[0]
-	return `SELECT queen.log_ack_at_v1($1, $2, $3, $4, TRUE, $5, TRUE)`, []any{r.PartitionID, r.Group, r.Worker, r.End, r.Count}
-}
-
-func ackMulti(rows []AckRow, whole, wait bool) (call string, args []any) {
-	pids, groups := make([]string, len(rows)), make([]string, len(rows))
-	ends, workers, counts := make([]int64, len(rows)), make([]string, len(rows)), make([]int32, len(rows))
-	var hashes [][]byte
-	for i := range rows {
-		r := &rows[i]
-		pids[i], groups[i], ends[i], workers[i], counts[i] = r.PartitionID.String(), r.Group, r.End, r.Worker, int32(r.Count)
-		if r.Hashes == nil {
-			continue
-		}
-		if hashes == nil {
-			hashes = make([][]byte, len(rows))
-		}
-		hashes[i] = joined(r.Hashes)
-	}
-	return `SELECT queen.log_ack_multi_v1($1, $2, $3, $4, $5, $6, $7, $8)`, []any{pids, groups, ends, workers, counts, whole, wait, hashes}
-}
-
-// ackOutcomes decodes the results of n rows. log_ack_at_v1 returns its single result without the
-// enclosing list.
-func ackOutcomes(text RawJSON, n int) ([]AckOutcome, error) {
-	var resp struct {
-		Results []ackResult `json:"results"`
-		ackResult
-	}
-	if err := json.Unmarshal(text, &resp); err != nil {
-		return nil, fmt.Errorf("ack batch: %w: %w", errUnreadable, err)
-	}
-	if n == 1 && resp.Results == nil {
-		resp.Results = []ackResult{resp.ackResult}
-	}
-	if len(resp.Results) != n {
-		return nil, fmt.Errorf("ack batch: %w: %d results for %d rows", errUnreadable, len(resp.Results), n)
-	}
-	out := make([]AckOutcome, n)
-	for i, v := range resp.Results {
-		out[i] = released(v)
-	}
-	return out, nil
 }
 
 // Cursor returns the committed offset of a group (log_cursor_v1).

@@ -47,17 +47,16 @@ func (s *Store) Ack(ctx context.Context, tenant uuid.UUID, queue, partition, gro
 	return released(v), err
 }
 
-// AckMulti commits many leased batches in one transaction (log_ack_multi_v1).
+// AckMulti commits many leased batches in one transaction (log_ack_multi_v2).
 // Outcomes are aligned with rows.
 //
 // Deprecated: Use [Store.AckWhole].
 func (s *Store) AckMulti(ctx context.Context, rows []AckRow) ([]AckOutcome, error) {
-	call, args := ackMulti(rows, false, true)
-	text, err := s.rawJSON(ctx, "ack batch", call, args...)
-	if err != nil {
+	c := ackMulti(rows, false, true)
+	if err := s.scanOne(ctx, "ack batch", c.statement, c.args, c.dest); err != nil {
 		return nil, err
 	}
-	return ackOutcomes(text, len(rows))
+	return c.outcomes()
 }
 
 // RenewLease extends every live lease of a worker to at least seconds from now

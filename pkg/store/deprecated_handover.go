@@ -66,22 +66,21 @@ func (s *Store) AckAndPop(ctx context.Context, rows []AckRow, wait bool, next Ne
 
 // ackAndPop is one call of AckAndPop.
 type ackAndPop struct {
-	rows    []AckRow
-	wait    bool
-	next    Next
-	plain   []int // the rows without a handover
-	calls   [][]any
-	text    RawJSON // of the plain rows
-	rawPops []multiResult
-	handed  pgtype.FlatArray[int32] // positions of the successful handovers, from 1
-	lasts   pgtype.FlatArray[int64]
+	rows   []AckRow
+	wait   bool
+	next   Next
+	plain  []int   // the rows without a handover
+	ack    ackCall // of the plain rows
+	pops   []*listCall
+	handed pgtype.FlatArray[int32] // positions of the successful handovers, from 1
+	lasts  pgtype.FlatArray[int64]
 }
 
 func newAckAndPop(rows []AckRow, wait bool, next Next) (*ackAndPop, error) {
-	c := &ackAndPop{rows: rows, wait: wait, next: next, calls: make([][]any, len(next.Pops)), rawPops: make([]multiResult, len(next.Pops))}
+	c := &ackAndPop{rows: rows, wait: wait, next: next, pops: make([]*listCall, len(next.Pops))}
 	for i := range next.Pops {
 		var err error
-		if c.calls[i], err = next.Pops[i].args(); err != nil {
+		if c.pops[i], err = next.Pops[i].call(); err != nil {
 			return nil, err
 		}
 	}
@@ -113,24 +112,24 @@ func (c *ackAndPop) findPlainRows() error {
 }
 
 func (c *ackAndPop) run(ctx context.Context, conn *pgx.Conn) error {
-	c.handed, c.lasts, c.text = nil, nil, nil
+	c.handed, c.lasts = nil, nil
 	var batch pgx.Batch
 	if len(c.next.Handovers) > 0 {
 		batch.Queue(handover, c.handovers()...).QueryRow(func(row pgx.Row) error { return row.Scan(&c.handed, &c.lasts) })
 	}
 	if len(c.plain) > 0 {
-		call, args := c.acks()
-		batch.Queue(call, args...).QueryRow(func(row pgx.Row) error { return row.Scan(&c.text) })
+		c.ack = c.acks()
+		batch.Queue(c.ack.statement, c.ack.args...).QueryRow(func(row pgx.Row) error { return row.Scan(c.ack.dest) })
 	}
-	for i := range c.calls {
-		batch.Queue(popMulti, c.calls[i]...).QueryRow(func(row pgx.Row) error { return row.Scan(c.rawPops[i].dest()...) })
+	for _, pop := range c.pops {
+		batch.Queue(listStatement, pop.args()...).Query(pop.read)
 	}
 	return conn.SendBatch(ctx, &batch).Close()
 }
 
 // acks returns the call for the plain rows. It must not wait after handovers, which have already
 // locked their cursors in no particular order.
-func (c *ackAndPop) acks() (call string, args []any) {
+func (c *ackAndPop) acks() ackCall {
 	if len(c.next.Handovers) == 0 {
 		return ackWhole(c.rows, c.wait)
 	}
@@ -163,7 +162,7 @@ func (c *ackAndPop) handovers() []any {
 func (c *ackAndPop) results() ([]AckOutcome, NextServed, error) {
 	out := make([]AckOutcome, len(c.rows))
 	if len(c.plain) > 0 {
-		plain, err := ackOutcomes(c.text, len(c.plain))
+		plain, err := c.ack.outcomes()
 		if err != nil {
 			return nil, NextServed{}, err
 		}
@@ -184,11 +183,8 @@ func (c *ackAndPop) results() ([]AckOutcome, NextServed, error) {
 		row := c.next.Handovers[at-1].Row
 		out[row] = AckOutcome{OK: true, Acked: int64(max(c.rows[row].Count, 0)), Released: true}
 	}
-	for i := range c.next.Pops {
-		var err error
-		if served.Pops[i], err = c.rawPops[i].served(c.next.Pops[i].Claims); err != nil {
-			return nil, NextServed{}, err
-		}
+	for i, pop := range c.pops {
+		served.Pops[i] = pop.served
 	}
 	return out, served, nil
 }

@@ -37,16 +37,22 @@ func WithCursorWait(ctx context.Context, d time.Duration) context.Context {
 	return context.WithValue(ctx, cursorWaitKey{}, d)
 }
 
-// ackJSON is rawJSON for a call that locks only cursors, and is a SELECT without further clauses. The
+// scanAck is scanOne for a call that locks only cursors, and is a SELECT without further clauses. The
 // server evaluates the added condition first, which is cheaper than a second statement.
-func (s *Store) ackJSON(ctx context.Context, name, call string, args ...any) (RawJSON, error) {
+func (s *Store) scanAck(ctx context.Context, name, call string, args []any, dest any) error {
 	wait, ok := ctx.Value(cursorWaitKey{}).(time.Duration)
 	if !ok {
-		return s.rawJSON(ctx, name, call, args...)
+		return s.scanOne(ctx, name, call, args, dest)
 	}
 	call += ` WHERE set_config('lock_timeout', $` + strconv.Itoa(len(args)+1) + `::bigint::text, TRUE) IS NOT NULL`
-	out, err := s.rawJSON(ctx, name, call, append(slices.Clip(args), wait.Milliseconds())...)
-	return out, markLocked(err)
+	return markLocked(s.scanOne(ctx, name, call, append(slices.Clip(args), wait.Milliseconds()), dest))
+}
+
+// ackJSON is scanAck for a call that returns one JSON value.
+func (s *Store) ackJSON(ctx context.Context, name, call string, args ...any) (RawJSON, error) {
+	var out []byte
+	err := s.scanAck(ctx, name, call, args, &out)
+	return out, err
 }
 
 // cursorsLastJSON is rawJSON for a call that locks the given cursors after other rows

@@ -1,6 +1,7 @@
 -- Pop: claiming batches of messages for a consumer group. This file holds the shared helpers.
 --
 --   004_log_pop_advisory_locks   the locks under which cursors are created
+--   004_log_pop_candidates       when a cursor can be claimed, and the rare rules of a claim
 --   004_log_pop_claim            the claim rule, which writes the lease of every pop
 --   004_log_pop_claim_skipped    why a claim skipped a partition
 --   004_log_pop_conflation       groups that get only the newest message of a partition
@@ -9,7 +10,7 @@
 --   004_log_pop_holds            what searches need to leave held partitions out
 --   004_log_pop_hotlist          reads that maintain the broker's hot list
 --   004_log_pop_list             pops of partitions that the broker names
---   004_log_pop_list_released    their forms for brokers of generation 5
+--   004_log_pop_list_released    their forms for brokers of generations 5 and 6
 --   004_log_pop_partition        the pop of one partition, and the response format
 --   004_log_pop_probes           cheap checks for waiting pops
 --   004_log_pop_wildcard         pops over a queue or over labels

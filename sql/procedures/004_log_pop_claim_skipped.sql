@@ -24,7 +24,7 @@ AS $$
 $$;
 
 -- Explains why a claim skipped the first p_examined candidates, except for the positions in
--- p_served. The candidates are given as for log_claim_v1. r_state is:
+-- p_served. The candidates are given as for log_claim_v2. r_state is:
 --   empty    there is no offset beyond the cursor, or no such partition
 --   leased   a worker holds the partition until r_until
 --   delayed  the queue holds the next message back for r_delay_us microseconds

@@ -30,16 +30,6 @@ AS $$
     SELECT COALESCE(queen.log_conflates_v1(p_tenant, p_queue_id, p_group), current_setting('queen.pop_asks_conflation', TRUE) = 'on', FALSE)
 $$;
 
--- Does the same for the queue of a partition.
-CREATE OR REPLACE FUNCTION queen.log_partition_conflates_v1(p_pid UUID, p_group TEXT)
-RETURNS BOOLEAN
-LANGUAGE plpgsql STABLE
-AS $$
-BEGIN
-    RETURN (SELECT queen.log_pop_conflates_v1((p.queue).tenant_id, (p.queue).id, p_group) FROM queen.log_candidate_v1(p_pid, NULL, NULL) AS p);
-END
-$$;
-
 -- Stores the policy of a group that has no subscription to the queue. If another transaction is in the
 -- way, that one or the next pop stores it.
 CREATE OR REPLACE FUNCTION queen.log_store_conflation_v1(p_tenant UUID, p_queue_id UUID, p_group TEXT, p_conflation BOOLEAN)

@@ -1,6 +1,6 @@
 -- The pop of one named partition, and the response format that it shares with wildcard and discovery pops.
 --
--- Locks: those of log_provision_v1 if a partition is created, then those of log_claim_v1.
+-- Locks: those of log_provision_v1 if a partition is created, then those of log_claim_v2.
 -- Re-applying is safe because each function is replaced, or dropped and created in one transaction.
 
 -- Claims, and returns the result in the binary format. meta lists the partitions in the order of
@@ -28,6 +28,9 @@ CREATE OR REPLACE FUNCTION queen.log_pop_pack_v1(
 )
 LANGUAGE plpgsql VOLATILE
 SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+SET enable_memoize = off
 SET jit = off
 AS $$
 DECLARE
@@ -35,18 +38,20 @@ DECLARE
     v_given_up      UUID[];
 BEGIN
     WITH claim AS MATERIALIZED (
-        SELECT * FROM queen.log_claim_v1(p_group, p_pids, NULL, NULL, ARRAY[p_worker], ARRAY[p_budget], ARRAY[queen.log_pop_max_bytes()],
-                                         ARRAY[p_lease], '{f}', p_auto_ack, COALESCE(v_conflated_max, p_max), TRUE, p_sub_mode, p_sub_from,
-                                         v_conflated_max IS NOT NULL)
+        SELECT * FROM queen.log_claim_v2(
+            (SELECT q FROM queen.queues AS q WHERE q.id = (SELECT p.queue_id FROM queen.log_partitions AS p WHERE p.id = p_pids[1])),
+            p_group, p_pids, NULL, ARRAY[p_worker], ARRAY[p_budget], ARRAY[queen.log_pop_max_bytes()], ARRAY[p_lease], '{f}', p_auto_ack,
+            COALESCE(v_conflated_max, p_max), TRUE, p_sub_mode, p_sub_from, v_conflated_max IS NOT NULL)
     ), parts AS (
         SELECT c.r_ord, jsonb_build_object(
-                   'partition', c.r_name, 'partitionId', c.r_pid, 'deliveryAttempt', c.r_attempt,
+                   'partition', (SELECT p.name FROM queen.log_partitions AS p WHERE p.id = c.r_pid),
+                   'partitionId', c.r_pid, 'deliveryAttempt', c.r_attempt,
                    'segments', jsonb_agg(jsonb_build_object(
                        'seq', c.r_base, 'startOff', c.r_start_idx, 'take', c.r_take, 'msgCount', c.r_msg_count,
                        'createdAt', queen.iso_us_v1(c.r_created_at)) ORDER BY c.r_base)) AS part
         FROM claim AS c
         WHERE c.r_pid IS NOT NULL
-        GROUP BY c.r_ord, c.r_name, c.r_pid, c.r_attempt
+        GROUP BY c.r_ord, c.r_pid, c.r_attempt
     )
     SELECT jsonb_build_object('partitions', COALESCE((SELECT jsonb_agg(l.part ORDER BY l.r_ord) FROM parts AS l), '[]')),
            COALESCE((

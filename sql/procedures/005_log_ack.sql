@@ -125,6 +125,7 @@ CREATE OR REPLACE FUNCTION queen.log_ack_at_v1(
 RETURNS JSONB
 LANGUAGE plpgsql
 SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off
 AS $$
 DECLARE
     c         queen.log_consumers%ROWTYPE;
@@ -134,9 +135,6 @@ DECLARE
     v_read    BOOLEAN; -- c holds the locked row
     v_skipped BIGINT;
 BEGIN
-    IF queen.log_partition_deleted_v1(p_partition_id) THEN
-        RETURN jsonb_build_object('ok', FALSE, 'error', 'consumer not found');
-    END IF;
     LOOP
         -- An offset beyond the batch counts as its end, and the cursor never moves back.
         UPDATE queen.log_consumers AS l
@@ -151,6 +149,7 @@ BEGIN
             attempt_count = CASE WHEN v_upto >= l.batch_end THEN 0 ELSE l.attempt_count END,
             total_consumed = l.total_consumed + v_count + COALESCE(v_skipped, 0)
         WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group AND (l.conflated IS NOT TRUE OR v_read)
+          AND (NOT EXISTS (SELECT FROM queen.queues AS q WHERE q.tenant_id = queen.deleted_tenant_v1()) OR NOT queen.log_partition_deleted_v1(p_partition_id))
           AND queen.log_position_fault_v1(p_worker, v_upto, p_whole, l.worker_id, l.lease_expires_at, l.batch_end,
                   l.attempt_offset, l.committed) IS NULL;
         IF FOUND THEN
@@ -160,7 +159,7 @@ BEGIN
 
         SELECT * INTO c
         FROM queen.log_consumers AS l
-        WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group
+        WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group AND NOT queen.log_partition_deleted_v1(p_partition_id)
         FOR UPDATE;
         IF NOT FOUND THEN
             RETURN jsonb_build_object('ok', FALSE, 'error', 'consumer not found');
@@ -198,61 +197,66 @@ AS $$
     ) AS s
 $$;
 
--- Commits the whole batches of many cursors and returns the results in input order. A second row for
--- the same cursor finds the lease gone and is rejected. Without p_wait, a locked cursor is skipped with
--- the error "busy", so that it does not delay the others.
+-- Locks a cursor without waiting. Returns FALSE if another transaction has it locked, and TRUE
+-- otherwise, also for a cursor that does not exist.
+CREATE OR REPLACE FUNCTION queen.log_try_cursor_v1(p_pid UUID, p_group TEXT)
+RETURNS BOOLEAN
+LANGUAGE plpgsql
+AS $$
+BEGIN
+    PERFORM FROM queen.log_consumers AS c WHERE c.partition_id = p_pid AND c.consumer_group = p_group FOR UPDATE SKIP LOCKED;
+    IF FOUND THEN
+        RETURN TRUE;
+    END IF;
+    RETURN NOT EXISTS (SELECT FROM queen.log_consumers AS c WHERE c.partition_id = p_pid AND c.consumer_group = p_group);
+END
+$$;
+
+-- Commits the batches of many cursors. The results are aligned with the arrays: r_errors has NULL for a row
+-- that was committed, and r_skipped the number of offsets that a conflated lease has skipped. A second row for
+-- the same cursor finds the lease gone and is rejected. Without p_wait, a locked cursor is skipped with the
+-- error "busy", so that it does not delay the others.
 --
 -- A broker that did not deliver a batch does not know its end. It passes the hashes of the messages in
 -- p_hashes instead (16 bytes each; NULL for other rows), and they must equal the leased batch, in order.
 -- If such a row has an end above 0, that is the client's offset of the last message and must match too.
 --
--- Executor startup dominates a small call, so the UPDATE is kept simple and reasons are looked up only
--- for rejected rows. Arrays are unnested in a select list, which avoids materializing them. A row
--- version newer than the statement has another ctid and counts as busy. The settings force one cached
--- plan with a primary-key lookup per row. For a single row, log_ack_at_v1 is cheaper.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_ack_multi_v1(TEXT[], TEXT[], BIGINT[], TEXT[], INT[]);
-DROP FUNCTION IF EXISTS queen.log_ack_multi_v1(TEXT[], TEXT[], BIGINT[], TEXT[], INT[], BOOLEAN, BOOLEAN);
-CREATE OR REPLACE FUNCTION queen.log_ack_multi_v1(
-    p_pids    TEXT[],
-    p_groups  TEXT[],
-    p_ends    BIGINT[],
-    p_workers TEXT[],
-    p_counts  INT[],
-    p_whole   BOOLEAN DEFAULT FALSE,
-    p_wait    BOOLEAN DEFAULT TRUE,
-    p_hashes  BYTEA[] DEFAULT NULL
+-- One statement completes the whole batches. Any other row is rejected, or left to log_ack_at_v1, which is
+-- also cheaper for a single row. A row version newer than the statement has another ctid, and is left too.
+CREATE OR REPLACE FUNCTION queen.log_ack_multi_v2(
+    p_pids        UUID[],
+    p_groups      TEXT[],
+    p_ends        BIGINT[],
+    p_workers     TEXT[],
+    p_counts      INT[],
+    p_whole       BOOLEAN,
+    p_wait        BOOLEAN,
+    p_hashes      BYTEA[],
+    OUT r_errors  TEXT[],
+    OUT r_skipped BIGINT[]
 )
-RETURNS JSONB
 LANGUAGE plpgsql
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET enable_hashjoin = off
 SET enable_mergejoin = off
 SET enable_bitmapscan = off
+SET enable_memoize = off
 SET jit = off
 AS $$
 DECLARE
-    v_n          INT := COALESCE(cardinality(p_pids), 0);
-    v_pids       UUID[] := queen.log_hide_deleted_v1(p_pids::UUID[]);
-    v_ends       BIGINT[] := p_ends;
+    v_n          INT := cardinality(p_pids);
     v_mismatched INT[]; -- the rows whose hashes differ from the leased batch
-    v_done       INT[];
-    v_results    JSONB;
+    i            INT;
+    v_skipped    BIGINT;
+    v_error      TEXT;
+    v_result     JSONB;
 BEGIN
-    IF ROW (v_n, v_n, v_n, v_n) IS DISTINCT FROM ROW (
-        COALESCE(cardinality(p_groups), 0), COALESCE(cardinality(p_ends), 0),
-        COALESCE(cardinality(p_workers), 0), COALESCE(cardinality(p_counts), 0))
-       OR cardinality(p_hashes) <> v_n THEN
-        RAISE EXCEPTION 'QACKM misaligned arrays: % partitions, % groups, % ends, % workers, % counts', v_n,
-            cardinality(p_groups), cardinality(p_ends), cardinality(p_workers), cardinality(p_counts)
-            USING ERRCODE = 'invalid_parameter_value';
-    END IF;
-    IF v_n = 0 THEN
-        RETURN '{"ok": true, "results": []}';
-    END IF;
+    p_pids := queen.log_hide_deleted_v1(p_pids);
+    r_errors := array_fill('busy'::TEXT, ARRAY[v_n]);
+    r_skipped := array_fill(NULL::BIGINT, ARRAY[v_n]);
     IF p_wait THEN
-        PERFORM FROM unnest(v_pids, p_groups) AS u (pid, grp)
+        PERFORM FROM unnest(p_pids, p_groups) AS u (pid, grp)
         JOIN queen.log_consumers AS l ON l.partition_id = u.pid AND l.consumer_group = u.grp
         ORDER BY l.partition_id, l.consumer_group COLLATE "C"
         FOR UPDATE OF l;
@@ -261,8 +265,8 @@ BEGIN
     IF p_hashes IS NOT NULL THEN
         SELECT array_agg(COALESCE(b.batch_end, u.upto) ORDER BY u.ord),
                array_agg(u.ord) FILTER (WHERE u.hashes IS NOT NULL AND b.batch_end IS NULL)
-        INTO v_ends, v_mismatched
-        FROM (SELECT generate_series(1, v_n), unnest(v_pids), unnest(p_groups), unnest(p_ends), unnest(p_workers), unnest(p_hashes))
+        INTO p_ends, v_mismatched
+        FROM (SELECT generate_series(1, v_n), unnest(p_pids), unnest(p_groups), unnest(p_ends), unnest(p_workers), unnest(p_hashes))
              AS u (ord, pid, grp, upto, worker, hashes)
         LEFT JOIN LATERAL (
             SELECT c.batch_end FROM queen.log_consumers AS c
@@ -273,45 +277,39 @@ BEGIN
             OFFSET 0) AS b ON TRUE;
     END IF;
 
-    WITH done AS (
+    FOR i, v_skipped IN
         UPDATE queen.log_consumers AS l
-        SET committed = CASE WHEN u.upto IS NULL THEN l.committed ELSE greatest(l.committed, least(u.upto, l.batch_end)) END,
-            worker_id = NULL, lease_expires_at = NULL, batch_end = NULL,
-            batch_retry_count = CASE WHEN u.upto > l.committed THEN 0 ELSE l.batch_retry_count END,
-            attempt_offset = CASE WHEN u.upto >= l.batch_end THEN NULL ELSE l.attempt_offset END,
-            attempt_count = CASE WHEN u.upto >= l.batch_end THEN 0 ELSE l.attempt_count END,
-            total_consumed = l.total_consumed + CASE WHEN u.upto IS NULL THEN 0 ELSE greatest(u.n, 0) END + COALESCE(held.skipped, 0)
-        FROM (SELECT generate_series(1, v_n), unnest(v_pids), unnest(p_groups), unnest(v_ends), unnest(p_workers), unnest(p_counts))
-             AS u (ord, pid, grp, upto, worker, n)
+        SET committed = l.batch_end, worker_id = NULL, lease_expires_at = NULL, batch_end = NULL, batch_retry_count = 0,
+            attempt_offset = NULL, attempt_count = 0, total_consumed = l.total_consumed + greatest(p_counts[u.ord], 0) + COALESCE(held.skipped, 0)
+        FROM (SELECT generate_series(1, v_n)) AS u (ord)
         CROSS JOIN LATERAL (
-            SELECT c.ctid, CASE WHEN c.conflated AND u.upto >= c.batch_end THEN greatest(c.batch_end - c.committed - 1, 0) END AS skipped
+            SELECT c.ctid, CASE WHEN c.conflated THEN c.batch_end - c.committed - 1 END AS skipped
             FROM queen.log_consumers AS c
-            WHERE c.partition_id = u.pid AND c.consumer_group = u.grp AND (u.ord = ANY (v_mismatched)) IS NOT TRUE
-              AND queen.log_position_fault_v1(u.worker, u.upto, p_whole, c.worker_id, c.lease_expires_at, c.batch_end,
-                      c.attempt_offset, c.committed) IS NULL
+            WHERE c.partition_id = p_pids[u.ord] AND c.consumer_group = p_groups[u.ord] AND (u.ord = ANY (v_mismatched)) IS NOT TRUE
+              AND c.worker_id = p_workers[u.ord] AND c.lease_expires_at >= clock_timestamp()
+              AND c.batch_end = p_ends[u.ord] AND c.committed < c.attempt_offset
+              -- A second row for a cursor must not overtake the first.
+              AND (array_position(p_pids, c.partition_id) = u.ord
+                   OR NOT array_positions(p_pids[:u.ord - 1], c.partition_id) && array_positions(p_groups, c.consumer_group))
             FOR UPDATE SKIP LOCKED) AS held
         WHERE l.ctid = held.ctid
-        RETURNING u.ord, CASE WHEN u.upto IS NULL THEN 0 ELSE greatest(u.n, 0) END AS acked, held.skipped
-    )
-    SELECT array_agg(d.ord), jsonb_agg(CASE WHEN d.skipped IS NULL THEN jsonb_build_object('ok', TRUE, 'acked', d.acked, 'error', NULL)
-               ELSE jsonb_build_object('ok', TRUE, 'acked', d.acked, 'error', NULL, 'conflated', d.skipped) END)
-    INTO v_done, v_results
-    FROM (SELECT * FROM done ORDER BY ord) AS d;
+        RETURNING u.ord, held.skipped
+    LOOP
+        r_errors[i] := NULL;
+        r_skipped[i] := v_skipped;
+    END LOOP;
 
-    IF cardinality(v_done) IS DISTINCT FROM v_n THEN
-        SELECT jsonb_agg(COALESCE(v_results -> (array_position(v_done, u.ord::INT) - 1),
-                   jsonb_build_object('ok', FALSE, 'acked', 0, 'error', COALESCE(
-                       CASE WHEN c.partition_id IS NULL THEN 'consumer not found' END,
-                       queen.log_position_fault_v1(u.worker, u.upto, p_whole, c.worker_id, c.lease_expires_at, c.batch_end,
-                           c.attempt_offset, c.committed),
-                       CASE WHEN u.ord = ANY (v_mismatched) THEN 'not the leased batch' WHEN p_wait THEN 'no leased batch' ELSE 'busy' END)))
-                   ORDER BY u.ord)
-        INTO v_results
-        FROM unnest(v_pids, p_groups, v_ends, p_workers) WITH ORDINALITY AS u (pid, grp, upto, worker, ord)
-        LEFT JOIN LATERAL (
-            SELECT * FROM queen.log_consumers AS l WHERE l.partition_id = u.pid AND l.consumer_group = u.grp OFFSET 0) AS c ON TRUE;
-    END IF;
-    RETURN jsonb_build_object('ok', TRUE, 'results', v_results);
+    FOREACH i IN ARRAY array_positions(r_errors, 'busy') LOOP
+        SELECT COALESCE(queen.log_position_fault_v1(p_workers[i], p_ends[i], p_whole, c.worker_id, c.lease_expires_at, c.batch_end,
+                            c.attempt_offset, c.committed),
+                        CASE WHEN i = ANY (v_mismatched) THEN 'not the leased batch' ELSE 'busy' END)
+        INTO v_error FROM queen.log_consumer_of_v1(p_pids[i], p_groups[i]) AS c;
+        r_errors[i] := COALESCE(v_error, 'consumer not found');
+        IF v_error = 'busy' AND queen.log_try_cursor_v1(p_pids[i], p_groups[i]) THEN
+            v_result := queen.log_ack_at_v1(p_pids[i], p_groups[i], p_workers[i], p_ends[i], TRUE, p_counts[i], p_whole);
+            r_errors[i] := v_result ->> 'error';
+            r_skipped[i] := v_result ->> 'conflated';
+        END IF;
+    END LOOP;
 END
 $$;
-COMMIT;

@@ -6,21 +6,6 @@
 -- the partition row (see 005_log_ack.sql).
 -- Re-applying is safe: CREATE OR REPLACE only.
 
--- Locks a cursor without waiting. Returns FALSE if another transaction has it locked, and TRUE
--- otherwise, also for a cursor that does not exist.
-CREATE OR REPLACE FUNCTION queen.log_try_cursor_v1(p_pid UUID, p_group TEXT)
-RETURNS BOOLEAN
-LANGUAGE plpgsql
-AS $$
-BEGIN
-    PERFORM FROM queen.log_consumers AS c WHERE c.partition_id = p_pid AND c.consumer_group = p_group FOR UPDATE SKIP LOCKED;
-    IF FOUND THEN
-        RETURN TRUE;
-    END IF;
-    RETURN NOT EXISTS (SELECT FROM queen.log_consumers AS c WHERE c.partition_id = p_pid AND c.consumer_group = p_group);
-END
-$$;
-
 -- Reports whether log_ack_seek_v2 may have to search a long sidecar, because an id is not near the cursor.
 CREATE OR REPLACE FUNCTION queen.log_ack_searches_far_v1(p_pid UUID, p_group TEXT, p_worker TEXT, p_hashes BYTEA[])
 RETURNS BOOLEAN

@@ -3,7 +3,7 @@
 -- Locks: acks and renewals take those listed in 005_log_ack.sql, and log_dlq_head_v1 those of
 -- log_dlq_head_v2. A transfer takes log_consumers rows FOR UPDATE SKIP LOCKED and updates each twice, so
 -- it also takes the partition rows FOR KEY SHARE.
--- Re-applying is safe: CREATE OR REPLACE only.
+-- Re-applying is safe: CREATE OR REPLACE, and each DROP shares a transaction with its CREATE.
 
 -- Calls log_ack_at_v1 for a partition given by name.
 CREATE OR REPLACE FUNCTION queen.log_ack_v1(
@@ -137,3 +137,46 @@ BEGIN
     END LOOP;
 END
 $$;
+
+-- Returns the results of log_ack_multi_v2 as JSON, for ids given as text.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_ack_multi_v1(TEXT[], TEXT[], BIGINT[], TEXT[], INT[]);
+DROP FUNCTION IF EXISTS queen.log_ack_multi_v1(TEXT[], TEXT[], BIGINT[], TEXT[], INT[], BOOLEAN, BOOLEAN);
+CREATE OR REPLACE FUNCTION queen.log_ack_multi_v1(
+    p_pids    TEXT[],
+    p_groups  TEXT[],
+    p_ends    BIGINT[],
+    p_workers TEXT[],
+    p_counts  INT[],
+    p_whole   BOOLEAN DEFAULT FALSE,
+    p_wait    BOOLEAN DEFAULT TRUE,
+    p_hashes  BYTEA[] DEFAULT NULL
+)
+RETURNS JSONB
+LANGUAGE plpgsql
+AS $$
+DECLARE
+    v_n INT := COALESCE(cardinality(p_pids), 0);
+    r   RECORD;
+BEGIN
+    IF ROW (v_n, v_n, v_n, v_n) IS DISTINCT FROM ROW (
+        COALESCE(cardinality(p_groups), 0), COALESCE(cardinality(p_ends), 0),
+        COALESCE(cardinality(p_workers), 0), COALESCE(cardinality(p_counts), 0))
+       OR cardinality(p_hashes) <> v_n THEN
+        RAISE EXCEPTION 'QACKM misaligned arrays: % partitions, % groups, % ends, % workers, % counts', v_n,
+            cardinality(p_groups), cardinality(p_ends), cardinality(p_workers), cardinality(p_counts)
+            USING ERRCODE = 'invalid_parameter_value';
+    END IF;
+    IF v_n = 0 THEN
+        RETURN '{"ok": true, "results": []}';
+    END IF;
+    r := queen.log_ack_multi_v2(p_pids::UUID[], p_groups, p_ends, p_workers, p_counts, p_whole, p_wait, p_hashes);
+    RETURN (
+        SELECT jsonb_build_object('ok', TRUE, 'results', jsonb_agg(
+            jsonb_build_object('ok', u.error IS NULL, 'error', u.error,
+                'acked', CASE WHEN u.error IS NULL AND (u.upto IS NOT NULL OR u.hashes IS NOT NULL) THEN greatest(u.n, 0) ELSE 0 END)
+            || CASE WHEN u.skipped IS NULL THEN '{}' ELSE jsonb_build_object('conflated', u.skipped) END ORDER BY u.ord))
+        FROM unnest(r.r_errors, r.r_skipped, p_ends, p_counts, p_hashes) WITH ORDINALITY AS u (error, skipped, upto, n, hashes, ord));
+END
+$$;
+COMMIT;

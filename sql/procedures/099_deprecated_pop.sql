@@ -214,3 +214,13 @@ AS $$
     FROM queen.log_timers_claim_v2(p_shards, p_now, p_lease_ms, p_max_rows, p_per_tenant) AS c
 $$;
 COMMIT;
+
+-- Is log_pop_conflates_v1 for the queue of a partition.
+CREATE OR REPLACE FUNCTION queen.log_partition_conflates_v1(p_pid UUID, p_group TEXT)
+RETURNS BOOLEAN
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+    RETURN (SELECT queen.log_pop_conflates_v1((p.queue).tenant_id, (p.queue).id, p_group) FROM queen.log_candidate_v1(p_pid, NULL, NULL) AS p);
+END
+$$;

@@ -1,0 +1,101 @@
+package store
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
+)
+
+// createdAtLayout is the format of PoppedSegment.CreatedAt.
+const createdAtLayout = "2006-01-02T15:04:05.000000Z"
+
+const listStatement = `SELECT * FROM queen.log_pop_list_v3($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17,
+	$18, $19, $20::text[]::timestamptz[], $21)`
+
+// listCall is one call of log_pop_list_v3.
+type listCall struct {
+	Pop                 // without the fields that a request has
+	queue               string
+	partitions          []string
+	fused, firstContact bool
+	// The requests.
+	workers         []string
+	budgets, leases []int32
+	maxBytes        []int64
+	skipWindow      []bool
+	// The result.
+	served []PopServed // for each candidate
+	report []byte      // JSON, or nil
+}
+
+// add appends a request.
+func (c *listCall) add(r *PopClaim) {
+	c.workers, c.skipWindow = append(c.workers, r.Worker), append(c.skipWindow, r.SkipWindow)
+	c.budgets, c.leases = append(c.budgets, int32(min(r.Budget, math.MaxInt32))), append(c.leases, int32(min(r.LeaseSeconds, math.MaxInt32)))
+	c.maxBytes = append(c.maxBytes, min(r.MaxBytes, math.MaxInt32))
+}
+
+func (c *listCall) args() []any {
+	var conflatedMax *int
+	if c.Conflation != nil {
+		conflatedMax = &c.Conflation.MaxPartitions
+	}
+	k := knownColumns(c.Known)
+	return []any{
+		c.Tenant, c.queue, c.Group, c.partitions, c.workers, c.budgets, c.maxBytes, c.leases, c.skipWindow, c.AutoAck, c.MaxPartitions,
+		c.firstContact, c.SubMode, c.SubFrom, c.fused, conflatedMax, c.Conflation != nil && c.Conflation.Asked,
+		k.partitions, k.bases, k.times, c.MaxStoredBytes,
+	}
+}
+
+// read reads the result.
+func (c *listCall) read(rows pgx.Rows) error {
+	c.served, c.report = make([]PopServed, len(c.partitions)), nil
+	var r listRow
+	_, err := pgx.ForEachRow(rows, r.dest(&c.report), func() error { return r.addTo(c.served, c.partitions) })
+	return err
+}
+
+// popList makes the call.
+func (s *Store) popList(ctx context.Context, name string, c *listCall) error {
+	return s.of(c.Tenant).db.Do(ctx, name, func(ctx context.Context, conn *pgx.Conn) error {
+		rows, err := conn.Query(ctx, listStatement, c.args()...)
+		if err != nil {
+			return err
+		}
+		return c.read(rows)
+	})
+}
+
+// listRow is a row of log_pop_list_v3.
+type listRow struct {
+	at, attempt, start, take, count int32
+	pid                             pgtype.UUID
+	lastOffset, base                int64
+	createdAt                       time.Time
+	blob                            []byte
+}
+
+func (r *listRow) dest(report *[]byte) []any {
+	return []any{&r.at, &r.pid, &r.lastOffset, &r.attempt, &r.base, &r.start, &r.take, &r.count, &r.createdAt, &r.blob, report}
+}
+
+// addTo appends the slice to the batch of its candidate.
+func (r *listRow) addTo(served []PopServed, candidates []string) error {
+	if r.at == 0 { // the report
+		return nil
+	}
+	if r.at < 0 || int(r.at) > len(served) {
+		return fmt.Errorf("%w: a slice of candidate %d of %d", errUnreadable, r.at, len(served))
+	}
+	s := &served[r.at-1]
+	s.Partition, s.PartitionID, s.DeliveryAttempt, s.LastOffset = candidates[r.at-1], r.pid.Bytes, max(int(r.attempt), 1), r.lastOffset
+	s.Segments = append(s.Segments, PoppedSegment{
+		Base: r.base, Start: int(r.start), Take: int(r.take), Count: int(r.count), CreatedAt: r.createdAt.UTC().Format(createdAtLayout), Blob: r.blob,
+	})
+	return nil
+}

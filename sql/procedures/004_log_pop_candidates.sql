@@ -1,0 +1,136 @@
+-- The rules that log_claim_v2 applies to a candidate: when its cursor can be claimed, how it gets one, and
+-- where its batch starts. An ordinary claim needs only log_next_attempt_v1.
+--
+-- Locks: the caller holds the cursor in log_claim_start_v1, which takes the locks of
+-- log_check_deliveries_v1. log_contact_candidates_v1 takes those of log_first_contact_v1.
+--
+-- Re-applying is safe because every function is replaced with the same signature.
+
+-- Returns the time from which a cursor can be claimed: p_now if it can be claimed now,
+-- infinity if it is held without an end, and NULL if it is leased or has no offset left. c is NULL
+-- for a group that has no cursor yet.
+--
+-- windowBuffer and delayedProcessing both count from the oldest unconsumed message, so later
+-- writes never postpone a claim. The body is a single expression, so that the planner inlines it.
+CREATE OR REPLACE FUNCTION queen.log_claimable_at_v1(
+    q queen.queues, p_pid UUID, p_name TEXT, p_last_offset BIGINT, p_group TEXT, c queen.log_consumers,
+    p_skip_window BOOLEAN, p_now TIMESTAMPTZ)
+RETURNS TIMESTAMPTZ
+LANGUAGE sql STABLE
+AS $$
+    SELECT CASE
+        WHEN p_last_offset <= COALESCE(c.committed, -1) OR c.worker_id IS NOT NULL AND c.lease_expires_at >= p_now THEN NULL
+        ELSE GREATEST(
+            p_now,
+            queen.log_held_until_v1(q.id, q.has_pauses, p_group, p_name, c),
+            CASE WHEN q.delayed_processing > 0 OR q.window_buffer > 0 AND p_skip_window IS NOT TRUE THEN
+                queen.log_next_delay_start_v1(p_pid, COALESCE(c.committed, -1) + 1,
+                    GREATEST(q.delayed_processing, CASE WHEN p_skip_window IS NOT TRUE THEN q.window_buffer END))
+                + make_interval(secs => GREATEST(q.delayed_processing, CASE WHEN p_skip_window IS NOT TRUE THEN q.window_buffer END))
+            END) END
+$$;
+
+-- Finds a partition and its queue, by p_pid or else by p_queue_id and p_name. The function is
+-- inlined into lateral joins, and every lookup in it uses a key whatever the statistics say.
+CREATE OR REPLACE FUNCTION queen.log_candidate_v1(p_pid UUID, p_queue_id UUID, p_name TEXT)
+RETURNS TABLE (id UUID, name TEXT, last_offset BIGINT, log_start BIGINT, queue queen.queues)
+LANGUAGE sql STABLE
+AS $$
+    SELECT p.id, p.name, p.last_offset, p.log_start, (SELECT q FROM queen.queues AS q WHERE q.id = p.queue_id)
+    FROM (
+        SELECT x.id, x.name, x.last_offset, x.log_start, x.queue_id FROM queen.log_partitions AS x WHERE x.id = p_pid
+        UNION ALL
+        SELECT x.id, x.name, x.last_offset, x.log_start, x.queue_id FROM queen.log_partition_named_v1(p_queue_id, p_name) AS x
+    ) AS p
+    OFFSET 0
+$$;
+
+-- Reports whether a cursor can be claimed at p_now. q spares it a lookup if that is the partition's queue.
+-- It is not inlined, so a statement pays for the rule only in the rows for which it calls the function.
+CREATE OR REPLACE FUNCTION queen.log_claimable_v1(
+    q queen.queues, p_queue_id UUID, p_name TEXT, p_last_offset BIGINT, c queen.log_consumers, p_skip_window BOOLEAN, p_now TIMESTAMPTZ)
+RETURNS BOOLEAN
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+    IF q.id IS DISTINCT FROM p_queue_id THEN
+        SELECT * INTO q FROM queen.queues AS x WHERE x.id = p_queue_id;
+    END IF;
+    RETURN queen.log_claimable_at_v1(q, c.partition_id, p_name, p_last_offset, c.consumer_group, c, p_skip_window, p_now) <= p_now;
+END
+$$;
+
+-- Creates the missing cursors of up to p_limit candidates from the position p_from on, and returns the
+-- position of the last one.
+CREATE OR REPLACE FUNCTION queen.log_contact_candidates_v1(
+    p_queue_id UUID, p_group TEXT, p_pids UUID[], p_names TEXT[], p_from INTEGER, p_limit INTEGER, p_sub_mode TEXT, p_sub_from TEXT)
+RETURNS INTEGER
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+    v_new  UUID[];
+    v_last INTEGER;
+BEGIN
+    SELECT array_agg(x.id), COALESCE(max(x.ord), p_from) INTO v_new, v_last
+    FROM (
+        SELECT p.id, i AS ord FROM generate_series(p_from, COALESCE(cardinality(p_pids), cardinality(p_names))) AS i
+        CROSS JOIN LATERAL queen.log_candidate_v1(p_pids[i], p_queue_id, p_names[i]) AS p
+        WHERE (SELECT 1 FROM queen.log_consumer_of_v1(p.id, p_group)) IS NULL
+        LIMIT p_limit) AS x;
+    PERFORM queen.log_first_contact_v1(v_new, p_group, p_sub_mode, p_sub_from);
+    RETURN v_last;
+END
+$$;
+
+-- Returns the delivery attempt of a batch that starts at p_first. One that starts where the previous one
+-- started is a redelivery. The body is a single expression, so that the planner inlines it.
+CREATE OR REPLACE FUNCTION queen.log_next_attempt_v1(p_attempt_offset BIGINT, p_attempt_count INTEGER, p_first BIGINT, p_auto_ack BOOLEAN)
+RETURNS INTEGER
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT CASE WHEN p_attempt_offset = p_first AND p_auto_ack IS NOT TRUE THEN p_attempt_count + 1 ELSE 1 END
+$$;
+
+-- Decides where the batch of a locked cursor starts, if that may be elsewhere than at the next offset:
+-- retention has deleted that, maxDeliveries applies, or the group conflates. The row has the offset and its
+-- segment, and r_check is the result of log_check_deliveries_v1 for a suspect. There is no row if there is
+-- nothing to deliver.
+CREATE OR REPLACE FUNCTION queen.log_claim_start_v1(
+    q queen.queues, p_pid UUID, p_last_offset BIGINT, p_group TEXT, p_auto_ack BOOLEAN, p_conflate BOOLEAN, p_now TIMESTAMPTZ)
+RETURNS TABLE (r_check TEXT, r_conflated BOOLEAN, r_first BIGINT, r_attempt INTEGER,
+               r_base BIGINT, r_count INTEGER, r_created_at TIMESTAMPTZ, r_clock_at TIMESTAMPTZ, r_key_id TEXT, r_blob BYTEA)
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+    c queen.log_consumers;
+BEGIN
+    SELECT * INTO STRICT c FROM queen.log_consumer_of_v1(p_pid, p_group);
+    SELECT GREATEST(c.committed + 1, g.base_offset), g.base_offset, g.end_offset - g.base_offset + 1, g.created_at, g.clock_at, g.key_id, g.blob
+    INTO r_first, r_base, r_count, r_created_at, r_clock_at, r_key_id, r_blob
+    FROM queen.log_segments AS g
+    WHERE g.partition_id = p_pid AND g.end_offset > c.committed AND g.base_offset >= COALESCE((
+        SELECT h.base_offset FROM queen.log_segments AS h WHERE h.partition_id = p_pid AND h.base_offset <= c.committed + 1
+        ORDER BY h.base_offset DESC LIMIT 1), 0)
+    ORDER BY g.base_offset LIMIT 1;
+    IF NOT FOUND THEN
+        -- If retention has emptied the partition, move the cursor to the end of the log.
+        UPDATE queen.log_consumers AS l SET committed = p_last_offset
+        WHERE l.partition_id = p_pid AND l.consumer_group = p_group AND NOT EXISTS (SELECT FROM queen.log_segments AS s WHERE s.partition_id = p_pid);
+        RETURN;
+    END IF;
+    r_attempt := queen.log_next_attempt_v1(c.attempt_offset, c.attempt_count, r_first, p_auto_ack);
+
+    IF queen.log_suspect_v1(q.max_deliveries, c) THEN
+        r_check := queen.log_check_deliveries_v1(p_pid, p_group);
+    END IF;
+    IF p_conflate AND COALESCE(r_check, 'alone') = 'alone' AND queen.log_pop_conflates_v1(q.tenant_id, q.id, p_group) THEN
+        SELECT TRUE, n.r_base + n.r_count - 1, n.r_attempt, n.r_base, n.r_count, n.r_created_at, '-infinity', n.r_key_id, n.r_blob
+        INTO r_conflated, r_first, r_attempt, r_base, r_count, r_created_at, r_clock_at, r_key_id, r_blob
+        FROM queen.log_newest_visible_v1(p_pid, p_group, p_now) AS n;
+        IF NOT FOUND THEN
+            RETURN;
+        END IF;
+    END IF;
+    RETURN NEXT;
+END
+$$;
