@@ -80,7 +80,7 @@ func TestDamageFromBeforeAnUpgradeIsRepaired(t *testing.T) {
 		UPDATE queen.schema_files SET sha256 = 'older' WHERE name = '020_log_partition_counters.sql';
 		ALTER TABLE queen.log_partitions DISABLE TRIGGER USER;
 		DROP FUNCTION queen.log_next_eviction_v1`, schema.Generation-1))
-	require.Len(t, apply(t, db).Repaired, 3)
+	require.Len(t, apply(t, db).Repaired, 4)
 	require.Equal(t, whole, state(t, db))
 	require.NoError(t, schema.Check(t.Context(), db))
 }

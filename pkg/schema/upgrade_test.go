@@ -30,7 +30,7 @@ func generation2(t *testing.T) fstest.MapFS {
 		}
 		var kept []string
 		for _, piece := range pieces[name] {
-			whole := strings.HasPrefix(piece, "CREATE TABLE") || strings.HasPrefix(piece, "BEGIN")
+			whole := strings.HasPrefix(piece, "CREATE TABLE") || strings.HasPrefix(piece, "BEGIN") || strings.Contains(piece, "FUNCTION queen.log_push_multi_v2")
 			switch {
 			case !watermark.MatchString(piece):
 				kept = append(kept, piece)
@@ -95,7 +95,7 @@ func TestUpgradeOfADatabaseWithoutWatermarks(t *testing.T) {
 			require.NoError(t, err)
 			want, err := dump(t.Context(), pgtest.New(t))
 			require.NoError(t, err)
-			require.Equal(t, want, got)
+			require.ElementsMatch(t, strings.Split(want, "\n"), strings.Split(got, "\n"), "the added columns come last")
 
 			const wrong = `SELECT count(*) FROM queen.log_partitions AS p
 				WHERE p.oldest_live_at IS DISTINCT FROM (SELECT min(created_at) FROM queen.log_segments WHERE partition_id = p.id)
@@ -108,4 +108,32 @@ func TestUpgradeOfADatabaseWithoutWatermarks(t *testing.T) {
 			require.Zero(t, scan[int](t, db, wrong))
 		})
 	}
+}
+
+// Generations before 7 had a foreign key from the segments to their partition.
+func TestUpgradeReplacesTheForeignKeyOfSegments(t *testing.T) {
+	t.Parallel()
+	db := old(t)
+	exec(t, db, `DROP TRIGGER trg_partitions_deleted_segments ON queen.log_partitions;
+		ALTER TABLE queen.log_segments ADD FOREIGN KEY (partition_id) REFERENCES queen.log_partitions (id) ON DELETE CASCADE`)
+	done := make(chan struct{})
+	var g errgroup.Group
+	for _, sql := range []string{
+		`SELECT queen.log_push_multi_v1('{q}', '{p1}', '{1}', ARRAY['\x000102030405060708090a0b0c0d0e0f'::bytea], '{-2}', ARRAY['\x00'::bytea])`,
+		`SELECT count(*) FROM queen.log_segments AS s JOIN queen.log_partitions AS p ON p.id = s.partition_id`, // locks the segments first
+	} {
+		g.Go(loop(done, func() error { return call(t.Context(), db, sql) }))
+	}
+	_, err := schema.Apply(t.Context(), db, schema.Options{})
+	close(done)
+	require.NoError(t, err)
+	require.NoError(t, g.Wait())
+	require.Zero(t, scan[int](t, db, `SELECT count(*) FROM pg_constraint WHERE conrelid = 'queen.log_segments'::regclass AND contype = 'f'`))
+
+	const partitions = `SELECT count(DISTINCT partition_id) FROM queen.log_segments`
+	require.Equal(t, 500, scan[int](t, db, partitions))
+	exec(t, db, `DELETE FROM queen.log_partitions WHERE name IN ('p1', 'p2')`)
+	require.Equal(t, 498, scan[int](t, db, partitions))
+	exec(t, db, `DELETE FROM queen.queues`)
+	require.Zero(t, scan[int](t, db, partitions))
 }

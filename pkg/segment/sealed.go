@@ -9,7 +9,7 @@ import (
 )
 
 // keyPrefix starts a zstd skippable frame of envelope.IDSize bytes. In front of a blob, that frame
-// tells SQL the id of the key. queen.log_push_lanes_v1 moves the id into a column and stores the rest.
+// tells SQL the id of the key. queen.log_push_multi_v2 moves the id into a column and stores the rest.
 const keyPrefix = "\x5e\x2a\x4d\x18\x10\x00\x00\x00"
 
 // withoutKeyID returns a blob as it is stored.

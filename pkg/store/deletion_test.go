@@ -42,6 +42,7 @@ var queueRows = map[string]string{
 var keptTables = map[string][]string{
 	"belongs to the name, needs no queue, and has its own route for deletion": {"queen.log_timers", "queen.log_schedules", "queen_streams.queries"},
 	"holds counts that the next flush of metrics drops":                       {"queen.partition_events"},
+	"holds ids and offsets, which the maintainer deletes after a minute":      {"queen.log_writes"},
 	"holds nothing of a queue": {
 		"queen.application_roles", "queen.ephemeral_queues", "queen.ephemeral_quota", "queen.kv", "queen.kv_quota", "queen.kv_usage",
 		"queen.log_staged_shards", "queen.schema_files", "queen.spool_fences", "queen.spool_files", "queen.system_metrics",

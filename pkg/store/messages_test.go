@@ -165,13 +165,17 @@ func (b *bench) fill(r *rand.Rand) {
 		}
 		partitions = append(partitions, pid)
 	}
-	// Assign a few distinct timestamps in offset order. last_write_at is only accurate to a second.
+	// Assign a few distinct timestamps in offset order.
 	b.exec(`UPDATE queen.log_txns AS t SET created_at = date_trunc('minute', now()) - INTERVAL '30 minutes' + make_interval(secs => x.n / 3 * 0.4)
 		FROM (SELECT partition_id, base_offset, row_number() OVER (PARTITION BY partition_id ORDER BY base_offset) AS n FROM queen.log_txns) AS x
 		WHERE x.partition_id = t.partition_id AND x.base_offset = t.base_offset`)
 	b.exec(`UPDATE queen.log_partitions AS p SET last_write_at = (SELECT max(t.created_at) FROM queen.log_txns AS t WHERE t.partition_id = p.id)
-		- make_interval(secs => $1)`, r.Float64())
+		- make_interval(secs => $1), written_at = NULL`, r.Float64())
 	for _, pid := range partitions {
+		if r.IntN(3) > 0 { // the others were written by generation 6
+			b.exec(`UPDATE queen.log_partitions AS p SET written_at = t.at, last_write_at = t.at - make_interval(secs => $2)
+				FROM (SELECT max(created_at) AS at FROM queen.log_txns WHERE partition_id = $1) AS t WHERE p.id = $1`, pid, 60*r.Float64())
+		}
 		for _, g := range []string{store.QueueModeGroup, "a", "b"} {
 			if r.IntN(2) == 0 {
 				b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, lease_expires_at)

@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgtype"
 )
 
 // LockWait sets how long a push waits for a partition that another transaction has locked.
@@ -33,7 +34,7 @@ func (w LockWait) millis() *int32 {
 	return &ms
 }
 
-// PushBundle writes segments in one transaction (log_push_multi_v1), creating missing queues and
+// PushBundle writes segments in one transaction (log_push_multi_v2), creating missing queues and
 // partitions. The results are aligned with segs. A duplicate or busy segment was not written. After
 // an error nothing was written, unless Ambiguous reports otherwise.
 func (s *Store) PushBundle(ctx context.Context, segs []PushSegment, wait LockWait) ([]PushVerdict, error) {
@@ -42,17 +43,27 @@ func (s *Store) PushBundle(ctx context.Context, segs []PushSegment, wait LockWai
 
 // pushBundle pushes under the given fences and those of the segments.
 func (s *Store) pushBundle(ctx context.Context, fences []int64, segs []PushSegment, wait LockWait) ([]PushVerdict, error) {
-	const push = `queen.log_push_multi_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)`
 	for i := range segs {
 		fences = append(fences, segs[i].Fences...)
 	}
-	call, more := `SELECT `+push, []any(nil)
-	if len(fences) > 0 {
-		slices.Sort(fences)
-		call, more = `SELECT CASE WHEN queen.spool_check_fences_v1($13) THEN `+push+` END`, []any{slices.Compact(fences)}
+	slices.Sort(fences)
+	fences = slices.Compact(fences)
+	push := func(function string, dest any) error {
+		call := function + `($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)`
+		if len(fences) == 0 {
+			return s.scanBundle(ctx, "push", `SELECT `+call, segs, wait, nil, dest)
+		}
+		return s.scanBundle(ctx, "push", `SELECT CASE WHEN queen.spool_check_fences_v1($13) THEN `+call+` END`, segs, wait, []any{fences}, dest)
+	}
+	if distinctPartitions(segs) {
+		var r appendResult
+		if err := push(`queen.log_push_multi_v2`, pgtype.CompositeFields{&r.pids, &r.bases, &r.times, &r.duplicates}); err != nil {
+			return nil, err
+		}
+		return r.results(len(segs))
 	}
 	var text []byte
-	if err := s.scanBundle(ctx, "push", call, segs, wait, more, &text); err != nil {
+	if err := push(`queen.log_push_multi_v1`, &text); err != nil {
 		return nil, err
 	}
 	results, err := parseResults(text, len(segs))
@@ -60,6 +71,22 @@ func (s *Store) pushBundle(ctx context.Context, fences []int64, segs []PushSegme
 		return nil, fmt.Errorf("push: %w: %w", errUnreadable, err)
 	}
 	return results, nil
+}
+
+// distinctPartitions reports whether there are segments, each for another partition.
+func distinctPartitions(segs []PushSegment) bool {
+	type key struct {
+		tenant           uuid.UUID
+		queue, partition string
+	}
+	if len(segs) <= 1 {
+		return len(segs) == 1
+	}
+	seen := make(map[key]struct{}, len(segs))
+	for i := range segs {
+		seen[key{segs[i].Tenant, segs[i].Queue, segs[i].Partition}] = struct{}{}
+	}
+	return len(seen) == len(segs)
 }
 
 // anyKnown reports whether any segment has a partition id.

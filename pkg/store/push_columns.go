@@ -8,7 +8,7 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 )
 
-// pushColumns presents segments as the aligned array arguments of log_push_multi_v1.
+// pushColumns presents segments as the aligned array arguments of log_push_multi_v2.
 type pushColumns struct {
 	segs  []PushSegment
 	known bool // send the partition ids that are known

@@ -1,27 +1,56 @@
 package store
 
 import (
-	"bytes"
 	"fmt"
-	"strconv"
 	"time"
 
 	"github.com/go-json-experiment/json"
 	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5/pgtype"
 )
 
-// parseResults decodes the result of log_push_multi_v1 for n segments.
+// appendResult is the result of log_push_multi_v2.
+type appendResult struct {
+	pids       pgtype.FlatArray[pgtype.UUID]
+	bases      pgtype.FlatArray[pgtype.Int8]
+	times      pgtype.FlatArray[pgtype.Timestamptz]
+	duplicates pgtype.FlatArray[pgtype.Text] // nil if nothing was probed
+}
+
+func (r *appendResult) results(n int) ([]PushVerdict, error) {
+	if len(r.pids) != n || len(r.bases) != n || len(r.times) != n || r.duplicates != nil && len(r.duplicates) != n {
+		return nil, fmt.Errorf("push: %w: %d results for %d segments", errUnreadable, len(r.pids), n)
+	}
+	results := make([]PushVerdict, n)
+	for i := range results {
+		switch {
+		case r.bases[i].Valid:
+			results[i] = PushVerdict{Status: PushQueued, PartitionID: r.pids[i].Bytes, BaseOffset: r.bases[i].Int64, CreatedAt: r.times[i].Time.UTC()}
+		case r.duplicates != nil && r.duplicates[i].Valid:
+			var d pushResult
+			if err := json.Unmarshal([]byte(r.duplicates[i].String), &d); err != nil {
+				return nil, fmt.Errorf("push: %w: %w", errUnreadable, err)
+			}
+			results[i] = PushVerdict(d)
+		default:
+			results[i] = PushVerdict{Status: PushBusy, PartitionID: r.pids[i].Bytes}
+		}
+	}
+	return results, nil
+}
+
+// pushResult is the JSON result for one segment.
+type pushResult struct {
+	Status      PushStatus `json:"status"`
+	PartitionID uuid.UUID  `json:"partitionId"`
+	BaseOffset  int64      `json:"baseOffset"`
+	CreatedAt   time.Time  `json:"createdAt"`
+	Dups        []Dup      `json:"dups"`
+}
+
+// parseResults decodes the JSON results for n segments.
 func parseResults(text []byte, n int) ([]PushVerdict, error) {
-	if results, ok := parseQueued(text, n); ok {
-		return results, nil
-	}
-	var rows []struct {
-		Status      PushStatus `json:"status"`
-		BaseOffset  int64      `json:"baseOffset"`
-		CreatedAt   time.Time  `json:"createdAt"`
-		PartitionID uuid.UUID  `json:"partitionId"`
-		Dups        []Dup      `json:"dups"`
-	}
+	var rows []pushResult
 	if err := json.Unmarshal(text, &rows); err != nil {
 		return nil, err
 	}
@@ -30,58 +59,7 @@ func parseResults(text []byte, n int) ([]PushVerdict, error) {
 	}
 	results := make([]PushVerdict, n)
 	for i, r := range rows {
-		results[i] = PushVerdict{Status: r.Status, PartitionID: r.PartitionID, BaseOffset: r.BaseOffset, CreatedAt: r.CreatedAt, Dups: r.Dups}
+		results[i] = PushVerdict(r)
 	}
 	return results, nil
-}
-
-// parseQueued is the fast path for the usual result, in which every segment was stored. It relies
-// on PostgreSQL's exact output format and returns false for anything else.
-func parseQueued(text []byte, n int) ([]PushVerdict, bool) {
-	text, ok := bytes.CutPrefix(text, []byte("["))
-	results := make([]PushVerdict, n)
-	for i := range results {
-		if i > 0 {
-			if text, ok = bytes.CutPrefix(text, []byte(", ")); !ok {
-				return nil, false
-			}
-		}
-		if !ok {
-			return nil, false
-		}
-		if text, ok = parseOneQueued(text, &results[i]); !ok {
-			return nil, false
-		}
-	}
-	return results, string(text) == "]"
-}
-
-func parseOneQueued(text []byte, v *PushVerdict) (rest []byte, ok bool) {
-	at, text, ok := between(text, `{"status": "queued", "createdAt": "`, `"`)
-	if !ok {
-		return nil, false
-	}
-	base, text, ok := between(text, `, "baseOffset": `, `,`)
-	if !ok {
-		return nil, false
-	}
-	id, text, ok := between(text, ` "partitionId": "`, `"}`)
-	if !ok {
-		return nil, false
-	}
-	v.Status = PushQueued
-	var errs [3]error
-	v.CreatedAt, errs[0] = time.Parse(time.RFC3339Nano, string(at))
-	v.BaseOffset, errs[1] = strconv.ParseInt(string(base), 10, 64)
-	v.PartitionID, errs[2] = uuid.ParseBytes(id)
-	return text, errs == [3]error{}
-}
-
-// between expects text to start with before, and splits the remainder at after.
-func between(text []byte, before, after string) (inner, rest []byte, ok bool) {
-	text, ok = bytes.CutPrefix(text, []byte(before))
-	if !ok {
-		return nil, nil, false
-	}
-	return bytes.Cut(text, []byte(after))
 }

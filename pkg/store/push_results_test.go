@@ -21,8 +21,6 @@ func TestResultsAreReadInEveryForm(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, []PushVerdict{want, want}, got)
 	}
-	_, fast := parseQueued([]byte("["+queued+", "+queued+"]"), 2)
-	require.True(t, fast)
 
 	got, err := parseResults([]byte(`[`+queued+`, {"dups": [{"i": 3, "off": 9}], "status": "duplicate", "partitionId": "`+id.String()+`"}]`), 2)
 	require.NoError(t, err)

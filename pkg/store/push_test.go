@@ -298,68 +298,15 @@ func TestSegmentTimestampNeverDecreases(t *testing.T) {
 	ahead := b.queued(segment("q", "p", 2)).CreatedAt
 	require.Greater(t, time.Until(ahead), 50*time.Minute, "a clock behind last_write_at does not count")
 
-	// last_write_at may be a second behind the newest segment.
+	// Generation 6 left last_write_at up to a second behind the newest segment, and set no written_at.
+	b.exec(`UPDATE queen.log_partitions SET written_at = NULL WHERE id = $1`, pid)
 	b.exec(`UPDATE queen.log_txns SET created_at = created_at + interval '900 ms' WHERE partition_id = $1 AND base_offset = 1`, pid)
 	require.Equal(t, ahead.Add(900*time.Millisecond), b.queued(segment("q", "p", 3)).CreatedAt)
 	require.False(t, b.queued(segment("q", "p", 4)).CreatedAt.Before(ahead.Add(900*time.Millisecond)))
-}
-
-func TestLastWriteIsRewrittenOnlyWhenASecondOld(t *testing.T) {
-	t.Parallel()
-	b := setup(t)
-	pid := b.queued(segment("q", "p", 1)).PartitionID
-	// A time in the future makes the newest sidecar row, not the clock, decide the timestamp.
-	b.exec(`UPDATE queen.log_partitions SET last_write_at = date_trunc('second', now()) + interval '1 hour' WHERE id = $1`, pid)
-	for i, c := range []struct {
-		late      string
-		rewritten bool
-	}{{"0", false}, {"900 ms", false}, {"1000 ms", false}, {"1001 ms", true}} {
-		var before, after time.Time
-		b.one([]any{&before}, `SELECT last_write_at FROM queen.log_partitions WHERE id = $1`, pid)
-		b.exec(`UPDATE queen.log_txns SET created_at = $2::timestamptz + $3::text::interval WHERE partition_id = $1`, pid, before, c.late)
-		v := b.queued(minted(uint64(100 + i)))
-		b.one([]any{&after}, `SELECT last_write_at FROM queen.log_partitions WHERE id = $1`, pid)
-		require.Equal(t, c.rewritten, !after.Equal(before), "stamp %s after last_write_at", c.late)
-		if c.rewritten {
-			require.True(t, after.Equal(v.CreatedAt))
-		}
-	}
 }
 
 func minted(id uint64) store.PushSegment {
 	s := segment("q", "p", id)
 	s.Verified = store.VerifiedMinted
 	return s
-}
-
-func TestPushesWithinASecondAreHeapOnlyUpdates(t *testing.T) {
-	t.Parallel()
-	b := setup(t)
-	b.queued(segment("q", "p", 1))
-	const pushes = 40
-	require.NoError(t, b.db.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
-		numbers := func() (updated, hot int64, at time.Time, err error) {
-			if _, err = conn.Exec(ctx, `SELECT pg_stat_force_next_flush()`); err == nil {
-				err = conn.QueryRow(ctx, `SELECT n_tup_upd, n_tup_hot_upd, clock_timestamp() FROM pg_stat_user_tables
-					WHERE schemaname = 'queen' AND relname = 'log_partitions'`).Scan(&updated, &hot, &at)
-			}
-			return updated, hot, at, err
-		}
-		updated, hot, start, err := numbers()
-		if err != nil {
-			return err
-		}
-		for i := range pushes {
-			if _, err := conn.Exec(ctx, `SELECT queen.log_push_one_v1('q', 'p', 1, $1, -1, '\x00')`, hash(uint64(100+i))); err != nil {
-				return err
-			}
-		}
-		updatedAfter, hotAfter, end, err := numbers()
-		require.EqualValues(t, pushes, updatedAfter-updated)
-		// Allow one last_write_at change per elapsed second, and two updates that found their page
-		// full.
-		cold := int64(end.Sub(start).Seconds()) + 1 + 2
-		require.GreaterOrEqual(t, hotAfter-hot, pushes-cold)
-		return err
-	}))
 }

@@ -17,7 +17,7 @@ type SpoolRange struct {
 	Last     bool // the file ends at To
 }
 
-// bundleArguments returns the arguments of log_push_multi_v1. If known is false, partitions are
+// bundleArguments returns the arguments of log_push_multi_v2. If known is false, partitions are
 // resolved by name and the watermarks are ignored.
 func bundleArguments(segs []PushSegment, wait LockWait, known bool) []any {
 	c := &pushColumns{segs: segs, known: known}
@@ -32,7 +32,7 @@ func bundleArguments(segs []PushSegment, wait LockWait, known bool) []any {
 	}
 }
 
-// scanBundle runs a call that takes the arguments of log_push_multi_v1 and then more. It repeats the
+// scanBundle runs a call that takes the arguments of log_push_multi_v2 and then more. It repeats the
 // call without partition ids if one of them is stale.
 func (s *Store) scanBundle(ctx context.Context, name, call string, segs []PushSegment, wait LockWait, more []any, dest ...any) error {
 	s = ofEach(s, segs, func(g *PushSegment) uuid.UUID { return g.Tenant })

@@ -51,8 +51,12 @@ BEGIN
 END
 $$;
 
+-- The first offset that no purge has deleted, or NULL if there was no purge. The sidecar keeps purged
+-- messages for the dedup window, but the listing leaves them out.
+ALTER TABLE queen.log_partitions ADD COLUMN IF NOT EXISTS purged_below BIGINT;
+
 -- Lets a wildcard pop scan only recently written partitions. last_write_at changes at most once a
--- second, so that most pushes are HOT updates.
+-- minute, so that most pushes are HOT updates (001_log_schema_writes.sql).
 CREATE INDEX IF NOT EXISTS idx_log_partitions_queue_write
     ON queen.log_partitions (queue_id, last_write_at);
 
@@ -67,9 +71,10 @@ CREATE INDEX IF NOT EXISTS idx_log_partitions_oldest_txn
 CREATE INDEX IF NOT EXISTS idx_log_partitions_empty
     ON queen.log_partitions (last_write_at, id) WHERE oldest_live_at IS NULL;
 
--- The messages. Pops read them by primary key, and there is no other index.
+-- The messages. Pops read them by primary key, and there is no other index. A trigger deletes them with
+-- their partition (001_log_schema_segments.sql).
 CREATE TABLE IF NOT EXISTS queen.log_segments (
-    partition_id UUID NOT NULL REFERENCES queen.log_partitions (id) ON DELETE CASCADE,
+    partition_id UUID NOT NULL,
     base_offset  BIGINT NOT NULL,
     end_offset   BIGINT NOT NULL,
     created_at   TIMESTAMPTZ NOT NULL,
@@ -148,6 +153,15 @@ BEGIN
         ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS retry_counts JSONB;
     END IF;
 END
+$$;
+
+-- How far last_write_at may be behind the last write. A longer lag would make more updates HOT,
+-- but every search by time reads the partitions of that period.
+CREATE OR REPLACE FUNCTION queen.log_write_lag_v1()
+RETURNS INTERVAL
+LANGUAGE sql IMMUTABLE PARALLEL SAFE
+AS $$
+    SELECT INTERVAL '1 minute'
 $$;
 
 -- Slices a blob at a 16-byte stride into (idx from 0, hash); trailing partial

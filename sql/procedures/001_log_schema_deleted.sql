@@ -1,8 +1,7 @@
 -- How a deleted queue is recognised while its rows are being removed (invariant deleted-queues). The
 -- deletion itself is in 013_analytics_delete_queue.sql.
 --
--- Locks: log_admit_write_v1 takes the advisory locks log_writers_key_v1 shared. An upgrade blocks new
--- traces and retention while it indexes their tables.
+-- Locks: an upgrade blocks new traces and retention while it indexes their tables.
 -- Re-applying is safe: existing objects are left alone, and the functions keep their signatures.
 
 -- The queue of a trace, which still identifies it after cleanup has removed its partition. It is NULL
@@ -73,20 +72,4 @@ RETURNS BIGINT
 LANGUAGE sql IMMUTABLE
 AS $$
     SELECT hashint4extended(uuid_hash(p_queue_id) & 63, 49)
-$$;
-
--- Raises 40001 if one of the queues is deleted. Otherwise none is deleted before this transaction ends.
--- The caller has locked the partitions that it will write, and has switched enable_seqscan off.
-CREATE OR REPLACE FUNCTION queen.log_admit_write_v1(p_queue_ids UUID[])
-RETURNS VOID
-LANGUAGE plpgsql VOLATILE
-AS $$
-BEGIN
-    PERFORM pg_advisory_xact_lock_shared(queen.log_writers_key_v1(unnest(p_queue_ids)));
-    -- A second statement, so that it sees a deletion that any of the locks has waited for.
-    PERFORM FROM queen.queues AS q WHERE q.tenant_id = queen.deleted_tenant_v1() AND array_position(p_queue_ids, q.id) > 0;
-    IF FOUND THEN
-        RAISE EXCEPTION 'QPUSH the queue was deleted during the push' USING ERRCODE = 'serialization_failure';
-    END IF;
-END
 $$;

@@ -36,16 +36,16 @@ $$;
 -- Returns the offset at which a subscription from p_at starts in a partition: the first retained one
 -- whose segment is not older, else the next to be written.
 --
--- p_oldest and p_written are the partition's oldest_live_at and last_write_at, which may be a second
--- behind. They may be NULL, and only save reading segments. Checking the newest segment first avoids
--- the forward scan when the whole backlog is older.
+-- p_oldest and p_written are the partition's oldest_live_at and last_write_at. They may be NULL, and only
+-- save reading segments. Checking the newest segment first avoids the forward scan when the whole backlog
+-- is older.
 CREATE OR REPLACE FUNCTION queen.log_start_offset_v1(
     p_pid UUID, p_log_start BIGINT, p_last BIGINT, p_oldest TIMESTAMPTZ, p_written TIMESTAMPTZ, p_at TIMESTAMPTZ)
 RETURNS TABLE (r_next BIGINT)
 LANGUAGE sql STABLE
 AS $$
     SELECT CASE WHEN p_at <= p_oldest THEN p_log_start
-                WHEN p_last < p_log_start OR p_at > p_written + INTERVAL '2 seconds' THEN p_last + 1
+                WHEN p_last < p_log_start OR p_at > p_written + queen.log_write_lag_v1() THEN p_last + 1
                 WHEN p_at <= (SELECT s.created_at FROM queen.log_segments AS s WHERE s.partition_id = p_pid ORDER BY s.base_offset DESC LIMIT 1)
                 THEN (SELECT s.base_offset FROM queen.log_segments AS s
                       WHERE s.partition_id = p_pid AND s.base_offset >= p_log_start AND s.created_at >= p_at

@@ -62,32 +62,42 @@ BEGIN
 END
 $$;
 
--- Resolves partition names to ids, creating missing partitions.
-CREATE OR REPLACE FUNCTION queen.log_timers_lanes_v1(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[])
+-- Returns the ids of partitions, and creates those that are missing. An id in p_known is taken as it is.
+CREATE OR REPLACE FUNCTION queen.log_resolve_partitions_v1(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_known UUID[])
 RETURNS UUID[]
 LANGUAGE plpgsql
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
 AS $$
 DECLARE
-    v_pids  UUID[];
-    v_found INT;
+    v_pids UUID[] := p_known;
 BEGIN
     FOR v_try IN 1..2 LOOP
-        SELECT array_agg(p.id ORDER BY u.ord), count(p.id) INTO v_pids, v_found
-        FROM unnest(p_tenants, p_queues, p_partitions) WITH ORDINALITY AS u (tenant, queue, partition, ord)
-        LEFT JOIN queen.queues AS q ON q.tenant_id = u.tenant AND q.name = u.queue
-        LEFT JOIN LATERAL queen.log_partition_named_v1(q.id, u.partition) AS p ON TRUE;
-        IF v_found = cardinality(p_queues) THEN
+        v_pids := ARRAY(
+            SELECT COALESCE(v_pids[i], (
+                SELECT p.id FROM queen.queues AS q CROSS JOIN LATERAL queen.log_partition_named_v1(q.id, p_partitions[i]) AS p
+                WHERE q.tenant_id = p_tenants[i] AND q.name = p_queues[i]))
+            FROM generate_series(1, cardinality(p_queues)) AS i);
+        IF array_position(v_pids, NULL) IS NULL THEN
             RETURN v_pids;
         ELSIF v_try = 1 THEN
             PERFORM queen.log_provision_v1(p_tenants, p_queues, p_partitions);
         END IF;
     END LOOP;
     -- With valid names, only a concurrent deletion can cause this.
-    RAISE EXCEPTION 'QFIRE resolved % of % partitions', v_found, cardinality(p_queues)
+    RAISE EXCEPTION 'QMULTI resolved % of % segments', cardinality(array_remove(v_pids, NULL)), cardinality(p_queues)
         USING ERRCODE = CASE WHEN '' = ANY (p_queues) OR array_position(p_queues, NULL) IS NOT NULL
                 OR array_position(p_partitions, NULL) IS NOT NULL OR array_position(p_tenants, NULL) IS NOT NULL
             THEN 'invalid_parameter_value' ELSE 'serialization_failure' END;
 END
+$$;
+
+-- The same for partitions of which no id is known.
+CREATE OR REPLACE FUNCTION queen.log_timers_lanes_v1(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[])
+RETURNS UUID[]
+LANGUAGE sql
+AS $$
+    SELECT queen.log_resolve_partitions_v1(p_tenants, p_queues, p_partitions, NULL)
 $$;
 
 -- Locks the queues of the given partitions. Call it before locking any partition, in a transaction

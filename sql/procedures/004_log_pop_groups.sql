@@ -197,15 +197,15 @@ $$;
 
 -- Reports whether a partition without a cursor should get one now. While pages are being seeded (p_from
 -- comes from log_seeding_from_v1), partitions with no message for the group are left to that process;
--- otherwise a million of them could hide the one that has a message. last_write_at lags by up to a
--- second. The body is a single expression, so that the planner inlines it.
+-- otherwise a million of them could hide the one that has a message. p_written is the partition's
+-- last_write_at. The body is a single expression, so that the planner inlines it.
 CREATE OR REPLACE FUNCTION queen.log_worth_contact_v1(
     p_pid UUID, p_log_start BIGINT, p_last BIGINT, p_written TIMESTAMPTZ, p_from TIMESTAMPTZ)
 RETURNS BOOLEAN
 LANGUAGE sql STABLE
 AS $$
     SELECT CASE WHEN p_from IS NULL THEN TRUE
-                WHEN p_last < p_log_start OR p_written + interval '1 second' < p_from THEN FALSE
+                WHEN p_last < p_log_start OR p_written + queen.log_write_lag_v1() < p_from THEN FALSE
                 ELSE p_written >= p_from OR queen.log_seed_offset_v1(p_pid, p_log_start, p_last, p_from) < p_last END
 $$;
 

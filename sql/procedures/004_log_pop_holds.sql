@@ -62,10 +62,10 @@ BEGIN
         RETURN NULL;
     END IF;
     RETURN (
-        SELECT LEAST(min(p.last_write_at), p_now)
+        SELECT LEAST(min(queen.log_written_at_v1(p.last_write_at, p.written_at)), p_now)
         FROM queen.log_partitions AS p
         LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
-        WHERE p.queue_id = ANY (p_queue_ids) AND p.last_write_at >= p_since - interval '2 minutes'
+        WHERE p.queue_id = ANY (p_queue_ids) AND queen.log_written_since_v1(p.last_write_at, p.written_at, p_since - interval '2 minutes')
           AND (c.partition_id IS NULL OR p.last_offset > c.committed)
           AND (queen.log_held_until_v1(p.queue_id, v_pauses, p_group, p.name, c) > p_until) IS NOT TRUE);
 END

@@ -50,9 +50,10 @@ END
 $$;
 
 -- Returns, for each ring, up to p_limit probably pending partitions that were written in the last
--- p_seconds, with the end of their hold. r_ring is the position in the arrays, from 0. It reads only the
--- queue's range of the write index, so it is cheap enough to call every second. last_write_at lags by
--- up to a second.
+-- p_seconds, with the end of their hold. r_ring is the position in the arrays, from 0.
+--
+-- It reads only the writes of that period and their cursors, so it is cheap enough to call every second.
+-- log_writes has those of the last minute. The index adds older ones, and those of an earlier generation.
 CREATE OR REPLACE FUNCTION queen.log_hotlist_recent_v2(
     p_tenants UUID[],
     p_queues  TEXT[],
@@ -70,23 +71,45 @@ SET enable_mergejoin = off
 SET jit = off
 AS $$
 DECLARE
-    v_now   TIMESTAMPTZ := statement_timestamp();
-    v_limit TIMESTAMPTZ := v_now + make_interval(secs => p_ahead);
+    v_now     TIMESTAMPTZ := statement_timestamp();
+    v_limit   TIMESTAMPTZ := v_now + make_interval(secs => p_ahead);
+    v_since   TIMESTAMPTZ := now() - make_interval(secs => p_seconds);
+    v_indexed TIMESTAMPTZ := CASE WHEN p_seconds > 60 THEN v_since - queen.log_write_lag_v1() ELSE v_since END;
+    v_queues  UUID[] := ARRAY(
+        SELECT (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = u.tenant AND q.name = u.queue)
+        FROM unnest(p_tenants, p_queues) AS u (tenant, queue));
 BEGIN
     RETURN QUERY
-    SELECT (u.ord - 1)::integer, x.id, x.name, x.held_until
-    FROM unnest(p_tenants, p_queues, p_groups) WITH ORDINALITY AS u (tenant, queue, consumer_group, ord)
-    CROSS JOIN LATERAL (SELECT k.id, k.has_pauses FROM queen.queues AS k WHERE k.tenant_id = u.tenant AND k.name = u.queue OFFSET 0) AS q
-    CROSS JOIN LATERAL queen.log_pauses_of_v1(q.id, q.has_pauses, u.consumer_group, v_now) AS z
+    SELECT r.ord - 1, x.id, x.name, x.held_until
+    FROM (
+        SELECT l.queue_id, array_agg(l.pid) AS pids, array_agg(l.last_offset) AS offsets
+        FROM (
+            SELECT e.queue_id, e.pid, max(e.last_offset) AS last_offset
+            FROM (
+                SELECT unnest(w.queue_ids), unnest(w.partition_ids), unnest(w.last_offsets) FROM queen.log_writes AS w
+                WHERE w.written_at >= v_since AND w.queue_ids && v_queues
+                UNION ALL
+                SELECT k.queue_id, k.id, k.last_offset FROM queen.log_partitions AS k
+                WHERE k.queue_id = ANY (v_queues) AND k.last_write_at >= v_indexed AND queen.log_written_at_v1(k.last_write_at, k.written_at) >= v_since
+            ) AS e (queue_id, pid, last_offset)
+            GROUP BY e.queue_id, e.pid) AS l
+        GROUP BY l.queue_id) AS written
+    CROSS JOIN LATERAL unnest(array_positions(v_queues, written.queue_id)) AS r (ord)
+    CROSS JOIN LATERAL (SELECT k.id, k.has_pauses FROM queen.queues AS k WHERE k.id = written.queue_id OFFSET 0) AS q
+    CROSS JOIN LATERAL queen.log_pauses_of_v1(q.id, q.has_pauses, p_groups[r.ord], v_now) AS z
     CROSS JOIN LATERAL (
-        SELECT p.id, p.name, queen.log_held_until_v1(q.id, z.r_some, u.consumer_group, p.name, c) AS held_until
-        FROM queen.log_partitions AS p
-        LEFT JOIN LATERAL queen.log_consumer_of_v1(p.id, u.consumer_group) AS c ON TRUE
+        SELECT p.id, p.name, queen.log_held_until_v1(q.id, z.r_some, p_groups[r.ord], p.name, c) AS held_until
+        FROM (
+            SELECT u.pid FROM (SELECT unnest(written.pids), unnest(written.offsets)) AS u (pid, last_offset)
+            WHERE u.last_offset > COALESCE((
+                SELECT k.committed FROM queen.log_consumers AS k WHERE k.partition_id = u.pid AND k.consumer_group = p_groups[r.ord]), -1)
+            OFFSET 0) AS pending
+        CROSS JOIN LATERAL (SELECT k.id, k.name FROM queen.log_partitions AS k WHERE k.id = pending.pid OFFSET 0) AS p
+        LEFT JOIN LATERAL queen.log_consumer_of_v1(p.id, p_groups[r.ord]) AS c ON TRUE
         WHERE (z.r_until > v_limit) IS NOT TRUE
-          AND p.queue_id = q.id AND p.last_write_at >= now() - make_interval(secs => p_seconds)
-          AND p.last_offset > COALESCE(c.committed, -1)
-          AND (queen.log_held_until_v1(q.id, z.r_some, u.consumer_group, p.name, c) > v_limit) IS NOT TRUE
-        LIMIT GREATEST(p_limit, 1)) AS x;
+          AND (queen.log_held_until_v1(q.id, z.r_some, p_groups[r.ord], p.name, c) > v_limit) IS NOT TRUE
+        LIMIT GREATEST(p_limit, 1)) AS x
+    ORDER BY r.ord;
 END
 $$;
 

@@ -20,7 +20,8 @@ AS $$
     SELECT p.last_offset - GREATEST(COALESCE(c.committed, -1), p.log_start - 1), CASE WHEN c.worker_id IS NOT NULL THEN c.lease_expires_at END
     FROM queen.log_partitions AS p
     LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
-    WHERE p.queue_id = p_queue_id AND p.last_write_at >= p_since - interval '2 minutes' AND p.last_offset > COALESCE(c.committed, -1)
+    WHERE p.queue_id = p_queue_id AND queen.log_written_since_v1(p.last_write_at, p.written_at, p_since - interval '2 minutes')
+      AND p.last_offset > COALESCE(c.committed, -1)
       AND (queen.log_held_until_v1(p_queue_id, p_has_pauses, p_group, p.name, c) > p_now) IS NOT TRUE
 $$;
 

@@ -1,6 +1,6 @@
 -- Wildcard and discovery pops, for which the database chooses the candidate partitions.
 --
--- Locks: those of log_subscribe_v1 and log_claim_v1, then consumer_watermarks rows FOR UPDATE SKIP
+-- Locks: those of log_subscribe_v1 and log_claim_v2, then consumer_watermarks rows FOR UPDATE SKIP
 -- LOCKED. The queue of a new watermark is locked FOR SHARE SKIP LOCKED. FOR KEY SHARE would not do: on a
 -- row that was just updated it waits for the holder of the new version, which may be a deletion that
 -- is waiting for this pop's cursors.
@@ -53,7 +53,7 @@ BEGIN
     v_scanned := CASE WHEN EXISTS (
         SELECT 1 FROM queen.log_partitions AS p
         LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
-        WHERE p.queue_id = ANY (p_queue_ids) AND p.last_write_at >= v_since - interval '2 minutes'
+        WHERE p.queue_id = ANY (p_queue_ids) AND queen.log_written_since_v1(p.last_write_at, p.written_at, v_since - interval '2 minutes')
           AND (c.partition_id IS NULL OR p.last_offset > c.committed)
     ) THEN '1970-01-01T00:00:00Z' ELSE p_now END;
     IF v_scanned <> p_now THEN
@@ -76,8 +76,8 @@ END
 $$;
 
 -- Pops from any partitions of some queues. The candidates are a random sample, so that competing
--- consumers spread out, of the partitions written since the watermark. Two minutes of slack cover the
--- coarse last_write_at and pushes that commit late. The sample is only a hint; log_claim_v1 decides.
+-- consumers spread out, of the partitions written since the watermark. Two minutes of slack cover
+-- pushes that commit late. The sample is only a hint; log_claim_v2 decides.
 -- If a full sample yields nothing, a much larger one is tried, so that many delayed or empty
 -- partitions cannot hide a few that are due. Held partitions are never sampled, so dueUs of an empty
 -- result is lowered to the next end of a hold.
@@ -126,7 +126,7 @@ BEGIN
             FROM queen.log_partitions AS p
             LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
             WHERE p.queue_id = ANY (v_open)
-              AND p.last_write_at >= v_since - interval '2 minutes'
+              AND queen.log_written_since_v1(p.last_write_at, p.written_at, v_since - interval '2 minutes')
               AND COALESCE(p.last_offset > c.committed, queen.log_worth_contact_v1(
                       p.id, p.log_start, p.last_offset, p.last_write_at, v_seeding[array_position(p_queue_ids, p.queue_id)]))
               AND (c.worker_id IS NULL OR c.lease_expires_at IS NULL OR c.lease_expires_at < v_now)

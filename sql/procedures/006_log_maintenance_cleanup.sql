@@ -18,7 +18,7 @@ CREATE OR REPLACE FUNCTION queen.log_partition_dead_v1(p_pid UUID, p_cutoff TIME
 RETURNS BOOLEAN
 LANGUAGE sql STABLE
 AS $$
-    SELECT p.created_at < p_cutoff AND p.last_write_at < p_cutoff
+    SELECT p.created_at < p_cutoff AND queen.log_written_at_v1(p.last_write_at, p.written_at) < p_cutoff
        AND p.queue_id NOT IN (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = queen.deleted_tenant_v1())
        AND NOT EXISTS (SELECT 1 FROM queen.log_segments AS s WHERE s.partition_id = p.id)
        AND NOT EXISTS (SELECT 1 FROM queen.log_dlq AS d WHERE d.partition_id = p.id)

@@ -41,8 +41,7 @@ BEGIN
           AND (v_queue IS NULL OR q.name = v_queue)
           AND (v_namespace IS NULL OR q.namespace = v_namespace)
           AND (v_task IS NULL OR q.task = v_task)
-          -- last_write_at may be a second behind.
-          AND p.last_write_at >= v_from - INTERVAL '2 seconds'
+          AND p.last_write_at >= v_from - queen.log_write_lag_v1()
           AND g.created_at >= v_from AND g.created_at <= v_to
         GROUP BY 1
     ) AS m ON m.at = b.at;
@@ -81,13 +80,14 @@ BEGIN
     INTO v_rows
     FROM (
         SELECT q.id, q.name, COALESCE(q.namespace, '') AS namespace, COALESCE(q.task, '') AS task, count(p.id) AS partitions,
-               count(*) FILTER (WHERE p.last_write_at >= now() - INTERVAL '1 hour') AS live_hour,
-               count(*) FILTER (WHERE p.last_write_at >= now() - INTERVAL '24 hours') AS live_day,
-               count(*) FILTER (WHERE p.last_write_at >= now() - INTERVAL '7 days') AS live_week,
+               count(*) FILTER (WHERE w.at >= now() - INTERVAL '1 hour') AS live_hour,
+               count(*) FILTER (WHERE w.at >= now() - INTERVAL '24 hours') AS live_day,
+               count(*) FILTER (WHERE w.at >= now() - INTERVAL '7 days') AS live_week,
                count(*) FILTER (WHERE p.created_at >= now() - INTERVAL '24 hours') AS created_day,
-               min(p.last_write_at) AS oldest, max(p.last_write_at) AS newest
+               min(w.at) AS oldest, max(w.at) AS newest
         FROM queen.queues AS q
         LEFT JOIN queen.log_partitions AS p ON p.queue_id = q.id
+        CROSS JOIN LATERAL (SELECT queen.log_written_at_v1(p.last_write_at, p.written_at)) AS w (at)
         WHERE q.tenant_id = v_tenant
           AND (NOT p_filters ? 'queue' OR q.name = p_filters ->> 'queue')
           AND (NOT p_filters ? 'namespace' OR COALESCE(q.namespace, '') = p_filters ->> 'namespace')

@@ -3,14 +3,10 @@
 -- No index orders the messages of all partitions by time, because every push would pay for it.
 -- Instead, partitions are indexed by their last write, and within a partition offset order is time
 -- order. A page is a merge of the partitions that can contribute to it. Those can be identified
--- because a row's created_at is at most a second after its partition's last_write_at.
+-- because a row's created_at is at most a second after its partition's log_written_at_v1.
 --
--- Locks: only those of a SELECT. An upgrade adds a column as described in 001_log_schema.sql.
--- Re-applying is safe: CREATE OR REPLACE, and a column that is added only if missing.
-
--- The first offset that no purge has deleted, or NULL if there was no purge. The sidecar keeps purged
--- messages for the dedup window, but the listing leaves them out.
-ALTER TABLE queen.log_partitions ADD COLUMN IF NOT EXISTS purged_below BIGINT;
+-- Locks: only those of a SELECT.
+-- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns the range of offsets in a partition that can hold messages with p_status, or no row if
 -- there is none. A NULL status matches every message.
@@ -77,56 +73,63 @@ DECLARE
 BEGIN
     IF p_partition IS NOT NULL THEN
         RETURN QUERY
-        SELECT p.id, p.last_write_at, s.r_high, s.r_low, p.txns_start
+        SELECT p.id, queen.log_written_at_v1(p.last_write_at, p.written_at), s.r_high, s.r_low, p.txns_start
         FROM unnest(p_queues) AS q (id)
         CROSS JOIN LATERAL queen.log_partition_named_v1(q.id, p_partition) AS p
         CROSS JOIN LATERAL queen.log_browse_span_v1(p.id, greatest(p.txns_start, p.purged_below), p.last_offset, p_status) AS s
-        WHERE p.last_write_at >= v_since
-        ORDER BY p.last_write_at DESC, p.id DESC
+        WHERE queen.log_written_since_v1(p.last_write_at, p.written_at, v_since)
+        ORDER BY 2 DESC, p.id DESC
         LIMIT p_lanes;
         RETURN;
     END IF;
 
-    SELECT array_agg(f.id), array_agg(f.last_write_at), array_agg(f.r_high), array_agg(f.r_low), array_agg(f.txns_start), max(f.n)
-    INTO v_pids, v_written, v_highs, v_lows, v_floors, v_most
-    FROM (
-        SELECT l.*, row_number() OVER (PARTITION BY u.id) AS n
-        FROM unnest(p_queues) AS u (id)
-        LEFT JOIN LATERAL queen.log_queue_starts_v1(u.id) AS g ON p_status IS NOT NULL
-        CROSS JOIN LATERAL (
-            SELECT p.id, p.last_write_at, p.txns_start, s.r_high, s.r_low
-            FROM queen.log_partitions AS p
-            CROSS JOIN LATERAL queen.log_browse_span_v2(p.id, greatest(p.txns_start, p.purged_below), p.last_offset, p_status,
-                p.log_start, p.oldest_live_at, p.last_write_at, g.r_groups, g.r_starts, g.r_checksum) AS s
-            WHERE p.queue_id = u.id AND p.last_write_at >= v_since
-            ORDER BY p.last_write_at DESC, p.id DESC
-            LIMIT v_few
-        ) AS l
-    ) AS f;
-    IF COALESCE(v_most, 0) < v_few THEN
-        RETURN QUERY
-        SELECT u.* FROM unnest(v_pids, v_written, v_highs, v_lows, v_floors) AS u (pid, written, high, low, floor_off)
-        ORDER BY u.written DESC, u.pid DESC
-        LIMIT p_lanes;
-        RETURN;
-    END IF;
-    SELECT COALESCE(min(k.written), v_since) INTO v_since
-    FROM (SELECT u.written FROM unnest(v_written) AS u (written) ORDER BY u.written DESC OFFSET p_lanes - 1 LIMIT 1) AS k;
+    LOOP
+        SELECT array_agg(f.id), array_agg(f.written), array_agg(f.r_high), array_agg(f.r_low), array_agg(f.txns_start), max(f.n)
+        INTO v_pids, v_written, v_highs, v_lows, v_floors, v_most
+        FROM (
+            SELECT l.*, row_number() OVER (PARTITION BY u.id) AS n
+            FROM unnest(p_queues) AS u (id)
+            LEFT JOIN LATERAL queen.log_queue_starts_v1(u.id) AS g ON p_status IS NOT NULL
+            CROSS JOIN LATERAL (
+                SELECT p.id, queen.log_written_at_v1(p.last_write_at, p.written_at) AS written, p.txns_start, s.r_high, s.r_low
+                FROM queen.log_partitions AS p
+                CROSS JOIN LATERAL queen.log_browse_span_v2(p.id, greatest(p.txns_start, p.purged_below), p.last_offset, p_status,
+                    p.log_start, p.oldest_live_at, p.last_write_at, g.r_groups, g.r_starts, g.r_checksum) AS s
+                WHERE p.queue_id = u.id AND queen.log_written_since_v1(p.last_write_at, p.written_at, v_since)
+                ORDER BY p.last_write_at DESC
+                LIMIT v_few
+            ) AS l
+        ) AS f;
+        IF COALESCE(v_most, 0) < v_few THEN
+            RETURN QUERY
+            SELECT u.* FROM unnest(v_pids, v_written, v_highs, v_lows, v_floors) AS u (pid, written, high, low, floor_off)
+            ORDER BY u.written DESC, u.pid DESC
+            LIMIT p_lanes;
+            RETURN;
+        END IF;
+        EXIT WHEN cardinality(v_pids) >= p_lanes;
+        v_few := p_lanes;
+    END LOOP;
+    SELECT u.written INTO v_since FROM unnest(v_written) AS u (written) ORDER BY u.written DESC OFFSET p_lanes - 1 LIMIT 1;
 
+    -- The partitions are sorted before their status is checked, which reads their cursors.
     RETURN QUERY
-    SELECT l.id, l.last_write_at, l.r_high, l.r_low, l.txns_start
+    SELECT l.id, l.written, l.r_high, l.r_low, l.txns_start
     FROM unnest(p_queues) AS q (id)
     LEFT JOIN LATERAL queen.log_queue_starts_v1(q.id) AS g ON p_status IS NOT NULL
     CROSS JOIN LATERAL (
-        SELECT p.id, p.last_write_at, p.txns_start, s.r_high, s.r_low
-        FROM queen.log_partitions AS p
+        SELECT p.id, p.written, p.txns_start, s.r_high, s.r_low
+        FROM (
+            SELECT x.*, queen.log_written_at_v1(x.last_write_at, x.written_at) AS written FROM queen.log_partitions AS x
+            WHERE x.queue_id = q.id AND queen.log_written_since_v1(x.last_write_at, x.written_at, v_since)
+            ORDER BY written DESC, x.id DESC
+        ) AS p
         CROSS JOIN LATERAL queen.log_browse_span_v2(p.id, greatest(p.txns_start, p.purged_below), p.last_offset, p_status,
             p.log_start, p.oldest_live_at, p.last_write_at, g.r_groups, g.r_starts, g.r_checksum) AS s
-        WHERE p.queue_id = q.id AND p.last_write_at >= v_since
-        ORDER BY p.last_write_at DESC, p.id DESC
+        ORDER BY p.written DESC, p.id DESC
         LIMIT p_lanes
     ) AS l
-    ORDER BY l.last_write_at DESC, l.id DESC
+    ORDER BY l.written DESC, l.id DESC
     LIMIT p_lanes;
 END
 $$;
@@ -313,7 +316,7 @@ SET jit = off
 AS $$
 DECLARE
     -- The maximum number of partitions to examine. If more were written in the same second, they
-    -- are taken in last_write_at order, which is only accurate to a second.
+    -- are taken in the order of their last writes.
     c_most     CONSTANT BIGINT := 16384;
     v_too_many CONSTANT TEXT := format('more than %s partitions were written since the end of this time: name a queue or a partition', c_most);
     v_until    TIMESTAMPTZ := least(p_until, p_at + INTERVAL '1 microsecond');
@@ -340,7 +343,7 @@ BEGIN
         FROM (
             SELECT FROM unnest(p_queues) AS q (id)
             JOIN queen.log_partitions AS p ON p.queue_id = q.id
-            WHERE p.last_write_at >= v_until
+            WHERE queen.log_written_since_v1(p.last_write_at, p.written_at, v_until)
             LIMIT c_most + 1
         ) AS x
     ) THEN
@@ -379,7 +382,7 @@ BEGIN
             FROM (
                 SELECT FROM unnest(p_queues) AS q (id)
                 JOIN queen.log_partitions AS p ON p.queue_id = q.id
-                WHERE p.last_write_at >= v_kth - INTERVAL '1 second'
+                WHERE queen.log_written_since_v1(p.last_write_at, p.written_at, v_kth - INTERVAL '1 second')
                 LIMIT c_most + 1
             ) AS x);
         EXIT WHEN v_need > c_most AND v_kth >= v_oldest;

@@ -166,7 +166,7 @@ $$;
 --
 -- Only what was written before the cutoff is deleted. The first step passes NULL and returns the
 -- cutoff for the others. It is the current time, unless the clock has stepped back and stored
--- segments lie ahead of it; last_write_at lags behind those by at most a second.
+-- segments lie ahead of it.
 CREATE OR REPLACE FUNCTION queen.log_purge_step_v1(
     p_tenant      UUID,
     p_queue       TEXT,
@@ -207,8 +207,9 @@ BEGIN
     END IF;
     r_cutoff := p_cutoff;
     IF r_cutoff IS NULL THEN
-        SELECT CASE WHEN max(p.last_write_at) > clock_timestamp() THEN max(p.last_write_at) + INTERVAL '2 seconds' ELSE clock_timestamp() END
-        INTO r_cutoff FROM queen.log_partitions AS p WHERE p.queue_id = v_queue;
+        SELECT CASE WHEN w.at > clock_timestamp() THEN w.at + INTERVAL '2 seconds' ELSE clock_timestamp() END INTO r_cutoff
+        FROM (SELECT max(queen.log_written_at_v1(p.last_write_at, p.written_at)) FROM queen.log_partitions AS p
+              WHERE p.queue_id = v_queue AND p.last_write_at >= now() - queen.log_write_lag_v1()) AS w (at);
     END IF;
     IF p_partition IS NULL THEN
         SELECT array_agg(l.id ORDER BY l.name), array_agg(l.name ORDER BY l.name) INTO v_pids, v_names

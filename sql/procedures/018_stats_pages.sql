@@ -69,7 +69,7 @@ BEGIN
                    'name', p.name,
                    'queue', q.name,
                    'createdAt', queen.iso_ms_v1(p.created_at),
-                   'lastWriteAt', queen.iso_ms_v1(p.last_write_at),
+                   'lastWriteAt', queen.iso_ms_v1(queen.log_written_at_v1(p.last_write_at, p.written_at)),
                    'firstOffset', p.log_start,
                    'lastOffset', p.last_offset,
                    'messages', f.r_total,

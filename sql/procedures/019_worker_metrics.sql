@@ -426,6 +426,11 @@ BEGIN
     GET DIAGNOSTICS v_rows = ROW_COUNT;
     v_total := v_total + v_rows;
 
+    -- Maintainers of every generation call this function, so the record of recent pushes is purged here.
+    DELETE FROM queen.log_writes AS w WHERE w.ctid = ANY (ARRAY(SELECT x.r_row FROM queen.log_writes_expired_v1() AS x LIMIT p_max_rows));
+    GET DIAGNOSTICS v_rows = ROW_COUNT;
+    v_total := v_total + v_rows;
+
     DELETE FROM queen.retention_history AS h
     WHERE h.ctid = ANY (ARRAY(
         SELECT x.ctid FROM queen.retention_history AS x WHERE x.executed_at < p_cutoff
@@ -462,6 +467,7 @@ AS $$
     SELECT (SELECT count(*) FROM queen.worker_metrics AS w WHERE w.captured_at < p_cutoff)
          + (SELECT count(*) FROM queen.queue_lag_metrics AS m WHERE m.bucket_time < p_cutoff)
          + (SELECT count(*) FROM queen.queue_parked_replica AS r WHERE r.bucket_time < p_cutoff)
+         + (SELECT count(*) FROM queen.log_writes_expired_v1())
          + (SELECT count(*) FROM queen.retention_history AS h WHERE h.executed_at < p_cutoff)
          + (SELECT count(*) FROM queen.system_metrics AS s WHERE s.captured_at < p_cutoff)
 $$;

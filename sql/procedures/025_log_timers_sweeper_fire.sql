@@ -16,7 +16,7 @@
 -- within each segment. A segment is stale if the caller no longer holds one of its timers. It then
 -- writes and provisions nothing, and its other timers can be claimed again at once.
 --
--- log_push_lanes_v1 locks the partitions and assigns the offsets. Its dedup probe is skipped,
+-- log_push_multi_v2 locks the partitions and assigns the offsets. Its dedup probe is skipped,
 -- because deleting the row is what makes a timer fire once.
 CREATE OR REPLACE FUNCTION queen.log_timers_fire_v1(
     p_tenants    UUID[],

@@ -21,6 +21,7 @@ AS $$
         ('queen.message_trace_names', 'INSERT'),
         ('queen.log_segments', 'INSERT DELETE'),
         ('queen.log_txns', 'INSERT DELETE'),
+        ('queen.log_writes', 'INSERT DELETE'),
         ('queen.system_state', 'INSERT UPDATE'),
         ('queen.worker_metrics_summary', 'INSERT UPDATE'),
         ('queen.kv_usage', 'INSERT UPDATE'),

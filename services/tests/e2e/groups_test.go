@@ -377,6 +377,7 @@ func TestSeekBackDeliversAgain(t *testing.T) {
 		SELECT id, 'g', now() + interval '10 minutes', now() + interval '10 minutes' FROM queen.queues WHERE name = $1
 		ON CONFLICT (queue_id, consumer_group) DO UPDATE SET last_empty_scan_at = excluded.last_empty_scan_at, updated_at = excluded.updated_at`, q)
 	b.DB.Exec(t, `UPDATE queen.log_partitions SET last_write_at = now() - interval '1 hour' WHERE queue_id = (SELECT id FROM queen.queues WHERE name = $1)`, q)
+	b.DB.Exec(t, `DELETE FROM queen.log_writes WHERE (SELECT id FROM queen.queues WHERE name = $1) = ALL (queue_ids)`, q)
 	a := b.Post(t, seekPath("g", q), fmt.Sprintf(`{"timestamp":%q}`, time.Now().Add(-time.Hour).UTC().Format(time.RFC3339)))
 	require.Equal(t, http.StatusOK, a.Status, a)
 	require.NotContains(t, a.Object(t), "hotlistRepaired")

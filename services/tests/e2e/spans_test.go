@@ -67,7 +67,7 @@ func TestTraces(t *testing.T) {
 		trace := push(t, 1, q)
 		request := c.Await(t, "the request", named(trace, "POST /api/v1/push"))
 		flush := c.Await(t, "the flush", named(trace, "push flush"))
-		c.Await(t, "the call", called(flush, "log_push_multi_v1"))
+		c.Await(t, "the call", called(flush, "log_push_multi_v2"))
 		require.Equal(t, "queen-broker", request.Service)
 		require.Equal(t, "00f067aa0ba902b7", request.Parent)
 		require.Equal(t, request.ID, flush.Parent)

@@ -29,7 +29,7 @@ func TestSpoolStoresOnceWhateverTheConnectionDoes(t *testing.T) {
 			return harness.Item{Queue: q, Partition: "lost", TransactionID: "same", Payload: payload}
 		}
 		b.PushQueued(t, same(0))
-		s.Proxy.DropResponse("log_push_multi_v1")
+		s.Proxy.DropResponse("log_push_multi_v2")
 		require.Equal(t, "buffered", b.Push(t, same(1), harness.Item{Queue: q, Partition: "lost", Payload: 2})[0].Status)
 		awaitDrained(t, c, dir)
 		require.Equal(t, numbers(0, 3), payloadsOf(t, b, q, "lost"))
@@ -40,7 +40,7 @@ func TestSpoolStoresOnceWhateverTheConnectionDoes(t *testing.T) {
 			return harness.Item{Queue: q, Partition: "late", TransactionID: "same", Payload: payload}
 		}
 		b.PushQueued(t, same(0))
-		held := s.Proxy.HoldStatement("log_push_multi_v1")
+		held := s.Proxy.HoldStatement("log_push_multi_v2")
 		done := make(chan []harness.PushResult)
 		go func() {
 			results, _ := b.TryPush(t.Context(), same(1))

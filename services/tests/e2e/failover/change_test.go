@@ -44,7 +44,8 @@ func TestCachesFollowAFailoverThatTakesCommitsBack(t *testing.T) {
 	}
 	s.PushQueued(t, orderItem("kept"))
 	s.PushEach(t, "mails", "p", 1)
-	pair.DB.Exec(t, `UPDATE queen.log_partitions SET last_write_at = last_write_at - INTERVAL '30 seconds'`) // too old for the polls
+	pair.DB.Exec(t, `UPDATE queen.log_partitions SET last_write_at = last_write_at - INTERVAL '2 minutes'`) // too old for the polls
+	pair.DB.Exec(t, `DELETE FROM queen.log_writes`)
 	pair.Second.CatchUp(t)
 	pair.Second.Stop(t)
 

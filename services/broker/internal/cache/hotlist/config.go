@@ -34,9 +34,8 @@ const (
 	RescanTick = 2 * time.Second
 	// WatchTick is the interval of the watch query.
 	WatchTick = time.Second
-	// WatchSpan is how far back the watch query reads: one tick, one second by which last_write_at
-	// may lag, and one second of margin.
-	WatchSpan = 3 * time.Second
+	// WatchSpan is how far back the watch query reads: one tick, and one second for a write to commit.
+	WatchSpan = 2 * time.Second
 	// LeaseParkMax is the longest time for which a leased partition is parked.
 	LeaseParkMax = time.Second
 	// LockPark is how long a partition is parked after its row was found locked. A random time of

@@ -1,0 +1,143 @@
+-- The forms of log_push_multi_v2 that return JSON. Procedures that pass the result on call them, and so do
+-- released services.
+--
+-- Locks: those listed in 003_log_push.sql.
+-- Re-applying is safe: CREATE OR REPLACE, and each DROP shares a transaction with its CREATE.
+
+-- These functions call each other by their new signatures, so they are replaced in one transaction.
+BEGIN;
+
+-- Stores one segment in each of the given partitions, which must be distinct, and returns a result for
+-- each: 'queued', 'duplicate' or 'busy'. A non-NULL entry of p_windows overrides the queue's dedup window.
+-- p_verified counts only for the partition id in p_mark_pids and the window in p_mark_windows.
+DROP FUNCTION IF EXISTS queen.log_push_lanes_v1(UUID[], INT[], BYTEA[], BIGINT[], BYTEA[], INT[], UUID[], INT[]);
+CREATE OR REPLACE FUNCTION queen.log_push_lanes_v1(
+    p_pids          UUID[],
+    p_msg_counts    INT[],
+    p_hashes        BYTEA[],
+    p_verified      BIGINT[],
+    p_blobs         BYTEA[],
+    p_windows       INT[],
+    p_mark_pids     UUID[],
+    p_mark_windows  INT[],
+    p_suspect_ords  INT[] DEFAULT NULL,
+    p_suspect_bases BIGINT[] DEFAULT NULL,
+    p_wait_ms       INT DEFAULT NULL,
+    p_queues        TEXT[] DEFAULT NULL,
+    p_partitions    TEXT[] DEFAULT NULL,
+    p_tenants       UUID[] DEFAULT NULL
+)
+RETURNS JSONB
+LANGUAGE plpgsql
+AS $$
+DECLARE
+    v_windows INT[];
+    v_results TEXT[];
+    r         RECORD;
+BEGIN
+    FOR i IN 1..cardinality(p_pids) LOOP
+        v_windows[i] := CASE WHEN p_mark_pids[i] = p_pids[i] THEN p_mark_windows[i] END;
+    END LOOP;
+    r := queen.log_push_multi_v2(p_queues, p_partitions, p_msg_counts, p_hashes, p_verified, p_blobs, p_tenants, p_pids, v_windows,
+        p_suspect_ords, p_suspect_bases, p_wait_ms, p_windows);
+    FOR i IN 1..cardinality(p_pids) LOOP
+        v_results[i] := CASE WHEN r.r_bases[i] IS NULL THEN COALESCE(r.r_duplicates[i], concat('{"status":"busy","partitionId":"', p_pids[i], '"}'))
+            ELSE concat('{"status":"queued","partitionId":"', p_pids[i], '","baseOffset":', r.r_bases[i],
+                        ',"createdAt":"', queen.iso_us_v1(r.r_times[i]), '"}') END;
+    END LOOP;
+    RETURN '[' || array_to_string(v_results, ',') || ']';
+END
+$$;
+
+-- Pushes a bundle of segments in one transaction and returns the results in input order. A
+-- 'duplicate' or 'busy' result affects only its own segment; an exception aborts the whole bundle. The
+-- parameters are those of log_push_multi_v2.
+--
+-- A partition may occur more than once. Its segments then get offsets in input order, and later
+-- ones are probed against earlier ones unless p_verified is -2. Such a bundle always waits for its
+-- locks.
+DROP FUNCTION IF EXISTS queen.log_push_multi_v1(TEXT[], TEXT[], INT[], BYTEA[], BIGINT[], BYTEA[], UUID[], UUID[], INT[]);
+CREATE OR REPLACE FUNCTION queen.log_push_multi_v1(
+    p_queues        TEXT[],
+    p_partitions    TEXT[],
+    p_msg_counts    INT[],
+    p_hashes        BYTEA[],
+    p_verified      BIGINT[],
+    p_blobs         BYTEA[],
+    p_tenants       UUID[] DEFAULT NULL,
+    p_pids          UUID[] DEFAULT NULL,
+    p_windows       INT[] DEFAULT NULL,
+    p_suspect_segs  INT[] DEFAULT NULL,
+    p_suspect_bases BIGINT[] DEFAULT NULL,
+    p_wait_ms       INT DEFAULT NULL
+)
+RETURNS JSONB
+LANGUAGE plpgsql
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+AS $$
+DECLARE
+    v_n       INT := COALESCE(cardinality(p_queues), 0);
+    v_tenants UUID[] := p_tenants;
+    v_pids    UUID[];
+    v_at      INT[];
+    v_part    JSONB;
+    v_out     JSONB[];
+BEGIN
+    IF ROW (v_n, v_n, v_n, v_n, v_n) IS DISTINCT FROM ROW (
+        COALESCE(cardinality(p_partitions), 0), COALESCE(cardinality(p_msg_counts), 0),
+        COALESCE(cardinality(p_hashes), 0), COALESCE(cardinality(p_verified), 0), COALESCE(cardinality(p_blobs), 0))
+       OR cardinality(p_pids) <> v_n OR cardinality(p_windows) <> v_n
+       OR cardinality(p_suspect_segs) IS DISTINCT FROM cardinality(p_suspect_bases) THEN
+        RAISE EXCEPTION 'QMULTI misaligned arrays' USING ERRCODE = 'invalid_parameter_value';
+    END IF;
+    IF cardinality(p_tenants) <> v_n THEN
+        RAISE EXCEPTION 'QMULTI misaligned tenants' USING ERRCODE = 'invalid_parameter_value';
+    END IF;
+    IF v_n = 0 THEN
+        RETURN '[]';
+    END IF;
+    IF v_tenants IS NULL THEN
+        v_tenants := array_fill('00000000-0000-0000-0000-000000000001'::UUID, ARRAY[v_n]);
+    END IF;
+
+    v_pids := COALESCE(p_pids, array_fill(NULL::UUID, ARRAY[v_n]));
+    IF array_position(v_pids, NULL) IS NOT NULL THEN
+        v_pids := queen.log_resolve_partitions_v1(v_tenants, p_queues, p_partitions, NULL);
+    END IF;
+    IF v_n = 1 OR v_n = (SELECT count(DISTINCT u.pid) FROM unnest(v_pids) AS u (pid)) THEN
+        RETURN queen.log_push_lanes_v1(v_pids, p_msg_counts, p_hashes, p_verified, p_blobs, NULL, p_pids, p_windows,
+            p_suspect_segs, p_suspect_bases, p_wait_ms, p_queues, p_partitions, v_tenants);
+    END IF;
+
+    -- Repeated partitions are written in rounds. The first round contains every partition once, so
+    -- it takes all the locks in order. Suspect rows are addressed by position, which rounds change,
+    -- so p_verified is ignored if there are any.
+    v_pids := queen.log_resolve_partitions_v1(v_tenants, p_queues, p_partitions, NULL);
+    PERFORM queen.log_hold_queues_v1(v_pids);
+    v_out := array_fill(NULL::JSONB, ARRAY[v_n]);
+    FOR v_at IN
+        SELECT array_agg(k.ord ORDER BY k.ord)
+        FROM (
+            SELECT u.ord::INT AS ord, row_number() OVER (PARTITION BY u.pid ORDER BY u.ord) AS round
+            FROM unnest(v_pids) WITH ORDINALITY AS u (pid, ord)
+        ) AS k
+        GROUP BY k.round
+        ORDER BY k.round
+    LOOP
+        SELECT queen.log_push_lanes_v1(array_agg(v_pids[a] ORDER BY a), array_agg(p_msg_counts[a] ORDER BY a),
+                   array_agg(p_hashes[a] ORDER BY a), array_agg(p_verified[a] ORDER BY a),
+                   array_agg(p_blobs[a] ORDER BY a), NULL,
+                   array_agg(CASE WHEN p_suspect_segs IS NULL THEN p_pids[a] END ORDER BY a),
+                   array_agg(p_windows[a] ORDER BY a))
+        INTO v_part
+        FROM unnest(v_at) AS a;
+        FOR v_i IN 1..cardinality(v_at) LOOP
+            v_out[v_at[v_i]] := v_part -> (v_i - 1);
+        END LOOP;
+    END LOOP;
+    RETURN to_jsonb(v_out);
+END
+$$;
+
+COMMIT;
