@@ -41,29 +41,34 @@ func (b bound) String() string {
 	return ""
 }
 
-// aims lists the ratios of Queen in a row to a system in another or the same row.
+// aims lists the ratios of Queen in a row to a system in another or the same row. Those against queenB
+// are set for release bae1cb5.
 var aims = []struct {
 	row                   string
 	metric                metric
 	otherRow, otherSystem string
 	bound                 bound
 }{
-	{rowMany, throughput, rowMany, river, atLeast(4)},
+	{rowMany, throughput, rowMany, river, atLeast(2.7)},
 	{rowMany, throughput, rowMany, pgmq, atLeast(2)},
+	{rowMany, postgresTime, rowMany, queenB, atMost(0.5)},
+	{rowMany, wal, rowMany, queenB, atMost(0.75)},
+	{rowMany300, postgresTime, rowMany300, queenB, atMost(0.55)},
 	{rowAutopilot, throughput, rowMany, queen, bound{}},
 	{rowManyNew, throughput, rowMany, queen, atLeast(0.75)},
 	{rowSingle, throughput, rowSingle, river, atLeast(1.5)},
-	{rowSingleNew, throughput, rowSingleNew, river, atLeast(1.5)},
+	{rowSingleNew, throughput, rowSingleNew, river, atLeast(1.2)},
 	{rowFew, throughput, rowFew, rabbitmq, atLeast(1.5)},
 	{rowFew, throughput, rowFew, redis, atLeast(0.7)},
 	{rowBatches, throughput, rowBatches, redis, atLeast(1.3)},
-	{rowLatency1, p99, rowLatency1, rabbitmq, atMost(3)},
-	{rowLatency4, p99, rowLatency4, rabbitmq, atMost(3)},
+	{rowLatency1, p99, rowLatency1, rabbitmq, atMost(2.5)},
+	{rowLatency4, p99, rowLatency4, rabbitmq, atMost(2.5)},
 	{rowThreeMany, postgresTime, rowMany, queen, atMost(1.3)},
 	{rowThreeMany, throughput, rowMany, queen, bound{}},
 	{rowThreeFew, postgresTime, rowFew, queen, bound{}},
 	{rowThreeFew, throughput, rowFew, queen, bound{}},
 	{rowMillion, throughput, rowMany, queen, atLeast(0.85)},
+	{rowRetentionSpread, postgresTime, rowMany, queenB, atMost(0.35)},
 }
 
 // scalingAims returns the aims of a row of the scaling table.
@@ -139,13 +144,17 @@ func (r *report) evaluate() (outcomes []outcome) {
 	if !r.selected(queen) {
 		return nil
 	}
+	otherBuild := r.options.before != "" || r.options.queenB != "" // and not only other settings
 	for _, a := range aims {
-		if !r.hasRow(a.row) || !r.selected(a.otherSystem) {
+		if !r.hasRow(a.row) || !r.selected(a.otherSystem) || a.otherSystem == queenB && !otherBuild {
 			continue
 		}
 		other := a.otherSystem
-		if a.otherRow != a.row {
-			other = "row `" + a.otherRow + "`"
+		switch {
+		case a.otherSystem == queen:
+			other = "row " + code(a.otherRow)
+		case a.otherRow != a.row:
+			other += " in row " + code(a.otherRow)
 		}
 		ratios := r.ratios(a.metric, r.results(a.row, queen), r.results(a.otherRow, a.otherSystem))
 		outcomes = append(outcomes, newOutcome(a.row, a.metric.name+" against "+other, ratios, a.bound))

@@ -196,12 +196,39 @@ func TestReportHasMediansAndAims(t *testing.T) {
 	for _, line := range []string{
 		"partitions | queen | 4,000 (3,000–9,000) | 12.3 (12.3–12.3) | 120 (120–120) | 200 (200–200) | 700 (700–700) |",
 		"| `many` | 2.00 (1.50–4.50) | 1.00 (1.00–1.00) | 0.60 (0.60–0.60) | 0.50 (0.50–0.50) | 0.70 (0.70–0.70) |",
-		"| `many` | throughput against river | 2.00 (1.50–4.50) | at least 4 | MISS |",
+		"| `many` | throughput against river | 2.00 (1.50–4.50) | at least 2.7 | MISS |",
 		"| `single` | throughput against river | 2.00 (1.50–4.50) | at least 1.5 | OK |",
 		"| `million` | throughput against row `many` | 1.00 (1.00–1.00) | at least 0.85 | OK |",
 	} {
 		require.Contains(t, out, line+"\n")
 	}
+}
+
+func TestAimsAgainstAReleaseNeedAnotherBuild(t *testing.T) {
+	t.Parallel()
+	const rows = "-only many,many300,retention-spread -systems queen -rounds 1 "
+	result := func(s step) *workload.Result {
+		switch {
+		case s.System == queenB:
+			return &workload.Result{Rate: 1, Postgres: map[string]float64{rowMany: 200, rowMany300: 100}[s.Row], WAL: 1000}
+		case s.Row == rowRetentionSpread:
+			return &workload.Result{Rate: 1, Postgres: 60}
+		}
+		return &workload.Result{Rate: 1, Postgres: 90, WAL: 800}
+	}
+	for _, build := range []string{"-before HEAD", "-b-queen ."} {
+		_, out := printed(parse(t, rows+build), result)
+		for _, line := range []string{
+			"| `many` | PostgreSQL time per message against queen-b | 0.45 | at most 0.5 | OK |",
+			"| `many` | WAL per message against queen-b | 0.80 | at most 0.75 | MISS |",
+			"| `many300` | PostgreSQL time per message against queen-b | 0.90 | at most 0.55 | MISS |",
+			"| `retention-spread` | PostgreSQL time per message against queen-b in row `many` | 0.30 | at most 0.35 | OK |",
+		} {
+			require.Contains(t, out, line+"\n")
+		}
+	}
+	_, out := printed(parse(t, rows+"-b-env A=1"), result)
+	require.NotContains(t, out, "against queen-b")
 }
 
 func TestReportNamesFailures(t *testing.T) {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/queenmq/queen/services/tests/compare/internal/workload"
@@ -24,6 +25,7 @@ const (
 	rowBatches   = "batches"
 	rowFew       = "few"
 	rowMany      = "many"
+	rowMany300   = "many300"
 	rowAutopilot = "autopilot"
 	rowManyNew   = "many-new"
 	rowSingle    = "single"
@@ -35,6 +37,8 @@ const (
 	rowMillion   = "million"
 	rowLong      = "long"
 	rowCustom    = "custom"
+
+	rowRetentionSpread = "retention-spread"
 )
 
 // idleTimeFactor lengthens the row with idle partitions. Their cost is that of the rescans and the
@@ -98,6 +102,17 @@ var fewLoad = load{
 	Partitions: 8, Batch: 1, Producers: 32, Consumers: 8, PopBatch: 100, Backlog: 2000, Brokers: 1, PopPartitions: 1,
 }
 
+// lowRate is a rate at which few requests share a database call, in messages per second.
+const lowRate = 300
+
+// atLowRate returns the load of r as an open loop of independent producers.
+func atLowRate(r row) row {
+	// At one push a second, a producer waits for its own previous push too rarely to affect p99.
+	r.load.Rate, r.load.Producers, r.load.Random = lowRate, lowRate, true
+	what := fmt.Sprintf("%s at %d messages a second from independent producers", r.name, lowRate)
+	return newRow(fmt.Sprint(r.name, lowRate), what, r.load)
+}
+
 // queueRows returns the comparison with other queues.
 func queueRows(divisor int) []row {
 	manyLoad := vary(fewLoad, func(l *load) { l.Partitions, l.PopPartitions, l.Old = 10_000/divisor, 100, true })
@@ -105,12 +120,14 @@ func queueRows(divisor int) []row {
 	// The ordered peers need a queue or a subject per partition, each with a fixed consumer. They
 	// run only the rows with few partitions.
 	all, unordered, latency := []string{river, pgmq, redis, rabbitmq, nats}, []string{river, pgmq}, []string{pgmq, rabbitmq}
+	many := newRow(rowMany, "10,000 old partitions, pops of up to 100 partitions", manyLoad, unordered...)
 	return []row{
 		newRow(rowBatches, "batches of 100, 64 partitions", vary(fewLoad, func(l *load) {
 			l.Partitions, l.Batch, l.Producers, l.PopBatch, l.PopPartitions, l.Backlog = 64, 100, 16, 1000, 8, 20_000
 		}), all...),
 		newRow(rowFew, "8 partitions", fewLoad, all...),
-		newRow(rowMany, "10,000 old partitions, pops of up to 100 partitions", manyLoad, unordered...),
+		many,
+		atLowRate(many),
 		newRow(rowAutopilot, "10,000 old partitions, pops with autopilot", vary(manyLoad, func(l *load) { l.Autopilot = true }), unordered...),
 		newRow(rowManyNew, "100,000 partitions, mostly new, pops of up to 100 partitions",
 			vary(manyLoad, func(l *load) { l.Partitions, l.Old = 100_000/divisor, false }), unordered...),

@@ -115,8 +115,8 @@ func sendRows(divisor int) []row {
 func retentionRows(divisor int) []row {
 	spread := vary(pushLoad, func(l *load) { l.Spread, l.Partitions = true, 10_000/divisor })
 	return []row{
-		newRow("retention", "deleting 2 million messages in segments of 100, 64 partitions", with(pushLoad, system.Expired, 2_000_000/divisor)),
-		newRow("retention-spread", "deleting one message from each of 10,000 partitions", with(spread, system.Expired, spread.Partitions)),
+		newRow("retention", "deleting 2 million messages in segments of 100 and their sidecar rows, 64 partitions", with(pushLoad, system.Expired, 2_000_000/divisor)),
+		newRow(rowRetentionSpread, "deleting one message and its sidecar row from each of 10,000 partitions", with(spread, system.Expired, spread.Partitions)),
 	}
 }
 

@@ -13,7 +13,6 @@ const (
 	byConnection = "connection"
 	byRequest    = "request"
 
-	lowRate    = 300 // messages per second
 	manyQueues = "queues24"
 )
 
@@ -42,10 +41,7 @@ func scalingLoads(divisor int) []row {
 	}
 	loads := []row{named[rowMany], named[rowFew], named[rowSingle]}
 	for _, r := range slices.Clone(loads) {
-		// At one push a second, a producer waits for its own previous push too rarely to affect p99.
-		r.load.Rate, r.load.Producers, r.load.Random = lowRate, lowRate, true
-		what := fmt.Sprintf("%s at %d messages a second from independent producers", r.name, lowRate)
-		loads = append(loads, newRow(fmt.Sprint(r.name, lowRate), what, r.load))
+		loads = append(loads, atLowRate(r))
 	}
 	queues := vary(named[rowMany].load, func(l *load) { l.Queues, l.Consumers = 24, 3*24 })
 	return append(loads, newRow(manyQueues, "many over 24 queues with 3 consumers each", queues), named[rowBatches])

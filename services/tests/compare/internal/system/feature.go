@@ -75,7 +75,7 @@ var features = map[string]feature{
 	Send:           {start: startApplication(sendOne), noSweeper: true},
 	SendAndDeliver: {start: startApplication(sendOne), mesh: true},
 	SentBacklog:    {start: startSweeperJob(sendAll, "queen.log_staged"), mesh: true},
-	Expired:        {start: startExpired},
+	Expired:        {start: startExpired, options: `,"dedupWindowSeconds":86400`},
 	Timers:         {start: startTimers, env: noKeyLimits, mesh: true},
 	DueTimers:      {start: startSweeperJob(insertTimers, "queen.log_timers"), mesh: true},
 	DueSchedules:   {start: startSweeperJob(insertSchedules, "queen.log_schedules")},

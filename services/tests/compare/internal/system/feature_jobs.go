@@ -17,8 +17,13 @@ type job struct {
 }
 
 const (
-	countStored  = `SELECT COALESCE(sum(last_offset + 1), 0)::bigint FROM queen.log_partitions`
-	countDeleted = `SELECT sum(log_start)::bigint FROM queen.log_partitions`
+	countStored = `SELECT COALESCE(sum(last_offset + 1), 0)::bigint FROM queen.log_partitions`
+	// The segment and the sidecar row each count half, so that whichever goes first starts the measurement.
+	countDeleted = `SELECT sum(log_start + txns_start)::bigint / 2 FROM queen.log_partitions`
+
+	// Sidecar rows stay for at least 15 minutes, whatever the options say.
+	ageSidecars = `UPDATE queen.log_txns SET created_at = created_at - interval '2 hours';
+		UPDATE queen.log_partitions SET oldest_txn_at = oldest_txn_at - interval '2 hours'`
 )
 
 func (j *job) Start(ctx context.Context) (err error) {
@@ -44,15 +49,19 @@ func startDrain(ctx context.Context, q *queenClient) (workload.Queue, error) {
 	return &job{queenClient: q, count: countStored, start: func(ctx context.Context) error { return q.setMaintenance(ctx, false) }}, nil
 }
 
-// startExpired pushes Load.Stored messages, and turns retention on once all of them are old enough.
+// startExpired pushes Load.Stored messages. Once all of them are old enough, it turns retention on and
+// shortens the dedup window, so that their segments and sidecar rows fall due together.
 func startExpired(ctx context.Context, q *queenClient) (workload.Queue, error) {
 	if err := q.fill(ctx, q.load.Stored); err != nil {
 		return nil, err
 	}
+	if _, err := q.db.Exec(ctx, ageSidecars); err != nil {
+		return nil, fmt.Errorf("back-date the sidecar rows: %w", err)
+	}
 	time.Sleep(time.Second)
 	return &job{queenClient: q, count: countDeleted, start: func(ctx context.Context) error {
-		return q.configure(ctx, `,"retentionEnabled":true,"retentionSeconds":1`)
-	}}, nil
+		return q.configure(ctx, `,"retentionEnabled":true,"retentionSeconds":1,"dedupWindowSeconds":3600`)
+	}}, q.vacuum(ctx)
 }
 
 const (
