@@ -111,11 +111,10 @@ var longAims = []struct {
 }{
 	{"throughput", func(p workload.Period) float64 { return p.Rate }, atLeast(0.9)},
 	{"database size", func(p workload.Period) float64 { return float64(p.Database) }, atMost(flat)},
-	{"database size without sidecars", func(p workload.Period) float64 { return float64(p.Database - p.Sidecars) }, atMost(flat)},
 	{"memory of the services", func(p workload.Period) float64 { return float64(p.ServiceMemory) }, atMost(flat)},
 }
 
-// outcome is one aim with its ratio in each round, or its difference for an added latency.
+// outcome is one aim with its ratio in each round, or its time for an added latency or a delay.
 type outcome struct {
 	Row    string    `json:"row"`
 	What   string    `json:"what"`
@@ -171,9 +170,23 @@ func (r *report) evaluate() (outcomes []outcome) {
 			outcomes = append(outcomes, newOutcome(row.name, m.name+" against row "+code(row.baseline), ratios, bound{}))
 		}
 	}
-	if !r.hasRow(rowLong) {
-		return outcomes
+	if r.hasRow(rowLong) {
+		outcomes = append(outcomes, r.longOutcomes()...)
 	}
+	return outcomes
+}
+
+// longOutcomes returns the aims of the long run.
+func (r *report) longOutcomes() (outcomes []outcome) {
+	var behind []float64
+	for _, result := range r.results(rowLong, queen) {
+		var most float64
+		for _, p := range result.Periods {
+			most = max(most, p.RetentionBehind, p.PurgeBehind)
+		}
+		behind = append(behind, most)
+	}
+	outcomes = append(outcomes, newOutcome(rowLong, "most seconds that retention or the sidecar purge is behind", behind, atMost(60)))
 	for _, a := range longAims {
 		var ratios []float64
 		for _, result := range r.results(rowLong, queen) {

@@ -34,6 +34,7 @@ func TestInvalidFlagsAreNamed(t *testing.T) {
 		"-rounds 0":                 "-rounds",
 		"-warmup -1s":               "-warmup",
 		"-duration 0":               "-duration",
+		"-steady-duration 0":        "-steady-duration",
 		"-long-duration 0":          "-long-duration",
 		"-divide-partitions 0":      "from 1 to 100",
 		"-divide-partitions 101":    "from 1 to 100",
@@ -68,8 +69,8 @@ func planned(o options) string {
 func TestPlan(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, "batches/river few/river", planned(parse(t, "-systems river -rounds 1")), "rows share River's measurement")
-	require.Equal(t, "many/queen many/queen-b long/queen long/queen-b many/queen-b many/queen",
-		planned(parse(t, "-systems queen -b-env A=1 -only long,many -rounds 2")))
+	require.Equal(t, "many/queen many/queen-b many/queen-b many/queen long/queen-b long/queen",
+		planned(parse(t, "-systems queen -b-env A=1 -only long -rounds 2")))
 	require.NotContains(t, planned(parse(t, "")), rowLong)
 	require.Equal(t, "few/queen few/queen-b", planned(parse(t, "-systems queen -before HEAD -only few -rounds 1")))
 	require.Equal(t, "kv/queen kv-batches/queen", planned(parse(t, "-table kv -rounds 1")))
@@ -154,15 +155,17 @@ func TestEveryRowRuns(t *testing.T) {
 	require.NoError(t, system.BuildQueen(t.Context(), ".", dir))
 	sys, err := system.Queen(dir, "", nil, t.Logf)
 	require.NoError(t, err)
-	o := parse(t, "-list -systems queen -rounds 1 -warmup 0 -long-duration 3s -divide-partitions 100 -groups 2")
+	o := parse(t, "-list -systems queen -rounds 1 -warmup 0 -steady-duration 3s -long-duration 3s -divide-partitions 100 -groups 2")
 	// The generated rows differ in little, and all of them would take minutes.
 	sample := []string{"few300-5-request", "queues24-3-connection"}
 	o.rows = slices.DeleteFunc(o.rows, func(r row) bool { return r.table == tableScaling && !slices.Contains(sample, r.name) })
 	o.rows = append(o.rows, parse(t, "-only custom -brokers 2 -queues 2 -groups 2 -batch 1 -auto-ack -no-ids").rows[1])
+	r := newReport(o)
 	for _, s := range o.plan() {
 		t.Run(s.Row, func(t *testing.T) {
-			o.duration = 3 * (time.Second + s.Load.Delay)
-			m := measure(t.Context(), o, sys, s)
+			r.options.duration = 3 * (time.Second + s.Load.Delay)
+			m := r.measure(t.Context(), sys, s)
+			r.Measurements = append(r.Measurements, m)
 			require.Empty(t, m.Error)
 			require.Empty(t, m.Result.FirstFailure)
 		})
@@ -173,7 +176,7 @@ func TestEveryRowRuns(t *testing.T) {
 func printed(o options, result func(step) *workload.Result) (*report, string) {
 	r := newReport(o)
 	for _, s := range o.plan() {
-		m := measurement{step: s, Version: "1.0", Result: result(s)}
+		m := measurement{step: s, Offered: 100, Version: "1.0", Result: result(s)}
 		if m.Result == nil {
 			m.Error = "messages lost: 1\nthe log"
 		}
@@ -248,18 +251,32 @@ func TestReportNamesFailures(t *testing.T) {
 
 func TestLongRunComparesItsLastPeriodWithItsFirst(t *testing.T) {
 	t.Parallel()
-	_, out := printed(parse(t, "-only long"), func(step) *workload.Result {
+	_, out := printed(parse(t, "-only long -systems queen"), func(step) *workload.Result {
 		result := &workload.Result{Rate: 1}
 		for i := range int64(workload.Periods) {
+			upkeep := probe.Upkeep{RetentionBehind: float64(70 - 10*i), PurgeBehind: 3, SegmentVacuums: 2 * i, SidecarVacuums: i}
 			size := probe.Size{Database: (10 + i) << 20, Sidecars: i << 20, ServiceMemory: 1 << 20}
-			result.Periods = append(result.Periods, workload.Period{Rate: float64(100 - i), Size: size})
+			result.Periods = append(result.Periods, workload.Period{End: time.Duration(i+1) * time.Minute, Rate: float64(100 - i), Size: size, Upkeep: upkeep})
 		}
 		return result
 	})
-	require.Contains(t, out, "| 30m0s | queen | 95.0 | 15.0 | 5.00 | 1.00 |")
+	require.Contains(t, out, "| `long` | queen | 6m0s | 95.0 of 100 | 20.0 | 3.00 | 10 / 5 | 15.0 | 5.00 | 1.00 |")
 	require.Contains(t, out, "throughput, last period against first | 0.95 | at least 0.9 | OK |")
 	require.Contains(t, out, "database size, last period against first | 1.50 | at most 1.1 | MISS |")
-	require.Contains(t, out, "without sidecars, last period against first | 1.00 | at most 1.1 | OK |")
+	require.Contains(t, out, "purge is behind | 70.0 | at most 60 | MISS |")
+}
+
+func TestLongRunTakesItsRateFromMany(t *testing.T) {
+	t.Parallel()
+	r, _ := printed(parse(t, "-only many -systems queen -b-env A=1"), func(s step) *workload.Result {
+		if s.System == queenB {
+			return nil
+		}
+		return &workload.Result{Rate: []float64{9000, 3000, 4000}[s.Round-1]}
+	})
+	require.Equal(t, 2800, r.longRate(queen))
+	m := r.measure(t.Context(), system.System{}, step{cell: cell{System: queenB}, Row: rowLong})
+	require.Contains(t, m.Error, "row many, which was not measured")
 }
 
 func TestUnavailablePeersAreNamed(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"math"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -69,7 +70,7 @@ func run(ctx context.Context, o options) error {
 	steps := slices.DeleteFunc(o.plan(), func(s step) bool { return r.Unavailable[s.System] != "" })
 	for i, s := range steps {
 		progress("%d/%d: round %d, %s, %s", i+1, len(steps), s.Round, s.Row, s.System)
-		m := measure(ctx, o, systems[s.System], s)
+		m := r.measure(ctx, systems[s.System], s)
 		if ctx.Err() != nil {
 			break
 		}
@@ -148,8 +149,28 @@ func provide(ctx context.Context, o options, r *report) (map[string]system.Syste
 	return systems, r.save(o.json)
 }
 
-func measure(ctx context.Context, o options, sys system.System, s step) measurement {
-	m := measurement{step: s, At: time.Now()}
+// longRate returns the rate of row long for a system, or 0 if it has no result for row many. The
+// divisor applies because the rate decides how many rows are stored.
+func (r *report) longRate(system string) int {
+	var rates []float64
+	for _, result := range r.results(rowMany, system) {
+		rates = append(rates, result.Rate)
+	}
+	if len(rates) == 0 {
+		return 0
+	}
+	return int(math.Ceil(longShare * median(rates) / float64(r.options.divisor)))
+}
+
+func (r *report) measure(ctx context.Context, sys system.System, s step) measurement {
+	o, m, window := r.options, measurement{step: s, At: time.Now()}, r.options.steady
+	if s.Row == rowLong {
+		if s.Load.Rate, window = r.longRate(s.System), o.long; s.Load.Rate == 0 {
+			m.Error = "its rate depends on row " + rowMany + ", which was not measured"
+			return m
+		}
+	}
+	m.Offered = s.Load.Rate
 	err := sys.Run(ctx, s.Load, func(in *system.Instance) error {
 		run := workload.Run{Load: s.Load, Queue: in.Queue, Servers: in.Servers, Ordered: sys.Ordered, Warmup: o.warmup, Duration: o.duration}
 		if s.Load.Feature == system.Ephemeral {
@@ -159,7 +180,9 @@ func measure(ctx context.Context, o options, sys system.System, s step) measurem
 			run.Ordered = false // without a lease, the response to a later pop can arrive first
 		}
 		if s.Load.Retention {
-			run.Duration = o.long
+			// The broker loads a partition's dedup window at its first pushes, which is not steady state.
+			run.Warmup += 2 * time.Duration(s.Load.Partitions) * time.Second / time.Duration(s.Load.Rate)
+			run.Duration = window
 		}
 		if s.Load.Idle > 0 {
 			run.Warmup, run.Duration = idleTimeFactor*o.warmup, idleTimeFactor*o.duration

@@ -20,8 +20,8 @@ type options struct {
 	systems []string
 	list    bool
 
-	rounds, divisor        int
-	warmup, duration, long time.Duration
+	rounds, divisor                int
+	warmup, duration, steady, long time.Duration
 
 	queen, queenB   string   // directories of binaries
 	broker, brokerB string   // binaries that replace the brokers in those directories
@@ -39,12 +39,14 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	flags.SetOutput(stderr)
 	only := flags.String("only", "", "comma-separated `rows` to run (default: those of the table, without "+rowLong+")")
 	table := flags.String("table", "", "the `set` of rows to run or list, of "+strings.Join(tableNames(), ", ")+" (default: run the first, list all)")
-	quick := flags.Bool("quick", false, "change the defaults to -warmup 500ms -duration 3s")
+	quick := flags.Bool("quick", false, "change the defaults to -warmup 500ms -duration 3s -steady-duration 1m")
 	systems := flags.String("systems", "", "comma-separated `systems` to run, of "+strings.Join(systemNames, ", ")+" (default: all)")
 	flags.BoolVar(&o.list, "list", false, "describe the rows and exit")
 	flags.IntVar(&o.rounds, "rounds", 3, "measurements of each row and system")
 	flags.DurationVar(&o.warmup, "warmup", 3*time.Second, "time under load before each measured window")
 	flags.DurationVar(&o.duration, "duration", 8*time.Second, "length of each measured window")
+	// Five minutes hold one checkpoint, and one vacuum of the sidecar.
+	flags.DurationVar(&o.steady, "steady-duration", 5*time.Minute, "length of the one window of row "+rowSteady)
 	flags.DurationVar(&o.long, "long-duration", 30*time.Minute, "length of the one window of row "+rowLong)
 	flags.IntVar(&o.divisor, "divide-partitions", 1, "divide counts of 10,000 and more partitions or stored items by this `number`, for a quick trial")
 	flags.StringVar(&o.queen, "queen", "", "`directory` with Queen's broker, maintainer and sweeper (default: build the working tree)")
@@ -68,6 +70,9 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	if *quick && !given["duration"] {
 		o.duration = 3 * time.Second
 	}
+	if *quick && !given["steady-duration"] {
+		o.steady = time.Minute
+	}
 	switch {
 	case flags.NArg() > 0:
 		return o, fmt.Errorf("unexpected argument %q: select rows with -only", flags.Arg(0))
@@ -79,8 +84,8 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 		return o, errors.New("-rounds must be at least 1")
 	case o.warmup < 0:
 		return o, errors.New("-warmup must not be negative")
-	case o.duration <= 0 || o.long <= 0:
-		return o, errors.New("-duration and -long-duration must be positive")
+	case o.duration <= 0 || o.steady <= 0 || o.long <= 0:
+		return o, errors.New("-duration, -steady-duration and -long-duration must be positive")
 	case o.divisor < 1 || o.divisor > maxDivisor:
 		return o, fmt.Errorf("-divide-partitions must be from 1 to %d", maxDivisor)
 	}
@@ -195,7 +200,8 @@ func (o options) plan() []step {
 	for round := 1; round <= o.rounds; round++ {
 		planned := map[cell]bool{}
 		for _, r := range o.rows {
-			if r.load.Retention && round > 1 {
+			// These rows take minutes, so they run once. In the last round, longRate has every result of many.
+			if r.load.Retention && round < o.rounds {
 				continue
 			}
 			systems := r.systems()

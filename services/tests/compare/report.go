@@ -32,6 +32,7 @@ type report struct {
 type measurement struct {
 	step
 	At      time.Time        `json:"at"`
+	Offered int              `json:"offered_per_second,omitempty"` // in an open loop
 	Version string           `json:"version,omitempty"`
 	Result  *workload.Result `json:"result,omitempty"`
 	Error   string           `json:"error,omitempty"`
@@ -144,15 +145,16 @@ func (r *report) printPeriods(w io.Writer) {
 		if m.Result == nil {
 			continue
 		}
-		for i, p := range m.Result.Periods {
-			end := (r.options.long * time.Duration(i+1) / workload.Periods).Round(time.Millisecond)
+		for _, p := range m.Result.Periods {
 			lines = append(lines, []string{
-				end.String(), m.System, number(p.Rate),
+				code(m.Row), m.System, p.End.Round(time.Millisecond).String(), number(p.Rate) + " of " + number(float64(m.Offered)),
+				number(p.RetentionBehind), number(p.PurgeBehind), fmt.Sprint(p.SegmentVacuums, " / ", p.SidecarVacuums),
 				mebibytes(p.Database), mebibytes(p.Sidecars), mebibytes(p.ServiceMemory), mebibytes(p.PostgresMemory),
 			})
 		}
 	}
-	printTable(w, lines, "Row "+code(rowLong)+", until", "System", "Messages per second",
+	printTable(w, lines, "Row", "System", "Until", "Messages per second",
+		"Retention behind, s", "Sidecar purge behind, s", "Vacuums so far, segments / sidecars",
 		"Database, MiB", "Of that sidecars, MiB", "Memory of the services, MiB", "Memory of PostgreSQL, MiB")
 }
 

@@ -35,6 +35,7 @@ const (
 	rowThreeFew  = "three-few"
 	rowThreeMany = "three-many"
 	rowMillion   = "million"
+	rowSteady    = "steady"
 	rowLong      = "long"
 	rowCustom    = "custom"
 
@@ -44,6 +45,14 @@ const (
 // idleTimeFactor lengthens the row with idle partitions. Their cost is that of the rescans and the
 // statistics, which run about once a minute, so a few seconds would see either all of it or none.
 const idleTimeFactor = 6
+
+const (
+	// steadyRate is the messages per second of row steady. Two cores sustain it, and its dedup window is
+	// written in seconds.
+	steadyRate = 1000
+	// longShare is the part of the highest throughput that row long offers.
+	longShare = 0.7
+)
 
 // row is one workload, with the peers that run it beside Queen.
 type row struct {
@@ -140,7 +149,10 @@ func queueRows(divisor int) []row {
 		newRow(rowThreeFew, "8 partitions, three brokers behind a balancer of single requests", vary(fewLoad, func(l *load) { l.Brokers = 3 })),
 		newRow(rowThreeMany, "10,000 old partitions, three brokers behind a balancer of single requests", vary(manyLoad, func(l *load) { l.Brokers = 3 })),
 		newRow(rowMillion, "a million old partitions, 10,000 of them active", vary(manyLoad, func(l *load) { l.Idle = 990_000 / divisor })),
-		newRow(rowLong, "10,000 old partitions with retention, in one long run", vary(manyLoad, func(l *load) { l.Retention = true })),
+		newRow(rowSteady, "many at 1,000 messages a second, with retention and a full dedup window",
+			vary(manyLoad, func(l *load) { l.Retention, l.Rate = true, steadyRate/divisor })),
+		// The rate is known only once many has run: see longRate.
+		newRow(rowLong, "steady at 70 % of the throughput of many, in one long run", vary(manyLoad, func(l *load) { l.Retention = true })).against(rowMany),
 	}
 }
 

@@ -23,7 +23,8 @@ type Servers struct {
 	Brokers  []int         // those of Others that are Queen's brokers
 }
 
-// Sample holds cumulative resource use. The time of a server includes that of its children.
+// Sample holds cumulative resource use. The time of a server includes that of its children,
+// also of those that have exited, such as autovacuum workers.
 type Sample struct {
 	Postgres, Others, Driver time.Duration   // processor time
 	WAL                      int64           // bytes
@@ -78,6 +79,28 @@ func (s Servers) Size(ctx context.Context) (Size, error) {
 		return size, fmt.Errorf("read the size of the database: %w", err)
 	}
 	return size, nil
+}
+
+// Upkeep holds the state of deletion and vacuum in Queen's database at one moment.
+type Upkeep struct {
+	// Seconds since the oldest segment and the oldest sidecar row fell due, or 0.
+	RetentionBehind float64 `json:"retention_behind_s"`
+	PurgeBehind     float64 `json:"purge_behind_s"`
+	// Runs of autovacuum that have finished since the server started.
+	SegmentVacuums int64 `json:"segment_vacuums"`
+	SidecarVacuums int64 `json:"sidecar_vacuums"`
+}
+
+// Upkeep reads the state for a single queue whose consumers keep up.
+func (s Servers) Upkeep(ctx context.Context) (u Upkeep, err error) {
+	const q = `SELECT greatest(0, max(extract(epoch FROM now() - p.oldest_live_at) - q.completed_retention_seconds))::float8,
+			greatest(0, max(extract(epoch FROM now() - p.oldest_txn_at) - q.dedup_window_seconds))::float8,
+			pg_stat_get_autovacuum_count('queen.log_segments'::regclass), pg_stat_get_autovacuum_count('queen.log_txns'::regclass)
+		FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id`
+	if err := s.Database.QueryRow(ctx, q).Scan(&u.RetentionBehind, &u.PurgeBehind, &u.SegmentVacuums, &u.SidecarVacuums); err != nil {
+		return u, fmt.Errorf("read the state of retention: %w", err)
+	}
+	return u, nil
 }
 
 // processes holds the machine's processes by id.

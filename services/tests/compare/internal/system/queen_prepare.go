@@ -16,8 +16,6 @@ const (
 	// preparePush is the largest push that brokers forward. The partitions are then in the dedup cache of
 	// their preferred broker, as they are in that of a single one.
 	preparePush = 64
-	// retentionSeconds is short, so that the first period of a long run already deletes messages.
-	retentionSeconds = 60
 )
 
 // configure replaces the options of every queue. Each further option starts with a comma.
@@ -34,7 +32,7 @@ func (q *queenClient) configure(ctx context.Context, options string) error {
 // prepare creates the queues, and the partitions that exist before the run.
 func (q *queenClient) prepare(ctx context.Context, options string) error {
 	if q.load.Retention {
-		options += fmt.Sprintf(`,"retentionEnabled":true,"completedRetentionSeconds":%d`, retentionSeconds)
+		options += retentionOptions
 	}
 	if err := q.configure(ctx, options); err != nil || !q.load.Old {
 		return err
@@ -45,6 +43,11 @@ func (q *queenClient) prepare(ctx context.Context, options string) error {
 	if q.load.Idle > 0 {
 		if err := pgx.BeginFunc(ctx, q.db, func(tx pgx.Tx) error { return q.addIdlePartitions(ctx, tx) }); err != nil {
 			return fmt.Errorf("create the idle partitions: %w", err)
+		}
+	}
+	if q.load.Retention {
+		if err := q.addHistory(ctx); err != nil {
+			return fmt.Errorf("fill the dedup window: %w", err)
 		}
 	}
 	return q.vacuum(ctx)

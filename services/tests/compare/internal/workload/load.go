@@ -30,7 +30,7 @@ type Load struct {
 	Autopilot     bool `json:"autopilot,omitempty"`  // the broker chooses PopBatch and PopPartitions
 	Old           bool `json:"old,omitempty"`        // each partition is written and consumed before the run
 	Idle          int  `json:"idle,omitempty"`       // further old partitions, which get no traffic
-	Retention     bool `json:"retention,omitempty"`  // consumed messages are deleted
+	Retention     bool `json:"retention,omitempty"`  // consumed messages are deleted, and Rate has filled the dedup window
 	Spread        bool `json:"spread,omitempty"`     // each message of a push goes to the next partition
 	SingleAck     bool `json:"single_ack,omitempty"` // each message is acknowledged in its own request
 

@@ -60,10 +60,13 @@ type Result struct {
 	FirstFailure   string        `json:"first_failure,omitempty"`
 }
 
-// Period is one part of a run with retention. Its size is that at the end.
+// Period is one part of a run with retention. Its size and upkeep are those at the end, with the
+// vacuums counted from the start of the window.
 type Period struct {
-	Rate float64 `json:"messages_per_second"`
+	End  time.Duration `json:"end_ns"`
+	Rate float64       `json:"messages_per_second"`
 	probe.Size
+	probe.Upkeep
 }
 
 // running is the state of a run in progress.
@@ -174,26 +177,42 @@ func (r *running) window(ctx context.Context) (result Result, err error) {
 	if err != nil {
 		return result, err
 	}
-	periods := time.Duration(1)
+	var last sample
 	if r.Load.Retention {
-		periods = Periods
+		result.Periods, last, err = r.periods(ctx, first)
+	} else {
+		last, err = r.sampleAt(ctx, r.Warmup+r.Duration)
 	}
-	last := first
-	for i := range periods {
-		previous := last
-		if last, err = r.sampleAt(ctx, r.Warmup+r.Duration*(i+1)/periods); err != nil {
-			return result, err
-		}
-		if r.Load.Retention {
-			size, err := r.Servers.Size(ctx)
-			if err != nil {
-				return result, err
-			}
-			result.Periods = append(result.Periods, Period{last.rateSince(previous), size})
-		}
+	if err == nil {
+		result.setCosts(first, last)
 	}
-	result.setCosts(first, last)
-	return result, nil
+	return result, err
+}
+
+// periods samples the window in equal parts, and also returns the last sample.
+func (r *running) periods(ctx context.Context, first sample) (periods []Period, last sample, err error) {
+	before, err := r.Servers.Upkeep(ctx)
+	if err != nil {
+		return nil, last, err
+	}
+	last = first
+	for i := range time.Duration(Periods) {
+		p, previous := Period{End: r.Duration * (i + 1) / Periods}, last
+		if last, err = r.sampleAt(ctx, r.Warmup+p.End); err != nil {
+			return nil, last, err
+		}
+		if p.Upkeep, err = r.Servers.Upkeep(ctx); err != nil {
+			return nil, last, err
+		}
+		if p.Size, err = r.Servers.Size(ctx); err != nil {
+			return nil, last, err
+		}
+		p.Rate = last.rateSince(previous)
+		p.SegmentVacuums -= before.SegmentVacuums
+		p.SidecarVacuums -= before.SidecarVacuums
+		periods = append(periods, p)
+	}
+	return periods, last, nil
 }
 
 // setCosts sets the throughput and the costs per message between two samples.
