@@ -234,6 +234,21 @@ func TestAimsAgainstAReleaseNeedAnotherBuild(t *testing.T) {
 	require.NotContains(t, out, "against queen-b")
 }
 
+func TestReportDividesEachCallByItsPlainStatement(t *testing.T) {
+	t.Parallel()
+	o := parse(t, "-only calls-1,few -systems queen -before HEAD -rounds 2")
+	require.Equal(t, "few/queen few/queen-b calls-1/queen few/queen-b few/queen calls-1/queen", planned(o))
+	_, out := printed(parse(t, "-table calls -rounds 1"), func(step) *workload.Result {
+		return &workload.Result{Calls: []workload.Call{
+			{Name: "push", Procedure: workload.Cost{Postgres: 300, WAL: 900}, Plain: workload.Cost{Postgres: 200, WAL: 600}},
+			{Name: "ack", Procedure: workload.Cost{Postgres: 300, WAL: 100}, Plain: workload.Cost{Postgres: 100, WAL: 200}},
+		}}
+	})
+	require.Contains(t, out, "| `calls-1` | push | 300 | 200 | 1.50 | 900 | 600 | 1.50 |\n")
+	require.Contains(t, out, "| `calls-20` | all | 600 | 300 | 2.00 | 1,000 | 800 | 1.25 |\n")
+	require.NotContains(t, out, "Messages per second")
+}
+
 func TestReportNamesFailures(t *testing.T) {
 	t.Parallel()
 	r, out := printed(parse(t, "-only few -systems queen,redis -rounds 1"), func(s step) *workload.Result {

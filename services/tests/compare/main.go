@@ -198,6 +198,10 @@ func (r *report) measure(ctx context.Context, sys system.System, s step) measure
 	case err != nil:
 		m.Error = err.Error()
 		progress("  failed: %v", err)
+	case m.Result.Calls != nil:
+		for _, c := range m.Result.Calls {
+			progress("  %s: %s µs per message, plain %s µs", c.Name, number(c.Procedure.Postgres), number(c.Plain.Postgres))
+		}
 	default:
 		r := m.Result
 		progress("  %s messages per second, p99 %s ms; per message: PostgreSQL %s µs, all servers %s µs, driver %s µs, WAL %s B",

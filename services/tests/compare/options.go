@@ -205,7 +205,7 @@ func (o options) plan() []step {
 				continue
 			}
 			systems := r.systems()
-			if round%2 == 0 { // the two Queens take turns at going first
+			if round%2 == 0 && len(systems) > 1 { // the two Queens take turns at going first
 				systems[0], systems[1] = systems[1], systems[0]
 			}
 			for _, name := range systems {

@@ -80,6 +80,7 @@ func (r *report) print(w io.Writer) {
 	fmt.Fprintln(w, r.Method+" Each value is the median, with the lowest and highest round in parentheses.")
 	r.printResults(w)
 	r.printPeriods(w)
+	r.printCalls(w)
 	r.printScaling(w)
 	var lines [][]string
 	for _, row := range r.options.rows {
@@ -115,7 +116,7 @@ func (r *report) printResults(w io.Writer) {
 	for _, row := range r.options.rows {
 		label := code(row.name) + ": " + row.what
 		for _, system := range row.systems() {
-			if !r.selected(system) || r.Unavailable[system] != "" {
+			if !r.selected(system) || r.Unavailable[system] != "" || row.table == tableCalls {
 				continue
 			}
 			line, results := []string{label, system}, r.results(row.name, system)

@@ -78,7 +78,7 @@ var tables = []struct {
 	rows func(divisor int) []row
 }{
 	{"queues", queueRows}, {"broker", brokerRows}, {"retention", retentionRows}, {"timers", timerRows}, {"kv", keyRows}, {"admin", adminRows},
-	{tableScaling, scalingRows},
+	{tableCalls, callRows}, {tableScaling, scalingRows},
 }
 
 // allRows returns the rows in the order in which they run.
@@ -157,7 +157,12 @@ func queueRows(divisor int) []row {
 }
 
 // systems returns the systems that run the row.
-func (r row) systems() []string { return slices.Concat([]string{queen, queenB}, r.peers) }
+func (r row) systems() []string {
+	if r.table == tableCalls {
+		return []string{queen} // the calls are compiled into this program, and may not fit another build
+	}
+	return slices.Concat([]string{queen, queenB}, r.peers)
+}
 
 // cell identifies what is measured. Rows with equal cells share their measurements.
 type cell struct {

@@ -58,6 +58,32 @@ func (s Servers) Sample(ctx context.Context) (sample Sample, err error) {
 	return sample, nil
 }
 
+// Session holds the cumulative resource use of one PostgreSQL session.
+type Session struct {
+	Time time.Duration // on a processor
+	WAL  int64         // bytes, of the whole server
+}
+
+// ReadSession reads the use of the idle backend with this process id. It takes the scheduler's count of
+// nanoseconds, because a call is much shorter than a clock tick.
+func ReadSession(ctx context.Context, db *pgxpool.Pool, pid int) (s Session, err error) {
+	// The count is up to date only once the backend sleeps, for which this query leaves it time.
+	const q = `SELECT pg_wal_lsn_diff(pg_current_wal_insert_lsn(), '0/0')::bigint`
+	if err := db.QueryRow(ctx, q).Scan(&s.WAL); err != nil {
+		return s, fmt.Errorf("read the WAL position: %w", err)
+	}
+	p, err := procfs.NewProc(pid)
+	if err != nil {
+		return s, fmt.Errorf("find the backend: %w", err)
+	}
+	stat, err := p.Schedstat()
+	if err != nil {
+		return s, fmt.Errorf("read the backend's processor time: %w", err)
+	}
+	s.Time = time.Duration(stat.RunningNanoseconds)
+	return s, nil
+}
+
 // Size holds the space that Queen takes at one moment, in bytes.
 type Size struct {
 	Database       int64 `json:"database_bytes"`

@@ -33,6 +33,7 @@ const (
 	DueSchedules   = "due-schedules"
 	Keys           = "keys"
 	Read           = "read"
+	Calls          = "calls"
 )
 
 // feature is how a measurement differs from plain pushes and pops on a Queen with default settings.
@@ -54,6 +55,8 @@ var (
 	testKey = strings.Repeat("0123456789abcdef", 4)
 	// noKeyLimits turns the rate limits of keys and timers off, and gives every client a connection.
 	noKeyLimits = []string{"QUEEN_KV_READ_RATE=0", "QUEEN_KV_WRITE_RATE=0", "QUEEN_KV_CELL_RATE=0", "QUEEN_KV_POOL_SIZE=32"}
+	// rareJobs keeps the periodic writes of the services out of a short measurement.
+	rareJobs = []string{"RETENTION_INTERVAL=3600000", "STATS_INTERVAL_MS=3600000", "METRICS_FLUSH_MS=3600000"}
 )
 
 var features = map[string]feature{
@@ -81,6 +84,7 @@ var features = map[string]feature{
 	DueSchedules:   {start: startSweeperJob(insertSchedules, "queen.log_schedules")},
 	Keys:           {start: startKeys, env: noKeyLimits},
 	Read:           {start: startReads},
+	Calls:          {start: startCalls, env: rareJobs, noSweeper: true},
 }
 
 // operation is what producer number client does in place of a push.

@@ -54,6 +54,7 @@ type Result struct {
 	BusiestBroker float64   `json:"busiest_broker_us,omitempty"`
 
 	Periods []Period `json:"periods,omitempty"`
+	Calls   []Call   `json:"calls,omitempty"` // a run of Calls has no other statistics
 
 	Messages       verify.Counts `json:"messages"`
 	FailedRequests int64         `json:"failed_requests"`
@@ -90,6 +91,10 @@ type running struct {
 func (run Run) Measure(ctx context.Context) (Result, error) {
 	if job, ok := run.Queue.(Job); ok {
 		return run.measureJob(ctx, job)
+	}
+	if session, ok := run.Queue.(Calls); ok {
+		calls, err := session.MeasureCalls(ctx)
+		return Result{Calls: calls}, err
 	}
 	producers, consumers, err := run.open(ctx)
 	if err != nil {
