@@ -105,7 +105,7 @@ func (s *session) MeasureCalls(ctx context.Context) ([]workload.Call, error) {
 // warmUp writes every partition, because the first change of a page after a checkpoint logs all of it.
 // It then makes enough calls of the measured size for PostgreSQL to settle on its plans.
 func (s *session) warmUp(ctx context.Context) error {
-	const size = 20
+	size := min(s.load.PopBatch, len(s.partitions)/callsPerSlice)
 	for range len(s.partitions) / (size * callsPerSlice) {
 		if err := s.slice(ctx, s.procedures(), size); err != nil {
 			return err
@@ -159,11 +159,12 @@ func (s *session) slice(ctx context.Context, side *side, size int) error {
 	return nil
 }
 
+// countFinished uses subqueries, because the statistics are stale and would lead to a join on the offsets.
 const countFinished = `SELECT count(*) FROM unnest($1::uuid[], $2::bigint[]) AS u (id, last)
-	JOIN queen.log_partitions AS p ON p.id = u.id AND p.last_offset = u.last
-	JOIN queen.log_consumers AS c ON c.partition_id = u.id AND c.committed = u.last AND c.total_consumed = u.last + 1 AND c.worker_id IS NULL
-	WHERE u.last + 1 = (SELECT count(*) FROM queen.log_segments WHERE partition_id = u.id)
-	  AND u.last + 1 = (SELECT count(*) FROM queen.log_txns WHERE partition_id = u.id)`
+	WHERE (SELECT last_offset = u.last FROM queen.log_partitions WHERE id = u.id)
+	  AND (SELECT committed = u.last AND total_consumed = u.last + 1 AND worker_id IS NULL FROM queen.log_consumers WHERE partition_id = u.id)
+	  AND (SELECT count(*) = u.last + 1 FROM queen.log_segments WHERE partition_id = u.id)
+	  AND (SELECT count(*) = u.last + 1 FROM queen.log_txns WHERE partition_id = u.id)`
 
 // check returns an error unless one session has stored and consumed every message of both sides.
 func (s *session) check(ctx context.Context) error {
