@@ -162,7 +162,7 @@ CREATE TABLE IF NOT EXISTS queen.stats (
 
 CREATE INDEX IF NOT EXISTS idx_stats_queue ON queen.stats (queue_id);
 
--- One row per retention step that deleted something. No foreign key on
+-- One row per retention step and rule that deleted something. No foreign key on
 -- partition_id: the step that deletes a partition writes its own audit row.
 CREATE TABLE IF NOT EXISTS queen.retention_history (
     id               BIGINT GENERATED ALWAYS AS IDENTITY PRIMARY KEY,

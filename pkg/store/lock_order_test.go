@@ -370,9 +370,12 @@ func (s *swarm) deadLetters(ctx context.Context) error {
 
 // retention runs every kind of retention step, with all data expired.
 func (s *swarm) retention(ctx context.Context) error {
-	var partitions []uuid.UUID
+	var partitions, many []uuid.UUID
+	var queue uuid.UUID
 	if err := s.db.Do(ctx, "test", func(ctx context.Context, conn *pgx.Conn) error {
-		return conn.QueryRow(ctx, `SELECT ARRAY(SELECT id FROM queen.log_partitions ORDER BY random() LIMIT 2)`).Scan(&partitions)
+		return conn.QueryRow(ctx, `SELECT ARRAY(SELECT id FROM queen.log_partitions ORDER BY random() LIMIT 2), q.id,
+			ARRAY(SELECT id FROM queen.log_partitions WHERE queue_id = q.id ORDER BY random() LIMIT 4)
+			FROM (SELECT COALESCE((SELECT id FROM queen.queues ORDER BY random() LIMIT 1), gen_random_uuid()) AS id) AS q`).Scan(&partitions, &queue, &many)
 	}); err != nil {
 		return err
 	}
@@ -394,6 +397,17 @@ func (s *swarm) retention(ctx context.Context) error {
 		if _, err := m.TxnsStep(ctx, partition, now, 100); err != nil {
 			return err
 		}
+	}
+	if rand.IntN(2) == 0 {
+		_, err = m.SharedRetentionStep(ctx, queue, many, nil, &now, 100)
+	} else {
+		_, err = m.SharedEvictStep(ctx, queue, many, now, 100)
+	}
+	if err != nil {
+		return err
+	}
+	if _, err := m.SharedTxnsStep(ctx, many, now, 100); err != nil {
+		return err
 	}
 	if _, err := m.CleanupStep(ctx, now, store.LaneKey{}, 10); err != nil {
 		return err

@@ -287,15 +287,23 @@ func runMaintenance(ctx context.Context, b *bench, m *store.MaintenanceSession) 
 	work := context.WithoutCancel(ctx)
 	for ctx.Err() == nil {
 		var partitions []uuid.UUID
+		var queue uuid.UUID
 		err := b.db.Do(work, "test", func(ctx context.Context, conn *pgx.Conn) error {
-			return conn.QueryRow(ctx, `SELECT coalesce(array_agg(p.id), '{}') FROM queen.log_partitions AS p
-				JOIN queen.queues AS q ON q.id = p.queue_id WHERE q.name = 'q'`).Scan(&partitions)
+			return conn.QueryRow(ctx, `SELECT coalesce(array_agg(p.id), '{}'), coalesce((array_agg(q.id))[1], gen_random_uuid())
+				FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id WHERE q.name = 'q'`).Scan(&partitions, &queue)
 		})
 		if err != nil {
 			return err
 		}
 		now := time.Now().Add(-time.Millisecond)
-		for _, pid := range partitions {
+		shared := rand.IntN(len(partitions) + 1)
+		if _, err := m.SharedRetentionStep(work, queue, partitions[:shared], &now, nil, 1+rand.IntN(20)); err != nil {
+			return err
+		}
+		if _, err := m.SharedTxnsStep(work, partitions[:shared], now, 1+rand.IntN(20)); err != nil {
+			return err
+		}
+		for _, pid := range partitions[shared:] {
 			if _, err := m.RetentionStep(work, pid, &now, nil, 1+rand.IntN(20)); err != nil {
 				return err
 			}

@@ -24,7 +24,7 @@ type partitionModel struct {
 	segments    []stretch
 	sidecar     []stretch
 	cursors     map[string]int64
-	frames      int64 // deleted frames that the history must record
+	frames      int64 // deleted frames that the history must record under the partition's id
 }
 
 func (l *partitionModel) exists() bool { return l.id != uuid.Nil }

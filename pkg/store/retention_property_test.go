@@ -23,6 +23,7 @@ type run struct {
 	b          *retentionBench
 	queue      string
 	partitions map[string]*partitionModel
+	shared     int64 // deleted frames that the history must record for the queue as a whole
 }
 
 func (r *run) ctx() context.Context { return r.b.t.Context() }
@@ -41,7 +42,7 @@ func TestMaintenanceBehavesLikeTheModel(t *testing.T) {
 		steps := map[string]func(){
 			"push": r.push, "push again": r.push, "pop": r.pop, "pop again": r.pop, "age": r.age, "configure": r.configure,
 			"retention": r.retention, "retention again": r.retention, "evict": r.evict, "sidecar": r.sidecar,
-			"cycle": r.cycle, "cleanup": r.cleanup, "walk": r.walk,
+			"cycle": r.cycle, "cleanup": r.cleanup, "walk": r.walk, "shared retention": r.sharedRetention, "shared sidecar": r.sharedSidecar,
 		}
 		names := make([]string, 0, len(steps))
 		for name := range steps {
@@ -225,6 +226,63 @@ func (r *run) sidecarStep(l *partitionModel, cutoff time.Time, rows int) bool {
 	return got.Done
 }
 
+func (r *run) sharedRetention() {
+	_, l := r.partition()
+	if !l.exists() {
+		return
+	}
+	all, completed, rows := r.cutoff("all", l), r.cutoff("completed", l), r.rows()
+	got, err := r.b.m.SharedRetentionStep(r.ctx(), r.b.idOfQueue(r.queue), r.ids(), all, completed, rows)
+	require.NoError(r, err)
+	want := r.sharedStep(rows, func(l *partitionModel) (*[]stretch, *int64, int64) {
+		return &l.segments, &l.start, l.bound(all, completed)
+	})
+	want.Bytes = want.Deleted
+	require.Equal(r, want, got)
+	r.shared += want.Messages
+}
+
+func (r *run) sharedSidecar() {
+	_, l := r.partition()
+	cutoff, rows := r.cutoff("cutoff", l), r.rows()
+	if cutoff == nil {
+		return
+	}
+	got, err := r.b.m.SharedTxnsStep(r.ctx(), r.ids(), *cutoff, rows)
+	require.NoError(r, err)
+	want := r.sharedStep(rows, func(l *partitionModel) (*[]stretch, *int64, int64) {
+		return &l.sidecar, &l.txns, stale(l.sidecar, l.txns, *cutoff)
+	})
+	want.Bytes = 16 * want.Messages
+	require.Equal(r, want, got)
+}
+
+// sharedStep applies a shared step to the model. side returns the rows of a partition, their start
+// offset, and the offset below which they are due.
+func (r *run) sharedStep(rows int, side func(l *partitionModel) (*[]stretch, *int64, int64)) (want store.SharedStep) {
+	total := 0
+	r.onEach(r.ids(), func(l *partitionModel) bool {
+		stretches, start, bound := side(l)
+		gone, left, frames, shallow := cut(*stretches, bound, rows)
+		if shallow {
+			total += len(gone)
+		}
+		switch {
+		case !shallow:
+			want.Alone = append(want.Alone, l.id)
+		case len(gone) == 0:
+			want.Kept = append(want.Kept, l.id)
+		case total > rows:
+			want.Later = append(want.Later, l.id)
+		default:
+			*stretches, *start = left, gone[len(gone)-1].end+1
+			want.Deleted, want.Messages = int64(total), want.Messages+frames
+		}
+		return true
+	})
+	return want
+}
+
 // cycle runs a leader's cycle with the queue's own policy, and checks that the plan and the pages
 // list the same partitions as the model.
 func (r *run) cycle() {
@@ -324,6 +382,10 @@ func (r *run) walk() {
 func (r *run) ids() []uuid.UUID { return r.due(func(*partitionModel) bool { return true }) }
 
 func (r *run) compare() {
+	var shared int64
+	r.one([]any{&shared}, `SELECT coalesce(sum(h.messages_deleted), 0) FROM queen.retention_history AS h
+		JOIN queen.queues AS q ON q.id = h.queue_id WHERE q.name = $1 AND h.partition_id IS NULL`, r.queue)
+	require.Equal(r, r.shared, shared)
 	states := r.states()
 	for name, l := range r.partitions {
 		if l.exists() {

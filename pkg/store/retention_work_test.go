@@ -237,6 +237,16 @@ func TestTheNextEviction(t *testing.T) {
 // step.
 func TestMaintenanceReadsLittleMoreThanItDeletes(t *testing.T) {
 	t.Parallel()
+	for _, analyzed := range []bool{true, false} {
+		t.Run(fmt.Sprint("statistics ", analyzed), func(t *testing.T) {
+			t.Parallel()
+			testMaintenanceReads(t, analyzed)
+		})
+	}
+}
+
+func testMaintenanceReads(t *testing.T, analyzed bool) {
+	t.Helper()
 	b := setupRetention(t)
 	b.policy("q", true, 3600, 60, 60, 3600)
 	pid := b.fill("q", "deep", 1, time.Minute)
@@ -245,6 +255,7 @@ func TestMaintenanceReadsLittleMoreThanItDeletes(t *testing.T) {
 	defer func() { _ = session.Close(context.WithoutCancel(t.Context())) }()
 	queue := `(SELECT id FROM queen.queues WHERE name = 'q')`
 	partition := "'" + pid.String() + "'"
+	several := partition + `::UUID || ARRAY(SELECT md5(g::TEXT)::UUID FROM generate_series(1, 10) AS g)`
 	calls := []struct {
 		name, call                           string
 		partitions, segments, sidecar, toast int64
@@ -263,16 +274,23 @@ func TestMaintenanceReadsLittleMoreThanItDeletes(t *testing.T) {
 		{"step without anything due", `SELECT queen.log_retention_step_v1(` + partition + `, 'epoch', 'epoch', 10)`, 10, 5, 0, 0},
 		{"sidecar step", `SELECT queen.log_txns_purge_step_v1(` + partition + `, now(), 10)`, 10, 0, 4*11 + 5, 0},
 		{"sidecar step without anything due", `SELECT queen.log_txns_purge_step_v1(` + partition + `, 'epoch', 10)`, 10, 0, 5, 0},
+		// The deep partition is read up to the limit of a shallow one, twice.
+		{"shared step", `SELECT queen.log_retention_shared_step_v1(` + queue + `, ` + several + `, now(), NULL, 1000, NULL)`, 25, 2*51 + 35, 0, 0},
+		{"shared step of the completed rule", `SELECT queen.log_retention_shared_step_v1(` + queue + `, ` + several + `, NULL, now(), 1000, NULL)`, 25, 2*51 + 35, 0, 0},
+		{"shared step without anything due", `SELECT queen.log_retention_shared_step_v1(` + queue + `, ` + several + `, 'epoch', 'epoch', 1000, NULL)`, 25, 25, 0, 0},
+		{"shared sidecar step", `SELECT queen.log_txns_shared_step_v1(` + several + `, now(), 1000)`, 25, 0, 2*51 + 35, 0},
 		{"forecast", `SELECT queen.log_retention_forecast_v1(` + partition + `, NULL, now() - interval '3000 s')`, 10, 3 * 1010, 0, 0},
 	}
-	b.exec(`ANALYZE`)
+	if analyzed {
+		b.exec(`ANALYZE`)
+	}
 	for _, c := range calls {
 		for range 6 { // cache the plans while the tables are empty
 			b.readsOfCall(session, c.call)
 		}
 	}
-	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset, oldest_live_at, oldest_txn_at)
-		SELECT ` + queue + `, 'idle' || g, 9, now(), now() FROM generate_series(1, 3000) AS g`)
+	b.exec(`INSERT INTO queen.log_partitions (id, queue_id, name, last_offset, oldest_live_at, oldest_txn_at)
+		SELECT md5(g::TEXT)::UUID, ` + queue + `, 'idle' || g, 9, now(), now() FROM generate_series(1, 3000) AS g`)
 	b.exec(`INSERT INTO queen.log_segments SELECT id, 0, 9, oldest_live_at, '1' FROM queen.log_partitions WHERE name LIKE 'idle%'`)
 	b.exec(`INSERT INTO queen.log_txns SELECT id, 0, 9, oldest_live_at, '1' FROM queen.log_partitions WHERE name LIKE 'idle%'`)
 	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group) SELECT id, 'abandoned' FROM queen.log_partitions WHERE name LIKE 'idle%'`)

@@ -1,6 +1,6 @@
 -- Retention, eviction and the sidecar purge. Each step deletes a bounded amount from one partition
 -- and commits on its own. The caller decides the policy by passing cutoffs, and a NULL cutoff
--- disables its rule.
+-- disables its rule. 006_log_maintenance_shared.sql applies the same rules to many partitions at once.
 --
 -- log_partitions.oldest_live_at and oldest_txn_at (the age watermarks) hold created_at of the first
 -- segment and the first sidecar row. A push sets them when it writes to an empty partition and a
@@ -8,8 +8,9 @@
 --
 -- Locks: a step locks exactly one partition row FOR NO KEY UPDATE, so it cannot deadlock with
 -- transactions that lock several. Segments, sidecar rows and history rows come after it.
--- Adding its column takes ACCESS EXCLUSIVE on retention_history briefly and changes only the catalogue.
--- Re-applying is safe: CREATE OR REPLACE, and an index and a column that are added only if missing.
+-- Adding a column takes ACCESS EXCLUSIVE on retention_history briefly and changes only the catalogue.
+-- Building an index blocks retention meanwhile.
+-- Re-applying is safe: CREATE OR REPLACE, and indexes and columns that are added only if missing.
 --
 -- The PL/pgSQL functions force index scans in key order. A plan made on a small table would scan or
 -- sort, and would keep doing so on a partition with a million segments. log_retention_reach_v1 and
@@ -18,6 +19,12 @@
 
 -- The owner of a history row after its partition has been deleted. NULL means the default tenant.
 ALTER TABLE queen.retention_history ADD COLUMN IF NOT EXISTS tenant_id UUID;
+
+-- The row of a shared step names only its queue, and counts the partitions from which its rule deleted.
+-- queue_id is NULL in partition events and in rows from before generation 7.
+ALTER TABLE queen.retention_history ADD COLUMN IF NOT EXISTS queue_id UUID;
+ALTER TABLE queen.retention_history ADD COLUMN IF NOT EXISTS partitions INT NOT NULL DEFAULT 1;
+CREATE INDEX IF NOT EXISTS idx_retention_history_queue ON queen.retention_history (queue_id) WHERE queue_id IS NOT NULL;
 
 -- Used by the retention analytics and by the purge of old history.
 CREATE INDEX IF NOT EXISTS idx_retention_history_executed_at ON queen.retention_history (executed_at DESC);
@@ -248,8 +255,9 @@ BEGIN
         WHERE s.partition_id = p_pid AND s.base_offset >= v_from AND s.base_offset <= v_top;
         GET DIAGNOSTICS v_deleted = ROW_COUNT;
         v_start := greatest(v_from, v_end + 1);
-        INSERT INTO queen.retention_history (partition_id, messages_deleted, retention_type, tenant_id)
-        VALUES (p_pid, v_frames, COALESCE(p_history_type, v_rule.r_rule), (SELECT q.tenant_id FROM queen.queues AS q WHERE q.id = v_queue));
+        INSERT INTO queen.retention_history (partition_id, messages_deleted, retention_type, queue_id, tenant_id)
+        VALUES (p_pid, v_frames, COALESCE(p_history_type, v_rule.r_rule), v_queue,
+            (SELECT q.tenant_id FROM queen.queues AS q WHERE q.id = v_queue));
     END IF;
 
     SELECT s.end_offset, s.created_at INTO v_next

@@ -40,7 +40,8 @@ AS $$
         (10, 'queen.consumer_watermarks', 'queue_id', '0', 'ORDER BY consumer_group COLLATE "C" FOR UPDATE', NULL),
         (11, 'queen.log_pauses', 'queue_id', '0', NULL, NULL),
         (12, 'queen.queue_lag_metrics', 'queue_id', '0', NULL, NULL),
-        (13, 'queen.queue_parked_replica', 'queue_id', '0', NULL, NULL)
+        (13, 'queen.queue_parked_replica', 'queue_id', '0', NULL, NULL),
+        (14, 'queen.retention_history', 'queue_id', '0', NULL, NULL)
 $$;
 
 -- Deletes the rows whose column p_key is one of p_ids, table by table. It stops after p_rows rows, or with

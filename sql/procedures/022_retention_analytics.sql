@@ -19,8 +19,9 @@ $$;
 -- and _tenant; an empty string does not filter. Buckets without deletions are omitted. groupBy
 -- (namespace, task or queue) adds "rows" with the totals per label, largest first.
 --
--- Partition events (types of the form __%__) have no messages and are ignored. History of a
--- partition that has since been deleted has no queue, so a queue filter excludes it.
+-- Partition events (types of the form __%__) have no messages and are ignored. eventCount counts a
+-- shared step once per partition. A row from before generation 7 has no queue once its partition is
+-- deleted, so a queue filter excludes it.
 CREATE OR REPLACE FUNCTION queen.get_retention_timeseries_v1(p_filters JSONB DEFAULT '{}')
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -41,10 +42,10 @@ BEGIN
                COALESCE(sum(h.messages_deleted) FILTER (WHERE h.retention_type = 'completed_retention'), 0) AS completed,
                COALESCE(sum(h.messages_deleted) FILTER (WHERE h.retention_type = 'max_wait_time_eviction'), 0) AS evicted,
                sum(h.messages_deleted) AS total,
-               count(*) AS events
+               sum(h.partitions) AS events
         FROM queen.retention_history AS h
         LEFT JOIN queen.log_partitions AS p ON p.id = h.partition_id
-        LEFT JOIN queen.queues AS q ON q.id = p.queue_id
+        LEFT JOIN queen.queues AS q ON q.id = COALESCE(h.queue_id, p.queue_id)
         WHERE h.executed_at >= v_window.r_from AND h.executed_at <= v_window.r_to
           AND h.retention_type NOT LIKE '\_\_%\_\_'
           AND COALESCE(q.tenant_id, h.tenant_id, '00000000-0000-0000-0000-000000000001') = v_tenant
