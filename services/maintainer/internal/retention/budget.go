@@ -18,7 +18,7 @@ func (b budget) over(deleting bool) bool {
 	return time.Since(b.began) >= limit
 }
 
-// stepSize adapts the number of rows per step. A step blocks pushes to its partition and is rolled
+// stepSize adapts the number of rows per step. A step blocks pushes to its partitions and is rolled
 // back if it times out, so a slow step is followed by smaller ones.
 type stepSize struct{ rows, most int }
 
@@ -31,6 +31,12 @@ func (p *stepSize) took(d time.Duration) {
 	case d < StepTime/4:
 		p.rows = min(p.most, p.rows*2)
 	}
+}
+
+// partitions returns the most partitions that a shared step may lock. It shrinks with rows, because
+// partitions with one due row each would stay far below that limit however slow their step is.
+func (p *stepSize) partitions() int {
+	return max(1, min(sharedPartitions, p.most)*p.rows/p.most)
 }
 
 func (p *stepSize) timedOut() { p.rows = max(1, p.rows/8) }

@@ -38,7 +38,7 @@ const (
 	// holds.
 	HeldMin = 5 * time.Second
 	HeldMax = 10 * time.Minute
-	// StepTime is the target duration of a step, which blocks pushes to its partition. A slower
+	// StepTime is the target duration of a step, which blocks pushes to its partitions. A slower
 	// step is followed by smaller ones.
 	StepTime = 200 * time.Millisecond
 	// EvictHeldMax replaces HeldMax for a failed eviction, which must be retried soon to honor
@@ -49,10 +49,10 @@ const (
 	// ShortLockWait is the lock timeout for the rest of a phase after one step has timed out on a
 	// lock. A transaction that locks one partition may have locked thousands.
 	ShortLockWait = 50 * time.Millisecond
-	// While other sessions are active, a phase sleeps after every YieldAfter of work, for
-	// YieldFactor times as long as it worked. YieldMax limits the sleep, because the server ends
-	// the session of an idle leader. YieldMemory is how long the database counts as busy after
-	// another session was seen.
+	// While other sessions are active and no phase is behind, a phase sleeps after every YieldAfter
+	// of work, for YieldFactor times as long as it worked. YieldMax limits the sleep, because the
+	// server ends the session of an idle leader. YieldMemory is how long the database counts as busy
+	// after another session was seen.
 	YieldAfter  = 20 * time.Millisecond
 	YieldFactor = 3
 	YieldMax    = time.Second
@@ -62,6 +62,7 @@ const (
 	ErrorLogInterval = 30 * time.Second
 	PurgeLogInterval = time.Minute
 
+	sharedPartitions = 100  // partitions per shared step
 	pagePartitions   = 1000 // partitions per page, and per held range
 	rescanPartitions = 1000 // partitions per step of the watermark rescan
 	partitionErrors  = 10   // consecutive database-wide errors that end a phase

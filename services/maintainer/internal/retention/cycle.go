@@ -130,6 +130,7 @@ func (c *cycle) phase(ctx context.Context, name string, run func(*cycle, context
 func (c *cycle) sweep(ctx context.Context, partitions *partitionPhase, out *Phase, b budget) error {
 	s := &sweep{partitionPhase: partitions, budget: b, out: out, byQueue: c.byQueue}
 	err := s.run(ctx, c.plan.Queues)
+	partitions.behind = s.fellBehind()
 	if s.failed != nil {
 		c.failed = append(c.failed, fmt.Errorf("%s: %w", partitions.name, s.failed))
 	}

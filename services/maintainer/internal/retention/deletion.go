@@ -3,14 +3,13 @@ package retention
 import (
 	"context"
 	"time"
-
-	"github.com/queenmq/queen/pkg/worker/giveway"
 )
 
 // rowPhase is the state of a phase that repeats one step until it deletes nothing.
 type rowPhase struct {
 	size     stepSize
-	throttle *giveway.Rest
+	throttle throttle
+	behind   bool // the last run ran out of time
 }
 
 func (l *leader) newRowPhase() rowPhase {
@@ -18,6 +17,7 @@ func (l *leader) newRowPhase() rowPhase {
 }
 
 func (p *rowPhase) run(ctx context.Context, out *Phase, b budget, step func(ctx context.Context, rows int) (int64, error)) error {
+	defer func() { p.behind = out.Unfinished }()
 	for {
 		began := time.Now()
 		rows, err := step(ctx, p.size.rows)
@@ -32,8 +32,7 @@ func (p *rowPhase) run(ctx context.Context, out *Phase, b budget, step func(ctx 
 		out.Rows += rows
 		took := time.Since(began)
 		p.size.took(took)
-		p.throttle.Worked(took)
-		p.throttle.Take(ctx)
+		p.throttle(ctx, took)
 		if b.over(true) {
 			out.Unfinished = true
 			return nil

@@ -20,8 +20,8 @@
 // If a phase fails, the later ones still run. The cycle ends early only if the plan cannot be read,
 // the session is lost or the process stops.
 //
-// A cycle is not a transaction. Each statement commits on its own and, except in cleanup and deletion,
-// locks at most one partition. All statements run on the connection that holds the lock, so a leader that
+// A cycle is not a transaction. Each statement commits on its own and, except in deletion, waits for
+// at most one partition. All statements run on the connection that holds the lock, so a leader that
 // loses the lock cannot continue and two leaders never overlap. The server ends the session of a
 // leader that is idle for ten seconds.
 //
@@ -33,18 +33,25 @@
 //
 // The first three phases read the partitions of each planned queue in pages of 1000, ordered by
 // their oldest row. A page shows which partitions have deletable rows without reading segments.
-// These are processed in id order, in steps of at most BatchSize rows. A step blocks pushes to its
-// partition, so one that exceeds StepTime is followed by smaller ones.
+// These are processed in id order, in steps of at most BatchSize rows.
+//
+// Up to 100 partitions share a step, which finishes those with few due rows and waits for no lock.
+// Partitions that did not fit into it go to the next one. Those that are deep or locked get steps of
+// their own right after it. A step blocks pushes to its partitions, so one that exceeds StepTime is
+// followed by steps with fewer rows and partitions.
 //
 // The work is shared fairly (invariant retention-fairness). A queue gets QueueSlice at a time while
 // others wait. A phase stops after PhaseTime, or after ScanTime if it has found nothing to delete,
 // and the next cycle continues with the following queue. If a phase stopped while it was deleting,
 // the next cycle starts immediately.
 //
-// Pushes are more sensitive to latency than a retention backlog. While other sessions are active,
-// retention, txns, deletion and traces therefore sleep YieldFactor times as long as they work.
+// While other sessions are active, retention, txns, deletion and traces sleep YieldFactor times as
+// long as they work, which protects the latency of pushes. Those pauses must not let a backlog grow.
+// Retention, txns, eviction or traces is behind if it ran out of time while it was deleting, unless it
+// spent most of that time on held partitions. No phase then sleeps until that one has finished a run.
+// The age of the due rows is not used, because rows that a slow group has just consumed are old too.
 //
-// A failed step is handled as follows:
+// If a shared step fails, each of its partitions gets its own. A failure of those is handled as follows:
 //
 //	lock or statement timeout      counted; the partition goes on the retry list
 //	other error                    the same, and the cycle is reported as failed

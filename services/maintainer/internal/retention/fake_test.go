@@ -73,6 +73,8 @@ type database struct {
 	wrong     int                      // watermarks to repair
 	metrics   int64                    // rows to purge
 	width     int                      // partitions that a deep rescan covers
+	shallow   int                      // due rows up to which a shared step takes a partition; with 0 it takes none
+	offered   []int                    // partitions of each shared step
 	others    func(now time.Time) bool // reports whether other sessions are active; nil means never
 }
 
@@ -397,12 +399,67 @@ func (s *fakeSession) cutSegments(ctx context.Context, name string, pid uuid.UUI
 	}
 	s.db.mu.Lock()
 	defer s.db.mu.Unlock()
+	return l.cutSegments(all, completed, rows), nil
+}
+
+func (l *fakePartition) cutSegments(all, completed *time.Time, rows int) store.Step {
 	n := cut(l.segments, rows, func(i int, at time.Time) bool {
 		return all != nil && at.Before(*all) || completed != nil && at.Before(*completed) && i < l.consumed
 	})
 	l.segments = l.segments[n:]
 	l.consumed = max(l.consumed-n, min(l.consumed, 0))
-	return store.Step{Deleted: int64(n), Messages: 10 * int64(n), Bytes: 100 * int64(n), Done: n < rows}, nil
+	return store.Step{Deleted: int64(n), Messages: 10 * int64(n), Bytes: 100 * int64(n), Done: n < rows}
+}
+
+func (s *fakeSession) SharedRetentionStep(
+	ctx context.Context, _ uuid.UUID, pids []uuid.UUID, all, completed *time.Time, rows int,
+) (store.SharedStep, error) {
+	return s.shared(ctx, "SharedRetentionStep", pids, rows, func(l *fakePartition, rows int) store.Step { return l.cutSegments(all, completed, rows) })
+}
+
+func (s *fakeSession) SharedEvictStep(ctx context.Context, _ uuid.UUID, pids []uuid.UUID, cutoff time.Time, rows int) (store.SharedStep, error) {
+	return s.shared(ctx, "SharedEvictStep", pids, rows, func(l *fakePartition, rows int) store.Step { return l.cutSegments(&cutoff, nil, rows) })
+}
+
+func (s *fakeSession) SharedTxnsStep(ctx context.Context, pids []uuid.UUID, cutoff time.Time, rows int) (store.SharedStep, error) {
+	return s.shared(ctx, "SharedTxnsStep", pids, rows, func(l *fakePartition, rows int) store.Step { return l.cutTxns(cutoff, rows) })
+}
+
+// shared runs a shared step. It tries step on a copy of each partition, and keeps the copy if it fits.
+func (s *fakeSession) shared(
+	ctx context.Context, name string, pids []uuid.UUID, rows int, step func(l *fakePartition, rows int) store.Step,
+) (out store.SharedStep, err error) {
+	if err := s.enter(ctx, name, pids[0]); err != nil {
+		return out, err
+	}
+	s.db.mu.Lock()
+	defer s.db.mu.Unlock()
+	s.db.offered = append(s.db.offered, len(pids))
+	for _, pid := range pids {
+		if err := s.db.partition(pid).broken; err != nil {
+			return out, err
+		}
+	}
+	shallow, total := min(s.db.shallow, rows), int64(0)
+	for _, pid := range pids {
+		l := s.db.partition(pid)
+		after := *l
+		got := step(&after, shallow+1)
+		if l.locked || shallow == 0 || got.Deleted > int64(shallow) {
+			out.Alone = append(out.Alone, pid)
+			continue
+		}
+		switch total += got.Deleted; {
+		case got.Deleted == 0:
+			out.Kept = append(out.Kept, pid)
+		case total > int64(rows):
+			out.Later = append(out.Later, pid)
+		default:
+			*l = after
+			out.Deleted, out.Messages, out.Bytes = total, out.Messages+got.Messages, out.Bytes+got.Bytes
+		}
+	}
+	return out, nil
 }
 
 func (s *fakeSession) TxnsStep(ctx context.Context, pid uuid.UUID, cutoff time.Time, rows int) (store.Step, error) {
@@ -412,9 +469,13 @@ func (s *fakeSession) TxnsStep(ctx context.Context, pid uuid.UUID, cutoff time.T
 	}
 	s.db.mu.Lock()
 	defer s.db.mu.Unlock()
+	return l.cutTxns(cutoff, rows), nil
+}
+
+func (l *fakePartition) cutTxns(cutoff time.Time, rows int) store.Step {
 	n := cut(l.txns, rows, func(_ int, at time.Time) bool { return at.Before(cutoff) })
 	l.txns = l.txns[n:]
-	return store.Step{Deleted: int64(n), Done: n < rows}, nil
+	return store.Step{Deleted: int64(n), Done: n < rows}
 }
 
 func (s *fakeSession) NextEviction(ctx context.Context) (next *time.Duration, err error) {

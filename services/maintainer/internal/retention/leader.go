@@ -106,10 +106,26 @@ func (l *leader) setLockWait(ctx context.Context, wait time.Duration) error {
 	return l.session.SetLockWait(ctx, wait)
 }
 
-// newThrottle returns the throttle with which a phase yields to other sessions.
-func (l *leader) newThrottle() *giveway.Rest {
+// throttle is called after a step that deleted rows, with its duration, and may sleep.
+type throttle func(ctx context.Context, took time.Duration)
+
+// newThrottle returns the throttle with which a phase yields to other sessions. No phase yields
+// while one is behind, because they run in turn and each pause would delay that one too.
+func (l *leader) newThrottle() throttle {
 	cfg := giveway.Config{Look: YieldAfter, Piece: YieldAfter, Factor: YieldFactor, Most: YieldMax, Memory: YieldMemory}
-	return giveway.New(cfg, func(ctx context.Context) (bool, error) { return l.session.OthersAtWork(ctx) }).Rest()
+	rest := giveway.New(cfg, func(ctx context.Context) (bool, error) { return l.session.OthersAtWork(ctx) }).Rest()
+	return func(ctx context.Context, took time.Duration) {
+		if !l.behind() {
+			rest.Worked(took)
+			rest.Take(ctx)
+		}
+	}
+}
+
+// behind reports whether a phase did not keep up in its last run. The rows of deleted queues do not
+// count, because traffic does not add to them.
+func (l *leader) behind() bool {
+	return l.retention.behind || l.txns.behind || l.eviction.behind || l.traces.behind
 }
 
 // tryLock tries to take the lock on the previous cycle's connection, and on a new connection if

@@ -21,6 +21,9 @@ func (l *leader) retentionPhase() partitionPhase {
 		step: func(ctx context.Context, q store.QueuePlan, partition uuid.UUID, rows int) (store.Step, error) {
 			return l.session.RetentionStep(ctx, partition, q.All, q.Completed, rows)
 		},
+		shared: func(ctx context.Context, q store.QueuePlan, partitions []uuid.UUID, rows int) (store.SharedStep, error) {
+			return l.session.SharedRetentionStep(ctx, q.Queue, partitions, q.All, q.Completed, rows)
+		},
 		record: func(p *Phase, q *Queue, s store.Step) {
 			p.segments(s)
 			q.Segments += s.Deleted
@@ -43,6 +46,9 @@ func (l *leader) txnsPhase() partitionPhase {
 		step: func(ctx context.Context, q store.QueuePlan, partition uuid.UUID, rows int) (store.Step, error) {
 			return l.session.TxnsStep(ctx, partition, *q.Txns, rows)
 		},
+		shared: func(ctx context.Context, q store.QueuePlan, partitions []uuid.UUID, rows int) (store.SharedStep, error) {
+			return l.session.SharedTxnsStep(ctx, partitions, *q.Txns, rows)
+		},
 		record: func(p *Phase, q *Queue, s store.Step) {
 			p.Rows += s.Deleted
 			q.SidecarRows += s.Deleted
@@ -62,6 +68,9 @@ func (l *leader) evictionPhase() partitionPhase {
 		},
 		step: func(ctx context.Context, q store.QueuePlan, partition uuid.UUID, rows int) (store.Step, error) {
 			return l.session.EvictStep(ctx, partition, *q.MaxWait, rows)
+		},
+		shared: func(ctx context.Context, q store.QueuePlan, partitions []uuid.UUID, rows int) (store.SharedStep, error) {
+			return l.session.SharedEvictStep(ctx, q.Queue, partitions, *q.MaxWait, rows)
 		},
 		record: func(p *Phase, q *Queue, s store.Step) {
 			p.segments(s)

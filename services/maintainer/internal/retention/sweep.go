@@ -10,7 +10,6 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/pkg/worker/giveway"
 )
 
 // partitionPhase describes a phase that iterates over the partitions of queues.
@@ -20,6 +19,8 @@ type partitionPhase struct {
 	scan func(q store.QueuePlan) scan
 	page func(ctx context.Context, q store.QueuePlan, s keyRange) (store.Page, error)
 	step func(ctx context.Context, q store.QueuePlan, partition uuid.UUID, rows int) (store.Step, error)
+	// shared runs one step on many partitions.
+	shared func(ctx context.Context, q store.QueuePlan, partitions []uuid.UUID, rows int) (store.SharedStep, error)
 	// record adds the result of a step to the totals of the phase and the queue.
 	record func(p *Phase, q *Queue, s store.Step)
 
@@ -33,7 +34,9 @@ type partitionPhase struct {
 	// lockWait sets the lock timeout of the steps.
 	lockWait func(ctx context.Context, wait time.Duration) error
 	// throttle yields to other sessions. It is nil for a phase that never yields.
-	throttle *giveway.Rest
+	throttle throttle
+	// behind is the result of fellBehind for the last run.
+	behind bool
 	// lost reports whether the session is gone.
 	lost func() bool
 }
@@ -45,9 +48,10 @@ type sweep struct {
 	budget    budget
 	out       *Phase
 	byQueue   queueTotals
-	failed    error // the first error that did not end the run
-	errorRun  int   // consecutive errors that may affect the whole database
-	shortWait bool  // ShortLockWait is in effect
+	failed    error         // the first error that did not end the run
+	errorRun  int           // consecutive errors that may affect the whole database
+	shortWait bool          // ShortLockWait is in effect
+	heldTime  time.Duration // spent on partitions from which nothing could be deleted
 }
 
 // queueState is the progress of one queue in a sweep.
@@ -56,6 +60,7 @@ type queueState struct {
 	scan    scan
 	skip    map[uuid.UUID]struct{} // partitions of the current page from which nothing could be deleted
 	retries []uuid.UUID            // partitions of the retry list that are due
+	width   int                    // partitions to offer to the next shared step
 }
 
 // run processes the queues until all are done or the time is up. The first error that affects only
@@ -87,6 +92,12 @@ func (s *sweep) run(ctx context.Context, queues []store.QueuePlan) error {
 // busy reports whether the run has deleted something or tried to.
 func (s *sweep) busy() bool { return s.out.deleted() || s.out.TimedOut > 0 || s.out.Failed > 0 }
 
+// fellBehind reports whether the run ran out of time while it was deleting. A run that spent most of
+// its time on held partitions does not count, because working without pauses would not free them.
+func (s *sweep) fellBehind() bool {
+	return s.out.Unfinished && s.out.deleted() && s.heldTime < time.Since(s.budget.began)/2
+}
+
 // orderQueues returns the due queues in id order, starting after s.last and wrapping around.
 func (s *sweep) orderQueues(queues []store.QueuePlan) []*queueState {
 	var out []*queueState
@@ -94,7 +105,9 @@ func (s *sweep) orderQueues(queues []store.QueuePlan) []*queueState {
 	for _, q := range queues {
 		if s.due(q) {
 			due[q.Queue] = struct{}{}
-			out = append(out, &queueState{plan: q, scan: s.scan(q), skip: map[uuid.UUID]struct{}{}, retries: s.retryList.due(q.Queue, time.Now())})
+			out = append(out, &queueState{
+				plan: q, scan: s.scan(q), skip: map[uuid.UUID]struct{}{}, retries: s.retryList.due(q.Queue, time.Now()), width: sharedPartitions,
+			})
 		}
 	}
 	s.retryList.keep(func(queue uuid.UUID) bool {
@@ -119,6 +132,7 @@ func (s *sweep) sweepQueue(ctx context.Context, v *queueState, others bool) (mor
 			return s.retry(ctx, v, sliceOver)
 		}
 		s.byQueue.of(v.plan)
+		began := time.Now()
 		page, err := s.page(ctx, v.plan, part)
 		if isTimeout(err) && ctx.Err() == nil {
 			s.out.TimedOut++
@@ -127,6 +141,7 @@ func (s *sweep) sweepQueue(ctx context.Context, v *queueState, others bool) (mor
 		if err != nil {
 			return false, s.countError(ctx, fmt.Errorf("read partitions of queue %q: %w", v.plan.Name, err))
 		}
+		s.heldTime += share(time.Since(began), page.Examined-len(page.Due), page.Examined)
 		held, whole, err := s.sweepPage(ctx, v, page.Due, sliceOver)
 		if err != nil || !whole {
 			return true, err
@@ -161,29 +176,42 @@ func (s *sweep) retry(ctx context.Context, v *queueState, sliceOver func() bool)
 	return len(v.retries) > 0, nil
 }
 
-// sweepPage processes the due partitions of a page. held counts those from which nothing could be
-// deleted, and whole is false if time ran out. It always processes at least one partition, which
-// guarantees progress.
+// sweepPage processes the due partitions of a page, a shared step at a time. held counts those from
+// which nothing could be deleted, and whole is false if time ran out. It always processes at least one
+// partition, which guarantees progress.
 func (s *sweep) sweepPage(ctx context.Context, v *queueState, due []uuid.UUID, sliceOver func() bool) (held int, whole bool, err error) {
 	stop := func() bool { return sliceOver() || s.budget.over(true) }
-	for i, partition := range due {
-		if _, tried := v.skip[partition]; tried || s.retryList.has(v.plan.Queue, partition) {
-			held++
-			continue
-		}
-		deleted, more, err := s.partition(ctx, v, partition, stop)
-		if err != nil {
-			return held, false, err
-		}
-		if !deleted {
-			held++
-			v.skip[partition] = struct{}{}
-		}
-		if more || i+1 < len(due) && stop() {
-			return held, false, nil
+	todo := slices.DeleteFunc(slices.Clone(due), func(partition uuid.UUID) bool {
+		_, tried := v.skip[partition]
+		return tried || s.retryList.has(v.plan.Queue, partition)
+	})
+	held, skipped := len(due)-len(todo), len(v.skip)
+	for len(todo) > 0 {
+		n := min(len(todo), v.width, s.stepSize.partitions())
+		later, whole, err := s.together(ctx, v, todo[:n], stop)
+		todo = slices.Concat(later, todo[n:])
+		if err != nil || !whole || len(todo) > 0 && stop() {
+			return 0, false, err
 		}
 	}
-	return held, true, nil
+	return held + len(v.skip) - skipped, true, nil
+}
+
+// oneByOne gives each partition steps of its own. whole is false if time ran out.
+func (s *sweep) oneByOne(ctx context.Context, v *queueState, partitions []uuid.UUID, stop func() bool) (whole bool, err error) {
+	for i, partition := range partitions {
+		deleted, more, err := s.partition(ctx, v, partition, stop)
+		if err != nil {
+			return false, err
+		}
+		if !deleted {
+			v.skip[partition] = struct{}{}
+		}
+		if more || i+1 < len(partitions) && stop() {
+			return false, nil
+		}
+	}
+	return true, nil
 }
 
 // partition runs steps on one partition until nothing is left to delete or the time is up. more is
@@ -192,21 +220,19 @@ func (s *sweep) partition(ctx context.Context, v *queueState, partition uuid.UUI
 	s.out.Partitions++
 	for {
 		began := time.Now()
-		step, err := traced(ctx, s.name, v.plan, partition, func(ctx context.Context) (store.Step, error) {
-			return s.step(ctx, v.plan, partition, s.stepSize.rows)
-		})
+		stepCtx, end := traceStep(ctx, s.name+" lane step", v.plan, partitionKey.String(partition.String()))
+		step, err := s.step(stepCtx, v.plan, partition, s.stepSize.rows)
+		end(step.Deleted, err)
 		if err != nil {
 			return deleted, false, s.rejected(ctx, v, partition, err)
 		}
-		s.errorRun = 0
 		took := time.Since(began)
-		s.stepSize.took(took)
-		s.record(s.out, s.byQueue.of(v.plan), step)
 		if step.Deleted > 0 {
 			deleted = true
-			v.scan.touched()
-			s.yield(ctx, took)
+		} else {
+			s.heldTime += took
 		}
+		s.stepped(ctx, v, step, took)
 		// A step that deletes nothing should report Done. Checking both rules out an endless loop.
 		if step.Done || step.Deleted == 0 {
 			s.retryList.drop(v.plan.Queue, partition)
@@ -218,13 +244,23 @@ func (s *sweep) partition(ctx context.Context, v *queueState, partition uuid.UUI
 	}
 }
 
-// yield sleeps after a step that deleted rows, if the phase is throttled and other sessions are
-// active.
-func (s *sweep) yield(ctx context.Context, took time.Duration) {
-	if s.throttle != nil {
-		s.throttle.Worked(took)
-		s.throttle.Take(ctx)
+// stepped records a step that succeeded, and yields if it deleted rows.
+func (s *sweep) stepped(ctx context.Context, v *queueState, step store.Step, took time.Duration) {
+	s.errorRun = 0
+	s.stepSize.took(took)
+	s.record(s.out, s.byQueue.of(v.plan), step)
+	if step.Deleted == 0 {
+		return
 	}
+	v.scan.touched()
+	if s.throttle != nil {
+		s.throttle(ctx, took)
+	}
+}
+
+// share returns the part of d that n of all partitions took.
+func share(d time.Duration, n, all int) time.Duration {
+	return d * time.Duration(n) / time.Duration(max(all, 1))
 }
 
 // rejected handles the error of a step. If other partitions may still succeed, it counts the error
@@ -232,17 +268,22 @@ func (s *sweep) yield(ctx context.Context, took time.Duration) {
 func (s *sweep) rejected(ctx context.Context, v *queueState, partition uuid.UUID, err error) error {
 	err = fmt.Errorf("partition %s of queue %q: %w", partition, v.plan.Name, err)
 	if isTimeout(err) && ctx.Err() == nil {
-		s.out.TimedOut++
-		if store.TimedOut(err) {
-			s.stepSize.timedOut()
-		} else {
-			s.shortenLockWait(ctx)
-		}
+		s.timedOut(ctx, err)
 	} else if err := s.countError(ctx, err); err != nil {
 		return err
 	}
 	s.retryList.put(v.plan.Queue, partition, time.Now())
 	return nil
+}
+
+// timedOut counts a step's timeout, and makes the following steps smaller or their lock waits shorter.
+func (s *sweep) timedOut(ctx context.Context, err error) {
+	s.out.TimedOut++
+	if store.TimedOut(err) {
+		s.stepSize.timedOut()
+	} else {
+		s.shortenLockWait(ctx)
+	}
 }
 
 // countError counts an error of one partition or queue. It returns the error if the run must end:

@@ -55,6 +55,77 @@ func TestEvictionsAreNotThrottled(t *testing.T) {
 	})
 }
 
+// cycleOf runs a leader's next cycle and reports whether its steps were followed by polls, which
+// precede every pause.
+func (b *fixture) cycleOf(l *leader) (report Report, yielded bool) {
+	b.t.Helper()
+	polls := len(b.db.named("OthersAtWork"))
+	report, err := l.cycle(b.t.Context())
+	require.NoError(b.t, err)
+	return report, len(b.db.named("OthersAtWork")) > polls
+}
+
+func TestNoPhaseYieldsWhileOneIsBehind(t *testing.T) {
+	t.Parallel()
+	for phase, step := range map[string]string{PhaseRetention: "SharedRetentionStep", PhaseTxns: "SharedTxnsStep"} {
+		t.Run(phase, func(t *testing.T) {
+			bubble(t, Config{}, func(t *testing.T, b *fixture) {
+				b.db.others, b.db.shallow = func(time.Time) bool { return true }, 50
+				b.db.cost[step] = 100 * time.Millisecond
+				q := b.queue(fakeQueue{all: time.Hour})
+				add := func(steps int) {
+					for _, l := range b.addPartitions(q, steps*sharedPartitions, 1, 2*time.Hour) {
+						l.txns = l.segments
+					}
+				}
+				l := b.newLeader()
+				add(30)
+				for i, want := range []struct {
+					steps               int64
+					yielded, unfinished bool
+				}{{5, true, true}, {20, false, true}, {5, false, false}} {
+					report, yielded := b.cycleOf(l)
+					require.Equal(t, want.steps*sharedPartitions, report.Phase(phase).Partitions, "cycle %d", i)
+					require.Equal(t, want.yielded, yielded, "cycle %d", i)
+					require.Equal(t, want.unfinished, report.Phase(phase).Unfinished, "cycle %d", i)
+				}
+				add(2)
+				report, _ := b.cycleOf(l)
+				require.Equal(t, 2*(1+YieldFactor)*b.db.cost[step], report.Phase(phase).Elapsed, "it has caught up, and yields again")
+			})
+		})
+	}
+}
+
+func TestPausesOfOtherPhasesDoNotDelayOneThatIsBehind(t *testing.T) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
+		b.db.others = func(time.Time) bool { return true }
+		b.db.cost["RetentionStep"], b.db.cost["TxnsStep"] = YieldAfter, YieldAfter
+		b.addPartitions(b.queue(fakeQueue{all: time.Hour}), 500, 1, 2*time.Hour)[0].txns = ago(1, time.Hour)
+		report, _ := b.cycleOf(b.newLeader())
+		require.Equal(t, YieldAfter, report.Phase(PhaseTxns).Elapsed)
+	})
+}
+
+// The phase runs out of time because it reads many held partitions, while it deletes a few old rows.
+func TestHeldPartitionsDoNotCountAsBeingBehind(t *testing.T) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
+		b.db.others = func(time.Time) bool { return true }
+		b.db.cost["RetentionPage"], b.db.cost["RetentionStep"] = PhaseTime/2, YieldAfter
+		for i, l := range b.addPartitions(b.queue(fakeQueue{completed: time.Hour}), 6*pagePartitions, 1, 48*time.Hour) {
+			if i%pagePartitions == 0 {
+				l.consumed = 1
+			}
+		}
+		l := b.newLeader()
+		for range 2 {
+			report, yielded := b.cycleOf(l)
+			require.True(t, report.backlog())
+			require.True(t, yielded)
+		}
+	})
+}
+
 func TestYieldSleepIsBounded(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		b.db.others = func(time.Time) bool { return true }

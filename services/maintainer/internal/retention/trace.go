@@ -3,7 +3,6 @@ package retention
 import (
 	"context"
 
-	"github.com/google/uuid"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
 	semconv "go.opentelemetry.io/otel/semconv/v1.37.0"
@@ -33,22 +32,19 @@ func endPhase(span trace.Span, p Phase, err error) {
 	}
 }
 
-// traced runs a step in a span that names its partition, if the phase's span is being recorded.
-func traced(
-	ctx context.Context, phase string, q store.QueuePlan, partition uuid.UUID, step func(ctx context.Context) (store.Step, error),
-) (store.Step, error) {
+// traceStep starts the span of a step, if the phase's span is being recorded. on says which
+// partitions it works on. The caller passes the step's result to end.
+func traceStep(ctx context.Context, name string, q store.QueuePlan, on attribute.KeyValue) (_ context.Context, end func(rows int64, err error)) {
 	parent := trace.SpanFromContext(ctx)
 	if !parent.IsRecording() {
-		return step(ctx)
+		return ctx, func(int64, error) {}
 	}
-	ctx, span := parent.TracerProvider().Tracer(traceScope).Start(ctx, phase+" lane step", trace.WithAttributes(
-		semconv.MessagingDestinationName(q.Name), partitionKey.String(partition.String()),
-	))
-	defer span.End()
-	out, err := step(ctx)
-	span.SetAttributes(rowsKey.Int64(out.Deleted))
-	if err != nil {
-		span.SetStatus(codes.Error, err.Error())
+	ctx, span := parent.TracerProvider().Tracer(traceScope).Start(ctx, name, trace.WithAttributes(semconv.MessagingDestinationName(q.Name), on))
+	return ctx, func(rows int64, err error) {
+		defer span.End()
+		span.SetAttributes(rowsKey.Int64(rows))
+		if err != nil {
+			span.SetStatus(codes.Error, err.Error())
+		}
 	}
-	return out, err
 }

@@ -111,7 +111,7 @@ func TestLockIsReleasedOnEveryExit(t *testing.T) {
 
 	ageAll(t, x.DB, x.queue)
 	slowSteps(t, x.DB, 50*time.Millisecond)
-	m := harness.StartMaintainer(t, x.DB)
+	m := harness.StartMaintainer(t, x.DB, "RETENTION_BATCH_SIZE=1")
 	swept := func() int { return harness.Value[int](t, x.DB, `SELECT count(*) FROM queen.retention_history`) }
 	harness.Eventually(t, timeout, "the cycle is under way", func() bool { return swept() > 2 })
 	m.Terminate(t)
@@ -145,7 +145,7 @@ func TestCadenceIsMeasuredFromTheStart(t *testing.T) {
 			m := harness.StartMaintainer(t, x.DB, "RETENTION_INTERVAL=500", "QUEEN_LOG_JSON=true", "LOG_LEVEL=debug")
 			dueInTurn(t, x, cycles, max(interval, step)) // after the start, which could otherwise outlast all the due times
 			harness.Eventually(t, timeout, "all are gone", func() bool {
-				return harness.Value[int](t, x.DB, `SELECT count(*) FROM queen.retention_history`) == cycles
+				return harness.Value[int](t, x.DB, `SELECT COALESCE(sum(partitions), 0) FROM queen.retention_history`) == cycles
 			})
 			// off holds how far each cycle after a step is from its scheduled start. A busy machine
 			// delays some cycles, whereas a pause would delay all of them.
@@ -349,7 +349,7 @@ func TestParallelismHasNoEffect(t *testing.T) {
 	}
 	ageAll(t, x.DB, x.queue)
 	traceChanges(t, x.DB)
-	x.cycle(t, "RETENTION_PARALLELISM=8")
+	x.cycle(t, "RETENTION_PARALLELISM=8", "RETENTION_BATCH_SIZE=1")
 	require.Len(t, changes(t, x.DB, "DELETE log_segments"), 10)
 	requireOneLeader(t, x.DB)
 }

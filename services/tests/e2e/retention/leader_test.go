@@ -57,7 +57,8 @@ func startTrio(t *testing.T) *trio {
 		proxy := harness.NewProxy(t, x.DB)
 		host, port, _ := strings.Cut(proxy.Addr(), ":")
 		m := harness.StartMaintainer(t, x.DB, "PG_HOST="+host, "PG_PORT="+port, "PG_USER="+role,
-			fmt.Sprintf("RETENTION_INTERVAL=%d", leaderInterval.Milliseconds()))
+			fmt.Sprintf("RETENTION_INTERVAL=%d", leaderInterval.Milliseconds()),
+			"RETENTION_BATCH_SIZE="+longtest.Pick("4", "20")) // what feed adds to one partition, so that each needs a step
 		x.members = append(x.members, &replica{m, role, proxy})
 	}
 	x.feed(t)
@@ -277,7 +278,7 @@ func TestLeaderThatLosesItsSessionStopsAtOnce(t *testing.T) {
 	ageAll(t, x.DB, x.queue)
 	traceChanges(t, x.DB)
 	slowSteps(t, x.DB, 50*time.Millisecond)
-	m := harness.StartMaintainer(t, x.DB, "RETENTION_INTERVAL=2000", "QUEEN_LOG_JSON=true")
+	m := harness.StartMaintainer(t, x.DB, "RETENTION_INTERVAL=2000", "RETENTION_BATCH_SIZE=1", "QUEEN_LOG_JSON=true")
 	var session int
 	harness.Eventually(t, timeout, "the cycle is under way", func() bool {
 		return len(changes(t, x.DB, "DELETE log_segments")) > 3 &&

@@ -139,8 +139,9 @@ func (l *ledger) requireNothingLost(t *testing.T, db *harness.Database) {
 	var live, removed int64
 	db.Row(t, `
 		SELECT COALESCE((SELECT sum(s.end_offset - s.base_offset + 1) FROM queen.log_segments AS s WHERE s.partition_id = ANY (ids)), 0)::bigint,
-		       COALESCE((SELECT sum(h.messages_deleted) FROM queen.retention_history AS h WHERE h.partition_id = ANY (ids)), 0)::bigint
-		FROM (SELECT array_agg(x.id) AS ids FROM public.created_partitions AS x JOIN queen.queues AS q ON q.id = x.queue_id WHERE q.name = $1) AS mine`,
+		       COALESCE((SELECT sum(h.messages_deleted) FROM queen.retention_history AS h WHERE h.queue_id = ANY (queues)), 0)::bigint
+		FROM (SELECT array_agg(x.id) AS ids, array_agg(DISTINCT q.id) AS queues
+		      FROM public.created_partitions AS x JOIN queen.queues AS q ON q.id = x.queue_id WHERE q.name = $1) AS mine`,
 		[]any{l.queue}, []any{&live, &removed})
 	t.Logf("%s: %d acknowledged, %d live, %d removed, %d tried again", l.queue, l.kept.Load(), live, removed, l.again.Load())
 	require.Equal(t, l.kept.Load(), live+removed, l.queue)

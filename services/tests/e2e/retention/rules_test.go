@@ -293,17 +293,33 @@ func TestIdleCycleLeavesNoTrace(t *testing.T) {
 // The order of the history rows shows the order of the sweep.
 func TestPartitionsAreSweptAscendingById(t *testing.T) {
 	t.Parallel()
-	x := shared(t)
+	x := own(t)
 	x.Configure(t, x.queue, `{"retentionEnabled":true,"retentionSeconds":3600}`)
 	for i := range 20 {
 		x.PushEach(t, x.queue, fmt.Sprintf("part-%d", i), 1)
 	}
 	ageAll(t, x.DB, x.queue)
-	x.cycle(t)
+	x.cycle(t, "RETENTION_BATCH_SIZE=1")
 	require.True(t, harness.Value[bool](t, x.DB, `
 		SELECT array_agg(h.partition_id ORDER BY h.id) = array_agg(h.partition_id ORDER BY h.partition_id) AND count(*) = 20
 		FROM queen.retention_history AS h JOIN queen.log_partitions AS p ON p.id = h.partition_id
 		JOIN queen.queues AS q ON q.id = p.queue_id WHERE q.name = $1`, x.queue))
+}
+
+// Each rule has 30 partitions with three segments each.
+func TestShallowPartitionsShareAStep(t *testing.T) {
+	t.Parallel()
+	x := own(t)
+	waiting := x.another(t)
+	x.Configure(t, x.queue, `{"retentionEnabled":true,"retentionSeconds":3600}`)
+	waiting.Configure(t, waiting.queue, `{"maxWaitTimeSeconds":3600}`)
+	makeBacklog(t, x, 30, 3)
+	makeBacklog(t, waiting, 30, 3)
+	x.cycle(t)
+	require.Equal(t, []string{byAge + " 90 30", byMaxWait + " 90 30"}, harness.Value[[]string](t, x.DB,
+		`SELECT array_agg(concat_ws(' ', retention_type, messages_deleted, partitions) ORDER BY id) FROM queen.retention_history`))
+	require.Zero(t, harness.Value[int](t, x.DB, `SELECT count(*) FROM queen.log_txns`))
+	requireSound(t, x.DB)
 }
 
 // Another tenant has a queue of the same name, with an old partition and no retention.

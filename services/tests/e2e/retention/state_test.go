@@ -85,7 +85,7 @@ type event struct {
 	Messages int64
 }
 
-// history lists what was removed from a partition, oldest first.
+// history lists what the steps on one partition removed from it, oldest first.
 func history(t *testing.T, db *harness.Database, pid string) []event {
 	t.Helper()
 	rows, err := db.Pool.Query(t.Context(),
@@ -140,9 +140,17 @@ CROSS JOIN LATERAL (VALUES
 	('a hole among the sidecar rows', trows > 0 AND (tlast <> last_offset OR tframes <> tlast - tbase + 1)),
 	('oldest_live_at is wrong', oldest_live_at IS DISTINCT FROM born),
 	('oldest_txn_at is wrong', oldest_txn_at IS DISTINCT FROM tborn),
-	('the history does not say what is missing', removed <> log_start)
+	('the history says that more is missing', removed > log_start)
 ) AS v (what, holds)
 WHERE v.holds
+UNION ALL
+-- A shared step records only its queue, whose history also counts the partitions that were cleaned up.
+SELECT format('%s: %s messages are missing, and the history has %s', q.name, p.missing, h.removed)
+FROM queen.queues AS q
+CROSS JOIN LATERAL (SELECT COALESCE(sum(log_start), 0) AS missing FROM queen.log_partitions WHERE queue_id = q.id) AS p
+CROSS JOIN LATERAL (SELECT COALESCE(sum(messages_deleted), 0) AS removed FROM queen.retention_history WHERE queue_id = q.id) AS h
+WHERE h.removed < p.missing
+   OR h.removed > p.missing AND NOT EXISTS (SELECT FROM queen.retention_history WHERE retention_type = '__partition_deleted__')
 UNION ALL
 SELECT 'sidecar rows of no partition: ' || t.partition_id
 FROM (SELECT DISTINCT partition_id FROM queen.log_txns) AS t
