@@ -157,7 +157,7 @@ BEGIN
     UPDATE queen.log_partitions AS p
     SET log_start = v_starts[array_position(v_pids, p.id)], oldest_live_at = v_oldest[array_position(v_pids, p.id)]
     WHERE p.id = ANY (v_pids);
-    IF cardinality(v_shallow) IS DISTINCT FROM cardinality(p_pids) THEN
+    IF COALESCE(cardinality(v_shallow), 0) < cardinality(p_pids) THEN
         r_alone := ARRAY(SELECT u.id FROM unnest(p_pids) AS u (id) WHERE array_position(v_shallow, u.id) IS NULL);
     END IF;
 END
@@ -240,7 +240,7 @@ BEGIN
     UPDATE queen.log_partitions AS p
     SET txns_start = v_starts[array_position(v_pids, p.id)], oldest_txn_at = v_oldest[array_position(v_pids, p.id)]
     WHERE p.id = ANY (v_pids);
-    IF cardinality(v_shallow) IS DISTINCT FROM cardinality(p_pids) THEN
+    IF COALESCE(cardinality(v_shallow), 0) < cardinality(p_pids) THEN
         r_alone := ARRAY(SELECT u.id FROM unnest(p_pids) AS u (id) WHERE array_position(v_shallow, u.id) IS NULL);
     END IF;
 END
