@@ -228,12 +228,14 @@ func TestSharedStepsEqualSingleSteps(t *testing.T) {
 				array_agg(id ORDER BY id) FILTER (WHERE r ->> 'deleted' = '0')) FROM unnest($1::UUID[]) AS id, queen.`+single+` AS r`, args...)
 			require.Equal(t, want, outcome(`SELECT concat_ws(' ', r_deleted, r_messages, r_bytes, r_kept, r_later, r_alone) FROM queen.`+shared, args...), single)
 		}
-		cutoff := rapid.Ptr(rapid.Map(rapid.IntRange(0, 9), instant), true)
+		cutoff := rapid.OneOf(rapid.Just[*time.Time](nil), rapid.Ptr(rapid.Map(rapid.IntRange(0, 9), instant), false), rapid.Ptr(rapid.Map(rapid.IntRange(1, 4), instant), false))
 		step := fmt.Sprintf(`log_retention_shared_step_v1('%s', $1, $2, `, queue)
 		for range 3 {
 			compare(`log_retention_step_v1(id, $2, $3, 1000)`, step+`$3, 1000, NULL)`, pids, cutoff.Draw(t, "all"), cutoff.Draw(t, "completed"))
 		}
 		compare(`log_retention_step_v1(id, $2, $3, 1000)`, step+`$3, 1000, NULL)`, pids, nil, instant(9))
+		both := cutoff.Draw(t, "both") // the rules tie, which decides the name in the history
+		compare(`log_retention_step_v1(id, $2, $2, 1000)`, step+`$2, 1000, NULL)`, pids, both)
 		compare(`log_evict_max_wait_step_v1(id, $2, 1000)`, step+`NULL, 1000, 'max_wait_time_eviction')`, pids, cutoff.Draw(t, "wait"))
 		compare(`log_txns_purge_step_v1(id, $2, 1000)`, `log_txns_shared_step_v1($1, $2, 1000)`, pids, cutoff.Draw(t, "sidecar"))
 	})
