@@ -1,4 +1,5 @@
 -- Push: log_push_multi_v2, the only function that assigns offsets, and the helpers for its rare cases.
+-- 033_push_results.sql has the forms that return JSON.
 --
 -- Locks, in this order (invariant lock-order):
 --   1. Only if something is missing or a partition occurs twice: queue rows FOR KEY SHARE and

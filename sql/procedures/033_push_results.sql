@@ -1,6 +1,9 @@
 -- The forms of log_push_multi_v2 that return JSON. Procedures that pass the result on call them, and so do
 -- released services.
 --
+-- The file is applied late, because a released service keeps its own allocator until then. The new one lets
+-- last_write_at lag, for which all its readers must have been replaced (invariant last-write).
+--
 -- Locks: those listed in 003_log_push.sql.
 -- Re-applying is safe: CREATE OR REPLACE, and each DROP shares a transaction with its CREATE.
 
