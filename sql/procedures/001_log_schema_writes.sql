@@ -17,23 +17,16 @@ CREATE TABLE IF NOT EXISTS queen.log_writes (
     written_at    TIMESTAMPTZ NOT NULL,
     queue_ids     UUID[] NOT NULL,
     partition_ids UUID[] NOT NULL,
-    last_offsets  BIGINT[] NOT NULL
+    last_offsets  BIGINT[] NOT NULL,
+    -- Completes the key, without which a logical subscriber would scan the table for each deleted row.
+    nonce         DOUBLE PRECISION NOT NULL DEFAULT random(),
+    PRIMARY KEY (written_at, nonce)
 ) WITH (
     toast_tuple_target = 8160,
     autovacuum_vacuum_cost_delay = 0,
     vacuum_truncate = off
 );
-CREATE INDEX IF NOT EXISTS idx_log_writes_written_at ON queen.log_writes (written_at);
 SELECT queen.grant_added_table_v1('queen.log_writes', '{INSERT,DELETE}');
-
--- Under a publication, PostgreSQL rejects every DELETE of a table that has no replica identity.
-DO $$
-BEGIN
-    IF (SELECT c.relreplident <> 'f' FROM pg_catalog.pg_class AS c WHERE c.oid = 'queen.log_writes'::regclass) THEN
-        ALTER TABLE queen.log_writes REPLICA IDENTITY FULL;
-    END IF;
-END
-$$;
 
 -- Returns the time of a partition's last write, from its two columns. Generations before 7 set only
 -- last_write_at, at most a second late, so written_at counts only while it agrees with that.

@@ -52,7 +52,7 @@ $$;
 -- Returns, for each ring, up to p_limit probably pending partitions that were written in the last
 -- p_seconds, with the end of their hold. r_ring is the position in the arrays, from 0.
 --
--- It reads only the writes of that period and their cursors, so it is cheap enough to call every second.
+-- It reads the writes of that period, and the cursors of those in its queues, whatever the number of partitions.
 -- log_writes has those of the last minute. The index adds older ones, and those of an earlier generation.
 CREATE OR REPLACE FUNCTION queen.log_hotlist_recent_v2(
     p_tenants UUID[],
@@ -86,12 +86,12 @@ BEGIN
         FROM (
             SELECT e.queue_id, e.pid, max(e.last_offset) AS last_offset
             FROM (
-                SELECT unnest(w.queue_ids), unnest(w.partition_ids), unnest(w.last_offsets) FROM queen.log_writes AS w
-                WHERE w.written_at >= v_since AND w.queue_ids && v_queues
+                SELECT unnest(w.queue_ids), unnest(w.partition_ids), unnest(w.last_offsets) FROM queen.log_writes AS w WHERE w.written_at >= v_since
                 UNION ALL
                 SELECT k.queue_id, k.id, k.last_offset FROM queen.log_partitions AS k
                 WHERE k.queue_id = ANY (v_queues) AND k.last_write_at >= v_indexed AND queen.log_written_at_v1(k.last_write_at, k.written_at) >= v_since
             ) AS e (queue_id, pid, last_offset)
+            WHERE (e.queue_id IN (SELECT unnest(v_queues))) IS TRUE -- in this form the planner hashes the queues
             GROUP BY e.queue_id, e.pid) AS l
         GROUP BY l.queue_id) AS written
     CROSS JOIN LATERAL unnest(array_positions(v_queues, written.queue_id)) AS r (ord)

@@ -393,7 +393,7 @@ BEGIN
 END
 $$;
 
--- Deletes metrics recorded before p_cutoff and returns the number of rows deleted. The limit
+-- Deletes metrics recorded before p_cutoff and expired rows of log_writes, and returns their number. The limit
 -- p_max_rows applies per table, so that one table's backlog does not delay the others.
 CREATE OR REPLACE FUNCTION queen.metrics_purge_v1(p_cutoff TIMESTAMPTZ, p_max_rows INTEGER)
 RETURNS BIGINT

@@ -12,7 +12,8 @@
 //	txns       deletes sidecar rows older than both the dedup and the ack window
 //	eviction   deletes segments that waited longer than maxWaitTimeSeconds
 //	cleanup    deletes empty partitions that were idle for CleanupAge, once a minute
-//	metrics    deletes metrics and history rows older than MetricsAge, in batches
+//	metrics    deletes metrics and history rows older than MetricsAge, and the record of
+//	           pushes older than a minute, in batches
 //	walk       rescans partitions to repair wrong watermarks, once a minute
 //	deletion   removes the rows of deleted queues
 //	traces     deletes traces older than TraceAge, if that is set

@@ -57,7 +57,7 @@ func newMetrics(meter metric.Meter, ledLatest func(context.Context) (bool, error
 		{&m.partitions, "partitions", "Empty partitions deleted.", nil},
 		{&m.deleted, "deleted_queue_rows", "Rows of deleted queues removed.", nil},
 		{&m.traces, "traces", "Traces deleted because of their age.", nil},
-		{&m.rows, "metrics_rows", "Rows of the metrics tables deleted.", nil},
+		{&m.rows, "metrics_rows", "Rows deleted from the metrics tables and from the record of recent pushes.", nil},
 		{&m.repaired, "repaired_watermarks", "Partitions whose watermark was wrong and has been repaired.", nil},
 		{&m.timeouts, "step_timeouts", "Steps that did not get their lock in time or took too long, by phase.", nil},
 		{&m.failures, "step_failures", "Steps that failed, by phase.", nil},

@@ -108,7 +108,7 @@
 // there. Partitions beyond the limit wait until others have been drained.
 //
 // The watch query runs once a second for all rings that were recently found empty, and returns the
-// partitions written in the last 3 s. Rings that missed a run share a second query that reaches
+// partitions written in the last 2 s. Rings that missed a run share a second query that reaches
 // further back. The query also makes up for other lost hints:
 //
 //	too many partitions to return               a rescan is requested
