@@ -93,6 +93,9 @@ func (r *listRow) addTo(served []PopServed, candidates []string) error {
 		return fmt.Errorf("%w: a slice of candidate %d of %d", errUnreadable, r.at, len(served))
 	}
 	s := &served[r.at-1]
+	if n := len(s.Segments); n > 0 && s.Segments[n-1].Base >= r.base {
+		return fmt.Errorf("%w: slices out of order", errUnreadable) // only a wrong query plan could cause this
+	}
 	s.Partition, s.PartitionID, s.DeliveryAttempt, s.LastOffset = candidates[r.at-1], r.pid.Bytes, max(int(r.attempt), 1), r.lastOffset
 	s.Segments = append(s.Segments, PoppedSegment{
 		Base: r.base, Start: int(r.start), Take: int(r.take), Count: int(r.count), CreatedAt: r.createdAt.UTC().Format(createdAtLayout), Blob: r.blob,

@@ -112,6 +112,7 @@ DECLARE
     v_tenant     UUID;
     v_name       TEXT;
     v_window     INT;
+    v_seconds    INT; -- the dedup window of this push
     v_encrypts   BOOLEAN;
     v_admitted   BOOLEAN;
     -- By position, for the partitions to write.
@@ -173,12 +174,11 @@ BEGIN
             PERFORM queen.reject_plaintext_v1();
         END IF;
 
-        -- The probe is needed unless there is nothing to compare with, or the caller has compared everything.
-        IF (p_verified[i] = -2 OR p.last_offset < p.txns_start OR COALESCE(p_dedup_seconds[i], v_window) <= 0
-            OR p_verified[i] = p.last_offset AND p_pids[i] IS NOT NULL AND COALESCE(p_dedup_seconds[i], v_window) <= p_windows[i]
-               AND (i = ANY (p_suspect_ords)) IS NOT TRUE) IS NOT TRUE THEN
-            v_unchecked := v_unchecked || i;
-        END IF;
+        v_seconds := COALESCE(p_dedup_seconds[i], v_window);
+        CONTINUE WHEN p_verified[i] = -2 OR v_seconds <= 0 OR p.last_offset < p.txns_start; -- there can be no duplicate
+        CONTINUE WHEN p_verified[i] = p.last_offset AND p_pids[i] IS NOT NULL AND v_seconds <= p_windows[i]
+            AND (i = ANY (p_suspect_ords)) IS NOT TRUE; -- the caller has checked all that is stored
+        v_unchecked := v_unchecked || i;
     END LOOP;
 
     IF array_position(r_bases, NULL) IS NOT NULL THEN

@@ -14,11 +14,11 @@
 --
 -- Re-applying is safe because each function is replaced, or dropped and created in one transaction.
 
--- Opens the scan of a claim over the candidates p_from to p_count. Fetching a row locks the cursor of its
+-- Opens the scan of a claim over the candidates p_from to p_until. Fetching a row locks the cursor of its
 -- candidate, if that can be claimed; otherwise the cursor's columns are NULL. The row also has the segment with
 -- the next offset. Its last column is TRUE if there is no such segment, or maxDeliveries may apply.
 CREATE OR REPLACE FUNCTION queen.log_claim_scan_v1(
-    q queen.queues, p_group TEXT, p_pids UUID[], p_names TEXT[], p_from INTEGER, p_count INTEGER, p_skip_window BOOLEAN[], p_auto_ack BOOLEAN,
+    q queen.queues, p_group TEXT, p_pids UUID[], p_names TEXT[], p_from INTEGER, p_until INTEGER, p_skip_window BOOLEAN[], p_auto_ack BOOLEAN,
     p_now TIMESTAMPTZ)
 RETURNS REFCURSOR
 LANGUAGE plpgsql VOLATILE
@@ -32,7 +32,7 @@ BEGIN
         SELECT u.ord, p.id, p.queue_id, p.last_offset, c.ctid, c.next, c.attempt,
                s.base_offset, (s.end_offset - s.base_offset + 1)::int, s.created_at, s.clock_at, s.key_id, s.blob,
                (c.ordinary AND s.end_offset >= c.next) IS NOT TRUE
-        FROM (SELECT generate_series(p_from, p_count)) AS u (ord)
+        FROM (SELECT generate_series(p_from, p_until)) AS u (ord)
         CROSS JOIN LATERAL (
             SELECT x.id, x.name, x.last_offset, x.queue_id FROM queen.log_partitions AS x WHERE x.id = p_pids[u.ord]
             UNION ALL
@@ -91,7 +91,7 @@ END
 $$;
 
 -- Claims messages for a group from candidate partitions, in their order. The candidates are p_pids, or else
--- p_names in the queue q; none may occur twice. Those by id may be in other queues, which costs a lookup. A
+-- p_names in p_queue; none may occur twice. Those by id may be in other queues, which costs a lookup. A
 -- candidate that cannot be claimed, or whose cursor another transaction has locked, is skipped.
 --
 -- A request is one element of each of p_workers to p_skip_window. A single request takes from up to
@@ -114,7 +114,7 @@ $$;
 -- The caller pins the planner's settings as log_pop_list_v3 does. They keep the rows of the scans in index
 -- order under any statistics. The scans are fetched row by row, so nothing beyond the budgets is locked.
 CREATE OR REPLACE FUNCTION queen.log_claim_v2(
-    q                queen.queues,
+    p_queue          queen.queues,
     p_group          TEXT,
     p_pids           UUID[],
     p_names          TEXT[],
@@ -137,9 +137,8 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
     v_now       TIMESTAMPTZ := clock_timestamp();
-    v_count     INTEGER := COALESCE(cardinality(p_pids), cardinality(p_names), 0);
+    v_until     INTEGER := COALESCE(cardinality(p_pids), cardinality(p_names), 0); -- the last candidate to examine
     v_fused     BOOLEAN := cardinality(p_workers) > 1;
-    v_queue     queen.queues := q; -- q follows the candidates
     v_from      INTEGER := 1; -- the candidate at which the scan starts
     v_contacted INTEGER;      -- first contact has been tried up to this candidate
     v_scan      REFCURSOR;
@@ -152,6 +151,7 @@ DECLARE
     v_bytes     BIGINT;
     v_empty     BOOLEAN;
     -- The current candidate. Its batch has v_taken messages, from the offset v_first to v_last.
+    q           queen.queues := p_queue;
     v_queue_id  UUID;
     v_cursor    TID;
     v_special   BOOLEAN;
@@ -164,6 +164,7 @@ DECLARE
     v_clock_at  TIMESTAMPTZ;
     v_key_id    TEXT;
     v_size      BIGINT;
+    v_cost      BIGINT;
     -- The batches, one for each candidate that is served.
     v_n         INTEGER := 0;
     v_served    INTEGER; -- the candidate of the last one
@@ -178,7 +179,7 @@ DECLARE
 BEGIN
     <<scans>>
     LOOP
-        v_scan := queen.log_claim_scan_v1(v_queue, p_group, p_pids, p_names, v_from, v_count, p_skip_window, p_auto_ack, v_now);
+        v_scan := queen.log_claim_scan_v1(p_queue, p_group, p_pids, p_names, v_from, v_until, p_skip_window, p_auto_ack, v_now);
         <<candidates>>
         LOOP
             FETCH v_scan INTO r_ord, r_pid, v_queue_id, r_last_offset, v_cursor, v_first, r_attempt,
@@ -196,7 +197,7 @@ BEGIN
                 IF v_cursor IS NULL THEN
                     CONTINUE WHEN p_first_contact IS NOT TRUE OR r_ord <= v_contacted;
                     CONTINUE WHEN EXISTS (SELECT FROM queen.log_consumer_of_v1(r_pid, p_group));
-                    v_contacted := queen.log_contact_candidates_v1(v_queue.id, p_group, p_pids, p_names, r_ord,
+                    v_contacted := queen.log_contact_candidates_v1(p_queue.id, p_group, p_pids, p_names, r_ord,
                         CASE WHEN NOT v_fused THEN LEAST(NULLIF(GREATEST(p_max_partitions, 0), 0) - v_n, v_left) END, p_sub_mode, p_sub_from);
                     EXIT candidates;
                 END IF;
@@ -214,7 +215,7 @@ BEGIN
                         v_given_up := v_given_up || r_pid;
                         CONTINUE;
                     ELSIF v_check = 'alone' AND NOT v_empty THEN
-                        v_count := r_ord - 1; -- so that the caller offers this candidate first next time
+                        v_until := r_ord - 1; -- so that the caller offers this candidate first next time
                         EXIT scans;
                     ELSIF v_check = 'alone' THEN
                         v_left := 1;
@@ -239,11 +240,12 @@ BEGIN
                 r_take := LEAST(r_msg_count - r_start_idx, v_left);
                 -- SQL cannot decode a segment, so all its messages count as equally large.
                 v_size := LEAST(queen.log_blob_size(r_blob), 2147483647);
-                v_bytes := v_bytes - v_size * r_take / r_msg_count;
-                IF v_bytes < 0 THEN
-                    r_take := GREATEST((v_bytes + v_size * r_take / r_msg_count) * r_msg_count / v_size, v_empty::int);
-                    EXIT WHEN r_take = 0;
+                v_cost := v_size * r_take / r_msg_count;
+                IF v_cost > v_bytes THEN
+                    r_take := GREATEST(v_bytes * r_msg_count / v_size, v_empty::int);
                 END IF;
+                v_bytes := v_bytes - v_cost;
+                EXIT WHEN r_take = 0;
                 RETURN NEXT;
                 v_empty := FALSE;
                 v_left := v_left - r_take;
@@ -278,7 +280,7 @@ BEGIN
             END IF;
             -- Stop before the next fetch, which may lock another cursor.
             IF NOT v_fused AND NOT v_empty AND (v_left = 0 OR v_bytes <= 0 OR v_n = p_max_partitions) THEN
-                v_count := v_served;
+                v_until := v_served;
                 EXIT scans;
             END IF;
         END LOOP;
@@ -294,8 +296,8 @@ BEGIN
     ELSIF v_missing IS NOT NULL THEN
         PERFORM queen.require_key_v1(v_missing);
     END IF;
-    IF v_count > v_n THEN
-        r_ord := v_count;
+    IF v_until > v_n THEN
+        r_ord := v_until;
         r_pid := NULL;
         r_given_up := v_given_up;
         RETURN NEXT;

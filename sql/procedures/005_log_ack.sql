@@ -215,7 +215,7 @@ $$;
 -- Commits the batches of many cursors. The results are aligned with the arrays: r_errors has NULL for a row
 -- that was committed, and r_skipped the number of offsets that a conflated lease has skipped. A second row for
 -- the same cursor finds the lease gone and is rejected. Without p_wait, a locked cursor is skipped with the
--- error "busy", so that it does not delay the others.
+-- error "busy", so that it does not delay the others. p_whole is as in log_position_fault_v1.
 --
 -- A broker that did not deliver a batch does not know its end. It passes the hashes of the messages in
 -- p_hashes instead (16 bytes each; NULL for other rows), and they must equal the leased batch, in order.
@@ -253,7 +253,7 @@ DECLARE
     v_result     JSONB;
 BEGIN
     p_pids := queen.log_hide_deleted_v1(p_pids);
-    r_errors := array_fill('busy'::TEXT, ARRAY[v_n]);
+    r_errors := array_fill('undecided'::TEXT, ARRAY[v_n]);
     r_skipped := array_fill(NULL::BIGINT, ARRAY[v_n]);
     IF p_wait THEN
         PERFORM FROM unnest(p_pids, p_groups) AS u (pid, grp)
@@ -299,7 +299,7 @@ BEGIN
         r_skipped[i] := v_skipped;
     END LOOP;
 
-    FOREACH i IN ARRAY array_positions(r_errors, 'busy') LOOP
+    FOREACH i IN ARRAY array_positions(r_errors, 'undecided') LOOP
         SELECT COALESCE(queen.log_position_fault_v1(p_workers[i], p_ends[i], p_whole, c.worker_id, c.lease_expires_at, c.batch_end,
                             c.attempt_offset, c.committed),
                         CASE WHEN i = ANY (v_mismatched) THEN 'not the leased batch' ELSE 'busy' END)

@@ -315,8 +315,8 @@ SET plan_cache_mode = force_custom_plan
 SET jit = off
 AS $$
 DECLARE
-    -- The maximum number of partitions to examine. If more were written in the same second, they
-    -- are taken in the order of their last writes.
+    -- The maximum number of partitions to examine. If more were written within a second of the
+    -- page's end, the most recently written ones are taken.
     c_most     CONSTANT BIGINT := 16384;
     v_too_many CONSTANT TEXT := format('more than %s partitions were written since the end of this time: name a queue or a partition', c_most);
     v_until    TIMESTAMPTZ := least(p_until, p_at + INTERVAL '1 microsecond');

@@ -4,7 +4,7 @@
 -- Re-applying is safe: CREATE OR REPLACE with unchanged signatures.
 
 -- Lists every table with the privileges that the services need on it besides SELECT. SELECT ... FOR
--- UPDATE needs UPDATE. Cascaded deletes need nothing, because they run as the owner. Only operators
+-- UPDATE needs UPDATE. The cascades of foreign keys need nothing, because they run as the owner. Only operators
 -- write the quota tables and application_roles.
 CREATE OR REPLACE FUNCTION queen.runtime_tables_v1()
 RETURNS TABLE (r_table TEXT, r_changes TEXT[])

@@ -215,7 +215,7 @@ AS $$
 $$;
 COMMIT;
 
--- Is log_pop_conflates_v1 for the queue of a partition.
+-- Calls log_pop_conflates_v1 for the queue of a partition.
 CREATE OR REPLACE FUNCTION queen.log_partition_conflates_v1(p_pid UUID, p_group TEXT)
 RETURNS BOOLEAN
 LANGUAGE plpgsql STABLE
