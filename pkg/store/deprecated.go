@@ -105,9 +105,19 @@ func (s *Store) HotlistReseed(ctx context.Context, tenant uuid.UUID, queue, grou
 
 // HotlistWatch is HotlistWatchAhead without held partitions.
 //
-// Deprecated: Use [Store.HotlistWatchAhead].
+// Deprecated: Use [Store.HotlistWatchExcept].
 func (s *Store) HotlistWatch(ctx context.Context, rings []HotlistRing, recheck [][]string, within time.Duration, limit int) (states []HotlistSight, err error) {
-	return s.HotlistWatchAhead(ctx, rings, recheck, within, limit, 0)
+	return s.hotlistWatch(ctx, rings, recheck, nil, within, limit, 0)
+}
+
+// HotlistWatchAhead is HotlistWatchExcept without known pushes. recheck lists, for each ring, partitions
+// to check regardless of when they were written.
+//
+// Deprecated: Use [Store.HotlistWatchExcept].
+func (s *Store) HotlistWatchAhead(
+	ctx context.Context, rings []HotlistRing, recheck [][]string, within time.Duration, limit int, ahead time.Duration,
+) (states []HotlistSight, err error) {
+	return s.hotlistWatch(ctx, rings, recheck, nil, within, limit, ahead)
 }
 
 // HasPending reports whether a pop of the queue may find messages (log_has_pending_v1). It can

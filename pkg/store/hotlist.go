@@ -99,13 +99,29 @@ type HotlistSight struct {
 	PausedFor time.Duration
 }
 
-// HotlistWatchAhead returns, for each ring, the partitions of HotlistRecent and everything else that
-// a lost hint could have reported (log_hotlist_watch_v2). recheck lists, for each ring, partitions
-// to check regardless of when they were written. A held partition is listed only if its hold ends
-// within ahead.
-func (s *Store) HotlistWatchAhead(
-	ctx context.Context, rings []HotlistRing, recheck [][]string, within time.Duration, limit int, ahead time.Duration,
+// KnownPush identifies a call of PushBundle by its first segment.
+type KnownPush struct {
+	PartitionID uuid.UUID
+	LastOffset  int64
+}
+
+// HotlistWatchExcept returns, for each ring, the partitions of HotlistRecent and everything else that
+// a lost hint could have reported (log_hotlist_watch_v2). It leaves out the writes of the known pushes.
+// A held partition is listed only if its hold ends within ahead.
+func (s *Store) HotlistWatchExcept(
+	ctx context.Context, rings []HotlistRing, known []KnownPush, within time.Duration, limit int, ahead time.Duration,
+) ([]HotlistSight, error) {
+	return s.hotlistWatch(ctx, rings, nil, known, within, limit, ahead)
+}
+
+// hotlistWatch also takes, for each ring, partitions to check regardless of when they were written.
+func (s *Store) hotlistWatch(
+	ctx context.Context, rings []HotlistRing, recheck [][]string, known []KnownPush, within time.Duration, limit int, ahead time.Duration,
 ) (states []HotlistSight, err error) {
+	ids, offsets := make([]uuid.UUID, len(known)), make([]int64, len(known))
+	for i, push := range known {
+		ids[i], offsets[i] = push.PartitionID, push.LastOffset
+	}
 	var ringOf []int32
 	var names []string
 	for ring, some := range recheck {
@@ -115,7 +131,8 @@ func (s *Store) HotlistWatchAhead(
 	}
 	err = ofEach(s, rings, func(r *HotlistRing) uuid.UUID { return r.Tenant }).db.Do(ctx, "watch hot list", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, `SELECT r_age, r_moved_at, r_delay, r_window, COALESCE(r_paused_for, '0'), r_ids, r_names, r_waits_us
-			FROM queen.log_hotlist_watch_v2($1, $2, $3, $4, $5, $6, $7, $8)`, append(recentArgs(rings, within, limit), ringOf, names, secondsUp(ahead))...)
+			FROM queen.log_hotlist_watch_v2($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)`,
+			append(recentArgs(rings, within, limit), ringOf, names, secondsUp(ahead), ids, offsets)...)
 		if err != nil {
 			return err
 		}

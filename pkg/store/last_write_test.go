@@ -131,3 +131,25 @@ func TestTheRecordOfPushesIsPurgedAfterAMinute(t *testing.T) {
 	require.EqualValues(t, 2, deleted)
 	require.EqualValues(t, 2, b.count(`SELECT count(*) FROM queen.log_writes WHERE written_at BETWEEN now() - interval '1 minute' AND now()`))
 }
+
+func TestTheWatchQueryLeavesOutOnlyKnownPushes(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	first := b.push(segment("q", "a", 1, 2), segment("q", "b", 1))
+	second := b.push(segment("q", "a", 3), segment("q", "c", 1))
+	watch := func(known ...store.KnownPush) (names []string) {
+		rings := []store.HotlistRing{{Tenant: store.DefaultTenant(), Queue: "q", Group: "g"}}
+		states, err := b.store.HotlistWatchExcept(t.Context(), rings, known, time.Minute, 10, 0)
+		require.NoError(t, err)
+		for _, p := range states[0].Lanes {
+			names = append(names, p.Name)
+		}
+		return names
+	}
+	a := first[0].PartitionID
+	require.Equal(t, a, second[0].PartitionID)
+	require.ElementsMatch(t, []string{"a", "b", "c"}, watch())
+	require.ElementsMatch(t, []string{"a", "b", "c"}, watch(store.KnownPush{PartitionID: a}, store.KnownPush{PartitionID: first[1].PartitionID, LastOffset: 1}))
+	require.ElementsMatch(t, []string{"a", "c"}, watch(store.KnownPush{PartitionID: a, LastOffset: 1}))
+	require.Empty(t, watch(store.KnownPush{PartitionID: a, LastOffset: 1}, store.KnownPush{PartitionID: a, LastOffset: 2}))
+}

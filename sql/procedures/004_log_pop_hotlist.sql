@@ -54,13 +54,19 @@ $$;
 --
 -- It reads the writes of that period, and the cursors of those in its queues, whatever the number of partitions.
 -- log_writes has those of the last minute. The index adds older ones, and those of an earlier generation.
+--
+-- p_known_* name pushes that the caller need not hear of, each by its first partition and the last offset there.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_hotlist_recent_v2(UUID[], TEXT[], TEXT[], INTEGER, INTEGER, INTEGER);
 CREATE OR REPLACE FUNCTION queen.log_hotlist_recent_v2(
-    p_tenants UUID[],
-    p_queues  TEXT[],
-    p_groups  TEXT[],
-    p_seconds INTEGER,
-    p_limit   INTEGER,
-    p_ahead   INTEGER
+    p_tenants       UUID[],
+    p_queues        TEXT[],
+    p_groups        TEXT[],
+    p_seconds       INTEGER,
+    p_limit         INTEGER,
+    p_ahead         INTEGER,
+    p_known_pids    UUID[] DEFAULT NULL,
+    p_known_offsets BIGINT[] DEFAULT NULL
 )
 RETURNS TABLE (r_ring INTEGER, r_id UUID, r_name TEXT, r_held_until TIMESTAMPTZ)
 LANGUAGE plpgsql STABLE
@@ -86,10 +92,13 @@ BEGIN
         FROM (
             SELECT e.queue_id, e.pid, max(e.last_offset) AS last_offset
             FROM (
-                SELECT unnest(w.queue_ids), unnest(w.partition_ids), unnest(w.last_offsets) FROM queen.log_writes AS w WHERE w.written_at >= v_since
+                SELECT unnest(w.queue_ids), unnest(w.partition_ids), unnest(w.last_offsets) FROM queen.log_writes AS w
+                WHERE w.written_at >= v_since
+                  AND ((w.partition_ids[1], w.last_offsets[1]) IN (SELECT unnest(p_known_pids), unnest(p_known_offsets))) IS NOT TRUE
                 UNION ALL
                 SELECT k.queue_id, k.id, k.last_offset FROM queen.log_partitions AS k
                 WHERE k.queue_id = ANY (v_queues) AND k.last_write_at >= v_indexed AND queen.log_written_at_v1(k.last_write_at, k.written_at) >= v_since
+                  AND (v_indexed = v_since AND k.written_at >= k.last_write_at) IS NOT TRUE
             ) AS e (queue_id, pid, last_offset)
             WHERE (e.queue_id IN (SELECT unnest(v_queues))) IS TRUE -- in this form the planner hashes the queues
             GROUP BY e.queue_id, e.pid) AS l
@@ -112,6 +121,7 @@ BEGIN
     ORDER BY r.ord;
 END
 $$;
+COMMIT;
 
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_hotlist_recent_v1(UUID[], TEXT[], TEXT[], INTEGER, INTEGER, BOOLEAN);
@@ -139,15 +149,19 @@ COMMIT;
 --                      p_doubt_names and among the first p_limit whose wait ended in the last p_seconds or
 --                      ends in the next two; p_doubt_rings holds the ring of each name, from 0
 --   r_waits_us         for each of them, the time until its hold ends, or 0
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_hotlist_watch_v2(UUID[], TEXT[], TEXT[], INTEGER, INTEGER, INTEGER[], TEXT[], INTEGER);
 CREATE OR REPLACE FUNCTION queen.log_hotlist_watch_v2(
-    p_tenants     UUID[],
-    p_queues      TEXT[],
-    p_groups      TEXT[],
-    p_seconds     INTEGER,
-    p_limit       INTEGER,
-    p_doubt_rings INTEGER[],
-    p_doubt_names TEXT[],
-    p_ahead       INTEGER
+    p_tenants       UUID[],
+    p_queues        TEXT[],
+    p_groups        TEXT[],
+    p_seconds       INTEGER,
+    p_limit         INTEGER,
+    p_doubt_rings   INTEGER[],
+    p_doubt_names   TEXT[],
+    p_ahead         INTEGER,
+    p_known_pids    UUID[] DEFAULT NULL,
+    p_known_offsets BIGINT[] DEFAULT NULL
 )
 RETURNS TABLE (r_age INTERVAL, r_moved_at TIMESTAMPTZ, r_delay INTEGER, r_window INTEGER, r_paused_for INTERVAL,
                r_ids UUID[], r_names TEXT[], r_waits_us BIGINT[])
@@ -187,7 +201,7 @@ BEGIN
         SELECT x.r_ring, array_agg(x.r_id) AS ids, array_agg(x.r_name) AS names,
                array_agg(COALESCE(queen.log_wait_us_v1(x.r_held_until, v_now), 0)) AS waits
         FROM (
-            SELECT * FROM queen.log_hotlist_recent_v2(p_tenants, p_queues, p_groups, p_seconds, p_limit, p_ahead)
+            SELECT * FROM queen.log_hotlist_recent_v2(p_tenants, p_queues, p_groups, p_seconds, p_limit, p_ahead, p_known_pids, p_known_offsets)
             UNION
             SELECT r.ring, p.id, p.name, queen.log_held_until_v1(r.queue_id, r.r_some, r.consumer_group, p.name, c)
             FROM named AS d
@@ -212,6 +226,7 @@ BEGIN
     ORDER BY r.ring;
 END
 $$;
+COMMIT;
 
 -- Returns the positions, from 0, of the given cursors that have no lease and are probably pending. An
 -- expired lease still counts, because the transaction that will end it may be open.

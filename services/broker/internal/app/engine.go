@@ -306,7 +306,8 @@ func (e *engine) buildPushes() (err error) {
 		Shards: c.Shards, MaxInflight: c.MaxInflight, BundleMax: c.BundleMax, MaxGather: c.MaxGather,
 	}, pushfusion.Deps{
 		Store: to, Settings: e.settings, Packer: e.packer, Reader: e.reader, Admission: e.gate, Announcer: e.announcer,
-		LocalAnnouncer: &e.announcer.Local, Peers: e.forwarder.Peers, Marks: e.dedup, Batches: e.batches, Meter: e.meter("fusion"), Logger: e.log,
+		LocalAnnouncer: &e.announcer.Local, Stored: e.hot.Stored, Peers: e.forwarder.Peers, Marks: e.dedup, Batches: e.batches,
+		Meter: e.meter("fusion"), Logger: e.log,
 	})
 	if err != nil {
 		return err

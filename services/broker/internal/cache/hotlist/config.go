@@ -103,8 +103,8 @@ func (c Config) withDefaults() Config {
 // Store is the part of the store that the list reads.
 type Store interface {
 	HotlistRescan(ctx context.Context, r store.HotlistRing, after uuid.UUID, limit int, ahead time.Duration) ([]store.PartitionRef, store.Waits, error)
-	HotlistWatchAhead(
-		ctx context.Context, rings []store.HotlistRing, recheck [][]string, within time.Duration, limit int, ahead time.Duration,
+	HotlistWatchExcept(
+		ctx context.Context, rings []store.HotlistRing, known []store.KnownPush, within time.Duration, limit int, ahead time.Duration,
 	) ([]store.HotlistSight, error)
 	HotlistUnleased(ctx context.Context, keys []store.LaneGroup) ([]int, error)
 }

@@ -108,8 +108,9 @@
 // there. Partitions beyond the limit wait until others have been drained.
 //
 // The watch query runs once a second for all rings that were recently found empty, and returns the
-// partitions written in the last 2 s. Rings that missed a run share a second query that reaches
-// further back. The query also makes up for other lost hints:
+// partitions written in the last 2 s, except by the pushes that this broker has announced itself. Rings
+// that missed a run share a second query that reaches further back. The query also makes up for other
+// lost hints:
 //
 //	too many partitions to return               a rescan is requested
 //	a wait has just ended, or ends within 2 s   the partition is returned
@@ -127,6 +128,6 @@
 // # Locks
 //
 // The lock order is List.mu, queue.mu, shard.mu, List.timerMu. rescanState.mu may be taken under
-// queue.mu, and rescanStats.mu under rescanState.mu. The locks of idIndex, debouncer and
-// leaseChecks are never held with another.
+// queue.mu, and rescanStats.mu under rescanState.mu. The locks of idIndex, debouncer,
+// leaseChecks and knownPushes are never held with another.
 package hotlist

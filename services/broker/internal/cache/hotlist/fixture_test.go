@@ -187,7 +187,8 @@ type fakeStore struct {
 	err        error
 	pages      int
 	watches    []time.Duration
-	reads      int // number of settings reads
+	known      []store.KnownPush // of the last watch query
+	reads      int               // number of settings reads
 	onPage     func(after uuid.UUID)
 }
 
@@ -231,10 +232,10 @@ func cmpOr(a, b error) error {
 	return b
 }
 
-func (f *fakeStore) HotlistWatchAhead(_ context.Context, rings []store.HotlistRing, _ [][]string, within time.Duration, limit int, _ time.Duration) ([]store.HotlistSight, error) {
+func (f *fakeStore) HotlistWatchExcept(_ context.Context, rings []store.HotlistRing, known []store.KnownPush, within time.Duration, limit int, _ time.Duration) ([]store.HotlistSight, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.watches = append(f.watches, within)
+	f.watches, f.known = append(f.watches, within), known
 	results := make([]store.HotlistSight, len(rings))
 	for i, r := range rings {
 		refs, o := f.recent[r.Queue+"/"+r.Group], f.settings[r.Queue]

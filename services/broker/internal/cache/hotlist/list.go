@@ -31,6 +31,7 @@ type List struct {
 	stats   rescanStats
 
 	leaseChecks leaseChecks
+	known       knownPushes
 
 	// mu protects queues, serial and last. It is taken before queue.mu.
 	mu     sync.RWMutex

@@ -58,7 +58,7 @@ func (l *List) watchSome(ctx context.Context, rings []*ring, span time.Duration)
 		asked[i] = r.key()
 	}
 	now := l.now()
-	results, err := l.deps.Store.HotlistWatchAhead(ctx, asked, nil, span, watchLimit, lookAhead(l.cfg.Reseed))
+	results, err := l.deps.Store.HotlistWatchExcept(ctx, asked, l.known.since(now-int64(span)), span, watchLimit, lookAhead(l.cfg.Reseed))
 	if err != nil {
 		return err
 	}

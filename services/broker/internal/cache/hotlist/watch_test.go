@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/pkg/store"
 )
 
 func TestCursorMoveTriggersOneRepair(t *testing.T) {
@@ -31,4 +33,23 @@ func TestRingIsDroppedWhenItsGroupIsRecreated(t *testing.T) {
 		require.NoError(t, b.Poll(t.Context()))
 		require.Equal(t, kept, b.ringOf() != nil, age)
 	}
+}
+
+func TestTheWatchQueryGetsTheRecentPushesOfThisBroker(t *testing.T) {
+	t.Parallel()
+	b := setup(t, Config{})
+	b.Stored(store.KnownPush{LastOffset: 1})
+	b.advance(WatchSpan)
+	b.Stored(store.KnownPush{LastOffset: 2})
+	b.advance(1)
+	b.reseed()
+	require.NoError(t, b.Poll(t.Context()))
+	require.Equal(t, []store.KnownPush{{LastOffset: 2}}, b.store.known)
+
+	for i := range knownMax {
+		b.Stored(store.KnownPush{LastOffset: int64(3 + i)})
+	}
+	require.NoError(t, b.Poll(t.Context()))
+	require.Len(t, b.store.known, knownMax)
+	require.EqualValues(t, 3, b.store.known[0].LastOffset)
 }

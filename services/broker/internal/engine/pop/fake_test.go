@@ -310,8 +310,8 @@ func (f *fakeStore) HotlistRecent(_ context.Context, rings []store.HotlistRing, 
 	return rows, nil
 }
 
-// HotlistWatchAhead returns the same partitions as HotlistRecent.
-func (f *fakeStore) HotlistWatchAhead(ctx context.Context, rings []store.HotlistRing, _ [][]string, within time.Duration, limit int, _ time.Duration) ([]store.HotlistSight, error) {
+// HotlistWatchExcept returns the same partitions as HotlistRecent.
+func (f *fakeStore) HotlistWatchExcept(ctx context.Context, rings []store.HotlistRing, _ []store.KnownPush, within time.Duration, limit int, _ time.Duration) ([]store.HotlistSight, error) {
 	rows, err := f.HotlistRecent(ctx, rings, within, limit)
 	sights := slices.Repeat([]store.HotlistSight{{Registered: true}}, len(rings))
 	for _, r := range rows {

@@ -111,6 +111,8 @@ type Deps struct {
 	Announcer Announcer
 	// LocalAnnouncer gets the forwarded messages. The broker that forwarded them tells the other brokers.
 	LocalAnnouncer Announcer
+	// Stored is told of each transaction whose messages go to the announcers. It may be nil.
+	Stored func(store.KnownPush)
 	// Peers returns the number of other brokers that share the queues. It may be nil.
 	Peers   func() int
 	Marks   Marks // if nil, the database checks the whole window
