@@ -19,11 +19,11 @@ const (
 // servedLink is a link that a peer has opened.
 type servedLink struct {
 	*Server
-	stream  *stream[response, request]
-	fence   int64
-	workers *workers
-	load    atomic.Int64 // that the peer has reported
-	held    atomic.Int32 // empty claims that have no response yet
+	stream *stream[response, request]
+	fence  int64
+	calls  sync.WaitGroup
+	load   atomic.Int64 // that the peer has reported
+	held   atomic.Int32 // empty claims that have no response yet
 
 	mu      sync.Mutex // protects running and pops; no other lock is taken under it
 	running map[*request]time.Time
@@ -40,7 +40,7 @@ func (l *servedLink) run() {
 	for _, p := range pops {
 		p.cancel()
 	}
-	l.workers.running.Wait()
+	l.calls.Wait()
 }
 
 func (l *servedLink) receive(r *request) {
@@ -48,15 +48,15 @@ func (l *servedLink) receive(r *request) {
 	case r.Hint != nil:
 		l.engine.Hint(*r.Hint)
 	case r.Push != nil:
-		l.workers.run(func() { l.push(r) })
+		l.calls.Go(func() { l.push(r) })
 	case r.Ack != nil:
-		l.workers.run(func() { l.ack(r) })
+		l.calls.Go(func() { l.ack(r) })
 	case r.Claim != nil:
 		p := l.pop(r.ID, true)
-		l.workers.run(func() { p.claim(r) })
+		l.calls.Go(func() { p.claim(r) })
 	case r.Cancel:
 		if p := l.pop(r.ID, false); p != nil {
-			l.workers.run(p.cancel)
+			l.calls.Go(p.cancel)
 		}
 	case r.Load != nil:
 		l.load.Store(int64(r.Load.Requests))
@@ -64,7 +64,7 @@ func (l *servedLink) receive(r *request) {
 		l.forwarder.peerNeedsHints.set()
 	case r.Hello != nil:
 		l.fence = r.Hello.Fence
-		l.workers.run(func() { l.stream.send(&response{ID: r.ID, Rejected: l.accept(r.Hello)}) })
+		l.calls.Go(func() { l.stream.send(&response{ID: r.ID, Rejected: l.accept(r.Hello)}) })
 	}
 }
 

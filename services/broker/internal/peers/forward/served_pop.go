@@ -43,7 +43,7 @@ func (l *servedLink) pop(id uint64, create bool) *servedPop {
 	if p == nil && create {
 		p = &servedPop{link: l, id: id, memory: l.engine.Memory.IdleHold(), waiting: l.waiting.Hold()}
 		p.open, p.end = context.WithCancel(l.stream.open)
-		p.engine = l.engine.Pop(func() { l.workers.run(p.woken) })
+		p.engine = l.engine.Pop(func() { l.calls.Go(p.woken) })
 		l.pops[id] = p
 	}
 	return p

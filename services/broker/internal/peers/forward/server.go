@@ -81,7 +81,6 @@ func (f *Forwarder) Serve(engine Engine) *Server {
 
 func (s *Server) serve(conn *tls.Conn) {
 	l := &servedLink{Server: s, stream: newStream[response, request](conn), running: map[*request]time.Time{}, pops: map[uint64]*servedPop{}}
-	l.workers = newWorkers(l.stream.open.Done())
 	s.mu.Lock()
 	if s.links == nil {
 		s.mu.Unlock()
