@@ -9,8 +9,16 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/pgtest"
 )
+
+// seven is an array that encodes itself.
+type seven struct{}
+
+func (seven) AppendArray(dst []byte) []byte {
+	return pgdb.AppendNull(pgdb.AppendInt4(pgdb.AppendArrayHead(dst, pgdb.OIDInt4, 2), 7))
+}
 
 func TestArgumentsRoundTrip(t *testing.T) {
 	t.Parallel()
@@ -33,6 +41,7 @@ func TestArgumentsRoundTrip(t *testing.T) {
 		{"bigint[]", []int64{-1, math.MaxInt64}, "{-1,9223372036854775807}"},
 		{"bigint[]", []int32{-1}, "{-1}"},
 		{"boolean[]", []bool{true, false}, "{t,f}"},
+		{"int[]", seven{}, "{7,NULL}"},
 		{"bytea[]", [][]byte{nil, {}, {1}}, `{NULL,"\\x","\\x01"}`},
 	} {
 		var got string

@@ -1,116 +1,45 @@
 package store
 
 import (
-	"slices"
-
 	"github.com/google/uuid"
-
-	"github.com/queenmq/queen/pkg/pgdb"
+	"github.com/jackc/pgx/v5/pgtype"
 )
 
-// pushColumns presents segments as the aligned array arguments of log_push_multi_v2.
+// pushColumns holds segments as the aligned array arguments of log_push_multi_v2.
 type pushColumns struct {
-	segs  []PushSegment
-	known bool // send the partition ids that are known
+	tenants, pids      pgtype.FlatArray[pgtype.UUID]
+	queues, partitions []string
+	counts, windows    []int32
+	hashes, blobs      pgtype.FlatArray[[]byte]
+	verified           []int64
+	// The suspect rows, each with the position of its segment. Both are nil if there is none.
+	suspectSegs  []int32
+	suspectBases []int64
 }
 
-func (c *pushColumns) suspects() (n int) {
-	for i := range c.segs {
-		n += len(c.segs[i].Suspects)
+// newPushColumns leaves out the partition ids unless known is true.
+func newPushColumns(segs []PushSegment, known bool) *pushColumns {
+	n := len(segs)
+	c := &pushColumns{
+		tenants: make([]pgtype.UUID, n), pids: make([]pgtype.UUID, n), queues: make([]string, n), partitions: make([]string, n),
+		counts: make([]int32, n), windows: make([]int32, n), hashes: make([][]byte, n), blobs: make([][]byte, n), verified: make([]int64, n),
 	}
-	return n
-}
-
-// columnKind names an argument.
-type columnKind uint8
-
-const (
-	queueColumn columnKind = iota
-	partitionColumn
-	countColumn
-	hashColumn
-	verifiedColumn
-	blobColumn
-	tenantColumn
-	pidColumn
-	windowColumn
-	suspectSegColumn
-	suspectBaseColumn
-)
-
-// column is one array argument. It implements pgdb.Array.
-type column struct {
-	*pushColumns
-	kind columnKind
-}
-
-// AppendArray implements pgdb.Array.
-func (c column) AppendArray(dst []byte) []byte {
-	switch c.kind {
-	case queueColumn:
-		return c.append(dst, pgdb.OIDText, func(dst []byte, s *PushSegment) []byte { return pgdb.AppendElement(dst, s.Queue) })
-	case partitionColumn:
-		return c.append(dst, pgdb.OIDText, func(dst []byte, s *PushSegment) []byte { return pgdb.AppendElement(dst, s.Partition) })
-	case countColumn:
-		return c.append(dst, pgdb.OIDInt4, func(dst []byte, s *PushSegment) []byte { return pgdb.AppendInt4(dst, s.Count) })
-	case hashColumn:
-		return c.append(dst, pgdb.OIDBytea, func(dst []byte, s *PushSegment) []byte { return pgdb.AppendElement(dst, s.Hashes) })
-	case verifiedColumn:
-		return c.append(dst, pgdb.OIDInt8, func(dst []byte, s *PushSegment) []byte { return pgdb.AppendInt8(dst, s.Verified) })
-	case blobColumn:
-		return c.append(c.growForAll(dst), pgdb.OIDBytea, func(dst []byte, s *PushSegment) []byte { return pgdb.AppendElement(dst, s.Blob) })
-	case tenantColumn:
-		return c.append(dst, pgdb.OIDUUID, func(dst []byte, s *PushSegment) []byte { return pgdb.AppendElement(dst, s.Tenant[:]) })
-	case pidColumn:
-		return c.append(dst, pgdb.OIDUUID, c.appendPartition)
-	case windowColumn:
-		return c.append(dst, pgdb.OIDInt4, func(dst []byte, s *PushSegment) []byte { return pgdb.AppendInt4(dst, s.Window) })
-	default:
-		return c.appendSuspects(dst)
-	}
-}
-
-// growForAll reserves space for the blobs and the arguments after them, because the buffer starts
-// small for every statement.
-func (c column) growForAll(dst []byte) []byte {
-	const perSegment = 64
-	total := 0
-	for i := range c.segs {
-		total += len(c.segs[i].Blob) + perSegment
-	}
-	return slices.Grow(dst, total+perSegment)
-}
-
-func (c column) append(dst []byte, oid uint32, element func(dst []byte, s *PushSegment) []byte) []byte {
-	dst = pgdb.AppendArrayHead(dst, oid, len(c.segs))
-	for i := range c.segs {
-		dst = element(dst, &c.segs[i])
-	}
-	return dst
-}
-
-func (c column) appendPartition(dst []byte, s *PushSegment) []byte {
-	if !c.known || s.PartitionID == uuid.Nil {
-		return pgdb.AppendNull(dst)
-	}
-	return pgdb.AppendElement(dst, s.PartitionID[:])
-}
-
-// appendSuspects writes the positions or the offsets of the suspect rows.
-func (c column) appendSuspects(dst []byte) []byte {
-	if c.kind == suspectSegColumn {
-		dst = pgdb.AppendArrayHead(dst, pgdb.OIDInt4, c.suspects())
-	} else {
-		dst = pgdb.AppendArrayHead(dst, pgdb.OIDInt8, c.suspects())
-	}
-	for i := range c.segs {
-		for _, base := range c.segs[i].Suspects {
-			if c.kind == suspectSegColumn {
-				dst = pgdb.AppendInt4(dst, i+1)
-			} else {
-				dst = pgdb.AppendInt8(dst, base)
-			}
+	for i := range segs {
+		s := &segs[i]
+		c.tenants[i], c.pids[i] = pgtype.UUID{Bytes: s.Tenant, Valid: true}, pgtype.UUID{Bytes: s.PartitionID, Valid: known && s.PartitionID != uuid.Nil}
+		c.queues[i], c.partitions[i], c.counts[i], c.windows[i] = s.Queue, s.Partition, int32(s.Count), int32(s.Window)
+		c.hashes[i], c.blobs[i], c.verified[i] = notNull(s.Hashes), notNull(s.Blob), s.Verified
+		for _, base := range s.Suspects {
+			c.suspectSegs, c.suspectBases = append(c.suspectSegs, int32(i+1)), append(c.suspectBases, base)
 		}
 	}
-	return dst
+	return c
+}
+
+// notNull returns no bytes in place of nil, which pgx would send as NULL.
+func notNull(b []byte) []byte {
+	if b == nil {
+		return []byte{}
+	}
+	return b
 }

@@ -20,16 +20,8 @@ type SpoolRange struct {
 // bundleArguments returns the arguments of log_push_multi_v2. If known is false, partitions are
 // resolved by name and the watermarks are ignored.
 func bundleArguments(segs []PushSegment, wait LockWait, known bool) []any {
-	c := &pushColumns{segs: segs, known: known}
-	var suspectSegs, suspectBases any
-	if c.suspects() > 0 {
-		suspectSegs, suspectBases = column{c, suspectSegColumn}, column{c, suspectBaseColumn}
-	}
-	return []any{
-		column{c, queueColumn}, column{c, partitionColumn}, column{c, countColumn}, column{c, hashColumn},
-		column{c, verifiedColumn}, column{c, blobColumn}, column{c, tenantColumn}, column{c, pidColumn},
-		column{c, windowColumn}, suspectSegs, suspectBases, wait.millis(),
-	}
+	c := newPushColumns(segs, known)
+	return []any{c.queues, c.partitions, c.counts, c.hashes, c.verified, c.blobs, c.tenants, c.pids, c.windows, c.suspectSegs, c.suspectBases, wait.millis()}
 }
 
 // scanBundle runs a call that takes the arguments of log_push_multi_v2 and then more. It repeats the
@@ -104,8 +96,8 @@ func (s *Store) RecentStart(ctx context.Context, tenant uuid.UUID, queue, partit
 // ProbeSizes returns, for each segment, the most transaction ids that the dedup probe reads if the
 // segment has no watermark (spool_probe_sizes_v1).
 func (s *Store) ProbeSizes(ctx context.Context, segs []PushSegment) (sizes []int64, err error) {
-	c := &pushColumns{segs: segs}
+	c := newPushColumns(segs, false)
 	err = ofEach(s, segs, func(g *PushSegment) uuid.UUID { return g.Tenant }).scanOne(ctx, "read probe sizes",
-		`SELECT queen.spool_probe_sizes_v1($1, $2, $3)`, []any{column{c, tenantColumn}, column{c, queueColumn}, column{c, partitionColumn}}, &sizes)
+		`SELECT queen.spool_probe_sizes_v1($1, $2, $3)`, []any{c.tenants, c.queues, c.partitions}, &sizes)
 	return sizes, err
 }

@@ -40,15 +40,10 @@ func (s *Store) StagedMove(ctx context.Context, segs []PushSegment, rows [][]Sta
 			places, ids, segOf = append(places, r.place), append(ids, r.ID), append(segOf, int32(i+1))
 		}
 	}
-	c := pushColumns{segs: segs, known: true}
-	var suspectSegs, suspectBases any
-	if c.suspects() > 0 {
-		suspectSegs, suspectBases = column{&c, suspectSegColumn}, column{&c, suspectBaseColumn}
-	}
+	c := newPushColumns(segs, true)
 	text, err := ofEach(s, segs, func(g *PushSegment) uuid.UUID { return g.Tenant }).rawJSON(ctx, "move staged messages",
 		`SELECT queen.log_staged_move_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17)`,
-		column{&c, tenantColumn}, column{&c, queueColumn}, column{&c, partitionColumn}, column{&c, countColumn}, column{&c, hashColumn},
-		column{&c, blobColumn}, column{&c, verifiedColumn}, column{&c, pidColumn}, column{&c, windowColumn}, suspectSegs, suspectBases,
+		c.tenants, c.queues, c.partitions, c.counts, c.hashes, c.blobs, c.verified, c.pids, c.windows, c.suspectSegs, c.suspectBases,
 		shards, counts, places, ids, segOf, wait)
 	if err != nil {
 		return nil, err
