@@ -7,6 +7,19 @@
 -- Locks: those listed in 003_log_push.sql.
 -- Re-applying is safe: CREATE OR REPLACE, and each DROP shares a transaction with its CREATE.
 
+-- Reports whether there are ids, and none is NULL or repeated.
+CREATE OR REPLACE FUNCTION queen.log_distinct_ids_v1(p_ids UUID[])
+RETURNS BOOLEAN
+LANGUAGE plpgsql IMMUTABLE
+AS $$
+BEGIN
+    IF cardinality(p_ids) = 1 THEN
+        RETURN p_ids[1] IS NOT NULL;
+    END IF;
+    RETURN cardinality(p_ids) IS NOT DISTINCT FROM (SELECT count(DISTINCT u.id) FROM unnest(p_ids) AS u (id));
+END
+$$;
+
 -- These functions call each other by their new signatures, so they are replaced in one transaction.
 BEGIN;
 
@@ -80,12 +93,13 @@ SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 AS $$
 DECLARE
-    v_n       INT := COALESCE(cardinality(p_queues), 0);
-    v_tenants UUID[] := p_tenants;
-    v_pids    UUID[];
-    v_at      INT[];
-    v_part    JSONB;
-    v_out     JSONB[];
+    v_n        INT := COALESCE(cardinality(p_queues), 0);
+    v_tenants  UUID[] := p_tenants;
+    v_pids     UUID[];
+    v_distinct BOOLEAN;
+    v_at       INT[];
+    v_part     JSONB;
+    v_out      JSONB[];
 BEGIN
     IF ROW (v_n, v_n, v_n, v_n, v_n) IS DISTINCT FROM ROW (
         COALESCE(cardinality(p_partitions), 0), COALESCE(cardinality(p_msg_counts), 0),
@@ -104,11 +118,14 @@ BEGIN
         v_tenants := array_fill('00000000-0000-0000-0000-000000000001'::UUID, ARRAY[v_n]);
     END IF;
 
-    v_pids := COALESCE(p_pids, array_fill(NULL::UUID, ARRAY[v_n]));
-    IF array_position(v_pids, NULL) IS NOT NULL THEN
+    -- Names are resolved once at most, because provisioning twice would take its locks out of order.
+    v_pids := p_pids;
+    v_distinct := queen.log_distinct_ids_v1(v_pids);
+    IF NOT v_distinct THEN
         v_pids := queen.log_resolve_partitions_v1(v_tenants, p_queues, p_partitions, NULL);
+        v_distinct := queen.log_distinct_ids_v1(v_pids);
     END IF;
-    IF v_n = 1 OR v_n = (SELECT count(DISTINCT u.pid) FROM unnest(v_pids) AS u (pid)) THEN
+    IF v_distinct THEN
         RETURN queen.log_push_lanes_v1(v_pids, p_msg_counts, p_hashes, p_verified, p_blobs, NULL, p_pids, p_windows,
             p_suspect_segs, p_suspect_bases, p_wait_ms, p_queues, p_partitions, v_tenants);
     END IF;
@@ -116,7 +133,6 @@ BEGIN
     -- Repeated partitions are written in rounds. The first round contains every partition once, so
     -- it takes all the locks in order. Suspect rows are addressed by position, which rounds change,
     -- so p_verified is ignored if there are any.
-    v_pids := queen.log_resolve_partitions_v1(v_tenants, p_queues, p_partitions, NULL);
     PERFORM queen.log_hold_queues_v1(v_pids);
     v_out := array_fill(NULL::JSONB, ARRAY[v_n]);
     FOR v_at IN
