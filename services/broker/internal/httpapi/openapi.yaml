@@ -5674,7 +5674,7 @@ components:
         completedRetentionMsgs: {type: integer, minimum: 0}
         evictionMsgs: {type: integer, minimum: 0}
         totalMsgs: {type: integer, minimum: 0}
-        eventCount: {type: integer, minimum: 0}
+        eventCount: {type: integer, minimum: 0, description: How often a step has deleted from a partition.}
     SystemReplica:
       type: object
       required: [hostname, port, workerId, service, timeSeries]
