@@ -3815,6 +3815,7 @@ export interface components {
             completedRetentionMsgs: number;
             evictionMsgs: number;
             totalMsgs: number;
+            /** @description How often a step has deleted from a partition. */
             eventCount: number;
         };
         SystemReplica: {
