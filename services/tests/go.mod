@@ -27,7 +27,7 @@ require (
 require (
 	github.com/exaring/otelpgx v0.13.0 // indirect
 	github.com/kelseyhightower/envconfig v1.4.0 // indirect
-	github.com/queenmq/queen/sql v0.0.0-20261231010134-b198dba67bf3 // indirect
+	github.com/queenmq/queen/sql v0.0.0-20261231035606-06d356608206 // indirect
 )
 
 require (
