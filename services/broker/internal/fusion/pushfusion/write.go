@@ -245,8 +245,8 @@ func (w *writer) call(batches []*batch, wait store.LockWait) ([]store.PushVerdic
 	w.Batches.Fired(w.ctx, dbcall.Push, messages, time.Since(began))
 	if err == nil {
 		w.Admission.Commit()
-		if first := &results[0]; first.Status == store.PushQueued && w.Stored != nil {
-			w.Stored(store.KnownPush{PartitionID: first.PartitionID, LastOffset: first.BaseOffset + int64(segments[0].Count) - 1})
+		if w.Stored != nil && len(results) == len(segments) && results[0].Status == store.PushQueued {
+			w.Stored(store.KnownPush{PartitionID: results[0].PartitionID, LastOffset: results[0].BaseOffset + int64(segments[0].Count) - 1})
 		}
 	}
 	if store.Ambiguous(err) {
