@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"time"
 
 	"github.com/google/uuid"
 
@@ -43,7 +42,7 @@ func (w *writer) apply(batches []*batch, results []store.PushVerdict) (again, he
 			}
 			over = append(over, pb)
 		}
-		w.seen.Add(w.hash(pb.partition.Key), lastResult{id: v.PartitionID, at: time.Now()})
+		w.seen.Add(w.hash(pb.partition.Key), v.PartitionID)
 	}
 	w.complete(over...)
 	w.remember(batches, results)

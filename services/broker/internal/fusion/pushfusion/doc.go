@@ -47,7 +47,6 @@
 // written. The next bundle starts at the first of these events:
 //
 //   - That many requests have arrived, so a single producer never waits.
-//   - A partition that was idle for a second becomes ready.
 //   - parallelPartitions are ready, or parallelBytes arrived as fast as they are written.
 //   - Most requests have arrived and an idle gap follows.
 //   - MaxGather has passed since the last bundle. It is less for few producers, and nothing unless

@@ -129,7 +129,7 @@ type Fuser struct {
 	shards  []shard
 	held    chan struct{} // one token per locked partition that is written alone
 	apart   chan struct{} // the same for cold or rejected ones, which must not wait behind those
-	seen    *lru.Cache[partitionHash, lastResult]
+	seen    *lru.Cache[partitionHash, uuid.UUID]
 	metrics *metrics
 	frames  framePool
 	// failures keeps an outage from filling the log; the metrics count them all.
@@ -156,7 +156,7 @@ func New(cfg Config, deps Deps) (*Fuser, error) {
 		f.shards[i].partitions = make(map[Key]*partition)
 	}
 	var err error
-	if f.seen, err = lru.New[partitionHash, lastResult](rememberedPartitions); err != nil {
+	if f.seen, err = lru.New[partitionHash, uuid.UUID](rememberedPartitions); err != nil {
 		return nil, fmt.Errorf("create the cache of partition ids: %w", err)
 	}
 	if f.metrics, err = newMetrics(deps.Meter); err != nil {
@@ -279,7 +279,7 @@ func (f *Fuser) pushTogether(ctx context.Context, parts []Part) (stored bool) {
 
 // enqueue adds the leading parts that belong to one shard, and returns the rest.
 func (f *Fuser) enqueue(b *request, parts []Part) (rest []Part) {
-	s, idle := f.shardOf(b, parts[0].Queue), false
+	s := f.shardOf(b, parts[0].Queue)
 	for ; len(parts) > 0 && f.shardOf(b, parts[0].Queue) == s; parts = parts[1:] {
 		p := &parts[0]
 		p.owner = b
@@ -287,11 +287,9 @@ func (f *Fuser) enqueue(b *request, parts []Part) (rest []Part) {
 			p.Messages[m].owner = b
 			p.bytes += p.Messages[m].Frame.Size()
 		}
-		if s.add(p) && !idle {
-			idle = f.idle(p.Key)
-		}
+		s.add(p)
 	}
-	s.arrive(idle)
+	s.arrive()
 	f.start(s)
 	return parts
 }

@@ -3,14 +3,13 @@ package pushfusion
 import "time"
 
 const (
-	// idleAfter is how long a partition must go without writes to count as idle.
-	idleAfter = time.Second
 	// A pause of idleGaps times the usual gap between requests, and at least the duration of a
 	// bundle, means that no more requests are coming.
 	idleGaps = 4
-	// A gap is capped at twice the average plus gapStep, so that long pauses do not distort the
-	// average.
+	// A gap is capped at twice the average plus gapStep, and at maxGap, so that long pauses do not
+	// distort the average.
 	gapStep = 100 * time.Microsecond
+	maxGap  = time.Second
 )
 
 // lingering keeps a busy shard from writing small bundles. Producers that got their responses
@@ -23,18 +22,17 @@ type lingering struct {
 	took     time.Duration // duration of a bundle, smoothed
 	last     time.Time     // arrival of the last request
 	over     time.Time     // end of the last bundle
-	urgent   bool          // an idle partition is ready
 	enough   chan struct{} // ends the wait of the lingering bundle; nil if there is none
 }
 
-// arrive counts a request whose parts were added. idle means that one of its partitions was idle.
-func (s *shard) arrive(idle bool) {
+// arrive counts a request whose parts were added.
+func (s *shard) arrive() {
 	now := time.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.gap += (min(now.Sub(s.last), 2*s.gap+gapStep, idleAfter) - s.gap) / 8
+	s.gap += (min(now.Sub(s.last), 2*s.gap+gapStep, maxGap) - s.gap) / 8
 	s.arrived++
-	s.last, s.urgent = now, s.urgent || idle
+	s.last = now
 	s.nudge()
 }
 
@@ -61,13 +59,13 @@ func (s *shard) ended(took time.Duration) {
 }
 
 // leave resets the counts when a bundle takes the waiting requests.
-func (g *lingering) leave() { g.expected, g.arrived, g.urgent = 0, 0, false }
+func (g *lingering) leave() { g.expected, g.arrived = 0, 0 }
 
 // half returns the smallest majority of the expected requests.
 func (g *lingering) half() int { return g.expected/2 + 1 }
 
 // doneLingering reports whether the bundle has no reason to linger.
-func (s *shard) doneLingering() bool { return s.arrived >= s.expected || s.urgent || s.pressed() }
+func (s *shard) doneLingering() bool { return s.arrived >= s.expected || s.pressed() }
 
 // pressed reports whether enough is waiting to start a bundle. Bytes that took twice as long to
 // arrive as they take to write do not count, because their writes need not overlap.

@@ -33,20 +33,24 @@ func lingering(t *testing.T, most time.Duration, test func(t *testing.T, r *rig)
 	})
 }
 
-// produce lets producers push to partition "a" for some rounds, each pausing a little longer than
+// produce lets producers push for some rounds, each pausing a little longer than
 // the one before. It returns the sizes of the bundles.
-func (r *rig) produce(producers, rounds int) (sizes []int) {
+func (r *rig) produce(producers, rounds int, partition func() string) (sizes []int) {
 	for p := range producers {
 		r.pending.Go(func() {
 			for n := range rounds {
 				time.Sleep(time.Duration(p+1) * 37 * time.Microsecond)
-				r.fuser.Push(context.Background(), []pushfusion.Part{part("a", fmt.Sprint(p, "/", n))})
+				r.fuser.Push(context.Background(), []pushfusion.Part{part(partition(), fmt.Sprint(p, "/", n))})
 			}
 		})
 	}
 	r.pending.Wait()
 	for _, c := range r.db.seen {
-		sizes = append(sizes, c.segments[0].Count)
+		size := 0
+		for _, s := range c.segments {
+			size += s.Count
+		}
+		sizes = append(sizes, size)
 	}
 	return sizes
 }
@@ -88,11 +92,16 @@ func TestAProducerThatIsAloneNeverWaits(t *testing.T) {
 }
 
 func TestProducersOfOneBundleShareTheNext(t *testing.T) {
-	lingering(t, maxGather, func(t *testing.T, r *rig) {
-		for _, size := range r.produce(30, 20)[5:15] {
-			require.Equal(t, 30, size)
-		}
-	})
+	t.Parallel()
+	for name, partition := range map[string]func() string{"one partition": func() string { return "a" }, "new partitions": uuid.NewString} {
+		t.Run(name, func(t *testing.T) {
+			lingering(t, maxGather, func(t *testing.T, r *rig) {
+				for _, size := range r.produce(30, 20, partition)[5:15] {
+					require.Equal(t, 30, size)
+				}
+			})
+		})
+	}
 }
 
 func TestConditionsThatEndLingering(t *testing.T) {
@@ -110,7 +119,6 @@ func TestConditionsThatEndLingering(t *testing.T) {
 		"the limit":                      {maxGather, 0, 30, several(15), maxGather},
 		"the limit for few producers":    {maxGather, 0, 3, several(1), 3 * commit},
 		"what a rest has left of it":     {maxGather, maxGather - 1, 30, several(1), 1},
-		"an idle partition":              {maxGather, 0, 30, []pushfusion.Part{part("b", "1")}, 0},
 		"enough bytes":                   {maxGather, 0, 30, []pushfusion.Part{much}, 0},
 		"switched off":                   {0, 0, 30, several(1), 0},
 	} {
@@ -134,16 +142,5 @@ func TestBytesThatArriveSlowlyDoNotEndLingering(t *testing.T) {
 		}
 		r.pending.Wait()
 		require.Less(t, len(r.db.seen), 200/4, "four of them are enough for a bundle")
-	})
-}
-
-func TestAPartitionIsIdleAfterASecond(t *testing.T) {
-	lingering(t, maxGather, func(t *testing.T, r *rig) {
-		for rest, want := range map[time.Duration]time.Duration{time.Second - 1: maxGather, time.Second: 0} {
-			r.lingers(part("b", "1"))
-			time.Sleep(rest - 3*commit) // two bundles, and an idle gap between them
-			r.primeWith(30)
-			require.Equal(t, want, r.lingers(part("b", "2")))
-		}
 	})
 }

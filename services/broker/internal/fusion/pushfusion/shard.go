@@ -4,7 +4,6 @@ import (
 	"hash/maphash"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/google/uuid"
 )
@@ -55,8 +54,8 @@ func (s *shard) contended() bool {
 	return true
 }
 
-// add appends a part to its partition and reports whether that made the partition ready.
-func (s *shard) add(p *Part) (first bool) {
+// add appends a part to its partition.
+func (s *shard) add(p *Part) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := s.partitions[p.Key]
@@ -67,13 +66,12 @@ func (s *shard) add(p *Part) (first bool) {
 	l.waiting = append(l.waiting, p)
 	l.bytes += p.bytes
 	if l.inFlight {
-		return false
+		return
 	}
 	s.bytes += p.bytes
-	if first = len(l.waiting) == 1; first {
+	if len(l.waiting) == 1 {
 		s.ready = append(s.ready, l)
 	}
-	return first
 }
 
 // withdraw removes a part that is not in flight.
@@ -219,20 +217,8 @@ type partitionHash uint64
 
 func (f *Fuser) hash(l Key) partitionHash { return partitionHash(maphash.Comparable(f.seed, l)) }
 
-// lastResult is the last result that the database returned for a partition.
-type lastResult struct {
-	id uuid.UUID
-	at time.Time
-}
-
 // known returns the id that this broker last saw for a partition, or uuid.Nil.
 func (f *Fuser) known(l Key) uuid.UUID {
-	seen, _ := f.seen.Get(f.hash(l))
-	return seen.id
-}
-
-// idle reports whether this broker has not written to a partition recently.
-func (f *Fuser) idle(l Key) bool {
-	seen, ok := f.seen.Peek(f.hash(l))
-	return !ok || time.Since(seen.at) >= idleAfter
+	id, _ := f.seen.Get(f.hash(l))
+	return id
 }
