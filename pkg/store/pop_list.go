@@ -16,7 +16,8 @@ const StateHeld = "held"
 // PopList claims from the caller's candidates and reports the state of each one that it examined
 // (log_pop_list_v3). A repeated candidate is ignored.
 func (s *Store) PopList(ctx context.Context, queue string, partitions []string, skipWindow bool, p Pop) (PopListResult, error) {
-	call := listCall{queue: queue, partitions: distinct(partitions), firstContact: true, Pop: p}
+	call := listCall{queue: queue, firstContact: true, Pop: p}
+	call.addCandidates(partitions, p.PartitionIDs)
 	call.add(&PopClaim{Budget: p.Budget, LeaseSeconds: p.LeaseSeconds, Worker: p.Worker, MaxBytes: popBytes(p.MaxBytes), SkipWindow: skipWindow})
 	if err := s.popList(ctx, "pop list", &call); err != nil {
 		return PopListResult{}, err
@@ -42,17 +43,6 @@ func popBytes(maxBytes int64) int64 {
 		return 16 << 20
 	}
 	return maxBytes
-}
-
-// distinct returns the first occurrence of each name.
-func distinct(names []string) []string {
-	seen, first := make(map[string]bool, len(names)), make([]string, 0, len(names))
-	for _, name := range names {
-		if !seen[name] {
-			seen[name], first = true, append(first, name)
-		}
-	}
-	return first
 }
 
 // listReport is the result of log_pop_report_v1.

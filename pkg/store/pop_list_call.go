@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 )
@@ -14,13 +15,14 @@ import (
 const createdAtLayout = "2006-01-02T15:04:05.000000Z"
 
 const listStatement = `SELECT * FROM queen.log_pop_list_v3($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17,
-	$18, $19, $20::text[]::timestamptz[], $21)`
+	$18, $19, $20::text[]::timestamptz[], $21, $22)`
 
 // listCall is one call of log_pop_list_v3.
 type listCall struct {
 	Pop                 // without the fields that a request has
 	queue               string
 	partitions          []string
+	ids                 pgtype.FlatArray[pgtype.UUID] // of the partitions; NULL if unknown
 	fused, firstContact bool
 	// The requests.
 	workers         []string
@@ -30,6 +32,26 @@ type listCall struct {
 	// The result.
 	served []PopServed // for each candidate
 	report []byte      // JSON, or nil
+}
+
+// addCandidate appends a partition. Its id may be zero.
+func (c *listCall) addCandidate(name string, id uuid.UUID) {
+	c.partitions, c.ids = append(c.partitions, name), append(c.ids, pgtype.UUID{Bytes: id, Valid: id != uuid.Nil})
+}
+
+// addCandidates appends the first occurrence of each name. There may be fewer ids than names.
+func (c *listCall) addCandidates(names []string, ids []uuid.UUID) {
+	seen := make(map[string]bool, len(names))
+	for i, name := range names {
+		var id uuid.UUID
+		if i < len(ids) {
+			id = ids[i]
+		}
+		if !seen[name] {
+			seen[name] = true
+			c.addCandidate(name, id)
+		}
+	}
 }
 
 // add appends a request.
@@ -48,7 +70,7 @@ func (c *listCall) args() []any {
 	return []any{
 		c.Tenant, c.queue, c.Group, c.partitions, c.workers, c.budgets, c.maxBytes, c.leases, c.skipWindow, c.AutoAck, c.MaxPartitions,
 		c.firstContact, c.SubMode, c.SubFrom, c.fused, conflatedMax, c.Conflation != nil && c.Conflation.Asked,
-		k.partitions, k.bases, k.times, c.MaxStoredBytes,
+		k.partitions, k.bases, k.times, c.MaxStoredBytes, c.ids,
 	}
 }
 

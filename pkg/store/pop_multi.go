@@ -17,6 +17,7 @@ type PopClaim struct {
 	MaxBytes     int64  // limit on decoded bytes; the first message is always delivered
 	SkipWindow   bool   // the window buffer of the partition has been applied
 	Known        []KnownSegment
+	PartitionID  uuid.UUID // optional, as in Pop.PartitionIDs
 }
 
 // PopServed is the result of a PopClaim. It has no segments if the partition is missing, empty,
@@ -59,7 +60,8 @@ func (m *MultiPop) call() (*listCall, error) {
 		if slices.Contains(call.partitions, c.Partition) {
 			return nil, fmt.Errorf("pop multi: partition %q is named twice", c.Partition)
 		}
-		call.partitions, call.Known = append(call.partitions, c.Partition), append(call.Known, c.Known...)
+		call.Known = append(call.Known, c.Known...)
+		call.addCandidate(c.Partition, c.PartitionID)
 		call.add(c)
 	}
 	return call, nil

@@ -96,6 +96,9 @@ type Pop struct {
 	// Known lists segments that the caller has cached, whose blobs are omitted from the result.
 	// PopWildcard and PopDiscover ignore it.
 	Known []KnownSegment
+	// PartitionIDs holds the ids of the candidates of PopList, by position, which spares the database a
+	// search by name. An id that is missing, zero or stale does not change the result.
+	PartitionIDs []uuid.UUID
 	// PopWildcard and PopDiscover call Seeding when the group has cursors left for SeedNext to
 	// create. It may be nil, because a partition with messages gets its cursor when it is claimed.
 	Seeding func()

@@ -30,18 +30,27 @@ AS $$
             END) END
 $$;
 
--- Finds a partition and its queue, by p_pid or else by p_queue_id and p_name. The function is
+-- Finds a partition by its id, or else by its name in a queue. If both are given, the id counts only while it has
+-- that name, so a stale one costs a second lookup and nothing else (invariant partition-identity). The function is
 -- inlined into lateral joins, and every lookup in it uses a key whatever the statistics say.
+CREATE OR REPLACE FUNCTION queen.log_find_partition_v1(p_pid UUID, p_queue_id UUID, p_name TEXT)
+RETURNS TABLE (id UUID, name TEXT, last_offset BIGINT, log_start BIGINT, queue_id UUID)
+LANGUAGE sql STABLE
+AS $$
+    SELECT x.id, x.name, x.last_offset, x.log_start, x.queue_id FROM queen.log_partitions AS x
+    WHERE x.id = p_pid AND (p_name IS NULL OR x.name = p_name AND x.queue_id = p_queue_id)
+    UNION ALL
+    SELECT x.id, x.name, x.last_offset, x.log_start, x.queue_id FROM queen.log_partition_named_v1(p_queue_id, p_name) AS x
+    LIMIT 1
+$$;
+
+-- The same with the row of its queue.
 CREATE OR REPLACE FUNCTION queen.log_candidate_v1(p_pid UUID, p_queue_id UUID, p_name TEXT)
 RETURNS TABLE (id UUID, name TEXT, last_offset BIGINT, log_start BIGINT, queue queen.queues)
 LANGUAGE sql STABLE
 AS $$
     SELECT p.id, p.name, p.last_offset, p.log_start, (SELECT q FROM queen.queues AS q WHERE q.id = p.queue_id)
-    FROM (
-        SELECT x.id, x.name, x.last_offset, x.log_start, x.queue_id FROM queen.log_partitions AS x WHERE x.id = p_pid
-        UNION ALL
-        SELECT x.id, x.name, x.last_offset, x.log_start, x.queue_id FROM queen.log_partition_named_v1(p_queue_id, p_name) AS x
-    ) AS p
+    FROM queen.log_find_partition_v1(p_pid, p_queue_id, p_name) AS p
     OFFSET 0
 $$;
 
@@ -74,7 +83,7 @@ BEGIN
     SELECT array_agg(x.id), COALESCE(max(x.ord), p_from) INTO v_new, v_last
     FROM (
         SELECT p.id, i AS ord FROM generate_series(p_from, COALESCE(cardinality(p_pids), cardinality(p_names))) AS i
-        CROSS JOIN LATERAL queen.log_candidate_v1(p_pids[i], p_queue_id, p_names[i]) AS p
+        CROSS JOIN LATERAL queen.log_find_partition_v1(p_pids[i], p_queue_id, p_names[i]) AS p
         WHERE (SELECT 1 FROM queen.log_consumer_of_v1(p.id, p_group)) IS NULL
         LIMIT p_limit) AS x;
     PERFORM queen.log_first_contact_v1(v_new, p_group, p_sub_mode, p_sub_from);

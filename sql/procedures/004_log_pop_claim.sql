@@ -33,11 +33,7 @@ BEGIN
                s.base_offset, (s.end_offset - s.base_offset + 1)::int, s.created_at, s.clock_at, s.key_id, s.blob,
                (c.ordinary AND s.end_offset >= c.next) IS NOT TRUE
         FROM (SELECT generate_series(p_from, p_until)) AS u (ord)
-        CROSS JOIN LATERAL (
-            SELECT x.id, x.name, x.last_offset, x.queue_id FROM queen.log_partitions AS x WHERE x.id = p_pids[u.ord]
-            UNION ALL
-            SELECT x.id, x.name, x.last_offset, x.queue_id FROM queen.log_partition_named_v1(q.id, p_names[u.ord]) AS x
-            OFFSET 0) AS p
+        CROSS JOIN LATERAL queen.log_find_partition_v1(p_pids[u.ord], q.id, p_names[u.ord]) AS p
         LEFT JOIN LATERAL (
             SELECT x.ctid, x.committed + 1 AS next, queen.log_next_attempt_v1(x.attempt_offset, x.attempt_count, x.committed + 1, p_auto_ack) AS attempt,
                    x.worker_id IS NULL AND (GREATEST(x.suspect_end, x.given_up_offset) > x.committed) IS NOT TRUE AS ordinary
@@ -53,46 +49,72 @@ BEGIN
 END
 $$;
 
--- Leases the batches of a claim, or commits them under autoAck, and returns their number. The arrays have an
--- element for each batch. The cursors are locked, so they keep their ctids. p_apart means that each batch has a
--- response of its own.
-CREATE OR REPLACE FUNCTION queen.log_claim_write_v1(
-    p_cursors TID[], p_workers TEXT[], p_first BIGINT[], p_last BIGINT[], p_taken INTEGER[], p_attempt INTEGER[], p_seconds INTEGER[],
-    p_conflated BOOLEAN[], p_apart BOOLEAN, p_auto_ack BOOLEAN, p_now TIMESTAMPTZ)
+-- Opens a scan over the segments of a partition that start after p_after, up to p_last.
+CREATE OR REPLACE FUNCTION queen.log_claim_segments_v1(p_pid UUID, p_after BIGINT, p_last BIGINT)
+RETURNS REFCURSOR
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+    v_scan REFCURSOR;
+BEGIN
+    OPEN v_scan NO SCROLL FOR
+        SELECT g.base_offset, (g.end_offset - g.base_offset + 1)::int, g.created_at, g.clock_at, g.key_id, g.blob
+        FROM queen.log_segments AS g WHERE g.partition_id = p_pid AND g.base_offset > p_after AND g.base_offset <= p_last
+        ORDER BY g.base_offset;
+    RETURN v_scan;
+END
+$$;
+
+-- Reports whether delayedProcessing still hides a segment. The body is a single expression, so that the planner inlines it.
+CREATE OR REPLACE FUNCTION queen.log_delayed_v1(p_created_at TIMESTAMPTZ, p_clock_at TIMESTAMPTZ, p_seconds INTEGER, p_now TIMESTAMPTZ)
+RETURNS BOOLEAN
+LANGUAGE sql VOLATILE
+AS $$
+    SELECT p_seconds > 0 AND queen.log_delay_start_v1(p_created_at, p_clock_at, p_seconds) > p_now - make_interval(secs => p_seconds)
+$$;
+
+-- Leases the batches of a claim, or commits them under autoAck, and returns their number. The arrays up to
+-- p_conflated are indexed by candidate, and the next two by request. The cursors are locked, so they keep their
+-- ctids. p_apart means that each batch has a response of its own.
+CREATE OR REPLACE FUNCTION queen.log_claim_lease_v1(
+    p_cursors TID[], p_first BIGINT[], p_last BIGINT[], p_attempt INTEGER[], p_queue_seconds INTEGER[], p_conflated BOOLEAN[],
+    p_workers TEXT[], p_seconds INTEGER[], p_apart BOOLEAN, p_auto_ack BOOLEAN, p_now TIMESTAMPTZ)
 RETURNS INTEGER
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-    v_written INTEGER;
+    v_requests INTEGER := cardinality(p_workers);
+    v_written  INTEGER;
 BEGIN
     IF p_auto_ack THEN
         UPDATE queen.log_consumers AS c
-        SET committed = p_last[i], total_consumed = c.total_consumed + p_taken[i],
+        SET committed = p_last[i], total_consumed = c.total_consumed + p_last[i] - p_first[i] + 1,
             worker_id = NULL, batch_end = NULL, lease_acquired_at = NULL, lease_expires_at = NULL,
             retry_at = NULL, failed_at = NULL, last_error = NULL, failed_attempts = NULL, conflated = NULL, alone = NULL,
             superseded = queen.log_supersede_v1(c.superseded, c.worker_id)
-        FROM (SELECT generate_series(1, cardinality(p_cursors))) AS u (i)
+        FROM (SELECT generate_subscripts(p_cursors, 1)) AS u (i)
         WHERE c.ctid = p_cursors[i];
     ELSE
         UPDATE queen.log_consumers AS c
-        SET worker_id = p_workers[i], batch_end = p_last[i],
-            lease_acquired_at = p_now, lease_expires_at = p_now + make_interval(secs => p_seconds[i]),
+        SET worker_id = p_workers[LEAST(i, v_requests)], batch_end = p_last[i], lease_acquired_at = p_now,
+            lease_expires_at = p_now + make_interval(secs => CASE WHEN p_seconds[LEAST(i, v_requests)] > 0 THEN p_seconds[LEAST(i, v_requests)]
+                                                                  WHEN p_queue_seconds[i] > 0 THEN p_queue_seconds[i] ELSE 60 END),
             attempt_offset = CASE WHEN p_conflated[i] THEN c.committed + 1 ELSE p_first[i] END, attempt_count = p_attempt[i],
             retry_at = NULL, failed_at = NULL, last_error = NULL, failed_attempts = NULL, conflated = p_conflated[i],
-            alone = p_apart AND p_taken[i] = 1,
+            alone = p_apart AND p_first[i] = p_last[i],
             superseded = queen.log_supersede_v1(c.superseded, c.worker_id)
-        FROM (SELECT generate_series(1, cardinality(p_cursors))) AS u (i)
+        FROM (SELECT generate_subscripts(p_cursors, 1)) AS u (i)
         WHERE c.ctid = p_cursors[i];
     END IF;
     GET DIAGNOSTICS v_written = ROW_COUNT;
-    ASSERT v_written = cardinality(p_cursors), 'QPOP a locked cursor has moved';
     RETURN v_written;
 END
 $$;
 
--- Claims messages for a group from candidate partitions, in their order. The candidates are p_pids, or else
--- p_names in p_queue; none may occur twice. Those by id may be in other queues, which costs a lookup. A
--- candidate that cannot be claimed, or whose cursor another transaction has locked, is skipped.
+-- Claims messages for a group from candidate partitions, in their order. A candidate has an id in p_pids, a name
+-- in p_queue, or both (see log_find_partition_v1), and none may occur twice. Without p_names they may be in other
+-- queues, which costs a lookup. A candidate that cannot be claimed, or whose cursor another transaction has
+-- locked, is skipped.
 --
 -- A request is one element of each of p_workers to p_skip_window. A single request takes from up to
 -- p_max_partitions candidates (0 or less: all) until a budget is spent. Several requests are fused
@@ -139,160 +161,131 @@ DECLARE
     v_now       TIMESTAMPTZ := clock_timestamp();
     v_until     INTEGER := COALESCE(cardinality(p_pids), cardinality(p_names), 0); -- the last candidate to examine
     v_fused     BOOLEAN := cardinality(p_workers) > 1;
-    v_from      INTEGER := 1; -- the candidate at which the scan starts
-    v_contacted INTEGER;      -- first contact has been tried up to this candidate
-    v_scan      REFCURSOR;
-    v_segments  REFCURSOR;
+    v_scan      REFCURSOR := queen.log_claim_scan_v1(p_queue, p_group, p_pids, p_names, 1, v_until, p_skip_window, p_auto_ack, v_now);
+    v_contacted INTEGER; -- first contact has been tried up to this candidate
     v_given_up  UUID[];
     v_missing   TEXT; -- a key that the session lacks
-    -- The current request: its position, what is left of its budgets, and whether it has no message yet.
-    v_request   INTEGER;
-    v_left      INTEGER;
-    v_bytes     BIGINT;
-    v_empty     BOOLEAN;
-    -- The current candidate. Its batch has v_taken messages, from the offset v_first to v_last.
-    q           queen.queues := p_queue;
+    -- The current request: what is left of its budgets, and whether it has no message yet.
+    v_left      INTEGER := GREATEST(p_budgets[1], 1);
+    v_bytes     BIGINT := GREATEST(p_max_bytes[1], 1);
+    v_empty     BOOLEAN := TRUE;
+    -- The current candidate and segment, besides the columns of the result.
     v_queue_id  UUID;
     v_cursor    TID;
-    v_special   BOOLEAN;
-    v_check     TEXT;
-    v_conflated BOOLEAN;
     v_first     BIGINT;
-    v_last      BIGINT;
-    v_taken     INTEGER;
-    -- The current segment.
+    v_special   BOOLEAN;
+    v_action    TEXT;
+    v_conflated BOOLEAN;
+    v_segments  REFCURSOR;
     v_clock_at  TIMESTAMPTZ;
     v_key_id    TEXT;
     v_size      BIGINT;
     v_cost      BIGINT;
-    -- The batches, one for each candidate that is served.
+    -- The number of batches, and each batch at the position of its candidate.
     v_n         INTEGER := 0;
-    v_served    INTEGER; -- the candidate of the last one
+    v_written   INTEGER;
     b_cursor    TID[];
-    b_worker    TEXT[];
     b_first     BIGINT[];
     b_last      BIGINT[];
-    b_taken     INTEGER[];
     b_attempt   INTEGER[];
     b_seconds   INTEGER[];
     b_conflated BOOLEAN[];
 BEGIN
-    <<scans>>
     LOOP
-        v_scan := queen.log_claim_scan_v1(p_queue, p_group, p_pids, p_names, v_from, v_until, p_skip_window, p_auto_ack, v_now);
-        <<candidates>>
+        -- 1. Lock the next candidate.
+        FETCH v_scan INTO r_ord, r_pid, v_queue_id, r_last_offset, v_cursor, v_first, r_attempt,
+            r_base, r_msg_count, r_created_at, v_clock_at, v_key_id, r_blob, v_special;
+        EXIT WHEN NOT FOUND;
+        IF v_fused THEN
+            v_left := GREATEST(p_budgets[r_ord], 1);
+            v_bytes := GREATEST(p_max_bytes[r_ord], 1);
+            v_empty := TRUE;
+        END IF;
+        IF v_queue_id IS DISTINCT FROM p_queue.id THEN
+            SELECT * INTO p_queue FROM queen.queues AS q WHERE q.id = v_queue_id;
+        END IF;
+
+        -- 2. Apply the rare rules.
+        IF v_special OR p_conflate THEN
+            IF v_cursor IS NULL THEN
+                CONTINUE WHEN p_first_contact IS NOT TRUE OR r_ord <= v_contacted;
+                CONTINUE WHEN EXISTS (SELECT FROM queen.log_consumer_of_v1(r_pid, p_group));
+                v_contacted := queen.log_contact_candidates_v1(p_queue.id, p_group, p_pids, p_names, r_ord,
+                    CASE WHEN NOT v_fused THEN LEAST(NULLIF(GREATEST(p_max_partitions, 0), 0) - v_n, v_left) END, p_sub_mode, p_sub_from);
+                v_action := 'updated';
+            ELSE
+                SELECT * INTO v_action, v_conflated, v_first, r_attempt, r_base, r_msg_count, r_created_at, v_clock_at, v_key_id, r_blob
+                FROM queen.log_claim_start_v1(p_queue, r_pid, r_last_offset, p_group, p_auto_ack, p_conflate, v_now);
+                CONTINUE WHEN NOT FOUND;
+                b_conflated[r_ord] := v_conflated;
+                r_last_offset := GREATEST(r_last_offset, r_base + r_msg_count - 1); -- it may have been pushed since the scan began
+            END IF;
+            IF v_action = 'updated' THEN -- only a new scan sees the cursor
+                CLOSE v_scan;
+                v_scan := queen.log_claim_scan_v1(p_queue, p_group, p_pids, p_names, r_ord, v_until, p_skip_window, p_auto_ack, v_now);
+            ELSIF v_action = 'given up' THEN
+                v_given_up := v_given_up || r_pid;
+            ELSIF v_action = 'alone' AND v_empty THEN
+                v_left := 1;
+            ELSIF v_action = 'alone' THEN
+                v_until := r_ord - 1; -- so that the caller offers this candidate first next time
+                EXIT;
+            END IF;
+            CONTINUE WHEN v_action IN ('updated', 'given up', 'locked');
+        END IF;
+
+        -- 3. Take slices up to the first segment that is hidden or too large (invariant delay-is-a-prefix).
         LOOP
-            FETCH v_scan INTO r_ord, r_pid, v_queue_id, r_last_offset, v_cursor, v_first, r_attempt,
-                r_base, r_msg_count, r_created_at, v_clock_at, v_key_id, r_blob, v_special;
-            EXIT scans WHEN NOT FOUND;
-            IF v_request IS NULL OR v_fused THEN
-                v_request := CASE WHEN v_fused THEN r_ord ELSE 1 END;
-                v_left := GREATEST(p_budgets[v_request], 1);
-                v_bytes := GREATEST(p_max_bytes[v_request], 1);
-                v_empty := TRUE;
-            END IF;
-
-            -- The rare cases: no cursor was locked, the queue changes, or the batch starts elsewhere.
-            IF v_special OR p_conflate OR v_queue_id IS DISTINCT FROM q.id THEN
-                IF v_cursor IS NULL THEN
-                    CONTINUE WHEN p_first_contact IS NOT TRUE OR r_ord <= v_contacted;
-                    CONTINUE WHEN EXISTS (SELECT FROM queen.log_consumer_of_v1(r_pid, p_group));
-                    v_contacted := queen.log_contact_candidates_v1(p_queue.id, p_group, p_pids, p_names, r_ord,
-                        CASE WHEN NOT v_fused THEN LEAST(NULLIF(GREATEST(p_max_partitions, 0), 0) - v_n, v_left) END, p_sub_mode, p_sub_from);
-                    EXIT candidates;
-                END IF;
-                IF v_queue_id IS DISTINCT FROM q.id THEN
-                    SELECT * INTO q FROM queen.queues AS x WHERE x.id = v_queue_id;
-                END IF;
-                IF v_special OR p_conflate THEN
-                    SELECT * INTO v_check, v_conflated, v_first, r_attempt, r_base, r_msg_count, r_created_at, v_clock_at, v_key_id, r_blob
-                    FROM queen.log_claim_start_v1(q, r_pid, r_last_offset, p_group, p_auto_ack, p_conflate, v_now);
-                    IF NOT FOUND OR v_check = 'locked' THEN
-                        CONTINUE;
-                    ELSIF v_check = 'updated' THEN
-                        EXIT candidates;
-                    ELSIF v_check = 'given up' THEN
-                        v_given_up := v_given_up || r_pid;
-                        CONTINUE;
-                    ELSIF v_check = 'alone' AND NOT v_empty THEN
-                        v_until := r_ord - 1; -- so that the caller offers this candidate first next time
-                        EXIT scans;
-                    ELSIF v_check = 'alone' THEN
-                        v_left := 1;
-                    END IF;
-                    b_conflated[v_n + 1] := v_conflated;
-                    r_last_offset := GREATEST(r_last_offset, r_base + r_msg_count - 1); -- it may have been pushed since the scan began
+            IF p_queue.delayed_processing > 0 OR v_key_id IS NOT NULL THEN
+                EXIT WHEN queen.log_delayed_v1(r_created_at, v_clock_at, p_queue.delayed_processing, v_now);
+                IF NOT queen.has_key_v1(v_key_id) THEN
+                    v_missing := v_key_id;
+                    EXIT;
                 END IF;
             END IF;
-
-            -- The batch. It ends at the first segment that is hidden or too large (invariant delay-is-a-prefix).
-            v_taken := 0;
-            LOOP
-                IF q.delayed_processing > 0 OR v_key_id IS NOT NULL THEN
-                    EXIT WHEN q.delayed_processing > 0 AND queen.log_delay_start_v1(r_created_at, v_clock_at, q.delayed_processing)
-                        > v_now - make_interval(secs => q.delayed_processing);
-                    IF NOT queen.has_key_v1(v_key_id) THEN
-                        v_missing := v_key_id;
-                        EXIT;
-                    END IF;
-                END IF;
-                r_start_idx := GREATEST(v_first - r_base, 0);
-                r_take := LEAST(r_msg_count - r_start_idx, v_left);
-                -- SQL cannot decode a segment, so all its messages count as equally large.
-                v_size := LEAST(queen.log_blob_size(r_blob), 2147483647);
-                v_cost := v_size * r_take / r_msg_count;
-                IF v_cost > v_bytes THEN
-                    r_take := GREATEST(v_bytes * r_msg_count / v_size, v_empty::int);
-                END IF;
-                v_bytes := v_bytes - v_cost;
-                EXIT WHEN r_take = 0;
-                RETURN NEXT;
-                v_empty := FALSE;
-                v_left := v_left - r_take;
-                v_taken := v_taken + r_take;
-                v_last := r_base + r_start_idx + r_take - 1;
-                EXIT WHEN v_last >= r_last_offset OR v_left = 0 OR v_bytes <= 0;
-
-                IF v_segments IS NULL THEN
-                    OPEN v_segments NO SCROLL FOR
-                        SELECT g.base_offset, (g.end_offset - g.base_offset + 1)::int, g.created_at, g.clock_at, g.key_id, g.blob
-                        FROM queen.log_segments AS g WHERE g.partition_id = r_pid AND g.base_offset > v_last AND g.base_offset <= r_last_offset
-                        ORDER BY g.base_offset;
-                END IF;
-                FETCH v_segments INTO r_base, r_msg_count, r_created_at, v_clock_at, v_key_id, r_blob;
-                EXIT WHEN NOT FOUND;
-            END LOOP;
-            IF v_segments IS NOT NULL THEN
-                CLOSE v_segments;
-                v_segments := NULL;
+            r_start_idx := GREATEST(v_first - r_base, 0);
+            r_take := LEAST(r_msg_count - r_start_idx, v_left);
+            -- SQL cannot decode a segment, so all its messages count as equally large.
+            v_size := LEAST(queen.log_blob_size(r_blob), 2147483647);
+            v_cost := v_size * r_take / r_msg_count;
+            IF v_cost > v_bytes THEN
+                r_take := GREATEST(v_bytes * r_msg_count / v_size, v_empty::int);
             END IF;
-
-            IF v_taken > 0 THEN
-                v_n := v_n + 1;
-                v_served := r_ord;
-                b_cursor[v_n] := v_cursor;
-                b_worker[v_n] := p_workers[v_request];
-                b_first[v_n] := v_first;
-                b_last[v_n] := v_last;
-                b_taken[v_n] := v_taken;
-                b_attempt[v_n] := r_attempt;
-                b_seconds[v_n] := CASE WHEN p_lease_seconds[v_request] > 0 THEN p_lease_seconds[v_request] WHEN q.lease_time > 0 THEN q.lease_time ELSE 60 END;
-            END IF;
-            -- Stop before the next fetch, which may lock another cursor.
-            IF NOT v_fused AND NOT v_empty AND (v_left = 0 OR v_bytes <= 0 OR v_n = p_max_partitions) THEN
-                v_until := v_served;
-                EXIT scans;
-            END IF;
+            v_bytes := v_bytes - v_cost;
+            EXIT WHEN r_take = 0;
+            RETURN NEXT;
+            v_empty := FALSE;
+            v_left := v_left - r_take;
+            b_last[r_ord] := r_base + r_start_idx + r_take - 1;
+            EXIT WHEN b_last[r_ord] >= r_last_offset OR v_left = 0 OR v_bytes <= 0;
+            v_segments := COALESCE(v_segments, queen.log_claim_segments_v1(r_pid, b_last[r_ord], r_last_offset));
+            FETCH v_segments INTO r_base, r_msg_count, r_created_at, v_clock_at, v_key_id, r_blob;
+            EXIT WHEN NOT FOUND;
         END LOOP;
-        -- A cursor was created or changed, which only a new scan sees.
-        CLOSE v_scan;
-        v_from := r_ord;
+        IF v_segments IS NOT NULL THEN
+            CLOSE v_segments;
+            v_segments := NULL;
+        END IF;
+
+        -- 4. Record the batch. A full request stops before the next fetch, which may lock another cursor.
+        IF b_last[r_ord] IS NOT NULL THEN
+            v_n := v_n + 1;
+            b_cursor[r_ord] := v_cursor;
+            b_first[r_ord] := v_first;
+            b_attempt[r_ord] := r_attempt;
+            b_seconds[r_ord] := p_queue.lease_time;
+        END IF;
+        IF NOT (v_fused OR v_empty) AND (v_left = 0 OR v_bytes <= 0 OR v_n = p_max_partitions) THEN
+            v_until := array_upper(b_cursor, 1);
+            EXIT;
+        END IF;
     END LOOP;
     CLOSE v_scan;
 
     IF v_n > 0 THEN
-        v_n := queen.log_claim_write_v1(b_cursor, b_worker, b_first, b_last, b_taken, b_attempt, b_seconds, b_conflated,
-            v_fused OR v_n = 1, p_auto_ack, v_now);
+        v_written := queen.log_claim_lease_v1(b_cursor, b_first, b_last, b_attempt, b_seconds, b_conflated,
+            p_workers, p_lease_seconds, v_fused OR v_n = 1, p_auto_ack, v_now);
+        ASSERT v_written = v_n, 'QPOP a locked cursor has moved';
     ELSIF v_missing IS NOT NULL THEN
         PERFORM queen.require_key_v1(v_missing);
     END IF;

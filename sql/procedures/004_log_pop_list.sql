@@ -1,6 +1,7 @@
 -- Pops of partitions that the broker names from its hot list.
 --
--- Locks: those of log_claim_v2. Re-applying is safe because each function is replaced with the same signature.
+-- Locks: those of log_claim_v2. Re-applying is safe because each function is replaced, or dropped and
+-- created in one transaction.
 
 -- Describes what a list pop did not deliver. Members without a value are left out.
 --   unseeded    the group is not registered on the queue; a wildcard pop registers it
@@ -33,6 +34,8 @@ $$;
 -- has up to p_sub_from. It creates no queue, registers no group and moves no watermark. If there is something
 -- to report, a final row has only r_report (see log_pop_report_v1).
 --
+-- p_pids holds the ids that the broker knows for p_partitions, and NULL for the others.
+--
 -- p_fused is set for the pops of pop fusion. They get no report, and are served only for a group that is
 -- registered on the queue and does not conflate. A pop that gets nothing is repeated alone.
 --
@@ -44,6 +47,9 @@ $$;
 -- p_max_stored bytes (0 or less: no limit), the claim is rolled back, see log_pop_reject_v1.
 --
 -- work_mem is large enough for the largest response, which would otherwise spill to a file.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_pop_list_v3(UUID, TEXT, TEXT, TEXT[], TEXT[], INTEGER[], BIGINT[], INTEGER[], BOOLEAN[], BOOLEAN, INTEGER, BOOLEAN,
+                                              TEXT, TEXT, BOOLEAN, INTEGER, BOOLEAN, UUID[], BIGINT[], TIMESTAMPTZ[], BIGINT);
 CREATE OR REPLACE FUNCTION queen.log_pop_list_v3(
     p_tenant         UUID,
     p_queue          TEXT,
@@ -65,7 +71,8 @@ CREATE OR REPLACE FUNCTION queen.log_pop_list_v3(
     p_known_pids     UUID[],
     p_known_bases    BIGINT[],
     p_known_times    TIMESTAMPTZ[],
-    p_max_stored     BIGINT
+    p_max_stored     BIGINT,
+    p_pids           UUID[] DEFAULT NULL
 )
 RETURNS TABLE (r_ord INTEGER, r_pid UUID, r_last_offset BIGINT, r_attempt INTEGER,
                r_base BIGINT, r_start_idx INTEGER, r_take INTEGER, r_msg_count INTEGER, r_created_at TIMESTAMPTZ, r_blob BYTEA,
@@ -106,7 +113,7 @@ BEGIN
     END IF;
 
     FOR r_ord, r_pid, r_last_offset, r_attempt, r_base, r_start_idx, r_take, r_msg_count, r_created_at, r_blob, v_given_up IN
-        SELECT * FROM queen.log_claim_v2(v_found.queue, p_group, NULL, p_partitions, p_workers, p_budgets, p_max_bytes, p_lease_seconds,
+        SELECT * FROM queen.log_claim_v2(v_found.queue, p_group, p_pids, p_partitions, p_workers, p_budgets, p_max_bytes, p_lease_seconds,
             p_skip_window, p_auto_ack, p_max_partitions, p_first_contact, p_sub_mode, p_sub_from, v_conflated)
     LOOP
         EXIT WHEN r_pid IS NULL;
@@ -131,3 +138,4 @@ BEGIN
     END IF;
 END
 $$;
+COMMIT;

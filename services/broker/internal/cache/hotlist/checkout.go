@@ -204,6 +204,19 @@ func (c *Checkout) Partitions() []string {
 	return c.names
 }
 
+// IDs returns the ids of the candidates, and must precede Return and Abandon. An id is zero until a claim
+// or a rescan has reported it, and may be stale.
+func (c *Checkout) IDs() []uuid.UUID {
+	ids := make([]uuid.UUID, len(*c.taken))
+	q := c.ring.queue
+	q.mu.RLock()
+	defer q.mu.RUnlock()
+	for i := range ids {
+		ids[i] = q.table.id((*c.taken)[i].partition)
+	}
+	return ids
+}
+
 // SkipWindow reports whether the ring has already applied windowBuffer to every candidate.
 func (c *Checkout) SkipWindow() bool { return c != nil && c.skip }
 

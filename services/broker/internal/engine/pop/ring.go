@@ -86,7 +86,7 @@ func (p *poll) claimFor(c *hotlist.Checkout) (store.PopClaim, bool) {
 	p.memory.stored = args.MaxStoredBytes
 	return store.PopClaim{
 		Partition: names[0], Budget: args.Budget, LeaseSeconds: args.LeaseSeconds, Worker: args.Worker, MaxBytes: args.MaxBytes,
-		SkipWindow: c.SkipWindow(), Known: known,
+		SkipWindow: c.SkipWindow(), Known: known, PartitionID: c.IDs()[0],
 	}, true
 }
 
@@ -226,9 +226,9 @@ func (p *poll) unserved(ctx context.Context, how mode, state hotlist.State) erro
 // group is not registered for the queue, which only the database knows.
 func (p *poll) serve(ctx context.Context, c *hotlist.Checkout) (unseeded bool, err error) {
 	defer c.Abandon()
+	names, ids := c.Partitions(), c.IDs()
 	err = p.take(ctx, func(ctx context.Context, args store.Pop) ([]store.Popped, error) {
-		names := c.Partitions()
-		args.Known = p.known(names...)
+		args.Known, args.PartitionIDs = p.known(names...), ids
 		result, err := p.Store.PopList(ctx, p.req.Queue, names, c.SkipWindow(), args)
 		if err != nil {
 			return nil, err

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/queenmq/queen/pkg/store" //nolint:depguard // the calls must be exactly those of the broker
@@ -33,11 +34,12 @@ func (s *session) procedures() *side {
 	}
 	claim := func(ctx context.Context, b batch) error {
 		var names []string
+		var ids []uuid.UUID
 		for _, p := range b.partitions {
-			names = append(names, p.Name)
+			names, ids = append(names, p.Name), append(ids, p.ID)
 		}
 		result, err := db.PopList(ctx, queueName, names, false, store.Pop{
-			Tenant: tenant, Group: groupName, Worker: b.worker, Budget: s.load.PopBatch, MaxPartitions: len(names),
+			Tenant: tenant, Group: groupName, Worker: b.worker, Budget: s.load.PopBatch, MaxPartitions: len(names), PartitionIDs: ids,
 			MaxBytes: maxBytes, MaxStoredBytes: maxBytes, Conflation: &store.Conflation{MaxPartitions: len(names)},
 		})
 		return expectEach(b, result.Claimed, err, func(p store.Popped) bool { return p.Messages() == 1 && bytes.Equal(p.Segments[0].Blob, s.blob) })
