@@ -25,8 +25,8 @@ type leader struct {
 	deletion, traces          rowPhase
 	held                      map[uuid.UUID]*heldPartitions // by queue
 
-	// single is set if no further cycle follows. Phases then do not stop for an eviction, since
-	// their work would stay undone.
+	// single is set if no further cycle follows. Phases then neither stop for an eviction nor wait
+	// for TxnsDelay, since their work would stay undone.
 	single       bool
 	evictAt      time.Time // time of the next eviction; zero if none is known
 	lastEviction time.Time // start of the last eviction-only run

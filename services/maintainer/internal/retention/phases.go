@@ -41,6 +41,9 @@ func (l *leader) txnsPhase() partitionPhase {
 		due:      func(q store.QueuePlan) bool { return q.TxnsDue && q.Txns != nil },
 		scan:     func(store.QueuePlan) scan { return &fullScan{} },
 		page: func(ctx context.Context, q store.QueuePlan, s keyRange) (store.Page, error) {
+			if !l.single {
+				q.Txns = new(q.Txns.Add(-TxnsDelay))
+			}
 			return l.session.TxnsPage(ctx, q, s.after, pagePartitions)
 		},
 		step: func(ctx context.Context, q store.QueuePlan, partition uuid.UUID, rows int) (store.Step, error) {
