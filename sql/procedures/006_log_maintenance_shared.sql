@@ -12,7 +12,7 @@
 -- later statement, whose snapshot includes every push that held one of the locks.
 -- Re-applying is safe: CREATE OR REPLACE only.
 --
--- Every table is reached through a lateral subquery or an array of keys, because the order of a join
+-- Every table is reached through a lateral subquery, an array of keys or a ctid, because the order of a join
 -- would depend on statistics. A ctid stays valid, since its row changes only under the partition's lock.
 
 -- Returns the limits of a shared step: the due rows and bytes up to which a partition is shallow, and
@@ -58,15 +58,16 @@ DECLARE
     v_groups  TEXT[] := '{}';
     v_since   TIMESTAMPTZ[] := '{}';
     v_pids    UUID[];
+    v_rows    TID[];
     v_starts  BIGINT[];
     v_oldest  TIMESTAMPTZ[];
     v_shallow UUID[];
 BEGIN
     SELECT l.* INTO v_most FROM queen.log_shared_step_limits_v1(p_max_rows) AS l;
     -- IS NOT DISTINCT FROM keeps the planner from reading the whole queue through one of its indexes.
-    SELECT array_agg(l.id), array_agg(l.log_start), array_agg(l.oldest_live_at) INTO v_pids, v_starts, v_oldest
+    SELECT array_agg(l.id), array_agg(l.ctid), array_agg(l.log_start), array_agg(l.oldest_live_at) INTO v_pids, v_rows, v_starts, v_oldest
     FROM (
-        SELECT p.id, p.log_start, p.oldest_live_at FROM queen.log_partitions AS p
+        SELECT p.id, p.ctid, p.log_start, p.oldest_live_at FROM queen.log_partitions AS p
         WHERE p.id = ANY (p_pids) AND p.queue_id IS NOT DISTINCT FROM p_queue_id
         ORDER BY p.id
         FOR NO KEY UPDATE SKIP LOCKED
@@ -77,10 +78,10 @@ BEGIN
     END IF;
 
     WITH shallow AS MATERIALIZED (
-        SELECT p.id, p.oldest, r.rule, r.next_at, d.*, d.segments > 0 AND (
+        SELECT p.id, p.held, p.oldest, r.rule, r.next_at, d.*, d.segments > 0 AND (
                    sum(d.segments) OVER so_far > v_most.r_rows OR sum(d.bytes) OVER so_far > v_most.r_bytes) AS later,
                COALESCE(d.last + 1, p.start) AS start
-        FROM unnest(v_pids, v_starts, v_oldest) AS p (id, start, oldest)
+        FROM unnest(v_pids, v_rows, v_starts, v_oldest) AS p (id, held, start, oldest)
         -- The first segment that the age rule keeps.
         LEFT JOIN LATERAL (
             SELECT w.* FROM (
@@ -146,17 +147,17 @@ BEGIN
         FROM shallow AS t
         WHERE t.segments > 0 AND NOT t.later
         GROUP BY 3
+    ), moved AS (
+        UPDATE queen.log_partitions AS p SET log_start = t.start, oldest_live_at = t.next_at
+        FROM shallow AS t
+        WHERE p.ctid = t.held AND NOT t.later AND (t.segments > 0 OR t.next_at IS DISTINCT FROM t.oldest)
     )
     SELECT COALESCE(sum(t.segments) FILTER (WHERE NOT t.later), 0), COALESCE(sum(t.messages) FILTER (WHERE NOT t.later), 0),
            COALESCE(sum(t.bytes) FILTER (WHERE NOT t.later), 0),
-           array_agg(t.id) FILTER (WHERE t.segments = 0), array_agg(t.id) FILTER (WHERE t.later), array_agg(t.id),
-           array_agg(t.id) FILTER (WHERE t.changed), array_agg(t.start) FILTER (WHERE t.changed), array_agg(t.next_at) FILTER (WHERE t.changed)
-    INTO r_deleted, r_messages, r_bytes, r_kept, r_later, v_shallow, v_pids, v_starts, v_oldest
-    FROM (SELECT x.*, NOT x.later AND (x.segments > 0 OR x.next_at IS DISTINCT FROM x.oldest) AS changed FROM shallow AS x) AS t;
+           array_agg(t.id) FILTER (WHERE t.segments = 0), array_agg(t.id) FILTER (WHERE t.later), array_agg(t.id)
+    INTO r_deleted, r_messages, r_bytes, r_kept, r_later, v_shallow
+    FROM shallow AS t;
 
-    UPDATE queen.log_partitions AS p
-    SET log_start = v_starts[array_position(v_pids, p.id)], oldest_live_at = v_oldest[array_position(v_pids, p.id)]
-    WHERE p.id = ANY (v_pids);
     IF COALESCE(cardinality(v_shallow), 0) < cardinality(p_pids) THEN
         r_alone := ARRAY(SELECT u.id FROM unnest(p_pids) AS u (id) WHERE array_position(v_shallow, u.id) IS NULL);
     END IF;
@@ -185,24 +186,25 @@ AS $$
 DECLARE
     v_most    RECORD;
     v_pids    UUID[];
+    v_rows    TID[];
     v_starts  BIGINT[];
     v_oldest  TIMESTAMPTZ[];
     v_shallow UUID[];
 BEGIN
     SELECT l.* INTO v_most FROM queen.log_shared_step_limits_v1(p_max_rows) AS l;
-    SELECT array_agg(l.id), array_agg(l.txns_start), array_agg(l.oldest_txn_at) INTO v_pids, v_starts, v_oldest
+    SELECT array_agg(l.id), array_agg(l.ctid), array_agg(l.txns_start), array_agg(l.oldest_txn_at) INTO v_pids, v_rows, v_starts, v_oldest
     FROM (
-        SELECT p.id, p.txns_start, p.oldest_txn_at FROM queen.log_partitions AS p
+        SELECT p.id, p.ctid, p.txns_start, p.oldest_txn_at FROM queen.log_partitions AS p
         WHERE p.id = ANY (p_pids)
         ORDER BY p.id
         FOR NO KEY UPDATE SKIP LOCKED
     ) AS l;
 
     WITH shallow AS MATERIALIZED (
-        SELECT p.id, p.oldest, fresh.created_at AS next_at, d.*, d.segments > 0 AND (
+        SELECT p.id, p.held, p.oldest, fresh.created_at AS next_at, d.*, d.segments > 0 AND (
                    sum(d.segments) OVER so_far > v_most.r_rows OR sum(d.bytes) OVER so_far > v_most.r_bytes) AS later,
                COALESCE(d.last + 1, p.start) AS start
-        FROM unnest(v_pids, v_starts, v_oldest) AS p (id, start, oldest)
+        FROM unnest(v_pids, v_rows, v_starts, v_oldest) AS p (id, held, start, oldest)
         -- The first row to keep.
         LEFT JOIN LATERAL (
             SELECT w.* FROM (
@@ -229,17 +231,17 @@ BEGIN
         WINDOW so_far AS (ROWS UNBOUNDED PRECEDING)
     ), deleted AS (
         DELETE FROM queen.log_txns AS x WHERE x.ctid = ANY (ARRAY(SELECT unnest(t.places) FROM shallow AS t WHERE NOT t.later))
+    ), moved AS (
+        UPDATE queen.log_partitions AS p SET txns_start = t.start, oldest_txn_at = t.next_at
+        FROM shallow AS t
+        WHERE p.ctid = t.held AND NOT t.later AND (t.segments > 0 OR t.next_at IS DISTINCT FROM t.oldest)
     )
     SELECT COALESCE(sum(t.segments) FILTER (WHERE NOT t.later), 0), COALESCE(sum(t.messages) FILTER (WHERE NOT t.later), 0),
            COALESCE(sum(t.bytes) FILTER (WHERE NOT t.later), 0),
-           array_agg(t.id) FILTER (WHERE t.segments = 0), array_agg(t.id) FILTER (WHERE t.later), array_agg(t.id),
-           array_agg(t.id) FILTER (WHERE t.changed), array_agg(t.start) FILTER (WHERE t.changed), array_agg(t.next_at) FILTER (WHERE t.changed)
-    INTO r_deleted, r_messages, r_bytes, r_kept, r_later, v_shallow, v_pids, v_starts, v_oldest
-    FROM (SELECT x.*, NOT x.later AND (x.segments > 0 OR x.next_at IS DISTINCT FROM x.oldest) AS changed FROM shallow AS x) AS t;
+           array_agg(t.id) FILTER (WHERE t.segments = 0), array_agg(t.id) FILTER (WHERE t.later), array_agg(t.id)
+    INTO r_deleted, r_messages, r_bytes, r_kept, r_later, v_shallow
+    FROM shallow AS t;
 
-    UPDATE queen.log_partitions AS p
-    SET txns_start = v_starts[array_position(v_pids, p.id)], oldest_txn_at = v_oldest[array_position(v_pids, p.id)]
-    WHERE p.id = ANY (v_pids);
     IF COALESCE(cardinality(v_shallow), 0) < cardinality(p_pids) THEN
         r_alone := ARRAY(SELECT u.id FROM unnest(p_pids) AS u (id) WHERE array_position(v_shallow, u.id) IS NULL);
     END IF;
