@@ -25,6 +25,20 @@ func (b *bench) idle(by time.Duration) {
 	b.exec(`UPDATE queen.log_writes SET written_at = written_at - $1::interval`, by)
 }
 
+// heapOnly returns the number of HOT updates of partitions that a statement makes.
+func (b *popBench) heapOnly(statement string, args ...any) int {
+	b.t.Helper()
+	const count = `SELECT pg_stat_get_xact_tuples_hot_updated('queen.log_partitions'::regclass)`
+	var before, after int
+	b.inTx(func(ctx context.Context, tx pgx.Tx) error {
+		require.NoError(b.t, tx.QueryRow(ctx, count).Scan(&before))
+		_, err := tx.Exec(ctx, statement, args...)
+		require.NoError(b.t, err)
+		return tx.QueryRow(ctx, count).Scan(&after)
+	})
+	return after - before
+}
+
 func TestPushesToIdlePartitionsAreHeapOnlyUpdates(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
@@ -32,24 +46,25 @@ func TestPushesToIdlePartitionsAreHeapOnlyUpdates(t *testing.T) {
 	for i := range partitions {
 		b.queued(segment("q", fmt.Sprint(i), 1))
 	}
-	heapOnly := func() (hot int) {
-		b.inTx(func(ctx context.Context, tx pgx.Tx) error {
-			const count = `SELECT pg_stat_get_xact_tuples_hot_updated('queen.log_partitions'::regclass)`
-			var before int
-			require.NoError(t, tx.QueryRow(ctx, count).Scan(&before))
-			_, err := tx.Exec(ctx, `SELECT queen.log_push_one_v1('q', name, 1, $1, -2, 'x') FROM queen.log_partitions`, hash(2))
-			require.NoError(t, err)
-			err = tx.QueryRow(ctx, count).Scan(&hot)
-			hot -= before
-			return err
-		})
-		return hot
-	}
+	const push = `SELECT queen.log_push_one_v1('q', name, 1, $1, -2, 'x') FROM queen.log_partitions`
 	b.idle(5 * time.Second)
 	b.exec(`VACUUM FULL queen.log_partitions`)
-	require.Equal(t, partitions, heapOnly())
+	require.Equal(t, partitions, b.heapOnly(push, hash(2)))
 	b.idle(time.Minute)
-	require.Zero(t, heapOnly())
+	require.Zero(t, b.heapOnly(push, hash(2)))
+}
+
+func TestThePushThatCreatesAPartitionIsAHeapOnlyUpdate(t *testing.T) {
+	t.Parallel()
+	b := setupPop(t)
+	require.Equal(t, 1, b.heapOnly(`SELECT queen.log_push_multi_v2('{q}', '{first}', '{1}', ARRAY[$1::bytea], '{-1}', '{x}',
+		ARRAY[$2::uuid], '{NULL}', NULL, NULL, NULL, 0)`, hash(1), store.DefaultTenant()))
+
+	b.exec(`SELECT queen.log_provision_v1(ARRAY[$1, $1]::uuid[], '{q,q}', '{empty,later}')`, store.DefaultTenant())
+	b.push(segment("q", "new", 1), segment("q", "later", 1), segment("q", "first", 1))
+	require.EqualValues(t, 4, b.count(`SELECT count(*) FROM queen.log_partitions AS p LEFT JOIN queen.log_segments AS s ON s.partition_id = p.id
+		WHERE (p.oldest_live_at, p.oldest_txn_at, p.written_at) IS NOT DISTINCT FROM (s.created_at, s.created_at, s.created_at) AND s.clock_at IS NULL`),
+		"the times of each partition are those of its segment")
 }
 
 func TestLastWriteAtLagsByAtMostAMinute(t *testing.T) {

@@ -55,6 +55,9 @@ $$;
 -- messages for the dedup window, but the listing leaves them out.
 ALTER TABLE queen.log_partitions ADD COLUMN IF NOT EXISTS purged_below BIGINT;
 
+-- The exact time of the last write (001_log_schema_writes.sql).
+ALTER TABLE queen.log_partitions ADD COLUMN IF NOT EXISTS written_at TIMESTAMPTZ;
+
 -- Lets a wildcard pop scan only recently written partitions. last_write_at changes at most once a
 -- minute, so that most pushes are HOT updates (001_log_schema_writes.sql).
 CREATE INDEX IF NOT EXISTS idx_log_partitions_queue_write

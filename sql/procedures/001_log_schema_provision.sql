@@ -2,17 +2,67 @@
 --
 -- Locks: queue rows FOR KEY SHARE and the inserts, each ordered by its unique key. Callers take them
 -- before they lock any partition (invariant lock-order).
--- Re-applying is safe: CREATE OR REPLACE only.
+-- Re-applying is safe because each function is replaced, or dropped and created in one transaction.
 --
--- 003_log_push.sql explains why plan_cache_mode and enable_seqscan are pinned.
+-- 003_log_push.sql explains why plan_cache_mode and enable_seqscan are pinned. The first two functions rely on
+-- their callers for that.
 
--- Creates missing queues and partitions. Namespace and task come from the dotted queue name. Empty
--- queue names are skipped, so the caller sees them as unresolved.
+-- Returns the ids of partitions, and NULL for those that do not exist. An id in p_known is taken as it is.
+CREATE OR REPLACE FUNCTION queen.log_partition_ids_v1(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_known UUID[])
+RETURNS UUID[]
+LANGUAGE plpgsql
+AS $$
+BEGIN
+    RETURN ARRAY(
+        SELECT COALESCE(u.pid, (
+            SELECT p.id FROM queen.queues AS q CROSS JOIN LATERAL queen.log_partition_named_v1(q.id, u.name) AS p
+            WHERE q.tenant_id = u.tenant AND q.name = u.queue))
+        FROM (SELECT unnest(p_tenants), unnest(p_queues), unnest(p_partitions), unnest(p_known)) AS u (tenant, queue, name, pid));
+END
+$$;
+
+-- Creates the partitions that have no id in p_pids, and their queues. Namespace and task come from the
+-- dotted queue name. Empty queue names are skipped, so the caller sees them as unresolved.
 --
--- Existing partitions are filtered out first, so that provisioning never blocks on a concurrent
--- writer (invariant no-head-of-line-blocking). If a queue is being deleted, the call waits and
--- creates it again. If it is deleted between the two inserts, the KEY SHARE lock skips it and its
--- partitions stay unresolved; the foreign key alone would raise an error.
+-- Existing partitions are left out, so that provisioning never blocks on a concurrent writer (invariant
+-- no-head-of-line-blocking). If a queue is being deleted, the call waits and creates it again. If it is
+-- deleted between the two inserts, the KEY SHARE lock skips it and its partitions stay unresolved; the
+-- foreign key alone would raise an error.
+--
+-- A caller that passes p_written_at must store a segment of that time in each partition before it commits.
+-- The indexed columns then have their values from the start, and the update can be HOT (invariant last-write).
+CREATE OR REPLACE FUNCTION queen.log_create_partitions_v1(
+    p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_pids UUID[], p_written_at TIMESTAMPTZ)
+RETURNS VOID
+LANGUAGE plpgsql
+AS $$
+BEGIN
+    INSERT INTO queen.queues (tenant_id, name, namespace, task)
+    SELECT d.tenant, d.name, split_part(d.name, '.', 1), split_part(d.name, '.', 2)
+    FROM (
+        SELECT DISTINCT u.tenant, u.name COLLATE "C"
+        FROM (SELECT unnest(p_tenants), unnest(p_queues), unnest(p_pids)) AS u (tenant, name, pid)
+        WHERE u.pid IS NULL AND u.name <> '' AND u.tenant IS NOT NULL
+        ORDER BY 1, 2
+    ) AS d
+    ON CONFLICT (tenant_id, name) DO NOTHING;
+
+    INSERT INTO queen.log_partitions (queue_id, name, last_write_at, written_at, oldest_live_at, oldest_txn_at)
+    SELECT k.queue_id, k.name, COALESCE(p_written_at, now()), p_written_at, p_written_at, p_written_at
+    FROM (
+        SELECT q.id AS queue_id, u.name
+        FROM (SELECT unnest(p_tenants), unnest(p_queues), unnest(p_partitions), unnest(p_pids)) AS u (tenant, queue, name, pid)
+        JOIN queen.queues AS q ON q.tenant_id = u.tenant AND q.name = u.queue
+        WHERE u.pid IS NULL AND u.name IS NOT NULL
+        ORDER BY q.tenant_id, q.name COLLATE "C"
+        FOR KEY SHARE OF q
+    ) AS k
+    ORDER BY k.queue_id, k.name COLLATE "C"
+    ON CONFLICT (queue_id, name) DO NOTHING;
+END
+$$;
+
+-- Creates missing queues and partitions. A queue without a partition name is created alone.
 CREATE OR REPLACE FUNCTION queen.log_provision_v1(
     p_tenants    UUID[],
     p_queues     TEXT[],
@@ -24,66 +74,35 @@ SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 AS $$
 DECLARE
-    v_tenants    UUID[];
-    v_queues     TEXT[];
-    v_partitions TEXT[];
+    v_pids UUID[] := queen.log_partition_ids_v1(p_tenants, p_queues, p_partitions, NULL);
 BEGIN
-    SELECT array_agg(u.tenant), array_agg(u.queue), array_agg(u.name) INTO v_tenants, v_queues, v_partitions
-    FROM unnest(p_tenants, p_queues, p_partitions) AS u (tenant, queue, name)
-    LEFT JOIN queen.queues AS q ON q.tenant_id = u.tenant AND q.name = u.queue
-    LEFT JOIN LATERAL queen.log_partition_named_v1(q.id, u.name) AS p ON TRUE
-    WHERE p.id IS NULL;
-
-    INSERT INTO queen.queues (tenant_id, name, namespace, task)
-    SELECT d.tenant, d.name, split_part(d.name, '.', 1), split_part(d.name, '.', 2)
-    FROM (
-        SELECT DISTINCT u.tenant, u.name
-        FROM unnest(v_tenants, v_queues) AS u (tenant, name)
-        WHERE u.name <> '' AND u.tenant IS NOT NULL
-    ) AS d
-    ORDER BY d.tenant, d.name COLLATE "C"
-    ON CONFLICT (tenant_id, name) DO NOTHING;
-
-    INSERT INTO queen.log_partitions (queue_id, name)
-    SELECT k.queue_id, k.name
-    FROM (
-        SELECT q.id AS queue_id, d.name
-        FROM (
-            SELECT DISTINCT u.tenant, u.queue, u.name
-            FROM unnest(v_tenants, v_queues, v_partitions) AS u (tenant, queue, name)
-            WHERE u.name IS NOT NULL
-        ) AS d
-        JOIN queen.queues AS q ON q.tenant_id = d.tenant AND q.name = d.queue
-        ORDER BY q.tenant_id, q.name COLLATE "C"
-        FOR KEY SHARE OF q
-    ) AS k
-    ORDER BY k.queue_id, k.name COLLATE "C"
-    ON CONFLICT (queue_id, name) DO NOTHING;
+    IF array_position(v_pids, NULL) IS NOT NULL THEN
+        PERFORM queen.log_create_partitions_v1(p_tenants, p_queues, p_partitions, v_pids, NULL);
+    END IF;
 END
 $$;
 
--- Returns the ids of partitions, and creates those that are missing. An id in p_known is taken as it is.
-CREATE OR REPLACE FUNCTION queen.log_resolve_partitions_v1(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_known UUID[])
+-- Returns the ids of partitions, and creates those that are missing. The last two parameters are those of
+-- log_partition_ids_v1 and log_create_partitions_v1.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_resolve_partitions_v1(UUID[], TEXT[], TEXT[], UUID[]);
+CREATE OR REPLACE FUNCTION queen.log_resolve_partitions_v1(
+    p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_known UUID[] DEFAULT NULL, p_written_at TIMESTAMPTZ DEFAULT NULL)
 RETURNS UUID[]
 LANGUAGE plpgsql
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 AS $$
 DECLARE
-    v_pids UUID[] := p_known;
+    v_pids UUID[] := queen.log_partition_ids_v1(p_tenants, p_queues, p_partitions, p_known);
 BEGIN
-    FOR v_try IN 1..2 LOOP
-        v_pids := ARRAY(
-            SELECT COALESCE(v_pids[i], (
-                SELECT p.id FROM queen.queues AS q CROSS JOIN LATERAL queen.log_partition_named_v1(q.id, p_partitions[i]) AS p
-                WHERE q.tenant_id = p_tenants[i] AND q.name = p_queues[i]))
-            FROM generate_series(1, cardinality(p_queues)) AS i);
-        IF array_position(v_pids, NULL) IS NULL THEN
-            RETURN v_pids;
-        ELSIF v_try = 1 THEN
-            PERFORM queen.log_provision_v1(p_tenants, p_queues, p_partitions);
-        END IF;
-    END LOOP;
+    IF array_position(v_pids, NULL) IS NOT NULL THEN
+        PERFORM queen.log_create_partitions_v1(p_tenants, p_queues, p_partitions, v_pids, p_written_at);
+        v_pids := queen.log_partition_ids_v1(p_tenants, p_queues, p_partitions, v_pids);
+    END IF;
+    IF array_position(v_pids, NULL) IS NULL THEN
+        RETURN v_pids;
+    END IF;
     -- With valid names, only a concurrent deletion can cause this.
     RAISE EXCEPTION 'QMULTI resolved % of % segments', cardinality(array_remove(v_pids, NULL)), cardinality(p_queues)
         USING ERRCODE = CASE WHEN '' = ANY (p_queues) OR array_position(p_queues, NULL) IS NOT NULL
@@ -91,14 +110,7 @@ BEGIN
             THEN 'invalid_parameter_value' ELSE 'serialization_failure' END;
 END
 $$;
-
--- The same for partitions of which no id is known.
-CREATE OR REPLACE FUNCTION queen.log_timers_lanes_v1(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[])
-RETURNS UUID[]
-LANGUAGE sql
-AS $$
-    SELECT queen.log_resolve_partitions_v1(p_tenants, p_queues, p_partitions, NULL)
-$$;
+COMMIT;
 
 -- Locks the queues of the given partitions. Call it before locking any partition, in a transaction
 -- that will update a partition twice. The second update rechecks the foreign key, which would lock

@@ -5,11 +5,8 @@
 --   log_partitions.written_at     exact, and not indexed; read it through log_written_at_v1
 --   log_writes                    the pushes of the last minute, for the search for lost hints
 --
--- Locks: none on an up-to-date database. An upgrade adds the column in its own transaction, which takes
--- ACCESS EXCLUSIVE and changes only the catalogue.
+-- Locks: none.
 -- Re-applying is safe: existing objects are left alone, and the functions keep their signatures.
-
-ALTER TABLE queen.log_partitions ADD COLUMN IF NOT EXISTS written_at TIMESTAMPTZ;
 
 -- One row for each call of log_push_multi_v2. The arrays are aligned, and the offset of a partition that was not
 -- written is NULL. toast_tuple_target keeps the row of a large bundle from being compressed.

@@ -103,6 +103,7 @@ AS $$
 DECLARE
     v_n          INT := cardinality(p_pids);
     v_now        TIMESTAMPTZ;
+    v_created    TIMESTAMPTZ; -- the time of the partitions that this call creates, and of their segments
     v_unchecked  INT[]; -- the positions to probe
     v_duplicates TEXT;
     -- The current partition and its queue.
@@ -121,8 +122,11 @@ DECLARE
     v_ends       BIGINT[];
     v_key_ids    TEXT[];
 BEGIN
-    r_pids := CASE WHEN array_position(p_pids, NULL) IS NULL THEN p_pids
-                   ELSE queen.log_resolve_partitions_v1(p_tenants, p_queues, p_partitions, p_pids) END;
+    r_pids := p_pids;
+    IF array_position(p_pids, NULL) IS NOT NULL THEN
+        v_created := clock_timestamp();
+        r_pids := queen.log_resolve_partitions_v1(p_tenants, p_queues, p_partitions, p_pids, v_created);
+    END IF;
     r_bases := array_fill(NULL::BIGINT, ARRAY[v_n]);
     r_times := array_fill(NULL::TIMESTAMPTZ, ARRAY[v_n]);
     v_ends := r_bases;
@@ -164,7 +168,8 @@ BEGIN
         r_bases[i] := p.last_offset + 1;
         v_ends[i] := p.last_offset + p_msg_counts[i];
         -- created_at never decreases, even if the clock steps back. Without written_at, only the sidecar has the exact time.
-        r_times[i] := CASE WHEN p.written_at >= p.last_write_at THEN greatest(v_now, p.written_at)
+        r_times[i] := CASE WHEN p.last_offset < 0 AND p.written_at = v_created THEN v_created
+                           WHEN p.written_at >= p.last_write_at THEN greatest(v_now, p.written_at)
                            ELSE queen.log_next_created_at_v1(r_pids[i], p.last_offset, p.last_write_at, v_now) END;
 
         IF queen.log_blob_key_id_v1(p_blobs[i]) IS NOT NULL THEN
@@ -207,7 +212,7 @@ BEGIN
             last_write_at = CASE WHEN r_times[u.i] > k.last_write_at + queen.log_write_lag_v1() THEN r_times[u.i] ELSE k.last_write_at END
         FROM (SELECT generate_series(1, v_n)) AS u (i)
         WHERE k.ctid = v_rows[u.i]
-        RETURNING u.i, k.id, r_bases[u.i] AS base, k.last_offset, k.written_at, NULLIF(v_now, k.written_at) AS clock_at
+        RETURNING u.i, k.id, r_bases[u.i] AS base, k.last_offset, k.written_at, CASE WHEN v_now < k.written_at THEN v_now END AS clock_at
     ), segments AS (
         INSERT INTO queen.log_segments (partition_id, base_offset, end_offset, created_at, clock_at, key_id, blob)
         SELECT w.id, w.base, w.last_offset, w.written_at, w.clock_at, v_key_ids[w.i], p_blobs[w.i] FROM written AS w

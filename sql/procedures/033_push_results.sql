@@ -122,7 +122,7 @@ BEGIN
     v_pids := p_pids;
     v_distinct := queen.log_distinct_ids_v1(v_pids);
     IF NOT v_distinct THEN
-        v_pids := queen.log_resolve_partitions_v1(v_tenants, p_queues, p_partitions, NULL);
+        v_pids := queen.log_resolve_partitions_v1(v_tenants, p_queues, p_partitions);
         v_distinct := queen.log_distinct_ids_v1(v_pids);
     END IF;
     IF v_distinct THEN

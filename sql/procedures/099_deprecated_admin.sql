@@ -2,7 +2,7 @@
 --
 -- Locks: configure_queue_v1 takes the queue row FOR NO KEY UPDATE, then those of configure_queue_v2. Seeks
 -- and deletions take those listed in 010_log_admin.sql. They handle whole queues in one transaction, so
--- they hold many locks for long.
+-- they hold many locks for long. log_timers_lanes_v1 takes those of log_provision_v1.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
 -- configure_queue_v2 for brokers of generation 5. They drop the options that they do not know from
@@ -126,3 +126,11 @@ $$;
 SELECT queen.application_close_v1();
 
 COMMIT;
+
+-- The released name of log_resolve_partitions_v1.
+CREATE OR REPLACE FUNCTION queen.log_timers_lanes_v1(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[])
+RETURNS UUID[]
+LANGUAGE sql
+AS $$
+    SELECT queen.log_resolve_partitions_v1(p_tenants, p_queues, p_partitions)
+$$;
