@@ -1,5 +1,5 @@
 -- The rules that log_claim_v2 applies to a candidate: when its cursor can be claimed, how it gets one, and
--- where its batch starts. An ordinary claim needs only log_next_attempt_v1.
+-- where its batch starts. An ordinary claim needs only log_find_partition_v1 and log_next_attempt_v1.
 --
 -- Locks: the caller holds the cursor in log_claim_start_v1, which takes the locks of
 -- log_check_deliveries_v1. log_contact_candidates_v1 takes those of log_first_contact_v1.

@@ -77,7 +77,7 @@ $$;
 -- p_conflated are indexed by candidate, and the next two by request. The cursors are locked, so they keep their
 -- ctids. p_apart means that each batch has a response of its own.
 CREATE OR REPLACE FUNCTION queen.log_claim_lease_v1(
-    p_cursors TID[], p_first BIGINT[], p_last BIGINT[], p_attempt INTEGER[], p_queue_seconds INTEGER[], p_conflated BOOLEAN[],
+    p_cursors TID[], p_first BIGINT[], p_last BIGINT[], p_taken INTEGER[], p_attempt INTEGER[], p_queue_seconds INTEGER[], p_conflated BOOLEAN[],
     p_workers TEXT[], p_seconds INTEGER[], p_apart BOOLEAN, p_auto_ack BOOLEAN, p_now TIMESTAMPTZ)
 RETURNS INTEGER
 LANGUAGE plpgsql VOLATILE
@@ -88,7 +88,7 @@ DECLARE
 BEGIN
     IF p_auto_ack THEN
         UPDATE queen.log_consumers AS c
-        SET committed = p_last[i], total_consumed = c.total_consumed + p_last[i] - p_first[i] + 1,
+        SET committed = p_last[i], total_consumed = c.total_consumed + p_taken[i],
             worker_id = NULL, batch_end = NULL, lease_acquired_at = NULL, lease_expires_at = NULL,
             retry_at = NULL, failed_at = NULL, last_error = NULL, failed_attempts = NULL, conflated = NULL, alone = NULL,
             superseded = queen.log_supersede_v1(c.superseded, c.worker_id)
@@ -101,7 +101,7 @@ BEGIN
                                                                   WHEN p_queue_seconds[i] > 0 THEN p_queue_seconds[i] ELSE 60 END),
             attempt_offset = CASE WHEN p_conflated[i] THEN c.committed + 1 ELSE p_first[i] END, attempt_count = p_attempt[i],
             retry_at = NULL, failed_at = NULL, last_error = NULL, failed_attempts = NULL, conflated = p_conflated[i],
-            alone = p_apart AND p_first[i] = p_last[i],
+            alone = p_apart AND p_taken[i] = 1,
             superseded = queen.log_supersede_v1(c.superseded, c.worker_id)
         FROM (SELECT generate_subscripts(p_cursors, 1)) AS u (i)
         WHERE c.ctid = p_cursors[i];
@@ -187,6 +187,7 @@ DECLARE
     b_cursor    TID[];
     b_first     BIGINT[];
     b_last      BIGINT[];
+    b_taken     INTEGER[];
     b_attempt   INTEGER[];
     b_seconds   INTEGER[];
     b_conflated BOOLEAN[];
@@ -201,7 +202,7 @@ BEGIN
             v_bytes := GREATEST(p_max_bytes[r_ord], 1);
             v_empty := TRUE;
         END IF;
-        IF v_queue_id IS DISTINCT FROM p_queue.id THEN
+        IF v_queue_id IS DISTINCT FROM p_queue.id AND v_cursor IS NOT NULL THEN -- never with p_names, which refer to p_queue
             SELECT * INTO p_queue FROM queen.queues AS q WHERE q.id = v_queue_id;
         END IF;
 
@@ -256,6 +257,7 @@ BEGIN
             RETURN NEXT;
             v_empty := FALSE;
             v_left := v_left - r_take;
+            b_taken[r_ord] := COALESCE(b_taken[r_ord], 0) + r_take;
             b_last[r_ord] := r_base + r_start_idx + r_take - 1;
             EXIT WHEN b_last[r_ord] >= r_last_offset OR v_left = 0 OR v_bytes <= 0;
             v_segments := COALESCE(v_segments, queen.log_claim_segments_v1(r_pid, b_last[r_ord], r_last_offset));
@@ -268,7 +270,7 @@ BEGIN
         END IF;
 
         -- 4. Record the batch. A full request stops before the next fetch, which may lock another cursor.
-        IF b_last[r_ord] IS NOT NULL THEN
+        IF b_taken[r_ord] > 0 THEN
             v_n := v_n + 1;
             b_cursor[r_ord] := v_cursor;
             b_first[r_ord] := v_first;
@@ -283,7 +285,7 @@ BEGIN
     CLOSE v_scan;
 
     IF v_n > 0 THEN
-        v_written := queen.log_claim_lease_v1(b_cursor, b_first, b_last, b_attempt, b_seconds, b_conflated,
+        v_written := queen.log_claim_lease_v1(b_cursor, b_first, b_last, b_taken, b_attempt, b_seconds, b_conflated,
             p_workers, p_lease_seconds, v_fused OR v_n = 1, p_auto_ack, v_now);
         ASSERT v_written = v_n, 'QPOP a locked cursor has moved';
     ELSIF v_missing IS NOT NULL THEN

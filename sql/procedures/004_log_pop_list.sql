@@ -34,7 +34,7 @@ $$;
 -- has up to p_sub_from. It creates no queue, registers no group and moves no watermark. If there is something
 -- to report, a final row has only r_report (see log_pop_report_v1).
 --
--- p_pids holds the ids that the broker knows for p_partitions, and NULL for the others.
+-- p_pids is NULL, or has an element for each of p_partitions: its id if the broker knows that, else NULL.
 --
 -- p_fused is set for the pops of pop fusion. They get no report, and are served only for a group that is
 -- registered on the queue and does not conflate. A pop that gets nothing is repeated alone.
