@@ -35,7 +35,7 @@ func generation2(t *testing.T) fstest.MapFS {
 			case !watermark.MatchString(piece):
 				kept = append(kept, piece)
 			case strings.Contains(piece, "FUNCTION queen.log_create_partitions_v1"):
-				kept = append(kept, strings.NewReplacer(", oldest_live_at, oldest_txn_at", "", ", p_written_at, p_written_at", "").Replace(piece))
+				kept = append(kept, strings.NewReplacer(", oldest_live_at, oldest_txn_at", "", ", v_at, v_at", "").Replace(piece))
 			case whole:
 				kept = append(kept, line.ReplaceAllString(piece, ""))
 			}

@@ -57,14 +57,37 @@ func TestPushesToIdlePartitionsAreHeapOnlyUpdates(t *testing.T) {
 func TestThePushThatCreatesAPartitionIsAHeapOnlyUpdate(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
-	require.Equal(t, 1, b.heapOnly(`SELECT queen.log_push_multi_v2('{q}', '{first}', '{1}', ARRAY[$1::bytea], '{-1}', '{x}',
-		ARRAY[$2::uuid], '{NULL}', NULL, NULL, NULL, 0)`, hash(1), store.DefaultTenant()))
-
+	const push = `SELECT queen.log_push_multi_v2('{q}', ARRAY[$1], '{1}', ARRAY[$2::bytea], '{-1}', '{x}', ARRAY[$3::uuid], '{NULL}', NULL, NULL, NULL, 0)`
+	// A push that stalls dates its segment again, so one in many is enough.
+	for try := 0; b.heapOnly(push, fmt.Sprint(try), hash(1), store.DefaultTenant()) == 0; try++ {
+		require.Less(t, try, 200)
+	}
 	b.exec(`SELECT queen.log_provision_v1(ARRAY[$1, $1]::uuid[], '{q,q}', '{empty,later}')`, store.DefaultTenant())
-	b.push(segment("q", "new", 1), segment("q", "later", 1), segment("q", "first", 1))
-	require.EqualValues(t, 4, b.count(`SELECT count(*) FROM queen.log_partitions AS p LEFT JOIN queen.log_segments AS s ON s.partition_id = p.id
-		WHERE (p.oldest_live_at, p.oldest_txn_at, p.written_at) IS NOT DISTINCT FROM (s.created_at, s.created_at, s.created_at) AND s.clock_at IS NULL`),
-		"the times of each partition are those of its segment")
+	b.push(segment("q", "new", 1), segment("q", "later", 1), segment("q", "0", 1))
+	require.Zero(t, b.count(countMisdated))
+}
+
+// countMisdated counts the partitions whose times are not those of their only segment.
+const countMisdated = `SELECT count(*) FROM queen.log_partitions AS p LEFT JOIN queen.log_segments AS s ON s.partition_id = p.id
+	WHERE (p.oldest_live_at, p.oldest_txn_at, p.written_at) IS DISTINCT FROM (s.created_at, s.created_at, s.created_at) OR s.clock_at IS NOT NULL`
+
+func TestTheSegmentOfANewPartitionIsDatedAfterAWait(t *testing.T) {
+	t.Parallel()
+	b := setupPop(t)
+	b.configure("q", `{}`, false)
+	release := b.hold(`SELECT queen.log_provision_v1(ARRAY[$1::uuid], '{q}', '{b}')`, store.DefaultTenant())
+	pushed := make(chan error, 1)
+	go func() {
+		_, err := b.store.PushBundle(t.Context(), []store.PushSegment{segment("q", "a", 1), segment("q", "b", 1)}, store.SkipLocked)
+		pushed <- err
+	}()
+	b.waiting(1)
+	var released time.Time
+	b.one([]any{&released}, `SELECT clock_timestamp() FROM pg_sleep(0.021)`)
+	release()
+	require.NoError(t, <-pushed)
+	require.EqualValues(t, 2, b.count(`SELECT count(*) FROM queen.log_segments WHERE created_at > $1`, released))
+	require.Zero(t, b.count(countMisdated))
 }
 
 func TestLastWriteAtLagsByAtMostAMinute(t *testing.T) {

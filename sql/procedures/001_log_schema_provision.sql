@@ -29,13 +29,15 @@ $$;
 -- deleted between the two inserts, the KEY SHARE lock skips it and its partitions stay unresolved; the
 -- foreign key alone would raise an error.
 --
--- A caller that passes p_written_at must store a segment of that time in each partition before it commits.
--- The indexed columns then have their values from the start, and the update can be HOT (invariant last-write).
+-- With p_writing, the caller must store a segment in each new partition before it commits. The rows then get their
+-- indexed times at once, so that its update can be HOT (invariant last-write).
 CREATE OR REPLACE FUNCTION queen.log_create_partitions_v1(
-    p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_pids UUID[], p_written_at TIMESTAMPTZ)
+    p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_pids UUID[], p_writing BOOLEAN)
 RETURNS VOID
 LANGUAGE plpgsql
 AS $$
+DECLARE
+    v_at TIMESTAMPTZ;
 BEGIN
     INSERT INTO queen.queues (tenant_id, name, namespace, task)
     SELECT d.tenant, d.name, split_part(d.name, '.', 1), split_part(d.name, '.', 2)
@@ -47,17 +49,18 @@ BEGIN
     ) AS d
     ON CONFLICT (tenant_id, name) DO NOTHING;
 
+    -- The outer sort locks all queues before the first insert.
+    v_at := CASE WHEN p_writing THEN clock_timestamp() END;
     INSERT INTO queen.log_partitions (queue_id, name, last_write_at, written_at, oldest_live_at, oldest_txn_at)
-    SELECT k.queue_id, k.name, COALESCE(p_written_at, now()), p_written_at, p_written_at, p_written_at
+    SELECT q.id, d.name, COALESCE(v_at, now()), v_at, v_at, v_at
     FROM (
-        SELECT q.id AS queue_id, u.name
+        SELECT u.tenant, u.queue, u.name
         FROM (SELECT unnest(p_tenants), unnest(p_queues), unnest(p_partitions), unnest(p_pids)) AS u (tenant, queue, name, pid)
-        JOIN queen.queues AS q ON q.tenant_id = u.tenant AND q.name = u.queue
         WHERE u.pid IS NULL AND u.name IS NOT NULL
-        ORDER BY q.tenant_id, q.name COLLATE "C"
-        FOR KEY SHARE OF q
-    ) AS k
-    ORDER BY k.queue_id, k.name COLLATE "C"
+        ORDER BY u.tenant, u.queue COLLATE "C"
+    ) AS d
+    CROSS JOIN LATERAL (SELECT k.id FROM queen.queues AS k WHERE k.tenant_id = d.tenant AND k.name = d.queue FOR KEY SHARE) AS q
+    ORDER BY q.id, d.name COLLATE "C"
     ON CONFLICT (queue_id, name) DO NOTHING;
 END
 $$;
@@ -77,7 +80,7 @@ DECLARE
     v_pids UUID[] := queen.log_partition_ids_v1(p_tenants, p_queues, p_partitions, NULL);
 BEGIN
     IF array_position(v_pids, NULL) IS NOT NULL THEN
-        PERFORM queen.log_create_partitions_v1(p_tenants, p_queues, p_partitions, v_pids, NULL);
+        PERFORM queen.log_create_partitions_v1(p_tenants, p_queues, p_partitions, v_pids, FALSE);
     END IF;
 END
 $$;
@@ -87,7 +90,7 @@ $$;
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_resolve_partitions_v1(UUID[], TEXT[], TEXT[], UUID[]);
 CREATE OR REPLACE FUNCTION queen.log_resolve_partitions_v1(
-    p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_known UUID[] DEFAULT NULL, p_written_at TIMESTAMPTZ DEFAULT NULL)
+    p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_known UUID[] DEFAULT NULL, p_writing BOOLEAN DEFAULT FALSE)
 RETURNS UUID[]
 LANGUAGE plpgsql
 SET plan_cache_mode = force_generic_plan
@@ -97,7 +100,7 @@ DECLARE
     v_pids UUID[] := queen.log_partition_ids_v1(p_tenants, p_queues, p_partitions, p_known);
 BEGIN
     IF array_position(v_pids, NULL) IS NOT NULL THEN
-        PERFORM queen.log_create_partitions_v1(p_tenants, p_queues, p_partitions, v_pids, p_written_at);
+        PERFORM queen.log_create_partitions_v1(p_tenants, p_queues, p_partitions, v_pids, p_writing);
         v_pids := queen.log_partition_ids_v1(p_tenants, p_queues, p_partitions, v_pids);
     END IF;
     IF array_position(v_pids, NULL) IS NULL THEN

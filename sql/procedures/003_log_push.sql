@@ -103,7 +103,6 @@ AS $$
 DECLARE
     v_n          INT := cardinality(p_pids);
     v_now        TIMESTAMPTZ;
-    v_created    TIMESTAMPTZ; -- the time of the partitions that this call creates, and of their segments
     v_unchecked  INT[]; -- the positions to probe
     v_duplicates TEXT;
     -- The current partition and its queue.
@@ -122,11 +121,8 @@ DECLARE
     v_ends       BIGINT[];
     v_key_ids    TEXT[];
 BEGIN
-    r_pids := p_pids;
-    IF array_position(p_pids, NULL) IS NOT NULL THEN
-        v_created := clock_timestamp();
-        r_pids := queen.log_resolve_partitions_v1(p_tenants, p_queues, p_partitions, p_pids, v_created);
-    END IF;
+    r_pids := CASE WHEN array_position(p_pids, NULL) IS NULL THEN p_pids
+                   ELSE queen.log_resolve_partitions_v1(p_tenants, p_queues, p_partitions, p_pids, TRUE) END;
     r_bases := array_fill(NULL::BIGINT, ARRAY[v_n]);
     r_times := array_fill(NULL::TIMESTAMPTZ, ARRAY[v_n]);
     v_ends := r_bases;
@@ -168,7 +164,8 @@ BEGIN
         r_bases[i] := p.last_offset + 1;
         v_ends[i] := p.last_offset + p_msg_counts[i];
         -- created_at never decreases, even if the clock steps back. Without written_at, only the sidecar has the exact time.
-        r_times[i] := CASE WHEN p.last_offset < 0 AND p.written_at = v_created THEN v_created
+        -- A partition that this call has created keeps its time, unless a wait since then would shorten the message's delay.
+        r_times[i] := CASE WHEN p.last_offset < 0 AND p.written_at > v_now - INTERVAL '20 milliseconds' THEN p.written_at
                            WHEN p.written_at >= p.last_write_at THEN greatest(v_now, p.written_at)
                            ELSE queen.log_next_created_at_v1(r_pids[i], p.last_offset, p.last_write_at, v_now) END;
 
