@@ -17,18 +17,19 @@ import (
 
 // sharedKind is one of the three shared steps, with everything older than a minute due.
 type sharedKind struct {
-	table string
-	step  func(b *retentionBench, pids []uuid.UUID, rows int) (store.SharedStep, error)
+	table   string
+	shallow int // the most due rows of a partition
+	step    func(b *retentionBench, pids []uuid.UUID, rows int) (store.SharedStep, error)
 }
 
 var sharedKinds = map[string]sharedKind{
-	"retention": {"queen.log_segments", func(b *retentionBench, pids []uuid.UUID, rows int) (store.SharedStep, error) {
+	"retention": {"queen.log_segments", 50, func(b *retentionBench, pids []uuid.UUID, rows int) (store.SharedStep, error) {
 		return b.m.SharedRetentionStep(b.t.Context(), b.idOfQueue("q"), pids, ago(time.Minute), nil, rows)
 	}},
-	"eviction": {"queen.log_segments", func(b *retentionBench, pids []uuid.UUID, rows int) (store.SharedStep, error) {
+	"eviction": {"queen.log_segments", 50, func(b *retentionBench, pids []uuid.UUID, rows int) (store.SharedStep, error) {
 		return b.m.SharedEvictStep(b.t.Context(), b.idOfQueue("q"), pids, *ago(time.Minute), rows)
 	}},
-	"sidecar": {"queen.log_txns", func(b *retentionBench, pids []uuid.UUID, rows int) (store.SharedStep, error) {
+	"sidecar": {"queen.log_txns", 350, func(b *retentionBench, pids []uuid.UUID, rows int) (store.SharedStep, error) {
 		return b.m.SharedTxnsStep(b.t.Context(), pids, *ago(time.Minute), rows)
 	}},
 }
@@ -62,20 +63,20 @@ func TestSharedStepsAreBounded(t *testing.T) { //nolint:tparallel // the cases s
 	const mib = 1 << 20
 	small := func(n int) []int { return slices.Repeat([]int{1}, n) }
 	b := setupRetention(t)
-	for name, c := range map[string]struct {
-		partitions [][]int
-		rows       int
-		want       string // a letter for each partition: deleted, kept, later or alone
-	}{
-		"shallow rows":           {[][]int{small(50), small(51), small(1), {}}, 1000, "dadk"},
-		"shallow bytes":          {[][]int{{mib - 1, 1}, {mib, 1}, {1}}, 1000, "dad"},
-		"rows of the step":       {[][]int{small(4), small(6)}, 10, "dd"},
-		"one more row":           {[][]int{small(4), small(7), {}, small(1)}, 10, "dlkl"},
-		"more rows than a step":  {[][]int{small(11), small(10)}, 10, "ad"},
-		"bytes of the step":      {[][]int{{mib}, {mib}, {mib}, {mib}, {1}}, 1000, "ddddl"},
-		"a limit of 0 means one": {[][]int{small(1), small(1)}, 0, "dl"},
-	} {
-		for kind, k := range sharedKinds {
+	for kind, k := range sharedKinds {
+		for name, c := range map[string]struct {
+			partitions [][]int
+			rows       int
+			want       string // a letter for each partition: deleted, kept, later or alone
+		}{
+			"shallow rows":           {[][]int{small(k.shallow), small(k.shallow + 1), small(1), {}}, 1000, "dadk"},
+			"shallow bytes":          {[][]int{{mib - 1, 1}, {mib, 1}, {1}}, 1000, "dad"},
+			"rows of the step":       {[][]int{small(4), small(6)}, 10, "dd"},
+			"one more row":           {[][]int{small(4), small(7), {}, small(1)}, 10, "dlkl"},
+			"more rows than a step":  {[][]int{small(11), small(10)}, 10, "ad"},
+			"bytes of the step":      {[][]int{{mib}, {mib}, {mib}, {mib}, {1}}, 1000, "ddddl"},
+			"a limit of 0 means one": {[][]int{small(1), small(1)}, 0, "dl"},
+		} {
 			t.Run(name+"/"+kind, func(t *testing.T) {
 				b := b.reset(t)
 				pids := b.due(c.partitions...)

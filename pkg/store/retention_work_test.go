@@ -278,7 +278,7 @@ func testMaintenanceReads(t *testing.T, analyzed bool) {
 		{"shared step", `SELECT queen.log_retention_shared_step_v1(` + queue + `, ` + several + `, now(), NULL, 1000, NULL)`, 25, 2*51 + 35, 0, 0},
 		{"shared step of the completed rule", `SELECT queen.log_retention_shared_step_v1(` + queue + `, ` + several + `, NULL, now(), 1000, NULL)`, 25, 2*51 + 35, 0, 0},
 		{"shared step without anything due", `SELECT queen.log_retention_shared_step_v1(` + queue + `, ` + several + `, 'epoch', 'epoch', 1000, NULL)`, 25, 25, 0, 0},
-		{"shared sidecar step", `SELECT queen.log_txns_shared_step_v1(` + several + `, now(), 1000)`, 25, 0, 2*51 + 35, 0},
+		{"shared sidecar step", `SELECT queen.log_txns_shared_step_v1(` + several + `, now(), 1000)`, 25, 0, 2*351 + 35, 0},
 		{"forecast", `SELECT queen.log_retention_forecast_v1(` + partition + `, NULL, now() - interval '3000 s')`, 10, 3 * 1010, 0, 0},
 	}
 	if analyzed {

@@ -192,6 +192,8 @@ DECLARE
     v_shallow UUID[];
 BEGIN
     SELECT l.* INTO v_most FROM queen.log_shared_step_limits_v1(p_max_rows) AS l;
+    -- The maintainer lets the sidecar rows of seven cycles accumulate.
+    v_most.r_shallow_rows := least(7 * v_most.r_shallow_rows, v_most.r_rows);
     SELECT array_agg(l.id), array_agg(l.ctid), array_agg(l.txns_start), array_agg(l.oldest_txn_at) INTO v_pids, v_rows, v_starts, v_oldest
     FROM (
         SELECT p.id, p.ctid, p.txns_start, p.oldest_txn_at FROM queen.log_partitions AS p

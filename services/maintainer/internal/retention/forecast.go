@@ -15,6 +15,7 @@ import (
 // excludes partitions that the earlier phases would empty.
 func (r *Retention) DryRun(ctx context.Context) (Report, error) {
 	l := r.newLeader()
+	l.single = true
 	defer l.close(ctx)
 	report := Report{Began: time.Now()}
 	f := &forecast{leader: l, byQueue: queueTotals{}}

@@ -23,7 +23,11 @@ func TestASingleCycleDoesNotDelayTheSidecarPurge(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		p := b.addPartitions(b.queue(fakeQueue{txns: time.Hour}), 1, 0, 0)[0]
 		p.txns = ago(1, time.Hour+time.Second)
-		_, err := b.Once(t.Context())
+		forecast, err := b.DryRun(t.Context())
+		require.NoError(t, err)
+		require.Len(t, forecast.Queues, 1)
+		require.EqualValues(t, 1, forecast.Queues[0].SidecarRows)
+		_, err = b.Once(t.Context())
 		require.NoError(t, err)
 		require.Empty(t, p.txns)
 	})

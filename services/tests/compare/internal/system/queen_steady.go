@@ -13,6 +13,8 @@ const (
 	// windowSeconds is the shortest time for which the maintainer keeps sidecar rows. The default
 	// window would take four times as long to fill, and to reach its first vacuum.
 	windowSeconds = 900
+	// purgeDelaySeconds is how much longer it lets them stay.
+	purgeDelaySeconds = 30
 )
 
 // retentionOptions are the queue's options under Load.Retention.
@@ -73,7 +75,7 @@ func (q *queenClient) addHistory(ctx context.Context) error {
 	}
 	// The time until the load starts is a gap in the history. The segments' part is therefore written
 	// last, and dated after the slow part is on disk.
-	if err := q.appendHistory(ctx, windowSeconds, retentionSeconds, nil); err != nil {
+	if err := q.appendHistory(ctx, windowSeconds+purgeDelaySeconds, retentionSeconds, nil); err != nil {
 		return err
 	}
 	if err := q.vacuum(ctx); err != nil {
