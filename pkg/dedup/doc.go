@@ -46,7 +46,8 @@
 // block is sealed into 32 bits per hash in offset order, one bit per hash for the row boundaries,
 // and a binary fuse filter. Up to 64 sealed blocks share a further filter. This totals 7 to 8 bytes
 // per id (invariant dedup-memory). A hit yields the row that covers its offset. A block is dropped
-// when its newest row is more than 5 s older than the window.
+// when its newest row is more than 5 s older than the window, and the open block drops its oldest
+// rows a quarter at a time.
 //
 // When the budget is full, partitions that were unused for 5 s are evicted. A partition that still
 // does not fit is suppressed: each Mark then reads its window page by page and compares the hashes

@@ -47,7 +47,7 @@ func (m *memory) add(p *builders, b *block) {
 	m.sealed += g.bytes() + b.bytes()
 }
 
-// expire drops the blocks whose rows are all older than before, in microseconds.
+// expire drops rows that are older than before, in microseconds. A sealed block goes only as a whole.
 func (m *memory) expire(before int64) {
 	for len(m.groups) > 0 {
 		g := m.groups[0]
@@ -63,9 +63,7 @@ func (m *memory) expire(before int64) {
 		m.groups[0] = nil
 		m.groups = m.groups[1:]
 	}
-	if len(m.open.keys) > 0 && m.open.newest < before {
-		m.open = open{}
-	}
+	m.open.expire(before)
 }
 
 // find adds to q the rows that may contain one of its ids, newest first.

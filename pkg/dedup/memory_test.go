@@ -100,6 +100,27 @@ func TestMemoryFindsEveryRowItHolds(t *testing.T) {
 	})
 }
 
+// A partition whose window is smaller than a block must not grow until it has filled one.
+func TestMemoryFollowsASmallWindow(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ window, rowLen int }{{1, 1}, {30, 1}, {300, 1}, {100, 7}, {400, 5}} {
+		var m memory
+		var p builders
+		var rows [][]byte
+		for at := range 2 * blockIDs / c.rowLen {
+			rows = append(rows, random(c.rowLen))
+			m.append(&p, int64(at*c.rowLen), rows[at], int64(at))
+			m.expire(int64(at - c.window))
+
+			oldest := max(at-c.window, 0)
+			base := int64(oldest * c.rowLen)
+			require.Equal(t, []row{{base, c.rowLen}}, find(&m, rows[oldest]), "%+v at %d", c, at)
+			require.True(t, m.holds(base, rows[oldest]))
+			require.LessOrEqual(t, m.bytes(), int64(300+32*c.window*c.rowLen), "%+v at %d", c, at)
+		}
+	}
+}
+
 func TestMemoryOfManyCopiesOfOneID(t *testing.T) {
 	t.Parallel()
 	var m memory
