@@ -163,7 +163,7 @@ func (m *model) fail(r reader, c *cursor, head *item) ackOutcome {
 		m.seen["retry delay"]++
 		c.awaited = at
 		out.least, out.most = m.retryDelay(spent)
-	case head.status == "failed" && m.halts: // no late ack may pass a message that could halt
+	case m.halts: // no late ack may pass a message that could halt
 		c.awaited = at
 	}
 	if head.status == "failed" && spent < m.retryLimit {

@@ -80,6 +80,18 @@ func (s *machine) keepFailing() {
 	}
 }
 
+// ackLate is a consumer that gives back the first message of a batch, and then completes the last one
+// without a lease id. Single steps rarely do both before the next pop.
+func (s *machine) ackLate() {
+	l, ok := s.popLease(s.withMessages())
+	if !ok {
+		return
+	}
+	status := s.pick("status", "failed", "retry")
+	s.settle(l, l.id, []item{{id: l.ids[0], status: status, delay: s.delay(status)}})
+	s.settle(l, "", []item{{id: l.ids[len(l.ids)-1], status: "completed"}})
+}
+
 // finish completes a whole batch, as consumers mostly do.
 func (s *machine) finish() {
 	if l, ok := s.someLease(); ok {
