@@ -10,25 +10,30 @@
 -- Locks: the partitions FOR NO KEY UPDATE SKIP LOCKED, by ascending id in one statement, so a step
 -- waits for none of them. Segments, sidecar rows and history rows come after that. They are read in a
 -- later statement, whose snapshot includes every push that held one of the locks.
--- Re-applying is safe: CREATE OR REPLACE only.
+-- Re-applying is safe because each function is replaced, or dropped and created in one transaction.
 --
 -- Every table is reached through a lateral subquery, an array of keys or a ctid, because the order of a join
 -- would depend on statistics. A ctid stays valid, since its row changes only under the partition's lock.
 
--- Returns the limits of a shared step: the due rows and bytes up to which a partition is shallow, and
--- the rows and bytes of the whole step. It deletes fewer bytes than a step on one partition, because
--- it blocks the pushes to many.
+-- Returns the limits of a shared step: the due segments, sidecar rows and bytes up to which a partition is
+-- shallow, and the rows and bytes of the whole step. More sidecar rows are allowed than segments, because the
+-- maintainer lets them accumulate for 30 s. A shared step deletes fewer bytes than a step on one partition,
+-- because it blocks the pushes to many.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_shared_step_limits_v1(INT);
 CREATE OR REPLACE FUNCTION queen.log_shared_step_limits_v1(
     p_max_rows          INT,
     OUT r_shallow_rows  INT,
+    OUT r_shallow_txns  INT,
     OUT r_shallow_bytes INT,
     OUT r_rows          INT,
     OUT r_bytes         INT
 )
 LANGUAGE sql IMMUTABLE
 AS $$
-    SELECT least(greatest(p_max_rows, 1), 50), 1048576, greatest(p_max_rows, 1), 4194304
+    SELECT least(greatest(p_max_rows, 1), 50), least(greatest(p_max_rows, 1), 350), 1048576, greatest(p_max_rows, 1), 4194304
 $$;
+COMMIT;
 
 -- Does the work of log_retention_step_v1 for the shallow partitions among p_pids, and writes one history
 -- row per rule. Eviction passes its cutoff as p_all_cutoff, and its name as p_history_type.
@@ -192,8 +197,6 @@ DECLARE
     v_shallow UUID[];
 BEGIN
     SELECT l.* INTO v_most FROM queen.log_shared_step_limits_v1(p_max_rows) AS l;
-    -- The maintainer lets the sidecar rows of seven cycles accumulate.
-    v_most.r_shallow_rows := least(7 * v_most.r_shallow_rows, v_most.r_rows);
     SELECT array_agg(l.id), array_agg(l.ctid), array_agg(l.txns_start), array_agg(l.oldest_txn_at) INTO v_pids, v_rows, v_starts, v_oldest
     FROM (
         SELECT p.id, p.ctid, p.txns_start, p.oldest_txn_at FROM queen.log_partitions AS p
@@ -213,7 +216,7 @@ BEGIN
                 SELECT x.base_offset, x.created_at FROM queen.log_txns AS x
                 WHERE x.partition_id = p.id AND x.base_offset >= p.start
                 ORDER BY x.base_offset
-                LIMIT v_most.r_shallow_rows + 1
+                LIMIT v_most.r_shallow_txns + 1
             ) AS w
             WHERE p_cutoff IS NULL OR w.created_at >= p_cutoff
             LIMIT 1
@@ -226,10 +229,10 @@ BEGIN
                 FROM queen.log_txns AS x
                 WHERE x.partition_id = p.id AND x.base_offset >= p.start AND x.base_offset < COALESCE(fresh.base_offset, 9223372036854775807)
                 ORDER BY x.base_offset
-                LIMIT v_most.r_shallow_rows + 1
+                LIMIT v_most.r_shallow_txns + 1
             ) AS w
         ) AS d
-        WHERE d.segments <= v_most.r_shallow_rows AND d.bytes <= v_most.r_shallow_bytes
+        WHERE d.segments <= v_most.r_shallow_txns AND d.bytes <= v_most.r_shallow_bytes
         WINDOW so_far AS (ROWS UNBOUNDED PRECEDING)
     ), deleted AS (
         DELETE FROM queen.log_txns AS x WHERE x.ctid = ANY (ARRAY(SELECT unnest(t.places) FROM shallow AS t WHERE NOT t.later))
