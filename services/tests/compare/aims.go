@@ -107,11 +107,9 @@ const flat = 1.1
 var longAims = []struct {
 	what  string
 	value func(workload.Period) float64
-	bound bound
 }{
-	{"throughput", func(p workload.Period) float64 { return p.Rate }, atLeast(0.9)},
-	{"database size", func(p workload.Period) float64 { return float64(p.Database) }, atMost(flat)},
-	{"memory of the services", func(p workload.Period) float64 { return float64(p.ServiceMemory) }, atMost(flat)},
+	{"database size", func(p workload.Period) float64 { return float64(p.Database) }},
+	{"memory of the services", func(p workload.Period) float64 { return float64(p.ServiceMemory) }},
 }
 
 // outcome is one aim with its ratio in each round, or its time for an added latency or a delay.
@@ -178,15 +176,17 @@ func (r *report) evaluate() (outcomes []outcome) {
 
 // longOutcomes returns the aims of the long run.
 func (r *report) longOutcomes() (outcomes []outcome) {
-	var behind []float64
+	var behind, slowest []float64
 	for _, result := range r.results(rowLong, queen) {
-		var most float64
+		most, least := 0.0, result.Rate
 		for _, p := range result.Periods {
-			most = max(most, p.RetentionBehind, p.PurgeBehind)
+			most, least = max(most, p.RetentionBehind, p.PurgeBehind), min(least, p.Rate)
 		}
-		behind = append(behind, most)
+		behind, slowest = append(behind, most), append(slowest, least/result.Rate)
 	}
-	outcomes = append(outcomes, newOutcome(rowLong, "most seconds that retention or the sidecar purge is behind", behind, atMost(60)))
+	outcomes = append(outcomes,
+		newOutcome(rowLong, "most seconds that retention or the sidecar purge is behind", behind, atMost(60)),
+		newOutcome(rowLong, "throughput, slowest period against the whole run", slowest, atLeast(0.9)))
 	for _, a := range longAims {
 		var ratios []float64
 		for _, result := range r.results(rowLong, queen) {
@@ -194,7 +194,7 @@ func (r *report) longOutcomes() (outcomes []outcome) {
 				ratios = append(ratios, a.value(result.Periods[workload.Periods-1])/first)
 			}
 		}
-		outcomes = append(outcomes, newOutcome(rowLong, a.what+", last period against first", ratios, a.bound))
+		outcomes = append(outcomes, newOutcome(rowLong, a.what+", last period against first", ratios, atMost(flat)))
 	}
 	return outcomes
 }

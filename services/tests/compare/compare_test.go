@@ -264,19 +264,22 @@ func TestReportNamesFailures(t *testing.T) {
 	require.Contains(t, out, "- `few`, queen, round 1: 2 requests failed, the first with push: 503\n")
 }
 
-func TestLongRunComparesItsLastPeriodWithItsFirst(t *testing.T) {
+func TestLongRunComparesItsPeriods(t *testing.T) {
 	t.Parallel()
 	_, out := printed(parse(t, "-only long -systems queen"), func(step) *workload.Result {
-		result := &workload.Result{Rate: 1}
+		result := &workload.Result{Rate: 100}
+		rates := [workload.Periods]float64{100, 100, 80, 120, 105, 95}
 		for i := range int64(workload.Periods) {
 			upkeep := probe.Upkeep{RetentionBehind: float64(70 - 10*i), PurgeBehind: 3, SegmentVacuums: 2 * i, SidecarVacuums: i}
 			size := probe.Size{Database: (10 + i) << 20, Sidecars: i << 20, ServiceMemory: 1 << 20}
-			result.Periods = append(result.Periods, workload.Period{End: time.Duration(i+1) * time.Minute, Rate: float64(100 - i), Size: size, Upkeep: upkeep})
+			result.Periods = append(result.Periods, workload.Period{
+				End: time.Duration(i+1) * time.Minute, Rate: rates[i], Postgres: 150, Servers: 250, Driver: 60, Size: size, Upkeep: upkeep,
+			})
 		}
 		return result
 	})
-	require.Contains(t, out, "| `long` | queen | 6m0s | 95.0 of 100 | 20.0 | 3.00 | 10 / 5 | 15.0 | 5.00 | 1.00 |")
-	require.Contains(t, out, "throughput, last period against first | 0.95 | at least 0.9 | OK |")
+	require.Contains(t, out, "| `long` | queen | 6m0s | 95.0 of 100 | 150 / 250 / 60.0 | 20.0 | 3.00 | 10 / 5 | 15.0 | 5.00 | 1.00 |")
+	require.Contains(t, out, "throughput, slowest period against the whole run | 0.80 | at least 0.9 | MISS |")
 	require.Contains(t, out, "database size, last period against first | 1.50 | at most 1.1 | MISS |")
 	require.Contains(t, out, "purge is behind | 70.0 | at most 60 | MISS |")
 }

@@ -149,12 +149,13 @@ func (r *report) printPeriods(w io.Writer) {
 		for _, p := range m.Result.Periods {
 			lines = append(lines, []string{
 				code(m.Row), m.System, p.End.Round(time.Millisecond).String(), number(p.Rate) + " of " + number(float64(m.Offered)),
+				number(p.Postgres) + " / " + number(p.Servers) + " / " + number(p.Driver),
 				number(p.RetentionBehind), number(p.PurgeBehind), fmt.Sprint(p.SegmentVacuums, " / ", p.SidecarVacuums),
 				mebibytes(p.Database), mebibytes(p.Sidecars), mebibytes(p.ServiceMemory), mebibytes(p.PostgresMemory),
 			})
 		}
 	}
-	printTable(w, lines, "Row", "System", "Until", "Messages per second",
+	printTable(w, lines, "Row", "System", "Until", "Messages per second", "PostgreSQL / all servers / load generator, µs per message",
 		"Retention behind, s", "Sidecar purge behind, s", "Vacuums so far, segments / sidecars",
 		"Database, MiB", "Of that sidecars, MiB", "Memory of the services, MiB", "Memory of PostgreSQL, MiB")
 }

@@ -66,6 +66,12 @@ type Result struct {
 type Period struct {
 	End  time.Duration `json:"end_ns"`
 	Rate float64       `json:"messages_per_second"`
+
+	// Processor time per message, as in Result.
+	Postgres float64 `json:"postgres_us"`
+	Servers  float64 `json:"servers_us"`
+	Driver   float64 `json:"driver_us"`
+
 	probe.Size
 	probe.Upkeep
 }
@@ -172,10 +178,6 @@ func (r *running) sampleAt(ctx context.Context, at time.Duration) (s sample, err
 	return s, err
 }
 
-func (s sample) rateSince(earlier sample) float64 {
-	return float64(s.delivered-earlier.delivered) / (s.at - earlier.at).Seconds()
-}
-
 // window waits for the end of the measured window and returns its throughput and costs.
 func (r *running) window(ctx context.Context) (result Result, err error) {
 	first, err := r.sampleAt(ctx, r.Warmup)
@@ -212,7 +214,9 @@ func (r *running) periods(ctx context.Context, first sample) (periods []Period, 
 		if p.Size, err = r.Servers.Size(ctx); err != nil {
 			return nil, last, err
 		}
-		p.Rate = last.rateSince(previous)
+		var costs Result
+		costs.setCosts(previous, last)
+		p.Rate, p.Postgres, p.Servers, p.Driver = costs.Rate, costs.Postgres, costs.Servers, costs.Driver
 		p.SegmentVacuums -= before.SegmentVacuums
 		p.SidecarVacuums -= before.SidecarVacuums
 		periods = append(periods, p)
@@ -223,7 +227,7 @@ func (r *running) periods(ctx context.Context, first sample) (periods []Period, 
 // setCosts sets the throughput and the costs per message between two samples.
 func (r *Result) setCosts(first, last sample) {
 	messages := float64(max(last.delivered-first.delivered, 1))
-	r.Rate = last.rateSince(first)
+	r.Rate = float64(last.delivered-first.delivered) / (last.at - first.at).Seconds()
 	r.Postgres = float64((last.Postgres - first.Postgres).Microseconds()) / messages
 	r.Servers = r.Postgres + float64((last.Others-first.Others).Microseconds())/messages
 	r.Driver = float64((last.Driver - first.Driver).Microseconds()) / messages
