@@ -3,6 +3,7 @@ import uPlot from "uplot";
 import "uplot/dist/uPlot.min.css";
 import { useStore } from "../app/store";
 import { darkTheme } from "../app/theme";
+import { clockLabel, clockRange, clockSteps, dayAndTime, stepsFor, type Format } from "./axis";
 import { decimal } from "./format";
 
 export interface Series {
@@ -17,7 +18,8 @@ interface Props {
   times: string[];
   /** At most five. */
   series: Series[];
-  format?: (value: number | null) => string;
+  /** It also selects the steps of the axis. Use `duration` for seconds and `count` for whole numbers. */
+  format?: Format;
 }
 
 const height = 190;
@@ -27,16 +29,10 @@ export function Chart({ label, times, series, format = decimal }: Props) {
   const plot = useRef<uPlot>(null);
   const dark = useStore(darkTheme);
   const labels = JSON.stringify(series.map((one) => one.label));
-  const latestFormat = useRef(format);
-  latestFormat.current = format;
 
   useEffect(() => {
     const element = frame.current!;
-    const chart = new uPlot(
-      options(element, JSON.parse(labels) as string[], (value) => latestFormat.current(value)),
-      [[]],
-      element,
-    );
+    const chart = new uPlot(options(element, JSON.parse(labels) as string[], format), [[]], element);
     plot.current = chart;
     const observer = new ResizeObserver(() => requestAnimationFrame(() => chart.setSize({ width: element.clientWidth, height })));
     observer.observe(element);
@@ -44,7 +40,7 @@ export function Chart({ label, times, series, format = decimal }: Props) {
       observer.disconnect();
       chart.destroy();
     };
-  }, [labels, dark]);
+  }, [labels, dark, format]);
   useEffect(() => {
     plot.current?.setData([times.map((time) => Date.parse(time) / 1000), ...series.map((one) => one.values)]);
   });
@@ -64,7 +60,7 @@ function lonePoints(chart: uPlot, series: number): number[] {
   return values.flatMap((value, i) => (value !== null && values[i - 1] == null && values[i + 1] == null ? [i] : []));
 }
 
-function options(element: HTMLElement, labels: string[], format: (value: number | null) => string): uPlot.Options {
+function options(element: HTMLElement, labels: string[], format: Format): uPlot.Options {
   const style = getComputedStyle(element);
   const color = (name: string) => style.getPropertyValue(`--${name}`);
   const axis = {
@@ -73,29 +69,31 @@ function options(element: HTMLElement, labels: string[], format: (value: number 
     grid: { stroke: color("line"), width: 1 },
     ticks: { show: false },
   };
-  const clock = (seconds: number, withDay: boolean) =>
-    new Date(seconds * 1000).toLocaleString("sv-SE").slice(withDay ? 5 : 11, 16);
   return {
     width: element.clientWidth,
     height,
     cursor: { y: false, drag: { x: false } },
-    scales: { y: { range: (_chart, _min, max) => [0, max > 0 ? max * 1.1 : 1] } },
+    scales: {
+      x: { range: (_chart, min, max) => clockRange(min, max) },
+      y: { range: (_chart, _min, max) => [0, max > 0 ? max * 1.1 : 1] },
+    },
     axes: [
       {
         ...axis,
         size: 28,
         space: 90,
-        incrs: [60, 300, 600, 900, 1800, 3600, 10800, 21600, 43200, 86400, 604800],
-        values: (_chart, ticks, _axis, _space, step) => ticks.map((tick) => clock(tick, step >= 21600)),
+        incrs: clockSteps,
+        values: (_chart, ticks, _axis, _space, step) => ticks.map((tick) => clockLabel(tick, step)),
       },
       {
         ...axis,
+        ...stepsFor(format),
         size: (_chart, texts: string[] | null) => 16 + 7.5 * Math.max(3, ...(texts ?? []).map((text) => text.length)),
         values: (_chart, ticks) => ticks.map(format),
       },
     ],
     series: [
-      { label: "Time", value: (_chart, seconds: number | null) => (seconds === null ? "–" : clock(seconds, true)) },
+      { label: "Time", value: (_chart, seconds: number | null) => (seconds === null ? "–" : dayAndTime(seconds)) },
       ...labels.map((text, i) => ({
         label: text,
         stroke: color(`series-${i + 1}`),

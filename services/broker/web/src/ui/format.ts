@@ -30,6 +30,7 @@ export function bytes(n: Figure): string {
 export function duration(seconds: Figure): string {
   if (seconds == null) return unknown;
   if (seconds > 0 && seconds < 1) return `${Math.round(seconds * 1000)} ms`;
+  if (seconds < 10) return `${Math.round(seconds * 10) / 10} s`;
   const s = Math.round(seconds);
   const pair = (size: number, unit: string, smaller: number, smallerUnit: string) => {
     const rest = Math.floor((s % size) / smaller);
