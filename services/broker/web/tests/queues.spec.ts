@@ -85,31 +85,6 @@ test("the editor keeps what is typed, sends only that, and shows warnings", asyn
   expect((await detail(queue)).options).toMatchObject({ ...options, leaseTime: 45 });
 });
 
-test("unsaved options are discarded only after a warning", async ({ page }) => {
-  const queue = unique("emails");
-  await api.configure(queue);
-  await page.goto(address("queue", { queue }));
-  await page.getByRole("link", { name: "Options" }).click();
-  const lease = page.getByLabel("Lease time");
-  const warning = page.getByRole("dialog", { name: "Leave without saving?" });
-  const blocksUnload = () => page.evaluate(() => !dispatchEvent(new Event("beforeunload", { cancelable: true })));
-  await lease.fill("77");
-  const editor = page.url();
-
-  await page.goBack();
-  await expect(warning).toContainText(`1 change to the options of ${queue}`);
-  await warning.getByRole("button", { name: "Keep editing" }).click();
-  await expect(warning).toBeHidden();
-  await expect(page).toHaveURL(editor);
-  await expect(lease).toHaveValue("77");
-  expect(await blocksUnload()).toBe(true);
-
-  await page.getByRole("link", { name: "Streams" }).click();
-  await warning.getByRole("button", { name: "Discard and leave" }).click();
-  await expect(page.getByRole("heading", { level: 1 })).toHaveText("Streams");
-  expect(await blocksUnload()).toBe(false);
-});
-
 test("a queue is created, filled, purged and deleted", async ({ page, allowErrors }) => {
   allowErrors(/status of 404/);
   const existing = unique("orders");

@@ -1,10 +1,6 @@
 import type { Page } from "@playwright/test";
 import { api, expect, expectAccessible, stack, test, token, unique } from "./support";
-
-async function signIn(page: Page, value: string) {
-  await page.getByLabel("Token").fill(value);
-  await page.getByRole("button", { name: "Sign in" }).click();
-}
+import { signIn } from "./support/page";
 
 const signInTitle = (page: Page) => page.getByRole("heading", { name: "Sign in to Queen" });
 const navigation = (page: Page) => page.getByRole("navigation", { name: "Views" });

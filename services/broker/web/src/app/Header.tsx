@@ -1,6 +1,7 @@
 import { useEffect, useRef } from "preact/hooks";
 import { token } from "../api/token";
 import icon from "../icon.svg";
+import { confirmLeaving } from "../ui/LeaveWarning";
 import { liveUpdates, reloadAll } from "./clock";
 import { go, href } from "./router";
 import type { Identity } from "./session";
@@ -34,7 +35,7 @@ export function Header({ identity }: { identity: Identity }) {
           </span>
         )}
         {token.get() !== null && (
-          <button class="quiet" onClick={() => token.clear()}>
+          <button class="quiet" onClick={() => confirmLeaving(() => token.clear())}>
             Sign out
           </button>
         )}

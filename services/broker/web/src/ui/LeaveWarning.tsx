@@ -9,33 +9,48 @@ interface Props {
   children: ComponentChildren;
 }
 
-/** While it is rendered, it asks before a link, the Back button, a reload or closing the tab discards edits. */
+/** Opens the dialog of the LeaveWarning that is rendered, if there is one. */
+let warn: ((discard: () => void) => void) | undefined;
+
+/** Runs a step that closes the view without a change of address. If there are unsaved edits, it asks first. */
+export function confirmLeaving(step: () => void): void {
+  if (warn) warn(step);
+  else step();
+}
+
+/** While it is rendered, it asks before a link, the Back button, a reload, signing out or closing the tab discards edits. */
 export function LeaveWarning({ keepsEdits, children }: Props) {
   const dialog = useRef<HTMLDialogElement>(null);
+  const discard = useRef<() => void>(null);
   useLayoutEffect(() => {
+    warn = (step) => {
+      discard.current = step;
+      dialog.current?.showModal();
+    };
     const askBrowser = (event: Event) => event.preventDefault();
     addEventListener("beforeunload", askBrowser);
     const unguard = guardRoute((to) => {
       const kept = keepsEdits(to);
       if (kept) dialog.current?.close();
-      else dialog.current?.showModal();
+      else confirmLeaving(() => leave(location.hash || "#/"));
       return kept;
     });
     return () => {
+      warn = undefined;
       removeEventListener("beforeunload", askBrowser);
       unguard();
     };
   }, [keepsEdits]);
-  // The address has changed before the dialog opens, so staying puts that of the view back.
+  // The address may have changed before the dialog opened, so staying puts that of the view back.
   const stay = () => go(hrefWith({}));
   return (
-    <dialog ref={dialog} aria-labelledby="leave-title" onCancel={stay}>
+    <dialog ref={dialog} aria-labelledby="leave-title" onClose={stay}>
       <div class="stack">
         <h2 id="leave-title">Leave without saving?</h2>
         <p>{children}</p>
         <div class="row dialog-buttons">
-          <button onClick={stay}>Keep editing</button>
-          <button class="primary destructive" onClick={() => leave(location.hash || "#/")}>
+          <button onClick={() => dialog.current?.close()}>Keep editing</button>
+          <button class="primary destructive" onClick={() => discard.current?.()}>
             Discard and leave
           </button>
         </div>

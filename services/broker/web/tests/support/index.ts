@@ -48,7 +48,7 @@ export const test = base.extend<Fixtures>({
       });
       context.on("weberror", (event) => errors.push(`uncaught: ${event.error().stack ?? event.error().message}`));
       context.on("dialog", (dialog) => {
-        errors.push(`a script opened a dialog: ${dialog.message()}`);
+        errors.push(`a script opened a dialog: ${dialog.type()} ${dialog.message()}`);
         void dialog.dismiss();
       });
       await context.route(

@@ -18,3 +18,8 @@ export async function act(page: Page, within: Locator, label: string, announced:
   await expect(dialog).toContainText(result);
   await dialog.getByRole("button", { name: "Close" }).click();
 }
+
+export async function signIn(page: Page, value: string) {
+  await page.getByLabel("Token").fill(value);
+  await page.getByRole("button", { name: "Sign in" }).click();
+}

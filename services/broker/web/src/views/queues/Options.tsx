@@ -1,4 +1,4 @@
-import { useEffect, useState } from "preact/hooks";
+import { useEffect } from "preact/hooks";
 import type { Schema } from "../../api/client";
 import { useRoute, type Route } from "../../app/router";
 import { useAllowed } from "../../app/session";
@@ -6,11 +6,12 @@ import { counted } from "../../ui/format";
 import { LeaveWarning } from "../../ui/LeaveWarning";
 import { Card } from "../../ui/Page";
 import { inactive, sections, type Option } from "./catalog";
-import { changes, inEffect, inWords, problem, type Draft } from "./changes";
+import { changes, inEffect, inWords, problem } from "./changes";
+import { useDraft } from "./draft";
 import { SaveOptions } from "./SaveOptions";
 
 export function Options({ detail }: { detail: Schema<"QueueDetail"> }) {
-  const [draft, setDraft] = useState<Draft>({});
+  const [draft, setDraft] = useDraft(detail.id);
   const editable = useAllowed("read-write");
   const { section } = useRoute().params;
   useEffect(() => document.getElementById(`options-${section}`)?.scrollIntoView(), [section]);

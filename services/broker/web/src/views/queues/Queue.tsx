@@ -1,9 +1,10 @@
+import { useRef } from "preact/hooks";
 import type { Schema } from "../../api/client";
 import { useQuery } from "../../app/query";
 import { href, useRoute } from "../../app/router";
 import { Empty } from "../../ui/Empty";
 import { Loaded } from "../../ui/Loaded";
-import { Card, Page, Tabs } from "../../ui/Page";
+import { Card, Notice, Page, Tabs } from "../../ui/Page";
 import { pushCommand } from "../groups/commands";
 import { PushAction } from "../messages/PushAction";
 import { QueueStaging } from "../staging/Staging";
@@ -43,6 +44,10 @@ function labels({ namespace, task }: Schema<"QueueDetail">): string {
 function NamedQueue({ queue }: { queue: string }) {
   const { tab } = useRoute().params;
   const detail = useQuery(() => findQueue(queue), [queue], 10);
+  // If a refresh finds that the queue was deleted, the editor stays, because it may hold unsaved changes.
+  const lastFound = useRef(detail.data);
+  if (detail.data || tab !== "options") lastFound.current = detail.data;
+  const shown = lastFound.current;
   const actions = (
     <>
       <PushAction queue={queue} />
@@ -54,8 +59,11 @@ function NamedQueue({ queue }: { queue: string }) {
     <Page title={queue} above={above} note={detail.data && labels(detail.data)} actions={detail.data && actions}>
       <Loaded query={detail}>
         {(found) =>
-          found ? (
+          shown ? (
             <>
+              {!found && (
+                <Notice tone="bad">This queue has been deleted. Its options cannot be saved until it is created again.</Notice>
+              )}
               <div class="title-row queue-bar">
                 <Tabs
                   label="Queue"
@@ -73,7 +81,7 @@ function NamedQueue({ queue }: { queue: string }) {
                   ))}
                 </nav>
               </div>
-              {tab === "options" ? <Options detail={found} /> : <Activity detail={found} />}
+              {tab === "options" ? <Options detail={shown} /> : <Activity detail={shown} />}
             </>
           ) : (
             <Card>
