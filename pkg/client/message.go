@@ -70,6 +70,7 @@ type pushItem struct {
 }
 
 // prepare applies OnSend and the defaults to a message, and checks what JSON could not carry.
+// Beside an error, the item still has its queue and partition.
 func (c *Client) prepare(ctx context.Context, m Outgoing) (pushItem, error) {
 	m.Headers = maps.Clone(m.Headers)
 	if m.Partition == "" {
@@ -85,11 +86,11 @@ func (c *Client) prepare(ctx context.Context, m Outgoing) (pushItem, error) {
 			m.Headers = map[string]string{}
 		}
 		if err := c.config.OnSend(ctx, &m); err != nil {
-			return pushItem{}, err
+			return pushItem{queue: m.Queue, partition: m.Partition}, err
 		}
 	}
 	if m.Queue == "" {
-		return pushItem{}, invalid("the message has no queue")
+		return pushItem{partition: m.Partition}, invalid("the message has no queue")
 	}
 	// encoding/json would replace invalid bytes, and so give different names the same partition.
 	valid := utf8.ValidString(m.Queue) && utf8.ValidString(m.Partition) && utf8.ValidString(m.TransactionID)
@@ -97,7 +98,8 @@ func (c *Client) prepare(ctx context.Context, m Outgoing) (pushItem, error) {
 		valid = valid && utf8.ValidString(name) && utf8.ValidString(value)
 	}
 	if !valid {
-		return pushItem{}, invalid("the queue, partition, transaction id and headers of a message must be valid UTF-8")
+		return pushItem{queue: m.Queue, partition: m.Partition},
+			invalid("the queue, partition, transaction id and headers of a message must be valid UTF-8")
 	}
 	payload, err := encodePayload(m.Payload)
 	return pushItem{m.Queue, m.Partition, m.TransactionID, payload, m.Headers, generated != "" && m.TransactionID == generated}, err
