@@ -1,7 +1,7 @@
 import { api } from "../../api/client";
 import { useQuery } from "../../app/query";
 import { Chart } from "../../ui/Chart";
-import { decimal } from "../../ui/format";
+import { duration } from "../../ui/format";
 import { Loaded } from "../../ui/Loaded";
 import { Card, Columns } from "../../ui/Page";
 import { lastSeconds, RangeTabs, useRange } from "./range";
@@ -32,14 +32,6 @@ async function load(seconds: number, queue?: string) {
   };
 }
 
-/** Short enough for an axis. */
-function inOneUnit(seconds: number | null): string {
-  if (seconds === null) return decimal(null);
-  if (seconds >= 7200) return `${decimal(seconds / 3600)} h`;
-  if (seconds >= 120) return `${decimal(seconds / 60)} min`;
-  return seconds > 0 && seconds < 1 ? `${decimal(seconds * 1000)} ms` : `${decimal(seconds)} s`;
-}
-
 /** The charts of one queue, or of all. */
 export function Traffic({ queue }: { queue?: string }) {
   const { seconds } = useRange();
@@ -57,7 +49,7 @@ export function Traffic({ queue }: { queue?: string }) {
               <Chart label="Messages per second" times={times} series={rates} />
             </Card>
             <Card title="Wait until delivery" note="From push to pop. It has gaps while nobody pops, whatever the backlog.">
-              <Chart label="Wait until delivery" times={times} series={ages} format={inOneUnit} />
+              <Chart label="Wait until delivery" times={times} series={ages} format={duration} />
             </Card>
           </Columns>
         )}
