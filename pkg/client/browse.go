@@ -20,7 +20,8 @@ type StoredMessage struct {
 	TransactionID string    `json:"transactionId"`
 	Offset        int64     `json:"offset"`
 	CreatedAt     time.Time `json:"createdAt"`
-	// Status is pending, processing, completed or dead_letter.
+	// Status is pending, processing, completed or dead_letter. Completed means that every group has
+	// passed the message, and Skipped says which of them did not handle it.
 	Status      string            `json:"status"`
 	Data        json.RawMessage   `json:"data"`
 	Headers     map[string]string `json:"headers"`
@@ -35,6 +36,25 @@ type StoredMessage struct {
 	// ErrorMessage and RetryCount describe the newest dead letter. Lists do not have them.
 	ErrorMessage string `json:"errorMessage"`
 	RetryCount   int    `json:"retryCount"`
+	// Skipped is nil if every group that has passed the message completed it.
+	Skipped *MessageSkipped `json:"skipped"`
+}
+
+// MessageSkipped describes the groups that have passed a message without completing it.
+type MessageSkipped struct {
+	// Groups has the first 50 of Total.
+	Groups []GroupSkip `json:"groups"`
+	Total  int         `json:"total"`
+	// CompletedBy counts the groups that did complete the message.
+	CompletedBy int `json:"completedBy"`
+}
+
+// GroupSkip says why a group did not complete a message.
+type GroupSkip struct {
+	Group string `json:"group"`
+	// Reason is seek, skip, start, dead_letter, dropped, conflation or unknown. With the last two,
+	// the group may have completed the message.
+	Reason string `json:"reason"`
 }
 
 // MessageFilter selects messages. The zero value selects all.
@@ -46,10 +66,13 @@ type MessageFilter struct {
 	From, To time.Time
 	// Contains is plain text that the payload must contain, in any letter case.
 	Contains string
+	// Header is "name" or "name=value" of a header that the message must have, in any letter case.
+	Header string
 }
 
 // Messages lists messages, newest first. It finds them through their transaction ids, so it omits old
-// messages whose ids a maintainer has deleted. [Client.PartitionMessages] lists those too.
+// messages whose ids a maintainer has deleted. [Client.PartitionMessages] and [Client.SearchMessages]
+// find those too.
 func (c *Client) Messages(ctx context.Context, filter MessageFilter) iter.Seq2[StoredMessage, error] {
 	// The broker's default is the last hour.
 	if filter.From.IsZero() {
@@ -57,7 +80,7 @@ func (c *Client) Messages(ctx context.Context, filter MessageFilter) iter.Seq2[S
 	}
 	query := pageQueryOf(payloadPageSize, "queue", filter.Queue, "partition", filter.Partition,
 		"namespace", filter.Namespace, "task", filter.Task, "status", filter.Status,
-		"from", timeParameter(filter.From), "to", timeParameter(filter.To), "contains", filter.Contains)
+		"from", timeParameter(filter.From), "to", timeParameter(filter.To), "contains", filter.Contains, "header", filter.Header)
 	return listOf[StoredMessage](ctx, c, "/api/v1/messages", query, "messages")
 }
 

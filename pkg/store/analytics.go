@@ -55,6 +55,11 @@ func (s *Store) Analytics(ctx context.Context, f TimeseriesFilter) (RawJSON, err
 	return s.of(f.Tenant).filtered(ctx, "read message volume", `SELECT queen.get_analytics_v1($1)`, f)
 }
 
+// BacklogSeries returns the pending messages of a queue or a tenant over time (backlog_series_v1).
+func (s *Store) BacklogSeries(ctx context.Context, f TimeseriesFilter) (RawJSON, error) {
+	return s.of(f.Tenant).filtered(ctx, "read backlog", `SELECT queen.backlog_series_v1($1)`, f)
+}
+
 // QueueLag returns the age of messages at delivery over time (get_queue_lag_v1).
 func (s *Store) QueueLag(ctx context.Context, f TimeseriesFilter) (RawJSON, error) {
 	return s.of(f.Tenant).filtered(ctx, "read queue lag", `SELECT queen.get_queue_lag_v1($1)`, f)

@@ -55,6 +55,9 @@ type GroupSummary struct {
 	Paused            bool   `json:"paused"`
 	Conflation        bool   `json:"conflation"`
 	TotalConsumed     int64  `json:"totalConsumed"`
+	// Consumers is polling, busy or none.
+	Consumers  string  `json:"consumers"`
+	LastPollAt *string `json:"lastPollAt"`
 	// LagRank is lowest for the longest lag. Unlike LagSeconds, it does not change as time passes.
 	LagRank int64 `json:"lagRank,omitempty"`
 }

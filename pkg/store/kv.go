@@ -99,6 +99,8 @@ type KVPage struct {
 	Namespace, Prefix, After string
 	Limit                    int
 	KeysOnly, IncludeExpired bool
+	// Contains is a part of the key. The broker applies it to the pages of KVList.
+	Contains string
 }
 
 // KVList returns one page of a namespace for the console (kv_list_v1). A malformed namespace

@@ -167,3 +167,11 @@ func (s *Store) SegmentsBelow(ctx context.Context, partition uuid.UUID, below in
 	})
 	return segs, err
 }
+
+// MessagesSkipped describes the groups that have passed messages without completing them, and names up to
+// maxGroups for each (log_messages_skipped_v1). The keys of the result are indexes of the aligned arguments.
+func (s *Store) MessagesSkipped(ctx context.Context, partitions []uuid.UUID, offsets []int64, maxGroups int) (skipped map[int]RawJSON, err error) {
+	err = s.scanOne(ctx, "find skipped messages", `SELECT json_object_agg(r_ord - 1, r_skipped) FROM queen.log_messages_skipped_v1($1, $2, $3)`,
+		[]any{partitions, offsets, maxGroups}, &skipped)
+	return skipped, err
+}

@@ -11,7 +11,7 @@ import (
 var (
 	kvPutNames    = NewNames("value", "ttlSeconds", "forever", "expect", "required").Mistake("version", "expect")
 	kvDeleteNames = NewNames("expect", "required").Mistake("version", "expect").Strict()
-	kvPageNames   = NewNames("namespace", "prefix", "after", "limit", "keysOnly", "includeExpired")
+	kvPageNames   = NewNames("namespace", "prefix", "after", "limit", "keysOnly", "includeExpired", "contains")
 	switchNames   = NewNames("kv", "timersSchedule", "timersFire")
 )
 
@@ -63,6 +63,7 @@ type KVPage struct {
 	Namespace, Prefix, After string
 	Limit                    int // 0 if not given
 	KeysOnly, IncludeExpired bool
+	Contains                 string
 }
 
 // maxKVPage is the maximum number of keys in a page.
@@ -72,7 +73,7 @@ const maxKVPage = 1000
 func ReadKVPage(body []byte) (KVPage, Warnings, error) {
 	f := ReadObject(body, kvPageNames)
 	page := KVPage{
-		Namespace: f.keyText("namespace"), Prefix: f.keyText("prefix"), After: f.keyText("after"),
+		Namespace: f.keyText("namespace"), Prefix: f.keyText("prefix"), After: f.keyText("after"), Contains: f.keyText("contains"),
 		Limit: f.Clamped("limit", 0, 1, maxKVPage), KeysOnly: f.Bool("keysOnly", false), IncludeExpired: f.Bool("includeExpired", false),
 	}
 	return page, f.Warnings(), f.err

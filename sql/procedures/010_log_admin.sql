@@ -88,13 +88,15 @@ RETURNS VOID
 LANGUAGE sql VOLATILE
 SET jit = off
 AS $$
-    INSERT INTO queen.log_consumers AS c (partition_id, consumer_group, committed)
-    SELECT l.pid, p_group,
-           CASE WHEN p_to_end THEN l.last ELSE queen.log_seed_offset_v1(l.pid, l.start, l.last, p_timestamp) END
+    INSERT INTO queen.log_consumers AS c (partition_id, consumer_group, committed, skipped)
+    SELECT l.pid, p_group, t.committed, queen.log_skipped_at_start_v1(l.start, t.committed, 'seek')
     FROM unnest(p_pids, p_lasts, p_starts) WITH ORDINALITY AS l (pid, last, start, ord)
+    CROSS JOIN LATERAL (
+        SELECT CASE WHEN p_to_end THEN l.last ELSE queen.log_seed_offset_v1(l.pid, l.start, l.last, p_timestamp) END OFFSET 0) AS t (committed)
     ORDER BY l.ord
     ON CONFLICT (partition_id, consumer_group) DO UPDATE
     SET committed = CASE WHEN p_to_end THEN greatest(c.committed, excluded.committed) ELSE excluded.committed END,
+        skipped = queen.log_skipped_after_v1(c.skipped, c.committed, greatest(CASE WHEN p_to_end THEN c.committed END, excluded.committed), 'seek'),
         batch_end = NULL, worker_id = NULL, lease_expires_at = NULL, lease_acquired_at = NULL,
         batch_retry_count = 0, attempt_offset = NULL, attempt_count = 0, superseded = queen.log_supersede_v1(c.superseded, c.worker_id);
     SELECT queen.log_release_holds_v1(p_pids, p_group);

@@ -205,7 +205,8 @@ BEGIN
         RETURN;
     END IF;
     IF v_cursor.partition_id IS NULL THEN
-        INSERT INTO queen.log_consumers (partition_id, consumer_group, committed) VALUES (r_pid, p_group, r_offset - 1)
+        INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, skipped)
+        VALUES (r_pid, p_group, r_offset - 1, queen.log_skipped_at_start_v1(v_partition.log_start, r_offset - 1, 'start'))
         ON CONFLICT DO NOTHING;
     ELSIF r_offset > queen.log_head_v1(v_cursor, v_partition.log_start, v_partition.last_offset) THEN
         -- Conflation passes the older messages, which makes the newest one the head.

@@ -262,8 +262,8 @@ BEGIN
 END
 $$;
 
--- Finishes a refresh: computes the rollups and returns a summary. segPartitions is the number of
--- partitions that the pages read.
+-- Finishes a refresh: computes the rollups, samples the backlog and returns a summary. segPartitions is the
+-- number of partitions that the pages read.
 CREATE OR REPLACE FUNCTION queen.log_stats_finish_v1(p_queues BIGINT, p_partitions BIGINT)
 RETURNS JSONB
 LANGUAGE plpgsql
@@ -271,6 +271,7 @@ AS $$
 DECLARE
     v_rows JSONB := queen.log_stats_rollup_v1(p_partitions);
 BEGIN
+    PERFORM queen.backlog_sample_v1(clock_timestamp());
     RETURN jsonb_build_object('engine', 'segments', 'queuesUpdated', p_queues, 'segPartitions', p_partitions,
         'namespaces', COALESCE(v_rows -> 'namespace', '0'), 'tasks', COALESCE(v_rows -> 'task', '0'), 'system', v_rows -> 'system',
         'refreshedAt', queen.iso_ms_v1(now()));

@@ -208,10 +208,20 @@ BEGIN
                    -- As log_conflates_v1, which would be planned again for each group.
                    'conflation', (SELECT m.conflation FROM queen.consumer_groups_metadata AS m
                        WHERE m.tenant_id = p_tenant AND m.consumer_group = g.name AND m.queue_id = q.id ORDER BY m.partition_name LIMIT 1) IS TRUE,
+                   'consumers', CASE
+                       WHEN poll.r_polling THEN 'polling'
+                       -- A paused partition does not count as leased, although it keeps its lease.
+                       WHEN g.leased > 0 OR g.paused > 0 AND EXISTS (
+                           SELECT FROM queen.log_partitions AS p
+                           CROSS JOIN LATERAL queen.log_consumer_of_v1(p.id, g.name) AS c
+                           WHERE p.queue_id = q.id AND c.lease_expires_at > now()) THEN 'busy'
+                       ELSE 'none' END,
+                   'lastPollAt', queen.iso_ms_v1(poll.r_at),
                    'totalConsumed', COALESCE(g.consumed, 0))), '[]')
         FROM (sums FULL JOIN known USING (queue_id, name)) AS g
         JOIN queen.queues AS q ON q.id = g.queue_id AND q.tenant_id = p_tenant
         CROSS JOIN LATERAL (SELECT x.r_at FROM queen.log_oldest_of_v1(g.ids, g.wanted, g.bounds, g.oldest) AS x OFFSET 0) AS o
+        CROSS JOIN LATERAL queen.consumer_last_poll_v1(q, g.name) AS poll
         LEFT JOIN LATERAL queen.log_group_pause_v1(g.queue_id, g.name) AS z ON TRUE
     );
 END

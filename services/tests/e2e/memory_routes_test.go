@@ -37,6 +37,7 @@ func largeAttempts() []attempt {
 		{"GET /api/v1/partitions/messages/{offset}", "queue={queue}&partition=p", ""},
 		{"GET /api/v1/partitions/messages", "queue={queue}&partition=p", ""},
 		{"GET /api/v1/messages", "queue={queue}", ""},
+		{"GET /api/v1/messages/search", "queue={queue}&contains=%22", ""},
 		{"GET /api/v1/dlq", "", ""},
 		{"GET /api/v1/traces/by-name/{traceName}", "", ""},
 		{"GET /api/v1/traces/{partitionId}/{transactionId}", "", ""},

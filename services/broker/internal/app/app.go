@@ -18,6 +18,7 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/services/broker/internal/config"
+	"github.com/queenmq/queen/services/broker/internal/engine/polling"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
 	"github.com/queenmq/queen/services/internal/clockwatch"
@@ -199,6 +200,9 @@ func (a *App) onDatabase() *lifecycle.Group {
 	g.Add(lifecycle.Component{Name: "tenants", Start: a.engine.acks.Start})
 	// The collector stops after every component that it counts.
 	g.Add(lifecycle.Component{Name: "metrics", Run: a.engine.collector.Run})
+	g.Add(lifecycle.Component{Name: "polling groups", Run: lifecycle.Loop{
+		Name: "polling groups", Interval: polling.FlushEvery, Log: a.log, RunOnce: a.engine.pops.Polling.Flush,
+	}.Run})
 	g.Add(lifecycle.Component{Name: "rates", Run: a.newRates().Run})
 	g.Add(a.engine.mesh.Component(&a.engine.announcer.Local))
 	if a.engine.hot != nil {

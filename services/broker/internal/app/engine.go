@@ -38,6 +38,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/kv"
 	"github.com/queenmq/queen/services/broker/internal/engine/messages"
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
+	"github.com/queenmq/queen/services/broker/internal/engine/polling"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 	"github.com/queenmq/queen/services/broker/internal/engine/push"
 	"github.com/queenmq/queen/services/broker/internal/engine/schedules"
@@ -255,7 +256,7 @@ func (e *engine) buildPops() (err error) {
 		Partitions: e.partitions, Settings: e.settings, HotList: e.hot, Registry: e.registry, DeadLetters: deadletter.NewFiler(e.store, e.reader, e.log),
 		Forwarder: e.forwarder, Packer: e.packer, Acks: e.wholeBatches, Announcer: e.announcer,
 		Replies: pop.NewBufferPool(budget.New(cfg.ResponseBytes())), Decoding: budget.New(cfg.SegmentBytes()),
-		IDs: e.ids, Counters: e.counters, Suspended: e.modes.PopMaintenance, Meter: e.meter("pop"), Logger: e.log,
+		IDs: e.ids, Counters: e.counters, Polling: polling.New(e.store), Suspended: e.modes.PopMaintenance, Meter: e.meter("pop"), Logger: e.log,
 	})
 	return err
 }

@@ -18,6 +18,8 @@
 //	holds            lists held partitions and skips messages
 //	browse, scrape   show messages and installation-wide metrics
 //	grouplist        sorts and pages the consumer groups
+//	polling          records which groups are polling
+//	namematch        finds a text in names, in any letter case
 //	mint, errtext    generate ids and per-item error texts for the others
 //
 // These packages may import each other, fusion, notify, peers, cache, limits and dbcall. The tests in

@@ -768,14 +768,20 @@ paths:
       operationId: findPartitions
       summary: Find partitions by name, or list those of a queue
       description: |
-        Live. Sorted by name and then by queue, so exact matches come first. At least one of `name`
-        and `queue` is required. An unknown queue has no partitions.
+        Live. Sorted by name and then by queue, so exact matches come first. At least one of `name`,
+        `contains` and `queue` is required. An unknown queue has no partitions.
       tags: [queues]
       x-queen-access: read-only
       parameters:
         - name: name
           in: query
           description: Only partitions whose name is this text or starts with it. Letter case matters.
+          schema: {type: string}
+        - name: contains
+          in: query
+          description: |
+            Only partitions whose name contains this plain text in any letter case. It excludes `name`. One call
+            examines up to 100,000 names, queue by queue, so an empty page can have a next one. Each page is sorted separately.
           schema: {type: string}
         - {$ref: '#/components/parameters/queue'}
         - {$ref: '#/components/parameters/limit'}
@@ -1807,12 +1813,73 @@ paths:
           schema: {type: integer, minimum: 0, maximum: 10000, default: 0}
         - {$ref: '#/components/parameters/after'}
         - {$ref: '#/components/parameters/contains'}
+        - {$ref: '#/components/parameters/header'}
       responses:
         "200":
           description: A page of messages.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/MessagePage'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
+  /api/v1/messages/search:
+    get:
+      operationId: searchMessages
+      summary: Search all stored messages
+      description: |
+        At least one of `transactionId`, `contains` and `header` is required, and all that are given must
+        match. The search goes by queue, then by partition, and then from the newest message. One call works
+        for about a second at most, so continue until there is no `next`, also after an empty page.
+      tags: [browsing]
+      x-queen-access: read-only
+      parameters:
+        - name: transactionId
+          in: query
+          description: The whole id. White space and quotes around it, and the letter case of a UUID, do not matter.
+          schema: {type: string}
+        - {$ref: '#/components/parameters/contains'}
+        - {$ref: '#/components/parameters/header'}
+        - {$ref: '#/components/parameters/queue'}
+        - {$ref: '#/components/parameters/partition'}
+        - name: namespace
+          in: query
+          description: Only queues in this namespace.
+          schema: {type: string, maxLength: 255}
+        - name: ns
+          in: query
+          description: Alias of `namespace`, used if that is absent.
+          schema: {type: string, maxLength: 255}
+        - name: task
+          in: query
+          description: Only queues with this task.
+          schema: {type: string, maxLength: 255}
+        - name: status
+          in: query
+          description: Only messages with this status. `failed` is another name for `dead_letter`.
+          schema: {type: string, enum: ["", pending, processing, completed, dead_letter, failed]}
+        - name: from
+          in: query
+          description: Only messages created at or after this time.
+          schema: {type: string, examples: ["2026-03-01T08:00:00Z"]}
+        - name: to
+          in: query
+          description: Only messages created before the end of this minute.
+          schema: {type: string, examples: ["2026-03-01T08:00:00Z"]}
+        - name: limit
+          in: query
+          description: Size of the page.
+          schema: {type: integer, minimum: 1, maximum: 1000, default: 200}
+        - {$ref: '#/components/parameters/after'}
+      responses:
+        "200":
+          description: The matches of this call.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/MessageSearchPage'}
         "400": {$ref: '#/components/responses/BadRequest'}
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
@@ -1840,6 +1907,7 @@ paths:
           description: Size of the page.
           schema: {type: integer, minimum: 1, maximum: 1000, default: 200}
         - {$ref: '#/components/parameters/contains'}
+        - {$ref: '#/components/parameters/header'}
       responses:
         "200":
           description: A page of messages.
@@ -2211,6 +2279,30 @@ paths:
               schema: {$ref: '#/components/schemas/StatsRefreshed'}
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
+  /api/v1/analytics/backlog:
+    get:
+      operationId: getBacklog
+      summary: Show the backlog over time, and the time to catch up
+      description: The pending messages of one queue or of all, as each statistics refresh has counted them. Samples are kept for up to 30 days.
+      tags: [figures]
+      x-queen-access: read-only
+      parameters:
+        - {$ref: '#/components/parameters/windowFrom'}
+        - {$ref: '#/components/parameters/windowTo'}
+        - {$ref: '#/components/parameters/queue'}
+      responses:
+        "200":
+          description: The samples in the window, and the current trend.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Backlog'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
@@ -2737,6 +2829,7 @@ paths:
                 namespace: {type: string}
                 prefix: {type: string, default: "", description: Only keys with this prefix.}
                 after: {type: [string, "null"], description: '`nextAfter` of the last page.'}
+                contains: {type: string, description: 'Only keys that contain this plain text in any letter case. One call examines up to 20,000 keys, so an empty page can be `truncated`.'}
                 limit: {type: [integer, "null"], default: 100, description: Clamped to 1 to 1000.}
                 keysOnly: {type: [boolean, "null"], default: false, description: Leaves the values out.}
                 includeExpired: {type: [boolean, "null"], default: false}
@@ -3812,6 +3905,13 @@ components:
       required: true
       description: The partition.
       schema: {type: string, minLength: 1}
+    header:
+      name: header
+      in: query
+      description: |
+        Only messages with this header, given as `name`, `name=value` or `name: value`. Letter case does not
+        matter. One call searches a limited amount, as for `contains`.
+      schema: {type: string}
     contains:
       name: contains
       in: query
@@ -5125,6 +5225,7 @@ components:
       required: [partitions]
       properties:
         partitions: {type: array, items: {$ref: '#/components/schemas/PartitionSummary'}}
+        search: {$ref: '#/components/schemas/SearchProgress'}
         next: {$ref: '#/components/schemas/Next'}
     PartitionDetail:
       allOf:
@@ -5379,6 +5480,26 @@ components:
       properties:
         timeRange: {$ref: '#/components/schemas/TimeRange'}
         bucketMinutes: {$ref: '#/components/schemas/BucketMinutes'}
+    Backlog:
+      type: object
+      required: [timeRange, stepSeconds, points, pending, sampledAt, trend, changePerSecond, catchUpSeconds]
+      properties:
+        timeRange: {$ref: '#/components/schemas/TimeRange'}
+        stepSeconds: {type: integer, minimum: 1, description: The interval at which samples are kept at the start of the window. They are never closer than the refreshes.}
+        points:
+          description: The oldest first.
+          type: array
+          items:
+            type: object
+            required: [at, pending]
+            properties:
+              at: {type: string, format: date-time}
+              pending: {type: integer, minimum: 0}
+        pending: {type: [integer, "null"], minimum: 0, description: 'The newest sample, whatever the window.'}
+        sampledAt: {type: [string, "null"], format: date-time}
+        trend: {type: string, enum: [empty, shrinking, steady, growing, unknown], description: '`unknown` with a single sample, or with none in the last 5 minutes.'}
+        changePerSecond: {type: [number, "null"], description: 'Over the last minute, or since a peak in that minute.'}
+        catchUpSeconds: {type: [integer, "null"], minimum: 0, description: The time until nothing is pending at that rate. Null unless the trend is `empty` or `shrinking`.}
     TimeRange:
       type: object
       required: [from, to]
@@ -6004,7 +6125,7 @@ components:
       description: The first that applies. `halted` has a halted partition, and `lagging` is beyond 300 seconds.
     GroupSummary:
       type: object
-      required: [name, queue, state, pending, lagSeconds, partitions, partitionsPending, partitionsLeased, partitionsWaiting, partitionsHalted, partitionsPaused, paused, conflation, totalConsumed]
+      required: [name, queue, state, pending, lagSeconds, partitions, partitionsPending, partitionsLeased, partitionsWaiting, partitionsHalted, partitionsPaused, paused, conflation, totalConsumed, consumers, lastPollAt]
       properties:
         name: {type: string}
         queue: {type: string}
@@ -6020,6 +6141,11 @@ components:
         paused: {type: boolean, description: Whether the group is paused in the whole queue.}
         conflation: {type: boolean}
         totalConsumed: {type: integer, minimum: 0}
+        consumers:
+          description: '`polling` if a pop arrived or waited on any broker in the last 15 seconds, else `busy` if a lease is live.'
+          type: string
+          enum: [polling, busy, none]
+        lastPollAt: {type: [string, "null"], format: date-time, description: Up to 6 seconds behind. Null after a week without a pop.}
     GroupPage:
       type: object
       required: [groups, total, states, computedAt, statsAge]
@@ -6418,6 +6544,7 @@ components:
         detail: {type: string, description: A human-readable cause.}
         dlqRowRemoved: {type: [boolean, "null"], description: Null if the response of the database was lost.}
     MessageStatus:
+      description: '`completed` means that every group has passed the message. Its `skipped` names those that did not complete it.'
       type: string
       enum: [pending, processing, completed, dead_letter]
     MessageMode:
@@ -6450,7 +6577,7 @@ components:
         nextStart: {type: [integer, "null"], format: int64, description: 'The `start` of the next page, or null after the oldest message.'}
         search: {$ref: '#/components/schemas/MessageSearch'}
     MessageSearch:
-      description: What a call with `contains` has searched.
+      description: What a call with `contains` or `header` has searched.
       type: object
       required: [searched, unreadable, oldest, complete, unlisted]
       properties:
@@ -6459,6 +6586,61 @@ components:
         oldest: {type: [string, "null"], format: date-time, description: Creation time of the last message that the call reached.}
         complete: {type: boolean, description: No message within the filters is left. Otherwise continue with `next` or `nextStart`.}
         unlisted: {type: boolean, description: The selected queues also retain messages that have left the dedup sidecar. Only `/api/v1/partitions/messages` searches those.}
+    SearchProgress:
+      type: object
+      required: [searched, unreadable, progress, complete]
+      properties:
+        searched: {type: integer, minimum: 0, description: Messages or partitions that this call examined.}
+        unreadable: {type: integer, minimum: 0, description: Messages that this call could not search because of damage or a missing encryption key.}
+        progress: {type: [number, "null"], minimum: 0, maximum: 1, description: The estimated share of the whole search that is done. Null without statistics.}
+        complete: {type: boolean}
+    MessageSearchPage:
+      type: object
+      required: [messages, deadLetters, search]
+      properties:
+        messages: {type: array, items: {$ref: '#/components/schemas/ListedMessage'}}
+        deadLetters:
+          description: |
+            On the first page of a search with `transactionId`, the newest 100 dead letters with that id in the selected
+            queues and partitions. The other filters do not apply to them.
+          type: array
+          items:
+            type: object
+            required: [id, transactionId, queue, partition, partitionId, offset, consumerGroup, errorMessage, failedAt]
+            properties:
+              id: {type: string, format: uuid}
+              transactionId: {type: string}
+              queue: {type: string}
+              partition: {type: string}
+              partitionId: {type: string, format: uuid}
+              offset: {type: [integer, "null"], format: int64}
+              consumerGroup: {type: string}
+              errorMessage: {type: [string, "null"]}
+              failedAt: {type: string, format: date-time}
+        search: {$ref: '#/components/schemas/SearchProgress'}
+        next: {$ref: '#/components/schemas/Next'}
+    MessageSkipped:
+      description: The groups that have passed a message without completing it. It is absent if there are none.
+      type: object
+      required: [groups, total, completedBy]
+      properties:
+        groups:
+          description: The first 50 by name.
+          type: array
+          items:
+            type: object
+            required: [group, reason]
+            properties:
+              group: {type: string}
+              reason:
+                description: |
+                  `seek` and `skip` are an operator's actions. `start` means that the group began after the message.
+                  `dead_letter` and `dropped` mean that it failed, with and without a dead letter. With `conflation`
+                  and `unknown`, the group may or may not have completed it.
+                type: string
+                enum: [seek, skip, start, dead_letter, dropped, conflation, unknown]
+        total: {type: integer, minimum: 1}
+        completedBy: {type: integer, minimum: 0, description: Groups that did complete the message.}
     ListedMessage:
       description: If the segment is gone or unreadable, the members stored in it are null and `payloadAvailable` is false.
       type: object
@@ -6485,6 +6667,7 @@ components:
             totalGroups: {type: integer, minimum: 0}
         traceId: {type: [string, "null"], format: uuid}
         producerSub: {type: [string, "null"]}
+        skipped: {$ref: '#/components/schemas/MessageSkipped'}
         payloadAvailable: {type: boolean}
         error: {enum: [segment_corrupt, encryption_key_missing], description: The segment of the message is damaged or this broker lacks its key.}
         isEncrypted: {type: boolean}
@@ -6522,6 +6705,7 @@ components:
         createdAt: {type: string, format: date-time}
         isEncrypted: {type: boolean}
         status: {$ref: '#/components/schemas/MessageStatus'}
+        skipped: {$ref: '#/components/schemas/MessageSkipped'}
         errorMessage: {type: [string, "null"], description: Error of the newest dead letter.}
         retryCount: {type: integer, minimum: 0}
         leaseExpiresAt: {type: [string, "null"], format: date-time}

@@ -14,8 +14,8 @@ import (
 	"github.com/queenmq/queen/services/maintainer/internal/watch"
 )
 
-// purgePausesEvery is the interval at which pauses that have ended are deleted.
-const purgePausesEvery = time.Minute
+// purgeEvery is the interval at which pauses that have ended and old polls are deleted.
+const purgeEvery = time.Minute
 
 // jobs are the background loops of a maintainer.
 type jobs struct {
@@ -23,6 +23,7 @@ type jobs struct {
 	stats     *stats.Reconciler
 	watch     *watch.Watch
 	pauses    lifecycle.Loop
+	polls     lifecycle.Loop
 }
 
 // newJobs builds the jobs without starting them.
@@ -47,7 +48,8 @@ func newJobs(w *worker.Worker, cfg config.Jobs, log *slog.Logger) (*jobs, error)
 	if err != nil {
 		return nil, err
 	}
-	j.pauses = lifecycle.Loop{Name: "pauses", Interval: purgePausesEvery, Log: log, RunOnce: st.PurgePauses}
+	j.pauses = lifecycle.Loop{Name: "pauses", Interval: purgeEvery, Log: log, RunOnce: st.PurgePauses}
+	j.polls = lifecycle.Loop{Name: "polls", Interval: purgeEvery, Log: log, RunOnce: st.PurgePolls}
 	return j, nil
 }
 
@@ -58,5 +60,6 @@ func (j *jobs) components() []lifecycle.Component {
 		{Name: "retention", Run: j.retention.Run},
 		{Name: "watch", Run: j.watch.Run},
 		{Name: "pauses", Run: j.pauses.Run},
+		{Name: "polls", Run: j.polls.Run},
 	}
 }

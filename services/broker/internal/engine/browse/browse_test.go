@@ -38,6 +38,10 @@ type fakeStore struct {
 	search []int64
 }
 
+func (*fakeStore) MessagesSkipped(context.Context, []uuid.UUID, []int64, int) (map[int]store.RawJSON, error) {
+	return map[int]store.RawJSON{}, nil
+}
+
 func (f *fakeStore) ListMessages(context.Context, store.MessageFilter) (store.RawJSON, error) {
 	return store.RawJSON(f.listing), f.err
 }

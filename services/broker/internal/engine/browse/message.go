@@ -62,6 +62,13 @@ func (s *Service) detail(ctx context.Context, tenant, partition uuid.UUID, m *fo
 	} {
 		doc[key] = value
 	}
+	skipped, err := s.Store.MessagesSkipped(ctx, []uuid.UUID{partition}, []int64{m.offset}, skippedGroups)
+	if err != nil {
+		return nil, err
+	}
+	if skipped[0] != nil {
+		doc["skipped"] = skipped[0]
+	}
 	if m.frame.Headers != nil {
 		doc["headers"] = json.RawMessage(m.frame.Headers)
 	}

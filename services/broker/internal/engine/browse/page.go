@@ -51,6 +51,7 @@ type message struct {
 	Data             json.RawMessage `json:"data"`
 	Payload          json.RawMessage `json:"payload"`
 	Headers          json.RawMessage `json:"headers,omitempty"`
+	Skipped          json.RawMessage `json:"skipped,omitempty"`
 	// Error is set if the message has no contents because its segment is damaged or its key is missing.
 	Error string `json:"error,omitempty"`
 	// PayloadBytes and PayloadPreview give the length and the start of a payload that is too long
@@ -90,7 +91,7 @@ func (s *Service) Page(ctx context.Context, f store.MessageFilter) ([]byte, erro
 			delete(segments, key) // lets the blob be collected while the others are processed
 		}
 	}
-	return encodePage(&p, &p.Messages)
+	return s.render(ctx, &p, &p.Messages)
 }
 
 func setOffsets(messages []message) {
@@ -117,9 +118,9 @@ func bySegment(messages []message) ([]store.SegmentKey, map[store.SegmentKey]map
 	return keys, members
 }
 
-// fill sets the contents of the messages of one segment, or of those that contain text if it is not
+// fill sets the contents of the messages of one segment, or of those that match if only is not
 // nil. If the segment is damaged, it sets their Error instead.
-func (s *Service) fill(ctx context.Context, key store.SegmentKey, blob []byte, members map[int]*message, text *matcher) {
+func (s *Service) fill(ctx context.Context, key store.SegmentKey, blob []byte, members map[int]*message, only *filter) {
 	first, last := -1, -1
 	for i := range members {
 		if first < 0 || i < first {
@@ -135,7 +136,7 @@ func (s *Service) fill(ctx context.Context, key store.SegmentKey, blob []byte, m
 				return err
 			}
 			m.read = true
-			if text == nil || text.in(f.Payload) {
+			if only == nil || only.matches(&f) {
 				s.copyFrame(m, &f)
 			}
 		}

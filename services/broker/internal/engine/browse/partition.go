@@ -22,9 +22,9 @@ type partitionPage struct {
 	Search      *searchReport `json:"search,omitempty"`
 }
 
-// PartitionPage lists the retained messages of a partition with their contents, newest first. If text
-// is not empty, it lists those that contain it. An unknown partition returns ErrNoPartition.
-func (s *Service) PartitionPage(ctx context.Context, r store.PartitionRange, text string) ([]byte, error) {
+// PartitionPage lists the retained messages of a partition with their contents, newest first. If c
+// is not empty, it lists those that match. An unknown partition returns ErrNoPartition.
+func (s *Service) PartitionPage(ctx context.Context, r store.PartitionRange, c Criteria) ([]byte, error) {
 	var p partitionPage
 	sc, err := s.scan(ctx, func(ctx context.Context, behind *message, limit int) (_ []message, more bool, err error) {
 		part := r
@@ -36,7 +36,7 @@ func (s *Service) PartitionPage(ctx context.Context, r store.PartitionRange, tex
 			return nil, false, err
 		}
 		return p.Messages, p.Messages[len(p.Messages)-1].Offset > *p.FirstOffset, nil
-	}, text, r.Limit)
+	}, c, r.Limit)
 	if err != nil {
 		return nil, err
 	}
@@ -45,10 +45,10 @@ func (s *Service) PartitionPage(ctx context.Context, r store.PartitionRange, tex
 		next := sc.last.Offset - 1
 		p.NextStart = &next
 	}
-	if text != "" {
+	if !c.Empty() {
 		p.Search = &sc.report
 	}
-	return encodePage(&p, &p.Messages)
+	return s.render(ctx, &p, &p.Messages)
 }
 
 // MessageAt is like Message, for the message at the offset r.Start. It can also return ErrNoPartition.

@@ -29,7 +29,7 @@ type searchReport struct {
 // passes at least one message, so that a client which continues makes progress.
 type scan struct {
 	*Service
-	text     *matcher // nil keeps every message
+	filter   *filter // nil keeps every message
 	limit    int
 	deadline time.Time
 	bytes    int64
@@ -39,12 +39,12 @@ type scan struct {
 	report searchReport
 }
 
-// scan returns a finished scan. An empty text keeps every message.
-func (s *Service) scan(ctx context.Context, list lister, text string, limit int) (*scan, error) {
+// scan returns a finished scan. Empty criteria keep every message.
+func (s *Service) scan(ctx context.Context, list lister, c Criteria, limit int) (*scan, error) {
 	sc := &scan{Service: s, limit: limit, deadline: time.Now().Add(s.cfg.SearchTime), kept: []message{}}
 	left := limit
-	if text != "" {
-		sc.text, left = newMatcher(text), s.cfg.SearchMessages
+	if !c.Empty() {
+		sc.filter, left = newFilter(c), s.cfg.SearchMessages
 	}
 	for left > 0 && len(sc.kept) < limit && !sc.exhausted() {
 		rows, more, err := list(ctx, sc.last, min(left, searchRows))
@@ -97,7 +97,8 @@ func (sc *scan) pass(ctx context.Context, rows []message) (all bool, err error) 
 				keys = nil
 			} else if seg, found := segments[key]; found {
 				delete(segments, key)
-				sc.decode(ctx, key, seg.Blob, members[key])
+				sc.bytes += decodedSize(seg.Blob)
+				sc.fill(ctx, key, seg.Blob, members[key], sc.filter)
 			}
 		}
 		sc.take(m)
@@ -105,10 +106,9 @@ func (sc *scan) pass(ctx context.Context, rows []message) (all bool, err error) 
 	return true, nil
 }
 
-func (sc *scan) decode(ctx context.Context, key store.SegmentKey, blob []byte, members map[int]*message) {
-	size, _, _ := segment.DecodedSize(blob)                    // fill reports a damaged segment
-	sc.bytes += max(int64(len(blob)), int64(min(size, 1<<40))) //nolint:gosec // min keeps it in range
-	sc.fill(ctx, key, blob, members, sc.text)
+func decodedSize(blob []byte) int64 {
+	size, _, _ := segment.DecodedSize(blob)               // decoding reports a damaged segment
+	return max(int64(len(blob)), int64(min(size, 1<<40))) //nolint:gosec // min keeps it in range
 }
 
 // take counts a message and keeps it if it belongs on the page. One that was neither read nor
@@ -121,7 +121,7 @@ func (sc *scan) take(m *message) {
 	case m.Error != "":
 		sc.report.Unreadable++
 	}
-	if m.PayloadAvailable || m.Error != "" && sc.text == nil {
+	if m.PayloadAvailable || m.Error != "" && sc.filter == nil {
 		sc.kept = append(sc.kept, *m)
 	}
 }

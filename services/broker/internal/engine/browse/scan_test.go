@@ -28,7 +28,7 @@ func (f *fakeStore) ListPartitionMessages(_ context.Context, r store.PartitionRa
 func (b *bench) searchAll(text string) (offsets []int64, searched []int, unreadable int) {
 	b.t.Helper()
 	for start := int64(math.MaxInt64); ; {
-		doc, err := b.PartitionPage(b.t.Context(), store.PartitionRange{Start: start, Limit: 100}, text)
+		doc, err := b.PartitionPage(b.t.Context(), store.PartitionRange{Start: start, Limit: 100}, browse.Criteria{Contains: text})
 		require.NoError(b.t, err)
 		var p struct {
 			Messages  []struct{ Offset int64 }

@@ -8,9 +8,9 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// Search is like Page, but lists only the messages whose payload contains text. It searches a limited
+// Search is like Page, but lists only the messages that match. It searches a limited
 // amount, so a page can be empty and still have a next one. f.Offset must be zero.
-func (s *Service) Search(ctx context.Context, f store.MessageFilter, text string) ([]byte, error) {
+func (s *Service) Search(ctx context.Context, f store.MessageFilter, c Criteria) ([]byte, error) {
 	unlisted, err := s.Store.HasUnlistedMessages(ctx, f)
 	if err != nil {
 		return nil, err
@@ -44,7 +44,7 @@ func (s *Service) Search(ctx context.Context, f store.MessageFilter, text string
 			out.Mode = p.Mode
 		}
 		return p.Messages, p.Next != "", nil
-	}, text, f.Limit)
+	}, c, f.Limit)
 	if err != nil {
 		return nil, err
 	}
@@ -53,5 +53,5 @@ func (s *Service) Search(ctx context.Context, f store.MessageFilter, text string
 	if !sc.report.Complete {
 		out.Next = sc.last.token
 	}
-	return encodePage(&out, &out.Messages)
+	return s.render(ctx, &out, &out.Messages)
 }

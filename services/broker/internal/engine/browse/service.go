@@ -32,6 +32,12 @@ type Store interface {
 	ListPartitionMessages(ctx context.Context, r store.PartitionRange) (store.RawJSON, error)
 	FindMessage(ctx context.Context, tenant, partition uuid.UUID, hash [16]byte) (store.Place, bool, error)
 	MessageState(ctx context.Context, tenant, partition uuid.UUID, offset int64) (store.RawJSON, error)
+	MessagesSkipped(ctx context.Context, partitions []uuid.UUID, offsets []int64, maxGroups int) (map[int]store.RawJSON, error)
+	SearchSegments(ctx context.Context, f store.MessageFilter, hashes [][]byte, from store.SearchPosition, maxRows int, maxBytes int64) ([]store.SearchSegment, error)
+	SearchPartitions(ctx context.Context, f store.MessageFilter, from store.SearchPosition, limit int) ([]store.SearchPartition, error)
+	SearchDeadLetters(ctx context.Context, f store.MessageFilter, transactionIDs []string, limit int) (store.RawJSON, error)
+	SearchSize(ctx context.Context, f store.MessageFilter) (partitions, messages int64, err error)
+	DescribePartitions(ctx context.Context, partitions []uuid.UUID) (store.RawJSON, error)
 	SegmentAt(ctx context.Context, partition uuid.UUID, offset int64) (store.Segment, bool, error)
 	SegmentsAt(ctx context.Context, keys []store.SegmentKey, maxBytes int64) (map[store.SegmentKey]store.Segment, error)
 	SegmentsBelow(ctx context.Context, partition uuid.UUID, below int64, maxRows int, maxBytes int64) ([]store.Segment, error)
@@ -47,8 +53,8 @@ type Config struct {
 	PageBytes int64
 	// ScanSegments limits the segments searched for a message whose sidecar has been purged.
 	ScanSegments int
-	// SearchMessages, SearchBytes and SearchTime limit one search in payloads. The last two also limit
-	// a page of a partition. Bytes are counted after decompression, and the first segment is always
+	// SearchMessages, SearchBytes and SearchTime limit one search in a listing. The last two also limit
+	// SearchAll and a page of a partition. Bytes are counted after decompression, and the first segment is always
 	// read.
 	SearchMessages int
 	SearchBytes    int64

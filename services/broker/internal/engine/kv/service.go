@@ -168,6 +168,9 @@ func (s *Service) List(ctx context.Context, tenant uuid.UUID, p store.KVPage) (s
 	if p.Limit > s.cfg.PageLimit || p.Limit == 0 && s.cfg.PageLimit < pageDefault {
 		p.Limit = s.cfg.PageLimit
 	}
+	if p.Contains != "" {
+		return s.console(tenant, func() (store.RawJSON, error) { return s.search(ctx, tenant, p) })
+	}
 	return s.console(tenant, func() (store.RawJSON, error) { return s.store.KVList(ctx, tenant, p) })
 }
 

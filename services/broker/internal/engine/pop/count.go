@@ -16,6 +16,14 @@ func (p *poll) queue() collector.Key {
 	return collector.Queue(p.req.Tenant, p.req.Queue)
 }
 
+// pollTarget returns the key under which the request shows that its group is polling.
+func (r *Request) pollTarget() store.PollTarget {
+	if r.Route == Discover {
+		return store.PollTarget{Tenant: r.Tenant, Group: r.Query.Group, Namespace: r.Query.Namespace, Task: r.Query.Task}
+	}
+	return store.PollTarget{Tenant: r.Tenant, Group: r.Query.Group, Queue: r.Queue}
+}
+
 // tally counts the claimed messages. Those of a discovery pop are counted under the queue of their
 // partition.
 func (p *poll) tally(claimed []store.Popped) {
@@ -52,7 +60,8 @@ func deliveryOf(c *store.Popped, now time.Time) (n collector.Counts) {
 
 // countResult counts a finished request. The queue's counters skip requests that were rejected or
 // whose client disconnected.
-func (p *poll) countResult(ctx context.Context, err error) {
+func (p *Parked) countResult(ctx context.Context, err error) {
+	p.Polling.End(p.activity)
 	switch p.metrics.countResult(ctx, p.req.Route, p.count, err) {
 	case delivered:
 		p.delivered.PopRequests = 1

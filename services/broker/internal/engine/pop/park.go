@@ -8,6 +8,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/queenmq/queen/services/broker/internal/engine/polling"
 	"github.com/queenmq/queen/services/broker/internal/notify/wake"
 	"github.com/queenmq/queen/services/broker/internal/peers/forward"
 )
@@ -22,6 +23,7 @@ type Parked struct {
 	span   trace.Span
 	noted  bool // the queue's counters include it as parked
 
+	activity  *polling.Activity
 	forwarded *forward.Pop // nil until a claim is forwarded
 
 	mu      sync.Mutex // protects the fields below; taken before the lock of the hub
@@ -57,7 +59,7 @@ func (s *Service) Begin(ctx context.Context, req Request) (*Result, *Parked, err
 	if err != nil {
 		return nil, nil, errors.Join(ErrFailed, err)
 	}
-	p := &Parked{poll: s.newPoll(req, worker.String())}
+	p := &Parked{poll: s.newPoll(req, worker.String()), activity: s.Polling.Begin(req.pollTarget())}
 	if err = p.assumePolicy(ctx); err != nil || !req.Query.Wait || req.Query.Timeout <= 0 {
 		if err == nil {
 			err = p.serveWithoutWait(ctx)

@@ -25,6 +25,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/engine/ack"
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
+	"github.com/queenmq/queen/services/broker/internal/engine/polling"
 	"github.com/queenmq/queen/services/broker/internal/fusion"
 	"github.com/queenmq/queen/services/broker/internal/fusion/popfusion"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
@@ -123,6 +124,7 @@ type Deps struct {
 	// Decoding limits the memory of large segments being fetched and decoded. It may be nil.
 	Decoding *budget.Budget
 	Counters *collector.Counters // nil counts nothing
+	Polling  *polling.Tracker    // nil records nothing
 	// Suspended reports pop maintenance mode, in which pops return empty without querying the
 	// database. WakeAll ends the parked ones. It may be nil.
 	Suspended func() bool

@@ -37,6 +37,7 @@ type Analytics interface {
 	Analytics(ctx context.Context, f store.TimeseriesFilter) (store.RawJSON, error)
 	RefreshStatsNow(ctx context.Context) (store.RawJSON, error)
 
+	BacklogSeries(ctx context.Context, f store.TimeseriesFilter) (store.RawJSON, error)
 	QueueLag(ctx context.Context, f store.TimeseriesFilter) (store.RawJSON, error)
 	QueueOps(ctx context.Context, f store.TimeseriesFilter) (store.RawJSON, error)
 	QueueParkedReplicas(ctx context.Context, f store.TimeseriesFilter) (store.RawJSON, error)
@@ -55,6 +56,7 @@ func (a *api) addAnalyticsRoutes() {
 	a.readWith("/api/v1/status/queues/:queue", entry.Read, wire.NewNames(includePartitions), a.statusQueue)
 	a.readWith("/api/v1/status/analytics", entry.Read, labelNames("from", "to", "interval"), a.messageVolume)
 	a.route(http.MethodPost, "/api/v1/stats/refresh", entry.RefreshStatistics, a.refreshStats)
+	a.readWith("/api/v1/analytics/backlog", entry.Read, wire.NewNames("queue", "from", "to"), a.backlogSeries)
 	a.AddRead("/api/v1/analytics/queue-lag", entry.Read, a.series("queue lag", Analytics.QueueLag, byQueue))
 	a.AddRead("/api/v1/analytics/queue-ops", entry.Read, a.series("queue ops", Analytics.QueueOps, byQueue))
 	a.AddRead("/api/v1/analytics/queue-parked-replicas", entry.Read, a.series("parked replicas", Analytics.QueueParkedReplicas, byQueue))
@@ -204,6 +206,16 @@ func (a *api) messageVolume(c *httpapi.Exchange, p *wire.Fields) error {
 	}
 	f.Tenant = c.Call.Tenant
 	return a.procedure(c, "analytics", func(ctx context.Context) (store.RawJSON, error) { return a.Analytics.Analytics(ctx, f) })
+}
+
+// backlogSeries handles GET /api/v1/analytics/backlog.
+func (a *api) backlogSeries(c *httpapi.Exchange, p *wire.Fields) error {
+	f := store.TimeseriesFilter{Tenant: c.Call.Tenant, Queue: p.Name("queue", wire.KindQueue)}
+	f.From, f.To = window(p, seriesWindowMax)
+	if err := p.Err(); err != nil {
+		return err
+	}
+	return a.lookup(c, "backlog", func(ctx context.Context) (store.RawJSON, error) { return a.Analytics.BacklogSeries(ctx, f) })
 }
 
 // refreshStats handles POST /api/v1/stats/refresh. It ignores the body.

@@ -6,7 +6,6 @@ import (
 	"math"
 	"net/http"
 	"strconv"
-	"strings"
 
 	"github.com/google/uuid"
 
@@ -22,8 +21,10 @@ import (
 // Browser renders stored messages as JSON.
 type Browser interface {
 	Page(ctx context.Context, f store.MessageFilter) ([]byte, error)
-	Search(ctx context.Context, f store.MessageFilter, text string) ([]byte, error)
-	PartitionPage(ctx context.Context, r store.PartitionRange, text string) ([]byte, error)
+	Search(ctx context.Context, f store.MessageFilter, c browse.Criteria) ([]byte, error)
+	SearchAll(ctx context.Context, f store.MessageFilter, c browse.Criteria, from browse.Position) ([]byte, error)
+	SearchPartitions(ctx context.Context, f store.MessageFilter, text string, from browse.Position) ([]byte, error)
+	PartitionPage(ctx context.Context, r store.PartitionRange, c browse.Criteria) ([]byte, error)
 	MessageAt(ctx context.Context, r store.PartitionRange) ([]byte, error)
 	Message(ctx context.Context, tenant, partition uuid.UUID, txn string) ([]byte, error)
 }
@@ -33,15 +34,15 @@ const (
 	// messagesOffsetMax limits the offset, because every skipped row has to be read. Page tokens do
 	// not have that cost.
 	messagesOffsetMax = 10_000
-	// containsBytesMax limits the text of a search.
-	containsBytesMax = 1024
 )
 
 func (a *api) addBrowseRoutes() {
-	filters := wire.NewNames("queue", "partition", "namespace", "ns", "task", "status", "from", "to", "limit", "offset", "after", "contains").
-		Ignoring("consumerGroup")
-	a.readWith("/api/v1/messages", entry.Read, filters, a.listMessages).Size = memory.Bulky
-	a.readWith("/api/v1/partitions/messages", entry.Read, wire.NewNames("queue", "partition", "start", "limit", "contains"), a.listPartitionMessages).Size = memory.Bulky
+	filters := func(more string) *wire.Names {
+		return wire.NewNames("queue", "partition", "namespace", "ns", "task", "status", "from", "to", "limit", more, "after", "contains", "header")
+	}
+	a.readWith("/api/v1/messages", entry.Read, filters("offset").Ignoring("consumerGroup"), a.listMessages).Size = memory.Bulky
+	a.readWith("/api/v1/messages/search", entry.Read, filters("transactionId"), a.searchMessages).Size = memory.Bulky
+	a.readWith("/api/v1/partitions/messages", entry.Read, wire.NewNames("queue", "partition", "start", "limit", "contains", "header"), a.listPartitionMessages).Size = memory.Bulky
 	a.readWith("/api/v1/partitions/messages/:offset", entry.Read, wire.NewNames("queue", "partition"), a.getPartitionMessage).Size = memory.Bulky
 	a.read("/api/v1/messages/:partitionId/:transactionId", entry.Read, a.getMessage).Size = memory.Bulky
 	a.Add(http.MethodDelete, "/api/v1/messages/:partitionId/:transactionId", entry.DeleteItem, rejectingQuery(rejectingBody(a.deleteDeadLetters)))
@@ -50,44 +51,35 @@ func (a *api) addBrowseRoutes() {
 
 // listMessages handles GET /api/v1/messages.
 func (a *api) listMessages(c *httpapi.Exchange, p *wire.Fields) error {
-	f, text := messageFilter(p), searchText(p)
-	if text != "" && f.Offset > 0 {
-		p.Reject("contains", "and offset exclude each other: continue a search with after")
+	f, criteria := messageFilter(c, p), searchCriteria(p)
+	f.Offset = p.Int("offset", 0, 0, messagesOffsetMax)
+	f.After = pageToken(p, f.Offset)
+	for _, name := range []string{"contains", "header"} {
+		if p.Given(name) && f.Offset > 0 {
+			p.Reject(name, "and offset exclude each other: continue a search with after")
+		}
 	}
 	if err := p.Err(); err != nil {
 		return err
 	}
-	f.Tenant = c.Call.Tenant
 	return a.procedure(c, "message list", func(ctx context.Context) (store.RawJSON, error) {
-		if text != "" {
-			return a.Browser.Search(ctx, f, text)
+		if !criteria.Empty() {
+			return a.Browser.Search(ctx, f, criteria)
 		}
 		return a.Browser.Page(ctx, f)
 	})
 }
 
-// searchText reads the parameter contains.
-func searchText(p *wire.Fields) string {
-	text := p.TextUpTo("contains", containsBytesMax)
-	switch problem := entry.TextProblem(text); {
-	case problem != "":
-		p.Reject("contains", "must be text (%s)", problem)
-	case text != "" && strings.TrimSpace(text) == "":
-		p.Reject("contains", "must have more than white space")
-	}
-	return text
-}
-
 // listPartitionMessages handles GET /api/v1/partitions/messages.
 func (a *api) listPartitionMessages(c *httpapi.Exchange, p *wire.Fields) error {
-	r, text := partitionRange(c, p), searchText(p)
+	r, criteria := partitionRange(c, p), searchCriteria(p)
 	r.Start = int64(p.Int("start", math.MaxInt, 0, math.MaxInt))
 	r.Limit = p.Limit("limit", messagesLimitDefault, 1, pageLimitMax)
 	if err := p.Err(); err != nil {
 		return err
 	}
 	return a.lookup(c, "message list", func(ctx context.Context) (store.RawJSON, error) {
-		return orNoPartition(a.Browser.PartitionPage(ctx, r, text))
+		return orNoPartition(a.Browser.PartitionPage(ctx, r, criteria))
 	})
 }
 
@@ -125,8 +117,9 @@ func orNoPartition(doc []byte, err error) (store.RawJSON, error) {
 	return doc, err
 }
 
-func messageFilter(p *wire.Fields) store.MessageFilter {
+func messageFilter(c *httpapi.Exchange, p *wire.Fields) store.MessageFilter {
 	f := store.MessageFilter{
+		Tenant:    c.Call.Tenant,
 		Queue:     p.Name("queue", wire.KindQueue),
 		Partition: p.Name("partition", wire.KindPartition),
 		Namespace: p.Name("namespace", wire.KindNamespace),
@@ -135,12 +128,10 @@ func messageFilter(p *wire.Fields) store.MessageFilter {
 		From:      p.Time("from"),
 		To:        p.Time("to"),
 		Limit:     p.Limit("limit", messagesLimitDefault, 1, pageLimitMax),
-		Offset:    p.Int("offset", 0, 0, messagesOffsetMax),
 	}
 	if f.Namespace == "" {
 		f.Namespace = p.Name("ns", wire.KindNamespace)
 	}
-	f.After = pageToken(p, f.Offset)
 	return f
 }
 

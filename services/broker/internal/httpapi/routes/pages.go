@@ -26,7 +26,7 @@ const (
 // addPageRoutes adds the lists that are read one page at a time.
 func (a *api) addPageRoutes() {
 	names := func(more ...string) *wire.Names { return wire.NewNames(append(more, "limit", "after")...) }
-	a.readWith("/api/v1/resources/partitions", entry.Read, names("name", "queue"), a.partitionPage)
+	a.readWith("/api/v1/resources/partitions", entry.Read, names("name", "contains", "queue"), a.partitionPage)
 	a.readWith("/api/v1/resources/retention", entry.Read, names("name", "queue"), a.retentionPage)
 	a.readWith("/api/v1/resources/consumer-groups", entry.Read, names("name", "queue", wire.KindGroup, "state", "sort"),
 		a.groupPage(a.GroupList))
@@ -74,6 +74,9 @@ func (a *api) queuePage(c *httpapi.Exchange, p *wire.Fields) error {
 
 // partitionPage handles GET /api/v1/resources/partitions.
 func (a *api) partitionPage(c *httpapi.Exchange, p *wire.Fields) error {
+	if text := searchText(p, "contains", containsBytesMax); text != "" {
+		return a.searchPartitions(c, p, text)
+	}
 	queue, prefix, page := p.Name("queue", wire.KindQueue), p.Name("name", wire.KindPartition), sortedPage(p)
 	if queue == "" && prefix == "" {
 		p.Reject("name", "or queue is required")

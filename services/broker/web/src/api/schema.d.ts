@@ -410,8 +410,8 @@ export interface paths {
         };
         /**
          * Find partitions by name, or list those of a queue
-         * @description Live. Sorted by name and then by queue, so exact matches come first. At least one of `name`
-         *     and `queue` is required. An unknown queue has no partitions.
+         * @description Live. Sorted by name and then by queue, so exact matches come first. At least one of `name`,
+         *     `contains` and `queue` is required. An unknown queue has no partitions.
          */
         get: operations["findPartitions"];
         put?: never;
@@ -999,6 +999,28 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/messages/search": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Search all stored messages
+         * @description At least one of `transactionId`, `contains` and `header` is required, and all that are given must
+         *     match. The search goes by queue, then by partition, and then from the newest message. One call works
+         *     for about a second at most, so continue until there is no `next`, also after an empty page.
+         */
+        get: operations["searchMessages"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/partitions/messages": {
         parameters: {
             query?: never;
@@ -1268,6 +1290,26 @@ export interface paths {
          * @description The body is ignored. Retained bytes are measured on a separate schedule.
          */
         post: operations["refreshStats"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/analytics/backlog": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Show the backlog over time, and the time to catch up
+         * @description The pending messages of one queue or of all, as each statistics refresh has counted them. Samples are kept for up to 30 days.
+         */
+        get: operations["getBacklog"];
+        put?: never;
+        post?: never;
         delete?: never;
         options?: never;
         head?: never;
@@ -3299,6 +3341,7 @@ export interface components {
         };
         PartitionPage: {
             partitions: components["schemas"]["PartitionSummary"][];
+            search?: components["schemas"]["SearchProgress"];
             next?: components["schemas"]["Next"];
         };
         PartitionDetail: components["schemas"]["PartitionSummary"] & {
@@ -3546,6 +3589,30 @@ export interface components {
         Window: {
             timeRange: components["schemas"]["TimeRange"];
             bucketMinutes: components["schemas"]["BucketMinutes"];
+        };
+        Backlog: {
+            timeRange: components["schemas"]["TimeRange"];
+            /** @description The interval at which samples are kept at the start of the window. They are never closer than the refreshes. */
+            stepSeconds: number;
+            /** @description The oldest first. */
+            points: {
+                /** Format: date-time */
+                at: string;
+                pending: number;
+            }[];
+            /** @description The newest sample, whatever the window. */
+            pending: number | null;
+            /** Format: date-time */
+            sampledAt: string | null;
+            /**
+             * @description `unknown` with a single sample, or with none in the last 5 minutes.
+             * @enum {string}
+             */
+            trend: "empty" | "shrinking" | "steady" | "growing" | "unknown";
+            /** @description Over the last minute, or since a peak in that minute. */
+            changePerSecond: number | null;
+            /** @description The time until nothing is pending at that rate. Null unless the trend is `empty` or `shrinking`. */
+            catchUpSeconds: number | null;
         };
         TimeRange: {
             /** Format: date-time */
@@ -4102,6 +4169,16 @@ export interface components {
             paused: boolean;
             conflation: boolean;
             totalConsumed: number;
+            /**
+             * @description `polling` if a pop arrived or waited on any broker in the last 15 seconds, else `busy` if a lease is live.
+             * @enum {string}
+             */
+            consumers: "polling" | "busy" | "none";
+            /**
+             * Format: date-time
+             * @description Up to 6 seconds behind. Null after a week without a pop.
+             */
+            lastPollAt: string | null;
         };
         GroupPage: {
             groups: components["schemas"]["GroupSummary"][];
@@ -4558,7 +4635,10 @@ export interface components {
             /** @description Null if the response of the database was lost. */
             dlqRowRemoved: boolean | null;
         };
-        /** @enum {string} */
+        /**
+         * @description `completed` means that every group has passed the message. Its `skipped` names those that did not complete it.
+         * @enum {string}
+         */
         MessageStatus: "pending" | "processing" | "completed" | "dead_letter";
         /** @description Which kinds of consumers read these partitions. */
         MessageMode: {
@@ -4598,7 +4678,7 @@ export interface components {
             nextStart: number | null;
             search?: components["schemas"]["MessageSearch"];
         };
-        /** @description What a call with `contains` has searched. */
+        /** @description What a call with `contains` or `header` has searched. */
         MessageSearch: {
             /** @description Payloads that were searched. */
             searched: number;
@@ -4613,6 +4693,56 @@ export interface components {
             complete: boolean;
             /** @description The selected queues also retain messages that have left the dedup sidecar. Only `/api/v1/partitions/messages` searches those. */
             unlisted: boolean;
+        };
+        SearchProgress: {
+            /** @description Messages or partitions that this call examined. */
+            searched: number;
+            /** @description Messages that this call could not search because of damage or a missing encryption key. */
+            unreadable: number;
+            /** @description The estimated share of the whole search that is done. Null without statistics. */
+            progress: number | null;
+            complete: boolean;
+        };
+        MessageSearchPage: {
+            messages: components["schemas"]["ListedMessage"][];
+            /**
+             * @description On the first page of a search with `transactionId`, the newest 100 dead letters with that id in the selected
+             *     queues and partitions. The other filters do not apply to them.
+             */
+            deadLetters: {
+                /** Format: uuid */
+                id: string;
+                transactionId: string;
+                queue: string;
+                partition: string;
+                /** Format: uuid */
+                partitionId: string;
+                /** Format: int64 */
+                offset: number | null;
+                consumerGroup: string;
+                errorMessage: string | null;
+                /** Format: date-time */
+                failedAt: string;
+            }[];
+            search: components["schemas"]["SearchProgress"];
+            next?: components["schemas"]["Next"];
+        };
+        /** @description The groups that have passed a message without completing it. It is absent if there are none. */
+        MessageSkipped: {
+            /** @description The first 50 by name. */
+            groups: {
+                group: string;
+                /**
+                 * @description `seek` and `skip` are an operator's actions. `start` means that the group began after the message.
+                 *     `dead_letter` and `dropped` mean that it failed, with and without a dead letter. With `conflation`
+                 *     and `unknown`, the group may or may not have completed it.
+                 * @enum {string}
+                 */
+                reason: "seek" | "skip" | "start" | "dead_letter" | "dropped" | "conflation" | "unknown";
+            }[];
+            total: number;
+            /** @description Groups that did complete the message. */
+            completedBy: number;
         };
         /** @description If the segment is gone or unreadable, the members stored in it are null and `payloadAvailable` is false. */
         ListedMessage: {
@@ -4640,6 +4770,7 @@ export interface components {
             /** Format: uuid */
             traceId: string | null;
             producerSub: string | null;
+            skipped?: components["schemas"]["MessageSkipped"];
             payloadAvailable: boolean;
             /**
              * @description The segment of the message is damaged or this broker lacks its key.
@@ -4687,6 +4818,7 @@ export interface components {
             createdAt: string;
             isEncrypted: boolean;
             status: components["schemas"]["MessageStatus"];
+            skipped?: components["schemas"]["MessageSkipped"];
             /** @description Error of the newest dead letter. */
             errorMessage: string | null;
             retryCount: number;
@@ -5652,6 +5784,11 @@ export interface components {
         requiredQueue: string;
         /** @description The partition. */
         requiredPartition: string;
+        /**
+         * @description Only messages with this header, given as `name`, `name=value` or `name: value`. Letter case does not
+         *     matter. One call searches a limited amount, as for `contains`.
+         */
+        header: string;
         /**
          * @description Only messages whose payload contains this plain text of up to 1024 bytes. Letter case, JSON
          *     escapes and white space around `{}[]:,` do not matter. One call searches a limited
@@ -6667,6 +6804,11 @@ export interface operations {
             query?: {
                 /** @description Only partitions whose name is this text or starts with it. Letter case matters. */
                 name?: string;
+                /**
+                 * @description Only partitions whose name contains this plain text in any letter case. It excludes `name`. One call
+                 *     examines up to 100,000 names, queue by queue, so an empty page can have a next one. Each page is sorted separately.
+                 */
+                contains?: string;
                 /** @description Only this queue. */
                 queue?: components["parameters"]["queue"];
                 /** @description Size of the page. */
@@ -7961,6 +8103,11 @@ export interface operations {
                  *     amount, which `search` describes, so an empty page can have a next one.
                  */
                 contains?: components["parameters"]["contains"];
+                /**
+                 * @description Only messages with this header, given as `name`, `name=value` or `name: value`. Letter case does not
+                 *     matter. One call searches a limited amount, as for `contains`.
+                 */
+                header?: components["parameters"]["header"];
             };
             header?: never;
             path?: never;
@@ -7975,6 +8122,65 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["MessagePage"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
+    searchMessages: {
+        parameters: {
+            query?: {
+                /** @description The whole id. White space and quotes around it, and the letter case of a UUID, do not matter. */
+                transactionId?: string;
+                /**
+                 * @description Only messages whose payload contains this plain text of up to 1024 bytes. Letter case, JSON
+                 *     escapes and white space around `{}[]:,` do not matter. One call searches a limited
+                 *     amount, which `search` describes, so an empty page can have a next one.
+                 */
+                contains?: components["parameters"]["contains"];
+                /**
+                 * @description Only messages with this header, given as `name`, `name=value` or `name: value`. Letter case does not
+                 *     matter. One call searches a limited amount, as for `contains`.
+                 */
+                header?: components["parameters"]["header"];
+                /** @description Only this queue. */
+                queue?: components["parameters"]["queue"];
+                /** @description Only partitions with this name. */
+                partition?: components["parameters"]["partition"];
+                /** @description Only queues in this namespace. */
+                namespace?: string;
+                /** @description Alias of `namespace`, used if that is absent. */
+                ns?: string;
+                /** @description Only queues with this task. */
+                task?: string;
+                /** @description Only messages with this status. `failed` is another name for `dead_letter`. */
+                status?: "" | "pending" | "processing" | "completed" | "dead_letter" | "failed";
+                /** @description Only messages created at or after this time. */
+                from?: string;
+                /** @description Only messages created before the end of this minute. */
+                to?: string;
+                /** @description Size of the page. */
+                limit?: number;
+                /** @description The `next` of the previous page. It cannot be combined with an offset. */
+                after?: components["parameters"]["after"];
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The matches of this call. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["MessageSearchPage"];
                 };
             };
             400: components["responses"]["BadRequest"];
@@ -8001,6 +8207,11 @@ export interface operations {
                  *     amount, which `search` describes, so an empty page can have a next one.
                  */
                 contains?: components["parameters"]["contains"];
+                /**
+                 * @description Only messages with this header, given as `name`, `name=value` or `name: value`. Letter case does not
+                 *     matter. One call searches a limited amount, as for `contains`.
+                 */
+                header?: components["parameters"]["header"];
             };
             header?: never;
             path?: never;
@@ -8483,6 +8694,39 @@ export interface operations {
             };
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
+    getBacklog: {
+        parameters: {
+            query?: {
+                /** @description Start of the window. The default is an hour ago. At most 10,000 points are returned. */
+                from?: components["parameters"]["windowFrom"];
+                /** @description End of the window. The default is now. */
+                to?: components["parameters"]["windowTo"];
+                /** @description Only this queue. */
+                queue?: components["parameters"]["queue"];
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The samples in the window, and the current trend. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Backlog"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            404: components["responses"]["NotFound"];
             500: components["responses"]["Failure"];
             503: components["responses"]["Unavailable"];
         };
@@ -9097,6 +9341,8 @@ export interface operations {
                     prefix?: string;
                     /** @description `nextAfter` of the last page. */
                     after?: string | null;
+                    /** @description Only keys that contain this plain text in any letter case. One call examines up to 20,000 keys, so an empty page can be `truncated`. */
+                    contains?: string;
                     /**
                      * @description Clamped to 1 to 1000.
                      * @default 100

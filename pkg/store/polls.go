@@ -1,0 +1,38 @@
+package store
+
+import (
+	"context"
+	"time"
+
+	"github.com/google/uuid"
+)
+
+// PollTarget is a consumer group with what its pops ask for: either a queue, or labels.
+type PollTarget struct {
+	Tenant                        uuid.UUID
+	Group, Queue, Namespace, Task string
+}
+
+// Poll says how long ago a group last polled.
+type Poll struct {
+	PollTarget
+	Age time.Duration
+}
+
+// RecordPolls stores the times of polls (consumer_polls_record_v1).
+func (s *Store) RecordPolls(ctx context.Context, polls []Poll) error {
+	tenants := values(polls, func(p Poll) uuid.UUID { return p.Tenant })
+	return s.of(tenants...).scanOne(ctx, "record polls", `SELECT FROM queen.consumer_polls_record_v1($1, $2, $3, $4, $5, $6)`, []any{
+		tenants,
+		values(polls, func(p Poll) string { return p.Group }),
+		values(polls, func(p Poll) string { return p.Queue }),
+		values(polls, func(p Poll) string { return p.Namespace }),
+		values(polls, func(p Poll) string { return p.Task }),
+		values(polls, func(p Poll) time.Duration { return p.Age }),
+	})
+}
+
+// PurgePolls deletes the times of old polls (consumer_polls_purge_v1).
+func (s *Store) PurgePolls(ctx context.Context) error {
+	return s.scanOne(ctx, "purge polls", `SELECT FROM queen.consumer_polls_purge_v1()`, nil)
+}

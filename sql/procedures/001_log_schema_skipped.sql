@@ -1,0 +1,44 @@
+-- The record of the messages that a cursor has passed although no consumer completed them. Only
+-- browsing reads it, and an ack that completes messages does not write it.
+--
+-- Locks: none on an up-to-date database. An upgrade adds the column in its own transaction, which takes
+-- ACCESS EXCLUSIVE and changes only the catalogue.
+-- Re-applying is safe: the column is only added, and the functions keep their signatures.
+
+-- An array of [first offset, last offset, reason] in ascending order, or NULL.
+ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS skipped JSONB;
+
+-- Returns log_consumers.skipped for a new cursor. The body is a single expression, so that the planner inlines it.
+CREATE OR REPLACE FUNCTION queen.log_skipped_at_start_v1(p_log_start BIGINT, p_committed BIGINT, p_reason TEXT)
+RETURNS JSONB
+LANGUAGE sql STABLE PARALLEL SAFE
+AS $$
+    SELECT CASE WHEN p_committed >= p_log_start THEN jsonb_build_array(jsonb_build_array(p_log_start, p_committed, p_reason)) END
+$$;
+
+-- Returns log_consumers.skipped after a cursor has moved from p_old to p_new without an ack. A move
+-- backwards removes the messages that will be delivered again. Every claim rewrites the row, so the
+-- number of ranges is limited, and the oldest are merged under the reason "unknown".
+CREATE OR REPLACE FUNCTION queen.log_skipped_after_v1(p_skipped JSONB, p_old BIGINT, p_new BIGINT, p_reason TEXT)
+RETURNS JSONB
+LANGUAGE plpgsql STABLE PARALLEL SAFE
+AS $$
+DECLARE
+    c_ranges CONSTANT INTEGER := 16;
+    v_ranges JSONB := COALESCE(p_skipped, '[]');
+BEGIN
+    IF p_new <= p_old THEN
+        WHILE (v_ranges -> -1 -> 0)::BIGINT > p_new LOOP
+            v_ranges := v_ranges - (-1);
+        END LOOP;
+        RETURN CASE WHEN (v_ranges -> -1 -> 1)::BIGINT > p_new THEN jsonb_set(v_ranges, '{-1,1}', to_jsonb(p_new)) ELSE NULLIF(v_ranges, '[]') END;
+    END IF;
+    IF (v_ranges -> -1 -> 1)::BIGINT = p_old AND v_ranges -> -1 ->> 2 = p_reason THEN
+        RETURN jsonb_set(v_ranges, '{-1,1}', to_jsonb(p_new));
+    END IF;
+    IF jsonb_array_length(v_ranges) >= c_ranges THEN
+        v_ranges := jsonb_set(v_ranges - 0, '{0}', jsonb_build_array(v_ranges -> 0 -> 0, v_ranges -> 1 -> 1, 'unknown'));
+    END IF;
+    RETURN v_ranges || jsonb_build_array(jsonb_build_array(p_old + 1, p_new, p_reason));
+END
+$$;

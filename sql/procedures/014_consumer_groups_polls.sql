@@ -1,0 +1,69 @@
+-- When each consumer group last polled. Brokers collect their pops in memory and write every few seconds.
+--
+-- Locks: rows of consumer_polls only. A write takes them in key order, and the purge skips locked rows.
+-- Re-applying is safe: existing objects are left alone, and the functions keep their signatures.
+
+-- target is the result of consumer_poll_target_v1. Rows do not refer to queues, because a pop can
+-- wait for a queue that does not exist yet.
+CREATE TABLE IF NOT EXISTS queen.consumer_polls (
+    tenant_id      UUID NOT NULL,
+    consumer_group TEXT NOT NULL,
+    target         BIGINT NOT NULL,
+    polled_at      TIMESTAMPTZ NOT NULL,
+    PRIMARY KEY (tenant_id, consumer_group, target)
+) WITH (fillfactor = 50);
+SELECT queen.grant_added_table_v1('queen.consumer_polls', '{INSERT,UPDATE,DELETE}');
+
+-- Identifies what a pop asked for: a queue, or labels. The other names are empty. The names themselves
+-- could exceed the size of an index entry.
+CREATE OR REPLACE FUNCTION queen.consumer_poll_target_v1(p_queue TEXT, p_namespace TEXT, p_task TEXT)
+RETURNS BIGINT
+LANGUAGE sql IMMUTABLE PARALLEL SAFE
+AS $$
+    SELECT hashtextextended(p_queue, hashtextextended(p_namespace, hashtextextended(p_task, 0)))
+$$;
+
+-- Records polls from aligned arrays. p_ages says how long ago each happened, so that a broker's clock does not matter.
+CREATE OR REPLACE FUNCTION queen.consumer_polls_record_v1(
+    p_tenants UUID[], p_groups TEXT[], p_queues TEXT[], p_namespaces TEXT[], p_tasks TEXT[], p_ages INTERVAL[])
+RETURNS VOID
+LANGUAGE sql VOLATILE
+AS $$
+    -- The next write repeats what a crash loses, so the commit need not wait for the disk or a standby.
+    SELECT set_config('synchronous_commit', 'off', TRUE);
+    INSERT INTO queen.consumer_polls AS c (tenant_id, consumer_group, target, polled_at)
+    SELECT u.tenant, u.name, queen.consumer_poll_target_v1(u.queue, u.namespace, u.task), now() - min(u.age)
+    FROM unnest(p_tenants, p_groups, p_queues, p_namespaces, p_tasks, p_ages) AS u (tenant, name, queue, namespace, task, age)
+    GROUP BY 1, 2, 3
+    ORDER BY 1, 2, 3
+    ON CONFLICT (tenant_id, consumer_group, target) DO UPDATE SET polled_at = excluded.polled_at
+    WHERE c.polled_at NOT BETWEEN excluded.polled_at AND clock_timestamp();
+$$;
+
+-- Returns when a group last polled a queue, by its name or by its labels, and whether it counts as polling.
+-- Times in the future remain from before the clock was set back.
+CREATE OR REPLACE FUNCTION queen.consumer_last_poll_v1(q queen.queues, p_group TEXT)
+RETURNS TABLE (r_at TIMESTAMPTZ, r_polling BOOLEAN)
+LANGUAGE sql STABLE
+AS $$
+    SELECT max(c.polled_at), max(c.polled_at) > now() - INTERVAL '15 seconds'
+    FROM (VALUES (q.name, '', ''), ('', q.namespace, ''), ('', '', q.task), ('', q.namespace, q.task)) AS t (queue, namespace, task)
+    CROSS JOIN LATERAL (
+        SELECT x.polled_at FROM queen.consumer_polls AS x
+        WHERE x.tenant_id = q.tenant_id AND x.consumer_group = p_group AND x.target = queen.consumer_poll_target_v1(t.queue, t.namespace, t.task)
+        OFFSET 0
+    ) AS c
+    WHERE c.polled_at < now() + INTERVAL '1 minute'
+$$;
+
+-- Deletes polls that are older than a week, a limited number per call.
+CREATE OR REPLACE FUNCTION queen.consumer_polls_purge_v1()
+RETURNS VOID
+LANGUAGE sql VOLATILE
+AS $$
+    DELETE FROM queen.consumer_polls AS c
+    WHERE c.ctid = ANY (ARRAY(
+        SELECT x.ctid FROM queen.consumer_polls AS x
+        WHERE x.polled_at NOT BETWEEN now() - INTERVAL '7 days' AND now() + INTERVAL '1 minute'
+        LIMIT 100000 FOR UPDATE SKIP LOCKED))
+$$;
