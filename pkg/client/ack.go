@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -89,9 +90,12 @@ type AckResult struct {
 	Conflated int64 `json:"conflated,omitempty"`
 }
 
-// Ack sends the acks in one request. If the broker rejects some, it returns all results and an
-// [*ItemError] for each rejection. One that matches [ErrLeaseLost] came too late, or repeats an ack
-// whose response was lost.
+// Ack sends the acks, in one request for each group. If the broker rejects some, it returns all
+// results and an [*ItemError] for each rejection. One that matches [ErrLeaseLost] came too late, or
+// repeats an ack whose response was lost.
+//
+// If the first request fails, there are no results and no further request. If a later one fails, its
+// error is returned, and is also in the results of its acks.
 func (c *Client) Ack(ctx context.Context, acks ...Ack) ([]AckResult, error) {
 	if len(acks) == 0 {
 		return nil, nil
@@ -100,25 +104,65 @@ func (c *Client) Ack(ctx context.Context, acks ...Ack) ([]AckResult, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Without its lease id, a repeated failure could use a second retry.
-	idempotent := !slices.ContainsFunc(acks, func(a Ack) bool { return a.LeaseID == "" && a.Status != "" && a.Status != AckCompleted })
-	results := make([]AckResult, 0, len(acks))
-	request := Request{Method: http.MethodPost, Path: "/api/v1/ack/batch", Body: map[string]any{"acknowledgments": items}, Idempotent: idempotent}
-	if err := c.Do(ctx, request, &results); err != nil {
-		return nil, err
-	}
-	if len(results) != len(acks) {
-		return nil, fmt.Errorf("the response to %d acks has %d results", len(acks), len(results))
-	}
-	var rejections []error
-	for i, r := range results {
-		if !r.Success {
-			rejections = append(rejections, &ItemError{Index: i, TransactionID: r.TransactionID, Message: r.Error, Detail: r.Detail})
-		} else {
-			acks[i].claim.noteOwnAck(acks[i], true)
+	results := make([]AckResult, len(acks))
+	var failures []error
+	for n, group := range groupAcks(items) {
+		received, err := c.sendAckGroup(ctx, group)
+		if err != nil && n == 0 {
+			return nil, err
+		} else if err != nil {
+			failures = append(failures, fmt.Errorf("acknowledge for group %q: %w", group.Name, err))
+			for _, i := range group.positions {
+				results[i] = AckResult{TransactionID: acks[i].TransactionID, Error: err.Error()}
+			}
+		}
+		for j, r := range received {
+			i := group.positions[j]
+			if results[i] = r; r.Success {
+				acks[i].claim.noteOwnAck(acks[i], true)
+			} else {
+				failures = append(failures, &ItemError{Index: i, TransactionID: r.TransactionID, Message: r.Error, Detail: r.Detail})
+			}
 		}
 	}
-	return results, errors.Join(rejections...)
+	return results, errors.Join(failures...)
+}
+
+// ackGroup is the body of one request. Brokers of schema generation 5 ignore the group of an item,
+// and would apply it to the default group if the request named none.
+type ackGroup struct {
+	Name  string    `json:"consumerGroup"`
+	Items []ackItem `json:"acknowledgments"`
+	// positions has the index of each item in the call.
+	positions []int
+}
+
+// groupAcks divides the items by consumer group, and keeps their order.
+func groupAcks(items []ackItem) (groups []*ackGroup) {
+	byName := map[string]*ackGroup{}
+	for i, item := range items {
+		name := cmp.Or(item.Group, QueueModeGroup)
+		group := byName[name]
+		if group == nil {
+			group = &ackGroup{Name: name}
+			byName[name], groups = group, append(groups, group)
+		}
+		group.Items, group.positions = append(group.Items, item), append(group.positions, i)
+	}
+	return groups
+}
+
+func (c *Client) sendAckGroup(ctx context.Context, group *ackGroup) ([]AckResult, error) {
+	// Without its lease id, a repeated failure could use a second retry.
+	idempotent := !slices.ContainsFunc(group.Items, func(a ackItem) bool { return a.LeaseID == "" && a.Status != "" && a.Status != AckCompleted })
+	results := make([]AckResult, 0, len(group.Items))
+	if err := c.Do(ctx, Request{Method: http.MethodPost, Path: "/api/v1/ack/batch", Body: group, Idempotent: idempotent}, &results); err != nil {
+		return nil, err
+	}
+	if len(results) != len(group.Items) {
+		return nil, fmt.Errorf("the response to %d acks has %d results", len(group.Items), len(results))
+	}
+	return results, nil
 }
 
 // ExtendLease makes a lease last at least d from now, rounded up to seconds, and returns its end by
