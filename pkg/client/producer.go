@@ -48,6 +48,14 @@ type ProducerConfig struct {
 	// that is under way can outlast it by up to Config.Timeout. Keep it below the queue's dedup
 	// window, because a later retry could store a second copy.
 	DeliveryTimeout time.Duration
+	// StopPartitionOnFailure rules out gaps. When a message fails, the later ones of its partition are
+	// not sent, and fail with ErrPartitionStopped until [Producer.ResumePartition]. That includes a
+	// message that the SDK or OnSend rejects. It does not include one that stays outside the buffer
+	// because of ErrBufferFull or its context: offer that one again.
+	//
+	// A broker can store the items behind a failed one, so a request then has only one message of each
+	// partition. A message's DeliveryTimeout starts when the one before it has its result.
+	StopPartitionOnFailure bool
 }
 
 // Producer sends messages in batches. It is safe for concurrent use.
@@ -58,8 +66,8 @@ type ProducerConfig struct {
 //
 // The messages of a partition are stored in the order in which the producer accepted them: while
 // one is being retried, the later ones wait. A message that fails for good fails alone, and the
-// later ones are still sent. Where that gap is not acceptable, wait for each result with
-// [Producer.Send], or send the messages in one transaction.
+// later ones are still sent. Where that gap is not acceptable, set
+// [ProducerConfig.StopPartitionOnFailure].
 //
 // The messages of a full queue wait in the buffer. Other queues go on, because no queue can take the
 // whole buffer.
@@ -79,6 +87,7 @@ type Producer struct {
 	partitions map[partitionKey]*producerPartition
 	ready      partitionList
 	fullQueues map[string]*delayedPartitions
+	stopped    stoppedPartitions
 	// senders counts the goroutines that send, and idleSenders those of them without a batch.
 	senders, idleSenders int
 	buffered             bufferUsage
@@ -127,7 +136,7 @@ func (c *Client) NewProducer(config ProducerConfig) (*Producer, error) {
 	config.DeliveryTimeout = cmp.Or(config.DeliveryTimeout, DefaultDeliveryTimeout)
 
 	p := &Producer{
-		client: c, config: config,
+		client: c, config: config, stopped: newStoppedPartitions(),
 		closing: make(chan struct{}), freed: make(chan struct{}), queues: map[string]*producerQueue{},
 		partitions: map[partitionKey]*producerPartition{}, fullQueues: map[string]*delayedPartitions{},
 	}
@@ -162,8 +171,8 @@ func (p *Producer) Send(ctx context.Context, message Outgoing) (PushResult, erro
 //
 // If Produce returns nil, the callback is called exactly once, in order within a partition and
 // concurrently across partitions. It delays further sending while it runs, and of the producer's
-// methods it may call only TryProduce. If the callback is nil, a failure is logged, and the next
-// Flush or Close returns an error.
+// methods it may call only TryProduce and ResumePartition. If the callback is nil, a failure is
+// logged, and the next Flush or Close returns an error.
 func (p *Producer) Produce(ctx context.Context, message Outgoing, callback func(PushResult, error)) error {
 	r, err := p.newRecord(ctx, message, callback)
 	if err != nil {
@@ -224,15 +233,18 @@ func (p *Producer) newRecord(ctx context.Context, message Outgoing, callback fun
 		message.Payload = json.RawMessage(bytes.Clone(raw))
 	}
 	item, err := p.client.prepare(ctx, message)
-	if err != nil {
-		return nil, err
-	}
 	size := len(item.queue) + len(item.partition) + len(item.transactionID) + len(item.payload)
 	for name, value := range item.headers {
 		size += len(name) + len(value)
 	}
-	if size > p.config.MaxBufferedBytes {
-		return nil, fmt.Errorf("%w: the message has %d bytes, and MaxBufferedBytes is %d", ErrTooLarge, size, p.config.MaxBufferedBytes)
+	if err == nil && size > p.config.MaxBufferedBytes {
+		err = fmt.Errorf("%w: the message has %d bytes, and MaxBufferedBytes is %d", ErrTooLarge, size, p.config.MaxBufferedBytes)
+	}
+	if err != nil {
+		if p.config.StopPartitionOnFailure {
+			p.stopAfterRejection(item.partitionKey(), err)
+		}
+		return nil, err
 	}
 	return &producerRecord{item: item, size: size, callback: callback}, nil
 }

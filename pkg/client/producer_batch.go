@@ -28,6 +28,11 @@ func (r *producerRecord) fail(err error) {
 
 type partitionKey struct{ queue, partition string }
 
+// partitionKey applies the default again, because OnSend may have cleared the partition.
+func (i pushItem) partitionKey() partitionKey {
+	return partitionKey{i.queue, cmp.Or(i.partition, DefaultPartition)}
+}
+
 // producerPartition holds the buffered records of one partition, oldest first. Records stay in it
 // while they are being sent, so a retry needs no reordering.
 type producerPartition struct {
@@ -102,6 +107,9 @@ func (p *Producer) runSender() {
 			return
 		}
 		p.attempt(b, b.records)
+		if p.config.StopPartitionOnFailure {
+			p.stopFailedPartitions(b)
+		}
 		var finished []*producerRecord
 		for _, r := range b.records {
 			if r.finished() {
@@ -132,8 +140,8 @@ func (p *Producer) takeBatch() *producerBatch {
 			continue
 		}
 		b.partitions = append(b.partitions, partition)
-		for _, r := range partition.records {
-			if !fits(r) {
+		for i, r := range partition.records {
+			if !fits(r) || i > 0 && p.config.StopPartitionOnFailure {
 				break
 			}
 			b.records, size = append(b.records, r), size+r.size
@@ -175,10 +183,7 @@ func (p *Producer) release(b *producerBatch) {
 	p.idleSenders++
 	var failed *delayedPartitions
 	for _, partition := range b.partitions {
-		for len(partition.records) > 0 && partition.records[0].finished() {
-			partition.records[0] = nil
-			partition.records = partition.records[1:]
-		}
+		p.dropFinished(partition)
 		retry := partition.retry
 		partition.retry = false
 		switch queue := partition.key.queue; {
@@ -199,6 +204,18 @@ func (p *Producer) release(b *producerBatch) {
 				failed = p.delay(partition, func() {})
 			}
 			failed.partitions = append(failed.partitions, partition)
+		}
+	}
+}
+
+// dropFinished drops the records of a partition that have their result. The caller holds mu.
+func (p *Producer) dropFinished(partition *producerPartition) {
+	for len(partition.records) > 0 && partition.records[0].finished() {
+		partition.records[0] = nil
+		partition.records = partition.records[1:]
+		if p.config.StopPartitionOnFailure && len(partition.records) > 0 {
+			// Records are sent one by one, so a long backlog would time out although nothing fails.
+			partition.records[0].deadline = time.Now().Add(p.config.DeliveryTimeout)
 		}
 	}
 }

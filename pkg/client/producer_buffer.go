@@ -89,6 +89,10 @@ func (p *Producer) tryAdd(r *producerRecord, hasTurn bool) (freed <-chan struct{
 	if p.closed {
 		return nil, ErrProducerClosed
 	}
+	key := r.item.partitionKey()
+	if err := p.stopped.check(key); err != nil {
+		return nil, err
+	}
 	q := p.queue(r.item.queue)
 	if q.waitingCallers > 0 && !hasTurn || !p.hasRoom(q, r.size) {
 		p.dropIfUnused(r.item.queue, q)
@@ -99,7 +103,6 @@ func (p *Producer) tryAdd(r *producerRecord, hasTurn bool) (freed <-chan struct{
 	p.accepted++
 	r.sequence, r.deadline = p.accepted, time.Now().Add(p.config.DeliveryTimeout)
 
-	key := partitionKey{r.item.queue, r.item.partition}
 	if r.partition = p.partitions[key]; r.partition == nil {
 		r.partition = &producerPartition{key: key}
 		p.partitions[key] = r.partition
