@@ -31,7 +31,8 @@ type EphemeralOutgoing struct {
 }
 
 // Push stores all messages in the partition, or none. An empty partition is DefaultPartition.
-// There is no deduplication, so a request that may have taken effect is not repeated.
+// There is no deduplication, so a request that may have taken effect is not repeated, and its error
+// matches [ErrOutcomeUnknown].
 func (q EphemeralQueue) Push(ctx context.Context, partition string, messages ...EphemeralOutgoing) error {
 	if len(messages) == 0 {
 		return nil
@@ -69,7 +70,8 @@ type EphemeralPopOptions struct {
 	Batch int
 	// Wait is how long to wait for messages. With zero, the pop returns at once.
 	Wait time.Duration
-	// AutoAck settles the messages as they are delivered. They are lost if the response is.
+	// AutoAck settles the messages as they are delivered. They are lost if the response is,
+	// so the pop is then not repeated, and its error matches [ErrOutcomeUnknown].
 	AutoAck bool
 }
 

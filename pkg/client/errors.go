@@ -90,6 +90,9 @@ func (e *Error) Is(target error) bool {
 type ConnectionError struct {
 	URL string
 	Err error
+
+	// unsent reports that the request cannot have reached the broker.
+	unsent bool
 }
 
 func (e *ConnectionError) Error() string { return "no response from " + e.URL + ": " + e.Err.Error() }

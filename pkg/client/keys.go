@@ -94,16 +94,13 @@ func (c *Client) ApplyKeys(ctx context.Context, ops ...KeyOp) ([]KeyResult, erro
 	if err != nil || len(ops) == 0 {
 		return nil, err
 	}
-	request := Request{Method: http.MethodPost, Path: "/api/v1/kv", Body: map[string]any{"operations": operations}, Idempotent: true}
-	send := c.Do
-	if slices.ContainsFunc(ops, func(op KeyOp) bool { return !repeatable(op) }) {
-		request.Idempotent, send = false, c.DoOnce
-	}
+	request := Request{Method: http.MethodPost, Path: "/api/v1/kv", Body: map[string]any{"operations": operations}}
+	request.Idempotent = !slices.ContainsFunc(ops, func(op KeyOp) bool { return !repeatable(op) })
 	var response struct {
 		RollbackError
 		Results []json.RawMessage
 	}
-	switch err := send(ctx, request, &response); {
+	switch err := c.Do(ctx, request, &response); {
 	case err != nil:
 		return nil, err
 	case response.Reason != "":

@@ -24,7 +24,8 @@ type PopOptions struct {
 	Wait time.Duration
 	// Lease is the length of the lease, rounded up to seconds. The default is the queue's leaseTime.
 	Lease time.Duration
-	// AutoAck completes the messages as they are delivered. They are lost if the response is.
+	// AutoAck completes the messages as they are delivered. They are lost if the response is,
+	// so the pop is then not repeated, and its error matches [ErrOutcomeUnknown].
 	AutoAck bool
 	// FromNew starts a new group at the messages pushed from now on, FromOldest at the oldest message,
 	// and From at a time. None of them moves an existing group.

@@ -4,19 +4,13 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"maps"
-	"net"
 	"net/http"
 	"net/url"
 	"strings"
 	"time"
 )
-
-// connectTimeout is short, so that a broker that has vanished delays the next one only briefly.
-const connectTimeout = 5 * time.Second
 
 // Request is one call of the API, for routes that have no method of their own.
 type Request struct {
@@ -30,11 +24,14 @@ type Request struct {
 	Body any
 	// Wait is how long the broker may hold the request, and extends [Config.Timeout].
 	Wait time.Duration
-	// Idempotent allows another attempt after one that may have taken effect. It is implied by GET.
-	// Other requests are repeated only if they cannot have taken effect.
+	// Idempotent allows another attempt after one that may have taken effect. It is implied by GET,
+	// except in a pop with autoAck. Other requests are repeated only if they cannot have taken effect.
 	Idempotent bool
 	// MaxAttempts overrides [Config.MaxAttempts].
 	MaxAttempts int
+
+	// once says that GET does not imply Idempotent.
+	once bool
 }
 
 // Path replaces each %s of the format by an escaped name.
@@ -48,7 +45,15 @@ func Path(format string, names ...string) string {
 
 // Do sends the request and decodes the response into out. A *[]byte receives the body as it is, and
 // nil discards it. A 204 leaves out unchanged. Any status other than 2xx is an [*Error].
+// If a request that is not idempotent may have taken effect, its error matches [ErrOutcomeUnknown].
 func (c *Client) Do(ctx context.Context, r Request, out any) error {
+	if !r.repeatable() {
+		return c.DoOnce(ctx, r, out)
+	}
+	return c.do(ctx, r, out)
+}
+
+func (c *Client) do(ctx context.Context, r Request, out any) error {
 	if r.Method == "" {
 		r.Method = http.MethodGet
 	}
@@ -90,22 +95,22 @@ func (c *Client) attempt(ctx context.Context, r Request, body []byte) ([]byte, e
 	broker := c.current.Load()
 	attemptCtx, cancel := context.WithTimeout(ctx, c.config.Timeout+r.Wait)
 	defer cancel()
-	request, err := c.newRequest(attemptCtx, c.urls[broker], r, body)
+	request, err := c.newRequest(attemptCtx, c.brokers[broker].url, r, body)
 	if err != nil {
 		return nil, err
 	}
-	response, data, err := c.exchange(request) //nolint:bodyclose // exchange closes it
+	response, data, err := c.exchange(c.brokers[broker], r, request) //nolint:bodyclose // exchange closes it
 	if err != nil && ctx.Err() != nil {
+		if r.once && withoutEffect(err) {
+			return nil, fmt.Errorf("%w: %w", errNotSent, ctx.Err())
+		}
 		return nil, ctx.Err()
 	}
 	if err != nil || response.StatusCode >= http.StatusInternalServerError {
-		c.current.CompareAndSwap(broker, (broker+1)%int64(len(c.urls)))
+		c.current.CompareAndSwap(broker, (broker+1)%int64(len(c.brokers)))
 	}
 	if err != nil {
-		if wrapper, ok := errors.AsType[*url.Error](err); ok {
-			err = wrapper.Err
-		}
-		return nil, &ConnectionError{URL: c.urls[broker], Err: err}
+		return nil, err
 	}
 	for _, warning := range response.Header.Values("Queen-Warning") {
 		c.log.WarnContext(ctx, "queen: the broker warns about a request", "path", r.Path, "warning", warning)
@@ -146,21 +151,6 @@ func (c *Client) newRequest(ctx context.Context, base string, r Request, body []
 		}
 	}
 	return request, nil
-}
-
-func (c *Client) exchange(request *http.Request) (*http.Response, []byte, error) {
-	response, err := c.http.Do(request)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer response.Body.Close()
-	data, err := io.ReadAll(response.Body)
-	return response, data, err
-}
-
-func dial(ctx context.Context, network, address string) (net.Conn, error) {
-	dialer := net.Dialer{Timeout: connectTimeout}
-	return dialer.DialContext(ctx, network, address)
 }
 
 // convertEach converts the inputs of a call. Its error names the input by its kind and position.

@@ -3,12 +3,11 @@ package client
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"net/http"
+	"slices"
 	"time"
 )
 
@@ -27,31 +26,35 @@ func Temporary(err error) bool {
 		return e.StatusCode >= http.StatusInternalServerError ||
 			e.StatusCode == http.StatusTooManyRequests || e.StatusCode == http.StatusRequestTimeout
 	}
-	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok || errors.Is(err, http.ErrSchemeMismatch) {
+	if wrongServer(err) {
 		return false
 	}
 	_, ok := errors.AsType[*ConnectionError](err)
 	return ok || errors.Is(err, ErrToken)
 }
 
-// withoutEffect reports whether a request that failed with a temporary error cannot have been applied.
+// codesWithoutEffect are the codes of a 503 from a broker that has not run the request.
+var codesWithoutEffect = []string{"jwks_unavailable", "owner_moved", "ephemeral_disabled"}
+
+// errNotSent marks the end of a context while its request had no connection yet.
+var errNotSent = errors.New("the request was not sent")
+
+// withoutEffect reports whether a request that failed with err cannot have been applied.
 func withoutEffect(err error) bool {
 	if e, ok := errors.AsType[*Error](err); ok {
-		// A broker that cannot check the token does not run the request.
-		return e.StatusCode < http.StatusInternalServerError || e.Code == "jwks_unavailable"
+		return e.StatusCode < http.StatusInternalServerError || slices.Contains(codesWithoutEffect, e.Code)
 	}
-	if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "dial" {
+	if e, ok := errors.AsType[*ConnectionError](err); ok && e.unsent {
 		return true
 	}
-	return errors.Is(err, ErrToken)
+	return errors.Is(err, ErrToken) || errors.Is(err, errNotSent)
 }
 
 // retry calls attempt until it succeeds, or until the request may not be repeated.
 func (c *Client) retry(ctx context.Context, r Request, attempt func() error) error {
-	repeatable := r.Idempotent || r.Method == http.MethodGet
 	for failures := 1; ; failures++ {
 		err := attempt()
-		if err == nil || failures >= cmp.Or(r.MaxAttempts, c.config.MaxAttempts) || !Temporary(err) || !repeatable && !withoutEffect(err) {
+		if err == nil || failures >= cmp.Or(r.MaxAttempts, c.config.MaxAttempts) || !Temporary(err) || !r.repeatable() && !withoutEffect(err) {
 			return err
 		}
 		c.log.DebugContext(ctx, "queen: repeating a request", "path", r.Path, "error", err)
