@@ -1,14 +1,12 @@
 package input
 
 import (
-	"bufio"
 	"bytes"
-	"cmp"
-	"encoding/csv"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -20,14 +18,14 @@ const delimiters = ",;\t|"
 // csvReader turns each row into an object with the header's names. Fields stay strings unless their
 // column is declared as JSON, because 007, 1.10 and 12,5 have no single reading as a number.
 type csvReader struct {
-	rows   *csv.Reader
-	source *rowLimiter
-	// linesBefore is the number of lines before those that rows counts.
-	linesBefore int
-	columns     []column
-	headerLine  int
-	// needsRow is set while nothing but a delimiter in one line suggests that the text is CSV.
-	needsRow bool
+	rows       *rowScanner
+	columns    []column
+	headerLine int
+	// detected says that nothing but a delimiter in the first line suggested that the text is CSV.
+	detected bool
+	hasRows  bool
+	warnf    func(format string, args ...any)
+	warned   []string
 }
 
 type column struct {
@@ -36,29 +34,40 @@ type column struct {
 	isJSON bool
 }
 
-// newCSVReader reads the header, which starts on the given line after the indent.
-func newCSVReader(text *bufio.Reader, line int, indent []byte, options Options, detected bool) (*csvReader, error) {
-	first := string(indent) + string(peekLine(text))
+func (c column) named() bool { return c.name != "" }
+
+// newCSVReader reads the header, whose indent has been consumed.
+func newCSVReader(text *lineReader, indent []byte, options Options, detected bool) (*csvReader, error) {
+	first := string(indent) + string(peekLine(text.Reader))
 	delimiter := options.Delimiter
 	// Excel reads the delimiter from such a line.
 	if hint, ok := strings.CutPrefix(strings.Trim(first, `" `), "sep="); ok && utf8.RuneCountInString(hint) == 1 {
 		if delimiter == 0 {
 			delimiter, _ = utf8.DecodeRuneInString(hint)
 		}
-		_, _ = text.Discard(len(first) - len(indent) + 1) // the next read repeats an error
-		line, indent, first = line+1, nil, string(peekLine(text))
+		for range len(first) - len(indent) + 1 {
+			_, _ = text.ReadByte() // the next read repeats an error
+		}
+		if next, _ := text.Peek(1); string(next) == "\n" {
+			_, _ = text.ReadByte() // the byte is buffered
+		}
+		indent, first = nil, string(peekLine(text.Reader))
 	}
 	if delimiter == 0 {
 		delimiter = detectDelimiter(first)
 	}
-	c := &csvReader{linesBefore: line - 1, needsRow: detected}
-	c.source = &rowLimiter{text: text, limit: options.MaxRecordBytes}
-	c.rows = csv.NewReader(io.MultiReader(bytes.NewReader(indent), c.source))
-	c.rows.Comma, c.rows.FieldsPerRecord, c.rows.ReuseRecord = delimiter, -1, true
+	c := &csvReader{detected: detected, warnf: options.Warnf}
+	c.rows = &rowScanner{text: text, indent: indent, delimiter: []byte(string(delimiter)), limit: options.MaxRecordBytes}
 	// The spaces after delimiters are layout if the header has them too, and otherwise data.
-	c.rows.TrimLeadingSpace = delimiter != '\t' && delimiter != ' ' && strings.Contains(unquoted(first), string(delimiter)+" ")
+	c.rows.trimSpace = delimiter != '\t' && delimiter != ' ' && strings.Contains(unquoted(first), string(delimiter)+" ")
 
-	names, line, err := c.readRow()
+	header, err := c.readRow()
+	for i, name := range header.fields {
+		// Lines of a log or of damaged JSON would otherwise pass as CSV.
+		if !header.quoted[i] && strings.Count(name, `"`) > 1 {
+			err = &LineError{Line: header.line, Err: errQuote}
+		}
+	}
 	if lineError, ok := errors.AsType[*LineError](err); ok {
 		lineError.Skippable = false
 		if detected {
@@ -68,9 +77,9 @@ func newCSVReader(text *bufio.Reader, line int, indent []byte, options Options, 
 	if err != nil {
 		return nil, err
 	}
-	c.headerLine = line
-	if err := c.setColumns(names, options.JSONColumns); err != nil {
-		return nil, &LineError{Line: line, Err: err}
+	c.headerLine = header.line
+	if err := c.setColumns(header.fields, options.JSONColumns); err != nil {
+		return nil, &LineError{Line: header.line, Err: err}
 	}
 	return c, nil
 }
@@ -87,14 +96,10 @@ func detectDelimiter(header string) rune {
 	})
 }
 
+var quotedPart = regexp.MustCompile(`"[^"]*"`)
+
 // unquoted returns the line with the text between quotes left out.
-func unquoted(line string) string {
-	parts := strings.Split(line, `"`)
-	for i := 1; i < len(parts); i += 2 {
-		parts[i] = ""
-	}
-	return strings.Join(parts, `"`)
-}
+func unquoted(line string) string { return quotedPart.ReplaceAllString(line, `""`) }
 
 func (c *csvReader) setColumns(names, jsonColumns []string) error {
 	first := strings.TrimSpace(names[0])
@@ -124,29 +129,11 @@ func (c *csvReader) setColumns(names, jsonColumns []string) error {
 	return nil
 }
 
-// readRow returns the next row that is not blank, and its line.
-func (c *csvReader) readRow() ([]string, int, error) {
+// readRow returns the next row that is not blank.
+func (c *csvReader) readRow() (row, error) {
 	for {
-		c.source.startRow()
-		fields, err := c.rows.Read()
-		if parse, ok := errors.AsType[*csv.ParseError](err); ok && c.source.err == nil {
-			return nil, 0, &LineError{
-				Line: c.linesBefore + parse.StartLine, Skippable: parse.StartLine == parse.Line,
-				Err: fmt.Errorf("%w; put a field with quotes in quotes, and double those inside it", parse.Err),
-			}
-		}
-		if errors.Is(err, io.EOF) {
-			return nil, 0, io.EOF
-		} else if err != nil {
-			return nil, 0, &LineError{Line: c.linesBefore + c.source.rowLine + 1, Err: cmp.Or(c.source.err, err)}
-		}
-		line, _ := c.rows.FieldPos(0)
-		line += c.linesBefore
-		if slices.ContainsFunc(fields, func(field string) bool { return !utf8.ValidString(field) }) {
-			return nil, 0, &LineError{Line: line, Skippable: true, Err: errUTF8}
-		}
-		if slices.ContainsFunc(fields, hasText) {
-			return fields, line, nil
+		if r, err := c.rows.next(); err != nil || slices.ContainsFunc(r.fields, hasText) {
+			return r, err
 		}
 	}
 }
@@ -154,27 +141,35 @@ func (c *csvReader) readRow() ([]string, int, error) {
 func hasText(field string) bool { return strings.TrimSpace(field) != "" }
 
 func (c *csvReader) next() (Record, error) {
-	fields, line, err := c.readRow()
-	if errors.Is(err, io.EOF) && c.needsRow {
-		return Record{}, &LineError{Line: c.headerLine, Err: errors.New("not valid JSON, and no rows follow that would make it a header of CSV")}
-	} else if err != nil {
+	r, err := c.readRow()
+	for err == nil && c.skipHeader(r) {
+		r, err = c.readRow()
+	}
+	if !c.hasRows {
+		if errors.Is(err, io.EOF) && c.detected {
+			return Record{}, &LineError{Line: c.headerLine, Err: errors.New("not valid JSON, and no rows follow that would make it a header of CSV")}
+		}
+		c.checkHeader(r.fields)
+	}
+	if err != nil {
 		return Record{}, err
 	}
-	c.needsRow = false
-	data, err := c.object(fields)
+	c.hasRows = true
+	data, err := c.object(r)
 	if err != nil {
-		return Record{}, &LineError{Line: line, Skippable: true, Err: err}
+		return Record{}, &LineError{Line: r.line, Skippable: true, Err: err}
 	}
-	return Record{Line: line, Data: data}, nil
+	return Record{Line: r.line, Data: data}, nil
 }
 
-func (c *csvReader) object(fields []string) ([]byte, error) {
+func (c *csvReader) object(r row) ([]byte, error) {
+	fields := r.fields
 	// Empty fields after the last named column come from delimiters at the end of lines.
 	shared := min(len(fields), len(c.columns))
-	if slices.ContainsFunc(fields[shared:], hasText) || slices.ContainsFunc(c.columns[shared:], func(c column) bool { return c.name != "" }) {
+	if slices.ContainsFunc(fields[shared:], hasText) || slices.ContainsFunc(c.columns[shared:], column.named) {
 		return nil, fmt.Errorf("the row has %d fields, and the header on line %d has %d", len(fields), c.headerLine, len(c.columns))
 	}
-	if len(c.columns) == 1 && c.rows.Comma == ',' && strings.ContainsAny(fields[0], ";\t") && c.source.rowStart != '"' {
+	if len(c.columns) == 1 && c.rows.delimiter[0] == ',' && strings.ContainsAny(fields[0], ";\t") && !r.quoted[0] {
 		return nil, fmt.Errorf("the row has a delimiter, and the header on line %d has none; remove a title above the header, or quote the field", c.headerLine)
 	}
 	data := []byte{'{'}
@@ -212,47 +207,4 @@ func appendString(data []byte, s string) []byte {
 	encoder.SetEscapeHTML(false)
 	_ = encoder.Encode(s) // a string always encodes
 	return buffer.Bytes()[:buffer.Len()-1]
-}
-
-// rowLimiter fails when one row grows too long, as it does after an unclosed quote. It passes on one
-// line at a time, so that the csv.Reader buffers nothing of the next row.
-type rowLimiter struct {
-	text  *bufio.Reader
-	limit int
-	// size counts the bytes of the current row, whose first is rowStart.
-	size     int
-	rowStart byte
-	// lines counts the lines passed on, and rowLine those before the current row.
-	lines, rowLine int
-	err            error
-}
-
-func (l *rowLimiter) startRow() { l.size, l.rowLine = 0, l.lines }
-
-func (l *rowLimiter) Read(p []byte) (int, error) {
-	if _, err := l.text.Peek(1); err != nil {
-		if !errors.Is(err, io.EOF) {
-			l.err = err
-		}
-		return 0, err
-	}
-	chunk, _ := l.text.Peek(min(len(p), l.text.Buffered()))
-	content, _, endsLine := bytes.Cut(chunk, []byte("\n"))
-	if l.size+len(content) > l.limit {
-		l.err = fmt.Errorf("%w; a quote may be left open", tooLong(l.limit))
-		return 0, l.err
-	}
-	if l.size == 0 {
-		l.rowStart = chunk[0]
-	}
-	if endsLine {
-		chunk = chunk[:len(content)+1]
-		l.lines++
-	}
-	if l.size == 0 && len(content) == 0 {
-		l.rowLine = l.lines
-	} else {
-		l.size += len(chunk)
-	}
-	return l.text.Discard(copy(p, chunk))
 }

@@ -1,7 +1,6 @@
 package input
 
 import (
-	"bufio"
 	"bytes"
 	"encoding/json"
 	"errors"
@@ -13,8 +12,7 @@ import (
 // jsonScanner finds where the values of a text end, and leaves checking them to encoding/json. A
 // json.Decoder would not count lines, limit a value, or go on after a bad line.
 type jsonScanner struct {
-	text  *bufio.Reader
-	line  int
+	text  *lineReader
 	limit int
 	// indent is the white space that skipSpace last passed on the current line.
 	indent []byte
@@ -36,8 +34,7 @@ func (s *jsonScanner) skipSpace() (byte, error) {
 		}
 		b, size := next[0], 1
 		switch {
-		case b == '\n':
-			s.line++
+		case isLineEnd(b):
 			s.indent = s.indent[:0]
 		case isSpace(b):
 			s.indent = append(s.indent[:min(len(s.indent), maxIndent)], b)
@@ -49,7 +46,9 @@ func (s *jsonScanner) skipSpace() (byte, error) {
 			}
 			size = len(byteOrderMark)
 		}
-		_, _ = s.text.Discard(size) // the bytes are buffered
+		for range size {
+			_, _ = s.text.ReadByte() // the bytes are buffered
+		}
 	}
 }
 
@@ -58,7 +57,7 @@ func (s *jsonScanner) readError(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.EOF
 	}
-	return &LineError{Line: s.line, Err: err}
+	return &LineError{Line: s.text.line, Err: err}
 }
 
 // nextLine returns the next value of JSON Lines. An indented value may span lines, as jq prints it.
@@ -82,7 +81,7 @@ func (s *jsonScanner) nextItem() (Record, error) {
 	case s.items > 0 && b != ',':
 		return Record{}, s.fault("expected \",\" or \"]\" after item %d of the array", s.items)
 	}
-	_, _ = s.text.Discard(1) // the byte is buffered
+	_, _ = s.text.ReadByte() // the byte is buffered
 	if b, err = s.expectMore(); err != nil {
 		return Record{}, err
 	} else if b == ']' && s.items == 0 {
@@ -105,7 +104,7 @@ func (s *jsonScanner) expectMore() (byte, error) {
 }
 
 func (s *jsonScanner) endArray() error {
-	_, _ = s.text.Discard(1) // the byte is buffered
+	_, _ = s.text.ReadByte() // the byte is buffered
 	if _, err := s.skipSpace(); err != nil {
 		return s.readError(err)
 	}
@@ -113,12 +112,12 @@ func (s *jsonScanner) endArray() error {
 }
 
 func (s *jsonScanner) fault(format string, args ...any) error {
-	return &LineError{Line: s.line, Err: fmt.Errorf(format, args...)}
+	return &LineError{Line: s.text.line, Err: fmt.Errorf(format, args...)}
 }
 
 // value reads and checks the value that starts at the next byte.
 func (s *jsonScanner) value(inArray bool) (Record, error) {
-	first := s.line
+	first := s.text.line
 	data, complete, err := s.scan(inArray)
 	if err != nil {
 		return Record{}, s.readError(err)
@@ -162,6 +161,7 @@ func (s *jsonScanner) scan(inArray bool) (data []byte, complete bool, err error)
 	var depth int
 	var inString, escaped bool
 	for {
+		afterCR := s.text.afterCR
 		b, err := s.text.ReadByte()
 		if errors.Is(err, io.EOF) {
 			return data, true, nil
@@ -169,8 +169,10 @@ func (s *jsonScanner) scan(inArray bool) (data []byte, complete bool, err error)
 			return nil, false, err
 		}
 		switch {
-		case b == '\n':
-			s.line++
+		case b == '\n' && afterCR:
+			continue
+		case isLineEnd(b):
+			b = '\n'
 			if inString || depth <= 0 || !inArray && !s.continuesValue() {
 				return data, true, nil
 			}
@@ -198,5 +200,8 @@ func (s *jsonScanner) scan(inArray bool) (data []byte, complete bool, err error)
 // value without indentation is the next record, so a line that was cut off is a fault of its own.
 func (s *jsonScanner) continuesValue() bool {
 	next, err := s.text.Peek(1)
-	return err != nil || next[0] != '{' && next[0] != '['
+	if err == nil && s.text.afterCR && next[0] == '\n' {
+		next, err = s.text.Peek(2)
+	}
+	return err != nil || !bytes.ContainsAny(next, "{[")
 }

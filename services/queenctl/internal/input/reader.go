@@ -68,6 +68,8 @@ type Options struct {
 	JSONColumns []string
 	// MaxRecordBytes limits one record. The default is MaxBytes.
 	MaxRecordBytes int
+	// Warnf, if set, reports input that is valid but probably not meant as it is read.
+	Warnf func(format string, args ...any)
 }
 
 // Record is one JSON value of the input. A row of CSV is an object.
@@ -104,7 +106,7 @@ func NewReader(r io.Reader, options Options) *Reader {
 	if options.MaxRecordBytes == 0 {
 		options.MaxRecordBytes = MaxBytes
 	}
-	return &Reader{text: bufio.NewReaderSize(&lineEndReader{source: Text(r)}, lookahead), options: options}
+	return &Reader{text: bufio.NewReaderSize(&stickyReader{source: Text(r)}, lookahead), options: options}
 }
 
 // Next returns the next record, io.EOF after the last one, or a [*LineError].
@@ -122,7 +124,7 @@ func (r *Reader) Buffered() int { return r.text.Buffered() }
 
 // start chooses the format.
 func (r *Reader) start() error {
-	scanner := &jsonScanner{text: r.text, line: 1, limit: r.options.MaxRecordBytes}
+	scanner := &jsonScanner{text: &lineReader{Reader: r.text, line: 1}, limit: r.options.MaxRecordBytes}
 	if _, err := scanner.skipSpace(); err != nil {
 		return scanner.readError(err)
 	}
@@ -137,11 +139,11 @@ func (r *Reader) start() error {
 		}
 	}
 	if format != CSV && (r.options.Delimiter != 0 || len(r.options.JSONColumns) > 0) {
-		return &LineError{Line: scanner.line, Err: errors.New("a delimiter and JSON columns apply only to CSV, and the input is read as JSON")}
+		return &LineError{Line: scanner.text.line, Err: errors.New("a delimiter and JSON columns apply only to CSV, and the input is read as JSON")}
 	}
 	switch format {
 	case CSV:
-		table, err := newCSVReader(r.text, scanner.line, scanner.indent, r.options, detected)
+		table, err := newCSVReader(scanner.text, scanner.indent, r.options, detected)
 		if err != nil {
 			return err
 		}
@@ -189,7 +191,7 @@ func peekLine(text *bufio.Reader) []byte {
 	for searched := 0; ; {
 		_, err := text.Peek(searched + 1)
 		buffered, _ := text.Peek(text.Buffered())
-		if end := bytes.IndexByte(buffered[searched:], '\n'); end >= 0 {
+		if end := bytes.IndexAny(buffered[searched:], "\r\n"); end >= 0 {
 			return buffered[:searched+end]
 		}
 		if err != nil {
@@ -211,7 +213,7 @@ func hasTextAfter(text *bufio.Reader, offset int) bool {
 	}
 }
 
-func isSpace(b byte) bool { return b == ' ' || b == '\t' || b == '\n' }
+func isSpace(b byte) bool { return b == ' ' || b == '\t' || isLineEnd(b) }
 
 func tooLong(limit int) error { return fmt.Errorf("the record has more than %d bytes", limit) }
 

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -43,20 +45,28 @@ func TestEveryEncodingAndLineEndGivesTheSameRecords(t *testing.T) {
 		"\n{\"n\": 12345678901234567890}\n  \n\"é😀\"\n": {`2 {"n": 12345678901234567890}`, `4 "é😀"`},
 		"{\n  \"a\": [\n    1\n  ]\n}\n{}":              {`1 {"a":[1]}`, `6 {}`},
 		"[\n  {\n    \"a\": \"],\\\"\"\n  },\n  2\n]\n": {`2 {"a":"],\""}`, `5 2`},
-		"[1,[2]]\n":                       {`1 [1,[2]]`},
-		"[ {},2]\n":                       {`1 {}`, `1 2`},
-		"[1,2]\n[3]\n":                    {`1 [1,2]`, `2 [3]`},
-		"[ ]\n":                           nil,
-		" \n":                             nil,
-		"1\n\uFEFF2\n":                    {`1 1`, `2 2`},
-		"a,b\n007,\"x\ny\"\n\n,\n<, z\n":  {`2 {"a":"007","b":"x\ny"}`, `6 {"a":"<","b":" z"}`},
-		"\na ;price, net;\n1;2,5;\n;;\n":  {`3 {"a":"1","price, net":"2,5"}`},
-		"a\tb\n\t2\n":                     {`2 {"a":"","b":"2"}`},
-		"sep=:\na:b\n1:2\n":               {`3 {"a":"1","b":"2"}`},
-		"\"a\", \"b;\"\n\"1\", \"2,3\"\n": {`2 {"a":"1","b;":"2,3"}`},
+		"[1,[2]]\n":                      {`1 [1,[2]]`},
+		"[ {},2]\n":                      {`1 {}`, `1 2`},
+		"[1,2]\n[3]\n":                   {`1 [1,2]`, `2 [3]`},
+		"[ ]\n":                          nil,
+		" \n":                            nil,
+		"1\n\uFEFF2\n":                   {`1 1`, `2 2`},
+		"a,b\n007,\"x\ny\"\n\n,\n<, z\n": {`2 {"a":"007","b":"x\ny"}`, `6 {"a":"<","b":" z"}`},
+		"\na ;price, net;\n1;2,5;\n;;\n": {`3 {"a":"1","price, net":"2,5"}`},
+		"a\tb\n\t2\n":                    {`2 {"a":"","b":"2"}`},
+		"a,b\"\n27\" x,say \"hi\"\n5\",\"\"\"\" \n":  {`2 {"a":"27\" x","b\"":"say \"hi\""}`, `3 {"a":"5\"","b\"":"\""}`},
+		"a,b\n1,2\n\uFEFFsep=,\n\uFEFF\"B\", a\n3,4": {`2 {"a":"1","b":"2"}`, `5 {"b":"3","a":"4"}`},
+		"sep=§\na§b\n¢§2\n":                          {`3 {"a":"¢","b":"2"}`},
+		"\ta\tb\n\t1\t2\n":                           {`2 {"a":"1","b":"2"}`},
+		"sep=:\na:b\n1:2\n":                          {`3 {"a":"1","b":"2"}`},
+		"\"a\", \"b;\"\n\"1\", \"2,3\"\n":            {`2 {"a":"1","b;":"2,3"}`},
 	} {
 		for _, end := range []string{"\n", "\r\n", "\r"} {
 			text := strings.ReplaceAll(text, "\n", end)
+			want := slices.Clone(want)
+			for i := range want { // a field keeps its line ends
+				want[i] = strings.ReplaceAll(want[i], `"x\ny"`, strconv.Quote("x"+end+"y"))
+			}
 			marked := byteOrderMark + text
 			for _, saved := range []string{text, marked, inUTF16(text, false), inUTF16(text, true), inUTF16(marked, false), inUTF16(marked, true)} {
 				for _, r := range []io.Reader{strings.NewReader(saved), iotest.OneByteReader(strings.NewReader(saved))} {
@@ -90,6 +100,10 @@ func TestAFaultNamesItsLine(t *testing.T) {
 		{text: "a,b\n1,2\n3\n", before: 1, err: "line 3: the row has 1 fields"},
 		{text: "a,b\n1,2,3\n", err: "line 2: the row has 3 fields"},
 		{text: "a,b\n1,2\n3,\"x\n4,5\n", before: 1, err: "line 3: extraneous or missing"},
+		{text: "a,b\n1,\"x\n2,27\" y\n", err: "line 2: extraneous or missing"},
+		{text: "a,b,c\n1, \"x,y\"\n", err: "line 2: extraneous or missing"},
+		{text: "log {\"a\":1,\"b\":2}\nlog {\"a\":3,\"b\":4}\n", err: "neither JSON nor a header"},
+		{text: "{}\r\n{\"a\":1\r\n{}\r\n", before: 1, err: "line 2: not valid JSON"},
 		{text: "a,a\n1,2\n", err: "two columns named"},
 		{text: "1,2\n3,4\n", err: "only numbers"},
 		{text: "Report,\n\na,b\n", err: "line 3: column 2 has a value, and no name"},
@@ -104,6 +118,28 @@ func TestAFaultNamesItsLine(t *testing.T) {
 		got, err := readAll(strings.NewReader(c.text), c.options)
 		require.ErrorContains(t, err, c.err, "%q", c.text)
 		require.Len(t, got, c.before, "%q", c.text)
+	}
+}
+
+func TestADoubtfulHeaderGetsOneWarning(t *testing.T) {
+	for text, want := range map[string]string{
+		"ann@example.com,Ann\nbob@example.com,Bob": `"ann@example.com" looks like a value`,
+		"Ann;12,50 €":                            `"12,50 €" looks like a value`,
+		"2026-01-02T03:04:05Z,paid\n,sent":       "looks like a value",
+		"c-1,paid\nc-22,sent":                    `"c-1" looks like a value`,
+		"Ann,paid\nBob,sent\nEve,paid\nJoe,paid": `line 3 is pushed, but its value "paid"`,
+		"id,event\n1,paid\nid,state":             `line 3 is pushed, but its value "id"`,
+		"id\n1\nid":                              "line 3 is pushed",
+		"id,q1\nid,q1\n1,2\nid,q1":               "line 2 repeats the header",
+		"#,address2,Q1 2026,@type,名前\n1,x,2,y,z": "",
+	} {
+		var warnings []string
+		_, err := readAll(strings.NewReader(text), Options{Format: CSV, Warnf: func(format string, args ...any) {
+			warnings = append(warnings, fmt.Sprintf(format, args...))
+		}})
+		require.NoError(t, err, text)
+		require.Len(t, warnings, min(len(want), 1), text)
+		require.Contains(t, strings.Join(warnings, ""), want)
 	}
 }
 
@@ -122,7 +158,7 @@ func (r silentReader) Read([]byte) (int, error) {
 }
 
 func TestARecordNeedsNoLaterInput(t *testing.T) {
-	for _, text := range []string{"1\n", "{}\r", "[{},\n", "a,b\n1,2\n", inUTF16("{}\n", false)} {
+	for _, text := range []string{"1\n", "{}\r", "[{},\n", "a,b\n1,2\n", "a,b\r1,\"2\"\r", inUTF16("{}\n", false)} {
 		_, err := NewReader(io.MultiReader(strings.NewReader(text), silentReader{t}), Options{}).Next()
 		require.NoError(t, err, "%q", text)
 	}

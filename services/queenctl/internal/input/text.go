@@ -202,31 +202,34 @@ func (u *utf16Reader) readUnit() (rune, error) {
 	return r, err
 }
 
-// lineEndReader converts CRLF and a lone CR to LF. It repeats its first error, because the readers
-// above it look ahead and would otherwise lose it.
-type lineEndReader struct {
-	source  io.Reader
+// lineReader counts the lines that ReadByte passes. A line ends with LF, CRLF or a lone CR.
+type lineReader struct {
+	*bufio.Reader
+	// line is the line of the next byte. afterCR says that an LF there would end no further line.
+	line    int
 	afterCR bool
-	err     error
 }
 
-func (l *lineEndReader) Read(p []byte) (kept int, _ error) {
-	for kept == 0 && l.err == nil && len(p) > 0 {
-		var n int
-		n, l.err = l.source.Read(p)
-		for _, b := range p[:n] {
-			endsCRLF := l.afterCR && b == '\n'
-			if l.afterCR = b == '\r'; l.afterCR {
-				b = '\n'
-			}
-			if !endsCRLF {
-				p[kept] = b
-				kept++
-			}
-		}
+func (l *lineReader) ReadByte() (byte, error) {
+	b, err := l.Reader.ReadByte()
+	if b == '\r' || b == '\n' && !l.afterCR {
+		l.line++
 	}
-	if kept > 0 {
-		return kept, nil
+	l.afterCR = b == '\r'
+	return b, err
+}
+
+func isLineEnd(b byte) bool { return b == '\n' || b == '\r' }
+
+// stickyReader repeats its first error, because the readers above it look ahead and would otherwise lose it.
+type stickyReader struct {
+	source io.Reader
+	err    error
+}
+
+func (s *stickyReader) Read(p []byte) (n int, _ error) {
+	if s.err == nil {
+		n, s.err = s.source.Read(p)
 	}
-	return 0, l.err
+	return n, s.err
 }
