@@ -35,7 +35,9 @@ func newApply(a *app) *cobra.Command {
 
 A Queue replaces all options, so those that it omits return to their defaults.
 A group seeks each time that the file is applied. All documents are checked
-before anything changes. The exit code is 4 if there are none.`,
+before anything changes. The exit code is 4 if there are none.
+
+"queue export" writes such documents. apply also reads the output of "queue describe".`,
 		Example: `  queenctl apply -f queues.yaml --dry-run
   echo '{"name":"orders","config":{"retryLimit":5}}' | queenctl apply -f -`,
 		RunE: func(cmd *cobra.Command, _ []string) error {

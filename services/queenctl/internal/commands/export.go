@@ -33,8 +33,8 @@ breaks between their tokens become spaces.
 
 export consumes nothing, and ends after the messages that were stored when it
 began. A file appears only when it is complete. If the queue's delayedProcessing
-still hides messages, the others are written and the exit code is 2. Options,
-consumer groups, dead letters and timers are not exported.`,
+still hides messages, the others are written and the exit code is 2. Consumer
+groups, dead letters and timers are not exported. "queue export" writes the options.`,
 		Example: `  queenctl export orders -f orders.jsonl
   queenctl export orders --from "1d ago" | gzip > orders.jsonl.gz`,
 		Args:              cobra.ExactArgs(1),

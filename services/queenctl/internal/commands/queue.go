@@ -17,7 +17,7 @@ func newQueue(a *app) *cobra.Command {
 		Example: `  queenctl queue list
   queenctl queue configure orders --lease-time 45s`,
 	}
-	cmd.AddCommand(newQueueList(a), newQueueDescribe(a), newQueueDepth(a), newQueueStats(a), newQueueConfigure(a), newQueueDelete(a))
+	cmd.AddCommand(newQueueList(a), newQueueDescribe(a), newQueueDepth(a), newQueueStats(a), newQueueConfigure(a), newQueueExport(a), newQueueDelete(a))
 	return cmd
 }
 

@@ -42,9 +42,6 @@ func withDefaults(given map[string]any) map[string]any {
 func stored(given map[string]any) map[string]any {
 	all := withDefaults(given)
 	number := func(name string) float64 { n, _ := all[name].(float64); return n }
-	if _, ok := given["retryDelayActive"]; !ok {
-		all["retryDelayActive"] = all["retryDelay"] != withDefaults(nil)["retryDelay"]
-	}
 	if number("maxSize") == 0 {
 		all["maxSizeActive"] = true
 	}

@@ -106,7 +106,7 @@ func (p *parser) document(root *yaml.Node) Document {
 		return d
 	}
 	if d.Kind == KindQueue {
-		p.queue(&d, fields)
+		p.queue(&d, withoutState(fields))
 	} else {
 		p.group(&d, fields)
 	}
@@ -168,6 +168,23 @@ func (p *parser) queue(d *Document, fields []field) {
 		}
 		d.Options[o.name] = value
 	}
+	// The broker takes a delay of 1000 for the default that clients send unasked, and leaves it inactive.
+	if d.Options["retryDelay"] != nil && d.Options["retryDelayActive"] == nil {
+		d.Options["retryDelayActive"] = true
+	}
+}
+
+// stateKeys are the keys of "queue describe" that set nothing. Its priority repeats the option.
+var stateKeys = []string{"id", "createdAt", "storage", "priority", "totals", "segments", "retainedBytes", "partitions", "partitionsTruncated"}
+
+// withoutState turns the output of "queue describe" into a document, and returns other fields as they are.
+func withoutState(fields []field) []field {
+	index := func(key string) int { return slices.IndexFunc(fields, func(f field) bool { return f.key == key }) }
+	if index("options") < 0 || index("id") < 0 && index("totals") < 0 {
+		return fields
+	}
+	fields[index("options")].key = "config"
+	return slices.DeleteFunc(fields, func(f field) bool { return slices.Contains(stateKeys, f.key) })
 }
 
 func (p *parser) group(d *Document, fields []field) {

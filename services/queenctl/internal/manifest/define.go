@@ -1,0 +1,32 @@
+package manifest
+
+import "github.com/queenmq/queen/pkg/client"
+
+// Definition is the document of a queue, as [Parse] reads it.
+type Definition struct {
+	Kind      string         `json:"kind"`
+	Name      string         `json:"name"`
+	Namespace string         `json:"namespace,omitempty"`
+	Task      string         `json:"task,omitempty"`
+	Config    map[string]any `json:"config,omitempty"`
+}
+
+// Define returns the document that gives a queue its present options. It omits the defaults.
+func Define(queue client.Queue) (Definition, error) {
+	var present map[string]any
+	if err := convert(queue.Options, &present); err != nil {
+		return Definition{}, err
+	}
+	present = withDefaults(present)
+	config := map[string]any{}
+	for _, o := range options {
+		if present[o.name] != o.fallback && o.name != "namespace" && o.name != "task" {
+			config[o.name] = present[o.name]
+		}
+	}
+	// A delay alone would switch itself on, and the switch alone would not show the delay.
+	if config["retryDelay"] != nil || config["retryDelayActive"] != nil {
+		config["retryDelay"], config["retryDelayActive"] = present["retryDelay"], present["retryDelayActive"]
+	}
+	return Definition{KindQueue, queue.Name, queue.Namespace, queue.Task, config}, nil
+}
