@@ -71,7 +71,9 @@ func newImport(a *app) *cobra.Command {
 		Short: "Push the messages that export wrote",
 		Long: `Push the messages that export wrote, with their partitions, order, transaction ids,
 headers and payloads. They get new offsets and creation times. A message whose id
-the partition received within its dedup window is a duplicate.
+the partition received within its dedup window is a duplicate. Exported messages that
+share an id are all stored: if the queue has a dedup window, the later ones get the
+id ID#OFFSET.
 
 ` + loadHelp,
 		Example: `  queenctl import orders -f orders.jsonl

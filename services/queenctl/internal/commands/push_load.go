@@ -29,7 +29,8 @@ const (
 const loadHelp = `The command prints queued=N duplicate=N failed=N, and exits with 4 if the input is
 empty. At a bad record it stops, with all records before it stored. Correct the
 record and run the same command again: within the queue's dedup window, nothing is
-stored twice. Later, use the --start-line that the error names.`
+stored twice. Later, use the --start-line that the error names. Another file is
+another run, and is stored in full.`
 
 // loadFlags holds the flags of push and import.
 type loadFlags struct {
@@ -128,10 +129,11 @@ func (a *app) loadFile(ctx context.Context, queue string, flags *loadFlags) erro
 			source = encoding.NewDecoder().Reader(source)
 		}
 	}
-	flags.options.Runs = &load.Runs{Restart: flags.restart}
+	flags.options.Runs = &load.Runs{File: regularFile(flags.file), Restart: flags.restart}
 	if cache, err := os.UserCacheDir(); err == nil {
 		flags.options.Runs.Dir = filepath.Join(cache, "queenctl", "push")
 	}
+	options.Warnf = a.out.Warnf
 	reader := input.NewReader(source, options)
 	var records, arrays int
 	stop, err := a.load(ctx, queue, flags, func() (input.Record, error) {
@@ -151,6 +153,22 @@ func (a *app) loadFile(ctx context.Context, queue string, flags *loadFlags) erro
 		a.out.Notef("The array is one payload. For a message per item, use --format array.")
 	}
 	return err
+}
+
+// regularFile returns the absolute path of the input, or "" if it is a pipe or a terminal. Linux also
+// tells the path of a file that the shell has redirected.
+func regularFile(name string) string {
+	if name == input.Stdin {
+		name = os.Stdin.Name()
+	}
+	path, err := filepath.Abs(name)
+	if err == nil {
+		path, err = filepath.EvalSymlinks(path)
+	}
+	if info, statErr := os.Stat(path); err != nil || statErr != nil || !info.Mode().IsRegular() {
+		return ""
+	}
+	return path
 }
 
 // load pushes records and prints the counts. If it stops before their end, it also says where.

@@ -13,10 +13,12 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/queenmq/queen/pkg/client"
 	"github.com/queenmq/queen/services/queenctl/internal/input"
+	"github.com/queenmq/queen/services/queenctl/internal/receive"
 )
 
 const (
@@ -67,7 +69,7 @@ type StopError struct {
 	Sent int
 	// BadInput says that the record needs a correction.
 	BadInput bool
-	// Repeatable says that the next run of the same input will use the same ids.
+	// Repeatable says that the next run of the same input will store nothing twice.
 	Repeatable bool
 	Err        error
 }
@@ -77,12 +79,18 @@ func (e *StopError) Error() string { return fmt.Sprintf("line %d: %v", e.Line, e
 func (e *StopError) Unwrap() error { return e.Err }
 
 // position is the place of a record in the input.
-type position struct{ line, number int }
+type position struct {
+	line, number int
+	entry        entry
+}
 
 type loader struct {
 	Options
-	client *client.Client
-	counts Counts
+	client  *client.Client
+	counts  Counts
+	results <-chan readResult
+	// target reads the queue when it is first called, which most runs never do.
+	target func() target
 
 	// read is the last record read, and done the last of the stored or skipped ones at the start.
 	read, done position
@@ -94,25 +102,30 @@ type loader struct {
 
 	// first is the input's first record, by which a later run recognizes it.
 	first []byte
-	run   *run
-	// repeated counts the duplicates of a stopped run's messages.
-	repeated                     int
-	warnedUnknown, warnedRepeats bool
+	// run is empty until the first message, and stays so without Runs.
+	run *run
+	// skipStored says that the records in the run's journal are not sent again.
+	skipStored bool
+	// origins has the origin of each exported message by a hash of its partition and id. renamed counts
+	// those that got another id.
+	origins map[uint64]uint64
+	renamed int
+	warned  []string
 }
 
 // Push stores the records that next returns until io.EOF. If it stops early, a
 // call of next may still be under way, because a read of a pipe cannot be canceled.
 func Push(ctx context.Context, c *client.Client, next func() (input.Record, error), options Options) (Counts, *StopError) {
-	l := &loader{Options: options, client: c}
+	l := &loader{Options: options, client: c, run: &run{}, origins: map[uint64]uint64{}}
+	l.target = sync.OnceValue(func() target { return l.readTarget(ctx) })
 	stop := l.pushAll(ctx, next)
-	if l.repeated > 0 {
-		l.Warnf("an earlier run of this input had stopped, and %d of its messages were not stored again; --restart ignores such a run", l.repeated)
-	}
+	l.warnAboutCounts()
 	if stop == nil {
 		l.run.finish()
 		return l.counts, nil
 	}
-	stop.Sent, stop.Repeatable = l.sent, l.run.suspend(l.done.number)
+	stop.Sent = l.sent
+	stop.Repeatable = !l.run.begun() || l.run.suspend(l.done.number) && !l.run.incomplete
 	return l.counts, stop
 }
 
@@ -148,15 +161,15 @@ func skippable(err error) bool {
 func (l *loader) pushAll(ctx context.Context, next func() (input.Record, error)) *StopError {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	results := readAhead(ctx, next)
+	l.results = readAhead(ctx, next)
 	var due <-chan time.Time
 	for {
 		select {
-		case result := <-results:
+		case result := <-l.results:
 			if errors.Is(result.err, io.EOF) {
 				return l.flush(ctx)
 			}
-			if fault := l.add(result); fault != nil {
+			if fault := l.add(ctx, result); fault != nil {
 				return l.stopAtFault(ctx, fault)
 			}
 			if due == nil {
@@ -177,12 +190,12 @@ func (l *loader) pushAll(ctx context.Context, next func() (input.Record, error))
 }
 
 // add puts a record into the batch, unless it is skipped.
-func (l *loader) add(result readResult) *input.LineError {
+func (l *loader) add(ctx context.Context, result readResult) *input.LineError {
 	fault, _ := errors.AsType[*input.LineError](result.err)
 	if fault == nil && result.err != nil {
 		fault = &input.LineError{Line: l.read.line + 1, Err: result.err}
 	}
-	l.read = position{result.record.Line, l.read.number + 1}
+	l.read = position{line: result.record.Line, number: l.read.number + 1}
 	if fault != nil {
 		l.read.line = cmp.Or(fault.Start, fault.Line)
 	} else if l.first == nil {
@@ -191,31 +204,48 @@ func (l *loader) add(result readResult) *input.LineError {
 	if (l.read.line < l.StartLine || l.read.number <= l.Skip) && (fault == nil || fault.Skippable) {
 		l.counts.Skipped++
 		l.done = l.read
+		// Later messages must get the same ids as in a run from the start.
+		if m, err := l.message(result.record.Data, l.read.number); err == nil {
+			l.distinctID(m)
+		}
 		return nil
 	}
 	if fault != nil {
 		return fault
 	}
-	message, unknown, err := l.message(result.record.Data, l.read.number)
+	m, err := l.message(result.record.Data, l.read.number)
 	if err != nil {
 		return &input.LineError{Line: l.read.line, Err: err}
 	}
-	if unknown != "" && !l.warnedUnknown {
-		l.warnedUnknown = true
-		l.Warnf("line %d: the member %q is ignored; %s", l.read.line, unknown, wrappedMembers)
+	l.warnAbout(m, result.record.Data)
+	if !l.run.begun() && l.Runs != nil && !l.DryRun {
+		l.beginRun(ctx, m)
 	}
-	if message.TransactionID == "" && l.Runs != nil && !l.DryRun {
-		if l.run == nil {
-			l.run = l.Runs.begin(l.client.URL(), l.Queue, l.first)
-		}
-		message.TransactionID = l.run.transactionID(l.read.number, result.record.Data)
-	}
-	if message.TransactionID == "" { // the SDK would generate another for each retry
-		message.TransactionID = rand.Text()
-	}
-	l.messages, l.positions = append(l.messages, message), append(l.positions, l.read)
-	l.size += len(result.record.Data)
+	l.enqueue(m, result.record.Data)
 	return nil
+}
+
+// enqueue gives a message its transaction id and puts it into the batch, unless a stopped run has stored it.
+func (l *loader) enqueue(m *message, record []byte) {
+	if l.skipStored && l.run.earlier.has(m.entry) {
+		if l.counts.Duplicate++; len(l.messages) == 0 {
+			l.done, l.sent = l.read, l.sent+1
+		}
+		l.Progress(1)
+		return
+	}
+	switch id := l.distinctID(m); {
+	case id != m.TransactionID:
+		m.TransactionID = id
+		l.renamed++
+	case id == "" && l.run.begun():
+		m.TransactionID = l.run.transactionID(l.read.number, record)
+	case id == "": // the SDK would generate another for each retry
+		m.TransactionID = rand.Text()
+	}
+	l.read.entry = m.entry
+	l.messages, l.positions = append(l.messages, m.Outgoing), append(l.positions, l.read)
+	l.size += len(record)
 }
 
 // stopAtFault sends the records before a fault, so that the result does not depend on the batch size.
@@ -237,7 +267,7 @@ func (l *loader) stopBeforeUnsent(err error) *StopError {
 	if len(l.positions) > 0 {
 		return l.stopAt(l.positions[0], err)
 	}
-	return l.stopAt(position{l.done.line + 1, l.done.number + 1}, err)
+	return l.stopAt(position{line: l.done.line + 1, number: l.done.number + 1}, err)
 }
 
 func (l *loader) stopAt(at position, err error) *StopError {
@@ -251,6 +281,9 @@ func (l *loader) stopAt(at position, err error) *StopError {
 func (l *loader) flush(ctx context.Context) *StopError {
 	if len(l.messages) == 0 {
 		return nil
+	}
+	if ctx.Err() != nil {
+		return l.stopBeforeUnsent(ctx.Err())
 	}
 	stop := l.send(ctx, l.messages, l.positions)
 	clear(l.messages)
@@ -282,14 +315,18 @@ func (l *loader) send(ctx context.Context, messages []client.Outgoing, positions
 		return stop
 	}
 	var stop *StopError
+	stored := make([]entry, 0, len(results))
 	for i, result := range results {
-		if !l.count(result.Status, positions[i]) && stop == nil {
+		if l.count(result.Status, positions[i]) {
+			stored = append(stored, positions[i].entry)
+		} else if stop == nil {
 			stop = l.stopAt(positions[i], &client.ItemError{TransactionID: result.TransactionID, Message: result.Error, Detail: result.Detail})
 		}
 		if stop == nil {
 			l.done, l.sent = positions[i], l.sent+1
 		}
 	}
+	l.run.record(stored)
 	l.Progress(len(messages))
 	return stop
 }
@@ -297,9 +334,15 @@ func (l *loader) send(ctx context.Context, messages []client.Outgoing, positions
 // push sends a batch, and outlasts a restart of the broker or a full queue. The first batch fails at
 // once, because a wrong address is then the likelier cause.
 func (l *loader) push(ctx context.Context, messages []client.Outgoing) ([]client.PushResult, error) {
+	// A request that Ctrl-C cut off could be stored without being in the journal.
+	request, cancel := receive.WithGrace(ctx)
+	defer cancel()
 	var deadline time.Time
 	for {
-		results, err := l.client.Push(ctx, messages...)
+		results, err := l.client.Push(request, messages...)
+		if results == nil && ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
 		if l.sent == 0 || l.RetryFor == 0 || ctx.Err() != nil || !client.Temporary(err) {
 			return results, err
 		}
@@ -322,18 +365,14 @@ func (l *loader) count(status client.PushStatus, at position) bool {
 	switch status {
 	case client.Queued:
 		l.counts.Queued++
-		if l.run != nil && at.number <= l.run.storedBefore && !l.warnedRepeats {
-			l.warnedRepeats = true
-			l.Warnf("line %d is stored although an earlier run got past it: it has changed, or the queue's dedup window has passed", at.line)
+		if at.number <= l.run.storedBefore && !l.target().keepsRepeats {
+			l.warnOnce("line %d is stored although an earlier run got past it: it has changed, or the queue's dedup window has passed", at.line)
 		}
 	case client.Buffered:
 		l.counts.Queued++
 		l.counts.Buffered++
 	case client.Duplicate:
 		l.counts.Duplicate++
-		if l.run != nil && l.run.continued {
-			l.repeated++
-		}
 	default:
 		l.counts.Failed++
 		return false

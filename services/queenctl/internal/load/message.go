@@ -30,64 +30,87 @@ type Mapping struct {
 	Wrapped bool
 }
 
-// message returns the message of a record, and the name of a member of the wrapper that has no meaning.
-func (m *Mapping) message(record json.RawMessage, number int) (message client.Outgoing, unknown string, err error) {
-	message = client.Outgoing{Queue: m.Queue, Headers: m.Headers}
+// message is a record that is ready to be pushed.
+type message struct {
+	client.Outgoing
+	// unknown is the name of a member of the wrapper that has no meaning.
+	unknown string
+	// origin is a hash of where and when an exported message was stored, and offset is its offset
+	// there. Both are zero for other records.
+	origin uint64
+	offset string
+	entry  entry
+}
+
+// message returns the message of the record with this number.
+func (m *Mapping) message(record json.RawMessage, number int) (_ *message, err error) {
+	out, payload := &message{Outgoing: client.Outgoing{Queue: m.Queue, Headers: m.Headers}}, record
 	if m.Wrapped {
-		if record, unknown, err = unwrap(record, &message); err != nil {
-			return message, "", err
+		if payload, err = out.unwrap(record); err != nil {
+			return nil, err
 		}
 	}
-	message.Payload = record
-	if message.Partition == "" && m.PartitionKey != "" {
-		if message.Partition, err = name(m.PartitionKey, lookUp(gjson.ParseBytes(record), m.PartitionKey)); err != nil {
-			return message, "", err
+	out.Payload = payload
+	if out.Partition == "" && m.PartitionKey != "" {
+		if out.Partition, err = name(m.PartitionKey, lookUp(gjson.ParseBytes(payload), m.PartitionKey)); err != nil {
+			return nil, err
 		}
-		if message.Partition == "" && m.Partition == "" {
-			return message, "", fmt.Errorf("the payload has no value for --partition-key %q; add one, or name a --partition for such records", m.PartitionKey)
-		}
-	}
-	message.Partition = cmp.Or(message.Partition, m.Partition)
-	if message.TransactionID == "" && m.TransactionID != "" {
-		if message.TransactionID = m.TransactionID; number > 1 {
-			message.TransactionID = fmt.Sprintf("%s-%d", m.TransactionID, number)
+		if out.Partition == "" && m.Partition == "" {
+			return nil, fmt.Errorf("the payload has no value for --partition-key %q; add one, or name a --partition for such records", m.PartitionKey)
 		}
 	}
-	return message, unknown, nil
+	out.Partition = cmp.Or(out.Partition, m.Partition)
+	if out.TransactionID == "" && m.TransactionID != "" {
+		if out.TransactionID = m.TransactionID; number > 1 {
+			out.TransactionID = fmt.Sprintf("%s-%d", m.TransactionID, number)
+		}
+	}
+	out.entry = entry{place: cmp.Or(out.origin, uint64(number)), content: shortHash(record, out.Partition, out.TransactionID)}
+	return out, nil
 }
 
 // spelling removes the differences between transactionId, transaction_id and Transaction ID.
 var spelling = strings.NewReplacer("_", "", "-", "", " ", "")
 
 // unwrap copies the members of a wrapper to the message, and returns the payload.
-func unwrap(record json.RawMessage, message *client.Outgoing) (payload json.RawMessage, unknown string, err error) {
+func (m *message) unwrap(record json.RawMessage) (payload json.RawMessage, err error) {
 	wrapper := gjson.ParseBytes(record)
 	if !wrapper.IsObject() {
-		return nil, "", errors.New("not an object; " + wrappedMembers)
+		return nil, errors.New("not an object; " + wrappedMembers)
 	}
+	var queue, createdAt string
 	for key, value := range wrapper.ForEach {
 		switch strings.ToLower(spelling.Replace(key.Str)) {
 		case "data":
 			payload = json.RawMessage(value.Raw)
 		case "partition":
-			message.Partition, err = name(key.Str, value)
+			m.Partition, err = name(key.Str, value)
 		case "transactionid":
-			message.TransactionID, err = name(key.Str, value)
+			m.TransactionID, err = name(key.Str, value)
 		case "headers":
-			message.Headers, err = withHeaders(message.Headers, value)
-		case "queue", "offset", "createdat", "partitionid", "id", "leaseid", "retrycount", "producersub", "consumergroup", "deliveryattempt":
+			m.Headers, err = withHeaders(m.Headers, value)
+		case "queue":
+			queue = value.String()
+		case "offset":
+			m.offset = value.String()
+		case "createdat":
+			createdAt = value.String()
+		case "partitionid", "id", "leaseid", "retrycount", "producersub", "consumergroup", "deliveryattempt":
 			// export, pop and tail describe a stored message with these.
 		default:
-			unknown = cmp.Or(unknown, key.Str)
+			m.unknown = cmp.Or(m.unknown, key.Str)
 		}
 		if err != nil {
-			return nil, "", err
+			return nil, err
 		}
 	}
 	if payload == nil {
-		return nil, "", errors.New(`"data" is missing; ` + wrappedMembers)
+		return nil, errors.New(`"data" is missing; ` + wrappedMembers)
 	}
-	return payload, unknown, nil
+	if m.offset != "" {
+		m.origin = shortHash(nil, queue, m.Partition, m.offset, createdAt)
+	}
+	return payload, nil
 }
 
 func withHeaders(common map[string]string, own gjson.Result) (map[string]string, error) {

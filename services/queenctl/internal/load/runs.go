@@ -20,15 +20,17 @@ const runLifetime = 24 * time.Hour
 // Runs remembers the runs that have not reached the end of their input.
 //
 // A transaction id is a hash of the run's random seed and of the record's number and content. A
-// run that finds a stopped one with the same broker, queue and first record takes over its seed, so
+// run that finds a stopped one with the same broker, queue, file and records takes over its seed, so
 // the broker drops what it already has. A finished run is forgotten, and the same input is then
 // stored again.
 //
-// A run is an empty file named input.seed.stored.process. It exists from the first request, so that
-// it survives a crash. Taking it over is a rename, which only one process can win.
+// A run is a file named input.seed.stored.process, which holds its journal. It exists from the first
+// request, so that it survives a crash. Taking it over is a rename, which only one process can win.
 type Runs struct {
 	// Dir is the folder of the files. If it is empty or cannot be written, nothing is remembered.
 	Dir string
+	// File is the absolute path of the input, or empty for a pipe.
+	File string
 	// Restart discards a stopped run instead of continuing it.
 	Restart bool
 }
@@ -40,18 +42,23 @@ type run struct {
 	// continued says that the seed is that of a stopped run, which had stored so many records.
 	continued    bool
 	storedBefore int
+	earlier      journal
+	// entries counts those of the file. incomplete says that it lacks some stored records.
+	entries    int
+	incomplete bool
 }
 
 // stopped takes the place of the process id when no process has the run.
 const stopped = 0
 
-func (runs *Runs) begin(server, queue string, firstRecord []byte) *run {
-	input := digest(fmt.Sprintf("%q %q ", server, queue), firstRecord)
+// begin continues a stopped run if sameRecords accepts its journal.
+func (runs *Runs) begin(server, queue string, firstRecord []byte, sameRecords func(journal) bool) *run {
+	input := digest(fmt.Sprintf("%q %q %s", server, queue, runs.File), firstRecord)
 	fresh := &run{dir: runs.Dir, input: input, seed: rand.Text()}
 	if runs.Dir == "" || os.MkdirAll(runs.Dir, 0o700) != nil {
 		return fresh
 	}
-	if earlier := runs.takeOver(input); earlier != nil && !runs.Restart {
+	if earlier := runs.takeOver(input, sameRecords); earlier != nil && !runs.Restart {
 		return earlier
 	} else if earlier != nil {
 		earlier.finish()
@@ -63,7 +70,7 @@ func (runs *Runs) begin(server, queue string, firstRecord []byte) *run {
 }
 
 // takeOver returns a stopped run of the input, or nil. It removes the expired runs that it passes.
-func (runs *Runs) takeOver(input string) *run {
+func (runs *Runs) takeOver(input string, sameRecords func(journal) bool) *run {
 	entries, _ := os.ReadDir(runs.Dir) // an unreadable folder has no runs
 	for _, entry := range entries {
 		parts := strings.Split(entry.Name(), ".")
@@ -79,8 +86,10 @@ func (runs *Runs) takeOver(input string) *run {
 		r := &run{dir: runs.Dir, input: parts[0], seed: parts[1], path: filepath.Join(runs.Dir, entry.Name()), continued: true, storedBefore: stored}
 		if time.Since(info.ModTime()) > runLifetime {
 			r.finish()
-		} else if r.input == input && r.rename(stored, os.Getpid()) {
-			return r
+		} else if r.input == input {
+			if r.readJournal(); (runs.Restart || sameRecords(r.earlier)) && r.rename(stored, os.Getpid()) {
+				return r
+			}
 		}
 	}
 	return nil
@@ -96,18 +105,19 @@ func running(id int) bool {
 	return !errors.Is(process.Signal(syscall.Signal(0)), os.ErrProcessDone)
 }
 
+func (r *run) begun() bool { return r.seed != "" }
+
 func (r *run) transactionID(number int, record []byte) string {
 	return digest(r.seed+" "+strconv.Itoa(number)+" ", record)
 }
 
-// suspend leaves the run to the next process, and reports whether that will use the same ids. A nil
-// run has generated none.
+// suspend leaves the run to the next process, and reports whether that will use the same ids.
 func (r *run) suspend(stored int) bool {
-	return r == nil || r.path != "" && r.rename(max(stored, r.storedBefore), stopped)
+	return r.path != "" && r.rename(max(stored, r.storedBefore), stopped)
 }
 
 func (r *run) finish() {
-	if r != nil && r.path != "" {
+	if r.path != "" {
 		_ = os.Remove(r.path) // a file that remains expires
 	}
 }
