@@ -67,6 +67,7 @@ BEGIN
             c.given_up_offset := c.expired_offset;
         ELSE
             c.committed := c.expired_offset;
+            c.skipped := queen.log_skipped_after_v1(c.skipped, c.committed - 1, c.committed, 'dropped');
             c.total_consumed := c.total_consumed + 1;
             c.batch_retry_count := 0;
         END IF;
@@ -76,7 +77,7 @@ BEGIN
         suspect_end = c.suspect_end, expired_offset = c.expired_offset, expired_count = c.expired_count,
         failed_at = c.failed_at, failed_attempts = c.failed_attempts, last_error = c.last_error,
         halted_offset = c.halted_offset, given_up_offset = c.given_up_offset,
-        committed = c.committed, total_consumed = c.total_consumed, batch_retry_count = c.batch_retry_count
+        committed = c.committed, skipped = c.skipped, total_consumed = c.total_consumed, batch_retry_count = c.batch_retry_count
     WHERE l.partition_id = p_pid AND l.consumer_group = p_group;
     RETURN 'updated';
 END

@@ -129,11 +129,8 @@ LANGUAGE sql VOLATILE
 SET enable_seqscan = off
 SET jit = off
 AS $$
-    INSERT INTO queen.log_consumers (partition_id, consumer_group, committed)
-    SELECT l.id, p_group,
-           CASE WHEN p_at <= '1970-01-01T00:00:00Z' THEN GREATEST(l.log_start - 1, -1)
-                WHEN p_tail THEN l.last_offset
-                ELSE queen.log_seed_offset_v1(l.id, l.log_start, l.last_offset, p_at) END
+    INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, skipped)
+    SELECT l.id, p_group, n.committed, queen.log_skipped_at_start_v1(l.log_start, n.committed, 'start')
     FROM (
         SELECT p.id, p.log_start, p.last_offset FROM queen.log_partitions AS p
         WHERE p.id = ANY (p_pids)
@@ -141,7 +138,13 @@ AS $$
         FOR KEY SHARE SKIP LOCKED
     ) AS l
     LEFT JOIN LATERAL queen.log_consumer_of_v1(l.id, p_group) AS c ON TRUE
-    WHERE c.partition_id IS NULL
+    CROSS JOIN LATERAL (
+        SELECT CASE WHEN p_at <= '1970-01-01T00:00:00Z' THEN GREATEST(l.log_start - 1, -1)
+                    WHEN p_tail THEN l.last_offset
+                    ELSE queen.log_seed_offset_v1(l.id, l.log_start, l.last_offset, p_at) END
+        WHERE c.partition_id IS NULL
+        OFFSET 0
+    ) AS n (committed)
     ON CONFLICT DO NOTHING
 $$;
 
@@ -279,15 +282,18 @@ BEGIN
         SELECT q.queue_id, (SELECT r.r_at FROM queen.log_subscription_record_v1(q.queue_id, p_group) AS r) AS at
         FROM (SELECT DISTINCT l.queue_id FROM locked AS l) AS q
     )
-    INSERT INTO queen.log_consumers (partition_id, consumer_group, committed)
-    SELECT p.id, p_group,
-           CASE WHEN p.log_start = 0 AND (
-                    SELECT s.created_at FROM queen.log_segments AS s WHERE s.partition_id = p.id AND s.base_offset = 0
-                ) >= (SELECT t.at FROM starts AS t WHERE t.queue_id = p.queue_id) THEN -1
-                ELSE queen.log_pop_seed_v1(p.id, p.queue_id, p_group, p.log_start, p.last_offset, p_sub_mode, p_sub_from) END
+    INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, skipped)
+    SELECT p.id, p_group, n.committed, queen.log_skipped_at_start_v1(p.log_start, n.committed, 'start')
     FROM locked AS p
     LEFT JOIN LATERAL queen.log_consumer_of_v1(p.id, p_group) AS c ON TRUE
-    WHERE c.partition_id IS NULL
+    CROSS JOIN LATERAL (
+        SELECT CASE WHEN p.log_start = 0 AND (
+                        SELECT s.created_at FROM queen.log_segments AS s WHERE s.partition_id = p.id AND s.base_offset = 0
+                    ) >= (SELECT t.at FROM starts AS t WHERE t.queue_id = p.queue_id) THEN -1
+                    ELSE queen.log_pop_seed_v1(p.id, p.queue_id, p_group, p.log_start, p.last_offset, p_sub_mode, p_sub_from) END
+        WHERE c.partition_id IS NULL
+        OFFSET 0
+    ) AS n (committed)
     ON CONFLICT DO NOTHING;
 END
 $$;

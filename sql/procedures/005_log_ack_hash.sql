@@ -243,6 +243,7 @@ BEGIN
         UPDATE queen.log_consumers AS l
         SET committed = v_new,
             total_consumed = c.total_consumed + v_delta + CASE WHEN v_action = 'drop' THEN 1 + COALESCE(v_skipped, 0) ELSE 0 END,
+            skipped = CASE WHEN v_action = 'drop' THEN queen.log_skipped_after_v1(l.skipped, v_new - 1, v_new, 'dropped') ELSE l.skipped END,
             worker_id = CASE WHEN NOT v_end THEN c.worker_id END,
             batch_end = CASE WHEN NOT v_end THEN c.batch_end END,
             superseded = queen.log_supersede_v1(c.superseded, CASE WHEN v_end AND v_action <> 'complete' THEN c.worker_id END),
