@@ -50,6 +50,8 @@ type Message struct {
 
 	// claim is set if a Consumer delivered the message.
 	claim *claim
+	// noOffset reports that Offset is 0 only because a broker of schema generation 5 sends none.
+	noOffset bool
 }
 
 // Decode decodes the payload into value.
