@@ -12,10 +12,14 @@ import (
 // maxTracedBytes is how much of a request's body --trace prints.
 const maxTracedBytes = 2048
 
+// pingTimeout finds a dead HTTP/2 connection as soon as the SDK's own client does.
+const pingTimeout = 5 * time.Second
+
 // tracingClient returns an HTTP client that prints its calls. It prints no headers, and so no token.
 func tracingClient(out *output.Printer, tlsConfig *tls.Config) *http.Client {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.TLSClientConfig = tlsConfig
+	transport.HTTP2 = &http.HTTP2Config{SendPingTimeout: pingTimeout, PingTimeout: pingTimeout}
 	return &http.Client{
 		Transport: tracingTransport{out, transport},
 		// As in the SDK's own client: a redirect would turn a POST into a GET.
