@@ -41,6 +41,9 @@ type Ack struct {
 	// Delay is how long the partition waits after AckFailed or AckRetry.
 	Delay time.Duration `json:"-"`
 
+	// noOffset says that the pop had no offsets. A newer broker would reject the 0 in Offset.
+	noOffset bool
+
 	claim *claim
 }
 
@@ -48,7 +51,7 @@ type Ack struct {
 func (m *Message) Ack(status AckStatus) Ack {
 	return Ack{
 		PartitionID: m.PartitionID, TransactionID: m.TransactionID, Group: m.Group, LeaseID: m.LeaseID, Offset: new(m.Offset),
-		Status: status, claim: m.claim,
+		Status: status, claim: m.claim, noOffset: m.noOffset,
 	}
 }
 
@@ -62,6 +65,9 @@ func (a Ack) item() (ackItem, error) {
 	switch a.Status {
 	case "", AckCompleted, AckFailed, AckRetry, AckDeadLetter:
 		a.claim.noteOwnAck(a, false)
+		if a.noOffset {
+			a.Offset = nil
+		}
 		if len(a.Error) > MaxErrorBytes {
 			a.Error = strings.ToValidUTF8(a.Error[:MaxErrorBytes], "")
 		}

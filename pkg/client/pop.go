@@ -75,14 +75,39 @@ func (c *Client) Pop(ctx context.Context, options PopOptions) (*Batch, error) {
 	if err != nil {
 		return nil, err
 	}
-	batch := &Batch{}
-	if err := c.Do(ctx, request, batch); err != nil {
+	batch, err := c.fetchBatch(ctx, request)
+	if err != nil {
 		return nil, err
 	}
 	for _, m := range batch.Messages {
 		m.Queue = options.Queue
 	}
 	return batch, nil
+}
+
+// fetchBatch sends a pop, and tells a missing offset from the offset 0.
+func (c *Client) fetchBatch(ctx context.Context, request Request) (*Batch, error) {
+	var response struct {
+		Batch
+		Messages []*struct {
+			Message
+			Offset *int64 `json:"offset"`
+		} `json:"messages"`
+	}
+	if err := c.Do(ctx, request, &response); err != nil {
+		return nil, err
+	}
+	batch := response.Batch
+	if response.Messages != nil {
+		batch.Messages = make([]*Message, len(response.Messages))
+	}
+	for i, m := range response.Messages {
+		if m.noOffset = m.Offset == nil; !m.noOffset {
+			m.Message.Offset = *m.Offset
+		}
+		batch.Messages[i] = &m.Message
+	}
+	return &batch, nil
 }
 
 func (o PopOptions) check() error {

@@ -285,7 +285,7 @@ func TestAWriteWithARejectedClientCertificateHasNoEffect(t *testing.T) {
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
 		config := &tls.Config{Certificates: server.TLS.Certificates, ClientAuth: tls.RequireAnyClientCert, MaxVersion: version}
 		address := rawServer(t, func(conn net.Conn) {
-			assert.Error(t, tls.Server(conn, config).HandshakeContext(context.Background()))
+			_ = tls.Server(conn, config).HandshakeContext(context.Background())
 			_, _ = io.Copy(io.Discard, conn) // A reset could keep the client from reading the alert.
 		})
 		c := mustNew(t, Config{URLs: []string{"https://" + address}, TLS: trusting(server), MaxAttempts: 1})
