@@ -213,7 +213,7 @@ compat-test: ## Check that every release's data, binaries, Go API, routes, varia
 
 .PHONY: web-test
 web-test: web-check ## Check the dashboard and test it in Chromium against a real stack (ARGS="queues --headed")
-	@go build -ldflags=-w -o $(TEST_BIN)/ ./services/queen
+	@go build -ldflags=-w -o $(TEST_BIN)/ ./services/queen ./services/queenctl
 	cd $(WEB) && QUEEN_BIN=$(TEST_BIN)/queen npm test --silent -- $(ARGS)
 
 .PHONY: chart-test

@@ -350,6 +350,8 @@ func requireAllRoutesTried(t *testing.T, c *harness.Client, ids ownerIDs, restri
 		switch {
 		case slices.Contains(public, route):
 			require.NotContains(t, string(ids.send(t, c, attempt{route: route}).Body), ids.fill("{queue}"), route)
+		case route == "GET /api/v1/findings":
+			// The default tenant gets more checks, so transcripts differ. See TestFindingsKeepTenantsApart.
 		case !harness.InstallationWide(path):
 			require.True(t, slices.ContainsFunc(tried, func(a attempt) bool { return a.route == route }), "add an attempt for %s", route)
 		case restricted:

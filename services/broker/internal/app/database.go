@@ -76,6 +76,7 @@ func (e *engine) forgetDatabase() {
 	e.acks.Late.Reset()
 	e.backlog.Reset()
 	e.groups.Reset()
+	e.findings.Reset()
 	e.hot.Reset()
 	e.pops.Reset()
 	e.modes.Kick()

@@ -33,6 +33,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/entry"
 	"github.com/queenmq/queen/services/broker/internal/engine/ephemeral"
 	"github.com/queenmq/queen/services/broker/internal/engine/fetch"
+	"github.com/queenmq/queen/services/broker/internal/engine/findings"
 	"github.com/queenmq/queen/services/broker/internal/engine/grouplist"
 	"github.com/queenmq/queen/services/broker/internal/engine/holds"
 	"github.com/queenmq/queen/services/broker/internal/engine/kv"
@@ -120,6 +121,7 @@ type engine struct {
 	entry    *entry.Gate
 	messages *messages.Service
 	admin    *admin.Service
+	findings *findings.Service
 }
 
 // newEngine builds the engine in steps. Each step uses only what the earlier ones have built.

@@ -3,6 +3,7 @@ package app
 import (
 	"github.com/queenmq/queen/services/broker/internal/engine/admin"
 	"github.com/queenmq/queen/services/broker/internal/engine/entry"
+	"github.com/queenmq/queen/services/broker/internal/engine/findings"
 	"github.com/queenmq/queen/services/broker/internal/engine/messages"
 	"github.com/queenmq/queen/services/broker/internal/limits/memory"
 )
@@ -26,6 +27,10 @@ func (e *engine) buildEntry() error {
 	e.admin = admin.New(admin.Deps{
 		Queues: e.store, Groups: e.store, DeadLetters: e.store, Mover: e.replayer, Holds: e.holds, Modes: e.modes, Switches: e.quotas,
 		Announcer: e.announcer, GroupListener: e.announcer, Admit: e.admitMaintenance, Logger: e.log,
+	})
+	e.findings = findings.New(findings.Deps{
+		Gate: e.entry, Admin: e.admin, DB: e.db.DB, Store: e.store, Spool: e.spool, Modes: e.modes, Switches: e.quotas,
+		Ephemeral: e.ephemeral, Logger: e.log,
 	})
 	return nil
 }

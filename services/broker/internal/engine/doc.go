@@ -20,6 +20,7 @@
 //	grouplist        sorts and pages the consumer groups
 //	polling          records which groups are polling
 //	namematch        finds a text in names, in any letter case
+//	findings         decides what is wrong with the installation
 //	mint, errtext    generate ids and per-item error texts for the others
 //
 // These packages may import each other, fusion, notify, peers, cache, limits and dbcall. The tests in

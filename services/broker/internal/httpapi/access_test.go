@@ -64,6 +64,7 @@ func accessOf() map[string]httpapi.Access {
 		"GET /api/v1/resources/namespaces":                               httpapi.ReadOnly,
 		"GET /api/v1/resources/tasks":                                    httpapi.ReadOnly,
 		"POST /api/v1/fetch":                                             httpapi.ReadOnly,
+		"GET /api/v1/findings":                                           httpapi.ReadOnly,
 		"GET /api/v1/staging":                                            httpapi.ReadOnly,
 		"POST /api/v1/partitions/changed":                                httpapi.ReadOnly,
 		"GET /api/v1/consumer-groups":                                    httpapi.ReadOnly,

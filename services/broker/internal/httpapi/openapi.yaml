@@ -3764,6 +3764,45 @@ paths:
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/KeysUnavailable'}
 
+  /api/v1/findings:
+    get:
+      operationId: getFindings
+      summary: Say what is wrong, and what to do about it
+      description: |
+        Checks the caller's queues and groups and, as far as the caller may read them, the services
+        and PostgreSQL. The dashboard's overview and `queenctl doctor` show this report. The status
+        is 200 also while the database is down.
+      tags: [operations]
+      x-queen-access: read-only
+      parameters:
+        - name: maxLagMs
+          in: query
+          description: How long a message may be pending, or be kept past its retention.
+          schema: {type: integer, minimum: 0, default: 300000}
+        - name: maxOverdueMs
+          in: query
+          description: How late the work of sweepers and maintainers may be, and how long a PostgreSQL session may stall.
+          schema: {type: integer, minimum: 0, default: 60000}
+        - name: maxRetained
+          in: query
+          description: How many messages a queue without retention may hold.
+          schema: {type: integer, minimum: 0, default: 100000}
+        - name: fresh
+          in: query
+          description: Reads everything again. Otherwise the result of a slow read is reused for up to 30 seconds.
+          schema: {type: boolean, default: false}
+      responses:
+        "200":
+          description: The report.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Findings'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
   /health:
     get:
       operationId: health
@@ -7238,6 +7277,44 @@ components:
         database: {enum: [disconnected, waiting for a synchronous standby]}
         engine: {const: segments-rust}
         version: {type: string}
+    Findings:
+      type: object
+      required: [status, checkedAt, findings, notes, passed, skipped, failed]
+      properties:
+        status:
+          enum: [ok, warning, unknown, error]
+          description: The worst severity, or `unknown` if a check failed and the others found no error.
+        checkedAt: {type: string, format: date-time, description: When the oldest part of the report was read.}
+        findings:
+          type: array
+          description: Errors come first. A check lists ten findings at most, and one of the kind `more` counts the others.
+          items: {$ref: '#/components/schemas/Finding'}
+        notes: {type: array, items: {type: string}, description: Remarks that do not affect the status.}
+        passed: {type: array, items: {$ref: '#/components/schemas/Check'}, description: The checks that found nothing.}
+        skipped: {type: array, items: {$ref: '#/components/schemas/Check'}, description: The checks that the caller may not run.}
+        failed:
+          type: array
+          description: The checks that did not finish. A finding of the kind `check-failed` or `database` says why.
+          items: {$ref: '#/components/schemas/Check'}
+    Check:
+      enum: [spool, database, maintenance, switches, maintainer, staging, timers, schedules, groups, max-size, dead-letters,
+        retention, postgres, metrics]
+    Finding:
+      type: object
+      required: [check, kind, severity, problem, advice]
+      properties:
+        check: {$ref: '#/components/schemas/Check'}
+        kind:
+          description: Programs should match this and `check`, because the texts may change. Later versions may add values to both.
+          enum: [spool, database, maintenance, switch, no-statistics, old-statistics, overdue, stuck, halted, paused, lagging,
+            unread, full, dead-letters, no-retention, past-retention, dead-rows, session, encryption, check-failed, more]
+        severity: {enum: [warning, error], description: 'An error means that messages do not flow, or that the check failed.'}
+        problem: {type: string}
+        detail: {type: string, description: 'More about the problem, such as the error that halted a partition.'}
+        advice: {type: string, description: What to do. Commands are in backquotes.}
+        queue: {type: string}
+        consumerGroup: {type: string}
+        partition: {type: string, description: Set if the finding concerns exactly one halted partition.}
     Counters:
       type: object
       required: [uptime, requests, messages, database, memory, cpu]

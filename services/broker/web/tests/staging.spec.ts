@@ -19,7 +19,7 @@ test("an old staging backlog is a finding, appears on its queue and in System, a
   await expect(row(page, "Staging backlog", queue).getByRole("cell")).toHaveText(figures);
   await page.getByRole("link", { name: "Overview" }).click();
   const finding = page.getByRole("list", { name: "Findings" }).getByRole("listitem").filter({ hasText: "queen.send" });
-  await expect(finding).toContainText("Check that a sweeper is running");
+  await expect(finding).toContainText(/sweeper.*read its log/);
   await expect(row(page, "Staging backlog", queue).getByRole("cell")).toHaveText(figures);
 
   await finding.getByRole("link", { name: queue }).click();

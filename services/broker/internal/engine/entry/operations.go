@@ -56,6 +56,7 @@ var (
 	Delete         = &Operation{Name: "delete", Roles: Admin, audited: true} // a queue, group or stream query
 	Purge          = &Operation{Name: "purge", Roles: Admin, audited: true}
 	Notify         = &Operation{Name: "notify", Roles: Admin, audited: true, early: true}
+	ReadFindings   = &Operation{Name: "read findings", Roles: Readers, early: true} // some checks need more
 )
 
 // The operations on the whole installation.

@@ -19,7 +19,7 @@ func Outage(err error) bool { return outageCause(err) != "" }
 // Unavailable reports whether a call failed for a reason that lies with the database
 // and not with the request, so that the same request may succeed later. That is an
 // outage, a timeout, a conflict that outlasted the retries, or a broken schema.
-func Unavailable(err error) bool { return cause(err) != "" }
+func Unavailable(err error) bool { return Cause(err) != "" }
 
 // Detail explains an Unavailable error to a client, and is empty for any other. It
 // never names a host or a role, which the driver's own messages do.
@@ -28,7 +28,7 @@ func Detail(err error) string { return DetailAfter(false, err) }
 // DetailAfter is Detail for the last of several attempts. unsure says that an earlier one may have
 // committed.
 func DetailAfter(unsure bool, err error) string {
-	text := cause(err)
+	text := Cause(err)
 	if text != "" && (unsure || store.Ambiguous(err)) {
 		text += "; it may have committed the request all the same"
 	}
@@ -63,7 +63,8 @@ func outageCause(err error) string {
 	return ""
 }
 
-func cause(err error) string {
+// Cause is Detail for a read, which commits nothing.
+func Cause(err error) string {
 	if text := outageCause(err); text != "" {
 		return text
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/admin"
 	"github.com/queenmq/queen/services/broker/internal/engine/entry"
 	"github.com/queenmq/queen/services/broker/internal/engine/ephemeral"
+	"github.com/queenmq/queen/services/broker/internal/engine/findings"
 	"github.com/queenmq/queen/services/broker/internal/engine/grouplist"
 	"github.com/queenmq/queen/services/broker/internal/engine/holds"
 	"github.com/queenmq/queen/services/broker/internal/engine/messages"
@@ -60,6 +61,7 @@ type Deps struct {
 	Browser     Browser
 	GroupList   *grouplist.List
 	Holds       *holds.Service
+	Findings    *findings.Service
 	Modes       Modes
 	Switches    *quota.Keeper
 	Spool       *spool.Spool // nil without one
@@ -99,6 +101,7 @@ func Add(to *httpapi.API, cfg Config, deps Deps) {
 	a.addModeRoutes()
 	a.addAuthRoutes()
 	a.addHealthRoutes()
+	a.addFindingRoutes()
 	a.read("/openapi.yaml", entry.ReadPublic, httpapi.Describe).Size = memory.Precharged
 }
 

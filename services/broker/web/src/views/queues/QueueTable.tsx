@@ -7,7 +7,9 @@ import { QueueLink } from "../../ui/Links";
 import { Badge } from "../../ui/Page";
 import { Table, type Column } from "../../ui/Table";
 import { pushCommand } from "../groups/commands";
-import { laggingSeconds } from "../overview/findings";
+
+/** The age from which the API calls a group lagging. */
+const laggingSeconds = 300;
 
 type Row = Schema<"QueueSummary">;
 

@@ -1,0 +1,127 @@
+package findings
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
+)
+
+// retentionPartitions limits the partitions that the retention check examines, the oldest first.
+const retentionPartitions = 20_000
+
+type fullQueue struct {
+	store.BoundedQueue
+	pending int64
+}
+
+// loadFullQueues uses the same reads as the guard that rejects pushes. The guard's own counts would
+// cover only the queues that this broker pushes to.
+func (c *checker) loadFullQueues(ctx context.Context) ([]fullQueue, error) {
+	queues, err := c.Store.BoundedQueues(ctx)
+	queues = slices.DeleteFunc(queues, func(q store.BoundedQueue) bool { return q.Tenant != c.tenant })
+	if err != nil || len(queues) == 0 {
+		return nil, err
+	}
+	slices.SortFunc(queues, func(a, b store.BoundedQueue) int { return cmp.Compare(a.Name, b.Name) })
+	ids := make([]uuid.UUID, len(queues))
+	for i, q := range queues {
+		ids[i] = q.ID
+	}
+	pending, err := c.Store.QueuesPending(ctx, ids)
+	var full []fullQueue
+	for i, n := range pending {
+		if n >= queues[i].MaxSize {
+			full = append(full, fullQueue{queues[i], n})
+		}
+	}
+	return full, err
+}
+
+func (c *checker) maxSize(ctx context.Context) error {
+	queues, err := read(ctx, c, "queue sizes", c.loadFullQueues)
+	for _, q := range queues {
+		c.add(Finding{
+			Kind: "full", Severity: Error, Queue: q.Name,
+			Problem: fmt.Sprintf("Queue %q rejects pushes: it has %s pending, and its maxSize is %d.", q.Name, counted(q.pending, "message"), q.MaxSize),
+			Advice: fmt.Sprintf("Find the slowest group with `queenctl cg list --queue %s`. "+
+				"Consume its backlog, or raise --max-size with `queenctl queue configure`.", arg(q.Name)),
+		})
+	}
+	return err
+}
+
+func (c *checker) deadLetters(ctx context.Context) error {
+	type queue struct {
+		Queue string
+		Count int64
+	}
+	queues, err := readQueues[queue](ctx, c, "dead letters", func(ctx context.Context) (store.RawJSON, error) {
+		return c.Store.DLQSummary(ctx, store.DLQFilter{Tenant: c.tenant, Limit: maxQueues}, 0)
+	})
+	for _, q := range queues {
+		c.add(Finding{
+			Kind: "dead-letters", Severity: Warning, Queue: q.Queue,
+			Problem: fmt.Sprintf("Queue %q has %s.", q.Queue, counted(q.Count, "dead letter")),
+			Advice:  fmt.Sprintf("See why with `queenctl dlq list --queue %s`. Then use `queenctl dlq redrive` or `queenctl dlq drain`.", arg(q.Queue)),
+		})
+	}
+	return err
+}
+
+type queueRetention struct {
+	Queue                                                           string
+	Messages                                                        int64
+	RetentionEnabled                                                bool
+	RetentionSeconds, CompletedRetentionSeconds, MaxWaitTimeSeconds int64
+	KeptFor                                                         []keptMessages
+}
+
+// keptMessages are past their retention, but not consumed.
+type keptMessages struct {
+	ConsumerGroup            string
+	Messages, OverdueSeconds int64
+}
+
+func (c *checker) retention(ctx context.Context) error {
+	queues, err := readQueues[queueRetention](ctx, c, "retention", func(ctx context.Context) (store.RawJSON, error) {
+		return c.Store.RetentionPage(ctx, c.tenant, "", "", store.SortedPage{Limit: maxQueues}, retentionPartitions)
+	})
+	for _, q := range queues {
+		deletes := q.MaxWaitTimeSeconds > 0 || q.RetentionEnabled && q.RetentionSeconds+q.CompletedRetentionSeconds > 0
+		if !deletes && q.Messages > c.MaxRetained {
+			c.add(Finding{
+				Kind: "no-retention", Severity: Warning, Queue: q.Queue,
+				Problem: fmt.Sprintf("Queue %q holds %s and has no retention, so it only grows.", q.Queue, counted(q.Messages, "message")),
+				Advice:  fmt.Sprintf("To delete consumed messages after a day, run `queenctl queue configure %s --completed-retention 86400`.", arg(q.Queue)),
+			})
+		}
+		for _, kept := range q.KeptFor {
+			if seconds(kept.OverdueSeconds) > c.MaxLag {
+				c.add(pastRetention(q.Queue, kept))
+			}
+		}
+	}
+	return err
+}
+
+func pastRetention(queue string, kept keptMessages) Finding {
+	reason := fmt.Sprintf("group %q has not consumed them", kept.ConsumerGroup)
+	switch kept.ConsumerGroup {
+	case "":
+		reason = "no group reads them"
+	case wire.QueueModeGroup:
+		reason = "the consumers without a group have not consumed them"
+	}
+	return Finding{
+		Kind: "past-retention", Severity: Warning, Queue: queue, Group: kept.ConsumerGroup,
+		Problem: fmt.Sprintf("Queue %q keeps %s past their retention, because %s.", queue, counted(kept.Messages, "message"), reason),
+		Detail:  fmt.Sprintf("The oldest was due for deletion %s ago.", duration(seconds(kept.OverdueSeconds))),
+		Advice:  "Consume them, delete an abandoned group with `queenctl cg delete`, or set --retention with `queenctl queue configure`.",
+	}
+}

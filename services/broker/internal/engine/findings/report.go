@@ -1,0 +1,96 @@
+package findings
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// The statuses of a report. Error and Warning are also the severities of a finding.
+const (
+	// Error means that messages do not flow.
+	Error = "error"
+	// Unknown means that a check failed, and the others found no error.
+	Unknown = "unknown"
+	// Warning means that something needs attention.
+	Warning = "warning"
+	// OK means that no check found anything.
+	OK = "ok"
+)
+
+// The kinds of findings that any check can have.
+const (
+	kindFailed = "check-failed"
+	kindMore   = "more"
+)
+
+// maxPerCheck limits the findings that one check lists. One more finding counts the others.
+const maxPerCheck = 10
+
+// Finding is one thing that is wrong. The OpenAPI description documents its members.
+type Finding struct {
+	Check     string `json:"check"`
+	Kind      string `json:"kind"`
+	Severity  string `json:"severity"`
+	Problem   string `json:"problem"`
+	Detail    string `json:"detail,omitempty"`
+	Advice    string `json:"advice"`
+	Queue     string `json:"queue,omitempty"`
+	Group     string `json:"consumerGroup,omitempty"`
+	Partition string `json:"partition,omitempty"`
+}
+
+// Report is the result of all checks. The OpenAPI description documents its members.
+type Report struct {
+	Status    string    `json:"status"`
+	CheckedAt string    `json:"checkedAt"`
+	Findings  []Finding `json:"findings"`
+	Notes     []string  `json:"notes"`
+	Passed    []string  `json:"passed"`
+	Skipped   []string  `json:"skipped"`
+	Failed    []string  `json:"failed"`
+}
+
+func newReport() Report {
+	return Report{Findings: []Finding{}, Notes: []string{}, Passed: []string{}, Skipped: []string{}, Failed: []string{}}
+}
+
+// record adds the result of one check.
+func (r *Report) record(check string, found []Finding, failed bool) {
+	if failed {
+		r.Failed = append(r.Failed, check)
+	} else if len(found) == 0 {
+		r.Passed = append(r.Passed, check)
+	}
+	slices.SortStableFunc(found, worstFirst)
+	if more := len(found) - maxPerCheck; more > 0 {
+		found = append(found[:maxPerCheck], Finding{
+			Kind: kindMore, Severity: found[maxPerCheck].Severity,
+			Problem: "This check has " + counted(more, "more finding") + ".",
+			Advice:  "Solve the listed ones, and check again.",
+		})
+	}
+	for _, f := range found {
+		f.Check = check
+		r.Findings = append(r.Findings, f)
+	}
+}
+
+// finish sorts the findings and sets the status.
+func (r *Report) finish(checkedAt time.Time) {
+	r.CheckedAt = checkedAt.UTC().Format("2006-01-02T15:04:05.000Z")
+	slices.SortStableFunc(r.Findings, worstFirst)
+	switch {
+	case slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Severity == Error && f.Kind != kindFailed }):
+		r.Status = Error
+	case len(r.Failed) > 0:
+		r.Status = Unknown
+	case len(r.Findings) > 0:
+		r.Status = Warning
+	default:
+		r.Status = OK
+	}
+}
+
+// worstFirst relies on Error sorting before Warning.
+func worstFirst(a, b Finding) int { return cmp.Compare(a.Severity, b.Severity) }

@@ -1,0 +1,147 @@
+package findings
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/pkg/pgdb"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/engine/admin"
+	"github.com/queenmq/queen/services/broker/internal/engine/entry"
+	"github.com/queenmq/queen/services/broker/internal/engine/ephemeral"
+	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
+	"github.com/queenmq/queen/services/broker/internal/engine/spool"
+	"github.com/queenmq/queen/services/broker/internal/limits/modes"
+	"github.com/queenmq/queen/services/broker/internal/limits/quota"
+)
+
+// The defaults of the limits in Options.
+const (
+	DefaultMaxLag      = 5 * time.Minute
+	DefaultMaxOverdue  = time.Minute
+	DefaultMaxRetained = 100_000
+)
+
+// reportTimeout limits all checks together. It leaves time for the others after one read has timed
+// out, and ends before the 30 seconds after which clients give up.
+const reportTimeout = admin.ReadTimeout + 10*time.Second
+
+// Options say from when a state is a finding.
+type Options struct {
+	// MaxLag limits the age of a pending message, and how long one is kept past its retention.
+	MaxLag time.Duration
+	// MaxOverdue limits how late timers, schedules and staged messages are, how old the statistics are,
+	// and how long a PostgreSQL session is blocked or idle in a transaction.
+	MaxOverdue time.Duration
+	// MaxRetained limits the messages in a queue without retention.
+	MaxRetained int64
+	// Fresh uses nothing that was read before the call.
+	Fresh bool
+}
+
+// Deps holds what the checks read.
+type Deps struct {
+	Gate      *entry.Gate
+	Admin     *admin.Service // limits concurrent reads
+	DB        *pgdb.DB
+	Store     *store.Store
+	Spool     *spool.Spool // nil without one
+	Modes     *modes.Modes
+	Switches  *quota.Keeper
+	Ephemeral *ephemeral.Service
+	Logger    *slog.Logger
+}
+
+// Service runs the checks. It is safe for concurrent use.
+type Service struct {
+	Deps
+	cache *cache
+}
+
+// New returns a Service.
+func New(deps Deps) *Service { return &Service{deps, newCache()} }
+
+// Reset drops the results that were kept for reuse.
+func (s *Service) Reset() { s.cache.entries.Purge() }
+
+// checks run in this order, in which "database" precedes all that read from it. Scripts depend on
+// the names.
+var checks = []struct {
+	name string
+	// needs is the operation of the routes that show the same state.
+	needs *entry.Operation
+	run   func(*checker, context.Context) error
+}{
+	{"spool", entry.ReadBroker, (*checker).spool},
+	{"database", entry.Read, (*checker).database},
+	{"maintenance", entry.Operate, (*checker).maintenance},
+	{"switches", entry.Operate, (*checker).switches},
+	{"maintainer", entry.Read, (*checker).maintainer},
+	{"staging", entry.Read, (*checker).staging},
+	{"timers", entry.Read, (*checker).timers},
+	{"schedules", entry.Read, (*checker).schedules},
+	{"groups", entry.Read, (*checker).groups},
+	{"max-size", entry.Read, (*checker).maxSize},
+	{"dead-letters", entry.Read, (*checker).deadLetters},
+	{"retention", entry.Read, (*checker).retention},
+	{"postgres", entry.ReadStatistics, (*checker).postgres},
+	{"metrics", entry.ReadMetrics, (*checker).metrics},
+}
+
+// checker holds the state of one report.
+type checker struct {
+	*Service
+	Options
+	tenant     uuid.UUID
+	began      time.Time
+	oldestRead time.Time
+	noDatabase bool
+	found      []Finding // by the check that is running
+	report     Report
+}
+
+// Report runs the checks that the caller may run. A check that fails is part of the report.
+func (s *Service) Report(ctx context.Context, caller *entry.Caller, options Options) Report {
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	now := time.Now()
+	c := &checker{Service: s, Options: options, tenant: caller.Tenant, began: now, oldestRead: now, report: newReport()}
+	for _, check := range checks {
+		if !s.allows(caller, check.needs) {
+			c.report.Skipped = append(c.report.Skipped, check.name)
+			continue
+		}
+		c.found = nil
+		err := check.run(c, ctx)
+		if err != nil && !errors.Is(err, errNoDatabase) {
+			c.found = append([]Finding{failure(err)}, c.found...) // first, so that it is always listed
+		}
+		c.report.record(check.name, c.found, err != nil)
+	}
+	c.report.finish(c.oldestRead)
+	return c.report
+}
+
+// allows is stricter than the gate for a tenant that a proxy names. The proxy keeps tenants away from
+// the routes of the whole installation, but cannot filter a report.
+func (s *Service) allows(caller *entry.Caller, op *entry.Operation) bool {
+	return s.Gate.Authorize(caller, op) == nil && (!op.AllTenants || caller.Tenant == store.DefaultTenant())
+}
+
+func (c *checker) add(f Finding) { c.found = append(c.found, f) }
+
+func (c *checker) note(text string) { c.report.Notes = append(c.report.Notes, text) }
+
+// failure leaves out the driver's own message, which can name hosts and roles.
+func failure(err error) Finding {
+	return Finding{
+		Kind: kindFailed, Severity: Error,
+		Problem: "The check failed: " + cmp.Or(errtext.Cause(err), "the error is unexpected") + ".",
+		Advice:  "Check again. If it still fails, read the broker's log.",
+	}
+}
