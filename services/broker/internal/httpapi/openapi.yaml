@@ -1726,6 +1726,35 @@ paths:
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/NotReplayedOrFailure'}
 
+  /api/v1/dlq/{id}:
+    delete:
+      operationId: deleteDeadLetterById
+      summary: Delete one dead letter
+      description: Other groups keep their dead letters of the same message. An unknown id is not an error.
+      tags: [dead letters]
+      x-queen-access: read-write
+      parameters:
+        - name: id
+          in: path
+          required: true
+          description: Id of the dead letter.
+          schema: {type: string, format: uuid}
+      responses:
+        "200":
+          description: The number of deleted dead letters.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [deleted]
+                properties:
+                  deleted: {type: integer, minimum: 0, maximum: 1}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
   /api/v1/dlq/{id}/replay:
     post:
       operationId: replayDeadLetter
