@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"math"
 	"time"
@@ -78,7 +79,13 @@ func (c *listCall) args() []any {
 func (c *listCall) read(rows pgx.Rows) error {
 	c.served, c.report = make([]PopServed, len(c.partitions)), nil
 	var r listRow
-	_, err := pgx.ForEachRow(rows, r.dest(&c.report), func() error { return r.addTo(c.served, c.partitions) })
+	_, err := pgx.ForEachRow(rows, r.dest(), func() error {
+		if r.at == 0 {
+			c.report = r.report
+			return nil
+		}
+		return r.addTo(c.served, c.partitions)
+	})
 	return err
 }
 
@@ -99,24 +106,26 @@ type listRow struct {
 	pid                             pgtype.UUID
 	lastOffset, base                int64
 	createdAt                       time.Time
-	blob                            []byte
+	blob, report                    []byte
 }
 
-func (r *listRow) dest(report *[]byte) []any {
-	return []any{&r.at, &r.pid, &r.lastOffset, &r.attempt, &r.base, &r.start, &r.take, &r.count, &r.createdAt, &r.blob, report}
+func (r *listRow) dest() []any {
+	return []any{&r.at, &r.pid, &r.lastOffset, &r.attempt, &r.base, &r.start, &r.take, &r.count, &r.createdAt, &r.blob, &r.report}
 }
 
 // addTo appends the slice to the batch of its candidate.
 func (r *listRow) addTo(served []PopServed, candidates []string) error {
-	if r.at == 0 { // the report
-		return nil
-	}
-	if r.at < 0 || int(r.at) > len(served) {
+	if r.at < 1 || int(r.at) > len(served) {
 		return fmt.Errorf("%w: a slice of candidate %d of %d", errUnreadable, r.at, len(served))
 	}
 	s := &served[r.at-1]
 	if n := len(s.Segments); n > 0 && s.Segments[n-1].Base >= r.base {
 		return fmt.Errorf("%w: slices out of order", errUnreadable) // only a wrong query plan could cause this
+	}
+	if r.report != nil && len(s.Segments) == 0 {
+		if err := json.Unmarshal(r.report, &s.History); err != nil {
+			return fmt.Errorf("%w: %w", errUnreadable, err)
+		}
 	}
 	s.Partition, s.PartitionID, s.DeliveryAttempt, s.LastOffset = candidates[r.at-1], r.pid.Bytes, max(int(r.attempt), 1), r.lastOffset
 	s.Segments = append(s.Segments, PoppedSegment{

@@ -20,6 +20,8 @@ type GivenUp struct {
 // popMeta describes the slices of a pop. Their blobs are returned separately, in the same order.
 type popMeta struct {
 	Partitions []struct {
+		PopHistory
+		Queue           string    `json:"queue"`
 		Partition       string    `json:"partition"`
 		PartitionID     uuid.UUID `json:"partitionId"`
 		DeliveryAttempt int       `json:"deliveryAttempt"`
@@ -64,7 +66,7 @@ func (a popResult) popped() ([]Popped, error) {
 	for i, p := range a.meta.Partitions {
 		out := Popped{
 			Partition: p.Partition, PartitionID: p.PartitionID, DeliveryAttempt: max(p.DeliveryAttempt, 1),
-			Segments: make([]PoppedSegment, len(p.Segments)),
+			Segments: make([]PoppedSegment, len(p.Segments)), Queue: p.Queue, History: p.PopHistory,
 		}
 		for k, s := range p.Segments {
 			if n == len(a.blobs) {

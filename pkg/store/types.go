@@ -144,6 +144,16 @@ type Popped struct {
 	PartitionID     uuid.UUID
 	DeliveryAttempt int // 1 on first delivery and under AutoAck
 	Segments        []PoppedSegment
+	Queue           string // empty in the results of PopList and PopMulti
+	History         PopHistory
+}
+
+// PopHistory describes the earlier attempts of a claimed batch.
+type PopHistory struct {
+	// Suspect means that maxDeliveries delivers the message alone, because a lease on it has expired.
+	Suspect bool `json:"suspect"`
+	// Failures counts the failed attempts of messages by their offsets.
+	Failures map[int64]int `json:"failures"`
 }
 
 // Messages returns the number of claimed messages.

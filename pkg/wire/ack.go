@@ -28,17 +28,19 @@ const (
 	AckFailed    = "failed"
 	AckRetry     = "retry"
 	AckDLQ       = "dlq"
+	// AckUnprocessable halts the partition in a queue that halts, and is AckDLQ in any other.
+	AckUnprocessable = "unprocessable"
 )
 
 // AckRequest is the body of either ack route.
 type AckRequest struct{ Items []AckItem }
 
 // ackStatuses lists the known statuses. The last three are synonyms of "completed".
-var ackStatuses = []string{AckCompleted, AckFailed, AckRetry, AckDLQ, "success", "acked", "ok"}
+var ackStatuses = []string{AckCompleted, AckFailed, AckRetry, AckDLQ, AckUnprocessable, "success", "acked", "ok"}
 
 // normaliseStatus maps one of ackStatuses, or "" for none, to an Ack constant.
 func normaliseStatus(word string) string {
-	if word == AckFailed || word == AckRetry || word == AckDLQ {
+	if word == AckFailed || word == AckRetry || word == AckDLQ || word == AckUnprocessable {
 		return word
 	}
 	return AckCompleted
@@ -49,12 +51,18 @@ var (
 	ackBatchNames = NewNames("acknowledgments", KindGroup)
 )
 
-// ackItemNames returns the members of an ack, plus the given ones. Consumers may send a popped
-// message back unchanged, including members that their client library added to it.
+// poppedMembers lists the members of a popped message that do not identify it. Consumers may send one back
+// unchanged, including members that their client library added to it.
+var poppedMembers = []string{
+	"id", "data", memberHeaders, "queue", "partition", "traceId", "producerSub", "createdAt", "deliveryAttempt", "attempt", "suspect",
+	"retryCount", "errorMessage",
+}
+
+// ackItemNames returns the members of an ack, plus the given ones.
 func ackItemNames(more ...string) *Names {
 	return NewNames(append([]string{KindTransactionID, KindPartitionID, "status", KindLease, "error", KindGroup, "offset", "delayMs"}, more...)...).
 		Mistake("success", "status").
-		Ignoring("id", "data", memberHeaders, "queue", "partition", "traceId", "producerSub", "createdAt", "deliveryAttempt", "retryCount", "errorMessage")
+		Ignoring(poppedMembers...)
 }
 
 // ackItem reads one ack. Its group is "" if the ack names none. Strings that equal those of the

@@ -59,6 +59,9 @@ type PopQuery struct {
 	BatchGiven bool
 	// Autopilot lets the broker choose the limits that were not given.
 	Autopilot bool
+	// Concurrent means that the consumer handles other messages too, so an expiry counts only after it has
+	// isolated the lease.
+	Concurrent bool
 }
 
 // ConflatedPartitions returns the limit on partitions that applies if the group conflates. Each
@@ -77,7 +80,7 @@ type PopDefaults struct {
 }
 
 var popNames = NewNames("batch", "partitions", "leaseSeconds", "autoAck", "wait", "timeout", KindGroup, "subscriptionMode",
-	"subscriptionFrom", KindNamespace, KindTask, "autopilot", "conflation").
+	"subscriptionFrom", KindNamespace, KindTask, "autopilot", "conflation", "concurrent").
 	Unsupported(KindPartition, `the path /api/v1/pop/queue/{queue}/partition/{partition}, or "partitions"`)
 
 // Pop is the parsed query of a pop.
@@ -111,7 +114,7 @@ func ReadPop(values url.Values, d PopDefaults) (Pop, error) {
 	if q.Timeout < 0 {
 		rejectPop(f, "timeout", "0 or more milliseconds")
 	}
-	q.Autopilot = popBool(f, "autopilot")
+	q.Autopilot, q.Concurrent = popBool(f, "autopilot"), popBool(f, "concurrent")
 	q.PartitionsGiven, q.Conflation = f.Has("partitions"), conflation(f, &q)
 	if len(q.Group)+len(q.Namespace)+len(q.Task) > MaxSubscriptionBytes {
 		f.Fail(badRequest("consumerGroup, namespace and task: longer than %d bytes together", MaxSubscriptionBytes))

@@ -39,12 +39,16 @@ type PopMessage struct {
 	ProducerSub   string // "" is rendered as null
 }
 
-// PopTail holds the fields that the messages of one stored segment share.
+// PopTail holds the fields that consecutive messages usually share.
 type PopTail struct {
 	CreatedAt   string
 	PartitionID string
 	Partition   string
-	Attempt     int
+	Attempt     int // of the batch
+	// MessageAttempt is the attempt of the message itself. It is not rendered if it is 0.
+	MessageAttempt int
+	Suspect        bool
+	Queue          string // rendered only if the header names no queue
 }
 
 // AppendPopStart begins the response of a pop. Append the messages next, then call AppendPopEnd.
@@ -103,6 +107,15 @@ func AppendPopTail(dst []byte, h *PopHeader, t *PopTail) []byte {
 	dst = appendString(dst, h.Group)
 	dst = append(dst, `,"deliveryAttempt":`...)
 	dst = strconv.AppendInt(dst, int64(t.Attempt), 10)
+	if t.MessageAttempt > 0 {
+		dst = strconv.AppendInt(append(dst, `,"attempt":`...), int64(t.MessageAttempt), 10)
+	}
+	if t.Suspect {
+		dst = append(dst, `,"suspect":true`...)
+	}
+	if h.Queue == "" && t.Queue != "" {
+		dst = appendString(append(dst, `,"queue":`...), t.Queue)
+	}
 	return append(dst, '}')
 }
 

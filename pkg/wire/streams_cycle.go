@@ -125,8 +125,8 @@ func (c *cycleReader) ack(p *parser) error {
 		return err
 	}
 	item := ackItem(f, &AckItem{})
-	if item.Status == AckDLQ {
-		f.Warn(`a cycle stores no dead letter, so status "dlq" counts as "failed"`)
+	if item.Status == AckDLQ || item.Status == AckUnprocessable {
+		f.Warn(`a cycle stores no dead letter, so status "` + item.Status + `" counts as "failed"`)
 	}
 	c.counted = f.Given("count")
 	c.req.Ack = &CycleAck{

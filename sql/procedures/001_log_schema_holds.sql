@@ -29,8 +29,8 @@ ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS failed_attempts INTEGER
 -- TRUE if the lease delivered only the message at batch_end. It has no meaning without a lease.
 ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS conflated BOOLEAN;
 
--- The state of maxDeliveries (004_log_pop_deliveries.sql). alone is TRUE if the leased message was
--- the only one in its response, and has no meaning without a lease.
+-- The state of maxDeliveries (004_log_pop_deliveries.sql). alone is TRUE if the leased message is the only one
+-- that its consumer handles, so that an expiry counts against it. It has no meaning without a lease.
 ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS alone BOOLEAN;
 -- The end of the last batch whose lease expired. Messages up to it are delivered alone.
 ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS suspect_end BIGINT;

@@ -16,7 +16,7 @@
 
 -- Opens the scan of a claim over the candidates p_from to p_until. Fetching a row locks the cursor of its
 -- candidate, if that can be claimed; otherwise the cursor's columns are NULL. The row also has the segment with
--- the next offset. Its last column is TRUE if there is no such segment, or maxDeliveries may apply.
+-- the next offset. Its last column is TRUE if there is no such segment, a message has failed, or maxDeliveries may apply.
 CREATE OR REPLACE FUNCTION queen.log_claim_scan_v1(
     q queen.queues, p_group TEXT, p_pids UUID[], p_names TEXT[], p_from INTEGER, p_until INTEGER, p_skip_window BOOLEAN[], p_auto_ack BOOLEAN,
     p_now TIMESTAMPTZ)
@@ -36,7 +36,7 @@ BEGIN
         CROSS JOIN LATERAL queen.log_find_partition_v1(p_pids[u.ord], q.id, p_names[u.ord]) AS p
         LEFT JOIN LATERAL (
             SELECT x.ctid, x.committed + 1 AS next, queen.log_next_attempt_v1(x.attempt_offset, x.attempt_count, x.committed + 1, p_auto_ack) AS attempt,
-                   x.worker_id IS NULL AND (GREATEST(x.suspect_end, x.given_up_offset) > x.committed) IS NOT TRUE AS ordinary
+                   x.worker_id IS NULL AND x.batch_retry_count = 0 AND (GREATEST(x.suspect_end, x.given_up_offset) > x.committed) IS NOT TRUE AS ordinary
             FROM queen.log_consumers AS x
             WHERE x.partition_id = p.id AND x.consumer_group = p_group AND x.committed < p.last_offset
               AND (p.queue_id = v_ordinary AND x.worker_id IS NULL AND x.retry_at IS NULL AND x.halted_offset IS NULL
@@ -73,6 +73,15 @@ AS $$
     SELECT p_seconds > 0 AND queen.log_delay_start_v1(p_created_at, p_clock_at, p_seconds) > p_now - make_interval(secs => p_seconds)
 $$;
 
+-- Reports whether a lease is that of a pop with concurrent=true, for which brokers make a UUID of version 8.
+-- The mark is in the id because the released pop procedures have no parameter for it.
+CREATE OR REPLACE FUNCTION queen.log_concurrent_lease_v1(p_worker TEXT)
+RETURNS BOOLEAN
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT p_worker LIKE '________-____-8___-____-____________'
+$$;
+
 -- Leases the batches of a claim, or commits them under autoAck, and returns their number. The arrays up to
 -- p_conflated are indexed by candidate, and the next two by request. The cursors are locked, so they keep their
 -- ctids. p_apart means that each batch has a response of its own.
@@ -101,7 +110,7 @@ BEGIN
                                                                   WHEN p_queue_seconds[i] > 0 THEN p_queue_seconds[i] ELSE 60 END),
             attempt_offset = CASE WHEN p_conflated[i] THEN c.committed + 1 ELSE p_first[i] END, attempt_count = p_attempt[i],
             retry_at = NULL, failed_at = NULL, last_error = NULL, failed_attempts = NULL, conflated = p_conflated[i],
-            alone = p_apart AND p_taken[i] = 1,
+            alone = p_apart AND p_taken[i] = 1 AND NOT queen.log_concurrent_lease_v1(p_workers[LEAST(i, v_requests)]),
             superseded = queen.log_supersede_v1(c.superseded, c.worker_id)
         FROM (SELECT generate_subscripts(p_cursors, 1)) AS u (i)
         WHERE c.ctid = p_cursors[i];
@@ -125,8 +134,8 @@ $$;
 -- With p_conflate, a group that conflates gets only the newest visible message of each partition. A
 -- partition that maxDeliveries suspects delivers one message, and is the only one in its request.
 --
--- Each row is a slice of a segment, in the order of delivery; r_ord is the position of its
--- candidate. If candidates were skipped, a final row follows whose r_pid is NULL and whose r_ord is
+-- Each row is a slice of a segment, in the order of delivery; r_ord is the position of its candidate, and r_history
+-- comes from log_claim_history_v1. If candidates were skipped, a final row follows whose r_pid is NULL and whose r_ord is
 -- the position of the last candidate that was examined. Its r_given_up lists the partitions whose next
 -- message is given up and needs its dead letter, or is NULL.
 --
@@ -135,7 +144,10 @@ $$;
 --
 -- The caller pins the planner's settings as log_pop_list_v3 does. They keep the rows of the scans in index
 -- order under any statistics. The scans are fetched row by row, so nothing beyond the budgets is locked.
-CREATE OR REPLACE FUNCTION queen.log_claim_v2(
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_claim_v2(queen.queues, TEXT, UUID[], TEXT[], TEXT[], INTEGER[], BIGINT[], INTEGER[], BOOLEAN[], BOOLEAN, INTEGER,
+                                           BOOLEAN, TEXT, TEXT, BOOLEAN);
+CREATE FUNCTION queen.log_claim_v2(
     p_queue          queen.queues,
     p_group          TEXT,
     p_pids           UUID[],
@@ -154,7 +166,7 @@ CREATE OR REPLACE FUNCTION queen.log_claim_v2(
 )
 RETURNS TABLE (r_ord INTEGER, r_pid UUID, r_last_offset BIGINT, r_attempt INTEGER,
                r_base BIGINT, r_start_idx INTEGER, r_take INTEGER, r_msg_count INTEGER, r_created_at TIMESTAMPTZ, r_blob BYTEA,
-               r_given_up UUID[])
+               r_given_up UUID[], r_history JSONB)
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
@@ -207,6 +219,7 @@ BEGIN
         END IF;
 
         -- 2. Apply the rare rules.
+        r_history := NULL;
         IF v_special OR p_conflate THEN
             IF v_cursor IS NULL THEN
                 CONTINUE WHEN p_first_contact IS NOT TRUE OR r_ord <= v_contacted;
@@ -233,6 +246,9 @@ BEGIN
                 EXIT;
             END IF;
             CONTINUE WHEN v_action IN ('updated', 'given up', 'locked');
+            IF v_special THEN
+                r_history := queen.log_claim_history_v1(r_pid, p_group, v_action = 'alone', CASE WHEN v_conflated THEN v_first END);
+            END IF;
         END IF;
 
         -- 3. Take slices up to the first segment that is hidden or too large (invariant delay-is-a-prefix).
@@ -299,3 +315,4 @@ BEGIN
     END IF;
 END
 $$;
+COMMIT;

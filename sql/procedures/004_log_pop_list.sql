@@ -32,7 +32,7 @@ $$;
 
 -- Claims from candidates of the broker's hot list, and returns the slices of log_claim_v2, whose parameters it
 -- has up to p_sub_from. It creates no queue, registers no group and moves no watermark. If there is something
--- to report, a final row has only r_report (see log_pop_report_v1).
+-- to report, a final row has only r_report (see log_pop_report_v1). The r_report of a slice is its r_history.
 --
 -- p_pids is NULL, or has an element for each of p_partitions: its id if the broker knows that, else NULL.
 --
@@ -112,7 +112,7 @@ BEGIN
         END IF;
     END IF;
 
-    FOR r_ord, r_pid, r_last_offset, r_attempt, r_base, r_start_idx, r_take, r_msg_count, r_created_at, r_blob, v_given_up IN
+    FOR r_ord, r_pid, r_last_offset, r_attempt, r_base, r_start_idx, r_take, r_msg_count, r_created_at, r_blob, v_given_up, r_report IN
         SELECT * FROM queen.log_claim_v2(v_found.queue, p_group, p_pids, p_partitions, p_workers, p_budgets, p_max_bytes, p_lease_seconds,
             p_skip_window, p_auto_ack, p_max_partitions, p_first_contact, p_sub_mode, p_sub_from, v_conflated)
     LOOP

@@ -4,9 +4,9 @@
 -- Re-applying is safe because each function is replaced, or dropped and created in one transaction.
 
 -- Claims, and returns the result in the binary format. meta lists the partitions in the order of
--- delivery, each with its name, id, deliveryAttempt and segments (seq is the base offset). If the claim
--- is empty, meta includes log_pop_outlook_v1, and if it met given-up messages, log_given_up_v1. The claim
--- conflates if log_pop_conflation_v1 has prepared that.
+-- delivery, each with its name, id, queue, deliveryAttempt, segments (seq is the base offset) and the members of
+-- log_claim_history_v1. If the claim is empty, meta includes log_pop_outlook_v1, and if it met given-up messages,
+-- log_given_up_v1. The claim conflates if log_pop_conflation_v1 has prepared that.
 --
 -- blobs holds the stored segments in the same order. A segment that the caller has cached (p_known_*:
 -- partition, base offset and creation time) is NULL, and only its first TOAST chunk is read.
@@ -43,15 +43,17 @@ BEGIN
             p_group, p_pids, NULL, ARRAY[p_worker], ARRAY[p_budget], ARRAY[queen.log_pop_max_bytes()], ARRAY[p_lease], '{f}', p_auto_ack,
             COALESCE(v_conflated_max, p_max), TRUE, p_sub_mode, p_sub_from, v_conflated_max IS NOT NULL)
     ), parts AS (
-        SELECT c.r_ord, jsonb_build_object(
-                   'partition', (SELECT p.name FROM queen.log_partitions AS p WHERE p.id = c.r_pid),
+        SELECT c.r_ord, (
+                   SELECT jsonb_build_object('partition', p.name, 'queue', (SELECT q.name FROM queen.queues AS q WHERE q.id = p.queue_id))
+                   FROM queen.log_partitions AS p WHERE p.id = c.r_pid
+               ) || COALESCE(c.r_history, '{}') || jsonb_build_object(
                    'partitionId', c.r_pid, 'deliveryAttempt', c.r_attempt,
                    'segments', jsonb_agg(jsonb_build_object(
                        'seq', c.r_base, 'startOff', c.r_start_idx, 'take', c.r_take, 'msgCount', c.r_msg_count,
                        'createdAt', queen.iso_us_v1(c.r_created_at)) ORDER BY c.r_base)) AS part
         FROM claim AS c
         WHERE c.r_pid IS NOT NULL
-        GROUP BY c.r_ord, c.r_pid, c.r_attempt
+        GROUP BY c.r_ord, c.r_pid, c.r_attempt, c.r_history
     )
     SELECT jsonb_build_object('partitions', COALESCE((SELECT jsonb_agg(l.part ORDER BY l.r_ord) FROM parts AS l), '[]')),
            COALESCE((

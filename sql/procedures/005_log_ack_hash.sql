@@ -5,16 +5,6 @@
 --
 -- Re-applying is safe because each function is replaced, or dropped and created in one transaction.
 
--- Returns the retries used by the messages above a cursor, keyed by offset, so that moving the cursor
--- cannot transfer a count to another message. Setting batch_retry_count to 0 discards them all. A row
--- written before generation 6 has only batch_retry_count, which applies to the first message.
-CREATE OR REPLACE FUNCTION queen.log_retry_counts_v1(p_committed BIGINT, p_count INTEGER, p_counts JSONB)
-RETURNS JSONB
-LANGUAGE sql STABLE
-AS $$
-    SELECT CASE WHEN p_count = 0 THEN '{}' ELSE COALESCE(p_counts, jsonb_build_object((p_committed + 1)::TEXT, p_count)) END
-$$;
-
 -- Builds the result of an ack that did nothing because it first needs the ids of a purged range.
 CREATE OR REPLACE FUNCTION queen.log_ack_purged_v1(p_purged INT8RANGE)
 RETURNS JSONB
@@ -24,8 +14,8 @@ AS $$
 $$;
 
 -- Applies an ack under the cursor's lock, using the offsets that log_ack_seek_v2 found. Completing an
--- offset completes everything below it. The lowest item with a signal (dlq, failed or retry, in that
--- precedence at one offset) stops the cursor below itself and decides what happens to the lease.
+-- offset completes everything below it. The lowest item with a signal (dlq, unprocessable, failed or retry,
+-- in that precedence at one offset) stops the cursor below itself and decides what happens to the lease.
 -- Without a leased batch, a signal only stops the cursor. So does the message that the partition waits
 -- for, unless an item completes it: late acks for the rest of its batch must not cancel its retry.
 -- An ack that names a halted message or a later one is rejected.
@@ -129,7 +119,7 @@ BEGIN
         -- Classify each status as 'ok', a signal, or NULL if it is unknown.
         SELECT array_agg(CASE
                    WHEN COALESCE(u.status, '') IN ('', 'completed', 'success', 'acked', 'ok') THEN 'ok'
-                   WHEN u.status IN ('failed', 'dlq', 'retry') THEN u.status
+                   WHEN u.status IN ('failed', 'dlq', 'unprocessable', 'retry') THEN u.status
                END ORDER BY u.ord)
         INTO v_kinds
         FROM unnest(p_hashes, p_statuses) WITH ORDINALITY AS u (h, status, ord);
@@ -137,7 +127,7 @@ BEGIN
         SELECT u.kind, u.off, u.ord INTO v_signal, v_signal_off, v_head
         FROM unnest(v_kinds, v_offs) WITH ORDINALITY AS u (kind, off, ord)
         WHERE u.off >= 0 AND u.kind <> 'ok'
-        ORDER BY u.off, array_position(ARRAY['dlq', 'failed', 'retry'], u.kind), u.ord
+        ORDER BY u.off, array_position(ARRAY['dlq', 'unprocessable', 'failed', 'retry'], u.kind), u.ord
         LIMIT 1;
         IF v_awaited IS NOT NULL THEN
             SELECT least(v_signal_off, CASE WHEN count(*) = 0 THEN v_awaited END) INTO v_signal_off
@@ -186,7 +176,8 @@ BEGIN
             WHEN v_signal IS NULL AND v_new >= c.batch_end THEN 'complete'
             WHEN v_signal IS NULL THEN 'advance'
             WHEN v_signal = 'retry' THEN 'release'
-            WHEN v_signal = 'dlq' THEN 'dead_letter'
+            WHEN v_signal = 'unprocessable' AND v_queue.on_exhausted = 'halt' THEN 'halt'
+            WHEN v_signal IN ('dlq', 'unprocessable') THEN 'dead_letter'
             WHEN v_retries < COALESCE(v_queue.retry_limit, 3) THEN 'count_retry'
             WHEN v_queue.on_exhausted = 'halt' THEN 'halt'
             WHEN (v_queue.dead_letter_queue OR v_queue.dlq_after_max_retries) IS NOT FALSE THEN 'dead_letter'

@@ -18,6 +18,8 @@ func accessOf() map[string]httpapi.Access {
 		"GET /api/v1/pop/queue/:queue/partition/*":                       httpapi.ReadWrite,
 		"POST /api/v1/ack":                                               httpapi.ReadWrite,
 		"POST /api/v1/ack/batch":                                         httpapi.ReadWrite,
+		"POST /api/v1/leases/check":                                      httpapi.ReadWrite,
+		"POST /api/v1/leases/isolate":                                    httpapi.ReadWrite,
 		"POST /api/v1/lease/:leaseId/extend":                             httpapi.ReadWrite,
 		"POST /api/v1/transaction":                                       httpapi.ReadWrite,
 		"POST /streams/v1/queries":                                       httpapi.ReadWrite,

@@ -137,6 +137,7 @@ paths:
         - {$ref: '#/components/parameters/subscriptionMode'}
         - {$ref: '#/components/parameters/subscriptionFrom'}
         - {$ref: '#/components/parameters/conflation'}
+        - {$ref: '#/components/parameters/concurrent'}
         - {$ref: '#/components/parameters/autopilot'}
       responses:
         "200": {$ref: '#/components/responses/Popped'}
@@ -176,6 +177,7 @@ paths:
         - {$ref: '#/components/parameters/subscriptionMode'}
         - {$ref: '#/components/parameters/subscriptionFrom'}
         - {$ref: '#/components/parameters/conflation'}
+        - {$ref: '#/components/parameters/concurrent'}
         - {$ref: '#/components/parameters/autopilot'}
       responses:
         "200": {$ref: '#/components/responses/Popped'}
@@ -335,6 +337,76 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ExtendResult'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/Overloaded'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
+  /api/v1/leases/check:
+    post:
+      operationId: checkLeases
+      summary: Ask whether the work on leased partitions should go on
+      description: A consumer of long batches learns from this of a pause, a seek, a skip or a purge. It changes nothing.
+      tags: [messages]
+      x-queen-access: read-write
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [leases]
+              properties:
+                leases: {type: array, maxItems: 1000, items: {$ref: '#/components/schemas/PartitionLease'}}
+      responses:
+        "200":
+          description: The states, in the order of the request.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [states]
+                properties:
+                  states: {type: array, items: {$ref: '#/components/schemas/LeaseState'}}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/Overloaded'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
+  /api/v1/leases/isolate:
+    post:
+      operationId: isolateLease
+      summary: Declare that a suspect is the only message being handled
+      description: |
+        For consumers that pop with `concurrent=true`. If the state is `held`, an expiry of the lease now
+        counts towards the message's `maxDeliveries`. A lease with several messages in the partition gets 400.
+      tags: [messages]
+      x-queen-access: read-write
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/PartitionLease'}
+      responses:
+        "200":
+          description: The state of the lease.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [state]
+                properties:
+                  state: {$ref: '#/components/schemas/LeaseState'}
         "400": {$ref: '#/components/responses/BadRequest'}
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
@@ -4088,6 +4160,13 @@ components:
         queue stores this, and the stored policy decides from then on. `true` needs `consumerGroup`.
         `autoAck` is a 400 for a group that conflates.
       schema: {type: boolean}
+    concurrent:
+      name: concurrent
+      in: query
+      description: |
+        The consumer's process handles other messages at the same time. An expiry of this lease then counts
+        towards `maxDeliveries` only after `POST /api/v1/leases/isolate`.
+      schema: {type: boolean, default: false}
     autopilot:
       name: autopilot
       in: query
@@ -4889,7 +4968,25 @@ components:
         partition: {type: string}
         leaseId: {type: string}
         consumerGroup: {type: string}
-        deliveryAttempt: {type: integer, minimum: 1}
+        deliveryAttempt: {type: integer, minimum: 1, description: How often a batch has been delivered from the same first message.}
+        attempt:
+          type: integer
+          minimum: 1
+          description: One more than this message's used retries and the expired leases that count against it. If absent, it is 1.
+        suspect: {const: true, description: "A lease on the message has expired in a queue with `maxDeliveries`. Handle nothing else meanwhile."}
+        queue: {type: string, description: Only in a pop by labels.}
+    PartitionLease:
+      type: object
+      description: A lease on one of its partitions. A popped message is valid as it is.
+      required: [leaseId, partitionId]
+      properties:
+        leaseId: {type: string}
+        partitionId: {type: string, format: uuid}
+        consumerGroup: {type: string, default: __QUEUE_MODE__}
+    LeaseState:
+      type: string
+      enum: [held, paused, ended]
+      description: "`paused` is a held lease whose group is paused in the partition."
 
     AckItem:
       type: object
@@ -4914,7 +5011,8 @@ components:
       default: completed
       description: |
         `completed` (or `success`, `acked`, `ok`) completes the message, `retry` delivers it again, `dlq`
-        dead-letters it, and `failed` uses one of its retries. Any other word counts as `failed`, with a warning.
+        dead-letters it, and `failed` uses one of its retries. `unprocessable` halts the partition at once in a
+        queue that halts, and is `dlq` in any other. Any other word counts as `failed`, with a warning.
     AckRequest:
       allOf:
         - {$ref: '#/components/schemas/AckItem'}

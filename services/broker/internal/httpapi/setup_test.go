@@ -93,9 +93,12 @@ func newFakes() *fakes {
 }
 
 type (
-	pushFake  struct{ *fakes }
-	popFake   struct{ *fakes }
-	ackFake   struct{ *fakes }
+	pushFake struct{ *fakes }
+	popFake  struct{ *fakes }
+	ackFake  struct {
+		*fakes
+		messages.Acker // for the methods that no test here calls
+	}
 	txFake    struct{ *fakes }
 	storeFake struct {
 		*fakes
@@ -221,7 +224,7 @@ func (b *bundle) defaultParts(log *slog.Logger) *parts {
 		Deps:     httpapi.Deps{Log: log, Meter: tel.Meters.Meter(""), Tracers: tel.Tracers, Propagator: tel.Propagator},
 		Config:   memory.Config{MaxBodyBytes: 1 << 20, MaxInflightBytes: 4 << 20},
 		http:     httpapi.Config{Addr: "127.0.0.1:0", FastPath: true, PopDefaults: wire.PopDefaults{Timeout: 30e9, SubMode: wire.ModeAll}},
-		messages: messages.Deps{Pushes: pushFake{b.fakes}, Pops: popFake{b.fakes}, Acks: ackFake{b.fakes}, Transactions: txFake{b.fakes}},
+		messages: messages.Deps{Pushes: pushFake{b.fakes}, Pops: popFake{b.fakes}, Acks: ackFake{fakes: b.fakes}, Transactions: txFake{b.fakes}},
 		admin: admin.Deps{
 			Queues: storeFake{fakes: b.fakes}, Modes: &b.modes, Announcer: b.fakes, Logger: log,
 			Admit: func(context.Context) (func(), error) { return func() {}, nil },

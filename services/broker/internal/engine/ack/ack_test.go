@@ -53,6 +53,8 @@ type call struct {
 
 // fakeStore returns its queued errors first, in order, and then the outcome set for each partition.
 type fakeStore struct {
+	ack.Store // for the methods that no test here calls
+
 	calls    []call
 	shared   []int // the number of cursors in each call of AckShared
 	outcomes map[uuid.UUID]store.AckOutcome

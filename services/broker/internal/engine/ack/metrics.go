@@ -48,7 +48,7 @@ func (m *metrics) acknowledged(items []wire.AckItem, results []wire.AckResult) {
 			status = failed
 		case wire.AckRetry:
 			status = retried
-		case wire.AckDLQ:
+		case wire.AckDLQ, wire.AckUnprocessable:
 			status = deadLettered
 		}
 		outcome := rejected

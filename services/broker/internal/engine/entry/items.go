@@ -76,7 +76,7 @@ func checkPush(item *wire.PushItem) (size int, err error) {
 		cmp.Or(CheckNames(item.Queue, item.Partition, ""), wire.CheckName(wire.KindTransactionID, item.TransactionID))
 }
 
-var ackStatuses = []string{wire.AckCompleted, wire.AckFailed, wire.AckRetry, wire.AckDLQ}
+var ackStatuses = []string{wire.AckCompleted, wire.AckFailed, wire.AckRetry, wire.AckDLQ, wire.AckUnprocessable}
 
 func checkAck(item *wire.AckItem) (size int, err error) {
 	item.Status, item.Group = cmp.Or(item.Status, wire.AckCompleted), cmp.Or(item.Group, wire.QueueModeGroup)

@@ -35,6 +35,8 @@ var (
 	Pop           = &Operation{Name: "pop", Roles: Consumers}
 	Ack           = &Operation{Name: "ack", Roles: Consumers, early: true} // fails each item
 	Extend        = &Operation{Name: "extend lease", Roles: Consumers}
+	CheckLeases   = &Operation{Name: "check leases", Roles: Consumers}
+	Isolate       = &Operation{Name: "isolate lease", Roles: Consumers}
 	Transact      = &Operation{Name: "transaction", Roles: Consumers, class: memory.Push} // also a stream cycle
 	PushEphemeral = &Operation{Name: "ephemeral push", Roles: Producers, class: memory.Push}
 	AckEphemeral  = &Operation{Name: "ephemeral ack", Roles: Consumers}

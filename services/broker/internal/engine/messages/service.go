@@ -5,10 +5,12 @@ package messages
 
 import (
 	"context"
+	"errors"
 	"math"
 
 	"github.com/google/uuid"
 
+	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/engine/entry"
 	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
@@ -22,10 +24,12 @@ type Pusher interface {
 	Push(ctx context.Context, tenant uuid.UUID, producerSub string, items []wire.PushItem) ([]wire.PushResult, error)
 }
 
-// Acker acknowledges delivered messages and extends leases.
+// Acker acknowledges delivered messages and looks after their leases.
 type Acker interface {
 	Ack(ctx context.Context, tenant uuid.UUID, req wire.AckRequest) ([]wire.AckResult, error)
 	Extend(ctx context.Context, tenant uuid.UUID, leaseID string, seconds int) (wire.ExtendResult, error)
+	LeaseStates(ctx context.Context, tenant uuid.UUID, leases []store.CursorLease) ([]string, error)
+	Isolate(ctx context.Context, tenant uuid.UUID, lease store.CursorLease) (string, error)
 }
 
 // Transactor runs transactions. Like a Pusher, it must not read payloads after it returns.
@@ -114,6 +118,27 @@ func (s *Service) Extend(ctx context.Context, call *entry.Call, lease string, se
 	}
 	result, err := s.deps.Acks.Extend(ctx, call.Tenant, lease, min(max(seconds, 1), math.MaxInt32))
 	return result, errtext.Call("renew", err)
+}
+
+// CheckLeases returns the state of each lease: held, paused or ended.
+func (s *Service) CheckLeases(ctx context.Context, call *entry.Call, leases []store.CursorLease) ([]string, error) {
+	if err := call.Enter(entry.CheckLeases); err != nil {
+		return nil, err
+	}
+	states, err := s.deps.Acks.LeaseStates(ctx, call.Tenant, leases)
+	return states, errtext.Call("check leases", err)
+}
+
+// Isolate records that a consumer handles nothing but the message of a lease, and returns the lease's state.
+func (s *Service) Isolate(ctx context.Context, call *entry.Call, lease store.CursorLease) (string, error) {
+	if err := call.Enter(entry.Isolate); err != nil {
+		return "", err
+	}
+	state, err := s.deps.Acks.Isolate(ctx, call.Tenant, lease)
+	if errors.Is(err, store.ErrSeveralMessages) {
+		return "", entry.Invalid("%v; only a single message, such as a suspect, can be isolated", err)
+	}
+	return state, errtext.Call("isolate", err)
 }
 
 // Transact runs pushes, acks and operations on keys and timers atomically.

@@ -267,3 +267,13 @@ func (p *poll) explain(ctx context.Context, err error) error {
 		return fmt.Errorf("%w: %w", ErrFailed, err)
 	}
 }
+
+// newLeaseID returns the id for the lease of a pop. That of a concurrent pop is a UUID of version 8, by which
+// log_concurrent_lease_v1 recognizes it.
+func (s *Service) newLeaseID(req *Request) (string, error) {
+	id, err := s.IDs.New()
+	if req.Query.Concurrent {
+		id[6] = 0x80 | id[6]&0x0f
+	}
+	return id.String(), err
+}

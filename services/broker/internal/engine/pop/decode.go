@@ -34,19 +34,20 @@ const (
 
 // decoding is the reusable state of a result while its segments are decoded.
 type decoding struct {
-	result  *Result
-	encoder Encoder
-	dst     []byte
-	message Message
-	stored  string // the time of the current segment
-	last    sortKey
-	hashes  []byte // of the current partition, if the registry needs them
-	base    int64  // offset of the first message in the current segment
-	count   int    // messages written
-	hash    bool
-	leased  []leases.Partition // the partitions written, if the registry needs them
-	keys    *envelope.Keyring
-	opened  []byte // the current payload, if it was encrypted
+	result   *Result
+	encoder  Encoder
+	dst      []byte
+	message  Message
+	failures map[int64]int // of the current partition's messages, by offset
+	stored   string        // the time of the current segment
+	last     sortKey
+	hashes   []byte // of the current partition, if the registry needs them
+	base     int64  // offset of the first message in the current segment
+	count    int    // messages written
+	hash     bool
+	leased   []leases.Partition // the partitions written, if the registry needs them
+	keys     *envelope.Keyring
+	opened   []byte // the current payload, if it was encrypted
 }
 
 // write encodes one frame. Its payload is checked although pushes check theirs: timers
@@ -60,6 +61,10 @@ func (r *decoding) write(index int, f segment.Frame) error {
 	m.ID, m.TransactionID, m.ProducerSub, m.Data = f.MessageID, f.TransactionID, f.ProducerSub, store.AsJSON(f.Payload)
 	m.Offset, m.HasOffset, m.TraceID, m.HasTrace = r.base+int64(index), true, f.TraceID, f.HasTrace
 	m.Headers, m.CreatedAt = f.Headers, r.last.next(r.stored, f.MessageID)
+	m.MessageAttempt = 0 // a first delivery leaves it out
+	if failures := r.failures[m.Offset]; failures > 0 || m.Attempt > 1 {
+		m.MessageAttempt = failures + 1
+	}
 	r.dst = r.encoder.Append(r.dst, r.result, m)
 	r.count++
 	if r.hash {
@@ -102,7 +107,9 @@ func (p *poll) decode(ctx context.Context, claimed []store.Popped) error {
 	var failure error
 	for i := range claimed {
 		c, size, count, kept := &claimed[i], len(r.dst), r.count, result.messages
-		r.message.PopTail = wire.PopTail{PartitionID: c.PartitionID.String(), Partition: c.Partition, Attempt: max(1, c.DeliveryAttempt)}
+		r.message.PopTail = wire.PopTail{
+			Queue: c.Queue, PartitionID: c.PartitionID.String(), Partition: c.Partition, Attempt: max(1, c.DeliveryAttempt), Suspect: c.History.Suspect,
+		}
 		if result.PartitionsClaimed == 0 { // the header names the first partition that is delivered
 			result.Partition, result.PartitionID = c.Partition, r.message.PartitionID
 		}
@@ -145,7 +152,7 @@ func (p *poll) room(claimed []store.Popped) int {
 	n := 0
 	for i := range claimed {
 		c := &claimed[i]
-		each := messageBytes + len(c.Partition) + len(p.req.Query.Group)
+		each := messageBytes + len(c.Queue) + len(c.Partition) + len(p.req.Query.Group)
 		for j := range c.Segments {
 			s := &c.Segments[j]
 			n += s.Take*each + decodedSize(s.Blob)*s.Take/max(s.Count, 1)
@@ -167,7 +174,7 @@ func decodedSize(blob []byte) int {
 }
 
 func (p *poll) decodePartition(ctx context.Context, r *decoding, c *store.Popped) error {
-	r.hashes = r.hashes[:0]
+	r.hashes, r.failures = r.hashes[:0], c.History.Failures
 	for i := range c.Segments {
 		s := &c.Segments[i]
 		r.stored, r.base = s.CreatedAt, s.Base

@@ -49,11 +49,10 @@ func (p *poll) handBack(ctx context.Context, claimed []store.Popped) {
 }
 
 // abandonLease hands back whatever a claim without a result has leased. The pop continues under a new id.
-func (p *poll) abandonLease(ctx context.Context) error {
+func (p *poll) abandonLease(ctx context.Context) (err error) {
 	lease := unusedLease{id: p.worker, repeat: firstRepeat}
 	_, _ = p.unused.Do(context.WithoutCancel(ctx), lease, nil)
-	worker, err := p.IDs.New()
-	p.worker = worker.String()
+	p.worker, err = p.newLeaseID(&p.req)
 	return err
 }
 

@@ -55,11 +55,11 @@ func (p *Parked) Request() Request { return p.req }
 // Begin makes one attempt. It returns either the result or a Parked pop, on which the caller must
 // then call OnResult or Wait.
 func (s *Service) Begin(ctx context.Context, req Request) (*Result, *Parked, error) {
-	worker, err := s.IDs.New()
+	worker, err := s.newLeaseID(&req)
 	if err != nil {
 		return nil, nil, errors.Join(ErrFailed, err)
 	}
-	p := &Parked{poll: s.newPoll(req, worker.String()), activity: s.Polling.Begin(req.pollTarget())}
+	p := &Parked{poll: s.newPoll(req, worker), activity: s.Polling.Begin(req.pollTarget())}
 	if err = p.assumePolicy(ctx); err != nil || !req.Query.Wait || req.Query.Timeout <= 0 {
 		if err == nil {
 			err = p.serveWithoutWait(ctx)

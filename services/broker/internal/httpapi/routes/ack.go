@@ -32,20 +32,3 @@ func (a *api) serveAck(c *httpapi.Exchange, read func([]byte) (wire.AckRequest, 
 		return wire.AppendAckResults(dst, results)
 	})
 }
-
-// extend handles POST /api/v1/lease/:leaseId/extend.
-func (a *api) extend(c *httpapi.Exchange) error {
-	lease, err := unescape(c.Param("leaseId"), wire.KindLease)
-	if err != nil {
-		return err
-	}
-	seconds, err := parse(c, wire.ReadExtend)
-	if err != nil {
-		return err
-	}
-	result, err := a.Messages.Extend(c.Ctx(), c.Call, lease, seconds)
-	if err != nil {
-		return err
-	}
-	return c.Respond(http.StatusOK, wire.AppendExtendResult(nil, result))
-}

@@ -116,6 +116,8 @@ func (a *api) addMessageRoutes() {
 	a.route(http.MethodPost, httpapi.AckPath, entry.Ack, a.ack)
 	a.route(http.MethodPost, httpapi.AckPath+"/batch", entry.Ack, a.ackBatch)
 	a.route(http.MethodPost, "/api/v1/lease/:leaseId/extend", entry.Extend, a.extend)
+	a.route(http.MethodPost, "/api/v1/leases/check", entry.CheckLeases, a.checkLeases)
+	a.route(http.MethodPost, "/api/v1/leases/isolate", entry.Isolate, a.isolateLease)
 	a.route(http.MethodPost, "/api/v1/transaction", entry.Transact, a.transaction)
 }
 

@@ -1,0 +1,56 @@
+package wire
+
+import "github.com/google/uuid"
+
+// maxCheckedLeases limits the leases of one check. It has room for the partitions of any pop.
+const maxCheckedLeases = MaxPopPartitions
+
+// Lease names a lease on one of its partitions.
+type Lease struct {
+	ID          string
+	PartitionID uuid.UUID
+	Group       string
+}
+
+var (
+	leaseNames  = NewNames(KindLease, KindPartitionID, KindGroup).Ignoring(append([]string{KindTransactionID, "offset"}, poppedMembers...)...)
+	leasesNames = NewNames("leases")
+)
+
+// ReadLease reads the body of POST /api/v1/leases/isolate.
+func ReadLease(body []byte) (Lease, Warnings, error) {
+	f := ReadObject(body, leaseNames)
+	lease := leaseOf(f)
+	return lease, f.Warnings(), f.err
+}
+
+// ReadLeases reads the body of POST /api/v1/leases/check.
+func ReadLeases(body []byte) ([]Lease, Warnings, error) {
+	var leases []Lease
+	top := readObject(body, leasesNames, func(p *parser, _ string) (bool, error) {
+		var f Fields
+		return true, p.objects(leaseNames, &f, func() error {
+			if len(leases) == maxCheckedLeases {
+				return badBody("leases: at most %d are allowed", maxCheckedLeases)
+			}
+			leases = append(leases, leaseOf(&f))
+			return f.err
+		})
+	})
+	if !top.Has("leases") {
+		top.Fail(badBody("missing field `leases`: an array is needed, which may be empty"))
+	}
+	return leases, top.Warnings(), top.err
+}
+
+func leaseOf(f *Fields) Lease {
+	partition, err := uuid.Parse(f.Text(KindPartitionID))
+	if err != nil {
+		f.Reject(KindPartitionID, "the UUID from the popped message is needed")
+	}
+	lease := Lease{ID: f.Name(KindLease, KindLease), PartitionID: partition, Group: groupOrDefault(f.Name(KindGroup, KindGroup))}
+	if lease.ID == "" {
+		f.Reject(KindLease, "the id from the popped message is needed")
+	}
+	return lease
+}
