@@ -45,6 +45,17 @@ type Ack struct {
 	noOffset bool
 
 	claim *claim
+	// unprocessable makes AckDeadLetter halt the partition in a queue that halts.
+	unprocessable bool
+}
+
+// sentStatus returns the status for the broker. An earlier release counts "unprocessable" as "failed",
+// which has the same effect once the retries are used.
+func (a Ack) sentStatus() AckStatus {
+	if a.unprocessable && a.Status == AckDeadLetter {
+		return "unprocessable"
+	}
+	return a.Status
 }
 
 // Ack returns an ack of the message, for [Client.Ack].
@@ -71,6 +82,7 @@ func (a Ack) item() (ackItem, error) {
 		if len(a.Error) > MaxErrorBytes {
 			a.Error = strings.ToValidUTF8(a.Error[:MaxErrorBytes], "")
 		}
+		a.Status = a.sentStatus()
 		return ackItem{a, roundUp(a.Delay, time.Millisecond)}, nil
 	}
 	return ackItem{}, invalid("ack status %q is not one of completed, failed, retry and dlq", a.Status)

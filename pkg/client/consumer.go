@@ -5,19 +5,9 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
-)
-
-// The defaults of [ConsumerConfig].
-const (
-	DefaultConsumerConcurrency = 64
-	DefaultConsumerBatch       = 500
-	DefaultConsumerPartitions  = 64
-	DefaultConsumerLease       = time.Minute
-	DefaultConsumerWait        = time.Second
 )
 
 const (
@@ -34,74 +24,17 @@ const (
 // ErrConflation ends a consumer that asks for conflation from a broker that ignores it.
 var ErrConflation = errors.New("the broker does not support conflation; upgrade it")
 
-// ConsumerConfig configures a [Consumer]. Only Queue, or else a label, is required.
-type ConsumerConfig struct {
-	// Queue is the queue to consume. Without it, Namespace and Task select queues by their labels.
-	Queue, Namespace, Task string
-	// Partition restricts the consumer to one partition of Queue.
-	Partition string
-	// Group is the consumer group. Empty means the queue's default group.
-	Group string
-	// FromNew starts a new group at the messages pushed from now on, FromOldest at the oldest message,
-	// and From at a time. None of them moves an existing group.
-	FromNew, FromOldest bool
-	From                time.Time
-	// Conflation delivers only the newest message of each partition. It needs a Group. If the group
-	// exists without conflation, the consumer logs a warning and gets every message.
-	Conflation bool
-
-	// Concurrency is the most handlers that run at once, each on another partition. The default is
-	// DefaultConsumerConcurrency.
-	Concurrency int
-	// Batch is the most messages of one pop. The default is DefaultConsumerBatch.
-	Batch int
-	// Partitions is the most partitions of one pop. The default is DefaultConsumerPartitions, or
-	// Concurrency if that is smaller.
-	Partitions int
-	// Lease is how long the partitions of a consumer that has crashed stay blocked. It replaces the
-	// queue's leaseTime and is rounded up to seconds. It does not limit a handler, because the
-	// consumer renews it. The default is DefaultConsumerLease.
-	Lease time.Duration
-	// Wait is how long one pop waits for messages. A stop takes up to this long, because a pop that
-	// was interrupted could leave its messages leased. The default is DefaultConsumerWait.
-	Wait time.Duration
-	// Middleware wraps the handler, the first one outermost.
-	Middleware []Middleware
-}
-
-// popOptions checks the configuration, whose Concurrency must be filled in, and returns its pop.
-func (c ConsumerConfig) popOptions() (PopOptions, error) {
-	switch {
-	case min(c.Concurrency, c.Batch, c.Partitions) < 0 || min(c.Lease, c.Wait) < 0:
-		return PopOptions{}, invalid("the Concurrency, Batch, Partitions, Lease and Wait of a consumer must be positive, or zero for the default")
-	case c.Partition != "" && c.Partitions > 1:
-		return PopOptions{}, invalid("a consumer of one Partition cannot claim %d Partitions", c.Partitions)
-	case c.Conflation && c.Group == "":
-		return PopOptions{}, invalid("a consumer with Conflation needs a Group")
-	case slices.ContainsFunc(c.Middleware, func(m Middleware) bool { return m == nil }):
-		return PopOptions{}, invalid("the Middleware of a consumer must not contain nil")
-	}
-	options := PopOptions{
-		Queue: c.Queue, Namespace: c.Namespace, Task: c.Task, Partition: c.Partition, Group: c.Group,
-		FromNew: c.FromNew, FromOldest: c.FromOldest, From: c.From, Conflation: c.Conflation,
-		Batch: cmp.Or(c.Batch, DefaultConsumerBatch),
-		Wait:  cmp.Or(c.Wait, DefaultConsumerWait),
-		Lease: time.Duration(roundUp(cmp.Or(c.Lease, DefaultConsumerLease), time.Second)) * time.Second,
-	}
-	if c.Partition == "" {
-		options.Partitions = cmp.Or(c.Partitions, min(c.Concurrency, DefaultConsumerPartitions))
-	}
-	return options, options.check()
-}
-
-// Consumer calls a [Handler] for the messages of a queue: partitions in parallel, and each in order.
-// It renews its leases, and waits out any outage of the brokers or the database. Delivery is at
-// least once.
+// Consumer calls a [Handler] or a [BatchHandler] for the messages of a queue: partitions in parallel, and
+// each in order. It renews its leases, and waits out any outage of the brokers or the database. Delivery
+// is at least once.
 type Consumer struct {
 	client  *Client
 	options PopOptions
-	handle  MessageHandler
+	config  ConsumerConfig
 	log     *slog.Logger
+	// handle gets one message, unless batches is set.
+	handle  func(context.Context, []Message) error
+	batches bool
 
 	// handlerSlots and ackSlots are semaphores for running handlers and ack requests.
 	handlerSlots, ackSlots chan struct{}
@@ -112,15 +45,24 @@ type Consumer struct {
 	// handling counts the pollers and the claims, and writing the goroutines of leases.
 	handling, writing sync.WaitGroup
 
+	// limit is set when a partition is handed back after its time slice.
+	limit atomic.Pointer[batchLimit]
+	// unchecked reports that the last check of leases was rejected.
+	unchecked atomic.Bool
+	// gate and suspectTurn let a suspect run alone, and isolating is the time that this has taken so far.
+	gate        gate
+	suspectTurn chan struct{}
+	isolating   atomic.Int64
+
 	// stopping and cancelling end with the first and the second step of a stop.
 	stopping, cancelling context.Context
 	stop, cancel         context.CancelFunc
 	started              atomic.Bool
 	done                 chan struct{}
 
-	mu     sync.Mutex        // protects claims and err
-	claims map[string]*claim // the latest unfinished claim of each partition id
-	err    error             // what ended the consumer
+	mu     sync.Mutex          // protects claims and err
+	claims map[string][]*claim // the unfinished claims of each partition id, oldest first
+	err    error               // what ended the consumer
 }
 
 // NewConsumer checks the configuration and returns a consumer, which [Consumer.Run] starts. With
@@ -129,16 +71,44 @@ func NewConsumer[T any](c *Client, config ConsumerConfig, handler Handler[T]) (*
 	if c == nil || handler == nil {
 		return nil, invalid("a consumer needs a client and a handler")
 	}
+	consumer, err := newConsumer(c, config)
+	if err != nil {
+		return nil, err
+	}
+	handle := handler.Wrap(config.Middleware...)
+	consumer.handle = func(ctx context.Context, messages []Message) error { return handle(ctx, &messages[0]) }
+	return consumer, nil
+}
+
+// NewBatchConsumer is [NewConsumer] for a handler that takes a partition's messages of one pop together.
+func NewBatchConsumer[T any](c *Client, config ConsumerConfig, handler BatchHandler[T]) (*Consumer, error) {
+	switch {
+	case c == nil || handler == nil:
+		return nil, invalid("a consumer needs a client and a handler")
+	case len(config.Middleware) > 0:
+		return nil, invalid("a batch consumer cannot have Middleware, which wraps single messages; wrap the BatchHandler instead")
+	}
+	consumer, err := newConsumer(c, config)
+	if err != nil {
+		return nil, err
+	}
+	consumer.handle, consumer.batches = handler.handle, true
+	return consumer, nil
+}
+
+// newConsumer returns a consumer without a handler.
+func newConsumer(c *Client, config ConsumerConfig) (*Consumer, error) {
+	config.TimeSlice = cmp.Or(config.TimeSlice, DefaultConsumerTimeSlice)
 	config.Concurrency = cmp.Or(config.Concurrency, DefaultConsumerConcurrency)
 	options, err := config.popOptions()
 	if err != nil {
 		return nil, err
 	}
 	consumer := &Consumer{
-		client: c, options: options, handle: handler.Wrap(config.Middleware...),
+		client: c, options: options, config: config, suspectTurn: suspectTurn,
 		log:          c.log.With("queue", config.Queue, "group", config.Group),
 		handlerSlots: make(chan struct{}, config.Concurrency), ackSlots: make(chan struct{}, maxAckRequests),
-		busy: make(chan struct{}), done: make(chan struct{}), claims: map[string]*claim{},
+		busy: make(chan struct{}), done: make(chan struct{}), claims: map[string][]*claim{},
 	}
 	consumer.stopping, consumer.stop = context.WithCancel(context.Background())
 	consumer.cancelling, consumer.cancel = context.WithCancel(context.Background())
@@ -170,7 +140,10 @@ func (c *Consumer) Run(ctx context.Context) error {
 	for i := range pollers {
 		c.handling.Go(func() { c.poll(contexts{pops, handlers, writes}, i == 0) })
 	}
+	watching, stopWatching := context.WithCancel(writes)
+	c.writing.Go(func() { c.watch(watching) })
 	c.handling.Wait()
+	stopWatching()
 	// Without a cancellation, acks are repeated for as long as their leases last.
 	defer context.AfterFunc(handlers, finish)()
 	c.writing.Wait()

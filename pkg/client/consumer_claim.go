@@ -2,8 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
-	"log/slog"
 	"sync/atomic"
 	"time"
 )
@@ -21,87 +19,62 @@ type claim struct {
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 	// done is closed when no handler of the claim runs any more.
-	done chan struct{}
-	lost atomic.Bool
-	// running is the offset of the message that is being handled.
-	running atomic.Int64
-	// own is the ack that its handler has sent itself, or nil.
-	own atomic.Pointer[ownAck]
+	done         chan struct{}
+	lost, paused atomic.Bool
+	// latest is the last call of the handler, or nil before the first.
+	latest atomic.Pointer[handlerCall]
+
+	// The rest belongs to the goroutine that serves the claim.
+	completed int // messages[:completed] need no handler any more
+	written   int // the broker has the acks of messages[:written]
+	writtenAt time.Time
+	touched   bool // an ack has been sent, by the consumer or by a handler
+	singly    bool // a batch handler gets one message at a time
+	isolated  bool // the claim is a suspect that runs alone
 }
 
-// ownAck is an ack that a handler sends itself.
-type ownAck struct {
-	completes bool
-	// committed is false while the outcome is unknown, as it always is in the caller's SQL transaction.
-	committed bool
-}
-
-// noteOwnAck tells the consumer that a handler acknowledges its message itself. The claim is nil for
-// a message that no consumer delivered.
-func (p *claim) noteOwnAck(ack Ack, committed bool) {
-	if p != nil && ack.Offset != nil && *ack.Offset == p.running.Load() {
-		p.own.Store(&ownAck{ack.Status == "" || ack.Status == AckCompleted, committed})
-	}
-}
-
-// lose ends a claim whose lease has ended. A handler's own ack may be what ended it, so such a
-// handler is not cancelled.
-func (p *claim) lose() {
+// lose ends a claim whose lease has ended, and reports whether that cancelled it. A handler's own
+// ack may be what ended the lease, so such a handler is not cancelled.
+func (p *claim) lose() bool {
 	p.lost.Store(true)
-	if p.own.Load() == nil {
-		p.cancel(ErrLeaseLost)
+	if call := p.latest.Load(); p.ctx.Err() != nil || call != nil && call.own.Load() != nil {
+		return false
 	}
+	p.cancel(ErrLeaseLost)
+	return true
 }
+
+// afterProgress returns the acks, after the one that keeps the completed messages from returning.
+func (p *claim) afterProgress(acks ...Ack) []Ack {
+	if p.completed > p.written {
+		return append([]Ack{p.messages[p.completed-1].Ack(AckCompleted)}, acks...)
+	}
+	return acks
+}
+
+// handBack returns the acks that release the remaining messages without using a retry.
+func (p *claim) handBack() []Ack { return p.afterProgress(p.messages[p.completed].Ack(AckRetry)) }
 
 // process handles the messages in order until one is not completed, and returns the acks that end
 // the claim. Acks are sent only between handlers, so they never wait for a handler's transaction.
 func (c *Consumer) process(p *claim) []Ack {
-	written, writtenAt := 0, time.Now() // The broker has the acks of messages[:written].
-	wholeBatch := true                  // No message has been acknowledged yet.
-	// ending returns acks for messages[i:], after the one that keeps earlier messages from returning.
-	ending := func(i int, acks ...Ack) []Ack {
-		if i > written {
-			return append([]Ack{p.messages[i-1].Ack(AckCompleted)}, acks...)
+	began := time.Now()
+	for p.writtenAt = began; p.completed < len(p.messages); {
+		if p.completed > 0 && c.sliceEnded(began) {
+			c.limitBatches(p.completed)
+			return p.handBack()
 		}
-		return acks
-	}
-	for i, m := range p.messages {
-		p.running.Store(m.Offset)
-		p.own.Store(nil)
-		if i > written && time.Since(writtenAt) >= progressInterval && c.mayBegin(p) {
-			if c.writeProgress(p, ending(i)) {
-				written, writtenAt, wholeBatch = i, time.Now(), false
-			} else {
-				p.lose()
-			}
+		c.writeProgress(p)
+		call := c.callHandler(p)
+		if call == nil {
+			return p.handBack()
 		}
-		if !c.mayBegin(p) {
-			return ending(i, m.Ack(AckRetry))
-		}
-		ack := c.call(p, m)
-		own := p.own.Load()
-		if own == nil {
-			if ack.Status != AckCompleted {
-				return ending(i, ack)
-			}
-			continue
-		}
-		wholeBatch = false
-		switch {
-		case own.committed && !own.completes: // That ack has ended the lease.
-			return nil
-		case own.committed:
-			written = i + 1
-		case ack.Status != AckCompleted || !own.completes:
-			// If the handler's ack did commit, the broker ignores ours, so a second one releases the rest.
-			if i+1 < len(p.messages) {
-				return ending(i, ack, p.messages[i+1].Ack(AckRetry))
-			}
-			return ending(i, ack)
+		if acks, ended := c.settle(p, call); ended {
+			return acks
 		}
 	}
-	if !wholeBatch {
-		return ending(len(p.messages))
+	if p.touched {
+		return p.afterProgress()
 	}
 	// The last ack would be enough, but the broker has a cheaper path for acks that name a whole batch.
 	acks := make([]Ack, len(p.messages))
@@ -111,37 +84,57 @@ func (c *Consumer) process(p *claim) []Ack {
 	return acks
 }
 
-// writeProgress writes acks between two handlers. It has a deadline of its own, because the lease is
-// renewed while the claim lasts. If it gives up or is cancelled, the claim's last acks replace these.
-func (c *Consumer) writeProgress(p *claim, acks []Ack) bool {
+// settle applies the result of a call, and the acks that the handler has sent itself. If that ends the
+// claim, it returns the claim's last acks.
+func (c *Consumer) settle(p *claim, call *handlerCall) (acks []Ack, ended bool) {
+	failed, known := call.failedAt()
+	own := call.own.Load()
+	if own != nil {
+		p.touched, p.written = true, max(p.written, int(call.committed.Load()))
+	}
+	p.completed = max(failed, p.written)
+	if call.err == nil && (own == nil || own.completes) {
+		return nil, false
+	}
+	m := p.messages[min(failed, call.end-1)]
+	released := own != nil && own.committed && !own.completes
+	if !known && !released && m.Outcome(p.ctx, call.err).Status != AckRetry {
+		c.log.WarnContext(p.ctx, "queen: a batch failed, so its messages are handled one at a time", "partition", m.Partition, "error", call.err)
+		p.singly = true
+		return nil, false
+	}
+	ack := c.outcome(p.ctx, m, call.err)
+	switch {
+	case released: // The handler's ack has ended the lease.
+		return nil, true
+	case failed < p.written: // The handler failed after it had completed the message.
+		return nil, false
+	}
+	p.completed = min(p.completed, call.end-1)
+	if own != nil && !own.committed && call.end < len(p.messages) {
+		// If the handler's ack did commit, the broker ignores ours, so a second one releases the rest.
+		return p.afterProgress(ack, p.messages[call.end].Ack(AckRetry)), true
+	}
+	return p.afterProgress(ack), true
+}
+
+// writeProgress acknowledges the completed messages if that is due. It has a deadline of its own, because
+// the lease is renewed while the claim lasts. If it gives up, the claim's last acks replace this one.
+func (c *Consumer) writeProgress(p *claim) {
+	if p.completed == p.written || time.Since(p.writtenAt) < progressInterval || !c.mayBegin(p) {
+		return
+	}
 	ctx, cancel := context.WithDeadline(p.ctx, p.lease.expiry())
 	defer cancel()
-	return c.write(ctx, p.lease, acks)
+	if c.write(ctx, p.lease, p.afterProgress()) {
+		p.written, p.writtenAt, p.touched = p.completed, time.Now(), true
+	} else {
+		p.lose()
+	}
 }
 
 // mayBegin reports whether the claim's next message may be handled. It reads the clock itself,
 // because the renewal may not have noticed the expiry yet after the process was suspended.
 func (c *Consumer) mayBegin(p *claim) bool {
-	return c.stopping.Err() == nil && p.ctx.Err() == nil && !p.lost.Load() && time.Now().Before(p.lease.expiry())
-}
-
-// call runs the handler on a message, logs an error, and returns the ack for the result.
-func (c *Consumer) call(p *claim, m *Message) Ack {
-	// The handler gets a copy, so that nothing it changes or keeps affects the consumer's acks.
-	delivered := *m
-	delivered.claim = p
-	err := c.handle(p.ctx, &delivered)
-	ack := m.Outcome(p.ctx, err)
-	if err == nil {
-		return ack
-	}
-	level := slog.LevelWarn
-	attributes := []any{"partition", m.Partition, "transactionId", m.TransactionID, "status", string(ack.Status), "error", ack.Error}
-	if panicked, ok := errors.AsType[*PanicError](err); ok {
-		level, attributes = slog.LevelError, append(attributes, "stack", string(panicked.Stack))
-	} else if ack.Status == AckRetry {
-		level = slog.LevelDebug
-	}
-	c.log.Log(p.ctx, level, "queen: a handler returned an error", attributes...)
-	return ack
+	return c.stopping.Err() == nil && p.ctx.Err() == nil && !p.lost.Load() && !p.paused.Load() && time.Now().Before(p.lease.expiry())
 }

@@ -16,16 +16,19 @@ const ackLinger = 5 * time.Millisecond
 
 // lease is the partitions of one pop, which are renewed together.
 type lease struct {
-	id     string
-	claims []*claim
+	id       string
+	claims   []*claim
+	received time.Time
 	// results receives the acks of each claim when it ends, and has room for all of them.
 	results chan []Ack
+	// written is called when the acks have been sent. Only a suspect sets it, which is alone in its lease.
+	written func()
 	// expires is by this machine's clock, because the database's may differ.
 	expires atomic.Pointer[time.Time]
 }
 
 func newLease(handlers context.Context, batch *Batch, expires time.Time) *lease {
-	l := &lease{id: batch.LeaseID}
+	l := &lease{id: batch.LeaseID, received: time.Now()}
 	l.expires.Store(&expires)
 	byPartition := map[string]*claim{}
 	for _, m := range batch.Messages {
@@ -61,7 +64,11 @@ func (c *Consumer) keep(ctx context.Context, l *lease) {
 				linger = nil
 			}
 		}
-		c.writing.Go(func() { c.write(ctx, l, acks) })
+		c.writing.Go(func() {
+			if c.write(ctx, l, acks); l.written != nil {
+				l.written()
+			}
+		})
 	}
 }
 
@@ -81,10 +88,7 @@ func (c *Consumer) renew(ctx context.Context, l *lease) {
 		}
 	}
 	for _, p := range l.claims {
-		if p.ctx.Err() == nil && p.own.Load() == nil {
-			c.log.WarnContext(ctx, "queen: a lease was lost", "partition", p.messages[0].Partition, "error", err)
-		}
-		p.lose()
+		c.loseLease(p, err)
 	}
 }
 

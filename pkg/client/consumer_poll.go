@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -24,7 +25,7 @@ func (c *Consumer) poll(run contexts, first bool) {
 			return
 		}
 		sent := time.Now()
-		batch, err := c.client.Pop(run.pops, c.options)
+		batch, err := c.client.Pop(run.pops, c.nextPop())
 		found = err == nil && len(batch.Messages) > 0
 		switch {
 		case err == nil:
@@ -102,12 +103,13 @@ func (c *Consumer) register(claims []*claim) (ready []*claim) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, p := range claims {
-		previous := c.claims[p.partitionID]
-		c.claims[p.partitionID] = p
-		if previous == nil {
+		earlier := c.claims[p.partitionID]
+		c.claims[p.partitionID] = append(earlier, p)
+		if len(earlier) == 0 {
 			ready = append(ready, p)
 			continue
 		}
+		previous := earlier[len(earlier)-1]
 		previous.lose()
 		c.handling.Go(func() {
 			<-previous.done
@@ -128,22 +130,36 @@ func (c *Consumer) acquireHandler(p *claim) bool {
 	return false
 }
 
-// serve handles a claim and passes its acks to the lease. slot says whether it holds a handler slot.
+// serve handles a claim and has its acks written. slot says whether it holds a handler slot.
 func (c *Consumer) serve(p *claim, slot bool) {
 	var acks []Ack
-	// This is deferred so that a handler that calls runtime.Goexit does not block the consumer.
+	// Both ends are deferred so that a handler that calls runtime.Goexit does not block the consumer.
 	defer func() {
-		p.cancel(nil)
-		c.mu.Lock()
-		if c.claims[p.partitionID] == p {
-			delete(c.claims, p.partitionID)
-		}
-		c.mu.Unlock()
-		close(p.done)
-		p.lease.results <- acks
+		c.finish(p, acks)
 		if slot {
 			<-c.handlerSlots
 		}
 	}()
+	if release := c.isolate(p); release != nil {
+		// A crash counts against the suspect until its lease has ended or its ack is written.
+		keepIsolated := context.AfterFunc(p.ctx, release)
+		defer func() {
+			keepIsolated()
+			p.lease.written = release
+		}()
+	}
 	acks = c.process(p)
+}
+
+// finish forgets a claim and passes its acks to the lease.
+func (c *Consumer) finish(p *claim, acks []Ack) {
+	p.cancel(nil)
+	c.mu.Lock()
+	c.claims[p.partitionID] = slices.DeleteFunc(c.claims[p.partitionID], func(other *claim) bool { return other == p })
+	if len(c.claims[p.partitionID]) == 0 {
+		delete(c.claims, p.partitionID)
+	}
+	c.mu.Unlock()
+	close(p.done)
+	p.lease.results <- acks
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"path"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -25,12 +26,15 @@ import (
 type scriptedBroker struct {
 	// partitions and each are the shape of the batch.
 	partitions, each int
-	// override may replace the response to the nth request of a route: pop, ack or extend.
+	// override may replace the response to the nth request of a route: pop, ack, extend, check or isolate.
 	override func(route string, n int) (status int, body string)
+	latency  time.Duration
+	log      strings.Builder
 
 	mu        sync.Mutex // protects the rest
 	counts    map[string]int
 	delivered bool
+	batches   []string   // of each pop
 	acks      [][]string // "partition/offset status" for each request
 }
 
@@ -38,6 +42,7 @@ type scriptedBroker struct {
 const noResponse = -1
 
 func (b *scriptedBroker) RoundTrip(r *http.Request) (*http.Response, error) {
+	time.Sleep(b.latency)
 	status, body := b.respond(r)
 	switch {
 	case status == noResponse:
@@ -54,7 +59,13 @@ func (b *scriptedBroker) RoundTrip(r *http.Request) (*http.Response, error) {
 func (b *scriptedBroker) respond(r *http.Request) (int, string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	route := strings.Replace(strings.Split(r.URL.Path, "/")[3], "lease", "extend", 1)
+	route := strings.Split(r.URL.Path, "/")[3]
+	switch route {
+	case "lease", "leases":
+		route = path.Base(r.URL.Path)
+	case "pop":
+		b.batches = append(b.batches, r.URL.Query().Get("batch"))
+	}
 	b.counts[route]++
 	var items []string
 	if route == "ack" {
@@ -76,6 +87,12 @@ func (b *scriptedBroker) respond(r *http.Request) (int, string) {
 		return http.StatusOK, "[" + strings.Join(items, ",") + "]"
 	case route == "extend":
 		return http.StatusOK, `{"success":true}`
+	case route == "isolate":
+		return http.StatusOK, `{"state":"held"}`
+	case route == "check":
+		var request struct{ Leases []struct{} }
+		_ = json.NewDecoder(r.Body).Decode(&request)
+		return http.StatusOK, `{"states":["held"` + strings.Repeat(`,"held"`, len(request.Leases)-1) + "]}"
 	case b.delivered:
 		return http.StatusNoContent, "wait"
 	}
@@ -91,11 +108,12 @@ func (b *scriptedBroker) run(t *testing.T, d time.Duration, config client.Consum
 	t.Helper()
 	b.counts = map[string]int{}
 	synctest.Test(t, func(t *testing.T) {
-		c, _ := client.New(client.Config{HTTPClient: &http.Client{Transport: b}, Logger: slog.New(slog.DiscardHandler)})
+		c, _ := client.New(client.Config{HTTPClient: &http.Client{Transport: b}, Logger: slog.New(slog.NewTextHandler(&b.log, nil))})
 		config.Queue = "q"
 		var consumer *client.Consumer
 		consumer, err = client.NewConsumer(c, config, handler)
 		require.NoError(t, err)
+		consumer.OwnSuspectTurn()
 		ctx, cancel := context.WithTimeout(t.Context(), d)
 		defer cancel()
 		began := time.Now()
@@ -107,11 +125,6 @@ func (b *scriptedBroker) run(t *testing.T, d time.Duration, config client.Consum
 }
 
 func succeed(context.Context, *client.Delivery[int]) error { return nil }
-
-func takeTwoSeconds(context.Context, *client.Delivery[int]) error {
-	time.Sleep(2 * time.Second)
-	return nil
-}
 
 func always(route string, status int, body string) func(string, int) (int, string) {
 	return func(r string, _ int) (int, string) {
@@ -128,7 +141,7 @@ func TestConsumerAcknowledgesAPopInOneRequest(t *testing.T) {
 	require.NoError(t, b.run(t, time.Minute, client.ConsumerConfig{}, succeed))
 	require.Len(t, b.acks, 1)
 	require.Len(t, b.acks[0], 64*3)
-	require.Zero(t, b.counts["extend"])
+	require.Zero(t, b.counts["extend"]+b.counts["check"])
 	require.Less(t, b.counts["pop"], 70, "an idle consumer has one pop under way")
 }
 
@@ -213,7 +226,7 @@ func TestCancelledConsumerDoesNotWaitLongForABrokerThatHangs(t *testing.T) {
 func TestCancelledConsumerDoesNotWaitForAnAckOfProgress(t *testing.T) {
 	t.Parallel()
 	b := &scriptedBroker{partitions: 64, each: 2, override: always("ack", noResponse, "")}
-	require.NoError(t, b.run(t, 10*time.Second, client.ConsumerConfig{}, takeTwoSeconds))
+	require.NoError(t, b.run(t, 10*time.Second, client.ConsumerConfig{}, take(2*time.Second)))
 }
 
 func TestConsumerHandsBackAPartitionWhoseProgressItCannotWrite(t *testing.T) {
@@ -225,7 +238,7 @@ func TestConsumerHandsBackAPartitionWhoseProgressItCannotWrite(t *testing.T) {
 		}
 		return 0, ""
 	}
-	require.NoError(t, b.run(t, time.Hour, client.ConsumerConfig{}, takeTwoSeconds))
+	require.NoError(t, b.run(t, time.Hour, client.ConsumerConfig{}, take(2*time.Second)))
 	require.Equal(t, []string{"p0/0 completed", "p0/1 retry"}, b.acks[len(b.acks)-1])
 	require.Less(t, b.counts["extend"], 5, "the lease is not renewed for ever")
 }
@@ -270,6 +283,8 @@ func TestNewConsumerRejectsBadConfigurations(t *testing.T) {
 		"either a queue":   {},
 		"must be positive": {Queue: "q", Concurrency: -1},
 		"Lease and Wait":   {Queue: "q", Lease: -1},
+		"TimeSlice":        {Queue: "q", TimeSlice: -1},
+		"HandlerTimeout":   {Queue: "q", HandlerTimeout: -1},
 		"needs a Group":    {Queue: "q", Conflation: true},
 		"one Partition":    {Queue: "q", Partition: "p", Partitions: 2},
 		"only one of":      {Queue: "q", FromNew: true, FromOldest: true},

@@ -30,11 +30,15 @@ type Delivery[T any] struct {
 //
 //	nil            It is completed.
 //	RetryAfter     It is delivered again after the delay, without using a retry.
-//	GiveUp         It becomes a dead letter at once, as does a payload that does not decode into T.
+//	GiveUp         It becomes a dead letter at once, even in a queue that halts.
 //	another error  It uses one of the queue's retries, and so does a panic.
 //
+// A payload that does not decode into T halts its partition in a queue that halts, and becomes a dead
+// letter in any other.
+//
 // The context ends when the lease is lost, with the cause [ErrLeaseLost], and when the consumer is
-// cancelled. An error that is returned after that uses no retry.
+// cancelled. An error that is returned after that uses no retry. One after
+// [ConsumerConfig.HandlerTimeout] does.
 //
 // A handler may acknowledge its message in a transaction. It then returns nil if the transaction
 // committed, and an error if it did not.
@@ -50,11 +54,9 @@ type Middleware func(next MessageHandler) MessageHandler
 // first one outermost, decodes the payload, calls h, and turns a panic into a [*PanicError].
 func (h Handler[T]) Wrap(middleware ...Middleware) MessageHandler {
 	handle := recovering(func(ctx context.Context, m *Message) error {
-		d := &Delivery[T]{Message: m}
-		if raw, ok := any(&d.Value).(*json.RawMessage); ok {
-			*raw = m.Data
-		} else if err := m.Decode(&d.Value); err != nil {
-			return GiveUp(err)
+		d, err := deliver[T](m)
+		if err != nil {
+			return err
 		}
 		return h(ctx, d)
 	})
@@ -64,14 +66,28 @@ func (h Handler[T]) Wrap(middleware ...Middleware) MessageHandler {
 	return handle
 }
 
+// deliver decodes the payload of a message.
+func deliver[T any](m *Message) (*Delivery[T], error) {
+	d := &Delivery[T]{Message: m}
+	if raw, ok := any(&d.Value).(*json.RawMessage); ok {
+		*raw = m.Data
+	} else if err := m.Decode(&d.Value); err != nil {
+		return nil, &decision{error: err, status: AckDeadLetter, unprocessable: true}
+	}
+	return d, nil
+}
+
 func recovering(next MessageHandler) MessageHandler {
 	return func(ctx context.Context, m *Message) (err error) {
-		defer func() {
-			if value := recover(); value != nil {
-				err = &PanicError{Value: value, Stack: debug.Stack()}
-			}
-		}()
+		defer recoverInto(&err)
 		return next(ctx, m)
+	}
+}
+
+// recoverInto turns a panic into an error. It must be deferred directly.
+func recoverInto(err *error) {
+	if value := recover(); value != nil {
+		*err = &PanicError{Value: value, Stack: debug.Stack()}
 	}
 }
 
@@ -88,8 +104,9 @@ func (e *PanicError) Error() string { return fmt.Sprintf("panic: %v", e.Value) }
 // decision is a handler's error that asks for another status than AckFailed.
 type decision struct {
 	error
-	status AckStatus
-	delay  time.Duration
+	status        AckStatus
+	delay         time.Duration
+	unprocessable bool // as in Ack
 }
 
 func (d *decision) Unwrap() error { return d.error }
@@ -103,7 +120,7 @@ func GiveUp(reason error) error {
 // RetryAfter returns an error that has the handler's message delivered again after the delay,
 // without using a retry. Its partition waits meanwhile. The reason may be nil.
 func RetryAfter(delay time.Duration, reason error) error {
-	return &decision{cmp.Or(reason, errors.New("the handler asked for a retry")), AckRetry, min(max(delay, 0), MaxRetryDelay)}
+	return &decision{error: cmp.Or(reason, errors.New("the handler asked for a retry")), status: AckRetry, delay: min(max(delay, 0), MaxRetryDelay)}
 }
 
 // Outcome returns the ack for the result of a [Handler] that ran with the context.
@@ -113,7 +130,7 @@ func (m *Message) Outcome(ctx context.Context, result error) Ack {
 	}
 	ack := m.Ack(AckFailed)
 	if d, ok := errors.AsType[*decision](result); ok {
-		ack.Status, ack.Delay = d.status, d.delay
+		ack.Status, ack.Delay, ack.unprocessable = d.status, d.delay, d.unprocessable
 	} else if ctx.Err() != nil {
 		ack.Status = AckRetry
 	}

@@ -31,7 +31,7 @@ type Outgoing struct {
 // Message is a message that a pop delivered.
 type Message struct {
 	ID string `json:"id"`
-	// Queue is empty in a pop by labels.
+	// Queue is empty only in a pop by labels from a broker of an earlier release.
 	Queue         string            `json:"queue,omitempty"`
 	Partition     string            `json:"partition"`
 	PartitionID   string            `json:"partitionId"`
@@ -45,8 +45,14 @@ type Message struct {
 	ProducerSub string `json:"producerSub,omitempty"`
 	Group       string `json:"consumerGroup"`
 	LeaseID     string `json:"leaseId,omitempty"`
-	// DeliveryAttempt is 1 for the first delivery.
+	// DeliveryAttempt counts the deliveries of a batch that began with the same message, from 1.
 	DeliveryAttempt int `json:"deliveryAttempt"`
+	// Attempt counts the attempts of this message, from 1. It rises with each retry that the message uses, and
+	// with each crash that maxDeliveries counts against it. A broker of an earlier release gives DeliveryAttempt.
+	Attempt int `json:"attempt,omitempty"`
+	// Suspect reports that the message may have crashed a consumer, in a queue with maxDeliveries. A [Consumer]
+	// handles it alone.
+	Suspect bool `json:"suspect,omitempty"`
 
 	// claim is set if a Consumer delivered the message.
 	claim *claim

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"net/url"
 	"strconv"
@@ -36,6 +37,9 @@ type PopOptions struct {
 	// Autopilot lets the broker choose whichever of Batch and Partitions is zero, instead of using
 	// its default. It needs Queue and Group, and excludes Partition and Conflation.
 	Autopilot bool
+
+	// concurrent is set by a Consumer, which isolates its suspects.
+	concurrent bool
 }
 
 // PopLimits are the most partitions and messages that a pop could return.
@@ -80,7 +84,7 @@ func (c *Client) Pop(ctx context.Context, options PopOptions) (*Batch, error) {
 		return nil, err
 	}
 	for _, m := range batch.Messages {
-		m.Queue = options.Queue
+		m.Queue, m.Attempt = cmp.Or(m.Queue, options.Queue), cmp.Or(m.Attempt, m.DeliveryAttempt, 1)
 	}
 	return batch, nil
 }
@@ -148,6 +152,7 @@ func (o PopOptions) request() (Request, error) {
 	set(!o.From.IsZero(), "subscriptionFrom", o.From.UTC().Format(time.RFC3339Nano))
 	set(o.Conflation, "conflation", "true")
 	set(o.Autopilot, "autopilot", "true")
+	set(o.concurrent, "concurrent", "true")
 
 	request := Request{Path: "/api/v1/pop", Query: query, Wait: o.Wait}
 	switch {

@@ -30,7 +30,7 @@ func Handle[T any](ctx context.Context, handler client.Handler[T], message clien
 }
 
 // HandleMessage is [Handle] for a message from [NewMessage] that the test has changed, for example
-// to a later DeliveryAttempt.
+// to a later Attempt.
 func HandleMessage[T any](ctx context.Context, handler client.Handler[T], m *client.Message, middleware ...client.Middleware) Result {
 	err := handler.Wrap(middleware...)(ctx, m)
 	ack := m.Outcome(ctx, err)
@@ -51,7 +51,7 @@ func NewMessage(message client.Outgoing) *client.Message {
 		ID: newUUID(), Queue: cmp.Or(message.Queue, "test"), Group: "test",
 		Partition: cmp.Or(message.Partition, client.DefaultPartition), PartitionID: newUUID(),
 		TransactionID: cmp.Or(message.TransactionID, rand.Text()), Data: data, Headers: maps.Clone(message.Headers),
-		CreatedAt: time.Now().UTC(), LeaseID: newUUID(), DeliveryAttempt: 1,
+		CreatedAt: time.Now().UTC(), LeaseID: newUUID(), DeliveryAttempt: 1, Attempt: 1,
 	}
 }
 

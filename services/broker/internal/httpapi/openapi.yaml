@@ -215,6 +215,7 @@ paths:
         - {$ref: '#/components/parameters/consumerGroup'}
         - {$ref: '#/components/parameters/subscriptionMode'}
         - {$ref: '#/components/parameters/subscriptionFrom'}
+        - {$ref: '#/components/parameters/concurrent'}
       responses:
         "200": {$ref: '#/components/responses/Popped'}
         "204": {$ref: '#/components/responses/NothingToDeliver'}

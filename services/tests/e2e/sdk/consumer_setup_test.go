@@ -37,7 +37,11 @@ type consumed struct {
 
 func newConsumed(t *testing.T, changes ...func(*client.Config)) *consumed {
 	t.Helper()
-	b := harness.Shared(t)
+	return consumedOn(t, harness.Shared(t), changes...)
+}
+
+func consumedOn(t *testing.T, b *harness.Broker, changes ...func(*client.Config)) *consumed {
+	t.Helper()
 	c := connect(t, b, append([]func(*client.Config){logTo(t)}, changes...)...)
 	return &consumed{Broker: b, t: t, c: c, queue: "consumed-" + rand.Text(), calls: map[string][]int{}}
 }
@@ -100,6 +104,10 @@ func runConsumer[T any](t *testing.T, c *client.Client, config client.ConsumerCo
 	t.Helper()
 	consumer, err := client.NewConsumer(c, config, handler)
 	require.NoError(t, err)
+	return runUntilTestEnds(t, consumer)
+}
+
+func runUntilTestEnds(t *testing.T, consumer *client.Consumer) *client.Consumer {
 	ended := make(chan error, 1)
 	go func() { ended <- consumer.Run(t.Context()) }()
 	t.Cleanup(func() { require.NoError(t, fromHandler(t, ended)) })

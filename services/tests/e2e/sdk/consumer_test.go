@@ -19,10 +19,7 @@ import (
 func TestConsumerClaimsManyPartitionsPerPopAndKeepsTheirOrder(t *testing.T) {
 	t.Parallel()
 	q := newConsumed(t)
-	partitions := make([]string, 200)
-	for i := range partitions {
-		partitions[i] = fmt.Sprint("p", i)
-	}
+	partitions := numbered(200)
 	q.fill(3, partitions...)
 	leases := map[string]bool{}
 	q.start(client.ConsumerConfig{}, func(_ context.Context, d *client.Delivery[int], _ int) error {
@@ -56,6 +53,24 @@ func TestSlowPartitionDelaysNeitherOthersNorTheirAcks(t *testing.T) {
 	require.Equal(t, []int{0}, q.handled("slow"))
 	close(release)
 	q.awaitCommitted(1, "slow")
+}
+
+func TestBusyPartitionsDoNotStarveANewOne(t *testing.T) {
+	t.Parallel()
+	q := newConsumed(t)
+	q.Configure(t, q.queue, `{"retryLimit":0,"retryDelay":600000,"maxDeliveries":1,"onExhausted":"halt"}`)
+	busy := numbered(client.DefaultConsumerConcurrency)
+	for _, partition := range busy {
+		q.fill(deep, partition)
+	}
+	var fast atomic.Bool
+	q.start(client.ConsumerConfig{Batch: deep}, slowUntil(&fast))
+	for _, partition := range busy {
+		q.await("every handler is busy", func() bool { return len(q.handled(partition)) > 0 })
+	}
+	q.awaitNewPartition()
+	fast.Store(true)
+	q.requireOnceInOrder(busy...)
 }
 
 func TestHandlersResultDecidesAboutItsMessageAlone(t *testing.T) {
@@ -253,8 +268,10 @@ func TestConsumerSelectsByLabelOrPartition(t *testing.T) {
 	require.Empty(t, q.handled("b"))
 
 	var calls atomic.Int64
-	runConsumer(t, q.c, client.ConsumerConfig{Namespace: q.queue, Group: consumerGroup}, func(context.Context, *client.Delivery[int]) error {
-		calls.Add(1)
+	runConsumer(t, q.c, client.ConsumerConfig{Namespace: q.queue, Group: consumerGroup}, func(_ context.Context, d *client.Delivery[int]) error {
+		if d.Queue == q.queue {
+			calls.Add(1)
+		}
 		return nil
 	})
 	q.awaitCommitted(1, "b")

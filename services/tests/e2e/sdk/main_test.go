@@ -2,6 +2,7 @@
 package sdk
 
 import (
+	"encoding/json"
 	"net/http"
 	"os"
 	"testing"
@@ -12,7 +13,14 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
+func TestMain(m *testing.M) {
+	var process crashingProcess
+	if json.Unmarshal([]byte(os.Getenv(crashVariable)), &process) == nil {
+		process.run()
+		return
+	}
+	os.Exit(harness.Main(m))
+}
 
 // connect returns a client of the broker, with the identity that the harness uses. The functions
 // can change its configuration.

@@ -1,0 +1,35 @@
+package client
+
+import "time"
+
+// minLimitedBatch is the least that limitBatches leaves of a pop, so that it can still take several partitions.
+const minLimitedBatch = 16
+
+// batchLimit lowers the size of pops for a while.
+type batchLimit struct {
+	messages int
+	until    time.Time
+}
+
+// sliceEnded reports whether a partition whose handlers began at the given time must be handed back.
+// While a handler is free, no other partition waits, so it may go on. With a broker that cannot check
+// leases, only the next pop notices a pause.
+func (c *Consumer) sliceEnded(began time.Time) bool {
+	othersWait := len(c.handlerSlots) == cap(c.handlerSlots) && c.config.Partition == ""
+	return (othersWait || c.unchecked.Load()) && time.Since(began) >= c.config.TimeSlice
+}
+
+// limitBatches fits the next pops to the messages that a partition has handled in its time slice.
+// Otherwise each slice would fetch a full batch and hand most of it back.
+func (c *Consumer) limitBatches(handled int) {
+	c.limit.Store(&batchLimit{max(2*handled, minLimitedBatch), time.Now().Add(2 * c.config.TimeSlice)})
+}
+
+// nextPop returns the options of the next pop.
+func (c *Consumer) nextPop() PopOptions {
+	options := c.options
+	if limit := c.limit.Load(); limit != nil && time.Now().Before(limit.until) {
+		options.Batch = min(options.Batch, limit.messages)
+	}
+	return options
+}

@@ -1,0 +1,117 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+)
+
+const (
+	// watchInterval is how often a consumer looks at its claims. It leaves out those younger than half of
+	// it, so fast handlers cause no request.
+	watchInterval = time.Second
+	// checkTimeout keeps a broker that does not respond from delaying the next checks for long.
+	checkTimeout = 5 * time.Second
+	// maxCheckedLeases is the broker's limit for one request.
+	maxCheckedLeases = 1000
+)
+
+// partitionLease names the lease of a claim to the broker.
+type partitionLease struct {
+	LeaseID     string `json:"leaseId"`
+	PartitionID string `json:"partitionId"`
+	Group       string `json:"consumerGroup,omitempty"`
+}
+
+func (p *claim) partitionLease() partitionLease {
+	return partitionLease{p.lease.id, p.partitionID, p.messages[0].Group}
+}
+
+// watch reports hung handlers, and stops the claims that an operator has paused or ended, until ctx ends.
+func (c *Consumer) watch(ctx context.Context) {
+	for sleep(ctx, watchInterval) {
+		claims := c.claimsOlderThan(watchInterval / 2)
+		for _, p := range claims {
+			c.reportSlowHandler(p)
+		}
+		claims = slices.DeleteFunc(claims, func(p *claim) bool { return p.lost.Load() })
+		for some := range slices.Chunk(claims, maxCheckedLeases) {
+			err := c.checkLeases(ctx, some)
+			// Outages are reported by pops and renewals. Other errors come from an older broker or a proxy.
+			_, responded := errors.AsType[*Error](err)
+			c.unchecked.Store(responded && !Temporary(err))
+			if err != nil {
+				c.log.DebugContext(ctx, "queen: leases were not checked", "error", err)
+			}
+		}
+	}
+}
+
+// claimsOlderThan returns the unfinished claims that were popped at least that long ago.
+func (c *Consumer) claimsOlderThan(age time.Duration) (claims []*claim) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, ofPartition := range c.claims {
+		for _, p := range ofPartition {
+			if time.Since(p.lease.received) >= age {
+				claims = append(claims, p)
+			}
+		}
+	}
+	return claims
+}
+
+// reportSlowHandler warns when a handler has run for the length of the lease, and whenever that time has doubled.
+func (c *Consumer) reportSlowHandler(p *claim) {
+	call := p.latest.Load()
+	if call == nil || call.returned.Load() {
+		return
+	}
+	if running := time.Since(call.began); running>>call.reports >= max(c.options.Lease, c.config.HandlerTimeout) {
+		call.reports++
+		c.log.WarnContext(p.ctx, "queen: a handler is still running and holds up its partition; HandlerTimeout limits that",
+			p.messages[call.first].logAttributes("running", running.Round(time.Second))...)
+	}
+}
+
+// checkLeases asks the broker for the states of the claims' leases, and applies them.
+func (c *Consumer) checkLeases(ctx context.Context, claims []*claim) error {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	leases := make([]partitionLease, len(claims))
+	for i, p := range claims {
+		leases[i] = p.partitionLease()
+	}
+	var response struct {
+		States []string `json:"states"`
+	}
+	request := Request{Method: http.MethodPost, Path: "/api/v1/leases/check", Body: map[string]any{"leases": leases}, MaxAttempts: 1}
+	if err := c.client.Do(ctx, request, &response); err != nil {
+		return err
+	}
+	if len(response.States) != len(claims) {
+		return fmt.Errorf("the response to %d leases has %d states", len(claims), len(response.States))
+	}
+	for i, p := range claims {
+		c.applyState(p, response.States[i])
+	}
+	return nil
+}
+
+// applyState applies the broker's state of a lease to its claim. A pause lets the running handler finish.
+func (c *Consumer) applyState(p *claim, state string) {
+	p.paused.Store(state == "paused")
+	if state == "ended" {
+		c.loseLease(p, ErrLeaseLost)
+	}
+}
+
+// loseLease ends a claim whose lease has ended, and logs that unless it was expected.
+func (c *Consumer) loseLease(p *claim, reason error) {
+	if p.lose() {
+		c.log.WarnContext(p.ctx, "queen: a lease was lost", "partition", p.messages[0].Partition, "error", reason)
+	}
+}

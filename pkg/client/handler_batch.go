@@ -1,0 +1,63 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+)
+
+// BatchHandler handles consecutive messages of one partition, in order. Its result decides what
+// happens to them:
+//
+//	nil            All are completed.
+//	FailAt         Those before the given one are completed, and the error applies to that one.
+//	RetryAfter     All are delivered again after the delay, without using a retry.
+//	another error  The handler is called again with one message at a time, to find the one that fails.
+//
+// For a single message, the result means the same as that of a [Handler]. A message that has failed before
+// comes alone, and a batch ends before a payload that does not decode. To acknowledge the batch in a
+// transaction, acknowledge its last message.
+type BatchHandler[T any] func(ctx context.Context, batch []*Delivery[T]) error
+
+// FailAt returns the error of a [BatchHandler] that has completed batch[:index] and failed on
+// batch[index]. The reason may come from [GiveUp] or [RetryAfter].
+func FailAt(index int, reason error) error {
+	if reason == nil {
+		reason = errors.New("the handler failed")
+	}
+	return &failureAt{reason, index}
+}
+
+type failureAt struct {
+	error
+	index int
+}
+
+func (f *failureAt) Unwrap() error { return f.error }
+
+func (f *failureAt) within(size int) bool { return f.index >= 0 && f.index < size }
+
+// handle decodes the messages and calls h.
+func (h BatchHandler[T]) handle(ctx context.Context, messages []Message) (err error) {
+	defer recoverInto(&err)
+	batch := make([]*Delivery[T], 0, len(messages))
+	var undecoded error
+	for i := range messages {
+		d, err := deliver[T](&messages[i])
+		if err != nil {
+			undecoded = FailAt(i, err)
+			break
+		}
+		batch = append(batch, d)
+	}
+	if len(batch) == 0 {
+		return undecoded
+	}
+	err = h(ctx, batch)
+	if at, ok := errors.AsType[*failureAt](err); ok && !at.within(len(batch)) {
+		return fmt.Errorf("the index of FailAt is %d, but the batch has only 0 to %d: %w", at.index, len(batch)-1, at.error)
+	} else if err != nil {
+		return err
+	}
+	return undecoded
+}

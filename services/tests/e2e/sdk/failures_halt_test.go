@@ -1,0 +1,107 @@
+package sdk
+
+import (
+	"context"
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/pkg/client"
+	"github.com/queenmq/queen/services/tests/internal/harness"
+)
+
+func TestHaltLastsUntilAResumeOrASkip(t *testing.T) {
+	t.Parallel()
+	q := newConsumed(t)
+	q.Configure(t, q.queue, `{"retryLimit":1,"onExhausted":"halt"}`)
+	q.fill(3, "bad")
+	q.start(client.ConsumerConfig{}, failOne(errDown))
+	stuck := q.awaitStuck("bad", "halted", 2)
+	require.EqualValues(t, 1, *stuck.Offset)
+	_, err := q.c.Ack(t.Context(), client.Ack{PartitionID: stuck.PartitionID, TransactionID: stuck.TransactionID, Group: consumerGroup})
+	require.ErrorContains(t, err, "partition halted")
+	q.awaitNewPartition()
+	require.Equal(t, []int{0, 1, 1}, q.handled("bad"))
+
+	q.ok(q.c.Resume(t.Context(), q.scope("bad")))
+	q.awaitStuck("bad", "halted", 2)
+	require.Equal(t, []int{0, 1, 1, 1, 1}, q.handled("bad"), "a resume gives all retries back")
+	require.Empty(t, q.deadLetters())
+
+	q.ok(q.c.Skip(t.Context(), q.scope("bad"), 1))
+	_, err = q.c.Skip(t.Context(), q.scope("bad"), 1)
+	var conflict *client.Error
+	require.ErrorAs(t, err, &conflict)
+	require.Equal(t, http.StatusConflict, conflict.StatusCode)
+	q.awaitCommitted(2, "bad")
+	require.Equal(t, []int{0, 1, 1, 1, 1, 2}, q.handled("bad"))
+	require.Len(t, q.deadLetters(), 1)
+}
+
+func TestResumeOfAQueueEndsHaltsButNotWaitsOrPausesOfPartitions(t *testing.T) {
+	t.Parallel()
+	q := newConsumed(t)
+	q.Configure(t, q.queue, `{"retryLimit":0,"onExhausted":"halt"}`)
+	q.fill(2, "a", "b", "waiting", "paused")
+	q.ok(q.c.Pause(t.Context(), q.scope("paused"), time.Time{}))
+	q.start(client.ConsumerConfig{}, func(_ context.Context, d *client.Delivery[int], call int) error {
+		switch {
+		case d.Value > 0 || call > 1:
+			return nil
+		case d.Partition == "waiting":
+			return client.RetryAfter(time.Hour, nil)
+		}
+		return errDown
+	})
+	q.await("all partitions are stuck", func() bool { return len(q.stuck("", "")) == 4 })
+	q.ok(q.c.Resume(t.Context(), q.scope("")))
+	q.awaitCommitted(1, "a", "b")
+	require.Len(t, q.stuck("", ""), 2)
+
+	q.ok(q.c.Skip(t.Context(), q.scope("paused"), 0))
+	q.ok(q.c.Skip(t.Context(), q.scope("waiting"), 0))
+	q.awaitCommitted(1, "waiting")
+	require.Empty(t, q.handled("paused"), "a skip ends a wait, but no pause")
+}
+
+func TestPayloadThatDoesNotDecodeHaltsAQueueThatHalts(t *testing.T) {
+	t.Parallel()
+	q := newConsumed(t)
+	q.Configure(t, q.queue, `{"onExhausted":"halt"}`)
+	for _, payload := range []any{0, "one", 2} {
+		q.PushQueued(t, harness.Item{Queue: q.queue, Partition: "p", Payload: payload})
+	}
+	q.start(client.ConsumerConfig{}, completeAll)
+	stuck := q.awaitStuck("p", "halted", 1)
+	require.EqualValues(t, 1, *stuck.Offset)
+	require.Contains(t, stuck.LastError, "decode the payload")
+	q.awaitNewPartition()
+	require.Equal(t, []int{0}, q.handled("p"))
+	require.Empty(t, q.deadLetters())
+}
+
+func TestGiveUpDeadLettersEvenInAQueueThatHalts(t *testing.T) {
+	t.Parallel()
+	q := newConsumed(t)
+	q.Configure(t, q.queue, `{"onExhausted":"halt"}`)
+	q.fill(3, "bad")
+	q.start(client.ConsumerConfig{}, failOne(client.GiveUp(errDown)))
+	q.awaitCommitted(2, "bad")
+	require.Len(t, q.deadLetters(), 1)
+}
+
+func TestRetentionDeletesAHaltedMessageButNeitherItsHaltNorDeadLetters(t *testing.T) {
+	t.Parallel()
+	q := consumedOn(t, harness.StartOne(t))
+	q.Configure(t, q.queue, `{"retryLimit":0,"onExhausted":"halt","retentionEnabled":true,"retentionSeconds":1}`)
+	q.fill(2, "p")
+	q.start(client.ConsumerConfig{}, func(_ context.Context, d *client.Delivery[int], _ int) error {
+		return []error{client.GiveUp(errDown), errDown}[d.Value]
+	})
+	require.NotEmpty(t, q.awaitStuck("p", "halted", 1).TransactionID)
+	harness.StartMaintainer(t, q.DB, "RETENTION_INTERVAL=200")
+	q.await("the message is deleted", func() bool { return q.awaitStuck("p", "halted", 1).TransactionID == "" })
+	require.Len(t, q.deadLetters(), 1)
+}

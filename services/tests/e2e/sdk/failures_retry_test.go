@@ -1,0 +1,118 @@
+package sdk
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/pkg/client"
+	"github.com/queenmq/queen/services/tests/internal/harness"
+)
+
+func TestEachMessageHasItsOwnAttemptsAndThreeRetries(t *testing.T) {
+	t.Parallel()
+	q := newConsumed(t)
+	q.fill(3, "p")
+	var attempts []int
+	consumer := q.start(client.ConsumerConfig{}, func(_ context.Context, d *client.Delivery[int], call int) error {
+		if attempts = append(attempts, d.Attempt); d.Value == 0 && call < 4 || d.Value == 1 {
+			return errDown
+		}
+		return nil
+	})
+	q.awaitCommitted(2, "p")
+	require.NoError(t, consumer.Stop(t.Context()))
+	require.Equal(t, []int{0, 0, 0, 0, 1, 1, 1, 1, 2}, q.handled("p"))
+	require.Equal(t, []int{1, 2, 3, 4, 1, 2, 3, 4, 1}, attempts)
+	require.Len(t, q.deadLetters(), 1)
+}
+
+func TestWaitGrowsWithEachFailureAndHoldsUpOnlyItsPartition(t *testing.T) {
+	t.Parallel()
+	const delays = `{"retryDelay":600000,"retryBackoff":2,"retryMaxDelay":1800000}`
+	for name, tc := range map[string]struct {
+		options string
+		backoff func(int) time.Duration
+		minutes []float64
+	}{
+		"the queue's delay":               {delays, nil, []float64{10, 20, 30}},
+		"the consumer's back-off":         {`{}`, client.ExponentialBackoff(time.Hour, 3*time.Hour), []float64{60, 120, 180}},
+		"the back-off replaces the delay": {delays, func(n int) time.Duration { return time.Duration(n-1) * 100 * time.Hour }, []float64{10, 6000, 10080}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			q := newConsumed(t)
+			q.Configure(t, q.queue, tc.options)
+			q.fill(3, "bad")
+			q.start(client.ConsumerConfig{Backoff: tc.backoff}, failOne(errDown))
+			for i, minutes := range tc.minutes {
+				stuck := q.awaitStuck("bad", "waiting", i+1)
+				require.InEpsilon(t, minutes, stuck.Until.Sub(stuck.Since).Minutes(), 0.101)
+				require.Equal(t, errDown.Error(), stuck.LastError)
+				if i == 0 {
+					require.Equal(t, []int{0, 1, 2}, nextValues(t, q.otherGroup(q.queue), 3))
+					q.awaitNewPartition()
+				}
+				require.Len(t, q.handled("bad"), i+2)
+				q.ok(q.c.Resume(t.Context(), q.scope("bad")))
+			}
+			q.awaitCommitted(2, "bad") // The last failure causes no wait.
+			require.Equal(t, []int{0, 1, 1, 1, 1, 2}, q.handled("bad"))
+		})
+	}
+}
+
+func TestBackoffOutlastsAShortOutage(t *testing.T) {
+	t.Parallel()
+	q := newConsumed(t)
+	partitions := numbered(100)
+	q.fill(2, partitions...)
+	outageEnds := time.Now().Add(time.Second)
+	config := client.ConsumerConfig{Backoff: client.ExponentialBackoff(200*time.Millisecond, time.Minute)}
+	q.start(config, func(context.Context, *client.Delivery[int], int) error {
+		if time.Now().Before(outageEnds) {
+			return errDown
+		}
+		return nil
+	})
+	q.awaitCommitted(1, partitions...)
+	require.Empty(t, q.deadLetters())
+}
+
+func TestHungHandlerUsesItsRetriesWithATimeout(t *testing.T) {
+	t.Parallel()
+	q := newConsumed(t)
+	q.Configure(t, q.queue, `{"retryLimit":1,"onExhausted":"halt"}`)
+	q.fill(2, "p")
+	consumer := q.start(client.ConsumerConfig{HandlerTimeout: 50 * time.Millisecond}, func(context.Context, *client.Delivery[int], int) error {
+		<-t.Context().Done()
+		return nil
+	})
+	require.Contains(t, q.awaitStuck("p", "halted", 2).LastError, "the handler timed out")
+	require.NoError(t, consumer.Stop(t.Context()))
+}
+
+func TestWaitsHaltsAndPausesHoldOnABrokerThatStartsLater(t *testing.T) {
+	t.Parallel()
+	q := consumedOn(t, harness.StartOne(t))
+	q.Configure(t, q.queue, `{"retryLimit":0,"onExhausted":"halt"}`)
+	q.fill(1, "waiting", "halted", "paused")
+	q.ok(q.c.Pause(t.Context(), q.scope("paused"), time.Time{}))
+	consumer := q.start(client.ConsumerConfig{}, func(_ context.Context, d *client.Delivery[int], _ int) error {
+		return map[string]error{"waiting": client.RetryAfter(time.Hour, nil), "halted": errDown}[d.Partition]
+	})
+	q.awaitStuck("waiting", "waiting", 1)
+	q.awaitStuck("halted", "halted", 1)
+	require.NoError(t, consumer.Stop(t.Context()))
+	q.Kill()
+	q.Restart(t)
+	clear(q.calls)
+	q.start(client.ConsumerConfig{}, completeAll)
+	q.awaitNewPartition()
+	require.Len(t, q.stuck("", ""), 3)
+	for _, partition := range []string{"waiting", "halted", "paused"} {
+		require.Empty(t, q.handled(partition))
+	}
+}
