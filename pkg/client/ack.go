@@ -44,7 +44,7 @@ type Ack struct {
 	// noOffset says that the pop had no offsets. A newer broker would reject the 0 in Offset.
 	noOffset bool
 
-	claim *claim
+	claim claimPosition
 	// unprocessable makes AckDeadLetter halt the partition in a queue that halts.
 	unprocessable bool
 }

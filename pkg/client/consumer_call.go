@@ -1,12 +1,10 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"sync/atomic"
 	"time"
 )
@@ -39,22 +37,27 @@ type ownAck struct {
 	committed bool
 }
 
-// noteOwnAck tells the consumer that a handler acknowledges a message itself. The claim is nil for
-// a message that no consumer delivered.
-func (p *claim) noteOwnAck(ack Ack, committed bool) {
-	if p == nil || ack.Offset == nil {
+// released reports whether the ack has ended the lease without completing its message.
+func (a *ownAck) released() bool { return a != nil && a.committed && !a.completes }
+
+// claimPosition is where a message lies in its claim. It is zero for a message that no consumer delivered.
+type claimPosition struct {
+	claim *claim
+	index int
+}
+
+// noteOwnAck tells the consumer that a handler acknowledges the message itself.
+func (at claimPosition) noteOwnAck(ack Ack, committed bool) {
+	if at.claim == nil {
 		return
 	}
-	call := p.latest.Load()
-	i, found := slices.BinarySearchFunc(p.messages[call.first:call.end], *ack.Offset, func(m *Message, offset int64) int {
-		return cmp.Compare(m.Offset, offset)
-	})
-	if own := call.own.Load(); !found || own != nil && own.committed && !own.completes {
+	call := at.claim.latest.Load()
+	if at.index < call.first || at.index >= call.end || call.own.Load().released() {
 		return
 	}
 	completes := ack.Status == "" || ack.Status == AckCompleted
 	if completes && committed {
-		call.committed.Store(max(call.committed.Load(), int64(call.first+i+1)))
+		call.committed.Store(max(call.committed.Load(), int64(at.index+1)))
 	}
 	call.own.Store(&ownAck{completes, committed})
 }
@@ -91,7 +94,7 @@ func (c *Consumer) callHandler(p *claim) *handlerCall {
 	delivered := make([]Message, call.end-call.first)
 	for i := range delivered {
 		delivered[i] = *p.messages[call.first+i]
-		delivered[i].claim = p
+		delivered[i].claim = claimPosition{p, call.first + i}
 	}
 	if c.config.HandlerTimeout > 0 {
 		call.err = c.handleWithTimeout(p.ctx, delivered)

@@ -97,15 +97,14 @@ func (c *Consumer) settle(p *claim, call *handlerCall) (acks []Ack, ended bool) 
 		return nil, false
 	}
 	m := p.messages[min(failed, call.end-1)]
-	released := own != nil && own.committed && !own.completes
-	if !known && !released && m.Outcome(p.ctx, call.err).Status != AckRetry {
+	if !known && !own.released() && m.Outcome(p.ctx, call.err).Status != AckRetry {
 		c.log.WarnContext(p.ctx, "queen: a batch failed, so its messages are handled one at a time", "partition", m.Partition, "error", call.err)
 		p.singly = true
 		return nil, false
 	}
 	ack := c.outcome(p.ctx, m, call.err)
 	switch {
-	case released: // The handler's ack has ended the lease.
+	case own.released():
 		return nil, true
 	case failed < p.written: // The handler failed after it had completed the message.
 		return nil, false

@@ -46,11 +46,14 @@ func ExampleConsumer_Stop() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	consumer, err := client.NewConsumer(c, client.ConsumerConfig{Queue: "reports", Group: "printer", Concurrency: 8},
-		func(_ context.Context, d *client.Delivery[json.RawMessage]) error {
-			_, err := fmt.Printf("%s\n", d.Value)
-			return err
-		})
+	config := client.ConsumerConfig{
+		Queue: "reports", Group: "printer", Concurrency: 8,
+		HandlerTimeout: time.Minute, Backoff: client.ExponentialBackoff(time.Second, time.Minute),
+	}
+	consumer, err := client.NewConsumer(c, config, func(_ context.Context, d *client.Delivery[json.RawMessage]) error {
+		_, err := fmt.Printf("%s\n", d.Value)
+		return err
+	})
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -69,21 +72,43 @@ func ExampleConsumer_Stop() {
 	}
 }
 
-// This middleware limits the time of every handler. A timeout uses one of the message's retries.
+// This consumer adds up the readings of each device, up to 100 at a time.
+func ExampleNewBatchConsumer() {
+	c, err := client.New(client.Config{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	config := client.ConsumerConfig{
+		Queue: "readings", Group: "totals", Batch: 100,
+		HandlerTimeout: time.Minute, Backoff: client.ExponentialBackoff(time.Second, time.Minute),
+	}
+	consumer, err := client.NewBatchConsumer(c, config, func(_ context.Context, batch []*client.Delivery[int]) error {
+		total := 0
+		for _, d := range batch {
+			total += d.Value
+		}
+		_, err := fmt.Println(batch[0].Partition, total)
+		return err
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	if err := consumer.Run(context.Background()); err != nil {
+		log.Fatal(err)
+	}
+}
+
+// This middleware reports the result of every attempt.
 func ExampleMiddleware() {
-	timeout := func(next client.MessageHandler) client.MessageHandler {
+	report := func(next client.MessageHandler) client.MessageHandler {
 		return func(ctx context.Context, m *client.Message) error {
-			ctx, cancel := context.WithTimeout(ctx, time.Millisecond)
-			defer cancel()
-			return next(ctx, m)
+			err := next(ctx, m)
+			fmt.Printf("attempt %d: %v\n", m.Attempt, err)
+			return err
 		}
 	}
-	hang := func(ctx context.Context, _ *client.Delivery[string]) error {
-		<-ctx.Done()
-		return ctx.Err()
-	}
+	fail := func(context.Context, *client.Delivery[string]) error { return errors.New("no paper") }
 	// A consumer takes it in ConsumerConfig.Middleware.
-	result := clienttest.Handle(context.Background(), hang, client.Outgoing{Payload: "report"}, timeout)
-	fmt.Println(result.Status, result.Err)
-	// Output: failed context deadline exceeded
+	clienttest.Handle(context.Background(), fail, client.Outgoing{Payload: "report"}, report)
+	// Output: attempt 1: no paper
 }

@@ -55,7 +55,7 @@ type Message struct {
 	Suspect bool `json:"suspect,omitempty"`
 
 	// claim is set if a Consumer delivered the message.
-	claim *claim
+	claim claimPosition
 	// noOffset reports that Offset is 0 only because a broker of schema generation 5 sends none.
 	noOffset bool
 }

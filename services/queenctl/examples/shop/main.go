@@ -11,6 +11,7 @@ import (
 	"os/signal"
 	"strconv"
 	"syscall"
+	"time"
 
 	"github.com/queenmq/queen/pkg/client"
 )
@@ -60,7 +61,12 @@ func place(ctx context.Context, c *client.Client, customer string, o order) erro
 }
 
 func consume(ctx context.Context, c *client.Client, group string, handler client.Handler[order]) error {
-	consumer, err := client.NewConsumer(c, client.ConsumerConfig{Queue: "orders", Group: group}, handler)
+	consumer, err := client.NewConsumer(c, client.ConsumerConfig{
+		Queue:          "orders",
+		Group:          group,
+		HandlerTimeout: 30 * time.Second,
+		Backoff:        client.ExponentialBackoff(time.Second, time.Minute),
+	}, handler)
 	if err != nil {
 		return err
 	}

@@ -95,7 +95,8 @@ func (m *message) unwrap(record json.RawMessage) (payload json.RawMessage, err e
 			m.offset = value.String()
 		case "createdat":
 			createdAt = value.String()
-		case "partitionid", "id", "leaseid", "retrycount", "producersub", "consumergroup", "deliveryattempt":
+		case "partitionid", "id", "leaseid", "retrycount", "producersub", "consumergroup", "deliveryattempt",
+			"attempt", "suspect":
 			// export, pop and tail describe a stored message with these.
 		default:
 			m.unknown = cmp.Or(m.unknown, key.Str)
