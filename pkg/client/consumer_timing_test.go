@@ -111,7 +111,7 @@ func singles(members ...string) *scriptedBroker {
 		if route != "pop" || n > len(members) {
 			return 0, ""
 		}
-		return http.StatusOK, fmt.Sprintf(`{"leaseId":"l%d","messages":[{"partitionId":"p%[1]d","data":%[1]d,%s}]}`, n, members[n-1])
+		return http.StatusOK, fmt.Sprintf(`{"leaseId":"l%d","messages":[{"partitionId":"p%[1]d","offset":0,"data":%[1]d,%s}]}`, n, members[n-1])
 	}}
 }
 

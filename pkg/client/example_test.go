@@ -3,6 +3,7 @@ package client_test
 import (
 	"context"
 	"log"
+	"time"
 
 	"github.com/queenmq/queen/pkg/client"
 )
@@ -16,7 +17,11 @@ func Example() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	consumer, _ := client.NewConsumer(c, client.ConsumerConfig{Queue: "emails", Group: "mailer"},
+	config := client.ConsumerConfig{
+		Queue: "emails", Group: "mailer",
+		HandlerTimeout: time.Minute, Backoff: client.ExponentialBackoff(time.Second, time.Minute),
+	}
+	consumer, _ := client.NewConsumer(c, config,
 		func(_ context.Context, d *client.Delivery[Email]) error {
 			log.Printf("sending %q to %s", d.Value.Subject, d.Value.To)
 			return nil // An error would have the message delivered again.

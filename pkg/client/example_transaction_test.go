@@ -16,7 +16,11 @@ func ExampleClient_Commit() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	consumer, err := client.NewConsumer(c, client.ConsumerConfig{Queue: "uploads"}, func(ctx context.Context, d *client.Delivery[string]) error {
+	config := client.ConsumerConfig{
+		Queue: "uploads",
+		HandlerTimeout: time.Minute, Backoff: client.ExponentialBackoff(time.Second, time.Minute),
+	}
+	consumer, err := client.NewConsumer(c, config, func(ctx context.Context, d *client.Delivery[string]) error {
 		_, err := c.Commit(ctx, client.Transaction{
 			Acks:   []client.Ack{d.Ack(client.AckCompleted)},
 			Pushes: []client.Outgoing{{Queue: "thumbnails", Payload: d.Value}},
