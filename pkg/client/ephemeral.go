@@ -31,8 +31,7 @@ type EphemeralOutgoing struct {
 }
 
 // Push stores all messages in the partition, or none. An empty partition is DefaultPartition.
-// There is no deduplication, so a request that may have taken effect is not repeated, and its error
-// matches [ErrOutcomeUnknown].
+// There is no deduplication, so a request that may have taken effect is not repeated.
 func (q EphemeralQueue) Push(ctx context.Context, partition string, messages ...EphemeralOutgoing) error {
 	if len(messages) == 0 {
 		return nil

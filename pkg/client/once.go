@@ -32,12 +32,14 @@ func (c *Client) DoOnce(ctx context.Context, r Request, out any) error {
 // repeatable reports whether the request may be sent again after an attempt that may have taken
 // effect. That includes a pop with a lease, whose messages return when the lease expires.
 func (r Request) repeatable() bool {
-	if r.Idempotent || r.once || r.Method != "" && r.Method != http.MethodGet {
-		return r.Idempotent
-	}
+	return r.Idempotent || !r.once && r.Method == http.MethodGet
+}
+
+// autoAck reports whether the request is a pop that completes its messages.
+func (r Request) autoAck() bool {
 	_, rawQuery, _ := strings.Cut(r.Path, "?")
 	inPath, _ := url.ParseQuery(rawQuery) // It returns the valid parameters beside an error.
-	return !hasAutoAck(r.Query) && !hasAutoAck(inPath)
+	return hasAutoAck(r.Query) || hasAutoAck(inPath)
 }
 
 // hasAutoAck reports whether the query turns autoAck on, in any spelling that the broker accepts.

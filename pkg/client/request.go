@@ -45,9 +45,9 @@ func Path(format string, names ...string) string {
 
 // Do sends the request and decodes the response into out. A *[]byte receives the body as it is, and
 // nil discards it. A 204 leaves out unchanged. Any status other than 2xx is an [*Error].
-// If a request that is not idempotent may have taken effect, its error matches [ErrOutcomeUnknown].
+// A pop with autoAck is sent as by [Client.DoOnce].
 func (c *Client) Do(ctx context.Context, r Request, out any) error {
-	if !r.repeatable() {
+	if r.autoAck() && !r.Idempotent {
 		return c.DoOnce(ctx, r, out)
 	}
 	return c.do(ctx, r, out)

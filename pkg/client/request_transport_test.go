@@ -27,8 +27,8 @@ func autoAckPop(ctx context.Context, c *Client) error {
 	return errorOf(c.Pop(ctx, PopOptions{Queue: "q", AutoAck: true}))
 }
 
-func ephemeralPush(ctx context.Context, c *Client) error {
-	return c.Ephemeral("q").Push(ctx, "", EphemeralOutgoing{Payload: 1})
+func writeOnce(ctx context.Context, c *Client) error {
+	return c.DoOnce(ctx, Request{Method: http.MethodPost, Path: "/api/v1/ephemeral/push", Body: map[string]any{"queue": "q"}}, nil)
 }
 
 // newServer returns a server that is not started yet.
@@ -48,10 +48,12 @@ func TestACallThatMayHaveTakenEffectIsSentOnce(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	do := func(r Request) func(*Client) error { return func(c *Client) error { return c.Do(ctx, r, nil) } }
+	// Programs may compare these errors or assert their types, so they are not wrapped.
+	plain := map[string]bool{"ephemeral push": true, "ack, no lease": true, "deletion": true, "idempotency key": true}
 	for name, call := range map[string]func(*Client) error{
 		"pop":             func(c *Client) error { return autoAckPop(ctx, c) },
 		"ephemeral pop":   func(c *Client) error { return errorOf(c.Ephemeral("q").Pop(ctx, EphemeralPopOptions{AutoAck: true})) },
-		"ephemeral push":  func(c *Client) error { return ephemeralPush(ctx, c) },
+		"ephemeral push":  func(c *Client) error { return c.Ephemeral("q").Push(ctx, "", EphemeralOutgoing{Payload: 1}) },
 		"ack, no lease":   func(c *Client) error { return errorOf(c.Ack(ctx, Ack{Status: AckFailed})) },
 		"deletion":        func(c *Client) error { return errorOf(c.DeleteQueue(ctx, "q")) },
 		"DoOnce":          func(c *Client) error { return c.DoOnce(ctx, Request{Path: "/x"}, nil) },
@@ -65,7 +67,8 @@ func TestACallThatMayHaveTakenEffectIsSentOnce(t *testing.T) {
 				c := mustNew(t, Config{URLs: []string{address}, HTTPClient: own})
 				require.NoError(t, c.Do(ctx, Request{Path: "/opens-the-connection"}, nil))
 				err := call(c)
-				require.ErrorIs(t, err, ErrOutcomeUnknown, "%s after %d", name, status)
+				require.Error(t, err)
+				require.Equal(t, !plain[name], errors.Is(err, ErrOutcomeUnknown), "%s after %d", name, status)
 				require.NotErrorIs(t, err, context.Canceled)
 				require.EqualValues(t, 2, requests.Load(), "%s after %d", name, status)
 			}
@@ -140,11 +143,11 @@ func TestARedirectedWriteArrivesOrFails(t *testing.T) {
 		own, strict := server.Client(), *server.Client()
 		strict.CheckRedirect = func(*http.Request, []*http.Request) error { return errors.New("no redirects") }
 		for _, c := range []*Client{connect("/guarded", own), connect("/loop", own), connect("/moved", nil), connect("/moved", &strict)} {
-			requireRejected(ephemeralPush(t.Context(), c))
+			requireRejected(writeOnce(t.Context(), c))
 			requireRejected(autoAckPop(t.Context(), c))
 		}
 		moved := connect("/moved", own)
-		if err := ephemeralPush(t.Context(), moved); status < 307 {
+		if err := writeOnce(t.Context(), moved); status < 307 {
 			requireRejected(err)
 			requireRejected(errorOf(moved.DeleteQueue(t.Context(), "q")))
 		} else {
@@ -269,12 +272,12 @@ func TestAWriteThatGotNoConnectionHasNoEffect(t *testing.T) {
 
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
-	err := ephemeralPush(ctx, mustNew(t, Config{URLs: []string{"https://" + silent}}))
+	err := writeOnce(ctx, mustNew(t, Config{URLs: []string{"https://" + silent}}))
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 	require.NotErrorIs(t, err, ErrOutcomeUnknown)
 
 	working, requests := respondWith(t, 201)
-	require.NoError(t, ephemeralPush(t.Context(), mustNew(t, Config{URLs: []string{"https://" + closing, working}})))
+	require.NoError(t, writeOnce(t.Context(), mustNew(t, Config{URLs: []string{"https://" + closing, working}})))
 	require.EqualValues(t, 1, requests.Load())
 }
 
@@ -305,7 +308,7 @@ func TestA503ThatRanNothingHasAKnownOutcome(t *testing.T) {
 			http.Error(w, fmt.Sprintf(`{"code":%q}`, code), http.StatusServiceUnavailable)
 		})
 		server.Start()
-		err := ephemeralPush(t.Context(), mustNew(t, Config{URLs: []string{server.URL}, MaxAttempts: 1}))
+		err := writeOnce(t.Context(), mustNew(t, Config{URLs: []string{server.URL}, MaxAttempts: 1}))
 		require.Equal(t, unknown, errors.Is(err, ErrOutcomeUnknown), err)
 	}
 }
