@@ -13,7 +13,7 @@ SELECT queen.grant_added_table_v1('queen.backlog_samples', '{INSERT,DELETE}');
 
 -- A count of 0 has no row. The queue_id of a tenant's total is the nil UUID.
 CREATE TABLE IF NOT EXISTS queen.backlog_counts (
-    sampled_at TIMESTAMPTZ NOT NULL REFERENCES queen.backlog_samples ON DELETE CASCADE,
+    sampled_at TIMESTAMPTZ NOT NULL REFERENCES queen.backlog_samples (sampled_at) ON DELETE CASCADE,
     tenant_id  UUID NOT NULL,
     queue_id   UUID NOT NULL,
     pending    BIGINT NOT NULL,
