@@ -101,6 +101,7 @@ options:
     form: {section: size, label: Encrypt payloads, effect: Encrypts new payloads before they are stored. The brokers need QUEEN_ENCRYPTION_KEY.}
   - option: {name: priority, field: Priority, type: integer, default: 0, negative: true}
     doc: {section: unused, text: Has no effect and may be negative. Use separate queues instead.}
+    flag: {name: priority, usage: is stored but has no effect}
   - option: {name: ttl, field: TTL, type: integer, unit: seconds, default: 3600}
     doc: {section: unused, text: "Has no effect. Use `retentionSeconds` or `maxWaitTimeSeconds` instead."}
 

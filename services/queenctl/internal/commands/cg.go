@@ -39,7 +39,7 @@ func newGroupList(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.printMatching(gjson.ParseBytes(groups), map[string]string{"queueName": queue},
+			return printList(a, matching(gjson.ParseBytes(groups), map[string]string{"queueName": queue}), listWindow{},
 				output.Column{Header: "GROUP", Path: "name"},
 				output.Column{Header: "QUEUE", Path: "queueName"},
 				output.Column{Header: "STATE", Path: "state"},

@@ -172,32 +172,3 @@ the queue receives the new message. Filters shorten the search for the dead lett
 	}
 	return cmd
 }
-
-func newDLQDrain(a *app) *cobra.Command {
-	var options client.DeleteDeadLettersOptions
-	cmd := &cobra.Command{
-		Use:   "drain",
-		Short: "Delete the dead letters of a queue",
-		Long:  "Delete the dead letters of a queue that match the filters. The exit code is 4 if none does.",
-		Example: `  queenctl dlq drain --queue orders --to "30d ago" --dry-run
-  queenctl dlq drain --queue orders --cg billing --yes`,
-	}
-	flags, confirm := addDeadLetterFlags(cmd), addYes(cmd)
-	flags.requireQueue(cmd)
-	cmd.Flags().BoolVar(&options.DryRun, "dry-run", false, "only count")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		filter := flags.filter()
-		if err := confirm("delete dead letters of queue %q", filter.Queue); err != nil && !options.DryRun {
-			return err
-		}
-		deleted, err := a.client.DeleteDeadLetters(cmd.Context(), filter, options)
-		if err != nil {
-			return err
-		}
-		if deleted.Deleted == 0 {
-			return cmp.Or(a.checkDeadLetterNames(cmd.Context(), filter), errNothing)
-		}
-		return a.out.Result(deleted.Raw, "%s %s of queue %q.", deleteVerb(options.DryRun), output.Counted(deleted.Deleted, "dead letter"), filter.Queue)
-	}
-	return cmd
-}

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/queenmq/queen/pkg/client"
 	"github.com/queenmq/queen/services/queenctl/internal/output"
@@ -40,15 +39,9 @@ when that broker stops. A durable queue of the same name is unrelated.`,
 	return cmd
 }
 
-// addEphemeralGroup adds --group, as the routes call it, and accepts --cg for it.
+// addEphemeralGroup adds --group, as the routes call it.
 func addEphemeralGroup(cmd *cobra.Command, group *string, usage string) {
-	cmd.Flags().StringVar(group, "group", "", usage+" (also --cg)")
-	cmd.Flags().SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
-		if name == "cg" {
-			return "group"
-		}
-		return pflag.NormalizedName(name)
-	})
+	cmd.Flags().StringVar(group, "group", "", usage)
 	completeFlag(cmd, "group", cobra.NoFileCompletions) // the groups of durable queues are unrelated
 }
 

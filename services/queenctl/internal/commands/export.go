@@ -84,7 +84,7 @@ func (a *app) export(ctx context.Context, queue string, read client.ReadOptions,
 	if flushErr := buffered.Flush(); flushErr != nil {
 		return n, fmt.Errorf("write the messages: %w", flushErr)
 	}
-	return n, err
+	return n, a.explainNotFound(ctx, client.Scope{Queue: queue}, err)
 }
 
 // encodeExportLine replaces the contents of line. It appends the payload itself, because

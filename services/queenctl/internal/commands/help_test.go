@@ -91,6 +91,21 @@ func TestNoFlagHidesAGlobalOne(t *testing.T) {
 	}
 }
 
+func TestGroupWorksWhereverCgDoes(t *testing.T) {
+	for typed, other := range map[string]string{"group": "cg", "cg": "group"} {
+		checked := 0
+		for _, cmd := range allCommands(testRoot(t)) {
+			if cmd.Flag(other) != nil {
+				require.NoError(t, cmd.ParseFlags([]string{"--" + typed, "billing"}), cmd.CommandPath())
+				require.Equal(t, "billing", cmd.Flag(other).Value.String(), cmd.CommandPath())
+				require.NotContains(t, fmt.Sprint(cmd.ValidateRequiredFlags()), `"`+other+`"`, cmd.CommandPath())
+				checked++
+			}
+		}
+		require.Greater(t, checked, 15)
+	}
+}
+
 func TestReferenceIsCurrent(t *testing.T) {
 	want := reference(testRoot(t))
 	if *update {

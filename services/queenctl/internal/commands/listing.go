@@ -6,7 +6,9 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
+	"github.com/tidwall/gjson"
 
+	"github.com/queenmq/queen/pkg/client"
 	"github.com/queenmq/queen/services/queenctl/internal/output"
 )
 
@@ -51,8 +53,11 @@ func printList[T brokerResult](a *app, list iter.Seq2[T, error], window listWind
 	return err
 }
 
-// withMember returns a JSON object that is not empty with one more member at its start.
+// withMember sets a member of a JSON object that is not empty. A new member comes first.
 func withMember(object json.RawMessage, name, value string) json.RawMessage {
+	if old := gjson.GetBytes(object, name); old.Exists() {
+		return slices.Concat(object[:old.Index], gjson.AppendJSONString(nil, value), object[old.Index+len(old.Raw):])
+	}
 	member, _ := json.Marshal(map[string]string{name: value}) // strings always encode
 	return slices.Concat(member[:len(member)-1], []byte(","), object[1:])
 }
@@ -65,18 +70,18 @@ func (a *app) warnIfAny(warning string) {
 	}
 }
 
-// printMatching prints the elements of an array whose members have the wanted values. An empty
+// matching yields the elements of an array whose members have the wanted values. An empty
 // value matches all.
-func (a *app) printMatching(array output.Value, wanted map[string]string, columns ...output.Column) error {
-	return output.Each(a.out, func(yield func(json.RawMessage, error) bool) {
+func matching(array output.Value, wanted map[string]string) iter.Seq2[client.Original, error] {
+	return func(yield func(client.Original, error) bool) {
 		for _, row := range array.ForEach {
 			matches := true
 			for member, value := range wanted {
 				matches = matches && (value == "" || row.Get(member).Str == value)
 			}
-			if matches && !yield(json.RawMessage(row.Raw), nil) {
+			if matches && !yield(client.Original{Raw: json.RawMessage(row.Raw)}, nil) {
 				return
 			}
 		}
-	}, columns...)
+	}
 }

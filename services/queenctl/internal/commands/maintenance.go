@@ -15,7 +15,7 @@ type maintenanceMode struct{ calls, path string }
 
 // addMaintenanceMode adds --pop, and returns a function for the mode that the flag selects.
 func addMaintenanceMode(cmd *cobra.Command) func() maintenanceMode {
-	pop := cmd.Flags().Bool("pop", false, "the mode for pops instead of that for pushes")
+	pop := cmd.PersistentFlags().Bool("pop", false, "the mode for pops instead of that for pushes")
 	return func() maintenanceMode {
 		if *pop {
 			return maintenanceMode{"pops", "/api/v1/system/maintenance/pop"}
@@ -35,13 +35,13 @@ While pops are paused, every pop is empty.`,
 		Example: `  queenctl maintenance on --yes
   queenctl maintenance off`,
 	}
-	cmd.AddCommand(newMaintenanceGet(a), newMaintenanceOn(a), newMaintenanceOff(a))
+	mode := addMaintenanceMode(cmd)
+	cmd.AddCommand(newMaintenanceGet(a, mode), newMaintenanceOn(a, mode), newMaintenanceOff(a, mode))
 	return cmd
 }
 
-func newMaintenanceGet(a *app) *cobra.Command {
+func newMaintenanceGet(a *app, mode func() maintenanceMode) *cobra.Command {
 	cmd := &cobra.Command{Use: "get", Short: "Show whether pushes and pops are paused", Example: "  queenctl maintenance get"}
-	mode := addMaintenanceMode(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		state, err := a.get(cmd.Context(), mode().path, nil)
 		if err != nil {
@@ -61,9 +61,9 @@ func newMaintenanceGet(a *app) *cobra.Command {
 	return cmd
 }
 
-func newMaintenanceOn(a *app) *cobra.Command {
+func newMaintenanceOn(a *app, mode func() maintenanceMode) *cobra.Command {
 	cmd := &cobra.Command{Use: "on", Short: "Pause all pushes, or all pops", Example: "  queenctl maintenance on --pop --yes"}
-	mode, confirm := addMaintenanceMode(cmd), addYes(cmd)
+	confirm := addYes(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := confirm("pause all %s of the installation", mode().calls); err != nil {
 			return err
@@ -73,9 +73,8 @@ func newMaintenanceOn(a *app) *cobra.Command {
 	return cmd
 }
 
-func newMaintenanceOff(a *app) *cobra.Command {
+func newMaintenanceOff(a *app, mode func() maintenanceMode) *cobra.Command {
 	cmd := &cobra.Command{Use: "off", Short: "Resume all pushes, or all pops", Example: "  queenctl maintenance off --pop"}
-	mode := addMaintenanceMode(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return a.setMaintenance(cmd, mode(), false) }
 	return cmd
 }

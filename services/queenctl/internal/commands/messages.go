@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
@@ -45,6 +46,7 @@ func (r *timeRange) check() error {
 
 func newMessagesList(a *app) *cobra.Command {
 	var filter client.MessageFilter
+	var group string
 	var times timeRange
 	var window listWindow
 	cmd := &cobra.Command{
@@ -60,13 +62,9 @@ are cut to a preview; 'messages get' shows all of one. --to is rounded up to a m
 				return err
 			}
 			filter.From, filter.To = times.from.Time, times.to.Time
-			unknown := a.checkNames(cmd.Context(), client.Scope{Queue: filter.Queue, Partition: filter.Partition})
-			if err := a.tolerateUnknown(unknown); err != nil {
+			list, err := a.listMessages(cmd.Context(), filter, group)
+			if err != nil {
 				return err
-			}
-			list := a.client.Messages(cmd.Context(), filter)
-			if unknown == nil && filter.Queue != "" && filter.Partition != "" && filter == (client.MessageFilter{Queue: filter.Queue, Partition: filter.Partition}) {
-				list = a.client.PartitionMessages(cmd.Context(), filter.Queue, filter.Partition)
 			}
 			return printList(a, list, window,
 				output.Column{Header: "QUEUE", Path: "queue"},
@@ -82,12 +80,29 @@ are cut to a preview; 'messages get' shows all of one. --to is rounded up to a m
 	}
 	addNameFlag(cmd, &filter.Queue, "queue", "only this queue")
 	addNameFlag(cmd, &filter.Partition, "partition", "only this partition")
+	addNameFlag(cmd, &group, "cg", "only what this consumer `group` reads, with the status for that group")
 	addLabelFilters(cmd, &filter.Namespace, &filter.Task)
 	addNameFlag(cmd, &filter.Status, "status", "only messages that are pending, processing, completed or dead_letter")
 	addNameFlag(cmd, &filter.Contains, "contains", "only payloads that contain this `text`")
 	times.add(cmd, "messages")
 	window.add(cmd, defaultListLimit)
 	return cmd
+}
+
+func (a *app) listMessages(ctx context.Context, filter client.MessageFilter, group string) (messageList, error) {
+	if err := a.checkNames(ctx, client.Scope{Queue: filter.Queue, Partition: filter.Partition, Group: group}); err != nil {
+		return func(func(client.StoredMessage, error) bool) {}, a.tolerateUnknown(err)
+	}
+	list := func(f client.MessageFilter) messageList {
+		if f.Queue != "" && f.Partition != "" && f == (client.MessageFilter{Queue: f.Queue, Partition: f.Partition}) {
+			return a.client.PartitionMessages(ctx, f.Queue, f.Partition)
+		}
+		return a.client.Messages(ctx, f)
+	}
+	if group == "" {
+		return list(filter), nil
+	}
+	return a.messagesOfGroup(ctx, filter, group, list)
 }
 
 // payloadCell shows the payload of a row, its preview, or why it cannot be read.
@@ -139,7 +154,8 @@ func newMessagesGet(a *app) *cobra.Command {
 }
 
 func newMessagesTraces(a *app) *cobra.Command {
-	return &cobra.Command{
+	var window listWindow
+	cmd := &cobra.Command{
 		Use:     "traces PARTITION_ID TXN",
 		Short:   "List the traces of a message, oldest first",
 		Example: `  queenctl messages traces 0198c3a2-7b1e-7c40-9d52-3f6a1e8b4c07 order-42`,
@@ -149,7 +165,7 @@ func newMessagesTraces(a *app) *cobra.Command {
 				_, err := a.client.Message(cmd.Context(), args[0], args[1])
 				return explainAddress(args, "message", err)
 			})
-			return printList(a, list, listWindow{},
+			return printList(a, list, window,
 				output.Column{Header: "TIME", Path: "created_at"},
 				output.Column{Header: "EVENT", Path: "event_type"},
 				output.Column{Header: "GROUP", Path: "consumer_group"},
@@ -158,6 +174,8 @@ func newMessagesTraces(a *app) *cobra.Command {
 			)
 		},
 	}
+	window.add(cmd, 0)
+	return cmd
 }
 
 func newMessagesDelete(a *app) *cobra.Command {

@@ -6,12 +6,18 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"github.com/tidwall/gjson"
 
 	"github.com/queenmq/queen/pkg/client"
+	"github.com/queenmq/queen/services/queenctl/internal/similar"
 )
+
+// adviceTimeout limits requests that serve only a warning.
+const adviceTimeout = 10 * time.Second
 
 // nameValue is a flag that rejects an empty value. Otherwise an unset variable of a script would
 // widen a command, for example from one partition to the whole queue.
@@ -53,6 +59,24 @@ func addGroupFlag(cmd *cobra.Command, group *string) {
 	_ = cmd.MarkFlagRequired("cg") // fails only for an unknown flag
 }
 
+// aliasGroupFlag makes a command with either --cg or --group accept the other name too.
+func aliasGroupFlag(cmd *cobra.Command) {
+	f, name, alias := cmd.Flags(), "cg", "group"
+	if f.Lookup(name) == nil {
+		name, alias = alias, name
+	}
+	if f.Lookup(name) == nil || f.Lookup(alias) != nil {
+		return
+	}
+	f.Lookup(name).Usage += " (also --" + alias + ")"
+	f.SetNormalizeFunc(func(_ *pflag.FlagSet, typed string) pflag.NormalizedName {
+		if typed == alias {
+			typed = name
+		}
+		return pflag.NormalizedName(typed)
+	})
+}
+
 // unknownNameError is the error for a queue, a partition or a group that does not exist.
 type unknownNameError struct{ error }
 
@@ -60,8 +84,37 @@ func unknownf(format string, args ...any) error {
 	return withExit(exitUsage, unknownNameError{fmt.Errorf(format, args...)})
 }
 
-func unknownQueue(name string) error {
-	return unknownf("queue %q does not exist; see 'queenctl queue list'", name)
+func (a *app) unknownQueue(ctx context.Context, name string) error {
+	return unknownf("queue %q does not exist; %s", name, a.suggestQueue(ctx, name))
+}
+
+// suggestQueue returns advice for an unknown name.
+func (a *app) suggestQueue(ctx context.Context, name string) string {
+	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
+	defer cancel()
+	var names []string
+	for queue, err := range a.client.Queues(ctx, client.QueueFilter{}) {
+		if err == nil && queue.Name != name {
+			names = append(names, queue.Name)
+		}
+	}
+	if best := similar.Name(name, names); best != "" {
+		return fmt.Sprintf("did you mean %q?", best)
+	}
+	return "see 'queenctl queue list'"
+}
+
+// warnIfNewQueue is called before a pop, which would create a misspelt queue and then wait in silence.
+// The pop reports any error.
+func (a *app) warnIfNewQueue(ctx context.Context, name string) {
+	if name == "" || a.flags.output.Quiet {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
+	defer cancel()
+	if exists, err := a.queueExists(ctx, name); err == nil && !exists {
+		a.warnIfAny(fmt.Sprintf("queue %q did not exist; %s", name, a.suggestQueue(ctx, name)))
+	}
 }
 
 // queueExists uses the list, because a queue's own route counts the messages of all its partitions.
@@ -81,7 +134,7 @@ func (a *app) checkNames(ctx context.Context, scope client.Scope) error {
 		if exists, err := a.queueExists(ctx, scope.Queue); err != nil {
 			return err
 		} else if !exists {
-			return unknownQueue(scope.Queue)
+			return a.unknownQueue(ctx, scope.Queue)
 		}
 	}
 	if scope.Queue != "" && scope.Partition != "" {

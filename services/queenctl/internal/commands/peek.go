@@ -125,7 +125,7 @@ func (a *app) browse(ctx context.Context, queue string, read client.ReadOptions,
 		case errors.Is(err, client.ErrOffsetOutOfRange):
 			return n, withExit(exitUsage, err)
 		case err != nil:
-			return n, endOfFollow(ctx, read.Follow, err)
+			return n, endOfFollow(ctx, read.Follow, a.explainNotFound(ctx, client.Scope{Queue: queue}, err))
 		case idleTimer != nil:
 			idleTimer.Stop()
 			idleTimer = nil

@@ -87,6 +87,7 @@ func (a *app) receive(cmd *cobra.Command, options receive.Options) (int, error) 
 	if format := a.flags.output.Format; format == "yaml" || strings.HasPrefix(format, "jsonpath") {
 		a.hint("-o has no effect, because a group's messages are always printed as lines of JSON")
 	}
+	a.warnIfNewQueue(cmd.Context(), options.Pop.Queue)
 	options.Warnf = a.out.Warnf
 	options.Write = func(m *client.Message) error {
 		line := poppedLine{Queue: m.Queue, Message: *m, RetryCount: m.DeliveryAttempt - 1}

@@ -2,6 +2,7 @@ package commands
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/tidwall/gjson"
@@ -26,8 +27,12 @@ func addLabelFilters(cmd *cobra.Command, namespace, task *string) {
 	addNameFlag(cmd, task, "task", "only queues with this task")
 }
 
+// liveQueuesRoute has live counts only if it gets no filters and no page.
+const liveQueuesRoute = "/api/v1/resources/queues"
+
 func newQueueList(a *app) *cobra.Command {
 	var namespace, task string
+	var window listWindow
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List the queues",
@@ -36,12 +41,11 @@ values date from the maintainer's last cycle; 'queue depth' has the live backlog
 		Example: `  queenctl queue list
   queenctl queue list --namespace shop -o wide`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			// Only the list without pages has live counts, and it takes no filters.
-			response, err := a.get(cmd.Context(), "/api/v1/resources/queues", nil)
+			response, err := a.get(cmd.Context(), liveQueuesRoute, nil)
 			if err != nil {
 				return err
 			}
-			return a.printMatching(gjson.GetBytes(response, "queues"), map[string]string{"namespace": namespace, "task": task},
+			return printList(a, matching(gjson.GetBytes(response, "queues"), map[string]string{"namespace": namespace, "task": task}), window,
 				output.Column{Header: "NAME", Path: "name"},
 				output.Column{Header: "NAMESPACE", Path: "namespace"},
 				output.Column{Header: "TASK", Path: "task"},
@@ -54,25 +58,42 @@ values date from the maintainer's last cycle; 'queue depth' has the live backlog
 		},
 	}
 	addLabelFilters(cmd, &namespace, &task)
+	window.add(cmd, 0)
 	return cmd
 }
 
 func newQueueDescribe(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "describe QUEUE",
-		Short: "Show the options and counts of a queue",
+		Short: "Show the options, counts and partitions of a queue",
 		Example: `  queenctl queue describe orders
   queenctl queue describe orders -o jsonpath=.options.leaseTime`,
 		Args:              nameArgs(1, 1),
 		ValidArgsFunction: completeArgs(a.completeQueues),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			queue, err := a.client.Queue(cmd.Context(), args[0])
+			queue, err := a.get(cmd.Context(), client.Path("/api/v1/resources/queues/%s", args[0]), nil)
 			if err != nil {
 				return a.explainNotFound(cmd.Context(), client.Scope{Queue: args[0]}, err)
 			}
-			return a.out.Object(queue.Raw)
+			if a.out.Tabular() {
+				queue = withMember(queue, "partitions", firstNames(gjson.GetBytes(queue, "partitions.#.name").Array()))
+			}
+			return a.out.Object(queue)
 		},
 	}
+}
+
+// firstNames lists partitions in one line of a table.
+func firstNames(names []output.Value) string {
+	const shown = 10
+	var texts []string
+	for _, name := range names[:min(len(names), shown)] {
+		texts = append(texts, name.Str)
+	}
+	if len(names) > shown {
+		texts = append(texts, "and more; see 'queenctl partition list'")
+	}
+	return strings.Join(texts, ", ")
 }
 
 func newQueueDepth(a *app) *cobra.Command {
@@ -170,7 +191,7 @@ func newQueueDelete(a *app) *cobra.Command {
 		case deleted.Existed:
 			return a.out.Result(deleted.Raw, "Deleted queue %q.", args[0])
 		}
-		a.hint(unknownQueue(args[0]).Error())
+		a.hint(a.unknownQueue(cmd.Context(), args[0]).Error())
 		return a.out.Result(deleted.Raw, "Deleted nothing.")
 	}
 	return cmd

@@ -184,6 +184,9 @@ func (a *app) warnAboutOptions(sent client.QueueOptions, result client.Configure
 	for _, warning := range result.Warnings {
 		a.warnIfAny(warning.Option + ": " + warning.Message)
 	}
+	if sent.Priority != nil && *sent.Priority == 0 { // the broker warns only about other values
+		a.warnIfAny("--priority has no effect")
+	}
 	stored := result.Options
 	if (sent.RetryBackoff != nil || sent.RetryMaxDelay != nil) && stored.RetryDelayActive != nil && !*stored.RetryDelayActive {
 		a.warnIfAny("--retry-backoff and --retry-max-delay have no effect until you set --retry-delay")

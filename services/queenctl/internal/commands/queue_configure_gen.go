@@ -24,4 +24,5 @@ var optionFlags = []optionFlag{
 	{"completed-retention", secondsOption, []string{"completedRetentionSeconds"}, "retentionEnabled", "delete consumed messages at this age; 0 means never", nil},
 	{"max-wait-time", secondsOption, []string{"maxWaitTimeSeconds"}, "", "delete messages at this age even without retention; 0 means never", nil},
 	{"encrypt", boolOption, []string{"encryptionEnabled"}, "", "encrypt new payloads", nil},
+	{"priority", intOption, []string{"priority"}, "", "is stored but has no effect", nil},
 }

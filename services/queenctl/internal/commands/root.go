@@ -86,7 +86,9 @@ func addCommands(root *cobra.Command, group string, commands ...*cobra.Command) 
 // sibling uses them.
 var aliases = map[string][]string{
 	"list": {"ls"}, "delete": {"rm"}, "describe": {"get", "show"}, "get": {"show"},
-	"queue": {"q"}, "partition": {"p"}, "messages": {"msg"}, "namespace": {"ns"}, "ephemeral": {"eph"},
+	"queue": {"q", "queues"}, "partition": {"p", "partitions"}, "messages": {"msg", "msgs", "message"},
+	"namespace": {"ns", "namespaces"}, "task": {"tasks"}, "lease": {"leases"}, "traces": {"trace"}, "dlq": {"dlqs"},
+	"cg": {"cgs", "consumer-group", "consumer-groups", "group", "groups"}, "ephemeral": {"eph"}, "maintenance": {"maint"},
 }
 
 // finish gives a command and its subcommands the behavior that all of them share.
@@ -111,6 +113,7 @@ func (a *app) finish(cmd *cobra.Command) {
 		cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 		cmd.SuggestionsMinimumDistance = 2
 	}
+	aliasGroupFlag(cmd)
 	a.completeNameFlags(cmd)
 	for _, sub := range cmd.Commands() {
 		for _, alias := range aliases[sub.Name()] {

@@ -16,41 +16,56 @@ func newStatus(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status [QUEUE]",
 		Short: "Show the totals of all queues, or of one",
-		Long:  "Show the totals of all queues, which date from the last reconciliation, or the live totals of one queue.",
+		Long:  "Show the totals of all queues, which date from the last reconciliation, or the live totals of\none queue or of the queues with a label.",
 		Example: `  queenctl status
-  queenctl status orders --partitions`,
+  queenctl status orders --partitions
+  queenctl status --namespace shop`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: completeArgs(a.completeQueues),
 	}
 	partitions := cmd.Flags().Bool("partitions", false, "list the queue's partitions")
+	var namespace, task string
+	addLabelFilters(cmd, &namespace, &task)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		byLabel := namespace != "" || task != ""
 		if len(args) == 1 {
+			if byLabel {
+				a.hint("--namespace and --task have no effect, because a queue is named")
+			}
 			return a.showQueueStatus(cmd.Context(), args[0], *partitions)
 		}
 		if *partitions {
 			return usagef("--partitions needs a queue")
 		}
+		if byLabel {
+			return a.showLabelStatus(cmd.Context(), namespace, task)
+		}
 		overview, err := a.get(cmd.Context(), "/api/v1/resources/overview", nil)
 		if err != nil {
 			return fmt.Errorf("read the overview: %w", err)
 		}
-		return a.out.Object(overview,
-			output.Column{Header: "Queues", Path: "queues"},
-			output.Column{Header: "Partitions", Path: "partitions"},
-			output.Column{Header: "Namespaces", Path: "namespaces", Wide: true},
-			output.Column{Header: "Tasks", Path: "tasks", Wide: true},
-			output.Column{Header: "Messages", Path: "messages.total"},
-			output.Column{Header: "Pending", Path: "messages.pending"},
-			output.Column{Header: "Processing", Path: "messages.processing"},
-			output.Column{Header: "Completed", Path: "messages.completed"},
-			output.Column{Header: "Dead letters", Path: "messages.deadLetter"},
+		return a.out.Object(overview, append(totalColumns(),
 			output.Column{Header: "Largest lag", Path: "lag.time.max", Format: output.Seconds},
 			output.Column{Header: "Pushed per second", Path: "throughput.ingestedPerSecond"},
 			output.Column{Header: "Processed per second", Path: "throughput.processedPerSecond"},
 			output.Column{Header: "Age of statistics", Path: "statsAge", Format: statisticsAge},
-		)
+		)...)
 	}
 	return cmd
+}
+
+func totalColumns() []output.Column {
+	return []output.Column{
+		{Header: "Queues", Path: "queues"},
+		{Header: "Partitions", Path: "partitions"},
+		{Header: "Namespaces", Path: "namespaces", Wide: true},
+		{Header: "Tasks", Path: "tasks", Wide: true},
+		{Header: "Messages", Path: "messages.total"},
+		{Header: "Pending", Path: "messages.pending"},
+		{Header: "Processing", Path: "messages.processing"},
+		{Header: "Completed", Path: "messages.completed"},
+		{Header: "Dead letters", Path: "messages.deadLetter"},
+	}
 }
 
 // statisticsAge formats statsAge, which is negative before the first reconciliation.

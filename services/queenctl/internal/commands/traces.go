@@ -1,8 +1,9 @@
 package commands
 
 import (
+	"context"
+	"encoding/json"
 	"fmt"
-	"strconv"
 
 	"github.com/spf13/cobra"
 	"github.com/tidwall/gjson"
@@ -13,6 +14,8 @@ import (
 
 // maxTracePage is the largest page that the broker returns.
 const maxTracePage = 1000
+
+const messageTracesRoute = "/api/v1/traces/%s/%s"
 
 func newTraces(a *app) *cobra.Command {
 	cmd := &cobra.Command{
@@ -53,7 +56,7 @@ func newTraces(a *app) *cobra.Command {
 			Short:   "List the traces of a message, the oldest first",
 			Example: "  queenctl traces by-message 0198c2a4-7b1e-7c3d-9f20-5d6e7f8a9b0c order-17",
 			Args:    cobra.ExactArgs(2),
-		}, "/api/v1/traces/%s/%s", "traces", at, event, group, output.Column{Header: "NAMES", Path: "trace_names"}, data),
+		}, messageTracesRoute, "traces", at, event, group, output.Column{Header: "NAMES", Path: "trace_names"}, data),
 	)
 	return cmd
 }
@@ -62,11 +65,13 @@ func newTraces(a *app) *cobra.Command {
 func (a *app) withTracePage(cmd *cobra.Command, route, rows string, columns ...output.Column) *cobra.Command {
 	limit := cmd.Flags().Int("limit", 100, fmt.Sprintf("size of the page, at most %d", maxTracePage))
 	after := cmd.Flags().String("after", "", "start after the page whose member next has this `value`")
+	offset := cmd.Flags().Uint("offset", 0, "rows to skip")
+	cmd.MarkFlagsMutuallyExclusive("after", "offset")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *limit < 1 || *limit > maxTracePage {
 			return usagef("--limit is %d; it must be from 1 to %d", *limit, maxTracePage)
 		}
-		page, err := a.get(cmd.Context(), client.Path(route, args...), queryOf("limit", strconv.Itoa(*limit), "after", *after))
+		page, err := a.tracePage(cmd.Context(), route, args, *after, listWindow{uint(*limit), *offset})
 		if err != nil {
 			return fmt.Errorf("list the traces: %w", err)
 		}
@@ -79,4 +84,21 @@ func (a *app) withTracePage(cmd *cobra.Command, route, rows string, columns ...o
 		return nil
 	}
 	return cmd
+}
+
+func (a *app) tracePage(ctx context.Context, route string, args []string, after string, window listWindow) (json.RawMessage, error) {
+	path := client.Path(route, args...)
+	// The route of a message takes no offset, so the rows before it are read.
+	for route == messageTracesRoute && window.offset > 0 {
+		page, err := a.get(ctx, path, queryOf("limit", fmt.Sprint(min(window.offset, maxTracePage)), "after", after))
+		if after = gjson.GetBytes(page, "next").Str; after == "" {
+			return json.RawMessage(`{"traces":[]}`), err
+		}
+		window.offset -= uint(gjson.GetBytes(page, "traces.#").Uint())
+	}
+	query := queryOf("limit", fmt.Sprint(window.limit), "after", after)
+	if window.offset > 0 {
+		query.Set("offset", fmt.Sprint(window.offset))
+	}
+	return a.get(ctx, path, query)
 }

@@ -14,6 +14,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/queenmq/queen/pkg/client"
+	"github.com/queenmq/queen/services/queenctl/internal/similar"
 	"github.com/queenmq/queen/services/queenctl/internal/timeflag"
 )
 
@@ -98,7 +99,7 @@ func (p *parser) document(root *yaml.Node) Document {
 	before := len(p.mistakes)
 	fields := p.fields(root, "a document", "name: orders")
 	for _, f := range fields {
-		if fold(f.key) == "kind" && !isNull(f.value) {
+		if similar.Fold(f.key) == "kind" && !isNull(f.value) {
 			d.Kind = p.kind(f)
 		}
 	}
@@ -130,7 +131,7 @@ func (p *parser) kind(f field) string {
 
 func (p *parser) queue(d *Document, fields []field) {
 	known := p.known(fields, "key", []string{"kind", "name", "namespace", "task", "config"}, func(key string) string {
-		if fold(key) == "options" {
+		if similar.Fold(key) == "options" {
 			return `did you mean "config"?`
 		}
 		if _, ok := find(key, optionNames()); ok {

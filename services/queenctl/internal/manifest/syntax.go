@@ -8,9 +8,10 @@ import (
 	"io"
 	"regexp"
 	"strconv"
-	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/queenmq/queen/services/queenctl/internal/similar"
 )
 
 // split returns the root of each document. The elements of a list at the top count as documents.
@@ -149,16 +150,11 @@ func quote(s string) string {
 	return strconv.Quote(s)
 }
 
-var separators = strings.NewReplacer("_", "", "-", "")
-
-// fold makes the spellings of a name equal that the API also takes for the same.
-func fold(name string) string { return strings.ToLower(separators.Replace(name)) }
-
 // find returns the name of which word is a spelling.
 func find(word string, names []string) (string, bool) {
-	word = fold(word)
+	word = similar.Fold(word)
 	for _, name := range names {
-		if fold(name) == word {
+		if similar.Fold(name) == word {
 			return name, true
 		}
 	}

@@ -121,6 +121,11 @@ func TestTraces(t *testing.T) {
 	rest := c.ok(t, "traces", "by-name", "a/b", "--after", fmt.Sprint(first.object(t)["next"]), "-o", "jsonpath=.traces[*].event_type")
 	require.Equal(t, "done\n", rest.stdout)
 	require.Empty(t, rest.stderr)
+	for _, command := range [][]string{{"traces", "by-name", "a/b"}, {"traces", "by-message", m.PartitionID, m.TransactionID}, {"messages", "traces", m.PartitionID, m.TransactionID}} {
+		require.Equal(t, "done", c.ok(t, append(command, "--offset=1", "-o=ndjson")...).object(t)["event_type"])
+		require.Empty(t, c.ok(t, append(command, "--offset=2", "-o=ndjson")...).stdout)
+	}
+	require.Empty(t, c.ok(t, "traces", "names", "--offset=1", "-o=ndjson").stdout)
 	for _, limit := range []string{"0", "1001"} {
 		c.run(t, "", "traces", "names", "--limit", limit).exits(t, 1, "from 1 to 1000")
 	}
