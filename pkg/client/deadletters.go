@@ -145,7 +145,7 @@ type DeleteDeadLettersOptions struct {
 	DryRun bool
 }
 
-// DeadLettersDeleted is the result of [Client.DeleteDeadLetters].
+// DeadLettersDeleted is the result of [Client.DeleteDeadLetters] and [Client.DeleteDeadLetter].
 type DeadLettersDeleted struct {
 	Original
 	Deleted int64 `json:"deleted"`
@@ -158,6 +158,11 @@ func (c *Client) DeleteDeadLetters(ctx context.Context, filter DeadLetterFilter,
 	return callFor[DeadLettersDeleted](ctx, c, Request{
 		Method: http.MethodDelete, Path: "/api/v1/dlq", Query: query, Wait: bulkWait, Idempotent: options.DryRun,
 	})
+}
+
+// DeleteDeadLetter deletes one dead letter. An unknown id is not an error, and counts as 0.
+func (c *Client) DeleteDeadLetter(ctx context.Context, id string) (DeadLettersDeleted, error) {
+	return callFor[DeadLettersDeleted](ctx, c, Request{Method: http.MethodDelete, Path: Path("/api/v1/dlq/%s", id)})
 }
 
 // DeleteMessageDeadLetters deletes the dead letters that any group has of one message. The error

@@ -177,6 +177,13 @@ func (s *Store) DLQDelete(ctx context.Context, tenant, partition uuid.UUID, txn 
 	return n, err
 }
 
+// DLQDeleteByID deletes one dead letter, and returns 0 if the tenant has none with this id
+// (log_dlq_delete_by_id_v1).
+func (s *Store) DLQDeleteByID(ctx context.Context, tenant, id uuid.UUID) (n int64, err error) {
+	err = s.of(tenant).confirmed().scanOne(ctx, "delete dead letter", `SELECT queen.log_dlq_delete_by_id_v1($1, $2)`, []any{id, tenant}, &n)
+	return n, err
+}
+
 // DLQPurge deletes up to rows dead letters that match f in one transaction, and returns their
 // number (log_dlq_purge_step_v1). f must name a queue; its paging fields are ignored.
 func (s *Store) DLQPurge(ctx context.Context, f DLQFilter, rows int) (n int64, err error) {

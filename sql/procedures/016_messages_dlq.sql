@@ -193,6 +193,19 @@ BEGIN
 END
 $$;
 
+-- Deletes one of a tenant's dead letters. Returns 1, or 0 if there is none with this id.
+CREATE OR REPLACE FUNCTION queen.log_dlq_delete_by_id_v1(p_id UUID, p_tenant UUID)
+RETURNS BIGINT
+LANGUAGE plpgsql
+AS $$
+BEGIN
+    DELETE FROM queen.log_dlq AS d
+    USING queen.log_partitions AS p, queen.queues AS q
+    WHERE d.id = p_id AND p.id = d.partition_id AND q.id = p.queue_id AND q.tenant_id = p_tenant;
+    RETURN FOUND::INT;
+END
+$$;
+
 -- Deletes up to p_rows dead letters of one queue and returns their number. The filter keys are as
 -- in get_dlq_messages_v1, without those for paging. Locked rows are left for a later call.
 CREATE OR REPLACE FUNCTION queen.log_dlq_purge_step_v1(p_filters JSONB, p_rows INT)

@@ -96,6 +96,7 @@ func attemptsByID() []attempt {
 		{transact, "", `{"operations":[{"type":"ack",` + first + `}],"requiredLeases":["{leaseId}"]}`},
 		{transact, "", `{"operations":[{"type":"ack",` + first + `,"status":"dlq"}]}`},
 		{"POST /api/v1/traces", "", `{"partitionId":"{partitionId}","transactionId":"{transactionId}","traceNames":["{traceName}"],"data":1}`},
+		{"DELETE /api/v1/dlq/{id}", "", ""},
 		{"POST /api/v1/dlq/{id}/replay", "", `{}`},
 		{"POST /api/v1/dlq/{id}/replay", "", `{"queue":"stolen"}`},
 		{"POST /api/v1/messages/{partitionId}/{transactionId}/retry", "", `{}`},

@@ -95,6 +95,7 @@ func accessOf() map[string]httpapi.Access {
 		"DELETE /api/v1/dlq":                                             httpapi.Admin,
 		"POST /api/v1/dlq/redrive":                                       httpapi.ReadWrite,
 		"POST /api/v1/resources/queues/:queue/purge":                     httpapi.Admin,
+		"DELETE /api/v1/dlq/:id":                                         httpapi.ReadWrite,
 		"POST /api/v1/dlq/:id/replay":                                    httpapi.ReadWrite,
 		"POST /api/v1/traces":                                            httpapi.ReadWrite,
 		"GET /api/v1/traces/:partitionId/:transactionId":                 httpapi.ReadOnly,

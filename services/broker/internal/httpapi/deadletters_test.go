@@ -46,6 +46,10 @@ func (g *fakeDeadLetters) DLQDelete(context.Context, uuid.UUID, uuid.UUID, strin
 	return 0, g.lookup
 }
 
+func (g *fakeDeadLetters) DLQDeleteByID(context.Context, uuid.UUID, uuid.UUID) (int64, error) {
+	return 0, g.lookup
+}
+
 func (g *fakeDeadLetters) DLQPurge(_ context.Context, _ store.DLQFilter, rows int) (int64, error) {
 	n := min(g.deadLetters, int64(rows))
 	g.deadLetters -= n

@@ -20,6 +20,7 @@ type DeadLetters interface {
 	DLQLetter(ctx context.Context, tenant, id uuid.UUID) (store.Letter, bool, error)
 	DLQNewest(ctx context.Context, tenant, partition uuid.UUID, txn string) (store.Letter, bool, error)
 	DLQDelete(ctx context.Context, tenant, partition uuid.UUID, txn string) (int64, error)
+	DLQDeleteByID(ctx context.Context, tenant, id uuid.UUID) (int64, error)
 	DLQPurge(ctx context.Context, filter store.DLQFilter, rows int) (int64, error)
 }
 
@@ -48,6 +49,20 @@ func enterFilter(call *entry.Call, op *entry.Operation, f *store.DLQFilter) erro
 		return entry.Invalid("queue: a name is needed")
 	}
 	return err
+}
+
+// DeleteDeadLetter deletes one dead letter, and returns 0 if the caller has none with this id.
+func (s *Service) DeleteDeadLetter(ctx context.Context, call *entry.Call, id string) (int64, error) {
+	if err := call.Enter(entry.DeleteItem); err != nil {
+		return 0, err
+	}
+	parsed, err := uuid.Parse(id)
+	if err != nil {
+		return 0, entry.Invalid("id: the id of a dead letter is a UUID")
+	}
+	return inSlot(ctx, s, "dlq delete", func(ctx context.Context) (int64, error) {
+		return s.deps.DeadLetters.DLQDeleteByID(ctx, call.Tenant, parsed)
+	})
 }
 
 // DeleteDeadLetters deletes the dead letters of one message, or returns ErrNoDeadLetter.

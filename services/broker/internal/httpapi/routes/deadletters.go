@@ -32,6 +32,7 @@ func (a *api) addDeadLetterRoutes() {
 	a.readWith("/api/v1/dlq", entry.Read, dlqNames("limit", "offset", "after"), a.listDeadLetters).Size = memory.Bulky
 	a.readWith("/api/v1/dlq/summary", entry.Read, dlqNames("limit"), a.summariseDeadLetters)
 	a.Add(http.MethodDelete, "/api/v1/dlq", entry.Purge, rejectingBody(withQuery(dlqNames("dryRun").Strict(), a.purgeDeadLetters)))
+	a.Add(http.MethodDelete, "/api/v1/dlq/:id", entry.DeleteItem, rejectingQuery(rejectingBody(a.deleteDeadLetter)))
 	a.Add(http.MethodPost, "/api/v1/dlq/redrive", entry.Replay, rejectingQuery(a.redrive))
 	a.Add(http.MethodPost, "/api/v1/dlq/:id/replay", entry.Replay, rejectingQuery(a.replayDeadLetter))
 }
@@ -104,6 +105,19 @@ func (a *api) purgeDeadLetters(c *httpapi.Exchange, p *wire.Fields) error {
 		ConsumerGroup *string `json:"consumerGroup"`
 		DryRun        bool    `json:"dryRun,omitempty"`
 	}{true, deleted, f.Queue, orNull(f.ConsumerGroup), dryRun})
+}
+
+// deleteDeadLetter handles DELETE /api/v1/dlq/:id.
+func (a *api) deleteDeadLetter(c *httpapi.Exchange) error {
+	id, err := unescape(c.Param("id"), "id")
+	if err != nil {
+		return err
+	}
+	deleted, err := a.Admin.DeleteDeadLetter(c.Ctx(), c.Call, id)
+	if err != nil {
+		return err
+	}
+	return c.RespondValue(http.StatusOK, map[string]int64{"deleted": deleted})
 }
 
 // orNull returns nil for the empty string, which encodes as null.
