@@ -175,6 +175,47 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/leases/check": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Ask whether the work on leased partitions should go on
+         * @description A consumer of long batches learns from this of a pause, a seek, a skip or a purge. It changes nothing.
+         */
+        post: operations["checkLeases"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/leases/isolate": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Declare that a suspect is the only message being handled
+         * @description For consumers that pop with `concurrent=true`. If the state is `held`, an expiry of the lease now
+         *     counts towards the message's `maxDeliveries`. A lease with several messages in the partition gets 400.
+         */
+        post: operations["isolateLease"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/transaction": {
         parameters: {
             query?: never;
@@ -952,6 +993,26 @@ export interface paths {
          */
         post: operations["redriveDeadLetters"];
         delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/dlq/{id}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        post?: never;
+        /**
+         * Delete one dead letter
+         * @description Other groups keep their dead letters of the same message. An unknown id is not an error.
+         */
+        delete: operations["deleteDeadLetterById"];
         options?: never;
         head?: never;
         patch?: never;
@@ -2189,6 +2250,28 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/findings": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Say what is wrong, and what to do about it
+         * @description Checks the caller's queues and groups and, as far as the caller may read them, the services
+         *     and PostgreSQL. The dashboard's overview and `queenctl doctor` show this report. The status
+         *     is 200 also while the database is down.
+         */
+        get: operations["getFindings"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/health": {
         parameters: {
             query?: never;
@@ -2791,8 +2874,31 @@ export interface components {
             partition: string;
             leaseId: string;
             consumerGroup: string;
+            /** @description How often a batch has been delivered from the same first message. */
             deliveryAttempt: number;
+            /** @description One more than this message's used retries and the expired leases that count against it. If absent, it is 1. */
+            attempt?: number;
+            /**
+             * @description A lease on the message has expired in a queue with `maxDeliveries`. Handle nothing else meanwhile.
+             * @constant
+             */
+            suspect?: true;
+            /** @description Only in a pop by labels. */
+            queue?: string;
         };
+        /** @description A lease on one of its partitions. A popped message is valid as it is. */
+        PartitionLease: {
+            leaseId: string;
+            /** Format: uuid */
+            partitionId: string;
+            /** @default __QUEUE_MODE__ */
+            consumerGroup?: string;
+        };
+        /**
+         * @description `paused` is a held lease whose group is paused in the partition.
+         * @enum {string}
+         */
+        LeaseState: "held" | "paused" | "ended";
         AckItem: {
             transactionId: string;
             partitionId: string;
@@ -2813,7 +2919,8 @@ export interface components {
         };
         /**
          * @description `completed` (or `success`, `acked`, `ok`) completes the message, `retry` delivers it again, `dlq`
-         *     dead-letters it, and `failed` uses one of its retries. Any other word counts as `failed`, with a warning.
+         *     dead-letters it, and `failed` uses one of its retries. `unprocessable` halts the partition at once in a
+         *     queue that halts, and is `dlq` in any other. Any other word counts as `failed`, with a warning.
          * @default completed
          */
         AckStatus: string | null;
@@ -5382,6 +5489,52 @@ export interface components {
             engine: "segments-rust";
             version: string;
         };
+        Findings: {
+            /**
+             * @description The worst severity, or `unknown` if a check failed and the others found no error.
+             * @enum {unknown}
+             */
+            status: "ok" | "warning" | "unknown" | "error";
+            /**
+             * Format: date-time
+             * @description When the oldest part of the report was read.
+             */
+            checkedAt: string;
+            /** @description Errors come first. A check lists ten findings at most, and one of the kind `more` counts the others. */
+            findings: components["schemas"]["Finding"][];
+            /** @description Remarks that do not affect the status. */
+            notes: string[];
+            /** @description The checks that found nothing. */
+            passed: components["schemas"]["Check"][];
+            /** @description The checks that the caller may not run. */
+            skipped: components["schemas"]["Check"][];
+            /** @description The checks that did not finish. A finding of the kind `check-failed` or `database` says why. */
+            failed: components["schemas"]["Check"][];
+        };
+        /** @enum {unknown} */
+        Check: "spool" | "database" | "maintenance" | "switches" | "maintainer" | "staging" | "timers" | "schedules" | "groups" | "max-size" | "dead-letters" | "retention" | "postgres" | "metrics";
+        Finding: {
+            check: components["schemas"]["Check"];
+            /**
+             * @description Programs should match this and `check`, because the texts may change. Later versions may add values to both.
+             * @enum {unknown}
+             */
+            kind: "spool" | "database" | "maintenance" | "switch" | "no-statistics" | "old-statistics" | "overdue" | "stuck" | "halted" | "paused" | "lagging" | "unread" | "full" | "dead-letters" | "no-retention" | "past-retention" | "dead-rows" | "session" | "encryption" | "check-failed" | "more";
+            /**
+             * @description An error means that messages do not flow, or that the check failed.
+             * @enum {unknown}
+             */
+            severity: "warning" | "error";
+            problem: string;
+            /** @description More about the problem, such as the error that halted a partition. */
+            detail?: string;
+            /** @description What to do. Commands are in backquotes. */
+            advice: string;
+            queue?: string;
+            consumerGroup?: string;
+            /** @description Set if the finding concerns exactly one halted partition. */
+            partition?: string;
+        };
         Counters: {
             /** @description Seconds. */
             uptime: number;
@@ -5840,6 +5993,11 @@ export interface components {
          */
         conflation: boolean;
         /**
+         * @description The consumer's process handles other messages at the same time. An expiry of this lease then counts
+         *     towards `maxDeliveries` only after `POST /api/v1/leases/isolate`.
+         */
+        concurrent: boolean;
+        /**
          * @description Lets the broker choose whichever of `batch` and `partitions` is omitted. It applies to a pop
          *     from a queue with a `consumerGroup` that does not conflate. Other pops keep the defaults, as
          *     all do if the broker has autopilot or its hot list switched off.
@@ -5986,6 +6144,11 @@ export interface operations {
                  */
                 conflation?: components["parameters"]["conflation"];
                 /**
+                 * @description The consumer's process handles other messages at the same time. An expiry of this lease then counts
+                 *     towards `maxDeliveries` only after `POST /api/v1/leases/isolate`.
+                 */
+                concurrent?: components["parameters"]["concurrent"];
+                /**
                  * @description Lets the broker choose whichever of `batch` and `partitions` is omitted. It applies to a pop
                  *     from a queue with a `consumerGroup` that does not conflate. Other pops keep the defaults, as
                  *     all do if the broker has autopilot or its hot list switched off.
@@ -6048,6 +6211,11 @@ export interface operations {
                  */
                 conflation?: components["parameters"]["conflation"];
                 /**
+                 * @description The consumer's process handles other messages at the same time. An expiry of this lease then counts
+                 *     towards `maxDeliveries` only after `POST /api/v1/leases/isolate`.
+                 */
+                concurrent?: components["parameters"]["concurrent"];
+                /**
                  * @description Lets the broker choose whichever of `batch` and `partitions` is omitted. It applies to a pop
                  *     from a queue with a `consumerGroup` that does not conflate. Other pops keep the defaults, as
                  *     all do if the broker has autopilot or its hot list switched off.
@@ -6096,6 +6264,11 @@ export interface operations {
                 subscriptionMode?: components["parameters"]["subscriptionMode"];
                 /** @description `now`, or the time at which a new group starts. It takes precedence over the mode. An invalid value is a 400. */
                 subscriptionFrom?: components["parameters"]["subscriptionFrom"];
+                /**
+                 * @description The consumer's process handles other messages at the same time. An expiry of this lease then counts
+                 *     towards `maxDeliveries` only after `POST /api/v1/leases/isolate`.
+                 */
+                concurrent?: components["parameters"]["concurrent"];
             };
             header?: never;
             path: {
@@ -6241,6 +6414,78 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["ExtendResult"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            408: components["responses"]["TooSlow"];
+            413: components["responses"]["TooLarge"];
+            415: components["responses"]["UnsupportedEncoding"];
+            429: components["responses"]["Overloaded"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
+    checkLeases: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": {
+                    leases: components["schemas"]["PartitionLease"][];
+                };
+            };
+        };
+        responses: {
+            /** @description The states, in the order of the request. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": {
+                        states: components["schemas"]["LeaseState"][];
+                    };
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            408: components["responses"]["TooSlow"];
+            413: components["responses"]["TooLarge"];
+            415: components["responses"]["UnsupportedEncoding"];
+            429: components["responses"]["Overloaded"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
+    isolateLease: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["PartitionLease"];
+            };
+        };
+        responses: {
+            /** @description The state of the lease. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": {
+                        state: components["schemas"]["LeaseState"];
+                    };
                 };
             };
             400: components["responses"]["BadRequest"];
@@ -8029,6 +8274,36 @@ export interface operations {
             429: components["responses"]["Overloaded"];
             500: components["responses"]["Failure"];
             503: components["responses"]["NotReplayedOrFailure"];
+        };
+    };
+    deleteDeadLetterById: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description Id of the dead letter. */
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The number of deleted dead letters. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": {
+                        deleted: number;
+                    };
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
         };
     };
     replayDeadLetter: {
@@ -10506,6 +10781,40 @@ export interface operations {
             403: components["responses"]["Forbidden"];
             500: components["responses"]["Failure"];
             503: components["responses"]["KeysUnavailable"];
+        };
+    };
+    getFindings: {
+        parameters: {
+            query?: {
+                /** @description How long a message may be pending, or be kept past its retention. */
+                maxLagMs?: number;
+                /** @description How late the work of sweepers and maintainers may be, and how long a PostgreSQL session may stall. */
+                maxOverdueMs?: number;
+                /** @description How many messages a queue without retention may hold. */
+                maxRetained?: number;
+                /** @description Reads everything again. Otherwise the result of a slow read is reused for up to 30 seconds. */
+                fresh?: boolean;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The report. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Findings"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
         };
     };
     health: {
