@@ -108,4 +108,5 @@ FROM queen.runtime_tables_v1() AS t
 WHERE t.r_table IN ('queen.log_segment_keys', 'queen.spool_files', 'queen.spool_fences', 'queen.ephemeral_queues',
                     'queen.ephemeral_quota', 'queen_streams.quota', 'queen.log_pauses', 'queen.message_traces',
                     'queen.log_staged', 'queen.log_staged_delayed', 'queen.log_staged_shards', 'queen.log_schedules',
-                    'queen.application_roles', 'queen.log_staged_deletions', 'queen.log_writes');
+                    'queen.application_roles', 'queen.log_staged_deletions', 'queen.log_writes',
+                    'queen.backlog_samples', 'queen.backlog_counts', 'queen.consumer_polls');
