@@ -160,7 +160,7 @@ test("the keyboard alone finds a partition", async ({ page }) => {
   await expect(page.getByRole("main")).toBeFocused();
 
   await page.keyboard.press("/");
-  await expect(page.getByRole("searchbox", { name: "Find a partition" })).toBeFocused();
+  await expect(page.getByRole("searchbox", { name: "Find a key" })).toBeFocused();
   await page.keyboard.type(partition);
   await page.keyboard.press("Enter");
   await expect(page).toHaveURL(new RegExp(`#/partition\\?.*queue=${queue}`));

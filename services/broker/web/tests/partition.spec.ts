@@ -1,10 +1,7 @@
 // Groups, the search for a key, the view of one partition, and messages.
 import type { Page } from "@playwright/test";
 import { api, expect, expectAccessible, stack, test, token, unique } from "./support";
-
-function address(view: string, params: Record<string, string>): string {
-  return `/#/${view}?${new URLSearchParams(params).toString()}`;
-}
+import { address, find } from "./support/page";
 
 const button = (page: Page, name: string) => page.getByRole("main").getByRole("button", { name, exact: true });
 const summary = (page: Page) => page.getByRole("region", { name: "Summary" });
@@ -17,11 +14,6 @@ async function confirm(page: Page, label: string, announced: string, result: str
   await dialog.getByRole("button", { name: label, exact: true }).click();
   await expect(dialog).toContainText(result);
   await dialog.getByRole("button", { name: "Close" }).click();
-}
-
-async function findKey(page: Page, key: string): Promise<void> {
-  await page.getByRole("searchbox", { name: "Find a partition" }).fill(key);
-  await page.keyboard.press("Enter");
 }
 
 test("finds the group that is behind, pauses it and drops its backlog", async ({ page }) => {
@@ -67,7 +59,7 @@ test("goes from a key to its halted partition, and skips the failed message", as
   await expect(page.getByRole("table", { name: "Failing partitions" })).toContainText("card declined");
   await expectAccessible(page);
 
-  await findKey(page, key);
+  await find(page, key);
   await expect(summary(page)).toContainText("The group ledger is halted at message #0.");
   await expect(page.getByRole("listitem", { name: "ledger" })).toContainText("card declined");
   const timeline = page.getByRole("list", { name: "Messages" }).getByRole("listitem");
@@ -123,7 +115,7 @@ test("retries, pauses and seeks one partition, and pages its timeline", async ({
 
   await page.getByRole("searchbox", { name: "Search the payloads" }).fill("number-30.");
   await page.keyboard.press("Enter");
-  await expect(page.getByText("1 match in 40 payloads")).toBeVisible();
+  await expect(page.getByText("1 match in 40 messages")).toBeVisible();
   await button(page, "Seek here").click();
   await confirm(page, "Seek here", "skips 30 messages", "The group has moved");
   expect((await api.pop(queue, "ann", "ledger"))[0].offset).toBe(30);
@@ -168,7 +160,7 @@ test("keeps a 20-digit integer exact in lists, on the timeline and in a copy", a
   await api.push(queue, "bob", [{ note: "other" }]);
 
   await page.goto(address("messages", { queue, contains: digits }));
-  await expect(page.getByText("1 match in 2 payloads")).toBeVisible();
+  await expect(page.getByText("1 match in 2 messages")).toBeVisible();
   await expect(page.locator("tbody tr")).toContainText([`{"id":${digits},`]);
   await expectAccessible(page);
   await page.getByLabel("Hide payloads").click();
@@ -204,7 +196,7 @@ test("treats slashes, spaces and HTML in names, payloads and errors as text", as
   const markup = page.locator("main :is(i, b, img, script, svg), dialog :is(i, b, img, script, svg)");
 
   await page.goto("/#/search");
-  await findKey(page, key.slice(0, 16));
+  await find(page, key.slice(0, 16));
   await expect(page.locator("tbody tr")).toContainText([`${key}${queue}Halted`]);
   await expectAccessible(page);
   await page.getByRole("link", { name: key }).click();
@@ -234,10 +226,10 @@ test("lets the user choose when several queues have a key, and explains what doe
   await api.push(second, key, [1]);
 
   await page.goto("/#/search");
-  await findKey(page, key);
+  await find(page, key);
   await expect(page.locator("tbody tr")).toContainText([key + first, key + second, `${key}0${first}`]);
-  await findKey(page, `${key}x`);
-  await expect(page.getByText(`No key starts with “${key}x”`)).toBeVisible();
+  await page.goto(address("search", { name: `${key}x` }));
+  await expect(page.getByText(`No key contains “${key}x”`)).toBeVisible();
   await page.goto(address("partition", { queue: first, partition: "nobody" }));
   await expect(page.getByText("There is no such partition")).toBeVisible();
   await page.goto(address("message", { queue: first, partition: key, offset: "7" }));
@@ -260,5 +252,5 @@ test("offers a read-only user no change to a halted partition", async ({ page, a
   await page.getByLabel("Token").fill(token("read-only"));
   await page.getByRole("button", { name: "Sign in" }).click();
   await expect(entry(page, 0)).toContainText("card declined");
-  await expect(page.getByRole("main").getByRole("button")).toHaveCount(0);
+  await expect(page.getByRole("main").getByRole("button")).toHaveText(["Search"]);
 });

@@ -17,7 +17,7 @@ export function Header({ identity }: { identity: Identity }) {
         <img src={icon} alt="" width={26} height={26} />
         Queen
       </a>
-      <PartitionSearch />
+      <SearchBox />
       <div class="header-tools">
         <label class="check">
           <input type="checkbox" checked={live} onChange={() => liveUpdates.set(!live)} />
@@ -44,7 +44,7 @@ export function Header({ identity }: { identity: Identity }) {
   );
 }
 
-function PartitionSearch() {
+function SearchBox() {
   const input = useRef<HTMLInputElement>(null);
   useEffect(() => {
     const focus = (event: KeyboardEvent) => {
@@ -61,14 +61,14 @@ function PartitionSearch() {
       role="search"
       onSubmit={(event) => {
         event.preventDefault();
-        go(href("search", { name: input.current?.value.trim(), open: 1 }));
+        go(href("find", { text: input.current?.value.trim(), open: 1 }));
       }}
     >
       <input
         ref={input}
         type="search"
-        aria-label="Find a partition"
-        placeholder="Find a customer, order or device by its key  ( / )"
+        aria-label="Find a key or a transaction id"
+        placeholder="Find a key or a transaction id  ( / )"
       />
     </form>
   );

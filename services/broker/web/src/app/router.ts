@@ -61,6 +61,11 @@ export function go(address: string): void {
   location.hash = address;
 }
 
+/** Opens an address in place of the current view, so that Back skips that view. It does nothing if the user is already leaving. */
+export function redirect(address: string): void {
+  if (JSON.stringify(read()) === JSON.stringify(route.value)) location.replace(address);
+}
+
 /** The addresses of single objects. */
 export const links = {
   queue: (queue: string) => href("queue", { queue }),

@@ -1,6 +1,7 @@
 import type { FunctionComponent } from "preact";
 import { DeadLetters } from "../views/dead-letters/DeadLetters";
 import { Ephemeral } from "../views/ephemeral/Ephemeral";
+import { Find } from "../views/find/Find";
 import { Group } from "../views/groups/Group";
 import { Groups } from "../views/groups/Groups";
 import { Keys } from "../views/keys/Keys";
@@ -37,6 +38,7 @@ export const views: View[] = [
   { name: "queue", component: Queue, parent: "queues", subject: ["queue"] },
   { name: "groups", component: Groups, label: "Groups" },
   { name: "group", component: Group, parent: "groups", subject: ["group", "queue"] },
+  { name: "find", component: Find, subject: ["text"] },
   { name: "search", component: Search, label: "Partitions" },
   { name: "partition", component: Partition, parent: "search", subject: ["queue", "partition"] },
   { name: "messages", component: Messages, label: "Messages" },

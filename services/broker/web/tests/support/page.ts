@@ -23,3 +23,9 @@ export async function signIn(page: Page, value: string) {
   await page.getByLabel("Token").fill(value);
   await page.getByRole("button", { name: "Sign in" }).click();
 }
+
+/** Enters a text into the search box of the header. */
+export async function find(page: Page, text: string) {
+  await page.getByRole("searchbox", { name: "Find a key" }).fill(text);
+  await page.keyboard.press("Enter");
+}

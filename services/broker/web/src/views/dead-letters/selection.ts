@@ -38,8 +38,13 @@ export interface Selection {
 
 /**
  * The parameters of a redrive or a deletion. They leave out later failures, so that nothing unseen is deleted and a
- * redrive ends even if its messages fail again. The API reports times in milliseconds and compares them in microseconds.
+ * redrive ends even if its messages fail again.
  */
 export function parameters({ queue, filter, newest }: Selection) {
-  return { queue, ...filter, to: newest.replace("Z", "999Z") };
+  return { queue, ...filter, to: endOfMillisecond(newest) };
+}
+
+/** The `to` that includes a failure. The API reports times in milliseconds and compares them in microseconds. */
+export function endOfMillisecond(failedAt: string): string {
+  return failedAt.replace("Z", "999Z");
 }

@@ -8,6 +8,7 @@ import { Loaded } from "../../ui/Loaded";
 import { Card, Page, Stat, Stats } from "../../ui/Page";
 import { Pager } from "../../ui/Table";
 import { popCommand } from "./commands";
+import { ConsumersStat } from "./Consumers";
 import { Cursors, FailingPartitions } from "./Cursors";
 import { DeleteGroup, PauseGroup, ResumeGroup } from "./GroupActions";
 import { GroupTable } from "./GroupTable";
@@ -130,11 +131,12 @@ function explain(group: GroupSummary): string {
         group.partitionsLeased > 0
           ? `Consumers are working on ${counted(group.partitionsLeased, "partition")}.`
           : "No consumer holds a lease at this moment.",
+        group.consumers === "none" && "None is polling, so check that the consumers are running.",
       ]
         .filter(Boolean)
         .join(" ");
     case "caught_up":
-      return "The group has finished every message of the queue.";
+      return "No message of the queue is pending for the group.";
   }
 }
 
@@ -150,9 +152,10 @@ function Figures({ summary }: { summary: GroupSummary }) {
       <Stat label="Pending messages" note={summary.conflation ? "now; it gets only the newest of each partition" : "now"}>
         {count(summary.pending)}
       </Stat>
-      <Stat label="Partitions in progress" note="leased by consumers, now">
+      <Stat label="Partitions in progress" note="leased now">
         {count(summary.partitionsLeased)}
       </Stat>
+      <ConsumersStat group={summary} />
     </Stats>
   );
 }

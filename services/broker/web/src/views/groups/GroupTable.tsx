@@ -2,6 +2,7 @@ import type { ComponentChildren } from "preact";
 import { count, duration } from "../../ui/format";
 import { GroupLink, QueueLink } from "../../ui/Links";
 import { Table } from "../../ui/Table";
+import { ConsumersBadge } from "./Consumers";
 import { StateBadge, type GroupSummary } from "./state";
 
 export function GroupTable({ groups, empty }: { groups: GroupSummary[]; empty: ComponentChildren }) {
@@ -14,11 +15,12 @@ export function GroupTable({ groups, empty }: { groups: GroupSummary[]; empty: C
       columns={[
         { title: "Group", cell: ({ name, queue }) => <GroupLink group={name} queue={queue} /> },
         { title: "State", width: 7, cell: ({ state }) => <StateBadge state={state} /> },
+        { title: "Consumers", width: 8.25, cell: (group) => <ConsumersBadge group={group} /> },
         { title: "Queue", cell: ({ queue }) => <QueueLink queue={queue} /> },
-        { title: "Behind by", width: 8, number: true, cell: (group) => (group.pending > 0 ? duration(group.lagSeconds) : "–") },
+        { title: "Behind by", width: 7, number: true, cell: (group) => (group.pending > 0 ? duration(group.lagSeconds) : "–") },
         {
           title: "Partitions behind",
-          width: 10.5,
+          width: 9,
           number: true,
           cell: (group) => (
             <>
@@ -26,10 +28,10 @@ export function GroupTable({ groups, empty }: { groups: GroupSummary[]; empty: C
             </>
           ),
         },
-        { title: "Halted", width: 5.5, number: true, cell: (group) => count(group.partitionsHalted) },
+        { title: "Halted", width: 4.5, number: true, cell: (group) => count(group.partitionsHalted) },
         {
           title: "Pending messages",
-          width: 10.5,
+          width: 9.5,
           number: true,
           cell: (group) => (
             <>

@@ -1,40 +1,41 @@
 import { api } from "../../api/client";
 import { useQuery } from "../../app/query";
-import { href, hrefWith, links, useRoute } from "../../app/router";
+import { href, hrefWith, links, useRoute, type Route } from "../../app/router";
+import { matchesPerRun, useSearch } from "../../app/search";
 import { Empty } from "../../ui/Empty";
 import { Filters } from "../../ui/Form";
 import { instant } from "../../ui/format";
-import { PartitionLink, QueueLink } from "../../ui/Links";
 import { Loaded } from "../../ui/Loaded";
 import { Card, Page } from "../../ui/Page";
-import { Pager, Table } from "../../ui/Table";
-import { Time } from "../../ui/Time";
+import { pastedId } from "../../ui/pasted";
+import { SearchProgress } from "../../ui/SearchProgress";
+import { Pager } from "../../ui/Table";
 import { pushCommand } from "../groups/commands";
-import { PayloadLine, PayloadSwitch } from "./Payload";
-import { SearchProgress } from "./SearchProgress";
-import { StatusBadge, statuses, statusNames } from "./status";
+import { UnknownQueue } from "../queues/UnknownQueue";
+import { messageKey, MessageTable } from "./MessageTable";
+import { PayloadSwitch } from "./Payload";
+import { statuses, statusNames } from "./status";
+
+/** The filters that the list and the search have in common. */
+function filterOf({ queue, partition, status, from, to }: Route["params"]) {
+  return { queue, partition, status: statusNames.find((name) => name === status), from: instant(from), to: instant(to) };
+}
 
 export function Messages() {
-  const { params } = useRoute();
-  const { queue, partition, contains, from, to, after, payloads } = params;
-  const status = statusNames.find((name) => name === params.status);
-  const query = { queue, partition, contains, status, from: instant(from), to: instant(to), after, limit: 50 };
-  const page = useQuery(() => api.get("/api/v1/messages", { query, exact: true }), [query]);
-  const range = `from ${from ?? "an hour ago"} to ${to ?? "now"}`;
-  const wider = !from && (
-    <>
-      <a href={hrefWith({ from: "30d ago", after: "" })}>Look at the last 30 days</a>.{" "}
-    </>
-  );
+  const { contains, header, transactionId, from, to } = useRoute().params;
+  const searching = Boolean(contains || header || transactionId);
+  const range = `from ${from ?? (searching ? "the oldest stored message" : "an hour ago")} to ${to ?? "now"}`;
   return (
     <Page
       title="Messages"
-      note={`Pushed ${range}, newest first. Looking at a message does not consume it.`}
+      note={`${searching ? `Searches ${range}` : `Pushed ${range}, newest first`}. Looking at a message does not consume it.`}
       actions={<PayloadSwitch />}
     >
       <Filters
         filters={[
           { name: "contains", label: "Payload contains" },
+          { name: "header", label: "Header", placeholder: "name=value" },
+          { name: "transactionId", label: "Transaction id" },
           { name: "queue", label: "Queue", placeholder: "All queues" },
           { name: "partition", label: "Partition", placeholder: "All partitions" },
           {
@@ -42,54 +43,65 @@ export function Messages() {
             label: "Status",
             options: [["", "Any"], ...statusNames.map((name): [string, string] => [name, statuses[name].text])],
           },
-          { name: "from", label: "From", placeholder: "1h ago" },
+          { name: "from", label: "From", placeholder: searching ? "Any time" : "1h ago" },
           { name: "to", label: "To", placeholder: "now, or a date" },
         ]}
       />
-      <Card>
-        <Loaded query={page}>
-          {({ messages, search, next }) => (
-            <>
-              {search && <SearchProgress search={search} found={messages.length} next={next && hrefWith({ after: next })} />}
-              <Table
-                label="Messages"
-                rows={messages}
-                rowKey={({ partitionId, offset }) => `${partitionId} ${offset}`}
-                empty={
-                  !next && (
-                    <Empty command={search ? undefined : pushCommand(queue, partition)}>
-                      No {after && "more "}messages {range} match. {wider}
-                      This list omits messages older than their queue's dedup window, but the{" "}
-                      <a
-                        href={queue && partition ? links.partition(queue, partition) : href("search", { queue, name: partition })}
-                      >
-                        timeline of a partition
-                      </a>{" "}
-                      has all that are stored.{!search && " To push a message:"}
-                    </Empty>
-                  )
-                }
-                columns={[
-                  {
-                    title: "Pushed",
-                    width: 11,
-                    cell: (row) => (
-                      <a href={href("message", { queue: row.queue, partition: row.partition, offset: row.offset, payloads })}>
-                        <Time at={row.createdAt} />
-                      </a>
-                    ),
-                  },
-                  { title: "Queue", width: 11.5, cell: (row) => <QueueLink queue={row.queue} /> },
-                  { title: "Partition", width: 10, cell: (row) => <PartitionLink queue={row.queue} partition={row.partition} /> },
-                  { title: "Status", width: 7.5, cell: (row) => <StatusBadge status={row.status} /> },
-                  { title: "Payload", cell: (row) => <PayloadLine message={row} /> },
-                ]}
-              />
-              <Pager next={search ? undefined : next} />
-            </>
-          )}
-        </Loaded>
-      </Card>
+      <Card>{searching ? <Matches /> : <Newest range={range} />}</Card>
     </Page>
+  );
+}
+
+function Matches() {
+  const { params } = useRoute();
+  const { queue, contains, header, transactionId = "" } = params;
+  const query = { ...filterOf(params), contains, header, transactionId: pastedId(transactionId), limit: matchesPerRun };
+  const search = useSearch(
+    async (after) => {
+      const page = await api.get("/api/v1/messages/search", { query: { ...query, after }, exact: true });
+      return { ...page, rows: page.messages };
+    },
+    messageKey,
+    [query],
+  );
+  const complete = search.state === "complete";
+  return (
+    <>
+      <SearchProgress search={search} noun="message" />
+      {!complete && search.rows.length > 0 && (
+        <p class="muted small">The search takes one partition after another, so it may still find newer messages.</p>
+      )}
+      <MessageTable messages={search.rows} empty={complete && queue && <UnknownQueue queue={queue} />} />
+    </>
+  );
+}
+
+function Newest({ range }: { range: string }) {
+  const { params } = useRoute();
+  const { queue, partition, from, after } = params;
+  const query = { ...filterOf(params), after, limit: 50 };
+  const page = useQuery(() => api.get("/api/v1/messages", { query, exact: true }), [query]);
+  const wider = !from && (
+    <>
+      <a href={hrefWith({ from: "30d ago", after: "" })}>Look at the last 30 days</a>.{" "}
+    </>
+  );
+  const timeline = queue && partition ? links.partition(queue, partition) : href("search", { queue, name: partition });
+  const empty = (
+    <Empty command={pushCommand(queue, partition)}>
+      No {after && "more "}messages {range} match. {wider}
+      This list omits messages older than their queue's dedup window, but a search and the{" "}
+      <a href={timeline}>timeline of a partition</a> cover all that are stored. To push a message:
+    </Empty>
+  );
+  return (
+    <Loaded query={page}>
+      {({ messages, next }) => (
+        <>
+          <MessageTable messages={messages} empty={!next && empty} />
+          <Pager next={next} />
+        </>
+      )}
+    </Loaded>
   );
 }

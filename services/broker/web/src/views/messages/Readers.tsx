@@ -10,7 +10,7 @@ import { Table } from "../../ui/Table";
 import { popCommand } from "../groups/commands";
 import { failedOffset, type Cursor } from "../groups/state";
 import { CursorFailure, DeadLetterFailure, ErrorText } from "./Failure";
-import { StatusBadge } from "./status";
+import { explainSkips, GroupOutcome, StatusBadge } from "./status";
 
 type Message = Schema<"MessageDetail">;
 
@@ -27,7 +27,7 @@ export function Readers({ message }: { message: Message }) {
   const { queue, offset } = message;
   const readers = useQuery(() => load(message), [message.id]);
   return (
-    <Card title="Who has read it" note="“Passed” means acknowledged, or skipped by a seek.">
+    <Card title="Who has read it" note={message.skipped && explainSkips(message.skipped)}>
       <Loaded query={readers}>
         {({ groups, dead }) => (
           <>
@@ -48,7 +48,7 @@ export function Readers({ message }: { message: Message }) {
                   cell: (cursor) =>
                     outcome(
                       cursor,
-                      offset,
+                      message,
                       dead.some((one) => one.consumerGroup === cursor.consumerGroup),
                     ),
                 },
@@ -76,8 +76,9 @@ export function Readers({ message }: { message: Message }) {
   );
 }
 
-function outcome(cursor: Cursor, offset: number, deadLettered: boolean) {
+function outcome(cursor: Cursor, { offset, skipped }: Message, deadLettered: boolean) {
   if (failedOffset(cursor) === offset) return <Badge tone="bad">Failed</Badge>;
-  if (offset < cursor.nextOffset) return deadLettered ? <StatusBadge status="dead_letter" /> : <Badge tone="good">Passed</Badge>;
+  if (offset < cursor.nextOffset)
+    return deadLettered ? <StatusBadge status="dead_letter" /> : <GroupOutcome cursor={cursor} skips={skipped} />;
   return <StatusBadge status={offset <= (cursor.leaseEndOffset ?? -1) ? "processing" : "pending"} />;
 }

@@ -13,11 +13,18 @@ import type { Detail } from "./Summary";
 
 const deletedShown = 10;
 
-export function Entries({ page, detail }: { page: Schema<"PartitionMessagePage">; detail: Detail }) {
-  const { queue, partition, partitionId, messages, search } = page;
+interface Props {
+  messages: Schema<"ListedMessage">[];
+  /** Where the messages lie in the partition. Absent for the matches of a search. */
+  page?: Pick<Schema<"PartitionMessagePage">, "firstOffset" | "nextStart">;
+  detail: Detail;
+}
+
+export function Entries({ messages, page, detail }: Props) {
+  const { queue, name: partition, id: partitionId } = detail;
   const newest = messages[0]?.offset ?? 0;
   const oldest = messages.at(-1)?.offset ?? 0;
-  const lastPage = page.nextStart === null && !search;
+  const lastPage = page?.nextStart === null;
 
   // A message fails after it was pushed, so earlier dead letters belong to later pages.
   const query = { queue, partition, from: lastPage ? undefined : messages.at(-1)?.createdAt, limit: 100 };
@@ -31,7 +38,7 @@ export function Entries({ page, detail }: { page: Schema<"PartitionMessagePage">
 
   // The matches of a search are not neighbors, so they get neither markers nor gaps.
   const markers = (low: number, high: number, elsewhere?: string) =>
-    (search || messages.length === 0 ? [] : detail.groups)
+    (!page || messages.length === 0 ? [] : detail.groups)
       .filter(({ nextOffset }) => low <= nextOffset && nextOffset <= high)
       .map((cursor) => <Marker key={cursor.consumerGroup} cursor={cursor} queue={queue} elsewhere={elsewhere} />);
   return (
@@ -42,7 +49,7 @@ export function Entries({ page, detail }: { page: Schema<"PartitionMessagePage">
         {markers(newest + 1, newest + 1)}
         {messages.map((message, i) => {
           const { offset } = message;
-          const below = search ? undefined : messages[i + 1];
+          const below = page && messages[i + 1];
           const omitted = below ? offset - below.offset - 1 : 0;
           return (
             <Fragment key={offset}>

@@ -10,6 +10,7 @@ import { SeekToMessage } from "../groups/SeekAction";
 import { failedOffset, type Cursor } from "../groups/state";
 import { CursorFailure, DeadLetterFailure } from "../messages/Failure";
 import { FoldedJson, FoldedPayload } from "../messages/Payload";
+import { explainSkips, MessageStatus } from "../messages/status";
 import { offsetParam } from "./address";
 
 type Message = Schema<"ListedMessage">;
@@ -23,12 +24,13 @@ interface Props {
 }
 
 export function Entry({ message, previous, groups, deadLetters }: Props) {
-  const { queue, partition, offset, createdAt } = message;
+  const { queue, partition, offset, createdAt, skipped } = message;
   const chosen = offsetParam(useRoute().params.offset) === offset;
   const failing = groups.filter((cursor) => failedOffset(cursor) === offset);
   const working = groups.filter(({ nextOffset, leaseEndOffset }) => nextOffset <= offset && offset <= (leaseEndOffset ?? -1));
   const dead = deadLetters.length > 0 || message.status === "dead_letter";
-  const done = groups.length > 0 && groups.every(({ nextOffset }) => nextOffset > offset);
+  const passed = message.status === "completed" && !dead;
+  const done = passed && !skipped && groups.every(({ nextOffset }) => nextOffset > offset);
   const gap = previous && (Date.parse(createdAt) - Date.parse(previous.createdAt)) / 1000;
   const look = failing.length > 0 ? "failed" : dead ? "dead" : done ? "done" : "";
   return (
@@ -49,6 +51,7 @@ export function Entry({ message, previous, groups, deadLetters }: Props) {
           <a href={links.message(queue, partition, offset)}>#{offset}</a>
           {failing.length > 0 && <Badge tone="bad">Failed</Badge>}
           {dead && <Badge tone="warn">Dead letter</Badge>}
+          {passed && skipped && <MessageStatus message={message} />}
           {working.length > 0 && (
             <Badge tone="info">In progress: {working.map((one) => groupName(one.consumerGroup)).join(", ")}</Badge>
           )}
@@ -62,6 +65,7 @@ export function Entry({ message, previous, groups, deadLetters }: Props) {
           />
         </div>
         <FoldedPayload key={chosen} message={message} unfolded={chosen} />
+        {skipped && !dead && <p class="muted small">{explainSkips(skipped)}</p>}
         {failing.map((cursor) => (
           <CursorFailure key={cursor.consumerGroup} cursor={cursor} />
         ))}

@@ -45,7 +45,7 @@ function OnePartition({ queue, partition }: Props) {
           Partition of the queue <QueueLink queue={queue} /> ·{" "}
           <a href={href("dead-letters", path)}>Dead letters{data && ` (${count(data.deadLetters)})`}</a> ·{" "}
           <a href={href("traces", { name: partition })}>Traces with this name</a> ·{" "}
-          <a href={href("search", { name: partition })}>This key in other queues</a>
+          <a href={href("find", { text: partition })}>Other matches for this key</a>
         </>
       }
       actions={

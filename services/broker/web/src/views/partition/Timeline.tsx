@@ -12,10 +12,10 @@ import { Card } from "../../ui/Page";
 import { pushCommand } from "../groups/commands";
 import { failedOffset } from "../groups/state";
 import { PayloadSwitch } from "../messages/Payload";
-import { SearchProgress } from "../messages/SearchProgress";
 import { offsetParam } from "./address";
 import { Entries } from "./Entries";
 import { worstFirst, type Detail } from "./Summary";
+import { TimelineMatches, TimelineSearch } from "./TimelineSearch";
 
 type MessagePage = Schema<"PartitionMessagePage">;
 
@@ -25,11 +25,11 @@ const pageSize = 25;
 const longBacklog = 6;
 const newestShown = 2;
 
-async function load(detail: Detail, start?: number, contains?: string, failed?: number): Promise<MessagePage> {
+async function load(detail: Detail, start?: number, failed?: number): Promise<MessagePage> {
   const { queue, name: partition, firstOffset, lastOffset } = detail;
   const list = (limit: number, from?: number) =>
-    api.get("/api/v1/partitions/messages", { query: { queue, partition, start: from, contains, limit }, exact: true });
-  if (start !== undefined || contains || failed === undefined || failed < firstOffset || lastOffset - failed < longBacklog) {
+    api.get("/api/v1/partitions/messages", { query: { queue, partition, start: from, limit }, exact: true });
+  if (start !== undefined || failed === undefined || failed < firstOffset || lastOffset - failed < longBacklog) {
     return list(pageSize, start);
   }
   const [newest, around] = await Promise.all([list(newestShown), list(pageSize - newestShown, failed + 1)]);
@@ -38,86 +38,71 @@ async function load(detail: Detail, start?: number, contains?: string, failed?: 
 }
 
 export function Timeline({ detail }: { detail: Detail }) {
-  const { params } = useRoute();
-  const start = offsetParam(params.start);
-  // It is chosen once, so that the same messages stay in view after a retry or a skip.
-  const [failed] = useState(() =>
-    worstFirst(detail.groups)
-      .map(failedOffset)
-      .find((offset) => offset !== null),
-  );
-  const page = useQuery(() => load(detail, start, params.contains, failed), [start, params.contains]);
-  const arrived = detail.lastOffset - (page.data?.lastOffset ?? detail.lastOffset);
+  const { contains, header } = useRoute().params;
   return (
     <Card
       title="Timeline"
       note={`${counted(detail.messages, "stored message")}, newest first.`}
       actions={
         <>
-          {arrived > 0 && (
-            <button onClick={() => (start === undefined ? reloadAll() : go(hrefWith({ start: "", offset: "" })))}>
-              Load {counted(arrived, "new message")}
-            </button>
-          )}
-          <PayloadSearch />
+          <TimelineSearch />
           <PayloadSwitch />
         </>
       }
     >
-      <Loaded query={page}>
-        {(data) => {
-          const older = data.nextStart === null ? undefined : hrefWith({ start: data.nextStart, offset: "" });
-          const paged = start !== undefined && start < data.lastOffset;
-          return (
-            <>
-              {data.search && <SearchProgress search={data.search} found={data.messages.length} next={older} />}
-              {data.messages.length === 0 && !data.search && <NoMessages page={data} />}
-              <Entries page={data} detail={detail} />
-              {(paged || older) && (
-                <div class="row pager" onClick={showTopOfCard}>
-                  {paged && (
-                    <a class="button" href={hrefWith({ start: "", offset: "" })}>
-                      Newest messages
-                    </a>
-                  )}
-                  {older && !data.search && (
-                    <a class="button" href={older}>
-                      Older messages
-                    </a>
-                  )}
-                </div>
-              )}
-            </>
-          );
-        }}
-      </Loaded>
+      {contains || header ? <TimelineMatches detail={detail} /> : <Pages detail={detail} />}
     </Card>
+  );
+}
+
+function Pages({ detail }: { detail: Detail }) {
+  const start = offsetParam(useRoute().params.start);
+  // It is chosen once, so that the same messages stay in view after a retry or a skip.
+  const [failed] = useState(() =>
+    worstFirst(detail.groups)
+      .map(failedOffset)
+      .find((offset) => offset !== null),
+  );
+  const page = useQuery(() => load(detail, start, failed), [start]);
+  const arrived = detail.lastOffset - (page.data?.lastOffset ?? detail.lastOffset);
+  return (
+    <Loaded query={page}>
+      {(data) => {
+        const older = data.nextStart === null ? undefined : hrefWith({ start: data.nextStart, offset: "" });
+        const paged = start !== undefined && start < data.lastOffset;
+        return (
+          <>
+            {arrived > 0 && (
+              <button onClick={() => (start === undefined ? reloadAll() : go(hrefWith({ start: "", offset: "" })))}>
+                Load {counted(arrived, "new message")}
+              </button>
+            )}
+            {data.messages.length === 0 && <NoMessages page={data} />}
+            <Entries messages={data.messages} page={data} detail={detail} />
+            {(paged || older) && (
+              <div class="row pager" onClick={showTopOfCard}>
+                {paged && (
+                  <a class="button" href={hrefWith({ start: "", offset: "" })}>
+                    Newest messages
+                  </a>
+                )}
+                {older && (
+                  <a class="button" href={older}>
+                    Older messages
+                  </a>
+                )}
+              </div>
+            )}
+          </>
+        );
+      }}
+    </Loaded>
   );
 }
 
 /** The links to other pages lie below the list, and the next page is read from its top. */
 function showTopOfCard({ target }: Event): void {
   if (target instanceof HTMLAnchorElement) target.closest("section")?.scrollIntoView();
-}
-
-function PayloadSearch() {
-  const { contains = "" } = useRoute().params;
-  return (
-    <form
-      onSubmit={(event) => {
-        event.preventDefault();
-        go(hrefWith({ contains: event.currentTarget.querySelector("input")?.value.trim(), start: "", offset: "" }));
-      }}
-    >
-      <input
-        key={contains}
-        type="search"
-        aria-label="Search the payloads"
-        placeholder="Search the payloads"
-        defaultValue={contains}
-      />
-    </form>
-  );
 }
 
 function NoMessages({ page }: { page: MessagePage }) {

@@ -1,9 +1,8 @@
-import { useState } from "preact/hooks";
 import { api, type Schema } from "../../api/client";
 import { useQuery, type Query } from "../../app/query";
 import { href } from "../../app/router";
 import { Empty } from "../../ui/Empty";
-import { bytes, count, decimal, localTime } from "../../ui/format";
+import { bytes, count, decimal } from "../../ui/format";
 import { Loaded } from "../../ui/Loaded";
 import { Card, Notice, Stat, Stats } from "../../ui/Page";
 import { popCommand } from "../groups/commands";
@@ -27,19 +26,9 @@ function perSecond(rate: number | undefined): string {
   return decimal(rate) + (rate === undefined ? "" : "/s");
 }
 
-/** The broker keeps no history of the backlog, so the trend starts when the view is opened. */
-function useTrend(pending: number): string {
-  const [first] = useState({ pending, at: new Date() });
-  const change = pending - first.pending;
-  return change === 0
-    ? "now"
-    : `now, ${change > 0 ? "up" : "down"} ${count(Math.abs(change))} since ${localTime(first.at).slice(11, 16)}`;
-}
-
 export function Activity({ detail }: { detail: Schema<"QueueDetail"> }) {
   const { name: queue, totals, options } = detail;
   const page = useQuery(() => api.get("/api/v1/resources/consumer-groups", { query: { queue, limit: 10 } }), [queue], 10);
-  const trend = useTrend(totals.pending);
   const rates = useQuery(() => recentRates(queue), [queue], 30);
   const recent = rates.error ? undefined : rates.data;
   const window = rates.error ? "loading failed" : "last 5 minutes";
@@ -53,7 +42,7 @@ export function Activity({ detail }: { detail: Schema<"QueueDetail"> }) {
         </Notice>
       )}
       <Stats>
-        <Stat label="Pending" note={trend}>
+        <Stat label="Pending" note="now">
           {count(totals.pending)}
         </Stat>
         <Stat label="In" note={`pushed, ${window}`}>

@@ -16,7 +16,7 @@ const listedQueues = 10;
 
 const meanings = {
   retentionMsgs: "too old, pending or not",
-  completedRetentionMsgs: "read by every group",
+  completedRetentionMsgs: "passed by every group",
   evictionMsgs: "expired, pending or not",
 };
 
@@ -91,7 +91,7 @@ export function Deleted({ queue }: { queue?: string }) {
               </Card>
             ) : (
               <Card title="Deletions by rule" note={`Messages per ${duration(data.bucketMinutes * 60)}. Purges are not counted.`}>
-                <Chart label="Deletions by rule" {...points(data)} />
+                <Chart label="Deletions by rule" {...points(data)} format={count} />
                 {!queue && <ByQueue rows={data.rows ?? []} />}
               </Card>
             )}

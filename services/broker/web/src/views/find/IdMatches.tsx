@@ -1,0 +1,62 @@
+// The messages and dead letters that have one transaction id.
+
+import { api, type Schema } from "../../api/client";
+import { href } from "../../app/router";
+import { matchesPerRun, useSearch, type Search } from "../../app/search";
+import { groupName } from "../../ui/format";
+import { PartitionLink, QueueLink } from "../../ui/Links";
+import { SearchProgress } from "../../ui/SearchProgress";
+import { Table } from "../../ui/Table";
+import { Time } from "../../ui/Time";
+import { endOfMillisecond } from "../dead-letters/selection";
+import { messageKey, MessageTable } from "../messages/MessageTable";
+
+type DeadLetter = Schema<"MessageSearchPage">["deadLetters"][number];
+type Match = Schema<"ListedMessage"> | DeadLetter;
+
+const isDeadLetter = (match: Match) => "failedAt" in match;
+
+export function useIdSearch(transactionId: string): Search<Match> {
+  return useSearch<Match>(
+    async (after) => {
+      const page = await api.get("/api/v1/messages/search", {
+        query: { transactionId, after, limit: matchesPerRun },
+        exact: true,
+      });
+      return { ...page, rows: [...page.messages, ...page.deadLetters] };
+    },
+    (match) => (isDeadLetter(match) ? match.id : messageKey(match)),
+    [transactionId],
+  );
+}
+
+export function IdMatches({ search }: { search: Search<Match> }) {
+  return (
+    <>
+      <SearchProgress search={search} noun="message" />
+      <MessageTable messages={search.rows.flatMap((match) => (isDeadLetter(match) ? [] : [match]))} empty={null} />
+      <Table
+        label="Dead letters"
+        rows={search.rows.filter(isDeadLetter)}
+        rowKey={({ id }) => id}
+        empty={null}
+        columns={[
+          {
+            title: "Dead-lettered",
+            width: 11,
+            cell: ({ id, queue, partition, consumerGroup, failedAt }) => (
+              // Ending the list at this failure puts it on the first page.
+              <a href={href("dead-letters", { queue, partition, consumerGroup, to: endOfMillisecond(failedAt), open: id })}>
+                <Time at={failedAt} />
+              </a>
+            ),
+          },
+          { title: "Queue", width: 11.5, cell: (row) => <QueueLink queue={row.queue} /> },
+          { title: "Partition", width: 10, cell: (row) => <PartitionLink queue={row.queue} partition={row.partition} /> },
+          { title: "Group", width: 9, cell: (row) => groupName(row.consumerGroup) },
+          { title: "Error", cell: (row) => row.errorMessage || "(no error text)" },
+        ]}
+      />
+    </>
+  );
+}
