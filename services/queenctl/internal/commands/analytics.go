@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/spf13/cobra"
+	"github.com/tidwall/gjson"
 
 	"github.com/queenmq/queen/services/queenctl/internal/output"
 	"github.com/queenmq/queen/services/queenctl/internal/timeflag"
@@ -24,6 +25,9 @@ func analyticsRoutes() []analyticsSeries {
 	return []analyticsSeries{
 		{"overview", "Show the pushed messages over time", "/api/v1/status/analytics", "dataPoints", true, []output.Column{
 			at("timestamp"), {Header: "MESSAGES", Path: "messages"},
+		}},
+		{"backlog", "Show the pending messages over time, and the time to catch up", "/api/v1/analytics/backlog", "points", true, []output.Column{
+			at("at"), {Header: "PENDING", Path: "pending"},
 		}},
 		{"queue-lag", "Show how old messages were when they were delivered", "/api/v1/analytics/queue-lag", "", true, []output.Column{
 			at("bucketTime"), queue, {Header: "POPPED", Path: "popCount"}, {Header: "AVG-MS", Path: "avgLagMs"}, {Header: "MAX-MS", Path: "maxLagMs"},
@@ -108,7 +112,19 @@ func newAnalyticsSeries(a *app, series analyticsSeries, from, to *timeflag.Time)
 		if err != nil {
 			return fmt.Errorf("read the statistics: %w", err)
 		}
+		defer a.noteTrend(gjson.ParseBytes(points))
 		return a.out.Rows(points, series.rows, series.columns...)
 	}
 	return cmd
+}
+
+// noteTrend adds below a table where the backlog is heading, if the response says so.
+func (a *app) noteTrend(response output.Value) {
+	switch trend := response.Get("trend").Str; {
+	case trend == "" || !a.out.Tabular():
+	case trend == "shrinking":
+		a.out.Notef("Trend: shrinking. Time to catch up: %s.", output.Seconds(response.Get("catchUpSeconds")))
+	default:
+		a.out.Notef("Trend: %s.", trend)
+	}
 }

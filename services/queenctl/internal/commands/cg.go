@@ -2,6 +2,7 @@ package commands
 
 import (
 	"context"
+	"errors"
 	"iter"
 	"math"
 	"time"
@@ -39,7 +40,8 @@ func newGroupList(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return printList(a, matching(gjson.ParseBytes(groups), map[string]string{"queueName": queue}), listWindow{},
+			rows := matching(gjson.ParseBytes(groups), map[string]string{"queueName": queue})
+			return printList(a, a.withConsumers(cmd.Context(), queue, rows), listWindow{},
 				output.Column{Header: "GROUP", Path: "name"},
 				output.Column{Header: "QUEUE", Path: "queueName"},
 				output.Column{Header: "STATE", Path: "state"},
@@ -49,11 +51,34 @@ func newGroupList(a *app) *cobra.Command {
 				output.Column{Header: "HALTED", Path: "haltedPartitions"},
 				output.Column{Header: "START", Path: "subscriptionMode", Wide: true},
 				output.Column{Header: "CONFLATION", Path: "conflation", Wide: true},
+				output.Column{Header: "CONSUMERS", Path: "consumers"},
 			)
 		},
 	}
 	addNameFlag(cmd, &queue, "queue", "only the groups of this queue")
 	return cmd
+}
+
+// withConsumers adds to each group whether its consumers are polling, which only the paged list tells.
+func (a *app) withConsumers(ctx context.Context, queue string, rows iter.Seq2[client.Original, error]) iter.Seq2[client.Original, error] {
+	return func(yield func(client.Original, error) bool) {
+		states := map[client.Scope]string{}
+		for group, err := range a.client.Groups(ctx, client.GroupFilter{Queue: queue, Sort: "name"}) {
+			if err != nil && !errors.Is(err, client.ErrNotFound) {
+				a.hint("the state of the consumers is missing: " + err.Error())
+			}
+			states[client.Scope{Queue: group.Queue, Group: group.Name}] = group.Consumers
+		}
+		for row, err := range rows {
+			names := gjson.GetManyBytes(row.Raw, "queueName", "name")
+			if state := states[client.Scope{Queue: names[0].Str, Group: names[1].Str}]; state != "" {
+				row.Raw = withMember(row.Raw, "consumers", state)
+			}
+			if !yield(row, err) {
+				return
+			}
+		}
+	}
 }
 
 // acrossGroups yields the rows of each pair of queue and group that matches the scope, and adds the

@@ -25,7 +25,7 @@ func newMessages(a *app) *cobra.Command {
 		Example: `  queenctl messages list --queue orders
   queenctl messages get PARTITION_ID TXN`,
 	}
-	cmd.AddCommand(newMessagesList(a), newMessagesGet(a), newMessagesTraces(a), newMessagesDelete(a))
+	cmd.AddCommand(newMessagesList(a), newMessagesSearch(a), newMessagesGet(a), newMessagesTraces(a), newMessagesDelete(a))
 	return cmd
 }
 
@@ -44,11 +44,58 @@ func (r *timeRange) check() error {
 	return nil
 }
 
+// messageFlags holds the flags that list and search share.
+type messageFlags struct {
+	names  client.MessageFilter
+	times  timeRange
+	window listWindow
+}
+
+func (f *messageFlags) add(cmd *cobra.Command) {
+	addNameFlag(cmd, &f.names.Queue, "queue", "only this queue")
+	addNameFlag(cmd, &f.names.Partition, "partition", "only this partition")
+	addLabelFilters(cmd, &f.names.Namespace, &f.names.Task)
+	addNameFlag(cmd, &f.names.Status, "status", "only messages that are pending, processing, completed or dead_letter")
+	addNameFlag(cmd, &f.names.Contains, "contains", "only payloads that contain this `text`")
+	addNameFlag(cmd, &f.names.Header, "header", "only messages with this header, as `name` or name=value")
+	f.times.add(cmd, "messages")
+	f.window.add(cmd, defaultListLimit)
+}
+
+func (f *messageFlags) filter() (client.MessageFilter, error) {
+	filter := f.names
+	filter.From, filter.To = f.times.from.Time, f.times.to.Time
+	return filter, f.times.check()
+}
+
+func messageColumns() []output.Column {
+	return []output.Column{
+		{Header: "QUEUE", Path: "queue"},
+		{Header: "PARTITION", Path: "partition"},
+		{Header: "OFFSET", Path: "offset"},
+		{Header: "PARTITION_ID", Path: "partitionId", Wide: true},
+		{Header: "TXN", Path: "transactionId"},
+		{Header: "STATUS", Format: statusCell, Color: output.StateColor},
+		{Header: "CREATED", Path: "createdAt", Format: output.Time},
+		{Header: "DATA", Format: payloadCell, Max: payloadCellWidth},
+	}
+}
+
+// statusCell does not call a message completed that a group has skipped. In the list of one group,
+// only that group counts.
+func statusCell(row output.Value) string {
+	status, only := row.Get("status").Str, row.Get("consumerGroup").Str
+	for _, group := range row.Get("skipped.groups.#.group").Array() {
+		if status == "completed" && (only == "" || only == group.Str) {
+			return "passed"
+		}
+	}
+	return status
+}
+
 func newMessagesList(a *app) *cobra.Command {
-	var filter client.MessageFilter
+	var flags messageFlags
 	var group string
-	var times timeRange
-	var window listWindow
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List messages, newest first",
@@ -58,34 +105,19 @@ are cut to a preview; 'messages get' shows all of one. --to is rounded up to a m
 		Example: `  queenctl messages list --queue orders --status pending
   queenctl messages list --queue orders --contains customer-7 --from "1d ago" -o wide`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := times.check(); err != nil {
+			filter, err := flags.filter()
+			if err != nil {
 				return err
 			}
-			filter.From, filter.To = times.from.Time, times.to.Time
 			list, err := a.listMessages(cmd.Context(), filter, group)
 			if err != nil {
 				return err
 			}
-			return printList(a, list, window,
-				output.Column{Header: "QUEUE", Path: "queue"},
-				output.Column{Header: "PARTITION", Path: "partition"},
-				output.Column{Header: "OFFSET", Path: "offset"},
-				output.Column{Header: "PARTITION_ID", Path: "partitionId", Wide: true},
-				output.Column{Header: "TXN", Path: "transactionId"},
-				output.Column{Header: "STATUS", Path: "status", Color: output.StateColor},
-				output.Column{Header: "CREATED", Path: "createdAt", Format: output.Time},
-				output.Column{Header: "DATA", Format: payloadCell, Max: payloadCellWidth},
-			)
+			return printList(a, list, flags.window, messageColumns()...)
 		},
 	}
-	addNameFlag(cmd, &filter.Queue, "queue", "only this queue")
-	addNameFlag(cmd, &filter.Partition, "partition", "only this partition")
 	addNameFlag(cmd, &group, "cg", "only what this consumer `group` reads, with the status for that group")
-	addLabelFilters(cmd, &filter.Namespace, &filter.Task)
-	addNameFlag(cmd, &filter.Status, "status", "only messages that are pending, processing, completed or dead_letter")
-	addNameFlag(cmd, &filter.Contains, "contains", "only payloads that contain this `text`")
-	times.add(cmd, "messages")
-	window.add(cmd, defaultListLimit)
+	flags.add(cmd)
 	return cmd
 }
 
@@ -141,7 +173,7 @@ func newMessagesGet(a *app) *cobra.Command {
 				output.Column{Header: "Partition", Path: "partition"},
 				output.Column{Header: "Offset", Path: "offset"},
 				output.Column{Header: "Transaction", Path: "transactionId"},
-				output.Column{Header: "Status", Path: "status", Color: output.StateColor},
+				output.Column{Header: "Status", Format: statusCell, Color: output.StateColor},
 				output.Column{Header: "Created", Path: "createdAt"},
 				output.Column{Header: "Producer", Path: "producerSub"},
 				output.Column{Header: "Consumed by", Path: "consumerGroups.#(consumed==true)#.name"},

@@ -14,7 +14,7 @@ func newPartition(a *app) *cobra.Command {
 		Example: `  queenctl partition list orders
   queenctl partition describe orders customer-7`,
 	}
-	cmd.AddCommand(newPartitionList(a), newPartitionDescribe(a), newPartitionSeek(a))
+	cmd.AddCommand(newPartitionList(a), newPartitionSearch(a), newPartitionDescribe(a), newPartitionSeek(a))
 	return cmd
 }
 
@@ -33,22 +33,26 @@ func newPartitionList(a *app) *cobra.Command {
 			list := unlessMisspelt(a.client.Partitions(cmd.Context(), filter), func() error {
 				return a.checkNames(cmd.Context(), client.Scope{Queue: filter.Queue})
 			})
-			return printList(a, list, window,
-				output.Column{Header: "NAME", Path: "name"},
-				output.Column{Header: "MESSAGES", Path: "messages"},
-				output.Column{Header: "PENDING", Path: "pending"},
-				output.Column{Header: "LAG", Path: "lagSeconds", Format: output.Seconds},
-				output.Column{Header: "DEAD", Path: "deadLetters"},
-				output.Column{Header: "WRITTEN", Path: "lastWriteAt", Format: output.Time},
-				output.Column{Header: "FIRST", Path: "firstOffset", Wide: true},
-				output.Column{Header: "LAST", Path: "lastOffset", Wide: true},
-				output.Column{Header: "ID", Path: "id", Wide: true},
-			)
+			return printList(a, list, window, partitionColumns()...)
 		},
 	}
 	addNameFlag(cmd, &filter.Prefix, "prefix", "only names that start with this `text`")
 	window.add(cmd, 0)
 	return cmd
+}
+
+func partitionColumns(first ...output.Column) []output.Column {
+	return append(first,
+		output.Column{Header: "NAME", Path: "name"},
+		output.Column{Header: "MESSAGES", Path: "messages"},
+		output.Column{Header: "PENDING", Path: "pending"},
+		output.Column{Header: "LAG", Path: "lagSeconds", Format: output.Seconds},
+		output.Column{Header: "DEAD", Path: "deadLetters"},
+		output.Column{Header: "WRITTEN", Path: "lastWriteAt", Format: output.Time},
+		output.Column{Header: "FIRST", Path: "firstOffset", Wide: true},
+		output.Column{Header: "LAST", Path: "lastOffset", Wide: true},
+		output.Column{Header: "ID", Path: "id", Wide: true},
+	)
 }
 
 func newPartitionDescribe(a *app) *cobra.Command {
