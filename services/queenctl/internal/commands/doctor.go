@@ -9,13 +9,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/queenmq/queen/pkg/client"
 	"github.com/queenmq/queen/services/queenctl/internal/doctor"
 	"github.com/queenmq/queen/services/queenctl/internal/output"
 	"github.com/queenmq/queen/services/queenctl/internal/timeflag"
 )
 
 func newDoctor(a *app) *cobra.Command {
-	var limits doctor.Limits
+	limits := client.FindingsOptions{MaxLag: new(time.Duration), MaxOverdue: new(time.Duration), MaxRetained: new(int64)}
 	cmd := &cobra.Command{
 		Use:   "doctor",
 		Short: "Say what is wrong, and what to do about it",
@@ -28,7 +29,7 @@ Exit codes: 0 no findings, 1 only warnings or a wrong configuration, 2 errors,
 		Example: `  queenctl doctor
   queenctl doctor --max-lag 1m -o json | jq '.findings[].problem'`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if limits.Retained < 0 {
+			if *limits.MaxRetained < 0 {
 				return usagef("--max-retained must not be negative")
 			}
 			var report doctor.Report
@@ -48,14 +49,14 @@ Exit codes: 0 no findings, 1 only warnings or a wrong configuration, 2 errors,
 		},
 	}
 	f := cmd.Flags()
-	timeflag.DurationVar(f, &limits.Lag, "max-lag", 5*time.Minute, "report groups that are further behind")
-	timeflag.DurationVar(f, &limits.Overdue, "max-overdue", time.Minute, "report late work of sweepers and maintainers, and stalled PostgreSQL sessions, after this time")
-	f.Int64Var(&limits.Retained, "max-retained", 100_000, "report queues without retention that hold more `messages`")
+	timeflag.DurationVar(f, limits.MaxLag, "max-lag", 5*time.Minute, "report groups that are further behind")
+	timeflag.DurationVar(f, limits.MaxOverdue, "max-overdue", time.Minute, "report late work of sweepers and maintainers, and stalled PostgreSQL sessions, after this time")
+	f.Int64Var(limits.MaxRetained, "max-retained", 100_000, "report queues without retention that hold more `messages`")
 	// A broken configuration is a finding, so doctor connects by itself.
 	return offline(cmd)
 }
 
-func doctorExit(worst doctor.Finding) int {
+func doctorExit(worst client.Finding) int {
 	switch {
 	case worst.Severity == doctor.Warning || worst.Check == doctor.CheckConfiguration:
 		return exitUsage
@@ -77,12 +78,14 @@ func (a *app) printReport(report doctor.Report) error {
 	}
 	for _, finding := range report.Findings {
 		line(finding.Severity, finding.Check+": "+finding.Problem)
+		line("", finding.Detail)
 		line("", finding.Advice)
 	}
 	for _, note := range report.Notes {
 		line("note", note)
 	}
 	line(doctor.OK, strings.Join(report.Passed, ", "))
+	line("failed", strings.Join(report.Failed, ", "))
 	if len(report.Skipped) > 0 {
 		line("skipped", strings.Join(report.Skipped, ", ")+" (these need an admin token of the default tenant)")
 	}

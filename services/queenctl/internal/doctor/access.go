@@ -23,7 +23,7 @@ const (
 	tokenNotice       = 5 * time.Minute
 )
 
-func (e *exam) connection(ctx context.Context) error {
+func (e *exam) connection(ctx context.Context) {
 	var certificate atomic.Pointer[x509.Certificate]
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{TLSHandshakeDone: func(state tls.ConnectionState, _ error) {
 		if len(state.PeerCertificates) > 0 {
@@ -32,7 +32,7 @@ func (e *exam) connection(ctx context.Context) error {
 	}})
 	health, err := e.client.Health(ctx)
 	if errors.Is(err, client.ErrUnauthenticated) {
-		return nil // a proxy wants a token, which the next check reports
+		return // a proxy wants a token, which the next check reports
 	}
 	if err != nil && health.Database == "" {
 		e.add(Error, connectionAdvice(err), "No broker responds at %s: %v", e.client.URL(), err)
@@ -40,7 +40,6 @@ func (e *exam) connection(ctx context.Context) error {
 		e.add(Warning, "Renew the certificate in QUEEN_TLS_CERT, or that of the proxy.",
 			"The server's certificate is valid only until %s.", c.NotAfter.UTC().Format(time.RFC3339))
 	}
-	return nil
 }
 
 func is[T error](err error) bool {
@@ -71,22 +70,23 @@ func connectionAdvice(err error) string {
 	return "Check that the URL leads to a broker's API, on port 6632 by default, and that a proxy in between reaches it."
 }
 
-func (e *exam) token(ctx context.Context) error {
+func (e *exam) token(ctx context.Context) {
 	const newToken = "Get a token from your issuer or from `queen-broker token --role admin`, and pass it to `queenctl login`, --token or QUEEN_TOKEN."
 	var me struct {
 		Roles     []string
 		ExpiresAt time.Time
 	}
-	err := e.get(ctx, "/auth/me", &me)
+	err := e.client.Do(ctx, client.Request{Path: "/auth/me"}, &me)
 	switch {
 	case errors.Is(err, client.ErrUnauthenticated), errors.Is(err, client.ErrForbidden), errors.Is(err, client.ErrToken), errors.Is(err, client.ErrInvalid):
 		e.add(Error, newToken, "The token is missing or not accepted: %v", err)
+	case errors.Is(err, client.ErrNotFound), err == nil && me.Roles == nil:
+		// The broker is too old to name roles, which the request for its findings reports.
 	case err != nil:
-		return err
+		e.fail(err)
 	case !slices.ContainsFunc(me.Roles, func(role string) bool { return role != "write-only" }):
 		e.add(Error, newToken, "The token's roles [%s] may read nothing, and the checks need at least read-only.", strings.Join(me.Roles, ", "))
 	case !me.ExpiresAt.IsZero() && time.Until(me.ExpiresAt) < tokenNotice:
 		e.add(Warning, newToken, "The token expires in %s.", output.Duration(max(time.Until(me.ExpiresAt), 0)))
 	}
-	return nil
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -98,15 +100,31 @@ func TestDoctorFindsAFullQueue(t *testing.T) {
 	c.Configure(t, "orders", `{"maxSize":3}`)
 	c.awaitFindings(t, 2, "", `"orders" rejects pushes: it has 3 messages pending`, "--max-size")
 
-	const note = "Only the 100 largest queues"
-	var items []harness.Item
-	for i := range 99 {
-		items = append(items, harness.Item{Queue: fmt.Sprint("small-", i), Payload: i})
+	c.Post(t, "/api/v1/stats/refresh", `{}`)
+	fromBroker := c.Get(t, "/api/v1/findings?fresh=true").Object(t)
+	require.Subset(t, c.run(t, "", "doctor").exits(t, 2).object(t),
+		map[string]any{"status": "error", "findings": fromBroker["findings"], "skipped": fromBroker["skipped"]})
+}
+
+func TestDoctorReportsAnErrorIfItGetsNoFindings(t *testing.T) {
+	t.Parallel()
+	c := newTenant(t)
+	target, err := url.Parse(c.broker.URL)
+	require.NoError(t, err)
+	for status, want := range map[int]string{
+		http.StatusNotFound:  "does not serve GET /api/v1/findings",
+		http.StatusForbidden: "does not serve GET /api/v1/findings",
+		http.StatusOK:        "is not that of a Queen broker",
+	} {
+		mux := http.NewServeMux()
+		mux.Handle("/", httputil.NewSingleHostReverseProxy(target))
+		mux.HandleFunc("/api/v1/findings", func(w http.ResponseWriter, _ *http.Request) { http.Error(w, `{}`, status) })
+		server := httptest.NewServer(mux)
+		t.Cleanup(server.Close)
+		out := c.run(t, "", "doctor", "--server", server.URL).exits(t, 2)
+		require.Contains(t, out.stdout, want)
+		require.Subset(t, out.object(t), map[string]any{"status": "error", "passed": []any{"connection", "token"}})
 	}
-	c.PushQueued(t, items...)
-	require.NotContains(t, c.run(t, "", "doctor").stdout, note)
-	c.PushTogether(t, "one-more", "p", 1)
-	c.awaitFindings(t, 2, "", note, `"orders" rejects pushes`)
 }
 
 func TestDoctorFindsPausedPartitionsAndFailingTimers(t *testing.T) {
@@ -151,7 +169,7 @@ func TestDoctorFindsTroubleInPostgreSQL(t *testing.T) {
 	c.awaitFindings(t, 1, "--max-overdue 0s", fmt.Sprintf("session %d has been idle in a transaction", idle.Conn().PgConn().PID()))
 
 	proxy.Cut()
-	c.awaitFindings(t, 2, "", "cannot reach its database")
+	c.awaitFindings(t, 2, "", "cannot reach its database", "failed   maintenance, switches")
 	proxy.Heal()
 	c.broker.Terminate(t)
 	c.awaitFindings(t, 2, "", "No broker responds", "Start a broker")

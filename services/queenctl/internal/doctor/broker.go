@@ -1,0 +1,46 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/queenmq/queen/pkg/client"
+)
+
+// firstStatisticsWait gives a maintainer that has just started the time for its first cycle.
+const firstStatisticsWait = 3 * time.Second
+
+// askBroker adds the broker's report.
+func (e *exam) askBroker(ctx context.Context, options client.FindingsOptions) {
+	e.check = "findings"
+	switch report, err := e.brokerReport(ctx, options); {
+	// The token may read, and a broker rejects an unknown route as forbidden if it may not also write.
+	case errors.Is(err, client.ErrNotFound), errors.Is(err, client.ErrForbidden):
+		e.add(Error, "Upgrade the broker, or use the queenctl of its release. A proxy in between must pass the route on.",
+			"The broker does not serve GET /api/v1/findings, so its database, services, queues and groups were not checked.")
+	case err != nil:
+		e.fail(err)
+	default:
+		e.report.Findings = append(e.report.Findings, report.Findings...)
+		e.report.Passed = append(e.report.Passed, report.Passed...)
+		e.report.Notes, e.report.Skipped, e.report.Failed = report.Notes, report.Skipped, report.Failed
+	}
+}
+
+func (e *exam) brokerReport(ctx context.Context, options client.FindingsOptions) (client.FindingsReport, error) {
+	options.Fresh = true // people run doctor to see whether a change has helped
+	for began := time.Now(); ; {
+		report, err := e.client.Findings(ctx, options)
+		starting := slices.ContainsFunc(report.Findings, func(f client.Finding) bool { return f.Kind == "no-statistics" })
+		if !starting || time.Since(began) >= firstStatisticsWait {
+			return report, err
+		}
+		select {
+		case <-time.After(firstStatisticsWait / 6):
+		case <-ctx.Done():
+			return report, ctx.Err()
+		}
+	}
+}
