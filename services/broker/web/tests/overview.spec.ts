@@ -26,19 +26,11 @@ test("an empty installation shows the first command, and is well only while its 
   await refresh.click();
   await expect(verdict).toHaveText("All is well");
 
-  allowErrors(/503/);
-  await page.route(/\/health$/, (route) =>
-    route.fulfill({ status: 503, json: { status: "unhealthy", database: "waiting for a synchronous standby" } }),
-  );
-  await refresh.click();
-  await expect(page.getByText("Commits wait for a synchronous standby.")).toBeVisible();
-  await page.unrouteAll();
-
   allowErrors(/ERR_FAILED/);
-  await page.route(/resources\/consumer-groups/, (route) => route.abort());
+  await page.route(/v1\/findings/, (route) => route.abort());
   await refresh.click();
   await expect(verdict).toHaveText("The state is unknown");
-  await expect(page.getByRole("alert")).toContainText("These checks failed: groups.");
+  await expect(page.getByRole("alert")).toContainText("The broker sent no findings.");
 });
 
 test("the overview reports a halted partition first, and links to it", async ({ page }) => {
@@ -53,10 +45,10 @@ test("the overview reports a halted partition first, and links to it", async ({ 
   await page.goto("/");
   await expect(page.getByRole("heading", { name: "Something is wrong" })).toBeVisible();
   const findings = page.getByRole("list", { name: "Findings" }).getByRole("listitem");
-  await expect(findings).toContainText([error, `${queue} has 1 dead letter.`]);
+  await expect(findings).toContainText([`Partition "${partition}": ${error}`, `"${queue}" has 1 dead letter.`]);
   await expect(page.getByRole("table", { name: "Queues" })).toContainText(queue);
   await expectAccessible(page);
 
-  await page.getByRole("link", { name: `Partition ${partition} is halted for ledger in ${queue}.` }).click();
+  await page.getByRole("link", { name: `Group "ledger" in queue "${queue}" is halted in 1 partition.` }).click();
   await expect(page).toHaveURL(`/#/partition?${new URLSearchParams({ queue, partition }).toString()}`);
 });

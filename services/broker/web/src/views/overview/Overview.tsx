@@ -5,21 +5,22 @@ import { count, counted, decimal, duration } from "../../ui/format";
 import { Loaded } from "../../ui/Loaded";
 import { Card, Page, Stat, Stats } from "../../ui/Page";
 import { NoQueues, QueueTable } from "../queues/QueueTable";
+import { useStaging } from "../staging/backlog";
 import { StagingCard } from "../staging/Staging";
-import { useChecks } from "./checks";
 import "./overview.css";
 import { Traffic } from "./Traffic";
 import { Verdict } from "./Verdict";
 
 export function Overview() {
-  const results = useChecks();
-  const { totals, staging } = results.checks;
+  const totals = useQuery(() => api.get("/api/v1/resources/overview"), [], 5);
+  const staging = useStaging();
   return (
     <Page
       title="Overview"
       note={totals.data && `${counted(totals.data.queues, "queue")}, ${counted(totals.data.partitions, "partition")}`}
     >
-      <Verdict results={results} />
+      <Verdict />
+      {totals.error && <Loaded query={totals}>{() => null}</Loaded>}
       {totals.data?.queues === 0 && (
         <Card title="Push your first message">
           <NoQueues />

@@ -1,9 +1,10 @@
 import { useEffect, useState } from "preact/hooks";
+import { api, type Schema } from "../../api/client";
 import { reloadAll } from "../../app/clock";
+import { useQuery } from "../../app/query";
 import { counted, localTime } from "../../ui/format";
-import { Badge, type Tone } from "../../ui/Page";
-import type { Checks } from "./checks";
-import { findings, type Finding } from "./findings";
+import type { Tone } from "../../ui/Page";
+import { checkTitle, FindingList } from "./FindingList";
 
 /** Older results prove nothing about the present, as when live updates are off. */
 const freshMs = 60_000;
@@ -18,26 +19,29 @@ function useIsOld(at: Date | undefined): boolean {
   return at !== undefined && old === at;
 }
 
-export function Verdict({ results }: { results: Checks }) {
-  const { checks } = results;
-  const found = findings(results);
-  const queries = Object.values(checks);
-  const error = queries.find((query) => query.error)?.error;
-  const failed = Object.entries(checks).flatMap(([name, query]) =>
-    query.error ? [name.replace(/[A-Z]/, " $&").toLowerCase()] : [],
-  );
-  const old = useIsOld(checks.totals.at);
+function headline(report: Schema<"Findings"> | undefined, failed: boolean, old: boolean): [Tone, string, string] {
+  const unknown = "The state is unknown";
+  if (failed) return ["neutral", unknown, "The last check failed, so there may be problems that are not listed."];
+  if (!report) return ["neutral", "Checking…", "Waiting for the broker."];
+  const { status, findings } = report;
+  const atLeast = findings.some(({ kind }) => kind === "more") ? "At least " : "";
+  const summary = `${atLeast}${counted(findings.length, "finding")}${findings.length > 1 ? ", the worst first" : ""}.`;
+  if (status === "error") return ["bad", "Something is wrong", summary];
+  if (old) return ["neutral", unknown, "The last check is more than a minute old. Refresh to check again."];
+  if (status === "warning") return ["warn", "Needs attention", summary];
+  if (status === "ok") {
+    return ["good", "All is well", "No queue is full, no group is halted, paused or lagging, and there are no dead letters."];
+  }
+  return ["neutral", unknown, "Some checks failed, so there may be problems that are not listed."];
+}
 
-  const judge = (): [Tone, string, string] => {
-    const summary = `${counted(found.length, "finding")}${found.length > 1 ? ", the worst first" : ""}.`;
-    if (found.some(({ tone }) => tone === "bad")) return ["bad", "Something is wrong", summary];
-    if (error) return ["neutral", "The state is unknown", "Some checks failed, so there may be problems that are not listed."];
-    if (old) return ["neutral", "The state is unknown", "The last check is more than a minute old. Refresh to check again."];
-    if (found.length > 0) return ["warn", "Needs attention", summary];
-    if (queries.some(({ data }) => data === undefined)) return ["neutral", "Checking…", "Waiting for the broker."];
-    return ["good", "All is well", "No group is halted, paused or lagging, and there are no dead letters."];
-  };
-  const [tone, title, sentence] = judge();
+export function Verdict() {
+  const { data: report, at, error } = useQuery(() => api.get("/api/v1/findings"), [], 5);
+  const [tone, title, sentence] = headline(report, error !== undefined, useIsOld(at));
+  const failed = report?.failed.map(checkTitle).join(", ");
+  const skipped = report?.skipped.map(checkTitle).join(", ");
+  const failure = error ? `The broker sent no findings. ${error.message}` : failed && `These checks failed: ${failed}.`;
+  const notes = [...(report?.notes ?? []), ...(skipped ? [`Your token may not run these checks: ${skipped}.`] : [])];
 
   return (
     <section class="card verdict" aria-label="Verdict">
@@ -46,37 +50,18 @@ export function Verdict({ results }: { results: Checks }) {
           <h2>{title}</h2>
           <p>{sentence}</p>
         </div>
-        {checks.totals.at && <span class="muted small">Checked at {localTime(checks.totals.at)}</span>}
+        {report && <span class="muted small">Checked at {localTime(new Date(report.checkedAt))}</span>}
       </div>
-      {error && (
+      {report && report.findings.length > 0 && <FindingList findings={report.findings} />}
+      {failure && (
         <p class="verdict-failure" role="alert">
-          <strong>These checks failed: {failed.join(", ")}.</strong> {error.message}{" "}
+          {failure}{" "}
           <button class="small" onClick={reloadAll}>
             Try again
           </button>
         </p>
       )}
-      {found.length > 0 && (
-        <ul aria-label="Findings">
-          {found.map((finding, i) => (
-            <Item key={i} finding={finding} />
-          ))}
-        </ul>
-      )}
+      {notes.length > 0 && <p class="verdict-note muted small">{notes.join(" ")}</p>}
     </section>
-  );
-}
-
-function Item({ finding: { tone, kind, text, detail, to } }: { finding: Finding }) {
-  return (
-    <li class="finding">
-      <span>
-        <Badge tone={tone}>{kind}</Badge>
-      </span>
-      <div>
-        {to ? <a href={to}>{text}</a> : text}
-        {detail && <p class="muted small">{detail}</p>}
-      </div>
-    </li>
   );
 }
