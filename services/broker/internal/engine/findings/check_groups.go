@@ -125,8 +125,8 @@ func lagging(g *group) Finding {
 	if g.PartitionsWaiting > 0 {
 		f.Detail = fmt.Sprintf("It waits to retry in %s.", counted(g.PartitionsWaiting, "partition"))
 		f.Advice = fmt.Sprintf("See the errors with `queenctl stuck %s`.", g.args())
-	} else if g.PartitionsLeased == 0 {
-		f.Advice = "No consumer holds a lease. Start one, or delete an abandoned group with `queenctl cg delete`."
+	} else if g.Consumers == "none" {
+		f.Advice = "No consumer is polling. Start one, or delete an abandoned group with `queenctl cg delete`."
 	}
 	return f
 }
