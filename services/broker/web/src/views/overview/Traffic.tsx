@@ -4,6 +4,7 @@ import { Chart } from "../../ui/Chart";
 import { duration } from "../../ui/format";
 import { Loaded } from "../../ui/Loaded";
 import { Card, Columns } from "../../ui/Page";
+import { Backlog } from "../backlog/Backlog";
 import { lastSeconds, RangeTabs, useRange } from "./range";
 
 /** The sums over all queues ignore filters, so a filter that matches nothing saves a row for each namespace. */
@@ -42,6 +43,7 @@ export function Traffic({ queue }: { queue?: string }) {
         <h2>Traffic</h2>
         <RangeTabs />
       </div>
+      <Backlog queue={queue} />
       <Loaded query={traffic}>
         {({ times, rates, ages }) => (
           <Columns>
