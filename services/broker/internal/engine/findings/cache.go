@@ -13,8 +13,6 @@ const (
 	// small installation thus gets nearly live findings, and a large one is not read for each viewer.
 	reuseFactor = 20
 	reuseMax    = 30 * time.Second
-	// reuseFailureMax is lower, so that a check recovers soon after a timeout.
-	reuseFailureMax = 10 * time.Second
 	// cacheEntries is the number of results that are kept. A tenant has about ten.
 	cacheEntries = 1024
 )
@@ -62,14 +60,11 @@ func (c *cache) get(ctx context.Context, key cacheKey, usable func(result) bool,
 	}
 	r := result{began: time.Now()}
 	r.value, r.err = load()
-	limit := reuseMax
-	if r.err != nil {
-		if ctx.Err() != nil {
-			return r // the end of one request must not fail the others
-		}
-		limit = reuseFailureMax
+	if r.err != nil && ctx.Err() != nil {
+		return result{err: ctx.Err()} // not stored, because the end of one request must not fail the others
 	}
-	r.expires = time.Now().Add(min(reuseFactor*time.Since(r.began), limit))
+	// A failure is reused too, so that a read that times out leaves the next report time for the others.
+	r.expires = time.Now().Add(min(reuseFactor*time.Since(r.began), reuseMax))
 	e.last = r
 	return r
 }

@@ -40,7 +40,7 @@ func TestReportsShareAReadForATimeThatGrowsWithItsCost(t *testing.T) {
 	}{
 		{10 * time.Millisecond, 200 * time.Millisecond, nil},
 		{5 * time.Second, 30 * time.Second, nil},
-		{5 * time.Second, 10 * time.Second, errors.New("timeout")},
+		{5 * time.Second, 30 * time.Second, errors.New("timeout")},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			s := &slowRead{cache: newCache(), takes: c.takes, err: c.err}
