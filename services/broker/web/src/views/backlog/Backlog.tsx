@@ -63,12 +63,12 @@ export function Backlog({ queue }: { queue?: string }) {
   const history = useQuery(
     () => api.get("/api/v1/analytics/backlog", { query: { ...lastSeconds(seconds), queue } }),
     [seconds, queue],
-    10,
+    15,
   );
   return (
     <Card
       title="Backlog"
-      note={`Pending messages${queue ? "" : " of all queues"}, counted for the slowest group that has read from each partition.`}
+      note={`Pending messages${queue ? "" : " of all queues"}, counted for the slowest group of each partition.`}
     >
       <Loaded query={history}>
         {(data) => (
