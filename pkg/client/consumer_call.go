@@ -68,7 +68,7 @@ func (call *handlerCall) failedAt() (position int, known bool) {
 	if call.err == nil {
 		return call.end, true
 	}
-	if at, ok := errors.AsType[*failureAt](call.err); ok && at.within(call.end-call.first) {
+	if at, ok := errors.AsType[*indexedError](call.err); ok && at.within(call.end-call.first) {
 		return call.first + at.index, true
 	}
 	return call.first, call.end-call.first == 1

@@ -17,7 +17,7 @@ func ExampleClient_Commit() {
 		log.Fatal(err)
 	}
 	config := client.ConsumerConfig{
-		Queue: "uploads",
+		Queue:          "uploads",
 		HandlerTimeout: time.Minute, Backoff: client.ExponentialBackoff(time.Second, time.Minute),
 	}
 	consumer, err := client.NewConsumer(c, config, func(ctx context.Context, d *client.Delivery[string]) error {

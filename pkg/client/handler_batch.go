@@ -25,17 +25,18 @@ func FailAt(index int, reason error) error {
 	if reason == nil {
 		reason = errors.New("the handler failed")
 	}
-	return &failureAt{reason, index}
+	return &indexedError{reason, index}
 }
 
-type failureAt struct {
+// indexedError is the result of FailAt.
+type indexedError struct {
 	error
 	index int
 }
 
-func (f *failureAt) Unwrap() error { return f.error }
+func (f *indexedError) Unwrap() error { return f.error }
 
-func (f *failureAt) within(size int) bool { return f.index >= 0 && f.index < size }
+func (f *indexedError) within(size int) bool { return f.index >= 0 && f.index < size }
 
 // handle decodes the messages and calls h.
 func (h BatchHandler[T]) handle(ctx context.Context, messages []Message) (err error) {
@@ -54,7 +55,7 @@ func (h BatchHandler[T]) handle(ctx context.Context, messages []Message) (err er
 		return undecoded
 	}
 	err = h(ctx, batch)
-	if at, ok := errors.AsType[*failureAt](err); ok && !at.within(len(batch)) {
+	if at, ok := errors.AsType[*indexedError](err); ok && !at.within(len(batch)) {
 		return fmt.Errorf("the index of FailAt is %d, but the batch has only 0 to %d: %w", at.index, len(batch)-1, at.error)
 	} else if err != nil {
 		return err

@@ -16,7 +16,8 @@ type Paused struct {
 }
 
 // Pause stops deliveries to a group until the given time, or until a resume if that is zero. Pushes
-// continue, and leases end normally. The group and the partition need not exist yet.
+// continue, and a [Consumer] hands its batches back within about two seconds, or when their running
+// handlers return. The group and the partition need not exist yet.
 func (c *Client) Pause(ctx context.Context, scope Scope, until time.Time) (Paused, error) {
 	request := scope.post("pause", struct {
 		Until string `json:"until,omitempty"`

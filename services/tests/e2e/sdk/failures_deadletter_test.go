@@ -110,3 +110,23 @@ func TestRedriveReplaysTheMatchesOnceAndInOrder(t *testing.T) {
 	require.Equal(t, []int{0, 1, 2, 3}, nextValues(t, q.otherGroup(q.queue+"-repair"), 4))
 	require.Equal(t, []int{0, 1, 2, 3}, q.handled("bob"))
 }
+
+func TestRedriveReplaysDeadLettersOfSendsButNotOfTimers(t *testing.T) {
+	t.Parallel()
+	q := newConsumed(t)
+	q.fill(2, "p")
+	q.start(client.ConsumerConfig{}, giveUpOnce)
+	q.awaitCommitted(1, "p")
+	// The sweeper's own tests produce such dead letters.
+	for offset, group := range []string{client.TimerGroup, client.SendGroup} {
+		q.DB.Exec(t, `UPDATE queen.log_dlq SET consumer_group = $1, "offset" = -1 WHERE partition_id = $2 AND "offset" = $3`,
+			group, q.DB.PartitionID(t, q.queue, "p"), offset)
+	}
+	result, err := q.c.Redrive(t.Context(), client.DeadLetterFilter{Queue: q.queue}, client.RedriveOptions{})
+	require.NoError(t, err)
+	require.Equal(t, []int64{1, 0, 1}, []int64{result.Replayed, result.Remaining, result.Skipped.Timers})
+	q.awaitCommitted(2, "p")
+	require.Equal(t, []int{0, 1, 1}, q.handled("p"))
+	q.ok(q.c.DeleteDeadLetter(t.Context(), q.deadLetters()[0].ID))
+	require.Empty(t, q.deadLetters())
+}

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/client"
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
@@ -115,4 +116,43 @@ func TestWaitsHaltsAndPausesHoldOnABrokerThatStartsLater(t *testing.T) {
 	for _, partition := range []string{"waiting", "halted", "paused"} {
 		require.Empty(t, q.handled(partition))
 	}
+}
+
+func TestLateAckCannotPassAWaitingMessage(t *testing.T) {
+	t.Parallel()
+	q := newConsumed(t)
+	q.fill(2, "bad")
+	q.ok(q.c.Push(t.Context(), client.Outgoing{Queue: q.queue, Partition: "bad", TransactionID: "behind", Payload: 2}))
+	lease := make(chan string, 2)
+	q.start(client.ConsumerConfig{}, func(ctx context.Context, d *client.Delivery[int], call int) error {
+		lease <- d.LeaseID
+		return failOne(client.RetryAfter(time.Hour, nil))(ctx, d, call)
+	})
+	late := client.Ack{PartitionID: q.awaitStuck("bad", "waiting", 1).PartitionID, TransactionID: "behind", Group: consumerGroup}
+	results, err := q.c.Ack(t.Context(), late)
+	require.NoError(t, err)
+	require.Equal(t, new(false), results[0].Applied)
+	late.LeaseID = <-lease
+	_, err = q.c.Ack(t.Context(), late)
+	require.ErrorIs(t, err, client.ErrLeaseLost)
+	require.EqualValues(t, 2, q.pending())
+}
+
+func TestActiveDefaultDelayEndsAfterASecond(t *testing.T) {
+	t.Parallel()
+	q := newConsumed(t)
+	q.ok(q.c.ConfigureQueue(t.Context(), q.queue, client.QueueOptions{RetryDelayActive: new(true)}))
+	q.fill(1, "p")
+	calls := make(chan time.Time, 4)
+	q.start(client.ConsumerConfig{}, func(context.Context, *client.Delivery[int], int) error {
+		calls <- time.Now()
+		return errDown
+	})
+	shortest, previous := time.Hour, fromHandler(t, calls)
+	for range 3 {
+		next := fromHandler(t, calls)
+		shortest, previous = min(shortest, next.Sub(previous)), next
+	}
+	require.GreaterOrEqual(t, shortest, time.Second)
+	require.Less(t, shortest, longtest.Pick(consumerTimeout, 1100*time.Millisecond))
 }
