@@ -45,14 +45,15 @@ type Consumer struct {
 	// handling counts the pollers and the claims, and writing the goroutines of leases.
 	handling, writing sync.WaitGroup
 
+	// allBusyAt is when a time slice last ended while no handler was free.
+	allBusyAt atomic.Pointer[time.Time]
 	// limit is set when a partition is handed back after its time slice.
 	limit atomic.Pointer[batchLimit]
 	// unchecked reports that the last check of leases was rejected.
 	unchecked atomic.Bool
-	// gate and suspectTurn let a suspect run alone, and isolating is the time that this has taken so far.
-	gate        gate
-	suspectTurn chan struct{}
-	isolating   atomic.Int64
+	// gate lets a suspect run alone, and isolating is the time that this has taken so far.
+	gate      *gate
+	isolating atomic.Int64
 
 	// stopping and cancelling end with the first and the second step of a stop.
 	stopping, cancelling context.Context
@@ -105,7 +106,7 @@ func newConsumer(c *Client, config ConsumerConfig) (*Consumer, error) {
 		return nil, err
 	}
 	consumer := &Consumer{
-		client: c, options: options, config: config, suspectTurn: suspectTurn,
+		client: c, options: options, config: config, gate: processGate,
 		log:          c.log.With("queue", config.Queue, "group", config.Group),
 		handlerSlots: make(chan struct{}, config.Concurrency), ackSlots: make(chan struct{}, maxAckRequests),
 		busy: make(chan struct{}), done: make(chan struct{}), claims: map[string][]*claim{},

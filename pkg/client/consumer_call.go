@@ -26,8 +26,10 @@ type handlerCall struct {
 	// messages[:committed].
 	own       atomic.Pointer[ownAck]
 	committed atomic.Int64
-	// reports counts the warnings that the call takes long. Only the consumer's watch uses it.
-	reports int
+
+	// The rest belongs to the consumer's watch once the call has begun.
+	reports     int  // warnings that the call takes long
+	progressDue bool // the messages before the call still need their ack
 }
 
 // ownAck is an ack that a handler sends itself.
@@ -77,14 +79,16 @@ func (call *handlerCall) failedAt() (position int, known bool) {
 // callHandler runs the handler on the next messages of a claim. It returns nil if they may not begin.
 func (c *Consumer) callHandler(p *claim) *handlerCall {
 	if !p.isolated {
-		c.gate.enter(p.ctx)
-		defer c.gate.leave()
+		entered := c.gate.enter(p.ctx, p.messages[p.completed])
+		defer c.gate.leave(entered)
 	}
 	call := &handlerCall{first: p.completed, end: p.completed + 1, began: time.Now()}
 	// A message that has failed before would probably fail its batch again.
 	if c.batches && !p.singly && p.messages[call.first].Attempt <= 1 {
 		call.end = len(p.messages)
 	}
+	// A handler that has acknowledged the previous message itself may hold the cursor in its transaction.
+	call.progressDue = p.completed > p.written && p.latest.Load().own.Load() == nil
 	p.latest.Store(call)
 	defer call.returned.Store(true)
 	if !c.mayBegin(p) {
@@ -146,5 +150,5 @@ func (c *Consumer) outcome(ctx context.Context, m *Message, err error) Ack {
 }
 
 func (m *Message) logAttributes(more ...any) []any {
-	return append([]any{"partition", m.Partition, "transactionId", m.TransactionID}, more...)
+	return append([]any{"partition", m.Partition, "offset", m.Offset, "transactionId", m.TransactionID}, more...)
 }

@@ -25,12 +25,13 @@ type claim struct {
 	latest atomic.Pointer[handlerCall]
 
 	// The rest belongs to the goroutine that serves the claim.
-	completed int // messages[:completed] need no handler any more
-	written   int // the broker has the acks of messages[:written]
-	writtenAt time.Time
-	touched   bool // an ack has been sent, by the consumer or by a handler
-	singly    bool // a batch handler gets one message at a time
-	isolated  bool // the claim is a suspect that runs alone
+	completed  int // messages[:completed] need no handler any more
+	written    int // the broker has the acks of messages[:written]
+	writtenAt  time.Time
+	sliceBegan time.Time
+	touched    bool // an ack has been sent, by the consumer or by a handler
+	singly     bool // a batch handler gets one message at a time
+	isolated   bool // the claim is a suspect that runs alone
 }
 
 // lose ends a claim whose lease has ended, and reports whether that cancelled it. A handler's own
@@ -56,11 +57,11 @@ func (p *claim) afterProgress(acks ...Ack) []Ack {
 func (p *claim) handBack() []Ack { return p.afterProgress(p.messages[p.completed].Ack(AckRetry)) }
 
 // process handles the messages in order until one is not completed, and returns the acks that end
-// the claim. Acks are sent only between handlers, so they never wait for a handler's transaction.
+// the claim. It sends acks only between handlers, so it never waits for a handler's transaction.
 func (c *Consumer) process(p *claim) []Ack {
-	began := time.Now()
-	for p.writtenAt = began; p.completed < len(p.messages); {
-		if p.completed > 0 && c.sliceEnded(began) {
+	p.sliceBegan, p.writtenAt = time.Now(), time.Now()
+	for p.completed < len(p.messages) {
+		if p.completed > 0 && c.sliceEnded(p.sliceBegan) {
 			c.limitBatches(p.completed)
 			return p.handBack()
 		}
@@ -99,7 +100,7 @@ func (c *Consumer) settle(p *claim, call *handlerCall) (acks []Ack, ended bool) 
 	m := p.messages[min(failed, call.end-1)]
 	if !known && !own.released() && m.Outcome(p.ctx, call.err).Status != AckRetry {
 		c.log.WarnContext(p.ctx, "queen: a batch failed, so its messages are handled one at a time", "partition", m.Partition, "error", call.err)
-		p.singly = true
+		p.singly, p.sliceBegan = true, time.Now() // What is handed back returns as a batch, and fails again.
 		return nil, false
 	}
 	ack := c.outcome(p.ctx, m, call.err)

@@ -15,8 +15,16 @@ type batchLimit struct {
 // While a handler is free, no other partition waits, so it may go on. With a broker that cannot check
 // leases, only the next pop notices a pause.
 func (c *Consumer) sliceEnded(began time.Time) bool {
-	othersWait := len(c.handlerSlots) == cap(c.handlerSlots) && c.config.Partition == ""
-	return (othersWait || c.unchecked.Load()) && time.Since(began) >= c.config.TimeSlice
+	if time.Since(began) < c.config.TimeSlice {
+		return false
+	}
+	if len(c.handlerSlots) == cap(c.handlerSlots) && c.config.Partition == "" {
+		c.allBusyAt.Store(new(time.Now()))
+		return true
+	}
+	// Slices often end together, and the handler that the first one freed is still waiting for its pop.
+	busyAt := c.allBusyAt.Load()
+	return busyAt != nil && time.Since(*busyAt) < c.config.TimeSlice/2 || c.unchecked.Load()
 }
 
 // limitBatches fits the next pops to the messages that a partition has handled in its time slice.

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"context"
 	"net/http"
 	"sync"
 	"time"
@@ -11,17 +10,12 @@ import (
 // has isolated. This file runs suspects alone and isolates them.
 
 const (
-	// maxHandlerWait is how long a suspect waits for running handlers. One that hangs must not stop the rest.
-	maxHandlerWait = 10 * time.Second
 	// A crash can leave thousands of suspects, and most crashes are no message's fault. Once a consumer has
 	// spent isolationBudget on suspects without crashing, it isolates only those from which a batch has
 	// been delivered repeatedDelivery times.
 	isolationBudget  = 30 * time.Second
 	repeatedDelivery = 3
 )
-
-// suspectTurn is held while a suspect is isolated. All consumers share it, because a crash ends them all.
-var suspectTurn = make(chan struct{}, 1)
 
 func (c *Consumer) needsIsolation(m *Message) bool {
 	return m.Suspect && (m.DeliveryAttempt >= repeatedDelivery || time.Duration(c.isolating.Load()) < isolationBudget)
@@ -46,7 +40,7 @@ func (c *Consumer) isolate(p *claim) (release func()) {
 	return sync.OnceFunc(func() {
 		c.isolating.Add(int64(time.Since(began)))
 		c.gate.open()
-		<-c.suspectTurn
+		<-c.gate.turn
 	})
 }
 
@@ -56,11 +50,11 @@ func (c *Consumer) awaitTurn(p *claim) bool {
 		return false
 	}
 	select {
-	case c.suspectTurn <- struct{}{}:
+	case c.gate.turn <- struct{}{}:
 		if c.needsIsolation(p.messages[0]) { // The suspects before it may have spent the budget.
 			return true
 		}
-		<-c.suspectTurn
+		<-c.gate.turn
 	case <-c.stopping.Done():
 	case <-p.ctx.Done():
 	}
@@ -78,65 +72,5 @@ func (c *Consumer) isolateLease(p *claim) {
 		c.applyState(p, response.State)
 	} else if p.ctx.Err() == nil {
 		c.log.WarnContext(p.ctx, "queen: a suspect was not isolated, so a crash will not count against it", p.messages[0].logAttributes("error", err)...)
-	}
-}
-
-// gate keeps handlers from beginning while a suspect runs. Unlike with a sync.RWMutex, both sides can
-// stop waiting. Handlers that have waited go before the next suspect.
-type gate struct {
-	mu               sync.Mutex // protects the rest
-	running, waiting int
-	opened           chan struct{} // nil while the gate is open
-	idle             chan struct{} // not nil while the gate is closed and handlers run
-}
-
-// enter waits until the gate is open or ctx ends. The caller must call leave in both cases.
-func (g *gate) enter(ctx context.Context) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if opened := g.opened; opened != nil {
-		g.waiting++
-		g.mu.Unlock()
-		select {
-		case <-opened:
-		case <-ctx.Done():
-		}
-		g.mu.Lock()
-		if g.opened != opened { // open has counted the caller as running
-			return
-		}
-		g.waiting--
-	}
-	g.running++
-}
-
-func (g *gate) leave() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.running--
-	g.signalIdle()
-}
-
-// close returns a channel that is closed when no handler runs.
-func (g *gate) close() <-chan struct{} {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	idle := make(chan struct{})
-	g.opened, g.idle = make(chan struct{}), idle
-	g.signalIdle()
-	return idle
-}
-
-func (g *gate) open() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	close(g.opened)
-	g.running, g.waiting, g.opened, g.idle = g.running+g.waiting, 0, nil, nil
-}
-
-func (g *gate) signalIdle() {
-	if g.running == 0 && g.idle != nil {
-		close(g.idle)
-		g.idle = nil
 	}
 }

@@ -113,7 +113,7 @@ func (b *scriptedBroker) run(t *testing.T, d time.Duration, config client.Consum
 		var consumer *client.Consumer
 		consumer, err = client.NewConsumer(c, config, handler)
 		require.NoError(t, err)
-		consumer.OwnSuspectTurn()
+		consumer.UseOwnGate()
 		ctx, cancel := context.WithTimeout(t.Context(), d)
 		defer cancel()
 		began := time.Now()

@@ -43,6 +43,19 @@ func TestTimeSliceEndsOnlyWhileNoHandlerIsFree(t *testing.T) {
 	}
 }
 
+func TestSlicesThatEndTogetherAreAllHandedBack(t *testing.T) {
+	t.Parallel()
+	b := &scriptedBroker{partitions: 64, each: 3}
+	require.NoError(t, b.run(t, time.Minute, client.ConsumerConfig{}, func(_ context.Context, d *client.Delivery[int]) error {
+		time.Sleep(3 * time.Second)
+		if d.PartitionID != "p0" {
+			time.Sleep(time.Millisecond)
+		}
+		return nil
+	}))
+	require.Equal(t, 64, strings.Count(fmt.Sprint(b.acks), "/1 retry"))
+}
+
 func TestPopsShrinkForAWhileAfterATimeSlice(t *testing.T) {
 	t.Parallel()
 	b := &scriptedBroker{partitions: 1, each: 100}
@@ -129,6 +142,7 @@ func TestSuspectsRunAloneUntilTheyHaveTakenTooLong(t *testing.T) {
 		"always alone after another crash":   {[]string{repeated, repeated, repeated}, 40, []int{0, 40, 80}, 3},
 		"after running handlers":             {[]string{ordinary, suspect}, 9, []int{0, 9}, 1},
 		"but not after one that hangs":       {[]string{ordinary, suspect}, 300, []int{0, 10}, 1},
+		"others wait for 30 seconds at most": {[]string{suspect, ordinary}, 300, []int{0, 29}, 1},
 		"others wait, and go before another": {[]string{suspect, suspect, ordinary, ordinary}, 5, []int{0, 5, 5, 10}, 2},
 	} {
 		var mu sync.Mutex
@@ -149,6 +163,19 @@ func TestSuspectsRunAloneUntilTheyHaveTakenTooLong(t *testing.T) {
 		require.Equal(t, tc.starts, starts, name)
 		require.Equal(t, tc.isolated, b.counts["isolate"], name)
 	}
+}
+
+func TestOnlyOneSuspectWaitsForAHandlerThatHangs(t *testing.T) {
+	t.Parallel()
+	b := singles(`"suspect":false`, `"suspect":true`, `"suspect":true`, `"suspect":true`)
+	b.latency = time.Millisecond
+	require.NoError(t, b.run(t, 11*time.Second, client.ConsumerConfig{Concurrency: 8}, func(ctx context.Context, d *client.Delivery[int]) error {
+		if !d.Suspect {
+			<-ctx.Done()
+		}
+		return nil
+	}))
+	require.Equal(t, 3, b.counts["isolate"])
 }
 
 func TestCancelledConsumerHandsBackWhatWaitsForASuspect(t *testing.T) {

@@ -38,6 +38,7 @@ func (c *Consumer) watch(ctx context.Context) {
 			c.reportSlowHandler(p)
 		}
 		claims = slices.DeleteFunc(claims, func(p *claim) bool { return p.lost.Load() })
+		c.writeOverdueProgress(ctx, claims)
 		for some := range slices.Chunk(claims, maxCheckedLeases) {
 			err := c.checkLeases(ctx, some)
 			// Outages are reported by pops and renewals. Other errors come from an older broker or a proxy.
@@ -64,7 +65,7 @@ func (c *Consumer) claimsOlderThan(age time.Duration) (claims []*claim) {
 	return claims
 }
 
-// reportSlowHandler warns when a handler has run for the length of the lease, and whenever that time has doubled.
+// reportSlowHandler warns when a handler has outlasted both the lease and its timeout, and whenever that time has doubled.
 func (c *Consumer) reportSlowHandler(p *claim) {
 	call := p.latest.Load()
 	if call == nil || call.returned.Load() {
@@ -74,6 +75,22 @@ func (c *Consumer) reportSlowHandler(p *claim) {
 		call.reports++
 		c.log.WarnContext(p.ctx, "queen: a handler is still running and holds up its partition; HandlerTimeout limits that",
 			p.messages[call.first].logAttributes("running", running.Round(time.Second))...)
+	}
+}
+
+// writeOverdueProgress acknowledges the messages before calls that take long, so that an operator sees and
+// skips the message that hangs. It does not wait for the result, because the claims' own acks follow anyway.
+func (c *Consumer) writeOverdueProgress(ctx context.Context, claims []*claim) {
+	var acks []Ack
+	for _, p := range claims {
+		call := p.latest.Load()
+		if call != nil && call.progressDue && !call.returned.Load() && call.own.Load() == nil && time.Since(call.began) >= progressInterval {
+			call.progressDue = false
+			acks = append(acks, p.messages[call.first-1].Ack(AckCompleted))
+		}
+	}
+	if len(acks) > 0 {
+		c.writing.Go(func() { _, _ = c.sendAcks(ctx, acks) })
 	}
 }
 

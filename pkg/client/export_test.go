@@ -1,5 +1,4 @@
 package client
 
-// OwnSuspectTurn gives a consumer a turn of its own, because a fake clock stands still while a goroutine
-// waits on a channel from outside its test.
-func (c *Consumer) OwnSuspectTurn() { c.suspectTurn = make(chan struct{}, 1) }
+// UseOwnGate separates a consumer from the others in the process, whose tests have other fake clocks.
+func (c *Consumer) UseOwnGate() { c.gate = newGate() }

@@ -55,7 +55,7 @@ func (q *consumed) supervise(p crashingProcess, done func(crashes int) bool) (cr
 	connect(q.t, q.Broker, func(c *client.Config) { p.URL, p.Header = c.URLs[0], c.Header })
 	settings, err := json.Marshal(p)
 	require.NoError(q.t, err)
-	for {
+	for !done(len(crashes)) {
 		var output strings.Builder
 		command := exec.CommandContext(q.t.Context(), os.Args[0])
 		command.Env, command.Stdout = append(os.Environ(), crashVariable+"="+string(settings)), &output
@@ -75,6 +75,7 @@ func (q *consumed) supervise(p crashingProcess, done func(crashes int) bool) (cr
 			q.DB.ExpireLeases(q.t, queue)
 		}
 	}
+	return crashes
 }
 
 func (q *consumed) pending() int64 {
@@ -134,6 +135,17 @@ func TestWithoutMaxDeliveriesACrashUsesNoRetryAndCausesNoWait(t *testing.T) {
 		require.Equal(t, "attempt 1, suspect false", crash)
 	}
 	require.Empty(t, q.deadLetters())
+}
+
+func TestCrashInAnotherQueueOfTheProcessBlamesNoSuspect(t *testing.T) {
+	t.Parallel()
+	q, neighbour := newConsumed(t), newConsumed(t)
+	neighbour.Configure(t, neighbour.queue, `{"maxDeliveries":1}`)
+	neighbour.fill(5, numbered(5)...)
+	q.fill(2, "bad")
+	q.supervise(crashingProcess{Queues: []string{q.queue, neighbour.queue}}, func(crashes int) bool { return crashes == 4 })
+	q.supervise(crashingProcess{Queues: []string{neighbour.queue}}, func(int) bool { return neighbour.pending() == 0 })
+	require.Empty(t, neighbour.deadLetters())
 }
 
 func TestHandlerThatOutlastsItsLeaseIsNoCrash(t *testing.T) {

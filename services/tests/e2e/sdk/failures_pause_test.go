@@ -85,6 +85,23 @@ func TestSeekSkipAndPurgeCancelTheHandlerOfTheirPartitionOnly(t *testing.T) {
 	}
 }
 
+func TestSkipReachesTheMessageThatHangsInTheMiddleOfABatch(t *testing.T) {
+	t.Parallel()
+	q := newConsumed(t)
+	q.fill(4, "p")
+	q.start(client.ConsumerConfig{}, func(ctx context.Context, d *client.Delivery[int], _ int) error {
+		if d.Value == 2 {
+			return untilClosed(ctx, nil)
+		}
+		return nil
+	})
+	q.await("the handler hangs", func() bool { return len(q.handled("p")) == 3 })
+	q.awaitCommitted(1, "p")
+	q.ok(q.c.Skip(t.Context(), q.scope("p"), 2))
+	q.awaitCommitted(3, "p")
+	require.Equal(t, []int{0, 1, 2, 3}, q.handled("p"))
+}
+
 func TestPauseCoversLaterPartitionsAndEndsAtItsTime(t *testing.T) {
 	t.Parallel()
 	q := newConsumed(t)
