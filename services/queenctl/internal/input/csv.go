@@ -64,7 +64,7 @@ func newCSVReader(text *lineReader, indent []byte, options Options, detected boo
 	header, err := c.readRow()
 	for i, name := range header.fields {
 		// Lines of a log or of damaged JSON would otherwise pass as CSV.
-		if !header.quoted[i] && strings.Count(name, `"`) > 1 {
+		if !header.quoted[i] && unquoted(name) != name {
 			err = &LineError{Line: header.line, Err: errQuote}
 		}
 	}
@@ -96,10 +96,11 @@ func detectDelimiter(header string) rune {
 	})
 }
 
-var quotedPart = regexp.MustCompile(`"[^"]*"`)
+// quotedPart does not start after a letter or a digit, where a quote is an inch mark.
+var quotedPart = regexp.MustCompile(`(^|[^\pL\d])("[^"]*")+`)
 
 // unquoted returns the line with the text between quotes left out.
-func unquoted(line string) string { return quotedPart.ReplaceAllString(line, `""`) }
+func unquoted(line string) string { return quotedPart.ReplaceAllString(line, `$1""`) }
 
 func (c *csvReader) setColumns(names, jsonColumns []string) error {
 	first := strings.TrimSpace(names[0])
@@ -110,7 +111,7 @@ func (c *csvReader) setColumns(names, jsonColumns []string) error {
 	for i, name := range names {
 		name = strings.TrimSpace(name)
 		if _, repeated := seen[name]; repeated && name != "" {
-			return fmt.Errorf("the header has two columns named %q", name)
+			return fmt.Errorf("the header has two columns named %q; the first line of CSV must give each column its own name", name)
 		}
 		seen[name] = i
 		onlyNumbers = onlyNumbers && strings.Trim(name, "0123456789+-.") == ""

@@ -15,23 +15,35 @@ var (
 		`\S+@\S+\.\S+`, `\w+://\S+`, // an address
 		`true|false`,
 	}, "|") + `)$`)
+	// phrasePattern matches values with words. A column such as "2024 sales" matches too, so the field
+	// below it must also match.
+	phrasePattern = regexp.MustCompile(`^(` + strings.Join([]string{
+		`\d[\d.,]*[ -]?\pL.*`,     // 12 kg, 5 Jan 2024 or 12 Main St
+		`[A-Z]{3} \d[\d.,]*`,      // EUR 12.50
+		`\pL+\.? \d\d?,? \d{4}.*`, // Jan 5, 2024
+	}, "|") + `)$`)
 	digits = regexp.MustCompile(`\d+`)
 )
 
 const missingHeader = "line %d is read as the header, but %.40q looks like a value; if the line is a row, " +
 	"it is not pushed and the messages have wrong keys, so put a line with the column names above it"
 
-// checkHeader warns if a column's name looks like a value, or differs only in its digits from the
-// field in the first row, which may be empty.
+// checkHeader warns if a column's name looks like a value, or like its field in the first row, which
+// may be empty.
 func (c *csvReader) checkHeader(first []string) {
 	for i, column := range c.columns {
-		likeField := i < len(first) && digits.MatchString(column.name) &&
-			digits.ReplaceAllString(column.name, "0") == digits.ReplaceAllString(strings.TrimSpace(first[i]), "0")
+		likeField := i < len(first) && sameForm(column.name, strings.TrimSpace(first[i]))
 		if likeField || valuePattern.MatchString(column.name) {
 			c.warnOnce(missingHeader, c.headerLine, column.name)
 			return
 		}
 	}
+}
+
+// sameForm reports whether two texts differ only in their digits, or are both values with words.
+func sameForm(name, field string) bool {
+	return digits.MatchString(name) && digits.ReplaceAllString(name, "0") == digits.ReplaceAllString(field, "0") ||
+		phrasePattern.MatchString(name) && phrasePattern.MatchString(field)
 }
 
 // skipHeader reports whether a row repeats the header, as it does where files were joined. The rows

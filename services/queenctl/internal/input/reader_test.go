@@ -104,7 +104,7 @@ func TestAFaultNamesItsLine(t *testing.T) {
 		{text: "a,b,c\n1, \"x,y\"\n", err: "line 2: extraneous or missing"},
 		{text: "log {\"a\":1,\"b\":2}\nlog {\"a\":3,\"b\":4}\n", err: "neither JSON nor a header"},
 		{text: "{}\r\n{\"a\":1\r\n{}\r\n", before: 1, err: "line 2: not valid JSON"},
-		{text: "a,a\n1,2\n", err: "two columns named"},
+		{text: "a,a\n1,2\n", err: `two columns named "a"; the first line`},
 		{text: "1,2\n3,4\n", err: "only numbers"},
 		{text: "Report,\n\na,b\n", err: "line 3: column 2 has a value, and no name"},
 		{text: "Report\na;b\n", options: Options{Format: CSV}, err: "remove a title"},

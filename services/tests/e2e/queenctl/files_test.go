@@ -21,6 +21,12 @@ func TestPushKeepsOrQuestionsWhatAFileSays(t *testing.T) {
 		{"joined.csv", "a,b\n1,2\na,b\n3,4\n", "line 3 repeats the header", `{"a":"1","b":"2"} {"a":"3","b":"4"}`},
 		{"line-ends.csv", "a\r\n\"1\r\n2\n3\r\"\r\n", "", `{"a":"1\r\n2\n3\r"}`},
 		{"inch.csv", "a,b\n1,27\" screen\n", "", `{"a":"1","b":"27\" screen"}`},
+		{"inch-header.csv", "w\";h\"\n1;2\n", "", `{"w\"":"1","h\"":"2"}`},
+		{"inches-header.csv", "a,3\" x 5\"\n1,2\n", "", `{"a":"1","3\" x 5\"":"2"}`},
+		{"unit.csv", "A,12 kg\nB,7.5 g\n", "looks like a value", `{"A":"B","12 kg":"7.5 g"}`},
+		{"currency.csv", "A,EUR 1.50\nB,USD 7\n", "looks like a value", `{"A":"B","EUR 1.50":"USD 7"}`},
+		{"month.csv", "A;Jan 5, 2024\nB;May 7, 2024\n", "looks like a value", `{"A":"B","Jan 5, 2024":"May 7, 2024"}`},
+		{"numbered.csv", "Address 1,2024 sales\n12 Main St,7\n", "", `{"Address 1":"12 Main St","2024 sales":"7"}`},
 		{"export.jsonl", wrapper, "queenctl import", wrapper},
 		{"event.jsonl", `{"type":"paid","transactionId":"t","data":1}`, "", `{"type":"paid","transactionId":"t","data":1}`},
 	} {
