@@ -50,6 +50,9 @@ func (l *loader) warnAboutCounts() {
 	case l.counts.Duplicate == 0:
 	case l.run.continued:
 		l.Warnf("an earlier run of this input had stopped, and %d of its messages were not stored again; --restart ignores such a run", l.counts.Duplicate)
+	case l.renamed > 0 && l.counts.Queued > 0:
+		l.Warnf("%d of the messages were not stored, because the queue already had their transaction ids; this input repeats ids, so they may be other messages. "+
+			"Import all parts of an export in one command", l.counts.Duplicate)
 	case l.Wrapped:
 		l.Notef("The duplicates were not stored, because their partitions already had their transaction ids. A queue with --dedup-window 0 stores them.")
 	}

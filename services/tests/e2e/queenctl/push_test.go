@@ -203,3 +203,14 @@ func TestImportKeepsWhatExportWrote(t *testing.T) {
 	c.run(t, `{"data":1,"partiton":"p"}`, "import", queue).exits(t, 0, `"partiton" is ignored`)
 	c.run(t, `{"id":1}`, "import", queue).exits(t, 1, `"data" is missing`)
 }
+
+func TestImportWarnsAboutIDsThatAnEarlierPartStored(t *testing.T) {
+	t.Parallel()
+	c, queue := shared(t), unique("parts")
+	const first = `{"transactionId":"t","offset":0,"data":0}` + "\n"
+	const second = `{"transactionId":"t","offset":1,"data":1}` + "\n" + `{"transactionId":"t","offset":2,"data":2}`
+	c.run(t, first, "import", queue).exits(t, 0)
+	c.run(t, second, "import", queue, "-q").exits(t, 0, "1 of the messages were not stored", "in one command")
+	c.run(t, first+second, "import", queue).exits(t, 0)
+	require.ElementsMatch(t, []string{"0", "1", "2"}, pushed(t, c, queue, "Default").Payloads())
+}
