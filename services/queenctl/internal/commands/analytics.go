@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/tidwall/gjson"
 
+	"github.com/queenmq/queen/pkg/client"
 	"github.com/queenmq/queen/services/queenctl/internal/output"
 	"github.com/queenmq/queen/services/queenctl/internal/timeflag"
 )
@@ -110,7 +111,7 @@ func newAnalyticsSeries(a *app, series analyticsSeries, from, to *timeflag.Time)
 		}
 		points, err := a.get(cmd.Context(), series.path, queryOf("from", from.String(), "to", to.String(), "queue", queue))
 		if err != nil {
-			return fmt.Errorf("read the statistics: %w", err)
+			return a.explainNotFound(cmd.Context(), client.Scope{Queue: queue}, fmt.Errorf("read the statistics: %w", err))
 		}
 		defer a.noteTrend(gjson.ParseBytes(points))
 		return a.out.Rows(points, series.rows, series.columns...)

@@ -92,11 +92,17 @@ func (a *app) unknownQueue(ctx context.Context, name string) error {
 func (a *app) suggestQueue(ctx context.Context, name string) string {
 	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
 	defer cancel()
-	var names []string
+	var queues []client.QueueSummary
 	for queue, err := range a.client.Queues(ctx, client.QueueFilter{}) {
 		if err == nil && queue.Name != name {
-			names = append(names, queue.Name)
+			queues = append(queues, queue)
 		}
+	}
+	// The older queue wins a tie, because a misspelt pop may have created the newer one.
+	slices.SortStableFunc(queues, func(a, b client.QueueSummary) int { return a.CreatedAt.Compare(b.CreatedAt) })
+	names := make([]string, len(queues))
+	for i, queue := range queues {
+		names[i] = queue.Name
 	}
 	if best := similar.Name(name, names); best != "" {
 		return fmt.Sprintf("did you mean %q?", best)

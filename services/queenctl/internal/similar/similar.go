@@ -1,24 +1,30 @@
 // Package similar finds the name that a misspelt word was probably meant to be.
 package similar
 
-import "strings"
+import (
+	"strings"
+	"unicode/utf8"
+)
 
 var separators = strings.NewReplacer("_", "", "-", "")
 
 // Fold makes the spellings of a name equal that differ only in letter case, dashes and underscores.
 func Fold(name string) string { return strings.ToLower(separators.Replace(name)) }
 
-// Name returns the name that is most like word, or "" if none is close.
+// Name returns the name that is most like word, or "" if none is close. A name that only starts or
+// ends like word ranks after a misspelling, and the first name wins a tie.
 func Name(word string, names []string) string {
-	const minPrefix = 3
 	word = Fold(word)
-	maxEdits := min(2, len(word)/2)
-	best, fewest := "", maxEdits+1
+	maxEdits := min(2, utf8.RuneCountInString(word)/2)
+	best, fewest := "", maxEdits+2
 	for _, name := range names {
 		folded := Fold(name)
-		edits := distance(word, folded)
-		if min(len(word), len(folded)) >= minPrefix && (strings.HasPrefix(folded, word) || strings.HasPrefix(word, folded)) {
-			edits = min(edits, maxEdits)
+		edits := distance([]rune(word), []rune(folded))
+		if edits > maxEdits {
+			if !startsOrEndsWith(folded, word) && !startsOrEndsWith(word, folded) {
+				continue
+			}
+			edits = maxEdits + 1
 		}
 		if edits < fewest {
 			best, fewest = name, edits
@@ -27,20 +33,27 @@ func Name(word string, names []string) string {
 	return best
 }
 
-// distance returns the Levenshtein distance.
-func distance(a, b string) int {
-	row := make([]int, len(b)+1)
+func startsOrEndsWith(name, part string) bool {
+	const minPartBytes = 3
+	return len(part) >= minPartBytes && (strings.HasPrefix(name, part) || strings.HasSuffix(name, part))
+}
+
+// distance returns the Levenshtein distance, with a swap of two adjacent characters as one edit.
+func distance(a, b []rune) int {
+	older, previous, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j
 	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0]++
-		for j := range len(b) {
-			if a[i] != b[j] {
-				diagonal++
+	for i := range a {
+		older, previous, row = previous, row, older
+		row[0] = i + 1
+		for j := range b {
+			row[j+1] = min(previous[j], previous[j+1], row[j]) + 1
+			if a[i] == b[j] {
+				row[j+1] = previous[j]
+			} else if i > 0 && j > 0 && a[i] == b[j-1] && a[i-1] == b[j] {
+				row[j+1] = min(row[j+1], older[j-1]+1)
 			}
-			diagonal, row[j+1] = row[j+1], min(diagonal, row[j]+1, row[j+1]+1)
 		}
 	}
 	return row[len(b)]

@@ -82,3 +82,16 @@ func TestPopAndTailNameASimilarQueue(t *testing.T) {
 	require.Empty(t, o.sh("pop quiet --wait=false -q", 4).stderr)
 	require.Empty(t, o.sh("pop orders", 0).stderr)
 }
+
+func TestTheLikeliestQueueIsNamed(t *testing.T) {
+	o := withOrders(t)
+	o.sh("pop order --wait=false", 4)
+	for _, c := range []struct{ typed, meant string }{
+		{"orderz", "orders"}, {"orders-ue", "orders-eu"}, {"invoices", "shop.invoices"}, {"注文歴", "注文履歴"},
+	} {
+		o.sh("queue configure "+c.meant+" --lease-time 60", 0)
+		for _, command := range []string{"peek ", "analytics backlog --queue "} {
+			o.sh(command+c.typed, 1, `did you mean "`+c.meant+`"?`)
+		}
+	}
+}
