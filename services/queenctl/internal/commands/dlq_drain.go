@@ -25,8 +25,8 @@ func newDLQDrain(a *app) *cobra.Command {
 	flags, confirm := addDeadLetterFlags(cmd), addYes(cmd)
 	flags.requireQueue(cmd)
 	dryRun := cmd.Flags().Bool("dry-run", false, "only count")
-	cmd.Flags().UintVar(&window.limit, "limit", 0, "most dead letters to delete; 0 deletes all")
-	cmd.Flags().UintVar(&window.offset, "offset", 0, "keep so many of the newest")
+	cmd.Flags().Var((*rowCount)(&window.limit), "limit", "most dead letters to delete; 0 deletes all")
+	cmd.Flags().Var((*rowCount)(&window.offset), "offset", "keep so many of the newest")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		filter := flags.filter()
 		if err := confirm("delete dead letters of queue %q", filter.Queue); err != nil && !*dryRun {

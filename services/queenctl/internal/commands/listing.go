@@ -2,8 +2,10 @@ package commands
 
 import (
 	"encoding/json"
+	"errors"
 	"iter"
 	"slices"
+	"strconv"
 
 	"github.com/spf13/cobra"
 	"github.com/tidwall/gjson"
@@ -18,12 +20,28 @@ const defaultListLimit = 100
 // brokerResult is a result of the SDK that has kept the broker's JSON.
 type brokerResult interface{ JSON() json.RawMessage }
 
+// rowCount is a flag whose error says which values are allowed, unlike that of pflag's uint.
+type rowCount uint
+
+func (c *rowCount) Set(text string) error {
+	count, err := strconv.ParseUint(text, 0, strconv.IntSize)
+	if err != nil {
+		return errors.New("it must be a whole number, 0 or more")
+	}
+	*c = rowCount(count)
+	return nil
+}
+
+func (c *rowCount) String() string { return strconv.FormatUint(uint64(*c), 10) }
+func (*rowCount) Type() string     { return "uint" }
+
 // listWindow holds --limit and --offset. The zero value selects all rows.
 type listWindow struct{ limit, offset uint }
 
 func (w *listWindow) add(cmd *cobra.Command, limit uint) {
-	cmd.Flags().UintVar(&w.limit, "limit", limit, "most rows to print; 0 prints all")
-	cmd.Flags().UintVar(&w.offset, "offset", 0, "rows to skip")
+	w.limit = limit
+	cmd.Flags().Var((*rowCount)(&w.limit), "limit", "most rows to print; 0 prints all")
+	cmd.Flags().Var((*rowCount)(&w.offset), "offset", "rows to skip")
 }
 
 // printList prints the rows of a list that the window selects, and says so if more follow.

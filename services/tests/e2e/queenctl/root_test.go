@@ -146,3 +146,12 @@ func TestAClosedPipeEndsACommandQuietly(t *testing.T) {
 	require.NoError(t, cmd.Run())
 	require.Empty(t, stderr.String())
 }
+
+func TestABadRowCountSaysWhatIsAllowed(t *testing.T) {
+	t.Parallel()
+	c := shared(t)
+	for _, flag := range []string{"--limit=-1", "--offset=ten"} {
+		c.run(t, "", "queue", "list", flag).exits(t, 1, "a whole number, 0 or more")
+		c.run(t, "", "dlq", "drain", "--queue=q", flag).exits(t, 1, "a whole number, 0 or more")
+	}
+}
