@@ -60,8 +60,11 @@ func (q *consumed) supervise(p crashingProcess, done func(crashes int) bool) (cr
 		command := exec.CommandContext(q.t.Context(), os.Args[0])
 		command.Env, command.Stdout = append(os.Environ(), crashVariable+"="+string(settings)), &output
 		require.NoError(q.t, command.Start())
-		exited := make(chan error, 1)
-		go func() { exited <- command.Wait() }()
+		exited := make(chan struct{}, 1)
+		go func() {
+			_ = command.Wait() // The status is checked below.
+			exited <- struct{}{}
+		}()
 		q.await("a crash or the end", func() bool { return len(exited) > 0 || done(len(crashes)) })
 		_ = command.Process.Kill()
 		<-exited
