@@ -181,3 +181,17 @@ func TestSearchOfNamesIsBounded(t *testing.T) {
 	require.Equal(t, 100_002, r.searched)
 	require.Greater(t, len(r.progress), 1, "the number of calls")
 }
+
+func TestSearchListsTheNewestDeadLettersOfAnID(t *testing.T) {
+	t.Parallel()
+	b, q := shared(t)
+	var all []string
+	for i := range 101 {
+		partition := fmt.Sprint("p", i)
+		b.PushQueued(t, harness.Item{Queue: q, Partition: partition, TransactionID: "same", Payload: 1})
+		b.AckOK(t, "", b.PopPartition(t, q, partition, "batch=1").Acks("dlq")...)
+		if all = append(all, partition+"@0"); len(all) >= 100 {
+			require.ElementsMatch(t, all[len(all)-100:], searchToEnd(t, b, searchPath+"transactionId=same&queue="+q).dead)
+		}
+	}
+}

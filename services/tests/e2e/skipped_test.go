@@ -107,3 +107,19 @@ func TestSkippedRangesAreLimited(t *testing.T) {
 	o.ackNext("failed")
 	require.Equal(t, []string{"unknown", "unknown", "unknown", "", "dropped"}, o.skipReasons()[:5])
 }
+
+func TestSkippedNamesALimitedNumberOfGroups(t *testing.T) {
+	t.Parallel()
+	b, q := shared(t)
+	b.PushEach(t, q, "p", 1)
+	for groups := 1; groups <= 51; groups++ {
+		postOK(t, b, fmt.Sprintf("/api/v1/consumer-groups/g%02d/queues/%s/seek", groups, q), `{"toEnd":true}`)
+		if groups < 50 {
+			continue
+		}
+		m := readAs[skippedMessage](t, b, "/api/v1/partitions/messages/0?partition=p&queue="+q)
+		require.Len(t, m.Skipped.Groups, 50)
+		require.Equal(t, groups, m.Skipped.Total)
+		require.Equal(t, []skippedMessage{m}, readAs[struct{ Messages []skippedMessage }](t, b, "/api/v1/messages?queue="+q).Messages)
+	}
+}
