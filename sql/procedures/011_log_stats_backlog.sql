@@ -72,9 +72,9 @@ AS $$
     WHERE s.sampled_at BETWEEN p_from AND p_to
 $$;
 
--- Describes the newest sample and the rate of change. That rate is measured over the last minute. If the
--- backlog has been falling since a peak within that minute, it is measured from the peak, so that a burst
--- which has ended does not count as growth.
+-- Describes the newest sample and the rate of change, from the samples of the last minute. The average of that
+-- minute is wrong after a burst, or after consumers have started or stopped, so the latest run of changes in one
+-- direction is preferred. A run is measured from the end of its first change, which began between two samples.
 CREATE OR REPLACE FUNCTION queen.backlog_trend_v1(p_tenant UUID, p_queue_id UUID)
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -82,25 +82,42 @@ AS $$
 DECLARE
     c_window CONSTANT INTERVAL := '1 minute';
     c_stale  CONSTANT INTERVAL := '5 minutes';
+    -- A backlog is steady if it has not changed for c_unchanged, or only goes up and down by the share c_noise.
+    c_unchanged CONSTANT INTERVAL := '25 seconds';
+    c_noise     CONSTANT NUMERIC := 0.05;
     v_at      TIMESTAMPTZ;
     v_pending BIGINT;
-    v_later   BIGINT;
-    v_falls   INTEGER := 0; -- NULL once the backlog is seen to have risen
     v_rate    NUMERIC;
-    p         RECORD;
 BEGIN
-    SELECT x.r_at, x.r_pending, x.r_pending INTO v_at, v_pending, v_later
+    SELECT x.r_at, x.r_pending INTO v_at, v_pending
     FROM queen.backlog_points_v1(p_tenant, p_queue_id, '-infinity', now()) AS x ORDER BY x.r_at DESC LIMIT 1;
-    FOR p IN
-        SELECT * FROM queen.backlog_points_v1(p_tenant, p_queue_id, v_at - c_stale, v_at) AS x
-        WHERE x.r_at < v_at AND v_at >= now() - c_stale ORDER BY x.r_at DESC
-    LOOP
-        EXIT WHEN p.r_pending < v_later AND v_falls >= 2;
-        v_falls := CASE WHEN p.r_pending >= v_later THEN v_falls + (p.r_pending > v_later)::INTEGER END;
-        v_later := p.r_pending;
-        v_rate := (v_pending - p.r_pending) / extract(epoch FROM v_at - p.r_at);
-        EXIT WHEN p.r_at <= v_at - c_window;
-    END LOOP;
+    WITH changes AS (
+        SELECT * FROM (
+            SELECT lag(x.r_at) OVER w AS began, x.r_at AS ended, x.r_pending - lag(x.r_pending) OVER w AS change
+            FROM queen.backlog_points_v1(p_tenant, p_queue_id, v_at - c_stale, v_at) AS x
+            WINDOW w AS (ORDER BY x.r_at)
+        ) AS c
+        WHERE c.began IS NOT NULL AND c.ended > v_at - c_window AND v_at >= now() - c_stale
+    ), whole AS (
+        SELECT sum(c.change) AS net, sum(abs(c.change)) AS moved, max(abs(c.change)) AS largest, min(c.began) AS began,
+               max(c.ended) FILTER (WHERE c.change > 0) AS rose, max(c.ended) FILTER (WHERE c.change < 0) AS fell
+        FROM changes AS c
+    ), run AS (
+        SELECT count(*) AS length, sum(c.change) AS net, min(c.began) AS began,
+               (sum(c.change) - (array_agg(c.change ORDER BY c.ended))[1]) / NULLIF(extract(epoch FROM v_at - min(c.ended)), 0) AS rate
+        FROM changes AS c, whole AS w
+        WHERE c.change <> 0 AND c.ended > least(COALESCE(w.rose, '-infinity'), COALESCE(w.fell, '-infinity'))
+    )
+    SELECT CASE
+        WHEN greatest(w.rose, w.fell) <= v_at - c_unchanged THEN 0
+        WHEN r.length >= 3 THEN r.rate
+        WHEN w.largest <= c_noise * v_pending AND abs(w.net) <= w.moved / 2 THEN 0
+        -- Two rises are not enough, because they are usual between the acks of long batches.
+        WHEN r.length = 2 AND r.rate < 0 THEN r.rate
+        -- The first fall after a burst that has ended.
+        WHEN w.rose <= v_at - c_unchanged THEN r.net / extract(epoch FROM v_at - r.began)
+        ELSE w.net / extract(epoch FROM v_at - w.began) END
+    INTO v_rate FROM whole AS w, run AS r;
     RETURN jsonb_build_object('pending', v_pending, 'sampledAt', queen.iso_ms_v1(v_at), 'changePerSecond', trim_scale(round(v_rate, 3))) || CASE
         WHEN v_pending = 0 AND v_at >= now() - c_stale THEN '{"trend": "empty", "catchUpSeconds": 0}'
         WHEN v_rate < 0 THEN jsonb_build_object('trend', 'shrinking', 'catchUpSeconds', greatest(round(v_pending / -v_rate), 1))

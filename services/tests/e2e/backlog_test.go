@@ -40,14 +40,25 @@ func TestBacklogOverTime(t *testing.T) {
 		every, ago, trend string
 		catchUp           any
 	}{
-		"draining":         {[]int{900, 800, 700}, "10s", "0s", "shrinking", 70.0},
-		"after a burst":    {[]int{0, 0, 900, 800, 700}, "10s", "0s", "shrinking", 70.0},
-		"uneven":           {[]int{900, 500, 600}, "10s", "0s", "shrinking", 40.0},
-		"rare refreshes":   {[]int{200, 100}, "3min", "4min", "shrinking", 180.0},
-		"one dip":          {[]int{100, 300, 290}, "10s", "0s", "growing", nil},
-		"stopped consumer": {[]int{900, 700, 700, 700}, "30s", "0s", "steady", nil},
-		"one sample":       {[]int{5}, "10s", "0s", "unknown", nil},
-		"no maintainer":    {[]int{5, 0}, "10s", "6min", "unknown", nil},
+		"draining":          {[]int{900, 800, 700}, "10s", "0s", "shrinking", 70.0},
+		"after a burst":     {[]int{0, 0, 900, 800, 700}, "10s", "0s", "shrinking", 70.0},
+		"uneven":            {[]int{900, 500, 600}, "10s", "0s", "shrinking", 40.0},
+		"rare refreshes":    {[]int{200, 100}, "3min", "4min", "shrinking", 180.0},
+		"one dip":           {[]int{100, 300, 290}, "10s", "0s", "growing", nil},
+		"stopped consumer":  {[]int{900, 700, 700, 700}, "30s", "0s", "steady", nil},
+		"late consumer":     {[]int{4000, 4000, 4000, 4000, 3800, 3300}, "10s", "0s", "shrinking", 66.0},
+		"first fall":        {[]int{0, 900, 900, 900, 800}, "10s", "0s", "shrinking", 80.0},
+		"long batches":      {[]int{900, 900, 700, 700, 500, 500, 300}, "10s", "0s", "shrinking", 30.0},
+		"between batches":   {[]int{900, 600, 650, 700, 500, 550, 600}, "10s", "0s", "shrinking", 120.0},
+		"large and slow":    {[]int{90020, 90010, 90000}, "10s", "0s", "shrinking", 90000.0},
+		"unchanged for 24s": {[]int{940, 700, 700}, "24s", "0s", "shrinking", 140.0},
+		"unchanged for 25s": {[]int{940, 700, 700}, "25s", "0s", "steady", nil},
+		"unread burst":      {[]int{0, 900, 900, 900, 900}, "10s", "0s", "steady", nil},
+		"growing again":     {[]int{900, 600, 300, 320, 340, 360}, "10s", "0s", "growing", nil},
+		"varying by 5%":     {[]int{980, 1030, 1000}, "10s", "0s", "steady", nil},
+		"varying by more":   {[]int{979, 1030, 1000}, "10s", "0s", "growing", nil},
+		"one sample":        {[]int{5}, "10s", "0s", "unknown", nil},
+		"no maintainer":     {[]int{5, 0}, "10s", "6min", "unknown", nil},
 	} {
 		record(c.pending, c.every, c.ago)
 		got := read("?queue=a")

@@ -5665,7 +5665,7 @@ components:
         pending: {type: [integer, "null"], minimum: 0, description: 'The newest sample, whatever the window.'}
         sampledAt: {type: [string, "null"], format: date-time}
         trend: {type: string, enum: [empty, shrinking, steady, growing, unknown], description: '`unknown` with a single sample, or with none in the last 5 minutes.'}
-        changePerSecond: {type: [number, "null"], description: 'Over the last minute, or since a peak in that minute.'}
+        changePerSecond: {type: [number, "null"], description: 'Over the last minute, or since the backlog last changed direction in it. 0 if the trend is `steady`.'}
         catchUpSeconds: {type: [integer, "null"], minimum: 0, description: The time until nothing is pending at that rate. Null unless the trend is `empty` or `shrinking`.}
     TimeRange:
       type: object

@@ -3716,7 +3716,7 @@ export interface components {
              * @enum {string}
              */
             trend: "empty" | "shrinking" | "steady" | "growing" | "unknown";
-            /** @description Over the last minute, or since a peak in that minute. */
+            /** @description Over the last minute, or since the backlog last changed direction in it. 0 if the trend is `steady`. */
             changePerSecond: number | null;
             /** @description The time until nothing is pending at that rate. Null unless the trend is `empty` or `shrinking`. */
             catchUpSeconds: number | null;
