@@ -65,7 +65,7 @@ func TestSearchFindsAPastedTransactionID(t *testing.T) {
 
 	b.DB.Exec(t, `WITH gone AS (DELETE FROM queen.log_txns WHERE partition_id = $1 AND base_offset = 0)
 		UPDATE queen.log_partitions SET txns_start = 3 WHERE id = $1`, b.DB.PartitionID(t, q, "a"))
-	for _, pasted := range []string{id, " " + id + "\n", `"` + id + `"`, strings.ToUpper(id)} {
+	for _, pasted := range []string{id, " " + id + "\n", `"` + id + `"`, "„" + id + "“;", id + ",", id + "\u200b", strings.ToUpper(id)} {
 		r := searchToEnd(t, b, byID(pasted)+"&queue="+q)
 		require.Equal(t, []string{"a@0"}, r.found, pasted)
 		require.Equal(t, 5, r.searched)
@@ -95,6 +95,7 @@ func TestSearchFilters(t *testing.T) {
 	for query, want := range map[string][]string{
 		"header=SOURCE": {"p@1", "p@0"}, "header=source%3Dweb": {"p@0"}, "header=source:+web": {"p@0"}, "header=urn:x%3Da%3Db": {"p@2"},
 		"header=source&contains=:1": {"p@1"}, "header=web": nil, "header=source%3D": nil,
+		"header=" + url.QueryEscape(`"Source": "Web",`): {"p@0"},
 	} {
 		for _, path := range []string{searchPath, "/api/v1/messages?"} {
 			require.Equal(t, want, searchToEnd(t, b, path+"queue="+q+"&"+query).found, path+query)

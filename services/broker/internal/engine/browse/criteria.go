@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/google/uuid"
 
@@ -41,13 +42,20 @@ func newFilter(c Criteria) *filter {
 	return f
 }
 
+// bare removes what surrounds a value that is copied from a log, from JSON or from a mail: white space,
+// invisible characters, quotes, commas and semicolons.
+func bare(pasted string) string {
+	return strings.TrimFunc(pasted, func(r rune) bool {
+		return unicode.In(r, unicode.White_Space, unicode.Cf, unicode.Quotation_Mark) || strings.ContainsRune("`,;", r)
+	})
+}
+
 // spellings returns the ids that a pasted text can stand for. The sidecar has only hashes, so they must be listed.
 func spellings(pasted string) []string {
-	trimmed := strings.TrimSpace(pasted)
-	unquoted := strings.Trim(trimmed, "\"'`“”")
-	ids := []string{pasted, trimmed, unquoted}
-	if uuid.Validate(unquoted) == nil {
-		ids = append(ids, strings.ToLower(unquoted), strings.ToUpper(unquoted))
+	id := bare(pasted)
+	ids := []string{pasted, strings.TrimSpace(pasted), id}
+	if uuid.Validate(id) == nil {
+		ids = append(ids, strings.ToLower(id), strings.ToUpper(id))
 	}
 	slices.Sort(ids)
 	return slices.Compact(ids)
@@ -79,7 +87,7 @@ func hasHeader(object []byte, wanted string) bool {
 	if len(object) == 0 || json.Unmarshal(object, &headers) != nil {
 		return false
 	}
-	same := func(a, b string) bool { return strings.EqualFold(strings.TrimSpace(a), strings.TrimSpace(b)) }
+	same := func(a, b string) bool { return strings.EqualFold(bare(a), bare(b)) }
 	for name, value := range headers {
 		if same(name, wanted) {
 			return true
