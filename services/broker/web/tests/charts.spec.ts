@@ -104,6 +104,7 @@ test("the backlog follows a push and an ack, and the overview has that of all qu
   await expect.poll(sampled).toBe(1);
   await page.goto("/");
   await expect(backlog(page).getByRole("img")).toHaveAccessibleName(/Latest: Pending [1-9]/);
+  await expect(backlog(page)).toContainText("A single queue can take longer");
   await page.goto(address("queue", { queue }));
   await expect(backlog(page)).toContainText("1 message pending");
   await expect(backlog(page).locator("canvas")).toHaveAttribute("data-y", "0, 1");

@@ -55,11 +55,32 @@ test("a pasted transaction id is found, whatever was copied with it", async ({ p
   await expect(rows(page)).toHaveText([/blue kettle/]);
 });
 
-test("an id whose quotes are part of it is found", async ({ page }) => {
-  const [queue, transactionId] = [unique("files"), `"${unique("etag")}"`];
-  await pushItems(queue, [{ transactionId }]);
+test("an id whose quotes or blanks are part of it is found", async ({ page }) => {
+  await page.goto(address("streams"));
+  for (const mark of ['"', "'", " "]) {
+    const [queue, transactionId] = [unique("files"), mark + unique("etag") + mark];
+    await pushItems(queue, [{ transactionId }]);
+    await find(page, transactionId);
+    await expect(row(page, "Messages", queue)).toBeVisible();
+  }
+});
+
+test("a message and its dead letter are one match", async ({ page }) => {
+  const { transactionId } = await api.deadLetter(unique("emails"), "ann", "mailer", "mailbox full");
   await page.goto(address("find", { text: transactionId }));
-  await expect(row(page, "Messages", queue)).toBeVisible();
+  await expect(progress(page).first()).toHaveText(/^1 match .*complete/);
+  await expect(page.getByRole("region", { name: "Dead letters with this transaction id" })).toContainText("mailbox full");
+  await expectAccessible(page);
+});
+
+test("part of a key in the filter of messages leads to the whole key", async ({ page }) => {
+  const queue = unique("orders");
+  await api.push(queue, "Customer-7", ["cup"]);
+  for (const contains of ["", "cup"]) {
+    await page.goto(address("messages", { queue, partition: "customer", contains }));
+    await page.getByRole("link", { name: "Find keys that contain" }).click();
+    await expect(row(page, "Partitions", "Customer-7")).toBeVisible();
+  }
 });
 
 test("a text that is both an id and a key shows both", async ({ page }) => {
@@ -89,7 +110,7 @@ test("part of a key is found in any letter case", async ({ page }) => {
   await find(page, ` "${part.toUpperCase()}" `);
   await expect(row(page, "Partitions", part)).toHaveCount(2);
   await expectAccessible(page);
-  await find(page, `${part}_`);
+  await find(page, `${part}_\u200b`);
   await expect(rows(page)).toHaveText([/^EU/]);
   await find(page, `eu/${part}_7`);
   await expect(page.getByRole("heading", { level: 1 })).toHaveText(`EU/${part}_7`);

@@ -61,7 +61,7 @@ function SearchBox() {
       role="search"
       onSubmit={(event) => {
         event.preventDefault();
-        go(href("find", { text: input.current?.value.trim(), open: 1 }));
+        go(href("find", { text: input.current?.value, open: 1 }));
       }}
     >
       <input

@@ -68,7 +68,11 @@ export function Backlog({ queue }: { queue?: string }) {
   return (
     <Card
       title="Backlog"
-      note={`Pending messages${queue ? "" : " of all queues"}, counted for the slowest group of each partition.`}
+      note={
+        queue
+          ? "Pending messages, counted for the slowest group of each partition."
+          : "Pending messages of all queues together. A single queue can take longer to catch up, or not catch up at all."
+      }
     >
       <Loaded query={history}>
         {(data) => (

@@ -3,7 +3,7 @@
 import { useLayoutEffect } from "preact/hooks";
 import { href, hrefWith, links, redirect, useRoute } from "../../app/router";
 import { Card, Page } from "../../ui/Page";
-import { pastedId, unquoted } from "../../ui/pasted";
+import { unquoted } from "../../ui/pasted";
 import { SearchProgress } from "../../ui/SearchProgress";
 import { useKeySearch } from "../partition/keySearch";
 import { PartitionTable } from "../partition/PartitionTable";
@@ -11,7 +11,8 @@ import { IdMatches, useIdSearch } from "./IdMatches";
 
 export function Find() {
   const { text = "" } = useRoute().params;
-  if (text.trim()) return <Results text={unquoted(text)} id={pastedId(text)} />;
+  // Quotes and blanks can be part of an id, so the broker tries it with and without them.
+  if (text.trim()) return <Results text={unquoted(text)} id={text} />;
   return <Page title="Search">Type part of a key, or paste a transaction id, into the box at the top.</Page>;
 }
 
@@ -38,9 +39,7 @@ function Results({ text, id }: { text: string; id: string }) {
         </>
       }
     >
-      <Card title="Messages with this transaction id" note="The whole id must match.">
-        <IdMatches search={ids} />
-      </Card>
+      <IdMatches search={ids} />
       <Card title="Partitions with this in their key" note="Letter case does not matter.">
         <SearchProgress search={keys} noun="partition" />
         <PartitionTable partitions={keys.rows} empty={null} />

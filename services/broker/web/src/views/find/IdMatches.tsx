@@ -5,6 +5,7 @@ import { href } from "../../app/router";
 import { matchesPerRun, useSearch, type Search } from "../../app/search";
 import { groupName } from "../../ui/format";
 import { PartitionLink, QueueLink } from "../../ui/Links";
+import { Card } from "../../ui/Page";
 import { SearchProgress } from "../../ui/SearchProgress";
 import { Table } from "../../ui/Table";
 import { Time } from "../../ui/Time";
@@ -31,13 +32,28 @@ export function useIdSearch(transactionId: string): Search<Match> {
 }
 
 export function IdMatches({ search }: { search: Search<Match> }) {
+  const messages = search.rows.flatMap((match) => (isDeadLetter(match) ? [] : [match]));
+  const deadLetters = search.rows.filter(isDeadLetter);
   return (
     <>
-      <SearchProgress search={search} noun="message" />
-      <MessageTable messages={search.rows.flatMap((match) => (isDeadLetter(match) ? [] : [match]))} empty={null} />
+      <Card title="Messages with this transaction id" note="The whole id must match. Letter case matters, except in a UUID.">
+        <SearchProgress search={{ ...search, rows: messages }} noun="message" />
+        <MessageTable messages={messages} empty={null} />
+      </Card>
+      {deadLetters.length > 0 && <DeadLetters rows={deadLetters} />}
+    </>
+  );
+}
+
+function DeadLetters({ rows }: { rows: DeadLetter[] }) {
+  return (
+    <Card
+      title="Dead letters with this transaction id"
+      note="A dead letter records a failure in one group, and can remain after its message is deleted."
+    >
       <Table
         label="Dead letters"
-        rows={search.rows.filter(isDeadLetter)}
+        rows={rows}
         rowKey={({ id }) => id}
         empty={null}
         columns={[
@@ -57,6 +73,6 @@ export function IdMatches({ search }: { search: Search<Match> }) {
           { title: "Error", cell: (row) => row.errorMessage || "(no error text)" },
         ]}
       />
-    </>
+    </Card>
   );
 }

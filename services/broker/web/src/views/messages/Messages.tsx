@@ -7,7 +7,6 @@ import { Filters } from "../../ui/Form";
 import { instant } from "../../ui/format";
 import { Loaded } from "../../ui/Loaded";
 import { Card, Page } from "../../ui/Page";
-import { pastedId } from "../../ui/pasted";
 import { SearchProgress } from "../../ui/SearchProgress";
 import { Pager } from "../../ui/Table";
 import { pushCommand } from "../groups/commands";
@@ -52,10 +51,22 @@ export function Messages() {
   );
 }
 
+/** Part of a key is enough in the other searches, so an empty list here could be taken for a customer without messages. */
+function WholeKeyHint() {
+  const { queue, partition } = useRoute().params;
+  if (!partition) return null;
+  return (
+    <p>
+      The filter “Partition” needs the whole key, and letter case matters.{" "}
+      <a href={href("search", { queue, name: partition })}>Find keys that contain “{partition}”</a>.
+    </p>
+  );
+}
+
 function Matches() {
   const { params } = useRoute();
-  const { queue, contains, header, transactionId = "" } = params;
-  const query = { ...filterOf(params), contains, header, transactionId: pastedId(transactionId), limit: matchesPerRun };
+  const { queue, contains, header, transactionId } = params;
+  const query = { ...filterOf(params), contains, header, transactionId, limit: matchesPerRun };
   const search = useSearch(
     async (after) => {
       const page = await api.get("/api/v1/messages/search", { query: { ...query, after }, exact: true });
@@ -72,6 +83,7 @@ function Matches() {
         <p class="muted small">The search takes one partition after another, so it may still find newer messages.</p>
       )}
       <MessageTable messages={search.rows} empty={complete && queue && <UnknownQueue queue={queue} />} />
+      {complete && search.rows.length === 0 && <WholeKeyHint />}
     </>
   );
 }
@@ -98,6 +110,7 @@ function Newest({ range }: { range: string }) {
     <Loaded query={page}>
       {({ messages, next }) => (
         <>
+          {!next && !after && messages.length === 0 && <WholeKeyHint />}
           <MessageTable messages={messages} empty={!next && empty} />
           <Pager next={next} />
         </>
