@@ -56,16 +56,18 @@ func storesNothing(a attempt) bool {
 		slices.Contains([]string{
 			"POST /api/v1/fetch", "POST /api/v1/partitions/changed", "POST /api/v1/resources/kv/list", "POST /streams/v1/state/get",
 			"POST /api/v1/ephemeral/push", "POST /api/v1/ephemeral/ack", "POST /api/v1/ephemeral/reset", "POST /internal/api/notify",
-			"POST /auth/logout",
+			"POST /auth/logout", "POST /api/v1/leases/check",
 		}, a.route)
 }
 
-// allWrites lists the requests that change the database, with those first that need the lease.
-func allWrites() []attempt {
+// allWrites lists the requests that change the database, with those first that need a lease. single is
+// a message that is leased alone.
+func allWrites(single string) []attempt {
 	const once = `{"op":"putIfAbsent","ns":"{ns}","value":1,"forever":true,"key":`
-	extend := func(a attempt) bool { return strings.HasSuffix(a.route, "/extend") }
+	needsLease := func(a attempt) bool { return strings.HasPrefix(a.route, "POST /api/v1/lease") }
 	return slices.DeleteFunc(slices.Concat([]attempt{
 		{"POST /api/v1/lease/{leaseId}/extend", "", `{"seconds":7200}`},
+		{"POST /api/v1/leases/isolate", "", single},
 		{"POST /api/v1/kv", "", `{"operations":[` + once + `"a"}]}`},
 		{"POST /api/v1/kv", "", `{"operations":[` + once + `"b","required":true}]}`},
 		{"POST /api/v1/transaction", "", `{"kv":[` + once + `"c"}]}`},
@@ -75,7 +77,7 @@ func allWrites() []attempt {
 		{"POST /api/v1/system/maintenance/pop", "", `{"enabled":false}`},
 		{"POST /api/v1/system/kv-timers", "", `{"timersFire":true}`},
 		{"POST /api/v1/system/ephemeral", "", `{"enabled":true}`},
-	}, slices.DeleteFunc(attemptsByID(), extend), attemptsByName()), storesNothing)
+	}, slices.DeleteFunc(attemptsByID(), needsLease), attemptsByName()), storesNothing)
 }
 
 // Each write is sent twice. The second broker finds what the first has committed on the primary alone.
@@ -87,7 +89,8 @@ func TestNoWriteIsConfirmedWithoutTheStandby(t *testing.T) {
 	c := s.WithTenantHeader(harness.DefaultTenant)
 	ids, _ := populate(t, s.Broker, c, harness.DefaultTenant)
 	c.PushEach(t, "waiting", "p", 2)
-	writes := allWrites()
+	c.PushEach(t, "single", "p", 1)
+	writes := allWrites(mustJSON(t, c.Pop(t, "single", "wait=true&leaseSeconds=7200").Messages[0]))
 	for _, route := range describedRoutes(t, c) {
 		require.True(t, storesNothing(attempt{route: route}) || slices.ContainsFunc(writes, func(a attempt) bool { return a.route == route }),
 			"add %s to allWrites", route)

@@ -22,6 +22,8 @@ func setClock(t *testing.T, db *harness.Database, by time.Duration) {
 	db.Exec(t, all)
 	db.Pool.Reset()
 	db.Exec(t, `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = current_database() AND application_name LIKE 'queen-%'`)
+	// A pool tests a connection only if it has been idle for a second, and a write of a timer is not repeated.
+	time.Sleep(1100 * time.Millisecond)
 }
 
 func TestEverythingGoesOnAfterTheClockIsSetBack(t *testing.T) {
