@@ -88,6 +88,18 @@ func (m *model) mostSpent(r reader) (most int) {
 	return most
 }
 
+// attempt returns the attempt of the message at an offset.
+func (m *model) attempt(r reader, at int) int {
+	c := m.peek(r)
+	switch {
+	case c.retries == 0:
+		return 1 + c.expiries[at]
+	case m.conflates[r.group]:
+		return 1 + c.expiries[at] + m.mostSpent(r)
+	}
+	return 1 + c.expiries[at] + m.spent[r][at]
+}
+
 // firstSignal resolves the items. It returns the lowest one that is not completed, and the offset
 // that the cursor must stay below, or -1. A message whose retry is delayed also stops the cursor,
 // unless an item completes it.
@@ -117,7 +129,9 @@ func reject(items []item, text string) {
 	}
 }
 
-func rank(status string) int { return slices.Index([]string{"", "retry", "failed", "dlq"}, status) }
+func rank(status string) int {
+	return slices.Index([]string{"", "retry", "failed", "unprocessable", "dlq"}, status)
+}
 
 // resolve sets an item's expected result. It returns the item's offset, or -1 if the item has no
 // effect. The messages that a lease skips, by conflation or after a purge, count as committed.
@@ -148,10 +162,10 @@ func (m *model) fail(r reader, c *cursor, head *item) ackOutcome {
 	out := ackOutcome{released: true}
 	c.release()
 	switch exhausted := head.status == "failed" && spent >= m.retryLimit; {
-	case exhausted && m.halts:
+	case (exhausted || head.status == "unprocessable") && m.halts:
 		m.seen["halt by failure"]++
 		c.halted = at
-	case head.status == "dlq", exhausted && m.deadOn:
+	case head.status == "dlq", head.status == "unprocessable", exhausted && m.deadOn:
 		head.dlq = true
 		m.deadLetter(r, at, causeAck, conflated)
 	case exhausted:

@@ -152,9 +152,9 @@ func (m *model) due(r reader) int {
 	return m.last(r.partition) - from
 }
 
-// deliver moves a cursor as a pop does that takes n messages from it, and total messages in all.
-// It returns the offset of the first one.
-func (m *model) deliver(r reader, n, total int, worker string, auto bool) (first, attempt int) {
+// deliver moves a cursor as a pop does that takes n messages from it, and returns the offset of the first one.
+// alone means that an expiry of the lease counts.
+func (m *model) deliver(r reader, n int, worker string, auto, alone bool) (first, attempt int) {
 	c := m.seed(r, false)
 	first, next := m.next(r), m.next(r)
 	if m.conflates[r.group] {
@@ -173,7 +173,7 @@ func (m *model) deliver(r reader, n, total int, worker string, auto bool) (first
 		c.attemptOffset, c.attempts = next, 1
 	}
 	c.batchEnd, c.worker, c.live = first+n-1, worker, true
-	c.conflated, c.alone = m.conflates[r.group], total == 1
+	c.conflated, c.alone = m.conflates[r.group], alone
 	return first, c.attempts
 }
 

@@ -29,7 +29,7 @@ func (s *machine) ack() {
 	from := append(slices.Clone(l.ids), s.m.partitions[l.partition]...)
 	items := make([]item, s.number("items", 1, 6))
 	for i := range items {
-		items[i].status = s.pick("status", "completed", "completed", "completed", "failed", "retry", "dlq")
+		items[i].status = s.pick("status", "completed", "completed", "completed", "failed", "retry", "dlq", "unprocessable")
 		items[i].id = rapid.SampledFrom(from).Draw(s.rt.T, "id")
 		items[i].delay = s.delay(items[i].status)
 		if s.number("ghost", 0, 15) == 0 {

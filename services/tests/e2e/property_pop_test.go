@@ -19,6 +19,7 @@ type modelPop struct {
 	group, query string
 	conflation   string // the parameter, or ""
 	auto, tail   bool
+	concurrent   bool
 }
 
 // newPop chooses the parameters of a pop. The first one of a group sets its conflation.
@@ -38,6 +39,9 @@ func (s *machine) newPop(group string, mayAutoAck bool) modelPop {
 	}
 	if p.auto = mayAutoAck && p.conflation != "true" && !s.m.conflates[group] && s.chance("auto", 6); p.auto {
 		p.query += "&autoAck=true"
+	}
+	if p.concurrent = s.chance("concurrent", 6); p.concurrent {
+		p.query += "&concurrent=true"
 	}
 	return p
 }
@@ -146,14 +150,16 @@ func (s *machine) delivered(p modelPop, response harness.Popped, batch int) {
 		s.m.countExpiry(r)
 		due := s.m.due(r)
 		require.True(s.rt, len(got) == due || len(got) < due && total == batch, "%d messages of %v, where %d are due", len(got), r, due)
-		if c := s.m.peek(r); c.suspectEnd > c.committed {
+		suspect := s.m.peek(r).suspectEnd > s.m.peek(r).committed
+		if suspect {
 			require.Equal(s.rt, 1, total, "a message of %v is suspected, but not alone", r)
 		}
-		first, attempt := s.m.deliver(r, len(got), total, response.LeaseID, p.auto)
+		first, attempt := s.m.deliver(r, len(got), response.LeaseID, p.auto, total == 1 && !p.concurrent)
 		ids := s.m.partitions[partition][first : first+len(got)]
 		for i, m := range got {
 			require.Equal(s.rt, []any{ids[i], `"` + ids[i] + `"`, int64(first + i), attempt},
 				[]any{m.TransactionID, string(m.Data), m.Offset, m.DeliveryAttempt}, "id, data, offset and attempt of message %d of %v", i, r)
+			require.Equal(s.rt, []any{s.m.attempt(r, first+i), suspect}, []any{max(m.Attempt, 1), m.Suspect}, "own attempt and suspect of message %d of %v", i, r)
 		}
 		if !p.auto {
 			s.held = append(s.held, lease{r, response.LeaseID, got[0].PartitionID, ids})

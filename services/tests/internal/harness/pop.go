@@ -28,6 +28,8 @@ type Message struct {
 	LeaseID         string          `json:"leaseId"`
 	ConsumerGroup   string          `json:"consumerGroup"`
 	DeliveryAttempt int             `json:"deliveryAttempt"`
+	Attempt         int             `json:"attempt,omitempty"`
+	Suspect         bool            `json:"suspect,omitempty"`
 }
 
 // Popped is the response to one pop. It is empty after a 204.
