@@ -24,6 +24,9 @@ const (
 	AckRetry AckStatus = "retry"
 	// AckDeadLetter makes the message a dead letter.
 	AckDeadLetter AckStatus = "dlq"
+	// AckUnprocessable halts the partition in a queue that halts, and is AckDeadLetter in any other. A broker
+	// of an earlier release counts it as AckFailed.
+	AckUnprocessable AckStatus = "unprocessable"
 )
 
 // Ack acknowledges one message. [Message.Ack] fills it in.
@@ -45,15 +48,15 @@ type Ack struct {
 	noOffset bool
 
 	claim claimPosition
-	// unprocessable makes AckDeadLetter halt the partition in a queue that halts.
+	// unprocessable has AckDeadLetter sent as AckUnprocessable. Programs and their tests expect the former
+	// from Message.Outcome for a payload that does not decode.
 	unprocessable bool
 }
 
-// sentStatus returns the status for the broker. An earlier release counts "unprocessable" as "failed",
-// which has the same effect once the retries are used.
+// sentStatus returns the status for the broker.
 func (a Ack) sentStatus() AckStatus {
 	if a.unprocessable && a.Status == AckDeadLetter {
-		return "unprocessable"
+		return AckUnprocessable
 	}
 	return a.Status
 }
@@ -74,7 +77,7 @@ type ackItem struct {
 
 func (a Ack) item() (ackItem, error) {
 	switch a.Status {
-	case "", AckCompleted, AckFailed, AckRetry, AckDeadLetter:
+	case "", AckCompleted, AckFailed, AckRetry, AckDeadLetter, AckUnprocessable:
 		a.claim.noteOwnAck(a, false)
 		if a.noOffset {
 			a.Offset = nil
@@ -85,7 +88,7 @@ func (a Ack) item() (ackItem, error) {
 		a.Status = a.sentStatus()
 		return ackItem{a, roundUp(a.Delay, time.Millisecond)}, nil
 	}
-	return ackItem{}, invalid("ack status %q is not one of completed, failed, retry and dlq", a.Status)
+	return ackItem{}, invalid("ack status %q is not one of completed, failed, retry, dlq and unprocessable", a.Status)
 }
 
 // AckResult is the broker's result for one ack.

@@ -295,3 +295,13 @@ func TestNewConsumerRejectsBadConfigurations(t *testing.T) {
 		require.ErrorContains(t, err, text)
 	}
 }
+
+func TestBatchConsumerRejectsMiddleware(t *testing.T) {
+	t.Parallel()
+	c, err := client.New(client.Config{})
+	require.NoError(t, err)
+	config := client.ConsumerConfig{Queue: "q", Middleware: []client.Middleware{func(next client.MessageHandler) client.MessageHandler { return next }}}
+	_, err = client.NewBatchConsumer(c, config, func(context.Context, []*client.Delivery[int]) error { return nil })
+	require.ErrorIs(t, err, client.ErrInvalid)
+	require.ErrorContains(t, err, "cannot have Middleware")
+}

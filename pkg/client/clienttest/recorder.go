@@ -131,7 +131,8 @@ func (r *Recorder) commit(body io.Reader) (any, error) {
 		if op.Type == "ack" {
 			op.Delay = time.Duration(op.DelayMs) * time.Millisecond
 			tx.Acks = append(tx.Acks, op.Ack)
-			add("ack", object{"success": true, "transactionId": op.TransactionID, "dlq": op.Status == client.AckDeadLetter})
+			dead := op.Status == client.AckDeadLetter || op.Status == client.AckUnprocessable
+			add("ack", object{"success": true, "transactionId": op.TransactionID, "dlq": dead})
 			continue
 		}
 		tx.Messages = append(tx.Messages, Sent{op.Queue, op.Partition, op.TransactionID, op.Payload, op.Headers})

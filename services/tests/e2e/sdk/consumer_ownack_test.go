@@ -24,6 +24,7 @@ func TestHandlerAcknowledgesInAQueenTransaction(t *testing.T) {
 		"the middle of the batch":     {map[int]client.AckStatus{1: "completed"}, []int{0, 1, 2}},
 		"the end of the batch":        {map[int]client.AckStatus{2: "completed"}, []int{0, 1, 2}},
 		"a dead letter in the middle": {map[int]client.AckStatus{1: "dlq"}, []int{0, 1, 2}},
+		"an unprocessable message":    {map[int]client.AckStatus{1: client.AckUnprocessable}, []int{0, 1, 2}},
 		"a retry at the start":        {map[int]client.AckStatus{0: "retry"}, []int{0, 0, 1, 2}},
 	} {
 		t.Run(name, func(t *testing.T) {
