@@ -8,10 +8,12 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/client"
+	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
 // giveUpOnce dead-letters every message, and completes its replay.
@@ -129,4 +131,42 @@ func TestRedriveReplaysDeadLettersOfSendsButNotOfTimers(t *testing.T) {
 	require.Equal(t, []int{0, 1, 1}, q.handled("p"))
 	q.ok(q.c.DeleteDeadLetter(t.Context(), q.deadLetters()[0].ID))
 	require.Empty(t, q.deadLetters())
+}
+
+func TestRedriveLeavesDeadLettersThatItCannotRead(t *testing.T) {
+	t.Parallel()
+	q := consumedOn(t, harness.StartOne(t, "QUEEN_ENCRYPTION_KEY="+strings.Repeat("0123456789abcdef", 4)))
+	q.Configure(t, q.queue, `{"encryptionEnabled":true}`)
+	q.fill(3, "p")
+	q.start(client.ConsumerConfig{}, giveUpOnce)
+	q.awaitCommitted(2, "p")
+	q.DB.Exec(t, `UPDATE queen.log_dlq SET payload = '{}' WHERE "offset" = 0`)
+	q.DB.Exec(t, `UPDATE queen.log_dlq SET key_id = repeat('0', length(key_id)) WHERE "offset" = 1`)
+	result, err := q.c.Redrive(t.Context(), client.DeadLetterFilter{Queue: q.queue}, client.RedriveOptions{})
+	require.NoError(t, err)
+	require.Equal(t, []int64{1, 0, 1, 1}, []int64{result.Replayed, result.Remaining, result.Skipped.Unreadable, result.Skipped.KeyMissing})
+	q.awaitCommitted(3, "p")
+	require.Equal(t, []int{0, 1, 2, 2}, q.handled("p"))
+	require.Len(t, q.deadLetters(), 2)
+}
+
+func TestInterruptedRedriveCanBeRepeated(t *testing.T) {
+	t.Parallel()
+	q := newConsumed(t)
+	partitions := numbered(30)
+	q.fill(2, partitions...)
+	q.start(client.ConsumerConfig{}, giveUpOnce)
+	q.awaitCommitted(1, partitions...)
+	// The timeout grows, so the calls end at different steps.
+	for timeout := time.Millisecond; len(q.deadLetters()) > 0; timeout *= 2 {
+		require.Less(t, timeout, consumerTimeout)
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		_, _ = q.c.Redrive(ctx, client.DeadLetterFilter{Queue: q.queue}, client.RedriveOptions{})
+		cancel()
+	}
+	q.awaitCommitted(3, partitions...)
+	require.Zero(t, q.pending())
+	for _, partition := range partitions {
+		require.Equal(t, []int{0, 1, 0, 1}, q.handled(partition))
+	}
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/client"
+	"github.com/queenmq/queen/pkg/longtest"
+	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
 // slowUntil returns a handler that needs longer for a batch of deep messages than any test waits, until fast is set.
@@ -102,11 +104,12 @@ func TestSkipReachesTheMessageThatHangsInTheMiddleOfABatch(t *testing.T) {
 	require.Equal(t, []int{0, 1, 2, 3}, q.handled("p"))
 }
 
-func TestPauseCoversLaterPartitionsAndEndsAtItsTime(t *testing.T) {
+func TestPauseCoversLaterPartitionsAndEndsAtItsTimeOnAnotherBroker(t *testing.T) {
 	t.Parallel()
-	q := newConsumed(t)
+	brokers := harness.StartSetup(t, harness.Setup{Brokers: 2}).Each
+	q := consumedOn(t, brokers[0])
 	q.Configure(t, q.queue, `{}`)
-	paused, err := q.c.Pause(t.Context(), q.scope(""), time.Now().Add(4*time.Second))
+	paused, err := connect(t, brokers[1]).Pause(t.Context(), q.scope(""), time.Now().Add(4*time.Second))
 	require.NoError(t, err)
 	require.NotEmpty(t, paused.Warning, "the group has not popped yet")
 	handled := make(chan time.Time, 1)
@@ -116,7 +119,7 @@ func TestPauseCoversLaterPartitionsAndEndsAtItsTime(t *testing.T) {
 	})
 	q.fill(1, "later")
 	fromHandler(t, q.otherGroup(q.queue))
-	require.False(t, fromHandler(t, handled).Before(paused.Until))
+	require.WithinRange(t, fromHandler(t, handled), paused.Until, paused.Until.Add(longtest.Pick(consumerTimeout, 100*time.Millisecond)))
 }
 
 func TestPauseOutlastsSeeksAndPurgesButNotItsGroup(t *testing.T) {
