@@ -27,7 +27,7 @@ require (
 require (
 	github.com/exaring/otelpgx v0.13.0 // indirect
 	github.com/kelseyhightower/envconfig v1.4.0 // indirect
-	github.com/queenmq/queen/sql v0.0.0-20261231142602-e296b2b58854 // indirect
+	github.com/queenmq/queen/sql v0.0.0-20261231145344-a7384699c913 // indirect
 )
 
 require (
