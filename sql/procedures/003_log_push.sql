@@ -114,7 +114,8 @@ DECLARE
     v_window     INT;
     v_seconds    INT; -- the dedup window of this push
     v_encrypts   BOOLEAN;
-    v_admitted   BOOLEAN;
+    v_suspended  BOOLEAN;
+    v_admitted   BOOLEAN := queen.register_writer_v1();
     -- By position, for the partitions to write.
     v_rows       TID[];
     v_queue_ids  UUID[];
@@ -148,9 +149,13 @@ BEGIN
         IF p.queue_id IS DISTINCT FROM v_queue THEN
             -- The queue is read after the lock, so it cannot be deleted before this transaction ends (invariant deleted-queues).
             v_admitted := pg_advisory_xact_lock_shared(queen.log_writers_key_v1(p.queue_id)) IS NOT NULL; -- PERFORM would start the executor
-            SELECT q.id, q.tenant_id, q.name, q.dedup_window_seconds, q.encryption_enabled, COALESCE(v_now, clock_timestamp())
-            INTO v_queue, v_tenant, v_name, v_window, v_encrypts, v_now
+            SELECT q.id, q.tenant_id, q.name, q.dedup_window_seconds, q.encryption_enabled, COALESCE(v_now, clock_timestamp()),
+                   (SELECT TRUE FROM queen.suspended_tenants AS s WHERE s.tenant_id = q.tenant_id)
+            INTO v_queue, v_tenant, v_name, v_window, v_encrypts, v_now, v_suspended
             FROM queen.queues AS q WHERE q.id = p.queue_id;
+            IF v_suspended THEN
+                PERFORM queen.reject_suspended_v1(v_tenant);
+            END IF;
         END IF;
         IF v_tenant = queen.deleted_tenant_v1() OR p.name <> p_partitions[i] OR v_name <> p_queues[i] OR v_tenant <> p_tenants[i] THEN
             RAISE EXCEPTION 'QPUSH partition % vanished mid-push', r_pids[i] USING ERRCODE = 'serialization_failure';

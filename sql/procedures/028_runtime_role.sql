@@ -27,6 +27,7 @@ AS $$
         ('queen.system_state', 'INSERT UPDATE'),
         ('queen.worker_metrics_summary', 'INSERT UPDATE'),
         ('queen.kv_usage', 'INSERT UPDATE'),
+        ('queen.suspended_tenants', 'INSERT UPDATE DELETE'),
         ('queen.queues', 'INSERT UPDATE DELETE'),
         ('queen.consumer_groups_metadata', 'INSERT UPDATE DELETE'),
         ('queen.consumer_watermarks', 'INSERT UPDATE DELETE'),

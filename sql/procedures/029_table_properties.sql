@@ -109,4 +109,4 @@ WHERE t.r_table IN ('queen.log_segment_keys', 'queen.spool_files', 'queen.spool_
                     'queen.ephemeral_quota', 'queen_streams.quota', 'queen.log_pauses', 'queen.message_traces',
                     'queen.log_staged', 'queen.log_staged_delayed', 'queen.log_staged_shards', 'queen.log_schedules',
                     'queen.application_roles', 'queen.log_staged_deletions', 'queen.log_writes',
-                    'queen.backlog_samples', 'queen.backlog_counts', 'queen.consumer_polls');
+                    'queen.backlog_samples', 'queen.backlog_counts', 'queen.consumer_polls', 'queen.suspended_tenants');

@@ -56,6 +56,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/budget"
 	"github.com/queenmq/queen/services/broker/internal/limits/modes"
 	"github.com/queenmq/queen/services/broker/internal/limits/quota"
+	"github.com/queenmq/queen/services/broker/internal/limits/suspension"
 	"github.com/queenmq/queen/services/broker/internal/notify/announce"
 	"github.com/queenmq/queen/services/broker/internal/notify/timerpoll"
 	"github.com/queenmq/queen/services/broker/internal/notify/wake"
@@ -81,10 +82,11 @@ type engine struct {
 	batches  *dbcall.Recorder
 	hub      *wake.Hub
 
-	gate    *admission.Gate
-	modes   *modes.Modes
-	quotas  *quota.Keeper
-	backlog *backlog.Guard
+	gate        *admission.Gate
+	modes       *modes.Modes
+	quotas      *quota.Keeper
+	backlog     *backlog.Guard
+	suspensions *suspension.Watch
 
 	partitions *partitions.Memo
 	settings   *settings.Cache
@@ -164,6 +166,7 @@ func (e *engine) buildBasics() (err error) {
 }
 
 func (e *engine) buildLimits() (err error) {
+	e.suspensions = suspension.New(e.store, e.log)
 	e.modes, err = modes.New(modes.Deps{Store: e.store, Meter: e.meter("modes"), Logger: e.log, PopsHeld: func() { e.pops.WakeAll() }})
 	if err != nil {
 		return err

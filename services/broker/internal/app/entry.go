@@ -12,7 +12,7 @@ import (
 func (e *engine) buildEntry() error {
 	cfg := e.cfg
 	e.entry = &entry.Gate{
-		TenantsConnect: cfg.Security.TenantClaim != "", Connected: e.connected.Load,
+		TenantsConnect: cfg.Security.TenantClaim != "", Connected: e.connected.Load, Suspensions: e.suspensions,
 		Memory: memory.New(memory.Config{
 			MaxBodyBytes: cfg.Server.MaxBodyBytes, MaxInflightBytes: cfg.Server.MaxInflightBytes, MaxItemBytes: cfg.ItemBytes(),
 			MaxWaiting: cfg.Budget.MaxWaiting, MaxKVValueBytes: int64(cfg.KV.MaxValueBytes), MaxKVReadBytes: int64(cfg.KV.MaxReadBytes),

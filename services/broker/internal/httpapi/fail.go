@@ -172,7 +172,7 @@ func (a *API) LogOutage(log func()) { a.outage.Do(log) }
 // logFailure logs 5xx responses as errors. During a database outage every request fails in the same
 // way, so those lines are rate-limited.
 func (a *API) logFailure(ctx context.Context, method, route string, place func() []slog.Attr, f failure, err error) {
-	if f.status < http.StatusInternalServerError || errors.Is(err, errPanic) || f.code == wire.CodeEphemeralDisabled {
+	if f.status < http.StatusInternalServerError || errors.Is(err, errPanic) || f.code == wire.CodeEphemeralDisabled || f.code == codeSuspended {
 		return
 	}
 	line := func() {

@@ -91,6 +91,8 @@ func classify(err error) failure {
 	case errors.As(err, &forbidden):
 		return failure{status: http.StatusForbidden, text: forbidden.Error(), detail: forbidden.Detail}
 
+	case store.Suspended(err): // in the same form on every route
+		return failure{status: http.StatusServiceUnavailable, text: errtext.Of(err), code: codeSuspended, detail: suspendedDetail}
 	case errors.As(err, &inMemory): // by its code, regardless of its cause
 		return failure{status: cmp.Or(ephemeralStatuses[inMemory.Code], http.StatusInternalServerError), text: inMemory.Text, code: inMemory.Code}
 	case errors.Is(err, reqbody.ErrEncoding):
@@ -209,7 +211,9 @@ func failureOf(ctx context.Context, err error) failure {
 	if ctx.Err() != nil && (f.status >= http.StatusInternalServerError || f.status == http.StatusBadRequest && errors.Is(err, reqbody.ErrFraming)) {
 		return failure{status: statusClientGone, text: "client closed the request"}
 	}
-	f.rejection, _ = errors.AsType[*wire.Refusal](err)
+	if f.code != codeSuspended {
+		f.rejection, _ = errors.AsType[*wire.Refusal](err)
+	}
 	return f
 }
 
@@ -225,6 +229,12 @@ func StatusOf(err error) int {
 func (f failure) retryLater() bool {
 	return f.status == http.StatusTooManyRequests || f.status == http.StatusServiceUnavailable
 }
+
+// The response to a suspended tenant.
+const (
+	codeSuspended   = "tenant_suspended"
+	suspendedDetail = "an operator has suspended the tenant, or is moving it to another cell; repeat the request later"
+)
 
 // lockedDetail explains store.ErrLocked.
 const lockedDetail = "another transaction kept a row locked that the request needs; queen.ack locks its cursor until its transaction ends"

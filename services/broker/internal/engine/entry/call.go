@@ -39,10 +39,15 @@ func (c *Call) Enter(op *Operation) error {
 		c.audited = op
 	}
 	c.Request.Class, c.Response.Tenant = op.class, c.Tenant
-	if err := c.gate.Authorize(c.Caller, op); err != nil || op.early || c.gate.Connected() {
+	switch err := c.gate.Authorize(c.Caller, op); {
+	case err != nil:
 		return err
+	case !op.early && !c.gate.Connected():
+		return ErrNotConnected
+	case op.Public, op.AllTenants: // the operator's own tenant may be suspended
+		return nil
 	}
-	return ErrNotConnected
+	return c.gate.Suspensions.Check(c.Tenant)
 }
 
 // Audited reports whether End writes to the audit log. It does so even if the caller lacked the role.

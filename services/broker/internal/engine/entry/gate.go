@@ -8,6 +8,7 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/limits/memory"
+	"github.com/queenmq/queen/services/broker/internal/limits/suspension"
 )
 
 // NotConnectedText explains ErrNotConnected.
@@ -31,6 +32,8 @@ type Gate struct {
 	TenantsConnect bool
 	// Connected reports whether the broker has reached its database since it started.
 	Connected func() bool
+	// Suspensions rejects the calls of suspended tenants.
+	Suspensions *suspension.Watch
 	// Audit receives the audit log. It is nil if callers cannot be told apart.
 	Audit *slog.Logger
 }

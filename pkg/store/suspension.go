@@ -1,0 +1,87 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+// codeSuspended is the SQLSTATE of a write for a suspended tenant (invariant suspended-tenants).
+const codeSuspended = "QT001"
+
+// SuspendedError returns the error with which the database rejects a suspended tenant.
+func SuspendedError(tenant uuid.UUID) error {
+	return &pgconn.PgError{Severity: "ERROR", Code: codeSuspended, Message: "the tenant is suspended", Detail: tenant.String()}
+}
+
+// SuspendedTenant returns the tenant whose suspension made a call fail. Nothing of that call was stored,
+// so a call for several tenants can be repeated without that one.
+func SuspendedTenant(err error) (tenant uuid.UUID, ok bool) {
+	pg, ok := errors.AsType[*pgconn.PgError](err)
+	if !ok || pg.Code != codeSuspended {
+		return uuid.Nil, false
+	}
+	tenant, err = uuid.Parse(pg.Detail)
+	return tenant, err == nil
+}
+
+// Suspended reports whether a call failed because a tenant is suspended.
+func Suspended(err error) bool {
+	_, ok := SuspendedTenant(err)
+	return ok
+}
+
+// Suspensions returns the version of the set of suspended tenants, and the set unless known is that
+// version (suspensions_v1). The empty version means that no tenant was ever suspended.
+func (s *Store) Suspensions(ctx context.Context, known string) (version string, tenants []uuid.UUID, err error) {
+	err = s.scanOne(ctx, "read suspensions", `SELECT * FROM queen.suspensions_v1($1)`, []any{known}, &version, &tenants)
+	return version, tenants, err
+}
+
+// SuspendTenant makes the database reject the new writes of a tenant (tenants_suspend_v1). Those that have
+// begun can commit until AwaitWriters has succeeded.
+func (s *Store) SuspendTenant(ctx context.Context, tenant uuid.UUID) error {
+	return s.of(tenant).scanOne(ctx, "suspend tenant", `SELECT queen.tenants_suspend_v1(ARRAY[$1::UUID], 'operator')`, []any{tenant}, nil)
+}
+
+// OpenWritersError reports transactions that may still commit for a tenant that is being suspended.
+type OpenWritersError struct {
+	// PIDs are their processes in PostgreSQL, with 0 for a prepared transaction.
+	PIDs []int
+}
+
+// Error implements error.
+func (e *OpenWritersError) Error() string {
+	names := make([]string, len(e.PIDs))
+	for i, pid := range e.PIDs {
+		if names[i] = "PostgreSQL process " + strconv.Itoa(pid); pid == 0 {
+			names[i] = "a prepared transaction"
+		}
+	}
+	return fmt.Sprintf("transactions that began before the suspension are still open (%s)", strings.Join(names, ", "))
+}
+
+// AwaitWriters completes the suspension of some tenants (tenants_await_writers_v1). It returns an *OpenWritersError
+// if a transaction is still open after wait, which must be shorter than the statement timeout. It can be repeated.
+func (s *Store) AwaitWriters(ctx context.Context, tenants []uuid.UUID, wait time.Duration) error {
+	var open []int
+	err := s.of(tenants...).confirmed().scanOne(ctx, "await writers", `SELECT queen.tenants_await_writers_v1($1, $2)`,
+		[]any{tenants, wait.Milliseconds()}, &open)
+	if err == nil && len(open) > 0 {
+		return &OpenWritersError{open}
+	}
+	return err
+}
+
+// ResumeTenant makes a tenant active (tenant_resume_v1). Otherwise obstacle is "erasing", "split" or, without
+// force, "otherCell".
+func (s *Store) ResumeTenant(ctx context.Context, tenant uuid.UUID, force bool) (obstacle string, err error) {
+	err = s.of(tenant).scanOne(ctx, "resume tenant", `SELECT COALESCE(queen.tenant_resume_v1($1, $2), '')`, []any{tenant, force}, &obstacle)
+	return obstacle, err
+}

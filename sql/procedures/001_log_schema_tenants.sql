@@ -1,0 +1,87 @@
+-- Suspended tenants, and the checks that keep every procedure from writing for them (invariant suspended-tenants).
+-- 034_tenants.sql suspends and resumes.
+--
+-- Locks: the shared advisory locks (737003, 0) and (737004, hash of the tenant). Nobody takes them exclusively, so they
+-- never wait and have no place in the lock order. They only show in pg_locks for which transactions a suspension must wait.
+-- Re-applying is safe: existing objects are left alone, and the functions keep their signatures.
+
+-- A tenant without a row is active.
+--
+-- state  suspending  new writes are rejected, but one that began earlier may still commit
+--        suspended   nothing commits any more
+--        erasing     its rows are being deleted
+--        erased      only this row is left
+-- cause  operator    suspended through the API
+--        split       suspended by a split that is neither finished nor abandoned
+--        otherCell   a split has left the tenant in another cell
+CREATE TABLE IF NOT EXISTS queen.suspended_tenants (
+    tenant_id    UUID PRIMARY KEY,
+    state        TEXT NOT NULL DEFAULT 'suspending' CHECK (state IN ('suspending', 'suspended', 'erasing', 'erased')),
+    cause        TEXT NOT NULL DEFAULT 'operator' CHECK (cause IN ('operator', 'split', 'otherCell')),
+    suspended_at TIMESTAMPTZ NOT NULL DEFAULT now()
+);
+-- Erased tenants stay for good, and must not slow down the checks by partition.
+CREATE INDEX IF NOT EXISTS idx_suspended_tenants_not_erased ON queen.suspended_tenants (state) WHERE state <> 'erased';
+SELECT queen.grant_added_table_v1('queen.suspended_tenants', '{INSERT,UPDATE,DELETE}');
+
+-- The value changes whenever a tenant is suspended or resumed, so brokers poll this row instead of the table.
+INSERT INTO queen.system_state (key, value) VALUES ('suspensions', '""') ON CONFLICT (key) DO NOTHING;
+
+-- Makes later suspensions wait for the calling transaction. It must then read suspended_tenants in a
+-- new statement, whose snapshot has all earlier suspensions.
+CREATE OR REPLACE FUNCTION queen.register_writer_v1()
+RETURNS BOOLEAN
+LANGUAGE sql
+AS $$
+    SELECT pg_catalog.pg_advisory_xact_lock_shared(737003, 0) IS NOT NULL
+$$;
+
+-- Raises QT001, with the tenant as its detail.
+CREATE OR REPLACE FUNCTION queen.reject_suspended_v1(p_tenant UUID)
+RETURNS BOOLEAN
+LANGUAGE plpgsql
+AS $$
+BEGIN
+    RAISE EXCEPTION 'the tenant is suspended' USING ERRCODE = 'QT001', DETAIL = p_tenant,
+        HINT = 'An operator has suspended the tenant, or moved it to another database.';
+END
+$$;
+
+-- Raises QT001 if a tenant is suspended. Otherwise the transaction may write for it.
+CREATE OR REPLACE FUNCTION queen.require_active_tenant_v1(p_tenant UUID)
+RETURNS BOOLEAN
+LANGUAGE plpgsql
+AS $$
+BEGIN
+    IF queen.register_writer_v1() THEN -- PERFORM would start the executor
+        PERFORM queen.reject_suspended_v1(s.tenant_id) FROM queen.suspended_tenants AS s WHERE s.tenant_id = p_tenant;
+    END IF;
+    RETURN TRUE;
+END
+$$;
+
+-- require_active_tenant_v1 for the tenant of a queue.
+CREATE OR REPLACE FUNCTION queen.require_active_queue_v1(p_queue_id UUID)
+RETURNS BOOLEAN
+LANGUAGE plpgsql
+AS $$
+BEGIN
+    RETURN queen.require_active_tenant_v1((SELECT q.tenant_id FROM queen.queues AS q WHERE q.id = p_queue_id));
+END
+$$;
+
+-- require_active_tenant_v1 for the tenants of some partitions. The callers pin enable_seqscan.
+CREATE OR REPLACE FUNCTION queen.require_active_partitions_v1(p_pids UUID[])
+RETURNS BOOLEAN
+LANGUAGE plpgsql
+AS $$
+BEGIN
+    IF queen.register_writer_v1() THEN
+        PERFORM FROM queen.suspended_tenants AS s WHERE s.state <> 'erased' LIMIT 1;
+    END IF;
+    IF FOUND THEN
+        PERFORM queen.require_active_queue_v1(p.queue_id) FROM queen.log_partitions AS p WHERE p.id = ANY (p_pids) GROUP BY p.queue_id;
+    END IF;
+    RETURN TRUE;
+END
+$$;
