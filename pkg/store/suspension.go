@@ -13,7 +13,7 @@ import (
 )
 
 // codeSuspended is the SQLSTATE of a write for a suspended tenant (invariant suspended-tenants).
-const codeSuspended = "QP001"
+const codeSuspended = "QC001"
 
 // SuspendedError returns the error with which the database rejects a suspended tenant.
 func SuspendedError(tenant uuid.UUID) error {

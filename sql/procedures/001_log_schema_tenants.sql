@@ -36,18 +36,18 @@ AS $$
     SELECT pg_catalog.pg_advisory_xact_lock_shared(737003, 0) IS NOT NULL
 $$;
 
--- Raises QP001, with the tenant as its detail.
+-- Raises QC001, with the tenant as its detail.
 CREATE OR REPLACE FUNCTION queen.reject_suspended_v1(p_tenant UUID)
 RETURNS BOOLEAN
 LANGUAGE plpgsql
 AS $$
 BEGIN
-    RAISE EXCEPTION 'the tenant is suspended' USING ERRCODE = 'QP001', DETAIL = p_tenant,
+    RAISE EXCEPTION 'the tenant is suspended' USING ERRCODE = 'QC001', DETAIL = p_tenant,
         HINT = 'An operator has suspended the tenant, or moved it to another database.';
 END
 $$;
 
--- Raises QP001 if a tenant is suspended. Otherwise the transaction may write for it.
+-- Raises QC001 if a tenant is suspended. Otherwise the transaction may write for it.
 CREATE OR REPLACE FUNCTION queen.require_active_tenant_v1(p_tenant UUID)
 RETURNS BOOLEAN
 LANGUAGE plpgsql
