@@ -27,9 +27,13 @@ type lease struct {
 	expires atomic.Pointer[time.Time]
 }
 
+// leaseKey is the key of the *lease in the context of its handlers.
+type leaseKey struct{}
+
 func newLease(handlers context.Context, batch *Batch, expires time.Time) *lease {
 	l := &lease{id: batch.LeaseID, received: time.Now()}
 	l.expires.Store(&expires)
+	handlers = context.WithValue(handlers, leaseKey{}, l)
 	byPartition := map[string]*claim{}
 	for _, m := range batch.Messages {
 		p := byPartition[m.PartitionID]

@@ -24,11 +24,16 @@ var (
 	ErrTooLarge = errors.New("too large")
 	// ErrQueueFull means that a queue has reached its maxSize, and nothing was stored (429).
 	ErrQueueFull = errors.New("queue full")
+	// ErrTenantSuspended means that an operator has suspended the caller's tenant, or is moving it to
+	// another cell (503). It is [Temporary].
+	ErrTenantSuspended = errors.New("the tenant is suspended")
 	// ErrToken wraps an error of [Config.Token].
 	ErrToken = errors.New("get the token")
 	// ErrLeaseLost means that a lease has expired or ended, so another consumer may have its messages.
 	ErrLeaseLost = errors.New("the lease has ended")
 )
+
+const codeTenantSuspended = "tenant_suspended"
 
 // Error is a response with a status other than 2xx.
 type Error struct {
@@ -82,6 +87,8 @@ func (e *Error) Is(target error) bool {
 		return target == ErrNotFound
 	case http.StatusRequestEntityTooLarge:
 		return target == ErrTooLarge
+	case http.StatusServiceUnavailable:
+		return target == ErrTenantSuspended && e.Code == codeTenantSuspended
 	}
 	return target == ErrQueueFull && e.Code == "queue_full"
 }

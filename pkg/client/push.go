@@ -46,7 +46,7 @@ func (c *Client) Push(ctx context.Context, messages ...Outgoing) ([]PushResult, 
 	if err != nil {
 		return nil, err
 	}
-	results, err := c.push(ctx, items, c.config.MaxAttempts)
+	results, err := c.push(ctx, items, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +59,7 @@ func (c *Client) Push(ctx context.Context, messages ...Outgoing) ([]PushResult, 
 	return results, errors.Join(failures...)
 }
 
-// push returns one result for each item, unless the request fails as a whole.
+// push returns one result for each item, unless the request fails as a whole. attempts is [Request.MaxAttempts].
 func (c *Client) push(ctx context.Context, items []pushItem, attempts int) ([]PushResult, error) {
 	const overhead = 128 // the member names, the queue, the partition and the id of a usual item
 	size := 0

@@ -150,12 +150,12 @@ func (r *reader) page(ctx context.Context, since time.Time, after string) (page 
 	return page, err
 }
 
-// persist makes a call. A reader that follows repeats it through outages and pop maintenance.
+// persist makes a call. A reader that follows repeats it through outages, pop maintenance and a suspension.
 func (r *reader) persist(ctx context.Context, call func() error) error {
 	for failures := 1; ; failures++ {
 		err := call()
 		r.connected = r.connected || err == nil
-		passing := errors.Is(err, ErrPopMaintenance) || r.connected && Temporary(err)
+		passing := errors.Is(err, ErrPopMaintenance) || errors.Is(err, ErrTenantSuspended) || r.connected && Temporary(err)
 		if !passing || !r.options.Follow || ctx.Err() != nil {
 			return err
 		}

@@ -20,7 +20,7 @@ const (
 )
 
 // Temporary reports whether a call that failed with err may succeed later: the broker was
-// unreachable or overloaded, it or its database failed, or no token could be had.
+// unreachable or overloaded, it or its database failed, the tenant is suspended, or no token could be had.
 func Temporary(err error) bool {
 	if e, ok := errors.AsType[*Error](err); ok {
 		return e.StatusCode >= http.StatusInternalServerError ||
@@ -34,7 +34,7 @@ func Temporary(err error) bool {
 }
 
 // codesWithoutEffect are the codes of a 503 from a broker that has not run the request.
-var codesWithoutEffect = []string{"jwks_unavailable", "owner_moved", "ephemeral_disabled"}
+var codesWithoutEffect = []string{"jwks_unavailable", "owner_moved", "ephemeral_disabled", codeTenantSuspended}
 
 // errNotSent marks the end of a context while its request had no connection yet.
 var errNotSent = errors.New("the request was not sent")
@@ -52,9 +52,13 @@ func withoutEffect(err error) bool {
 
 // retry calls attempt until it succeeds, or until the request may not be repeated.
 func (c *Client) retry(ctx context.Context, r Request, attempt func() error) error {
+	left, suspensionDeadline := cmp.Or(r.MaxAttempts, c.config.MaxAttempts), c.suspensionDeadline(ctx, r)
 	for failures := 1; ; failures++ {
 		err := attempt()
-		if err == nil || failures >= cmp.Or(r.MaxAttempts, c.config.MaxAttempts) || !Temporary(err) || !r.repeatable() && !withoutEffect(err) {
+		if !errors.Is(err, ErrTenantSuspended) || time.Now().After(suspensionDeadline) {
+			left--
+		}
+		if err == nil || left <= 0 || !Temporary(err) || !r.repeatable() && !withoutEffect(err) {
 			return err
 		}
 		c.log.DebugContext(ctx, "queen: repeating a request", "path", r.Path, "error", err)
@@ -62,6 +66,15 @@ func (c *Client) retry(ctx context.Context, r Request, attempt func() error) err
 			return fmt.Errorf("%w after: %w", ctx.Err(), err)
 		}
 	}
+}
+
+// suspensionDeadline returns until when a suspension uses none of a request's attempts, or the zero time.
+// A handler's call waits for as long as its lease lasts, because its error would fail the message.
+func (c *Client) suspensionDeadline(ctx context.Context, r Request) time.Time {
+	if l, ok := ctx.Value(leaseKey{}).(*lease); ok && r.MaxAttempts == 0 && c.config.MaxAttempts > 1 {
+		return l.expiry()
+	}
+	return time.Time{}
 }
 
 // backoff returns the wait after a number of consecutive failures, the last of which was err. The
