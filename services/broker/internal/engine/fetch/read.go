@@ -136,7 +136,7 @@ func (r *read) attempt(ctx context.Context, first int) (need int64, err error) {
 
 // limits reserves as much of what the entries ask for as is available.
 func (r *read) limits(first int) store.FetchLimits {
-	if r.Suspended() {
+	if r.Maintenance() {
 		return store.FetchLimits{First: first}
 	}
 	var want int64
@@ -263,7 +263,7 @@ func (r *read) result() *Result {
 	for i := range r.results {
 		size += entryBytes + len(r.results[i].Queue) + len(r.results[i].Partition) + len(r.results[i].Detail)
 	}
-	result := &Result{Entries: r.results, Paused: r.count == 0 && r.Suspended()}
+	result := &Result{Entries: r.results, Paused: r.count == 0 && r.Maintenance()}
 	result.Buffer = r.Replies.Charge(r.encoder.Finish(r.Replies.Get(size), result), &r.reply)
 	for i := range result.Entries {
 		result.Entries[i].Records = nil // release returns their memory

@@ -52,7 +52,7 @@ func (s *Service) Run(ctx context.Context) error {
 func (s *Service) probe(ctx context.Context, all bool) time.Duration {
 	began := time.Now()
 	due := s.watches.take(all)
-	if s.Suspended() {
+	if s.Maintenance() {
 		return 0
 	}
 	for some := range slices.Chunk(due, probeBatch) {

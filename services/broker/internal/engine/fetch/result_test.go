@@ -44,7 +44,7 @@ func TestResultHoldsEachEntrysShareUntilRelease(t *testing.T) {
 	gate, err := admission.New(admission.Config{Slots: 2}, noop.Meter{})
 	require.NoError(t, err)
 	memory := budget.New(1 << 20)
-	s, err := New(Deps{Store: stored, Reader: reader, Admission: gate, Replies: pop.NewBufferPool(memory), Suspended: func() bool { return false }, Meter: noop.Meter{}})
+	s, err := New(Deps{Store: stored, Reader: reader, Admission: gate, Replies: pop.NewBufferPool(memory), Maintenance: func() bool { return false }, Meter: noop.Meter{}})
 	require.NoError(t, err)
 
 	r, err := s.Fetch(t.Context(), uuid.Nil, wire.Fetch{Entries: make([]wire.FetchEntry, 2)}, nil)

@@ -42,17 +42,17 @@ type Parking interface {
 
 // Deps holds the dependencies of a Service.
 type Deps struct {
-	Store     Store
-	Reader    *segment.Reader
-	Keys      *envelope.Keyring // nil if the broker has no encryption keys
-	Admission *admission.Gate
-	Hub       *wake.Hub
-	Parking   Parking
-	Replies   *pop.BufferPool
-	Decoding  *budget.Budget // for the segments that are read and decoded
-	Suspended func() bool    // reports pop maintenance mode
-	Meter     metric.Meter
-	Logger    *slog.Logger
+	Store       Store
+	Reader      *segment.Reader
+	Keys        *envelope.Keyring // nil if the broker has no encryption keys
+	Admission   *admission.Gate
+	Hub         *wake.Hub
+	Parking     Parking
+	Replies     *pop.BufferPool
+	Decoding    *budget.Budget // for the segments that are read and decoded
+	Maintenance func() bool    // reports pop maintenance mode
+	Meter       metric.Meter
+	Logger      *slog.Logger
 }
 
 // Service serves fetches. It is safe for concurrent use.

@@ -36,7 +36,7 @@ func TestWatchesFindWritesWithAndWithoutAnAnnouncement(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		log, hub, tenant := &growingLog{}, wake.NewHub(), uuid.New()
-		s, err := New(Deps{Store: log, Hub: hub, Suspended: func() bool { return false }, Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler)})
+		s, err := New(Deps{Store: log, Hub: hub, Maintenance: func() bool { return false }, Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler)})
 		require.NoError(t, err)
 		go func() { _ = s.Run(t.Context()) }()
 		settle := func() {

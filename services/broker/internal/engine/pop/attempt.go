@@ -87,7 +87,7 @@ func (p *poll) attemptWithinMemory(ctx context.Context, how mode) error {
 // attemptOnce reserves memory, then a slot, then a connection, and claims. Requests that the hot list
 // serves take its path instead.
 func (p *poll) attemptOnce(ctx context.Context, how mode) error {
-	if p.suspended() {
+	if p.inMaintenance() {
 		return nil
 	}
 	if p.inRing() {

@@ -33,7 +33,7 @@ func (p *poll) autopiloted() bool {
 // messages, until chooseShare lowers that. The caller holds no slot.
 func (p *poll) chooseBatch(ctx context.Context) {
 	q := &p.req.Query
-	if p.chosen = (autopilot{}); !p.autopiloted() || p.suspended() {
+	if p.chosen = (autopilot{}); !p.autopiloted() || p.inMaintenance() {
 		return
 	}
 	switch {

@@ -57,7 +57,7 @@ func (p *poll) assumePolicy(ctx context.Context) error {
 	}
 	p.cachedPolicy = p.policies.conflating.Contains(p.groupKey())
 	c.Any, c.All = p.cachedPolicy, p.cachedPolicy
-	if c.Asked == p.cachedPolicy || p.anyReady() || p.suspended() {
+	if c.Asked == p.cachedPolicy || p.anyReady() || p.inMaintenance() {
 		return nil
 	}
 	if link, _ := p.route(); link != nil {
@@ -116,7 +116,7 @@ func (p *poll) conclude(ctx context.Context) {
 	}
 	switch {
 	case p.result != nil:
-	case p.suspended():
+	case p.inMaintenance():
 		if p.conflation.Asked {
 			p.result = &Result{Paused: true}
 		}

@@ -35,7 +35,7 @@ func (p *poll) route() (*forward.Link, forward.Reason) {
 // forwardAttempt has the preferred broker of the queue make an attempt. If done is false, the caller
 // makes it.
 func (p *Parked) forwardAttempt(ctx context.Context) (done bool, err error) {
-	if p.suspended() {
+	if p.inMaintenance() {
 		p.forwarded.Close()
 		return true, nil
 	}

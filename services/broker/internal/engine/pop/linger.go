@@ -22,7 +22,7 @@ const (
 // or the deadline is reached, and then claims. It waits before the claim, without a slot or a
 // connection, because a claimed batch cannot grow.
 func (p *Parked) attemptAfterLinger(ctx context.Context, how mode) error {
-	if how == skip || p.suspended() {
+	if how == skip || p.inMaintenance() {
 		p.forwarded.Close()
 		return nil
 	}
@@ -96,7 +96,7 @@ func (p *poll) linger(ctx context.Context, window time.Duration, g *batchFill) b
 		case <-ctx.Done():
 			return false
 		case <-check.C:
-			if p.suspended() || p.full(ctx, g) {
+			if p.inMaintenance() || p.full(ctx, g) {
 				return true
 			}
 		}

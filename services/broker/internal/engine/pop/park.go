@@ -126,7 +126,7 @@ func (p *Parked) run(ctx context.Context, how mode) (over bool) {
 
 // mayIdle reports whether the request should keep waiting after an attempt.
 func (p *Parked) mayIdle(err error) bool {
-	if err != nil || p.result != nil || p.stopping() || p.suspended() {
+	if err != nil || p.result != nil || p.stopping() || p.inMaintenance() {
 		return false
 	}
 	p.mu.Lock()
@@ -170,7 +170,7 @@ func (p *Parked) resume() {
 	left := p.callerErr()
 	p.mu.Unlock()
 	switch {
-	case p.stopping(), p.suspended():
+	case p.stopping(), p.inMaintenance():
 		p.finish(ctx, nil)
 	case left != nil:
 		p.finish(ctx, left)

@@ -41,7 +41,7 @@ func (r *peerPop) Claim(ctx context.Context, c *forward.Claim, respond func(*for
 	switch {
 	case r.HotList == nil:
 		return forward.Incompatible
-	case r.suspended():
+	case r.inMaintenance():
 		return forward.Unavailable
 	}
 	p := r.newPoll(Request{Tenant: c.Tenant, Queue: c.Queue, Query: c.Query}, c.Lease)
@@ -143,7 +143,7 @@ func (p *poll) resultForPeer(err error) *forward.Claimed {
 func (r *peerPop) Wait(woken bool) (due bool) {
 	t := r.watch.topic
 	for ; woken || r.waiter.Rest(); woken = false {
-		if r.stopping() || r.suspended() || !r.ringEmpty(groupKey{t.Tenant, t.Queue, t.Class}) {
+		if r.stopping() || r.inMaintenance() || !r.ringEmpty(groupKey{t.Tenant, t.Queue, t.Class}) {
 			return true
 		}
 	}

@@ -57,7 +57,7 @@ func (p *poll) attemptPastRaces(ctx context.Context, how mode) error {
 // messages anyway, so it repeats only a failed registration, which decides where its group starts.
 func (p *poll) lostRace() bool {
 	switch {
-	case p.suspended():
+	case p.inMaintenance():
 		return false
 	case !p.deadline.IsZero():
 		return p.race.miss.Unregistered && time.Now().Before(p.deadline)

@@ -41,7 +41,7 @@ func (p *poll) claimFused(ctx context.Context, how mode) error {
 	claim := p.fusionClaim()
 	claim.Want, claim.MaxStoredBytes = p.budget(), &p.memory.stored
 	claim.Choose = func() (store.PopClaim, bool) {
-		if p.suspended() {
+		if p.inMaintenance() {
 			return store.PopClaim{}, false
 		}
 		c, _ = p.HotList.Checkout(p.req.Tenant, p.req.Queue, p.req.Query.Group, 1, p.budget())

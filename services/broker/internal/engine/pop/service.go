@@ -125,12 +125,12 @@ type Deps struct {
 	Decoding *budget.Budget
 	Counters *collector.Counters // nil counts nothing
 	Polling  *polling.Tracker    // nil records nothing
-	// Suspended reports pop maintenance mode, in which pops return empty without querying the
+	// Maintenance reports pop maintenance mode, in which pops return empty without querying the
 	// database. WakeAll ends the parked ones. It may be nil.
-	Suspended func() bool
-	IDs       *mint.Source
-	Meter     metric.Meter
-	Logger    *slog.Logger
+	Maintenance func() bool
+	IDs         *mint.Source
+	Meter       metric.Meter
+	Logger      *slog.Logger
 }
 
 // Registry records the batch that was delivered from a partition under a lease. hashes has 16 bytes
@@ -193,8 +193,8 @@ func New(cfg Config, deps Deps) (*Service, error) {
 	return s, nil
 }
 
-// suspended reports whether pop maintenance mode is on.
-func (s *Service) suspended() bool { return s.Suspended != nil && s.Suspended() }
+// inMaintenance reports whether pop maintenance mode is on.
+func (s *Service) inMaintenance() bool { return s.Maintenance != nil && s.Maintenance() }
 
 // Waiting returns the number of parked pops.
 func (s *Service) Waiting() int { return int(s.parked.Load()) }

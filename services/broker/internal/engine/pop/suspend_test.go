@@ -30,7 +30,7 @@ func TestSuspendedPopsReturnEmptyWithoutAQuery(t *testing.T) {
 				t.Parallel()
 				synctest.Test(t, func(t *testing.T) {
 					b := setup(t, pop.Config{})
-					b.svc.Suspended = func() bool { return true }
+					b.svc.Maintenance = func() bool { return true }
 					b.store.add([]store.Popped{b.claimOf(t, "p", 0, "1")})
 					before := len(b.store.calls)
 					for _, wait := range []bool{true, false} {
@@ -57,7 +57,7 @@ func TestWaitingPopsEndWhenTheyAreSuspended(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				b := setup(t, pop.Config{})
 				var suspended atomic.Bool
-				b.svc.Suspended = suspended.Load
+				b.svc.Maintenance = suspended.Load
 				outs := []<-chan result{b.start(t.Context(), req), b.start(t.Context(), req)}
 				time.Sleep(2 * time.Second)
 				suspended.Store(true)
@@ -83,7 +83,7 @@ func TestLingeringPopEndsWhenItIsSuspended(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t, pop.Config{})
 		var suspended atomic.Bool
-		b.svc.Suspended = suspended.Load
+		b.svc.Maintenance = suspended.Load
 		b.store.minWait = 8000
 		b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1")})
 		out := b.start(t.Context(), wildcard(query(true, 10*time.Second)))

@@ -12,7 +12,7 @@ const leaseCheckWait = 2 * time.Second
 // with queen.ack, which the hot list has to ask the database about. The result is as for
 // hotlist.List.CheckLeases.
 func (s *Service) checkLeases(req *Request) <-chan struct{} {
-	if s.HotList == nil || req.Route != Wildcard || s.suspended() {
+	if s.HotList == nil || req.Route != Wildcard || s.inMaintenance() {
 		return nil
 	}
 	return s.HotList.CheckLeases(req.Tenant, req.Queue, req.Query.Group)
