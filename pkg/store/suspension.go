@@ -38,10 +38,11 @@ func Suspended(err error) bool {
 }
 
 // Suspensions returns the version of the set of suspended tenants, and the set unless known is that
-// version (suspensions_v1). The empty version means that no tenant was ever suspended.
-func (s *Store) Suspensions(ctx context.Context, known string) (version string, tenants []uuid.UUID, err error) {
-	err = s.scanOne(ctx, "read suspensions", `SELECT * FROM queen.suspensions_v1($1)`, []any{known}, &version, &tenants)
-	return version, tenants, err
+// version (suspensions_v1). The empty version means that no tenant was ever suspended. erased lists those whose
+// erasure has begun or ended.
+func (s *Store) Suspensions(ctx context.Context, known string) (version string, tenants, erased []uuid.UUID, err error) {
+	err = s.scanOne(ctx, "read suspensions", `SELECT * FROM queen.suspensions_v1($1)`, []any{known}, &version, &tenants, &erased)
+	return version, tenants, erased, err
 }
 
 // SuspendTenant makes the database reject the new writes of a tenant (tenants_suspend_v1). Those that have

@@ -39,6 +39,7 @@ AS $$
 DECLARE
     v_at TIMESTAMPTZ;
 BEGIN
+    PERFORM queen.require_active_tenant_v1(u.id) FROM unnest(p_tenants) AS u (id) GROUP BY u.id;
     INSERT INTO queen.queues (tenant_id, name, namespace, task)
     SELECT d.tenant, d.name, split_part(d.name, '.', 1), split_part(d.name, '.', 2)
     FROM (

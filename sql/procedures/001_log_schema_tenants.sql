@@ -24,7 +24,7 @@ CREATE TABLE IF NOT EXISTS queen.suspended_tenants (
 CREATE INDEX IF NOT EXISTS idx_suspended_tenants_not_erased ON queen.suspended_tenants (state) WHERE state <> 'erased';
 SELECT queen.grant_added_table_v1('queen.suspended_tenants', '{INSERT,UPDATE,DELETE}');
 
--- The value changes whenever a tenant is suspended or resumed, so brokers poll this row instead of the table.
+-- The value changes whenever a tenant is suspended, erased or resumed, so brokers poll this row instead of the table.
 INSERT INTO queen.system_state (key, value) VALUES ('suspensions', '""') ON CONFLICT (key) DO NOTHING;
 
 -- Makes later suspensions wait for the calling transaction. It must then read suspended_tenants in a
@@ -47,13 +47,14 @@ BEGIN
 END
 $$;
 
--- Raises QC001 if a tenant is suspended. Otherwise the transaction may write for it.
+-- Raises QC001 if a tenant is suspended. Otherwise the transaction may write for it. Frequent callers assign the
+-- result to a variable, which is cheaper than PERFORM.
 CREATE OR REPLACE FUNCTION queen.require_active_tenant_v1(p_tenant UUID)
 RETURNS BOOLEAN
 LANGUAGE plpgsql
 AS $$
 BEGIN
-    IF queen.register_writer_v1() THEN -- PERFORM would start the executor
+    IF queen.register_writer_v1() THEN
         PERFORM queen.reject_suspended_v1(s.tenant_id) FROM queen.suspended_tenants AS s WHERE s.tenant_id = p_tenant;
     END IF;
     RETURN TRUE;
@@ -70,7 +71,20 @@ BEGIN
 END
 $$;
 
--- require_active_tenant_v1 for the tenants of some partitions. The callers pin enable_seqscan.
+-- Lists the queues of some partitions.
+CREATE OR REPLACE FUNCTION queen.log_queues_of_v1(p_pids UUID[])
+RETURNS SETOF UUID
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+AS $$
+BEGIN
+    RETURN QUERY SELECT DISTINCT (SELECT p.queue_id FROM queen.log_partitions AS p WHERE p.id = u.id) FROM unnest(p_pids) AS u (id);
+END
+$$;
+
+-- require_active_tenant_v1 for the tenants of some partitions, which it looks up only while a suspended tenant has data.
 CREATE OR REPLACE FUNCTION queen.require_active_partitions_v1(p_pids UUID[])
 RETURNS BOOLEAN
 LANGUAGE plpgsql
@@ -80,8 +94,37 @@ BEGIN
         PERFORM FROM queen.suspended_tenants AS s WHERE s.state <> 'erased' LIMIT 1;
     END IF;
     IF FOUND THEN
-        PERFORM queen.require_active_queue_v1(p.queue_id) FROM queen.log_partitions AS p WHERE p.id = ANY (p_pids) GROUP BY p.queue_id;
+        PERFORM queen.require_active_queue_v1(q.id) FROM queen.log_queues_of_v1(p_pids) AS q (id);
     END IF;
     RETURN TRUE;
+END
+$$;
+
+-- require_active_tenant_v1 for the transaction of an application, which may be long and have any isolation level.
+-- It returns the tenant.
+CREATE OR REPLACE FUNCTION queen.application_require_active_v1(p_tenant UUID)
+RETURNS UUID
+LANGUAGE plpgsql
+AS $$
+BEGIN
+    IF pg_advisory_xact_lock_shared(737004, uuid_hash(p_tenant)) IS NOT NULL THEN
+        PERFORM queen.reject_suspended_v1(s.tenant_id) FROM queen.suspended_tenants AS s WHERE s.tenant_id = p_tenant;
+    END IF;
+    IF current_setting('transaction_isolation') = 'read committed' THEN
+        RETURN p_tenant;
+    END IF;
+    -- The snapshot may be older than a suspension. xmax shows whether there has been one since, and only the
+    -- unique index can then tell whose.
+    PERFORM FROM queen.system_state AS s WHERE s.key = 'suspensions' AND s.xmax = '0';
+    IF NOT FOUND THEN
+        BEGIN
+            INSERT INTO queen.suspended_tenants (tenant_id) VALUES (p_tenant);
+            RAISE EXCEPTION 'undo the insert' USING ERRCODE = 'QS001';
+        EXCEPTION
+            WHEN SQLSTATE 'QS001' THEN NULL;
+            WHEN unique_violation THEN PERFORM queen.reject_suspended_v1(p_tenant);
+        END;
+    END IF;
+    RETURN p_tenant;
 END
 $$;

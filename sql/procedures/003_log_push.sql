@@ -153,12 +153,11 @@ BEGIN
                    (SELECT TRUE FROM queen.suspended_tenants AS s WHERE s.tenant_id = q.tenant_id)
             INTO v_queue, v_tenant, v_name, v_window, v_encrypts, v_now, v_suspended
             FROM queen.queues AS q WHERE q.id = p.queue_id;
-            IF v_suspended THEN
-                PERFORM queen.reject_suspended_v1(v_tenant);
-            END IF;
         END IF;
         IF v_tenant = queen.deleted_tenant_v1() OR p.name <> p_partitions[i] OR v_name <> p_queues[i] OR v_tenant <> p_tenants[i] THEN
             RAISE EXCEPTION 'QPUSH partition % vanished mid-push', r_pids[i] USING ERRCODE = 'serialization_failure';
+        ELSIF v_suspended THEN
+            PERFORM queen.reject_suspended_v1(v_tenant);
         END IF;
         IF (p_msg_counts[i] > 0 AND octet_length(p_hashes[i]) = 16 * p_msg_counts[i]::BIGINT) IS NOT TRUE THEN
             RAISE EXCEPTION 'QPUSH bad segment: the count is below 1 or does not match the hashes' USING ERRCODE = 'invalid_parameter_value';

@@ -170,6 +170,7 @@ RETURNS TABLE (r_ord INTEGER, r_pid UUID, r_last_offset BIGINT, r_attempt INTEGE
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
+    v_active    BOOLEAN := queen.require_active_tenant_v1(p_queue.tenant_id);
     v_now       TIMESTAMPTZ := clock_timestamp();
     v_until     INTEGER := COALESCE(cardinality(p_pids), cardinality(p_names), 0); -- the last candidate to examine
     v_fused     BOOLEAN := cardinality(p_workers) > 1;
@@ -216,6 +217,7 @@ BEGIN
         END IF;
         IF v_queue_id IS DISTINCT FROM p_queue.id AND v_cursor IS NOT NULL THEN -- never with p_names, which refer to p_queue
             SELECT * INTO p_queue FROM queen.queues AS q WHERE q.id = v_queue_id;
+            v_active := queen.require_active_tenant_v1(p_queue.tenant_id);
         END IF;
 
         -- 2. Apply the rare rules.

@@ -37,6 +37,7 @@ RETURNS VOID
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
     PERFORM FROM queen.queues AS q WHERE q.id = p_queue_id AND q.tenant_id <> queen.deleted_tenant_v1() FOR KEY SHARE SKIP LOCKED;
     IF NOT FOUND OR NOT queen.log_try_lock_queue_v1(p_tenant, p_queue_id, p_group, FALSE)
        OR NOT pg_try_advisory_xact_lock(hashtextextended(p_queue_id::text || '/' || p_group, 49)) THEN

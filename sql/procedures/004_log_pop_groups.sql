@@ -225,10 +225,11 @@ DECLARE
     v_page  INTEGER;
     v_byte  TEXT;
 BEGIN
+    PERFORM queen.register_writer_v1();
     SELECT m.id, m.tenant_id, m.queue_id, m.consumer_group AS name INTO v_group
     FROM queen.consumer_groups_metadata AS m
     JOIN queen.queues AS q ON q.id = m.queue_id
-    WHERE m.seed_page IS NOT NULL
+    WHERE m.seed_page IS NOT NULL AND NOT EXISTS (SELECT FROM queen.suspended_tenants AS s WHERE s.tenant_id = m.tenant_id)
     ORDER BY random() -- so that no group waits for all pages of another
     LIMIT 1
     FOR KEY SHARE OF q SKIP LOCKED;

@@ -86,6 +86,7 @@ BEGIN
     WHERE p.id = p_pid AND c.created_at < now() - INTERVAL '1 hour'
     FOR KEY SHARE OF p SKIP LOCKED FOR UPDATE OF c SKIP LOCKED;
     IF FOUND THEN
+        PERFORM queen.require_active_partitions_v1(ARRAY[p_pid]);
         UPDATE queen.log_consumers AS c SET created_at = now() WHERE c.partition_id = p_pid AND c.consumer_group = p_group;
     END IF;
 END

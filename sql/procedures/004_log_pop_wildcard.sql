@@ -175,6 +175,7 @@ DECLARE
     v_queue UUID := (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue);
     v_extra JSONB := '{}';
 BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
     IF v_queue IS NULL AND p_queue <> '' THEN
         PERFORM queen.log_provision_v1(ARRAY[p_tenant], ARRAY[p_queue], '{}');
         v_queue := (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue);
@@ -225,6 +226,7 @@ DECLARE
     v_new       UUID[];
     v_queue     UUID;
 BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
     IF NOT queen.log_discovery_known_v1(p_tenant, p_group, v_namespace, v_task) THEN
         IF NOT pg_try_advisory_xact_lock(hashtextextended(
             p_tenant::text || '/' || p_group || '/' || v_namespace || '/' || v_task, 43)) THEN

@@ -128,6 +128,7 @@ SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off
 AS $$
 DECLARE
+    v_active  BOOLEAN := queen.require_active_partitions_v1(ARRAY[p_partition_id]);
     c         queen.log_consumers%ROWTYPE;
     v_error   TEXT;
     v_upto    BIGINT := CASE WHEN COALESCE(p_ok, TRUE) THEN p_upto END;
@@ -245,6 +246,7 @@ SET enable_memoize = off
 SET jit = off
 AS $$
 DECLARE
+    v_active     BOOLEAN := queen.require_active_partitions_v1(p_pids);
     v_n          INT := cardinality(p_pids);
     v_mismatched INT[]; -- the rows whose hashes differ from the leased batch
     i            INT;

@@ -25,7 +25,7 @@ SET enable_seqscan = off
 SET jit = off
 AS $$
 DECLARE
-    v_tenant UUID := queen.application_tenant_v1();
+    v_tenant UUID := queen.application_require_active_v1(queen.application_tenant_v1());
     -- Without COLLATE, these would take the collation of the caller's arguments.
     v_group  TEXT COLLATE "default" := COALESCE(NULLIF(ack.consumer_group COLLATE "C", ''), '__QUEUE_MODE__');
     v_lease  TEXT COLLATE "default" := ack.lease_id;

@@ -47,6 +47,7 @@ DECLARE
     v_error TEXT;
     v_id    UUID;
 BEGIN
+    PERFORM queen.require_active_partitions_v1(ARRAY[p_partition_id]);
     IF v_store AND p_key_id IS NULL AND queen.current_key_id_v1() IS NOT NULL THEN
         PERFORM queen.reject_plaintext_v1()
         FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id

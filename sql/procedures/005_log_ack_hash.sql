@@ -51,6 +51,7 @@ RETURNS JSONB
 LANGUAGE plpgsql
 AS $$
 DECLARE
+    v_active      BOOLEAN := queen.require_active_partitions_v1(ARRAY[p_partition_id]);
     c             queen.log_consumers%ROWTYPE;
     f             RECORD;
     v_n           INT := COALESCE(cardinality(p_hashes), 0);
@@ -311,6 +312,7 @@ SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 AS $$
 DECLARE
+    v_active  BOOLEAN := queen.require_active_partitions_v1(ARRAY[p_partition_id]);
     v_n       BIGINT := octet_length(p_hashes) / 16;
     v_off     BIGINT;
     v_hashes  BYTEA[] := ARRAY[p_hashes];

@@ -34,6 +34,7 @@ DECLARE
     v_locked  INT;
     v_expires TIMESTAMPTZ;
 BEGIN
+    PERFORM queen.require_active_partitions_v1(p_pids);
     p_pids := queen.log_hide_deleted_v1(p_pids);
     IF p_wait THEN
         PERFORM FROM unnest(p_pids, p_groups) AS u (pid, grp)
@@ -94,6 +95,7 @@ CREATE OR REPLACE FUNCTION queen.log_return_leases_v1(p_workers TEXT[], p_pids U
 RETURNS TABLE (r_tenant UUID, r_queue TEXT, r_partition TEXT, r_pid UUID, r_group TEXT)
 LANGUAGE sql VOLATILE
 AS $$
+    SELECT queen.register_writer_v1();
     WITH leases AS MATERIALIZED (
         SELECT * FROM unnest(p_workers, p_pids, p_groups) AS u (worker, pid, grp)
         UNION ALL
@@ -106,6 +108,8 @@ AS $$
             CROSS JOIN LATERAL (
                 SELECT c.ctid FROM queen.log_consumers AS c
                 WHERE c.partition_id = u.pid AND c.consumer_group = u.grp AND c.worker_id = u.worker
+                  AND NOT EXISTS (SELECT FROM queen.suspended_tenants AS s
+                                  WHERE s.tenant_id = (SELECT (p.queue).tenant_id FROM queen.log_candidate_v1(u.pid, NULL, NULL) AS p))
                 FOR UPDATE) AS held))
         RETURNING l.partition_id, l.consumer_group
     )

@@ -37,6 +37,7 @@ DECLARE
     v_state  TEXT := (queen.log_lease_states_v1(p_tenant, ARRAY[p_worker], ARRAY[p_pid], ARRAY[p_group]))[1];
     v_single BOOLEAN;
 BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
     IF v_state <> 'held' THEN
         RETURN v_state;
     END IF;

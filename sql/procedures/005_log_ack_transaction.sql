@@ -148,6 +148,7 @@ DECLARE
     v_extras JSONB := '{}';
     r        RECORD;
 BEGIN
+    PERFORM queen.require_active_tenant_v1(v_tenant);
     SELECT a.ack ->> 'partitionId' AS pid INTO r
     FROM jsonb_array_elements(v_acks) AS a (ack)
     WHERE NOT EXISTS (

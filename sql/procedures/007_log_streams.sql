@@ -280,6 +280,7 @@ DECLARE
     v_error     TEXT;
     v_code      TEXT;
 BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
     FOR i IN 0 .. COALESCE(jsonb_array_length(NULLIF(p_requests, 'null')), 0) - 1 LOOP
         e := p_requests -> i;
         v_query := NULLIF(e ->> 'query_id', '');

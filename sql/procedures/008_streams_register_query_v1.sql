@@ -72,6 +72,7 @@ DECLARE
     v_reset  BOOLEAN;
     v_denial TEXT;
 BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
     IF v_name IS NULL OR v_source IS NULL OR v_hash IS NULL THEN
         RETURN jsonb_build_object('success', FALSE, 'error',
             CASE WHEN v_name IS NULL THEN 'name' WHEN v_source IS NULL THEN 'source_queue' ELSE 'config_hash' END || ' is required');
@@ -136,6 +137,7 @@ AS $$
 DECLARE
     v_query UUID;
 BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
     SELECT q.id INTO v_query FROM queen_streams.queries AS q WHERE q.tenant_id = p_tenant AND q.name = p_name FOR NO KEY UPDATE;
     IF NOT FOUND THEN
         RETURN '{"deleted": false, "pending": false}';

@@ -58,6 +58,7 @@ AS $$
 DECLARE
     v_queue RECORD;
 BEGIN
+    PERFORM queen.require_active_partitions_v1(ARRAY[p_pid]);
     SELECT q.id, q.name, q.tenant_id, q.lease_time INTO v_queue
     FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id
     WHERE p.id = p_pid;
@@ -199,6 +200,7 @@ DECLARE
     v_starts BIGINT[];
     v_n      INTEGER;
 BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
     r_done := p_done;
     r_answer := queen.log_seek_fault_v1(p_to_end, p_timestamp);
     IF r_answer IS NOT NULL THEN
@@ -254,6 +256,7 @@ DECLARE
     v_queue     UUID;
     v_partition queen.log_partitions;
 BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
     IF v_error IS NOT NULL AND p_offset IS NULL THEN
         RETURN v_error;
     END IF;
@@ -306,6 +309,7 @@ DECLARE
     v_pids  UUID[];
     v_rows  UUID[];
 BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
     v_pids := ARRAY(
         SELECT c.partition_id
         FROM queen.log_partitions AS p

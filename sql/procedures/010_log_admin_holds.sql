@@ -40,6 +40,7 @@ DECLARE
     v_warning TEXT;
     v_since   TIMESTAMPTZ;
 BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
     SELECT q.id INTO v_queue FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue;
     v_warning := NULLIF(concat_ws('; ',
         CASE WHEN NOT queen.log_group_reads_v1(v_queue, p_group) THEN 'the group has not read this queue yet' END,
@@ -74,6 +75,7 @@ DECLARE
     v_until  TIMESTAMPTZ;
     v_paused BOOLEAN;
 BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
     IF v_queue IS NULL THEN
         RETURN jsonb_build_object('success', FALSE, 'error', 'Queue not found');
     END IF;
@@ -126,6 +128,7 @@ DECLARE
     v_halted UUID[];
     v_until  TIMESTAMPTZ;
 BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
     r_done := p_done;
     IF v_queue IS NULL THEN
         r_answer := jsonb_build_object('success', FALSE, 'error', 'Queue not found');

@@ -182,6 +182,7 @@ DECLARE
     v_partition queen.log_partitions;
     v_cursor    queen.log_consumers;
 BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
     SELECT * INTO v_queue FROM queen.queues AS q WHERE q.id = v_id;
     SELECT * INTO v_partition FROM queen.log_partitions AS p
     WHERE p.id = (SELECT n.id FROM queen.log_partition_named_v1(v_id, p_partition) AS n)
@@ -224,6 +225,7 @@ AS $$
 DECLARE
     v_queue UUID := queen.log_group_hold_v1(p_group, p_queue, p_tenant);
 BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
     PERFORM queen.log_group_moved_v1(v_queue, p_group);
 END
 $$;

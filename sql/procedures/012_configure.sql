@@ -145,6 +145,7 @@ DECLARE
     v_off     JSONB;
     v_bad     RECORD;
 BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
     IF p_queue IS NULL OR char_length(p_queue) > 255 THEN
         RETURN jsonb_build_object('invalid', 'queue',
             'error', 'queue: a string of at most 255 characters is allowed');

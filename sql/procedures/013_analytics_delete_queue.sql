@@ -194,6 +194,7 @@ DECLARE
     v_queue UUID;
     v_many  BOOLEAN;
 BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
     SELECT q.id INTO v_queue
     FROM queen.queues AS q
     WHERE q.tenant_id = p_tenant AND q.name = p_queue

@@ -17,6 +17,7 @@ DECLARE
     v_ids  UUID[];
     v_rows INTEGER;
 BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
     v_ids := ARRAY(
         SELECT m.id FROM queen.consumer_groups_metadata AS m
         WHERE m.tenant_id = p_tenant AND m.consumer_group = p_group AND m.partition_name <> '*' -- those rows hold only a conflation policy

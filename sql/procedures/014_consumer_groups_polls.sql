@@ -29,11 +29,13 @@ CREATE OR REPLACE FUNCTION queen.consumer_polls_record_v1(
 RETURNS VOID
 LANGUAGE sql VOLATILE
 AS $$
+    SELECT queen.register_writer_v1();
     -- The next write repeats what a crash loses, so the commit need not wait for the disk or a standby.
     SELECT set_config('synchronous_commit', 'off', TRUE);
     INSERT INTO queen.consumer_polls AS c (tenant_id, consumer_group, target, polled_at)
     SELECT u.tenant, u.name, queen.consumer_poll_target_v1(u.queue, u.namespace, u.task), now() - min(u.age)
     FROM unnest(p_tenants, p_groups, p_queues, p_namespaces, p_tasks, p_ages) AS u (tenant, name, queue, namespace, task, age)
+    WHERE NOT EXISTS (SELECT FROM queen.suspended_tenants AS s WHERE s.tenant_id = u.tenant)
     GROUP BY 1, 2, 3
     ORDER BY 1, 2, 3
     ON CONFLICT (tenant_id, consumer_group, target) DO UPDATE SET polled_at = excluded.polled_at

@@ -121,6 +121,7 @@ DECLARE
     v_duplicate BIGINT;
     v_result    JSONB;
 BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
     IF NOT EXISTS (
         SELECT FROM queen.log_dlq AS d
         JOIN queen.log_partitions AS p ON p.id = d.partition_id
@@ -175,6 +176,7 @@ DECLARE
     v_ids UUID[];
     v_n   BIGINT;
 BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
     SELECT array_agg(x.id) INTO v_ids
     FROM (
         SELECT d.id
@@ -199,6 +201,7 @@ RETURNS BIGINT
 LANGUAGE plpgsql
 AS $$
 BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
     DELETE FROM queen.log_dlq AS d
     USING queen.log_partitions AS p, queen.queues AS q
     WHERE d.id = p_id AND p.id = d.partition_id AND q.id = p.queue_id AND q.tenant_id = p_tenant;
@@ -224,6 +227,7 @@ DECLARE
     v_ids       UUID[];
     v_n         BIGINT;
 BEGIN
+    PERFORM queen.require_active_tenant_v1(v_tenant);
     SELECT array_agg(x.id) INTO v_ids
     FROM (
         SELECT d.id

@@ -199,6 +199,7 @@ DECLARE
     v_ids    UUID[];
     v_resume INT;
 BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
     r_deleted := 0;
     SELECT q.id INTO v_queue FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue FOR KEY SHARE;
     IF NOT FOUND THEN

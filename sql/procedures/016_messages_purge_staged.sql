@@ -28,6 +28,7 @@ DECLARE
     v_times TIMESTAMPTZ[];
     v_ids   BIGINT[];
 BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
     r_cutoff := COALESCE(p_cutoff, clock_timestamp());
     SELECT array_agg(x.deliver_at ORDER BY x.n) FILTER (WHERE x.chosen), array_agg(x.id ORDER BY x.n) FILTER (WHERE x.chosen),
            min(x.deliver_at) FILTER (WHERE x.n = p_rows), min(x.id) FILTER (WHERE x.n = p_rows), count(*) FILTER (WHERE x.chosen)
@@ -66,6 +67,7 @@ DECLARE
     v_shards SMALLINT[];
     v_ids    BIGINT[];
 BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
     r_cutoff := COALESCE(p_cutoff, clock_timestamp());
     SELECT array_agg(x.shard ORDER BY x.n) FILTER (WHERE x.chosen), array_agg(x.id ORDER BY x.n) FILTER (WHERE x.chosen),
            min(x.shard) FILTER (WHERE x.n = p_rows), min(x.id) FILTER (WHERE x.n = p_rows), count(*) FILTER (WHERE x.chosen)

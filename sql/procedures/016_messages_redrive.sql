@@ -182,6 +182,7 @@ DECLARE
     v_n    INT := cardinality(p_partitions);
     v_pids UUID[];
 BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
     PERFORM queen.log_provision_v1(array_fill(p_tenant, ARRAY[v_n]), array_fill(p_queue, ARRAY[v_n]), p_partitions);
     SELECT array_agg(p.id ORDER BY u.ord) INTO v_pids
     FROM queen.queues AS q
@@ -204,6 +205,7 @@ DECLARE
     f     RECORD := queen.log_redrive_filter_v1(p_filters);
     v_ids UUID[];
 BEGIN
+    PERFORM queen.require_active_queue_v1(f.r_queue_id);
     v_ids := ARRAY(
         SELECT m.r_id
         FROM queen.log_redrive_partitions_v1(p_filters, f.r_queue_id) AS p

@@ -31,6 +31,7 @@ BEGIN
     FROM queen.log_partitions AS p
     JOIN queen.queues AS q ON q.id = p.queue_id
     WHERE p.id = v_partition;
+    PERFORM queen.require_active_tenant_v1(COALESCE(v_tenant, v_owner, '00000000-0000-0000-0000-000000000001'));
     IF v_owner <> v_tenant OR v_owner IS NULL AND p_data -> '_tenancy' = 'true'
         AND (v_tenant <> '00000000-0000-0000-0000-000000000001' OR queen.has_other_tenants_v1())
     THEN

@@ -172,6 +172,7 @@ LANGUAGE plpgsql
 SET enable_seqscan = off
 AS $$
 DECLARE
+    v_active BOOLEAN := queen.require_active_tenant_v1(p_tenant);
     v_op    JSONB := CASE WHEN jsonb_typeof(p_ops) = 'array' AND p_tenant IS NOT NULL AND p_ops -> 1 IS NULL THEN p_ops -> 0 END;
     v_error TEXT;
 BEGIN
@@ -206,6 +207,7 @@ SET enable_seqscan = off
 SET lock_timeout = '20ms'
 AS $$
 BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
     RETURN queen.kv_batch_v1(p_ops, p_tenant, now(), FALSE);
 END
 $$;

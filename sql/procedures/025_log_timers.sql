@@ -233,6 +233,7 @@ DECLARE
     v_out   JSONB[];
     r       RECORD;
 BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
     IF jsonb_typeof(p_ops) IS DISTINCT FROM 'array' OR p_tenant IS NULL THEN
         RAISE EXCEPTION 'QTIMER %', CASE WHEN p_tenant IS NULL THEN 'a tenant is needed' ELSE 'the operations must be an array' END
             USING ERRCODE = '22023', TABLE = 'log_timers';

@@ -104,6 +104,7 @@ DECLARE
     v_exists BOOLEAN;
     v_next   TIMESTAMPTZ;
 BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
     IF v_key_id IS NULL AND queen.current_key_id_v1() IS NOT NULL AND queen.queue_encrypts_v1(p_tenant, p_queue) THEN
         PERFORM queen.reject_plaintext_v1();
     END IF;
@@ -161,6 +162,7 @@ LANGUAGE plpgsql
 SET enable_seqscan = off
 AS $$
 BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
     DELETE FROM queen.log_schedules AS s WHERE s.tenant_id = p_tenant AND s.queue = p_queue AND s.schedule_key = p_key;
     RETURN FOUND;
 END

@@ -18,6 +18,7 @@ CREATE OR REPLACE FUNCTION queen.eph_config_set_v1(p_tenant TEXT, p_queue TEXT, 
 RETURNS JSONB
 LANGUAGE sql
 AS $$
+    SELECT queen.require_active_tenant_v1(p_tenant::UUID);
     INSERT INTO queen.ephemeral_queues AS q (tenant_id, queue, options)
     VALUES (p_tenant::UUID, p_queue, COALESCE(p_options, '{}'))
     ON CONFLICT (tenant_id, queue) DO UPDATE SET options = EXCLUDED.options, updated_at = now()
@@ -39,6 +40,7 @@ CREATE OR REPLACE FUNCTION queen.eph_config_delete_v1(p_tenant TEXT, p_queue TEX
 RETURNS JSONB
 LANGUAGE sql
 AS $$
+    SELECT queen.require_active_tenant_v1(p_tenant::UUID);
     WITH gone AS (DELETE FROM queen.ephemeral_queues AS q WHERE q.tenant_id = p_tenant::UUID AND q.queue = p_queue RETURNING 1)
     SELECT jsonb_build_object('deleted', EXISTS (SELECT 1 FROM gone))
 $$;

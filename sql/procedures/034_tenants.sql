@@ -4,7 +4,7 @@
 -- Locks: the row 'suspensions' of system_state, then rows of suspended_tenants by tenant. No writer waits for them.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
--- Tells brokers and applications that the set of suspended tenants changes. Call it before the change.
+-- Tells brokers and applications that a tenant is suspended or resumed, or that its erasure begins. Call it before the change.
 CREATE OR REPLACE FUNCTION queen.suspensions_changed_v1()
 RETURNS VOID
 LANGUAGE sql
@@ -15,13 +15,14 @@ AS $$
 $$;
 
 -- Returns the version of the set of suspended tenants, and the set unless the version is p_known.
-CREATE OR REPLACE FUNCTION queen.suspensions_v1(p_known TEXT, OUT r_version TEXT, OUT r_tenants UUID[])
+CREATE OR REPLACE FUNCTION queen.suspensions_v1(p_known TEXT, OUT r_version TEXT, OUT r_tenants UUID[], OUT r_erased UUID[])
 LANGUAGE plpgsql STABLE
 AS $$
 BEGIN
     r_version := COALESCE((SELECT s.value #>> '{}' FROM queen.system_state AS s WHERE s.key = 'suspensions'), '');
     IF r_version IS DISTINCT FROM p_known THEN
-        r_tenants := ARRAY(SELECT s.tenant_id FROM queen.suspended_tenants AS s);
+        SELECT array_agg(s.tenant_id), array_agg(s.tenant_id) FILTER (WHERE s.state IN ('erasing', 'erased'))
+        INTO r_tenants, r_erased FROM queen.suspended_tenants AS s;
     END IF;
 END
 $$;

@@ -142,6 +142,7 @@ func newEngine(cfg *config.Config, db, keysDB *boot.Database, tel *telemetry.Tel
 		}
 	}
 	db.OnChange(e.forgetDatabase)
+	e.suspensions.OnChange(e.followSuspensions)
 	return e, nil
 }
 
@@ -261,7 +262,8 @@ func (e *engine) buildPops() (err error) {
 		Partitions: e.partitions, Settings: e.settings, HotList: e.hot, Registry: e.registry, DeadLetters: deadletter.NewFiler(e.store, e.reader, e.log),
 		Forwarder: e.forwarder, Packer: e.packer, Acks: e.wholeBatches, Announcer: e.announcer,
 		Replies: pop.NewBufferPool(budget.New(cfg.ResponseBytes())), Decoding: budget.New(cfg.SegmentBytes()),
-		IDs: e.ids, Counters: e.counters, Polling: polling.New(e.store), Maintenance: e.modes.PopMaintenance, Meter: e.meter("pop"), Logger: e.log,
+		IDs: e.ids, Counters: e.counters, Polling: polling.New(e.store), Maintenance: e.modes.PopMaintenance, Suspensions: e.suspensions,
+		Meter: e.meter("pop"), Logger: e.log,
 	})
 	return err
 }
@@ -269,7 +271,8 @@ func (e *engine) buildPops() (err error) {
 func (e *engine) buildFetches() (err error) {
 	e.fetches, err = fetch.New(fetch.Deps{
 		Store: e.store, Reader: e.reader, Keys: e.db.Keys(), Admission: e.gate, Hub: e.hub, Parking: e.pops,
-		Replies: e.pops.Replies, Decoding: e.pops.Decoding, Maintenance: e.modes.PopMaintenance, Meter: e.meter("fetch"), Logger: e.log,
+		Replies: e.pops.Replies, Decoding: e.pops.Decoding, Maintenance: e.modes.PopMaintenance, Suspensions: e.suspensions,
+		Meter: e.meter("fetch"), Logger: e.log,
 	})
 	return err
 }

@@ -13,8 +13,8 @@ func (e *engine) buildEphemeral() (err error) {
 		Idle: time.Duration(c.ImplicitIdleS) * time.Second, RequireGrant: c.RequireGrant, ExemptDefault: c.ExemptDefault, Rate: c.Rate, Burst: c.Burst,
 		ParkedPopBytes: e.cfg.ParkedPopBytes(),
 	}, ephemeral.Deps{
-		Cluster: e.cluster,
-		Store:   e.store, Parking: e.pops, Replies: e.pops.Replies, Meter: e.meter("ephemeral"), Logger: e.log,
+		Cluster: e.cluster, Suspensions: e.suspensions,
+		Store: e.store, Parking: e.pops, Replies: e.pops.Replies, Meter: e.meter("ephemeral"), Logger: e.log,
 	})
 	return err
 }

@@ -170,9 +170,13 @@ func (c *Exchange) names() []slog.Attr {
 func (a *API) LogOutage(log func()) { a.outage.Do(log) }
 
 // logFailure logs 5xx responses as errors. During a database outage every request fails in the same
-// way, so those lines are rate-limited.
+// way, so those lines are rate-limited. Responses to suspended tenants are only counted.
 func (a *API) logFailure(ctx context.Context, method, route string, place func() []slog.Attr, f failure, err error) {
-	if f.status < http.StatusInternalServerError || errors.Is(err, errPanic) || f.code == wire.CodeEphemeralDisabled || f.code == codeSuspended {
+	if f.code == codeSuspended {
+		a.metrics.suspended.Add(1)
+		return
+	}
+	if f.status < http.StatusInternalServerError || errors.Is(err, errPanic) || f.code == wire.CodeEphemeralDisabled {
 		return
 	}
 	line := func() {

@@ -18,10 +18,11 @@ import (
 // metrics holds the request metrics. Label values are bounded, because routes are recorded as
 // templates.
 type metrics struct {
-	duration metric.Float64Histogram
-	labels   sync.Map // labelKey to []metric.RecordOption
-	active   atomic.Int64
-	requests atomic.Int64
+	duration  metric.Float64Histogram
+	labels    sync.Map // labelKey to []metric.RecordOption
+	active    atomic.Int64
+	requests  atomic.Int64
+	suspended atomic.Int64 // requests of suspended tenants
 }
 
 type labelKey struct {
@@ -61,6 +62,8 @@ func newMetrics(meter metric.Meter, limits *memory.Limits, server *listener.Serv
 		metric.WithDescription("Responses that were cut off because their client stopped reading while memory was short.")))
 	check(meter.Int64ObservableGauge("queen.http.fast_path_connections", from(server.FastConnections),
 		metric.WithDescription("Connections that are served by the fast path.")))
+	check(meter.Int64ObservableCounter("queen.tenant.rejections", from(m.suspended.Load),
+		metric.WithDescription("Requests that got 503 because their tenant is suspended.")))
 	return m, err
 }
 

@@ -92,7 +92,7 @@ func classify(err error) failure {
 		return failure{status: http.StatusForbidden, text: forbidden.Error(), detail: forbidden.Detail}
 
 	case store.Suspended(err): // in the same form on every route
-		return failure{status: http.StatusServiceUnavailable, text: errtext.Of(err), code: codeSuspended, detail: suspendedDetail}
+		return failure{status: http.StatusServiceUnavailable, text: errtext.Of(err), code: codeSuspended, detail: errtext.Detail(err)}
 	case errors.As(err, &inMemory): // by its code, regardless of its cause
 		return failure{status: cmp.Or(ephemeralStatuses[inMemory.Code], http.StatusInternalServerError), text: inMemory.Text, code: inMemory.Code}
 	case errors.Is(err, reqbody.ErrEncoding):
@@ -230,11 +230,8 @@ func (f failure) retryLater() bool {
 	return f.status == http.StatusTooManyRequests || f.status == http.StatusServiceUnavailable
 }
 
-// The response to a suspended tenant.
-const (
-	codeSuspended   = "tenant_suspended"
-	suspendedDetail = "an operator has suspended the tenant, or is moving it to another cell; repeat the request later"
-)
+// codeSuspended is the code of the response to a suspended tenant.
+const codeSuspended = "tenant_suspended"
 
 // lockedDetail explains store.ErrLocked.
 const lockedDetail = "another transaction kept a row locked that the request needs; queen.ack locks its cursor until its transaction ends"

@@ -218,6 +218,9 @@ func (s *Service) finish(tenant uuid.UUID, g *group, out *store.AckOutcome, full
 }
 
 func (s *Service) logFailure(ctx context.Context, step string, g *group, err error) {
+	if store.Suspended(err) {
+		return
+	}
 	s.Counters.DatabaseFailed()
 	s.failures.Do(func() {
 		partition, _ := s.Partitions.Get(g.partition)

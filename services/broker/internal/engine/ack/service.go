@@ -170,11 +170,15 @@ func (s *Service) Ack(ctx context.Context, tenant uuid.UUID, req wire.AckRequest
 	return results, err
 }
 
-// unavailable returns ErrUnavailable if the database failed a group and no item succeeded.
+// unavailable returns an error if the database failed a group and no item succeeded. That is the suspension
+// of the tenant if nothing can have committed, and otherwise ErrUnavailable.
 func unavailable(results []wire.AckResult, groups []*group) error {
-	i := slices.IndexFunc(groups, func(g *group) bool { return g.err != nil && errtext.Unavailable(g.err) })
-	if i < 0 || slices.ContainsFunc(results, func(r wire.AckResult) bool { return r.Success }) {
+	i := slices.IndexFunc(groups, func(g *group) bool { return g.err != nil && (errtext.Unavailable(g.err) || store.Suspended(g.err)) })
+	switch {
+	case i < 0 || slices.ContainsFunc(results, func(r wire.AckResult) bool { return r.Success }):
 		return nil
+	case !slices.ContainsFunc(groups, func(g *group) bool { return g.unsure || errtext.Unavailable(g.err) }):
+		return groups[i].err
 	}
 	return fmt.Errorf("%w: %w", ErrUnavailable, groups[i].err)
 }

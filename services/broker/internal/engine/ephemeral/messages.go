@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/engine/ephemeral/rings"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
@@ -70,11 +71,14 @@ func (s *Service) Pop(ctx context.Context, by Caller, req wire.EphemeralPop) (*P
 	wait := ctx
 	if req.Wait > 0 {
 		var cancel context.CancelFunc
-		wait, cancel = context.WithCancel(ctx)
+		wait, cancel = s.Suspensions.WhileActive(ctx, by.Tenant)
 		defer cancel()
 		defer context.AfterFunc(s.serving, cancel)()
 	}
 	r, err := s.popWithinBudget(wait, &call{Caller: by, Verb: verbPop, Queue: req.Queue, Pop: req}, s.onOwner)
+	if err != nil && store.Suspended(context.Cause(wait)) {
+		return nil, context.Cause(wait)
+	}
 	if err != nil && wait.Err() != nil && ctx.Err() == nil { // this broker is stopping
 		return s.popped(req.Queue, nil, new(s.Replies.Budget().Hold())), nil
 	}

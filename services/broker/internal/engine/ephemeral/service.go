@@ -20,6 +20,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/ephemeral/rings"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 	"github.com/queenmq/queen/services/broker/internal/limits/modes"
+	"github.com/queenmq/queen/services/broker/internal/limits/suspension"
 	"github.com/queenmq/queen/services/broker/internal/peers"
 )
 
@@ -59,6 +60,8 @@ type Deps struct {
 	Store   Store
 	Cluster *peers.Cluster
 	Parking Parking
+	// Suspensions ends the waiting pops of a suspended tenant. It may be nil.
+	Suspensions *suspension.Watch
 	// Replies lends the buffers of pops.
 	Replies *pop.BufferPool
 	Meter   metric.Meter
@@ -162,3 +165,6 @@ func (s *Service) Leave() {
 	s.Cluster.Leave()
 	s.stop()
 }
+
+// DeleteTenants removes the queues of some tenants from this broker.
+func (s *Service) DeleteTenants(tenants map[uuid.UUID]bool) { s.rings.DeleteTenants(tenants) }

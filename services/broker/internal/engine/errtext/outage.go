@@ -21,7 +21,7 @@ func Outage(err error) bool { return outageCause(err) != "" }
 // outage, a timeout, a conflict that outlasted the retries, or a broken schema.
 func Unavailable(err error) bool { return Cause(err) != "" }
 
-// Detail explains an Unavailable error to a client, and is empty for any other. It
+// Detail explains an Unavailable error or a suspension to a client, and is empty for any other. It
 // never names a host or a role, which the driver's own messages do.
 func Detail(err error) string { return DetailAfter(false, err) }
 
@@ -29,6 +29,9 @@ func Detail(err error) string { return DetailAfter(false, err) }
 // committed.
 func DetailAfter(unsure bool, err error) string {
 	text := Cause(err)
+	if store.Suspended(err) {
+		text = "an operator has suspended the tenant, or is moving it to another database"
+	}
 	if text != "" && (unsure || store.Ambiguous(err)) {
 		text += "; it may have committed the request all the same"
 	}

@@ -1,6 +1,7 @@
 package fetch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 	"github.com/queenmq/queen/services/broker/internal/limits/budget"
+	"github.com/queenmq/queen/services/broker/internal/limits/suspension"
 	"github.com/queenmq/queen/services/broker/internal/notify/wake"
 )
 
@@ -49,8 +51,9 @@ type Deps struct {
 	Hub         *wake.Hub
 	Parking     Parking
 	Replies     *pop.BufferPool
-	Decoding    *budget.Budget // for the segments that are read and decoded
-	Maintenance func() bool    // reports pop maintenance mode
+	Decoding    *budget.Budget    // for the segments that are read and decoded
+	Maintenance func() bool       // reports pop maintenance mode
+	Suspensions *suspension.Watch // may be nil
 	Meter       metric.Meter
 	Logger      *slog.Logger
 }
@@ -108,6 +111,8 @@ func (s *Service) wait(ctx context.Context, r *read, deadline time.Time) error {
 	defer s.waiting.Add(-1)
 	timer := time.NewTimer(time.Until(deadline))
 	defer timer.Stop()
+	active, stop := s.Suspensions.WhileActive(ctx, r.tenant)
+	defer stop()
 	for {
 		select {
 		case <-found:
@@ -115,8 +120,8 @@ func (s *Service) wait(ctx context.Context, r *read, deadline time.Time) error {
 			return nil
 		case <-s.Hub.Done():
 			return nil
-		case <-ctx.Done():
-			return ctx.Err()
+		case <-active.Done():
+			return cmp.Or(ctx.Err(), context.Cause(active))
 		}
 		// After an overload the fetch keeps waiting, and the next re-check signals it again.
 		if err := r.run(ctx); err != nil && !errors.Is(err, admission.ErrOverloaded) || r.decided() {

@@ -96,7 +96,7 @@ func (p *poll) linger(ctx context.Context, window time.Duration, g *batchFill) b
 		case <-ctx.Done():
 			return false
 		case <-check.C:
-			if p.inMaintenance() || p.full(ctx, g) {
+			if p.inMaintenance() || p.Suspensions.Known(p.req.Tenant) != nil || p.full(ctx, g) {
 				return true
 			}
 		}

@@ -111,7 +111,7 @@ func (m *metrics) countResult(ctx context.Context, r Route, messages int, err er
 	case err == nil && messages > 0:
 		o = delivered
 		m.messages[r].Add(int64(messages))
-	case errors.Is(err, ErrOverloaded), errors.Is(err, wire.ErrConflationAutoAck):
+	case errors.Is(err, ErrOverloaded), errors.Is(err, wire.ErrConflationAutoAck), store.Suspended(err):
 		o = rejected
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded) && ctx.Err() != nil:
 		o = gone

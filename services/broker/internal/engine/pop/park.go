@@ -106,7 +106,10 @@ func (p *Parked) park(ctx context.Context) error {
 // run repeats attempts until the request is finished (true) or has become idle (false).
 func (p *Parked) run(ctx context.Context, how mode) (over bool) {
 	for {
-		err := p.attemptAfterLinger(ctx, how)
+		err := p.Suspensions.Known(p.req.Tenant)
+		if err == nil {
+			err = p.attemptAfterLinger(ctx, how)
+		}
 		if errors.Is(err, ErrOverloaded) && how != first {
 			err = nil // a pop that is already parked keeps waiting
 		}

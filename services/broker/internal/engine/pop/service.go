@@ -30,6 +30,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/fusion/popfusion"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 	"github.com/queenmq/queen/services/broker/internal/limits/budget"
+	"github.com/queenmq/queen/services/broker/internal/limits/suspension"
 	"github.com/queenmq/queen/services/broker/internal/notify/wake"
 	"github.com/queenmq/queen/services/broker/internal/peers/forward"
 )
@@ -128,6 +129,8 @@ type Deps struct {
 	// Maintenance reports pop maintenance mode, in which pops return empty without querying the
 	// database. WakeAll ends the parked ones. It may be nil.
 	Maintenance func() bool
+	// Suspensions ends the parked pops of a suspended tenant, after WakeTenants. It may be nil.
+	Suspensions *suspension.Watch
 	IDs         *mint.Source
 	Meter       metric.Meter
 	Logger      *slog.Logger
@@ -231,6 +234,12 @@ func (s *Service) Close() {
 func (s *Service) WakeAll() {
 	s.Hub.WakeAll()
 	s.Forwarder.WakeAll()
+}
+
+// WakeTenants makes at least the parked pops of some tenants check again.
+func (s *Service) WakeTenants(tenants map[uuid.UUID]bool) {
+	s.Hub.WakeTenants(tenants)
+	s.Forwarder.WakeAll() // these ask a hot list, not the database
 }
 
 // Pop serves one request. The caller releases the result. A request whose context has ended claims

@@ -6,6 +6,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/collector"
 	"github.com/queenmq/queen/pkg/segment"
+	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
 	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
@@ -32,11 +33,17 @@ func (r *request) parts(deadline time.Time) []pushfusion.Part {
 	return parts
 }
 
-// rejected reports whether every message failed with ErrOverloaded, so that nothing was attempted.
-func rejected(parts []pushfusion.Part) bool {
+// overloaded reports whether a message was not even attempted.
+func overloaded(m *pushfusion.Message) bool { return errors.Is(m.Err, pushfusion.ErrOverloaded) }
+
+// suspended reports whether a message is certainly not stored, because its tenant is suspended.
+func suspended(m *pushfusion.Message) bool { return store.Suspended(m.Err) && !m.Unsure }
+
+// every reports whether all messages meet a condition.
+func every(parts []pushfusion.Part, meets func(*pushfusion.Message) bool) bool {
 	for i := range parts {
 		for m := range parts[i].Messages {
-			if !errors.Is(parts[i].Messages[m].Err, pushfusion.ErrOverloaded) {
+			if !meets(&parts[i].Messages[m]) {
 				return false
 			}
 		}
@@ -58,8 +65,8 @@ func (r *request) collect(parts []pushfusion.Part) {
 				res.Status, res.MessageID, r.stored = wire.StatusDuplicate, out.Original, true
 			default:
 				res.Status, res.Error, res.Detail = wire.StatusFailed, errtext.Of(out.Err), errtext.DetailAfter(out.Unsure, out.Err)
-				r.outage = r.outage || errtext.Unavailable(out.Err) || errors.Is(out.Err, ErrUnavailable)
-				r.broken = r.broken || !errors.Is(out.Err, pushfusion.ErrOverloaded)
+				r.outage = r.outage || errtext.Unavailable(out.Err) || errors.Is(out.Err, ErrUnavailable) || store.Suspended(out.Err)
+				r.broken = r.broken || !errors.Is(out.Err, pushfusion.ErrOverloaded) && !store.Suspended(out.Err)
 			}
 		}
 	}

@@ -28,7 +28,7 @@ func (r Receiver) Push(ctx context.Context, from forward.Origin, call *forward.P
 	if !r.Direct(ctx, func(ctx context.Context) { r.Fuser.PushUntil(ctx, parts) }) {
 		return nil, forward.Unavailable
 	}
-	if rejected(parts) {
+	if every(parts, overloaded) {
 		return nil, forward.Overloaded
 	}
 	var results []forward.Pushed

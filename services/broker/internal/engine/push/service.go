@@ -12,6 +12,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/queenmq/queen/pkg/collector"
+	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
 	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
@@ -80,8 +81,8 @@ func New(cfg Config, deps Deps) (*Service, error) {
 // returns only when every item has a result and the payloads are no longer being read, so a client
 // that disconnects after admission does not interrupt it.
 //
-// ErrOverloaded, the *wire.Refusal for a full queue and the context's error come without results
-// and mean that nothing was stored. ErrHeld and ErrUnavailable come with results.
+// ErrOverloaded, a suspension, the *wire.Refusal for a full queue and the context's error come without
+// results and mean that nothing was stored. ErrHeld and ErrUnavailable come with results.
 func (s *Service) Push(ctx context.Context, tenant uuid.UUID, producerSub string, items []wire.PushItem) ([]wire.PushResult, error) {
 	if len(items) == 0 {
 		return nil, nil
@@ -103,8 +104,11 @@ func (s *Service) Push(ctx context.Context, tenant uuid.UUID, producerSub string
 	}
 	parts := r.parts(time.Now().Add(s.deadline))
 	s.Fuser.Push(ctx, parts)
-	if rejected(parts) {
+	switch {
+	case every(parts, overloaded):
 		return nil, ErrOverloaded
+	case every(parts, suspended):
+		return nil, store.SuspendedError(tenant)
 	}
 	r.collect(parts)
 	s.metrics.results(r.results)

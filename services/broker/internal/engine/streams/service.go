@@ -104,7 +104,7 @@ func (s *Service) call(ctx context.Context, class admission.Class, op func(conte
 // failure converts the error of a database call. It returns nil for nil.
 func (s *Service) failure(err error) error {
 	switch {
-	case err == nil, errors.Is(err, admission.ErrOverloaded):
+	case err == nil, errors.Is(err, admission.ErrOverloaded), store.Suspended(err):
 		return err
 	case store.UnstorableJSON(err):
 		return entry.Invalid(

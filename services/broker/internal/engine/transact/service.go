@@ -119,7 +119,7 @@ func New(cfg Config, deps Deps) (*Service, error) {
 }
 
 // Run executes one transaction atomically. A rejection by the database is reported in the response,
-// not as an error. The error is ErrOverloaded, ErrUnknown, ErrFailed, the context's error, a
+// not as an error. The error is ErrOverloaded, ErrUnknown, ErrFailed, a suspension, the context's error, a
 // *wire.Error, or a *wire.Refusal from a switch, quota, rate limit or full queue. Once the request
 // is admitted, a client that disconnects does not interrupt it.
 func (s *Service) Run(ctx context.Context, tenant uuid.UUID, producerSub string, req wire.TxRequest) (wire.TxResponse, error) {
@@ -240,7 +240,7 @@ func (t *request) failed(ctx context.Context, err error) (wire.TxResponse, error
 		resp = t.lost(lost)
 	case errors.As(err, &rejected):
 		resp = t.rejected(rejected.Reason, rejected.Text)
-	case errors.Is(err, ErrOverloaded):
+	case errors.Is(err, ErrOverloaded), store.Suspended(err):
 		t.putBack()
 		return resp, err
 	case dbcall.Definite(err):

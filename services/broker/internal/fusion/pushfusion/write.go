@@ -126,6 +126,8 @@ func (w *writer) submit(batches []*batch, wait store.LockWait) (again, held []*b
 				pb.submitted = false // it ended before it wrote anything
 			}
 			return nil, batches
+		case store.Suspended(err):
+			return w.withoutSuspended(batches, err), nil
 		case store.MustEncrypt(err):
 			for _, pb := range batches {
 				pb.packed, pb.recheck = false, true
@@ -295,6 +297,20 @@ func (w *writer) keepProbed(batches []*batch, cause error) []*batch {
 	return kept
 }
 
+// withoutSuspended fails the batches of the tenant that cause names, and returns the others.
+func (w *writer) withoutSuspended(batches []*batch, cause error) (others []*batch) {
+	tenant, _ := store.SuspendedTenant(cause)
+	for _, pb := range batches {
+		if pb.partition.Tenant != tenant {
+			others = append(others, pb)
+			continue
+		}
+		pb.fail(cause)
+		w.complete(pb)
+	}
+	return others
+}
+
 // isolate handles a permanent error, so that one bad message does not fail the others. It returns
 // the batches whose partition is locked for longer than wait.
 //
@@ -345,7 +361,7 @@ func (w *writer) inOrder(pieces []*batch) {
 
 // retryable reports whether a message failed but may be stored when it is sent again.
 func (m *Message) retryable() bool {
-	return m.Outcome == Failed && store.Classify(m.Err) != store.Permanent
+	return m.Outcome == Failed && (store.Classify(m.Err) != store.Permanent || store.Suspended(m.Err))
 }
 
 // reject fails the remaining messages of a batch, which are not stored or not known to be stored.

@@ -72,8 +72,11 @@ type replayFailure struct {
 	Removed *bool  `json:"dlqRowRemoved"`
 }
 
-// notMoved writes the response for a replay that failed. It returns an error of the client unchanged.
+// notMoved writes the response for a replay that failed. It returns an error of the client, or a suspension, unchanged.
 func notMoved(c *httpapi.Exchange, err error) error {
+	if store.Suspended(err) {
+		return err
+	}
 	resp := replayFailure{Removed: new(bool)}
 	if errors.Is(err, admin.ErrMaintenance) {
 		resp.Result, resp.Error = "maintenance", "push maintenance is on: the dead letter was left where it is"

@@ -9,6 +9,7 @@ package suspension
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -30,25 +31,31 @@ const (
 
 // Store reads the suspended tenants.
 type Store interface {
-	Suspensions(ctx context.Context, known string) (version string, tenants []uuid.UUID, err error)
+	Suspensions(ctx context.Context, known string) (version string, tenants, erased []uuid.UUID, err error)
 }
 
 // Set is the suspended tenants at one time. It is never modified.
 type Set struct {
 	Version string
 	Tenants map[uuid.UUID]bool
+	// Erased holds those among them whose erasure has begun or ended.
+	Erased map[uuid.UUID]bool
 }
 
 // NewSet returns the Set of some tenants.
 func NewSet(version string, tenants []uuid.UUID) *Set {
-	s := &Set{Version: version, Tenants: make(map[uuid.UUID]bool, len(tenants))}
-	for _, tenant := range tenants {
-		s.Tenants[tenant] = true
-	}
-	return s
+	return &Set{Version: version, Tenants: setOf(tenants)}
 }
 
-// Watch follows the suspended tenants. Check and Known treat a nil Watch as one without any.
+func setOf(tenants []uuid.UUID) map[uuid.UUID]bool {
+	set := make(map[uuid.UUID]bool, len(tenants))
+	for _, tenant := range tenants {
+		set[tenant] = true
+	}
+	return set
+}
+
+// Watch follows the suspended tenants. Check, Known and WhileActive treat a nil Watch as one without any.
 type Watch struct {
 	store     Store
 	log       *slog.Logger
@@ -57,6 +64,7 @@ type Watch struct {
 	nextRead  atomic.Pointer[chan struct{}] // closed after the next read that has not begun yet
 	kick      chan struct{}
 	failing   atomic.Bool
+	waits     sync.Map // the keys are *wait
 }
 
 // New returns a Watch in which no tenant is suspended.
@@ -134,7 +142,7 @@ func (w *Watch) Run(ctx context.Context) error {
 func (w *Watch) read(ctx context.Context) {
 	defer close(*w.nextRead.Swap(new(make(chan struct{}))))
 	was := w.Current()
-	version, tenants, err := w.store.Suspensions(ctx, was.Version)
+	version, tenants, erased, err := w.store.Suspensions(ctx, was.Version)
 	if !w.failing.Swap(err != nil) && err != nil && ctx.Err() == nil {
 		w.log.WarnContext(ctx, "suspended tenants cannot be read, keeping the previous ones", logging.Err(err))
 	}
@@ -142,7 +150,9 @@ func (w *Watch) read(ctx context.Context) {
 		return
 	}
 	is := NewSet(version, tenants)
+	is.Erased = setOf(erased)
 	w.set.Store(is)
+	w.endWaits()
 	for _, changed := range w.listeners {
 		changed(was, is)
 	}

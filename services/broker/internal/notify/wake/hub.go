@@ -145,6 +145,17 @@ func (h *Hub) WakeAll() {
 	}
 }
 
+// WakeTenants is WakeAll for the waiters of some tenants.
+func (h *Hub) WakeTenants(tenants map[uuid.UUID]bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for at, g := range h.sets {
+		if tenants[at.tenant] {
+			g.wakeAll()
+		}
+	}
+}
+
 // Done returns a channel that is closed when the hub is closed.
 func (h *Hub) Done() <-chan struct{} { return h.done }
 

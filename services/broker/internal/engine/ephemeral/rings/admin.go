@@ -1,5 +1,7 @@
 package rings
 
+import "github.com/google/uuid"
+
 // AdmitDeclaration checks that a queue exists or that there is room for it.
 func (s *Store) AdmitDeclaration(key Key, allowed Allowance) error {
 	s.lock()
@@ -94,6 +96,15 @@ func (s *Store) Delete(key Key) bool {
 		s.remove(q)
 	}
 	return q != nil
+}
+
+// DeleteTenants removes all queues of some tenants.
+func (s *Store) DeleteTenants(tenants map[uuid.UUID]bool) {
+	s.each(func(q *queue) {
+		if tenants[q.key.Tenant] {
+			s.remove(q)
+		}
+	})
 }
 
 // Disown empties the queues that this broker has ceased to own, and returns their number. Their
