@@ -14,7 +14,7 @@ import (
 )
 
 // advisoryLocksMax is how many advisory locks one transaction may hold.
-const advisoryLocksMax = 77
+const advisoryLocksMax = 78
 
 // spread creates the queues q1, q2, ... in namespace ns, each with partitions p1, p2, ... of one
 // message.

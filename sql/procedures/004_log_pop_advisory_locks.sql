@@ -12,9 +12,9 @@
 --                             exclusive for seeding the page.
 --
 -- The server's lock table has about 7,800 entries by default, for 100 connections. A pop holds at most
--- 77 advisory locks: 70 on queues and partitions, the group in both modes, four on pages, and one for a
--- registration by labels or for a conflation policy. A pop that would need more takes one lock on the
--- next level up.
+-- 78 advisory locks: 70 on queues and partitions, the group in both modes, four on pages, one for a
+-- registration by labels or for a conflation policy, and that of register_writer_v1. A pop that would need
+-- more takes one lock on the next level up.
 --
 -- Re-applying is safe because every function is replaced with the same signature.
 
