@@ -7426,7 +7426,7 @@ components:
           items: {$ref: '#/components/schemas/Check'}
     Check:
       enum: [spool, database, maintenance, switches, maintainer, staging, timers, schedules, groups, max-size, dead-letters,
-        retention, postgres, metrics]
+        retention, postgres, metrics, tenants]
     Finding:
       type: object
       required: [check, kind, severity, problem, advice]
@@ -7435,7 +7435,8 @@ components:
         kind:
           description: Programs should match this and `check`, because the texts may change. Later versions may add values to both.
           enum: [spool, database, maintenance, switch, no-statistics, old-statistics, overdue, stuck, halted, paused, lagging,
-            unread, full, dead-letters, no-retention, past-retention, dead-rows, session, encryption, check-failed, more]
+            unread, full, dead-letters, no-retention, past-retention, dead-rows, session, encryption, suspended, suspending,
+            unfinished-split, check-failed, more]
         severity: {enum: [warning, error], description: 'An error means that messages do not flow, or that the check failed.'}
         problem: {type: string}
         detail: {type: string, description: 'More about the problem, such as the error that halted a partition.'}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/limits/memory"
 )
 
@@ -46,6 +47,8 @@ func (c *Call) Enter(op *Operation) error {
 		return ErrNotConnected
 	case op.Public, op.AllTenants: // the operator's own tenant may be suspended
 		return nil
+	case op == ReadFindings && c.Tenant == store.DefaultTenant() && c.gate.Authorize(c.Caller, ReadStatistics) == nil:
+		return nil // the report then covers only the installation
 	}
 	return c.gate.Suspensions.Check(c.Tenant)
 }
