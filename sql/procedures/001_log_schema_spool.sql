@@ -1,4 +1,4 @@
--- The tables of the disk spool. 031_spool.sql has their functions.
+-- The tables of the disk spool. 031_spool.sql and 031_spool_tenants.sql have their functions.
 --
 -- Locks: none on existing tables.
 -- Re-applying is safe: IF NOT EXISTS only.
@@ -16,4 +16,23 @@ CREATE TABLE IF NOT EXISTS queen.spool_files (
 CREATE TABLE IF NOT EXISTS queen.spool_fences (
     id         BIGINT PRIMARY KEY,
     revoked_at TIMESTAMPTZ NOT NULL
+);
+
+-- What each spool holds. A running broker rewrites its row every second, and deletes it when it stops with an
+-- empty spool. The broker's name is part of the key because a copy of a folder has the same id.
+CREATE TABLE IF NOT EXISTS queen.spool_reports (
+    id           UUID NOT NULL,
+    broker       TEXT NOT NULL,
+    installation TEXT,             -- the cluster_id at the time, so that a new cell ignores the rows that it has copied
+    messages     JSONB NOT NULL,   -- counts by tenant; the nil UUID stands for records that cannot be decoded
+    up_to_date   BOOLEAN NOT NULL, -- the spool rejected all tenants that were suspended at reported_at
+    stopped      BOOLEAN NOT NULL,
+    reported_at  TIMESTAMPTZ NOT NULL,
+    PRIMARY KEY (id, broker)
+);
+
+-- When a tenant was last resumed after an erasure. A spool that has missed both deletes what it received before then.
+CREATE TABLE IF NOT EXISTS queen.spool_erasures (
+    tenant_id  UUID PRIMARY KEY,
+    resumed_at TIMESTAMPTZ NOT NULL
 );
