@@ -46,6 +46,8 @@ AS $$
         ('queen.kv', 'INSERT UPDATE DELETE'),
         ('queen.spool_files', 'INSERT UPDATE DELETE'),
         ('queen.spool_fences', 'INSERT UPDATE DELETE'),
+        ('queen.spool_reports', 'INSERT UPDATE DELETE'),
+        ('queen.spool_erasures', 'INSERT UPDATE DELETE'),
         ('queen.ephemeral_queues', 'INSERT UPDATE DELETE'),
         ('queen.stats', 'INSERT UPDATE DELETE'),
         ('queen.partition_events', 'INSERT UPDATE DELETE'),

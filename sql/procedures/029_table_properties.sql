@@ -106,6 +106,7 @@ $$;
 SELECT queen.grant_added_table_v1(t.r_table::regclass, t.r_changes)
 FROM queen.runtime_tables_v1() AS t
 WHERE t.r_table IN ('queen.log_segment_keys', 'queen.spool_files', 'queen.spool_fences', 'queen.ephemeral_queues',
+                    'queen.spool_reports', 'queen.spool_erasures',
                     'queen.ephemeral_quota', 'queen_streams.quota', 'queen.log_pauses', 'queen.message_traces',
                     'queen.log_staged', 'queen.log_staged_delayed', 'queen.log_staged_shards', 'queen.log_schedules',
                     'queen.application_roles', 'queen.log_staged_deletions', 'queen.log_writes',

@@ -94,6 +94,7 @@ LANGUAGE sql
 AS $$
     SELECT queen.suspensions_changed_v1();
     SELECT FROM queen.suspended_tenants AS s WHERE s.tenant_id = ANY (p_tenants) ORDER BY s.tenant_id FOR UPDATE;
+    SELECT queen.spool_note_erasures_v1(p_tenants);
     DELETE FROM queen.suspended_tenants AS s WHERE s.tenant_id = ANY (p_tenants);
 $$;
 
