@@ -17,8 +17,8 @@
 -- the caller has left out, and a segment without messages only deletes.
 --
 -- The watermarks and the results are those of log_push_lanes_v1. A further status is 'stale': a row
--- of the segment is gone, another session has locked it or its shard, or its queue was deleted. Only a
--- 'queued' segment changes anything.
+-- of the segment is gone, another session has locked it or its shard, its queue was deleted, or its tenant
+-- is suspended. Only a 'queued' segment changes anything.
 -- With p_wait the call waits for a locked partition instead of reporting 'busy'.
 CREATE OR REPLACE FUNCTION queen.log_staged_move_v1(
     p_tenants       UUID[],
@@ -56,6 +56,7 @@ DECLARE
     v_pids     UUID[];
     v_pushed   JSONB;
     v_out      JSONB;
+    v_skip     UUID[] := queen.suspended_among_v1(p_tenants);
 BEGIN
     -- Without the shard's lock, two sweepers could each lock a part of the same rows, and both fail.
     v_shards := ARRAY(SELECT h.shard FROM queen.log_staged_shards AS h WHERE h.shard = ANY (p_shards) FOR UPDATE SKIP LOCKED);
@@ -73,7 +74,8 @@ BEGIN
         HAVING count(*) = p_row_counts[u.seg]);
     v_live := ARRAY(
         SELECT l FROM unnest(v_live) AS l
-        WHERE NOT EXISTS (SELECT FROM queen.log_staged_deletions AS k WHERE k.tenant_id = p_tenants[l] AND k.queue = p_queues[l]));
+        WHERE p_tenants[l] <> ALL (v_skip)
+          AND NOT EXISTS (SELECT FROM queen.log_staged_deletions AS k WHERE k.tenant_id = p_tenants[l] AND k.queue = p_queues[l]));
     v_push := ARRAY(SELECT l FROM unnest(v_live) AS l WHERE p_msg_counts[l] > 0 ORDER BY l);
 
     IF v_push <> '{}' THEN
@@ -104,13 +106,16 @@ BEGIN
     DELETE FROM queen.log_staged AS s
     WHERE s.ctid = ANY (ARRAY(SELECT u.place FROM (SELECT unnest(p_rows), unnest(p_seg_of)) AS u (place, seg) WHERE u.seg = ANY (v_done)));
     RETURN v_out;
+EXCEPTION WHEN SQLSTATE 'QC001' THEN -- a tenant was suspended during this call, which must not fail the others
+    RETURN queen.log_staged_move_v1(p_tenants, p_queues, p_partitions, p_msg_counts, p_hashes, p_blobs, p_verified, p_mark_pids, p_mark_windows,
+        p_suspect_segs, p_suspect_bases, p_shards, p_row_counts, p_rows, p_ids, p_seg_of, p_wait);
 END
 $$;
 
 -- Turns a staged row into a dead letter of its partition, with the group __send__ and offset -1. With
 -- p_key_id, the payload is an envelope under that key. The partition is created if needed, and locked
 -- so that cleanup cannot delete it before the dead letter is visible. Returns false if the row is gone
--- or locked.
+-- or locked, or if its tenant is suspended.
 CREATE OR REPLACE FUNCTION queen.log_staged_dlq_v1(p_shard SMALLINT, p_id BIGINT, p_payload JSONB, p_key_id TEXT, p_error TEXT)
 RETURNS BOOLEAN
 LANGUAGE plpgsql
@@ -129,6 +134,7 @@ BEGIN
     IF NOT FOUND THEN
         RETURN FALSE;
     END IF;
+    PERFORM queen.require_active_tenant_v1(v_row.tenant_id);
     IF p_key_id IS NULL AND queen.queue_encrypts_v1(v_row.tenant_id, v_row.queue) THEN
         PERFORM queen.reject_plaintext_v1();
     END IF;
@@ -141,5 +147,7 @@ BEGIN
     VALUES (v_pid, '__send__', -1, v_row.message_id, COALESCE(v_row.txn, v_row.message_id::TEXT), p_payload, v_row.headers, p_error, 0, p_key_id);
     DELETE FROM queen.log_staged AS s WHERE s.ctid = v_row.place;
     RETURN TRUE;
+EXCEPTION WHEN SQLSTATE 'QC001' THEN
+    RETURN FALSE;
 END
 $$;

@@ -4,6 +4,8 @@
 -- its rows and bytes, and each queue an equal part of its tenant's share, but at least one row. The oldest
 -- rows fill what is left. Both kinds are the first rows of their partitions, which keeps the order.
 --
+-- Suspended tenants are left out.
+--
 -- Tenants and queues are found with one index probe each. The search for a tenant's queues is limited,
 -- and starts at a random key so that all get their turn. A key is compared with BETWEEN and repeated in
 -- ORDER BY, so that the planner cannot use the primary key instead.
@@ -49,6 +51,7 @@ BEGIN
         SELECT s.tenant_id, hashtextextended(s.queue, 0) INTO r_tenant, v_lowest FROM queen.log_staged AS s
         WHERE s.shard = p_shard AND s.tenant_id > r_tenant ORDER BY 1, 2 LIMIT 1;
         EXIT WHEN NOT FOUND;
+        CONTINUE WHEN EXISTS (SELECT FROM queen.suspended_tenants AS x WHERE x.tenant_id = r_tenant);
         r_key := p_from;
         v_first := NULL;
         FOR i IN 1..32 LOOP
@@ -80,6 +83,7 @@ BEGIN
         WHERE d.tenant_id > r_tenant ORDER BY 1, 2, 3 LIMIT 1;
         EXIT WHEN NOT FOUND;
         r_tenant := v_lowest.tenant_id;
+        CONTINUE WHEN EXISTS (SELECT FROM queen.suspended_tenants AS x WHERE x.tenant_id = r_tenant);
         r_key := p_from;
         v_first := NULL;
         FOR i IN 1..1000 LOOP
@@ -147,7 +151,9 @@ AS $$
     SELECT r.*
     FROM unnest(p_shards) AS u (shard)
     CROSS JOIN LATERAL (
-        SELECT * FROM queen.log_staged_rows_v1(u.shard, p_skip_tenants, p_skip_queues, p_skip_partitions) AS s
+        SELECT s.* FROM queen.log_staged_rows_v1(u.shard, p_skip_tenants, p_skip_queues, p_skip_partitions) AS s
+        CROSS JOIN LATERAL queen.scan_tenant_v1(s.tenant_id) AS n
+        WHERE n.active
         ORDER BY s.id LIMIT p_max_rows) AS r
     LIMIT p_max_rows
 $$;
@@ -224,6 +230,8 @@ BEGIN
         SELECT r.place, r.size, sum(r.size) OVER (ROWS UNBOUNDED PRECEDING) - r.size AS before
         FROM (
             SELECT d.place, d.size FROM queen.log_delayed_rows_v1(v_skip.tenants, v_skip.queues) AS d
+            CROSS JOIN LATERAL queen.scan_tenant_v1(d.tenant_id) AS n
+            WHERE n.active
             ORDER BY d.deliver_at, d.id LIMIT p_max_rows) AS r) AS w
     WHERE w.before < p_max_bytes;
     IF v_oldest.cut IS NOT TRUE THEN

@@ -23,6 +23,7 @@ AS $$
 DECLARE
     v_rows TID[];
 BEGIN
+    PERFORM queen.register_writer_v1();
     v_rows := queen.log_delayed_choose_v1(p_max_rows, p_max_bytes);
     -- Sorting by an expression keeps the planner from reading the whole primary key for its order.
     v_rows := ARRAY(

@@ -3,6 +3,25 @@
 -- Locks: only those of a SELECT.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
+-- Returns the staged rows of a shard that belong to active tenants. The planner inlines it.
+CREATE OR REPLACE FUNCTION queen.log_staged_scan_v1(p_shard INT)
+RETURNS TABLE (id BIGINT, tenant_id UUID, queue TEXT, created_at TIMESTAMPTZ)
+LANGUAGE sql STABLE
+AS $$
+    SELECT s.id, s.tenant_id, s.queue, s.created_at
+    FROM queen.log_staged AS s CROSS JOIN LATERAL queen.scan_tenant_v1(s.tenant_id) AS n
+    WHERE s.shard = p_shard AND n.active
+$$;
+
+-- Returns the delayed rows that a sweeper must look at, and whether their tenants are active. The planner inlines it.
+CREATE OR REPLACE FUNCTION queen.log_delayed_scan_v1()
+RETURNS TABLE (deliver_at TIMESTAMPTZ, tenant_id UUID, queue TEXT, active BOOLEAN)
+LANGUAGE sql STABLE
+AS $$
+    SELECT d.deliver_at, d.tenant_id, d.queue, n.active
+    FROM queen.log_staged_delayed AS d CROSS JOIN LATERAL queen.scan_tenant_v1(d.tenant_id) AS n
+$$;
+
 -- Returns the shards that have rows, and the milliseconds until the next delayed row and the next
 -- schedule are due. Those are negative if overdue, and NULL if there is none. It costs one index probe
 -- per shard. The scan runs backwards, because deleted rows gather at the front.
@@ -20,9 +39,11 @@ BEGIN
     r_shards := ARRAY(
         SELECT g.shard
         FROM generate_series(0, 63) AS g (shard)
-        CROSS JOIN LATERAL (SELECT FROM queen.log_staged AS s WHERE s.shard = g.shard ORDER BY s.id DESC LIMIT 1) AS s
+        CROSS JOIN LATERAL (SELECT FROM queen.log_staged_scan_v1(g.shard) AS s ORDER BY s.id DESC LIMIT 1) AS s
         ORDER BY g.shard);
-    v_next := (SELECT d.deliver_at FROM queen.log_staged_delayed AS d WHERE d.deliver_at < v_far ORDER BY d.deliver_at LIMIT 1);
+    v_next := (
+        SELECT d.deliver_at FROM queen.log_delayed_scan_v1() AS d
+        WHERE d.deliver_at < v_far AND (d.deliver_at > queen.scan_horizon_v1(now()) OR d.active) ORDER BY d.deliver_at LIMIT 1);
     -- A promotion also discards the rows of deleted queues, and that is due at once.
     IF EXISTS (SELECT FROM queen.log_staged_deletions) THEN
         v_next := least(v_next, now());

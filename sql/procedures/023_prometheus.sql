@@ -3,7 +3,8 @@
 --
 -- The number of series is bounded here. The p_max_queues oldest queues get their own series, so a
 -- new queue never displaces an existing one, and all others are summed under the label "other".
--- Queues with the same name in different tenants count as one.
+-- Queues with the same name in different tenants count as one. Those of suspended tenants are left out, so
+-- that no alert fires for messages that nobody may consume.
 --
 -- No extension or special privilege is needed. Values that the role may not read are omitted: other
 -- sessions need pg_read_all_stats, and the WAL directory needs pg_monitor.
@@ -25,10 +26,11 @@ AS $$
         FROM (
             SELECT x.name::TEXT AS name, row_number() OVER (ORDER BY min(x.created_at), x.name::TEXT COLLATE "C") AS place
             FROM queen.queues AS x
-            WHERE x.tenant_id <> queen.deleted_tenant_v1()
+            WHERE x.tenant_id <> queen.deleted_tenant_v1() AND NOT EXISTS (SELECT FROM queen.suspended_tenants AS s WHERE s.tenant_id = x.tenant_id)
             GROUP BY x.name::TEXT
         ) AS a
     ) AS n ON n.name = q.name::TEXT
+    WHERE NOT EXISTS (SELECT FROM queen.suspended_tenants AS s WHERE s.tenant_id = q.tenant_id)
 $$;
 
 -- Returns each queue's most recent minute of activity within the last five, per name if several

@@ -1,5 +1,6 @@
 -- The staging backlog, for the brokers' metrics and for GET /api/v1/staging. A delayed message counts
--- as ready from its deliver_at on. A queue whose messages are being discarded does not count.
+-- as ready from its deliver_at on. A queue whose messages are being discarded does not count, nor does a
+-- suspended tenant.
 --
 -- Both functions read at most p_cap rows of each table. They force index scans, because the tables
 -- keep their size after a backlog is gone.
@@ -21,27 +22,31 @@ DECLARE
 BEGIN
     SELECT count(*) INTO r_staged
     FROM (
-        SELECT s.tenant_id, s.queue FROM queen.log_staged AS s WHERE s.shard >= 0
+        SELECT s.tenant_id, s.queue FROM generate_series(0, 63) AS g (shard)
+        CROSS JOIN LATERAL (SELECT * FROM queen.log_staged_scan_v1(g.shard) AS r ORDER BY r.id LIMIT p_cap) AS s
         UNION ALL
-        SELECT d.tenant_id, d.queue FROM queen.log_staged_delayed AS d WHERE d.deliver_at <= v_now
+        SELECT d.tenant_id, d.queue FROM queen.log_delayed_scan_v1() AS d WHERE d.deliver_at <= v_now AND d.active
         LIMIT p_cap) AS x
     WHERE (x.tenant_id, x.queue) NOT IN (SELECT k.tenant_id, k.queue FROM queen.log_staged_deletions AS k);
     SELECT EXTRACT(EPOCH FROM v_now - LEAST(v_now, min(x.created_at))) INTO r_staged_seconds
     FROM (
         SELECT h.* FROM queen.log_staged_shards AS n
-        CROSS JOIN LATERAL (SELECT s.tenant_id, s.queue, s.created_at FROM queen.log_staged AS s WHERE s.shard = n.shard ORDER BY s.id LIMIT 1) AS h
+        CROSS JOIN LATERAL (SELECT s.tenant_id, s.queue, s.created_at FROM queen.log_staged_scan_v1(n.shard) AS s ORDER BY s.id LIMIT 1) AS h
         UNION ALL
-        (SELECT d.tenant_id, d.queue, d.deliver_at FROM queen.log_staged_delayed AS d ORDER BY d.deliver_at LIMIT 1)) AS x
+        (SELECT d.tenant_id, d.queue, d.deliver_at FROM queen.log_delayed_scan_v1() AS d
+         WHERE d.deliver_at <= v_now AND d.active ORDER BY d.deliver_at LIMIT 1)) AS x
     WHERE (x.tenant_id, x.queue) NOT IN (SELECT k.tenant_id, k.queue FROM queen.log_staged_deletions AS k);
     -- A schedule that waits for a retry has a later visible_at, but is still overdue.
     r_schedule_seconds := EXTRACT(EPOCH FROM v_now - LEAST(v_now,
-        (SELECT min(s.visible_at) FROM queen.log_schedules AS s),
-        (SELECT min(s.next_at) FROM queen.log_schedules AS s WHERE s.retry_at IS NOT NULL)));
+        (SELECT s.visible_at FROM queen.log_schedules AS s CROSS JOIN LATERAL queen.scan_tenant_v1(s.tenant_id) AS n
+         WHERE s.visible_at <= v_now AND n.active ORDER BY 1 LIMIT 1),
+        (SELECT s.next_at FROM queen.log_schedules AS s CROSS JOIN LATERAL queen.scan_tenant_v1(s.tenant_id) AS n
+         WHERE s.retry_at IS NOT NULL AND n.active ORDER BY 1 LIMIT 1)));
 END
 $$;
 
 -- Returns a tenant's backlog in total, and for the p_queues queues that have waited longest.
--- p_cap counts the rows of all tenants.
+-- p_cap counts the due rows of all active tenants, and the later rows of this one.
 CREATE OR REPLACE FUNCTION queen.staging_backlog_v1(p_tenant UUID, p_cap INT, p_queues INT)
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -54,11 +59,19 @@ DECLARE
 BEGIN
     RETURN (
         WITH examined AS (
-            (SELECT s.tenant_id, s.queue, LEAST(s.created_at, v_now) AS due, row_number() OVER (ORDER BY s.shard, s.id) AS n
-             FROM queen.log_staged AS s ORDER BY s.shard, s.id LIMIT p_cap + 1)
+            (SELECT s.tenant_id, s.queue, LEAST(s.created_at, v_now) AS due, row_number() OVER () AS n
+             FROM generate_series(0, 63) AS g (shard)
+             CROSS JOIN LATERAL (SELECT * FROM queen.log_staged_scan_v1(g.shard) AS r ORDER BY r.id LIMIT p_cap + 1) AS s
+             LIMIT p_cap + 1)
             UNION ALL
-            (SELECT d.tenant_id, d.queue, d.deliver_at, row_number() OVER (ORDER BY d.deliver_at, d.id)
-             FROM queen.log_staged_delayed AS d ORDER BY d.deliver_at, d.id LIMIT p_cap + 1)
+            (SELECT d.tenant_id, d.queue, d.deliver_at, row_number() OVER ()
+             FROM (
+                 (SELECT r.tenant_id, r.queue, r.deliver_at FROM queen.log_delayed_scan_v1() AS r
+                  WHERE r.deliver_at <= v_now AND r.active ORDER BY r.deliver_at LIMIT p_cap + 1)
+                 UNION ALL
+                 (SELECT r.tenant_id, r.queue, r.deliver_at FROM queen.log_staged_delayed AS r
+                  WHERE r.tenant_id = p_tenant AND r.deliver_at > v_now ORDER BY hashtextextended(r.queue, 0) LIMIT p_cap + 1)) AS d
+             LIMIT p_cap + 1)
         ), queues AS (
             SELECT x.queue, count(*) FILTER (WHERE x.due <= v_now) AS ready, count(*) FILTER (WHERE x.due > v_now) AS delayed,
                    floor(EXTRACT(EPOCH FROM v_now - LEAST(v_now, min(x.due))) * 1000)::BIGINT AS age,

@@ -32,16 +32,29 @@ BEGIN
 END
 $$;
 
+-- Returns the timers of a shard that a sweeper must look at, and whether their tenants are active. The planner inlines it.
+CREATE OR REPLACE FUNCTION queen.log_timers_scan_v1(p_shard INT)
+RETURNS TABLE (
+    ctid TID, visible_at TIMESTAMPTZ, tenant_id UUID, queue TEXT, timer_key TEXT, key_id TEXT, claimed_until TIMESTAMPTZ, attempts INT, active BOOLEAN
+)
+LANGUAGE sql STABLE
+AS $$
+    SELECT t.ctid, t.visible_at, t.tenant_id, t.queue, t.timer_key, t.key_id, t.claimed_until, t.attempts, n.active
+    FROM queen.log_timers AS t CROSS JOIN LATERAL queen.scan_tenant_v1(t.tenant_id) AS n
+    WHERE t.shard = p_shard
+$$;
+
 -- Reports when the next timer in the given shards is due and how many are due now. It costs one
 -- index probe per shard, plus a scan of at most p_cap due rows. lateMs is the age of the earliest
 -- due visible_at, so it does not include time spent in backoff. Like the claim, it passes over due
--- timers that this session cannot fire.
+-- timers that this session cannot fire, and those of suspended tenants.
 CREATE OR REPLACE FUNCTION queen.log_timers_due_v1(p_shards SMALLINT[], p_now TIMESTAMPTZ DEFAULT NULL, p_cap INT DEFAULT 2000)
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET enable_bitmapscan = off
+SET jit = off
 AS $$
 DECLARE
     v_now   TIMESTAMPTZ := COALESCE(p_now, now());
@@ -53,8 +66,8 @@ BEGIN
     SELECT min(f.visible_at) INTO v_first
     FROM unnest(p_shards) AS s (shard)
     CROSS JOIN LATERAL (
-        SELECT t.visible_at FROM queen.log_timers AS t
-        WHERE t.shard = s.shard
+        SELECT t.visible_at FROM queen.log_timers_scan_v1(s.shard) AS t
+        WHERE (t.visible_at > queen.scan_horizon_v1(v_now) OR t.active)
           AND (t.visible_at > v_now OR t.key_id IS NULL AND NOT v_keyless OR queen.log_timer_fireable_v1(t.tenant_id, t.queue, t.key_id))
         ORDER BY t.visible_at LIMIT 1
     ) AS f;
@@ -64,8 +77,8 @@ BEGIN
             SELECT
             FROM unnest(p_shards) AS s (shard)
             CROSS JOIN LATERAL (
-                SELECT FROM queen.log_timers AS t
-                WHERE t.shard = s.shard AND t.visible_at <= v_now
+                SELECT FROM queen.log_timers_scan_v1(s.shard) AS t
+                WHERE t.active AND t.visible_at <= v_now
                   AND (t.key_id IS NULL AND NOT v_keyless OR queen.log_timer_fireable_v1(t.tenant_id, t.queue, t.key_id))
                 ORDER BY t.visible_at LIMIT v_cap
             ) AS d
@@ -137,6 +150,7 @@ LANGUAGE plpgsql
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET enable_bitmapscan = off
+SET jit = off
 SET enable_hashjoin = off
 SET enable_mergejoin = off
 AS $$
@@ -163,7 +177,7 @@ BEGIN
     IF v_shards = 0 THEN
         RETURN;
     END IF;
-    PERFORM set_config('synchronous_commit', 'off', TRUE);
+    PERFORM set_config('synchronous_commit', 'off', TRUE), queen.register_writer_v1();
     v_per_shard := greatest((v_max + v_shards - 1) / v_shards, 8);
     v_per_tenant := least(greatest(COALESCE(p_per_tenant, v_per_shard), 1), v_per_shard);
 
@@ -175,14 +189,14 @@ BEGIN
                 FROM unnest(p_shards) AS s (shard)
                 CROSS JOIN LATERAL (
                     SELECT t.ctid, t.visible_at, t.tenant_id, t.queue, t.timer_key
-                    FROM queen.log_timers AS t
-                    WHERE t.shard = s.shard AND t.visible_at <= v_now
+                    FROM queen.log_timers_scan_v1(s.shard) AS t
+                    WHERE t.active AND t.visible_at <= v_now
                       AND (t.key_id IS NULL AND NOT v_keyless OR queen.log_timer_fireable_v1(t.tenant_id, t.queue, t.key_id))
                     ORDER BY t.visible_at
                     OFFSET v_round * v_per_shard
                     LIMIT v_per_shard
                 ) AS x
-                ORDER BY x.visible_at, x.tenant_id, x.queue, x.timer_key
+                ORDER BY x.visible_at, x.tenant_id, x.queue COLLATE "C", x.timer_key COLLATE "C"
             ) AS c;
         ELSE
             SELECT array_agg(c.ctid) INTO v_places
@@ -196,8 +210,8 @@ BEGIN
                                dense_rank() OVER (ORDER BY w.tenant_id) AS tenant
                         FROM (
                             SELECT t.ctid, t.visible_at, t.tenant_id, t.queue, t.timer_key
-                            FROM queen.log_timers AS t
-                            WHERE t.shard = s.shard AND t.visible_at <= v_now
+                            FROM queen.log_timers_scan_v1(s.shard) AS t
+                            WHERE t.active AND t.visible_at <= v_now
                               AND (t.key_id IS NULL AND NOT v_keyless OR queen.log_timer_fireable_v1(t.tenant_id, t.queue, t.key_id))
                             ORDER BY t.visible_at
                             LIMIT 1000
@@ -207,7 +221,7 @@ BEGIN
                     ORDER BY n.visible_at
                     LIMIT v_per_shard
                 ) AS x
-                ORDER BY x.visible_at, x.tenant_id, x.queue, x.timer_key
+                ORDER BY x.visible_at, x.tenant_id, x.queue COLLATE "C", x.timer_key COLLATE "C"
             ) AS c;
         END IF;
         SELECT array_agg(c.ctid), array_agg(c.visible_at), array_agg(c.shard), array_agg(c.size), sum(c.size)
@@ -230,8 +244,8 @@ BEGIN
         FROM (SELECT u.shard FROM unnest(v_shard_of) AS u (shard) GROUP BY u.shard HAVING count(*) = v_per_shard) AS f
         CROSS JOIN LATERAL (
             SELECT t.visible_at
-            FROM queen.log_timers AS t
-            WHERE t.shard = f.shard AND t.visible_at <= v_now
+            FROM queen.log_timers_scan_v1(f.shard) AS t
+            WHERE t.active AND t.visible_at <= v_now
               AND (t.key_id IS NULL AND NOT v_keyless OR queen.log_timer_fireable_v1(t.tenant_id, t.queue, t.key_id))
             ORDER BY t.visible_at
             OFFSET (v_round + 1) * v_per_shard

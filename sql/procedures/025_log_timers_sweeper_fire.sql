@@ -5,6 +5,8 @@
 -- claimed_until. The cost of firing grows mainly with the number of partitions (see
 -- BenchmarkTimersDrain).
 --
+-- The timers of a suspended tenant are left as they are, claims included, and their segments are stale.
+--
 -- Locks, in this order: rows of queen.log_timers in ascending byte order of (tenant_id, queue,
 -- timer_key); then, for firing and dead-lettering, the locks of a push (003_log_push.sql). No timer
 -- row is locked after a row of the log. Firing uses SKIP LOCKED on timer rows, so it
@@ -50,6 +52,7 @@ DECLARE
     v_pids     UUID[];
     v_pushed   JSONB := '[]';
     v_done     INT;
+    v_skip     UUID[] := queen.suspended_among_v1(p_tenants);
 BEGIN
     v_error := queen.log_timers_fire_fault_v1(v_n, cardinality(p_queues), cardinality(p_partitions), p_msg_counts, p_hashes,
         cardinality(p_blobs), v_keys, p_seg_of, cardinality(p_tokens));
@@ -65,7 +68,7 @@ BEGIN
         SELECT t.ctid, u.seg
         FROM unnest(p_keys, p_seg_of, p_tokens) AS u (key, seg, token)
         JOIN queen.log_timers AS t ON t.tenant_id = p_tenants[u.seg] AND t.queue = p_queues[u.seg] AND t.timer_key = u.key
-        WHERE t.claim_token = u.token AND t.claimed_until > v_now
+        WHERE t.claim_token = u.token AND t.claimed_until > v_now AND t.tenant_id <> ALL (v_skip)
         ORDER BY t.tenant_id, t.queue, t.timer_key
         FOR UPDATE OF t SKIP LOCKED
     ) AS h;
@@ -114,6 +117,8 @@ BEGIN
         FROM generate_series(1, v_n) AS s
         CROSS JOIN LATERAL (SELECT array_position(v_live, s) AS place) AS l
     );
+EXCEPTION WHEN SQLSTATE 'QC001' THEN -- a tenant was suspended during this call, which must not fail the others
+    RETURN queen.log_timers_fire_v1(p_tenants, p_queues, p_partitions, p_msg_counts, p_hashes, p_blobs, p_keys, p_seg_of, p_tokens, p_now);
 END
 $$;
 
@@ -182,6 +187,7 @@ DECLARE
     v_n    INT := COALESCE(cardinality(p_keys), 0);
     v_rows TID[];
     v_out  JSONB;
+    v_skip UUID[] := queen.suspended_among_v1(p_tenants);
 BEGIN
     IF ROW (v_n, v_n, v_n) IS DISTINCT FROM ROW (
         COALESCE(cardinality(p_tenants), 0), COALESCE(cardinality(p_queues), 0), COALESCE(cardinality(p_tokens), 0)) THEN
@@ -193,7 +199,7 @@ BEGIN
         SELECT t.ctid
         FROM unnest(p_tenants, p_queues, p_keys, p_tokens) AS u (tenant, queue, key, token)
         JOIN queen.log_timers AS t ON t.tenant_id = u.tenant AND t.queue = u.queue AND t.timer_key = u.key
-        WHERE t.claim_token = u.token
+        WHERE t.claim_token = u.token AND t.tenant_id <> ALL (v_skip)
         ORDER BY t.tenant_id, t.queue, t.timer_key
         FOR UPDATE OF t
     ) AS h;
@@ -247,6 +253,7 @@ DECLARE
     v_parts   TEXT[];
     v_pids    UUID[];
     v_locked  INT;
+    v_skip    UUID[] := queen.suspended_among_v1(p_tenants);
 BEGIN
     IF ROW (v_n, v_n, v_n, v_n) IS DISTINCT FROM ROW (COALESCE(cardinality(p_tenants), 0), COALESCE(cardinality(p_queues), 0),
         COALESCE(cardinality(p_payloads), 0), COALESCE(cardinality(p_errors), 0)) THEN
@@ -261,7 +268,7 @@ BEGIN
             FROM unnest(p_tenants, p_queues, p_keys) WITH ORDINALITY AS d (tenant, queue, key, ord)
         ) AS u
         JOIN queen.log_timers AS t ON t.tenant_id = u.tenant AND t.queue = u.queue AND t.timer_key = u.key
-        WHERE t.attempts >= COALESCE(p_min_attempts, 5) AND t.claim_token IS NULL
+        WHERE t.attempts >= COALESCE(p_min_attempts, 5) AND t.claim_token IS NULL AND t.tenant_id <> ALL (v_skip)
         ORDER BY t.tenant_id, t.queue, t.timer_key
         FOR UPDATE OF t
     ) AS h;
@@ -284,6 +291,8 @@ BEGIN
         DELETE FROM queen.log_timers AS t WHERE t.ctid = ANY (v_rows);
     END IF;
     RETURN jsonb_build_object('archived', COALESCE(cardinality(v_rows), 0), 'skipped', v_n - COALESCE(cardinality(v_rows), 0));
+EXCEPTION WHEN SQLSTATE 'QC001' THEN -- a tenant was suspended during this call, which must not fail the others
+    RETURN queen.log_timers_dlq_v1(p_tenants, p_queues, p_keys, p_payloads, p_errors, p_min_attempts, p_now, p_key_ids);
 END
 $$;
 COMMIT;

@@ -14,7 +14,9 @@ RETURNS INT
 LANGUAGE sql
 SET enable_seqscan = off
 SET enable_bitmapscan = off
+SET jit = off
 AS $$
+    SELECT queen.register_writer_v1();
     WITH resumed AS (
         UPDATE queen.log_timers AS t
         SET claim_token = NULL, claimed_until = NULL
@@ -25,8 +27,8 @@ AS $$
                 FROM generate_series(0, 63) AS s (shard)
                 CROSS JOIN LATERAL (
                     -- The limit keeps a large backlog from making the call time out.
-                    SELECT c.ctid, c.claimed_until, c.attempts FROM queen.log_timers AS c
-                    WHERE c.shard = s.shard AND c.visible_at <= now() + p_within_ms * INTERVAL '1 millisecond'
+                    SELECT c.ctid, c.claimed_until, c.attempts FROM queen.log_timers_scan_v1(s.shard) AS c
+                    WHERE c.active AND c.visible_at <= now() + p_within_ms * INTERVAL '1 millisecond'
                     ORDER BY c.visible_at LIMIT 4000
                 ) AS x
                 WHERE x.claimed_until IS NOT NULL AND x.attempts = 0))

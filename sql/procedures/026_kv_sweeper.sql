@@ -95,7 +95,7 @@ $$;
 -- Measures each tenant's usage and writes it to queen.kv_usage: live keys with the stored size of
 -- their values, and all timers and schedules with the size of their payloads and headers. Nothing is
 -- detoasted. The returned ratios show how close each tenant is to its quota. An older measurement
--- never overwrites a newer one.
+-- never overwrites a newer one. Suspended tenants are neither written nor returned.
 --
 -- If the planner estimates more than 200,000 keys and more than 8 shards are given, only the lowest
 -- 8 shards are counted and the result is scaled up. This saves aggregation but reads the same
@@ -112,6 +112,7 @@ DECLARE
     v_all     BOOLEAN;
     v_sampled BOOLEAN;
     v_scale   NUMERIC := 1;
+    v_usage   JSONB;
     v_tenants JSONB;
 BEGIN
     PERFORM set_config('synchronous_commit', 'off', TRUE);
@@ -140,7 +141,7 @@ BEGIN
                round(COALESCE(t.bytes, 0) * v_scale)::BIGINT AS timer_bytes, t.oldest
         FROM keys AS k
         FULL JOIN timers AS t ON t.tenant_id = k.tenant_id
-    ), usage AS MATERIALIZED (
+    ), usage AS (
         SELECT m.* FROM met AS m
         UNION ALL
         SELECT u.tenant_id, k.n, k.bytes, t.n, t.bytes, t.oldest
@@ -156,6 +157,15 @@ BEGIN
             WHERE x.tenant_id = u.tenant_id AND x.shard = ANY (v_given)
         ) AS t
         WHERE u.tenant_id NOT IN (SELECT m.tenant_id FROM met AS m)
+    )
+    SELECT jsonb_agg(u) INTO v_usage FROM usage AS u;
+
+    -- Registering only now keeps a suspension from waiting for the measurement.
+    PERFORM queen.register_writer_v1();
+    WITH usage AS MATERIALIZED (
+        SELECT u.*
+        FROM jsonb_to_recordset(v_usage) AS u (tenant_id UUID, kv_rows BIGINT, kv_bytes BIGINT, timer_rows BIGINT, timer_bytes BIGINT, oldest TIMESTAMPTZ)
+        WHERE NOT EXISTS (SELECT FROM queen.suspended_tenants AS s WHERE s.tenant_id = u.tenant_id)
     ), written AS (
         INSERT INTO queen.kv_usage AS w (tenant_id, computed_at, kv_rows, kv_bytes, timer_rows, timer_bytes, timer_oldest)
         SELECT u.tenant_id, v_now, u.kv_rows, u.kv_bytes, u.timer_rows, u.timer_bytes, u.oldest
