@@ -29,6 +29,17 @@ CREATE INDEX IF NOT EXISTS idx_retention_history_queue ON queen.retention_histor
 -- Used by the retention analytics and by the purge of old history.
 CREATE INDEX IF NOT EXISTS idx_retention_history_executed_at ON queen.retention_history (executed_at DESC);
 
+-- Reports whether a queue's tenant is suspended. Maintenance leaves such a queue alone (invariant suspended-tenants).
+CREATE OR REPLACE FUNCTION queen.queue_suspended_v1(p_queue_id UUID)
+RETURNS BOOLEAN
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+    RETURN EXISTS (
+        SELECT FROM queen.suspended_tenants AS s WHERE s.tenant_id = (SELECT q.tenant_id FROM queen.queues AS q WHERE q.id = p_queue_id));
+END
+$$;
+
 -- Returns the base offset of the first segment at or above p_from that is not older than the
 -- cutoff. created_at never decreases, so all earlier segments are older. If every segment is older,
 -- returns the last end offset + 1; if there is no segment, returns p_from.
@@ -221,9 +232,10 @@ DECLARE
     v_next    RECORD;
     v_queue   UUID;
 BEGIN
+    PERFORM queen.register_writer_v1();
     SELECT p.log_start, p.oldest_live_at, p.queue_id INTO v_from, v_oldest, v_queue
     FROM queen.log_partitions AS p
-    WHERE p.id = p_pid
+    WHERE p.id = p_pid AND NOT queen.queue_suspended_v1(p.queue_id)
     FOR NO KEY UPDATE;
     IF NOT FOUND THEN
         RETURN jsonb_build_object('deleted', 0, 'new_log_start', NULL, 'done', TRUE, 'messages', 0, 'bytes', 0);
@@ -305,9 +317,10 @@ DECLARE
     v_deleted BIGINT := 0;
     v_next    TIMESTAMPTZ;
 BEGIN
+    PERFORM queen.register_writer_v1();
     SELECT p.txns_start, p.oldest_txn_at INTO v_from, v_oldest
     FROM queen.log_partitions AS p
-    WHERE p.id = p_pid
+    WHERE p.id = p_pid AND NOT queen.queue_suspended_v1(p.queue_id)
     FOR NO KEY UPDATE;
     IF NOT FOUND THEN
         RETURN jsonb_build_object('deleted', 0, 'new_txns_start', NULL, 'done', TRUE, 'messages', 0, 'bytes', 0);

@@ -20,6 +20,7 @@ LANGUAGE sql STABLE
 AS $$
     SELECT p.created_at < p_cutoff AND queen.log_written_at_v1(p.last_write_at, p.written_at) < p_cutoff
        AND p.queue_id NOT IN (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = queen.deleted_tenant_v1())
+       AND NOT queen.queue_suspended_v1(p.queue_id)
        AND NOT EXISTS (SELECT 1 FROM queen.log_segments AS s WHERE s.partition_id = p.id)
        AND NOT EXISTS (SELECT 1 FROM queen.log_dlq AS d WHERE d.partition_id = p.id)
        AND NOT EXISTS (SELECT 1 FROM queen_streams.state AS x WHERE x.partition_id = p.id)
@@ -115,6 +116,7 @@ BEGIN
     END LOOP;
     v_dead := v_dead[1:v_rows];
 
+    PERFORM queen.register_writer_v1();
     SELECT COALESCE(array_agg(l.id), '{}') INTO v_pids
     FROM (
         SELECT p.id FROM queen.log_partitions AS p
@@ -149,8 +151,9 @@ BEGIN
     END LOOP;
 
     DELETE FROM queen.log_txns AS t WHERE t.partition_id = ANY (v_pids);
-    INSERT INTO queen.retention_history (partition_id, messages_deleted, retention_type)
-    SELECT u.id, 0, '__partition_deleted__' FROM unnest(v_pids) AS u (id);
+    INSERT INTO queen.retention_history (partition_id, messages_deleted, retention_type, tenant_id)
+    SELECT p.id, 0, '__partition_deleted__', (SELECT q.tenant_id FROM queen.queues AS q WHERE q.id = p.queue_id)
+    FROM queen.log_partitions AS p WHERE p.id = ANY (v_pids);
     DELETE FROM queen.log_partitions AS p WHERE p.id = ANY (v_pids);
     GET DIAGNOSTICS v_deleted = ROW_COUNT;
     RETURN jsonb_build_object('deleted', v_deleted, 'done', v_page.r_examined < v_rows AND cardinality(v_dead) < v_rows,

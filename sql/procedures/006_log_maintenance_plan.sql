@@ -11,7 +11,7 @@
 -- cutoffs computed from a single now(). It costs two index probes per queue and reads no segments.
 -- The sidecar always has a cutoff, at least 15 minutes back, because the dedup probe and late acks
 -- need its rows. r_overdue is how many seconds ago the oldest segment first became due, or NULL if
--- it is not due.
+-- it is not due. Nothing is due for a suspended tenant.
 CREATE OR REPLACE FUNCTION queen.log_retention_plan_v1()
 RETURNS TABLE (
     r_queue_id         UUID,
@@ -65,6 +65,7 @@ AS $$
             ORDER BY p.oldest_txn_at
             LIMIT 1
         ) AS txn ON TRUE
+        WHERE (SELECT s.state FROM queen.suspended_tenants AS s WHERE s.tenant_id = q.tenant_id) IS NULL
     ) AS d
     WHERE d.live_due OR d.txns_due OR d.evict_due
     ORDER BY d.id
@@ -123,7 +124,7 @@ BEGIN
         FROM (
             SELECT x.id, x.oldest_live_at AS at, x.log_start
             FROM queen.log_partitions AS x
-            WHERE x.queue_id = p_queue_id
+            WHERE x.queue_id = p_queue_id AND NOT queen.queue_suspended_v1(p_queue_id)
               AND x.oldest_live_at < greatest(p_all_cutoff, p_completed_cutoff)
               AND (x.oldest_live_at, x.id) > (v_after, p_after_id)
               AND (x.oldest_live_at, x.id) <= (COALESCE(p_until_at, 'infinity'), COALESCE(p_until_id, 'ffffffff-ffff-ffff-ffff-ffffffffffff'))
@@ -167,7 +168,7 @@ BEGIN
     FROM (
         SELECT x.id, x.oldest_txn_at AS at
         FROM queen.log_partitions AS x
-        WHERE x.queue_id = p_queue_id AND x.oldest_txn_at < p_cutoff
+        WHERE x.queue_id = p_queue_id AND x.oldest_txn_at < p_cutoff AND NOT queen.queue_suspended_v1(p_queue_id)
           AND (x.oldest_txn_at, x.id) > (v_after, p_after_id)
         ORDER BY x.oldest_txn_at, x.id
         LIMIT p_limit
@@ -194,7 +195,7 @@ AS $$
         ORDER BY p.oldest_live_at
         LIMIT 1
     ) AS live
-    WHERE q.max_wait_time_seconds > 0
+    WHERE q.max_wait_time_seconds > 0 AND (SELECT s.state FROM queen.suspended_tenants AS s WHERE s.tenant_id = q.tenant_id) IS NULL
     HAVING count(*) > 0
 $$;
 

@@ -5,7 +5,7 @@
 -- A partition is either finished or left unchanged. The results name the exceptions:
 --   r_kept   finished, but nothing could be deleted
 --   r_later  did not fit into p_max_rows or the step's bytes; the first shallow partition always fits
---   r_alone  deep, locked or not found, so it needs a step of its own
+--   r_alone  deep, locked, suspended or not found, so it needs a step of its own
 --
 -- Locks: the partitions FOR NO KEY UPDATE SKIP LOCKED, by ascending id in one statement, so a step
 -- waits for none of them. Segments, sidecar rows and history rows come after that. They are read in a
@@ -69,11 +69,12 @@ DECLARE
     v_shallow UUID[];
 BEGIN
     SELECT l.* INTO v_most FROM queen.log_shared_step_limits_v1(p_max_rows) AS l;
+    PERFORM queen.register_writer_v1();
     -- IS NOT DISTINCT FROM keeps the planner from reading the whole queue through one of its indexes.
     SELECT array_agg(l.id), array_agg(l.ctid), array_agg(l.log_start), array_agg(l.oldest_live_at) INTO v_pids, v_rows, v_starts, v_oldest
     FROM (
         SELECT p.id, p.ctid, p.log_start, p.oldest_live_at FROM queen.log_partitions AS p
-        WHERE p.id = ANY (p_pids) AND p.queue_id IS NOT DISTINCT FROM p_queue_id
+        WHERE p.id = ANY (p_pids) AND p.queue_id IS NOT DISTINCT FROM p_queue_id AND NOT queen.queue_suspended_v1(p_queue_id)
         ORDER BY p.id
         FOR NO KEY UPDATE SKIP LOCKED
     ) AS l;
@@ -197,10 +198,12 @@ DECLARE
     v_shallow UUID[];
 BEGIN
     SELECT l.* INTO v_most FROM queen.log_shared_step_limits_v1(p_max_rows) AS l;
+    PERFORM queen.register_writer_v1();
     SELECT array_agg(l.id), array_agg(l.ctid), array_agg(l.txns_start), array_agg(l.oldest_txn_at) INTO v_pids, v_rows, v_starts, v_oldest
     FROM (
         SELECT p.id, p.ctid, p.txns_start, p.oldest_txn_at FROM queen.log_partitions AS p
         WHERE p.id = ANY (p_pids)
+          AND NOT (EXISTS (SELECT FROM queen.suspended_tenants AS s WHERE s.state <> 'erased') AND queen.queue_suspended_v1(p.queue_id))
         ORDER BY p.id
         FOR NO KEY UPDATE SKIP LOCKED
     ) AS l;

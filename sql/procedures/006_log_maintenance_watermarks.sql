@@ -37,16 +37,17 @@ DECLARE
     v_repaired BIGINT := 0;
 BEGIN
     SELECT count(*) AS n, (array_agg(l.id ORDER BY l.id DESC))[1] AS last,
-           COALESCE(array_agg(l.id ORDER BY l.id) FILTER (WHERE l.wrong AND NOT queen.log_partition_deleted_v1(l.id)), '{}') AS wrong
+           COALESCE(array_agg(l.id ORDER BY l.id) FILTER (
+               WHERE l.wrong AND NOT queen.log_partition_deleted_v1(l.id) AND NOT queen.queue_suspended_v1(l.queue_id)), '{}') AS wrong
     INTO v_page
     FROM (
-        SELECT p.id,
+        SELECT p.id, p.queue_id,
                (p.oldest_live_at IS NULL) <> (p.log_start > p.last_offset)
                OR (p.oldest_txn_at IS NULL) <> (p.txns_start > p.last_offset)
                OR p_deep AND (live.created_at IS DISTINCT FROM p.oldest_live_at OR live.base_offset > p.log_start
                    OR txn.created_at IS DISTINCT FROM p.oldest_txn_at OR txn.base_offset > p.txns_start) AS wrong
         FROM (
-            SELECT x.id, x.last_offset, x.log_start, x.txns_start, x.oldest_live_at, x.oldest_txn_at
+            SELECT x.id, x.queue_id, x.last_offset, x.log_start, x.txns_start, x.oldest_live_at, x.oldest_txn_at
             FROM queen.log_partitions AS x
             WHERE x.id > p_after
             ORDER BY x.id
@@ -69,10 +70,11 @@ BEGIN
     v_wrong := v_page.wrong[1:c_repairs];
     v_last := CASE WHEN cardinality(v_page.wrong) > c_repairs THEN v_wrong[c_repairs] ELSE v_page.last END;
     IF cardinality(v_wrong) > 0 THEN
+        PERFORM queen.register_writer_v1();
         SELECT COALESCE(array_agg(l.id), '{}') INTO v_held
         FROM (
             SELECT p.id FROM queen.log_partitions AS p
-            WHERE p.id = ANY (v_wrong)
+            WHERE p.id = ANY (v_wrong) AND NOT queen.queue_suspended_v1(p.queue_id)
             ORDER BY p.id
             FOR NO KEY UPDATE SKIP LOCKED
         ) AS l;
