@@ -207,7 +207,7 @@ func TestAnApplicationReachesNoTable(t *testing.T) {
 			FROM pg_class WHERE oid = $1::text::regclass`, name), name)
 	}
 	// Every other function runs with the caller's rights, and so reaches no table either.
-	require.Equal(t, []string{"ack search_path=pg_catalog, pg_temp", "send search_path=pg_catalog, pg_temp"},
+	require.Equal(t, []string{"ack search_path=pg_catalog, pg_temp", "application_erase_grants_v1 search_path=pg_catalog, pg_temp", "send search_path=pg_catalog, pg_temp"},
 		scan[[]string](t, db, `SELECT array_agg(concat(proname, ' ', proconfig[1]) ORDER BY proname) FROM pg_proc WHERE prosecdef AND pronamespace`+ours))
 	for _, statement := range []string{
 		`SELECT queen.grant_application(current_user, '` + tenantB + `')`, `SELECT queen.revoke_application(current_user)`,

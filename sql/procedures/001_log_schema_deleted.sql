@@ -11,6 +11,9 @@ CREATE INDEX IF NOT EXISTS idx_message_traces_queue ON queen.message_traces (que
 
 CREATE INDEX IF NOT EXISTS idx_retention_history_partition ON queen.retention_history (partition_id);
 
+-- The tenant that a deleted queue had, whose erasure must also remove it.
+ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS former_tenant_id UUID;
+
 -- Returns the tenant of deleted queues. Brokers reject it in requests, so every query by tenant leaves
 -- them out. It is not the nil UUID, under which programs that use pkg/store may have queues.
 CREATE OR REPLACE FUNCTION queen.deleted_tenant_v1()

@@ -2,7 +2,8 @@
 -- samples that have expired. Older samples are kept at longer intervals.
 --
 -- Locks: a refresh tries the advisory lock hashtextextended('backlog', 46), and takes no sample without it.
--- Nothing else writes the tables. They do not refer to queues, so the counts of a deleted queue expire like any others.
+-- Only the erasure of a tenant also deletes counts. The tables
+-- do not refer to queues, so the counts of a deleted queue expire like any others.
 -- Re-applying is safe: existing objects are left alone, and the functions keep their signatures.
 
 CREATE TABLE IF NOT EXISTS queen.backlog_samples (
@@ -19,7 +20,7 @@ CREATE TABLE IF NOT EXISTS queen.backlog_counts (
     pending    BIGINT NOT NULL,
     PRIMARY KEY (sampled_at, tenant_id, queue_id)
 );
-SELECT queen.grant_added_table_v1('queen.backlog_counts', '{INSERT}');
+SELECT queen.grant_added_table_v1('queen.backlog_counts', '{INSERT,DELETE}');
 
 -- The first sample in each interval of r_step is kept for r_keep.
 CREATE OR REPLACE FUNCTION queen.backlog_steps_v1()

@@ -271,6 +271,7 @@ AS $$
 DECLARE
     v_rows JSONB := queen.log_stats_rollup_v1(p_partitions);
 BEGIN
+    PERFORM queen.tenant_stats_refresh_v1();
     PERFORM queen.backlog_sample_v1(clock_timestamp());
     RETURN jsonb_build_object('engine', 'segments', 'queuesUpdated', p_queues, 'segPartitions', p_partitions,
         'namespaces', COALESCE(v_rows -> 'namespace', '0'), 'tasks', COALESCE(v_rows -> 'task', '0'), 'system', v_rows -> 'system',

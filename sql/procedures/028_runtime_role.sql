@@ -5,7 +5,7 @@
 
 -- Lists every table with the privileges that the services need on it besides SELECT. SELECT ... FOR
 -- UPDATE needs UPDATE. The cascades of foreign keys need nothing, because they run as the owner. Only operators
--- write the quota tables and application_roles.
+-- write the quota tables and application_roles, apart from application_erase_grants_v1.
 CREATE OR REPLACE FUNCTION queen.runtime_tables_v1()
 RETURNS TABLE (r_table TEXT, r_changes TEXT[])
 LANGUAGE sql IMMUTABLE
@@ -23,10 +23,11 @@ AS $$
         ('queen.log_txns', 'INSERT DELETE'),
         ('queen.log_writes', 'INSERT DELETE'),
         ('queen.backlog_samples', 'INSERT DELETE'),
-        ('queen.backlog_counts', 'INSERT'),
+        ('queen.backlog_counts', 'INSERT DELETE'),
         ('queen.system_state', 'INSERT UPDATE'),
         ('queen.worker_metrics_summary', 'INSERT UPDATE'),
-        ('queen.kv_usage', 'INSERT UPDATE'),
+        ('queen.kv_usage', 'INSERT UPDATE DELETE'),
+        ('queen.tenant_stats', 'INSERT UPDATE DELETE'),
         ('queen.suspended_tenants', 'INSERT UPDATE DELETE'),
         ('queen.queues', 'INSERT UPDATE DELETE'),
         ('queen.consumer_groups_metadata', 'INSERT UPDATE DELETE'),

@@ -101,11 +101,12 @@ END
 $$;
 
 -- A role that may write segments also needs the tables that later generations add, and DELETE on the traces
--- for a purge. These grants keep the runtime roles of an upgraded database working if the upgrade does
+-- and on kv_usage. These grants keep the runtime roles of an upgraded database working if the upgrade does
 -- not name them.
 SELECT queen.grant_added_table_v1(t.r_table::regclass, t.r_changes)
 FROM queen.runtime_tables_v1() AS t
-WHERE t.r_table IN ('queen.log_segment_keys', 'queen.spool_files', 'queen.spool_fences', 'queen.ephemeral_queues',
+WHERE t.r_table IN ('queen.tenant_stats', 'queen.kv_usage',
+                    'queen.log_segment_keys', 'queen.spool_files', 'queen.spool_fences', 'queen.ephemeral_queues',
                     'queen.spool_reports', 'queen.spool_erasures',
                     'queen.ephemeral_quota', 'queen_streams.quota', 'queen.log_pauses', 'queen.message_traces',
                     'queen.log_staged', 'queen.log_staged_delayed', 'queen.log_staged_shards', 'queen.log_schedules',

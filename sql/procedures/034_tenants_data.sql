@@ -12,11 +12,11 @@ CREATE INDEX IF NOT EXISTS idx_application_roles_tenant ON queen.application_rol
 --
 --   queues      the steps of queue deletion
 --   rows        the rows x that meet r_where are deleted; $1 is the tenant
---   statistics  the same, while no job that computes them runs
+--   statistics  the same, between two statistics refreshes
 --   writes      the tenant's entries are taken out of rows that it shares with others
 --   dependent   the rows go with their queue, partition, segment or trace
 --   grants      only the owner may change it, so application_erase_grants_v1 does
---   kept        it holds no data of a tenant, or the suspension itself
+--   kept        it holds no data of a tenant, or only the record of a suspension, an erasure or the size of a spool
 --
 -- r_listed says that an index starts with tenant_id. r_size is the stored bytes of a row. r_key is the rest of the
 -- index of a table that can be large, from which a step continues instead of passing over the deleted entries.
@@ -50,9 +50,10 @@ AS $$
         -- Nobody reads the events of a queue that is gone, whoever had it.
         (180, 'queen.partition_events', 'rows', FALSE, 'NOT EXISTS (SELECT FROM queen.queues AS q WHERE q.id = x.queue_id)', NULL, NULL),
         (190, 'queen.stats', 'statistics', FALSE, 'x.tenant_id = $1 AND x.stat_type IN (''namespace'', ''task'')', NULL, NULL),
+        (200, 'queen.tenant_stats', 'statistics', FALSE, 'x.tenant_id = $1', NULL, NULL),
         (210, 'queen.backlog_counts', 'statistics', FALSE,
             'x.sampled_at = ANY (ARRAY(SELECT s.sampled_at FROM queen.backlog_samples AS s)) AND x.tenant_id = $1', NULL, 'sampled_at'),
-        (220, 'queen.kv_usage', 'statistics', TRUE, 'x.tenant_id = $1', NULL, NULL)
+        (220, 'queen.kv_usage', 'rows', TRUE, 'x.tenant_id = $1', NULL, NULL)
     UNION ALL
     SELECT NULL, unnest(t.names), t.rule, t.listed, NULL, NULL, NULL
     FROM (VALUES
@@ -62,7 +63,8 @@ AS $$
         ('grants', TRUE, ARRAY['queen.kv_quota', 'queen.ephemeral_quota', 'queen_streams.quota', 'queen.application_roles']),
         ('kept', TRUE, ARRAY['queen.suspended_tenants']),
         ('kept', FALSE, ARRAY['queen.schema_files', 'queen.system_state', 'queen.log_staged_shards', 'queen.backlog_samples',
-            'queen.spool_files', 'queen.spool_fences', 'queen.worker_metrics', 'queen.worker_metrics_summary', 'queen.system_metrics'])
+            'queen.spool_files', 'queen.spool_fences', 'queen.spool_reports', 'queen.spool_erasures',
+            'queen.worker_metrics', 'queen.worker_metrics_summary', 'queen.system_metrics'])
     ) AS t (rule, listed, names)
 $$;
 
@@ -90,6 +92,7 @@ BEGIN
         'SELECT DISTINCT u.id FROM (
              %s
              UNION ALL SELECT s.id FROM generate_series(0, 63) AS g (shard) CROSS JOIN LATERAL %s AS s
+             UNION ALL SELECT q.former_tenant_id FROM queen.queues AS q WHERE q.tenant_id = queen.deleted_tenant_v1()
              UNION ALL SELECT ''00000000-0000-0000-0000-000000000001'') AS u
          WHERE u.id <> queen.deleted_tenant_v1() AND ($3 OR u.id > $1) ORDER BY u.id LIMIT $2',
         (SELECT string_agg(format(c_scan, t.r_table, 'TRUE'), ' UNION ALL ') FROM queen.tenant_tables_v1() AS t WHERE t.r_listed),

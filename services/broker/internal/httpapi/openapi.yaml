@@ -3572,6 +3572,151 @@ paths:
             application/json:
               schema: {anyOf: [{$ref: '#/components/schemas/EphemeralStatus'}, {$ref: '#/components/schemas/KeysUnavailable'}]}
 
+  /api/v1/system/tenants:
+    get:
+      operationId: listTenants
+      summary: List the tenants
+      description: By ascending id. It has the default tenant and those with data, a grant or a suspension.
+      tags: [system]
+      x-queen-access: admin
+      parameters:
+        - {$ref: '#/components/parameters/limit'}
+        - {$ref: '#/components/parameters/after'}
+        - name: state
+          in: query
+          description: Only the tenants in this state. With `active`, a page ends early after 10,000 tenants were examined.
+          schema: {type: string, enum: [active, suspending, suspended, erasing, erased]}
+      responses:
+        "200":
+          description: A page of tenants.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/TenantPage'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
+  /api/v1/system/tenants/{tenant}:
+    get:
+      operationId: getTenant
+      summary: Show a tenant
+      description: A tenant needs no registration, so an unknown one is active and empty.
+      tags: [system]
+      x-queen-access: admin
+      parameters:
+        - {$ref: '#/components/parameters/tenantInPath'}
+      responses:
+        "200":
+          description: The tenant.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Tenant'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+    delete:
+      operationId: eraseTenant
+      summary: Erase a suspended tenant
+      description: Deletes its data, quotas and grants for good. It stays suspended. The request can be repeated.
+      tags: [system]
+      x-queen-access: admin
+      parameters:
+        - {$ref: '#/components/parameters/tenantInPath'}
+      responses:
+        "200":
+          description: The tenant is erased.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Tenant'}
+        "202":
+          description: The erasure has begun, and a maintainer finishes it.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Tenant'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "409":
+          description: The tenant is not suspended (`tenant_not_suspended`), or a split is moving it (`tenant_in_split`).
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/Overloaded'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
+  /api/v1/system/tenants/{tenant}/suspend:
+    post:
+      operationId: suspendTenant
+      summary: Suspend a tenant
+      description: Its requests then get 503 with the code `tenant_suspended`. The request can be repeated.
+      tags: [system]
+      x-queen-access: admin
+      parameters:
+        - {$ref: '#/components/parameters/tenantInPath'}
+      responses:
+        "200":
+          description: Nothing commits for the tenant any more.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Tenant'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/Overloaded'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503":
+          description: The database is unavailable, or an earlier transaction is still open (`tenant_writers_open`) and the state stays `suspending`.
+          headers:
+            Retry-After: {$ref: '#/components/headers/RetryAfter'}
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+
+  /api/v1/system/tenants/{tenant}/resume:
+    post:
+      operationId: resumeTenant
+      summary: Resume a tenant
+      description: An erased tenant starts empty. The request can be repeated.
+      tags: [system]
+      x-queen-access: admin
+      parameters:
+        - {$ref: '#/components/parameters/tenantInPath'}
+        - name: force
+          in: query
+          description: Also resumes a tenant that a split has left in another cell.
+          schema: {type: boolean, default: false}
+      responses:
+        "200":
+          description: The tenant is active.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Tenant'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "409":
+          description: It is being erased (`tenant_erasing`) or moved (`tenant_in_split`), or lives in another cell (`tenant_in_other_cell`).
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/Overloaded'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
   /api/v1/system/kv-timers:
     get:
       operationId: getSwitches
@@ -4007,6 +4152,12 @@ components:
       schema: {type: integer, minimum: 1}
 
   parameters:
+    tenantInPath:
+      name: tenant
+      in: path
+      required: true
+      description: The tenant's UUID, in either letter case.
+      schema: {type: string, format: uuid}
     traceparent:
       name: traceparent
       in: header
@@ -4501,6 +4652,31 @@ components:
         error: {type: string, minLength: 1}
         code: {type: string, description: A machine-readable code., examples: [segment_corrupt, encryption_key_missing]}
         detail: {type: string, description: A human-readable cause.}
+    Tenant:
+      description: The state is live, and so are counts of queues, keys and timers below 1,000. The rest comes from stored statistics.
+      type: object
+      required: [id, state, cause, suspendedAt, queues, partitions, pendingMessages, deadLetters, keys, timers, bytes, pushedPerSecond, poppedPerSecond, applicationRoles]
+      properties:
+        id: {type: string, format: uuid}
+        state: {type: string, enum: [active, suspending, suspended, erasing, erased]}
+        cause: {type: [string, "null"], enum: [operator, split, otherCell, null], description: Why it is suspended.}
+        suspendedAt: {type: [string, "null"], format: date-time}
+        queues: {type: integer, minimum: 0}
+        partitions: {type: integer, minimum: 0}
+        pendingMessages: {type: integer, minimum: 0}
+        deadLetters: {type: integer, minimum: 0}
+        keys: {type: integer, minimum: 0}
+        timers: {type: integer, minimum: 0, description: Timers and schedules.}
+        bytes: {type: integer, minimum: 0, description: "The stored size of its messages, keys and timers."}
+        pushedPerSecond: {type: number, minimum: 0, description: Messages. The average of the last one to two minutes.}
+        poppedPerSecond: {type: number, minimum: 0}
+        applicationRoles: {type: array, items: {type: string}, description: The database roles that may call `queen.send` for it.}
+    TenantPage:
+      type: object
+      required: [tenants, next]
+      properties:
+        tenants: {type: array, items: {$ref: '#/components/schemas/Tenant'}}
+        next: {type: [string, "null"], description: "The value of `after` for the next page, or null after the last."}
     StreamQueryRequest:
       type: object
       required: [name, source_queue, config_hash]

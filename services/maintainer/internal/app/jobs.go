@@ -1,6 +1,7 @@
 package app
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"time"
@@ -17,13 +18,20 @@ import (
 // purgeEvery is the interval at which pauses that have ended and old polls are deleted.
 const purgeEvery = time.Minute
 
+// An unfinished suspension is tried at this interval, with this wait for open transactions.
+const (
+	suspensionsEvery = 5 * time.Second
+	suspensionsWait  = 2 * time.Second
+)
+
 // jobs are the background loops of a maintainer.
 type jobs struct {
-	retention *retention.Retention
-	stats     *stats.Reconciler
-	watch     *watch.Watch
-	pauses    lifecycle.Loop
-	polls     lifecycle.Loop
+	retention   *retention.Retention
+	stats       *stats.Reconciler
+	watch       *watch.Watch
+	pauses      lifecycle.Loop
+	polls       lifecycle.Loop
+	suspensions lifecycle.Loop
 }
 
 // newJobs builds the jobs without starting them.
@@ -50,6 +58,9 @@ func newJobs(w *worker.Worker, cfg config.Jobs, log *slog.Logger) (*jobs, error)
 	}
 	j.pauses = lifecycle.Loop{Name: "pauses", Interval: purgeEvery, Log: log, RunOnce: st.PurgePauses}
 	j.polls = lifecycle.Loop{Name: "polls", Interval: purgeEvery, Log: log, RunOnce: st.PurgePolls}
+	j.suspensions = lifecycle.Loop{Name: "suspensions", Interval: suspensionsEvery, Log: log, RunOnce: func(ctx context.Context) error {
+		return st.CompleteSuspensions(ctx, suspensionsWait)
+	}}
 	return j, nil
 }
 
@@ -61,5 +72,6 @@ func (j *jobs) components() []lifecycle.Component {
 		{Name: "watch", Run: j.watch.Run},
 		{Name: "pauses", Run: j.pauses.Run},
 		{Name: "polls", Run: j.polls.Run},
+		{Name: "suspensions", Run: j.suspensions.Run},
 	}
 }

@@ -1,6 +1,7 @@
 package retention
 
 import (
+	"cmp"
 	"context"
 	"time"
 )
@@ -21,6 +22,7 @@ func (p *rowPhase) run(ctx context.Context, out *Phase, b budget, step func(ctx 
 	for {
 		began := time.Now()
 		rows, err := step(ctx, p.size.rows)
+		out.Rows += rows
 		if isTimeout(err) && ctx.Err() == nil {
 			out.TimedOut++
 			p.size.timedOut()
@@ -29,7 +31,6 @@ func (p *rowPhase) run(ctx context.Context, out *Phase, b budget, step func(ctx 
 		if err != nil || rows == 0 {
 			return err
 		}
-		out.Rows += rows
 		took := time.Since(began)
 		p.size.took(took)
 		p.throttle(ctx, took)
@@ -40,9 +41,14 @@ func (p *rowPhase) run(ctx context.Context, out *Phase, b budget, step func(ctx 
 	}
 }
 
-// removeDeleted removes the rows of deleted queues.
+// removeDeleted removes the rows of deleted queues and erased tenants. They take turns, and a failure of one
+// does not stop the other.
 func (c *cycle) removeDeleted(ctx context.Context, out *Phase, b budget) error {
-	return c.deletion.run(ctx, out, b, c.session.DeletionStep)
+	return c.deletion.run(ctx, out, b, func(ctx context.Context, rows int) (int64, error) {
+		deleted, deletionErr := c.session.DeletionStep(ctx, rows)
+		erased, erasureErr := c.session.ErasureStep(ctx, rows)
+		return deleted + erased, cmp.Or(deletionErr, erasureErr)
+	})
 }
 
 // expireTraces deletes the traces that are older than TraceAge.

@@ -16,7 +16,7 @@
 //	metrics    deletes metrics and history rows older than MetricsAge, and the record of
 //	           pushes older than a minute, in batches
 //	walk       rescans partitions to repair wrong watermarks, once a minute
-//	deletion   removes the rows of deleted queues
+//	deletion   removes the rows of deleted queues and erased tenants
 //	traces     deletes traces older than TraceAge, if that is set
 //
 // If a phase fails, the later ones still run. The cycle ends early only if the plan cannot be read,

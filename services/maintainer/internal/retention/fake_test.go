@@ -565,6 +565,7 @@ func (s *fakeSession) PurgeMetrics(ctx context.Context, _ time.Time, rows int) (
 
 // The phases that use the next four methods are tested against a database.
 func (*fakeSession) DeletionStep(context.Context, int) (int64, error)            { return 0, nil }
+func (*fakeSession) ErasureStep(context.Context, int) (int64, error)             { return 0, nil }
 func (*fakeSession) ForecastDeletion(context.Context) (int64, int64, error)      { return 0, 0, nil }
 func (*fakeSession) ExpireTraces(context.Context, time.Time, int) (int64, error) { return 0, nil }
 func (*fakeSession) ForecastTraces(context.Context, time.Time) (int64, error)    { return 0, nil }

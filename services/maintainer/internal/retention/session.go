@@ -39,6 +39,7 @@ type session interface {
 	ForecastTraces(ctx context.Context, cutoff time.Time) (int64, error)
 
 	DeletionStep(ctx context.Context, rows int) (int64, error)
+	ErasureStep(ctx context.Context, rows int) (int64, error)
 	ExpireTraces(ctx context.Context, cutoff time.Time, rows int) (int64, error)
 	CleanupStep(ctx context.Context, cutoff time.Time, after store.LaneKey, rows int) (store.Cleanup, error)
 	PurgeMetrics(ctx context.Context, cutoff time.Time, rows int) (int64, error)

@@ -13,7 +13,7 @@ type Operation struct {
 	// AllTenants operations show or change the state of all tenants together.
 	AllTenants bool
 
-	// audited holds for all admin operations and deletions, and for any other change that is not part
+	// audited holds for all admin operations but ReadTenants, for all deletions, and for any other change that is not part
 	// of the traffic of applications.
 	audited bool
 	// early operations are served before the broker has reached its database.
@@ -69,4 +69,8 @@ var (
 	ReadStatistics    = &Operation{Name: "read statistics", Roles: Readers, AllTenants: true}
 	RefreshStatistics = &Operation{Name: "refresh statistics", Roles: Admin, AllTenants: true, audited: true}
 	Operate           = &Operation{Name: "operate", Roles: Admin, AllTenants: true, audited: true, early: true} // modes, switches, the mesh
+	ReadTenants       = &Operation{Name: "read tenants", Roles: Admin, AllTenants: true}                        // dashboards poll it
+	SuspendTenant     = &Operation{Name: "suspend tenant", Roles: Admin, AllTenants: true, audited: true}
+	ResumeTenant      = &Operation{Name: "resume tenant", Roles: Admin, AllTenants: true, audited: true}
+	EraseTenant       = &Operation{Name: "erase tenant", Roles: Admin, AllTenants: true, audited: true}
 )

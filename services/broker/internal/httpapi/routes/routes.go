@@ -21,6 +21,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/schedules"
 	"github.com/queenmq/queen/services/broker/internal/engine/spool"
 	"github.com/queenmq/queen/services/broker/internal/engine/streams"
+	"github.com/queenmq/queen/services/broker/internal/engine/tenants"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/limits/memory"
 	"github.com/queenmq/queen/services/broker/internal/limits/quota"
@@ -48,6 +49,7 @@ type Deps struct {
 	Streams   *streams.Service
 	Ephemeral *ephemeral.Service
 	Traces    Traces
+	Tenants   *tenants.Service
 	// Notify is called when another process reports that it wrote messages. The partition is empty
 	// if it is unknown.
 	Notify func(tenant uuid.UUID, queue, partition string)
@@ -99,6 +101,7 @@ func Add(to *httpapi.API, cfg Config, deps Deps) {
 	a.addEphemeralRoutes()
 	a.addInternalRoutes()
 	a.addModeRoutes()
+	a.addTenantRoutes()
 	a.addAuthRoutes()
 	a.addHealthRoutes()
 	a.addFindingRoutes()

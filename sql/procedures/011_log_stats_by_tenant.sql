@@ -1,0 +1,58 @@
+-- The statistics of each tenant, which the refresh stores so that listing a tenant never reads its queues.
+--
+-- Locks: rows of tenant_stats. Writers hold the system row of queen.stats, so there is one at a time.
+-- Re-applying is safe: existing objects are left alone, and the function keeps its signature.
+
+-- A tenant without queues has no row.
+CREATE TABLE IF NOT EXISTS queen.tenant_stats (
+    tenant_id         UUID PRIMARY KEY,
+    queues            BIGINT NOT NULL,
+    partitions        BIGINT NOT NULL,
+    pending_messages  BIGINT NOT NULL,
+    dead_letters      BIGINT NOT NULL,
+    retained_bytes    BIGINT NOT NULL,
+    pushed_per_second NUMERIC NOT NULL,
+    popped_per_second NUMERIC NOT NULL
+) WITH (fillfactor = 50);
+SELECT queen.grant_added_table_v1('queen.tenant_stats', '{INSERT,UPDATE,DELETE}');
+
+-- Sums the statistics of the queues by tenant, and writes the rows that have changed. The rates cover the counts that
+-- brokers have stored in this minute and the last.
+CREATE OR REPLACE FUNCTION queen.tenant_stats_refresh_v1()
+RETURNS VOID
+LANGUAGE plpgsql
+SET plan_cache_mode = force_custom_plan
+SET enable_nestloop = off
+SET jit = off
+AS $$
+DECLARE
+    v_from    TIMESTAMPTZ := date_trunc('minute', now()) - INTERVAL '1 minute';
+    v_seconds NUMERIC;
+BEGIN
+    -- Each broker flushes at its own time, so the counts do not reach up to now().
+    SELECT greatest(avg(b.ms) / 1000, 60) INTO v_seconds
+    FROM (
+        SELECT sum(w.interval_ms) AS ms FROM queen.worker_metrics AS w
+        WHERE w.service = 'broker' AND w.captured_at BETWEEN v_from AND clock_timestamp() GROUP BY w.hostname, w.port) AS b;
+
+    WITH sums AS MATERIALIZED (
+        SELECT s.tenant_id, count(*), sum(s.child_count), sum(s.pending_messages), sum(s.dead_letter_messages), sum(s.retained_bytes),
+               round(COALESCE(sum(m.pushed), 0) / v_seconds, 3), round(COALESCE(sum(m.popped), 0) / v_seconds, 3)
+        FROM queen.stats AS s
+        LEFT JOIN (
+            SELECT x.queue_id, sum(x.push_messages) AS pushed, sum(x.pop_messages) AS popped
+            FROM queen.queue_lag_metrics AS x WHERE x.bucket_time BETWEEN v_from AND now() GROUP BY x.queue_id
+        ) AS m ON m.queue_id = s.queue_id
+        WHERE s.stat_type = 'queue' AND s.consumer_group = '__QUEUE_MODE__'
+        GROUP BY s.tenant_id
+    ), gone AS (
+        DELETE FROM queen.tenant_stats AS t WHERE NOT EXISTS (SELECT FROM sums AS u WHERE u.tenant_id = t.tenant_id)
+    )
+    INSERT INTO queen.tenant_stats
+    SELECT * FROM sums EXCEPT SELECT * FROM queen.tenant_stats
+    ON CONFLICT (tenant_id) DO UPDATE SET
+        queues = EXCLUDED.queues, partitions = EXCLUDED.partitions, pending_messages = EXCLUDED.pending_messages,
+        dead_letters = EXCLUDED.dead_letters, retained_bytes = EXCLUDED.retained_bytes,
+        pushed_per_second = EXCLUDED.pushed_per_second, popped_per_second = EXCLUDED.popped_per_second;
+END
+$$;
