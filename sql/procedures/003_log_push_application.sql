@@ -26,14 +26,20 @@ BEGIN
     IF NOT FOUND THEN
         SELECT g.r_tenant INTO v_tenant FROM queen.application_grants_v1() AS g WHERE g.r_role = v_role ORDER BY g.r_stored <> v_role;
     END IF;
-    IF FOUND THEN
+    IF v_tenant <> queen.deleted_tenant_v1() THEN
         RETURN v_tenant;
+    ELSIF FOUND THEN
+        v_tenants := ARRAY[v_tenant];
     ELSIF pg_has_role(v_role, current_user, 'USAGE') THEN
         RETURN '00000000-0000-0000-0000-000000000001';
+    ELSE
+        SELECT array_agg(DISTINCT g.r_tenant) INTO v_tenants
+        FROM queen.application_grants_v1() AS g WHERE pg_has_role(v_role, g.r_role, 'USAGE');
     END IF;
-    SELECT array_agg(DISTINCT g.r_tenant) INTO v_tenants
-    FROM queen.application_grants_v1() AS g WHERE pg_has_role(v_role, g.r_role, 'USAGE');
-    IF v_tenants IS NULL THEN
+    IF v_tenants = ARRAY[queen.deleted_tenant_v1()] THEN
+        RAISE EXCEPTION 'the tenant of role "%" was erased', v_name USING ERRCODE = 'insufficient_privilege',
+            HINT = 'The owner of the schema can grant it a tenant with queen.grant_application.';
+    ELSIF v_tenants IS NULL THEN
         RAISE EXCEPTION 'role "%" may not call queen.send or queen.ack', v_name USING ERRCODE = 'insufficient_privilege',
             HINT = format('The owner of the schema allows it with SELECT queen.grant_application(%L).', v_name);
     ELSIF cardinality(v_tenants) > 1 THEN

@@ -211,7 +211,7 @@ BEGIN
 
     -- Background work selects queues by these options, whatever their tenant. With these values none is due.
     UPDATE queen.queues AS q
-    SET tenant_id = queen.deleted_tenant_v1(), name = q.id::TEXT, namespace = NULL, task = NULL,
+    SET tenant_id = queen.deleted_tenant_v1(), former_tenant_id = p_tenant, name = q.id::TEXT, namespace = NULL, task = NULL,
         retention_enabled = FALSE, retention_seconds = 0, completed_retention_seconds = 0, max_wait_time_seconds = 0,
         dedup_window_seconds = 2147483647, encryption_enabled = FALSE, max_size_active = FALSE, has_pauses = FALSE
     WHERE q.id = v_queue;

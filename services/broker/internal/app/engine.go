@@ -46,6 +46,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/scrape"
 	"github.com/queenmq/queen/services/broker/internal/engine/spool"
 	"github.com/queenmq/queen/services/broker/internal/engine/streams"
+	"github.com/queenmq/queen/services/broker/internal/engine/tenants"
 	"github.com/queenmq/queen/services/broker/internal/engine/timers"
 	"github.com/queenmq/queen/services/broker/internal/engine/transact"
 	"github.com/queenmq/queen/services/broker/internal/fusion/ackfusion"
@@ -124,6 +125,7 @@ type engine struct {
 	messages *messages.Service
 	admin    *admin.Service
 	findings *findings.Service
+	tenants  *tenants.Service
 }
 
 // newEngine builds the engine in steps. Each step uses only what the earlier ones have built.

@@ -1,10 +1,13 @@
 package app
 
 import (
+	"time"
+
 	"github.com/queenmq/queen/services/broker/internal/engine/admin"
 	"github.com/queenmq/queen/services/broker/internal/engine/entry"
 	"github.com/queenmq/queen/services/broker/internal/engine/findings"
 	"github.com/queenmq/queen/services/broker/internal/engine/messages"
+	"github.com/queenmq/queen/services/broker/internal/engine/tenants"
 	"github.com/queenmq/queen/services/broker/internal/limits/memory"
 )
 
@@ -27,6 +30,10 @@ func (e *engine) buildEntry() error {
 	e.admin = admin.New(admin.Deps{
 		Queues: e.store, Groups: e.store, DeadLetters: e.store, Mover: e.replayer, Holds: e.holds, Modes: e.modes, Switches: e.quotas,
 		Announcer: e.announcer, GroupListener: e.announcer, Admit: e.admitMaintenance, Logger: e.log,
+	})
+	e.tenants = tenants.New(tenants.Deps{
+		Store: e.store, Admin: e.admin, Suspensions: e.suspensions, Logger: e.log,
+		StatementTimeout: time.Duration(cfg.Postgres.StatementTimeout) * time.Millisecond,
 	})
 	e.findings = findings.New(findings.Deps{
 		Gate: e.entry, Admin: e.admin, DB: e.db.DB, Store: e.store, Spool: e.spool, Modes: e.modes, Switches: e.quotas,

@@ -3,6 +3,7 @@
 //	entry            the rules that every call passes: roles, audit, budgets and validation
 //	messages         what front ends call to push, pop, fetch, ack and run transactions
 //	admin            what they call to change queues, groups, dead letters and modes
+//	tenants          what they call to list, suspend, resume and erase tenants
 //
 //	push, pop, ack   store, lease and acknowledge messages
 //	fetch            reads partitions from an offset

@@ -20,6 +20,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 	"github.com/queenmq/queen/services/broker/internal/engine/push"
 	"github.com/queenmq/queen/services/broker/internal/engine/streams"
+	"github.com/queenmq/queen/services/broker/internal/engine/tenants"
 	"github.com/queenmq/queen/services/broker/internal/engine/timers"
 	"github.com/queenmq/queen/services/broker/internal/engine/transact"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
@@ -75,6 +76,8 @@ func classify(err error) failure {
 		forbidden *entry.ForbiddenError
 		inMemory  *wire.EphemeralError
 		held      *holds.RejectedError
+		conflict  *tenants.ConflictError
+		writers   *store.OpenWritersError
 	)
 	if errors.As(err, &rejection) {
 		code = rejection.Code
@@ -118,6 +121,12 @@ func classify(err error) failure {
 		return failure{status: http.StatusServiceUnavailable}
 	case rejection != nil:
 		return failure{status: http.StatusInternalServerError}
+
+	// The operator's changes to tenants.
+	case errors.As(err, &conflict):
+		return failure{status: http.StatusConflict, text: conflict.Text, code: conflict.Code, detail: conflict.Detail}
+	case errors.As(err, &writers):
+		return failure{status: http.StatusServiceUnavailable, text: "the suspension is not complete", code: "tenant_writers_open", detail: writers.Error()}
 
 	// Streams.
 	case errors.Is(err, streams.ErrConflict):
