@@ -196,6 +196,9 @@ func (a *App) onDatabase() *lifecycle.Group {
 	g.Add(a.engine.keyWatch.Component())
 	g.Add((&clockwatch.Watch{Store: a.engine.store, Log: a.log, Witness: true}).Component())
 	g.Add(lifecycle.Component{Name: "modes", Start: a.engine.modes.Start, Run: a.engine.modes.Run})
+	if s := a.engine.spool; s != nil { // before the suspensions of another cell can reach its folder
+		g.Add(s.Reports())
+	}
 	g.Add(lifecycle.Component{Name: "suspensions", Start: a.engine.suspensions.Start, Run: a.engine.suspensions.Run})
 	g.Add(lifecycle.Component{Name: "quotas", Start: a.engine.quotas.Start, Run: a.engine.quotas.Run})
 	g.Add(lifecycle.Component{Name: "tenants", Start: a.engine.acks.Start})

@@ -21,4 +21,13 @@
 // records name the fence. The drain revokes it, which ends that uncertainty, and then looks for the
 // message ids among the recent messages of the partition. The record of a forwarded push names the
 // fence of its link instead.
+//
+// # Suspended tenants
+//
+// Before a round, the drain copies the file's remaining records of each suspended tenant to that tenant's
+// folder, and skips them from then on. A resumed tenant's files are drained before the next file of the main
+// folder, and its pushes go behind them. The records of an erased tenant are skipped without a copy.
+//
+// A report tells a split which tenants have messages here. It counts them after the set of suspended tenants
+// is on disk and all writes that began under an earlier set have ended.
 package spool

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/google/uuid"
 	"golang.org/x/time/rate"
 
 	"github.com/queenmq/queen/pkg/collector"
@@ -27,9 +28,10 @@ type drain struct {
 	files *disk.Log
 
 	head    *disk.File
-	at      int64 // the drained position of head
-	known   bool  // at is the position that the database has
-	damaged int64 // bytes of head that were skipped
+	at      int64                           // the drained position of head
+	known   bool                            // at is the position that the database has
+	damaged int64                           // bytes of head that were skipped
+	tenants map[uuid.UUID]store.SpoolTenant // those of head, as read before the current round
 	// limit is the most messages of the next round. It halves while the database rejects a round,
 	// until one message is left.
 	limit int
@@ -37,6 +39,7 @@ type drain struct {
 	unconfirmed *round
 	failures    rate.Sometimes
 	purged      time.Time
+	pruned      time.Time
 }
 
 func newDrain(s *Spool) *drain {
@@ -45,6 +48,12 @@ func newDrain(s *Spool) *drain {
 
 func (d *drain) run(ctx context.Context) {
 	for ctx.Err() == nil {
+		if time.Since(d.pruned) >= pruneInterval && !d.Away() {
+			if err := d.prune(ctx); err != nil && ctx.Err() == nil {
+				d.failures.Do(func() { d.Logger.WarnContext(ctx, "spool: cannot check for erased tenants", logging.Err(err)) })
+			}
+			d.pruned = time.Now()
+		}
 		if d.Held() || d.Away() || !d.next(ctx) {
 			lifecycle.Sleep(ctx, d.cfg.Interval)
 		}
@@ -101,6 +110,11 @@ func (d *drain) step(ctx context.Context) error {
 		return err
 	}
 	defer release()
+	// What one server has stored says nothing about the next.
+	ctx = pgdb.UnchangedSince(ctx, time.Now())
+	if err := d.checkCell(ctx); err != nil {
+		return err
+	}
 	if !d.known {
 		err = d.locate(ctx)
 	} else {
@@ -122,7 +136,7 @@ func (d *drain) locate(ctx context.Context) error {
 	if err := d.files.Seek(d.head, at); err != nil {
 		return err
 	}
-	if r := d.unconfirmed; r != nil && r.To == at {
+	if r := d.unconfirmed; r != nil && r.File == d.head.ID && r.To == at {
 		d.announce(r)
 	}
 	d.at, d.known, d.unconfirmed = min(at, d.head.Size), true, nil
@@ -147,6 +161,9 @@ func (d *drain) remove(ctx context.Context) error {
 }
 
 func (d *drain) drainRound(ctx context.Context) error {
+	if ok, err := d.checkTenants(ctx); !ok {
+		return err
+	}
 	memory := d.Large.Hold()
 	defer memory.Release()
 	r, err := d.read(ctx, &memory)
@@ -160,6 +177,8 @@ func (d *drain) drainRound(ctx context.Context) error {
 	switch {
 	case err == nil:
 		d.limit = min(2*d.limit, roundMessages)
+	case store.Suspended(err): // the next round sets the messages aside
+		return nil
 	case !rejects(err) || r.count == 0:
 		return err
 	case r.count > 1:
@@ -221,5 +240,6 @@ func (d *drain) announce(r *round) {
 			d.metrics.stored.Add(int64(n))
 		}
 	}
+	d.metrics.erased.Add(int64(r.erased))
 	d.metrics.duplicate.Add(int64(r.duplicates))
 }

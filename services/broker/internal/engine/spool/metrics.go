@@ -13,13 +13,13 @@ import (
 
 // metrics counts drained messages by their result.
 type metrics struct {
-	stored, duplicate, rejected *telemetry.Counter
+	stored, duplicate, rejected, erased *telemetry.Counter
 }
 
 func newMetrics(meter metric.Meter) (*metrics, error) {
 	drained, err := telemetry.NewCounters(meter, "queen.file_buffer_drained", "Messages that have left the disk spool, by result.")
 	of := func(result string) *telemetry.Counter { return drained.With(attribute.String("result", result)) }
-	return &metrics{stored: of("stored"), duplicate: of("duplicate"), rejected: of("rejected")}, err
+	return &metrics{stored: of("stored"), duplicate: of("duplicate"), rejected: of("rejected"), erased: of("erased")}, err
 }
 
 // gauges lists the gauges of a spool.
@@ -28,6 +28,8 @@ var gauges = []struct {
 	value      func(*Stats) int64
 }{
 	{"pending", "Messages in the disk spool.", func(s *Stats) int64 { return s.Pending }},
+	{"suspended", "Messages in the disk spool that are set aside for suspended tenants.", func(s *Stats) int64 { return s.Suspended }},
+	{"suspended_bytes", "Size of the files that the disk spool has set aside for suspended tenants.", func(s *Stats) int64 { return s.SuspendedBytes }},
 	{"failed", "Messages that could not be written to the disk spool since the broker started.", func(s *Stats) int64 { return s.Unwritten }},
 	{"bytes", "Size of the files of the disk spool.", func(s *Stats) int64 { return s.Bytes }},
 	{"max_bytes", "FILE_BUFFER_MAX_BYTES, or 0 without a disk spool.", func(s *Stats) int64 { return s.MaxBytes }},

@@ -130,15 +130,24 @@ func (s *Spool) slow() bool {
 	return !s.roundFrom.IsZero() && time.Since(s.roundFrom) > slowCall
 }
 
+// limit returns a context that abandons its calls after testTimeout, or when ctx ends.
+func limit(ctx context.Context) (context.Context, func()) {
+	limited, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	abandon := func() { cancel(pgdb.ErrAbandoned) }
+	unlink, timer := context.AfterFunc(ctx, abandon), time.AfterFunc(testTimeout, abandon)
+	return limited, func() {
+		timer.Stop()
+		unlink()
+		cancel(nil)
+	}
+}
+
 // test makes a test write, begins or ends an outage by its result, and reports whether it committed.
 func (s *Spool) test(ctx context.Context) bool {
 	p := s.period.Load()
 	away := p.ctx.Err() != nil
-	limited, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
-	defer cancel(nil)
-	abandon := func() { cancel(pgdb.ErrAbandoned) }
-	defer context.AfterFunc(ctx, abandon)()
-	defer time.AfterFunc(testTimeout, abandon).Stop()
+	limited, cancel := limit(ctx)
+	defer cancel()
 	err := s.Store.RevokeFence(limited, s.testFence)
 	switch {
 	case ctx.Err() != nil:

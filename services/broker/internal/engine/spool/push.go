@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
 	"github.com/queenmq/queen/services/broker/internal/engine/push"
 	"github.com/queenmq/queen/services/broker/internal/engine/spool/disk"
@@ -62,12 +63,34 @@ func (w Writer) Push(ctx context.Context, parts []pushfusion.Part) {
 		w.mu.Unlock()
 	}
 	w.awaitTurn(e)
-	write := w.log.Load().Append(pending(parts, a.at, fence))
-	w.mu.Lock()
-	w.leave(e)
-	w.mu.Unlock()
-	w.settle(ctx, parts, write.Wait())
+	w.write(ctx, e, parts, fence)
 	failRepeats(repeats)
+}
+
+// write gives the pending messages their outcome by writing them to disk, and removes their arrival.
+func (s *Spool) write(ctx context.Context, e *list.Element, parts []pushfusion.Part, fence int64) {
+	s.writing.RLock()
+	defer s.writing.RUnlock()
+	for i := range parts {
+		if err := s.Suspensions.Known(parts[i].Tenant); err != nil {
+			failPending(&parts[i], err)
+		} else if s.stopped {
+			failPending(&parts[i], writeError("the broker has stopped"))
+		}
+	}
+	write := s.log.Load().Append(pending(parts, arrivalOf(e).at, fence))
+	s.mu.Lock()
+	s.leave(e)
+	s.mu.Unlock()
+	s.settle(ctx, parts, write.Wait())
+}
+
+func failPending(p *pushfusion.Part, err error) {
+	for i := range p.Messages {
+		if m := &p.Messages[i]; m.Outcome == pushfusion.Pending {
+			m.Outcome, m.Err = pushfusion.Failed, err
+		}
+	}
 }
 
 // Direct runs a push that must not be spooled, unless the database is away. The context that it passes
@@ -134,11 +157,10 @@ func (s *Spool) arrive(parts []pushfusion.Part) *list.Element {
 
 // holds reports whether any of the partitions has spooled messages.
 func (s *Spool) holds(parts []pushfusion.Part) bool {
-	if log := s.log.Load(); log.Pending() > 0 {
-		for i := range parts {
-			if log.Holds(&parts[i].Key) {
-				return true
-			}
+	log := s.log.Load()
+	for i := range parts {
+		if log.Holds(&parts[i].Key) {
+			return true
 		}
 	}
 	return false
@@ -183,7 +205,7 @@ func (s *Spool) takeBack(ctx context.Context, p *period, parts []pushfusion.Part
 	for i := range parts {
 		for n := range parts[i].Messages {
 			m := &parts[i].Messages[n]
-			if m.Outcome != pushfusion.Failed {
+			if m.Outcome != pushfusion.Failed || store.Suspended(m.Err) {
 				continue
 			}
 			away := p.ctx.Err() != nil

@@ -10,7 +10,6 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/pkg/envelope"
-	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/engine/spool/disk"
@@ -35,6 +34,7 @@ type round struct {
 	batches    []*batch
 	count      int // records
 	duplicates int
+	erased     int
 	damaged    int64       // bytes
 	last       disk.Record // the last record
 	unreadable error       // why the only record could not be decoded
@@ -91,6 +91,9 @@ func (d *drain) read(ctx context.Context, memory *budget.Hold) (*round, error) {
 			return nil, fmt.Errorf("add the key to QUEEN_ENCRYPTION_OLD_KEYS: %w", err)
 		case err != nil:
 			r.unreadable = err
+		case d.head.Copied(m.Partition.Tenant):
+		case erased(d.tenants[m.Partition.Tenant], m.At):
+			r.erased++
 		default:
 			if b == nil || b.to != m.Partition {
 				b = byName[m.Partition]
@@ -129,9 +132,7 @@ func (b *batch) add(m *disk.Message) {
 
 // store commits a round without the messages that are stored already or are duplicates.
 func (d *drain) store(ctx context.Context, r *round) error {
-	// What one server has stored says nothing about the next.
-	ctx = pgdb.UnchangedSince(ctx, time.Now())
-	if err := d.dropStored(ctx, r); err != nil {
+	if err := d.dropStored(ctx, r.batches); err != nil {
 		return err
 	}
 	if err := d.dropRepeated(ctx, r); err != nil {

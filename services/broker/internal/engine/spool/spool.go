@@ -3,12 +3,14 @@ package spool
 import (
 	"container/list"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/google/uuid"
 	"go.opentelemetry.io/otel/metric"
 	"golang.org/x/time/rate"
 
@@ -24,10 +26,12 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/spool/disk"
 	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
 	"github.com/queenmq/queen/services/broker/internal/limits/budget"
+	"github.com/queenmq/queen/services/broker/internal/limits/suspension"
 )
 
 // Config holds the settings of a Spool.
 type Config struct {
+	Broker       string        // QUEEN_SERVER_ID
 	Dir          string        // FILE_BUFFER_DIR
 	MaxBytes     int64         // FILE_BUFFER_MAX_BYTES
 	Interval     time.Duration // FILE_BUFFER_FLUSH_MS: the pause of a drain that is idle or has failed
@@ -45,6 +49,8 @@ type Deps struct {
 	Dedup     *dedup.Cache // nil makes the database check the whole window
 	Announcer pushfusion.Announcer
 	Counters  *collector.Counters
+	// Suspensions must not start before Open.
+	Suspensions *suspension.Watch
 	// Large is the memory for messages that exceed the size of a round.
 	Large *budget.Budget
 	// Admit waits until a round may use the database.
@@ -71,6 +77,17 @@ type Spool struct {
 	keyMissing atomic.Bool
 	writeLog   rate.Sometimes
 
+	// writing is held shared from the check of a push's tenant until its messages are on disk. It protects
+	// stopped, and is taken before mu.
+	writing sync.RWMutex
+	stopped bool          // the last report has counted the messages
+	changed chan struct{} // receives when the suspended tenants have changed
+
+	stateMu  sync.Mutex // protects the three fields below, except state.ID, which only Open sets
+	state    disk.State
+	saved    *suspension.Set // the set with which state was written; nil if state has changed since
+	stateLog rate.Sometimes
+
 	mu       sync.Mutex // protects the fields below
 	arrivals list.List  // of *arrival: the pushes that may still go to disk, oldest first
 	direct   int        // pushes that are in the fuser
@@ -83,7 +100,10 @@ type Spool struct {
 
 // New builds a Spool. It does not touch the folder yet.
 func New(cfg Config, deps Deps) (*Spool, error) {
-	s := &Spool{Deps: deps, cfg: cfg, testFence: ambiguous.NewFence(), progress: make(chan struct{}), writeLog: rate.Sometimes{Interval: logInterval}}
+	s := &Spool{
+		Deps: deps, cfg: cfg, testFence: ambiguous.NewFence(), progress: make(chan struct{}), changed: make(chan struct{}, 1),
+		writeLog: rate.Sometimes{Interval: logInterval}, stateLog: rate.Sometimes{Interval: logInterval},
+	}
 	s.period.Store(newPeriod())
 	var err error
 	if s.metrics, err = newMetrics(deps.Meter); err != nil {
@@ -97,7 +117,15 @@ const logInterval = 10 * time.Second
 
 // Open locks the folder and reads what an earlier process has left in it.
 func (s *Spool) Open(ctx context.Context) error {
-	log, err := disk.Open(disk.Config{Dir: s.cfg.Dir, MaxBytes: s.cfg.MaxBytes, FileMessages: s.cfg.FileMessages, Key: s.Keys.Current()})
+	log, err := disk.Open(disk.Config{
+		Dir: s.cfg.Dir, MaxBytes: s.cfg.MaxBytes, FileMessages: s.cfg.FileMessages, Key: s.Keys.Current(), Keys: s.Keys,
+		Suspended: func(tenant uuid.UUID) bool { return s.Suspensions.Current().Tenants[tenant] },
+	})
+	if err == nil {
+		if err = s.restore(ctx, log); err != nil {
+			err = errors.Join(err, log.Close())
+		}
+	}
 	if err != nil {
 		return fmt.Errorf("FILE_BUFFER_DIR %s cannot be used: %w", s.cfg.Dir, err)
 	}
@@ -108,7 +136,7 @@ func (s *Spool) Open(ctx context.Context) error {
 		s.Logger.WarnContext(ctx, "the spool was last used with an encryption key, so without one this broker needs the database to start",
 			slog.String(logging.KeyVariable, "QUEEN_ENCRYPTION_KEY"))
 	}
-	if log.Pending() > 0 {
+	if log.Stats().Pending > 0 {
 		s.Logger.InfoContext(ctx, "the spool holds messages from an earlier run", s.content()...)
 	}
 	return nil
@@ -117,7 +145,7 @@ func (s *Spool) Open(ctx context.Context) error {
 // Close reports the messages that stay in the folder, and unlocks it.
 func (s *Spool) Close(ctx context.Context) error {
 	log := s.log.Load()
-	if log.Pending() > 0 {
+	if log.Stats().Pending > 0 {
 		s.Logger.WarnContext(ctx, "the spool is not empty: its messages are delivered when a broker starts on this folder", s.content()...)
 	}
 	return log.Close()
@@ -140,8 +168,8 @@ func (s *Spool) Run(ctx context.Context) error {
 	return nil
 }
 
-// Flush waits until Run has emptied the spool, for as long as it can make progress. It leaves some of
-// the time of ctx to the components that stop afterwards.
+// Flush waits until Run has drained all but the suspended tenants, for as long as it can make progress. It
+// leaves some of the time of ctx to the components that stop afterwards.
 func (s *Spool) Flush(ctx context.Context) error {
 	if until, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc

@@ -9,10 +9,10 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/ambiguous"
 )
 
-// dropStored removes the messages of a round that an interrupted push has stored.
-func (d *drain) dropStored(ctx context.Context, r *round) error {
+// dropStored removes the messages that an interrupted push has stored.
+func (d *drain) dropStored(ctx context.Context, batches []*batch) error {
 	revoked := map[int64]bool{}
-	for _, b := range r.batches {
+	for _, b := range batches {
 		if b.unsure == nil {
 			continue
 		}

@@ -19,6 +19,9 @@
 // After damage, a reader searches for the next marker with a valid header, so it loses only the
 // damaged records. The file's id in the checksum keeps a payload from passing for a record.
 //
+// The folder also holds state.json and the subfolders suspended/TENANT. A file there has the same format, and
+// holds one tenant's records from one file of the main folder. Its id begins like the id of that source.
+//
 // No write-ahead log library fits. tidwall/wal has no checksums and rejects a file with a torn
 // record. hashicorp/raft-wal checks only the last batch of the last file. The journal format of
 // LevelDB drops the rest of a 32 KiB block after a damaged record, and has no byte position from

@@ -1,6 +1,8 @@
 package disk
 
 import (
+	"bufio"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -23,6 +25,8 @@ const (
 	lockName  = "lock"
 	suffix    = ".buf"
 
+	unfinishedSuffix = ".unfinished"
+
 	fileMode = 0o600
 	dirMode  = 0o700
 )
@@ -36,7 +40,7 @@ func Open(cfg Config) (*Log, error) {
 		return nil, err
 	}
 	l := &Log{
-		cfg: cfg, ends: make([]atomic.Int64, indexSize), writer: writer{encoder: encoder{key: cfg.Key}},
+		cfg: cfg, aside: map[uuid.UUID][]*File{}, ends: make([]atomic.Int64, indexSize), writer: writer{encoder: encoder{key: cfg.Key}},
 		lock: flock.New(filepath.Join(cfg.Dir, lockName), flock.SetPermissions(fileMode)),
 	}
 	if locked, err := l.lock.TryLock(); err != nil {
@@ -89,35 +93,75 @@ func parseName(name string) (sequence uint64, id uuid.UUID) {
 	return sequence, id
 }
 
-// load builds the index from the files. It needs no key, because it decodes no body.
-func (l *Log) load() error {
-	entries, err := os.ReadDir(l.cfg.Dir)
-	if err != nil {
-		return err
-	}
+// load builds the index from the files. It works without the keys, but then does not learn the tenants.
+func (l *Log) load() (err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, entry := range entries {
-		if entry.IsDir() || !strings.HasSuffix(entry.Name(), suffix) {
-			continue
-		}
-		sequence, id := parseName(entry.Name())
-		f := &File{Path: filepath.Join(l.cfg.Dir, entry.Name()), ID: id, base: l.end}
-		info, err := os.Stat(f.Path)
+	if l.files, err = l.list(l.cfg.Dir); err != nil {
+		return err
+	}
+	var m Message
+	for _, f := range l.files {
+		f.base = l.end
+		f.Damaged, err = f.scan(0, func(r *Record) {
+			if r.Decode(l.cfg.Keys, &m) != nil {
+				m.Partition.Tenant = uuid.Nil
+			}
+			l.note(f, m.Partition.Tenant, r.hash, r.End, r.At)
+		})
 		if err != nil {
 			return err
 		}
-		f.Size = info.Size()
-		if f.Damaged, err = f.scan(0, func(r *Record) { l.note(f, r.hash, r.End, r.At) }); err != nil {
-			return err
-		}
-		l.files, l.bytes, l.end = append(l.files, f), l.bytes+f.Size, l.end+f.Size
-		l.writer.sequence = max(l.writer.sequence, sequence)
+		l.bytes, l.end = l.bytes+f.Size, l.end+f.Size
 	}
-	return nil
+	return l.loadAside()
 }
 
-// Remove removes the head after its drain. With keep, it moves the file to the folder failed.
+// list returns the files of a folder in their order, and deletes those that a crash has left unfinished.
+func (l *Log) list(dir string) (files []*File, err error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	for _, entry := range entries {
+		path := filepath.Join(dir, entry.Name())
+		switch {
+		case entry.IsDir():
+		case strings.HasSuffix(path, unfinishedSuffix):
+			if err := os.Remove(path); err != nil {
+				return nil, err
+			}
+		case strings.HasSuffix(path, suffix):
+			info, err := os.Stat(path)
+			if err != nil {
+				return nil, err
+			}
+			sequence, id := parseName(entry.Name())
+			f := newFile(path, id)
+			f.Size, l.writer.sequence = info.Size(), max(l.writer.sequence, sequence)
+			files = append(files, f)
+		}
+	}
+	return files, nil
+}
+
+// writeAtomically creates or replaces a file, which is complete and durable once it has its name.
+func writeAtomically(path string, write func(*bufio.Writer) error) error {
+	f, err := os.OpenFile(path+unfinishedSuffix, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, fileMode)
+	if err != nil {
+		return err
+	}
+	out := bufio.NewWriterSize(f, bufferSize)
+	if err = cmp.Or(write(out), out.Flush(), f.Sync(), f.Close()); err == nil {
+		err = os.Rename(f.Name(), path)
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(f.Name()))
+	}
+	return syncDir(filepath.Dir(path))
+}
+
+// Remove removes the head, or a file that was set aside. With keep, it moves the file to the folder failed.
 func (l *Log) Remove(head *File, keep bool) (err error) {
 	if keep {
 		var to string
@@ -130,10 +174,14 @@ func (l *Log) Remove(head *File, keep bool) (err error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove a spool file: %w", err)
 	}
+	if head.Aside() {
+		l.dropAside(head)
+		return nil
+	}
 	l.Advance(head, head.Size, 0, head.oldest)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.files, l.bytes = slices.Delete(l.files, 0, 1), l.bytes-head.Size
+	l.files, l.bytes, head.removed = slices.Delete(l.files, 0, 1), l.bytes-head.Size, true
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,10 +18,13 @@ const indexSize = 1 << 18
 // Config holds the settings of a Log.
 type Config struct {
 	Dir      string
-	MaxBytes int64 // of all files outside the folder failed
+	MaxBytes int64 // of the files outside the subfolders
 	// FileMessages is the number of messages after which a new file begins.
 	FileMessages int
-	Key          *envelope.Key // encrypts the records; may be nil
+	Key          *envelope.Key     // encrypts the records; may be nil
+	Keys         *envelope.Keyring // decrypts them; may be nil
+	// Suspended reports whether the files that were set aside for a tenant must wait. It must not block.
+	Suspended func(tenant uuid.UUID) bool
 }
 
 // File is one file of a Log. Its exported fields do not change once Head has returned it.
@@ -28,13 +32,26 @@ type File struct {
 	Path    string
 	ID      uuid.UUID
 	Size    int64
-	Damaged int64 // bytes that belong to no intact record
+	Damaged int64     // bytes that belong to no intact record
+	Tenant  uuid.UUID // for which the file was set aside; uuid.Nil in the main folder
 
 	base    int64 // the total size of the earlier files of this process
 	drained int64
 	pending int       // records after drained
 	oldest  time.Time // of the first of them
+	newest  time.Time
+	counts  map[uuid.UUID]int  // all its records by tenant, with uuid.Nil for those that cannot be decoded
+	copied  map[uuid.UUID]bool // the tenants whose records were set aside
+	source  *File              // from which it was set aside; nil if an earlier process has removed that
+	removed bool
 }
+
+func newFile(path string, id uuid.UUID) *File {
+	return &File{Path: path, ID: id, counts: map[uuid.UUID]int{}, copied: map[uuid.UUID]bool{}}
+}
+
+// Pending returns the number of its messages that are not drained.
+func (f *File) Pending() int { return f.pending }
 
 // Log is a series of files with messages. Many goroutines may append to it, and one reads it.
 type Log struct {
@@ -43,9 +60,10 @@ type Log struct {
 
 	// ends holds, by the hash of a partition, the position after its newest record. Positions count
 	// the bytes of all files. Partitions that share a slot are only held for longer than necessary.
-	ends    []atomic.Int64
-	drained atomic.Int64 // position
-	pending atomic.Int64 // messages
+	ends     []atomic.Int64
+	drained  atomic.Int64 // position
+	pending  atomic.Int64 // messages in the main folder
+	anyAside atomic.Bool  // aside is not empty
 
 	queueMu sync.Mutex // protects queue
 	queue   []*Write
@@ -54,44 +72,70 @@ type Log struct {
 	writeMu sync.Mutex
 	writer  writer
 
-	mu    sync.Mutex // protects the fields below and the files' fields; never held during I/O
-	files []*File    // oldest first
+	mu    sync.Mutex            // protects the fields below and the files' fields; never held during I/O
+	files []*File               // of the main folder, oldest first
+	aside map[uuid.UUID][]*File // by tenant, oldest first
 	bytes int64
 	end   int64 // position after the newest record
 }
 
 // Stats describes the content of a Log.
 type Stats struct {
-	Pending     int64 // messages
-	Files       int
-	Bytes       int64
-	Oldest      time.Time // zero without messages
+	Pending     int64     // messages
+	Files       int       // of the main folder
+	Bytes       int64     // of those files
+	Oldest      time.Time // of the messages that are not Suspended; zero without any
 	FailedFiles int
+	// Suspended is how many of Pending are set aside for suspended tenants.
+	Suspended, SuspendedBytes int64
 }
 
-// Pending returns the number of messages that are not drained.
-func (l *Log) Pending() int64 { return l.pending.Load() }
+// Pending returns the number of messages that are not drained, without those that are set aside for a suspended tenant.
+func (l *Log) Pending() int64 {
+	s := l.content()
+	return s.Pending - s.Suspended
+}
 
 // Holds reports whether a partition may have messages that are not drained.
-func (l *Log) Holds(p *Partition) bool { return l.ends[hashOf(p)%indexSize].Load() > l.drained.Load() }
+func (l *Log) Holds(p *Partition) bool {
+	// The order matters, because records are set aside before the position passes them.
+	return l.pending.Load() > 0 && l.ends[hashOf(p)%indexSize].Load() > l.drained.Load() || l.HasAside(p.Tenant)
+}
 
 // Stats returns the current statistics.
 func (l *Log) Stats() Stats {
-	s := Stats{FailedFiles: l.countFailed()}
+	s := l.content()
+	s.FailedFiles = l.countFailed()
+	return s
+}
+
+func (l *Log) content() Stats {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s.Pending, s.Files, s.Bytes = l.Pending(), len(l.files), l.bytes
-	for _, f := range l.files {
-		if f.pending > 0 {
-			s.Oldest = f.oldest
-			break
+	s := Stats{Pending: l.pending.Load(), Files: len(l.files), Bytes: l.bytes}
+	if i := slices.IndexFunc(l.files, func(f *File) bool { return f.pending > 0 }); i >= 0 {
+		s.Oldest = l.files[i].oldest
+	}
+	for tenant, files := range l.aside {
+		suspended := l.cfg.Suspended(tenant)
+		for _, f := range files {
+			s.Pending += int64(f.pending)
+			if suspended {
+				s.Suspended, s.SuspendedBytes = s.Suspended+int64(f.pending), s.SuspendedBytes+f.Size
+			} else if f.pending > 0 && (s.Oldest.IsZero() || f.oldest.Before(s.Oldest)) {
+				s.Oldest = f.oldest
+			}
 		}
 	}
 	return s
 }
 
-// Head returns the oldest file, or nil. Nothing is appended to that file afterwards.
+// Head returns the file to drain next, or nil: that of a resumed tenant, or else the oldest of the main folder.
+// Nothing is appended to that file afterwards.
 func (l *Log) Head() *File {
+	if f := l.resumed(); f != nil {
+		return f
+	}
 	l.mu.Lock()
 	n := len(l.files)
 	l.mu.Unlock()
@@ -123,8 +167,10 @@ func (l *Log) Advance(head *File, to int64, messages int, newest time.Time) {
 		messages = head.pending // more, if records were damaged after they were counted
 	}
 	head.drained, head.pending = to, head.pending-messages
-	l.drained.Store(head.base + to)
-	l.pending.Add(-int64(messages))
+	if !head.Aside() {
+		l.drained.Store(head.base + to)
+		l.pending.Add(-int64(messages))
+	}
 }
 
 // Seek is Advance for an offset that the database reports. It may lie before the known one, if the
@@ -162,10 +208,18 @@ func (f *File) scan(from int64, fn func(*Record)) (damaged int64, err error) {
 }
 
 // note counts a record of the newest file. The caller holds l.mu.
-func (l *Log) note(f *File, hash uint32, end int64, at time.Time) {
+func (l *Log) note(f *File, tenant uuid.UUID, hash uint32, end int64, at time.Time) {
+	f.count(tenant, at)
+	l.ends[hash%indexSize].Store(f.base + end)
+	l.pending.Add(1)
+}
+
+func (f *File) count(tenant uuid.UUID, at time.Time) {
 	if f.pending++; f.pending == 1 {
 		f.oldest = at
 	}
-	l.ends[hash%indexSize].Store(f.base + end)
-	l.pending.Add(1)
+	if at.After(f.newest) {
+		f.newest = at
+	}
+	f.counts[tenant]++
 }

@@ -78,9 +78,14 @@ func (r *Reader) Next() (Record, bool, error) {
 			continue
 		}
 		r.chunk, r.at = r.chunk[:len(r.chunk)+n], r.at+size
-		return Record{
-			Start: r.at - size, End: r.at, At: time.UnixMilli(int64(binary.LittleEndian.Uint64(raw[timeAt:]))),
-			hash: binary.LittleEndian.Uint32(raw[hashAt:]), flags: raw[flagsAt], body: raw[headerSize:],
-		}, true, nil
+		return recordOf(raw, r.at-size), true, nil
+	}
+}
+
+// recordOf parses a record whose checksums are valid.
+func recordOf(raw []byte, start int64) Record {
+	return Record{
+		Start: start, End: start + int64(len(raw)), At: time.UnixMilli(int64(binary.LittleEndian.Uint64(raw[timeAt:]))),
+		hash: binary.LittleEndian.Uint32(raw[hashAt:]), flags: raw[flagsAt], body: raw[headerSize:],
 	}
 }

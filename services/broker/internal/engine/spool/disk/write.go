@@ -42,6 +42,10 @@ func (l *Log) Append(messages iter.Seq[*Message]) *Write {
 	for m := range messages {
 		w.size += m.size(l.cfg.Key)
 	}
+	if w.size == 0 {
+		close(w.done)
+		return w
+	}
 	l.queueMu.Lock()
 	defer l.queueMu.Unlock()
 	if l.queue = append(l.queue, w); len(l.queue) == 1 {
@@ -133,7 +137,7 @@ func (l *Log) publish(f *File, group []*Write) int {
 		}
 		for m := range one.messages {
 			f.Size += m.size(l.cfg.Key)
-			l.note(f, hashOf(&m.Partition), f.Size, m.At)
+			l.note(f, m.Partition.Tenant, hashOf(&m.Partition), f.Size, m.At)
 		}
 		l.bytes, l.end = l.bytes+one.size, l.end+one.size
 	}
@@ -142,8 +146,8 @@ func (l *Log) publish(f *File, group []*Write) int {
 
 func (w *writer) create(dir string) (err error) {
 	w.sequence++
-	f := &File{ID: uuid.New()}
-	f.Path = filepath.Join(dir, fileName(w.sequence, f.ID))
+	id := uuid.New()
+	f := newFile(filepath.Join(dir, fileName(w.sequence, id)), id)
 	if w.handle, err = os.OpenFile(f.Path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, fileMode); err == nil {
 		w.file = f
 	}
