@@ -7486,6 +7486,7 @@ components:
       required: [pending, failed, dbHealthy, worker]
       properties:
         pending: {type: integer, minimum: 0}
+        suspended: {type: integer, minimum: 1, description: How many of the pending messages wait for suspended tenants. It is absent if none do.}
         failed: {type: integer, minimum: 0}
         dbHealthy: {type: boolean}
         worker: {const: 0}

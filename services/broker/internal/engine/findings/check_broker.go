@@ -8,11 +8,18 @@ import (
 
 func (c *checker) spool(context.Context) error {
 	stats := c.Spool.Stats()
-	if stats.Pending > 0 {
+	if n := stats.Pending - stats.Suspended; n > 0 {
 		c.add(Finding{
 			Kind: "spool", Severity: Warning,
-			Problem: fmt.Sprintf("The broker's spool holds %s.", counted(stats.Pending, "message")),
+			Problem: fmt.Sprintf("The broker's spool holds %s.", counted(n, "message")),
 			Advice:  "It drains when the database is reachable and push maintenance is off. Keep this broker and its disk until then.",
+		})
+	}
+	if stats.Suspended > 0 {
+		c.add(Finding{
+			Kind: "spool", Severity: Warning,
+			Problem: fmt.Sprintf("The broker's spool holds %s of suspended tenants.", counted(stats.Suspended, "message")),
+			Advice:  "Keep its disk until the tenants are resumed or erased. If one has moved, deliver its messages to the new cell as docs/spool.md describes.",
 		})
 	}
 	if stats.Unwritten > 0 {

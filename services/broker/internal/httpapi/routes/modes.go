@@ -156,8 +156,9 @@ func (a *api) buffers(c *httpapi.Exchange) error {
 	s := a.Spool.Stats()
 	return c.RespondValue(http.StatusOK, struct {
 		Pending   int64 `json:"pending"`
+		Suspended int64 `json:"suspended,omitempty"`
 		Failed    int64 `json:"failed"`
 		DBHealthy bool  `json:"dbHealthy"`
 		Worker    int   `json:"worker"`
-	}{Pending: s.Pending, Failed: s.Unwritten, DBHealthy: healthy})
+	}{Pending: s.Pending, Suspended: s.Suspended, Failed: s.Unwritten, DBHealthy: healthy})
 }

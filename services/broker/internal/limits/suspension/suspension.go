@@ -79,7 +79,10 @@ func New(db Store, log *slog.Logger) *Watch {
 func (w *Watch) OnChange(fn func(was, is *Set)) { w.listeners = append(w.listeners, fn) }
 
 // Assume supplies the set that holds until the first read. Call it before Start.
-func (w *Watch) Assume(s *Set) { w.set.Store(s) }
+func (w *Watch) Assume(s *Set) {
+	w.set.Store(s)
+	w.failing.Store(true) // no call must wait for a read before the database is reached
+}
 
 // Current returns the set of the last read.
 func (w *Watch) Current() *Set { return w.set.Load() }
