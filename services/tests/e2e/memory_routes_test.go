@@ -64,13 +64,16 @@ func attemptsWithoutTenant() []attempt {
 		{"POST /api/v1/stats/refresh", "", `{}`},
 		{"POST /api/v1/system/maintenance", "", `{"enabled":false}`},
 		{"POST /api/v1/system/maintenance/pop", "", `{"enabled":false}`},
+		{"POST /api/v1/system/tenants/{tenant}/suspend", "", ""},
+		{"DELETE /api/v1/system/tenants/{tenant}", "", ""},
+		{"POST /api/v1/system/tenants/{tenant}/resume", "", ""},
 		{"POST /api/v1/system/ephemeral", "", `{"enabled":true}`},
 		{"POST /api/v1/system/kv-timers", "", `{"kv":true}`},
 	}
 	for _, path := range strings.Fields(`/health /status /metrics /openapi.yaml /auth/me /auth/login /api/v1/status /api/v1/status/buffers
 		/api/v1/analytics/system-metrics /api/v1/analytics/worker-metrics /api/v1/analytics/postgres-stats /api/v1/system/maintenance
 		/api/v1/system/maintenance/pop /api/v1/system/ephemeral /api/v1/system/kv-timers /api/v1/system/shared-state
-		/internal/api/shared-state/stats /internal/api/inter-instance/stats /api/v1/findings`) {
+		/internal/api/shared-state/stats /internal/api/inter-instance/stats /api/v1/findings /api/v1/system/tenants /api/v1/system/tenants/{tenant}`) {
 		all = append(all, attempt{route: "GET " + path})
 	}
 	return all

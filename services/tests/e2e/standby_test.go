@@ -76,6 +76,9 @@ func allWrites(single string) []attempt {
 		{"POST /api/v1/system/maintenance", "", `{"enabled":false}`},
 		{"POST /api/v1/system/maintenance/pop", "", `{"enabled":false}`},
 		{"POST /api/v1/system/kv-timers", "", `{"timersFire":true}`},
+		{"POST /api/v1/system/tenants/{tenant}/suspend", "", ""},
+		{"DELETE /api/v1/system/tenants/{tenant}", "", ""},
+		{"POST /api/v1/system/tenants/{tenant}/resume", "", ""},
 		{"POST /api/v1/system/ephemeral", "", `{"enabled":true}`},
 	}, slices.DeleteFunc(attemptsByID(), needsLease), attemptsByName()), storesNothing)
 }

@@ -164,7 +164,7 @@ type ownerIDs struct{ partition, lease, deadLetter, query string }
 func (ids ownerIDs) fill(text string) string {
 	return strings.NewReplacer("{queue}", "shop.orders", "{partition}", "p", "{group}", "g", "{transactionId}", "dead", "{traceName}", "flow",
 		"{ns}", "carts", "{key}", "k", "{timerKey}", "reminder", "{partitionId}", ids.partition, "{leaseId}", ids.lease, "{id}", ids.deadLetter,
-		"{offset}", "0", "{name}", "totals", "{queryId}", ids.query).Replace(text)
+		"{tenant}", "7e4a47aa-0000-4000-8000-000000000001", "{offset}", "0", "{name}", "totals", "{queryId}", ids.query).Replace(text)
 }
 
 // send makes an attempt with the client's own identity, even on a route of the whole installation.
