@@ -50,10 +50,10 @@ const (
 )
 
 // rejection converts a permanent database error into a TxRefused. It returns nil for any other
-// error.
+// error, and for a suspension.
 func (t *Transaction) rejection(err error) *TxRefused {
 	var pg *pgconn.PgError
-	if !errors.As(err, &pg) || Classify(err) != Permanent || Ambiguous(err) {
+	if !errors.As(err, &pg) || Classify(err) != Permanent || Ambiguous(err) || Suspended(err) {
 		return nil
 	}
 	rejected := t.kvOrTimerRejection(pg)

@@ -86,7 +86,8 @@ func (s *Service) ForPeer(ctx context.Context, call *forward.Ack) ([]forward.Ack
 		return nil, forward.Overloaded
 	}
 	for i, v := range outcomes {
-		*results[i] = forward.Acked{Committed: v.State == ackfusion.Committed, Failed: v.Err != nil, Conflated: v.Conflated, Skipped: v.Skipped}
+		failed := v.Err != nil && !store.Suspended(v.Err) // the peer must not take a suspension for an unknown outcome
+		*results[i] = forward.Acked{Committed: v.State == ackfusion.Committed, Failed: failed, Conflated: v.Conflated, Skipped: v.Skipped}
 		if r := &rows[i]; v.State == ackfusion.Committed {
 			s.Registry.Released(r.PartitionID, r.Group, r.Worker)
 			s.Announcer.Released(call.Tenant, r.PartitionID, r.Group, r.Worker, "", "", true)

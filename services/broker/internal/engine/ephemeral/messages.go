@@ -76,7 +76,8 @@ func (s *Service) Pop(ctx context.Context, by Caller, req wire.EphemeralPop) (*P
 		defer context.AfterFunc(s.serving, cancel)()
 	}
 	r, err := s.popWithinBudget(wait, &call{Caller: by, Verb: verbPop, Queue: req.Queue, Pop: req}, s.onOwner)
-	if err != nil && store.Suspended(context.Cause(wait)) {
+	if (err != nil || r.Empty) && store.Suspended(context.Cause(wait)) {
+		r.popped.Release()
 		return nil, context.Cause(wait)
 	}
 	if err != nil && wait.Err() != nil && ctx.Err() == nil { // this broker is stopping
