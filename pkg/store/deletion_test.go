@@ -43,6 +43,7 @@ var keptTables = map[string][]string{
 	"belongs to the name, needs no queue, and has its own route for deletion": {"queen.log_timers", "queen.log_schedules", "queen_streams.queries"},
 	"holds counts that the next flush of metrics drops":                       {"queen.partition_events"},
 	"holds ids and offsets, which the maintainer deletes after a minute":      {"queen.log_writes"},
+	"holds the positions at which sweepers start to read":                     {"queen.scan_starts", "queen.scan_rewinds"},
 	"holds counts by id, which expire":                                        {"queen.backlog_samples", "queen.backlog_counts"},
 	"holds times of polls, which need no queue and expire":                    {"queen.consumer_polls"},
 	"holds nothing of a queue": {

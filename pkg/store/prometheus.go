@@ -19,6 +19,8 @@ type PrometheusMetrics struct {
 	Rates       []QueueRate
 	DeadLetters []QueueDeadLetters
 	Staging     StagingMetrics
+	// Suspended counts the suspended tenants by state and then by cause.
+	Suspended map[string]map[string]int64
 }
 
 // QueueRate is a queue's activity in its most recent recorded minute. The lag is the age of
@@ -53,6 +55,7 @@ type metricsColumns struct {
 	conflated                                                                           []int64
 	ages, parked, avgLags, maxLags                                                      []float64
 	staging                                                                             StagingMetrics
+	suspended                                                                           map[string]map[string]int64
 }
 
 // PrometheusMetrics reads the installation totals and the rates and dead letter counts of queues
@@ -62,11 +65,11 @@ func (s *Store) PrometheusMetrics(ctx context.Context, maxQueues int) (Prometheu
 	var c metricsColumns
 	err := s.scanOne(ctx, "read metrics", `SELECT r_cluster, r_queue, r_age_seconds, r_push_requests, r_push_messages, r_pop_messages,
 			r_pop_empty, r_ack_success, r_ack_failed, r_transactions, r_parked, r_avg_lag_ms, r_max_lag_ms, r_dlq_queue, r_dead_letters,
-			r_conflated, r_staged, r_staged_seconds, r_schedule_seconds
+			r_conflated, r_staged, r_staged_seconds, r_schedule_seconds, queen.suspended_counts_v1()
 		FROM queen.get_prometheus_metrics_v2($1), queen.staging_metrics_v1($2)`, []any{maxQueues, StagingRowsCounted},
 		&c.cluster, &c.queues, &c.ages, &c.pushRequests, &c.pushMessages, &c.popMessages,
 		&c.popEmpty, &c.ackSuccess, &c.ackFailed, &c.txns, &c.parked, &c.avgLags, &c.maxLags, &c.dlqQueues, &c.dlq, &c.conflated,
-		&c.staging.Messages, &c.staging.OldestSeconds, &c.staging.ScheduleLateSeconds)
+		&c.staging.Messages, &c.staging.OldestSeconds, &c.staging.ScheduleLateSeconds, &c.suspended)
 	if err != nil {
 		return PrometheusMetrics{}, err
 	}
@@ -75,6 +78,7 @@ func (s *Store) PrometheusMetrics(ctx context.Context, maxQueues int) (Prometheu
 
 func (c *metricsColumns) metrics() (PrometheusMetrics, error) {
 	m := PrometheusMetrics{Rates: make([]QueueRate, len(c.queues)), DeadLetters: make([]QueueDeadLetters, len(c.dlqQueues)), Staging: c.staging}
+	m.Suspended = c.suspended
 	if c.cluster != nil {
 		if err := json.Unmarshal(c.cluster, &m.Cluster); err != nil {
 			return m, fmt.Errorf("read metrics: %w: %w", errUnreadable, err)

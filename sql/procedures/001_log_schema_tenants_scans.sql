@@ -1,16 +1,94 @@
 -- How sweepers pass over the rows of suspended tenants (invariant suspended-tenants).
 --
+-- Sweepers read log_timers, log_schedules, log_staged_delayed and log_staged from the oldest row on, and the rows of
+-- suspended tenants gather there. So that a poll does not read them again and again, each shard has a start: a position
+-- before which no active tenant has a row. A position is a due time in milliseconds, or the id of a staged row.
+-- 003_log_push_staged_advance.sql advances the starts. Without rows in the two tables below, scans read everything.
+--
 -- Locks: only those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE only.
+-- Re-applying is safe: IF NOT EXISTS and CREATE OR REPLACE only.
 
--- Returns one row, which says whether a tenant that has rows is active. The planner inlines it. It costs one index
--- probe, or none if no such tenant is suspended. A join could read all suspended tenants for every poll.
+-- starts has one element per shard. Every row before the position settled is committed, or comes with a rewind.
+-- That holds for next_settled too, once the transactions in writers have ended.
+CREATE TABLE IF NOT EXISTS queen.scan_starts (
+    table_name   TEXT PRIMARY KEY,
+    starts       BIGINT[] NOT NULL,
+    settled      BIGINT NOT NULL,
+    next_settled BIGINT NOT NULL,
+    writers      TEXT[] NOT NULL,
+    advanced_at  TIMESTAMPTZ NOT NULL
+);
+SELECT queen.grant_added_table_v1('queen.scan_starts', '{INSERT,UPDATE,DELETE}');
+
+-- A rewind moves the start of a shard back, or with a NULL shard all starts. It commits with an overdue row or a resume.
+-- An update of scan_starts would make those wait for each other and for a sweeper.
+CREATE TABLE IF NOT EXISTS queen.scan_rewinds (
+    table_name TEXT NOT NULL,
+    id         UUID NOT NULL DEFAULT gen_random_uuid(),
+    shard      INT,
+    start      BIGINT NOT NULL,
+    PRIMARY KEY (table_name, id)
+);
+SELECT queen.grant_added_table_v1('queen.scan_rewinds', '{INSERT,DELETE}');
+
+-- Converts a due time to a position.
+CREATE OR REPLACE FUNCTION queen.scan_position_v1(p_due TIMESTAMPTZ)
+RETURNS BIGINT
+LANGUAGE sql STABLE
+AS $$
+    SELECT floor(extract(EPOCH FROM least(greatest(p_due, 'epoch'), '2200-01-01Z')) * 1000)::BIGINT
+$$;
+
+-- Converts a position to a due time. 0 and NULL lie before all times.
+CREATE OR REPLACE FUNCTION queen.scan_time_v1(p_position BIGINT)
+RETURNS TIMESTAMPTZ
+LANGUAGE sql STABLE
+AS $$
+    SELECT COALESCE(TIMESTAMPTZ 'epoch' + NULLIF(p_position, 0) * INTERVAL '1 millisecond', '-infinity')
+$$;
+
+-- Returns the starts of a table with the rewinds applied, or NULL. It must be read in the same snapshot as the rows, or
+-- the later rows of a tenant that is resumed in between would overtake the earlier ones.
+CREATE OR REPLACE FUNCTION queen.scan_starts_v1(p_table TEXT)
+RETURNS BIGINT[]
+LANGUAGE plpgsql STABLE
+AS $$
+DECLARE
+    v_starts BIGINT[];
+    r        RECORD;
+BEGIN
+    SELECT s.starts INTO v_starts FROM queen.scan_starts AS s WHERE s.table_name = p_table;
+    IF FOUND THEN
+        FOR r IN SELECT w.shard, min(w.start) AS start FROM queen.scan_rewinds AS w WHERE w.table_name = p_table GROUP BY w.shard LOOP
+            v_starts := queen.scan_rewound_v1(v_starts, r.shard, r.start);
+        END LOOP;
+    END IF;
+    RETURN v_starts;
+END
+$$;
+
+-- Applies one rewind.
+CREATE OR REPLACE FUNCTION queen.scan_rewound_v1(p_starts BIGINT[], p_shard INT, p_start BIGINT)
+RETURNS BIGINT[]
+LANGUAGE plpgsql IMMUTABLE
+AS $$
+BEGIN
+    FOR i IN COALESCE(p_shard + 1, 1) .. COALESCE(p_shard + 1, cardinality(p_starts)) LOOP
+        p_starts[i] := least(p_starts[i], p_start);
+    END LOOP;
+    RETURN p_starts;
+END
+$$;
+
+-- Returns one row, which says whether a tenant that has rows is active. The planner inlines it. Up to 100 suspended
+-- tenants are hashed once per statement, and with more each row costs an index probe. A join could read them all for every poll.
 CREATE OR REPLACE FUNCTION queen.scan_tenant_v1(p_tenant UUID)
 RETURNS TABLE (active BOOLEAN)
 LANGUAGE sql STABLE
 AS $$
-    SELECT NOT EXISTS (SELECT FROM queen.suspended_tenants AS s WHERE s.state <> 'erased')
-        OR (SELECT TRUE FROM queen.suspended_tenants AS s WHERE s.tenant_id = p_tenant) IS NULL
+    SELECT CASE WHEN (SELECT TRUE FROM queen.suspended_tenants AS s WHERE s.state <> 'erased' OFFSET 100 LIMIT 1)
+        THEN (SELECT TRUE FROM queen.suspended_tenants AS s WHERE s.tenant_id = p_tenant) IS NULL
+        ELSE p_tenant NOT IN (SELECT s.tenant_id FROM queen.suspended_tenants AS s WHERE s.state <> 'erased' LIMIT 100) END
 $$;
 
 -- Returns the time up to which a search for the next due row passes over suspended tenants. A later row counts

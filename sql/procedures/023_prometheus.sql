@@ -249,3 +249,15 @@ BEGIN
         'walBytes', v_wal);
 END
 $$;
+
+-- Returns the numbers of suspended tenants as {state: {cause: count}}, or NULL if there are none.
+CREATE OR REPLACE FUNCTION queen.suspended_counts_v1()
+RETURNS JSONB
+LANGUAGE sql STABLE
+AS $$
+    SELECT jsonb_object_agg(x.state, x.causes)
+    FROM (
+        SELECT c.state, jsonb_object_agg(c.cause, c.n) AS causes
+        FROM (SELECT s.state, s.cause, count(*) AS n FROM queen.suspended_tenants AS s GROUP BY s.state, s.cause) AS c
+        GROUP BY c.state) AS x
+$$;

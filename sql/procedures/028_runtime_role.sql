@@ -43,6 +43,8 @@ AS $$
         ('queen.log_staged_delayed', 'UPDATE DELETE'),
         ('queen.log_staged_deletions', 'INSERT UPDATE DELETE'),
         ('queen.log_staged_shards', 'INSERT UPDATE'),
+        ('queen.scan_starts', 'INSERT UPDATE DELETE'),
+        ('queen.scan_rewinds', 'INSERT DELETE'),
         ('queen.log_schedules', 'INSERT UPDATE DELETE'),
         ('queen.kv', 'INSERT UPDATE DELETE'),
         ('queen.spool_files', 'INSERT UPDATE DELETE'),

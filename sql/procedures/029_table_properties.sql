@@ -109,6 +109,6 @@ WHERE t.r_table IN ('queen.tenant_stats', 'queen.kv_usage',
                     'queen.log_segment_keys', 'queen.spool_files', 'queen.spool_fences', 'queen.ephemeral_queues',
                     'queen.spool_reports', 'queen.spool_erasures',
                     'queen.ephemeral_quota', 'queen_streams.quota', 'queen.log_pauses', 'queen.message_traces',
-                    'queen.log_staged', 'queen.log_staged_delayed', 'queen.log_staged_shards', 'queen.log_schedules',
+                    'queen.log_staged', 'queen.log_staged_delayed', 'queen.log_staged_shards', 'queen.log_schedules', 'queen.scan_starts', 'queen.scan_rewinds',
                     'queen.application_roles', 'queen.log_staged_deletions', 'queen.log_writes',
                     'queen.backlog_samples', 'queen.backlog_counts', 'queen.consumer_polls', 'queen.suspended_tenants');

@@ -61,6 +61,7 @@ AS $$
             'queen.log_consumers', 'queen.log_dlq', 'queen.log_pauses', 'queen.consumer_watermarks', 'queen.queue_lag_metrics',
             'queen.queue_parked_replica', 'queen.message_trace_names']),
         ('grants', TRUE, ARRAY['queen.kv_quota', 'queen.ephemeral_quota', 'queen_streams.quota', 'queen.application_roles']),
+        ('kept', FALSE, ARRAY['queen.scan_starts', 'queen.scan_rewinds']),
         ('kept', TRUE, ARRAY['queen.suspended_tenants']),
         ('kept', FALSE, ARRAY['queen.schema_files', 'queen.system_state', 'queen.log_staged_shards', 'queen.backlog_samples',
             'queen.spool_files', 'queen.spool_fences', 'queen.spool_reports', 'queen.spool_erasures',

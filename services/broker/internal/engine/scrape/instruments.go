@@ -21,6 +21,8 @@ type instruments struct {
 	staged, stagedCapped    metric.Int64ObservableGauge
 	stagedAge, scheduleLate metric.Float64ObservableGauge
 
+	suspended metric.Int64ObservableGauge
+
 	parked, healthy metric.Int64ObservableGauge
 }
 
@@ -131,6 +133,7 @@ func (in *instruments) observe(s *snapshot, o metric.Observer) {
 	o.ObserveInt64(in.stagedCapped, bit(s.staging.Messages >= store.StagingRowsCounted))
 	o.ObserveFloat64(in.stagedAge, s.staging.OldestSeconds)
 	o.ObserveFloat64(in.scheduleLate, s.staging.ScheduleLateSeconds)
+	in.observeTenants(o, s)
 	o.ObserveInt64(in.totalDeadLetters, s.totalDeadLetters, cluster)
 	for i := range s.deadLetters {
 		o.ObserveInt64(in.depth, s.deadLetters[i].count, s.deadLetters[i].queue)

@@ -72,7 +72,7 @@ type Scrape struct {
 func New(cfg Config, deps Deps) (*Scrape, error) {
 	s := &Scrape{Deps: deps, cfg: cfg, wanted: make(chan struct{}, 1), errors: logging.Quiet{Every: logInterval}}
 	var in instruments
-	err := errors.Join(in.cluster(deps.Meter), in.queues(deps.Meter), in.staging(deps.Meter), in.local(deps.Meter))
+	err := errors.Join(in.cluster(deps.Meter), in.queues(deps.Meter), in.staging(deps.Meter), in.tenants(deps.Meter), in.local(deps.Meter))
 	if err != nil {
 		return nil, fmt.Errorf("create the metrics of the installation: %w", err)
 	}

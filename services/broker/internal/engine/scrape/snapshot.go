@@ -22,6 +22,7 @@ type snapshot struct {
 	deadLetters      []deadLetterCount
 	totalDeadLetters int64
 	staging          store.StagingMetrics
+	suspended        map[string]map[string]int64
 }
 
 type rate struct {
@@ -35,7 +36,10 @@ type deadLetterCount struct {
 }
 
 func newSnapshot(m *store.PrometheusMetrics) *snapshot {
-	s := &snapshot{cluster: m.Cluster, staging: m.Staging, rates: make([]rate, len(m.Rates)), deadLetters: make([]deadLetterCount, len(m.DeadLetters))}
+	s := &snapshot{
+		cluster: m.Cluster, staging: m.Staging, suspended: m.Suspended,
+		rates: make([]rate, len(m.Rates)), deadLetters: make([]deadLetterCount, len(m.DeadLetters)),
+	}
 	for i := range m.Rates {
 		queue := queueKey.String(m.Rates[i].Queue)
 		s.rates[i] = rate{
