@@ -34,6 +34,8 @@ info:
       `JWT_TENANT_CLAIM`, the routes that cover all tenants need an admin token of the default tenant.
     - Every route that reads a token returns 503 with the code `jwks_unavailable` if the token's key is
       unknown and the JWKS cannot be fetched now. The request had no effect.
+    - Every route that belongs to a tenant returns 503 with the code `tenant_suspended` while that tenant is suspended.
+      The request had no effect, unless it works in several steps, as a purge does, and had begun before.
     - With authentication on, an unknown route or method is treated as `read-write`.
     - `x-queen-rest-of-path` marks a path parameter that may contain unescaped slashes.
   license: {name: Apache-2.0, identifier: Apache-2.0}
@@ -107,7 +109,7 @@ paths:
             Retry-After: {$ref: '#/components/headers/RetryAfter'}
           content:
             application/json:
-              schema: {anyOf: [{type: array, items: {$ref: '#/components/schemas/PushResult'}}, {$ref: '#/components/schemas/KeysUnavailable'}]}
+              schema: {anyOf: [{type: array, items: {$ref: '#/components/schemas/PushResult'}}, {$ref: '#/components/schemas/NotAdmitted'}]}
 
   /api/v1/pop:
     get:
@@ -3534,7 +3536,7 @@ paths:
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
-        "503": {$ref: '#/components/responses/KeysUnavailable'}
+        "503": {$ref: '#/components/responses/NotAdmitted'}
     post:
       operationId: setEphemeral
       summary: Switch ephemeral queues on or off
@@ -3570,7 +3572,7 @@ paths:
             Retry-After: {$ref: '#/components/headers/RetryAfter'}
           content:
             application/json:
-              schema: {anyOf: [{$ref: '#/components/schemas/EphemeralStatus'}, {$ref: '#/components/schemas/KeysUnavailable'}]}
+              schema: {anyOf: [{$ref: '#/components/schemas/EphemeralStatus'}, {$ref: '#/components/schemas/NotAdmitted'}]}
 
   /api/v1/system/tenants:
     get:
@@ -3732,7 +3734,7 @@ paths:
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
-        "503": {$ref: '#/components/responses/KeysUnavailable'}
+        "503": {$ref: '#/components/responses/NotAdmitted'}
     post:
       operationId: setSwitches
       summary: Switch keys or timers on or off
@@ -3782,7 +3784,7 @@ paths:
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
-        "503": {$ref: '#/components/responses/KeysUnavailable'}
+        "503": {$ref: '#/components/responses/NotAdmitted'}
     post:
       operationId: setMaintenance
       summary: Pause or resume pushes
@@ -3828,7 +3830,7 @@ paths:
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
-        "503": {$ref: '#/components/responses/KeysUnavailable'}
+        "503": {$ref: '#/components/responses/NotAdmitted'}
     post:
       operationId: setPopMaintenance
       summary: Pause or resume pops
@@ -3874,7 +3876,7 @@ paths:
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
-        "503": {$ref: '#/components/responses/KeysUnavailable'}
+        "503": {$ref: '#/components/responses/NotAdmitted'}
 
   /api/v1/status/buffers:
     get:
@@ -3894,7 +3896,7 @@ paths:
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
-        "503": {$ref: '#/components/responses/KeysUnavailable'}
+        "503": {$ref: '#/components/responses/NotAdmitted'}
 
   /auth/me:
     get:
@@ -3912,7 +3914,7 @@ paths:
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
-        "503": {$ref: '#/components/responses/KeysUnavailable'}
+        "503": {$ref: '#/components/responses/NotAdmitted'}
 
   /auth/login:
     get:
@@ -3983,7 +3985,7 @@ paths:
         "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/Overloaded'}
         "500": {$ref: '#/components/responses/Failure'}
-        "503": {$ref: '#/components/responses/KeysUnavailable'}
+        "503": {$ref: '#/components/responses/NotAdmitted'}
 
   /internal/api/shared-state/stats:
     get:
@@ -3996,7 +3998,7 @@ paths:
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
-        "503": {$ref: '#/components/responses/KeysUnavailable'}
+        "503": {$ref: '#/components/responses/NotAdmitted'}
 
   /internal/api/inter-instance/stats:
     get:
@@ -4009,7 +4011,7 @@ paths:
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
-        "503": {$ref: '#/components/responses/KeysUnavailable'}
+        "503": {$ref: '#/components/responses/NotAdmitted'}
 
   /api/v1/findings:
     get:
@@ -4088,7 +4090,7 @@ paths:
                   engine: {const: segments-rust}
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
-        "503": {$ref: '#/components/responses/KeysUnavailable'}
+        "503": {$ref: '#/components/responses/NotAdmitted'}
 
   /metrics:
     get:
@@ -4106,7 +4108,7 @@ paths:
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
-        "503": {$ref: '#/components/responses/KeysUnavailable'}
+        "503": {$ref: '#/components/responses/NotAdmitted'}
 
   /metrics/prometheus:
     get:
@@ -4394,13 +4396,13 @@ components:
       schema: {type: integer, format: int32, minimum: 0, default: 0}
 
   responses:
-    KeysUnavailable:
-      description: The token's key is unknown, and the JWKS cannot be fetched now.
+    NotAdmitted:
+      description: The token's key is unknown and the JWKS cannot be fetched now, or the tenant is suspended.
       headers:
         Retry-After: {$ref: '#/components/headers/RetryAfter'}
       content:
         application/json:
-          schema: {$ref: '#/components/schemas/KeysUnavailable'}
+          schema: {$ref: '#/components/schemas/NotAdmitted'}
     Unauthenticated:
       description: The token is missing, malformed, expired or not trusted.
       headers:
@@ -4512,7 +4514,7 @@ components:
         Retry-After: {$ref: '#/components/headers/RetryAfter'}
       content:
         application/json:
-          schema: {anyOf: [{type: array, items: {$ref: '#/components/schemas/AckResult'}}, {$ref: '#/components/schemas/KeysUnavailable'}]}
+          schema: {anyOf: [{type: array, items: {$ref: '#/components/schemas/AckResult'}}, {$ref: '#/components/schemas/NotAdmitted'}]}
     UnsupportedEncoding:
       description: A `Content-Encoding` other than gzip, zstd or identity.
       content:
@@ -4576,7 +4578,7 @@ components:
               - allOf: [{$ref: '#/components/schemas/Error'}, {$ref: '#/components/schemas/SwitchesSet'}]
               - allOf: [{$ref: '#/components/schemas/Error'}, {$ref: '#/components/schemas/MaintenanceSet'}]
               - allOf: [{$ref: '#/components/schemas/Error'}, {$ref: '#/components/schemas/PopMaintenance'}]
-              - {$ref: '#/components/schemas/KeysUnavailable'}
+              - {$ref: '#/components/schemas/NotAdmitted'}
     KeyWritten:
       description: The result, or the failed precondition of a required write.
       content:
@@ -4633,7 +4635,7 @@ components:
         Retry-After: {$ref: '#/components/headers/RetryAfter'}
       content:
         application/json:
-          schema: {anyOf: [{$ref: '#/components/schemas/Refusal'}, {$ref: '#/components/schemas/KeysUnavailable'}]}
+          schema: {anyOf: [{$ref: '#/components/schemas/Refusal'}, {$ref: '#/components/schemas/NotAdmitted'}]}
     MeshStats:
       description: The mesh as this broker sees it. A broker without peers has no mesh.
       content:
@@ -4991,14 +4993,14 @@ components:
         success: {const: false}
         error: {const: namespace or task is required}
         messages: {type: array, maxItems: 0}
-    KeysUnavailable:
-      description: The token could not be checked, and the request had no effect.
+    NotAdmitted:
+      description: The token could not be checked, or the tenant is suspended. The request had no effect.
       type: object
       required: [error, code, detail]
       properties:
         error: {type: string}
-        code: {type: string, description: Always `jwks_unavailable`., pattern: '^jwks_unavailable$'}
-        detail: {type: string, description: Why the JWKS was not fetched.}
+        code: {type: string, description: '`jwks_unavailable` or `tenant_suspended`.', pattern: '^(jwks_unavailable|tenant_suspended)$'}
+        detail: {type: string, description: A human-readable cause.}
     Refusal:
       description: A rejected request on keys or timers. Clients branch on the code.
       type: object
