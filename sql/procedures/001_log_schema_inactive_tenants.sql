@@ -18,7 +18,10 @@ CREATE TABLE IF NOT EXISTS queen.suspended_tenants (
     tenant_id    UUID PRIMARY KEY,
     state        TEXT NOT NULL DEFAULT 'suspending' CHECK (state IN ('suspending', 'suspended', 'erasing', 'erased')),
     cause        TEXT NOT NULL DEFAULT 'operator' CHECK (cause IN ('operator', 'split', 'otherCell')),
-    suspended_at TIMESTAMPTZ NOT NULL DEFAULT now()
+    suspended_at TIMESTAMPTZ NOT NULL DEFAULT now(),
+    -- The r_order of the rule that an erasure has reached, and the position in that rule's table.
+    erase_rule   INT NOT NULL DEFAULT 0,
+    erase_from   JSONB
 );
 -- Erased tenants stay for good, and must not slow down the checks by partition.
 CREATE INDEX IF NOT EXISTS idx_suspended_tenants_not_erased ON queen.suspended_tenants (state) WHERE state <> 'erased';

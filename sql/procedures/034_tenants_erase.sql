@@ -3,12 +3,7 @@
 --
 -- Locks of a step: the tenant's row of suspended_tenants. Then either one queue and the locks of delete_queue_step_v1,
 -- or the rows that it deletes, for statistics after the system row of queen.stats. No request of another tenant needs these.
--- Adding a column takes ACCESS EXCLUSIVE on its table briefly and changes only the catalogue.
 -- Re-applying is safe: existing objects are left alone, and the functions keep their signatures.
-
--- The r_order of the rule that an erasure has reached, and the position in that rule's table.
-ALTER TABLE queen.suspended_tenants ADD COLUMN IF NOT EXISTS erase_rule INT NOT NULL DEFAULT 0;
-ALTER TABLE queen.suspended_tenants ADD COLUMN IF NOT EXISTS erase_from JSONB;
 
 -- Begins an erasure. It returns 'begun', or else the tenant's state, or the cause 'split'.
 CREATE OR REPLACE FUNCTION queen.tenant_erase_v1(p_tenant UUID)
