@@ -198,7 +198,7 @@ client-test: test-binaries ## Test the Go SDK and queenctl against real brokers
 	@$(WITH_BINARIES) $(GO_TEST) -count=1 -p 1 $(CLIENT_SUITES)
 
 .PHONY: deploy-test
-deploy-test: test-binaries ## Test the manual, and the dashboards, alerts, runbooks and compose file in deploy/
+deploy-test: test-binaries $(BIN)/helm ## Test the manual, and the dashboards, alerts, runbooks, proxy and compose file in deploy/
 	@$(WITH_BINARIES) $(GO_TEST) -count=1 -p 1 $(DEPLOY_SUITES)
 
 .PHONY: tools-test
