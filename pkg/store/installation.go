@@ -7,7 +7,8 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// Installation returns the id of this database. The first caller creates it, and it never changes.
+// Installation returns the id of this database. The first caller creates it, and only the copy
+// of a split gets another.
 func (s *Store) Installation(ctx context.Context) (id uuid.UUID, err error) {
 	err = s.db.Do(ctx, "read installation", func(ctx context.Context, conn *pgx.Conn) error {
 		const create = `INSERT INTO queen.system_state (key, value) VALUES ('cluster_id', to_jsonb($1::TEXT)) ON CONFLICT (key) DO NOTHING`
