@@ -2,11 +2,14 @@ package boot
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync/atomic"
 	"time"
 
+	"github.com/queenmq/queen/pkg/lifecycle"
+	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/telemetry"
@@ -30,6 +33,7 @@ func Open(ctx context.Context, cfg pgdb.Config, wait time.Duration, tel *telemet
 	if !tel.Tracing {
 		tracers = nil // avoid the cost of spans that are not exported
 	}
+	cfg.OneCell = true
 	db, err := pgdb.Open(ctx, cfg, pgdb.WithTelemetry(tracers, tel.Meters))
 	if err != nil {
 		return nil, fmt.Errorf("prepare the connection to PostgreSQL: %w", err)
@@ -40,11 +44,39 @@ func Open(ctx context.Context, cfg pgdb.Config, wait time.Duration, tel *telemet
 // Connect waits until PostgreSQL responds or the configured wait has passed. It warns about unsafe
 // server settings.
 func (d *Database) Connect(ctx context.Context) error {
-	err := d.retryFor(ctx, d.wait, componentServer, d.reach, func(err error) bool { return !incompatible(err) })
+	return d.connect(ctx, func(err error) bool { return !incompatible(err) })
+}
+
+// AwaitPrimary is Connect for a service. It waits without a limit while the server is a standby or
+// the copy of an unfinished split, so that the services of a new cell can be started before the split.
+func (d *Database) AwaitPrimary(ctx context.Context) error {
+	var logged time.Time
+	for {
+		err := d.connect(ctx, func(err error) bool { return !incompatible(err) && !inactive(err) })
+		if !inactive(err) {
+			return err
+		}
+		if time.Since(logged) >= waitLogInterval {
+			logged = time.Now()
+			d.log.WarnContext(ctx, "waiting", slog.String(logging.KeyComponent, componentServer), logging.Err(err))
+		}
+		if !lifecycle.Sleep(ctx, inactivePause) {
+			return ctx.Err()
+		}
+	}
+}
+
+// inactive reports whether err means that the server responds, but is no cell's primary yet.
+func inactive(err error) bool {
+	return errors.Is(err, pgdb.ErrStandby) || errors.Is(err, pgdb.ErrInactiveCopy)
+}
+
+func (d *Database) connect(ctx context.Context, retryable func(error) bool) error {
+	err := d.retryFor(ctx, d.wait, componentServer, d.reach, retryable)
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
-	if incompatible(err) {
+	if incompatible(err) || inactive(err) {
 		return fmt.Errorf("PostgreSQL at %s cannot be used: %w", d.Config().Address(), err)
 	}
 	return fmt.Errorf("PostgreSQL at %s did not answer within %s (PG_URL, or PG_HOST and PG_PORT; QUEEN_BOOT_DB_WAIT_MS is how long to wait): %w",

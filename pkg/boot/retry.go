@@ -13,6 +13,9 @@ const (
 	pauseMin = 100 * time.Millisecond
 	pauseMax = 2 * time.Second
 
+	// inactivePause is short, because it adds to the pause of the tenants that a split moves.
+	inactivePause = 500 * time.Millisecond
+
 	// minAttemptTime is the minimum timeout of one attempt, even close to the deadline.
 	minAttemptTime = time.Second
 

@@ -90,6 +90,9 @@ type Config struct {
 	// the database has changed, both renew their connections. While logins fail, this pool uses the
 	// other if it has no connection of its own.
 	Follows *DB `ignored:"true"`
+	// OneCell makes the pool reject a standby, the copy of an unfinished split, and a database that a
+	// split has separated from the one in use.
+	OneCell bool `ignored:"true"`
 	// EmptiedSearchPath makes a missing schema qualifier fail; for tests.
 	EmptiedSearchPath bool `ignored:"true"`
 }

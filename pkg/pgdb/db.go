@@ -71,7 +71,9 @@ func Open(ctx context.Context, cfg Config, opts ...Option) (*DB, error) {
 		errLate:      fmt.Errorf("no connection before the deadline: %w", context.DeadlineExceeded),
 		errConnect:   fmt.Errorf("no new connection within %s: %w", connectTimeout, context.DeadlineExceeded),
 	}
-	if db.tracker = newTracker(); cfg.Follows != nil {
+	db.tracker = newTracker()
+	db.tracker.oneCell = cfg.OneCell
+	if cfg.Follows != nil {
 		db.tracker = cfg.Follows.tracker
 	}
 	pc.BeforeConnect, pc.AfterConnect = db.beforeConnect, db.afterConnect

@@ -25,6 +25,8 @@ const (
 	codeFeature            = "0A000"
 	codeStatementName      = "26000"
 	codeUndefinedFunction  = "42883"
+	codeUndefinedSchema    = "3F000"
+	classAccessRule        = "42" // a missing object or privilege
 	codeInternal           = "XX000"
 	missingFunctionMessage = "cache lookup failed for function "
 )

@@ -44,11 +44,12 @@ type serverState struct {
 	// timeline is 0, for a standby and for a server that does not reveal them.
 	cluster  string
 	timeline uint64
+	cell     *cell // nil if unknown
 }
 
-// replacedBy reports whether other was promoted later than s, in the same cluster.
+// replacedBy reports whether other was promoted later than s, in the same cluster and cell.
 func (s *serverState) replacedBy(other *serverState) bool {
-	return s.cluster == other.cluster && s.timeline < other.timeline
+	return s.cluster == other.cluster && s.timeline < other.timeline && !s.inOtherCell(other)
 }
 
 // readState asks the server behind conn. It needs no privilege and no session setting.
@@ -83,5 +84,5 @@ func (t *tracker) readState(ctx context.Context, conn *pgconn.PgConn) (*serverSt
 		}
 		s.cluster = string(row[0])
 	}
-	return s, nil
+	return s, t.readCell(ctx, conn, s)
 }

@@ -15,10 +15,7 @@ import (
 // that, the operator is taken to have gone back to it or restored a backup of it.
 const replacedWait = 30 * time.Second
 
-var (
-	errDemoted  = errors.New("the server is a standby")
-	errReplaced = errors.New("the server is on an older timeline than the last primary")
-)
+var errReplaced = errors.New("the server is on an older timeline than the last primary")
 
 // changedError means that a call was not sent, because it was prepared for the previous database.
 type changedError struct{}
@@ -37,6 +34,7 @@ type tracker struct {
 	loginErr    atomic.Pointer[error]    // why the last login was rejected; nil after one that succeeded
 	noTimeline  atomic.Bool
 	standbyWait atomic.Bool
+	oneCell     bool // Config.OneCell of the first pool
 
 	// mu protects the fields below. It is held while the listeners run, so that no connection to the
 	// new server is used before they have finished.
@@ -157,12 +155,17 @@ func (t *tracker) record(s *serverState, during *epoch) error {
 	return changedError{}
 }
 
-// admit rejects a server whose data may be older than what the process has seen. The caller holds t.mu.
+// admit rejects a server whose data may be older than what the process has seen, or is not its
+// cell's. The caller holds t.mu.
 func (t *tracker) admit(s *serverState) error {
 	switch {
+	case s.role == roleStandby && (t.oneCell || t.server != nil && t.server.role != roleStandby):
+		return ErrStandby
+	case s.cell != nil && s.cell.inactive:
+		return ErrInactiveCopy
 	case t.server == nil:
-	case s.role == roleStandby && t.server.role != roleStandby:
-		return errDemoted
+	case s.inOtherCell(t.server):
+		return errOtherCell
 	case s.replacedBy(t.server) && time.Since(t.seen) < replacedWait:
 		return errReplaced
 	}

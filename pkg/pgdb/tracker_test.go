@@ -62,7 +62,7 @@ func TestSearchFindsAPromotionWhileAnotherHostIsSilent(t *testing.T) {
 				return &candidate{index: i, err: ctx.Err()}
 			}
 			if time.Since(began) < 10*time.Second {
-				return &candidate{index: i, err: errDemoted}
+				return &candidate{index: i, err: ErrStandby}
 			}
 			return &candidate{index: i, state: primaryOn("second", 2)}
 		})

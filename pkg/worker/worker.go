@@ -157,7 +157,7 @@ func (w *Worker) Run(ctx context.Context, jobs ...lifecycle.Component) error {
 	g.Add(w.ops.Component())
 	// The pool already exists, so it must be closed even if connecting fails.
 	g.Add(lifecycle.Component{Name: "connection pool", Stop: w.db.Disconnect})
-	g.Add(lifecycle.Component{Name: "database", Start: w.db.Connect, Run: w.db.Run})
+	g.Add(lifecycle.Component{Name: "database", Start: w.db.AwaitPrimary, Run: w.db.Run})
 	g.Add(lifecycle.Component{Name: "schema", Start: w.db.AwaitSchema})
 	g.Add(lifecycle.Component{Name: "metrics", Run: w.metrics.Run})
 	g.Add(lifecycle.Component{Name: "rates", Run: rates.New(w.cfg.Rates, w.log.With(w.service()), append(w.rates, w.db.Rates)...).Run})
