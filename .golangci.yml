@@ -194,9 +194,9 @@ linters:
             - github.com/queenmq/queen/services/broker/internal/limits
         broker-leaves:
           list-mode: lax
-          files: ["**/broker/internal/dbcall/**", "**/broker/internal/config/**", "**/broker/internal/check/**", "!$test"]
+          files: ["**/broker/internal/dbcall/**", "**/broker/internal/config/**", "**/broker/internal/check/**", "**/broker/internal/split/**", "!$test"]
           deny:
-            - {pkg: github.com/queenmq/queen/services/broker/internal, desc: "dbcall, config and check import nothing of the broker, apart from the settings of auth"}
+            - {pkg: github.com/queenmq/queen/services/broker/internal, desc: "dbcall, config, check and split import nothing of the broker, apart from the settings of auth"}
           allow:
             - github.com/queenmq/queen/services/broker/internal/httpapi/auth
         maintainer:

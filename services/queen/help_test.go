@@ -13,7 +13,7 @@ func TestEveryCommandHasHelpAndVersion(t *testing.T) {
 	t.Setenv("QUEEN_URL", "none")
 	for command, usageOf := range map[string]string{
 		"": "queen", "version": "queen", "dev": "queen dev", "broker": "broker", "broker migrate": "broker", "broker version": "broker",
-		"broker check": "broker check", "broker check --json nowhere": "broker check",
+		"broker split": "broker split", "broker check": "broker check", "broker check --json nowhere": "broker check",
 		"maintainer": "maintainer", "maintainer run-once": "maintainer", "maintainer run-once --dry-run": "maintainer",
 		"sweeper": "sweeper", "sweeper run-once": "sweeper", "sweeper version": "sweeper",
 	} {

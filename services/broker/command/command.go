@@ -16,13 +16,15 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/app"
 	"github.com/queenmq/queen/services/broker/internal/check"
 	"github.com/queenmq/queen/services/broker/internal/config"
+	"github.com/queenmq/queen/services/broker/internal/split"
 )
 
-const usage = `usage: broker [migrate | check | token | version]
+const usage = `usage: broker [migrate | check | split | token | version]
 
   (no argument)  serve until SIGINT or SIGTERM
   migrate        apply the schema to the database and exit
   check [URL]    test a running installation over HTTP; see check --help
+  split          move tenants to a new cell; see split --help
   token          print a token that is signed with JWT_SECRET; see token --help
   version        print the version
 
@@ -55,6 +57,8 @@ func Run(args []string, stdout, stderr io.Writer) int {
 	switch {
 	case command == "check":
 		return check.Command(args[1:], getenvWithToken(stderr), stdout, stderr)
+	case command == "split":
+		return split.Command(args[1:], stdout, stderr)
 	case command == "token":
 		return token(args[1:], stdout, stderr)
 	case cli.HelpOrVersion(args, usage, stdout):

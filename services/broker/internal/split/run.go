@@ -1,0 +1,167 @@
+package split
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/queenmq/queen/pkg/store"
+)
+
+// run is one execution of the command.
+type run struct {
+	options
+	out      io.Writer
+	from, to *server // to is nil for --abandon without --to
+
+	split store.Split // as the old cell last reported it
+	// joined is set once the command may have changed something, and began if it suspended the tenants.
+	joined bool
+	began  time.Time
+	slot   string // the standby's replication slot, if it was seen
+}
+
+func (r *run) execute(ctx context.Context) (err error) {
+	if r.from, err = openServer(ctx, "--from", r.fromURL, !r.force); err != nil {
+		return err
+	}
+	defer r.from.db.Close()
+	if r.toURL != "" {
+		if r.to, err = openServer(ctx, "--to", r.toURL, false); err != nil {
+			return err
+		}
+		defer r.to.db.Close()
+	}
+	if err := r.readOldCell(ctx); err != nil {
+		return err
+	}
+	if r.abandon {
+		return r.abandonSplit(ctx)
+	}
+	return r.moveTenants(ctx)
+}
+
+func (r *run) readOldCell(ctx context.Context) error {
+	if err := r.from.db.Locate(ctx); err != nil {
+		return r.from.named(err)
+	}
+	if err := r.from.checkSchema(ctx); err != nil {
+		return err
+	}
+	r.split = r.from.cell.Split
+	return r.checkSameTenants()
+}
+
+func (r *run) moveTenants(ctx context.Context) error {
+	r.progress("checking %s and %s", r.from, r.to)
+	if err := r.checkServers(ctx); err != nil {
+		return err
+	}
+	check := r.checkNewSplit
+	if r.split.Unfinished() {
+		check = r.checkUnfinishedSplit
+	} else if r.to.isCellOf(r.split) && slices.Equal(r.tenants, r.split.Tenants) {
+		r.progress("this split has already finished")
+		r.printNextSteps()
+		return nil
+	}
+	if err := check(ctx); err != nil {
+		return err
+	}
+	if r.dryRun {
+		r.progress("dry run: all checks passed, and nothing was changed")
+		return nil
+	}
+	if err := r.begin(ctx); err != nil {
+		return err
+	}
+	if err := r.finish(ctx); err != nil {
+		return errors.Join(err, r.undo(ctx))
+	}
+	r.printNextSteps()
+	return nil
+}
+
+// begin suspends the tenants, or joins the unfinished split.
+func (r *run) begin(ctx context.Context) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	if r.split.Unfinished() {
+		r.joined = true
+		return nil
+	}
+	r.progress("suspending %s", count(len(r.tenants), "tenant"))
+	r.began = time.Now()
+	// A signal must not leave the outcome unknown.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), max(r.timeout, minAttemptTime))
+	defer cancel()
+	split, err := r.from.BeginSplit(ctx, r.tenants, r.standbyIDs())
+	if store.Ambiguous(err) {
+		r.split = store.Split{Phase: store.SplitSuspending}
+	}
+	if err != nil {
+		return r.from.named(err)
+	}
+	r.split, r.joined = split, true
+	// Another command may have begun its split since the checks.
+	if err := r.checkSameTenants(); err != nil {
+		return err
+	}
+	return r.checkSameStandby()
+}
+
+// standbyIDs returns the server ids of the standby that no server of the old cell is known to share.
+func (r *run) standbyIDs() []string {
+	name := r.to.state.ClusterName // also the name under which a standby streams by default
+	return slices.DeleteFunc(slices.Clone(r.to.cell.ServerIDs), func(id string) bool {
+		return slices.Contains(r.from.cell.ServerIDs, id) || id == "name "+name && slices.Contains(r.otherStandbys(), name)
+	})
+}
+
+// finish does the work of each remaining phase.
+func (r *run) finish(ctx context.Context) error {
+	steps := map[store.SplitPhase]func(context.Context) error{
+		store.SplitSuspending: r.completeSuspension,
+		store.SplitSuspended:  r.awaitReplay,
+		store.SplitPromoting:  r.promote,
+		store.SplitCommitted:  r.activate,
+	}
+	for r.split.Phase != store.SplitFinished {
+		step, ok := steps[r.split.Phase]
+		if !ok {
+			return fmt.Errorf("the split is in phase %q, which this version cannot continue", r.split.Phase)
+		}
+		phase := r.split.Phase
+		if err := step(ctx); err != nil {
+			return err
+		}
+		if r.split.Phase != phase {
+			continue // another command or a failover has changed it
+		}
+		err := r.await(ctx, r.timeout, func(ctx context.Context) error { return r.follow(r.from.AdvanceSplit(ctx, r.split)) })
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// follow takes the split that the old cell has returned, and fails unless it is still this one.
+func (r *run) follow(latest store.Split, err error) error {
+	if err != nil {
+		return r.from.named(err)
+	}
+	same := latest.ID == r.split.ID
+	r.split, r.joined = latest, same
+	switch {
+	case !same:
+		return finalError{errors.New("the old cell no longer has this split: another has replaced it, or a failover has taken it back")}
+	case latest.Phase == store.SplitAbandoned:
+		return finalError{errors.New("another command has abandoned the split")}
+	}
+	return nil
+}
