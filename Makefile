@@ -33,7 +33,7 @@ OMITTED_PACKAGES = $(if $(SHORT),%/pkg/schema %/pkg/store)
 # these always run with -count=1. They run one at a time (-p 1), because the load of one slows the
 # services of another until they time out. The compat and install suites have their own targets.
 SUITES         = ./services/tests/e2e
-CLUSTER_SUITES = $(addprefix ./services/tests/e2e/,retention sweeper rolling)
+CLUSTER_SUITES = $(addprefix ./services/tests/e2e/,retention sweeper rolling split)
 FAILOVER_SUITE = ./services/tests/e2e/failover
 CLIENT_SUITES  = $(addprefix ./services/tests/e2e/,sdk queenctl)
 DEPLOY_SUITES  = ./services/tests/deploy/... ./services/tests/e2e/manual
@@ -189,7 +189,7 @@ test: test-binaries ## Run the quick tests (FULL=1 adds those of the SQL and of 
 	$(if $(SHORT),@echo "make test FULL=1 also tests pkg/schema and pkg/store and runs the whole end-to-end suite")
 
 .PHONY: test-cluster
-test-cluster: test-binaries ## Test several processes together: maintainers, sweepers, rolling restarts, failovers, three brokers
+test-cluster: test-binaries ## Test several processes together: maintainers, sweepers, rolling restarts, failovers, splits, three brokers
 	@$(WITH_BINARIES) $(GO_TEST) -count=1 -p 1 $(FAILOVER_SUITE) $(CLUSTER_SUITES)
 	@$(WITH_BINARIES) QUEEN_TEST_BROKERS=3 QUEEN_TEST_AUTH=1 $(GO_TEST) -count=1 ./services/tests/e2e -run '$(CLUSTER_TESTS)'
 

@@ -64,6 +64,9 @@ func (l *Load) consume(ctx context.Context, name string, broker *client.Client, 
 	var results []client.AckResult
 	l.retry(ctx, name, func() (err error) {
 		if results, err = l.either().Ack(ctx, acks...); results != nil {
+			if client.Temporary(err) && l.tenant.Stays {
+				l.succeeded(name, err)
+			}
 			return nil // a message whose ack is rejected comes again
 		}
 		return err

@@ -5,5 +5,6 @@
 // which order a spool keeps. It therefore remembers the outcome of every write, and reads all
 // partitions back at the end.
 //
+// StartTenant runs the load for one tenant of a cell that is split.
 // Strict is a smaller load, for failures that must not cause any error.
 package audit

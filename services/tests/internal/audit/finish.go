@@ -35,12 +35,13 @@ func (l *Load) Finish() {
 
 // drained reports whether the services hold no message that has yet to reach its partition.
 func (l *Load) drained() bool {
-	for _, b := range l.inst.Each {
+	for _, b := range l.inst.Load().Each {
 		if l.Buffered() > 0 && b.Metric(l.t, "queen_file_buffer_pending") > 0 {
 			return false
 		}
 	}
-	return harness.Value[bool](l.t, l.inst.DB, `SELECT NOT EXISTS (SELECT FROM queen.log_timers) AND NOT EXISTS (SELECT FROM queen.log_staged)`)
+	return harness.Value[bool](l.t, l.inst.Load().DB, `SELECT NOT EXISTS (SELECT FROM queen.log_timers WHERE tenant_id = $1)
+		AND NOT EXISTS (SELECT FROM queen.log_staged WHERE tenant_id = $1)`, l.tenant.ID)
 }
 
 func (l *Load) check(ctx context.Context) error {

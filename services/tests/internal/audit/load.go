@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/client"
@@ -36,10 +37,12 @@ const (
 
 // Load is a running load. It reports what it finds as errors of its test.
 type Load struct {
-	t       *testing.T
-	inst    *harness.Installation
-	brokers []*client.Client
-	turn    atomic.Uint64
+	t           *testing.T
+	tenant      Tenant
+	inst        atomic.Pointer[harness.Installation] // where the tenant lives
+	brokers     []*client.Client
+	application atomic.Pointer[pgxpool.Pool] // calls queen.send
+	turn        atomic.Uint64
 
 	sequences map[string]*sequence // by name; complete before the consumers start
 	// checks run when the writers have stopped.
@@ -57,25 +60,40 @@ type Load struct {
 // Start runs the load until Finish or the end of the test. It needs a sweeper and a maintainer.
 func Start(t *testing.T, inst *harness.Installation) *Load {
 	t.Helper()
-	l := &Load{t: t, inst: inst, sequences: map[string]*sequence{}}
+	l := newLoad(t, inst, Tenant{ID: harness.DefaultTenant})
 	for _, b := range inst.Each {
-		c, err := client.New(client.Config{URLs: []string{b.URL}, Timeout: timeout, MaxAttempts: 1, Logger: slog.New(slog.DiscardHandler)})
-		require.NoError(t, err)
-		t.Cleanup(c.Close)
-		l.brokers = append(l.brokers, c)
+		l.connect(b.URL, nil)
 	}
+	l.start()
+	return l
+}
+
+func newLoad(t *testing.T, inst *harness.Installation, tenant Tenant) *Load {
+	l := &Load{t: t, tenant: tenant, sequences: map[string]*sequence{}}
+	l.inst.Store(inst)
+	return l
+}
+
+func (l *Load) connect(url string, header http.Header) {
+	c, err := client.New(client.Config{URLs: []string{url}, Header: header, Timeout: timeout, MaxAttempts: 1, Logger: slog.New(slog.DiscardHandler)})
+	require.NoError(l.t, err)
+	l.t.Cleanup(c.Close)
+	l.brokers = append(l.brokers, c)
+}
+
+// start runs the parts of every load, and more.
+func (l *Load) start(more ...func(context.Context)) {
 	l.configure(queuePlain, client.QueueOptions{DedupWindow: new(time.Duration)})
 	l.configure(queueExpiring, client.QueueOptions{MaxWaitTime: new(time.Second)})
-	t.Cleanup(func() {
+	l.t.Cleanup(func() {
 		l.writers.Wait()
 		l.consumers.Wait()
 	})
-	for _, start := range []func(context.Context){
+	for _, start := range append(more,
 		l.startPushes, l.startTransactions, l.startTimers, l.startSends, l.startPuts, l.startCounter, l.startExpiry, l.startConsumers,
-	} {
-		start(t.Context())
+	) {
+		start(l.t.Context())
 	}
-	return l
 }
 
 func (l *Load) configure(queue string, options client.QueueOptions) {
@@ -95,7 +113,7 @@ func (l *Load) report(name string, err error) {
 		return
 	}
 	if _, again := l.reported.LoadOrStore(name, true); !again {
-		l.t.Errorf("%s %s: %v", time.Now().Format(time.TimeOnly), name, err)
+		l.t.Errorf("%s %s of tenant %s: %v", time.Now().Format(time.TimeOnly), name, l.tenant.ID, err)
 	}
 }
 
@@ -105,7 +123,10 @@ func (l *Load) succeeded(name string, err error) bool {
 	response, responded := errors.AsType[*client.Error](err)
 	rollback, rolledBack := errors.AsType[*client.RollbackError](err)
 	switch {
-	case l.t.Context().Err() != nil, errors.As(err, new(*client.ItemError)):
+	case l.t.Context().Err() != nil:
+	case l.tenant.Stays:
+		l.report(name, err)
+	case errors.As(err, new(*client.ItemError)):
 	case responded && (response.StatusCode >= http.StatusInternalServerError || response.StatusCode == http.StatusTooManyRequests):
 	case rolledBack && rollback.Reason == "db_error":
 	default:

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/client"
+	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
 const (
@@ -121,23 +123,35 @@ func (l *Load) startTimers(ctx context.Context) {
 
 // startSends calls queen.send as an application with connections of its own.
 func (l *Load) startSends(ctx context.Context) {
-	l.inst.DB.Exec(l.t, `CREATE ROLE shop LOGIN; SELECT queen.grant_application('shop')`)
-	cfg, err := pgxpool.ParseConfig(l.inst.DB.URL())
-	require.NoError(l.t, err)
-	cfg.ConnConfig.User, cfg.ConnConfig.ConnectTimeout = "shop", sendTimeout
-	cfg.MaxConns = 16 // a connection to a frozen server takes long to close
-	pool, err := pgxpool.NewWithConfig(ctx, cfg)
-	require.NoError(l.t, err)
-	l.t.Cleanup(pool.Close)
+	db := l.inst.Load().DB
+	db.Exec(l.t, `CREATE ROLE "`+l.role()+`" LOGIN`)
+	db.Exec(l.t, `SELECT queen.grant_application($1, $2)`, l.role(), l.tenant.ID)
+	l.connectApplication(db)
 
 	s := l.newSequence(queuePlain, "sent")
 	l.write(ctx, func(p payload) {
 		// At the deadline pgx stops reading, so it cannot take a cancelled wait for a commit.
 		ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 		defer cancel()
-		_, err := pool.Exec(ctx, `SELECT queen.send($1, $2, partition => $3)`, s.queue, p, s.partition)
+		_, err := l.application.Load().Exec(ctx, `SELECT queen.send($1, $2, partition => $3)`, s.queue, p, s.partition)
+		if l.tenant.Stays && ctx.Err() == nil {
+			l.report(s.name(), err)
+		}
 		l.record(s, p, err == nil)
 	})
+}
+
+func (l *Load) role() string { return "shop_" + strings.ReplaceAll(l.tenant.ID, "-", "") }
+
+func (l *Load) connectApplication(db *harness.Database) {
+	cfg, err := pgxpool.ParseConfig(db.URL())
+	require.NoError(l.t, err)
+	cfg.ConnConfig.User, cfg.ConnConfig.ConnectTimeout = l.role(), sendTimeout
+	cfg.MaxConns = 16 // a connection to a frozen server takes long to close
+	pool, err := pgxpool.NewWithConfig(l.t.Context(), cfg)
+	require.NoError(l.t, err)
+	l.t.Cleanup(pool.Close)
+	l.application.Store(pool)
 }
 
 // startExpiry pushes one message at a time and waits until the maintainer has deleted it.

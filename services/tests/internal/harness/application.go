@@ -27,6 +27,9 @@ func (d *Database) Application(t testing.TB, tenant string) *Database {
 	return &app
 }
 
+// OwnerURL is URL for the owner of the schema.
+func (d *Database) OwnerURL(env ...string) string { return d.URL(slices.Concat(d.ownerEnv, env)...) }
+
 // URL returns the address of the database for a client. env entries, such as those of StartPgBouncer,
 // override the connection variables.
 func (d *Database) URL(env ...string) string {

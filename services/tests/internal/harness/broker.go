@@ -57,6 +57,8 @@ type Setup struct {
 	Spool bool
 	// NoMesh starts brokers and sweepers without a mesh, so they exchange no hints.
 	NoMesh bool
+	// NoWait only launches the processes, for a database that they cannot use yet.
+	NoWait bool
 	// Env holds NAME=value for every broker, SweeperEnv for every sweeper.
 	Env, SweeperEnv []string
 }
@@ -135,8 +137,12 @@ func StartSetup(t testing.TB, setup Setup) *Installation {
 	require.NoError(t, err)
 	b.cleanup(t)
 	inst.Broker = b
+	start := StartSweeper
+	if setup.NoWait {
+		start = LaunchSweeper
+	}
 	for i := range setup.Sweepers {
-		inst.Sweepers = append(inst.Sweepers, StartSweeper(t, db, slices.Concat(b.joining[i], setup.SweeperEnv)...))
+		inst.Sweepers = append(inst.Sweepers, start(t, db, slices.Concat(b.joining[i], setup.SweeperEnv)...))
 	}
 	inst.awaitMesh(t, setup)
 	return inst
@@ -145,7 +151,7 @@ func StartSetup(t testing.TB, setup Setup) *Installation {
 // awaitMesh waits until every sweeper sees all other mesh members.
 func (s *Installation) awaitMesh(t testing.TB, setup Setup) {
 	t.Helper()
-	if setup.NoMesh {
+	if setup.NoMesh || setup.NoWait {
 		return
 	}
 	for _, sweeper := range s.Sweepers {
@@ -342,6 +348,9 @@ func (s *suite) newBroker(ctx context.Context, db *Database, setup Setup, env []
 	}, env)
 	b := &Broker{DB: db, ops: "http://" + address, Client: client, service: newService("broker", path, url+"/health", env)}
 	b.Each = []*Broker{b}
+	if setup.NoWait {
+		return b, b.launch()
+	}
 	return b, b.boot(ctx)
 }
 

@@ -39,7 +39,7 @@ type Pair struct {
 	First, Second *Node
 }
 
-// Node is one server of a Pair. It keeps its port. Its methods are not safe for concurrent use.
+// Node is a primary or a standby. It keeps its port. Its methods are not safe for concurrent use.
 type Node struct {
 	// DB is the database on this server alone, whatever its role.
 	DB *Database
@@ -54,15 +54,50 @@ type Node struct {
 // StartPair runs a primary with the schema and its standby until the test ends.
 func StartPair(t testing.TB, replication Replication) *Pair {
 	t.Helper()
+	first := StartPrimary(t)
+	first.replication = replication
+	first.other = first.AddStandby(t)
+	return &Pair{DB: AnyOf(t, first, first.other), First: first, Second: first.other}
+}
+
+// StartPrimary runs a server with the schema until the test ends. Its standbys are asynchronous.
+func StartPrimary(t testing.TB) *Node {
+	t.Helper()
 	skipIfShort(t)
-	p := &Pair{First: newNode(t, replication), Second: newNode(t, replication)}
-	p.First.other, p.Second.other = p.Second, p.First
 	seed, err := current.seed()
 	require.NoError(t, err)
-	p.First.startFrom(t, seed)
-	p.Second.Rebuild(t)
-	p.DB = replicatedDatabase(t, p.First.DB.address, p.Second.DB.address)
-	return p
+	n := newNode(t, Asynchronous)
+	n.startFrom(t, seed)
+	return n
+}
+
+// StartUnrelated runs a server with a system identifier of its own and an empty database.
+func StartUnrelated(t testing.TB) *Node {
+	t.Helper()
+	n := newNode(t, Asynchronous)
+	n.startFrom(t, "")
+	out, err := exec.CommandContext(t.Context(), n.server.Program("createdb"), "--maintenance-db", n.server.URL("postgres"), seedDatabase).CombinedOutput()
+	require.NoError(t, err, "createdb: %s", out)
+	return n
+}
+
+// AddStandby runs another standby of a primary until the test ends.
+func (n *Node) AddStandby(t testing.TB) *Node {
+	t.Helper()
+	standby := newNode(t, n.replication)
+	standby.other = n
+	standby.Rebuild(t)
+	return standby
+}
+
+// AnyOf returns a database whose URL lists the servers.
+func AnyOf(t testing.TB, nodes ...*Node) *Database {
+	t.Helper()
+	var addresses []string
+	for _, n := range nodes {
+		addresses = append(addresses, n.DB.address)
+	}
+	return replicatedDatabase(t, addresses...)
 }
 
 // replicatedDatabase returns the seed's database on whichever of the servers accepts writes.
