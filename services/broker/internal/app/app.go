@@ -187,7 +187,7 @@ func (a *App) Run(ctx context.Context) error {
 // wait for them during an outage.
 func (a *App) onDatabase() *lifecycle.Group {
 	g := lifecycle.NewGroup(lifecycle.Config{StopTimeout: a.cfg.Server.ShutdownTimeout, Started: func() { a.engine.connected.Store(true) }}, a.log)
-	g.Add(lifecycle.Component{Name: "database", Start: a.db.Connect, Run: a.db.Run})
+	g.Add(lifecycle.Component{Name: "database", Start: a.db.AwaitPrimary, Run: a.db.Run})
 	g.Add(lifecycle.Component{Name: "database for keys", Start: func(ctx context.Context) error { return a.db.Reserve(ctx, a.keysDB) }})
 	g.Add(lifecycle.Component{Name: "schema", Start: a.prepareSchema})
 	g.Add(lifecycle.Component{Name: "schema watch", Run: lifecycle.Loop{
