@@ -2,16 +2,21 @@
 # what to do. "runbook_page", where present, is the path of a longer runbook in this repository.
 # The thresholds assume that consumers keep up within a minute; raise them if yours do not.
 #
-# The expressions do not select by job, so they cover every scraped instance of the three services.
+# The expressions cover every scraped instance of the three services. With several cells, give each
+# target the label "cell". Every aggregation and join keeps that label, and works without it.
+#
+# absent() cannot name a cell, so the alerts for a missing service start from the known cells: those
+# with a running service, with a target in a job named after Queen, or with that service in the last
+# day. vector(1) stands for the installation if none is known. The chart replaces it by its own cell.
 groups:
   - name: queen-consumers
     rules:
       - alert: QueenConsumerLag
-        expr: max by (queue) (queen_queue_oldest_pending_seconds) > 60
+        expr: max by (cell, queue) (queen_queue_oldest_pending_seconds) > 60
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The oldest message of {{ $labels.queue }} has waited for {{ $value | humanizeDuration }}.
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}The oldest message of {{ $labels.queue }} has waited for {{ $value | humanizeDuration }}."
           runbook: |
             A consumer group is slow, stuck or gone.
             1. Find the group in dashboard "Queen / Overview", "Lag by consumer group". GET
@@ -26,11 +31,11 @@ groups:
             6. If the queue has no group, it has never been popped. Start a consumer, or set retentionSeconds to
                delete old messages.
       - alert: QueenPartitionsHalted
-        expr: max by (queue, group) (queen_consumer_group_halted_partitions) > 0
+        expr: max by (cell, queue, group) (queen_consumer_group_halted_partitions) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: The group {{ $labels.group }} has {{ $value }} halted partitions in {{ $labels.queue }}.
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}The group {{ $labels.group }} has {{ $value }} halted partitions in {{ $labels.queue }}."
           runbook_page: deploy/runbooks/halted-partitions.md#what-to-do
           runbook: |
             A message has used up its retries or deliveries, and its partition waits for an operator.
@@ -42,11 +47,11 @@ groups:
             3. If a message can never succeed, dead-letter it with POST
                /api/v1/consumer-groups/<group>/queues/<queue>/partitions/<partition>/skip.
       - alert: QueenDeadLetters
-        expr: max(queen_dlq_depth) > min(min_over_time(queen_dlq_depth[10m]))
+        expr: max by (cell) (queen_dlq_depth) > min by (cell) (min_over_time(queen_dlq_depth[10m]))
         for: 0m
         labels: {severity: warning}
         annotations:
-          summary: Messages were dead-lettered; there are {{ $value }} now.
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}Messages were dead-lettered; there are {{ $value }} now."
           runbook: |
             A message failed more often than its queue's retryLimit, or a timer or a staged message could not be stored.
             1. Find the queue in dashboard "Queen / Overview", "Dead letters by queue". The errorMessage in GET
@@ -62,11 +67,15 @@ groups:
   - name: queen-timers
     rules:
       - alert: QueenSweeperDown
-        expr: absent(queen_sweeper_cycles_total) or sum(rate(queen_sweeper_cycles_total[2m])) == 0
+        expr: >-
+          (group by (cell) (queen_db_pool_max or up{cell!="", job=~".*queen.*"}
+          or last_over_time(queen_sweeper_cycles_total{cell!=""}[1d])) or on () vector(1))
+          unless on (cell) queen_sweeper_cycles_total
+          or sum by (cell) (rate(queen_sweeper_cycles_total[2m])) == 0
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: No sweeper is running. Timers, schedules and messages sent from SQL wait, and expired keys are not deleted.
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}No sweeper is running. Timers, schedules and messages sent from SQL wait, and expired keys are not deleted."
           runbook: |
             1. Check that the sweeper's pods are running. If one keeps restarting, the last lines of its log name the
                setting or the database error.
@@ -74,11 +83,11 @@ groups:
                schema or the database.
             3. No timer or staged message is lost. They are delivered late, when a sweeper is back.
       - alert: QueenTimersLate
-        expr: max(queen_timers_oldest_late_seconds) > 10
+        expr: max by (cell) (queen_timers_oldest_late_seconds) > 10
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: A timer is {{ $value | humanizeDuration }} late.
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}A timer is {{ $value | humanizeDuration }} late."
           runbook: |
             1. Check dashboard "Queen / Sweeper", "Firing". If it is off, turn it on with POST
                /api/v1/system/kv-timers {"timersFire":true}.
@@ -87,11 +96,11 @@ groups:
             3. If "Failures" is above zero, the sweeper's log names the queue, the partition and the cause.
             4. If "Pressure" is above zero, the database is slow or failing. See the queen-database alerts.
       - alert: QueenTimersFail
-        expr: sum by (class) (rate(queen_timers_fire_failures_total[5m])) > 0
+        expr: sum by (cell, class) (rate(queen_timers_fire_failures_total[5m])) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Timers fail to fire, with the error class {{ $labels.class }}."
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}Timers fail to fire, with the error class {{ $labels.class }}."
           runbook: |
             The sweeper's log has the cause, and the SQLSTATE if PostgreSQL returned one.
             1. "transient" and "lost" mean broken connections, or a server that is restarting or out of disk, memory
@@ -102,11 +111,11 @@ groups:
             3. "permanent" means that a timer cannot be turned into a message. It is dead-lettered after
                QUEEN_SWEEPER_MAX_ATTEMPTS. GET /api/v1/dlq?consumerGroup=__timer__ shows the queue and the cause.
       - alert: QueenStagingBacklog
-        expr: max(queen_staging_oldest_age_seconds) > 10
+        expr: max by (cell) (queen_staging_oldest_age_seconds) > 10
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: A staged message has waited for {{ $value | humanizeDuration }}.
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}A staged message has waited for {{ $value | humanizeDuration }}."
           runbook: |
             Messages from queen.send or from schedules are not moved into the log. None is lost.
             1. If QueenSweeperDown fires too, start a sweeper. A sweeper of an earlier release moves nothing.
@@ -116,11 +125,11 @@ groups:
             4. If dashboard "Queen / Sweeper", "Staging problems" stays above zero, a partition is locked, a sweeper
                lacks an encryption key, or the database fails. The sweeper's log has the cause.
       - alert: QueenStagingFails
-        expr: sum(rate(queen_staging_failures_total[5m])) > 0
+        expr: sum by (cell) (rate(queen_staging_failures_total[5m])) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: Sweepers keep failing to move staged messages.
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}Sweepers keep failing to move staged messages."
           runbook: |
             The sweeper's log has the cause, and the SQLSTATE if PostgreSQL returned one.
             1. For broken connections, or a server that is out of disk, memory or connections, see the queen-database
@@ -128,11 +137,11 @@ groups:
             2. A message that cannot be stored is dead-lettered. GET /api/v1/dlq?consumerGroup=__send__ shows the queue
                and the cause.
       - alert: QueenSchedulesLate
-        expr: max(queen_schedules_oldest_late_seconds) > 10
+        expr: max by (cell) (queen_schedules_oldest_late_seconds) > 10
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: A schedule is {{ $value | humanizeDuration }} late.
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}A schedule is {{ $value | humanizeDuration }} late."
           runbook: |
             A late schedule sends one message for all the instants that it has missed.
             1. If QueenSweeperDown fires too, start a sweeper. A sweeper of an earlier release fires no schedule.
@@ -142,11 +151,11 @@ groups:
                the sweepers lack its encryption key. Their log names its queue and key.
             4. If many schedules are due at the same instant, more sweepers help while PostgreSQL has spare cores.
       - alert: QueenPruneBacklog
-        expr: max(queen_kv_expired_not_pruned) > 0 and max(queen_kv_expiry_lag_seconds) > 300
+        expr: max by (cell) (queen_kv_expired_not_pruned) > 0 and max by (cell) (queen_kv_expiry_lag_seconds) > 300
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: Keys that expired long ago are still stored.
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}Keys that expired long ago are still stored."
           runbook: |
             Expired keys are unreadable, but they use disk space and count against quotas.
             1. Check in dashboard "Queen / Sweeper", "Age of upkeep" that pruning runs. If it does not, the sweeper's
@@ -157,14 +166,17 @@ groups:
     rules:
       - alert: QueenRetentionMissing
         expr: >-
-          absent(queen_retention_since_success_seconds) or min(queen_retention_since_success_seconds) > 60
-          or (sum(rate(queen_retention_cycles_total{outcome="skipped"}[2m])) > 0
-          unless on () (sum(rate(queen_retention_cycles_total{outcome!="skipped"}[2m])) > 0
-          or sum(rate(queen_retention_segments_total[2m])) > 0))
+          (group by (cell) (queen_db_pool_max or up{cell!="", job=~".*queen.*"}
+          or last_over_time(queen_retention_since_success_seconds{cell!=""}[1d])) or on () vector(1))
+          unless on (cell) queen_retention_since_success_seconds
+          or min by (cell) (queen_retention_since_success_seconds) > 60
+          or (sum by (cell) (rate(queen_retention_cycles_total{outcome="skipped"}[2m])) > 0
+          unless on (cell) (sum by (cell) (rate(queen_retention_cycles_total{outcome!="skipped"}[2m])) > 0
+          or sum by (cell) (rate(queen_retention_segments_total[2m])) > 0))
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: No maintainer is running retention. Nothing is deleted, and the disk will fill up.
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}No maintainer is running retention. Nothing is deleted, and the disk will fill up."
           runbook: |
             1. Check that a maintainer is running and that RETENTION_INTERVAL, in milliseconds, is not too long.
             2. The maintainer's log names a failing step with its queue and partition.
@@ -175,33 +187,37 @@ groups:
                pg_terminate_backend(pid).
             4. "queen-maintainer run-once --dry-run" shows what a cycle would delete.
       - alert: QueenRetentionSwitchedOff
-        expr: max(queen_retention_switched_off_queues) > 0
+        expr: max by (cell) (queen_retention_switched_off_queues) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} queues have retention windows that are switched off."
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}{{ $value }} queues have retention windows that are switched off."
           runbook: |
             retentionSeconds or completedRetentionSeconds is set, but has no effect because retentionEnabled is false.
             A configure call replaces all options, so a call that omits retentionEnabled turns it off.
             1. GET /api/v1/resources/queues/<queue> shows the options.
             2. Call POST /api/v1/configure again, with retentionEnabled true or with both times 0.
       - alert: QueenRetentionBehind
-        expr: max(queen_retention_oldest_due_seconds) > 3600
+        expr: max by (cell) (queen_retention_oldest_due_seconds) > 3600
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: Expired segments have been waiting for deletion for {{ $value | humanizeDuration }}.
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}Expired segments have been waiting for deletion for {{ $value | humanizeDuration }}."
           runbook: |
             1. Check dashboard "Queen / Maintainer and PostgreSQL", "Segments deleted". If it is above zero, retention
                is working through a backlog and pausing for pushes. A larger RETENTION_BATCH_SIZE deletes more per
                step.
             2. If it is zero, the log names the failing steps or the partitions that stay locked.
       - alert: QueenStatisticsStale
-        expr: absent(queen_stats_age_seconds{lane="refresh"}) or min(queen_stats_age_seconds{lane="refresh"}) > 300
+        expr: >-
+          (group by (cell) (queen_db_pool_max or up{cell!="", job=~".*queen.*"}
+          or last_over_time(queen_stats_age_seconds{cell!=""}[1d])) or on () vector(1))
+          unless on (cell) queen_stats_age_seconds{lane="refresh"}
+          or min by (cell) (queen_stats_age_seconds{lane="refresh"}) > 300
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The statistics are stale, so listings and lag alerts are out of date.
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}The statistics are stale, so listings and lag alerts are out of date."
           runbook: |
             The maintainer refreshes the statistics every STATS_INTERVAL_MS, spending at most 5% of its time on that.
             Its log has the error. POST /api/v1/stats/refresh tries one refresh. If it returns 500, see the broker's
@@ -209,42 +225,51 @@ groups:
   - name: queen-brokers
     rules:
       - alert: QueenBrokerDown
-        expr: absent(queen_admission_budget)
+        expr: >-
+          (group by (cell) (queen_db_pool_max or up{cell!="", job=~".*queen.*"}
+          or last_over_time(queen_admission_budget{cell!=""}[1d])) or on () vector(1))
+          unless on (cell) queen_admission_budget
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: No broker responds. Clients cannot push or pop.
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}No broker responds. Clients cannot push or pop."
           runbook: |
             1. Check that the broker's pods are running and ready. GET /ready on the operations listener shows what is
                missing.
             2. If PostgreSQL is down, see QueenDatabaseDown. Brokers recover automatically when it is back.
       - alert: QueenEncryptionKeyMissing
-        expr: max(queen_encryption_missing_keys) > 0
+        expr: max by (cell) (queen_encryption_missing_keys) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: A broker or sweeper lacks an encryption key that stored data needs.
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}A broker or sweeper lacks an encryption key that stored data needs."
           runbook: |
             Such a broker is unready, and such a sweeper leaves the timers concerned waiting. No data is lost.
             1. The log of the process names the key id. SELECT * FROM queen.encryption_keys_v1() lists all needed keys.
             2. Add the key to QUEEN_ENCRYPTION_OLD_KEYS on every broker and sweeper, and restart them.
             3. If the key is lost, delete its data as docs/encryption.md describes.
       - alert: QueenEncryptionInactive
-        expr: max(queen_encryption_inactive_queues) > 0
+        expr: max by (cell) (queen_encryption_inactive_queues) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Queues have encryptionEnabled, but a broker or sweeper has no key to encrypt with.
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}Queues have encryptionEnabled, but a broker or sweeper has no key to encrypt with."
           runbook: |
             Such a broker stores payloads in the clear, and such a sweeper may leave timers waiting.
             1. Set QUEEN_ENCRYPTION_KEY on every broker and sweeper, as docs/encryption.md describes.
             2. If the queues need no encryption, configure them without encryptionEnabled.
+      # The 503s of suspended tenants are subtracted. 0.001 is less than one request in five minutes, and
+      # keeps a rounding error from counting as a failure.
       - alert: QueenRequestsFail
-        expr: sum(rate(http_server_request_duration_seconds_count{status_class="5xx"}[5m])) / sum(rate(http_server_request_duration_seconds_count[5m])) > 0.01
+        expr: >-
+          (sum by (cell) (rate(http_server_request_duration_seconds_count{status_class="5xx"}[5m])
+          or -rate(queen_tenant_rejections_total[5m])) > 0.001)
+          / sum by (cell) (rate(http_server_request_duration_seconds_count[5m])
+          or -rate(queen_tenant_rejections_total[5m])) > 0.01
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of requests get a 5xx response."
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}{{ $value | humanizePercentage }} of requests get a 5xx response."
           runbook: |
             1. Find the route in dashboard "Queen / Broker", "Failures by route". The log has one line per error, with
                the queue and the cause.
@@ -252,13 +277,13 @@ groups:
                QueenDatabaseDown and QueenPoolExhausted.
       - alert: QueenWritesFail
         expr: >-
-          (sum(rate(queen_push_items_total{status="failed"}[2m])) > 0
-          or sum(rate(queen_transaction_bundles_total{outcome="db_error"}[2m])) > 0)
-          unless on () (max(queen_maintenance_mode_enabled) > 0)
+          (sum by (cell) (rate(queen_push_items_total{status="failed"}[2m])) > 0
+          or sum by (cell) (rate(queen_transaction_bundles_total{outcome="db_error"}[2m])) > 0)
+          unless on (cell) (max by (cell) (queen_maintenance_mode_enabled) > 0)
         for: 3m
         labels: {severity: critical}
         annotations:
-          summary: Messages are rejected because PostgreSQL fails to store them.
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}Messages are rejected because PostgreSQL fails to store them."
           runbook: |
             A push that stored nothing gets 503. A push that stored some items gets 201 and lists the others as
             failed.
@@ -271,12 +296,12 @@ groups:
                migrate".
       - alert: QueenPoolExhausted
         expr: >-
-          sum by (instance) (avg_over_time(queen_admission_waiting[1m])) > 2 * max by (instance) (queen_db_pool_max)
-          or max by (instance) (rate(queen_db_pool_wait_seconds_total[1m])) > 1
+          sum by (cell, instance) (avg_over_time(queen_admission_waiting[1m])) > 2 * max by (cell, instance) (queen_db_pool_max)
+          or max by (cell, instance) (rate(queen_db_pool_wait_seconds_total[1m])) > 1
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: Requests on {{ $labels.instance }} are waiting for database connections.
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}Requests on {{ $labels.instance }} are waiting for database connections."
           runbook_page: deploy/runbooks/connection-storm.md#what-to-do
           runbook: |
             More calls are waiting than the pool can serve.
@@ -287,31 +312,43 @@ groups:
                max_connections.
             3. If only one route waits, a client is calling it too often.
       - alert: QueenKeysPoolExhausted
-        expr: sum(rate(queen_kv_read_rejected_total{reason="pool"}[5m])) + sum(rate(queen_kv_write_rejected_total{reason="pool"}[5m])) > 0
+        expr: sum by (cell) (rate(queen_kv_read_rejected_total{reason="pool"}[5m])) + sum by (cell) (rate(queen_kv_write_rejected_total{reason="pool"}[5m])) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Key operations are rejected for lack of a database connection.
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}Key operations are rejected for lack of a database connection."
           runbook: |
             Raise QUEEN_KV_POOL_SIZE, or look for a transaction that keeps a key locked. The calls that wait for it
             appear in GET /api/v1/analytics/postgres-stats under "activeQueries", with the waitEventType Lock.
       - alert: QueenMaintenanceMode
-        expr: max(queen_maintenance_mode_enabled) > 0 or max(queen_pop_maintenance_mode_enabled) > 0
+        expr: max by (cell) (queen_maintenance_mode_enabled) > 0 or max by (cell) (queen_pop_maintenance_mode_enabled) > 0
         for: 30m
         labels: {severity: info}
         annotations:
-          summary: Maintenance mode has been on for half an hour.
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}Maintenance mode has been on for half an hour."
           runbook: |
             Pushes or pops are paused. GET /api/v1/system/maintenance shows which. To resume, POST {"enabled":false}
             to the same route, or to .../maintenance/pop.
+      - alert: QueenSplitUnfinished
+        expr: max by (cell) (queen_tenants_suspended{cause="split"}) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}A split has not finished, and {{ $value }} tenants are still suspended for it."
+          runbook: |
+            These tenants get 503 in this cell. None of their data is lost.
+            1. GET /api/v1/system/tenants shows them with the cause "split".
+            2. If "queen-broker split" is running, its output says what it waits for, such as a spool or the
+               promotion of the standby.
+            3. Otherwise run the same command again, or add --abandon, as docs/cells.md describes.
   - name: queen-spool
     rules:
       - alert: QueenSpoolNotDraining
-        expr: max by (instance) (queen_file_buffer_oldest_age_seconds) > 300
+        expr: max by (cell, instance) (queen_file_buffer_oldest_age_seconds) > 300
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: Messages have waited in the spool of {{ $labels.instance }} for {{ $value | humanizeDuration }}.
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}Messages have waited in the spool of {{ $labels.instance }} for {{ $value | humanizeDuration }}."
           runbook: |
             They are on that broker's disk, and consumers do not see them. Keep its volume until they are drained.
             1. If queen_file_buffer_db_healthy is 0, see QueenDatabaseDown and QueenWritesFail.
@@ -320,23 +357,23 @@ groups:
                QUEEN_ENCRYPTION_OLD_KEYS.
       - alert: QueenSpoolFull
         expr: >-
-          max by (instance) (queen_file_buffer_bytes) > 0.8 * max by (instance) (queen_file_buffer_max_bytes)
-          or max by (instance) (delta(queen_file_buffer_failed[2m])) > 0
+          max by (cell, instance) (queen_file_buffer_bytes) > 0.8 * max by (cell, instance) (queen_file_buffer_max_bytes)
+          or max by (cell, instance) (delta(queen_file_buffer_failed[2m])) > 0
         for: 0m
         labels: {severity: critical}
         annotations:
-          summary: The spool of {{ $labels.instance }} is nearly full, or cannot be written.
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}The spool of {{ $labels.instance }} is nearly full, or cannot be written."
           runbook: |
             Pushes that do not fit get 503. What is already in the spool is safe.
             1. Bring the database back, or end push maintenance, so that the spool drains.
             2. If that takes longer, enlarge the volume and raise FILE_BUFFER_MAX_BYTES.
             3. If the spool is far from its limit, the broker's log has the disk's error.
       - alert: QueenSpoolFailedFiles
-        expr: max by (instance) (queen_file_buffer_failed_files) > 0
+        expr: max by (cell, instance) (queen_file_buffer_failed_files) > 0
         for: 0m
         labels: {severity: warning}
         annotations:
-          summary: The spool of {{ $labels.instance }} has set aside messages that it could not store.
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}The spool of {{ $labels.instance }} has set aside messages that it could not store."
           runbook: |
             They are in the folder "failed" below FILE_BUFFER_DIR.
             1. The broker's log says for each file whether it is damaged or why the database rejected its messages.
@@ -344,24 +381,24 @@ groups:
       # A broker is its pod, whose address changes at a restart, or else its instance.
       - alert: QueenSpoolLeftBehind
         expr: >-
-          last_over_time((max by (namespace, broker) (label_replace(label_replace(queen_file_buffer_pending,
+          last_over_time((max by (cell, namespace, broker) (label_replace(label_replace(queen_file_buffer_pending,
           "broker", "$1", "instance", "(.+)"), "broker", "$1", "pod", "(.+)")))[7d:1m]) > 0
-          unless max by (namespace, broker) (label_replace(label_replace(queen_file_buffer_pending,
+          unless max by (cell, namespace, broker) (label_replace(label_replace(queen_file_buffer_pending,
           "broker", "$1", "instance", "(.+)"), "broker", "$1", "pod", "(.+)"))
         for: 10m
         labels: {severity: critical}
         annotations:
-          summary: The broker {{ $labels.broker }} is gone, and had {{ $value }} messages in its spool.
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}The broker {{ $labels.broker }} is gone, and had {{ $value }} messages in its spool."
           runbook: |
             No other broker delivers them. Do not delete the volume. This alert ends after a week in any case.
             1. Start the broker again on its volume. In Kubernetes, scale the StatefulSet up until the pod returns.
             2. Remove it only after its queen_file_buffer_pending has been 0 for two minutes.
       - alert: QueenMeshSplit
-        expr: max by (instance) (queen_mesh_missing_peers) > 0
+        expr: max by (cell, instance) (queen_mesh_missing_peers) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} is not in one mesh with {{ $value }} of its peers."
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}{{ $labels.instance }} is not in one mesh with {{ $value }} of its peers."
           runbook: |
             Messages arrive up to two seconds late, and each side has ephemeral queues of its own.
             1. GET /internal/api/shared-state/stats on a broker lists the peers that are not connected. Check that
@@ -371,11 +408,11 @@ groups:
   - name: queen-database
     rules:
       - alert: QueenDatabaseDown
-        expr: max(queen_postgres_up) == 0
+        expr: max by (cell) (queen_postgres_up) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: The maintainers cannot reach PostgreSQL.
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}The maintainers cannot reach PostgreSQL."
           runbook_page: deploy/runbooks/postgresql-failover.md#what-to-do
           runbook: |
             1. Check that the server is up and accepts connections from the pods (network policy, pg_hba, TLS,
@@ -383,11 +420,11 @@ groups:
             2. The maintainer's log has the driver's error.
             3. After a failover, check that PG_HOST points to the new primary.
       - alert: QueenCommitsWaitForStandby
-        expr: max(queen_db_standby_wait) > 0
+        expr: max by (cell) (queen_db_standby_wait) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Commits wait for a synchronous standby, so no write is confirmed.
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}Commits wait for a synchronous standby, so no write is confirmed."
           runbook_page: deploy/runbooks/postgresql-failover.md#a-missing-standby
           runbook: |
             1. Compare `SELECT application_name, state, sync_state, flush_lag FROM pg_stat_replication` on the primary
@@ -395,32 +432,32 @@ groups:
             2. Start or repair the standby. Writes then continue by themselves.
             3. Without a standby in that setting, writes continue too, but a failover can lose them.
       - alert: QueenDatabaseLoginsFail
-        expr: max by (instance) (queen_db_login_failing) > 0
+        expr: max by (cell, instance) (queen_db_login_failing) > 0
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} cannot open new connections to PostgreSQL."
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}{{ $labels.instance }} cannot open new connections to PostgreSQL."
           runbook: |
             It works on its open connections, and stops working when they end.
             1. Its log line "logins to the database fail" says whether the cause is the password, a privilege or a
                certificate.
             2. Correct the file or the secret. A credential in a variable, such as PG_PASSWORD, also needs a restart.
       - alert: QueenCommitSlow
-        expr: histogram_quantile(0.99, sum by (le) (rate(queen_commit_duration_seconds_bucket[5m]))) > 0.25
+        expr: histogram_quantile(0.99, sum by (cell, le) (rate(queen_commit_duration_seconds_bucket[5m]))) > 0.25
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: The 99th percentile of commit time is {{ $value | humanizeDuration }}.
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}The 99th percentile of commit time is {{ $value | humanizeDuration }}."
           runbook: |
             1. Check the latency of the write-ahead log's disk, and whether it has reached the provider's I/O limit.
             2. Look for a slow synchronous replica with `SELECT * FROM pg_stat_replication`.
             3. If checkpoints are frequent, raise max_wal_size.
       - alert: QueenOldSnapshot
-        expr: max(queen_postgres_oldest_snapshot_seconds) > 600
+        expr: max by (cell) (queen_postgres_oldest_snapshot_seconds) > 600
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A snapshot is {{ $value | humanizeDuration }} old and is blocking vacuum.
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}A snapshot is {{ $value | humanizeDuration }} old and is blocking vacuum."
           runbook_page: deploy/runbooks/old-snapshot.md#what-to-do
           runbook: |
             Queues get slower as dead rows accumulate.
@@ -433,33 +470,33 @@ groups:
             4. Drop an unused replication slot with pg_drop_replication_slot. Find a prepared transaction with `SELECT
                gid, prepared, owner FROM pg_prepared_xacts ORDER BY prepared` and end it with ROLLBACK PREPARED.
       - alert: QueenLongTransaction
-        expr: max(queen_postgres_longest_transaction_seconds) > 900
+        expr: max by (cell) (queen_postgres_longest_transaction_seconds) > 900
         for: 0m
         labels: {severity: warning}
         annotations:
-          summary: A transaction has lasted for {{ $value | humanizeDuration }}.
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}A transaction has lasted for {{ $value | humanizeDuration }}."
           runbook_page: deploy/runbooks/old-snapshot.md#what-to-do
           runbook: |
             Queen's own transactions last seconds at most. The long one is the first row of `SELECT pid,
             application_name, state, xact_start, query FROM pg_stat_activity WHERE xact_start IS NOT NULL ORDER BY
             xact_start`. End it with pg_terminate_backend(pid).
       - alert: QueenIdleTransaction
-        expr: max(queen_postgres_longest_idle_transaction_seconds) > 60
+        expr: max by (cell) (queen_postgres_longest_idle_transaction_seconds) > 60
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: A session has been idle in a transaction for {{ $value | humanizeDuration }}.
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}A session has been idle in a transaction for {{ $value | humanizeDuration }}."
           runbook_page: deploy/runbooks/old-snapshot.md#what-to-do
           runbook: |
             The session may hold locks that block pushes and pops. Find it with `SELECT pid, application_name, query
             FROM pg_stat_activity WHERE state LIKE 'idle in transaction%'` and end it with pg_terminate_backend. Set
             idle_in_transaction_session_timeout to end such sessions automatically.
       - alert: QueenDeadRows
-        expr: max by (table) (queen_postgres_table_dead_rows / (queen_postgres_table_live_rows + 10000)) > 1
+        expr: max by (cell, table) (queen_postgres_table_dead_rows / (queen_postgres_table_live_rows + 10000)) > 1
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.table }} has {{ $value | humanize }} dead rows for each live one."
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}{{ $labels.table }} has {{ $value | humanize }} dead rows for each live one."
           runbook_page: deploy/runbooks/old-snapshot.md#what-to-do
           runbook: |
             Autovacuum is behind or blocked.
@@ -468,11 +505,11 @@ groups:
                raise autovacuum_max_workers and autovacuum_vacuum_cost_limit.
             3. VACUUM (VERBOSE) on the table reports why rows cannot be removed.
       - alert: QueenWALGrows
-        expr: max(queen_postgres_wal_size_bytes) > 16 * 1024 * 1024 * 1024
+        expr: max by (cell) (queen_postgres_wal_size_bytes) > 16 * 1024 * 1024 * 1024
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: The server keeps {{ $value | humanize1024 }}B of write-ahead log.
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}The server keeps {{ $value | humanize1024 }}B of write-ahead log."
           runbook_page: deploy/runbooks/disk-full.md#what-to-do
           runbook: |
             1. An unused replication slot retains all write-ahead log. Find it with `SELECT slot_name, active,
@@ -487,39 +524,39 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: At the current rate, the database will double in size within a day.
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}At the current rate, the database will double in size within a day."
           runbook_page: deploy/runbooks/disk-full.md#what-to-do
           runbook: |
             1. Find the growing queue in dashboard "Queen / Overview", "Stored bytes by queue". Check that it has
                retention options (GET /api/v1/resources/queues/<queue>) and that its slowest group keeps up.
             2. QueenRetentionMissing, QueenRetentionSwitchedOff or QueenDeadRows may point to the cause.
       - alert: QueenConnectionsNearLimit
-        expr: max(queen_postgres_connections / (queen_postgres_max_connections - queen_postgres_reserved_connections)) > 0.85
+        expr: max by (cell) (queen_postgres_connections / (queen_postgres_max_connections - queen_postgres_reserved_connections)) > 0.85
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of PostgreSQL's connections are in use."
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}{{ $value | humanizePercentage }} of PostgreSQL's connections are in use."
           runbook_page: deploy/runbooks/connection-storm.md#what-to-do
           runbook: |
             New pods cannot start once the limit is reached. All pools together must fit: DB_POOL_SIZE and
             QUEEN_KV_POOL_SIZE of each broker, and the pools of maintainers and sweepers, including the extra pods of
             a rolling update. Reduce the pools, raise max_connections, or use PgBouncer in session mode.
       - alert: QueenCommitsNotDurable
-        expr: max by (setting) (queen_db_durability_off) > 0
+        expr: max by (cell, setting) (queen_db_durability_off) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "PostgreSQL runs with {{ $labels.setting }} off: a crash can lose confirmed messages."
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}PostgreSQL runs with {{ $labels.setting }} off: a crash can lose confirmed messages."
           runbook: |
             1. Run `SELECT name, setting, source FROM pg_settings WHERE name IN ('fsync', 'synchronous_commit')` as
                the services' role. It shows whether the setting comes from the server, the database or the role.
             2. Turn it on there. A change for a database or a role affects only new sessions, so restart the services.
       - alert: QueenFreezeAge
-        expr: max(queen_postgres_freeze_age) > 1e9
+        expr: max by (cell) (queen_postgres_freeze_age) > 1e9
         for: 1h
         labels: {severity: critical}
         annotations:
-          summary: The oldest unfrozen transaction is {{ $value | humanize }} transactions old.
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}The oldest unfrozen transaction is {{ $value | humanize }} transactions old."
           runbook_page: deploy/runbooks/old-snapshot.md#what-to-do
           runbook: |
             PostgreSQL stops accepting writes at two billion. Autovacuum normally freezes rows in time, unless it is

@@ -62,8 +62,10 @@ func readDashboards(t *testing.T) []dashboard {
 	return all
 }
 
-// query returns a panel's query with all instances selected.
-func query(expr string) string { return strings.ReplaceAll(expr, "$instance", ".*") }
+// query returns a panel's query with all instances selected, in an installation without cells.
+func query(expr string) string {
+	return strings.NewReplacer("$instance", ".*", "$cell", "").Replace(expr)
+}
 
 func newParser() parser.Parser { return parser.NewParser(parser.Options{}) }
 
@@ -71,6 +73,11 @@ func readAlerts(t *testing.T) map[string]rulefmt.Rule {
 	t.Helper()
 	text, err := os.ReadFile(alertFile)
 	require.NoError(t, err)
+	return parseAlerts(t, text)
+}
+
+func parseAlerts(t *testing.T, text []byte) map[string]rulefmt.Rule {
+	t.Helper()
 	groups, errs := rulefmt.Parse(text, false, model.UTF8Validation, newParser(), slog.New(slog.DiscardHandler))
 	require.Empty(t, errs)
 	rules := map[string]rulefmt.Rule{}

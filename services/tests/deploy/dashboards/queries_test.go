@@ -17,7 +17,7 @@ import (
 func mayBeEmpty() map[string]bool {
 	return map[string]bool{
 		"Failures by route": true, "Dead letters by queue": true, "Stored bytes by queue": true, "Write-ahead log kept": true,
-		"Failures": true, "Who holds the horizon": true, "Lateness": true,
+		"Failures": true, "Who holds the horizon": true, "Lateness": true, "Suspended tenants": true,
 	}
 }
 
@@ -33,13 +33,14 @@ func TestEveryQueryReturnsData(t *testing.T) {
 		return len(i.eval(`queen_queue_pending_messages`)) > 0 && len(i.eval(`queen_consumer_group_lag_messages`)) > 0 &&
 			len(i.eval(`rate(queen_process_push_messages_total[1m]) > 0`)) > 0
 	})
+	require.Len(t, i.eval(`group by (job) (queen_db_pool_max)`), 3, "each service makes its cell known")
 	names := i.metricNames()
 	for _, d := range readDashboards(t) {
 		for _, v := range d.Templating.List {
 			if v.Type != "query" {
 				continue
 			}
-			require.Regexp(t, `label_values\(([a-z_]+), instance\)`, string(v.Query))
+			require.Regexp(t, `label_values\((queen_db_pool_max, cell|[a-z_]+\{cell=~\\"\$cell\\"\}, instance)\)`, string(v.Query))
 		}
 		for _, p := range d.Panels {
 			responses := 0

@@ -169,7 +169,12 @@ func fetch(ctx context.Context, url string) (text []byte, kind string, err error
 // eval evaluates an expression at the current time.
 func (r *recorder) eval(expr string) promql.Vector {
 	r.t.Helper()
-	q, err := r.engine.NewInstantQuery(r.t.Context(), r.db, nil, expr, time.Now())
+	return r.evalAt(expr, time.Now())
+}
+
+func (r *recorder) evalAt(expr string, at time.Time) promql.Vector {
+	r.t.Helper()
+	q, err := r.engine.NewInstantQuery(r.t.Context(), r.db, nil, expr, at)
 	require.NoError(r.t, err, expr)
 	defer q.Close()
 	result := q.Exec(r.t.Context())
@@ -191,7 +196,7 @@ func (r *recorder) watch(more target) {
 func (r *recorder) metricNames() map[string]bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	names := map[string]bool{}
+	names := map[string]bool{"up": true}
 	for _, of := range r.seen {
 		for _, series := range of {
 			names[series.Get(model.MetricNameLabel)] = true
