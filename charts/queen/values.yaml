@@ -13,6 +13,8 @@
 nameOverride: ""
 # -- Overrides the release and chart name in resource names; truncated to 40 characters
 fullnameOverride: ""
+# -- Name of this release's [cell](#cells). It becomes the label `cell` of its metrics and alerts
+cell: ""
 # -- Labels added to every resource
 commonLabels: {}
 # -- Annotations added to every resource
@@ -702,6 +704,9 @@ gateway:
   parentRefs: []
   # -- Host names
   hostnames: []
+  # -- UUIDs of the tenants of this [cell](#cells). The route then takes only requests that have one
+  # of them in `x-queen-tenant`. Leave it empty in the default cell
+  tenants: []
   # -- Labels
   labels: {}
   # -- Annotations

@@ -72,7 +72,24 @@ type cluster struct {
 				DataChecksums          bool                        `json:"dataChecksums"`
 				PostInitApplicationSQL []string                    `json:"postInitApplicationSQL"`
 			} `json:"initdb"`
+			BaseBackup struct {
+				Source   string                      `json:"source"`
+				Database string                      `json:"database"`
+				Owner    string                      `json:"owner"`
+				Secret   corev1.LocalObjectReference `json:"secret"`
+			} `json:"pg_basebackup"`
 		} `json:"bootstrap"`
+		Replica struct {
+			Enabled bool   `json:"enabled"`
+			Source  string `json:"source"`
+		} `json:"replica"`
+		ExternalClusters []struct {
+			Name                 string                   `json:"name"`
+			ConnectionParameters map[string]string        `json:"connectionParameters"`
+			SSLKey               corev1.SecretKeySelector `json:"sslKey"`
+			SSLCert              corev1.SecretKeySelector `json:"sslCert"`
+			SSLRootCert          corev1.SecretKeySelector `json:"sslRootCert"`
+		} `json:"externalClusters"`
 		PrimaryUpdateStrategy string `json:"primaryUpdateStrategy"`
 		PrimaryUpdateMethod   string `json:"primaryUpdateMethod"`
 		EnablePDB             *bool  `json:"enablePDB"`

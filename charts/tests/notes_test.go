@@ -79,6 +79,7 @@ func TestNotesWarn(t *testing.T) {
 		"of a budget that blocks drains":    {[]string{"database.existingSecret=x", "broker.pdb.minAvailable=51%"}, "broker.pdb.minAvailable allows no eviction"},
 		"of a foreign global":               {[]string{"database.existingSecret=x", "global.config.mail.host=h"}, "global.config"},
 		"of a route to /internal/":          {[]string{"database.existingSecret=x", "gateway.enabled=true", "gateway.parentRefs[0].name=g", "gateway.matches[0].method=GET"}, "gateway.matches publishes /internal/"},
+		"of a cell with its own tokens":     {[]string{"database.existingSecret=x", "auth.enabled=true", "cell=b"}, "all cells use one secret"},
 		"of plain HTTP":                     {[]string{"database.existingSecret=x", "ingress.enabled=true"}, "has no TLS"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -101,6 +101,7 @@ var changes = map[string]any{
 	"ingress.hosts": []any{map[string]any{"host": "changed.example.com", "paths": []any{map[string]any{"path": "/", "pathType": "Exact"}}}},
 	"ingress.tls":   []any{map[string]any{"secretName": "changed"}}, "gateway.parentRefs": []any{map[string]any{"name": "changed"}},
 	"gateway.hostnames": []any{"changed.example.com"}, "gateway.filters": []any{map[string]any{"type": "URLRewrite"}},
+	"gateway.tenants":       []any{"3f2b8c1e-5a47-4d09-9e61-7c0d2b9a4f10"},
 	"gateway.matches":       []any{map[string]any{"path": map[string]any{"type": "Exact", "value": "/changed"}}},
 	"networkPolicy.clients": []any{}, "networkPolicy.scrapers": []any{}, "networkPolicy.dns.to": []any{}, "networkPolicy.dns.ports": []any{77},
 	"networkPolicy.database.to": []any{map[string]any{"podSelector": map[string]any{}}}, "networkPolicy.otlp.to": []any{map[string]any{"podSelector": map[string]any{}}},

@@ -72,16 +72,48 @@ an installation with authentication does not publish them.
 - {path: /, pathType: Exact}
 {{- end -}}
 
-{{/* The matches of each rule of the route, as JSON. Before Gateway API 1.2, a rule takes at most 8. */}}
-{{- define "queen.route.rules" -}}
-{{- if .Values.gateway.matches -}}
-{{- toJson (list .Values.gateway.matches) -}}
-{{- else -}}
+{{/*
+The matches of the route without tenants, as JSON. A longer path takes precedence over a header, so
+all cells must use the same paths. Those that do not depend on the tenant are left to the default cell.
+*/}}
+{{- define "queen.route.paths" -}}
 {{- $matches := list -}}
 {{- range include "queen.publicPaths" . | fromYamlArray -}}
+{{- if or (not $.Values.gateway.tenants) (has .path (list "/api" "/streams" "/auth" "/health")) -}}
 {{- $matches = append $matches (dict "path" (dict "type" (ternary "PathPrefix" "Exact" (eq .pathType "Prefix")) "value" .path)) -}}
 {{- end -}}
-{{- toJson (chunk 8 $matches) -}}
+{{- end -}}
+{{- toJson (.Values.gateway.matches | default $matches) -}}
+{{- end -}}
+
+{{/*
+All matches, as YAML. A gateway compares header values exactly, and not every gateway has regular
+expressions, so each tenant is listed in lower and in upper case.
+*/}}
+{{- define "queen.route.matches" -}}
+{{- $paths := include "queen.route.paths" . | fromJsonArray -}}
+{{- range .Values.gateway.tenants -}}
+{{- range uniq (list (lower .) (upper .)) -}}
+{{- $header := dict "type" "Exact" "name" "x-queen-tenant" "value" . -}}
+{{- range $paths }}
+- {{ toJson (set (omit . "headers") "headers" (append (.headers | default list) $header)) }}
+{{- end -}}
+{{- end -}}
+{{- else -}}
+{{- toYaml $paths -}}
+{{- end -}}
+{{- end -}}
+
+{{/*
+The host names and the matches of each rule, for each HTTPRoute, as YAML. A route takes at most 16
+host names and 16 rules, and before Gateway API 1.2 a rule takes at most 8 matches.
+*/}}
+{{- define "queen.routes" -}}
+{{- $routes := include "queen.route.matches" . | fromYamlArray | chunk 8 | chunk 16 -}}
+{{- range $hostnames := .Values.gateway.hostnames | default list | chunk 16 | default (list list) -}}
+{{- range $routes }}
+- {{ toJson (dict "hostnames" $hostnames "rules" .) }}
+{{- end -}}
 {{- end -}}
 {{- end -}}
 

@@ -117,6 +117,13 @@ letter and have no dots. Helm and values.schema.json already require lowercase.
 {{- if and .Values.gateway.enabled (not .Values.gateway.parentRefs) -}}
 {{- fail "\n\ngateway.enabled is set without gateway.parentRefs: the route would belong to no gateway. Set it, such as --set 'gateway.parentRefs[0].name=my-gateway'.\n" -}}
 {{- end -}}
+{{- range .Values.gateway.matches -}}
+{{- range .headers -}}
+{{- if and $.Values.gateway.tenants (eq (lower (toString .name)) "x-queen-tenant") -}}
+{{- fail "\n\ngateway.tenants and gateway.matches both match the header x-queen-tenant. Remove it from gateway.matches.\n" -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
 {{- end -}}
 
 {{/* Settings that Kubernetes would reject partway through an installation, or accept without effect. */}}

@@ -52,6 +52,14 @@ ones. None of them changes unless the pods must be replaced anyway.
 {{- define "queen.about" -}}
 app.kubernetes.io/version: {{ .root.Chart.AppVersion | replace "+" "_" | quote }}
 app.kubernetes.io/part-of: queen
+{{- with include "queen.cell" .root }}
+queen-cell: {{ . | quote }}
+{{- end }}
+{{- end -}}
+
+{{/* The name of the cell as text, which may be "0". Takes the top-level context. */}}
+{{- define "queen.cell" -}}
+{{- if not (kindIs "invalid" .Values.cell) }}{{ include "queen.text" .Values.cell }}{{ end -}}
 {{- end -}}
 
 {{/* The labels of all other objects. */}}

@@ -107,6 +107,9 @@
 {{- $list = append $list (printf "/metrics/prometheus needs no token and names the queues. It is published by\n%s." (join " and " .)) -}}
 {{- end -}}
 {{- end -}}
+{{- if and (or (include "queen.cell" .) .Values.gateway.tenants) (include "queen.auth" . | fromJson).generated -}}
+{{- $list = append $list "This cell has generated its own secret for tokens. A tenant's tokens work after a move only if\nall cells use one secret, so name the first cell's in auth.existingSecret of the others." -}}
+{{- end -}}
 {{- if and $jwt.JWT_JWKS_URL (hasPrefix "HS" (toString ($jwt.JWT_ALGORITHM).value)) -}}
 {{- $list = append $list "auth.jwks.url has no effect with an HS algorithm. Set auth.algorithm=auto." -}}
 {{- end -}}

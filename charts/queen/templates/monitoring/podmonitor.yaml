@@ -6,7 +6,7 @@ metadata:
   {{- include "queen.metadata" (dict "root" $ "as" (printf "%s-workers" (include "queen.fullname" $)) "labels" .labels "annotations" .annotations) | nindent 2 }}
 spec:
   podMetricsEndpoints:
-    {{- include "queen.endpoint" . | nindent 4 }}
+    {{- include "queen.endpoint" (dict "root" $ "monitor" .) | nindent 4 }}
   namespaceSelector:
     matchNames:
       - {{ $.Release.Namespace | quote }}

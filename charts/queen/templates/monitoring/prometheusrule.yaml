@@ -5,7 +5,6 @@ kind: PrometheusRule
 metadata:
   {{- include "queen.metadata" (dict "root" $ "as" (include "queen.fullname" $) "labels" .labels "annotations" .annotations) | nindent 2 }}
 spec:
-  {{- /* The file is not rendered, because its braces are Prometheus templates. */}}
-  {{- $.Files.Get "files/alerts.yaml" | trim | nindent 2 }}
+  {{- include "queen.alerts" $ | nindent 2 }}
 {{- end }}
 {{- end }}

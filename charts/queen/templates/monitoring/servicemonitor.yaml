@@ -7,7 +7,7 @@ metadata:
   {{- include "queen.metadata" $ctx | nindent 2 }}
 spec:
   endpoints:
-    {{- include "queen.endpoint" . | nindent 4 }}
+    {{- include "queen.endpoint" (dict "root" $ "monitor" .) | nindent 4 }}
   namespaceSelector:
     matchNames:
       - {{ $.Release.Namespace | quote }}
