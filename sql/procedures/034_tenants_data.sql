@@ -4,8 +4,8 @@
 -- Re-applying is safe: the indexes are only created, and the functions keep their signatures.
 
 -- Traces and history outlive their partition, and older generations did not record their queue.
-CREATE INDEX IF NOT EXISTS idx_message_traces_tenant ON queen.message_traces (tenant_id, created_at);
-CREATE INDEX IF NOT EXISTS idx_retention_history_tenant ON queen.retention_history (tenant_id, id);
+CREATE INDEX IF NOT EXISTS idx_message_traces_tenant ON queen.message_traces (tenant_id);
+CREATE INDEX IF NOT EXISTS idx_retention_history_tenant ON queen.retention_history (tenant_id);
 
 CREATE INDEX IF NOT EXISTS idx_application_roles_tenant ON queen.application_roles (tenant_id);
 CREATE INDEX IF NOT EXISTS idx_stats_tenant ON queen.stats (tenant_id) WHERE stat_type IN ('namespace', 'task');
@@ -13,7 +13,7 @@ CREATE INDEX IF NOT EXISTS idx_stats_tenant ON queen.stats (tenant_id) WHERE sta
 -- Lists every table with the rule that erases a tenant from it. An erasure applies the rules that have an r_order.
 --
 --   queues      the steps of queue deletion
---   rows        the rows x that meet r_where are deleted; $1 is the tenant
+--   rows        the rows x that meet r_where are deleted; $1 is the tenant, and $2 the rows of a step
 --   statistics  the same, between two statistics refreshes
 --   writes      the tenant's entries are taken out of rows that it shares with others
 --   dependent   the rows go with their queue, partition, segment or trace
@@ -21,7 +21,7 @@ CREATE INDEX IF NOT EXISTS idx_stats_tenant ON queen.stats (tenant_id) WHERE sta
 --   kept        it holds no data of a tenant, or only the record of a suspension, an erasure or the size of a spool
 --
 -- r_listed says that an index starts with tenant_id. r_size is the stored bytes of a row. r_key is the rest of the
--- index of a table that can be large, from which a step continues instead of passing over the deleted entries.
+-- primary key of a table that can be large, from which a step continues instead of passing over the deleted entries.
 CREATE OR REPLACE FUNCTION queen.tenant_tables_v1()
 RETURNS TABLE (r_order INT, r_table TEXT, r_rule TEXT, r_listed BOOLEAN, r_where TEXT, r_size TEXT, r_key TEXT)
 LANGUAGE sql IMMUTABLE
@@ -31,8 +31,12 @@ AS $$
         (20, 'queen.log_timers', 'rows', TRUE, 'x.tenant_id = $1', 'pg_column_size(x.payload)', 'queue, timer_key'),
         (30, 'queen.log_schedules', 'rows', TRUE, 'x.tenant_id = $1', 'pg_column_size(x.payload)', 'queue, schedule_key'),
         (40, 'queen.log_staged_delayed', 'rows', TRUE, 'x.tenant_id = $1', 'pg_column_size(x.payload)', NULL),
-        (50, 'queen.log_staged', 'rows', FALSE,
-            'x.shard = ANY (ARRAY(SELECT generate_series(0, 63)::SMALLINT)) AND x.tenant_id = $1', 'pg_column_size(x.payload)', NULL),
+        -- The order keeps the search off the primary key, where it would pass over the rows of other tenants.
+        (50, 'queen.log_staged', 'rows', FALSE, 'x.ctid = ANY (ARRAY(
+            SELECT s.ctid FROM generate_series(0, 63) AS g (shard) CROSS JOIN LATERAL (
+                SELECT y.ctid FROM queen.log_staged AS y WHERE y.shard = g.shard AND y.tenant_id = $1
+                ORDER BY hashtextextended(y.queue, 0) LIMIT $2) AS s
+            LIMIT $2))', 'pg_column_size(x.payload)', NULL),
         (60, 'queen.log_staged_deletions', 'rows', TRUE, 'x.tenant_id = $1', NULL, NULL),
         (70, 'queen.kv', 'rows', TRUE, 'x.tenant_id = $1', 'pg_column_size(x.value)', 'namespace, key'),
         (80, 'queen_streams.state', 'rows', FALSE,
@@ -41,13 +45,13 @@ AS $$
         (100, 'queen.ephemeral_queues', 'rows', TRUE, 'x.tenant_id = $1', NULL, NULL),
         (110, 'queen.consumer_groups_metadata', 'rows', TRUE, 'x.tenant_id = $1', NULL, NULL),
         (120, 'queen.consumer_polls', 'rows', TRUE, 'x.tenant_id = $1', NULL, NULL),
-        (130, 'queen.message_traces', 'rows', TRUE, 'x.tenant_id = $1', 'pg_column_size(x.data)', 'created_at'),
-        (140, 'queen.retention_history', 'rows', TRUE, 'x.tenant_id = $1', NULL, 'id'),
+        (130, 'queen.message_traces', 'rows', TRUE, 'x.tenant_id = $1', 'pg_column_size(x.data)', NULL),
+        (140, 'queen.retention_history', 'rows', TRUE, 'x.tenant_id = $1', NULL, NULL),
         -- In these two tables, a row with neither a tenant nor a partition belongs to the default tenant.
         (150, 'queen.message_traces', 'rows', FALSE, 'x.tenant_id IS NULL AND $1 = ''00000000-0000-0000-0000-000000000001''
-            AND NOT EXISTS (SELECT FROM queen.log_partitions AS p WHERE p.id = x.partition_id)', 'pg_column_size(x.data)', 'created_at'),
+            AND NOT EXISTS (SELECT FROM queen.log_partitions AS p WHERE p.id = x.partition_id)', 'pg_column_size(x.data)', NULL),
         (160, 'queen.retention_history', 'rows', FALSE, 'x.tenant_id IS NULL AND $1 = ''00000000-0000-0000-0000-000000000001''
-            AND NOT EXISTS (SELECT FROM queen.log_partitions AS p WHERE p.id = x.partition_id)', NULL, 'id'),
+            AND NOT EXISTS (SELECT FROM queen.log_partitions AS p WHERE p.id = x.partition_id)', NULL, NULL),
         (170, 'queen.log_writes', 'writes', FALSE, NULL, NULL, NULL),
         -- Nobody reads the events of a queue that is gone, whoever had it.
         (180, 'queen.partition_events', 'rows', FALSE, 'NOT EXISTS (SELECT FROM queen.queues AS q WHERE q.id = x.queue_id)', NULL, NULL),

@@ -47,6 +47,7 @@ $$;
 -- r_rows is NULL if none is left, and r_from is the key at which to go on.
 CREATE OR REPLACE FUNCTION queen.tenant_erase_rows_v1(p_tenant UUID, p_rule INT, p_from JSONB, p_rows INT, OUT r_rows INT, OUT r_from JSONB)
 LANGUAGE plpgsql
+SET enable_sort = off
 AS $$
 DECLARE
     t        RECORD;
