@@ -157,17 +157,22 @@ func TestSpoolSurvivesAnOutageAndAKillUnderLoad(t *testing.T) {
 	b.DB.Pool.Reset()
 
 	for _, p := range producers {
-		// A request that the kill interrupted may or may not have been stored.
-		last, missing := -1, p.accepted
-		for _, text := range payloadsOf(t, b, p.queue, p.partition) {
-			n, err := strconv.Atoi(text)
-			require.NoError(t, err)
-			require.Greater(t, n, last, "once and in order")
-			if last = n; len(missing) > 0 && missing[0] == n {
-				missing = missing[1:]
-			}
-		}
-		require.Empty(t, missing, "partition %s", p.partition)
-		t.Logf("partition %s: %d requests buffered, %d queued", p.partition, p.buffered.Load(), p.queued.Load())
+		p.requireStored(t, payloadsOf(t, b, p.queue, p.partition))
 	}
+}
+
+// requireStored allows more than the accepted messages, because a request that a kill interrupted may have been stored.
+func (p *spoolProducer) requireStored(t *testing.T, payloads []string) {
+	t.Helper()
+	last, missing := -1, p.accepted
+	for _, text := range payloads {
+		n, err := strconv.Atoi(text)
+		require.NoError(t, err)
+		require.Greater(t, n, last, "once and in order")
+		if last = n; len(missing) > 0 && missing[0] == n {
+			missing = missing[1:]
+		}
+	}
+	require.Empty(t, missing, "partition %s", p.partition)
+	t.Logf("partition %s: %d requests buffered, %d queued", p.partition, p.buffered.Load(), p.queued.Load())
 }

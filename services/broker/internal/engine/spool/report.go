@@ -53,7 +53,7 @@ func (r *reporter) run(ctx context.Context) error {
 // try sends a report, and returns only an error that must stop the broker.
 func (r *reporter) try(ctx context.Context, stopped bool) error {
 	if ctx.Err() != nil {
-		return nil //nolint:nilerr // the next report follows after the outage
+		return nil // the next report follows after the outage
 	}
 	ctx, cancel := limit(ctx)
 	defer cancel()
