@@ -80,7 +80,7 @@ BEGIN
         queen.log_staged_shard_v1(queue, "partition"),
         -- This saves the call of application_tenant_v1 for a role with a grant of its own, and for the owner.
         queen.application_require_active_v1(COALESCE(
-            (SELECT a.tenant_id FROM queen.application_roles AS a
+            (SELECT NULLIF(a.tenant_id, queen.deleted_tenant_v1()) FROM queen.application_roles AS a
              WHERE a.role = to_regrole(quote_ident(COALESCE(NULLIF(current_setting('role'), 'none'), session_user)))
                AND a.role_name = COALESCE(NULLIF(current_setting('role'), 'none'), session_user) LIMIT 1),
             CASE WHEN session_user = current_user AND current_setting('role') = 'none' AND NOT EXISTS (
