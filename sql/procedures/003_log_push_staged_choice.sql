@@ -43,13 +43,14 @@ LANGUAGE plpgsql STABLE
 SET enable_sort = off
 AS $$
 DECLARE
+    v_start  BIGINT := COALESCE((queen.scan_starts_v1('log_staged'))[p_shard + 1], 0);
     v_lowest BIGINT;
     v_first  BIGINT;
 BEGIN
     r_tenant := '00000000-0000-0000-0000-000000000000';
     LOOP
         SELECT s.tenant_id, hashtextextended(s.queue, 0) INTO r_tenant, v_lowest FROM queen.log_staged AS s
-        WHERE s.shard = p_shard AND s.tenant_id > r_tenant ORDER BY 1, 2 LIMIT 1;
+        WHERE s.shard = p_shard AND s.tenant_id > r_tenant AND s.id >= v_start ORDER BY 1, 2 LIMIT 1;
         EXIT WHEN NOT FOUND;
         CONTINUE WHEN EXISTS (SELECT FROM queen.suspended_tenants AS x WHERE x.tenant_id = r_tenant);
         r_key := p_from;
@@ -73,6 +74,7 @@ LANGUAGE plpgsql STABLE
 SET enable_sort = off
 AS $$
 DECLARE
+    v_start  TIMESTAMPTZ := queen.scan_time_v1((queen.scan_starts_v1('log_staged_delayed'))[1]);
     v_lowest RECORD;
     v_first  BIGINT;
     v_due    TIMESTAMPTZ;
@@ -80,7 +82,7 @@ BEGIN
     r_tenant := '00000000-0000-0000-0000-000000000000';
     LOOP
         SELECT d.tenant_id, hashtextextended(d.queue, 0) AS key, d.deliver_at INTO v_lowest FROM queen.log_staged_delayed AS d
-        WHERE d.tenant_id > r_tenant ORDER BY 1, 2, 3 LIMIT 1;
+        WHERE d.tenant_id > r_tenant AND d.deliver_at >= v_start ORDER BY 1, 2, 3 LIMIT 1;
         EXIT WHEN NOT FOUND;
         r_tenant := v_lowest.tenant_id;
         CONTINUE WHEN EXISTS (SELECT FROM queen.suspended_tenants AS x WHERE x.tenant_id = r_tenant);
@@ -153,7 +155,7 @@ AS $$
     CROSS JOIN LATERAL (
         SELECT s.* FROM queen.log_staged_rows_v1(u.shard, p_skip_tenants, p_skip_queues, p_skip_partitions) AS s
         CROSS JOIN LATERAL queen.scan_tenant_v1(s.tenant_id) AS n
-        WHERE n.active
+        WHERE s.id >= COALESCE((SELECT queen.scan_starts_v1('log_staged'))[u.shard + 1], 0) AND n.active
         ORDER BY s.id LIMIT p_max_rows) AS r
     LIMIT p_max_rows
 $$;
@@ -231,7 +233,7 @@ BEGIN
         FROM (
             SELECT d.place, d.size FROM queen.log_delayed_rows_v1(v_skip.tenants, v_skip.queues) AS d
             CROSS JOIN LATERAL queen.scan_tenant_v1(d.tenant_id) AS n
-            WHERE n.active
+            WHERE d.deliver_at >= queen.scan_time_v1((SELECT queen.scan_starts_v1('log_staged_delayed'))[1]) AND n.active
             ORDER BY d.deliver_at, d.id LIMIT p_max_rows) AS r) AS w
     WHERE w.before < p_max_bytes;
     IF v_oldest.cut IS NOT TRUE THEN

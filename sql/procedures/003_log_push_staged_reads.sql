@@ -10,7 +10,7 @@ LANGUAGE sql STABLE
 AS $$
     SELECT s.id, s.tenant_id, s.queue, s.created_at
     FROM queen.log_staged AS s CROSS JOIN LATERAL queen.scan_tenant_v1(s.tenant_id) AS n
-    WHERE s.shard = p_shard AND n.active
+    WHERE s.shard = p_shard AND s.id >= COALESCE((SELECT queen.scan_starts_v1('log_staged'))[p_shard + 1], 0) AND n.active
 $$;
 
 -- Returns the delayed rows that a sweeper must look at, and whether their tenants are active. The planner inlines it.
@@ -20,13 +20,17 @@ LANGUAGE sql STABLE
 AS $$
     SELECT d.deliver_at, d.tenant_id, d.queue, n.active
     FROM queen.log_staged_delayed AS d CROSS JOIN LATERAL queen.scan_tenant_v1(d.tenant_id) AS n
+    WHERE d.deliver_at >= queen.scan_time_v1((SELECT queen.scan_starts_v1('log_staged_delayed'))[1])
 $$;
 
 -- Returns the shards that have rows, and the milliseconds until the next delayed row and the next
 -- schedule are due. Those are negative if overdue, and NULL if there is none. It costs one index probe
 -- per shard. The scan runs backwards, because deleted rows gather at the front.
+--
+-- It also advances the starts of all scans, so that released sweepers do that too.
 CREATE OR REPLACE FUNCTION queen.log_staged_probe_v1(OUT r_shards SMALLINT[], OUT r_delayed_ms BIGINT, OUT r_schedule_ms BIGINT)
-LANGUAGE plpgsql STABLE
+LANGUAGE plpgsql
+SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET jit = off
@@ -36,6 +40,7 @@ DECLARE
     v_far  TIMESTAMPTZ := now() + INTERVAL '1 day';
     v_next TIMESTAMPTZ;
 BEGIN
+    PERFORM queen.scan_advance_v1();
     r_shards := ARRAY(
         SELECT g.shard
         FROM generate_series(0, 63) AS g (shard)

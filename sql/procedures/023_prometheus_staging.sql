@@ -39,7 +39,8 @@ BEGIN
     -- A schedule that waits for a retry has a later visible_at, but is still overdue.
     r_schedule_seconds := EXTRACT(EPOCH FROM v_now - LEAST(v_now,
         (SELECT s.visible_at FROM queen.log_schedules AS s CROSS JOIN LATERAL queen.scan_tenant_v1(s.tenant_id) AS n
-         WHERE s.visible_at <= v_now AND n.active ORDER BY 1 LIMIT 1),
+         WHERE s.visible_at >= queen.scan_time_v1((SELECT queen.scan_starts_v1('log_schedules'))[1]) AND s.visible_at <= v_now AND n.active
+         ORDER BY 1 LIMIT 1),
         (SELECT s.next_at FROM queen.log_schedules AS s CROSS JOIN LATERAL queen.scan_tenant_v1(s.tenant_id) AS n
          WHERE s.retry_at IS NOT NULL AND n.active ORDER BY 1 LIMIT 1)));
 END

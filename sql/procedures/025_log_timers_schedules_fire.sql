@@ -39,7 +39,8 @@ DECLARE
 BEGIN
     SELECT s.visible_at INTO v_next
     FROM queen.log_schedules AS s CROSS JOIN LATERAL queen.scan_tenant_v1(s.tenant_id) AS n
-    WHERE s.visible_at IS NOT NULL AND (s.visible_at > now() OR queen.log_schedule_takeable_v1(s.key_id, s.visible_at, now()))
+    WHERE s.visible_at >= queen.scan_time_v1((SELECT queen.scan_starts_v1('log_schedules'))[1])
+      AND (s.visible_at > now() OR queen.log_schedule_takeable_v1(s.key_id, s.visible_at, now()))
       AND (s.visible_at > queen.scan_horizon_v1(now()) OR n.active)
     ORDER BY s.visible_at
     LIMIT 1;
@@ -79,7 +80,7 @@ BEGIN
     SELECT v_now, s.tenant_id, s.queue, s.schedule_key, COALESCE(s.cron, ''), COALESCE(s.timezone, ''), COALESCE(s.every_ms, 0),
            s.next_at, octet_length(s.payload), CASE WHEN queen.has_key_v1(s.key_id) THEN '' ELSE s.key_id END
     FROM queen.log_schedules AS s CROSS JOIN LATERAL queen.scan_tenant_v1(s.tenant_id) AS n
-    WHERE s.visible_at <= v_now
+    WHERE s.visible_at >= queen.scan_time_v1((SELECT queen.scan_starts_v1('log_schedules'))[1]) AND s.visible_at <= v_now
       AND n.active AND queen.log_schedule_takeable_v1(s.key_id, s.visible_at, v_now)
     ORDER BY s.visible_at
     LIMIT p_max_rows

@@ -41,7 +41,7 @@ LANGUAGE sql STABLE
 AS $$
     SELECT t.ctid, t.visible_at, t.tenant_id, t.queue, t.timer_key, t.key_id, t.claimed_until, t.attempts, n.active
     FROM queen.log_timers AS t CROSS JOIN LATERAL queen.scan_tenant_v1(t.tenant_id) AS n
-    WHERE t.shard = p_shard
+    WHERE t.shard = p_shard AND t.visible_at >= queen.scan_time_v1((SELECT queen.scan_starts_v1('log_timers'))[p_shard + 1])
 $$;
 
 -- Reports when the next timer in the given shards is due and how many are due now. It costs one
