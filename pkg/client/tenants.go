@@ -9,6 +9,9 @@ import (
 
 const tenantPath = "/api/v1/system/tenants/%s"
 
+// DefaultTenant is the tenant of operators, and of every caller while tenancy is off.
+const DefaultTenant = "00000000-0000-0000-0000-000000000001"
+
 // TenantState says whether a tenant is served. In every state but TenantActive, its calls fail with
 // [ErrTenantSuspended].
 type TenantState string
@@ -23,15 +26,27 @@ const (
 	TenantErased     TenantState = "erased"
 )
 
+// SuspensionCause says why a tenant is not active.
+type SuspensionCause string
+
+// The causes of a suspension.
+const (
+	// CauseOperator means a call of [Client.SuspendTenant].
+	CauseOperator SuspensionCause = "operator"
+	// CauseSplit means a split that is neither finished nor abandoned.
+	CauseSplit SuspensionCause = "split"
+	// CauseOtherCell means that a split has left the tenant in another cell.
+	CauseOtherCell SuspensionCause = "otherCell"
+)
+
 // Tenant is the state, size and rates of a tenant in one cell. Only the operator may read or change it.
 type Tenant struct {
 	Original
 	ID    string      `json:"id"`
 	State TenantState `json:"state"`
-	// Cause is "operator", "split" during a split, or "otherCell" after one. It and SuspendedAt are
-	// zero for an active tenant.
-	Cause       string    `json:"cause"`
-	SuspendedAt time.Time `json:"suspendedAt"`
+	// Cause and SuspendedAt are zero for an active tenant.
+	Cause       SuspensionCause `json:"cause"`
+	SuspendedAt time.Time       `json:"suspendedAt"`
 
 	Queues          int64   `json:"queues"`
 	Partitions      int64   `json:"partitions"`
@@ -58,8 +73,8 @@ func (c *Client) Tenant(ctx context.Context, id string) (Tenant, error) {
 }
 
 // SuspendTenant returns once nothing more can commit for the tenant. If one of its transactions stays
-// open, the [*Error] has the code tenant_writers_open, and the state is [TenantSuspending] until a
-// later call succeeds.
+// open, the [*Error] has the code tenant_writers_open, and the state is [TenantSuspending]. The call
+// can then be repeated.
 func (c *Client) SuspendTenant(ctx context.Context, id string) (Tenant, error) {
 	return callFor[Tenant](ctx, c, Request{Method: http.MethodPost, Path: Path(tenantPath+"/suspend", id), Idempotent: true})
 }
