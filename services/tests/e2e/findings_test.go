@@ -159,7 +159,7 @@ func TestFindingsKeepTenantsApart(t *testing.T) {
 			report := readFindings(t, other, query)
 			require.Empty(t, report.Findings)
 			require.Empty(t, report.Notes)
-			require.Equal(t, []string{"spool", "maintenance", "switches", "postgres", "metrics"}, report.Skipped)
+			require.Equal(t, []string{"spool", "maintenance", "switches", "postgres", "metrics", "tenants"}, report.Skipped)
 			report = readFindings(t, operator, query)
 			require.Len(t, report.Findings, 1)
 			require.Equal(t, []string{"switch"}, report.kinds("switches"))

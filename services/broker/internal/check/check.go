@@ -25,13 +25,15 @@ var errInterrupted = errors.New("interrupted")
 type check struct {
 	sdk     *client.Client
 	last    *recorder
+	tenant  string // Options.Tenant
 	queue   string
 	timeout time.Duration
 	report  *Report
 	out     reporter
 	passed  map[string]bool
 
-	began    bool // a step may have created something to clean up
+	began    bool  // a step may have created something to clean up
+	skipRest error // why the remaining steps cannot run for this tenant
 	messages []*client.Message
 }
 
@@ -46,13 +48,20 @@ func Run(ctx context.Context, o Options, out reporter) (bool, error) {
 	}
 	queue := "queen-check-" + uuid.NewString()[:13]
 	c := &check{
-		sdk: sdk, last: last, queue: queue, timeout: o.Timeout, out: out, passed: map[string]bool{},
+		sdk: sdk, last: last, tenant: o.Tenant, queue: queue, timeout: o.Timeout, out: out, passed: map[string]bool{},
 		report: &Report{URL: redacted(o.URL), Queue: queue, OK: true},
 	}
 	start := time.Now()
 	out.begin(c.report)
 	for _, s := range c.steps() {
-		c.do(ctx, s)
+		if c.skipRest == nil {
+			c.do(ctx, s)
+		} else {
+			c.record(Step{Name: s.name, Status: Skipped, Detail: c.skipRest.Error()})
+		}
+	}
+	if errors.Is(c.skipRest, errOtherCell) {
+		c.do(ctx, step{name: stepFindings, run: c.findings})
 	}
 	c.cleanup(ctx)
 	c.report.ElapsedMs = millis(time.Since(start))
@@ -80,7 +89,9 @@ func (c *check) do(ctx context.Context, s step) {
 	start := time.Now()
 	detail, err := c.bounded(ctx, s)
 	done := Step{Name: s.name, Status: Passed, ElapsedMs: millis(time.Since(start)), Detail: detail}
-	if err != nil {
+	if errors.Is(err, errOtherCell) {
+		done.Status, done.Detail = Skipped, err.Error()
+	} else if err != nil {
 		done.Status, done.Detail = Failed, err.Error()
 	}
 	c.passed[s.name] = err == nil

@@ -29,6 +29,9 @@ func newClient(o Options, transport http.RoundTripper) (*client.Client, error) {
 		return nil, err
 	}
 	header := http.Header{"Accept": {"application/json"}, "User-Agent": {"queen-check"}}
+	if o.Tenant != "" {
+		header.Set("X-Queen-Tenant", o.Tenant)
+	}
 	// A proxy may ask for a password, which the SDK does not take in a URL. A token replaces it.
 	if u.User != nil {
 		password, _ := u.User.Password()

@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/queenmq/queen/pkg/cli"
 	"github.com/queenmq/queen/pkg/config"
 )
@@ -44,6 +46,7 @@ localhost:$PORT (6632), with https if QUEEN_TLS_CERT is set.
   --timeout 30s        timeout of each step, including the wait for the timer
   --json               report in JSON
   --token TOKEN        bearer token, if one is required; defaults to QUEEN_TOKEN
+  --tenant UUID        tenant to name in the header x-queen-tenant
   --ca-cert FILE       PEM file of the CAs to trust; defaults to QUEEN_CA_CERT
   --client-cert FILE   PEM client certificate; defaults to QUEEN_CLIENT_CERT
   --client-key FILE    its private key; defaults to QUEEN_CLIENT_KEY
@@ -52,7 +55,10 @@ localhost:$PORT (6632), with https if QUEEN_TLS_CERT is set.
   --help, -h           print this text
   --version            print the version
 
-Exit code: 0 all steps passed, 1 a step failed, 2 wrong arguments.
+If the default tenant lives in another cell, its steps are skipped, and the
+broker's findings are checked instead.
+
+Exit code: 0 no step failed, 1 a step failed, 2 wrong arguments.
 `
 
 // Options configures a check.
@@ -60,6 +66,7 @@ type Options struct {
 	URL     string        // of a broker, without a trailing slash
 	Timeout time.Duration // of one step
 	Token   string        // bearer; may be empty
+	Tenant  string        // for the header; may be empty
 	TLS     *tls.Config   // nil for the defaults
 	JSON    bool          // report in JSON instead of text
 }
@@ -106,6 +113,11 @@ func parse(args []string, getenv func(string) string) (Options, error) {
 	flags.SetOutput(io.Discard)
 	flags.DurationVar(&o.Timeout, "timeout", defaultTimeout, "")
 	flags.StringVar(&o.Token, "token", getenv(tokenVariable), "")
+	flags.Func("tenant", "", func(text string) error {
+		id, err := uuid.Parse(text)
+		o.Tenant = id.String()
+		return err
+	})
 	flags.BoolVar(&o.JSON, "json", false, "")
 	secure := tlsFlags(flags, getenv)
 	var rest []string

@@ -52,6 +52,8 @@ func (r *recorder) rejection(e *client.Error) error {
 	case e.StatusCode == http.StatusBadRequest && text == "" && bytes.Contains(e.Body, []byte("HTTPS")):
 		// Go's server and nginx say so in the body.
 		return errors.New("this port expects TLS: use a URL that begins with https://")
+	case errors.Is(e, client.ErrTenantSuspended):
+		return fmt.Errorf("%w (503): resume it, or check as an active tenant with --token or --tenant", client.ErrTenantSuspended)
 	case text == "":
 		return r.notABroker()
 	}

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 )
@@ -15,7 +16,7 @@ type Status string
 const (
 	Passed  Status = "ok"
 	Failed  Status = "failed"
-	Skipped Status = "skipped" // a step that it needs did not pass
+	Skipped Status = "skipped" // a step that it needs did not pass, or the tenant is suspended
 )
 
 // Step is the outcome of one step.
@@ -69,6 +70,10 @@ func (t *textReporter) end(r *Report) {
 		}
 	}
 	took := (time.Duration(r.ElapsedMs * float64(time.Millisecond))).Round(time.Millisecond)
+	if r.OK && slices.ContainsFunc(r.Steps, func(s Step) bool { return s.Status == Skipped }) {
+		fmt.Fprintf(t.out, "no step failed in %s, but no message was sent: for all steps, check as a tenant of this cell with --token or --tenant\n", took)
+		return
+	}
 	if r.OK {
 		fmt.Fprintf(t.out, "all %d steps passed in %s\n", len(r.Steps), took)
 		return

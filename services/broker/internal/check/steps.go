@@ -20,6 +20,7 @@ const (
 	stepTimer     = "timer"
 	stepKey       = "key"
 	stepDelete    = "delete"
+	stepFindings  = "findings" // only after errOtherCell
 )
 
 const (
@@ -69,15 +70,25 @@ func (c *check) health(ctx context.Context) (string, error) {
 		}
 		return err
 	})
+	if err == nil && c.tenant != "" {
+		err = c.requireTenant(ctx)
+	}
 	return "version " + c.report.Version, err
 }
 
 func (c *check) configure(ctx context.Context) (string, error) {
-	c.began = true
-	return "", c.write(ctx, func(ctx context.Context) error {
+	err := c.write(ctx, func(ctx context.Context) error {
 		_, err := c.sdk.ReplaceQueueOptions(ctx, c.queue, client.QueueOptions{})
 		return err
 	})
+	c.began = !errors.Is(err, client.ErrTenantSuspended)
+	if !c.began {
+		c.skipRest = client.ErrTenantSuspended
+		if c.inOtherCell(ctx) {
+			c.skipRest, err = errOtherCell, errOtherCell
+		}
+	}
+	return "", err
 }
 
 func (c *check) payload(n int) json.RawMessage {

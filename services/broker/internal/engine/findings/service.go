@@ -36,7 +36,8 @@ type Options struct {
 	// MaxLag limits the age of a pending message, and how long one is kept past its retention.
 	MaxLag time.Duration
 	// MaxOverdue limits how late timers, schedules and staged messages are, how old the statistics are,
-	// and how long a PostgreSQL session is blocked or idle in a transaction.
+	// how long a PostgreSQL session is blocked or idle in a transaction, and how long a split or a
+	// suspension is unfinished.
 	MaxOverdue time.Duration
 	// MaxRetained limits the messages in a queue without retention.
 	MaxRetained int64
@@ -69,28 +70,38 @@ func New(deps Deps) *Service { return &Service{deps, newCache()} }
 // Reset drops the results that were kept for reuse.
 func (s *Service) Reset() { s.cache.entries.Purge() }
 
+// scope says whose state a check reads.
+type scope int
+
+const (
+	ofInstallation scope = iota
+	ofTenant
+)
+
 // checks run in this order, in which "database" precedes all that read from it. Scripts depend on
 // the names.
 var checks = []struct {
 	name string
 	// needs is the operation of the routes that show the same state.
 	needs *entry.Operation
+	scope scope
 	run   func(*checker, context.Context) error
 }{
-	{"spool", entry.ReadBroker, (*checker).spool},
-	{"database", entry.Read, (*checker).database},
-	{"maintenance", entry.Operate, (*checker).maintenance},
-	{"switches", entry.Operate, (*checker).switches},
-	{"maintainer", entry.Read, (*checker).maintainer},
-	{"staging", entry.Read, (*checker).staging},
-	{"timers", entry.Read, (*checker).timers},
-	{"schedules", entry.Read, (*checker).schedules},
-	{"groups", entry.Read, (*checker).groups},
-	{"max-size", entry.Read, (*checker).maxSize},
-	{"dead-letters", entry.Read, (*checker).deadLetters},
-	{"retention", entry.Read, (*checker).retention},
-	{"postgres", entry.ReadStatistics, (*checker).postgres},
-	{"metrics", entry.ReadMetrics, (*checker).metrics},
+	{"spool", entry.ReadBroker, ofInstallation, (*checker).spool},
+	{"database", entry.Read, ofInstallation, (*checker).database},
+	{"maintenance", entry.Operate, ofInstallation, (*checker).maintenance},
+	{"switches", entry.Operate, ofInstallation, (*checker).switches},
+	{"maintainer", entry.Read, ofInstallation, (*checker).maintainer},
+	{"staging", entry.Read, ofTenant, (*checker).staging},
+	{"timers", entry.Read, ofTenant, (*checker).timers},
+	{"schedules", entry.Read, ofTenant, (*checker).schedules},
+	{"groups", entry.Read, ofTenant, (*checker).groups},
+	{"max-size", entry.Read, ofTenant, (*checker).maxSize},
+	{"dead-letters", entry.Read, ofTenant, (*checker).deadLetters},
+	{"retention", entry.Read, ofTenant, (*checker).retention},
+	{"postgres", entry.ReadStatistics, ofInstallation, (*checker).postgres},
+	{"metrics", entry.ReadMetrics, ofInstallation, (*checker).metrics},
+	{"tenants", entry.ReadStatistics, ofInstallation, (*checker).tenants},
 }
 
 // checker holds the state of one report.
@@ -111,7 +122,15 @@ func (s *Service) Report(ctx context.Context, caller *entry.Caller, options Opti
 	defer cancel()
 	now := time.Now()
 	c := &checker{Service: s, Options: options, tenant: caller.Tenant, began: now, oldestRead: now, report: newReport()}
+	// The work of a suspended tenant is meant to wait, so it must not be reported as late.
+	suspended := s.Gate.Suspensions.Check(caller.Tenant) != nil
+	if suspended {
+		c.note("Only the installation was checked, and no tenant's queues.")
+	}
 	for _, check := range checks {
+		if suspended && check.scope == ofTenant {
+			continue
+		}
 		if !s.allows(caller, check.needs) {
 			c.report.Skipped = append(c.report.Skipped, check.name)
 			continue
