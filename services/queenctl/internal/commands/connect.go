@@ -115,18 +115,25 @@ func (a *app) connect() error {
 	return withExit(exitUsage, err)
 }
 
-// warningHandler prints the warnings of the SDK's log as sentences.
+// warningHandler prints the warnings of the SDK's log as sentences. Of its retries, it prints only those
+// for a suspension, which take seconds.
 type warningHandler struct{ app *app }
 
-func (warningHandler) Enabled(_ context.Context, level slog.Level) bool {
-	return level >= slog.LevelWarn
-}
+func (warningHandler) Enabled(context.Context, slog.Level) bool { return true }
 
 func (h warningHandler) WithAttrs([]slog.Attr) slog.Handler { return h }
 
 func (h warningHandler) WithGroup(string) slog.Handler { return h }
 
 func (h warningHandler) Handle(_ context.Context, record slog.Record) error {
+	if record.Level < slog.LevelWarn {
+		for attr := range record.Attrs {
+			if e, ok := attr.Value.Any().(*client.Error); ok && (errors.Is(e, client.ErrTenantSuspended) || e.Code == "tenant_writers_open") {
+				h.app.warnIfAny(e.Message + "; trying again")
+			}
+		}
+		return nil
+	}
 	text := strings.TrimPrefix(record.Message, "queen: ")
 	for attr := range record.Attrs {
 		switch attr.Key {

@@ -104,6 +104,12 @@ func (a *app) errorAdvice(err error) string {
 	if errors.Is(err, client.ErrUnauthenticated) {
 		return "; give a valid token with --token, QUEEN_TOKEN or 'queenctl login'"
 	}
+	if errors.Is(err, client.ErrTenantSuspended) {
+		return "; an operator sees the cause with 'queenctl tenant list'"
+	}
+	if response, ok := errors.AsType[*client.Error](err); ok && response.Code == "tenant_in_other_cell" {
+		return "; the flag for that is --force"
+	}
 	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
 		return "; name the CA with --ca-cert"
 	}

@@ -2,6 +2,7 @@ package commands
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 
@@ -40,18 +41,30 @@ func newStatus(a *app) *cobra.Command {
 		if byLabel {
 			return a.showLabelStatus(cmd.Context(), namespace, task)
 		}
-		overview, err := a.get(cmd.Context(), "/api/v1/resources/overview", nil)
-		if err != nil {
-			return fmt.Errorf("read the overview: %w", err)
-		}
-		return a.out.Object(overview, append(totalColumns(),
-			output.Column{Header: "Largest lag", Path: "lag.time.max", Format: output.Seconds},
-			output.Column{Header: "Pushed per second", Path: "throughput.ingestedPerSecond"},
-			output.Column{Header: "Processed per second", Path: "throughput.processedPerSecond"},
-			output.Column{Header: "Age of statistics", Path: "statsAge", Format: statisticsAge},
-		)...)
+		return a.showOverview(cmd.Context())
 	}
 	return cmd
+}
+
+func (a *app) showOverview(ctx context.Context) error {
+	const path = "/api/v1/resources/overview"
+	// The first attempt stands alone, because waiting for a tenant of another cell is useless.
+	overview, err := a.call(ctx, client.Request{Path: path, MaxAttempts: 1})
+	if errors.Is(err, client.ErrTenantSuspended) && a.ownTenantInOtherCell(ctx) {
+		return a.showCellStatus(ctx)
+	}
+	if client.Temporary(err) {
+		overview, err = a.get(ctx, path, nil)
+	}
+	if err != nil {
+		return fmt.Errorf("read the overview: %w", err)
+	}
+	return a.out.Object(overview, append(totalColumns(),
+		output.Column{Header: "Largest lag", Path: "lag.time.max", Format: output.Seconds},
+		output.Column{Header: "Pushed per second", Path: "throughput.ingestedPerSecond"},
+		output.Column{Header: "Processed per second", Path: "throughput.processedPerSecond"},
+		output.Column{Header: "Age of statistics", Path: "statsAge", Format: statisticsAge},
+	)...)
 }
 
 func totalColumns() []output.Column {

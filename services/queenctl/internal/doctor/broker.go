@@ -20,6 +20,12 @@ func (e *exam) askBroker(ctx context.Context, options client.FindingsOptions) {
 	case errors.Is(err, client.ErrNotFound), errors.Is(err, client.ErrForbidden):
 		e.add(Error, "Upgrade the broker, or use the queenctl of its release. A proxy in between must pass the route on.",
 			"The broker does not serve GET /api/v1/findings, so its database, services, queues and groups were not checked.")
+	case errors.Is(err, client.ErrTenantSuspended):
+		e.report.Findings = append(e.report.Findings, client.Finding{
+			Check: "tenants", Kind: "suspended", Severity: Error,
+			Problem: "Your tenant is suspended, so its requests are rejected.",
+			Advice:  "Ask the operator to resume it. If it has moved to another cell, use the address that leads there.",
+		})
 	case err != nil:
 		e.fail(err)
 	default:

@@ -78,7 +78,7 @@ func StateColor(state string) Color {
 	switch state {
 	case "healthy", "ok", "caught_up", "completed":
 		return Green
-	case "paused", "lagging", "warning":
+	case "paused", "lagging", "warning", "suspending", "suspended", "erasing":
 		return Yellow
 	case "unhealthy", "unreachable", "halted", "failed", "dead_letter", "error":
 		return Red
