@@ -1,9 +1,10 @@
 // Typed calls of the broker's public API. The types come from openapi.yaml.
 
 import type { PathsWithMethod, SuccessResponseJSON, OperationRequestBodyContent } from "openapi-typescript-helpers";
+import { Store } from "../app/store";
 import { parseExact, parseKeepingText, stringify } from "./json";
 import type { components, paths } from "./schema";
-import { token } from "./token";
+import { token, tokenState } from "./token";
 
 export type Schema<Name extends keyof components["schemas"]> = components["schemas"][Name];
 
@@ -35,6 +36,13 @@ export class ApiError extends Error {
     super(message);
   }
 }
+
+/** The rejection of a call because the caller's tenant is suspended. */
+export class SuspendedError extends ApiError {}
+
+/** Set by the first such rejection. */
+export const tenantSuspended = new Store(false);
+tokenState.subscribe(() => tenantSuspended.set(false));
 
 /** The broker limits reads to 15 s. Changes such as a purge can take much longer, so they have no limit. */
 const readTimeoutMs = 30_000;
@@ -72,15 +80,19 @@ function address(template: string, path: Values = {}, query: Values = {}): strin
   return "." + route + (search.size > 0 ? "?" + search.toString() : "");
 }
 
-function errorText(response: Response, text: string): string {
+function errorBody(text: string): { error?: unknown; detail?: unknown; code?: unknown } {
   try {
-    const body = JSON.parse(text) as { error?: unknown; detail?: unknown };
-    const parts = [body.error, body.detail].filter((part) => typeof part === "string");
-    if (parts.length > 0) return parts.join(": ");
+    return (JSON.parse(text) as object | null) ?? {};
   } catch {
     // A proxy may respond with a page of its own.
+    return {};
   }
-  return `The response has status ${response.status}.`;
+}
+
+function errorText(response: Response, text: string): string {
+  const { error, detail } = errorBody(text);
+  const parts = [error, detail].filter((part) => typeof part === "string");
+  return parts.length > 0 ? parts.join(": ") : `The response has status ${response.status}.`;
 }
 
 async function send(method: Method, template: string, options: Options<unknown> = {}): Promise<unknown> {
@@ -102,6 +114,10 @@ async function send(method: Method, template: string, options: Options<unknown> 
     throw new ApiError(0, "The broker did not respond." + (method === "get" ? "" : " The change may have been made."));
   }
   if (response.status === 401 && bearer !== null && bearer === token.get()) token.clear(errorText(response, text));
+  if (response.status === 503 && errorBody(text).code === "tenant_suspended") {
+    if (bearer === token.get()) tenantSuspended.set(true);
+    throw new SuspendedError(response.status, errorText(response, text), text);
+  }
   if (!response.ok) throw new ApiError(response.status, errorText(response, text), text);
   if (text === "") return undefined;
   if (options.keepText) return parseKeepingText(text, options.keepText);

@@ -2032,6 +2032,90 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/system/tenants": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List the tenants
+         * @description By ascending id. It has the default tenant and those with data, a grant or a suspension.
+         */
+        get: operations["listTenants"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/system/tenants/{tenant}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Show a tenant
+         * @description A tenant needs no registration, so an unknown one is active and empty.
+         */
+        get: operations["getTenant"];
+        put?: never;
+        post?: never;
+        /**
+         * Erase a suspended tenant
+         * @description Deletes its data, quotas and grants for good. It stays suspended. The request can be repeated.
+         */
+        delete: operations["eraseTenant"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/system/tenants/{tenant}/suspend": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Suspend a tenant
+         * @description Its requests then get 503 with the code `tenant_suspended`. The request can be repeated.
+         */
+        post: operations["suspendTenant"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/system/tenants/{tenant}/resume": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Resume a tenant
+         * @description An erased tenant starts empty. The request can be repeated.
+         */
+        post: operations["resumeTenant"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/system/kv-timers": {
         parameters: {
             query?: never;
@@ -2376,6 +2460,39 @@ export interface components {
             /** @description A human-readable cause. */
             detail?: string;
         };
+        /** @description The state is live, and so are counts of queues, keys and timers below 1,000. The rest comes from stored statistics. */
+        Tenant: {
+            /** Format: uuid */
+            id: string;
+            /** @enum {string} */
+            state: "active" | "suspending" | "suspended" | "erasing" | "erased";
+            /**
+             * @description Why it is suspended.
+             * @enum {string|null}
+             */
+            cause: "operator" | "split" | "otherCell" | null;
+            /** Format: date-time */
+            suspendedAt: string | null;
+            queues: number;
+            partitions: number;
+            pendingMessages: number;
+            deadLetters: number;
+            keys: number;
+            /** @description Timers and schedules. */
+            timers: number;
+            /** @description The stored size of its messages, keys and timers. */
+            bytes: number;
+            /** @description Messages. The average of the last one to two minutes. */
+            pushedPerSecond: number;
+            poppedPerSecond: number;
+            /** @description The database roles that may call `queen.send` for it. */
+            applicationRoles: string[];
+        };
+        TenantPage: {
+            tenants: components["schemas"]["Tenant"][];
+            /** @description The value of `after` for the next page, or null after the last. */
+            next: string | null;
+        };
         StreamQueryRequest: {
             /** @description At most 1024 bytes. */
             name: string;
@@ -2704,12 +2821,12 @@ export interface components {
             error: "namespace or task is required";
             messages: unknown[];
         };
-        /** @description The token could not be checked, and the request had no effect. */
-        KeysUnavailable: {
+        /** @description The token could not be checked, or the tenant is suspended. The request had no effect. */
+        NotAdmitted: {
             error: string;
-            /** @description Always `jwks_unavailable`. */
+            /** @description `jwks_unavailable` or `tenant_suspended`. */
             code: string;
-            /** @description Why the JWKS was not fetched. */
+            /** @description A human-readable cause. */
             detail: string;
         };
         /** @description A rejected request on keys or timers. Clients branch on the code. */
@@ -5398,6 +5515,8 @@ export interface components {
         };
         Buffers: {
             pending: number;
+            /** @description How many of the pending messages wait for suspended tenants. It is absent if none do. */
+            suspended?: number;
             failed: number;
             dbHealthy: boolean;
             /** @constant */
@@ -5512,14 +5631,14 @@ export interface components {
             failed: components["schemas"]["Check"][];
         };
         /** @enum {unknown} */
-        Check: "spool" | "database" | "maintenance" | "switches" | "maintainer" | "staging" | "timers" | "schedules" | "groups" | "max-size" | "dead-letters" | "retention" | "postgres" | "metrics";
+        Check: "spool" | "database" | "maintenance" | "switches" | "maintainer" | "staging" | "timers" | "schedules" | "groups" | "max-size" | "dead-letters" | "retention" | "postgres" | "metrics" | "tenants";
         Finding: {
             check: components["schemas"]["Check"];
             /**
              * @description Programs should match this and `check`, because the texts may change. Later versions may add values to both.
              * @enum {unknown}
              */
-            kind: "spool" | "database" | "maintenance" | "switch" | "no-statistics" | "old-statistics" | "overdue" | "stuck" | "halted" | "paused" | "lagging" | "unread" | "full" | "dead-letters" | "no-retention" | "past-retention" | "dead-rows" | "session" | "encryption" | "check-failed" | "more";
+            kind: "spool" | "database" | "maintenance" | "switch" | "no-statistics" | "old-statistics" | "overdue" | "stuck" | "halted" | "paused" | "lagging" | "unread" | "full" | "dead-letters" | "no-retention" | "past-retention" | "dead-rows" | "session" | "encryption" | "suspended" | "suspending" | "unfinished-split" | "check-failed" | "more";
             /**
              * @description An error means that messages do not flow, or that the check failed.
              * @enum {unknown}
@@ -5572,14 +5691,14 @@ export interface components {
         };
     };
     responses: {
-        /** @description The token's key is unknown, and the JWKS cannot be fetched now. */
-        KeysUnavailable: {
+        /** @description The token's key is unknown and the JWKS cannot be fetched now, or the tenant is suspended. */
+        NotAdmitted: {
             headers: {
                 "Retry-After": components["headers"]["RetryAfter"];
                 [name: string]: unknown;
             };
             content: {
-                "application/json": components["schemas"]["KeysUnavailable"];
+                "application/json": components["schemas"]["NotAdmitted"];
             };
         };
         /** @description The token is missing, malformed, expired or not trusted. */
@@ -5756,7 +5875,7 @@ export interface components {
                 [name: string]: unknown;
             };
             content: {
-                "application/json": components["schemas"]["AckResult"][] | components["schemas"]["KeysUnavailable"];
+                "application/json": components["schemas"]["AckResult"][] | components["schemas"]["NotAdmitted"];
             };
         };
         /** @description A `Content-Encoding` other than gzip, zstd or identity. */
@@ -5835,7 +5954,7 @@ export interface components {
                 [name: string]: unknown;
             };
             content: {
-                "application/json": (components["schemas"]["Error"] & components["schemas"]["SwitchesSet"]) | (components["schemas"]["Error"] & components["schemas"]["MaintenanceSet"]) | (components["schemas"]["Error"] & components["schemas"]["PopMaintenance"]) | components["schemas"]["KeysUnavailable"];
+                "application/json": (components["schemas"]["Error"] & components["schemas"]["SwitchesSet"]) | (components["schemas"]["Error"] & components["schemas"]["MaintenanceSet"]) | (components["schemas"]["Error"] & components["schemas"]["PopMaintenance"]) | components["schemas"]["NotAdmitted"];
             };
         };
         /** @description The result, or the failed precondition of a required write. */
@@ -5909,7 +6028,7 @@ export interface components {
                 [name: string]: unknown;
             };
             content: {
-                "application/json": components["schemas"]["Refusal"] | components["schemas"]["KeysUnavailable"];
+                "application/json": components["schemas"]["Refusal"] | components["schemas"]["NotAdmitted"];
             };
         };
         /** @description The mesh as this broker sees it. A broker without peers has no mesh. */
@@ -5923,6 +6042,8 @@ export interface components {
         };
     };
     parameters: {
+        /** @description The tenant's UUID, in either letter case. */
+        tenantInPath: string;
         /** @description With `QUEEN_PROPAGATE_TRACE=true`, a valid W3C trace context becomes a header of each pushed message that has none. */
         traceparent: string;
         /** @description Is propagated together with `traceparent`. */
@@ -6103,7 +6224,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["PushResult"][] | components["schemas"]["KeysUnavailable"];
+                    "application/json": components["schemas"]["PushResult"][] | components["schemas"]["NotAdmitted"];
                 };
             };
         };
@@ -10369,7 +10490,7 @@ export interface operations {
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
             500: components["responses"]["Failure"];
-            503: components["responses"]["KeysUnavailable"];
+            503: components["responses"]["NotAdmitted"];
         };
     };
     setEphemeral: {
@@ -10411,9 +10532,204 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["EphemeralStatus"] | components["schemas"]["KeysUnavailable"];
+                    "application/json": components["schemas"]["EphemeralStatus"] | components["schemas"]["NotAdmitted"];
                 };
             };
+        };
+    };
+    listTenants: {
+        parameters: {
+            query?: {
+                /** @description Size of the page. */
+                limit?: components["parameters"]["limit"];
+                /** @description The `next` of the previous page. It cannot be combined with an offset. */
+                after?: components["parameters"]["after"];
+                /** @description Only the tenants in this state. With `active`, a page ends early after 10,000 tenants were examined. */
+                state?: "active" | "suspending" | "suspended" | "erasing" | "erased";
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description A page of tenants. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["TenantPage"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
+    getTenant: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The tenant's UUID, in either letter case. */
+                tenant: components["parameters"]["tenantInPath"];
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The tenant. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Tenant"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
+    eraseTenant: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The tenant's UUID, in either letter case. */
+                tenant: components["parameters"]["tenantInPath"];
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The tenant is erased. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Tenant"];
+                };
+            };
+            /** @description The erasure has begun, and a maintainer finishes it. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Tenant"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            408: components["responses"]["TooSlow"];
+            /** @description The tenant is not suspended (`tenant_not_suspended`), or a split is moving it (`tenant_in_split`). */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Error"];
+                };
+            };
+            413: components["responses"]["TooLarge"];
+            415: components["responses"]["UnsupportedEncoding"];
+            429: components["responses"]["Overloaded"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
+    suspendTenant: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The tenant's UUID, in either letter case. */
+                tenant: components["parameters"]["tenantInPath"];
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Nothing commits for the tenant any more. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Tenant"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            408: components["responses"]["TooSlow"];
+            413: components["responses"]["TooLarge"];
+            415: components["responses"]["UnsupportedEncoding"];
+            429: components["responses"]["Overloaded"];
+            500: components["responses"]["Failure"];
+            /** @description The database is unavailable, or an earlier transaction is still open (`tenant_writers_open`) and the state stays `suspending`. */
+            503: {
+                headers: {
+                    "Retry-After": components["headers"]["RetryAfter"];
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Error"];
+                };
+            };
+        };
+    };
+    resumeTenant: {
+        parameters: {
+            query?: {
+                /** @description Also resumes a tenant that a split has left in another cell. */
+                force?: boolean;
+            };
+            header?: never;
+            path: {
+                /** @description The tenant's UUID, in either letter case. */
+                tenant: components["parameters"]["tenantInPath"];
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The tenant is active. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Tenant"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            408: components["responses"]["TooSlow"];
+            /** @description It is being erased (`tenant_erasing`) or moved (`tenant_in_split`), or lives in another cell (`tenant_in_other_cell`). */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Error"];
+                };
+            };
+            413: components["responses"]["TooLarge"];
+            415: components["responses"]["UnsupportedEncoding"];
+            429: components["responses"]["Overloaded"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
         };
     };
     getSwitches: {
@@ -10437,7 +10753,7 @@ export interface operations {
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
             500: components["responses"]["Failure"];
-            503: components["responses"]["KeysUnavailable"];
+            503: components["responses"]["NotAdmitted"];
         };
     };
     setSwitches: {
@@ -10501,7 +10817,7 @@ export interface operations {
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
             500: components["responses"]["Failure"];
-            503: components["responses"]["KeysUnavailable"];
+            503: components["responses"]["NotAdmitted"];
         };
     };
     setMaintenance: {
@@ -10558,7 +10874,7 @@ export interface operations {
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
             500: components["responses"]["Failure"];
-            503: components["responses"]["KeysUnavailable"];
+            503: components["responses"]["NotAdmitted"];
         };
     };
     setPopMaintenance: {
@@ -10615,7 +10931,7 @@ export interface operations {
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
             500: components["responses"]["Failure"];
-            503: components["responses"]["KeysUnavailable"];
+            503: components["responses"]["NotAdmitted"];
         };
     };
     getBuffers: {
@@ -10639,7 +10955,7 @@ export interface operations {
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
             500: components["responses"]["Failure"];
-            503: components["responses"]["KeysUnavailable"];
+            503: components["responses"]["NotAdmitted"];
         };
     };
     me: {
@@ -10663,7 +10979,7 @@ export interface operations {
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
             500: components["responses"]["Failure"];
-            503: components["responses"]["KeysUnavailable"];
+            503: components["responses"]["NotAdmitted"];
         };
     };
     login: {
@@ -10748,7 +11064,7 @@ export interface operations {
             415: components["responses"]["UnsupportedEncoding"];
             429: components["responses"]["Overloaded"];
             500: components["responses"]["Failure"];
-            503: components["responses"]["KeysUnavailable"];
+            503: components["responses"]["NotAdmitted"];
         };
     };
     getMeshStats: {
@@ -10764,7 +11080,7 @@ export interface operations {
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
             500: components["responses"]["Failure"];
-            503: components["responses"]["KeysUnavailable"];
+            503: components["responses"]["NotAdmitted"];
         };
     };
     getMeshStatsByOldName: {
@@ -10780,7 +11096,7 @@ export interface operations {
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
             500: components["responses"]["Failure"];
-            503: components["responses"]["KeysUnavailable"];
+            503: components["responses"]["NotAdmitted"];
         };
     };
     getFindings: {
@@ -10871,7 +11187,7 @@ export interface operations {
             };
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
-            503: components["responses"]["KeysUnavailable"];
+            503: components["responses"]["NotAdmitted"];
         };
     };
     counters: {
@@ -10895,7 +11211,7 @@ export interface operations {
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
             500: components["responses"]["Failure"];
-            503: components["responses"]["KeysUnavailable"];
+            503: components["responses"]["NotAdmitted"];
         };
     };
     prometheus: {

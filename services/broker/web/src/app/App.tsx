@@ -1,5 +1,5 @@
 import { useEffect, useErrorBoundary } from "preact/hooks";
-import { api, ApiError } from "../api/client";
+import { api, ApiError, tenantSuspended } from "../api/client";
 import { keepsDigits } from "../api/json";
 import { token, tokenState } from "../api/token";
 import { ActionDialog } from "../ui/Action";
@@ -14,6 +14,7 @@ import { useRoute } from "./router";
 import { allows, IdentityContext, type Identity } from "./session";
 import { SignIn } from "./SignIn";
 import { useStore } from "./store";
+import { Suspended } from "./Suspended";
 import { views } from "./views";
 
 const retryMs = 2000;
@@ -72,6 +73,7 @@ function Frame({ identity }: { identity: Identity }) {
 
 function Content({ view, identity }: { view?: (typeof views)[number]; identity: Identity }) {
   const [failure] = useErrorBoundary() as [unknown, unknown];
+  const suspended = useStore(tenantSuspended) && !view?.access?.startsWith("installation");
   if (failure) {
     return (
       <Page title="This view failed">
@@ -81,5 +83,13 @@ function Content({ view, identity }: { view?: (typeof views)[number]; identity: 
   }
   if (!view) return <Page title="No such page">Choose a view from the navigation.</Page>;
   if (view.access && !allows(identity, view.access)) return <Page title="Not allowed">Your token does not allow this view.</Page>;
-  return <view.component />;
+  // The view is only hidden, so that unsaved input outlasts a move to another cell.
+  return (
+    <>
+      {suspended && <Suspended identity={identity} />}
+      <div class={suspended ? "hidden-view" : undefined}>
+        <view.component />
+      </div>
+    </>
+  );
 }

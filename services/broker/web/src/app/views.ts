@@ -16,6 +16,7 @@ import { Retention } from "../views/retention/Retention";
 import { Schedules } from "../views/schedules/Schedules";
 import { Streams } from "../views/streams/Streams";
 import { System } from "../views/system/System";
+import { Tenants } from "../views/tenants/Tenants";
 import { Timers } from "../views/timers/Timers";
 import { Traces } from "../views/traces/Traces";
 import type { Access } from "./session";
@@ -51,5 +52,6 @@ export const views: View[] = [
   { name: "retention", component: Retention, label: "Retention" },
   { name: "streams", component: Streams, label: "Streams" },
   { name: "ephemeral", component: Ephemeral, label: "Ephemeral queues" },
+  { name: "tenants", component: Tenants, label: "Tenants", access: "installation-admin" },
   { name: "system", component: System, label: "System", access: "installation" },
 ];

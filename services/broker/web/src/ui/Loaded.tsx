@@ -1,5 +1,5 @@
 import type { ComponentChildren } from "preact";
-import { ApiError } from "../api/client";
+import { ApiError, SuspendedError } from "../api/client";
 import { reloadAll } from "../app/clock";
 import type { Query } from "../app/query";
 import { localTime } from "./format";
@@ -10,7 +10,8 @@ export function Loaded<T>({ query, children }: { query: Query<T>; children: (dat
   const { data, at, error, outdated } = query;
   return (
     <div class={outdated && data !== undefined ? "stack outdated" : "stack"} aria-busy={outdated && !error}>
-      {error && (
+      {error instanceof SuspendedError && <Notice tone="info">This cannot be loaded while your tenant is suspended.</Notice>}
+      {error && !(error instanceof SuspendedError) && (
         <Notice tone="bad">
           <strong>Loading failed.</strong> {error.message} {at && `Showing the data of ${localTime(at)}. `}
           {!(error instanceof ApiError && error.status === 400) && (

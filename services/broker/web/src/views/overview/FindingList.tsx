@@ -28,6 +28,7 @@ const checks: Partial<Record<Schema<"Check">, { title: string; view: string; tab
   retention: { title: "Retention", view: "retention" },
   postgres: { title: "PostgreSQL", view: "system", tab: "database" },
   metrics: { title: "Broker", view: "system" },
+  tenants: { title: "Tenants", view: "tenants" },
 };
 
 /** The kinds that say more than the title of their check. */
@@ -47,12 +48,15 @@ function label({ check, kind }: Finding): string {
   return kindLabels[kind] ?? checkTitle(check);
 }
 
-function address({ check, kind, queue, consumerGroup: group, partition }: Finding, opensSystem: boolean): string | undefined {
+function address(
+  { check, kind, queue, consumerGroup: group, partition }: Finding,
+  opens: Record<string, boolean>,
+): string | undefined {
   if (queue && partition) return links.partition(queue, partition);
   if (check === "groups" && group) return href("group", { group, queue, state: kind === "halted" ? kind : undefined });
   if (queue && ["staging", "groups", "max-size"].includes(check)) return links.queue(queue);
   const target = checks[check];
-  if (!target || (target.view === "system" && !opensSystem)) return undefined;
+  if (!target || opens[target.view] === false) return undefined;
   return href(target.view, { tab: target.tab, queue });
 }
 
@@ -89,7 +93,7 @@ function marked(text: string, pattern: RegExp, Tag: "b" | "code"): ComponentChil
 }
 
 function Item({ finding }: { finding: Finding }) {
-  const to = address(finding, useAllowed("installation"));
+  const to = address(finding, { system: useAllowed("installation"), tenants: useAllowed("installation-admin") });
   const problem = marked(finding.problem, quotedName, "b");
   return (
     <li class="finding">

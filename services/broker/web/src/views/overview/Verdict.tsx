@@ -19,7 +19,12 @@ function useIsOld(at: Date | undefined): boolean {
   return at !== undefined && old === at;
 }
 
-function headline(report: Schema<"Findings"> | undefined, failed: boolean, old: boolean): [Tone, string, string] {
+function headline(
+  report: Schema<"Findings"> | undefined,
+  failed: boolean,
+  old: boolean,
+  allWell: string,
+): [Tone, string, string] {
   const unknown = "The state is unknown";
   if (failed) return ["neutral", unknown, "The last check failed, so there may be problems that are not listed."];
   if (!report) return ["neutral", "Checking…", "Waiting for the broker."];
@@ -29,15 +34,14 @@ function headline(report: Schema<"Findings"> | undefined, failed: boolean, old: 
   if (status === "error") return ["bad", "Something is wrong", summary];
   if (old) return ["neutral", unknown, "The last check is more than a minute old. Refresh to check again."];
   if (status === "warning") return ["warn", "Needs attention", summary];
-  if (status === "ok") {
-    return ["good", "All is well", "No queue is full, no group is halted, paused or lagging, and there are no dead letters."];
-  }
+  if (status === "ok") return ["good", "All is well", allWell];
   return ["neutral", unknown, "Some checks failed, so there may be problems that are not listed."];
 }
 
-export function Verdict() {
+/** `allWell` says what a report without findings proves. */
+export function Verdict({ allWell = "No queue is full, no group is halted, paused or lagging, and there are no dead letters." }) {
   const { data: report, at, error } = useQuery(() => api.get("/api/v1/findings"), [], 5);
-  const [tone, title, sentence] = headline(report, error !== undefined, useIsOld(at));
+  const [tone, title, sentence] = headline(report, error !== undefined, useIsOld(at), allWell);
   const failed = report?.failed.map(checkTitle).join(", ");
   const skipped = report?.skipped.map(checkTitle).join(", ");
   const failure = error ? `The broker sent no findings. ${error.message}` : failed && `These checks failed: ${failed}.`;
