@@ -65,6 +65,9 @@ CREATE OR REPLACE FUNCTION queen.split_update_v1(p_members JSONB)
 RETURNS JSONB
 LANGUAGE sql
 AS $$
+    -- Every queen.send reads this row, because the split itself can be large.
+    INSERT INTO queen.system_state (key, value) SELECT 'split_has_standby', to_jsonb(p_members -> 'standby' <> 'null') WHERE p_members ? 'standby'
+    ON CONFLICT (key) DO UPDATE SET value = EXCLUDED.value, updated_at = now();
     UPDATE queen.system_state AS s SET value = s.value || p_members, updated_at = now() WHERE s.key = 'split' RETURNING s.value
 $$;
 
@@ -202,7 +205,7 @@ BEGIN
                ('cluster_id', to_jsonb(p_copy))
         ON CONFLICT (key) DO UPDATE SET value = EXCLUDED.value, updated_at = now();
         PERFORM queen.tenants_suspend_v1(ARRAY(SELECT queen.tenant_ids_v1(NULL, NULL)), 'otherCell');
-        -- No service has used the copy, so there are no writers to wait for.
+        -- Services and applications could not use the copy, so there are no writers to wait for.
         UPDATE queen.suspended_tenants AS s SET cause = 'otherCell', state = CASE s.state WHEN 'suspending' THEN 'suspended' ELSE s.state END
         WHERE s.cause <> 'split';
         DELETE FROM queen.spool_reports;

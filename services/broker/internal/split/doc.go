@@ -8,7 +8,7 @@
 //   - The copy chooses its installation id only if it has replayed the completed suspension.
 //   - The old cell either commits to that id or abandons the split, in one row. Only then does the copy
 //     with that id become active.
-//   - Until then, services reject the copy (pgdb.Config.OneCell).
+//   - Until then, services reject the copy (pgdb.Config.OneCell), and it rejects queen.send.
 //
 // The checks only spare the tenants a pause that would lead nowhere.
 package split

@@ -15,7 +15,7 @@ const (
 	// minAttemptTime lets an attempt that began within a short limit finish on a busy server.
 	minAttemptTime = 10 * time.Second
 	// A wait is reported after firstReport, and then every reportInterval.
-	firstReport    = time.Second
+	firstReport    = 3 * time.Second
 	reportInterval = 10 * time.Second
 )
 

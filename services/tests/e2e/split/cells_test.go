@@ -75,6 +75,59 @@ func TestOldCellFailsOverToTheStandbyOfTheSplit(t *testing.T) {
 	awaitPush(t, b.Client, beta)
 }
 
+func TestApplicationThatStaysNeverWritesToTheCopy(t *testing.T) {
+	t.Parallel()
+	p := startPair(t)
+	p.from.DB.Exec(t, `CREATE ROLE shop; SELECT queen.grant_application('shop', '`+beta+`')`)
+	send := func() {
+		t.Helper()
+		const sql = `SET LOCAL SESSION AUTHORIZATION shop; SELECT queen.send('orders', '1')`
+		p.from.DB.Exec(t, sql)
+		_, err := p.to.DB.Pool.Exec(t.Context(), sql)
+		require.ErrorContains(t, err, "the tenant is suspended")
+	}
+	p.untilPromotion(t, alpha).Kill()
+	p.to.Promote(t)
+	send()
+	p.killAfter(t, "split_promoted_v1", alpha)
+	p.to.Kill(t) // the copy is recognized even without its server ids
+	p.to.Start(t)
+	send()
+	p.split(t, alpha).RequireExit(t, done)
+	send()
+}
+
+func TestStandbyWithANameAndASlotCrashes(t *testing.T) {
+	t.Parallel()
+	p := startPair(t)
+	p.from.DB.Exec(t, `SELECT pg_create_physical_replication_slot('cell_b')`)
+	p.to.DB.Exec(t, `ALTER SYSTEM SET primary_slot_name = 'cell_b'`)
+	p.to.DB.Exec(t, `ALTER SYSTEM SET cluster_name = 'cell_b'`)
+	p.to.Start(t)
+	split := p.untilPromotion(t, alpha)
+	p.to.Kill(t)
+	p.to.Start(t)
+	p.to.Promote(t)
+	split.RequireExit(t, done, `drop the replication slot "cell_b"`)
+}
+
+func TestBothSidesReplicateSynchronously(t *testing.T) {
+	t.Parallel()
+	p := startPair(t)
+	p.from.AddStandby(t)
+	last := p.from.AddStandby(t)
+	last.Set(t, "primary_conninfo", p.to.DB.OwnerURL())
+	harness.Eventually(t, timeout, "the standby has a standby", func() bool {
+		return harness.Value[bool](t, p.to.DB, `SELECT count(flush_lsn) = 1 FROM pg_stat_replication WHERE state = 'streaming'`)
+	})
+	p.from.Set(t, "synchronous_standby_names", "ANY 1 (*)")
+	p.to.Set(t, "synchronous_standby_names", "ANY 1 (*)")
+	p.split(t, alpha).RequireExit(t, done)
+	p.to.Kill(t)
+	last.Promote(t)
+	requireStates(t, last, active, elsewhere, elsewhere)
+}
+
 func TestOnlyServicesWaitForASplitWithoutALimit(t *testing.T) {
 	t.Parallel()
 	p, shortWait := startPair(t), []string{"QUEEN_BOOT_DB_WAIT_MS=3000"}
