@@ -113,6 +113,11 @@ BEGIN
     IF pg_advisory_xact_lock_shared(737004, uuid_hash(p_tenant)) IS NOT NULL THEN
         PERFORM queen.reject_suspended_v1(s.tenant_id) FROM queen.suspended_tenants AS s WHERE s.tenant_id = p_tenant;
     END IF;
+    -- Unlike a service, an application may connect to the copy of a split before the other cell's tenants are suspended in it.
+    PERFORM FROM queen.system_state AS s WHERE s.key = 'split_has_standby' AND s.value = 'true';
+    IF FOUND THEN
+        PERFORM queen.reject_suspended_v1(p_tenant) FROM queen.split_cell_v1() AS c WHERE c.r_inactive;
+    END IF;
     IF current_setting('transaction_isolation') = 'read committed' THEN
         RETURN p_tenant;
     END IF;
