@@ -52,7 +52,8 @@ func TestRoutesByClaim(t *testing.T) {
 		"header repeats it": append(bearer(claim), tenantHeader, strings.ToUpper(moved)),
 		"empty header":      append(bearer(claim), tenantHeader, ""),
 	} {
-		t.Run(name, func(t *testing.T) { c.requireStored(t, h.Client, "b", moved, header...) })
+		t.Log(name)
+		c.requireStored(t, h.Client, "b", moved, header...)
 	}
 
 	// The brokers' own responses come back for everything that they reject.
@@ -111,11 +112,10 @@ func TestRoutesByNameInANestedClaim(t *testing.T) {
 		`"` + moved + `"`:              id(moved),
 		`"our team"`:                   harness.DefaultTenant,
 	} {
-		t.Run(value, func(t *testing.T) {
-			c.requireStored(t, h.Client, "a", tenant, named(value)...)
-			h.Route(t, "b", tenant)
-			c.requireStored(t, h.Client, "b", tenant, named(value)...)
-		})
+		t.Log(value)
+		c.requireStored(t, h.Client, "a", tenant, named(value)...)
+		h.Route(t, "b", tenant)
+		c.requireStored(t, h.Client, "b", tenant, named(value)...)
 	}
 	c.requireStored(t, h.Client, "a", id("ORG_X1"), named(`"ORG_X1"`)...)
 	for _, junk := range []string{`""`, `[]`, `["x","y"]`, `7`, `null`, `{}`} {

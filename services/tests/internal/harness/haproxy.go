@@ -87,6 +87,7 @@ func (h *HAProxy) AddCell(t testing.TB, name string, b *Broker) {
 	h.cells[name] = proxyCell{freeport.Address(freeport.For(t)), b.Each}
 	h.writeBrokers(t)
 	since := h.log.position()
+	h.awaitMaster(t)
 	require.NoError(t, h.proc.Signal(syscall.SIGUSR2))
 	h.await(t, since, "Loading success")
 	h.await(t, since, "Proxy clients stopped")
@@ -129,7 +130,8 @@ func (h *HAProxy) start(t testing.TB) {
 	var err error
 	// Without -n, HAProxy sizes its tables by the limit of open files, which can be huge.
 	h.proc, err = process.Start("haproxy", HAProxyPath(t), h.env, &h.log,
-		"-W", "-n", "1000", "-f", filepath.Join(h.Dir, "cells.cfg"), "-f", filepath.Join(h.Dir, "cells-brokers.cfg"))
+		"-W", "-S", filepath.Join(h.Dir, "master"), "-n", "1000",
+		"-f", filepath.Join(h.Dir, "cells.cfg"), "-f", filepath.Join(h.Dir, "cells-brokers.cfg"))
 	require.NoError(t, err)
 	h.await(t, since, "Loading success")
 }
@@ -148,6 +150,18 @@ func (h *HAProxy) await(t testing.TB, since int, text string) {
 		default:
 		}
 		return strings.Contains(h.log.text(since), text)
+	})
+}
+
+// awaitMaster waits until the master process responds. After it logs a successful load it executes
+// itself again, and ignores the signal for a reload meanwhile.
+func (h *HAProxy) awaitMaster(t testing.TB) {
+	t.Helper()
+	Eventually(t, bootTimeout, "HAProxy's master responds", func() bool {
+		cmd := exec.CommandContext(t.Context(), "socat", "-t", "5", "stdio", "unix-connect:"+filepath.Join(h.Dir, "master"))
+		cmd.Stdin = strings.NewReader("show proc\n")
+		output, err := cmd.Output()
+		return err == nil && strings.Contains(string(output), "worker")
 	})
 }
 
