@@ -148,6 +148,19 @@ func TestErasedTenantStartsEmptyOnEveryBroker(t *testing.T) {
 	}
 }
 
+func TestRedriveThatASuspensionInterruptsReportsItsWork(t *testing.T) {
+	t.Parallel()
+	b := harness.StartOne(t)
+	b.PushEach(t, "q", "p", 1)
+	b.AckOK(t, "", b.Pop(t, "q", "wait=true").Acks("dlq")...)
+	b.DB.Exec(t, `CREATE FUNCTION public.suspend() RETURNS TRIGGER LANGUAGE plpgsql
+		AS 'BEGIN INSERT INTO queen.suspended_tenants (tenant_id) SELECT tenant_id FROM queen.queues; RETURN NULL; END';
+		CREATE CONSTRAINT TRIGGER suspend AFTER DELETE ON queen.log_dlq INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION public.suspend()`)
+
+	require.EqualValues(t, 1, b.Post(t, "/api/v1/dlq/redrive", `{"queue":"q"}`).Object(t)["replayed"])
+	assertSuspendedResponse(t, b.Post(t, "/api/v1/dlq/redrive", `{"queue":"q"}`), "the next redrive")
+}
+
 // countingLoad pushes, pops and acks single messages in partitions of their own, and counts the outcomes.
 type countingLoad struct{ pushed, acked, rejected atomic.Int64 }
 
@@ -155,8 +168,8 @@ func (l *countingLoad) run(stop context.Context, t *testing.T, c *harness.Client
 	call := func(method, path, body string) (res harness.Response, ok bool) {
 		for stop.Err() == nil {
 			res, err := c.Call(t.Context(), method, path, []byte(body))
-			if !assert.NoError(t, err) || res.Status < 300 {
-				return res, err == nil
+			if err != nil || res.Status < 300 {
+				return res, assert.NoError(t, err)
 			}
 			assertSuspendedResponse(t, res, path)
 			l.rejected.Add(1)

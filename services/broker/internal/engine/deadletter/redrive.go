@@ -51,10 +51,12 @@ type Redriven struct {
 func (s *Replayer) Redrive(ctx context.Context, req Redrive) (Redriven, error) {
 	r := &redrive{Replayer: s, req: req}
 	if !req.DryRun {
-		if err := r.replayAll(ctx); err != nil {
-			return Redriven{}, err
+		err := r.replayAll(ctx)
+		if err == nil {
+			err = r.dropReplayed(ctx)
 		}
-		if err := r.dropReplayed(ctx); err != nil {
+		// Clients repeat a call that a suspension has rejected, which would exceed the limit.
+		if interrupted := store.Suspended(err) && r.out.Replayed > 0; err != nil && !interrupted {
 			return Redriven{}, err
 		}
 	}
