@@ -33,7 +33,10 @@ var (
 	ErrLeaseLost = errors.New("the lease has ended")
 )
 
-const codeTenantSuspended = "tenant_suspended"
+const (
+	codeTenantSuspended = "tenant_suspended"
+	codeCellUnavailable = "cell_unavailable" // from the proxy in front of the cells
+)
 
 // Error is a response with a status other than 2xx.
 type Error struct {

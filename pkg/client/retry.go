@@ -33,8 +33,8 @@ func Temporary(err error) bool {
 	return ok || errors.Is(err, ErrToken)
 }
 
-// codesWithoutEffect are the codes of a 503 from a broker that has not run the request.
-var codesWithoutEffect = []string{"jwks_unavailable", "owner_moved", "ephemeral_disabled", codeTenantSuspended}
+// codesWithoutEffect are the codes of a 503 for a request that no broker has run.
+var codesWithoutEffect = []string{"jwks_unavailable", "owner_moved", "ephemeral_disabled", codeTenantSuspended, codeCellUnavailable}
 
 // errNotSent marks the end of a context while its request had no connection yet.
 var errNotSent = errors.New("the request was not sent")
@@ -55,7 +55,7 @@ func (c *Client) retry(ctx context.Context, r Request, attempt func() error) err
 	left, suspensionDeadline := cmp.Or(r.MaxAttempts, c.config.MaxAttempts), c.suspensionDeadline(ctx, r)
 	for failures := 1; ; failures++ {
 		err := attempt()
-		if !errors.Is(err, ErrTenantSuspended) || time.Now().After(suspensionDeadline) {
+		if !duringMove(err) || time.Now().After(suspensionDeadline) {
 			left--
 		}
 		if err == nil || left <= 0 || !Temporary(err) || !r.repeatable() && !withoutEffect(err) {
@@ -66,6 +66,12 @@ func (c *Client) retry(ctx context.Context, r Request, attempt func() error) err
 			return fmt.Errorf("%w after: %w", ctx.Err(), err)
 		}
 	}
+}
+
+// duringMove reports whether err is one that a tenant gets while it moves to another cell.
+func duringMove(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && (e.Code == codeTenantSuspended || e.Code == codeCellUnavailable)
 }
 
 // suspensionDeadline returns until when a suspension uses none of a request's attempts, or the zero time.

@@ -25,9 +25,13 @@ func (b suspendedBroker) RoundTrip(r *http.Request) (*http.Response, error) {
 	if now := time.Now(); now.Before(b.from) || now.After(b.to) {
 		return b.next.RoundTrip(r)
 	}
+	code := "tenant_suspended"
+	if time.Until(b.to) < 15*time.Second { // the route has changed, but the new cell's brokers are not ready
+		code = "cell_unavailable"
+	}
 	return &http.Response{
 		StatusCode: http.StatusServiceUnavailable, Header: http.Header{"Retry-After": {"1"}},
-		Body: io.NopCloser(strings.NewReader(`{"error":"the tenant is suspended","code":"tenant_suspended"}`)),
+		Body: io.NopCloser(strings.NewReader(`{"error":"unavailable","code":"` + code + `"}`)),
 	}, nil
 }
 
