@@ -355,6 +355,16 @@ groups:
             2. Push maintenance pauses the drain. See QueenMaintenanceMode.
             3. If queen_file_buffer_key_missing is 1, add the key that the broker's log names to
                QUEEN_ENCRYPTION_OLD_KEYS.
+      - alert: QueenSpoolHoldsSuspendedTenant
+        expr: max by (cell, instance) (queen_file_buffer_suspended) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}The spool of {{ $labels.instance }} holds {{ $value }} messages of suspended tenants."
+          runbook: |
+            They were confirmed, and exist only on that broker's disk. The folder "suspended" there names the tenants.
+            1. Resume or erase a tenant that you have suspended.
+            2. If a tenant has moved, deliver its messages to the new cell as docs/spool.md describes.
       - alert: QueenSpoolFull
         expr: >-
           max by (cell, instance) (queen_file_buffer_bytes) > 0.8 * max by (cell, instance) (queen_file_buffer_max_bytes)

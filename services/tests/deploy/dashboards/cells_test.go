@@ -114,6 +114,7 @@ func TestAlertsOfACellDoNotDependOnOtherCells(t *testing.T) {
 		"failures of an older broker":  {healthy(state{succeeded: 10, failed: 1}), []string{"QueenRequestsFail"}},
 		"failures beside a suspension": {healthy(state{succeeded: 10, failed: 1001, rejected: 1000}), []string{"QueenRequestsFail"}},
 		"only suspended tenants":       {healthy(state{succeeded: 0, failed: 7.0000001, rejected: 7}), nil},
+		"spooled before a suspension":  {healthy(state{`queen_file_buffer_suspended`: 3}), []string{"QueenSpoolHoldsSuspendedTenant"}},
 		"a finished split":             {healthy(state{`queen_tenants_suspended{cause="otherCell"}`: 5000, `queen_tenants_suspended{cause="split"}`: 0}), nil},
 		"an unfinished split":          {healthy(state{`queen_tenants_suspended{cause="split"}`: 1}), []string{"QueenSplitUnfinished"}},
 	} {
