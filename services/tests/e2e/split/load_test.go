@@ -132,7 +132,7 @@ func (d *drill) finish() {
 // checkLeaseAndTimer uses the lease and the timer that a tenant has had since before the split.
 func (d *drill) checkLeaseAndTimer(tenant string) {
 	t, c := d.t, d.proxy.WithToken(tenant)
-	c.Pop(t, "leased", "batch=1").RequireEmpty(t)
+	c.RequireNone(t, harness.PopPath("leased", "batch=1"))
 	c.AckOK(t, "", d.leases[tenant].Acks("completed")...)
 	require.Len(t, c.Pop(t, "leased", "batch=10&wait=true").Messages, 1)
 	require.Len(t, c.Pop(t, "reminders", "batch=10&wait=true").Messages, 1)
