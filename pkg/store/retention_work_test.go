@@ -119,7 +119,7 @@ func TestThePlanJoinsByIdAlone(t *testing.T) {
 	var text string
 	b.one([]any{&text}, `SELECT pg_get_functiondef('queen.log_retention_plan_v1'::regproc)`)
 	require.Contains(t, text, "p.queue_id = q.id")
-	require.NotContains(t, text, "tenant")
+	require.NotContains(t, text, "q.name =")
 	require.NotContains(t, text, "p.name")
 }
 
