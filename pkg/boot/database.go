@@ -56,6 +56,9 @@ func (d *Database) AwaitPrimary(ctx context.Context) error {
 		if !inactive(err) {
 			return err
 		}
+		if d.keepWaiting != nil {
+			(*d.keepWaiting)(ctx, err)
+		}
 		if time.Since(logged) >= waitLogInterval {
 			logged = time.Now()
 			d.log.WarnContext(ctx, "waiting", slog.String(logging.KeyComponent, componentServer), logging.Err(err))

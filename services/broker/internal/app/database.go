@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/schema"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
@@ -57,7 +58,9 @@ func (a *App) watchSchema(ctx context.Context) error {
 // database is away, it lets the broker serve meanwhile, and reports that the startup must not give up.
 // A login that the server rejects is a mistake in the configuration, which a ready broker would hide.
 func (a *App) bufferIfAway(ctx context.Context, err error) bool {
-	if a.engine.connected.Load() || a.engine.spool.LostKey() {
+	// A new folder on a standby belongs to a new cell, which must accept nothing before its split.
+	newCell := errors.Is(err, pgdb.ErrInactiveCopy) || errors.Is(err, pgdb.ErrStandby) && !a.engine.spool.HasCell()
+	if a.engine.connected.Load() || a.engine.spool.LostKey() || newCell {
 		return false
 	}
 	if !a.engine.spool.Away() && errtext.Outage(err) && store.Classify(err) == store.Transient && !a.db.LoginFailing() {

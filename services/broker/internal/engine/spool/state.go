@@ -53,6 +53,13 @@ func (s *Spool) save(ctx context.Context) string {
 	return set.Version
 }
 
+// HasCell reports whether a broker has ever reached a database with this folder.
+func (s *Spool) HasCell() bool {
+	s.stateMu.Lock()
+	defer s.stateMu.Unlock()
+	return s.state.Installation != uuid.Nil
+}
+
 // checkCell makes the folder belong to the database, or returns errOtherCell. Another installation id alone is no
 // obstacle, because a new database may have replaced a lost one.
 func (s *Spool) checkCell(ctx context.Context) error {
