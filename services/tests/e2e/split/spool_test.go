@@ -28,5 +28,5 @@ func TestOnlyAUsedSpoolBuffersOnAStandby(t *testing.T) {
 	p.to.Promote(t)
 	awaitPush(t, used.Client, alpha)
 	awaitPush(t, unused.Client, beta)
-	require.Equal(t, []string{"7"}, unused.WithToken(alpha).Pop(t, "orders", "wait=true").Payloads())
+	require.Equal(t, []string{"7"}, unused.WithToken(alpha).Pop(t, "orders", "wait=true&batch=1").Payloads())
 }
