@@ -55,6 +55,12 @@ func (b sweepBench) probe() store.StagedWork {
 	return work
 }
 
+// advance takes the two steps after which new starts have passed the rows of suspended tenants.
+func (b sweepBench) advance() {
+	b.probe()
+	b.probe()
+}
+
 func (b sweepBench) read() []store.StagedRow {
 	b.t.Helper()
 	rows, _, err := b.store.StagedRead(b.t.Context(), store.Shards(0), nil, sweepLimit)
@@ -245,9 +251,10 @@ func TestSweepersReadASuspendedBacklogOnlyOnce(t *testing.T) {
 		b.exec(dueWork(later, 3000, "1 hour"))
 		b.exec(statistics)
 		b.suspend(someTenant)
+		require.NoError(t, b.store.AwaitWriters(t.Context(), []uuid.UUID{someTenant}, time.Minute))
 		b.suspend(later)
 		require.GreaterOrEqual(t, b.rowsRead(claimAll), int64(3000))
-		b.probe()
+		b.advance()
 		const shards = `ARRAY(SELECT generate_series(0, 63)::smallint)`
 		b.inside(`SELECT pg_advisory_xact_lock(737005, 0)`, func() { // keeps the hourly reading out of the counts
 			for _, call := range []string{
@@ -285,8 +292,9 @@ func TestSweepersFindRowsBehindTheStartOfAScan(t *testing.T) {
 				t.Parallel()
 				b := setupSweep(t, 2)
 				b.suspend(someTenant)
+				require.NoError(t, b.store.AwaitWriters(t.Context(), []uuid.UUID{someTenant}, time.Minute))
 				b.suspend(uuid.New())
-				b.probe()
+				b.advance()
 				add(b)
 				for range probes {
 					b.probe()
@@ -297,15 +305,96 @@ func TestSweepersFindRowsBehindTheStartOfAScan(t *testing.T) {
 	}
 }
 
-func TestSweepersRepairTheStartsAfterTheClockWasSetBack(t *testing.T) {
+// passAllRows is a statement that moves the starts too far.
+const passAllRows = `UPDATE queen.scan_starts SET starts = array_fill(settled, ARRAY[cardinality(starts)])`
+
+func TestSweepersIgnoreStartsFromAnotherTimeOrServer(t *testing.T) {
 	t.Parallel()
-	for _, lastStep := range []string{"1 hour", "-1 hour"} {
-		b := setupSweep(t, 2)
-		b.suspend(uuid.New())
-		b.probe()
-		b.exec(`UPDATE queen.scan_starts SET starts = array_fill(settled, ARRAY[cardinality(starts)]), advanced_at = now() + $1::text::interval`, lastStep)
-		require.Zero(t, b.take())
-		b.probe()
-		require.Equal(t, [4]int{2, 2, 2, 2}, b.take(), lastStep)
+	for _, change := range []string{
+		`advanced_at = now() + INTERVAL '1 hour'`, `advanced_at = now() - INTERVAL '301 seconds'`, `server_started_at = '2020-01-01Z'`,
+	} {
+		for advances := range 2 {
+			b := setupSweep(t, 2)
+			b.suspend(uuid.New())
+			b.advance()
+			b.exec(passAllRows)
+			require.Zero(t, b.take())
+			b.exec(`UPDATE queen.scan_starts SET ` + change)
+			for range advances {
+				b.advance()
+			}
+			require.Equal(t, [4]int{2, 2, 2, 2}, b.take(), change)
+		}
 	}
+}
+
+func TestSweepersReadAShardFromItsBeginningEveryMinute(t *testing.T) {
+	t.Parallel()
+	b := setupSweep(t, 1000)
+	b.suspend(uuid.New())
+	b.advance()
+	b.exec(passAllRows + `, advanced_at = now() - INTERVAL '4 minutes'`)
+	require.Empty(t, b.claim(1))
+	b.probe()
+	require.NotEmpty(t, b.claim(1))
+}
+
+func TestSweepersFindRowsThatCommitDuringAResume(t *testing.T) {
+	t.Parallel()
+	b := sweepBench{setup(t)}
+	b.suspend(uuid.New())
+	b.suspend(someTenant)
+	b.inside(`SELECT queen.tenants_resume_v1('{`+someTenant.String()+`}')`, func() {
+		b.exec(dueWork(someTenant, 2, "-1 hour")) // as by a transaction that the suspension was still waiting for
+		b.advance()
+	})
+	require.Equal(t, [4]int{2, 2, 2, 2}, b.take())
+}
+
+func TestSweepersFindRowsWhoseWriterSawNoStarts(t *testing.T) {
+	t.Parallel()
+	overdue := dueWork(store.DefaultTenant(), 2, "-1 hour")
+	for name, write := range map[string]func(b sweepBench){
+		"uncommitted starts": func(b sweepBench) {
+			b.suspend(someTenant)
+			b.inside(`SELECT queen.scan_advance_v1()`, func() {
+				b.resume()
+				b.exec(overdue)
+				b.suspend(someTenant)
+			})
+		},
+		"old snapshot": func(b sweepBench) {
+			require.NoError(b.t, b.db.Do(b.t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
+				_, err := conn.Exec(ctx, `BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1`)
+				require.NoError(b.t, err)
+				b.suspend(someTenant)
+				b.advance()
+				_, err = conn.Exec(ctx, overdue+`; COMMIT`)
+				return err
+			}))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := sweepBench{setup(t)}
+			write(b)
+			b.advance()
+			require.Equal(t, [4]int{2, 2, 2, 2}, b.take())
+		})
+	}
+}
+
+func TestSweepersThatAreDownGetNoMoreRewinds(t *testing.T) {
+	t.Parallel()
+	b := setupSweep(t, 1)
+	rewinds := func(lastStep string) int64 {
+		b.exec(`UPDATE queen.scan_starts SET advanced_at = now() - $1::text::interval`, lastStep)
+		b.exec(`UPDATE queen.log_timers SET deliver_at = deliver_at - INTERVAL '1 hour'`)
+		return b.count(`SELECT count(*) FROM queen.scan_rewinds`)
+	}
+	b.suspend(uuid.New())
+	require.Zero(t, rewinds("0"), "no sweeper has run")
+	b.advance()
+	require.Zero(t, rewinds("601 seconds"))
+	require.EqualValues(t, 1, rewinds("9 minutes"))
 }

@@ -11,12 +11,13 @@
 -- starts has one element per shard. Every row before the position settled is committed, or comes with a rewind.
 -- That holds for next_settled too, once the transactions in writers have ended.
 CREATE TABLE IF NOT EXISTS queen.scan_starts (
-    table_name   TEXT PRIMARY KEY,
-    starts       BIGINT[] NOT NULL,
-    settled      BIGINT NOT NULL,
-    next_settled BIGINT NOT NULL,
-    writers      TEXT[] NOT NULL,
-    advanced_at  TIMESTAMPTZ NOT NULL
+    table_name        TEXT PRIMARY KEY,
+    starts            BIGINT[] NOT NULL,
+    settled           BIGINT NOT NULL,
+    next_settled      BIGINT NOT NULL,
+    writers           TEXT[] NOT NULL,
+    advanced_at       TIMESTAMPTZ NOT NULL,
+    server_started_at TIMESTAMPTZ NOT NULL
 );
 SELECT queen.grant_added_table_v1('queen.scan_starts', '{INSERT,UPDATE,DELETE}');
 
@@ -47,6 +48,23 @@ AS $$
     SELECT COALESCE(TIMESTAMPTZ 'epoch' + NULLIF(p_position, 0) * INTERVAL '1 millisecond', '-infinity')
 $$;
 
+-- Returns how long starts stay valid after a step. They expire so that rewinds do not accumulate while no sweeper runs.
+CREATE OR REPLACE FUNCTION queen.scan_lifetime_v1()
+RETURNS INTERVAL
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT INTERVAL '5 minutes'
+$$;
+
+-- Reports whether starts may be used. They may not after the clock was set back, or on another server, which has its
+-- own clock and after logical replication uses the ids of moved rows again.
+CREATE OR REPLACE FUNCTION queen.scan_valid_v1(s queen.scan_starts, p_now TIMESTAMPTZ)
+RETURNS BOOLEAN
+LANGUAGE sql STABLE
+AS $$
+    SELECT s.server_started_at = pg_postmaster_start_time() AND p_now BETWEEN s.advanced_at AND s.advanced_at + queen.scan_lifetime_v1()
+$$;
+
 -- Returns the starts of a table with the rewinds applied, or NULL. It must be read in the same snapshot as the rows, or
 -- the later rows of a tenant that is resumed in between would overtake the earlier ones.
 CREATE OR REPLACE FUNCTION queen.scan_starts_v1(p_table TEXT)
@@ -54,10 +72,11 @@ RETURNS BIGINT[]
 LANGUAGE plpgsql STABLE
 AS $$
 DECLARE
+    v_now    TIMESTAMPTZ := clock_timestamp();
     v_starts BIGINT[];
     r        RECORD;
 BEGIN
-    SELECT s.starts INTO v_starts FROM queen.scan_starts AS s WHERE s.table_name = p_table;
+    SELECT s.starts INTO v_starts FROM queen.scan_starts AS s WHERE s.table_name = p_table AND queen.scan_valid_v1(s, v_now);
     IF FOUND THEN
         FOR r IN SELECT w.shard, min(w.start) AS start FROM queen.scan_rewinds AS w WHERE w.table_name = p_table GROUP BY w.shard LOOP
             v_starts := queen.scan_rewound_v1(v_starts, r.shard, r.start);

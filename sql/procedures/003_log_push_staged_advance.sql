@@ -76,10 +76,12 @@ DECLARE
     v_again BOOLEAN;
 BEGIN
     SELECT x.* INTO s FROM queen.scan_starts AS x WHERE x.table_name = p_table;
-    IF NOT FOUND OR s.advanced_at > v_now THEN -- the first step, or the clock was set back
-        s := ROW (p_table, array_fill(0::BIGINT, ARRAY[p_shards]), 0, 0, '{}', v_now);
+    IF FOUND AND queen.scan_valid_v1(s, v_now) THEN
+        s := queen.scan_settle_v1(s);
+    ELSE
+        -- The first step passes no row, because writers add rewinds only after it has committed.
+        s := ROW (p_table, array_fill(0::BIGINT, ARRAY[p_shards]), 0, 0, '{}', v_now, pg_postmaster_start_time());
     END IF;
-    s := queen.scan_settle_v1(s);
     FOR r IN
         WITH taken AS (DELETE FROM queen.scan_rewinds AS w WHERE w.table_name = p_table RETURNING w.shard, w.start)
         SELECT t.shard, min(t.start) AS start FROM taken AS t GROUP BY t.shard
@@ -96,7 +98,8 @@ BEGIN
     s.advanced_at := v_now;
     INSERT INTO queen.scan_starts VALUES (s.*)
     ON CONFLICT (table_name) DO UPDATE
-    SET starts = s.starts, settled = s.settled, next_settled = s.next_settled, writers = s.writers, advanced_at = s.advanced_at;
+    SET starts = s.starts, settled = s.settled, next_settled = s.next_settled, writers = s.writers, advanced_at = s.advanced_at,
+        server_started_at = s.server_started_at;
 END
 $$;
 

@@ -44,10 +44,12 @@ CREATE OR REPLACE FUNCTION queen.overdue_row_written_v1()
 RETURNS TRIGGER
 LANGUAGE plpgsql
 SET search_path = pg_catalog, pg_temp
+SET jit = off
 AS $$
 BEGIN
-    IF NOT EXISTS (SELECT FROM queen.scan_starts AS s WHERE s.table_name = 'log_staged')
-       AND NOT EXISTS (SELECT FROM queen.suspended_tenants AS s WHERE s.state <> 'erased') THEN
+    -- An older snapshot may not show the starts. A step that is not committed yet can add a second lifetime to them.
+    IF current_setting('transaction_isolation') = 'read committed' AND NOT EXISTS (
+        SELECT FROM queen.scan_starts AS s WHERE s.table_name = 'log_staged' AND s.advanced_at >= clock_timestamp() - 2 * queen.scan_lifetime_v1()) THEN
         RETURN NULL;
     ELSIF TG_TABLE_NAME = 'log_timers' THEN
         INSERT INTO queen.scan_rewinds (table_name, shard, start) VALUES (TG_TABLE_NAME, NEW.shard, queen.scan_position_v1(NEW.visible_at));
@@ -76,7 +78,13 @@ BEGIN
         SELECT x.ctid FROM queen.log_timers AS x
         WHERE x.tenant_id = OLD.tenant_id AND CASE WHEN x.attempts = 0 THEN x.claimed_until IS NOT NULL ELSE x.claim_token IS NOT NULL END
         FOR UPDATE SKIP LOCKED));
-    PERFORM queen.scan_rewind_tenant_v1(OLD.tenant_id);
+    IF OLD.state = 'suspending' THEN
+        -- More of its rows can commit, and a start can pass them, before this transaction commits.
+        INSERT INTO queen.scan_rewinds (table_name, start)
+        VALUES ('log_timers', 0), ('log_schedules', 0), ('log_staged_delayed', 0), ('log_staged', 0);
+    ELSE
+        PERFORM queen.scan_rewind_tenant_v1(OLD.tenant_id);
+    END IF;
     RETURN NULL;
 END
 $$;
