@@ -45,10 +45,18 @@ func (s *Store) Suspensions(ctx context.Context, known string) (version string, 
 	return version, tenants, erased, err
 }
 
-// SuspendTenant makes the database reject the new writes of a tenant (tenants_suspend_v1). Those that have
+// ErrTenantInSplit is returned by SuspendTenant for a tenant that an unfinished split has suspended.
+var ErrTenantInSplit = errors.New("a split has suspended the tenant")
+
+// SuspendTenant makes the database reject the new writes of a tenant (tenant_suspend_v1). Those that have
 // begun can commit until AwaitWriters has succeeded.
 func (s *Store) SuspendTenant(ctx context.Context, tenant uuid.UUID) error {
-	return s.of(tenant).scanOne(ctx, "suspend tenant", `SELECT queen.tenants_suspend_v1(ARRAY[$1::UUID], 'operator')`, []any{tenant}, nil)
+	var accepted bool
+	err := s.of(tenant).scanOne(ctx, "suspend tenant", `SELECT queen.tenant_suspend_v1($1)`, []any{tenant}, &accepted)
+	if err == nil && !accepted {
+		return ErrTenantInSplit
+	}
+	return err
 }
 
 // OpenWritersError reports transactions that may still commit for a tenant that is being suspended.

@@ -38,6 +38,15 @@ AS $$
     ON CONFLICT (tenant_id) DO NOTHING;
 $$;
 
+-- Suspends a tenant for an operator. It returns FALSE if a split has suspended it, because the split's end may resume it.
+CREATE OR REPLACE FUNCTION queen.tenant_suspend_v1(p_tenant UUID)
+RETURNS BOOLEAN
+LANGUAGE sql
+AS $$
+    SELECT queen.tenants_suspend_v1(ARRAY[p_tenant], 'operator');
+    SELECT s.cause <> 'split' FROM queen.suspended_tenants AS s WHERE s.tenant_id = p_tenant FOR UPDATE;
+$$;
+
 -- Lists the other transactions that may write for one of some tenants. r_pid is 0 for a prepared transaction. That of
 -- an application can stay open for any time, so it counts only for its own tenant.
 CREATE OR REPLACE FUNCTION queen.tenants_writers_v1(p_tenants UUID[])

@@ -58,6 +58,7 @@ func TestTenantRoutesFollowTheStates(t *testing.T) {
 	requireMember(t, b.Get(t, tenantsRoute+"?after="+harness.DefaultTenant), http.StatusOK, "tenants", []any{suspended.Object(t)})
 
 	b.DB.Exec(t, `UPDATE queen.suspended_tenants SET cause = 'split'`)
+	requireMember(t, b.Post(t, path+"/suspend", ""), http.StatusConflict, "code", "tenant_in_split")
 	requireMember(t, b.Delete(t, path), http.StatusConflict, "code", "tenant_in_split")
 	requireMember(t, b.Post(t, path+"/resume?force=true", ""), http.StatusConflict, "code", "tenant_in_split")
 	b.DB.Exec(t, `UPDATE queen.suspended_tenants SET cause = 'otherCell'`)
@@ -72,6 +73,20 @@ func TestTenantRoutesFollowTheStates(t *testing.T) {
 		require.Regexp(t, operation+` tenant.*target_tenant\W+`+tenant, b.Log())
 	}
 	require.NotContains(t, b.Log(), "read tenants")
+}
+
+func TestSuspendReportsAConcurrentResume(t *testing.T) {
+	t.Parallel()
+	b := harness.StartOne(t, harness.TenancyByHeader()...)
+	for state, then := range map[string]string{"active": "", "suspending": "PERFORM queen.tenant_suspend_v1(NEW.tenant_id);"} {
+		// The trigger acts between the wait for writers and the response, whatever the speed of the machine.
+		b.DB.Exec(t, `CREATE OR REPLACE FUNCTION public.resume() RETURNS TRIGGER LANGUAGE plpgsql AS $$
+			BEGIN PERFORM queen.tenant_resume_v1(NEW.tenant_id, FALSE); `+then+` RETURN NULL; END $$`)
+		b.DB.Exec(t, `CREATE OR REPLACE TRIGGER resume AFTER UPDATE ON queen.suspended_tenants FOR EACH ROW EXECUTE FUNCTION public.resume()`)
+		path := tenantsRoute + "/" + uuid.NewString()
+		requireMember(t, b.Post(t, path+"/suspend", ""), http.StatusConflict, "code", "tenant_resumed")
+		requireMember(t, b.Get(t, path), http.StatusOK, "state", state)
+	}
 }
 
 func TestMaintainerCompletesASuspensionThatTimedOut(t *testing.T) {

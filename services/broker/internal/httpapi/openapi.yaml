@@ -3673,6 +3673,11 @@ paths:
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "408": {$ref: '#/components/responses/TooSlow'}
+        "409":
+          description: A split is moving the tenant (`tenant_in_split`), or another request resumed it meanwhile (`tenant_resumed`).
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
         "413": {$ref: '#/components/responses/TooLarge'}
         "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/Overloaded'}

@@ -6,6 +6,10 @@ type ConflictError struct{ Code, Text, Detail string }
 // Error implements error.
 func (e *ConflictError) Error() string { return e.Text }
 
+var errResumed = &ConflictError{
+	"tenant_resumed", "another request resumed the tenant during the suspension", "its writes may still commit; repeat the suspension if you still want it",
+}
+
 // conflicts holds the error for each state or cause that the database reports as an obstacle.
 var conflicts = map[string]error{
 	"active": &ConflictError{"tenant_not_suspended", "the tenant is not suspended", "only a suspended tenant can be erased; suspend it first"},

@@ -2,6 +2,8 @@ package tenants
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"log/slog"
 	"time"
 
@@ -24,7 +26,10 @@ func (s *Service) Suspend(ctx context.Context, call *entry.Call, tenant uuid.UUI
 	if err := enter(call, entry.SuspendTenant, tenant); err != nil {
 		return nil, err
 	}
-	if err := s.deps.Store.SuspendTenant(ctx, tenant); err != nil {
+	switch err := s.deps.Store.SuspendTenant(ctx, tenant); {
+	case errors.Is(err, store.ErrTenantInSplit):
+		return nil, conflicts["split"]
+	case err != nil:
 		return nil, errtext.Call("suspend", err)
 	}
 	committed := time.Now()
@@ -32,7 +37,26 @@ func (s *Service) Suspend(ctx context.Context, call *entry.Call, tenant uuid.UUI
 		return nil, errtext.Call("suspend", err)
 	}
 	s.awaitBrokers(committed)
-	return s.describe(ctx, tenant)
+	return s.describeSuspended(ctx, tenant)
+}
+
+// describeSuspended fails unless the suspension still holds. Suspend waits without a lock, so the tenant may have
+// been resumed, and even suspended again by a call that still waits for writers.
+func (s *Service) describeSuspended(ctx context.Context, tenant uuid.UUID) (store.RawJSON, error) {
+	doc, err := s.describe(ctx, tenant)
+	if err != nil {
+		return nil, err
+	}
+	var described struct{ State, Cause string }
+	switch err := json.Unmarshal(doc, &described); {
+	case err != nil:
+		return nil, err
+	case described.Cause == "split":
+		return nil, conflicts["split"]
+	case described.State == "active" || described.State == "suspending":
+		return nil, errResumed
+	}
+	return doc, nil
 }
 
 func (s *Service) awaitWriters(ctx context.Context, tenant uuid.UUID) error {
