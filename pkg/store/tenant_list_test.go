@@ -81,3 +81,21 @@ func TestTheKeysOfALargeTenantComeFromTheLastMeasurement(t *testing.T) {
 	require.EqualValues(t, 5000, b.described(tenant)["keys"])
 	require.EqualValues(t, 70, b.described(tenant)["bytes"])
 }
+
+func TestTheSizeOfATenantIsEstimatedUntilItIsMeasured(t *testing.T) {
+	t.Parallel()
+	b, tenant := setup(t), uuid.New()
+	b.exec(`INSERT INTO queen.queues (tenant_id, name) VALUES ($1, 'q')`, tenant)
+	b.exec(`INSERT INTO queen.log_partitions (queue_id, name) SELECT id, 'p' FROM queen.queues WHERE tenant_id = $1`, tenant)
+	const add = `INSERT INTO queen.log_segments (partition_id, base_offset, end_offset, created_at, blob)
+		SELECT p.id, 2 * n, 2 * n + 1, now(), '0123456789' FROM queen.log_partitions AS p, generate_series($1::INT, $2::INT) AS n`
+	b.exec(add, 1, 999)
+	require.EqualValues(t, 9990, b.described(tenant)["bytes"])
+	require.EqualValues(t, 0, b.described(uuid.New())["bytes"])
+	b.exec(add, 1000, 1500)
+	require.EqualValues(t, 10_000, b.described(tenant)["bytes"], "only 1,000 segments are read")
+	b.exec(`INSERT INTO queen.tenant_stats VALUES ($1, 1, 1, 3000, 0, 0, 0, 0)`, tenant)
+	require.EqualValues(t, 15_000, b.described(tenant)["bytes"])
+	b.exec(`UPDATE queen.tenant_stats SET retained_bytes = 7`)
+	require.EqualValues(t, 7, b.described(tenant)["bytes"])
+}

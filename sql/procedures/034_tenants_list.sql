@@ -3,6 +3,35 @@
 -- Locks: only those of a SELECT.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
+-- Estimates the bytes of a tenant's messages from at most p_limit queues, partitions and segments. If those are not
+-- all, their average message stands for each of the p_pending messages.
+CREATE OR REPLACE FUNCTION queen.tenant_estimate_bytes_v1(p_tenant UUID, p_pending BIGINT, p_limit INT)
+RETURNS BIGINT
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+SET jit = off
+AS $$
+BEGIN
+    RETURN (
+        WITH partitions AS (
+            SELECT p.id
+            FROM (SELECT x.id FROM queen.queues AS x WHERE x.tenant_id = p_tenant LIMIT p_limit) AS q
+            CROSS JOIN LATERAL (SELECT x.id FROM queen.log_partitions AS x WHERE x.queue_id = q.id LIMIT p_limit) AS p
+            LIMIT p_limit
+        ), segments AS (
+            SELECT s.bytes, s.messages
+            FROM partitions AS p
+            CROSS JOIN LATERAL (
+                SELECT octet_length(x.blob) AS bytes, x.end_offset - x.base_offset + 1 AS messages
+                FROM queen.log_segments AS x WHERE x.partition_id = p.id LIMIT p_limit) AS s
+            LIMIT p_limit
+        )
+        SELECT COALESCE(sum(s.bytes) * greatest(1, p_pending / sum(s.messages)), 0) FROM segments AS s);
+END
+$$;
+
 -- Describes a tenant. Queues, keys and timers are counted up to c_counted, and all else comes from stored statistics.
 CREATE OR REPLACE FUNCTION queen.tenant_v1(p_tenant UUID)
 RETURNS JSONB
@@ -22,7 +51,9 @@ BEGIN
             'keys', CASE WHEN k.n < c_counted THEN k.live ELSE greatest(k.live, u.kv_rows) END,
             'timers', CASE WHEN t.n < c_counted THEN t.n ELSE greatest(t.n, u.timer_rows) END,
             'partitions', COALESCE(f.partitions, 0), 'pendingMessages', COALESCE(f.pending_messages, 0), 'deadLetters', COALESCE(f.dead_letters, 0),
-            'bytes', COALESCE(f.retained_bytes, 0) + COALESCE(u.kv_bytes + u.timer_bytes, 0),
+            -- Bytes are measured rarely, and a tenant that was filled since must not look empty.
+            'bytes', COALESCE(NULLIF(f.retained_bytes, 0), queen.tenant_estimate_bytes_v1(p_tenant, f.pending_messages, c_counted))
+                + COALESCE(u.kv_bytes + u.timer_bytes, 0),
             'pushedPerSecond', COALESCE(trim_scale(f.pushed_per_second), 0), 'poppedPerSecond', COALESCE(trim_scale(f.popped_per_second), 0),
             'applicationRoles', ARRAY(
                 SELECT DISTINCT COALESCE(a.role_name, pg_get_userbyid(a.role)::TEXT) COLLATE "C"

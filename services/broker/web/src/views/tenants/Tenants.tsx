@@ -61,7 +61,7 @@ export function Tenants() {
   const state = (Object.keys(states) as Tenant["state"][]).find((known) => known === given);
   const page = useQuery(() => readPage(tenant, state, after), [tenant, state, after], 15);
   return (
-    <Page title="Tenants" note="The tenants of this cell. Sizes and rates come from the statistics, so they lag a little.">
+    <Page title="Tenants" note="The tenants of this cell. By default, rates lag by a minute and sizes by up to ten.">
       <Card>
         <Filters
           filters={[
