@@ -52,7 +52,7 @@ func Command(args []string, stdout, stderr io.Writer) int {
 	}
 	opts, err := parseOptions(args)
 	if err != nil {
-		fmt.Fprintf(stderr, "broker split: %s\n\n%s", withoutCredentials(err.Error()), usage)
+		fmt.Fprintf(stderr, "broker split: %s\nSee broker split --help.\n", withoutCredentials(err.Error()))
 		return exitUsage
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

@@ -105,10 +105,9 @@ func (o *options) addTenants(list string) error {
 			return errors.New("a tenant's id is a UUID with hyphens, other than the nil and the reserved one")
 		}
 		at, repeated := slices.BinarySearchFunc(o.tenants, tenant, func(a, b uuid.UUID) int { return slices.Compare(a[:], b[:]) })
-		if repeated {
-			return fmt.Errorf("tenant %s is named twice", tenant)
+		if !repeated {
+			o.tenants = slices.Insert(o.tenants, at, tenant)
 		}
-		o.tenants = slices.Insert(o.tenants, at, tenant)
 	}
 	return nil
 }

@@ -47,7 +47,8 @@ func (r *run) checkStandby(ctx context.Context) error {
 	r.slot = r.to.state.Slot
 	if setting := r.from.state.SynchronousNames; !canCommit(setting, r.otherStandbys()) {
 		return fmt.Errorf("the old cell could not commit without %s, which streams as %q: its synchronous_standby_names is %q; "+
-			"split with an additional standby that has an application_name of its own", r.to, streamingName(r.to.state.ConnInfo), setting)
+			"split with an additional standby that has an application_name of its own, or clear that setting first",
+			r.to, streamingName(r.to.state.ConnInfo), setting)
 	}
 	return r.checkPromotion()
 }
