@@ -17,7 +17,8 @@ CREATE TABLE IF NOT EXISTS queen.tenant_stats (
 SELECT queen.grant_added_table_v1('queen.tenant_stats', '{INSERT,UPDATE,DELETE}');
 
 -- Sums the statistics of the queues by tenant, and writes the rows that have changed. The rates cover the counts that
--- brokers have stored in this minute and the last.
+-- brokers have stored in this minute and the last. Brokers do not see queen.send and schedules, so a queue for which
+-- they have counted no push has the rate at which it grows.
 CREATE OR REPLACE FUNCTION queen.tenant_stats_refresh_v1()
 RETURNS VOID
 LANGUAGE plpgsql
@@ -37,7 +38,9 @@ BEGIN
 
     WITH sums AS MATERIALIZED (
         SELECT s.tenant_id, count(*), sum(s.child_count), sum(s.pending_messages), sum(s.dead_letter_messages), sum(s.retained_bytes),
-               round(COALESCE(sum(m.pushed), 0) / v_seconds, 3), round(COALESCE(sum(m.popped), 0) / v_seconds, 3)
+               round(sum(COALESCE(NULLIF(m.pushed, 0) / v_seconds,
+                   queen.stats_rate_v1(s.total_messages, s.prev_total, s.last_computed_at, s.prev_at)::NUMERIC)), 3),
+               round(COALESCE(sum(m.popped), 0) / v_seconds, 3)
         FROM queen.stats AS s
         LEFT JOIN (
             SELECT x.queue_id, sum(x.push_messages) AS pushed, sum(x.pop_messages) AS popped
