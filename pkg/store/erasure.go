@@ -21,8 +21,8 @@ func (s *Store) ErasureStep(ctx context.Context, tenant uuid.UUID, rows int) (wo
 	return worked, err
 }
 
-// ErasureStep is Store.ErasureStep for any tenant that is being erased (tenants_erase_step_v1).
+// ErasureStep is Store.ErasureStep for any tenant that is being erased (tenants_erase_next_v1).
 func (m *MaintenanceSession) ErasureStep(ctx context.Context, rows int) (worked int64, err error) {
-	err = m.write(ctx, "erasure step", `SELECT queen.tenants_erase_step_v1($1)`, []any{rows}, &worked)
+	err = m.write(ctx, "erasure step", `SELECT queen.tenants_erase_next_v1($1)`, []any{rows}, &worked)
 	return worked, err
 }

@@ -150,7 +150,7 @@ END
 $$;
 
 -- Does the maintainer's next step. The tenant is chosen at random, so that a large one does not hold up the others.
-CREATE OR REPLACE FUNCTION queen.tenants_erase_step_v1(p_rows INT)
+CREATE OR REPLACE FUNCTION queen.tenants_erase_next_v1(p_rows INT)
 RETURNS INT
 LANGUAGE sql
 AS $$
