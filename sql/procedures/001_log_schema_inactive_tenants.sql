@@ -58,7 +58,10 @@ LANGUAGE plpgsql
 AS $$
 BEGIN
     IF queen.register_writer_v1() THEN
-        PERFORM queen.reject_suspended_v1(s.tenant_id) FROM queen.suspended_tenants AS s WHERE s.tenant_id = p_tenant;
+        PERFORM FROM queen.suspended_tenants AS s WHERE s.tenant_id = p_tenant;
+    END IF;
+    IF FOUND THEN
+        PERFORM queen.reject_suspended_v1(p_tenant);
     END IF;
     RETURN TRUE;
 END
@@ -110,13 +113,16 @@ RETURNS UUID
 LANGUAGE plpgsql
 AS $$
 BEGIN
+    -- Unlike a service, an application may connect to the copy of a split before the other cell's tenants are suspended
+    -- in it. Both conditions need the same snapshot, because one commit replaces the second with the first.
     IF pg_advisory_xact_lock_shared(737004, uuid_hash(p_tenant)) IS NOT NULL THEN
-        PERFORM queen.reject_suspended_v1(s.tenant_id) FROM queen.suspended_tenants AS s WHERE s.tenant_id = p_tenant;
+        PERFORM FROM queen.suspended_tenants AS s WHERE s.tenant_id = p_tenant
+        UNION ALL
+        SELECT FROM queen.system_state AS s
+        WHERE s.key = 'split_has_standby' AND CASE WHEN s.value = 'true' THEN (queen.split_cell_v1()).r_inactive END;
     END IF;
-    -- Unlike a service, an application may connect to the copy of a split before the other cell's tenants are suspended in it.
-    PERFORM FROM queen.system_state AS s WHERE s.key = 'split_has_standby' AND s.value = 'true';
     IF FOUND THEN
-        PERFORM queen.reject_suspended_v1(p_tenant) FROM queen.split_cell_v1() AS c WHERE c.r_inactive;
+        PERFORM queen.reject_suspended_v1(p_tenant);
     END IF;
     IF current_setting('transaction_isolation') = 'read committed' THEN
         RETURN p_tenant;
