@@ -85,6 +85,8 @@ func (c *cluster) heal(t *testing.T) {
 		default:
 			b.Resume(t)
 		}
+		// A broker rejects forwarded pushes until its spool has noticed the end of an outage.
+		harness.Eventually(t, timeout, "the database is back", func() bool { return b.Get(t, "/api/v1/status/buffers").Object(t)["dbHealthy"] == true })
 	}
 	for _, b := range c.brokers {
 		b.AwaitForwarding(t, len(c.brokers)-1)
