@@ -170,7 +170,7 @@ BEGIN
             FROM queen.log_partitions AS p
             JOIN queen.queues AS q ON q.id = p.queue_id
             WHERE p.id = p_partition_id;
-            v_queue := f.queue;
+            v_queue := queen.log_group_options_v1(f.queue, p_group);
             v_partition := f.name;
         END IF;
         v_action := CASE

@@ -46,6 +46,8 @@ AS $$
         ('queen.scan_starts', 'INSERT UPDATE DELETE'),
         ('queen.scan_rewinds', 'INSERT DELETE'),
         ('queen.log_schedules', 'INSERT UPDATE DELETE'),
+        ('queen.webhooks', 'INSERT UPDATE DELETE'),
+        ('queen.webhook_leases', 'INSERT UPDATE DELETE'),
         ('queen.kv', 'INSERT UPDATE DELETE'),
         ('queen.spool_files', 'INSERT UPDATE DELETE'),
         ('queen.spool_fences', 'INSERT UPDATE DELETE'),
