@@ -56,6 +56,7 @@ tags:
   - {name: keys, description: Key/value state.}
   - {name: timers, description: Messages that are delivered later.}
   - {name: schedules, description: Messages that are pushed by a cron expression or at an interval.}
+  - {name: webhooks, description: Consumer groups whose messages Queen delivers to an HTTP endpoint.}
   - {name: streams, description: 'Stream queries, their state and their cycles.'}
   - {name: ephemeral, description: Queues in the memory of brokers.}
   - {name: system, description: Switches and shared state; for operators.}
@@ -154,6 +155,7 @@ paths:
                   - {$ref: '#/components/schemas/NoLabels'}
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
+        "409": {$ref: '#/components/responses/WebhookGroup'}
         "429": {$ref: '#/components/responses/Overloaded'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
@@ -187,6 +189,7 @@ paths:
         "400": {$ref: '#/components/responses/BadRequest'}
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
+        "409": {$ref: '#/components/responses/WebhookGroup'}
         "429": {$ref: '#/components/responses/Overloaded'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
@@ -224,6 +227,7 @@ paths:
         "400": {$ref: '#/components/responses/BadRequest'}
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
+        "409": {$ref: '#/components/responses/WebhookGroup'}
         "429": {$ref: '#/components/responses/Overloaded'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
@@ -730,7 +734,7 @@ paths:
       operationId: deleteQueue
       summary: Delete a queue and its contents
       description: >-
-        The queue disappears at once, with its messages, staged messages, cursors, dead letters, traces and stream state.
+        The queue disappears at once, with its messages, staged messages, cursors, webhooks, dead letters, traces and stream state.
         The maintainer removes the rows of a large queue afterwards. Timers and schedules stay. An unknown queue is not an error.
       tags: [queues]
       x-queen-access: admin
@@ -1147,7 +1151,7 @@ paths:
     delete:
       operationId: deleteGroup
       summary: Delete a group
-      description: The next pop of the group starts it afresh. An unknown group is not an error.
+      description: Its webhooks are deleted too. The next pop of the group starts it afresh. An unknown group is not an error.
       tags: [consumer groups]
       x-queen-access: admin
       parameters:
@@ -1212,6 +1216,7 @@ paths:
     delete:
       operationId: deleteGroupOfQueue
       summary: Delete a group from one queue
+      description: If the group is a webhook, the webhook is deleted too.
       tags: [consumer groups]
       x-queen-access: admin
       parameters:
@@ -3271,6 +3276,126 @@ paths:
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
+  /api/v1/webhooks:
+    get:
+      operationId: listWebhooks
+      summary: List webhooks
+      description: Ordered by queue and group. It also works while webhooks are off.
+      tags: [webhooks]
+      x-queen-access: read-only
+      parameters:
+        - {$ref: '#/components/parameters/queue'}
+        - {name: after, in: query, description: The `next` of the previous page., schema: {type: string}}
+        - {name: limit, in: query, description: Size of the page., schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+      responses:
+        "200":
+          description: A page of webhooks.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/WebhookPage'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
+  /api/v1/webhooks/{queue}/{group}:
+    parameters:
+      - {$ref: '#/components/parameters/queueInPath'}
+      - {$ref: '#/components/parameters/groupInPath'}
+    put:
+      operationId: putWebhook
+      summary: Create or replace a webhook
+      description: |
+        A missing queue or group is created, and an existing group keeps its position. Clients can then
+        no longer pop as that group. The routes of consumer groups pause, resume, seek and skip it.
+        `webhooks.delivery` in this document describes the request that the endpoint receives.
+      tags: [webhooks]
+      x-queen-access: admin
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/WebhookRequest'}
+            example: {url: 'http://127.0.0.1:8080/orders', concurrency: 4, filter: {type: [order.paid]}}
+      responses:
+        "200":
+          description: The stored webhook.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/WebhookStored'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/WebhookForbidden'}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/Overloaded'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+    get:
+      operationId: getWebhook
+      summary: Show a webhook
+      description: The response to an admin is a valid body for a PUT. It never has the secret or the values of headers.
+      tags: [webhooks]
+      x-queen-access: read-only
+      responses:
+        "200":
+          description: The webhook.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Webhook'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+    delete:
+      operationId: deleteWebhook
+      summary: Delete a webhook and its group
+      description: A group that is not a webhook is left alone. It also works while webhooks are off.
+      tags: [webhooks]
+      x-queen-access: admin
+      responses:
+        "200":
+          description: The webhook does not exist any more.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/WebhookDeleted'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
+  /api/v1/webhooks/{queue}/{group}/test:
+    parameters:
+      - {$ref: '#/components/parameters/queueInPath'}
+      - {$ref: '#/components/parameters/groupInPath'}
+    post:
+      operationId: testWebhook
+      summary: Send a test delivery
+      description: |
+        The broker that gets this call sends one signed request with the body `{"type":"queen.test"}` and the header
+        `Queen-Test`, and waits 20 seconds at most. The request changes no state, and does not count
+        towards `concurrency` or `ratePerSecond`.
+      tags: [webhooks]
+      x-queen-access: admin
+      responses:
+        "200":
+          description: The result of the request, also if it failed.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/WebhookTested'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/WebhookForbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "429": {$ref: '#/components/responses/Overloaded'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
   /api/v1/ephemeral/push:
     post:
       operationId: ephemeralPush
@@ -4145,6 +4270,49 @@ paths:
             application/yaml:
               schema: {type: string}
 
+webhooks:
+  delivery:
+    post:
+      operationId: receiveDelivery
+      summary: The request that a webhook's endpoint receives
+      description: |
+        One message, signed as Standard Webhooks specifies. Delivery is at least once, and in order within a
+        partition. The request also has the webhook's own `headers`. The signature covers only the id, the timestamp
+        and the body.
+      tags: [webhooks]
+      security: []
+      parameters:
+        - {name: webhook-id, in: header, required: true, description: The id of the message. It is the same in every attempt., schema: {type: string, format: uuid}}
+        - {name: webhook-timestamp, in: header, required: true, description: The time of this attempt in Unix seconds., schema: {type: integer, format: int64}}
+        - name: webhook-signature
+          in: header
+          required: true
+          description: |
+            `v1,` and the base64 of the HMAC-SHA256 of `<id>.<timestamp>.<body>`. For 24 hours after a change of the
+            secret there are two, separated by a blank. Accept the request if either matches.
+          schema: {type: string}
+        - {name: Queen-Queue, in: header, required: true, description: 'The queue, percent-encoded.', schema: {type: string}}
+        - {name: Queen-Partition, in: header, description: 'The partition, percent-encoded.', schema: {type: string}}
+        - {name: Queen-Transaction-Id, in: header, description: 'The transaction id, percent-encoded.', schema: {type: string}}
+        - {name: Queen-Offset, in: header, description: The offset of the message in its partition., schema: {type: integer, format: int64}}
+        - {name: Queen-Attempt, in: header, description: The number of this attempt., schema: {type: integer, minimum: 1}}
+        - {name: Queen-Headers, in: header, description: The headers of the message as a JSON object in ASCII., schema: {type: string}}
+        - {name: Queen-Test, in: header, description: Present only in a test delivery., schema: {type: string, const: "true"}}
+        - {name: traceparent, in: header, description: 'The message''s header of this name, if it is valid.', schema: {type: string}}
+        - {name: tracestate, in: header, description: 'The message''s header of this name, if it is valid.', schema: {type: string}}
+      requestBody:
+        required: true
+        description: The payload of the message, byte for byte.
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/AnyJSON'}
+      responses:
+        2XX: {description: 'The message is completed, and the next one of its partition follows.'}
+        "410": {description: The group is paused until someone resumes it. The message uses no retry.}
+        "429": {$ref: '#/components/responses/EndpointBusy'}
+        "503": {$ref: '#/components/responses/EndpointBusy'}
+        default: {description: 'The attempt has failed, and the webhook''s retry settings apply. Redirects are not followed.'}
+
 components:
   securitySchemes:
     bearer:
@@ -4420,6 +4588,26 @@ components:
       content:
         application/json:
           schema: {$ref: '#/components/schemas/Forbidden'}
+    WebhookForbidden:
+      description: |
+        The token lacks the role or the tenant, webhooks are off (code `webhooks_disabled`), or a new webhook
+        would exceed `QUEEN_WEBHOOK_MAX_PER_TENANT` (code `webhook_limit`).
+      content:
+        application/json:
+          schema: {$ref: '#/components/schemas/Error'}
+    WebhookGroup:
+      description: The group is a webhook, so only Queen pops its messages. The code is `webhook_group`.
+      content:
+        application/json:
+          schema: {$ref: '#/components/schemas/Error'}
+    EndpointBusy:
+      description: The attempt has failed.
+      headers:
+        Retry-After:
+          description: |
+            The delay before the next attempt, which Queen keeps between 1 second and `retryMaxDelay`. The webhook
+            begins no other request for that time, or for a minute if that is shorter.
+          schema: {type: string}
     EphemeralForbidden:
       description: The token lacks the role, the tenant has no grant (`feature_gated`), or its quota is used up (`ephemeral_quota_exceeded`).
       content:
@@ -7428,6 +7616,122 @@ components:
               nextAt: {type: [string, "null"], format: date-time, description: The earliest next instant. Null if all are paused.}
         next: {$ref: '#/components/schemas/Next'}
 
+    WebhookRequest:
+      type: object
+      description: |
+        A member that is omitted or null gets its default, except `secret`. The members that only a response has are
+        accepted and ignored. The retry settings replace the queue's options for this group.
+      required: [url]
+      properties:
+        url: {type: string, description: An `http` or `https` URL without user information. `QUEEN_WEBHOOK_ALLOW` must allow its address.}
+        secret:
+          type: [string, "null"]
+          description: |
+            `whsec_` and the base64 of 24 to 64 bytes. Without it, a new webhook gets a generated secret and an existing
+            one keeps its own. After a change, the old secret also signs for 24 hours.
+        headers:
+          description: |
+            Headers for every request, other than those that Queen or HTTP sets. A null value keeps the stored value
+            of that header, and an array of names keeps the values of all that it lists.
+          oneOf:
+            - {type: [object, "null"], additionalProperties: {type: [string, "null"]}}
+            - {type: array, items: {type: string}}
+        subscriptionMode: {type: [string, "null"], enum: [new, all, null], default: new, description: Where a new group starts.}
+        timeoutMs: {type: [integer, "null"], minimum: 1, maximum: 900000, default: 30000, description: The time limit of a whole request.}
+        concurrency: {type: [integer, "null"], minimum: 1, maximum: 1000, default: 16, description: 'The most requests under way, each for another partition.'}
+        ratePerSecond: {type: [number, "null"], exclusiveMinimum: 0, description: 'The most requests begun in a second, retries included. The default is no limit.'}
+        filter: {$ref: '#/components/schemas/WebhookFilter'}
+        retryLimit: {type: [integer, "null"], minimum: 0, default: 30, description: Retries after the first attempt.}
+        retryDelay: {type: [integer, "null"], minimum: 0, default: 5000, description: Milliseconds before the first retry.}
+        retryBackoff: {type: [number, "null"], minimum: 1, default: 2, description: The factor by which the delay grows with each retry.}
+        retryMaxDelay: {type: [integer, "null"], minimum: 0, default: 3600000, description: The longest delay in milliseconds.}
+        onExhausted: {type: [string, "null"], enum: [halt, dlq, null], default: halt, description: Whether the last failure halts the partition or makes a dead letter.}
+    WebhookFilter:
+      type: [object, "null"]
+      description: |
+        Names of message headers, each with its accepted values. A message must match every name. Any other is
+        completed without a request.
+      additionalProperties: {type: array, items: {type: string}}
+    Webhook:
+      type: object
+      description: The settings, as in `WebhookRequest`, and the status. What the running broker reports is about a second old.
+      required: [queue, group, url, headers, subscriptionMode, timeoutMs, concurrency, ratePerSecond, filter, retryLimit, retryDelay, retryBackoff, retryMaxDelay, onExhausted, createdAt, updatedAt, oldSecretExpiresAt, state, broker, inFlight, throttled, haltedPartitions, lastSuccessAt, lastError, recentErrors]
+      properties:
+        queue: {type: string}
+        group: {type: string}
+        url: {type: string, description: Only an admin sees its query.}
+        headers: {type: array, items: {type: string}, description: The names of the headers for every request.}
+        subscriptionMode: {type: string, enum: [new, all]}
+        timeoutMs: {type: integer}
+        concurrency: {type: integer}
+        ratePerSecond: {type: [number, "null"]}
+        filter: {$ref: '#/components/schemas/WebhookFilter'}
+        retryLimit: {type: integer}
+        retryDelay: {type: integer}
+        retryBackoff: {type: number}
+        retryMaxDelay: {type: integer}
+        onExhausted: {type: string, enum: [halt, dlq]}
+        createdAt: {type: string, format: date-time}
+        updatedAt: {type: string, format: date-time}
+        oldSecretExpiresAt: {type: [string, "null"], format: date-time, description: Until when the previous secret also signs.}
+        state:
+          type: string
+          enum: [paused, unassigned, failing, active]
+          description: |
+            The first that applies. `paused` if the group is, by a user or by a 410; `unassigned` if no broker runs
+            the webhook; `failing` if its last attempt failed.
+        broker: {type: [string, "null"], description: The broker that runs it.}
+        inFlight: {type: integer, minimum: 0, description: Requests under way.}
+        throttled: {type: boolean, description: 'Whether it sends only one request a second, after 10 failures in a row in different partitions.'}
+        haltedPartitions: {type: integer, minimum: 0}
+        lastSuccessAt: {type: [string, "null"], format: date-time}
+        lastError:
+          oneOf:
+            - {$ref: '#/components/schemas/WebhookError'}
+            - {type: "null"}
+        recentErrors: {type: array, maxItems: 10, items: {$ref: '#/components/schemas/WebhookError'}, description: Newest first.}
+    WebhookError:
+      type: object
+      description: '`partition`, `offset` and `attempt` are null for an error outside a request, such as a failed pop.'
+      required: [at, error, status, partition, offset, attempt]
+      properties:
+        at: {type: string, format: date-time}
+        error: {type: string, description: The status or the cause. It never holds the response's body or the URL's query.}
+        status: {type: [integer, "null"], description: Null if no response arrived.}
+        partition: {type: [string, "null"]}
+        offset: {type: [integer, "null"], format: int64}
+        attempt: {type: [integer, "null"]}
+    WebhookStored:
+      allOf:
+        - {$ref: '#/components/schemas/Webhook'}
+        - type: object
+          required: [created]
+          properties:
+            created: {type: boolean, description: False if the webhook existed.}
+            secret: {type: string, description: Present only if this call gave or generated it.}
+    WebhookPage:
+      type: object
+      required: [webhooks, next, enabled]
+      properties:
+        webhooks: {type: array, items: {$ref: '#/components/schemas/Webhook'}}
+        next: {type: [string, "null"], description: The value of `after` for the next page.}
+        enabled: {type: boolean, description: Whether `QUEEN_WEBHOOK_ALLOW` is set on the broker that responds.}
+    WebhookDeleted:
+      type: object
+      required: [queue, group, deleted]
+      properties:
+        queue: {type: string}
+        group: {type: string}
+        deleted: {type: boolean, description: False if there was no such webhook.}
+    WebhookTested:
+      type: object
+      required: [delivered, status, error, durationMs, id]
+      properties:
+        delivered: {type: boolean, description: Whether the endpoint responded with 2xx.}
+        status: {type: [integer, "null"], description: Null if no response arrived.}
+        error: {type: [string, "null"]}
+        durationMs: {type: number, minimum: 0}
+        id: {type: string, description: The `webhook-id` of the request.}
     Switches:
       type: object
       required: [kvEnabled, timersScheduleEnabled, timersFireEnabled, quotaTenants, quotaAgeMs, quotaHot]

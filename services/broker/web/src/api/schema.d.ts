@@ -372,7 +372,7 @@ export interface paths {
         post?: never;
         /**
          * Delete a queue and its contents
-         * @description The queue disappears at once, with its messages, staged messages, cursors, dead letters, traces and stream state. The maintainer removes the rows of a large queue afterwards. Timers and schedules stay. An unknown queue is not an error.
+         * @description The queue disappears at once, with its messages, staged messages, cursors, webhooks, dead letters, traces and stream state. The maintainer removes the rows of a large queue afterwards. Timers and schedules stay. An unknown queue is not an error.
          */
         delete: operations["deleteQueue"];
         options?: never;
@@ -657,7 +657,7 @@ export interface paths {
         post?: never;
         /**
          * Delete a group
-         * @description The next pop of the group starts it afresh. An unknown group is not an error.
+         * @description Its webhooks are deleted too. The next pop of the group starts it afresh. An unknown group is not an error.
          */
         delete: operations["deleteGroup"];
         options?: never;
@@ -696,7 +696,10 @@ export interface paths {
         get?: never;
         put?: never;
         post?: never;
-        /** Delete a group from one queue */
+        /**
+         * Delete a group from one queue
+         * @description If the group is a webhook, the webhook is deleted too.
+         */
         delete: operations["deleteGroupOfQueue"];
         options?: never;
         head?: never;
@@ -1848,6 +1851,88 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/webhooks": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List webhooks
+         * @description Ordered by queue and group. It also works while webhooks are off.
+         */
+        get: operations["listWebhooks"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/webhooks/{queue}/{group}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description Name of the queue; at most 255 characters. */
+                queue: components["parameters"]["queueInPath"];
+                /** @description Name of the group; at most 1024 bytes. */
+                group: components["parameters"]["groupInPath"];
+            };
+            cookie?: never;
+        };
+        /**
+         * Show a webhook
+         * @description The response to an admin is a valid body for a PUT. It never has the secret or the values of headers.
+         */
+        get: operations["getWebhook"];
+        /**
+         * Create or replace a webhook
+         * @description A missing queue or group is created, and an existing group keeps its position. Clients can then
+         *     no longer pop as that group. The routes of consumer groups pause, resume, seek and skip it.
+         *     `webhooks.delivery` in this document describes the request that the endpoint receives.
+         */
+        put: operations["putWebhook"];
+        post?: never;
+        /**
+         * Delete a webhook and its group
+         * @description A group that is not a webhook is left alone. It also works while webhooks are off.
+         */
+        delete: operations["deleteWebhook"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/webhooks/{queue}/{group}/test": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description Name of the queue; at most 255 characters. */
+                queue: components["parameters"]["queueInPath"];
+                /** @description Name of the group; at most 1024 bytes. */
+                group: components["parameters"]["groupInPath"];
+            };
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Send a test delivery
+         * @description The broker that gets this call sends one signed request with the body `{"type":"queen.test"}` and the header
+         *     `Queen-Test`, and waits 20 seconds at most. The request changes no state, and does not count
+         *     towards `concurrency` or `ratePerSecond`.
+         */
+        post: operations["testWebhook"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/ephemeral/push": {
         parameters: {
             query?: never;
@@ -2445,7 +2530,30 @@ export interface paths {
         trace?: never;
     };
 }
-export type webhooks = Record<string, never>;
+export interface webhooks {
+    delivery: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * The request that a webhook's endpoint receives
+         * @description One message, signed as Standard Webhooks specifies. Delivery is at least once, and in order within a
+         *     partition. The request also has the webhook's own `headers`. The signature covers only the id, the timestamp
+         *     and the body.
+         */
+        post: operations["receiveDelivery"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+}
 export interface components {
     schemas: {
         /** @description A human-readable error message. */
@@ -5464,6 +5572,168 @@ export interface components {
             }[];
             next?: components["schemas"]["Next"];
         };
+        /**
+         * @description A member that is omitted or null gets its default, except `secret`. The members that only a response has are
+         *     accepted and ignored. The retry settings replace the queue's options for this group.
+         */
+        WebhookRequest: {
+            /** @description An `http` or `https` URL without user information. `QUEEN_WEBHOOK_ALLOW` must allow its address. */
+            url: string;
+            /**
+             * @description `whsec_` and the base64 of 24 to 64 bytes. Without it, a new webhook gets a generated secret and an existing
+             *     one keeps its own. After a change, the old secret also signs for 24 hours.
+             */
+            secret?: string | null;
+            /**
+             * @description Headers for every request, other than those that Queen or HTTP sets. A null value keeps the stored value
+             *     of that header, and an array of names keeps the values of all that it lists.
+             */
+            headers?: ({
+                [key: string]: string | null;
+            } | null) | string[];
+            /**
+             * @description Where a new group starts.
+             * @default new
+             * @enum {string|null}
+             */
+            subscriptionMode?: "new" | "all" | null;
+            /**
+             * @description The time limit of a whole request.
+             * @default 30000
+             */
+            timeoutMs?: number | null;
+            /**
+             * @description The most requests under way, each for another partition.
+             * @default 16
+             */
+            concurrency?: number | null;
+            /** @description The most requests begun in a second, retries included. The default is no limit. */
+            ratePerSecond?: number | null;
+            filter?: components["schemas"]["WebhookFilter"];
+            /**
+             * @description Retries after the first attempt.
+             * @default 30
+             */
+            retryLimit?: number | null;
+            /**
+             * @description Milliseconds before the first retry.
+             * @default 5000
+             */
+            retryDelay?: number | null;
+            /**
+             * @description The factor by which the delay grows with each retry.
+             * @default 2
+             */
+            retryBackoff?: number | null;
+            /**
+             * @description The longest delay in milliseconds.
+             * @default 3600000
+             */
+            retryMaxDelay?: number | null;
+            /**
+             * @description Whether the last failure halts the partition or makes a dead letter.
+             * @default halt
+             * @enum {string|null}
+             */
+            onExhausted?: "halt" | "dlq" | null;
+        };
+        /**
+         * @description Names of message headers, each with its accepted values. A message must match every name. Any other is
+         *     completed without a request.
+         */
+        WebhookFilter: {
+            [key: string]: string[];
+        } | null;
+        /** @description The settings, as in `WebhookRequest`, and the status. What the running broker reports is about a second old. */
+        Webhook: {
+            queue: string;
+            group: string;
+            /** @description Only an admin sees its query. */
+            url: string;
+            /** @description The names of the headers for every request. */
+            headers: string[];
+            /** @enum {string} */
+            subscriptionMode: "new" | "all";
+            timeoutMs: number;
+            concurrency: number;
+            ratePerSecond: number | null;
+            filter: components["schemas"]["WebhookFilter"];
+            retryLimit: number;
+            retryDelay: number;
+            retryBackoff: number;
+            retryMaxDelay: number;
+            /** @enum {string} */
+            onExhausted: "halt" | "dlq";
+            /** Format: date-time */
+            createdAt: string;
+            /** Format: date-time */
+            updatedAt: string;
+            /**
+             * Format: date-time
+             * @description Until when the previous secret also signs.
+             */
+            oldSecretExpiresAt: string | null;
+            /**
+             * @description The first that applies. `paused` if the group is, by a user or by a 410; `unassigned` if no broker runs
+             *     the webhook; `failing` if its last attempt failed.
+             * @enum {string}
+             */
+            state: "paused" | "unassigned" | "failing" | "active";
+            /** @description The broker that runs it. */
+            broker: string | null;
+            /** @description Requests under way. */
+            inFlight: number;
+            /** @description Whether it sends only one request a second, after 10 failures in a row in different partitions. */
+            throttled: boolean;
+            haltedPartitions: number;
+            /** Format: date-time */
+            lastSuccessAt: string | null;
+            lastError: components["schemas"]["WebhookError"] | null;
+            /** @description Newest first. */
+            recentErrors: components["schemas"]["WebhookError"][];
+        };
+        /** @description `partition`, `offset` and `attempt` are null for an error outside a request, such as a failed pop. */
+        WebhookError: {
+            /** Format: date-time */
+            at: string;
+            /** @description The status or the cause. It never holds the response's body or the URL's query. */
+            error: string;
+            /** @description Null if no response arrived. */
+            status: number | null;
+            partition: string | null;
+            /** Format: int64 */
+            offset: number | null;
+            attempt: number | null;
+        };
+        WebhookStored: components["schemas"]["Webhook"] & {
+            /** @description False if the webhook existed. */
+            created: boolean;
+            /** @description Present only if this call gave or generated it. */
+            secret?: string;
+        };
+        WebhookPage: {
+            webhooks: components["schemas"]["Webhook"][];
+            /** @description The value of `after` for the next page. */
+            next: string | null;
+            /** @description Whether `QUEEN_WEBHOOK_ALLOW` is set on the broker that responds. */
+            enabled: boolean;
+        };
+        WebhookDeleted: {
+            queue: string;
+            group: string;
+            /** @description False if there was no such webhook. */
+            deleted: boolean;
+        };
+        WebhookTested: {
+            /** @description Whether the endpoint responded with 2xx. */
+            delivered: boolean;
+            /** @description Null if no response arrived. */
+            status: number | null;
+            error: string | null;
+            durationMs: number;
+            /** @description The `webhook-id` of the request. */
+            id: string;
+        };
         Switches: {
             kvEnabled: boolean;
             timersScheduleEnabled: boolean;
@@ -5720,6 +5990,39 @@ export interface components {
             content: {
                 "application/json": components["schemas"]["Forbidden"];
             };
+        };
+        /**
+         * @description The token lacks the role or the tenant, webhooks are off (code `webhooks_disabled`), or a new webhook
+         *     would exceed `QUEEN_WEBHOOK_MAX_PER_TENANT` (code `webhook_limit`).
+         */
+        WebhookForbidden: {
+            headers: {
+                [name: string]: unknown;
+            };
+            content: {
+                "application/json": components["schemas"]["Error"];
+            };
+        };
+        /** @description The group is a webhook, so only Queen pops its messages. The code is `webhook_group`. */
+        WebhookGroup: {
+            headers: {
+                [name: string]: unknown;
+            };
+            content: {
+                "application/json": components["schemas"]["Error"];
+            };
+        };
+        /** @description The attempt has failed. */
+        EndpointBusy: {
+            headers: {
+                /**
+                 * @description The delay before the next attempt, which Queen keeps between 1 second and `retryMaxDelay`. The webhook
+                 *     begins no other request for that time, or for a minute if that is shorter.
+                 */
+                "Retry-After"?: string;
+                [name: string]: unknown;
+            };
+            content?: never;
         };
         /** @description The token lacks the role, the tenant has no grant (`feature_gated`), or its quota is used up (`ephemeral_quota_exceeded`). */
         EphemeralForbidden: {
@@ -6295,6 +6598,7 @@ export interface operations {
             };
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
+            409: components["responses"]["WebhookGroup"];
             429: components["responses"]["Overloaded"];
             500: components["responses"]["Failure"];
             503: components["responses"]["Unavailable"];
@@ -6357,6 +6661,7 @@ export interface operations {
             400: components["responses"]["BadRequest"];
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
+            409: components["responses"]["WebhookGroup"];
             429: components["responses"]["Overloaded"];
             500: components["responses"]["Failure"];
             503: components["responses"]["Unavailable"];
@@ -6407,6 +6712,7 @@ export interface operations {
             400: components["responses"]["BadRequest"];
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
+            409: components["responses"]["WebhookGroup"];
             429: components["responses"]["Overloaded"];
             500: components["responses"]["Failure"];
             503: components["responses"]["Unavailable"];
@@ -10167,6 +10473,180 @@ export interface operations {
             503: components["responses"]["Unavailable"];
         };
     };
+    listWebhooks: {
+        parameters: {
+            query?: {
+                /** @description Only this queue. */
+                queue?: components["parameters"]["queue"];
+                /** @description The `next` of the previous page. */
+                after?: string;
+                /** @description Size of the page. */
+                limit?: number;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description A page of webhooks. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["WebhookPage"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
+    getWebhook: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description Name of the queue; at most 255 characters. */
+                queue: components["parameters"]["queueInPath"];
+                /** @description Name of the group; at most 1024 bytes. */
+                group: components["parameters"]["groupInPath"];
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The webhook. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Webhook"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            404: components["responses"]["NotFound"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
+    putWebhook: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description Name of the queue; at most 255 characters. */
+                queue: components["parameters"]["queueInPath"];
+                /** @description Name of the group; at most 1024 bytes. */
+                group: components["parameters"]["groupInPath"];
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                /**
+                 * @example {
+                 *       "url": "http://127.0.0.1:8080/orders",
+                 *       "concurrency": 4,
+                 *       "filter": {
+                 *         "type": [
+                 *           "order.paid"
+                 *         ]
+                 *       }
+                 *     }
+                 */
+                "application/json": components["schemas"]["WebhookRequest"];
+            };
+        };
+        responses: {
+            /** @description The stored webhook. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["WebhookStored"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["WebhookForbidden"];
+            408: components["responses"]["TooSlow"];
+            413: components["responses"]["TooLarge"];
+            415: components["responses"]["UnsupportedEncoding"];
+            429: components["responses"]["Overloaded"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
+    deleteWebhook: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description Name of the queue; at most 255 characters. */
+                queue: components["parameters"]["queueInPath"];
+                /** @description Name of the group; at most 1024 bytes. */
+                group: components["parameters"]["groupInPath"];
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The webhook does not exist any more. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["WebhookDeleted"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
+    testWebhook: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description Name of the queue; at most 255 characters. */
+                queue: components["parameters"]["queueInPath"];
+                /** @description Name of the group; at most 1024 bytes. */
+                group: components["parameters"]["groupInPath"];
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The result of the request, also if it failed. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["WebhookTested"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["WebhookForbidden"];
+            404: components["responses"]["NotFound"];
+            429: components["responses"]["Overloaded"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
     ephemeralPush: {
         parameters: {
             query?: never;
@@ -11263,6 +11743,73 @@ export interface operations {
                 content: {
                     "application/yaml": string;
                 };
+            };
+        };
+    };
+    receiveDelivery: {
+        parameters: {
+            query?: never;
+            header: {
+                /** @description The id of the message. It is the same in every attempt. */
+                "webhook-id": string;
+                /** @description The time of this attempt in Unix seconds. */
+                "webhook-timestamp": number;
+                /**
+                 * @description `v1,` and the base64 of the HMAC-SHA256 of `<id>.<timestamp>.<body>`. For 24 hours after a change of the
+                 *     secret there are two, separated by a blank. Accept the request if either matches.
+                 */
+                "webhook-signature": string;
+                /** @description The queue, percent-encoded. */
+                "Queen-Queue": string;
+                /** @description The partition, percent-encoded. */
+                "Queen-Partition"?: string;
+                /** @description The transaction id, percent-encoded. */
+                "Queen-Transaction-Id"?: string;
+                /** @description The offset of the message in its partition. */
+                "Queen-Offset"?: number;
+                /** @description The number of this attempt. */
+                "Queen-Attempt"?: number;
+                /** @description The headers of the message as a JSON object in ASCII. */
+                "Queen-Headers"?: string;
+                /** @description Present only in a test delivery. */
+                "Queen-Test"?: "true";
+                /** @description The message's header of this name, if it is valid. */
+                traceparent?: string;
+                /** @description The message's header of this name, if it is valid. */
+                tracestate?: string;
+            };
+            path?: never;
+            cookie?: never;
+        };
+        /** @description The payload of the message, byte for byte. */
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["AnyJSON"];
+            };
+        };
+        responses: {
+            /** @description The group is paused until someone resumes it. The message uses no retry. */
+            410: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            429: components["responses"]["EndpointBusy"];
+            503: components["responses"]["EndpointBusy"];
+            /** @description The message is completed, and the next one of its partition follows. */
+            "2XX": {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description The attempt has failed, and the webhook's retry settings apply. Redirects are not followed. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
             };
         };
     };
