@@ -82,7 +82,7 @@ func Shared(t testing.TB) *Broker {
 	return b
 }
 
-func (s *suite) startShared() (*Broker, error) {
+func (s *suite) startShared(env []string) (*Broker, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
 	pg, err := s.postgres()
@@ -96,7 +96,7 @@ func (s *suite) startShared() (*Broker, error) {
 	if err := db.encrypt(ctx, Setup{}); err != nil {
 		return nil, err
 	}
-	b, err := s.newBrokers(ctx, db, Setup{Env: []string{"DB_POOL_SIZE=30", "QUEEN_KV_POOL_SIZE=8"}})
+	b, err := s.newBrokers(ctx, db, Setup{Env: append([]string{"DB_POOL_SIZE=30", "QUEEN_KV_POOL_SIZE=8"}, env...)})
 	if err != nil {
 		return nil, err
 	}

@@ -153,6 +153,14 @@ func (c *Client) Post(t testing.TB, path, body string) Response {
 	return a
 }
 
+// Put is Post with the method PUT.
+func (c *Client) Put(t testing.TB, path, body string) Response {
+	t.Helper()
+	a, err := c.Call(t.Context(), http.MethodPut, path, []byte(body), "Content-Type", "application/json")
+	require.NoError(t, err, "PUT %s", path)
+	return a
+}
+
 // Delete sends a DELETE without a body.
 func (c *Client) Delete(t testing.TB, path string) Response {
 	t.Helper()

@@ -76,7 +76,8 @@ var current *suite
 
 // Main runs the tests of a package, stops what they started, and returns the exit code. The code is
 // non-zero if a service crashed or reported a data race, even if every assertion held.
-func Main(m *testing.M) int {
+// sharedEnv holds NAME=value for the brokers of Shared.
+func Main(m *testing.M, sharedEnv ...string) int {
 	flag.Parse()
 	// When fuzzing, the flag counts worker processes, each of which starts a PostgreSQL and a broker.
 	if f := flag.Lookup("test.parallel"); f != nil && !flagGiven("test.parallel") && !flagGiven("test.fuzz") {
@@ -95,7 +96,7 @@ func Main(m *testing.M) int {
 		return 1
 	}
 	defer func() { _ = os.RemoveAll(data) }()
-	current = newSuite(dir, data)
+	current = newSuite(dir, data, sharedEnv)
 	code := m.Run()
 	for _, recordError := range current.close() {
 		fmt.Fprintln(os.Stderr, "FAIL:", recordError)
@@ -140,7 +141,7 @@ func readRun() (run, error) {
 	return r, nil
 }
 
-func newSuite(dir, data string) *suite {
+func newSuite(dir, data string, sharedEnv []string) *suite {
 	s := &suite{dir: dir, data: data, run: sync.OnceValues(readRun)}
 	s.broker = sync.OnceValues(func() (string, error) { return s.build("broker", "QUEEN_BROKER_BIN") })
 	s.maintainer = sync.OnceValues(func() (string, error) { return s.build("maintainer", "QUEEN_MAINTAINER_BIN") })
@@ -149,7 +150,7 @@ func newSuite(dir, data string) *suite {
 	s.seed = sync.OnceValues(s.makeSeed)
 	s.postgres = sync.OnceValues(s.startPostgres)
 	s.template = sync.OnceValues(s.makeTemplate)
-	s.shared = sync.OnceValues(s.startShared)
+	s.shared = sync.OnceValues(func() (*Broker, error) { return s.startShared(sharedEnv) })
 	s.contract = sync.OnceValues(readContract)
 	return s
 }
