@@ -16,7 +16,7 @@ var (
 	ErrInvalid = errors.New("invalid input")
 	// ErrUnauthenticated means that the token is missing, invalid or expired (401).
 	ErrUnauthenticated = errors.New("not authenticated")
-	// ErrForbidden means that a role, a grant or a quota does not allow the call (403).
+	// ErrForbidden means that a role, a grant, a quota or a setting does not allow the call (403).
 	ErrForbidden = errors.New("forbidden")
 	// ErrNotFound means that the object does not exist (404).
 	ErrNotFound = errors.New("not found")
@@ -27,6 +27,12 @@ var (
 	// ErrTenantSuspended means that an operator has suspended the caller's tenant, or is moving it to
 	// another cell (503). It is [Temporary].
 	ErrTenantSuspended = errors.New("the tenant is suspended")
+	// ErrWebhooksDisabled means that the broker has no QUEEN_WEBHOOK_ALLOW (403).
+	ErrWebhooksDisabled = errors.New("webhooks are disabled")
+	// ErrWebhookLimit means that the tenant has as many webhooks as it may have (403).
+	ErrWebhookLimit = errors.New("too many webhooks")
+	// ErrWebhookGroup means that a pop named the group of a webhook (409). It ends [Consumer.Run].
+	ErrWebhookGroup = errors.New("the group belongs to a webhook")
 	// ErrToken wraps an error of [Config.Token].
 	ErrToken = errors.New("get the token")
 	// ErrLeaseLost means that a lease has expired or ended, so another consumer may have its messages.
@@ -85,7 +91,8 @@ func (e *Error) Is(target error) bool {
 	case http.StatusUnauthorized:
 		return target == ErrUnauthenticated
 	case http.StatusForbidden:
-		return target == ErrForbidden
+		return target == ErrForbidden || target == ErrWebhooksDisabled && e.Code == "webhooks_disabled" ||
+			target == ErrWebhookLimit && e.Code == "webhook_limit"
 	case http.StatusNotFound:
 		return target == ErrNotFound
 	case http.StatusRequestEntityTooLarge:
@@ -93,7 +100,7 @@ func (e *Error) Is(target error) bool {
 	case http.StatusServiceUnavailable:
 		return target == ErrTenantSuspended && e.Code == codeTenantSuspended
 	}
-	return target == ErrQueueFull && e.Code == "queue_full"
+	return target == ErrQueueFull && e.Code == "queue_full" || target == ErrWebhookGroup && e.Code == "webhook_group"
 }
 
 // ConnectionError means that no complete response arrived. The request may have taken effect.

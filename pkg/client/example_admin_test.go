@@ -68,3 +68,37 @@ func ExampleClient_Redrive() {
 		}
 	}
 }
+
+func ExampleClient_SetWebhook() {
+	c, err := client.New(client.Config{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	webhook, err := c.SetWebhook(context.Background(), client.WebhookSet{
+		Queue: "orders", Group: "billing", URL: "http://localhost:8080/orders",
+		Options: client.WebhookOptions{RatePerSecond: new(50.0)},
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	if webhook.Created {
+		fmt.Println("the endpoint verifies requests with", webhook.Secret)
+	}
+}
+
+func ExampleWebhook_Settings() {
+	c, err := client.New(client.Config{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	webhook, err := c.Webhook(context.Background(), "orders", "billing")
+	if err != nil {
+		log.Fatal(err)
+	}
+	settings := webhook.Settings()
+	settings.Secret = client.NewWebhookSecret()
+	if webhook, err = c.SetWebhook(context.Background(), settings); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("give the endpoint", settings.Secret, "before", webhook.OldSecretExpiresAt)
+}
