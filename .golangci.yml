@@ -141,7 +141,6 @@ linters:
           files: ["**/broker/internal/engine/**", "!$test"]
           deny:
             - {pkg: github.com/queenmq/queen/services/broker/internal, desc: "engine imports fusion, notify, peers, cache, limits and dbcall"}
-            - {pkg: net/http, desc: "the engine serves every protocol, and only httpapi knows statuses"}
           allow:
             - github.com/queenmq/queen/services/broker/internal/engine
             - github.com/queenmq/queen/services/broker/internal/fusion
@@ -150,6 +149,12 @@ linters:
             - github.com/queenmq/queen/services/broker/internal/cache
             - github.com/queenmq/queen/services/broker/internal/limits
             - github.com/queenmq/queen/services/broker/internal/dbcall
+        # Webhooks use HTTP as a client.
+        broker-engine-http:
+          list-mode: lax
+          files: ["**/broker/internal/engine/**", "!**/broker/internal/engine/webhooks/**", "!$test"]
+          deny:
+            - {pkg: net/http, desc: "the engine serves every protocol, and only httpapi knows statuses"}
         broker-fusion:
           list-mode: lax
           files: ["**/broker/internal/fusion/**", "!$test"]

@@ -23,6 +23,7 @@ require (
 	github.com/queenmq/queen/pkg v0.0.0-00010101000000-000000000000
 	github.com/queenmq/queen/pkg/client v0.0.0-00010101000000-000000000000
 	github.com/queenmq/queen/services/internal v0.0.0-00010101000000-000000000000
+	github.com/standard-webhooks/standard-webhooks/libraries v1.4.2
 	github.com/stretchr/testify v1.12.1
 	go.opentelemetry.io/otel v1.47.0
 	go.opentelemetry.io/otel/metric v1.47.0
@@ -84,7 +85,6 @@ require (
 	github.com/queenmq/queen/sql v0.0.0-20261231174641-13dc4d142d60 // indirect
 	github.com/robfig/cron/v3 v3.0.1 // indirect
 	github.com/sean-/seed v0.0.0-20170313163322-e2103e2c3529 // indirect
-	github.com/standard-webhooks/standard-webhooks/libraries v1.4.2 // indirect
 	github.com/valyala/bytebufferpool v1.0.0 // indirect
 	github.com/valyala/fasttemplate v1.2.2 // indirect
 	github.com/xi2/xz v0.0.0-20171230120015-48954b6210f8 // indirect

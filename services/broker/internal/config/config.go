@@ -42,6 +42,7 @@ type Config struct {
 	Timers     Timers
 	Spool      Spool
 	Ephemeral  Ephemeral
+	Webhooks   Webhooks
 	Sink       Sink
 	Browse     Browse
 	Metrics    collector.Config
@@ -281,6 +282,7 @@ func (c *Config) Show(ctx context.Context, log *slog.Logger) {
 	env.Show(ctx, log, "timers", &c.Timers)
 	env.Show(ctx, log, "file_buffer", &c.Spool)
 	env.Show(ctx, log, "ephemeral", &c.Ephemeral)
+	env.Show(ctx, log, "webhooks", &c.Webhooks)
 	env.Show(ctx, log, "browse", &c.Browse)
 	env.Show(ctx, log, "metrics", &c.Metrics)
 	env.Show(ctx, log, "mesh", &c.Mesh, slog.Bool(logging.KeyOn, c.Mesh.On()))

@@ -65,8 +65,9 @@ func TestDefaultsAreTheDocumentedOnes(t *testing.T) {
 			ReadRate: 200, ReadBurst: 400, WriteRate: 100, WriteBurst: 200, CellRate: 2000, MaxTenants: 10000,
 			QuotaRefresh: 30 * time.Second, ReleasePercent: 90, HotPercent: 80, ShedAfter: 5,
 		},
-		Timers: config.Timers{MaxPayloadBytes: 1 << 20, MaxHorizonS: 7776000, MaxOps: 256},
-		Spool:  config.Spool{MaxBytes: 1 << 30, Flush: 100 * time.Millisecond, MaxBatch: 256, EventsPerFile: 10000},
+		Timers:   config.Timers{MaxPayloadBytes: 1 << 20, MaxHorizonS: 7776000, MaxOps: 256},
+		Spool:    config.Spool{MaxBytes: 1 << 30, Flush: 100 * time.Millisecond, MaxBatch: 256, EventsPerFile: 10000},
+		Webhooks: config.Webhooks{MaxPerTenant: 1000},
 		Ephemeral: config.Ephemeral{
 			MaxBytes: 256 << 20, QueueMaxBytes: 16 << 20, QueueMaxLength: 10000, LeaseS: 30, RetryLimit: 5, ImplicitIdleS: 300, Rate: 5000, Burst: 10000,
 		},

@@ -89,6 +89,8 @@ func (s *stack) runServices(ctx context.Context, env []string) error {
 	if err != nil {
 		return fmt.Errorf("find this binary, to start it for each service: %w", err)
 	}
+	// The last value of a variable counts, so the user's own replaces this one, even if it is empty.
+	env = append([]string{"QUEEN_WEBHOOK_ALLOW=127.0.0.0/8,::1"}, env...)
 	s.logs = map[string]*processLog{}
 	var services []supervise.Service
 	for _, name := range supervise.Names() {
