@@ -106,6 +106,30 @@ func (r *Receiver) Await(t testing.TB, n int) []Delivery {
 	return r.Deliveries()
 }
 
+// AwaitInOrder waits until n different messages have succeeded. It requires that none arrived before
+// its predecessor in the partition had succeeded.
+func (r *Receiver) AwaitInOrder(t testing.TB, n int) {
+	t.Helper()
+	type address struct {
+		partition string
+		offset    int
+	}
+	// The limit allows for the leases of a killed broker to expire.
+	Eventually(t, 2*requestTimeout, strconv.Itoa(n)+" messages succeed", func() bool {
+		succeeded := map[address]time.Time{}
+		for _, d := range r.Deliveries() {
+			if at, ok := succeeded[address{d.Partition, d.Offset - 1}]; d.Offset > 0 && (!ok || at.After(d.Began)) {
+				t.Fatalf("offset %d of partition %s arrived before its predecessor had succeeded", d.Offset, d.Partition)
+			}
+			own := address{d.Partition, d.Offset}
+			if at, ok := succeeded[own]; d.Succeeded() && (!ok || d.Ended.Before(at)) {
+				succeeded[own] = d.Ended
+			}
+		}
+		return len(succeeded) >= n
+	})
+}
+
 // Open returns the number of requests that wait for their response.
 func (r *Receiver) Open() int {
 	r.mu.Lock()
