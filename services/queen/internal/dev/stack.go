@@ -89,8 +89,6 @@ func (s *stack) runServices(ctx context.Context, env []string) error {
 	if err != nil {
 		return fmt.Errorf("find this binary, to start it for each service: %w", err)
 	}
-	// The last value of a variable counts, so the user's own replaces this one, even if it is empty.
-	env = append([]string{"QUEEN_WEBHOOK_ALLOW=127.0.0.0/8,::1"}, env...)
 	s.logs = map[string]*processLog{}
 	var services []supervise.Service
 	for _, name := range supervise.Names() {
@@ -100,7 +98,7 @@ func (s *stack) runServices(ctx context.Context, env []string) error {
 		}
 		defer log.close()
 		s.logs[name] = log
-		services = append(services, supervise.Service{Name: name, Env: slices.Concat(env, s.listenEnv(name)), Stdout: log, Stderr: log})
+		services = append(services, supervise.Service{Name: name, Env: slices.Concat(env, s.networkEnv(name)), Stdout: log, Stderr: log})
 	}
 
 	s.console.step("starting the services")
@@ -128,14 +126,17 @@ func (s *stack) runServices(ctx context.Context, env []string) error {
 	return errors.Join(checkErr, err)
 }
 
-// listenEnv returns the variables that make a service listen on its ports, on loopback.
-func (s *stack) listenEnv(service string) []string {
+// networkEnv returns the variables that make a service listen on its ports, on loopback.
+func (s *stack) networkEnv(service string) []string {
 	env := supervise.MeshEnv(service, s.cfg.brokerMesh.number, s.cfg.sweeperMesh.number)
 	env = append(env, "QUEEN_OPS_ADDR="+s.opsAddress(service))
 	if service == supervise.Broker {
 		env = append(env, "PORT="+strconv.Itoa(s.cfg.api.number))
 		if os.Getenv("QUEEN_BIND_ADDR") == "" {
 			env = append(env, "QUEEN_BIND_ADDR=127.0.0.1")
+		}
+		if _, set := os.LookupEnv("QUEEN_WEBHOOK_ALLOW"); !set { // an empty value switches webhooks off
+			env = append(env, "QUEEN_WEBHOOK_ALLOW=127.0.0.0/8,::1")
 		}
 	}
 	return env
