@@ -25,6 +25,7 @@ It installs or downloads PostgreSQL if there is none.
   --reset       delete the database first
 
 Set PG_URL or PG_HOST to use your own PostgreSQL. The services inherit all other variables.
+Webhooks may connect only to loopback, unless QUEEN_WEBHOOK_ALLOW is set.
 `
 
 // Exit codes.

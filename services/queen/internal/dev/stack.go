@@ -126,7 +126,7 @@ func (s *stack) runServices(ctx context.Context, env []string) error {
 	return errors.Join(checkErr, err)
 }
 
-// networkEnv returns the variables that make a service listen on its ports, on loopback.
+// networkEnv returns the variables that make a service listen on its ports, and deliver webhooks, on loopback.
 func (s *stack) networkEnv(service string) []string {
 	env := supervise.MeshEnv(service, s.cfg.brokerMesh.number, s.cfg.sweeperMesh.number)
 	env = append(env, "QUEEN_OPS_ADDR="+s.opsAddress(service))
