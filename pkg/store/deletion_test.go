@@ -18,7 +18,7 @@ import (
 // queueRows gives, for each table that a deletion must empty, the insert of one row. p is a partition and
 // q its queue. A push or another entry fills the tables without an insert.
 var queueRows = map[string]string{
-	"queen.queues": "", "queen.log_partitions": "", "queen.log_txns": "", "queen.log_staged_deletions": "",
+	"queen.queues": "", "queen.log_partitions": "", "queen.log_txns": "", "queen.log_staged_deletions": "", "queen.webhooks": "",
 	"queen.log_segments":         `(partition_id, base_offset, end_offset, created_at, blob, key_id) SELECT p.id, 1, 1, now(), '', 'k'`,
 	"queen.log_segment_keys":     `SELECT 'k', p.id, 1`,
 	"queen.log_consumers":        `(partition_id) SELECT p.id`,
@@ -50,7 +50,7 @@ var keptTables = map[string][]string{
 		"queen.spool_erasures", "queen.spool_reports", "queen.tenant_stats", "queen.suspended_tenants",
 		"queen.application_roles", "queen.ephemeral_queues", "queen.ephemeral_quota", "queen.kv", "queen.kv_quota", "queen.kv_usage",
 		"queen.log_staged_shards", "queen.schema_files", "queen.spool_fences", "queen.spool_files", "queen.system_metrics",
-		"queen.system_state", "queen.worker_metrics", "queen.worker_metrics_summary", "queen_streams.quota",
+		"queen.system_state", "queen.worker_metrics", "queen.worker_metrics_summary", "queen_streams.quota", "queen.webhook_leases",
 	},
 }
 

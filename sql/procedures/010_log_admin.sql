@@ -7,7 +7,7 @@
 --   4. The advisory lock log_seeding_key_v1, so that seeding creates none either.
 --   5. Partition rows FOR KEY SHARE, which excludes cleanup.
 --   6. Cursor rows, by partition id.
---   7. The group's subscription rows.
+--   7. The group's subscription rows, then its webhook.
 --   8. The empty-scan watermark. It comes last, so that a concurrent empty scan finishes first
 --      and its watermark is then deleted.
 -- The broker works in steps of a few thousand partitions, one transaction each, so a failure can
@@ -284,7 +284,8 @@ COMMIT;
 -- Runs one step of deleting a group from a queue or, if p_queue is NULL, deletes its subscriptions
 -- by namespace and task. r_after, r_done and r_answer are as in log_seek_step_v1.
 --
--- Only the first step deletes the subscription and the pauses. If a consumer subscribes again in the
+-- Only the first step deletes the subscription, the pauses and the webhook. The webhook also goes
+-- without p_delete_metadata, or it would send every message again. If a consumer subscribes again in the
 -- meantime, its new subscription survives, and any new cursors that later steps delete are seeded
 -- from it again with the same result.
 BEGIN;
@@ -333,6 +334,8 @@ BEGIN
     IF p_after = '00000000-0000-0000-0000-000000000000' THEN
         UPDATE queen.consumer_groups_metadata AS m SET seed_page = NULL, seed_from = NULL
         WHERE m.queue_id = v_queue AND m.consumer_group = p_group AND m.partition_name = '';
+        DELETE FROM queen.webhooks AS w
+        WHERE w.tenant_id = p_tenant AND w.queue = p_queue AND w.consumer_group = p_group AND v_queue IS NOT NULL;
     END IF;
     PERFORM queen.log_group_moved_v1(v_queue, p_group);
     IF p_delete_metadata AND p_after = '00000000-0000-0000-0000-000000000000' THEN

@@ -13,7 +13,7 @@
 -- second update rechecks the foreign key, which locks the partition FOR KEY SHARE after the cursor.
 --
 -- delete_queue_v1 takes these locks for a queue with few partitions, and otherwise only the first. It then
--- locks subscriptions, statistics and, with SKIP LOCKED, staged rows. For a queue with many partitions,
+-- locks subscriptions, webhooks, statistics and, with SKIP LOCKED, staged rows. For a queue with many partitions,
 -- it ends with the advisory lock log_writers_key_v1.
 -- Re-applying is safe: CREATE OR REPLACE only.
 

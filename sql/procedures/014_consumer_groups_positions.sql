@@ -90,6 +90,7 @@ BEGIN
             CASE WHEN c.attempt_offset = v_head OR v_conflates AND c.attempt_offset = c.committed + 1 THEN c.attempt_count END,
             COALESCE(v_retries, 0) + COALESCE(c.batch_end >= v_head, FALSE)::INT),
         'retriesUsed', COALESCE(v_retries, 0),
+        'retryLimit', COALESCE((queen.log_group_options_v1(q, p_group)).retry_limit, 3),
         'lastError', CASE WHEN v_failed THEN c.last_error END,
         'failedAt', CASE WHEN v_failed THEN queen.iso_ms_v1(c.failed_at) END,
         'haltedOffset', c.halted_offset,
@@ -154,7 +155,7 @@ BEGIN
     INTO v_rows, v_tokens, v_states
     FROM page AS l;
     RETURN queen.page_v1('cursors', v_rows, v_tokens, p_limit) || jsonb_build_object(
-        'retryLimit', COALESCE(v_queue.retry_limit, 3),
+        'retryLimit', COALESCE((queen.log_group_options_v1(v_queue, p_group)).retry_limit, 3),
         'states', '{"halted": 0, "paused": 0, "waiting": 0, "leased": 0, "pending": 0, "caught_up": 0}' || COALESCE(v_states, '{}'));
 END
 $$;

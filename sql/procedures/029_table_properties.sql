@@ -110,5 +110,5 @@ WHERE t.r_table IN ('queen.tenant_stats', 'queen.kv_usage',
                     'queen.spool_reports', 'queen.spool_erasures',
                     'queen.ephemeral_quota', 'queen_streams.quota', 'queen.log_pauses', 'queen.message_traces',
                     'queen.log_staged', 'queen.log_staged_delayed', 'queen.log_staged_shards', 'queen.log_schedules', 'queen.scan_starts', 'queen.scan_rewinds',
-                    'queen.application_roles', 'queen.log_staged_deletions', 'queen.log_writes',
+                    'queen.application_roles', 'queen.log_staged_deletions', 'queen.log_writes', 'queen.webhooks', 'queen.webhook_leases',
                     'queen.backlog_samples', 'queen.backlog_counts', 'queen.consumer_polls', 'queen.suspended_tenants');

@@ -16,7 +16,7 @@ CREATE INDEX IF NOT EXISTS idx_stats_tenant ON queen.stats (tenant_id) WHERE sta
 --   rows        the rows x that meet r_where are deleted; $1 is the tenant, and $2 the rows of a step
 --   statistics  the same, between two statistics refreshes
 --   writes      the tenant's entries are taken out of rows that it shares with others
---   dependent   the rows go with their queue, partition, segment or trace
+--   dependent   the rows go with their queue, partition, subscription, segment or trace
 --   grants      only the owner may change it, so application_erase_grants_v1 does
 --   kept        it holds no data of a tenant, or only the record of a suspension, an erasure or the size of a spool
 --
@@ -65,12 +65,12 @@ AS $$
     FROM (VALUES
         ('dependent', FALSE, ARRAY['queen.log_partitions', 'queen.log_segments', 'queen.log_segment_keys', 'queen.log_txns',
             'queen.log_consumers', 'queen.log_dlq', 'queen.log_pauses', 'queen.consumer_watermarks', 'queen.queue_lag_metrics',
-            'queen.queue_parked_replica', 'queen.message_trace_names']),
+            'queen.queue_parked_replica', 'queen.message_trace_names', 'queen.webhooks']),
         ('grants', TRUE, ARRAY['queen.kv_quota', 'queen.ephemeral_quota', 'queen_streams.quota', 'queen.application_roles']),
         ('kept', FALSE, ARRAY['queen.scan_starts', 'queen.scan_rewinds']),
         ('kept', TRUE, ARRAY['queen.suspended_tenants']),
         ('kept', FALSE, ARRAY['queen.schema_files', 'queen.system_state', 'queen.log_staged_shards', 'queen.backlog_samples',
-            'queen.spool_files', 'queen.spool_fences', 'queen.spool_reports', 'queen.spool_erasures',
+            'queen.spool_files', 'queen.spool_fences', 'queen.spool_reports', 'queen.spool_erasures', 'queen.webhook_leases',
             'queen.worker_metrics', 'queen.worker_metrics_summary', 'queen.system_metrics'])
     ) AS t (rule, listed, names)
 $$;

@@ -23,6 +23,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/tenants"
 	"github.com/queenmq/queen/services/broker/internal/engine/timers"
 	"github.com/queenmq/queen/services/broker/internal/engine/transact"
+	"github.com/queenmq/queen/services/broker/internal/engine/webhooks"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/reqbody"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
@@ -127,6 +128,16 @@ func classify(err error) failure {
 		return failure{status: http.StatusConflict, text: conflict.Text, code: conflict.Code, detail: conflict.Detail}
 	case errors.As(err, &writers):
 		return failure{status: http.StatusServiceUnavailable, text: "the suspension is not complete", code: "tenant_writers_open", detail: writers.Error()}
+
+	// Webhooks.
+	case errors.Is(err, webhooks.ErrWebhookGroup):
+		return failure{status: http.StatusConflict, text: err.Error(), code: "webhook_group"}
+	case errors.Is(err, webhooks.ErrDisabled):
+		return failure{status: http.StatusForbidden, text: err.Error(), code: "webhooks_disabled"}
+	case errors.Is(err, webhooks.ErrLimit):
+		return failure{status: http.StatusForbidden, text: err.Error(), code: "webhook_limit"}
+	case errors.Is(err, webhooks.ErrTooManyTests):
+		return failure{status: http.StatusTooManyRequests, text: err.Error()}
 
 	// Streams.
 	case errors.Is(err, streams.ErrConflict):

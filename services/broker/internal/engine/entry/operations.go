@@ -55,7 +55,9 @@ var (
 	RegisterStream = &Operation{Name: "register stream query", Roles: Consumers, audited: true}
 	DeleteItem     = &Operation{Name: "delete item", Roles: Consumers, audited: true} // a key, timer, schedule or dead letter
 	ClearEphemeral = &Operation{Name: "clear ephemeral queue", Roles: Consumers, audited: true}
-	Delete         = &Operation{Name: "delete", Roles: Admin, audited: true} // a queue, group or stream query
+	Delete         = &Operation{Name: "delete", Roles: Admin, audited: true} // a queue, group, webhook or stream query
+	WriteWebhook   = &Operation{Name: "write webhook", Roles: Admin, audited: true}
+	TestWebhook    = &Operation{Name: "test webhook", Roles: Admin, audited: true}
 	Purge          = &Operation{Name: "purge", Roles: Admin, audited: true}
 	Notify         = &Operation{Name: "notify", Roles: Admin, audited: true, early: true}
 	ReadFindings   = &Operation{Name: "read findings", Roles: Readers, early: true} // some checks need more

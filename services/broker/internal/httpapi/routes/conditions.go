@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/engine/entry"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 )
 
@@ -179,6 +180,16 @@ func unsupportedCondition(c *httpapi.Exchange) string {
 		}
 	}
 	return ""
+}
+
+// rejectingCondition serves a write whose route has no entity tag.
+func rejectingCondition(h httpapi.Handler) httpapi.Handler {
+	return func(c *httpapi.Exchange) error {
+		if problem := unsupportedCondition(c); problem != "" {
+			return entry.Invalid("%s", problem)
+		}
+		return h(c)
+	}
 }
 
 // warnOfCondition reports a conditional header on a read whose route has no entity tag.

@@ -22,6 +22,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/spool"
 	"github.com/queenmq/queen/services/broker/internal/engine/streams"
 	"github.com/queenmq/queen/services/broker/internal/engine/tenants"
+	"github.com/queenmq/queen/services/broker/internal/engine/webhooks"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/limits/memory"
 	"github.com/queenmq/queen/services/broker/internal/limits/quota"
@@ -46,6 +47,7 @@ type Deps struct {
 	Keys      Keys
 	Timers    Timers
 	Schedules *schedules.Service
+	Webhooks  *webhooks.Admin
 	Streams   *streams.Service
 	Ephemeral *ephemeral.Service
 	Traces    Traces
@@ -96,6 +98,7 @@ func Add(to *httpapi.API, cfg Config, deps Deps) {
 	a.addCursorRoutes()
 	a.addTimerRoutes()
 	a.addScheduleRoutes()
+	a.addWebhookRoutes()
 	a.addKVRoutes()
 	a.addStreamRoutes()
 	a.addEphemeralRoutes()

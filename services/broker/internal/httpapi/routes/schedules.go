@@ -18,16 +18,13 @@ func (a *api) addScheduleRoutes() {
 	const one = "/api/v1/schedules/:queue/*" // a key may hold slashes, escaped or not
 	a.readWith("/api/v1/schedules", entry.Read, wire.NewNames("after", "limit"), a.listScheduleQueues)
 	a.readWith("/api/v1/schedules/:queue", entry.Read, wire.NewNames("prefix", "after", "limit"), a.listSchedules)
-	a.route(http.MethodPut, one, entry.WriteSchedule, a.putSchedule)
+	a.route(http.MethodPut, one, entry.WriteSchedule, rejectingCondition(a.putSchedule))
 	a.read(one, entry.Read, a.getSchedule).Size = memory.Medium
-	a.Add(http.MethodDelete, one, entry.DeleteItem, rejectingQuery(rejectingBody(a.deleteSchedule)))
+	a.Add(http.MethodDelete, one, entry.DeleteItem, rejectingQuery(rejectingBody(rejectingCondition(a.deleteSchedule))))
 }
 
 // putSchedule handles PUT /api/v1/schedules/:queue/*.
 func (a *api) putSchedule(c *httpapi.Exchange) error {
-	if problem := unsupportedCondition(c); problem != "" {
-		return entry.Invalid("%s", problem)
-	}
 	queue, key, err := scheduleNames(c)
 	if err != nil {
 		return err
@@ -62,9 +59,6 @@ func (a *api) getSchedule(c *httpapi.Exchange) error {
 
 // deleteSchedule handles DELETE /api/v1/schedules/:queue/*.
 func (a *api) deleteSchedule(c *httpapi.Exchange) error {
-	if problem := unsupportedCondition(c); problem != "" {
-		return entry.Invalid("%s", problem)
-	}
 	queue, key, err := scheduleNames(c)
 	if err != nil {
 		return err

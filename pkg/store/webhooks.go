@@ -1,0 +1,70 @@
+package store
+
+import (
+	"context"
+
+	"github.com/google/uuid"
+)
+
+// WebhookWrite is a validated webhook.
+type WebhookWrite struct {
+	WebhookKey
+	// Replaces is the revision that the caller has read, or nil if it found no webhook.
+	Replaces *uuid.UUID
+	Settings RawJSON
+	Secrets  []byte
+	// KeyID names the key that Secrets is encrypted with, if any.
+	KeyID string
+	// HasOldSecret says that Secrets includes a previous secret. With SecretChanged, its 24 hours begin now.
+	HasOldSecret, SecretChanged bool
+}
+
+// WebhookPutStatus is the outcome of PutWebhook.
+type WebhookPutStatus string
+
+// The outcomes of PutWebhook. Only the first two have written something.
+const (
+	WebhookCreated   WebhookPutStatus = "created"
+	WebhookReplaced  WebhookPutStatus = "replaced"
+	WebhookUnchanged WebhookPutStatus = "unchanged"
+	WebhookStale     WebhookPutStatus = "stale" // Replaces is not the current revision
+	WebhookOverLimit WebhookPutStatus = "limit"
+)
+
+// PutWebhook replaces a webhook, or creates it with its queue and its group if the tenant has fewer than
+// limit (webhook_put_v1). view is as from GetWebhook, and nil if the write was rejected.
+func (s *Store) PutWebhook(ctx context.Context, in WebhookWrite, limit int) (status WebhookPutStatus, view RawJSON, err error) {
+	const call = `SELECT r_status, r_view FROM queen.webhook_put_v1($1, $2, $3, $4, $5, $6, NULLIF($7, ''), $8, $9, $10)`
+	err = s.of(in.Tenant).confirmed().scanOne(ctx, "put webhook", call, []any{
+		in.Tenant, in.Queue, in.Group, in.Replaces, in.Settings, in.Secrets, in.KeyID, in.HasOldSecret, in.SecretChanged, limit,
+	}, &status, (*[]byte)(&view))
+	return status, view, err
+}
+
+// WebhookDefinition returns a webhook with its secrets, or nil (webhook_definition_v1).
+func (s *Store) WebhookDefinition(ctx context.Context, key WebhookKey) (w *Webhook, err error) {
+	err = s.of(key.Tenant).scanOne(ctx, "read webhook", `SELECT (SELECT queen.webhook_definition_v1(w) FROM queen.webhook_named_v1($1, $2, $3) AS w)`,
+		[]any{key.Tenant, key.Queue, key.Group}, &w)
+	return w, err
+}
+
+// HasWebhook reports whether a webhook exists (webhook_named_v1). A repeated deletion relies on the
+// result false, which therefore waits for the synchronous standbys.
+func (s *Store) HasWebhook(ctx context.Context, key WebhookKey) (exists bool, err error) {
+	err = s.of(key.Tenant).confirmedIf(func() bool { return !exists }).scanOne(ctx, "find webhook",
+		`SELECT EXISTS (SELECT FROM queen.webhook_named_v1($1, $2, $3))`, []any{key.Tenant, key.Queue, key.Group}, &exists)
+	return exists, err
+}
+
+// GetWebhook returns a webhook as a response shows it, or nil (webhook_get_v1). withQuery includes the
+// query of its URL.
+func (s *Store) GetWebhook(ctx context.Context, key WebhookKey, withQuery bool) (RawJSON, error) {
+	return s.of(key.Tenant).rawJSON(ctx, "get webhook", `SELECT queen.webhook_get_v1($1, $2, $3, $4)`, key.Tenant, key.Queue, key.Group, withQuery)
+}
+
+// ListWebhooks returns a page of a tenant's webhooks by queue and group (webhooks_list_v1). queue filters
+// unless it is empty, and withQuery is as for GetWebhook.
+func (s *Store) ListWebhooks(ctx context.Context, tenant uuid.UUID, queue string, page SortedPage, withQuery bool) (RawJSON, error) {
+	return s.of(tenant).rawJSON(ctx, "list webhooks", `SELECT queen.webhooks_list_v1($1, NULLIF($2, ''), $3, $4, $5, $6)`,
+		tenant, queue, page.Rank, page.After, page.Limit, withQuery)
+}

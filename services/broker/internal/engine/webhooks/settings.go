@@ -1,0 +1,122 @@
+package webhooks
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"net/url"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"github.com/queenmq/queen/pkg/wire"
+)
+
+// The defaults of the settings. The retries last about 21 hours.
+const (
+	defaultTimeoutMs     = 30_000
+	defaultConcurrency   = 16
+	defaultRetryLimit    = 30
+	defaultRetryDelay    = 5000
+	defaultRetryBackoff  = 2
+	defaultRetryMaxDelay = 3_600_000
+)
+
+// The bounds of the settings.
+const (
+	maxURLBytes      = 4096
+	maxTimeoutMs     = 15 * 60 * 1000
+	maxConcurrency   = 1000
+	minRatePerSecond = 0.0001
+	maxRatePerSecond = 1_000_000
+	maxRetryLimit    = math.MaxInt32
+	maxRetryDelay    = math.MaxInt32
+	maxRetryBackoff  = 1000
+)
+
+// settingNames is strict, because a misspelled filter or limit would send requests that nobody wanted. It
+// ignores the members that only a response has, so that a response can be sent back.
+var settingNames = wire.NewNames("url", "secret", "headers", "subscriptionMode", "timeoutMs", "concurrency", "ratePerSecond", "filter",
+	"retryLimit", "retryDelay", "retryBackoff", "retryMaxDelay", "onExhausted").
+	Ignoring("queue", "group", "created", "createdAt", "updatedAt", "oldSecretExpiresAt", "state", "broker", "inFlight", "throttled",
+		"haltedPartitions", "lastSuccessAt", "lastError", "recentErrors").
+	Mistake("endpoint", "url").Mistake("timeout", "timeoutMs").Mistake("rate", "ratePerSecond").Mistake("rateLimit", "ratePerSecond").
+	Mistake("retries", "retryLimit").Mistake("maxRetries", "retryLimit").
+	Strict()
+
+// PutRequest is a webhook as a client has sent it. Only ReadPutRequest makes a valid one.
+type PutRequest struct {
+	settings Settings
+	url      *url.URL
+	secret   string             // empty keeps the stored one
+	headers  map[string]*string // nil keeps the stored value
+}
+
+// ReadPutRequest reads and validates the body of a PUT. Its errors quote no URL, secret or header value.
+func ReadPutRequest(body []byte) (*PutRequest, wire.Warnings, error) {
+	f := wire.ReadObject(body, settingNames)
+	r := new(PutRequest)
+	s := &r.settings
+	s.URL, r.url = readURL(f)
+	r.secret = readSecret(f)
+	s.HeaderNames, r.headers = readFixedHeaders(f)
+	s.SubscriptionMode = readSubscriptionMode(f)
+	s.TimeoutMs = f.Int("timeoutMs", defaultTimeoutMs, 1, maxTimeoutMs)
+	s.Concurrency = f.Int("concurrency", defaultConcurrency, 1, maxConcurrency)
+	if f.Given("ratePerSecond") {
+		s.RatePerSecond = new(readNumber(f, "ratePerSecond", 0, minRatePerSecond, maxRatePerSecond))
+	}
+	s.Filter = readFilter(f)
+	s.RetryLimit = f.Int("retryLimit", defaultRetryLimit, 0, maxRetryLimit)
+	s.RetryDelay = f.Int("retryDelay", defaultRetryDelay, 0, maxRetryDelay)
+	s.RetryBackoff = readNumber(f, "retryBackoff", defaultRetryBackoff, 1, maxRetryBackoff)
+	s.RetryMaxDelay = f.Int("retryMaxDelay", defaultRetryMaxDelay, 0, maxRetryDelay)
+	s.OnExhausted = cmp.Or(f.Word("onExhausted", "halt", "dlq"), "halt")
+	if f.Given("retryDelay") && s.RetryDelay > s.RetryMaxDelay {
+		f.Warn(fmt.Sprintf("retryDelay exceeds retryMaxDelay, so no retry waits longer than %d ms", s.RetryMaxDelay))
+	}
+	return r, f.Warnings(), f.Err()
+}
+
+func readURL(f *wire.Fields) (string, *url.URL) {
+	const allowed = "an http or https URL with a host, such as https://example.com/hook"
+	text := strings.TrimSpace(f.TextUpTo("url", maxURLBytes))
+	u, err := url.Parse(text) // its error quotes the URL
+	switch {
+	case text == "":
+		f.Reject("url", "is required: %s", allowed)
+	case strings.ContainsFunc(text, func(r rune) bool { return r == ' ' || r == unicode.ReplacementChar || !unicode.IsPrint(r) }):
+		f.Reject("url", "blanks and control characters must be percent-encoded")
+	case err != nil, u.Scheme != "http" && u.Scheme != "https", u.Hostname() == "":
+		f.Reject("url", "must be %s", allowed)
+	case u.User != nil:
+		f.Reject("url", "must not have user information; give an Authorization header in `headers`")
+	case strings.Contains(text, "#"):
+		f.Reject("url", "must not have a fragment, which is never sent; write # as %%23")
+	case u.Port() != "":
+		if port, err := strconv.ParseUint(u.Port(), 10, 16); err != nil || port == 0 {
+			f.Reject("url", "the port must be from 1 to %d", math.MaxUint16)
+		}
+	}
+	return text, u
+}
+
+func readSubscriptionMode(f *wire.Fields) string {
+	switch f.Word("subscriptionMode", wire.ModeNew, wire.ModeAll, "latest", "new-only", "earliest", "from_beginning") {
+	case wire.ModeAll, "earliest", "from_beginning":
+		return wire.ModeAll
+	}
+	return wire.ModeNew
+}
+
+// readNumber is like Fields.Int for a number that may have a fraction.
+func readNumber(f *wire.Fields, name string, fallback, lowest, highest float64) float64 {
+	if !f.Given(name) {
+		return fallback
+	}
+	if n, err := strconv.ParseFloat(strings.Trim(string(f.Raw(name)), `" `), 64); err == nil && lowest <= n && n <= highest {
+		return n
+	}
+	f.Invalid(name, fmt.Sprintf("a number from %g to %.0f", lowest, highest))
+	return fallback
+}

@@ -1,0 +1,167 @@
+-- Writing and reading webhooks. A webhook is deleted with its group or its queue.
+--
+-- Locks of webhook_put_v1, in this order (invariant lock-order):
+--   1. To create a webhook, an advisory lock on the tenant's number of webhooks (hash seed 51).
+--   2. The insert of the queue.
+--   3. Those of log_group_hold_v1 and log_subscribe_v1.
+--   4. The webhook's row.
+-- Re-applying is safe: CREATE OR REPLACE only.
+
+-- Formats webhooks for a response, by queue and group. The query of a URL can hold a credential, so it is
+-- shown only with p_with_query. Halted partitions are counted in one pass over their partial index, because
+-- many webhooks can have the same group name.
+CREATE OR REPLACE FUNCTION queen.webhook_views_v1(p_ids UUID[], p_with_query BOOLEAN)
+RETURNS JSONB[]
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_custom_plan
+SET enable_seqscan = off
+SET jit = off
+AS $$
+DECLARE
+    v_groups TEXT[] := ARRAY(SELECT DISTINCT w.consumer_group FROM queen.webhooks AS w WHERE w.id = ANY (p_ids));
+    v_halted JSONB;
+BEGIN
+    SELECT jsonb_object_agg(h.queue_id || h.consumer_group, h.n) INTO v_halted
+    FROM (
+        SELECT (SELECT p.queue_id FROM queen.log_partitions AS p WHERE p.id = c.partition_id), c.consumer_group, count(*)
+        FROM queen.log_consumers AS c
+        WHERE c.consumer_group = ANY (v_groups) AND c.halted_offset IS NOT NULL
+        GROUP BY 1, 2
+    ) AS h (queue_id, consumer_group, n);
+    RETURN ARRAY(
+        SELECT w.settings || jsonb_build_object(
+            'queue', w.queue,
+            'group', w.consumer_group,
+            'url', CASE WHEN p_with_query THEN w.settings ->> 'url' ELSE split_part(w.settings ->> 'url', '?', 1) END,
+            'createdAt', queen.iso_ms_v1(w.created_at),
+            'updatedAt', queen.iso_ms_v1(w.updated_at),
+            'oldSecretExpiresAt', CASE WHEN o.expires_at > now() THEN queen.iso_ms_v1(o.expires_at) END,
+            'state', CASE WHEN EXISTS (SELECT FROM queen.log_group_pause_v1(m.queue_id, m.consumer_group)) THEN 'paused'
+                          WHEN l.id IS NULL THEN 'unassigned'
+                          WHEN w.status @> '{"failing": true}' THEN 'failing'
+                          ELSE 'active' END,
+            'broker', l.broker,
+            'inFlight', COALESCE(CASE WHEN l.id IS NOT NULL THEN (w.status ->> 'inFlight')::INT END, 0),
+            'throttled', w.status @> '{"throttled": true}',
+            'haltedPartitions', COALESCE(v_halted -> (m.queue_id || m.consumer_group), '0'),
+            'lastSuccessAt', w.status -> 'lastSuccessAt',
+            'lastError', w.status #> '{recentErrors,0}',
+            'recentErrors', COALESCE(NULLIF(w.status -> 'recentErrors', 'null'), '[]'))
+        FROM queen.webhooks AS w
+        JOIN queen.consumer_groups_metadata AS m ON m.id = w.subscription_id
+        LEFT JOIN queen.webhook_leases AS l ON l.id = w.lease_id AND l.renewed_at > now() - INTERVAL '15 seconds'
+        CROSS JOIN LATERAL (SELECT w.secret_changed_at + INTERVAL '24 hours') AS o (expires_at)
+        WHERE w.id = ANY (p_ids)
+        ORDER BY w.queue, w.consumer_group);
+END
+$$;
+
+-- Returns a webhook's row, or none. The body is a single SELECT so that the planner inlines it.
+CREATE OR REPLACE FUNCTION queen.webhook_named_v1(p_tenant UUID, p_queue TEXT, p_group TEXT)
+RETURNS SETOF queen.webhooks
+LANGUAGE sql STABLE
+AS $$
+    SELECT w.* FROM queen.webhooks AS w WHERE w.tenant_id = p_tenant AND w.queue = p_queue AND w.consumer_group = p_group
+$$;
+
+-- Returns a webhook as a response shows it, or NULL.
+CREATE OR REPLACE FUNCTION queen.webhook_get_v1(p_tenant UUID, p_queue TEXT, p_group TEXT, p_with_query BOOLEAN)
+RETURNS JSONB
+LANGUAGE sql STABLE
+AS $$
+    SELECT (queen.webhook_views_v1(ARRAY[w.id], p_with_query))[1] FROM queen.webhook_named_v1(p_tenant, p_queue, p_group) AS w
+$$;
+
+-- Lists a page of a tenant's webhooks. p_queue filters unless it is NULL. The page token is "n.queuegroup",
+-- where n is the length of the queue's name; p_length and p_after are its two parts.
+CREATE OR REPLACE FUNCTION queen.webhooks_list_v1(
+    p_tenant UUID, p_queue TEXT, p_length BIGINT, p_after TEXT, p_limit INTEGER, p_with_query BOOLEAN)
+RETURNS JSONB
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_custom_plan
+AS $$
+DECLARE
+    v_length INTEGER := least(greatest(p_length, 0), length(p_after));
+    v_ids    UUID[];
+    v_tokens TEXT[];
+BEGIN
+    SELECT array_agg(x.id ORDER BY x.queue, x.consumer_group),
+           array_agg(length(x.queue) || '.' || x.queue || x.consumer_group ORDER BY x.queue, x.consumer_group)
+    INTO v_ids, v_tokens
+    FROM (
+        SELECT w.id, w.queue, w.consumer_group FROM queen.webhooks AS w
+        WHERE w.tenant_id = p_tenant AND (p_queue IS NULL OR w.queue = p_queue)
+          AND (w.queue, w.consumer_group) > (left(p_after, v_length), substr(p_after, v_length + 1))
+        ORDER BY w.queue, w.consumer_group
+        LIMIT p_limit + 1
+    ) AS x;
+    RETURN '{"next": null}' || queen.page_v1('webhooks', queen.webhook_views_v1(v_ids, p_with_query), v_tokens, p_limit);
+END
+$$;
+
+-- Creates or replaces a webhook that the broker has validated. Only a broker can open the secrets, so it
+-- merges them and passes the revision that it has read, or NULL if it found no webhook. p_has_old_secret
+-- says that p_secrets includes a previous secret, and p_secret_changed that this call replaces the secret.
+--
+-- r_status is 'created', 'replaced' or 'unchanged', or else nothing was written and r_view is NULL:
+--
+-- 'stale': p_revision is not the current one, so the broker must read again.
+-- 'limit': the tenant already has p_max webhooks.
+CREATE OR REPLACE FUNCTION queen.webhook_put_v1(
+    p_tenant         UUID,
+    p_queue          TEXT,
+    p_group          TEXT,
+    p_revision       UUID,
+    p_settings       JSONB,
+    p_secrets        BYTEA,
+    p_key_id         TEXT,
+    p_has_old_secret BOOLEAN,
+    p_secret_changed BOOLEAN,
+    p_max            BIGINT,
+    OUT r_status     TEXT,
+    OUT r_view       JSONB
+)
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+    v_queue UUID;
+    v_old   queen.webhooks;
+BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
+    IF p_revision IS NULL THEN
+        PERFORM pg_advisory_xact_lock(hashtextextended(p_tenant::TEXT, 51));
+        r_status := CASE WHEN EXISTS (SELECT FROM queen.webhook_named_v1(p_tenant, p_queue, p_group)) THEN 'stale'
+                         WHEN (SELECT count(*) FROM queen.webhooks AS w WHERE w.tenant_id = p_tenant) >= p_max THEN 'limit' END;
+        IF r_status IS NOT NULL THEN
+            RETURN;
+        END IF;
+        PERFORM queen.log_provision_v1(ARRAY[p_tenant], ARRAY[p_queue], ARRAY[NULL]);
+    END IF;
+
+    -- These locks exclude every other call that replaces or deletes this webhook.
+    v_queue := queen.log_group_hold_v1(p_group, p_queue, p_tenant);
+    SELECT * INTO v_old FROM queen.webhook_named_v1(p_tenant, p_queue, p_group);
+    IF v_queue IS NULL OR v_old.revision IS DISTINCT FROM p_revision THEN
+        r_status := 'stale';
+        RETURN;
+    ELSIF p_revision IS NULL THEN
+        PERFORM queen.log_subscribe_v1(p_tenant, v_queue, p_group, p_settings ->> 'subscriptionMode', NULL, FALSE);
+        INSERT INTO queen.webhooks (subscription_id, tenant_id, queue, consumer_group, settings, secrets, key_id)
+        SELECT m.id, p_tenant, p_queue, p_group, p_settings, p_secrets, p_key_id
+        FROM queen.consumer_groups_metadata AS m
+        WHERE m.tenant_id = p_tenant AND m.consumer_group = p_group AND m.queue_id = v_queue
+          AND m.partition_name = '' AND m.namespace = '' AND m.task = ''
+        RETURNING 'created' INTO STRICT r_status;
+    ELSIF (v_old.settings, v_old.secrets) = (p_settings, p_secrets) THEN
+        r_status := 'unchanged';
+    ELSE
+        UPDATE queen.webhooks AS w
+        SET settings = p_settings, secrets = p_secrets, key_id = p_key_id, revision = gen_random_uuid(), updated_at = clock_timestamp(),
+            secret_changed_at = CASE WHEN NOT p_has_old_secret THEN NULL WHEN p_secret_changed THEN now() ELSE w.secret_changed_at END,
+            status = w.status - 'failing' - 'throttled'
+        WHERE w.id = v_old.id;
+        r_status := 'replaced';
+    END IF;
+    r_view := queen.webhook_get_v1(p_tenant, p_queue, p_group, TRUE);
+END
+$$;
