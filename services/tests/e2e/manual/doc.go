@@ -6,5 +6,6 @@
 // on one installation, in page order, so each page uses queue names of its own.
 //
 // The "sql" and "go" blocks of docs/sql.md run too, with psql and as a compiled program.
-// The commands of docs/tutorial.md run against queen dev.
+// The commands of docs/tutorial.md and docs/webhooks.md run against queen dev. The official
+// JavaScript library, which npm installs as testdata/webhooks pins it, verifies the requests of webhooks.
 package manual

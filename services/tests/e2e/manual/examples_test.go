@@ -31,6 +31,9 @@ func TestExamplesReturnTheResponsesShown(t *testing.T) {
 	dir := t.TempDir()
 	compared := 0
 	for _, page := range manualPages(t) {
+		if page == webhooksPage {
+			continue // Its commands need an endpoint, which its own test starts.
+		}
 		blocks := readBlocks(t, page)
 		for i, b := range blocks {
 			if b.language != "sh" || !strings.Contains(b.text, "curl ") {

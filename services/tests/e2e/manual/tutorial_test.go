@@ -50,9 +50,8 @@ func TestTutorialPrintsTheOutputShown(t *testing.T) {
 	first := slices.IndexFunc(blocks, func(b block) bool { return b.language == "sh" })
 	w := newWorkspace(t)
 	databasePort := w.startQueen(t, blocks[first].text)
-	shell, output := w.startShell(t)
+	shell := w.startShell(t)
 
-	var want string
 	for i, b := range blocks {
 		if i <= first || b.language != "sh" {
 			continue
@@ -65,15 +64,9 @@ func TestTutorialPrintsTheOutputShown(t *testing.T) {
 			})
 			require.Contains(t, w.get(t, "/"), "<title>Queen")
 		}
-		_, err := io.WriteString(shell, strings.ReplaceAll(b.text, ":PORT/", ":"+databasePort+"/"))
-		require.NoError(t, err, where)
-		want += blocks[i+1].text
-		harness.Eventually(t, stepTimeout, where+" prints its lines", func() bool {
-			return strings.Count(output.text(t), "\n") >= strings.Count(want, "\n")
-		})
-		require.Equal(t, bySubject(want), bySubject(output.text(t)), where)
+		shell.run(t, where, strings.ReplaceAll(b.text, ":PORT/", ":"+databasePort+"/"), blocks[i+1].text)
 	}
-	require.NotEmpty(t, want)
+	require.NotEmpty(t, shell.want)
 }
 
 // bySubject groups lines by the text before their colon, which for a consumer is its group and
@@ -129,8 +122,8 @@ func (w *workspace) startQueen(t *testing.T, commands string) string {
 	return database[1]
 }
 
-// startShell starts a shell that exits when a command fails, and returns its input and output.
-func (w *workspace) startShell(t *testing.T) (io.Writer, transcript) {
+// startShell starts a shell that exits when a command fails.
+func (w *workspace) startShell(t *testing.T) *runningShell {
 	t.Helper()
 	output := newTranscript(t)
 	shell := exec.Command("bash", "-e")
@@ -144,7 +137,26 @@ func (w *workspace) startShell(t *testing.T) (io.Writer, transcript) {
 		_ = syscall.Kill(-shell.Process.Pid, syscall.SIGKILL) // The group includes the background jobs.
 		_ = shell.Wait()
 	})
-	return input, output
+	return &runningShell{input: input, output: output}
+}
+
+// runningShell runs the commands of one page.
+type runningShell struct {
+	input  io.Writer
+	output transcript
+	want   string // what all commands so far must have printed
+}
+
+// run enters commands, and waits until they or the background jobs have printed the given lines.
+func (s *runningShell) run(t *testing.T, where, commands, lines string) {
+	t.Helper()
+	_, err := io.WriteString(s.input, commands)
+	require.NoError(t, err, where)
+	s.want += lines
+	harness.Eventually(t, stepTimeout, where+" prints its lines", func() bool {
+		return strings.Count(s.output.text(t), "\n") >= strings.Count(s.want, "\n")
+	})
+	require.Equal(t, bySubject(s.want), bySubject(s.output.text(t)), where)
 }
 
 func (w *workspace) get(t *testing.T, path string) string {
