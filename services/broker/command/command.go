@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	stdlog "log"
 	"os"
 	"os/signal"
 	"syscall"
@@ -92,6 +93,8 @@ func work(migrate bool) error {
 	}
 	log := logging.New(os.Stderr, cfg.Logging)
 	telemetry.LogErrors(log)
+	// net/http prints there what the endpoint of a webhook sends after its response, which may be secret.
+	stdlog.SetOutput(io.Discard)
 	cfg.Show(ctx, log)
 	ignored.Warn(ctx, log)
 	a, err := app.New(ctx, cfg, log)
