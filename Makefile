@@ -32,7 +32,7 @@ OMITTED_PACKAGES = $(if $(SHORT),%/pkg/schema %/pkg/store)
 # Packages whose tests run the service binaries. The test cache does not track those binaries, so
 # these always run with -count=1. They run one at a time (-p 1), because the load of one slows the
 # services of another until they time out. The compat and install suites have their own targets.
-SUITES         = ./services/tests/e2e
+SUITES         = ./services/tests/e2e ./services/tests/e2e/webhooks
 CLUSTER_SUITES = $(addprefix ./services/tests/e2e/,retention sweeper rolling split)
 FAILOVER_SUITE = ./services/tests/e2e/failover
 CLIENT_SUITES  = $(addprefix ./services/tests/e2e/,sdk queenctl)
@@ -51,7 +51,7 @@ WITH_BINARIES := QUEEN_BROKER_BIN=$(TEST_BIN)/broker QUEEN_MAINTAINER_BIN=$(TEST
 GO_TEST := go test -vet=off -timeout 20m
 
 # Few tests of the end-to-end suite run a load, so many run at once.
-TEST_SUITES = $(WITH_BINARIES) $(GO_TEST) -count=1 -parallel 12 $(SUITES)
+TEST_SUITES = $(WITH_BINARIES) $(GO_TEST) -count=1 -p 1 -parallel 12 $(SUITES)
 
 # Settings that disable an optimization. No response may depend on them.
 SWITCHES := QUEEN_HOTLIST=0 QUEEN_ACK_FUSION=0 QUEEN_ACK_REGISTRY=0 QUEEN_DEDUP_CACHE=0 QUEEN_POP_FUSION=0 QUEEN_HTTP_FAST_PATH=0 QUEEN_KV_FLIGHTS=-1
