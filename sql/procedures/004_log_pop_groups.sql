@@ -2,6 +2,9 @@
 -- gets its cursors when it registers on a queue, or one at a time when a pop first meets a partition
 -- ("first contact").
 --
+-- A pop in the mode 'registered' never starts a subscription, so it cannot bring back a group that was
+-- deleted a moment ago. Only consumers inside a broker use that mode.
+--
 -- Locks: the queue row FOR KEY SHARE SKIP LOCKED, the locks of 004_log_pop_advisory_locks.sql, then
 -- partition rows FOR KEY SHARE SKIP LOCKED, ascending by id. Only log_seed_next_v1, which is not a pop,
 -- waits for advisory locks. Existing cursors are filtered out before every insert, because ON CONFLICT
@@ -115,6 +118,7 @@ BEGIN
     END IF;
     RETURN CASE
         WHEN v_at IS NOT NULL THEN queen.log_seed_offset_v1(p_pid, p_log_start, p_last, v_at)
+        WHEN p_sub_mode = 'registered' THEN NULL -- no cursor
         WHEN p_sub_from = 'now' OR p_sub_mode IN ('new', 'new-only') THEN p_last
         ELSE -1 END;
 END
@@ -169,6 +173,9 @@ DECLARE
     v_at          TIMESTAMPTZ;
     v_tail        BOOLEAN;
 BEGIN
+    IF p_sub_mode = 'registered' THEN
+        RETURN FALSE;
+    END IF;
     PERFORM 1 FROM queen.queues AS q WHERE q.id = p_queue_id AND q.tenant_id <> queen.deleted_tenant_v1() FOR KEY SHARE SKIP LOCKED;
     IF NOT FOUND OR NOT queen.log_try_lock_queue_v1(p_tenant, p_queue_id, p_group, TRUE) THEN
         RETURN FOUND;
@@ -295,6 +302,7 @@ BEGIN
         WHERE c.partition_id IS NULL
         OFFSET 0
     ) AS n (committed)
+    WHERE n.committed IS NOT NULL
     ON CONFLICT DO NOTHING;
 END
 $$;

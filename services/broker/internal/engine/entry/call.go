@@ -22,6 +22,7 @@ type Call struct {
 	Response memory.Response
 	// Parsed is set by a front end that reserves the memory of a request and then reads it with
 	// pkg/wire. Those readers apply the same rules as this package, so payloads are scanned only once.
+	// A consumer inside the broker sets it for its pops.
 	Parsed bool
 
 	gate    *Gate

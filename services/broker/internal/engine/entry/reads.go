@@ -26,7 +26,7 @@ func readPop(q *wire.PopQuery, defaults wire.PopDefaults) (wire.PopQuery, error)
 	for name, value := range map[string]any{
 		"batch": q.Batch, "partitions": q.Partitions, "leaseSeconds": q.LeaseSeconds, "timeout": int(q.Timeout.Milliseconds()),
 		"autoAck": q.AutoAck, "wait": q.Wait, "autopilot": q.Autopilot, "subscriptionMode": q.SubMode, "subscriptionFrom": q.SubFrom,
-		wire.KindGroup: q.Group, wire.KindNamespace: q.Namespace, wire.KindTask: q.Task,
+		wire.KindGroup: q.Group, wire.KindNamespace: q.Namespace, wire.KindTask: q.Task, "concurrent": q.Concurrent,
 	} {
 		if value != 0 && value != "" || name == "partitions" && q.PartitionsGiven {
 			values.Set(name, fmt.Sprint(value))

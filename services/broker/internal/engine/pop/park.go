@@ -99,7 +99,7 @@ func (p *Parked) park(ctx context.Context) error {
 	t := p.topic()
 	p.waiter = p.Hub.Register(t, p)
 	p.watch = p.rechecks.join(t, &p.req)
-	p.timer = time.AfterFunc(left, p.expire)
+	p.timer = time.AfterFunc(left, p.Expire)
 	return nil
 }
 
@@ -134,7 +134,7 @@ func (p *Parked) mayIdle(err error) bool {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return !p.left && time.Until(p.deadline) > 0
+	return !p.left && !p.expired && time.Until(p.deadline) > 0
 }
 
 func (s *Service) stopping() bool {
@@ -191,8 +191,8 @@ func (p *Parked) callerErr() error {
 	return p.gone()
 }
 
-// expire ends the wait at the deadline. A running attempt may still deliver.
-func (p *Parked) expire() {
+// Expire ends the wait, as its deadline does. A running attempt may still deliver, so no lease is lost.
+func (p *Parked) Expire() {
 	p.mu.Lock()
 	if p.state != idle {
 		p.expired = true
