@@ -220,6 +220,7 @@ func (a *App) onDatabase() *lifecycle.Group {
 	}
 	g.Add(a.engine.ephemeral.Component())
 	a.addForwarding(g)
+	g.Add(a.engine.webhooks.Component(a.servesPeers))
 	return g
 }
 

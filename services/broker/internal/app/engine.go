@@ -49,6 +49,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/tenants"
 	"github.com/queenmq/queen/services/broker/internal/engine/timers"
 	"github.com/queenmq/queen/services/broker/internal/engine/transact"
+	"github.com/queenmq/queen/services/broker/internal/engine/webhooks"
 	"github.com/queenmq/queen/services/broker/internal/fusion/ackfusion"
 	"github.com/queenmq/queen/services/broker/internal/fusion/popfusion"
 	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
@@ -126,6 +127,9 @@ type engine struct {
 	admin    *admin.Service
 	findings *findings.Service
 	tenants  *tenants.Service
+
+	webhooks     *webhooks.Service
+	webhookAdmin *webhooks.Admin
 }
 
 // newEngine builds the engine in steps. Each step uses only what the earlier ones have built.

@@ -24,9 +24,6 @@ func (e *engine) buildEntry() error {
 	if cfg.Security.Enabled || cfg.Security.Tenancy() {
 		e.entry.Audit = e.log
 	}
-	e.messages = messages.New(messages.Deps{
-		Pushes: e.pushes, Pops: e.pops, Fetches: e.fetches, Acks: e.acks, Transactions: e.transactions, PopDefaults: popDefaults(cfg),
-	})
 	e.admin = admin.New(admin.Deps{
 		Queues: e.store, Groups: e.store, DeadLetters: e.store, Mover: e.replayer, Holds: e.holds, Modes: e.modes, Switches: e.quotas,
 		Announcer: e.announcer, GroupListener: e.announcer, Admit: e.admitMaintenance, Logger: e.log,
@@ -39,5 +36,13 @@ func (e *engine) buildEntry() error {
 		Gate: e.entry, Admin: e.admin, DB: e.db.DB, Store: e.store, Spool: e.spool, Modes: e.modes, Switches: e.quotas,
 		Ephemeral: e.ephemeral, Logger: e.log,
 	})
+	deps := messages.Deps{
+		Pushes: e.pushes, Pops: e.pops, Fetches: e.fetches, Acks: e.acks, Transactions: e.transactions, PopDefaults: popDefaults(cfg),
+	}
+	if err := e.buildWebhooks(messages.New(deps)); err != nil {
+		return err
+	}
+	deps.Pops = e.webhooks.Guard(e.pops)
+	e.messages = messages.New(deps)
 	return nil
 }

@@ -40,7 +40,7 @@ func (a *App) listeners() error {
 		Messages: e.messages, Admin: e.admin, Keys: e.keys, Timers: e.timers, Schedules: e.schedules, Streams: e.streams, Ephemeral: e.ephemeral,
 		Store: e.store, Queues: e.store, Groups: e.store, Analytics: e.store, DeadLetters: e.store, Traces: e.store, Database: a.db,
 		Browser: e.browser, GroupList: e.groups, Holds: e.holds, Modes: e.modes, Switches: e.quotas, Spool: e.spool,
-		Findings: e.findings, Tenants: e.tenants, Notify: e.announcer.Wake, MeshStats: e.mesh.Stats, Prometheus: prometheus,
+		Findings: e.findings, Tenants: e.tenants, Webhooks: e.webhookAdmin, Notify: e.announcer.Wake, MeshStats: e.mesh.Stats, Prometheus: prometheus,
 	})
 	a.server = api.Server
 	if files := a.cfg.TLS; files.On() {

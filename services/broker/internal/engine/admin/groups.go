@@ -70,6 +70,7 @@ func (s *Service) DeleteGroupOfQueue(ctx context.Context, call *entry.Call, queu
 }
 
 func (s *Service) deleteFromQueue(ctx context.Context, at store.Scope, metadata bool, step store.GroupStep) (store.GroupStep, error) {
+	defer s.deleted(ctx, at.Tenant, at.Queue, at.Group)
 	defer s.deps.GroupListener.GroupDeleted(at.Tenant, at.Queue, at.Group) // after an error as well: earlier steps have removed cursors
 	return s.inSteps(ctx, deleteVerb, step, func(ctx context.Context, step store.GroupStep) (store.GroupStep, error) {
 		return s.deps.Groups.DeleteGroupStep(ctx, at.Tenant, at.Queue, at.Group, metadata, step)

@@ -89,6 +89,7 @@ func (s *Service) DeleteQueue(ctx context.Context, call *entry.Call, queue strin
 		return nil, errtext.Call("queue delete", err)
 	}
 	s.deps.Announcer.QueueChanged(call.Tenant, queue, true)
+	s.deleted(ctx, call.Tenant, queue, "")
 	return checked(doc, ErrProcedure)
 }
 

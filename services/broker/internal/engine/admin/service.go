@@ -48,12 +48,21 @@ type Deps struct {
 
 // Service administers the queues of all tenants. It is safe for concurrent use.
 type Service struct {
-	deps  Deps
-	slots *semaphore.Weighted
+	deps    Deps
+	slots   *semaphore.Weighted
+	deleted func(ctx context.Context, tenant uuid.UUID, queue, group string)
 }
 
 // New builds a Service.
-func New(deps Deps) *Service { return &Service{deps: deps, slots: semaphore.NewWeighted(Slots)} }
+func New(deps Deps) *Service {
+	return &Service{deps: deps, slots: semaphore.NewWeighted(Slots), deleted: func(context.Context, uuid.UUID, string, string) {}}
+}
+
+// OnDeletion sets a function that runs, without a slot, after a group was deleted from a queue. group is empty if
+// the queue itself was deleted. Call it before the Service is used.
+func (s *Service) OnDeletion(fn func(ctx context.Context, tenant uuid.UUID, queue, group string)) {
+	s.deleted = fn
+}
 
 // Scope names the cursors of a consumer group in one queue, or in one of its partitions.
 type Scope struct{ Queue, Group, Partition string }

@@ -1,0 +1,78 @@
+package store
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/google/uuid"
+)
+
+// WebhookSync is what a broker tells the database about the webhooks that it runs.
+type WebhookSync struct {
+	Lease  uuid.UUID
+	Broker string
+	// NewLease is true until the database has confirmed Lease.
+	NewLease bool
+	// Takes says that the broker accepts webhooks.
+	Takes bool
+	// Version is that of the last WebhookAssignment.
+	Version int64
+	// Running has the revisions of the webhooks that have not stopped.
+	Running []uuid.UUID
+	Reports []WebhookReport
+}
+
+// WebhookReport is the state of one webhook's deliveries.
+type WebhookReport struct {
+	ID     uuid.UUID `json:"id"`
+	Status RawJSON   `json:"status"`
+	// WaitMs is the time until its next request may begin.
+	WaitMs int64 `json:"waitMs"`
+	// Stopped leaves the webhook to other brokers.
+	Stopped bool `json:"stopped"`
+}
+
+// AssignedWebhook is a webhook with its last WebhookReport.
+type AssignedWebhook struct {
+	Webhook
+	Status RawJSON `json:"status"`
+	WaitMs int64   `json:"waitMs"`
+}
+
+// WebhookAssignment is the result of webhooks_sync_v1, which describes the fields.
+type WebhookAssignment struct {
+	Version    int64             `json:"version"`
+	All        []WebhookKey      `json:"all"`
+	Reported   []uuid.UUID       `json:"reported"`
+	Leased     bool              `json:"leased"`
+	Share      int               `json:"share"`
+	Held       []uuid.UUID       `json:"held"`
+	Changed    []AssignedWebhook `json:"changed"`
+	Unassigned int64             `json:"unassigned"`
+}
+
+// SyncWebhooks renews a broker's lease, stores its reports and assigns webhooks to it (webhooks_sync_v1).
+func (s *Store) SyncWebhooks(ctx context.Context, in *WebhookSync) (out WebhookAssignment, err error) {
+	reports, err := json.Marshal(append([]WebhookReport{}, in.Reports...))
+	if err != nil {
+		return out, fmt.Errorf("encode the reports of webhooks: %w", err)
+	}
+	err = s.scanOne(ctx, "sync webhooks", `SELECT queen.webhooks_sync_v1($1, $2, $3, $4, $5, $6, $7)`,
+		[]any{in.Lease, in.Broker, in.NewLease, in.Takes, in.Version, in.Running, string(reports)}, &out)
+	return out, err
+}
+
+// WebhooksSynced returns the database's time, and the time up to which all brokers that run webhooks have
+// read their changes (webhooks_synced_v1).
+func (s *Store) WebhooksSynced(ctx context.Context) (now, synced time.Time, err error) {
+	err = s.scanOne(ctx, "read webhook leases", `SELECT * FROM queen.webhooks_synced_v1()`, nil, &now, &synced)
+	return now, synced, err
+}
+
+// LabelsMatchAny reports whether a pop by namespace and task covers one of the queues (labels_match_any_v1).
+func (s *Store) LabelsMatchAny(ctx context.Context, tenant uuid.UUID, queues []string, namespace, task string) (match bool, err error) {
+	err = s.of(tenant).scanOne(ctx, "match labels", `SELECT queen.labels_match_any_v1($1, $2, $3, $4)`, []any{tenant, queues, namespace, task}, &match)
+	return match, err
+}

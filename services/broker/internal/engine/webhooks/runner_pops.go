@@ -1,0 +1,146 @@
+package webhooks
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
+	"github.com/queenmq/queen/services/broker/internal/engine/pop"
+)
+
+const (
+	popWait = 30 * time.Second
+	// popPause follows a pop that failed, that maintenance ended at once, or whose messages found no memory.
+	popPause = 500 * time.Millisecond
+	// popAhead is how long before its turn under a rate limit a message is popped.
+	popAhead = sendWithin / 2
+	// modeRegistered keeps a pop from creating the queue or the group again after their deletion.
+	modeRegistered = "registered"
+)
+
+// pops is the state of a runner's pops, of which one runs at a time.
+type pops struct {
+	expire    context.CancelFunc // nil unless one is running
+	discard   bool               // the running one may have claimed before the group was paused
+	notBefore time.Time
+}
+
+// endWait has a waiting pop return.
+func (p *pops) endWait() {
+	if p.expire != nil {
+		p.expire()
+	}
+}
+
+func (r *runner) popIfNeeded(ctx context.Context, now time.Time) {
+	if r.pops.expire != nil || len(r.acks.items) >= maxWaitingAcks {
+		return
+	}
+	if from := later(r.pops.notBefore, r.throttle.next().Add(-popAhead)); from.After(now) {
+		r.wakeBy(from)
+		return
+	}
+	requests := r.requestsWanted(now)
+	if requests <= 0 {
+		return
+	}
+	wait, expire := context.WithCancel(ctx)
+	size := r.demand.popSize(requests)
+	r.pops.expire = expire
+	r.async(func() func() {
+		defer expire()
+		popped, err := r.pop(ctx, wait, size)
+		at, expired := time.Now(), wait.Err() != nil
+		return func() {
+			defer popped.Release()
+			r.reportPop(ctx, popped, err)
+			if !r.accept(popped, at) && !expired {
+				r.pops.notBefore = now.Add(popPause)
+			}
+			r.pops.expire, r.pops.discard = nil, false
+		}
+	})
+}
+
+// requestsWanted returns for how many requests the runner should pop now. It waits until half of its
+// messages are gone, so that pops stay large.
+func (r *runner) requestsWanted(now time.Time) int {
+	target := min(r.endpoint.Concurrency-r.inFlight+int(r.demand.prefetch(now)), r.throttle.allows(now, popAhead))
+	if r.waiting > target/2 {
+		return 0
+	}
+	fitting := int((r.memory.room() - requestBytes) / max(r.demand.bytes, messageBytes))
+	if len(r.batches) == 0 {
+		fitting = max(fitting, 1)
+	}
+	return min(target-r.waiting, fitting)
+}
+
+// pop claims up to size messages, and waits for them until the context wait ends. It sets Concurrent because
+// no message is to blame for the crash of a broker, so no expiry must count towards maxDeliveries.
+func (r *runner) pop(ctx, wait context.Context, size int) (*pop.Result, error) {
+	call := r.Gate.Begin(r.caller)
+	defer call.End(ctx)
+	call.Parsed = true
+	popped, parked, err := r.Messages.BeginPop(ctx, call, pop.Request{Queue: r.key.Queue, Query: wire.PopQuery{
+		Group: r.key.Group, SubMode: modeRegistered, Batch: size, BatchGiven: true, Partitions: size, PartitionsGiven: true,
+		LeaseSeconds: messageLeaseSeconds, Wait: true, Timeout: popWait, Concurrent: true,
+	}})
+	if parked == nil {
+		return popped, err
+	}
+	defer context.AfterFunc(wait, parked.Expire)()
+	return parked.Wait(ctx)
+}
+
+// reportPop records the errors of a pop. An outage and a suspension are not errors of the webhook.
+func (r *runner) reportPop(ctx context.Context, popped *pop.Result, err error) {
+	if err != nil && ctx.Err() == nil && !errtext.Unavailable(err) && !store.Suspended(err) {
+		r.reportError(ctx, errorEntry{Error: "cannot pop: " + errtext.Of(err)})
+	}
+	if popped != nil && len(popped.Damaged) > 0 {
+		d := popped.Damaged[0]
+		r.reportError(ctx, errorEntry{Error: fmt.Sprintf("cannot pop: partition %q is damaged at offset %d", d.Partition, d.Offset)})
+	}
+}
+
+// accept takes over the messages of a pop, and reports whether it kept any.
+func (r *runner) accept(popped *pop.Result, at time.Time) (kept bool) {
+	batches := batchesOf(popped, r.endpoint, at)
+	if len(batches) == 0 {
+		return false
+	}
+	r.demand.record(batches)
+	r.leases[popped.LeaseID] = &messageLease{batches: len(batches), renewAt: at.Add(renewEvery)}
+	for _, b := range batches {
+		if old := r.batches[b.partitionID]; old != nil {
+			// A seek, a skip or an expiry has ended the earlier lease. The partition returns when its request is over.
+			r.abort(old)
+		} else if !r.pops.discard {
+			r.load(b)
+			r.batches[b.partitionID] = b
+		}
+		kept = kept || b.end > 0
+		b.truncate(b.end)
+		r.advance(b)
+	}
+	r.memory.set(r.memoryFor(0))
+	return kept
+}
+
+// load copies as many messages of a batch as there is memory for. Otherwise one slow request would hold
+// the whole result of the pop.
+func (r *runner) load(b *batch) {
+	for ; b.end < len(b.messages); b.end++ {
+		m := &b.messages[b.end]
+		if !r.memory.tryGrow(r.memoryFor(1) + m.size()) {
+			return
+		}
+		m.headers, m.payload = bytes.Clone(m.headers), bytes.Clone(m.payload)
+		r.bytes += m.size()
+	}
+}

@@ -1,0 +1,88 @@
+package webhooks
+
+import (
+	"encoding/json"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/pkg/store"
+)
+
+const recentErrors = 10
+
+// progress is what a broker reports about a webhook. It is stored in this form.
+type progress struct {
+	InFlight      int          `json:"inFlight"`
+	Failing       bool         `json:"failing"`
+	Throttled     bool         `json:"throttled"`
+	LastSuccessAt timestamp    `json:"lastSuccessAt,omitzero"`
+	RecentErrors  []errorEntry `json:"recentErrors,omitempty"` // newest first; replaced, never modified
+
+	nextRequest time.Time
+	stopped     bool
+}
+
+// errorEntry is a failure. Only that of a request has a message.
+type errorEntry struct {
+	At        timestamp `json:"at"`
+	Error     string    `json:"error"`
+	Status    *int      `json:"status"`
+	Partition *string   `json:"partition"`
+	Offset    *int64    `json:"offset"`
+	Attempt   *int      `json:"attempt"`
+}
+
+// timestamp is a time in the API's format.
+type timestamp struct{ time.Time }
+
+func (t timestamp) MarshalJSON() ([]byte, error) {
+	return t.UTC().AppendFormat(nil, `"2006-01-02T15:04:05.000Z"`), nil
+}
+
+func (p *progress) addError(e errorEntry) {
+	e.At = timestamp{time.Now()}
+	p.RecentErrors = append([]errorEntry{e}, p.RecentErrors[:min(len(p.RecentErrors), recentErrors-1)]...)
+}
+
+// status passes the progress of a runner to the Service.
+type status struct {
+	mu       sync.Mutex // protects the fields below
+	progress progress
+	// changes counts the updates. sent is its value at the last report, and saved at the last one that was stored.
+	changes, sent, saved int
+}
+
+func (s *status) update(change func(*progress)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	change(&s.progress)
+	s.changes++
+}
+
+func (s *status) read() progress {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.progress
+}
+
+// report returns the progress unless the database has it already.
+func (s *status) report(id uuid.UUID) (r store.WebhookReport, changed bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.sent = s.changes; s.sent == s.saved {
+		return r, false
+	}
+	p := &s.progress
+	doc, _ := json.Marshal(p) // it has no value that JSON lacks
+	return store.WebhookReport{ID: id, Status: doc, WaitMs: max(time.Until(p.nextRequest).Milliseconds()+1, 0), Stopped: p.stopped}, true
+}
+
+// stored records that the database has the last report, and returns whether that was the final one.
+func (s *status) stored() (stopped bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.saved = s.sent
+	return s.progress.stopped && s.saved == s.changes
+}
