@@ -163,6 +163,10 @@ func (r *report) evaluate() (outcomes []outcome) {
 		if row.baseline == "" || row.scales != "" {
 			continue
 		}
+		if row.table == tableWebhooks {
+			outcomes = append(outcomes, r.webhookAim(row))
+			continue
+		}
 		for _, m := range []metric{throughput, serverTime} {
 			ratios := r.ratios(m, r.results(row.name, queen), r.results(row.baseline, queen))
 			outcomes = append(outcomes, newOutcome(row.name, m.name+" against row "+code(row.baseline), ratios, bound{}))

@@ -249,6 +249,22 @@ func TestReportDividesEachCallByItsPlainStatement(t *testing.T) {
 	require.NotContains(t, out, "Messages per second")
 }
 
+func TestReportHasTheAimsOfWebhooks(t *testing.T) {
+	t.Parallel()
+	for queries, status := range map[float64]string{41: "1.00 | at most 1 | OK", 41.5: "1.50 | at most 1 | MISS"} {
+		_, out := printed(parse(t, "-only webhook-hanging,webhooks-idle -rounds 1"), func(s step) *workload.Result {
+			return map[string]*workload.Result{
+				"webhook-sdk": {Rate: 1000}, "webhook": {Rate: 800}, "webhook-hanging": {Rate: 680},
+				"pops-idle": {Idle: workload.IdleCost{Queries: 40, Postgres: 5, Brokers: 2}}, "webhooks-idle": {Idle: workload.IdleCost{Queries: queries}},
+			}[s.Row]
+		})
+		require.Contains(t, out, "| `webhook` | throughput against row `webhook-sdk` | 0.80 | at least 0.7 | OK |")
+		require.Contains(t, out, "| `webhook-hanging` | throughput against row `webhook` | 0.85 | at least 0.9 | MISS |")
+		require.Contains(t, out, "| `webhooks-idle` | added queries per second against row `pops-idle` | "+status)
+		require.Contains(t, out, "| queen | 40.0 | 5.00 | 2.00 |")
+	}
+}
+
 func TestReportNamesFailures(t *testing.T) {
 	t.Parallel()
 	r, out := printed(parse(t, "-only few -systems queen,redis -rounds 1"), func(s step) *workload.Result {

@@ -184,7 +184,7 @@ func (r *report) measure(ctx context.Context, sys system.System, s step) measure
 			run.Warmup += 2 * time.Duration(s.Load.Partitions) * time.Second / time.Duration(s.Load.Rate)
 			run.Duration = window
 		}
-		if s.Load.Idle > 0 {
+		if s.Load.Idle > 0 || s.Load.IdleGroups > 0 {
 			run.Warmup, run.Duration = idleTimeFactor*o.warmup, idleTimeFactor*o.duration
 		}
 		result, err := run.Measure(ctx)
@@ -198,6 +198,8 @@ func (r *report) measure(ctx context.Context, sys system.System, s step) measure
 	case err != nil:
 		m.Error = err.Error()
 		progress("  failed: %v", err)
+	case s.Load.IdleGroups > 0:
+		progress("  %s queries per second", number(m.Result.Idle.Queries))
 	case m.Result.Calls != nil:
 		for _, c := range m.Result.Calls {
 			progress("  %s: %s µs per message, plain %s µs", c.Name, number(c.Procedure.Postgres), number(c.Plain.Postgres))

@@ -142,7 +142,7 @@ func (o *options) selectRows(rows []row, table, list string) error {
 		allowed[i] = r.name
 	}
 	names, err := parseNames("-only", list, allowed, formerRows)
-	for _, r := range rows {
+	for _, r := range slices.Backward(rows) { // a baseline can have an earlier one
 		if slices.Contains(names, r.name) {
 			names = append(names, r.baseline)
 		}

@@ -81,6 +81,7 @@ func (r *report) print(w io.Writer) {
 	r.printResults(w)
 	r.printPeriods(w)
 	r.printCalls(w)
+	r.printIdle(w)
 	r.printScaling(w)
 	var lines [][]string
 	for _, row := range r.options.rows {
@@ -116,7 +117,7 @@ func (r *report) printResults(w io.Writer) {
 	for _, row := range r.options.rows {
 		label := code(row.name) + ": " + row.what
 		for _, system := range row.systems() {
-			if !r.selected(system) || r.Unavailable[system] != "" || row.table == tableCalls {
+			if !r.selected(system) || r.Unavailable[system] != "" || row.table == tableCalls || row.load.IdleGroups > 0 {
 				continue
 			}
 			line, results := []string{label, system}, r.results(row.name, system)

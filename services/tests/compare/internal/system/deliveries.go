@@ -24,6 +24,11 @@ type deliveries[T any] struct {
 	last    []T // the last batch
 }
 
+// payloadDeliveries returns deliveries of bare payloads, with room for the load's backlog.
+func payloadDeliveries(load workload.Load) deliveries[[]byte] {
+	return deliveries[[]byte]{in: make(chan []byte, load.Backlog), limit: load.PopBatch, payload: func(p []byte) []byte { return p }}
+}
+
 // Receive waits for one message, and adds those that have already arrived.
 func (d *deliveries[T]) Receive(ctx context.Context) ([][]byte, error) {
 	select {

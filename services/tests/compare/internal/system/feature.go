@@ -34,17 +34,23 @@ const (
 	Keys           = "keys"
 	Read           = "read"
 	Calls          = "calls"
+	Webhook        = "webhook"
+	WebhookSDK     = "webhook-sdk"
+	WebhookHanging = "webhook-hanging"
+	IdleWebhooks   = "idle-webhooks"
+	ParkedPops     = "parked-pops"
 )
 
 // feature is how a measurement differs from plain pushes and pops on a Queen with default settings.
 type feature struct {
-	env       []string // of every service
-	options   string   // of the queue, each after a comma
-	mesh      bool     // even a single broker gets the sweeper's hints
-	noMesh    bool     // even several brokers exchange no hints
-	noSweeper bool
-	spool     bool
-	start     startFunc
+	env          []string // of every service
+	options      string   // of the queue, each after a comma
+	mesh         bool     // even a single broker gets the sweeper's hints
+	noMesh       bool     // even several brokers exchange no hints
+	noSweeper    bool
+	noMaintainer bool
+	spool        bool
+	start        startFunc
 }
 
 // startFunc prepares a feature once the queue exists, and returns what the run drives.
@@ -57,6 +63,8 @@ var (
 	noKeyLimits = []string{"QUEEN_KV_READ_RATE=0", "QUEEN_KV_WRITE_RATE=0", "QUEEN_KV_CELL_RATE=0", "QUEEN_KV_POOL_SIZE=32"}
 	// rareJobs keeps the periodic writes of the services out of a short measurement.
 	rareJobs = []string{"RETENTION_INTERVAL=3600000", "STATS_INTERVAL_MS=3600000", "METRICS_FLUSH_MS=3600000"}
+	// loopback lets webhooks reach the endpoints of the driver, and nothing else.
+	loopback = []string{"QUEEN_WEBHOOK_ALLOW=127.0.0.1"}
 )
 
 var features = map[string]feature{
@@ -85,6 +93,11 @@ var features = map[string]feature{
 	Keys:           {start: startKeys, env: noKeyLimits},
 	Read:           {start: startReads},
 	Calls:          {start: startCalls, env: rareJobs, noSweeper: true},
+	Webhook:        {start: startWebhook, env: loopback},
+	WebhookSDK:     {start: startRelay},
+	WebhookHanging: {start: startBesideHanging, env: loopback},
+	IdleWebhooks:   {start: startIdleWebhooks, env: loopback, noSweeper: true, noMaintainer: true},
+	ParkedPops:     {start: startParkedPops, noSweeper: true, noMaintainer: true},
 }
 
 // operation is what producer number client does in place of a push.

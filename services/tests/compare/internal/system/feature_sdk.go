@@ -25,9 +25,7 @@ func startSDK(ctx context.Context, q *queenClient) (workload.Queue, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &sdkQueue{queen: q, deliveries: deliveries[[]byte]{
-		in: make(chan []byte, q.load.Backlog), limit: q.load.PopBatch, payload: func(p []byte) []byte { return p },
-	}}
+	s := &sdkQueue{queen: q, deliveries: payloadDeliveries(q.load)}
 	consumer, err := client.NewConsumer(c, client.ConsumerConfig{Queue: queueName, Group: groupName}, s.handle)
 	if err != nil {
 		return nil, err

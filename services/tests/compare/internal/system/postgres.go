@@ -17,10 +17,12 @@ const database = "postgres"
 // startPostgres starts the server of Queen, River and pgmq, which all get the same settings. Those
 // that decide durability keep their defaults.
 func (in *Instance) startPostgres(ctx context.Context) (*pglocal.Server, error) {
-	pg, err := pglocal.Start(ctx, pglocal.Options{
-		Dir:      filepath.Join(in.dir, "postgres"),
-		Settings: map[string]string{"shared_buffers": "1GB", "max_wal_size": "8GB", "max_connections": "300"},
-	})
+	settings := map[string]string{"shared_buffers": "1GB", "max_wal_size": "8GB", "max_connections": "300"}
+	if in.load.IdleGroups > 0 {
+		settings["shared_preload_libraries"] = "pg_stat_statements"
+		settings["pg_stat_statements.track_utility"] = "off" // or each new connection would add its many SET commands
+	}
+	pg, err := pglocal.Start(ctx, pglocal.Options{Dir: filepath.Join(in.dir, "postgres"), Settings: settings})
 	if err != nil {
 		return nil, err
 	}

@@ -122,8 +122,10 @@ func (s queenStack) start(ctx context.Context, in *Instance) (workload.Queue, er
 			return nil, err
 		}
 	}
-	if _, err := s.startService(ctx, in, maintainer, common); err != nil {
-		return nil, err
+	if !f.noMaintainer {
+		if _, err := s.startService(ctx, in, maintainer, common); err != nil {
+			return nil, err
+		}
 	}
 	if in.load.Brokers > 1 && !f.noMesh && !s.turnedOff("QUEEN_SYNC_ENABLED") {
 		if err := s.awaitMesh(ctx, in, operations); err != nil {

@@ -36,7 +36,7 @@ type queenClient struct {
 }
 
 func newQueenClient(in *Instance, urls []string) *queenClient {
-	transport := &http.Transport{MaxIdleConnsPerHost: in.load.Producers + in.load.Consumers, DisableCompression: true}
+	transport := &http.Transport{MaxIdleConnsPerHost: in.load.Producers + in.load.Consumers + in.load.IdleGroups, DisableCompression: true}
 	in.onStop(transport.CloseIdleConnections)
 	return &queenClient{
 		load: in.load, urls: urls, http: &http.Client{Transport: transport}, db: in.Servers.Database, onStop: in.onStop, status: `"queued"`,

@@ -39,6 +39,9 @@ type Load struct {
 	AutoAck      bool `json:"auto_ack,omitempty"`      // a pop acknowledges its messages
 	NoIDs        bool `json:"no_ids,omitempty"`        // the broker generates the transaction ids
 
+	Concurrency int `json:"concurrency,omitempty"` // requests to an HTTP endpoint at once
+	IdleGroups  int `json:"idle_groups,omitempty"` // groups that wait for messages, in a run without traffic
+
 	Feature string        `json:"feature,omitempty"`  // what is measured, if not plain pushes and pops
 	Stored  int           `json:"stored,omitempty"`   // messages, keys or timers that the feature writes before the run
 	Delay   time.Duration `json:"delay_ns,omitempty"` // a wait that the feature asks for, which is not latency

@@ -55,6 +55,7 @@ type Result struct {
 
 	Periods []Period `json:"periods,omitempty"`
 	Calls   []Call   `json:"calls,omitempty"` // a run of Calls has no other statistics
+	Idle    IdleCost `json:"idle,omitzero"`   // neither has a run of Idle
 
 	Messages       verify.Counts `json:"messages"`
 	FailedRequests int64         `json:"failed_requests"`
@@ -101,6 +102,9 @@ func (run Run) Measure(ctx context.Context) (Result, error) {
 	if session, ok := run.Queue.(Calls); ok {
 		calls, err := session.MeasureCalls(ctx)
 		return Result{Calls: calls}, err
+	}
+	if idle, ok := run.Queue.(Idle); ok {
+		return run.measureIdle(ctx, idle)
 	}
 	producers, consumers, err := run.open(ctx)
 	if err != nil {
