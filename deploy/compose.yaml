@@ -42,6 +42,7 @@ x-broker-environment: &broker-environment
   <<: [*database, *hints]
   DB_POOL_SIZE: "24"
   QUEEN_KV_POOL_SIZE: "6"
+  QUEEN_WEBHOOK_ALLOW: ${QUEEN_WEBHOOK_ALLOW:-}
   # The proxy checks readiness every second, so it removes a broker before the broker stops.
   QUEEN_SHUTDOWN_DELAY_MS: "5000"
   QUEEN_SHUTDOWN_TIMEOUT_MS: "25000"

@@ -625,6 +625,19 @@ encryption:
   # -- Entry of that secret with comma-separated keys that only decrypt, for a rotation
   oldKeysSecretKey: ""
 
+# Delivery to HTTP endpoints. The webhooks themselves are created through the API.
+webhooks:
+  # -- Where webhooks may connect: ranges, addresses, or `public` for all globally routed addresses.
+  # Webhooks are off while it is empty
+  allow: []
+  # -- Most webhooks of one tenant
+  maxPerTenant: 1000
+  caSecret:
+    # -- Secret with a certificate authority of endpoints, in PEM. The public ones stay trusted
+    name: ""
+    # -- Key in that secret
+    key: ca.crt
+
 # The spool stores pushes on disk while the database is down. It makes the brokers a StatefulSet
 # with one volume each, and takes 32 MiB of their memory.
 spool:
@@ -727,7 +740,7 @@ gateway:
     caCertificateRefs: []
 
 networkPolicy:
-  # -- Restrict ingress to the pods, and limit their egress to DNS, PostgreSQL, JWKS, traces and hints
+  # -- Restrict ingress to the pods, and limit their egress to DNS, PostgreSQL, JWKS, webhooks, traces and hints
   enabled: false
   # -- Peers that may reach the brokers; by default, all pods in the namespace. Add your Ingress
   # or Gateway. An empty list allows all
@@ -765,6 +778,12 @@ networkPolicy:
     to: []
     # -- (int) Port of that server; defaults to the URL's port
     port: null
+  webhooks:
+    # -- Pods or namespaces with endpoints, in addition to the ranges of `webhooks.allow`; used only
+    # with that value
+    to: []
+    # -- TCP ports of all endpoints. An empty list allows all
+    ports: []
   # -- Additional egress rules in Kubernetes format, for example for a database proxy. They also
   # apply to the schema job
   extraEgress: []

@@ -134,6 +134,7 @@ func TestContradictionsAreRejected(t *testing.T) {
 		"trial and job":              {[]string{"postgresql.trial=true", "schema.mode=job"}, "Set schema.mode=boot"},
 		"both kinds of budget":       {[]string{"database.existingSecret=x", "sweeper.pdb.minAvailable=1", "sweeper.pdb.maxUnavailable=2"}, "sweeper.pdb.minAvailable and sweeper.pdb.maxUnavailable"},
 		"disabled without a parent":  {[]string{"database.existingSecret=x", "enabled=false"}, "condition: queen.enabled"},
+		"ranges as a variable":       {[]string{"database.existingSecret=x", "broker.config.QUEEN_WEBHOOK_ALLOW=public"}, "Use webhooks.allow"},
 		"a variable set twice":       {[]string{"database.existingSecret=x", "broker.config.A=1", "broker.extraEnv[0].name=A"}, "both set A"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -77,6 +77,8 @@ func TestBadValuesAreRejected(t *testing.T) {
 		"enabled=maybe":                                "at '/enabled': got string",
 		"service.trafficDistribution=Near":             "at '/service/trafficDistribution': value must be one of",
 		"broker.lifecycle.onStop.sleep.seconds=1":      "at '/broker/lifecycle': additional properties 'onStop' not allowed",
+		"webhooks.maxPerTenant=0":                      "at '/webhooks/maxPerTenant': minimum: got 0, want 1",
+		"webhooks.maxPerTenant=1048577":                "at '/webhooks/maxPerTenant': maximum",
 		"broker.replicas=two":                          "at '/broker/replicas': got string, want integer",
 		"broker.poolSize=1":                            "at '/broker/poolSize': minimum: got 1, want 2",
 		"broker.keyValuePoolSize=-4":                   "at '/broker/keyValuePoolSize': minimum: got -4",

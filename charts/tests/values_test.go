@@ -116,6 +116,7 @@ var changes = map[string]any{
 	"postgresql.image.pullPolicy": "Never", "postgresql.volume.size": "77Gi", "service.trafficDistribution": "PreferClose",
 	"monitoring.serviceMonitor.interval": "77s", "monitoring.serviceMonitor.scrapeTimeout": "7s",
 	"monitoring.podMonitor.interval": "77s", "monitoring.podMonitor.scrapeTimeout": "7s",
+	"webhooks.allow": []any{"10.9.0.0/16"}, "networkPolicy.webhooks.ports": []any{77},
 }
 
 // contexts lists the values files in which a change may become visible. The first enables most

@@ -109,6 +109,10 @@ tenancy:
   trustedProxy: true
 encryption:
   existingSecret: queen-encryption
+webhooks:
+  allow: [public, 10.96.0.0/12]
+  caSecret:
+    name: queen-webhook-ca
 spool:
   enabled: true
   volume:

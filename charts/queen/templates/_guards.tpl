@@ -9,6 +9,7 @@
 {{- include "queen.guard.auth" . -}}
 {{- include "queen.guard.tls" . -}}
 {{- include "queen.guard.encryption" . -}}
+{{- include "queen.guard.webhooks" . -}}
 {{- include "queen.guard.gateway" . -}}
 {{- include "queen.guard.service" . -}}
 {{- range $name := include "queen.services" . | fromJsonArray -}}
@@ -243,6 +244,8 @@ QUEEN_MESH_PEERS: hints.enabled
 QUEEN_MESH_PORT: hints.port
 QUEEN_SYNC_SECRET: hints.existingSecret
 QUEEN_ENCRYPTION_KEY: encryption.existingSecret
+QUEEN_WEBHOOK_ALLOW: webhooks.allow
+QUEEN_WEBHOOK_MAX_PER_TENANT: webhooks.maxPerTenant
 FILE_BUFFER_DIR: spool.enabled
 LOG_LEVEL: logging.level
 QUEEN_LOG_JSON: logging.json

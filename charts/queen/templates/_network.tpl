@@ -116,6 +116,9 @@ spec:
 {{- if and (eq .name "broker") $values.auth.enabled $values.auth.jwks.url }}
 {{ include "queen.network.url" (dict "url" $values.auth.jwks.url "policy" ($values.networkPolicy.jwks | default dict)) }}
 {{- end }}
+{{- if and (eq .name "broker") (include "queen.webhooks.allow" .root) }}
+{{ include "queen.network.webhooks" .root }}
+{{- end }}
 {{- end -}}
 
 {{/* The egress rule for a URL. The port in the policy's values overrides the URL's. */}}

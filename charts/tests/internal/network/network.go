@@ -4,6 +4,7 @@ package network
 
 import (
 	"net/netip"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
@@ -80,7 +81,7 @@ func anyPeer(peers []networkingv1.NetworkPolicyPeer, namespace string, place Pla
 
 func isPeer(peer networkingv1.NetworkPolicyPeer, namespace string, place Place) bool {
 	if peer.IPBlock != nil {
-		return place.Address != "" && netip.MustParsePrefix(peer.IPBlock.CIDR).Contains(netip.MustParseAddr(place.Address))
+		return place.within(peer.IPBlock.CIDR) && !slices.ContainsFunc(peer.IPBlock.Except, place.within)
 	}
 	if place.Address != "" {
 		return false
@@ -92,6 +93,10 @@ func isPeer(peer networkingv1.NetworkPolicyPeer, namespace string, place Place) 
 		return false
 	}
 	return peer.PodSelector == nil || selects(peer.PodSelector, place.Labels)
+}
+
+func (p Place) within(cidr string) bool {
+	return p.Address != "" && netip.MustParsePrefix(cidr).Contains(netip.MustParseAddr(p.Address))
 }
 
 func (p Place) namespaceLabels() map[string]string {
