@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 
 	"github.com/queenmq/queen/services/queenctl/internal/input"
 	"github.com/queenmq/queen/services/queenctl/internal/manifest"
+	"github.com/queenmq/queen/services/queenctl/internal/output"
 )
 
 func newApply(a *app) *cobra.Command {
@@ -19,8 +21,9 @@ func newApply(a *app) *cobra.Command {
 	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "apply -f FILE",
-		Short: "Create and change queues from a YAML or JSON file",
-		Long: `Create and change queues, and move consumer groups, as the documents of a file say.
+		Short: "Create and change queues and webhooks from a YAML or JSON file",
+		Long: `Create and change queues and webhooks, and move consumer groups, as the documents of
+a file say.
 
   kind: Queue            # the default
   name: orders
@@ -32,12 +35,24 @@ func newApply(a *app) *cobra.Command {
   name: billing
   queue: orders
   seek-to: beginning     # or end, or a time
+  ---
+  kind: Webhook
+  name: shipping         # its group
+  queue: orders
+  url: http://localhost:8080/orders
+  secret: {env: SHIPPING_SECRET}
+  headers:
+    Authorization: {file: shipping.auth}
+  config:
+    ratePerSecond: 50
 
-A Queue replaces all options, so those that it omits return to their defaults.
+A Queue or Webhook replaces all options, so those that it omits return to their
+defaults. A Webhook without a secret keeps its own, or gets one that is printed once.
 A group seeks each time that the file is applied. All documents are checked
 before anything changes. The exit code is 4 if there are none.
 
-"queue export" writes such documents. apply also reads the output of "queue describe".`,
+"queue export" and "webhook export" write such documents. apply also reads the
+output of "queue describe" and "webhook get".`,
 		Example: `  queenctl apply -f queues.yaml --dry-run
   echo '{"name":"orders","config":{"retryLimit":5}}' | queenctl apply -f -`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -76,7 +91,7 @@ func (a *app) readManifest(file string) ([]manifest.Document, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	documents, err := manifest.Parse(text, time.Now())
+	documents, err := manifest.Parse(text, filepath.Dir(file), time.Now())
 	if err != nil {
 		for line := range strings.SplitSeq(err.Error(), "\n") {
 			a.out.Warnf("%s", line)
@@ -90,22 +105,32 @@ func (a *app) readManifest(file string) ([]manifest.Document, error) {
 }
 
 func (a *app) printSteps(steps []manifest.Step, dryRun bool) error {
+	var secrets []generatedSecret
 	for _, step := range steps {
+		if step.Secret != "" {
+			secrets = append(secrets, generatedSecret{step.Queue, step.Name, step.Secret})
+		}
 		for _, warning := range step.Warnings {
 			a.out.Warnf("%s %q: %s", step.Kind, step.Name, warning)
 		}
 	}
-	if a.flags.output.Quiet && !dryRun && !a.out.Structured() {
-		return nil
-	}
-	if !a.out.Tabular() {
-		return a.out.Rows(map[string]any{"dryRun": dryRun, "documents": steps}, "documents")
+	return a.printWithSecrets(secrets, func(out *output.Printer) error {
+		if a.flags.output.Quiet && !dryRun && !out.Structured() {
+			return nil
+		}
+		return writeSteps(out, steps, dryRun)
+	})
+}
+
+func writeSteps(out *output.Printer, steps []manifest.Step, dryRun bool) error {
+	if !out.Tabular() {
+		return out.Rows(map[string]any{"dryRun": dryRun, "documents": steps}, "documents")
 	}
 	var text strings.Builder
 	for _, step := range steps {
 		describeStep(&text, step, dryRun)
 	}
-	return a.out.Printf("%s", text.String())
+	return out.Printf("%s", text.String())
 }
 
 func describeStep(text *strings.Builder, step manifest.Step, dryRun bool) {
@@ -118,9 +143,11 @@ func describeStep(text *strings.Builder, step manifest.Step, dryRun bool) {
 	}
 	fmt.Fprintf(text, " %s\n", step.Result)
 	for _, change := range step.Changes {
-		from, _ := json.Marshal(change.From) // a number, a string or a boolean
+		from, _ := json.Marshal(change.From) // it was read from JSON or YAML
 		to, _ := json.Marshal(change.To)
 		switch {
+		case change.Hidden:
+			fmt.Fprintf(text, "  ~ %s (not shown)\n", change.Option)
 		case change.From == nil:
 			fmt.Fprintf(text, "  + %s: %s\n", change.Option, to)
 		case change.Reset:
@@ -128,6 +155,12 @@ func describeStep(text *strings.Builder, step manifest.Step, dryRun bool) {
 		default:
 			fmt.Fprintf(text, "  ~ %s: %s -> %s\n", change.Option, from, to)
 		}
+	}
+	if step.Secret != "" {
+		fmt.Fprintf(text, "  + secret, shown only this once: %s\n", step.Secret)
+	}
+	if len(step.NotCompared) > 0 {
+		fmt.Fprintf(text, "  ? not compared, because no read shows their values: %s\n", strings.Join(step.NotCompared, ", "))
 	}
 	if seek := step.Seek; seek != nil && step.Result != manifest.Unchanged {
 		fmt.Fprintf(text, "  ~ seek to %s: %d skipped, %d delivered again, %d leases and %d halts ended\n",

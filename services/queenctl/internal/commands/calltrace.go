@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"io"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/queenmq/queen/services/queenctl/internal/output"
@@ -47,6 +48,9 @@ func (t tracingTransport) RoundTrip(request *http.Request) (*http.Response, erro
 func tracedBody(request *http.Request) string {
 	if request.ContentLength == 0 || request.GetBody == nil {
 		return ""
+	}
+	if strings.Contains(request.URL.Path, "/api/v1/webhooks/") {
+		return " (the body is not shown, because it can hold secrets)"
 	}
 	body, err := request.GetBody()
 	if err != nil {

@@ -84,7 +84,8 @@ func exitCode(err error) int {
 	case errors.Is(err, client.ErrToken):
 		return exitAuth
 	case errors.Is(err, client.ErrInvalid), errors.Is(err, client.ErrNotFound), errors.Is(err, client.ErrTooLarge),
-		errors.Is(err, client.ErrLeaseLost), errors.Is(err, output.ErrNoMatch), isFile && file.Op != "write":
+		errors.Is(err, client.ErrLeaseLost), errors.Is(err, client.ErrWebhooksDisabled),
+		errors.Is(err, output.ErrNoMatch), isFile && file.Op != "write":
 		return exitUsage
 	}
 	return exitServer
@@ -95,8 +96,13 @@ func exitCode(err error) int {
 func isLimit(response *client.Error) bool {
 	return slices.Contains([]string{
 		"feature_gated", "kv_quota_exceeded", "timers_quota_exceeded", "ephemeral_quota_exceeded",
-		"timer_horizon_exceeded", "kv_disabled", "timers_disabled",
+		"timer_horizon_exceeded", "kv_disabled", "timers_disabled", "webhooks_disabled", "webhook_limit",
 	}, cmp.Or(response.Code, response.Message))
+}
+
+func isUnknownRoute(err error) bool {
+	response, ok := errors.AsType[*client.Error](err)
+	return ok && response.Code == "no_such_route"
 }
 
 // errorAdvice returns what to do about the errors that the setup of queenctl can cause.
@@ -109,6 +115,12 @@ func (a *app) errorAdvice(err error) string {
 	}
 	if response, ok := errors.AsType[*client.Error](err); ok && response.Code == "tenant_in_other_cell" {
 		return "; the flag for that is --force"
+	}
+	if errors.Is(err, client.ErrWebhookGroup) {
+		return "; to read without consuming, use 'queenctl peek'"
+	}
+	if isUnknownRoute(err) {
+		return "; the broker may be too old for this command, or the path in its URL may be wrong"
 	}
 	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
 		return "; name the CA with --ca-cert"

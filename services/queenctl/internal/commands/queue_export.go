@@ -13,6 +13,14 @@ import (
 	"github.com/queenmq/queen/services/queenctl/internal/output"
 )
 
+var errExportAsTable = usagef("apply cannot read a table; use -o yaml or -o json")
+
+func (a *app) defaultToYAML(*cobra.Command, []string) {
+	if a.flags.output.Format == "" {
+		a.flags.output.Format = string(output.YAML)
+	}
+}
+
 func newQueueExport(a *app) *cobra.Command {
 	var filter client.QueueFilter
 	cmd := &cobra.Command{
@@ -22,19 +30,15 @@ func newQueueExport(a *app) *cobra.Command {
 reads. Each has the labels, and the options that differ from their defaults. The format
 is YAML unless -o names another. The exit code is 4 if there is no queue.
 
-For the messages of a queue, see "queenctl export".`,
+For the messages of a queue, see "queenctl export", and for its webhooks "webhook export".`,
 		Example: `  queenctl queue export > queues.yaml
   queenctl queue export --namespace shop | queenctl apply -f - --context staging`,
 		Args:              nameArgs(0, math.MaxInt),
 		ValidArgsFunction: a.completeQueues,
-		PreRun: func(*cobra.Command, []string) {
-			if a.flags.output.Format == "" {
-				a.flags.output.Format = string(output.YAML)
-			}
-		},
+		PreRun:            a.defaultToYAML,
 		RunE: func(cmd *cobra.Command, names []string) error {
 			if a.out.Tabular() {
-				return usagef("apply cannot read a table; use -o yaml or -o json")
+				return errExportAsTable
 			}
 			if len(names) > 0 && filter != (client.QueueFilter{}) {
 				return usagef("name either queues, or labels with --namespace or --task")
@@ -43,7 +47,7 @@ For the messages of a queue, see "queenctl export".`,
 			if err != nil {
 				return err
 			}
-			return a.printDefinitions(definitions)
+			return printDefinitions(a, definitions)
 		},
 	}
 	addLabelFilters(cmd, &filter.Namespace, &filter.Task)
@@ -82,7 +86,7 @@ func (a *app) definitions(ctx context.Context, names []string, filter client.Que
 	return definitions, nil
 }
 
-func (a *app) printDefinitions(definitions []manifest.Definition) error {
+func printDefinitions[T any](a *app, definitions []T) error {
 	if len(definitions) == 0 {
 		return errNothing
 	}

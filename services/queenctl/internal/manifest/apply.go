@@ -22,22 +22,29 @@ type Step struct {
 	Name   string `json:"name"`
 	Queue  string `json:"queue,omitempty"`
 	Result string `json:"result"`
-	// Changes lists the options that differ from the queue's, or from the defaults for a new queue.
+	// Changes lists the options that differ from the present ones, or else from the defaults.
 	Changes  []Change `json:"changes,omitempty"`
 	Seek     *Seek    `json:"seek,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
+	// Secret is the secret that the broker has generated for a new webhook.
+	Secret string `json:"secret,omitempty"`
+	// NotCompared names the values of a webhook that a plan cannot read. Apply finds out if they differ.
+	NotCompared []string `json:"notCompared,omitempty"`
 
 	document Document
+	present  client.Webhook
 }
 
 // Change is the change of one option.
 type Change struct {
 	Option string `json:"option"`
-	// From is nil for a new queue.
+	// From is nil for a new queue or webhook, and for an option that had no value.
 	From any `json:"from"`
 	To   any `json:"to"`
 	// Reset is true if the option returns to its default because the document omits it.
 	Reset bool `json:"reset"`
+	// Hidden is true if From and To are left out, because they can hold credentials.
+	Hidden bool `json:"hidden,omitempty"`
 }
 
 // Seek is the effect of a group's seek-to.
@@ -51,6 +58,9 @@ type Seek struct {
 
 // Plan compares the documents with the present state, and changes nothing.
 func Plan(ctx context.Context, c *client.Client, documents []Document) ([]Step, error) {
+	if err := checkWebhooksEnabled(ctx, c, documents); err != nil {
+		return nil, err
+	}
 	declared := map[string]bool{}
 	for _, d := range documents {
 		if d.Kind == KindQueue {
@@ -61,9 +71,12 @@ func Plan(ctx context.Context, c *client.Client, documents []Document) ([]Step, 
 	for _, d := range documents {
 		step := Step{Kind: d.Kind, Name: d.Name, Queue: d.Queue, Result: Unchanged, document: d}
 		var err error
-		if d.Kind == KindQueue {
+		switch d.Kind {
+		case KindQueue:
 			err = step.planQueue(ctx, c)
-		} else {
+		case KindWebhook:
+			err = step.planWebhook(ctx, c, declared[d.Queue])
+		default:
 			err = step.planGroup(ctx, c, declared[d.Queue])
 		}
 		if err != nil {
@@ -132,11 +145,13 @@ func (s *Step) planGroup(ctx context.Context, c *client.Client, queueDeclared bo
 func (s *Step) scope() client.Scope { return client.Scope{Queue: s.Queue, Group: s.Name} }
 
 // Apply carries out the step, and adds the broker's warnings to it. It also writes an unchanged
-// queue, which may have changed since the plan.
+// queue or webhook, which may have changed since the plan.
 func (s *Step) Apply(ctx context.Context, c *client.Client) (err error) {
 	switch {
 	case s.Kind == KindQueue:
 		err = s.applyQueue(ctx, c)
+	case s.Kind == KindWebhook:
+		err = s.applyWebhook(ctx, c)
 	case s.Seek != nil:
 		var sought client.Sought
 		if sought, err = c.Seek(ctx, s.scope(), s.document.Seek); sought.Warning != "" {

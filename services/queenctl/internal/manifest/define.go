@@ -30,3 +30,28 @@ func Define(queue client.Queue) (Definition, error) {
 	}
 	return Definition{KindQueue, queue.Name, queue.Namespace, queue.Task, config}, nil
 }
+
+// WebhookDefinition is the document of a webhook, as [Parse] reads it.
+type WebhookDefinition struct {
+	Kind    string         `json:"kind"`
+	Name    string         `json:"name"`
+	Queue   string         `json:"queue"`
+	URL     string         `json:"url"`
+	Headers map[string]any `json:"headers,omitempty"`
+	Config  map[string]any `json:"config,omitempty"`
+}
+
+// DefineWebhook returns the document that leaves a webhook as it is. It omits the defaults.
+func DefineWebhook(w client.Webhook) (WebhookDefinition, error) {
+	d := WebhookDefinition{Kind: KindWebhook, Name: w.Group, Queue: w.Queue, URL: w.URL, Headers: map[string]any{}}
+	for _, name := range w.HeaderNames {
+		d.Headers[name] = nil
+	}
+	err := convert(w.Options, &d.Config)
+	for _, o := range webhookOptions {
+		if d.Config[o.name] == o.fallback {
+			delete(d.Config, o.name)
+		}
+	}
+	return d, err
+}

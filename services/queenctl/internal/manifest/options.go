@@ -12,7 +12,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// option describes a queue option. The API has no dry run for /configure, so a manifest can be
+// option describes an option of a queue or webhook. The API has no dry run for them, so a manifest can be
 // checked and compared beforehand only with a copy of its rules. A test compares it with a broker.
 type option struct {
 	name     string
@@ -20,7 +20,7 @@ type option struct {
 	read     func(*yaml.Node) (any, error)
 }
 
-func optionNames() []string {
+func optionNames(options []option) []string {
 	names := make([]string, len(options))
 	for i, o := range options {
 		names[i] = o.name
@@ -58,24 +58,32 @@ func readNumber(n *yaml.Node) (float64, error) {
 
 // integer returns the reader of an integer from lowest up. unit is 0 unless it is a duration.
 func integer(lowest float64, unit time.Duration) func(*yaml.Node) (any, error) {
+	return integerUpTo(lowest, math.MaxInt32, unit)
+}
+
+func integerUpTo(lowest, highest float64, unit time.Duration) func(*yaml.Node) (any, error) {
 	units := map[time.Duration]string{time.Second: " of seconds", time.Millisecond: " of milliseconds"}[unit]
 	return func(n *yaml.Node) (any, error) {
 		number, err := readNumber(n)
-		if err == nil && number == math.Trunc(number) && number >= lowest && number <= math.MaxInt32 {
+		if err == nil && number == math.Trunc(number) && number >= lowest && number <= highest {
 			return float64(int64(number)), nil
 		}
 		if d, err := time.ParseDuration(n.Value); err == nil && unit > 0 && d > 0 && d%unit == 0 {
 			return nil, fmt.Errorf("it must be a number%s, so write %d", units, int64(d/unit))
 		}
-		return nil, fmt.Errorf("it must be a whole number%s from %.0f to %d", units, lowest, math.MaxInt32)
+		return nil, fmt.Errorf("it must be a whole number%s from %.0f to %.0f", units, lowest, highest)
 	}
 }
 
-func readFactor(n *yaml.Node) (any, error) {
-	if number, err := readNumber(n); err == nil && number >= 1 && number <= math.MaxInt32 {
-		return number, nil
+var readFactor = numberBetween(1, math.MaxInt32)
+
+func numberBetween(lowest, highest float64) func(*yaml.Node) (any, error) {
+	return func(n *yaml.Node) (any, error) {
+		if number, err := readNumber(n); err == nil && number >= lowest && number <= highest {
+			return number, nil
+		}
+		return nil, fmt.Errorf("it must be a number from %g to %.0f", lowest, highest)
 	}
-	return nil, fmt.Errorf("it must be a number from 1 to %d", math.MaxInt32)
 }
 
 func readBool(n *yaml.Node) (any, error) {

@@ -20,8 +20,9 @@ import (
 
 // The kinds of documents.
 const (
-	KindQueue = "Queue"
-	KindGroup = "ConsumerGroup"
+	KindQueue   = "Queue"
+	KindGroup   = "ConsumerGroup"
+	KindWebhook = "Webhook"
 )
 
 // The broker's limits for names.
@@ -39,12 +40,15 @@ type Document struct {
 	Number, Line int
 	Kind, Name   string
 
-	// Options are the options and labels that a Queue sets, as bool, float64 or string.
+	// Options are the options and labels that a Queue or Webhook sets, as bool, float64 or string.
 	Options map[string]any
 
-	// Queue is the queue of a ConsumerGroup, and SeekTo its target as written. SeekTo can be empty.
+	// Queue is the queue of a ConsumerGroup or Webhook, and SeekTo a group's target as written. SeekTo can be empty.
 	Queue, SeekTo string
 	Seek          client.SeekTarget
+
+	// Webhook has the settings of a Webhook, apart from those in Options.
+	Webhook client.WebhookSet
 }
 
 // String names the document in an error.
@@ -53,10 +57,10 @@ func (d Document) String() string {
 }
 
 // Parse validates all documents of a manifest in YAML or JSON, and returns either the documents or
-// an error that lists the mistakes. Relative times count from now.
-func Parse(text []byte, now time.Time) ([]Document, error) {
+// an error that lists the mistakes. Relative paths start in the folder, and relative times count from now.
+func Parse(text []byte, folder string, now time.Time) ([]Document, error) {
 	roots, syntaxErr := split(text)
-	p := parser{now: now, declared: map[[3]string]int{}}
+	p := parser{folder: folder, now: now, declared: map[[3]string]int{}}
 	var documents []Document
 	for _, root := range roots {
 		p.number++
@@ -77,6 +81,7 @@ func Parse(text []byte, now time.Time) ([]Document, error) {
 }
 
 type parser struct {
+	folder   string
 	now      time.Time
 	number   int               // of the current document
 	declared map[[3]string]int // document numbers by kind, name and queue
@@ -98,6 +103,9 @@ func (p *parser) document(root *yaml.Node) Document {
 	d := Document{Number: p.number, Line: root.Line, Kind: KindQueue}
 	before := len(p.mistakes)
 	fields := p.fields(root, "a document", "name: orders")
+	if isStoredWebhook(fields) {
+		d.Kind, fields = KindWebhook, withoutWebhookState(fields)
+	}
 	for _, f := range fields {
 		if similar.Fold(f.key) == "kind" && !isNull(f.value) {
 			d.Kind = p.kind(f)
@@ -106,9 +114,12 @@ func (p *parser) document(root *yaml.Node) Document {
 	if len(p.mistakes) > before {
 		return d
 	}
-	if d.Kind == KindQueue {
+	switch d.Kind {
+	case KindQueue:
 		p.queue(&d, withoutState(fields))
-	} else {
+	case KindWebhook:
+		p.webhook(&d, fields)
+	default:
 		p.group(&d, fields)
 	}
 	id := [3]string{d.Kind, d.Name, d.Queue}
@@ -121,7 +132,7 @@ func (p *parser) document(root *yaml.Node) Document {
 }
 
 func (p *parser) kind(f field) string {
-	kinds := []string{KindQueue, KindGroup}
+	kinds := []string{KindQueue, KindGroup, KindWebhook}
 	kind, ok := find(f.value.Value, kinds)
 	if !ok {
 		p.reject(f.line, "unknown kind %s; %s", describe(f.value), suggest(f.value.Value, kinds))
@@ -134,8 +145,11 @@ func (p *parser) queue(d *Document, fields []field) {
 		if similar.Fold(key) == "options" {
 			return `did you mean "config"?`
 		}
-		if _, ok := find(key, optionNames()); ok {
+		if _, ok := find(key, optionNames(options)); ok {
 			return `it is an option, so put it below "config"`
+		}
+		if similar.Fold(key) == "url" {
+			return `it needs "kind: Webhook"`
 		}
 		if _, ok := find(key, []string{"queue", "seek-to"}); ok {
 			return `it needs "kind: ConsumerGroup", and a queue's name is in "name"`
@@ -143,21 +157,35 @@ func (p *parser) queue(d *Document, fields []field) {
 		return ""
 	})
 	d.Name = p.name(d, known, "name")
-	d.Options = map[string]any{}
+	d.Options = p.options(p.config(known, optionNames(options), "namespace", "task"), options)
+	// The broker takes a delay of 1000 for the default that clients send unasked, and leaves it inactive.
+	if d.Options["retryDelay"] != nil && d.Options["retryDelayActive"] == nil {
+		d.Options["retryDelayActive"] = true
+	}
+}
+
+// config returns the fields below "config", and those of the outer names that stand beside it.
+func (p *parser) config(known map[string]field, names []string, outerNames ...string) map[string]field {
 	set := map[string]field{}
 	if config, ok := known["config"]; ok && !isNull(config.value) {
-		set = p.known(p.fields(config.value, "config", "leaseTime: 60"), "option", optionNames(), func(string) string { return "" })
+		set = p.known(p.fields(config.value, "config", "retryLimit: 5"), "option", names, func(string) string { return "" })
 	}
-	for _, label := range []string{"namespace", "task"} {
-		outer, ok := known[label]
+	for _, name := range outerNames {
+		outer, ok := known[name]
 		if !ok {
 			continue
 		}
-		if inner, ok := set[label]; ok && inner.value.Value != outer.value.Value {
-			p.reject(inner.line, "%s has another value in line %d; keep one of the two", label, outer.line)
+		if inner, ok := set[name]; ok && (inner.value.Value != outer.value.Value || inner.value.Kind != yaml.ScalarNode) {
+			p.reject(inner.line, "%s has another value in line %d; keep one of the two", name, outer.line)
 		}
-		set[label] = outer
+		set[name] = outer
 	}
+	return set
+}
+
+// options reads the values of the options that are set.
+func (p *parser) options(set map[string]field, options []option) map[string]any {
+	values := map[string]any{}
 	for _, o := range options {
 		f, ok := set[o.name]
 		if !ok || isNull(f.value) {
@@ -167,12 +195,9 @@ func (p *parser) queue(d *Document, fields []field) {
 		if err != nil {
 			p.reject(f.line, "%s is %s; %v", o.name, describe(f.value), err)
 		}
-		d.Options[o.name] = value
+		values[o.name] = value
 	}
-	// The broker takes a delay of 1000 for the default that clients send unasked, and leaves it inactive.
-	if d.Options["retryDelay"] != nil && d.Options["retryDelayActive"] == nil {
-		d.Options["retryDelayActive"] = true
-	}
+	return values
 }
 
 // stateKeys are the keys of "queue describe" that set nothing. Its priority repeats the option.
@@ -218,7 +243,7 @@ func (p *parser) name(d *Document, known map[string]field, key string) string {
 		p.reject(cmp.Or(f.line, d.Line), "a %s needs %q", d.Kind, key)
 		return ""
 	}
-	if err := checkName(f.value, d.Kind == KindGroup && key == "name"); err != nil {
+	if err := checkName(f.value, d.Kind != KindQueue && key == "name"); err != nil {
 		p.reject(f.line, "%s is %s; %v", key, describe(f.value), err)
 	}
 	return f.value.Value

@@ -19,7 +19,7 @@ func TestVariantsGiveTheSameDocuments(t *testing.T) {
 		"JSON Lines":      a + "\n" + b,
 		"JSON in YAML":    a + "\n---\n" + b,
 	} {
-		documents, err := Parse([]byte(text), time.Now())
+		documents, err := Parse([]byte(text), ".", time.Now())
 		require.NoError(t, err, name)
 		require.Len(t, documents, 2, name)
 		for i, d := range documents {
@@ -50,9 +50,9 @@ func TestMistakesAreLocatedAndExplained(t *testing.T) {
 		"kind: ConsumerGroup\nseek-to: soon":            `line 2: seek-to: "soon" is not a time`,
 		strings.Repeat("- {}\n", maxMistakes+1):         `and 1 more`,
 	} {
-		_, err := Parse([]byte(text), time.Now())
+		_, err := Parse([]byte(text), ".", time.Now())
 		require.ErrorContains(t, err, want, text)
 	}
-	_, err := Parse([]byte("config: {retryLimit: 2147483647}\nname: "+strings.Repeat("é", 255)), time.Now())
+	_, err := Parse([]byte("config: {retryLimit: 2147483647}\nname: "+strings.Repeat("é", 255)), ".", time.Now())
 	require.NoError(t, err)
 }

@@ -8,9 +8,11 @@ import (
 	"io"
 	"regexp"
 	"strconv"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/queenmq/queen/services/queenctl/internal/credential"
 	"github.com/queenmq/queen/services/queenctl/internal/similar"
 )
 
@@ -144,6 +146,10 @@ func describe(n *yaml.Node) string {
 
 func quote(s string) string {
 	const shown = 60
+	// A missing blank or colon makes a secret part of a key or of another value.
+	if before, _, found := strings.Cut(s, credential.SecretPrefix); found {
+		s = before + credential.SecretPrefix + "..."
+	}
 	if runes := []rune(s); len(runes) > shown {
 		s = string(runes[:shown]) + "..."
 	}

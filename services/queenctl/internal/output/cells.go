@@ -78,9 +78,9 @@ func StateColor(state string) Color {
 	switch state {
 	case "healthy", "ok", "caught_up", "completed":
 		return Green
-	case "paused", "lagging", "warning", "suspending", "suspended", "erasing":
+	case "paused", "unassigned", "lagging", "warning", "suspending", "suspended", "erasing":
 		return Yellow
-	case "unhealthy", "unreachable", "halted", "failed", "dead_letter", "error":
+	case "unhealthy", "unreachable", "halted", "failed", "failing", "dead_letter", "error":
 		return Red
 	}
 	return ""
