@@ -73,6 +73,7 @@ func (b *bench) fillEveryTable(queue string) {
 			b.exec(`INSERT INTO `+table+` `+insert+` FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id WHERE p.id = $1`, pid)
 		}
 	}
+	b.writeWebhook(webhookWrite(queue, "g"), store.WebhookCreated)
 	b.exec(`SELECT queen.record_trace_v1(jsonb_build_object('partitionId', $1::UUID, 'transactionId', 'cleaned up'))`, pid)
 	b.exec(`UPDATE queen.message_traces SET partition_id = id WHERE transaction_id = 'cleaned up'`)
 }

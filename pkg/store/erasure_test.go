@@ -57,6 +57,9 @@ func (b *bench) fillTenant(tenant uuid.UUID) (ids []string) {
 				b.exec(`INSERT INTO `+table+` `+own.Replace(insert)+` FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id WHERE p.id = $1`, pid)
 			}
 		}
+		hook := webhookWrite(queue, "g")
+		hook.Tenant = tenant
+		b.writeWebhook(hook, store.WebhookCreated)
 	}
 	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, created_at, last_write_at)
 		SELECT id, 'idle', '2000-01-01', '2000-01-01' FROM queen.queues WHERE tenant_id = $1`, tenant)

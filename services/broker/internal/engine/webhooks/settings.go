@@ -30,7 +30,7 @@ const (
 	minRatePerSecond = 0.0001
 	maxRatePerSecond = 1_000_000
 	maxRetryLimit    = math.MaxInt32
-	maxRetryDelay    = math.MaxInt32
+	maxRetryDelay    = 7 * 24 * 60 * 60 * 1000 // Retry-After becomes the delayMs of an ack, which has this limit
 	maxRetryBackoff  = 1000
 )
 
