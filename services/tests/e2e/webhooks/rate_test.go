@@ -119,3 +119,12 @@ func TestHighConcurrencyIsReached(t *testing.T) {
 	h.AwaitInOrder(t, 2*(n+10))
 	require.Equal(t, n, h.Peak())
 }
+
+func TestLongPartitionDoesNotHoldUpTheOthers(t *testing.T) {
+	t.Parallel()
+	h := newHook(t, harness.Shared(t).Client, `"concurrency":1`, always(harness.Reply{Delay: 50 * time.Millisecond}))
+	h.fill(t, 3, 2000) // each takes longer than the timeout
+	harness.Eventually(t, timeout, "every partition has a request", func() bool {
+		return len(slices.DeleteFunc(h.Deliveries(), func(d harness.Delivery) bool { return d.Offset > 0 })) == 3
+	})
+}
