@@ -124,11 +124,16 @@ async function send(method: Method, template: string, options: Options<unknown> 
   return options.exact ? parseExact(text) : JSON.parse(text);
 }
 
-function method<M extends Method>(name: M) {
-  return <P extends PathsWithMethod<paths, M>>(path: P, options?: Options<Operation<M, P>>): Promise<Result<M, P>> => {
-    const call = () => send(name, path, options) as Promise<Result<M, P>>;
-    return name === "get" ? inTurn(call) : call();
-  };
+type Call<M extends Method> = <P extends PathsWithMethod<paths, M>>(
+  path: P,
+  options?: Options<Operation<M, P>>,
+) => Promise<Result<M, P>>;
+
+// Only callers are checked against a route's types. Checking this body against all routes exceeds a limit of the compiler.
+function method<M extends Method>(name: M): Call<M> {
+  const call: unknown = (path: string, options?: Options<unknown>) =>
+    name === "get" ? inTurn(() => send(name, path, options)) : send(name, path, options);
+  return call as Call<M>;
 }
 
 export const api = { get: method("get"), post: method("post"), put: method("put"), delete: method("delete") };
