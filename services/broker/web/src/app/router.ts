@@ -70,6 +70,7 @@ export function redirect(address: string): void {
 export const links = {
   queue: (queue: string) => href("queue", { queue }),
   group: (group: string, queue?: string) => href("group", { group, queue }),
+  webhook: (queue: string, group: string) => href("webhook", { queue, group }),
   partition: (queue: string, partition: string) => href("partition", { queue, partition }),
   message: (queue: string, partition: string, offset: number) => href("message", { queue, partition, offset }),
 };

@@ -19,6 +19,8 @@ import { System } from "../views/system/System";
 import { Tenants } from "../views/tenants/Tenants";
 import { Timers } from "../views/timers/Timers";
 import { Traces } from "../views/traces/Traces";
+import { WebhookPage } from "../views/webhooks/WebhookPage";
+import { Webhooks } from "../views/webhooks/Webhooks";
 import type { Access } from "./session";
 
 interface View {
@@ -39,6 +41,8 @@ export const views: View[] = [
   { name: "queue", component: Queue, parent: "queues", subject: ["queue"] },
   { name: "groups", component: Groups, label: "Groups" },
   { name: "group", component: Group, parent: "groups", subject: ["group", "queue"] },
+  { name: "webhooks", component: Webhooks, label: "Webhooks" },
+  { name: "webhook", component: WebhookPage, parent: "webhooks", subject: ["queue", "group"] },
   { name: "find", component: Find, subject: ["text"] },
   { name: "search", component: Search, label: "Partitions" },
   { name: "partition", component: Partition, parent: "search", subject: ["queue", "partition"] },

@@ -2,7 +2,7 @@
 
 import { api } from "../../api/client";
 import { useQuery } from "../../app/query";
-import { hrefWith, useRoute } from "../../app/router";
+import { href, useRoute } from "../../app/router";
 import { Empty } from "../../ui/Empty";
 import { count, counted, duration } from "../../ui/format";
 import { PartitionLink } from "../../ui/Links";
@@ -21,6 +21,7 @@ const failingShown = 5;
 /** The first halted partitions and the first that wait for a retry, with their errors. */
 export function FailingPartitions({ summary }: { summary: GroupSummary }) {
   const { name: group, queue } = summary;
+  const { view, params } = useRoute();
   const totals = { halted: summary.partitionsHalted, waiting: summary.partitionsWaiting };
   const present = (["halted", "waiting"] as const).filter((state) => totals[state] > 0);
   const failing = useQuery(
@@ -63,8 +64,8 @@ export function FailingPartitions({ summary }: { summary: GroupSummary }) {
       {present
         .filter((state) => totals[state] > failingShown)
         .map((state) => (
-          <a key={state} href={hrefWith({ state, after: "" })}>
-            List all {counted(totals[state], `${state} partition`)} below
+          <a key={state} href={href("group", { group, queue, state, sort: params.sort })}>
+            List all {counted(totals[state], `${state} partition`)} {view === "group" ? "below" : "on the page of the group"}
           </a>
         ))}
     </Card>

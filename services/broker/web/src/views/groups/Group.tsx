@@ -5,8 +5,9 @@ import { Empty } from "../../ui/Empty";
 import { count, counted, duration, groupName } from "../../ui/format";
 import { QueueLink } from "../../ui/Links";
 import { Loaded } from "../../ui/Loaded";
-import { Card, Page, Stat, Stats } from "../../ui/Page";
+import { Card, Notice, Page, Stat, Stats } from "../../ui/Page";
 import { Pager } from "../../ui/Table";
+import { webhooksOf } from "../webhooks/lookup";
 import { popCommand } from "./commands";
 import { ConsumersStat } from "./Consumers";
 import { Cursors, FailingPartitions } from "./Cursors";
@@ -66,6 +67,7 @@ function GroupInQueue({ group, queue }: { group: string; queue: string }) {
     10,
   );
   const summary = page.data?.groups[0];
+  const isWebhook = Boolean(useQuery(() => webhooksOf({ group, queue }), [group, queue], 60).data?.length);
   return (
     <Page
       title={groupName(group)}
@@ -94,8 +96,14 @@ function GroupInQueue({ group, queue }: { group: string; queue: string }) {
           summary ? (
             <>
               <section class={`notice ${states[summary.state].tone}`} aria-label="Summary">
-                <strong>{states[summary.state].text}.</strong> {explain(summary)}
+                <strong>{states[summary.state].text}.</strong> {explain(summary, isWebhook)}
               </section>
+              {isWebhook && (
+                <Notice tone="info">
+                  Queen delivers this group's messages to an HTTP endpoint, and clients cannot pop them.{" "}
+                  <a href={links.webhook(queue, group)}>Open its webhook</a>
+                </Notice>
+              )}
               <Figures summary={summary} />
               {summary.partitionsHalted + summary.partitionsWaiting > 0 && <FailingPartitions summary={summary} />}
               <Cursors group={group} queue={queue} />
@@ -113,7 +121,7 @@ function GroupInQueue({ group, queue }: { group: string; queue: string }) {
   );
 }
 
-function explain(group: GroupSummary): string {
+function explain(group: GroupSummary, isWebhook: boolean): string {
   const oldest = `The oldest pending message is ${duration(group.lagSeconds)} old.`;
   switch (group.state) {
     case "halted": {
@@ -131,7 +139,7 @@ function explain(group: GroupSummary): string {
         group.partitionsLeased > 0
           ? `Consumers are working on ${counted(group.partitionsLeased, "partition")}.`
           : "No consumer holds a lease at this moment.",
-        group.consumers === "none" && "None is polling, so check that the consumers are running.",
+        group.consumers === "none" && !isWebhook && "None is polling, so check that the consumers are running.",
       ]
         .filter(Boolean)
         .join(" ");

@@ -4,6 +4,8 @@ import { api } from "../../api/client";
 import { href } from "../../app/router";
 import { Action } from "../../ui/Action";
 import { counted, groupName } from "../../ui/format";
+import { WebhooksDeletedToo } from "../webhooks/actions";
+import { webhooksOf } from "../webhooks/lookup";
 import { pauseBody, PauseField, pauseLength } from "./pause";
 import type { GroupSummary } from "./state";
 
@@ -105,7 +107,7 @@ export function DeleteGroup({ group, queue }: { group: string; queue?: string })
       destructive
       leaveTo={href("groups", { queue })}
       describe={async () => {
-        const all = await current(group, queue);
+        const [all, webhooks] = await Promise.all([current(group, queue), webhooksOf({ group, queue })]);
         const sum = (figure: "partitions" | "pending") => all.reduce((total, one) => total + one[figure], 0);
         return (
           <>
@@ -114,7 +116,12 @@ export function DeleteGroup({ group, queue }: { group: string; queue?: string })
               its pauses and halts. It has not finished <strong>{counted(sum("pending"), "message")}</strong>, which retention
               then stops keeping for it.
             </p>
-            <p>A consumer that is still running creates the group anew with its next pop, and can receive old messages again.</p>
+            <WebhooksDeletedToo total={webhooks.length} />
+            {webhooks.length < all.length && (
+              <p>
+                A consumer that is still running creates the group anew with its next pop, and can receive old messages again.
+              </p>
+            )}
           </>
         );
       }}

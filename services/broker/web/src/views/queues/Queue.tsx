@@ -20,6 +20,7 @@ const related = [
   ["search", "Partitions"],
   ["messages", "Messages"],
   ["dead-letters", "Dead letters"],
+  ["webhooks", "Webhooks"],
   ["timers", "Timers"],
   ["schedules", "Schedules"],
   ["retention", "Retention"],

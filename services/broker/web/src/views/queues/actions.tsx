@@ -3,6 +3,8 @@ import { href } from "../../app/router";
 import { Action, type Values } from "../../ui/Action";
 import { Field } from "../../ui/Form";
 import { count, counted } from "../../ui/format";
+import { WebhooksDeletedToo } from "../webhooks/actions";
+import { webhooksOf } from "../webhooks/lookup";
 import { findQueue, optionsLink, pendingAtStake, requireQueue } from "./detail";
 
 async function newName({ queue = "" }: Values): Promise<string> {
@@ -95,7 +97,7 @@ export function PurgeQueue({ queue }: { queue: string }) {
                 be delivered later.
               </p>
             )}
-            <p>Leases, retry delays and halts end. Options, groups, pauses, timers and schedules stay.</p>
+            <p>Leases, retry delays and halts end. Options, groups, webhooks, pauses, timers and schedules stay.</p>
           </>
         );
       }}
@@ -115,7 +117,7 @@ export function DeleteQueue({ queue }: { queue: string }) {
       describe={async () => {
         const detail = await requireQueue(queue);
         const { totals } = detail;
-        const pending = await pendingAtStake(detail);
+        const [pending, webhooks] = await Promise.all([pendingAtStake(detail), webhooksOf({ queue })]);
         return (
           <>
             <p>
@@ -123,6 +125,7 @@ export function DeleteQueue({ queue }: { queue: string }) {
               <b>{counted(totals.deadLetter, "dead letter")}</b>, its options and the positions of all its groups. Its traces,
               stream state and staged messages go too. It cannot be undone.
             </p>
+            <WebhooksDeletedToo total={webhooks.length} />
             <p>Stop its producers and consumers first: a push or a pop creates the queue again, with the default options.</p>
             <p>Timers and schedules stay, and also create it again.</p>
           </>
