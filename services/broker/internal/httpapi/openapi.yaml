@@ -3379,7 +3379,8 @@ paths:
       description: |
         The broker that gets this call sends one signed request with the body `{"type":"queen.test"}` and the header
         `Queen-Test`, and waits 20 seconds at most. The request changes no state, and does not count
-        towards `concurrency` or `ratePerSecond`.
+        towards `concurrency` or `ratePerSecond`. A broker runs 8 tests at once for a tenant and 64 in all, and responds
+        with 429 to more.
       tags: [webhooks]
       x-queen-access: admin
       responses:
@@ -4295,9 +4296,9 @@ webhooks:
         - {name: Queen-Partition, in: header, description: 'The partition, percent-encoded.', schema: {type: string}}
         - {name: Queen-Transaction-Id, in: header, description: 'The transaction id, percent-encoded.', schema: {type: string}}
         - {name: Queen-Offset, in: header, description: The offset of the message in its partition., schema: {type: integer, format: int64}}
-        - {name: Queen-Attempt, in: header, description: The number of this attempt., schema: {type: integer, minimum: 1}}
-        - {name: Queen-Headers, in: header, description: The headers of the message as a JSON object in ASCII., schema: {type: string}}
-        - {name: Queen-Test, in: header, description: Present only in a test delivery., schema: {type: string, const: "true"}}
+        - {name: Queen-Attempt, in: header, required: true, description: The number of this attempt., schema: {type: integer, minimum: 1}}
+        - {name: Queen-Headers, in: header, description: The headers of the message as a JSON object in ASCII. Absent if it has none., schema: {type: string}}
+        - {name: Queen-Test, in: header, description: 'Present only in a test delivery, which has no partition, transaction id or offset.', schema: {type: string, const: "true"}}
         - {name: traceparent, in: header, description: 'The message''s header of this name, if it is valid.', schema: {type: string}}
         - {name: tracestate, in: header, description: 'The message''s header of this name, if it is valid.', schema: {type: string}}
       requestBody:
@@ -6724,7 +6725,8 @@ components:
         leaseExpiresAt: {type: [string, "null"], format: date-time, description: null without a live lease.}
         leaseEndOffset: {type: [integer, "null"], minimum: 0, description: The last message of that lease.}
         attempts: {type: integer, minimum: 0, description: Deliveries of the message at `skipOffset` so far.}
-        retriesUsed: {type: integer, minimum: 0, description: How many of the queue's `retryLimit` retries that message has used.}
+        retriesUsed: {type: integer, minimum: 0, description: How many of the `retryLimit` retries that message has used.}
+        retryLimit: {type: integer, description: "That of the group's webhook, or else that of the queue."}
         lastError: {type: [string, "null"], description: The error of the failure that made it wait or halt. A retry without a delay stores none.}
         failedAt: {type: [string, "null"], format: date-time}
         haltedOffset: {type: [integer, "null"], minimum: 0}
@@ -7620,10 +7622,10 @@ components:
       type: object
       description: |
         A member that is omitted or null gets its default, except `secret`. The members that only a response has are
-        accepted and ignored. The retry settings replace the queue's options for this group.
+        accepted and ignored, and any other unknown one is a 400. The retry settings replace the queue's options for this group.
       required: [url]
       properties:
-        url: {type: string, description: An `http` or `https` URL without user information. `QUEEN_WEBHOOK_ALLOW` must allow its address.}
+        url: {type: string, description: An `http` or `https` URL of at most 4096 bytes without user information or a fragment. `QUEEN_WEBHOOK_ALLOW` must allow its address.}
         secret:
           type: [string, "null"]
           description: |
@@ -7632,26 +7634,27 @@ components:
         headers:
           description: |
             Headers for every request, other than those that Queen or HTTP sets. A null value keeps the stored value
-            of that header, and an array of names keeps the values of all that it lists.
+            of that header, and an array of names keeps the values of all that it lists. Names and values may have 16 KiB in all.
           oneOf:
-            - {type: [object, "null"], additionalProperties: {type: [string, "null"]}}
-            - {type: array, items: {type: string}}
+            - {type: [object, "null"], maxProperties: 32, additionalProperties: {type: [string, "null"]}}
+            - {type: array, maxItems: 32, items: {type: string}}
         subscriptionMode: {type: [string, "null"], enum: [new, all, null], default: new, description: Where a new group starts.}
         timeoutMs: {type: [integer, "null"], minimum: 1, maximum: 900000, default: 30000, description: The time limit of a whole request.}
         concurrency: {type: [integer, "null"], minimum: 1, maximum: 1000, default: 16, description: 'The most requests under way, each for another partition.'}
-        ratePerSecond: {type: [number, "null"], exclusiveMinimum: 0, description: 'The most requests begun in a second, retries included. The default is no limit.'}
+        ratePerSecond: {type: [number, "null"], minimum: 0.0001, maximum: 1000000, description: 'The most requests begun in a second, retries included. The default is no limit.'}
         filter: {$ref: '#/components/schemas/WebhookFilter'}
-        retryLimit: {type: [integer, "null"], minimum: 0, default: 30, description: Retries after the first attempt.}
-        retryDelay: {type: [integer, "null"], minimum: 0, default: 5000, description: Milliseconds before the first retry.}
-        retryBackoff: {type: [number, "null"], minimum: 1, default: 2, description: The factor by which the delay grows with each retry.}
-        retryMaxDelay: {type: [integer, "null"], minimum: 0, default: 3600000, description: The longest delay in milliseconds.}
+        retryLimit: {type: [integer, "null"], minimum: 0, maximum: 2147483647, default: 30, description: Retries after the first attempt.}
+        retryDelay: {type: [integer, "null"], minimum: 0, maximum: 2147483647, default: 5000, description: Milliseconds before the first retry.}
+        retryBackoff: {type: [number, "null"], minimum: 1, maximum: 1000, default: 2, description: The factor by which the delay grows with each retry.}
+        retryMaxDelay: {type: [integer, "null"], minimum: 0, maximum: 2147483647, default: 3600000, description: The longest delay in milliseconds.}
         onExhausted: {type: [string, "null"], enum: [halt, dlq, null], default: halt, description: Whether the last failure halts the partition or makes a dead letter.}
     WebhookFilter:
       type: [object, "null"]
       description: |
         Names of message headers, each with its accepted values. A message must match every name. Any other is
-        completed without a request.
-      additionalProperties: {type: array, items: {type: string}}
+        completed without a request. Names and values may have 16 KiB in all. In a request, a string counts as a list of one.
+      maxProperties: 64
+      additionalProperties: {type: array, minItems: 1, maxItems: 1000, items: {type: string}}
     Webhook:
       type: object
       description: The settings, as in `WebhookRequest`, and the status. What the running broker reports is about a second old.
@@ -7730,8 +7733,8 @@ components:
         delivered: {type: boolean, description: Whether the endpoint responded with 2xx.}
         status: {type: [integer, "null"], description: Null if no response arrived.}
         error: {type: [string, "null"]}
-        durationMs: {type: number, minimum: 0}
-        id: {type: string, description: The `webhook-id` of the request.}
+        durationMs: {type: integer, minimum: 0}
+        id: {type: string, format: uuid, description: The `webhook-id` of the request.}
     Switches:
       type: object
       required: [kvEnabled, timersScheduleEnabled, timersFireEnabled, quotaTenants, quotaAgeMs, quotaHot]

@@ -67,6 +67,9 @@ test("a failing webhook is found, tested and retried, and its texts stay text", 
   await expect(row(page, "Failing partitions", markup)).toContainText("Halted");
   await expect(main).not.toContainText("private-");
   await expectAccessible(page);
+  await row(page, "Failing partitions", markup).getByRole("link").click();
+  await expect(main).toContainText("1 of 1 retries used");
+  await page.goBack();
 
   const dialog = page.getByRole("dialog");
   await page.getByRole("button", { name: "Send test" }).click();
@@ -80,7 +83,7 @@ test("a failing webhook is found, tested and retried, and its texts stay text", 
 
   await expect(stat(page, "Last success")).toContainText("None yet");
   await act(page, main, "Retry all halted", "1 halted partition", "Retrying");
-  await expect(card(page, "Summary")).toHaveText("Active. A broker delivers messages as they arrive.");
+  await expect(card(page, "Summary")).toHaveText("Active. A broker runs this webhook.");
   await expect(stat(page, "Last success").locator("time")).toBeVisible();
 });
 
@@ -135,7 +138,13 @@ test("a group and a queue link to their webhooks, and count them before a deleti
   await expect(main.getByRole("code")).toContainText(`/api/v1/webhooks/${queue}/`);
 });
 
-test("a broker with webhooks off says so, and offers each role only what it may do", async ({ context, queue, endpoint }) => {
+test("a broker with webhooks off says so, and offers each role only what it may do", async ({
+  context,
+  queue,
+  endpoint,
+  allowErrors,
+}) => {
+  allowErrors(/status of 401.*auth\/me/);
   await put(queue, "billing", { url: endpoint.url });
   for (const [role, buttons] of [
     ["read-only", []],

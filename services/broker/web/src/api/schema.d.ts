@@ -1924,7 +1924,8 @@ export interface paths {
          * Send a test delivery
          * @description The broker that gets this call sends one signed request with the body `{"type":"queen.test"}` and the header
          *     `Queen-Test`, and waits 20 seconds at most. The request changes no state, and does not count
-         *     towards `concurrency` or `ratePerSecond`.
+         *     towards `concurrency` or `ratePerSecond`. A broker runs 8 tests at once for a tenant and 64 in all, and responds
+         *     with 429 to more.
          */
         post: operations["testWebhook"];
         delete?: never;
@@ -4564,8 +4565,10 @@ export interface components {
             leaseEndOffset: number | null;
             /** @description Deliveries of the message at `skipOffset` so far. */
             attempts: number;
-            /** @description How many of the queue's `retryLimit` retries that message has used. */
+            /** @description How many of the `retryLimit` retries that message has used. */
             retriesUsed: number;
+            /** @description That of the group's webhook, or else that of the queue. */
+            retryLimit?: number;
             /** @description The error of the failure that made it wait or halt. A retry without a delay stores none. */
             lastError: string | null;
             /** Format: date-time */
@@ -5574,10 +5577,10 @@ export interface components {
         };
         /**
          * @description A member that is omitted or null gets its default, except `secret`. The members that only a response has are
-         *     accepted and ignored. The retry settings replace the queue's options for this group.
+         *     accepted and ignored, and any other unknown one is a 400. The retry settings replace the queue's options for this group.
          */
         WebhookRequest: {
-            /** @description An `http` or `https` URL without user information. `QUEEN_WEBHOOK_ALLOW` must allow its address. */
+            /** @description An `http` or `https` URL of at most 4096 bytes without user information or a fragment. `QUEEN_WEBHOOK_ALLOW` must allow its address. */
             url: string;
             /**
              * @description `whsec_` and the base64 of 24 to 64 bytes. Without it, a new webhook gets a generated secret and an existing
@@ -5586,7 +5589,7 @@ export interface components {
             secret?: string | null;
             /**
              * @description Headers for every request, other than those that Queen or HTTP sets. A null value keeps the stored value
-             *     of that header, and an array of names keeps the values of all that it lists.
+             *     of that header, and an array of names keeps the values of all that it lists. Names and values may have 16 KiB in all.
              */
             headers?: ({
                 [key: string]: string | null;
@@ -5639,7 +5642,7 @@ export interface components {
         };
         /**
          * @description Names of message headers, each with its accepted values. A message must match every name. Any other is
-         *     completed without a request.
+         *     completed without a request. Names and values may have 16 KiB in all. In a request, a string counts as a list of one.
          */
         WebhookFilter: {
             [key: string]: string[];
@@ -5731,7 +5734,10 @@ export interface components {
             status: number | null;
             error: string | null;
             durationMs: number;
-            /** @description The `webhook-id` of the request. */
+            /**
+             * Format: uuid
+             * @description The `webhook-id` of the request.
+             */
             id: string;
         };
         Switches: {
@@ -11768,10 +11774,10 @@ export interface operations {
                 /** @description The offset of the message in its partition. */
                 "Queen-Offset"?: number;
                 /** @description The number of this attempt. */
-                "Queen-Attempt"?: number;
-                /** @description The headers of the message as a JSON object in ASCII. */
+                "Queen-Attempt": number;
+                /** @description The headers of the message as a JSON object in ASCII. Absent if it has none. */
                 "Queen-Headers"?: string;
-                /** @description Present only in a test delivery. */
+                /** @description Present only in a test delivery, which has no partition, transaction id or offset. */
                 "Queen-Test"?: "true";
                 /** @description The message's header of this name, if it is valid. */
                 traceparent?: string;

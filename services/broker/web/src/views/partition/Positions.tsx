@@ -53,7 +53,7 @@ function Position({ cursor, detail }: { cursor: Cursor; detail: Detail }) {
         ) : (
           "Nothing pending"
         )}
-        <Progress cursor={cursor} retryLimit={detail.retryLimit} />
+        <Progress cursor={cursor} retryLimit={cursor.retryLimit ?? detail.retryLimit} />
       </div>
       <div class="row position-actions">
         {(state === "halted" || state === "waiting") && <RetryPartition queue={queue} cursor={cursor} />}

@@ -16,8 +16,8 @@ import type { Webhook } from "./lookup";
 import { StateBadges, SwitchedOff } from "./state";
 
 const columns: Column<Webhook>[] = [
-  { title: "Webhook", width: 9, cell: ({ queue, group }) => <a href={links.webhook(queue, group)}>{group}</a> },
-  { title: "Queue", width: 9, cell: ({ queue }) => <QueueLink queue={queue} /> },
+  { title: "Webhook", cell: ({ queue, group }) => <a href={links.webhook(queue, group)}>{group}</a> },
+  { title: "Queue", cell: ({ queue }) => <QueueLink queue={queue} /> },
   { title: "State", width: 10, wrap: true, cell: (webhook) => <StateBadges webhook={webhook} /> },
   { title: "Endpoint", cell: ({ url }) => <Endpoint url={url} /> },
   { title: "Under way", width: 6, number: true, cell: ({ inFlight }) => count(inFlight) },

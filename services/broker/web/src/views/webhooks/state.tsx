@@ -13,7 +13,7 @@ const states: Record<Webhook["state"], { text: string; tone: Tone; meaning: stri
       "No broker runs this webhook, so nothing is delivered. If this lasts, check that a broker with QUEEN_WEBHOOK_ALLOW is running.",
   },
   failing: { text: "Failing", tone: "bad", meaning: "The last attempt failed." },
-  active: { text: "Active", tone: "good", meaning: "A broker delivers messages as they arrive." },
+  active: { text: "Active", tone: "good", meaning: "A broker runs this webhook." },
 };
 
 export function StateBadges({ webhook: { state, haltedPartitions } }: { webhook: Webhook }) {
