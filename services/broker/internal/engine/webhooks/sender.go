@@ -101,11 +101,12 @@ func (s *Sender) post(ctx context.Context, e *endpoint, header http.Header, payl
 	deadline := time.Now().Add(time.Duration(e.TimeoutMs) * time.Millisecond)
 	requestCtx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	limits := dialLimits{slots: e.dials, deadline: deadline, requestDone: requestCtx.Done()}
+	limits := &dialLimits{slots: e.dials, request: requestCtx}
 	resp, err := s.transport.RoundTrip(e.newRequest(context.WithValue(requestCtx, dialLimitsKey{}, limits), header, payload))
 	switch {
 	case err == nil:
 		defer resp.Body.Close()
+		limits.responded.Store(true)
 		discardBody(resp, cancel)
 		return responseResult(resp, time.Duration(e.RetryMaxDelay)*time.Millisecond)
 	case ctx.Err() != nil:

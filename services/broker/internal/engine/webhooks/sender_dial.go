@@ -33,9 +33,10 @@ func (e *blockedError) Error() string {
 // dialLimits reach the dialer as a value of the request's context. net/http lets a dial outlive its
 // request, so without them dials would pile up at an endpoint that accepts no new connections.
 type dialLimits struct {
-	slots       chan struct{}
-	deadline    time.Time
-	requestDone <-chan struct{}
+	slots   chan struct{}
+	request context.Context
+	// responded lets the dial finish for later requests, after its own has used another connection.
+	responded atomic.Bool
 }
 
 type dialLimitsKey struct{}
@@ -47,16 +48,27 @@ type dialer struct {
 }
 
 func (d dialer) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	limits := ctx.Value(dialLimitsKey{}).(dialLimits)
+	limits := ctx.Value(dialLimitsKey{}).(*dialLimits)
 	select {
 	case limits.slots <- struct{}{}:
 		defer func() { <-limits.slots }()
-	case <-limits.requestDone:
+	case <-limits.request.Done():
 		return nil, context.Canceled
 	}
+	deadline, _ := limits.request.Deadline()
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	defer context.AfterFunc(limits.request, func() {
+		if !limits.responded.Load() {
+			cancel()
+		}
+	})()
+	return d.connect(ctx, network, address)
+}
 
+func (d dialer) connect(ctx context.Context, network, address string) (net.Conn, error) {
 	var anyAllowed atomic.Bool // IPv4 and IPv6 are tried concurrently.
-	tcp := &net.Dialer{Timeout: connectTimeout, Deadline: limits.deadline, Control: func(_, resolved string, _ syscall.RawConn) error {
+	tcp := &net.Dialer{Timeout: connectTimeout, Control: func(_, resolved string, _ syscall.RawConn) error {
 		to, _ := netip.ParseAddrPort(resolved) // The rule rejects the zero address.
 		if err := d.rule.check(to.Addr()); err != nil {
 			host, _, _ := net.SplitHostPort(address)

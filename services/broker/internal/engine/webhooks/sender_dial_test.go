@@ -121,9 +121,10 @@ func TestSenderLimitsHandshakesThatHang(t *testing.T) {
 	for range cap(results) {
 		require.Equal(t, outcomeCancelled, (<-results).outcome)
 	}
+	noDials := func() bool { return len(e.dials) == 0 }
+	require.Eventually(t, noDials, connectTimeout/2, time.Millisecond, "the handshakes end with their requests")
 
-	e = endpointAt(t, e.URL)
 	e.TimeoutMs = 50
 	require.Equal(t, outcomeTimeout, s.send(t.Context(), e, smallDelivery).outcome)
-	require.Eventually(t, func() bool { return len(e.dials) == 0 }, connectTimeout/2, time.Millisecond, "the handshake ends with the timeout")
+	require.Eventually(t, noDials, connectTimeout/2, time.Millisecond, "the handshake ends with the timeout")
 }

@@ -60,7 +60,6 @@ func (e *endpoint) signedHeader(d *delivery) http.Header {
 	h.Set("Queen-Attempt", strconv.Itoa(d.attempt))
 	if d.test {
 		h.Set("Queen-Test", "true")
-		return h
 	}
 	h.Set("Queen-Partition", percentEncode(d.partition))
 	h.Set("Queen-Transaction-Id", percentEncode(d.transactionID))
