@@ -73,6 +73,8 @@ type Request struct {
 	Encoder Encoder
 	// ExtraPlaces is what a wait costs the caller, as a number of pops of Config.MaxParked.
 	ExtraPlaces int
+	// Recheck repeats a rule of the caller after each wake-up, and its error ends the pop. It may be nil.
+	Recheck func(context.Context, *Request) error
 }
 
 // Store is the part of the store that popping needs.

@@ -40,37 +40,43 @@ func (d *directory) has(tenant uuid.UUID, queue, group string) bool {
 	return len(groups) > 0 && (group == "" || slices.Contains(groups, group))
 }
 
-// Guard returns the Popper for clients. It rejects the groups of webhooks with ErrWebhookGroup, and passes
-// other pops to next.
-func (s *Service) Guard(next messages.Popper) messages.Popper { return guard{s, next} }
+// Guard returns the Popper for clients. It rejects the groups of webhooks with ErrWebhookGroup, also in a
+// pop that began to wait before the webhook existed.
+func (s *Service) Guard(next messages.Popper) messages.Popper {
+	return guard{service: s, recheck: s.checkPop, next: next}
+}
 
 type guard struct {
 	service *Service
+	recheck func(context.Context, *pop.Request) error // kept here so that no pop allocates it
 	next    messages.Popper
 }
 
 func (g guard) Begin(ctx context.Context, req pop.Request) (*pop.Result, *pop.Parked, error) {
-	if queues := g.service.directory.Load().queues[tenantName{req.Tenant, req.Query.Group}]; len(queues) > 0 {
-		switch covered, err := g.coversAny(ctx, &req, queues); {
-		case err != nil:
-			return nil, nil, err
-		case covered:
-			return nil, nil, ErrWebhookGroup
-		}
+	if err := g.service.checkPop(ctx, &req); err != nil {
+		return nil, nil, err
 	}
+	req.Recheck = g.recheck
 	return g.next.Begin(ctx, req)
 }
 
-// coversAny reports whether a pop would take messages from one of the queues.
-func (g guard) coversAny(ctx context.Context, req *pop.Request, queues []string) (bool, error) {
-	if req.Route != pop.Discover {
-		return slices.Contains(queues, req.Queue), nil
+// checkPop returns ErrWebhookGroup if a pop would take the messages of a webhook.
+func (s *Service) checkPop(ctx context.Context, req *pop.Request) error {
+	queues := s.directory.Load().queues[tenantName{req.Tenant, req.Query.Group}]
+	switch {
+	case slices.Contains(queues, req.Queue):
+		return ErrWebhookGroup
+	case len(queues) == 0 || req.Route != pop.Discover:
+		return nil
 	}
-	release, err := g.service.deps.Admission.Acquire(ctx, admission.Pop)
+	release, err := s.deps.Admission.Acquire(ctx, admission.Pop)
 	if err != nil {
-		return false, err
+		return err
 	}
 	defer release()
-	match, err := g.service.deps.Store.LabelsMatchAny(ctx, req.Tenant, queues, req.Query.Namespace, req.Query.Task)
-	return match, errtext.Call("pop", err)
+	match, err := s.deps.Store.LabelsMatchAny(ctx, req.Tenant, queues, req.Query.Namespace, req.Query.Task)
+	if match {
+		return ErrWebhookGroup
+	}
+	return errtext.Call("pop", err)
 }
