@@ -107,10 +107,9 @@ func (p *Parked) park(ctx context.Context) error {
 func (p *Parked) run(ctx context.Context, how mode) (over bool) {
 	for {
 		err := p.Suspensions.Known(p.req.Tenant)
-		if err == nil && how != first && p.req.Recheck != nil {
-			err = p.req.Recheck(ctx, &p.req)
-		}
-		if err == nil {
+		if how != first && p.req.Recheck != nil && p.req.Recheck(ctx, &p.req) != nil {
+			p.Expire()
+		} else if err == nil {
 			err = p.attemptAfterLinger(ctx, how)
 		}
 		if errors.Is(err, ErrOverloaded) && how != first {

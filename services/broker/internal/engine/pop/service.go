@@ -73,7 +73,7 @@ type Request struct {
 	Encoder Encoder
 	// ExtraPlaces is what a wait costs the caller, as a number of pops of Config.MaxParked.
 	ExtraPlaces int
-	// Recheck repeats a rule of the caller after each wake-up, and its error ends the pop. It may be nil.
+	// Recheck repeats a rule of the caller after each wake-up, and an error ends the pop empty. It may be nil.
 	Recheck func(context.Context, *Request) error
 }
 

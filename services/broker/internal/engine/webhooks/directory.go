@@ -40,8 +40,8 @@ func (d *directory) has(tenant uuid.UUID, queue, group string) bool {
 	return len(groups) > 0 && (group == "" || slices.Contains(groups, group))
 }
 
-// Guard returns the Popper for clients. It rejects the groups of webhooks with ErrWebhookGroup, also in a
-// pop that began to wait before the webhook existed.
+// Guard returns the Popper for clients. It rejects the groups of webhooks with ErrWebhookGroup. A pop
+// that began to wait before the webhook existed ends empty.
 func (s *Service) Guard(next messages.Popper) messages.Popper {
 	return guard{service: s, recheck: s.checkPop, next: next}
 }
