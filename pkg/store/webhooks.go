@@ -48,11 +48,11 @@ func (s *Store) WebhookDefinition(ctx context.Context, key WebhookKey) (w *Webho
 	return w, err
 }
 
-// HasWebhook reports whether a webhook exists (webhook_named_v1). A repeated deletion relies on the
-// result false, which therefore waits for the synchronous standbys.
-func (s *Store) HasWebhook(ctx context.Context, key WebhookKey) (exists bool, err error) {
+// FindWebhookForDelete reports whether a webhook exists (webhook_find_for_delete_v1). A repeated deletion
+// relies on the result false, which therefore waits for the synchronous standbys.
+func (s *Store) FindWebhookForDelete(ctx context.Context, key WebhookKey) (exists bool, err error) {
 	err = s.of(key.Tenant).confirmedIf(func() bool { return !exists }).scanOne(ctx, "find webhook",
-		`SELECT EXISTS (SELECT FROM queen.webhook_named_v1($1, $2, $3))`, []any{key.Tenant, key.Queue, key.Group}, &exists)
+		`SELECT queen.webhook_find_for_delete_v1($1, $2, $3)`, []any{key.Tenant, key.Queue, key.Group}, &exists)
 	return exists, err
 }
 

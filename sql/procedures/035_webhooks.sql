@@ -165,3 +165,13 @@ BEGIN
     r_view := queen.webhook_get_v1(p_tenant, p_queue, p_group, TRUE);
 END
 $$;
+
+-- Reports whether a webhook exists, before the broker deletes its group with log_delete_group_step_v1. Like
+-- any deletion, it rejects a suspended tenant even if there is nothing to delete.
+CREATE OR REPLACE FUNCTION queen.webhook_find_for_delete_v1(p_tenant UUID, p_queue TEXT, p_group TEXT)
+RETURNS BOOLEAN
+LANGUAGE sql VOLATILE
+AS $$
+    SELECT queen.require_active_tenant_v1(p_tenant);
+    SELECT EXISTS (SELECT FROM queen.webhook_named_v1(p_tenant, p_queue, p_group));
+$$;

@@ -127,7 +127,7 @@ func (c *stallingClient) awaitRelease(t *testing.T, a attempt) {
 // requireCharged stalls one reader, and returns the size of its response.
 func (c *stallingClient) requireCharged(t *testing.T, a attempt) int64 {
 	t.Helper()
-	res, err := c.send(t.Context(), a)
+	res, err := c.send(t.Context(), a.withReceiver(t))
 	require.NoError(t, err)
 	require.Contains(t, []int{200, 201, 204, 404}, res.StatusCode, "%s must be a valid request", a.route)
 	require.GreaterOrEqual(t, res.ContentLength, int64(0), a.route)

@@ -32,7 +32,7 @@ func startSmallPod(t *testing.T) *harness.Broker {
 	t.Helper()
 	return harness.StartSetup(t, harness.Setup{Brokers: 1, Ops: true, Env: []string{
 		"QUEEN_DEDUP_CACHE_MB=64", "QUEEN_ACK_REGISTRY_MB=16", "QUEEN_SEGMENT_CACHE_MB=16",
-		"QUEEN_MAX_INFLIGHT_BYTES=67108864", "QUEEN_MAX_PARKED_POPS=1024", "QUEEN_EPHEMERAL_REQUIRE_GRANT=false",
+		"QUEEN_MAX_INFLIGHT_BYTES=67108864", "QUEEN_MAX_PARKED_POPS=1024", "QUEEN_EPHEMERAL_REQUIRE_GRANT=false", harness.AllowReceivers,
 	}}).Broker
 }
 

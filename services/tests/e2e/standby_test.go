@@ -56,7 +56,7 @@ func storesNothing(a attempt) bool {
 		slices.Contains([]string{
 			"POST /api/v1/fetch", "POST /api/v1/partitions/changed", "POST /api/v1/resources/kv/list", "POST /streams/v1/state/get",
 			"POST /api/v1/ephemeral/push", "POST /api/v1/ephemeral/ack", "POST /api/v1/ephemeral/reset", "POST /internal/api/notify",
-			"POST /auth/logout", "POST /api/v1/leases/check",
+			"POST /auth/logout", "POST /api/v1/leases/check", "POST /api/v1/webhooks/{queue}/{group}/test",
 		}, a.route)
 }
 
@@ -86,7 +86,7 @@ func allWrites(single string) []attempt {
 // Each write is sent twice. The second broker finds what the first has committed on the primary alone.
 func TestNoWriteIsConfirmedWithoutTheStandby(t *testing.T) {
 	t.Parallel()
-	s := harness.StartSetup(t, harness.Setup{Brokers: 2, Server: true, Env: append(harness.TenancyByHeader(),
+	s := harness.StartSetup(t, harness.Setup{Brokers: 2, Server: true, Env: append(harness.TenancyByHeader(), harness.AllowReceivers,
 		"METRICS_FLUSH_MS=1000", "QUEEN_PUSH_DEADLINE_MS=200", "QUEEN_KV_REQUIRE_GRANT=false", "QUEEN_EPHEMERAL_REQUIRE_GRANT=false")})
 	grantStreams(t, s.Broker, harness.DefaultTenant)
 	c := s.WithTenantHeader(harness.DefaultTenant)

@@ -21,7 +21,7 @@ import (
 
 func startWithoutGrants(t *testing.T, brokers int) *harness.Installation {
 	t.Helper()
-	return harness.StartSetup(t, harness.Setup{Brokers: brokers, Ops: true, Env: append(harness.TenancyByHeader(),
+	return harness.StartSetup(t, harness.Setup{Brokers: brokers, Ops: true, Env: append(harness.TenancyByHeader(), harness.AllowReceivers,
 		"METRICS_FLUSH_MS=1000", "QUEEN_KV_REQUIRE_GRANT=false", "QUEEN_EPHEMERAL_REQUIRE_GRANT=false")})
 }
 

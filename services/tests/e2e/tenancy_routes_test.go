@@ -24,6 +24,15 @@ const ownerSecret = "owner-secret"
 // and ids, in the route as well as in the query and the body.
 type attempt struct{ route, query, body string }
 
+// withReceiver starts the endpoint of a webhook, if the body needs one.
+func (a attempt) withReceiver(t *testing.T) attempt {
+	t.Helper()
+	if before, after, found := strings.Cut(a.body, "{receiver}"); found {
+		a.body = before + harness.StartReceiver(t, nil).URL + after
+	}
+	return a
+}
+
 // attemptsToRead change nothing, so their responses do not depend on when statistics are flushed.
 func attemptsToRead() []attempt {
 	all := []attempt{
@@ -66,7 +75,7 @@ func attemptsToRead() []attempt {
 		"status/queues", "status/queues/{queue}", "status/analytics", "analytics/queue-lag", "analytics/queue-ops",
 		"analytics/queue-parked-replicas", "analytics/retention", "analytics/workload", "analytics/partition-liveness",
 		"kv/{ns}/{key}", "resources/kv/namespaces", "timers/{queue}", "timers/{queue}/{timerKey}",
-		"schedules", "schedules/{queue}", "schedules/{queue}/{key}",
+		"schedules", "schedules/{queue}", "schedules/{queue}/{key}", "webhooks", "webhooks/{queue}/{group}",
 		"ephemeral/queues", "ephemeral/queues/{queue}/depth",
 	} {
 		all = append(all, attempt{route: "GET /api/v1/" + path})
@@ -132,6 +141,8 @@ func attemptsByName() []attempt {
 		{"DELETE /api/v1/kv/{ns}/{key}", "", ""},
 		{"DELETE /api/v1/timers/{queue}/{timerKey}", "", ""},
 		{"DELETE /api/v1/schedules/{queue}/{key}", "", ""},
+		{"POST /api/v1/webhooks/{queue}/{group}/test", "", ""},
+		{"DELETE /api/v1/webhooks/{queue}/{group}", "", ""},
 		{"DELETE /api/v1/resources/queues/{queue}", "", ""},
 		{"DELETE /streams/v1/queries/{name}", "", ""},
 		{"GET /api/v1/ephemeral/pop", "queue={queue}", ""},
@@ -150,6 +161,7 @@ func attemptsByName() []attempt {
 		{"PUT /api/v1/kv/{ns}/{key}", "", `{"value":1,"forever":true}`},
 		{"POST /api/v1/timers", "", scheduleTimer("{queue}", "{timerKey}", "3600000", "MQ==")},
 		{"PUT /api/v1/schedules/{queue}/{key}", "", `{"everyMs":7200000,"payload":1}`},
+		{"PUT /api/v1/webhooks/{queue}/{group}", "", `{"url":"{receiver}"}`},
 		{"POST /streams/v1/queries", "", `{"name":"{name}","source_queue":"{queue}","config_hash":"second","reset":true}`},
 	}, destructive)
 }
@@ -164,6 +176,7 @@ type ownerIDs struct{ partition, lease, deadLetter, query string }
 func (ids ownerIDs) fill(text string) string {
 	return strings.NewReplacer("{queue}", "shop.orders", "{partition}", "p", "{group}", "g", "{transactionId}", "dead", "{traceName}", "flow",
 		"{ns}", "carts", "{key}", "k", "{timerKey}", "reminder", "{partitionId}", ids.partition, "{leaseId}", ids.lease, "{id}", ids.deadLetter,
+		"webhooks/{queue}/{group}", "webhooks/events/hook", // its pops must not change what other attempts see
 		"{tenant}", "7e4a47aa-0000-4000-8000-000000000001", "{offset}", "0", "{name}", "totals", "{queryId}", ids.query).Replace(text)
 }
 
@@ -173,7 +186,7 @@ func (ids ownerIDs) send(t *testing.T, c *harness.Client, a attempt) harness.Res
 	method, path, _ := strings.Cut(a.route, " ")
 	var body []byte
 	if a.body != "" {
-		body = []byte(ids.fill(a.body))
+		body = []byte(ids.fill(a.withReceiver(t).body))
 	}
 	name, value := c.Identity("/api/v1/push")
 	res, err := c.Call(t.Context(), method, strings.TrimSuffix(ids.fill(path+"?"+a.query), "?"), body, name, value)
@@ -182,7 +195,8 @@ func (ids ownerIDs) send(t *testing.T, c *harness.Client, a attempt) harness.Res
 }
 
 // varying matches the parts of a response that differ between two runs of the same requests.
-var varying = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|\d{4}-\d\d-\d\dT[\d:.]+Z|"(version|cellBytes|statsAge|safeTimeDegraded)": ?[-\w]+`)
+var varying = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|\d{4}-\d\d-\d\dT[\d:.]+Z|"(version|cellBytes|statsAge|safeTimeDegraded|durationMs)": ?[-\w]+` +
+	`|"(url|secret|broker)": ?("[^"]*"|null)|"state": "(active|unassigned)"`)
 
 // transcript makes all attempts and returns their responses without the varying parts.
 func (ids ownerIDs) transcript(t *testing.T, c *harness.Client) (lines []string) {
@@ -301,7 +315,7 @@ func TestSecondTenantSeesAndChangesNothing(t *testing.T) {
 			if c.byClaim {
 				env, as = harness.TenancyByClaim(), (*harness.Client).WithToken
 			}
-			b := harness.StartOne(t, append(env, "QUEEN_KV_REQUIRE_GRANT=false", "QUEEN_EPHEMERAL_REQUIRE_GRANT=false", "METRICS_FLUSH_MS=1000")...)
+			b := harness.StartOne(t, append(env, harness.AllowReceivers, "QUEEN_KV_REQUIRE_GRANT=false", "QUEEN_EPHEMERAL_REQUIRE_GRANT=false", "METRICS_FLUSH_MS=1000")...)
 			first, second := cmp.Or(c.first, uuid.NewString()), cmp.Or(c.second, uuid.NewString())
 			owner, other := as(b.Client, first), as(b.Client, second)
 

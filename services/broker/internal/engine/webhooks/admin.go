@@ -156,7 +156,7 @@ func (a *Admin) Delete(ctx context.Context, call *entry.Call, queue, group strin
 		return false, err
 	}
 	_, err = a.deps.Admin.Run(ctx, "webhook delete", admin.ErrProcedure, func(ctx context.Context) (_ store.RawJSON, err error) {
-		existed, err = a.deps.Store.HasWebhook(ctx, key)
+		existed, err = a.deps.Store.FindWebhookForDelete(ctx, key)
 		return nil, err
 	})
 	if err == nil && existed {
