@@ -132,9 +132,11 @@ func TestHangingEndpointsLeaveMemoryToOthers(t *testing.T) {
 	receiver := harness.StartReceiver(t, always(harness.Reply{Until: respond}))
 	for g := range hanging {
 		b.PutWebhook(t, "large", fmt.Sprint("g", g), receiver.URL, `"subscriptionMode":"all","concurrency":1000,`+noRetry)
+		// Each takes all the memory that it may before the next begins.
+		for open := 0; open == 0 || open < receiver.Open(); time.Sleep(takesEffect) {
+			open = len(receiver.Await(t, 1))
+		}
 	}
-	receiver.Await(t, hanging)
-	time.Sleep(takesEffect)
 
 	healthy := newHook(t, b.Client, "", nil)
 	healthy.fill(t, 20, 20)

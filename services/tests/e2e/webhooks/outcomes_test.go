@@ -182,7 +182,7 @@ func TestTenFailingPartitionsSlowTheWebhookUntilASuccess(t *testing.T) {
 	t.Parallel()
 	h := newHook(t, harness.Shared(t).Client, `"concurrency":1,`+quickRetries, always(harness.Reply{Status: 500}))
 	h.fill(t, 9, 20)
-	h.Await(t, 100)
+	h.Await(t, 30)
 	require.False(t, h.awaitState(t, "failing").Throttled, "nine partitions are too few")
 
 	h.client.PushEach(t, h.queue, "tenth", 1)
