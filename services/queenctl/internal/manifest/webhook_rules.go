@@ -19,9 +19,9 @@ var webhookOptions = []option{
 	{"concurrency", 16.0, integerUpTo(1, 1000, 0)},
 	{"ratePerSecond", nil, numberBetween(0.0001, 1_000_000)},
 	{"retryLimit", 30.0, integer(0, 0)},
-	{"retryDelay", 5000.0, integer(0, time.Millisecond)},
+	{"retryDelay", 5000.0, integerUpTo(0, 604_800_000, time.Millisecond)},
 	{"retryBackoff", 2.0, numberBetween(1, 1000)},
-	{"retryMaxDelay", 3_600_000.0, integer(0, time.Millisecond)},
+	{"retryMaxDelay", 3_600_000.0, integerUpTo(0, 604_800_000, time.Millisecond)},
 	{"onExhausted", "halt", oneOf("halt", "dlq")},
 }
 

@@ -70,13 +70,13 @@ func TestApplyHasTheBrokersRulesForWebhooks(t *testing.T) {
 	for _, members := range []string{
 		``,
 		`"timeoutMs":1,"concurrency":1,"ratePerSecond":0.0001,"retryLimit":0,"retryDelay":0,"retryBackoff":1,"retryMaxDelay":0,"subscriptionMode":"all"`,
-		`"timeoutMs":900000,"concurrency":1000,"ratePerSecond":1e6,"retryLimit":2147483647,"retryDelay":2147483647,"retryBackoff":1000,"filter":{}`,
+		`"timeoutMs":900000,"concurrency":1000,"ratePerSecond":1e6,"retryLimit":2147483647,"retryDelay":604800000,"retryMaxDelay":604800000,"retryBackoff":1000,"filter":{}`,
 	} {
 		c.PutWebhook(t, "q", "g", url, members)
 		require.Equal(t, []string{"Webhook g in q unchanged"}, dryRun(members).exits(t, 0).lines())
 	}
 	for member := range strings.FieldsSeq(`"timeoutMs":0 "timeoutMs":900001 "concurrency":0 "concurrency":1001 "ratePerSecond":0.00009
-		"ratePerSecond":1000001 "retryLimit":-1 "retryDelay":2147483648 "retryBackoff":0.9 "retryBackoff":1001 "onExhausted":"drop"
+		"ratePerSecond":1000001 "retryLimit":-1 "retryDelay":604800001 "retryMaxDelay":604800001 "retryBackoff":0.9 "retryBackoff":1001 "onExhausted":"drop"
 		"headers":{"User-Agent":"a"} "headers":{"Queen-A":"a"} "filter":{"a":[]}`) {
 		require.Equal(t, http.StatusBadRequest, c.Put(t, harness.WebhookPath("q", "g"), fmt.Sprintf(`{"url":%q,%s}`, url, member)).Status, member)
 		dryRun(member).exits(t, 1, "line 5")
