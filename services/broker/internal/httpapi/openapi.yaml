@@ -7644,9 +7644,9 @@ components:
         ratePerSecond: {type: [number, "null"], minimum: 0.0001, maximum: 1000000, description: 'The most requests begun in a second, retries included. The default is no limit.'}
         filter: {$ref: '#/components/schemas/WebhookFilter'}
         retryLimit: {type: [integer, "null"], minimum: 0, maximum: 2147483647, default: 30, description: Retries after the first attempt.}
-        retryDelay: {type: [integer, "null"], minimum: 0, maximum: 2147483647, default: 5000, description: Milliseconds before the first retry.}
+        retryDelay: {type: [integer, "null"], minimum: 0, maximum: 604800000, default: 5000, description: Milliseconds before the first retry.}
         retryBackoff: {type: [number, "null"], minimum: 1, maximum: 1000, default: 2, description: The factor by which the delay grows with each retry.}
-        retryMaxDelay: {type: [integer, "null"], minimum: 0, maximum: 2147483647, default: 3600000, description: The longest delay in milliseconds.}
+        retryMaxDelay: {type: [integer, "null"], minimum: 0, maximum: 604800000, default: 3600000, description: The longest delay in milliseconds.}
         onExhausted: {type: [string, "null"], enum: [halt, dlq, null], default: halt, description: Whether the last failure halts the partition or makes a dead letter.}
     WebhookFilter:
       type: [object, "null"]
