@@ -191,3 +191,15 @@ func TestBrokerThatMayNotConnectStillReadsAndDeletes(t *testing.T) {
 	require.JSONEq(t, `{"webhooks":[],"next":null,"enabled":false}`, string(h.client.Get(t, "/api/v1/webhooks").Body))
 	require.Empty(t, h.Deliveries())
 }
+
+func TestExistingGroupKeepsItsConflation(t *testing.T) {
+	t.Parallel()
+	b := harness.Shared(t)
+	h := prepareHook(t, b.Client, rand.Text(), nil)
+	b.PushEach(t, h.queue, "p", 1)
+	b.AckOK(t, group, b.Pop(t, h.queue, "subscriptionMode=all&conflation=true&wait=true&consumerGroup="+group).Acks("completed")...)
+	b.PushEach(t, h.queue, "p", 3)
+	h.put(t, "")
+	h.awaitCommitted(t, b.DB, "p", 3)
+	require.Equal(t, 3, h.Deliveries()[0].Offset)
+}
