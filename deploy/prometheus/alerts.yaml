@@ -64,6 +64,36 @@ groups:
                it again.
             5. Dead letters of the group __send__ come from queen.send or a schedule, and never reached the log. Fix
                the cause and replay them.
+  - name: queen-webhooks
+    rules:
+      - alert: QueenWebhookFailing
+        # The range covers the gap in the series while a webhook moves to another broker.
+        expr: max by (cell, tenant, queue, group) (max_over_time(queen_webhook_failing[2m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}The webhook {{ $labels.group }} of {{ $labels.queue }} keeps failing."
+          runbook_page: deploy/runbooks/webhooks.md#a-webhook-fails
+          runbook: |
+            Its messages wait in the queue, and are retried until retryLimit is used up.
+            1. GET /api/v1/webhooks/<queue>/<group> shows its state and recent errors. Dashboard "Queen / Broker",
+               "Webhook attempts" shows when the failures began.
+            2. Fix the endpoint or the webhook, and check with POST /api/v1/webhooks/<queue>/<group>/test.
+            3. If a 410 has paused the group, or partitions are halted, call
+               POST /api/v1/consumer-groups/<group>/queues/<queue>/resume.
+      - alert: QueenWebhooksUnassigned
+        expr: max by (cell) (queen_webhooks_unassigned) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}No broker runs {{ $value }} of the webhooks."
+          runbook_page: deploy/runbooks/webhooks.md#no-broker-runs-a-webhook
+          runbook: |
+            These webhooks send nothing. Their messages wait in the queue.
+            1. GET /api/v1/webhooks lists them without a broker. If "enabled" is false, set QUEEN_WEBHOOK_ALLOW
+               on the brokers, or webhooks.allow in the chart.
+            2. Otherwise search the brokers' logs for "webhook". Dashboard "Queen / Broker", "Webhooks by broker"
+               shows when they stopped.
   - name: queen-timers
     rules:
       - alert: QueenSweeperDown

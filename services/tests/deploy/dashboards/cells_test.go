@@ -116,7 +116,12 @@ func TestAlertsOfACellDoNotDependOnOtherCells(t *testing.T) {
 		"only suspended tenants":       {healthy(state{succeeded: 0, failed: 7.0000001, rejected: 7}), nil},
 		"spooled before a suspension":  {healthy(state{`queen_file_buffer_suspended`: 3}), []string{"QueenSpoolHoldsSuspendedTenant"}},
 		"a finished split":             {healthy(state{`queen_tenants_suspended{cause="otherCell"}`: 5000, `queen_tenants_suspended{cause="split"}`: 0}), nil},
-		"an unfinished split":          {healthy(state{`queen_tenants_suspended{cause="split"}`: 1}), []string{"QueenSplitUnfinished"}},
+		"a webhook that has recovered": {healthy(state{`queen_webhook_failing`: ended, `queen_webhooks_unassigned`: 0}), nil},
+		"webhooks without a broker":    {healthy(state{`queen_webhooks_unassigned`: 2}), []string{"QueenWebhooksUnassigned"}},
+		"a webhook that has moved":     {healthy(state{`queen_webhook_failing{pod="x"}`: 1, `queen_webhook_failing{pod="y"}`: 1}), []string{"QueenWebhookFailing"}},
+		"webhooks of two tenants": {healthy(state{`queen_webhook_failing{tenant="x"}`: 1, `queen_webhook_failing{tenant="y"}`: 1}),
+			[]string{"QueenWebhookFailing", "QueenWebhookFailing"}},
+		"an unfinished split": {healthy(state{`queen_tenants_suspended{cause="split"}`: 1}), []string{"QueenSplitUnfinished"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -47,7 +47,7 @@ func (i *installation) awaitCalm(t *testing.T) {
 	harness.Eventually(t, soon, "every service is scraped and has finished its first polls", func() bool {
 		return len(i.eval(`queen_admission_budget`)) > 0 && len(i.eval(`queen_dlq_depth`)) > 0 && len(i.eval(`queen_stats_age_seconds < 60`)) > 0 &&
 			len(i.eval(`queen_postgres_up == 1`)) > 0 && len(i.eval(`rate(queen_sweeper_cycles_total[2m]) > 0`)) > 0 &&
-			len(i.eval(`max(queen_mesh_missing_peers) == 0`)) > 0
+			len(i.eval(`max(queen_mesh_missing_peers) == 0`)) > 0 && len(i.eval(`queen_webhooks_unassigned == 0`)) > 0
 	})
 	for name := range i.alerts {
 		i.requireSilent(t, name)

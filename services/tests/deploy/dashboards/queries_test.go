@@ -17,7 +17,7 @@ import (
 func mayBeEmpty() map[string]bool {
 	return map[string]bool{
 		"Failures by route": true, "Dead letters by queue": true, "Stored bytes by queue": true, "Write-ahead log kept": true,
-		"Failures": true, "Who holds the horizon": true, "Lateness": true, "Suspended tenants": true,
+		"Failures": true, "Who holds the horizon": true, "Lateness": true, "Suspended tenants": true, "Failing webhooks": true,
 	}
 }
 
@@ -25,13 +25,14 @@ func mayBeEmpty() map[string]bool {
 // every feature.
 func TestEveryQueryReturnsData(t *testing.T) {
 	t.Parallel()
-	i := install(t)
+	i := install(t, allowLoopback)
+	i.putWebhook(t, "mixed", nil)
 	i.everything(t)
 	i.awaitCalm(t)
 	i.everything(t)
 	harness.Eventually(t, soon, "the collectors have flushed and the statistics are made", func() bool {
 		return len(i.eval(`queen_queue_pending_messages`)) > 0 && len(i.eval(`queen_consumer_group_lag_messages`)) > 0 &&
-			len(i.eval(`rate(queen_process_push_messages_total[1m]) > 0`)) > 0
+			len(i.eval(`rate(queen_process_push_messages_total[1m]) > 0`)) > 0 && len(i.eval(`rate(queen_webhook_attempt_duration_seconds_count[1m])`)) > 0
 	})
 	require.Len(t, i.eval(`group by (job) (queen_db_pool_max)`), 3, "each service makes its cell known")
 	names := i.metricNames()
@@ -69,6 +70,7 @@ func TestEveryQueryReturnsData(t *testing.T) {
 func unknownUntilItHappens() map[string]bool {
 	return map[string]bool{
 		"queen_postgres_wal_size_bytes": true, "queen_dlq_depth_by_queue": true, "queen_queue_retained_bytes": true, "queen_schedules_failed_total": true,
+		"queen_webhook_failing": true,
 	}
 }
 
