@@ -184,7 +184,10 @@ func (r *report) measure(ctx context.Context, sys system.System, s step) measure
 			run.Warmup += 2 * time.Duration(s.Load.Partitions) * time.Second / time.Duration(s.Load.Rate)
 			run.Duration = window
 		}
-		if s.Load.Idle > 0 || s.Load.IdleGroups > 0 {
+		if s.Load.IdleGroups > 0 {
+			run.Warmup, run.Duration = idleGroupsTimeFactor*o.warmup, idleGroupsTimeFactor*o.duration
+		}
+		if s.Load.Idle > 0 {
 			run.Warmup, run.Duration = idleTimeFactor*o.warmup, idleTimeFactor*o.duration
 		}
 		result, err := run.Measure(ctx)

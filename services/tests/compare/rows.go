@@ -42,8 +42,8 @@ const (
 	rowRetentionSpread = "retention-spread"
 )
 
-// idleTimeFactor lengthens the rows with idle partitions or groups. Their cost is that of the rescans and
-// the statistics, which run about once a minute, so a few seconds would see either all of it or none.
+// idleTimeFactor lengthens the row with idle partitions. Their cost is that of the rescans and the
+// statistics, which run about once a minute, so a few seconds would see either all of it or none.
 const idleTimeFactor = 6
 
 const (

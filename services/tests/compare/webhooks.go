@@ -9,6 +9,10 @@ import (
 
 const tableWebhooks = "webhooks"
 
+// idleGroupsTimeFactor lengthens the rows with idle groups. Each group is rescanned every 30 seconds, so
+// the default warm-up must exceed that interval, and the default duration must be a multiple of it.
+const idleGroupsTimeFactor = 15
+
 var idleQueries = metric{"queries per second", func(r *workload.Result) float64 { return r.Idle.Queries }}
 
 func webhookRows(divisor int) []row {
