@@ -284,8 +284,8 @@ COMMIT;
 -- Runs one step of deleting a group from a queue or, if p_queue is NULL, deletes its subscriptions
 -- by namespace and task. r_after, r_done and r_answer are as in log_seek_step_v1.
 --
--- Only the first step deletes the subscription, the pauses and the webhook. The webhook also goes
--- without p_delete_metadata, or it would send every message again. If a consumer subscribes again in the
+-- Only the first step deletes the subscription, the pauses and the webhook. A webhook's subscription also goes
+-- without p_delete_metadata, or its next pop would get every message again. If a consumer subscribes again in the
 -- meantime, its new subscription survives, and any new cursors that later steps delete are seeded
 -- from it again with the same result.
 BEGIN;
@@ -311,6 +311,8 @@ DECLARE
     v_rows  UUID[];
 BEGIN
     PERFORM queen.require_active_tenant_v1(p_tenant);
+    p_delete_metadata := p_delete_metadata
+        OR EXISTS (SELECT FROM queen.webhooks AS w WHERE w.tenant_id = p_tenant AND w.queue = p_queue AND w.consumer_group = p_group);
     v_pids := ARRAY(
         SELECT c.partition_id
         FROM queen.log_partitions AS p
@@ -334,8 +336,6 @@ BEGIN
     IF p_after = '00000000-0000-0000-0000-000000000000' THEN
         UPDATE queen.consumer_groups_metadata AS m SET seed_page = NULL, seed_from = NULL
         WHERE m.queue_id = v_queue AND m.consumer_group = p_group AND m.partition_name = '';
-        DELETE FROM queen.webhooks AS w
-        WHERE w.tenant_id = p_tenant AND w.queue = p_queue AND w.consumer_group = p_group AND v_queue IS NOT NULL;
     END IF;
     PERFORM queen.log_group_moved_v1(v_queue, p_group);
     IF p_delete_metadata AND p_after = '00000000-0000-0000-0000-000000000000' THEN
