@@ -11,6 +11,8 @@ const (
 	requestBytes = 40 << 10
 	// messageBytes is about what a message takes besides its payload and headers, including its ack.
 	messageBytes = 512
+	// smallShare is enough for small messages at the default concurrency.
+	smallShare = 1 << 20
 )
 
 // memory is the half of the budget for responses that webhooks may take. An endpoint can keep a message for
@@ -36,10 +38,11 @@ type share struct {
 func (m *memory) share() share { return share{of: m, hold: m.budget.Hold()} }
 
 // room returns by how much the share may grow. A webhook leaves as much free as it holds, so those whose
-// endpoints hang do not take everything. Half of the budget's reserve for small holds counts as free.
+// endpoints hang do not take everything. A fifth of the budget is kept for small shares and first messages.
 func (s *share) room() int64 {
-	size := s.of.budget.Size()
-	return (size + size/16 - s.of.budget.Used() - s.hold.Bytes()) / 2
+	size, held := s.of.budget.Size(), s.hold.Bytes()
+	spare := size - s.of.budget.Used() - held
+	return max((spare-size/5)/2, min(spare/2, smallShare-held))
 }
 
 // tryGrow raises the share to n bytes if there is room. A webhook's only message needs just to fit the budget.

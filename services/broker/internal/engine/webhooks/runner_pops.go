@@ -20,6 +20,8 @@ const (
 	popAhead = sendWithin / 2
 	// modeRegistered keeps a pop from creating the queue or the group again after their deletion.
 	modeRegistered = "registered"
+
+	noMemory = "a message waits for memory, which the requests of other webhooks hold; QUEEN_MAX_INFLIGHT_BYTES raises the limit"
 )
 
 // pops is the state of a runner's pops, of which one runs at a time.
@@ -58,7 +60,7 @@ func (r *runner) popIfNeeded(ctx context.Context, now time.Time) {
 		return func() {
 			defer popped.Release()
 			r.reportPop(ctx, popped, err)
-			if !r.accept(popped, at) && !expired {
+			if !r.accept(ctx, popped, at) && !expired {
 				r.pops.notBefore = now.Add(popPause)
 			}
 			r.pops.expire, r.pops.discard = nil, false
@@ -109,7 +111,7 @@ func (r *runner) reportPop(ctx context.Context, popped *pop.Result, err error) {
 }
 
 // accept takes over the messages of a pop, and reports whether it kept any.
-func (r *runner) accept(popped *pop.Result, at time.Time) (kept bool) {
+func (r *runner) accept(ctx context.Context, popped *pop.Result, at time.Time) (kept bool) {
 	batches := batchesOf(popped, r.endpoint, at)
 	if len(batches) == 0 {
 		return false
@@ -121,7 +123,7 @@ func (r *runner) accept(popped *pop.Result, at time.Time) (kept bool) {
 			// A seek, a skip or an expiry has ended the earlier lease. The partition returns when its request is over.
 			r.abort(old)
 		} else if !r.pops.discard {
-			r.load(b)
+			r.load(ctx, b)
 			r.batches[b.partitionID] = b
 		}
 		kept = kept || b.end > 0
@@ -134,10 +136,13 @@ func (r *runner) accept(popped *pop.Result, at time.Time) (kept bool) {
 
 // load copies as many messages of a batch as there is memory for. Otherwise one slow request would hold
 // the whole result of the pop.
-func (r *runner) load(b *batch) {
+func (r *runner) load(ctx context.Context, b *batch) {
 	for ; b.end < len(b.messages); b.end++ {
 		m := &b.messages[b.end]
 		if !r.memory.tryGrow(r.memoryFor(1) + m.size()) {
+			if r.bytes == 0 {
+				r.reportError(ctx, errorEntry{Error: noMemory})
+			}
 			return
 		}
 		m.headers, m.payload = bytes.Clone(m.headers), bytes.Clone(m.payload)

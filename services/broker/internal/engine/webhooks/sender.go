@@ -17,8 +17,8 @@ const (
 	// responseBodyWait is short, because a body is read only to keep its connection.
 	responseBodyWait = 250 * time.Millisecond
 
-	// maxIdleConnections covers several webhooks at the highest concurrency.
-	maxIdleConnections = 4096
+	// maxIdleConnections covers a webhook at the highest concurrency. No memory budget counts them.
+	maxIdleConnections = 1024
 	// Many servers close an idle connection after 5 s, and a request that begins at that moment fails.
 	idleConnectionTimeout = 4 * time.Second
 
