@@ -8,8 +8,8 @@ import (
 const (
 	// prefetchFor is how much work is popped ahead, so that requests do not wait for pops and share their cost.
 	prefetchFor = 100 * time.Millisecond
-	// maxPop limits the messages of one pop.
-	maxPop = 1000
+	// maxPopSize limits the messages of one pop.
+	maxPopSize = 1000
 )
 
 // demand estimates how many messages a webhook can send soon, from its recent requests and pops.
@@ -44,7 +44,7 @@ func (d *demand) depth() int {
 	if d.latency == 0 {
 		return 1
 	}
-	return int(min(max(sendWithin/3/d.latency, 1), maxPop))
+	return int(min(max(sendWithin/3/d.latency, 1), maxPopSize))
 }
 
 // record takes note of the batches of a pop.
@@ -67,9 +67,10 @@ func (d *demand) record(batches []*batch) {
 	}
 }
 
-// popSize returns the size of a pop for some requests. A claim fills its batch from the first partition if it can,
-// so the size exceeds what one partition can send only as far as recent pops have spread over several.
-func (d *demand) popSize(requests int) int {
-	requests = min(requests, max(d.depth(), 2*d.sendable))
-	return min(int(float64(requests)*((d.popped+1)/(d.unskipped+1))), maxPop)
+// popSize returns the size of a pop and how many of the wanted requests it covers. A claim fills its batch from the
+// first partition if it can, so the size exceeds what one partition can send only as far as recent pops
+// have spread over several.
+func (d *demand) popSize(wanted int) (size, requests int) {
+	requests = min(wanted, max(d.depth(), 2*d.sendable))
+	return min(int(float64(requests)*((d.popped+1)/(d.unskipped+1))), maxPopSize), requests
 }

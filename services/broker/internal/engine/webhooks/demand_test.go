@@ -18,17 +18,19 @@ func TestPopsAreAsLargeAsCanBeSentSoon(t *testing.T) {
 		"short partitions fill every place":         {latency: 2 * time.Second, backlog: 1, requests: 500, want: 500},
 		"a slow endpoint gets little of a long one": {latency: 2 * time.Second, backlog: 9999, requests: 500, want: 2},
 		"a fast endpoint gets much of a long one":   {latency: time.Millisecond, backlog: 9999, requests: 500, want: 500},
-		"filtered messages need no request":         {backlog: 9999, requests: 1, filtered: true, want: maxPop},
+		"filtered messages need no request":         {backlog: 9999, requests: 1, filtered: true, want: maxPopSize},
 	} {
 		d := demand{latency: c.latency}
+		var size int
 		for range 20 {
+			size, _ = d.popSize(c.requests)
 			var batches []*batch
-			for messages := range slices.Chunk(slices.Repeat([]message{{filtered: c.filtered}}, d.popSize(c.requests)), c.backlog) {
+			for messages := range slices.Chunk(slices.Repeat([]message{{filtered: c.filtered}}, size), c.backlog) {
 				batches = append(batches, &batch{messages: messages})
 			}
 			d.record(batches)
 		}
-		require.Equal(t, c.want, d.popSize(c.requests), name)
+		require.Equal(t, c.want, size, name)
 	}
 }
 

@@ -15,7 +15,7 @@
 //
 // # A runner
 //
-// One goroutine owns the state of a runner. It starts others for whatever blocks: one pop, one ack, the
+// One goroutine owns the state of a runner. It starts others for whatever blocks: the pops, one ack, the
 // requests and the renewals. The messages that a pop returns for one partition are a batch:
 //
 //	popped --> ready --a place and the rate allow it--> sending --2xx, more messages--> ready

@@ -16,7 +16,7 @@ const (
 	ackLinger = 50 * time.Millisecond
 	ackBatch  = 500
 	// maxWaitingAcks stops the pops while the database is slower than the endpoint.
-	maxWaitingAcks = 2 * maxPop
+	maxWaitingAcks = 2 * maxPopSize
 	ackRetryPause  = 500 * time.Millisecond
 )
 

@@ -14,6 +14,7 @@ import (
 
 const (
 	popWait = 30 * time.Second
+	maxPops = 8
 	// popPause follows a pop that failed, that maintenance ended at once, or whose messages found no memory.
 	popPause = 500 * time.Millisecond
 	// popAhead is how long before its turn under a rate limit a message is popped.
@@ -24,14 +25,18 @@ const (
 	noMemory = "a message waits for memory, which the requests of other webhooks hold; QUEEN_MAX_INFLIGHT_BYTES raises the limit"
 )
 
-// pops is the state of a runner's pops, of which one runs at a time.
+// pops is the state of a runner's pops. One of them waits for messages. While there is a backlog, further
+// ones run beside it, because a pop of long partitions returns only one of them.
 type pops struct {
-	expire    context.CancelFunc // nil unless one is running
-	discard   bool               // the running one may have claimed before the group was paused
+	expire    context.CancelFunc // of the one that waits; nil without it
+	running   int
+	requests  int  // for which the running ones pop
+	backlog   bool // the last one was full
 	notBefore time.Time
+	pausedAt  time.Time // one that began earlier may have claimed before the pause
 }
 
-// endWait has a waiting pop return.
+// endWait has the waiting pop return.
 func (p *pops) endWait() {
 	if p.expire != nil {
 		p.expire()
@@ -39,31 +44,44 @@ func (p *pops) endWait() {
 }
 
 func (r *runner) popIfNeeded(ctx context.Context, now time.Time) {
-	if r.pops.expire != nil || len(r.acks.items) >= maxWaitingAcks {
-		return
+	for p := &r.pops; (p.running == 0 || p.backlog && p.running < maxPops) && len(r.acks.items) < maxWaitingAcks; {
+		if from := later(p.notBefore, r.throttle.next().Add(-popAhead)); from.After(now) {
+			r.wakeBy(from)
+			return
+		}
+		requests := r.requestsWanted(now)
+		if requests <= 0 {
+			return
+		}
+		r.startPop(ctx, now, requests)
 	}
-	if from := later(r.pops.notBefore, r.throttle.next().Add(-popAhead)); from.After(now) {
-		r.wakeBy(from)
-		return
-	}
-	requests := r.requestsWanted(now)
-	if requests <= 0 {
-		return
-	}
+}
+
+func (r *runner) startPop(ctx context.Context, now time.Time, wanted int) {
+	p := &r.pops
+	size, requests := r.demand.popSize(wanted)
 	wait, expire := context.WithCancel(ctx)
-	size := r.demand.popSize(requests)
-	r.pops.expire = expire
+	waits := p.expire == nil
+	if waits {
+		p.expire = expire
+	} else {
+		expire() // a pop without wait would have the database search whenever it is empty
+	}
+	p.running, p.requests = p.running+1, p.requests+requests
 	r.async(func() func() {
 		defer expire()
 		popped, err := r.pop(ctx, wait, size)
 		at, expired := time.Now(), wait.Err() != nil
 		return func() {
 			defer popped.Release()
-			r.reportPop(ctx, popped, err)
-			if !r.accept(ctx, popped, at) && !expired {
-				r.pops.notBefore = now.Add(popPause)
+			p.running, p.requests, p.backlog = p.running-1, p.requests-requests, len(popped.Messages()) == size
+			if waits {
+				p.expire = nil
 			}
-			r.pops.expire, r.pops.discard = nil, false
+			r.reportPop(ctx, popped, err)
+			if !r.accept(ctx, popped, at, now.After(p.pausedAt)) && (!expired || p.backlog) {
+				p.notBefore = now.Add(popPause)
+			}
 		}
 	})
 }
@@ -72,14 +90,15 @@ func (r *runner) popIfNeeded(ctx context.Context, now time.Time) {
 // messages are gone, so that pops stay large.
 func (r *runner) requestsWanted(now time.Time) int {
 	target := min(r.endpoint.Concurrency-r.inFlight+int(r.demand.prefetch(now)), r.throttle.allows(now, popAhead))
-	if r.waiting > target/2 {
+	coming := r.waiting + r.pops.requests
+	if coming > target/2 {
 		return 0
 	}
 	fitting := int((r.memory.room() - requestBytes) / max(r.demand.bytes, messageBytes))
 	if len(r.batches) == 0 {
 		fitting = max(fitting, 1)
 	}
-	return min(target-r.waiting, fitting)
+	return min(target-coming, fitting-r.pops.requests)
 }
 
 // pop claims up to size messages, and waits for them until the context wait ends. It sets Concurrent because
@@ -110,8 +129,8 @@ func (r *runner) reportPop(ctx context.Context, popped *pop.Result, err error) {
 	}
 }
 
-// accept takes over the messages of a pop, and reports whether it kept any.
-func (r *runner) accept(ctx context.Context, popped *pop.Result, at time.Time) (kept bool) {
+// accept takes over the messages of a pop, and reports whether it kept any. Without send, it hands all back.
+func (r *runner) accept(ctx context.Context, popped *pop.Result, at time.Time, send bool) (kept bool) {
 	batches := batchesOf(popped, r.endpoint, at)
 	if len(batches) == 0 {
 		return false
@@ -122,7 +141,7 @@ func (r *runner) accept(ctx context.Context, popped *pop.Result, at time.Time) (
 		if old := r.batches[b.partitionID]; old != nil {
 			// A seek, a skip or an expiry has ended the earlier lease. The partition returns when its request is over.
 			r.abort(old)
-		} else if !r.pops.discard {
+		} else if send {
 			r.load(ctx, b)
 			r.batches[b.partitionID] = b
 		}

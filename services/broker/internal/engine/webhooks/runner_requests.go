@@ -153,7 +153,7 @@ func (r *runner) pause(ctx context.Context) {
 		call.End(ctx, logging.Err(err))
 		return func() {
 			r.pausing = false
-			r.pops.discard = r.pops.expire != nil
+			r.pops.pausedAt = time.Now()
 			if err != nil && ctx.Err() == nil {
 				r.throttle.hold(time.Now().Add(slowInterval))
 				r.reportError(ctx, errorEntry{Error: "cannot pause the group: " + errtext.Of(err)})
