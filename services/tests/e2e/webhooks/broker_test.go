@@ -15,7 +15,9 @@ import (
 
 func awaitMetric(t *testing.T, b *harness.Broker, series string, want int) {
 	t.Helper()
-	harness.Eventually(t, timeout, fmt.Sprint(series, " is ", want), func() bool { return b.Metric(t, series) == float64(want) })
+	harness.Eventually(t, timeout, fmt.Sprint(series, " is ", want), func() bool {
+		return strings.Contains(string(b.Get(t, "/metrics/prometheus").Body), fmt.Sprintf("\n%s %d\n", series, want))
+	})
 }
 
 func TestMetricsCountAttemptsByOutcome(t *testing.T) {

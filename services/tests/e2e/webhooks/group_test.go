@@ -126,8 +126,9 @@ func TestPopThatAlreadyWaitsTakesNoMessageOfAWebhook(t *testing.T) {
 	for _, route := range []string{"/queue/" + h.queue + "?", "/queue/" + h.queue + "/partition/p9?", "?namespace=" + h.queue + "&"} {
 		pops.Go(func() {
 			res, err := b.Call(t.Context(), http.MethodGet, "/api/v1/pop"+route+"wait=true&timeout=8000&autoAck=true&consumerGroup="+group, nil)
-			assert.NoError(t, err)
-			assert.NotContains(t, string(res.Body), "transactionId", route)
+			if assert.NoError(t, err) {
+				assert.NotContains(t, string(res.Body), "transactionId", route)
+			}
 		})
 	}
 	time.Sleep(takesEffect) // a pop that comes later is rejected at once
