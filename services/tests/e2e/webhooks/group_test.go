@@ -168,9 +168,7 @@ func TestDeletionUnderTrafficLeavesNothing(t *testing.T) {
 				require.Equal(t, name != "queue", b.DB.HasQueue(t, q))
 				require.Zero(t, harness.Value[int](t, b.DB, `SELECT count(*) FROM queen.webhooks WHERE queue = $1`, q))
 				require.Zero(t, harness.Value[int](t, b.DB, `SELECT count(*) FROM queen.log_consumers WHERE consumer_group = $1`, q), "cursors")
-				if name != "cursors" {
-					require.Zero(t, harness.Value[int](t, b.DB, `SELECT count(*) FROM queen.consumer_groups_metadata WHERE consumer_group = $1`, q), "registrations")
-				}
+				require.Zero(t, harness.Value[int](t, b.DB, `SELECT count(*) FROM queen.consumer_groups_metadata WHERE consumer_group = $1`, q), "registrations")
 			}
 		})
 	}
