@@ -12,8 +12,8 @@ import (
 type FindingsOptions struct {
 	// MaxLag is how long a message may be pending, or be kept past its retention (5 minutes).
 	MaxLag *time.Duration
-	// MaxOverdue is how late the work of sweepers and maintainers may be, and how long a PostgreSQL
-	// session may stall (1 minute).
+	// MaxOverdue is how late the work of sweepers and maintainers may be, how long a PostgreSQL
+	// session may stall, and how long ago a failing webhook may have last succeeded (1 minute).
 	MaxOverdue *time.Duration
 	// MaxRetained is how many messages a queue without retention may hold (100,000).
 	MaxRetained *int64

@@ -4161,7 +4161,9 @@ paths:
           schema: {type: integer, minimum: 0, default: 300000}
         - name: maxOverdueMs
           in: query
-          description: How late the work of sweepers and maintainers may be, and how long a PostgreSQL session may stall.
+          description: >-
+            How late the work of sweepers and maintainers may be, how long a PostgreSQL session may stall, and how long ago
+            a failing webhook may have last succeeded.
           schema: {type: integer, minimum: 0, default: 60000}
         - name: maxRetained
           in: query
@@ -7916,8 +7918,8 @@ components:
           description: The checks that did not finish. A finding of the kind `check-failed` or `database` says why.
           items: {$ref: '#/components/schemas/Check'}
     Check:
-      enum: [spool, database, maintenance, switches, maintainer, staging, timers, schedules, groups, max-size, dead-letters,
-        retention, postgres, metrics, tenants]
+      enum: [spool, database, maintenance, switches, maintainer, staging, timers, schedules, groups, webhooks, max-size,
+        dead-letters, retention, postgres, metrics, tenants]
     Finding:
       type: object
       required: [check, kind, severity, problem, advice]
@@ -7926,8 +7928,8 @@ components:
         kind:
           description: Programs should match this and `check`, because the texts may change. Later versions may add values to both.
           enum: [spool, database, maintenance, switch, no-statistics, old-statistics, overdue, stuck, halted, paused, lagging,
-            unread, full, dead-letters, no-retention, past-retention, dead-rows, session, encryption, suspended, suspending,
-            unfinished-split, check-failed, more]
+            unread, failing, unassigned, full, dead-letters, no-retention, past-retention, dead-rows, session, encryption,
+            suspended, suspending, unfinished-split, check-failed, more]
         severity: {enum: [warning, error], description: 'An error means that messages do not flow, or that the check failed.'}
         problem: {type: string}
         detail: {type: string, description: 'More about the problem, such as the error that halted a partition.'}

@@ -60,6 +60,10 @@ test("a failing webhook is found, tested and retried, and its texts stay text", 
   await expect(main).not.toContainText("private-");
   await page.getByRole("link", { name: group }).click();
   await expect(card(page, "Summary")).toContainText("1 halted partition");
+  const webhookPage = page.url();
+  await page.goto("/");
+  await card(page, "Verdict").getByRole("link", { name: `${queue}" is failing` }).click();
+  await expect(page).toHaveURL(webhookPage);
   await expect(row(page, "Recent errors", markup)).toHaveCount(2);
   await expect(row(page, "Recent errors", markup).first().getByRole("cell")).toHaveText([/\d/, /500/, markup, "#0", "2"]);
   await expect(card(page, "Settings").getByRole("definition")).toContainText([endpoint.url, "Authorization", markup]);

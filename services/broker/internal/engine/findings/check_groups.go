@@ -73,14 +73,20 @@ func (c *checker) groups(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	list, err := c.readWebhooks(ctx)
+	if err != nil {
+		return err
+	}
+	webhooks := list.byGroup()
 	for _, g := range groups {
+		w := webhooks[[2]string{g.Queue, g.Name}]
 		if g.PartitionsHalted > 0 {
 			c.add(halted(g))
 		}
 		if g.Paused || g.PartitionsPaused > 0 {
-			c.add(paused(g))
+			c.add(paused(g, w))
 		} else if g.PartitionsHalted == 0 && seconds(g.LagSeconds) > c.MaxLag {
-			c.add(lagging(g))
+			c.add(lagging(g, w))
 		}
 	}
 	return c.unread(ctx, groups)
@@ -101,11 +107,15 @@ func halted(g *group) Finding {
 	return f
 }
 
-func paused(g *group) Finding {
+// paused describes a group with a pause. w is its webhook, or nil.
+func paused(g *group, w *webhook) Finding {
 	f := Finding{Kind: "paused", Severity: Warning, Queue: g.Queue, Group: g.Name}
 	if g.Paused {
 		f.Problem = fmt.Sprintf("%s is paused, with %s.", g.title(), g.backlog())
 		f.Advice = fmt.Sprintf("To go on, run `queenctl resume %s`.", g.args())
+		if w != nil && w.gone() {
+			f.Advice = "The endpoint of its webhook responded with 410 Gone, so correct the endpoint or the URL first. " + f.Advice
+		}
 	} else {
 		f.Problem = fmt.Sprintf("%s is paused in %s.", g.title(), counted(g.PartitionsPaused, "partition"))
 		f.Advice = fmt.Sprintf("List them with `queenctl stuck %s`, and go on with `queenctl resume`.", g.args())
@@ -116,7 +126,8 @@ func paused(g *group) Finding {
 	return f
 }
 
-func lagging(g *group) Finding {
+// lagging describes a group that is behind. w is its webhook, or nil.
+func lagging(g *group, w *webhook) Finding {
 	f := Finding{
 		Kind: "lagging", Severity: Warning, Queue: g.Queue, Group: g.Name,
 		Problem: fmt.Sprintf("%s is %s behind, with %s.", g.title(), duration(seconds(g.LagSeconds)), g.backlog()),
@@ -125,6 +136,8 @@ func lagging(g *group) Finding {
 	if g.PartitionsWaiting > 0 {
 		f.Detail = fmt.Sprintf("It waits to retry in %s.", counted(g.PartitionsWaiting, "partition"))
 		f.Advice = fmt.Sprintf("See the errors with `queenctl stuck %s`.", g.args())
+	} else if w != nil {
+		f.Advice = fmt.Sprintf("A webhook delivers its messages. See its state, concurrency and rate with `queenctl webhook get %s`.", w.args())
 	} else if g.Consumers == "none" {
 		f.Advice = "No consumer is polling. Start one, or delete an abandoned group with `queenctl cg delete`."
 	}

@@ -36,8 +36,8 @@ type Options struct {
 	// MaxLag limits the age of a pending message, and how long one is kept past its retention.
 	MaxLag time.Duration
 	// MaxOverdue limits how late timers, schedules and staged messages are, how old the statistics are,
-	// how long a PostgreSQL session is blocked or idle in a transaction, and how long a split or a
-	// suspension is unfinished.
+	// how long a PostgreSQL session is blocked or idle in a transaction, how long a split or a
+	// suspension is unfinished, and how long ago a failing webhook last succeeded.
 	MaxOverdue time.Duration
 	// MaxRetained limits the messages in a queue without retention.
 	MaxRetained int64
@@ -96,6 +96,7 @@ var checks = []struct {
 	{"timers", entry.Read, ofTenant, (*checker).timers},
 	{"schedules", entry.Read, ofTenant, (*checker).schedules},
 	{"groups", entry.Read, ofTenant, (*checker).groups},
+	{"webhooks", entry.Read, ofTenant, (*checker).webhooks},
 	{"max-size", entry.Read, ofTenant, (*checker).maxSize},
 	{"dead-letters", entry.Read, ofTenant, (*checker).deadLetters},
 	{"retention", entry.Read, ofTenant, (*checker).retention},

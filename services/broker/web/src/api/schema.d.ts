@@ -5907,14 +5907,14 @@ export interface components {
             failed: components["schemas"]["Check"][];
         };
         /** @enum {unknown} */
-        Check: "spool" | "database" | "maintenance" | "switches" | "maintainer" | "staging" | "timers" | "schedules" | "groups" | "max-size" | "dead-letters" | "retention" | "postgres" | "metrics" | "tenants";
+        Check: "spool" | "database" | "maintenance" | "switches" | "maintainer" | "staging" | "timers" | "schedules" | "groups" | "webhooks" | "max-size" | "dead-letters" | "retention" | "postgres" | "metrics" | "tenants";
         Finding: {
             check: components["schemas"]["Check"];
             /**
              * @description Programs should match this and `check`, because the texts may change. Later versions may add values to both.
              * @enum {unknown}
              */
-            kind: "spool" | "database" | "maintenance" | "switch" | "no-statistics" | "old-statistics" | "overdue" | "stuck" | "halted" | "paused" | "lagging" | "unread" | "full" | "dead-letters" | "no-retention" | "past-retention" | "dead-rows" | "session" | "encryption" | "suspended" | "suspending" | "unfinished-split" | "check-failed" | "more";
+            kind: "spool" | "database" | "maintenance" | "switch" | "no-statistics" | "old-statistics" | "overdue" | "stuck" | "halted" | "paused" | "lagging" | "unread" | "failing" | "unassigned" | "full" | "dead-letters" | "no-retention" | "past-retention" | "dead-rows" | "session" | "encryption" | "suspended" | "suspending" | "unfinished-split" | "check-failed" | "more";
             /**
              * @description An error means that messages do not flow, or that the check failed.
              * @enum {unknown}
@@ -11599,7 +11599,7 @@ export interface operations {
             query?: {
                 /** @description How long a message may be pending, or be kept past its retention. */
                 maxLagMs?: number;
-                /** @description How late the work of sweepers and maintainers may be, and how long a PostgreSQL session may stall. */
+                /** @description How late the work of sweepers and maintainers may be, how long a PostgreSQL session may stall, and how long ago a failing webhook may have last succeeded. */
                 maxOverdueMs?: number;
                 /** @description How many messages a queue without retention may hold. */
                 maxRetained?: number;

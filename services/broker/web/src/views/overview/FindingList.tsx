@@ -23,6 +23,7 @@ const checks: Partial<Record<Schema<"Check">, { title: string; view: string; tab
   timers: { title: "Timers", view: "timers" },
   schedules: { title: "Schedules", view: "schedules" },
   groups: { title: "Groups", view: "groups" },
+  webhooks: { title: "Webhooks", view: "webhooks" },
   "max-size": { title: "Queue size", view: "queues" },
   "dead-letters": { title: "Dead letters", view: "dead-letters" },
   retention: { title: "Retention", view: "retention" },
@@ -54,6 +55,7 @@ function address(
 ): string | undefined {
   if (queue && partition) return links.partition(queue, partition);
   if (check === "groups" && group) return href("group", { group, queue, state: kind === "halted" ? kind : undefined });
+  if (check === "webhooks" && queue && group) return links.webhook(queue, group);
   if (queue && ["staging", "groups", "max-size"].includes(check)) return links.queue(queue);
   const target = checks[check];
   if (!target || opens[target.view] === false) return undefined;
