@@ -21,7 +21,7 @@ func TestRequestDescribesItsMessage(t *testing.T) {
 	const traceparent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 	b := harness.Shared(t)
 	h := prepareHook(t, b.Client, "größe "+uuid.NewString(), nil)
-	h.URL += "/in%2Fbox?key=a+b"
+	h.URL += "/in%2Fbox?key=a+b%26&to[]={ü}"
 	h.put(t, `"headers":{"Authorization":"Bearer fixed"}`)
 	headers := map[string]string{"traceparent": traceparent, "tracestate": "a=b", "Authorization": "other", "note": "é😀\r\nX: y"}
 	item := harness.Item{Queue: h.queue, Partition: "Zoë/50% +", TransactionID: "a b+ü", Payload: 1, Headers: headers}
@@ -29,7 +29,7 @@ func TestRequestDescribesItsMessage(t *testing.T) {
 
 	d := h.Await(t, 1)[0]
 	h.requireSigned(t, d)
-	require.Equal(t, "POST /in%2Fbox?key=a+b", d.Method+" "+d.URI)
+	require.Equal(t, "POST /in%2Fbox?key=a+b%26&to[]=%7B%C3%BC%7D", d.Method+" "+d.URI)
 	for name, want := range map[string]string{
 		"Content-Type": "application/json", "Webhook-Id": pushed.MessageID, "Authorization": "Bearer fixed", "Note": "",
 		"Traceparent": traceparent, "Tracestate": "a=b", "Queen-Offset": "0", "Queen-Attempt": "1",

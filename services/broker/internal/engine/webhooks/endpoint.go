@@ -38,6 +38,7 @@ func newEndpoint(w *store.Webhook, keys *envelope.Keyring) (*endpoint, error) {
 	if e.target, err = url.Parse(e.URL); err != nil {
 		return nil, errors.New("the URL of the webhook is not valid") // err would show its query.
 	}
+	e.target.RawQuery = escapeQuery(e.target.RawQuery)
 	if e.signer, err = standardwebhooks.NewWebhook(opened.Secret); err != nil {
 		return nil, fmt.Errorf("read the secret of the webhook: %w", err)
 	}

@@ -84,6 +84,20 @@ func percentEncode(text string) string {
 	return strings.ReplaceAll(url.QueryEscape(text), "+", "%20")
 }
 
+// escapeQuery percent-encodes what a query may not contain. net/http does so only for the path, and
+// servers reject such a request before it reaches a handler.
+func escapeQuery(query string) string {
+	var out []byte
+	for _, c := range []byte(query) {
+		if c > '~' || strings.IndexByte("\"<>\\^`{|}", c) >= 0 {
+			out = fmt.Appendf(out, "%%%02X", c)
+		} else {
+			out = append(out, c)
+		}
+	}
+	return string(out)
+}
+
 // asciiJSON rewrites valid JSON in printable ASCII.
 func asciiJSON(text []byte) string {
 	out := make([]byte, 0, len(text))
