@@ -40,8 +40,8 @@ func (p *parser) webhook(d *Document, fields []field) {
 		known["name"] = group
 	}
 	d.Name, d.Queue = p.name(d, known, "name"), p.name(d, known, "queue")
-	if d.Name == client.QueueModeGroup {
-		p.reject(known["name"].line, "%s is reserved for pops without a group; choose another name", d.Name)
+	if slices.Contains([]string{client.QueueModeGroup, client.TimerGroup, client.SendGroup}, d.Name) {
+		p.reject(known["name"].line, "%s is reserved; choose another name", d.Name)
 	}
 	set := p.config(known, members, members...)
 	d.Options = p.options(set, webhookOptions)

@@ -80,7 +80,9 @@ func TestRejectedPutCreatesNothing(t *testing.T) {
 	requireRejected(t, h.tryPut(t, `"only":{"type":["a"]}`), 400, "filter")
 	requireRejected(t, h.tryPut(t, `"headers":["Authorization"]`), 400, "no stored value")
 	requireRejected(t, b.Put(t, h.path+"?subscriptionMode=all", body), 400, "subscriptionMode")
-	requireRejected(t, b.Put(t, harness.WebhookPath(h.queue, "__QUEUE_MODE__"), body), 400, "reserved")
+	for _, name := range []string{"__QUEUE_MODE__", "__timer__", "__send__"} {
+		requireRejected(t, b.Put(t, harness.WebhookPath(h.queue, name), body), 400, "reserved")
+	}
 	requireRejected(t, b.Put(t, harness.WebhookPath(h.queue, strings.Repeat("g", 1025)), body), 400, "1024")
 	conditional, err := b.Call(t.Context(), http.MethodPut, h.path, []byte(body), "If-None-Match", "*")
 	require.NoError(t, err)

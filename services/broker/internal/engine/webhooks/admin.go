@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
+	"strings"
 
 	"github.com/queenmq/queen/pkg/envelope"
 	"github.com/queenmq/queen/pkg/logging"
@@ -26,6 +28,9 @@ var (
 
 	errNoWebhook = &admin.ResultError{Reason: admin.ErrNotFound, Result: store.RawJSON(`{"error":"Webhook not found"}`)}
 )
+
+// reservedGroups stand for pops without a group, and for the dead letters of timers and of queen.send.
+var reservedGroups = []string{wire.QueueModeGroup, store.TimerGroup, "__send__"}
 
 // AdminDeps holds the dependencies of an Admin.
 type AdminDeps struct {
@@ -89,8 +94,8 @@ func (a *Admin) checkPut(group string, r *PutRequest) error {
 	switch {
 	case !a.Enabled():
 		return ErrDisabled
-	case group == wire.QueueModeGroup:
-		return entry.Invalid("consumerGroup: %s is reserved for pops without a group; any other name is allowed", group)
+	case slices.Contains(reservedGroups, group):
+		return entry.Invalid("consumerGroup: %s is reserved; any name is allowed but %s", group, strings.Join(reservedGroups, ", "))
 	}
 	if err := a.deps.Sender.checkURL(r.url); err != nil {
 		return entry.Invalid("bad body: url: %v", err)
