@@ -72,7 +72,7 @@ their values. --filter replaces the whole filter.
 
 A new webhook needs --url. Unless you give it a secret, it gets a generated one, which
 is printed only this once.`,
-		Example: `  queenctl webhook set orders billing --url http://localhost:8080/orders -o jsonpath=.secret > billing.secret
+		Example: `  queenctl webhook set orders billing --url http://localhost:8080/orders
   queenctl webhook set orders billing --header-env Authorization=BILLING_AUTH --rate 50
   queenctl webhook set orders billing --filter type=paid --filter type=refunded
   queenctl webhook set orders billing --reset rate,filter --remove-header Authorization`,
@@ -92,7 +92,10 @@ is printed only this once.`,
 		if !isNew && cmd.Flags().Changed("subscription-mode") {
 			a.out.Notef("--subscription-mode does not move an existing group; see 'queenctl replay'.")
 		}
-		return a.setWebhook(cmd.Context(), settings, isNew)
+		if cmd.Flags().Changed("filter") {
+			a.warnOfCommas(settings.Options.Filter)
+		}
+		return a.setWebhook(cmd.Context(), settings, present, isNew)
 	}
 	return cmd
 }
@@ -119,7 +122,18 @@ func (a *app) addWebhookSettings(cmd *cobra.Command) (edit func(*client.WebhookS
 	}
 }
 
-func (a *app) setWebhook(ctx context.Context, settings client.WebhookSet, isNew bool) (err error) {
+// warnOfCommas points out a value that may be meant as a list, because the messages that a filter rejects are not sent later.
+func (a *app) warnOfCommas(filter map[string][]string) {
+	for name, values := range filter {
+		for _, value := range values {
+			if strings.Contains(value, ",") {
+				a.out.Warnf("the filter of %q has %q as one value; repeat --filter to accept several", name, value)
+			}
+		}
+	}
+}
+
+func (a *app) setWebhook(ctx context.Context, settings client.WebhookSet, present client.Webhook, isNew bool) (err error) {
 	var warning string
 	if isNew {
 		if warning, err = manifest.NewWebhookWarning(ctx, a.client, settings.Queue, settings.Group); err != nil {
@@ -135,6 +149,9 @@ func (a *app) setWebhook(ctx context.Context, settings client.WebhookSet, isNew 
 		return err
 	}
 	a.warnIfAny(warning)
+	if until := present.OldSecretExpiresAt; !until.IsZero() && stored.OldSecretExpiresAt.After(until) {
+		a.out.Warnf("only the two latest secrets sign, so the one before them has stopped early")
+	}
 	if !queueExisted {
 		a.out.Notef("Created queue %q.", settings.Queue)
 	}

@@ -66,7 +66,7 @@ func TestWebhookSetChangesOnlyWhatItNames(t *testing.T) {
 	c.file(t, "key", "\ufeffhidden2\r\n")
 	c.setWebhook(t, "--url "+receiver.URL+`/?a=b --trace --secret-env SECRET --header-env Authorization=AUTH --header-file X-Key=key --header X-Old:hidden3
 		--subscription-mode all --timeout 1m --rate 0.5 --filter type=a,b --filter type=c --retry-limit 0 --retry-delay 0 --retry-backoff 1.5
-		--retry-max-delay 1d --on-exhausted dlq`).exits(t, 0, `Created queue "q"`).withoutCredentials(t)
+		--retry-max-delay 1d --on-exhausted dlq`).exits(t, 0, `Created queue "q"`, `"a,b" as one value`).withoutCredentials(t)
 	require.Subset(t, c.setWebhook(t, "--concurrency 2").exits(t, 0).object(t), map[string]any{
 		"url": receiver.URL + "/?a=b", "headers": []any{"Authorization", "X-Key", "X-Old"}, "subscriptionMode": "all", "timeoutMs": 60000.0,
 		"concurrency": 2.0, "ratePerSecond": 0.5, "filter": map[string]any{"type": []any{"a,b", "c"}}, "retryLimit": 0.0, "retryDelay": 0.0,
@@ -108,6 +108,8 @@ func TestWebhookSecretIsPrintedOnceAndChanged(t *testing.T) {
 	c.run(t, "", "webhook", "set", "q", "new", "--url", receiver.URL, "--server", losesResponses).exits(t, 2, "generated secret is lost")
 	last := c.run(t, "", "webhook", "rotate-secret", "q", "g", "--yes", "--server", losesResponses).exits(t, 2).secret(t)
 	c.testDelivery(t, receiver, givenSecret, last)
+	require.Empty(t, c.setWebhook(t, "--secret "+last).exits(t, 0).stderr)
+	c.setWebhook(t, "--secret "+first).exits(t, 0, "only the two latest secrets sign")
 }
 
 func TestWebhookIsInspectedAndDeleted(t *testing.T) {
