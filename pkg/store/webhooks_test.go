@@ -59,7 +59,7 @@ func TestPutWebhookWritesOnlyOverTheRevisionThatWasRead(t *testing.T) {
 
 	first.Secrets = []byte(`{"secret":"another"}`)
 	second := b.writeWebhook(first, store.WebhookReplaced)
-	require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.webhooks WHERE status = '{"inFlight":2}'`))
+	require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.webhooks WHERE status = '{"failing":true,"inFlight":2}'`))
 	b.writeWebhook(first, store.WebhookStale)
 
 	b.exec(`SELECT queen.delete_queue_v1('q')`)

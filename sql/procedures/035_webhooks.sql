@@ -158,7 +158,7 @@ BEGIN
         UPDATE queen.webhooks AS w
         SET settings = p_settings, secrets = p_secrets, key_id = p_key_id, revision = gen_random_uuid(), updated_at = clock_timestamp(),
             secret_changed_at = CASE WHEN NOT p_has_old_secret THEN NULL WHEN p_secret_changed THEN now() ELSE w.secret_changed_at END,
-            status = w.status - 'failing' - 'throttled'
+            status = w.status - 'throttled'
         WHERE w.id = v_old.id;
         r_status := 'replaced';
     END IF;

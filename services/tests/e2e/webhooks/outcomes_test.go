@@ -196,3 +196,15 @@ func TestTenFailingPartitionsSlowTheWebhookUntilASuccess(t *testing.T) {
 	h.AwaitInOrder(t, 181) // at one a second, this would time out
 	require.False(t, h.awaitState(t, "active").Throttled)
 }
+
+func TestChangedWebhookIsFailingUntilAMessageSucceeds(t *testing.T) {
+	t.Parallel()
+	h := newHook(t, harness.Shared(t).Client, noRetry, inTurn(harness.Reply{Status: 500}))
+	h.fill(t, 1, 1)
+	h.awaitHalt(t)
+	h.put(t, `"concurrency":2`)
+	h.requireOnly(t, 1)
+	require.Equal(t, "failing", h.status(t).State)
+	h.operate(t, "resume", "")
+	h.awaitState(t, "active")
+}

@@ -145,7 +145,7 @@ func (r *runner) step(ctx, ackCtx context.Context) bool {
 	return !stopping || r.tasks > 0
 }
 
-// follow switches to the latest revision. Failures of an earlier one say nothing about it.
+// follow switches to the latest revision. That may have repaired the webhook, so earlier failures no longer slow it down.
 func (r *runner) follow() {
 	was, is := r.endpoint, r.latest.Load()
 	if r.endpoint = is; is == was || is == nil {
@@ -155,7 +155,7 @@ func (r *runner) follow() {
 	if was != nil {
 		r.throttle.forgetFailures()
 		r.pops.endWait()
-		r.report(func(p *progress) { p.Failing = false })
+		r.report(nil)
 	}
 }
 
