@@ -43,7 +43,7 @@ export function FailingPartitions({ summary }: { summary: GroupSummary }) {
             empty={<Empty>No partition is failing any more.</Empty>}
             columns={[
               { title: "Partition", width: 12, cell: (cursor) => <PartitionLink queue={queue} partition={cursor.partition} /> },
-              { title: "State", width: 8, cell: (cursor) => <StateBadge state={cursor.state} /> },
+              { title: "State", width: 9, cell: (cursor) => <StateBadge state={cursor.state} /> },
               { title: "Last error", wrap: true, cell: (cursor) => <span class="error-excerpt">{cursor.lastError ?? "–"}</span> },
               { title: "Failed", width: 9, number: true, cell: (cursor) => <Time at={cursor.failedAt} relative /> },
               { title: "Pending", width: 6, number: true, cell: (cursor) => count(cursor.pending) },
@@ -118,7 +118,7 @@ export function Cursors({ group, queue }: { group: string; queue: string }) {
               }
               columns={[
                 { title: "Partition", cell: (cursor) => <PartitionLink queue={queue} partition={cursor.partition} /> },
-                { title: "State", width: 8, cell: (cursor) => <StateBadge state={cursor.state} /> },
+                { title: "State", width: 9, cell: (cursor) => <StateBadge state={cursor.state} /> },
                 {
                   title: "Behind by",
                   width: 8,

@@ -10,7 +10,7 @@ const states: Record<Webhook["state"], { text: string; tone: Tone; meaning: stri
     text: "Unassigned",
     tone: "bad",
     meaning:
-      "No broker runs this webhook, so nothing is delivered. If this lasts, check that a broker with QUEEN_WEBHOOK_ALLOW is running.",
+      "No broker runs this webhook, so nothing is delivered. If this lasts, check that a broker with QUEEN_WEBHOOK_ALLOW is ready.",
   },
   failing: { text: "Failing", tone: "bad", meaning: "The last attempt failed." },
   active: { text: "Active", tone: "good", meaning: "A broker runs this webhook." },
