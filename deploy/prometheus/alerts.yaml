@@ -67,8 +67,11 @@ groups:
   - name: queen-webhooks
     rules:
       - alert: QueenWebhookFailing
-        # The range covers the gap in the series while a webhook moves to another broker.
-        expr: max by (cell, tenant, queue, group) (max_over_time(queen_webhook_failing[2m])) > 0
+        # The range covers the gap in the series while a webhook moves to another broker. After a skip of
+        # its last message, a webhook is still failing but has nothing to send.
+        expr: >-
+          max by (cell, tenant, queue, group) (max_over_time(queen_webhook_failing[2m])) > 0
+          unless on (cell, queue, group) max by (cell, queue, group) (queen_consumer_group_lag_messages) == 0
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -92,8 +95,8 @@ groups:
             These webhooks send nothing. Their messages wait in the queue.
             1. GET /api/v1/webhooks lists them without a broker. If "enabled" is false, set QUEEN_WEBHOOK_ALLOW
                on the brokers, or webhooks.allow in the chart.
-            2. Otherwise search the brokers' logs for "webhook". Dashboard "Queen / Broker", "Webhooks by broker"
-               shows when they stopped.
+            2. Otherwise check that the brokers are ready, and search their logs for "webhook". Dashboard
+               "Queen / Broker", "Webhooks by broker" shows when they stopped.
   - name: queen-timers
     rules:
       - alert: QueenSweeperDown

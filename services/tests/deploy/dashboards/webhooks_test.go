@@ -56,6 +56,15 @@ func TestWebhookAlerts(t *testing.T) {
 			len(i.eval(`queen_webhook_failing`)) == 0 && len(i.eval(`queen_webhooks_unassigned == 0`)) > 0
 	})
 
+	i.putWebhook(t, "skipped", func(harness.Delivery) harness.Reply { return harness.Reply{Status: http.StatusTeapot} })
+	i.push(t, "skipped", 1)
+	const alerted = `(%s) and on (queue) queen_webhook_failing{queue="skipped"}`
+	firing := func() bool { return len(i.eval(fmt.Sprintf(alerted, i.alerts["QueenWebhookFailing"]))) > 0 }
+	harness.Eventually(t, soon, "the second webhook fails", firing)
+	require.Equal(t, http.StatusOK, i.Post(t, "/api/v1/consumer-groups/billing/queues/skipped/seek", `{"toEnd":true}`).Status)
+	harness.Eventually(t, soon, "a webhook without messages raises no alert", func() bool { return !firing() })
+	require.NotEmpty(t, i.eval(`queen_webhook_failing{queue="skipped"}`))
+
 	i.Terminate(t)
 	off := harness.StartOn(t, i.DB, "QUEEN_WEBHOOK_ALLOW=")
 	i.watch(target{"queen-broker", "off", off.URL + "/metrics/prometheus"})

@@ -46,6 +46,8 @@ func TestFindingsReportAWebhookThatFailsOrHasNoBroker(t *testing.T) {
 	never.fill(t, 1, 1)
 	never.awaitHalt(t)
 	require.Len(t, never.findings(t, "webhooks", tolerant), 1)
+	never.operate(t, "partitions/p0/skip", "")
+	require.Empty(t, never.findings(t, "webhooks", strict))
 
 	b.Terminate(t)
 	h.client = b.Sibling(t).Client

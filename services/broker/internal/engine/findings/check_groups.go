@@ -79,7 +79,7 @@ func (c *checker) groups(ctx context.Context) error {
 	}
 	webhooks := list.byGroup()
 	for _, g := range groups {
-		w := webhooks[[2]string{g.Queue, g.Name}]
+		w := webhooks[groupKey{g.Queue, g.Name}]
 		if g.PartitionsHalted > 0 {
 			c.add(halted(g))
 		}

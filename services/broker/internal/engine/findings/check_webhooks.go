@@ -41,11 +41,12 @@ type webhookList struct {
 	readAt   time.Time
 }
 
-// byGroup returns the webhooks by the names of their queue and group.
-func (l webhookList) byGroup() map[[2]string]*webhook {
-	found := make(map[[2]string]*webhook, len(l.Webhooks))
+type groupKey struct{ queue, group string }
+
+func (l webhookList) byGroup() map[groupKey]*webhook {
+	found := make(map[groupKey]*webhook, len(l.Webhooks))
 	for i, w := range l.Webhooks {
-		found[[2]string{w.Queue, w.Group}] = &l.Webhooks[i]
+		found[groupKey{w.Queue, w.Group}] = &l.Webhooks[i]
 	}
 	return found
 }
@@ -61,6 +62,14 @@ func (c *checker) readWebhooks(ctx context.Context) (webhookList, error) {
 // webhooks leaves pauses, halts and lag to the check "groups".
 func (c *checker) webhooks(ctx context.Context) error {
 	list, err := c.readWebhooks(ctx)
+	if len(list.Webhooks) == 0 {
+		return err
+	}
+	groups, err := read(ctx, c, "groups", c.loadGroups)
+	pending := map[groupKey]bool{}
+	for _, g := range groups {
+		pending[groupKey{g.Queue, g.Name}] = g.Pending > 0
+	}
 	if list.Next != "" {
 		c.note(fmt.Sprintf("Only %d webhooks were checked.", maxWebhooks))
 	}
@@ -70,10 +79,10 @@ func (c *checker) webhooks(ctx context.Context) error {
 			c.add(Finding{
 				Kind: "unassigned", Severity: Error, Queue: w.Queue, Group: w.Group,
 				Problem: w.title() + " has no broker, so it sends nothing.",
-				Advice:  "Set QUEEN_WEBHOOK_ALLOW on the brokers. If they have it, search their logs for webhook.",
+				Advice:  "Check that the brokers have QUEEN_WEBHOOK_ALLOW and are ready.",
 			})
-		// An endpoint that fails only now and then needs no attention.
-		case w.State == "failing" && list.readAt.Sub(w.LastSuccessAt) > c.MaxOverdue:
+		// An endpoint that fails only now and then needs no attention, nor does one whose last message was skipped.
+		case w.State == "failing" && pending[groupKey{w.Queue, w.Group}] && list.readAt.Sub(w.LastSuccessAt) > c.MaxOverdue:
 			c.add(Finding{
 				Kind: "failing", Severity: Warning, Queue: w.Queue, Group: w.Group,
 				Problem: w.title() + " is failing.",
