@@ -66,8 +66,11 @@ func TestWebhooksWorkWithTheValuesOfAnEarlierRelease(t *testing.T) {
 
 func TestBadRangesOfWebhooksAreNamed(t *testing.T) {
 	t.Parallel()
-	renderYAML(t, `webhooks: {allow: [10.0.0.255/32, "fd00::/128", "fd00:0:0:0:0:0:0:1"]}`)
-	for _, entry := range []string{"shop.example.com", "10.0.0.256", "10.0.0.0/33", "10.0.0.1:80", "fd00::/129", "fd00:1"} {
+	renderYAML(t, `webhooks: {allow: [10.0.0.255/32, "fd00::/128", "fd00:0:0:0:0:0:0:1", "fd00:1:2:3::5:6:7/128", 223.0.0.1]}`)
+	for _, entry := range []string{
+		"shop.example.com", "10.0.0.256", "10.0.0.0/33", "10.0.0.1:80", "fd00::/129", "fd00:1", "1:2:3:4::5:6:7:8",
+		"0.0.0.0", "::", "169.254.0.0/16", "224.0.0.1", "fe80::1", "ff02::1", "64:ff9b::/96", "2002::/16",
+	} {
 		_, err := helm.Rendering{Values: helm.Values{Set: []string{"database.existingSecret=x", "webhooks.allow={public," + entry + "}"}}}.Template()
 		require.ErrorContains(t, err, fmt.Sprintf("webhooks.allow has %q", entry))
 	}

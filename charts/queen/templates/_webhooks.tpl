@@ -56,8 +56,13 @@ Its own check is finer: it also rejects documentation ranges, and private addres
 {{- $ipv4 := printf `(%s\.){3}%[1]s(/(3[0-2]|[12]?\d))?` $octet -}}
 {{- $ipv6 := printf `((%s:){7}%[1]s|(%[1]s(:%[1]s){0,6})?::(%[1]s(:%[1]s){0,6})?)(/(12[0-8]|1[01]\d|[1-9]?\d))?` "[0-9a-f]{1,4}" -}}
 {{- range include "queen.webhooks.allow" . | splitList "," | compact -}}
-{{- if not (regexMatch (printf "^(public|%s|%s)$" $ipv4 $ipv6) .) -}}
+{{- $tooLong := and (contains "::" .) (gt (len (regexFindAll "[0-9a-f]+" (splitList "/" . | first) -1)) 7) -}}
+{{- if or $tooLong (not (regexMatch (printf "^(public|%s|%s)$" $ipv4 $ipv6) .)) -}}
 {{- fail (printf "\n\nwebhooks.allow has %q. Each entry must be public, an address, or a range such as 10.96.0.0/12 or fd00::/8. For a host name, list the range of its addresses.\n" .) -}}
+{{- else if regexMatch `^(0\.0\.0\.0(/32)?$|::(/128)?$|169\.254\.|2(2[4-9]|3\d)\.|fe[89ab][0-9a-f]:|ff[0-9a-f]{2}:)` . -}}
+{{- fail (printf "\n\nwebhooks.allow has %q, but brokers never connect to link-local, multicast or unspecified addresses. Remove it. For all other IPv4 addresses, write 0.0.0.0/0.\n" .) -}}
+{{- else if regexMatch `^(2002:|64:ff9b::)` . -}}
+{{- fail (printf "\n\nwebhooks.allow has %q. Brokers check such addresses as the IPv4 addresses inside them, so list those.\n" .) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
