@@ -90,6 +90,16 @@ func (r addressRule) check(addr netip.Addr) error {
 	return errAddressNotListed
 }
 
+// withoutEffect returns the listed ranges that hold only forbidden addresses, such as 0.0.0.0 without /0.
+func (r addressRule) withoutEffect() (ranges addressRanges) {
+	for _, p := range r.listed {
+		if slices.ContainsFunc(forbiddenRanges, func(f netip.Prefix) bool { return f.Bits() <= p.Bits() && f.Contains(p.Addr()) }) {
+			ranges = append(ranges, p)
+		}
+	}
+	return ranges
+}
+
 // unwrapIPv4 returns the IPv4 address inside addr, or addr if there is none.
 func unwrapIPv4(addr netip.Addr) netip.Addr {
 	b := addr.As16()

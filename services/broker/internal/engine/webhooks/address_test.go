@@ -51,6 +51,13 @@ func TestAddressRuleNamesABadEntry(t *testing.T) {
 	}
 }
 
+func TestAddressRuleFindsEntriesThatAllowNothing(t *testing.T) {
+	t.Parallel()
+	rule, err := parseAddressRule("public 0.0.0.0 0.0.0.0/0 169.254.0.0/16 169.254.0.0/15 fe80::1 ::/0 224.0.0.1 10.0.0.1")
+	require.NoError(t, err)
+	require.Equal(t, mustParseRanges("0.0.0.0/32", "169.254.0.0/16", "fe80::1/128", "224.0.0.1/32"), rule.withoutEffect())
+}
+
 func TestAddressOfAURLIsCheckedIfItIsLiteral(t *testing.T) {
 	t.Parallel()
 	s := senderFor(t, "127.0.0.1", "")

@@ -96,6 +96,10 @@ func (s *Service) Component(ready func() error) lifecycle.Component {
 	return lifecycle.Component{
 		Name: "webhooks",
 		Start: func(ctx context.Context) error {
+			for _, entry := range s.deps.Sender.rule.withoutEffect() {
+				s.deps.Logger.WarnContext(ctx, "an entry of QUEEN_WEBHOOK_ALLOW has no effect, because link-local, multicast and unspecified addresses are never allowed",
+					slog.String(logging.KeyValue, entry.String()))
+			}
 			s.sync(ctx, false) // Guard needs the names before the first request
 			return nil
 		},
