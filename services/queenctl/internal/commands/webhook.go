@@ -3,6 +3,7 @@ package commands
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -63,12 +64,20 @@ func newWebhookGet(a *app) *cobra.Command {
 	}
 }
 
+// withoutQuery formats a URL for a table. Its query often holds a key, which should not appear on a screen unasked.
+func withoutQuery(url output.Value) string {
+	if path, query, _ := strings.Cut(url.String(), "?"); query != "" {
+		return path + "?..."
+	}
+	return url.String()
+}
+
 func webhookFields() []output.Column {
 	millis := func(v output.Value) string { return (time.Duration(v.Int()) * time.Millisecond).String() }
 	return []output.Column{
 		{Header: "Queue", Path: "queue"},
 		{Header: "Group", Path: "group"},
-		{Header: "URL", Path: "url"},
+		{Header: "URL", Path: "url", Format: withoutQuery},
 		{Header: "State", Path: "state", Color: output.StateColor},
 		{Header: "Broker", Path: "broker"},
 		{Header: "In flight", Path: "inFlight"},
@@ -143,7 +152,7 @@ func newWebhookList(a *app) *cobra.Command {
 			{Header: "Queue", Path: "queue"},
 			{Header: "Group", Path: "group"},
 			{Header: "State", Path: "state", Color: output.StateColor},
-			{Header: "URL", Path: "url", Max: 50},
+			{Header: "URL", Path: "url", Format: withoutQuery, Max: 50},
 			{Header: "In flight", Path: "inFlight"},
 			{Header: "Halted", Path: "haltedPartitions"},
 			{Header: "Throttled", Path: "throttled", Wide: true},

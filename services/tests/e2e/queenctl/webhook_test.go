@@ -72,6 +72,9 @@ func TestWebhookSetChangesOnlyWhatItNames(t *testing.T) {
 		"concurrency": 2.0, "ratePerSecond": 0.5, "filter": map[string]any{"type": []any{"a,b", "c"}}, "retryLimit": 0.0, "retryDelay": 0.0,
 		"retryBackoff": 1.5, "retryMaxDelay": 86400000.0, "onExhausted": "dlq",
 	})
+	for _, command := range []string{"list", "get q g"} {
+		require.Contains(t, c.ok(t, strings.Fields("webhook "+command+" -o table")...).stdout, receiver.URL+"/?...")
+	}
 	require.Subset(t, c.setWebhook(t, "--reset rate,timeout --filter v=1 --remove-header x-old").exits(t, 0).object(t),
 		map[string]any{"ratePerSecond": nil, "timeoutMs": 30000.0, "filter": map[string]any{"v": []any{"1"}}, "concurrency": 2.0})
 	require.Nil(t, c.setWebhook(t, "--reset filter").exits(t, 0).object(t)["filter"])
