@@ -62,7 +62,9 @@ test("a failing webhook is found, tested and retried, and its texts stay text", 
   await expect(card(page, "Summary")).toContainText("1 halted partition");
   const webhookPage = page.url();
   await page.goto("/");
-  await card(page, "Verdict").getByRole("link", { name: `${queue}" is failing` }).click();
+  await card(page, "Verdict")
+    .getByRole("link", { name: `${queue}" is failing` })
+    .click();
   await expect(page).toHaveURL(webhookPage);
   await expect(row(page, "Recent errors", markup)).toHaveCount(2);
   await expect(row(page, "Recent errors", markup).first().getByRole("cell")).toHaveText([/\d/, /500/, markup, "#0", "2"]);
