@@ -27,7 +27,7 @@ require (
 require (
 	github.com/exaring/otelpgx v0.13.0 // indirect
 	github.com/kelseyhightower/envconfig v1.4.0 // indirect
-	github.com/queenmq/queen/sql v0.0.0-20261231174641-13dc4d142d60 // indirect
+	github.com/queenmq/queen/sql v0.0.0-20261231210934-0287bec5f18a // indirect
 )
 
 require (
