@@ -43,6 +43,7 @@ type Config struct {
 	Spool      Spool
 	Ephemeral  Ephemeral
 	Webhooks   Webhooks
+	SQS        SQS
 	Sink       Sink
 	Browse     Browse
 	Metrics    collector.Config
@@ -283,6 +284,7 @@ func (c *Config) Show(ctx context.Context, log *slog.Logger) {
 	env.Show(ctx, log, "file_buffer", &c.Spool)
 	env.Show(ctx, log, "ephemeral", &c.Ephemeral)
 	env.Show(ctx, log, "webhooks", &c.Webhooks)
+	env.Show(ctx, log, "sqs", &c.SQS)
 	env.Show(ctx, log, "browse", &c.Browse)
 	env.Show(ctx, log, "metrics", &c.Metrics)
 	env.Show(ctx, log, "mesh", &c.Mesh, slog.Bool(logging.KeyOn, c.Mesh.On()))

@@ -68,6 +68,7 @@ func TestDefaultsAreTheDocumentedOnes(t *testing.T) {
 		Timers:   config.Timers{MaxPayloadBytes: 1 << 20, MaxHorizonS: 7776000, MaxOps: 256},
 		Spool:    config.Spool{MaxBytes: 1 << 30, Flush: 100 * time.Millisecond, MaxBatch: 256, EventsPerFile: 10000},
 		Webhooks: config.Webhooks{MaxPerTenant: 1000},
+		SQS:      config.SQS{Region: "us-east-1"},
 		Ephemeral: config.Ephemeral{
 			MaxBytes: 256 << 20, QueueMaxBytes: 16 << 20, QueueMaxLength: 10000, LeaseS: 30, RetryLimit: 5, ImplicitIdleS: 300, Rate: 5000, Burst: 10000,
 		},
