@@ -24,7 +24,7 @@
 //
 // A handler may modify its request, but must not keep it, because the next request reuses the
 // memory. The context belongs to the connection and is cancelled when a read or a write fails, or
-// when the client of a request without a body disconnects. A response must be final (no 1xx) and
-// set its own Content-Type. Without a Content-Length it closes the connection.
+// when the client disconnects during a request without a body or after Watch. A response must be final
+// (no 1xx) and set its own Content-Type. Without a Content-Length it closes the connection.
 // http.ResponseController supports only the deadlines and Hijack.
 package fastpath

@@ -137,6 +137,15 @@ func Arrived(r *http.Request) bool {
 	return ok && b.left <= int64(b.conn.in.Buffered())
 }
 
+// Watch makes a disconnect cancel the context of a request whose body has been read to its end, as
+// net/http does by itself.
+func Watch(r *http.Request) {
+	if b, ok := r.Body.(*body); ok && b.left == 0 && !b.conn.watching {
+		b.conn.watching = true
+		go b.conn.watch()
+	}
+}
+
 // Read implements io.Reader.
 func (b *body) Read(p []byte) (n int, _ error) {
 	switch {

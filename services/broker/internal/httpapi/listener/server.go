@@ -3,6 +3,7 @@
 package listener
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,13 +27,14 @@ const (
 	// so that they never send a request on a connection that the broker is closing.
 	idleTimeout    = 2 * time.Minute
 	maxHeaderBytes = 128 << 10
-	addrVariables  = "PORT or QUEEN_BIND_ADDR"
 )
 
 // Config holds the settings and dependencies of a Server.
 type Config struct {
-	Addr    string
-	Handler http.Handler
+	Addr string
+	// PortVariable names the setting of the port in errors and in the log (default PORT).
+	PortVariable string
+	Handler      http.Handler
 	// TakesFastPath selects the requests that package fastpath may serve.
 	TakesFastPath func(*http.Request) bool
 	// StallTimeout is how long a client may stop reading a response while other requests wait for
@@ -69,12 +71,13 @@ func (s *Server) FastConnections() int64 { return int64(s.fast.Connections()) }
 
 // Start opens the port.
 func (s *Server) Start(ctx context.Context) error {
-	ln, err := lifecycle.Listen(ctx, s.cfg.Addr, addrVariables)
+	variable := cmp.Or(s.cfg.PortVariable, "PORT")
+	ln, err := lifecycle.Listen(ctx, s.cfg.Addr, variable+" or QUEEN_BIND_ADDR")
 	if err != nil {
 		return err
 	}
 	s.ln = ln
-	s.cfg.Log.InfoContext(ctx, "listening for clients", slog.String(logging.KeyAddr, ln.Addr().String()))
+	s.cfg.Log.InfoContext(ctx, "listening for clients", slog.String(logging.KeyAddr, ln.Addr().String()), slog.String(logging.KeyVariable, variable))
 	return nil
 }
 
@@ -98,7 +101,9 @@ func (s *Server) serve(ctx context.Context) error {
 	defer reloading.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	reloading.Go(func() { s.tls.files.watch(ctx) })
+	if !s.tls.shared {
+		reloading.Go(func() { s.tls.files.watch(ctx) })
+	}
 	return s.fast.ServeTLS(s.ln, s.tls.config(), s.tls.http2)
 }
 

@@ -34,8 +34,9 @@ type TLSConfig struct {
 
 // serverTLS is the TLS state of a Server.
 type serverTLS struct {
-	files *tlsFiles
-	http2 *http.HTTP2Config
+	files  *tlsFiles
+	http2  *http.HTTP2Config
+	shared bool // another Server reloads the files
 }
 
 // UseTLS reads the files and makes the server accept only TLS, with HTTP/1.1 and HTTP/2. Call it
@@ -65,6 +66,14 @@ func (s *Server) UseTLS(cfg TLSConfig) error {
 		WriteByteTimeout: responseTimeout,
 	}}
 	return nil
+}
+
+// ShareTLS makes the server use TLS if owner does, with the files that owner has loaded last. Call it
+// before Run.
+func (s *Server) ShareTLS(owner *Server) {
+	if owner.tls != nil {
+		s.tls = &serverTLS{files: owner.tls.files, http2: owner.tls.http2, shared: true}
+	}
 }
 
 // config returns a configuration that gives each handshake the latest valid files. crypto/tls checks

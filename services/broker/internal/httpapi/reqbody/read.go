@@ -46,6 +46,7 @@ type Body struct {
 	mem      *memory.Request // its Body is the reserved bytes, plus the encoded input during decoding
 	buf      *[]byte         // nil until bytes are reserved
 	start    int             // offset of the text in buf, after any byte order mark
+	limit    int64           // the most bytes that it may have
 	reserved int64           // bytes that buf may be filled to
 }
 
@@ -72,13 +73,32 @@ func (bs *Reader) Read(w http.ResponseWriter, r *http.Request, mem *memory.Reque
 	if err != nil {
 		return nil, err
 	}
-	if r.ContentLength > mem.Limits.MaxBodyBytes {
-		return nil, mem.Limits.TooLarge()
+	b, err := bs.ReadRaw(w, r, mem, mem.Limits.MaxBodyBytes)
+	if err != nil {
+		return nil, err
 	}
-	b := &Body{owner: bs, mem: mem}
-	if err = bs.fill(b, w, r); err == nil {
-		err = b.decode(r.Context(), coding)
+	return b.unlessFailed(b.decode(r.Context(), coding))
+}
+
+// ReadRaw is like Read, but keeps the bytes as they were sent, which is what a signature covers. limit
+// applies besides the limit for all bodies.
+func (bs *Reader) ReadRaw(w http.ResponseWriter, r *http.Request, mem *memory.Request, limit int64) (*Body, error) {
+	b := &Body{owner: bs, mem: mem, limit: min(limit, mem.Limits.MaxBodyBytes)}
+	if r.ContentLength > b.limit {
+		return nil, b.tooLarge()
 	}
+	return b.unlessFailed(bs.fill(b, w, r))
+}
+
+func (b *Body) tooLarge() error {
+	if b.limit < b.mem.Limits.MaxBodyBytes {
+		return fmt.Errorf("%w: %d bytes are allowed", memory.ErrTooLarge, b.limit)
+	}
+	return b.mem.Limits.TooLarge()
+}
+
+// unlessFailed returns the body, or releases it and returns the error for the client.
+func (b *Body) unlessFailed(err error) (*Body, error) {
 	if err == nil {
 		return b, nil
 	}
@@ -104,7 +124,7 @@ func (bs *Reader) fill(b *Body, w http.ResponseWriter, r *http.Request) error {
 	}
 	first, most := r.ContentLength, r.ContentLength
 	if first < 0 {
-		most = b.mem.Limits.MaxBodyBytes
+		most = b.limit
 		first = min(firstChunk, most)
 	}
 	src := &deadlineReader{
@@ -205,7 +225,7 @@ func (b *Body) readAll(ctx context.Context, src io.Reader, known bool) error {
 	}
 	for {
 		if have := int64(len(*b.buf)); have == b.reserved {
-			more := min(b.reserved, b.mem.Limits.MaxBodyBytes-b.reserved)
+			more := min(b.reserved, b.limit-b.reserved)
 			if more == 0 {
 				return b.expectEnd(src)
 			}
@@ -229,7 +249,7 @@ func (b *Body) expectEnd(src io.Reader) error {
 	var one [1]byte
 	switch n, err := io.ReadFull(src, one[:]); {
 	case n > 0:
-		return b.mem.Limits.TooLarge()
+		return b.tooLarge()
 	case errors.Is(err, io.EOF):
 		return nil
 	default:
