@@ -17,7 +17,7 @@ func (s *Store) RepairGroupTimes(ctx context.Context, limit int) (rows int, now 
 	return rows, now, err
 }
 
-// RepairDeadlines does the same for up to limit each of cursors, schedules, timers, dead letters and usages,
+// RepairDeadlines does the same for up to limit each of cursors, schedules, timers, dead letters, usages and SQS messages,
 // and reads whole tables to find them. The due times of timers and the times of dead letters never move
 // to before witness, the time on this machine. If that is zero, they stay. A failure in one table does
 // not stop the others.
@@ -26,15 +26,16 @@ func (s *Store) RepairDeadlines(ctx context.Context, limit int, witness time.Tim
 	if !witness.IsZero() {
 		at = &witness
 	}
-	var cursors, schedules, timers, dead, usage int
+	var cursors, schedules, timers, dead, usage, sqs int
 	err = errors.Join(
 		s.scanOne(ctx, "repair the times of cursors", `SELECT queen.clock_repair_cursors_v1($1)`, []any{limit}, &cursors),
 		s.repairSchedules(ctx, limit, &schedules),
 		s.scanOne(ctx, "repair the times of timers", `SELECT queen.clock_repair_timers_v1($1, $2)`, []any{limit, at}, &timers),
 		s.scanOne(ctx, "repair the times of dead letters", `SELECT queen.clock_repair_dead_letters_v1($1, $2)`, []any{limit, at}, &dead),
 		s.scanOne(ctx, "repair the times of usage", `SELECT queen.clock_repair_usage_v1($1)`, []any{limit}, &usage),
+		s.scanOne(ctx, "repair the times of SQS messages", `SELECT queen.clock_repair_sqs_v1($1)`, []any{limit}, &sqs),
 	)
-	return cursors + schedules + timers + dead + usage, err
+	return cursors + schedules + timers + dead + usage + sqs, err
 }
 
 func (s *Store) repairSchedules(ctx context.Context, limit int, repaired *int) error {

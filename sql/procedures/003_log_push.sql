@@ -7,7 +7,7 @@
 --   2. All partition rows FOR NO KEY UPDATE, in one statement, by ascending id. FOR UPDATE would
 --      block the key-share lock that creating a cursor takes.
 --   3. The shared advisory locks log_writers_key_v1.
--- Segments, sidecar rows and rows of log_segment_keys and log_writes are written last.
+-- Segments, sidecar rows and rows of log_segment_keys and log_writes are written last, followed by sqs_pushed_v1.
 -- Re-applying is safe: CREATE OR REPLACE only. A running call finishes with the body that it started with.
 --
 -- The functions pin plan_cache_mode and enable_seqscan. With array arguments PostgreSQL would
@@ -104,6 +104,7 @@ DECLARE
     v_n          INT := cardinality(p_pids);
     v_now        TIMESTAMPTZ;
     v_unchecked  INT[]; -- the positions to probe
+    v_sqs        INT[]; -- the positions in SQS queues
     v_duplicates TEXT;
     -- The current partition and its queue.
     i            INT;
@@ -114,6 +115,7 @@ DECLARE
     v_window     INT;
     v_seconds    INT; -- the dedup window of this push
     v_encrypts   BOOLEAN;
+    v_has_sqs    BOOLEAN;
     v_suspended  BOOLEAN;
     v_admitted   BOOLEAN := queen.register_writer_v1();
     -- By position, for the partitions to write.
@@ -149,15 +151,17 @@ BEGIN
         IF p.queue_id IS DISTINCT FROM v_queue THEN
             -- The queue is read after the lock, so it cannot be deleted before this transaction ends (invariant deleted-queues).
             v_admitted := pg_advisory_xact_lock_shared(queen.log_writers_key_v1(p.queue_id)) IS NOT NULL; -- PERFORM would start the executor
-            SELECT q.id, q.tenant_id, q.name, q.dedup_window_seconds, q.encryption_enabled, COALESCE(v_now, clock_timestamp()),
+            SELECT q.id, q.tenant_id, q.name, q.dedup_window_seconds, q.encryption_enabled, q.has_sqs, COALESCE(v_now, clock_timestamp()),
                    (SELECT TRUE FROM queen.suspended_tenants AS s WHERE s.tenant_id = q.tenant_id)
-            INTO v_queue, v_tenant, v_name, v_window, v_encrypts, v_now, v_suspended
+            INTO v_queue, v_tenant, v_name, v_window, v_encrypts, v_has_sqs, v_now, v_suspended
             FROM queen.queues AS q WHERE q.id = p.queue_id;
         END IF;
         IF v_tenant = queen.deleted_tenant_v1() OR p.name <> p_partitions[i] OR v_name <> p_queues[i] OR v_tenant <> p_tenants[i] THEN
             RAISE EXCEPTION 'QPUSH partition % vanished mid-push', r_pids[i] USING ERRCODE = 'serialization_failure';
         ELSIF v_suspended THEN
             PERFORM queen.reject_suspended_v1(v_tenant);
+        ELSIF v_has_sqs THEN
+            v_sqs := v_sqs || i;
         END IF;
         IF (p_msg_counts[i] > 0 AND octet_length(p_hashes[i]) = 16 * p_msg_counts[i]::BIGINT) IS NOT TRUE THEN
             RAISE EXCEPTION 'QPUSH bad segment: the count is below 1 or does not match the hashes' USING ERRCODE = 'invalid_parameter_value';
@@ -229,6 +233,9 @@ BEGIN
         SELECT v_key_ids[u.i], r_pids[u.i], r_bases[u.i] FROM generate_series(1, v_n) AS u (i)
         WHERE v_key_ids[u.i] IS NOT NULL AND r_bases[u.i] IS NOT NULL
         ON CONFLICT (key_id, partition_id) DO UPDATE SET base_offset = EXCLUDED.base_offset;
+    END IF;
+    IF v_sqs IS NOT NULL THEN
+        PERFORM queen.sqs_pushed_v1(v_sqs, v_queue_ids, r_pids, r_bases, v_ends, v_now);
     END IF;
 END
 $$;

@@ -7,7 +7,8 @@
 -- step updates them when it deletes, both under the partition lock.
 --
 -- Locks: a step locks exactly one partition row FOR NO KEY UPDATE, so it cannot deadlock with
--- transactions that lock several. Segments, sidecar rows and history rows come after it.
+-- transactions that lock several. Segments, sidecar rows and history rows come after it, and so do
+-- the locks of sqs_trim_v1.
 -- Adding a column takes ACCESS EXCLUSIVE on retention_history briefly and changes only the catalogue.
 -- Building an index blocks retention meanwhile.
 -- Re-applying is safe: CREATE OR REPLACE, and indexes and columns that are added only if missing.
@@ -281,6 +282,7 @@ BEGIN
         UPDATE queen.log_partitions AS p
         SET log_start = greatest(p.log_start, v_start), oldest_live_at = v_next.created_at
         WHERE p.id = p_pid;
+        PERFORM queen.sqs_trim_v1(v_queue, ARRAY[p_pid]);
     END IF;
     -- done is false if the next call would delete the first remaining segment.
     RETURN jsonb_build_object('deleted', v_deleted, 'new_log_start', v_start,

@@ -9,7 +9,7 @@
 --
 -- Locks: the partitions FOR NO KEY UPDATE SKIP LOCKED, by ascending id in one statement, so a step
 -- waits for none of them. Segments, sidecar rows and history rows come after that. They are read in a
--- later statement, whose snapshot includes every push that held one of the locks.
+-- later statement, whose snapshot includes every push that held one of the locks. The locks of sqs_trim_v1 come last.
 -- Re-applying is safe because each function is replaced, or dropped and created in one transaction.
 --
 -- Every table is reached through a lateral subquery, an array of keys or a ctid, because the order of a join
@@ -163,6 +163,7 @@ BEGIN
            array_agg(t.id) FILTER (WHERE t.segments = 0), array_agg(t.id) FILTER (WHERE t.later), array_agg(t.id)
     INTO r_deleted, r_messages, r_bytes, r_kept, r_later, v_shallow
     FROM shallow AS t;
+    PERFORM queen.sqs_trim_v1(p_queue_id, v_shallow);
 
     IF COALESCE(cardinality(v_shallow), 0) < cardinality(p_pids) THEN
         r_alone := ARRAY(SELECT u.id FROM unnest(p_pids) AS u (id) WHERE array_position(v_shallow, u.id) IS NULL);

@@ -10,6 +10,7 @@
 --   7. The group's subscription rows, then its webhook.
 --   8. The empty-scan watermark. It comes last, so that a concurrent empty scan finishes first
 --      and its watermark is then deleted.
+-- The group __sqs__ adds the locks of 001_log_schema_sqs_log.sql.
 -- The broker works in steps of a few thousand partitions, one transaction each, so a failure can
 -- leave some partitions changed and others not.
 -- Re-applying is safe: CREATE OR REPLACE, and each DROP shares a transaction with its CREATE.
@@ -89,6 +90,7 @@ RETURNS VOID
 LANGUAGE sql VOLATILE
 SET jit = off
 AS $$
+    SELECT queen.sqs_prepare_seek_v1(p_pids) WHERE p_group = '__sqs__';
     INSERT INTO queen.log_consumers AS c (partition_id, consumer_group, committed, skipped)
     SELECT l.pid, p_group, t.committed, queen.log_skipped_at_start_v1(l.start, t.committed, 'seek')
     FROM unnest(p_pids, p_lasts, p_starts) WITH ORDINALITY AS l (pid, last, start, ord)
@@ -100,6 +102,7 @@ AS $$
         skipped = queen.log_skipped_after_v1(c.skipped, c.committed, greatest(CASE WHEN p_to_end THEN c.committed END, excluded.committed), 'seek'),
         batch_end = NULL, worker_id = NULL, lease_expires_at = NULL, lease_acquired_at = NULL,
         batch_retry_count = 0, attempt_offset = NULL, attempt_count = 0, superseded = queen.log_supersede_v1(c.superseded, c.worker_id);
+    SELECT queen.sqs_follow_seek_v1(p_pids) WHERE p_group = '__sqs__';
     SELECT queen.log_release_holds_v1(p_pids, p_group);
 $$;
 
@@ -287,7 +290,7 @@ COMMIT;
 -- Only the first step deletes the subscription, the pauses and the webhook. A webhook's subscription also goes
 -- without p_delete_metadata, or its next pop would get every message again. If a consumer subscribes again in the
 -- meantime, its new subscription survives, and any new cursors that later steps delete are seeded
--- from it again with the same result.
+-- from it again with the same result. Deleting the group __sqs__ turns an SQS queue into a native one.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_delete_group_step_v1(TEXT, TEXT, BOOLEAN, UUID, UUID, INTEGER, BIGINT);
 CREATE FUNCTION queen.log_delete_group_step_v1(
@@ -313,6 +316,9 @@ BEGIN
     PERFORM queen.require_active_tenant_v1(p_tenant);
     p_delete_metadata := p_delete_metadata
         OR EXISTS (SELECT FROM queen.webhooks AS w WHERE w.tenant_id = p_tenant AND w.queue = p_queue AND w.consumer_group = p_group);
+    IF p_group = '__sqs__' THEN
+        p_delete_metadata := queen.sqs_switch_v1(v_queue, FALSE) OR p_delete_metadata;
+    END IF;
     v_pids := ARRAY(
         SELECT c.partition_id
         FROM queen.log_partitions AS p
@@ -322,6 +328,10 @@ BEGIN
         LIMIT p_limit
         FOR UPDATE OF c);
     DELETE FROM queen.log_consumers AS c WHERE c.partition_id = ANY (v_pids) AND c.consumer_group = p_group;
+    IF p_group = '__sqs__' THEN
+        PERFORM queen.sqs_delete_through_v1(p.id, p.last_offset) FROM queen.log_partitions AS p WHERE p.id = ANY (v_pids);
+        DELETE FROM queen.sqs_queues AS s WHERE s.queue_id = v_queue AND NOT (SELECT q.has_sqs FROM queen.queues AS q WHERE q.id = v_queue);
+    END IF;
     IF p_delete_metadata AND p_after = '00000000-0000-0000-0000-000000000000' AND (p_queue IS NULL OR v_queue IS NOT NULL) THEN
         v_rows := ARRAY(
             SELECT m.id FROM queen.consumer_groups_metadata AS m

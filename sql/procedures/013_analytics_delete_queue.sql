@@ -13,7 +13,7 @@
 -- second update rechecks the foreign key, which locks the partition FOR KEY SHARE after the cursor.
 --
 -- delete_queue_v1 takes these locks for a queue with few partitions, and otherwise only the first. It then
--- locks subscriptions, webhooks, statistics and, with SKIP LOCKED, staged rows. For a queue with many partitions,
+-- locks subscriptions, webhooks, statistics, the SQS queue and, with SKIP LOCKED, staged rows. For a queue with many partitions,
 -- it ends with the advisory lock log_writers_key_v1.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
@@ -41,7 +41,9 @@ AS $$
         (11, 'queen.log_pauses', 'queue_id', '0', NULL, NULL),
         (12, 'queen.queue_lag_metrics', 'queue_id', '0', NULL, NULL),
         (13, 'queen.queue_parked_replica', 'queue_id', '0', NULL, NULL),
-        (14, 'queen.retention_history', 'queue_id', '0', NULL, NULL)
+        (14, 'queen.retention_history', 'queue_id', '0', NULL, NULL),
+        (15, 'queen.sqs_messages', 'partition_id', '0', NULL, NULL),
+        (16, 'queen.sqs_dedup', 'queue_id', '0', NULL, NULL)
 $$;
 
 -- Deletes the rows whose column p_key is one of p_ids, table by table. It stops after p_rows rows, or with
@@ -213,12 +215,13 @@ BEGIN
     UPDATE queen.queues AS q
     SET tenant_id = queen.deleted_tenant_v1(), former_tenant_id = p_tenant, name = q.id::TEXT, namespace = NULL, task = NULL,
         retention_enabled = FALSE, retention_seconds = 0, completed_retention_seconds = 0, max_wait_time_seconds = 0,
-        dedup_window_seconds = 2147483647, encryption_enabled = FALSE, max_size_active = FALSE, has_pauses = FALSE
+        dedup_window_seconds = 2147483647, encryption_enabled = FALSE, max_size_active = FALSE, has_pauses = FALSE, has_sqs = FALSE
     WHERE q.id = v_queue;
     -- Subscriptions and statistics name the tenant themselves, so they cannot wait for a step.
     PERFORM FROM queen.consumer_groups_metadata AS m WHERE m.queue_id = v_queue ORDER BY m.id FOR UPDATE;
     DELETE FROM queen.consumer_groups_metadata AS m WHERE m.queue_id = v_queue;
     DELETE FROM queen.stats AS s WHERE s.queue_id = v_queue;
+    DELETE FROM queen.sqs_queues AS s WHERE s.queue_id = v_queue;
 
     INSERT INTO queen.log_staged_deletions (tenant_id, queue, deleted_at, committed)
     VALUES (p_tenant, p_queue, clock_timestamp(), pg_current_snapshot());

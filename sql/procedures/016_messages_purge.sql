@@ -7,7 +7,7 @@
 -- Locks, in this order, each set ascending in one statement (invariant lock-order):
 --   1. The queue row FOR KEY SHARE, which excludes queue deletion.
 --   2. For messages: partition rows FOR NO KEY UPDATE, cursors by (partition_id, consumer_group),
---      subscription rows with SKIP LOCKED, and their empty-scan watermarks.
+--      subscription rows with SKIP LOCKED, their empty-scan watermarks, and the open messages and row of an SQS queue.
 --   3. For dead letters or traces: only those rows, by id.
 -- Re-applying is safe: CREATE OR REPLACE only.
 --
@@ -119,6 +119,7 @@ BEGIN
 
     PERFORM FROM queen.log_partitions AS p WHERE p.id = ANY (v_pids) ORDER BY p.id FOR NO KEY UPDATE;
     r_groups := queen.log_purge_cursors_v1(p_queue_id, v_pids, v_lasts, p_cutoff);
+    PERFORM queen.sqs_trim_v1(p_queue_id, v_pids, v_lasts);
     WITH moved AS (
         UPDATE queen.log_partitions AS p
         SET log_start = u.last + 1, purged_below = u.last + 1, oldest_live_at = (
@@ -234,6 +235,7 @@ BEGIN
     ELSIF p_what = 'messages' THEN
         SELECT m.r_deleted, m.r_resume, m.r_groups INTO r_deleted, v_resume, r_groups
         FROM queen.log_purge_messages_v1(v_queue, v_pids, r_cutoff, p_rows) AS m;
+        UPDATE queen.sqs_queues AS s SET dedup_epoch = s.dedup_epoch + 1 WHERE s.queue_id = v_queue AND p_partition IS NULL AND p_from = '';
     ELSIF p_dry_run THEN
         SELECT count(*) INTO r_deleted FROM queen.log_purge_rows_v1(p_what, v_pids, r_cutoff);
     ELSE

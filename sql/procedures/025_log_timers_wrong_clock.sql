@@ -133,6 +133,31 @@ BEGIN
 END
 $$;
 
+-- Starts the delays and visibility timeouts of SQS messages again. It reads only the hidden ones.
+CREATE OR REPLACE FUNCTION queen.clock_repair_sqs_v1(p_limit INT)
+RETURNS INT
+LANGUAGE sql VOLATILE
+SET enable_seqscan = off
+SET jit = off
+SET TimeZone = 'UTC'
+AS $$
+    WITH repaired AS (
+        UPDATE queen.sqs_messages AS m
+        SET visible_at = m.visible_at - (m.changed_at - now()), received_at = m.received_at - (m.changed_at - now()),
+            stored_at = least(m.stored_at, now()), changed_at = now()
+        WHERE m.ctid = ANY (ARRAY(
+            SELECT a.place FROM queen.sqs_queues AS s
+            CROSS JOIN LATERAL (
+                SELECT x.ctid AS place FROM queen.sqs_messages AS x
+                JOIN queen.log_consumers AS c ON c.partition_id = x.partition_id AND c.consumer_group = '__sqs__'
+                WHERE x.queue_id = s.queue_id AND x.blocked IN (FALSE, TRUE) AND x.visible_at > now() AND x.changed_at > clock_timestamp()
+                FOR UPDATE SKIP LOCKED) AS a
+            LIMIT p_limit))
+        RETURNING 1
+    )
+    SELECT count(*)::INT FROM repaired
+$$;
+
 -- Dates the usage of keys and timers back, because no measurement replaces a newer one.
 CREATE OR REPLACE FUNCTION queen.clock_repair_usage_v1(p_limit INT)
 RETURNS INT

@@ -1,0 +1,121 @@
+package store_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/queenmq/queen/pkg/longtest"
+	"github.com/queenmq/queen/pkg/store"
+)
+
+// brokenOpenMessages lists the violations of invariant open-messages.
+const brokenOpenMessages = `
+	WITH m AS (SELECT x.*, lag(x.last_offset) OVER (PARTITION BY x.partition_id ORDER BY x.last_offset) AS previous FROM queen.sqs_messages AS x)
+	SELECT ARRAY(
+		SELECT concat('row ', to_jsonb(m), to_jsonb(p)) FROM m
+		LEFT JOIN queen.log_partitions AS p ON p.id = m.partition_id LEFT JOIN queen.queues AS q ON q.id = p.queue_id
+		WHERE q.has_sqs IS NOT TRUE OR m.first_offset NOT BETWEEN p.log_start AND m.last_offset OR m.last_offset > p.last_offset
+		   OR m.first_offset <= m.previous OR m.blocked AND m.previous IS NULL
+		UNION ALL
+		SELECT concat('cursor ', c.committed, to_jsonb(p)) FROM queen.sqs_queues AS s JOIN queen.log_partitions AS p ON p.queue_id = s.queue_id
+		LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = '__sqs__'
+		WHERE p.last_offset >= 0 AND s.adopted_through IS NULL
+		  AND c.committed IS DISTINCT FROM COALESCE((SELECT min(m.first_offset) - 1 FROM m WHERE m.partition_id = p.id), p.last_offset))`
+
+// The calls of the SQS API run beside each call that changes their rows or takes their locks, as in
+// TestTheLockOrderHoldsForAnyCallsAtOnce.
+func TestTheLockOrderHoldsForSQS(t *testing.T) {
+	t.Parallel()
+	s, tenant := &swarm{bench: setup(t)}, store.DefaultTenant()
+	s.exec(randomPauses)
+	// Their short lock timeout would hide a deadlock.
+	s.exec(`ALTER FUNCTION queen.sqs_send_v1 RESET lock_timeout; ALTER FUNCTION queen.sqs_delete_v1 RESET lock_timeout; ALTER FUNCTION queen.sqs_change_v1 RESET lock_timeout`)
+	others := map[string]func(context.Context) error{
+		"purge": s.purge, "retention": s.retention, "transaction": s.transaction, "delete queue": s.kinds()["delete queue"],
+		"seek": func(ctx context.Context) error {
+			return failure(s.store.SeekStep(ctx, tenant, s.queue(), store.SQSGroup, oneOf(epoch, toEnd), store.GroupStep{}))
+		},
+		"delete group": func(ctx context.Context) error {
+			return failure(s.store.DeleteGroupStep(ctx, tenant, s.queue(), store.SQSGroup, false, store.GroupStep{}))
+		},
+	}
+	for pair := range slices.Chunk(shuffled(slices.Collect(maps.Keys(others))), 2) {
+		var all errgroup.Group
+		for range 8 {
+			all.Go(func() error {
+				for range longtest.Pick(15, 100) {
+					err := oneOf(s.push, s.sendSQS, s.consumeSQS, s.consumeSQS, others[oneOf(pair...)])(t.Context())
+					if err := unexpected(err); err != nil && !store.SQSQueueChanged(err) {
+						return fmt.Errorf("among %q: %w", pair, err)
+					}
+				}
+				return nil
+			})
+		}
+		require.NoError(t, all.Wait())
+		var broken []string
+		s.one([]any{&broken}, brokenOpenMessages)
+		require.Empty(t, broken, pair)
+	}
+	require.Positive(t, s.claimed.Load())
+}
+
+// anySQS returns a random queue, or nil if it has just been deleted.
+func (s *swarm) anySQS(ctx context.Context) (q *store.SQSQueue, err error) {
+	name := s.queue()
+	if q, err = s.store.SQSQueue(ctx, store.DefaultTenant(), name); err == nil && (q == nil || q.Adopting) {
+		q, err = s.createSQS(ctx, name, oneOf(true, false), store.SQSRules{})
+	}
+	if err != nil || q == nil || q.Adopting {
+		return nil, err
+	}
+	return q, nil
+}
+
+func (s *swarm) sendSQS(ctx context.Context) error {
+	q, err := s.anySQS(ctx)
+	if q == nil {
+		return err
+	}
+	in := store.SQSSend{SQSSegments: sqsSegments(2, s.partitions()[:2]...), Delays: oneOf(nil, make([]*int, 4)), IDs: make([]uuid.UUID, 4)}
+	for _, n := range rand.Perm(200)[:4] {
+		in.Keys = append(in.Keys, uuid.UUID{byte(n)})
+	}
+	_, _, err = s.store.SQSSend(ctx, q, in)
+	return err
+}
+
+// consumeSQS receives messages, and either moves them, or deletes some and shows the others again.
+func (s *swarm) consumeSQS(ctx context.Context) error {
+	q, err := s.anySQS(ctx)
+	target, targetErr := s.anySQS(ctx)
+	if q == nil || target == nil {
+		return errors.Join(err, targetErr)
+	}
+	in := store.SQSReceive{Requests: []store.SQSRequest{{Count: 1 + rand.IntN(8), Seconds: 60}}, MaxMoves: 4}
+	if target.ID != q.ID && rand.IntN(3) == 0 {
+		in.MoveBefore = new(time.Now())
+	} else if q.FIFO {
+		in.Requests[0].AttemptID = oneOf("", "again")
+	}
+	got, err := s.store.SQSReceive(ctx, q, in)
+	if err != nil {
+		return err
+	}
+	if len(got.ToMove) > 0 {
+		return failure(s.store.SQSMove(ctx, q, target, sqsHandles(got.ToMove...), sqsSegments(len(got.ToMove), s.partition()), nil))
+	}
+	handles := shuffled(sqsHandles(got.Messages[0]...))
+	s.claimed.Add(int64(len(handles)))
+	return errors.Join(failure(s.store.SQSDelete(ctx, q, handles[len(handles)/3:])), failure(s.store.SQSChange(ctx, q, handles, make([]int, len(handles)))))
+}

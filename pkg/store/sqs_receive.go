@@ -1,0 +1,105 @@
+package store
+
+import (
+	"context"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
+)
+
+// SQSRequest is one receive.
+type SQSRequest struct {
+	Count, Seconds int
+	AttemptID      string // distinct within a call, or empty
+}
+
+// SQSReceive holds the receives that share a transaction.
+type SQSReceive struct {
+	Requests []SQSRequest
+	// From leaves out the messages that became visible earlier.
+	From time.Time
+	// MaxMoves, which is at least 1, limits SQSReceived.ToMove.
+	MaxMoves int
+	// MoveBefore makes the call take the messages that were stored by then for a move, and deliver none.
+	MoveBefore *time.Time
+}
+
+// SQSMessage is a message that a receive has hidden.
+type SQSMessage struct {
+	SQSHandle
+	FirstReceived time.Time
+	Segment       *SQSSegment // shared by consecutive messages
+}
+
+// SQSSegment is the segment of an SQSMessage. Its Blob is nil if it is large.
+type SQSSegment struct {
+	Segment
+	Partition string
+	Sequence  int64 // the SequenceNumber of the partition's offset 0
+	Size      int64 // decoded
+}
+
+// SQSReceived is the result of an SQSReceive.
+type SQSReceived struct {
+	Messages [][]SQSMessage // by request
+	ToMove   []SQSMessage
+	Now      time.Time
+	// Next is when the first message that is left became visible, or zero. Another call may have locked it.
+	Next time.Time
+}
+
+// SQSReceive hides messages and returns them (sqs_receive_v1).
+func (s *Store) SQSReceive(ctx context.Context, q *SQSQueue, in SQSReceive) (out SQSReceived, err error) {
+	n := len(in.Requests)
+	counts, seconds := make([]int, n), make([]int, n)
+	var attempts []*string
+	for i, r := range in.Requests {
+		if counts[i], seconds[i] = r.Count, r.Seconds; r.AttemptID != "" {
+			attempts = append(append(attempts, make([]*string, i-len(attempts))...), &r.AttemptID)
+		}
+	}
+	err = s.of(q.Tenant).db.Do(ctx, "receive SQS messages", func(ctx context.Context, conn *pgx.Conn) error {
+		rows, err := conn.Query(ctx, `SELECT * FROM queen.sqs_receive_v1($1, $2, $3, $4, $5, $6, $7, $8, $9)`,
+			q.Tenant, q.ID, q.Revision, in.From, counts, seconds, attempts, in.MaxMoves, in.MoveBefore)
+		if err == nil {
+			out, err = scanSQSReceived(rows, n)
+		}
+		return err
+	})
+	return out, err
+}
+
+func scanSQSReceived(rows pgx.Rows, requests int) (out SQSReceived, err error) {
+	var (
+		request, count                           pgtype.Int4
+		pid, previous                            pgtype.UUID
+		offset, token, sequence, base, end, size pgtype.Int8
+		at, created                              pgtype.Timestamptz
+		partition                                pgtype.Text
+		blob                                     []byte
+		segment                                  *SQSSegment
+	)
+	lists := make([][]SQSMessage, requests+1)
+	_, err = pgx.ForEachRow(rows, []any{&request, &pid, &offset, &token, &count, &at, &partition, &sequence, &base, &end, &created, &size, &blob}, func() error {
+		if !request.Valid {
+			out.Now, out.Next = created.Time, at.Time
+			return nil
+		}
+		if partition.Valid || pid != previous { // a missing segment must not be taken for that of another partition
+			segment = &SQSSegment{Segment{base.Int64, end.Int64, created.Time, blob}, partition.String, sequence.Int64, size.Int64}
+		}
+		previous = pid
+		lists[request.Int32] = append(lists[request.Int32], SQSMessage{SQSHandle{pid.Bytes, offset.Int64, token.Int64, count.Int32}, at.Time, segment})
+		return nil
+	})
+	out.ToMove, out.Messages = lists[0], lists[1:]
+	return out, err
+}
+
+// SQSReady returns those of some queues that have a message to receive, or are gone (sqs_ready_v1).
+func (s *Store) SQSReady(ctx context.Context, queues []uuid.UUID) (ready []uuid.UUID, err error) {
+	err = s.scanOne(ctx, "poll SQS queues", `SELECT queen.sqs_ready_v1($1)`, []any{queues}, &ready)
+	return ready, err
+}

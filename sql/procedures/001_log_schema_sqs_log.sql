@@ -1,0 +1,188 @@
+-- Keeping the open messages of SQS queues in step with the log: what a push, retention, a purge, a seek and the
+-- deletion of the group __sqs__ call (invariant open-messages).
+--
+-- Locks: cursors of __sqs__ by partition id, then rows of sqs_messages. Only the holder of a cursor waits for the rows
+-- of its partition. Pushes and receives lock them with SKIP LOCKED, and wait for no cursor of __sqs__ afterwards.
+-- sqs_switch_v1 locks the queue row and then log_writers_key_v1. Rows of sqs_queues are locked last.
+-- Re-applying is safe: CREATE OR REPLACE only.
+--
+-- The table is often almost empty when it is analyzed, so all plans are pinned to lookups by key. Functions without
+-- such settings rely on their callers.
+
+-- Opens the messages that log_push_multi_v2 has stored. p_at lists the positions of SQS queues in the other arrays.
+--
+-- In a FIFO queue, a row is blocked if its predecessor can be locked. A delete of that one then waits for this commit, and
+-- unblocks the row. If the row is left unblocked although an earlier message is open, a receive corrects that.
+CREATE OR REPLACE FUNCTION queen.sqs_pushed_v1(p_at INT[], p_queue_ids UUID[], p_pids UUID[], p_bases BIGINT[], p_ends BIGINT[], p_now TIMESTAMPTZ)
+RETURNS VOID
+LANGUAGE plpgsql
+SET enable_bitmapscan = off
+AS $$
+BEGIN
+    IF 0 = ANY (p_bases) THEN
+        INSERT INTO queen.log_consumers (partition_id, consumer_group)
+        SELECT p_pids[i], '__sqs__' FROM unnest(p_at) AS i WHERE p_bases[i] = 0
+        ON CONFLICT DO NOTHING;
+    END IF;
+    INSERT INTO queen.sqs_messages (queue_id, partition_id, first_offset, last_offset, stored_at, changed_at, visible_at, blocked)
+    SELECT p_queue_ids[i], p_pids[i], p_bases[i], p_ends[i], p_now, p_now, p_now + make_interval(secs => s.delay),
+           s.fifo AND (SELECT 1 FROM queen.sqs_messages AS m WHERE m.partition_id = p_pids[i] AND m.last_offset = p_bases[i] - 1
+                       FOR KEY SHARE SKIP LOCKED) IS NOT NULL
+    FROM (SELECT unnest(p_at) ORDER BY 1) AS u (i)
+    CROSS JOIN LATERAL (
+        SELECT x.fifo, greatest(x.delay_seconds, (SELECT q.delayed_processing FROM queen.queues AS q WHERE q.id = x.queue_id)) AS delay
+        FROM queen.sqs_queues AS x WHERE x.queue_id = p_queue_ids[i] OFFSET 0) AS s
+    WHERE p_bases[i] IS NOT NULL;
+END
+$$;
+
+-- Locks the cursors of those partitions that belong to a queue, and returns their ids without repeats.
+CREATE OR REPLACE FUNCTION queen.sqs_lock_cursors_v1(p_queue_id UUID, p_pids UUID[])
+RETURNS UUID[]
+LANGUAGE plpgsql
+AS $$
+BEGIN
+    RETURN ARRAY(
+        SELECT u.pid FROM (SELECT DISTINCT unnest(p_pids) ORDER BY 1) AS u (pid)
+        CROSS JOIN LATERAL (
+            SELECT FROM queen.log_consumers AS c
+            WHERE c.partition_id = u.pid AND c.consumer_group = '__sqs__'
+              AND p_queue_id = (SELECT p.queue_id FROM queen.log_partitions AS p WHERE p.id = u.pid)
+            FOR UPDATE) AS x);
+END
+$$;
+
+-- Moves locked cursors up to the first open message, and unblocks that. It returns whether this has made a message
+-- receivable. p_consumed has the partition id of each message that a consumer has deleted.
+--
+-- The unblocked group takes its turn after those that are waiting, so a group with a long backlog does not starve them.
+CREATE OR REPLACE FUNCTION queen.sqs_advance_v1(p_pids UUID[], p_consumed UUID[])
+RETURNS BOOLEAN
+LANGUAGE plpgsql
+AS $$
+DECLARE
+    v_now     TIMESTAMPTZ := clock_timestamp();
+    v_blocked TID[];
+    v_ready   BOOLEAN := FALSE;
+BEGIN
+    WITH moved AS (
+        UPDATE queen.log_consumers AS c
+        SET committed = COALESCE(m.first_offset - 1, (SELECT p.last_offset FROM queen.log_partitions AS p WHERE p.id = u.pid)),
+            total_consumed = c.total_consumed + cardinality(array_positions(p_consumed, u.pid))
+        FROM (SELECT unnest(p_pids)) AS u (pid)
+        CROSS JOIN LATERAL (
+            SELECT x.ctid AS held, x.committed FROM queen.log_consumers AS x WHERE x.partition_id = u.pid AND x.consumer_group = '__sqs__' OFFSET 0) AS k
+        LEFT JOIN LATERAL (
+            SELECT x.ctid AS place, x.first_offset, x.blocked FROM queen.sqs_messages AS x
+            WHERE x.partition_id = u.pid AND x.last_offset > k.committed ORDER BY x.last_offset LIMIT 1) AS m ON TRUE
+        WHERE c.ctid = k.held
+        RETURNING m.place, m.blocked
+    )
+    SELECT array_agg(w.place) INTO v_blocked FROM moved AS w WHERE w.blocked;
+    IF v_blocked IS NOT NULL THEN -- the rows of a FIFO queue change only under the cursor's lock, so they keep their ctids
+        WITH unblocked AS (
+            UPDATE queen.sqs_messages AS m SET blocked = FALSE, changed_at = v_now, visible_at = greatest(m.visible_at, v_now)
+            WHERE m.ctid = ANY (v_blocked)
+            RETURNING m.visible_at
+        )
+        SELECT bool_or(w.visible_at <= v_now) INTO v_ready FROM unblocked AS w;
+    END IF;
+    RETURN v_ready;
+END
+$$;
+
+-- Deletes the open messages of a partition up to an offset. The caller holds the cursor. A receive from a standard queue
+-- does not, so it may split a row into new ones that only a later statement sees.
+CREATE OR REPLACE FUNCTION queen.sqs_delete_through_v1(p_pid UUID, p_last BIGINT)
+RETURNS VOID
+LANGUAGE plpgsql
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+AS $$
+BEGIN
+    UPDATE queen.sqs_messages AS m SET first_offset = greatest(m.first_offset, p_last + 1)
+    WHERE m.partition_id = p_pid AND m.last_offset = (
+        SELECT CASE WHEN x.first_offset <= p_last THEN x.last_offset END FROM queen.sqs_messages AS x
+        WHERE x.partition_id = p_pid AND x.last_offset > p_last ORDER BY x.last_offset LIMIT 1);
+    LOOP
+        DELETE FROM queen.sqs_messages AS m WHERE m.partition_id = p_pid AND m.last_offset <= p_last;
+        EXIT WHEN NOT FOUND;
+    END LOOP;
+END
+$$;
+
+-- Deletes the open messages that are no longer stored or, with p_lasts, those up to these offsets. The caller holds the partitions.
+CREATE OR REPLACE FUNCTION queen.sqs_trim_v1(p_queue_id UUID, p_pids UUID[], p_lasts BIGINT[] DEFAULT NULL)
+RETURNS VOID
+LANGUAGE plpgsql
+AS $$
+BEGIN
+    PERFORM FROM queen.queues AS q WHERE q.id = p_queue_id AND q.has_sqs;
+    IF NOT FOUND THEN
+        RETURN;
+    END IF;
+    SELECT array_agg(u.pid), array_agg(b.last) INTO p_pids, p_lasts
+    FROM unnest(p_pids, p_lasts) AS u (pid, last)
+    CROSS JOIN LATERAL (SELECT COALESCE(u.last, p.log_start - 1) FROM queen.log_partitions AS p WHERE p.id = u.pid OFFSET 0) AS b (last)
+    WHERE b.last >= (SELECT m.first_offset FROM queen.sqs_messages AS m WHERE m.partition_id = u.pid ORDER BY m.last_offset LIMIT 1);
+    IF p_pids IS NOT NULL THEN
+        PERFORM queen.sqs_lock_cursors_v1(p_queue_id, p_pids);
+        PERFORM queen.sqs_delete_through_v1(u.pid, u.last) FROM unnest(p_pids, p_lasts) AS u (pid, last);
+        PERFORM queen.sqs_advance_v1(p_pids, '{}');
+    END IF;
+END
+$$;
+
+-- Locks partitions for a seek of __sqs__. Unlike other seeks it must exclude retention, or it could open messages that are
+-- being deleted.
+CREATE OR REPLACE FUNCTION queen.sqs_prepare_seek_v1(p_pids UUID[])
+RETURNS VOID
+LANGUAGE sql VOLATILE
+SET enable_seqscan = off
+AS $$
+    SELECT FROM queen.log_partitions AS p WHERE p.id = ANY (p_pids) ORDER BY p.id FOR NO KEY UPDATE
+$$;
+
+-- Opens all messages after the cursors that a seek has moved, and no others.
+CREATE OR REPLACE FUNCTION queen.sqs_follow_seek_v1(p_pids UUID[])
+RETURNS VOID
+LANGUAGE plpgsql
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+SET jit = off
+AS $$
+DECLARE
+    v_now TIMESTAMPTZ := clock_timestamp();
+    p     RECORD;
+BEGIN
+    FOR p IN
+        SELECT x.id, x.queue_id, x.last_offset, greatest(x.log_start, (
+                   SELECT c.committed + 1 FROM queen.log_consumers AS c WHERE c.partition_id = x.id AND c.consumer_group = '__sqs__')) AS first
+        FROM queen.log_partitions AS x
+        WHERE x.id = ANY (p_pids) AND (SELECT q.has_sqs FROM queen.queues AS q WHERE q.id = x.queue_id)
+    LOOP
+        PERFORM queen.sqs_delete_through_v1(p.id, p.last_offset);
+        INSERT INTO queen.sqs_messages (queue_id, partition_id, first_offset, last_offset, stored_at, changed_at, visible_at)
+        SELECT p.queue_id, p.id, p.first, p.last_offset, v_now, v_now, v_now WHERE p.first <= p.last_offset;
+    END LOOP;
+END
+$$;
+
+-- Changes whether the pushes to a queue open their messages, and waits for those that have read the old value. It
+-- returns FALSE if the queue has that value already.
+CREATE OR REPLACE FUNCTION queen.sqs_switch_v1(p_queue_id UUID, p_on BOOLEAN)
+RETURNS BOOLEAN
+LANGUAGE plpgsql
+AS $$
+DECLARE
+    v_existed BOOLEAN;
+BEGIN
+    UPDATE queen.queues AS q SET has_sqs = p_on WHERE q.id = p_queue_id AND q.has_sqs <> p_on RETURNING q.created_at <> now() INTO v_existed;
+    IF v_existed THEN
+        PERFORM pg_advisory_xact_lock(queen.log_writers_key_v1(p_queue_id));
+    END IF;
+    RETURN v_existed IS NOT NULL;
+END
+$$;
