@@ -45,6 +45,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/schedules"
 	"github.com/queenmq/queen/services/broker/internal/engine/scrape"
 	"github.com/queenmq/queen/services/broker/internal/engine/spool"
+	"github.com/queenmq/queen/services/broker/internal/engine/sqs"
 	"github.com/queenmq/queen/services/broker/internal/engine/streams"
 	"github.com/queenmq/queen/services/broker/internal/engine/tenants"
 	"github.com/queenmq/queen/services/broker/internal/engine/timers"
@@ -130,6 +131,7 @@ type engine struct {
 
 	webhooks     *webhooks.Service
 	webhookAdmin *webhooks.Admin
+	sqs          *sqs.Service // nil when switched off
 }
 
 // newEngine builds the engine in steps. Each step uses only what the earlier ones have built.
@@ -142,6 +144,7 @@ func newEngine(cfg *config.Config, db, keysDB *boot.Database, tel *telemetry.Tel
 	for _, step := range []func() error{
 		e.buildBasics, e.buildLimits, e.buildMesh, e.buildForwarder, e.buildCaches, e.buildAnnouncer, e.buildAckFusion, e.buildPops,
 		e.buildTimerPoller, e.buildSpool, e.buildPushes, e.buildWriters, e.buildFetches, e.buildStreams, e.buildReports, e.buildEphemeral, e.buildEntry,
+		e.buildSQS,
 	} {
 		if err := step(); err != nil {
 			return nil, err

@@ -4,6 +4,7 @@
 //	messages         what front ends call to push, pop, fetch, ack and run transactions
 //	admin            what they call to change queues, groups, dead letters and modes
 //	tenants          what they call to list, suspend, resume and erase tenants
+//	sqs              the queues, messages and move tasks of the SQS API
 //	webhooks         stores webhooks, and consumes their groups through messages and admin
 //
 //	push, pop, ack   store, lease and acknowledge messages

@@ -32,6 +32,8 @@ const (
 // The traffic of applications.
 var (
 	Push          = &Operation{Name: "push", Roles: Producers, early: true, class: memory.Push} // into the spool
+	SendSQS       = &Operation{Name: "SQS send", Roles: Producers, class: memory.Push}          // never into the spool
+	ConsumeSQS    = &Operation{Name: "SQS consume", Roles: Consumers}                           // receive, delete, change visibility
 	Pop           = &Operation{Name: "pop", Roles: Consumers}
 	Ack           = &Operation{Name: "ack", Roles: Consumers, early: true} // fails each item
 	Extend        = &Operation{Name: "extend lease", Roles: Consumers}
@@ -43,7 +45,8 @@ var (
 	WriteTimers   = &Operation{Name: "write timers", Roles: Producers, class: memory.Push}
 	WriteKeys     = &Operation{Name: "write keys", Roles: Consumers}
 	WriteTrace    = &Operation{Name: "write trace", Roles: Consumers}
-	Read          = &Operation{Name: "read", Roles: Readers} // anything of the caller's tenant
+	FindQueue     = &Operation{Name: "find queue", Roles: Readers | Producers} // SQS producers need its URL and attributes
+	Read          = &Operation{Name: "read", Roles: Readers}                   // anything of the caller's tenant
 )
 
 // The administration of one tenant.

@@ -2,7 +2,6 @@ package pop
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"strings"
@@ -225,7 +224,7 @@ func (p *poll) fetch(ctx context.Context, c *store.Popped, s *store.PoppedSegmen
 		return err
 	}
 	if !found || stored.Base != s.Base || stored.CreatedAt.UTC().Format(createdAt) != s.CreatedAt {
-		return errors.New("the segment is no longer stored")
+		return ErrNotStored
 	}
 	s.Blob = stored.Blob
 	return nil

@@ -1,0 +1,121 @@
+package sqs
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"time"
+
+	lru "github.com/hashicorp/golang-lru/v2"
+	"go.opentelemetry.io/otel/metric"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/queenmq/queen/pkg/collector"
+	"github.com/queenmq/queen/pkg/envelope"
+	"github.com/queenmq/queen/pkg/lifecycle"
+	"github.com/queenmq/queen/pkg/segment"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/cache/settings"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/broker/internal/engine/admin"
+	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
+	"github.com/queenmq/queen/services/broker/internal/engine/mint"
+	"github.com/queenmq/queen/services/broker/internal/engine/pop"
+	"github.com/queenmq/queen/services/broker/internal/limits/admission"
+	"github.com/queenmq/queen/services/broker/internal/limits/backlog"
+	"github.com/queenmq/queen/services/broker/internal/limits/memory"
+	"github.com/queenmq/queen/services/broker/internal/limits/modes"
+	"github.com/queenmq/queen/services/broker/internal/notify/announce"
+	"github.com/queenmq/queen/services/broker/internal/notify/wake"
+)
+
+const (
+	// retryFor is how long a failed database call is repeated. It is short, because the AWS SDKs retry too.
+	retryFor = 2 * time.Second
+	// conflictTimeout is how long a request is repeated while it meets locks or changes of its queue.
+	conflictTimeout = 10 * time.Second
+
+	expireEvery = 5 * time.Second
+	expireRows  = 5000
+)
+
+// Deps holds the dependencies of a Service.
+type Deps struct {
+	Store *store.Store
+	Admin *admin.Service
+	// Pops shares its segment cache, its limit on waiting requests and its record of polls.
+	Pops      *pop.Service
+	Packer    *segment.Packer
+	Reader    *segment.Reader
+	Keys      *envelope.Keyring
+	Settings  *settings.Cache
+	IDs       *mint.Source
+	Admission *admission.Gate
+	Memory    *memory.Limits
+	Backlog   *backlog.Guard
+	Modes     *modes.Modes
+	Hub       *wake.Hub
+	Announcer *announce.Announcer
+	Counters  *collector.Counters
+	Meter     metric.Meter
+	Logger    *slog.Logger
+}
+
+// Service is safe for concurrent use. Each method applies the entry rules to its Call and validates its parameters.
+type Service struct {
+	Deps
+	region      string
+	metrics     *metrics
+	queues      *lru.Cache[queueKey, *queue]
+	waiting     waitingQueues
+	taskStarted chan struct{}
+}
+
+// New builds a Service whose ARNs name the given region.
+func New(region string, deps Deps) (_ *Service, err error) {
+	s := &Service{Deps: deps, region: region, waiting: waitingQueues{receives: map[*queue]int{}}, taskStarted: make(chan struct{}, 1)}
+	if s.queues, err = lru.New[queueKey, *queue](settings.MaxQueues); err != nil {
+		return nil, fmt.Errorf("create the cache of SQS queues: %w", err)
+	}
+	s.metrics, err = newMetrics(deps.Meter)
+	return s, err
+}
+
+// Run polls for waiting receives, works on move tasks and deletes expired deduplication ids, until ctx ends.
+func (s *Service) Run(ctx context.Context) error {
+	var g errgroup.Group
+	for _, loop := range []lifecycle.Loop{
+		{Name: "waiting SQS receives", Interval: pollEvery, RunOnce: s.poll},
+		{Name: "SQS move tasks", Interval: time.Millisecond, RunOnce: s.runTask},
+		{Name: "SQS deduplication ids", Interval: expireEvery, RunOnce: s.expireDedup},
+	} {
+		loop.Log = s.Logger
+		g.Go(func() error { return loop.Run(ctx) })
+	}
+	return g.Wait()
+}
+
+func (s *Service) expireDedup(ctx context.Context) (err error) {
+	for deleted := expireRows; deleted == expireRows && err == nil; {
+		deleted, err = s.Store.SQSExpireDedup(ctx, expireRows)
+	}
+	return err
+}
+
+// inSlot makes a database call in an admission slot of its own. verb names it in errors.
+func (s *Service) inSlot(ctx context.Context, class admission.Class, verb string, call func(context.Context) error) error {
+	release, err := s.Admission.Acquire(ctx, class)
+	if err != nil {
+		return err
+	}
+	defer release()
+	return errtext.Call(verb, dbcall.Retry(ctx, time.Now().Add(retryFor), call))
+}
+
+// manage makes a database call that may be slow, in a management slot.
+func (s *Service) manage(ctx context.Context, verb string, call func(context.Context) error) error {
+	_, err := s.Admin.Run(ctx, verb, nil, func(ctx context.Context) (store.RawJSON, error) {
+		return nil, dbcall.Retry(ctx, time.Now().Add(retryFor), call)
+	})
+	return err
+}
