@@ -638,6 +638,25 @@ webhooks:
     # -- Key in that secret
     key: ca.crt
 
+# The Amazon SQS API, on a second port of the brokers.
+sqs:
+  # -- Serve the SQS API. In an existing release, enable it only after all services have been
+  # upgraded
+  enabled: false
+  # -- Port of the brokers and of their Service
+  port: 9324
+  # -- Start of the queue URLs that brokers return, such as `https://sqs.example.com`; defaults to
+  # the scheme and host of each request
+  url: ""
+  # -- Region in the ARNs of queues
+  region: us-east-1
+  keysSecret:
+    # -- Secret with the access keys, as a JSON file. Required with authentication or tenancy.
+    # Without it, signatures are not checked
+    name: ""
+    # -- Key in that secret
+    key: keys.json
+
 # The spool stores pushes on disk while the database is down. It makes the brokers a StatefulSet
 # with one volume each, and takes 32 MiB of their memory.
 spool:

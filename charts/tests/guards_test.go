@@ -90,6 +90,10 @@ func TestLimitsAreEnforcedAtTheirBoundaries(t *testing.T) {
 		"a key in the secret":          {beside: []string{"encryption.existingSecret=y"}, fits: "encryption.secretKey=k", fails: "encryption.secretKey=", advice: []string{"Set encryption.secretKey"}},
 		"a variable that a value sets": {beside: []string{"broker.config.JWT_ENABLED=true"}, fits: "auth.enabled=false", fails: "auth.enabled=true", advice: []string{"sets JWT_ENABLED"}},
 		"a proxy for tenants":          {beside: []string{"tenancy.header=true"}, fits: "tenancy.trustedProxy=true", fails: "tenancy.trustedProxy=false", advice: []string{"tenancy.trustedProxy=true"}},
+		"SQS keys beside tokens":       {beside: []string{"sqs.enabled=true", "auth.enabled=true"}, fits: "sqs.keysSecret.name=y", fails: "sqs.keysSecret.name=", advice: []string{"--set sqs.keysSecret.name="}},
+		"SQS keys beside tenants":      {beside: []string{"tenancy.header=true", "tenancy.trustedProxy=true"}, fits: "sqs.enabled=false", fails: "sqs.enabled=true", advice: []string{"without access keys"}},
+		"a port for SQS":               {beside: []string{"sqs.enabled=true"}, fits: "sqs.port=6641", fails: "sqs.port=6640", advice: []string{"port for operations", "Set sqs.port"}},
+		"SQS on the port of hints":     {beside: []string{"sqs.enabled=true", "sqs.port=6633"}, fits: "hints.enabled=false", fails: "hints.enabled=true", advice: []string{"also hints.port"}},
 		"metrics to scale by":          {beside: []string{"broker.autoscaling.targetMemoryPercent=80"}, fits: "broker.autoscaling.targetCPUPercent=70", fails: "broker.resources.requests.memory=null", advice: []string{"Set broker.resources.requests.memory"}},
 		"variables of the chart's own": {fits: "broker.config.QUEEN_V2_ZSTD_LEVEL=4", fails: "broker.config.DB_POOL_SIZE=50", advice: []string{
 			"which the chart sets itself", "Use broker.poolSize",
@@ -135,6 +139,9 @@ func TestContradictionsAreRejected(t *testing.T) {
 		"both kinds of budget":       {[]string{"database.existingSecret=x", "sweeper.pdb.minAvailable=1", "sweeper.pdb.maxUnavailable=2"}, "sweeper.pdb.minAvailable and sweeper.pdb.maxUnavailable"},
 		"disabled without a parent":  {[]string{"database.existingSecret=x", "enabled=false"}, "condition: queen.enabled"},
 		"ranges as a variable":       {[]string{"database.existingSecret=x", "broker.config.QUEEN_WEBHOOK_ALLOW=public"}, "Use webhooks.allow"},
+		"SQS as a variable":          {[]string{"database.existingSecret=x", "broker.config.QUEEN_SQS_PORT=9324"}, "Use sqs.enabled"},
+		"SQS on the Service's port":  {[]string{"database.existingSecret=x", "sqs.enabled=true", "service.port=9324"}, "also service.port"},
+		"SQS on the native port":     {[]string{"database.existingSecret=x", "sqs.enabled=true", "service.port=80", "sqs.port=6632"}, "port for the native API"},
 		"a variable set twice":       {[]string{"database.existingSecret=x", "broker.config.A=1", "broker.extraEnv[0].name=A"}, "both set A"},
 	} {
 		t.Run(name, func(t *testing.T) {

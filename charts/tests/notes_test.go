@@ -69,6 +69,7 @@ func TestNotesWarn(t *testing.T) {
 		"of an open node port":              {[]string{"database.existingSecret=x", "service.type=NodePort"}, "Authentication is off. Anyone who can reach the NodePort Service"},
 		"of an open load balancer":          {[]string{"database.existingSecret=x", "service.type=LoadBalancer"}, "Authentication is off. Anyone who can reach the LoadBalancer Service"},
 		"of webhooks without tokens":        {[]string{"database.existingSecret=x", "webhooks.allow=public"}, "Webhooks are on and authentication is off"},
+		"of SQS keys without tokens":        {[]string{"database.existingSecret=x", "sqs.enabled=true", "sqs.keysSecret.name=y"}, "protect only the SQS port"},
 		"of a test without a token":         {[]string{"database.existingSecret=x", "auth.enabled=true", "auth.jwks.url=https://id"}, "set tests.tokenSecret.name"},
 		"of a test without a certificate":   {[]string{"database.existingSecret=x", "tls.existingSecret=y", "tls.clientCASecret.name=z"}, "Set tests.clientCertSecret"},
 		"of a spool":                        {[]string{"database.existingSecret=x", "spool.enabled=true", "spool.volume.size=1Gi", "broker.autoscaling.behavior.scaleDown.selectPolicy=Max"}, "could not drain stays on its volume"},

@@ -162,7 +162,9 @@ func TestTheClientServiceReachesBrokersAlone(t *testing.T) {
 		services := manifest.All[*corev1.Service](r.objects)
 		i := slices.IndexFunc(services, func(s *corev1.Service) bool { return strings.HasSuffix(s.Name, "-broker") })
 		require.GreaterOrEqual(t, i, 0)
-		require.Len(t, services[i].Spec.Ports, 1, "the operations port is not for clients")
+		for _, port := range services[i].Spec.Ports {
+			require.Contains(t, []string{"http", "sqs"}, port.TargetPort.String(), "the operations port is not for clients")
+		}
 		for _, pod := range r.objects.Pods() {
 			require.Equal(t, pod.Component() == "broker", matches(services[i].Spec.Selector, pod.Meta.Labels), pod.Owner)
 			if pod.Component() == "broker" {

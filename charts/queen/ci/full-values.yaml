@@ -113,6 +113,11 @@ webhooks:
   allow: [public, 10.96.0.0/12]
   caSecret:
     name: queen-webhook-ca
+sqs:
+  enabled: true
+  url: https://sqs.example.com
+  keysSecret:
+    name: queen-sqs-keys
 spool:
   enabled: true
   volume:

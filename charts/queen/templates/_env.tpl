@@ -152,6 +152,7 @@ k8s.namespace.name=$(POD_NAMESPACE),k8s.pod.name=$(QUEEN_SERVER_ID),k8s.pod.uid=
 {{- include "queen.env.auth" .root }}
 {{- include "queen.env.tls" .root }}
 {{- include "queen.env.webhooks" .root }}
+{{- include "queen.env.sqs" .root }}
 {{- end -}}
 
 {{/* A fifth of the volume is left for the file system, so that the spool reaches its own limit first. */}}

@@ -10,6 +10,7 @@
 {{- include "queen.guard.tls" . -}}
 {{- include "queen.guard.encryption" . -}}
 {{- include "queen.guard.webhooks" . -}}
+{{- include "queen.guard.sqs" . -}}
 {{- include "queen.guard.gateway" . -}}
 {{- include "queen.guard.service" . -}}
 {{- range $name := include "queen.services" . | fromJsonArray -}}
@@ -246,6 +247,10 @@ QUEEN_SYNC_SECRET: hints.existingSecret
 QUEEN_ENCRYPTION_KEY: encryption.existingSecret
 QUEEN_WEBHOOK_ALLOW: webhooks.allow
 QUEEN_WEBHOOK_MAX_PER_TENANT: webhooks.maxPerTenant
+QUEEN_SQS_PORT: sqs.enabled and sqs.port
+QUEEN_SQS_URL: sqs.url
+QUEEN_SQS_REGION: sqs.region
+QUEEN_SQS_KEYS_FILE: sqs.keysSecret
 FILE_BUFFER_DIR: spool.enabled
 LOG_LEVEL: logging.level
 QUEEN_LOG_JSON: logging.json

@@ -69,7 +69,7 @@ spec:
 {{- $check := include "queen.network.pods" (dict "root" .root "name" "check") | fromYamlArray }}
 {{- $clients = concat $clients $check }}
 {{- end }}
-{{ include "queen.network.rule" (dict "way" "from" "peers" $clients "tcp" (list 6632)) }}
+{{ include "queen.network.rule" (dict "way" "from" "peers" $clients "tcp" (list 6632 (include "queen.sqs.port" .root) | compact)) }}
 {{- end }}
 {{- if and .root.Values.hints.enabled (ne .name "maintainer") }}
 {{- $peers := include "queen.network.hinting" . | fromYamlArray }}

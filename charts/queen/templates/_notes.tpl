@@ -120,6 +120,9 @@
 {{- with concat $proxies $direct -}}
 {{- $list = append $list (printf "Authentication is off. Anyone who can reach %s\ncan read every message and delete every queue. Set auth.enabled=true." (join " or " .)) -}}
 {{- end -}}
+{{- if and (include "queen.sqs.port" .) (.Values.sqs.keysSecret).name (not $clientCA) -}}
+{{- $list = append $list "The SQS keys protect only the SQS port. The native API serves the same queues without\nauthentication. Set auth.enabled=true." -}}
+{{- end -}}
 {{- if and (include "queen.webhooks.allow" .) (not $clientCA) -}}
 {{- $list = append $list "Webhooks are on and authentication is off. Anyone who can reach the brokers can have them\nsend requests to the addresses in webhooks.allow. Set auth.enabled=true." -}}
 {{- end -}}

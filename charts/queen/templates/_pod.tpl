@@ -113,6 +113,11 @@ ports:
   - name: http
     containerPort: 6632
     protocol: TCP
+  {{- with include "queen.sqs.port" .root }}
+  - name: sqs
+    containerPort: {{ . }}
+    protocol: TCP
+  {{- end }}
   {{- end }}
   - name: ops
     containerPort: {{ include "queen.opsPort" . }}

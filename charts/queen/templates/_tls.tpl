@@ -42,10 +42,12 @@ None uses subPath, because Kubernetes would then not update the files when the S
 {{- $clientCA := ($values.tls).clientCASecret | default dict -}}
 {{- $jwksCA := ternary ($values.auth.jwks.caSecret | default dict) dict $values.auth.enabled -}}
 {{- $webhookCA := and (include "queen.webhooks.allow" .root) ($values.webhooks).caSecret | default dict -}}
+{{- $sqsKeys := and (include "queen.sqs.port" .root) ($values.sqs).keysSecret | default dict -}}
 {{- $folders = list
   (dict "name" "tls" "secret" (include "queen.tls" .root) "files" $pair)
   (dict "name" "client-ca" "secret" $clientCA.name "files" (dict "ca.crt" ($clientCA.key | default "ca.crt")))
   (dict "name" "webhook-ca" "secret" $webhookCA.name "files" (dict "ca.crt" ($webhookCA.key | default "ca.crt")))
+  (dict "name" "sqs-keys" "secret" $sqsKeys.name "files" (dict "keys.json" ($sqsKeys.key | default "keys.json")))
   (dict "name" "jwks-ca" "secret" $jwksCA.name "files" (dict "ca.crt" ($jwksCA.key | default "ca.crt"))) -}}
 {{- else if eq .name "check" -}}
 {{- /* The test trusts the brokers' own certificate, which works with any issuer. It does not get their key. */ -}}

@@ -36,6 +36,7 @@ func testSecurity(t *testing.T, c *cluster) {
 		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Secret"}, ObjectMeta: metav1.ObjectMeta{Name: secret},
 		StringData: map[string]string{
 			"tls.crt": cert, "tls.key": key, "ca.crt": cert, "encryption-key": strings.Repeat("1a", 32), "second": strings.Repeat("2b", 32),
+			"keys.json": `[{"accessKeyId":"shop","secretAccessKey":"` + strings.Repeat("3c", 20) + `","role":"admin"}]`,
 		},
 	})
 	r.install(t, minBrokers)
@@ -52,7 +53,8 @@ func testSecurity(t *testing.T, c *cluster) {
 	before := r.allNames(t)
 	delete(before, maintainer)
 	r.upgrade(t, "encryption.secretKey=second", "encryption.oldKeysSecretKey=encryption-key",
-		"tls.clientCASecret.name="+secret, "tests.clientCertSecret="+secret)
+		"tls.clientCASecret.name="+secret, "tests.clientCertSecret="+secret,
+		"sqs.enabled=true", "sqs.keysSecret.name="+secret) // brokers start only if they can read the SQS keys
 	r.requireReplaced(t, before)
 	require.Contains(t, r.forward(t, config)(token, pop, "", http.StatusOK), payload)
 	r.test(t)

@@ -34,10 +34,11 @@ func testTrial(t *testing.T, c *cluster) {
 	r.push(t, "orders", "stored before the upgrade")
 	password := r.trialPassword(t)
 	r.stopBrokers(t) // only a new broker proves that the password still works
-	r.upgrade(t, "defaults.podAnnotations.restarted=once")
+	r.upgrade(t, "defaults.podAnnotations.restarted=once", "sqs.enabled=true")
 	require.Len(t, r.names(t, broker), minBrokers)
 	require.Equal(t, password, r.trialPassword(t), "an upgrade changed the password")
 	r.requirePop(t, "orders", "stored before the upgrade")
+	r.requireSQS(t)
 	testUninstall(t, r)
 }
 

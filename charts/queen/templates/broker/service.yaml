@@ -34,6 +34,13 @@ spec:
       {{- with .nodePort }}
       nodePort: {{ int . }}
       {{- end }}
+    {{- with include "queen.sqs.port" $ }}
+    - name: sqs
+      port: {{ . }}
+      targetPort: sqs
+      protocol: TCP
+      appProtocol: {{ include "queen.scheme" $ }}
+    {{- end }}
   selector:
     {{- include "queen.selector" $ctx | nindent 4 }}
 {{- end }}
