@@ -25,6 +25,8 @@ type Broker struct {
 	// Each lists the brokers that the client uses in turn. For a single broker it holds the broker
 	// itself.
 	Each []*Broker
+	// SQS is the base URL of a single broker's SQS API, if its Setup asks for one.
+	SQS string
 
 	*service // nil for several brokers
 
@@ -53,6 +55,8 @@ type Setup struct {
 	Sweepers int
 	// Ops gives every broker an operations listener, which Ready needs.
 	Ops bool
+	// SQS gives every broker a port for the SQS API.
+	SQS bool
 	// Spool gives every broker a spool in a folder of its own.
 	Spool bool
 	// NoMesh starts brokers and sweepers without a mesh, so they exchange no hints.
@@ -82,7 +86,7 @@ func Shared(t testing.TB) *Broker {
 	return b
 }
 
-func (s *suite) startShared(env []string) (*Broker, error) {
+func (s *suite) startShared(setup Setup) (*Broker, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
 	pg, err := s.postgres()
@@ -96,7 +100,8 @@ func (s *suite) startShared(env []string) (*Broker, error) {
 	if err := db.encrypt(ctx, Setup{}); err != nil {
 		return nil, err
 	}
-	b, err := s.newBrokers(ctx, db, Setup{Env: append([]string{"DB_POOL_SIZE=30", "QUEEN_KV_POOL_SIZE=8"}, env...)})
+	setup.Env = append([]string{"DB_POOL_SIZE=30", "QUEEN_KV_POOL_SIZE=8"}, setup.Env...)
+	b, err := s.newBrokers(ctx, db, setup)
 	if err != nil {
 		return nil, err
 	}
@@ -287,34 +292,6 @@ func (s *suite) newBrokers(ctx context.Context, db *Database, setup Setup) (*Bro
 	return all, nil
 }
 
-// MeshSecret is in every mesh, because brokers forward calls only if they have a secret.
-const MeshSecret = "the-secret-of-the-mesh-under-test"
-
-// meshEnvironment returns the mesh settings for n processes. A single process gets none.
-func meshEnvironment(n int) ([][]string, error) {
-	out := make([][]string, n)
-	if n == 1 {
-		return out, nil
-	}
-	ports := make([]string, n)
-	peers := make([]string, n)
-	for i := range n {
-		port, err := freeport.Reserve()
-		if err != nil {
-			return nil, err
-		}
-		ports[i] = strconv.Itoa(port)
-		peers[i] = "127.0.0.1:" + ports[i]
-	}
-	for i := range out {
-		out[i] = []string{
-			"QUEEN_MESH_PORT=" + ports[i], "QUEEN_MESH_PEERS=" + strings.Join(peers, ","),
-			"QUEEN_MESH_BIND_ADDR=127.0.0.1", "QUEEN_MESH_ADVERTISE_HOST=127.0.0.1", "QUEEN_SYNC_SECRET=" + MeshSecret,
-		}
-	}
-	return out, nil
-}
-
 func (s *suite) newBroker(ctx context.Context, db *Database, setup Setup, env []string) (*Broker, error) {
 	path, err := s.broker()
 	if err != nil {
@@ -348,6 +325,11 @@ func (s *suite) newBroker(ctx context.Context, db *Database, setup Setup, env []
 	}, env)
 	b := &Broker{DB: db, ops: "http://" + address, Client: client, service: newService("broker", path, url+"/health", env)}
 	b.Each = []*Broker{b}
+	if setup.SQS {
+		if err := b.reserveSQSPort(); err != nil {
+			return nil, err
+		}
+	}
 	if setup.NoWait {
 		return b, b.launch()
 	}

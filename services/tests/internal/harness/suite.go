@@ -77,7 +77,9 @@ var current *suite
 // Main runs the tests of a package, stops what they started, and returns the exit code. The code is
 // non-zero if a service crashed or reported a data race, even if every assertion held.
 // sharedEnv holds NAME=value for the brokers of Shared.
-func Main(m *testing.M, sharedEnv ...string) int {
+func Main(m *testing.M, sharedEnv ...string) int { return runSuite(m, Setup{Env: sharedEnv}) }
+
+func runSuite(m *testing.M, shared Setup) int {
 	flag.Parse()
 	// When fuzzing, the flag counts worker processes, each of which starts a PostgreSQL and a broker.
 	if f := flag.Lookup("test.parallel"); f != nil && !flagGiven("test.parallel") && !flagGiven("test.fuzz") {
@@ -96,7 +98,7 @@ func Main(m *testing.M, sharedEnv ...string) int {
 		return 1
 	}
 	defer func() { _ = os.RemoveAll(data) }()
-	current = newSuite(dir, data, sharedEnv)
+	current = newSuite(dir, data, shared)
 	code := m.Run()
 	for _, recordError := range current.close() {
 		fmt.Fprintln(os.Stderr, "FAIL:", recordError)
@@ -141,7 +143,7 @@ func readRun() (run, error) {
 	return r, nil
 }
 
-func newSuite(dir, data string, sharedEnv []string) *suite {
+func newSuite(dir, data string, shared Setup) *suite {
 	s := &suite{dir: dir, data: data, run: sync.OnceValues(readRun)}
 	s.broker = sync.OnceValues(func() (string, error) { return s.build("broker", "QUEEN_BROKER_BIN") })
 	s.maintainer = sync.OnceValues(func() (string, error) { return s.build("maintainer", "QUEEN_MAINTAINER_BIN") })
@@ -150,7 +152,7 @@ func newSuite(dir, data string, sharedEnv []string) *suite {
 	s.seed = sync.OnceValues(s.makeSeed)
 	s.postgres = sync.OnceValues(s.startPostgres)
 	s.template = sync.OnceValues(s.makeTemplate)
-	s.shared = sync.OnceValues(func() (*Broker, error) { return s.startShared(sharedEnv) })
+	s.shared = sync.OnceValues(func() (*Broker, error) { return s.startShared(shared) })
 	s.contract = sync.OnceValues(readContract)
 	return s
 }
