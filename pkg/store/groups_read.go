@@ -60,6 +60,8 @@ type GroupSummary struct {
 	LastPollAt *string `json:"lastPollAt"`
 	// LagRank is lowest for the longest lag. Unlike LagSeconds, it does not change as time passes.
 	LagRank int64 `json:"lagRank,omitempty"`
+	// SQS is set only for the SQSGroup of an SQS queue.
+	SQS *SQSSummary `json:"sqs,omitempty"`
 }
 
 // GroupSummaries returns the groups of one queue or, if queue is empty, of all queues, in no order

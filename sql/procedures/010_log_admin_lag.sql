@@ -116,7 +116,9 @@ AS $$
     )
     SELECT l.consumer_group, l.queue, l.name, l.id, l.worker_id, l.lag, l.at
     FROM (
-        SELECT x.*, COALESCE(x.since, (SELECT t.r_at FROM queen.log_pending_since_v1(x.id, x.wanted) AS t)) AS at
+        SELECT x.consumer_group, x.queue, x.name, x.id, x.worker_id, COALESCE(b.r_pending, x.lag) AS lag,
+               CASE WHEN b.r_pending IS NOT NULL THEN b.r_since
+                    ELSE COALESCE(x.since, (SELECT t.r_at FROM queen.log_pending_since_v1(x.id, x.wanted) AS t)) END AS at
         FROM (
             SELECT c.queue, c.consumer_group, u.*
             FROM cursors AS c
@@ -126,6 +128,7 @@ AS $$
             FROM (SELECT array_agg(c.queue_id) AS queues, array_agg(c.consumer_group) AS groups, array_agg(c.n) AS counts FROM cursors AS c) AS c
             CROSS JOIN LATERAL queen.log_unread_v1(p_tenant, p_before, c.queues, c.groups, c.counts) AS u
         ) AS x
+        LEFT JOIN LATERAL queen.sqs_group_backlog_v1(x.consumer_group, x.id, x.wanted, x.lag) AS b ON TRUE
         OFFSET 0
     ) AS l
     WHERE l.at <= p_before
@@ -209,7 +212,7 @@ BEGIN
                    'members', g.cursors,
                    'partitionCursors', g.cursors,
                    'partitionsWithLag', g.lagging,
-                   'totalLag', g.lag,
+                   'totalLag', COALESCE(b.r_pending, g.lag),
                    'maxTimeLag', s.seconds,
                    'state', CASE WHEN z.id IS NOT NULL THEN 'Paused' WHEN g.halted > 0 THEN 'Halted'
                                  WHEN s.seconds > 300 THEN 'Lagging' WHEN g.consumed THEN 'Stable' ELSE 'Dead' END,
@@ -223,7 +226,8 @@ BEGIN
                ) ORDER BY g.consumer_group COLLATE "C", q.name COLLATE "C"), '[]')
         FROM groups AS g
         JOIN queen.queues AS q ON q.id = g.queue_id
-        CROSS JOIN LATERAL (SELECT queen.seconds_since_v1(g.oldest) AS seconds) AS s
+        LEFT JOIN LATERAL (SELECT * FROM queen.sqs_queue_backlog_v1(g.queue_id) WHERE g.consumer_group = '__sqs__' OFFSET 0) AS b ON TRUE
+        CROSS JOIN LATERAL (SELECT queen.seconds_since_v1(CASE WHEN b.r_pending IS NULL THEN g.oldest ELSE b.r_since END) AS seconds) AS s
         LEFT JOIN LATERAL queen.log_group_pause_v1(g.queue_id, g.consumer_group) AS z ON TRUE
         LEFT JOIN queen.consumer_groups_metadata AS m
             ON m.tenant_id = p_tenant AND m.consumer_group = g.consumer_group AND m.queue_id = g.queue_id
@@ -290,9 +294,9 @@ BEGIN
                        'workerId', l.worker_id,
                        'lastConsumedAt', NULL,
                        'totalConsumed', l.total_consumed,
-                       'offsetLag', l.lag,
-                       'timeLagSeconds', queen.seconds_since_v1(s.r_at),
-                       'leaseActive', COALESCE(l.lease_expires_at > now(), FALSE)
+                       'offsetLag', COALESCE(b.r_pending, l.lag),
+                       'timeLagSeconds', queen.seconds_since_v1(CASE WHEN b.r_pending IS NULL THEN s.r_at ELSE b.r_since END),
+                       'leaseActive', COALESCE(b.r_in_flight > 0, l.lease_expires_at > now(), FALSE)
                    ) ORDER BY l.name) AS partitions
             FROM (
                 SELECT p.queue_id, q.name AS queue, p.id, p.name, c.worker_id, COALESCE(c.total_consumed, 0) AS total_consumed,
@@ -311,6 +315,7 @@ BEGIN
             LEFT JOIN LATERAL (
                 SELECT t.r_at FROM queen.log_pending_since_v1(l.id, l.wanted) AS t WHERE l.lag > 0
             ) AS s ON TRUE
+            LEFT JOIN LATERAL queen.sqs_group_backlog_v1(p_group, l.id, l.wanted, l.lag) AS b ON TRUE
             GROUP BY l.queue_id, l.queue
         ) AS d
         LEFT JOIN (

@@ -27,13 +27,15 @@ AS $$
 DECLARE
     c_shown CONSTANT INTEGER := 10000;
     v_queue      UUID;
+    v_sqs        BOOLEAN;
     v_paused     BOOLEAN;
     v_conflation BOOLEAN;
     v_start      TIMESTAMPTZ;
     v_named      RECORD;
     v_sums       JSONB;
 BEGIN
-    SELECT q.id INTO v_queue FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue;
+    SELECT q.id, q.has_sqs AND COALESCE(p_group = '__sqs__', TRUE) INTO v_queue, v_sqs
+    FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue;
     IF NOT FOUND THEN
         RETURN NULL;
     END IF;
@@ -42,7 +44,8 @@ BEGIN
     v_start := COALESCE((SELECT r.r_at FROM queen.log_subscription_record_v1(v_queue, p_group) AS r), '-infinity');
     SELECT * INTO v_named FROM queen.log_queue_starts_v1(v_queue);
     WITH parts AS MATERIALIZED (
-        SELECT p.name, f.r_pending AS pending, n.processing, h.held, CASE WHEN h.held THEN 0 ELSE f.r_pending - n.processing END AS ready
+        SELECT p.name, t.pending, n.processing, h.held,
+               CASE WHEN h.held THEN 0 ELSE greatest(t.pending - n.processing - COALESCE(b.r_delayed, 0), 0) END AS ready
         FROM queen.log_partitions AS p
         LEFT JOIN LATERAL (
             SELECT k.r_slowest AS slowest, k.r_leased AS leased, NULL::TIMESTAMPTZ AS held_until
@@ -57,7 +60,13 @@ BEGIN
         ) AS c ON TRUE
         CROSS JOIN LATERAL queen.log_start_offset_v1(p.id, p.log_start, p.last_offset, p.oldest_live_at, p.last_write_at, v_start) AS o
         CROSS JOIN LATERAL queen.log_lane_figures_v1(p.log_start, p.last_offset, COALESCE(c.slowest, o.r_next - 1)) AS f
-        CROSS JOIN LATERAL (SELECT least(COALESCE(c.leased, 0), f.r_pending)::BIGINT AS processing) AS n
+        LEFT JOIN LATERAL (
+            SELECT * FROM queen.sqs_count_backlog_v1(p.id, p.log_start, p.last_offset, CASE WHEN p_group IS NULL THEN v_named.r_groups END, v_named.r_starts)
+            WHERE v_sqs AND f.r_pending > 0
+            OFFSET 0
+        ) AS b ON v_sqs
+        CROSS JOIN LATERAL (SELECT COALESCE(b.r_pending, f.r_pending) AS pending) AS t
+        CROSS JOIN LATERAL (SELECT least(COALESCE(c.leased::BIGINT, 0) + COALESCE(b.r_in_flight, 0), t.pending) AS processing) AS n
         -- The pauses are read once, which is much faster than a lookup for each partition.
         CROSS JOIN LATERAL (
             SELECT (v_paused OR c.held_until > now() OR p.name IN (

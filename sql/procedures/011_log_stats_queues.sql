@@ -227,6 +227,7 @@ BEGIN
         'retainedBytes', COALESCE(v_bytes, 0),
         'segments', v_segments
     ) - CASE WHEN p_list THEN '{}' ELSE '{partitions}' END::TEXT[]
+    || COALESCE((SELECT b.r_json FROM queen.sqs_queue_backlog_v1(v_queue.id) AS b WHERE v_queue.has_sqs), '{}')
     || CASE WHEN v_details.r_more THEN '{"partitionsTruncated": true}' ELSE '{}' END::JSONB;
 END
 $$;

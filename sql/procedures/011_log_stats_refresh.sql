@@ -17,6 +17,31 @@
 -- writing.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
+-- Returns the rows of log_stats_page_v1 for SQS queues, which need nested loops.
+CREATE OR REPLACE FUNCTION queen.sqs_stats_page_v1(p_queues UUID[], p_first UUID, p_last UUID)
+RETURNS TABLE (r_queue UUID, r_partitions BIGINT, r_total BIGINT, r_pending BIGINT, r_leased BIGINT, r_dead_letter BIGINT, r_oldest TIMESTAMPTZ)
+LANGUAGE sql STABLE
+SET enable_nestloop = on
+SET enable_seqscan = off
+AS $$
+    SELECT q.id, count(*), sum(f.r_total)::BIGINT, sum(COALESCE(b.r_pending, f.r_pending))::BIGINT,
+           sum(COALESCE(c.r_leased, 0) + COALESCE(b.r_in_flight, 0))::BIGINT,
+           sum((SELECT count(*) FROM queen.log_dlq AS d WHERE d.partition_id = p.id))::BIGINT,
+           min(CASE WHEN b.r_pending IS NOT NULL THEN b.r_since
+                    WHEN f.r_pending > 0 THEN (SELECT t.r_at FROM queen.log_pending_since_v1(p.id, f.r_wanted) AS t) END)
+    FROM (
+        SELECT x.queue_id AS id, array_agg(x) AS parts FROM queen.log_partitions AS x
+        WHERE x.id BETWEEN p_first AND p_last AND x.queue_id IN (SELECT unnest(p_queues))
+        GROUP BY x.queue_id
+    ) AS q
+    CROSS JOIN LATERAL queen.log_queue_starts_v1(q.id) AS s
+    CROSS JOIN LATERAL unnest(q.parts) AS p
+    CROSS JOIN LATERAL queen.log_progress_v1(p.id, p.log_start, p.last_offset, p.oldest_live_at, p.last_write_at, s.r_groups, s.r_starts, s.r_checksum) AS c
+    CROSS JOIN LATERAL queen.log_lane_figures_v1(p.log_start, p.last_offset, c.r_slowest) AS f
+    LEFT JOIN LATERAL queen.sqs_partition_backlog_v1(p.id, p.log_start, p.last_offset, f.r_pending, s.r_groups, s.r_starts) AS b ON TRUE
+    GROUP BY q.id
+$$;
+
 -- Sums one page of at most p_limit partitions, by ascending id from p_first, into one row per
 -- queue. r_next is where the next page starts, or NULL on the last page. Ids never change, so no
 -- partition is counted twice, whatever is pushed or deleted between pages.
@@ -50,6 +75,8 @@ SET max_parallel_workers_per_gather = 0
 SET jit = off
 AS $$
 DECLARE
+    v_sqs  UUID[] := (SELECT array_agg(s.queue_id) FROM queen.sqs_queues AS s);
+    v_size INTEGER := queen.sqs_page_size_v1(p_limit);
     v_ends UUID[];
     v_last UUID;
 BEGIN
@@ -59,10 +86,13 @@ BEGIN
         SELECT p.id FROM queen.log_partitions AS p
         WHERE p.id >= p_first
         ORDER BY p.id
-        OFFSET p_limit - 1 LIMIT 2
+        OFFSET v_size - 1 LIMIT 2
     ) AS e;
     v_last := COALESCE(v_ends[1], 'ffffffff-ffff-ffff-ffff-ffffffffffff');
 
+    IF v_sqs IS NOT NULL THEN
+        RETURN QUERY SELECT s.*, v_ends[2] FROM queen.sqs_stats_page_v1(v_sqs, p_first, v_last) AS s;
+    END IF;
     RETURN QUERY
     SELECT s.queue_id, s.partitions, s.total::BIGINT, s.pending::BIGINT, COALESCE(s.leased, 0)::BIGINT,
            COALESCE(s.dead_letter, 0)::BIGINT, o.r_at, v_ends[2]
@@ -84,7 +114,7 @@ BEGIN
                 LEFT JOIN (SELECT k.* FROM queen.log_cursor_sums_v1() AS k WHERE k.r_pid >= p_first AND k.r_pid <= v_last) AS c ON c.r_pid = x.id
                 CROSS JOIN LATERAL queen.log_slowest_v1(x.id, x.log_start, x.last_offset, x.oldest_live_at, x.last_write_at,
                     g.r_groups, g.r_starts, g.r_checksum, c.r_named, c.r_any, c.r_count, c.r_checksum) AS w
-                WHERE x.id >= p_first AND x.id <= v_last
+                WHERE x.id >= p_first AND x.id <= v_last AND (v_sqs IS NULL OR x.queue_id <> ALL (v_sqs))
                 OFFSET 0
             ) AS p
             LEFT JOIN (

@@ -26,7 +26,9 @@ AS $$
     SELECT array_agg(n.pending ORDER BY u.position)
     FROM unnest(p_queues) WITH ORDINALITY AS u (id, position)
     CROSS JOIN LATERAL (
-        SELECT COALESCE(sum(f.r_pending), 0)::BIGINT AS pending
+        SELECT COALESCE(sum(COALESCE(CASE WHEN '__sqs__' = ANY (s.r_groups) THEN (
+            SELECT b.r_pending FROM queen.sqs_partition_backlog_v1(p.id, p.log_start, p.last_offset, f.r_pending, s.r_groups, s.r_starts) AS b
+        ) END, f.r_pending)), 0)::BIGINT AS pending
         FROM queen.log_queue_starts_v1(u.id) AS s
         CROSS JOIN queen.log_partitions AS p
         CROSS JOIN LATERAL queen.log_progress_v1(p.id, p.log_start, p.last_offset, p.oldest_live_at, p.last_write_at, s.r_groups, s.r_starts, s.r_checksum) AS c

@@ -57,7 +57,10 @@ DECLARE
     c           queen.log_consumers;
     v_conflates BOOLEAN := queen.log_conflates_v1(q.tenant_id, q.id, p_group) IS TRUE;
     v_head      BIGINT;
+    v_pending   BIGINT;
+    v_state     TEXT;
     v_since     TIMESTAMPTZ;
+    v_lag_since TIMESTAMPTZ;
     v_until     TIMESTAMPTZ;
     v_retries   INTEGER;
     v_leased    BOOLEAN;
@@ -72,16 +75,23 @@ BEGIN
     v_retries := queen.log_retry_counts_v1(c.committed, c.batch_retry_count, c.retry_counts) ->> v_head::TEXT;
     v_leased := c.lease_expires_at > now();
     v_failed := num_nonnulls(c.halted_offset, c.retry_at) > 0;
+    v_pending := greatest(p.last_offset - p_next + 1, 0);
+    v_lag_since := v_since;
+    IF q.has_sqs AND p_group = '__sqs__' THEN
+        v_head := NULL; -- this group cannot skip
+        SELECT b.r_pending, b.r_since, CASE WHEN p_state = 'pending' AND b.r_in_flight > 0 THEN 'leased' END INTO v_pending, v_lag_since, v_state
+        FROM queen.sqs_group_backlog_v1(p_group, p_pid, p_next, v_pending) AS b;
+    END IF;
     RETURN jsonb_build_object(
         'consumerGroup', p_group,
         'partition', p.name,
         'partitionId', p.id,
-        'state', p_state,
+        'state', COALESCE(v_state, p_state),
         'hasCursor', c.partition_id IS NOT NULL,
         'nextOffset', p_next,
-        'pending', greatest(p.last_offset - p_next + 1, 0),
+        'pending', COALESCE(v_pending, 0),
         'nextMessageAt', queen.iso_ms_v1(v_since),
-        'lagSeconds', queen.seconds_since_v1(v_since),
+        'lagSeconds', queen.seconds_since_v1(v_lag_since),
         'leaseExpiresAt', CASE WHEN v_leased THEN queen.iso_ms_v1(c.lease_expires_at) END,
         'leaseEndOffset', CASE WHEN v_leased THEN c.batch_end END,
         -- attempt_count belongs to the first message of a batch. Later ones have only their retries.
@@ -135,14 +145,17 @@ BEGIN
         RETURN jsonb_build_object('error', 'Queue not found');
     END IF;
     WITH positions AS MATERIALIZED (
-        SELECT l.r_pid, l.r_name COLLATE "C" AS name, l.r_next, l.r_state, CASE
-                   WHEN p_sort = 'pending' THEN -l.r_pending
-                   WHEN p_sort = 'name' OR l.r_state <> p_state THEN 0
+        SELECT l.r_pid, l.r_name COLLATE "C" AS name, l.r_next, x.r_state, CASE
+                   WHEN p_sort = 'pending' THEN -COALESCE(b.r_pending, l.r_pending)
+                   WHEN p_sort = 'name' OR x.r_state <> p_state THEN 0
+                   WHEN b.r_pending IS NOT NULL THEN queen.page_rank_v1(b.r_since)
                    ELSE (SELECT queen.page_rank_v1(t.at) FROM (
                        SELECT CASE WHEN l.r_pending > 0 THEN
                            COALESCE(l.r_since, (SELECT s.r_at FROM queen.log_pending_since_v1(l.r_pid, l.r_next) AS s)) END AS at
                        OFFSET 0) AS t) END AS rank
         FROM queen.log_positions_v1(p_tenant, v_queue.id, p_group, NULL) AS l
+        LEFT JOIN LATERAL queen.sqs_group_backlog_v1(p_group, l.r_pid, l.r_next, l.r_pending) AS b ON TRUE
+        CROSS JOIN LATERAL (SELECT CASE WHEN b.r_in_flight > 0 AND l.r_state = 'pending' THEN 'leased' ELSE l.r_state END AS r_state) AS x
     ), page AS (
         SELECT l.* FROM positions AS l
         WHERE (p_state IS NULL OR l.r_state = p_state) AND (p_after IS NULL OR (l.rank, l.name) > (p_rank, p_after))
@@ -196,12 +209,12 @@ BEGIN
                    'queue', q.name,
                    'state', CASE WHEN g.halted > 0 THEN 'halted' WHEN z.id IS NOT NULL THEN 'paused'
                                  WHEN queen.seconds_since_v1(o.r_at) > 300 THEN 'lagging' WHEN g.pending > 0 THEN 'pending' ELSE 'caught_up' END,
-                   'pending', COALESCE(g.pending, 0),
+                   'pending', COALESCE(b.r_pending, g.pending, 0),
                    'lagSeconds', queen.seconds_since_v1(o.r_at),
                    'lagRank', queen.page_rank_v1(o.r_at),
                    'partitions', COALESCE(g.partitions, 0),
                    'partitionsPending', COALESCE(g.with_pending, 0),
-                   'partitionsLeased', COALESCE(g.leased, 0),
+                   'partitionsLeased', COALESCE(b.r_busy, g.leased, 0),
                    'partitionsWaiting', COALESCE(g.waiting, 0),
                    'partitionsHalted', COALESCE(g.halted, 0),
                    'partitionsPaused', COALESCE(g.paused, 0),
@@ -212,16 +225,21 @@ BEGIN
                    'consumers', CASE
                        WHEN poll.r_polling THEN 'polling'
                        -- A paused partition does not count as leased, although it keeps its lease.
-                       WHEN g.leased > 0 OR g.paused > 0 AND EXISTS (
+                       WHEN COALESCE(b.r_busy, g.leased) > 0 OR g.paused > 0 AND EXISTS (
                            SELECT FROM queen.log_partitions AS p
                            CROSS JOIN LATERAL queen.log_consumer_of_v1(p.id, g.name) AS c
                            WHERE p.queue_id = q.id AND c.lease_expires_at > now()) THEN 'busy'
                        ELSE 'none' END,
                    'lastPollAt', queen.iso_ms_v1(poll.r_at),
-                   'totalConsumed', COALESCE(g.consumed, 0))), '[]')
+                   'totalConsumed', COALESCE(g.consumed, 0)) || COALESCE(b.r_json, '{}')), '[]')
         FROM (sums FULL JOIN known USING (queue_id, name)) AS g
         JOIN queen.queues AS q ON q.id = g.queue_id AND q.tenant_id = p_tenant
-        CROSS JOIN LATERAL (SELECT x.r_at FROM queen.log_oldest_of_v1(g.ids, g.wanted, g.bounds, g.oldest) AS x OFFSET 0) AS o
+        LEFT JOIN LATERAL (SELECT * FROM queen.sqs_queue_backlog_v1(g.queue_id) WHERE g.name = '__sqs__' OFFSET 0) AS b ON TRUE
+        CROSS JOIN LATERAL (
+            SELECT CASE WHEN b.r_pending IS NULL THEN x.r_at ELSE b.r_since END AS r_at
+            FROM queen.log_oldest_of_v1(g.ids, g.wanted, g.bounds, g.oldest) AS x
+            OFFSET 0
+        ) AS o
         CROSS JOIN LATERAL queen.consumer_last_poll_v1(q, g.name) AS poll
         LEFT JOIN LATERAL queen.log_group_pause_v1(g.queue_id, g.name) AS z ON TRUE
     );
@@ -256,22 +274,29 @@ BEGIN
     END IF;
     RETURN (
         SELECT jsonb_build_object('success', TRUE, 'dryRun', TRUE, 'consumerGroup', p_group, 'queueName', p_queue,
-                   'partitions', count(*) FILTER (WHERE l.distance <> 0),
-                   'skipped', COALESCE(sum(greatest(l.distance, 0)), 0),
-                   'redelivered', COALESCE(sum(greatest(-l.distance, 0)), 0),
-                   'leasesEnded', count(*) FILTER (WHERE l.lease_expires_at > now()),
+                   'partitions', count(*) FILTER (WHERE l.distance <> 0 OR s.deleted > 0 OR s.in_flight),
+                   'skipped', COALESCE(sum(COALESCE(s.passed, greatest(l.distance, 0))), 0),
+                   'redelivered', COALESCE(sum(COALESCE(s.deleted, greatest(-l.distance, 0))), 0),
+                   'leasesEnded', count(*) FILTER (WHERE l.lease_expires_at > now() OR s.in_flight),
                    'haltsEnded', count(l.halted_offset))
         FROM (
-            SELECT c.lease_expires_at, c.halted_offset,
-                   COALESCE(p_offset, CASE WHEN p_to_end THEN p.last_offset + 1 ELSE target.r_next END)
-                   - CASE WHEN c.partition_id IS NULL THEN seed.r_next ELSE greatest(c.committed + 1, p.log_start) END AS distance
+            SELECT p.id, p.last_offset, c.lease_expires_at, c.halted_offset, CASE WHEN p_group = '__sqs__' THEN t.next END AS next,
+                   t.next - CASE WHEN c.partition_id IS NULL THEN seed.r_next ELSE greatest(c.committed + 1, p.log_start) END AS distance
             FROM queen.log_partitions AS p
             LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
             CROSS JOIN LATERAL queen.log_next_at_v1(p, p_timestamp) AS target
             CROSS JOIN LATERAL queen.log_next_at_v1(p, v_since) AS seed
+            CROSS JOIN LATERAL (SELECT COALESCE(p_offset, CASE WHEN p_to_end THEN p.last_offset + 1 ELSE target.r_next END) AS next) AS t
             WHERE p.queue_id = v_queue_id AND (p_partition IS NULL OR p.id = v_partition.id)
             OFFSET 0
         ) AS l
+        -- SQS consumers lose the open messages before the target, and get the deleted ones from there on again.
+        LEFT JOIN LATERAL (
+            SELECT sum(greatest(least(o.r_last + 1, l.next) - o.r_first, 0))::BIGINT AS passed, bool_or(o.r_in_flight > 0) AS in_flight,
+                   l.last_offset + 1 - l.next - sum(greatest(o.r_last + 1 - greatest(o.r_first, l.next), 0))::BIGINT AS deleted
+            FROM queen.sqs_open_v1() AS o
+            WHERE o.r_pid = l.id
+        ) AS s ON p_group = '__sqs__'
     );
 END
 $$;

@@ -4,20 +4,29 @@
 -- Locks: only those of a SELECT.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
--- Returns log_consumption_v1 for one partition.
-CREATE OR REPLACE FUNCTION queen.log_lane_progress_v1(p_pid UUID)
-RETURNS TABLE (r_done BIGINT, r_leased BOOLEAN, r_named BIGINT, r_queue_mode BOOLEAN, r_lease TIMESTAMPTZ)
-LANGUAGE sql STABLE
-AS $$
-    SELECT c.r_done, c.r_leased, c.r_named, c.r_queue_mode, c.r_lease FROM queen.log_consumption_v1(ARRAY[p_pid]) AS c
-$$;
-
 -- Returns the status of a message.
 CREATE OR REPLACE FUNCTION queen.log_message_status_v1(p_dead BOOLEAN, p_done BIGINT, p_leased BOOLEAN, p_off BIGINT)
 RETURNS TEXT
 LANGUAGE sql IMMUTABLE
 AS $$
     SELECT CASE WHEN p_dead THEN 'dead_letter' WHEN p_done >= p_off THEN 'completed' WHEN p_leased THEN 'processing' ELSE 'pending' END
+$$;
+
+-- Returns the status of a message, the number of named groups that have consumed it and, in an SQS queue, the
+-- member sqsStatus. The last three parameters come from log_consumption_v1.
+CREATE OR REPLACE FUNCTION queen.log_message_progress_v1(
+    p_sqs BOOLEAN, p_pid UUID, p_off BIGINT, p_done BIGINT, p_leased BOOLEAN, p_committed BIGINT[])
+RETURNS TABLE (r_status TEXT, r_consumed BIGINT, r_sqs JSONB)
+LANGUAGE sql STABLE
+AS $$
+    SELECT queen.log_message_status_v1((SELECT TRUE FROM queen.log_dlq AS d WHERE d.partition_id = p_pid AND d."offset" = p_off LIMIT 1),
+               CASE WHEN s.r_ahead AND n.passed + 1 = cardinality(p_committed) THEN p_off ELSE p_done END,
+               p_leased OR s.r_status = 'processing', p_off),
+           n.passed + (s.r_ahead IS TRUE)::INT,
+           CASE WHEN p_sqs THEN jsonb_build_object('sqsStatus', s.r_status) ELSE '{}' END
+    FROM (SELECT count(*) AS passed FROM unnest(p_committed) AS c (off) WHERE c.off >= p_off) AS n
+    LEFT JOIN (SELECT * FROM queen.sqs_message_status_v1(p_pid, p_off) WHERE p_sqs OFFSET 0) AS s ON TRUE
+    OFFSET 0
 $$;
 
 -- Reports whether some partitions are consumed by named groups, in queue mode, or both.
@@ -154,21 +163,23 @@ AS $$
         'partitionId', p.id, 'offset', p_off, 'queue', q.name, 'partition', p.name, 'queuePath', q.name || '/' || p.name,
         'namespace', COALESCE(NULLIF(q.namespace, ''), split_part(q.name, '.', 1)),
         'task', COALESCE(NULLIF(q.task, ''), split_part(q.name, '.', 2)),
-        'status', queen.log_message_status_v1(d.id IS NOT NULL, g.r_done, g.r_leased, p_off),
+        'status', t.r_status,
         'errorMessage', queen.short_error_v1(d.error),
         'retryCount', CASE WHEN d.id IS NULL THEN 0 ELSE COALESCE(d.retry_count, q.retry_limit, 3) END,
         'leaseExpiresAt', queen.iso_ms_v1(g.r_lease),
         'consumerGroups', COALESCE((
-            SELECT jsonb_agg(jsonb_build_object('name', c.r_group, 'group', c.r_group, 'consumed', c.r_committed >= p_off,
+            SELECT jsonb_agg(jsonb_build_object('name', c.r_group, 'group', c.r_group,
+                       'consumed', c.r_committed >= p_off OR c.r_group = '__sqs__' AND t.r_sqs @> '{"sqsStatus": "completed"}',
                        'leaseExpiresAt', queen.iso_ms_v1(CASE WHEN c.r_leased_until > now() THEN c.r_leased_until END))
                    ORDER BY c.r_group COLLATE "C")
             FROM queen.log_readers_of_v1(ARRAY[p.id]) AS c), '[]'),
         'mode', queen.log_mode_v1(ARRAY[p.id]),
         'queueConfig', jsonb_build_object('leaseTime', q.lease_time, 'retryLimit', q.retry_limit, 'priority', q.priority,
-            'ttl', q.ttl, 'retryDelay', q.retry_delay) || queen.queue_failure_options_v1(q))
+            'ttl', q.ttl, 'retryDelay', q.retry_delay) || queen.queue_failure_options_v1(q)) || t.r_sqs
     FROM queen.log_partitions AS p
     JOIN queen.queues AS q ON q.id = p.queue_id
-    CROSS JOIN LATERAL queen.log_lane_progress_v1(p.id) AS g
+    CROSS JOIN LATERAL queen.log_consumption_v1(ARRAY[p.id]) AS g
+    CROSS JOIN LATERAL queen.log_message_progress_v1(q.has_sqs, p.id, p_off, g.r_done, g.r_leased, g.r_committed) AS t
     LEFT JOIN LATERAL (
         SELECT x.id, x.error, x.retry_count FROM queen.log_dlq AS x
         WHERE x.partition_id = p.id AND x."offset" = p_off

@@ -9,7 +9,7 @@
 -- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns the range of offsets in a partition that can hold messages with p_status, or no row if
--- there is none. A NULL status matches every message.
+-- there is none. A NULL status matches every message. From the first open SQS message on, any status can occur.
 -- The last three parameters are the result of log_queue_starts_v1.
 CREATE OR REPLACE FUNCTION queen.log_browse_span_v2(
     p_pid UUID, p_floor BIGINT, p_last BIGINT, p_status TEXT,
@@ -17,14 +17,15 @@ CREATE OR REPLACE FUNCTION queen.log_browse_span_v2(
 RETURNS TABLE (r_high BIGINT, r_low BIGINT)
 LANGUAGE sql STABLE
 AS $$
-    SELECT CASE WHEN p_status = 'completed' THEN least(g.r_slowest, p_last) ELSE p_last END,
+    SELECT CASE WHEN p_status = 'completed' AND NOT s.open THEN least(g.r_slowest, p_last) ELSE p_last END,
            CASE WHEN p_status IN ('pending', 'processing') THEN greatest(g.r_slowest + 1, p_floor) ELSE p_floor END
     FROM (SELECT) AS x
     LEFT JOIN LATERAL queen.log_progress_v1(p_pid, p_log_start, p_last, p_oldest, p_written, p_groups, p_starts, p_checksum) AS g ON p_status IS NOT NULL
+    CROSS JOIN LATERAL (SELECT CASE WHEN '__sqs__' = ANY (p_groups) THEN queen.sqs_first_open_v1(p_pid) END IS NOT NULL AS open) AS s
     WHERE p_last >= p_floor AND CASE p_status
-        WHEN 'completed' THEN g.r_slowest >= p_floor
+        WHEN 'completed' THEN g.r_slowest >= p_floor OR s.open
         WHEN 'pending' THEN COALESCE(g.r_slowest, -1) < p_last AND g.r_leased IS NULL
-        WHEN 'processing' THEN g.r_slowest < p_last AND g.r_leased IS NOT NULL
+        WHEN 'processing' THEN g.r_slowest < p_last AND (g.r_leased IS NOT NULL OR s.open)
         ELSE TRUE END
 $$;
 
@@ -360,6 +361,11 @@ BEGIN
         v_want := p_want;
         IF p_status IS NOT NULL THEN
             v_want := v_want + (SELECT count(*) FROM queen.log_dlq AS d WHERE d.partition_id = ANY (v_pids) AND d."offset" >= 0);
+            IF EXISTS (SELECT FROM queen.sqs_queues AS s WHERE s.queue_id = ANY (p_queues)) THEN
+                SELECT array_agg(u.pid), array_agg(r.r_low), array_agg(r.r_high), array_agg(u.floor_off) INTO v_pids, v_lows, v_highs, v_floors
+                FROM unnest(v_pids, v_lows, v_highs, v_floors) AS u (pid, low, high, floor_off)
+                CROSS JOIN LATERAL queen.sqs_status_ranges_v1(u.pid, u.low, u.high, p_status, v_want) AS r;
+            END IF;
         END IF;
         SELECT array_agg(r.r_pid), array_agg(r.r_base), array_agg(r.r_low), array_agg(r.r_high), array_agg(r.r_at)
         INTO a_pids, a_bases, a_lows, a_highs, a_ats

@@ -166,20 +166,18 @@ BEGIN
         ORDER BY f.r_at DESC, o.off DESC, f.r_pid DESC
         LIMIT v_limit + 1 OFFSET v_offset
     ), parts AS MATERIALIZED (
-        SELECT p.id, q.name AS queue, p.name AS partition_name, q.namespace, q.task, q.priority, g.*
+        SELECT p.id, q.name AS queue, p.name AS partition_name, q.namespace, q.task, q.priority, q.has_sqs, g.*
         FROM (SELECT array_agg(DISTINCT x.pid) AS pids FROM page AS x) AS x
         CROSS JOIN LATERAL queen.log_consumption_v1(x.pids) AS g
         JOIN queen.log_partitions AS p ON p.id = g.r_pid
         JOIN queen.queues AS q ON q.id = p.queue_id
     ), entries AS (
         SELECT m.pid, m.base, m.off, m.at, l.*, encode(substring(t.hashes FROM (m.off - m.base)::INT * 16 + 1 FOR 16), 'hex') AS hash,
-               queen.log_message_status_v1(EXISTS (
-                   SELECT FROM queen.log_dlq AS d WHERE d.partition_id = m.pid AND d."offset" = m.off
-               ), l.r_done, l.r_leased, m.off) AS status,
-               (SELECT count(*) FROM unnest(l.r_committed) AS c (off) WHERE c.off >= m.off) AS consumed
+               s.r_status AS status, s.r_consumed AS consumed, s.r_sqs
         FROM page AS m
         JOIN parts AS l ON l.id = m.pid
         JOIN queen.log_txns AS t ON t.partition_id = m.pid AND t.base_offset = m.base
+        CROSS JOIN LATERAL queen.log_message_progress_v1(l.has_sqs, m.pid, m.off, l.r_done, l.r_leased, l.r_committed) AS s
     )
     SELECT array_agg(jsonb_build_object(
                'id', NULL, 'transactionId', NULL, 'txnHash', e.hash, 'partitionId', e.pid,
@@ -190,7 +188,7 @@ BEGIN
                'traceId', NULL, 'producerSub', NULL, 'payloadAvailable', FALSE,
                'segment', jsonb_build_object('seq', e.base, 'frameIdx', e.off - e.base),
                'createdAt', queen.iso_ms_v1(e.at), 'leaseExpiresAt', queen.iso_ms_v1(e.r_lease)
-           ) ORDER BY e.at DESC, e.off DESC, e.pid DESC),
+           ) || e.r_sqs ORDER BY e.at DESC, e.off DESC, e.pid DESC),
            array_agg(queen.page_mark_v1(e.at, e.off || '.' || e.pid) ORDER BY e.at DESC, e.off DESC, e.pid DESC),
            array_agg(DISTINCT e.pid)
     INTO v_rows, v_tokens, v_pids

@@ -16,7 +16,7 @@ AS $$
 DECLARE
     v RECORD;
 BEGIN
-    SELECT p.id, p.last_offset, g.r_done, g.r_leased, g.r_named, g.r_lease, g.r_committed, q.namespace, q.task, q.priority,
+    SELECT p.id, p.last_offset, g.r_done, g.r_leased, g.r_named, g.r_lease, g.r_committed, q.namespace, q.task, q.priority, q.has_sqs,
            (SELECT min(s.base_offset) FROM queen.log_segments AS s WHERE s.partition_id = p.id AND s.base_offset >= p.log_start) AS first_offset
     INTO v
     FROM queen.queues AS q
@@ -32,11 +32,10 @@ BEGIN
             SELECT COALESCE(jsonb_agg(jsonb_build_object(
                 'partitionId', v.id, 'queuePath', p_queue || '/' || p_partition, 'queue', p_queue, 'partition', p_partition,
                 'namespace', COALESCE(v.namespace, ''), 'task', COALESCE(v.task, ''), 'queuePriority', COALESCE(v.priority, 0),
-                'status', t.status, 'queueStatus', t.status,
-                'busStatus', jsonb_build_object('totalGroups', v.r_named,
-                    'consumedBy', (SELECT count(*) FROM unnest(v.r_committed) AS c (off) WHERE c.off >= m.off)),
+                'status', t.r_status, 'queueStatus', t.r_status,
+                'busStatus', jsonb_build_object('totalGroups', v.r_named, 'consumedBy', t.r_consumed),
                 'segment', jsonb_build_object('seq', m.base_offset, 'frameIdx', m.off - m.base_offset),
-                'createdAt', queen.iso_ms_v1(m.created_at), 'leaseExpiresAt', queen.iso_ms_v1(v.r_lease)) ORDER BY m.off DESC), '[]')
+                'createdAt', queen.iso_ms_v1(m.created_at), 'leaseExpiresAt', queen.iso_ms_v1(v.r_lease)) || t.r_sqs ORDER BY m.off DESC), '[]')
             FROM (
                 SELECT s.base_offset, s.created_at, generate_series(s.high, greatest(s.base_offset, s.high - (p_limit - s.above) + 1), -1) AS off
                 FROM (
@@ -53,11 +52,7 @@ BEGIN
                 ) AS s
                 WHERE s.above < p_limit
             ) AS m
-            CROSS JOIN LATERAL (
-                SELECT queen.log_message_status_v1(
-                    (SELECT TRUE FROM queen.log_dlq AS d WHERE d.partition_id = v.id AND d."offset" = m.off LIMIT 1), v.r_done, v.r_leased, m.off) AS status
-                OFFSET 0
-            ) AS t));
+            CROSS JOIN LATERAL queen.log_message_progress_v1(v.has_sqs, v.id, m.off, v.r_done, v.r_leased, v.r_committed) AS t));
 END
 $$;
 

@@ -18,6 +18,8 @@ SET max_parallel_workers_per_gather = 0
 SET jit = off
 AS $$
 DECLARE
+    v_sqs  BOOLEAN := EXISTS (SELECT FROM queen.sqs_queues);
+    v_size INTEGER := queen.sqs_page_size_v1(p_limit);
     v_ends UUID[];
     v_last UUID;
 BEGIN
@@ -27,7 +29,7 @@ BEGIN
         SELECT p.id FROM queen.log_partitions AS p
         WHERE p.id >= p_first
         ORDER BY p.id
-        OFFSET p_limit - 1 LIMIT 2
+        OFFSET v_size - 1 LIMIT 2
     ) AS e;
     v_last := COALESCE(v_ends[1], 'ffffffff-ffff-ffff-ffff-ffffffffffff');
 
@@ -35,7 +37,10 @@ BEGIN
     WITH pauses AS MATERIALIZED (
         SELECT z.queue_id, z.consumer_group, z.partition_name FROM queen.log_pauses AS z WHERE z.paused_until > now()
     ), sums AS (
-        SELECT r.r_queue_id AS queue_id, r.r_group COLLATE "C" AS consumer_group, sum(greatest(r.r_last - r.r_next + 1, 0)) AS pending,
+        SELECT r.r_queue_id AS queue_id, r.r_group COLLATE "C" AS consumer_group,
+               sum(COALESCE(CASE WHEN v_sqs AND r.r_group = '__sqs__' THEN
+                   (SELECT b.r_pending FROM queen.sqs_group_backlog_v1(r.r_group, r.r_pid, r.r_next, r.r_last - r.r_next + 1) AS b) END,
+                   greatest(r.r_last - r.r_next + 1, 0))) AS pending,
                count(*) FILTER (WHERE r.r_next <= r.r_last AND z.queue_id IS NULL AND (r.r_halted OR r.r_retry_at > now()) IS NOT TRUE) AS with_work,
                count(*) FILTER (WHERE r.r_halted) AS halted
         FROM queen.log_readers_v1(p_first, v_last) AS r

@@ -134,3 +134,11 @@ LANGUAGE sql
 AS $$
     SELECT queen.log_resolve_partitions_v1(p_tenants, p_queues, p_partitions)
 $$;
+
+-- Returns log_consumption_v1 for one partition.
+CREATE OR REPLACE FUNCTION queen.log_lane_progress_v1(p_pid UUID)
+RETURNS TABLE (r_done BIGINT, r_leased BOOLEAN, r_named BIGINT, r_queue_mode BOOLEAN, r_lease TIMESTAMPTZ)
+LANGUAGE sql STABLE
+AS $$
+    SELECT c.r_done, c.r_leased, c.r_named, c.r_queue_mode, c.r_lease FROM queen.log_consumption_v1(ARRAY[p_pid]) AS c
+$$;

@@ -4467,7 +4467,7 @@ components:
     consumerGroup:
       name: consumerGroup
       in: query
-      description: The consumer group. Pops without one share a cursor.
+      description: The consumer group. Pops without one share a cursor. `__sqs__` is rejected if the tenant has an SQS queue.
       schema: {type: string, default: __QUEUE_MODE__}
     subscriptionMode:
       name: subscriptionMode
@@ -5733,6 +5733,25 @@ components:
         retainedBytes: {type: integer, minimum: 0}
         segments: {$ref: '#/components/schemas/SegmentFigures'}
         partitionsTruncated: {const: true, description: There are more partitions.}
+        sqs: {$ref: '#/components/schemas/SQSQueue'}
+    SQSQueue:
+      type: object
+      description: >-
+        Present for an SQS queue and for its group `__sqs__`. A message is pending for that group until it is deleted, and
+        processing while it is in flight. The lag is the longest time for which a message has been visible.
+      required: [fifo, visible, inFlight, delayed, deadLetterQueue, maxReceives, isDeadLetterQueue]
+      properties:
+        fifo: {type: boolean}
+        visible: {type: integer, minimum: 0, description: Includes the messages that wait behind another one of their FIFO group.}
+        inFlight: {type: integer, minimum: 0}
+        delayed: {type: integer, minimum: 0}
+        deadLetterQueue: {type: [string, "null"], description: Null without a redrive policy.}
+        maxReceives: {type: [integer, "null"], minimum: 1, description: The `maxReceiveCount` of that policy.}
+        isDeadLetterQueue: {type: boolean, description: Whether the redrive policy of another queue names this one.}
+    SQSStatus:
+      type: string
+      description: In an SQS queue, the status for SQS consumers alone. `processing` is in flight, and `completed` is deleted.
+      enum: [pending, processing, completed]
     QueuePartition:
       type: object
       required: [id, name, createdAt, stats, oldestMessage, newestMessage]
@@ -6687,6 +6706,7 @@ components:
           type: string
           enum: [polling, busy, none]
         lastPollAt: {type: [string, "null"], format: date-time, description: Up to 6 seconds behind. Null after a week without a pop.}
+        sqs: {$ref: '#/components/schemas/SQSQueue'}
     GroupPage:
       type: object
       required: [groups, total, states, computedAt, statsAge]
@@ -7201,6 +7221,7 @@ components:
         queuePriority: {type: integer}
         status: {$ref: '#/components/schemas/MessageStatus'}
         queueStatus: {$ref: '#/components/schemas/MessageStatus'}
+        sqsStatus: {$ref: '#/components/schemas/SQSStatus'}
         busStatus:
           type: object
           required: [consumedBy, totalGroups]
@@ -7248,6 +7269,7 @@ components:
         isEncrypted: {type: boolean}
         status: {$ref: '#/components/schemas/MessageStatus'}
         skipped: {$ref: '#/components/schemas/MessageSkipped'}
+        sqsStatus: {$ref: '#/components/schemas/SQSStatus'}
         errorMessage: {type: [string, "null"], description: Error of the newest dead letter.}
         retryCount: {type: integer, minimum: 0}
         leaseExpiresAt: {type: [string, "null"], format: date-time}

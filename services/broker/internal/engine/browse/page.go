@@ -40,6 +40,7 @@ type message struct {
 	QueuePriority    int             `json:"queuePriority"`
 	Status           string          `json:"status"`
 	QueueStatus      string          `json:"queueStatus"`
+	SQSStatus        string          `json:"sqsStatus,omitempty"`
 	BusStatus        json.RawMessage `json:"busStatus"`
 	TraceID          *uuid.UUID      `json:"traceId"`
 	ProducerSub      *string         `json:"producerSub"`

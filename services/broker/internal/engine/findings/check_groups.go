@@ -128,6 +128,9 @@ func paused(g *group, w *webhook) Finding {
 
 // lagging describes a group that is behind. w is its webhook, or nil.
 func lagging(g *group, w *webhook) Finding {
+	if g.SQS != nil {
+		return laggingSQS(g)
+	}
 	f := Finding{
 		Kind: "lagging", Severity: Warning, Queue: g.Queue, Group: g.Name,
 		Problem: fmt.Sprintf("%s is %s behind, with %s.", g.title(), duration(seconds(g.LagSeconds)), g.backlog()),
@@ -140,6 +143,28 @@ func lagging(g *group, w *webhook) Finding {
 		f.Advice = fmt.Sprintf("A webhook delivers its messages. See its state, concurrency and rate with `queenctl webhook get %s`.", w.args())
 	} else if g.Consumers == "none" {
 		f.Advice = "No consumer is polling. Start one, or delete an abandoned group with `queenctl cg delete`."
+	}
+	return f
+}
+
+// laggingSQS describes an SQS queue in which a message has been visible for long. It never advises
+// deleting the group, which would end SQS access.
+func laggingSQS(g *group) Finding {
+	waited := duration(seconds(g.LagSeconds))
+	f := Finding{
+		Kind: "lagging", Severity: Warning, Queue: g.Queue, Group: g.Name,
+		Problem: fmt.Sprintf("SQS queue %q has %s, and one has waited for %s.", g.Queue, counted(g.SQS.Visible, "visible message"), waited),
+		Advice:  "Add SQS consumers, or make the handler faster.",
+	}
+	switch {
+	case g.Consumers == "none" && g.SQS.IsDeadLetterQueue:
+		f.Kind = "dead-letters"
+		f.Problem = fmt.Sprintf("SQS dead-letter queue %q has %s, and one has waited for %s.", g.Queue, counted(g.SQS.Visible, "message"), waited)
+		f.Advice = "Correct the cause. Then move them back with the SQS action StartMessageMoveTask, or discard them with PurgeQueue."
+	case g.Consumers == "none":
+		f.Advice = "No SQS consumer is polling. Start one."
+	case g.SQS.FIFO:
+		f.Advice += " A message in flight holds up the later ones of its message group."
 	}
 	return f
 }

@@ -102,12 +102,22 @@ func (c *checker) retention(ctx context.Context) error {
 			})
 		}
 		for _, kept := range q.KeptFor {
-			if seconds(kept.OverdueSeconds) > c.MaxLag {
+			if seconds(kept.OverdueSeconds) > c.MaxLag && !c.isSQS(ctx, q.Queue, kept.ConsumerGroup) {
 				c.add(pastRetention(q.Queue, kept))
 			}
 		}
 	}
 	return err
+}
+
+// isSQS reports whether a group stands for SQS consumers. Their messages may be in flight or delayed for
+// hours, and the check "groups" reports those that wait for a consumer.
+func (c *checker) isSQS(ctx context.Context, queue, name string) bool {
+	if name != store.SQSGroup {
+		return false
+	}
+	groups, err := read(ctx, c, "groups", c.loadGroups) // that check also reports the error
+	return err != nil || slices.ContainsFunc(groups, func(g *group) bool { return g.Queue == queue && g.SQS != nil })
 }
 
 func pastRetention(queue string, kept keptMessages) Finding {

@@ -1,0 +1,211 @@
+-- The backlog of SQS queues, for the listings and statistics of later files. The cursor of __sqs__ shows neither
+-- the messages that were deleted behind an open one nor those in flight, so these functions count the open messages.
+-- The lag is the longest time for which a message has been visible: one in flight or delayed waits for no consumer.
+--
+-- The functions for a partition return no row if it has no open message. The cursors then give the right numbers,
+-- also for a native group with the name __sqs__. A low COST keeps calls that never run from changing a caller's plan.
+--
+-- Locks: only those of a SELECT. An upgrade builds the index under SHARE.
+-- Re-applying is safe: the index is left alone if it exists, and the functions are replaced.
+
+CREATE INDEX IF NOT EXISTS idx_sqs_queues_dead_letter ON queen.sqs_queues (dead_letter_queue) WHERE dead_letter_queue IS NOT NULL;
+
+-- Reports whether a tenant has an SQS queue, which reserves the group __sqs__.
+CREATE OR REPLACE FUNCTION queen.tenant_has_sqs_v1(p_tenant UUID)
+RETURNS BOOLEAN
+LANGUAGE sql STABLE
+AS $$
+    SELECT EXISTS (SELECT FROM queen.sqs_queues AS s JOIN queen.queues AS q ON q.id = s.queue_id WHERE q.tenant_id = p_tenant)
+$$;
+
+-- Returns the first open offset of a partition, or NULL.
+CREATE OR REPLACE FUNCTION queen.sqs_first_open_v1(p_pid UUID)
+RETURNS BIGINT
+LANGUAGE plpgsql STABLE COST 1
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+AS $$
+BEGIN
+    RETURN (SELECT o.r_first FROM queen.sqs_open_v1() AS o WHERE o.r_pid = p_pid ORDER BY o.r_last LIMIT 1);
+END
+$$;
+
+-- Counts the backlog of a partition. With p_groups and p_starts, as from log_queue_starts_v1, it includes what the other
+-- named groups have not completed. r_since is the start of the lag, or NULL.
+--
+-- Everything behind the first c_visible_rows visible rows counts as visible, so that a large backlog cannot make the
+-- statistics of all queues time out. Receives take the oldest messages, so they have rarely got further.
+CREATE OR REPLACE FUNCTION queen.sqs_count_backlog_v1(p_pid UUID, p_log_start BIGINT, p_last BIGINT, p_groups TEXT[], p_starts TIMESTAMPTZ[])
+RETURNS TABLE (r_pending BIGINT, r_in_flight BIGINT, r_delayed BIGINT, r_since TIMESTAMPTZ)
+LANGUAGE plpgsql STABLE COST 1 ROWS 1
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+AS $$
+DECLARE
+    c_visible_rows CONSTANT INTEGER := 10000;
+    v_end  BIGINT; -- the last offset that is examined
+    v_done BIGINT; -- all later messages are pending
+BEGIN
+    SELECT min(v.visible_at), CASE WHEN count(*) = c_visible_rows THEN max(v.last_offset) ELSE p_last END INTO r_since, v_end
+    FROM (
+        SELECT m.visible_at, m.last_offset FROM queen.sqs_messages AS m
+        WHERE m.partition_id = p_pid AND m.visible_at <= statement_timestamp()
+        ORDER BY m.last_offset
+        LIMIT c_visible_rows
+    ) AS v;
+    IF p_groups IS NOT NULL THEN
+        SELECT min(c.committed) INTO v_done FROM queen.log_consumers AS c
+        WHERE c.partition_id = p_pid AND c.consumer_group NOT IN ('__sqs__', '__QUEUE_MODE__');
+    END IF;
+    IF cardinality(p_groups) > 1 THEN
+        SELECT least(v_done, min(n.r_next) - 1) INTO v_done
+        FROM unnest(p_groups, p_starts) AS g (name, at)
+        CROSS JOIN LATERAL queen.log_start_offset_v1(p_pid, p_log_start, p_last, NULL, NULL, g.at) AS n
+        WHERE g.name <> '__sqs__' AND NOT EXISTS (
+            SELECT FROM queen.log_consumers AS c WHERE c.partition_id = p_pid AND c.consumer_group = g.name OFFSET 0);
+    END IF;
+    IF v_done < p_last THEN
+        v_done := greatest(v_done, p_log_start - 1);
+        SELECT least(r_since, t.r_at) INTO r_since FROM queen.log_pending_since_v1(p_pid, v_done + 1) AS t;
+    END IF;
+    v_done := least(v_done, v_end);
+    SELECT p_last - v_done + sum(n.below), sum(o.r_in_flight), sum(least(o.r_delayed, n.below)) INTO r_pending, r_in_flight, r_delayed
+    FROM queen.sqs_open_v1() AS o
+    CROSS JOIN LATERAL (SELECT greatest(least(o.r_last, v_done) - o.r_first + 1, 0)) AS n (below)
+    WHERE o.r_pid = p_pid AND o.r_last <= v_end;
+    IF r_pending IS NOT NULL THEN
+        RETURN NEXT;
+    END IF;
+END
+$$;
+
+-- Shortens a page of partitions that could have too many of SQS queues for one statement, because counting
+-- their messages is much slower than reading cursors.
+CREATE OR REPLACE FUNCTION queen.sqs_page_size_v1(p_limit INTEGER)
+RETURNS INTEGER
+LANGUAGE plpgsql STABLE
+SET enable_nestloop = on
+SET enable_seqscan = off
+AS $$
+DECLARE
+    c_partitions CONSTANT INTEGER := 10000;
+BEGIN
+    PERFORM FROM queen.sqs_queues AS s
+    CROSS JOIN LATERAL (SELECT FROM queen.log_partitions AS p WHERE p.queue_id = s.queue_id OFFSET 0) AS p
+    OFFSET c_partitions LIMIT 1;
+    RETURN CASE WHEN FOUND THEN least(p_limit, c_partitions) ELSE p_limit END;
+END
+$$;
+
+-- Returns the backlog of a group in a partition, given its next offset and the lag of its cursor. The planner inlines
+-- it, and OFFSET 0 makes it test the condition first, so that other groups pay for no call.
+CREATE OR REPLACE FUNCTION queen.sqs_group_backlog_v1(p_group TEXT, p_pid UUID, p_next BIGINT, p_lag BIGINT)
+RETURNS TABLE (r_pending BIGINT, r_in_flight BIGINT, r_delayed BIGINT, r_since TIMESTAMPTZ)
+LANGUAGE sql STABLE
+AS $$
+    SELECT b.* FROM queen.sqs_count_backlog_v1(p_pid, p_next, p_next + p_lag - 1, NULL, NULL) AS b
+    WHERE p_group = '__sqs__' AND p_lag > 0
+    OFFSET 0
+$$;
+
+-- The same for all groups of a partition together. p_lag is that of the slowest cursor.
+CREATE OR REPLACE FUNCTION queen.sqs_partition_backlog_v1(
+    p_pid UUID, p_log_start BIGINT, p_last BIGINT, p_lag BIGINT, p_groups TEXT[], p_starts TIMESTAMPTZ[])
+RETURNS TABLE (r_pending BIGINT, r_in_flight BIGINT, r_delayed BIGINT, r_since TIMESTAMPTZ)
+LANGUAGE sql STABLE
+AS $$
+    SELECT b.* FROM queen.sqs_count_backlog_v1(p_pid, p_log_start, p_last, p_groups, p_starts) AS b
+    WHERE '__sqs__' = ANY (p_groups) AND p_lag > 0
+    OFFSET 0
+$$;
+
+-- Returns the backlog of __sqs__ in a whole queue, and the member "sqs" of the API. r_busy counts the partitions with
+-- messages in flight. A native queue has no row.
+CREATE OR REPLACE FUNCTION queen.sqs_queue_backlog_v1(p_queue_id UUID)
+RETURNS TABLE (r_pending BIGINT, r_busy BIGINT, r_since TIMESTAMPTZ, r_json JSONB)
+LANGUAGE plpgsql STABLE COST 1 ROWS 1
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET jit = off
+AS $$
+BEGIN
+    RETURN QUERY
+    SELECT (n.visible + n.in_flight + n.delayed)::BIGINT, n.busy,
+           (SELECT min((SELECT min(m.visible_at) FROM queen.sqs_messages AS m
+                        WHERE m.queue_id = p_queue_id AND m.blocked = b.blocked AND m.visible_at <= statement_timestamp()))
+            FROM (VALUES (FALSE), (TRUE)) AS b (blocked)),
+           jsonb_build_object('sqs', jsonb_build_object(
+               'fifo', s.fifo, 'visible', n.visible, 'inFlight', n.in_flight, 'delayed', n.delayed,
+               'deadLetterQueue', s.dead_letter_queue, 'maxReceives', s.max_receives,
+               'isDeadLetterQueue', EXISTS (
+                   SELECT FROM queen.sqs_queues AS x
+                   WHERE x.dead_letter_queue = q.name AND (SELECT y.tenant_id FROM queen.queues AS y WHERE y.id = x.queue_id) = q.tenant_id
+                   OFFSET 0)))
+    FROM queen.sqs_queues AS s
+    JOIN queen.queues AS q ON q.id = s.queue_id
+    CROSS JOIN (
+        SELECT COALESCE(sum(o.r_visible), 0) AS visible, COALESCE(sum(o.r_in_flight), 0) AS in_flight, COALESCE(sum(o.r_delayed), 0) AS delayed,
+               count(DISTINCT o.r_pid) FILTER (WHERE o.r_in_flight > 0) AS busy
+        FROM queen.sqs_open_v1() AS o
+        WHERE o.r_queue_id = p_queue_id
+    ) AS n
+    WHERE s.queue_id = p_queue_id AND s.adopted_through IS NULL;
+END
+$$;
+
+-- Returns the status that a message of an SQS queue has for __sqs__. r_ahead means that it is deleted, although the
+-- cursor has not passed it.
+CREATE OR REPLACE FUNCTION queen.sqs_message_status_v1(p_pid UUID, p_off BIGINT, OUT r_status TEXT, OUT r_ahead BOOLEAN)
+LANGUAGE plpgsql STABLE COST 1
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+AS $$
+BEGIN
+    r_status := COALESCE((
+        SELECT CASE WHEN o.r_first > p_off THEN NULL WHEN o.r_in_flight > 0 THEN 'processing' ELSE 'pending' END
+        FROM queen.sqs_open_v1() AS o
+        WHERE o.r_pid = p_pid AND o.r_last >= p_off
+        ORDER BY o.r_last
+        LIMIT 1), 'completed');
+    r_ahead := r_status = 'completed' AND queen.sqs_first_open_v1(p_pid) < p_off;
+END
+$$;
+
+-- Narrows a range of offsets to the messages to which log_message_progress_v1 gives p_status, and returns the last
+-- p_limit ranges of those. It leaves the range as it is in a partition without open messages.
+CREATE OR REPLACE FUNCTION queen.sqs_status_ranges_v1(p_pid UUID, p_low BIGINT, p_high BIGINT, p_status TEXT, p_limit BIGINT)
+RETURNS TABLE (r_low BIGINT, r_high BIGINT)
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET jit = off
+AS $$
+DECLARE
+    v_unfinished INT8MULTIRANGE;
+    v_processing INT8MULTIRANGE;
+    v_done       BIGINT;
+    v_leased     BOOLEAN;
+BEGIN
+    SELECT range_agg(int8range(o.r_first, o.r_last + 1)), range_agg(int8range(o.r_first, o.r_last + 1)) FILTER (WHERE o.r_in_flight > 0)
+    INTO v_unfinished, v_processing
+    FROM queen.sqs_open_v1() AS o
+    WHERE o.r_pid = p_pid;
+    IF v_unfinished IS NULL OR p_high < p_low THEN
+        RETURN QUERY SELECT p_low, p_high;
+        RETURN;
+    END IF;
+    SELECT min(r.r_committed) FILTER (WHERE r.r_group NOT IN ('__sqs__', '__QUEUE_MODE__')), bool_or(r.r_leased_until > now())
+    INTO v_done, v_leased
+    FROM queen.log_readers_of_v1(ARRAY[p_pid]) AS r;
+    v_unfinished := v_unfinished + int8multirange(int8range(COALESCE(v_done, p_high) + 1, NULL));
+    v_processing := CASE WHEN v_leased THEN v_unfinished ELSE COALESCE(v_processing, '{}') END;
+    RETURN QUERY
+    SELECT lower(u.span), upper(u.span) - 1
+    FROM unnest(int8multirange(int8range(p_low, p_high + 1)) * CASE p_status
+        WHEN 'completed' THEN '{(,)}' - v_unfinished WHEN 'processing' THEN v_processing ELSE v_unfinished - v_processing END) AS u (span)
+    ORDER BY 1 DESC
+    LIMIT p_limit;
+END
+$$;
