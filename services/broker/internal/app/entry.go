@@ -15,13 +15,13 @@ import (
 func (e *engine) buildEntry() error {
 	cfg := e.cfg
 	e.entry = &entry.Gate{
-		TenantsConnect: cfg.Security.TenantClaim != "", Connected: e.connected.Load, Suspensions: e.suspensions,
+		TenantsConnect: cfg.Security.TenantClaim != "", Connected: e.connected.Load, Suspensions: e.suspensions, HasSQS: e.store.TenantHasSQS,
 		Memory: memory.New(memory.Config{
 			MaxBodyBytes: cfg.Server.MaxBodyBytes, MaxInflightBytes: cfg.Server.MaxInflightBytes, MaxItemBytes: cfg.ItemBytes(),
 			MaxWaiting: cfg.Budget.MaxWaiting, MaxKVValueBytes: int64(cfg.KV.MaxValueBytes), MaxKVReadBytes: int64(cfg.KV.MaxReadBytes),
 		}, e.pops.Replies.Budget()),
 	}
-	if cfg.Security.Enabled || cfg.Security.Tenancy() {
+	if cfg.Security.Enabled || cfg.Security.Tenancy() || cfg.SQS.On() && cfg.SQS.KeysFile != "" {
 		e.entry.Audit = e.log
 	}
 	e.admin = admin.New(admin.Deps{

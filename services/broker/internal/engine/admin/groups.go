@@ -31,6 +31,9 @@ func (s *Service) Subscribe(ctx context.Context, call *entry.Call, group string,
 	if _, err := enterGroup(call, entry.ControlGroup, Scope{Group: group}); err != nil {
 		return nil, err
 	}
+	if err := call.CheckConsumer(ctx, group); err != nil {
+		return nil, err
+	}
 	return s.Run(ctx, "subscription update", ErrProcedure, func(ctx context.Context) (store.RawJSON, error) {
 		return s.deps.Groups.Subscribe(ctx, call.Tenant, group, from)
 	})

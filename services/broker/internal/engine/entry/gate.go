@@ -1,9 +1,12 @@
 package entry
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"strings"
+
+	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
@@ -34,6 +37,8 @@ type Gate struct {
 	Connected func() bool
 	// Suspensions rejects the calls of suspended tenants.
 	Suspensions *suspension.Watch
+	// HasSQS reports whether a tenant has an SQS queue.
+	HasSQS func(context.Context, uuid.UUID) (bool, error)
 	// Audit receives the audit log. It is nil if callers cannot be told apart.
 	Audit *slog.Logger
 }

@@ -18,7 +18,11 @@ func (c *Call) AdmitPush(ctx context.Context, items []wire.PushItem) error {
 
 // AdmitAcks is like AdmitPush for acks.
 func (c *Call) AdmitAcks(ctx context.Context, req wire.AckRequest) error {
-	return cmp.Or(admit(ctx, c, Ack, "acknowledgments", req.Items, memory.Items{Cost: memory.ItemCost}, checkAck), req.Check())
+	err := cmp.Or(admit(ctx, c, Ack, "acknowledgments", req.Items, memory.Items{Cost: memory.ItemCost}, checkAck), req.Check())
+	if err != nil {
+		return err
+	}
+	return checkConsumers(ctx, c, req.Items, func(item *wire.AckItem) string { return item.Group })
 }
 
 // AdmitTransaction is like AdmitPush for a transaction. Its operations on keys and timers are
@@ -35,6 +39,9 @@ func (c *Call) AdmitTransaction(ctx context.Context, req *wire.TxRequest) error 
 		err = cmp.Or(err, wire.CheckName(wire.KindLease, lease))
 	}
 	if err = cmp.Or(err, req.Check()); err != nil {
+		return err
+	}
+	if err := checkConsumers(ctx, c, req.Ops, func(op *wire.TxOp) string { return op.Ack.Group }); err != nil {
 		return err
 	}
 	return c.Response.ReserveForKeys(ctx, req.KV)

@@ -2,6 +2,7 @@ package entry
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"net/url"
 	"strconv"
@@ -11,13 +12,16 @@ import (
 
 // AdmitPop enters a pop. It validates the names and the query, replaces zero values by their defaults,
 // and ends the wait when the caller's token expires.
-func (c *Call) AdmitPop(queue, partition string, q *wire.PopQuery, defaults wire.PopDefaults) error {
+func (c *Call) AdmitPop(ctx context.Context, queue, partition string, q *wire.PopQuery, defaults wire.PopDefaults) error {
 	err := cmp.Or(c.Enter(Pop), CheckNames(queue, partition, ""))
 	if err == nil && !c.Parsed {
 		*q, err = readPop(q, defaults)
 	}
+	if err != nil {
+		return err
+	}
 	q.Timeout = c.Wait(q.Timeout)
-	return err
+	return c.CheckConsumer(ctx, q.Group)
 }
 
 // readPop passes a query through wire.ReadPop, which holds the rules for combining its fields.

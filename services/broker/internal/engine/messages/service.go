@@ -82,7 +82,7 @@ var ErrNoLabels = entry.Invalid("namespace or task is required")
 
 // BeginPop is like Pop, but returns a handle if the pop has to wait, so that it needs no goroutine.
 func (s *Service) BeginPop(ctx context.Context, call *entry.Call, req pop.Request) (*pop.Result, *pop.Parked, error) {
-	if err := call.AdmitPop(req.Queue, req.Partition, &req.Query, s.deps.PopDefaults); err != nil {
+	if err := call.AdmitPop(ctx, req.Queue, req.Partition, &req.Query, s.deps.PopDefaults); err != nil {
 		return nil, nil, err
 	}
 	if req.Route == pop.Discover && req.Query.Namespace == "" && req.Query.Task == "" {

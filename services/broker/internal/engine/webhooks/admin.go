@@ -29,8 +29,8 @@ var (
 	errNoWebhook = &admin.ResultError{Reason: admin.ErrNotFound, Result: store.RawJSON(`{"error":"Webhook not found"}`)}
 )
 
-// reservedGroups stand for pops without a group, and for the dead letters of timers and of queen.send.
-var reservedGroups = []string{wire.QueueModeGroup, store.TimerGroup, "__send__"}
+// reservedGroups stand for pops without a group, for the dead letters of timers and of queen.send, and for SQS consumers.
+var reservedGroups = []string{wire.QueueModeGroup, store.TimerGroup, "__send__", store.SQSGroup}
 
 // AdminDeps holds the dependencies of an Admin.
 type AdminDeps struct {

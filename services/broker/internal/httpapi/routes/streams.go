@@ -100,6 +100,9 @@ func (a *api) streamCycle(c *httpapi.Exchange) error {
 		return err
 	}
 	req, w, err := wire.ReadCycle(body)
+	if err == nil {
+		err = c.Call.CheckConsumer(c.Ctx(), req.Group)
+	}
 	if err != nil {
 		return rejectStreamRequest(c, err, streamRejection{})
 	}
