@@ -27,6 +27,8 @@ type StoredMessage struct {
 	Headers     map[string]string `json:"headers"`
 	TraceID     string            `json:"traceId"`
 	ProducerSub string            `json:"producerSub"`
+	// SQSStatus is the status for SQS consumers alone. It is empty in a native queue.
+	SQSStatus string `json:"sqsStatus,omitempty"`
 	// A list cuts a long payload to PayloadPreview, and has its length in PayloadBytes.
 	// [Client.MessageAt] returns all of it.
 	PayloadPreview string `json:"payloadPreview"`

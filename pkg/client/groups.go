@@ -12,6 +12,9 @@ import (
 // QueueModeGroup is the name of the group that pops without a group share.
 const QueueModeGroup = "__QUEUE_MODE__"
 
+// SQSGroup is the group that stands for the SQS consumers of a queue. Deleting it ends SQS access to that queue.
+const SQSGroup = "__sqs__"
+
 const (
 	groupPath        = "/api/v1/consumer-groups/%s"
 	groupOfQueuePath = groupPath + "/queues/%s"

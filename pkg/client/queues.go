@@ -64,6 +64,22 @@ type Queue struct {
 	Options       QueueOptions  `json:"options"`
 	Messages      MessageCounts `json:"totals"`
 	RetainedBytes int64         `json:"retainedBytes"`
+	// SQS is nil unless the queue is an SQS queue.
+	SQS *SQSQueue `json:"sqs,omitempty"`
+}
+
+// SQSQueue describes a queue as SQS clients see it.
+type SQSQueue struct {
+	FIFO bool `json:"fifo"`
+	// Visible includes the messages that wait behind another one of their FIFO group.
+	Visible  int64 `json:"visible"`
+	InFlight int64 `json:"inFlight"`
+	Delayed  int64 `json:"delayed"`
+	// DeadLetterQueue and MaxReceives are zero without a redrive policy.
+	DeadLetterQueue string `json:"deadLetterQueue"`
+	MaxReceives     int    `json:"maxReceives"`
+	// IsDeadLetterQueue is true if the redrive policy of another queue names this one.
+	IsDeadLetterQueue bool `json:"isDeadLetterQueue"`
 }
 
 // Queue returns a queue without its partitions, or an error that matches [ErrNotFound].

@@ -150,7 +150,11 @@ func newGroupDelete(a *app) *cobra.Command {
 	metadata := cmd.Flags().Bool("metadata", true, "also delete the group's starting position and pauses")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		scope := client.Scope{Queue: queue, Group: args[0]}
-		if err := confirm("delete %s", describeScope(scope)); err != nil {
+		what := describeScope(scope)
+		if scope.Group == client.SQSGroup {
+			what += ", which ends SQS access: an SQS queue becomes a native one, and loses its SQS attributes and tags"
+		}
+		if err := confirm("delete %s", what); err != nil {
 			return err
 		}
 		if err := a.tolerateUnknown(a.checkNames(cmd.Context(), scope)); err != nil {

@@ -88,6 +88,9 @@ func (a *app) messagesOfGroup(ctx context.Context, filter client.MessageFilter, 
 				continue
 			}
 			m.Status = position.status(m.Offset)
+			if group == client.SQSGroup && m.SQSStatus != "" {
+				m.Status = m.SQSStatus
+			}
 			m.Raw = withMember(withMember(m.Raw, "status", m.Status), "consumerGroup", group)
 			if (wanted == "" || wanted == m.Status) && !yield(m, nil) {
 				return

@@ -212,6 +212,9 @@ func (a *app) headOffset(ctx context.Context, scope client.Scope) (int64, error)
 		if cursor.Group == scope.Group && cursor.SkipOffset != nil {
 			return *cursor.SkipOffset, nil
 		}
+		if cursor.Group == scope.Group && cursor.Group == client.SQSGroup && cursor.Pending > 0 {
+			return 0, usagef("the group %s cannot skip; delete the message with an SQS client", client.SQSGroup)
+		}
 	}
 	return 0, cmp.Or(a.checkNames(ctx, scope), errNothing)
 }

@@ -3627,7 +3627,27 @@ export interface components {
              * @constant
              */
             partitionsTruncated?: true;
+            sqs?: components["schemas"]["SQSQueue"];
         };
+        /** @description Present for an SQS queue and for its group `__sqs__`. A message is pending for that group until it is deleted, and processing while it is in flight. The lag is the longest time for which a message has been visible. */
+        SQSQueue: {
+            fifo: boolean;
+            /** @description Includes the messages that wait behind another one of their FIFO group. */
+            visible: number;
+            inFlight: number;
+            delayed: number;
+            /** @description Null without a redrive policy. */
+            deadLetterQueue: string | null;
+            /** @description The `maxReceiveCount` of that policy. */
+            maxReceives: number | null;
+            /** @description Whether the redrive policy of another queue names this one. */
+            isDeadLetterQueue: boolean;
+        };
+        /**
+         * @description In an SQS queue, the status for SQS consumers alone. `processing` is in flight, and `completed` is deleted.
+         * @enum {string}
+         */
+        SQSStatus: "pending" | "processing" | "completed";
         QueuePartition: {
             /** Format: uuid */
             id: string;
@@ -4512,6 +4532,7 @@ export interface components {
              * @description Up to 6 seconds behind. Null after a week without a pop.
              */
             lastPollAt: string | null;
+            sqs?: components["schemas"]["SQSQueue"];
         };
         GroupPage: {
             groups: components["schemas"]["GroupSummary"][];
@@ -5098,6 +5119,7 @@ export interface components {
             queuePriority: number;
             status: components["schemas"]["MessageStatus"];
             queueStatus: components["schemas"]["MessageStatus"];
+            sqsStatus?: components["schemas"]["SQSStatus"];
             busStatus: {
                 consumedBy: number;
                 totalGroups: number;
@@ -5154,6 +5176,7 @@ export interface components {
             isEncrypted: boolean;
             status: components["schemas"]["MessageStatus"];
             skipped?: components["schemas"]["MessageSkipped"];
+            sqsStatus?: components["schemas"]["SQSStatus"];
             /** @description Error of the newest dead letter. */
             errorMessage: string | null;
             retryCount: number;
@@ -6406,7 +6429,7 @@ export interface components {
         timeout: number;
         /** @description Length of the lease; below 1 means the queue's `leaseTime`. */
         leaseSeconds: number;
-        /** @description The consumer group. Pops without one share a cursor. */
+        /** @description The consumer group. Pops without one share a cursor. `__sqs__` is rejected if the tenant has an SQS queue. */
         consumerGroup: string;
         /**
          * @description Where a new group starts. `new`, `new-only` and `latest` start with the next message. `all`,
@@ -6557,7 +6580,7 @@ export interface operations {
                 timeout?: components["parameters"]["timeout"];
                 /** @description Length of the lease; below 1 means the queue's `leaseTime`. */
                 leaseSeconds?: components["parameters"]["leaseSeconds"];
-                /** @description The consumer group. Pops without one share a cursor. */
+                /** @description The consumer group. Pops without one share a cursor. `__sqs__` is rejected if the tenant has an SQS queue. */
                 consumerGroup?: components["parameters"]["consumerGroup"];
                 /**
                  * @description Where a new group starts. `new`, `new-only` and `latest` start with the next message. `all`,
@@ -6625,7 +6648,7 @@ export interface operations {
                 timeout?: components["parameters"]["timeout"];
                 /** @description Length of the lease; below 1 means the queue's `leaseTime`. */
                 leaseSeconds?: components["parameters"]["leaseSeconds"];
-                /** @description The consumer group. Pops without one share a cursor. */
+                /** @description The consumer group. Pops without one share a cursor. `__sqs__` is rejected if the tenant has an SQS queue. */
                 consumerGroup?: components["parameters"]["consumerGroup"];
                 /**
                  * @description Where a new group starts. `new`, `new-only` and `latest` start with the next message. `all`,
@@ -6686,7 +6709,7 @@ export interface operations {
                 timeout?: components["parameters"]["timeout"];
                 /** @description Length of the lease; below 1 means the queue's `leaseTime`. */
                 leaseSeconds?: components["parameters"]["leaseSeconds"];
-                /** @description The consumer group. Pops without one share a cursor. */
+                /** @description The consumer group. Pops without one share a cursor. `__sqs__` is rejected if the tenant has an SQS queue. */
                 consumerGroup?: components["parameters"]["consumerGroup"];
                 /**
                  * @description Where a new group starts. `new`, `new-only` and `latest` start with the next message. `all`,

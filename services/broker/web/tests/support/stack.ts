@@ -16,6 +16,8 @@ export interface Stack {
   url: string;
   /** The broker that requires tokens. */
   secureUrl: string;
+  /** The SQS API of the first broker. */
+  sqsUrl: string;
   secret: string;
   /** The URL of PostgreSQL, as its superuser. */
   database: string;
@@ -73,7 +75,9 @@ export default async function setUp(): Promise<() => Promise<void>> {
   };
   try {
     const port = await freePort();
-    const dev = start(binary, ["dev", "--dir", dir, "--port", port], {
+    const sqsPort = await freePort();
+    const dev = start(binary, ["dev", "--dir", dir, "--port", port, "--sqs"], {
+      QUEEN_SQS_PORT: sqsPort,
       STATS_INTERVAL_MS: "1000",
       RETENTION_INTERVAL: "500",
       RETAINED_BYTES_INTERVAL_MS: "2000",
@@ -87,6 +91,7 @@ export default async function setUp(): Promise<() => Promise<void>> {
     const started: Stack = {
       url: `http://127.0.0.1:${port}`,
       secureUrl: `http://127.0.0.1:${securePort}`,
+      sqsUrl: `http://127.0.0.1:${sqsPort}`,
       secret: randomBytes(32).toString("hex"),
       database,
     };

@@ -132,6 +132,7 @@ function explain(group: GroupSummary, isWebhook: boolean): string {
       return "The group receives nothing from this queue until the pause ends.";
     case "lagging":
     case "pending":
+      if (group.sqs) return explainSqs(group, group.sqs);
       return [
         oldest,
         group.partitionsWaiting > 0 && `A retry delay holds up ${counted(group.partitionsWaiting, "partition")}.`,
@@ -146,6 +147,17 @@ function explain(group: GroupSummary, isWebhook: boolean): string {
     case "caught_up":
       return "No message of the queue is pending for the group.";
   }
+}
+
+function explainSqs({ lagSeconds, partitionsPaused }: GroupSummary, sqs: NonNullable<GroupSummary["sqs"]>): string {
+  return [
+    `SQS consumers have ${counted(sqs.visible, "visible message")}, ${count(sqs.inFlight)} in flight and ${count(sqs.delayed)} delayed.`,
+    sqs.visible > 0 && `One has been visible for ${duration(lagSeconds)}.`,
+    partitionsPaused > 0 && `A pause holds up ${counted(partitionsPaused, "partition")}.`,
+    sqs.isDeadLetterQueue && "This is a dead-letter queue, which needs no consumer.",
+  ]
+    .filter(Boolean)
+    .join(" ");
 }
 
 function Figures({ summary }: { summary: GroupSummary }) {

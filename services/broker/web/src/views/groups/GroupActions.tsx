@@ -109,15 +109,22 @@ export function DeleteGroup({ group, queue }: { group: string; queue?: string })
       describe={async () => {
         const [all, webhooks] = await Promise.all([current(group, queue), webhooksOf({ group, queue })]);
         const sum = (figure: "partitions" | "pending") => all.reduce((total, one) => total + one[figure], 0);
+        const sqsQueues = all.filter((one) => one.sqs).length;
         return (
           <>
+            {sqsQueues > 0 && (
+              <p>
+                This <strong>ends SQS access to {counted(sqsQueues, "queue")}</strong>. An SQS queue becomes a native one, and
+                loses its SQS attributes and tags.
+              </p>
+            )}
             <p>
               Deletes the group's position in {counted(sum("partitions"), "partition")} of {counted(all.length, "queue")}, with
               its pauses and halts. It has not finished <strong>{counted(sum("pending"), "message")}</strong>, which retention
               then stops keeping for it.
             </p>
             <WebhooksDeletedToo total={webhooks.length} />
-            {webhooks.length < all.length && (
+            {webhooks.length + sqsQueues < all.length && (
               <p>
                 A consumer that is still running creates the group anew with its next pop, and can receive old messages again.
               </p>

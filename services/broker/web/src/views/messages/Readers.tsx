@@ -10,7 +10,7 @@ import { Table } from "../../ui/Table";
 import { popCommand } from "../groups/commands";
 import { failedOffset, type Cursor } from "../groups/state";
 import { CursorFailure, DeadLetterFailure, ErrorText } from "./Failure";
-import { explainSkips, GroupOutcome, StatusBadge } from "./status";
+import { explainSkips, GroupOutcome, StatusBadge, statusFor } from "./status";
 
 type Message = Schema<"MessageDetail">;
 
@@ -76,9 +76,11 @@ export function Readers({ message }: { message: Message }) {
   );
 }
 
-function outcome(cursor: Cursor, { offset, skipped }: Message, deadLettered: boolean) {
+function outcome(cursor: Cursor, message: Message, deadLettered: boolean) {
+  const { offset, skipped } = message;
   if (failedOffset(cursor) === offset) return <Badge tone="bad">Failed</Badge>;
-  if (offset < cursor.nextOffset)
+  const status = statusFor(cursor, message);
+  if (status === "completed")
     return deadLettered ? <StatusBadge status="dead_letter" /> : <GroupOutcome cursor={cursor} skips={skipped} />;
-  return <StatusBadge status={offset <= (cursor.leaseEndOffset ?? -1) ? "processing" : "pending"} />;
+  return <StatusBadge status={status} />;
 }

@@ -38,6 +38,7 @@ const kindLabels: Partial<Record<Finding["kind"], string>> = {
   paused: "Paused",
   lagging: "Lagging",
   unread: "Unread",
+  "dead-letters": "Dead letters",
   encryption: "Encryption",
 };
 

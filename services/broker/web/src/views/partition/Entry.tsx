@@ -10,7 +10,7 @@ import { SeekToMessage } from "../groups/SeekAction";
 import { failedOffset, type Cursor } from "../groups/state";
 import { CursorFailure, DeadLetterFailure } from "../messages/Failure";
 import { FoldedJson, FoldedPayload } from "../messages/Payload";
-import { explainSkips, MessageStatus } from "../messages/status";
+import { explainSkips, MessageStatus, statusFor } from "../messages/status";
 import { offsetParam } from "./address";
 
 type Message = Schema<"ListedMessage">;
@@ -27,10 +27,10 @@ export function Entry({ message, previous, groups, deadLetters }: Props) {
   const { queue, partition, offset, createdAt, skipped } = message;
   const chosen = offsetParam(useRoute().params.offset) === offset;
   const failing = groups.filter((cursor) => failedOffset(cursor) === offset);
-  const working = groups.filter(({ nextOffset, leaseEndOffset }) => nextOffset <= offset && offset <= (leaseEndOffset ?? -1));
+  const working = groups.filter((cursor) => statusFor(cursor, message) === "processing");
   const dead = deadLetters.length > 0 || message.status === "dead_letter";
   const passed = message.status === "completed" && !dead;
-  const done = passed && !skipped && groups.every(({ nextOffset }) => nextOffset > offset);
+  const done = passed && !skipped && groups.every((cursor) => statusFor(cursor, message) === "completed");
   const gap = previous && (Date.parse(createdAt) - Date.parse(previous.createdAt)) / 1000;
   const look = failing.length > 0 ? "failed" : dead ? "dead" : done ? "done" : "";
   return (

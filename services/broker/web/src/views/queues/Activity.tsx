@@ -11,6 +11,7 @@ import { lastSeconds } from "../overview/range";
 import { Traffic } from "../overview/Traffic";
 import { QueueStaging } from "../staging/Staging";
 import { optionsLink } from "./detail";
+import { Sqs } from "./Sqs";
 
 const rateSeconds = 300;
 
@@ -58,6 +59,7 @@ export function Activity({ detail }: { detail: Schema<"QueueDetail"> }) {
           {count(totals.total)}
         </Stat>
       </Stats>
+      {detail.sqs && <Sqs sqs={detail.sqs} />}
       <QueueStaging queue={queue} />
       <Readers queue={queue} page={page} />
       <Traffic queue={queue} />
