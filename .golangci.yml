@@ -117,7 +117,7 @@ linters:
             - {pkg: github.com/queenmq/queen/services/maintainer, desc: "services meet only in the database"}
             - {pkg: github.com/queenmq/queen/services/sweeper, desc: "services meet only in the database"}
             - {pkg: github.com/queenmq/queen/services/tests, desc: "product code never imports tests"}
-        # The broker's layers: app -> httpapi -> engine -> fusion, notify, peers -> cache, limits, dbcall.
+        # The broker's layers: app -> httpapi, sqsapi -> engine -> fusion, notify, peers -> cache, limits, dbcall.
         # Each rule denies all of the broker and then allows its own folder and the layers below.
         broker-httpapi:
           list-mode: lax
@@ -128,6 +128,18 @@ linters:
             - github.com/queenmq/queen/services/broker/internal/httpapi
             - github.com/queenmq/queen/services/broker/internal/engine
             - github.com/queenmq/queen/services/broker/internal/cache
+            - github.com/queenmq/queen/services/broker/internal/limits
+        broker-sqsapi:
+          list-mode: lax
+          files: ["**/broker/internal/sqsapi/**", "!$test"]
+          deny:
+            - {pkg: github.com/queenmq/queen/services/broker/internal, desc: "sqsapi imports engine, limits and the parts of httpapi that know no routes"}
+          allow:
+            - github.com/queenmq/queen/services/broker/internal/httpapi/auth
+            - github.com/queenmq/queen/services/broker/internal/httpapi/fastpath
+            - github.com/queenmq/queen/services/broker/internal/httpapi/listener
+            - github.com/queenmq/queen/services/broker/internal/httpapi/reqbody
+            - github.com/queenmq/queen/services/broker/internal/engine
             - github.com/queenmq/queen/services/broker/internal/limits
         broker-listener:
           list-mode: lax
@@ -154,7 +166,7 @@ linters:
           list-mode: lax
           files: ["**/broker/internal/engine/**", "!**/broker/internal/engine/webhooks/**", "!$test"]
           deny:
-            - {pkg: net/http, desc: "the engine serves every protocol, and only httpapi knows statuses"}
+            - {pkg: net/http, desc: "the engine serves every protocol, and only the front ends know statuses"}
         broker-fusion:
           list-mode: lax
           files: ["**/broker/internal/fusion/**", "!$test"]

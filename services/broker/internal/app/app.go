@@ -21,6 +21,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/polling"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
+	"github.com/queenmq/queen/services/broker/internal/sqsapi"
 	"github.com/queenmq/queen/services/internal/clockwatch"
 )
 
@@ -52,6 +53,7 @@ type App struct {
 	engine    *engine
 	auth      *auth.Authenticator
 	server    *listener.Server
+	sqs       *sqsapi.API // nil if the SQS API is off
 	ops       *opsserver.Server
 	state     atomic.Int32
 	schemaErr atomic.Pointer[error] // set while the schema is too new for this build
@@ -175,7 +177,7 @@ func (a *App) Run(ctx context.Context) error {
 	g.Add(lifecycle.Component{Name: "admission", Run: a.engine.gate.Run})
 	g.Add(lifecycle.Component{Name: "authentication", Start: a.auth.Start, Run: a.auth.Run})
 	g.Add(a.onDatabase().Component("engine", a.buffering))
-	g.Add(lifecycle.Component{Name: "client listener", Start: a.server.Start, Run: a.server.Run, Stop: a.drain})
+	a.addListeners(g)
 	err := g.Run(ctx)
 	if err == nil {
 		a.log.InfoContext(ctx, "broker has stopped")
@@ -221,6 +223,9 @@ func (a *App) onDatabase() *lifecycle.Group {
 	g.Add(a.engine.ephemeral.Component())
 	a.addForwarding(g)
 	g.Add(a.engine.webhooks.Component(a.servesPeers))
+	if s := a.engine.sqs; s != nil {
+		g.Add(lifecycle.Component{Name: "SQS engine", Run: s.Run})
+	}
 	return g
 }
 
@@ -235,18 +240,21 @@ func (a *App) heapTarget() int64 {
 func (a *App) leave() {
 	a.state.Store(stopping)
 	a.server.Leave()
+	if a.sqs != nil {
+		a.sqs.Server.Leave()
+	}
 }
 
 // drain closes the port and waits for running requests. It leaves some of the time to the
 // components that stop after it.
-func (a *App) drain(ctx context.Context) error {
+func drain(ctx context.Context, server *listener.Server) error {
 	if until, ok := ctx.Deadline(); ok {
 		kept := min(2*time.Second, time.Until(until)/10)
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithDeadlineCause(ctx, until.Add(-kept), lifecycle.ErrStopTimeout)
 		defer cancel()
 	}
-	return a.server.Stop(ctx)
+	return server.Stop(ctx)
 }
 
 // Migrate applies the schema and closes the App.

@@ -5,15 +5,17 @@ import (
 	"fmt"
 
 	"github.com/queenmq/queen/pkg/buildinfo"
+	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/pkg/opsserver"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/routes"
+	"github.com/queenmq/queen/services/broker/internal/sqsapi"
 	"github.com/queenmq/queen/services/broker/web"
 )
 
-// listeners builds the client and the operations listener.
+// listeners builds the listeners for clients and for operations.
 func (a *App) listeners() error {
 	e := a.engine
 	var err error
@@ -53,5 +55,41 @@ func (a *App) listeners() error {
 	a.ops = opsserver.New(a.cfg.Ops, opsserver.Deps{
 		Log: a.log, Metrics: prometheus, Ready: func(context.Context) error { return a.ready() }, Health: a.db.Health,
 	})
+	return a.sqsListener()
+}
+
+// sqsListener builds the listener of the SQS API, if that is on.
+func (a *App) sqsListener() (err error) {
+	cfg, e := a.cfg, a.engine
+	if !cfg.SQS.On() {
+		return nil
+	}
+	deps := sqsapi.Deps{Engine: e.sqs, Gate: e.entry, Log: a.log, Meter: e.meter("sqsapi"), Propagator: a.tel.Propagator}
+	if a.tel.Tracing {
+		deps.Tracer = a.tel.Tracers.Tracer(sqsapi.TraceScope)
+	}
+	if cfg.SQS.KeysFile != "" {
+		if deps.Keys, err = sqsapi.LoadKeys(cfg.SQS.KeysFile, cfg.Security.Tenancy(), a.log); err != nil {
+			return err
+		}
+	}
+	if a.sqs, err = sqsapi.New(sqsapi.Config{Addr: cfg.SQSAddr(), Origin: cfg.SQS.URL, FastPath: cfg.Server.FastPath}, deps); err != nil {
+		return err
+	}
+	a.sqs.Server.ShareTLS(a.server)
 	return nil
+}
+
+// addListeners opens the main port last, so that a broker that responds there also serves the SQS API.
+func (a *App) addListeners(g *lifecycle.Group) {
+	add := func(name string, server *listener.Server) {
+		g.Add(lifecycle.Component{Name: name, Start: server.Start, Run: server.Run, Stop: func(ctx context.Context) error { return drain(ctx, server) }})
+	}
+	if a.sqs != nil {
+		if a.sqs.Keys != nil {
+			g.Add(lifecycle.Component{Name: "SQS keys", Run: a.sqs.Keys.Run})
+		}
+		add("SQS listener", a.sqs.Server)
+	}
+	add("client listener", a.server)
 }
