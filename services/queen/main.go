@@ -32,7 +32,7 @@ import (
 )
 
 const usage = `usage: queen [broker | maintainer | sweeper] [arguments of that service]
-       queen dev [--dir FOLDER] [--port PORT] [--reset]
+       queen dev [--dir FOLDER] [--port PORT] [--sqs] [--reset]
        queen version
 
 To try Queen, run queen dev. It starts PostgreSQL and all services on this machine.

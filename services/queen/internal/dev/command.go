@@ -14,7 +14,7 @@ import (
 	"github.com/queenmq/queen/pkg/cli"
 )
 
-const usage = `usage: queen dev [--dir FOLDER] [--port PORT] [--reset]
+const usage = `usage: queen dev [--dir FOLDER] [--port PORT] [--sqs] [--reset]
 
 Runs PostgreSQL, a broker, a maintainer and a sweeper on this machine until Ctrl-C.
 It installs or downloads PostgreSQL if there is none.
@@ -22,6 +22,7 @@ It installs or downloads PostgreSQL if there is none.
   --dir FOLDER  where to keep the database and the logs
                 (default: queen in your data folder, such as ~/.local/share/queen)
   --port PORT   the port of the API, on 127.0.0.1 (default: PORT, or 6632)
+  --sqs         also serve the Amazon SQS API, on QUEEN_SQS_PORT or 9324
   --reset       delete the database first
 
 Set PG_URL or PG_HOST to use your own PostgreSQL. The services inherit all other variables.

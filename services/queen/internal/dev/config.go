@@ -14,6 +14,8 @@ import (
 	"github.com/queenmq/queen/services/queen/internal/supervise"
 )
 
+const sqsPortVariable = "QUEEN_SQS_PORT"
+
 // config holds the settings of `queen dev`.
 type config struct {
 	dir      string // absolute; holds the database and the logs
@@ -22,9 +24,11 @@ type config struct {
 	// protected names a variable under which clients need a token, a certificate or a grant. The
 	// built-in checks and the printed examples have none of these.
 	protected string
+	sqsURL    string // empty if the SQS API is off
 	dashboard string // its address, or empty if it is switched off
 
 	api                                  port
+	sqs                                  port // its number is 0 if the SQS API is off
 	brokerOps, maintainerOps, sweeperOps port
 	brokerMesh, sweeperMesh              port
 }
@@ -38,6 +42,7 @@ func loadConfig(args []string, getenv func(string) string) (config, error) {
 	flags.SetOutput(io.Discard)
 	flags.Func("dir", "", nonEmpty(&dir))
 	flags.Func("port", "", nonEmpty(&apiPort))
+	sqs := flags.Bool("sqs", false, "")
 	flags.BoolFunc("reset", "", func(text string) (err error) {
 		cfg.reset, err = parseSwitch(text)
 		return err
@@ -62,6 +67,12 @@ func loadConfig(args []string, getenv func(string) string) (config, error) {
 		cfg.api = envPort("PORT", 6632)
 	}
 	cfg.api.fixed = true // clients expect it
+	switch text := env(sqsPortVariable); {
+	case text != "" && text != "0": // the broker inherits it, also without the flag
+		cfg.sqs = envPort(sqsPortVariable, 0)
+	case *sqs:
+		cfg.sqs = port{setting: sqsPortVariable, number: 9324, fixed: true}
+	}
 	cfg.brokerOps = envPort("OPS_PORT", 6640)
 	cfg.maintainerOps = envPort("MAINTAINER_OPS_PORT", 6641)
 	cfg.sweeperOps = envPort("SWEEPER_OPS_PORT", 6642)
@@ -73,24 +84,32 @@ func loadConfig(args []string, getenv func(string) string) (config, error) {
 			cfg.database = cmp.Or(cfg.database, name)
 		}
 	}
-	for _, name := range []string{"JWT_ENABLED", "QUEEN_TENANCY_HEADER"} {
-		if on, _ := parseSwitch(env(name)); on { // the broker reports an invalid value
-			cfg.protected = name
-		}
-	}
-	scheme := "http"
-	if env("QUEEN_TLS_CERT") != "" {
-		cfg.protected, scheme = "QUEEN_TLS_CERT", "https"
-	}
-	if on, err := parseSwitch(env("QUEEN_DASHBOARD")); on || err != nil { // unset means on
-		cfg.dashboard = scheme + "://" + cfg.api.address() + "/"
-	}
+	cfg.readAccess(env)
 	if cfg.reset && cfg.database != "" {
 		problems = append(problems, fmt.Errorf("--reset deletes only the private database and cannot be combined with %s", cfg.database))
 	}
 	var err error
 	cfg.dir, err = dataFolder(dir, runtime.GOOS, getenv)
 	return cfg, errors.Join(append(problems, err)...)
+}
+
+// readAccess determines how clients reach the broker.
+func (c *config) readAccess(env func(string) string) {
+	for _, name := range []string{"JWT_ENABLED", "QUEEN_TENANCY_HEADER"} {
+		if on, _ := parseSwitch(env(name)); on { // the broker reports an invalid value
+			c.protected = name
+		}
+	}
+	scheme := "http"
+	if env("QUEEN_TLS_CERT") != "" {
+		c.protected, scheme = "QUEEN_TLS_CERT", "https"
+	}
+	if on, err := parseSwitch(env("QUEEN_DASHBOARD")); on || err != nil { // unset means on
+		c.dashboard = scheme + "://" + c.api.address() + "/"
+	}
+	if c.sqs.number != 0 {
+		c.sqsURL = scheme + "://" + c.sqs.address()
+	}
 }
 
 // nonEmpty rejects an empty value, which usually comes from an unset shell variable. With --reset,

@@ -115,3 +115,19 @@ func TestWelcomeNamesTheDashboard(t *testing.T) {
 		require.Regexp(t, "Dashboard: +"+want, welcome(cfg), env)
 	}
 }
+
+func TestSQSIsServedOnRequest(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct{ args, env, port string }{
+		{"", "", "0"},
+		{"--sqs", "", "9324"},
+		{"--sqs", "QUEEN_SQS_PORT=0", "9324"},
+		{"--sqs", "QUEEN_SQS_PORT=4566 JWT_ENABLED=true", "4566"},
+		{"", "QUEEN_SQS_PORT=4566", "4566"},
+	} {
+		cfg, err := loadConfig(strings.Fields(tc.args), environment("HOME=/h "+tc.env))
+		require.NoError(t, err)
+		require.Contains(t, (&stack{cfg: cfg}).networkEnv("broker"), "QUEEN_SQS_PORT="+tc.port, tc)
+		require.Equal(t, tc.port != "0", strings.Contains(welcome(cfg), "SQS endpoint:    http://127.0.0.1:"+tc.port+"\n"), tc)
+	}
+}

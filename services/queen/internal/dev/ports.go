@@ -35,6 +35,9 @@ func lockDefaultPorts(ctx context.Context) (locked bool, release func()) {
 // it replaces them even if they are free.
 func (c *config) choosePorts(mayUseDefaults bool) error {
 	ports := []*port{&c.api, &c.brokerOps, &c.maintainerOps, &c.sweeperOps, &c.brokerMesh, &c.sweeperMesh}
+	if c.sqs.number != 0 {
+		ports = append(ports, &c.sqs)
+	}
 	used := map[int]string{}
 	for _, p := range ports {
 		if !p.fixed {

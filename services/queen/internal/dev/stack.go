@@ -131,7 +131,7 @@ func (s *stack) networkEnv(service string) []string {
 	env := supervise.MeshEnv(service, s.cfg.brokerMesh.number, s.cfg.sweeperMesh.number)
 	env = append(env, "QUEEN_OPS_ADDR="+s.opsAddress(service))
 	if service == supervise.Broker {
-		env = append(env, "PORT="+strconv.Itoa(s.cfg.api.number))
+		env = append(env, "PORT="+strconv.Itoa(s.cfg.api.number), sqsPortVariable+"="+strconv.Itoa(s.cfg.sqs.number))
 		if os.Getenv("QUEEN_BIND_ADDR") == "" {
 			env = append(env, "QUEEN_BIND_ADDR=127.0.0.1")
 		}

@@ -8,19 +8,23 @@ import (
 // welcome returns the text that is printed once the stack is ready.
 func welcome(cfg config) string {
 	dashboard := cmp.Or(cfg.dashboard, "off, because of QUEEN_DASHBOARD")
+	var sqs string
+	if cfg.sqsURL != "" {
+		sqs = "\n  SQS endpoint:    " + cfg.sqsURL
+	}
 	if cfg.protected != "" {
 		return fmt.Sprintf(`
   Queen is ready on %s. No test message was sent, because %s is set.
   With the same variables, queen broker check tests it, and queen broker token prints a token.
-  Dashboard: %s
+  Dashboard: %s%s
 
   Data and logs are in %s. Ctrl-C stops everything.
 
-`, cfg.api.address(), cfg.protected, dashboard, cfg.dir)
+`, cfg.api.address(), cfg.protected, dashboard, sqs, cfg.dir)
 	}
 	return fmt.Sprintf(`
   Queen is ready:  %[1]s
-  Dashboard:       %[6]s
+  Dashboard:       %[6]s%[7]s
   Health and metrics: broker %[2]s, maintainer %[3]s, sweeper %[4]s
 
   Try it from another terminal:
@@ -41,5 +45,5 @@ func welcome(cfg config) string {
   Data and logs are in %[5]s. Ctrl-C stops everything.
   To start empty, add --reset to this command (or RESET=1 to make run).
 
-`, cfg.url(), cfg.brokerOps.address(), cfg.maintainerOps.address(), cfg.sweeperOps.address(), cfg.dir, dashboard)
+`, cfg.url(), cfg.brokerOps.address(), cfg.maintainerOps.address(), cfg.sweeperOps.address(), cfg.dir, dashboard, sqs)
 }
