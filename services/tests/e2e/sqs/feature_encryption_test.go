@@ -1,0 +1,66 @@
+package sqs_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/aws/aws-sdk-go-v2/service/sqs"
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/pkg/segment"
+	"github.com/queenmq/queen/services/tests/internal/harness"
+)
+
+// storesInTheClear reports whether the text is in one of the queue's segments, which must exist.
+func (s *stack) storesInTheClear(t *testing.T, q queue, text string) bool {
+	t.Helper()
+	reader, err := segment.NewReader(0)
+	require.NoError(t, err)
+	blobs := harness.Value[[][]byte](t, s.DB, `SELECT array_agg(blob) FROM queen.log_segments WHERE partition_id IN `+partitionsOfQueue, q.name)
+	require.NotEmpty(t, blobs)
+	return slices.ContainsFunc(blobs, func(blob []byte) bool {
+		raw, err := reader.Expand(blob)
+		require.NoError(t, err)
+		return strings.Contains(string(raw), text)
+	})
+}
+
+func TestEncryptedQueuesStoreNoPlainText(t *testing.T) {
+	t.Parallel()
+	s := start(t, options{Encryption: true, Setup: harness.Setup{Brokers: 2, NoMesh: true}})
+	const secret = "MARKER-of-a-secret"
+	encrypted := attrs{"SqsManagedSseEnabled": "true"}
+
+	t.Run("from the moment of the change, on every broker", func(t *testing.T) {
+		q := s.on(t, 0).standard(t, nil)
+		q.send(t, "public text")
+		q.via(s.on(t, 1)).set(t, attrs{"KmsMasterKeyId": "alias/any"})
+		q.send(t, secret)
+		require.True(t, s.storesInTheClear(t, q, "public text"))
+		require.False(t, s.storesInTheClear(t, q, secret))
+		require.ElementsMatch(t, []string{"public text", secret}, bodiesOf(q.await(t, 2)))
+		require.Contains(t, s.readNatively(t, q, 2).Payloads(), `"`+secret+`"`)
+	})
+	for name, source := range map[string]attrs{"an encrypted queue": encrypted, "a plain queue": nil} {
+		t.Run("through a redrive from "+name+" and back", func(t *testing.T) {
+			dead := s.api.standard(t, encrypted)
+			q := s.api.standard(t, merged(redriveTo(dead, 1), source))
+			q.send(t, secret)
+			q.release(t, q.await(t, 1)...)
+			require.Empty(t, q.receive(t, 1))
+			moved := dead.await(t, 1)
+			require.Equal(t, secret, *moved[0].Body)
+			require.False(t, s.storesInTheClear(t, dead, secret))
+
+			dead.release(t, moved...)
+			_, err := s.api.StartMessageMoveTask(t.Context(), &sqs.StartMessageMoveTaskInput{SourceArn: &dead.arn})
+			require.NoError(t, err)
+			require.Equal(t, secret, *q.await(t, 1)[0].Body)
+			require.Equal(t, source == nil, s.storesInTheClear(t, q, secret))
+		})
+	}
+	for _, b := range s.Each {
+		require.NotContains(t, b.Log(), secret)
+	}
+}

@@ -1,0 +1,101 @@
+package sqs_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/service/sqs"
+	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/services/tests/internal/harness"
+)
+
+// backdate ages the messages that the queue has so far. It locks the partitions first, as every writer does.
+func (s *stack) backdate(t *testing.T, q queue, by time.Duration) {
+	t.Helper()
+	tx, err := s.DB.Pool.Begin(t.Context())
+	require.NoError(t, err)
+	defer func() { _ = tx.Rollback(t.Context()) }()
+	_, err = tx.Exec(t.Context(), `SELECT FROM queen.log_partitions WHERE id IN `+partitionsOfQueue+` ORDER BY id FOR NO KEY UPDATE`, q.name)
+	require.NoError(t, err)
+	for _, update := range []string{
+		`UPDATE queen.log_partitions SET oldest_live_at = oldest_live_at - $2::interval WHERE id IN `,
+		`UPDATE queen.log_segments SET created_at = created_at - $2::interval WHERE partition_id IN `,
+		`UPDATE queen.sqs_messages SET stored_at = stored_at - $2::interval WHERE partition_id IN `,
+	} {
+		_, err := tx.Exec(t.Context(), update+partitionsOfQueue, q.name, by)
+		require.NoError(t, err)
+	}
+	require.NoError(t, tx.Commit(t.Context()))
+}
+
+func (s *stack) awaitSegments(t *testing.T, q queue, want int) {
+	t.Helper()
+	harness.Eventually(t, timeout, fmt.Sprintf("%d segments are left", want), func() bool {
+		return want == harness.Value[int](t, s.DB, `SELECT count(*) FROM queen.log_segments WHERE partition_id IN `+partitionsOfQueue, q.name)
+	})
+}
+
+func TestRetention(t *testing.T) {
+	t.Parallel()
+	s := start(t, options{})
+	harness.StartMaintainer(t, s.DB)
+	t.Run("keeps an open message between deleted ones", s.retentionKeepsOpenMessages)
+	t.Run("removes expired messages in every state", s.retentionRemovesExpiredMessages)
+	t.Run("lets a FIFO group go on", s.retentionUnblocksAGroup)
+}
+
+func (s *stack) retentionKeepsOpenMessages(t *testing.T) {
+	q := s.api.standard(t, nil)
+	var got []types.Message
+	for _, body := range []string{"before", "open", "after", "last"} {
+		q.sendWith(t, sqs.SendMessageInput{MessageBody: &body, MessageGroupId: new("one-partition")})
+		got = append(got, q.await(t, 1)...)
+	}
+	q.delete(t, got[3], got[2], got[0])
+	s.backdate(t, q, time.Hour)
+	s.awaitSegments(t, q, 3)
+	require.Equal(t, counts{inFlight: 1}, q.counts(t))
+
+	q.release(t, got[1])
+	again := q.receiveAll(t)
+	require.Equal(t, []string{"open"}, bodiesOf(again))
+	q.delete(t, again...)
+	s.awaitSegments(t, q, 0)
+}
+
+func (s *stack) retentionRemovesExpiredMessages(t *testing.T) {
+	q := s.api.standard(t, nil)
+	q.send(t, numbered("old", 3)...)
+	held := q.await(t, 1)[0]
+	q.sendWith(t, sqs.SendMessageInput{MessageBody: new("delayed"), DelaySeconds: 900})
+	s.backdate(t, q, time.Hour)
+	q.send(t, "young")
+	s.backdate(t, q, 30*time.Minute)
+	require.Equal(t, counts{visible: 3, inFlight: 1, delayed: 1}, q.counts(t))
+
+	q.set(t, attrs{"MessageRetentionPeriod": "3600"})
+	s.awaitSegments(t, q, 1)
+	require.Equal(t, counts{visible: 1}, q.counts(t))
+	requireCode(t, "InvalidParameterValue", q.tryChange(t, held, 0))
+	q.delete(t, held)
+	require.Equal(t, []string{"young"}, bodiesOf(q.receiveAll(t)))
+}
+
+func (s *stack) retentionUnblocksAGroup(t *testing.T) {
+	q := s.api.fifo(t, attrs{"MessageRetentionPeriod": "3600"})
+	q.sendGroup(t, "g", "held", "behind")
+	q.await(t, 1)
+	s.backdate(t, q, 40*time.Minute)
+	q.sendGroup(t, "g", "young0", "young1")
+	got := q.waitFor(t, func() { s.backdate(t, q, 40*time.Minute) })
+	require.Equal(t, numbered("young", 2), bodiesOf(got))
+	require.Equal(t, counts{inFlight: 2}, q.counts(t))
+
+	s.backdate(t, q, time.Hour)
+	s.awaitSegments(t, q, 0)
+	q.sendGroup(t, "g", "next")
+	require.Equal(t, []string{"next"}, bodiesOf(q.receiveAll(t)))
+}
