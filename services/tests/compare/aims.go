@@ -69,6 +69,12 @@ var aims = []struct {
 	{rowThreeFew, throughput, rowFew, queen, bound{}},
 	{rowMillion, throughput, rowMany, queen, atLeast(0.85)},
 	{rowRetentionSpread, postgresTime, rowMany, queenB, atMost(0.35)},
+	{rowSQSSingle, throughput, rowSingle, queen, atLeast(0.7)},
+	{rowSQSBatches, throughput, rowSingle, river, atLeast(2)},
+	{rowSQSInFlight, throughput, rowSQSBatches, queen, atLeast(0.8)},
+	{rowSQSDelayed, throughput, rowSQSBatches, queen, atLeast(0.8)},
+	{rowSQSGroups, throughput, rowSQSFIFO, queen, atLeast(0.8)},
+	{rowSQSBlocked, throughput, rowSQSFIFO, queen, atLeast(0.8)},
 }
 
 // scalingAims returns the aims of a row of the scaling table.
@@ -160,7 +166,7 @@ func (r *report) evaluate() (outcomes []outcome) {
 		if row.table == tableScaling {
 			outcomes = append(outcomes, r.scalingAims(row)...)
 		}
-		if row.baseline == "" || row.scales != "" {
+		if row.baseline == "" || row.scales != "" || row.table == tableSQS {
 			continue
 		}
 		if row.table == tableWebhooks {

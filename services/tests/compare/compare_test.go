@@ -106,13 +106,13 @@ func TestQuickChangesOnlyDefaults(t *testing.T) {
 
 func TestRowsAreUniqueAndFollowTheirBaselines(t *testing.T) {
 	t.Parallel()
-	tableOf := map[string]string{}
+	var earlier []string
 	for _, r := range parse(t, "-list").rows {
-		require.NotContains(t, tableOf, r.name)
+		require.NotContains(t, earlier, r.name)
 		if r.baseline != "" {
-			require.Equal(t, r.table, tableOf[r.baseline], r.name)
+			require.Contains(t, earlier, r.baseline, r.name)
 		}
-		tableOf[r.name] = r.table
+		earlier = append(earlier, r.name)
 	}
 }
 
@@ -262,6 +262,28 @@ func TestReportHasTheAimsOfWebhooks(t *testing.T) {
 		require.Contains(t, out, "| `webhook-hanging` | throughput against row `webhook` | 0.85 | at least 0.9 | MISS |")
 		require.Contains(t, out, "| `webhooks-idle` | added queries per second against row `pops-idle` | "+status)
 		require.Contains(t, out, "| queen | 40.0 | 5.00 | 2.00 |")
+	}
+}
+
+func TestReportHasTheAimsOfSQS(t *testing.T) {
+	t.Parallel()
+	_, out := printed(parse(t, "-table sqs -systems queen,river -rounds 1"), func(s step) *workload.Result {
+		if s.System == river {
+			return &workload.Result{Rate: 400 * float64(s.Load.Batch)}
+		}
+		return &workload.Result{Rate: map[string]float64{
+			rowSingle: 500, rowSQSSingle: 300, rowSQSBatches: 1000, rowSQSInFlight: 900, rowSQSDelayed: 700, rowSQSFIFO: 800, rowSQSGroups: 680, rowSQSBlocked: 400,
+		}[s.Row]}
+	})
+	for _, line := range []string{
+		"| `sqs-single` | throughput against row `single` | 0.60 | at least 0.7 | MISS |",
+		"| `sqs-batches` | throughput against river in row `single` | 2.50 | at least 2 | OK |",
+		"| `sqs-in-flight` | throughput against row `sqs-batches` | 0.90 | at least 0.8 | OK |",
+		"| `sqs-delayed` | throughput against row `sqs-batches` | 0.70 | at least 0.8 | MISS |",
+		"| `sqs-fifo-groups` | throughput against row `sqs-fifo` | 0.85 | at least 0.8 | OK |",
+		"| `sqs-fifo-blocked` | throughput against row `sqs-fifo` | 0.50 | at least 0.8 | MISS |",
+	} {
+		require.Contains(t, out, line+"\n")
 	}
 }
 

@@ -74,6 +74,9 @@ func run(ctx context.Context, o options) error {
 		if ctx.Err() != nil {
 			break
 		}
+		if m.Result == nil && m.Error == "" {
+			continue // skipped
+		}
 		r.Measurements = append(r.Measurements, m)
 		if err := r.save(o.json); err != nil {
 			return err
@@ -173,8 +176,8 @@ func (r *report) measure(ctx context.Context, sys system.System, s step) measure
 	m.Offered = s.Load.Rate
 	err := sys.Run(ctx, s.Load, func(in *system.Instance) error {
 		run := workload.Run{Load: s.Load, Queue: in.Queue, Servers: in.Servers, Ordered: sys.Ordered, Warmup: o.warmup, Duration: o.duration}
-		if s.Load.Feature == system.Ephemeral {
-			run.Ordered = false // a lease covers one message, so consumers share a partition
+		if system.Unordered(s.Load.Feature) {
+			run.Ordered = false
 		}
 		if s.Load.AutoAck {
 			run.Ordered = false // without a lease, the response to a later pop can arrive first
@@ -198,6 +201,8 @@ func (r *report) measure(ctx context.Context, sys system.System, s step) measure
 	})
 	switch {
 	case ctx.Err() != nil:
+	case s.System == queenB && errors.Is(err, system.ErrNoSQS):
+		progress("  skipped: %v", system.ErrNoSQS)
 	case err != nil:
 		m.Error = err.Error()
 		progress("  failed: %v", err)

@@ -135,27 +135,27 @@ func tableNames() (names []string) {
 	return names
 }
 
-// selectRows selects the listed rows of any table with their baselines, or else a whole table.
+// selectRows selects the listed rows of any table, or else a whole table, with their baselines.
 func (o *options) selectRows(rows []row, table, list string) error {
 	allowed := make([]string, len(rows))
 	for i, r := range rows {
 		allowed[i] = r.name
 	}
 	names, err := parseNames("-only", list, allowed, formerRows)
+	if len(names) == 0 {
+		for _, r := range rows {
+			inTable := r.table == cmp.Or(table, tables[0].name)
+			if o.list && (inTable || table == "") || inTable && r.name != rowLong {
+				names = append(names, r.name)
+			}
+		}
+	}
 	for _, r := range slices.Backward(rows) { // a baseline can have an earlier one
 		if slices.Contains(names, r.name) {
 			names = append(names, r.baseline)
 		}
 	}
-	o.rows = slices.DeleteFunc(rows, func(r row) bool {
-		switch {
-		case len(names) > 0:
-			return !slices.Contains(names, r.name)
-		case o.list:
-			return table != "" && r.table != table
-		}
-		return r.name == rowLong || r.table != cmp.Or(table, tables[0].name)
-	})
+	o.rows = slices.DeleteFunc(rows, func(r row) bool { return !slices.Contains(names, r.name) })
 	return err
 }
 

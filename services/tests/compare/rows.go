@@ -78,7 +78,7 @@ var tables = []struct {
 	rows func(divisor int) []row
 }{
 	{"queues", queueRows}, {"broker", brokerRows}, {"retention", retentionRows}, {"timers", timerRows}, {"kv", keyRows}, {"admin", adminRows},
-	{tableWebhooks, webhookRows}, {tableCalls, callRows}, {tableScaling, scalingRows},
+	{tableWebhooks, webhookRows}, {tableSQS, sqsRows}, {tableCalls, callRows}, {tableScaling, scalingRows},
 }
 
 // allRows returns the rows in the order in which they run.

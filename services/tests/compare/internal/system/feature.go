@@ -39,6 +39,10 @@ const (
 	WebhookHanging = "webhook-hanging"
 	IdleWebhooks   = "idle-webhooks"
 	ParkedPops     = "parked-pops"
+	SQS            = "sqs"
+	SQSInFlight    = "sqs-in-flight"
+	SQSDelayed     = "sqs-delayed"
+	SQSFIFO        = "sqs-fifo"
 )
 
 // feature is how a measurement differs from plain pushes and pops on a Queen with default settings.
@@ -50,6 +54,8 @@ type feature struct {
 	noSweeper    bool
 	noMaintainer bool
 	spool        bool
+	sqs          bool // the first broker serves the SQS API
+	unordered    bool
 	start        startFunc
 }
 
@@ -71,7 +77,7 @@ var features = map[string]feature{
 	Auth:           {env: []string{"JWT_ENABLED=true", "JWT_ALGORITHM=HS256", "JWT_SECRET=" + testKey}},
 	Encryption:     {start: startEncrypted, env: []string{"QUEEN_ENCRYPTION_KEY=" + testKey}, options: `,"encryptionEnabled":true`},
 	SDK:            {start: startSDK},
-	Ephemeral:      {start: startEphemeral, env: []string{"QUEEN_EPHEMERAL_RATE=10000000", "QUEEN_EPHEMERAL_BURST=10000000"}},
+	Ephemeral:      {start: startEphemeral, unordered: true, env: []string{"QUEEN_EPHEMERAL_RATE=10000000", "QUEEN_EPHEMERAL_BURST=10000000"}},
 	BigSegments:    {start: startBigSegments},
 	Dedup:          {start: startFilled},
 	Spool:          {start: startSpool, spool: true, env: []string{"FILE_BUFFER_MAX_BYTES=8589934592"}},
@@ -98,7 +104,14 @@ var features = map[string]feature{
 	WebhookHanging: {start: startBesideHanging, env: loopback},
 	IdleWebhooks:   {start: startIdleWebhooks, env: loopback, noSweeper: true, noMaintainer: true},
 	ParkedPops:     {start: startParkedPops, noSweeper: true, noMaintainer: true},
+	SQS:            {start: startSQS(false, nil), sqs: true, unordered: true},
+	SQSInFlight:    {start: startSQS(false, sqsQueue.addInFlight), sqs: true, unordered: true},
+	SQSDelayed:     {start: startSQS(false, sqsQueue.addDelayed), sqs: true, unordered: true},
+	SQSFIFO:        {start: startSQS(true, sqsQueue.addGroups), sqs: true},
 }
+
+// Unordered reports whether a feature hides single messages, so that consumers share a partition.
+func Unordered(feature string) bool { return features[feature].unordered }
 
 // operation is what producer number client does in place of a push.
 type operation func(ctx context.Context, client, partition int, payloads [][]byte) error

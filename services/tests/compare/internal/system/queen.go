@@ -104,13 +104,17 @@ func (s queenStack) start(ctx context.Context, in *Instance) (workload.Queue, er
 	if err != nil {
 		return nil, err
 	}
-	ports, err := reservePorts(in.load.Brokers)
+	ports, err := reservePorts(1 + in.load.Brokers)
 	if err != nil {
 		return nil, err
 	}
+	sqsPort, ports := ports[0], ports[1:]
 	var urls, operations []string
 	for i, port := range ports {
 		listen := []string{"QUEEN_BIND_ADDR=127.0.0.1", "PORT=" + strconv.Itoa(port)}
+		if f.sqs && i == 0 {
+			listen = append(listen, "QUEEN_SQS_PORT="+strconv.Itoa(sqsPort))
+		}
 		ops, err := s.startService(ctx, in, broker, slices.Concat(common, listen, mesh[i]))
 		if err != nil {
 			return nil, err
@@ -134,6 +138,7 @@ func (s queenStack) start(ctx context.Context, in *Instance) (workload.Queue, er
 	}
 	s.logf("  database %s, metrics %s/metrics", pg.URL(database), operations[0])
 	q := newQueenClient(in, urls)
+	q.sqsURL = "http://" + freeport.Address(sqsPort)
 	if in.load.Feature == Auth {
 		if err := s.authenticate(ctx, q); err != nil {
 			return nil, err

@@ -26,6 +26,7 @@ const (
 type queenClient struct {
 	load     workload.Load
 	urls     []string
+	sqsURL   string
 	http     *http.Client
 	db       *pgxpool.Pool
 	onStop   func(cleanup func())
@@ -92,6 +93,10 @@ func (q *queenClient) call(ctx context.Context, method, path string, body []byte
 	if q.token != "" {
 		req.Header.Set("Authorization", "Bearer "+q.token)
 	}
+	return q.do(req, out)
+}
+
+func (q *queenClient) do(req *http.Request, out *bytes.Buffer) error {
 	res, err := q.http.Do(req)
 	if err != nil {
 		return err
@@ -102,7 +107,7 @@ func (q *queenClient) call(ctx context.Context, method, path string, body []byte
 		return err
 	}
 	if res.StatusCode >= http.StatusMultipleChoices {
-		return fmt.Errorf("%s %s: %s: %.200s", method, req.URL.Path, res.Status, out)
+		return fmt.Errorf("%s %s: %s: %.200s", req.Method, req.URL.Path, res.Status, out)
 	}
 	return nil
 }
@@ -147,6 +152,11 @@ func (q *queenClient) partitionOf(first, i int) int {
 
 func partitionName(partition int) string { return partitionPrefix + strconv.Itoa(partition) }
 
+// appendID appends id number n. It has the length of a UUID, as those of real clients do.
+func appendID(b []byte, n int64) []byte {
+	return strconv.AppendInt(append(b, "00000000-0000-4000-8000-"...), 1<<44+n, 16)
+}
+
 // push sends payload i to partition(i).
 func (p *queenProducer) push(ctx context.Context, payloads [][]byte, partition func(i int) int) error {
 	id := p.client.messages.Add(int64(len(payloads)))
@@ -156,9 +166,7 @@ func (p *queenProducer) push(ctx context.Context, payloads [][]byte, partition f
 		b = append(b, `","partition":"`+partitionPrefix...)
 		b = strconv.AppendInt(b, int64(partition(i)), 10)
 		if !p.client.load.NoIDs {
-			// The ids have the length of a UUID, as those of real clients do.
-			b = append(b, `","transactionId":"00000000-0000-4000-8000-`...)
-			b = strconv.AppendInt(b, 1<<44+id-int64(i), 16)
+			b = appendID(append(b, `","transactionId":"`...), id-int64(i))
 		}
 		b = append(b, `","payload":`...)
 		b = append(append(b, payload...), "},"...)
