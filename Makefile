@@ -35,11 +35,14 @@ OMITTED_PACKAGES = $(if $(SHORT),%/pkg/schema %/pkg/store)
 SUITES         = ./services/tests/e2e ./services/tests/e2e/webhooks
 CLUSTER_SUITES = $(addprefix ./services/tests/e2e/,retention sweeper rolling split)
 FAILOVER_SUITE = ./services/tests/e2e/failover
-CLIENT_SUITES  = $(addprefix ./services/tests/e2e/,sdk queenctl)
+CLIENT_SUITES  = $(addprefix ./services/tests/e2e/,sdk queenctl) $(SQS_SUITE)
 DEPLOY_SUITES  = ./services/tests/deploy/... ./services/tests/e2e/manual
 
 # Each of these tests starts several brokers, so `make test` leaves them to FULL=1.
 FORWARDING_SUITE = ./services/tests/e2e/forwarding
+
+# `make test` runs only its short tests, which share one broker and need no other programs.
+SQS_SUITE = ./services/tests/e2e/sqs
 
 # The suites use one build of the programs instead of linking their own.
 TEST_BIN      := $(BIN)/test
@@ -185,6 +188,7 @@ test: test-binaries ## Run the quick tests (FULL=1 adds those of the SQL and of 
 	@echo "tests of packages"; $(GO_TEST) -p 4 $(filter-out $(RACE_PACKAGES) $(OMITTED_PACKAGES),$(UNIT_PACKAGES))
 	$(if $(RACE_PACKAGES),@echo "with the race detector"; GORACE=atexit_sleep_ms=0 $(GO_TEST) -race -p 3 $(RACE_PACKAGES))
 	@echo "end-to-end suite"; $(TEST_SUITES) $(SHORT)
+	@echo "SQS API"; $(WITH_BINARIES) $(GO_TEST) -count=1 -short $(SQS_SUITE)
 	$(if $(SHORT),,@echo "forwarding between brokers"; $(WITH_BINARIES) $(GO_TEST) -count=1 $(FORWARDING_SUITE))
 	$(if $(SHORT),@echo "make test FULL=1 also tests pkg/schema and pkg/store and runs the whole end-to-end suite")
 
@@ -194,7 +198,7 @@ test-cluster: test-binaries ## Test several processes together: maintainers, swe
 	@$(WITH_BINARIES) QUEEN_TEST_BROKERS=3 QUEEN_TEST_AUTH=1 $(GO_TEST) -count=1 ./services/tests/e2e -run '$(CLUSTER_TESTS)'
 
 .PHONY: client-test
-client-test: test-binaries ## Test the Go SDK and queenctl against real brokers
+client-test: test-binaries ## Test the Go SDK, queenctl and SQS clients against real brokers
 	@$(WITH_BINARIES) $(GO_TEST) -count=1 -p 1 $(CLIENT_SUITES)
 
 .PHONY: deploy-test
