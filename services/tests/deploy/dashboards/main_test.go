@@ -26,7 +26,7 @@ type installation struct {
 
 func install(t *testing.T, brokerEnv ...string) *installation {
 	t.Helper()
-	inst := harness.StartSetup(t, harness.Setup{Brokers: 1, Sweepers: 1, Env: brokerEnv})
+	inst := harness.StartSetup(t, harness.Setup{Brokers: 1, Sweepers: 1, SQS: true, Env: brokerEnv})
 	i := &installation{
 		Broker: inst.Broker, sweeper: inst.Sweepers[0], alerts: map[string]string{},
 		maintainer: harness.StartMaintainer(t, inst.DB, "STATS_INTERVAL_MS=1000", "RETENTION_INTERVAL=1000"),

@@ -2,6 +2,7 @@ package dashboards_test
 
 import (
 	"fmt"
+	"net/http"
 	"testing"
 	"time"
 
@@ -32,7 +33,8 @@ func TestEveryQueryReturnsData(t *testing.T) {
 	i.everything(t)
 	harness.Eventually(t, soon, "the collectors have flushed and the statistics are made", func() bool {
 		return len(i.eval(`queen_queue_pending_messages`)) > 0 && len(i.eval(`queen_consumer_group_lag_messages`)) > 0 &&
-			len(i.eval(`rate(queen_process_push_messages_total[1m]) > 0`)) > 0 && len(i.eval(`rate(queen_webhook_attempt_duration_seconds_count[1m])`)) > 0
+			len(i.eval(`rate(queen_process_push_messages_total[1m]) > 0`)) > 0 && len(i.eval(`rate(queen_webhook_attempt_duration_seconds_count[1m])`)) > 0 &&
+			len(i.eval(`rate(queen_sqs_requests_total{code!="ok"}[1m])`)) > 0
 	})
 	require.Len(t, i.eval(`group by (job) (queen_db_pool_max)`), 3, "each service makes its cell known")
 	names := i.metricNames()
@@ -107,5 +109,18 @@ func (i *installation) everything(t *testing.T) {
 	i.Post(t, "/api/v1/ephemeral/push", `{"queue":"signals","messages":[{"payload":1}]}`)
 	i.Post(t, "/api/v1/kv", `{"operations":[{"op":"incr","ns":"n","key":"k","delta":1,"ttlSeconds":1}]}`)
 	i.Post(t, "/api/v1/timers", `{"operations":[{"op":"schedule","queue":"left","timerKey":"t","txn":"t","delayMs":0,"payload":"e30="}]}`)
+	i.callSQS(t, "Action=CreateQueue&QueueName=jobs", http.StatusOK)
+	i.callSQS(t, "Action=SendMessage&QueueUrl=jobs&MessageBody=1", http.StatusOK)
+	i.callSQS(t, "Action=GetQueueUrl&QueueName=missing", http.StatusBadRequest)
 	harness.Eventually(t, 30*time.Second, "the timer fires", func() bool { return i.sweeper.Metric(t, `queen_timers_fired_total{result="fired"}`) > 0 })
+}
+
+func (i *installation) callSQS(t *testing.T, query string, status int) {
+	t.Helper()
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, i.SQS+"/?"+query, http.NoBody)
+	require.NoError(t, err)
+	response, err := http.DefaultClient.Do(request)
+	require.NoError(t, err)
+	require.NoError(t, response.Body.Close())
+	require.Equal(t, status, response.StatusCode, query)
 }
