@@ -59,7 +59,9 @@ func (c rawClient) roundTrip(t *testing.T, q queue, body string) {
 	c.call(t, "ReceiveMessage", q.with(nil)).into(t, &got)
 	require.Len(t, got.Messages, 1)
 	m := got.Messages[0]
-	assert.Equal(t, slices.Repeat([]string{md5Of(body)}, 3), []string{sent.MD5OfMessageBody, m.MD5OfBody, md5Of(m.Body)}, "sent %.80q, received %.80q", body, m.Body)
+	for _, sum := range []string{sent.MD5OfMessageBody, m.MD5OfBody, md5Of(m.Body)} {
+		assert.Equal(t, md5Of(body), sum, "sent %.80q, received %.80q", body, m.Body)
+	}
 }
 
 func TestBodiesArriveByteForByte(t *testing.T) {
@@ -135,8 +137,9 @@ func TestMessageAttributesArriveWithTheirChecksum(t *testing.T) {
 			sent := q.sendWith(t, sqs.SendMessageInput{MessageBody: &body, MessageAttributes: attributes})
 			m := q.await(t, 1)[0]
 			assert.Equal(t, body, *m.Body)
-			assert.Equal(t, slices.Repeat([]*string{md5OfAttributes(attributes)}, 3),
-				[]*string{sent.MD5OfMessageAttributes, m.MD5OfMessageAttributes, md5OfAttributes(m.MessageAttributes)}, "case %d", i)
+			for _, sum := range []*string{sent.MD5OfMessageAttributes, m.MD5OfMessageAttributes, md5OfAttributes(m.MessageAttributes)} {
+				assert.Equal(t, md5OfAttributes(attributes), sum, "case %d", i)
+			}
 		}
 	}
 }
