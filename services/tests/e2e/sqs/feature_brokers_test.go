@@ -87,10 +87,15 @@ func (s *stack) hintsAreFasterThanPolls(t *testing.T) {
 	longtest.Skip(t)
 	here := s.on(t, 0).standard(t, nil)
 	there, streak := here.via(s.on(t, 1)), 0
-	harness.Eventually(t, timeout, "ten waits in a row end within 20 ms of the send", func() bool {
+	harness.Eventually(t, timeout, "ten waits in a row end within 100 ms of the send", func() bool {
 		var sent time.Time
-		here.waitFor(t, func() { there.send(t, "m"); sent = time.Now() })
-		if streak++; time.Since(sent) > 20*time.Millisecond {
+		here.waitFor(t, func() {
+			// If a poll ended the last wait, the next one has now just passed, and the one after it is 200 ms away.
+			time.Sleep(100 * time.Millisecond)
+			there.send(t, "m")
+			sent = time.Now()
+		})
+		if streak++; time.Since(sent) > 100*time.Millisecond {
 			streak = 0
 		}
 		return streak == 10

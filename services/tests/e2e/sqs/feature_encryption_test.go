@@ -26,7 +26,7 @@ func (s *stack) storesInTheClear(t *testing.T, q queue, text string) bool {
 	})
 }
 
-func TestEncryptedQueuesStoreNoPlainText(t *testing.T) {
+func TestEncryptedQueuesStoreNoPlainText(t *testing.T) { //nolint:tparallel // the logs are checked after the subtests
 	t.Parallel()
 	s := start(t, options{Encryption: true, Setup: harness.Setup{Brokers: 2, NoMesh: true}})
 	const secret = "MARKER-of-a-secret"

@@ -36,7 +36,7 @@ func TestAQueueAtMaxSizeThrottlesSendsButTakesDeadLetters(t *testing.T) {
 }
 
 // A spooled send could return no sequence number and find no duplicate, so only native pushes use the spool.
-func TestMaintenanceAndOutagesOnABrokerWithASpool(t *testing.T) {
+func TestMaintenanceAndOutagesOnABrokerWithASpool(t *testing.T) { //nolint:tparallel // each subtest changes the whole broker
 	t.Parallel()
 	s := start(t, options{Setup: harness.Setup{Brokers: 1, Spool: true, Proxy: true}})
 	const maintenance, on, off = "/api/v1/system/maintenance", `{"enabled":true}`, `{"enabled":false}`
@@ -83,7 +83,7 @@ func (s *stack) outageRejectsEveryCall(t *testing.T) {
 func TestReceivesAreEmptyAtTheLimitOfMessagesInFlight(t *testing.T) {
 	longtest.Skip(t)
 	const limit, excess = 120_000, 10_000
-	s := start(t, options{})
+	s := start(t, options{Setup: harness.Setup{Brokers: 1}})
 	q := s.api.standard(t, nil)
 	for _, partition := range numbered("p", (limit+excess)/100) {
 		s.PushTogether(t, q.name, partition, 100)

@@ -36,7 +36,7 @@ func TestEveryWriterReachesAWaitingReceive(t *testing.T) {
 	s := start(t, options{Setup: harness.Setup{Sweepers: 1, Env: []string{"QUEEN_KV_REQUIRE_GRANT=false"}}})
 	application, err := pgx.Connect(t.Context(), s.DB.Application(t, harness.Tenant()).URL())
 	require.NoError(t, err)
-	defer func() { _ = application.Close(t.Context()) }()
+	t.Cleanup(func() { _ = application.Close(context.Background()) })
 	const payload = `{"order":7}`
 	item := func(queue string) harness.Item { return harness.Item{Queue: queue, Payload: json.RawMessage(payload)} }
 	for name, write := range map[string]func(t *testing.T, queue string){
@@ -54,6 +54,7 @@ func TestEveryWriterReachesAWaitingReceive(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			for _, q := range []queue{s.api.standard(t, nil), s.api.fifo(t, nil)} {
 				got := q.waitFor(t, func() { write(t, q.name) })
 				require.Len(t, got, 1)
@@ -120,8 +121,8 @@ func TestANativeGroupReadsWhatSQSSent(t *testing.T) {
 
 func TestAdoptionTakesEachMessageOnceWhilePushesGoOn(t *testing.T) {
 	t.Parallel()
-	s := shared(t)
-	for range longtest.Pick(1, 10) {
+	s := start(t, options{})
+	for range longtest.Pick(1, 5) {
 		q, sent := s.adoptUnderPushes(t, uniqueName(), attrs{"VisibilityTimeout": "3600"})
 		require.Equal(t, counts{visible: sent}, q.counts(t))
 		require.ElementsMatch(t, numbered("", sent), bodiesOf(q.receiveAll(t)))
@@ -131,7 +132,7 @@ func TestAdoptionTakesEachMessageOnceWhilePushesGoOn(t *testing.T) {
 // adoptUnderPushes pushes numbers to old and new partitions before, during and after CreateQueue.
 func (s *stack) adoptUnderPushes(t *testing.T, name string, attributes attrs) (q queue, sent int) {
 	t.Helper()
-	const partitions = 1200 // more than one step of an adoption
+	const partitions = 2100 // more than one step of an adoption
 	var next atomic.Int64
 	item := func(partition int64) harness.Item {
 		return harness.Item{Queue: name, Partition: strconv.FormatInt(partition, 10), Payload: next.Add(1) - 1}

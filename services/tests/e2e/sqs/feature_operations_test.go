@@ -18,6 +18,7 @@ func TestBothPurgesRemoveMessagesInEveryState(t *testing.T) {
 		"native": func(t *testing.T, q queue) { s.operate(t, "/api/v1/resources/queues/"+q.name+"/purge", `{}`) },
 	} {
 		t.Run(name+"/standard", func(t *testing.T) {
+			t.Parallel()
 			q := s.api.standard(t, nil)
 			q.send(t, numbered("old", 12)...)
 			q.sendWith(t, sqs.SendMessageInput{MessageBody: new("delayed"), DelaySeconds: 900})
@@ -31,6 +32,7 @@ func TestBothPurgesRemoveMessagesInEveryState(t *testing.T) {
 			require.Equal(t, []string{"new"}, bodiesOf(q.receiveAll(t)))
 		})
 		t.Run(name+"/FIFO", func(t *testing.T) {
+			t.Parallel()
 			q := s.api.fifo(t, nil)
 			in := sqs.SendMessageInput{MessageBody: new("first"), MessageGroupId: new("g"), MessageDeduplicationId: new("same")}
 			q.sendWith(t, in)
@@ -108,9 +110,6 @@ func TestAPauseStopsOnlyReceives(t *testing.T) {
 	q.release(t, held[1])
 	require.Empty(t, q.receive(t, 10))
 	got := q.waitFor(t, func() { s.operate(t, q.groupRoute()+"/resume", "") })
-	if len(got) == 1 {
-		got = append(got, q.await(t, 1)...)
-	}
 	require.ElementsMatch(t, []string{"held", "new"}, bodiesOf(got))
 }
 
@@ -123,7 +122,7 @@ func TestAPausedPartitionDoesNotHoldUpTheOthers(t *testing.T) {
 		s.PushQueued(t, harness.Item{Queue: q.name, Partition: "free", Payload: true})
 		require.Equal(t, []string{"true"}, bodiesOf(q.receive(t, 1)))
 		got := q.waitFor(t, func() { s.operate(t, q.groupRoute()+"/partitions/paused/resume", "") })
-		require.Subset(t, numbered("", 30), bodiesOf(got))
+		require.Equal(t, numbered("", 10), bodiesOf(got))
 	}
 }
 

@@ -42,9 +42,9 @@ func TestRetention(t *testing.T) {
 	t.Parallel()
 	s := start(t, options{})
 	harness.StartMaintainer(t, s.DB)
-	t.Run("keeps an open message between deleted ones", s.retentionKeepsOpenMessages)
-	t.Run("removes expired messages in every state", s.retentionRemovesExpiredMessages)
-	t.Run("lets a FIFO group go on", s.retentionUnblocksAGroup)
+	t.Run("keeps an open message between deleted ones", func(t *testing.T) { t.Parallel(); s.retentionKeepsOpenMessages(t) })
+	t.Run("removes expired messages in every state", func(t *testing.T) { t.Parallel(); s.retentionRemovesExpiredMessages(t) })
+	t.Run("lets a FIFO group go on", func(t *testing.T) { t.Parallel(); s.retentionUnblocksAGroup(t) })
 }
 
 func (s *stack) retentionKeepsOpenMessages(t *testing.T) {

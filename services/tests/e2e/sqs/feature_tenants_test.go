@@ -11,7 +11,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-func TestSeveralTenants(t *testing.T) {
+func TestSeveralTenants(t *testing.T) { //nolint:tparallel // the subtests share tenants
 	t.Parallel()
 	second, suspended, erased := uuid.NewString(), uuid.NewString(), uuid.NewString()
 	s := start(t, options{Tenants: []string{second, suspended, erased}})

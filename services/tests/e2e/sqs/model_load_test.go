@@ -142,8 +142,8 @@ func (l *modelLoad) receive(random *rand.Rand, in int) (deliveries []*recordedDe
 	defer l.mu.Unlock()
 	for i, m := range out.Messages {
 		h := l.messages[*m.Body]
-		count, err := strconv.Atoi(m.Attributes["ApproximateReceiveCount"])
-		if !assert.NoError(l.t, err) || !assert.NotNil(l.t, h, "%s was never sent", *m.Body) {
+		count, _ := strconv.Atoi(m.Attributes["ApproximateReceiveCount"])
+		if !assert.Positive(l.t, count, "ApproximateReceiveCount") || !assert.NotNil(l.t, h, "%s was never sent", *m.Body) {
 			continue
 		}
 		if len(h.deliveries) == 0 {
