@@ -76,6 +76,9 @@ func (a *app) definitions(ctx context.Context, names []string, filter client.Que
 		} else if err != nil {
 			return nil, a.explainNotFound(ctx, client.Scope{Queue: name}, err)
 		}
+		if queue.SQS != nil {
+			a.out.Warnf("only the native options of the SQS queue %q are exported; CreateQueue must set its SQS attributes and tags", name)
+		}
 		definition, err := manifest.Define(queue)
 		if err != nil {
 			return nil, err

@@ -83,6 +83,7 @@ func TestQueenctlShowsAnSQSQueue(t *testing.T) {
 
 	assert.Regexp(t, `inFlight:? +2\n`, run(0, "queue describe QUEUE -o table"))
 	assert.Equal(t, 4, strings.Count(run(0, "messages list --queue QUEUE --cg __sqs__ --status completed -o table"), "completed"))
+	assert.Contains(t, run(0, "queue export QUEUE"), "only the native options")
 	assert.Contains(t, run(1, "skip QUEUE --cg __sqs__ --partition p --yes"), "delete the message with an SQS client")
 	assert.Contains(t, run(1, "cg delete __sqs__ --queue QUEUE"), "ends SQS access")
 	run(0, "cg delete __sqs__ --queue QUEUE --yes")
