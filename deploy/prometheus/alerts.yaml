@@ -308,6 +308,15 @@ groups:
                the queue and the cause.
             2. A 503 with Retry-After means that the database is unavailable or all connections are busy. See
                QueenDatabaseDown and QueenPoolExhausted.
+      - alert: QueenSQSRequestsFail
+        expr: sum by (cell) (rate(queen_sqs_requests_total{code="InternalFailure"}[5m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}SQS requests fail with an internal error."
+          runbook: |
+            1. The brokers' log has one line per error, with the queue and the cause.
+            2. "segment not readable" names damaged messages. Purge their partition, or seek the group __sqs__ past them.
       - alert: QueenWritesFail
         expr: >-
           (sum by (cell) (rate(queen_push_items_total{status="failed"}[2m])) > 0

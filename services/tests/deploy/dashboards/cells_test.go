@@ -110,6 +110,7 @@ func TestAlertsOfACellDoNotDependOnOtherCells(t *testing.T) {
 		"only skipped cycles": {healthy(state{`queen_retention_cycles_total{outcome="idle"}`: 0, `queen_retention_cycles_total{outcome="skipped"}`: 1}),
 			[]string{"QueenRetentionMissing"}},
 		"failed writes":                {healthy(state{`queen_push_items_total{status="failed"}`: 1}), []string{"QueenWritesFail"}},
+		"failed SQS requests":          {healthy(state{`queen_sqs_requests_total{code="InternalFailure"}`: 1}), []string{"QueenSQSRequestsFail"}},
 		"a spool left behind":          {healthy(state{`queen_file_buffer_pending`: ended}), []string{"QueenSpoolLeftBehind"}},
 		"failures of an older broker":  {healthy(state{succeeded: 10, failed: 1}), []string{"QueenRequestsFail"}},
 		"failures beside a suspension": {healthy(state{succeeded: 10, failed: 1001, rejected: 1000}), []string{"QueenRequestsFail"}},

@@ -109,18 +109,8 @@ func (i *installation) everything(t *testing.T) {
 	i.Post(t, "/api/v1/ephemeral/push", `{"queue":"signals","messages":[{"payload":1}]}`)
 	i.Post(t, "/api/v1/kv", `{"operations":[{"op":"incr","ns":"n","key":"k","delta":1,"ttlSeconds":1}]}`)
 	i.Post(t, "/api/v1/timers", `{"operations":[{"op":"schedule","queue":"left","timerKey":"t","txn":"t","delayMs":0,"payload":"e30="}]}`)
-	i.callSQS(t, "Action=CreateQueue&QueueName=jobs", http.StatusOK)
-	i.callSQS(t, "Action=SendMessage&QueueUrl=jobs&MessageBody=1", http.StatusOK)
-	i.callSQS(t, "Action=GetQueueUrl&QueueName=missing", http.StatusBadRequest)
+	i.CallSQS(t, "Action=CreateQueue&QueueName=jobs", http.StatusOK)
+	i.CallSQS(t, "Action=SendMessage&QueueUrl=jobs&MessageBody=1", http.StatusOK)
+	i.CallSQS(t, "Action=GetQueueUrl&QueueName=missing", http.StatusBadRequest)
 	harness.Eventually(t, 30*time.Second, "the timer fires", func() bool { return i.sweeper.Metric(t, `queen_timers_fired_total{result="fired"}`) > 0 })
-}
-
-func (i *installation) callSQS(t *testing.T, query string, status int) {
-	t.Helper()
-	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, i.SQS+"/?"+query, http.NoBody)
-	require.NoError(t, err)
-	response, err := http.DefaultClient.Do(request)
-	require.NoError(t, err)
-	require.NoError(t, response.Body.Close())
-	require.Equal(t, status, response.StatusCode, query)
 }

@@ -1,8 +1,12 @@
 package harness
 
 import (
+	"io"
+	"net/http"
 	"strconv"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/freeport"
 )
@@ -10,6 +14,20 @@ import (
 // MainWithSQS is Main for a package whose shared brokers also serve the SQS API.
 func MainWithSQS(m *testing.M, sharedEnv ...string) int {
 	return runSuite(m, Setup{SQS: true, Env: sharedEnv})
+}
+
+// CallSQS sends an unsigned request in the Query protocol, requires a status, and returns the XML.
+func (b *Broker) CallSQS(t testing.TB, query string, status int) string {
+	t.Helper()
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, b.SQS+"/?"+query, http.NoBody)
+	require.NoError(t, err)
+	response, err := http.DefaultClient.Do(request)
+	require.NoError(t, err)
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	require.NoError(t, err)
+	require.Equal(t, status, response.StatusCode, "%s: %s", query, body)
+	return string(body)
 }
 
 func (b *Broker) reserveSQSPort() error {

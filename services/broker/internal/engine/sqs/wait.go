@@ -98,6 +98,8 @@ func (q *queue) sleep(ctx context.Context, woken <-chan struct{}, deadline time.
 	defer q.Pops.ReturnPlaces(waitPlaces)
 	key := collector.Queue(q.Tenant, q.Name)
 	defer q.Counters.Unpark(key, q.Counters.Park(key))
+	q.metrics.waiting.Add(ctx, 1)
+	defer q.metrics.waiting.Add(ctx, -1)
 	q.waiting.add(q, 1)
 	defer q.waiting.add(q, -1)
 	sleep(ctx, woken, time.Until(deadline))
