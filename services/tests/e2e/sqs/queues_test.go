@@ -59,6 +59,8 @@ func TestARepeatedCreationComparesOnlyTheAttributesThatItNames(t *testing.T) {
 	q.set(t, attrs{"VisibilityTimeout": "70"})
 	requireCode(t, "QueueAlreadyExists", create(attrs{"VisibilityTimeout": "69"}))
 	require.NoError(t, create(attrs{"VisibilityTimeout": "70"}))
+	c.raw().expect(t, accepted, "CreateQueue", params{"QueueName": name, "tags": attrs{"team": "a"}})
+	require.Equal(t, attrs{"team": "a"}, q.tags(t))
 	require.Equal(t, counts{visible: 1}, q.counts(t))
 }
 

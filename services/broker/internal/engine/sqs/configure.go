@@ -23,7 +23,7 @@ const (
 )
 
 // CreateQueue creates a queue, or adopts the native queue of that name. If the queue exists, the given attributes must match,
-// and its tags stay as they are.
+// and the tags are added.
 func (s *Service) CreateQueue(ctx context.Context, call *entry.Call, name string, attributes, tags map[string]string) error {
 	if err := cmp.Or(call.Enter(entry.Configure), checkNewName(name, attributes), enter(call, entry.Configure, name)); err != nil {
 		return err
@@ -40,7 +40,7 @@ func (s *Service) CreateQueue(ctx context.Context, call *entry.Call, name string
 		case err != nil:
 			return err
 		case q != nil:
-			return checkRepeat(q, parsed)
+			return s.createAgain(ctx, q, parsed, tags)
 		}
 		q := &store.SQSQueue{Tenant: call.Tenant, Name: name, FIFO: isFIFO(name), Attributes: map[string]string{}, Tags: map[string]string{}}
 		if err := addTags(q, tags); err != nil {
@@ -71,14 +71,18 @@ func checkNewName(name string, attributes map[string]string) error {
 	return nil
 }
 
-func checkRepeat(q *store.SQSQueue, parsed map[string]string) error {
+func (s *Service) createAgain(ctx context.Context, q *store.SQSQueue, parsed, tags map[string]string) error {
 	stored := withDefaults(q)
 	for name, value := range parsed {
 		if !sameValue(name, stored[name], value) {
 			return QueueNameExists.Errorf("A queue with this name already exists and has a different value for the attribute %s.", name)
 		}
 	}
-	return nil
+	before := maps.Clone(q.Tags)
+	if err := addTags(q, tags); err != nil || maps.Equal(before, q.Tags) {
+		return err
+	}
+	return s.put(ctx, q, nil)
 }
 
 // put stores a queue with the parsed attributes of a request.
