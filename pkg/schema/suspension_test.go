@@ -14,6 +14,7 @@ var tablesWithoutSuspension = regexp.MustCompile(`^queen\.(system_|worker_|spool
 // writersDuringSuspension may change the rows of a suspended tenant, for the given reason.
 var writersDuringSuspension = map[string]string{
 	"queen.kv_expire_step_v1":        "an expired key is invisible already",
+	"queen.sqs_expire_dedup_v1":      "an expired deduplication id has no effect already",
 	"queen.log_purge_pauses_v1":      "the pause has ended already",
 	"queen.consumer_polls_purge_v1":  "old polls are only figures",
 	"queen.traces_expire_v1":         "traces are only diagnostics",

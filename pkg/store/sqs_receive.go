@@ -45,7 +45,8 @@ type SQSSegment struct {
 type SQSReceived struct {
 	Messages [][]SQSMessage // by request
 	ToMove   []SQSMessage
-	Now      time.Time
+	// Now is the time of the call, or zero if it has left out paused partitions.
+	Now time.Time
 	// Next is when the first message that is left became visible, or zero. Another call may have locked it.
 	Next time.Time
 }

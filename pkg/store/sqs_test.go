@@ -111,10 +111,10 @@ func TestSQSMoveThatWasInterruptedHappensOnce(t *testing.T) {
 	b.exec(`UPDATE queen.sqs_messages SET visible_at = now()`)
 	next := b.receiveSQS(q, one).ToMove
 
-	for i, hidden := range [][]store.SQSMessage{slow, next, next} {
+	for i, hidden := range [][]store.SQSMessage{next, slow} {
 		changed, err := b.store.SQSMove(t.Context(), q, dead, sqsHandles(hidden...), sqsSegments(1, "a"), nil)
 		require.NoError(t, err)
-		require.Equal(t, i == 1, changed == nil, i)
+		require.Equal(t, i == 0, changed == nil, i)
 	}
 	require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.sqs_messages`))
 	require.EqualValues(t, 2, b.receiveSQS(dead, one).Messages[0][0].ReceiveCount)
@@ -191,5 +191,22 @@ func TestSQSPlansReadFewRowsOfALargeQueue(t *testing.T) {
 		for _, plan := range plans[1] {
 			require.NotRegexp(t, large, plan, "statistics: %s", analyze)
 		}
+	}
+}
+
+func TestSQSLateDeleteOfAMessageThatIsBeingMovedTellsTheTruth(t *testing.T) {
+	t.Parallel()
+	for fifo, want := range map[bool]store.SQSApplied{false: {Results: []string{""}, Deleted: 1}, true: {Results: []string{"expired"}}} {
+		b := setup(t)
+		dead := b.sqsQueue("dead", fifo, store.SQSRules{})
+		q, one := b.sqsQueue("q", fifo, store.SQSRules{DeadLetterQueue: "dead", MaxReceives: 1}), store.SQSRequest{Count: 1}
+		b.queued(fresh("q", "a", 1))
+		received, hidden := b.receiveSQS(q, one).Messages[0], b.receiveSQS(q, one).ToMove
+
+		applied, err := b.store.SQSDelete(t.Context(), q, sqsHandles(received...))
+		require.NoError(t, err)
+		require.Equal(t, want, applied)
+		require.NoError(t, failure(b.store.SQSMove(t.Context(), q, dead, sqsHandles(hidden...), sqsSegments(1, "a"), nil)))
+		require.Len(t, b.receiveSQS(dead, one).Messages[0], 1-want.Deleted)
 	}
 }

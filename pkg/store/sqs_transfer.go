@@ -50,8 +50,8 @@ func (s *Store) SQSBeginStep(ctx context.Context) (task *SQSTask, err error) {
 	return task, err
 }
 
-// SQSEndStep ends a step (sqs_end_step_v1). With more, the next one is due after pause. Otherwise the task has completed or, if it has
-// a Failure, failed.
+// SQSEndStep ends a step (sqs_end_step_v1). With more, the next one is due after pause. Otherwise the task fails if it has
+// a Failure, and completes unless it must wait for a message.
 func (s *Store) SQSEndStep(ctx context.Context, task *SQSTask, more bool, pause time.Duration) error {
 	return s.of(task.Tenant).scanOne(ctx, "end step of move task", `SELECT queen.sqs_end_step_v1($1, $2, $3, CASE WHEN $4 THEN $5::BIGINT END, NULLIF($6, ''))`,
 		[]any{task.Tenant, task.ID, task.Step, more, pause.Milliseconds(), task.Failure}, nil)

@@ -44,6 +44,7 @@ CREATE TABLE IF NOT EXISTS queen.sqs_messages (
     first_received_at TIMESTAMPTZ,
     received_at       TIMESTAMPTZ,
     -- A random part of the receipt handles, so that none outlives a seek or a failover that assigns the offset again.
+    -- It is negated while a broker moves the message to another queue.
     token             BIGINT,
     receive_count     INT NOT NULL DEFAULT 0,
     -- In a FIFO queue: an earlier message of the group is open. The first row of a partition is never blocked.

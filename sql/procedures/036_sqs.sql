@@ -40,7 +40,7 @@ $$;
 
 -- Begins a write to an SQS queue. It raises QQ001 if the queue is gone or has another revision, so a broker never acts
 -- on cached attributes that have changed. p_revision is NULL for a write that depends on none.
-CREATE OR REPLACE FUNCTION queen.sqs_require_queue_v1(
+CREATE OR REPLACE FUNCTION queen.sqs_require_active_queue_v1(
     p_tenant UUID, p_queue_id UUID, p_revision UUID,
     OUT name TEXT, OUT fifo BOOLEAN, OUT has_pauses BOOLEAN, OUT dedup_epoch INT, OUT dead_letter_queue TEXT, OUT max_receives INT)
 LANGUAGE plpgsql
@@ -104,6 +104,7 @@ DECLARE
     v_queue UUID := queen.log_group_hold_v1('__sqs__', p_name, p_tenant);
     v_after UUID := (SELECT s.adopted_through FROM queen.sqs_queues AS s WHERE s.queue_id = v_queue);
 BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
     IF v_after IS NOT NULL THEN
         SELECT s.r_after INTO v_after FROM queen.log_seek_step_v1('__sqs__', p_name, FALSE, '-infinity', p_tenant, v_after, 2000, 0) AS s;
         UPDATE queen.sqs_queues AS s SET adopted_through = v_after WHERE s.queue_id = v_queue;

@@ -23,7 +23,7 @@ SET jit = off
 AS $$
 DECLARE
     v_now     TIMESTAMPTZ := clock_timestamp();
-    q         RECORD := queen.sqs_require_queue_v1(p_tenant, p_queue_id, NULL);
+    q         RECORD := queen.sqs_require_active_queue_v1(p_tenant, p_queue_id, NULL);
     v_locked  UUID[] := queen.sqs_lock_cursors_v1(p_queue_id, p_pids);
     v_rows    TID[];
     v_deleted UUID[];
@@ -31,8 +31,8 @@ BEGIN
     SELECT array_agg(CASE WHEN m.late THEN 'expired' END ORDER BY i), array_agg(m.place) FILTER (WHERE NOT m.late) INTO r_results, v_rows
     FROM (SELECT generate_subscripts(p_pids, 1)) AS u (i)
     LEFT JOIN LATERAL (
-        SELECT x.ctid AS place, q.fifo AND (x.receive_count <> p_counts[i] OR x.visible_at <= v_now) AS late FROM queen.sqs_messages AS x
-        WHERE x.partition_id = p_pids[i] AND x.last_offset = p_offsets[i] AND x.token = p_tokens[i] AND (x.queue_id = p_queue_id) IS TRUE
+        SELECT x.ctid AS place, q.fifo AND (x.receive_count <> p_counts[i] OR x.visible_at <= v_now OR x.token < 0) AS late FROM queen.sqs_messages AS x
+        WHERE x.partition_id = p_pids[i] AND x.last_offset = p_offsets[i] AND abs(x.token) = p_tokens[i] AND (x.queue_id = p_queue_id) IS TRUE
         FOR UPDATE) AS m ON TRUE;
     WITH deleted AS (DELETE FROM queen.sqs_messages AS m WHERE m.ctid = ANY (v_rows) RETURNING m.partition_id)
     SELECT array_agg(d.partition_id), count(*) INTO v_deleted, r_deleted FROM deleted AS d;
@@ -40,7 +40,8 @@ BEGIN
 END
 $$;
 
--- Hides messages for p_seconds from now. The value -1 undoes a receive whose messages have reached no client.
+-- Hides messages for p_seconds from now. The value -1 undoes a receive whose messages have reached no client. A message
+-- that could not be moved gets its token back, and counts as newly stored, so that its move task does not take it again.
 CREATE OR REPLACE FUNCTION queen.sqs_change_v1(
     p_tenant UUID, p_queue_id UUID, p_pids UUID[], p_offsets BIGINT[], p_tokens BIGINT[], p_counts INT[], p_seconds INT[],
     OUT r_results TEXT[], OUT r_ready BOOLEAN)
@@ -52,7 +53,7 @@ SET enable_bitmapscan = off
 SET jit = off
 AS $$
 DECLARE
-    q        RECORD := queen.sqs_require_queue_v1(p_tenant, p_queue_id, NULL);
+    q        RECORD := queen.sqs_require_active_queue_v1(p_tenant, p_queue_id, NULL);
     v_locked UUID[] := queen.sqs_lock_cursors_v1(p_queue_id, p_pids);
     v_now    TIMESTAMPTZ := clock_timestamp();
     v_row    TID;
@@ -73,6 +74,7 @@ BEGIN
         r_ready := r_ready OR p_seconds[i] <= 0;
         UPDATE queen.sqs_messages AS m
         SET changed_at = v_now, visible_at = v_now + make_interval(secs => greatest(p_seconds[i], 0)), attempt_id = NULL,
+            token = abs(m.token), stored_at = CASE WHEN m.token < 0 THEN v_now ELSE m.stored_at END,
             receive_count = m.receive_count + least(p_seconds[i], 0),
             received_at = CASE WHEN p_seconds[i] >= 0 THEN m.received_at END,
             first_received_at = CASE WHEN p_seconds[i] >= 0 OR m.receive_count > 1 THEN m.first_received_at END

@@ -163,7 +163,7 @@ END
 $$;
 
 -- Hides the messages that sqs_choose_v1 has chosen, each in a row of its own, and counts their receive. One that must move is hidden for
--- 30 seconds under a new token instead, so that nobody else can change it. If its broker fails, a later receive chooses it again.
+-- 30 seconds with its token negated instead, so that no consumer can show it. If its broker fails, a later receive chooses it again.
 CREATE OR REPLACE FUNCTION queen.sqs_hide_v1(
     p_fifo BOOLEAN, p_requests INT[], p_pids UUID[], p_offsets BIGINT[], p_lasts BIGINT[], p_seconds INT[], p_attempts TEXT[], p_now TIMESTAMPTZ)
 RETURNS VOID
@@ -176,7 +176,7 @@ BEGIN
                p_now + make_interval(secs => COALESCE(p_seconds[r], 30)) AS visible_at,
                COALESCE(m.first_received_at, CASE WHEN r > 0 THEN p_now END) AS first_received_at,
                CASE WHEN r > 0 THEN p_now ELSE m.received_at END AS received_at,
-               COALESCE(CASE WHEN r > 0 THEN m.token END, (random() * 9e18)::BIGINT) AS token,
+               COALESCE(abs(m.token), 1 + (random() * 9e18)::BIGINT) * CASE WHEN r > 0 THEN 1 ELSE -1 END AS token,
                m.receive_count + least(r, 1) AS receive_count,
                p_fifo AND (p_pids[i - 1] = p_pids[i]) IS TRUE AS blocked,
                i AS position, CASE WHEN p_attempts[r] IS NOT NULL THEN cardinality(array_positions(p_requests, r)) END AS size, p_attempts[r] AS attempt
@@ -212,7 +212,8 @@ $$;
 --
 -- There is one row for each message, in the order of delivery. The columns from r_partition on describe its segment, and are
 -- NULL if that is the segment of the previous row. A blob is included only if it is small. In a final row without a request, r_at is when
--- the first message that is left became visible, if there is one, and r_created_at is the time of the call.
+-- the first message that is left became visible, if there is one, and r_created_at is the time of the call, unless a pause
+-- may have kept it from seeing messages.
 CREATE OR REPLACE FUNCTION queen.sqs_receive_v1(
     p_tenant UUID, p_queue_id UUID, p_revision UUID, p_from TIMESTAMPTZ, p_counts INT[], p_seconds INT[], p_attempts TEXT[],
     p_moves INT, p_before TIMESTAMPTZ)
@@ -226,7 +227,7 @@ SET enable_sort = off
 SET jit = off
 AS $$
 DECLARE
-    q          RECORD := queen.sqs_require_queue_v1(p_tenant, p_queue_id, p_revision);
+    q          RECORD := queen.sqs_require_active_queue_v1(p_tenant, p_queue_id, p_revision);
     v_paused   UUID[] := CASE WHEN q.has_pauses AND p_before IS NULL THEN queen.sqs_paused_v1(p_queue_id) ELSE '{}' END;
     v_now      TIMESTAMPTZ;
     v_requests INT[];
@@ -237,7 +238,7 @@ BEGIN
     IF q.dead_letter_queue IS NOT NULL THEN
         SELECT q.max_receives INTO q.max_receives FROM queen.sqs_queues_of_v1(p_tenant) AS s WHERE s.r_name = q.dead_letter_queue;
     END IF;
-    IF p_attempts IS NOT NULL THEN
+    IF p_attempts IS NOT NULL AND v_paused IS NOT NULL THEN
         SELECT * INTO v_requests, v_pids, v_offsets FROM queen.sqs_repeat_v1(p_queue_id, p_attempts, p_seconds);
         FOREACH r_request IN ARRAY COALESCE(v_requests, '{}') LOOP
             p_counts[r_request] := 0;
@@ -267,7 +268,7 @@ BEGIN
             OFFSET 0) AS d ON TRUE;
     END IF;
     r_request := NULL;
-    r_created_at := v_now;
+    r_created_at := CASE WHEN v_paused = '{}' THEN v_now END;
     SELECT k.r_visible_at INTO r_at FROM queen.sqs_candidates_v1(p_queue_id, p_from, v_now, v_paused, p_before) AS k LIMIT 1;
     RETURN NEXT;
 END

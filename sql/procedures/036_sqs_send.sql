@@ -15,7 +15,7 @@ DECLARE
 BEGIN
     IF array_position(v_pids, NULL) IS NOT NULL THEN
         PERFORM FROM queen.queues AS q WHERE q.id = p_queue_id FOR KEY SHARE;
-        PERFORM queen.sqs_require_queue_v1(p_tenant, p_queue_id, NULL);
+        PERFORM queen.sqs_require_active_queue_v1(p_tenant, p_queue_id, NULL);
     END IF;
     RETURN v_pids;
 END
@@ -73,7 +73,7 @@ SET enable_bitmapscan = off
 SET jit = off
 AS $$
 DECLARE
-    q        RECORD := queen.sqs_require_queue_v1(p_tenant, p_queue_id, p_revision);
+    q        RECORD := queen.sqs_require_active_queue_v1(p_tenant, p_queue_id, p_revision);
     v_pushed RECORD;
     v_added  INT;
 BEGIN

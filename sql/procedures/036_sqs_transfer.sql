@@ -18,7 +18,7 @@ SET enable_bitmapscan = off
 SET jit = off
 AS $$
 DECLARE
-    t         RECORD := queen.sqs_require_queue_v1(p_tenant, p_target, NULL);
+    t         RECORD := queen.sqs_require_active_queue_v1(p_tenant, p_target, NULL);
     v_n       INT[] := ARRAY[cardinality(p_partitions)];
     v_targets UUID[] := queen.log_resolve_partitions_v1(array_fill(p_tenant, v_n), array_fill(t.name, v_n), p_partitions,
         queen.sqs_partition_ids_v1(p_tenant, p_target, p_partitions));
@@ -54,7 +54,7 @@ DECLARE
     v_id UUID;
 BEGIN
     PERFORM FROM queen.sqs_queues AS s WHERE s.queue_id = p_queue_id FOR KEY SHARE;
-    PERFORM queen.sqs_require_queue_v1(p_tenant, p_queue_id, NULL);
+    PERFORM queen.sqs_require_active_queue_v1(p_tenant, p_queue_id, NULL);
     INSERT INTO queen.sqs_move_tasks (queue_id, destination, rate, to_move, started_at, next_at)
     SELECT p_queue_id, p_destination, p_rate, c.r_visible, now(), now() FROM queen.sqs_counts_v1(p_queue_id) AS c
     ON CONFLICT (queue_id) WHERE next_at IS NOT NULL DO NOTHING
@@ -110,15 +110,23 @@ AS $$
     RETURNING queen.sqs_task_v1(k);
 $$;
 
--- Ends a step. With p_pause_ms the task goes on after that time, and otherwise it has completed or, with p_failure, failed.
+-- Ends a step. The next one is due after p_pause_ms, which is NULL if the step has found no further message. The task then fails if
+-- p_failure says why it has left some. Otherwise it waits for those that are locked, being moved, or behind one in flight.
 CREATE OR REPLACE FUNCTION queen.sqs_end_step_v1(p_tenant UUID, p_id UUID, p_step UUID, p_pause_ms BIGINT, p_failure TEXT)
 RETURNS VOID
-LANGUAGE sql VOLATILE
+LANGUAGE plpgsql
 AS $$
-    SELECT queen.require_active_tenant_v1(p_tenant);
+BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
+    IF p_pause_ms IS NULL AND p_failure IS NULL THEN
+        SELECT 1000 INTO p_pause_ms FROM queen.sqs_move_tasks AS k JOIN queen.sqs_messages AS m ON m.queue_id = k.queue_id
+        WHERE k.id = p_id AND m.stored_at <= k.started_at AND (m.visible_at <= now() OR m.token < 0)
+        LIMIT 1;
+    END IF;
     UPDATE queen.sqs_move_tasks AS k
     SET step_id = NULL, failure = p_failure, next_at = CASE WHEN k.status = 'RUNNING' THEN now() + p_pause_ms * INTERVAL '1 millisecond' END,
-        status = CASE WHEN p_failure IS NOT NULL THEN 'FAILED' WHEN k.status = 'CANCELLING' THEN 'CANCELLED'
-                      WHEN p_pause_ms IS NULL THEN 'COMPLETED' ELSE 'RUNNING' END
+        status = CASE WHEN k.status = 'CANCELLING' THEN 'CANCELLED' WHEN p_pause_ms IS NOT NULL THEN 'RUNNING'
+                      WHEN p_failure IS NOT NULL THEN 'FAILED' ELSE 'COMPLETED' END
     WHERE k.id = p_id AND k.step_id = p_step;
+END
 $$;

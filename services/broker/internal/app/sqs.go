@@ -4,7 +4,7 @@ import "github.com/queenmq/queen/services/broker/internal/engine/sqs"
 
 // buildSQS builds the engine of the SQS API, if that is switched on.
 func (e *engine) buildSQS() (err error) {
-	if e.cfg.SQS.Port == 0 {
+	if !e.cfg.SQS.On() {
 		return nil
 	}
 	e.sqs, err = sqs.New(e.cfg.SQS.Region, sqs.Deps{

@@ -42,9 +42,9 @@ func TestEncryptedQueuesStoreNoPlainText(t *testing.T) { //nolint:tparallel // t
 		require.ElementsMatch(t, []string{"public text", secret}, bodiesOf(q.await(t, 2)))
 		require.Contains(t, s.readNatively(t, q, 2).Payloads(), `"`+secret+`"`)
 	})
-	for name, source := range map[string]attrs{"an encrypted queue": encrypted, "a plain queue": nil} {
-		t.Run("through a redrive from "+name+" and back", func(t *testing.T) {
-			dead := s.api.standard(t, encrypted)
+	for name, pair := range map[string][2]attrs{"to a plain queue": {encrypted, nil}, "from a plain queue": {nil, encrypted}} {
+		t.Run("through a redrive "+name+" and back", func(t *testing.T) {
+			source, dead := pair[0], s.api.standard(t, pair[1])
 			q := s.api.standard(t, merged(redriveTo(dead, 1), source))
 			q.send(t, secret)
 			q.release(t, q.await(t, 1)...)

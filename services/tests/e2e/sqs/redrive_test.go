@@ -221,3 +221,38 @@ func TestAMoveTaskWithoutADestinationFailsAndKeepsTheMessage(t *testing.T) {
 		require.Equal(t, []string{"x"}, bodiesOf(dead.receive(t, 10)))
 	})
 }
+
+func TestAMoveTaskLeavesOnlyTheMessagesThatCannotReturn(t *testing.T) {
+	t.Parallel()
+	dead := shared(t).api.standard(t, nil)
+	dead.send(t, "sent directly")
+	direct := dead.await(t, 1)[0]
+	dead.release(t, direct)
+	dead.newSource(t, "orphan").deleteQueue(t)
+	source := dead.newSource(t, "a", "b")
+
+	dead.startMove(t, sqs.StartMessageMoveTaskInput{})
+	task := dead.awaitMove(t, "FAILED")
+	require.Equal(t, []any{"CouldNotDetermineMessageSource", int64(2)}, []any{*task.FailureReason, task.ApproximateNumberOfMessagesMoved})
+	require.ElementsMatch(t, []string{"a", "b"}, bodiesOf(source.await(t, 2)))
+	dead.delete(t, direct)
+	require.Equal(t, counts{visible: 1}, dead.counts(t), "its handle has outlasted the attempt")
+}
+
+func TestAMoveTaskWaitsForAFIFOGroupWithAMessageInFlight(t *testing.T) {
+	t.Parallel()
+	c := shared(t).api
+	dead := c.fifo(t, nil)
+	target := c.fifo(t, redriveTo(dead, 5))
+	dead.sendGroup(t, "a", "a1", "a2", "a3")
+	held := dead.await(t, 1)
+	dead.sendGroup(t, "b", "b1")
+
+	dead.startMove(t, sqs.StartMessageMoveTaskInput{DestinationArn: &target.arn})
+	require.Equal(t, []string{"b1"}, bodiesOf(target.await(t, 1)))
+	require.Empty(t, target.receiveWith(t, sqs.ReceiveMessageInput{WaitTimeSeconds: 1}))
+	dead.awaitMove(t, "RUNNING")
+	dead.release(t, held...)
+	dead.awaitMove(t, "COMPLETED")
+	require.Equal(t, []string{"a1", "a2", "a3"}, bodiesOf(target.await(t, 3)))
+}

@@ -111,6 +111,9 @@ func (s *scanStart) get() time.Time {
 func (s *scanStart) advance(from time.Time, r *store.SQSReceived) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if r.Now.IsZero() { // the paused messages must be found after a resume
+		return
+	}
 	if from.IsZero() {
 		s.expires = time.Now().Add(fullScanEvery)
 	}

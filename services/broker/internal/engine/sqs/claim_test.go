@@ -41,6 +41,8 @@ func TestScanStartPassesNoKnownMessageAndExpiresUnderLoad(t *testing.T) {
 		left := time.Now().Add(-time.Hour)
 		scan.advance(scan.get(), &store.SQSReceived{Now: time.Now(), Next: left})
 		require.Equal(t, left, scan.get())
+		scan.advance(scan.get(), &store.SQSReceived{Next: time.Now()})
+		require.Equal(t, left, scan.get(), "during a pause")
 
 		time.Sleep(fullScanEvery)
 		scan.advance(scan.get(), &store.SQSReceived{Now: time.Now()})

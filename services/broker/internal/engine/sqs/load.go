@@ -20,7 +20,8 @@ import (
 type loaded struct {
 	store.SQSMessage
 	content
-	frame segment.Frame // without payload and headers
+	frame  segment.Frame // without payload and headers
+	secret bool          // it is stored encrypted
 }
 
 func (m *loaded) sentMillis() int64 {
@@ -71,12 +72,13 @@ func (q *queue) load(ctx context.Context, claimed []store.SQSMessage) (messages 
 func (q *queue) loadRun(ctx context.Context, run []store.SQSMessage) (messages []loaded, err error) {
 	var opened []byte
 	add := func(_ int, f segment.Frame) error {
+		secret := f.Sealed
 		if err := f.Open(q.Keys, &opened); err != nil {
 			return err
 		}
 		messages = append(messages, loaded{run[len(messages)], decode(f.Payload, f.Headers), segment.Frame{
 			MessageID: f.MessageID, TransactionID: strings.Clone(f.TransactionID), ProducerSub: strings.Clone(f.ProducerSub), TraceID: f.TraceID, HasTrace: f.HasTrace,
-		}})
+		}, secret})
 		return nil
 	}
 	s := run[0].Segment

@@ -20,94 +20,130 @@ import (
 // maxMove limits the messages that are hidden for a move at once.
 const maxMove = 100
 
-// moveDeadLetters moves messages to the queue's dead-letter queue. After a failure they become visible again, and a later
-// receive repeats the move.
+// The reasons for which a message cannot be moved, as a task reports them.
+const (
+	failureNoSource = "CouldNotDetermineMessageSource"
+	failureNoTarget = "AWS.SimpleQueueService.NonExistentQueue"
+	failureDamaged  = "A message is damaged. The broker's log names it."
+)
+
+// move takes hidden messages of a queue to other queues.
+type move struct {
+	*queue
+	task    *store.SQSTask    // nil for dead letters
+	targets map[string]*queue // by name; nil for one that does not exist
+	// left holds the messages without a target, and those behind them in a FIFO group. failure is the reason for the first.
+	left    []store.SQSMessage
+	failure string
+}
+
+// moveDeadLetters moves messages to the queue's dead-letter queue. If that is gone, they are delivered as usual.
 func (q *queue) moveDeadLetters(ctx context.Context, hidden []store.SQSMessage) {
-	switch err := q.move(ctx, hidden, nil); {
-	case err == nil, errors.Is(err, errMaintenance):
-	case errors.Is(err, errNoQueue): // they are delivered as usual
-		q.release(ctx, hidden, 0)
-	default:
+	if err := (&move{queue: q}).run(ctx, hidden); err != nil && !errors.Is(err, errMaintenance) {
 		q.Logger.WarnContext(ctx, "messages could not be moved to the dead-letter queue; a later receive tries again",
 			slog.String(logging.KeyTenant, q.Tenant.String()), slog.String(logging.KeyQueue, q.Name), logging.Err(err))
 	}
 }
 
-// move moves hidden messages in their order, for a task or, if that is nil, as dead letters. It stops at the first error.
-func (q *queue) move(ctx context.Context, hidden []store.SQSMessage, task *store.SQSTask) error {
-	if q.Modes.PushMaintenance() {
+// run moves messages in their order, and shows those again that it must leave. After an error, the rest stay hidden until their timeout.
+func (mv *move) run(ctx context.Context, hidden []store.SQSMessage) error {
+	if mv.Modes.PushMaintenance() {
 		return errMaintenance
 	}
+	mv.targets = map[string]*queue{}
 	for len(hidden) > 0 {
 		n, size := 0, int64(0)
 		for ; n < len(hidden) && size < MaxMessageBytes; n++ {
 			size += estimateSize(hidden[n])
 		}
-		if err := q.movePart(ctx, hidden[:n], size, task); err != nil {
+		if err := mv.part(ctx, hidden[:n], size); err != nil {
 			return err
 		}
 		hidden = hidden[n:]
 	}
+	mv.release(ctx, mv.left, 0)
 	return nil
 }
 
-func (q *queue) movePart(ctx context.Context, hidden []store.SQSMessage, size int64, task *store.SQSTask) error {
-	held := q.Memory.Request()
+// part moves messages that are in memory together.
+func (mv *move) part(ctx context.Context, hidden []store.SQSMessage, size int64) error {
+	held := mv.Memory.Request()
 	defer held.Release()
 	if err := held.Grow(ctx, &held.Body, memory.Copies*size); err != nil {
 		return err
 	}
-	messages, err := q.load(ctx, hidden)
+	messages, err := mv.load(ctx, hidden)
 	if err != nil {
 		return err
 	}
-	var targets []string
-	copies := map[string][]message{}
-	for i := range messages {
-		target, m, err := q.copyOf(&messages[i], task)
+	copies := map[*queue][]message{}
+	for _, m := range messages {
+		target, err := mv.targetOf(ctx, &m)
 		if err != nil {
 			return err
 		}
-		if copies[target] = append(copies[target], m); len(copies[target]) == 1 {
-			targets = append(targets, target)
+		if target == nil {
+			mv.left = append(mv.left, m.SQSMessage)
+			continue
 		}
+		copied, err := mv.copyOf(&m)
+		if err != nil {
+			return err
+		}
+		copies[target] = append(copies[target], copied)
 	}
-	for _, name := range targets {
-		if err := q.withQueue(ctx, q.Tenant, name, func(target *queue) error { return q.transfer(ctx, target, copies[name], task) }); err != nil {
+	for target := range copies {
+		if err := mv.transfer(ctx, target, copies[target]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// copyOf returns the queue to which a message moves, and what is stored there. A dead letter keeps its id, and a task makes a new message.
-func (q *queue) copyOf(m *loaded, task *store.SQSTask) (target string, out message, err error) {
-	out = message{Frame: m.frame, partition: q.groupOf(m), source: m.SQSHandle}
-	sent := m.sentMillis()
-	if q.FIFO {
-		m.meta.DeduplicationID, sent = out.MessageID.String(), 0
+// targetOf returns the queue to which a message moves, or nil if it must stay.
+func (mv *move) targetOf(ctx context.Context, m *loaded) (target *queue, err error) {
+	name := mv.redrive.target
+	if mv.task != nil {
+		name = cmp.Or(mv.task.Destination, m.meta.Source)
 	}
-	if task == nil {
-		target, m.meta.Source, m.meta.SentMillis = q.redrive.target, q.Name, sent
-	} else {
-		target, m.meta.Source, m.meta.SentMillis = cmp.Or(task.Destination, m.meta.Source), "", 0
-		if out.MessageID, err = q.IDs.New(); err != nil {
-			return "", out, fmt.Errorf("generate a message id: %w", err)
+	target, known := mv.targets[name]
+	switch {
+	case mv.FIFO && slices.ContainsFunc(mv.left, func(earlier store.SQSMessage) bool { return earlier.PartitionID == m.PartitionID }):
+		return nil, nil
+	case name == "" || isFIFO(name) != mv.FIFO:
+		mv.failure = cmp.Or(mv.failure, failureNoSource)
+	case !known:
+		if target, err = mv.reload(ctx, mv.Tenant, name); errors.Is(err, errNoQueue) {
+			mv.failure, err = cmp.Or(mv.failure, failureNoTarget), nil
 		}
+		mv.targets[name] = target
 	}
-	if target == "" || isFIFO(target) != q.FIFO {
-		return "", out, errNoSource
+	return target, err
+}
+
+// copyOf returns what is stored in the target. A dead letter keeps its id, and a task makes a new message.
+func (mv *move) copyOf(m *loaded) (out message, err error) {
+	out = message{Frame: m.frame, partition: mv.groupOf(m), source: m.SQSHandle, secret: m.secret}
+	m.meta.Source, m.meta.SentMillis = mv.Name, m.sentMillis()
+	if mv.FIFO {
+		m.meta.DeduplicationID, m.meta.SentMillis = out.MessageID.String(), 0
+	}
+	if mv.task != nil {
+		m.meta.Source, m.meta.SentMillis = "", 0
+		if out.MessageID, err = mv.IDs.New(); err != nil {
+			return out, fmt.Errorf("generate a message id: %w", err)
+		}
 	}
 	out.TransactionID = out.MessageID.String()
 	out.Payload, out.Headers, err = m.encode()
-	return target, out, err
+	return out, err
 }
 
-// transfer stores copies in target and deletes their originals. It leaves out those that a purge, a seek or another move has taken.
-func (q *queue) transfer(ctx context.Context, target *queue, copies []message, task *store.SQSTask) error {
-	counter, taskID := q.metrics.deadLettered, (*uuid.UUID)(nil)
-	if task != nil {
-		counter, taskID = q.metrics.moved, &task.ID
+// transfer stores copies in target and deletes their originals. It leaves out those that were deleted or received meanwhile.
+func (mv *move) transfer(ctx context.Context, target *queue, copies []message) error {
+	counter, taskID := mv.metrics.deadLettered, (*uuid.UUID)(nil)
+	if mv.task != nil {
+		counter, taskID = mv.metrics.moved, &mv.task.ID
 	}
 	for copies = target.place(copies); len(copies) > 0; {
 		handles := make([]store.SQSHandle, len(copies))
@@ -115,9 +151,9 @@ func (q *queue) transfer(ctx context.Context, target *queue, copies []message, t
 			handles[i] = copies[i].source
 		}
 		var taken []int
-		err := q.inSlot(ctx, admission.Push, "move", func(ctx context.Context) error {
+		err := mv.inSlot(ctx, admission.Push, "move", func(ctx context.Context) error {
 			return target.write(ctx, copies, func(segments store.SQSSegments) (stored bool, err error) {
-				taken, err = q.Store.SQSMove(ctx, q.SQSQueue, target.SQSQueue, handles, segments, taskID)
+				taken, err = mv.Store.SQSMove(ctx, mv.SQSQueue, target.SQSQueue, handles, segments, taskID)
 				return taken == nil, err
 			})
 		})
@@ -132,6 +168,6 @@ func (q *queue) transfer(ctx context.Context, target *queue, copies []message, t
 		}
 	}
 	counter.Add(int64(len(copies)))
-	q.count(collector.Counts{AckSuccess: int64(len(copies))})
+	mv.count(collector.Counts{AckSuccess: int64(len(copies))})
 	return nil
 }

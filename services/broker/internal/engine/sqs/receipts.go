@@ -44,7 +44,7 @@ func parseHandle(queue uuid.UUID, text string) (h store.SQSHandle, err error) {
 			Token: int64(binary.BigEndian.Uint64(b[25:])), ReceiveCount: int32(binary.BigEndian.Uint32(b[33:])),
 		}
 	}
-	if formatHandle(queue, h) != text {
+	if formatHandle(queue, h) != text || h.Token <= 0 {
 		return h, ReceiptHandleIsInvalid.Errorf("The receipt handle %.100q is not one that a receive from this queue has returned.", text)
 	}
 	return h, nil

@@ -23,8 +23,6 @@ const (
 	taskRunning = "RUNNING"
 )
 
-var errNoSource = errors.New("the message is no dead letter")
-
 // StartMove starts a task that moves the messages of a dead-letter queue, and returns its handle.
 func (s *Service) StartMove(ctx context.Context, call *entry.Call, req MoveRequest) (handle string, err error) {
 	source, err := s.openARN(ctx, call, entry.Replay, "SourceArn", req.SourceARN)
@@ -129,7 +127,7 @@ func (s *Service) MoveTasks(ctx context.Context, call *entry.Call, sourceARN str
 			task.DestinationARN = s.arn(t.Destination)
 		}
 		if t.Status == taskRunning {
-			task.Handle = t.ID.String()
+			task.Handle, task.FailureReason = t.ID.String(), ""
 		}
 		tasks = append(tasks, task)
 	}
@@ -161,7 +159,7 @@ func (s *Service) runTask(ctx context.Context) (err error) {
 // step moves as many messages as the task's rate allows in a second.
 func (q *queue) step(ctx context.Context, task *store.SQSTask) error {
 	began, more := time.Now(), task.Status == taskRunning
-	for left := valueOr(task.Rate, maxTaskRate); more && left > 0; {
+	for left := valueOr(task.Rate, maxTaskRate); more && left > 0 && time.Since(began) < time.Second; {
 		var hidden store.SQSReceived
 		err := q.inSlot(ctx, admission.Maint, "move", func(ctx context.Context) (err error) {
 			hidden, err = q.Store.SQSReceive(ctx, q.SQSQueue, store.SQSReceive{
@@ -169,36 +167,21 @@ func (q *queue) step(ctx context.Context, task *store.SQSTask) error {
 			})
 			return err
 		})
+		mv := &move{queue: q, task: task}
 		if err == nil {
-			err = q.move(ctx, hidden.ToMove, task)
+			err = mv.run(ctx, hidden.ToMove)
 		}
-		if err != nil {
-			q.release(ctx, hidden.ToMove, 0)
-			if task.Failure = failureOf(err); task.Failure == "" {
-				return err
-			}
+		if damaged(err) {
+			mv.failure = failureDamaged
+		} else if err != nil {
+			return err
 		}
-		left, more = left-len(hidden.ToMove), err == nil && (len(hidden.ToMove) > 0 || !hidden.Next.IsZero())
-		if len(hidden.ToMove) == 0 || time.Since(began) > time.Second {
-			break
-		}
+		task.Failure, left = cmp.Or(task.Failure, mv.failure), left-len(hidden.ToMove)
+		more = len(hidden.ToMove) > 0 && (task.Destination == "" || task.Failure != failureNoTarget)
 	}
 	var pause time.Duration
 	if task.Rate != nil {
 		pause = time.Second - time.Since(began)
 	}
 	return q.Store.SQSEndStep(ctx, task, more, pause)
-}
-
-// failureOf returns the FailureReason for an error that ends a task, or "".
-func failureOf(err error) string {
-	switch {
-	case errors.Is(err, errNoQueue):
-		return "AWS.SimpleQueueService.NonExistentQueue"
-	case errors.Is(err, errNoSource):
-		return "CouldNotDetermineMessageSource"
-	case damaged(err):
-		return "A message is damaged. The broker's log names it."
-	}
-	return ""
 }

@@ -31,6 +31,7 @@ type message struct {
 	key       uuid.UUID       // duplicates have the same
 	delay     *int            // nil for that of the queue
 	source    store.SQSHandle // of a message that is being moved
+	secret    bool            // that message is encrypted, and stays so in any queue
 }
 
 func sizeOf(messages []message) (n int) {
@@ -95,6 +96,9 @@ func (q *queue) write(ctx context.Context, messages []message, commit func(store
 // pack builds one segment for each partition. exact is as for settings.Cache.Key.
 func (q *queue) pack(ctx context.Context, messages []message, exact bool) (out store.SQSSegments, _ error) {
 	to := segment.Destination{Tenant: q.Tenant, Queue: q.Name, Key: q.Settings.Key(ctx, q.Tenant, q.Name, exact)}
+	if slices.ContainsFunc(messages, func(m message) bool { return m.secret }) {
+		to.Key = q.Keys.Current()
+	}
 	var frames []segment.Frame
 	for i := range messages {
 		frames, to.Partition = append(frames, messages[i].Frame), messages[i].partition
