@@ -37,7 +37,7 @@ func validAttributeName(name string) bool {
 
 func checkAttribute(name string, a Attribute) error {
 	kind, label, labeled := strings.Cut(a.DataType, ".")
-	problem := ""
+	var problem string
 	switch {
 	case !validAttributeName(name):
 		problem = "its name must have up to 256 letters, digits, hyphens, underscores and single inner dots, and must not begin with AWS. or Amazon"
