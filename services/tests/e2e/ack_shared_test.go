@@ -129,8 +129,8 @@ func TestALongSearchStaysOutOfSharedAcks(t *testing.T) {
 	require.Equal(t, 1, s.Proxy.Count("log_ack_by_hash"))
 }
 
+// It runs alone, because the large payloads must be stored and then repeated within the deadline of an ack.
 func TestSharedDeadLettersKeepTheirContent(t *testing.T) {
-	t.Parallel()
 	s := startCountingAcks(t, "QUEEN_HOTLIST=0", "QUEEN_ENCRYPTION_KEY="+strings.Repeat("5a", 32))
 	large := `"` + strings.Repeat("x", 4<<20) + `"`
 	payloads := []string{`null`, `"\u0000"`, `1e999999`, `{"$raw":"aGk="}`, strings.Repeat("9", 140_000), large, `1`}
