@@ -28,7 +28,7 @@ require (
 require (
 	github.com/exaring/otelpgx v0.13.0 // indirect
 	github.com/kelseyhightower/envconfig v1.4.0 // indirect
-	github.com/queenmq/queen/sql v0.0.0-20261231235318-45b9f1e91a35 // indirect
+	github.com/queenmq/queen/sql v0.0.0-20270101012314-a367d633cc22 // indirect
 )
 
 require (
