@@ -164,7 +164,3 @@ const overloadedText = "Try again later: the broker is overloaded."
 func overloaded(err error) bool {
 	return errors.Is(err, admission.ErrOverloaded) || errors.Is(err, memory.ErrBusy) || errors.Is(err, memory.ErrResponses)
 }
-
-func missing(parameter string) error {
-	return sqs.MissingParameter.Errorf("The request must contain the parameter %s.", parameter)
-}

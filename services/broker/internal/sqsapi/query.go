@@ -174,7 +174,7 @@ func readMap[V any](f form, list, key string, value func(form) V) map[string]V {
 	for _, item := range items {
 		name := item.optional(key)
 		if name == nil {
-			f.fail(missing(item.prefix + key))
+			f.fail(sqs.Missing(item.prefix + key))
 			return nil
 		}
 		if _, repeated := all[*name]; repeated {

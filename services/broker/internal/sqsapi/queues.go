@@ -12,7 +12,7 @@ func onQueue(next handler) handler {
 	return func(x *exchange) (any, error) {
 		if x.in.QueueURL == "" {
 			if x.queue = lastSegment(x.r.URL.Path); x.queue == "" {
-				return nil, missing("QueueUrl")
+				return nil, sqs.Missing("QueueUrl")
 			}
 		} else if x.queue = queueName(x.in.QueueURL); x.queue == "" {
 			return nil, invalidAddress.Errorf("The address %.200q is not valid: the URL or the name of a queue is allowed.", x.in.QueueURL)

@@ -61,7 +61,7 @@ func (s *Service) CreateQueue(ctx context.Context, call *entry.Call, name string
 func checkNewName(name string, attributes map[string]string) error {
 	switch {
 	case name == "":
-		return missing("QueueName")
+		return Missing("QueueName")
 	case !validQueueName(name):
 		return InvalidParameterValue.Errorf(
 			"Value %.100q for parameter QueueName is invalid: it must have up to %d letters, digits, hyphens and underscores, including an ending .fifo.", name, maxNameChars)
@@ -134,7 +134,7 @@ func (s *Service) update(ctx context.Context, call *entry.Call, name string, edi
 func (s *Service) SetAttributes(ctx context.Context, call *entry.Call, queue string, attributes map[string]string) error {
 	return s.update(ctx, call, queue, func(*store.SQSQueue) (map[string]string, error) {
 		if len(attributes) == 0 {
-			return nil, missing("Attributes")
+			return nil, Missing("Attributes")
 		}
 		return attributes, nil
 	})
@@ -144,7 +144,7 @@ func (s *Service) SetAttributes(ctx context.Context, call *entry.Call, queue str
 func (s *Service) Tag(ctx context.Context, call *entry.Call, queue string, tags map[string]string) error {
 	return s.update(ctx, call, queue, func(q *store.SQSQueue) (map[string]string, error) {
 		if len(tags) == 0 {
-			return nil, missing("Tags")
+			return nil, Missing("Tags")
 		}
 		return nil, addTags(q, tags)
 	})
@@ -157,7 +157,7 @@ func (s *Service) Untag(ctx context.Context, call *entry.Call, queue string, key
 			delete(q.Tags, key)
 		}
 		if len(keys) == 0 {
-			err = missing("TagKeys")
+			err = Missing("TagKeys")
 		}
 		return nil, err
 	})

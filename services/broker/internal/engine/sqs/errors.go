@@ -35,7 +35,8 @@ func (c Code) Errorf(format string, args ...any) error {
 	return &Error{Code: c, Message: fmt.Sprintf(format, args...)}
 }
 
-func missing(parameter string) error {
+// Missing returns the error for a request without a required parameter.
+func Missing(parameter string) error {
 	return MissingParameter.Errorf("The request must contain the parameter %s.", parameter)
 }
 

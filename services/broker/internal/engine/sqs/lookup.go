@@ -22,7 +22,7 @@ const (
 // FindQueue returns an error unless a queue exists.
 func (s *Service) FindQueue(ctx context.Context, call *entry.Call, name string) error {
 	if name == "" {
-		return cmp.Or(call.Enter(entry.FindQueue), missing("QueueName"))
+		return cmp.Or(call.Enter(entry.FindQueue), Missing("QueueName"))
 	}
 	_, err := s.open(ctx, call, entry.FindQueue, name)
 	return err

@@ -112,9 +112,9 @@ func (s *Service) AddPermission(ctx context.Context, call *entry.Call, queue, la
 	return s.editStatements(ctx, call, queue, label, func(statements []any, at int) ([]any, error) {
 		switch {
 		case len(actions) == 0:
-			return nil, missing("Actions")
+			return nil, Missing("Actions")
 		case len(accounts) == 0:
-			return nil, missing("AWSAccountIds")
+			return nil, Missing("AWSAccountIds")
 		case len(actions) > maxActions:
 			return nil, OverLimit.Errorf("The permission has %d actions, and at most %d are allowed.", len(actions), maxActions)
 		case slices.ContainsFunc(actions, func(action string) bool { return !slices.Contains(grantable, action) }):
@@ -143,7 +143,7 @@ func (s *Service) RemovePermission(ctx context.Context, call *entry.Call, queue,
 func (s *Service) editStatements(ctx context.Context, call *entry.Call, queue, label string, edit func(statements []any, at int) ([]any, error)) error {
 	return s.update(ctx, call, queue, func(q *store.SQSQueue) (map[string]string, error) {
 		if label == "" {
-			return nil, missing("Label")
+			return nil, Missing("Label")
 		} else if !validName(label, maxNameChars) {
 			return nil, InvalidParameterValue.Errorf("Value %.100q for parameter Label is invalid: it must have up to %d letters, digits, hyphens and underscores.", label, maxNameChars)
 		}

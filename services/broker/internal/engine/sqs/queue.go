@@ -60,7 +60,7 @@ func enter(call *entry.Call, op *entry.Operation, name string) error {
 	denied := call.Enter(op)
 	switch {
 	case name == "":
-		return cmp.Or(denied, missing("QueueUrl"))
+		return cmp.Or(denied, Missing("QueueUrl"))
 	case !validQueueName(name):
 		return cmp.Or(denied, errNoQueue)
 	}

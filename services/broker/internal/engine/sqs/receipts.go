@@ -36,7 +36,7 @@ func formatHandle(queue uuid.UUID, h store.SQSHandle) string {
 
 func parseHandle(queue uuid.UUID, text string) (h store.SQSHandle, err error) {
 	if text == "" {
-		return h, missing("ReceiptHandle")
+		return h, Missing("ReceiptHandle")
 	}
 	if b, err := base64.RawURLEncoding.DecodeString(text); err == nil && len(b) == 1+handleBytes {
 		h = store.SQSHandle{
@@ -104,7 +104,7 @@ func (q *queue) apply(ctx context.Context, to *shared[[]receipt, []string], errs
 	for i, e := range entries {
 		handle, err := parseHandle(q.ID, e.ReceiptHandle)
 		if e.VisibilityTimeout == nil {
-			err = cmp.Or(err, missing("VisibilityTimeout"))
+			err = cmp.Or(err, Missing("VisibilityTimeout"))
 		}
 		if results[i] = cmp.Or(checkRange("VisibilityTimeout", e.VisibilityTimeout, 0, maxVisibilitySeconds), err); results[i] == nil {
 			valid = append(valid, receipt{handle, *e.VisibilityTimeout})

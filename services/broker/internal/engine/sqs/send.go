@@ -150,7 +150,7 @@ func (q *queue) checkBatch(batch []Outgoing) error {
 func (q *queue) requireIDs(o *Outgoing) error {
 	switch {
 	case q.FIFO && o.GroupID == nil:
-		return missing("MessageGroupId")
+		return Missing("MessageGroupId")
 	case q.FIFO && o.DeduplicationID == nil && !q.dedupByContent:
 		return InvalidParameterValue.Errorf("The message needs a MessageDeduplicationId, unless the queue has ContentBasedDeduplication.")
 	}
@@ -160,7 +160,7 @@ func (q *queue) requireIDs(o *Outgoing) error {
 func (q *queue) checkMessage(o *Outgoing) error {
 	switch {
 	case o.Body == "":
-		return missing("MessageBody")
+		return Missing("MessageBody")
 	case !validText(o.Body):
 		return InvalidMessageContents.Errorf("The message body may contain only %s.", textCharacters)
 	case o.size() > q.maxBytes:

@@ -72,7 +72,7 @@ func (s *Service) openARN(ctx context.Context, call *entry.Call, op *entry.Opera
 	name := nameInARN(arn)
 	switch {
 	case arn == "":
-		return nil, cmp.Or(call.Enter(op), missing(parameter))
+		return nil, cmp.Or(call.Enter(op), Missing(parameter))
 	case name == "":
 		return nil, cmp.Or(call.Enter(op), InvalidParameterValue.Errorf("Value %.200q for parameter %s is invalid: it must have the form %s.", arn, parameter, s.arn("<queue>")))
 	}
@@ -90,7 +90,7 @@ func noResource(parameter string) error {
 // CancelMove stops a running task, and returns how many messages it has moved so far.
 func (s *Service) CancelMove(ctx context.Context, call *entry.Call, handle string) (int64, error) {
 	if err := call.Enter(entry.Replay); err != nil || handle == "" {
-		return 0, cmp.Or(err, missing("TaskHandle"))
+		return 0, cmp.Or(err, Missing("TaskHandle"))
 	}
 	var moved *int64
 	if id, err := uuid.Parse(handle); err == nil {
