@@ -90,8 +90,8 @@ const (
 	fullScanEvery = 500 * time.Millisecond
 )
 
-// scanStart remembers the time before which no open message became visible. Receives begin there, and so pass over
-// few index entries of deleted messages, however long vacuum stays away.
+// scanStart remembers the time before which no open message became visible. Most receives begin there, so that
+// only the full scans pass over the index entries of all messages that were deleted since the last vacuum.
 type scanStart struct {
 	mu      sync.Mutex // protects the fields below
 	from    time.Time  // on the database's clock
