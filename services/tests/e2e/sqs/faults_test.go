@@ -2,6 +2,7 @@ package sqs_test
 
 import (
 	"context"
+	"strings"
 	"testing"
 
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
@@ -59,6 +60,36 @@ func TestADamagedSegmentHoldsUpOnlyItsGroup(t *testing.T) {
 	q.sendGroup(t, "a", "behind")
 	q.sendGroup(t, "b", "intact")
 	require.Equal(t, []string{"intact"}, bodiesOf(q.receive(t, 10)))
+}
+
+func TestAMoveTaskLeavesOnlyDamagedMessagesAndTheRestOfTheirGroup(t *testing.T) {
+	t.Parallel()
+	s := start(t, options{})
+	for name, c := range map[string]struct {
+		body string
+		rate int32
+	}{
+		"in one step":               {"x", 500},
+		"in a step each":            {"x", 1},
+		"too large to load at once": {strings.Repeat("x", 1<<20), 500},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			dead := s.api.fifo(t, nil)
+			target := s.api.fifo(t, redriveTo(dead, 5))
+			for _, body := range []string{"before", c.body, "behind"} {
+				dead.sendGroup(t, "a", body)
+			}
+			dead.sendGroup(t, "b", "intact")
+			s.DB.Exec(t, `UPDATE queen.log_segments SET blob = substr(blob, 1, length(blob) - 8)
+				WHERE base_offset = 1 AND partition_id IN `+partitionsOfQueue, dead.name)
+
+			dead.startMove(t, sqs.StartMessageMoveTaskInput{DestinationArn: &target.arn, MaxNumberOfMessagesPerSecond: &c.rate})
+			require.Contains(t, *dead.awaitMove(t, "FAILED").FailureReason, "damaged")
+			require.Equal(t, counts{visible: 2}, dead.counts(t))
+			require.ElementsMatch(t, []string{"before", "intact"}, bodiesOf(target.await(t, 2)))
+		})
+	}
 }
 
 func TestAnotherBrokerFinishesAMoveTaskThatWasKilledInAStep(t *testing.T) {

@@ -42,7 +42,7 @@ func damaged(err error) bool {
 }
 
 // load decodes claimed messages. It leaves out those that were deleted meanwhile, and damaged ones with the rest of their FIFO
-// group. These stay hidden, so they do not hold up the queue, and are the error only if no other message remains.
+// group. If the error reports damage, the other messages are returned with it.
 func (q *queue) load(ctx context.Context, claimed []store.SQSMessage) (messages []loaded, damage error) {
 	for len(claimed) > 0 {
 		first, n := claimed[0], 1
@@ -62,10 +62,7 @@ func (q *queue) load(ctx context.Context, claimed []store.SQSMessage) (messages 
 			return nil, errtext.Call("read segment", err)
 		}
 	}
-	if len(messages) > 0 {
-		return messages, nil
-	}
-	return nil, damage
+	return messages, damage
 }
 
 // loadRun decodes consecutive messages of one segment.

@@ -32,9 +32,9 @@ type move struct {
 	*queue
 	task    *store.SQSTask    // nil for dead letters
 	targets map[string]*queue // by name; nil for one that does not exist
-	// left holds the messages without a target, and those behind them in a FIFO group. failure is the reason for the first.
-	left    []store.SQSMessage
-	failure string
+	// left holds the messages without a target and unreadable the damaged ones, each with those behind them in a FIFO group.
+	left, unreadable []store.SQSMessage
+	failure          string // the reason for the first of these
 }
 
 // moveDeadLetters moves messages to the queue's dead-letter queue. If that is gone, they are delivered as usual.
@@ -61,6 +61,10 @@ func (mv *move) run(ctx context.Context, hidden []store.SQSMessage) error {
 		}
 		hidden = hidden[n:]
 	}
+	// A task does not take a released message again. Receives would, so damaged dead letters stay hidden.
+	if mv.task != nil {
+		mv.left = append(mv.left, mv.unreadable...)
+	}
 	mv.release(ctx, mv.left, 0)
 	return nil
 }
@@ -73,7 +77,14 @@ func (mv *move) part(ctx context.Context, hidden []store.SQSMessage, size int64)
 		return err
 	}
 	messages, err := mv.load(ctx, hidden)
-	if err != nil {
+	if damaged(err) {
+		mv.failure = cmp.Or(mv.failure, failureDamaged)
+		for _, h := range hidden {
+			if !slices.ContainsFunc(messages, func(m loaded) bool { return m.SQSHandle == h.SQSHandle }) {
+				mv.unreadable = append(mv.unreadable, h)
+			}
+		}
+	} else if err != nil {
 		return err
 	}
 	copies := map[*queue][]message{}
@@ -107,8 +118,11 @@ func (mv *move) targetOf(ctx context.Context, m *loaded) (target *queue, err err
 		name = cmp.Or(mv.task.Destination, m.meta.Source)
 	}
 	target, known := mv.targets[name]
+	precedes := func(other store.SQSMessage) bool {
+		return other.PartitionID == m.PartitionID && other.Offset < m.Offset
+	}
 	switch {
-	case mv.FIFO && slices.ContainsFunc(mv.left, func(earlier store.SQSMessage) bool { return earlier.PartitionID == m.PartitionID }):
+	case mv.FIFO && (slices.ContainsFunc(mv.left, precedes) || slices.ContainsFunc(mv.unreadable, precedes)):
 		return nil, nil
 	case name == "" || isFIFO(name) != mv.FIFO:
 		mv.failure = cmp.Or(mv.failure, failureNoSource)

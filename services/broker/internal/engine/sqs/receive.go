@@ -53,8 +53,9 @@ func (q *queue) deliver(ctx context.Context, call *entry.Call, req *ReceiveReque
 	if err := cmp.Or(ctx.Err(), call.Response.Reserve(ctx, memory.Copies*estimateSize(claimed...))); err != nil {
 		return nil, err
 	}
+	// Damaged messages stay hidden, so they do not hold up the queue. They are an error only if no other message remains.
 	messages, err := q.load(ctx, claimed)
-	if err != nil {
+	if err != nil && len(messages) == 0 {
 		return nil, err
 	}
 	received := make([]Received, len(messages))

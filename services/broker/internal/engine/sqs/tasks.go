@@ -171,9 +171,7 @@ func (q *queue) step(ctx context.Context, task *store.SQSTask) error {
 		if err == nil {
 			err = mv.run(ctx, hidden.ToMove)
 		}
-		if damaged(err) {
-			mv.failure = failureDamaged
-		} else if err != nil {
+		if err != nil {
 			return err
 		}
 		task.Failure, left = cmp.Or(task.Failure, mv.failure), left-len(hidden.ToMove)
