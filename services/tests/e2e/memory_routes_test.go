@@ -160,7 +160,8 @@ func (c *stallingClient) requireBounded(t *testing.T, a attempt, size int64) {
 		})
 	}
 	until := time.Now().Add(longtest.Pick(0, 5*time.Second))
-	harness.Eventually(t, time.Minute, a.route+" serves or holds back its readers", func() bool {
+	// On a slow machine, the last readers get a 503 after they have waited a minute for their turn.
+	harness.Eventually(t, 2*time.Minute, a.route+" serves or holds back its readers", func() bool {
 		all := served.Load() == stalledReaders
 		charged, waiting := c.memory(t)
 		require.LessOrEqual(t, charged, smallPodResponses*3/2+size, a.route) // pops and fetches wait once it is overdrawn by half
