@@ -194,6 +194,31 @@ func TestSQSPlansReadFewRowsOfALargeQueue(t *testing.T) {
 	}
 }
 
+func TestSQSClockRepairReadsHiddenMessagesOnce(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.sqsQueue("q", false, store.SQSRules{})
+	for i := range 16 {
+		b.queued(fresh("q", strconv.Itoa(i), 1))
+	}
+	b.exec(`INSERT INTO queen.sqs_messages (queue_id, partition_id, first_offset, last_offset, stored_at, changed_at, visible_at)
+		SELECT queue_id, partition_id, n, n, now(), now(), now() + INTERVAL '1 hour' FROM queen.sqs_messages, generate_series(1, 1000) AS n`)
+	for range 2 { // without and with statistics
+		b.exec(`DO $$
+			DECLARE
+				count TEXT := 'SELECT sum(pg_stat_get_xact_tuples_returned(indexrelid)) FROM pg_index WHERE indrelid = ''queen.sqs_messages''::regclass';
+				before BIGINT;
+				after BIGINT;
+			BEGIN
+				EXECUTE count INTO before;
+				ASSERT queen.clock_repair_sqs_v1(5000) = 0;
+				EXECUTE count INTO after;
+				ASSERT after - before BETWEEN 16000 AND 17000, format('%s index entries were read', after - before);
+			END $$`)
+		b.exec(`ANALYZE`)
+	}
+}
+
 func TestSQSLateDeleteOfAMessageThatIsBeingMovedTellsTheTruth(t *testing.T) {
 	t.Parallel()
 	for fifo, want := range map[bool]store.SQSApplied{false: {Results: []string{""}, Deleted: 1}, true: {Results: []string{"expired"}}} {

@@ -133,7 +133,8 @@ BEGIN
 END
 $$;
 
--- Starts the delays and visibility timeouts of SQS messages again. It reads only the hidden ones.
+-- Starts the delays and visibility timeouts of SQS messages again. It reads only the hidden ones. With a plain join
+-- to the cursors, the planner may read them once for each cursor.
 CREATE OR REPLACE FUNCTION queen.clock_repair_sqs_v1(p_limit INT)
 RETURNS INT
 LANGUAGE sql VOLATILE
@@ -149,9 +150,11 @@ AS $$
             SELECT a.place FROM queen.sqs_queues AS s
             CROSS JOIN LATERAL (
                 SELECT x.ctid AS place FROM queen.sqs_messages AS x
-                JOIN queen.log_consumers AS c ON c.partition_id = x.partition_id AND c.consumer_group = '__sqs__'
+                CROSS JOIN LATERAL (
+                    SELECT FROM queen.log_consumers AS c WHERE c.partition_id = x.partition_id AND c.consumer_group = '__sqs__'
+                    FOR UPDATE SKIP LOCKED) AS held
                 WHERE x.queue_id = s.queue_id AND x.blocked IN (FALSE, TRUE) AND x.visible_at > now() AND x.changed_at > clock_timestamp()
-                FOR UPDATE SKIP LOCKED) AS a
+                FOR UPDATE OF x SKIP LOCKED) AS a
             LIMIT p_limit))
         RETURNING 1
     )
