@@ -235,7 +235,7 @@ test-binaries:
 
 # One package runs at a time, because some long tests measure time or memory.
 .PHONY: test-long
-test-long: test-binaries ## Run the tests at full size, including the long and timing-bound ones
+test-long: test-binaries $(BIN)/helm ## Run the tests at full size, including the long and timing-bound ones
 	@QUEEN_TEST_LONG=1 $(WITH_BINARIES) $(GO_TEST) -count=1 -p 1 -timeout 90m $(UNIT_PACKAGES) $(TOOL_PACKAGES) $(SUITES) $(FORWARDING_SUITE) $(CLUSTER_SUITES) $(CLIENT_SUITES) $(DEPLOY_SUITES)
 	@cd $(COMPARE) && GOWORK=off QUEEN_TEST_LONG=1 $(GO_TEST) -count=1 -timeout 40m .
 	@QUEEN_TEST_LONG=1 $(MAKE) --no-print-directory test-failover image-test dist-test chart-test
