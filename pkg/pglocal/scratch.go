@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"time"
 )
 
@@ -26,7 +27,8 @@ func ScratchRoot() string {
 	return os.TempDir()
 }
 
-// MakeScratch creates a directory in ScratchRoot that the server's user can enter.
+// MakeScratch creates a directory in ScratchRoot that the server's user can enter. It stays locked
+// against RemoveStale until this process exits, because it may hold more than running servers.
 func MakeScratch(pattern string) (string, error) {
 	root := ScratchRoot()
 	dir, err := os.MkdirTemp(root, pattern)
@@ -36,10 +38,24 @@ func MakeScratch(pattern string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if err := os.Chmod(dir, 0o755); err != nil {
+	if _, err = lockScratch(dir); err == nil {
+		err = os.Chmod(dir, 0o755)
+	}
+	if err != nil {
 		return "", errors.Join(err, os.Remove(dir))
 	}
 	return dir, nil
+}
+
+// lockScratch returns a plain descriptor, because the garbage collector would close an os.File.
+func lockScratch(dir string) (fd int, err error) {
+	if fd, err = syscall.Open(dir, syscall.O_RDONLY|syscall.O_CLOEXEC, 0); err != nil {
+		return 0, err
+	}
+	if err := syscall.Flock(fd, syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+		return 0, errors.Join(err, syscall.Close(fd))
+	}
+	return fd, nil
 }
 
 // ScratchData is the subdirectory for the first server in a scratch directory.
@@ -64,7 +80,11 @@ func RemoveStale(ctx context.Context, pattern string) {
 
 func stale(dir string) bool {
 	info, err := os.Stat(dir)
-	return err == nil && info.IsDir() && time.Since(info.ModTime()) > staleAge
+	if err != nil || !info.IsDir() || time.Since(info.ModTime()) <= staleAge {
+		return false
+	}
+	fd, err := lockScratch(dir)
+	return err == nil && syscall.Close(fd) == nil
 }
 
 // removeServers removes the servers in dir. It returns false if one is still locked by a running

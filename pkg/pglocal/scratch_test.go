@@ -39,6 +39,16 @@ func TestStaleScratchIsRemoved(t *testing.T) {
 	require.DirExists(t, young)
 }
 
+func TestScratchOfARunningProcessIsKeptWithoutAServer(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	dir, err := MakeScratch("scratch-")
+	require.NoError(t, err)
+	long := time.Now().Add(-time.Hour)
+	require.NoError(t, os.Chtimes(dir, long, long))
+	RemoveStale(t.Context(), "scratch-")
+	require.DirExists(t, dir)
+}
+
 // A directory whose server lock is held is kept, regardless of its age.
 func TestUsedScratchIsKept(t *testing.T) {
 	root := t.TempDir()
