@@ -328,36 +328,37 @@ func TestLockedPartitionDoesNotDelayOtherPushes(t *testing.T) {
 // thousands of row versions, which PostgreSQL must keep and read while any transaction is open.
 // Their baseline is therefore measured beside an open transaction that locks nothing.
 func compareLatency(t *testing.T, rest time.Duration) {
-	const free, period = 8, 10 * time.Second
-	b := harness.StartOne(t, "QUEEN_PUSH_DEADLINE_MS=30000")
-	q := queueName(t)
+	free := pushLatency(t, rest, func(b *harness.Broker, _ string) func() {
+		if rest > 0 {
+			return func() {}
+		}
+		return keepOpen(t, b.DB, `SELECT pg_current_xact_id()`)
+	})
+	// Only one push can wait for ten seconds. Others queued behind it would be rejected.
+	locked := pushLatency(t, rest, func(b *harness.Broker, q string) func() { return holdPartition(t, b, q, 1) })
+	t.Logf("p50 %s and p99 %s without the lock, %s and %s with it", percentile(free, 50), percentile(free, 99), percentile(locked, 50), percentile(locked, 99))
+	require.Less(t, percentile(locked, 99), 2*percentile(free, 99))
+	require.Less(t, percentile(locked, 50), 2*percentile(free, 50))
+}
+
+// pushLatency returns the sorted push latencies between begin and its end. It uses a new database,
+// because a second measurement on the same tables can have twice the median even without a lock.
+func pushLatency(t *testing.T, rest time.Duration, begin func(b *harness.Broker, queue string) (end func())) []time.Duration {
+	t.Helper()
+	const producers, period = 8, 10 * time.Second
+	b, q := harness.StartOne(t, "QUEEN_PUSH_DEADLINE_MS=30000"), queueName(t)
 	b.PushQueued(t, harness.Item{Queue: q, Partition: "held", Payload: 0})
-	measure := func(d time.Duration) []time.Duration {
+	pushFor := func(d time.Duration) []time.Duration {
 		ctx, cancel := context.WithTimeout(t.Context(), d)
 		defer cancel()
-		took := pushLoop(ctx, t, b, q, free, rest)
-		require.GreaterOrEqual(t, len(took), 2*free)
-		return took
+		return pushLoop(ctx, t, b, q, producers, rest)
 	}
-	warm, cancel := context.WithTimeout(t.Context(), period/4)
-	defer cancel()
-	pushLoop(warm, t, b, q, free, rest) // warm up partitions and caches; this may complete no push at all
-	before := measure(period)
-	if rest == 0 {
-		t.Logf("p99 %s without any open transaction", percentile(before, 99))
-		end := keepOpen(t, b.DB, `SELECT pg_current_xact_id()`)
-		before = measure(period)
-		end()
-		b.DB.Exec(t, `VACUUM queen.log_partitions`)
-	}
-
-	// Only one push can wait for ten seconds. Others queued behind it would be rejected.
-	release := holdPartition(t, b, q, 1)
-	during := measure(period)
-	release()
-	t.Logf("p50 %s and p99 %s before, %s and %s while one partition is locked", percentile(before, 50), percentile(before, 99), percentile(during, 50), percentile(during, 99))
-	require.Less(t, percentile(during, 99), 2*percentile(before, 99))
-	require.Less(t, percentile(during, 50), 2*percentile(before, 50))
+	pushFor(period / 4) // warm up partitions and caches; this may complete no push at all
+	end := begin(b, q)
+	took := pushFor(period)
+	end()
+	require.GreaterOrEqual(t, len(took), 2*producers)
+	return took
 }
 
 // holdPartition locks the partition "held", which has one message, and starts pushes that wait for
