@@ -14,7 +14,7 @@ import (
 const (
 	// Generation numbers the releases of the schema. It increases with every release that changes
 	// sql/, so that any two releases can be ordered. testdata/released.txt lists the shipped ones.
-	Generation = 7
+	Generation = 8
 	// MinCompatible is the oldest generation of binary that may run on a database that this build
 	// has upgraded. It must allow the previous generation, because both run during a rolling
 	// upgrade.
