@@ -271,10 +271,11 @@ linters:
             - "!**/pkg/store/**"
             - "!**/pkg/pgtest/**"
             - "!**/pkg/pglocal/**"
+            - "!**/services/**/store.go"
             - "!**/services/tests/**"
             - "!$test"
           deny:
-            - {pkg: github.com/jackc/pgx, desc: "pgx stays in pgdb, schema, store and the test servers"}
+            - {pkg: github.com/jackc/pgx, desc: "pgx stays in pgdb, schema, store, the test servers and the store.go of a feature"}
         gossip:
           list-mode: lax
           files: ["!**/pkg/hints/**"]
