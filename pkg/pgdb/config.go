@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/jackc/pgx/v5/pgconn/ctxwatch"
 
 	"github.com/queenmq/queen/pkg/config"
 	"github.com/queenmq/queen/pkg/envelope"
@@ -35,7 +33,7 @@ const (
 	// is closed.
 	cancelGrace = 3 * time.Second
 
-	// TCP keepalives, used on both client and server. They detect a dead peer after about 20 s
+	// TCP keepalives, used on both client and server. They detect a dead peer within 20 s
 	// instead of the operating system's default of two hours.
 	keepaliveIdle     = 5 * time.Second
 	keepaliveInterval = 5 * time.Second
@@ -187,11 +185,6 @@ func (c Config) connConfig() (*pgx.ConnConfig, error) {
 	cc.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := dialer.DialContext(ctx, network, addr)
 		return socket.Direct(conn), err
-	}
-	// When the context ends, send a cancel request on a separate connection. The socket deadline is
-	// the fallback if the server does not respond.
-	cc.BuildContextWatcherHandler = func(conn *pgconn.PgConn) ctxwatch.Handler {
-		return newInterrupter(conn)
 	}
 	cc.OnNotice = noteCancelledWait
 	return cc, nil

@@ -98,6 +98,7 @@ func (db *DB) complete(cc *pgx.ConnConfig) error {
 	if err := db.cfg.loadCredentials(&cc.Config); err != nil {
 		return err
 	}
+	cc.BuildContextWatcherHandler = db.newInterrupter
 	db.tracker.attach(&cc.Config)
 	return nil
 }

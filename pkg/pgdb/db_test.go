@@ -30,7 +30,7 @@ func TestSessionsHaveTheirSettings(t *testing.T) {
 	t.Cleanup(func() { _ = own.Close(context.Background()) })
 	for name, want := range map[string]string{
 		"TimeZone": "UTC", "tcp_keepalives_idle": "5", "tcp_keepalives_interval": "5", "tcp_keepalives_count": "3",
-		"client_connection_check_interval": "2s", "idle_in_transaction_session_timeout": "10s",
+		"tcp_user_timeout": "10000", "client_connection_check_interval": "2s", "idle_in_transaction_session_timeout": "10s",
 		"statement_timeout": "12s", "application_name": "queen-broker", "search_path": `"$user", public`,
 	} {
 		require.Equal(t, want, mustGet(t, db, "SHOW "+name), name)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -19,9 +20,9 @@ var ErrExhausted = fmt.Errorf("%w", ErrPool)
 const (
 	codeReadOnly           = "25006" // read_only_sql_transaction
 	codeTooMany            = "53300" // too_many_connections
-	codeInvalidParameter   = "22023"
 	codePrivilege          = "42501"
 	codeCanceled           = "57014" // query_canceled
+	codeLockTimeout        = "55P03"
 	codeFeature            = "0A000"
 	codeStatementName      = "26000"
 	codeUndefinedFunction  = "42883"
@@ -47,6 +48,14 @@ func sqlState(err error) string {
 func suspect(err error) bool {
 	code := sqlState(err)
 	return strings.HasPrefix(code, "57") || strings.HasPrefix(code, "58") || strings.HasPrefix(code, "08")
+}
+
+// unsupported reports whether the server has rejected a statement for a reason that will not pass. Hosted
+// services have no common SQLSTATE for a function or setting that they withhold.
+func unsupported(err error) bool {
+	code := sqlState(err)
+	passing := []string{"08", "40", "53", "57", codeLockTimeout} // connection, conflict, resources, operator
+	return code != "" && !slices.ContainsFunc(passing, func(class string) bool { return strings.HasPrefix(code, class) })
 }
 
 // sessionSuspect is like suspect, but treats a statement_timeout as harmless.

@@ -4,20 +4,30 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// A timeline changes only with a restart or a promotion, so the first statement is enough to notice a
-// change. The recovery from a crash of one backend keeps the start time, but resets the statistics.
+// The parts of a server's state, each of which is one statement.
 const (
-	identityQuery = `SELECT pg_catalog.concat(EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time()), ' ', d.oid),
-		EXTRACT(epoch FROM a.stats_reset), pg_catalog.pg_is_in_recovery(),
-		pg_catalog.current_setting('transaction_read_only'), pg_catalog.current_setting('synchronous_standby_names')
-		FROM pg_catalog.pg_database AS d, pg_catalog.pg_stat_archiver AS a WHERE d.datname = pg_catalog.current_database();`
-	timelineQuery = `SELECT c.system_identifier, pg_catalog.left(pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_lsn()), 8)
-		FROM pg_catalog.pg_control_system() AS c WHERE NOT pg_catalog.pg_is_in_recovery();`
+	partIdentity = iota
+	partRecovery
+	partTimeline
+	stateParts
 )
+
+// stateQueries has the statement of each part. An operator or a hosted service can withhold the functions
+// of all but the first. A timeline changes only with a restart or a promotion, so the first is enough to
+// notice those. The recovery from a crash of one backend keeps the start time, but resets the statistics.
+var stateQueries = [stateParts]string{ //nolint:gochecknoglobals // a constant
+	partIdentity: `SELECT pg_catalog.concat(` + serverStart + `, ' ', d.oid), pg_catalog.pg_is_in_recovery(),
+		pg_catalog.current_setting('transaction_read_only'), pg_catalog.current_setting('synchronous_standby_names')
+		FROM pg_catalog.pg_database AS d WHERE d.datname = pg_catalog.current_database();`,
+	partRecovery: `SELECT EXTRACT(epoch FROM a.stats_reset) FROM pg_catalog.pg_stat_archiver AS a;`,
+	partTimeline: `SELECT c.system_identifier, pg_catalog.left(pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_lsn()), 8)
+		FROM pg_catalog.pg_control_system() AS c WHERE NOT pg_catalog.pg_is_in_recovery();`,
+}
 
 // role is what a server can do for its clients.
 type role string
@@ -31,7 +41,7 @@ const (
 // identity describes the server behind a connection. While it stays the same, no commit is taken back.
 type identity struct {
 	instance string // the server's start time and the database's OID
-	recovery string // changes with each crash recovery
+	recovery string // changes with each crash recovery; empty if the server does not reveal it
 	role     role
 }
 
@@ -54,35 +64,56 @@ func (s *serverState) replacedBy(other *serverState) bool {
 
 // readState asks the server behind conn. It needs no privilege and no session setting.
 func (t *tracker) readState(ctx context.Context, conn *pgconn.PgConn) (*serverState, error) {
-	query := identityQuery
-	if !t.noTimeline.Load() {
-		query += timelineQuery
-	}
-	results, err := conn.Exec(ctx, query).ReadAll()
-	if len(results) > 0 && results[0].Err == nil && sqlState(err) != "" && !suspect(err) {
-		// An operator or a managed service can withhold the functions of the second statement.
-		t.noTimeline.Store(true)
-		results, err = results[:1], nil
-	}
+	rows, err := t.readParts(ctx, conn)
 	if err != nil {
 		return nil, fmt.Errorf("identify the server: %w", err)
 	}
-	row := results[0].Rows[0]
+	row := rows[partIdentity]
 	s := &serverState{
-		identity: identity{instance: string(row[0]), recovery: string(row[1]), role: rolePrimary},
-		addr:     conn.Conn().RemoteAddr().String(), synchronous: len(row[4]) > 0,
+		identity: identity{instance: string(row[0]), role: rolePrimary},
+		addr:     conn.Conn().RemoteAddr().String(), synchronous: len(row[3]) > 0,
 	}
-	if string(row[2]) == "t" {
+	if string(row[1]) == "t" {
 		s.role = roleStandby
-	} else if string(row[3]) == "on" {
+	} else if string(row[2]) == "on" {
 		s.role = roleReadOnly
 	}
-	if len(results) > 1 && len(results[1].Rows) > 0 {
-		row = results[1].Rows[0]
+	if row = rows[partRecovery]; row != nil {
+		s.recovery = string(row[0])
+	}
+	if row = rows[partTimeline]; row != nil && len(row[1]) > 0 {
 		if s.timeline, err = strconv.ParseUint(string(row[1]), 16, 32); err != nil {
 			return nil, fmt.Errorf("read the server's timeline: %w", err)
 		}
 		s.cluster = string(row[0])
 	}
 	return s, t.readCell(ctx, conn, s)
+}
+
+// readParts returns the row of each part, or nil if it has none. It does not ask again for a part that
+// the server withholds.
+func (t *tracker) readParts(ctx context.Context, conn *pgconn.PgConn) (rows [stateParts][][]byte, err error) {
+	var asked []int
+	var script strings.Builder
+	for part, query := range stateQueries {
+		if !t.withheld[part].Load() {
+			asked = append(asked, part)
+			script.WriteString(query)
+		}
+	}
+	results, err := conn.Exec(ctx, script.String()).ReadAll()
+	for i, part := range asked {
+		switch {
+		case i < len(results) && results[i].Err == nil:
+			if len(results[i].Rows) > 0 {
+				rows[part] = results[i].Rows[0]
+			}
+		case part != partIdentity && unsupported(err):
+			t.withheld[part].Store(true)
+			return t.readParts(ctx, conn)
+		default:
+			return rows, err
+		}
+	}
+	return rows, err
 }

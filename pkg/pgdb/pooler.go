@@ -41,8 +41,14 @@ const (
 	ceilingTime = time.Minute
 )
 
-// identify returns an id of the server session. It changes no state and needs no privilege.
-const identify = `SELECT pg_catalog.concat(pg_catalog.pg_backend_pid(), ' ', EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time()))`
+const (
+	serverStart = `EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time())`
+
+	// identify returns an id of the server session, and needs no privilege. A proxy such as RDS Proxy shares
+	// sessions only until a client sets something, so the statement begins with a setting that nothing
+	// reads. That also keeps it harmless if the session stays shared.
+	identify = `SET queen.identified = on; SELECT pg_catalog.concat(pg_catalog.pg_backend_pid(), ' ', ` + serverStart + `)`
+)
 
 // pooler detects a connection pooler in front of the server and tracks its capacity. It is safe for
 // concurrent use.
@@ -65,7 +71,7 @@ type ceiling struct {
 func (db *DB) BehindPooler() bool { return db.pooler.present.Load() }
 
 // check returns ErrTransactionPooler unless conn has a server session to itself. It
-// must run before anything is set on conn, which would reach the pooler's other clients.
+// must run before the session settings, which would reach the pooler's other clients.
 func (p *pooler) check(ctx context.Context, conn *pgconn.PgConn, cfg *pgconn.Config) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -86,8 +92,8 @@ func (p *pooler) check(ctx context.Context, conn *pgconn.PgConn, cfg *pgconn.Con
 	return err
 }
 
-// probe opens more connections in addition to first, whose session is id. In session mode, each
-// connection keeps its own session. In other modes, two connections share a session or one changes
+// probe opens more connections in addition to first, whose session is id. In session mode, or once
+// pinned, each connection keeps its own session. Otherwise two connections share a session or one changes
 // sessions. certain is false if no second connection could be opened.
 func probe(ctx context.Context, first *pgconn.PgConn, id string, cfg *pgconn.Config) (certain bool, err error) {
 	sessions := map[string]*pgconn.PgConn{id: first}
@@ -120,9 +126,9 @@ func probe(ctx context.Context, first *pgconn.PgConn, id string, cfg *pgconn.Con
 	return len(sessions) > 1, nil
 }
 
-// sessionID returns the id of the server session behind conn. It uses the simple protocol, which
-// leaves no prepared statement behind. It uses a socket deadline because a pooler may ignore the
-// cancel request of a client that has no session yet.
+// sessionID returns the id of the server session behind conn, and tells the interrupter. It uses the simple
+// protocol, which leaves no prepared statement behind. It uses a socket deadline because a pooler may
+// ignore the cancel request of a client that has no session yet.
 func sessionID(ctx context.Context, conn *pgconn.PgConn, timeout time.Duration) (string, error) {
 	if err := conn.Conn().SetDeadline(time.Now().Add(timeout)); err != nil {
 		return "", fmt.Errorf("identify the session: %w", err)
@@ -137,7 +143,9 @@ func sessionID(ctx context.Context, conn *pgconn.PgConn, timeout time.Duration) 
 	if err != nil {
 		return "", fmt.Errorf("identify the session: %w", err)
 	}
-	return string(results[0].Rows[0][0]), nil
+	id := string(results[len(results)-1].Rows[0][0])
+	interrupterOf(conn).session = id
+	return id, nil
 }
 
 // admit waits briefly for the pooler to give conn a server session. open returns the current pool

@@ -147,10 +147,11 @@ func TestUnsupportedOptionalSettingIsSkipped(t *testing.T) {
 	conn, err := pgx.Connect(t.Context(), server.URL("postgres"))
 	require.NoError(t, err)
 	defer func() { require.NoError(t, conn.Close(context.Background())) }()
-	require.NoError(t, set(t.Context(), conn, "SET TimeZone = 'UTC';", "SET client_connection_check_interval = '-2s';"))
-	var zone string
-	require.NoError(t, conn.QueryRow(t.Context(), "SHOW TimeZone").Scan(&zone))
-	require.Equal(t, "UTC", zone)
+	require.NoError(t, set(t.Context(), conn, "SET TimeZone = 'Asia/Tokyo';",
+		"SET client_connection_check_interval = '-2s';", "SET unknown = 1;", "SET port = 1;", "SET tcp_user_timeout = 7;"))
+	var got string
+	require.NoError(t, conn.QueryRow(t.Context(), "SELECT current_setting('TimeZone') || current_setting('tcp_user_timeout')").Scan(&got))
+	require.Equal(t, "Asia/Tokyo7", got)
 	require.Error(t, set(t.Context(), conn, "SET nonsense = 1;", ""))
 }
 

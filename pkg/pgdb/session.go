@@ -19,9 +19,20 @@ const serverMargin = 5 * time.Second
 // clientMargin is added to the client's timeout when the server enforces the timeout.
 const clientMargin = time.Second
 
-// checkInterval lets the server detect a disconnected client during a statement. Platforms without
-// POLLRDHUP reject the setting and rely on keepalives and the statement timeout alone.
-const checkInterval = "SET client_connection_check_interval = '2s';"
+// clientSilence is how long the server waits for a client that may hold locks, whether it sends
+// nothing in a transaction or accepts nothing of a result.
+const clientSilence = 10 * time.Second
+
+// optionalSettings returns the settings that depend on the server's platform. Without them, the
+// statement timeout and endStuckSessions free the locks of a client that is gone.
+func optionalSettings() []string {
+	return []string{
+		// This detects a disconnected client during a statement.
+		"SET client_connection_check_interval = '2s';",
+		// No other timeout interrupts a write to the client, and keepalives pause while data is unsent.
+		fmt.Sprintf("SET tcp_user_timeout = %d;", clientSilence.Milliseconds()),
+	}
+}
 
 // pinned sets the parameters that our SQL or the driver relies on, overriding any server, database
 // or role defaults. Two settings are left to the operator: default_transaction_read_only, which
@@ -67,7 +78,7 @@ func (c Config) sessionSettings(serverEncoding string) string {
 	}
 	fmt.Fprintf(&b, "SET tcp_keepalives_idle = %d; SET tcp_keepalives_interval = %d; SET tcp_keepalives_count = %d;",
 		int(keepaliveIdle.Seconds()), int(keepaliveInterval.Seconds()), keepaliveCount)
-	b.WriteString("SET idle_in_transaction_session_timeout = '10s';")
+	fmt.Fprintf(&b, "SET idle_in_transaction_session_timeout = %d;", clientSilence.Milliseconds())
 	_, server := c.limits()
 	fmt.Fprintf(&b, "SET statement_timeout = %d;", server.Milliseconds())
 	if ids := c.Keys.IDs(); len(ids) > 0 { // ids are hexadecimal, so they need no quoting
@@ -90,9 +101,14 @@ func (db *DB) prepareSession(ctx context.Context, conn *pgx.Conn) error {
 	if err := db.pooler.check(ctx, conn.PgConn(), &conn.Config().Config); err != nil {
 		return err
 	}
+	if db.BehindPooler() && interrupterOf(conn.PgConn()).session == "" {
+		if _, err := sessionID(ctx, conn.PgConn(), connectTimeout); err != nil {
+			return err
+		}
+	}
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	err := set(ctx, conn, db.cfg.sessionSettings(conn.PgConn().ParameterStatus("server_encoding")), checkInterval)
+	err := set(ctx, conn, db.cfg.sessionSettings(conn.PgConn().ParameterStatus("server_encoding")), optionalSettings()...)
 	if sqlState(err) == codePrivilege { // only originRole needs a privilege
 		return fmt.Errorf("%w: %w", ErrReplicaRole, err)
 	}
@@ -103,12 +119,23 @@ func (db *DB) prepareSession(ctx context.Context, conn *pgx.Conn) error {
 	return err
 }
 
-// set runs both scripts in one transaction. If the server rejects a value, that transaction rolls
-// back and set runs only the required script.
-func set(ctx context.Context, conn *pgx.Conn, required, optional string) error {
-	_, err := conn.PgConn().Exec(ctx, required+optional).ReadAll()
-	if sqlState(err) == codeInvalidParameter {
-		_, err = conn.PgConn().Exec(ctx, required).ReadAll()
+// set runs all scripts in one transaction. If the server rejects one, that transaction rolls back, and
+// set runs them one by one and leaves out the optional ones that are rejected.
+func set(ctx context.Context, conn *pgx.Conn, required string, optional ...string) error {
+	run := func(script string) error {
+		_, err := conn.PgConn().Exec(ctx, script).ReadAll()
+		return err
 	}
-	return err
+	if err := run(required + strings.Join(optional, "")); !unsupported(err) || conn.IsClosed() {
+		return err
+	}
+	if err := run(required); err != nil {
+		return err
+	}
+	for _, script := range optional {
+		if err := run(script); err != nil && !unsupported(err) {
+			return err
+		}
+	}
+	return nil
 }

@@ -32,7 +32,7 @@ type tracker struct {
 	epoch       atomic.Pointer[epoch]    // replaced under mu
 	preferred   atomic.Pointer[endpoint] // where the last search found the server
 	loginErr    atomic.Pointer[error]    // why the last login was rejected; nil after one that succeeded
-	noTimeline  atomic.Bool
+	withheld    [stateParts]atomic.Bool  // the parts of its state that the server has rejected
 	standbyWait atomic.Bool
 	oneCell     bool // Config.OneCell of the first pool
 

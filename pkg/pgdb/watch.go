@@ -26,14 +26,14 @@ const (
 )
 
 // Watch checks the server every second until ctx ends, and searches for another while this one cannot
-// commit. Without it, a change is noticed only when a connection is opened. One call serves all pools
-// that follow this one.
+// commit. Without it, a change is noticed only when a connection is opened. It also ends the sessions
+// of frozen processes. One call serves all pools that follow this one.
 func (db *DB) Watch(ctx context.Context, log *slog.Logger) {
 	// A shutdown does not wait for a silent server.
 	checks, abandon := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer abandon(nil)
 	defer context.AfterFunc(ctx, func() { abandon(ErrAbandoned) })()
-	w := &watcher{DB: db, log: log, dialed: time.Now()}
+	w := &watcher{DB: db, log: log, dialed: time.Now(), swept: time.Now()}
 	for lifecycle.Sleep(ctx, watchInterval) {
 		w.check(checks)
 		if ctx.Err() == nil {
@@ -59,6 +59,7 @@ type watcher struct {
 	*DB
 	log    *slog.Logger
 	dialed time.Time // when a connection was last opened
+	swept  time.Time // when endStuckSessions last ran
 	// searched is the number of changes at the last search. After another, the preferred endpoint may
 	// be that of the old server.
 	searched int64
@@ -94,6 +95,7 @@ func (w *watcher) check(ctx context.Context) {
 		// The server responds, but not on the old connections. Trying them one by one would take minutes.
 		w.tracker.reconnect()
 	}
+	w.endStuckSessions(ctx, found.conn)
 	_ = w.commit(ctx, found.conn, found.state) // the next check follows in a second
 }
 
@@ -120,6 +122,7 @@ func (w *watcher) checkPooled(ctx context.Context) (*serverState, error) {
 		closeConn(ctx, conn)
 		return nil, errors.Join(err, context.Cause(limited))
 	}
+	w.endStuckSessions(ctx, conn)
 	return s, w.commit(ctx, conn, s)
 }
 

@@ -40,10 +40,11 @@ AS $$
 DECLARE
     v_system BIGINT;
 BEGIN
-    -- Some hosted services revoke the function.
-    IF has_function_privilege('pg_control_system()', 'EXECUTE') THEN
+    BEGIN
         v_system := (pg_control_system()).system_identifier;
-    END IF;
+    EXCEPTION WHEN OTHERS THEN
+        NULL; -- a hosted service can withhold the function, with any SQLSTATE
+    END;
     RETURN concat(v_system, '/', 'queen.application_roles'::regclass::oid);
 END
 $$;

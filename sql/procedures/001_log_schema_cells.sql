@@ -8,12 +8,20 @@
 -- third outlasts a crash and a failover, but only some clusters have a name of their own.
 CREATE OR REPLACE FUNCTION queen.split_server_ids_v1()
 RETURNS TEXT[]
-LANGUAGE sql STABLE
+LANGUAGE plpgsql STABLE
 AS $$
-    SELECT array_remove(ARRAY['start ' || EXTRACT(epoch FROM pg_postmaster_start_time()),
-                              'statistics ' || EXTRACT(epoch FROM a.stats_reset),
-                              'name ' || NULLIF(current_setting('cluster_name'), '')], NULL)
-    FROM pg_catalog.pg_stat_archiver AS a
+DECLARE
+    v_reset TIMESTAMPTZ;
+BEGIN
+    BEGIN
+        SELECT a.stats_reset INTO v_reset FROM pg_catalog.pg_stat_archiver AS a;
+    EXCEPTION WHEN OTHERS THEN
+        NULL; -- a hosted service can withhold the view, with any SQLSTATE
+    END;
+    RETURN array_remove(ARRAY['start ' || EXTRACT(epoch FROM pg_postmaster_start_time()),
+                              'statistics ' || EXTRACT(epoch FROM v_reset),
+                              'name ' || NULLIF(current_setting('cluster_name'), '')], NULL);
+END
 $$;
 
 -- Returns the latest split, or an empty object.

@@ -17,8 +17,8 @@ import (
 )
 
 // StartPgBouncer runs PgBouncer in front of a database until the test ends, and returns the
-// environment that makes a service connect through it. settings are lines added to an otherwise
-// default configuration. If PgBouncer is not installed the test is skipped, except in CI.
+// environment that makes a service connect through it. settings are lines added to the
+// configuration that docs/database.md asks for. If PgBouncer is not installed the test is skipped, except in CI.
 func StartPgBouncer(t testing.TB, db *Database, settings ...string) []string {
 	t.Helper()
 	path, err := exec.LookPath("pgbouncer")
@@ -43,6 +43,10 @@ listen_port = %d
 unix_socket_dir =
 auth_type = trust
 auth_file = %s
+tcp_user_timeout = 10000
+tcp_keepidle = 5
+tcp_keepintvl = 5
+tcp_keepcnt = 3
 %s
 `, db.Name, host, serverPort, port, users, strings.Join(settings, "\n")), 0o600))
 
