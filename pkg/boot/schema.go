@@ -21,7 +21,7 @@ const forever time.Duration = math.MaxInt64
 // InstallSchema applies this build's schema, and then grants the given roles the privileges that
 // the services need. If PostgreSQL becomes unavailable, it retries and keeps the progress made. The
 // wait limits when an attempt may start but not its duration, because upgrading a large database
-// can take long.
+// can take long. It waits for the locks of other sessions without a limit, since that holds up nobody.
 func (d *Database) InstallSchema(ctx context.Context, roles ...string) error {
 	apply := func(context.Context) error {
 		if err := d.applySchema(ctx); err != nil {
@@ -37,7 +37,7 @@ func (d *Database) InstallSchema(ctx context.Context, roles ...string) error {
 
 func (d *Database) applySchema(ctx context.Context) error {
 	began := time.Now()
-	res, err := schema.Apply(ctx, d.DB, schema.Options{Logger: d.log})
+	res, err := schema.Apply(ctx, d.DB, schema.Options{Logger: d.log, LockBudget: forever, TurnBudget: forever})
 	switch {
 	case err != nil:
 		return fmt.Errorf("apply schema: %w", err)
@@ -70,15 +70,19 @@ func (d *Database) grant(ctx context.Context, roles []string) error {
 func (d *Database) RequireSchema(ctx context.Context) error { return d.checkSchema(ctx, d.wait) }
 
 // AwaitSchema waits indefinitely for the schema. It is for services that never apply it and may
-// start long before those that do. It fails only if the database is incompatible.
+// start long before those that do. It fails only if the database is incompatible or has lost data.
 func (d *Database) AwaitSchema(ctx context.Context) error { return d.checkSchema(ctx, forever) }
 
 func (d *Database) checkSchema(ctx context.Context, wait time.Duration) error {
 	if err := d.retryFor(ctx, wait, componentSchema, d.Usable, func(err error) bool { return !incompatible(err) }); err != nil {
 		return err
 	}
-	// The schema is usable, so a failure here must not keep the service from starting.
-	if err := schema.RepairCopy(ctx, d.DB, schema.Options{Logger: d.log}); err != nil && ctx.Err() == nil {
+	err := schema.RepairCopy(ctx, d.DB, schema.Options{Logger: d.log})
+	if errors.Is(err, schema.ErrDamaged) {
+		return err
+	}
+	// The schema is usable, so no other failure must keep the service from starting.
+	if err != nil && ctx.Err() == nil {
 		d.log.WarnContext(ctx, "if the database was restored or copied, run `queen-broker migrate`", logging.Err(err))
 	}
 	return nil

@@ -22,12 +22,11 @@ const (
 
 	minServerVersion = 150000
 
-	lockSlice         = 2 * time.Second
 	lockBudgetDefault = time.Minute
 	turnBudgetDefault = 2 * time.Minute
 )
 
-// Options configures Apply. Services start with the zero value.
+// Options configures Apply. The zero value is valid.
 type Options struct {
 	// LockBudget is the total time that Apply may wait for other sessions' locks. Zero means one
 	// minute.
@@ -110,6 +109,8 @@ type applier struct {
 	files  []file
 	pid    int32         // the backend's pid; a pooler reports a different one in the protocol
 	waited time.Duration // total time spent waiting for locks
+
+	lockTimeout time.Duration // the session's setting
 }
 
 // plan describes the work that an Apply has to do.
@@ -206,12 +207,18 @@ func (a *applier) plan(ctx context.Context) (plan, error) {
 	return plan{todo: todo, lift: !complete, found: rec.generation, other: other, damaged: damaged}, nil
 }
 
-// lock waits for other appliers. It polls, because the blocking form would be
-// one long statement under the session's statement timeout.
+// lock waits for other appliers. It polls, because the blocking form would be one long statement under
+// the session's statement timeout. The idle timeout comes first, so that a process that freezes or
+// disappears loses the lock (invariant connection-timeouts).
 func (a *applier) lock(ctx context.Context) error {
-	waiting, cancel := context.WithTimeout(ctx, a.opts.TurnBudget)
-	defer cancel()
-	for {
+	if _, err := a.conn.Exec(ctx, `SET idle_session_timeout = '10s'`); err != nil {
+		return fmt.Errorf("set the idle timeout: %w", err)
+	}
+	const held = `l.locktype = 'advisory' AND l.classid = 0 AND l.objid = $1::int::oid AND l.objsubid = 1 AND l.granted
+		AND l.database = (SELECT oid FROM pg_catalog.pg_database WHERE datname = current_database())`
+	statement := fmt.Sprintf("advisory lock %d, which another applier holds", lockID)
+	began := time.Now()
+	for logged := began; ; {
 		var got bool
 		if err := a.conn.QueryRow(ctx, `SELECT pg_try_advisory_lock($1)`, lockID).Scan(&got); err != nil {
 			return fmt.Errorf("take the appliers' lock: %w", err)
@@ -219,29 +226,29 @@ func (a *applier) lock(ctx context.Context) error {
 		if got {
 			return nil
 		}
-		if pause(waiting) == nil {
-			continue
+		if late := time.Since(began) > a.opts.TurnBudget; late || time.Since(logged) >= waitLogInterval {
+			pids, err := a.lockers(ctx, held, lockID)
+			if err != nil {
+				return err
+			}
+			if late {
+				return &BlockedError{Statement: statement, Waited: a.opts.TurnBudget, Sessions: a.describe(ctx, pids)}
+			}
+			logged = time.Now()
+			a.logWait(ctx, statement, began, pids)
 		}
-		if ctx.Err() != nil {
-			return fmt.Errorf("wait for another applier: %w", context.Cause(ctx))
-		}
-		sessions, err := a.holders(ctx)
-		if err != nil {
-			return err
-		}
-		return &BlockedError{
-			Statement: fmt.Sprintf("advisory lock %d, which another applier holds", lockID),
-			Waited:    a.opts.TurnBudget, Sessions: sessions,
+		if err := pause(ctx); err != nil {
+			return fmt.Errorf("wait for another applier: %w", err)
 		}
 	}
 }
 
-// prepare configures the session for DDL. Statements may run for long, but lock waits are short.
+// prepare configures the session for DDL. Statements may run for long, and execute limits their lock waits.
 // Function bodies are not checked, because they may refer to later files.
 func (a *applier) prepare(ctx context.Context) error {
 	settings := fmt.Sprintf(`SET statement_timeout = 0; SET lock_timeout = %d;
-		SET idle_in_transaction_session_timeout = '60s'; SET check_function_bodies = off;
-		SET search_path = ''`, lockSlice.Milliseconds())
+		SET check_function_bodies = off; SET search_path = ''`, lockTimeoutMin.Milliseconds())
+	a.lockTimeout = lockTimeoutMin
 	if _, err := a.conn.PgConn().Exec(ctx, settings).ReadAll(); err != nil {
 		return fmt.Errorf("set session parameters: %w", err)
 	}
@@ -269,7 +276,7 @@ func (a *applier) apply(ctx context.Context, f file) error {
 			return err
 		}
 	}
-	_, err = a.conn.Exec(ctx, `INSERT INTO queen.schema_files (name, sha256, generation, min_compatible)
+	err = a.execute(ctx, `INSERT INTO queen.schema_files (name, sha256, generation, min_compatible)
 		VALUES ($1, $2, $3, $4) ON CONFLICT (name) DO UPDATE
 		SET sha256 = excluded.sha256, generation = excluded.generation,
 		    min_compatible = excluded.min_compatible, applied_at = now()`, f.name, f.sha, Generation, MinCompatible)
@@ -282,7 +289,7 @@ func (a *applier) apply(ctx context.Context, f file) error {
 // lift raises the recorded generation of the unchanged files. Check accepts the database only once
 // all files have this generation.
 func (a *applier) lift(ctx context.Context) error {
-	_, err := a.conn.Exec(ctx, `UPDATE queen.schema_files SET generation = $1, min_compatible = $2
+	err := a.execute(ctx, `UPDATE queen.schema_files SET generation = $1, min_compatible = $2
 		WHERE name = ANY($3) AND generation < $1`, Generation, MinCompatible, fileNames(a.files))
 	if err != nil {
 		return fmt.Errorf("record the generation: %w", err)

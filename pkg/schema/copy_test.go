@@ -26,11 +26,16 @@ type server struct {
 
 func startServer(t *testing.T) server {
 	t.Helper()
+	return startServerWith(t, "off")
+}
+
+func startServerWith(t *testing.T, autovacuum string) server {
+	t.Helper()
 	dir, err := pglocal.MakeScratch("queen-copy-*")
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, os.RemoveAll(dir)) })
 	s, err := pglocal.Start(t.Context(), pglocal.Options{Dir: dir, Fast: true, Settings: map[string]string{
-		"wal_level": "logical", "autovacuum": "off", "wal_retrieve_retry_interval": "50ms",
+		"wal_level": "logical", "autovacuum": autovacuum, "autovacuum_naptime": "1s", "wal_retrieve_retry_interval": "50ms",
 		// PostgreSQL 15 starts the copies of tables only once a second.
 		"max_sync_workers_per_subscription": "8", "max_logical_replication_workers": "10", "max_worker_processes": "16",
 		"max_wal_senders": "24", "max_replication_slots": "24",

@@ -9,7 +9,7 @@
 // are missing or changed is applied again.
 //
 // Applying is safe under traffic (invariant online-schema-changes). Each statement or BEGIN block
-// is its own transaction, no lock wait lasts longer than two seconds, and an advisory lock
-// serialises appliers. Because statements commit one by one, a new function must be defined before
-// any existing function that calls it.
+// is its own transaction, a long holder of a lock is awaited outside the lock's queue, and an
+// advisory lock serialises appliers. Because statements commit one by one, a new function must be
+// defined before any existing function that calls it.
 package schema

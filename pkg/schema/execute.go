@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
 	"regexp"
 	"strings"
@@ -13,18 +12,16 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/queenmq/queen/pkg/pgdb"
-
-	"github.com/queenmq/queen/pkg/logging"
 )
 
 const (
-	retryPause     = 250 * time.Millisecond
+	retryPause     = 200 * time.Millisecond
 	shortStatement = 80
 	idle           = 'I' // transaction status: none open
 )
 
 // createIndex captures the name of an index and the schema of its table.
-var createIndex = regexp.MustCompile(`(?i)^CREATE\s+(?:UNIQUE\s+)?INDEX\s+IF\s+NOT\s+EXISTS\s+(\w+)\s+ON\s+(?:ONLY\s+)?(\w+)\.\w+\s`)
+var createIndex = regexp.MustCompile(`(?i)^CREATE\s+(?:UNIQUE\s+)?INDEX\s+IF\s+NOT\s+EXISTS\s+(\w+)\s+ON\s+(?:ONLY\s+)?(\w+)\.\w+[\s(]`)
 
 // alreadyThere reports whether a piece creates an index or adds a column that exists. PostgreSQL
 // would find that out only after locking the table, which waits for all current writers and blocks
@@ -48,33 +45,44 @@ func (a *applier) alreadyThere(ctx context.Context, piece string) (bool, error) 
 	return exists, nil
 }
 
-// execute runs one piece. It retries after a retriable error until the total lock wait exceeds the
-// budget.
-func (a *applier) execute(ctx context.Context, piece string) error {
-	for {
+// execute runs one piece. After a conflict with other sessions it tries again, until the total wait
+// exceeds the budget.
+func (a *applier) execute(ctx context.Context, piece string, args ...any) error {
+	for timeout := lockTimeoutMin; ; {
 		began := time.Now()
-		blockers := a.watchBlockers(ctx)
-		_, err := a.conn.PgConn().Exec(ctx, piece).ReadAll()
-		sessions := blockers()
+		blockers, err := a.attempt(ctx, timeout, piece, args)
 		if err == nil {
 			return nil
-		}
-		if rerr := a.rollback(ctx); rerr != nil {
-			return errors.Join(err, rerr)
 		}
 		if !retriable(err) {
 			return fmt.Errorf("%s: %w", shorten(piece), err)
 		}
-		a.waited += time.Since(began)
-		if a.waited > a.opts.LockBudget {
-			return &BlockedError{Statement: shorten(piece), Waited: a.waited, Sessions: sessions, Cause: err}
-		}
-		a.opts.Logger.WarnContext(ctx, "schema statement waits for a lock",
-			slog.String(logging.KeyStatement, shorten(piece)), slog.Any(logging.KeySessions, sessions))
-		if err := pause(ctx); err != nil {
+		c := conflict{statement: shorten(piece), began: began, timeout: timeout, blockers: blockers, cause: err}
+		if err := a.outwait(ctx, c); err != nil {
 			return err
 		}
+		a.waited += time.Since(began)
+		timeout = c.nextTimeout()
 	}
+}
+
+// attempt runs a piece once, and returns the locks that it has waited for.
+func (a *applier) attempt(ctx context.Context, timeout time.Duration, piece string, args []any) ([]blocker, error) {
+	if timeout != a.lockTimeout {
+		if _, err := a.conn.Exec(ctx, fmt.Sprintf("SET lock_timeout = %d", timeout.Milliseconds())); err != nil {
+			return nil, fmt.Errorf("set the lock timeout: %w", err)
+		}
+		a.lockTimeout = timeout
+	}
+	stop := a.watchBlockers(ctx, timeout/blockerPolls)
+	_, err := a.conn.Exec(ctx, piece, args...)
+	blockers := stop()
+	if err != nil {
+		if rerr := a.rollback(ctx); rerr != nil {
+			return nil, errors.Join(rerr, err)
+		}
+	}
+	return blockers, err
 }
 
 // rollback ends the transaction that a failed BEGIN block leaves open.

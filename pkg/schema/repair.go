@@ -2,12 +2,16 @@ package schema
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 )
+
+const codeForeignKey = "23503" // foreign_key_violation
 
 // catalogueQuery lists the objects in both schemas. Each row has the name and detail of an object
 // and, if it exists but is disabled or invalid, the statement that repairs it. The query uses no
@@ -135,7 +139,7 @@ func (c catalogue) repairs(files, outdated []file) (todo []file, names []string)
 
 // forget marks files as not applied, so that an interrupted repair is resumed.
 func (a *applier) forget(ctx context.Context, files []file) error {
-	_, err := a.conn.Exec(ctx, `UPDATE queen.schema_files SET sha256 = '' WHERE name = ANY($1)`, fileNames(files))
+	err := a.execute(ctx, `UPDATE queen.schema_files SET sha256 = '' WHERE name = ANY($1)`, fileNames(files))
 	if err != nil {
 		return fmt.Errorf("record the repair: %w", err)
 	}
@@ -158,6 +162,10 @@ func (a *applier) mend(ctx context.Context, f file) ([]string, error) {
 			continue
 		}
 		if err := a.execute(ctx, d.mend); err != nil {
+			if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Code == codeForeignKey {
+				return nil, fmt.Errorf("%w: %s cannot be restored, because the table that it refers to lacks rows; "+
+					"copy the database again with the data of all tables: %w", ErrDamaged, d.name, err)
+			}
 			return nil, fmt.Errorf("repair %s: %w", d, err)
 		}
 		mended = append(mended, d.String())

@@ -87,8 +87,8 @@ func TestACancelledApplyEndsAtOnce(t *testing.T) {
 	require.ErrorIs(t, err, context.Canceled)
 }
 
-// Re-applying must not wait for the locks that pushes, pops and acks hold, or a restart would stall
-// traffic.
+// Re-applying must not wait for the locks that pushes, pops, acks and vacuums hold, or a restart would
+// stall traffic.
 func TestReapplyingTakesNoLockThatTrafficHolds(t *testing.T) {
 	t.Parallel()
 	db := pgtest.New(t)
@@ -98,9 +98,12 @@ func TestReapplyingTakesNoLockThatTrafficHolds(t *testing.T) {
 		DO $$ DECLARE r record; BEGIN
 			FOR r IN SELECT c.oid::regclass AS t FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace
 				WHERE n.nspname IN ('queen', 'queen_streams') AND c.relkind = 'r' AND c.relname <> 'schema_files'
-			LOOP EXECUTE format('LOCK TABLE %s IN ROW EXCLUSIVE MODE', r.t); END LOOP; END $$`)
+			LOOP EXECUTE format('LOCK %s IN ROW EXCLUSIVE MODE; LOCK %1$s IN SHARE UPDATE EXCLUSIVE MODE', r.t); END LOOP; END $$`)
 	_, err := schema.Apply(t.Context(), db, schema.Options{Force: true, LockBudget: time.Nanosecond})
 	require.NoError(t, err)
+	granted, err := schema.Grant(t.Context(), db, newRole(t, db, "runtime").Config().User)
+	require.NoError(t, err)
+	require.NotEmpty(t, granted)
 }
 
 // loop calls fn until done is closed, and at least once. In a short run it pauses between calls,

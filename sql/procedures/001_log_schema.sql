@@ -2,7 +2,7 @@
 -- helper functions for reading them.
 --
 -- Locks: none on an up-to-date database. An upgrade adds each missing column or index in its own
--- transaction, which waits at most 2 s for its lock. A column takes ACCESS EXCLUSIVE and changes
+-- transaction, which waits only briefly for its lock. A column takes ACCESS EXCLUSIVE and changes
 -- only the catalogue. An index is built under SHARE, which blocks pushes for up to about a second
 -- per million partitions. CONCURRENTLY is not used because it waits for every open transaction,
 -- including a long pg_dump, and leaves an invalid index when it fails. If that pause is too long,
