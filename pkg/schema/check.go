@@ -46,17 +46,22 @@ func Check(ctx context.Context, db *pgdb.DB) error {
 
 // checkByHand accepts a database whose record is empty because an operator applied the files with
 // psql; the operator is then responsible for the version. The record is also briefly empty during
-// the first Apply, which is recognised by its lock.
+// the first Apply, which is recognised by its lock, and in a dump without data, which is accepted only if
+// RepairCopy can recreate its rows.
 func checkByHand(ctx context.Context, conn *pgx.Conn) error {
-	var applying bool
+	var applying, repairable bool
 	err := conn.QueryRow(ctx, `SELECT EXISTS (SELECT 1 FROM pg_catalog.pg_locks
 		WHERE locktype = 'advisory' AND database = (SELECT oid FROM pg_catalog.pg_database WHERE datname = current_database())
-		  AND classid = 0 AND objid = $1::int::oid AND objsubid = 1 AND granted)`, lockID).Scan(&applying)
+		  AND classid = 0 AND objid = $1::int::oid AND objsubid = 1 AND granted),
+		to_regprocedure('queen.copy_rows_v1()') IS NOT NULL`, lockID).Scan(&applying, &repairable)
 	if err != nil {
 		return fmt.Errorf("look for an applier: %w", err)
 	}
 	if applying {
 		return fmt.Errorf("%w: it is being applied", ErrNotReady)
+	}
+	if !repairable {
+		return fmt.Errorf("%w: queen.schema_files is empty, and the schema is incomplete or older than generation %d", ErrNotReady, Generation)
 	}
 	return nil
 }

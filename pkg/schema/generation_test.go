@@ -154,6 +154,10 @@ func TestFilesAppliedByHandAreAccepted(t *testing.T) {
 	}
 	require.NoError(t, schema.Check(t.Context(), db))
 
+	exec(t, db, `ALTER FUNCTION queen.copy_rows_v1 RENAME TO hidden`)
+	require.ErrorIs(t, schema.Check(t.Context(), db), schema.ErrNotReady, "a dump of an older schema has an empty record too")
+	exec(t, db, `ALTER FUNCTION queen.hidden RENAME TO copy_rows_v1`)
+
 	holdAppliersLock(t, db)
 	require.ErrorIs(t, schema.Check(t.Context(), db), schema.ErrNotReady, "an empty record is also seen during the first Apply")
 }
