@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/queenmq/queen/pkg/lifecycle"
-	"github.com/queenmq/queen/services/broker/internal/engine/ambiguous"
+	"github.com/queenmq/queen/services/broker/internal/dbcall/ambiguous"
 	"github.com/queenmq/queen/services/broker/internal/engine/push"
 	"github.com/queenmq/queen/services/broker/internal/peers"
 	"github.com/queenmq/queen/services/broker/internal/peers/forward"

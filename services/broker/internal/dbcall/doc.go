@@ -1,4 +1,5 @@
-// Package dbcall wraps a database call with retries, a trace span and metrics.
+// Package dbcall wraps a database call with retries, a trace span and metrics. Its subpackage
+// ambiguous finds out whether a push without a response was stored.
 //
-// It imports no other package of the broker.
+// They import no other package of the broker.
 package dbcall

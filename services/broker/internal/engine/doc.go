@@ -10,7 +10,6 @@
 //	push, pop, ack   store, lease and acknowledge messages
 //	fetch            reads partitions from an offset
 //	spool            keeps pushes on disk while the database is away
-//	ambiguous        finds out whether a push without a response was stored
 //	transact         runs pushes, acks, keys and timers in one transaction
 //	streams          registers queries, reads their state and commits their cycles
 //	txpush           prepares the pushes of transactions and cycles

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/queenmq/queen/pkg/segment"
-	"github.com/queenmq/queen/services/broker/internal/engine/ambiguous"
+	"github.com/queenmq/queen/services/broker/internal/dbcall/ambiguous"
 	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
 	"github.com/queenmq/queen/services/broker/internal/peers/forward"
 )

@@ -9,7 +9,7 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/engine/ambiguous"
+	"github.com/queenmq/queen/services/broker/internal/dbcall/ambiguous"
 	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
 )
 

@@ -22,7 +22,7 @@ import (
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/cache/settings"
-	"github.com/queenmq/queen/services/broker/internal/engine/ambiguous"
+	"github.com/queenmq/queen/services/broker/internal/dbcall/ambiguous"
 	"github.com/queenmq/queen/services/broker/internal/engine/spool/disk"
 	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
 	"github.com/queenmq/queen/services/broker/internal/limits/budget"

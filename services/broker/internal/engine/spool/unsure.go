@@ -6,7 +6,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/pkg/segment"
-	"github.com/queenmq/queen/services/broker/internal/engine/ambiguous"
+	"github.com/queenmq/queen/services/broker/internal/dbcall/ambiguous"
 )
 
 // dropStored removes the messages that an interrupted push has stored.
