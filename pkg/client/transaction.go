@@ -84,6 +84,8 @@ func (e *RollbackError) Is(target error) bool {
 
 // Commit applies the transaction at most once. A [*RollbackError] means that nothing was applied.
 // A [Handler] may acknowledge its message in a transaction, and return the error of Commit.
+// An ack also completes the earlier messages of its partition, so commit those first: a transaction
+// whose message is already completed is rolled back.
 //
 // After a lost response, Commit repeats a transaction that pushes to a queue with deduplication,
 // because the broker rejects the repeat if the first attempt committed. That proves the commit if the

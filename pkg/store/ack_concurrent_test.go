@@ -39,7 +39,7 @@ func TestConcurrentTransactionsDoNotDeadlock(t *testing.T) {
 			tx.Pushes = append(tx.Pushes, txPush([]string{"q", "q2"}[l/3], fmt.Sprint("p", l), id))
 		}
 		for range 1 + rand.IntN(partitions*groups) {
-			a := txAck(pids[rand.IntN(partitions)], fmt.Sprint("g", rand.IntN(groups)), "", 1)
+			a := txAck(pids[rand.IntN(partitions)], fmt.Sprint("g", rand.IntN(groups)), "") // without items it only locks, so it can be repeated
 			if !slices.ContainsFunc(tx.Acks, func(o store.TxAck) bool { return o.PartitionID == a.PartitionID && o.Group == a.Group }) {
 				tx.Acks = append(tx.Acks, a)
 			}

@@ -216,7 +216,7 @@ func TestTransactionsWithKeysAndTimersDoNotDeadlock(t *testing.T) {
 				}
 				for _, i := range rand.Perm(3) {
 					tx.Pushes = append(tx.Pushes, txPush(fmt.Sprintf("q%d", i), "p", 1000+rand.Uint64N(1<<40)))
-					tx.Acks = append(tx.Acks, txAck(pids[i], group, "", 1))
+					tx.Acks = append(tx.Acks, txAck(pids[i], group, "")) // without items it only locks, so it can be repeated
 				}
 				tx.KV, tx.Timers = list(kv[rand.IntN(3):]), list(timers[rand.IntN(3):])
 				if _, err := b.store.Transaction(t.Context(), tx); err != nil {

@@ -123,20 +123,34 @@ func TestTransactionSignalsKeepTheirMeaning(t *testing.T) {
 		b.leased(pid, g, "w", 0, 4)
 	}
 	signal := func(g string, s store.AckStatus) store.TxAck {
-		return store.TxAck{PartitionID: pid, Group: g, Worker: "w", Hashes: hashes(0, 1, 2), Statuses: statuses(s, ok, s)}
+		return store.TxAck{PartitionID: pid, Group: g, Worker: "w", Hashes: hashes(1, 2), Statuses: statuses(ok, s)}
 	}
 	out := b.commit(store.Transaction{Acks: []store.TxAck{signal("retry", retry), signal("failed", failed), signal("dlq", dlq)}})
 	require.Equal(t, []store.AckOutcome{
-		{OK: true, Acked: 1, Offset: 1, Released: true, Stale: []int{0}},
-		{OK: true, Acked: 1, Offset: 1, Released: true, Stale: []int{0}},
-		{OK: true, Acked: 1, Offset: 2, DLQ: true, Worker: "w", Stale: []int{0}},
-	}, out.Acks, "a message below the cursor is no failure")
+		{OK: true, Acked: 1, Offset: 1, Released: true},
+		{OK: true, Acked: 1, Offset: 1, Released: true},
+		{OK: true, Acked: 1, Offset: 2, DLQ: true, Worker: "w"},
+	}, out.Acks)
 	require.Equal(t, free(1, 11, 0), b.state(pid, "retry"))
 	require.Equal(t, free(1, 11, 1), b.state(pid, "failed"))
-	require.Equal(t, held(1, 11, 0), b.state(pid, "dlq"))
+	require.Equal(t, free(1, 11, 0), b.state(pid, "dlq"), "the lease has ended, but its holder may store the dead letter")
 	filed, err := b.store.DLQHead(t.Context(), store.DeadLetter{PartitionID: pid, Group: "dlq", Worker: out.Acks[2].Worker, Offset: out.Acks[2].Offset, Payload: []byte(`1`)})
 	require.NoError(t, err)
 	require.True(t, filed.OK)
+}
+
+func TestTransactionWithSeveralAcksOfOneCursor(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	pid := b.partition()
+	b.leased(pid, "g", "w", 0, 4)
+	acks := func(first, second uint64) store.Transaction {
+		return store.Transaction{Acks: []store.TxAck{txAck(pid, "g", "w", first), txAck(pid, "g", "w", second)}}
+	}
+	b.commit(acks(2, 1))
+	_, err := b.transact(acks(3, 2))
+	require.ErrorContains(t, err, "already committed")
+	require.Equal(t, held(2, 12, 0), b.state(pid, "g"))
 }
 
 // A rejection at any step leaves the database unchanged, and its text says so.

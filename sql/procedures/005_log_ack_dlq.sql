@@ -61,7 +61,9 @@ BEGIN
         RETURN jsonb_build_object('ok', FALSE, 'error', 'consumer not found');
     END IF;
 
-    IF p_cause IS NULL THEN
+    IF c.given_up_offset = p_off AND p_off > c.committed AND p_cause IS NULL AND hashtext(p_worker) = c.superseded[1] THEN
+        NULL; -- a transaction asked for the dead letter, and has ended its lease
+    ELSIF p_cause IS NULL THEN
         v_error := COALESCE(queen.log_lease_fault_v1(p_worker, c.worker_id, c.lease_expires_at), CASE
             WHEN COALESCE(p_worker, '') = '' AND c.committed >= p_off
             THEN 'already committed: the cursor moved past this message before this ack'

@@ -35,8 +35,8 @@ AS $$
     SELECT CASE
         WHEN c.halted_offset IS NOT NULL THEN format(
             'partition halted: no ack passes the message at offset %s until the partition is resumed or the message is skipped', c.halted_offset)
-        WHEN c.given_up_offset > c.committed THEN format(
-            'maxDeliveries reached: no ack passes the message at offset %s, which becomes a dead letter', c.given_up_offset) END
+        WHEN c.given_up_offset > c.committed THEN format('%sno ack passes the message at offset %s, which becomes a dead letter',
+            CASE WHEN c.expired_offset = c.given_up_offset THEN 'maxDeliveries reached: ' END, c.given_up_offset) END
 $$;
 
 -- Returns the offset of the message that holds a group up in a partition, or NULL if nothing is

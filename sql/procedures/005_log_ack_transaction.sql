@@ -111,10 +111,54 @@ BEGIN
             LIMIT 1)
             USING ERRCODE = 'QT001';
     END IF;
+    IF v_result ? 'dlq' THEN
+        -- A broker stores the dead letter after the commit. Giving the message up now keeps it from being delivered
+        -- again if that fails, and ends the lease, so that the transaction cannot be repeated meanwhile.
+        UPDATE queen.log_consumers AS c
+        SET worker_id = NULL, batch_end = NULL, lease_expires_at = NULL, superseded = queen.log_supersede_v1(c.superseded, c.worker_id),
+            given_up_offset = (v_result ->> 'off')::BIGINT, failed_at = clock_timestamp(), failed_attempts = c.attempt_count,
+            total_consumed = c.total_consumed + COALESCE((v_result ->> 'conflated')::BIGINT, 0),
+            last_error = (
+                SELECT e.text FROM jsonb_array_elements_text(p_ack -> 'errors') WITH ORDINALITY AS e (text, ord)
+                WHERE e.text <> '' ORDER BY v_result -> 'effects' ->> (e.ord::INT - 1) <> 'head', e.ord LIMIT 1)
+        WHERE c.partition_id = p_pid AND c.consumer_group = p_group;
+    END IF;
     RETURN v_result;
 END
 $$;
 COMMIT;
+
+-- Raises if an item of an ack had no effect, because the rest of the transaction would then be committed
+-- twice: now and with the ack that did or will settle the message. p_result is that of log_transaction_ack_v1.
+--
+-- p_later says that the transaction has already moved this cursor, so only p_found shows what was settled before
+-- it. A transaction with p_only_acks has nothing to commit twice, and reports the items behind a failure as a batch
+-- ack does. "failed" and "retry" behind a failure get what they ask for, which is another delivery.
+CREATE OR REPLACE FUNCTION queen.log_transaction_require_applied_v1(p_ack JSONB, p_found JSONB, p_result JSONB, p_later BOOLEAN, p_only_acks BOOLEAN)
+RETURNS VOID
+LANGUAGE plpgsql
+AS $$
+DECLARE
+    v_effects JSONB := p_result -> 'effects';
+    v_reason  TEXT;
+BEGIN
+    IF v_effects ?| ARRAY['noop', 'stale'] AND (NOT p_later OR -1 = ANY ((p_found ->> 'offs')::BIGINT[])) THEN
+        v_reason := 'already committed: the cursor had moved past a message before this transaction';
+    ELSIF p_only_acks OR NOT v_effects ? 'unapplied' THEN
+        RETURN;
+    ELSIF NOT v_effects ? 'head' THEN
+        v_reason := 'a message is not leased, so its ack has no effect';
+    ELSIF EXISTS (
+        SELECT FROM ROWS FROM (jsonb_array_elements_text(v_effects), jsonb_array_elements(p_ack -> 'acks')) AS i (effect, item)
+        WHERE i.effect = 'unapplied' AND (i.item ->> 'status' IN ('failed', 'retry') OR i.item -> 'ok' = 'false') IS NOT TRUE
+    ) THEN
+        v_reason := 'a message comes after one that is not completed, so it will be delivered again; leave out its ack and its output';
+    END IF;
+    IF v_reason IS NOT NULL THEN
+        RAISE EXCEPTION 'QTXN ack failed: %; transaction rolled back', v_reason USING ERRCODE = 'QT001';
+    END IF;
+END
+$$;
 
 -- Applies pushes, acks, "kv" and "timers" atomically. The result has "kv" and "timers" only if the
 -- request has them. Every rejection raises, and nothing is caught here:
@@ -144,6 +188,7 @@ DECLARE
     v_acked  JSONB[] := '{}';
     v_found  JSONB[] := '{}';
     v_purged BOOLEAN := FALSE;
+    v_cursor TEXT; -- the partition and group of the previous ack
     v_result JSONB;
     v_extras JSONB := '{}';
     r        RECORD;
@@ -262,9 +307,14 @@ BEGIN
         ORDER BY (a.ack ->> 'partitionId')::UUID, g.name COLLATE "C", a.ord
     LOOP
         -- Without a leased batch, an ack may name a message pushed above, so the search is repeated.
-        v_acked := v_acked || (queen.log_transaction_ack_v1(r.pid, r.grp, r.ack,
-                CASE WHEN v_found[r.ord] ->> 'batchEnd' IS NULL AND r.pid = ANY (v_pids) THEN '{}' ELSE v_found[r.ord] END)
-            || jsonb_build_object('index', r.ord - 1));
+        v_result := queen.log_transaction_ack_v1(r.pid, r.grp, r.ack,
+            CASE WHEN v_found[r.ord] ->> 'batchEnd' IS NULL AND r.pid = ANY (v_pids) THEN '{}' ELSE v_found[r.ord] END);
+        IF v_result ? 'effects' THEN
+            PERFORM queen.log_transaction_require_applied_v1(r.ack, v_found[r.ord], v_result,
+                (r.pid::TEXT || r.grp = v_cursor) IS TRUE, v_pushes = '[]' AND v_extras = '{}');
+        END IF;
+        v_cursor := r.pid::TEXT || r.grp;
+        v_acked := v_acked || (v_result || jsonb_build_object('index', r.ord - 1));
     END LOOP;
     RETURN v_extras || jsonb_build_object('ok', TRUE, 'pushes', to_jsonb(v_done), 'acks', to_jsonb(v_acked));
 END

@@ -198,42 +198,52 @@ $$;
 -- segments: retention may have removed some since.
 --
 -- Such an ack keeps its lease, so a client that repeats the request would apply the cycle twice. An
--- id that names an acknowledged message of the batch is therefore rejected.
+-- ack is therefore rejected if its id names an acknowledged message of the batch, with or without p_release,
+-- or if it counts messages and none is left.
 CREATE OR REPLACE FUNCTION queen.streams_ack_v1(p_pid UUID, p_group TEXT, p_worker TEXT, p_ack JSONB, p_release BOOLEAN)
 RETURNS JSONB
 LANGUAGE plpgsql
 AS $$
 DECLARE
-    c        queen.log_consumers%ROWTYPE;
-    v_ok     BOOLEAN := COALESCE((p_ack ->> 'ok')::BOOLEAN, TRUE);
-    v_keep   BOOLEAN := v_ok AND NOT p_release;
-    v_count  INT := greatest((p_ack ->> 'count')::INT, 0);
-    v_hash   BYTEA := decode(p_ack ->> 'hashB64', 'base64');
-    v_upto   BIGINT := 9223372036854775807; -- log_ack_at_v1 lowers it to the end of the batch
-    v_from   BIGINT;
-    v_named  BIGINT[];
-    v_result JSONB;
+    c          queen.log_consumers%ROWTYPE;
+    v_ok       BOOLEAN := COALESCE((p_ack ->> 'ok')::BOOLEAN, TRUE);
+    v_keep     BOOLEAN := v_ok AND NOT p_release;
+    v_count    INT := greatest((p_ack ->> 'count')::INT, 0);
+    v_hash     BYTEA := decode(p_ack ->> 'hashB64', 'base64');
+    v_upto     BIGINT := 9223372036854775807; -- log_ack_at_v1 lowers it to the end of the batch
+    v_from     BIGINT;
+    v_named    BIGINT[];
+    v_repeated BOOLEAN;
+    v_result   JSONB;
 BEGIN
     IF COALESCE(p_worker, '') = '' THEN
         PERFORM queen.streams_reject_v1('ack_rejected', 'invalid or expired lease');
     END IF;
-    IF v_keep THEN
-        SELECT * INTO c FROM queen.log_consumers AS l WHERE l.partition_id = p_pid AND l.consumer_group = p_group FOR UPDATE;
+    IF v_ok THEN
+        -- An ack that ends the lease usually finds its batch untouched, and then needs no search.
+        SELECT * INTO c FROM queen.log_consumers AS l
+        WHERE l.partition_id = p_pid AND l.consumer_group = p_group AND (v_keep OR (l.committed < l.attempt_offset) IS NOT TRUE)
+        FOR UPDATE;
         v_from := greatest(c.committed, CASE WHEN c.conflated THEN c.batch_end ELSE c.attempt_offset END - 1);
-        v_upto := COALESCE(least(v_from + v_count, c.batch_end), -1);
         IF c.worker_id = p_worker AND v_hash IS NOT NULL THEN
             -- attempt_offset is NULL once the whole batch is acknowledged.
             v_named := queen.streams_find_v1(p_pid,
                 greatest(COALESCE(CASE WHEN c.conflated THEN c.batch_end ELSE c.attempt_offset END, c.committed), 0),
                 COALESCE(c.batch_end, c.committed), v_hash, p_ack -> 'old');
         END IF;
+        v_repeated := v_named <> '{}' AND v_from >= ALL (v_named);
+    END IF;
+    IF v_keep THEN
+        v_upto := COALESCE(least(v_from + v_count, c.batch_end), -1);
         IF v_named <> '{}' AND NOT (v_count > 0 AND v_from + v_count = ANY (v_named)) THEN
             SELECT min(n) INTO v_upto FROM unnest(v_named) AS n WHERE n > v_from;
-            IF v_upto IS NULL OR v_from = ANY (v_named) THEN
-                PERFORM queen.streams_reject_v1('ack_rejected', 'already committed: an earlier cycle acknowledged this message');
-            END IF;
+            v_repeated := v_repeated OR v_from = ANY (v_named);
         END IF;
+        v_repeated := v_repeated OR c.worker_id = p_worker AND v_count > 0 AND v_from >= c.batch_end;
         v_count := greatest(v_upto - v_from, 0);
+    END IF;
+    IF v_repeated THEN
+        PERFORM queen.streams_reject_v1('ack_rejected', 'already committed: an earlier cycle acknowledged this message');
     END IF;
 
     v_result := queen.log_ack_at_v1(p_pid, p_group, p_worker, v_upto, v_ok, v_count, FALSE, v_keep);

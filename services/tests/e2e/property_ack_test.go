@@ -189,9 +189,17 @@ func (s *machine) transact() {
 		require.Equal(s.rt, "duplicate", response.Reason, "%s", response.Response)
 	case c.worker != l.id || !c.live:
 		require.Equal(s.rt, "ack_rejected", response.Reason, "%s", response.Response)
+	case s.m.offset(l.reader, acked) <= c.committed:
+		require.Equal(s.rt, "ack_rejected", response.Reason, "%s", response.Response)
+		require.Contains(s.rt, response.Error, "already committed")
 	default:
 		require.True(s.rt, response.Success, "%s", response.Response)
 		s.m.push(partition, ids)
 		s.m.ack(l.reader, l.id, []item{{id: acked, status: "completed"}})
+		if s.chance("repeated", 2) { // its ids are generated, so only the ack can stop it
+			response, err = s.b.TryTransact(s.ctx, tx(ops[len(ids)], push(harness.Item{Queue: s.queue, Partition: partition, Payload: "repeated"})))
+			require.NoError(s.rt, err)
+			require.Equal(s.rt, "ack_rejected", response.Reason, "%s", response.Response)
+		}
 	}
 }

@@ -26,6 +26,7 @@ func TestStreamGateEndsAtTheMessageThatItNames(t *testing.T) {
 		"id before":         {"abc", []gate{{"before", 1, 1}}},
 		"id after":          {"abc", []gate{{"after", 1, 1}}},
 		"repeated request":  {"abc", []gate{{"a", 2, 1}, {"a", 2, rejected}, {"b", 2, 1}, {"a", 2, rejected}, {"c", 2, 1}, {"c", 2, rejected}}},
+		"nothing is left":   {"ab", []gate{{"x", 2, 2}, {"x", 2, rejected}}},
 		"count selects":     {"abac", []gate{{"a", 3, 3}}},
 		"first of several":  {"aba", []gate{{"a", 4, 1}, {"a", 4, rejected}, {"b", 4, 1}, {"a", 4, 1}}},
 		"one after another": {"aaa", []gate{{"a", 1, 1}, {"a", 1, 1}}},
@@ -66,4 +67,24 @@ func TestStreamGateEndsAtTheMessageThatItNames(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestStreamCycleThatEndsItsLeaseIsRejectedForAnAcknowledgedMessage(t *testing.T) {
+	t.Parallel()
+	s := newStream(t, harness.Shared(t), 3)
+	p := s.pop(t, "3")
+	cycle := func(message, output int, release bool) (success bool, text string) {
+		out := s.cycle(t, members{
+			"push_items": s.emit(output), "release_lease": release,
+			"ack": members{"leaseId": p.LeaseID, "transactionId": p.Messages[message].TransactionID, "count": 1},
+		})
+		return out.Success, out.Error
+	}
+	success, text := cycle(0, 0, false)
+	require.True(t, success, text)
+	_, text = cycle(0, 100, true)
+	require.Contains(t, text, "already committed")
+	success, text = cycle(2, 1, true)
+	require.True(t, success, text)
+	require.Equal(t, numbers(0, 2), s.b.PopPartition(t, s.sink, s.partition, "").Payloads())
 }

@@ -286,17 +286,17 @@ func TestRequiredLeasesCoverAcksWithoutOne(t *testing.T) {
 	b.RequireNone(t, harness.PopPath(q, "partitions=0"))
 }
 
-func TestTransactionAckBelowTheCursorIsNoFailure(t *testing.T) {
+func TestTransactionAckBelowTheCursorChangesNothing(t *testing.T) {
 	t.Parallel()
 	b, q, p := leased(t, 3, "")
 	b.AckOK(t, "", p.Messages[1].Ack("completed"))
-	response := b.Commit(t, tx(ack(p.Messages[0].Ack("completed")), push(harness.Item{Queue: q + "-to", Payload: 1})))
-	require.Len(t, response.Results, 2)
-	response = b.Commit(t, tx(ack(p.Messages[0].Ack("failed"))))
-	require.False(t, response.Results[0].DLQ)
+	for _, status := range []string{"completed", "failed"} {
+		response := b.Reject(t, "ack_rejected", passOn(q+"-to", p.Messages[0].Ack(status)))
+		require.Contains(t, response.Error, "already committed")
+	}
 	row := b.DB.Cursor(t, q, "p", harness.QueueMode)
 	require.Equal(t, []any{int64(1), 0, true}, []any{row.Committed, row.RetryCount, row.Worker != nil})
-	require.Len(t, b.Pop(t, q+"-to", "").Messages, 1)
+	require.Zero(t, storedMessages(t, b, q+"-to"))
 }
 
 func TestRetryOfACommittedTransactionIsADuplicate(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -28,6 +29,11 @@ type watched struct {
 
 func (w *watched) Transaction(ctx context.Context, tx store.Transaction) (store.TransactionResult, error) {
 	w.calls.Add(1)
+	// A message can be acknowledged only once. An ack without items locks its cursor in the same way.
+	tx.Acks = slices.Clone(tx.Acks)
+	for i := range tx.Acks {
+		tx.Acks[i].Hashes, tx.Acks[i].Statuses = nil, nil
+	}
 	out, err := w.Store.Transaction(ctx, tx)
 	var pg *pgconn.PgError
 	if errors.As(err, &pg) && pg.Code == "40P01" {

@@ -64,7 +64,7 @@ func (p *poll) settleGivenUp(ctx context.Context) (again bool, err error) {
 		return moved && err == nil, err
 	}
 	if err != nil && ctx.Err() == nil {
-		p.Logger.WarnContext(ctx, "could not store the dead letter of a message that reached maxDeliveries; the next pop tries again",
+		p.Logger.WarnContext(ctx, "could not store the dead letter of a message that was given up; the next pop tries again",
 			slog.String(logging.KeyGroup, p.req.Query.Group), logging.Err(err))
 	}
 	return false, nil

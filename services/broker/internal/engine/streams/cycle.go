@@ -77,7 +77,7 @@ func storeCycle(tenant uuid.UUID, req *wire.CycleRequest) store.Cycle {
 	}
 	if a := req.Ack; a != nil {
 		c.Worker, c.Ack = a.LeaseID, &store.CycleAck{OK: a.OK, Count: a.Count}
-		if !req.ReleaseLease && a.TransactionID != "" {
+		if a.TransactionID != "" {
 			hash := segment.Hash(a.TransactionID)
 			c.Ack.Hash = hash[:]
 		}

@@ -23,32 +23,28 @@ func (t *request) complete(ctx context.Context, out *store.TransactionResult) {
 	for n := range out.Acks {
 		a, done := &t.tx.Acks[n], &out.Acks[n]
 		if done.DLQ {
-			r := &t.results[t.acks[n][out.Effects[n].Head()]]
-			r.DLQ, r.Unapplied = done.Released, !done.Released
+			t.results[t.acks[n][out.Effects[n].Head()]].DLQ, done.Released = true, true
 		}
 		if done.Released {
 			t.Late.Forget(leaseOf(a))
 			t.Registry.Released(a.PartitionID, a.Group, a.Worker)
-		} else {
-			done.Conflated, done.Skipped = false, 0 // without its dead letter, the cursor has not moved
 		}
 		for k, i := range t.acks[n] {
 			r, effect := &t.results[i], out.Effects[n].Of(k)
-			r.Unapplied, r.AckConsequence = r.Unapplied || effect == store.EffectUnapplied, ack.Consequence(done, effect)
+			r.Unapplied, r.AckConsequence = effect == store.EffectUnapplied, ack.Consequence(done, effect)
 		}
 		ack.Announce(t.Announcer, t.tx.Tenant, cursorOf(a), a.Worker, done, completed(a))
 	}
 	t.pushes.Announce(t.Announcer.Wake)
 }
 
-// storeDeadLetters stores the dead letters of the acks, and sets Released for those that succeed. For
-// the others the lease expires, the message is redelivered, and its next negative ack dead-letters it.
+// storeDeadLetters stores the dead letters of the acks. The transaction has given their messages up, so
+// the next pop of the partition stores any that fails here.
 func (t *request) storeDeadLetters(ctx context.Context, out *store.TransactionResult) {
 	var messages []deadletter.Poison
-	var outcomes []*store.AckOutcome
 	for n := range out.Acks {
 		if a, done := &t.tx.Acks[n], &out.Acks[n]; done.DLQ {
-			outcomes, messages = append(outcomes, done), append(messages, deadletter.Poison{
+			messages = append(messages, deadletter.Poison{
 				PartitionID: a.PartitionID, Group: a.Group, Worker: done.Worker, Offset: done.Offset,
 				Reason: deadletter.Reason(len(t.acks[n]), out.Effects[n].Head(), func(k int) *wire.AckItem { return &t.req.Ops[t.acks[n][k]].Ack }),
 			})
@@ -56,17 +52,12 @@ func (t *request) storeDeadLetters(ctx context.Context, out *store.TransactionRe
 	}
 	t.DeadLetters.FileAll(ctx, time.Now().Add(deadLetterTimeout), messages, func(i int, rejection string, err error) {
 		p := &messages[i]
-		place := []any{
-			slog.String(logging.KeyPartitionID, p.PartitionID.String()),
-			slog.String(logging.KeyGroup, p.Group), slog.Int64(logging.KeyOffset, p.Offset),
-		}
-		outcomes[i].Released = rejection == "" && err == nil
 		switch {
 		case err != nil:
-			t.Logger.ErrorContext(ctx, "storing a dead letter failed", append(place, logging.Err(err))...)
-		case rejection != "": // the partition or the lease is gone; if the message still exists, it is redelivered
-			t.Logger.WarnContext(ctx, "dead letter was rejected", append(place, slog.String(logging.KeyReason, rejection))...)
-		default:
+			t.Logger.WarnContext(ctx, "could not store the dead letter of a transaction; the next pop tries again",
+				slog.String(logging.KeyPartitionID, p.PartitionID.String()), slog.String(logging.KeyGroup, p.Group),
+				slog.Int64(logging.KeyOffset, p.Offset), logging.Err(err))
+		case rejection == "": // otherwise a pop has stored it first, or the message is gone
 			t.Counters.DeadLettered()
 		}
 	})

@@ -48,7 +48,7 @@ const (
 	// DeadlineDefault is the default of Config.Deadline.
 	DeadlineDefault = 10 * time.Second
 	// deadLetterTimeout is how long storing the dead letters of a committed transaction is retried.
-	// After that their leases are left to expire.
+	// After that they are left to the next pop.
 	deadLetterTimeout = 3 * time.Second
 )
 

@@ -348,11 +348,10 @@ func TestDeadLettersAreStoredAfterTheCommit(t *testing.T) {
 	for name, c := range map[string]struct {
 		filed       []error
 		deadLetters int
-		wakes       int
 	}{
-		"at once":            {nil, 1, 2},
-		"on another attempt": {[]error{aborted}, 2, 2},
-		"not at all":         {[]error{rejected}, 1, 1},
+		"at once":            {nil, 1},
+		"on another attempt": {[]error{aborted}, 2},
+		"by the next pop":    {[]error{rejected}, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -365,12 +364,11 @@ func TestDeadLettersAreStoredAfterTheCommit(t *testing.T) {
 			poison.Ack.Error = "boom"
 			resp := b.run(t, nil, poison, ackOp("b", pid2, wire.AckCompleted, "w"), pushOp("q", "a", "x", "1"))
 			require.True(t, resp.Success)
-			filed := c.wakes == 2
-			require.Equal(t, []bool{filed, !filed}, []bool{resp.Results[0].DLQ, resp.Results[0].Unapplied})
+			require.Equal(t, []bool{true, false}, []bool{resp.Results[0].DLQ, resp.Results[0].Unapplied})
 			require.False(t, resp.Results[1].DLQ)
 			require.Len(t, b.store.deadLetters, c.deadLetters)
 			require.Equal(t, "boom", b.store.deadLetters[0].Error)
-			require.Len(t, b.woken, c.wakes)
+			require.Len(t, b.woken, 2)
 		})
 	}
 }
