@@ -2,10 +2,12 @@ package store
 
 import (
 	"context"
+	"errors"
 	"math"
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
 )
 
 // AckByHash is AckItems for items without offsets and a caller that reads no segments.
@@ -160,4 +162,25 @@ func (s *Store) Lane(ctx context.Context, tenant uuid.UUID, queue, partition str
 // Deprecated: Use [Store.Overview].
 func (s *Store) StatsOverview(ctx context.Context, tenant uuid.UUID) (RawJSON, error) {
 	return s.of(tenant).rawJSON(ctx, "read the statistics", `SELECT queen.get_stats_overview_v1($1)`, tenant)
+}
+
+// PushFenced is PushBundle for a push that must not commit after RevokeFence has returned for its
+// fence (spool_check_fences_v1).
+//
+// Deprecated: Set PushSegment.Fences and use PushBundle.
+func (s *Store) PushFenced(ctx context.Context, fence int64, segs []PushSegment, wait LockWait) ([]PushVerdict, error) {
+	return s.pushBundle(ctx, []int64{fence}, segs, wait)
+}
+
+// RecentStart returns a partition's id and its first offset that is younger than age
+// (spool_recent_start_v1). The id is uuid.Nil if the partition does not exist.
+//
+// Deprecated: The broker calls log_recent_writes_v1, which also tells whether messages were deleted.
+func (s *Store) RecentStart(ctx context.Context, tenant uuid.UUID, queue, partition string, age time.Duration) (id uuid.UUID, start int64, err error) {
+	err = s.of(tenant).scanOne(ctx, "find recent messages", `SELECT r_pid, r_start FROM queen.spool_recent_start_v1($1, $2, $3, $4)`,
+		[]any{tenant, queue, partition, age.Seconds()}, &id, &start)
+	if errors.Is(err, pgx.ErrNoRows) {
+		return uuid.Nil, 0, nil
+	}
+	return id, start, err
 }

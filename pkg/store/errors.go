@@ -64,8 +64,8 @@ func Ambiguous(err error) bool {
 	if errors.As(err, &pg) {
 		// 57014 is a cancelled statement, which is always rolled back. The other errors of classes
 		// 57 and 08 end the session, before or after its commit. 40003 means that the server itself
-		// does not know.
-		return pg.Code == "40003" || pg.Code != "57014" && (class(pg) == "57" || class(pg) == "08")
+		// does not know, and a PANIC can come while the commit is being written.
+		return pg.Code == "40003" || pg.SeverityUnlocalized == "PANIC" || pg.Code != "57014" && (class(pg) == "57" || class(pg) == "08")
 	}
 	return true
 }

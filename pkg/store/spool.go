@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/google/uuid"
-	"github.com/jackc/pgx/v5"
 )
 
 // SpoolRange is a range of bytes of a spool file.
@@ -33,12 +31,6 @@ func (s *Store) scanBundle(ctx context.Context, name, call string, segs []PushSe
 		err = s.scanOne(ctx, name, call, append(bundleArguments(segs, wait, false), more...), dest...)
 	}
 	return err
-}
-
-// PushFenced is PushBundle for a push that must not commit after RevokeFence has returned for its
-// fence (spool_check_fences_v1).
-func (s *Store) PushFenced(ctx context.Context, fence int64, segs []PushSegment, wait LockWait) ([]PushVerdict, error) {
-	return s.pushBundle(ctx, []int64{fence}, segs, wait)
 }
 
 // RevokeFence waits for the running pushes with a fence and rejects later ones
@@ -80,17 +72,6 @@ func (s *Store) DrainSpool(ctx context.Context, r SpoolRange, segs []PushSegment
 // PurgeSpool deletes the expired rows of spool files and fences (spool_purge_v1).
 func (s *Store) PurgeSpool(ctx context.Context) error {
 	return s.scanOne(ctx, "purge spool rows", `SELECT queen.spool_purge_v1()`, nil, new(bool))
-}
-
-// RecentStart returns a partition's id and its first offset that is younger than age
-// (spool_recent_start_v1). The id is uuid.Nil if the partition does not exist.
-func (s *Store) RecentStart(ctx context.Context, tenant uuid.UUID, queue, partition string, age time.Duration) (id uuid.UUID, start int64, err error) {
-	err = s.of(tenant).scanOne(ctx, "find recent messages", `SELECT r_pid, r_start FROM queen.spool_recent_start_v1($1, $2, $3, $4)`,
-		[]any{tenant, queue, partition, age.Seconds()}, &id, &start)
-	if errors.Is(err, pgx.ErrNoRows) {
-		return uuid.Nil, 0, nil
-	}
-	return id, start, err
 }
 
 // ProbeSizes returns, for each segment, the most transaction ids that the dedup probe reads if the

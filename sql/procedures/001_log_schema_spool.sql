@@ -1,7 +1,7 @@
 -- The tables of the disk spool. 031_spool.sql and 031_spool_tenants.sql have their functions.
 --
--- Locks: none on existing tables.
--- Re-applying is safe: IF NOT EXISTS only.
+-- Locks: an upgrade indexes the small table spool_fences under SHARE.
+-- Re-applying is safe: IF NOT EXISTS and CREATE OR REPLACE only.
 
 -- Every file has a random id of its own, so a copy of a folder shares the rows of the files that
 -- were copied and no others. The row of a finished file is kept for 30 days, in case a copy
@@ -12,11 +12,31 @@ CREATE TABLE IF NOT EXISTS queen.spool_files (
     finished_at   TIMESTAMPTZ
 );
 
--- The fences under which no push may commit any more.
+-- The fences under which no push may commit any more. A negative id records when a queue was last deleted.
 CREATE TABLE IF NOT EXISTS queen.spool_fences (
     id         BIGINT PRIMARY KEY,
     revoked_at TIMESTAMPTZ NOT NULL
 );
+
+CREATE INDEX IF NOT EXISTS idx_spool_fences_revoked_at ON queen.spool_fences (revoked_at);
+
+-- Returns the id under which the deletion of a queue is recorded. A push from before that time may have been stored,
+-- although nothing of it is left.
+CREATE OR REPLACE FUNCTION queen.log_deletion_fence_v1(p_tenant UUID, p_queue TEXT)
+RETURNS BIGINT
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT hashtextextended(p_queue, uuid_hash_extended(p_tenant, 0)) | (1::BIGINT << 63)
+$$;
+
+-- Deletes the fences that are older than 30 days.
+CREATE OR REPLACE FUNCTION queen.spool_purge_fences_v1()
+RETURNS VOID
+LANGUAGE sql
+AS $$
+    DELETE FROM queen.spool_fences AS f WHERE f.id IN (
+        SELECT o.id FROM queen.spool_fences AS o WHERE o.revoked_at < now() - INTERVAL '30 days' FOR UPDATE SKIP LOCKED)
+$$;
 
 -- What each spool holds. A running broker rewrites its row every second, and deletes it when it stops with an
 -- empty spool. The broker's name is part of the key because a copy of a folder has the same id.

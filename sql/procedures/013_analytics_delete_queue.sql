@@ -231,6 +231,13 @@ BEGIN
     IF v_many THEN
         PERFORM pg_advisory_xact_lock(queen.log_writers_key_v1(v_queue));
     END IF;
+    BEGIN
+        INSERT INTO queen.spool_fences (id, revoked_at) VALUES (queen.log_deletion_fence_v1(p_tenant, p_queue), clock_timestamp())
+        ON CONFLICT (id) DO UPDATE SET revoked_at = EXCLUDED.revoked_at;
+    EXCEPTION WHEN disk_full THEN
+        NULL; -- the deletion is what makes room
+    END;
+    PERFORM queen.spool_purge_fences_v1();
     RETURN jsonb_build_object('deleted', TRUE, 'queue', p_queue, 'existed', TRUE);
 END
 $$;

@@ -1,6 +1,5 @@
 -- The disk spool of the brokers: how far each spool file is drained, and the fences that keep an
--- abandoned push from committing after the spool has taken over its messages. Forwarded pushes use
--- the fences too.
+-- abandoned push from committing after a retry or the spool has taken over its messages.
 --
 -- Locks: spool_drain_v1 locks the row of its file and then takes the locks of log_push_multi_v1.
 -- spool_check_fences_v1 takes shared advisory locks in ascending order, before those of a push, and
@@ -40,6 +39,7 @@ BEGIN
     PERFORM pg_advisory_xact_lock(p_fence);
     INSERT INTO queen.spool_fences (id, revoked_at) VALUES (p_fence, now())
     ON CONFLICT (id) DO UPDATE SET revoked_at = EXCLUDED.revoked_at;
+    PERFORM queen.spool_purge_fences_v1(); -- nothing else does without a spool
     RETURN TRUE;
 END
 $$;
@@ -106,21 +106,44 @@ LANGUAGE sql
 AS $$
     DELETE FROM queen.spool_files AS f WHERE f.id IN (
         SELECT o.id FROM queen.spool_files AS o WHERE o.finished_at < now() - INTERVAL '30 days' FOR UPDATE SKIP LOCKED);
-    DELETE FROM queen.spool_fences AS f WHERE f.id IN (
-        SELECT o.id FROM queen.spool_fences AS o WHERE o.revoked_at < now() - INTERVAL '30 days' FOR UPDATE SKIP LOCKED);
+    SELECT queen.spool_purge_fences_v1();
     SELECT TRUE
 $$;
 
--- Returns a partition's id and the first offset that was written in the last p_seconds, or no row
--- if the partition does not exist.
-CREATE OR REPLACE FUNCTION queen.spool_recent_start_v1(p_tenant UUID, p_queue TEXT, p_partition TEXT, p_seconds FLOAT8)
-RETURNS TABLE (r_pid UUID, r_start BIGINT)
-LANGUAGE sql STABLE
+-- Describes what was written to a partition in the last p_seconds, for the search after a push whose response was lost.
+-- That is the offsets r_first to r_last, of which those from r_sidecar on have sidecar rows. A missing partition has the
+-- nil UUID and no offsets. r_complete is false if further messages of that time may have been deleted without a trace.
+-- r_deduplicated says that all of that time is within the queue's dedup window.
+CREATE OR REPLACE FUNCTION queen.log_recent_writes_v1(
+    p_tenant UUID, p_queue TEXT, p_partition TEXT, p_seconds FLOAT8,
+    OUT r_pid UUID, OUT r_first BIGINT, OUT r_sidecar BIGINT, OUT r_last BIGINT, OUT r_complete BOOLEAN, OUT r_deduplicated BOOLEAN)
+LANGUAGE plpgsql STABLE
 AS $$
-    SELECT p.id, queen.log_sidecar_start_v1(p.id, p.txns_start, p.last_offset, now() - make_interval(secs => p_seconds))
-    FROM queen.queues AS q
-    JOIN queen.log_partitions AS p ON p.queue_id = q.id AND p.name = p_partition
-    WHERE q.tenant_id = p_tenant AND q.name = p_queue
+DECLARE
+    c_slack CONSTANT INT := 5; -- seconds, in case a clock was adjusted meanwhile
+    v_since TIMESTAMPTZ := now() - make_interval(secs => p_seconds + c_slack);
+    p       RECORD;
+BEGIN
+    r_complete := NOT EXISTS (
+        SELECT FROM queen.spool_fences AS f
+        WHERE f.id = queen.log_deletion_fence_v1(p_tenant, p_queue) AND f.revoked_at >= now() - make_interval(secs => p_seconds));
+    SELECT l.*, q.dedup_window_seconds INTO p
+    FROM queen.queues AS q JOIN queen.log_partitions AS l ON l.queue_id = q.id AND l.name = p_partition
+    WHERE q.tenant_id = p_tenant AND q.name = p_queue;
+    r_pid := COALESCE(p.id, '00000000-0000-0000-0000-000000000000');
+    r_last := COALESCE(p.last_offset, -1);
+    r_deduplicated := (p.dedup_window_seconds >= p_seconds + c_slack) IS TRUE;
+    r_sidecar := COALESCE(queen.log_sidecar_start_v1(p.id, p.txns_start, p.last_offset, v_since), 0);
+    r_first := r_sidecar;
+
+    -- Unless an older sidecar row is left, retention may have deleted some of that time. Their segments can outlast them.
+    IF r_sidecar = p.txns_start AND r_sidecar > 0 AND queen.log_written_since_v1(p.last_write_at, p.written_at, v_since) THEN
+        SELECT least(n.r_next, r_sidecar) INTO r_first FROM queen.log_start_offset_v1(p.id, p.log_start, p.last_offset, NULL, NULL, v_since) AS n;
+        -- Retention keeps sidecar rows for the dedup window, and for at least 15 minutes.
+        r_complete := r_complete AND (r_first = 0 OR r_first > p.log_start
+            OR r_sidecar <= r_last AND p_seconds < greatest(p.dedup_window_seconds, 900));
+    END IF;
+END
 $$;
 
 -- Returns, for each partition, the most transaction ids that a dedup probe without a watermark would

@@ -244,3 +244,15 @@ LANGUAGE sql
 AS $$
     SELECT queen.spool_check_fences_v1(ARRAY[p_fence])
 $$;
+
+-- Returns a partition's id and the first offset that was written in the last p_seconds, or no row
+-- if the partition does not exist.
+CREATE OR REPLACE FUNCTION queen.spool_recent_start_v1(p_tenant UUID, p_queue TEXT, p_partition TEXT, p_seconds FLOAT8)
+RETURNS TABLE (r_pid UUID, r_start BIGINT)
+LANGUAGE sql STABLE
+AS $$
+    SELECT p.id, queen.log_sidecar_start_v1(p.id, p.txns_start, p.last_offset, now() - make_interval(secs => p_seconds))
+    FROM queen.queues AS q
+    JOIN queen.log_partitions AS p ON p.queue_id = q.id AND p.name = p_partition
+    WHERE q.tenant_id = p_tenant AND q.name = p_queue
+$$;

@@ -65,20 +65,6 @@ func TestDuplicateInAnAmbiguousPushIsStillADuplicate(t *testing.T) {
 	require.Equal(t, numbers(0, 2), s.PopPartition(t, q, "p", "").Payloads())
 }
 
-func TestAmbiguousPushIsNotResentWithoutADedupWindow(t *testing.T) {
-	t.Parallel()
-	s := harness.StartSetup(t, harness.Setup{Brokers: 1, Proxy: true})
-	q := queueName(t)
-	s.Configure(t, q, `{"dedupWindowSeconds":0}`)
-	s.PushQueued(t, harness.Item{Queue: q, Partition: "p", Payload: 0})
-	lost := s.Proxy.DropResponse("log_push_multi")
-	r := s.Push(t, harness.Item{Queue: q, Partition: "p", TransactionID: "a", Payload: 1})[0]
-	awaitDropped(t, lost)
-	require.Equal(t, "failed", r.Status, "the outcome is unknown: %+v", r)
-	require.NotEmpty(t, r.Error)
-	require.Equal(t, 2, storedMessages(t, s.Broker, q))
-}
-
 // Invariant ambiguous-commits: the database's response to an ack is lost. The client gets either an
 // error or a success, and resending the ack changes nothing.
 func TestAmbiguousAckMayBeSentAgain(t *testing.T) {

@@ -30,7 +30,8 @@ func TestSpoolStoresOnceWhateverTheConnectionDoes(t *testing.T) {
 		}
 		b.PushQueued(t, same(0))
 		s.Proxy.DropResponse("log_push_multi_v2")
-		require.Equal(t, "buffered", b.Push(t, same(1), harness.Item{Queue: q, Partition: "lost", Payload: 2})[0].Status)
+		// It is buffered if the search takes so long that the database counts as away.
+		require.Contains(t, []string{"queued", "buffered"}, b.Push(t, same(1), harness.Item{Queue: q, Partition: "lost", Payload: 2})[0].Status)
 		awaitDrained(t, c, dir)
 		require.Equal(t, numbers(0, 3), payloadsOf(t, b, q, "lost"))
 	})

@@ -314,23 +314,27 @@ func (e *engine) buildAnnouncer() error {
 	return nil
 }
 
+func (e *engine) finder() ambiguous.Finder {
+	return ambiguous.Finder{DB: e.db.DB, Store: e.store, Reader: e.reader}
+}
+
 func (e *engine) buildPushes() (err error) {
 	c := e.cfg.Fusion
 	var to pushfusion.Store = e.store
 	if e.spool != nil {
-		to = e.spool.FencedStore()
+		to = e.spool.WatchedStore()
 	}
 	e.fuser, err = pushfusion.New(pushfusion.Config{
 		Shards: c.Shards, MaxInflight: c.MaxInflight, BundleMax: c.BundleMax, MaxGather: c.MaxGather,
 	}, pushfusion.Deps{
-		Store: to, Settings: e.settings, Packer: e.packer, Reader: e.reader, Admission: e.gate, Announcer: e.announcer,
+		Store: to, Finder: e.finder(), Settings: e.settings, Packer: e.packer, Reader: e.reader, Admission: e.gate, Announcer: e.announcer,
 		LocalAnnouncer: &e.announcer.Local, Stored: e.hot.Stored, Peers: e.forwarder.Peers, Marks: e.dedup, Batches: e.batches,
 		Meter: e.meter("fusion"), Logger: e.log,
 	})
 	if err != nil {
 		return err
 	}
-	router := &push.Router{Fuser: e.fuser, Forwarder: e.forwarder, Finder: ambiguous.Finder{Store: e.store, Reader: e.reader}, Announcer: e.announcer}
+	router := &push.Router{Fuser: e.fuser, Forwarder: e.forwarder, Announcer: e.announcer}
 	deps := push.Deps{
 		Fuser: router, Admission: e.gate, Backlog: e.backlog, IDs: e.ids, Counters: e.counters, Held: e.modes.PushMaintenance, Meter: e.meter("push"),
 	}

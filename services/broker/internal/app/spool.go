@@ -11,7 +11,7 @@ func (e *engine) buildSpool() (err error) {
 		e.spool, err = spool.New(spool.Config{
 			Broker: e.cfg.Server.ServerID, Dir: c.Dir, MaxBytes: c.MaxBytes, Interval: c.Flush, Partitions: c.MaxBatch, FileMessages: c.EventsPerFile,
 		}, spool.Deps{
-			Store: e.store, Settings: e.settings, Keys: e.db.Keys(), Packer: e.packer, Reader: e.reader, Dedup: e.dedup,
+			Store: e.store, Finder: e.finder(), Settings: e.settings, Keys: e.db.Keys(), Packer: e.packer, Reader: e.reader, Dedup: e.dedup,
 			Announcer: e.announcer, Counters: e.counters, Large: e.pops.Decoding, Admit: e.admitMaintenance, Suspensions: e.suspensions,
 			MissingKeys: e.keyWatch.Err, Held: e.modes.PushMaintenance, Meter: meter, Logger: e.log,
 		})

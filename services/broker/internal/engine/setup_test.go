@@ -27,6 +27,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/cache/leases"
 	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
 	"github.com/queenmq/queen/services/broker/internal/cache/settings"
+	"github.com/queenmq/queen/services/broker/internal/dbcall/ambiguous"
 	"github.com/queenmq/queen/services/broker/internal/engine/ack"
 	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
@@ -143,7 +144,7 @@ func assemble(t *testing.T, db *pgdb.DB, v variant, wraps ...storeWrapper) *engi
 		pushStore = wrap(pushStore)
 	}
 	fuser, err := pushfusion.New(pushfusion.Config{MaxGather: 10 * time.Millisecond}, pushfusion.Deps{
-		Store: pushStore, Settings: options, Packer: packer, Reader: reader, Admission: gate, Announcer: announcer,
+		Store: pushStore, Finder: ambiguous.Finder{DB: db, Store: e.store, Reader: reader}, Settings: options, Packer: packer, Reader: reader, Admission: gate, Announcer: announcer,
 		Meter: noop.Meter{}, Logger: logger,
 	})
 	require.NoError(t, err)

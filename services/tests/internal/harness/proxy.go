@@ -55,6 +55,7 @@ const (
 	dropResponse action = iota
 	holdStatement
 	holdResponse
+	delayStatement
 )
 
 // Held is a statement or a response that the proxy holds back.
@@ -174,6 +175,10 @@ func (p *Proxy) HoldStatement(sql string) *Held { return p.hold(sql, holdStateme
 // HoldResponse holds back the response to the next statement whose text contains sql. The statement
 // has committed, and its client waits until Release.
 func (p *Proxy) HoldResponse(sql string) *Held { return p.hold(sql, holdResponse) }
+
+// DelayStatement is like HoldStatement, but cuts the connection to the client at once. Release then sends
+// the server a statement that its client has given up.
+func (p *Proxy) DelayStatement(sql string) *Held { return p.hold(sql, delayStatement) }
 
 func (p *Proxy) hold(sql string, do action) *Held {
 	o := p.arm(sql, do)
@@ -354,10 +359,25 @@ func (l *link) fromClient(chunk []byte) ([]byte, error) {
 			match(string(body))
 		}
 	})
+	if held != nil && held.do == delayStatement {
+		l.sendLate(held, chunk)
+		return nil, errLost
+	}
 	if held != nil && !l.keep(held) {
 		return nil, errLost
 	}
 	return chunk, nil
+}
+
+// sendLate closes the client's side, and sends its statement once the rule is released.
+func (l *link) sendLate(o *rule, chunk []byte) {
+	_ = l.client.Close()
+	if !l.keep(o) {
+		return
+	}
+	if _, err := l.server.Write(chunk); err == nil {
+		<-l.ended // forwarding the response fails, which ends the link
+	}
 }
 
 // keep waits until the rule is released. It returns false if the connection ends first.
@@ -389,7 +409,7 @@ func (l *link) match(sql string) *rule {
 	p.armed = slices.Delete(p.armed, i, i+1)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if o.do == holdStatement {
+	if o.do == holdStatement || o.do == delayStatement {
 		l.late = o
 		return o
 	}

@@ -6,11 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/dbcall/ambiguous"
+	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
 )
 
 // One error for each class that store.Classify distinguishes.
@@ -41,10 +45,9 @@ type fakeStore struct {
 	// fail is called for every push, numbered from 1. If committed is true, the push takes effect
 	// before the error is returned.
 	fail func(call int, segments []store.PushSegment) (committed bool, err error)
-	// settingsErr fails every call of QueueSettings.
-	settingsErr error
-	// settingsErrs fail one call of QueueSettings each, and take precedence over settingsErr.
-	settingsErrs []error
+	// findErrs fail one call of Find each.
+	findErrs []error
+	revoked  []int64
 	// gone makes SegmentAt find nothing.
 	gone bool
 }
@@ -123,12 +126,36 @@ func (f *fakeStore) QueueSettings(_ context.Context, _ uuid.UUID, queue string) 
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	window, set := f.windows[queue]
-	if len(f.settingsErrs) > 0 {
-		err := f.settingsErrs[0]
-		f.settingsErrs = f.settingsErrs[1:]
-		return store.QueueSettings{}, false, err
+	return store.QueueSettings{DedupWindow: window}, set, nil
+}
+
+func (f *fakeStore) Revoke(_ context.Context, fence int64) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.revoked = append(f.revoked, fence)
+	return nil
+}
+
+func (f *fakeStore) Find(_ context.Context, in pushfusion.Key, _ time.Time, _ []*segment.Frame) (outcomes map[uuid.UUID]ambiguous.Outcome, err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.findErrs) > 0 {
+		err, f.findErrs = f.findErrs[0], f.findErrs[1:]
+		return nil, err
 	}
-	return store.QueueSettings{DedupWindow: window}, set, f.settingsErr
+	outcomes = map[uuid.UUID]ambiguous.Outcome{}
+	l := f.partitions[partitionName{in.Queue, in.Partition}]
+	if l == nil {
+		return outcomes, nil
+	}
+	reader, err := segment.NewReader(0)
+	for _, s := range l.segments {
+		err = errors.Join(err, reader.Unpack(s.Blob, 0, int(s.End-s.Base+1), func(_ int, m segment.Frame) error {
+			outcomes[m.MessageID] = ambiguous.Stored
+			return nil
+		}))
+	}
+	return outcomes, err
 }
 
 // failFirst fails the first call without effect.

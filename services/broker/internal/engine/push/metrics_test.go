@@ -37,6 +37,6 @@ func TestItemsAndCallsAreCountedByOutcome(t *testing.T) {
 		"queen.push.items status=queued":     2,
 		"queen.push.items status=duplicate":  1,
 		"queen.push.calls outcome=ambiguous": 1,
-		"queen.push.calls outcome=committed": 2,
+		"queen.push.calls outcome=committed": 1,
 	}, got)
 }

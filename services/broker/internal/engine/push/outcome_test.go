@@ -16,7 +16,6 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"github.com/queenmq/queen/pkg/longtest"
-	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
@@ -46,50 +45,30 @@ func TestLostResponses(t *testing.T) {
 		require.Equal(t, []string{"queued"}, statuses(rs))
 		require.Len(t, b.stored(t, "q", "a"), 1)
 	})
-	t.Run("the rest is checked for duplicates after a purge", func(t *testing.T) {
+	t.Run("the lost attempt is revoked before the search", func(t *testing.T) {
 		t.Parallel()
 		b := setup(t, push.Config{})
-		b.store.fail = func(call int, segments []store.PushSegment) (bool, error) {
-			if call == 2 {
-				delete(b.store.partitions[partitionName{"q", "a"}].hashes, string(segments[0].Hashes[:segment.HashSize]))
-			}
-			return loseFirst(call, segments)
-		}
-		rs := b.push(t, item("q", "a", "", "1"), item("q", "a", "", "2"))
-		require.Equal(t, []string{"queued", "queued"}, statuses(rs))
-		require.Len(t, b.store.calls, 3)
-		require.Equal(t, 1, b.store.calls[2][0].Count)
-		require.Equal(t, store.VerifiedNone, b.store.calls[2][0].Verified)
+		b.store.fail = failFirst(errLost)
+		b.push(t, item("q", "a", "", "1"))
+		require.Len(t, b.store.revoked, 1)
+		require.Equal(t, b.store.calls[0][0].Fences, b.store.revoked)
+		require.NotEqual(t, b.store.calls[1][0].Fences, b.store.revoked)
 	})
-	t.Run("without a window it is not sent again", func(t *testing.T) {
+	t.Run("the search is repeated if its response is lost too", func(t *testing.T) {
 		t.Parallel()
 		b := setup(t, push.Config{})
-		b.store.windows["off"] = 0
-		b.store.fail = func(_ int, segments []store.PushSegment) (bool, error) {
-			if segments[0].Queue == "off" {
-				return true, errLost
-			}
-			return true, nil
-		}
-		rs := b.push(t, item("off", "a", "", "1"), item("q", "a", "", "2"), item("off", "a", "", "3"))
-		require.Equal(t, []string{"failed", "queued", "failed"}, statuses(rs))
-		require.NotEmpty(t, rs[0].Error)
-		require.Len(t, b.stored(t, "off", "a"), 2, "stored once each, by the call whose response was lost")
-	})
-	t.Run("the window is read again if that response is lost too", func(t *testing.T) {
-		t.Parallel()
-		b := setup(t, push.Config{})
-		b.store.fail, b.store.settingsErrs = loseFirst, []error{errLost}
+		b.store.fail, b.store.findErrs = loseFirst, []error{errLost}
 		rs := b.push(t, item("q", "a", "x", "1"))
 		require.Equal(t, []string{"queued"}, statuses(rs))
 		require.Len(t, b.stored(t, "q", "a"), 1)
 	})
-	t.Run("an unknown window counts as none", func(t *testing.T) {
+	t.Run("it is not sent again if the search fails", func(t *testing.T) {
 		t.Parallel()
 		b := setup(t, push.Config{})
-		b.store.fail, b.store.settingsErr = loseFirst, errRejected
-		rs := b.push(t, item("q", "a", "", "1"))
-		require.Equal(t, []string{"failed"}, statuses(rs))
+		b.store.fail, b.store.findErrs = loseFirst, []error{errRejected}
+		rs, err := b.svc.Push(t.Context(), tenant, "", []wire.PushItem{item("q", "a", "", "1")})
+		require.ErrorIs(t, err, push.ErrUnavailable)
+		require.Contains(t, rs[0].Detail, "may have committed")
 		require.Len(t, b.store.calls, 1)
 	})
 }

@@ -37,7 +37,7 @@ func (r *request) parts(deadline time.Time) []pushfusion.Part {
 func overloaded(m *pushfusion.Message) bool { return errors.Is(m.Err, pushfusion.ErrOverloaded) }
 
 // suspended reports whether a message is certainly not stored, because its tenant is suspended.
-func suspended(m *pushfusion.Message) bool { return store.Suspended(m.Err) && !m.Unsure }
+func suspended(m *pushfusion.Message) bool { return store.Suspended(m.Err) && !m.Unsure() }
 
 // every reports whether all messages meet a condition.
 func every(parts []pushfusion.Part, meets func(*pushfusion.Message) bool) bool {
@@ -64,7 +64,7 @@ func (r *request) collect(parts []pushfusion.Part) {
 			case pushfusion.Duplicate:
 				res.Status, res.MessageID, r.stored = wire.StatusDuplicate, out.Original, true
 			default:
-				res.Status, res.Error, res.Detail = wire.StatusFailed, errtext.Of(out.Err), errtext.DetailAfter(out.Unsure, out.Err)
+				res.Status, res.Error, res.Detail = wire.StatusFailed, errtext.Of(out.Err), errtext.DetailAfter(out.Unsure(), out.Err)
 				r.outage = r.outage || errtext.Unavailable(out.Err) || errors.Is(out.Err, ErrUnavailable) || store.Suspended(out.Err)
 				r.broken = r.broken || !errors.Is(out.Err, pushfusion.ErrOverloaded) && !store.Suspended(out.Err)
 			}

@@ -64,7 +64,7 @@ func setupWith(t testing.TB, cfg push.Config, meter metric.Meter, backend pushfu
 	b.gate, err = admission.New(admission.Config{Slots: 2, MaxWait: wait}, noop.Meter{})
 	require.NoError(t, err)
 	fuser, err := pushfusion.New(pushfusion.Config{}, pushfusion.Deps{
-		Store: backend, Settings: settings.New(settings.Config{}, backend.(settings.Store)), Packer: packer, Reader: b.reader, Admission: b.gate, Announcer: b,
+		Store: backend, Finder: backend.(pushfusion.Finder), Settings: settings.New(settings.Config{}, backend.(settings.Store)), Packer: packer, Reader: b.reader, Admission: b.gate, Announcer: b,
 		Meter: meter, Logger: slog.New(slog.DiscardHandler),
 	})
 	require.NoError(t, err)

@@ -35,7 +35,7 @@ func (r Receiver) Push(ctx context.Context, from forward.Origin, call *forward.P
 	for i := range parts {
 		for n := range parts[i].Messages {
 			m := &parts[i].Messages[n]
-			result := forward.Pushed{Queued: m.Outcome == pushfusion.Queued, Unsure: m.Outcome == pushfusion.Failed && m.Unsure}
+			result := forward.Pushed{Queued: m.Outcome == pushfusion.Queued, Unsure: m.Outcome == pushfusion.Failed && m.Unsure()}
 			if m.Outcome == pushfusion.Duplicate {
 				result.Original = &m.Original
 			}

@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/queenmq/queen/pkg/segment"
-	"github.com/queenmq/queen/services/broker/internal/dbcall/ambiguous"
 	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
 	"github.com/queenmq/queen/services/broker/internal/peers/forward"
 )
@@ -29,7 +28,6 @@ type Announcer interface {
 type Router struct {
 	Fuser     *pushfusion.Fuser
 	Forwarder *forward.Forwarder
-	Finder    ambiguous.Finder
 	Announcer Announcer
 
 	revoking singleflight.Group // by fence
@@ -103,7 +101,7 @@ func (r *Router) pushTo(ctx context.Context, to destination, parts []pushfusion.
 	r.Forwarder.CountLocal(forward.PushCall, forward.ReasonOf(err))
 	deadline := time.Now().Add(max(time.Until(parts[0].Deadline), fallbackTime))
 	if errors.Is(err, forward.ErrLost) {
-		r.resolve(ctx, lostPush{to.link.Fence, began, deadline}, parts)
+		r.resolve(ctx, pushfusion.Attempt{Fence: to.link.Fence, Began: began}, deadline, parts)
 	}
 	r.pushPending(ctx, parts, deadline)
 }

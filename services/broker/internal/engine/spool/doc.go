@@ -16,11 +16,10 @@
 // The drain reads the oldest file in rounds. A round is one transaction, which also compares and
 // advances the file's position in queen.spool_files.
 //
-// The time between two outages is a period, and every push carries the fence of its period. An
-// outage interrupts all running pushes, and those may have committed or may still commit. Their
-// records name the fence. The drain revokes it, which ends that uncertainty, and then looks for the
-// message ids among the recent messages of the partition. The record of a forwarded push names the
-// fence of its link instead.
+// The time between two outages is a period. An outage interrupts all running pushes, and those may
+// have committed or may still commit. Their records name the fence under which they ran. The drain
+// revokes it, which ends that uncertainty, and then looks for the message ids among the recent
+// messages of the partition. If those have been deleted, the message goes to the folder failed.
 //
 // # Suspended tenants
 //

@@ -16,6 +16,7 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/dbcall/ambiguous"
 	"github.com/queenmq/queen/services/broker/internal/engine/spool/disk"
 )
 
@@ -209,7 +210,8 @@ func (d *drain) grant(messages int) {
 
 // rejects reports whether an error will recur for as long as a round contains the same messages.
 func rejects(err error) bool {
-	return errors.Is(err, disk.ErrUnreadable) || errors.Is(err, errPack) || store.Classify(err) == store.Permanent && !store.Unreadable(err)
+	return errors.Is(err, disk.ErrUnreadable) || errors.Is(err, errPack) || errors.Is(err, ambiguous.ErrUnknown) ||
+		store.Classify(err) == store.Permanent && !store.Unreadable(err)
 }
 
 // reject moves the only message of a round to the folder failed.

@@ -9,7 +9,6 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/dbcall/ambiguous"
 	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
 )
 
@@ -33,12 +32,11 @@ var errNoCommit = errors.New("a test write did not commit within " + testTimeout
 type period struct {
 	ctx   context.Context // ends when an outage begins
 	end   context.CancelCauseFunc
-	fence int64
 	began time.Time
 }
 
 func newPeriod() *period {
-	p := &period{fence: ambiguous.NewFence(), began: time.Now()}
+	p := &period{began: time.Now()}
 	p.ctx, p.end = context.WithCancelCause(context.Background())
 	return p
 }
@@ -161,19 +159,19 @@ func (s *Spool) test(ctx context.Context) bool {
 	return err == nil
 }
 
-// FencedStore is the store for the fuser that a Spool wraps.
-type FencedStore struct {
+// WatchedStore is the store for the fuser that a Spool wraps.
+type WatchedStore struct {
 	*store.Store
 	spool *Spool
 }
 
-// FencedStore returns the store that the wrapped fuser must use.
-func (s *Spool) FencedStore() FencedStore { return FencedStore{s.Store, s} }
+// WatchedStore returns the store that the wrapped fuser must use.
+func (s *Spool) WatchedStore() WatchedStore { return WatchedStore{s.Store, s} }
 
-// PushBundle writes under the fence of the current period, and begins an outage if it finds one.
-func (f FencedStore) PushBundle(ctx context.Context, segments []store.PushSegment, wait store.LockWait) ([]store.PushVerdict, error) {
+// PushBundle writes a bundle, and begins an outage if it finds one.
+func (f WatchedStore) PushBundle(ctx context.Context, segments []store.PushSegment, wait store.LockWait) ([]store.PushVerdict, error) {
 	p := f.spool.period.Load()
-	results, err := f.PushFenced(ctx, p.fence, segments, wait)
+	results, err := f.Store.PushBundle(ctx, segments, wait)
 	if err != nil && provesOutage(err) {
 		f.spool.beginOutage(ctx, p, err)
 	}

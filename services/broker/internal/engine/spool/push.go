@@ -1,7 +1,6 @@
 package spool
 
 import (
-	"cmp"
 	"container/list"
 	"context"
 	"errors"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/dbcall/ambiguous"
 	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
 	"github.com/queenmq/queen/services/broker/internal/engine/push"
 	"github.com/queenmq/queen/services/broker/internal/engine/spool/disk"
@@ -27,7 +27,7 @@ type Writer struct {
 	router *push.Router
 }
 
-// Wrap returns the Writer around a router whose fuser writes to FencedStore.
+// Wrap returns the Writer around a router whose fuser writes to WatchedStore.
 func (s *Spool) Wrap(router *push.Router) Writer { return Writer{s, router} }
 
 // arrival is a push that may still go to disk.
@@ -46,12 +46,10 @@ func arrivalOf(e *list.Element) *arrival {
 func (w Writer) Push(ctx context.Context, parts []pushfusion.Part) {
 	e := w.arrive(parts)
 	a := arrivalOf(e)
-	var fence int64
 	var repeats []repeat
 	if a.period == nil {
 		repeats = w.markRepeats(ctx, parts)
 	} else {
-		fence = a.period.fence
 		w.router.PushUntil(withValues{a.period.ctx, ctx}, parts)
 		left := w.takeBack(ctx, a.period, parts)
 		w.mu.Lock()
@@ -63,12 +61,12 @@ func (w Writer) Push(ctx context.Context, parts []pushfusion.Part) {
 		w.mu.Unlock()
 	}
 	w.awaitTurn(e)
-	w.write(ctx, e, parts, fence)
+	w.write(ctx, e, parts)
 	failRepeats(repeats)
 }
 
 // write gives the pending messages their outcome by writing them to disk, and removes their arrival.
-func (s *Spool) write(ctx context.Context, e *list.Element, parts []pushfusion.Part, fence int64) {
+func (s *Spool) write(ctx context.Context, e *list.Element, parts []pushfusion.Part) {
 	s.writing.RLock()
 	defer s.writing.RUnlock()
 	for i := range parts {
@@ -78,7 +76,7 @@ func (s *Spool) write(ctx context.Context, e *list.Element, parts []pushfusion.P
 			failPending(&parts[i], writeError("the broker has stopped"))
 		}
 	}
-	write := s.log.Load().Append(pending(parts, arrivalOf(e).at, fence))
+	write := s.log.Load().Append(pending(parts, arrivalOf(e).at))
 	s.mu.Lock()
 	s.leave(e)
 	s.mu.Unlock()
@@ -199,20 +197,20 @@ func (s *Spool) leave(e *list.Element) {
 }
 
 // takeBack makes the messages pending again that failed because of the database, and reports whether
-// there are any. A message that may have been stored ends the period, because its fence will be
-// revoked.
+// there are any. A message that may have been stored ends the period, because the database did not
+// tell its outcome in time. One whose outcome nobody can tell any more stays failed.
 func (s *Spool) takeBack(ctx context.Context, p *period, parts []pushfusion.Part) (found bool) {
 	for i := range parts {
 		for n := range parts[i].Messages {
 			m := &parts[i].Messages[n]
-			if m.Outcome != pushfusion.Failed || store.Suspended(m.Err) {
+			if m.Outcome != pushfusion.Failed || store.Suspended(m.Err) || errors.Is(m.Err, ambiguous.ErrUnknown) {
 				continue
 			}
 			away := p.ctx.Err() != nil
-			if m.Unsure && !away {
+			if m.Unsure() && !away {
 				s.beginOutage(ctx, p, m.Err)
 			}
-			if m.Unsure || errtext.Unavailable(m.Err) || away && errors.Is(m.Err, pushfusion.ErrOverloaded) {
+			if m.Unsure() || errtext.Unavailable(m.Err) || away && errors.Is(m.Err, pushfusion.ErrOverloaded) {
 				m.Outcome, found = pushfusion.Pending, true
 			}
 		}
@@ -221,7 +219,7 @@ func (s *Spool) takeBack(ctx context.Context, p *period, parts []pushfusion.Part
 }
 
 // pending yields the messages that have no outcome.
-func pending(parts []pushfusion.Part, at time.Time, fence int64) iter.Seq[*disk.Message] {
+func pending(parts []pushfusion.Part, at time.Time) iter.Seq[*disk.Message] {
 	return func(yield func(*disk.Message) bool) {
 		out := disk.Message{At: at}
 		for i := range parts {
@@ -231,9 +229,7 @@ func pending(parts []pushfusion.Part, at time.Time, fence int64) iter.Seq[*disk.
 				if m.Outcome != pushfusion.Pending {
 					continue
 				}
-				if out.Frame, out.Fence = m.Frame, 0; m.Unsure {
-					out.Fence = cmp.Or(m.Fence, fence)
-				}
+				out.Frame, out.Fence = m.Frame, m.Fence
 				if !yield(&out) {
 					return
 				}
@@ -253,7 +249,7 @@ func (s *Spool) settle(ctx context.Context, parts []pushfusion.Part, err error) 
 	for i := range parts {
 		for n := range parts[i].Messages {
 			if m := &parts[i].Messages[n]; m.Outcome == pushfusion.Pending {
-				if m.Outcome, m.Err, count = outcome, plain, count+1; m.Unsure {
+				if m.Outcome, m.Err, count = outcome, plain, count+1; m.Unsure() {
 					m.Err = unsure
 				}
 			}

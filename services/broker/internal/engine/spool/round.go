@@ -12,6 +12,7 @@ import (
 	"github.com/queenmq/queen/pkg/envelope"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/dbcall/ambiguous"
 	"github.com/queenmq/queen/services/broker/internal/engine/spool/disk"
 	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
 	"github.com/queenmq/queen/services/broker/internal/limits/budget"
@@ -132,8 +133,11 @@ func (b *batch) add(m *disk.Message) {
 
 // store commits a round without the messages that are stored already or are duplicates.
 func (d *drain) store(ctx context.Context, r *round) error {
-	if err := d.dropStored(ctx, r.batches); err != nil {
+	switch unknown, err := d.dropStored(ctx, r.batches); {
+	case err != nil:
 		return err
+	case unknown && !d.head.Copy(): // a copy was searched for when it was made, or an operator has moved it back
+		return ambiguous.ErrUnknown
 	}
 	if err := d.dropRepeated(ctx, r); err != nil {
 		return err

@@ -42,6 +42,7 @@ type Config struct {
 // Deps are the dependencies of a Spool.
 type Deps struct {
 	Store     *store.Store
+	Finder    ambiguous.Finder
 	Settings  *settings.Cache
 	Keys      *envelope.Keyring // may be nil
 	Packer    *segment.Packer

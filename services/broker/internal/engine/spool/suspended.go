@@ -95,7 +95,7 @@ func (d *drain) storedAlready(ctx context.Context, tenants map[uuid.UUID]bool) (
 	if err != nil {
 		return nil, err
 	}
-	if err := d.dropStored(ctx, slices.Collect(maps.Values(batches))); err != nil {
+	if _, err := d.dropStored(ctx, slices.Collect(maps.Values(batches))); err != nil {
 		return nil, err
 	}
 	for _, b := range batches {

@@ -2,6 +2,8 @@ package spool
 
 import (
 	"context"
+	"maps"
+	"slices"
 
 	"github.com/google/uuid"
 
@@ -9,8 +11,9 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/dbcall/ambiguous"
 )
 
-// dropStored removes the messages that an interrupted push has stored.
-func (d *drain) dropStored(ctx context.Context, batches []*batch) error {
+// dropStored removes the messages that an interrupted push has stored. unknown means that it may also have stored one
+// of the others.
+func (d *drain) dropStored(ctx context.Context, batches []*batch) (unknown bool, _ error) {
 	revoked := map[int64]bool{}
 	for _, b := range batches {
 		if b.unsure == nil {
@@ -20,27 +23,28 @@ func (d *drain) dropStored(ctx context.Context, batches []*batch) error {
 			if revoked[fence] {
 				continue
 			}
-			if err := d.Store.RevokeFence(ctx, fence); err != nil {
-				return err
+			if err := d.Finder.Revoke(ctx, fence); err != nil {
+				return false, err
 			}
 			revoked[fence] = true
 		}
-		stored, err := d.findStored(ctx, b)
+		outcomes, err := d.find(ctx, b)
 		if err != nil {
-			return err
+			return false, err
 		}
-		b.found = b.drop(func(i int) bool { return stored[b.frames[i].MessageID] })
+		b.found = b.drop(func(i int) bool { return outcomes[b.frames[i].MessageID] == ambiguous.Stored })
+		unknown = unknown || slices.Contains(slices.Collect(maps.Values(outcomes)), ambiguous.Unknown)
 	}
-	return nil
+	return unknown, nil
 }
 
-// findStored returns the ids of the unsure messages that are in their partition.
-func (d *drain) findStored(ctx context.Context, b *batch) (map[uuid.UUID]bool, error) {
+// find returns the outcomes of the unsure messages of a batch.
+func (d *drain) find(ctx context.Context, b *batch) (map[uuid.UUID]ambiguous.Outcome, error) {
 	var unsure []*segment.Frame
 	for i := range b.frames {
 		if f := &b.frames[i]; b.unsure[f.MessageID] != 0 {
 			unsure = append(unsure, f)
 		}
 	}
-	return ambiguous.Finder{Store: d.Store, Reader: d.Reader}.Stored(ctx, b.to, b.since, unsure)
+	return d.Finder.Find(ctx, b.to, b.since, unsure)
 }

@@ -72,22 +72,14 @@ func (w *writer) stored(pb *batch) {
 // strip finishes the messages that are already in the dedup window, and reports whether others are
 // left to submit.
 func (w *writer) strip(pb *batch, v *store.PushVerdict) (left bool) {
-	originals, unread := w.originals(pb, v)
+	originals := w.originals(pb, v)
 	for n, d := range v.Dups {
 		if d.Index < 0 || d.Index >= len(pb.messages) {
 			continue
 		}
 		m := pb.messages[d.Index]
-		switch {
-		case originals[n] == m.Frame.MessageID: // an attempt whose response was lost did commit
-			m.Outcome = Queued
-		case originals[n] == uuid.Nil && unread && pb.unsure != nil: // such an attempt may have committed
-			m.fail(pb.unsure)
-		default:
-			m.Outcome, m.Original = Duplicate, originals[n]
-		}
+		m.Outcome, m.Original = Duplicate, originals[n]
 	}
-	w.announce(pb)
 	before := len(pb.messages)
 	pb.messages = slices.DeleteFunc(pb.messages, func(m *Message) bool { return m.Outcome != Pending })
 	pb.packed, pb.marked = false, false
@@ -98,9 +90,9 @@ func (w *writer) strip(pb *batch, v *store.PushVerdict) (left bool) {
 }
 
 // originals reads the message ids of the stored duplicates, fetching each segment once. An id is
-// zero if its message is gone or, with unread, could not be read.
-func (w *writer) originals(pb *batch, v *store.PushVerdict) (ids []uuid.UUID, unread bool) {
-	ids = make([]uuid.UUID, len(v.Dups))
+// zero if its message is gone or could not be read.
+func (w *writer) originals(pb *batch, v *store.PushVerdict) []uuid.UUID {
+	ids := make([]uuid.UUID, len(v.Dups))
 	order := make([]int, len(v.Dups))
 	for i := range order {
 		order[i] = i
@@ -117,14 +109,13 @@ func (w *writer) originals(pb *batch, v *store.PushVerdict) (ids []uuid.UUID, un
 			err = w.idsOf(seg, v.Dups, order[:n], ids)
 		}
 		if err != nil {
-			unread = true
 			w.Logger.ErrorContext(w.ctx, "original of a duplicate not readable",
 				slog.String(logging.KeyTenant, pb.partition.Tenant.String()), slog.String(logging.KeyQueue, pb.partition.Queue),
 				slog.String(logging.KeyPartition, pb.partition.Partition), slog.Int64(logging.KeyOffset, first), logging.Err(err))
 		}
 		order = order[n:]
 	}
-	return ids, unread
+	return ids
 }
 
 // idsOf reads the ids of the duplicates that one segment covers, which order

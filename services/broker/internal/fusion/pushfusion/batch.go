@@ -30,7 +30,6 @@ type batch struct {
 	// submitted yet.
 	minted    bool
 	submitted bool
-	unsure    error // the error of a submission that may have committed
 	packed    bool
 	recheck   bool      // SQL has rejected plaintext, so the cached option must not be used
 	marked    bool      // the segment has a watermark that no submission has used
@@ -325,6 +324,6 @@ func (m *Message) follow() {
 	case Duplicate:
 		m.Outcome, m.Original = Duplicate, l.Original
 	default:
-		m.Outcome, m.Err, m.Unsure = l.Outcome, l.Err, l.Unsure
+		m.Outcome, m.Err, m.Fence = l.Outcome, l.Err, l.Fence
 	}
 }

@@ -29,8 +29,8 @@
 //	            no-head-of-line-blocking). The next bundles use the short wait from the
 //	            start, because another broker's bundles would block them again.
 //	aborted     the bundle is submitted again until the deadline of its parts
-//	ambiguous   submitted again if the dedup window can tell whether it was stored
-//	            (invariant ambiguous-commits)
+//	ambiguous   the bundle's fence is revoked, and the messages that a search of their
+//	            partitions shows to be missing are submitted again (invariant ambiguous-commits)
 //	rejected    the bundle, and then the segment, is halved until the error concerns single
 //	            messages or, after maxSplits, the messages of a single request
 //	oversize    its blob exceeds MaxBundleBytes. It is written alone, in pieces that commit

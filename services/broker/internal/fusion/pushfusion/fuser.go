@@ -104,6 +104,7 @@ type Config struct {
 // Deps holds the dependencies of a Fuser.
 type Deps struct {
 	Store     Store
+	Finder    Finder
 	Settings  *settings.Cache
 	Packer    *segment.Packer
 	Reader    *segment.Reader
@@ -201,14 +202,15 @@ type Message struct {
 	// read.
 	Original uuid.UUID
 	Err      error // set if the outcome is Failed
-	// Unsure means that a submission of the message may have committed, although it failed.
-	Unsure bool
-	// Fence is the fence of that submission if it was forwarded. A Fuser never sets it.
+	// Fence is the fence of an attempt that may have stored the message, or 0.
 	Fence int64
 
 	owner   *request
 	follows *Message // has the same transaction id and came first
 }
+
+// Unsure reports whether the message may be stored although it has failed.
+func (m *Message) Unsure() bool { return m.Fence != 0 }
 
 // request tracks the parts of one request.
 type request struct {

@@ -259,23 +259,6 @@ func holdPartition(s store.PushSegment, wait store.LockWait) (store.PushVerdict,
 	return store.PushVerdict{Status: store.PushBusy}, s.Partition == "held" && wait == store.SkipLocked
 }
 
-func TestAnAmbiguousCommitIsNeverReportedAsOverload(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		r := setup(t, true, pushfusion.Config{}, admission.Config{Slots: 1, Min: 1, Init: 1, Max: 1, MaxWait: time.Second})
-		r.db.result = holdPartition
-		parts := r.push(part("held", "1"))
-		r.next().response <- context.DeadlineExceeded
-		r.next().commit()
-		last := r.next()
-		go func() { _, _ = r.gate.Acquire(t.Context(), admission.Push) }() // takes the next slot and keeps it
-		synctest.Wait()
-		last.response <- errLocked
-		r.pending.Wait()
-		require.ErrorIs(t, parts[0].Messages[0].Err, context.DeadlineExceeded)
-	})
-}
-
 func TestABundleQueuesForASlotWhileNoMoreRequestsMay(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -380,24 +363,6 @@ func TestARequestFullOfPoisonFailsNoOtherRequest(t *testing.T) {
 	})
 }
 
-func TestAMessageThatMayBeItsOwnOriginalIsNoDuplicate(t *testing.T) {
-	lingering(t, 0, func(t *testing.T, r *rig) {
-		r.db.unread = errRejected
-		r.db.result = func(store.PushSegment, store.LockWait) (store.PushVerdict, bool) {
-			return store.PushVerdict{Status: store.PushDuplicate, Dups: []store.Dup{{}}}, true
-		}
-		r.db.reject = func([]store.PushSegment, store.LockWait) error {
-			return map[int]error{1: context.DeadlineExceeded}[len(r.db.seen)]
-		}
-		lost := r.push(part("a", "1"))
-		r.pending.Wait()
-		require.ErrorIs(t, lost[0].Messages[0].Err, context.DeadlineExceeded)
-		repeat := r.push(part("a", "1"))
-		r.pending.Wait()
-		require.Equal(t, []pushfusion.Outcome{pushfusion.Duplicate}, outcomes(repeat))
-	})
-}
-
 func TestARejectionOfEverythingIsNotRepeatedForEach(t *testing.T) {
 	t.Parallel()
 	r := setup(t, false, pushfusion.Config{}, admission.Config{})
@@ -430,25 +395,6 @@ func TestOnlyTheFirstSubmissionOfGeneratedIDsSkipsDedup(t *testing.T) {
 	r.push(p)
 	r.pending.Wait()
 	require.Equal(t, []int64{store.VerifiedMinted, store.VerifiedNone}, verified)
-}
-
-// The partition may be locked by the transaction whose response was lost.
-func TestAmbiguousGeneratedIDsAreCheckedAfterALockedPartition(t *testing.T) {
-	t.Parallel()
-	r := setup(t, false, pushfusion.Config{}, admission.Config{})
-	var verified []int64
-	r.db.reject = func(segments []store.PushSegment, _ store.LockWait) error {
-		verified = append(verified, segments[0].Verified)
-		return map[int]error{1: context.DeadlineExceeded, 3: errLocked}[len(verified)]
-	}
-	r.db.result = func(store.PushSegment, store.LockWait) (store.PushVerdict, bool) {
-		return store.PushVerdict{Status: store.PushBusy}, len(verified) == 2
-	}
-	p := part("a", uuid.NewString())
-	p.Minted = true
-	r.push(p)
-	r.pending.Wait()
-	require.Equal(t, []int64{store.VerifiedMinted, store.VerifiedNone, store.VerifiedNone, store.VerifiedNone}, verified)
 }
 
 // Many requests write to few partitions while bundles fail in every possible way. Each message

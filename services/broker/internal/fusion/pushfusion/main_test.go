@@ -20,6 +20,8 @@ import (
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/cache/settings"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/broker/internal/dbcall/ambiguous"
 	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
@@ -50,8 +52,7 @@ type database struct {
 	t      testing.TB
 	calls  chan *call    // nil responds at once
 	takes  time.Duration // of each call
-	unread error         // the error of reading a segment; nil means that it is gone
-	silent time.Duration // how long a read of settings waits for a connection before it fails; 0 succeeds
+	silent time.Duration // how long a search after a lost response waits for a connection before it fails; 0 succeeds
 
 	mu         sync.Mutex
 	partitions map[string][]string // committed transaction ids by partition
@@ -118,14 +119,21 @@ func (d *database) ids(s store.PushSegment) (ids []string) {
 }
 
 func (d *database) SegmentAt(context.Context, uuid.UUID, int64) (store.Segment, bool, error) {
-	return store.Segment{}, false, d.unread
+	return store.Segment{}, false, nil
+}
+
+func (d *database) Revoke(context.Context, int64) error { return nil }
+
+// Find finds nothing, because no call that fails has committed.
+func (d *database) Find(context.Context, pushfusion.Key, time.Time, []*segment.Frame) (map[uuid.UUID]ambiguous.Outcome, error) {
+	if d.silent > 0 {
+		time.Sleep(d.silent)
+		return nil, pgdb.ErrPool
+	}
+	return map[uuid.UUID]ambiguous.Outcome{}, nil
 }
 
 func (d *database) QueueSettings(context.Context, uuid.UUID, string) (store.QueueSettings, bool, error) {
-	if d.silent > 0 {
-		time.Sleep(d.silent)
-		return store.QueueSettings{}, false, pgdb.ErrPool
-	}
 	return store.QueueSettings{DedupWindow: d.window}, true, nil
 }
 
@@ -152,7 +160,7 @@ func setup(t testing.TB, gated bool, cfg pushfusion.Config, gate admission.Confi
 	r.gate, err = admission.New(gate, noop.Meter{})
 	require.NoError(t, err)
 	r.fuser, err = pushfusion.New(cfg, pushfusion.Deps{
-		Store: r.db, Settings: settings.New(settings.Config{}, r.db), Packer: packer, Reader: r.db.reader, Admission: r.gate, Announcer: r,
+		Store: r.db, Finder: r.db, Settings: settings.New(settings.Config{}, r.db), Packer: packer, Reader: r.db.reader, Admission: r.gate, Announcer: r,
 		Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
 	})
 	require.NoError(t, err)
@@ -222,8 +230,11 @@ func TestABundleNoticesAnOutageOnceForAllItsPartitions(t *testing.T) {
 		began := time.Now()
 		parts := r.push(part("a", "1"), part("b", "1"), part("c", "1"))
 		r.pending.Wait()
-		require.Equal(t, []pushfusion.Outcome{pushfusion.Failed, pushfusion.Failed, pushfusion.Failed}, outcomes(parts))
-		require.Equal(t, commit+r.db.silent, time.Since(began))
+		for _, p := range parts {
+			require.ErrorIs(t, p.Messages[0].Err, context.DeadlineExceeded)
+			require.True(t, p.Messages[0].Unsure())
+		}
+		require.InDelta(t, commit+r.db.silent, time.Since(began), float64(dbcall.FirstPause))
 	})
 }
 

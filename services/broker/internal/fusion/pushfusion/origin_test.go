@@ -27,11 +27,11 @@ func TestARevokedFenceFailsNoOtherRequestOfItsBundle(t *testing.T) {
 	first.commit()
 
 	shared := r.next()
-	require.Equal(t, []int64{7}, shared.segments[0].Fences)
+	require.Contains(t, shared.segments[0].Fences, int64(7))
 	close(closed)
 	shared.response <- &pgconn.PgError{Code: "40001"}
 	again := r.next()
-	require.Empty(t, again.segments[0].Fences)
+	require.NotContains(t, again.segments[0].Fences, int64(7))
 	again.commit()
 	r.pending.Wait()
 	require.Equal(t, []string{"first", "own", "same"}, r.db.partitions["a"])

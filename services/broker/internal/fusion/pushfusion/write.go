@@ -2,7 +2,6 @@ package pushfusion
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"slices"
 	"sync/atomic"
@@ -12,6 +11,7 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/broker/internal/dbcall/ambiguous"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
@@ -117,7 +117,8 @@ func (w *writer) submit(batches []*batch, wait store.LockWait) (again, held []*b
 		if batches = w.prepare(batches); len(batches) == 0 {
 			return nil, nil
 		}
-		results, err := w.call(batches, wait)
+		this := Attempt{Fence: ambiguous.NewFence(), Began: time.Now()}
+		results, err := w.call(batches, wait, this.Fence)
 		switch {
 		case err == nil:
 			return w.apply(batches, results)
@@ -137,9 +138,10 @@ func (w *writer) submit(batches []*batch, wait store.LockWait) (again, held []*b
 				continue // a revoked fence must not use up the time of the other requests
 			}
 		case store.Ambiguous(err):
-			// The bundle may have committed. Only the dedup check can tell, and that needs a window
-			// (invariant ambiguous-commits).
-			batches = w.keepProbed(batches, err)
+			if batches = w.pause(attempt, batches, err); len(batches) > 0 {
+				batches = w.resolve(batches, this, err)
+			}
+			continue
 		default:
 			return nil, w.isolate(batches, wait, err)
 		}
@@ -234,12 +236,14 @@ func (w *writer) read(cold []*batch) (marked []*batch) {
 	return marked
 }
 
-func (w *writer) call(batches []*batch, wait store.LockWait) ([]store.PushVerdict, error) {
+// call submits a bundle under a fence of its own, so that revoking the fence neither fails nor waits for other bundles.
+func (w *writer) call(batches []*batch, wait store.LockWait, fence int64) ([]store.PushVerdict, error) {
 	segments, messages := make([]store.PushSegment, len(batches)), 0
 	for i, pb := range batches {
 		segments[i], pb.submitted, pb.marked = pb.segment, true, false
 		messages += pb.segment.Count
 	}
+	segments[0].Fences = append(slices.Clip(segments[0].Fences), fence)
 	began := time.Now()
 	oldest := slices.MinFunc(batches, func(a, b *batch) int { return a.markedAt.Compare(b.markedAt) })
 	ctx := pgdb.UnchangedSince(pgdb.Until(w.ctx, lastDeadline(batches)), oldest.markedAt)
@@ -254,7 +258,7 @@ func (w *writer) call(batches []*batch, wait store.LockWait) ([]store.PushVerdic
 	if store.Ambiguous(err) {
 		for _, pb := range batches {
 			for _, m := range pb.messages {
-				m.Unsure = true
+				m.Fence = fence
 			}
 		}
 	}
@@ -273,25 +277,6 @@ func (w *writer) pause(attempt int, batches []*batch, cause error) []*batch {
 			continue
 		}
 		w.reject(pb, cause)
-		w.complete(pb)
-	}
-	return kept
-}
-
-// keepProbed fails the batches whose queue has no dedup window and returns the others.
-func (w *writer) keepProbed(batches []*batch, cause error) []*batch {
-	kept := batches[:0:0]
-	for _, pb := range batches {
-		open, err := w.windowOpen(pb)
-		if err == nil && open {
-			pb.minted, pb.unsure = false, cause // this stays, whatever the next submission returns
-			kept = append(kept, pb)
-			continue
-		}
-		if err == nil {
-			err = cause
-		}
-		w.reject(pb, err)
 		w.complete(pb)
 	}
 	return kept
@@ -366,9 +351,6 @@ func (m *Message) retryable() bool {
 
 // reject fails the remaining messages of a batch, which are not stored or not known to be stored.
 func (w *writer) reject(pb *batch, err error) {
-	if pb.unsure != nil && errors.Is(err, ErrOverloaded) {
-		err = pb.unsure // ErrOverloaded would promise that nothing was stored
-	}
 	if w.ctx.Err() != nil { // the caller has abandoned the push and reports the reason
 		pb.fail(err)
 		return

@@ -63,6 +63,12 @@ func (l *Log) SetAside(head *File, tenant uuid.UUID, records []Span) error {
 	return nil
 }
 
+// Copy reports whether the file was made from another one, by SetAside or Reject.
+func (f *File) Copy() bool { return f.Aside() || f.ID.Version() == derivedID }
+
+// derivedID is the version of a UUID from uuid.NewSHA1. The files that pushes write have random ids.
+const derivedID = 5
+
 // planCopy names the copy that begins with the record at start. Two copies of the whole folder give it the same id, so
 // only one of them stores its messages.
 func (l *Log) planCopy(head *File, tenant uuid.UUID, start int64) *File {

@@ -1,0 +1,31 @@
+package ambiguous
+
+import (
+	"context"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/queenmq/queen/pkg/dedup"
+)
+
+// recent describes what was written to a partition since a push began.
+type recent struct {
+	partition uuid.UUID // zero if it does not exist
+	// The offsets from first to last were written since then. Those from sidecar on have sidecar rows.
+	first, sidecar, last int64
+	// complete means that nothing else was written since then and has been deleted.
+	complete bool
+	// deduplicated means that all of these offsets are within the queue's dedup window.
+	deduplicated bool
+}
+
+// recent calls log_recent_writes_v1.
+func (f Finder) recent(ctx context.Context, in dedup.Partition, age time.Duration) (r recent, err error) {
+	err = f.DB.Do(ctx, "find recent messages", func(ctx context.Context, conn *pgx.Conn) error {
+		return conn.QueryRow(ctx, `SELECT r_pid, r_first, r_sidecar, r_last, r_complete, r_deduplicated FROM queen.log_recent_writes_v1($1, $2, $3, $4)`,
+			in.Tenant, in.Queue, in.Partition, age.Seconds()).Scan(&r.partition, &r.first, &r.sidecar, &r.last, &r.complete, &r.deduplicated)
+	})
+	return r, err
+}
