@@ -52,7 +52,7 @@ func (s *Store) DLQMessages(ctx context.Context, f DLQFilter) (RawJSON, error) {
 	if err != nil {
 		return nil, browseError(err)
 	}
-	return s.openDeadLetters(doc)
+	return s.openRows(doc, "messages")
 }
 
 // DLQSummary counts the dead letters that match f by queue, and the newest examine of them by cause

@@ -1,11 +1,8 @@
 package store
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -56,46 +53,3 @@ func (s *Store) EncryptionState(ctx context.Context) (state EncryptionState, err
 		&state.NeededKeys, &state.Queues)
 	return state, err
 }
-
-// openDeadLetters decrypts the rows of a dead-letter listing that have the member "envelope". A row
-// that cannot be decrypted keeps its null data and gets the member "error".
-func (s *Store) openDeadLetters(doc RawJSON) (RawJSON, error) {
-	if !bytes.Contains(doc, []byte(`"envelope"`)) {
-		return doc, nil
-	}
-	var page map[string]json.RawMessage
-	var rows []map[string]json.RawMessage
-	if err := errors.Join(json.Unmarshal(doc, &page), json.Unmarshal(page["messages"], &rows)); err != nil {
-		return nil, fmt.Errorf("list dead letters: %w: %w", errUnreadable, err)
-	}
-	for _, row := range rows {
-		sealed, ok := row["envelope"]
-		if !ok {
-			continue
-		}
-		delete(row, "envelope")
-		if payload, err := s.keyring().Open(nil, sealed); err == nil {
-			row["data"] = AsJSON(payload)
-		} else {
-			row["error"], _ = json.Marshal(err.Error()) //nolint:errchkjson // a string cannot fail
-		}
-	}
-	delete(page, "messages")
-	// The payloads are appended as they are, because encoding/json rejects deeply nested ones.
-	out := []byte(`{"messages":[`)
-	for _, row := range rows {
-		out = append(closeObject(appendMembers(append(out, '{'), row)), ',')
-	}
-	out = append(bytes.TrimSuffix(out, []byte(",")), "],"...)
-	return closeObject(appendMembers(out, page)), nil
-}
-
-// appendMembers appends each member and a comma. The names need no escaping.
-func appendMembers(dst []byte, members map[string]json.RawMessage) []byte {
-	for name, value := range members {
-		dst = fmt.Appendf(dst, `"%s":%s,`, name, []byte(value))
-	}
-	return dst
-}
-
-func closeObject(dst []byte) []byte { return append(bytes.TrimSuffix(dst, []byte(",")), '}') }

@@ -22,6 +22,10 @@ const maxExponent = 64
 // A payload larger than that may double.
 const maxGrowth = 64 << 10
 
+// maxValues is the number of keys and values above which a payload is not stored as jsonb. PostgreSQL needs
+// about 100 bytes for each while it parses or lists one, cannot be interrupted meanwhile, and fails at 16 million.
+const maxValues = 100_000
+
 // DecodeSnapshot returns the original bytes of a payload stored as {"$raw": base64}. It returns any
 // other snapshot unchanged.
 func DecodeSnapshot(snapshot []byte) []byte {
@@ -70,11 +74,11 @@ func isRawForm(payload []byte) bool {
 }
 
 // fitsJSONB scans for content that jsonb rejects or inflates: an escaped NUL or lone surrogate,
-// invalid UTF-8, and exponents that are large or many. The server still enforces
+// invalid UTF-8, exponents that are large or many, and too many values. The server still enforces
 // its nesting and size limits. The payload is valid JSON, so a backslash occurs only inside a
 // string.
 func fitsJSONB(payload []byte) bool {
-	if !utf8.Valid(payload) || wire.ExpandedLength(payload)-len(payload) > max(len(payload), maxGrowth) {
+	if manyValues(payload) || !utf8.Valid(payload) || wire.ExpandedLength(payload)-len(payload) > max(len(payload), maxGrowth) {
 		return false
 	}
 	inString := false
@@ -93,6 +97,25 @@ func fitsJSONB(payload []byte) bool {
 		}
 	}
 	return true
+}
+
+// manyValues reports whether valid JSON has more than maxValues keys and values.
+func manyValues(payload []byte) bool {
+	if len(payload) <= maxValues {
+		return false
+	}
+	values, inString := 1, false
+	for i := 0; i < len(payload) && values <= maxValues; i++ {
+		switch c := payload[i]; {
+		case c == '\\':
+			i++
+		case c == '"':
+			inString = !inString
+		case !inString && (c == ',' || c == ':' || c == '[' || c == '{'):
+			values++
+		}
+	}
+	return values > maxValues
 }
 
 // escape returns the length of the escape sequence at the start of s. A surrogate pair counts as

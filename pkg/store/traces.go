@@ -56,12 +56,16 @@ func (s *Store) TracesByName(ctx context.Context, tenant uuid.UUID, name string,
 
 // TraceNames lists trace names, most recently seen first (get_available_trace_names_v1).
 func (s *Store) TraceNames(ctx context.Context, tenant uuid.UUID, p PageArgs) (RawJSON, error) {
-	return s.of(tenant).traces(ctx, `SELECT queen.get_available_trace_names_v1($1, $2, $3, $4)`, p.Limit, p.Offset, p.after(), tenant)
+	doc, err := s.of(tenant).rawJSON(ctx, "list traces", `SELECT queen.get_available_trace_names_v1($1, $2, $3, $4)`, p.Limit, p.Offset, p.after(), tenant)
+	return doc, browseError(err)
 }
 
 func (s *Store) traces(ctx context.Context, call string, args ...any) (RawJSON, error) {
 	doc, err := s.rawJSON(ctx, "list traces", call, args...)
-	return doc, browseError(err)
+	if err != nil {
+		return nil, browseError(err)
+	}
+	return s.openRows(doc, "traces")
 }
 
 // PageArgs selects one page of a listing.

@@ -11,9 +11,24 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/memory"
 )
 
+// MaxPayloadBytes limits a payload where QUEEN_MAX_BODY_BYTES allows more. A dead letter may have to hold it in
+// base64, and jsonb ends at 256 MiB (invariant dead-letters-accept-any-payload).
+const MaxPayloadBytes = 190 << 20
+
+// CheckPayloadSizes rejects the first element of a list whose payload exceeds MaxPayloadBytes.
+func CheckPayloadSizes[T any](list string, items []T, payload func(*T) []byte) error {
+	for i := range items {
+		if n := len(payload(&items[i])); n > MaxPayloadBytes {
+			return Invalid("%s[%d]: payload: it has %d bytes, and at most %d are allowed", list, i, n, MaxPayloadBytes)
+		}
+	}
+	return nil
+}
+
 // AdmitPush enters a push. It validates the items, fills in their defaults and reserves their memory.
 func (c *Call) AdmitPush(ctx context.Context, items []wire.PushItem) error {
-	return admit(ctx, c, Push, "items", items, memory.Items{Cost: memory.ItemCost}, checkPush)
+	return cmp.Or(admit(ctx, c, Push, "items", items, memory.Items{Cost: memory.ItemCost}, checkPush),
+		CheckPayloadSizes("items", items, func(item *wire.PushItem) []byte { return item.Payload }))
 }
 
 // AdmitAcks is like AdmitPush for acks.
@@ -38,7 +53,7 @@ func (c *Call) AdmitTransaction(ctx context.Context, req *wire.TxRequest) error 
 	for _, lease := range req.RequiredLeases {
 		err = cmp.Or(err, wire.CheckName(wire.KindLease, lease))
 	}
-	if err = cmp.Or(err, req.Check()); err != nil {
+	if err = cmp.Or(err, req.Check(), CheckPayloadSizes("operations", req.Ops, func(op *wire.TxOp) []byte { return op.Push.Payload })); err != nil {
 		return err
 	}
 	if err := checkConsumers(ctx, c, req.Ops, func(op *wire.TxOp) string { return op.Ack.Group }); err != nil {

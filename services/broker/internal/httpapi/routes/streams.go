@@ -106,6 +106,9 @@ func (a *api) streamCycle(c *httpapi.Exchange) error {
 	if err != nil {
 		return rejectStreamRequest(c, err, streamRejection{})
 	}
+	if err := entry.CheckPayloadSizes("push_items", req.Sinks, func(s *wire.SinkItem) []byte { return s.Push.Payload }); err != nil {
+		return rejectStreamRequest(c, err, streamRejection{})
+	}
 	c.Warn(w)
 	c.Call.Request.Shrink(len(req.StateOps) + len(req.Sinks))
 	resp, err := a.Streams.Cycle(c.Ctx(), c.Call.Tenant, c.Call.Subject, req)
