@@ -219,6 +219,9 @@ func (c *Client) Purge(ctx context.Context, queue string, options PurgeOptions) 
 type QueueDeleted struct {
 	Original
 	Existed bool `json:"existed"`
+	// PollingGroups have popped from the queue in the last 15 seconds. Their next pop creates it again,
+	// with the default options.
+	PollingGroups []string `json:"pollingGroups"`
 }
 
 // DeleteQueue deletes a queue with its messages, cursors and dead letters. An unknown queue is not an error.

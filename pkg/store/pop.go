@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/go-json-experiment/json"
@@ -11,13 +12,21 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// popRow runs a pop that returns one row. The byte limit and the conflation policy are transaction
-// settings. They are sent in the same batch as the call, so that a pop takes one round trip.
+// waitedPrefix is described at Pop.SubMode.
+const waitedPrefix = "waited:"
+
+func (p *Pop) subMode() string { return strings.TrimPrefix(p.SubMode, waitedPrefix) }
+
+// popRow runs a pop that returns one row. The byte limit, whether it has waited and the conflation policy are
+// transaction settings. They are sent in the same batch as the call, so that a pop takes one round trip.
 func (s *Store) popRow(ctx context.Context, name string, in popScope, p *Pop, call string, args []any, dest ...any) error {
 	return s.db.Do(ctx, name, func(ctx context.Context, conn *pgx.Conn) error {
 		var batch pgx.Batch
 		if p.MaxBytes > 0 {
 			batch.Queue(`SELECT set_config('queen.pop_max_bytes', $1, TRUE)`, strconv.FormatInt(p.MaxBytes, 10))
+		}
+		if strings.HasPrefix(p.SubMode, waitedPrefix) {
+			batch.Queue(`SELECT set_config('queen.pop_waited', 'on', TRUE)`)
 		}
 		if c := p.Conflation; c != nil {
 			batch.Queue(popConflation, in.conflationArgs(p)...).QueryRow(func(row pgx.Row) error { return row.Scan(&c.Any, &c.All) })
@@ -61,7 +70,7 @@ func (s *Store) PopSpecific(ctx context.Context, queue, partition string, p Pop)
 		FROM queen.log_pop_specific_bin_v1($1, $2, $3, $4, $5, $6, $7, $8,
 			CASE WHEN $15::interval > '0' THEN queen.iso_us_v1(least(queen.try_timestamptz($9), now() - $15)) ELSE $9 END,
 			$10, $11, $12, $13::text[]::timestamptz[])`,
-		queue, partition, p.Group, p.Budget, p.LeaseSeconds, p.Worker, p.AutoAck, p.SubMode, p.SubFrom, p.Tenant,
+		queue, partition, p.Group, p.Budget, p.LeaseSeconds, p.Worker, p.AutoAck, p.subMode(), p.SubFrom, p.Tenant,
 		k.partitions, k.bases, k.times, p.MaxStoredBytes, p.SubFromAge)
 	if err != nil {
 		return nil, err
@@ -75,7 +84,7 @@ func (s *Store) PopSpecific(ctx context.Context, queue, partition string, p Pop)
 func (s *Store) PopWildcard(ctx context.Context, queue string, p Pop) ([]Popped, error) {
 	resp, err := s.pop(ctx, "pop queue", popScope{queue: &queue}, p,
 		`SELECT meta, queen.log_pop_fit_v1(blobs, $11), now() FROM queen.log_pop_wildcard_bin_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)`,
-		queue, p.Group, p.Budget, p.LeaseSeconds, p.Worker, p.AutoAck, p.MaxPartitions, p.SubMode, p.SubFrom, p.Tenant, p.MaxStoredBytes)
+		queue, p.Group, p.Budget, p.LeaseSeconds, p.Worker, p.AutoAck, p.MaxPartitions, p.subMode(), p.SubFrom, p.Tenant, p.MaxStoredBytes)
 	if err != nil {
 		return nil, err
 	}

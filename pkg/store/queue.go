@@ -37,9 +37,10 @@ func (s *Store) Configure(ctx context.Context, tenant uuid.UUID, queue string, o
 		queue, string(options), merge, tenant)
 }
 
-// DeleteQueue deletes a queue and all its data (delete_queue_v1).
+// DeleteQueue deletes a queue and all its data (delete_queue_v1), and names the groups that still poll it
+// (consumer_polling_groups_v1).
 func (s *Store) DeleteQueue(ctx context.Context, tenant uuid.UUID, queue string) (RawJSON, error) {
-	return s.of(tenant).operationJSON(ctx, "delete queue", `SELECT queen.delete_queue_v1($1, $2)`, queue, tenant)
+	return s.of(tenant).operationJSON(ctx, "delete queue", `SELECT queen.delete_queue_v1($1, $2) || queen.consumer_polling_groups_v1($1, $2)`, queue, tenant)
 }
 
 // ListQueues lists a tenant's queues (list_queues_v1). If cached is true, all counts come from the

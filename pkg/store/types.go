@@ -89,10 +89,12 @@ type Pop struct {
 	LeaseSeconds  int    // <= 0: the queue's own lease time
 	Worker        string // becomes the lease id
 	AutoAck       bool
-	MaxPartitions int    // <= 0: no limit; ignored by PopSpecific
-	SubMode       string // "all" or "new"; first contact only
-	SubFrom       string // "", "now" or a timestamp; first contact only
-	MaxBytes      int64  // limit on decoded bytes, though one message is always claimed; <= 0: 16 MiB
+	MaxPartitions int // <= 0: no limit; ignored by PopSpecific
+	// SubMode is "all" or "new", and applies to the first contact only. After the prefix "waited:",
+	// PopWildcard and PopSpecific create no queue.
+	SubMode  string
+	SubFrom  string // "", "now" or a timestamp; first contact only
+	MaxBytes int64  // limit on decoded bytes, though one message is always claimed; <= 0: 16 MiB
 	// Known lists segments that the caller has cached, whose blobs are omitted from the result.
 	// PopWildcard and PopDiscover ignore it.
 	Known []KnownSegment
@@ -123,7 +125,8 @@ type PopMiss struct {
 	// Contended means that another transaction had locked a partition with unleased messages. The
 	// same pop may succeed a moment later.
 	Contended bool
-	// Unregistered means that another transaction prevented the group from being registered.
+	// Unregistered means that another transaction prevented the group from being registered, or that
+	// a pop which has waited found no queue.
 	Unregistered bool
 	// Due is the time until windowBuffer or delayedProcessing releases the first message, or 0 if
 	// none is held back.

@@ -90,6 +90,15 @@ AS $$
                 ELSE 16777216 END
 $$;
 
+-- Reports whether this transaction is a later attempt of a waiting pop. The first attempt has created the queue, so
+-- a queue that is missing now was deleted, and must not come back without its options.
+CREATE OR REPLACE FUNCTION queen.log_pop_waited_v1()
+RETURNS BOOLEAN
+LANGUAGE sql STABLE
+AS $$
+    SELECT (current_setting('queen.pop_waited', TRUE) = 'on') IS TRUE
+$$;
+
 -- Rolls back a claim whose segments do not fit the caller's memory. DETAIL carries their size.
 CREATE OR REPLACE FUNCTION queen.log_pop_reject_v1(p_bytes BIGINT)
 RETURNS BYTEA[]

@@ -102,7 +102,7 @@ BEGIN
         SELECT q.id, queen.log_conflates_v1(p_tenant, q.id, p_group) INTO v_queue, r_any
         FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue;
         IF r_any IS NULL AND p_store THEN
-            IF v_queue IS NULL AND p_asked THEN
+            IF v_queue IS NULL AND p_asked AND NOT queen.log_pop_waited_v1() THEN
                 PERFORM queen.log_provision_v1(ARRAY[p_tenant], ARRAY[p_queue], '{}');
                 v_queue := (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue);
             END IF;

@@ -121,7 +121,7 @@ DECLARE
     v_pid UUID := queen.log_partition_id_v1(p_tenant, p_queue, p_partition);
     v_new BOOLEAN := p_group <> '__QUEUE_MODE__' AND (p_sub_from = 'now' OR COALESCE(p_sub_from, '') = '' AND p_sub_mode IN ('new', 'new-only'));
 BEGIN
-    IF v_new AND v_pid IS NULL THEN
+    IF v_new AND v_pid IS NULL AND NOT queen.log_pop_waited_v1() THEN
         PERFORM FROM queen.queues AS q CROSS JOIN LATERAL queen.log_subscription_record_v1(q.id, p_group)
         WHERE q.tenant_id = p_tenant AND q.name = p_queue;
         IF NOT FOUND THEN

@@ -153,7 +153,8 @@ $$;
 COMMIT;
 
 -- Pops from a queue, after creating the queue and registering the group if necessary. meta has
--- unregistered if another transaction prevented the registration. The mode 'registered' creates neither.
+-- unregistered if another transaction prevented the registration, or if the queue was deleted while the pop
+-- waited. The mode 'registered' creates neither.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_pop_wildcard_bin_v1(TEXT, TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, UUID);
 CREATE FUNCTION queen.log_pop_wildcard_bin_v1(
@@ -176,7 +177,10 @@ DECLARE
     v_extra JSONB := '{}';
 BEGIN
     PERFORM queen.require_active_tenant_v1(p_tenant);
-    IF v_queue IS NULL AND p_queue <> '' AND p_sub_mode IS DISTINCT FROM 'registered' THEN
+    IF v_queue IS NULL AND queen.log_pop_waited_v1() THEN
+        RETURN QUERY SELECT '{"partitions": [], "unregistered": true}'::jsonb, '{}'::bytea[];
+        RETURN;
+    ELSIF v_queue IS NULL AND p_queue <> '' AND p_sub_mode IS DISTINCT FROM 'registered' THEN
         PERFORM queen.log_provision_v1(ARRAY[p_tenant], ARRAY[p_queue], '{}');
         v_queue := (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue);
     END IF;

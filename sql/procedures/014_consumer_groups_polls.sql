@@ -58,6 +58,21 @@ AS $$
     WHERE c.polled_at < now() + INTERVAL '1 minute'
 $$;
 
+-- Returns the groups that count as polling a queue by its name, as a member for the result of its deletion. Their
+-- next pop creates the queue again. A webhook does not, because it is deleted with the queue. The function is STABLE, so
+-- it does not see a deletion in the same statement.
+CREATE OR REPLACE FUNCTION queen.consumer_polling_groups_v1(p_queue TEXT, p_tenant UUID)
+RETURNS JSONB
+LANGUAGE sql STABLE
+AS $$
+    SELECT jsonb_strip_nulls(jsonb_build_object('pollingGroups', jsonb_agg(c.consumer_group ORDER BY c.consumer_group COLLATE "C")))
+    FROM queen.queues AS q
+    JOIN queen.consumer_polls AS c ON c.tenant_id = q.tenant_id AND c.target = queen.consumer_poll_target_v1(q.name, '', '')
+    CROSS JOIN LATERAL queen.consumer_last_poll_v1(q, c.consumer_group) AS l
+    WHERE q.tenant_id = p_tenant AND q.name = p_queue AND l.r_polling
+      AND NOT EXISTS (SELECT FROM queen.webhooks AS w WHERE w.tenant_id = p_tenant AND w.queue = p_queue AND w.consumer_group = c.consumer_group)
+$$;
+
 -- Deletes polls that are older than a week, a limited number per call.
 CREATE OR REPLACE FUNCTION queen.consumer_polls_purge_v1()
 RETURNS VOID

@@ -11,6 +11,9 @@
 -- Returns the range of offsets in a partition that can hold messages with p_status, or no row if
 -- there is none. A NULL status matches every message. From the first open SQS message on, any status can occur.
 -- The last three parameters are the result of log_queue_starts_v1.
+--
+-- The sidecar outlasts the messages that retention deletes. If one of those was not completed, the range begins after
+-- them, because it will never be delivered.
 CREATE OR REPLACE FUNCTION queen.log_browse_span_v2(
     p_pid UUID, p_floor BIGINT, p_last BIGINT, p_status TEXT,
     p_log_start BIGINT, p_oldest TIMESTAMPTZ, p_written TIMESTAMPTZ, p_groups TEXT[], p_starts TIMESTAMPTZ[], p_checksum BIGINT)
@@ -18,11 +21,14 @@ RETURNS TABLE (r_high BIGINT, r_low BIGINT)
 LANGUAGE sql STABLE
 AS $$
     SELECT CASE WHEN p_status = 'completed' AND NOT s.open THEN least(g.r_slowest, p_last) ELSE p_last END,
-           CASE WHEN p_status IN ('pending', 'processing') THEN greatest(g.r_slowest + 1, p_floor) ELSE p_floor END
+           CASE WHEN p_status IN ('pending', 'processing') THEN greatest(g.r_slowest + 1, f.low) ELSE f.low END
     FROM (SELECT) AS x
-    LEFT JOIN LATERAL queen.log_progress_v1(p_pid, p_log_start, p_last, p_oldest, p_written, p_groups, p_starts, p_checksum) AS g ON p_status IS NOT NULL
+    LEFT JOIN LATERAL queen.log_progress_v1(p_pid, p_log_start, p_last, p_oldest, p_written, p_groups, p_starts, p_checksum) AS g
+        ON p_status IS NOT NULL OR p_log_start > p_floor
+    CROSS JOIN LATERAL (
+        SELECT CASE WHEN p_status = 'completed' OR g.r_slowest + 1 >= p_log_start THEN p_floor ELSE greatest(p_floor, p_log_start) END AS low) AS f
     CROSS JOIN LATERAL (SELECT CASE WHEN '__sqs__' = ANY (p_groups) THEN queen.sqs_first_open_v1(p_pid) END IS NOT NULL AS open) AS s
-    WHERE p_last >= p_floor AND CASE p_status
+    WHERE p_last >= f.low AND CASE p_status
         WHEN 'completed' THEN g.r_slowest >= p_floor OR s.open
         WHEN 'pending' THEN COALESCE(g.r_slowest, -1) < p_last AND g.r_leased IS NULL
         WHEN 'processing' THEN g.r_slowest < p_last AND (g.r_leased IS NOT NULL OR s.open)
@@ -90,7 +96,7 @@ BEGIN
         FROM (
             SELECT l.*, row_number() OVER (PARTITION BY u.id) AS n
             FROM unnest(p_queues) AS u (id)
-            LEFT JOIN LATERAL queen.log_queue_starts_v1(u.id) AS g ON p_status IS NOT NULL
+            CROSS JOIN LATERAL queen.log_queue_starts_v1(u.id) AS g
             CROSS JOIN LATERAL (
                 SELECT p.id, queen.log_written_at_v1(p.last_write_at, p.written_at) AS written, p.txns_start, s.r_high, s.r_low
                 FROM queen.log_partitions AS p
@@ -117,7 +123,7 @@ BEGIN
     RETURN QUERY
     SELECT l.id, l.written, l.r_high, l.r_low, l.txns_start
     FROM unnest(p_queues) AS q (id)
-    LEFT JOIN LATERAL queen.log_queue_starts_v1(q.id) AS g ON p_status IS NOT NULL
+    CROSS JOIN LATERAL queen.log_queue_starts_v1(q.id) AS g
     CROSS JOIN LATERAL (
         SELECT p.id, p.written, p.txns_start, s.r_high, s.r_low
         FROM (

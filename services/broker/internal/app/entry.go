@@ -26,7 +26,7 @@ func (e *engine) buildEntry() error {
 	}
 	e.admin = admin.New(admin.Deps{
 		Queues: e.store, Groups: e.store, DeadLetters: e.store, Mover: e.replayer, Holds: e.holds, Modes: e.modes, Switches: e.quotas,
-		Announcer: e.announcer, GroupListener: e.announcer, Admit: e.admitMaintenance, Logger: e.log,
+		Announcer: e.announcer, GroupListener: e.announcer, Admit: e.admitMaintenance, FlushPolls: e.pops.Polling.Flush, Logger: e.log,
 	})
 	e.tenants = tenants.New(tenants.Deps{
 		Store: e.store, Admin: e.admin, Suspensions: e.suspensions, Logger: e.log,

@@ -5516,7 +5516,7 @@ components:
         transactionId: {type: string}
         error: {type: "null"}
         dlq: {type: boolean, description: The message became a dead letter.}
-        applied: {const: false, description: As in the result of an ack.}
+        applied: {const: false, description: "As in the result of an ack. Beside pushes, keys or timers, only `failed` and `retry` can have it."}
         halted: {const: true, description: As in the result of an ack.}
         delayMs: {type: integer, minimum: 1, description: As in the result of an ack.}
         conflated: {type: integer, minimum: 0, description: As in the result of an ack.}
@@ -5840,6 +5840,12 @@ components:
         queue: {type: string}
         existed: {type: boolean}
         message: {type: string, description: When there was no such queue.}
+        pollingGroups:
+          type: array
+          items: {type: string}
+          description: >-
+            The groups that have popped from the queue by its name in the last 15 seconds, if there are any. Their next pop
+            creates the queue again, with the default options. A pop that is already waiting does not.
 
     QueueDepth:
       type: object

@@ -189,6 +189,9 @@ func newQueueDelete(a *app) *cobra.Command {
 		case err != nil:
 			return err
 		case deleted.Existed:
+			for _, group := range deleted.PollingGroups {
+				a.out.Warnf("warning: group %q is still polling; stop its consumers, or their next pop creates the queue again with default options", group)
+			}
 			return a.out.Result(deleted.Raw, "Deleted queue %q.", args[0])
 		}
 		a.hint(a.unknownQueue(cmd.Context(), args[0]).Error())

@@ -94,6 +94,8 @@ func TestQueueCommands(t *testing.T) {
 	o.sh("queue delete mail", 1, "--yes")
 	o.prints("queue rm mail --yes -o table", `Deleted queue "mail".`)
 	o.prints("queue depth orders -o jsonpath=.pending", "3")
+	o.sh("pop orders --cg still-there --batch 1", 0)
+	o.sh("queue delete orders --yes", 0, `group "still-there" is still polling`)
 }
 
 func TestRefreshStats(t *testing.T) {

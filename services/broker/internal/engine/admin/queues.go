@@ -79,10 +79,13 @@ func switchedOff(result []byte) (off []wire.OptionWarning) {
 	return off
 }
 
-// DeleteQueue deletes a queue with its messages and cursors.
+// DeleteQueue deletes a queue with its messages and cursors. The result names the groups that still poll it.
 func (s *Service) DeleteQueue(ctx context.Context, call *entry.Call, queue string) (store.RawJSON, error) {
 	if _, err := enter(call, entry.Delete, Scope{Queue: queue}); err != nil {
 		return nil, err
+	}
+	if s.deps.FlushPolls != nil {
+		_ = s.deps.FlushPolls(ctx) // a failure, as on a full disk, only leaves out consumers that began in the last second
 	}
 	doc, err := s.deps.Queues.DeleteQueue(ctx, call.Tenant, queue)
 	if err != nil {

@@ -42,8 +42,10 @@ type Deps struct {
 	Announcer     Announcer
 	GroupListener GroupListener
 	// Admit waits until a management call may use the database, at a lower priority than messages.
-	Admit  func(ctx context.Context) (release func(), err error)
-	Logger *slog.Logger
+	Admit func(ctx context.Context) (release func(), err error)
+	// FlushPolls writes the pops that this broker has seen since its last write. It may be nil.
+	FlushPolls func(ctx context.Context) error
+	Logger     *slog.Logger
 }
 
 // Service administers the queues of all tenants. It is safe for concurrent use.

@@ -32,7 +32,8 @@ type Store interface {
 
 // Tracker is safe for concurrent use. A nil Tracker records nothing.
 type Tracker struct {
-	store Store
+	store    Store
+	flushing sync.Mutex // held throughout a Flush; taken before mu
 
 	mu        sync.Mutex // protects the fields below and those of every Activity
 	targets   map[store.PollTarget]*Activity
@@ -85,8 +86,10 @@ func (t *Tracker) End(a *Activity) {
 	a.ended = time.Now()
 }
 
-// Flush writes the polls that are due. Calls must not overlap. After an error, a later call writes the rest.
+// Flush writes the polls that are due. After an error, a later call writes the rest.
 func (t *Tracker) Flush(ctx context.Context) error {
+	t.flushing.Lock()
+	defer t.flushing.Unlock()
 	now := time.Now()
 	for polls := range slices.Chunk(t.due(now), writeRows) {
 		if err := t.store.RecordPolls(ctx, polls); err != nil {

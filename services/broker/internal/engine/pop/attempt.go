@@ -27,6 +27,7 @@ type poll struct {
 	deadline     time.Time // zero unless the request waits
 	firstAttempt time.Time // database time of the first attempt of a single-partition pop
 	firstEnded   time.Time // local time at which that attempt returned
+	waited       bool      // the first attempt is over, so a queue that is missing now was deleted
 
 	race   race
 	memory memory
@@ -193,6 +194,9 @@ func (p *poll) args() store.Pop {
 func (p *poll) search(ctx context.Context, args store.Pop) ([]store.Popped, error) {
 	args.Seeding, args.Miss = p.seedSoon, &p.race.miss
 	p.race.searched = true
+	if p.waited && p.req.Route != Discover {
+		args.SubMode = "waited:" + args.SubMode
+	}
 	switch p.req.Route {
 	case Specific:
 		args.Known = p.known(p.req.Partition)

@@ -57,7 +57,7 @@ func (p *poll) assumePolicy(ctx context.Context) error {
 	}
 	p.cachedPolicy = p.policies.conflating.Contains(p.groupKey())
 	c.Any, c.All = p.cachedPolicy, p.cachedPolicy
-	if c.Asked == p.cachedPolicy || p.anyReady() || p.inMaintenance() {
+	if c.Asked == p.cachedPolicy || p.waited || p.anyReady() || p.inMaintenance() {
 		return nil
 	}
 	if link, _ := p.route(); link != nil {

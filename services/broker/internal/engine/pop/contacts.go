@@ -38,6 +38,15 @@ func (p *poll) groupKey() groupKey {
 	return groupKey{p.req.Tenant, p.req.Queue, p.req.Query.Group}
 }
 
+// searchKey identifies the pops that take turns to search. A new pop cannot leave its search to one that has
+// waited, which would not create the queue.
+type searchKey struct {
+	groupKey
+	waited bool
+}
+
+func (p *poll) searchKey() searchKey { return searchKey{p.groupKey(), p.waited} }
+
 // contacts tracks the database searches and rescans of consumer groups.
 type contacts struct {
 	searched *lru.Cache[groupKey, time.Time] // when the database last searched the queue
@@ -45,7 +54,7 @@ type contacts struct {
 	mu       sync.Mutex                      // protects the maps below
 	seeding  map[groupKey]bool               // queued or running rescans
 	// searching has the groups for which a waiting pop searches. It is true if others wait for that search.
-	searching map[groupKey]bool
+	searching map[searchKey]bool
 }
 
 func newContacts() (*contacts, error) {
@@ -53,7 +62,7 @@ func newContacts() (*contacts, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create contact cache: %w", err)
 	}
-	return &contacts{searched: searched, wanted: make(chan groupKey, maxSeeding), seeding: map[groupKey]bool{}, searching: map[groupKey]bool{}}, nil
+	return &contacts{searched: searched, wanted: make(chan groupKey, maxSeeding), seeding: map[groupKey]bool{}, searching: map[searchKey]bool{}}, nil
 }
 
 // shouldRevalidate reports whether a pop that does not wait should have the database confirm an empty ring.
@@ -71,7 +80,7 @@ func (p *poll) shouldRevalidate(how mode) bool {
 
 // beginSearch reports whether a waiting pop may search the database for its group. They take turns,
 // because a search can read every partition, and all consumers need one when a broker has just started.
-func (c *contacts) beginSearch(k groupKey) bool {
+func (c *contacts) beginSearch(k searchKey) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	_, busy := c.searching[k]
@@ -81,7 +90,7 @@ func (c *contacts) beginSearch(k groupKey) bool {
 
 // endSearch ends the turn of a waiting pop, and wakes the next one.
 func (p *poll) endSearch() {
-	c, k := p.contacts, p.groupKey()
+	c, k := p.contacts, p.searchKey()
 	c.mu.Lock()
 	others := c.searching[k]
 	delete(c.searching, k)

@@ -97,7 +97,7 @@ func (p *Parked) claimAt(ctx context.Context, link *forward.Link) (forward.Reaso
 }
 
 func (p *poll) forwardedClaim() *forward.Claim {
-	c := &forward.Claim{Tenant: p.req.Tenant, Queue: p.req.Queue, Query: p.req.Query, Lease: p.worker}
+	c := &forward.Claim{Tenant: p.req.Tenant, Queue: p.req.Queue, Query: p.req.Query, Lease: p.worker, Waited: p.waited}
 	c.Query.AutoAck = false
 	if !p.deadline.IsZero() {
 		c.Wait = max(time.Until(p.deadline), 1)
@@ -107,7 +107,10 @@ func (p *poll) forwardedClaim() *forward.Claim {
 }
 
 func (p *poll) deliverForwarded(ctx context.Context, c *forward.Claimed) (err error) {
-	p.conflation, p.chosen = c.Conflation, autopilot{batch: c.Autopilot.Batch, partitions: c.Autopilot.Partitions}
+	if !p.waited || len(c.Partitions) > 0 { // otherwise the peer may not have read the policy
+		p.conflation = c.Conflation
+	}
+	p.chosen = autopilot{batch: c.Autopilot.Batch, partitions: c.Autopilot.Partitions}
 	p.cachePolicy()
 	claimed := c.Partitions
 	if p.req.Query.AutoAck && len(claimed) > 0 {

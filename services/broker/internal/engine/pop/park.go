@@ -106,6 +106,7 @@ func (p *Parked) park(ctx context.Context) error {
 // run repeats attempts until the request is finished (true) or has become idle (false).
 func (p *Parked) run(ctx context.Context, how mode) (over bool) {
 	for {
+		p.waited = how != first
 		err := p.Suspensions.Known(p.req.Tenant)
 		if how != first && p.req.Recheck != nil && p.req.Recheck(ctx, &p.req) != nil {
 			p.Expire()

@@ -45,7 +45,7 @@ func (r *peerPop) Claim(ctx context.Context, c *forward.Claim, respond func(*for
 		return forward.Unavailable
 	}
 	p := r.newPoll(Request{Tenant: c.Tenant, Queue: c.Queue, Query: c.Query}, c.Lease)
-	p.peer = &peerClaim{Claim: c, memory: r.Replies.Budget().Hold()}
+	p.peer, p.waited = &peerClaim{Claim: c, memory: r.Replies.Budget().Hold()}, c.Waited
 	defer p.peer.memory.Release()
 	err := r.attempt(ctx, &p)
 	if errors.Is(err, ErrOverloaded) {

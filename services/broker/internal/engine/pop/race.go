@@ -55,12 +55,13 @@ func (p *poll) attemptPastRaces(ctx context.Context, how mode) error {
 
 // lostRace reports whether an empty attempt has to be repeated. A parked pop is woken for its
 // messages anyway, so it repeats only a failed registration, which decides where its group starts.
+// After its first attempt that is left to the re-check, because the queue may have been deleted.
 func (p *poll) lostRace() bool {
 	switch {
 	case p.inMaintenance():
 		return false
 	case !p.deadline.IsZero():
-		return p.race.miss.Unregistered && time.Now().Before(p.deadline)
+		return p.race.miss.Unregistered && !p.waited && time.Now().Before(p.deadline)
 	case p.race.searched:
 		return p.race.lost()
 	default:

@@ -203,7 +203,7 @@ func (p *poll) unserved(ctx context.Context, how mode, state hotlist.State) erro
 		return nil
 	}
 	if !p.deadline.IsZero() {
-		if !p.contacts.beginSearch(p.groupKey()) {
+		if !p.contacts.beginSearch(p.searchKey()) {
 			return nil
 		}
 		defer p.endSearch()
@@ -216,7 +216,8 @@ func (p *poll) unserved(ctx context.Context, how mode, state hotlist.State) erro
 	if !p.race.lost() && (state != hotlist.Empty || p.result == nil) {
 		p.contacts.searched.Add(p.groupKey(), time.Now())
 	}
-	if state != hotlist.Empty {
+	// An empty ring for a deleted queue would keep a new pop from creating it.
+	if state != hotlist.Empty && (!p.waited || !p.race.miss.Unregistered) {
 		p.contacts.seed(p.groupKey())
 	}
 	return nil

@@ -92,6 +92,7 @@ type Claim struct {
 	Query  wire.PopQuery
 	Lease  string
 	Wait   time.Duration // how much longer the pop waits; 0 if it does not wait
+	Waited bool          // this is not its first attempt, so it must not create the queue
 	// MaxBytes limits the client's response, and MaxStoredBytes the blobs.
 	MaxBytes, MaxStoredBytes int64
 }

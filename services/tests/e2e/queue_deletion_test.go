@@ -1,0 +1,96 @@
+package e2e_test
+
+import (
+	"fmt"
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/services/tests/internal/harness"
+)
+
+func TestWaitingPopDoesNotCreateADeletedQueue(t *testing.T) {
+	t.Parallel()
+	const wait = "consumerGroup=lab&wait=true&timeout=60000"
+	for name, path := range map[string]func(string) string{
+		"queue":                func(q string) string { return harness.PopPath(q, wait) },
+		"queue, conflated":     func(q string) string { return harness.PopPath(q, wait+"&conflation=true") },
+		"partition, new":       func(q string) string { return harness.PopPartitionPath(q, "p", wait+"&subscriptionMode=new") },
+		"partition, conflated": func(q string) string { return harness.PopPartitionPath(q, "p", wait+"&conflation=true") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b, q := shared(t)
+			exists := func() bool { return b.Get(t, "/api/v1/resources/queues/"+q).Status == http.StatusOK }
+			done := make(chan harness.Popped, 1)
+			go func() {
+				popped, _ := b.TryPop(t.Context(), path(q))
+				done <- popped
+			}()
+			harness.Eventually(t, time.Minute, "a new pop creates the queue, and is recorded", func() bool {
+				return exists() && harness.Value[bool](t, b.DB,
+					`SELECT count(*) > 0 FROM queen.consumer_polls WHERE target = queen.consumer_poll_target_v1($1, '', '')`, q)
+			})
+			require.Equal(t, []any{"lab"}, b.DeleteQueue(t, q)["pollingGroups"])
+			sleep(t.Context(), 2500*time.Millisecond) // two re-checks
+			require.False(t, exists())
+
+			b.Configure(t, q, `{}`)
+			b.PushQueued(t, harness.Item{Queue: q, Partition: "p", Payload: 1})
+			require.Equal(t, []string{"1"}, (<-done).Payloads(), "the pop serves the new queue")
+		})
+	}
+}
+
+func TestNewPopCreatesADeletedQueueBesideAWaitingOne(t *testing.T) {
+	t.Parallel()
+	b, q := shared(t)
+	exists := func() bool { return b.Get(t, "/api/v1/resources/queues/"+q).Status == http.StatusOK }
+	go func() { _, _ = b.TryPop(t.Context(), harness.PopPath(q, "consumerGroup=lab&wait=true&timeout=60000")) }()
+	harness.Eventually(t, time.Minute, "the queue", exists)
+	b.DeleteQueue(t, q)
+	sleep(t.Context(), 1500*time.Millisecond) // the waiting pop finds the queue gone
+	b.RequireNone(t, harness.PopPath(q, "consumerGroup=lab&wait=true&timeout=100"))
+	require.True(t, exists())
+}
+
+func TestDeletionNamesOnlyTheGroupsThatPoll(t *testing.T) {
+	t.Parallel()
+	b, q := shared(t)
+	b.RequireNone(t, harness.PopPath(q+"-other", "consumerGroup=elsewhere"))
+	b.Configure(t, q, `{}`)
+	require.NotContains(t, b.DeleteQueue(t, q), "pollingGroups")
+	one := b.Each[0]
+	one.RequireNone(t, harness.PopPath(q, "consumerGroup=just-started"))
+	require.Equal(t, []any{"just-started"}, one.DeleteQueue(t, q)["pollingGroups"])
+}
+
+func TestMessagesThatRetentionDeletedAreNotListedAsPending(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		completed, deleted int
+		all, pending       []string
+	}{
+		{0, 2, []string{"3", "2"}, []string{"3", "2"}},
+		{1, 2, []string{"3", "2"}, []string{"3", "2"}},
+		{1, 4, nil, nil},
+		{2, 2, []string{"3", "2", "null", "null"}, []string{"3", "2"}},
+	} {
+		t.Run(fmt.Sprint(c.completed, " completed, ", c.deleted, " deleted"), func(t *testing.T) {
+			t.Parallel()
+			b, q := shared(t)
+			b.PushEach(t, q, "p", 4)
+			if c.completed > 0 {
+				b.Pop(t, q, fmt.Sprint("consumerGroup=g&autoAck=true&batch=", c.completed))
+			}
+			evict(t, b, b.DB.PartitionID(t, q, "p"), c.deleted)
+			for _, scope := range []string{"", "&partition=p"} {
+				require.ElementsMatch(t, c.all, browse(t, b, q, scope).payloads())
+				require.ElementsMatch(t, c.pending, browse(t, b, q, scope+"&status=pending").payloads())
+				require.Len(t, browse(t, b, q, scope+"&status=completed").Messages, c.completed)
+			}
+		})
+	}
+}
