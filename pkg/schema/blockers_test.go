@@ -35,18 +35,23 @@ func (h onLog) Handle(_ context.Context, r slog.Record) error {
 // withTable returns a database that has only schema.sql and the table queen.t.
 func withTable(t *testing.T, db *pgdb.DB) *pgdb.DB {
 	t.Helper()
-	require.NoError(t, upgrade(t, db, `CREATE TABLE IF NOT EXISTS queen.t (n INT PRIMARY KEY); CREATE SEQUENCE queen.s;`, nil))
+	require.NoError(t, <-upgrade(t, db, `CREATE TABLE IF NOT EXISTS queen.t (n INT PRIMARY KEY); CREATE SEQUENCE queen.s;`, nil))
 	return db
 }
 
-func upgrade(t *testing.T, db *pgdb.DB, sql string, log func(string)) error {
+// upgrade starts to apply one file, and returns the channel of the result.
+func upgrade(t *testing.T, db *pgdb.DB, sql string, log func(string)) <-chan error {
 	t.Helper()
 	opts := schema.Options{LockBudget: 2 * time.Minute}
 	if log != nil {
 		opts.Logger = slog.New(onLog{slog.DiscardHandler, log})
 	}
-	_, err := schema.ApplyFS(t.Context(), db, corpus(t, map[string]string{"001_t.sql": sql}), opts)
-	return err
+	files, result := corpus(t, map[string]string{"001_t.sql": sql}), make(chan error, 1)
+	go func() {
+		_, err := schema.ApplyFS(t.Context(), db, files, opts)
+		result <- err
+	}()
+	return result
 }
 
 func TestALongHolderIsAwaitedOutsideTheQueue(t *testing.T) {
@@ -64,15 +69,18 @@ func TestALongHolderIsAwaitedOutsideTheQueue(t *testing.T) {
 			db := withTable(t, open(t, pgtest.Empty(t)))
 			holder := session(t, db, c.holder)
 			session(t, db, `SELECT FROM queen.stats`) // outlasts the upgrade, and is not in its way
-			waits, applied := make(chan string, 100), make(chan error, 1)
-			go func() {
-				applied <- upgrade(t, db, c.statement, func(text string) {
-					if strings.Contains(text, "waits for a lock") {
-						waits <- text
-					}
-				})
-			}()
-			require.Contains(t, <-waits, fmt.Sprintf("pid %d,", holder.PgConn().PID()))
+			waits := make(chan string, 100)
+			applied := upgrade(t, db, c.statement, func(text string) {
+				if strings.Contains(text, "waits for a lock") {
+					waits <- text
+				}
+			})
+			select {
+			case text := <-waits:
+				require.Contains(t, text, fmt.Sprintf("pid %d,", holder.PgConn().PID()))
+			case err := <-applied:
+				require.FailNow(t, "the upgrade did not wait", "%v", err)
+			}
 
 			// The rest after an attempt is over long before this loop is.
 			for range 100 {
@@ -97,7 +105,9 @@ func TestAnUpgradeFinishesAlthoughTheTableIsNeverFree(t *testing.T) {
 	for _, seconds := range []string{"0.31", "0.37", "0.43"} {
 		g.Go(loop(done, func() error { return call(t.Context(), db, `SELECT count(*), pg_sleep(`+seconds+`) FROM queen.t`) }))
 	}
-	err := upgrade(t, db, `ALTER TABLE queen.t ADD COLUMN IF NOT EXISTS m INT;`, nil)
+	await(t, db, `SELECT count(*) = 3 FROM pg_locks WHERE relation = 'queen.t'::regclass
+		AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`)
+	err := <-upgrade(t, db, `ALTER TABLE queen.t ADD COLUMN IF NOT EXISTS m INT;`, nil)
 	close(done)
 	require.NoError(t, err)
 	require.NoError(t, g.Wait())
@@ -111,7 +121,7 @@ func TestAnUpgradeDoesNotWaitForAnAutovacuum(t *testing.T) {
 		SET (fillfactor = 10, autovacuum_vacuum_cost_delay = 100, autovacuum_vacuum_cost_limit = 1);
 		INSERT INTO queen.t SELECT generate_series(1, 5000)`)
 	await(t, db, `SELECT EXISTS (SELECT FROM pg_locks WHERE relation = 'queen.t'::regclass AND mode = 'ShareUpdateExclusiveLock')`)
-	require.NoError(t, upgrade(t, db, `ALTER TABLE queen.t ADD COLUMN IF NOT EXISTS m INT;`, nil))
+	require.NoError(t, <-upgrade(t, db, `ALTER TABLE queen.t ADD COLUMN IF NOT EXISTS m INT;`, nil))
 }
 
 func await(t *testing.T, db *pgdb.DB, condition string) {
@@ -124,11 +134,11 @@ func await(t *testing.T, db *pgdb.DB, condition string) {
 func TestAFrozenApplierLosesItsTurn(t *testing.T) {
 	t.Parallel()
 	db := open(t, pgtest.Empty(t))
-	frozen, thawed, first := make(chan struct{}), make(chan struct{}), make(chan error, 1)
+	frozen, thawed := make(chan struct{}), make(chan struct{})
 	freeze := sync.OnceFunc(func() { close(frozen); <-thawed })
-	go func() { first <- upgrade(t, db, `SELECT;`, func(string) { freeze() }) }()
+	first := upgrade(t, db, `SELECT;`, func(string) { freeze() })
 	<-frozen
-	err := upgrade(t, db, `SELECT;`, nil)
+	err := <-upgrade(t, db, `SELECT;`, nil)
 	close(thawed)
 	require.NoError(t, err)
 	require.Error(t, <-first, "it must not continue without the lock")
