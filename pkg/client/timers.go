@@ -16,7 +16,8 @@ type TimerOp interface {
 	timerMembers(ctx context.Context, c *Client) (map[string]any, error)
 }
 
-// TimerSet schedules a message. It replaces the timer that has the same queue and key.
+// TimerSet schedules a message. It replaces the timer that has the same queue and key. If that one is
+// being fired, both are delivered.
 type TimerSet struct {
 	// Key is required, and names the timer within the message's queue.
 	Key string
@@ -71,7 +72,8 @@ const (
 	TimerCancelled   TimerStatus = "cancelled"
 	// TimerAbsent means that the timer to cancel has fired or never existed.
 	TimerAbsent TimerStatus = "absent"
-	// TimerTooLate means that the timer is being fired, so the operation was not applied.
+	// TimerTooLate means that the timer is being fired, so the cancel was not applied. A cancel in a
+	// transaction is never too late.
 	TimerTooLate TimerStatus = "too_late"
 )
 
@@ -89,10 +91,11 @@ type TimerResult struct {
 	DeliverAt time.Time `json:"deliverAt"`
 }
 
-// ErrTimerTooLate means that a timer is being fired, so it can no longer be replaced or cancelled.
+// ErrTimerTooLate means that a timer is being fired, so it can no longer be cancelled.
 var ErrTimerTooLate = errors.New("the timer is being fired and can no longer be changed")
 
-// SetTimer schedules a message, or returns [ErrTimerTooLate]. Timers fire only while a sweeper runs.
+// SetTimer schedules a message. Timers fire only while a sweeper runs. Only releases up to 0.3.0 return
+// [ErrTimerTooLate] for it.
 func (c *Client) SetTimer(ctx context.Context, timer TimerSet) (TimerResult, error) {
 	result, err := only(c.ApplyTimers(ctx, timer))
 	return result, cmp.Or(err, result.tooLate())

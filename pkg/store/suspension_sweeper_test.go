@@ -124,7 +124,8 @@ func TestSweepersPassOverASuspendedTenant(t *testing.T) {
 func TestSweepersLeaveWhatTheyTookBeforeASuspension(t *testing.T) {
 	t.Parallel()
 	b := setupSweep(t, 3)
-	first, second, staged := b.claim(1), b.claim(1), b.read()[0]
+	claimed, staged := b.claim(2), b.read()[0]
+	first, second := claimed[:1], claimed[1:]
 	b.exec(dueWork(store.DefaultTenant(), 1, "-2 hours"))
 	other := b.claim(1)
 	b.suspend(someTenant)
@@ -229,7 +230,7 @@ func TestSweepersReportNothingOfASuspendedTenant(t *testing.T) {
 }
 
 // rowsRead returns how many rows of the sweepers' tables a statement reads.
-func (b sweepBench) rowsRead(statement string) int64 {
+func (b *bench) rowsRead(statement string) int64 {
 	b.t.Helper()
 	const read = `SELECT sum(seq_tup_read + idx_tup_fetch) FROM pg_stat_xact_user_tables
 		WHERE relname IN ('log_timers', 'log_schedules', 'log_staged', 'log_staged_delayed')`

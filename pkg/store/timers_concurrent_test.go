@@ -51,7 +51,7 @@ func TestTimersClaimSkipsLockedRows(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for i := range 30 {
-		b.timers(schedule(fmt.Sprintf("k%02d", i), -1000))
+		b.timers(schedule(fmt.Sprintf("k%02d", i), -1000, fmt.Sprintf(`,"partition":"p%d"`, i)))
 	}
 	b.inside(`SELECT queen.log_timers_apply_v1('[{"op":"cancel","queue":"q","timerKey":"k07"},`+schedule("k08", 0)+`]', '00000000-0000-0000-0000-000000000001')`, func() {
 		first := b.claim(10)
@@ -72,6 +72,7 @@ func TestTimersConcurrentClaimsAreDisjoint(t *testing.T) {
 	for _, perTenant := range []int{0, 7} {
 		b := setup(t)
 		b.backlog(3000)
+		b.spread(500)
 		claim := fmt.Sprintf(`CREATE TABLE queen.claim_%%d AS SELECT r_timer_key AS key FROM queen.log_timers_claim_v1(
 			ARRAY(SELECT g::smallint FROM generate_series(0, 63) AS g), NULL, 60000, 200, NULLIF(%d, 0))`, perTenant)
 		b.inside(fmt.Sprintf(claim, 0), func() {
@@ -92,12 +93,11 @@ func TestTimersConcurrentClaimsAreDisjoint(t *testing.T) {
 	}
 }
 
-// A cancel that meets a claim in progress is too late. A claim that meets a cancel in progress
-// skips the timer.
+// A cancel that meets a claim in progress is too late, and a schedule makes a new timer.
 func TestTimersCancelMeetsClaim(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	for _, op := range []string{cancel("k"), schedule("k", 5000)} {
+	for op, status := range map[string]string{cancel("k"): "too_late", schedule("k", 5000): "scheduled"} {
 		b.exec(`DELETE FROM queen.log_timers`)
 		b.timers(schedule("k", -1000))
 		result := make(chan element, 1)
@@ -112,22 +112,20 @@ func TestTimersCancelMeetsClaim(t *testing.T) {
 			})
 		})
 		require.NoError(t, group.Wait())
-		require.Equal(t, "too_late", (<-result)["status"], op)
+		require.Equal(t, status, (<-result)["status"], op)
 		require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.log_timers WHERE claim_token IS NOT NULL`))
 	}
 }
 
-// A request that is too late must not lock the row, because firing would then skip it.
+// A cancel that is too late must not lock the row, because firing would then skip it.
 func TestTimersTooLateHoldsNothing(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	for _, op := range []string{cancel("k"), schedule("k", 5000)} {
-		b.timers(schedule("k", -1000))
-		segs := bundled(b.claim(1))
-		b.inside(fmt.Sprintf(`SELECT queen.log_timers_apply_v1('[%s]', '%s')`, op, store.DefaultTenant()), func() {
-			require.True(t, b.fire(segs...)[0].Fired, op)
-		})
-	}
+	b.timers(schedule("k", -1000))
+	segs := bundled(b.claim(1))
+	b.inside(fmt.Sprintf(`SELECT queen.log_timers_apply_v1('[%s]', '%s')`, cancel("k"), store.DefaultTenant()), func() {
+		require.True(t, b.fire(segs...)[0].Fired)
+	})
 }
 
 // Firing does not wait for a timer that a request has locked; the segment is stale instead. A
@@ -257,8 +255,9 @@ func TestTimersAreDeliveredOnce(t *testing.T) {
 	})
 	require.NoError(t, group.Wait())
 	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_timers`))
-	require.Equal(t, expected.Load(), b.count(`SELECT sum(end_offset - base_offset + 1) FROM queen.log_segments WHERE substring(blob, 1, 1) = 'k'`))
-	require.Equal(t, expected.Load(), b.count(`SELECT sum(length(convert_from(blob, 'UTF8')) / 5) FROM queen.log_segments WHERE substring(blob, 1, 1) = 'k'`), "frames and what they say")
+	const ofTimers = `substring(blob, 1, 1) IN ('k', '\xf4')` // the second begins the key of a timer that has moved
+	require.Equal(t, expected.Load(), b.count(`SELECT sum(end_offset - base_offset + 1) FROM queen.log_segments WHERE `+ofTimers))
+	require.Equal(t, expected.Load(), b.count(`SELECT sum(regexp_count(convert_from(blob, 'UTF8'), ';')) FROM queen.log_segments WHERE `+ofTimers), "frames and what they say")
 	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_partitions p
 		WHERE last_offset <> (SELECT COALESCE(max(end_offset), -1) FROM queen.log_segments s WHERE s.partition_id = p.id)`))
 }

@@ -69,8 +69,8 @@ type ClaimedTimer struct {
 	Encrypts    bool   // the queue has encryptionEnabled, and this process has a key to encrypt with
 }
 
-// ClaimPart bounds how far a claim is shortened to preserve order: to no less than 1/ClaimPart of
-// the requested rows.
+// ClaimPart tells when to stop claiming: a claim with fewer than 1/ClaimPart of the requested rows
+// has left little for the next one.
 const ClaimPart = 4
 
 // TimerClaim holds the limits of a claim.
@@ -81,13 +81,10 @@ type TimerClaim struct {
 	PerTenant int // maximum rows per tenant and shard; 0 means no separate limit
 }
 
-// TimersClaim leases the earliest due timers of the shards and returns them in due order
-// (log_timers_claim_v2). It skips locked rows.
+// TimersClaim leases due timers and returns them in the order of delivery (log_timers_claim_v2).
 //
-// When all 64 shards are given, successive claims are also in order. If a shard has more due rows
-// than its share, max(Rows/64, 8), the claim is shortened so that it takes nothing later than the
-// rows left behind. That order is not kept if it would leave fewer than Rows/ClaimPart rows, or if
-// PerTenant is below the share.
+// It finds partitions by their earliest due timers in the shards, and takes the first timers of each.
+// It passes over a partition whose first timer is locked, claimed or in a backoff.
 func (s *Store) TimersClaim(ctx context.Context, c TimerClaim) (claimed []ClaimedTimer, err error) {
 	const call = `SELECT r_tenant, r_queue, r_timer_key, r_partition, r_txn, r_message_id, r_payload, r_payload_zstd, r_encrypted,
 		COALESCE(r_producer_sub, ''), r_attempts, r_late_ms, r_token, COALESCE(r_key_id, ''), r_encrypts, r_headers
@@ -130,7 +127,8 @@ type FireSegment struct {
 // FireVerdict is the result for the FireSegment at the same position.
 //
 // A segment that was not fired is stale, and none of it was written. One of its timers is no longer
-// held, or was briefly locked by another claim or request. Firing does not wait for such a timer
+// held, an earlier timer of its partition is not delivered yet, the partition stays locked, or a timer
+// was briefly locked by another claim or request. Firing does not wait for such a timer
 // and cannot release it. Call TimersFail without a backoff to release it; otherwise it waits until
 // its lease expires.
 type FireVerdict struct {

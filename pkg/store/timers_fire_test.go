@@ -59,8 +59,8 @@ func TestTimersClaimIsBoundedInBytes(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
 			insert := func(key string, mebibytes int) {
-				b.exec(`INSERT INTO queen.log_timers (queue, timer_key, deliver_at, txn, message_id, payload)
-					VALUES ('q', $1, now() - INTERVAL '1 minute', 't', gen_random_uuid(), convert_to(repeat('x', $2::int * 1048576), 'UTF8'))`, key, mebibytes)
+				b.exec(`INSERT INTO queen.log_timers (queue, timer_key, "partition", deliver_at, txn, message_id, payload)
+					VALUES ('q', $1::text, $1::text, now() - INTERVAL '1 minute', 't', gen_random_uuid(), convert_to(repeat('x', $2::int * 1048576), 'UTF8'))`, key, mebibytes)
 			}
 			claim := func() []int {
 				claimed, err := b.store.TimersClaim(t.Context(), store.TimerClaim{
@@ -123,30 +123,14 @@ func TestTimersClaim(t *testing.T) {
 	require.EqualValues(t, 13, b.count(`SELECT array_length(string_to_array(pg_get_function_result(oid), ','), 1) FROM pg_proc WHERE proname = 'log_timers_claim_v1'`))
 }
 
-// Timers that are due at the same instant are ordered by name.
-func TestTimersClaimOrder(t *testing.T) {
-	t.Parallel()
-	b := setup(t)
-	b.exec(`INSERT INTO queen.log_timers (tenant_id, queue, timer_key, deliver_at, txn, message_id, payload)
-		SELECT t, q, k, now() - INTERVAL '1 minute', 't', gen_random_uuid(), ''
-		FROM unnest(ARRAY[$1, $2]::uuid[]) AS t, unnest(ARRAY['b', 'a']) AS q, unnest(ARRAY['é', 'z', 'Z']) AS k`, someTenant, store.DefaultTenant())
-	var got []string
-	for _, c := range b.claim(100) {
-		got = append(got, fmt.Sprintf("%s %s %s", c.Tenant.String()[34:], c.Queue, c.Key))
-	}
-	require.Equal(t, []string{
-		"01 a Z", "01 a z", "01 a é", "01 b Z", "01 b z", "01 b é", "aa a Z", "aa a z", "aa a é", "aa b Z", "aa b z", "aa b é",
-	}, got)
-}
-
 // This checks how a claim's rows are divided among shards and tenants.
 func TestTimersClaimShares(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	// One shard holds 40 timers of one tenant, followed by 5 each of two others.
+	// One shard holds 40 timers of one tenant, followed by 5 each of two others. Each has its own partition.
 	fill := func(shard int) {
-		b.exec(`INSERT INTO queen.log_timers (tenant_id, queue, timer_key, deliver_at, txn, message_id, payload)
-			SELECT CASE WHEN r <= 40 THEN $2 WHEN r <= 45 THEN $3 ELSE $4 END::uuid, 'q', key, now() - (1000 - r) * INTERVAL '1 second', 't', gen_random_uuid(), ''
+		b.exec(`INSERT INTO queen.log_timers (tenant_id, queue, timer_key, "partition", deliver_at, txn, message_id, payload)
+			SELECT CASE WHEN r <= 40 THEN $2 WHEN r <= 45 THEN $3 ELSE $4 END::uuid, 'q', key, key, now() - (1000 - r) * INTERVAL '1 second', 't', gen_random_uuid(), ''
 			FROM (SELECT 'k' || g AS key, row_number() OVER (ORDER BY g) AS r FROM generate_series(1, 20000) AS g WHERE hashtextextended('k' || g, 0) & 63 = $1 LIMIT 50) AS x`,
 			shard, someTenant, uuid.UUID{15: 2}, uuid.UUID{15: 3})
 	}
@@ -185,61 +169,6 @@ func TestTimersClaimShares(t *testing.T) {
 	require.Equal(t, 8, total)
 	shares, _ = count([]int16{4, 5}, 100, 0)
 	require.Empty(t, shares)
-}
-
-// Successive claims take a backlog in order without skipping any timer.
-func TestTimersClaimsFollowEachOther(t *testing.T) {
-	t.Parallel()
-	for _, rows := range []int{5, 200, 1000, 5000} {
-		t.Run(fmt.Sprintf("claims of %d", rows), func(t *testing.T) {
-			t.Parallel()
-			b := setup(t)
-			const timers = 3000
-			b.backlog(timers)
-			var all []string
-			for len(all) < min(timers, 20*rows) {
-				claimed := b.claim(rows)
-				require.GreaterOrEqual(t, len(claimed), min(timers-len(all), (rows+store.ClaimPart-1)/store.ClaimPart))
-				all = append(all, timerKeys(claimed)...)
-			}
-			require.Equal(t, b.instants(0, len(all)), all)
-		})
-	}
-}
-
-// A claim is cut where a shard exceeds its share, unless that would leave less than a quarter of
-// its rows. In that case the other shards continue without it.
-func TestTimersClaimEndsInOrder(t *testing.T) {
-	t.Parallel()
-	b := setup(t)
-	// Every nth timer, starting with the first, is in shard 3.
-	crowd := func(every int) {
-		b.exec(`DELETE FROM queen.log_timers`)
-		b.exec(`INSERT INTO queen.log_timers (queue, timer_key, deliver_at, txn, message_id, payload)
-			SELECT 'q', key, now() - INTERVAL '1 hour' + CASE WHEN crowded THEN (r - 1) * $1 ELSE (r - 1) / ($1 - 1) * $1 + (r - 1) % ($1 - 1) + 1 END * INTERVAL '1 s',
-				't', gen_random_uuid(), ''
-			FROM (SELECT key, shard = 3 AS crowded, row_number() OVER (PARTITION BY shard = 3 ORDER BY n, key) AS r
-				FROM (SELECT key, shard, row_number() OVER (PARTITION BY shard ORDER BY key) AS n
-					FROM (SELECT 'k' || g AS key, hashtextextended('k' || g, 0) & 63 AS shard FROM generate_series(1, 5000) AS g) AS g) AS k
-				WHERE shard = 3 AND n <= 20 OR shard <> 3 AND n <= 6) AS x`, every)
-	}
-	for name, c := range map[string]struct{ every, rows, want int }{
-		"before the ninth of the shard": {11, 200, 88},
-		"which is a quarter":            {6, 192, 48},
-		"and here it is less":           {6, 193, 193},
-		"it is not among them":          {11, 88, 88},
-	} {
-		crowd(c.every)
-		got := timerKeys(b.claim(c.rows))
-		require.Len(t, got, c.want, name)
-		if c.want <= 88 {
-			require.Equal(t, b.instants(0, c.want), got, name)
-		}
-	}
-	crowd(11)
-	some, err := b.store.TimersClaim(t.Context(), store.TimerClaim{Shards: store.Shards(0)[:63], Lease: time.Minute, Rows: 200})
-	require.NoError(t, err)
-	require.Len(t, some, 200, "of some shards only, it takes the shares as they are")
 }
 
 func TestTimersFire(t *testing.T) {

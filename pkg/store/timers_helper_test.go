@@ -58,11 +58,17 @@ func (b *bench) backlog(n int) {
 		FROM generate_series(1, $1::int) AS g`, n)
 }
 
+// spread moves the timers to n partitions.
+func (b *bench) spread(n int) {
+	b.t.Helper()
+	b.exec(`UPDATE queen.log_timers SET "partition" = 'p' || abs(hashtext(timer_key) % $1)`, n)
+}
+
 // instants returns the keys of the timers between two positions in delivery order.
 func (b *bench) instants(from, to int) []string {
 	b.t.Helper()
 	var text string
-	b.one([]any{&text}, `SELECT string_agg(t.timer_key, ' ' ORDER BY t.deliver_at, t.timer_key) FROM queen.log_timers AS t`)
+	b.one([]any{&text}, `SELECT string_agg(t.timer_key, ' ' ORDER BY t.deliver_at, t.message_id) FROM queen.log_timers AS t`)
 	return strings.Fields(text)[from:to]
 }
 

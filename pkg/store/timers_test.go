@@ -187,6 +187,10 @@ func TestTimerStates(t *testing.T) {
 				require.Equal(t, true, got["ok"], "%s: %s", c.name, op)
 				continue
 			}
+			if op != cancel("k") {
+				require.Equal(t, "scheduled", got["status"], "%s: %s", c.name, op)
+				continue
+			}
 			require.Equal(t, element{"ok": false, "status": "too_late", "queue": "q", "timerKey": "k"}, got, "%s: %s", c.name, op)
 			require.Equal(t, before, b.timerDump())
 		}
@@ -194,7 +198,7 @@ func TestTimerStates(t *testing.T) {
 	// A lease ends exactly at its expiry, by the clock that the call uses.
 	b.timers(schedule("k", 0))
 	b.exec(`UPDATE queen.log_timers SET claim_token = gen_random_uuid(), claimed_until = '2031-01-01T00:00:00Z'`)
-	for instant, status := range map[string]string{"2030-12-31T23:59:59.999999Z": "too_late", "2031-01-01T00:00:00Z": "rescheduled"} {
+	for instant, status := range map[string]string{"2030-12-31T23:59:59.999999Z": `"scheduled"`, "2031-01-01T00:00:00Z": `"rescheduled"`} {
 		answer, err := b.query(`SELECT queen.log_timers_apply_v1($1, $2, NULL, $3::text::timestamptz)`, string(list([]string{schedule("k", 0)})), store.DefaultTenant(), instant)
 		require.NoError(t, err)
 		require.Contains(t, answer, status)

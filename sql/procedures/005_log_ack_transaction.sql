@@ -232,7 +232,10 @@ BEGIN
         v_extras := jsonb_build_object('kv', queen.kv_apply_v1(p -> 'kv', v_tenant, now(), TRUE));
     END IF;
     IF jsonb_array_length(NULLIF(p -> 'timers', 'null')) > 0 THEN
-        v_extras := v_extras || jsonb_build_object('timers', queen.log_timers_apply_v1(p -> 'timers', v_tenant, p ->> '_producerSub', now()));
+        -- A cancel must not come too late while the rest of the transaction commits.
+        SELECT jsonb_agg(CASE WHEN u.op ->> 'op' = 'cancel' THEN u.op || '{"_force":true}' ELSE u.op END ORDER BY u.ord) INTO v_result
+        FROM jsonb_array_elements(p -> 'timers') WITH ORDINALITY AS u (op, ord);
+        v_extras := v_extras || jsonb_build_object('timers', queen.log_timers_apply_v1(v_result, v_tenant, p ->> '_producerSub', now()));
     END IF;
 
     -- Create missing partitions, then lock all of them in one statement.

@@ -54,6 +54,25 @@ CREATE INDEX IF NOT EXISTS idx_log_timers_key ON queen.log_timers (key_id) WHERE
 -- The headers of the message, or NULL.
 ALTER TABLE queen.log_timers ADD COLUMN IF NOT EXISTS headers JSONB;
 
+-- The key that the timer had until a new timer took it (log_timer_schedule_v1), or NULL.
+ALTER TABLE queen.log_timers ADD COLUMN IF NOT EXISTS former_key TEXT;
+
+-- Returns a text that sorts above every key that a client may use, and is too long to be one.
+CREATE OR REPLACE FUNCTION queen.log_timer_keys_end_v1()
+RETURNS TEXT
+LANGUAGE sql IMMUTABLE PARALLEL SAFE
+AS $$
+    SELECT repeat(chr(1114111), 257)
+$$;
+
+-- Returns the key to which a claimed timer moves when a new timer takes its own. The holder of the claim can derive it.
+CREATE OR REPLACE FUNCTION queen.log_timer_moved_key_v1(p_token UUID)
+RETURNS TEXT
+LANGUAGE sql IMMUTABLE PARALLEL SAFE
+AS $$
+    SELECT queen.log_timer_keys_end_v1() || p_token::TEXT
+$$;
+
 -- Returns the first validation error of an operation, or NULL. The name limits are those of the
 -- log, because the timer will become a message: a queue name over 255 characters could never be
 -- created.
@@ -114,9 +133,8 @@ AS $$
     END
 $$;
 
--- Schedules or reschedules one timer, leaving a claimed row alone. It inserts and then updates,
--- because an upsert would lock a row that a sweeper is about to fire. The sweeper would then skip
--- it, and the timer would wait until its lease expired.
+-- Schedules or reschedules one timer. A claimed timer is not replaced: it moves to a key that no client can
+-- name, is delivered from there, and leaves its key to the new timer (invariant timers-are-applied).
 --
 -- The broker adds "_sealed": true to an operation whose payload it has encrypted.
 CREATE OR REPLACE FUNCTION queen.log_timer_schedule_v1(p_tenant UUID, p_op JSONB, p_producer_sub TEXT, p_now TIMESTAMPTZ)
@@ -158,21 +176,19 @@ BEGIN
             v_status := 'rescheduled';
             EXIT;
         END IF;
-        IF EXISTS (
-            SELECT FROM queen.log_timers AS t
-            WHERE t.tenant_id = p_tenant AND t.queue = p_op ->> 'queue' AND t.timer_key = p_op ->> 'timerKey'
-              AND queen.log_timer_claimed_v1(t.claim_token, t.claimed_until, p_now)
-        ) THEN
-            RETURN jsonb_build_object('ok', FALSE, 'status', 'too_late', 'queue', p_op -> 'queue', 'timerKey', p_op -> 'timerKey');
-        END IF;
-        -- The timer was fired or released between two statements, so try again.
+        -- If this finds no row, the timer was fired or released between two statements. The loop handles both.
+        UPDATE queen.log_timers AS t
+        SET timer_key = queen.log_timer_moved_key_v1(t.claim_token), former_key = t.timer_key
+        WHERE t.tenant_id = p_tenant AND t.queue = p_op ->> 'queue' AND t.timer_key = p_op ->> 'timerKey'
+          AND queen.log_timer_claimed_v1(t.claim_token, t.claimed_until, p_now);
     END LOOP;
     RETURN jsonb_build_object('ok', TRUE, 'status', v_status, 'queue', p_op -> 'queue', 'timerKey', p_op -> 'timerKey',
         'txn', p_op -> 'txn', 'messageId', v_id, 'deliverAt', queen.iso_us_v1(v_at));
 END
 $$;
 
--- Cancels one timer.
+-- Cancels one timer. For a claimed timer it is too late, unless the operation has "_force": true, as in a
+-- transaction. The fire then finds the timer gone, and reports its segment as stale.
 CREATE OR REPLACE FUNCTION queen.log_timer_cancel_v1(p_tenant UUID, p_op JSONB, p_now TIMESTAMPTZ)
 RETURNS JSONB
 LANGUAGE plpgsql
@@ -184,7 +200,7 @@ BEGIN
     LOOP
         DELETE FROM queen.log_timers AS t
         WHERE t.tenant_id = p_tenant AND t.queue = p_op ->> 'queue' AND t.timer_key = p_op ->> 'timerKey'
-          AND NOT queen.log_timer_claimed_v1(t.claim_token, t.claimed_until, p_now)
+          AND (p_op -> '_force' = 'true' OR NOT queen.log_timer_claimed_v1(t.claim_token, t.claimed_until, p_now))
         RETURNING t.txn INTO v_txn;
         IF FOUND THEN
             RETURN jsonb_build_object('ok', TRUE, 'status', 'cancelled', 'queue', p_op -> 'queue', 'timerKey', p_op -> 'timerKey', 'txn', v_txn);
@@ -195,7 +211,7 @@ BEGIN
         IF NOT FOUND THEN
             RETURN jsonb_build_object('ok', FALSE, 'status', 'absent', 'queue', p_op -> 'queue', 'timerKey', p_op -> 'timerKey',
                 'txn', queen.kv_text_v1(p_op -> 'txn'));
-        ELSIF v_claimed THEN
+        ELSIF v_claimed AND p_op -> '_force' IS DISTINCT FROM 'true' THEN
             RETURN jsonb_build_object('ok', FALSE, 'status', 'too_late', 'queue', p_op -> 'queue', 'timerKey', p_op -> 'timerKey');
         END IF;
     END LOOP;
@@ -231,6 +247,7 @@ DECLARE
     v_seen  TEXT[] := '{}';
     v_name  TEXT;
     v_out   JSONB[];
+    v_ids   UUID[];
     r       RECORD;
 BEGIN
     PERFORM queen.require_active_tenant_v1(p_tenant);
@@ -266,6 +283,11 @@ BEGIN
         IF r.op ->> 'op' = 'cancel' THEN
             v_out[r.ord] := queen.log_timer_cancel_v1(p_tenant, r.op, v_now);
         ELSE
+            -- Timers with equal due times are delivered in the order of their ids. A broker's ids ascend by position too.
+            IF r.op ->> '_messageId' IS NULL THEN
+                v_ids := COALESCE(v_ids, ARRAY(SELECT gen_random_uuid() FROM generate_series(1, v_n) ORDER BY 1));
+                r.op := r.op || jsonb_build_object('_messageId', v_ids[r.ord]);
+            END IF;
             v_out[r.ord] := queen.log_timer_schedule_v1(p_tenant, r.op, p_producer_sub, v_now);
         END IF;
     END LOOP;
@@ -281,7 +303,7 @@ CREATE OR REPLACE FUNCTION queen.log_timer_view_v1(t queen.log_timers, p_now TIM
 RETURNS JSONB
 LANGUAGE sql STABLE
 AS $$
-    SELECT jsonb_build_object('queue', t.queue, 'timerKey', t.timer_key, 'partition', t."partition",
+    SELECT jsonb_build_object('queue', t.queue, 'timerKey', COALESCE(t.former_key, t.timer_key), 'partition', t."partition",
         'deliverAt', queen.iso_us_v1(t.deliver_at), 'txn', t.txn, 'messageId', t.message_id,
         'payloadZstd', t.payload_zstd, 'encrypted', t.encrypted, 'producerSub', t.producer_sub,
         'attempts', t.attempts, 'lastError', t.last_error,
@@ -334,6 +356,7 @@ BEGIN
                row_number() OVER w <= v_limit AND sum(COALESCE(octet_length(t.headers::TEXT), 0)) OVER w <= queen.page_bytes_v1() AS fits
         FROM queen.log_timers AS t
         WHERE t.tenant_id = p_tenant AND t.queue = p_queue AND t.timer_key > COALESCE(p_after, '')
+          AND t.timer_key < queen.log_timer_keys_end_v1()
         WINDOW w AS (ORDER BY t.timer_key ROWS UNBOUNDED PRECEDING)
         ORDER BY t.timer_key
         LIMIT v_limit + 1
@@ -350,8 +373,7 @@ SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 AS $$
 DECLARE
-    -- The scan needs an upper bound. The fallback sorts above every key of up to 1024 bytes.
-    v_end TEXT := COALESCE(queen.kv_prefix_end_v1(p_prefix), repeat(chr(1114111), 257));
+    v_end TEXT := COALESCE(queen.kv_prefix_end_v1(p_prefix), queen.log_timer_keys_end_v1());
 BEGIN
     IF p_tenant IS NULL OR COALESCE(p_queue, '') = '' THEN
         RAISE EXCEPTION 'QTIMER a tenant and a queue are needed' USING ERRCODE = '22023', TABLE = 'log_timers';

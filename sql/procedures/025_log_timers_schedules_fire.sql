@@ -50,6 +50,9 @@ $$;
 
 -- Locks up to p_max_rows due schedules, the earliest first. r_missing_key is the id of the key that a
 -- payload needs and this session lacks. The size of a payload is read without detoasting it.
+--
+-- It does not return a schedule while another transaction holds an earlier one of the same partition, whose
+-- message must be staged first.
 CREATE OR REPLACE FUNCTION queen.log_schedules_lock_due_v1(p_max_rows INT, p_now TIMESTAMPTZ DEFAULT NULL)
 RETURNS TABLE (
     r_now         TIMESTAMPTZ,
@@ -70,21 +73,43 @@ SET enable_bitmapscan = off
 SET jit = off
 AS $$
 DECLARE
-    v_now TIMESTAMPTZ := COALESCE(p_now, now());
+    v_now  TIMESTAMPTZ := COALESCE(p_now, now());
+    v_rows TID[];
+    v_last TIMESTAMPTZ;
 BEGIN
     IF queen.log_schedules_off_v1() THEN
         RETURN;
     END IF;
     PERFORM queen.register_writer_v1(); -- a suspension waits until these schedules are settled
+    SELECT array_agg(l.ctid), max(l.visible_at) INTO v_rows, v_last
+    FROM (
+        SELECT s.ctid, s.visible_at
+        FROM queen.log_schedules AS s CROSS JOIN LATERAL queen.scan_tenant_v1(s.tenant_id) AS n
+        WHERE s.visible_at >= queen.scan_time_v1((SELECT queen.scan_starts_v1('log_schedules'))[1]) AND s.visible_at <= v_now
+          AND n.active AND queen.log_schedule_takeable_v1(s.key_id, s.visible_at, v_now)
+        ORDER BY s.visible_at
+        LIMIT p_max_rows
+        FOR UPDATE OF s SKIP LOCKED
+    ) AS l;
     RETURN QUERY
     SELECT v_now, s.tenant_id, s.queue, s.schedule_key, COALESCE(s.cron, ''), COALESCE(s.timezone, ''), COALESCE(s.every_ms, 0),
            s.next_at, octet_length(s.payload), CASE WHEN queen.has_key_v1(s.key_id) THEN '' ELSE s.key_id END
-    FROM queen.log_schedules AS s CROSS JOIN LATERAL queen.scan_tenant_v1(s.tenant_id) AS n
-    WHERE s.visible_at >= queen.scan_time_v1((SELECT queen.scan_starts_v1('log_schedules'))[1]) AND s.visible_at <= v_now
-      AND n.active AND queen.log_schedule_takeable_v1(s.key_id, s.visible_at, v_now)
-    ORDER BY s.visible_at
-    LIMIT p_max_rows
-    FOR UPDATE OF s SKIP LOCKED;
+    FROM (
+        -- At equal times the locked row sorts first, so only an earlier row of another transaction holds it back.
+        SELECT a.place, bool_and(a.ours) OVER (PARTITION BY a.tenant_id, a.queue, a."partition" ORDER BY a.visible_at, a.ours DESC) AS next
+        FROM (
+            SELECT x.ctid AS place, TRUE AS ours, x.tenant_id, x.queue, x."partition", x.visible_at
+            FROM queen.log_schedules AS x WHERE x.ctid = ANY (v_rows)
+            UNION ALL
+            SELECT x.ctid, FALSE, x.tenant_id, x.queue, x."partition", x.visible_at
+            FROM queen.log_schedules AS x
+            WHERE x.visible_at >= queen.scan_time_v1((SELECT queen.scan_starts_v1('log_schedules'))[1]) AND x.visible_at < v_last
+              AND x.ctid NOT IN (SELECT unnest(v_rows))
+        ) AS a
+    ) AS o
+    CROSS JOIN LATERAL (SELECT x.* FROM queen.log_schedules AS x WHERE x.ctid = o.place OFFSET 0) AS s
+    WHERE o.next
+    ORDER BY s.visible_at, s.tenant_id, s.queue, s.schedule_key;
 END
 $$;
 

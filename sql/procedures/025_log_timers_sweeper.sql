@@ -91,25 +91,121 @@ BEGIN
 END
 $$;
 
--- Leases the earliest due timers of the given shards. Each shard contributes its share of
--- p_max_rows (at least 8), and each tenant at most p_per_tenant per shard. The result is ordered by
--- the previous visible_at, tenant, queue and key, and messages are written in that order.
+-- Returns the due timers of a shard that this session can fire. The planner inlines it.
+CREATE OR REPLACE FUNCTION queen.log_timers_ready_v1(p_shard INT, p_now TIMESTAMPTZ, p_keyless BOOLEAN)
+RETURNS TABLE (ctid TID, visible_at TIMESTAMPTZ, tenant_id UUID, part BIGINT)
+LANGUAGE sql STABLE
+AS $$
+    SELECT t.ctid, t.visible_at, t.tenant_id, queen.log_timer_partition_v1(t.tenant_id, t.queue, t."partition")
+    FROM queen.log_timers AS t CROSS JOIN LATERAL queen.scan_tenant_v1(t.tenant_id) AS n
+    WHERE t.shard = p_shard AND t.visible_at >= queen.scan_time_v1((SELECT queen.scan_starts_v1('log_timers'))[p_shard + 1])
+      AND t.visible_at <= p_now AND n.active
+      AND (t.key_id IS NULL AND NOT p_keyless OR queen.log_timer_fireable_v1(t.tenant_id, t.queue, t.key_id))
+$$;
+
+-- Returns the partitions of the earliest p_per_shard due timers of each shard. r_places are those timers, r_since is
+-- when the first of them became visible, and r_head is the partition's first timer, which decides r_state:
 --
--- Successive claims are also ordered if all 64 shards are given: when a shard has more due rows
--- than its share, the claim is cut so that it takes nothing later than the rows left behind. A
--- claim is not cut below a quarter of p_max_rows, so that one overloaded shard (many queues using
--- the same key) does not hold back the rest. No order is guaranteed among equal due times, between
--- concurrent claims, or for rows that become visible after their due time.
+--   free   it can be claimed
+--   busy   a sweeper has claimed it within the last second, or released it during this call
+--   stuck  it has been claimed for longer, is in a backoff, or needs a key that this session lacks
 --
--- If p_per_tenant is below the shard's share, tenants are separated among the shard's earliest 1000
--- due rows. There is no index by tenant, and reading further would cost more than the claim. Such
--- claims are not cut, so that other tenants do not wait for one that exceeds its share.
+-- If p_per_tenant is below p_per_shard, tenants are separated among the shard's earliest 1000 due rows.
+-- There is no index by tenant, and reading further would cost more than the claim.
+CREATE OR REPLACE FUNCTION queen.log_timers_candidates_v1(
+    p_shards SMALLINT[], p_now TIMESTAMPTZ, p_per_shard INT, p_per_tenant INT, p_keyless BOOLEAN)
+RETURNS TABLE (r_partition BIGINT, r_places TID[], r_since TIMESTAMPTZ, r_head TID, r_state TEXT)
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+    RETURN QUERY
+    SELECT p.part, p.places, p.since, h.ctid, CASE
+        WHEN queen.log_timer_claimed_v1(h.claim_token, h.claimed_until, p_now)
+            THEN CASE WHEN h.updated_at > p_now - INTERVAL '1 second' THEN 'busy' ELSE 'stuck' END
+        WHEN h.visible_at > p_now AND NOT h.parked THEN CASE WHEN h.updated_at > p_now THEN 'busy' ELSE 'stuck' END
+        WHEN h.key_id IS NULL AND NOT p_keyless OR queen.log_timer_fireable_v1(h.tenant_id, h.queue, h.key_id) THEN 'free'
+        ELSE 'stuck' END
+    FROM (
+        SELECT c.part, array_agg(c.ctid) AS places, min(c.visible_at) AS since
+        FROM (
+            SELECT x.ctid, x.visible_at, x.part
+            FROM unnest(p_shards) AS s (shard)
+            CROSS JOIN LATERAL (SELECT t.* FROM queen.log_timers_ready_v1(s.shard, p_now, p_keyless) AS t ORDER BY t.visible_at LIMIT p_per_shard) AS x
+            WHERE p_per_tenant >= p_per_shard
+            UNION ALL
+            SELECT x.ctid, x.visible_at, x.part
+            FROM unnest(p_shards) AS s (shard)
+            CROSS JOIN LATERAL (
+                SELECT n.*
+                FROM (
+                    SELECT w.*, row_number() OVER (PARTITION BY w.tenant_id ORDER BY w.visible_at) AS place,
+                           dense_rank() OVER (ORDER BY w.tenant_id) AS tenant
+                    FROM (SELECT t.* FROM queen.log_timers_ready_v1(s.shard, p_now, p_keyless) AS t ORDER BY t.visible_at LIMIT 1000) AS w
+                ) AS n
+                WHERE n.place <= p_per_tenant AND n.tenant <= p_per_shard
+                ORDER BY n.visible_at
+                LIMIT p_per_shard
+            ) AS x
+            WHERE p_per_tenant < p_per_shard
+        ) AS c
+        GROUP BY c.part
+    ) AS p
+    CROSS JOIN LATERAL (
+        SELECT t.ctid, t.tenant_id, t.queue, t.key_id, t.claim_token, t.claimed_until, t.visible_at, t.updated_at, t.parked
+        FROM queen.log_timers AS t
+        WHERE queen.log_timer_partition_v1(t.tenant_id, t.queue, t."partition") = p.part
+        ORDER BY t.deliver_at, t.message_id
+        LIMIT 1
+    ) AS h;
+END
+$$;
+
+-- Locks the first due timers of a partition, and stops at one that cannot be claimed, so a concurrent claim gets none.
+-- It adds them to r_rows while their sizes fit into r_bytes, which is what the claim has left. A claim's first timer always fits.
 --
--- Candidates are read without locks and then locked, in due order, by a second statement. Its newer
--- snapshot excludes rows that others have claimed meanwhile; locking those would make their owner's
--- SKIP LOCKED pass over them. If concurrent claims took all candidates, the following ones are
--- tried, up to three times. Locked rows are addressed by ctid, which cannot change. A row that
--- changed after the statement began is left for the next claim.
+-- When a failed timer is tried again, the failed ones behind it are too. They would otherwise use their attempts one after another.
+CREATE OR REPLACE FUNCTION queen.log_timers_lock_first_v1(
+    p_partition BIGINT, p_limit INT, p_now TIMESTAMPTZ, p_keyless BOOLEAN, INOUT r_rows TID[], INOUT r_bytes BIGINT)
+LANGUAGE plpgsql
+AS $$
+DECLARE
+    v_retry  BOOLEAN;
+    v_locked TID;
+    r        RECORD;
+BEGIN
+    FOR r IN
+        SELECT t.ctid, t.attempts, t.visible_at > p_now AND NOT t.parked AS hidden,
+               octet_length(t.payload) + COALESCE(octet_length(t.headers::TEXT), 0) AS size,
+               NOT queen.log_timer_claimed_v1(t.claim_token, t.claimed_until, p_now)
+                   AND (t.key_id IS NULL AND NOT p_keyless OR queen.log_timer_fireable_v1(t.tenant_id, t.queue, t.key_id)) AS free
+        FROM queen.log_timers AS t
+        WHERE queen.log_timer_partition_v1(t.tenant_id, t.queue, t."partition") = p_partition AND t.deliver_at <= p_now
+        ORDER BY t.deliver_at, t.message_id
+        LIMIT p_limit
+    LOOP
+        EXIT WHEN NOT r.free OR r.hidden AND v_retry IS NOT TRUE;
+        IF r.size > r_bytes AND r_rows <> '{}' THEN
+            r_bytes := -1; -- ends the claim, so that smaller timers cannot keep passing this one
+            EXIT;
+        END IF;
+        -- The lock returns the newest version of a row that has just changed, hence the comparison.
+        SELECT t.ctid INTO v_locked FROM queen.log_timers AS t WHERE t.ctid = r.ctid FOR UPDATE SKIP LOCKED;
+        EXIT WHEN v_locked IS DISTINCT FROM r.ctid;
+        r_rows := r_rows || r.ctid;
+        r_bytes := r_bytes - r.size;
+        v_retry := COALESCE(v_retry, r.attempts > 0);
+    END LOOP;
+END
+$$;
+
+-- Leases due timers, and returns them in the order in which their messages must be written (025_log_timers_order.sql).
+--
+-- Each of the given shards names the partitions of its earliest due timers: its share of p_max_rows, and at least 8.
+-- The partition that has waited longest gives all its due timers, in whichever shards they are, then the next one, up
+-- to p_max_rows. If p_per_tenant is below the share, each tenant names that many timers per shard, and a partition
+-- gives only as many as were named.
+--
+-- If stuck partitions or concurrent claims leave nothing, the shards are read further, up to twice.
 --
 -- Payloads and headers total at most 32 MiB, or one row, because the caller holds them all in memory.
 -- The sizes of payloads are read without detoasting.
@@ -161,16 +257,14 @@ DECLARE
     v_shards     INT := COALESCE(cardinality(p_shards), 0);
     v_per_shard  INT;
     v_per_tenant INT;
-    v_max_bytes  BIGINT := 33554432;
-    v_places     TID[];
-    v_rows       TID[];
-    v_due        TIMESTAMPTZ[];
-    v_shard_of   SMALLINT[];
-    v_sizes      INT[];
-    v_bytes      BIGINT;
-    v_keep       INT;
-    v_round      INT := 0;
-    v_end        TIMESTAMPTZ := v_now;
+    v_bytes      BIGINT := 33554432;
+    v_rows       TID[] := '{}';
+    v_stuck      TID[];
+    v_locked     TID[] := '{}'; -- the first timers of backlogs that other transactions hold
+    v_depth      INT;
+    v_further    BOOLEAN;
+    c            RECORD;
+    v_taken      RECORD;
     v_keyless    BOOLEAN := queen.log_timers_keyless_v1();
     v_has_key    BOOLEAN := queen.current_key_id_v1() IS NOT NULL;
 BEGIN
@@ -181,102 +275,50 @@ BEGIN
     v_per_shard := greatest((v_max + v_shards - 1) / v_shards, 8);
     v_per_tenant := least(greatest(COALESCE(p_per_tenant, v_per_shard), 1), v_per_shard);
 
-    LOOP
-        IF v_per_tenant = v_per_shard THEN
-            SELECT array_agg(c.ctid) INTO v_places
-            FROM (
-                SELECT x.ctid
-                FROM unnest(p_shards) AS s (shard)
-                CROSS JOIN LATERAL (
-                    SELECT t.ctid, t.visible_at, t.tenant_id, t.queue, t.timer_key
-                    FROM queen.log_timers_scan_v1(s.shard) AS t
-                    WHERE t.active AND t.visible_at <= v_now
-                      AND (t.key_id IS NULL AND NOT v_keyless OR queen.log_timer_fireable_v1(t.tenant_id, t.queue, t.key_id))
-                    ORDER BY t.visible_at
-                    OFFSET v_round * v_per_shard
-                    LIMIT v_per_shard
-                ) AS x
-                ORDER BY x.visible_at, x.tenant_id, x.queue COLLATE "C", x.timer_key COLLATE "C"
-            ) AS c;
-        ELSE
-            SELECT array_agg(c.ctid) INTO v_places
-            FROM (
-                SELECT x.ctid
-                FROM unnest(p_shards) AS s (shard)
-                CROSS JOIN LATERAL (
-                    SELECT n.*
-                    FROM (
-                        SELECT w.*, row_number() OVER (PARTITION BY w.tenant_id ORDER BY w.visible_at) AS place,
-                               dense_rank() OVER (ORDER BY w.tenant_id) AS tenant
-                        FROM (
-                            SELECT t.ctid, t.visible_at, t.tenant_id, t.queue, t.timer_key
-                            FROM queen.log_timers_scan_v1(s.shard) AS t
-                            WHERE t.active AND t.visible_at <= v_now
-                              AND (t.key_id IS NULL AND NOT v_keyless OR queen.log_timer_fireable_v1(t.tenant_id, t.queue, t.key_id))
-                            ORDER BY t.visible_at
-                            LIMIT 1000
-                        ) AS w
-                    ) AS n
-                    WHERE n.place > v_round * v_per_tenant AND n.place <= (v_round + 1) * v_per_tenant AND n.tenant <= v_per_shard
-                    ORDER BY n.visible_at
-                    LIMIT v_per_shard
-                ) AS x
-                ORDER BY x.visible_at, x.tenant_id, x.queue COLLATE "C", x.timer_key COLLATE "C"
-            ) AS c;
+    FOREACH v_depth IN ARRAY '{1,4,16}'::INT[] LOOP
+        v_stuck := '{}';
+        v_further := FALSE;
+        FOR c IN
+            SELECT x.* FROM queen.log_timers_candidates_v1(p_shards, v_now, v_depth * v_per_shard, v_depth * v_per_tenant, v_keyless) AS x
+            WHERE x.r_state <> 'busy'
+            ORDER BY x.r_since, x.r_partition
+        LOOP
+            v_further := TRUE;
+            IF c.r_state = 'stuck' OR c.r_head = ANY (v_locked) THEN
+                v_stuck := v_stuck || array_remove(c.r_places, c.r_head);
+            ELSIF cardinality(v_rows) < v_max AND v_bytes >= 0 THEN
+                v_taken := queen.log_timers_lock_first_v1(c.r_partition,
+                    least(v_max - cardinality(v_rows), CASE WHEN v_per_tenant < v_per_shard THEN cardinality(c.r_places) END),
+                    v_now, v_keyless, v_rows, v_bytes);
+                v_rows := v_taken.r_rows;
+                v_bytes := v_taken.r_bytes;
+                IF v_rows = '{}' AND v_depth = 1 AND cardinality(c.r_places) > 1 AND c.r_since < v_now - INTERVAL '1 second' THEN
+                    v_locked := v_locked || c.r_head;
+                END IF;
+            END IF;
+        END LOOP;
+        IF v_stuck <> '{}' THEN
+            PERFORM queen.log_timers_park_v1(v_stuck, v_now);
         END IF;
-        SELECT array_agg(c.ctid), array_agg(c.visible_at), array_agg(c.shard), array_agg(c.size), sum(c.size)
-        INTO v_rows, v_due, v_shard_of, v_sizes, v_bytes
-        FROM (
-            SELECT t.ctid, t.visible_at, t.shard, octet_length(t.payload) + COALESCE(octet_length(t.headers::TEXT), 0) AS size
-            FROM unnest(v_places) AS p (place)
-            JOIN queen.log_timers AS t ON t.ctid = p.place
-            WHERE t.visible_at <= v_now
-              AND (t.key_id IS NULL AND NOT v_keyless OR queen.log_timer_fireable_v1(t.tenant_id, t.queue, t.key_id))
-            LIMIT v_max
-            FOR UPDATE OF t SKIP LOCKED
-        ) AS c;
-        EXIT WHEN v_rows IS NOT NULL OR v_places IS NULL OR v_round = 3;
-        v_round := v_round + 1;
+        EXIT WHEN v_rows <> '{}' OR NOT v_further;
+        -- A concurrent claim commits within this time. A timer that is still unchanged afterwards counts as stuck.
+        IF v_depth = 1 AND v_locked <> '{}' THEN
+            PERFORM pg_sleep(0.05);
+        END IF;
     END LOOP;
-
-    IF v_per_tenant = v_per_shard AND v_shards >= 64 THEN
-        SELECT min(l.visible_at) INTO v_end
-        FROM (SELECT u.shard FROM unnest(v_shard_of) AS u (shard) GROUP BY u.shard HAVING count(*) = v_per_shard) AS f
-        CROSS JOIN LATERAL (
-            SELECT t.visible_at
-            FROM queen.log_timers_scan_v1(f.shard) AS t
-            WHERE t.active AND t.visible_at <= v_now
-              AND (t.key_id IS NULL AND NOT v_keyless OR queen.log_timer_fireable_v1(t.tenant_id, t.queue, t.key_id))
-            ORDER BY t.visible_at
-            OFFSET (v_round + 1) * v_per_shard
-            LIMIT 1
-        ) AS l;
-        IF (v_due[(v_max + 3) / 4] <= v_end) IS NOT TRUE THEN
-            v_end := v_now;
-        END IF;
-    END IF;
-
-    IF v_bytes > v_max_bytes THEN
-        SELECT greatest(count(*), 1) INTO v_keep
-        FROM (SELECT sum(u.size) OVER (ROWS UNBOUNDED PRECEDING) AS bytes FROM unnest(v_sizes) AS u (size)) AS b
-        WHERE b.bytes <= v_max_bytes;
-        v_rows := v_rows[:v_keep];
-        v_due := v_due[:v_keep];
-    END IF;
 
     RETURN QUERY
     WITH taken AS (
         UPDATE queen.log_timers AS t
-        SET claimed_until = v_until, claim_token = gen_random_uuid(), updated_at = v_now
-        FROM unnest(v_rows, v_due) AS c (place, due)
-        WHERE t.ctid = c.place AND c.due <= v_end
-        RETURNING c.due, t.*
+        SET claimed_until = v_until, claim_token = gen_random_uuid(), parked = FALSE, updated_at = v_now
+        WHERE t.ctid = ANY (v_rows)
+        RETURNING t.*
     )
     SELECT k.tenant_id::TEXT, k.queue, k.timer_key, k."partition", k.txn, k.message_id::TEXT, k.payload, k.payload_zstd, k.encrypted,
            k.producer_sub, k.attempts, greatest(floor(extract(EPOCH FROM v_now - k.deliver_at) * 1000), 0)::BIGINT, k.claim_token::TEXT,
            k.key_id, v_has_key AND queen.queue_encrypts_v1(k.tenant_id, k.queue), k.headers::TEXT
     FROM taken AS k
-    ORDER BY k.due, k.tenant_id, k.queue, k.timer_key;
+    ORDER BY k.deliver_at, k.message_id;
 END
 $$;
 COMMIT;

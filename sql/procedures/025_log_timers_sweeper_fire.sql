@@ -13,10 +13,28 @@
 -- cannot deadlock on them.
 -- Re-applying is safe: CREATE OR REPLACE, and each DROP shares a transaction with its CREATE.
 
+-- Returns the keys that claimed timers have now. A timer has moved if a new one took its key during the claim.
+CREATE OR REPLACE FUNCTION queen.log_timers_current_keys_v1(p_tenants UUID[], p_queues TEXT[], p_keys TEXT[], p_tokens UUID[])
+RETURNS TEXT[]
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+    RETURN ARRAY(
+        SELECT COALESCE((
+            SELECT t.timer_key FROM queen.log_timers AS t
+            WHERE t.tenant_id = u.tenant AND t.queue = u.queue AND t.timer_key = queen.log_timer_moved_key_v1(u.token)), u.key)
+        FROM unnest(p_tenants, p_queues, p_keys, p_tokens) WITH ORDINALITY AS u (tenant, queue, key, token, ord)
+        ORDER BY u.ord);
+END
+$$;
+
 -- Fires claimed timers: pushes the segments that a sweeper has packed from them and deletes their
 -- rows. p_keys, p_seg_of (1-based segment position) and p_tokens list the timers, in message order
--- within each segment. A segment is stale if the caller no longer holds one of its timers. It then
--- writes and provisions nothing, and its other timers can be claimed again at once.
+-- within each segment. A segment is stale if the caller no longer holds one of its timers, or if it would
+-- overtake an earlier timer. It then writes and provisions nothing, and its timers can be claimed again at once.
+--
+-- A segment is also stale if its partition stays locked for 250 ms, so that it does not hold up the others.
+-- Its timers then back off for a second.
 --
 -- log_push_multi_v2 locks the partitions and assigns the offsets. Its dedup probe is skipped,
 -- because deleting the row is what makes a timer fire once.
@@ -49,6 +67,11 @@ DECLARE
     v_segs     INT[];
     v_live     INT[];
     v_distinct INT;
+    v_current  TEXT[] := p_keys;
+    v_busy     INT[] := '{}';
+    v_wait_ms  INT;
+    v_hashes   BYTEA[]; -- of the live segments, if some are stale
+    v_blobs    BYTEA[];
     v_pids     UUID[];
     v_pushed   JSONB := '[]';
     v_done     INT;
@@ -63,23 +86,39 @@ BEGIN
     END IF;
 
     -- Lock the timers that the caller still holds: the token matches and the lease has not expired.
-    SELECT array_agg(h.ctid), array_agg(h.seg), count(DISTINCT h.ctid) INTO v_rows, v_segs, v_done
-    FROM (
-        SELECT t.ctid, u.seg
-        FROM unnest(p_keys, p_seg_of, p_tokens) AS u (key, seg, token)
-        JOIN queen.log_timers AS t ON t.tenant_id = p_tenants[u.seg] AND t.queue = p_queues[u.seg] AND t.timer_key = u.key
-        WHERE t.claim_token = u.token AND t.claimed_until > v_now AND t.tenant_id <> ALL (v_skip)
-        ORDER BY t.tenant_id, t.queue, t.timer_key
-        FOR UPDATE OF t SKIP LOCKED
-    ) AS h;
+    FOR v_pass IN 1..2 LOOP
+        SELECT array_agg(h.ctid), array_agg(h.seg), count(DISTINCT h.ctid) INTO v_rows, v_segs, v_done
+        FROM (
+            SELECT t.ctid, u.seg
+            FROM unnest(v_current, p_seg_of, p_tokens) AS u (key, seg, token)
+            JOIN queen.log_timers AS t ON t.tenant_id = p_tenants[u.seg] AND t.queue = p_queues[u.seg] AND t.timer_key = u.key
+            WHERE t.claim_token = u.token AND t.claimed_until > v_now AND t.tenant_id <> ALL (v_skip)
+            ORDER BY t.tenant_id, t.queue, t.timer_key
+            FOR UPDATE OF t SKIP LOCKED
+        ) AS h;
+        EXIT WHEN cardinality(v_rows) = v_keys OR v_pass = 2;
+        v_current := queen.log_timers_current_keys_v1(
+            ARRAY(SELECT p_tenants[s] FROM unnest(p_seg_of) AS s), ARRAY(SELECT p_queues[s] FROM unnest(p_seg_of) AS s), p_keys, p_tokens);
+    END LOOP;
     IF v_done < cardinality(v_rows) THEN
         RAISE EXCEPTION 'QFIRE a timer is named twice' USING ERRCODE = 'invalid_parameter_value';
     END IF;
 
-    SELECT COALESCE(array_agg(s.seg ORDER BY s.seg), '{}'), count(DISTINCT (p_tenants[s.seg], p_queues[s.seg], p_partitions[s.seg]))
-    INTO v_live, v_distinct
-    FROM (SELECT h.seg FROM unnest(v_segs) AS h (seg) GROUP BY h.seg HAVING count(*) = p_msg_counts[h.seg]) AS s;
-    IF v_distinct < cardinality(v_live) THEN
+    SELECT COALESCE(array_agg(s.seg ORDER BY s.seg)
+               FILTER (WHERE NOT queen.log_timers_overtake_v1(s.part, s.deliver_at, s.message_id, p_msg_counts[s.seg])), '{}'),
+           count(DISTINCT (p_tenants[s.seg], p_queues[s.seg], p_partitions[s.seg])), count(*)
+    INTO v_live, v_distinct, v_done
+    FROM (
+        -- The last timer of each segment.
+        SELECT DISTINCT ON (h.seg) h.seg, count(*) OVER (PARTITION BY h.seg) AS held, t.*
+        FROM unnest(v_rows, v_segs) AS h (place, seg)
+        CROSS JOIN LATERAL (
+            SELECT queen.log_timer_partition_v1(x.tenant_id, x.queue, x."partition") AS part, x.deliver_at, x.message_id
+            FROM queen.log_timers AS x WHERE x.ctid = h.place OFFSET 0) AS t
+        ORDER BY h.seg, t.deliver_at DESC, t.message_id DESC
+    ) AS s
+    WHERE s.held = p_msg_counts[s.seg];
+    IF v_distinct < v_done THEN
         RAISE EXCEPTION 'QFIRE two segments of one partition' USING ERRCODE = 'invalid_parameter_value';
     END IF;
 
@@ -87,29 +126,41 @@ BEGIN
         v_pids := queen.log_resolve_partitions_v1(
             ARRAY(SELECT p_tenants[l] FROM unnest(v_live) AS l), ARRAY(SELECT p_queues[l] FROM unnest(v_live) AS l),
             ARRAY(SELECT p_partitions[l] FROM unnest(v_live) AS l));
-        IF cardinality(v_live) = v_n THEN
-            v_pushed := queen.log_push_lanes_v1(v_pids, p_msg_counts, p_hashes, array_fill(-2::BIGINT, ARRAY[v_n]), p_blobs, NULL, v_pids, NULL);
-        ELSE
-            v_pushed := queen.log_push_lanes_v1(v_pids,
-                ARRAY(SELECT p_msg_counts[l] FROM unnest(v_live) AS l), ARRAY(SELECT p_hashes[l] FROM unnest(v_live) AS l),
-                array_fill(-2::BIGINT, ARRAY[cardinality(v_live)]), ARRAY(SELECT p_blobs[l] FROM unnest(v_live) AS l), NULL, v_pids, NULL);
+        IF cardinality(v_live) < v_n THEN
+            v_hashes := ARRAY(SELECT p_hashes[l] FROM unnest(v_live) AS l);
+            v_blobs := ARRAY(SELECT p_blobs[l] FROM unnest(v_live) AS l);
         END IF;
+        FOREACH v_wait_ms IN ARRAY '{250,0}'::INT[] LOOP
+            BEGIN
+                v_pushed := queen.log_push_lanes_v1(v_pids, ARRAY(SELECT p_msg_counts[l] FROM unnest(v_live) AS l), COALESCE(v_hashes, p_hashes),
+                    array_fill(-2::BIGINT, ARRAY[cardinality(v_live)]), COALESCE(v_blobs, p_blobs), NULL, v_pids, NULL, p_wait_ms => v_wait_ms);
+                EXIT;
+            EXCEPTION WHEN lock_not_available THEN
+                IF v_wait_ms = 0 THEN
+                    RAISE;
+                END IF;
+            END;
+        END LOOP;
+        v_busy := ARRAY(SELECT l.seg FROM unnest(v_live) WITH ORDINALITY AS l (seg, ord) WHERE v_pushed -> (l.ord::INT - 1) ->> 'status' = 'busy');
 
         DELETE FROM queen.log_timers AS t
-        WHERE t.ctid = ANY (ARRAY(SELECT h.place FROM unnest(v_rows, v_segs) AS h (place, seg) WHERE h.seg = ANY (v_live)));
+        WHERE t.ctid = ANY (ARRAY(SELECT h.place FROM unnest(v_rows, v_segs) AS h (place, seg) WHERE h.seg = ANY (v_live) AND h.seg <> ALL (v_busy)));
         GET DIAGNOSTICS v_done = ROW_COUNT;
-        IF v_done <> (SELECT sum(p_msg_counts[l]) FROM unnest(v_live) AS l) OR jsonb_array_length(v_pushed) <> cardinality(v_live)
-           OR jsonb_path_exists(v_pushed, '$[*].status ? (@ != "queued")') THEN
+        IF v_done <> (SELECT COALESCE(sum(p_msg_counts[l]), 0) FROM unnest(v_live) AS l WHERE l <> ALL (v_busy))
+           OR jsonb_array_length(v_pushed) <> cardinality(v_live) OR jsonb_path_exists(v_pushed, '$[*].status ? (@ != "queued" && @ != "busy")') THEN
             RAISE EXCEPTION 'QFIRE delivered % timers in % segments: %', v_done, cardinality(v_live), v_pushed USING ERRCODE = 'internal_error';
         END IF;
     END IF;
 
     UPDATE queen.log_timers AS t
-    SET claim_token = NULL, claimed_until = v_now, updated_at = v_now
-    WHERE t.ctid = ANY (ARRAY(SELECT h.place FROM unnest(v_rows, v_segs) AS h (place, seg) WHERE h.seg <> ALL (v_live)));
+    SET claim_token = NULL, updated_at = v_now,
+        claimed_until = CASE WHEN h.seg = ANY (v_busy) THEN v_now + INTERVAL '1.25 seconds' ELSE v_now END,
+        last_error = CASE WHEN h.seg = ANY (v_busy) THEN 'another transaction has locked the partition' ELSE t.last_error END
+    FROM unnest(v_rows, v_segs) AS h (place, seg)
+    WHERE t.ctid = h.place AND (h.seg <> ALL (v_live) OR h.seg = ANY (v_busy));
 
     RETURN (
-        SELECT jsonb_agg(CASE WHEN l.place IS NULL
+        SELECT jsonb_agg(CASE WHEN l.place IS NULL OR s = ANY (v_busy)
             THEN jsonb_build_object('result', 'stale', 'queue', p_queues[s], 'partition', p_partitions[s])
             ELSE jsonb_build_object('result', 'fired', 'queue', p_queues[s], 'partition', p_partitions[s], 'timers', p_msg_counts[s],
                 'partitionId', v_pids[l.place], 'baseOffset', v_pushed -> (l.place - 1) -> 'baseOffset',
@@ -184,32 +235,40 @@ SET enable_hashjoin = off
 SET enable_mergejoin = off
 AS $$
 DECLARE
-    v_n    INT := COALESCE(cardinality(p_keys), 0);
-    v_rows TID[];
-    v_out  JSONB;
-    v_skip UUID[] := queen.suspended_among_v1(p_tenants);
+    v_n       INT := COALESCE(cardinality(p_keys), 0);
+    v_current TEXT[] := p_keys;
+    v_rows    TID[];
+    v_keys    TEXT[]; -- as the caller knows them
+    v_out     JSONB;
+    v_skip    UUID[] := queen.suspended_among_v1(p_tenants);
 BEGIN
     IF ROW (v_n, v_n, v_n) IS DISTINCT FROM ROW (
         COALESCE(cardinality(p_tenants), 0), COALESCE(cardinality(p_queues), 0), COALESCE(cardinality(p_tokens), 0)) THEN
         RAISE EXCEPTION 'QTIMERFAIL misaligned arrays' USING ERRCODE = 'invalid_parameter_value';
     END IF;
     PERFORM set_config('synchronous_commit', 'off', TRUE);
-    SELECT array_agg(h.ctid) INTO v_rows
-    FROM (
-        SELECT t.ctid
-        FROM unnest(p_tenants, p_queues, p_keys, p_tokens) AS u (tenant, queue, key, token)
-        JOIN queen.log_timers AS t ON t.tenant_id = u.tenant AND t.queue = u.queue AND t.timer_key = u.key
-        WHERE t.claim_token = u.token AND t.tenant_id <> ALL (v_skip)
-        ORDER BY t.tenant_id, t.queue, t.timer_key
-        FOR UPDATE OF t
-    ) AS h;
+    -- The second pass finds the timers that have moved, also while the first one waited for them.
+    FOR v_pass IN 1..2 LOOP
+        SELECT array_agg(h.ctid), array_agg(h.given) INTO v_rows, v_keys
+        FROM (
+            SELECT t.ctid, u.given
+            FROM unnest(p_tenants, p_queues, v_current, p_keys, p_tokens) AS u (tenant, queue, key, given, token)
+            JOIN queen.log_timers AS t ON t.tenant_id = u.tenant AND t.queue = u.queue AND t.timer_key = u.key
+            WHERE t.claim_token = u.token AND t.tenant_id <> ALL (v_skip)
+            ORDER BY t.tenant_id, t.queue, t.timer_key
+            FOR UPDATE OF t
+        ) AS h;
+        EXIT WHEN cardinality(v_rows) = v_n OR v_pass = 2;
+        v_current := queen.log_timers_current_keys_v1(p_tenants, p_queues, p_keys, p_tokens);
+    END LOOP;
     WITH failed AS (
         UPDATE queen.log_timers AS t
         SET claim_token = NULL, last_error = p_error, updated_at = COALESCE(p_now, now()),
             claimed_until = COALESCE(p_now, now()) + greatest(COALESCE(p_backoff_ms, 1000), 0) * INTERVAL '1 millisecond',
             attempts = t.attempts + CASE WHEN COALESCE(p_count_attempt, TRUE) THEN 1 ELSE 0 END
-        WHERE t.ctid = ANY (v_rows)
-        RETURNING t.tenant_id, t.queue, t.timer_key, t.attempts
+        FROM unnest(v_rows, v_keys) AS h (place, key)
+        WHERE t.ctid = h.place
+        RETURNING t.tenant_id, t.queue, h.key AS timer_key, t.attempts
     )
     SELECT jsonb_build_object('failed', count(*), 'exhausted', COALESCE(jsonb_agg(
                jsonb_build_object('tenant', f.tenant_id, 'queue', f.queue, 'timerKey', f.timer_key, 'attempts', f.attempts)

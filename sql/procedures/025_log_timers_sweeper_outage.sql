@@ -4,8 +4,8 @@
 -- Re-applying is safe: CREATE OR REPLACE.
 
 -- Ends the leases and backoffs that end within p_within_ms, or have ended, and returns their number.
--- Such timers are then claimed by their due time again, so later ones do not overtake them. Timers that
--- have used an attempt keep their backoff.
+-- Their partitions can then go on at once. Timers that have used an attempt keep their backoff.
+-- claimed_until stays set, because log_timers_overtake_v1 counts only such timers.
 --
 -- A claim whose response was lost has a token that nobody knows, so this ends the leases of all sweepers.
 -- That is safe: a fire checks its tokens, and reports a segment without them as stale.
@@ -19,7 +19,7 @@ AS $$
     SELECT queen.register_writer_v1();
     WITH resumed AS (
         UPDATE queen.log_timers AS t
-        SET claim_token = NULL, claimed_until = NULL
+        SET claim_token = NULL, claimed_until = t.deliver_at
         WHERE t.ctid = ANY (ARRAY(
             SELECT l.ctid FROM queen.log_timers AS l
             WHERE l.ctid = ANY (ARRAY(

@@ -4,7 +4,7 @@
 -- Locks: rows of queen.log_timers, with SKIP LOCKED. An upgrade blocks the writers of timers while it builds the index.
 -- Re-applying is safe: only missing objects are added, and functions use CREATE OR REPLACE.
 
--- The timers that are claimed, or were released without a failure. The CASE keeps the planner from choosing this
+-- The timers that are claimed, parked, or were released without a failure. The CASE keeps the planner from choosing this
 -- index for a fire.
 CREATE INDEX IF NOT EXISTS idx_log_timers_claimed ON queen.log_timers (tenant_id)
     WHERE CASE WHEN attempts = 0 THEN claimed_until IS NOT NULL ELSE claim_token IS NOT NULL END;
@@ -63,7 +63,7 @@ END
 $$;
 
 -- Ends the claims that a suspension has interrupted. Their sweeper has given them up or works in another cell, so
--- they would wait for the lease to expire, and later timers would overtake them.
+-- their partitions would wait for the lease to expire. claimed_until stays set for log_timers_overtake_v1.
 CREATE OR REPLACE FUNCTION queen.tenant_resumed_v1()
 RETURNS TRIGGER
 LANGUAGE plpgsql
@@ -73,7 +73,7 @@ SET jit = off
 AS $$
 BEGIN
     UPDATE queen.log_timers AS t
-    SET claim_token = NULL, claimed_until = NULL
+    SET claim_token = NULL, claimed_until = t.deliver_at
     WHERE t.ctid = ANY (ARRAY(
         SELECT x.ctid FROM queen.log_timers AS x
         WHERE x.tenant_id = OLD.tenant_id AND CASE WHEN x.attempts = 0 THEN x.claimed_until IS NOT NULL ELSE x.claim_token IS NOT NULL END

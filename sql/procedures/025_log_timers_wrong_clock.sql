@@ -93,6 +93,7 @@ DECLARE
         SELECT x.ctid FROM queen.log_timers AS x
         WHERE (x.claimed_until IS NOT NULL OR x.updated_at > p_witness) AND x.updated_at > clock_timestamp()
         LIMIT p_limit FOR UPDATE SKIP LOCKED);
+    v_now  TIMESTAMPTZ := clock_timestamp(); -- read once, so that the timers of one request keep their order
 BEGIN
     IF v_rows = '{}' THEN
         RETURN 0;
@@ -101,10 +102,10 @@ BEGIN
     SET (deliver_at, claimed_until, updated_at) = (
         SELECT CASE WHEN t.claimed_until IS NULL THEN t.deliver_at - a.ahead
                     -- The claim has overwritten the time of scheduling, but the timer's delay had passed.
-                    WHEN t.created_at > clock_timestamp() THEN least(t.deliver_at, clock_timestamp())
+                    WHEN t.created_at > v_now THEN least(t.deliver_at, v_now)
                     ELSE t.deliver_at END,
                t.claimed_until - a.ahead, t.updated_at - a.ahead
-        FROM (SELECT t.updated_at - greatest(clock_timestamp(), CASE WHEN t.claimed_until IS NULL THEN p_witness END)) AS a (ahead))
+        FROM (SELECT t.updated_at - greatest(v_now, CASE WHEN t.claimed_until IS NULL THEN p_witness END)) AS a (ahead))
     WHERE t.ctid = ANY (v_rows);
     RETURN cardinality(v_rows);
 END

@@ -95,6 +95,21 @@ func (f *fixture) put(s store.Schedule) {
 	require.NotNil(f, put.View, put.Status)
 }
 
+func TestAScheduleWaitsForAnEarlierOneOfItsPartition(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.add(`SELECT k, NULL, NULL, 86400000, '2030-01-01Z'::timestamptz + n * INTERVAL '1 s', '1'::bytea
+		FROM unnest('{first,second,other}'::text[]) WITH ORDINALITY AS u (k, n)`)
+	f.lines(`UPDATE queen.log_schedules SET "partition" = 'other' WHERE schedule_key = 'other'`)
+	const now = "2030-01-01T00:01:00Z"
+	require.NoError(t, f.store.FireSchedules(t.Context(), time.Date(2030, 1, 1, 0, 1, 0, 0, time.UTC), 1, func(due []store.DueSchedule) []store.ScheduleFire {
+		require.Equal(t, 1, f.fireAt(now), "while another sweeper holds the first")
+		return plan(due)
+	}))
+	require.Equal(t, 1, f.fireAt(now))
+	require.Equal(t, []string{"other:2030-01-01T00:00:03.000Z", "first:2030-01-01T00:00:01.000Z", "second:2030-01-01T00:00:02.000Z"}, f.staged())
+}
+
 func TestLocalTimesThatAreSkippedOrRepeatedFireOnce(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

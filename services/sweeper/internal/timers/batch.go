@@ -110,10 +110,11 @@ func (l *batchBuilder) distribute(timers []*claimedTimer, n int) [][]*claimedTim
 
 // build packs timers into batches, keeping their order. Once the timeout has passed, each
 // compressed timer is returned in left, with all later timers of its partition. The first timer is
-// always packed, which guarantees progress.
+// always packed, which guarantees progress. The timers behind an unreadable one are returned in left
+// too, because they must wait for it.
 func (l *batchBuilder) build(timers []*claimedTimer) (batches []fireBatch, unpackable []packFailure, left []*claimedTimer) {
 	began, c := time.Now(), newOpenBatch()
-	late := map[segment.Destination]bool{}
+	late, failed := map[segment.Destination]bool{}, map[segment.Destination]bool{}
 	for i, h := range timers {
 		if late[partitionOf(h)] || i > 0 && h.PayloadZstd && time.Since(began) >= l.timeout {
 			late[partitionOf(h)] = true
@@ -122,7 +123,12 @@ func (l *batchBuilder) build(timers []*claimedTimer) (batches []fireBatch, unpac
 		}
 		f, err := l.frame(h)
 		if err != nil {
+			failed[partitionOf(h)] = true
 			unpackable = append(unpackable, packFailure{h, err})
+			continue
+		}
+		if failed[partitionOf(h)] {
+			left = append(left, h)
 			continue
 		}
 		if size := int64(f.Size()); c.bytes > 0 && c.bytes+size > l.limit {

@@ -162,7 +162,7 @@ func TestABatchIsPackedForALimitedTime(t *testing.T) {
 	broken.PayloadZstd, zipped.PayloadZstd = true, true
 	batch := []*claimedTimer{timer("a", "p", "1"), timer("b", "p", "2"), broken, zipped, timer("e", "p", "5"), timer("f", "other", "6")}
 	_, _, left := l.build(batch)
-	require.Empty(t, left)
+	require.Equal(t, batch[3:5], left, "they wait for the broken one")
 	l.timeout = 0
 	batches, unpackable, left := l.build(batch)
 	require.Equal(t, []string{"p:a,b other:f"}, keysOf(batches), "other partitions are not delayed")
@@ -196,8 +196,8 @@ func TestUnpackableTimersAreLeftOut(t *testing.T) {
 	long.ProducerSub = strings.Repeat("x", segment.MaxIDBytes+1)
 	longest := timer("longest", "p", "{}")
 	longest.ProducerSub = long.ProducerSub[1:]
-	batches, unpackable, _ := builder.build([]*claimedTimer{timer("a", "p", "{}"), broken, long, bomb, largest, longest, timer("z", "p", "{}")})
-	require.Equal(t, []string{"p:a,largest,longest,z"}, keysOf(batches))
+	batches, unpackable, _ := builder.build([]*claimedTimer{timer("a", "p", "{}"), largest, longest, long, broken, bomb, timer("z", "p", "{}")})
+	require.Equal(t, []string{"p:a,largest,longest"}, keysOf(batches))
 	errs := map[string]error{}
 	for _, m := range unpackable {
 		errs[m.timer.Key] = m.err

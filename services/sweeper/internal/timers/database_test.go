@@ -294,14 +294,14 @@ func TestBrokenPayloadIsDeadLettered(t *testing.T) {
 	broken.PayloadZstd = true
 	s.schedule("", planned("a", "1"), broken, planned("z", "2"))
 	cfg := Defaults()
-	cfg.MaxAttempts, cfg.BackoffMin, cfg.BackoffMax = 3, ms, ms
+	cfg.MaxAttempts, cfg.BackoffMin, cfg.BackoffMax = 3, time.Hour, time.Hour
 	sweeper, _ := s.sweeper(cfg)
-	report := s.once(sweeper)
-	require.Equal(t, 2, report.Fired, "the other timers of its segment are fired")
-	for report.DeadLettered == 0 { // the backoff is one millisecond
-		report = s.once(sweeper)
-		require.Zero(t, report.Fired)
+	for range 2 {
+		require.Equal(t, 1, s.once(sweeper).Failed)
+		require.Equal(t, []string{"txn-a"}, txns(s.log()["Default"]), "the later timer waits")
+		s.exec(`UPDATE queen.log_timers SET claimed_until = now()`)
 	}
+	require.Equal(t, 1, s.once(sweeper).DeadLettered)
 	require.Zero(t, s.pending())
 	require.Equal(t, []string{"txn-a", "txn-z"}, txns(s.log()["Default"]))
 	require.Equal(t, 1, s.count(`SELECT count(*) FROM queen.log_dlq WHERE consumer_group = '__timer__' AND "offset" = -1 AND retry_count = 3

@@ -18,8 +18,8 @@
 // # Drain
 //
 // A drain collects up to FireClaims claims or MaxFireBytes, packs one segment per partition, and
-// fires at most FirePartitions segments per call. Collecting claims pays because the cost of a fire
-// depends mostly on its number of partitions. The next batch is claimed while the previous one is
+// fires at most FirePartitions segments per call. Collecting claims pays because a backlog's
+// claims cover few partitions each. The next batch is claimed while the previous one is
 // fired. Claiming stops after CycleMaxRows timers, after half of the lease, or when an operator
 // disables firing.
 //
@@ -34,29 +34,24 @@
 // # Results of a fire
 //
 //	fired      one commit stores the messages and deletes the timers; brokers get a hint
-//	stale      a timer of the segment is no longer leased; the others are released at once
+//	stale      a timer of the segment is no longer leased, an earlier timer is not delivered
+//	           yet, or the partition stays locked; the timers are released
 //	transient  released for TransientBackoff without using an attempt; the drain ends
-//	permanent  retried per segment, then per timer; a timer that still fails uses an
+//	permanent  retried per segment, then in halves; a timer that still fails uses an
 //	           attempt, backs off, and is dead-lettered after MaxAttempts
 //	schema     (SQLSTATE class 42) uses an attempt, but never dead-letters a timer
 //	unknown    the response was lost; not retried, the release shows which timers fired
 //
 // A timer that cannot be packed (invalid zstd, or a field that is too long) counts as a permanent
-// failure and is left out of its segment.
+// failure. The later timers of its partition wait until it is dead-lettered.
 //
 // # Order
 //
-// With one sweeper, a partition receives its timers in order of due time, for any backlog and any
-// Parallelism: each claim takes the earliest due timers, and a partition always goes to the same
-// worker. This applies to timers that were scheduled before the drain reached their due time. After
-// an outage, the next probe first puts the interrupted timers back in that order. Order is not
-// guaranteed:
-//
-//   - for timers whose lease expired, or that were released after another failure or slow packing;
-//   - when two sweepers fire into the same partition concurrently;
-//   - between claims, while one shard holds more than its share of the earliest quarter of
-//     a claim, which happens when many queues use the same timer key;
-//   - when FireRatePerTenant is below that share (8, or 1/64 of a claim of more than 512).
+// The database keeps each partition's timers in order, for any number of sweepers (invariant
+// timer-order). A claim takes a partition's first timers, and passes over a partition that is still
+// claimed. A fire that would overtake an earlier timer is stale. The sweeper only has to keep the
+// order of a claim within a segment, and gives a partition to one worker so that its segments are
+// fired one after another.
 //
 // # Backpressure
 //

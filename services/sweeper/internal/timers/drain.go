@@ -9,9 +9,8 @@ import (
 )
 
 const (
-	// FireClaims is the maximum number of claims collected into one batch. The cost of a fire
-	// depends on its number of partitions, and with 100 partitions a claim of 200 timers touches
-	// nearly as many as five claims do.
+	// FireClaims is the maximum number of claims collected into one batch. In a backlog a claim
+	// covers few partitions, and one call can fire those of several claims.
 	FireClaims = 5
 	// CollectTimeout bounds the time spent on the claims of one batch, excluding sleeps, because
 	// its first timers are already late.
@@ -142,9 +141,8 @@ func (d *drain) count(add func(sum *Report)) {
 }
 
 // collect claims the timers of one batch. While more are due it adds further claims, which make the
-// fire only slightly more expensive. Each claim continues where the previous one ended, so
-// concatenating them keeps the order. Sorting by lateness would not, because lateness has only
-// millisecond precision.
+// fire only slightly more expensive. A claim passes over the partitions of the earlier ones, so
+// concatenating them keeps each partition's order.
 func (d *drain) collect(ctx context.Context) (batch []*claimedTimer) {
 	var bytes int64
 	var took time.Duration
@@ -230,7 +228,7 @@ func (d *drain) dispatch(ctx context.Context, inboxes []chan []fireBatch, batch 
 			}
 		}
 		if len(left) > 0 {
-			d.unclaim(ctx, left, unclaimReason{text: "released because its batch took too long to pack"})
+			d.unclaim(ctx, left, notPacked)
 		}
 	}
 }

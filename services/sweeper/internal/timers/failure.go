@@ -29,6 +29,9 @@ type unclaimReason struct {
 // stopping releases timers without a backoff, so that another sweeper can take them.
 var stopping = unclaimReason{text: "released because the sweeper stopped"} //nolint:gochecknoglobals // a constant
 
+// notPacked releases the timers that a batch has left out, although they are not at fault.
+var notPacked = unclaimReason{text: "released because an earlier timer failed, or its batch took too long to pack"} //nolint:gochecknoglobals // a constant
+
 // backoff returns the delay after a number of permanent failures. r, in [0, 1), selects a point
 // between least and a bound that doubles with each failure, up to most.
 func backoff(least, most time.Duration, failures int, r float64) time.Duration {

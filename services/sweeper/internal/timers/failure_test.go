@@ -138,8 +138,8 @@ func TestIsolationFailsOnlyTheFaultyTimer(t *testing.T) {
 		report, r := b.s.cycle(b.Context())
 		require.Equal(b, []int{20, 19, 1}, []int{report.Claimed, report.Fired, report.Failed})
 		require.Equal(b, []int{1}, b.attempts())
-		require.Len(b, b.calls(callFire), 1+4+5, "all, each segment, each timer of the one that fails")
-		require.Equal(b, 4+4, len(b.announced)+1)
+		require.Len(b, b.calls(callFire), 1+4+6, "all, each segment, and halves of the one that fails")
+		require.Len(b, b.announced, 3+3)
 		require.Zero(b, r.pressure, "a permanent failure adds no pressure")
 	})
 }
@@ -172,9 +172,9 @@ func TestTransientFailureEndsIsolation(t *testing.T) {
 		})
 		b.db.add(10, 0)
 		report, _ := b.s.cycle(b.Context())
-		require.Equal(b, 2, report.Fired)
+		require.Equal(b, 5, report.Fired)
 		require.Len(b, b.calls(callFire), 4, "the others are not tried")
-		require.Equal(b, slices.Repeat([]int{0}, 8), b.attempts())
+		require.Equal(b, slices.Repeat([]int{0}, 5), b.attempts())
 		for _, f := range b.db.timers {
 			require.False(b, f.leased)
 			require.Equal(b, b.db.now().Add(time.Second), f.until)

@@ -2,6 +2,7 @@ package timers
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"go.opentelemetry.io/otel/codes"
@@ -71,8 +72,8 @@ func (d *drain) fire(ctx context.Context, v fireBatch) bool {
 	return true
 }
 
-// fired records the results of a batch. A segment is stale if one of its timers was locked or is no
-// longer leased to this sweeper. Its other timers are still leased and must be released.
+// fired records the results of a batch. The database has released the timers of a stale segment,
+// except those that another transaction had locked.
 func (d *drain) fired(ctx context.Context, v fireBatch, results []store.FireVerdict) {
 	now := time.Now()
 	var stale []*claimedTimer
@@ -130,8 +131,8 @@ func (d *drain) lost(ctx context.Context, v fireBatch, err error) {
 	}
 }
 
-// isolate retries a permanently failed fire in parts: one segment per call, and one timer per call
-// for a segment that fails alone.
+// isolate retries a permanently failed fire in parts: one segment per call, and a segment that fails
+// alone in halves. The timers behind the faulty one are stale, so one call for each would be wasted.
 func (d *drain) isolate(ctx context.Context, v fireBatch) bool {
 	d.metrics.isolations.Add(ctx, 1)
 	var parts []fireBatch
@@ -141,12 +142,15 @@ func (d *drain) isolate(ctx context.Context, v fireBatch) bool {
 		}
 		return d.fireAll(ctx, parts)
 	}
-	for _, h := range v[0].timers {
-		single, unpackable, _ := d.builder.build([]*claimedTimer{h})
+	for half := range slices.Chunk(v[0].timers, (len(v[0].timers)+1)/2) {
+		batches, unpackable, left := d.builder.build(half)
 		for _, m := range unpackable {
 			d.rejected(ctx, []*claimedTimer{m.timer}, m.err)
 		}
-		parts = append(parts, single...)
+		if len(left) > 0 {
+			d.unclaim(ctx, left, notPacked)
+		}
+		parts = append(parts, batches...)
 	}
 	return d.fireAll(ctx, parts)
 }

@@ -15,8 +15,8 @@ func (s *Sweeper) DatabaseChanged() { s.interrupted.Store(true) }
 // failure, such as a locked partition, the other timers must be able to go ahead.
 func isOutage(err error) bool { return store.Ambiguous(err) || errors.Is(err, pgdb.ErrPool) }
 
-// resume puts the timers that an outage has left leased, or in a backoff, before those that are due
-// later. It does nothing if there was no outage.
+// resume ends the leases and backoffs that an outage has left, because their partitions wait for
+// them. It does nothing if there was no outage.
 func (s *Sweeper) resume(ctx context.Context) error {
 	if !s.interrupted.Swap(false) {
 		return nil

@@ -245,15 +245,16 @@ func (c *fixture) requireOnce(t *testing.T) {
 	require.Equal(t, len(want), c.stored(t), "no offset without a message")
 }
 
-// requireOrder requires that every partition received its messages in order of their due times.
+// requireOrder requires that every partition received its messages in order of their due times, and
+// those with equal times in the order in which they were promised.
 func (c *fixture) requireOrder(t *testing.T) {
 	t.Helper()
-	at := map[string]time.Time{}
-	for _, p := range c.promises {
-		at[p.id] = p.deliver
+	place := map[string]int{}
+	for i, p := range slices.SortedStableFunc(slices.Values(c.promises), func(a, b promise) int { return a.deliver.Compare(b.deliver) }) {
+		place[p.id] = i
 	}
 	for partition, ids := range c.messages(t) {
-		require.True(t, slices.IsSortedFunc(ids, func(a, b string) int { return at[a].Compare(at[b]) }), partition)
+		require.True(t, slices.IsSortedFunc(ids, func(a, b string) int { return place[a] - place[b] }), partition)
 	}
 }
 

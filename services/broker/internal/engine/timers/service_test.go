@@ -289,9 +289,10 @@ func TestTheNearestTimerIsAnnounced(t *testing.T) {
 	require.Zero(t, b.hints[1].in)
 
 	b.apply(cancelOp)
-	b.exec(`UPDATE queen.log_timers SET claim_token = gen_random_uuid(), claimed_until = now() + INTERVAL '1 minute'`)
-	require.Equal(t, "too_late", b.apply(schedule(nil))[0]["status"])
 	require.Len(t, b.hints, 2, "nothing was scheduled")
+	b.exec(`UPDATE queen.log_timers SET claim_token = gen_random_uuid(), claimed_until = now() + INTERVAL '1 minute'`)
+	require.Equal(t, "scheduled", b.apply(schedule(map[string]any{"timerKey": "now"}))[0]["status"])
+	require.Len(t, b.hints, 3, "a timer that is set while its key fires is a new one")
 }
 
 // broken is a store that returns errors or malformed results.
