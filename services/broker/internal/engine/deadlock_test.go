@@ -29,11 +29,6 @@ type watched struct {
 
 func (w *watched) Transaction(ctx context.Context, tx store.Transaction) (store.TransactionResult, error) {
 	w.calls.Add(1)
-	// A message can be acknowledged only once. An ack without items locks its cursor in the same way.
-	tx.Acks = slices.Clone(tx.Acks)
-	for i := range tx.Acks {
-		tx.Acks[i].Hashes, tx.Acks[i].Statuses = nil, nil
-	}
 	out, err := w.Store.Transaction(ctx, tx)
 	var pg *pgconn.PgError
 	if errors.As(err, &pg) && pg.Code == "40P01" {
@@ -43,6 +38,17 @@ func (w *watched) Transaction(ctx context.Context, tx store.Transaction) (store.
 		w.commits.Add(1)
 	}
 	return out, err
+}
+
+// withoutItems empties the acks, which then only lock their cursors. A message can be acknowledged only once.
+type withoutItems struct{ transact.Store }
+
+func (s withoutItems) Transaction(ctx context.Context, tx store.Transaction) (store.TransactionResult, error) {
+	tx.Acks = slices.Clone(tx.Acks)
+	for i := range tx.Acks {
+		tx.Acks[i].Hashes, tx.Acks[i].Statuses = nil, nil
+	}
+	return s.Store.Transaction(ctx, tx)
 }
 
 // deadlocks returns the number of deadlocks that the server detected in this database. It first
@@ -68,7 +74,7 @@ func TestTransactionsInAnyOrderNeverDeadlock(t *testing.T) {
 		workers = 8
 	)
 	e := setup(t)
-	w := &watched{Store: e.tx.Store}
+	w := &watched{Store: withoutItems{e.tx.Store}}
 	e.tx.Store = w
 	for i := range names {
 		e.queued(item(fmt.Sprint("src", i), "a", "m"))

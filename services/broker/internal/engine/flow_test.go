@@ -145,7 +145,7 @@ func TestLostResponseStoresNothingTwice(t *testing.T) {
 	e := setup(t, func(s pushfusion.Store) pushfusion.Store { lost.Store = s; return lost })
 	minted := item("q", "a", "")
 	rs := e.queued(minted, item("q", "b", "x"), minted)
-	require.Equal(t, 2, lost.calls)
+	require.Equal(t, 1, lost.calls, "the search finds every message")
 	ms := e.popped("q", of("a"))
 	require.Equal(t, []string{rs[0].TransactionID, rs[2].TransactionID}, ids(ms))
 	require.Equal(t, rs[0].MessageID, ms[0].ID)

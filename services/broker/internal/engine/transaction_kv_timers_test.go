@@ -384,9 +384,8 @@ func TestOneOfManyTransactionsGetsTheKey(t *testing.T) {
 	require.Equal(t, "2", string(count.Results[0].Value))
 }
 
-// A rejected full-batch ack is retried by hash. The key and timer operations were rolled back with
-// the first attempt, so they take effect once.
-func TestKeysAndTimersApplyOnceWhenAnAckIsRetriedByHash(t *testing.T) {
+// A rejected full-batch ack is retried by hash, which gives the reason. Neither attempt leaves a key or a timer.
+func TestKeysAndTimersAreRolledBackWhenAnotherBrokerHasAppliedAnAck(t *testing.T) {
 	t.Parallel()
 	e := setup(t)
 	ms := e.prepare()
@@ -398,10 +397,13 @@ func TestKeysAndTimersApplyOnceWhenAnAckIsRetriedByHash(t *testing.T) {
 		req.Ops = append(req.Ops, ackOp(m, wire.AckCompleted, m.LeaseID))
 	}
 	a := e.transact(req)
-	require.True(t, a.Success, a.Error)
+	require.Contains(t, a.Error, "already committed")
 	require.EqualValues(t, 2, w.calls.Load())
-	require.EqualValues(t, 1, w.commits.Load())
-	require.Equal(t, "6", string(a.Results[3].Value))
-	require.Equal(t, "scheduled", a.Results[4].Status)
+
+	req.Ops = req.Ops[1:]
+	a = e.transact(req)
+	require.True(t, a.Success, a.Error)
+	require.Equal(t, "6", string(a.Results[2].Value))
+	require.Equal(t, "scheduled", a.Results[3].Status)
 	require.Empty(t, e.popped("src"))
 }

@@ -55,8 +55,7 @@ func completed(a *store.TxAck) bool {
 }
 
 // byHash converts the full-batch acks back to acks by hash, and reports whether there were any. An
-// ack by hash may succeed where the other form was rejected, and otherwise gives a more precise
-// error.
+// ack by hash gives a more precise error.
 func (t *request) byHash() bool {
 	if len(t.taken) == 0 {
 		return false
