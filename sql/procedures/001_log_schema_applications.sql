@@ -31,6 +31,16 @@ $$;
 -- The functions are created and closed to PUBLIC in one transaction.
 BEGIN;
 
+-- A function that runs with its owner's rights cannot find out who called it. An argument of this type proves it,
+-- because PostgreSQL checks the value before the call, while current_user is still the caller.
+DO $$
+BEGIN
+    IF to_regtype('queen.application_caller') IS NULL THEN
+        CREATE DOMAIN queen.application_caller AS TEXT CHECK (VALUE = CURRENT_USER);
+    END IF;
+END
+$$;
+
 -- Identifies this table among its copies. A physical copy, which has the same roles, gives the same result.
 CREATE OR REPLACE FUNCTION queen.application_origin_v1()
 RETURNS TEXT
@@ -110,6 +120,16 @@ BEGIN
 END
 $$;
 
+-- Lists, for GRANT and REVOKE, the functions that an application needs. An upgrade has not yet created all of them.
+CREATE OR REPLACE FUNCTION queen.application_functions_v1()
+RETURNS TEXT
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+    SELECT string_agg(p.oid::regprocedure::TEXT, ', ') FROM pg_proc AS p
+    WHERE p.pronamespace = 'queen'::regnamespace AND p.proname IN ('send', 'ack', 'application_send_v1', 'application_ack_v1')
+$$;
+
 -- Gives a role the privileges that calls of queen.send and queen.ack need.
 CREATE OR REPLACE FUNCTION queen.application_allow_v1(p_role REGROLE)
 RETURNS VOID
@@ -120,8 +140,7 @@ BEGIN
     IF NOT has_schema_privilege(p_role, 'queen', 'USAGE') THEN
         EXECUTE format('GRANT USAGE ON SCHEMA queen TO %s', p_role);
     END IF;
-    EXECUTE format('GRANT EXECUTE ON FUNCTION queen.send(text, jsonb, text, text, jsonb, timestamptz), '
-                   'queen.ack(uuid, text, text, bigint) TO %s', p_role);
+    EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO %s', queen.application_functions_v1(), p_role);
 END
 $$;
 
@@ -135,14 +154,25 @@ DECLARE
     v_function RECORD;
     v_role     REGROLE;
 BEGIN
+    -- A role that may use the type in a definition can make a value that was never checked.
+    IF has_type_privilege('public', 'queen.application_caller', 'USAGE') THEN
+        REVOKE ALL ON DOMAIN queen.application_caller FROM PUBLIC;
+    END IF;
     FOR v_function IN
-        SELECT p.oid::regprocedure AS name, p.proname IN ('send', 'ack') AS for_applications
+        SELECT p.oid::regprocedure AS name, substring(p.proname FROM '^(?:application_)?(send|ack)(?:_v1)?$') AS serves
         FROM pg_proc AS p
         WHERE p.pronamespace = 'queen'::regnamespace AND has_function_privilege('public', p.oid, 'EXECUTE')
           AND (p.proname IN ('send', 'ack', 'grant_application', 'revoke_application') OR starts_with(p.proname, 'application_'))
     LOOP
         EXECUTE format('REVOKE ALL ON FUNCTION %s FROM PUBLIC', v_function.name);
-        FOR v_role IN SELECT g.r_role FROM queen.application_grants_v1() AS g WHERE v_function.for_applications AND g.r_role IS NOT NULL LOOP
+        CONTINUE WHEN v_function.serves IS NULL;
+        FOR v_role IN
+            SELECT g.r_role FROM queen.application_grants_v1() AS g WHERE g.r_role IS NOT NULL
+            UNION
+            -- The operator may have granted queen.send or queen.ack by hand.
+            SELECT x.grantee FROM pg_proc AS p CROSS JOIN aclexplode(p.proacl) AS x
+            WHERE p.pronamespace = 'queen'::regnamespace AND p.proname = v_function.serves AND x.grantee <> 0
+        LOOP
             EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO %s', v_function.name, v_role);
         END LOOP;
     END LOOP;

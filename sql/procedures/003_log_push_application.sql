@@ -7,35 +7,41 @@
 -- The functions are created and closed to PUBLIC in one transaction.
 BEGIN;
 
--- Returns the tenant of the session's role, or raises if it has none. Only functions that run with
--- their owner's rights call it, so current_user is the owner. The role's own grant comes first, then
--- ownership, then the grants that it inherits.
-CREATE OR REPLACE FUNCTION queen.application_tenant_v1()
+-- Returns the tenant of the session's role. If that role has none, it returns that of p_caller, which differs
+-- inside an application's SECURITY DEFINER function. It raises if neither has one.
+--
+-- Only functions that run with their owner's rights call it, so current_user is the owner. A role's own grant
+-- comes first, then ownership, then the grants that it inherits.
+CREATE OR REPLACE FUNCTION queen.application_tenant_v2(p_caller TEXT)
 RETURNS UUID
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-    v_name    TEXT := COALESCE(NULLIF(current_setting('role'), 'none'), session_user);
-    v_role    OID := to_regrole(quote_ident(v_name));
+    v_name    TEXT;
+    v_role    OID;
     v_tenant  UUID;
     v_tenants UUID[];
 BEGIN
-    -- The index finds the grant unless the role was renamed or the database copied.
-    SELECT a.tenant_id INTO v_tenant FROM queen.application_roles AS a WHERE a.role = v_role AND a.role_name = v_name;
-    IF NOT FOUND THEN
-        SELECT g.r_tenant INTO v_tenant FROM queen.application_grants_v1() AS g WHERE g.r_role = v_role ORDER BY g.r_stored <> v_role;
-    END IF;
-    IF v_tenant <> queen.deleted_tenant_v1() THEN
-        RETURN v_tenant;
-    ELSIF FOUND THEN
-        v_tenants := ARRAY[v_tenant];
-    ELSIF pg_has_role(v_role, current_user, 'USAGE') THEN
-        RETURN '00000000-0000-0000-0000-000000000001';
-    ELSE
-        SELECT array_agg(DISTINCT g.r_tenant) INTO v_tenants
-        FROM queen.application_grants_v1() AS g WHERE pg_has_role(v_role, g.r_role, 'USAGE');
-    END IF;
+    FOREACH v_name IN ARRAY array_remove(ARRAY[COALESCE(NULLIF(current_setting('role'), 'none'), session_user), p_caller], NULL) LOOP
+        v_role := to_regrole(quote_ident(v_name));
+        -- The index finds the grant unless the role was renamed or the database copied.
+        SELECT a.tenant_id INTO v_tenant FROM queen.application_roles AS a WHERE a.role = v_role AND a.role_name = v_name;
+        IF NOT FOUND THEN
+            SELECT g.r_tenant INTO v_tenant FROM queen.application_grants_v1() AS g WHERE g.r_role = v_role ORDER BY g.r_stored <> v_role;
+        END IF;
+        IF v_tenant <> queen.deleted_tenant_v1() THEN
+            RETURN v_tenant;
+        ELSIF FOUND THEN
+            v_tenants := ARRAY[v_tenant];
+        ELSIF pg_has_role(v_role, current_user, 'USAGE') THEN
+            RETURN '00000000-0000-0000-0000-000000000001';
+        ELSE
+            SELECT array_agg(DISTINCT g.r_tenant) INTO v_tenants
+            FROM queen.application_grants_v1() AS g WHERE pg_has_role(v_role, g.r_role, 'USAGE');
+        END IF;
+        EXIT WHEN v_tenants IS NOT NULL;
+    END LOOP;
     IF v_tenants = ARRAY[queen.deleted_tenant_v1()] THEN
         RAISE EXCEPTION 'the tenant of role "%" was erased', v_name USING ERRCODE = 'insufficient_privilege',
             HINT = 'The owner of the schema can grant it a tenant with queen.grant_application.';
@@ -123,8 +129,7 @@ BEGIN
     END IF;
     -- REVOKE would also take the privilege from an owner, who needs no grant.
     IF NOT EXISTS (SELECT 1 FROM pg_proc AS p WHERE p.pronamespace = 'queen'::regnamespace AND p.proname = 'send' AND p.proowner = v_role) THEN
-        EXECUTE format('REVOKE ALL ON FUNCTION queen.send(text, jsonb, text, text, jsonb, timestamptz), '
-                       'queen.ack(uuid, text, text, bigint) FROM %s', v_role);
+        EXECUTE format('REVOKE ALL ON FUNCTION %s FROM %s', queen.application_functions_v1(), v_role);
     END IF;
 END
 $$;

@@ -1,24 +1,25 @@
 -- queen.send, with which an application sends a message from its own transaction.
 --
 -- Locks: only those of an INSERT into log_staged or log_staged_delayed, and none of the log.
--- Re-applying is safe: CREATE OR REPLACE keeps the privileges of the function.
+-- Re-applying is safe: CREATE OR REPLACE keeps the privileges of the functions.
 
 BEGIN;
 
--- Stages a message and returns its id. A sweeper moves it into the log after the commit.
+-- Does the work of queen.send with the rights of the schema's owner.
 --
 -- PostgreSQL prepares each expression anew in every transaction that reaches it, which is most of the
--- cost of a call. The usual message therefore passes one condition and runs one statement.
+-- cost of a call. The usual message therefore passes two conditions and runs one statement.
 --
 -- The caller chooses the session's settings and the collation of the arguments, so the body uses
 -- E'' strings and COLLATE "C".
-CREATE OR REPLACE FUNCTION queen.send(
+CREATE OR REPLACE FUNCTION queen.application_send_v1(
+    p_caller       queen.application_caller,
     queue          TEXT,
     payload        JSONB,
-    "partition"    TEXT DEFAULT 'Default',
-    transaction_id TEXT DEFAULT NULL,
-    headers        JSONB DEFAULT NULL,
-    deliver_at     TIMESTAMPTZ DEFAULT NULL
+    "partition"    TEXT,
+    transaction_id TEXT,
+    headers        JSONB,
+    deliver_at     TIMESTAMPTZ
 )
 RETURNS UUID
 LANGUAGE plpgsql SECURITY DEFINER
@@ -32,6 +33,10 @@ DECLARE
                       || right(gen_random_uuid()::TEXT, 17);
     v_problem TEXT;
 BEGIN
+    -- An operator who revokes queen.send expects that to be enough.
+    IF has_function_privilege(p_caller, 'queen.send(text, jsonb, text, text, jsonb, timestamptz)'::regprocedure, 'EXECUTE') IS NOT TRUE THEN
+        RAISE EXCEPTION 'permission denied for function send' USING ERRCODE = 'insufficient_privilege';
+    END IF;
     IF (queue COLLATE "C" <> '' AND "partition" COLLATE "C" <> '' AND COALESCE(transaction_id, '-') COLLATE "C" <> ''
         AND octet_length(concat(queue, "partition", transaction_id)) <= 255
         AND concat(queue, "partition", transaction_id) COLLATE "C" !~ E'[\\x01-\\x1f\\x7f-\\x9f]'
@@ -69,7 +74,7 @@ BEGIN
         headers := NULLIF(NULLIF(headers, 'null'), '{}');
         IF deliver_at > clock_timestamp() THEN
             INSERT INTO queen.log_staged_delayed (deliver_at, tenant_id, message_id, queue, "partition", txn, payload, headers)
-            VALUES (deliver_at, queen.application_require_active_v1(queen.application_tenant_v1()),
+            VALUES (deliver_at, queen.application_require_active_v1(queen.application_tenant_v2(p_caller)),
                 v_id, queue, "partition", transaction_id, v_payload, headers);
             RETURN v_id;
         END IF;
@@ -78,7 +83,7 @@ BEGIN
     INSERT INTO queen.log_staged (shard, tenant_id, message_id, queue, "partition", txn, payload, headers)
     VALUES (
         queen.log_staged_shard_v1(queue, "partition"),
-        -- This saves the call of application_tenant_v1 for a role with a grant of its own, and for the owner.
+        -- This saves the call of application_tenant_v2 for a role with a grant of its own, and for the owner.
         queen.application_require_active_v1(COALESCE(
             (SELECT NULLIF(a.tenant_id, queen.deleted_tenant_v1()) FROM queen.application_roles AS a
              WHERE a.role = to_regrole(quote_ident(COALESCE(NULLIF(current_setting('role'), 'none'), session_user)))
@@ -86,9 +91,28 @@ BEGIN
             CASE WHEN session_user = current_user AND current_setting('role') = 'none' AND NOT EXISTS (
                      SELECT FROM queen.application_roles AS a WHERE a.role_name = session_user OR a.role = to_regrole(quote_ident(session_user)))
                  THEN '00000000-0000-0000-0000-000000000001'
-                 ELSE queen.application_tenant_v1() END)),
+                 ELSE queen.application_tenant_v2(p_caller) END)),
         v_id, queue, "partition", transaction_id, v_payload, headers);
     RETURN v_id;
+END
+$$;
+
+-- Stages a message and returns its id. A sweeper moves it into the log after the commit. The function runs with
+-- its caller's rights, because only then is current_user the caller.
+CREATE OR REPLACE FUNCTION queen.send(
+    queue          TEXT,
+    payload        JSONB,
+    "partition"    TEXT DEFAULT 'Default',
+    transaction_id TEXT DEFAULT NULL,
+    headers        JSONB DEFAULT NULL,
+    deliver_at     TIMESTAMPTZ DEFAULT NULL
+)
+RETURNS UUID
+LANGUAGE plpgsql
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+    RETURN queen.application_send_v1(CURRENT_USER::TEXT COLLATE "default", queue, payload, "partition", transaction_id, headers, deliver_at);
 END
 $$;
 

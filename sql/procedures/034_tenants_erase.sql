@@ -162,7 +162,7 @@ $$;
 BEGIN;
 
 -- Removes the grants of an erased tenant, with the owner's rights. As a trigger, it gives a runtime role no other
--- way to change them. An application's role keeps a row that application_tenant_v1 rejects, because without one
+-- way to change them. An application's role keeps a row that application_tenant_v2 rejects, because without one
 -- it could act for the default tenant or for that of a role from which it inherits.
 CREATE OR REPLACE FUNCTION queen.application_erase_grants_v1()
 RETURNS TRIGGER

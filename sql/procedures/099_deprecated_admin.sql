@@ -111,8 +111,17 @@ AS $$
                                         '00000000-0000-0000-0000-000000000000', 2147483647, 0) AS s
 $$;
 
--- One transaction, so that PUBLIC can never execute the function.
+-- One transaction, so that PUBLIC can never execute the functions.
 BEGIN;
+
+-- Is application_tenant_v2 for the session's role alone.
+CREATE OR REPLACE FUNCTION queen.application_tenant_v1()
+RETURNS UUID
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+    SELECT queen.application_tenant_v2(NULL)
+$$;
 
 -- Is application_close_v1 under the name that generation 6 has released.
 CREATE OR REPLACE FUNCTION queen.application_restrict_v1(p_function REGPROCEDURE)
