@@ -59,6 +59,19 @@ CREATE TABLE IF NOT EXISTS queen.queues (
 -- new and existing databases. pkg/schema skips the statement when the column exists:
 --   ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS paused BOOLEAN DEFAULT FALSE;
 
+-- The room in each page lets a queue's retention be switched on while the disk is full. The change blocks no
+-- reader or writer.
+DO $$
+BEGIN
+    IF NOT EXISTS (
+        SELECT FROM pg_catalog.pg_class AS c CROSS JOIN unnest(c.reloptions) AS o (setting)
+        WHERE c.oid = 'queen.queues'::regclass AND starts_with(o.setting, 'fillfactor=')
+    ) THEN
+        ALTER TABLE queen.queues SET (fillfactor = 70);
+    END IF;
+END
+$$;
+
 CREATE UNIQUE INDEX IF NOT EXISTS queues_tenant_name_uk ON queen.queues (tenant_id, name);
 
 -- The subscription of a consumer group, written at its first pop. queue_id is NULL only for

@@ -2,9 +2,11 @@ package store
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
@@ -13,6 +15,8 @@ const (
 	PurgeStepPartitions = 500
 	PurgeStepRows       = 5000 // staged messages, segments, dead letters or traces
 )
+
+const codeDiskFull = "53100"
 
 // PurgeKind is what a pass of a purge deletes.
 type PurgeKind string
@@ -45,6 +49,7 @@ type PurgeStep struct {
 
 	cutoff *time.Time // what is newer stays
 	next   string     // the partition at which the next step starts
+	singly bool       // the disk is full, so each step takes one partition
 	// The key of the last row that a step over a staging table examined.
 	deliverAt pgtype.Timestamptz
 	shard     *int16
@@ -57,10 +62,18 @@ func (s *Store) PurgeStep(ctx context.Context, p Purge, kind PurgeKind, last Pur
 	if kind == PurgeDelayed || kind == PurgeStaged {
 		return s.purgeStagingStep(ctx, p, kind, last)
 	}
+	partitions := PurgeStepPartitions
+	if step.singly = last.singly && last.More; step.singly {
+		partitions = 1
+	}
 	err = s.of(p.Tenant).scanOperation(ctx, "purge", `SELECT COALESCE(r_missing, ''), r_cutoff, r_next IS NOT NULL, COALESCE(r_next, ''), r_deleted, r_groups
 		FROM queen.log_purge_step_v1($1, $2, NULLIF($3, ''), $4, $5, $6, $7, $8, $9)`,
-		[]any{p.Tenant, p.Queue, p.Partition, string(kind), p.DryRun, last.cutoff, last.next, PurgeStepPartitions, PurgeStepRows},
+		[]any{p.Tenant, p.Queue, p.Partition, string(kind), p.DryRun, last.cutoff, last.next, partitions, PurgeStepRows},
 		&step.Missing, &step.cutoff, &step.More, &step.next, &step.Deleted, &step.Groups)
+	if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Code == codeDiskFull && !step.singly {
+		last.singly, last.More = true, true
+		return s.PurgeStep(ctx, p, kind, last)
+	}
 	return step, err
 }
 

@@ -1,7 +1,7 @@
 -- Discarding the staged and delayed messages of a deleted queue. They name their queue only by its name,
 -- which may be in use again, so nothing is moved or promoted under that name until they are gone.
 --
--- Locks: a row of log_staged_deletions, then delayed and staged rows, all with SKIP LOCKED.
+-- Locks: a row of log_staged_deletions, then delayed and staged rows, all without waiting.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Reports whether a message was committed before a deletion. A restore into another server changes the
@@ -76,5 +76,22 @@ BEGIN
         DELETE FROM queen.log_staged_deletions AS x WHERE (x.tenant_id, x.queue, x.deleted_at) = (k.tenant_id, k.queue, k.deleted_at);
     END IF;
     RETURN v_deleted;
+END
+$$;
+
+-- Deletes all messages of a queue at once, for a deletion that a full disk cannot record. It must not wait for a
+-- move, which may be waiting for the queue, so it raises 40001 if a sweeper holds a message.
+CREATE OR REPLACE FUNCTION queen.log_staged_discard_all_v1(p_tenant UUID, p_queue TEXT)
+RETURNS VOID
+LANGUAGE plpgsql
+AS $$
+BEGIN
+    -- Delayed messages come first, so that the second statement finds one that was promoted meanwhile.
+    DELETE FROM queen.log_staged_delayed AS d WHERE d.ctid = ANY (ARRAY(
+        SELECT x.ctid FROM queen.log_staged_delayed AS x WHERE x.tenant_id = p_tenant AND x.queue = p_queue FOR UPDATE NOWAIT));
+    DELETE FROM queen.log_staged AS s WHERE s.ctid = ANY (ARRAY(
+        SELECT x.ctid FROM queen.log_staged AS x WHERE x.tenant_id = p_tenant AND x.queue = p_queue FOR UPDATE NOWAIT));
+EXCEPTION WHEN lock_not_available THEN
+    RAISE EXCEPTION 'a sweeper is moving messages of the queue' USING ERRCODE = 'serialization_failure';
 END
 $$;

@@ -6,6 +6,9 @@
 -- segment and the first sidecar row. A push sets them when it writes to an empty partition and a
 -- step updates them when it deletes, both under the partition lock.
 --
+-- Deleting needs no new space (invariant deleting-needs-no-space). On a full disk a step leaves out its history
+-- row, and as much of the partition's update as does not fit. Later steps and the rescan make up for the update.
+--
 -- Locks: a step locks exactly one partition row FOR NO KEY UPDATE, so it cannot deadlock with
 -- transactions that lock several. Segments, sidecar rows and history rows come after it, and so do
 -- the locks of sqs_trim_v1.
@@ -197,6 +200,36 @@ BEGIN
 END
 $$;
 
+-- Writes a history row, unless the disk is full. p_pid is NULL for a shared step.
+CREATE OR REPLACE FUNCTION queen.log_retention_record_v1(p_queue_id UUID, p_pid UUID, p_type TEXT, p_messages BIGINT, p_partitions INT)
+RETURNS VOID
+LANGUAGE plpgsql
+AS $$
+BEGIN
+    INSERT INTO queen.retention_history (queue_id, tenant_id, partition_id, retention_type, messages_deleted, partitions)
+    VALUES (p_queue_id, (SELECT q.tenant_id FROM queen.queues AS q WHERE q.id = p_queue_id), p_pid, p_type, p_messages, p_partitions);
+EXCEPTION WHEN disk_full THEN
+    NULL;
+END
+$$;
+
+-- Moves only the offsets of a locked partition, after its whole update has failed on a full disk. No index has
+-- them, so the new row version needs only the room that the fillfactor leaves in its page. If that is taken too,
+-- the offsets stay behind, and pops pass over the missing segments. NULL leaves an offset as it is.
+CREATE OR REPLACE FUNCTION queen.log_move_offsets_v1(p_pid UUID, p_log_start BIGINT, p_txns_start BIGINT, p_purged_below BIGINT)
+RETURNS VOID
+LANGUAGE plpgsql
+AS $$
+BEGIN
+    UPDATE queen.log_partitions AS p
+    SET log_start = greatest(p.log_start, p_log_start), txns_start = greatest(p.txns_start, p_txns_start),
+        purged_below = greatest(p.purged_below, p_purged_below)
+    WHERE p.id = p_pid AND (p.log_start < p_log_start OR p.txns_start < p_txns_start);
+EXCEPTION WHEN disk_full THEN
+    NULL;
+END
+$$;
+
 -- Runs one retention step on one partition. It deletes whole segments: at most p_max_rows of them
 -- and about 32 MiB of blobs, but at least one. The byte limit keeps the lock time similar for large
 -- and small segments.
@@ -268,9 +301,7 @@ BEGIN
         WHERE s.partition_id = p_pid AND s.base_offset >= v_from AND s.base_offset <= v_top;
         GET DIAGNOSTICS v_deleted = ROW_COUNT;
         v_start := greatest(v_from, v_end + 1);
-        INSERT INTO queen.retention_history (partition_id, messages_deleted, retention_type, queue_id, tenant_id)
-        VALUES (p_pid, v_frames, COALESCE(p_history_type, v_rule.r_rule), v_queue,
-            (SELECT q.tenant_id FROM queen.queues AS q WHERE q.id = v_queue));
+        PERFORM queen.log_retention_record_v1(v_queue, p_pid, COALESCE(p_history_type, v_rule.r_rule), v_frames, 1);
     END IF;
 
     SELECT s.end_offset, s.created_at INTO v_next
@@ -279,10 +310,14 @@ BEGIN
     ORDER BY s.base_offset
     LIMIT 1;
     IF v_start > v_from OR v_next.created_at IS DISTINCT FROM v_oldest THEN
-        UPDATE queen.log_partitions AS p
-        SET log_start = greatest(p.log_start, v_start), oldest_live_at = v_next.created_at
-        WHERE p.id = p_pid;
-        PERFORM queen.sqs_trim_v1(v_queue, ARRAY[p_pid]);
+        BEGIN
+            UPDATE queen.log_partitions AS p
+            SET log_start = greatest(p.log_start, v_start), oldest_live_at = v_next.created_at
+            WHERE p.id = p_pid;
+            PERFORM queen.sqs_trim_v1(v_queue, ARRAY[p_pid]);
+        EXCEPTION WHEN disk_full THEN
+            PERFORM queen.log_move_offsets_v1(p_pid, v_start, NULL, NULL);
+        END;
     END IF;
     -- done is false if the next call would delete the first remaining segment.
     RETURN jsonb_build_object('deleted', v_deleted, 'new_log_start', v_start,
@@ -364,9 +399,13 @@ BEGIN
     ORDER BY t.base_offset
     LIMIT 1;
     IF v_start > v_from OR v_next IS DISTINCT FROM v_oldest THEN
-        UPDATE queen.log_partitions AS p
-        SET txns_start = greatest(p.txns_start, v_start), oldest_txn_at = v_next
-        WHERE p.id = p_pid;
+        BEGIN
+            UPDATE queen.log_partitions AS p
+            SET txns_start = greatest(p.txns_start, v_start), oldest_txn_at = v_next
+            WHERE p.id = p_pid;
+        EXCEPTION WHEN disk_full THEN
+            PERFORM queen.log_move_offsets_v1(p_pid, NULL, v_start, NULL);
+        END;
     END IF;
     RETURN jsonb_build_object('deleted', v_deleted, 'new_txns_start', v_start,
         'done', v_deleted = 0 OR NOT COALESCE(v_next < p_cutoff, FALSE),

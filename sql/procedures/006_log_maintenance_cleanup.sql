@@ -151,9 +151,13 @@ BEGIN
     END LOOP;
 
     DELETE FROM queen.log_txns AS t WHERE t.partition_id = ANY (v_pids);
-    INSERT INTO queen.retention_history (partition_id, messages_deleted, retention_type, tenant_id)
-    SELECT p.id, 0, '__partition_deleted__', (SELECT q.tenant_id FROM queen.queues AS q WHERE q.id = p.queue_id)
-    FROM queen.log_partitions AS p WHERE p.id = ANY (v_pids);
+    BEGIN
+        INSERT INTO queen.retention_history (partition_id, messages_deleted, retention_type, tenant_id)
+        SELECT p.id, 0, '__partition_deleted__', (SELECT q.tenant_id FROM queen.queues AS q WHERE q.id = p.queue_id)
+        FROM queen.log_partitions AS p WHERE p.id = ANY (v_pids);
+    EXCEPTION WHEN disk_full THEN
+        NULL; -- invariant deleting-needs-no-space
+    END;
     DELETE FROM queen.log_partitions AS p WHERE p.id = ANY (v_pids);
     GET DIAGNOSTICS v_deleted = ROW_COUNT;
     RETURN jsonb_build_object('deleted', v_deleted, 'done', v_page.r_examined < v_rows AND cardinality(v_dead) < v_rows,

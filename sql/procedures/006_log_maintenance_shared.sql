@@ -7,6 +7,10 @@
 --   r_later  did not fit into p_max_rows or the step's bytes; the first shallow partition always fits
 --   r_alone  deep, locked, suspended or not found, so it needs a step of its own
 --
+-- A step fails if a full disk has no room for the update of a partition from which it deletes, and the maintainer
+-- then gives each a step of its own. Those steps may leave wrong age watermarks. Their correction must not fail
+-- the next shared step too, or these partitions would use up the time of every cycle.
+--
 -- Locks: the partitions FOR NO KEY UPDATE SKIP LOCKED, by ascending id in one statement, so a step
 -- waits for none of them. Segments, sidecar rows and history rows come after that. They are read in a
 -- later statement, whose snapshot includes every push that held one of the locks. The locks of sqs_trim_v1 come last.
@@ -67,6 +71,10 @@ DECLARE
     v_starts  BIGINT[];
     v_oldest  TIMESTAMPTZ[];
     v_shallow UUID[];
+    v_wrong   TID[];
+    v_right   TIMESTAMPTZ[];
+    v_rules   TEXT[];
+    v_counts  BIGINT[];
 BEGIN
     SELECT l.* INTO v_most FROM queen.log_shared_step_limits_v1(p_max_rows) AS l;
     PERFORM queen.register_writer_v1();
@@ -146,23 +154,30 @@ BEGIN
         WINDOW so_far AS (ROWS UNBOUNDED PRECEDING)
     ), deleted AS (
         DELETE FROM queen.log_segments AS s WHERE s.ctid = ANY (ARRAY(SELECT unnest(t.places) FROM shallow AS t WHERE NOT t.later))
-    ), history AS (
-        INSERT INTO queen.retention_history (queue_id, tenant_id, retention_type, messages_deleted, partitions)
-        SELECT p_queue_id, (SELECT q.tenant_id FROM queen.queues AS q WHERE q.id = p_queue_id),
-               COALESCE(p_history_type, t.rule), sum(t.messages), count(*)
-        FROM shallow AS t
-        WHERE t.segments > 0 AND NOT t.later
-        GROUP BY 3
     ), moved AS (
         UPDATE queen.log_partitions AS p SET log_start = t.start, oldest_live_at = t.next_at
         FROM shallow AS t
-        WHERE p.ctid = t.held AND NOT t.later AND (t.segments > 0 OR t.next_at IS DISTINCT FROM t.oldest)
+        WHERE p.ctid = t.held AND NOT t.later AND t.segments > 0
     )
     SELECT COALESCE(sum(t.segments) FILTER (WHERE NOT t.later), 0), COALESCE(sum(t.messages) FILTER (WHERE NOT t.later), 0),
            COALESCE(sum(t.bytes) FILTER (WHERE NOT t.later), 0),
-           array_agg(t.id) FILTER (WHERE t.segments = 0), array_agg(t.id) FILTER (WHERE t.later), array_agg(t.id)
-    INTO r_deleted, r_messages, r_bytes, r_kept, r_later, v_shallow
+           array_agg(t.id) FILTER (WHERE t.segments = 0), array_agg(t.id) FILTER (WHERE t.later), array_agg(t.id),
+           array_agg(t.held) FILTER (WHERE t.segments = 0 AND t.next_at IS DISTINCT FROM t.oldest),
+           array_agg(t.next_at) FILTER (WHERE t.segments = 0 AND t.next_at IS DISTINCT FROM t.oldest),
+           array_agg(COALESCE(p_history_type, t.rule)) FILTER (WHERE t.segments > 0 AND NOT t.later),
+           array_agg(t.messages) FILTER (WHERE t.segments > 0 AND NOT t.later)
+    INTO r_deleted, r_messages, r_bytes, r_kept, r_later, v_shallow, v_wrong, v_right, v_rules, v_counts
     FROM shallow AS t;
+    PERFORM queen.log_retention_record_v1(p_queue_id, NULL, u.rule, sum(u.messages)::BIGINT, count(*)::INT)
+    FROM unnest(v_rules, v_counts) AS u (rule, messages)
+    GROUP BY u.rule;
+    IF v_wrong IS NOT NULL THEN
+        BEGIN
+            UPDATE queen.log_partitions AS p SET oldest_live_at = u.at FROM unnest(v_wrong, v_right) AS u (held, at) WHERE p.ctid = u.held;
+        EXCEPTION WHEN disk_full THEN
+            NULL;
+        END;
+    END IF;
     PERFORM queen.sqs_trim_v1(p_queue_id, v_shallow);
 
     IF COALESCE(cardinality(v_shallow), 0) < cardinality(p_pids) THEN
@@ -197,6 +212,8 @@ DECLARE
     v_starts  BIGINT[];
     v_oldest  TIMESTAMPTZ[];
     v_shallow UUID[];
+    v_wrong   TID[];
+    v_right   TIMESTAMPTZ[];
 BEGIN
     SELECT l.* INTO v_most FROM queen.log_shared_step_limits_v1(p_max_rows) AS l;
     PERFORM queen.register_writer_v1();
@@ -243,13 +260,22 @@ BEGIN
     ), moved AS (
         UPDATE queen.log_partitions AS p SET txns_start = t.start, oldest_txn_at = t.next_at
         FROM shallow AS t
-        WHERE p.ctid = t.held AND NOT t.later AND (t.segments > 0 OR t.next_at IS DISTINCT FROM t.oldest)
+        WHERE p.ctid = t.held AND NOT t.later AND t.segments > 0
     )
     SELECT COALESCE(sum(t.segments) FILTER (WHERE NOT t.later), 0), COALESCE(sum(t.messages) FILTER (WHERE NOT t.later), 0),
            COALESCE(sum(t.bytes) FILTER (WHERE NOT t.later), 0),
-           array_agg(t.id) FILTER (WHERE t.segments = 0), array_agg(t.id) FILTER (WHERE t.later), array_agg(t.id)
-    INTO r_deleted, r_messages, r_bytes, r_kept, r_later, v_shallow
+           array_agg(t.id) FILTER (WHERE t.segments = 0), array_agg(t.id) FILTER (WHERE t.later), array_agg(t.id),
+           array_agg(t.held) FILTER (WHERE t.segments = 0 AND t.next_at IS DISTINCT FROM t.oldest),
+           array_agg(t.next_at) FILTER (WHERE t.segments = 0 AND t.next_at IS DISTINCT FROM t.oldest)
+    INTO r_deleted, r_messages, r_bytes, r_kept, r_later, v_shallow, v_wrong, v_right
     FROM shallow AS t;
+    IF v_wrong IS NOT NULL THEN
+        BEGIN
+            UPDATE queen.log_partitions AS p SET oldest_txn_at = u.at FROM unnest(v_wrong, v_right) AS u (held, at) WHERE p.ctid = u.held;
+        EXCEPTION WHEN disk_full THEN
+            NULL;
+        END;
+    END IF;
 
     IF COALESCE(cardinality(v_shallow), 0) < cardinality(p_pids) THEN
         r_alone := ARRAY(SELECT u.id FROM unnest(p_pids) AS u (id) WHERE array_position(v_shallow, u.id) IS NULL);

@@ -1,7 +1,8 @@
 -- The rescan that checks and repairs the age watermarks of partitions (oldest_live_at and
 -- oldest_txn_at), on which all other maintenance relies.
 --
--- Locks: the partitions to repair FOR NO KEY UPDATE SKIP LOCKED, by ascending id in one statement.
+-- Locks: the partitions to repair FOR NO KEY UPDATE SKIP LOCKED, by ascending id in one statement, then
+-- the locks of sqs_trim_v1.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Runs one step of the rescan that repairs age watermarks. It checks the next p_limit partitions by
@@ -103,6 +104,9 @@ BEGIN
           AND (p.log_start, p.oldest_live_at, p.txns_start, p.oldest_txn_at)
               IS DISTINCT FROM (f.log_start, f.live_at, f.txns_start, f.txn_at);
         GET DIAGNOSTICS v_repaired = ROW_COUNT;
+        -- A step on a full disk has left this out too.
+        PERFORM queen.sqs_trim_v1(p.queue_id, array_agg(p.id)) FROM queen.log_partitions AS p
+        WHERE p.id = ANY (v_held) GROUP BY p.queue_id ORDER BY p.queue_id;
     END IF;
     RETURN jsonb_build_object('last', v_last, 'examined', v_page.n, 'repaired', v_repaired,
         'skipped', cardinality(v_wrong) - COALESCE(cardinality(v_held), 0),

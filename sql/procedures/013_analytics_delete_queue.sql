@@ -78,10 +78,14 @@ BEGIN
             EXIT WHEN v_places IS NULL;
             v_bytes := v_bytes - v_size;
             IF t.r_start IS NOT NULL AND (cardinality(v_places) = p_rows - r_deleted OR v_bytes <= 0) THEN
-                EXECUTE format(
-                    'UPDATE queen.log_partitions AS p SET %I = s.next
-                     FROM (SELECT x.partition_id, max(x.base_offset) + 1 AS next FROM %s AS x WHERE x.ctid = ANY ($1) GROUP BY 1) AS s
-                     WHERE p.id = s.partition_id AND p.id = ANY ($2)', t.r_start, t.r_table) USING v_places, p_ids;
+                BEGIN
+                    EXECUTE format(
+                        'UPDATE queen.log_partitions AS p SET %I = s.next
+                         FROM (SELECT x.partition_id, max(x.base_offset) + 1 AS next FROM %s AS x WHERE x.ctid = ANY ($1) GROUP BY 1) AS s
+                         WHERE p.id = s.partition_id AND p.id = ANY ($2)', t.r_start, t.r_table) USING v_places, p_ids;
+                EXCEPTION WHEN disk_full THEN
+                    NULL; -- the next step is only slower
+                END;
             END IF;
             EXECUTE format('DELETE FROM %1$s WHERE ctid = ANY (ARRAY(SELECT ctid FROM %1$s WHERE ctid = ANY ($1) %2$s))', t.r_table, t.r_lock)
             USING v_places;
@@ -211,21 +215,34 @@ BEGIN
         PERFORM queen.delete_queue_step_v1(v_queue, c_partitions, c_rows);
     END IF;
 
-    -- Background work selects queues by these options, whatever their tenant. With these values none is due.
-    UPDATE queen.queues AS q
-    SET tenant_id = queen.deleted_tenant_v1(), former_tenant_id = p_tenant, name = q.id::TEXT, namespace = NULL, task = NULL,
-        retention_enabled = FALSE, retention_seconds = 0, completed_retention_seconds = 0, max_wait_time_seconds = 0,
-        dedup_window_seconds = 2147483647, encryption_enabled = FALSE, max_size_active = FALSE, has_pauses = FALSE, has_sqs = FALSE
-    WHERE q.id = v_queue;
+    BEGIN
+        -- Background work selects queues by these options, whatever their tenant. With these values none is due.
+        UPDATE queen.queues AS q
+        SET tenant_id = queen.deleted_tenant_v1(), former_tenant_id = p_tenant, name = q.id::TEXT, namespace = NULL, task = NULL,
+            retention_enabled = FALSE, retention_seconds = 0, completed_retention_seconds = 0, max_wait_time_seconds = 0,
+            dedup_window_seconds = 2147483647, encryption_enabled = FALSE, max_size_active = FALSE, has_pauses = FALSE, has_sqs = FALSE
+        WHERE q.id = v_queue;
+    EXCEPTION WHEN disk_full THEN
+        -- There is no room to hide the queue, so this call does all the steps (invariant deleting-needs-no-space).
+        WHILE EXISTS (SELECT FROM queen.queues AS q WHERE q.id = v_queue) LOOP
+            IF queen.delete_queue_step_v1(v_queue, c_partitions, 20 * c_rows) = 0 THEN
+                RAISE;
+            END IF;
+        END LOOP;
+    END;
     -- Subscriptions and statistics name the tenant themselves, so they cannot wait for a step.
     PERFORM FROM queen.consumer_groups_metadata AS m WHERE m.queue_id = v_queue ORDER BY m.id FOR UPDATE;
     DELETE FROM queen.consumer_groups_metadata AS m WHERE m.queue_id = v_queue;
     DELETE FROM queen.stats AS s WHERE s.queue_id = v_queue;
     DELETE FROM queen.sqs_queues AS s WHERE s.queue_id = v_queue;
 
-    INSERT INTO queen.log_staged_deletions (tenant_id, queue, deleted_at, committed)
-    VALUES (p_tenant, p_queue, clock_timestamp(), pg_current_snapshot());
-    PERFORM queen.log_staged_discard_v1(p_tenant, p_queue, c_rows);
+    BEGIN
+        INSERT INTO queen.log_staged_deletions (tenant_id, queue, deleted_at, committed)
+        VALUES (p_tenant, p_queue, clock_timestamp(), pg_current_snapshot());
+        PERFORM queen.log_staged_discard_v1(p_tenant, p_queue, c_rows);
+    EXCEPTION WHEN disk_full THEN
+        PERFORM queen.log_staged_discard_all_v1(p_tenant, p_queue);
+    END;
 
     -- Without the step, nothing has waited for the writers yet. Other queues share the key, so it comes last.
     IF v_many THEN

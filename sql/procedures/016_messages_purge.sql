@@ -81,6 +81,9 @@ $$;
 -- The segments are chosen before any lock is taken, so that only the partitions up to the last of
 -- them are locked. Their cursors move past all that the purge will delete, because a group must not
 -- get the messages behind a halted one between two steps.
+--
+-- On a full disk, a step on one partition leaves out the updates that do not fit, as retention does. A step on several
+-- fails instead, and the caller goes on with one at a time, because each commit frees the room for the next update.
 CREATE OR REPLACE FUNCTION queen.log_purge_messages_v1(
     p_queue_id UUID, p_pids UUID[], p_cutoff TIMESTAMPTZ, p_rows INT,
     OUT r_deleted BIGINT, OUT r_resume INT, OUT r_groups TEXT[])
@@ -118,9 +121,23 @@ BEGIN
     END LOOP;
 
     PERFORM FROM queen.log_partitions AS p WHERE p.id = ANY (v_pids) ORDER BY p.id FOR NO KEY UPDATE;
-    r_groups := queen.log_purge_cursors_v1(p_queue_id, v_pids, v_lasts, p_cutoff);
-    PERFORM queen.sqs_trim_v1(p_queue_id, v_pids, v_lasts);
-    WITH moved AS (
+    WITH deleted AS (
+        DELETE FROM queen.log_segments AS s
+        USING unnest(v_pids, v_ends) AS u (pid, last)
+        CROSS JOIN LATERAL (SELECT x.log_start FROM queen.log_partitions AS x WHERE x.id = u.pid OFFSET 0) AS b
+        WHERE s.partition_id = u.pid AND s.base_offset BETWEEN b.log_start AND u.last
+        RETURNING s.end_offset - s.base_offset + 1 AS n
+    )
+    SELECT COALESCE(sum(d.n), 0) INTO r_deleted FROM deleted AS d;
+    BEGIN
+        r_groups := queen.log_purge_cursors_v1(p_queue_id, v_pids, v_lasts, p_cutoff);
+    EXCEPTION WHEN disk_full THEN
+        IF cardinality(p_pids) > 1 THEN
+            RAISE;
+        END IF;
+    END;
+    BEGIN
+        PERFORM queen.sqs_trim_v1(p_queue_id, v_pids, v_lasts);
         UPDATE queen.log_partitions AS p
         SET log_start = u.last + 1, purged_below = u.last + 1, oldest_live_at = (
             SELECT s.created_at FROM queen.log_segments AS s
@@ -128,16 +145,13 @@ BEGIN
             ORDER BY s.base_offset
             LIMIT 1)
         FROM unnest(v_pids, v_ends) AS u (pid, last)
-        CROSS JOIN LATERAL (SELECT x.log_start FROM queen.log_partitions AS x WHERE x.id = u.pid OFFSET 0) AS b
-        WHERE p.id = u.pid AND b.log_start <= u.last
-        RETURNING u.pid, b.log_start AS first, u.last
-    ), deleted AS (
-        DELETE FROM queen.log_segments AS s
-        USING moved AS m
-        WHERE s.partition_id = m.pid AND s.base_offset BETWEEN m.first AND m.last
-        RETURNING s.end_offset - s.base_offset + 1 AS n
-    )
-    SELECT COALESCE(sum(d.n), 0) INTO r_deleted FROM deleted AS d;
+        WHERE p.id = u.pid AND p.log_start <= u.last;
+    EXCEPTION WHEN disk_full THEN
+        IF cardinality(p_pids) > 1 THEN
+            RAISE;
+        END IF;
+        PERFORM queen.log_move_offsets_v1(v_pids[1], v_ends[1] + 1, NULL, v_ends[1] + 1);
+    END;
 END
 $$;
 
@@ -235,7 +249,11 @@ BEGIN
     ELSIF p_what = 'messages' THEN
         SELECT m.r_deleted, m.r_resume, m.r_groups INTO r_deleted, v_resume, r_groups
         FROM queen.log_purge_messages_v1(v_queue, v_pids, r_cutoff, p_rows) AS m;
-        UPDATE queen.sqs_queues AS s SET dedup_epoch = s.dedup_epoch + 1 WHERE s.queue_id = v_queue AND p_partition IS NULL AND p_from = '';
+        BEGIN
+            UPDATE queen.sqs_queues AS s SET dedup_epoch = s.dedup_epoch + 1 WHERE s.queue_id = v_queue AND p_partition IS NULL AND p_from = '';
+        EXCEPTION WHEN disk_full THEN
+            NULL; -- the deduplication ids then last until they expire
+        END;
     ELSIF p_dry_run THEN
         SELECT count(*) INTO r_deleted FROM queen.log_purge_rows_v1(p_what, v_pids, r_cutoff);
     ELSE

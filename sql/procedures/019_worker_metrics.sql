@@ -161,6 +161,8 @@ BEGIN
     FROM deleted AS o
     GROUP BY o.queue_id;
     RETURN NULL;
+EXCEPTION WHEN disk_full THEN
+    RETURN NULL; -- invariant deleting-needs-no-space
 END
 $$;
 

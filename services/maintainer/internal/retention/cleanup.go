@@ -19,6 +19,9 @@ func (c *cycle) cleanUp(ctx context.Context, out *Phase, b budget) error {
 		return nil
 	}
 	due, err := c.session.ClockDue(ctx, cleanupClock, ClockPeriod)
+	if diskFull(err) { // the schedule is only written when it is due
+		due, err = true, nil
+	}
 	if err != nil {
 		return fmt.Errorf("read the schedule: %w", err)
 	}
@@ -88,7 +91,7 @@ func (c *cycle) notPurged(ctx context.Context, out *Phase, err error) error {
 func (c *cycle) rescan(ctx context.Context, out *Phase, b budget) error {
 	due, err := c.session.ClockDue(ctx, rescanClock, ClockPeriod)
 	if err != nil {
-		return fmt.Errorf("read the schedule: %w", err)
+		return unlessDiskFull(fmt.Errorf("read the schedule: %w", err))
 	}
 	if !due && !c.rescanning {
 		return nil
@@ -116,7 +119,7 @@ func (c *cycle) rescanFrom(ctx context.Context, position string, steps func(at u
 			return err
 		}
 	}
-	if keep := c.session.SetPosition(ctx, position, at); keep != nil {
+	if keep := unlessDiskFull(c.session.SetPosition(ctx, position, at)); keep != nil {
 		err = errors.Join(err, fmt.Errorf("save %s: %w", position, keep))
 	}
 	return err
@@ -169,5 +172,5 @@ func (c *cycle) rescanStep(ctx context.Context, out *Phase, at uuid.UUID, deep b
 	}
 	out.Partitions += int64(w.Examined)
 	out.Rows += int64(w.Repaired)
-	return w, err == nil, err
+	return w, err == nil, unlessDiskFull(err)
 }

@@ -57,11 +57,14 @@
 //
 //	lock or statement timeout      counted; the partition goes on the retry list
 //	other error                    the same, and the cycle is reported as failed
-//	ten consecutive errors that    the phase ends (for example, the disk is full
-//	may affect the whole database  or the schema is missing)
+//	ten consecutive errors that    the phase ends (for example, the schema is
+//	may affect the whole database  missing)
 //	session lost                   the cycle ends
 //
 // If a page cannot be read, the error is counted and its queue waits for the next cycle.
+//
+// A full disk fails no phase (invariant deleting-needs-no-space). A shared step that finds no room is
+// followed by steps on single partitions, which write only what fits. The rescan repairs the rest later.
 //
 // # Retry list
 //

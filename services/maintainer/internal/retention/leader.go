@@ -96,7 +96,7 @@ func (l *leader) recordLeader(ctx context.Context) error {
 	if l.single {
 		return nil
 	}
-	return l.session.RecordLeader(ctx, l.replica)
+	return unlessDiskFull(l.session.RecordLeader(ctx, l.replica))
 }
 
 // lost reports whether the session, and therefore the lock, is gone.

@@ -59,7 +59,7 @@ func (s *sweep) sharedFailed(ctx context.Context, v *queueState, partitions []uu
 		return s.oneByOne(ctx, v, partitions, stop)
 	}
 	failed := s.out.Failed
-	if whole, err = s.oneByOne(ctx, v, partitions, stop); err == nil && s.out.Failed == failed {
+	if whole, err = s.oneByOne(ctx, v, partitions, stop); err == nil && s.out.Failed == failed && !diskFull(cause) {
 		err = s.countError(ctx, cause)
 	}
 	return whole, err
