@@ -190,6 +190,7 @@ func (s *Store) groupLagPage(ctx context.Context, first uuid.UUID, partitions, m
 }
 
 // DatabaseHealth holds the aspects of PostgreSQL's state that affect Queen. Times are in seconds.
+// A number that the server withholds is -1, and such a horizon or table is left out.
 type DatabaseHealth struct {
 	OldestSnapshot      float64 `json:"oldestSnapshot"` // of a session or a prepared transaction
 	LongestTransaction  float64 `json:"longestTransaction"`
@@ -220,6 +221,10 @@ type TableRows struct {
 
 // DatabaseHealth reads the state of PostgreSQL (database_health_v1).
 func (s *Store) DatabaseHealth(ctx context.Context) (h DatabaseHealth, err error) {
+	h = DatabaseHealth{ // the document omits what is withheld
+		OldestSnapshot: -1, LongestTransaction: -1, LongTransactions: -1, LongestIdle: -1, IdleInTransaction: -1, WaitingForLocks: -1,
+		Connections: -1, NextTransaction: -1, DatabaseBytes: -1, FreezeAge: -1, WALWritten: -1,
+	}
 	err = s.document(ctx, "read the health of the database", &h, `SELECT queen.database_health_v1()`)
 	return h, err
 }

@@ -81,7 +81,7 @@ SET jit = off
 AS $$
 DECLARE
     c_live_bytes CONSTANT BIGINT := 16777216;
-    v_segments   BOOLEAN := NOT p_cached AND pg_relation_size('queen.log_segments_pkey') <= c_live_bytes;
+    v_segments   BOOLEAN := NOT p_cached AND queen.relation_bytes_v1('queen.log_segments_pkey') <= c_live_bytes;
     v_queues     JSONB;
 BEGIN
     WITH parts AS MATERIALIZED (

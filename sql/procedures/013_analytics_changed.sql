@@ -10,8 +10,10 @@
 -- snapshots.
 CREATE OR REPLACE FUNCTION queen.log_safe_time_v1(p_floor_ms BIGINT)
 RETURNS TABLE (r_at TIMESTAMPTZ, r_degraded BOOLEAN)
-LANGUAGE sql STABLE
+LANGUAGE plpgsql STABLE
 AS $$
+BEGIN
+    RETURN QUERY
     SELECT CASE WHEN s.hidden
                THEN least(s.oldest - INTERVAL '5 seconds', s.at - p_floor_ms * INTERVAL '1 millisecond')
                ELSE s.oldest - INTERVAL '5 seconds' END, s.hidden
@@ -21,7 +23,10 @@ AS $$
         FROM (SELECT clock_timestamp() AS at) AS c
         LEFT JOIN pg_catalog.pg_stat_activity AS a ON a.datname = current_database() AND a.pid <> pg_backend_pid()
         GROUP BY c.at
-    ) AS s
+    ) AS s;
+EXCEPTION WHEN OTHERS THEN -- the server withholds a view, which hides every session
+    RETURN QUERY SELECT clock_timestamp() - greatest(p_floor_ms, 5000) * INTERVAL '1 millisecond', TRUE;
+END
 $$;
 
 -- Builds a page token for log_partitions_changed_v1 from the sort order (by name or by write time),

@@ -141,7 +141,7 @@ BEGIN
     -- All columns are NULL before the first flush.
     SELECT s.* INTO v_life FROM queen.worker_metrics_summary AS s WHERE s.scope = 'cluster';
     v_dead := queen.dlq_summary_v1(v_now.dead_letter::BIGINT);
-    IF pg_relation_size('queen.log_consumers') <= c_count_bytes THEN
+    IF queen.relation_bytes_v1('queen.log_consumers') <= c_count_bytes THEN
         SELECT count(*) INTO v_leases FROM queen.log_consumers AS k WHERE k.lease_expires_at > now()
           AND NOT ((SELECT queen.has_deleted_queues_v1()) AND queen.log_partition_deleted_v1(k.partition_id));
     END IF;

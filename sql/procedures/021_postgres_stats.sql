@@ -17,50 +17,55 @@ $$;
 -- text, and ratios are percentages or null if there were no reads. The queries are the 100 longest,
 -- in any database, that have run for over a second. Other roles' query text is visible only with
 -- the necessary privilege.
+--
+-- Each member is read on its own. One that the server withholds is empty, and is listed in "withheld".
 CREATE OR REPLACE FUNCTION queen.get_postgres_stats_v1()
 RETURNS JSONB
 LANGUAGE sql STABLE
 AS $$
-    WITH tables AS MATERIALIZED (
-        SELECT t.relid, t.relname, t.n_live_tup AS live, t.n_dead_tup AS dead, t.n_tup_upd AS updates, t.n_tup_hot_upd AS hot,
-               t.autovacuum_count, queen.iso_ms_v1(t.last_vacuum) AS vacuumed, queen.iso_ms_v1(t.last_autovacuum) AS autovacuumed,
-               o.heap_blks_read + COALESCE(o.toast_blks_read, 0) AS reads, o.heap_blks_hit + COALESCE(o.toast_blks_hit, 0) AS hits
-        FROM pg_catalog.pg_stat_user_tables AS t
-        JOIN pg_catalog.pg_statio_user_tables AS o ON o.relid = t.relid
-        WHERE t.schemaname IN ('queen', 'queen_streams')
-    ), indexes AS MATERIALIZED (
-        SELECT i.indexrelname, i.relname, i.idx_blks_read AS reads, i.idx_blks_hit AS hits
-        FROM pg_catalog.pg_statio_user_indexes AS i
-        WHERE i.schemaname IN ('queen', 'queen_streams')
-    )
-    SELECT jsonb_build_object(
-        'timestamp', queen.iso_ms_v1(now()),
-        'database', current_database(),
-        'databaseCache', (
+    SELECT jsonb_build_object('timestamp', queen.iso_ms_v1(now()), 'database', current_database(), 'bufferUsage', '[]'::JSONB)
+        || jsonb_object_agg(m.name, COALESCE(s.r_value, m.empty::JSONB))
+        || jsonb_strip_nulls(jsonb_build_object('withheld', jsonb_agg(m.name ORDER BY m.name) FILTER (WHERE s.r_value IS NULL)))
+    FROM (VALUES
+        ('databaseCache', '{"diskReads": null, "cacheHits": null, "cacheHitRatio": null}', $q$
             SELECT jsonb_build_object('diskReads', d.blks_read, 'cacheHits', d.blks_hit,
                 'cacheHitRatio', queen.percentage_v1(d.blks_hit, d.blks_hit + d.blks_read))
-            FROM pg_catalog.pg_stat_database AS d WHERE d.datname = current_database()),
-        'tableCache', (
-            SELECT COALESCE(jsonb_agg(jsonb_build_object('table', t.relname, 'diskReads', t.reads, 'cacheHits', t.hits,
-                'cacheHitRatio', queen.percentage_v1(t.hits, t.hits + t.reads)) ORDER BY t.reads DESC, t.relname), '[]')
-            FROM tables AS t),
-        'indexCache', (
+            FROM pg_catalog.pg_stat_database AS d WHERE d.datname = current_database()$q$),
+        ('tableCache', '[]', $q$
+            SELECT COALESCE(jsonb_agg(jsonb_build_object('table', t.relname, 'diskReads', b.reads, 'cacheHits', b.hits,
+                'cacheHitRatio', queen.percentage_v1(b.hits, b.hits + b.reads)) ORDER BY b.reads DESC, t.relname), '[]')
+            FROM pg_catalog.pg_statio_user_tables AS t
+            CROSS JOIN LATERAL (
+                SELECT t.heap_blks_read + COALESCE(t.toast_blks_read, 0), t.heap_blks_hit + COALESCE(t.toast_blks_hit, 0)) AS b (reads, hits)
+            WHERE t.schemaname IN ('queen', 'queen_streams')$q$),
+        ('indexCache', '[]', $q$
             SELECT COALESCE(jsonb_agg(jsonb_build_object('index', i.indexrelname, 'table', i.relname, 'diskReads', i.reads, 'cacheHits', i.hits,
                 'cacheHitRatio', queen.percentage_v1(i.hits, i.hits + i.reads)) ORDER BY i.reads DESC, i.indexrelname), '[]')
-            FROM (SELECT x.* FROM indexes AS x ORDER BY x.reads DESC, x.indexrelname LIMIT 20) AS i),
-        'cacheSummary', jsonb_build_object(
-            'tables', (SELECT jsonb_build_object('hitRatio', queen.percentage_v1(sum(t.hits), sum(t.hits + t.reads))) FROM tables AS t),
-            'indexes', (SELECT jsonb_build_object('hitRatio', queen.percentage_v1(sum(i.hits), sum(i.hits + i.reads))) FROM indexes AS i)),
-        'deadTuples', (
-            SELECT COALESCE(jsonb_agg(jsonb_build_object('table', t.relname, 'deadTuples', t.dead,
-                'deadPercentage', queen.percentage_v1(t.dead, t.dead + t.live), 'lastVacuum', t.vacuumed,
-                'lastAutovacuum', t.autovacuumed) ORDER BY t.dead DESC, t.relname), '[]')
-            FROM tables AS t WHERE t.dead > 0),
-        'hotUpdates', (
-            SELECT COALESCE(jsonb_agg(jsonb_build_object('table', t.relname, 'totalUpdates', t.updates,
-                'hotUpdatePercentage', queen.percentage_v1(t.hot, t.updates)) ORDER BY t.updates DESC, t.relname), '[]')
-            FROM tables AS t WHERE t.updates > 0),
-        'activeQueries', (
+            FROM (
+                SELECT x.indexrelname, x.relname, x.idx_blks_read AS reads, x.idx_blks_hit AS hits
+                FROM pg_catalog.pg_statio_user_indexes AS x WHERE x.schemaname IN ('queen', 'queen_streams')
+                ORDER BY x.idx_blks_read DESC, x.indexrelname
+                LIMIT 20
+            ) AS i$q$),
+        ('cacheSummary', '{"tables": {"hitRatio": null}, "indexes": {"hitRatio": null}}', $q$
+            SELECT jsonb_build_object(
+                'tables', jsonb_build_object('hitRatio', queen.percentage_v1(s.hits, s.hits + s.reads)),
+                'indexes', jsonb_build_object('hitRatio', queen.percentage_v1(s.index_hits, s.index_hits + s.index_reads)))
+            FROM (
+                SELECT sum(t.heap_blks_hit + COALESCE(t.toast_blks_hit, 0)), sum(t.heap_blks_read + COALESCE(t.toast_blks_read, 0)),
+                       sum(t.idx_blks_hit), sum(t.idx_blks_read)
+                FROM pg_catalog.pg_statio_user_tables AS t WHERE t.schemaname IN ('queen', 'queen_streams')
+            ) AS s (hits, reads, index_hits, index_reads)$q$),
+        ('deadTuples', '[]', $q$
+            SELECT COALESCE(jsonb_agg(jsonb_build_object('table', t.relname, 'deadTuples', t.n_dead_tup,
+                'deadPercentage', queen.percentage_v1(t.n_dead_tup, t.n_dead_tup + t.n_live_tup), 'lastVacuum', queen.iso_ms_v1(t.last_vacuum),
+                'lastAutovacuum', queen.iso_ms_v1(t.last_autovacuum)) ORDER BY t.n_dead_tup DESC, t.relname), '[]')
+            FROM pg_catalog.pg_stat_user_tables AS t WHERE t.schemaname IN ('queen', 'queen_streams') AND t.n_dead_tup > 0$q$),
+        ('hotUpdates', '[]', $q$
+            SELECT COALESCE(jsonb_agg(jsonb_build_object('table', t.relname, 'totalUpdates', t.n_tup_upd,
+                'hotUpdatePercentage', queen.percentage_v1(t.n_tup_hot_upd, t.n_tup_upd)) ORDER BY t.n_tup_upd DESC, t.relname), '[]')
+            FROM pg_catalog.pg_stat_user_tables AS t WHERE t.schemaname IN ('queen', 'queen_streams') AND t.n_tup_upd > 0$q$),
+        ('activeQueries', '[]', $q$
             SELECT COALESCE(jsonb_agg(jsonb_build_object('pid', a.pid, 'state', a.state, 'query', left(a.query, 1000),
                 'duration', a.seconds, 'waitEventType', a.wait_event_type, 'waitEvent', a.wait_event) ORDER BY a.seconds DESC, a.pid), '[]')
             FROM (
@@ -70,20 +75,21 @@ AS $$
                   AND x.backend_type = 'client backend'
                 ORDER BY x.query_start
                 LIMIT 100
-            ) AS a),
-        'autovacuumStatus', (
-            SELECT COALESCE(jsonb_agg(jsonb_build_object('table', t.relname, 'deadTuples', t.dead, 'autovacuumCount', t.autovacuum_count,
-                'lastAutovacuum', t.autovacuumed) ORDER BY t.dead DESC, t.relname), '[]')
-            FROM tables AS t),
-        'bufferConfig', jsonb_build_object('sharedBuffersSize', (
-            SELECT pg_size_pretty(s.setting::BIGINT * current_setting('block_size')::BIGINT)
-            FROM pg_catalog.pg_settings AS s WHERE s.name = 'shared_buffers')),
-        'bufferUsage', '[]'::JSONB,
-        'tableSizes', (
+            ) AS a$q$),
+        ('autovacuumStatus', '[]', $q$
+            SELECT COALESCE(jsonb_agg(jsonb_build_object('table', t.relname, 'deadTuples', t.n_dead_tup, 'autovacuumCount', t.autovacuum_count,
+                'lastAutovacuum', queen.iso_ms_v1(t.last_autovacuum)) ORDER BY t.n_dead_tup DESC, t.relname), '[]')
+            FROM pg_catalog.pg_stat_user_tables AS t WHERE t.schemaname IN ('queen', 'queen_streams')$q$),
+        ('bufferConfig', '{"sharedBuffersSize": ""}', $q$
+            jsonb_build_object('sharedBuffersSize', pg_size_pretty(pg_size_bytes(current_setting('shared_buffers'))))$q$),
+        ('tableSizes', '[]', $q$
             SELECT COALESCE(jsonb_agg(jsonb_build_object('table', z.relname, 'totalSize', pg_size_pretty(z.total),
                 'tableSize', pg_size_pretty(z.heap), 'indexSize', pg_size_pretty(z.indexes)) ORDER BY z.total DESC, z.relname), '[]')
             FROM (
-                SELECT t.relname, pg_total_relation_size(t.relid) AS total, pg_table_size(t.relid) AS heap, pg_indexes_size(t.relid) AS indexes
-                FROM tables AS t
-            ) AS z))
+                SELECT c.relname, pg_total_relation_size(c.oid) AS total, pg_table_size(c.oid) AS heap, pg_indexes_size(c.oid) AS indexes
+                FROM pg_catalog.pg_class AS c
+                WHERE c.relnamespace IN ('queen'::regnamespace, 'queen_streams'::regnamespace) AND c.relkind = 'r'
+            ) AS z$q$)
+    ) AS m (name, empty, query)
+    CROSS JOIN LATERAL queen.statistic_v1(m.query) AS s
 $$;

@@ -104,7 +104,7 @@ SET enable_nestloop = off
 SET jit = off
 AS $$
 BEGIN
-    IF pg_relation_size('queen.idx_log_dlq_partition_failed_at') > 1024 * 1024 THEN
+    IF queen.relation_bytes_v1('queen.idx_log_dlq_partition_failed_at') > 1024 * 1024 THEN
         RETURN QUERY
         SELECT min(l.r_label COLLATE "C"), COALESCE(sum(t.dead_letter_messages), 0)::BIGINT
         FROM queen.queue_labels_v1(p_max_queues) AS l
@@ -188,66 +188,53 @@ $$;
 -- Returns the aspects of PostgreSQL's state that affect Queen: what holds back vacuum, sessions,
 -- dead rows in the busiest tables, and sizes. Snapshots held by replication slots and standbys have no
 -- start time, so their age is given in transactions before nextTransaction. Autovacuum workers are
--- ignored, because they do not hold back vacuum.
+-- ignored, because they do not hold back vacuum. A value that the server withholds is left out.
 CREATE OR REPLACE FUNCTION queen.database_health_v1()
 RETURNS JSONB
-LANGUAGE plpgsql STABLE
+LANGUAGE sql STABLE
 AS $$
-DECLARE
-    v_sessions JSONB;
-    v_horizons JSONB;
-    v_tables   JSONB;
-    v_wal      BIGINT;
-BEGIN
-    SELECT jsonb_build_object(
-        'oldestSnapshot', greatest(0, max(s.age) FILTER (WHERE s.backend_xmin IS NOT NULL AND s.backend_type <> 'autovacuum worker'),
-            (SELECT EXTRACT(EPOCH FROM clock_timestamp() - min(x.prepared)) FROM pg_catalog.pg_prepared_xacts AS x)),
-        'longestTransaction', COALESCE(max(s.age) FILTER (WHERE s.ours), 0),
-        'longTransactions', count(*) FILTER (WHERE s.ours AND s.age > 60),
-        'longestIdle', COALESCE(max(s.since) FILTER (WHERE s.ours AND s.idle), 0),
-        'idleInTransaction', count(*) FILTER (WHERE s.ours AND s.idle),
-        'waitingForLocks', count(*) FILTER (WHERE s.ours AND s.wait_event_type = 'Lock'),
-        'connections', (SELECT count(*) FROM pg_catalog.pg_stat_activity AS a WHERE a.backend_type = 'client backend'),
+    SELECT jsonb_strip_nulls(COALESCE(s.sessions, '{}') || jsonb_build_object(
+        'oldestSnapshot', greatest(s.sessions -> 'oldestSnapshot', queen.statistic_v1(
+            'SELECT EXTRACT(EPOCH FROM clock_timestamp() - min(x.prepared)) FROM pg_catalog.pg_prepared_xacts AS x')),
+        'connections', queen.statistic_v1($q$SELECT count(*) FROM pg_catalog.pg_stat_activity AS a WHERE a.backend_type = 'client backend'$q$),
         'maxConnections', current_setting('max_connections')::INTEGER,
-        'reservedConnections', current_setting('superuser_reserved_connections')::INTEGER)
-    INTO v_sessions
-    FROM (
-        SELECT a.backend_xmin, a.backend_type, a.wait_event_type,
-               a.backend_type = 'client backend' AND a.datname = current_database() AS ours,
-               a.state LIKE 'idle in transaction%' AS idle,
-               greatest(EXTRACT(EPOCH FROM clock_timestamp() - a.xact_start), 0)::DOUBLE PRECISION AS age,
-               greatest(EXTRACT(EPOCH FROM clock_timestamp() - a.state_change), 0)::DOUBLE PRECISION AS since
-        FROM pg_catalog.pg_stat_activity AS a
-        WHERE a.pid <> pg_backend_pid()
-    ) AS s;
-
-    SELECT jsonb_build_object(
-        'session', (SELECT COALESCE(max(age(a.backend_xmin)), 0) FROM pg_catalog.pg_stat_activity AS a
-                    WHERE a.pid <> pg_backend_pid() AND a.backend_type <> 'autovacuum worker'),
-        'slot', (SELECT COALESCE(greatest(max(age(r.xmin)), max(age(r.catalog_xmin))), 0) FROM pg_catalog.pg_replication_slots AS r),
-        'prepared', (SELECT COALESCE(max(age(x.transaction)), 0) FROM pg_catalog.pg_prepared_xacts AS x))
-    INTO v_horizons;
-
-    SELECT COALESCE(jsonb_agg(jsonb_build_object('table', t.relname, 'live', t.n_live_tup, 'dead', t.n_dead_tup)), '[]')
-    INTO v_tables
-    FROM pg_catalog.pg_stat_user_tables AS t
-    WHERE t.schemaname = 'queen'
-      AND t.relname IN ('log_partitions', 'log_consumers', 'log_segments', 'log_txns', 'log_dlq', 'stats', 'queue_lag_metrics',
-                        'partition_events', 'worker_metrics_summary', 'system_state', 'kv', 'log_timers');
-
-    IF has_function_privilege('pg_catalog.pg_ls_waldir()', 'EXECUTE') THEN
-        SELECT sum(w.size) INTO v_wal FROM pg_catalog.pg_ls_waldir() AS w;
-    END IF;
-
-    RETURN v_sessions || jsonb_build_object(
-        'horizons', v_horizons,
-        'nextTransaction', (SELECT x.id::TEXT::BIGINT + age(xid(x.id)) FROM pg_snapshot_xmin(pg_current_snapshot()) AS x (id)),
-        'tables', v_tables,
-        'databaseBytes', pg_database_size(current_database()),
-        'freezeAge', (SELECT age(d.datfrozenxid) FROM pg_catalog.pg_database AS d WHERE d.datname = current_database()),
-        'walWritten', CASE WHEN pg_is_in_recovery() THEN 0 ELSE pg_wal_lsn_diff(pg_current_wal_insert_lsn(), '0/0') END,
-        'walBytes', v_wal);
-END
+        'reservedConnections', current_setting('superuser_reserved_connections')::INTEGER,
+        'horizons', jsonb_build_object(
+            'session', queen.statistic_v1($q$
+                SELECT COALESCE(max(age(a.backend_xmin)), 0) FROM pg_catalog.pg_stat_activity AS a
+                WHERE a.pid <> pg_backend_pid() AND a.backend_type <> 'autovacuum worker'$q$),
+            'slot', queen.statistic_v1(
+                'SELECT COALESCE(greatest(max(age(r.xmin)), max(age(r.catalog_xmin))), 0) FROM pg_catalog.pg_replication_slots AS r'),
+            'prepared', queen.statistic_v1('SELECT COALESCE(max(age(x.transaction)), 0) FROM pg_catalog.pg_prepared_xacts AS x')),
+        'nextTransaction', queen.statistic_v1(
+            'SELECT x.id::TEXT::BIGINT + age(xid(x.id)) FROM pg_snapshot_xmin(pg_current_snapshot()) AS x (id)'),
+        'tables', queen.statistic_v1($q$
+            SELECT COALESCE(jsonb_agg(jsonb_build_object('table', t.relname, 'live', t.n_live_tup, 'dead', t.n_dead_tup)), '[]')
+            FROM pg_catalog.pg_stat_user_tables AS t
+            WHERE t.schemaname = 'queen'
+              AND t.relname IN ('log_partitions', 'log_consumers', 'log_segments', 'log_txns', 'log_dlq', 'stats', 'queue_lag_metrics',
+                                'partition_events', 'worker_metrics_summary', 'system_state', 'kv', 'log_timers')$q$),
+        'databaseBytes', queen.statistic_v1('pg_database_size(current_database())'),
+        'freezeAge', queen.statistic_v1('SELECT age(d.datfrozenxid) FROM pg_catalog.pg_database AS d WHERE d.datname = current_database()'),
+        'walWritten', queen.statistic_v1($q$CASE WHEN pg_is_in_recovery() THEN 0 ELSE pg_current_wal_insert_lsn() - '0/0' END$q$),
+        'walBytes', queen.statistic_v1('SELECT sum(w.size) FROM pg_catalog.pg_ls_waldir() AS w')))
+    FROM queen.statistic_v1($q$
+        SELECT jsonb_build_object(
+            'oldestSnapshot', COALESCE(max(s.age) FILTER (WHERE s.backend_xmin IS NOT NULL AND s.backend_type <> 'autovacuum worker'), 0),
+            'longestTransaction', COALESCE(max(s.age) FILTER (WHERE s.ours), 0),
+            'longTransactions', count(*) FILTER (WHERE s.ours AND s.age > 60),
+            'longestIdle', COALESCE(max(s.since) FILTER (WHERE s.ours AND s.idle), 0),
+            'idleInTransaction', count(*) FILTER (WHERE s.ours AND s.idle),
+            'waitingForLocks', count(*) FILTER (WHERE s.ours AND s.wait_event_type = 'Lock'))
+        FROM (
+            SELECT a.backend_xmin, a.backend_type, a.wait_event_type,
+                   a.backend_type = 'client backend' AND a.datname = current_database() AS ours,
+                   a.state LIKE 'idle in transaction%' AS idle,
+                   greatest(EXTRACT(EPOCH FROM clock_timestamp() - a.xact_start), 0)::DOUBLE PRECISION AS age,
+                   greatest(EXTRACT(EPOCH FROM clock_timestamp() - a.state_change), 0)::DOUBLE PRECISION AS since
+            FROM pg_catalog.pg_stat_activity AS a
+            WHERE a.pid <> pg_backend_pid()
+        ) AS s$q$) AS s (sessions)
 $$;
 
 -- Returns the numbers of suspended tenants as {state: {cause: count}}, or NULL if there are none.

@@ -44,7 +44,7 @@ func (w *Watch) register(meter metric.Meter) error {
 	return errors.Join(err1, err2, w.registerHealth(meter), w.registerParts(meter), w.registerQueues(meter), w.registerGroups(meter))
 }
 
-// registerHealth registers the server-wide gauges.
+// registerHealth registers the server-wide gauges. One that the server withholds has no value.
 func (w *Watch) registerHealth(meter metric.Meter) error {
 	var errs []error
 	for _, g := range []struct {
@@ -65,7 +65,11 @@ func (w *Watch) registerHealth(meter metric.Meter) error {
 	} {
 		_, err := meter.Float64ObservableGauge("queen.postgres."+g.name, metric.WithUnit(g.unit), metric.WithDescription(g.help),
 			metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
-				w.withHealth(func(h *store.DatabaseHealth) { o.Observe(g.value(h)) })
+				w.withHealth(func(h *store.DatabaseHealth) {
+					if value := g.value(h); value >= 0 {
+						o.Observe(value)
+					}
+				})
 				return nil
 			}))
 		errs = append(errs, err)
@@ -110,7 +114,11 @@ func (w *Watch) registerParts(meter metric.Meter) error {
 	_, err3 := meter.Int64ObservableCounter("queen.postgres.wal_written", metric.WithUnit("By"),
 		metric.WithDescription("Write-ahead log written since the server was set up."),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
-			w.withHealth(func(h *store.DatabaseHealth) { o.Observe(h.WALWritten) })
+			w.withHealth(func(h *store.DatabaseHealth) {
+				if h.WALWritten >= 0 {
+					o.Observe(h.WALWritten)
+				}
+			})
 			return nil
 		}))
 	return errors.Join(err1, err2, err3,

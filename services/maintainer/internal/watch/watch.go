@@ -105,12 +105,15 @@ func (w *Watch) pollHealth(ctx context.Context) error {
 	defer w.mu.Unlock()
 	w.up = err == nil
 	if err == nil {
-		h.OldestSnapshot = max(h.OldestSnapshot, w.horizon.age(&h, time.Now()).Seconds())
+		if h.OldestSnapshot >= 0 && h.NextTransaction >= 0 {
+			h.OldestSnapshot = max(h.OldestSnapshot, w.horizon.age(&h, time.Now()).Seconds())
+		}
 		w.health = sample[store.DatabaseHealth]{h, time.Now()}
 	}
 	if err == nil && h.WALBytes == nil {
 		w.roleNotice.Do(func() {
-			w.log.InfoContext(ctx, "the database role is not a member of pg_monitor: sessions of other roles and the size of the write-ahead log are not seen")
+			w.log.InfoContext(ctx, "the database role is not a member of pg_monitor, or the server withholds statistics: "+
+				"the size of the write-ahead log is not seen, and sessions of other roles may not be")
 		})
 	}
 	return err
