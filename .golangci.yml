@@ -271,6 +271,7 @@ linters:
             - "!**/pkg/store/**"
             - "!**/pkg/pgtest/**"
             - "!**/pkg/pglocal/**"
+            - "!**/pkg/boot/store.go"
             - "!**/services/**/store.go"
             - "!**/services/tests/**"
             - "!$test"

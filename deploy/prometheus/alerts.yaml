@@ -229,7 +229,8 @@ groups:
             retentionSeconds or completedRetentionSeconds is set, but has no effect because retentionEnabled is false.
             A configure call replaces all options, so a call that omits retentionEnabled turns it off.
             1. GET /api/v1/resources/queues/<queue> shows the options.
-            2. Call POST /api/v1/configure again, with retentionEnabled true or with both times 0.
+            2. Call POST /api/v1/configure with "mode":"merge", which keeps the other options, and with
+               retentionEnabled true or both times 0.
       - alert: QueenRetentionBehind
         expr: max by (cell) (queen_retention_oldest_due_seconds) > 3600
         for: 15m
@@ -290,7 +291,7 @@ groups:
           runbook: |
             Such a broker stores payloads in the clear, and such a sweeper may leave timers waiting.
             1. Set QUEEN_ENCRYPTION_KEY on every broker and sweeper, as docs/encryption.md describes.
-            2. If the queues need no encryption, configure them without encryptionEnabled.
+            2. If the queues need no encryption, configure them with "mode":"merge" and encryptionEnabled false.
       # The 503s of suspended tenants are subtracted. 0.001 is less than one request in five minutes, and
       # keeps a rounding error from counting as a failure.
       - alert: QueenRequestsFail
@@ -556,6 +557,18 @@ groups:
             2. "autovacuumStatus" in GET /api/v1/analytics/postgres-stats shows when it last ran. If it is behind,
                raise autovacuum_max_workers and autovacuum_vacuum_cost_limit.
             3. VACUUM (VERBOSE) on the table reports why rows cannot be removed.
+      - alert: QueenDiskFull
+        expr: >-
+          max by (cell) (queen_db_disk_full) > 0
+          or sum by (cell) (increase(queen_db_disk_full_errors_total[2m])) > 0
+        for: 0m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}The disk of PostgreSQL is full, so new messages cannot be stored."
+          runbook_page: deploy/runbooks/disk-full.md#what-to-do
+          runbook: |
+            1. Enlarge the volume. This is the only remedy that is both immediate and certain.
+            2. Retention, purges and deletions still work. After a vacuum, new messages can use the space that they free.
       - alert: QueenWALGrows
         expr: max by (cell) (queen_postgres_wal_size_bytes) > 16 * 1024 * 1024 * 1024
         for: 15m
@@ -598,11 +611,22 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}PostgreSQL runs with {{ $labels.setting }} off: a crash can lose confirmed messages."
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}PostgreSQL's setting {{ $labels.setting }} lets a crash or a failover lose confirmed messages."
           runbook: |
+            The setting is off, or synchronous_commit is local although synchronous_standby_names names standbys.
             1. Run `SELECT name, setting, source FROM pg_settings WHERE name IN ('fsync', 'synchronous_commit')` as
                the services' role. It shows whether the setting comes from the server, the database or the role.
             2. Turn it on there. A change for a database or a role affects only new sessions, so restart the services.
+      - alert: QueenRowSecurity
+        expr: max by (cell) (queen_db_row_security_tables) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}{{ $value }} of Queen's tables have row-level security."
+          runbook: |
+            A service that does not own such a table may see no rows in it. Writes then fail, and retention stops.
+            1. `SELECT r_table FROM queen.row_security_v1()` lists the tables.
+            2. As their owner, disable row-level security on each. Privileges already keep other roles out.
       - alert: QueenFreezeAge
         expr: max by (cell) (queen_postgres_freeze_age) > 1e9
         for: 1h

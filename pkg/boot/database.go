@@ -23,7 +23,8 @@ type Database struct {
 	// keepWaiting may be nil. It is a pointer so that the released type stays comparable.
 	keepWaiting *func(context.Context, error) bool
 
-	settings atomic.Pointer[map[string]string] // as last read by checkSettings
+	settings   atomic.Pointer[map[string]string] // as last read by checkSettings
+	conditions atomic.Pointer[conditions]        // as last read by checkConditions
 }
 
 // Open creates the pool without connecting. wait is how long each startup step retries

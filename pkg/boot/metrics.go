@@ -20,7 +20,7 @@ func (d *Database) Observe(meter metric.Meter) error {
 			o.Observe(int64(time.Since(began).Seconds()))
 			return nil
 		}))
-	if err := errors.Join(err, d.observePool(meter), d.observeWaits(meter), d.observeSettings(meter), d.observeFailover(meter)); err != nil {
+	if err := errors.Join(err, d.observePool(meter), d.observeWaits(meter), d.observeSettings(meter), d.observeConditions(meter), d.observeFailover(meter)); err != nil {
 		return fmt.Errorf("create process metrics: %w", err)
 	}
 	return nil

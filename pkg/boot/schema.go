@@ -89,11 +89,12 @@ func (d *Database) checkSchema(ctx context.Context, wait time.Duration) error {
 }
 
 // Usable returns nil if the database responds and has a schema compatible with this build. It also
-// warns about settings that have become unsafe since startup.
+// warns about settings that have become unsafe since startup, a full disk and row-level security.
 func (d *Database) Usable(ctx context.Context) error {
 	if err := schema.Check(ctx, d.DB); err != nil {
 		return err
 	}
+	d.checkConditions(ctx)
 	return d.checkSettings(ctx)
 }
 

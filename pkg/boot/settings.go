@@ -15,22 +15,32 @@ import (
 // override.
 type risk struct {
 	setting string
-	harmful func(value string) bool
+	harmful func(value string, all map[string]string) bool
 	harm    string
-	durable bool // the setting decides whether commits survive a crash
+	durable bool // the setting decides whether commits survive a crash or a failover
 }
 
-func off(value string) bool { return value == "off" }
+const standbyNames = "synchronous_standby_names"
+
+func off(value string, _ map[string]string) bool { return value == "off" }
+
+// unconfirmed reports whether synchronous_commit lets a commit return before the disk or the named standbys have it.
+func unconfirmed(value string, all map[string]string) bool {
+	return value == "off" || value == "local" && all[standbyNames] != ""
+}
 
 func risks() []risk {
 	return []risk{
-		{"synchronous_commit", off, "a crash of PostgreSQL can lose messages that were confirmed; set it to on", true},
+		{"synchronous_commit", unconfirmed, "a failover or a crash of PostgreSQL can lose messages that were confirmed; set it to on", true},
 		{"fsync", off, "a crash of the machine can lose confirmed messages and corrupt the database; set it to on", true},
 		{
-			"server_encoding", func(value string) bool { return value != "UTF8" },
+			"server_encoding", func(value string, _ map[string]string) bool { return value != "UTF8" },
 			"keys and dead letters with text beyond ASCII can fail or come back garbled; move to a UTF8 database", false,
 		},
-		{"default_transaction_read_only", func(value string) bool { return value == "on" }, "every write fails until it is reset", false},
+		{
+			"default_transaction_read_only", func(value string, _ map[string]string) bool { return value == "on" },
+			"every write fails until it is reset", false,
+		},
 		{"track_activities", off, "open transactions are not seen, so a listing of changed partitions can miss a write; set it to on", false},
 		{"track_counts", off, "autovacuum does not run, so Queen's tables grow and slow down; set it to on", false},
 		{"autovacuum", off, "Queen's tables grow and slow down; set it to on", false},
@@ -39,7 +49,7 @@ func risks() []risk {
 
 // checkSettings reads the risky settings, and warns once when one becomes harmful.
 func (d *Database) checkSettings(ctx context.Context) error {
-	var names []string
+	names := []string{standbyNames}
 	for _, r := range risks() {
 		names = append(names, r.setting)
 	}
@@ -49,7 +59,9 @@ func (d *Database) checkSettings(ctx context.Context) error {
 	}
 	before := d.settings.Swap(&values)
 	for _, r := range risks() {
-		if value := values[r.setting]; r.harmful(value) && (before == nil || (*before)[r.setting] != value) {
+		value := values[r.setting]
+		known := before != nil && (*before)[r.setting] == value && r.harmful(value, *before)
+		if r.harmful(value, values) && !known {
 			d.log.WarnContext(ctx, "a setting of PostgreSQL is unsafe", slog.String(logging.KeySetting, r.setting),
 				slog.String(logging.KeyValue, value), slog.String(logging.KeyReason, r.harm))
 		}
@@ -60,7 +72,7 @@ func (d *Database) checkSettings(ctx context.Context) error {
 // observeSettings exports the durability settings as last read.
 func (d *Database) observeSettings(meter metric.Meter) error {
 	_, err := meter.Int64ObservableGauge("queen.db_durability_off",
-		metric.WithDescription("1 while the setting of PostgreSQL is off, so that a crash can lose confirmed messages."),
+		metric.WithDescription("1 while the setting of PostgreSQL lets a crash or a failover lose confirmed messages."),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
 			values := d.settings.Load()
 			for _, r := range risks() {
@@ -68,7 +80,7 @@ func (d *Database) observeSettings(meter metric.Meter) error {
 					continue
 				}
 				var isOff int64
-				if r.harmful((*values)[r.setting]) {
+				if r.harmful((*values)[r.setting], *values) {
 					isOff = 1
 				}
 				o.Observe(isOff, metric.WithAttributes(attribute.String("setting", r.setting)))

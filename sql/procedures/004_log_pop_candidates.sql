@@ -123,6 +123,9 @@ BEGIN
     ORDER BY g.base_offset LIMIT 1;
     IF NOT FOUND THEN
         -- If retention has emptied the partition, move the cursor to the end of the log.
+        IF row_security_active('queen.log_segments'::regclass) THEN
+            PERFORM queen.require_visible_rows_v1();
+        END IF;
         UPDATE queen.log_consumers AS l SET committed = p_last_offset
         WHERE l.partition_id = p_pid AND l.consumer_group = p_group AND NOT EXISTS (SELECT FROM queen.log_segments AS s WHERE s.partition_id = p_pid);
         RETURN;

@@ -12,6 +12,8 @@
 -- The sidecar always has a cutoff, at least 15 minutes back, because the dedup probe and late acks
 -- need its rows. r_overdue is how many seconds ago the oldest segment first became due, or NULL if
 -- it is not due. Nothing is due for a suspended tenant.
+--
+-- Every cycle starts here, so this is where it fails if row-level security makes a table look empty.
 CREATE OR REPLACE FUNCTION queen.log_retention_plan_v1()
 RETURNS TABLE (
     r_queue_id         UUID,
@@ -67,7 +69,7 @@ AS $$
         ) AS txn ON TRUE
         WHERE (SELECT s.state FROM queen.suspended_tenants AS s WHERE s.tenant_id = q.tenant_id) IS NULL
     ) AS d
-    WHERE d.live_due OR d.txns_due OR d.evict_due
+    WHERE queen.require_visible_rows_v1() AND (d.live_due OR d.txns_due OR d.evict_due)
     ORDER BY d.id
 $$;
 

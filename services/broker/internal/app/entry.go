@@ -34,7 +34,7 @@ func (e *engine) buildEntry() error {
 	})
 	e.findings = findings.New(findings.Deps{
 		Gate: e.entry, Admin: e.admin, DB: e.db.DB, Store: e.store, Spool: e.spool, Modes: e.modes, Switches: e.quotas,
-		Ephemeral: e.ephemeral, Logger: e.log,
+		Ephemeral: e.ephemeral, Calls: e.batches, Logger: e.log,
 	})
 	deps := messages.Deps{
 		Pushes: e.pushes, Pops: e.pops, Fetches: e.fetches, Acks: e.acks, Transactions: e.transactions, PopDefaults: popDefaults(cfg),

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
@@ -36,6 +37,9 @@ type Recorder struct {
 	fired, items metric.Int64Counter
 	duration     metric.Float64Histogram
 	kinds        [ops]*kind
+
+	diskFull   metric.Int64Counter
+	diskFullAt atomic.Pointer[time.Time] // of the last push that found the disk full; nil after a success
 }
 
 // kind holds the labels and statistics of one Op.
@@ -50,7 +54,7 @@ type kind struct {
 // NewRecorder creates the instruments of a Recorder.
 func NewRecorder(meter metric.Meter) (*Recorder, error) {
 	r := &Recorder{}
-	var errs [4]error
+	var errs [5]error
 	r.fired, errs[0] = meter.Int64Counter("queen.batches_fired", metric.WithDescription("Database calls that push, pop or acknowledge messages, by operation."))
 	r.items, errs[1] = meter.Int64Counter("queen.batch_items_fired",
 		metric.WithDescription("Messages pushed (including retries), messages popped and batches acknowledged by database calls."))
@@ -64,6 +68,7 @@ func NewRecorder(meter metric.Meter) (*Recorder, error) {
 		}
 	}
 	errs[3] = r.observe(meter)
+	r.diskFull, errs[4] = meter.Int64Counter("queen.db_disk_full_errors", metric.WithDescription("Attempts to store messages that failed because the database has no space."))
 	if err := errors.Join(errs[:]...); err != nil {
 		return nil, fmt.Errorf("create database call metrics: %w", err)
 	}
@@ -71,6 +76,7 @@ func NewRecorder(meter metric.Meter) (*Recorder, error) {
 		r.fired.Add(context.Background(), 0, k.add...)
 		r.items.Add(context.Background(), 0, k.add...)
 	}
+	r.diskFull.Add(context.Background(), 0)
 	return r, nil
 }
 

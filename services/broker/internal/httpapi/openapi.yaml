@@ -6639,6 +6639,10 @@ components:
           required: [sharedBuffersSize]
           properties:
             sharedBuffersSize: {type: string}
+        withheld:
+          type: array
+          items: {type: string}
+          description: The members that are empty because the server withholds their statistics. It is absent if there are none.
         bufferUsage: {type: array, maxItems: 0, description: 'Not available, because it needs an extension.'}
         tableSizes:
           type: array
@@ -7943,7 +7947,7 @@ components:
         skipped: {type: array, items: {$ref: '#/components/schemas/Check'}, description: The checks that the caller may not run.}
         failed:
           type: array
-          description: The checks that did not finish. A finding of the kind `check-failed` or `database` says why.
+          description: The checks that did not finish. A finding of the kind `check-failed`, or one of the check `database`, says why.
           items: {$ref: '#/components/schemas/Check'}
     Check:
       enum: [spool, database, maintenance, switches, maintainer, staging, timers, schedules, groups, webhooks, max-size,
@@ -7957,7 +7961,7 @@ components:
           description: Programs should match this and `check`, because the texts may change. Later versions may add values to both.
           enum: [spool, database, maintenance, switch, no-statistics, old-statistics, overdue, stuck, halted, paused, lagging,
             unread, failing, unassigned, full, dead-letters, no-retention, past-retention, dead-rows, session, encryption,
-            suspended, suspending, unfinished-split, check-failed, more]
+            suspended, suspending, unfinished-split, disk-full, row-security, durability, check-failed, more]
         severity: {enum: [warning, error], description: 'An error means that messages do not flow, or that the check failed.'}
         problem: {type: string}
         detail: {type: string, description: 'More about the problem, such as the error that halted a partition.'}

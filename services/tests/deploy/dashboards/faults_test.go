@@ -63,6 +63,24 @@ func TestPoisonMessageRaisesAnAlert(t *testing.T) {
 	i.awaitAlert(t, "QueenDeadLetters")
 }
 
+func TestAFullDiskRaisesAnAlert(t *testing.T) {
+	t.Parallel()
+	i := install(t, "QUEEN_PUSH_DEADLINE_MS=1000")
+	i.awaitCalm(t)
+	i.DB.Exec(t, `CREATE FUNCTION public.no_space() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE disk_full; END $$;
+		CREATE TRIGGER no_space BEFORE INSERT ON queen.log_segments EXECUTE FUNCTION public.no_space()`)
+	i.Push(t, harness.Item{Queue: "orders", Payload: 1})
+	i.awaitAlert(t, "QueenDiskFull", "QueenWritesFail")
+}
+
+func TestRowLevelSecurityRaisesAnAlert(t *testing.T) {
+	t.Parallel()
+	i := install(t)
+	i.awaitCalm(t)
+	i.DB.Exec(t, `CREATE POLICY everything ON queen.kv USING (true); ALTER TABLE queen.kv ENABLE ROW LEVEL SECURITY`)
+	i.awaitAlert(t, "QueenRowSecurity")
+}
+
 // A server that is out of disk, or is a standby, rejects writes and serves everything else.
 func TestServerThatRejectsWritesRaisesAnAlert(t *testing.T) {
 	t.Parallel()

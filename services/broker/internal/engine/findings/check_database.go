@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/queenmq/queen/pkg/pgdb"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/engine/entry"
 )
 
@@ -30,13 +32,21 @@ func (c *checker) database(ctx context.Context) error {
 		health = c.DB.Health(ctx)
 	}
 	c.noDatabase = health != nil
-	if errors.Is(health, pgdb.ErrStandbyWait) {
+	switch {
+	case health == nil:
+		state, err := c.readDatabaseState(ctx)
+		c.disk(state.diskFull)
+		c.rowSecurity(state)
+		return err
+	case dbcall.DiskFull(health): // a new session may have to write a file
+		c.disk(true)
+	case errors.Is(health, pgdb.ErrStandbyWait):
 		c.add(Finding{
 			Kind: "database", Severity: Error,
 			Problem: "Commits wait for a synchronous standby, so no write is confirmed.",
 			Advice:  "Start the standby, or correct synchronous_standby_names on the primary. pg_stat_replication lists the connected standbys.",
 		})
-	} else if c.noDatabase {
+	default:
 		c.add(Finding{
 			Kind: "database", Severity: Error,
 			Problem: "The broker cannot reach its database.",
@@ -46,7 +56,42 @@ func (c *checker) database(ctx context.Context) error {
 	return nil
 }
 
+// disk also goes by failed pushes, because the probe misses a provider's quota, and a server that keeps
+// temporary files on another volume.
+func (c *checker) disk(probedFull bool) {
+	if probedFull {
+		c.probeSeesDisk.Store(true)
+	} else if c.probeSeesDisk.Load() || !c.Calls.PushFoundDiskFull() {
+		return
+	}
+	c.add(Finding{
+		Kind: "disk-full", Severity: Error,
+		Problem: "The disk of the database is full, so new messages cannot be stored.",
+		Advice:  "Enlarge the volume. Retention, purges and deletions still work; deploy/runbooks/disk-full.md has the steps.",
+	})
+}
+
+func (c *checker) rowSecurity(state databaseState) {
+	if len(state.rowSecurity) == 0 {
+		return
+	}
+	f := Finding{
+		Kind: "row-security", Severity: Warning,
+		Problem: fmt.Sprintf("Queen has row-level security on %s, which can hide rows from a service's role.", counted(len(state.rowSecurity), "table")),
+		Detail:  strings.Join(state.rowSecurity, ", "),
+		Advice: fmt.Sprintf("As the schema's owner, run `ALTER TABLE %s DISABLE ROW LEVEL SECURITY`, and the same for any other. "+
+			"Privileges already keep other roles out.", state.rowSecurity[0]),
+	}
+	if len(state.hidden) > 0 {
+		f.Severity = Error
+		f.Problem = fmt.Sprintf("The broker may see no rows in %s because of row-level security, and retention stops.", counted(len(state.hidden), "table"))
+		c.noDatabase = true // the other checks would pass on tables that look empty
+	}
+	c.add(f)
+}
+
 type postgresStats struct {
+	Withheld   []string
 	DeadTuples []struct {
 		Table          string
 		DeadTuples     int64
@@ -77,6 +122,9 @@ func (c *checker) postgres(ctx context.Context) error {
 	for _, s := range stats.ActiveQueries {
 		c.session(s)
 	}
+	if slices.Contains(stats.Withheld, "deadTuples") || slices.Contains(stats.Withheld, "activeQueries") {
+		c.note("PostgreSQL withholds statistics, so dead rows or sessions were not checked.")
+	}
 	return err
 }
 
@@ -105,6 +153,19 @@ func (c *checker) durability(ctx context.Context) error {
 	})
 	if settings["fsync"] == "off" || settings["synchronous_commit"] == "off" {
 		c.note("PostgreSQL runs with fsync or synchronous_commit off, so a crash can lose confirmed messages.")
+	}
+	if err != nil {
+		return err
+	}
+	roles, err := read(ctx, c, "the settings of roles", c.readRolesWithoutStandby)
+	if len(roles) > 0 {
+		c.add(Finding{
+			Kind: "durability", Severity: Warning,
+			Problem: "Synchronous standbys are named, but synchronous_commit is local or off, so a failover can lose confirmed messages.",
+			Detail:  "It concerns the roles " + strings.Join(roles, ", ") + ".",
+			Advice: "Set synchronous_commit to on for the server, the database and the roles; `SELECT * FROM pg_db_role_setting` shows the last two. " +
+				"A change of those reaches only new sessions, so restart the services.",
+		})
 	}
 	return err
 }

@@ -5,12 +5,14 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/engine/admin"
 	"github.com/queenmq/queen/services/broker/internal/engine/entry"
 	"github.com/queenmq/queen/services/broker/internal/engine/ephemeral"
@@ -55,6 +57,7 @@ type Deps struct {
 	Modes     *modes.Modes
 	Switches  *quota.Keeper
 	Ephemeral *ephemeral.Service
+	Calls     *dbcall.Recorder
 	Logger    *slog.Logger
 }
 
@@ -62,10 +65,12 @@ type Deps struct {
 type Service struct {
 	Deps
 	cache *cache
+	// probeSeesDisk is set once the probe has found the disk full. It then also tells when there is space again.
+	probeSeesDisk atomic.Bool
 }
 
 // New returns a Service.
-func New(deps Deps) *Service { return &Service{deps, newCache()} }
+func New(deps Deps) *Service { return &Service{Deps: deps, cache: newCache()} }
 
 // Reset drops the results that were kept for reuse.
 func (s *Service) Reset() { s.cache.entries.Purge() }

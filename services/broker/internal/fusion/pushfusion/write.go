@@ -249,6 +249,7 @@ func (w *writer) call(batches []*batch, wait store.LockWait, fence int64) ([]sto
 	ctx := pgdb.UnchangedSince(pgdb.Until(w.ctx, lastDeadline(batches)), oldest.markedAt)
 	results, err := w.Store.PushBundle(ctx, segments, wait)
 	w.Batches.Fired(w.ctx, dbcall.Push, messages, time.Since(began))
+	w.Batches.Pushed(w.ctx, err)
 	if err == nil {
 		w.Admission.Commit()
 		if w.Stored != nil && len(results) == len(segments) && results[0].Status == store.PushQueued {

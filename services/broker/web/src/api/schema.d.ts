@@ -4444,6 +4444,8 @@ export interface components {
             bufferConfig: {
                 sharedBuffersSize: string;
             };
+            /** @description The members that are empty because the server withholds their statistics. It is absent if there are none. */
+            withheld?: string[];
             /** @description Not available, because it needs an extension. */
             bufferUsage: unknown[];
             tableSizes: {
@@ -5926,7 +5928,7 @@ export interface components {
             passed: components["schemas"]["Check"][];
             /** @description The checks that the caller may not run. */
             skipped: components["schemas"]["Check"][];
-            /** @description The checks that did not finish. A finding of the kind `check-failed` or `database` says why. */
+            /** @description The checks that did not finish. A finding of the kind `check-failed`, or one of the check `database`, says why. */
             failed: components["schemas"]["Check"][];
         };
         /** @enum {unknown} */
@@ -5937,7 +5939,7 @@ export interface components {
              * @description Programs should match this and `check`, because the texts may change. Later versions may add values to both.
              * @enum {unknown}
              */
-            kind: "spool" | "database" | "maintenance" | "switch" | "no-statistics" | "old-statistics" | "overdue" | "stuck" | "halted" | "paused" | "lagging" | "unread" | "failing" | "unassigned" | "full" | "dead-letters" | "no-retention" | "past-retention" | "dead-rows" | "session" | "encryption" | "suspended" | "suspending" | "unfinished-split" | "check-failed" | "more";
+            kind: "spool" | "database" | "maintenance" | "switch" | "no-statistics" | "old-statistics" | "overdue" | "stuck" | "halted" | "paused" | "lagging" | "unread" | "failing" | "unassigned" | "full" | "dead-letters" | "no-retention" | "past-retention" | "dead-rows" | "session" | "encryption" | "suspended" | "suspending" | "unfinished-split" | "disk-full" | "row-security" | "durability" | "check-failed" | "more";
             /**
              * @description An error means that messages do not flow, or that the check failed.
              * @enum {unknown}

@@ -40,6 +40,9 @@ const kindLabels: Partial<Record<Finding["kind"], string>> = {
   unread: "Unread",
   "dead-letters": "Dead letters",
   encryption: "Encryption",
+  "disk-full": "Disk full",
+  "row-security": "Row-level security",
+  durability: "Durability",
 };
 
 export function checkTitle(check: Schema<"Check">): string {

@@ -1,0 +1,192 @@
+package runbooks_test
+
+import (
+	"bufio"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/services/tests/internal/harness"
+)
+
+// smallVolume creates the tablespace small on a tmpfs, and returns its path. A process of the server's user mounts it in
+// a namespace of its own, so it needs no privilege and ends with the test.
+func smallVolume(t *testing.T, inst *harness.Installation) string {
+	t.Helper()
+	data, err := os.Stat(inst.Server.DataDir())
+	require.NoError(t, err)
+	holder := exec.CommandContext(t.Context(), "unshare", "-Urm", "sh", "-ec", "mount -t tmpfs -o size=32m,mode=700 tmpfs /mnt; echo mounted; read end")
+	if owner := data.Sys().(*syscall.Stat_t); os.Getuid() == 0 {
+		holder.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: owner.Uid, Gid: owner.Gid}}
+	}
+	holder.Dir = "/"
+	_, err = holder.StdinPipe()
+	require.NoError(t, err)
+	out, err := holder.StdoutPipe()
+	require.NoError(t, err)
+	if holder.Start() != nil {
+		t.Skip("this machine lacks unshare")
+	}
+	t.Cleanup(func() { _ = holder.Wait() })
+	if !bufio.NewScanner(out).Scan() {
+		t.Skip("this machine allows no private mount")
+	}
+	volume := fmt.Sprintf("/proc/%d/root/mnt", holder.Process.Pid)
+	inst.DB.Exec(t, "CREATE TABLESPACE small LOCATION '"+volume+"'")
+	inst.DB.Exec(t, "GRANT CREATE ON TABLESPACE small TO PUBLIC")
+	return volume
+}
+
+// fill leaves no space for Queen's tables until free is called.
+func fill(t *testing.T, inst *harness.Installation) (free func()) {
+	t.Helper()
+	volume := smallVolume(t, inst)
+	// One statement for each relation, so that the move cannot deadlock with a service.
+	for _, move := range harness.Value[[]string](t, inst.DB, `SELECT array_agg(format('ALTER TABLE %s SET TABLESPACE small', oid::regclass))
+		FROM pg_class WHERE relnamespace::regnamespace::text IN ('queen', 'queen_streams') AND relkind IN ('r', 'i')`) {
+		inst.DB.Exec(t, move)
+	}
+	filler := filepath.Join(volume, "filler")
+	// The server's user writes it, because the namespace knows no other.
+	inst.DB.Exec(t, `COPY (SELECT WHERE FALSE) TO PROGRAM 'head -c 32M /dev/zero > `+filler+` || true'`)
+	return func() { inst.DB.Exec(t, `COPY (SELECT WHERE FALSE) TO PROGRAM 'rm `+filler+`'`) }
+}
+
+// spread pushes one message to each of n partitions.
+func spread(t *testing.T, inst *harness.Installation, queue string, n int) {
+	t.Helper()
+	items := make([]harness.Item, n)
+	for i := range items {
+		items[i] = harness.Item{Queue: queue, Partition: fmt.Sprint(i), Payload: i}
+	}
+	for part := range slices.Chunk(items, 200) {
+		inst.PushQueued(t, part...)
+	}
+}
+
+func segmentsOf(t *testing.T, inst *harness.Installation, queue string) int {
+	t.Helper()
+	return harness.Value[int](t, inst.DB, `SELECT count(*) FROM queen.log_segments AS s
+		JOIN queen.log_partitions AS p ON p.id = s.partition_id JOIN queen.queues AS q ON q.id = p.queue_id WHERE q.name = $1`, queue)
+}
+
+func reportsFullDisk(t *testing.T, b *harness.Broker) bool {
+	t.Helper()
+	return strings.Contains(string(b.Get(t, "/api/v1/findings").Body), `"kind":"disk-full","severity":"error"`)
+}
+
+func requireOK(t *testing.T, response harness.Response) {
+	t.Helper()
+	require.Equal(t, http.StatusOK, response.Status, response)
+}
+
+func TestTheRunbookFreesSpaceOnAFullDisk(t *testing.T) {
+	t.Parallel()
+	inst := harness.StartSetup(t, harness.Setup{Server: true, Brokers: 1, Env: []string{"QUEEN_PUSH_DEADLINE_MS=1000"}})
+	inst.Configure(t, "orders", `{"retryLimit":7}`)
+	for n := range 100 { // the page of the queue's row is filled
+		inst.Configure(t, fmt.Sprint("other-", n), `{}`)
+	}
+	inst.PushEach(t, "orders", "poison", 1)
+	inst.AckOK(t, "g", inst.Pop(t, "orders", "consumerGroup=g&subscriptionMode=all").Acks("dlq")...)
+	spread(t, inst, "orders", 300)
+	inst.DB.Exec(t, `UPDATE queen.log_segments SET created_at = created_at - interval '2 days';
+		UPDATE queen.log_partitions SET oldest_live_at = oldest_live_at - interval '2 days'`)
+	inst.DB.Exec(t, `VACUUM queen.log_segments, queen.log_dlq, queen.log_partitions`)
+	other := inst.Sibling(t)
+	require.False(t, reportsFullDisk(t, other))
+
+	free := fill(t, inst)
+	large := make([]int, 50_000)
+	for i := range large {
+		large[i] = i * i % 1_000_003
+	}
+	require.Equal(t, "failed", inst.Push(t, harness.Item{Queue: "orders", Partition: "0", Payload: large})[0].Status)
+	require.True(t, reportsFullDisk(t, inst.Broker))
+	require.True(t, reportsFullDisk(t, other))
+	harness.Eventually(t, timeout, "the gauge shows it", func() bool { return other.Metric(t, "queen_db_disk_full") == 1 })
+
+	harness.StartMaintainer(t, inst.DB)
+	steps := blocks(t, "disk-full", "sh")
+	require.Len(t, steps, 2)
+	for _, step := range steps {
+		command(t, inst, strings.ReplaceAll(step, "localhost:6632", inst.URL))
+	}
+	harness.Eventually(t, timeout, "retention deletes", func() bool { return segmentsOf(t, inst, "orders") == 0 })
+	require.Empty(t, inst.DLQ(t, "orders", ""))
+	require.Equal(t, 7, harness.Value[int](t, inst.DB, `SELECT retry_limit FROM queen.queues WHERE name = 'orders'`), "the other options stay")
+
+	free()
+	require.False(t, reportsFullDisk(t, inst.Broker))
+	require.False(t, reportsFullDisk(t, other))
+	inst.PushEach(t, "orders", "0", 1)
+}
+
+// An old snapshot keeps PostgreSQL from reusing the room of old row versions, so in the end no update fits.
+func TestEveryDeletionWorksOnAFullDisk(t *testing.T) {
+	t.Parallel()
+	for name, oldSnapshot := range map[string]bool{"with room in pages": false, "behind an old snapshot": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			inst := harness.StartSetup(t, harness.Setup{Server: true, Owner: true, Brokers: 1})
+			for queue, partitions := range map[string]int{"aged": 300, "evicted": 50, "purged": 300, "small": 3, "large": 1100, "idle": 50} {
+				spread(t, inst, queue, partitions)
+			}
+			inst.Pop(t, "purged", "consumerGroup=g&subscriptionMode=all&partitions=50&batch=50")
+			requireOK(t, inst.Post(t, "/api/v1/resources/queues/idle/purge", `{}`))
+			requireOK(t, inst.Put(t, "/api/v1/kv/carts/one", `{"value":1,"ttlSeconds":3600}`))
+			inst.DB.Exec(t, `SELECT queen.send('small', '1'), queen.send('small', '1', deliver_at => now() + '1 h');
+				INSERT INTO queen.message_traces (partition_id, transaction_id, created_at) VALUES (gen_random_uuid(), 't', now() - interval '9 days');
+				UPDATE queen.kv SET expires_at = now();
+				UPDATE queen.log_txns SET created_at = created_at - interval '1 day';
+				UPDATE queen.log_segments SET created_at = created_at - interval '1 day';
+				UPDATE queen.log_partitions SET oldest_txn_at = oldest_txn_at - interval '1 day', oldest_live_at = oldest_live_at - interval '1 day';
+				UPDATE queen.log_partitions SET created_at = '2020-01-01', last_write_at = '2020-01-01', written_at = '2020-01-01' WHERE oldest_live_at IS NULL;
+				TRUNCATE queen.partition_events`)
+			inst.DB.Exec(t, `VACUUM FULL queen.log_partitions`) // indexes without spare room
+			if oldSnapshot { // an empty index needs a new page, so a deleted queue cannot even be hidden
+				inst.DB.Exec(t, `CREATE INDEX no_room ON queen.queues (former_tenant_id) WHERE former_tenant_id IS NOT NULL`)
+			}
+			free := fill(t, inst)
+			if oldSnapshot {
+				reader(t, inst)
+			}
+			count := func(table string) int { return harness.Value[int](t, inst.DB, `SELECT count(*) FROM queen.`+table) }
+
+			requireOK(t, inst.Post(t, "/api/v1/configure", `{"queue":"aged","mode":"merge","options":{"retentionEnabled":true,"retentionSeconds":60}}`))
+			requireOK(t, inst.Post(t, "/api/v1/configure", `{"queue":"evicted","mode":"merge","options":{"maxWaitTimeSeconds":60}}`))
+			requireOK(t, inst.Post(t, "/api/v1/resources/queues/purged/purge", `{}`))
+			require.Zero(t, segmentsOf(t, inst, "purged"))
+			inst.DeleteQueue(t, "small")
+			require.Zero(t, count("log_staged")+count("log_staged_delayed"))
+			inst.DeleteQueue(t, "large")
+			require.Zero(t, harness.Sweep(t, inst.DB, nil, "run-once").Code)
+			require.Zero(t, count("kv"))
+
+			m := harness.StartMaintainer(t, inst.DB, "QUEEN_TRACE_RETENTION_DAYS=7")
+			harness.Eventually(t, timeout, "everything that is due is deleted", func() bool {
+				return count("log_segments")+count("log_txns")+count("message_traces") == 0 && count("log_partitions") == 650 && count("queues") == 4
+			})
+			m.Terminate(t)
+			require.NotContains(t, m.Log(), "retention cycle failed")
+
+			free()
+			inst.Pop(t, "purged", "consumerGroup=late&subscriptionMode=all").RequireEmpty(t)
+			ids := inst.PushEach(t, "aged", "7", 1)
+			require.Equal(t, ids, inst.PopPartition(t, "aged", "7", "consumerGroup=g&subscriptionMode=all").IDs())
+			harness.Eventually(t, timeout, "the partitions are repaired", func() bool {
+				inst.DB.Exec(t, `DELETE FROM queen.system_state WHERE key LIKE 'maintenance_clock:%'`)
+				require.Zero(t, harness.Maintain(t, inst.DB, nil, "run-once").Code)
+				return count("log_partitions WHERE log_start = 0 OR txns_start = 0 OR least(oldest_live_at, oldest_txn_at) < now() - interval '1 hour'") == 0
+			})
+		})
+	}
+}
