@@ -213,6 +213,9 @@ EXCEPTION WHEN disk_full THEN
 END
 $$;
 
+-- Counts the partitions whose offsets a full disk has left behind. Unlike a row, a sequence needs no new space.
+CREATE SEQUENCE IF NOT EXISTS queen.offsets_left_behind;
+
 -- Moves only the offsets of a locked partition, after its whole update has failed on a full disk. No index has
 -- them, so the new row version needs only the room that the fillfactor leaves in its page. If that is taken too,
 -- the offsets stay behind, and pops pass over the missing segments. NULL leaves an offset as it is.
@@ -226,7 +229,7 @@ BEGIN
         purged_below = greatest(p.purged_below, p_purged_below)
     WHERE p.id = p_pid AND (p.log_start < p_log_start OR p.txns_start < p_txns_start);
 EXCEPTION WHEN disk_full THEN
-    NULL;
+    PERFORM nextval('queen.offsets_left_behind');
 END
 $$;
 

@@ -53,6 +53,8 @@ BEGIN
             UNION ALL
             SELECT 'queen.kv_version_seq'::regclass::oid, '{USAGE}'
             UNION ALL
+            SELECT 'queen.offsets_left_behind'::regclass::oid, '{USAGE}'
+            UNION ALL
             SELECT 'queen.commit_check'::regclass::oid, '{USAGE,UPDATE}'
             UNION ALL
             -- The sequences of identity columns, which need no right of their own.
@@ -84,7 +86,7 @@ BEGIN
 END
 $$;
 
--- A role that may write segments calls await_standby_v1, also if the upgrade does not name it.
+-- A role that may write segments calls await_standby_v1 and log_move_offsets_v1, also if the upgrade does not name it.
 DO $$
 DECLARE
     v_role NAME;
@@ -93,9 +95,10 @@ BEGIN
         SELECT r.rolname
         FROM pg_catalog.pg_class AS c CROSS JOIN aclexplode(c.relacl) AS x JOIN pg_catalog.pg_roles AS r ON r.oid = x.grantee
         WHERE c.oid = 'queen.log_segments'::regclass AND x.privilege_type = 'INSERT'
-          AND NOT has_sequence_privilege(r.oid, 'queen.commit_check', 'UPDATE')
+          AND NOT (has_sequence_privilege(r.oid, 'queen.commit_check', 'UPDATE') AND has_sequence_privilege(r.oid, 'queen.offsets_left_behind', 'USAGE'))
     LOOP
         EXECUTE format('GRANT USAGE, UPDATE ON SEQUENCE queen.commit_check TO %I', v_role);
+        EXECUTE format('GRANT USAGE ON SEQUENCE queen.offsets_left_behind TO %I', v_role);
     END LOOP;
 END
 $$;

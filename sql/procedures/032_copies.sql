@@ -186,6 +186,10 @@ BEGIN
             CONTINUE;
         END;
         CONTINUE WHEN v_some IS NOT TRUE;
+        -- A deletion on a full disk looks the same, and only a maintainer that starts can repair it.
+        IF n.r_needs IN ('queen.log_segments', 'queen.log_txns') AND pg_sequence_last_value('queen.offsets_left_behind') > 0 THEN
+            r_total := FALSE;
+        END IF;
         r_fault := format('table %s lacks rows that %s needs; copy the database again with the data of all tables, '
                           'or accept the loss with `%s WHERE %s AND NOT EXISTS (SELECT FROM %1$s AS y WHERE %5$s)`', n.r_needs, n.r_table,
                           COALESCE('UPDATE ' || n.r_table || ' AS x SET ' || n.r_accept, 'DELETE FROM ' || n.r_table || ' AS x'), n.r_where, n.r_match);

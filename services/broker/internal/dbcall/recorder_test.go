@@ -47,7 +47,7 @@ func TestCallsAreCountedByKind(t *testing.T) {
 		reader := sdk.NewManualReader()
 		r, err := dbcall.NewRecorder(sdk.NewMeterProvider(sdk.WithReader(reader)).Meter("test"))
 		require.NoError(t, err)
-		want := map[string]float64{}
+		want := map[string]float64{"queen.db_disk_full_errors ": 0}
 		for _, op := range []string{"push", "pop", "ack"} {
 			maps.Copy(want, map[string]float64{
 				"queen.batches_fired op=" + op: 0, "queen.batch_items_fired op=" + op: 0, "queen.fusion.items_per_batch op=" + op: 0,

@@ -177,6 +177,9 @@ func TestEveryDeletionWorksOnAFullDisk(t *testing.T) {
 			})
 			m.Terminate(t)
 			require.NotContains(t, m.Log(), "retention cycle failed")
+			if oldSnapshot {
+				require.Positive(t, count("log_partitions WHERE log_start = 0"), "some offsets were left behind")
+			}
 
 			free()
 			inst.Pop(t, "purged", "consumerGroup=late&subscriptionMode=all").RequireEmpty(t)
