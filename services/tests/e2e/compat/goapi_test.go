@@ -1,8 +1,10 @@
 package compat_test
 
 import (
+	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -20,36 +22,69 @@ func apidiff(t *testing.T) string {
 	return path
 }
 
-// goBreaks lists the incompatible changes of a module between two folders.
-func goBreaks(t *testing.T, tool, module, before, after string) []string {
+// goChanges lists the incompatible changes of a module between two folders, and the names that it has gained.
+func goChanges(t *testing.T, tool, module, before, after string) (breaks, added []string) {
 	t.Helper()
 	exported := filepath.Join(t.TempDir(), "api")
 	_, err := run(t.Context(), before, tool, "-m", "-w", exported, module)
 	require.NoError(t, err)
-	report, err := run(t.Context(), after, tool, "-m", "-incompatible", exported, module)
+	report, err := run(t.Context(), after, tool, "-m", exported, module)
 	require.NoError(t, err)
-	var breaks []string
+	compatible := false
 	for line := range strings.Lines(report) {
-		if change := strings.TrimPrefix(strings.TrimSpace(line), "- "); !strings.HasPrefix(change, generationChange) {
+		change, isChange := strings.CutPrefix(strings.TrimSpace(line), "- ")
+		name, isNew := strings.CutSuffix(change, ": added")
+		switch {
+		case !isChange:
+			compatible = change == "Compatible changes:"
+		case !compatible && !strings.HasPrefix(change, generationChange):
 			breaks = append(breaks, change)
+		case isNew && !strings.HasPrefix(name, "package ") && !inSDK(strings.TrimPrefix(name, "./")): // newPackages finds packages
+			added = append(added, name)
 		}
 	}
-	return breaks
+	return breaks, added
 }
 
-// A released package can never be removed, so new shared code belongs in services/internal.
-func TestPkgGainsNoPackage(t *testing.T) {
-	t.Parallel()
-	packages := func(t *testing.T, root string) []string {
-		list, err := run(t.Context(), root, "go", "list", "-find", "-f",
-			`{{if eq .Module.Path "github.com/queenmq/queen/pkg"}}{{.ImportPath}}{{end}}`, "./pkg/...")
-		require.NoError(t, err)
-		require.NotEmpty(t, list)
-		return strings.Fields(list)
+// inSDK reports whether a folder or a qualified name, relative to pkg/, belongs to an SDK.
+func inSDK(path string) bool {
+	if end := strings.IndexAny(path, "/."); end >= 0 {
+		path = path[:end]
 	}
-	eachRelease(t, 6, func(t *testing.T, released version) {
-		require.ElementsMatch(t, packages(t, released.root), packages(t, current.root), "put a new package in services/internal")
-	})
+	return slices.Contains([]string{"client", "client-ts", "client-py"}, path)
+}
+
+// newPackages lists the Go packages outside the SDKs that only the second folder has. It reads the
+// folders, because apidiff would not see a new module.
+func newPackages(t *testing.T, before, after string) []string {
+	t.Helper()
+	packages := func(root string) (dirs []string) {
+		require.NoError(t, fs.WalkDir(os.DirFS(root), ".", func(path string, entry fs.DirEntry, err error) error {
+			switch {
+			case err != nil:
+			case entry.IsDir() && (inSDK(path) || entry.Name() == "testdata"):
+				return fs.SkipDir
+			case strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go") && !slices.Contains(dirs, filepath.Dir(path)):
+				dirs = append(dirs, filepath.Dir(path))
+			}
+			return err
+		}))
+		require.NotEmpty(t, dirs)
+		return dirs
+	}
+	return missing(packages(after), packages(before))
+}
+
+// plantModule writes a module with one file in each of some folders, and returns its own folder.
+func plantModule(t *testing.T, sources map[string]string) string {
+	t.Helper()
+	root := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(root, "go.mod"), []byte("module example.com/m\ngo 1.26\n"), 0o644))
+	for dir, source := range sources {
+		require.NoError(t, os.MkdirAll(filepath.Join(root, dir), 0o755))
+		require.NoError(t, os.WriteFile(filepath.Join(root, dir, "p.go"), []byte("package p\n"+source), 0o644))
+	}
+	return root
 }
 
 func TestExportedGoNames(t *testing.T) {
@@ -59,26 +94,43 @@ func TestExportedGoNames(t *testing.T) {
 		t.Run(dir, func(t *testing.T) {
 			t.Parallel()
 			eachRelease(t, since, func(t *testing.T, released version) {
-				requireCompatible(t, goBreaks(t, tool, "github.com/queenmq/queen/"+dir, released.root, current.root))
+				breaks, added := goChanges(t, tool, "github.com/queenmq/queen/"+dir, released.root, current.root)
+				requireCompatible(t, breaks)
+				if dir == "pkg" && released.name == releases[len(releases)-1].name {
+					added = append(added, newPackages(t, filepath.Join(released.root, dir), filepath.Join(current.root, dir))...)
+					require.Empty(t, added, "a released name can never be removed, so put new code in an internal package of the services")
+				}
 			})
 		})
 	}
 
+	t.Run("planted names are found", func(t *testing.T) {
+		t.Parallel()
+		const kept = "type I interface{ m() }; func New() *hidden { return nil }; type hidden struct{}; "
+		before := plantModule(t, map[string]string{"store": kept + "type T struct{}", "client": ""})
+		after := plantModule(t, map[string]string{
+			"store": kept + `type T struct{ Field, field int }; func (*T) Method() {}; func (*hidden) Reachable() {}
+				func Function() {}; type Type int; const Constant = 1; var Variable, variable int`,
+			"fresh": "", "clients": "", "store/internal/deep": "",
+			"client": "func Allowed() {}", "client/more": "", "client-ts": "", "client-py/tools": "",
+		})
+		breaks, added := goChanges(t, tool, "example.com/m", before, after)
+		require.Empty(t, breaks)
+		require.ElementsMatch(t, []string{
+			"./store.T.Field", "./store.(*T).Method", "./store.(*hidden).Reachable", "./store.Function", "./store.Type", "./store.Constant", "./store.Variable",
+		}, added)
+		require.ElementsMatch(t, []string{"fresh", "clients", "store/internal/deep"}, newPackages(t, before, after))
+	})
+
 	t.Run("planted breaks are found", func(t *testing.T) {
 		t.Parallel()
-		module := func(source string) string {
-			dir := t.TempDir()
-			require.NoError(t, os.Mkdir(filepath.Join(dir, "schema"), 0o755))
-			require.NoError(t, os.WriteFile(filepath.Join(dir, "go.mod"), []byte("module example.com/m\ngo 1.26\n"), 0o644))
-			require.NoError(t, os.WriteFile(filepath.Join(dir, "schema", "schema.go"), []byte("package schema\n"+source), 0o644))
-			return dir
-		}
-		before := module("const Generation, MinCompatible = 5, 4; func Gone() {}; func Changed(int) {}")
-		after := module("const Generation, MinCompatible = 6, 5; func Added() {}; func Changed(string) {}")
+		before := plantModule(t, map[string]string{"schema": "const Generation, MinCompatible = 5, 4; func Gone() {}; func Changed(int) {}"})
+		after := plantModule(t, map[string]string{"schema": "const Generation, MinCompatible = 6, 5; func Added() {}; func Changed(string) {}"})
+		breaks, _ := goChanges(t, tool, "example.com/m", before, after)
 		require.ElementsMatch(t, []string{
 			"./schema.Changed: changed from func(int) to func(string)",
 			"./schema.Gone: removed",
 			"./schema.MinCompatible: value changed from 4 to 5",
-		}, goBreaks(t, tool, "example.com/m", before, after))
+		}, breaks)
 	})
 }

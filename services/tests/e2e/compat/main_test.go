@@ -5,9 +5,12 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
@@ -47,6 +50,14 @@ func eachRelease(t *testing.T, since int, test func(t *testing.T, released versi
 			})
 		}
 	}
+}
+
+// releaseOf returns the release with a schema generation, for a test of what only that release lacks.
+func releaseOf(t *testing.T, generation int) version {
+	t.Helper()
+	i := slices.IndexFunc(releases, func(v version) bool { return v.generation == generation })
+	require.GreaterOrEqual(t, i, 0, "no release has generation %d", generation)
+	return releases[i]
 }
 
 // run runs a program in a folder and returns its standard output.

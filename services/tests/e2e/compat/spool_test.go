@@ -26,6 +26,11 @@ func TestRollbackKeepsTheSpooledMessagesOfASuspendedTenant(t *testing.T) {
 		b.Terminate(t)
 
 		b = start(released, "released")
+		if released.generation > 6 { // it knows of suspensions, so it drains the messages itself
+			post(t, b, "/api/v1/system/tenants/"+harness.DefaultTenant+"/resume", "")
+			requireNext(t, b, "q", "1", "2")
+			return
+		}
 		harness.Eventually(t, timeout, "a split learns of the messages and of the broker that does not report", func() bool {
 			return harness.Value[string](t, db, `SELECT string_agg(r_broker || ':' || r_messages, ' ' ORDER BY r_broker)
 				FROM queen.spools_holding_v1(ARRAY[$1::UUID], now())`, harness.DefaultTenant) == "current:2 released:0"

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -100,6 +101,16 @@ func pop(t *testing.T, b *harness.Broker, queue, query string) harness.Popped {
 		return len(popped.Messages) > 0
 	})
 	return popped
+}
+
+// awaitCaught waits until a proxy holds a statement back.
+func awaitCaught(t *testing.T, held *harness.Held) {
+	t.Helper()
+	select {
+	case <-held.Caught:
+	case <-time.After(timeout):
+		require.Fail(t, "the statement was not sent")
+	}
 }
 
 // payload returns the JSON text of an item built by items.

@@ -2,7 +2,6 @@ package compat_test
 
 import (
 	"net/http"
-	"strings"
 	"testing"
 
 	"github.com/google/uuid"
@@ -14,6 +13,11 @@ import (
 
 func TestAReleasedSweeperObeysASuspension(t *testing.T) {
 	t.Parallel()
+	eachRelease(t, 6, obeysASuspension)
+}
+
+func obeysASuspension(t *testing.T, released version) {
+	t.Helper()
 	db := harness.NewDatabaseFor(t, true)
 	b := current.StartBroker(t, db, "QUEEN_TENANCY_HEADER=true", "QUEEN_KV_TRUSTED_PROXY=true", "QUEEN_KV_REQUIRE_GRANT=false")
 	leaving, staying := uuid.NewString(), "00000000-0000-0000-0000-000000000001"
@@ -35,19 +39,10 @@ func TestAReleasedSweeperObeysASuspension(t *testing.T) {
 	}
 
 	proxy := harness.NewProxy(t, db)
-	host, port, _ := strings.Cut(proxy.Addr(), ":")
 	fire, move := proxy.HoldStatement("log_timers_fire_v1"), proxy.HoldStatement("log_staged_move_v1")
-	s := releases[len(releases)-1].StartSweeper(t, db, "PG_HOST="+host, "PG_PORT="+port, "QUEEN_SWEEPER_LEASE_MS=600000", "QUEEN_SWEEPER_PARALLELISM=1")
-	for _, held := range []*harness.Held{fire, move} {
-		harness.Eventually(t, timeout, "the sweeper is about to store", func() bool {
-			select {
-			case <-held.Caught:
-				return true
-			default:
-				return false
-			}
-		})
-	}
+	s := released.StartSweeper(t, db, append(proxy.Env(), "QUEEN_SWEEPER_LEASE_MS=600000", "QUEEN_SWEEPER_PARALLELISM=1")...)
+	awaitCaught(t, fire)
+	awaitCaught(t, move)
 	post(t, b, "/api/v1/system/tenants/"+leaving+"/suspend", "")
 	db.Exec(t, `UPDATE queen.log_schedules SET next_at = '2020-01-01Z'`)
 	db.Exec(t, `UPDATE queen.log_staged_delayed SET deliver_at = '2020-01-01Z'`)
