@@ -152,7 +152,7 @@ func TestEveryDeletionWorksOnAFullDisk(t *testing.T) {
 				UPDATE queen.log_partitions SET created_at = '2020-01-01', last_write_at = '2020-01-01', written_at = '2020-01-01' WHERE oldest_live_at IS NULL;
 				TRUNCATE queen.partition_events`)
 			inst.DB.Exec(t, `VACUUM FULL queen.log_partitions`) // indexes without spare room
-			if oldSnapshot { // an empty index needs a new page, so a deleted queue cannot even be hidden
+			if oldSnapshot {                                    // an empty index needs a new page, so a deleted queue cannot even be hidden
 				inst.DB.Exec(t, `CREATE INDEX no_room ON queen.queues (former_tenant_id) WHERE former_tenant_id IS NOT NULL`)
 			}
 			free := fill(t, inst)
