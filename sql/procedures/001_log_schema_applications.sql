@@ -156,7 +156,7 @@ DECLARE
 BEGIN
     -- A role that may use the type in a definition can make a value that was never checked.
     IF has_type_privilege('public', 'queen.application_caller', 'USAGE') THEN
-        REVOKE ALL ON DOMAIN queen.application_caller FROM PUBLIC;
+        EXECUTE 'REVOKE ALL ON DOMAIN queen.application_caller FROM PUBLIC';
     END IF;
     FOR v_function IN
         SELECT p.oid::regprocedure AS name, substring(p.proname FROM '^(?:application_)?(send|ack)(?:_v1)?$') AS serves
