@@ -19,6 +19,7 @@ CREATE TABLE IF NOT EXISTS queen.spool_fences (
 );
 
 CREATE INDEX IF NOT EXISTS idx_spool_fences_revoked_at ON queen.spool_fences (revoked_at);
+SELECT queen.grant_added_table_v1('queen.spool_fences', '{INSERT,UPDATE,DELETE}');
 
 -- Returns the id under which the deletion of a queue is recorded. A push from before that time may have been stored,
 -- although nothing of it is left.

@@ -7516,7 +7516,7 @@ components:
     TimerStatus:
       type: string
       enum: [scheduled, rescheduled, cancelled, absent, too_late]
-      description: '`too_late` is a timer that is being delivered.'
+      description: '`too_late` is a cancel, outside a transaction, of a timer that is being delivered.'
     TimerResult:
       type: object
       required: [ok, status, queue, timerKey]
