@@ -84,10 +84,12 @@ type TableSize struct {
 	Dead  int64  // the server's estimate of dead row versions
 }
 
-// SweepTables returns the sizes of the key and timer tables.
+// SweepTables returns the sizes of the key and timer tables, or none if the server withholds them.
 func (s *Store) SweepTables(ctx context.Context) (sizes []TableSize, err error) {
-	const call = `SELECT t.relname, pg_total_relation_size(t.relid), t.n_dead_tup FROM pg_catalog.pg_stat_user_tables AS t
-		WHERE t.relid IN ('queen.kv'::REGCLASS, 'queen.log_timers'::REGCLASS) ORDER BY t.relname`
+	const call = `SELECT t.name, t.bytes, t.dead FROM jsonb_to_recordset(queen.statistic_v1($q$
+		SELECT jsonb_agg(jsonb_build_object('name', u.relname, 'bytes', pg_total_relation_size(u.relid), 'dead', u.n_dead_tup))
+		FROM pg_catalog.pg_stat_user_tables AS u WHERE u.relid IN ('queen.kv'::REGCLASS, 'queen.log_timers'::REGCLASS)$q$
+	)) AS t (name TEXT, bytes BIGINT, dead BIGINT) ORDER BY t.name`
 	err = s.db.Do(ctx, "size of the tables of keys and timers", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, call)
 		if err != nil {

@@ -357,3 +357,13 @@ func TestSweepTables(t *testing.T) {
 	require.Equal(t, empty[1].Bytes, full[1].Bytes)
 	require.GreaterOrEqual(t, full[0].Dead, int64(0))
 }
+
+func TestSweepTablesIsEmptyIfTheServerWithholdsSizes(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.exec(`ALTER FUNCTION pg_total_relation_size RENAME TO withheld`)
+	defer b.exec(`ALTER FUNCTION pg_catalog.withheld RENAME TO pg_total_relation_size`)
+	sizes, err := b.store.SweepTables(t.Context())
+	require.NoError(t, err)
+	require.Empty(t, sizes)
+}
