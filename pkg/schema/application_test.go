@@ -69,9 +69,9 @@ const closed = `SELECT array_agg(proname::text ORDER BY proname) FROM pg_proc
 	WHERE pronamespace::regnamespace::text IN ('queen', 'queen_streams') AND NOT has_function_privilege($1, oid, 'EXECUTE')`
 
 func ownersFunctions(more ...string) []string {
-	return append(more, "application_allow_v1", "application_bind_v1", "application_close_v1", "application_erase_grants_v1", "application_grants_v1",
-		"application_lock_v1", "application_origin_v1", "application_outdated_v1", "application_require_active_v1", "application_restrict_v1",
-		"application_tenant_v1", "grant_application", "revoke_application")
+	return append(more, "application_allow_v1", "application_bind_v1", "application_close_v1", "application_erase_grants_v1", "application_functions_v1",
+		"application_grants_v1", "application_lock_v1", "application_origin_v1", "application_outdated_v1", "application_require_active_v1", "application_restrict_v1",
+		"application_tenant_v1", "application_tenant_v2", "grant_application", "revoke_application")
 }
 
 func TestTheTenantComesFromTheGrantOfTheSessionsRole(t *testing.T) {
@@ -171,7 +171,7 @@ func TestReapplyingAndRepairKeepGrantsAndOpenNothing(t *testing.T) {
 	whole := state(t, db)
 	check := func(after string) {
 		require.Equal(t, ownersFunctions(), scan[[]string](t, db, closed, app.Config().User), after)
-		require.ElementsMatch(t, ownersFunctions("ack", "send"), scan[[]string](t, db, closed, "public"), after)
+		require.ElementsMatch(t, ownersFunctions("ack", "send", "application_ack_v1", "application_send_v1"), scan[[]string](t, db, closed, "public"), after)
 		require.Equal(t, tenantA, tenantOf(t, db, app, ""), after)
 		require.Equal(t, whole, state(t, db), after)
 	}
@@ -189,6 +189,7 @@ func TestReapplyingAndRepairKeepGrantsAndOpenNothing(t *testing.T) {
 	_, err := schema.Apply(t.Context(), db, schema.Options{Force: true})
 	require.NoError(t, err)
 	require.Equal(t, denied, code(tryExec(t.Context(), app, ackNothing)), "the operator's revocation stays")
+	require.Equal(t, denied, code(tryExec(t.Context(), app, `SELECT queen.application_ack_v1(current_user, gen_random_uuid(), 'g', 'lease', 0)`)))
 	exec(t, db, `GRANT EXECUTE ON FUNCTION queen.ack TO `+nameOf(app))
 	check("applying every file")
 }
@@ -208,7 +209,10 @@ func TestAnApplicationReachesNoTable(t *testing.T) {
 			FROM pg_class WHERE oid = $1::text::regclass`, name), name)
 	}
 	// Every other function runs with the caller's rights, and so reaches no table either.
-	require.Equal(t, []string{"ack search_path=pg_catalog, pg_temp", "application_erase_grants_v1 search_path=pg_catalog, pg_temp", "send search_path=pg_catalog, pg_temp"},
+	require.Equal(t, []string{
+		"application_ack_v1 search_path=pg_catalog, pg_temp", "application_erase_grants_v1 search_path=pg_catalog, pg_temp",
+		"application_send_v1 search_path=pg_catalog, pg_temp",
+	},
 		scan[[]string](t, db, `SELECT array_agg(concat(proname, ' ', proconfig[1]) ORDER BY proname) FROM pg_proc WHERE prosecdef AND pronamespace`+ours))
 	for _, statement := range []string{
 		`SELECT queen.grant_application(current_user, '` + tenantB + `')`, `SELECT queen.revoke_application(current_user)`,
@@ -237,6 +241,45 @@ func TestAnApplicationReachesNoOtherTenant(t *testing.T) {
 	require.Equal(t, leaseLost, code(tryExec(t.Context(), a, ack)))
 	require.Equal(t, leaseLost, code(tryExec(t.Context(), db, ack)), "the owner acts as the default tenant")
 	require.NoError(t, tryExec(t.Context(), b, ack))
+}
+
+// PostgREST runs each request as a role that all end users share, and that has no grant.
+func TestASecurityDefinerFunctionLendsItsOwnersGrant(t *testing.T) {
+	t.Parallel()
+	db := pgtest.New(t)
+	a, b, shared := newApplication(t, db, `A "a"; ü`, tenantA), newApplication(t, db, "b", tenantB), newRole(t, db, "shared")
+	exec(t, db, `CREATE SCHEMA app AUTHORIZATION `+nameOf(a))
+	exec(t, a, `GRANT USAGE ON SCHEMA app TO PUBLIC; CREATE TABLE app.calls (statement TEXT); GRANT INSERT ON app.calls TO PUBLIC;
+		CREATE FUNCTION app.run() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER SET search_path = '' AS $$
+		BEGIN EXECUTE NEW.statement; RETURN NULL; END $$;
+		CREATE TRIGGER run AFTER INSERT ON app.calls FOR EACH ROW EXECUTE FUNCTION app.run()`)
+	triggered := func(statement string) string { return `INSERT INTO app.calls VALUES ($s$` + statement + `$s$)` }
+	sentFor := func(session *pgdb.DB, before string) string {
+		exec(t, db, `DELETE FROM queen.log_staged; DELETE FROM queen.log_staged_delayed`)
+		exec(t, session, before+`;`+triggered(sendOne+`, queen.send('q', '1', deliver_at => now() + '1 h')`))
+		return scan[string](t, db, `SELECT tenant_id::text FROM queen.log_staged JOIN queen.log_staged_delayed USING (tenant_id)`)
+	}
+	require.Equal(t, tenantA, sentFor(shared, ""))
+	require.Equal(t, tenantA, sentFor(db, `SET LOCAL ROLE `+nameOf(shared)))
+	require.Equal(t, tenantB, sentFor(b, ""), "the session's grant comes first")
+	require.Equal(t, defaultTenant, sentFor(db, ""), "so does ownership")
+	require.Equal(t, denied, tenantOf(t, db, shared, triggered(sendOne)), "the grant ends with the function")
+
+	ack := func(tenant string) string { return `SELECT queen.ack('` + leased(t, db, tenant) + `', 'g', 'lease', 2)` }
+	own := ack(tenantA)
+	require.Equal(t, leaseLost, code(tryExec(t.Context(), shared, triggered(ack(tenantB)))))
+	require.Equal(t, denied, code(tryExec(t.Context(), shared, own)))
+	exec(t, shared, triggered(own))
+	require.Equal(t, 2, scan[int](t, db, `SELECT max(committed) FROM queen.log_consumers`))
+
+	for caller, want := range map[string]string{`'` + b.Config().User + `'`: "23514", `NULL`: denied} {
+		call := `SELECT queen.application_send_v1(` + caller + `, 'q', '1', 'p', NULL, NULL, NULL)`
+		require.Equal(t, want, code(tryExec(t.Context(), shared, triggered(call))), "naming %s as the caller", caller)
+	}
+	require.Equal(t, denied, code(tryExec(t.Context(), a, `CREATE TYPE app.t AS (caller queen.application_caller)`)))
+
+	scan[string](t, db, `SELECT queen.revoke_application($1)::text`, a.Config().User)
+	require.Equal(t, denied, code(tryExec(t.Context(), shared, triggered(sendOne))))
 }
 
 // shadows creates, in a session, objects with the names of those in pg_catalog. They fail if they run

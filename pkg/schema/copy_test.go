@@ -94,7 +94,7 @@ func TestARestoredDumpFindsItsRolesByName(t *testing.T) {
 
 	require.Empty(t, apply(t, db).Applied)
 	requireTenants()
-	require.ElementsMatch(t, ownersFunctions("ack", "send"), scan[[]string](t, db, closed, "stranger"))
+	require.ElementsMatch(t, ownersFunctions("ack", "send", "application_ack_v1", "application_send_v1"), scan[[]string](t, db, closed, "stranger"))
 	require.True(t, scan[bool](t, db, `SELECT has_schema_privilege('stranger', 'queen_streams', 'USAGE')`))
 	require.Contains(t, repairLog(t, db), `role \"late\" has a grant for queen.send but does not exist`)
 

@@ -89,7 +89,7 @@ func sqlTexts(t *testing.T) (functions map[string]string, statements []string) {
 			require.NoError(t, err)
 			head, body, err := flatten(statement)
 			require.NoError(t, err)
-			body, _, err = flatten(body)
+			body, _, err = flatten(strings.ReplaceAll(body, "$q$", " ")) // quoted queries call functions too
 			require.NoError(t, err)
 			if m := functionForm.FindStringSubmatch(head); m != nil {
 				functions[m[1]] = head + " " + body
@@ -105,8 +105,11 @@ func sqlTexts(t *testing.T) (functions map[string]string, statements []string) {
 func goTexts(t *testing.T) (texts []string) {
 	t.Helper()
 	comment := regexp.MustCompile(`(?m)^\s*//.*`)
-	for _, dir := range []string{"pgdb", "schema", "store"} {
-		paths, err := filepath.Glob(filepath.Join("..", dir, "*.go"))
+	for _, pattern := range []string{
+		"../pgdb/*.go", "../schema/*.go", "../store/*.go", "../boot/store.go",
+		"../../services/internal/*/store.go", "../../services/*/internal/*/store.go", "../../services/*/internal/*/*/store.go",
+	} {
+		paths, err := filepath.Glob(pattern)
 		require.NoError(t, err)
 		for _, path := range paths {
 			if !strings.HasSuffix(path, "_test.go") && !strings.Contains(path, "deprecated") {
