@@ -3283,7 +3283,7 @@ export interface components {
             /** @description The message became a dead letter. */
             dlq: boolean;
             /**
-             * @description As in the result of an ack.
+             * @description As in the result of an ack. Beside pushes, keys or timers, only `failed` and `retry` can have it.
              * @constant
              */
             applied?: false;
@@ -3746,6 +3746,8 @@ export interface components {
             existed: boolean;
             /** @description When there was no such queue. */
             message?: string;
+            /** @description The groups that have popped from the queue by its name in the last 15 seconds, if there are any. Their next pop creates the queue again, with the default options. A pop that is already waiting does not. */
+            pollingGroups?: string[];
         };
         QueueDepth: {
             queue: string;
@@ -5449,7 +5451,7 @@ export interface components {
             headers?: components["schemas"]["SentHeaders"];
         };
         /**
-         * @description `too_late` is a timer that is being delivered.
+         * @description `too_late` is a cancel, outside a transaction, of a timer that is being delivered.
          * @enum {string}
          */
         TimerStatus: "scheduled" | "rescheduled" | "cancelled" | "absent" | "too_late";
