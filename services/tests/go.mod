@@ -28,7 +28,7 @@ require (
 require (
 	github.com/exaring/otelpgx v0.13.0 // indirect
 	github.com/kelseyhightower/envconfig v1.4.0 // indirect
-	github.com/queenmq/queen/sql v0.0.0-20270101073519-7bb186e6a830 // indirect
+	github.com/queenmq/queen/sql v0.0.0-20270101131342-6892e07b61ca // indirect
 )
 
 require (
