@@ -66,7 +66,7 @@ CLUSTER_TESTS := Client|ConsumeLoop|Consumers|ManualAcks|LateAck|FiftyRequests|U
 PLAINTEXT_TESTS := WithoutAKey WithoutTheKey WarningsNameTheCause NeitherActivatesNorResets WhatAnOmissionSwitchesOff \
 	OptionsWithoutEffect TestQueueStatusDetail TestMessageDetail ListedMessageHasItsKeys TestDeadLetterRow DeadLetterTakesAnyPayload \
 	NumbersDoNotExpandInDeadLetters RowsOfEarlierReleases FailingManyPartitions FetchKeepsItsByteLimits PopReplyStaysUnder16MiB \
-	SpoolDuringMaintenance TestTraces$$
+	SpoolDuringMaintenance DeadLetterWithManyValues TestTraces$$
 PLAINTEXT_PATTERN := $(subst $() ,|,$(PLAINTEXT_TESTS))
 
 # The pattern skips the tags of Go modules, such as services/queen/v1.2.3.

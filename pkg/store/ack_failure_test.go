@@ -187,7 +187,7 @@ func TestNoAckPassesAHaltedOrGivenUpMessage(t *testing.T) {
 	halted, givenUp := b.failing("halted", `{"retryLimit": 0, "onExhausted": "halt"}`), b.partitionOf("given up")
 	require.True(t, b.ackID(halted, "w", 2, failed).Halted)
 	b.cursorAt(givenUp, group, 0)
-	b.exec(`UPDATE queen.log_consumers SET given_up_offset = 2 WHERE partition_id = $1`, givenUp)
+	b.exec(`UPDATE queen.log_consumers SET expired_offset = 2, given_up_offset = 2 WHERE partition_id = $1`, givenUp)
 
 	for pid, why := range map[uuid.UUID]string{halted: "partition halted", givenUp: "maxDeliveries reached"} {
 		for _, id := range []uint64{2, 3} {

@@ -127,8 +127,10 @@ func TestKVSweepStepsReadLittle(t *testing.T) {
 	}
 	b.exec(`DELETE FROM queen.log_timers`)
 	b.exec(`INSERT INTO queen.kv (namespace, key, value, version, expires_at) SELECT 'n', 'k' || g, '1', g, now() - INTERVAL '1 day' FROM generate_series(1, 5000) AS g`)
+	// The claimed timer is the earliest of its partition, as after a claim.
 	b.exec(`INSERT INTO queen.log_timers (queue, timer_key, deliver_at, txn, message_id, payload, claim_token, claimed_until)
-		SELECT 'q', 'k' || g, now() - INTERVAL '1 day', 't', gen_random_uuid(), '', CASE WHEN g = 7 THEN '00000000-0000-0000-0000-000000000001'::uuid END,
+		SELECT 'q', 'k' || g, now() - CASE WHEN g = 7 THEN 2 ELSE 1 END * INTERVAL '1 day', 't', gen_random_uuid(), '',
+			CASE WHEN g = 7 THEN '00000000-0000-0000-0000-000000000001'::uuid END,
 			CASE WHEN g = 7 THEN now() + INTERVAL '1 day' END FROM generate_series(1, 5000) AS g`)
 	for _, c := range calls {
 		require.LessOrEqual(t, b.rowsRead(session, c.table, c.call), c.rows, c.call)

@@ -12,7 +12,6 @@ import (
 	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/engine/push"
 	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
 )
 
@@ -151,11 +150,9 @@ func TestLostResponseStoresNothingTwice(t *testing.T) {
 	require.Equal(t, rs[0].MessageID, ms[0].ID)
 
 	e.configure("off", `{"dedupWindowSeconds":0}`)
-	rs, err := e.push.Push(t.Context(), tenant, "", []wire.PushItem{item("off", "a", "x")})
-	require.ErrorIs(t, err, push.ErrUnavailable)
-	require.Contains(t, rs[0].Detail, "may have committed")
-	require.Equal(t, []string{"failed"}, statuses(rs))
-	require.NotEmpty(t, rs[0].Error)
+	lost.calls = 0
+	e.queued(item("off", "a", "x"))
+	require.Equal(t, 1, lost.calls, "the search needs no dedup window")
 	require.Len(t, e.popped("off"), 1)
 }
 
