@@ -177,18 +177,17 @@ func TestLostPushHintCostsAtMostTwoSeconds(t *testing.T) {
 	}
 }
 
-// Invariant lost-hints: a broker does not learn that its own push has committed, and so announces nothing.
+// Invariant lost-hints: a broker learns only from a search that its own push has committed.
 func TestAWaitingPopFindsAPushWhoseResponseIsLost(t *testing.T) {
 	t.Parallel()
 	s := harness.StartSetup(t, harness.Setup{Brokers: 1, Proxy: true, Env: []string{"QUEEN_HOTLIST_RESEED_MS=600000"}})
 	q := queueName(t)
-	s.Configure(t, q, `{"dedupWindowSeconds":0}`) // so that the push is not repeated
 	s.PushQueued(t, harness.Item{Queue: q, Partition: "p", Payload: 0})
 	s.Pop(t, q, "autoAck=true&consumerGroup=g")
 	w := park(t.Context(), s.Broker, harness.PopPath(q, "wait=true&timeout=30000&autoAck=true&consumerGroup=g"))
 	w.requireParked(t, 300*time.Millisecond)
 	lost := s.Proxy.DropResponse("log_push_multi")
-	require.Equal(t, "failed", s.Push(t, harness.Item{Queue: q, Partition: "p", Payload: 1})[0].Status)
+	s.PushQueued(t, harness.Item{Queue: q, Partition: "p", Payload: 1})
 	awaitDropped(t, lost)
 	pushed := time.Now()
 	require.Equal(t, numbers(1, 2), w.wait(t).Payloads())

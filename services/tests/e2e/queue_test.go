@@ -182,7 +182,9 @@ func TestDeleteQueue(t *testing.T) {
 	p := b.Pop(t, q, "batch=2&consumerGroup=g")
 	b.AckOK(t, "g", p.Messages[0].Ack("dlq"))
 	pid := p.PartitionID
-	require.Equal(t, map[string]any{"deleted": true, "queue": q, "existed": true}, b.DeleteQueue(t, q))
+	deleted := b.DeleteQueue(t, q)
+	delete(deleted, "pollingGroups") // which is there only if the pop has been recorded by now
+	require.Equal(t, map[string]any{"deleted": true, "queue": q, "existed": true}, deleted)
 	for _, table := range []string{"log_txns", "log_dlq", "log_segments", "log_consumers"} {
 		require.Zero(t, harness.Value[int](t, b.DB, `SELECT count(*) FROM queen.`+table+` WHERE partition_id = $1`, pid), table)
 	}

@@ -91,7 +91,7 @@ func TestConsumingWithAcksInSQL(t *testing.T) { //nolint:tparallel // the subtes
 		for i := range 3 {
 			send("/api/v1/ack/batch", object{"acknowledgments": []harness.Ack{busy.Ack("completed"), free.Ack("completed")}})
 			send(txPath, harness.Transaction{Operations: []any{
-				harness.PushOp(harness.Item{Queue: "out", Partition: "p", Payload: i}), harness.AckOp(busy.Ack("completed")),
+				harness.PushOp(harness.Item{Queue: "out", Partition: "p", Payload: i}), harness.AckOp(p.Messages[1].Ack("completed")),
 			}})
 		}
 		harness.Eventually(t, timeout, "the rest of the batch ack is applied", func() bool {
@@ -106,7 +106,7 @@ func TestConsumingWithAcksInSQL(t *testing.T) { //nolint:tparallel // the subtes
 
 		require.NoError(t, tx.Rollback(t.Context()))
 		require.NoError(t, waiting.Wait())
-		require.Zero(t, b.DB.Committed(t, "open", busy.Partition, harness.QueueMode))
-		require.Len(t, b.Pop(t, "out", "batch=10").Messages, 3)
+		require.EqualValues(t, 1, b.DB.Committed(t, "open", busy.Partition, harness.QueueMode))
+		require.Len(t, b.Pop(t, "out", "batch=10").Messages, 1, "the transactions ack the same message, so one commits")
 	})
 }
