@@ -265,7 +265,9 @@ func TestASecurityDefinerFunctionLendsItsOwnersGrant(t *testing.T) {
 	require.Equal(t, defaultTenant, sentFor(db, ""), "so does ownership")
 	require.Equal(t, denied, tenantOf(t, db, shared, triggered(sendOne)), "the grant ends with the function")
 
-	ack := func(tenant string) string { return `SELECT queen.ack('` + leased(t, db, tenant) + `', 'g', 'lease', 2)` }
+	ack := func(tenant string) string {
+		return `SELECT queen.ack('` + leased(t, db, tenant) + `', 'g', 'lease', 2)`
+	}
 	own := ack(tenantA)
 	require.Equal(t, leaseLost, code(tryExec(t.Context(), shared, triggered(ack(tenantB)))))
 	require.Equal(t, denied, code(tryExec(t.Context(), shared, own)))

@@ -53,5 +53,5 @@ func TestTraceWithManyValuesIsListedAsItWasSent(t *testing.T) {
 	m, data := p.Messages[0], "["+strings.Repeat("7,", 100_000)+"7]"
 	a := b.Post(t, "/api/v1/traces", fmt.Sprintf(`{"partitionId":%q,"transactionId":%q,"data":%s}`, m.PartitionID, m.TransactionID, data))
 	require.Equal(t, http.StatusCreated, a.Status, a)
-	require.True(t, strings.Contains(string(b.Get(t, "/api/v1/traces/"+m.PartitionID+"/"+m.TransactionID).Body), `"data":`+data))
+	require.Contains(t, string(b.Get(t, "/api/v1/traces/"+m.PartitionID+"/"+m.TransactionID).Body), `"data":`+data)
 }
