@@ -17,9 +17,7 @@ export function Database({ postgres }: { postgres: Query<Statistics> }) {
     <Loaded query={postgres}>
       {(stats) => (
         <>
-          {stats.withheld && (
-            <p class="muted small">The server withholds these statistics: {stats.withheld.join(", ")}.</p>
-          )}
+          {stats.withheld && <p class="muted small">The server withholds these statistics: {stats.withheld.join(", ")}.</p>}
           <Stats>
             <Stat label="Long queries" note="running now" tone={stats.activeQueries.length > 0 ? "warn" : undefined}>
               {count(stats.activeQueries.length)}
