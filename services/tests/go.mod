@@ -28,7 +28,7 @@ require (
 require (
 	github.com/exaring/otelpgx v0.13.0 // indirect
 	github.com/kelseyhightower/envconfig v1.4.0 // indirect
-	github.com/queenmq/queen/sql v0.0.0-20270101135240-35d99c09dd89 // indirect
+	github.com/queenmq/queen/sql v0.0.0-20270101141143-a74a4c47ad18 // indirect
 )
 
 require (
