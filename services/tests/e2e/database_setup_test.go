@@ -47,11 +47,16 @@ func requireEverythingWorks(t *testing.T, db *harness.Database, env ...string) *
 	var increments errgroup.Group
 	for range 20 {
 		increments.Go(func() error {
-			a, err := b.Call(t.Context(), http.MethodPost, "/api/v1/kv", []byte(`{"operations":[{"op":"incr","ns":"n","key":"k","delta":1,"ttlSeconds":600}]}`))
-			if err == nil && a.Status != http.StatusOK {
-				err = fmt.Errorf("increment: %s", a)
+			for attempt := 1; ; attempt++ {
+				a, err := b.Call(t.Context(), http.MethodPost, "/api/v1/kv", []byte(`{"operations":[{"op":"incr","ns":"n","key":"k","delta":1,"ttlSeconds":600}]}`))
+				if err != nil || a.Status == http.StatusOK {
+					return err
+				}
+				// A slow machine may not open a connection within the short wait of key requests. Nothing has been applied then.
+				if attempt == 10 || !strings.Contains(a.String(), "the database cannot be reached") {
+					return fmt.Errorf("increment: %s", a)
+				}
 			}
-			return err
 		})
 	}
 	require.NoError(t, increments.Wait())

@@ -57,12 +57,13 @@ func StartPinningProxy(t testing.TB, db *Database) []string {
 // borrow returns the session that was used last, or a new one.
 func (p *pinningProxy) borrow(ctx context.Context) (*pgconn.HijackedConn, error) {
 	p.mu.Lock()
-	defer p.mu.Unlock()
 	if last := len(p.idle) - 1; last >= 0 {
+		defer p.mu.Unlock()
 		server := p.idle[last]
 		p.idle = p.idle[:last]
 		return server, nil
 	}
+	p.mu.Unlock() // so that clients do not wait for each other's new sessions
 	conn, err := pgconn.Connect(ctx, p.url)
 	if err != nil {
 		return nil, err
