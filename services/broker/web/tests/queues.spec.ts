@@ -123,7 +123,7 @@ test("a queue is created, filled, purged and deleted", async ({ page, allowError
   const remove = await open(page, "Delete queue");
   await expect(remove.dialog).toContainText("its 0 messages");
   await remove.confirm();
-  await expect(remove.dialog).toContainText("The queue was deleted.");
+  await expect(remove.dialog).toContainText("The queue was deleted");
   await remove.close();
   await expect(page).toHaveURL("/#/queues");
   await page.goBack();

@@ -137,7 +137,7 @@ test("a group and a queue link to their webhooks, and count them before a deleti
   await main.getByRole("link", { name: "Webhooks" }).click();
   await expect(row(page, "Webhooks", queue)).toContainText(["audit", "mail"]);
   await page.goBack();
-  await act(page, main, "Delete queue", "also deletes its 2 webhooks", "The queue was deleted.");
+  await act(page, main, "Delete queue", "also deletes its 2 webhooks", "The queue was deleted");
   await expect(page.getByRole("heading", { name: "Queues" })).toBeVisible();
   await page.goto(address("webhooks", { queue }));
   await expect(main).toContainText("This queue has no webhooks.");
