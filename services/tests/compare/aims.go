@@ -2,6 +2,8 @@ package main
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/queenmq/queen/services/tests/compare/internal/workload"
 )
@@ -18,9 +20,22 @@ var (
 	postgresTime = metric{"PostgreSQL time per message", func(r *workload.Result) float64 { return r.Postgres }}
 	serverTime   = metric{"server time per message", func(r *workload.Result) float64 { return r.Servers }}
 	wal          = metric{"WAL per message", func(r *workload.Result) float64 { return r.WAL }}
+	commits      = metric{"commits per message", func(r *workload.Result) float64 { return r.Commits }}
+	statements   = metric{"statements per message", func(r *workload.Result) float64 { return r.Statements }}
+	idleTime     = metric{"PostgreSQL time", func(r *workload.Result) float64 { return r.Idle.Postgres }}
 
 	busiestBroker = metric{"busiest broker's time per message", func(r *workload.Result) float64 { return r.BusiestBroker }}
 )
+
+// values leaves out the results without a value. A system without PostgreSQL has none for its costs.
+func (m metric) values(results map[int]*workload.Result) (values []float64) {
+	for _, round := range slices.Sorted(maps.Keys(results)) {
+		if v := m.value(results[round]); v > 0 {
+			values = append(values, v)
+		}
+	}
+	return values
+}
 
 // bound limits a ratio from one side. The zero value is for a ratio that has no aim.
 type bound struct {
@@ -42,33 +57,58 @@ func (b bound) String() string {
 }
 
 // aims lists the ratios of Queen in a row to a system in another or the same row. Those against queenB
-// are set for release bae1cb5.
+// are set for release 0.3.0. Without another system, the aim is for the value itself.
 var aims = []struct {
 	row                   string
 	metric                metric
 	otherRow, otherSystem string
 	bound                 bound
 }{
+	{rowOrdinary, commits, "", "", atMost(1.2)},
+	{rowOrdinary, postgresTime, rowOrdinary, queenB, atMost(0.45)},
+	{rowOrdinary, p99, rowOrdinary, queenB, atMost(0.5)},
+	{rowOrdinary, postgresTime, rowOrdinary, river, atMost(1)},
+	{rowOrdinaryNew, postgresTime, rowOrdinaryNew, queenB, atMost(0.5)},
+	{rowTenGroups, postgresTime, rowTenGroups, queenB, atMost(0.3)},
+	{rowQueues24, postgresTime, rowQueues24, queenB, atMost(0.3)},
+	{rowQueues24, throughput, rowQueues24, queenB, atLeast(2.5)},
+	{rowQueues24, throughput, rowQueues24, river, atLeast(1)},
+	{rowQueues24, throughput, rowQueues24, pgmq, atLeast(1)},
 	{rowMany, throughput, rowMany, river, atLeast(2.7)},
 	{rowMany, throughput, rowMany, pgmq, atLeast(2)},
-	{rowMany, postgresTime, rowMany, queenB, atMost(0.5)},
-	{rowMany, wal, rowMany, queenB, atMost(0.75)},
-	{rowMany300, postgresTime, rowMany300, queenB, atMost(0.55)},
+	{rowMany, postgresTime, rowMany, queenB, atMost(1.05)},
+	{rowMany, throughput, rowMany, queenB, atLeast(0.95)},
 	{rowAutopilot, throughput, rowMany, queen, bound{}},
 	{rowManyNew, throughput, rowMany, queen, atLeast(0.75)},
 	{rowSingle, throughput, rowSingle, river, atLeast(1.5)},
+	{rowSingle, postgresTime, rowSingle, queenB, atMost(1.05)},
+	{rowSingle, throughput, rowSingle, queenB, atLeast(0.95)},
 	{rowSingleNew, throughput, rowSingleNew, river, atLeast(1.2)},
+	{rowSingleNew, postgresTime, rowSingleNew, queenB, atMost(0.5)},
+	{rowFew, postgresTime, rowFew, queenB, atMost(1.05)},
+	{rowFew, throughput, rowFew, queenB, atLeast(0.95)},
 	{rowFew, throughput, rowFew, rabbitmq, atLeast(1.5)},
 	{rowFew, throughput, rowFew, redis, atLeast(0.7)},
 	{rowBatches, throughput, rowBatches, redis, atLeast(1.3)},
+	{rowBatches, postgresTime, rowBatches, queenB, atMost(1.05)},
+	{rowBatches, throughput, rowBatches, queenB, atLeast(0.95)},
 	{rowLatency1, p99, rowLatency1, rabbitmq, atMost(2.5)},
+	{rowLatency1, postgresTime, rowLatency1, queenB, atMost(0.6)},
+	{rowLatency1, p99, rowLatency1, queenB, atMost(0.6)},
 	{rowLatency4, p99, rowLatency4, rabbitmq, atMost(2.5)},
+	{rowLatency4, postgresTime, rowLatency4, queenB, atMost(0.6)},
+	{rowLatency4, p99, rowLatency4, queenB, atMost(0.6)},
+	{rowThreeOrdinary, postgresTime, rowOrdinary, queen, atMost(1.3)},
 	{rowThreeMany, postgresTime, rowMany, queen, atMost(1.3)},
 	{rowThreeMany, throughput, rowMany, queen, bound{}},
 	{rowThreeFew, postgresTime, rowFew, queen, bound{}},
 	{rowThreeFew, throughput, rowFew, queen, bound{}},
 	{rowMillion, throughput, rowMany, queen, atLeast(0.85)},
-	{rowRetentionSpread, postgresTime, rowMany, queenB, atMost(0.35)},
+	{rowGroupsIdle, idleTime, rowGroupsIdle, queenB, atMost(0.1)},
+	{rowOrdinaryStandby, throughput, rowOrdinaryStandby, queenB, atLeast(0.95)},
+	{rowOrdinaryStandby, p99, rowOrdinaryStandby, queenB, atMost(1.2)},
+	{rowManyStandby, throughput, rowManyStandby, queenB, atLeast(0.95)},
+	{rowManyStandby, p99, rowManyStandby, queenB, atMost(1.2)},
 	{rowSQSSingle, throughput, rowSingle, queen, atLeast(0.7)},
 	{rowSQSBatches, throughput, rowSingle, river, atLeast(2)},
 	{rowSQSInFlight, throughput, rowSQSBatches, queen, atLeast(0.8)},
@@ -90,7 +130,7 @@ func (r *report) scalingAims(row row) (outcomes []outcome) {
 			ratios := r.ratios(throughput, r.results(row.name, queen), r.results(row.name, queenB))
 			add(throughput.name+" against "+queenB, ratios, atLeast(0.97))
 		}
-	case row.scales == manyQueues || row.scales == rowBatches:
+	case row.scales == rowQueues24 || row.scales == rowBatches:
 		if row.load.Brokers == 3 {
 			add(busiestBroker.name+against, s.BusiestBroker, atMost(0.55))
 		}
@@ -149,6 +189,9 @@ func (r *report) evaluate() (outcomes []outcome) {
 	}
 	otherBuild := r.options.before != "" || r.options.queenB != "" // and not only other settings
 	for _, a := range aims {
+		if r.hasRow(a.row) && a.otherSystem == "" {
+			outcomes = append(outcomes, newOutcome(a.row, a.metric.name, a.metric.values(r.results(a.row, queen)), a.bound))
+		}
 		if !r.hasRow(a.row) || !r.selected(a.otherSystem) || a.otherSystem == queenB && !otherBuild {
 			continue
 		}

@@ -26,9 +26,8 @@ func parse(t *testing.T, args string) options {
 func TestInvalidFlagsAreNamed(t *testing.T) {
 	t.Parallel()
 	for args, want := range map[string]string{
-		"-only many,w9":             `unknown name "w9", choose from batches,`,
+		"-only many,w9":             `unknown name "w9", choose from ordinary,`,
 		"-systems kafka":            `unknown name "kafka", choose from queen,`,
-		"-systems pgmq":             "-pgmq",
 		"-systems queen-b":          "-b-queen",
 		"-only many -systems redis": "none of the selected rows",
 		"-rounds 0":                 "-rounds",
@@ -47,7 +46,7 @@ func TestInvalidFlagsAreNamed(t *testing.T) {
 		"-balancing queue":          "connection or request",
 		"-random":                   "needs -rate",
 		"-queues 65":                "-partitions",
-		"-old -groups 2":            "only one",
+		"-snapshot-age -1s":         "-snapshot-age",
 		"-auto-ack -single-ack":     "either",
 		"-bytes 63":                 "from 64 to",
 		"many":                      "-only",
@@ -68,7 +67,9 @@ func planned(o options) string {
 
 func TestPlan(t *testing.T) {
 	t.Parallel()
-	require.Equal(t, "batches/river few/river", planned(parse(t, "-systems river -rounds 1")), "rows share River's measurement")
+	require.Equal(t, "ordinary/river queues24/river batches/river few/river", planned(parse(t, "-systems river -rounds 1")),
+		"rows share River's measurement")
+	require.Equal(t, "few/queen few/queen few-snapshot/queen", planned(parse(t, "-systems queen -only few-snapshot -rounds 2")))
 	require.Equal(t, "many/queen many/queen-b many/queen-b many/queen long/queen-b long/queen",
 		planned(parse(t, "-systems queen -b-env A=1 -only long -rounds 2")))
 	require.NotContains(t, planned(parse(t, "")), rowLong)
@@ -134,7 +135,7 @@ func TestReportComparesWithOneBroker(t *testing.T) {
 		return &workload.Result{Rate: 90, P99: 4, Postgres: 130, BusiestBroker: 20}
 	})
 	for _, line := range []string{
-		"by request | queen | 90.0 | 4.00 | 130 | | | 20.0 |",
+		"by request | queen | 90.0 | 4.00 | 130 | | | | | 20.0 |",
 		"| `many-3-request` | queen-b | 0.90 | -1.00 | 1.30 | 0.50 |",
 		"throughput against row `many-1` | 0.90 | at least 0.8 | OK |",
 		"PostgreSQL time per message against row `many-1` | 1.30 | at most 1.25 | MISS |",
@@ -155,7 +156,7 @@ func TestEveryRowRuns(t *testing.T) {
 	require.NoError(t, system.BuildQueen(t.Context(), ".", dir))
 	sys, err := system.Queen(dir, "", nil, t.Logf)
 	require.NoError(t, err)
-	o := parse(t, "-list -systems queen -rounds 1 -warmup 0 -steady-duration 3s -long-duration 3s -divide-partitions 100 -groups 2")
+	o := parse(t, "-list -systems queen -rounds 1 -warmup 0 -steady-duration 3s -long-duration 3s -snapshot-age 1s -divide-partitions 100 -groups 2")
 	// The generated rows differ in little, and all of them would take minutes.
 	sample := []string{"few300-5-request", "queues24-3-connection"}
 	o.rows = slices.DeleteFunc(o.rows, func(r row) bool { return r.table == tableScaling && !slices.Contains(sample, r.name) })
@@ -197,8 +198,8 @@ func TestReportHasMediansAndAims(t *testing.T) {
 	})
 	require.True(t, r.complete())
 	for _, line := range []string{
-		"partitions | queen | 4,000 (3,000–9,000) | 12.3 (12.3–12.3) | 120 (120–120) | 200 (200–200) | 700 (700–700) |",
-		"| `many` | 2.00 (1.50–4.50) | 1.00 (1.00–1.00) | 0.60 (0.60–0.60) | 0.50 (0.50–0.50) | 0.70 (0.70–0.70) |",
+		"partitions | queen | 4,000 (3,000–9,000) | 12.3 (12.3–12.3) | 120 (120–120) | 200 (200–200) | 700 (700–700) | | |",
+		"| `many` | 2.00 (1.50–4.50) | 1.00 (1.00–1.00) | 0.60 (0.60–0.60) | 0.50 (0.50–0.50) | 0.70 (0.70–0.70) | | |",
 		"| `many` | throughput against river | 2.00 (1.50–4.50) | at least 2.7 | MISS |",
 		"| `single` | throughput against river | 2.00 (1.50–4.50) | at least 1.5 | OK |",
 		"| `million` | throughput against row `many` | 1.00 (1.00–1.00) | at least 0.85 | OK |",
@@ -209,29 +210,40 @@ func TestReportHasMediansAndAims(t *testing.T) {
 
 func TestAimsAgainstAReleaseNeedAnotherBuild(t *testing.T) {
 	t.Parallel()
-	const rows = "-only many,many300,retention-spread -systems queen -rounds 1 "
+	const rows = "-only ordinary,groups-idle -systems queen -rounds 1 "
 	result := func(s step) *workload.Result {
-		switch {
-		case s.System == queenB:
-			return &workload.Result{Rate: 1, Postgres: map[string]float64{rowMany: 200, rowMany300: 100}[s.Row], WAL: 1000}
-		case s.Row == rowRetentionSpread:
-			return &workload.Result{Rate: 1, Postgres: 60}
+		if s.System == queenB {
+			return &workload.Result{Rate: 200, P99: 10, Postgres: 200, Commits: 4, Statements: 5, Idle: workload.IdleCost{Postgres: 100}}
 		}
-		return &workload.Result{Rate: 1, Postgres: 90, WAL: 800}
+		return &workload.Result{Rate: 200, P99: 6, Postgres: 80, Commits: 1, Statements: 2, Idle: workload.IdleCost{Postgres: 5}}
 	}
+	const ownAim = "| `ordinary` | commits per message | 1.00 | at most 1.2 | OK |\n"
 	for _, build := range []string{"-before HEAD", "-b-queen ."} {
 		_, out := printed(parse(t, rows+build), result)
+		require.Contains(t, out, ownAim)
 		for _, line := range []string{
-			"| `many` | PostgreSQL time per message against queen-b | 0.45 | at most 0.5 | OK |",
-			"| `many` | WAL per message against queen-b | 0.80 | at most 0.75 | MISS |",
-			"| `many300` | PostgreSQL time per message against queen-b | 0.90 | at most 0.55 | MISS |",
-			"| `retention-spread` | PostgreSQL time per message against queen-b in row `many` | 0.30 | at most 0.35 | OK |",
+			"| queen-b | 200 | 10.0 | 200 | | | 4.00 | 5.00 |",
+			"| `ordinary` | PostgreSQL time per message against queen-b | 0.40 | at most 0.45 | OK |",
+			"| `ordinary` | p99 against queen-b | 0.60 | at most 0.5 | MISS |",
+			"| `groups-idle` | PostgreSQL time against queen-b | 0.05 | at most 0.1 | OK |",
 		} {
 			require.Contains(t, out, line+"\n")
 		}
 	}
 	_, out := printed(parse(t, rows+"-b-env A=1"), result)
+	require.Contains(t, out, ownAim)
 	require.NotContains(t, out, "against queen-b")
+}
+
+func TestPeersGetAsManyQueuesAndOneGroup(t *testing.T) {
+	t.Parallel()
+	for name, want := range map[string]struct{ queues, consumers, rate int }{rowOrdinary: {60, 120, 200}, rowQueues24: {24, 72, 0}} {
+		l := parse(t, "-only "+name).rows[0].cell(river).Load
+		require.Equal(t, want.queues, l.Queues, name)
+		require.Equal(t, want.consumers, l.Consumers, name)
+		require.Equal(t, want.rate, l.Rate, name)
+		require.LessOrEqual(t, l.Groups, 1, name)
+	}
 }
 
 func TestReportDividesEachCallByItsPlainStatement(t *testing.T) {
@@ -349,6 +361,11 @@ func TestUnavailablePeersAreNamed(t *testing.T) {
 		"nats was not measured: put nats-server on the PATH, or micromamba to install it",
 	}, r.notes())
 	require.FileExists(t, filepath.FromSlash(o.json))
+
+	o = parse(t, "-only few -systems pgmq")
+	_, err = provide(t.Context(), o, r)
+	require.NoError(t, err)
+	require.Contains(t, r.Unavailable[pgmq], "give its SQL file with -pgmq")
 
 	require.ErrorContains(t, run(t.Context(), parse(t, "-systems queen -queen .")), "has no program named broker or queen-broker")
 }

@@ -35,7 +35,7 @@ func customFlags(flags *flag.FlagSet) func() (load, error) {
 		}
 		return nil
 	})
-	flags.BoolVar(&l.Random, "random", false, "row custom: each producer offers its share of -rate at random times")
+	flags.BoolVar(&l.Random, "random", false, "row custom: each producer offers its share of -rate at random times, and to a random queue")
 	flags.BoolVar(&l.Old, "old", false, "row custom: write and consume each partition before the run")
 	flags.BoolVar(&l.AutoAck, "auto-ack", false, "row custom: pop with autoAck, and do not check the order")
 	flags.BoolVar(&l.NoIDs, "no-ids", false, "row custom: push without transaction ids")
@@ -45,8 +45,6 @@ func customFlags(flags *flag.FlagSet) func() (load, error) {
 			return l, errors.New("-random needs -rate")
 		case l.Queues > l.Partitions:
 			return l, errors.New("-queues must not exceed -partitions")
-		case l.Old && l.Groups > 1:
-			return l, errors.New("-old prepares only one of the -groups")
 		case l.AutoAck && l.SingleAck:
 			return l, errors.New("give either -auto-ack or -single-ack")
 		}

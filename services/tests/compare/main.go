@@ -130,10 +130,10 @@ func provide(ctx context.Context, o options, r *report) (map[string]system.Syste
 			systems[name] = system.River()
 		case pgmq:
 			if o.pgmq == "" {
-				r.Unavailable[name] = noPGMQ
-				continue
+				systems[name], unavailable = peers.PGMQ(ctx)
+			} else {
+				systems[name], invalid = system.PGMQ(o.pgmq)
 			}
-			systems[name], invalid = system.PGMQ(o.pgmq)
 		case redis:
 			systems[name], unavailable = peers.Redis(ctx)
 		case rabbitmq:
@@ -187,6 +187,12 @@ func (r *report) measure(ctx context.Context, sys system.System, s step) measure
 			run.Warmup += 2 * time.Duration(s.Load.Partitions) * time.Second / time.Duration(s.Load.Rate)
 			run.Duration = window
 		}
+		if s.Load.Defaults {
+			run.Warmup += quietWarmup
+		}
+		if s.Load.Snapshot {
+			run.Warmup = o.snapshot
+		}
 		if s.Load.IdleGroups > 0 {
 			run.Warmup, run.Duration = idleGroupsTimeFactor*o.warmup, idleGroupsTimeFactor*o.duration
 		}
@@ -214,8 +220,8 @@ func (r *report) measure(ctx context.Context, sys system.System, s step) measure
 		}
 	default:
 		r := m.Result
-		progress("  %s messages per second, p99 %s ms; per message: PostgreSQL %s µs, all servers %s µs, driver %s µs, WAL %s B",
-			number(r.Rate), number(r.P99), number(r.Postgres), number(r.Servers), number(r.Driver), number(r.WAL))
+		progress("  %s messages per second, p99 %s ms; per message: PostgreSQL %s µs, all servers %s µs, driver %s µs, WAL %s B, %s commits, %s statements",
+			number(r.Rate), number(r.P99), number(r.Postgres), number(r.Servers), number(r.Driver), number(r.WAL), number(r.Commits), number(r.Statements))
 	}
 	return m
 }

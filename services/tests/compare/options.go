@@ -22,6 +22,7 @@ type options struct {
 
 	rounds, divisor                int
 	warmup, duration, steady, long time.Duration
+	snapshot                       time.Duration // the warm-up beside an open snapshot
 
 	queen, queenB   string   // directories of binaries
 	broker, brokerB string   // binaries that replace the brokers in those directories
@@ -48,6 +49,7 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	// Five minutes hold one checkpoint, and one vacuum of the sidecar.
 	flags.DurationVar(&o.steady, "steady-duration", 5*time.Minute, "length of the one window of row "+rowSteady)
 	flags.DurationVar(&o.long, "long-duration", 30*time.Minute, "length of the one window of row "+rowLong)
+	flags.DurationVar(&o.snapshot, "snapshot-age", 10*time.Minute, "time under load before the one window of the rows beside an old snapshot")
 	flags.IntVar(&o.divisor, "divide-partitions", 1, "divide counts of 10,000 and more partitions or stored items by this `number`, for a quick trial")
 	flags.StringVar(&o.queen, "queen", "", "`directory` with Queen's broker, maintainer and sweeper (default: build the working tree)")
 	flags.StringVar(&o.queenB, "b-queen", "", "`directory` with the binaries of a second Queen, "+queenB+", which alternates with the first")
@@ -56,7 +58,7 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	flags.StringVar(&o.before, "before", "", "`commit` to build and run as "+queenB)
 	flags.Func("env", "`NAME=VALUE` for the services of both Queens; may be repeated", addVariable(&o.env))
 	flags.Func("b-env", "`NAME=VALUE` for "+queenB+" only, which it adds if there is no -b-queen; may be repeated", addVariable(&o.envB))
-	flags.StringVar(&o.pgmq, "pgmq", "", "the SQL `file` that installs pgmq; without it pgmq is not measured")
+	flags.StringVar(&o.pgmq, "pgmq", "", "the SQL `file` that installs pgmq (default: download it from PyPI)")
 	flags.StringVar(&o.json, "json", ".bin/compare.json", "`file` for all measurements; empty for none")
 	custom, resize := customFlags(flags), formerFlags(flags)
 	if err := flags.Parse(args); err != nil {
@@ -82,14 +84,14 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 		return o, fmt.Errorf("-table: unknown name %q, choose from %s", *table, strings.Join(tableNames(), ", "))
 	case o.rounds < 1:
 		return o, errors.New("-rounds must be at least 1")
-	case o.warmup < 0:
-		return o, errors.New("-warmup must not be negative")
+	case o.warmup < 0 || o.snapshot < 0:
+		return o, errors.New("-warmup and -snapshot-age must not be negative")
 	case o.duration <= 0 || o.steady <= 0 || o.long <= 0:
 		return o, errors.New("-duration, -steady-duration and -long-duration must be positive")
 	case o.divisor < 1 || o.divisor > maxDivisor:
 		return o, fmt.Errorf("-divide-partitions must be from 1 to %d", maxDivisor)
 	}
-	if *table != "" && *table != tables[0].name && *table != tableScaling {
+	if *table != "" && *table != tables[0].name && *table != tableScaling && *table != tableConditions {
 		o.env = append(inherited(), o.env...)
 	}
 	customLoad, err := custom()
@@ -165,11 +167,8 @@ func (o *options) selectSystems(list string) error {
 		return err
 	}
 	second := o.before != "" || o.queenB != "" || o.brokerB != "" || len(o.envB) > 0
-	switch {
-	case slices.Contains(names, queenB) && !second:
+	if slices.Contains(names, queenB) && !second {
 		return errors.New("-systems: " + queenB + " needs -before, -b-queen, -b-broker or -b-env")
-	case slices.Contains(names, pgmq) && o.pgmq == "":
-		return errors.New("-systems: " + pgmq + " needs its SQL file in -pgmq")
 	}
 	for _, name := range systemNames {
 		selected := len(names) == 0 || slices.Contains(names, name)
@@ -201,7 +200,7 @@ func (o options) plan() []step {
 		planned := map[cell]bool{}
 		for _, r := range o.rows {
 			// These rows take minutes, so they run once. In the last round, longRate has every result of many.
-			if r.load.Retention && round < o.rounds {
+			if (r.load.Retention || r.load.Snapshot) && round < o.rounds {
 				continue
 			}
 			systems := r.systems()

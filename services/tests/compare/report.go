@@ -14,9 +14,6 @@ import (
 	"github.com/queenmq/queen/services/tests/compare/internal/workload"
 )
 
-// noPGMQ is the one reason for a missing peer that does not fail the run.
-const noPGMQ = "give its SQL file with -pgmq"
-
 // report holds everything that a run prints and saves.
 type report struct {
 	options      options
@@ -67,12 +64,7 @@ func (r *report) results(rowName, system string) map[int]*workload.Result {
 
 // complete reports whether every selected system was available and every measurement succeeded.
 func (r *report) complete() bool {
-	for _, reason := range r.Unavailable {
-		if reason != noPGMQ {
-			return false
-		}
-	}
-	return !slices.ContainsFunc(r.Measurements, func(m measurement) bool { return m.Result == nil })
+	return len(r.Unavailable) == 0 && !slices.ContainsFunc(r.Measurements, func(m measurement) bool { return m.Result == nil })
 }
 
 // print writes the report as Markdown.
@@ -85,15 +77,15 @@ func (r *report) print(w io.Writer) {
 	r.printScaling(w)
 	var lines [][]string
 	for _, row := range r.options.rows {
-		if a, b := r.results(row.name, queen), r.results(row.name, queenB); len(a) > 0 && len(b) > 0 {
+		if a, b := r.results(row.name, queen), r.results(row.name, queenB); len(a) > 0 && len(b) > 0 && row.load.IdleGroups == 0 {
 			line := []string{code(row.name)}
-			for _, m := range []metric{throughput, p99, postgresTime, serverTime, wal} {
+			for _, m := range []metric{throughput, p99, postgresTime, serverTime, wal, commits, statements} {
 				line = append(line, spread(r.ratios(m, a, b)))
 			}
 			lines = append(lines, line)
 		}
 	}
-	printTable(w, lines, queen+" / "+queenB, "Throughput", "p99", "PostgreSQL time", "Time of all servers", "WAL")
+	printTable(w, lines, queen+" / "+queenB, "Throughput", "p99", "PostgreSQL time", "Time of all servers", "WAL", "Commits", "Statements")
 	lines = nil
 	for _, o := range r.evaluate() {
 		lines = append(lines, []string{code(o.Row), o.What, spread(o.Ratios), o.Aim.String(), o.Status})
@@ -106,9 +98,10 @@ func (r *report) print(w io.Writer) {
 }
 
 func (r *report) printResults(w io.Writer) {
-	metrics := []metric{throughput, p99, postgresTime, serverTime, wal}
+	metrics := []metric{throughput, p99, postgresTime, serverTime, wal, commits, statements}
 	header := []string{
 		"Row", "System", "Messages per second", "p99, ms", "PostgreSQL, µs per message", "All servers, µs per message", "WAL, bytes per message",
+		"Commits per message", "Statements per message",
 	}
 	if slices.ContainsFunc(r.options.rows, func(x row) bool { return x.scales != "" }) {
 		metrics, header = append(metrics, busiestBroker), append(header, "Busiest broker, µs per message")
@@ -122,14 +115,7 @@ func (r *report) printResults(w io.Writer) {
 			}
 			line, results := []string{label, system}, r.results(row.name, system)
 			for _, m := range metrics {
-				var values []float64
-				for _, result := range results {
-					// A system without PostgreSQL has neither its time nor WAL.
-					if v := m.value(result); v > 0 {
-						values = append(values, v)
-					}
-				}
-				line = append(line, spread(values))
+				line = append(line, spread(m.values(results)))
 			}
 			if len(results) == 0 {
 				line[2] = "not measured"

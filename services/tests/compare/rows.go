@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/queenmq/queen/services/tests/compare/internal/workload"
 )
@@ -39,6 +40,11 @@ const (
 	rowLong      = "long"
 	rowCustom    = "custom"
 
+	rowOrdinary        = "ordinary"
+	rowOrdinaryNew     = "ordinary-new"
+	rowTenGroups       = "ten-groups"
+	rowQueues24        = "queues24"
+	rowThreeOrdinary   = "three-ordinary"
 	rowRetentionSpread = "retention-spread"
 )
 
@@ -77,7 +83,8 @@ var tables = []struct {
 	name string
 	rows func(divisor int) []row
 }{
-	{"queues", queueRows}, {"broker", brokerRows}, {"retention", retentionRows}, {"timers", timerRows}, {"kv", keyRows}, {"admin", adminRows},
+	{"queues", queueRows}, {tableConditions, conditionRows},
+	{"broker", brokerRows}, {"retention", retentionRows}, {"timers", timerRows}, {"kv", keyRows}, {"admin", adminRows},
 	{tableWebhooks, webhookRows}, {tableSQS, sqsRows}, {tableCalls, callRows}, {tableScaling, scalingRows},
 }
 
@@ -101,6 +108,14 @@ func newRow(name, what string, l load, peers ...string) row {
 	return row{name: name, what: what, load: l, peers: peers}
 }
 
+func namedRows(rows []row) map[string]row {
+	named := map[string]row{}
+	for _, r := range rows {
+		named[r.name] = r
+	}
+	return named
+}
+
 func (r row) against(baseline string) row {
 	r.baseline = baseline
 	return r
@@ -122,6 +137,22 @@ func atLowRate(r row) row {
 	return newRow(fmt.Sprint(r.name, lowRate), what, r.load)
 }
 
+const (
+	ordinaryPartitions = 4800
+	// quietWarmup is added to the warm-up of a quiet load. Its hundreds of consumers start at once on new database
+	// sessions, and the messages that wait meanwhile would raise the throughput and p99 of the window.
+	quietWarmup = 5 * time.Second
+)
+
+// quietLoad returns queues whose groups each have two consumers with default settings, and independent
+// producers that each push one message a second.
+func quietLoad(queues, groups, rate int) load {
+	return vary(fewLoad, func(l *load) {
+		l.Queues, l.Groups, l.Consumers, l.Partitions, l.Old = queues, groups, 2*queues*groups, ordinaryPartitions, true
+		l.Rate, l.Producers, l.Random, l.Defaults, l.PopBatch = rate, rate, true, true, 1
+	})
+}
+
 // queueRows returns the comparison with other queues.
 func queueRows(divisor int) []row {
 	manyLoad := vary(fewLoad, func(l *load) { l.Partitions, l.PopPartitions, l.Old = 10_000/divisor, 100, true })
@@ -130,7 +161,14 @@ func queueRows(divisor int) []row {
 	// run only the rows with few partitions.
 	all, unordered, latency := []string{river, pgmq, redis, rabbitmq, nats}, []string{river, pgmq}, []string{pgmq, rabbitmq}
 	many := newRow(rowMany, "10,000 old partitions, pops of up to 100 partitions", manyLoad, unordered...)
+	ordinary := quietLoad(60, 2, 200)
 	return []row{
+		newRow(rowOrdinary, "60 queues with two groups each, 200 messages a second, default settings", ordinary, unordered...),
+		// Each push uses up one partition number of every queue, so these last for 20,000 messages.
+		newRow(rowOrdinaryNew, "ordinary at 100 messages a second, with a new partition for each",
+			vary(quietLoad(60, 2, 100), func(l *load) { l.Partitions, l.Old = 1_200_000/divisor, false })),
+		newRow(rowTenGroups, "24 queues with ten groups each, 50 messages a second, default settings", quietLoad(24, 10, 50)),
+		newRow(rowQueues24, "many over 24 queues with 3 consumers each", vary(manyLoad, func(l *load) { l.Queues, l.Consumers = 24, 3*24 }), unordered...),
 		newRow(rowBatches, "batches of 100, 64 partitions", vary(fewLoad, func(l *load) {
 			l.Partitions, l.Batch, l.Producers, l.PopBatch, l.PopPartitions, l.Backlog = 64, 100, 16, 1000, 8, 20_000
 		}), all...),
@@ -146,6 +184,7 @@ func queueRows(divisor int) []row {
 			vary(singleLoad, func(l *load) { l.Partitions, l.Old = 1_000_000/divisor, false }), unordered...),
 		newRow(rowLatency1, "one producer, 8 partitions", vary(fewLoad, func(l *load) { l.Producers = 1 }), latency...),
 		newRow(rowLatency4, "four producers, 8 partitions", vary(fewLoad, func(l *load) { l.Producers = 4 }), latency...),
+		newRow(rowThreeOrdinary, "ordinary on three brokers behind a balancer of single requests", vary(ordinary, func(l *load) { l.Brokers = 3 })),
 		newRow(rowThreeFew, "8 partitions, three brokers behind a balancer of single requests", vary(fewLoad, func(l *load) { l.Brokers = 3 })),
 		newRow(rowThreeMany, "10,000 old partitions, three brokers behind a balancer of single requests", vary(manyLoad, func(l *load) { l.Brokers = 3 })),
 		newRow(rowMillion, "a million old partitions, 10,000 of them active", vary(manyLoad, func(l *load) { l.Idle = 990_000 / divisor })),
@@ -170,13 +209,17 @@ type cell struct {
 	Load   workload.Load `json:"load"`
 }
 
-// cell returns what a system runs for the row. River and pgmq have no partitions, so only the
-// pushes of the row apply to them.
+// cell returns what a system runs for the row. River and pgmq have neither partitions nor groups, so
+// they get the row's pushes and queues, and deliver each message once.
 func (r row) cell(system string) cell {
 	if system != river && system != pgmq {
 		return cell{system, r.load}
 	}
 	l := fewLoad
 	l.Batch, l.Producers, l.PopBatch, l.Backlog = r.load.Batch, r.load.Producers, r.load.PopBatch, r.load.Backlog
+	l.Rate, l.Random, l.Defaults = r.load.Rate, r.load.Random, r.load.Defaults
+	if r.load.Queues > 1 {
+		l.Queues, l.Partitions, l.Consumers = r.load.Queues, r.load.Queues, r.load.Consumers/max(r.load.Groups, 1)
+	}
 	return cell{system, l}
 }

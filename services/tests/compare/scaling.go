@@ -12,8 +12,6 @@ const (
 
 	byConnection = "connection"
 	byRequest    = "request"
-
-	manyQueues = "queues24"
 )
 
 // scalingRows returns each load on one broker, and on two to maxBrokers with both kinds of balancing.
@@ -35,16 +33,12 @@ func scalingRows(divisor int) (rows []row) {
 }
 
 func scalingLoads(divisor int) []row {
-	named := map[string]row{}
-	for _, r := range queueRows(divisor) {
-		named[r.name] = r
-	}
+	named := namedRows(queueRows(divisor))
 	loads := []row{named[rowMany], named[rowFew], named[rowSingle]}
 	for _, r := range slices.Clone(loads) {
 		loads = append(loads, atLowRate(r))
 	}
-	queues := vary(named[rowMany].load, func(l *load) { l.Queues, l.Consumers = 24, 3*24 })
-	return append(loads, newRow(manyQueues, "many over 24 queues with 3 consumers each", queues), named[rowBatches])
+	return append(loads, named[rowQueues24], named[rowBatches])
 }
 
 // onOneBroker returns the baseline for the rows that run the load of r on several brokers.

@@ -1,5 +1,5 @@
-// Package probe measures servers from outside: processor time and memory from /proc, and the WAL
-// and size of a PostgreSQL database.
+// Package probe measures servers from outside: processor time and memory from /proc, and the WAL,
+// commits, statements and size of a PostgreSQL database.
 package probe
 
 import (
@@ -18,7 +18,7 @@ const clockTick = time.Second / 100
 // Servers names what a sample reads.
 type Servers struct {
 	Postgres int           // process id of the postmaster, or 0
-	Database *pgxpool.Pool // set if Postgres is
+	Database *pgxpool.Pool // set if Postgres is, with the extension pg_stat_statements
 	Others   []int         // process ids of the other servers
 	Brokers  []int         // those of Others that are Queen's brokers
 }
@@ -28,6 +28,7 @@ type Servers struct {
 type Sample struct {
 	Postgres, Others, Driver time.Duration   // processor time
 	WAL                      int64           // bytes
+	Commits, Statements      int64           // a session reports its commits at most once a second
 	Brokers                  []time.Duration // processor time of each, which is part of Others
 }
 
@@ -51,9 +52,11 @@ func (s Servers) Sample(ctx context.Context) (sample Sample, err error) {
 	if sample.Postgres, err = all.processorTime(s.Postgres); err != nil {
 		return sample, err
 	}
-	const q = `SELECT pg_wal_lsn_diff(pg_current_wal_lsn(), '0/0')::bigint`
-	if err := s.Database.QueryRow(ctx, q).Scan(&sample.WAL); err != nil {
-		return sample, fmt.Errorf("read the WAL position: %w", err)
+	const q = `SELECT pg_wal_lsn_diff(pg_current_wal_lsn(), '0/0')::bigint, xact_commit,
+			(SELECT COALESCE(sum(calls), 0)::bigint FROM pg_stat_statements(showtext => false))
+		FROM pg_stat_database WHERE datname = current_database()`
+	if err := s.Database.QueryRow(ctx, q).Scan(&sample.WAL, &sample.Commits, &sample.Statements); err != nil {
+		return sample, fmt.Errorf("read the counters of PostgreSQL: %w", err)
 	}
 	return sample, nil
 }

@@ -5,9 +5,9 @@ import (
 	"fmt"
 )
 
-// ResetStatements starts counting statements. PostgreSQL must have loaded pg_stat_statements.
+// ResetStatements starts counting statements.
 func (s Servers) ResetStatements(ctx context.Context) error {
-	if _, err := s.Database.Exec(ctx, "CREATE EXTENSION IF NOT EXISTS pg_stat_statements; SELECT pg_stat_statements_reset()"); err != nil {
+	if _, err := s.Database.Exec(ctx, "SELECT pg_stat_statements_reset()"); err != nil {
 		return fmt.Errorf("reset the counts of statements: %w", err)
 	}
 	return nil

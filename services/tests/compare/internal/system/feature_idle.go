@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -18,7 +17,7 @@ import (
 // idleCreators is the number of webhooks that are created at once, because a PUT can wait for a second.
 const idleCreators = 50
 
-// idleGroups is a queue whose groups wait for messages that never come.
+// idleGroups holds the groups that wait for messages that never come.
 type idleGroups struct {
 	*queenClient
 	gauge   string     // the broker's metric that counts them
@@ -29,7 +28,9 @@ func newIdleGroups(q *queenClient, gauge string) idleGroups {
 	return idleGroups{queenClient: q, gauge: gauge, failure: make(chan error, 1)}
 }
 
-func idleGroup(i int) string { return "idle-" + strconv.Itoa(i) }
+// idleGroup returns the name of group number i of the run. The groups take the queues in turn, and the
+// first of each queue are those that consumed its old partitions.
+func (g idleGroups) idleGroup(i int) string { return nthGroup(i / g.queues()) }
 
 func (g idleGroups) fail(err error) {
 	select {
@@ -48,7 +49,7 @@ func startParkedPops(ctx context.Context, q *queenClient) (workload.Queue, error
 		popping.Wait()
 	})
 	for i := range q.load.IdleGroups {
-		path := "/api/v1/pop/queue/" + queueName + "?subscriptionMode=new&consumerGroup=" + idleGroup(i)
+		path := "/api/v1/pop/queue/" + q.queueOf(i) + "?subscriptionMode=new&consumerGroup=" + g.idleGroup(i)
 		// The groups are registered one by one, so that the broker rejects no pop as overload.
 		if _, err := q.get(ctx, path); err != nil {
 			return nil, err
@@ -74,7 +75,7 @@ func startIdleWebhooks(ctx context.Context, q *queenClient) (workload.Queue, err
 	for c := range errs {
 		creating.Go(func() {
 			for i := c; i < q.load.IdleGroups && errs[c] == nil; i += idleCreators {
-				errs[c] = q.putWebhook(ctx, idleGroup(i), `{"url":%q}`, url)
+				errs[c] = q.putWebhook(ctx, g.idleGroup(i), `{"url":%q}`, url)
 			}
 		})
 	}

@@ -11,7 +11,7 @@ import (
 
 // Installer provides the peers' servers.
 type Installer struct {
-	Dir  string // holds one conda environment per program
+	Dir  string // holds one conda environment per program, and pgmq's package
 	Logf func(format string, args ...any)
 }
 

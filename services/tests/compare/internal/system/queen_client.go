@@ -57,12 +57,11 @@ func (q *queenClient) balanced(i int) *queenClient {
 
 func (q *queenClient) queues() int { return max(q.load.Queues, 1) }
 
-// queueOf returns the name of a partition's queue. Partitions take the queues in turn.
+func (q *queenClient) groups() int { return max(q.load.Groups, 1) }
+
+// queueOf returns the name of a partition's queue.
 func (q *queenClient) queueOf(partition int) string {
-	if i := partition % q.queues(); i > 0 {
-		return queueName + strconv.Itoa(i)
-	}
-	return queueName
+	return nthQueue(q.load.QueueOf(partition))
 }
 
 func popPath(queue string) string { return "/api/v1/pop/queue/" + queue + "?wait=true&timeout=5000" }
@@ -179,20 +178,20 @@ func (p *queenProducer) push(ctx context.Context, payloads [][]byte, partition f
 }
 
 func (q *queenClient) Consumer(_ context.Context, i int) (workload.Consumer, error) {
-	// Consumers take the pairs of group and queue in turn. The consumers of one pair take the brokers in
-	// turn, or a queue's pops would all reach one broker whenever the brokers divide the pairs evenly.
-	groups := max(q.load.Groups, 1)
-	pairs, queue := groups*q.queues(), q.queueOf(i/groups)
+	// The consumers of one pair of group and queue take the brokers in turn, or a queue's pops would all
+	// reach one broker whenever the brokers divide the pairs evenly.
+	pairs, queue := q.groups()*q.queues(), nthQueue(q.load.QueueOfConsumer(i))
 	c := q.balanced(i%pairs+i/pairs).consumer(queue, q.load.PopBatch, q.load.PopPartitions)
-	if q.load.Autopilot {
+	switch {
+	case q.load.Defaults:
+		c.path = "/api/v1/pop/queue/" + queue + "?wait=true"
+	case q.load.Autopilot:
 		c.path = popPath(queue) + "&autopilot=true"
 	}
 	if q.load.AutoAck {
 		c.path, c.autoAck = c.path+"&autoAck=true", true
 	}
-	if group := q.load.GroupOf(i); group > 0 {
-		c.group += strconv.Itoa(group)
-	}
+	c.group = nthGroup(q.load.GroupOf(i))
 	return c, nil
 }
 

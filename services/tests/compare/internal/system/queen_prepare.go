@@ -3,6 +3,7 @@ package system
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 
@@ -11,7 +12,7 @@ import (
 )
 
 const (
-	// prepareBatch is the number of partitions per request while old partitions are created.
+	// prepareBatch is the number of partitions per pop while old partitions are created.
 	prepareBatch = 250
 	// preparePush is the largest push that brokers forward. The partitions are then in the dedup cache of
 	// their preferred broker, as they are in that of a single one.
@@ -87,10 +88,10 @@ func (q *queenClient) fill(ctx context.Context, n int) error {
 	return q.vacuum(ctx)
 }
 
-// createPartitions gives each of n partitions one message, which is acknowledged with the outcome.
+// createPartitions gives each of n partitions one message, which every group acknowledges with the outcome.
 func (q *queenClient) createPartitions(ctx context.Context, first, n int, outcome string) error {
-	for done := 0; done < n; done += prepareBatch {
-		if err := q.writeAndConsume(ctx, first+done, min(prepareBatch, n-done), outcome); err != nil {
+	for done, step := 0, prepareBatch*q.queues(); done < n; done += step {
+		if err := q.writeAndConsume(ctx, first+done, min(step, n-done), outcome); err != nil {
 			return fmt.Errorf("create partitions: %w", err)
 		}
 	}
@@ -109,17 +110,19 @@ func (q *queenClient) writeAndConsume(ctx context.Context, first, n int, outcome
 	}
 	for i := range min(n, q.queues()) {
 		share := (n - i + q.queues() - 1) / q.queues()
-		if err := q.consume(ctx, q.queueOf(first+i), share, outcome); err != nil {
-			return err
+		for group := range q.groups() {
+			if err := q.consume(ctx, q.queueOf(first+i), nthGroup(group), share, outcome); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
 }
 
 // consume receives n messages of a queue, and acknowledges them with the outcome.
-func (q *queenClient) consume(ctx context.Context, queue string, n int, outcome string) error {
+func (q *queenClient) consume(ctx context.Context, queue, group string, n int, outcome string) error {
 	c := q.consumer(queue, n, n)
-	c.outcome = outcome
+	c.group, c.outcome = group, outcome
 	for n > 0 {
 		got, err := c.Receive(ctx)
 		if err == nil && len(got) > 0 {
@@ -130,7 +133,13 @@ func (q *queenClient) consume(ctx context.Context, queue string, n int, outcome 
 		}
 		n -= len(got)
 	}
-	return nil
+	if !q.load.Defaults {
+		return nil
+	}
+	// A broker may try each acknowledged partition once more. One wide pop ends that now, because pops of
+	// one partition would still be at it in the measured window.
+	_, err := q.get(ctx, strings.Replace(c.path, "wait=true", "wait=false", 1)+"&consumerGroup="+group)
+	return err
 }
 
 // The idle partitions were written between 10 and 40 minutes ago. That is too long ago for the

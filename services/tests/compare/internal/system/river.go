@@ -22,7 +22,7 @@ const (
 	// client to ten fetches per second.
 	riverCooldown = 10 * time.Millisecond
 	riverPoll     = 100 * time.Millisecond
-	// riverWorkers limits the running jobs, and with them the size of a fetch.
+	// riverWorkers limits the running jobs of a queue, and with them the size of a fetch.
 	riverWorkers = 1000
 )
 
@@ -32,9 +32,9 @@ func River() System { return System{start: startRiver} }
 // riverQueue is one client with many workers. A worker passes its job to a consumer, and returns
 // when that has acknowledged it.
 type riverQueue struct {
-	client   *river.Client[pgx.Tx]
-	jobs     chan riverJob
-	popBatch int
+	client *river.Client[pgx.Tx]
+	jobs   map[string]chan riverJob // by queue
+	load   workload.Load
 }
 
 type riverJob struct {
@@ -61,14 +61,17 @@ func startRiver(ctx context.Context, in *Instance) (workload.Queue, error) {
 	if _, err := migrator.Migrate(ctx, rivermigrate.DirectionUp, nil); err != nil {
 		return nil, fmt.Errorf("create River's tables: %w", err)
 	}
-	q := &riverQueue{jobs: make(chan riverJob, riverWorkers), popBatch: in.load.PopBatch}
-	workers := river.NewWorkers()
-	river.AddWorker(workers, river.WorkFunc(q.work))
-	q.client, err = river.NewClient(driver, &river.Config{
-		Logger: quiet, Workers: workers, FetchCooldown: riverCooldown, FetchPollInterval: riverPoll,
-		Queues: map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: riverWorkers}},
-	})
-	if err != nil {
+	q := &riverQueue{jobs: map[string]chan riverJob{}, load: in.load}
+	config := &river.Config{Logger: quiet, Workers: river.NewWorkers(), Queues: map[string]river.QueueConfig{}}
+	river.AddWorker(config.Workers, river.WorkFunc(q.work))
+	if !in.load.Defaults {
+		config.FetchCooldown, config.FetchPollInterval = riverCooldown, riverPoll
+	}
+	for i := range max(in.load.Queues, 1) {
+		name := nthQueue(i)
+		q.jobs[name], config.Queues[name] = make(chan riverJob, riverWorkers), river.QueueConfig{MaxWorkers: riverWorkers}
+	}
+	if q.client, err = river.NewClient(driver, config); err != nil {
 		return nil, err
 	}
 	ctx = context.WithoutCancel(ctx)
@@ -82,7 +85,7 @@ func startRiver(ctx context.Context, in *Instance) (workload.Queue, error) {
 
 func (q *riverQueue) work(ctx context.Context, job *river.Job[riverArgs]) error {
 	done := make(chan struct{})
-	q.jobs <- riverJob{job.Args, done} // the channel has room for every worker
+	q.jobs[job.Queue] <- riverJob{job.Args, done} // the channel has room for every worker
 	select {
 	case <-done:
 		return nil
@@ -105,14 +108,15 @@ func (a *riverArgs) UnmarshalJSON(text []byte) error {
 
 func (q *riverQueue) Producer(context.Context, int) (workload.Producer, error) { return q, nil }
 
-func (q *riverQueue) Push(ctx context.Context, _ int, payloads [][]byte) error {
+func (q *riverQueue) Push(ctx context.Context, partition int, payloads [][]byte) error {
+	options := &river.InsertOpts{Queue: nthQueue(q.load.QueueOf(partition))}
 	if len(payloads) == 1 {
-		_, err := q.client.Insert(ctx, riverArgs(payloads[0]), nil)
+		_, err := q.client.Insert(ctx, riverArgs(payloads[0]), options)
 		return err
 	}
 	jobs := make([]river.InsertManyParams, len(payloads))
 	for i, payload := range payloads {
-		jobs[i].Args = riverArgs(payload)
+		jobs[i] = river.InsertManyParams{Args: riverArgs(payload), InsertOpts: options}
 	}
 	n, err := q.client.InsertManyFast(ctx, jobs)
 	if err != nil {
@@ -121,8 +125,9 @@ func (q *riverQueue) Push(ctx context.Context, _ int, payloads [][]byte) error {
 	return expectCount(n, len(jobs))
 }
 
-func (q *riverQueue) Consumer(context.Context, int) (workload.Consumer, error) {
-	return &riverConsumer{deliveries[riverJob]{in: q.jobs, limit: q.popBatch, payload: func(j riverJob) []byte { return j.payload }}}, nil
+func (q *riverQueue) Consumer(_ context.Context, i int) (workload.Consumer, error) {
+	jobs := q.jobs[nthQueue(q.load.QueueOfConsumer(i))]
+	return &riverConsumer{deliveries[riverJob]{in: jobs, limit: q.load.PopBatch, payload: func(j riverJob) []byte { return j.payload }}}, nil
 }
 
 type riverConsumer struct{ deliveries[riverJob] }

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/queenmq/queen/pkg/freeport"
@@ -26,10 +27,22 @@ const (
 	groupName    = "compare"
 )
 
+func nthQueue(i int) string { return queueName + suffix(i) }
+
+func nthGroup(i int) string { return groupName + suffix(i) }
+
+// suffix is empty for the first queue or group, because the features use its plain name.
+func suffix(i int) string {
+	if i == 0 {
+		return ""
+	}
+	return strconv.Itoa(i)
+}
+
 // System is one message queue that can be measured.
 type System struct {
-	// Ordered is whether it delivers each partition in order. The other systems keep all partitions
-	// in one queue.
+	// Ordered is whether it delivers each partition in order. The other systems have no partitions
+	// within a queue.
 	Ordered bool
 	start   func(ctx context.Context, in *Instance) (workload.Queue, error)
 }
@@ -64,7 +77,10 @@ func (s System) Run(ctx context.Context, load workload.Load, fn func(*Instance) 
 	if err := os.Chmod(dir, 0o755); err != nil {
 		return err
 	}
-	if in.Queue, err = s.start(ctx, in); err != nil {
+	if in.Queue, err = s.start(ctx, in); err == nil && load.Snapshot {
+		err = in.holdSnapshot(ctx)
+	}
+	if err != nil {
 		return errors.Join(fmt.Errorf("start: %w", err), in.logTails())
 	}
 	if err := fn(in); err != nil {

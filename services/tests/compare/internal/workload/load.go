@@ -23,6 +23,11 @@ type Load struct {
 	Random bool          `json:"random,omitempty"`   // each producer offers its share of Rate at random times
 	Pause  time.Duration `json:"pause_ns,omitempty"` // longest random wait before a push, so that pushes meet every phase of a poll
 
+	Queues   int           `json:"queues,omitempty"`     // if more than one; each has a share of Partitions and Consumers
+	Defaults bool          `json:"defaults,omitempty"`   // consumers have the system's default settings
+	Standby  time.Duration `json:"standby_ns,omitempty"` // how long a synchronous standby takes to confirm a commit
+	Snapshot bool          `json:"snapshot,omitempty"`   // a transaction that began before the load keeps its snapshot
+
 	// Only Queen uses the remaining fields.
 	Brokers       int  `json:"brokers"`
 	Groups        int  `json:"groups,omitempty"`     // consumer groups, if more than one; each has a share of Consumers
@@ -34,7 +39,6 @@ type Load struct {
 	Spread        bool `json:"spread,omitempty"`     // each message of a push goes to the next partition
 	SingleAck     bool `json:"single_ack,omitempty"` // each message is acknowledged in its own request
 
-	Queues       int  `json:"queues,omitempty"`        // if more than one; each has a share of Partitions and Consumers
 	ByConnection bool `json:"by_connection,omitempty"` // each producer and consumer keeps one broker
 	AutoAck      bool `json:"auto_ack,omitempty"`      // a pop acknowledges its messages
 	NoIDs        bool `json:"no_ids,omitempty"`        // the broker generates the transaction ids
@@ -50,6 +54,12 @@ type Load struct {
 
 // GroupOf returns the number of the group to which a consumer belongs.
 func (l Load) GroupOf(consumer int) int { return consumer % l.groups() }
+
+// QueueOf returns the number of a partition's queue. Partitions take the queues in turn.
+func (l Load) QueueOf(partition int) int { return partition % max(l.Queues, 1) }
+
+// QueueOfConsumer returns the number of a consumer's queue. Consumers take the pairs of group and queue in turn.
+func (l Load) QueueOfConsumer(consumer int) int { return l.QueueOf(consumer / l.groups()) }
 
 func (l Load) groups() int { return max(l.Groups, 1) }
 

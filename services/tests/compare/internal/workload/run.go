@@ -49,6 +49,10 @@ type Result struct {
 	Driver   float64 `json:"driver_us"`
 	WAL      float64 `json:"wal_bytes"`
 
+	// PostgreSQL's transactions, also those that only read, and the statements that its clients sent, per delivered message.
+	Commits    float64 `json:"commits"`
+	Statements float64 `json:"statements"`
+
 	// Processor time of Queen's brokers in microseconds, per message of the whole load.
 	Brokers       []float64 `json:"brokers_us,omitempty"`
 	BusiestBroker float64   `json:"busiest_broker_us,omitempty"`
@@ -236,6 +240,7 @@ func (r *Result) setCosts(first, last sample) {
 	r.Servers = r.Postgres + float64((last.Others-first.Others).Microseconds())/messages
 	r.Driver = float64((last.Driver - first.Driver).Microseconds()) / messages
 	r.WAL = float64(last.WAL-first.WAL) / messages
+	r.Commits, r.Statements = float64(last.Commits-first.Commits)/messages, float64(last.Statements-first.Statements)/messages
 	for i := range last.Brokers {
 		cost := float64((last.Brokers[i] - first.Brokers[i]).Microseconds()) / messages
 		r.Brokers, r.BusiestBroker = append(r.Brokers, cost), max(r.BusiestBroker, cost)
@@ -258,6 +263,16 @@ func (l Load) schedule(producer int) schedule {
 		due += time.Duration(random.ExpFloat64() * interval * float64(l.Producers))
 		return due
 	}
+}
+
+// firstPartition returns the partition at which push number n starts. Pushes take the partitions in turn.
+// Independent producers choose the queue at random, or the messages of each would be evenly spaced.
+func (l Load) firstPartition(n int) int {
+	first := n * (l.Batch / l.perPartition())
+	if l.Random && l.Queues > 1 {
+		first = first*l.Queues + rand.New(rand.NewPCG(uint64(n), 0)).IntN(l.Queues)
+	}
+	return first % l.Partitions
 }
 
 // awaitTurn waits until push number n is due, and returns the time from which its latency counts. At
@@ -288,8 +303,9 @@ func (r *running) produce(ctx context.Context, p Producer, next schedule) {
 		if sent >= end {
 			return
 		}
+		first := r.Load.firstPartition(n)
 		for i := range firsts {
-			partition := (n*len(firsts) + i) % r.Load.Partitions
+			partition := (first + i) % r.Load.Partitions
 			firsts[i] = verify.Message{Partition: partition, Sequence: r.start(partition), SentAt: int64(sent + r.Load.Delay)}
 		}
 		for i := range payloads {

@@ -120,6 +120,26 @@ func TestRandomProducersAreIndependent(t *testing.T) {
 	require.InEpsilon(t, 0.632*3000, len(intervals), 0.05, "a Poisson process leaves 1/e of its mean intervals empty")
 }
 
+func TestRandomProducersChooseTheQueueAtRandom(t *testing.T) {
+	t.Parallel()
+	const queues, pushes = 60, 6000
+	l := Load{Batch: 1, Random: true, Queues: queues, Partitions: queues * pushes}
+	partitions, perQueue, repeats := map[int]bool{}, make([]int, queues), 0
+	for n := range pushes {
+		p := l.firstPartition(n)
+		partitions[p] = true
+		perQueue[l.QueueOf(p)]++
+		if l.QueueOf(p) == l.QueueOf(l.firstPartition(n+1)) {
+			repeats++
+		}
+	}
+	require.Len(t, partitions, pushes, "every partition is new")
+	require.InEpsilon(t, pushes/queues, repeats, 0.4)
+	for _, n := range perQueue {
+		require.InEpsilon(t, pushes/queues, n, 0.4)
+	}
+}
+
 // lateJob waits for a second, and then finishes an item each millisecond, up to 500.
 type lateJob struct {
 	Queue
