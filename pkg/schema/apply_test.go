@@ -41,6 +41,17 @@ func TestASecondApplyRunsNoDDL(t *testing.T) {
 	require.ErrorContains(t, err, "no DDL", "the trigger of this test works")
 }
 
+// A call that is under way can fail if its function is dropped, even if the same transaction creates it again.
+func TestApplyingEveryFileAgainDropsNoFunction(t *testing.T) {
+	t.Parallel()
+	db := pgtest.New(t)
+	exec(t, db, `CREATE TABLE public.installed AS SELECT oid AS id, oid::regprocedure::text AS signature FROM pg_proc`)
+	_, err := schema.Apply(t.Context(), db, schema.Options{Force: true})
+	require.NoError(t, err)
+	require.Empty(t, scan[[]string](t, db, `SELECT ARRAY(SELECT signature FROM public.installed WHERE id NOT IN (SELECT oid FROM pg_proc))`),
+		"use CREATE OR REPLACE, and drop only a signature that the files no longer create")
+}
+
 func TestAnIdenticalBootDoesNotWaitForAnotherApplier(t *testing.T) {
 	t.Parallel()
 	db := pgtest.New(t)

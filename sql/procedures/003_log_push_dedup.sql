@@ -20,8 +20,7 @@
 -- detoast it once per message.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_push_probe_v1(UUID[], BYTEA[], BIGINT[], BIGINT[], TIMESTAMPTZ[]);
-DROP FUNCTION IF EXISTS queen.log_push_probe_v1(UUID[], BYTEA[], BIGINT[], BIGINT[], TIMESTAMPTZ[], INT[], BIGINT[]);
-CREATE FUNCTION queen.log_push_probe_v1(
+CREATE OR REPLACE FUNCTION queen.log_push_probe_v1(
     p_pids          UUID[],
     p_hashes        BYTEA[],
     p_from          BIGINT[],

@@ -12,7 +12,7 @@
 -- Locks: log_consumers rows FOR UPDATE SKIP LOCKED in the order of the candidates, and the locks of
 -- log_first_contact_v1 and log_check_deliveries_v1. A claim never waits, so any order is safe.
 --
--- Re-applying is safe because each function is replaced, or dropped and created in one transaction.
+-- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Opens the scan of a claim over the candidates p_from to p_until. Fetching a row locks the cursor of its
 -- candidate, if that can be claimed; otherwise the cursor's columns are NULL. The row also has the segment with
@@ -144,10 +144,7 @@ $$;
 --
 -- The caller pins the planner's settings as log_pop_list_v3 does. They keep the rows of the scans in index
 -- order under any statistics. The scans are fetched row by row, so nothing beyond the budgets is locked.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_claim_v2(queen.queues, TEXT, UUID[], TEXT[], TEXT[], INTEGER[], BIGINT[], INTEGER[], BOOLEAN[], BOOLEAN, INTEGER,
-                                           BOOLEAN, TEXT, TEXT, BOOLEAN);
-CREATE FUNCTION queen.log_claim_v2(
+CREATE OR REPLACE FUNCTION queen.log_claim_v2(
     p_queue          queen.queues,
     p_group          TEXT,
     p_pids           UUID[],
@@ -317,4 +314,3 @@ BEGIN
     END IF;
 END
 $$;
-COMMIT;

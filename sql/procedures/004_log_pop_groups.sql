@@ -10,13 +10,11 @@
 -- waits for advisory locks. Existing cursors are filtered out before every insert, because ON CONFLICT
 -- would wait for a transaction that is updating them.
 --
--- Re-applying is safe because each function is replaced, or dropped and created in one transaction.
+-- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns the subscription that a first wildcard or discovery pop registers. The time is the epoch for
 -- queue mode and for a group that wants the whole backlog.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_subscription_v1(TEXT, TEXT, TEXT);
-CREATE FUNCTION queen.log_subscription_v1(
+CREATE OR REPLACE FUNCTION queen.log_subscription_v1(
     p_group TEXT, p_sub_mode TEXT, p_sub_from TEXT, OUT r_mode TEXT, OUT r_at TIMESTAMPTZ)
 LANGUAGE plpgsql VOLATILE
 AS $$
@@ -38,12 +36,9 @@ BEGIN
     END IF;
 END
 $$;
-COMMIT;
 
 -- Returns the subscription of a group to a queue, or no row.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_subscription_record_v1(UUID, TEXT);
-CREATE FUNCTION queen.log_subscription_record_v1(p_queue_id UUID, p_group TEXT)
+CREATE OR REPLACE FUNCTION queen.log_subscription_record_v1(p_queue_id UUID, p_group TEXT)
 RETURNS TABLE (r_own BOOLEAN, r_mode TEXT, r_at TIMESTAMPTZ)
 LANGUAGE plpgsql STABLE
 SET plan_cache_mode = force_generic_plan
@@ -57,7 +52,6 @@ BEGIN
     WHERE s.r_tenant = v_tenant AND s.r_queue_id = p_queue_id AND s.r_group = p_group;
 END
 $$;
-COMMIT;
 
 -- Reports whether a group is registered on a queue.
 CREATE OR REPLACE FUNCTION queen.log_group_known_v1(p_tenant UUID, p_queue_id UUID, p_group TEXT)

@@ -125,8 +125,7 @@ COMMIT;
 
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_hotlist_recent_v1(UUID[], TEXT[], TEXT[], INTEGER, INTEGER, BOOLEAN);
-DROP FUNCTION IF EXISTS queen.log_hotlist_recent_v1(UUID[], TEXT[], TEXT[], INTEGER, INTEGER);
-CREATE FUNCTION queen.log_hotlist_recent_v1(
+CREATE OR REPLACE FUNCTION queen.log_hotlist_recent_v1(
     p_tenants UUID[],
     p_queues  TEXT[],
     p_groups  TEXT[],

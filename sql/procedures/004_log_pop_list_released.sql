@@ -249,9 +249,7 @@ $$;
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_pop_span_set_v1(UUID, TEXT, TEXT[], INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN,
                                                   TIMESTAMPTZ[]);
-DROP FUNCTION IF EXISTS queen.log_pop_span_set_v1(UUID, TEXT, TEXT[], INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN,
-                                                  TIMESTAMPTZ[], UUID[]);
-CREATE FUNCTION queen.log_pop_span_set_v1(
+CREATE OR REPLACE FUNCTION queen.log_pop_span_set_v1(
     p_queue_id       UUID,
     p_group          TEXT,
     p_partitions     TEXT[],
@@ -290,9 +288,7 @@ COMMIT;
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_pop_span_v1(TEXT, TEXT, TEXT[], INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, UUID,
                                               BIGINT, TIMESTAMPTZ[]);
-DROP FUNCTION IF EXISTS queen.log_pop_span_v1(TEXT, TEXT, TEXT[], INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, UUID,
-                                              BIGINT, TIMESTAMPTZ[], UUID[]);
-CREATE FUNCTION queen.log_pop_span_v1(
+CREATE OR REPLACE FUNCTION queen.log_pop_span_v1(
     p_queue          TEXT,
     p_group          TEXT,
     p_partitions     TEXT[],

@@ -97,9 +97,7 @@ $$;
 -- keeps the cleanup from removing it.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_pop_specific_bin_v1(TEXT, TEXT, TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, TEXT, TEXT, UUID);
-DROP FUNCTION IF EXISTS queen.log_pop_specific_bin_v1(TEXT, TEXT, TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, TEXT, TEXT, UUID,
-                                                      UUID[], BIGINT[], TIMESTAMPTZ[]);
-CREATE FUNCTION queen.log_pop_specific_bin_v1(
+CREATE OR REPLACE FUNCTION queen.log_pop_specific_bin_v1(
     p_queue         TEXT,
     p_partition     TEXT,
     p_group         TEXT,

@@ -83,9 +83,7 @@ $$;
 -- result is lowered to the next end of a hold.
 --
 -- p_create is passed to log_pop_empty_scan_v1. meta has seeding while pages of cursors are pending.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_pop_queues_v1(UUID[], TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN);
-CREATE FUNCTION queen.log_pop_queues_v1(
+CREATE OR REPLACE FUNCTION queen.log_pop_queues_v1(
     p_queue_ids     UUID[],
     p_group         TEXT,
     p_budget        INTEGER,
@@ -150,14 +148,11 @@ BEGIN
     END IF;
 END
 $$;
-COMMIT;
 
 -- Pops from a queue, after creating the queue and registering the group if necessary. meta has
 -- unregistered if another transaction prevented the registration, or if the queue was deleted while the pop
 -- waited. The mode 'registered' creates neither.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_pop_wildcard_bin_v1(TEXT, TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, UUID);
-CREATE FUNCTION queen.log_pop_wildcard_bin_v1(
+CREATE OR REPLACE FUNCTION queen.log_pop_wildcard_bin_v1(
     p_queue          TEXT,
     p_group          TEXT,
     p_budget         INTEGER,
@@ -198,15 +193,12 @@ BEGIN
                                  p_max_partitions, p_sub_mode, p_sub_from, TRUE) AS x;
 END
 $$;
-COMMIT;
 
 -- Pops from all queues of a tenant that carry the labels. The group is registered for the labels. The
 -- time of that registration decides where it starts in queues created later, so it misses nothing
 -- pushed since. If another pop is registering the group at this moment, nothing is delivered and meta
 -- has unregistered.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_pop_discover_bin_v1(TEXT, TEXT, TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, UUID);
-CREATE FUNCTION queen.log_pop_discover_bin_v1(
+CREATE OR REPLACE FUNCTION queen.log_pop_discover_bin_v1(
     p_namespace      TEXT,
     p_task           TEXT,
     p_group          TEXT,
@@ -265,7 +257,6 @@ BEGIN
         v_queues, p_group, p_budget, p_lease_seconds, p_worker, p_auto_ack, p_max_partitions, p_sub_mode, p_sub_from, FALSE) AS x;
 END
 $$;
-COMMIT;
 
 -- Functions of earlier generations are dropped last, after all their callers have been replaced.
 BEGIN;

@@ -14,7 +14,7 @@
 -- Locks: the partitions FOR NO KEY UPDATE SKIP LOCKED, by ascending id in one statement, so a step
 -- waits for none of them. Segments, sidecar rows and history rows come after that. They are read in a
 -- later statement, whose snapshot includes every push that held one of the locks. The locks of sqs_trim_v1 come last.
--- Re-applying is safe because each function is replaced, or dropped and created in one transaction.
+-- Re-applying is safe: CREATE OR REPLACE only.
 --
 -- Every table is reached through a lateral subquery, an array of keys or a ctid, because the order of a join
 -- would depend on statistics. A ctid stays valid, since its row changes only under the partition's lock.
@@ -23,8 +23,6 @@
 -- shallow, and the rows and bytes of the whole step. More sidecar rows are allowed than segments, because the
 -- maintainer lets them accumulate for 30 s. A shared step deletes fewer bytes than a step on one partition,
 -- because it blocks the pushes to many.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_shared_step_limits_v1(INT);
 CREATE OR REPLACE FUNCTION queen.log_shared_step_limits_v1(
     p_max_rows          INT,
     OUT r_shallow_rows  INT,
@@ -37,7 +35,6 @@ LANGUAGE sql IMMUTABLE
 AS $$
     SELECT least(greatest(p_max_rows, 1), 50), least(greatest(p_max_rows, 1), 350), 1048576, greatest(p_max_rows, 1), 4194304
 $$;
-COMMIT;
 
 -- Does the work of log_retention_step_v1 for the shallow partitions among p_pids, and writes one history
 -- row per rule. Eviction passes its cutoff as p_all_cutoff, and its name as p_history_type.

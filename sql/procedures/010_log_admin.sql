@@ -177,9 +177,7 @@ $$;
 -- Runs one step of a seek over a queue: at most p_limit partitions with ids above p_after. r_after
 -- is where the next step starts, or NULL after the last step. r_done is p_done plus the partitions
 -- moved by this step. r_answer is the response to send if this was the last step.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_seek_step_v1(TEXT, TEXT, BOOLEAN, TIMESTAMPTZ, UUID, UUID, INTEGER, BIGINT);
-CREATE FUNCTION queen.log_seek_step_v1(
+CREATE OR REPLACE FUNCTION queen.log_seek_step_v1(
     p_group      TEXT,
     p_queue      TEXT,
     p_to_end     BOOLEAN,
@@ -235,7 +233,6 @@ BEGIN
              || queen.log_seek_target_v1(v_to_end, p_timestamp) END;
 END
 $$;
-COMMIT;
 
 -- Seeks in one partition. With p_offset, the next message is the one at that offset, which may lie
 -- anywhere from the first retained message to the next one to be written.
@@ -291,9 +288,7 @@ COMMIT;
 -- without p_delete_metadata, or its next pop would get every message again. If a consumer subscribes again in the
 -- meantime, its new subscription survives, and any new cursors that later steps delete are seeded
 -- from it again with the same result. Deleting the group __sqs__ turns an SQS queue into a native one.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_delete_group_step_v1(TEXT, TEXT, BOOLEAN, UUID, UUID, INTEGER, BIGINT);
-CREATE FUNCTION queen.log_delete_group_step_v1(
+CREATE OR REPLACE FUNCTION queen.log_delete_group_step_v1(
     p_group           TEXT,
     p_queue           TEXT,
     p_delete_metadata BOOLEAN,
@@ -360,7 +355,6 @@ BEGIN
         'metadataDeleted', COALESCE(p_delete_metadata, FALSE));
 END
 $$;
-COMMIT;
 
 -- Returns the names of the queues in which a group has a subscription, a watermark, a pause or a cursor.
 CREATE OR REPLACE FUNCTION queen.log_group_queues_v1(

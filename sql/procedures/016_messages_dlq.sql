@@ -5,8 +5,7 @@
 -- delete_queue_v1, which holds the partitions while it deletes dead letters. The delete functions
 -- lock only dead letters, by ascending id. An upgrade adds a column to log_dlq, which changes only
 -- the catalogue, and builds an index under SHARE.
--- Re-applying is safe: CREATE OR REPLACE, a DROP that shares a transaction with its CREATE, and a
--- column and an index that are added only if missing.
+-- Re-applying is safe: CREATE OR REPLACE, and a column and an index that are added only if missing.
 
 -- The queues to which this dead letter's message has been replayed from another dead letter, such as
 -- that of another group. A redrive to one of them does not replay it again.
@@ -16,8 +15,6 @@ CREATE INDEX IF NOT EXISTS idx_log_dlq_replayed ON queen.log_dlq (partition_id) 
 -- Finds one of a tenant's dead letters by id, or the newest one with a partition and transaction
 -- id. Timer dead letters sort last, because they cannot be replayed. If r_key_id is not NULL, the
 -- payload is an envelope under that key, and a session that lacks the key gets QE002.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_dlq_find_v2(UUID, UUID, TEXT, UUID);
 CREATE OR REPLACE FUNCTION queen.log_dlq_find_v2(
     p_id     UUID,
     p_pid    UUID,
@@ -46,7 +43,6 @@ BEGIN
     END IF;
 END
 $$;
-COMMIT;
 
 -- Pushes segments to partitions of p_queue and deletes the dead letters that they were made from.
 -- Other dead letters of the same messages get the queue added to replayed_to. The arrays and the

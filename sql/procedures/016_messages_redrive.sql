@@ -10,7 +10,7 @@
 --
 -- Locks: log_redrive_move_v1 runs the provisioning inserts and then takes the locks of
 -- log_dlq_move_v1. log_redrive_drop_v1 locks only dead letters, by ascending id.
--- Re-applying is safe: CREATE OR REPLACE, and the DROP shares a transaction with its CREATE.
+-- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Lists the dead letters that match a filter, each with what a redrive does with it:
 --   ready       it is replayed
@@ -138,8 +138,6 @@ $$;
 -- Reads the dead letters of a plan in order, up to the one that exceeds p_bytes. r_ord is the
 -- position in p_ids. Those that are gone, or whose message has been replayed to p_to_queue since the
 -- plan was made, are left out.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_redrive_read_v1(UUID[], TEXT, BIGINT);
 CREATE OR REPLACE FUNCTION queen.log_redrive_read_v1(p_ids UUID[], p_to_queue TEXT, p_bytes BIGINT)
 RETURNS TABLE (r_ord INT, r_partition TEXT, r_payload TEXT, r_sealed BOOLEAN, r_headers TEXT)
 LANGUAGE plpgsql STABLE
@@ -165,7 +163,6 @@ BEGIN
     END LOOP;
 END
 $$;
-COMMIT;
 
 -- Appends one segment to each of the named partitions, which must be distinct, and deletes the dead
 -- letters p_ids. Returns FALSE and stores no message if another call has taken one of them. The

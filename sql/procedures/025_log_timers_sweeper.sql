@@ -1,7 +1,7 @@
 -- Polling for due timers and claiming them. 025_log_timers_sweeper_fire.sql delivers the claimed ones.
 --
 -- Locks: a claim takes rows of queen.log_timers with SKIP LOCKED, so it cannot deadlock on them.
--- Re-applying is safe: CREATE OR REPLACE, and each DROP shares a transaction with its CREATE.
+-- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Reports whether this session has no key to encrypt with although a queue has encryptionEnabled.
 -- If not, it may fire every timer that is in the clear, without a call of log_timer_fireable_v1.
@@ -215,8 +215,6 @@ $$;
 --
 -- Timers that this session cannot fire are left as they are. r_key_id is the key of an encrypted
 -- payload, and r_encrypts tells the caller that the queue requires it to encrypt the message.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_timers_claim_v2(SMALLINT[], TIMESTAMPTZ, INT, INT, INT);
 CREATE OR REPLACE FUNCTION queen.log_timers_claim_v2(
     p_shards     SMALLINT[],
     p_now        TIMESTAMPTZ DEFAULT NULL,
@@ -321,4 +319,3 @@ BEGIN
     ORDER BY k.deliver_at, k.message_id;
 END
 $$;
-COMMIT;

@@ -3,7 +3,7 @@
 -- The area is applied last, so everything that it calls exists.
 --
 -- Locks: those of a SELECT, and the shared advisory lock of a fence.
--- Re-applying is safe: CREATE OR REPLACE, and each DROP shares a transaction with its CREATE.
+-- Re-applying is safe: CREATE OR REPLACE only.
 
 -- log_dedup_states_v1 for one partition.
 CREATE OR REPLACE FUNCTION queen.log_lane_v1(
@@ -35,9 +35,7 @@ BEGIN
 END
 $$;
 
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_hotlist_reseed_v1(TEXT, TEXT, UUID, INTEGER, UUID);
-CREATE FUNCTION queen.log_hotlist_reseed_v1(
+CREATE OR REPLACE FUNCTION queen.log_hotlist_reseed_v1(
     p_queue    TEXT,
     p_group    TEXT,
     p_after_id UUID,
@@ -49,7 +47,6 @@ LANGUAGE sql STABLE
 AS $$
     SELECT x.r_id, x.r_name FROM queen.log_hotlist_reseed_v2(p_queue, p_group, p_after_id, p_limit, p_tenant, 0) AS x
 $$;
-COMMIT;
 
 CREATE OR REPLACE FUNCTION queen.log_hotlist_watch_v1(
     p_tenants     UUID[],
@@ -67,15 +64,12 @@ AS $$
     FROM queen.log_hotlist_watch_v2(p_tenants, p_queues, p_groups, p_seconds, p_limit, p_doubt_rings, p_doubt_names, 0) AS x
 $$;
 
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_lanes_pending_v1(UUID[], TEXT[], TEXT[], TEXT[]);
-CREATE FUNCTION queen.log_lanes_pending_v1(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_groups TEXT[])
+CREATE OR REPLACE FUNCTION queen.log_lanes_pending_v1(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_groups TEXT[])
 RETURNS TABLE (r_ord INTEGER)
 LANGUAGE sql STABLE
 AS $$
     SELECT x.r_ord FROM queen.log_probe_partitions_v1(p_tenants, p_queues, p_partitions, p_groups) AS x WHERE x.r_pending
 $$;
-COMMIT;
 
 -- Reports whether the hash of p_first has been purged from the sidecar. If so, it also returns the
 -- segments that hold p_first to p_last, from which the caller can decode the ids.

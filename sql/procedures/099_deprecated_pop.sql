@@ -3,13 +3,11 @@
 --
 -- Locks: a pop takes those of log_claim_v1, or of the binary pop that it wraps. The claim of timers takes
 -- those of log_timers_claim_v2.
--- Re-applying is safe: CREATE OR REPLACE, and each DROP shares a transaction with its CREATE.
+-- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Lists the candidates that can be claimed or have no cursor yet, without locking them. r_pending is
 -- an upper bound on the batch, and r_visible is the newest creation time that may be delivered.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_pop_ready_v1(UUID[], TEXT, TIMESTAMPTZ, BOOLEAN);
-CREATE FUNCTION queen.log_pop_ready_v1(p_pids UUID[], p_group TEXT, p_now TIMESTAMPTZ, p_skip_window BOOLEAN)
+CREATE OR REPLACE FUNCTION queen.log_pop_ready_v1(p_pids UUID[], p_group TEXT, p_now TIMESTAMPTZ, p_skip_window BOOLEAN)
 RETURNS TABLE (r_ord INTEGER, r_pid UUID, r_name TEXT, r_last BIGINT, r_pending BIGINT, r_visible TIMESTAMPTZ,
                r_lease INTEGER, r_fresh BOOLEAN)
 LANGUAGE sql STABLE
@@ -27,14 +25,11 @@ AS $$
            OR queen.log_claimable_at_v1(q, p.id, p.name, p.last_offset, p_group, c, p_skip_window, p_now) <= p_now)
     ORDER BY x.ord
 $$;
-COMMIT;
 
 -- Calls log_claim_v1 for one request. r_kind is 'slice' for its rows, and 'took' for one more row per
 -- served partition, with its last offset. With p_judge, each skipped candidate gets a row too:
 -- 'locked' if another transaction held its cursor, else 'idle'.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_pop_lanes_v1(UUID[], TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, BOOLEAN);
-CREATE FUNCTION queen.log_pop_lanes_v1(
+CREATE OR REPLACE FUNCTION queen.log_pop_lanes_v1(
     p_pids        UUID[],
     p_group       TEXT,
     p_budget      INTEGER,
@@ -66,12 +61,9 @@ AS $$
                                     ARRAY(SELECT r_ord FROM claim WHERE r_pid IS NOT NULL)) AS s
     WHERE p_judge
 $$;
-COMMIT;
 
 -- Claims from one partition given by name. It creates neither the queue nor the partition.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_pop_v1(TEXT, TEXT, TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, TEXT, TEXT, BOOLEAN, UUID);
-CREATE FUNCTION queen.log_pop_v1(
+CREATE OR REPLACE FUNCTION queen.log_pop_v1(
     p_queue                TEXT,
     p_partition            TEXT,
     p_group                TEXT,
@@ -97,7 +89,6 @@ BEGIN
     ORDER BY c.r_base;
 END
 $$;
-COMMIT;
 
 -- Merges meta and blobs into one document, with each blob in base64. It removes the MIME line breaks
 -- that encode() inserts.
@@ -194,8 +185,6 @@ END
 $$;
 
 -- Is log_timers_claim_v2 for sweepers of generation 5, which have no keys and do not store headers.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_timers_claim_v1(SMALLINT[], TIMESTAMPTZ, INT, INT, INT);
 CREATE OR REPLACE FUNCTION queen.log_timers_claim_v1(
     p_shards     SMALLINT[],
     p_now        TIMESTAMPTZ DEFAULT NULL,
@@ -213,7 +202,6 @@ AS $$
            c.r_payload_zstd, c.r_encrypted, c.r_producer_sub, c.r_attempts, c.r_late_ms, c.r_token
     FROM queen.log_timers_claim_v2(p_shards, p_now, p_lease_ms, p_max_rows, p_per_tenant) AS c
 $$;
-COMMIT;
 
 -- Calls log_pop_conflates_v1 for the queue of a partition.
 CREATE OR REPLACE FUNCTION queen.log_partition_conflates_v1(p_pid UUID, p_group TEXT)

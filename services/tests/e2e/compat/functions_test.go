@@ -87,6 +87,20 @@ func TestSQLFunctions(t *testing.T) {
 	})
 }
 
+// A released service may fail a call whose function is dropped, even if the same transaction creates it again.
+func TestAnUpgradeKeepsFunctionsWithUnchangedSignatures(t *testing.T) {
+	t.Parallel()
+	eachRelease(t, 5, func(t *testing.T, released version) {
+		db := harness.NewDatabase(t)
+		released.Migrate(t, db, false)
+		db.Exec(t, `CREATE TABLE public.released AS SELECT oid AS id, oid::regprocedure::text AS signature FROM pg_proc`)
+		current.Migrate(t, db, false)
+		requireCompatible(t, harness.Value[[]string](t, db, `SELECT ARRAY(
+			SELECT r.signature || ' was dropped and created again'
+			FROM public.released AS r JOIN pg_proc AS p ON p.oid::regprocedure::text = r.signature WHERE p.oid <> r.id ORDER BY 1)`))
+	})
+}
+
 func TestPlantedBreaksOfFunctionsAreFound(t *testing.T) {
 	t.Parallel()
 	db := harness.NewDatabase(t)
