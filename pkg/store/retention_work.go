@@ -29,17 +29,19 @@ type QueuePlan struct {
 	EvictDue  bool
 	// OldestDue is how long ago the oldest segment first became due, or 0 if it is not due.
 	OldestDue time.Duration
+
+	oldestTxn time.Time // of the oldest sidecar row if TxnsDue is set, and otherwise zero
 }
 
-// Plan reads the work list (log_retention_plan_v1). Its cost does not depend on the number of
+// Plan reads the work list (log_retention_plan_v2). Its cost does not depend on the number of
 // partitions or segments.
 func (m *MaintenanceSession) Plan(ctx context.Context) (Plan, error) {
 	var p Plan
 	err := m.do(ctx, "plan retention", func(ctx context.Context) error {
 		p = Plan{}
 		rows, err := m.conn.Query(ctx, `SELECT now(), r_queue_id, r_queue, r_all_cutoff, r_completed_cutoff, r_txns_cutoff,
-			r_max_wait_cutoff, r_live_due, r_txns_due, r_evict_due, r_overdue
-			FROM (SELECT) AS once LEFT JOIN queen.log_retention_plan_v1() ON TRUE`)
+			r_max_wait_cutoff, r_live_due, r_txns_due, r_evict_due, r_overdue, r_oldest_txn_at
+			FROM (SELECT) AS once LEFT JOIN queen.log_retention_plan_v2() ON TRUE`)
 		if err != nil {
 			return err
 		}
@@ -66,10 +68,11 @@ type planRow struct {
 	overdue             *float64
 	all, completed      *time.Time
 	txnsCutoff, maxWait *time.Time
+	oldestTxn           *time.Time
 }
 
 func (r *planRow) dest(now *time.Time) []any {
-	return []any{now, &r.queue, &r.name, &r.all, &r.completed, &r.txnsCutoff, &r.maxWait, &r.live, &r.txns, &r.evict, &r.overdue}
+	return []any{now, &r.queue, &r.name, &r.all, &r.completed, &r.txnsCutoff, &r.maxWait, &r.live, &r.txns, &r.evict, &r.overdue, &r.oldestTxn}
 }
 
 func (r *planRow) plan() QueuePlan {
@@ -79,6 +82,9 @@ func (r *planRow) plan() QueuePlan {
 	}
 	if r.overdue != nil {
 		q.OldestDue = seconds(*r.overdue)
+	}
+	if r.oldestTxn != nil {
+		q.oldestTxn = *r.oldestTxn
 	}
 	return q
 }
@@ -125,8 +131,12 @@ func (m *MaintenanceSession) livePage(
 		queue, all, completed, after.At, after.ID, untilAt, untilID, limit)
 }
 
-// TxnsPage reads the partitions whose oldest sidecar row is past its cutoff.
+// TxnsPage reads the partitions whose oldest sidecar row is past its cutoff. A caller that lets rows
+// accumulate moves q.Txns back. If the plan saw no row before that time, the page is empty and costs no statement.
 func (m *MaintenanceSession) TxnsPage(ctx context.Context, q QueuePlan, after LaneKey, limit int) (Page, error) {
+	if q.Txns != nil && !q.oldestTxn.Before(*q.Txns) {
+		return Page{}, nil
+	}
 	return m.page(ctx, "page of sidecars", `SELECT r_due, r_examined, r_last_at, r_last_id
 		FROM queen.log_txns_page_v1($1, $2, $3, $4, $5)`, q.Queue, q.Txns, after.At, after.ID, limit)
 }

@@ -96,6 +96,42 @@ func TestPlanListsQueuesWithDueWork(t *testing.T) {
 	require.Zero(t, q[0].OldestDue, "sidecar rows do not count as overdue")
 }
 
+// A statement fails on a closed session, so a page that succeeds there has run none.
+func TestASidecarPageBeforeThePlansOldestRowIsNotRead(t *testing.T) {
+	t.Parallel()
+	b := setupRetention(t)
+	b.policy("q", false, 0, 0, 0, 3600)
+	pid := b.fill("q", "p", 1, 2*time.Hour)
+	var oldest time.Time
+	b.one([]any{&oldest}, `SELECT oldest_txn_at FROM queen.log_partitions WHERE id = $1`, pid)
+	q := b.plan().Queues[0]
+	page := func(cutoff time.Time) (store.Page, error) {
+		q.Txns = &cutoff
+		return b.m.TxnsPage(t.Context(), q, store.LaneKey{}, 10)
+	}
+	p, err := page(oldest.Add(time.Microsecond))
+	require.NoError(t, err)
+	require.Equal(t, []uuid.UUID{pid}, p.Due)
+
+	b.m.Close(t.Context())
+	p, err = page(oldest)
+	require.NoError(t, err)
+	require.Zero(t, p)
+	_, err = page(oldest.Add(time.Microsecond))
+	require.Error(t, err)
+}
+
+func TestTheReleasedPlanListsTheSameWork(t *testing.T) {
+	t.Parallel()
+	b := setupRetention(t)
+	b.policy("q", true, 60, 120, 180, 3600)
+	b.fill("q", "p", 1, 2*time.Hour)
+	var released, current string
+	b.one([]any{&released, &current}, `SELECT to_jsonb(r)::text, (to_jsonb(c) - 'r_oldest_txn_at')::text
+		FROM queen.log_retention_plan_v1() AS r, queen.log_retention_plan_v2() AS c`)
+	require.Equal(t, current, released)
+}
+
 // When two tenants use the same queue name, each queue keeps its own cutoffs.
 func TestThePlanJoinsByIdAlone(t *testing.T) {
 	t.Parallel()
@@ -117,7 +153,7 @@ func TestThePlanJoinsByIdAlone(t *testing.T) {
 	require.Equal(t, []uuid.UUID{mine}, page.Due)
 
 	var text string
-	b.one([]any{&text}, `SELECT pg_get_functiondef('queen.log_retention_plan_v1'::regproc)`)
+	b.one([]any{&text}, `SELECT pg_get_functiondef('queen.log_retention_plan_v2'::regproc)`)
 	require.Contains(t, text, "p.queue_id = q.id")
 	require.NotContains(t, text, "q.name =")
 	require.NotContains(t, text, "p.name")
@@ -261,7 +297,7 @@ func testMaintenanceReads(t *testing.T, analyzed bool) {
 		name, call                           string
 		partitions, segments, sidecar, toast int64
 	}{
-		{"plan", `SELECT count(*) FROM queen.log_retention_plan_v1()`, 2, 0, 0, 0}, // the first entry of each index
+		{"plan", `SELECT count(*) FROM queen.log_retention_plan_v2()`, 2, 0, 0, 0}, // the first entry of each index
 		{"next eviction", `SELECT queen.log_next_eviction_v1()`, 1, 0, 0, 0},
 		{"page of held partitions", `SELECT queen.log_retention_page_v1(` + queue + `, NULL, now(), 'epoch', '00000000-0000-0000-0000-000000000000', NULL, NULL, 100)`, 110, 0, 0, 0},
 		{"page of sidecars", `SELECT queen.log_txns_page_v1(` + queue + `, now(), 'epoch', '00000000-0000-0000-0000-000000000000', 100)`, 110, 0, 0, 0},

@@ -11,10 +11,11 @@
 -- cutoffs computed from a single now(). It costs two index probes per queue and reads no segments.
 -- The sidecar always has a cutoff, at least 15 minutes back, because the dedup probe and late acks
 -- need its rows. r_overdue is how many seconds ago the oldest segment first became due, or NULL if
--- it is not due. Nothing is due for a suspended tenant.
+-- it is not due. r_oldest_txn_at is the time of the oldest sidecar row if that is due, reported as
+-- in log_retention_page_v1. Nothing is due for a suspended tenant.
 --
 -- Every cycle starts here, so this is where it fails if row-level security makes a table look empty.
-CREATE OR REPLACE FUNCTION queen.log_retention_plan_v1()
+CREATE OR REPLACE FUNCTION queen.log_retention_plan_v2()
 RETURNS TABLE (
     r_queue_id         UUID,
     r_queue            TEXT,
@@ -25,7 +26,8 @@ RETURNS TABLE (
     r_live_due         BOOLEAN,
     r_txns_due         BOOLEAN,
     r_evict_due        BOOLEAN,
-    r_overdue          DOUBLE PRECISION
+    r_overdue          DOUBLE PRECISION,
+    r_oldest_txn_at    TIMESTAMPTZ
 )
 LANGUAGE sql STABLE
 SET enable_seqscan = off
@@ -36,9 +38,10 @@ AS $$
     SELECT d.id, d.name, d.all_cutoff, d.completed_cutoff, d.txns_cutoff, d.max_wait_cutoff,
            d.live_due, d.txns_due, d.evict_due,
            CASE WHEN (d.live_due OR d.evict_due) AND isfinite(d.live_at)
-               THEN EXTRACT(EPOCH FROM greatest(d.all_cutoff, d.completed_cutoff, d.max_wait_cutoff) - d.live_at)::DOUBLE PRECISION END
+               THEN EXTRACT(EPOCH FROM greatest(d.all_cutoff, d.completed_cutoff, d.max_wait_cutoff) - d.live_at)::DOUBLE PRECISION END,
+           CASE WHEN d.txns_due THEN greatest(d.txn_at, '0001-01-01T00:00:00Z') END
     FROM (
-        SELECT q.id, q.name, c.*, live.at AS live_at,
+        SELECT q.id, q.name, c.*, live.at AS live_at, txn.at AS txn_at,
                COALESCE(live.at < greatest(c.all_cutoff, c.completed_cutoff), FALSE) AS live_due,
                COALESCE(txn.at < c.txns_cutoff, FALSE) AS txns_due,
                COALESCE(live.at < c.max_wait_cutoff, FALSE) AS evict_due

@@ -250,3 +250,24 @@ AS $$
     JOIN queen.log_partitions AS p ON p.queue_id = q.id AND p.name = p_partition
     WHERE q.tenant_id = p_tenant AND q.name = p_queue
 $$;
+
+-- log_retention_plan_v2 without the time of the oldest sidecar row.
+CREATE OR REPLACE FUNCTION queen.log_retention_plan_v1()
+RETURNS TABLE (
+    r_queue_id         UUID,
+    r_queue            TEXT,
+    r_all_cutoff       TIMESTAMPTZ,
+    r_completed_cutoff TIMESTAMPTZ,
+    r_txns_cutoff      TIMESTAMPTZ,
+    r_max_wait_cutoff  TIMESTAMPTZ,
+    r_live_due         BOOLEAN,
+    r_txns_due         BOOLEAN,
+    r_evict_due        BOOLEAN,
+    r_overdue          DOUBLE PRECISION
+)
+LANGUAGE sql STABLE
+AS $$
+    SELECT p.r_queue_id, p.r_queue, p.r_all_cutoff, p.r_completed_cutoff, p.r_txns_cutoff, p.r_max_wait_cutoff,
+           p.r_live_due, p.r_txns_due, p.r_evict_due, p.r_overdue
+    FROM queen.log_retention_plan_v2() AS p
+$$;

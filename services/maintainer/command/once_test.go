@@ -93,7 +93,7 @@ func TestFailedMetricsPurgeDoesNotFailTheCommand(t *testing.T) {
 }
 
 func TestNoReportIfCycleDidNotStart(t *testing.T) {
-	prepare(t, `ALTER FUNCTION queen.log_retention_plan_v1() RENAME TO away`)
+	prepare(t, `ALTER FUNCTION queen.log_retention_plan_v2() RENAME TO away`)
 	for _, args := range [][]string{{"run-once"}, {"run-once", "--json"}, {"run-once", "--dry-run"}} {
 		var stdout, stderr bytes.Buffer
 		require.Equal(t, worker.ExitFailed, Run(args, &stdout, &stderr))

@@ -384,7 +384,7 @@ func (tr *trace) leaders(t *testing.T) map[uint32]int {
 		case strings.Contains(s.sql, "pg_try_advisory_lock"), strings.Contains(s.sql, "set_config('idle_session_timeout', $1"),
 			strings.HasPrefix(s.sql, "SET "), !strings.Contains(s.sql, "queen.") && !strings.Contains(s.sql, "pg_advisory_unlock"):
 			continue // a statement of a standby or of the test
-		case strings.Contains(s.sql, "log_retention_plan_v1"):
+		case strings.Contains(s.sql, "log_retention_plan_v2"):
 			require.Zero(t, leader, "a cycle began before the end of another")
 			leader = s.backend
 			led[leader]++
@@ -454,11 +454,11 @@ func TestFailoverWithinAnInterval(t *testing.T) {
 	stop := b.run(1, retention.Config{Interval: interval})
 	defer stop()
 	require.Eventually(t, func() bool { return len(b.trace.of("pg_try_advisory_lock")) >= 3 }, timeout, 10*time.Millisecond)
-	require.Empty(t, b.trace.of("log_retention_plan_v1"))
+	require.Empty(t, b.trace.of("log_retention_plan_v2"))
 	cut := time.Now()
 	require.EqualValues(t, 1, b.count(terminateLeader))
-	require.Eventually(t, func() bool { return len(b.trace.of("log_retention_plan_v1")) > 0 }, timeout, 10*time.Millisecond)
-	took := b.trace.of("log_retention_plan_v1")[0].at.Sub(cut)
+	require.Eventually(t, func() bool { return len(b.trace.of("log_retention_plan_v2")) > 0 }, timeout, 10*time.Millisecond)
+	took := b.trace.of("log_retention_plan_v2")[0].at.Sub(cut)
 	if longtest.Enabled() {
 		require.Less(t, took, interval+time.Second, "allows one second for a busy machine")
 	}
@@ -480,7 +480,7 @@ func TestSilentLeaderIsReplaced(t *testing.T) {
 	require.True(t, got)
 	stop := b.run(1, retention.Config{Interval: 500 * time.Millisecond})
 	defer stop()
-	require.Eventually(t, func() bool { return len(b.trace.of("log_retention_plan_v1")) > 0 }, 20*time.Second, 50*time.Millisecond)
+	require.Eventually(t, func() bool { return len(b.trace.of("log_retention_plan_v2")) > 0 }, 20*time.Second, 50*time.Millisecond)
 }
 
 func TestEvictionIsOnTimeOnADatabase(t *testing.T) {
@@ -489,7 +489,7 @@ func TestEvictionIsOnTimeOnADatabase(t *testing.T) {
 	b.configure("q", `{"maxWaitTimeSeconds": 1}`)
 	stop := b.run(1, retention.Config{Interval: 2 * time.Second})
 	defer stop()
-	require.Eventually(t, func() bool { return len(b.trace.of("log_retention_plan_v1")) > 0 }, timeout, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return len(b.trace.of("log_retention_plan_v2")) > 0 }, timeout, 10*time.Millisecond)
 	pushed := time.Now()
 	pid := b.push("q", "p", 1)
 	require.Eventually(t, func() bool { return b.segments(pid) == 0 }, timeout, 10*time.Millisecond)

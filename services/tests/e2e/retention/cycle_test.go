@@ -104,10 +104,10 @@ func TestLockIsReleasedOnEveryExit(t *testing.T) {
 	x.cycle(t)
 	requireLockFree(t, x.DB)
 
-	x.DB.Exec(t, `ALTER FUNCTION queen.log_retention_plan_v1() RENAME TO away`)
+	x.DB.Exec(t, `ALTER FUNCTION queen.log_retention_plan_v2() RENAME TO away`)
 	require.NotZero(t, runOnce(t, x.DB).Code)
 	requireLockFree(t, x.DB)
-	x.DB.Exec(t, `ALTER FUNCTION queen.away() RENAME TO log_retention_plan_v1`)
+	x.DB.Exec(t, `ALTER FUNCTION queen.away() RENAME TO log_retention_plan_v2`)
 
 	ageAll(t, x.DB, x.queue)
 	slowSteps(t, x.DB, 50*time.Millisecond)
