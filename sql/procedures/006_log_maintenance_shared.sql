@@ -21,7 +21,7 @@
 
 -- Returns the limits of a shared step: the due segments, sidecar rows and bytes up to which a partition is
 -- shallow, and the rows and bytes of the whole step. More sidecar rows are allowed than segments, because the
--- maintainer lets them accumulate for 30 s. A shared step deletes fewer bytes than a step on one partition,
+-- maintainer lets them accumulate. A shared step deletes fewer bytes than a step on one partition,
 -- because it blocks the pushes to many.
 CREATE OR REPLACE FUNCTION queen.log_shared_step_limits_v1(
     p_max_rows          INT,

@@ -26,9 +26,6 @@ const (
 	ScanTime = 500 * time.Millisecond
 	// QueueSlice is how long a phase works on one queue while others are waiting.
 	QueueSlice = 250 * time.Millisecond
-	// TxnsDelay is how long a partition's oldest sidecar row stays after it fell due, so that one step
-	// also deletes the next ones. Updating the partition costs several times as much as deleting a row.
-	TxnsDelay = 30 * time.Second
 	// EvictPause is the minimum time between eviction-only runs.
 	EvictPause = time.Second
 	// ClockPeriod is the interval of the partition cleanup and the watermark rescan. It does not

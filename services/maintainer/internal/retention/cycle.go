@@ -105,6 +105,7 @@ func (c *cycle) makePlan(ctx context.Context) (err error) {
 	if c.plan, err = c.session.Plan(ctx); err != nil {
 		return fmt.Errorf("read the plan: %w", err)
 	}
+	c.planned = c.plan.Now
 	c.metrics.plan(c.plan)
 	return nil
 }

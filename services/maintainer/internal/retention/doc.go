@@ -10,7 +10,7 @@
 //	retention  deletes segments by the age rule (retentionSeconds) and, once every group
 //	           has consumed them, by the consumed rule (completedRetentionSeconds)
 //	txns       deletes sidecar rows older than both the dedup and the ack window, once
-//	           the oldest of a partition has been due for TxnsDelay
+//	           the oldest of a partition has been due for a quarter of that window
 //	eviction   deletes segments that waited longer than maxWaitTimeSeconds
 //	cleanup    deletes empty partitions that were idle for CleanupAge, once a minute
 //	metrics    deletes metrics and history rows older than MetricsAge, and the record of

@@ -26,8 +26,9 @@ type leader struct {
 	held                      map[uuid.UUID]*heldPartitions // by queue
 
 	// single is set if no further cycle follows. Phases then neither stop for an eviction nor wait
-	// for TxnsDelay, since their work would stay undone.
+	// for txnsDelay, since their work would stay undone.
 	single       bool
+	planned      time.Time // the database's time from which the latest plan derives its cutoffs
 	evictAt      time.Time // time of the next eviction; zero if none is known
 	lastEviction time.Time // start of the last eviction-only run
 	// cleaning and rescanning are set while that work is unfinished, so that the next cycle

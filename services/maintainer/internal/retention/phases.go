@@ -2,6 +2,7 @@ package retention
 
 import (
 	"context"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -33,6 +34,11 @@ func (l *leader) retentionPhase() partitionPhase {
 	}
 }
 
+// txnsDelay is how long a partition's oldest sidecar row stays after it left its queue's window, so that one
+// step also deletes the next ones. Updating the partition costs many times as much as deleting a row. As a
+// share of the window, the delay adds at most the same share to the sidecar of every queue.
+func txnsDelay(window time.Duration) time.Duration { return window / 4 }
+
 // txnsPhase deletes sidecar rows that neither deduplication nor a late ack can still need.
 func (l *leader) txnsPhase() partitionPhase {
 	return partitionPhase{
@@ -42,7 +48,7 @@ func (l *leader) txnsPhase() partitionPhase {
 		scan:     func(store.QueuePlan) scan { return &fullScan{} },
 		page: func(ctx context.Context, q store.QueuePlan, s keyRange) (store.Page, error) {
 			if !l.single {
-				q.Txns = new(q.Txns.Add(-TxnsDelay))
+				q.Txns = new(q.Txns.Add(-txnsDelay(l.planned.Sub(*q.Txns))))
 			}
 			return l.session.TxnsPage(ctx, q, s.after, pagePartitions)
 		},

@@ -7,16 +7,22 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestSidecarRowsThatFallDueWithinTheDelayShareAStep(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *fixture) {
-		p := b.addPartitions(b.queue(fakeQueue{txns: time.Hour}), 1, 0, 0)[0]
-		for i := range 100 { // one falls due each second, the first just before the start
-			p.txns = append(p.txns, ago(1, time.Hour+time.Millisecond-time.Duration(i)*time.Second)...)
-		}
-		b.run(69 * time.Second)
-		require.Equal(t, []time.Duration{30 * time.Second, 65 * time.Second}, since(b.began, b.db.named("TxnsStep")))
-		require.Len(t, p.txns, 100-66, "a step deletes all that are due")
-	})
+func TestSidecarRowsThatFallDueWithinAQuarterOfTheWindowShareAStep(t *testing.T) {
+	t.Parallel()
+	for window, delay := range map[time.Duration]time.Duration{15 * time.Minute: 225 * time.Second, time.Hour: 15 * time.Minute} {
+		t.Run(window.String(), func(t *testing.T) {
+			bubble(t, Config{}, func(t *testing.T, b *fixture) {
+				p := b.addPartitions(b.queue(fakeQueue{txns: window}), 1, 0, 0)[0]
+				for at := time.Duration(0); at < window; at += time.Second { // one falls due each second, the first just before the start
+					p.txns = append(p.txns, ago(1, window+time.Millisecond-at)...)
+				}
+				second := 2*delay + IntervalDefault
+				b.run(second + time.Second)
+				require.Equal(t, []time.Duration{delay, second}, since(b.began, b.db.named("TxnsStep")))
+				require.Len(t, p.txns, int((window-second)/time.Second)-1, "a step deletes all that are due")
+			})
+		})
+	}
 }
 
 func TestASingleCycleDoesNotDelayTheSidecarPurge(t *testing.T) {
