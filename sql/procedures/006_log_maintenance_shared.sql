@@ -183,7 +183,8 @@ BEGIN
 END
 $$;
 
--- Does the work of log_txns_purge_step_v1 for the shallow partitions among p_pids.
+-- Does the work of log_txns_purge_step_v1 for the shallow partitions among p_pids, which may belong to
+-- different queues and tenants.
 CREATE OR REPLACE FUNCTION queen.log_txns_shared_step_v1(
     p_pids         UUID[],
     p_cutoff       TIMESTAMPTZ,

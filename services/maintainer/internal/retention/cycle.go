@@ -139,6 +139,7 @@ func (c *cycle) sweep(ctx context.Context, partitions *partitionPhase, out *Phas
 }
 
 func (c *cycle) sweepTxns(ctx context.Context, out *Phase, b budget) error {
+	c.txns.byWindow = !c.single // the report of a single cycle has the rows of each queue, which such a step does not count
 	return c.sweep(ctx, &c.txns, out, b)
 }
 

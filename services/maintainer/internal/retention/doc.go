@@ -42,6 +42,10 @@
 // their own right after it. A step blocks pushes to its partitions, so one that exceeds StepTime is
 // followed by steps with fewer rows and partitions.
 //
+// In txns, queues with the same window and fewer than 100 due partitions each also share steps with one
+// another, except with run-once. A queue that those steps do not finish keeps its own turn. One whose
+// rows are still accumulating costs no statement, because the plan has the time of its oldest row.
+//
 // The work is shared fairly (invariant retention-fairness). A queue gets QueueSlice at a time while
 // others wait. A phase stops after PhaseTime, or after ScanTime if it has found nothing to delete,
 // and the next cycle continues with the following queue. If a phase stopped while it was deleting,

@@ -54,7 +54,7 @@ type Queue struct {
 	Name                      string
 	Segments, Messages, Bytes int64 // deleted by the two retention rules
 	Evicted                   int64 // messages that waited too long
-	SidecarRows               int64
+	SidecarRows               int64 // without those of steps that queues shared, which only Run has
 	Held                      int64 // held partitions
 }
 

@@ -18,7 +18,7 @@ func (s *sweep) together(ctx context.Context, v *queueState, partitions []uuid.U
 		return nil, whole, err
 	}
 	began := time.Now()
-	stepCtx, end := traceStep(ctx, s.name+" shared step", v.plan, partitionsKey.Int(len(partitions)))
+	stepCtx, end := traceStep(ctx, s.name+" shared step", queueKey.String(v.plan.Name), partitionsKey.Int(len(partitions)))
 	step, err := s.shared(stepCtx, v.plan, partitions, s.stepSize.rows)
 	end(step.Deleted, err)
 	if err != nil {
@@ -31,20 +31,19 @@ func (s *sweep) together(ctx context.Context, v *queueState, partitions []uuid.U
 	for _, partition := range step.Kept {
 		v.skip[partition] = struct{}{}
 	}
-	v.adaptWidth(len(partitions), len(step.Later))
+	v.width = nextWidth(v.width, len(partitions), len(step.Later))
 	s.stepped(ctx, v, store.Step{Deleted: step.Deleted, Messages: step.Messages, Bytes: step.Bytes}, took)
 	whole, err = s.oneByOne(ctx, v, step.Alone, stop)
 	return step.Later, whole, err
 }
 
-// adaptWidth offers the next shared step about as many partitions as fitted into the last one, because
+// nextWidth offers the next shared step about as many partitions as fitted into the last one, because
 // the others were locked and read for nothing.
-func (v *queueState) adaptWidth(offered, later int) {
+func nextWidth(width, offered, later int) int {
 	if later > 0 {
-		v.width = max(2, offered-later)
-	} else {
-		v.width = min(sharedPartitions, v.width+v.width/8+1)
+		return max(2, offered-later)
 	}
+	return min(sharedPartitions, width+width/8+1)
 }
 
 // sharedFailed gives each partition of a failed shared step its own, so that a broken partition holds

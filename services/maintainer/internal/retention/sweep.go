@@ -24,6 +24,9 @@ type partitionPhase struct {
 	// record adds the result of a step to the totals of the phase and the queue.
 	record func(p *Phase, q *Queue, s store.Step)
 
+	// byWindow lets queues with the same sidecar window share steps.
+	byWindow bool
+
 	stepSize stepSize
 	// last is the queue at which the phase ran out of time, or uuid.Nil if it finished. The next
 	// cycle starts after it.
@@ -49,6 +52,7 @@ type sweep struct {
 	out       *Phase
 	byQueue   queueTotals
 	failed    error         // the first error that did not end the run
+	quietErr  error         // the latest error of a step that queues shared
 	errorRun  int           // consecutive errors that may affect the whole database
 	shortWait bool          // ShortLockWait is in effect
 	heldTime  time.Duration // spent on partitions from which nothing could be deleted
@@ -61,6 +65,8 @@ type queueState struct {
 	skip    map[uuid.UUID]struct{} // partitions of the current page from which nothing could be deleted
 	retries []uuid.UUID            // partitions of the retry list that are due
 	width   int                    // partitions to offer to the next shared step
+	window  *window                // nil if the queue shares no steps with others, or has been read for them
+	done    bool                   // those steps have finished the queue
 }
 
 // run processes the queues until all are done or the time is up. The first error that affects only
@@ -69,15 +75,35 @@ func (s *sweep) run(ctx context.Context, queues []store.QueuePlan) error {
 	defer s.restoreLockWait(ctx)
 	waiting := s.orderQueues(queues)
 	s.out.Queues = int64(len(waiting))
+	if s.byWindow {
+		groupByWindow(waiting)
+	}
+	if err := s.takeTurns(ctx, waiting); err != nil || s.quietErr == nil || s.out.Failed > 0 {
+		return err
+	}
+	return s.countError(ctx, s.quietErr)
+}
+
+// takeTurns gives each queue a time slice at a time. The first turn of a queue begins with the steps that it
+// shares with the next queues of its window.
+func (s *sweep) takeTurns(ctx context.Context, waiting []*queueState) (err error) {
 	for len(waiting) > 0 {
 		v := waiting[0]
-		waiting = waiting[1:]
-		more, err := s.sweepQueue(ctx, v, len(waiting) > 0)
+		waiting, s.last = waiting[1:], v.plan.Queue
+		if v.window != nil {
+			if err := s.sweepQuiet(ctx, v.window); err != nil {
+				return err
+			}
+			waiting = slices.DeleteFunc(waiting, func(other *queueState) bool { return other.done })
+		}
+		more := false
+		if !v.done {
+			if more, err = s.sweepQueue(ctx, v, len(waiting) > 0); err != nil {
+				return err
+			}
+		}
 		if more {
 			waiting = append(waiting, v)
-		}
-		if s.last = v.plan.Queue; err != nil {
-			return err
 		}
 		if len(waiting) > 0 && s.budget.over(s.busy()) {
 			s.out.Unfinished = true
@@ -131,17 +157,10 @@ func (s *sweep) sweepQueue(ctx context.Context, v *queueState, others bool) (mor
 		if !ok {
 			return s.retry(ctx, v, sliceOver)
 		}
-		s.byQueue.of(v.plan)
-		began := time.Now()
-		page, err := s.page(ctx, v.plan, part)
-		if isTimeout(err) && ctx.Err() == nil {
-			s.out.TimedOut++
-			return false, nil
+		page, ok, err := s.readPage(ctx, v, part)
+		if !ok {
+			return false, err
 		}
-		if err != nil {
-			return false, s.countError(ctx, fmt.Errorf("read partitions of queue %q: %w", v.plan.Name, err))
-		}
-		s.heldTime += share(time.Since(began), page.Examined-len(page.Due), page.Examined)
 		held, whole, err := s.sweepPage(ctx, v, page.Due, sliceOver)
 		if err != nil || !whole {
 			return true, err
@@ -153,6 +172,23 @@ func (s *sweep) sweepQueue(ctx context.Context, v *queueState, others bool) (mor
 			return more || len(v.retries) > 0, nil
 		}
 	}
+}
+
+// readPage reads a page of a queue. If that fails, it counts the error and returns an empty page and false,
+// and the queue waits for the next cycle. It returns the error only if the run must end.
+func (s *sweep) readPage(ctx context.Context, v *queueState, part keyRange) (_ store.Page, ok bool, _ error) {
+	s.byQueue.of(v.plan)
+	began := time.Now()
+	page, err := s.page(ctx, v.plan, part)
+	if isTimeout(err) && ctx.Err() == nil {
+		s.out.TimedOut++
+		return store.Page{}, false, nil
+	}
+	if err != nil {
+		return store.Page{}, false, s.countError(ctx, fmt.Errorf("read partitions of queue %q: %w", v.plan.Name, err))
+	}
+	s.heldTime += share(time.Since(began), page.Examined-len(page.Due), page.Examined)
+	return page, true, nil
 }
 
 // retry processes the queue's due entries of the retry list. It runs last, so that they cannot
@@ -220,7 +256,7 @@ func (s *sweep) partition(ctx context.Context, v *queueState, partition uuid.UUI
 	s.out.Partitions++
 	for {
 		began := time.Now()
-		stepCtx, end := traceStep(ctx, s.name+" lane step", v.plan, partitionKey.String(partition.String()))
+		stepCtx, end := traceStep(ctx, s.name+" lane step", queueKey.String(v.plan.Name), partitionKey.String(partition.String()))
 		step, err := s.step(stepCtx, v.plan, partition, s.stepSize.rows)
 		end(step.Deleted, err)
 		if err != nil {
@@ -244,16 +280,20 @@ func (s *sweep) partition(ctx context.Context, v *queueState, partition uuid.UUI
 	}
 }
 
-// stepped records a step that succeeded, and yields if it deleted rows.
+// stepped records a step of one queue that succeeded.
 func (s *sweep) stepped(ctx context.Context, v *queueState, step store.Step, took time.Duration) {
+	s.record(s.out, s.byQueue.of(v.plan), step)
+	if step.Deleted > 0 {
+		v.scan.touched()
+	}
+	s.pace(ctx, step.Deleted, took)
+}
+
+// pace follows a step that succeeded. It adapts the size of the next one, and yields if rows were deleted.
+func (s *sweep) pace(ctx context.Context, deleted int64, took time.Duration) {
 	s.errorRun = 0
 	s.stepSize.took(took)
-	s.record(s.out, s.byQueue.of(v.plan), step)
-	if step.Deleted == 0 {
-		return
-	}
-	v.scan.touched()
-	if s.throttle != nil {
+	if deleted > 0 && s.throttle != nil {
 		s.throttle(ctx, took)
 	}
 }

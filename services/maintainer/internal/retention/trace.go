@@ -7,14 +7,13 @@ import (
 	"go.opentelemetry.io/otel/codes"
 	semconv "go.opentelemetry.io/otel/semconv/v1.37.0"
 	"go.opentelemetry.io/otel/trace"
-
-	"github.com/queenmq/queen/pkg/store"
 )
 
 const traceScope = "github.com/queenmq/queen/services/maintainer/internal/retention"
 
 // These are the span attributes of phases and steps.
 const (
+	queueKey      = semconv.MessagingDestinationNameKey
 	partitionsKey = attribute.Key("queen.lanes")
 	segmentsKey   = attribute.Key("queen.segments")
 	messagesKey   = attribute.Key("queen.messages")
@@ -34,12 +33,12 @@ func endPhase(span trace.Span, p Phase, err error) {
 
 // traceStep starts the span of a step, if the phase's span is being recorded. on says which
 // partitions it works on. The caller passes the step's result to end.
-func traceStep(ctx context.Context, name string, q store.QueuePlan, on attribute.KeyValue) (_ context.Context, end func(rows int64, err error)) {
+func traceStep(ctx context.Context, name string, on ...attribute.KeyValue) (_ context.Context, end func(rows int64, err error)) {
 	parent := trace.SpanFromContext(ctx)
 	if !parent.IsRecording() {
 		return ctx, func(int64, error) {}
 	}
-	ctx, span := parent.TracerProvider().Tracer(traceScope).Start(ctx, name, trace.WithAttributes(semconv.MessagingDestinationName(q.Name), on))
+	ctx, span := parent.TracerProvider().Tracer(traceScope).Start(ctx, name, trace.WithAttributes(on...))
 	return ctx, func(rows int64, err error) {
 		defer span.End()
 		span.SetAttributes(rowsKey.Int64(rows))
