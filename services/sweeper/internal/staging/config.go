@@ -25,7 +25,7 @@ func Defaults() Config { return Config{Poll: 20 * time.Millisecond, DedupCacheMB
 // Validate checks the bounds.
 func (c Config) Validate() error {
 	return errors.Join(
-		config.MillisBetween("QUEEN_SWEEPER_STAGING_POLL_MS", c.Poll, time.Millisecond, idlePoll),
+		config.MillisBetween("QUEEN_SWEEPER_STAGING_POLL_MS", c.Poll, time.Millisecond, maxPoll),
 		config.Between("QUEEN_SWEEPER_DEDUP_CACHE_MB", c.DedupCacheMB, 1, dedupCacheMax),
 	)
 }

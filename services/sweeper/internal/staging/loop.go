@@ -11,8 +11,10 @@ import (
 )
 
 const (
-	// idlePoll is the longest time between probes. It is also the shortest interval of a schedule.
-	idlePoll = time.Second
+	// idlePoll is the time between probes after a quiet spell, and so most of the delay of a message that ends it.
+	idlePoll = 100 * time.Millisecond
+	// maxPoll is the longest time between probes. It is also the shortest interval of a schedule.
+	maxPoll = time.Second
 	// busyFor is how long Config.Poll applies after the last message.
 	busyFor = 5 * time.Second
 	// probeShare limits probes to this fraction of the time. They slow down while an open transaction
@@ -31,7 +33,7 @@ func (m *Mover) Run(ctx context.Context) error {
 			m.failed(ctx, c.err)
 		}
 		if c.aborted {
-			c.wake = time.Now().Add(lifecycle.Backoff(failures, lifecycle.LoopBackoffMin, idlePoll))
+			c.wake = time.Now().Add(lifecycle.Backoff(failures, lifecycle.LoopBackoffMin, maxPoll))
 			failures++
 		} else {
 			failures = 0
@@ -77,7 +79,10 @@ func (m *Mover) cycle(ctx context.Context, r *Report) outcome {
 		return outcome{err: err, aborted: true}
 	}
 	probed := time.Now()
-	o := outcome{wake: began.Add(idlePoll)}
+	after := func(least time.Duration) time.Time {
+		return began.Add(min(max(least, m.cfg.Poll, probeShare*probed.Sub(began)), maxPoll))
+	}
+	o := outcome{wake: after(idlePoll)}
 	scheduled := 0
 	o.step(ctx, probed, work.Schedule, &m.schedules, func(ctx context.Context) (int, error) {
 		fired, postponed, err := m.FireDue(ctx)
@@ -104,7 +109,7 @@ func (m *Mover) cycle(ctx context.Context, r *Report) outcome {
 		}
 	}
 
-	poll := began.Add(min(max(m.cfg.Poll, probeShare*probed.Sub(began)), idlePoll))
+	poll := after(0)
 	if at, ok := m.shards.nextRetry(began); time.Since(m.lastSent) < busyFor || ok && at.Before(poll) {
 		o.by(poll)
 	} else if ok {

@@ -26,7 +26,7 @@ func TestTheLoopPollsOftenOnlyWhileMessagesCome(t *testing.T) {
 	m := f.mover()
 	idle := func(why string) {
 		least, most := f.pause(m)
-		require.LessOrEqual(t, least, idlePoll, why)
+		require.LessOrEqual(t, least, max(idlePoll, probeShare*(most-least)), why)
 		require.GreaterOrEqual(t, most, idlePoll, why)
 	}
 	f.exec(`SELECT queen.send('q', '1', deliver_at => now() + INTERVAL '1 hour')`)
@@ -73,7 +73,7 @@ func TestDueWorkWithoutProgressIsTriedWithBackoff(t *testing.T) {
 	}
 	require.Equal(t, 8, calls)
 	require.Greater(t, waits[0], retryMin/2)
-	require.Greater(t, waits[7], idlePoll/2)
+	require.Greater(t, waits[7], maxPoll/2)
 
 	var o outcome
 	fired = 3

@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	// retryMin is the first delay of a backoff, which doubles up to idlePoll.
+	// retryMin is the first delay of a backoff, which doubles up to maxPoll.
 	retryMin = 20 * time.Millisecond
 	// forgetAfter is how long an expired hold is kept, so that its backoff continues if it is renewed.
-	forgetAfter = 2 * idlePoll
+	forgetAfter = 2 * maxPoll
 	// restFactor is how many times as long as a read took a shard is left alone if the read returned
 	// nothing from it. Passing over a large held backlog then takes a bounded share of the time.
 	restFactor = 10
@@ -26,7 +26,7 @@ type backoff struct {
 }
 
 func (b *backoff) fail(now time.Time) {
-	b.until = now.Add(lifecycle.Backoff(b.failures, retryMin, idlePoll))
+	b.until = now.Add(lifecycle.Backoff(b.failures, retryMin, maxPoll))
 	b.failures++
 }
 
@@ -99,7 +99,7 @@ func (s *shards) finish(read []int16, rows []store.StagedRow, cut bool, took tim
 	for _, n := range read { // the read got past each of them
 		h := &s.each[n]
 		if h.blocked = false; !returned[n] && len(h.holds) > 0 {
-			h.restUntil = time.Now().Add(min(restFactor*took, idlePoll))
+			h.restUntil = time.Now().Add(min(restFactor*took, maxPoll))
 		}
 	}
 }

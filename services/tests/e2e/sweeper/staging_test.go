@@ -76,7 +76,7 @@ func TestSweeperFailsDuringAMove(t *testing.T) {
 	require.Equal(t, 150, c.stored(t))
 }
 
-// While nothing is ready, the staging loop runs one statement a second and no other.
+// While nothing is ready, the staging loop runs one statement ten times a second, and no other.
 func TestAnIdleStagingLoopOnlyProbes(t *testing.T) {
 	t.Parallel()
 	inst := harness.StartSetup(t, harness.Setup{Brokers: 1, Server: true})
@@ -93,7 +93,7 @@ func TestAnIdleStagingLoopOnlyProbes(t *testing.T) {
 	require.NoError(t, err)
 	probes := strings.Count(string(log), stagedProbeCall)
 	require.GreaterOrEqual(t, probes, 2)
-	require.LessOrEqual(t, probes, seconds+1)
+	require.LessOrEqual(t, probes, 10*(seconds+1))
 	require.Equal(t, probes, strings.Count(string(log), "queen.log_staged"))
 	require.NotContains(t, string(log), "queen.log_schedule")
 }
