@@ -14,7 +14,7 @@ const (
 	// window would take four times as long to fill, and to reach its first vacuum.
 	windowSeconds = 900
 	// purgeDelaySeconds is how much longer it lets them stay.
-	purgeDelaySeconds = 30
+	purgeDelaySeconds = windowSeconds / 4
 )
 
 // retentionOptions are the queue's options under Load.Retention.
