@@ -1,10 +1,10 @@
 -- Creating queues and partitions on first use, which pushes, pops, timers and replays share.
 --
 -- Locks: queue rows FOR KEY SHARE and the inserts, each ordered by its unique key. Callers take them
--- before they lock any partition (invariant lock-order).
+-- before they lock any partition (invariant lock-order). The locks of log_create_cursors_v1 are only tried.
 -- Re-applying is safe because each function is replaced, or dropped and created in one transaction.
 --
--- 003_log_push.sql explains why plan_cache_mode and enable_seqscan are pinned. The first two functions rely on
+-- 003_log_push.sql explains why plan_cache_mode and enable_seqscan are pinned. The functions that do not pin them rely on
 -- their callers for that.
 
 -- Returns the ids of partitions, and NULL for those that do not exist. An id in p_known is taken as it is.
@@ -21,7 +21,53 @@ BEGIN
 END
 $$;
 
--- Creates the partitions that have no id in p_pids, and their queues. Namespace and task come from the
+-- Two of the keys of 004_log_pop_advisory_locks.sql. A push needs them as soon as this file is applied.
+CREATE OR REPLACE FUNCTION queen.log_group_key_v1(p_tenant UUID, p_group TEXT)
+RETURNS BIGINT
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT hashtextextended(p_tenant::text || '/' || p_group, 47)
+$$;
+
+CREATE OR REPLACE FUNCTION queen.log_registration_key_v1(p_queue_id UUID, p_group TEXT)
+RETURNS BIGINT
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT hashtextextended(p_queue_id::text || '/' || p_group, 43)
+$$;
+
+-- Gives the registered groups of some queues their cursors in partitions that this transaction has just created.
+-- Nobody else sees those, so it only tries the locks that exclude a seek or deletion of the group. A group that is
+-- locked, starts in the future or exceeds the limit gets its cursors at its first contact.
+CREATE OR REPLACE FUNCTION queen.log_create_cursors_v1(p_queue_ids UUID[], p_pids UUID[])
+RETURNS VOID
+LANGUAGE plpgsql
+AS $$
+DECLARE
+    c_max_groups CONSTANT INTEGER := 64; -- each takes up to two entries of the server's lock table
+    v_locked     UUID[];
+BEGIN
+    v_locked := ARRAY(
+        SELECT g.id
+        FROM (
+            SELECT m.id, m.tenant_id, m.queue_id, m.consumer_group FROM queen.consumer_groups_metadata AS m
+            WHERE m.queue_id = ANY (p_queue_ids) AND m.partition_name = '' AND m.consumer_group <> '__sqs__'
+            LIMIT c_max_groups) AS g
+        WHERE pg_try_advisory_xact_lock_shared(queen.log_group_key_v1(g.tenant_id, g.consumer_group))
+          AND pg_try_advisory_xact_lock_shared(queen.log_registration_key_v1(g.queue_id, g.consumer_group)));
+    IF v_locked = '{}' THEN
+        RETURN;
+    END IF;
+    -- This statement sees what the previous holder of a lock has committed.
+    INSERT INTO queen.log_consumers (partition_id, consumer_group)
+    SELECT p_pids[u.i], m.consumer_group
+    FROM queen.consumer_groups_metadata AS m
+    CROSS JOIN LATERAL (SELECT unnest(array_positions(p_queue_ids, m.queue_id))) AS u (i)
+    WHERE m.id = ANY (v_locked) AND COALESCE(m.seed_from, m.subscription_timestamp) <= now();
+END
+$$;
+
+-- Creates the partitions that have no id in p_pids, with their queues and cursors. Namespace and task come from the
 -- dotted queue name. Empty queue names are skipped, so the caller sees them as unresolved.
 --
 -- Existing partitions are left out, so that provisioning never blocks on a concurrent writer (invariant
@@ -37,7 +83,9 @@ RETURNS VOID
 LANGUAGE plpgsql
 AS $$
 DECLARE
-    v_at TIMESTAMPTZ;
+    v_at        TIMESTAMPTZ;
+    v_queue_ids UUID[];
+    v_created   UUID[];
 BEGIN
     PERFORM queen.require_active_tenant_v1(u.id) FROM unnest(p_tenants) AS u (id) GROUP BY u.id;
     INSERT INTO queen.queues (tenant_id, name, namespace, task)
@@ -52,17 +100,24 @@ BEGIN
 
     -- The outer sort locks all queues before the first insert.
     v_at := CASE WHEN p_writing THEN clock_timestamp() END;
-    INSERT INTO queen.log_partitions (queue_id, name, last_write_at, written_at, oldest_live_at, oldest_txn_at)
-    SELECT q.id, d.name, COALESCE(v_at, now()), v_at, v_at, v_at
-    FROM (
-        SELECT u.tenant, u.queue, u.name
-        FROM (SELECT unnest(p_tenants), unnest(p_queues), unnest(p_partitions), unnest(p_pids)) AS u (tenant, queue, name, pid)
-        WHERE u.pid IS NULL AND u.name IS NOT NULL
-        ORDER BY u.tenant, u.queue COLLATE "C"
-    ) AS d
-    CROSS JOIN LATERAL (SELECT k.id FROM queen.queues AS k WHERE k.tenant_id = d.tenant AND k.name = d.queue FOR KEY SHARE) AS q
-    ORDER BY q.id, d.name COLLATE "C"
-    ON CONFLICT (queue_id, name) DO NOTHING;
+    WITH created AS (
+        INSERT INTO queen.log_partitions (queue_id, name, last_write_at, written_at, oldest_live_at, oldest_txn_at)
+        SELECT q.id, d.name, COALESCE(v_at, now()), v_at, v_at, v_at
+        FROM (
+            SELECT u.tenant, u.queue, u.name
+            FROM (SELECT unnest(p_tenants), unnest(p_queues), unnest(p_partitions), unnest(p_pids)) AS u (tenant, queue, name, pid)
+            WHERE u.pid IS NULL AND u.name IS NOT NULL
+            ORDER BY u.tenant, u.queue COLLATE "C"
+        ) AS d
+        CROSS JOIN LATERAL (SELECT k.id FROM queen.queues AS k WHERE k.tenant_id = d.tenant AND k.name = d.queue FOR KEY SHARE) AS q
+        ORDER BY q.id, d.name COLLATE "C"
+        ON CONFLICT (queue_id, name) DO NOTHING
+        RETURNING queue_id, id
+    )
+    SELECT array_agg(c.queue_id), array_agg(c.id) INTO v_queue_ids, v_created FROM created AS c;
+    IF v_created IS NOT NULL THEN
+        PERFORM queen.log_create_cursors_v1(v_queue_ids, v_created);
+    END IF;
 END
 $$;
 

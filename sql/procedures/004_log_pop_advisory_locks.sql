@@ -18,25 +18,12 @@
 --
 -- Re-applying is safe because every function is replaced with the same signature.
 
-CREATE OR REPLACE FUNCTION queen.log_registration_key_v1(p_queue_id UUID, p_group TEXT)
-RETURNS BIGINT
-LANGUAGE sql IMMUTABLE
-AS $$
-    SELECT hashtextextended(p_queue_id::text || '/' || p_group, 43)
-$$;
-
+-- log_group_key_v1 and log_registration_key_v1 are in 001_log_schema_provision.sql.
 CREATE OR REPLACE FUNCTION queen.log_deletion_key_v1(p_queue_id UUID)
 RETURNS BIGINT
 LANGUAGE sql IMMUTABLE
 AS $$
     SELECT hashtextextended(p_queue_id::text, 45)
-$$;
-
-CREATE OR REPLACE FUNCTION queen.log_group_key_v1(p_tenant UUID, p_group TEXT)
-RETURNS BIGINT
-LANGUAGE sql IMMUTABLE
-AS $$
-    SELECT hashtextextended(p_tenant::text || '/' || p_group, 47)
 $$;
 
 -- This key is locked shared to seed a page, and exclusively to seek or delete the group. It differs

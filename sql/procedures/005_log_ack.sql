@@ -10,6 +10,7 @@
 --   005_log_ack_locks         limits on the wait for a cursor
 --   005_log_ack_owner         which tenant owns a partition
 --   005_log_ack_repeats       recognising a repeated transaction or stream cycle by its digest
+--   005_log_ack_round         the acks of whole batches that share a broker's round
 --   005_log_ack_shared        acks and dead letters of many cursors in one transaction
 --   005_log_ack_transaction   pushes, acks, keys and timers in one transaction
 --

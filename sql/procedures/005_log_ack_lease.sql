@@ -89,8 +89,9 @@ AS $$
       AND c.committed < c.attempt_offset AND CASE WHEN c.conflated THEN 1 ELSE c.batch_end - c.attempt_offset + 1 END = p_count
 $$;
 
--- Ends leases whose messages reached no consumer, and takes back their delivery attempt. The arrays have
--- an element for each cursor of a lease. The cursors of the leases in p_lost are searched for.
+-- Ends leases whose messages reached no consumer, and takes back their delivery attempt. An autoAck claim of a round is
+-- undone too, unless its cursor has moved on. The arrays have an element for each cursor of a lease. The cursors of the
+-- leases in p_lost are searched for.
 CREATE OR REPLACE FUNCTION queen.log_return_leases_v1(p_workers TEXT[], p_pids UUID[], p_groups TEXT[], p_lost TEXT[])
 RETURNS TABLE (r_tenant UUID, r_queue TEXT, r_partition TEXT, r_pid UUID, r_group TEXT)
 LANGUAGE sql VOLATILE
@@ -100,14 +101,22 @@ AS $$
         SELECT * FROM unnest(p_workers, p_pids, p_groups) AS u (worker, pid, grp)
         UNION ALL
         SELECT * FROM queen.log_find_leases_v1(p_lost) WHERE cardinality(p_lost) > 0
+        UNION ALL
+        SELECT w.id, c.partition_id, c.consumer_group
+        FROM unnest(p_lost) AS w (id) JOIN queen.log_consumers AS c ON c.auto_acked[1] = hashtextextended(w.id, 0)
+        WHERE cardinality(p_lost) > 0
     ), returned AS (
         UPDATE queen.log_consumers AS l
-        SET worker_id = NULL, lease_expires_at = NULL, batch_end = NULL, attempt_count = greatest(l.attempt_count - 1, 0)
+        SET worker_id = NULL, lease_expires_at = NULL, batch_end = NULL, auto_acked = NULL,
+            attempt_count = CASE WHEN l.worker_id IS NULL THEN l.attempt_count ELSE greatest(l.attempt_count - 1, 0) END,
+            committed = CASE WHEN l.worker_id IS NULL THEN l.auto_acked[2] - 1 ELSE l.committed END,
+            total_consumed = l.total_consumed - CASE WHEN l.worker_id IS NULL THEN l.committed - l.auto_acked[2] + 1 ELSE 0 END
         WHERE l.ctid = ANY (ARRAY(
             SELECT held.ctid FROM (SELECT * FROM leases ORDER BY pid, grp COLLATE "C") AS u
             CROSS JOIN LATERAL (
                 SELECT c.ctid FROM queen.log_consumers AS c
-                WHERE c.partition_id = u.pid AND c.consumer_group = u.grp AND c.worker_id = u.worker
+                WHERE c.partition_id = u.pid AND c.consumer_group = u.grp
+                  AND (c.worker_id = u.worker OR c.worker_id IS NULL AND c.auto_acked[1] = hashtextextended(u.worker, 0) AND c.auto_acked[3] = c.committed)
                   AND NOT EXISTS (SELECT FROM queen.suspended_tenants AS s
                                   WHERE s.tenant_id = (SELECT (p.queue).tenant_id FROM queen.log_candidate_v1(u.pid, NULL, NULL) AS p))
                 FOR UPDATE) AS held))

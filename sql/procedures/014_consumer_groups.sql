@@ -1,10 +1,11 @@
 -- Consumer groups: changing the subscription time. Seeks and deletions are in 010_log_admin.sql.
 --
--- Locks: the subscriptions by ascending id, then the watermarks by ascending queue id.
+-- Locks: cursors FOR UPDATE SKIP LOCKED, the subscriptions by ascending id, then the watermarks by ascending queue id.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Sets, on all of a group's subscriptions, where the group starts in partitions that it has not
--- read yet. It affects neither existing cursors nor those that an unfinished seeding will create.
+-- read yet. It deletes the unused cursors that were created with their partition, so that their first contact
+-- decides. It affects neither other cursors nor those that an unfinished seeding will create.
 CREATE OR REPLACE FUNCTION queen.update_consumer_group_subscription_v1(
     p_group     TEXT,
     p_timestamp TIMESTAMPTZ,
@@ -18,6 +19,14 @@ DECLARE
     v_rows INTEGER;
 BEGIN
     PERFORM queen.require_active_tenant_v1(p_tenant);
+    DELETE FROM queen.log_consumers AS l
+    WHERE l.ctid = ANY (ARRAY(
+        SELECT c.ctid FROM queen.consumer_groups_metadata AS m
+        JOIN queen.log_partitions AS p ON p.queue_id = m.queue_id
+        JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
+        WHERE m.tenant_id = p_tenant AND m.consumer_group = p_group AND m.partition_name = '' AND c.created_at = p.created_at
+          AND c.committed = -1 AND c.total_consumed = 0 AND c.lease_acquired_at IS NULL
+        FOR UPDATE OF c SKIP LOCKED));
     v_ids := ARRAY(
         SELECT m.id FROM queen.consumer_groups_metadata AS m
         WHERE m.tenant_id = p_tenant AND m.consumer_group = p_group AND m.partition_name <> '*' -- those rows hold only a conflation policy

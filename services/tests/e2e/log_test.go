@@ -61,7 +61,7 @@ func TestLogs(t *testing.T) {
 	logged := lines(t, b.Log(), "rates")
 	for _, key := range []string{
 		"push_s", "pop_s", "ack_s", "push_ms_p50", "push_ms_p99", "parked", "pool_waiting",
-		"adm_budget", "adm_mode", "adm_lanes", "trains_s", "cycle_ms", "oldest_wait_ms", "adm_last",
+		"adm_budget", "adm_lanes", "oldest_wait_ms",
 	} {
 		require.Contains(t, logged[0], key)
 	}

@@ -109,7 +109,7 @@ func TestAPartitionShowsEveryGroup(t *testing.T) {
 		p := getObject(t, o.b, resourcesPath+"queues/"+o.queue+"/partitions/"+name)
 		require.Equal(t, object{"id": o.b.DB.PartitionID(t, o.queue, "eu/7"), "firstOffset": 0.0, "lastOffset": 2.0, "messages": 3.0, "deadLetters": 1.0, "haltedGroups": 1.0},
 			part(p, "id", "firstOffset", "lastOffset", "messages", "deadLetters", "haltedGroups"))
-		require.Equal(t, []string{"audit false pending 0 3 <nil> 2 true <nil>", o.group + " true halted 1 2 1 1 false no stock"},
+		require.Equal(t, []string{"audit true pending 0 3 <nil> 2 true <nil>", o.group + " true halted 1 2 1 1 false no stock"},
 			rowTexts(p["groups"], "consumerGroup", "hasCursor", "state", "nextOffset", "pending", "haltedOffset", "skipOffset", "conflation", "lastError"))
 	}
 	o.do("eu/7", "pause", "")

@@ -66,8 +66,9 @@ func TestTraces(t *testing.T) {
 		b.PushQueued(t, harness.Item{Queue: q, Payload: 1}) // not sampled
 		trace := push(t, 1, q)
 		request := c.Await(t, "the request", named(trace, "POST /api/v1/push"))
-		flush := c.Await(t, "the flush", named(trace, "push flush"))
-		c.Await(t, "the call", called(flush, "log_push_multi_v2"))
+		flush := c.Await(t, "the flush", named(trace, "round"))
+		batch := c.Await(t, "the batch", func(s harness.Span) bool { return s.Parent == flush.ID })
+		c.Await(t, "the call", called(batch, "log_push_multi_v2"))
 		require.Equal(t, "queen-broker", request.Service)
 		require.Equal(t, "00f067aa0ba902b7", request.Parent)
 		require.Equal(t, request.ID, flush.Parent)
@@ -113,7 +114,7 @@ func TestTraces(t *testing.T) {
 		})
 		require.Equal(t, http.StatusOK, a.Status, a)
 		request = c.Await(t, "the ack", named(trace, "POST /api/v1/ack"))
-		flush := c.Await(t, "its flush", named(trace, "ack flush"))
+		flush := c.Await(t, "its round", func(s harness.Span) bool { return s.Name == "round" && s.Parent == request.ID })
 		require.Equal(t, []string{flush.ID}, request.Links)
 		c.Await(t, "the call", func(s harness.Span) bool { return s.Parent == flush.ID })
 	})
@@ -167,7 +168,7 @@ func checkShared(t *testing.T, c *harness.Collector, q string, first, pushes int
 		require.Equal(t, q, request.Attributes["messaging.destination.name"])
 		require.Len(t, request.Links, 1, "one part goes with one flush")
 		flush := c.Await(t, "its flush", func(s harness.Span) bool { return s.ID == request.Links[0] })
-		require.Equal(t, "push flush", flush.Name)
+		require.Equal(t, "round", flush.Name)
 		require.Contains(t, flush.Links, request.ID)
 		shared = shared || len(flush.Links) > 1
 	}

@@ -2,6 +2,7 @@ package e2e_test
 
 import (
 	"fmt"
+	"net/http"
 	"net/url"
 	"strings"
 	"sync"
@@ -206,7 +207,23 @@ func TestTimestampRecordGovernsLaterPartitions(t *testing.T) {
 	b.PushEach(t, q, "later", 3)
 	b.DB.Exec(t, `UPDATE queen.log_segments SET created_at = '2020-06-01T09:58:30Z'::timestamptz + make_interval(mins => base_offset::int)
 		WHERE partition_id = $1`, b.DB.PartitionID(t, q, "later"))
+	// The cursor was created with the partition, before its messages were made older.
+	b.DB.Exec(t, `DELETE FROM queen.log_consumers WHERE partition_id = $1`, b.DB.PartitionID(t, q, "later"))
 	require.Equal(t, numbers(2, 3), drain(t, b, harness.PopPath(q, "consumerGroup=g&subscriptionMode=all")))
+}
+
+func TestANewSubscriptionTimeGovernsThePartitionsThatWereNotRead(t *testing.T) {
+	t.Parallel()
+	b, q := shared(t)
+	g := "g-" + q
+	path := harness.PopPath(q, "subscriptionMode=all&consumerGroup="+g)
+	b.PushEach(t, q, "read", 1)
+	drain(t, b, path)
+	b.PushQueued(t, harness.Item{Queue: q, Partition: "read", Payload: "kept"}, harness.Item{Queue: q, Partition: "unread", Payload: "skipped"})
+	future := mustJSON(t, object{"subscriptionTimestamp": time.Now().Add(time.Hour).UTC().Format(time.RFC3339)})
+	require.Equal(t, http.StatusOK, b.Post(t, "/api/v1/consumer-groups/"+g+"/subscription", future).Status)
+	b.PushQueued(t, harness.Item{Queue: q, Partition: "new", Payload: "too early"})
+	require.Equal(t, []string{`"kept"`}, drain(t, b, path))
 }
 
 func TestDurableRecordOfEachMode(t *testing.T) {

@@ -174,7 +174,6 @@ func (a *App) Run(ctx context.Context) error {
 	}
 	g.Add(lifecycle.Component{Name: "backlog", Run: a.engine.backlog.Run})
 	g.Add(lifecycle.Component{Name: "scrape", Run: a.engine.scrape.Run})
-	g.Add(lifecycle.Component{Name: "admission", Run: a.engine.gate.Run})
 	g.Add(lifecycle.Component{Name: "authentication", Start: a.auth.Start, Run: a.auth.Run})
 	g.Add(a.onDatabase().Component("engine", a.buffering))
 	a.addListeners(g)
@@ -214,9 +213,8 @@ func (a *App) onDatabase() *lifecycle.Group {
 	if a.engine.hot != nil {
 		g.Add(lifecycle.Component{Name: "hot list", Run: a.engine.hot.Run})
 	}
-	g.Add(lifecycle.Component{Name: "parked pops", Run: a.engine.pops.Run})
-	g.Add(lifecycle.Component{Name: "waiting fetches", Run: a.engine.fetches.Run})
-	g.Add(lifecycle.Component{Name: "lookout", Run: a.engine.timerPoller.Run})
+	g.Add(lifecycle.Component{Name: "pops", Run: a.engine.pops.Run})
+	g.Add(lifecycle.Component{Name: "poller", Run: a.engine.poll})
 	if s := a.engine.spool; s != nil {
 		g.Add(lifecycle.Component{Name: "spool drain", Run: s.Run, Stop: s.Flush})
 	}

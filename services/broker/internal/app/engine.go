@@ -5,8 +5,8 @@ import (
 	"context"
 	"log/slog"
 	"os"
+	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/google/uuid"
 	"go.opentelemetry.io/otel/metric"
@@ -51,9 +51,8 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/timers"
 	"github.com/queenmq/queen/services/broker/internal/engine/transact"
 	"github.com/queenmq/queen/services/broker/internal/engine/webhooks"
-	"github.com/queenmq/queen/services/broker/internal/fusion/ackfusion"
-	"github.com/queenmq/queen/services/broker/internal/fusion/popfusion"
 	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
+	"github.com/queenmq/queen/services/broker/internal/fusion/round"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 	"github.com/queenmq/queen/services/broker/internal/limits/backlog"
 	"github.com/queenmq/queen/services/broker/internal/limits/budget"
@@ -61,7 +60,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/quota"
 	"github.com/queenmq/queen/services/broker/internal/limits/suspension"
 	"github.com/queenmq/queen/services/broker/internal/notify/announce"
-	"github.com/queenmq/queen/services/broker/internal/notify/timerpoll"
+	"github.com/queenmq/queen/services/broker/internal/notify/poller"
 	"github.com/queenmq/queen/services/broker/internal/notify/wake"
 	"github.com/queenmq/queen/services/broker/internal/peers"
 	"github.com/queenmq/queen/services/broker/internal/peers/forward"
@@ -97,15 +96,15 @@ type engine struct {
 	dedup      *dedup.Cache  // nil when switched off
 	hot        *hotlist.List // nil when switched off
 
-	mesh        *announce.Mesh
-	cluster     *peers.Cluster
-	forwarder   *forward.Forwarder
-	timerPoller *timerpoll.Poller
-	announcer   *announce.Announcer
+	mesh      *announce.Mesh
+	cluster   *peers.Cluster
+	forwarder *forward.Forwarder
+	changes   *poller.Changes
+	announcer *announce.Announcer
 
 	spool        *spool.Spool // nil without a folder
 	fuser        *pushfusion.Fuser
-	wholeBatches ack.Batches
+	rounds       *round.Runner
 	pushes       *push.Service
 	pops         *pop.Service
 	fetches      *fetch.Service
@@ -142,8 +141,8 @@ func newEngine(cfg *config.Config, db, keysDB *boot.Database, tel *telemetry.Tel
 		ids: mint.NewSource(), counters: collector.NewCounters(collector.QueuesDefault), hub: wake.NewHub(),
 	}
 	for _, step := range []func() error{
-		e.buildBasics, e.buildLimits, e.buildMesh, e.buildForwarder, e.buildCaches, e.buildAnnouncer, e.buildAckFusion, e.buildPops,
-		e.buildTimerPoller, e.buildSpool, e.buildPushes, e.buildWriters, e.buildFetches, e.buildStreams, e.buildReports, e.buildEphemeral, e.buildEntry,
+		e.buildBasics, e.buildLimits, e.buildMesh, e.buildForwarder, e.buildCaches, e.buildAnnouncer, e.buildRounds, e.buildPops,
+		e.buildPoller, e.buildSpool, e.buildPushes, e.buildWriters, e.buildFetches, e.buildStreams, e.buildReports, e.buildEphemeral, e.buildEntry,
 		e.buildSQS,
 	} {
 		if err := step(); err != nil {
@@ -190,20 +189,10 @@ func (e *engine) buildLimits() (err error) {
 		return err
 	}
 	b := e.cfg.Budget
-	c := admission.Config{
-		Slots: e.cfg.Slots(), Min: b.Min, Init: b.Init, Max: b.Max, NoSync: b.NoSync,
-		Tick: b.Tick, TrainGap: time.Duration(b.TrainGap) * time.Microsecond,
-		Shares:     admission.Shares{Push: b.SharePush, Pop: b.SharePop, Ack: b.ShareAck, Maint: b.ShareMaint},
-		MaxWaiting: b.MaxWaiting, BusyRequests: b.BusyRequests,
-	}
-	if b.Trace {
-		c.Trace = e.log
-	}
-	if e.cfg.Hotlist.Enabled {
-		// The hot list needs the gate and is built later. This is first called by Gate.Run.
-		c.PopAge = func() (time.Duration, int) { return e.hot.Oldest() }
-	}
-	e.gate, err = admission.New(c, e.meter("admission"))
+	e.gate, err = admission.New(admission.Config{
+		Slots: min(e.cfg.Slots(), cmp.Or(b.Max, config.SlotsMaxDefault)), MaxWaiting: b.MaxWaiting,
+		Shares: admission.Shares{Push: b.SharePush, Pop: b.SharePop, Ack: b.ShareAck, Maint: b.ShareMaint},
+	}, e.meter("admission"))
 	return err
 }
 
@@ -242,9 +231,9 @@ func (e *engine) buildCaches() (err error) {
 	}
 	if cfg.Hotlist.Enabled {
 		e.hot, err = hotlist.New(hotlist.Config{
-			Shards: cfg.HotlistShards(), Reseed: cfg.Hotlist.Reseed, IdleSweep: cfg.Hotlist.IdleSweep, WindowBatch: cfg.Hotlist.WindowBatch,
+			Reseed: cfg.Hotlist.Reseed, IdleSweep: cfg.Hotlist.IdleSweep, WindowBatch: cfg.Hotlist.WindowBatch,
 		}, hotlist.Deps{
-			Store: e.store, Settings: e.settings, Waker: e.hub, Admit: e.admitMaintenance, Delay: e.gate.Delay,
+			Store: hotlist.DB{Store: e.store, Pool: e.db.DB}, Settings: e.settings, Waker: e.hub, Admit: e.admitMaintenance,
 			Meter: e.meter("hotlist"), Logger: e.log,
 		})
 	}
@@ -253,23 +242,15 @@ func (e *engine) buildCaches() (err error) {
 
 func (e *engine) buildPops() (err error) {
 	cfg, flow := e.cfg, e.cfg.Flow
-	var fuser *popfusion.Fuser
-	if cfg.PopFusion.Enabled {
-		fuser, err = popfusion.New(popfusion.Config{MaxClaims: cfg.PopFusion.MaxClaims, MaxPace: cmp.Or(cfg.PopFusion.MaxPace, -1)}, popfusion.Deps{
-			Store: e.store, Admission: e.gate, Batches: e.batches, Meter: e.meter("popfusion"),
-		})
-		if err != nil {
-			return err
-		}
-	}
 	e.pops, err = pop.New(pop.Config{
 		InitialInterval: flow.InitialInterval, BackoffThreshold: flow.Threshold, BackoffMultiplier: flow.Multiplier, MaxInterval: flow.MaxInterval,
 		PendingGate: flow.PendingGate, MaxParked: flow.MaxParked, SegmentCache: cmp.Or(int64(flow.SegmentCacheMB)<<20, -1),
+		ClaimAlone: !cfg.PopFusion.Enabled, Pace: cfg.PopFusion.MaxPace,
 		AutopilotOff: !cfg.Autopilot.On(), AutopilotBatch: cfg.Autopilot.Batch,
 	}, pop.Deps{
-		Store: e.store, Reader: e.reader, Keys: e.db.Keys(), Admission: e.gate, Hub: e.hub, Fusion: fuser, Batches: e.batches,
+		Store: pop.DB{Store: e.store, Pool: e.db.DB}, Reader: e.reader, Keys: e.db.Keys(), Admission: e.gate, Hub: e.hub, Rounds: e.rounds, Batches: e.batches,
 		Partitions: e.partitions, Settings: e.settings, HotList: e.hot, Registry: e.registry, DeadLetters: deadletter.NewFiler(e.store, e.reader, e.log),
-		Forwarder: e.forwarder, Packer: e.packer, Acks: e.wholeBatches, Announcer: e.announcer,
+		Forwarder: e.forwarder, Packer: e.packer, Acks: e.rounds, Announcer: e.announcer,
 		Replies: pop.NewBufferPool(budget.New(cfg.ResponseBytes())), Decoding: budget.New(cfg.SegmentBytes()),
 		IDs: e.ids, Counters: e.counters, Polling: polling.New(e.store), Maintenance: e.modes.PopMaintenance, Suspensions: e.suspensions,
 		Meter: e.meter("pop"), Logger: e.log,
@@ -286,13 +267,21 @@ func (e *engine) buildFetches() (err error) {
 	return err
 }
 
-func (e *engine) buildTimerPoller() (err error) {
-	e.timerPoller, err = timerpoll.New(timerpoll.Deps{
-		Store: e.store, Linked: e.mesh.Sweepers, Waiting: e.pops.Waiters, FirstParked: e.pops.FirstParked(),
-		Polls: []func(context.Context) error{e.hot.Poll, e.pops.Poll}, Meter: e.meter("lookout"), Logger: e.log,
+func (e *engine) buildPoller() (err error) {
+	e.changes, err = poller.NewChanges(poller.Deps{
+		Store: poller.DB{Pool: e.db.DB}, HotList: e.hot, Wake: e.hub.Wake, Hinted: e.mesh.Sweepers, Waiting: e.pops.Waiters, Topics: e.pops.Topics,
+		Meter: e.meter("lookout"), Logger: e.log,
 	})
-	e.announcer.Timers = e.timerPoller
 	return err
+}
+
+// poll runs the polls for all waiting requests until ctx ends.
+func (e *engine) poll(ctx context.Context) error {
+	polls := slices.Concat(e.changes.Polls(), e.pops.Polls(), e.fetches.Polls())
+	if e.sqs != nil {
+		polls = append(polls, e.sqs.Poll())
+	}
+	return poller.Run(ctx, e.log, polls...)
 }
 
 func (e *engine) buildAnnouncer() error {
@@ -319,18 +308,15 @@ func (e *engine) finder() ambiguous.Finder {
 }
 
 func (e *engine) buildPushes() (err error) {
-	c := e.cfg.Fusion
-	var to pushfusion.Store = e.store
-	if e.spool != nil {
-		to = e.spool.WatchedStore()
-	}
-	e.fuser, err = pushfusion.New(pushfusion.Config{
-		Shards: c.Shards, MaxInflight: c.MaxInflight, BundleMax: c.BundleMax, MaxGather: c.MaxGather,
-	}, pushfusion.Deps{
-		Store: to, Finder: e.finder(), Settings: e.settings, Packer: e.packer, Reader: e.reader, Admission: e.gate, Announcer: e.announcer,
-		LocalAnnouncer: &e.announcer.Local, Stored: e.hot.Stored, Peers: e.forwarder.Peers, Marks: e.dedup, Batches: e.batches,
+	fusion := pushfusion.Deps{
+		Rounds: e.rounds, Store: e.store, Finder: e.finder(), Settings: e.settings, Packer: e.packer, Reader: e.reader, Admission: e.gate,
+		Announcer: e.announcer, LocalAnnouncer: &e.announcer.Local, Stored: e.hot.Stored, Marks: e.dedup, Batches: e.batches,
 		Meter: e.meter("fusion"), Logger: e.log,
-	})
+	}
+	if e.spool != nil {
+		fusion.Watch = e.spool.Watch
+	}
+	e.fuser, err = pushfusion.New(pushfusion.Config{BundleMax: e.cfg.Fusion.BundleMax}, fusion)
 	if err != nil {
 		return err
 	}
@@ -345,13 +331,12 @@ func (e *engine) buildPushes() (err error) {
 	return err
 }
 
-func (e *engine) buildAckFusion() (err error) {
-	e.wholeBatches = &ackfusion.Direct{Store: e.store, Admission: e.gate, Batches: e.batches}
-	if c := e.cfg.Acks; c.Fusion {
-		e.wholeBatches, err = ackfusion.New(ackfusion.Config{Shards: c.FusionShards, Hold: c.FusionHold}, ackfusion.Deps{
-			Store: e.store, Admission: e.gate, Batches: e.batches, Meter: e.meter("ackfusion"), Logger: e.log,
-		})
-	}
+func (e *engine) buildRounds() (err error) {
+	e.rounds, err = round.New(round.Config{
+		Concurrency: e.cfg.Fusion.MaxInflight, BusyPushes: e.cfg.Budget.BusyRequests, MaxGather: e.cfg.Fusion.MaxGather, AcksAlone: !e.cfg.Acks.Fusion,
+	}, round.Deps{
+		Store: round.DB{Store: e.store, Pool: e.db.DB}, Admission: e.gate, Drained: e.hot.Drained, Batches: e.batches, Meter: e.meter("round"),
+	})
 	return err
 }
 
@@ -364,7 +349,7 @@ func (e *engine) buildWriters() (err error) {
 	}
 	late, filer := ack.NewLateResolver(e.store, e.reader), deadletter.NewFiler(e.store, e.reader, e.log)
 	e.acks, err = ack.New(ackConfig, ack.Deps{
-		Store: e.store, Batches: e.wholeBatches, Registry: e.registry, DeadLetters: filer, Late: late, Admission: e.gate, Announcer: e.announcer,
+		Store: e.store, Batches: e.rounds, Registry: e.registry, DeadLetters: filer, Late: late, Admission: e.gate, Announcer: e.announcer,
 		Counters: e.counters, Partitions: e.partitions, Forwarder: e.forwarder, Connected: e.connected.Load, Meter: e.meter("ack"), Logger: e.log,
 	})
 	if err != nil {

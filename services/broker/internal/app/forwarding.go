@@ -18,7 +18,7 @@ func (e *engine) buildForwarder() (err error) {
 	keys := e.db.Keys()
 	e.forwarder, err = forward.New(forward.Config{
 		On: e.cfg.Forwards(), Keys: keys.Current().ID() + "/" + strings.Join(slices.Sorted(slices.Values(keys.IDs())), ","),
-	}, forward.Deps{Cluster: e.cluster, NewFence: ambiguous.NewFence, Load: e.gate.Load, Meter: e.meter("forwarding"), Logger: e.log})
+	}, forward.Deps{Cluster: e.cluster, NewFence: ambiguous.NewFence, Meter: e.meter("forwarding"), Logger: e.log})
 	return err
 }
 
@@ -30,7 +30,7 @@ func (a *App) addForwarding(g *lifecycle.Group) {
 	e := a.engine
 	server := e.forwarder.Serve(forward.Engine{
 		Push: push.Receiver{Fuser: e.fuser, Direct: e.spool.Direct}.Push, Pop: e.pops.ForPeer, Ack: e.acks.ForPeer, Hint: e.mesh.Pool().Deliver,
-		Memory: e.entry.Memory.Bodies, PeerLoad: e.gate.SetPeerLoad, Ready: a.servesPeers, Ping: a.reachesDatabase, Tracer: a.tel.Tracers.Tracer(serviceName),
+		Memory: e.entry.Memory.Bodies, Ready: a.servesPeers, Ping: a.reachesDatabase, Tracer: a.tel.Tracers.Tracer(serviceName),
 	})
 	g.Add(lifecycle.Component{Name: "forwarded calls", Run: server.Run})
 	g.Add(lifecycle.Component{Name: "forwarding", Run: e.forwarder.Run})

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"errors"
 	"slices"
 	"strconv"
@@ -11,17 +10,14 @@ import (
 	env "github.com/queenmq/queen/pkg/config"
 )
 
-// Fusion configures how pushes of different requests share segments and transactions.
+// Fusion configures the rounds, and how pushes share them.
 type Fusion struct {
-	// Shards divides the queues, so that they do not contend for one lock.
-	Shards int `envconfig:"QUEEN_V2_FUSION_SHARDS" default:"8"`
 	// BundleMax limits the partitions of one transaction.
 	BundleMax int `envconfig:"QUEEN_V2_BUNDLE_MAX" default:"128"`
-	// MaxInflight limits the concurrent transactions of one shard. 0 means the number of
+	// MaxInflight limits the rounds that run at once. 0 means the number of
 	// processors.
 	MaxInflight int `envconfig:"QUEEN_V2_FUSION_MAX_INFLIGHT" default:"0"`
-	// MaxGather is how long a busy shard may linger for more requests after a bundle. 0 switches
-	// lingering off.
+	// MaxGather is how long a busy broker may wait for more pushes after a round.
 	MaxGather time.Duration `envconfig:"QUEEN_V2_FUSION_GATHER_MS" default:"10"`
 }
 
@@ -37,8 +33,6 @@ type Dedup struct {
 type Hotlist struct {
 	// Enabled finds partitions for queue-wide pops in memory instead of in the database.
 	Enabled bool `envconfig:"QUEEN_HOTLIST" default:"true"`
-	// Shards divides the ring of a group; 0 takes QUEEN_V2_FUSION_SHARDS.
-	Shards int `envconfig:"QUEEN_HOTLIST_SHARDS" default:"0"`
 	// Reseed is how often a ring is rebuilt from the database.
 	Reseed time.Duration `envconfig:"QUEEN_HOTLIST_RESEED_MS" default:"30000"`
 	// IdleSweep is how long an unused queue is remembered. 0 means for ever.
@@ -47,13 +41,11 @@ type Hotlist struct {
 	WindowBatch int `envconfig:"QUEEN_HOTLIST_WINDOW_BATCH" default:"100"`
 }
 
-// PopFusion configures how pops of one group share transactions.
+// PopFusion configures how pops share the rounds.
 type PopFusion struct {
-	// Enabled switches shared claims and the throttle on.
+	// Enabled lets claims join the rounds, and switches the throttle on.
 	Enabled bool `envconfig:"QUEEN_POP_FUSION" default:"true"`
-	// MaxClaims limits the pops of one transaction.
-	MaxClaims int `envconfig:"QUEEN_POP_FUSION_MAX_JOBS" default:"64"`
-	// MaxPace limits the interval between the claims of a group whose batches are not full. 0
+	// MaxPace is the interval between the claims of a busy broker's group whose batches are not full. 0
 	// switches the throttle off.
 	MaxPace time.Duration `envconfig:"QUEEN_POP_FUSION_PACE_MS" default:"20"`
 }
@@ -80,37 +72,30 @@ type Acks struct {
 	RegistryMB int `envconfig:"QUEEN_ACK_REGISTRY_MB" default:"64"`
 	// Fusion lets acks share transactions.
 	Fusion bool `envconfig:"QUEEN_ACK_FUSION" default:"true"`
-	// FusionShards divides the partitions into shards that each run one transaction at a time. On
-	// few processors, more shards only split up acks that could share a commit.
-	FusionShards int           `envconfig:"QUEEN_ACK_FUSION_SHARDS" default:"1"`
-	FusionHold   time.Duration `envconfig:"QUEEN_ACK_FUSION_HOLD_MS" default:"3"`
+	// FusionShards is the number of concurrent transactions for acks by hash. On few processors,
+	// more only split up acks that could share a commit.
+	FusionShards int `envconfig:"QUEEN_ACK_FUSION_SHARDS" default:"1"`
 }
 
 // Budget configures how many write transactions run at once, and which class goes first.
 type Budget struct {
-	// Min, Init and Max bound the adaptive budget; 0 derives them from the pool.
-	Min  int `envconfig:"QUEEN_ADMISSION_MIN" default:"0"`
-	Init int `envconfig:"QUEEN_ADMISSION_INIT" default:"0"`
-	Max  int `envconfig:"QUEEN_ADMISSION_MAX" default:"0"`
-	// The shares rank the waiting classes once the budget is used up.
+	// Max limits the slots, which otherwise follow from the pool. 0 means SlotsMaxDefault.
+	Max int `envconfig:"QUEEN_ADMISSION_MAX" default:"0"`
+	// The shares rank the waiting classes once all slots are taken.
 	ShareAck   float64 `envconfig:"QUEEN_ADMISSION_SHARE_ACK" default:"0.30"`
 	SharePop   float64 `envconfig:"QUEEN_ADMISSION_SHARE_POP" default:"0.40"`
 	SharePush  float64 `envconfig:"QUEEN_ADMISSION_SHARE_PUSH" default:"0.25"`
 	ShareMaint float64 `envconfig:"QUEEN_ADMISSION_SHARE_MAINT" default:"0.05"`
-	// Tick is the interval of the controller in milliseconds. TrainGap is the gap in microseconds
-	// that separates the commits of one WAL flush from those of the next.
-	Tick     time.Duration `envconfig:"QUEEN_ADMISSION_TICK_MS" default:"500"`
-	TrainGap int           `envconfig:"QUEEN_ADMISSION_TRAIN_GAP_US" default:"300"`
 	// MaxWaiting limits the requests of a class that wait for a slot or a shared transaction, and
 	// those that wait for memory for their bodies.
 	MaxWaiting int `envconfig:"QUEEN_ADMISSION_MAX_WAITING" default:"4096"`
-	// BusyRequests is the number of requests at the database from which pushes linger and pops are
-	// throttled in full. With 0 they always are.
+	// BusyRequests is the number of concurrent pushes from which rounds wait for more and claims are
+	// throttled. With 0 they always are.
 	BusyRequests int `envconfig:"QUEEN_ADMISSION_BUSY_REQUESTS" default:"12"`
-	// NoSync is the budget while commits are too fast to measure, as without fsync.
-	NoSync int  `envconfig:"QUEEN_ADMISSION_NOSYNC_BUDGET" default:"64"`
-	Trace  bool `envconfig:"QUEEN_ADMISSION_TRACE" default:"false"` // log every decision
 }
+
+// SlotsMaxDefault is the default of Budget.Max.
+const SlotsMaxDefault = 128
 
 const (
 	maxShards     = 1024
@@ -121,7 +106,6 @@ const (
 // Validate checks the bounds of push fusion.
 func (f Fusion) Validate() error {
 	return errors.Join(
-		env.Between("QUEEN_V2_FUSION_SHARDS", f.Shards, 1, maxShards),
 		env.Between("QUEEN_V2_BUNDLE_MAX", f.BundleMax, 1, maxPartitions),
 		env.Between("QUEEN_V2_FUSION_MAX_INFLIGHT", f.MaxInflight, 0, maxPartitions),
 		env.MillisBetween("QUEEN_V2_FUSION_GATHER_MS", f.MaxGather, 0, time.Second),
@@ -136,17 +120,15 @@ func (d Dedup) Validate() error {
 // Validate checks the bounds of the hot list.
 func (h Hotlist) Validate() error {
 	return errors.Join(
-		env.Between("QUEEN_HOTLIST_SHARDS", h.Shards, 0, maxShards),
 		env.MillisBetween("QUEEN_HOTLIST_RESEED_MS", h.Reseed, time.Second, maxWait),
 		env.MillisBetween("QUEEN_HOTLIST_IDLE_SWEEP_MS", h.IdleSweep, 0, maxWait),
 		env.Between("QUEEN_HOTLIST_WINDOW_BATCH", h.WindowBatch, 1, maxCount),
 	)
 }
 
-// Validate checks the bounds of pop fusion.
+// Validate checks the bounds.
 func (p PopFusion) Validate() error {
 	return errors.Join(
-		env.Between("QUEEN_POP_FUSION_MAX_JOBS", p.MaxClaims, 1, maxPartitions),
 		env.MillisBetween("QUEEN_POP_FUSION_PACE_MS", p.MaxPace, 0, time.Second),
 	)
 }
@@ -165,21 +147,15 @@ func (a Acks) Validate() error {
 	return errors.Join(
 		env.Between("QUEEN_ACK_REGISTRY_MB", a.RegistryMB, 1, maxMB),
 		env.Between("QUEEN_ACK_FUSION_SHARDS", a.FusionShards, 1, maxShards),
-		env.MillisBetween("QUEEN_ACK_FUSION_HOLD_MS", a.FusionHold, time.Millisecond, time.Minute),
 	)
 }
 
 // Validate checks the bounds of admission.
 func (b Budget) Validate() error {
 	problems := []error{
-		env.Between("QUEEN_ADMISSION_MIN", b.Min, 0, 10000),
-		env.Between("QUEEN_ADMISSION_INIT", b.Init, 0, 10000),
 		env.Between("QUEEN_ADMISSION_MAX", b.Max, 0, 10000),
-		env.MillisBetween("QUEEN_ADMISSION_TICK_MS", b.Tick, 10*time.Millisecond, time.Minute),
-		env.Between("QUEEN_ADMISSION_TRAIN_GAP_US", b.TrainGap, 1, 1_000_000),
 		env.Between("QUEEN_ADMISSION_MAX_WAITING", b.MaxWaiting, 1, 1_000_000),
 		env.Between("QUEEN_ADMISSION_BUSY_REQUESTS", b.BusyRequests, 0, 10000),
-		env.Between("QUEEN_ADMISSION_NOSYNC_BUDGET", b.NoSync, 1, 10000),
 	}
 	for _, share := range []struct {
 		name  string
@@ -194,13 +170,5 @@ func (b Budget) Validate() error {
 			})
 		}
 	}
-	if b.Min > 0 && b.Max > 0 && b.Min > b.Max {
-		problems = append(problems, &env.ValueError{
-			Name: "QUEEN_ADMISSION_MIN", Value: strconv.Itoa(b.Min), Allowed: "at most QUEEN_ADMISSION_MAX (" + strconv.Itoa(b.Max) + ")",
-		})
-	}
 	return errors.Join(problems...)
 }
-
-// HotlistShards resolves the shards of a ring.
-func (c *Config) HotlistShards() int { return cmp.Or(c.Hotlist.Shards, c.Fusion.Shards) }

@@ -6,14 +6,12 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/pgtest"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
-	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
 )
 
 // stats holds the counters of one queue or of the whole broker.
@@ -197,20 +195,15 @@ func TestParkedPopsAreCounted(t *testing.T) {
 	require.Eventually(t, func() bool { return parked() == 0 }, 10*time.Second, 10*time.Millisecond)
 }
 
-// broken is a store that fails every push.
-type broken struct{ pushfusion.Store }
-
-func (broken) PushBundle(context.Context, []store.PushSegment, store.LockWait) ([]store.PushVerdict, error) {
-	return nil, &pgconn.PgError{Code: "P0001", Message: "no"}
-}
-
 func TestDatabaseFailuresAreCounted(t *testing.T) {
 	t.Parallel()
-	e := setup(t, func(s pushfusion.Store) pushfusion.Store { return broken{s} })
+	e := setup(t)
+	e.exec(`CREATE FUNCTION public.reject() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'no'; END $$`)
+	e.exec(`CREATE TRIGGER reject BEFORE INSERT ON queen.log_segments FOR EACH ROW EXECUTE FUNCTION public.reject()`)
 	require.Equal(t, []string{wire.StatusFailed, wire.StatusFailed}, statuses(e.pushed(items("q", "p", "m", 2)...)))
+	e.exec(`DROP TRIGGER reject ON queen.log_segments`)
 	e.pushWithoutHint("q", "p", 1)
 	ms := e.popped("q", of("p"))
-	e.exec(`CREATE FUNCTION public.reject() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'no'; END $$`)
 	e.exec(`CREATE TRIGGER reject BEFORE UPDATE ON queen.log_consumers FOR EACH ROW EXECUTE FUNCTION public.reject()`)
 	rs := e.acked(ackOf(ms[0], store.QueueModeGroup, wire.AckCompleted))
 	require.Equal(t, "no", rs[0].Error)

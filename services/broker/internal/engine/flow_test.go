@@ -12,7 +12,7 @@ import (
 	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
+	"github.com/queenmq/queen/services/broker/internal/fusion/round"
 )
 
 func TestPushPopAck(t *testing.T) {
@@ -123,25 +123,28 @@ func TestOneIDPushedConcurrentlyIsStoredOnce(t *testing.T) {
 
 // losing commits every other push call but reports a timeout, as if the response were lost.
 type losing struct {
-	pushfusion.Store
+	round.Store
 	mu    sync.Mutex // protects the fields below
 	calls int
 }
 
-func (l *losing) PushBundle(ctx context.Context, segments []store.PushSegment, wait store.LockWait) ([]store.PushVerdict, error) {
-	results, err := l.Store.PushBundle(ctx, segments, wait)
+func (l *losing) Commit(ctx context.Context, w *round.Work) error {
+	err := l.Store.Commit(ctx, w)
+	if len(w.Segments) == 0 {
+		return err
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.calls++; l.calls%2 == 1 && err == nil {
-		return nil, fmt.Errorf("push: %w", context.DeadlineExceeded)
+		return fmt.Errorf("push: %w", context.DeadlineExceeded)
 	}
-	return results, err
+	return err
 }
 
 func TestLostResponseStoresNothingTwice(t *testing.T) {
 	t.Parallel()
 	lost := &losing{}
-	e := setup(t, func(s pushfusion.Store) pushfusion.Store { lost.Store = s; return lost })
+	e := setup(t, func(s round.Store) round.Store { lost.Store = s; return lost })
 	minted := item("q", "a", "")
 	rs := e.queued(minted, item("q", "b", "x"), minted)
 	require.Equal(t, 1, lost.calls, "the search finds every message")

@@ -172,8 +172,7 @@ func TestDelayedPartitionsAreSkippedAndDoNotHideOthers(t *testing.T) {
 
 	require.Empty(t, e.popped("q", group("g"), partitionsOf(1)))
 	require.Never(t, func() bool {
-		_, ready := e.hot.Age(tenant, "q", "g")
-		return ready > 1 // the periodic recheck may have marked the partition that was served
+		return e.hot.Ready(tenant, "q", "g") > 1 // the periodic recheck may have marked the partition that was served
 	}, 1500*time.Millisecond, 50*time.Millisecond)
 }
 

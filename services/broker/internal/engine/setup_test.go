@@ -35,12 +35,12 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/push"
 	"github.com/queenmq/queen/services/broker/internal/engine/timers"
 	"github.com/queenmq/queen/services/broker/internal/engine/transact"
-	"github.com/queenmq/queen/services/broker/internal/fusion/ackfusion"
-	"github.com/queenmq/queen/services/broker/internal/fusion/popfusion"
 	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
+	"github.com/queenmq/queen/services/broker/internal/fusion/round"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 	"github.com/queenmq/queen/services/broker/internal/limits/quota"
 	"github.com/queenmq/queen/services/broker/internal/notify/announce"
+	"github.com/queenmq/queen/services/broker/internal/notify/poller"
 	"github.com/queenmq/queen/services/broker/internal/notify/wake"
 )
 
@@ -84,21 +84,21 @@ type counting struct {
 	n *atomic.Int64
 }
 
-func (c counting) Ack(ctx context.Context, batches []store.AckRow) ([]ackfusion.Result, error) {
+func (c counting) Ack(ctx context.Context, batches []store.AckRow) ([]round.AckResult, error) {
 	c.n.Add(int64(len(batches)))
 	return c.Batches.Ack(ctx, batches)
 }
 
-// storeWrapper wraps the store that pushes use.
-type storeWrapper func(pushfusion.Store) pushfusion.Store
+// storeWrapper wraps the store that rounds use.
+type storeWrapper func(round.Store) round.Store
 
 func setup(t *testing.T, wraps ...storeWrapper) *engine {
 	t.Helper()
 	return broker(t, pgtest.New(t), false, wraps...)
 }
 
-// broker returns an engine on a database that other engines may share. A plain one has no ack
-// fusion, pop fusion or registry of batches.
+// broker returns an engine on a database that other engines may share. A plain one keeps its acks and
+// claims out of the rounds, and has no registry of batches.
 func broker(t *testing.T, db *pgdb.DB, plain bool, wraps ...storeWrapper) *engine {
 	t.Helper()
 	return assemble(t, db, variant{plain: plain, pops: pop.Config{PendingGate: true}}, wraps...)
@@ -106,9 +106,10 @@ func broker(t *testing.T, db *pgdb.DB, plain bool, wraps ...storeWrapper) *engin
 
 // variant selects the optimizations of an engine.
 type variant struct {
-	plain bool // no ack fusion, pop fusion or registry of batches
-	cold  bool // no hot list
-	pops  pop.Config
+	plain    bool // see broker
+	cold     bool // no hot list
+	unhinted bool // it knows that no sweeper sends hints
+	pops     pop.Config
 }
 
 func assemble(t *testing.T, db *pgdb.DB, v variant, wraps ...storeWrapper) *engine {
@@ -130,7 +131,7 @@ func assemble(t *testing.T, db *pgdb.DB, v variant, wraps ...storeWrapper) *engi
 	options := settings.New(settings.Config{}, e.store)
 	announcer := &announce.Announcer{Local: announce.Local{Waker: hub, Partitions: memo}}
 	if !v.cold {
-		e.hot, err = hotlist.New(hotlist.Config{}, hotlist.Deps{Store: e.store, Settings: options, Waker: hub, Meter: noop.Meter{}, Logger: logger})
+		e.hot, err = hotlist.New(hotlist.Config{}, hotlist.Deps{Store: hotlist.DB{Store: e.store, Pool: db}, Settings: options, Waker: hub, Meter: noop.Meter{}, Logger: logger})
 		require.NoError(t, err)
 		announcer.HotList = e.hot
 	}
@@ -139,29 +140,27 @@ func assemble(t *testing.T, db *pgdb.DB, v variant, wraps ...storeWrapper) *engi
 		Store: e.store, Pool: db.Stat, Counters: counters, Meter: noop.Meter{}, Log: logger,
 	})
 	require.NoError(t, err)
-	var pushStore pushfusion.Store = e.store
+	var roundStore round.Store = round.DB{Store: e.store, Pool: db}
 	for _, wrap := range wraps {
-		pushStore = wrap(pushStore)
+		roundStore = wrap(roundStore)
 	}
-	fuser, err := pushfusion.New(pushfusion.Config{MaxGather: 10 * time.Millisecond}, pushfusion.Deps{
-		Store: pushStore, Finder: ambiguous.Finder{DB: db, Store: e.store, Reader: reader}, Settings: options, Packer: packer, Reader: reader, Admission: gate, Announcer: announcer,
-		Meter: noop.Meter{}, Logger: logger,
+	rounds, err := round.New(round.Config{AcksAlone: plain}, round.Deps{Store: roundStore, Admission: gate, Drained: e.hot.Drained, Meter: noop.Meter{}})
+	require.NoError(t, err)
+	fuser, err := pushfusion.New(pushfusion.Config{}, pushfusion.Deps{
+		Rounds: rounds, Store: e.store, Finder: ambiguous.Finder{DB: db, Store: e.store, Reader: reader}, Settings: options, Packer: packer, Reader: reader, Admission: gate, Announcer: announcer,
+		Stored: e.hot.Stored, Meter: noop.Meter{}, Logger: logger,
 	})
 	require.NoError(t, err)
 	e.push, err = push.New(push.Config{}, push.Deps{Fuser: fuser, Admission: gate, IDs: ids, Counters: counters, Meter: noop.Meter{}})
 	require.NoError(t, err)
-	var popFuser *popfusion.Fuser
-	if !plain {
-		popFuser, err = popfusion.New(popfusion.Config{}, popfusion.Deps{Store: e.store, Admission: gate, Meter: noop.Meter{}})
-		require.NoError(t, err)
-	}
+	v.pops.ClaimAlone = plain
 	e.pop, err = pop.New(v.pops, pop.Deps{
-		Store: e.store, Settings: options, Reader: reader, Admission: gate, Hub: hub, Partitions: memo, HotList: e.hot, Fusion: popFuser, Registry: e.registry, IDs: ids,
+		Store: pop.DB{Store: e.store, Pool: db}, Settings: options, Reader: reader, Admission: gate, Hub: hub, Partitions: memo, HotList: e.hot, Rounds: rounds, Announcer: announcer, Registry: e.registry, IDs: ids,
 		Counters: counters, Meter: noop.Meter{}, Logger: logger,
 	})
 	require.NoError(t, err)
 	e.ack, err = ack.New(ack.Config{}, ack.Deps{
-		Store: e.store, Batches: counting{e.batches(gate, plain), &e.fullBatches}, Registry: e.registry, DeadLetters: filer, Late: late, Admission: gate, Announcer: announcer,
+		Store: e.store, Batches: counting{rounds, &e.fullBatches}, Registry: e.registry, DeadLetters: filer, Late: late, Admission: gate, Announcer: announcer,
 		Counters: counters, Partitions: memo, Meter: noop.Meter{}, Logger: logger,
 	})
 	require.NoError(t, err)
@@ -176,6 +175,14 @@ func assemble(t *testing.T, db *pgdb.DB, v variant, wraps ...storeWrapper) *engi
 	t.Cleanup(e.pop.Close)
 	e.loop(e.hot.Run)
 	e.loop(e.pop.Run)
+	changes, err := poller.NewChanges(poller.Deps{
+		Store: poller.DB{Pool: db}, HotList: e.hot, Wake: hub.Wake, Hinted: func() bool { return !v.unhinted }, Waiting: e.pop.Waiters, Topics: e.pop.Topics,
+		Meter: noop.Meter{}, Logger: logger,
+	})
+	require.NoError(t, err)
+	e.loop(func(ctx context.Context) error {
+		return poller.Run(ctx, logger, append(changes.Polls(), e.pop.Polls()...)...)
+	})
 	return e
 }
 
@@ -188,17 +195,6 @@ func (e *engine) loop(loop func(context.Context) error) {
 		stop()
 		require.NoError(e.t, <-ended)
 	})
-}
-
-func (e *engine) batches(gate *admission.Gate, plain bool) ack.Batches {
-	if plain {
-		return &ackfusion.Direct{Store: e.store, Admission: gate}
-	}
-	fuser, err := ackfusion.New(ackfusion.Config{}, ackfusion.Deps{
-		Store: e.store, Admission: gate, Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
-	})
-	require.NoError(e.t, err)
-	return fuser
 }
 
 func (e *engine) configure(queue, options string) {

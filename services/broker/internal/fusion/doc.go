@@ -1,11 +1,10 @@
 // Package fusion lets concurrent requests share one database transaction.
 //
-//	pushfusion  packs the pushes of many requests into shared segments
-//	popfusion   claims for many pops of one consumer group
-//	ackfusion   commits many full-batch acks
+//	round       commits the pending pushes, acks and claims of all queues together
+//	pushfusion  packs the pushes of many requests into shared segments, and forms the bundle of a round
 //
-// Batcher, in this package, forms the batches of pops, acks, key operations and lease searches.
-// Pushes have their own, since they also merge messages into segments.
+// Batcher, in this package, forms the batches of what has no place in a round: acks by hash, key
+// operations, SQS calls and lease searches.
 //
 // These packages may import cache, limits and dbcall.
 package fusion

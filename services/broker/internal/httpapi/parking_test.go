@@ -27,6 +27,8 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/cache/settings"
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
+	"github.com/queenmq/queen/services/broker/internal/fusion/round"
+	"github.com/queenmq/queen/services/broker/internal/fusion/round/roundtest"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 	"github.com/queenmq/queen/services/broker/internal/notify/wake"
@@ -75,6 +77,7 @@ func setupParking(t *testing.T, adjust ...func(*parts)) *parking {
 	require.NoError(t, err)
 	p.svc, err = pop.New(pop.Config{}, pop.Deps{
 		Store: p.store, Settings: settings.New(settings.Config{}, p.store), Reader: reader, Admission: gate, Hub: p.hub,
+		Rounds:     roundtest.New(t, round.Config{}, gate, roundtest.Store{}),
 		Partitions: memo, IDs: mint.NewSource(), Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
 	})
 	require.NoError(t, err)

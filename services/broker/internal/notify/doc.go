@@ -2,7 +2,7 @@
 //
 //	announce   passes a commit on to the caches, the parked pops and the other brokers
 //	wake       parks long polls and wakes as many as can be served
-//	timerpoll  polls for fired timers when no sweeper sends hints
+//	poller     asks the database for what nothing has announced
 //
 // These packages may import cache, limits and dbcall.
 package notify

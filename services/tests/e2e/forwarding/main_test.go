@@ -23,7 +23,7 @@ const (
 
 	// The calls, as the metrics name them, and a part of their statements.
 	push, pushSQL   = "push", "log_push_multi"
-	claim, claimSQL = "claim", "log_pop_list"
+	claim, claimSQL = "claim", "log_pop_round"
 
 	// group has a lease that outlasts every test, so only handing it back frees a partition.
 	group = "consumerGroup=g&subscriptionMode=all&leaseSeconds=3600"

@@ -1,7 +1,9 @@
 package hotlist
 
 import (
+	"cmp"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -62,13 +64,15 @@ type Result struct {
 	Count                int // number of messages claimed
 }
 
-// Checkout holds the candidate partitions of one pop. It is not safe for concurrent use. Callers
-// should defer Abandon, which does nothing after Return.
+// Checkout holds the candidate partitions of one pop. It is not safe for concurrent use, and must be returned or
+// abandoned.
 type Checkout struct {
-	ring  *ring
-	names []string
-	skip  bool
-	taken *[]taken // nil after Return or Abandon
+	ring    *ring
+	names   []string
+	ids     []uuid.UUID
+	taken   []taken // nil after Return or Abandon
+	pending int     // messages that the candidates are known to have
+	skip    bool
 }
 
 // taken records the state of a slot at the time it was checked out.
@@ -77,52 +81,62 @@ type taken struct {
 	first     int64
 	partition int32
 	pending   uint32
-	epoch     uint16
 	fresh     flags // only the fresh bit
+	pushed    bool  // the slot was idle, and was taken for a Push
 	result    int16 // index of its Result, or none
 }
 
-// Checkout takes up to k ready partitions, and stops early once their pending messages cover batch.
-// It returns a non-nil Checkout only with the state Served.
-func (l *List) Checkout(tenant uuid.UUID, queue, group string, k, batch int) (*Checkout, State) {
-	if l == nil {
-		return nil, Unknown
-	}
-	q := l.queue(tenant, queue)
-	if q == nil {
-		return nil, Unknown
-	}
-	r := q.find(group)
+// Push is a write that has not committed yet, and that a claim in the same transaction will see.
+type Push struct {
+	Partition string
+	Count     int
+}
+
+// Checkout takes up to k ready partitions, and stops early once their pending messages cover batch. If they do not, it
+// goes on with the idle partitions among pushes, and removes from that list what it has examined. pushes may be nil.
+// Checkout returns a non-nil Checkout only with the state Served.
+func (l *List) Checkout(tenant uuid.UUID, queue, group string, k, batch int, pushes *[]Push) (*Checkout, State) {
+	r := l.ring(tenant, queue, group)
 	if r == nil {
 		return nil, Unknown
 	}
 	now := l.now()
-	r.checkoutAt.Store(now)
-	r.used.Store(true)
-	q.used.Store(true)
-	// Read this before looking for partitions. Otherwise a rescan that finished in between could
-	// make a ring that it just filled appear empty.
-	cold := r.rescan.cold(now, r.watched.Load(), l.cfg.Reseed)
-	if r.ready.Load() == 0 && !r.armed.Load() {
-		return nil, r.emptyState(now, cold)
-	}
-	c := &Checkout{ring: r, taken: l.buffers.Get().(*[]taken)}
-	c.collect(max(1, k), max(1, batch), now)
-	if len(*c.taken) == 0 {
-		c.finish()
-		return nil, r.emptyState(now, cold)
-	}
-	c.names = make([]string, len(*c.taken))
-	q.mu.RLock()
-	defer q.mu.RUnlock()
+	cold := r.use(now)
+	c := &Checkout{ring: r}
+	r.queue.mu.Lock()
+	defer r.queue.mu.Unlock()
 	if r.dropped.Load() {
-		c.finish()
 		return nil, Unknown
 	}
-	for i := range *c.taken {
-		c.names[i] = q.table.name((*c.taken)[i].partition)
+	if c.collect(max(1, k), max(1, batch), now, pushes); len(c.taken) == 0 {
+		return nil, r.emptyState(now, cold)
 	}
 	return c, Served
+}
+
+// Peek returns the state that Checkout would, and counts as a use of the ring like it.
+func (l *List) Peek(tenant uuid.UUID, queue, group string) State {
+	r := l.ring(tenant, queue, group)
+	if r == nil {
+		return Unknown
+	}
+	now := l.now()
+	cold := r.use(now)
+	r.set.mu.Lock()
+	defer r.set.mu.Unlock()
+	if r.set.drain(now, nil); r.set.head == none {
+		return r.emptyState(now, cold)
+	}
+	return Served
+}
+
+// use records that a pop looks at the ring, and reports whether the ring may be incomplete. Call it before looking
+// for partitions. Otherwise a rescan that finished in between could make a ring that it just filled appear empty.
+func (r *ring) use(now int64) (cold bool) {
+	r.checkoutAt.Store(now)
+	r.used.Store(true)
+	r.queue.used.Store(true)
+	return r.rescan.cold(now, r.watched.Load(), r.queue.list.cfg.Reseed)
 }
 
 // emptyState records that a checkout found nothing, and returns the state to report.
@@ -134,66 +148,48 @@ func (r *ring) emptyState(now int64, cold bool) State {
 	return Empty
 }
 
-// collect takes partitions from the shards round-robin, a few from each per round.
-func (c *Checkout) collect(k, batch int, now int64) {
-	r := c.ring
-	n := len(r.shards)
-	o := r.queue.options()
-	begin := int(r.turn.Add(1))
-	pending := 0
-	for round, found := 0, true; found && len(*c.taken) < k && pending < batch; round++ {
-		found = false
-		for i := 0; i < n && len(*c.taken) < k && pending < batch; i++ {
-			s := &r.shards[(begin+i)%n]
-			s.mu.Lock()
-			if round == 0 {
-				s.drain(now, nil)
-			}
-			for range max(1, k/n) {
-				m, ok := s.take(c, now, o)
-				if !ok {
-					break
-				}
-				found = true
-				if pending += m; len(*c.taken) >= k || pending >= batch {
-					break
-				}
-			}
-			s.mu.Unlock()
+// collect takes the candidates. The caller holds queue.mu for writing.
+func (c *Checkout) collect(k, batch int, now int64, pushes *[]Push) {
+	s, q := &c.ring.set, c.ring.queue
+	o := q.options()
+	wantsMore := func() bool { return len(c.taken) < k && c.pending < batch }
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.drain(now, nil)
+	for s.head != none && wantsMore() {
+		free := s.released(s.head, now, o)
+		if len(c.taken) > 0 && free != c.skip {
+			return // one claim has one SkipWindow
+		}
+		c.skip = free
+		c.add(s.head, now, o)
+	}
+	if pushes == nil || o.defers() || c.ring.pausedUntil.Load() > now {
+		return
+	}
+	for ; len(*pushes) > 0 && wantsMore(); *pushes = (*pushes)[1:] {
+		push := (*pushes)[0]
+		if i, ok := q.intern(push.Partition); ok && s.slot(i).state == idle {
+			c.add(i, now, o)
+			c.pending += push.Count
 		}
 	}
 }
 
-// take checks out the oldest ready partition of a shard and returns its pending count. It skips a
-// partition that would need a different SkipWindow than those already taken.
-func (s *shard) take(c *Checkout, now int64, o *deferral) (pending int, ok bool) {
-	i := s.head
-	if i == none {
-		return 0, false
-	}
-	free := s.released(i, now, o)
-	if len(*c.taken) > 0 && free != c.skip {
-		return 0, false
-	}
-	c.skip = free
-	return int(min(s.checkOut(c, i, now, o), 1<<30)), true
-}
-
-// checkOut adds a partition to c and returns its pending count.
-func (s *shard) checkOut(c *Checkout, i int32, now int64, o *deferral) (pending uint32) {
+// add checks out a slot. The caller holds queue.mu and slotSet.mu.
+func (c *Checkout) add(i int32, now int64, o *deferral) {
+	s, table := &c.ring.set, &c.ring.queue.table
 	x := s.slots.at(i)
-	t := taken{since: x.at, partition: s.partition(i), pending: x.pending, fresh: x.flags & fresh, result: none}
+	t := taken{since: x.at, partition: i, pending: x.pending, fresh: x.flags & fresh, pushed: x.state == idle, result: none}
 	s.leave(x)
 	s.enter(x, inflight, now)
-	x.epoch++
 	x.pending = 0
 	x.flags &^= fresh | promoted
-	t.epoch = x.epoch
 	if seen := s.times(i, o); seen != nil {
 		t.first, seen.first = seen.first, 0
 	}
-	*c.taken = append(*c.taken, t)
-	return t.pending
+	c.taken, c.names, c.ids = append(c.taken, t), append(c.names, table.name(i)), append(c.ids, table.id(i))
+	c.pending += int(min(t.pending, 1<<30))
 }
 
 // Partitions returns the names of the candidates, in the order in which to try them.
@@ -204,18 +200,11 @@ func (c *Checkout) Partitions() []string {
 	return c.names
 }
 
-// IDs returns the ids of the candidates, and must precede Return and Abandon. An id is zero until a claim
-// or a rescan has reported it, and may be stale.
-func (c *Checkout) IDs() []uuid.UUID {
-	ids := make([]uuid.UUID, len(*c.taken))
-	q := c.ring.queue
-	q.mu.RLock()
-	defer q.mu.RUnlock()
-	for i := range ids {
-		ids[i] = q.table.id((*c.taken)[i].partition)
-	}
-	return ids
-}
+// IDs returns the ids of the candidates. An id is zero until a claim or a rescan has reported it, and may be stale.
+func (c *Checkout) IDs() []uuid.UUID { return c.ids }
+
+// OnlyPushes reports whether all candidates were taken for a Push.
+func (c *Checkout) OnlyPushes() bool { return c.taken[0].pushed }
 
 // SkipWindow reports whether the ring has already applied windowBuffer to every candidate.
 func (c *Checkout) SkipWindow() bool { return c != nil && c.skip }
@@ -226,44 +215,22 @@ func (c *Checkout) Return(results []Result) {
 	if c == nil || c.taken == nil {
 		return
 	}
-	defer c.finish()
 	c.matchResults(results)
 	c.recordIDs(results)
-	served := false
-	for i := range results {
-		served = served || results[i].Kind <= TookAutoAck
-	}
-	if !served {
+	if !slices.ContainsFunc(results, func(v Result) bool { return v.Kind <= TookAutoAck }) {
 		c.ring.emptyAt.Store(c.ring.queue.list.now())
 		c.ring.queue.list.metrics.emptyClaim()
 	}
-	ts := *c.taken
-	for i := len(ts) - 1; i >= 0; i-- { // in reverse, so that restored slots keep their order
-		var v *Result
-		if ts[i].result != none {
-			v = &results[ts[i].result]
-		}
-		c.checkIn(&ts[i], i, v, false)
-	}
+	slices.Reverse(c.taken) // so that restored slots keep their order
+	c.checkIn(results, false)
 }
 
 // Abandon makes all candidates ready again. They go to the tail of the ready list, because they may
 // have caused the failure. Abandon does nothing after Return.
 func (c *Checkout) Abandon() {
-	if c == nil || c.taken == nil {
-		return
+	if c != nil && c.taken != nil {
+		c.checkIn(nil, true)
 	}
-	defer c.finish()
-	for i := range *c.taken {
-		c.checkIn(&(*c.taken)[i], i, nil, true)
-	}
-}
-
-func (c *Checkout) finish() {
-	l := c.ring.queue.list
-	*c.taken = (*c.taken)[:0]
-	l.buffers.Put(c.taken)
-	c.taken = nil
 }
 
 // matchResults pairs each result with its candidate. Results usually arrive in candidate order.
@@ -276,7 +243,7 @@ func (c *Checkout) matchResults(results []Result) {
 				at = 0
 			}
 			if c.names[i] == results[v].Partition {
-				(*c.taken)[i].result = int16(v)
+				c.taken[i].result = int16(v)
 				break
 			}
 		}
@@ -287,8 +254,8 @@ func (c *Checkout) matchResults(results []Result) {
 func (c *Checkout) recordIDs(results []Result) {
 	var few [8]idBinding
 	bindings := few[:0]
-	for i := range *c.taken {
-		t := &(*c.taken)[i]
+	for i := range c.taken {
+		t := &c.taken[i]
 		if t.result != none && results[t.result].PartitionID != uuid.Nil {
 			bindings = append(bindings, idBinding{t.partition, c.names[i], results[t.result].PartitionID})
 		}
@@ -298,36 +265,31 @@ func (c *Checkout) recordIDs(results []Result) {
 	}
 }
 
-// checkIn applies a result, which may be nil, and wakes a pop if the partition is ready again.
-func (c *Checkout) checkIn(t *taken, n int, v *Result, abandoned bool) {
-	r := c.ring
-	if r.dropped.Load() {
-		return
-	}
-	l, o := r.queue.list, r.queue.options()
-	now := l.now()
-	s, i := r.shardOf(t.partition)
+// checkIn applies the results. It then wakes the group, whose pops may wait for a partition or for the end of the
+// checkout.
+func (c *Checkout) checkIn(results []Result, abandoned bool) {
+	r, s := c.ring, &c.ring.set
+	l := r.queue.list
+	vc := resultContext{now: l.now(), o: r.queue.options(), skipped: c.skip}
 	s.mu.Lock()
-	x := s.slots.at(i)
-	if x.state != inflight || x.epoch != t.epoch {
-		s.mu.Unlock()
-		return // the checkout timed out and the slot was reclaimed
+	for n := range c.taken {
+		switch t := &c.taken[n]; {
+		case !abandoned && t.result != none:
+			vc.until = results[t.result].Until.Sub(l.deps.Now())
+			s.apply(t.partition, t, &results[t.result], vc)
+		case t.pushed && !s.slots.at(t.partition).is(promoted):
+			s.nothing(t.partition, t, vc) // the push is announced if it has committed
+		case abandoned:
+			s.undoCheckOut(t.partition, t, vc.o)
+			s.append(t.partition, vc.now)
+		default:
+			s.undoCheckOut(t.partition, t, vc.o)
+			s.restore(t.partition, cmp.Or(t.since, vc.now))
+		}
 	}
-	switch {
-	case abandoned:
-		s.undoCheckOut(i, t, o)
-		s.append(i, now)
-	case v == nil:
-		s.undoCheckOut(i, t, o)
-		s.restore(i, t.since)
-	default:
-		s.apply(i, t, v, resultContext{now: now, o: o, skipped: c.skip, until: v.Until.Sub(l.deps.Now())})
-	}
-	again := x.state == ready
 	s.mu.Unlock()
-	if again {
-		r.queue.wake(c.names[n])
-	}
+	c.taken = nil
+	r.wake()
 }
 
 // resultContext holds the conditions under which a result is applied.
@@ -338,8 +300,8 @@ type resultContext struct {
 	until   time.Duration // time left until Result.Until
 }
 
-// undoCheckOut restores the pending count, flags and first signal time that checkOut cleared.
-func (s *shard) undoCheckOut(i int32, t *taken, o *deferral) {
+// undoCheckOut restores the pending count, flags and first signal time that Checkout.add cleared.
+func (s *slotSet) undoCheckOut(i int32, t *taken, o *deferral) {
 	x := s.slots.at(i)
 	x.pending = add(x.pending, t.pending)
 	x.flags |= t.fresh
@@ -349,7 +311,7 @@ func (s *shard) undoCheckOut(i int32, t *taken, o *deferral) {
 }
 
 // apply moves a checked-out slot to the state that its result calls for.
-func (s *shard) apply(i int32, t *taken, v *Result, vc resultContext) {
+func (s *slotSet) apply(i int32, t *taken, v *Result, vc resultContext) {
 	switch v.Kind {
 	case Took, TookAutoAck:
 		s.took(i, v, vc)
@@ -376,7 +338,7 @@ func (s *shard) apply(i int32, t *taken, v *Result, vc resultContext) {
 }
 
 // took checks in a partition from which messages were claimed.
-func (s *shard) took(i int32, v *Result, vc resultContext) {
+func (s *slotSet) took(i int32, v *Result, vc resultContext) {
 	x := s.slots.at(i)
 	again := x.is(promoted)
 	x.flags &^= emptied | windowDone | promoted
@@ -418,7 +380,7 @@ func (s *shard) took(i int32, v *Result, vc resultContext) {
 // nothing checks in a partition that had no messages. The claim disproved the signals from before
 // the checkout, so only newer ones count. The partition is checked again while a deferral may still
 // hide messages.
-func (s *shard) nothing(i int32, t *taken, vc resultContext) {
+func (s *slotSet) nothing(i int32, t *taken, vc resultContext) {
 	x := s.slots.at(i)
 	x.flags &^= emptied | windowDone | promoted
 	if x.is(fresh) {
@@ -437,7 +399,7 @@ func (s *shard) nothing(i int32, t *taken, vc resultContext) {
 }
 
 // unavailable checks in a partition that cannot be claimed for a while.
-func (s *shard) unavailable(i int32, t *taken, vc resultContext, pause time.Duration, why flags) {
+func (s *slotSet) unavailable(i int32, t *taken, vc resultContext, pause time.Duration, why flags) {
 	x := s.slots.at(i)
 	s.undoCheckOut(i, t, vc.o)
 	if x.is(promoted) {

@@ -16,7 +16,6 @@ import (
 
 // Defaults of Config.
 const (
-	ShardsDefault        = 8
 	ReseedDefault        = 30 * time.Second
 	WindowBatchDefault   = 100
 	WaiterTimeoutDefault = 5 * time.Second
@@ -25,9 +24,6 @@ const (
 
 // Intervals and limits.
 const (
-	// WakeTick is the interval over which the wakes of a queue are coalesced while the database is
-	// busy. The first wake after a pause is delivered immediately.
-	WakeTick = 5 * time.Millisecond
 	// WheelTick is the resolution of the wheel for partitions that are not due soon.
 	WheelTick = 50 * time.Millisecond
 	// RescanTick is the longest interval between checks for rings that are due for a rescan.
@@ -48,14 +44,12 @@ const (
 	HoldMax = 30 * 24 * time.Hour
 	// ManyHeld is the number of held partitions from which a search of the queue counts as expensive.
 	ManyHeld = 1000
-	// CheckoutTimeout is the age at which a checkout is considered lost. It exceeds every statement
-	// deadline.
-	CheckoutTimeout = 2 * time.Minute
 	// PageSize and MaxPages limit one rescan. MaxPartitions limits the table of one queue.
 	PageSize      = 10_000
 	MaxPages      = 200
 	MaxPartitions = PageSize * MaxPages
 
+	tickMin         = 5 * time.Millisecond  // shortest pause between two ticks of the wheel
 	revisitMin      = 50 * time.Millisecond // shortest park of a partition that may have hidden messages
 	visibilitySlack = 2*Grace + time.Second // margin after a deferral until no message can be hidden
 	phaseSpread     = 15 * time.Second      // shortest period over which rescans are staggered
@@ -68,7 +62,6 @@ const (
 	watchLimit      = 5000                  // partitions per ring and watch query
 	watchSpanMax    = time.Minute
 	wakeMax         = 64   // pops woken per ring for one wheel tick or one page
-	debounceMax     = 4096 // partitions per debouncer; more become one wake for any partition
 	internChunk     = 512  // names added per lock acquisition
 	collectChunk    = 8192 // partitions examined per lock acquisition
 	collectMin      = 1024 // tables up to this size are never shrunk
@@ -80,7 +73,6 @@ type limits struct{ page, pages, partitions int }
 
 // Config tunes a List. Zero values take the defaults.
 type Config struct {
-	Shards int           // number of shards per ring
 	Reseed time.Duration // interval between rescans of a ring
 	// IdleSweep is how long unused queues and rings are kept. 0 keeps them forever.
 	IdleSweep   time.Duration
@@ -92,7 +84,6 @@ type Config struct {
 }
 
 func (c Config) withDefaults() Config {
-	c.Shards = cmp.Or(c.Shards, ShardsDefault)
 	c.Reseed = cmp.Or(c.Reseed, ReseedDefault)
 	c.WindowBatch = min(cmp.Or(c.WindowBatch, WindowBatchDefault), math.MaxInt32)
 	c.WaiterTimeout = cmp.Or(c.WaiterTimeout, WaiterTimeoutDefault)
@@ -100,19 +91,22 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Store is the part of the store that the list reads.
+// Store is the part of the store that the list reads. DB implements it.
 type Store interface {
 	HotlistRescan(ctx context.Context, r store.HotlistRing, after uuid.UUID, limit int, ahead time.Duration) ([]store.PartitionRef, store.Waits, error)
 	HotlistWatchExcept(
 		ctx context.Context, rings []store.HotlistRing, known []store.KnownPush, within time.Duration, limit int, ahead time.Duration,
 	) ([]store.HotlistSight, error)
+	// PendingRings returns the positions of the rings whose rescan may list something, or whose queue has more than
+	// that many partitions.
+	PendingRings(ctx context.Context, rings []store.HotlistRing, partitions int) ([]int, error)
 	HotlistUnleased(ctx context.Context, keys []store.LaneGroup) ([]int, error)
 }
 
 // Waker wakes the pops that wait for a partition. An empty partition means any partition.
 type Waker interface {
 	Wake(tenant uuid.UUID, queue, partition string)
-	// Free wakes one pop of a group.
+	// Free wakes the queue-wide pops of one group.
 	Free(tenant uuid.UUID, queue, group string)
 }
 
@@ -122,9 +116,7 @@ type Deps struct {
 	Settings *settings.Cache
 	Waker    Waker
 	// Admit acquires an admission slot for one page of a rescan. If it is nil, no slot is needed.
-	Admit func(ctx context.Context) (release func(), err error)
-	// Delay shortens WakeTick while the database is not busy. If it is nil, WakeTick always applies.
-	Delay  func(most time.Duration) time.Duration
+	Admit  func(ctx context.Context) (release func(), err error)
 	Meter  metric.Meter
 	Logger *slog.Logger
 	// Now is the clock (default time.Now).

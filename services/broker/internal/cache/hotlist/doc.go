@@ -8,8 +8,8 @@
 // # Structure
 //
 // Each queue has a table that gives every partition name a dense number and holds the partition id
-// if it is known. Each group that pops the queue has a ring, which holds one slot per number and is
-// split into shards. A slot is in one of four states:
+// if it is known. Each group that pops the queue has a ring, which holds one slot per number.
+// A slot is in one of four states:
 //
 //	idle      no messages are known
 //	ready     in the FIFO list of partitions to claim
@@ -41,10 +41,10 @@
 //
 // # Checkout and check-in
 //
-// A checkout makes the due slots of the wheel ready, and takes ready partitions from the shards
-// round-robin until their pending counts cover the batch. Each checkout increments the slot's
-// epoch, so that a late check-in is discarded if the slot was reclaimed in the meantime. A check-in
-// to a dropped ring is discarded too. Otherwise the claim's result decides:
+// A checkout makes the due slots of the wheel ready, and takes ready partitions in order until their
+// pending counts cover the batch. A claim that shares its transaction with pushes may also take their
+// idle partitions. Those become idle again unless the claim has a result for them, because the push
+// is announced after its commit. At the check-in, the claim's result decides:
 //
 //	Took         wheel, until the lease expires but for at most 1 s
 //	TookAutoAck  ready if messages remain; otherwise idle, unless fresh
@@ -58,7 +58,7 @@
 //	abandoned    ready, at the tail of the list
 //
 // A fresh partition that is not leased is placed as if it were idle and had just received a signal.
-// A check-in that makes a partition ready wakes a pop for it.
+// Every check-in wakes the group.
 //
 // When a lease ends with its whole batch settled, Promote unparks the partition. It becomes ready
 // if the claim left messages, is placed as after a signal if it is only fresh, and becomes idle
@@ -107,10 +107,12 @@
 // 2,000,000 partitions. A rescan that reaches either limit stops, and the next one resumes from
 // there. Partitions beyond the limit wait until others have been drained.
 //
-// The watch query runs once a second for all rings that were recently found empty, and returns the
-// partitions written in the last 2 s, except by the pushes that this broker has announced itself. Rings
-// that missed a run share a second query that reaches further back. The query also makes up for other
-// lost hints:
+// One statement tells for many rings of small queues whether their periodic rescan would list anything.
+//
+// The watch query is for the rings that were recently found empty, and returns the partitions written in
+// the last 2 s, except by the pushes that this broker has announced itself. It runs for a ring when the
+// poller reports a change, and once after each rescan. Rings that missed a poll share a second query
+// that reaches further back. The query also makes up for other lost hints:
 //
 //	too many partitions to return               a rescan is requested
 //	a wait has just ended, or ends within 2 s   the partition is returned
@@ -122,12 +124,11 @@
 //
 // A partition with a known id takes at most 64 bytes plus its name, which TestMemoryPerPartition
 // enforces. Each further group adds a slot of 24 bytes. Parking a partition adds 16 bytes, as does
-// a deferral on its queue. A checkout allocates twice, and a
-// signal for a known partition does not allocate.
+// a deferral on its queue. A signal for a known partition does not allocate.
 //
 // # Locks
 //
-// The lock order is List.mu, queue.mu, shard.mu, List.timerMu. rescanState.mu may be taken under
-// queue.mu, and rescanStats.mu under rescanState.mu. The locks of idIndex, debouncer,
+// The lock order is List.mu, queue.mu, slotSet.mu, List.timerMu. rescanState.mu may be taken under
+// queue.mu, and rescanStats.mu under rescanState.mu. The locks of idIndex,
 // leaseChecks and knownPushes are never held with another.
 package hotlist

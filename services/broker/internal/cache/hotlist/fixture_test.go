@@ -81,7 +81,7 @@ func (b *fixture) slotOf(partition string) slot {
 	if !ok {
 		return slot{}
 	}
-	s, i := b.ringOf().shardOf(number)
+	s, i := &b.ringOf().set, number
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return *s.slot(i)
@@ -97,10 +97,15 @@ func (b *fixture) due(partition string) time.Duration {
 	return time.Duration(x.at - b.List.now())
 }
 
+// poll watches the rings as if every queue had changed.
+func (b *fixture) poll() error {
+	return b.Watch(b.t.Context(), func(uuid.UUID, string) bool { return true }, true)
+}
+
 // take checks out k partitions.
 func (b *fixture) take(k int) *Checkout {
 	b.t.Helper()
-	c, state := b.Checkout(tenant, "q", "g", k, 1<<20)
+	c, state := b.Checkout(tenant, "q", "g", k, 1<<20, nil)
 	require.Equal(b.t, Served, state)
 	return c
 }
@@ -118,36 +123,34 @@ func (b *fixture) check() {
 	b.t.Helper()
 	for _, r := range b.rings() {
 		listed, holds := 0, 0
-		for i := range r.shards {
-			s := &r.shards[i]
-			s.mu.Lock()
-			var count [states]int
-			for j := range s.slots.n {
-				x := s.slots.at(j)
-				count[x.state]++
-				if x.isHeld() {
-					holds++
-				}
-				if x.state == wheel {
-					require.True(b.t, slices.Contains(s.heap, heapEntry{x.at, j}), "a parked slot is in the heap")
-					require.True(b.t, r.armed.Load())
-				}
+		s := &r.set
+		s.mu.Lock()
+		var count [states]int
+		for j := range s.slots.n {
+			x := s.slots.at(j)
+			count[x.state]++
+			if x.isHeld() {
+				holds++
 			}
-			n, prev := 0, int32(none)
-			for j := s.head; j != none; j = s.slots.at(j).next {
-				require.Equal(b.t, ready, s.slots.at(j).state)
-				require.Equal(b.t, prev, s.slots.at(j).prev)
-				prev = j
-				n++
+			if x.state == wheel {
+				require.True(b.t, slices.Contains(s.heap, heapEntry{x.at, j}), "a parked slot is in the heap")
+				require.True(b.t, r.armed.Load())
 			}
-			require.Equal(b.t, s.tail, prev)
-			require.Equal(b.t, count[ready], n)
-			for st := ready; st < states; st++ {
-				require.Equal(b.t, count[st], s.count[st])
-			}
-			listed += n
-			s.mu.Unlock()
 		}
+		n, prev := 0, int32(none)
+		for j := s.head; j != none; j = s.slots.at(j).next {
+			require.Equal(b.t, ready, s.slots.at(j).state)
+			require.Equal(b.t, prev, s.slots.at(j).prev)
+			prev = j
+			n++
+		}
+		require.Equal(b.t, s.tail, prev)
+		require.Equal(b.t, count[ready], n)
+		for st := ready; st < states; st++ {
+			require.Equal(b.t, count[st], s.count[st])
+		}
+		listed += n
+		s.mu.Unlock()
 		require.Equal(b.t, int64(listed), r.ready.Load())
 		require.Equal(b.t, int64(holds), r.held.Load())
 	}
@@ -186,10 +189,23 @@ type fakeStore struct {
 	paused     time.Duration
 	err        error
 	pages      int
+	shared     int // calls of PendingRings
 	watches    []time.Duration
 	known      []store.KnownPush // of the last watch query
 	reads      int               // number of settings reads
 	onPage     func(after uuid.UUID)
+}
+
+func (f *fakeStore) PendingRings(_ context.Context, rings []store.HotlistRing, _ int) (positions []int, err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.shared++
+	for i, r := range rings {
+		if len(f.partitions[r.Queue+"/"+r.Group]) > 0 {
+			positions = append(positions, i)
+		}
+	}
+	return positions, f.err
 }
 
 func (*fakeStore) HotlistUnleased(context.Context, []store.LaneGroup) ([]int, error) {

@@ -24,7 +24,7 @@ func (l *List) Hold(tenant uuid.UUID, queue, partition, group string, wait time.
 func (x *slot) isHeld() bool { return x.flags&held == held }
 
 // hold parks a slot until its hold ends. It counts as having messages until a claim says otherwise.
-func (s *shard) hold(i int32, now int64, wait time.Duration) {
+func (s *slotSet) hold(i int32, now int64, wait time.Duration) {
 	s.slots.at(i).flags &^= emptied | windowDone
 	s.park(i, now+int64(min(wait, HoldMax)), held)
 }
@@ -45,10 +45,6 @@ func (r *ring) setPause(left time.Duration) {
 // SparesSearch reports whether the watch query should stand in for a database search that would confirm
 // an empty ring. That is the case if it has just run, and the search would read many held partitions.
 func (l *List) SparesSearch(tenant uuid.UUID, queue, group string) bool {
-	q := l.queue(tenant, queue)
-	if q == nil {
-		return false
-	}
-	r := q.find(group)
+	r := l.ring(tenant, queue, group)
 	return r != nil && r.held.Load() >= ManyHeld && l.now()-r.watched.Load() < int64(WatchTick*3/2)
 }

@@ -16,7 +16,7 @@ func TestAHeldPartitionBecomesReadyWhenItsHoldEnds(t *testing.T) {
 	for source, learn := range map[string]func(b *fixture){
 		"ack": func(b *fixture) { b.Hold(tenant, "q", "p", "g", wait) },
 		"claim": func(b *fixture) {
-			b.Pushed(tenant, "q", "p", 1)
+			b.Mark(tenant, "q", "p", 1)
 			b.result(Result{Partition: "p", Kind: Held, Until: b.now().Add(wait)})
 		},
 		"rescan": func(b *fixture) {
@@ -27,12 +27,12 @@ func TestAHeldPartitionBecomesReadyWhenItsHoldEnds(t *testing.T) {
 		"watch query": func(b *fixture) {
 			b.store.recent = map[string][]store.PartitionRef{"q/g": {{ID: idOf("p"), Name: "p"}}}
 			b.store.waits = store.Waits{"p": wait}
-			require.NoError(b.t, b.Poll(b.t.Context()))
+			require.NoError(b.t, b.poll())
 		},
 		"write to a paused group": func(b *fixture) {
 			b.store.paused = wait
-			require.NoError(b.t, b.Poll(b.t.Context()))
-			b.Pushed(tenant, "q", "p", 1)
+			require.NoError(b.t, b.poll())
+			b.Mark(tenant, "q", "p", 1)
 		},
 	} {
 		t.Run(source, func(t *testing.T) {
@@ -40,7 +40,7 @@ func TestAHeldPartitionBecomesReadyWhenItsHoldEnds(t *testing.T) {
 			b := setup(t, Config{})
 			b.reseed()
 			learn(b)
-			b.Pushed(tenant, "q", "p", 1)
+			b.Mark(tenant, "q", "p", 1)
 			require.Equal(t, wait, b.due("p"), "a write changes nothing")
 			b.check()
 			b.pass(wait - WheelTick)
@@ -67,7 +67,7 @@ func TestAHaltedPartitionStaysParkedUntilItIsReleased(t *testing.T) {
 			b.store.settings["q"] = store.QueueSettings{WindowBuffer: 1}
 			b.reseed()
 			b.Hold(tenant, "q", "p", "g", -1)
-			b.Pushed(tenant, "q", "p", 5)
+			b.Mark(tenant, "q", "p", 5)
 			require.Equal(t, HoldMax, b.due("p"), "a full window does not end a hold")
 			b.store.list("p")
 			release(b)
@@ -93,9 +93,9 @@ func TestAResumeEndsThePauseOfTheRing(t *testing.T) {
 	b := setup(t, Config{})
 	b.reseed()
 	b.store.paused = time.Hour
-	require.NoError(t, b.Poll(t.Context()))
+	require.NoError(t, b.poll())
 	b.MarkGroup(tenant, "q", "", "g")
-	b.Pushed(tenant, "q", "p", 1)
+	b.Mark(tenant, "q", "p", 1)
 	require.Equal(t, ready, b.stateOf("p"))
 }
 
@@ -110,6 +110,6 @@ func TestTheWatchQuerySparesTheSearchOfManyHeldPartitions(t *testing.T) {
 	require.True(t, b.SparesSearch(tenant, "q", "g"))
 	b.advance(2 * WatchTick)
 	require.False(t, b.SparesSearch(tenant, "q", "g"), "the last watch query is too old")
-	require.NoError(t, b.Poll(t.Context()))
+	require.NoError(t, b.poll())
 	require.True(t, b.SparesSearch(tenant, "q", "g"))
 }

@@ -18,7 +18,7 @@ type key struct {
 }
 
 // List is the hot list of one broker. It is safe for concurrent use, and a nil List stores nothing.
-// Deferred wakes, the wheel, lease checks and background rescans need Run to be running.
+// The wheel and background rescans need Run to be running. The owner polls with Watch and RunLeaseCheck.
 type List struct {
 	cfg     Config
 	deps    Deps
@@ -27,7 +27,6 @@ type List struct {
 	seed    maphash.Seed
 	metrics *metrics
 	byID    idIndex
-	buffers sync.Pool // holds *[]taken
 	stats   rescanStats
 
 	leaseChecks leaseChecks
@@ -42,11 +41,10 @@ type List struct {
 	timerKick  chan struct{} // signals timerLoop that nextTick moved
 	rescanKick chan struct{} // signals rescanLoop that a rescan or a settings reload is due
 
-	// timerMu protects armed and dirty. It may be taken under shard.mu, and no lock is taken under
+	// timerMu protects armed. It may be taken under slotSet.mu, and no lock is taken under
 	// it.
 	timerMu sync.Mutex
-	armed   []*ring  // rings with parked slots
-	dirty   []*queue // queues with deferred wakes
+	armed   []*ring // rings with parked slots
 
 	nextTick atomic.Int64 // time of the next tick, or 0 if none is scheduled
 }
@@ -56,15 +54,11 @@ func New(cfg Config, deps Deps) (*List, error) {
 	if deps.Now == nil {
 		deps.Now = time.Now
 	}
-	if deps.Delay == nil {
-		deps.Delay = func(most time.Duration) time.Duration { return most }
-	}
 	l := &List{
 		cfg: cfg.withDefaults(), deps: deps, limits: limits{PageSize, MaxPages, MaxPartitions}, start: deps.Now(), seed: maphash.MakeSeed(),
 		queues: make(map[key]*queue), serial: make(map[uint32]*queue),
 		timerKick: make(chan struct{}, 1), rescanKick: make(chan struct{}, 1), leaseChecks: leaseChecks{kick: make(chan struct{}, 1)},
 	}
-	l.buffers.New = func() any { return new([]taken) }
 	var err error
 	if l.metrics, err = newMetrics(deps.Meter, l); err != nil {
 		return nil, fmt.Errorf("create hot list metrics: %w", err)
@@ -81,6 +75,17 @@ func (l *List) queue(tenant uuid.UUID, name string) *queue {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.queues[key{tenant, name}]
+}
+
+// ring returns the ring of a group, or nil.
+func (l *List) ring(tenant uuid.UUID, queue, group string) *ring {
+	if l == nil {
+		return nil
+	}
+	if q := l.queue(tenant, queue); q != nil {
+		return q.find(group)
+	}
+	return nil
 }
 
 // all returns a snapshot of the queues.
@@ -103,23 +108,9 @@ func (l *List) rings() []*ring {
 	return rs
 }
 
-// Pushed marks a partition in every group after a push. The first call after a pause wakes a pop
-// immediately, and later calls share one wake per WakeTick.
-func (l *List) Pushed(tenant uuid.UUID, queue, partition string, count int) {
-	if l == nil {
-		return
-	}
-	q := l.queue(tenant, queue)
-	if partition == "" || q == nil || !q.mark(partition, signal{kind: written, count: frames(count), now: l.now(), o: q.options()}) {
-		l.Mark(tenant, queue, partition, count)
-		return
-	}
-	q.wake(partition)
-}
-
-// Mark marks a partition in every group and wakes a pop immediately. An empty partition means that
-// the partition is unknown, and requests a rescan of all rings of the queue.
-func (l *List) Mark(tenant uuid.UUID, queue, partition string, count int) {
+// Mark marks a partition in every group except those in claimedBy, whose claims have seen the messages, and wakes
+// pops. An empty partition means that the partition is unknown, and requests a rescan of all rings of the queue.
+func (l *List) Mark(tenant uuid.UUID, queue, partition string, count int, claimedBy ...string) {
 	if l == nil {
 		return
 	}
@@ -127,7 +118,7 @@ func (l *List) Mark(tenant uuid.UUID, queue, partition string, count int) {
 		if partition == "" {
 			q.requestRescan()
 		} else {
-			q.mark(partition, signal{kind: written, count: frames(count), now: l.now(), o: q.options()})
+			q.mark(partition, signal{kind: written, count: frames(count), now: l.now(), o: q.options(), claimedBy: claimedBy})
 		}
 	}
 	l.deps.Waker.Wake(tenant, queue, partition)
@@ -155,44 +146,43 @@ func (l *List) Promote(partition uuid.UUID, group string, lease LeaseTag) {
 	if l == nil {
 		return
 	}
+	l.locate(partition, func(q *queue, number int32) { q.promote(number, partition, group, lease) })
+}
+
+// locate calls f for each place that may hold a partition. f must confirm its id.
+func (l *List) locate(partition uuid.UUID, f func(q *queue, number int32)) {
 	var few [4]location
 	for _, p := range l.byID.find(partition, few[:0]) {
 		l.mu.RLock()
 		q := l.serial[p.queue]
 		l.mu.RUnlock()
 		if q != nil {
-			q.promote(p.partition, partition, group, lease)
+			f(q, p.partition)
 		}
 	}
 }
 
-// Age returns how long the oldest ready partition of a group has been waiting, and how many
-// partitions are ready.
-func (l *List) Age(tenant uuid.UUID, queue, group string) (oldestReady time.Duration, ready int) {
+// Drained reports whether a group is known to have no messages beyond its lease on a partition, neither there nor in
+// a ready partition of the same queue.
+func (l *List) Drained(partition uuid.UUID, group string) (drained bool) {
 	if l == nil {
-		return 0, 0
+		return false
 	}
-	q := l.queue(tenant, queue)
-	if q == nil {
-		return 0, 0
+	l.locate(partition, func(q *queue, number int32) { drained = drained || q.drained(number, partition, group) })
+	return drained
+}
+
+// Ready returns how many partitions of a group are ready.
+func (l *List) Ready(tenant uuid.UUID, queue, group string) int {
+	if r := l.ring(tenant, queue, group); r != nil {
+		return int(r.ready.Load())
 	}
-	r := q.find(group)
-	if r == nil {
-		return 0, 0
-	}
-	if ready = int(r.ready.Load()); ready == 0 {
-		return 0, 0 // every poll calls this, so avoid the shard locks
-	}
-	return r.age(l.now()), ready
+	return 0
 }
 
 // Unclaimed returns how many partitions of a group are ready or checked out.
 func (l *List) Unclaimed(tenant uuid.UUID, queue, group string) int {
-	q := l.queue(tenant, queue)
-	if q == nil {
-		return 0
-	}
-	r := q.find(group)
+	r := l.ring(tenant, queue, group)
 	if r == nil {
 		return 0
 	}
@@ -200,46 +190,30 @@ func (l *List) Unclaimed(tenant uuid.UUID, queue, group string) int {
 	return n[ready] + n[inflight]
 }
 
-// Contended reports whether a pop that got nothing may succeed if it retries shortly. That is the
-// case if partitions are ready, are checked out by pops that may not claim them all, or were just
-// found locked by another transaction, and until the ring is repaired after a seek.
-func (l *List) Contended(tenant uuid.UUID, queue, group string) bool {
-	if l == nil {
-		return false
-	}
-	q := l.queue(tenant, queue)
-	if q == nil {
-		return false
-	}
-	r := q.find(group)
+// Unsettled reports whether partitions of a group may become ready shortly without a write. That is the case while
+// some are checked out or were just found locked by another transaction, and until the ring is repaired after a seek.
+func (l *List) Unsettled(tenant uuid.UUID, queue, group string) bool {
+	r := l.ring(tenant, queue, group)
 	if r == nil {
-		return true // the ring was dropped after the pop's checkout
+		return false
 	}
-	now := l.now()
 	n := r.counts()
-	return n[ready]+n[inflight] > 0 || now <= r.locked.Load() || r.rescan.awaitsRepair()
+	return n[ready]+n[inflight] > 0 || l.now() <= r.locked.Load() || r.rescan.awaitsRepair()
 }
 
 // Announced returns a running total of the messages announced to a group, including those that were
 // claimed since. Only the difference between two calls is meaningful. ok is false if the group has
 // no ring.
 func (l *List) Announced(tenant uuid.UUID, queue, group string) (n int64, ok bool) {
-	if l == nil {
-		return 0, false
-	}
-	q := l.queue(tenant, queue)
-	if q == nil {
-		return 0, false
-	}
-	r := q.find(group)
+	r := l.ring(tenant, queue, group)
 	if r == nil {
 		return 0, false
 	}
 	return r.announced.Load(), true
 }
 
-// Oldest is Age across all active rings. Rings without recent pops are excluded, because their
-// backlog does not show how well consumers are being served.
+// Oldest returns how long the oldest ready partition has been waiting, and how many are ready. Rings without recent
+// pops are excluded, because their backlog does not show how well consumers are being served.
 func (l *List) Oldest() (oldestReady time.Duration, ready int) {
 	if l == nil {
 		return 0, 0
@@ -306,10 +280,8 @@ func (l *List) DropGroup(tenant uuid.UUID, queue, group string) {
 // DropUnused removes the ring of a group whose claims now go to another broker. It would otherwise fill up
 // with partitions that are long drained.
 func (l *List) DropUnused(tenant uuid.UUID, queue, group string) {
-	if q := l.queue(tenant, queue); q != nil {
-		if r := q.find(group); r != nil && l.now()-max(r.checkoutAt.Load(), r.createdAt) > int64(l.cfg.WaiterTimeout) {
-			q.dropGroup(group)
-		}
+	if r := l.ring(tenant, queue, group); r != nil && l.now()-max(r.checkoutAt.Load(), r.createdAt) > int64(l.cfg.WaiterTimeout) {
+		r.queue.dropGroup(group)
 	}
 }
 

@@ -20,7 +20,7 @@ func (l *List) Run(ctx context.Context) error {
 		return nil
 	}
 	var g errgroup.Group
-	for _, loop := range []func(context.Context){l.timerLoop, l.rescanLoop, l.watchLoop, l.leaseLoop, l.sweepLoop} {
+	for _, loop := range []func(context.Context){l.timerLoop, l.rescanLoop, l.sweepLoop} {
 		g.Go(func() error { loop(ctx); return nil })
 	}
 	return g.Wait()
@@ -69,6 +69,7 @@ func (l *List) rescanDue(ctx context.Context) (next time.Duration) {
 			due = append(due, r)
 		}
 	}
+	due = l.withoutDrained(ctx, due)
 	slices.SortFunc(due, func(a, b *ring) int { return cmp.Compare(a.rescan.due(l.cfg.Reseed), b.rescan.due(l.cfg.Reseed)) })
 	var g errgroup.Group
 	g.SetLimit(maxRescans)

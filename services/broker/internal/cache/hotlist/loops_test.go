@@ -30,6 +30,7 @@ func live(t *testing.T, cfg Config, test func(t *testing.T, b *fixture)) {
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		go func() { done <- l.Run(ctx) }()
+		go every(ctx, WatchTick, nil, func(context.Context) time.Duration { _ = b.poll(); return 0 })
 		b.reseed()
 		test(t, b)
 		cancel()
@@ -86,7 +87,7 @@ func TestAllRingsShareOneWatchQueryPerSecond(t *testing.T) {
 		}
 		for range 100 {
 			for i := range 20 {
-				b.Checkout(tenant, fmt.Sprint("queue-", i), "g", 1, 1)
+				b.Checkout(tenant, fmt.Sprint("queue-", i), "g", 1, 1, nil)
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
@@ -156,9 +157,10 @@ func TestLockedPartitionIsRetriedSoon(t *testing.T) {
 			b.push(1)
 			<-b.waker.woken
 			b.is(Locked)
+			<-b.waker.woken // by the check-in
 			took := b.woken()
 			require.GreaterOrEqual(t, took, LockPark)
-			require.LessOrEqual(t, took, LockPark+LockJitter+WakeTick)
+			require.LessOrEqual(t, took, LockPark+LockJitter+tickMin)
 			require.Equal(t, ready, b.stateOf("p"))
 			b.is(Nothing)
 			time.Sleep(time.Second)
@@ -183,36 +185,6 @@ func TestAckFreesAPartitionImmediately(t *testing.T) {
 	})
 }
 
-func TestIdleQueueWakesAtOnceAndABusyOneOncePerTick(t *testing.T) {
-	t.Parallel()
-	live(t, Config{}, func(t *testing.T, b *fixture) {
-		b.push(1)
-		require.Zero(t, b.woken())
-		b.waker.take()
-		for range 1000 {
-			b.push(1)
-		}
-		require.Empty(t, b.waker.take())
-		require.Equal(t, WakeTick, b.woken())
-		require.Equal(t, []string{"p"}, b.waker.take())
-		// Push 10 messages per millisecond for one second.
-		for range 1000 {
-			for range 10 {
-				b.push(1)
-			}
-			time.Sleep(time.Millisecond)
-		}
-		require.LessOrEqual(t, len(b.waker.take()), int(time.Second/WakeTick)+2)
-		time.Sleep(time.Second)
-		b.waker.take()
-		for _, partition := range names(debounceMax + 2) {
-			b.Pushed(tenant, "q", partition, 1)
-		}
-		time.Sleep(2 * WakeTick)
-		require.Equal(t, []string{"p-000000", ""}, b.waker.take(), "too many partitions become one wake for any partition")
-	})
-}
-
 func TestMarkWakesAtOnce(t *testing.T) {
 	t.Parallel()
 	b := setupQueue(t, plain)
@@ -222,7 +194,7 @@ func TestMarkWakesAtOnce(t *testing.T) {
 	b.MarkGroup(tenant, "q", "b", "g")
 	b.Mark(tenant, "q", "", 1)
 	require.Equal(t, []string{"a", "b", ""}, b.waker.take())
-	b.Pushed(tenant, "unknown", "p", 1)
+	b.Mark(tenant, "unknown", "p", 1)
 	require.Equal(t, []string{"p"}, b.waker.take(), "single-partition pops wait without a ring")
 }
 
@@ -241,7 +213,7 @@ func TestReturnedPartitionsWakeAnotherPop(t *testing.T) {
 			b.pass(time.Second)
 			b.waker.take()
 			give(b, c)
-			require.Equal(t, []string{"p"}, b.waker.take())
+			require.Equal(t, []string{"freed"}, b.waker.take())
 			c.Return([]Result{resultOf(b, Nothing)})
 			c.Abandon()
 			require.Equal(t, ready, b.stateOf("p"), "only the first call counts")
@@ -251,27 +223,23 @@ func TestReturnedPartitionsWakeAnotherPop(t *testing.T) {
 
 func TestCheckoutIsFairAndStopsWhenTheBatchIsCovered(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{Shards: 1})
+	b := setup(t, Config{})
 	b.reseed()
 	for _, partition := range []string{"a", "b", "c", "d"} {
-		b.Pushed(tenant, "q", partition, 10)
+		b.Mark(tenant, "q", partition, 10)
 		b.advance(time.Millisecond)
 	}
-	c, _ := b.Checkout(tenant, "q", "g", 64, 20)
+	c, _ := b.Checkout(tenant, "q", "g", 64, 20, nil)
 	require.Equal(t, []string{"a", "b"}, c.Partitions())
 	c.Return([]Result{{Partition: "a", Kind: TookAutoAck, BatchEnd: 1, LastOffset: 2}})
-	c, _ = b.Checkout(tenant, "q", "g", 3, 1<<20)
+	c, _ = b.Checkout(tenant, "q", "g", 3, 1<<20, nil)
 	require.Equal(t, []string{"b", "c", "d"}, c.Partitions(), "unreached partitions keep their place")
 	c.Abandon()
 	partitions, _ := b.ask()
 	require.Equal(t, []string{"a", "b", "c", "d"}, partitions, "abandoned partitions go to the tail")
-	age, n := b.Age(tenant, "q", "g")
-	require.Zero(t, age)
-	require.Equal(t, 4, n)
+	require.Equal(t, 4, b.Ready(tenant, "q", "g"))
 	b.advance(time.Second)
-	age, _ = b.Age(tenant, "q", "g")
-	require.Equal(t, time.Second, age)
-	age, n = b.Oldest()
+	age, n := b.Oldest()
 	require.Equal(t, time.Second, age)
 	require.Equal(t, 4, n)
 	b.advance(time.Hour)
@@ -307,7 +275,7 @@ func waitFor(hub *wake.Hub, l *List) (*Checkout, State) {
 	woken := make(chan struct{}, 1)
 	w := hub.Register(wake.Topic{Tenant: tenant, Queue: "q", Class: "g"}, wake.Func(func() { woken <- struct{}{} }))
 	defer w.Close()
-	c, state := l.Checkout(tenant, "q", "g", 4, 10)
+	c, state := l.Checkout(tenant, "q", "g", 4, 10, nil)
 	if state != Empty || w.Rest() {
 		return c, state
 	}
@@ -315,7 +283,7 @@ func waitFor(hub *wake.Hub, l *List) (*Checkout, State) {
 	case <-woken:
 	case <-time.After(20 * time.Millisecond):
 	}
-	return l.Checkout(tenant, "q", "g", 4, 10)
+	return l.Checkout(tenant, "q", "g", 4, 10, nil)
 }
 
 // TestPushersAndPoppersInParallel checks that pops waiting on the real hub consume every message,
@@ -363,11 +331,11 @@ func TestPushersAndPoppersInParallel(t *testing.T) {
 				db.push(partition)
 				switch n % 3 {
 				case 0:
-					l.Pushed(tenant, "q", partition, 1)
+					l.Mark(tenant, "q", partition, 1)
 				case 1:
 					l.Mark(tenant, "q", partition, 1)
 				default:
-					l.Pushed(tenant, "q", partition, 1)
+					l.Mark(tenant, "q", partition, 1)
 					l.Promote(idOf(partition), "g", CurrentLease)
 					l.Changed(tenant, "q")
 				}
@@ -435,22 +403,26 @@ func TestPollRunsTheWatchQueryImmediately(t *testing.T) {
 	t.Parallel()
 	live(t, Config{}, func(t *testing.T, b *fixture) {
 		time.Sleep(10 * time.Second)
-		require.NoError(t, b.Poll(t.Context()))
+		require.NoError(t, b.poll())
 		b.store.mu.Lock()
 		b.store.recent["q/g"] = []store.PartitionRef{{ID: idOf("p"), Name: "p"}}
 		b.store.mu.Unlock()
 		_, state := b.ask()
 		require.Equal(t, Empty, state)
 		began := time.Now()
-		require.NoError(t, b.Poll(t.Context()))
+		require.NoError(t, b.poll())
 		<-b.waker.woken
 		_, state = b.ask()
 		require.Equal(t, Served, state)
 		require.Equal(t, began, time.Now())
 	})
-	require.NoError(t, (*List)(nil).Poll(t.Context()))
+	require.NoError(t, (*List)(nil).Watch(t.Context(), nil, true))
 }
 
 func (*sharedDatabase) HotlistUnleased(context.Context, []store.LaneGroup) ([]int, error) {
 	return nil, nil
+}
+
+func (*sharedDatabase) PendingRings(context.Context, []store.HotlistRing, int) ([]int, error) {
+	panic("the test has one ring")
 }

@@ -67,27 +67,6 @@ func namesAlone(refs []store.PartitionRef) int64 {
 	return alive - before
 }
 
-func TestCheckoutAndReturnAllocateTwice(t *testing.T) {
-	b := setupQueue(t, plain)
-	b.deps.Waker = noopWaker{}
-	for _, partition := range names(100) {
-		b.Pushed(tenant, "q", partition, 1)
-	}
-	var vs [64]Result
-	allocs := testing.AllocsPerRun(1000, func() {
-		c, _ := b.Checkout(tenant, "q", "g", 2, 1000)
-		for i, p := range c.Partitions() {
-			vs[i] = Result{Partition: p, PartitionID: uuid.UUID{15: 1, 14: byte(i)}, Kind: TookAutoAck, LastOffset: 1}
-		}
-		c.Return(vs[:len(c.Partitions())])
-		c.Abandon()
-	})
-	require.LessOrEqual(t, allocs, 3.0, "the checkout, its names, and one allocation for a new id")
-	require.Zero(t, testing.AllocsPerRun(1000, func() { b.Pushed(tenant, "q", "p-000001", 1) }))
-	b.drainAll()
-	require.Zero(t, testing.AllocsPerRun(1000, func() { b.Checkout(tenant, "q", "g", 2, 1000) }), "nothing is ready")
-}
-
 // cpu reports the processor time per operation, because wall time is unreliable on a busy machine.
 func cpu(b *testing.B) (stop func()) {
 	used := func() int64 {
@@ -110,13 +89,13 @@ func BenchmarkCheckoutReturn(b *testing.B) {
 			l.drainIDs(refs)
 			l.deps.Waker = noopWaker{}
 			for i := range 100 {
-				l.Pushed(tenant, "q", refs[i*(partitions/100)].Name, 1)
+				l.Mark(tenant, "q", refs[i*(partitions/100)].Name, 1)
 			}
 			var vs [64]Result
 			b.ReportAllocs()
 			defer cpu(b)()
 			for b.Loop() {
-				c, _ := l.Checkout(tenant, "q", "g", 2, 1000)
+				c, _ := l.Checkout(tenant, "q", "g", 2, 1000, nil)
 				for i, p := range c.Partitions() {
 					vs[i] = Result{Partition: p, Kind: TookAutoAck, LastOffset: 1}
 				}
@@ -140,7 +119,7 @@ func (b *fixture) drainIDs(refs []store.PartitionRef) {
 	}
 }
 
-func BenchmarkPushed(b *testing.B) {
+func BenchmarkMark(b *testing.B) {
 	l := setup(b, Config{})
 	refs := manyRefs(manyPartitions)
 	l.store.partitions["q/g"] = refs
@@ -150,7 +129,7 @@ func BenchmarkPushed(b *testing.B) {
 	defer cpu(b)()
 	i := 0
 	for b.Loop() {
-		l.Pushed(tenant, "q", refs[i].Name, 1)
+		l.Mark(tenant, "q", refs[i].Name, 1)
 		if i += 7919; i >= manyPartitions {
 			i -= manyPartitions
 		}
@@ -171,13 +150,13 @@ func BenchmarkPromote(b *testing.B) {
 	l.store.partitions["q/g"] = refs
 	l.reseed()
 	l.drainIDs(refs)
-	l.Pushed(tenant, "q", refs[0].Name, 1)
+	l.Mark(tenant, "q", refs[0].Name, 1)
 	l.deps.Waker = noopWaker{}
 	v := []Result{{Partition: refs[0].Name, PartitionID: refs[0].ID, Kind: Took, LastOffset: 1}}
 	b.ReportAllocs()
 	defer cpu(b)()
 	for b.Loop() {
-		c, _ := l.Checkout(tenant, "q", "g", 2, 1000)
+		c, _ := l.Checkout(tenant, "q", "g", 2, 1000, nil)
 		c.Return(v)
 		l.Promote(refs[0].ID, "g", CurrentLease)
 	}

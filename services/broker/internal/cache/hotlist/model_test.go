@@ -133,11 +133,7 @@ func (m *machine) step(t *rapid.T) {
 	case 0, 1, 2:
 		n := rapid.IntRange(1, 4).Draw(t, "messages")
 		m.write(name, n)
-		switch {
-		case !hinted:
-		case rapid.Bool().Draw(t, "debounced"):
-			m.Pushed(tenant, "q", name, n)
-		default:
+		if hinted {
 			m.Mark(tenant, "q", name, n)
 		}
 	case 3, 4:
@@ -169,7 +165,7 @@ func (m *machine) step(t *rapid.T) {
 }
 
 func (m *machine) pop(t *rapid.T) {
-	c, state := m.Checkout(tenant, "q", "g", rapid.IntRange(1, 6).Draw(t, "k"), rapid.IntRange(1, 10).Draw(t, "batch"))
+	c, state := m.Checkout(tenant, "q", "g", rapid.IntRange(1, 6).Draw(t, "k"), rapid.IntRange(1, 10).Draw(t, "batch"), nil)
 	if state != Served {
 		return
 	}
@@ -201,8 +197,7 @@ func (m *machine) checkIn(t *rapid.T) {
 	c := m.checkouts[i]
 	m.checkouts = append(m.checkouts[:i], m.checkouts[i+1:]...)
 	switch rapid.IntRange(0, 9).Draw(t, "how") {
-	case 0: // the checkout is lost
-	case 1:
+	case 0:
 		c.Abandon()
 	default:
 		c.Return(c.results)
@@ -236,7 +231,7 @@ func TestAllPartitionsAreServedAfterARescan(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			rapid.Check(t, func(rt *rapid.T) {
-				b := setup(t, Config{Shards: rapid.IntRange(1, 3).Draw(rt, "shards"), WindowBatch: 5})
+				b := setup(t, Config{WindowBatch: 5})
 				b.store.settings["q"] = settings
 				b.reseed()
 				m := &machine{database: &database{fixture: b, settings: settings, partitions: map[string]*partition{}}}
@@ -249,10 +244,13 @@ func TestAllPartitionsAreServedAfterARescan(t *testing.T) {
 	}
 }
 
-// finish lets all leases and checkouts expire, rescans once, and checks that pops can drain all
+// finish abandons all checkouts, lets all leases expire, rescans once, and checks that pops can drain all
 // partitions using only the list.
 func (m *machine) finish(t *rapid.T) {
-	m.pass(CheckoutTimeout + time.Second)
+	for _, c := range m.checkouts {
+		c.Abandon()
+	}
+	m.pass(2 * time.Minute)
 	m.offer()
 	require.NoError(t, m.Reseed(m.t.Context(), tenant, "q", "g"))
 	m.check()
@@ -274,7 +272,7 @@ func (m *machine) finish(t *rapid.T) {
 		}
 		require.Less(t, round, 400, "%d partitions are never served", left)
 		m.pass(500 * time.Millisecond)
-		if c, state := m.Checkout(tenant, "q", "g", 4, 100); state == Served {
+		if c, state := m.Checkout(tenant, "q", "g", 4, 100, nil); state == Served {
 			c.Return(m.claim(c, 100, 2, true, func() bool { return false }))
 		}
 	}

@@ -9,17 +9,15 @@ import (
 	"github.com/google/uuid"
 )
 
-// queue holds the state that the groups of a queue share: the partition table, the settings and the
-// deferred wakes.
+// queue holds the state that the groups of a queue share: the partition table and the settings.
 type queue struct {
 	key
-	list      *List
-	serial    uint32 // distinguishes this queue in idIndex, also from dropped queues
-	used      atomic.Bool
-	config    atomic.Pointer[deferral]
-	debouncer debouncer
+	list   *List
+	serial uint32 // distinguishes this queue in idIndex, also from dropped queues
+	used   atomic.Bool
+	config atomic.Pointer[deferral]
 
-	// mu protects table and rings. It is taken after List.mu, and before shard.mu and
+	// mu protects table and rings. It is taken after List.mu, and before slotSet.mu and
 	// rescanState.mu.
 	mu    sync.RWMutex
 	table table
@@ -67,32 +65,18 @@ func (q *queue) appendRings(rs []*ring) []*ring {
 	return append(rs, q.rings...)
 }
 
-// mark marks a partition in every ring. It returns false if there is no ring or the table is full.
-func (q *queue) mark(partition string, m signal) bool {
+// mark marks a partition in every ring, or requests their rescans if the table is full.
+func (q *queue) mark(partition string, m signal) {
 	q.used.Store(true)
-	q.mu.RLock()
-	number, ok := q.table.lookup(partition)
-	if ok || len(q.rings) == 0 {
-		defer q.mu.RUnlock()
-		for _, r := range q.rings {
-			r.mark(number, m)
-		}
-		return ok && len(q.rings) > 0
-	}
-	q.mu.RUnlock()
-
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if number, ok = q.intern(partition); !ok {
-		for _, r := range q.rings {
+	for _, r := range q.rings {
+		if number, ok := q.intern(partition); ok {
+			r.mark(number, m)
+		} else {
 			r.rescan.request()
 		}
-		return false
 	}
-	for _, r := range q.rings {
-		r.mark(number, m)
-	}
-	return true
 }
 
 // markGroup marks a partition in the ring of one group, if that ring exists.
@@ -151,8 +135,22 @@ func (q *queue) promote(partition int32, id uuid.UUID, group string, lease Lease
 	ready := r != nil && r.promote(partition, q.list.now(), q.options(), lease)
 	q.mu.RUnlock()
 	if ready {
-		q.list.deps.Waker.Free(q.tenant, q.queue, group)
+		r.wake()
 	}
+}
+
+// drained is List.Drained for a partition that may have the given number.
+func (q *queue) drained(partition int32, id uuid.UUID, group string) bool {
+	q.mu.RLock()
+	defer q.mu.RUnlock()
+	r := q.findLocked(group)
+	if r == nil || q.table.id(partition) != id || r.ready.Load() > 0 {
+		return false
+	}
+	r.set.mu.Lock()
+	defer r.set.mu.Unlock()
+	x := r.set.slot(partition)
+	return x.is(emptied) && !x.is(fresh)
 }
 
 // idBinding associates a partition number with its name and id.
@@ -225,15 +223,4 @@ func (q *queue) dropGroup(group string) {
 		r.dropped.Store(true)
 		return true
 	})
-}
-
-// wake wakes a pop for a partition, immediately after a pause and otherwise at the next tick.
-func (q *queue) wake(partition string) {
-	interval := q.list.deps.Delay(WakeTick)
-	switch q.debouncer.add(partition, q.list.now(), interval) {
-	case wakeNow:
-		q.list.deps.Waker.Wake(q.tenant, q.queue, partition)
-	case wakeNeedsTick:
-		q.list.deferWakes(q, interval)
-	}
 }

@@ -119,14 +119,7 @@ func (l *List) Reseed(ctx context.Context, tenant uuid.UUID, queue, group string
 // unparks the partitions that were waiting for a lease, because the move ended all leases. It does
 // nothing if the group has no ring. After an error the repair stays requested.
 func (l *List) Repair(ctx context.Context, tenant uuid.UUID, queue, group string) error {
-	if l == nil {
-		return nil
-	}
-	q := l.queue(tenant, queue)
-	if q == nil {
-		return nil
-	}
-	r := q.find(group)
+	r := l.ring(tenant, queue, group)
 	if r == nil {
 		return nil
 	}
@@ -170,7 +163,11 @@ func (r *ring) reseed(ctx context.Context) error {
 	if err != nil && k == moved {
 		w.requestRepair()
 	}
+	r.checked.Store(false)
 	r.endPass(ctx, rows, err)
+	if k == moved {
+		r.wake() // pops may wait for the end of the repair
+	}
 	return err
 }
 
@@ -249,15 +246,23 @@ func (w *rescanState) resumeAfter(after uuid.UUID) {
 
 // page reads one page while holding an admission slot.
 func (r *ring) page(ctx context.Context, after uuid.UUID, ahead time.Duration) ([]store.PartitionRef, store.Waits, error) {
-	q, deps := r.queue, &r.queue.list.deps
-	if deps.Admit != nil {
-		release, err := deps.Admit(ctx)
-		if err != nil {
-			return nil, nil, fmt.Errorf("admit a page of the hot list: %w", err)
-		}
-		defer release()
+	l := r.queue.list
+	release, err := l.admit(ctx)
+	if err != nil {
+		return nil, nil, err
 	}
-	return deps.Store.HotlistRescan(ctx, r.key(), after, q.list.limits.page, ahead)
+	defer release()
+	return l.deps.Store.HotlistRescan(ctx, r.key(), after, l.limits.page, ahead)
+}
+
+func (l *List) admit(ctx context.Context) (release func(), err error) {
+	if l.deps.Admit == nil {
+		return func() {}, nil
+	}
+	if release, err = l.deps.Admit(ctx); err != nil {
+		return nil, fmt.Errorf("admit a page of the hot list: %w", err)
+	}
+	return release, nil
 }
 
 // markRows marks the partitions of a page, and returns how many fitted into the table. It wakes

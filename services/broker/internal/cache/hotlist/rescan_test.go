@@ -28,7 +28,7 @@ func names(n int) []string {
 
 // ask checks out candidates and abandons them.
 func (b *fixture) ask() (partitions []string, state State) {
-	c, state := b.Checkout(tenant, "q", "g", 64, 1<<20)
+	c, state := b.Checkout(tenant, "q", "g", 64, 1<<20, nil)
 	partitions = c.Partitions()
 	c.Abandon()
 	return partitions, state
@@ -37,7 +37,7 @@ func (b *fixture) ask() (partitions []string, state State) {
 // drainAll claims and auto-acks all ready partitions.
 func (b *fixture) drainAll() (partitions []string) {
 	for {
-		c, state := b.Checkout(tenant, "q", "g", 64, 1<<20)
+		c, state := b.Checkout(tenant, "q", "g", 64, 1<<20, nil)
 		if state != Served {
 			return partitions
 		}
@@ -63,7 +63,7 @@ func TestOnlyReseedCreatesARing(t *testing.T) {
 	b.reseed()
 	require.Equal(t, 10, b.store.pages)
 	require.ElementsMatch(t, names(95), b.drainAll())
-	_, state = b.Checkout(tenant, "q", "another", 1, 1)
+	_, state = b.Checkout(tenant, "q", "another", 1, 1, nil)
 	require.Equal(t, Unknown, state)
 }
 
@@ -102,10 +102,10 @@ func TestFullTableRejectsPartitionsAndRequestsARescan(t *testing.T) {
 	b.limits = limits{page: 10, pages: 200, partitions: 4}
 	b.reseed()
 	for _, partition := range names(4) {
-		b.Pushed(tenant, "q", partition, 1)
+		b.Mark(tenant, "q", partition, 1)
 	}
 	require.False(t, b.ringOf().rescan.requested)
-	b.Pushed(tenant, "q", "one more", 1)
+	b.Mark(tenant, "q", "one more", 1)
 	require.True(t, b.ringOf().rescan.requested)
 	require.ElementsMatch(t, names(4), b.drainAll())
 	b.store.list("one more")
@@ -269,7 +269,7 @@ func TestRescansOfRingsAreStaggered(t *testing.T) {
 		require.Less(t, r.rescan.phase, int64(phaseSpread))
 		phases[r.rescan.phase] = true
 	}
-	require.Greater(t, len(phases), 40)
+	require.Greater(t, len(phases), int(phaseSpread/RescanTick)-2)
 }
 
 func TestSlowRescansAreRarer(t *testing.T) {
@@ -288,7 +288,7 @@ func TestSlowRescansAreRarer(t *testing.T) {
 			b.advance(time.Second)
 			_, state := b.ask()
 			require.Equal(t, Empty, state, "the ring stays warm while a pop waits")
-			require.NoError(t, b.Poll(t.Context()))
+			require.NoError(t, b.poll())
 			b.rescanDue(t.Context())
 		}
 		require.Equal(t, want, time.Duration(began[4]-began[3]), "rescans of %v", cost)
@@ -413,7 +413,7 @@ func TestRecreatedPartitionIsFoundByItsNewID(t *testing.T) {
 func TestNilListRemembersNothing(t *testing.T) {
 	t.Parallel()
 	var l *List
-	l.Pushed(tenant, "q", "p", 1)
+	l.Mark(tenant, "q", "p", 1)
 	l.Mark(tenant, "q", "p", 1)
 	l.MarkGroup(tenant, "q", "p", "g")
 	l.Promote(uuid.New(), "g", CurrentLease)
@@ -421,16 +421,14 @@ func TestNilListRemembersNothing(t *testing.T) {
 	l.DropGroup(tenant, "q", "g")
 	l.Changed(tenant, "q")
 	require.NoError(t, l.Reseed(t.Context(), tenant, "q", "g"))
-	c, state := l.Checkout(tenant, "q", "g", 1, 1)
+	c, state := l.Checkout(tenant, "q", "g", 1, 1, nil)
 	require.Equal(t, Unknown, state)
 	c.Return(nil)
 	c.Abandon()
 	require.Nil(t, c.Partitions())
 	require.False(t, c.SkipWindow())
-	age, n := l.Age(tenant, "q", "g")
-	require.Zero(t, age)
-	require.Zero(t, n)
-	age, n = l.Oldest()
+	require.Zero(t, l.Ready(tenant, "q", "g"))
+	age, n := l.Oldest()
 	require.Zero(t, age)
 	require.Zero(t, n)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -442,21 +440,21 @@ func TestWatchMarksRecentlyWrittenPartitions(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	b.reseed()
-	require.NoError(t, b.Poll(t.Context()))
+	require.NoError(t, b.poll())
 	require.Len(t, b.store.watches, 1, "a new ring is assumed to have a waiter")
 	b.advance(WaiterTimeoutDefault + 1)
 	b.store.recent = map[string][]store.PartitionRef{"q/g": {{ID: idOf("p"), Name: "p"}}}
-	require.NoError(t, b.Poll(t.Context()))
+	require.NoError(t, b.poll())
 	require.Len(t, b.store.watches, 1, "no pop is waiting")
 	b.store.watches = nil
 	_, state := b.ask()
 	require.Equal(t, Empty, state)
-	require.NoError(t, b.Poll(t.Context()))
+	require.NoError(t, b.poll())
 	require.Equal(t, []time.Duration{WaiterTimeoutDefault + 1 + WatchSpan - WatchTick}, b.store.watches, "the query covers the missed runs")
 	require.Equal(t, []string{"p"}, b.waker.take())
 	require.Equal(t, ready, b.stateOf("p"))
 	b.advance(WaiterTimeoutDefault + 1)
-	require.NoError(t, b.Poll(t.Context()))
+	require.NoError(t, b.poll())
 	require.Len(t, b.store.watches, 1, "the waiter has timed out")
 }
 

@@ -2,6 +2,7 @@ package hotlist
 
 import (
 	"hash/maphash"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -13,35 +14,34 @@ type ring struct {
 	queue     *queue
 	group     string
 	batch     uint32 // pending count that ends a window early
-	shards    []shard
+	set       slotSet
 	rescan    rescanState
 	createdAt int64
 
-	ready       atomic.Int64  // number of ready slots
-	held        atomic.Int64  // number of slots that are parked for a hold
-	announced   atomic.Int64  // running total of announced messages
-	turn        atomic.Uint32 // shard at which the next checkout starts
-	checkoutAt  atomic.Int64  // time of the last checkout
-	emptyAt     atomic.Int64  // time of the last checkout that found nothing
-	locked      atomic.Int64  // time until which a slot may be parked because of a row lock
-	watched     atomic.Int64  // time of the last watch query
-	moved       atomic.Int64  // last cursor move seen by the watch query, in database microseconds
-	pausedUntil atomic.Int64  // end of the pause of the whole group, as the watch query last saw it
-	armed       atomic.Bool   // the ring is in List.armed
-	used        atomic.Bool   // set by checkouts and cleared by the idle sweep
-	dropped     atomic.Bool   // the ring was removed, and later check-ins are ignored
+	ready       atomic.Int64 // number of ready slots
+	held        atomic.Int64 // number of slots that are parked for a hold
+	announced   atomic.Int64 // running total of announced messages
+	checkoutAt  atomic.Int64 // time of the last checkout
+	emptyAt     atomic.Int64 // time of the last checkout that found nothing
+	locked      atomic.Int64 // time until which a slot may be parked because of a row lock
+	watched     atomic.Int64 // time of the last watch query
+	moved       atomic.Int64 // last cursor move seen by the watch query, in database microseconds
+	pausedUntil atomic.Int64 // end of the pause of the whole group, as the watch query last saw it
+	checked     atomic.Bool  // the watch query has run for it since its last rescan
+	armed       atomic.Bool  // the ring is in List.armed
+	used        atomic.Bool  // set by checkouts and cleared by the idle sweep
+	dropped     atomic.Bool  // the ring was removed, and later check-ins are ignored
 }
 
 func newRing(q *queue, group string) *ring {
-	r := &ring{queue: q, group: group, createdAt: q.list.now(), batch: uint32(q.list.cfg.WindowBatch), shards: make([]shard, q.list.cfg.Shards)}
-	for i := range r.shards {
-		r.shards[i].ring, r.shards[i].index, r.shards[i].head, r.shards[i].tail = r, int32(i), none, none
-	}
+	r := &ring{queue: q, group: group, createdAt: q.list.now(), batch: uint32(q.list.cfg.WindowBatch)}
+	r.set.ring, r.set.head, r.set.tail = r, none, none
 	var h maphash.Hash
 	h.SetSeed(q.list.seed)
 	_, _ = h.Write(q.tenant[:])
 	_, _ = h.WriteString(q.queue + "\x1f" + group)
-	r.rescan.phase = int64(h.Sum64() % uint64(max(q.list.cfg.Reseed/5, phaseSpread)))
+	// Rings share a few phases, so that their rescans can share statements.
+	r.rescan.phase = int64(time.Duration(h.Sum64() % uint64(max(q.list.cfg.Reseed/5, phaseSpread))).Truncate(RescanTick))
 	r.used.Store(true)
 	r.emptyAt.Store(q.list.now()) // rings are created for a pop, so assume that one is waiting
 	r.watched.Store(q.list.now())
@@ -53,21 +53,18 @@ func (r *ring) key() store.HotlistRing {
 	return store.HotlistRing{Tenant: r.queue.tenant, Queue: r.queue.queue, Group: r.group}
 }
 
-// shardOf returns the shard of a partition and its index in that shard.
-func (r *ring) shardOf(partition int32) (*shard, int32) {
-	n := int32(len(r.shards))
-	return &r.shards[partition%n], partition / n
-}
-
-// partition is the inverse of ring.shardOf.
-func (s *shard) partition(i int32) int32 { return i*int32(len(s.ring.shards)) + s.index }
+// wake announces that the ring may have something for the pops of its group.
+func (r *ring) wake() { r.queue.list.deps.Waker.Free(r.queue.tenant, r.queue.queue, r.group) }
 
 // mark marks a partition and reports whether that made it ready.
 func (r *ring) mark(partition int32, m signal) bool {
+	if slices.Contains(m.claimedBy, r.group) {
+		return false
+	}
 	if m.kind == written {
 		m.wait = time.Duration(r.pausedUntil.Load() - m.now)
 	}
-	s, i := r.shardOf(partition)
+	s, i := &r.set, partition
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	was := s.slot(i).state
@@ -78,10 +75,10 @@ func (r *ring) mark(partition int32, m signal) bool {
 	return was != ready && s.slots.at(i).state == ready
 }
 
-// promote calls shard.promote under the shard's lock, and reports whether the partition became
+// promote calls slotSet.promote under its lock, and reports whether the partition became
 // ready.
 func (r *ring) promote(partition int32, now int64, o *deferral, lease LeaseTag) bool {
-	s, i := r.shardOf(partition)
+	s, i := &r.set, partition
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	was := s.slot(i).state
@@ -103,28 +100,21 @@ func (r *ring) hasWaiters(now int64) bool {
 
 // age returns how long the oldest ready partition has been waiting.
 func (r *ring) age(now int64) time.Duration {
-	oldest := now
-	for i := range r.shards {
-		s := &r.shards[i]
-		s.mu.Lock()
-		if s.head != none {
-			oldest = min(oldest, s.slots.at(s.head).at)
-		}
-		s.mu.Unlock()
+	s := &r.set
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.head == none {
+		return 0
 	}
-	return time.Duration(now - oldest)
+	return time.Duration(max(now-s.slots.at(s.head).at, 0))
 }
 
-// counts returns the number of slots in each state.
-func (r *ring) counts() (n [states]int) {
-	for i := range r.shards {
-		s := &r.shards[i]
-		s.mu.Lock()
-		for st := ready; st < states; st++ {
-			n[st] += s.count[st]
-		}
-		s.mu.Unlock()
-	}
+// counts returns the number of slots in each state. Idle slots are not counted.
+func (r *ring) counts() [states]int {
+	r.set.mu.Lock()
+	defer r.set.mu.Unlock()
+	n := r.set.count
+	n[idle] = 0
 	return n
 }
 
@@ -137,19 +127,16 @@ func (r *ring) busy() bool {
 // turnWheel makes the due slots ready and appends up to wakeMax of them to partitions. next is the
 // time at which the next slot is due, or never if the wheel is empty.
 func (r *ring) turnWheel(now int64, partitions []int32) (next int64, due []int32) {
-	next = never
-	for shard := range r.shards {
-		s := &r.shards[shard]
-		s.mu.Lock()
-		s.drain(now, func(i int32) {
-			if len(partitions) < wakeMax {
-				partitions = append(partitions, s.partition(i))
-			}
-		})
-		if len(s.heap) > 0 {
-			next = min(next, s.heap[0].due)
+	s := &r.set
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.drain(now, func(i int32) {
+		if len(partitions) < wakeMax {
+			partitions = append(partitions, i)
 		}
-		s.mu.Unlock()
+	})
+	if len(s.heap) == 0 {
+		return never, partitions
 	}
-	return next, partitions
+	return s.heap[0].due, partitions
 }

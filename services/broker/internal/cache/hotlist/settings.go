@@ -5,6 +5,8 @@ import (
 	"errors"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/queenmq/queen/services/broker/internal/cache/settings"
 )
 
@@ -14,6 +16,7 @@ type deferral struct {
 	read          int64 // time of the read, or 0 if never read or invalidated
 	expires       int64 // time at which it must be reloaded
 	since         int64 // time at which window or delay last changed
+	minPopWait    bool  // the queue has a minPopWaitTime
 }
 
 func nanoseconds(seconds int) int64 { return int64(seconds) * int64(time.Second) }
@@ -35,6 +38,12 @@ func (o *deferral) visibleBy(last int64) int64 {
 	return max(last, o.since) + max(o.window, o.delay) + int64(visibilitySlack)
 }
 
+// HasMinPopWait reports whether a queue has a minPopWaitTime, which a pop that already waits may not have seen.
+func (l *List) HasMinPopWait(tenant uuid.UUID, queue string) bool {
+	q := l.queue(tenant, queue)
+	return q != nil && q.options().minPopWait
+}
+
 // invalidateSettings forces a reload of the settings. Until then, parked slots stay parked and SQL
 // applies the window.
 func (q *queue) invalidateSettings() {
@@ -54,15 +63,13 @@ func (q *queue) apply(was, o *deferral) {
 		return
 	}
 	for _, r := range q.appendRings(nil) {
-		for i := range r.shards {
-			s := &r.shards[i]
-			s.mu.Lock()
-			s.release(o.since)
-			if !o.defers() {
-				s.signalTimes = vector[signalTimes]{}
-			}
-			s.mu.Unlock()
+		s := &r.set
+		s.mu.Lock()
+		s.release(o.since)
+		if !o.defers() {
+			s.signalTimes = vector[signalTimes]{}
 		}
+		s.mu.Unlock()
 	}
 	q.list.deps.Waker.Wake(q.tenant, q.queue, "")
 }
@@ -80,7 +87,7 @@ func (q *queue) refresh(ctx context.Context) error {
 	}
 	o := &deferral{
 		window: nanoseconds(s.WindowBuffer), delay: nanoseconds(s.DelayedProcessing),
-		read: l.at(s.ReadAt), expires: l.at(s.Expires), since: was.since,
+		read: l.at(s.ReadAt), expires: l.at(s.Expires), since: was.since, minPopWait: s.MinPopWaitMillis > 0,
 	}
 	if o.window != was.window || o.delay != was.delay {
 		o.since = now

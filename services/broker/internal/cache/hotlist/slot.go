@@ -46,7 +46,6 @@ type slot struct {
 	at         int64  // due time on the wheel; otherwise the time it entered its state
 	prev, next int32  // links of the ready list; see also setLease
 	pending    uint32 // messages signalled since the checkout, or left by its claim
-	epoch      uint16 // incremented by each checkout
 	state      state
 	flags      flags
 }
@@ -59,13 +58,11 @@ type signalTimes struct {
 	last  int64 // most recent signal of any kind
 }
 
-// shard holds a subset of the slots of a ring.
-type shard struct {
-	// mu protects all mutable fields. It is taken after queue.mu and before List.timerMu, and
-	// is never held for two shards at once.
+// slotSet holds the slots of a ring, by partition number.
+type slotSet struct {
+	// mu protects all mutable fields. It is taken after queue.mu and before List.timerMu.
 	mu          sync.Mutex
 	ring        *ring
-	index       int32
 	slots       vector[slot]
 	signalTimes vector[signalTimes]
 	head, tail  int32 // ends of the ready list
@@ -73,13 +70,13 @@ type shard struct {
 	heap        heap
 }
 
-func (s *shard) slot(i int32) *slot {
+func (s *slotSet) slot(i int32) *slot {
 	s.slots.extend(i + 1)
 	return s.slots.at(i)
 }
 
 // times returns the signal times of a slot, or nil if its queue has no deferral.
-func (s *shard) times(i int32, o *deferral) *signalTimes {
+func (s *slotSet) times(i int32, o *deferral) *signalTimes {
 	if !o.defers() {
 		return nil
 	}
@@ -88,7 +85,7 @@ func (s *shard) times(i int32, o *deferral) *signalTimes {
 }
 
 // leave takes a slot out of its current state. A heap entry stays behind and is dropped lazily.
-func (s *shard) leave(x *slot) {
+func (s *slotSet) leave(x *slot) {
 	s.count[x.state]--
 	if x.state == ready {
 		s.ring.ready.Add(-1)
@@ -100,13 +97,13 @@ func (s *shard) leave(x *slot) {
 	x.flags &^= leased | deferred
 }
 
-func (s *shard) enter(x *slot, to state, at int64) {
+func (s *slotSet) enter(x *slot, to state, at int64) {
 	x.state, x.at = to, at
 	s.count[to]++
 }
 
 // append makes a slot ready at the tail of the list.
-func (s *shard) append(i int32, now int64) {
+func (s *slotSet) append(i int32, now int64) {
 	x := s.slots.at(i)
 	s.leave(x)
 	s.enter(x, ready, now)
@@ -121,7 +118,7 @@ func (s *shard) append(i int32, now int64) {
 }
 
 // restore makes a slot ready at the head of the list.
-func (s *shard) restore(i int32, since int64) {
+func (s *slotSet) restore(i int32, since int64) {
 	x := s.slots.at(i)
 	s.leave(x)
 	s.enter(x, ready, since)
@@ -135,7 +132,7 @@ func (s *shard) restore(i int32, since int64) {
 	s.ring.ready.Add(1)
 }
 
-func (s *shard) unlink(x *slot) {
+func (s *slotSet) unlink(x *slot) {
 	if x.prev == none {
 		s.head = x.next
 	} else {
@@ -149,7 +146,7 @@ func (s *shard) unlink(x *slot) {
 }
 
 // park puts a slot on the wheel. why is leased, deferred, held or 0.
-func (s *shard) park(i int32, due int64, why flags) {
+func (s *slotSet) park(i int32, due int64, why flags) {
 	x := s.slots.at(i)
 	s.leave(x)
 	s.enter(x, wheel, due)
@@ -166,16 +163,16 @@ func (s *shard) park(i int32, due int64, why flags) {
 }
 
 // parked reports whether a heap entry is still current.
-func (s *shard) parked(v heapEntry) bool {
+func (s *slotSet) parked(v heapEntry) bool {
 	x := s.slots.at(v.partition)
 	return x.state == wheel && x.at == v.due
 }
 
-// clear makes a slot idle, keeping only its epoch.
-func (s *shard) clear(i int32) {
+// clear makes a slot idle.
+func (s *slotSet) clear(i int32) {
 	x := s.slots.at(i)
 	s.leave(x)
-	*x = slot{epoch: x.epoch}
+	*x = slot{}
 	s.enter(x, idle, 0)
 	if i < s.signalTimes.n {
 		*s.signalTimes.at(i) = signalTimes{}
@@ -189,6 +186,8 @@ type signal struct {
 	wait  time.Duration // how long the partition is held, if that is known
 	now   int64
 	o     *deferral
+	// claimedBy lists the groups that claimed from the partition in the transaction of the write.
+	claimedBy []string
 }
 
 type kind uint8
@@ -201,7 +200,7 @@ const (
 )
 
 // mark applies a signal to a slot.
-func (s *shard) mark(i int32, m signal) {
+func (s *slotSet) mark(i int32, m signal) {
 	x := s.slot(i)
 	before := x.pending
 	x.pending = add(x.pending, m.count)
@@ -226,13 +225,11 @@ func (s *shard) mark(i int32, m signal) {
 		s.place(i, m.now, m.o)
 	case x.state == wheel && m.o.windowed() && before < s.ring.batch && x.pending >= s.ring.batch:
 		s.append(i, m.now)
-	case x.state == inflight && m.kind == row && m.now-x.at > int64(CheckoutTimeout):
-		s.append(i, m.now) // the checkout was lost
 	}
 }
 
 // free makes a slot ready even if it is parked. A checked-out slot becomes ready at its check-in.
-func (s *shard) free(i int32, now int64) {
+func (s *slotSet) free(i int32, now int64) {
 	x := s.slots.at(i)
 	x.flags &^= emptied | windowDone
 	switch x.state {
@@ -245,7 +242,7 @@ func (s *shard) free(i int32, now int64) {
 
 // place makes a fresh slot ready, or parks it until the queue's deferral ends. If the time of the
 // first signal is unknown, the slot becomes ready and SQL applies the deferral.
-func (s *shard) place(i int32, now int64, o *deferral) {
+func (s *slotSet) place(i int32, now int64, o *deferral) {
 	x := s.slots.at(i)
 	due := int64(math.MinInt64)
 	if t := s.times(i, o); t != nil && t.first != 0 {
@@ -264,7 +261,7 @@ func (s *shard) place(i int32, now int64, o *deferral) {
 }
 
 // released reports whether the window of a slot has ended, so that SQL can skip it.
-func (s *shard) released(i int32, now int64, o *deferral) bool {
+func (s *slotSet) released(i int32, now int64, o *deferral) bool {
 	if !o.windowed() || !o.trusted(now) {
 		return false
 	}
@@ -273,7 +270,7 @@ func (s *shard) released(i int32, now int64, o *deferral) bool {
 }
 
 // promote handles the end of a lease whose whole batch was settled.
-func (s *shard) promote(i int32, now int64, o *deferral, lease LeaseTag) {
+func (s *slotSet) promote(i int32, now int64, o *deferral, lease LeaseTag) {
 	x := s.slot(i)
 	switch {
 	case x.state == inflight:
@@ -291,7 +288,7 @@ func (s *shard) promote(i int32, now int64, o *deferral, lease LeaseTag) {
 }
 
 // drain makes the due slots of the wheel ready, and calls note for each unless it is nil.
-func (s *shard) drain(now int64, note func(i int32)) {
+func (s *slotSet) drain(now int64, note func(i int32)) {
 	for len(s.heap) > 0 && (s.heap[0].due <= now || !s.parked(s.heap[0])) {
 		v := s.heap.pop()
 		if !s.parked(v) {
@@ -305,7 +302,7 @@ func (s *shard) drain(now int64, note func(i int32)) {
 }
 
 // release makes ready all slots that were parked for a deferral that has since changed.
-func (s *shard) release(now int64) {
+func (s *slotSet) release(now int64) {
 	for i := range s.slots.n {
 		if x := s.slots.at(i); x.state == wheel && !x.is(leased) {
 			s.append(i, now)

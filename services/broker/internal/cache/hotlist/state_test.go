@@ -30,7 +30,7 @@ func setupQueue(t testing.TB, s store.QueueSettings) *fixture {
 	return b
 }
 
-func (b *fixture) push(n int)    { b.Pushed(tenant, "q", "p", n) }
+func (b *fixture) push(n int)    { b.Mark(tenant, "q", "p", n) }
 func (b *fixture) back()         { b.MarkGroup(tenant, "q", "p", "g") }
 func (b *fixture) acked()        { b.Promote(idOf("p"), "g", CurrentLease) }
 func (b *fixture) rows()         { b.store.list("p"); b.reseed(); b.store.list() }
@@ -216,8 +216,6 @@ func TestTransitions(t *testing.T) {
 			b.acked()
 		}, want{state: wheel, due: delay + Grace}},
 		{"an ack leaves an idle partition alone", plain, func(b *fixture) { b.rows(); b.is(Nothing); b.acked() }, want{state: idle}},
-		{"a lost checkout is reclaimed after the timeout", plain, func(b *fixture) { b.push(1); b.take(1); b.pass(CheckoutTimeout + time.Second); b.rows() }, want{state: ready}},
-		{"a checkout is kept until the timeout", plain, func(b *fixture) { b.push(1); b.take(1); b.pass(CheckoutTimeout - time.Second); b.rows() }, want{state: inflight}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
@@ -284,7 +282,7 @@ func TestCheckoutDoesNotMixSkipWindowValues(t *testing.T) {
 	b := setupQueue(t, windowed)
 	b.store.list("row")
 	b.reseed()
-	b.Pushed(tenant, "q", "full", 100)
+	b.Mark(tenant, "q", "full", 100)
 	first, second := b.take(2), b.take(2)
 	require.Len(t, first.Partitions(), 1)
 	require.Len(t, second.Partitions(), 1)

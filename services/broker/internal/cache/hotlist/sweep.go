@@ -104,7 +104,7 @@ func (q *queue) collectSome(from int32) (gone []freedID, more bool) {
 
 // idle reports whether the slot of a partition is idle.
 func (r *ring) idle(partition int32) bool {
-	s, i := r.shardOf(partition)
+	s, i := &r.set, partition
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return i >= s.slots.n || s.slots.at(i).state == idle

@@ -8,7 +8,7 @@ import (
 
 const never = math.MaxInt64
 
-// arm registers a ring with timerLoop and schedules a tick for due. The caller may hold shard.mu.
+// arm registers a ring with timerLoop and schedules a tick for due. The caller may hold slotSet.mu.
 func (r *ring) arm(due int64) {
 	l := r.queue.list
 	if !r.armed.Swap(true) {
@@ -23,7 +23,7 @@ func (r *ring) arm(due int64) {
 // tick. Later ones are rounded down to a multiple of WheelTick, and that tick schedules the next.
 func (l *List) tickFor(due int64) int64 {
 	if now := l.now(); due-now < 2*int64(WheelTick) {
-		return max(due, now+int64(WakeTick))
+		return max(due, now+int64(tickMin))
 	}
 	return due - due%int64(WheelTick)
 }
@@ -42,11 +42,10 @@ func (l *List) scheduleTick(at int64) {
 	}
 }
 
-// tick delivers the deferred wakes, advances the wheels and schedules the next tick.
+// tick advances the wheels and schedules the next tick.
 func (l *List) tick() {
 	l.nextTick.Store(0)
 	now := l.now()
-	l.flushWakes(now)
 	if next := l.turnWheels(now); next != never {
 		l.scheduleTick(l.tickFor(next))
 	}

@@ -2,14 +2,12 @@ package hotlist
 
 import (
 	"context"
-	"log/slog"
 	"sync"
 	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/pkg/lifecycle"
-	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/store"
 )
 
@@ -26,7 +24,8 @@ const (
 
 // leaseChecks collects the requests for the next lease check.
 type leaseChecks struct {
-	kick chan struct{}
+	kick   chan struct{}
+	misses int // checks in a row that found nothing
 	// mu protects rings and done. No lock is taken under it.
 	mu    sync.Mutex
 	rings map[*ring]struct{}
@@ -37,11 +36,7 @@ type leaseChecks struct {
 // with queen.ack. Those partitions become ready, which wakes pops. The returned channel is closed after
 // that. It is nil, and nothing is asked, if no leased partition has further messages.
 func (l *List) CheckLeases(tenant uuid.UUID, queue, group string) <-chan struct{} {
-	q := l.queue(tenant, queue)
-	if q == nil {
-		return nil
-	}
-	r := q.find(group)
+	r := l.ring(tenant, queue, group)
 	if r == nil || len(r.appendLeased(nil, 1)) == 0 {
 		return nil
 	}
@@ -56,24 +51,23 @@ func (l *List) CheckLeases(tenant uuid.UUID, queue, group string) <-chan struct{
 	return c.done
 }
 
-// leaseLoop runs the requested lease checks, one at a time.
-func (l *List) leaseLoop(ctx context.Context) {
-	for misses := 0; ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-l.leaseChecks.kick:
-		}
-		if l.checkLeases(ctx) {
-			misses = 0
-		} else if misses++; misses >= leaseCheckMisses {
-			lifecycle.Sleep(ctx, leaseCheckPause)
-		}
+// LeaseChecks receives a value for each check that is requested.
+func (l *List) LeaseChecks() <-chan struct{} { return l.leaseChecks.kick }
+
+// RunLeaseCheck runs the check that was requested. Call it once for each, from one goroutine.
+func (l *List) RunLeaseCheck(ctx context.Context) error {
+	c := &l.leaseChecks
+	found, err := l.checkLeases(ctx)
+	if found {
+		c.misses = 0
+	} else if c.misses++; c.misses >= leaseCheckMisses {
+		lifecycle.Sleep(ctx, leaseCheckPause)
 	}
+	return err
 }
 
 // checkLeases serves all requests with one query, and reports whether it unparked a partition.
-func (l *List) checkLeases(ctx context.Context) (found bool) {
+func (l *List) checkLeases(ctx context.Context) (found bool, err error) {
 	c := &l.leaseChecks
 	c.mu.Lock()
 	rings, done := c.rings, c.done
@@ -86,7 +80,7 @@ func (l *List) checkLeases(ctx context.Context) (found bool) {
 		slots = r.appendLeased(slots, len(slots)+max(leaseCheckMax/len(rings), 1))
 	}
 	if len(slots) == 0 {
-		return false
+		return false, nil
 	}
 	keys := make([]store.LaneGroup, len(slots))
 	for i, s := range slots {
@@ -95,13 +89,10 @@ func (l *List) checkLeases(ctx context.Context) (found bool) {
 	ctx, cancel := context.WithTimeout(ctx, leaseCheckTimeout)
 	defer cancel()
 	unleased, err := l.deps.Store.HotlistUnleased(ctx, keys)
-	if err != nil { // the wheel unparks the partitions within LeaseParkMax
-		l.deps.Logger.DebugContext(ctx, "lease check failed", slog.String(logging.KeyComponent, component), logging.Err(err))
-	}
 	for _, i := range unleased {
 		found = slots[i].unpark() || found
 	}
-	return found
+	return found, err // the wheel unparks the partitions within LeaseParkMax
 }
 
 // leasedSlot is a slot that is parked for a lease and has messages behind it.
@@ -122,26 +113,22 @@ func (r *ring) appendLeased(slots []leasedSlot, limit int) []leasedSlot {
 	if r.dropped.Load() {
 		return slots
 	}
-	first := int(r.turn.Load())
-	for n := 0; n < len(r.shards) && len(slots) < limit; n++ {
-		s := &r.shards[(first+n)%len(r.shards)]
-		s.mu.Lock()
-		s.heap.visit(0, r.queue.list.now()+int64(LeaseParkMax), func(v heapEntry) bool {
-			if x := s.slots.at(v.partition); s.parked(v) && x.flags&held == leased && (!x.is(emptied) || x.is(fresh)) {
-				partition := s.partition(v.partition)
-				slots = append(slots, leasedSlot{r, r.queue.table.name(partition), partition, v.due})
-			}
-			return len(slots) < limit
-		})
-		s.mu.Unlock()
-	}
+	s := &r.set
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.heap.visit(0, r.queue.list.now()+int64(LeaseParkMax), func(v heapEntry) bool {
+		if x := s.slots.at(v.partition); s.parked(v) && x.flags&held == leased && (!x.is(emptied) || x.is(fresh)) {
+			slots = append(slots, leasedSlot{r, r.queue.table.name(v.partition), v.partition, v.due})
+		}
+		return len(slots) < limit
+	})
 	return slots
 }
 
 // unpark has the effect of the missing hint, unless the slot has moved since it was listed.
 func (v *leasedSlot) unpark() bool {
 	q := v.ring.queue
-	s, i := v.ring.shardOf(v.partition)
+	s, i := &v.ring.set, v.partition
 	s.mu.Lock()
 	x := s.slots.at(i)
 	same := !v.ring.dropped.Load() && s.parked(heapEntry{v.due, i}) && x.flags&held == leased
@@ -151,7 +138,7 @@ func (v *leasedSlot) unpark() bool {
 	isReady := same && x.state == ready
 	s.mu.Unlock()
 	if isReady {
-		q.list.deps.Waker.Free(q.tenant, q.queue, v.ring.group)
+		v.ring.wake()
 	}
 	return same
 }

@@ -3,29 +3,27 @@ package hotlist
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"slices"
 	"time"
 
-	"github.com/queenmq/queen/pkg/logging"
+	"github.com/google/uuid"
+
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// watchLoop runs the watch query once per WatchTick.
-func (l *List) watchLoop(ctx context.Context) {
-	every(ctx, WatchTick, nil, func(ctx context.Context) time.Duration {
-		if err := l.Poll(ctx); err != nil && ctx.Err() == nil {
-			l.deps.Logger.WarnContext(ctx, "hot list could not watch for new work and will try again",
-				slog.String(logging.KeyComponent, component), logging.Err(err))
-		}
-		return 0
-	})
+// Watched reports whether any ring has waiting pops.
+func (l *List) Watched() bool {
+	if l == nil {
+		return false
+	}
+	now := l.now()
+	return slices.ContainsFunc(l.rings(), func(r *ring) bool { return r.hasWaiters(now) })
 }
 
-// Poll runs the watch query, which marks the recently written partitions of all rings with waiting
-// pops. Callers that expect new messages may call it between ticks. For a ring that missed a run,
-// because the query failed or no pop was waiting, it reads back to the ring's last run.
-func (l *List) Poll(ctx context.Context) error {
+// Watch runs the watch query, which marks the recently written partitions, for the rings that have waiting pops and whose
+// queue has changed. With complete, changed covers all that has happened since the last such call, which comes every
+// WatchTick. A ring that missed one, because it failed or no pop was waiting, is then read back to its last.
+func (l *List) Watch(ctx context.Context, changed func(tenant uuid.UUID, queue string) bool, complete bool) error {
 	if l == nil {
 		return nil
 	}
@@ -34,10 +32,12 @@ func (l *List) Poll(ctx context.Context) error {
 	for _, r := range l.rings() {
 		switch gap := time.Duration(now - r.watched.Load()); {
 		case !r.hasWaiters(now):
-		case gap < WatchTick*3/2:
-			steady = append(steady, r)
-		default:
+		case gap >= WatchTick*3/2:
 			behind, longest = append(behind, r), max(longest, gap)
+		case changed(r.queue.tenant, r.queue.queue), complete && !r.checked.Load():
+			steady = append(steady, r)
+		case complete:
+			r.watched.Store(now)
 		}
 	}
 	return errors.Join(l.watch(ctx, steady, WatchSpan), l.watch(ctx, behind, min(longest+WatchSpan-WatchTick, watchSpanMax)))
@@ -53,12 +53,8 @@ func (l *List) watch(ctx context.Context, rings []*ring, span time.Duration) err
 }
 
 func (l *List) watchSome(ctx context.Context, rings []*ring, span time.Duration) error {
-	asked := make([]store.HotlistRing, len(rings))
-	for i, r := range rings {
-		asked[i] = r.key()
-	}
 	now := l.now()
-	results, err := l.deps.Store.HotlistWatchExcept(ctx, asked, l.known.since(now-int64(span)), span, watchLimit, lookAhead(l.cfg.Reseed))
+	results, err := l.deps.Store.HotlistWatchExcept(ctx, keysOf(rings), l.Known(span), span, watchLimit, lookAhead(l.cfg.Reseed))
 	if err != nil {
 		return err
 	}
@@ -73,6 +69,7 @@ func (l *List) watchSome(ctx context.Context, rings []*ring, span time.Duration)
 func (r *ring) applyWatch(ctx context.Context, s *store.HotlistSight, asked int64) (err error) {
 	q := r.queue
 	r.watched.Store(asked)
+	r.checked.Store(true)
 	if replaced := s.Age > 0 && int64(s.Age) < asked-r.createdAt; replaced || !s.Registered {
 		// The ring's group was deleted. An empty ring would keep the pops of a new group of the
 		// same name from registering it in SQL, and so from seeing its backlog.

@@ -18,7 +18,7 @@ func TestCursorMoveTriggersOneRepair(t *testing.T) {
 	}{{time.Time{}, false}, {time.Unix(1, 0), true}, {time.Unix(1, 0), false}, {time.Unix(2, 0), true}, {time.Time{}, false}} {
 		b.reseed()
 		b.store.moved = c.moved
-		require.NoError(t, b.Poll(t.Context()))
+		require.NoError(t, b.poll())
 		require.Equal(t, c.rescanned, b.ringOf().rescan.moved, c.moved)
 	}
 }
@@ -30,7 +30,7 @@ func TestRingIsDroppedWhenItsGroupIsRecreated(t *testing.T) {
 		b.reseed()
 		b.advance(time.Second)
 		b.store.age = age
-		require.NoError(t, b.Poll(t.Context()))
+		require.NoError(t, b.poll())
 		require.Equal(t, kept, b.ringOf() != nil, age)
 	}
 }
@@ -43,13 +43,13 @@ func TestTheWatchQueryGetsTheRecentPushesOfThisBroker(t *testing.T) {
 	b.Stored(store.KnownPush{LastOffset: 2})
 	b.advance(1)
 	b.reseed()
-	require.NoError(t, b.Poll(t.Context()))
+	require.NoError(t, b.poll())
 	require.Equal(t, []store.KnownPush{{LastOffset: 2}}, b.store.known)
 
 	for i := range knownMax {
 		b.Stored(store.KnownPush{LastOffset: int64(3 + i)})
 	}
-	require.NoError(t, b.Poll(t.Context()))
+	require.NoError(t, b.poll())
 	require.Len(t, b.store.known, knownMax)
 	require.EqualValues(t, 3, b.store.known[0].LastOffset)
 }

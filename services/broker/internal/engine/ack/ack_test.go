@@ -26,7 +26,8 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/cache/leases"
 	"github.com/queenmq/queen/services/broker/internal/engine/ack"
 	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
-	"github.com/queenmq/queen/services/broker/internal/fusion/ackfusion"
+	"github.com/queenmq/queen/services/broker/internal/fusion/round"
+	"github.com/queenmq/queen/services/broker/internal/fusion/round/roundtest"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
@@ -227,7 +228,7 @@ func buildWith(t testing.TB, cfg ack.Config) *bundle {
 	b.registry = leases.New(leases.Config{})
 	logger := slog.New(slog.DiscardHandler)
 	b.svc, err = ack.New(cfg, ack.Deps{
-		Store: b.store, Batches: &ackfusion.Direct{Store: b.store, Admission: b.gate}, Registry: b.registry,
+		Store: b.store, Batches: roundtest.New(t, round.Config{AcksAlone: true}, b.gate, roundtest.Store{Ack: b.store.AckWhole}), Registry: b.registry,
 		DeadLetters: deadletter.NewFiler(b.store, reader, logger), Admission: b.gate, Announcer: b,
 		Counters: collector.NewCounters(64), Meter: noop.Meter{}, Logger: logger,
 	})

@@ -5,7 +5,7 @@
 // which differ only in speed:
 //
 //	full batch  The ack registry shows that this broker delivered exactly these messages.
-//	            The cursor moves to the end of the batch in a shared transaction (ackfusion).
+//	            The cursor moves to the end of the batch in a round (package round).
 //	foreign     Several messages are completed under a lease that this broker does not know.
 //	            They take the same path, and the database checks that they are the leased batch.
 //	by hash     All other groups, and those that the first two paths reject. The database

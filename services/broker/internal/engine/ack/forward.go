@@ -10,7 +10,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
-	"github.com/queenmq/queen/services/broker/internal/fusion/ackfusion"
+	"github.com/queenmq/queen/services/broker/internal/fusion/round"
 	"github.com/queenmq/queen/services/broker/internal/peers/forward"
 )
 
@@ -87,8 +87,8 @@ func (s *Service) ForPeer(ctx context.Context, call *forward.Ack) ([]forward.Ack
 	}
 	for i, v := range outcomes {
 		failed := v.Err != nil && !store.Suspended(v.Err) // the peer must not take a suspension for an unknown outcome
-		*results[i] = forward.Acked{Committed: v.State == ackfusion.Committed, Failed: failed, Conflated: v.Conflated, Skipped: v.Skipped}
-		if r := &rows[i]; v.State == ackfusion.Committed {
+		*results[i] = forward.Acked{Committed: v.State == round.Committed, Failed: failed, Conflated: v.Conflated, Skipped: v.Skipped}
+		if r := &rows[i]; v.State == round.Committed {
 			s.Registry.Released(r.PartitionID, r.Group, r.Worker)
 			s.Announcer.Released(call.Tenant, r.PartitionID, r.Group, r.Worker, "", "", true)
 		}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/fusion/ackfusion"
+	"github.com/queenmq/queen/services/broker/internal/fusion/round"
 )
 
 // fullBatch is the report of an ack that completed its whole batch.
@@ -86,15 +86,15 @@ func (s *Service) commit(ctx context.Context, tenant uuid.UUID, results []wire.A
 	overloaded := 0
 	for i, g := range full {
 		switch v := outcomes[i]; v.State {
-		case ackfusion.Committed:
+		case round.Committed:
 			out := fullBatch
 			out.Conflated, out.Skipped = v.Conflated, v.Skipped
 			g.accept(results, &out)
 			s.finish(tenant, g, &out.AckOutcome, true)
-		case ackfusion.Rejected:
+		case round.Rejected:
 			s.partial.Add(g.lease, struct{}{})
 			again = append(again, g)
-		case ackfusion.Unknown:
+		case round.Unknown:
 			g.unsure = true
 			again = append(again, g)
 		default:

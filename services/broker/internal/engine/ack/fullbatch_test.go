@@ -18,7 +18,7 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/cache/leases"
 	"github.com/queenmq/queen/services/broker/internal/engine/ack"
-	"github.com/queenmq/queen/services/broker/internal/fusion/ackfusion"
+	"github.com/queenmq/queen/services/broker/internal/fusion/round"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
@@ -60,10 +60,10 @@ func TestFullBatchIsOneCursorUpdate(t *testing.T) {
 	rs := b.ack(t, item("b", pid1, wire.AckCompleted, "w"), item("c", pid2, wire.AckCompleted, "w"), item("a", pid1, wire.AckCompleted, "w"))
 	require.True(t, done(rs))
 	require.Empty(t, b.store.calls)
-	require.Equal(t, [][]store.AckRow{
-		{{PartitionID: pid1, Group: "g", Worker: "w", End: 7, Count: 2}},
-		{{PartitionID: pid2, Group: "g", Worker: "w", End: 9, Count: 1}},
-	}, b.store.full)
+	require.Equal(t, [][]store.AckRow{{
+		{PartitionID: pid1, Group: "g", Worker: "w", End: 7, Count: 2},
+		{PartitionID: pid2, Group: "g", Worker: "w", End: 9, Count: 1},
+	}}, b.store.full)
 	require.Equal(t, []ended{{tenant, pid1, "g", true}, {tenant, pid2, "g", true}}, b.ended)
 	_, ok := b.registry.Partitions("w")
 	require.False(t, ok)
@@ -215,14 +215,22 @@ func TestFailedBatchFailsItsItemsAndCanBeRetried(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.delivered(pid1, "w", 7, "a")
+	b.store.fullErr = []error{&pgconn.PgError{Severity: "ERROR", Code: "22000", Message: "data exception"}}
+	require.Equal(t, []wire.AckResult{{TransactionID: "a", Error: "data exception"}}, b.ack(t, item("a", pid1, wire.AckCompleted, "w")))
+	require.True(t, done(b.ack(t, item("a", pid1, wire.AckCompleted, "w"))))
+	require.Len(t, b.store.full, 2)
+	require.Empty(t, b.store.calls)
+}
+
+func TestBatchesThatFailTogetherAreRepeatedByHash(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.delivered(pid1, "w", 7, "a")
 	b.delivered(pid2, "w", 7, "b")
 	b.store.fullErr = []error{&pgconn.PgError{Severity: "ERROR", Code: "22000", Message: "data exception"}}
 	rs := b.ack(t, item("a", pid1, wire.AckCompleted, "w"), item("b", pid2, wire.AckCompleted, "w"))
-	require.Equal(t, wire.AckResult{TransactionID: "a", Error: "data exception"}, rs[0])
-	require.True(t, done(rs[1:]))
-	require.True(t, done(b.ack(t, item("a", pid1, wire.AckCompleted, "w"))))
-	require.Len(t, b.store.full, 3)
-	require.Empty(t, b.store.calls)
+	require.Equal(t, []bool{true, true}, []bool{rs[0].Success, rs[1].Success})
+	require.Len(t, b.store.calls, 2)
 }
 
 func TestAbortedBatchIsRetried(t *testing.T) {
@@ -293,7 +301,7 @@ func TestOverloadAfterAPartialCommitFailsOnlyTheRest(t *testing.T) {
 
 type overloaded struct{}
 
-func (overloaded) Ack(context.Context, []store.AckRow) ([]ackfusion.Result, error) {
+func (overloaded) Ack(context.Context, []store.AckRow) ([]round.AckResult, error) {
 	return nil, ack.ErrOverloaded
 }
 
@@ -303,7 +311,7 @@ type thenFull struct {
 	fill func()
 }
 
-func (f thenFull) Ack(ctx context.Context, batches []store.AckRow) ([]ackfusion.Result, error) {
+func (f thenFull) Ack(ctx context.Context, batches []store.AckRow) ([]round.AckResult, error) {
 	results, err := f.Batches.Ack(ctx, batches)
 	f.fill()
 	return results, err
@@ -319,8 +327,8 @@ func TestAcksUseHashesWithoutARegistry(t *testing.T) {
 
 type committing struct{}
 
-func (committing) Ack(_ context.Context, batches []store.AckRow) ([]ackfusion.Result, error) {
-	return make([]ackfusion.Result, len(batches)), nil
+func (committing) Ack(_ context.Context, batches []store.AckRow) ([]round.AckResult, error) {
+	return make([]round.AckResult, len(batches)), nil
 }
 
 // This measures the cost of an ack without its database transaction.

@@ -24,7 +24,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
 	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
 	"github.com/queenmq/queen/services/broker/internal/fusion"
-	"github.com/queenmq/queen/services/broker/internal/fusion/ackfusion"
+	"github.com/queenmq/queen/services/broker/internal/fusion/round"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 	"github.com/queenmq/queen/services/broker/internal/peers/forward"
 )
@@ -55,9 +55,9 @@ type Store interface {
 	RenewCursors(ctx context.Context, worker string, seconds int, at []store.CursorKey, wait bool) (store.Renewal, error)
 }
 
-// Batches commits full batches. ackfusion.Fuser and ackfusion.Direct implement it.
+// Batches commits full batches. round.Runner implements it.
 type Batches interface {
-	Ack(ctx context.Context, batches []store.AckRow) ([]ackfusion.Result, error)
+	Ack(ctx context.Context, batches []store.AckRow) ([]round.AckResult, error)
 }
 
 // Config holds the settings of a Service. Zero values take the defaults.

@@ -5,16 +5,15 @@ import (
 	"slices"
 	"time"
 
-	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/notify/poller"
 	"github.com/queenmq/queen/services/broker/internal/notify/wake"
 )
 
 const (
-	// All positions are probed every recheckMin, or less often if that is slow, down to every recheckMax.
-	// This finds what nothing announces: the end of a delay or of pop maintenance, and lost hints.
-	recheckMin = 250 * time.Millisecond
-	recheckMax = time.Second
+	// All positions are probed every recheckEvery, or less often if that is slow. This finds what nothing
+	// announces: the end of a delay or of pop maintenance, and lost hints.
+	recheckEvery = 250 * time.Millisecond
 	// recheckShare limits the re-checks of all positions to 1/recheckShare of the time, and hintShare
 	// does the same for the probes after announcements.
 	recheckShare = 20
@@ -25,43 +24,26 @@ const (
 	probeTimeout = 5 * time.Second
 )
 
-// Run probes the positions of waiting fetches until ctx ends. Without such
-// fetches it runs no statement.
-func (s *Service) Run(ctx context.Context) error {
-	recheck := time.NewTimer(recheckMin)
-	defer recheck.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-recheck.C:
-			recheck.Reset(min(max(recheckShare*s.probe(ctx, true), recheckMin), recheckMax))
-		case <-s.watches.kicked:
-			// The announcements during this pause share the next probe.
-			pause := min(max((hintShare-1)*s.probe(ctx, false), wake.Tick), recheckMin)
-			select {
-			case <-ctx.Done():
-			case <-time.After(pause):
-			}
-		}
+// Polls returns the probes of waiting fetches, for poller.Run. Announcements during the pause after a probe share the next.
+func (s *Service) Polls() []poller.Poll {
+	return []poller.Poll{
+		{Name: "fetches", Every: recheckEvery, Share: recheckShare, Run: func(ctx context.Context) error { return s.probe(ctx, true) }},
+		{Name: "announced fetches", Kicks: s.watches.kicked, Share: hintShare, Rest: wake.Tick, Run: func(ctx context.Context) error { return s.probe(ctx, false) }},
 	}
 }
 
-// probe signals the fetches that have something to read, and returns how long that took. After a
-// failure they keep waiting, and the next re-check repeats it.
-func (s *Service) probe(ctx context.Context, all bool) time.Duration {
-	began := time.Now()
+// probe signals the fetches that have something to read. After a failure they keep waiting.
+func (s *Service) probe(ctx context.Context, all bool) error {
 	due := s.watches.take(all)
 	if s.Maintenance() {
-		return 0
+		return nil
 	}
 	for some := range slices.Chunk(due, probeBatch) {
 		if err := s.probeSome(ctx, some); err != nil {
-			s.Logger.DebugContext(ctx, "re-check of waiting fetches failed", logging.Err(err))
-			break
+			return err
 		}
 	}
-	return time.Since(began)
+	return nil
 }
 
 func (s *Service) probeSome(ctx context.Context, watches []*watch) error {

@@ -13,6 +13,7 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/notify/poller"
 	"github.com/queenmq/queen/services/broker/internal/notify/wake"
 )
 
@@ -38,7 +39,7 @@ func TestWatchesFindWritesWithAndWithoutAnAnnouncement(t *testing.T) {
 		log, hub, tenant := &growingLog{}, wake.NewHub(), uuid.New()
 		s, err := New(Deps{Store: log, Hub: hub, Maintenance: func() bool { return false }, Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler)})
 		require.NoError(t, err)
-		go func() { _ = s.Run(t.Context()) }()
+		go func() { _ = poller.Run(t.Context(), s.Logger, s.Polls()...) }()
 		settle := func() {
 			time.Sleep(4 * wake.Tick)
 			synctest.Wait()
@@ -47,7 +48,7 @@ func TestWatchesFindWritesWithAndWithoutAnAnnouncement(t *testing.T) {
 			e := store.FetchEntry{Queue: "q", Partition: "p", Offset: offset}
 			return s.watches.join(tenant, []store.FetchEntry{e, e})
 		}
-		time.Sleep(4 * recheckMin)
+		time.Sleep(4 * recheckEvery)
 		settle()
 		require.Zero(t, log.probes.Load(), "no statement without a waiting fetch")
 
@@ -72,7 +73,7 @@ func TestWatchesFindWritesWithAndWithoutAnAnnouncement(t *testing.T) {
 		require.Len(t, late, 1, "the write was announced between its read and its wait")
 
 		log.high.Store(2)
-		time.Sleep(recheckMin)
+		time.Sleep(recheckEvery)
 		synctest.Wait()
 		require.Len(t, second, 1)
 

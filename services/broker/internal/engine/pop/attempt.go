@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/queenmq/queen/pkg/collector"
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
@@ -16,8 +18,12 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
-// claimTimeout limits the retries of an aborted claim.
-const claimTimeout = 2 * time.Second
+const (
+	// claimTimeout limits the retries of an aborted claim.
+	claimTimeout = 2 * time.Second
+	// maxGivenUp limits how often one attempt claims again behind given-up messages.
+	maxGivenUp = 8
+)
 
 // poll is the state of one request. One goroutine at a time owns it.
 type poll struct {
@@ -29,14 +35,20 @@ type poll struct {
 	firstEnded   time.Time // local time at which that attempt returned
 	waited       bool      // the first attempt is over, so a queue that is missing now was deleted
 
-	race   race
+	span  trace.Span // of the request
+	group *group     // nil unless the hot list serves the request
+	place
+
+	searched   bool          // the attempt searched the database
+	miss       store.PopMiss // why that search was empty
+	mustSearch bool          // the attempt does not trust an empty ring
+
 	memory memory
 	chosen autopilot
 	peer   *peerClaim // set if the request is that of another broker
 
-	conflation   store.Conflation
-	cachedPolicy bool            // the group is cached as conflating
-	givenUp      []store.GivenUp // met by the claims of this attempt
+	conflation store.Conflation
+	givenUp    []store.GivenUp // met by the claims of this attempt
 
 	held       []cachedFrames // cached segments that the database need not send
 	result     *Result        // set once messages were claimed
@@ -46,8 +58,11 @@ type poll struct {
 	delivered collector.Counts
 }
 
-func (s *Service) newPoll(req Request, worker string) poll {
-	return poll{Service: s, req: req, worker: worker, memory: memory{response: s.Replies.Budget().Hold(), segments: s.Decoding.Hold()}}
+func (s *Service) newPoll(ctx context.Context, req Request, worker string) poll {
+	return poll{
+		Service: s, req: req, worker: worker, span: trace.SpanFromContext(ctx),
+		memory: memory{response: s.Replies.Budget().Hold(), segments: s.Decoding.Hold()},
+	}
 }
 
 // mode is the kind of an attempt.
@@ -63,7 +78,7 @@ const (
 // attempt claims the available messages. If it finds only given-up ones, it stores their dead letters
 // and claims the messages behind them.
 func (p *poll) attempt(ctx context.Context, how mode) error {
-	for range maxRounds {
+	for range maxGivenUp {
 		if err := p.attemptWithinMemory(ctx, how); err != nil || len(p.givenUp) == 0 {
 			return err
 		}
@@ -85,14 +100,14 @@ func (p *poll) attemptWithinMemory(ctx context.Context, how mode) error {
 	}
 }
 
-// attemptOnce reserves memory, then a slot, then a connection, and claims. Requests that the hot list
-// serves take its path instead.
+// attemptOnce reserves memory, then a slot, then a connection, and claims. A request that the hot list
+// serves takes the turns of its group instead.
 func (p *poll) attemptOnce(ctx context.Context, how mode) error {
+	if p.group != nil {
+		return p.claimInGroup(ctx, how)
+	}
 	if p.inMaintenance() {
 		return nil
-	}
-	if p.inRing() {
-		return p.claimFromRing(ctx, how)
 	}
 	if err := p.admitClaim(ctx); err != nil {
 		return err
@@ -106,14 +121,16 @@ func (p *poll) attemptOnce(ctx context.Context, how mode) error {
 	return p.take(ctx, p.search)
 }
 
-// admit takes a slot. A waiting request does not queue for one much longer than
-// it would have waited for messages.
+// admissionLimit is how long a waiting request queues for a slot or a round: not much longer than it would have
+// waited for messages.
+func (p *poll) admissionLimit() time.Duration { return max(time.Until(p.deadline), time.Second) }
+
+// admit takes a slot.
 func (p *poll) admit(ctx context.Context) (release func(), err error) {
 	if p.deadline.IsZero() {
 		return p.Admission.Acquire(ctx, admission.Pop)
 	}
-	limit := max(time.Until(p.deadline), time.Second)
-	limited, cancel := context.WithTimeout(ctx, limit)
+	limited, cancel := context.WithTimeout(ctx, p.admissionLimit())
 	defer cancel()
 	release, err = p.Admission.Acquire(limited, admission.Pop)
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
@@ -192,8 +209,8 @@ func (p *poll) args() store.Pop {
 
 // search claims from partitions that the database finds.
 func (p *poll) search(ctx context.Context, args store.Pop) ([]store.Popped, error) {
-	args.Seeding, args.Miss = p.seedSoon, &p.race.miss
-	p.race.searched = true
+	args.Seeding, args.Miss = p.seedSoon, &p.miss
+	p.searched = true
 	if p.waited && p.req.Route != Discover {
 		args.SubMode = "waited:" + args.SubMode
 	}

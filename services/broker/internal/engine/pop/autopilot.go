@@ -8,10 +8,6 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-// throttledShares limits the shares of a throttled group. Its pops claim one after another, so small
-// shares would only make messages wait for more turns.
-const throttledShares = 2
-
 // autopilot holds what the broker chose for a request. A limit is 0 if the request's own applies.
 type autopilot struct {
 	batch, partitions int
@@ -26,7 +22,7 @@ type autopilot struct {
 func (p *poll) autopiloted() bool {
 	q := &p.req.Query
 	return q.Autopilot && (!q.BatchGiven || !q.PartitionsGiven) && !p.cfg.AutopilotOff &&
-		p.inRing() && p.named() && !p.conflation.Asked && !p.conflation.Any
+		p.group != nil && p.named() && !p.conflation.Asked && !p.conflation.Any
 }
 
 // chooseBatch chooses the omitted limits before an attempt. The pop may take as many partitions as
@@ -46,7 +42,7 @@ func (p *poll) chooseBatch(ctx context.Context) {
 			seconds = max(p.queueOptions(ctx).LeaseTime, 0)
 		}
 		p.chosen.lease = cmp.Or(time.Duration(seconds)*time.Second, queueLease)
-		p.chosen.batch = p.speeds.batch(p.groupKey(), p.chosen.lease)
+		p.chosen.batch = p.group.fittingBatch(p.chosen.lease)
 	}
 	if !q.PartitionsGiven {
 		p.chosen.partitions = min(p.batch(), wire.MaxPopPartitions)
@@ -56,18 +52,15 @@ func (p *poll) chooseBatch(ctx context.Context) {
 // chooseShare divides the ready partitions evenly among the group's pops. Without ready partitions
 // the database searches, and is assumed to find enough for one batch.
 func (p *poll) chooseShare() {
+	if p.chosen.lease > 0 { // the group's speed may have changed while the pop was parked
+		p.chosen.batch = p.group.fittingBatch(p.chosen.lease)
+	}
 	if p.chosen.partitions == 0 || p.chosen.lingers {
 		return
 	}
-	pops := p.rechecks.waiting(p.topic())
-	if p.deadline.IsZero() {
-		pops++ // this one
-	}
-	if p.Fusion.Throttles(p.fusionKey()) {
-		pops = min(pops, throttledShares)
-	}
+	pops := int(p.group.users.Load())
 	most := min(p.batch(), wire.MaxPopPartitions)
-	// A pop that is claiming still counts as waiting, so its candidates count too.
+	// A pop that is claiming still counts, so its candidates count too.
 	unclaimed := p.HotList.Unclaimed(p.req.Tenant, p.req.Queue, p.req.Query.Group)
 	p.chosen.partitions = min((cmp.Or(unclaimed, most)+pops-1)/pops, most)
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
-	"github.com/queenmq/queen/services/broker/internal/fusion/popfusion"
 )
 
 func autopilotQuery() wire.PopQuery {
@@ -91,39 +90,27 @@ func TestAutopilotRestoresTheBatchAfterACrash(t *testing.T) {
 }
 
 // Of 40 partitions, 39 are the candidates of a running claim. They count, because its pop does too.
-func TestAutopilotSharesAmongEightPopsUnlessThrottled(t *testing.T) {
+func TestAutopilotSharesThePartitionsAmongEightPops(t *testing.T) {
 	t.Parallel()
-	for throttled, want := range map[bool]int{false: 5, true: 20} {
-		synctest.Test(t, func(t *testing.T) {
-			b := setupFused(t, pop.Config{})
-			b.known(t)
-			done, err := b.fuser.Pace(t.Context(), popfusion.Key{Tenant: tenant, Queue: "q", Group: "g"}, popfusion.Claim{})
+	synctest.Test(t, func(t *testing.T) {
+		b := setupRing(t, pop.Config{})
+		b.known(t)
+		for i := range 39 {
+			b.list.MarkGroup(tenant, "q", fmt.Sprint(i), "g")
+		}
+		theirs, _ := b.list.Checkout(tenant, "q", "g", 39, 100, nil)
+		defer theirs.Abandon()
+		q := autopilotQuery()
+		q.Wait, q.Timeout = true, time.Minute
+		results := make(chan *pop.Result, 8)
+		for range 8 {
+			_, parked, err := b.svc.Begin(t.Context(), wildcard(q))
 			require.NoError(t, err)
-			time.Sleep(time.Millisecond)
-			if throttled {
-				done(1, 100)
-			} else {
-				done(100, 100)
-			}
-			time.Sleep(popfusion.MaxPaceDefault)
-			for i := range 39 {
-				b.list.MarkGroup(tenant, "q", fmt.Sprint(i), "g")
-			}
-			theirs, _ := b.list.Checkout(tenant, "q", "g", 39, 100)
-			defer theirs.Abandon()
-			q := autopilotQuery()
-			q.Wait, q.Timeout = true, time.Minute
-			results := make(chan *pop.Result, 8)
-			for range 8 {
-				_, parked, err := b.svc.Begin(t.Context(), wildcard(q))
-				require.NoError(t, err)
-				parked.OnResult(func(popped *pop.Result, _ error) { results <- popped })
-				defer parked.Cancel()
-			}
-			b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1")})
-			b.list.MarkGroup(tenant, "q", "a", "g")
-			r := <-results
-			require.Equal(t, want, r.Autopilot.Partitions)
-		})
-	}
+			parked.OnResult(func(popped *pop.Result, _ error) { results <- popped })
+			defer parked.Cancel()
+		}
+		b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1")})
+		b.list.MarkGroup(tenant, "q", "a", "g")
+		require.Equal(t, 5, (<-results).Autopilot.Partitions)
+	})
 }

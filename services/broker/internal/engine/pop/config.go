@@ -25,6 +25,10 @@ type Config struct {
 	// SegmentCache is the memory in bytes for partly delivered segments (32 MiB). A negative value
 	// switches the cache off.
 	SegmentCache int64
+	// ClaimAlone gives every claim a transaction of its own.
+	ClaimAlone bool
+	// Pace is the interval between the claims of a throttled group. 0 switches the throttle off.
+	Pace time.Duration
 	// AutopilotOff makes pops ignore autopilot=true.
 	AutopilotOff bool
 	// AutopilotBatch is the largest batch that autopilot chooses (100).

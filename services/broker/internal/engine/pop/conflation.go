@@ -2,62 +2,45 @@ package pop
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
-	"strings"
 	"sync"
 	"time"
-
-	lru "github.com/hashicorp/golang-lru/v2"
 
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-const (
-	// conflatingGroups limits the groups that are remembered as conflating.
-	conflatingGroups = 16384
-	// conflictLogEvery is the least time between two log lines about conflicts.
-	conflictLogEvery = time.Minute
-)
+// conflictLogEvery is the least time between two log lines about conflicts.
+const conflictLogEvery = time.Minute
 
-// policies remembers which groups conflate. Only pops that the hot list serves use it, to choose
-// their candidates and to respond to an empty ring. What is delivered never depends on it: every
-// claim reads the stored policy and corrects the entry. Deleting a group drops its ring on every
-// broker, so the next pop makes such a claim.
-type policies struct {
-	conflating *lru.Cache[groupKey, struct{}]
-	mu         sync.Mutex // protects conflicts
-	conflicts  logging.Quiet
-}
-
-func newPolicies() (*policies, error) {
-	conflating, err := lru.New[groupKey, struct{}](conflatingGroups)
-	if err != nil {
-		return nil, fmt.Errorf("create the cache of conflation policies: %w", err)
-	}
-	return &policies{conflating: conflating, conflicts: logging.Quiet{Every: conflictLogEvery}}, nil
+// conflicts limits those log lines.
+type conflicts struct {
+	mu sync.Mutex // protects Quiet
+	logging.Quiet
 }
 
 // named reports whether the request has a consumer group. Queue mode never conflates.
 func (p *poll) named() bool { return p.req.Query.Group != store.QueueModeGroup }
 
 // assumePolicy sets the policy that holds until a claim reports the stored one. An empty ring leads
-// to no claim, so the database is asked if the request does not confirm the cached policy.
+// to no claim, so the database is asked if the request does not confirm the policy that the group remembers.
+//
+// That policy only chooses candidates and the response to an empty ring. What is delivered never depends on it,
+// because every claim reads the stored one. Deleting a group drops its ring on every broker, so the next pop
+// makes such a claim.
 func (p *poll) assumePolicy(ctx context.Context) error {
 	q, c := &p.req.Query, &p.conflation
 	if !p.named() {
 		return nil
 	}
 	*c = store.Conflation{Asked: q.Conflation == wire.ConflationOn, MaxPartitions: q.ConflatedPartitions()}
-	if !p.inRing() {
+	if p.group == nil {
 		c.Any, c.All = c.Asked, c.Asked
 		return nil
 	}
-	p.cachedPolicy = p.policies.conflating.Contains(p.groupKey())
-	c.Any, c.All = p.cachedPolicy, p.cachedPolicy
-	if c.Asked == p.cachedPolicy || p.waited || p.anyReady() || p.inMaintenance() {
+	c.All = p.group.conflates.Load()
+	if c.Any = c.All; c.Asked == c.All || p.waited || p.anyReady() || p.inMaintenance() {
 		return nil
 	}
 	if link, _ := p.route(); link != nil {
@@ -77,14 +60,8 @@ func (p *poll) assumePolicy(ctx context.Context) error {
 
 // cachePolicy remembers the policy that the database has reported.
 func (p *poll) cachePolicy() {
-	if p.conflation.All == p.cachedPolicy || !p.inRing() {
-		return
-	}
-	k := p.groupKey()
-	if p.cachedPolicy = p.conflation.All; p.cachedPolicy {
-		p.policies.conflating.Add(groupKey{k.tenant, strings.Clone(k.queue), strings.Clone(k.group)}, struct{}{})
-	} else {
-		p.policies.conflating.Remove(k)
+	if p.group != nil {
+		p.group.conflates.Store(p.conflation.All)
 	}
 }
 
@@ -132,9 +109,9 @@ func (p *poll) conclude(ctx context.Context) {
 
 func (p *poll) reportConflict(ctx context.Context) {
 	p.metrics.conflicts.Add(1)
-	p.policies.mu.Lock()
-	suppressed, ok := p.policies.conflicts.Speak()
-	p.policies.mu.Unlock()
+	p.conflicts.mu.Lock()
+	suppressed, ok := p.conflicts.Speak()
+	p.conflicts.mu.Unlock()
 	if ok {
 		p.Logger.WarnContext(ctx, "a pop's conflation parameter conflicts with the stored policy of its group; to change the policy, delete the group with its metadata",
 			slog.String(logging.KeyTenant, p.req.Tenant.String()), slog.String(logging.KeyQueue, p.req.Queue), slog.String(logging.KeyGroup, p.req.Query.Group),

@@ -31,7 +31,7 @@ func (p *poll) keepUndelivered(ctx context.Context, c *store.Popped) {
 	if !p.req.Query.AutoAck {
 		return
 	}
-	first := c.Segments[0].Base + int64(c.Segments[0].Start)
+	first := batchStart(c)
 	undone, err := p.Store.UndoAutoAck(context.WithoutCancel(ctx), c.PartitionID, p.req.Query.Group, p.worker, first, batchEnd(c))
 	if !undone {
 		p.Logger.ErrorContext(ctx, "an autoAck pop skipped the batch of a damaged segment; seek the group back to read it",

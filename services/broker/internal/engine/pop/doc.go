@@ -5,31 +5,34 @@
 //	defer result.Release()
 //	for _, m := range result.Messages() { ... }
 //
-// # Attempts
+// # Groups
 //
-// An attempt takes an admission slot, then a connection, and claims. The candidate partitions
-// come from:
+// With a hot list, the pops of a whole queue wait in the line of their consumer group (group.go), which alone takes
+// partitions from its ring. When a round forms, each group that is due serves its pops in order (round.go), and gives
+// each a turn (turn.go):
 //
-//	one partition, or labels   the database
-//	a queue, no hot list       the database, which searches the queue
-//	a queue with a hot list    the group's ring in the hot list
+//	served   the round has claimed for it, so it only decodes
+//	alone    its partitions are not ordinary or its messages are large; it claims them in a transaction of its own
+//	search   the ring is missing or cold; the database searches and registers the group, and the ring is rebuilt
+//	linger   the queue has a minPopWaitTime; it waits for a full batch and then asks again
+//	aborted  the round has failed; whatever it may have claimed is handed back
 //
-// An empty ring needs neither a slot nor a connection. If the ring is missing or cold, or the
-// group is not registered, the database searches and registers the group, and the ring is
-// rebuilt in the background. A pop that does not wait has the database confirm an empty ring, at
-// most once a second for each group of a queue. If the search would read many held partitions, the
-// hot list's watch query stands in for it. The pop tries again if it only lost a race for a
-// database lock, or for partitions that other pops have checked out.
+// A pop for which a round has found nothing returns to the head of the line without being woken. An empty ring needs
+// neither a slot nor a connection. While the broker is busy, a group that keeps up is throttled (throttle.go).
+//
+// A pop that does not wait is not told that the queue is drained while partitions are checked out or locked. It also has
+// the database confirm an empty ring, at most once a second for each group. If that search would read many held
+// partitions, the hot list's watch query stands in for it.
 //
 // Nothing announces a queen.ack, so a new pop that gets nothing from the ring has the hot list check
 // its leases. A pop that waits is parked meanwhile.
 //
-// Every candidate is returned to the ring with its result. It is returned unchanged if the claim
-// did not reach it or failed, or if the client disconnected.
+// # Other pops
 //
-// A pop of one partition shares a transaction with other pops of its group, each under its own
-// lease (package popfusion). If the shared claim returns nothing for its partition, the pop
-// claims it alone. A pop of several partitions always claims alone, under the group's throttle.
+// A pop of one partition or by labels, and any pop without a hot list, takes an admission slot and has the database
+// search (attempt.go). It tries again if it only met a lock (locks.go).
+//
+// # Claims
 //
 // A claim marks a message that has reached maxDeliveries and reports it. The pop stores its dead
 // letter, because SQL cannot read a segment, and claims again if it is still empty.
@@ -39,7 +42,7 @@
 // # Forwarding
 //
 // If the queue's preferred broker is another one, that broker makes the attempts of a queue-wide pop
-// (peer.go), and wakes it. It sends the stored segments, or only the claimed part of one that it caches
+// (peer.go), which waits in the line of the group there. It sends the stored segments, or only the claimed part of one that it caches
 // (trim.go). The broker of the client reserves the memory, decodes the segments and counts the messages
 // (forward.go). Leases that reach no client are handed back (handback.go).
 //
@@ -51,19 +54,19 @@
 //
 // # Waiting
 //
-// A pop that waits registers with the wake hub before its first attempt. Its states are:
+// A pop that waits is idle in the line of its group, or else in the wake hub, with which it registers
+// before its first attempt. Its states are:
 //
 //	attempting --nothing--> idle --wake-up--> attempting ...
 //	attempting --served or failed-----------> finished
 //	idle --deadline or disconnect-----------> finished
 //
-// An idle pop holds no goroutine, slot or connection. An announcement during an attempt causes
-// another attempt. A pop that ends without using its wake-up passes it to the next waiter.
+// An idle pop holds no goroutine, slot or connection. In the hub, an announcement during an attempt causes
+// another attempt, and a pop that ends without using its wake-up passes it to the next waiter.
 //
 // Nothing announces an expired lease or a lost hint, so the parked pops of a topic share a
-// periodic re-check. One statement covers all single-partition topics of a broker. Pops that the
-// hot list serves check in memory once a second, while the hot list polls for recent writes. The
-// others query the database at the intervals of POP_WAIT_*.
+// periodic re-check. One statement covers all topics of a route, at the intervals of POP_WAIT_*. A group
+// looks at its ring once a second, while the poller asks for recent writes.
 //
 // Probes and empty claims also return when the next retry delay or pause ends. The topic then sets a
 // timer, which wakes its pops until one finds nothing. While a probe finds the whole topic held,

@@ -12,12 +12,16 @@ import (
 
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/engine/pop"
+	"github.com/queenmq/queen/services/broker/internal/fusion/round"
+	"github.com/queenmq/queen/services/broker/internal/notify/poller"
 )
 
 var (
-	errAborted error = &pgconn.PgError{Severity: "ERROR", Code: "40001", Message: "could not serialize"}
-	errTimeout       = fmt.Errorf("pop: %w", context.DeadlineExceeded)
-	errPool          = fmt.Errorf("pop: %w", pgdb.ErrPool)
+	errAborted  error = &pgconn.PgError{Severity: "ERROR", Code: "40001", Message: "could not serialize"}
+	errRejected error = &pgconn.PgError{Severity: "ERROR", Code: "P0001", Message: "rejected"}
+	errTimeout        = fmt.Errorf("pop: %w", context.DeadlineExceeded)
+	errPool           = fmt.Errorf("pop: %w", pgdb.ErrPool)
 )
 
 // call is one use of the fake store.
@@ -44,11 +48,6 @@ type fakeStore struct {
 	pendingPages int // pages of cursors still to be seeded
 	settings     int
 
-	multis []store.MultiPop
-
-	recent map[string][]string // partitions written lately, by queue and group
-	rings  []store.HotlistRing // that were asked about
-
 	// These are the results of PopList and of the hot list's rescans.
 	listed     [][]string
 	states     map[string]store.CandidateState
@@ -56,8 +55,9 @@ type fakeStore struct {
 	lastOffset int64
 	pending    []store.PartitionRef
 
-	unleased    string // the partition whose lease has ended without a hint
-	leaseChecks int
+	unleased        string // the partition whose lease has ended without a hint
+	leaseChecks     int
+	probeStatements int
 
 	committed    int64 // of every cursor
 	released     bool  // no lease is held
@@ -166,14 +166,32 @@ func (f *fakeStore) PopDiscover(_ context.Context, namespace, task string, p sto
 	return f.claim("discover", namespace, task, p)
 }
 
-func (f *fakeStore) ProbeQueue(_ context.Context, _ uuid.UUID, queue, _ string) (store.Probe, error) {
-	return f.probeAhead(queue, "")
+func (f *fakeStore) Probe(_ context.Context, route pop.Route, targets []store.PollTarget) (probes []store.Probe, err error) {
+	f.mu.Lock()
+	f.probeStatements++
+	f.mu.Unlock()
+	for _, t := range targets {
+		p, _ := f.probeAhead(t.Queue+t.Namespace, t.Task)
+		p.Held = p.Held && route != pop.Discover
+		probes = append(probes, p)
+	}
+	return probes, nil
 }
 
-func (f *fakeStore) ProbeDiscovery(_ context.Context, _ uuid.UUID, namespace, task, _ string) (store.Probe, error) {
-	p, err := f.probeAhead(namespace, task)
-	p.Held = false
-	return p, err
+// Changes finds none.
+func (f *fakeStore) Changes(context.Context, poller.Question) ([]poller.Change, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.calls = append(f.calls, call{name: "recent", at: time.Now()})
+	return nil, nil
+}
+
+func (*fakeStore) HotlistWatchExcept(_ context.Context, rings []store.HotlistRing, _ []store.KnownPush, _ time.Duration, _ int, _ time.Duration) ([]store.HotlistSight, error) {
+	return slices.Repeat([]store.HotlistSight{{Registered: true}}, len(rings)), nil
+}
+
+func (*fakeStore) PendingRings(context.Context, []store.HotlistRing, int) ([]int, error) {
+	panic("the tests have one ring")
 }
 
 func (f *fakeStore) probeAhead(queue, partition string) (store.Probe, error) {
@@ -240,37 +258,18 @@ func (f *fakeStore) BatchEnd(context.Context, store.CursorKey, string, int) (int
 	return 0, !f.released, nil
 }
 
-// PopMulti claims those prepared claims whose partitions are asked for.
-func (f *fakeStore) PopMulti(_ context.Context, m store.MultiPop) ([]store.PopServed, error) {
-	served := make([]store.PopServed, len(m.Claims))
-	f.mu.Lock()
-	f.multis = append(f.multis, m)
-	f.mu.Unlock()
-	for i, c := range m.Claims {
-		served[i] = f.serve(c.Partition)
-	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.calls = append(f.calls, call{name: "multi", queue: m.Queue, at: time.Now()})
-	if len(f.errs) > 0 {
-		err := f.errs[0]
-		f.errs = f.errs[1:]
-		return nil, err
-	}
-	return served, nil
-}
-
-// serve takes the prepared claim of a partition.
-func (f *fakeStore) serve(partition string) (s store.PopServed) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for i, c := range f.claims {
-		if c != nil && c[0].Partition == partition {
-			f.claims = slices.Delete(f.claims, i, i+1)
-			return store.PopServed{Popped: c[0], LastOffset: f.lastOffset}
+// claimInRound claims as PopList does.
+func (f *fakeStore) claimInRound(ctx context.Context, claims []*round.Claim) (err error) {
+	for _, c := range claims {
+		if f.unseeded {
+			c.Declined = round.ForGroup
+		} else if c.Result, err = f.PopList(ctx, c.Queue, c.Partitions, false, c.Pop); err != nil {
+			return err
+		} else if len(c.Result.States) == 0 {
+			c.Declined = round.ForGroup
 		}
 	}
-	return s
+	return nil
 }
 
 func (*fakeStore) UndoAutoAck(context.Context, uuid.UUID, string, string, int64, int64) (bool, error) {
@@ -296,30 +295,6 @@ func (f *fakeStore) HotlistRescan(_ context.Context, _ store.HotlistRing, after 
 	return f.pending, nil, nil
 }
 
-// HotlistRecent lists the recently written partitions.
-func (f *fakeStore) HotlistRecent(_ context.Context, rings []store.HotlistRing, _ time.Duration, _ int) (rows []store.HotlistRow, err error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.calls = append(f.calls, call{name: "recent", at: time.Now()})
-	f.rings = append(f.rings, rings...)
-	for i, r := range rings {
-		for _, name := range f.recent[r.Queue+"/"+r.Group] {
-			rows = append(rows, store.HotlistRow{Ring: i, PartitionRef: store.PartitionRef{ID: idOf(name), Name: name}})
-		}
-	}
-	return rows, nil
-}
-
-// HotlistWatchExcept returns the same partitions as HotlistRecent.
-func (f *fakeStore) HotlistWatchExcept(ctx context.Context, rings []store.HotlistRing, _ []store.KnownPush, within time.Duration, limit int, _ time.Duration) ([]store.HotlistSight, error) {
-	rows, err := f.HotlistRecent(ctx, rings, within, limit)
-	sights := slices.Repeat([]store.HotlistSight{{Registered: true}}, len(rings))
-	for _, r := range rows {
-		sights[r.Ring].Lanes = append(sights[r.Ring].Lanes, r.PartitionRef)
-	}
-	return sights, err
-}
-
 // HotlistUnleased counts its calls apart from the others.
 func (f *fakeStore) HotlistUnleased(_ context.Context, keys []store.LaneGroup) (positions []int, err error) {
 	f.mu.Lock()
@@ -331,16 +306,6 @@ func (f *fakeStore) HotlistUnleased(_ context.Context, keys []store.LaneGroup) (
 		}
 	}
 	return positions, nil
-}
-
-// idOf returns the id under which a partition is listed as recently written.
-func idOf(partition string) uuid.UUID { return uuid.NewSHA1(uuid.Nil, []byte(partition)) }
-
-// write records recent writes to a queue that group g reads.
-func (f *fakeStore) write(queue string, partitions ...string) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.recent = map[string][]string{queue + "/g": partitions}
 }
 
 func (f *fakeStore) DiscoverHasPending(_ context.Context, _ uuid.UUID, namespace, task, _ string) (bool, error) {
@@ -362,6 +327,9 @@ func (f *fakeStore) SeedNext(context.Context) (bool, error) {
 	return f.pendingPages > 0, nil
 }
 
-func (*fakeStore) ReturnLeases(context.Context, map[string][]store.CursorKey) ([]store.ReturnedLease, error) {
-	panic("only forwarded claims are handed back")
+func (f *fakeStore) ReturnLeases(context.Context, map[string][]store.CursorKey) ([]store.ReturnedLease, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.calls = append(f.calls, call{name: "return", at: time.Now()})
+	return nil, nil
 }

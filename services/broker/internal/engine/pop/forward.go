@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/fusion/ackfusion"
+	"github.com/queenmq/queen/services/broker/internal/fusion/round"
 	"github.com/queenmq/queen/services/broker/internal/peers/forward"
 )
 
@@ -22,7 +22,7 @@ func (p *poll) route() (*forward.Link, forward.Reason) {
 	case reason == forward.Off:
 	// Only claims from the hot list share anything. A forwarded autoAck claim holds a lease for a moment,
 	// during which a pop that does not wait would take the partition for drained.
-	case !p.inRing(), p.chosen.lingers, q.AutoAck && (!q.Wait || q.Timeout <= 0), p.peer != nil:
+	case p.group == nil, p.chosen.lingers, q.AutoAck && (!q.Wait || q.Timeout <= 0), p.peer != nil:
 		return nil, forward.Ineligible
 	case link != nil:
 		if recent, _ := p.sizes.Peek(p.source()); recent.claim > 0 {
@@ -47,7 +47,7 @@ func (p *Parked) forwardAttempt(ctx context.Context) (done bool, err error) {
 	}
 	p.forwarded.Close()
 	p.Forwarder.CountLocal(forward.ClaimCall, reason)
-	if reason != forward.Preferred && (p.inRing() || !p.deadline.IsZero()) {
+	if reason != forward.Preferred && (p.group != nil || !p.deadline.IsZero()) {
 		p.Forwarder.NeedHints()
 	}
 	p.worker = p.Forwarder.LeaseAt(nil, p.worker)
@@ -131,7 +131,7 @@ func (p *poll) acknowledge(ctx context.Context, claimed []store.Popped) (acked [
 	}
 	results, err := p.Acks.Ack(ctx, rows)
 	for i, r := range results {
-		if r.State == ackfusion.Committed {
+		if r.State == round.Committed {
 			c := claimed[i]
 			c.DeliveryAttempt = 1
 			acked = append(acked, c)
@@ -158,13 +158,17 @@ func (p *Parked) wokenByPeer() {
 	}
 }
 
-// rest is like wake.Waiter.Rest. A pop that a peer will wake stays busy in this broker's hub, where the
-// hint of every push would wake it for an empty claim. The caller holds p.mu.
+// rest makes the pop wait for whoever serves it: a peer, its group or the hub. It returns true if the pop must make
+// another attempt instead. The caller holds p.mu.
 func (p *Parked) rest() (again bool) {
 	again, p.peerWoke = p.peerWoke, false
-	if !p.forwarded.Waits() {
-		return p.waiter.Rest()
+	switch {
+	case p.forwarded.Waits():
+		p.awaitsPeer = !again
+		return again
+	case p.group != nil:
+		p.inLine = p.group.park(&p.poll, p.Woken)
+		return !p.inLine
 	}
-	p.awaitsPeer = !again
-	return again
+	return p.waiter.Rest()
 }

@@ -36,7 +36,7 @@ type Announcer interface {
 	Released(tenant, partition uuid.UUID, group, lease, queue, name string, full bool)
 }
 
-// handBack ends the lease on the claimed partitions, without counting a delivery.
+// handBack ends the lease on the claimed partitions, without counting a delivery. It undoes the autoAck of a round.
 func (p *poll) handBack(ctx context.Context, claimed []store.Popped) {
 	if len(claimed) == 0 {
 		return
@@ -49,10 +49,11 @@ func (p *poll) handBack(ctx context.Context, claimed []store.Popped) {
 }
 
 // abandonLease hands back whatever a claim without a result has leased. The pop continues under a new id.
-func (p *poll) abandonLease(ctx context.Context) (err error) {
+func (p *poll) abandonLease(ctx context.Context) error {
 	lease := unusedLease{id: p.worker, repeat: firstRepeat}
 	_, _ = p.unused.Do(context.WithoutCancel(ctx), lease, nil)
-	p.worker, err = p.newLeaseID(&p.req)
+	id, err := p.newLeaseID(&p.req)
+	p.worker = p.Forwarder.LeaseAt(nil, id)
 	return err
 }
 

@@ -101,13 +101,13 @@ func TestTheRingClaimsAHeldPartitionOnceAndAgainWhenItIsDue(t *testing.T) {
 		b.store.pending, b.store.states = nil, nil
 		b.store.mu.Unlock()
 		for range 50 {
-			b.list.Pushed(tenant, "q", "a", 1)
-			b.list.Pushed(tenant, "q", "halted", 1)
+			b.list.Mark(tenant, "q", "a", 1)
+			b.list.Mark(tenant, "q", "halted", 1)
 			time.Sleep(200 * time.Millisecond)
 		}
 		a := <-out
 		require.NotNil(t, a.popped)
 		require.InDelta(t, wait, a.took, float64(5*time.Millisecond))
-		require.Equal(t, 2, b.store.count("list"))
+		require.Equal(t, 3, b.store.count("list"), "once for each, and once more")
 	})
 }

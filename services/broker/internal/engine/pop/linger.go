@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/queenmq/queen/pkg/pgdb"
+	"github.com/queenmq/queen/services/broker/internal/cache/hotlist"
 	"github.com/queenmq/queen/services/broker/internal/cache/settings"
 )
 
@@ -22,6 +23,10 @@ const (
 // or the deadline is reached, and then claims. It waits before the claim, without a slot or a
 // connection, because a claimed batch cannot grow.
 func (p *Parked) attemptAfterLinger(ctx context.Context, how mode) error {
+	if p.turn.claimsHere() {
+		return p.attemptAndSchedule(ctx, how)
+	}
+	defer p.dropTurn()
 	if how == skip || p.inMaintenance() {
 		p.forwarded.Close()
 		return nil
@@ -33,9 +38,9 @@ func (p *Parked) attemptAfterLinger(ctx context.Context, how mode) error {
 		return err
 	}
 	if window <= 0 {
-		return p.attemptAndSchedule(ctx, how, p.watch)
+		return p.attemptAndSchedule(ctx, how)
 	}
-	if p.inRing() && p.ringEmpty(p.groupKey()) {
+	if p.group != nil && p.HotList.Peek(p.req.Tenant, p.req.Queue, p.req.Query.Group) == hotlist.Empty {
 		return nil
 	}
 	var g batchFill
@@ -45,7 +50,7 @@ func (p *Parked) attemptAfterLinger(ctx context.Context, how mode) error {
 	if g.available > 0 && g.available < p.budget() && !p.linger(ctx, window, &g) {
 		return ctx.Err()
 	}
-	return p.attemptAndSchedule(ctx, how, p.watch)
+	return p.attemptAndSchedule(ctx, how)
 }
 
 // batchFill tracks how full the batch of a lingering pop is.

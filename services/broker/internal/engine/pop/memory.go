@@ -66,7 +66,6 @@ func newSizes() (*lru.Cache[source, sizes], error) {
 type memory struct {
 	response, segments budget.Hold
 	expected           sizes
-	stored             int64  // bound on the blobs of its claim in a shared transaction
 	rejected           int64  // size of the blobs of a claim that was rolled back
 	slot               func() // releases the admission slot; nil without one
 }
@@ -112,7 +111,7 @@ func (p *poll) reserve(ctx context.Context, response, segments int64) error {
 	p.releaseMemory() // a waiting pop may hold only budgets that come earlier in the order
 	limit := memoryTimeout
 	if !p.deadline.IsZero() {
-		limit = max(time.Until(p.deadline), time.Second)
+		limit = p.admissionLimit()
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, ErrOverloaded)
 	defer cancel()
@@ -122,11 +121,18 @@ func (p *poll) reserve(ctx context.Context, response, segments int64) error {
 	return m.segments.Grow(ctx, segments)
 }
 
-// tryReserve is reserve for a claim in a shared transaction, which cannot wait. A claim whose
-// segment is cached proceeds without memory for another segment.
-func (p *poll) tryReserve(cached bool) bool {
-	response, segments := p.expect()
-	return p.memory.response.TryGrow(response) && (p.memory.segments.TryGrow(segments) || cached)
+// reserveForRound reserves memory without waiting, and returns the byte limit of a claim in a round. No slot limits
+// the number of those, so they reserve little.
+func (p *poll) reserveForRound() (bytes int64, ok bool) {
+	response, _ := p.expect()
+	if !p.memory.response.TryGrow(response) {
+		return 0, false
+	}
+	bytes = min(p.memory.response.Extend(min(max(usualResponse, 2*p.expectedResponse()), roundBytes)), roundBytes)
+	if p.peer != nil {
+		bytes = min(bytes, p.peer.MaxBytes, p.peer.MaxStoredBytes)
+	}
+	return bytes, true
 }
 
 func (p *poll) releaseMemory() {

@@ -17,16 +17,15 @@ import (
 // connection. A wake-up starts a goroutine for one attempt. The package comment shows its states.
 type Parked struct {
 	poll
-	waiter *wake.Waiter
-	watch  *watch
-	timer  *time.Timer // of the deadline
-	span   trace.Span
-	noted  bool // the queue's counters include it as parked
+	waiter *wake.Waiter // nil if the pop has a group
+	watch  *watch       // likewise
+	timer  *time.Timer  // of the deadline
+	noted  bool         // the queue's counters include it as parked
 
 	activity  *polling.Activity
 	forwarded *forward.Pop // nil until a claim is forwarded
 
-	mu      sync.Mutex // protects the fields below; taken before the lock of the hub
+	mu      sync.Mutex // protects the fields below; taken before the locks of the hub and the group
 	state   state
 	expired bool               // the deadline passed during an attempt
 	left    bool               // the client disconnected during an attempt
@@ -35,6 +34,7 @@ type Parked struct {
 	respond func(*Result, error)
 	err     error // the outcome, together with result
 
+	inLine     bool // it is idle until its group gives it a turn
 	awaitsPeer bool // it is idle until wokenByPeer
 	peerWoke   bool // wokenByPeer was called during an attempt
 }
@@ -59,7 +59,8 @@ func (s *Service) Begin(ctx context.Context, req Request) (*Result, *Parked, err
 	if err != nil {
 		return nil, nil, errors.Join(ErrFailed, err)
 	}
-	p := &Parked{poll: s.newPoll(req, worker), activity: s.Polling.Begin(req.pollTarget())}
+	p := &Parked{poll: s.newPoll(ctx, req, worker), activity: s.Polling.Begin(req.pollTarget())}
+	p.joinGroup()
 	if err = p.assumePolicy(ctx); err != nil || !req.Query.Wait || req.Query.Timeout <= 0 {
 		if err == nil {
 			err = p.serveWithoutWait(ctx)
@@ -69,10 +70,12 @@ func (s *Service) Begin(ctx context.Context, req Request) (*Result, *Parked, err
 		} else {
 			p.conclude(ctx)
 		}
+		p.leaveGroup()
 		p.countResult(ctx, err)
 		return p.result, nil, err
 	}
-	if err := p.park(ctx); err != nil {
+	if err := p.park(); err != nil {
+		p.leaveGroup()
 		p.countResult(ctx, err)
 		return nil, nil, err
 	}
@@ -84,21 +87,20 @@ func (s *Service) Begin(ctx context.Context, req Request) (*Result, *Parked, err
 }
 
 // park registers the request before its first attempt.
-func (p *Parked) park(ctx context.Context) error {
+func (p *Parked) park() error {
 	parked := p.parked.Add(1)
 	if extra := p.req.ExtraPlaces; parked+p.places.Add(int64(extra)) > int64(max(p.cfg.MaxParked, 1+extra)) {
 		p.parked.Add(-1)
 		p.ReturnPlaces(extra)
 		return ErrOverloaded
 	}
-	p.noteParked(parked)
 	p.noted = p.Counters.Park(p.queue())
 	left := p.cfg.timeout(p.req.Query.Timeout)
 	p.deadline = time.Now().Add(left)
-	p.span = trace.SpanFromContext(ctx)
-	t := p.topic()
-	p.waiter = p.Hub.Register(t, p)
-	p.watch = p.rechecks.join(t, &p.req)
+	if p.group == nil {
+		t := p.topic()
+		p.waiter, p.watch = p.Hub.Register(t, p), p.rechecks.join(t, &p.req)
+	}
 	p.timer = time.AfterFunc(left, p.Expire)
 	return nil
 }
@@ -116,8 +118,8 @@ func (p *Parked) run(ctx context.Context, how mode) (over bool) {
 		if errors.Is(err, ErrOverloaded) && how != first {
 			err = nil // a pop that is already parked keeps waiting
 		}
-		if err == nil && p.result != nil {
-			p.passOn(p.waiter)
+		if p.dropTurn(); p.result != nil && p.group == nil {
+			p.waiter.Served()
 		}
 		if p.mayIdle(err) && !p.goIdle() {
 			return false
@@ -126,7 +128,7 @@ func (p *Parked) run(ctx context.Context, how mode) (over bool) {
 			p.finish(ctx, err)
 			return true
 		}
-		how = p.onWake(p.waiter.Begin())
+		how = p.onWake()
 	}
 }
 
@@ -160,7 +162,7 @@ func (p *Parked) goIdle() (again bool) {
 	return false
 }
 
-// Woken is called under the hub's lock, so it must not block.
+// Woken is called under the lock of the hub or the group, so it must not block.
 func (p *Parked) Woken() { go p.resume() }
 
 // resume makes another attempt after a wake-up.
@@ -172,16 +174,20 @@ func (p *Parked) resume() {
 	}
 	ctx, cancel := context.WithCancel(trace.ContextWithSpan(context.Background(), p.span))
 	defer cancel()
-	p.state, p.cancel = attempting, cancel
+	p.state, p.cancel, p.inLine = attempting, cancel, false
 	left := p.callerErr()
+	if p.left {
+		left = context.Canceled
+	}
+	expired := p.expired
 	p.mu.Unlock()
 	switch {
-	case p.stopping(), p.inMaintenance():
-		p.finish(ctx, nil)
 	case left != nil:
 		p.finish(ctx, left)
+	case p.turn.kind != served && (p.stopping() || p.inMaintenance()), expired && !p.turn.claimsHere():
+		p.finish(ctx, nil)
 	default:
-		p.run(ctx, p.onWake(p.waiter.Begin()))
+		p.run(ctx, p.onWake())
 	}
 }
 
@@ -194,10 +200,14 @@ func (p *Parked) callerErr() error {
 	return p.gone()
 }
 
+// leaveIdle reports whether the pop is idle and no claim is being made for it. The caller holds p.mu, and must
+// then end the pop.
+func (p *Parked) leaveIdle() bool { return p.state == idle && (!p.inLine || p.group.withdraw(&p.poll)) }
+
 // Expire ends the wait, as its deadline does. A running attempt may still deliver, so no lease is lost.
 func (p *Parked) Expire() {
 	p.mu.Lock()
-	if p.state != idle {
+	if !p.leaveIdle() {
 		p.expired = true
 		p.mu.Unlock()
 		return
@@ -207,12 +217,12 @@ func (p *Parked) Expire() {
 	p.finish(context.Background(), nil)
 }
 
-// Cancel ends the wait because the client disconnected. A running claim is cancelled. The lease of
-// one that has just committed expires.
+// Cancel ends the wait because the client disconnected. A claim of its own is cancelled, and its lease
+// expires if it has just committed. That of a round is handed back.
 func (p *Parked) Cancel() {
 	p.mu.Lock()
 	p.left = true
-	if p.state != idle {
+	if !p.leaveIdle() {
 		if p.cancel != nil {
 			p.cancel()
 		}
@@ -228,8 +238,10 @@ func (p *Parked) Cancel() {
 func (p *Parked) finish(ctx context.Context, err error) {
 	p.timer.Stop()
 	p.forwarded.Close()
-	p.waiter.Close()
-	p.rechecks.leave(p.watch, p.result != nil)
+	if p.leaveGroup(); p.group == nil {
+		p.waiter.Close()
+		p.rechecks.leave(p.watch)
+	}
 	p.parked.Add(-1)
 	p.ReturnPlaces(p.req.ExtraPlaces)
 	p.Counters.Unpark(p.queue(), p.noted)
@@ -307,7 +319,11 @@ func (p *Parked) over() bool {
 // onWake chooses the kind of attempt after a wake-up. A partition of the topic is worth a claim.
 // Discovery pops are woken for every queue of their tenant, and an announcement without a partition
 // rarely concerns a single-partition pop, so both probe first.
-func (p *Parked) onWake(r wake.Reason) mode {
+func (p *Parked) onWake() mode {
+	if p.group != nil {
+		return claim
+	}
+	r := p.waiter.Begin()
 	if r&wake.Found != 0 {
 		p.watch.held.Store(false)
 		return claim

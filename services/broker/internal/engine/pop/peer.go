@@ -10,17 +10,16 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/cache/leases"
 	"github.com/queenmq/queen/services/broker/internal/limits/budget"
-	"github.com/queenmq/queen/services/broker/internal/notify/wake"
 	"github.com/queenmq/queen/services/broker/internal/peers/forward"
 )
 
-// peerPop is a pop that has arrived at another broker, which forwards its claims to this one. Between
-// claims it is only a waiter in the hub, so the pops of all brokers are woken in one order.
+// peerPop is a pop that has arrived at another broker, which forwards its claims to this one. It waits in the line of
+// its group, so the pops of all brokers are served in one order.
 type peerPop struct {
-	*Service
+	poll
 	woken  func()
-	waiter *wake.Waiter // nil unless the pop waits
-	watch  *watch
+	joined bool
+	inLine chan struct{} // closed with its turn; nil unless it is parked, or has a turn from then
 }
 
 // peerClaim is the part of a poll that claims for another broker.
@@ -34,47 +33,56 @@ type peerClaim struct {
 var errHandedBack = errors.New("the claim cannot be sent to the peer, and was handed back")
 
 // ForPeer is forward.Engine.Pop.
-func (s *Service) ForPeer(woken func()) forward.ServedPop { return &peerPop{Service: s, woken: woken} }
+func (s *Service) ForPeer(woken func()) forward.ServedPop {
+	return &peerPop{poll: poll{Service: s}, woken: woken}
+}
 
-// Claim implements forward.ServedPop.
+// Claim implements forward.ServedPop. If a round has claimed for the pop since it was parked, that is the result.
 func (r *peerPop) Claim(ctx context.Context, c *forward.Claim, respond func(*forward.Claimed) bool) forward.Reason {
+	r.leaveLine()
 	switch {
 	case r.HotList == nil:
 		return forward.Incompatible
-	case r.inMaintenance():
+	case r.inMaintenance(), r.stopping():
 		return forward.Unavailable
+	case !r.joined:
+		r.poll, r.joined = r.newPoll(ctx, Request{Tenant: c.Tenant, Queue: c.Queue, Query: c.Query}, c.Lease), true
+		r.joinGroup()
+		r.peerPops.Add(1)
+	case c.Lease != r.worker:
+		r.dropTurn()
 	}
-	p := r.newPoll(Request{Tenant: c.Tenant, Queue: c.Queue, Query: c.Query}, c.Lease)
-	p.peer, p.waited = &peerClaim{Claim: c, memory: r.Replies.Budget().Hold()}, c.Waited
-	defer p.peer.memory.Release()
-	err := r.attempt(ctx, &p)
+	r.worker, r.waited, r.peer = c.Lease, c.Waited, &peerClaim{Claim: c, memory: r.Replies.Budget().Hold()}
+	defer r.peer.memory.Release()
+	err := r.attemptForPeer(ctx)
 	if errors.Is(err, ErrOverloaded) {
 		return forward.Overloaded
 	}
-	if result := p.resultForPeer(err); !respond(result) {
-		p.handBack(ctx, result.Partitions)
+	if result := r.resultForPeer(err); !respond(result) {
+		r.handBack(ctx, result.Partitions)
 	}
 	return ""
 }
 
-func (r *peerPop) attempt(ctx context.Context, p *poll) error {
-	if err := p.assumePolicy(ctx); err != nil {
+func (p *poll) attemptForPeer(ctx context.Context) error {
+	defer p.dropTurn()
+	if err := p.Suspensions.Known(p.req.Tenant); err != nil {
 		return err
 	}
-	if p.chooseBatch(ctx); p.peer.Wait == 0 {
+	if !p.turn.claimsHere() {
+		if err := p.assumePolicy(ctx); err != nil {
+			return err
+		}
+		p.chooseBatch(ctx)
+	}
+	if p.peer.Wait == 0 {
 		return p.attemptWithoutWait(ctx)
 	}
+	isFirst := p.deadline.IsZero()
 	p.deadline = time.Now().Add(p.peer.Wait)
-	how := claim
-	if r.waiter == nil {
-		how, r.waiter, r.watch = first, r.Hub.Register(p.topic(), wake.Func(r.woken)), r.rechecks.join(p.topic(), &p.req)
-		r.noteParked(r.peersParked.Add(1))
-	}
-	err := p.attemptAndSchedule(ctx, how, r.watch)
-	if p.result != nil {
-		p.passOn(r.waiter)
-	} else if how == first {
-		r.checkLeases(&p.req)
+	err := p.attemptPastLocks(ctx, claim)
+	if isFirst && p.result == nil {
+		p.checkLeases(&p.req)
 	}
 	return err
 }
@@ -138,23 +146,32 @@ func (p *poll) resultForPeer(err error) *forward.Claimed {
 	}
 }
 
-// Wait implements forward.ServedPop. A wake-up that finds the ring empty, as most re-checks do, goes no
-// further than this broker.
+// Wait implements forward.ServedPop.
 func (r *peerPop) Wait(woken bool) (due bool) {
-	t := r.watch.topic
-	for ; woken || r.waiter.Rest(); woken = false {
-		if r.stopping() || r.inMaintenance() || !r.ringEmpty(groupKey{t.Tenant, t.Queue, t.Class}) {
-			return true
-		}
+	if woken {
+		return true
 	}
+	given := make(chan struct{})
+	if !r.group.park(&r.poll, func() { close(given); r.woken() }) {
+		return true
+	}
+	r.inLine = given
 	return false
+}
+
+// leaveLine takes the pop back from its group, which may have to finish a round first.
+func (r *peerPop) leaveLine() {
+	if r.inLine != nil && !r.group.withdraw(&r.poll) {
+		<-r.inLine
+	}
+	r.inLine = nil
 }
 
 // Close implements forward.ServedPop.
 func (r *peerPop) Close() {
-	if r.waiter != nil {
-		r.waiter.Close()
-		r.rechecks.leave(r.watch, false)
-		r.peersParked.Add(-1)
+	if r.joined {
+		r.leaveLine()
+		r.leaveGroup()
+		r.peerPops.Add(-1)
 	}
 }

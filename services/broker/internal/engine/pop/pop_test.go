@@ -26,9 +26,11 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/cache/settings"
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
-	"github.com/queenmq/queen/services/broker/internal/fusion/popfusion"
+	"github.com/queenmq/queen/services/broker/internal/fusion/round"
+	"github.com/queenmq/queen/services/broker/internal/fusion/round/roundtest"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 	"github.com/queenmq/queen/services/broker/internal/limits/budget"
+	"github.com/queenmq/queen/services/broker/internal/notify/poller"
 	"github.com/queenmq/queen/services/broker/internal/notify/wake"
 )
 
@@ -37,7 +39,6 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 var tenant = store.DefaultTenant()
 
 type fixture struct {
-	fuser      *popfusion.Fuser
 	svc        *pop.Service
 	store      *fakeStore
 	hub        *wake.Hub
@@ -47,7 +48,7 @@ type fixture struct {
 	log        *bytes.Buffer
 	list       *hotlist.List
 
-	mu     sync.Mutex // protects batches, which fused pops record concurrently
+	mu     sync.Mutex // protects batches, which pops record concurrently
 	told   []batch
 	forget bool // remember no batches
 }
@@ -86,16 +87,9 @@ func setupRing(t testing.TB, cfg pop.Config) *fixture {
 	return assemble(t, cfg, ringed)
 }
 
-// setupFused makes one whose pops share transactions, too.
-func setupFused(t testing.TB, cfg pop.Config) *fixture {
-	t.Helper()
-	return assemble(t, cfg, fused)
-}
-
 const (
 	plain = iota
 	ringed
-	fused
 )
 
 func assemble(t testing.TB, cfg pop.Config, kind int) *fixture {
@@ -111,23 +105,26 @@ func assemble(t testing.TB, cfg pop.Config, kind int) *fixture {
 	b.partitions, err = partitions.NewMemo(16)
 	require.NoError(t, err)
 	options := settings.New(settings.Config{}, b.store)
-	if kind >= ringed {
+	if kind == ringed {
 		b.list, err = hotlist.New(hotlist.Config{}, hotlist.Deps{
 			Store: b.store, Settings: options, Waker: b.hub, Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
 		})
 		require.NoError(t, err)
 		b.run(t, b.list.Run)
 	}
-	if kind == fused {
-		b.fuser, err = popfusion.New(popfusion.Config{}, popfusion.Deps{Store: b.store, Admission: b.gate, Meter: noop.Meter{}})
-		require.NoError(t, err)
-	}
 	b.svc, err = pop.New(cfg, pop.Deps{
-		Store: b.store, Settings: options, Reader: reader, Admission: b.gate, Hub: b.hub, Partitions: b.partitions, HotList: b.list, Fusion: b.fuser, Registry: b,
-		IDs: mint.NewSource(), Counters: collector.NewCounters(64), Meter: noop.Meter{}, Logger: slog.New(slog.NewTextHandler(b.log, nil)),
+		Store: b.store, Settings: options, Reader: reader, Admission: b.gate, Hub: b.hub, Partitions: b.partitions, HotList: b.list, Registry: b,
+		Rounds: roundtest.New(t, round.Config{}, b.gate, roundtest.Store{Claim: b.store.claimInRound}),
+		IDs:    mint.NewSource(), Counters: collector.NewCounters(64), Meter: noop.Meter{}, Logger: slog.New(slog.NewTextHandler(b.log, nil)),
 	})
 	require.NoError(t, err)
 	b.run(t, b.svc.Run)
+	quiet := slog.New(slog.DiscardHandler)
+	changes, err := poller.NewChanges(poller.Deps{Store: b.store, HotList: b.list, Hinted: func() bool { return true }, Meter: noop.Meter{}, Logger: quiet})
+	require.NoError(t, err)
+	b.run(t, func(ctx context.Context) error {
+		return poller.Run(ctx, quiet, append(changes.Polls(), b.svc.Polls()...)...)
+	})
 	return b
 }
 

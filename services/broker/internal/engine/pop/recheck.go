@@ -7,20 +7,21 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/google/uuid"
-
-	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/notify/poller"
 	"github.com/queenmq/queen/services/broker/internal/notify/wake"
+	"github.com/queenmq/queen/services/broker/internal/peers/forward"
 )
 
 const (
 	// recheckTick is how often the topics are checked for a due re-check.
 	recheckTick = 100 * time.Millisecond
-	// recheckMax is the interval between re-checks of a topic that the hot list serves. These need
-	// no query (invariant lost-hints).
-	recheckMax = time.Second
-	// recheckBatch is how many partitions one statement asks about.
+	// groupTick is how often a group looks at its ring without an announcement. That needs no query
+	// (invariant lost-hints).
+	groupTick = time.Second
+	// recheckShare limits the re-checks of a route to a part of the time.
+	recheckShare = 4
+	// recheckBatch is how many topics one statement asks about.
 	recheckBatch = 1024
 	// recheckTimeout bounds one statement of a re-check.
 	recheckTimeout = 5 * time.Second
@@ -31,13 +32,10 @@ const (
 type watch struct {
 	topic       wake.Topic
 	route       Route
-	query       [3]string // group, namespace and task
-	memory      bool      // the hot list serves it: a re-check costs no statement
+	target      store.PollTarget
 	users       int
 	due         time.Time
 	emptyChecks int // re-checks since the topic was last announced
-	// seen holds the partitions of the last poll, unless a pop was served since.
-	seen map[uuid.UUID]struct{}
 	// timer wakes the pops at wakeAt, when a hold, a window or a delay ends. It may be nil.
 	timer  *time.Timer
 	wakeAt time.Time
@@ -49,62 +47,48 @@ type watch struct {
 type rechecks struct {
 	cfg     Config
 	hub     *wake.Hub
-	hot     bool       // there is a hot list
 	mu      sync.Mutex // protects the fields below and the mutable fields of each watch
-	watches map[wake.Topic]*watch
-	polled  time.Time // time of the last poll
+	watches [routes]map[wake.Topic]*watch
 }
 
-func newRechecks(cfg Config, hub *wake.Hub, hot bool) *rechecks {
-	return &rechecks{cfg: cfg, hub: hub, hot: hot, watches: make(map[wake.Topic]*watch)}
-}
-
-// pause returns the interval until the next re-check of a topic.
-func (r *rechecks) pause(w *watch) time.Duration {
-	if w.memory {
-		return recheckMax
-	}
-	return r.cfg.interval(w.emptyChecks)
+func newRechecks(cfg Config, hub *wake.Hub) *rechecks {
+	return &rechecks{cfg: cfg, hub: hub, watches: [routes]map[wake.Topic]*watch{{}, {}, {}}}
 }
 
 // join adds a parked pop to its topic. The pop's first attempt counts as a re-check.
 func (r *rechecks) join(t wake.Topic, req *Request) *watch {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	w := r.watches[t]
+	w := r.watches[req.Route][t]
 	if w == nil {
-		w = &watch{topic: t, route: req.Route, query: [3]string{req.Query.Group, req.Query.Namespace, req.Query.Task}}
-		w.memory = r.hot && req.Route == Wildcard
-		w.due = time.Now().Add(r.pause(w))
-		r.watches[t] = w
+		w = &watch{topic: t, route: req.Route, target: req.pollTarget()}
+		w.due = time.Now().Add(r.cfg.interval(w.emptyChecks))
+		r.watches[req.Route][t] = w
 	}
 	w.users++
 	return w
 }
 
-// leave undoes join. After a pop was served, the next poll treats every partition as new.
-func (r *rechecks) leave(w *watch, served bool) {
+// leave undoes join.
+func (r *rechecks) leave(w *watch) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if served {
-		w.seen = nil
-	}
 	if w.users--; w.users == 0 {
-		delete(r.watches, w.topic)
+		delete(r.watches[w.route], w.topic)
 		if w.timer != nil {
 			w.timer.Stop()
 		}
 	}
 }
 
-// waiting returns the number of parked pops of a topic.
-func (r *rechecks) waiting(t wake.Topic) int {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if w := r.watches[t]; w != nil {
-		return w.users
+// Topics returns the number of topics whose pops wait without a group.
+func (s *Service) Topics() (n int) {
+	s.rechecks.mu.Lock()
+	defer s.rechecks.mu.Unlock()
+	for _, watches := range s.rechecks.watches {
+		n += len(watches)
 	}
-	return 0
+	return n
 }
 
 // resetBackoff resets the back-off of a topic.
@@ -112,7 +96,7 @@ func (r *rechecks) resetBackoff(w *watch) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	w.emptyChecks = 0
-	if soon := time.Now().Add(r.pause(w)); soon.Before(w.due) {
+	if soon := time.Now().Add(r.cfg.interval(w.emptyChecks)); soon.Before(w.due) {
 		w.due = soon
 	}
 }
@@ -145,113 +129,108 @@ func (r *rechecks) wakeIn(w *watch, d time.Duration) {
 
 // attemptAndSchedule makes an attempt for a parked pop. Nothing announces the end of a window, a delay,
 // a pause or another transaction, so the topic is checked again at that time.
-func (p *poll) attemptAndSchedule(ctx context.Context, how mode, w *watch) error {
-	err := p.attemptPastRaces(ctx, how)
-	switch miss := &p.race.miss; {
-	case p.result != nil:
-	case miss.Contended:
-		p.rechecks.advance(w)
+func (p *Parked) attemptAndSchedule(ctx context.Context, how mode) error {
+	err := p.attemptPastLocks(ctx, how)
+	switch {
+	case p.result != nil, p.group != nil: // a ring has its own timers
+	case p.miss.Contended:
+		p.rechecks.advance(p.watch)
 	default:
-		p.rechecks.wakeIn(w, miss.Due)
+		p.rechecks.wakeIn(p.watch, p.miss.Due)
 	}
 	return err
 }
 
-// take returns the topics that are due now, and sets their next time.
-func (r *rechecks) take() (due [routes][]*watch) {
+// take returns the topics of a route that are due now, and sets their next time.
+func (r *rechecks) take(route Route) (due []*watch) {
 	now := time.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, w := range r.watches {
+	for _, w := range r.watches[route] {
 		if now.Before(w.due) {
 			continue
 		}
-		due[w.route] = append(due[w.route], w)
+		due = append(due, w)
 		w.emptyChecks++
-		w.due = now.Add(r.pause(w))
+		w.due = now.Add(r.cfg.interval(w.emptyChecks))
 	}
 	return due
 }
 
-// Run does the background work of pops until ctx ends: one re-check for each topic of parked pops,
-// the creation of missing rings and cursors, and the measurements of autopilot.
-func (s *Service) Run(ctx context.Context) error {
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	wg.Go(func() { s.runCursors(ctx) })
-	wg.Go(func() { s.runSamples(ctx) })
-	for range seeders {
-		wg.Go(func() { s.runSeeds(ctx) })
+// Polls returns the re-checks of the parked pops, for poller.Run.
+func (s *Service) Polls() []poller.Poll {
+	polls := []poller.Poll{{Name: "groups", Every: groupTick, Run: func(context.Context) error { s.recheckGroups(); return nil }}}
+	for route := range routes {
+		polls = append(polls, poller.Poll{
+			Name: route.String() + " pops", Every: recheckTick, Share: recheckShare,
+			Run: func(ctx context.Context) error { return s.recheck(ctx, route) },
+		})
 	}
-	t := time.NewTicker(recheckTick)
-	defer t.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-t.C:
-			s.recheck(ctx)
+	if s.HotList != nil {
+		polls = append(polls, poller.Poll{Name: "leases", Kicks: s.HotList.LeaseChecks(), Run: s.HotList.RunLeaseCheck})
+	}
+	return polls
+}
+
+// recheckGroups has each group look at its ring. That also tells the hot list which groups have waiting pops, and it
+// then polls for recent writes.
+func (s *Service) recheckGroups() {
+	for _, g := range s.groups.all() {
+		g.mu.Lock()
+		parked := g.parked.Len() > 0
+		if parked {
+			g.announced.Store(true)
+			g.schedule()
+		}
+		g.mu.Unlock()
+		if _, reason := s.Forwarder.Route(g.tenant, g.queue); parked && reason != forward.Preferred {
+			s.Forwarder.NeedHints()
 		}
 	}
 }
 
-// recheck wakes one pop of every due topic that may have messages. A pop that the hot list serves
-// checks in memory. That also tells the hot list that the group has a waiter, and the hot list then
-// polls for recent writes.
-func (s *Service) recheck(ctx context.Context) {
-	due := s.rechecks.take()
-	if s.HotList == nil || len(due[Specific])+len(due[Discover]) > 0 || s.places.Load() > 0 { // fetches take places
+// recheck wakes one pop of every due topic of a route that may have messages. A failed probe wakes none, and the next
+// re-check repeats it.
+func (s *Service) recheck(ctx context.Context, route Route) error {
+	due := s.rechecks.take(route)
+	if s.HotList == nil || len(due) > 0 || s.places.Load() > 0 { // fetches take places
 		s.Forwarder.NeedHints()
 	}
-	for _, w := range due[Wildcard] {
-		s.recheckTopic(ctx, w, !w.memory, func(ctx context.Context) (store.Probe, error) {
-			return s.Store.ProbeQueue(ctx, w.topic.Tenant, w.topic.Queue, w.query[0])
-		})
-	}
-	for _, w := range due[Discover] {
-		s.recheckTopic(ctx, w, s.cfg.PendingGate, func(ctx context.Context) (store.Probe, error) {
-			return s.Store.ProbeDiscovery(ctx, w.topic.Tenant, w.query[1], w.query[2], w.query[0])
-		})
-	}
-	for some := range slices.Chunk(due[Specific], recheckBatch) {
-		s.recheckPartitions(ctx, some)
-	}
-}
-
-// recheckTopic wakes a pop of the topic, after a probe if gated is true. A failed probe wakes none,
-// and the next re-check repeats it.
-func (s *Service) recheckTopic(ctx context.Context, w *watch, gated bool, probe func(context.Context) (store.Probe, error)) {
-	if !gated {
-		s.Hub.Found(w.topic)
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, recheckTimeout)
-	defer cancel()
-	result, err := probe(ctx)
-	s.rechecked(ctx, err)
-	if err == nil {
-		s.applyProbe(w, result)
-	}
-}
-
-func (s *Service) recheckPartitions(ctx context.Context, watches []*watch) {
-	if !s.cfg.PendingGate {
-		for _, w := range watches {
+	if route != Wildcard && !s.cfg.PendingGate {
+		for _, w := range due {
 			s.Hub.Found(w.topic)
 		}
-		return
+		return nil
 	}
-	partitions := make([]store.LaneGroup, len(watches))
-	for i, w := range watches {
-		partitions[i] = store.LaneGroup{Tenant: w.topic.Tenant, Queue: w.topic.Queue, Partition: w.topic.Partition, Group: w.query[0]}
+	for some := range slices.Chunk(due, recheckBatch) {
+		results, err := s.probe(ctx, route, some)
+		if s.metrics.rechecked(err); err != nil {
+			return err
+		}
+		for i := range results {
+			s.applyProbe(some[i], results[i])
+		}
 	}
+	return nil
+}
+
+// probe asks about topics of one route in one statement.
+func (s *Service) probe(ctx context.Context, route Route, watches []*watch) ([]store.Probe, error) {
 	ctx, cancel := context.WithTimeout(ctx, recheckTimeout)
 	defer cancel()
-	results, err := s.Store.ProbePartitions(ctx, partitions)
-	s.rechecked(ctx, err)
-	for i := range results {
-		s.applyProbe(watches[i], results[i])
+	var partitions []store.LaneGroup
+	var targets []store.PollTarget
+	for _, w := range watches {
+		if t := w.target; route == Specific {
+			partitions = append(partitions, store.LaneGroup{Tenant: t.Tenant, Queue: t.Queue, Partition: w.topic.Partition, Group: t.Group})
+		} else {
+			targets = append(targets, t)
+		}
 	}
+	if route == Specific {
+		return s.Store.ProbePartitions(ctx, partitions)
+	}
+	return s.Store.Probe(ctx, route, targets)
 }
 
 // applyProbe wakes a pop of the topic now or when a hold ends, as the probe calls for.
@@ -260,12 +239,5 @@ func (s *Service) applyProbe(w *watch, p store.Probe) {
 	s.rechecks.wakeIn(w, p.Due)
 	if p.Pending {
 		s.Hub.Found(w.topic)
-	}
-}
-
-func (s *Service) rechecked(ctx context.Context, err error) {
-	s.metrics.rechecked(err)
-	if err != nil {
-		s.Logger.DebugContext(ctx, "re-check failed", logging.Err(err))
 	}
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/cache/hotlist"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
@@ -29,10 +28,7 @@ func (b *fixture) known(t *testing.T, pending ...string) {
 	b.store.calls = nil
 }
 
-func (b *fixture) ready() int {
-	_, n := b.list.Age(tenant, "q", "g")
-	return n
-}
+func (b *fixture) ready() int { return b.list.Ready(tenant, "q", "g") }
 
 func TestFirstContactSearchesAndDerivesTheRing(t *testing.T) {
 	t.Parallel()
@@ -121,7 +117,7 @@ func TestAPopContinuesPastStaleCandidates(t *testing.T) {
 		popped, err := b.svc.Pop(t.Context(), wildcard(query(true, time.Second)))
 		require.NoError(t, err)
 		require.Nil(t, popped)
-		require.Equal(t, 2, b.store.count("list"), "two, then eight")
+		require.Equal(t, 2, b.store.count("list"), "one, then four")
 		require.Zero(t, b.ready())
 	})
 }
@@ -243,7 +239,7 @@ func TestAFailedClaimGivesItsCandidatesBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := setupRing(t, pop.Config{})
 		b.known(t, "a", "b")
-		b.store.errs = []error{errTimeout}
+		b.store.errs = []error{errRejected, errRejected} // in the round, and then alone
 		_, err := b.svc.Pop(t.Context(), wildcard(query(false, 0)))
 		require.ErrorIs(t, err, pop.ErrFailed)
 		require.Equal(t, 2, b.ready())
@@ -257,7 +253,7 @@ func TestAFailedClaimGivesItsCandidatesBack(t *testing.T) {
 	})
 }
 
-func TestADisconnectCancelsTheRunningAttempt(t *testing.T) {
+func TestWhatARoundClaimsForAClientThatLeftIsHandedBack(t *testing.T) {
 	t.Parallel()
 	for name, pending := range map[string]bool{"that finds nothing": false, "that delivers": true} {
 		t.Run(name, func(t *testing.T) {
@@ -275,12 +271,10 @@ func TestADisconnectCancelsTheRunningAttempt(t *testing.T) {
 				if pending {
 					b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1")})
 				}
-				b.list.Pushed(tenant, "q", "a", 1)
+				b.list.Mark(tenant, "q", "a", 1)
 				synctest.Wait()
-				require.Equal(t, pending, got.popped != nil)
-				if !pending {
-					require.ErrorIs(t, got.err, context.Canceled)
-				}
+				require.ErrorIs(t, got.err, context.Canceled)
+				require.Equal(t, pending, b.store.count("return") == 1)
 				require.Zero(t, b.svc.Waiting())
 			})
 		})
@@ -315,9 +309,8 @@ func TestOnePopIsWokenForEachReadyPartition(t *testing.T) {
 		time.Sleep(3500 * time.Millisecond)
 		for _, partition := range []string{"a", "b", "c"} {
 			b.store.add([]store.Popped{b.claimOf(t, partition, 0, "1")})
-			b.list.Pushed(tenant, "q", partition, 1)
+			b.list.Mark(tenant, "q", partition, 1)
 		}
-		time.Sleep(2 * hotlist.WakeTick)
 		synctest.Wait()
 		served := 0
 		for _, out := range outs {
@@ -356,7 +349,7 @@ func TestMinPopWaitHoldsPopsOfTheRing(t *testing.T) {
 		time.Sleep(5500 * time.Millisecond)
 		require.Zero(t, b.store.count("estimate"), "there is nothing to wait for")
 		b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1")})
-		b.list.Pushed(tenant, "q", "a", 1)
+		b.list.Mark(tenant, "q", "a", 1)
 		a = <-out
 		require.NotNil(t, a.popped)
 		require.Equal(t, 5800*time.Millisecond, a.took)
@@ -365,15 +358,35 @@ func TestMinPopWaitHoldsPopsOfTheRing(t *testing.T) {
 		// The wait ends early once a full batch has been announced.
 		out = b.start(t.Context(), wildcard(q))
 		b.store.add([]store.Popped{b.claimOf(t, "b", 0, "1")})
-		b.list.Pushed(tenant, "q", "b", 1)
+		b.list.Mark(tenant, "q", "b", 1)
 		time.Sleep(100 * time.Millisecond)
 		b.store.mu.Lock()
 		b.store.claims[0] = []store.Popped{b.claimOf(t, "b", 0, "1", "2")}
 		b.store.mu.Unlock()
-		b.list.Pushed(tenant, "q", "b", 1)
+		b.list.Mark(tenant, "q", "b", 1)
 		a = <-out
 		require.Len(t, a.popped.Messages(), 2)
 		require.Less(t, a.took, 200*time.Millisecond)
+	})
+}
+
+func TestANewMinPopWaitHoldsThePopsThatAlreadyWait(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := setupRing(t, pop.Config{})
+		b.known(t)
+		q := query(true, 10*time.Second)
+		q.Batch = 2
+		out := b.start(t.Context(), wildcard(q))
+		synctest.Wait()
+		b.store.mu.Lock()
+		b.store.minWait = 300
+		b.store.mu.Unlock()
+		b.list.Changed(tenant, "q")
+		time.Sleep(time.Second)
+		b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1")})
+		b.list.Mark(tenant, "q", "a", 1)
+		require.Equal(t, 1300*time.Millisecond, (<-out).took)
 	})
 }
 

@@ -34,28 +34,28 @@ const (
 // nil cache holds nothing.
 type segments struct {
 	mu      sync.Mutex // protects entries and bytes
-	entries *simplelru.LRU[place, cachedFrames]
+	entries *simplelru.LRU[position, cachedFrames]
 	bytes   int64
 	limit   int64
 }
 
-// place identifies a group's position in a partition.
-type place struct {
+// position identifies a group's position in a partition.
+type position struct {
 	tenant                  uuid.UUID
 	queue, partition, group string
 }
 
 // cachedFrames holds the decoded frames of one segment, from index next on.
 type cachedFrames struct {
-	place  place
-	key    store.KnownSegment
-	count  int // frames in the segment
-	next   int
-	frames *segment.Decoded
+	position position
+	key      store.KnownSegment
+	count    int // frames in the segment
+	next     int
+	frames   *segment.Decoded
 }
 
 func (a *cachedFrames) cost() int64 {
-	return int64(a.frames.Size()+len(a.place.queue)+len(a.place.partition)+len(a.place.group)) + entryBytes
+	return int64(a.frames.Size()+len(a.position.queue)+len(a.position.partition)+len(a.position.group)) + entryBytes
 }
 
 func newSegments(limit int64) (*segments, error) {
@@ -65,7 +65,7 @@ func newSegments(limit int64) (*segments, error) {
 	s := &segments{limit: limit}
 	var err error
 	// The cache is limited in bytes, not in entries.
-	s.entries, err = simplelru.NewLRU(math.MaxInt, func(_ place, a cachedFrames) { s.bytes -= a.cost() })
+	s.entries, err = simplelru.NewLRU(math.MaxInt, func(_ position, a cachedFrames) { s.bytes -= a.cost() })
 	if err != nil {
 		return nil, fmt.Errorf("create segment cache: %w", err)
 	}
@@ -83,7 +83,7 @@ func (s *Service) CachedBytes() int64 {
 }
 
 // at returns the frames that a group reads next, if enough are cached for a pop of budget messages.
-func (s *segments) at(p place, budget int) (cachedFrames, bool) {
+func (s *segments) at(p position, budget int) (cachedFrames, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	a, ok := s.entries.Get(p)
@@ -94,18 +94,18 @@ func (s *segments) at(p place, budget int) (cachedFrames, bool) {
 func (s *segments) put(a cachedFrames) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.entries.Remove(a.place)
+	s.entries.Remove(a.position)
 	if a.next >= a.count {
 		return // the segment has been read to its end
 	}
-	s.entries.Add(a.place, a)
+	s.entries.Add(a.position, a)
 	s.bytes += a.cost()
 	for s.bytes > s.limit {
 		s.entries.RemoveOldest()
 	}
 }
 
-func (s *segments) drop(p place) {
+func (s *segments) drop(p position) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.entries.Remove(p)
@@ -126,7 +126,7 @@ func (p *poll) known(partitions ...string) (known []store.KnownSegment) {
 	if p.segments == nil {
 		return nil
 	}
-	at := place{p.req.Tenant, p.req.Queue, "", p.req.Query.Group}
+	at := position{p.req.Tenant, p.req.Queue, "", p.req.Query.Group}
 	for _, at.partition = range partitions {
 		if a, ok := p.segments.at(at, p.budget()); ok {
 			p.held = append(p.held, a)
@@ -205,8 +205,8 @@ func (p *poll) worthKeeping(s *store.PoppedSegment) int {
 
 // keep caches the frames that the group reads next.
 func (p *poll) keep(c *store.Popped, a cachedFrames) {
-	a.place.tenant = p.req.Tenant
-	a.place.queue, a.place.partition, a.place.group = p.own(c.Partition)
+	a.position.tenant = p.req.Tenant
+	a.position.queue, a.position.partition, a.position.group = p.own(c.Partition)
 	p.segments.put(a)
 }
 
@@ -218,7 +218,7 @@ func (p *poll) own(name string) (queue, partition, group string) {
 // fetch reads a segment that the database left out although the cached frames do not cover the
 // claim. That happens when a redelivered batch starts before them.
 func (p *poll) fetch(ctx context.Context, c *store.Popped, s *store.PoppedSegment) error {
-	p.segments.drop(place{p.req.Tenant, p.req.Queue, c.Partition, p.req.Query.Group})
+	p.segments.drop(position{p.req.Tenant, p.req.Queue, c.Partition, p.req.Query.Group})
 	stored, found, err := p.Store.SegmentAt(ctx, c.PartitionID, s.Base)
 	if err != nil {
 		return err

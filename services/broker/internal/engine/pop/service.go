@@ -27,7 +27,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
 	"github.com/queenmq/queen/services/broker/internal/engine/polling"
 	"github.com/queenmq/queen/services/broker/internal/fusion"
-	"github.com/queenmq/queen/services/broker/internal/fusion/popfusion"
+	"github.com/queenmq/queen/services/broker/internal/fusion/round"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 	"github.com/queenmq/queen/services/broker/internal/limits/budget"
 	"github.com/queenmq/queen/services/broker/internal/limits/suspension"
@@ -73,11 +73,12 @@ type Request struct {
 	Encoder Encoder
 	// ExtraPlaces is what a wait costs the caller, as a number of pops of Config.MaxParked.
 	ExtraPlaces int
-	// Recheck repeats a rule of the caller after each wake-up, and an error ends the pop empty. It may be nil.
+	// Recheck repeats a rule of the caller after each wake-up, and an error ends the pop empty. It may be nil, and
+	// must not block for the route Wildcard.
 	Recheck func(context.Context, *Request) error
 }
 
-// Store is the part of the store that popping needs.
+// Store is the part of the store that popping needs. DB implements it.
 type Store interface {
 	PopWildcard(ctx context.Context, queue string, p store.Pop) ([]store.Popped, error)
 	SeedNext(ctx context.Context) (more bool, err error)
@@ -90,13 +91,12 @@ type Store interface {
 	BatchEnd(ctx context.Context, at store.CursorKey, worker string, count int) (end int64, ok bool, err error)
 	UndoAutoAck(ctx context.Context, partition uuid.UUID, group, worker string, first, last int64) (bool, error)
 	ReturnLeases(ctx context.Context, leases map[string][]store.CursorKey) ([]store.ReturnedLease, error)
-	ProbeQueue(ctx context.Context, tenant uuid.UUID, queue, group string) (store.Probe, error)
 	ProbePartitions(ctx context.Context, partitions []store.LaneGroup) ([]store.Probe, error)
-	ProbeDiscovery(ctx context.Context, tenant uuid.UUID, namespace, task, group string) (store.Probe, error)
+	// Probe returns a probe for each target of the route Wildcard or Discover.
+	Probe(ctx context.Context, route Route, targets []store.PollTarget) ([]store.Probe, error)
 	PopEstimate(ctx context.Context, tenant uuid.UUID, queue, group string, partitions, limit int) (int, error)
 	PartitionHasPending(ctx context.Context, tenant uuid.UUID, queue, partition, group string) (bool, error)
 	DiscoverHasPending(ctx context.Context, tenant uuid.UUID, namespace, task, group string) (bool, error)
-	HotlistRecent(ctx context.Context, rings []store.HotlistRing, within time.Duration, limit int) ([]store.HotlistRow, error)
 }
 
 // Deps holds the dependencies of a Service.
@@ -113,9 +113,9 @@ type Deps struct {
 	// HotList finds partitions for queue-wide pops in memory. If it is nil, the database searches.
 	HotList *hotlist.List
 	Batches *dbcall.Recorder
-	// Fusion lets single-partition pops share transactions. It may be nil.
-	Fusion *popfusion.Fuser
-	// Forwarder sends claims to the preferred broker. If it is nil, the next three are not needed.
+	// Rounds makes the claims of the pops that the hot list serves.
+	Rounds *round.Runner
+	// Forwarder sends claims to the preferred broker. If it is nil, Packer and Acks are not needed.
 	Forwarder *forward.Forwarder
 	Packer    *segment.Packer
 	Acks      ack.Batches
@@ -149,25 +149,25 @@ type Registry interface {
 // Service serves pops. It is safe for concurrent use.
 type Service struct {
 	Deps
-	cfg         Config
-	metrics     *metrics
-	rechecks    *rechecks
-	contacts    *contacts
-	policies    *policies
-	speeds      *speeds
-	unseeded    chan struct{} // signals that a group's cursors are still to be created
-	firstParked chan struct{}
-	segments    *segments
-	sizes       *lru.Cache[source, sizes]
-	scratch     sync.Pool // *decoding
-	ends        batchEnds
-	parked      atomic.Int64
-	peersParked atomic.Int64 // pops of other brokers that wait for a wake-up from this one
-	unused      *fusion.Batcher[unusedLease, struct{}]
-	places      atomic.Int64 // what counts against Config.MaxParked besides the parked pops
+	cfg       Config
+	metrics   *metrics
+	rechecks  *rechecks
+	groups    *groups
+	conflicts conflicts
+	samples   chan *sample  // those whose progress is to be read
+	unscanned chan *group   // those whose ring is to be rescanned
+	unseeded  chan struct{} // signals that a group's cursors are still to be created
+	segments  *segments
+	sizes     *lru.Cache[source, sizes]
+	scratch   sync.Pool // *decoding
+	ends      batchEnds
+	parked    atomic.Int64
+	peerPops  atomic.Int64 // pops of other brokers that this one serves
+	unused    *fusion.Batcher[unusedLease, struct{}]
+	places    atomic.Int64 // what counts against Config.MaxParked besides the parked pops
 }
 
-// New builds a Service. It fails only when an instrument cannot be created.
+// New builds a Service, and makes it the source of claims for deps.Rounds. It fails only when an instrument cannot be created.
 func New(cfg Config, deps Deps) (*Service, error) {
 	s := &Service{Deps: deps, cfg: cfg.withDefaults(), scratch: sync.Pool{New: func() any { return new(decoding) }}}
 	var err error
@@ -180,21 +180,18 @@ func New(cfg Config, deps Deps) (*Service, error) {
 	if s.sizes, err = newSizes(); err != nil {
 		return nil, err
 	}
-	if s.contacts, err = newContacts(); err != nil {
-		return nil, err
-	}
-	if s.policies, err = newPolicies(); err != nil {
-		return nil, err
-	}
-	if s.speeds, err = newSpeeds(s.cfg.AutopilotBatch); err != nil {
+	if s.groups, err = newGroups(); err != nil {
 		return nil, err
 	}
 	if s.segments, err = newSegments(s.cfg.SegmentCache); err != nil {
 		return nil, err
 	}
-	s.unseeded, s.firstParked = make(chan struct{}, 1), make(chan struct{}, 1)
+	s.unseeded = make(chan struct{}, 1)
 	s.unused = fusion.NewBatcher(fusion.Policy[unusedLease, struct{}]{Flush: s.returnLeases})
-	s.rechecks = newRechecks(s.cfg, deps.Hub, deps.HotList != nil)
+	s.rechecks = newRechecks(s.cfg, deps.Hub)
+	s.samples, s.unscanned, s.conflicts.Every = make(chan *sample, dueSamples), make(chan *group, maxSeeding), conflictLogEvery
+	deps.Hub.Listen(s.announce)
+	deps.Rounds.TakeClaims = s.takeClaims
 	return s, nil
 }
 
@@ -205,43 +202,55 @@ func (s *Service) inMaintenance() bool { return s.Maintenance != nil && s.Mainte
 func (s *Service) Waiting() int { return int(s.parked.Load()) }
 
 // Waiters is like Waiting, but includes the pops of other brokers that this one has to wake.
-func (s *Service) Waiters() int { return int(s.parked.Load() + s.peersParked.Load()) }
+func (s *Service) Waiters() int { return int(s.parked.Load() + s.peerPops.Load()) }
 
-// FirstParked signals that a pop began to wait while no other did.
-func (s *Service) FirstParked() <-chan struct{} { return s.firstParked }
-
-func (s *Service) noteParked(count int64) {
-	if count == 1 {
-		select {
-		case s.firstParked <- struct{}{}:
-		default:
-		}
+// Run does the background work of pops until ctx ends: the creation of missing rings and cursors, and the measurements
+// of autopilot.
+func (s *Service) Run(ctx context.Context) error {
+	var wg sync.WaitGroup
+	wg.Go(func() { s.runCursors(ctx) })
+	wg.Go(func() { s.runSamples(ctx) })
+	for range seeders {
+		wg.Go(func() { s.runSeeds(ctx) })
 	}
+	wg.Wait()
+	return nil
 }
 
 // Reset drops what the service remembers of the database.
 func (s *Service) Reset() {
 	s.segments.reset()
-	s.policies.conflating.Purge()
-	s.contacts.searched.Purge()
+	s.groups.reset()
 }
 
 // Close ends every parked pop, present and future, with an empty response.
 func (s *Service) Close() {
 	s.Hub.Close()
+	s.releaseGroups()
 	s.Forwarder.WakeAll()
 }
 
 // WakeAll makes every parked pop check again.
 func (s *Service) WakeAll() {
 	s.Hub.WakeAll()
+	s.releaseGroups()
 	s.Forwarder.WakeAll()
 }
 
 // WakeTenants makes at least the parked pops of some tenants check again.
 func (s *Service) WakeTenants(tenants map[uuid.UUID]bool) {
 	s.Hub.WakeTenants(tenants)
+	s.releaseGroups()
 	s.Forwarder.WakeAll() // these ask a hot list, not the database
+}
+
+// releaseGroups ends the waits in the groups whose pops may no longer wait.
+func (s *Service) releaseGroups() {
+	for _, g := range s.groups.all() {
+		g.mu.Lock()
+		g.releaseClosed()
+		g.mu.Unlock()
+	}
 }
 
 // Pop serves one request. The caller releases the result. A request whose context has ended claims

@@ -28,7 +28,7 @@ type Slice struct {
 // segment cache and their budget for decoding.
 func (s *Service) UnpackSlice(ctx context.Context, sl Slice, fn func(index int, f segment.Frame) error) error {
 	// Such consumers read several segments of a partition at once, so each has an entry. No group has an empty name.
-	at := place{queue: sl.PartitionID.String(), partition: strconv.FormatInt(sl.Base, 10) + " " + sl.CreatedAt.Format(time.RFC3339Nano)}
+	at := position{queue: sl.PartitionID.String(), partition: strconv.FormatInt(sl.Base, 10) + " " + sl.CreatedAt.Format(time.RFC3339Nano)}
 	count := int(sl.End - sl.Base + 1)
 	caches := s.segments != nil && sl.Take < count
 	if caches {
@@ -51,7 +51,7 @@ func (s *Service) UnpackSlice(ctx context.Context, sl Slice, fn func(index int, 
 			from = 0
 		}
 		if frames, err := s.Reader.Decode(blob, from, int(limit)); err == nil && frames.Holds(sl.Start, sl.Take) {
-			s.segments.put(cachedFrames{place: at, count: count, next: from, frames: frames})
+			s.segments.put(cachedFrames{position: at, count: count, next: from, frames: frames})
 			return frames.Unpack(sl.Start, sl.Take, fn)
 		}
 	}

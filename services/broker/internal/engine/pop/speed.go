@@ -2,13 +2,9 @@ package pop
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
-	"strings"
 	"sync"
 	"time"
-
-	"github.com/hashicorp/golang-lru/v2/simplelru"
 
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/store"
@@ -16,38 +12,30 @@ import (
 )
 
 const (
-	// measuredGroups limits the groups whose speed is remembered.
-	measuredGroups = 16384
 	// maxBatchTime limits the time that a chosen batch should take, so that a very long lease does
 	// not postpone the next measurement.
 	maxBatchTime = 5 * time.Minute
+	// dueSamples limits the samples that wait to be checked.
+	dueSamples = 16384
 )
 
 // batchTime returns the time in which a consumer should finish a batch that the broker chose.
 func batchTime(lease time.Duration) time.Duration { return min(lease/2, maxBatchTime) }
 
-// speeds measures how long the consumers of a group need for a message. It follows one batch of a
-// group at a time, and reads its progress from the database at doubling intervals. Only the database
-// sees every ack, since one may go to another broker or come from queen.ack.
-type speeds struct {
-	fullBatch int
-	due       chan *sample // samples whose progress is to be read
-
-	mu     sync.Mutex // protects groups, their speeds and the timers of their samples
-	groups *simplelru.LRU[groupKey, *speed]
-}
-
-// speed is the state of one group.
+// speed measures how long the consumers of a group need for a message. It follows one batch at a time, and reads
+// its progress from the database at doubling intervals. Only the database sees every ack, since one may go to
+// another broker or come from queen.ack.
 type speed struct {
+	mu         sync.Mutex    // protects the fields below and the timer of the sample; no lock is taken under it
 	perMessage time.Duration // 0 until it has been measured
-	sample     *sample       // nil unless a batch is being followed
+	following  bool          // there is a sample
 	notBefore  time.Time     // earliest start of the next sample
 }
 
 // sample is a batch that is being followed. Its last partition stands for all, because a consumer
 // that works in order finishes that one last.
 type sample struct {
-	group       groupKey
+	group       *group
 	cursor      store.CursorKey
 	worker      string
 	first, last int64 // offsets in the last partition
@@ -57,34 +45,19 @@ type sample struct {
 	timer       *time.Timer
 }
 
-func newSpeeds(fullBatch int) (*speeds, error) {
-	groups, err := simplelru.NewLRU(measuredGroups, func(_ groupKey, g *speed) {
-		if g.sample != nil {
-			g.sample.timer.Stop()
-		}
-	})
-	if err != nil {
-		return nil, fmt.Errorf("create the cache of consumer speeds: %w", err)
-	}
-	return &speeds{fullBatch: fullBatch, due: make(chan *sample, measuredGroups), groups: groups}, nil
+// fittingBatch returns how many messages a consumer of the group can take under a lease.
+func (g *group) fittingBatch(lease time.Duration) int {
+	g.speed.mu.Lock()
+	defer g.speed.mu.Unlock()
+	return g.speed.fitting(batchTime(lease), g.cfg.AutopilotBatch)
 }
 
-// batch returns how many messages a consumer of the group can take under a lease.
-func (s *speeds) batch(k groupKey, lease time.Duration) int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if g, ok := s.groups.Get(k); ok {
-		return s.fitting(g, batchTime(lease))
+// fitting returns how many messages the group finishes in the allowed time, from 1 to full.
+func (s *speed) fitting(allowed time.Duration, full int) int {
+	if s.perMessage == 0 {
+		return full
 	}
-	return s.fullBatch
-}
-
-// fitting returns how many messages the group finishes in the allowed time, from 1 to a full batch.
-func (s *speeds) fitting(g *speed, allowed time.Duration) int {
-	if g.perMessage == 0 {
-		return s.fullBatch
-	}
-	return int(min(max(int64(allowed/g.perMessage), 1), int64(s.fullBatch)))
+	return int(min(max(int64(allowed/s.perMessage), 1), int64(full)))
 }
 
 // measure follows the delivered batch if the broker chose its size and the group is due for a sample.
@@ -92,33 +65,26 @@ func (p *poll) measure(claimed []store.Popped) {
 	if p.chosen.lease == 0 || p.result == nil || !p.autopiloted() {
 		return
 	}
-	s, k, now := p.speeds, p.groupKey(), time.Now()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	g, known := s.groups.Get(k)
-	if known && (g.sample != nil || now.Before(g.notBefore)) {
+	g, now := p.group, time.Now()
+	g.speed.mu.Lock()
+	defer g.speed.mu.Unlock()
+	if g.speed.following || now.Before(g.speed.notBefore) {
 		return
-	}
-	k.queue, k.group = strings.Clone(k.queue), strings.Clone(k.group)
-	if !known {
-		g = &speed{}
-		s.groups.Add(k, g)
 	}
 	c := &claimed[len(claimed)-1]
 	x := &sample{
-		group: k, cursor: store.CursorKey{PartitionID: c.PartitionID, Group: k.group}, worker: p.worker,
-		first: c.Segments[0].Base + int64(c.Segments[0].Start), last: batchEnd(c), messages: p.count,
-		began: now, allowed: batchTime(p.chosen.lease),
+		group: g, cursor: store.CursorKey{PartitionID: c.PartitionID, Group: g.name}, worker: p.worker,
+		first: batchStart(c), last: batchEnd(c), messages: p.count, began: now, allowed: batchTime(p.chosen.lease),
 	}
 	// A consumer that has finished by the first check is twice as fast as a full batch requires.
-	x.timer = time.AfterFunc(x.allowed/time.Duration(2*s.fullBatch)*time.Duration(x.messages), func() {
+	x.timer = time.AfterFunc(x.allowed/time.Duration(2*g.cfg.AutopilotBatch)*time.Duration(x.messages), func() {
 		select {
-		case s.due <- x:
+		case g.samples <- x:
 		default:
-			s.record(x, progress{unknown: true})
+			x.record(progress{unknown: true})
 		}
 	})
-	g.sample = x
+	g.speed.following = true
 }
 
 // progress is how far the consumer of a sample has come.
@@ -128,13 +94,10 @@ type progress struct {
 }
 
 // record ends a sample, or schedules its next check.
-func (s *speeds) record(x *sample, p progress) {
+func (x *sample) record(p progress) {
+	s, full := &x.group.speed, x.group.cfg.AutopilotBatch
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	g, ok := s.groups.Peek(x.group)
-	if !ok || g.sample != x {
-		return // the group was evicted
-	}
 	elapsed := time.Since(x.began)
 	switch {
 	case p.unknown:
@@ -144,11 +107,11 @@ func (s *speeds) record(x *sample, p progress) {
 	default:
 		// Without any progress, the group starts again from one message. If the consumer has only
 		// crashed, the next sample restores the batch.
-		g.perMessage = elapsed / time.Duration(max(p.done, 1))
+		s.perMessage = elapsed / time.Duration(max(p.done, 1))
 	}
-	g.sample = nil
-	if s.fitting(g, x.allowed) == s.fullBatch {
-		g.notBefore = x.began.Add(x.allowed) // a fast group needs few queries
+	s.following = false
+	if s.fitting(x.allowed, full) == full {
+		s.notBefore = x.began.Add(x.allowed) // a fast group needs few queries
 	}
 }
 
@@ -158,14 +121,14 @@ func (s *Service) runSamples(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case x := <-s.speeds.due:
+		case x := <-s.samples:
 			p, err := s.readProgress(ctx, x)
 			if err != nil {
 				p = progress{unknown: true}
 				s.Logger.DebugContext(ctx, "could not measure the speed of a group; it keeps its batch size",
-					slog.String(logging.KeyQueue, x.group.queue), slog.String(logging.KeyGroup, x.group.group), logging.Err(err))
+					slog.String(logging.KeyQueue, x.group.queue), slog.String(logging.KeyGroup, x.group.name), logging.Err(err))
 			}
-			s.speeds.record(x, p)
+			x.record(p)
 		}
 	}
 }

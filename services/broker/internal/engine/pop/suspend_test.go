@@ -25,7 +25,7 @@ func everyRoute() map[string]pop.Request {
 func TestSuspendedPopsReturnEmptyWithoutAQuery(t *testing.T) {
 	t.Parallel()
 	for name, req := range everyRoute() {
-		for kind, setup := range map[string]func(testing.TB, pop.Config) *fixture{"plain": setup, "ring": setupRing, "fused": setupFused} {
+		for kind, setup := range map[string]func(testing.TB, pop.Config) *fixture{"plain": setup, "ring": setupRing} {
 			t.Run(name+", "+kind, func(t *testing.T) {
 				t.Parallel()
 				synctest.Test(t, func(t *testing.T) {

@@ -18,6 +18,11 @@ func (s *Service) checkLeases(req *Request) <-chan struct{} {
 	return s.HotList.CheckLeases(req.Tenant, req.Queue, req.Query.Group)
 }
 
+// anyReady reports whether the ring has partitions to claim from.
+func (p *poll) anyReady() bool {
+	return p.HotList.Ready(p.req.Tenant, p.req.Queue, p.req.Query.Group) > 0
+}
+
 // serveWithoutWait serves a request that does not wait for messages.
 func (p *Parked) serveWithoutWait(ctx context.Context) error {
 	p.chooseBatch(ctx)
@@ -29,7 +34,7 @@ func (p *Parked) serveWithoutWait(ctx context.Context) error {
 
 // attemptWithoutWait claims for such a request on this broker.
 func (p *poll) attemptWithoutWait(ctx context.Context) error {
-	if err := p.attemptPastRaces(ctx, first); err != nil || p.result != nil || p.race.searched {
+	if err := p.attemptPastLocks(ctx, first); err != nil || p.result != nil || p.searched {
 		return err
 	}
 	if checked := p.checkLeases(&p.req); checked != nil {
@@ -43,8 +48,8 @@ func (p *poll) attemptWithoutWait(ctx context.Context) error {
 		}
 	}
 	// The check of another pop may have made a partition ready too.
-	if !p.inRing() || !p.anyReady() {
+	if p.group == nil || !p.anyReady() {
 		return nil
 	}
-	return p.attemptPastRaces(ctx, claim)
+	return p.attemptPastLocks(ctx, claim)
 }

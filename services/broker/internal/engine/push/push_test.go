@@ -23,6 +23,8 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
 	"github.com/queenmq/queen/services/broker/internal/engine/push"
 	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
+	"github.com/queenmq/queen/services/broker/internal/fusion/round"
+	"github.com/queenmq/queen/services/broker/internal/fusion/round/roundtest"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
@@ -40,7 +42,7 @@ type bundle struct {
 	woken []partitionName
 }
 
-func (b *bundle) Pushed(_ uuid.UUID, queue, partition string, _ int) {
+func (b *bundle) Pushed(_ uuid.UUID, queue, partition string, _ int, _ ...string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.woken = append(b.woken, partitionName{queue, partition})
@@ -64,7 +66,8 @@ func setupWith(t testing.TB, cfg push.Config, meter metric.Meter, backend pushfu
 	b.gate, err = admission.New(admission.Config{Slots: 2, MaxWait: wait}, noop.Meter{})
 	require.NoError(t, err)
 	fuser, err := pushfusion.New(pushfusion.Config{}, pushfusion.Deps{
-		Store: backend, Finder: backend.(pushfusion.Finder), Settings: settings.New(settings.Config{}, backend.(settings.Store)), Packer: packer, Reader: b.reader, Admission: b.gate, Announcer: b,
+		Rounds: roundtest.New(t, round.Config{}, b.gate, roundtest.Store{Push: backend.PushBundle}),
+		Store:  backend, Finder: backend.(pushfusion.Finder), Settings: settings.New(settings.Config{}, backend.(settings.Store)), Packer: packer, Reader: b.reader, Admission: b.gate, Announcer: b,
 		Meter: meter, Logger: slog.New(slog.DiscardHandler),
 	})
 	require.NoError(t, err)
@@ -238,8 +241,9 @@ func TestOverloadStoresNothing(t *testing.T) {
 	b := setupWith(t, push.Config{}, noop.Meter{}, backend, time.Millisecond)
 	b.store = backend
 	for range 2 {
-		_, err := b.gate.Acquire(t.Context(), admission.Push)
+		release, err := b.gate.Acquire(t.Context(), admission.Push)
 		require.NoError(t, err)
+		defer release()
 	}
 	_, err := b.svc.Push(t.Context(), tenant, "", []wire.PushItem{item("q", "a", "", "1")})
 	require.ErrorIs(t, err, push.ErrOverloaded)

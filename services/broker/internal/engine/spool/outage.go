@@ -159,21 +159,12 @@ func (s *Spool) test(ctx context.Context) bool {
 	return err == nil
 }
 
-// WatchedStore is the store for the fuser that a Spool wraps.
-type WatchedStore struct {
-	*store.Store
-	spool *Spool
-}
-
-// WatchedStore returns the store that the wrapped fuser must use.
-func (s *Spool) WatchedStore() WatchedStore { return WatchedStore{s.Store, s} }
-
-// PushBundle writes a bundle, and begins an outage if it finds one.
-func (f WatchedStore) PushBundle(ctx context.Context, segments []store.PushSegment, wait store.LockWait) ([]store.PushVerdict, error) {
-	p := f.spool.period.Load()
-	results, err := f.Store.PushBundle(ctx, segments, wait)
-	if err != nil && provesOutage(err) {
-		f.spool.beginOutage(ctx, p, err)
+// Watch is pushfusion.Deps.Watch for the fuser that a Spool wraps. It begins an outage if an attempt finds one.
+func (s *Spool) Watch(ctx context.Context) func(err error) {
+	p := s.period.Load()
+	return func(err error) {
+		if err != nil && provesOutage(err) {
+			s.beginOutage(ctx, p, err)
+		}
 	}
-	return results, err
 }

@@ -81,11 +81,10 @@ func New(region string, deps Deps) (_ *Service, err error) {
 	return s, err
 }
 
-// Run polls for waiting receives, works on move tasks and deletes expired deduplication ids, until ctx ends.
+// Run works on move tasks and deletes expired deduplication ids, until ctx ends.
 func (s *Service) Run(ctx context.Context) error {
 	var g errgroup.Group
 	for _, loop := range []lifecycle.Loop{
-		{Name: "waiting SQS receives", Interval: pollEvery, RunOnce: s.poll},
 		{Name: "SQS move tasks", Interval: time.Millisecond, RunOnce: s.runTask},
 		{Name: "SQS deduplication ids", Interval: expireEvery, RunOnce: s.expireDedup},
 	} {

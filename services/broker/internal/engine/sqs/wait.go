@@ -11,8 +11,8 @@ import (
 
 	"github.com/queenmq/queen/pkg/collector"
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
+	"github.com/queenmq/queen/services/broker/internal/notify/poller"
 	"github.com/queenmq/queen/services/broker/internal/notify/wake"
 )
 
@@ -51,6 +51,11 @@ func (q *queue) topic() wake.Topic {
 	return wake.Topic{Tenant: q.Tenant, Queue: q.Name, Class: store.SQSGroup}
 }
 
+// Poll returns the poll for waiting receives, for poller.Run.
+func (s *Service) Poll() poller.Poll {
+	return poller.Poll{Name: "SQS receives", Every: pollEvery, Run: s.poll}
+}
+
 // poll wakes a receive of each queue that has a visible message.
 func (s *Service) poll(ctx context.Context) error {
 	topics := s.waiting.topics()
@@ -60,9 +65,6 @@ func (s *Service) poll(ctx context.Context) error {
 	ready, err := s.Store.SQSReady(ctx, slices.Collect(maps.Keys(topics)))
 	for _, id := range ready {
 		s.Hub.Found(topics[id])
-	}
-	if errtext.Outage(err) {
-		return nil // others report it, and a backoff would delay messages after it
 	}
 	return err
 }

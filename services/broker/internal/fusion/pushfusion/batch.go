@@ -35,6 +35,7 @@ type batch struct {
 	marked    bool      // the segment has a watermark that no submission has used
 	markedAt  time.Time // before the cache was asked for that watermark
 	segment   store.PushSegment
+	claimedBy []string // the groups that claimed from the partition in the round that stored it
 }
 
 // ctx carries the trace of the first request.
@@ -300,7 +301,7 @@ func (pb *batch) expire(now time.Time, err error) (left bool) {
 }
 
 // settle finishes the parts of a batch. A repeated message takes its result from the first one.
-func (pb *batch) settle(s *shard) {
+func (pb *batch) settle() {
 	for _, p := range pb.parts {
 		for i := range p.Messages {
 			p.Messages[i].follow()
@@ -310,7 +311,7 @@ func (pb *batch) settle(s *shard) {
 		if len(p.Messages) > 0 && p.Messages[0].Outcome != Failed {
 			p.owner.stored.Add(1)
 		}
-		p.owner.finish(s)
+		p.owner.finish()
 	}
 }
 

@@ -6,18 +6,13 @@
 // partition is in one of three states:
 //
 //	idle       no parts wait and none are being written; it is not in memory
-//	ready      parts wait and none are being written; it is in its shard's queue
+//	ready      parts wait and none are being written; it is in the queue
 //	in flight  a batch is being written; later parts accumulate
 //
-// A part makes an idle partition ready. If the shard is writing no bundle, one starts at once,
-// unless the shard lingers (see below). A further bundle starts only when enough is waiting
-// (parallelBytes, parallelPartitions). A bundle first takes an admission slot and then the ready
-// partitions, up to BundleMax and MaxBundleBytes, so it includes the parts that arrived while it
-// waited. A partition becomes ready or idle again only after its batch has committed. Offsets
-// therefore follow the order of arrival, and segments and bundles grow with the load.
-//
-// All partitions of a queue are in one shard, so that the parts of a request share a bundle. A
-// bundle checks the shard's queue again before it ends, so no part is left behind.
+// A part makes an idle partition ready, and asks for a round (package round). The round takes the ready partitions of
+// all queues, up to BundleMax and MaxBundleBytes. A partition becomes ready or idle again only after its batch has
+// committed. Offsets therefore follow the order of arrival, and segments and bundles grow with the load. A large
+// bundle, and every further attempt of a batch, has a transaction of its own.
 //
 // The result of a batch is one of:
 //
@@ -26,8 +21,7 @@
 //	            again while the partition stays in flight
 //	busy        another transaction holds the partition. The busy batches are retried
 //	            together with a short wait, then each alone (invariant
-//	            no-head-of-line-blocking). The next bundles use the short wait from the
-//	            start, because another broker's bundles would block them again.
+//	            no-head-of-line-blocking). A bundle that times out on another lock is halved.
 //	aborted     the bundle is submitted again until the deadline of its parts
 //	ambiguous   the bundle's fence is revoked, and the messages that a search of their
 //	            partitions shows to be missing are submitted again (invariant ambiguous-commits)
@@ -39,16 +33,4 @@
 // Only the first submission of generated ids skips the dedup check (invariant generated-ids).
 // Every other submission carries the dedup cache's watermark, and the database decides. If the
 // cache needs longer than readWait to load a partition's window, that batch is written alone.
-//
-// # Lingering
-//
-// A bundle costs nearly the same for one request as for sixty. A shard therefore estimates its
-// number of producers: the requests of the last bundle plus those that arrived while it was
-// written. The next bundle starts at the first of these events:
-//
-//   - That many requests have arrived, so a single producer never waits.
-//   - parallelPartitions are ready, or parallelBytes arrived as fast as they are written.
-//   - Most requests have arrived and an idle gap follows.
-//   - MaxGather has passed since the last bundle. It is less for few producers, and nothing unless
-//     the database is busy (admission.Gate.Delay).
 package pushfusion

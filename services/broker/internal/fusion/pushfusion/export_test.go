@@ -1,29 +1,22 @@
 package pushfusion
 
-// Waiting counts the messages that wait for a partition in flight or for a bundle.
+// Waiting counts the messages that no bundle has taken.
 func Waiting(f *Fuser) (n int) {
-	for i := range f.shards {
-		s := &f.shards[i]
-		s.mu.Lock()
-		for _, l := range s.partitions {
-			for _, p := range l.waiting {
-				n += len(p.Messages)
-			}
+	f.queue.mu.Lock()
+	defer f.queue.mu.Unlock()
+	for _, l := range f.queue.partitions {
+		for _, p := range l.waiting {
+			n += len(p.Messages)
 		}
-		s.mu.Unlock()
 	}
 	return n
 }
 
 // Partitions counts the partitions in memory.
-func Partitions(f *Fuser) (n int) {
-	for i := range f.shards {
-		s := &f.shards[i]
-		s.mu.Lock()
-		n += len(s.partitions)
-		s.mu.Unlock()
-	}
-	return n
+func Partitions(f *Fuser) int {
+	f.queue.mu.Lock()
+	defer f.queue.mu.Unlock()
+	return len(f.queue.partitions)
 }
 
 // MaxSplits is maxSplits.

@@ -3,11 +3,9 @@ package pushfusion
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"hash/maphash"
 	"log/slog"
-	"runtime"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -23,6 +21,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/cache/settings"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/broker/internal/fusion/round"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
@@ -42,16 +41,15 @@ const (
 
 // Defaults of Config.
 const (
-	ShardsDefault    = 8
 	BundleMaxDefault = 128
 	AloneDefault     = 8
 )
 
-// slowBundle is how long ready partitions wait for a running bundle. A bundle that is being retried
-// or split must not hold them up.
-const slowBundle = 50 * time.Millisecond
+// largeBundle is the size, before compression, from which a bundle is written beside the rounds, whose acks and
+// claims it would delay.
+const largeBundle = 256 << 10
 
-// partsAtOnce limits the parts of one request that wait in the shards. A shard writes partitions in
+// partsAtOnce limits the parts of one request that wait in the queue. Partitions are written in
 // order of arrival, so other requests wait behind at most that many.
 const partsAtOnce = 1024
 
@@ -64,9 +62,9 @@ type Store interface {
 	SegmentAt(ctx context.Context, partition uuid.UUID, offset int64) (store.Segment, bool, error)
 }
 
-// Announcer is notified of committed messages.
+// Announcer is notified of committed messages, and of the groups that claimed in the same round.
 type Announcer interface {
-	Pushed(tenant uuid.UUID, queue, partition string, count int)
+	Pushed(tenant uuid.UUID, queue, partition string, count int, claimedBy ...string)
 }
 
 // Marks provides dedup watermarks. dedup.Cache implements it.
@@ -86,23 +84,16 @@ type Key = dedup.Partition
 
 // Config holds the settings of a Fuser. Zero values take the defaults.
 type Config struct {
-	// Shards divides the queues (default 8, QUEEN_V2_FUSION_SHARDS).
-	Shards int
-	// MaxInflight limits the concurrent bundles of one shard (default: the number of processors,
-	// QUEEN_V2_FUSION_MAX_INFLIGHT).
-	MaxInflight int
 	// BundleMax limits the partitions of one bundle (default 128, QUEEN_V2_BUNDLE_MAX).
 	BundleMax int
 	// Alone limits the locked partitions that are written outside bundles (default 8). The same
 	// number may be written alone for other reasons.
 	Alone int
-	// MaxGather is how long a busy shard may linger for more requests after a bundle
-	// (QUEEN_V2_FUSION_GATHER_MS). 0 switches lingering off.
-	MaxGather time.Duration
 }
 
 // Deps holds the dependencies of a Fuser.
 type Deps struct {
+	Rounds    *round.Runner
 	Store     Store
 	Finder    Finder
 	Settings  *settings.Cache
@@ -114,8 +105,8 @@ type Deps struct {
 	LocalAnnouncer Announcer
 	// Stored is told of each transaction whose messages go to the announcers. It may be nil.
 	Stored func(store.KnownPush)
-	// Peers returns the number of other brokers that share the queues. It may be nil.
-	Peers   func() int
+	// Watch is called before each attempt to store messages, and its result afterwards. It may be nil.
+	Watch   func(ctx context.Context) func(err error)
 	Marks   Marks // if nil, the database checks the whole window
 	Batches *dbcall.Recorder
 	Meter   metric.Meter
@@ -127,7 +118,7 @@ type Fuser struct {
 	Deps
 	cfg     Config
 	seed    maphash.Seed
-	shards  []shard
+	queue   queue
 	held    chan struct{} // one token per locked partition that is written alone
 	apart   chan struct{} // the same for cold or rejected ones, which must not wait behind those
 	seen    *lru.Cache[partitionHash, uuid.UUID]
@@ -135,26 +126,19 @@ type Fuser struct {
 	frames  framePool
 	// failures keeps an outage from filling the log; the metrics count them all.
 	failures rate.Sometimes
-	summary  summary
 }
 
-// New builds a Fuser.
+// New builds a Fuser, and makes it the source of pushes for deps.Rounds.
 func New(cfg Config, deps Deps) (*Fuser, error) {
-	cfg.Shards = cmp.Or(cfg.Shards, ShardsDefault)
-	cfg.MaxInflight = cmp.Or(cfg.MaxInflight, runtime.GOMAXPROCS(0))
 	cfg.BundleMax = cmp.Or(cfg.BundleMax, BundleMaxDefault)
 	cfg.Alone = cmp.Or(cfg.Alone, AloneDefault)
 	f := &Fuser{
-		Deps: deps, cfg: cfg, seed: maphash.MakeSeed(), shards: make([]shard, cfg.Shards),
+		Deps: deps, cfg: cfg, seed: maphash.MakeSeed(), queue: queue{partitions: make(map[Key]*partition)},
 		held: make(chan struct{}, cfg.Alone), apart: make(chan struct{}, cfg.Alone),
 		failures: rate.Sometimes{Interval: time.Second},
-		summary:  summary{every: rate.Sometimes{Interval: summaryInterval}},
 	}
 	if f.Marks == nil {
 		f.Marks = (*dedup.Cache)(nil)
-	}
-	for i := range f.shards {
-		f.shards[i].partitions = make(map[Key]*partition)
 	}
 	var err error
 	if f.seen, err = lru.New[partitionHash, uuid.UUID](rememberedPartitions); err != nil {
@@ -163,6 +147,7 @@ func New(cfg Config, deps Deps) (*Fuser, error) {
 	if f.metrics, err = newMetrics(deps.Meter); err != nil {
 		return nil, fmt.Errorf("create fusion metrics: %w", err)
 	}
+	deps.Rounds.WritePushes = f.write
 	return f, nil
 }
 
@@ -220,13 +205,11 @@ type request struct {
 	stored atomic.Int32    // parts that have not failed
 	done   chan struct{}
 	origin *Origin
-	shards int // in use when it arrived
 }
 
-// finish counts one part of shard s as finished.
-func (b *request) finish(s *shard) {
+// finish counts one part as finished.
+func (b *request) finish() {
 	if b.left.Add(-1) == 0 {
-		s.responding()
 		close(b.done)
 	}
 }
@@ -265,35 +248,30 @@ func (f *Fuser) pushTogether(ctx context.Context, parts []Part) (stored bool) {
 	if len(parts) == 0 {
 		return false
 	}
-	// A client that batches keeps the database busy with a few requests.
-	if others := len(parts) - 1; others > 0 {
-		f.Admission.AddLoad(others)
-		defer f.Admission.AddLoad(-others)
-	}
-	b := &request{ctx: ctx, span: dbcall.RecordedSpan(ctx), done: make(chan struct{}), origin: parts[0].Origin, shards: f.shardsInUse()}
+	b := &request{ctx: ctx, span: dbcall.RecordedSpan(ctx), done: make(chan struct{}), origin: parts[0].Origin}
 	b.left.Store(int32(len(parts)))
-	for rest := parts; len(rest) > 0; {
-		rest = f.enqueue(b, rest)
-	}
+	f.enqueue(b, parts)
 	f.await(b, parts)
 	return b.stored.Load() > 0
 }
 
-// enqueue adds the leading parts that belong to one shard, and returns the rest.
-func (f *Fuser) enqueue(b *request, parts []Part) (rest []Part) {
-	s := f.shardOf(b, parts[0].Queue)
-	for ; len(parts) > 0 && f.shardOf(b, parts[0].Queue) == s; parts = parts[1:] {
-		p := &parts[0]
+// enqueue adds the parts of a request at once, so that they share a round.
+func (f *Fuser) enqueue(b *request, parts []Part) {
+	for i := range parts {
+		p := &parts[i]
 		p.owner = b
 		for m := range p.Messages {
 			p.Messages[m].owner = b
 			p.bytes += p.Messages[m].Frame.Size()
 		}
-		s.add(p)
 	}
-	s.arrive()
-	f.start(s)
-	return parts
+	f.queue.mu.Lock()
+	for i := range parts {
+		f.queue.add(&parts[i])
+	}
+	f.queue.mu.Unlock()
+	_, much := f.queue.waiting()
+	f.Rounds.Pushed(len(parts), much)
 }
 
 // await waits for the outcomes. If nothing was stored for admission's MaxWait, it withdraws the
@@ -318,80 +296,34 @@ func (f *Fuser) await(b *request, parts []Part) {
 
 func (f *Fuser) withdraw(b *request, parts []Part) {
 	for i := range parts {
-		p := &parts[i]
-		if s := f.shardOf(b, p.Queue); s.withdraw(p) {
+		if p := &parts[i]; f.queue.withdraw(p) {
 			p.fail(ErrOverloaded)
-			b.finish(s)
+			b.finish()
 		}
 	}
 }
 
-// shardOf keeps the partitions of a queue together, so that one request's partitions share
-// a transaction.
-func (f *Fuser) shardOf(b *request, queue string) *shard {
-	return &f.shards[maphash.String(f.seed, queue)%uint64(b.shards)]
-}
-
-// shardsInUse divides Config.Shards among the brokers. Each has only its share of the queues, whose bundles
-// would otherwise shrink with every further broker. Just after a change, a partition may be in two shards,
-// as it may be on two brokers.
-func (f *Fuser) shardsInUse() int {
-	if f.Peers == nil {
-		return len(f.shards)
-	}
-	return max(len(f.shards)/(1+f.Peers()), 1)
-}
-
-// start runs one more bundle of a shard, if there is work and room for it.
-func (f *Fuser) start(s *shard) {
-	if s.begin(f.cfg.MaxInflight, false) {
-		go f.drain(s)
+// start asks for a round if partitions are ready.
+func (f *Fuser) start() {
+	if some, much := f.queue.waiting(); some {
+		f.Rounds.Pushed(0, much)
 	}
 }
 
-// startBeside is start for when the running bundles will not finish soon.
-func (f *Fuser) startBeside(s *shard) {
-	if s.begin(f.cfg.MaxInflight, true) {
-		go f.drain(s)
+// write is round.Runner.WritePushes.
+func (f *Fuser) write(r *round.Round) {
+	bundle, size := f.queue.take(f.cfg.BundleMax)
+	if len(bundle) == 0 {
+		return
 	}
-}
-
-// drain writes bundles until the shard has no ready partition.
-func (f *Fuser) drain(s *shard) {
-	for s.linger(f.Admission.Delay(f.cfg.MaxGather)) {
-		release, err := f.Admission.AcquireShared(context.Background(), admission.Push)
-		if err != nil {
-			// Requests that have waited that long withdraw their parts themselves.
-			if errors.Is(err, ErrOverloaded) && s.retry() {
-				continue
-			}
-			return
-		}
-		bundle := s.take(f.cfg.BundleMax)
-		if len(bundle) > 0 {
-			f.write(s, bundle)
-		}
-		release()
-		if len(bundle) == 0 {
-			return
-		}
+	f.start()
+	w := &writer{Fuser: f, ctx: bundle[0].ctx(), splits: new(atomic.Int32)}
+	if size < largeBundle {
+		w.round = r
+	} else {
+		f.Rounds.StartBeside() // for the acks and claims
 	}
-}
-
-// write writes one bundle.
-func (f *Fuser) write(s *shard, bundle []*batch) {
-	ctx, span := startFlush(bundle)
-	defer span.End()
-	w, began := &writer{Fuser: f, shard: s, ctx: ctx, splits: new(atomic.Int32)}, time.Now()
-	slow := time.AfterFunc(slowBundle, func() {
-		s.countSlow(1)
-		f.startBeside(s)
-	})
 	w.bundle(bundle)
-	if !slow.Stop() {
-		s.countSlow(-1)
-	}
-	s.ended(time.Since(began))
 }
 
 // fail fails the messages that are still pending.

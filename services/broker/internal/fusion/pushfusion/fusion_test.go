@@ -24,7 +24,7 @@ import (
 
 func TestAnIdlePartitionIsWrittenAtOnceAndABusyOneAccumulates(t *testing.T) {
 	t.Parallel()
-	r := setup(t, true, pushfusion.Config{MaxInflight: 4}, admission.Config{})
+	r := setup(t, true, pushfusion.Config{}, admission.Config{})
 	r.push(part("a", "1"))
 	first := r.next() // it did not wait for other requests
 	require.Equal(t, []string{"a*1"}, first.partitions())
@@ -48,7 +48,7 @@ func TestAnIdlePartitionIsWrittenAtOnceAndABusyOneAccumulates(t *testing.T) {
 func TestReadyPartitionsShareABundle(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := setup(t, true, pushfusion.Config{MaxInflight: 1, BundleMax: 3}, admission.Config{})
+		r := setup(t, true, pushfusion.Config{BundleMax: 3}, admission.Config{})
 		r.push(part("a", "1"))
 		first := r.next()
 		for i, partition := range []string{"b", "c", "d", "e"} {
@@ -81,7 +81,7 @@ func TestOneRequestsPartitionsShareABundle(t *testing.T) {
 
 func TestBundlesGrowWhileTheyWaitForASlot(t *testing.T) {
 	t.Parallel()
-	r := setup(t, true, pushfusion.Config{MaxInflight: 8}, admission.Config{Slots: 1, Min: 1, Init: 1, Max: 1})
+	r := setup(t, true, pushfusion.Config{}, admission.Config{Slots: 1})
 	release, err := r.gate.Acquire(t.Context(), admission.Pop)
 	require.NoError(t, err)
 	for i, partition := range []string{"a", "b", "c"} {
@@ -116,7 +116,7 @@ func TestPartsThatWaitTooLongAreWithdrawn(t *testing.T) {
 func TestAWideRequestIsNotWithdrawnWhileItProgresses(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := setup(t, true, pushfusion.Config{MaxInflight: 1, BundleMax: 1}, admission.Config{MaxWait: 3 * time.Second})
+		r := setup(t, true, pushfusion.Config{BundleMax: 1}, admission.Config{MaxWait: 3 * time.Second})
 		var parts []pushfusion.Part
 		for i := range 10 {
 			parts = append(parts, part(strconv.Itoa(i), "x"))
@@ -180,26 +180,25 @@ func TestALockedPartitionIsWrittenAlone(t *testing.T) {
 
 func TestALockedPartitionDelaysNoOther(t *testing.T) {
 	t.Parallel()
-	r := setup(t, true, pushfusion.Config{MaxInflight: 1}, admission.Config{})
+	r := setup(t, true, pushfusion.Config{}, admission.Config{})
 	r.pushToHeldPartition()
 	alone := r.next() // stays in the database
 	require.Greater(t, alone.wait, store.LockWait(time.Second))
 	for i := range 3 {
 		r.push(part("a", strconv.Itoa(i)))
-		r.next().commit() // though the shard has room for one bundle only
+		r.next().commit()
 	}
 	r.push(part("held", "2"))
 	r.accumulated(1)
 	alone.commit()
-	again := r.next()
-	require.Equal(t, store.LockWait(20*time.Millisecond), again.wait, "waits shortly from the start")
-	again.commit()
+	r.next().commit() // finds it locked again
+	r.next().commit()
 	r.pending.Wait()
 	require.Equal(t, []string{"1", "2"}, r.db.partitions["held"])
 }
 
 func TestHalvesOfARejectedBundleWaitForNoPartition(t *testing.T) {
-	lingering(t, 0, func(t *testing.T, r *rig) {
+	timed(t, func(t *testing.T, r *rig) {
 		r.db.result = holdPartition
 		r.db.reject = r.db.rejectPoison
 		parts := r.push(part("held", "1"), part("a", "1"), part("b", "poison"), part("c", "1"))
@@ -216,7 +215,7 @@ func TestHalvesOfARejectedBundleWaitForNoPartition(t *testing.T) {
 func TestLatePartsDoNotWaitForASlowBundle(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := setup(t, true, pushfusion.Config{MaxInflight: 1}, admission.Config{})
+		r := setup(t, true, pushfusion.Config{}, admission.Config{})
 		r.push(part("slow", "1"))
 		slow := r.next()
 		for _, partition := range []string{"a", "b"} {
@@ -262,7 +261,7 @@ func holdPartition(s store.PushSegment, wait store.LockWait) (store.PushVerdict,
 func TestABundleQueuesForASlotWhileNoMoreRequestsMay(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := setup(t, false, pushfusion.Config{}, admission.Config{Slots: 1, Min: 1, Init: 1, Max: 1, MaxWaiting: 1})
+		r := setup(t, false, pushfusion.Config{}, admission.Config{Slots: 1, MaxWaiting: 1})
 		release, err := r.gate.Acquire(t.Context(), admission.Pop)
 		require.NoError(t, err)
 		leave, err := r.gate.Enter(t.Context(), admission.Push)
@@ -294,7 +293,7 @@ func (m *coldMarks) Mark(context.Context, pushfusion.Key, []byte) dedup.Mark {
 }
 
 func TestPiecesOfARejectedSegmentKeepTheirOrderInAColdPartition(t *testing.T) {
-	lingering(t, 0, func(t *testing.T, r *rig) {
+	timed(t, func(t *testing.T, r *rig) {
 		r.fuser.Marks, r.db.reject = new(coldMarks), r.db.rejectPoison
 		p := part("a", "1", "2", "poison", "3")
 		p.Minted = true
@@ -307,7 +306,7 @@ func TestPiecesOfARejectedSegmentKeepTheirOrderInAColdPartition(t *testing.T) {
 func TestAPoisonMessageIsIsolatedByHalves(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) { // partition b waits only while the first bundle is not slow
-		r := setup(t, true, pushfusion.Config{MaxInflight: 1}, admission.Config{})
+		r := setup(t, true, pushfusion.Config{}, admission.Config{})
 		r.push(part("a", "0"))
 		held := r.next()
 		ids := make([]string, 100)
@@ -343,7 +342,7 @@ func TestAPoisonMessageIsIsolatedByHalves(t *testing.T) {
 }
 
 func TestARequestFullOfPoisonFailsNoOtherRequest(t *testing.T) {
-	lingering(t, 0, func(t *testing.T, r *rig) {
+	timed(t, func(t *testing.T, r *rig) {
 		r.db.window, r.db.reject = 0, r.db.rejectPoison
 		poison := slices.Repeat([]string{"poison"}, 4*pushfusion.MaxSplits)
 		var good []pushfusion.Part
@@ -401,7 +400,7 @@ func TestOnlyTheFirstSubmissionOfGeneratedIDsSkipsDedup(t *testing.T) {
 // reported as queued must be stored once, in its client's order.
 func TestNothingIsLostRepeatedOrReordered(t *testing.T) {
 	t.Parallel()
-	r := setup(t, false, pushfusion.Config{MaxInflight: 3, BundleMax: 4}, admission.Config{Slots: 4})
+	r := setup(t, false, pushfusion.Config{BundleMax: 4}, admission.Config{Slots: 4})
 	r.db.result = func(_ store.PushSegment, wait store.LockWait) (store.PushVerdict, bool) {
 		return store.PushVerdict{Status: store.PushBusy}, wait == store.SkipLocked && rand.IntN(4) == 0
 	}
@@ -481,7 +480,7 @@ func TestOnlyStoredSegmentsReachTheDedupCache(t *testing.T) {
 func TestAPartitionThatFindsNoSlotOutsideItsBundleIsOverload(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := setup(t, true, pushfusion.Config{}, admission.Config{Slots: 1, Min: 1, Init: 1, Max: 1, MaxWait: time.Minute})
+		r := setup(t, true, pushfusion.Config{}, admission.Config{Slots: 1, MaxWait: time.Minute})
 		r.db.result = holdPartition
 		parts := r.push(part("held", "1"))
 		r.next().commit()

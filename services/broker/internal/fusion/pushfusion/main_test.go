@@ -23,6 +23,8 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/dbcall/ambiguous"
 	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
+	"github.com/queenmq/queen/services/broker/internal/fusion/round"
+	"github.com/queenmq/queen/services/broker/internal/fusion/round/roundtest"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
@@ -145,7 +147,7 @@ type rig struct {
 	pending sync.WaitGroup
 }
 
-func (r *rig) Pushed(uuid.UUID, string, string, int) {}
+func (r *rig) Pushed(uuid.UUID, string, string, int, ...string) {}
 
 func setup(t testing.TB, gated bool, cfg pushfusion.Config, gate admission.Config) *rig {
 	t.Helper()
@@ -160,11 +162,28 @@ func setup(t testing.TB, gated bool, cfg pushfusion.Config, gate admission.Confi
 	r.gate, err = admission.New(gate, noop.Meter{})
 	require.NoError(t, err)
 	r.fuser, err = pushfusion.New(cfg, pushfusion.Deps{
-		Store: r.db, Finder: r.db, Settings: settings.New(settings.Config{}, r.db), Packer: packer, Reader: r.db.reader, Admission: r.gate, Announcer: r,
+		Rounds: roundtest.New(t, round.Config{Concurrency: 3}, r.gate, roundtest.Store{Push: r.db.PushBundle}),
+		Store:  r.db, Finder: r.db, Settings: settings.New(settings.Config{}, r.db), Packer: packer, Reader: r.db.reader, Admission: r.gate, Announcer: r,
 		Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
 	})
 	require.NoError(t, err)
 	return r
+}
+
+// commit is the duration of a call in timed.
+const commit = time.Millisecond
+
+// timed runs a test on a fake clock, with a database whose calls take time.
+func timed(t *testing.T, test func(t *testing.T, r *rig)) {
+	t.Helper()
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := setup(t, false, pushfusion.Config{}, admission.Config{})
+		r.db.takes = commit
+		test(t, r)
+		r.pending.Wait()
+		require.Zero(t, pushfusion.Partitions(r.fuser))
+	})
 }
 
 // part is messages of one partition; their transaction ids are given by the client.
@@ -224,7 +243,7 @@ func outcomes(parts []pushfusion.Part) (all []pushfusion.Outcome) {
 }
 
 func TestABundleNoticesAnOutageOnceForAllItsPartitions(t *testing.T) {
-	lingering(t, 0, func(t *testing.T, r *rig) {
+	timed(t, func(t *testing.T, r *rig) {
 		r.db.silent = 10 * time.Second
 		r.db.reject = func([]store.PushSegment, store.LockWait) error { return context.DeadlineExceeded }
 		began := time.Now()
@@ -242,7 +261,7 @@ func TestAWideRequestDoesNotWaitOutAnOutageForEachBundle(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const maxWait = 10 * time.Second
-		r := setup(t, false, pushfusion.Config{MaxInflight: 1, BundleMax: 1}, admission.Config{MaxWait: maxWait})
+		r := setup(t, false, pushfusion.Config{BundleMax: 1}, admission.Config{MaxWait: maxWait})
 		r.db.takes = 3 * time.Second
 		r.db.reject = func([]store.PushSegment, store.LockWait) error { return pgdb.ErrPool }
 		var parts []pushfusion.Part

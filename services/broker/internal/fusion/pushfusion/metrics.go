@@ -2,18 +2,12 @@ package pushfusion
 
 import (
 	"context"
-	"log/slog"
-	"sync/atomic"
-	"time"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
-	"golang.org/x/time/rate"
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
-
-	"github.com/queenmq/queen/pkg/logging"
 )
 
 // metrics counts by prepared attribute sets, so that counting allocates nothing.
@@ -62,28 +56,4 @@ func (m *metrics) call(ctx context.Context, segments []store.PushSegment, err er
 	for i := range segments {
 		m.perSegment.Record(ctx, int64(segments[i].Count))
 	}
-}
-
-const summaryInterval = 10 * time.Second
-
-// summary collects the periodic log line on how well pushes share transactions.
-type summary struct {
-	every             rate.Sometimes
-	commits, segments atomic.Int64
-}
-
-func (s *summary) bundle(segments int) {
-	s.commits.Add(1)
-	s.segments.Add(int64(segments))
-}
-
-func (s *summary) log(ctx context.Context, log *slog.Logger) {
-	s.every.Do(func() {
-		commits, segments := s.commits.Swap(0), s.segments.Swap(0)
-		if commits == 0 {
-			return
-		}
-		log.DebugContext(ctx, "bundle summary", slog.Int64(logging.KeyCommits, commits), slog.Int64(logging.KeySegments, segments),
-			slog.Float64(logging.KeySegmentsPerCommit, float64(segments)/float64(commits)))
-	})
 }

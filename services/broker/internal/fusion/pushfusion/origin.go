@@ -81,9 +81,9 @@ func (w *writer) announce(pb *batch) {
 	}
 	p := pb.partition
 	if own > 0 {
-		w.Announcer.Pushed(p.Tenant, p.Queue, p.Partition, own)
+		w.Announcer.Pushed(p.Tenant, p.Queue, p.Partition, own, pb.claimedBy...)
 	}
 	if forwarded > 0 {
-		w.LocalAnnouncer.Pushed(p.Tenant, p.Queue, p.Partition, forwarded)
+		w.LocalAnnouncer.Pushed(p.Tenant, p.Queue, p.Partition, forwarded, pb.claimedBy...)
 	}
 }

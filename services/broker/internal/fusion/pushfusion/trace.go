@@ -6,6 +6,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 )
 
@@ -15,23 +16,26 @@ const (
 	messagesKey   = attribute.Key("queen.messages")
 )
 
-// startFlush starts the span in which the batches are written.
-func startFlush(batches []*batch) (context.Context, trace.Span) {
+// spansOf returns the spans of the requests in some batches.
+func spansOf(batches []*batch) *dbcall.SpanSet {
 	var requests dbcall.SpanSet
 	for _, pb := range batches {
 		for _, p := range pb.parts {
 			requests.Add(p.owner.span)
 		}
 	}
-	ctx, span := requests.Start(batches[0].ctx(), "push flush")
+	return &requests
+}
+
+// startFlush starts the span of a transaction that writes segments beside the rounds.
+func startFlush(ctx context.Context, requests *dbcall.SpanSet, segments []store.PushSegment) (context.Context, trace.Span) {
+	ctx, span := requests.Start(ctx, "push flush")
 	if span.IsRecording() {
 		messages := 0
-		for _, pb := range batches {
-			for _, p := range pb.parts {
-				messages += len(p.Messages)
-			}
+		for i := range segments {
+			messages += segments[i].Count
 		}
-		span.SetAttributes(partitionsKey.Int(len(batches)), messagesKey.Int(messages))
+		span.SetAttributes(partitionsKey.Int(len(segments)), messagesKey.Int(messages))
 	}
 	return ctx, span
 }

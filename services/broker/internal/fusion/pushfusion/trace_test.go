@@ -16,7 +16,7 @@ import (
 
 func TestAFlushIsLinkedWithItsRequests(t *testing.T) {
 	t.Parallel()
-	r, rec := setup(t, true, pushfusion.Config{MaxInflight: 1}, admission.Config{}), telemetrytest.New(t)
+	r, rec := setup(t, true, pushfusion.Config{}, admission.Config{}), telemetrytest.New(t)
 	pushAs := func(ctx context.Context, parts ...pushfusion.Part) {
 		r.pending.Go(func() { r.fuser.Push(ctx, parts) })
 	}
@@ -35,7 +35,7 @@ func TestAFlushIsLinkedWithItsRequests(t *testing.T) {
 	r.pending.Wait()
 
 	require.Eventually(t, func() bool { return len(rec.Ended()) == 1 }, timeout, tick)
-	flush := rec.Only("push flush")
+	flush := rec.Only("round")
 	rec.RequireShared(flush, a, b)
 	require.Subset(t, flush.Attributes(), []attribute.KeyValue{attribute.Int("queen.lanes", 1), attribute.Int("queen.messages", 4)})
 }
@@ -47,5 +47,5 @@ func TestAFailedFlushMarksItsSpan(t *testing.T) {
 	ctx, _ := rec.Request("one")
 	r.fuser.Push(ctx, []pushfusion.Part{part("a", "1")})
 	require.Eventually(t, func() bool { return len(rec.Ended()) == 1 }, timeout, tick)
-	require.Equal(t, codes.Error, rec.Only("push flush").Status().Code)
+	require.Equal(t, codes.Error, rec.Only("round").Status().Code)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/dbcall/ambiguous"
+	"github.com/queenmq/queen/services/broker/internal/fusion/round"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
@@ -31,7 +32,7 @@ const (
 // writer writes the batches of one bundle.
 type writer struct {
 	*Fuser
-	shard  *shard
+	round  *round.Round // carries the next call; nil once it has been used, or if the writer has none
 	ctx    context.Context
 	single bool // it writes one partition, so its waits delay no other
 	// splits is shared with the writers of batches that have left the bundle.
@@ -42,16 +43,8 @@ type writer struct {
 // bundle writes batches of different partitions. It returns when all are complete, except those
 // that continue alone.
 func (w *writer) bundle(batches []*batch) {
-	w.summary.bundle(len(batches))
-	w.summary.log(w.ctx, w.Logger)
-	if w.shard.contended() {
-		// Another broker writes to the same partitions. Its bundle is short, so waiting for it
-		// costs less than being skipped first.
-		batches = w.run(batches, store.LockWait(busyWait))
-	}
-	held := w.run(batches, store.SkipLocked)
-	w.shard.noteConflict(len(held) > 0)
-	held = w.run(held, store.LockWait(busyWait))
+	// Another broker's bundle ends within busyWait, so that is worth a wait together.
+	held := w.run(w.run(batches, store.SkipLocked), store.LockWait(busyWait))
 	for _, pb := range held {
 		go w.writeAlone(pb, w.held)
 	}
@@ -60,10 +53,8 @@ func (w *writer) bundle(batches []*batch) {
 // writeAlone writes a batch outside its bundle, so that waiting for its partition delays no other
 // partition.
 func (w *writer) writeAlone(pb *batch, places chan struct{}) {
-	ctx, span := startFlush([]*batch{pb})
-	defer span.End()
-	alone := &writer{Fuser: w.Fuser, shard: w.shard, ctx: ctx, single: true, splits: w.splits}
-	ctx, cancel := context.WithDeadline(ctx, pb.deadline())
+	alone := &writer{Fuser: w.Fuser, ctx: pb.ctx(), single: true, splits: w.splits}
+	ctx, cancel := context.WithDeadline(alone.ctx, pb.deadline())
 	defer cancel()
 	release, err := w.acquireAlone(ctx, places)
 	if err != nil {
@@ -73,7 +64,6 @@ func (w *writer) writeAlone(pb *batch, places chan struct{}) {
 		alone.run([]*batch{pb}, pb.timeout())
 		release()
 	}
-	w.start(w.shard)
 }
 
 // acquireAlone acquires a token for a partition that is written alone, and then a slot.
@@ -102,10 +92,7 @@ func (pb *batch) timeout() store.LockWait {
 func (w *writer) run(batches []*batch, wait store.LockWait) (held []*batch) {
 	for len(batches) > 0 {
 		again, busy := w.submit(batches, wait)
-		held = append(held, busy...)
-		if batches = again; len(batches) > 0 || len(held) > 0 {
-			w.startBeside(w.shard) // completed partitions need not wait for the others
-		}
+		batches, held = again, append(held, busy...)
 	}
 	return held
 }
@@ -122,6 +109,12 @@ func (w *writer) submit(batches []*batch, wait store.LockWait) (again, held []*b
 		switch {
 		case err == nil:
 			return w.apply(batches, results)
+		case wait == store.SkipLocked && store.Locked(err):
+			// Something other than a partition's row was locked, and the error does not say for which batch.
+			if half := len(batches) / 2; half > 0 {
+				batches = append(w.run(batches[:half:half], wait), w.run(batches[half:], wait)...)
+			}
+			return nil, batches
 		case wait == store.LockWait(busyWait) && store.Locked(err):
 			for _, pb := range batches {
 				pb.submitted = false // it ended before it wrote anything
@@ -247,7 +240,7 @@ func (w *writer) call(batches []*batch, wait store.LockWait, fence int64) ([]sto
 	began := time.Now()
 	oldest := slices.MinFunc(batches, func(a, b *batch) int { return a.markedAt.Compare(b.markedAt) })
 	ctx := pgdb.UnchangedSince(pgdb.Until(w.ctx, lastDeadline(batches)), oldest.markedAt)
-	results, err := w.Store.PushBundle(ctx, segments, wait)
+	results, err := w.send(ctx, batches, segments, wait)
 	w.Batches.Fired(w.ctx, dbcall.Push, messages, time.Since(began))
 	w.Batches.Pushed(w.ctx, err)
 	if err == nil {
@@ -264,6 +257,36 @@ func (w *writer) call(batches []*batch, wait store.LockWait, fence int64) ([]sto
 		}
 	}
 	w.metrics.call(w.ctx, segments, err)
+	return results, err
+}
+
+// send makes the call of a bundle: in the round if that is still open, and otherwise in a transaction of its own.
+func (w *writer) send(ctx context.Context, batches []*batch, segments []store.PushSegment, wait store.LockWait) (results []store.PushVerdict, err error) {
+	if w.Watch != nil {
+		done := w.Watch(ctx)
+		defer func() { done(err) }()
+	}
+	spans := spansOf(batches)
+	if r := w.round; r != nil {
+		w.round = nil
+		results, err = r.Commit(ctx, segments, spans)
+		for i := 0; err == nil && i < min(len(results), len(batches)); i++ {
+			if results[i].Status == store.PushQueued {
+				batches[i].claimedBy = r.ClaimedBy(results[i].PartitionID)
+			}
+		}
+		return results, err
+	}
+	ctx, span := startFlush(ctx, spans, segments)
+	defer span.End()
+	if wait == store.SkipLocked {
+		work := round.Work{Segments: segments}
+		err = w.Rounds.Store.Commit(ctx, &work) // unlike PushBundle, it limits the wait for a new partition
+		results = work.Verdicts
+	} else {
+		results, err = w.Store.PushBundle(ctx, segments, wait)
+	}
+	dbcall.FailSpan(ctx, err)
 	return results, err
 }
 
@@ -360,7 +383,6 @@ func (w *writer) reject(pb *batch, err error) {
 		w.Logger.ErrorContext(w.ctx, "push failed", slog.String(logging.KeyTenant, pb.partition.Tenant.String()), slog.String(logging.KeyQueue, pb.partition.Queue),
 			slog.String(logging.KeyPartition, pb.partition.Partition), slog.Int(logging.KeyCount, len(pb.messages)), logging.Err(err))
 	})
-	dbcall.FailSpan(w.ctx, err)
 	pb.fail(err)
 }
 
@@ -373,8 +395,9 @@ func (w *writer) complete(batches ...*batch) {
 			over = append(over, pb.root)
 		}
 	}
-	w.shard.complete(over)
+	w.queue.complete(over)
+	w.start()
 	for _, pb := range over {
-		pb.settle(w.shard)
+		pb.settle()
 	}
 }

@@ -29,16 +29,11 @@ type Gate struct {
 	timeout sharedTimeout
 
 	// mu protects the fields below. No other lock of the broker is taken under it.
-	mu         sync.Mutex
-	controller controller // sets the budget and the caps
-	total      int        // slots in use
-	classes    [classes]class
-	live       queue   // admitted requests, oldest first
-	turn       float64 // virtual start time of the most recent turn
-	load       load
-	groups     commitGroups
-	counters   tickCounters // collected since the last tick
-	lastGroups groupSample  // from the last tick, for the metrics
+	mu        sync.Mutex
+	total     int // slots in use
+	classes   [classes]class
+	turn      float64   // virtual start time of the most recent turn
+	committed time.Time // of the last call of Commit
 }
 
 // class is the state of one class.
@@ -55,7 +50,7 @@ func New(cfg Config, meter metric.Meter) (*Gate, error) {
 	if err != nil {
 		return nil, fmt.Errorf("configure admission: %w", err)
 	}
-	g := &Gate{cfg: cfg, controller: newController(cfg), groups: commitGroups{gap: cfg.TrainGap}}
+	g := &Gate{cfg: cfg}
 	if g.metrics, err = newMetrics(meter, g); err != nil {
 		return nil, fmt.Errorf("create admission metrics: %w", err)
 	}
@@ -82,11 +77,9 @@ func (g *Gate) acquire(ctx context.Context, c Class, bounded bool) (release func
 	}
 	t := &waiter{class: c}
 	g.mu.Lock()
-	g.measureLoad()
 	l := &g.classes[c]
 	if l.waiting.len == 0 && g.admits(c) {
 		g.take(c)
-		g.admit(t)
 		g.mu.Unlock()
 		return g.releaser(t), nil
 	}
@@ -114,11 +107,9 @@ func (g *Gate) wait(ctx context.Context, t *waiter) (func(), error) {
 		err = ErrOverloaded
 	}
 	g.mu.Lock()
-	g.measureLoad()
 	select {
 	case <-t.granted:
 		// The slot was granted while the request was giving up, so pass it on.
-		g.live.remove(t)
 		g.free(t.class)
 	default:
 		g.classes[t.class].waiting.remove(t)
@@ -143,31 +134,28 @@ func (g *Gate) Enter(ctx context.Context, c Class) (leave func(), err error) {
 		g.metrics.rejected(ctx, c)
 		return nil, ErrOverloaded
 	}
-	g.measureLoad()
 	g.classes[c].entered++
 	g.mu.Unlock()
 	return func() {
 		g.mu.Lock()
-		g.measureLoad()
 		g.classes[c].entered--
 		g.mu.Unlock()
 	}, nil
 }
 
-// Commit records that a transaction has just committed. The flush cycle is derived from these calls
-// rather than from releases, because slots are also released without a commit.
+// Commit records that a transaction has just committed.
 func (g *Gate) Commit() {
 	now := time.Now()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.groups.commit(now)
+	g.committed = now
 }
 
 // CommittedSince reports whether Commit has been called since a time.
 func (g *Gate) CommittedSince(t time.Time) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.groups.last.After(t)
+	return g.committed.After(t)
 }
 
 // queueFull reports whether a class has reached MaxWaiting.
@@ -176,17 +164,9 @@ func (g *Gate) queueFull(c Class) bool {
 	return l.waiting.len+l.entered >= g.cfg.MaxWaiting
 }
 
-// admits reports whether a class may take a slot. If not, it records which limit was reached.
+// admits reports whether a class may take a slot.
 func (g *Gate) admits(c Class) bool {
-	switch {
-	case g.total >= g.controller.budget:
-		g.counters.exhausted = true
-		return false
-	case g.classes[c].inUse >= g.controller.classes[c].cap:
-		g.counters.capped[c] = true
-		return false
-	}
-	return true
+	return g.total < g.cfg.Slots && g.classes[c].inUse < g.cfg.perClass
 }
 
 func (g *Gate) take(c Class) {
@@ -194,19 +174,10 @@ func (g *Gate) take(c Class) {
 	g.total++
 }
 
-// admit adds a request that has its slot to the list of admitted requests.
-func (g *Gate) admit(t *waiter) {
-	t.since = time.Now()
-	g.live.push(t)
-}
-
 func (g *Gate) releaser(t *waiter) func() {
 	return func() {
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		g.measureLoad()
-		g.live.remove(t)
-		g.counters.record(t.class, time.Since(t.since))
 		g.free(t.class)
 	}
 }
@@ -227,7 +198,6 @@ func (g *Gate) grantWaiting() {
 		}
 		g.take(c)
 		t := g.classes[c].waiting.pop()
-		g.admit(t)
 		close(t.granted)
 	}
 }
@@ -241,7 +211,7 @@ func (g *Gate) next() (best Class, found bool) {
 		if below || l.waiting.len == 0 || !g.admits(c) {
 			continue
 		}
-		below = l.inUse < int(g.cfg.shares[c]*float64(g.controller.budget))
+		below = l.inUse < int(g.cfg.shares[c]*float64(g.cfg.Slots))
 		if below || !found || g.start(c) < g.start(best) {
 			best, found = c, true
 		}

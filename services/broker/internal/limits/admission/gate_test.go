@@ -80,7 +80,21 @@ func TestFullQueueRejectsImmediately(t *testing.T) {
 	})
 }
 
-func TestOneClassMayTakeTheWholeBudget(t *testing.T) {
+func TestOneClassLeavesAThirdOfManySlots(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		g := setup(t, admission.Config{Slots: 30})
+		held := hold(t, g, admission.Push, 20)
+		served := make(chan string, 1)
+		enqueue(t, g, admission.Push, "push", served)
+		require.Empty(t, served)
+		hold(t, g, admission.Round, 10)
+		held[0]()
+		require.Equal(t, "push", <-served)
+	})
+}
+
+func TestOneClassMayTakeAllOfFewSlots(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		g := setup(t, admission.Config{Slots: 8})
@@ -113,7 +127,7 @@ func TestAcksAreServedBeforePopsBeforePushesBeforeMaintenance(t *testing.T) {
 func TestClassesBelowTheirShareAreServedFirst(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		g := setup(t, admission.Config{Slots: 10, Min: 10})
+		g := setup(t, admission.Config{Slots: 10})
 		acks := hold(t, g, admission.Ack, 8) // their share is 3
 		hold(t, g, admission.Pop, 2)         // their share is 4
 		served := make(chan string, 4)
@@ -162,7 +176,7 @@ func TestNoClassStarvesWhateverTheBudget(t *testing.T) {
 	t.Parallel()
 	for _, slots := range []int{1, 2, 3, 21} {
 		synctest.Test(t, func(t *testing.T) {
-			g := setup(t, admission.Config{Slots: slots, Min: slots})
+			g := setup(t, admission.Config{Slots: slots})
 			served := load(t, g, 25, time.Second)
 			total := float64(served[admission.Push] + served[admission.Pop] + served[admission.Ack] + served[admission.Maint])
 			require.InDelta(t, float64(1000*slots), total, float64(50*slots))
@@ -240,7 +254,7 @@ func TestCancelledWaiterLeavesTheQueue(t *testing.T) {
 
 func TestNewRejectsNegativeSettings(t *testing.T) {
 	t.Parallel()
-	for _, cfg := range []admission.Config{{Slots: -1}, {MaxWaiting: -1}, {MaxWait: -1}, {Min: -1}, {Init: -1}, {Max: -1}, {NoSync: -1}, {Tick: -1}, {TrainGap: -1}} {
+	for _, cfg := range []admission.Config{{Slots: -1}, {MaxWaiting: -1}, {MaxWait: -1}} {
 		_, err := admission.New(cfg, noop.Meter{})
 		require.Error(t, err)
 	}

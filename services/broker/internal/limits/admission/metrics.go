@@ -3,7 +3,6 @@ package admission
 import (
 	"context"
 	"errors"
-	"time"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
@@ -43,26 +42,20 @@ func (m *metrics) observe(meter metric.Meter, g *Gate) error {
 	inflight := gauge("inflight", "Slots in use.")
 	waiting := gauge("waiting", "Requests waiting for a slot.")
 	entered := gauge("entered", "Requests waiting for a shared transaction.")
-	perSecond := gauge("trains_per_s", "Flushes of the database's log that completed commits, per second.")
-	perTrain := gauge("txn_per_train", "Transactions one flush completed, on average.")
-	cycle := gauge("cycle_ms", "Smoothed time between two flushes, in milliseconds.")
 	if failed != nil {
 		return failed
 	}
 	_, err := meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		o.ObserveFloat64(budget, float64(g.controller.budget))
-		o.ObserveFloat64(perSecond, float64(g.lastGroups.count)/g.cfg.Tick.Seconds())
-		o.ObserveFloat64(perTrain, float64(g.lastGroups.commits)/float64(max(1, g.lastGroups.count)))
-		o.ObserveFloat64(cycle, float64(g.controller.smoothed)/float64(time.Millisecond))
+		o.ObserveFloat64(budget, float64(g.cfg.Slots))
 		for c := range classes {
 			o.ObserveFloat64(inflight, float64(g.classes[c].inUse), m.classes[c])
 			o.ObserveFloat64(waiting, float64(g.classes[c].waiting.len), m.classes[c])
 			o.ObserveFloat64(entered, float64(g.classes[c].entered), m.classes[c])
 		}
 		return nil
-	}, budget, inflight, waiting, entered, perSecond, perTrain, cycle)
+	}, budget, inflight, waiting, entered)
 	return err
 }
 

@@ -2,12 +2,11 @@ package admission
 
 import "time"
 
-// waiter is one request. It is first in the queue of its class, and then in the list of admitted
-// requests.
+// waiter is a request in the queue of its class.
 type waiter struct {
 	class   Class
 	granted chan struct{} // closed when a waiting request gets its slot
-	since   time.Time     // when it started to wait or, once admitted, when it got its slot
+	since   time.Time     // when it started to wait
 
 	prev, next *waiter
 }

@@ -16,7 +16,7 @@ import (
 func TestRatesLogSlotsAndWaitersPerClass(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		g, err := New(Config{Slots: 1, Min: 1, Init: 1, Max: 1}, noop.Meter{})
+		g, err := New(Config{Slots: 1}, noop.Meter{})
 		require.NoError(t, err)
 		release, err := g.Acquire(t.Context(), Push)
 		require.NoError(t, err)
@@ -38,22 +38,10 @@ func TestRatesLogSlotsAndWaitersPerClass(t *testing.T) {
 		synctest.Wait()
 		stop()
 		require.NoError(t, <-done)
-		require.Contains(t, lines.String(), `adm_budget=1 adm_mode=adaptive adm_lanes.push="1/1 +0" adm_lanes.pop="0/1 +1" `+
-			`adm_lanes.ack="0/1 +0" adm_lanes.maint="0/1 +0" trains_s=0 cycle_ms=0 oldest_wait_ms=1250 adm_last=init`)
+		require.Contains(t, lines.String(), `adm_budget=1 adm_lanes.push="1/1 +0" adm_lanes.pop="0/1 +1" `+
+			`adm_lanes.ack="0/1 +0" adm_lanes.maint="0/1 +0" adm_lanes.round="0/1 +0" oldest_wait_ms=1250`)
 		cancel()
 		release()
 		synctest.Wait()
 	})
-}
-
-func TestRatesLogWhyTheBudgetChanged(t *testing.T) {
-	t.Parallel()
-	for what, reason := range map[string]string{grow: "saturated", shrink: "oldest-age", pin: "nosync-detected", unpin: "signal-restored"} {
-		require.Equal(t, reason, reasons[what])
-	}
-	l := newController(Config{Min: 1, Init: 1, Max: 8, NoSync: 8})
-	l.step(sample{exhausted: true})
-	require.Equal(t, grow, l.last)
-	l.step(sample{})
-	require.Equal(t, grow, l.last, "a tick without a decision keeps the last reason")
 }

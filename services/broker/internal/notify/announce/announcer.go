@@ -14,15 +14,9 @@ import (
 type Announcer struct {
 	Local
 	// Peers is nil if the mesh is off.
-	Peers Peers
-	// Timers is notified of every scheduled timer. It may be nil.
-	Timers   Timers
+	Peers    Peers
 	earliest earliestTimer
 }
-
-// Timers receives the due times of the timers that this broker schedules. Due must return quickly
-// and must not block.
-type Timers interface{ Due(in time.Duration) }
 
 // Peers sends hints to the other processes. It is used only for this broker's own commits, never to
 // forward a hint. Its methods do not block.
@@ -51,9 +45,9 @@ type Release struct {
 	Full bool
 }
 
-// Pushed announces that a push has stored count messages in a partition.
-func (a *Announcer) Pushed(tenant uuid.UUID, queue, partition string, count int) {
-	a.Local.Pushed(tenant, queue, partition, count)
+// Pushed announces that a push has stored count messages in a partition. claimedBy is as in Local.Pushed.
+func (a *Announcer) Pushed(tenant uuid.UUID, queue, partition string, count int, claimedBy ...string) {
+	a.Local.Pushed(tenant, queue, partition, count, claimedBy...)
 	if a.Peers != nil {
 		a.Peers.Pushed(tenant, queue, partition, count)
 	}
@@ -68,7 +62,7 @@ func (a *Announcer) Forwarded(to string, tenant uuid.UUID, queue, partition stri
 // Wake announces that a partition received messages from a transaction, a replay or a timer. An
 // empty partition means that the partition is unknown.
 func (a *Announcer) Wake(tenant uuid.UUID, queue, partition string) {
-	a.Marked(tenant, queue, partition, 1)
+	a.Local.Pushed(tenant, queue, partition, 1)
 	if a.Peers != nil && queue != "" {
 		a.Peers.Pushed(tenant, queue, partition, 1)
 	}
@@ -129,9 +123,6 @@ func (a *Announcer) QueueChanged(tenant uuid.UUID, queue string, deleted bool) {
 // still pending was announced, so a million timers for next week cause one hint. A lost hint delays
 // a timer by at most one sleep of a sweeper.
 func (a *Announcer) TimerDue(at time.Time, in time.Duration) {
-	if a.Timers != nil {
-		a.Timers.Due(in)
-	}
 	if a.Peers != nil && a.earliest.update(in) {
 		a.Peers.TimerDue(at)
 	}

@@ -43,13 +43,13 @@ type (
 	cache   struct{ *calls }
 
 	switches struct{ *calls }
-	timers   struct{ *calls }
 )
 
-func (h hotList) Pushed(_ uuid.UUID, q, p string, n int) { h.note("hot pushed %s/%s %d", q, p, n) }
-func (h hotList) Mark(_ uuid.UUID, q, p string, n int)   { h.note("hot mark %s/%s %d", q, p, n) }
-func (h hotList) MarkGroup(_ uuid.UUID, q, p, g string)  { h.note("hot mark %s/%s of %s", q, p, g) }
-func (h hotList) DropGroup(_ uuid.UUID, q, g string)     { h.note("hot drop %s of %s", g, q) }
+func (h hotList) Mark(_ uuid.UUID, q, p string, n int, _ ...string) {
+	h.note("hot mark %s/%s %d", q, p, n)
+}
+func (h hotList) MarkGroup(_ uuid.UUID, q, p, g string) { h.note("hot mark %s/%s of %s", q, p, g) }
+func (h hotList) DropGroup(_ uuid.UUID, q, g string)    { h.note("hot drop %s of %s", g, q) }
 func (h hotList) Repair(_ context.Context, _ uuid.UUID, q, g string) error {
 	h.note("hot repair %s of %s", g, q)
 	return errRepair
@@ -78,7 +78,6 @@ func (p peers) Forwarded(to string, _ uuid.UUID, q, l string, n int) {
 func (p peers) GroupDeleted(t uuid.UUID, q, g string) { p.CursorMoved(t, q, "", g) }
 func (p peers) TimerDue(at time.Time)                 { p.note("peers timer %s", at.UTC().Format(time.RFC3339)) }
 func (p peers) FlagsChanged()                         { p.note("peers flags") }
-func (t timers) Due(in time.Duration)                 { t.note("timers %s", in) }
 func (s switches) Kick()                              { s.note("switches") }
 func (p peers) Released(r announce.Release) {
 	p.note("peers released %d %s/%s of %s %t", r.PartitionID[15], r.Queue, r.Partition, r.Group, r.Full)
@@ -105,7 +104,7 @@ func check(t *testing.T, build func(c *calls) *announce.Announcer, cases []annou
 func full(c *calls) *announce.Announcer {
 	return &announce.Announcer{
 		Local: announce.Local{HotList: hotList{c}, Waker: waker{c}, Caches: []announce.QueueCache{cache{c}}, Switches: []announce.Switches{switches{c}}},
-		Peers: peers{c}, Timers: timers{c},
+		Peers: peers{c},
 	}
 }
 
@@ -113,8 +112,8 @@ func TestAnnouncementsReachAllReceivers(t *testing.T) {
 	t.Parallel()
 	check(t, full, []announcement{
 		{
-			"a push is debounced", func(a *announce.Announcer) { a.Pushed(tenant, "q", "p", 3) },
-			[]string{"hot pushed q/p 3", "peers pushed q/p 3"},
+			"a push marks its partition", func(a *announce.Announcer) { a.Pushed(tenant, "q", "p", 3) },
+			[]string{"hot mark q/p 3", "peers pushed q/p 3"},
 		},
 		{
 			"other writes mark at once", func(a *announce.Announcer) { a.Wake(tenant, "q", "p") },
@@ -161,8 +160,8 @@ func TestAnnouncementsReachAllReceivers(t *testing.T) {
 			[]string{"cache changed q false", "hot changed q", "wake q/", "peers changed q false"},
 		},
 		{
-			"timers go to the poller and the sweepers", func(a *announce.Announcer) { a.TimerDue(due, time.Hour) },
-			[]string{"timers 1h0m0s", "peers timer 2026-11-30T12:00:00Z"},
+			"timers go to the sweepers", func(a *announce.Announcer) { a.TimerDue(due, time.Hour) },
+			[]string{"peers timer 2026-11-30T12:00:00Z"},
 		},
 		{
 			"switches are reloaded locally and by peers", func(a *announce.Announcer) { a.FlagsChanged() },
@@ -227,7 +226,7 @@ func TestPeerHintsAreNotForwarded(t *testing.T) {
 	c := &calls{}
 	a := full(c)
 	local := &a.Local
-	local.Marked(tenant, "q", "p", 1)
+	local.Pushed(tenant, "q", "p", 1)
 	local.Released(announce.Release{Tenant: tenant, PartitionID: partition, Group: "g", Full: true})
 	local.CursorMoved(tenant, "q", "p", "g")
 	local.QueueChanged(tenant, "q", false)

@@ -3,12 +3,12 @@
 //
 // An announcement only prompts a check of the database. It may be lost, repeated or reordered,
 // which at worst makes that check late or unnecessary. Only CursorsMoved blocks. The only state
-// here is the earliest timer announced to the sweepers, and a timer for each short wait: the hub,
-// the hot list and the mesh each coalesce repeated announcements themselves.
+// here is the earliest timer announced to the sweepers, and a timer for each short wait: the hub
+// and the mesh each coalesce repeated announcements themselves.
 //
 //	              event               hot list   waiting pops   caches    peers
-//	Pushed        push committed      mark       debounced      -         yes
-//	Forwarded     a peer stored it    mark       debounced      -         the others
+//	Pushed        push committed      mark       yes            -         yes
+//	Forwarded     a peer stored it    mark       yes            -         the others
 //	Wake          any other write     mark       yes            -         yes
 //	Released      lease ended         promote    per partition  -         yes
 //	Held          wait or halt        park       when it ends   -         yes

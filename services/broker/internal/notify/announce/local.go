@@ -25,10 +25,8 @@ type Local struct {
 // HotList tracks the partitions that may have messages. It wakes the waiting pops of the partitions
 // that it makes ready.
 type HotList interface {
-	// Pushed marks a partition in every group, and debounces the wake.
-	Pushed(tenant uuid.UUID, queue, partition string, count int)
-	// Mark marks a partition in every group and wakes a pop immediately.
-	Mark(tenant uuid.UUID, queue, partition string, count int)
+	// Mark marks a partition in every group except those in claimedBy.
+	Mark(tenant uuid.UUID, queue, partition string, count int, claimedBy ...string)
 	// MarkGroup marks a partition in one group.
 	MarkGroup(tenant uuid.UUID, queue, partition, group string)
 	// Hold parks a partition in one group for wait, or without an end if wait is negative.
@@ -65,20 +63,11 @@ type QueueCache interface {
 // Switches is a set of switches that is reloaded from the database periodically and on Kick.
 type Switches interface{ Kick() }
 
-// Pushed handles a push by this process or a peer.
-func (l *Local) Pushed(tenant uuid.UUID, queue, partition string, count int) {
-	if l.HotList != nil {
-		l.HotList.Pushed(tenant, queue, partition, count)
-		return
-	}
-	l.Waker.Wake(tenant, queue, partition)
-}
-
-// Marked handles messages that were written by anything other than a push. If queue is empty, only
-// discovery pops are woken.
-func (l *Local) Marked(tenant uuid.UUID, queue, partition string, count int) {
+// Pushed handles messages that this process or a peer has stored. claimedBy lists the groups that claimed from the
+// partition in the same transaction. If queue is empty, only discovery pops are woken.
+func (l *Local) Pushed(tenant uuid.UUID, queue, partition string, count int, claimedBy ...string) {
 	if l.HotList != nil && queue != "" {
-		l.HotList.Mark(tenant, queue, partition, count)
+		l.HotList.Mark(tenant, queue, partition, count, claimedBy...)
 		return
 	}
 	l.Waker.Wake(tenant, queue, partition)

@@ -46,10 +46,11 @@ func (b *broker) taken() []string {
 	return slices.Clone(b.calls)
 }
 
-func (b *broker) Pushed(_ uuid.UUID, q, p string, n int) { b.note("pushed %s/%s %d", q, p, n) }
-func (b *broker) Mark(_ uuid.UUID, q, p string, n int)   { b.note("mark %s/%s %d", q, p, n) }
-func (b *broker) MarkGroup(_ uuid.UUID, q, p, g string)  { b.note("mark %s/%s of %s", q, p, g) }
-func (b *broker) DropGroup(_ uuid.UUID, q, g string)     { b.note("drop %s of %s", g, q) }
+func (b *broker) Mark(_ uuid.UUID, q, p string, n int, _ ...string) {
+	b.note("pushed %s/%s %d", q, p, n)
+}
+func (b *broker) MarkGroup(_ uuid.UUID, q, p, g string) { b.note("mark %s/%s of %s", q, p, g) }
+func (b *broker) DropGroup(_ uuid.UUID, q, g string)    { b.note("drop %s of %s", g, q) }
 func (b *broker) Repair(_ context.Context, _ uuid.UUID, q, g string) error {
 	b.note("repair %s of %s", g, q)
 	return nil

@@ -37,12 +37,18 @@ type Hub struct {
 	sets   map[scope]*waitSet
 	closed bool
 	done   chan struct{}
+
+	listener func(tenant uuid.UUID, queue, group string)
 }
 
 // NewHub returns an empty hub.
 func NewHub() *Hub {
-	return &Hub{sets: make(map[scope]*waitSet), done: make(chan struct{})}
+	return &Hub{sets: make(map[scope]*waitSet), done: make(chan struct{}), listener: func(uuid.UUID, string, string) {}}
 }
+
+// Listen has f called at once for every announcement that concerns the queue-wide pops of a group, or of all groups if
+// group is empty. f must not block. Call Listen before the hub is used.
+func (h *Hub) Listen(f func(tenant uuid.UUID, queue, group string)) { h.listener = f }
 
 // Register adds a waiter in the busy state. Call it before checking for messages.
 func (h *Hub) Register(t Topic, owner Sleeper) *Waiter {
@@ -58,6 +64,7 @@ func (h *Hub) Register(t Topic, owner Sleeper) *Waiter {
 // waiter that finds messages wakes another. If queue is empty, only the tenant's discovery waiters
 // are woken.
 func (h *Hub) Wake(tenant uuid.UUID, queue, partition string) {
+	h.listener(tenant, queue, "")
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.closed {
@@ -72,6 +79,7 @@ func (h *Hub) Wake(tenant uuid.UUID, queue, partition string) {
 // Free wakes one wildcard waiter of a group after a lease was released. These wakes are not
 // coalesced, because there is only one per batch.
 func (h *Hub) Free(tenant uuid.UUID, queue, group string) {
+	h.listener(tenant, queue, group)
 	h.signal(Topic{Tenant: tenant, Queue: queue, Class: group}, Partition)
 }
 
@@ -92,6 +100,7 @@ func (h *Hub) FreePinned(tenant uuid.UUID, queue, partition, group string) {
 // a hold ended or a cursor moved. An empty partition means any partition. The reason includes Found,
 // so a waiter that ignores writes to a held partition checks too.
 func (h *Hub) Unblock(tenant uuid.UUID, queue, partition, group string) {
+	h.listener(tenant, queue, group)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.closed {

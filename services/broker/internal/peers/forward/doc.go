@@ -18,11 +18,6 @@
 // A pop whose claim has found nothing within holdTime stays parked where it arrived. The preferred broker
 // keeps only its place among the waiters, and sends a wake-up when a further claim is worthwhile.
 //
-// # Load
-//
-// Each broker reports how many of its requests are at the database. The sum decides whether requests wait to
-// share transactions, so that several brokers wait when a single one would.
-//
 // # Hints
 //
 // The preferred broker gets the hints about its queues over the link, so that a client's claim cannot

@@ -37,11 +37,9 @@ type pair struct {
 	server *Server
 	queue  string
 	link   *Link
-	// load is that of the broker, and peerLoad is what the preferred broker knows of it.
-	load, peerLoad atomic.Int64
 }
 
-func start(t *testing.T, port, peer int, engine Engine, load func() int) (*Forwarder, *Server) {
+func start(t *testing.T, port, peer int, engine Engine) (*Forwarder, *Server) {
 	t.Helper()
 	log, id := slog.New(slog.DiscardHandler), fmt.Sprint(port)
 	pool, err := hints.New(hints.Config{
@@ -52,7 +50,7 @@ func start(t *testing.T, port, peer int, engine Engine, load func() int) (*Forwa
 	require.NoError(t, err)
 	cluster := peers.New(peers.Config{ID: id, Identity: id}, pool, log)
 	var fences atomic.Int64
-	f, err := New(Config{On: true}, Deps{Cluster: cluster, NewFence: func() int64 { return fences.Add(1) }, Load: load, Meter: noop.Meter{}, Logger: log})
+	f, err := New(Config{On: true}, Deps{Cluster: cluster, NewFence: func() int64 { return fences.Add(1) }, Meter: noop.Meter{}, Logger: log})
 	require.NoError(t, err)
 	server := f.Serve(engine)
 	hintstest.Start(t, pool.Component())
@@ -74,10 +72,8 @@ func setup(t *testing.T, engine Engine) *pair {
 		engine.Ping = func(context.Context) error { return nil }
 	}
 	p, one, two := &pair{}, freeport.For(t), freeport.For(t)
-	engine.PeerLoad = func(n int) { p.peerLoad.Store(int64(n)) }
-	_, p.server = start(t, one, two, engine, func() int { return 0 })
-	engine.PeerLoad = func(int) {}
-	p.Forwarder, _ = start(t, two, one, engine, func() int { return int(p.load.Load()) })
+	_, p.server = start(t, one, two, engine)
+	p.Forwarder, _ = start(t, two, one, engine)
 	p.awaitLink(t)
 	return p
 }
@@ -196,24 +192,6 @@ func TestHintsWaitUntilAPeerNeedsThem(t *testing.T) {
 	p.NeedHints()
 	require.Eventually(t, func() bool { return !peer.HintsMayWait() }, wait, time.Millisecond)
 	require.True(t, p.HintsMayWait())
-}
-
-func TestAPeerKnowsTheLoadUntilTheLinkCloses(t *testing.T) {
-	t.Parallel()
-	var away atomic.Bool
-	p := setup(t, Engine{Ping: func(context.Context) error { return map[bool]error{true: errors.New("away")}[away.Load()] }})
-	known := func(n int64) {
-		require.Eventually(t, func() bool { return p.peerLoad.Load() == n }, wait, time.Millisecond)
-	}
-	for _, n := range []int64{7, 0, 3} {
-		p.load.Store(n)
-		known(n)
-	}
-	away.Store(true) // no new link is accepted
-	p.link.stream.close(nil)
-	known(0)
-	away.Store(false)
-	known(3)
 }
 
 func TestEmptyClaimsBeyondTheLimitAreNotHeld(t *testing.T) {

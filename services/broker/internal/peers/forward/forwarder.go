@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// tick is the interval of the checks for new peers, slow calls and a changed load.
+	// tick is the interval of the checks for new peers and slow calls.
 	tick = 100 * time.Millisecond
 	// maxRedial limits the pause before a link is opened again. The pause doubles until a link has
 	// lasted for steadyLink.
@@ -38,10 +38,8 @@ type Config struct {
 type Deps struct {
 	Cluster  *peers.Cluster
 	NewFence func() int64
-	// Load returns the number of this broker's requests at the database, which the peers are told.
-	Load   func() int
-	Meter  metric.Meter
-	Logger *slog.Logger
+	Meter    metric.Meter
+	Logger   *slog.Logger
 }
 
 // Forwarder keeps the links to the other brokers. It is safe for concurrent use. A nil Forwarder
@@ -216,28 +214,13 @@ func (f *Forwarder) useLink(ctx context.Context, m *peers.Member, log *slog.Logg
 	}
 	f.setRoute(m, route{link: l})
 	log.InfoContext(ctx, "forwarding to a broker")
-	f.reportLoad(ctx, l)
+	select {
+	case <-ctx.Done():
+	case <-l.stream.open.Done():
+	}
 	awaitIdle(l.stream.open, l.busy)
 	l.stream.end()
 	return true, <-closed
-}
-
-// reportLoad sends the changes of this broker's load until ctx ends or the link closes.
-func (f *Forwarder) reportLoad(ctx context.Context, l *Link) {
-	ticker := time.NewTicker(tick)
-	defer ticker.Stop()
-	for reported := 0; ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-l.stream.open.Done():
-			return
-		case <-ticker.C:
-		}
-		if n := f.deps.Load(); n != reported && l.stream.trySend(&request{Load: &load{n}}) {
-			reported = n
-		}
-	}
 }
 
 // awaitIdle gives running calls silenceLimit to finish, because lost ones cost their callers more work.

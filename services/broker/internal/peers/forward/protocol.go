@@ -36,7 +36,6 @@ type request struct {
 	Span   *parentSpan // set if the client's request is sampled
 
 	NeedsHints bool // see Forwarder.NeedHints
-	Load       *load
 }
 
 // response is a frame in the other direction. An empty one is a heartbeat.
@@ -55,9 +54,6 @@ type hello struct {
 	Fence int64
 	Keys  string // see Config.Keys
 }
-
-// load is sent when the result of Deps.Load has changed.
-type load struct{ Requests int }
 
 type parentSpan struct {
 	Trace trace.TraceID

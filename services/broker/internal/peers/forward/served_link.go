@@ -22,7 +22,6 @@ type servedLink struct {
 	stream *stream[response, request]
 	fence  int64
 	calls  sync.WaitGroup
-	load   atomic.Int64 // that the peer has reported
 	held   atomic.Int32 // empty claims that have no response yet
 
 	mu      sync.Mutex // protects running and pops; no other lock is taken under it
@@ -58,8 +57,6 @@ func (l *servedLink) receive(r *request) {
 		if p := l.pop(r.ID, false); p != nil {
 			l.calls.Go(p.cancel)
 		}
-	case r.Load != nil:
-		l.load.Store(int64(r.Load.Requests))
 	case r.NeedsHints:
 		l.forwarder.peerNeedsHints.set()
 	case r.Hello != nil:

@@ -54,8 +54,6 @@ type Engine struct {
 	Hint func(hints.Hint)
 	// Memory is the budget for request bodies, which the calls of peers share with the broker's clients.
 	Memory *budget.Budget
-	// PeerLoad receives the sum of the loads that the peers report.
-	PeerLoad func(requests int)
 	// Ready returns an error while the broker accepts no requests. Ping makes a round trip to the database.
 	Ready  func() error
 	Ping   func(ctx context.Context) error
@@ -100,13 +98,6 @@ func (s *Server) all() []*servedLink {
 	return slices.Collect(maps.Keys(s.links))
 }
 
-func (s *Server) peerLoad() (requests int) {
-	for _, l := range s.all() {
-		requests += int(l.load.Load())
-	}
-	return requests
-}
-
 // runningFor reports whether a call on an open link is at least that old.
 func (s *Server) runningFor(age time.Duration) bool {
 	return slices.ContainsFunc(s.all(), func(l *servedLink) bool { return l.stream.open.Err() == nil && l.runningFor(age) })
@@ -116,7 +107,6 @@ func (s *Server) runningFor(age time.Duration) bool {
 // ctx ends, it lets the running calls finish.
 func (s *Server) Run(ctx context.Context) error {
 	for lifecycle.Sleep(ctx, tick) {
-		s.engine.PeerLoad(s.peerLoad())
 		if !s.runningFor(slowCall) {
 			continue
 		}

@@ -1,0 +1,25 @@
+// Package round commits a broker's pending pushes, acks and claims together, for all queues.
+//
+// A round is one transaction and one round trip: a bundle of pushes, then the acks of whole batches, then one statement
+// that claims for all groups. The claims see the pushes, so a message for a waiting pop is stored and leased by one
+// commit. Nobody gets a result before that commit.
+//
+// # When a round starts
+//
+// An idle Runner starts a round as soon as there is work. What arrives meanwhile forms the next one, so rounds grow
+// with the load. A further round runs at the same time only if enough is waiting to fill it, or if the running ones are
+// slow. Acks or claims that fill a round get one without pushes, and a busy Runner gathers pushes (load.go). The ack of a group that has no further messages starts no round for ackWait, because nothing waits for it and a
+// push will often carry it.
+//
+// # What runs beside the rounds
+//
+// A round skips locked rows, and waits for any other lock for 50 ms at most (invariant no-head-of-line-blocking).
+// Whatever it has not settled is repeated in a transaction of its own, while the next round runs:
+//
+//	push   a locked partition, duplicates, a large bundle; see package pushfusion
+//	ack    a locked cursor, a batch that is not leased as given, a request of more than maxAcks batches
+//	claim  anything that is not ordinary, or large; see log_pop_round_v1
+//
+// An error aborts the whole round. Each of its parts is then repeated alone, so only the one that caused it fails. If the
+// response is lost, the outcome of all parts is unknown, and each resolves that in its own way.
+package round

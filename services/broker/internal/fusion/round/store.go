@@ -1,0 +1,266 @@
+package round
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/queenmq/queen/pkg/pgdb"
+	"github.com/queenmq/queen/pkg/store"
+)
+
+const (
+	// lock_timeout bounds the few waits that SKIP LOCKED cannot avoid, such as that for an uncommitted partition of the
+	// same name. The server evaluates the condition before the call, which is cheaper than a statement of its own.
+	pushStatement = `SELECT CASE WHEN queen.spool_check_fences_v1($1)
+		THEN queen.log_push_multi_v2($2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, 0) END
+		WHERE set_config('lock_timeout', '50ms', TRUE) IS NOT NULL`
+	ackStatement   = `SELECT queen.log_ack_round_v1($1, $2, $3, $4, $5, $6)`
+	claimStatement = `SELECT * FROM queen.log_pop_round_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14)`
+
+	codeSerialization = "40001"
+	// timeLayout is the format of store.PoppedSegment.CreatedAt.
+	timeLayout = "2006-01-02T15:04:05.000000Z"
+)
+
+// DB is the Store of a broker.
+type DB struct {
+	*store.Store
+	Pool *pgdb.DB
+}
+
+// Commit writes w in one transaction and one round trip. The pushes go first, because they alone may wait for a lock
+// (invariant lock-order). After an error the results are not valid, and nothing was written unless store.Ambiguous says so.
+func (db DB) Commit(ctx context.Context, w *Work) error {
+	if slices.ContainsFunc(w.Segments, func(s store.PushSegment) bool { return s.Tenant == uuid.Nil }) ||
+		slices.ContainsFunc(w.Claims, func(c *Claim) bool { return c.Tenant == uuid.Nil }) {
+		return store.ErrNoTenant
+	}
+	err := db.send(ctx, w, true)
+	if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Code == codeSerialization &&
+		slices.ContainsFunc(w.Segments, func(s store.PushSegment) bool { return s.PartitionID != uuid.Nil }) {
+		err = db.send(ctx, w, false) // a partition may have been deleted since its id was cached
+	}
+	return err
+}
+
+func (db DB) send(ctx context.Context, w *Work, withIDs bool) error {
+	return db.Pool.Do(ctx, "commit round", func(ctx context.Context, conn *pgx.Conn) error {
+		var batch pgx.Batch
+		if len(w.Segments) > 0 {
+			batch.Queue(pushStatement, pushArguments(w.Segments, withIDs)...).QueryRow(w.readVerdicts)
+		}
+		if len(w.Acks) > 0 {
+			batch.Queue(ackStatement, ackArguments(w.Acks)...).QueryRow(w.readAcked)
+		}
+		if len(w.Claims) > 0 {
+			batch.Queue(claimStatement, claimArguments(w.Claims)...).Query(w.readClaims)
+		}
+		return conn.SendBatch(ctx, &batch).Close()
+	})
+}
+
+// abortedBy returns an error that says to repeat a call whose transaction another statement has aborted.
+func abortedBy(cause error) error {
+	return &pgconn.PgError{Severity: "ERROR", Code: codeSerialization, Message: "the round was aborted: " + cause.Error()}
+}
+
+// column returns one value of each row, as an array argument.
+func column[Row, T any](rows []Row, value func(*Row) T) []T {
+	values := make([]T, len(rows))
+	for i := range rows {
+		values[i] = value(&rows[i])
+	}
+	return values
+}
+
+// idOrNull is NULL for the zero id.
+func idOrNull(id uuid.UUID) pgtype.UUID { return pgtype.UUID{Bytes: id, Valid: id != uuid.Nil} }
+
+func narrow[N int | int64](n N) int32 { return int32(min(n, math.MaxInt32)) }
+
+func pushArguments(segments []store.PushSegment, withIDs bool) []any {
+	type segment = store.PushSegment
+	fences := []int64{}
+	var suspects []int32
+	var suspectBases []int64
+	ids := make(pgtype.FlatArray[pgtype.UUID], len(segments))
+	for i := range segments {
+		s := &segments[i]
+		fences, suspectBases = append(fences, s.Fences...), append(suspectBases, s.Suspects...)
+		suspects = append(suspects, slices.Repeat([]int32{int32(i + 1)}, len(s.Suspects))...)
+		if withIDs {
+			ids[i] = idOrNull(s.PartitionID)
+		}
+	}
+	slices.Sort(fences)
+	return []any{
+		slices.Compact(fences),
+		column(segments, func(s *segment) string { return s.Queue }),
+		column(segments, func(s *segment) string { return s.Partition }),
+		column(segments, func(s *segment) int32 { return narrow(s.Count) }),
+		pgtype.FlatArray[[]byte](column(segments, func(s *segment) []byte { return s.Hashes })),
+		column(segments, func(s *segment) int64 { return s.Verified }),
+		pgtype.FlatArray[[]byte](column(segments, func(s *segment) []byte { return s.Blob })),
+		column(segments, func(s *segment) uuid.UUID { return s.Tenant }),
+		ids,
+		column(segments, func(s *segment) int32 { return narrow(s.Window) }),
+		suspects, suspectBases,
+	}
+}
+
+// readVerdicts reads the result of log_push_multi_v2, whose arrays have an element for each segment.
+func (w *Work) readVerdicts(row pgx.Row) error {
+	var ids pgtype.FlatArray[pgtype.UUID]
+	var bases pgtype.FlatArray[pgtype.Int8]
+	var times pgtype.FlatArray[pgtype.Timestamptz]
+	var duplicates pgtype.FlatArray[pgtype.Text] // nil if nothing was probed
+	if err := row.Scan(pgtype.CompositeFields{&ids, &bases, &times, &duplicates}); err != nil {
+		return err
+	}
+	w.Verdicts = make([]store.PushVerdict, len(ids))
+	for i := range ids {
+		v := &w.Verdicts[i]
+		v.Status, v.PartitionID = store.PushBusy, ids[i].Bytes
+		if bases[i].Valid {
+			v.Status, v.BaseOffset, v.CreatedAt = store.PushQueued, bases[i].Int64, times[i].Time.UTC()
+		} else if duplicates != nil && duplicates[i].Valid {
+			if err := json.Unmarshal([]byte(duplicates[i].String), v); err != nil { //nolint:musttag // the members have the names of the fields
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func ackArguments(rows []store.AckRow) []any {
+	type row = store.AckRow
+	return []any{
+		column(rows, func(r *row) uuid.UUID { return r.PartitionID }),
+		column(rows, func(r *row) string { return r.Group }),
+		column(rows, func(r *row) int64 { return r.End }),
+		column(rows, func(r *row) string { return r.Worker }),
+		column(rows, func(r *row) int32 { return narrow(r.Count) }),
+		pgtype.FlatArray[[]byte](column(rows, func(r *row) (joined []byte) {
+			for i := range r.Hashes {
+				joined = append(joined, r.Hashes[i][:]...)
+			}
+			return joined
+		})),
+	}
+}
+
+func (w *Work) readAcked(row pgx.Row) error {
+	var positions []int32
+	err := row.Scan(&positions)
+	w.Acked = make([]bool, len(w.Acks))
+	for _, i := range positions {
+		w.Acked[i-1] = true
+	}
+	return err
+}
+
+func claimArguments(claims []*Claim) []any {
+	var ends []int32
+	var ids pgtype.FlatArray[pgtype.UUID]
+	var names []string
+	var knownBases pgtype.FlatArray[pgtype.Int8]
+	var knownTimes pgtype.FlatArray[pgtype.Timestamptz]
+	for _, c := range claims {
+		for _, id := range c.PartitionIDs {
+			var base pgtype.Int8
+			var at pgtype.Timestamptz
+			if i := slices.IndexFunc(c.Known, func(k store.KnownSegment) bool { return k.PartitionID == id }); i >= 0 {
+				t, err := time.Parse(timeLayout, c.Known[i].CreatedAt)
+				base, at = pgtype.Int8{Int64: c.Known[i].Base, Valid: true}, pgtype.Timestamptz{Time: t, Valid: err == nil}
+			}
+			ids, knownBases, knownTimes = append(ids, idOrNull(id)), append(knownBases, base), append(knownTimes, at)
+		}
+		names = append(names, c.Partitions...)
+		ends = append(ends, int32(len(names)))
+	}
+	return []any{
+		column(claims, func(c **Claim) uuid.UUID { return (*c).Tenant }),
+		column(claims, func(c **Claim) string { return (*c).Queue }),
+		column(claims, func(c **Claim) string { return (*c).Group }),
+		column(claims, func(c **Claim) string { return (*c).Worker }),
+		column(claims, func(c **Claim) int32 { return narrow(max((*c).Budget, 1)) }),
+		column(claims, func(c **Claim) int32 { return narrow(cmp.Or(max((*c).MaxPartitions, 0), math.MaxInt32)) }),
+		column(claims, func(c **Claim) int32 { return narrow((*c).MaxBytes) }),
+		column(claims, func(c **Claim) int32 { return narrow((*c).LeaseSeconds) }),
+		column(claims, func(c **Claim) bool { return (*c).AutoAck }),
+		ends, ids, names, knownBases, knownTimes,
+	}
+}
+
+// claimRow is a row of log_pop_round_v1.
+type claimRow struct {
+	candidate                   int32
+	state                       string
+	id                          pgtype.UUID
+	lastOffset, base            pgtype.Int8
+	attempt, start, take, count pgtype.Int4
+	at                          pgtype.Timestamptz
+	blob                        []byte
+}
+
+var errOutOfOrder = errors.New("the rows of the claims are out of order") // only a wrong query plan could cause this
+
+func (w *Work) readClaims(rows pgx.Rows) error {
+	for _, c := range w.Claims {
+		c.Result, c.Declined = store.PopListResult{}, ForGroup
+	}
+	var r claimRow
+	claims, before, last := w.Claims, 0, int32(0) // before counts the candidates of earlier claims
+	_, err := pgx.ForEachRow(rows, []any{&r.candidate, &r.state, &r.id, &r.lastOffset, &r.attempt, &r.base, &r.start, &r.take, &r.count, &r.at, &r.blob}, func() error {
+		if r.candidate < last {
+			return errOutOfOrder
+		}
+		for int(r.candidate) > before+len(claims[0].Partitions) {
+			claims, before = claims[1:], before+len(claims[0].Partitions)
+		}
+		first := r.candidate > last
+		last = r.candidate
+		return r.addTo(claims[0], claims[0].Partitions[int(r.candidate)-before-1], first)
+	})
+	return err
+}
+
+// addTo adds the row to the result of its claim. first means that it is the first row of its candidate.
+func (r *claimRow) addTo(c *Claim, name string, first bool) error {
+	c.Declined = 0
+	state := store.CandidateState{Partition: name, State: r.state, LastOffset: r.lastOffset.Int64}
+	switch r.state {
+	case "alone":
+		c.Declined = ForCandidate
+		return nil
+	case "locked":
+		state.State, state.Locked = store.StateLeased, true
+	case store.StateLeased:
+		state.Until = r.at.Time
+	case store.StateTook:
+		if first {
+			c.Result.Claimed = append(c.Result.Claimed, store.Popped{Partition: name, PartitionID: r.id.Bytes, DeliveryAttempt: int(r.attempt.Int32)})
+		}
+		p := &c.Result.Claimed[len(c.Result.Claimed)-1]
+		if !first && p.Segments[len(p.Segments)-1].Base >= r.base.Int64 {
+			return errOutOfOrder
+		}
+		p.Segments = append(p.Segments, store.PoppedSegment{
+			Base: r.base.Int64, Start: int(r.start.Int32), Take: int(r.take.Int32), Count: int(r.count.Int32), CreatedAt: r.at.Time.UTC().Format(timeLayout), Blob: r.blob,
+		})
+	}
+	if first {
+		c.Result.States = append(c.Result.States, state)
+	}
+	return nil
+}
