@@ -282,7 +282,7 @@ test-race: ## Run every quick test with the race detector, in the service binari
 # A newer planner may sort rows and evaluate conditions in a different order, which exposes
 # procedures that depend on that order by accident.
 PG_MAJOR ?= 18
-PG_TESTS ?= ./pkg/schema ./pkg/store
+PG_TESTS ?= ./pkg/schema ./pkg/store ./services/broker/internal/fusion/round
 PG_RUN   ?= .
 
 .PHONY: test-postgres
