@@ -270,7 +270,7 @@ func (e *engine) buildFetches() (err error) {
 func (e *engine) buildPoller() (err error) {
 	e.changes, err = poller.NewChanges(poller.Deps{
 		Store: poller.DB{Pool: e.db.DB}, HotList: e.hot, Wake: e.hub.Wake, Hinted: e.mesh.Sweepers, Waiting: e.pops.Waiters, Topics: e.pops.Topics,
-		Meter: e.meter("lookout"), Logger: e.log,
+		Meter: e.meter("lookout"),
 	})
 	return err
 }

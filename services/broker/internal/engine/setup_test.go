@@ -177,7 +177,7 @@ func assemble(t *testing.T, db *pgdb.DB, v variant, wraps ...storeWrapper) *engi
 	e.loop(e.pop.Run)
 	changes, err := poller.NewChanges(poller.Deps{
 		Store: poller.DB{Pool: db}, HotList: e.hot, Wake: hub.Wake, Hinted: func() bool { return !v.unhinted }, Waiting: e.pop.Waiters, Topics: e.pop.Topics,
-		Meter: noop.Meter{}, Logger: logger,
+		Meter: noop.Meter{},
 	})
 	require.NoError(t, err)
 	e.loop(func(ctx context.Context) error {

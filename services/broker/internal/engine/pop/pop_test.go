@@ -120,7 +120,7 @@ func assemble(t testing.TB, cfg pop.Config, kind int) *fixture {
 	require.NoError(t, err)
 	b.run(t, b.svc.Run)
 	quiet := slog.New(slog.DiscardHandler)
-	changes, err := poller.NewChanges(poller.Deps{Store: b.store, HotList: b.list, Hinted: func() bool { return true }, Meter: noop.Meter{}, Logger: quiet})
+	changes, err := poller.NewChanges(poller.Deps{Store: b.store, HotList: b.list, Hinted: func() bool { return true }, Meter: noop.Meter{}})
 	require.NoError(t, err)
 	b.run(t, func(ctx context.Context) error {
 		return poller.Run(ctx, quiet, append(changes.Polls(), b.svc.Polls()...)...)

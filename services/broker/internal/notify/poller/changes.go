@@ -4,14 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"time"
 
 	"github.com/google/uuid"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
-	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/services/broker/internal/cache/hotlist"
@@ -60,7 +58,6 @@ type Deps struct {
 	// Waiting returns the number of waiting pops, and Topics that of their topics which the hot list does not serve.
 	Waiting, Topics func() int
 	Meter           metric.Meter
-	Logger          *slog.Logger
 }
 
 // Changes asks which queues were written, and has the hot list look at only those.
@@ -101,10 +98,8 @@ func (c *Changes) complete(ctx context.Context) error {
 	err := c.poll(ctx, Question{Window: min(now.Sub(c.completeAt), maxWindow) + hotlist.WatchSpan - hotlist.WatchTick, Waits: true})
 	if err == nil {
 		c.completeAt = now
-	} else if ctx.Err() == nil {
-		c.Logger.WarnContext(ctx, "hot list could not watch for new work and will try again", slog.String(logging.KeyComponent, "hotlist"), logging.Err(err))
 	}
-	return nil
+	return err
 }
 
 // quick stands in for the hints of a sweeper.

@@ -6,12 +6,18 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/pkg/logging"
 )
 
-// maxRest limits the pause that a poll's Share adds, so that no waiting request is forgotten for long.
-const maxRest = time.Second
+const (
+	// maxRest limits the pause that a poll's Share adds, so that no waiting request is forgotten for long.
+	maxRest = time.Second
+	// warnEvery keeps a poll that fails several times a second from filling the log.
+	warnEvery = time.Minute
+)
 
 // Poll is one kind of question to the database.
 type Poll struct {
@@ -41,6 +47,7 @@ func Run(ctx context.Context, log *slog.Logger, polls ...Poll) error {
 func (p *Poll) loop(ctx context.Context, log *slog.Logger) {
 	due := time.NewTimer(p.Every)
 	defer due.Stop()
+	failures := rate.Sometimes{Interval: warnEvery}
 	for ctx.Err() == nil {
 		if p.Every == 0 {
 			due.Stop()
@@ -54,8 +61,9 @@ func (p *Poll) loop(ctx context.Context, log *slog.Logger) {
 		began := time.Now()
 		due.Reset(p.Every)
 		if err := p.Run(ctx); err != nil && ctx.Err() == nil {
-			// Requests and the health check report an outage.
-			log.DebugContext(ctx, "a poll for waiting requests failed", slog.String(logging.KeyComponent, p.Name), logging.Err(err))
+			failures.Do(func() {
+				log.WarnContext(ctx, "a poll for waiting requests failed and will be repeated", slog.String(logging.KeyComponent, p.Name), logging.Err(err))
+			})
 		}
 		if rest := max(min(time.Duration(p.Share-1)*time.Since(began), maxRest), p.Rest); rest > 0 {
 			lifecycle.Sleep(ctx, rest)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -45,6 +46,18 @@ func TestPollsRunIndependentlyAndWithinTheirShare(t *testing.T) {
 	})
 }
 
+func TestAFailingPollWarnsOnceAMinute(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		ctx, cancel := context.WithTimeout(t.Context(), warnEvery*3/2)
+		defer cancel()
+		require.NoError(t, Run(ctx, slog.New(slog.NewTextHandler(&log, nil)),
+			Poll{Name: "receives", Every: time.Second, Run: func(context.Context) error { return errors.New("permission denied") }}))
+		require.Regexp(t, `^(.* level=WARN .*receives.*permission denied.*\n){2}$`, log.String())
+	})
+}
+
 // asked is a Store that records its questions.
 type asked struct {
 	questions []Question
@@ -64,7 +77,7 @@ func TestTheQuickPollStandsInForASweepersHints(t *testing.T) {
 		c, err := NewChanges(Deps{
 			Store: db, Wake: func(_ uuid.UUID, queue, partition string) { woken = append(woken, queue+"/"+partition) },
 			Hinted: func() bool { return hinted }, Waiting: func() int { return waiting }, Topics: func() int { return waiting },
-			Meter: noop.Meter{}, Logger: quiet,
+			Meter: noop.Meter{},
 		})
 		require.NoError(t, err)
 		const once = quickEvery + time.Millisecond
