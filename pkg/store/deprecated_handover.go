@@ -52,7 +52,7 @@ const Refused = -1
 // not committed and gets AckBusy. A cursor may have one handover at most. If there are handovers,
 // no locked row is waited for.
 //
-// Deprecated: Use [Store.AckWhole] and then [Store.PopMulti].
+// Deprecated: Use [Store.AckWhole] and then [Store.PopList].
 func (s *Store) AckAndPop(ctx context.Context, rows []AckRow, wait bool, next Next) ([]AckOutcome, NextServed, error) {
 	c, err := newAckAndPop(rows, wait, next)
 	if err != nil {

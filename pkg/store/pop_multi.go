@@ -29,6 +29,8 @@ type PopServed struct {
 }
 
 // MultiPop holds the claims of one group on distinct partitions of one queue.
+//
+// Deprecated: Only [Store.PopMulti] uses it.
 type MultiPop struct {
 	Tenant       uuid.UUID
 	Queue, Group string
@@ -69,6 +71,8 @@ func (m *MultiPop) call() (*listCall, error) {
 
 // PopMulti claims from one partition for each claim, in one transaction (log_pop_list_v3). The
 // results are in the order of the claims.
+//
+// Deprecated: Use [Store.PopList].
 func (s *Store) PopMulti(ctx context.Context, m MultiPop) ([]PopServed, error) {
 	call, err := m.call()
 	if err != nil {

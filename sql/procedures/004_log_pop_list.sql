@@ -36,8 +36,8 @@ $$;
 --
 -- p_pids is NULL, or has an element for each of p_partitions: its id if the broker knows that, else NULL.
 --
--- p_fused is set for the pops of pop fusion. They get no report, and are served only for a group that is
--- registered on the queue and does not conflate. A pop that gets nothing is repeated alone.
+-- Brokers of generation 7 set p_fused for several pops of one group. Those get no report, and are served only for a
+-- group that is registered on the queue and does not conflate. A pop that gets nothing is repeated alone.
 --
 -- A broker that can conflate passes p_conflated_max, the limit on partitions for a group that conflates.
 -- Nothing is examined for an unregistered group that conflates or asks to, because the wildcard pop must

@@ -47,7 +47,7 @@ END
 $$;
 COMMIT;
 
--- Runs several pops of one group in one transaction (pop fusion). The arrays hold one request for
+-- Runs several pops of one group in one transaction. The arrays hold one request for
 -- each partition, and no partition may occur twice. It serves only a group that is registered on the
 -- queue and does not conflate; a request that gets nothing is left to log_pop_list_v2.
 --
