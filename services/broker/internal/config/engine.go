@@ -17,7 +17,7 @@ type Fusion struct {
 	// MaxInflight limits the rounds that run at once. 0 means the number of
 	// processors.
 	MaxInflight int `envconfig:"QUEEN_V2_FUSION_MAX_INFLIGHT" default:"0"`
-	// MaxGather is how long a busy broker may wait for more pushes after a round.
+	// MaxGather is how long a broker may wait for more pushes after a round.
 	MaxGather time.Duration `envconfig:"QUEEN_V2_FUSION_GATHER_MS" default:"10"`
 }
 

@@ -8,8 +8,9 @@
 //
 // An idle Runner starts a round as soon as there is work. What arrives meanwhile forms the next one, so rounds grow
 // with the load. A further round runs at the same time only if enough is waiting to fill it, or if the running ones are
-// slow. Acks or claims that fill a round get one without pushes, and a busy Runner gathers pushes (load.go). The ack of a group that has no further messages starts no round for ackWait, because nothing waits for it and a
-// push will often carry it.
+// slow. Acks or claims that fill a round get one without pushes. After a round with several producers, the next waits
+// briefly for them (load.go). The ack of a group that has no further messages starts no round for ackWait, because
+// nothing waits for it and a push will often carry it.
 //
 // # What runs beside the rounds
 //

@@ -10,6 +10,8 @@ const (
 	loadLifetime = 100 * time.Millisecond
 	// gatherRounds limits the wait for more pushes, in durations of the last round.
 	gatherRounds = 4
+	// quietGather limits it unless the Runner is busy. A producer nearby that sends one message after the other needs less.
+	quietGather = time.Millisecond
 )
 
 // load follows the pushes of the last rounds. Rounds grow only while requests queue up for the database.
@@ -63,25 +65,25 @@ func (r *Runner) Busy() bool {
 	return r.cfg.BusyPushes == 0 || 2*l.average >= float64(r.cfg.BusyPushes) && time.Since(l.ended) <= loadLifetime
 }
 
-// gather lets a busy Runner wait for the producers that the last round has answered. They send their next pushes
-// together, and would otherwise alternate with the others in rounds of half the size.
+// gather waits for the producers that the last round has answered. They send their next pushes together, and would
+// otherwise alternate with the others in rounds of half the size. A single producer has nobody to wait for.
 func (r *Runner) gather() {
+	l, gathered, limit := &r.load, make(chan struct{}), r.cfg.MaxGather
 	if !r.Busy() {
-		return
+		limit = min(limit, quietGather)
 	}
-	l, gathered := &r.load, make(chan struct{})
 	l.mu.Lock()
-	wait := min(gatherRounds*l.took, r.cfg.MaxGather) - time.Since(l.ended)
-	if l.waiting >= l.expected || wait <= 0 {
+	wait := min(gatherRounds*l.took, limit) - time.Since(l.ended)
+	if l.expected == 1 || l.waiting >= l.expected || wait <= 0 {
 		l.mu.Unlock()
 		return
 	}
 	l.gathered = gathered
 	l.mu.Unlock()
-	limit := time.NewTimer(wait)
-	defer limit.Stop()
+	timer := time.NewTimer(wait)
+	defer timer.Stop()
 	select {
 	case <-gathered:
-	case <-limit.C:
+	case <-timer.C:
 	}
 }

@@ -31,7 +31,7 @@ type Config struct {
 	Concurrency int
 	// BusyPushes is the number of concurrent pushes from which the Runner is busy. Two rounds share them. With 0 it always is.
 	BusyPushes int
-	// MaxGather is how long a busy Runner may wait for more pushes after a round.
+	// MaxGather is how long the Runner may wait for more pushes after a round.
 	MaxGather time.Duration
 	// AcksAlone gives every ack request a transaction of its own.
 	AcksAlone bool

@@ -125,6 +125,61 @@ func (f *fake) push() error {
 	return <-done
 }
 
+// produce runs producers that each push again a pause after their response, and returns the longest wait for one.
+func (f *fake) produce(producers, pushes int, pause time.Duration) (longest time.Duration) {
+	waiting := make(chan chan struct{}, producers)
+	f.WritePushes = func(r *round.Round) {
+		taken := make([]chan struct{}, len(waiting))
+		for i := range taken {
+			taken[i] = <-waiting
+		}
+		_, err := r.Commit(context.Background(), make([]store.PushSegment, len(taken)), &dbcall.SpanSet{})
+		assert.NoError(f.t, err)
+		for _, done := range taken {
+			close(done)
+		}
+	}
+	var running sync.WaitGroup
+	for i := range producers {
+		running.Go(func() {
+			time.Sleep(time.Duration(i) * time.Microsecond)
+			for range pushes {
+				began, done := time.Now(), make(chan struct{})
+				waiting <- done
+				f.Pushed(1, false)
+				<-done
+				f.mu.Lock()
+				longest = max(longest, time.Since(began))
+				f.mu.Unlock()
+				time.Sleep(pause + time.Duration(i)*time.Microsecond)
+			}
+		})
+	}
+	running.Wait()
+	return longest
+}
+
+func TestARoundWaitsBrieflyForAFewProducers(t *testing.T) {
+	t.Parallel()
+	const pushes, near, far = 20, 300 * time.Microsecond, time.Second
+	cfg := round.Config{BusyPushes: 12, MaxGather: 10 * time.Millisecond}
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake(t, cfg)
+		f.produce(4, pushes, near)
+		require.Len(t, f.calls, pushes+1, "they share every round but the first")
+
+		f = newFake(t, round.Config{BusyPushes: cfg.BusyPushes})
+		f.produce(4, pushes, near)
+		require.Len(t, f.calls, 2*pushes, "without the wait they alternate")
+
+		require.Less(t, newFake(t, cfg).produce(2, 1, far), 2*commitTime+time.Millisecond, "the first one does not return")
+
+		f = newFake(t, cfg)
+		require.Equal(t, commitTime, f.produce(1, pushes, 0))
+		require.Equal(t, commitTime, (<-f.ack("g")).took, "nothing waits for a single producer")
+	})
+}
+
 func TestWhatArrivesDuringARoundFormsTheNext(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
