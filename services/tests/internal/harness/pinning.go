@@ -70,6 +70,10 @@ func (p *pinningProxy) borrow(ctx context.Context) (*pgconn.HijackedConn, error)
 	}
 	socket := conn.Conn()
 	context.AfterFunc(ctx, func() { _ = socket.Close() })
+	// After a slow write, pgconn may still be reading in the background, and would take the next response.
+	if err := conn.SyncConn(ctx); err != nil {
+		return nil, err
+	}
 	return conn.Hijack()
 }
 

@@ -148,7 +148,7 @@ func execute(t testing.TB, path string, env []string, args ...string) Ended {
 	if err != nil && !errors.As(err, &exit) {
 		require.NoError(t, err)
 	}
-	require.NoError(t, ctx.Err(), "%s %v did not end", path, args)
+	require.NoError(t, ctx.Err(), "%s %v did not end:\n%s%s", path, args, &stdout, &stderr)
 	return Ended{Code: cmd.ProcessState.ExitCode(), Stdout: stdout.String(), Stderr: stderr.String()}
 }
 
