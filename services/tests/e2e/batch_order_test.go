@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -84,11 +83,7 @@ func TestBatchSortsInOffsetOrder(t *testing.T) {
 			timers(t, b, nil, schedule("later", fmt.Sprint(n), 1, object{}, "partition", "p"))
 		}
 		b.DB.Exec(t, `UPDATE queen.log_timers SET deliver_at = now() - timer_key::int * interval '1 second'`)
-		app, err := pgx.Connect(t.Context(), b.DB.Application(t, harness.Tenant()).URL())
-		require.NoError(t, err)
-		_, err = app.Exec(t.Context(), `SELECT queen.send('later', to_jsonb(g), 'p') FROM generate_series(1, 50) AS g`)
-		require.NoError(t, err)
-		require.NoError(t, app.Close(t.Context()))
+		b.DB.ExecAsApplication(t, `SELECT queen.send('later', to_jsonb(g), 'p') FROM generate_series(1, 50) AS g`)
 		harness.StartSweeper(t, b.DB)
 		harness.Eventually(t, arrival, "the messages are stored", func() bool {
 			return harness.Value[bool](t, b.DB, `SELECT NOT EXISTS (SELECT FROM queen.log_staged UNION ALL SELECT FROM queen.log_timers)`)

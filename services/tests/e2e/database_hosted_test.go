@@ -115,7 +115,7 @@ func TestServicesOnACopyWithoutRows(t *testing.T) {
 	db.Exec(t, harness.Value[string](t, db, `SELECT 'TRUNCATE ' || string_agg(r_table, ', ') FROM queen.runtime_tables_v1()`))
 	harness.StartSweeper(t, db)
 	b := harness.StartOn(t, db, "QUEEN_APPLY_SCHEMA=0")
-	db.Exec(t, `SELECT queen.send('q', '1')`)
+	db.ExecAsApplication(t, `SELECT queen.send('q', '1')`)
 	require.Equal(t, []string{"1"}, b.Pop(t, "q", "wait=true&timeout=30000").Payloads())
 
 	db.Exec(t, `TRUNCATE queen.log_segments`)

@@ -55,7 +55,8 @@ func TestCommitsThatBypassTheStandbysAreReported(t *testing.T) {
 	t.Parallel()
 	b := harness.StartSetup(t, harness.Setup{Server: true, Brokers: 1})
 	const gauge = `queen_db_durability_off{setting="synchronous_commit"}`
-	reported := func() bool { return len(freshFindings(t, b.Client, "").kinds("metrics")) > 0 }
+	operator := func() *harness.Client { return b.WithToken(harness.DefaultTenant) }
+	reported := func() bool { return len(freshFindings(t, operator(), "").kinds("metrics")) > 0 }
 	set := func(setting, value string) {
 		b.DB.Exec(t, `ALTER SYSTEM SET `+setting+` = '`+value+`'`)
 		b.DB.Exec(t, `SELECT pg_reload_conf()`)
@@ -68,14 +69,14 @@ func TestCommitsThatBypassTheStandbysAreReported(t *testing.T) {
 
 	set("synchronous_standby_names", "absent")
 	harness.Eventually(t, time.Minute, "the metric shows it", func() bool { return b.Metric(t, gauge) == 1 })
-	require.Equal(t, []string{"durability"}, freshFindings(t, b.Client, "").kinds("metrics"))
+	require.Equal(t, []string{"durability"}, freshFindings(t, operator(), "").kinds("metrics"))
 	harness.Eventually(t, time.Minute, "the log shows it", func() bool { return strings.Contains(b.Log(), "a failover or a crash") })
 
 	// The stored settings count before any session has them.
 	b.DB.Exec(t, `CREATE ROLE shop LOGIN; CREATE ROLE reports LOGIN; CREATE ROLE careful LOGIN;
 		SELECT queen.grant_application('shop'), queen.grant_application('careful');
 		ALTER DATABASE `+b.DB.Name+` SET synchronous_commit = 'LOCAL'; ALTER ROLE careful SET synchronous_commit = on`)
-	require.Regexp(t, `roles queen_runtime_\d+, shop\.`, string(b.Get(t, "/api/v1/findings?fresh=true").Body))
+	require.Regexp(t, `roles queen_runtime_\d+, shop\.`, string(operator().Get(t, "/api/v1/findings?fresh=true").Body))
 	set("synchronous_standby_names", "")
 	harness.Eventually(t, time.Minute, "it ends", func() bool { return !reported() && b.Metric(t, gauge) == 0 })
 }

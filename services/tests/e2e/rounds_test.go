@@ -164,7 +164,7 @@ func TestIdleGroupsAddNoQueries(t *testing.T) {
 	})
 
 	harness.StartSweeper(t, s.DB) // which sends no hints
-	s.DB.Exec(t, `SELECT queen.send('q0', '1')`)
+	s.DB.ExecAsApplication(t, `SELECT queen.send('q0', '1')`)
 	for _, w := range pops[:groups] {
 		require.Equal(t, []string{"1"}, w.wait(t).Payloads())
 	}

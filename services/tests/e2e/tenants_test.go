@@ -183,8 +183,8 @@ func TestRateOfATenantThatOnlySendsFromSQL(t *testing.T) {
 	s := harness.StartSetup(t, harness.Setup{Brokers: 1, Sweepers: 1})
 	s.Configure(t, "q", `{}`)
 	s.DB.Exec(t, `SELECT queen.log_refresh_all_stats_v1()`)
-	s.DB.Exec(t, `SELECT queen.send('q', '1') FROM generate_series(1, 1000)`)
+	s.DB.ExecAsApplication(t, `SELECT queen.send('q', '1') FROM generate_series(1, 1000)`)
 	harness.Eventually(t, time.Minute, "they are moved", func() bool { return harness.Value[int](t, s.DB, `SELECT count(*) FROM queen.log_staged`) == 0 })
 	s.DB.Exec(t, `UPDATE queen.stats SET last_computed_at = now() - INTERVAL '100 seconds'; SELECT queen.log_refresh_all_stats_v1()`)
-	require.InDelta(t, 10, s.Get(t, tenantsRoute+"/"+harness.DefaultTenant).Object(t)["pushedPerSecond"], 0.01)
+	require.InDelta(t, 10, s.Get(t, tenantsRoute+"/"+harness.Tenant()).Object(t)["pushedPerSecond"], 0.01)
 }

@@ -2,11 +2,13 @@ package harness
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/url"
 	"slices"
 	"testing"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 )
 
@@ -25,6 +27,15 @@ func (d *Database) Application(t testing.TB, tenant string) *Database {
 	app := *d
 	app.env = slices.Concat(d.env, []string{"PG_USER=" + name, "PG_PASSWORD=" + runtimePassword})
 	return &app
+}
+
+// ExecAsApplication runs a statement as the Application of Tenant, which it creates.
+func (d *Database) ExecAsApplication(t testing.TB, sql string) {
+	t.Helper()
+	conn, err := pgx.Connect(t.Context(), d.Application(t, Tenant()).URL())
+	require.NoError(t, err)
+	_, err = conn.Exec(t.Context(), sql)
+	require.NoError(t, errors.Join(err, conn.Close(t.Context())), sql)
 }
 
 // OwnerURL is URL for the owner of the schema.
