@@ -194,6 +194,30 @@ func TestHintsWaitUntilAPeerNeedsThem(t *testing.T) {
 	require.True(t, p.HintsMayWait())
 }
 
+// waitedPop is an emptyPop that records Claim.Waited.
+type waitedPop struct {
+	emptyPop
+	waited []bool
+}
+
+func (p *waitedPop) Claim(ctx context.Context, c *Claim, respond func(*Claimed) bool) Reason {
+	p.waited = append(p.waited, c.Waited)
+	return p.emptyPop.Claim(ctx, c, respond)
+}
+
+func TestTheRepeatOfAHeldClaimDoesNotCreateItsQueue(t *testing.T) {
+	t.Parallel()
+	engine := &waitedPop{emptyPop: make(emptyPop, 3)}
+	pop := setup(t, Engine{Pop: func(func()) ServedPop { return engine }}).server.all()[0].pop(1000, true)
+	pop.mu.Lock()
+	defer pop.mu.Unlock()
+	pop.heldUntil = time.Now().Add(time.Hour)
+	pop.attempt(&request{ID: 1000, Claim: &Claim{}})
+	pop.wait(true)
+	require.Equal(t, []bool{false, true}, engine.waited)
+	pop.held = nil // the other broker has sent no such claim
+}
+
 func TestEmptyClaimsBeyondTheLimitAreNotHeld(t *testing.T) {
 	t.Parallel()
 	events := make(emptyPop, 2)

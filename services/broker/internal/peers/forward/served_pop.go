@@ -132,6 +132,7 @@ func (p *servedPop) wait(woken bool) {
 			p.link.stream.send(&response{ID: p.id, Wake: true})
 			return
 		}
+		p.held.Claim.Waited = true // the wake-up may be for the deletion of the queue
 		p.attempt(p.held)
 	}
 }
