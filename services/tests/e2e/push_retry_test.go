@@ -140,10 +140,12 @@ func TestSpoolDoesNotStoreAgainWhatMayHaveBeenDeleted(t *testing.T) {
 	failed := func() []string { return spoolFiles(t, filepath.Join(dir, "failed")) }
 	for rejected, deleted := range []string{"sidecar", "both"} {
 		q := deleted
+		b.Configure(t, q, `{}`) // if it encrypts, the first push finds that out, and the next needs only one call
 		b.PushQueued(t, harness.Item{Queue: q, Partition: "p", Payload: 0})
 		held := s.Proxy.HoldResponse("log_push_multi")
 		wait := pushInBackground(t, b, harness.Item{Queue: q, Partition: "p", Payload: 1})
 		<-held.Caught
+		require.Equal(t, 2, storedMessages(t, b, q))
 		s.Proxy.Cut()
 		require.Equal(t, "buffered", wait().Status)
 		pushBuffered(t, s.Client, q, "p", 2, 3)
