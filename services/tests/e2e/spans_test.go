@@ -60,7 +60,7 @@ func TestTraces(t *testing.T) {
 		return trace
 	}
 
-	// This runs before the parallel subtests, whose pushes could share its flush.
+	// The subtests that need a round to themselves run before the parallel ones.
 	t.Run("one push is one trace with its flush linked", func(t *testing.T) {
 		q := queueName(t)
 		b.PushQueued(t, harness.Item{Queue: q, Payload: 1}) // not sampled
@@ -97,7 +97,6 @@ func TestTraces(t *testing.T) {
 		}
 	})
 	t.Run("a pop and its ack", func(t *testing.T) {
-		t.Parallel()
 		q := queueName(t)
 		b.PushQueued(t, harness.Item{Queue: q, Payload: 1})
 		trace, a := call(t, 2, http.MethodGet, harness.PopPath(q, "consumerGroup=g"), nil)
