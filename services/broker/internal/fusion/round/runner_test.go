@@ -133,8 +133,9 @@ func (f *fake) produce(producers, pushes int, pause time.Duration) (longest time
 		for i := range taken {
 			taken[i] = <-waiting
 		}
-		_, err := r.Commit(context.Background(), make([]store.PushSegment, len(taken)), &dbcall.SpanSet{})
-		assert.NoError(f.t, err)
+		if _, err := r.Commit(context.Background(), make([]store.PushSegment, len(taken)), &dbcall.SpanSet{}); err != nil {
+			f.t.Error(err)
+		}
 		for _, done := range taken {
 			close(done)
 		}
