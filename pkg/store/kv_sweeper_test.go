@@ -94,9 +94,15 @@ func TestKVPruneSkipsLockedRows(t *testing.T) {
 	require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.kv WHERE key = 'dead2'`))
 }
 
-// Sweeper steps read little more than they process, even with plans made on empty tables.
+// Sweeper steps read little more than they process, even with plans made on empty tables, or with their statistics.
 func TestKVSweepStepsReadLittle(t *testing.T) {
 	t.Parallel()
+	sweepStepsReadLittle(t, `SELECT`)
+	sweepStepsReadLittle(t, `VACUUM ANALYZE queen.log_timers, queen.kv`)
+}
+
+func sweepStepsReadLittle(t *testing.T, whileEmpty string) {
+	t.Helper()
 	b := setupPop(t)
 	session, err := b.db.Session(t.Context())
 	require.NoError(t, err)
@@ -126,12 +132,13 @@ func TestKVSweepStepsReadLittle(t *testing.T) {
 		require.NoError(t, err, c.call)
 	}
 	b.exec(`DELETE FROM queen.log_timers`)
+	b.exec(whileEmpty)
 	b.exec(`INSERT INTO queen.kv (namespace, key, value, version, expires_at) SELECT 'n', 'k' || g, '1', g, now() - INTERVAL '1 day' FROM generate_series(1, 5000) AS g`)
-	// The claimed timer is the earliest of its partition, as after a claim.
-	b.exec(`INSERT INTO queen.log_timers (queue, timer_key, deliver_at, txn, message_id, payload, claim_token, claimed_until)
+	// The claimed timer is the earliest of its partition, as after a claim. That stays recent, however long the test takes.
+	b.exec(`INSERT INTO queen.log_timers (queue, timer_key, deliver_at, txn, message_id, payload, claim_token, claimed_until, updated_at)
 		SELECT 'q', 'k' || g, now() - CASE WHEN g = 7 THEN 2 ELSE 1 END * INTERVAL '1 day', 't', gen_random_uuid(), '',
 			CASE WHEN g = 7 THEN '00000000-0000-0000-0000-000000000001'::uuid END,
-			CASE WHEN g = 7 THEN now() + INTERVAL '1 day' END FROM generate_series(1, 5000) AS g`)
+			CASE WHEN g = 7 THEN now() + INTERVAL '1 day' END, now() + INTERVAL '1 day' FROM generate_series(1, 5000) AS g`)
 	for _, c := range calls {
 		require.LessOrEqual(t, b.rowsRead(session, c.table, c.call), c.rows, c.call)
 	}

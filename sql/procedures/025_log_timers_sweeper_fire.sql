@@ -7,6 +7,9 @@
 --
 -- The timers of a suspended tenant are left as they are, claims included, and their segments are stale.
 --
+-- Timers are found by a LATERAL subquery for each key. A plain join reads all of them if the table has filled since it
+-- was vacuumed empty.
+--
 -- Locks, in this order: rows of queen.log_timers in ascending byte order of (tenant_id, queue,
 -- timer_key); then, for firing and dead-lettering, the locks of a push (003_log_push.sql). No timer
 -- row is locked after a row of the log. Firing uses SKIP LOCKED on timer rows, so it
@@ -91,10 +94,11 @@ BEGIN
         FROM (
             SELECT t.ctid, u.seg
             FROM unnest(v_current, p_seg_of, p_tokens) AS u (key, seg, token)
-            JOIN queen.log_timers AS t ON t.tenant_id = p_tenants[u.seg] AND t.queue = p_queues[u.seg] AND t.timer_key = u.key
-            WHERE t.claim_token = u.token AND t.claimed_until > v_now AND t.tenant_id <> ALL (v_skip)
-            ORDER BY t.tenant_id, t.queue, t.timer_key
-            FOR UPDATE OF t SKIP LOCKED
+            CROSS JOIN LATERAL (
+                SELECT x.ctid FROM queen.log_timers AS x
+                WHERE x.tenant_id = p_tenants[u.seg] AND x.queue = p_queues[u.seg] AND x.timer_key = u.key
+                  AND x.claim_token = u.token AND x.claimed_until > v_now AND x.tenant_id <> ALL (v_skip)
+                FOR UPDATE SKIP LOCKED) AS t
         ) AS h;
         EXIT WHEN cardinality(v_rows) = v_keys OR v_pass = 2;
         v_current := queen.log_timers_current_keys_v1(
@@ -252,11 +256,14 @@ BEGIN
         SELECT array_agg(h.ctid), array_agg(h.given) INTO v_rows, v_keys
         FROM (
             SELECT t.ctid, u.given
-            FROM unnest(p_tenants, p_queues, v_current, p_keys, p_tokens) AS u (tenant, queue, key, given, token)
-            JOIN queen.log_timers AS t ON t.tenant_id = u.tenant AND t.queue = u.queue AND t.timer_key = u.key
-            WHERE t.claim_token = u.token AND t.tenant_id <> ALL (v_skip)
-            ORDER BY t.tenant_id, t.queue, t.timer_key
-            FOR UPDATE OF t
+            FROM (
+                SELECT d.* FROM unnest(p_tenants, p_queues, v_current, p_keys, p_tokens) AS d (tenant, queue, key, given, token)
+                ORDER BY d.tenant, d.queue COLLATE "C", d.key COLLATE "C"
+            ) AS u
+            CROSS JOIN LATERAL (
+                SELECT x.ctid FROM queen.log_timers AS x
+                WHERE x.tenant_id = u.tenant AND x.queue = u.queue AND x.timer_key = u.key AND x.claim_token = u.token AND x.tenant_id <> ALL (v_skip)
+                FOR UPDATE) AS t
         ) AS h;
         EXIT WHEN cardinality(v_rows) = v_n OR v_pass = 2;
         v_current := queen.log_timers_current_keys_v1(p_tenants, p_queues, p_keys, p_tokens);
@@ -323,13 +330,15 @@ BEGIN
     FROM (
         SELECT t.ctid, u.ord::INT AS ord, t.tenant_id, t.queue, t."partition" AS partition_name
         FROM (
-            SELECT DISTINCT ON (d.tenant, d.queue, d.key) d.*
+            SELECT DISTINCT ON (d.tenant, d.queue COLLATE "C", d.key COLLATE "C") d.*
             FROM unnest(p_tenants, p_queues, p_keys) WITH ORDINALITY AS d (tenant, queue, key, ord)
+            ORDER BY d.tenant, d.queue COLLATE "C", d.key COLLATE "C"
         ) AS u
-        JOIN queen.log_timers AS t ON t.tenant_id = u.tenant AND t.queue = u.queue AND t.timer_key = u.key
-        WHERE t.attempts >= COALESCE(p_min_attempts, 5) AND t.claim_token IS NULL AND t.tenant_id <> ALL (v_skip)
-        ORDER BY t.tenant_id, t.queue, t.timer_key
-        FOR UPDATE OF t
+        CROSS JOIN LATERAL (
+            SELECT x.ctid, x.tenant_id, x.queue, x."partition" FROM queen.log_timers AS x
+            WHERE x.tenant_id = u.tenant AND x.queue = u.queue AND x.timer_key = u.key
+              AND x.attempts >= COALESCE(p_min_attempts, 5) AND x.claim_token IS NULL AND x.tenant_id <> ALL (v_skip)
+            FOR UPDATE) AS t
     ) AS h;
     IF v_rows IS NOT NULL THEN
         PERFORM queen.reject_plaintext_v1()
