@@ -276,7 +276,7 @@ test-secured: test-binaries # Run the end-to-end suite and the model on three br
 	$(if $(ARGS),,QUEEN_TEST_BROKERS=3 QUEEN_TEST_AUTH=1 $(TEST_SUITES) -run '$(PLAINTEXT_PATTERN)')
 
 .PHONY: test-race
-test-race: ## Run every quick test with the race detector, in the service binaries too
+test-race: $(BIN)/helm ## Run every quick test with the race detector, in the service binaries too
 	QUEEN_TEST_RACE=1 go test -count=1 -race -p 1 -timeout 30m $(PACKAGES)
 
 # A newer planner may sort rows and evaluate conditions in a different order, which exposes
