@@ -58,6 +58,32 @@ BEGIN
 END
 $$;
 
+-- Returns the ids of a push's partitions, and creates the missing ones. Unlike log_resolve_partitions_v1, it returns NULL
+-- where the push would be rejected, and creates nothing for that.
+CREATE OR REPLACE FUNCTION queen.log_resolve_writable_v1(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_known UUID[], p_blobs BYTEA[])
+RETURNS UUID[]
+LANGUAGE plpgsql
+AS $$
+DECLARE
+    v_pids UUID[] := queen.log_partition_ids_v1(p_tenants, p_queues, p_partitions, p_known);
+    i      INT;
+BEGIN
+    IF array_position(v_pids, NULL) IS NULL THEN
+        RETURN v_pids;
+    END IF;
+    FOR i IN
+        SELECT u.i FROM (SELECT generate_subscripts(v_pids, 1)) AS u (i)
+        WHERE (SELECT TRUE FROM queen.suspended_tenants AS s WHERE s.tenant_id = p_tenants[u.i])
+           OR queen.current_key_id_v1() IS NOT NULL AND v_pids[u.i] IS NULL AND queen.log_blob_key_id_v1(p_blobs[u.i]) IS NULL
+              AND queen.queue_encrypts_v1(p_tenants[u.i], p_queues[u.i])
+    LOOP
+        p_tenants[i] := NULL;
+    END LOOP;
+    PERFORM queen.log_create_partitions_v1(p_tenants, p_queues, p_partitions, v_pids, TRUE);
+    RETURN queen.log_partition_ids_v1(p_tenants, p_queues, p_partitions, v_pids);
+END
+$$;
+
 -- Assigns offsets and stores one segment in each of some distinct partitions. The arrays and the results
 -- are aligned by position. A segment without a base offset was not stored: it has duplicates, which
 -- r_duplicates describes as log_push_probe_v1 does, or else its partition was busy.
@@ -72,7 +98,8 @@ $$;
 -- name sidecar rows below p_verified that must be probed anyway.
 --
 -- p_wait_ms says what happens when another transaction holds a partition: NULL waits, 0 reports it as busy,
--- and a positive value waits that long and then raises lock_not_available.
+-- and a positive value waits that long and then raises lock_not_available. -1 is for a transaction that others share:
+-- it is like 0, and also reports a segment as busy instead of raising for its id, its tenant or its encryption.
 --
 -- A blob may begin with a key id (see log_blob_key_id_v1). If it does not and its queue has
 -- encryptionEnabled, a session with a key gets QE001 (invariant encryption-in-sql).
@@ -102,6 +129,7 @@ SET jit = off
 AS $$
 DECLARE
     v_n          INT := cardinality(p_pids);
+    v_shared     BOOLEAN := (p_wait_ms = -1) IS TRUE;
     v_now        TIMESTAMPTZ;
     v_unchecked  INT[]; -- the positions to probe
     v_sqs        INT[]; -- the positions in SQS queues
@@ -117,6 +145,7 @@ DECLARE
     v_encrypts   BOOLEAN;
     v_has_sqs    BOOLEAN;
     v_suspended  BOOLEAN;
+    v_vanished   BOOLEAN;
     v_admitted   BOOLEAN := queen.register_writer_v1();
     -- By position, for the partitions to write.
     v_rows       TID[];
@@ -125,13 +154,14 @@ DECLARE
     v_key_ids    TEXT[];
 BEGIN
     r_pids := CASE WHEN array_position(p_pids, NULL) IS NULL THEN p_pids
+                   WHEN v_shared THEN queen.log_resolve_writable_v1(p_tenants, p_queues, p_partitions, p_pids, p_blobs)
                    ELSE queen.log_resolve_partitions_v1(p_tenants, p_queues, p_partitions, p_pids, TRUE) END;
     r_bases := array_fill(NULL::BIGINT, ARRAY[v_n]);
     r_times := array_fill(NULL::TIMESTAMPTZ, ARRAY[v_n]);
     v_ends := r_bases;
     v_queue_ids := array_fill(NULL::UUID, ARRAY[v_n]);
 
-    IF p_wait_ms IS DISTINCT FROM 0 THEN
+    IF p_wait_ms IS DISTINCT FROM 0 AND NOT v_shared THEN
         PERFORM queen.log_lock_partitions_v1(r_pids, p_wait_ms);
     END IF;
 
@@ -156,10 +186,18 @@ BEGIN
             INTO v_queue, v_tenant, v_name, v_window, v_encrypts, v_has_sqs, v_now, v_suspended
             FROM queen.queues AS q WHERE q.id = p.queue_id;
         END IF;
-        IF v_tenant = queen.deleted_tenant_v1() OR p.name <> p_partitions[i] OR v_name <> p_queues[i] OR v_tenant <> p_tenants[i] THEN
-            RAISE EXCEPTION 'QPUSH partition % vanished mid-push', r_pids[i] USING ERRCODE = 'serialization_failure';
-        ELSIF v_suspended THEN
-            PERFORM queen.reject_suspended_v1(v_tenant);
+        v_vanished := v_tenant = queen.deleted_tenant_v1() OR p.name <> p_partitions[i] OR v_name <> p_queues[i] OR v_tenant <> p_tenants[i];
+        IF v_vanished OR v_suspended OR v_encrypts AND queen.log_blob_key_id_v1(p_blobs[i]) IS NULL AND queen.current_key_id_v1() IS NOT NULL THEN
+            -- A partition that this call has just created must not stay empty (invariant last-write).
+            IF v_shared AND (p.last_offset >= 0 OR p.written_at IS NULL) THEN
+                r_pids[i] := NULL;
+                CONTINUE;
+            ELSIF v_vanished THEN
+                RAISE EXCEPTION 'QPUSH partition % vanished mid-push', r_pids[i] USING ERRCODE = 'serialization_failure';
+            ELSIF v_suspended THEN
+                PERFORM queen.reject_suspended_v1(v_tenant);
+            END IF;
+            PERFORM queen.reject_plaintext_v1();
         ELSIF v_has_sqs THEN
             v_sqs := v_sqs || i;
         END IF;
@@ -180,8 +218,6 @@ BEGIN
         IF queen.log_blob_key_id_v1(p_blobs[i]) IS NOT NULL THEN
             v_key_ids[i] := queen.log_blob_key_id_v1(p_blobs[i]);
             p_blobs[i] := substring(p_blobs[i] FROM 25);
-        ELSIF v_encrypts THEN
-            PERFORM queen.reject_plaintext_v1();
         END IF;
 
         v_seconds := COALESCE(p_dedup_seconds[i], v_window);
@@ -191,7 +227,7 @@ BEGIN
         v_unchecked := v_unchecked || i;
     END LOOP;
 
-    IF array_position(r_bases, NULL) IS NOT NULL THEN
+    IF array_position(r_bases, NULL) IS NOT NULL AND NOT v_shared THEN
         PERFORM queen.log_require_partition_v1(r_pids[k], p_tenants[k], p_queues[k], p_partitions[k]) FROM unnest(array_positions(r_bases, NULL)) AS k;
     END IF;
     IF v_unchecked IS NOT NULL THEN

@@ -43,7 +43,8 @@ type writer struct {
 // bundle writes batches of different partitions. It returns when all are complete, except those
 // that continue alone.
 func (w *writer) bundle(batches []*batch) {
-	// Another broker's bundle ends within busyWait, so that is worth a wait together.
+	// Another broker's bundle ends within busyWait, so that is worth a wait together. The second call also gets the
+	// errors of the batches that the first has skipped.
 	held := w.run(w.run(batches, store.SkipLocked), store.LockWait(busyWait))
 	for _, pb := range held {
 		go w.writeAlone(pb, w.held)

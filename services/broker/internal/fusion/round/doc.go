@@ -17,10 +17,11 @@
 // A round skips locked rows, and waits for any other lock for 50 ms at most (invariant no-head-of-line-blocking).
 // Whatever it has not settled is repeated in a transaction of its own, while the next round runs:
 //
-//	push   a locked partition, duplicates, a large bundle; see package pushfusion
+//	push   a locked or deleted partition, a suspended tenant, missing encryption, duplicates, a large bundle; see package pushfusion
 //	ack    a locked cursor, a batch that is not leased as given, a request of more than maxAcks batches
 //	claim  anything that is not ordinary, or large; see log_pop_round_v1
 //
-// An error aborts the whole round. Each of its parts is then repeated alone, so only the one that caused it fails. If the
-// response is lost, the outcome of all parts is unknown, and each resolves that in its own way.
+// A request that will be rejected thus gets its error outside the round. Any other error aborts the whole round. Each of
+// its parts is then repeated alone, so only the one that caused it fails. If the response is lost, the outcome of all
+// parts is unknown, and each resolves that in its own way.
 package round

@@ -54,8 +54,8 @@ type Work struct {
 	Claims   []*Claim
 }
 
-// Commit writes the segments together with the pending acks and claims, and returns the results of the segments. A locked
-// partition is reported as busy. spans has those of the pushes. Call Commit at most once.
+// Commit writes the segments together with the pending acks and claims, and returns the results of the segments. One whose
+// partition is locked or gone, or that would be rejected, is reported as busy. spans has those of the pushes. Call Commit at most once.
 //
 // Unless every segment was stored, the next round starts without waiting for the caller to deal with that.
 func (t *Round) Commit(ctx context.Context, segments []store.PushSegment, spans *dbcall.SpanSet) ([]store.PushVerdict, error) {

@@ -22,7 +22,7 @@ const (
 	// lock_timeout bounds the few waits that SKIP LOCKED cannot avoid, such as that for an uncommitted partition of the
 	// same name. The server evaluates the condition before the call, which is cheaper than a statement of its own.
 	pushStatement = `SELECT CASE WHEN queen.spool_check_fences_v1($1)
-		THEN queen.log_push_multi_v2($2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, 0) END
+		THEN queen.log_push_multi_v2($2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, -1) END
 		WHERE set_config('lock_timeout', '50ms', TRUE) IS NOT NULL`
 	ackStatement   = `SELECT queen.log_ack_round_v1($1, $2, $3, $4, $5, $6)`
 	claimStatement = `SELECT * FROM queen.log_pop_round_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14)`
@@ -45,19 +45,10 @@ func (db DB) Commit(ctx context.Context, w *Work) error {
 		slices.ContainsFunc(w.Claims, func(c *Claim) bool { return c.Tenant == uuid.Nil }) {
 		return store.ErrNoTenant
 	}
-	err := db.send(ctx, w, true)
-	if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Code == codeSerialization &&
-		slices.ContainsFunc(w.Segments, func(s store.PushSegment) bool { return s.PartitionID != uuid.Nil }) {
-		err = db.send(ctx, w, false) // a partition may have been deleted since its id was cached
-	}
-	return err
-}
-
-func (db DB) send(ctx context.Context, w *Work, withIDs bool) error {
 	return db.Pool.Do(ctx, "commit round", func(ctx context.Context, conn *pgx.Conn) error {
 		var batch pgx.Batch
 		if len(w.Segments) > 0 {
-			batch.Queue(pushStatement, pushArguments(w.Segments, withIDs)...).QueryRow(w.readVerdicts)
+			batch.Queue(pushStatement, pushArguments(w.Segments)...).QueryRow(w.readVerdicts)
 		}
 		if len(w.Acks) > 0 {
 			batch.Queue(ackStatement, ackArguments(w.Acks)...).QueryRow(w.readAcked)
@@ -88,19 +79,15 @@ func idOrNull(id uuid.UUID) pgtype.UUID { return pgtype.UUID{Bytes: id, Valid: i
 
 func narrow[N int | int64](n N) int32 { return int32(min(n, math.MaxInt32)) }
 
-func pushArguments(segments []store.PushSegment, withIDs bool) []any {
+func pushArguments(segments []store.PushSegment) []any {
 	type segment = store.PushSegment
 	fences := []int64{}
 	var suspects []int32
 	var suspectBases []int64
-	ids := make(pgtype.FlatArray[pgtype.UUID], len(segments))
 	for i := range segments {
 		s := &segments[i]
 		fences, suspectBases = append(fences, s.Fences...), append(suspectBases, s.Suspects...)
 		suspects = append(suspects, slices.Repeat([]int32{int32(i + 1)}, len(s.Suspects))...)
-		if withIDs {
-			ids[i] = idOrNull(s.PartitionID)
-		}
 	}
 	slices.Sort(fences)
 	return []any{
@@ -112,7 +99,7 @@ func pushArguments(segments []store.PushSegment, withIDs bool) []any {
 		column(segments, func(s *segment) int64 { return s.Verified }),
 		pgtype.FlatArray[[]byte](column(segments, func(s *segment) []byte { return s.Blob })),
 		column(segments, func(s *segment) uuid.UUID { return s.Tenant }),
-		ids,
+		pgtype.FlatArray[pgtype.UUID](column(segments, func(s *segment) pgtype.UUID { return idOrNull(s.PartitionID) })),
 		column(segments, func(s *segment) int32 { return narrow(s.Window) }),
 		suspects, suspectBases,
 	}

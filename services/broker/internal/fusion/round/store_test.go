@@ -4,13 +4,16 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"testing"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/envelope"
 	"github.com/queenmq/queen/pkg/longtest"
+	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/pgtest"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
@@ -23,9 +26,16 @@ type database struct {
 	packer *segment.Packer
 }
 
+// newDatabase returns one whose sessions have an encryption key.
 func newDatabase(t *testing.T) *database {
 	t.Helper()
-	pool := pgtest.New(t)
+	key, err := envelope.ParseKey(strings.Repeat("0123456789abcdef", 4))
+	require.NoError(t, err)
+	cfg := pgtest.NewConfig(t)
+	cfg.Keys = envelope.NewKeyring(key)
+	pool, err := pgdb.Open(context.Background(), cfg)
+	require.NoError(t, err)
+	t.Cleanup(pool.Close)
 	packer, err := segment.NewPacker(3)
 	require.NoError(t, err)
 	return &database{DB: round.DB{Store: store.New(pool), Pool: pool}, t: t, packer: packer}
@@ -186,6 +196,55 @@ func TestOneTransactionAcksABatchAndClaimsThePushAfterIt(t *testing.T) {
 	require.Equal(t, []bool{false, true}, w.Acked)
 	require.Len(t, w.Claims[0].Result.Claimed, 1)
 	require.EqualValues(t, 2, w.Claims[0].Result.Claimed[0].Segments[0].Base)
+}
+
+func TestAPushThatWouldBeRejectedDoesNotAbortItsRound(t *testing.T) {
+	t.Parallel()
+	const encrypt = `UPDATE queen.queues SET encryption_enabled = TRUE WHERE tenant_id = $1`
+	const suspend = `INSERT INTO queen.suspended_tenants (tenant_id) VALUES ($1)`
+	d, stored := newDatabase(t), func(err error) bool { return err == nil }
+	for name, c := range map[string]struct {
+		change, queue, partition string
+		alone                    func(error) bool
+	}{
+		"suspended":                {suspend, "q", "p", store.Suspended},
+		"suspended, new partition": {suspend, "q", "new", store.Suspended},
+		"suspended, new queue":     {suspend, "new", "new", store.Suspended},
+		"plaintext":                {encrypt, "q", "p", store.MustEncrypt},
+		"plaintext, new partition": {encrypt, "q", "new", store.MustEncrypt},
+		"queue being deleted":      {`UPDATE queen.queues SET tenant_id = queen.deleted_tenant_v1(), name = id WHERE tenant_id = $1`, "q", "p", stored},
+		"queue deleted":            {`DELETE FROM queen.queues WHERE tenant_id = $1`, "q", "p", stored},
+	} {
+		// The round takes another path if it must create a partition for the other push.
+		for _, other := range []string{"p", "new"} {
+			queue := name + other
+			d.register(queue, "g", "acking")
+			first, bad := d.segment("q", "p", 1), d.segment(c.queue, c.partition, 1)
+			first.Tenant = uuid.New()
+			w := d.commit(&round.Work{Segments: []store.PushSegment{first, d.segment(queue, "p", 1)}, Claims: []*round.Claim{claim(queue, "acking", "p")}})
+			if bad.Tenant = first.Tenant; c.partition == "p" {
+				bad.PartitionID = w.Verdicts[0].PartitionID
+			}
+			d.exec(c.change, bad.Tenant)
+
+			w = d.commit(&round.Work{
+				Segments: []store.PushSegment{bad, d.segment(queue, other, 1)},
+				Acks:     []store.AckRow{{PartitionID: w.Verdicts[1].PartitionID, Group: "acking", Worker: "w", Count: 1}},
+				Claims:   []*round.Claim{claim(queue, "g", other)},
+			})
+			require.Equal(t, store.PushBusy, w.Verdicts[0].Status, queue)
+			require.Equal(t, store.PushQueued, w.Verdicts[1].Status, queue)
+			require.Equal(t, []bool{true}, w.Acked, queue)
+			require.Len(t, w.Claims[0].Result.Claimed, 1, queue)
+
+			_, err := d.PushBundle(t.Context(), []store.PushSegment{bad}, store.WaitForLocks)
+			require.True(t, c.alone(err), "%s: %v", queue, err)
+		}
+	}
+	d.exec(`DO $$ BEGIN
+		ASSERT NOT EXISTS (SELECT FROM queen.log_partitions WHERE last_offset < 0), 'a skipped push has created a partition';
+		ASSERT NOT EXISTS (SELECT FROM queen.queues WHERE name = 'new'), 'a skipped push has created a queue';
+	END $$`)
 }
 
 func TestARoundSkipsWhatIsLockedSuspendedOrLarge(t *testing.T) {
