@@ -17,7 +17,8 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/process"
 )
 
-const bootTimeout = 90 * time.Second
+// bootTimeout only ends a test that hangs. A start may apply the whole schema, which can take minutes beside other tests.
+const bootTimeout = 4 * time.Minute
 
 // service is one process under test. It can be restarted on the same port.
 type service struct {
