@@ -18,6 +18,10 @@ const (
 	tagSecret  = "secret"  // "true": never printed
 	tagAllowed = "allowed" // comma separated values; blanks and case do not matter
 	tagWithout = "without" // variables that replace this one, comma separated; setting both is an error
+	// The bounds of a number are in the unit of its variable.
+	tagBetween = "between" // "low,high": a value outside is an error
+	tagFloor   = "floor"   // a valid value below it is raised
+	tagCeiling = "ceiling" // a valid value above it is lowered
 	// tagDefaults on a nested struct overrides the defaults of its variables, as comma-separated
 	// NAME=value. It lets services share a struct but use different defaults.
 	tagDefaults = "defaults"
@@ -31,6 +35,7 @@ type field struct {
 	secret  bool
 	choices []string
 	without []string
+	tag     reflect.StructTag
 	value   reflect.Value
 }
 
@@ -59,7 +64,7 @@ func fieldsOf(spec any) []field {
 		fields = append(fields, field{
 			name: name, aliases: list(ft.Tag.Get(tagAlias)), def: ft.Tag.Get("default"),
 			secret:  ft.Tag.Get(tagSecret) == "true" || fv.Type() == reflect.TypeFor[Secret](),
-			choices: list(ft.Tag.Get(tagAllowed)), without: list(ft.Tag.Get(tagWithout)), value: fv,
+			choices: list(ft.Tag.Get(tagAllowed)), without: list(ft.Tag.Get(tagWithout)), tag: ft.Tag, value: fv,
 		})
 	}
 	return fields

@@ -21,6 +21,10 @@ type Resolver interface{ Resolve() }
 // verbatim, other strings lose a trailing carriage return, and both may be empty. All other types
 // are trimmed and use the default if the variable is blank. A time.Duration is given in
 // milliseconds.
+//
+// A number outside `between:"low,high"` is an error. After validation, one below `floor:"…"` is raised
+// and one above `ceiling:"…"` is lowered. If a spec has an exported field of type Floors, Load records
+// there what it has raised.
 func Load(specs ...any) error {
 	var problems []error
 	for _, f := range allFields(specs) {
@@ -33,6 +37,9 @@ func Load(specs ...any) error {
 		problems = append(problems, validate(reflect.ValueOf(spec))...)
 	}
 	if len(problems) == 0 {
+		for _, spec := range specs {
+			clamp(spec)
+		}
 		return nil
 	}
 	for i := range problems {
@@ -41,10 +48,11 @@ func Load(specs ...any) error {
 	return &Error{Problems: problems}
 }
 
-// validate calls Validate on a struct and on its nested structs.
+// validate checks the bounds of a struct and of its nested structs, and calls their Validate.
 func validate(v reflect.Value) []error {
 	var problems []error
 	visitStructs(v, func(spec any) {
+		problems = append(problems, outOfBounds(reflect.ValueOf(spec).Elem())...)
 		if c, ok := spec.(Validator); ok {
 			problems = append(problems, split(c.Validate())...)
 		}
