@@ -118,7 +118,7 @@ func groupOrDefault(group string) string { return cmp.Or(group, QueueModeGroup) 
 
 // ReadAck reads the body of POST /api/v1/ack.
 func ReadAck(body []byte) (AckRequest, Warnings, error) {
-	if item, ok := usualAck(body); ok {
+	if item, ok := readSimpleAck(body); ok {
 		return ackRequest("", nil, item)
 	}
 	return readAck(body)
@@ -149,7 +149,7 @@ func ackRequest(group string, w Warnings, items ...AckItem) (AckRequest, Warning
 
 // ReadAckBatch reads the body of POST /api/v1/ack/batch.
 func ReadAckBatch(body []byte) (AckRequest, Warnings, error) {
-	if items, group, ok := usualAcks(body); ok {
+	if items, group, ok := readSimpleAcks(body); ok {
 		return ackRequest(group, nil, items...)
 	}
 	return readAckBatch(body)

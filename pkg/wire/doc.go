@@ -20,7 +20,7 @@
 //   - A call that deletes, seeks, purges or replays has strict Names: every unknown name and
 //     every empty value is rejected.
 //
-// Pushes and acks in their usual form are read by a faster parser (usual.go), which falls
+// Pushes and acks in their usual form are read by a faster parser (simple_reader.go), which falls
 // back to Fields for anything else. A fuzz test checks that the two agree.
 //
 // # JSON

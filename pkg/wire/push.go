@@ -34,7 +34,7 @@ func itemNames(more ...string) *Names {
 // ReadPush reads the body of POST /api/v1/push. One invalid item rejects the whole request, and the
 // error identifies it.
 func ReadPush(body []byte) ([]PushItem, Warnings, error) {
-	if items, ok := usualPush(body); ok {
+	if items, ok := readSimplePush(body); ok {
 		return items, nil, nil
 	}
 	return readPush(body)

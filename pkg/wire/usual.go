@@ -10,11 +10,11 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// usual is a fast reader for the common form of pushes and acks: only known members, and names of
+// simpleReader is a fast reader for the common form of pushes and acks: only known members, and names of
 // printable ASCII without escapes. It reports no errors. On any other input it gives up, and the
 // general parser reads the body from the start. Payloads that are not plain are validated by the
 // JSON library. A fuzz test checks that both readers return the same results.
-type usual struct {
+type simpleReader struct {
 	rest         []byte
 	failed       bool // the reader has given up and reads nothing more
 	notPlainSeen bool // a payload was not plain, so the following ones probably are not either
@@ -36,14 +36,14 @@ const (
 // than reading a small request.
 var decoders = sync.Pool{New: func() any { return &parser{dec: new(jsontext.Decoder)} }}
 
-// usualPush is the fast path of ReadPush.
-func usualPush(body []byte) (items []PushItem, ok bool) {
+// readSimplePush is the fast path of ReadPush.
+func readSimplePush(body []byte) (items []PushItem, ok bool) {
 	p := decoders.Get().(*parser)
 	defer func() {
 		p.read(nil) // drop the reference to the body
 		decoders.Put(p)
 	}()
-	u := usual{rest: body}
+	u := simpleReader{rest: body}
 	u.need(u.take('{') && string(u.key()) == "items")
 	var last PushItem
 	for more := u.open('['); more; more = u.next(']') {
@@ -55,7 +55,7 @@ func usualPush(body []byte) (items []PushItem, ok bool) {
 	return items, u.done()
 }
 
-func (u *usual) pushItem(p *parser, last *PushItem) (item PushItem) {
+func (u *simpleReader) pushItem(p *parser, last *PushItem) (item PushItem) {
 	var seen uint
 	for more := u.open('{'); more; more = u.next('}') {
 		switch string(u.key()) {
@@ -79,16 +79,16 @@ func (u *usual) pushItem(p *parser, last *PushItem) (item PushItem) {
 	return item
 }
 
-// usualAck is the fast path of ReadAck.
-func usualAck(body []byte) (item AckItem, ok bool) {
-	u := usual{rest: body}
+// readSimpleAck is the fast path of ReadAck.
+func readSimpleAck(body []byte) (item AckItem, ok bool) {
+	u := simpleReader{rest: body}
 	item = u.ackItem(&AckItem{})
 	return item, u.done()
 }
 
-// usualAcks is the fast path of ReadAckBatch.
-func usualAcks(body []byte) (items []AckItem, group string, ok bool) {
-	u := usual{rest: body}
+// readSimpleAcks is the fast path of ReadAckBatch.
+func readSimpleAcks(body []byte) (items []AckItem, group string, ok bool) {
+	u := simpleReader{rest: body}
 	var seen uint
 	for more := u.open('{'); more; more = u.next('}') {
 		key := u.key()
@@ -107,7 +107,7 @@ func usualAcks(body []byte) (items []AckItem, group string, ok bool) {
 	return items, group, items != nil && u.done()
 }
 
-func (u *usual) ackItem(last *AckItem) AckItem {
+func (u *simpleReader) ackItem(last *AckItem) AckItem {
 	item := AckItem{Status: AckCompleted}
 	var seen uint
 	for more := u.open('{'); more; more = u.next('}') {
@@ -141,7 +141,7 @@ const maxAhead = 1024
 
 // appendItem appends an item. before is the number of bytes that remained before it was read. The
 // first item's size is used to estimate the number of items.
-func appendItem[T any](u *usual, items []T, item T, before int) []T {
+func appendItem[T any](u *simpleReader, items []T, item T, before int) []T {
 	if u.need(len(items) < MaxElements); items == nil && !u.failed {
 		items = slices.Grow(items, min(before/(before-len(u.rest)), maxAhead))
 	}
@@ -149,17 +149,17 @@ func appendItem[T any](u *usual, items []T, item T, before int) []T {
 }
 
 // need gives up unless ok is true.
-func (u *usual) need(ok bool) {
+func (u *simpleReader) need(ok bool) {
 	if !ok {
 		u.rest, u.failed = nil, true
 	}
 }
 
 // done reports whether the whole body was read without giving up.
-func (u *usual) done() bool { return !u.failed && len(bytes.TrimLeft(u.rest, blanks)) == 0 }
+func (u *simpleReader) done() bool { return !u.failed && len(bytes.TrimLeft(u.rest, blanks)) == 0 }
 
 // take skips whitespace and consumes c if it comes next.
-func (u *usual) take(c byte) bool {
+func (u *simpleReader) take(c byte) bool {
 	if len(u.rest) > 0 && u.rest[0] <= ' ' {
 		u.rest = bytes.TrimLeft(u.rest, blanks)
 	}
@@ -171,13 +171,13 @@ func (u *usual) take(c byte) bool {
 }
 
 // open consumes the start of an object or array. An empty one makes the reader give up later.
-func (u *usual) open(bracket byte) bool {
+func (u *simpleReader) open(bracket byte) bool {
 	u.need(u.take(bracket))
 	return !u.failed
 }
 
 // next reports whether another member or element follows.
-func (u *usual) next(bracket byte) bool {
+func (u *simpleReader) next(bracket byte) bool {
 	if u.take(',') {
 		return true
 	}
@@ -187,7 +187,7 @@ func (u *usual) next(bracket byte) bool {
 
 // text returns the bytes before the next quote. That quote may be an escaped one, so the caller
 // must check for backslashes or compare with a text that has none.
-func (u *usual) text() []byte {
+func (u *simpleReader) text() []byte {
 	end := bytes.IndexByte(u.rest, '"')
 	if u.need(end >= 0); u.failed {
 		return nil
@@ -197,7 +197,7 @@ func (u *usual) text() []byte {
 	return text
 }
 
-func (u *usual) key() []byte {
+func (u *simpleReader) key() []byte {
 	u.need(u.take('"'))
 	key := u.text()
 	u.need(u.take(':'))
@@ -206,7 +206,7 @@ func (u *usual) key() []byte {
 
 // name reads a member that may appear once. It accepts null, which yields "", or a string that is
 // valid for every kind of name. It returns previous if the two are equal.
-func (u *usual) name(seen *uint, bit uint, previous string) string {
+func (u *simpleReader) name(seen *uint, bit uint, previous string) string {
 	u.need(*seen&(1<<bit) == 0)
 	*seen |= 1 << bit
 	if !u.take('"') {
@@ -228,7 +228,7 @@ func (u *usual) name(seen *uint, bit uint, previous string) string {
 }
 
 // offset reads an unsigned integer that is too short to overflow.
-func (u *usual) offset() (n int64) {
+func (u *simpleReader) offset() (n int64) {
 	const maxDigits = 18
 	u.rest = bytes.TrimLeft(u.rest, blanks)
 	end := plainDigits(u.rest, 0)
@@ -244,7 +244,7 @@ func (u *usual) offset() (n int64) {
 
 // headers reads the headers of an item. Their form says nothing about that of the payloads, so they
 // leave notPlainSeen as it is.
-func (u *usual) headers(p *parser, seen *uint, previous []byte) []byte {
+func (u *simpleReader) headers(p *parser, seen *uint, previous []byte) []byte {
 	u.need(*seen&(1<<bitHeaders) == 0)
 	*seen |= 1 << bitHeaders
 	notPlainSeen := u.notPlainSeen
@@ -254,7 +254,7 @@ func (u *usual) headers(p *parser, seen *uint, previous []byte) []byte {
 	return parsed
 }
 
-func (u *usual) payload(p *parser) []byte {
+func (u *simpleReader) payload(p *parser) []byte {
 	if !u.notPlainSeen {
 		if n := plainValue(u.rest, 0, plainDepth); n != notPlain {
 			value := u.rest[:n:n]

@@ -9,8 +9,8 @@ import (
 	"github.com/queenmq/queen/pkg/longtest"
 )
 
-// usualBodies returns typical client requests.
-func usualBodies() []string {
+// simpleBodies returns typical client requests.
+func simpleBodies() []string {
 	return []string{
 		`{"items":[{"queue":"q","partition":"p","payload":{"a":[1,"é\n"]},"transactionId":"t"},{"payload":1,"queue":"q"}]}`,
 		`{"items":[{"headers":{"a":"b"},"queue":"q","payload":1},{"queue":"q","headers":{"a":"b"},"payload":1},{"queue":"q","payload":1},` +
@@ -32,16 +32,16 @@ func requireAsParsed(t *testing.T, body []byte) (taken bool) {
 		require.NoError(t, err, "%q", body)
 		require.Equal(t, want, got, "%q", body)
 	}
-	if items, ok := usualPush(body); ok {
+	if items, ok := readSimplePush(body); ok {
 		want, w, err := readPush(body)
 		same(want, items, w, err)
 	}
-	if item, ok := usualAck(body); ok {
+	if item, ok := readSimpleAck(body); ok {
 		want, w, err := readAck(body)
 		got, _, _ := ackRequest("", nil, item)
 		same(want, got, w, err)
 	}
-	if items, group, ok := usualAcks(body); ok {
+	if items, group, ok := readSimpleAcks(body); ok {
 		want, w, err := readAckBatch(body)
 		got, _, contradiction := ackRequest(group, nil, items...)
 		if contradiction != nil {
@@ -58,7 +58,7 @@ func TestFastReaderAgreesWithParserOnMutatedBodies(t *testing.T) {
 	insertions := append(strings.Split("\"\\,:{}[] \x00\x0b\x7f\xffx1é", ""),
 		"", "null", `"queue":"r",`, `"payload":2,`, `"headers":{"a":"b"},`, `"status":"",`, `"status":null,`, `"acknowledgments":[{"error":""}],`)
 	step := longtest.Pick(4, 1) // a short run tries a quarter of the insertions at each position
-	for _, body := range usualBodies() {
+	for _, body := range simpleBodies() {
 		require.True(t, requireAsParsed(t, []byte(body)), body)
 		for at := range len(body) {
 			requireAsParsed(t, []byte(body[:at]))
@@ -71,8 +71,8 @@ func TestFastReaderAgreesWithParserOnMutatedBodies(t *testing.T) {
 	}
 }
 
-func FuzzUsual(f *testing.F) {
-	for _, body := range usualBodies() {
+func FuzzSimpleReader(f *testing.F) {
+	for _, body := range simpleBodies() {
 		f.Add([]byte(body))
 	}
 	f.Fuzz(func(t *testing.T, body []byte) { requireAsParsed(t, body) })

@@ -206,7 +206,7 @@ func (a *App) onDatabase() *lifecycle.Group {
 	// The collector stops after every component that it counts.
 	g.Add(lifecycle.Component{Name: "metrics", Run: a.engine.collector.Run})
 	g.Add(lifecycle.Component{Name: "polling groups", Run: lifecycle.Loop{
-		Name: "polling groups", Interval: polling.FlushEvery, Log: a.log, RunOnce: a.engine.pops.Polling.Flush,
+		Name: "polling groups", Interval: polling.ConsumersFlushInterval, Log: a.log, RunOnce: a.engine.pops.Consumers.Flush,
 	}.Run})
 	g.Add(lifecycle.Component{Name: "rates", Run: a.newRates().Run})
 	g.Add(a.engine.mesh.Component(&a.engine.announcer.Local))
@@ -231,7 +231,7 @@ func (a *App) onDatabase() *lifecycle.Group {
 // would let garbage take their share.
 func (a *App) heapTarget() int64 {
 	ephemeral := a.engine.ephemeral.Status()
-	return a.cfg.MemoryBytes(ephemeral.CellBytes+ephemeral.RetainedBytes) - unmanagedBytes
+	return a.cfg.MemoryBytes(ephemeral.BrokerBytes+ephemeral.RetainedBytes) - unmanagedBytes
 }
 
 // leave makes the broker unready and asks clients to reconnect elsewhere.

@@ -79,19 +79,19 @@ type engine struct {
 	packer   *segment.Packer
 	reader   *segment.Reader
 	keyWatch *encryption.Watch
-	ids      *mint.Source
+	ids      *mint.IDs
 	counters *collector.Counters
 	batches  *dbcall.Recorder
 	hub      *wake.Hub
 
-	gate        *admission.Gate
+	gate        *admission.Admission
 	modes       *modes.Modes
-	quotas      *quota.Keeper
-	backlog     *backlog.Guard
-	suspensions *suspension.Watch
+	quotas      *quota.Quotas
+	backlog     *backlog.Backlog
+	suspensions *suspension.Suspensions
 
-	partitions *partitions.Memo
-	settings   *settings.Cache
+	partitions *partitions.Partitions
+	settings   *settings.Settings
 	registry   *leases.Registry
 	dedup      *dedup.Cache  // nil when switched off
 	hot        *hotlist.List // nil when switched off
@@ -107,18 +107,18 @@ type engine struct {
 	rounds       *round.Runner
 	pushes       *push.Service
 	pops         *pop.Service
-	fetches      *fetch.Service
+	fetches      *fetch.Fetcher
 	acks         *ack.Service
 	transactions *transact.Service
 	streams      *streams.Service
 	keys         *kv.Service
 	timers       *timers.Service
-	schedules    *schedules.Service
+	schedules    *schedules.Schedules
 	ephemeral    *ephemeral.Service
 	browser      *browse.Service
-	groups       *grouplist.List
+	groups       *grouplist.GroupList
 	replayer     *deadletter.Replayer
-	holds        *holds.Service
+	holds        *holds.Holds
 	collector    *collector.Collector
 	scrape       *scrape.Scrape
 
@@ -138,7 +138,7 @@ func newEngine(cfg *config.Config, db, keysDB *boot.Database, tel *telemetry.Tel
 	e := &engine{
 		cfg: cfg, db: db, tel: tel, log: log,
 		store: store.NewStrict(db.DB, cfg.Security.Tenancy()), keysStore: store.NewStrict(keysDB.DB, cfg.Security.Tenancy()),
-		ids: mint.NewSource(), counters: collector.NewCounters(collector.QueuesDefault), hub: wake.NewHub(),
+		ids: mint.NewIDs(), counters: collector.NewCounters(collector.QueuesDefault), hub: wake.NewHub(),
 	}
 	for _, step := range []func() error{
 		e.buildBasics, e.buildLimits, e.buildMesh, e.buildForwarder, e.buildCaches, e.buildAnnouncer, e.buildRounds, e.buildPops,
@@ -157,7 +157,7 @@ func newEngine(cfg *config.Config, db, keysDB *boot.Database, tel *telemetry.Tel
 func (e *engine) meter(name string) metric.Meter { return e.tel.Meters.Meter(serviceName + "/" + name) }
 
 func (e *engine) admitMaintenance(ctx context.Context) (release func(), err error) {
-	return e.gate.Acquire(ctx, admission.Maint)
+	return e.gate.Acquire(ctx, admission.ClassMaint)
 }
 
 func (e *engine) buildBasics() (err error) {
@@ -175,21 +175,21 @@ func (e *engine) buildBasics() (err error) {
 }
 
 func (e *engine) buildLimits() (err error) {
-	e.suspensions = suspension.New(e.store, e.log)
-	e.modes, err = modes.New(modes.Deps{Store: e.store, Meter: e.meter("modes"), Logger: e.log, PopsHeld: func() { e.pops.WakeAll() }})
+	e.suspensions = suspension.NewSuspensions(e.store, e.log)
+	e.modes, err = modes.NewModes(modes.ModesDeps{Store: e.store, Meter: e.meter("modes"), Logger: e.log, PopsHeld: func() { e.pops.WakeAll() }})
 	if err != nil {
 		return err
 	}
 	// Quotas and switches use the main pool, so they stay current while the pool for keys is full.
-	e.quotas, err = quota.New(quotaConfig(e.cfg), quota.Deps{Store: e.store, Meter: e.meter("quota"), Logger: e.log})
+	e.quotas, err = quota.NewQuotas(quotaConfig(e.cfg), quota.QuotaDeps{Store: e.store, Meter: e.meter("quota"), Logger: e.log})
 	if err != nil {
 		return err
 	}
-	if e.backlog, err = backlog.New(e.store, e.meter("backlog"), e.log); err != nil {
+	if e.backlog, err = backlog.NewBacklog(e.store, e.meter("backlog"), e.log); err != nil {
 		return err
 	}
 	b := e.cfg.Budget
-	e.gate, err = admission.New(admission.Config{
+	e.gate, err = admission.NewAdmission(admission.AdmissionConfig{
 		Slots: min(e.cfg.Slots(), cmp.Or(b.Max, config.SlotsMaxDefault)), MaxWaiting: b.MaxWaiting,
 		Shares: admission.Shares{Push: b.SharePush, Pop: b.SharePop, Ack: b.ShareAck, Maint: b.ShareMaint},
 	}, e.meter("admission"))
@@ -216,9 +216,9 @@ func (e *engine) buildMesh() (err error) {
 
 func (e *engine) buildCaches() (err error) {
 	cfg := e.cfg
-	e.settings = settings.New(settings.Config{MaxAge: cfg.Engine.SettingsAge(), Key: e.db.Keys().Current()}, e.store)
-	e.registry = leases.New(leases.Config{Bytes: int64(cfg.Acks.RegistryMB) << 20, LeasesOnly: !cfg.Acks.Registry})
-	if e.partitions, err = partitions.NewMemo(partitions.SizeDefault); err != nil {
+	e.settings = settings.NewSettings(settings.SettingsConfig{MaxAge: cfg.Engine.SettingsAge(), Key: e.db.Keys().Current()}, e.store)
+	e.registry = leases.NewRegistry(leases.RegistryConfig{Bytes: int64(cfg.Acks.RegistryMB) << 20, LeasesOnly: !cfg.Acks.Registry})
+	if e.partitions, err = partitions.NewPartitions(partitions.PartitionsDefault); err != nil {
 		return err
 	}
 	if cfg.Dedup.Cache {
@@ -248,18 +248,18 @@ func (e *engine) buildPops() (err error) {
 		ClaimAlone: !cfg.PopFusion.Enabled, Pace: cfg.PopFusion.MaxPace,
 		AutopilotOff: !cfg.Autopilot.On(), AutopilotBatch: cfg.Autopilot.Batch,
 	}, pop.Deps{
-		Store: pop.DB{Store: e.store, Pool: e.db.DB}, Reader: e.reader, Keys: e.db.Keys(), Admission: e.gate, Hub: e.hub, Rounds: e.rounds, Batches: e.batches,
+		Store: pop.DB{Store: e.store, Pool: e.db.DB}, Reader: e.reader, Keys: e.db.Keys(), Admission: e.gate, Hub: e.hub, Rounds: e.rounds, Calls: e.batches,
 		Partitions: e.partitions, Settings: e.settings, HotList: e.hot, Registry: e.registry, DeadLetters: deadletter.NewFiler(e.store, e.reader, e.log),
 		Forwarder: e.forwarder, Packer: e.packer, Acks: e.rounds, Announcer: e.announcer,
-		Replies: pop.NewBufferPool(budget.New(cfg.ResponseBytes())), Decoding: budget.New(cfg.SegmentBytes()),
-		IDs: e.ids, Counters: e.counters, Polling: polling.New(e.store), Maintenance: e.modes.PopMaintenance, Suspensions: e.suspensions,
+		Replies: pop.NewBufferPool(budget.NewBudget(cfg.ResponseBytes())), Decoding: budget.NewBudget(cfg.SegmentBytes()),
+		IDs: e.ids, Counters: e.counters, Consumers: polling.NewConsumers(e.store), Maintenance: e.modes.PopMaintenance, Suspensions: e.suspensions,
 		Meter: e.meter("pop"), Logger: e.log,
 	})
 	return err
 }
 
 func (e *engine) buildFetches() (err error) {
-	e.fetches, err = fetch.New(fetch.Deps{
+	e.fetches, err = fetch.NewFetcher(fetch.FetchDeps{
 		Store: e.store, Reader: e.reader, Keys: e.db.Keys(), Admission: e.gate, Hub: e.hub, Parking: e.pops,
 		Replies: e.pops.Replies, Decoding: e.pops.Decoding, Maintenance: e.modes.PopMaintenance, Suspensions: e.suspensions,
 		Meter: e.meter("fetch"), Logger: e.log,
@@ -268,7 +268,7 @@ func (e *engine) buildFetches() (err error) {
 }
 
 func (e *engine) buildPoller() (err error) {
-	e.changes, err = poller.NewChanges(poller.Deps{
+	e.changes, err = poller.NewChanges(poller.ChangesDeps{
 		Store: poller.DB{Pool: e.db.DB}, HotList: e.hot, Wake: e.hub.Wake, Hinted: e.mesh.Sweepers, Waiting: e.pops.Waiters, Topics: e.pops.Topics,
 		Meter: e.meter("lookout"),
 	})
@@ -281,7 +281,7 @@ func (e *engine) poll(ctx context.Context) error {
 	if e.sqs != nil {
 		polls = append(polls, e.sqs.Poll())
 	}
-	return poller.Run(ctx, e.log, polls...)
+	return poller.RunPolls(ctx, e.log, polls...)
 }
 
 func (e *engine) buildAnnouncer() error {
@@ -308,15 +308,15 @@ func (e *engine) finder() ambiguous.Finder {
 }
 
 func (e *engine) buildPushes() (err error) {
-	fusion := pushfusion.Deps{
+	fusion := pushfusion.FuserDeps{
 		Rounds: e.rounds, Store: e.store, Finder: e.finder(), Settings: e.settings, Packer: e.packer, Reader: e.reader, Admission: e.gate,
-		Announcer: e.announcer, LocalAnnouncer: &e.announcer.Local, Stored: e.hot.Stored, Marks: e.dedup, Batches: e.batches,
+		Announcer: e.announcer, LocalAnnouncer: &e.announcer.Local, Stored: e.hot.Stored, Watermarks: e.dedup, Calls: e.batches,
 		Meter: e.meter("fusion"), Logger: e.log,
 	}
 	if e.spool != nil {
 		fusion.Watch = e.spool.Watch
 	}
-	e.fuser, err = pushfusion.New(pushfusion.Config{BundleMax: e.cfg.Fusion.BundleMax}, fusion)
+	e.fuser, err = pushfusion.NewFuser(pushfusion.FuserConfig{BundleMax: e.cfg.Fusion.BundleMax}, fusion)
 	if err != nil {
 		return err
 	}
@@ -335,7 +335,7 @@ func (e *engine) buildRounds() (err error) {
 	e.rounds, err = round.New(round.Config{
 		Concurrency: e.cfg.Fusion.MaxInflight, BusyPushes: e.cfg.Budget.BusyRequests, MaxGather: e.cfg.Fusion.MaxGather, AcksAlone: !e.cfg.Acks.Fusion,
 	}, round.Deps{
-		Store: round.DB{Store: e.store, Pool: e.db.DB}, Admission: e.gate, Drained: e.hot.Drained, Batches: e.batches, Meter: e.meter("round"),
+		Store: round.DB{Store: e.store, Pool: e.db.DB}, Admission: e.gate, Drained: e.hot.Drained, Calls: e.batches, Meter: e.meter("round"),
 	})
 	return err
 }
@@ -355,7 +355,7 @@ func (e *engine) buildWriters() (err error) {
 	if err != nil {
 		return err
 	}
-	e.holds = &holds.Service{
+	e.holds = &holds.Holds{
 		Store: e.store, Reader: e.reader, DeadLetters: filer, Registry: e.registry, Announcer: e.announcer, Counters: e.counters, Logger: e.log,
 	}
 	e.keys, err = kv.New(kv.Config{Limits: kvLimits(cfg), PageLimit: cfg.KV.PrefixLimit, ShedAfter: cfg.KV.ShedAfter, Concurrency: cfg.KVConcurrency()}, kv.Deps{
@@ -364,14 +364,14 @@ func (e *engine) buildWriters() (err error) {
 	if err != nil {
 		return err
 	}
-	edge := timers.NewEdge(timers.Config{MaxPayloadBytes: cfg.Timers.MaxPayloadBytes, MaxOps: cfg.Timers.MaxOps}, e.quotas, mint.NewSource())
+	edge := timers.NewEdge(timers.Config{MaxPayloadBytes: cfg.Timers.MaxPayloadBytes, MaxOps: cfg.Timers.MaxOps}, e.quotas, mint.NewIDs())
 	e.timers, err = timers.New(timers.Deps{
 		Store: e.keysStore, Edge: edge, Settings: e.settings, Quota: e.quotas, Announcer: e.announcer, Meter: e.meter("timers"),
 	})
 	if err != nil {
 		return err
 	}
-	e.schedules = &schedules.Service{
+	e.schedules = &schedules.Schedules{
 		Store: e.keysStore, Quota: e.quotas, Settings: e.settings, Keys: e.db.Keys(), MaxPayloadBytes: cfg.Timers.MaxPayloadBytes,
 	}
 	e.replayer = deadletter.NewReplayer(cfg.Engine.PushDeadline, deadletter.ReplayDeps{
@@ -389,7 +389,7 @@ func (e *engine) buildWriters() (err error) {
 // buildReports builds what operators read: messages, stored metrics and scraped metrics.
 func (e *engine) buildReports() (err error) {
 	cfg := e.cfg
-	e.groups = grouplist.New(e.store)
+	e.groups = grouplist.NewGroupList(e.store)
 	e.browser = browse.New(browse.Config{PreviewBytes: cfg.Browse.PreviewBytes}, browse.Deps{
 		Store: e.store, Reader: e.reader, Keys: e.db.Keys(), Logger: e.log,
 	})
@@ -401,7 +401,7 @@ func (e *engine) buildReports() (err error) {
 	if err != nil {
 		return err
 	}
-	e.scrape, err = scrape.New(scrape.Config{MaxQueues: cfg.Metrics.MaxQueues}, scrape.Deps{
+	e.scrape, err = scrape.NewScrape(scrape.ScrapeConfig{MaxQueues: cfg.Metrics.MaxQueues}, scrape.ScrapeDeps{
 		Store: e.store, Waiting: e.counters.Waiting, Away: e.spool.Away, Meter: e.meter("scrape"), Log: e.log,
 	})
 	return err

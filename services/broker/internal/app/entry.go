@@ -16,7 +16,7 @@ func (e *engine) buildEntry() error {
 	cfg := e.cfg
 	e.entry = &entry.Gate{
 		TenantsConnect: cfg.Security.TenantClaim != "", Connected: e.connected.Load, Suspensions: e.suspensions, HasSQS: e.store.TenantHasSQS,
-		Memory: memory.New(memory.Config{
+		Memory: memory.NewMemory(memory.MemoryConfig{
 			MaxBodyBytes: cfg.Server.MaxBodyBytes, MaxInflightBytes: cfg.Server.MaxInflightBytes, MaxItemBytes: cfg.ItemBytes(),
 			MaxWaiting: cfg.Budget.MaxWaiting, MaxKVValueBytes: int64(cfg.KV.MaxValueBytes), MaxKVReadBytes: int64(cfg.KV.MaxReadBytes),
 		}, e.pops.Replies.Budget()),
@@ -26,7 +26,7 @@ func (e *engine) buildEntry() error {
 	}
 	e.admin = admin.New(admin.Deps{
 		Queues: e.store, Groups: e.store, DeadLetters: e.store, Mover: e.replayer, Holds: e.holds, Modes: e.modes, Switches: e.quotas,
-		Announcer: e.announcer, GroupListener: e.announcer, Admit: e.admitMaintenance, FlushPolls: e.pops.Polling.Flush, Logger: e.log,
+		Announcer: e.announcer, GroupListener: e.announcer, Admit: e.admitMaintenance, FlushPolls: e.pops.Consumers.Flush, Logger: e.log,
 	})
 	e.tenants = tenants.New(tenants.Deps{
 		Store: e.store, Admin: e.admin, Suspensions: e.suspensions, Logger: e.log,

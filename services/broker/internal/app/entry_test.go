@@ -103,7 +103,7 @@ func TestEngineServesWithoutHTTP(t *testing.T) {
 	require.Equal(t, []string{`1{"a":"b"}`, `2`}, f.consume(at, ""))
 	require.Empty(t, f.consume(at, ""))
 
-	fetched := must(f, func(c *entry.Call) (*fetch.Result, error) {
+	fetched := must(f, func(c *entry.Call) (*fetch.FetchResult, error) {
 		return f.messages.Fetch(ctx, c, wire.Fetch{Entries: []wire.FetchEntry{{Queue: at.Queue, Offset: 1}}}, nil)
 	})
 	require.Equal(t, `2`, string(fetched.Entries[0].Messages[0].Payload))
@@ -261,15 +261,15 @@ func TestEngineRejectsWhatHTTPRejects(t *testing.T) {
 func TestEngineAndHTTPShareTheBudgets(t *testing.T) {
 	t.Parallel()
 	f := serveTenants(t)
-	limits := f.entry.Memory
-	limits.MaxBodyBytes, limits.InflightWait = 1000, time.Millisecond
+	bounds := f.entry.Memory
+	bounds.MaxBodyBytes, bounds.InflightWait = 1000, time.Millisecond
 	f.rejects(f.push(1, "q", strings.Repeat("1", 1001), "{}", 413, "QUEEN_MAX_BODY_BYTES allows 1000 bytes"))
 
 	small := f.push(1, "q", "1", "{}", 429, "")
-	var others []*budget.Hold
+	var others []*budget.Reservation
 	for range 1000 { // small ones, which also fill the reserve
-		others = append(others, new(limits.Bodies.Hold()))
-		others[len(others)-1].Set(limits.Bodies.Size() / 500)
+		others = append(others, new(bounds.Bodies.Reservation()))
+		others[len(others)-1].Set(bounds.Bodies.Size() / 500)
 	}
 	f.rejects(small)
 	for _, hold := range others {

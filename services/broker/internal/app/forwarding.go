@@ -14,11 +14,11 @@ import (
 )
 
 func (e *engine) buildForwarder() (err error) {
-	e.cluster = peers.New(peers.Config{ID: e.cfg.Server.ServerID, Identity: e.cfg.OwnerIdentity()}, e.mesh.Pool(), e.log)
+	e.cluster = peers.NewCluster(peers.ClusterConfig{ID: e.cfg.Server.ServerID, Identity: e.cfg.OwnerIdentity()}, e.mesh.Pool(), e.log)
 	keys := e.db.Keys()
-	e.forwarder, err = forward.New(forward.Config{
+	e.forwarder, err = forward.NewForwarder(forward.ForwarderConfig{
 		On: e.cfg.Forwards(), Keys: keys.Current().ID() + "/" + strings.Join(slices.Sorted(slices.Values(keys.IDs())), ","),
-	}, forward.Deps{Cluster: e.cluster, NewFence: ambiguous.NewFence, Meter: e.meter("forwarding"), Logger: e.log})
+	}, forward.ForwarderDeps{Cluster: e.cluster, NewFence: ambiguous.NewFence, Meter: e.meter("forwarding"), Logger: e.log})
 	return err
 }
 

@@ -58,11 +58,11 @@ func kvLimits(cfg *config.Config) kv.Limits {
 	}
 }
 
-func quotaConfig(cfg *config.Config) quota.Config {
+func quotaConfig(cfg *config.Config) quota.QuotaConfig {
 	c := cfg.KV
-	return quota.Config{
+	return quota.QuotaConfig{
 		MaxTenants: c.MaxTenants, Refresh: c.QuotaRefresh, ReleasePercent: c.ReleasePercent, HotPercent: c.HotPercent,
 		Horizon: cfg.Timers.Horizon(), RequireGrant: c.RequireGrant, ExemptDefault: c.ExemptDefault,
-		ReadRate: c.ReadRate, ReadBurst: c.ReadBurst, WriteRate: c.WriteRate, WriteBurst: c.WriteBurst, CellRate: c.CellRate,
+		ReadRate: c.ReadRate, ReadBurst: c.ReadBurst, WriteRate: c.WriteRate, WriteBurst: c.WriteBurst, BrokerRate: c.BrokerRate,
 	}
 }

@@ -3,7 +3,7 @@ package app
 import "github.com/queenmq/queen/services/broker/internal/limits/suspension"
 
 // followSuspensions brings what the engine holds in memory in line with a change of the suspended tenants.
-func (e *engine) followSuspensions(was, is *suspension.Set) {
+func (e *engine) followSuspensions(was, is *suspension.Suspended) {
 	e.pops.WakeTenants(is.Tenants)
 	e.ephemeral.DeleteTenants(is.Erased)
 	for tenant := range was.Erased {

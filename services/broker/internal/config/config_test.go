@@ -62,7 +62,7 @@ func TestDefaultsAreTheDocumentedOnes(t *testing.T) {
 		},
 		KV: config.KV{
 			MaxValueBytes: 65536, MaxKeyBytes: 512, MaxOpsPerCall: 256, MaxKeysPerCall: 1024, MaxReadBytes: 4194304, PrefixLimit: 1000,
-			ReadRate: 200, ReadBurst: 400, WriteRate: 100, WriteBurst: 200, CellRate: 2000, MaxTenants: 10000,
+			ReadRate: 200, ReadBurst: 400, WriteRate: 100, WriteBurst: 200, BrokerRate: 2000, MaxTenants: 10000,
 			QuotaRefresh: 30 * time.Second, ReleasePercent: 90, HotPercent: 80, ShedAfter: 5,
 		},
 		Timers:   config.Timers{MaxPayloadBytes: 1 << 20, MaxHorizonS: 7776000, MaxOps: 256},

@@ -37,8 +37,8 @@ type KV struct {
 	ReadBurst  int `envconfig:"QUEEN_KV_READ_BURST" default:"400"`
 	WriteRate  int `envconfig:"QUEEN_KV_WRITE_RATE" default:"100"`
 	WriteBurst int `envconfig:"QUEEN_KV_WRITE_BURST" default:"200"`
-	// CellRate bounds the operations of all tenants together; 0 sets no bound.
-	CellRate int `envconfig:"QUEEN_KV_CELL_RATE" default:"2000"`
+	// BrokerRate bounds the operations of all tenants together; 0 sets no bound.
+	BrokerRate int `envconfig:"QUEEN_KV_CELL_RATE" default:"2000"`
 	// MaxTenants is how many tenants are remembered.
 	MaxTenants int `envconfig:"QUEEN_KV_MAX_TENANTS" default:"10000"`
 
@@ -95,7 +95,7 @@ func (k KV) Validate() error {
 		env.Between("QUEEN_KV_READ_BURST", k.ReadBurst, 1, kvMaxRate),
 		env.Between("QUEEN_KV_WRITE_RATE", k.WriteRate, 0, kvMaxRate),
 		env.Between("QUEEN_KV_WRITE_BURST", k.WriteBurst, 1, kvMaxRate),
-		env.Between("QUEEN_KV_CELL_RATE", k.CellRate, 0, kvMaxRate),
+		env.Between("QUEEN_KV_CELL_RATE", k.BrokerRate, 0, kvMaxRate),
 		env.Between("QUEEN_KV_MAX_TENANTS", k.MaxTenants, 1, kvMaxTenants),
 		env.Between("QUEEN_KV_FLIGHTS", k.Concurrency, -1, kvMaxPool),
 		env.MillisBetween("QUEEN_KV_QUOTA_REFRESH_MS", k.QuotaRefresh, 0, maxWait),

@@ -70,7 +70,7 @@ type engine struct {
 	pop    *pop.Service
 	ack    *ack.Service
 	tx     *transact.Service
-	quota  *quota.Keeper
+	quota  *quota.Quotas
 	// collector writes the engine's counters when flush is called.
 	collector *collector.Collector
 
@@ -115,20 +115,20 @@ type variant struct {
 func assemble(t *testing.T, db *pgdb.DB, v variant, wraps ...storeWrapper) *engine {
 	t.Helper()
 	plain := v.plain
-	e := &engine{t: t, db: db, store: store.New(db), registry: leases.New(leases.Config{LeasesOnly: plain})}
+	e := &engine{t: t, db: db, store: store.New(db), registry: leases.NewRegistry(leases.RegistryConfig{LeasesOnly: plain})}
 	logger := slog.New(slog.DiscardHandler)
 	packer, err := segment.NewPacker(3)
 	require.NoError(t, err)
 	e.packer = packer
 	reader, err := segment.NewReader(0)
 	require.NoError(t, err)
-	gate, err := admission.New(admission.Config{Slots: 6}, noop.Meter{})
+	gate, err := admission.NewAdmission(admission.AdmissionConfig{Slots: 6}, noop.Meter{})
 	require.NoError(t, err)
-	memo, err := partitions.NewMemo(1024)
+	memo, err := partitions.NewPartitions(1024)
 	require.NoError(t, err)
-	hub, ids, filer := wake.NewHub(), mint.NewSource(), deadletter.NewFiler(e.store, reader, logger)
+	hub, ids, filer := wake.NewHub(), mint.NewIDs(), deadletter.NewFiler(e.store, reader, logger)
 	late := ack.NewLateResolver(e.store, reader)
-	options := settings.New(settings.Config{}, e.store)
+	options := settings.NewSettings(settings.SettingsConfig{}, e.store)
 	announcer := &announce.Announcer{Local: announce.Local{Waker: hub, Partitions: memo}}
 	if !v.cold {
 		e.hot, err = hotlist.New(hotlist.Config{}, hotlist.Deps{Store: hotlist.DB{Store: e.store, Pool: db}, Settings: options, Waker: hub, Meter: noop.Meter{}, Logger: logger})
@@ -146,7 +146,7 @@ func assemble(t *testing.T, db *pgdb.DB, v variant, wraps ...storeWrapper) *engi
 	}
 	rounds, err := round.New(round.Config{AcksAlone: plain}, round.Deps{Store: roundStore, Admission: gate, Drained: e.hot.Drained, Meter: noop.Meter{}})
 	require.NoError(t, err)
-	fuser, err := pushfusion.New(pushfusion.Config{}, pushfusion.Deps{
+	fuser, err := pushfusion.NewFuser(pushfusion.FuserConfig{}, pushfusion.FuserDeps{
 		Rounds: rounds, Store: e.store, Finder: ambiguous.Finder{DB: db, Store: e.store, Reader: reader}, Settings: options, Packer: packer, Reader: reader, Admission: gate, Announcer: announcer,
 		Stored: e.hot.Stored, Meter: noop.Meter{}, Logger: logger,
 	})
@@ -164,7 +164,7 @@ func assemble(t *testing.T, db *pgdb.DB, v variant, wraps ...storeWrapper) *engi
 		Counters: counters, Partitions: memo, Meter: noop.Meter{}, Logger: logger,
 	})
 	require.NoError(t, err)
-	e.quota, err = quota.New(quota.Config{}, quota.Deps{Store: e.store, Meter: noop.Meter{}, Logger: logger})
+	e.quota, err = quota.NewQuotas(quota.QuotaConfig{}, quota.QuotaDeps{Store: e.store, Meter: noop.Meter{}, Logger: logger})
 	require.NoError(t, err)
 	e.tx, err = transact.New(transact.Config{}, transact.Deps{
 		Store: e.store, Packer: packer, DeadLetters: filer, Late: late, Admission: gate, Announcer: announcer, Registry: e.registry, IDs: ids,
@@ -175,13 +175,13 @@ func assemble(t *testing.T, db *pgdb.DB, v variant, wraps ...storeWrapper) *engi
 	t.Cleanup(e.pop.Close)
 	e.loop(e.hot.Run)
 	e.loop(e.pop.Run)
-	changes, err := poller.NewChanges(poller.Deps{
+	changes, err := poller.NewChanges(poller.ChangesDeps{
 		Store: poller.DB{Pool: db}, HotList: e.hot, Wake: hub.Wake, Hinted: func() bool { return !v.unhinted }, Waiting: e.pop.Waiters, Topics: e.pop.Topics,
 		Meter: noop.Meter{},
 	})
 	require.NoError(t, err)
 	e.loop(func(ctx context.Context) error {
-		return poller.Run(ctx, logger, append(changes.Polls(), e.pop.Polls()...)...)
+		return poller.RunPolls(ctx, logger, append(changes.Polls(), e.pop.Polls()...)...)
 	})
 	return e
 }

@@ -42,7 +42,7 @@ type Config struct {
 	Addr string
 	// FastPath lets package fastpath serve connections that only push, pop and acknowledge.
 	FastPath bool
-	// BodyTimeout and StallTimeout are passed to reqbody.Reader and listener.Config.
+	// BodyTimeout and StallTimeout are passed to reqbody.BodyReader and listener.Config.
 	BodyTimeout, StallTimeout time.Duration
 	// PopDefaults supplies the parameters that a pop omits.
 	PopDefaults wire.PopDefaults
@@ -71,7 +71,7 @@ type API struct {
 
 	echo     *echo.Echo
 	routes   map[routeKey]*Route
-	bodies   reqbody.Reader
+	bodies   reqbody.BodyReader
 	pops     *lru.Cache[string, wire.Pop] // parsed pop queries, by query string
 	metrics  *metrics
 	warnings warnings
@@ -81,7 +81,7 @@ type API struct {
 // New builds an API that has no routes yet. It fails only if a metric instrument cannot be created.
 func New(cfg Config, deps Deps) (a *API, err error) {
 	a = &API{
-		Config: cfg, Deps: deps, echo: echo.New(), routes: map[routeKey]*Route{}, bodies: reqbody.Reader{Timeout: cfg.BodyTimeout},
+		Config: cfg, Deps: deps, echo: echo.New(), routes: map[routeKey]*Route{}, bodies: reqbody.BodyReader{Timeout: cfg.BodyTimeout},
 		outage: rate.Sometimes{First: 1, Interval: outageLogInterval},
 	}
 	a.Server = listener.New(listener.Config{

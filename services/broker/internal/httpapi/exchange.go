@@ -34,7 +34,7 @@ type Exchange struct {
 
 	api        *API
 	body       *reqbody.Body // nil until it is read
-	size       memory.Size
+	size       memory.ResponseSize
 	repeatable bool  // errRepeat would be handled
 	needed     int64 // size of the response that was dropped
 }

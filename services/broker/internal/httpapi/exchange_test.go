@@ -26,7 +26,7 @@ const (
 
 func setupResponses(t *testing.T, wait, stall time.Duration) (*bundle, *budget.Budget) {
 	t.Helper()
-	total := budget.New(responseBudget)
+	total := budget.NewBudget(responseBudget)
 	b := setup(t, func(p *parts) {
 		p.ResponseWait, p.MaxKVValueBytes, p.MaxKVReadBytes = wait, 1<<16, 4<<20
 		p.http.StallTimeout, p.http.FastPath, p.Replies = stall, false, pop.NewBufferPool(total)
@@ -68,7 +68,7 @@ func TestStalledReaderIsCutOffOnlyIfItsMemoryIsNeeded(t *testing.T) {
 
 	b.pop = func(context.Context, pop.Request) ([]byte, error) { return make([]byte, largeResponse), nil }
 	finish = stallOn(b, "/api/v1/pop/queue/q")
-	all := total.Hold()
+	all := total.Reservation()
 	require.NoError(t, all.Grow(t.Context(), responseBudget))
 	require.Error(t, finish())
 	_, body = b.call(http.MethodGet, "/metrics/prometheus", "")
@@ -78,10 +78,10 @@ func TestStalledReaderIsCutOffOnlyIfItsMemoryIsNeeded(t *testing.T) {
 func TestFullResponseBudgetRejectsOnlyRequestsThatChangedNothing(t *testing.T) {
 	t.Parallel()
 	b, total := setupResponses(t, 50*time.Millisecond, time.Hour)
-	all := total.Hold()
+	all := total.Reservation()
 	all.Set(responseBudget)
 	for range 4 { // the reserve for small requests
-		small := total.Hold()
+		small := total.Reservation()
 		small.Set(responseBudget / 32)
 	}
 	var transactions atomic.Int64

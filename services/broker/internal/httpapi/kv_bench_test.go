@@ -54,7 +54,7 @@ func BenchmarkBatch(b *testing.B) {
 	db, err := pgdb.Open(b.Context(), cfg)
 	require.NoError(b, err)
 	b.Cleanup(db.Close)
-	gate, err := quota.New(quota.Config{}, quota.Deps{Store: store.New(db), Meter: noop.Meter{}, Logger: logtest.New(b)})
+	gate, err := quota.NewQuotas(quota.QuotaConfig{}, quota.QuotaDeps{Store: store.New(db), Meter: noop.Meter{}, Logger: logtest.New(b)})
 	require.NoError(b, err)
 	keys, err := kv.New(kv.Config{}, kv.Deps{Store: store.New(db), Gate: gate, Meter: noop.Meter{}})
 	require.NoError(b, err)

@@ -31,7 +31,7 @@ func FuzzBatch(f *testing.F) {
 	} {
 		f.Add([]byte(seed))
 	}
-	b, _ := setupKeys(f, quota.Config{})
+	b, _ := setupKeys(f, quota.QuotaConfig{})
 	codes := map[int][]string{
 		http.StatusBadRequest:            {"kv_bad_request"},
 		http.StatusRequestEntityTooLarge: {"payload_too_large"},

@@ -69,16 +69,16 @@ type parking struct {
 func setupParking(t *testing.T, adjust ...func(*parts)) *parking {
 	t.Helper()
 	p := &parking{store: &claims{}, hub: wake.NewHub()}
-	gate, err := admission.New(admission.Config{Slots: 6}, noop.Meter{})
+	gate, err := admission.NewAdmission(admission.AdmissionConfig{Slots: 6}, noop.Meter{})
 	require.NoError(t, err)
-	memo, err := partitions.NewMemo(16)
+	memo, err := partitions.NewPartitions(16)
 	require.NoError(t, err)
 	reader, err := segment.NewReader(0)
 	require.NoError(t, err)
 	p.svc, err = pop.New(pop.Config{}, pop.Deps{
-		Store: p.store, Settings: settings.New(settings.Config{}, p.store), Reader: reader, Admission: gate, Hub: p.hub,
+		Store: p.store, Settings: settings.NewSettings(settings.SettingsConfig{}, p.store), Reader: reader, Admission: gate, Hub: p.hub,
 		Rounds:     roundtest.New(t, round.Config{}, gate, roundtest.Store{}),
-		Partitions: memo, IDs: mint.NewSource(), Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
+		Partitions: memo, IDs: mint.NewIDs(), Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
 	})
 	require.NoError(t, err)
 	p.bundle = setup(t, append(adjust, func(d *parts) { d.messages.Pops = p.svc })...)

@@ -19,7 +19,7 @@ type Route struct {
 	Method, Path string
 	Operation    *entry.Operation
 	// Size says how large its responses can be.
-	Size memory.Size
+	Size memory.ResponseSize
 }
 
 type routeKey struct{ method, path string }

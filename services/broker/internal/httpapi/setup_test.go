@@ -120,7 +120,7 @@ func (f popFake) Begin(ctx context.Context, req pop.Request) (*pop.Result, *pop.
 	if body == nil {
 		return nil, nil, err
 	}
-	return &pop.Result{PopHeader: wire.PopHeader{PartitionsClaimed: 1}, Buffer: f.replies.Charge(body, new(f.replies.Budget().Hold()))}, nil, err
+	return &pop.Result{PopHeader: wire.PopHeader{PartitionsClaimed: 1}, Buffer: f.replies.Charge(body, new(f.replies.Budget().Reservation()))}, nil, err
 }
 func (f ackFake) Ack(_ context.Context, _ uuid.UUID, req wire.AckRequest) ([]wire.AckResult, error) {
 	return f.ack(req), f.ackErr
@@ -207,7 +207,7 @@ type bundle struct {
 // parts is what an API is built from. A test may replace any of them.
 type parts struct {
 	httpapi.Deps
-	memory.Config
+	memory.MemoryConfig
 	http     httpapi.Config
 	auth     auth.Config
 	tls      *listener.TLSConfig
@@ -221,10 +221,10 @@ func (b *bundle) defaultParts(log *slog.Logger) *parts {
 	require.NoError(b.t, err)
 	b.t.Cleanup(func() { require.NoError(b.t, tel.Shutdown(context.WithoutCancel(b.t.Context()))) })
 	return &parts{
-		Deps:     httpapi.Deps{Log: log, Meter: tel.Meters.Meter(""), Tracers: tel.Tracers, Propagator: tel.Propagator},
-		Config:   memory.Config{MaxBodyBytes: 1 << 20, MaxInflightBytes: 4 << 20},
-		http:     httpapi.Config{Addr: "127.0.0.1:0", FastPath: true, PopDefaults: wire.PopDefaults{Timeout: 30e9, SubMode: wire.ModeAll}},
-		messages: messages.Deps{Pushes: pushFake{b.fakes}, Pops: popFake{b.fakes}, Acks: ackFake{fakes: b.fakes}, Transactions: txFake{b.fakes}},
+		Deps:         httpapi.Deps{Log: log, Meter: tel.Meters.Meter(""), Tracers: tel.Tracers, Propagator: tel.Propagator},
+		MemoryConfig: memory.MemoryConfig{MaxBodyBytes: 1 << 20, MaxInflightBytes: 4 << 20},
+		http:         httpapi.Config{Addr: "127.0.0.1:0", FastPath: true, PopDefaults: wire.PopDefaults{Timeout: 30e9, SubMode: wire.ModeAll}},
+		messages:     messages.Deps{Pushes: pushFake{b.fakes}, Pops: popFake{b.fakes}, Acks: ackFake{fakes: b.fakes}, Transactions: txFake{b.fakes}},
 		admin: admin.Deps{
 			Queues: storeFake{fakes: b.fakes}, Modes: &b.modes, Announcer: b.fakes, Logger: log,
 			Admit: func(context.Context) (func(), error) { return func() {}, nil },
@@ -244,7 +244,7 @@ func setup(t testing.TB, adjust ...func(*parts)) *bundle {
 	for _, fn := range adjust {
 		fn(p)
 	}
-	p.Gate = &entry.Gate{Memory: memory.New(p.Config, p.Replies.Budget()), TenantsConnect: p.auth.TenantClaim != "", Connected: func() bool { return true }}
+	p.Gate = &entry.Gate{Memory: memory.NewMemory(p.MemoryConfig, p.Replies.Budget()), TenantsConnect: p.auth.TenantClaim != "", Connected: func() bool { return true }}
 	if p.auth.Enabled {
 		p.Gate.Audit = log
 	}

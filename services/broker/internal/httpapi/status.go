@@ -96,7 +96,7 @@ func classify(err error) failure {
 		return failure{status: http.StatusForbidden, text: forbidden.Error(), detail: forbidden.Detail}
 
 	case store.Suspended(err): // in the same form on every route
-		return failure{status: http.StatusServiceUnavailable, text: errtext.Of(err), code: codeSuspended, detail: errtext.Detail(err)}
+		return failure{status: http.StatusServiceUnavailable, text: errtext.ErrorText(err), code: codeSuspended, detail: errtext.Detail(err)}
 	case errors.As(err, &inMemory): // by its code, regardless of its cause
 		return failure{status: cmp.Or(ephemeralStatuses[inMemory.Code], http.StatusInternalServerError), text: inMemory.Text, code: inMemory.Code}
 	case errors.Is(err, reqbody.ErrEncoding):
@@ -172,13 +172,13 @@ func classify(err error) failure {
 		return failure{status: http.StatusNotFound}
 	case errors.Is(err, errMethod):
 		return failure{status: http.StatusMethodNotAllowed, text: errMethod.Error()}
-	case errors.Is(err, reqbody.ErrSlow):
-		return failure{status: http.StatusRequestTimeout, text: reqbody.ErrSlow.Error()}
+	case errors.Is(err, reqbody.ErrSlowBody):
+		return failure{status: http.StatusRequestTimeout, text: reqbody.ErrSlowBody.Error()}
 	case errors.Is(err, memory.ErrTooLarge):
 		return failure{status: http.StatusRequestEntityTooLarge, text: memory.ErrTooLarge.Error(), detail: err.Error()}
 	case errors.Is(err, memory.ErrTooManyItems):
 		return failure{status: http.StatusRequestEntityTooLarge, text: err.Error()}
-	case errors.Is(err, memory.ErrBusy), errors.Is(err, admission.ErrOverloaded):
+	case errors.Is(err, memory.ErrMemoryBusy), errors.Is(err, admission.ErrOverloaded):
 		return failure{status: http.StatusTooManyRequests, text: "overloaded, try again later"}
 	case errors.Is(err, reqbody.ErrFraming): // last, because it wraps any error of a read
 		return failure{status: http.StatusBadRequest, text: "bad body: " + reqbody.ErrFraming.Error()}
@@ -193,7 +193,7 @@ func classify(err error) failure {
 	case errors.Is(err, push.ErrHeld), errors.Is(err, admin.ErrProcedure):
 		return failure{status: http.StatusInternalServerError}
 	case errors.Is(err, pgdb.ErrPool), errors.Is(err, pop.ErrPool):
-		return failure{status: http.StatusServiceUnavailable, text: errtext.Pool, detail: errtext.Detail(err)}
+		return failure{status: http.StatusServiceUnavailable, text: errtext.PoolText, detail: errtext.Detail(err)}
 	case lacksKey:
 		return failure{status: http.StatusServiceUnavailable, text: noKey, code: wire.CodeKeyMissing}
 	case errors.As(err, &damaged):

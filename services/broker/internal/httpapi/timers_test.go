@@ -210,10 +210,10 @@ func (noopAnnouncer) TimerDue(time.Time, time.Duration) {}
 // newTimers returns the real timer service on a database.
 func newTimers(t testing.TB, db *store.Store) *timers.Service {
 	t.Helper()
-	keeper, err := quota.New(quota.Config{}, quota.Deps{Store: db, Meter: noop.Meter{}, Logger: logtest.New(t)})
+	keeper, err := quota.NewQuotas(quota.QuotaConfig{}, quota.QuotaDeps{Store: db, Meter: noop.Meter{}, Logger: logtest.New(t)})
 	require.NoError(t, err)
 	s, err := timers.New(timers.Deps{
-		Store: db, Edge: timers.NewEdge(timers.Config{}, keeper, mint.NewSource()), Quota: keeper, Announcer: noopAnnouncer{}, Meter: noop.Meter{},
+		Store: db, Edge: timers.NewEdge(timers.Config{}, keeper, mint.NewIDs()), Quota: keeper, Announcer: noopAnnouncer{}, Meter: noop.Meter{},
 	})
 	require.NoError(t, err)
 	return s

@@ -48,7 +48,7 @@ type Handler func(ctx context.Context, request []byte, reply io.Writer) error
 func (c *Cluster) Handle(protocol string, handle Handler) {
 	c.handlers.HandleFunc("POST /"+protocol, func(w http.ResponseWriter, req *http.Request) {
 		if req.ContentLength > smallCall {
-			memory := c.incoming.Hold()
+			memory := c.incoming.Reservation()
 			defer memory.Release()
 			if memory.Grow(req.Context(), 2*req.ContentLength) != nil { // the handler may copy the payloads
 				return // the peer has given up

@@ -21,8 +21,8 @@ import (
 // joinTimeout bounds the wait of a starting broker for peers that do not respond.
 const joinTimeout = 3 * time.Second
 
-// Config describes this broker.
-type Config struct {
+// ClusterConfig describes this broker.
+type ClusterConfig struct {
 	ID       string // shown as the owner of a queue
 	Identity string // see hints.Owner
 }
@@ -50,7 +50,7 @@ type view struct {
 
 // Cluster is this broker's view of the owners. It is safe for concurrent use.
 type Cluster struct {
-	cfg     Config
+	cfg     ClusterConfig
 	pool    *hints.Pool // nil without a mesh
 	log     *slog.Logger
 	changed chan struct{}
@@ -66,11 +66,11 @@ type Cluster struct {
 	serving   sync.WaitGroup
 }
 
-// New returns a cluster in which this broker owns every queue until it learns of others. pool is nil
+// NewCluster returns a cluster in which this broker owns every queue until it learns of others. pool is nil
 // if the mesh is off.
-func New(cfg Config, pool *hints.Pool, log *slog.Logger) *Cluster {
+func NewCluster(cfg ClusterConfig, pool *hints.Pool, log *slog.Logger) *Cluster {
 	cfg.Identity = strconv.FormatUint(xxhash.Sum64String(cfg.Identity), 16) // the metadata of a member must be short
-	c := &Cluster{cfg: cfg, pool: pool, log: log, changed: make(chan struct{}, 1), incoming: budget.New(incomingBytes)}
+	c := &Cluster{cfg: cfg, pool: pool, log: log, changed: make(chan struct{}, 1), incoming: budget.NewBudget(incomingBytes)}
 	c.protocols = map[string]func(*http.Server, *tls.Conn, http.Handler){}
 	c.view.Store(&view{})
 	c.setOwners(nil)

@@ -76,7 +76,7 @@ type API struct {
 
 	origin    string
 	anonymous *entry.Caller
-	bodies    reqbody.Reader
+	bodies    reqbody.BodyReader
 	metrics   *metrics
 	outage    rate.Sometimes
 }

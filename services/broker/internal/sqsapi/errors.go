@@ -129,7 +129,7 @@ func (x *exchange) classify(err error) (sqs.Code, string) {
 		return sqs.BatchRequestTooLong, err.Error()
 	case errors.Is(err, memory.ErrTooLarge), errors.Is(err, memory.ErrTooManyItems):
 		return sqs.InvalidParameterValue, err.Error()
-	case errors.Is(err, reqbody.ErrSlow):
+	case errors.Is(err, reqbody.ErrSlowBody):
 		return requestTimeout, err.Error()
 	case errors.Is(err, reqbody.ErrCutOff), errors.Is(err, reqbody.ErrFraming), x.ctx.Err() != nil: // a disconnect makes other calls fail
 		return requestAborted, "The request is incomplete, or its client has closed the connection."
@@ -162,5 +162,5 @@ var temporary = []error{
 const overloadedText = "Try again later: the broker is overloaded."
 
 func overloaded(err error) bool {
-	return errors.Is(err, admission.ErrOverloaded) || errors.Is(err, memory.ErrBusy) || errors.Is(err, memory.ErrResponses)
+	return errors.Is(err, admission.ErrOverloaded) || errors.Is(err, memory.ErrMemoryBusy) || errors.Is(err, memory.ErrResponses)
 }

@@ -47,12 +47,12 @@ func TestErrorsOfTheBroker(t *testing.T) {
 		send, receive string
 	}{
 		{admission.ErrOverloaded, slowDown, unavailable},
-		{memory.ErrBusy, slowDown, unavailable},
+		{memory.ErrMemoryBusy, slowDown, unavailable},
 		{memory.ErrResponses, slowDown, unavailable},
 		{&wire.Refusal{Code: backlog.CodeQueueFull}, slowDown, slowDown},
 		{errors.Join(admission.ErrOverloaded, pgdb.ErrPool), unavailable, unavailable},
 		{entry.ErrNotConnected, unavailable, unavailable},
-		{errtext.Call("receive", context.DeadlineExceeded), unavailable, unavailable},
+		{errtext.Failed("receive", context.DeadlineExceeded), unavailable, unavailable},
 		{store.SuspendedError(store.DefaultTenant()), unavailable, unavailable},
 		{store.ErrLocked, unavailable, unavailable},
 		{push.ErrHeld, unavailable, unavailable},

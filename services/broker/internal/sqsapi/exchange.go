@@ -157,7 +157,7 @@ func (x *exchange) readAuthenticated() error {
 
 func (x *exchange) readBody() (err error) {
 	if x.action.sends || x.r.ContentLength > smallRequestBytes { // a form names its action only in the body
-		x.call.Request.Class = memory.Push
+		x.call.Request.Class = memory.PushRequest
 	}
 	x.body, err = x.bodies.ReadRaw(x.w, x.r, &x.call.Request, maxRequestBytes)
 	return err

@@ -33,9 +33,9 @@ type fixture struct {
 func setup(t testing.TB, adjust ...func(*Config, *Deps)) *fixture {
 	t.Helper()
 	log, logged := logtest.NewRecorder()
-	f := &fixture{t: t, engine: &fakeEngine{}, responses: budget.New(64 << 20), logged: logged}
+	f := &fixture{t: t, engine: &fakeEngine{}, responses: budget.NewBudget(64 << 20), logged: logged}
 	cfg, deps := Config{Addr: "127.0.0.1:0"}, Deps{Engine: f.engine, Log: log, Meter: noop.Meter{}, Gate: &entry.Gate{
-		Memory:    memory.New(memory.Config{MaxBodyBytes: 64 << 20, MaxInflightBytes: 256 << 20}, f.responses),
+		Memory:    memory.NewMemory(memory.MemoryConfig{MaxBodyBytes: 64 << 20, MaxInflightBytes: 256 << 20}, f.responses),
 		Connected: func() bool { return true }, Audit: log,
 	}}
 	for _, change := range adjust {

@@ -113,7 +113,7 @@ type Waker interface {
 // Deps holds the dependencies of a List.
 type Deps struct {
 	Store    Store
-	Settings *settings.Cache
+	Settings *settings.Settings
 	Waker    Waker
 	// Admit acquires an admission slot for one page of a rescan. If it is nil, no slot is needed.
 	Admit  func(ctx context.Context) (release func(), err error)

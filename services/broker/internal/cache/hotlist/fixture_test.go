@@ -34,7 +34,7 @@ func setup(t testing.TB, cfg Config) *fixture {
 	b := &fixture{t: t, store: &fakeStore{settings: map[string]store.QueueSettings{}, partitions: map[string][]store.PartitionRef{}}, waker: &fakeWaker{}}
 	b.clock = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	l, err := New(cfg, Deps{
-		Store: b.store, Settings: settings.New(settings.Config{Now: b.now}, b.store), Waker: b.waker, Meter: noop.Meter{}, Logger: logtest.New(t), Now: b.now,
+		Store: b.store, Settings: settings.NewSettings(settings.SettingsConfig{Now: b.now}, b.store), Waker: b.waker, Meter: noop.Meter{}, Logger: logtest.New(t), Now: b.now,
 	})
 	require.NoError(t, err)
 	b.List = l

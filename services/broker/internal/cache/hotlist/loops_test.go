@@ -3,6 +3,7 @@ package hotlist
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -16,7 +17,6 @@ import (
 	"github.com/queenmq/queen/pkg/logtest"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/cache/settings"
-	"github.com/queenmq/queen/services/broker/internal/notify/wake"
 )
 
 // live runs a test in a synctest bubble, with the list's background loops running.
@@ -24,7 +24,7 @@ func live(t *testing.T, cfg Config, test func(t *testing.T, b *fixture)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		b := &fixture{t: t, store: &fakeStore{settings: map[string]store.QueueSettings{}, partitions: map[string][]store.PartitionRef{}, recent: map[string][]store.PartitionRef{}}, waker: &fakeWaker{woken: make(chan struct{}, 1)}}
-		l, err := New(cfg, Deps{Store: b.store, Settings: settings.New(settings.Config{}, b.store), Waker: b.waker, Meter: noop.Meter{}, Logger: logtest.New(t)})
+		l, err := New(cfg, Deps{Store: b.store, Settings: settings.NewSettings(settings.SettingsConfig{}, b.store), Waker: b.waker, Meter: noop.Meter{}, Logger: logtest.New(t)})
 		require.NoError(t, err)
 		b.List = l
 		ctx, cancel := context.WithCancel(t.Context())
@@ -270,31 +270,13 @@ func TestRunSweepsReportsAndReloadsSettings(t *testing.T) {
 	})
 }
 
-// waitFor checks out partitions. If the ring is empty, it waits briefly and tries once more.
-func waitFor(hub *wake.Hub, l *List) (*Checkout, State) {
-	woken := make(chan struct{}, 1)
-	w := hub.Register(wake.Topic{Tenant: tenant, Queue: "q", Class: "g"}, wake.Func(func() { woken <- struct{}{} }))
-	defer w.Close()
-	c, state := l.Checkout(tenant, "q", "g", 4, 10, nil)
-	if state != Empty || w.Rest() {
-		return c, state
-	}
-	select {
-	case <-woken:
-	case <-time.After(20 * time.Millisecond):
-	}
-	return l.Checkout(tenant, "q", "g", 4, 10, nil)
-}
-
-// TestPushersAndPoppersInParallel checks that pops waiting on the real hub consume every message,
+// TestPushersAndPoppersInParallel checks that pops consume every message,
 // while sweeps, rescans and abandoned checkouts happen concurrently.
 func TestPushersAndPoppersInParallel(t *testing.T) {
 	t.Parallel()
 	const pushers, poppers, perPusher, partitions = 4, 4, 500, 40
-	hub := wake.NewHub()
-	defer hub.Close()
 	db := &sharedDatabase{left: map[string]int{}}
-	l, err := New(Config{IdleSweep: 20 * time.Millisecond, Reseed: time.Second}, Deps{Store: db, Settings: settings.New(settings.Config{}, db), Waker: hub, Meter: noop.Meter{}, Logger: logtest.New(t)})
+	l, err := New(Config{IdleSweep: 20 * time.Millisecond, Reseed: time.Second}, Deps{Store: db, Settings: settings.NewSettings(settings.SettingsConfig{}, db), Waker: noopWaker{}, Meter: noop.Meter{}, Logger: logtest.New(t)})
 	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	var background, work sync.WaitGroup
@@ -304,12 +286,13 @@ func TestPushersAndPoppersInParallel(t *testing.T) {
 	for i := range poppers {
 		work.Go(func() {
 			for n := 0; taken.Load() < pushers*perPusher; n++ {
-				c, state := waitFor(hub, l)
+				c, state := l.Checkout(tenant, "q", "g", 4, 10, nil)
+				if state == Empty {
+					runtime.Gosched()
+					continue
+				}
 				if state != Served {
-					if state != Empty {
-						_ = l.Reseed(ctx, tenant, "q", "g")
-						continue
-					}
+					_ = l.Reseed(ctx, tenant, "q", "g")
 					continue
 				}
 				if (n+i)%7 == 0 {

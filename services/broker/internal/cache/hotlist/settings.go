@@ -29,7 +29,7 @@ func (o *deferral) windowed() bool { return o.window > 0 && o.delay == 0 }
 
 // trusted reports whether the settings are recent enough for SQL to skip the window.
 func (o *deferral) trusted(now int64) bool {
-	return o.read != 0 && now-o.read < 3*int64(settings.MaxAgeDefault)
+	return o.read != 0 && now-o.read < 3*int64(settings.SettingsAgeDefault)
 }
 
 // visibleBy returns the time by which all messages are visible in a partition whose last signal

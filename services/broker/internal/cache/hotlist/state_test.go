@@ -256,7 +256,7 @@ func TestSkipWindowOnlyAfterTheRingHasAppliedIt(t *testing.T) {
 			b.Changed(tenant, "q")
 			require.NoError(b.t, b.queueOf().refresh(b.t.Context()))
 		}, true},
-		{"outdated settings", windowed, func(b *fixture) { b.push(100); b.pass(3 * settings.MaxAgeDefault) }, false},
+		{"outdated settings", windowed, func(b *fixture) { b.push(100); b.pass(3 * settings.SettingsAgeDefault) }, false},
 		{"remainder of a batch whose window ended", windowed, func(b *fixture) { b.push(100); b.result(autoAckedTo(5)) }, true},
 		{"remainder of a batch whose window SQL applied", windowed, func(b *fixture) { b.rows(); b.result(autoAckedTo(5)) }, false},
 		{"signals after a failed claim", windowed, func(b *fixture) {
@@ -306,7 +306,7 @@ func TestChangedDeferralUnparksPartitions(t *testing.T) {
 func TestSettingsExpireAfterTheConfiguredMaxAge(t *testing.T) {
 	t.Parallel()
 	b := setupQueue(t, plain)
-	b.deps.Settings = settings.New(settings.Config{MaxAge: 5 * time.Second, Now: b.now}, b.store)
+	b.deps.Settings = settings.NewSettings(settings.SettingsConfig{MaxAge: 5 * time.Second, Now: b.now}, b.store)
 	b.Changed(tenant, "q")
 	require.NoError(t, b.queueOf().refresh(t.Context()))
 
@@ -321,7 +321,7 @@ func TestSettingsAreReloadedAfterExpiryOrChange(t *testing.T) {
 	t.Parallel()
 	b := setupQueue(t, plain)
 	refresh := func() { require.NoError(t, b.queueOf().refresh(t.Context())) }
-	b.advance(settings.MaxAgeDefault - 1)
+	b.advance(settings.SettingsAgeDefault - 1)
 	refresh()
 	require.Equal(t, 1, b.store.reads)
 	b.advance(1)

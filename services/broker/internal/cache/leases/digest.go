@@ -77,7 +77,7 @@ func (m *mixer) distinct(hashes []byte) (total fingerprint, ok bool) {
 
 // matches reports whether hashes are exactly the messages of b, in any order. Unless offsets is
 // nil, each message must also be at its given offset.
-func (m *mixer) matches(b *batch, hashes [][hashSize]byte, offsets []int64) bool {
+func (m *mixer) matches(b *leasedBatch, hashes [][hashSize]byte, offsets []int64) bool {
 	s := m.scratch.Get().(*scratch)
 	defer m.scratch.Put(s)
 	var total fingerprint

@@ -24,7 +24,7 @@ func (c covered) cost(worker string) int64 {
 
 // Keep records a new or renewed lease, with all partitions on which it may be live. They are stored
 // together, because a renewal trusts that none is missing.
-func (r *Registry) Keep(worker string, partitions []Partition, lease time.Duration) {
+func (r *Registry) Keep(worker string, partitions []LeasedPartition, lease time.Duration) {
 	if r == nil || worker == "" || len(partitions) == 0 {
 		return
 	}
@@ -34,7 +34,7 @@ func (r *Registry) Keep(worker string, partitions []Partition, lease time.Durati
 	}
 	slices.SortFunc(c.keys, func(a, b key) int { return byPartition(a, b.partition) })
 	now := r.now()
-	r.leasesOf(worker).put(worker, c, c.cost(worker), now, now.Add(lease+Slack))
+	r.leasesOf(worker).put(worker, c, c.cost(worker), now, now.Add(lease+LeaseSlack))
 }
 
 // Released records that a lease has ended on one of its partitions.
@@ -57,15 +57,15 @@ func (r *Registry) Released(partition uuid.UUID, group, worker string) {
 
 // Partitions returns all partitions on which a lease may be live, in the order of their ids. ok is
 // false if the lease is unknown.
-func (r *Registry) Partitions(worker string) (partitions []Partition, ok bool) {
+func (r *Registry) Partitions(worker string) (partitions []LeasedPartition, ok bool) {
 	if r == nil {
 		return nil, false
 	}
 	r.leasesOf(worker).view(worker, r.now(), func(c covered) {
-		partitions, ok = make([]Partition, 0, c.live), true
+		partitions, ok = make([]LeasedPartition, 0, c.live), true
 		for _, k := range c.keys {
 			if k != (key{partition: k.partition}) {
-				partitions = append(partitions, Partition{k.partition, k.group.Value()})
+				partitions = append(partitions, LeasedPartition{k.partition, k.group.Value()})
 			}
 		}
 	})

@@ -12,10 +12,10 @@ import (
 
 // Limits of the registry.
 const (
-	// BytesDefault is the default memory limit.
-	BytesDefault = 64 << 20
-	// Slack is how long an entry is kept after its lease expires.
-	Slack = 10 * time.Second
+	// RegistryBytesDefault is the default memory limit.
+	RegistryBytesDefault = 64 << 20
+	// LeaseSlack is how long an entry is kept after its lease expires.
+	LeaseSlack = 10 * time.Second
 	// sweepEvery is the shortest interval between two scans for expired entries.
 	sweepEvery = 5 * time.Second
 
@@ -27,8 +27,8 @@ const (
 	partitionBytes = 24
 )
 
-// Config holds the settings of a Registry. Zero values take the defaults.
-type Config struct {
+// RegistryConfig holds the settings of a Registry. Zero values take the defaults.
+type RegistryConfig struct {
 	// Bytes bounds the memory of the registry (default 64 MiB).
 	Bytes int64
 	// LeasesOnly disables the storing of batches, so that no ack matches.
@@ -37,8 +37,8 @@ type Config struct {
 	Now func() time.Time
 }
 
-// Partition identifies one cursor that a lease covers.
-type Partition struct {
+// LeasedPartition identifies one cursor that a lease covers.
+type LeasedPartition struct {
 	Partition uuid.UUID
 	Group     string
 }
@@ -48,8 +48,8 @@ type key struct {
 	group     unique.Handle[string]
 }
 
-// batch describes the messages that a lease delivered from one partition.
-type batch struct {
+// leasedBatch describes the messages that a lease delivered from one partition.
+type leasedBatch struct {
 	worker string
 	end    int64
 	count  int
@@ -61,7 +61,7 @@ type Taken struct {
 	End int64 // the last offset of the batch
 
 	key     key
-	batch   batch
+	batch   leasedBatch
 	expires time.Time
 }
 
@@ -72,7 +72,7 @@ type Registry struct {
 	sets    bool // whether batches are stored
 	mix     *mixer
 	seed    maphash.Seed
-	batches [shardCount]*shard[key, batch]
+	batches [shardCount]*shard[key, leasedBatch]
 	leases  [shardCount]*shard[string, covered]
 }
 
@@ -87,22 +87,22 @@ func (r *Registry) Bytes() (n int64) {
 	return n
 }
 
-// New builds a Registry.
-func New(cfg Config) *Registry {
+// NewRegistry builds a Registry.
+func NewRegistry(cfg RegistryConfig) *Registry {
 	r := &Registry{now: cfg.Now, sets: !cfg.LeasesOnly, mix: newMixer(), seed: maphash.MakeSeed()}
 	if r.now == nil {
 		r.now = time.Now
 	}
 	// Batches and leases get half of the memory each.
-	each := cmp.Or(cfg.Bytes, BytesDefault) / shardCount / 2
+	each := cmp.Or(cfg.Bytes, RegistryBytesDefault) / shardCount / 2
 	for i := range shardCount {
-		r.batches[i] = newShard[key, batch](each, r.now())
+		r.batches[i] = newShard[key, leasedBatch](each, r.now())
 		r.leases[i] = newShard[string, covered](each, r.now())
 	}
 	return r
 }
 
-func (r *Registry) batchesOf(k key) *shard[key, batch] {
+func (r *Registry) batchesOf(k key) *shard[key, leasedBatch] {
 	// The last bytes of a UUID are random in every version that is used.
 	return r.batches[binary.BigEndian.Uint32(k.partition[12:])%shardCount]
 }
@@ -120,14 +120,14 @@ func (r *Registry) Delivered(partition uuid.UUID, group, worker string, end int6
 		return
 	}
 	now, k := r.now(), key{partition, unique.Make(group)}
-	expires := now.Add(lease + Slack)
+	expires := now.Add(lease + LeaseSlack)
 	m := r.batchesOf(k)
 	ids, ok := r.mix.distinct(hashes)
 	if !ok {
 		m.drop(k)
 		return
 	}
-	m.put(k, batch{worker: worker, end: end, count: len(hashes) / hashSize, ids: ids}, batchCost(worker), now, expires)
+	m.put(k, leasedBatch{worker: worker, end: end, count: len(hashes) / hashSize, ids: ids}, batchCost(worker), now, expires)
 }
 
 func batchCost(worker string) int64 { return int64(batchBytes + len(worker)) }
@@ -153,7 +153,7 @@ func (r *Registry) Take(partition uuid.UUID, group, worker string, hashes [][has
 		return Taken{}, false
 	}
 	// Only one of two concurrent acks may take the batch.
-	if !m.take(k, func(held batch) bool { return held == b }) {
+	if !m.take(k, func(held leasedBatch) bool { return held == b }) {
 		return Taken{}, false
 	}
 	return Taken{End: b.end, key: k, batch: b, expires: it.expires}, true
@@ -165,7 +165,7 @@ func (r *Registry) PutBack(t Taken) {
 	if r == nil {
 		return
 	}
-	r.batchesOf(t.key).restore(t.key, item[batch]{t.batch, batchCost(t.batch.worker), t.expires}, r.now())
+	r.batchesOf(t.key).restore(t.key, item[leasedBatch]{t.batch, batchCost(t.batch.worker), t.expires}, r.now())
 }
 
 // Forget removes the batch of a lease. Call it before any database operation on the lease other
@@ -175,7 +175,7 @@ func (r *Registry) Forget(partition uuid.UUID, group, worker string) {
 		return
 	}
 	k := key{partition, unique.Make(group)}
-	r.batchesOf(k).take(k, func(held batch) bool { return worker == "" || held.worker == worker })
+	r.batchesOf(k).take(k, func(held leasedBatch) bool { return worker == "" || held.worker == worker })
 }
 
 // Foreign reports whether a lease is unknown, which usually means that another broker issued it. It

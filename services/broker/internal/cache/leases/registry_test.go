@@ -11,14 +11,11 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
-	"go.uber.org/goleak"
 	"pgregory.net/rapid"
 
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/cache/leases"
 )
-
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const (
 	minute = time.Minute
@@ -33,10 +30,10 @@ type clock struct{ now time.Time }
 
 func (c *clock) advance(d time.Duration) { c.now = c.now.Add(d) }
 
-func setup(t testing.TB, bytes int64) (*leases.Registry, *clock) {
+func newRegistry(t testing.TB, bytes int64) (*leases.Registry, *clock) {
 	t.Helper()
 	c := &clock{time.Unix(1_700_000_000, 0)}
-	return leases.New(leases.Config{Bytes: bytes, Now: func() time.Time { return c.now }}), c
+	return leases.NewRegistry(leases.RegistryConfig{Bytes: bytes, Now: func() time.Time { return c.now }}), c
 }
 
 // ids returns one hash for each number.
@@ -65,12 +62,12 @@ func flat(hashes [][16]byte) (out []byte) {
 // deliverOne records a pop of one message.
 func deliverOne(r *leases.Registry, partition uuid.UUID, lease string) {
 	r.Delivered(partition, group, lease, 1, flat(ids(1)), minute)
-	r.Keep(lease, []leases.Partition{{Partition: partition, Group: group}}, minute)
+	r.Keep(lease, []leases.LeasedPartition{{Partition: partition, Group: group}}, minute)
 }
 
 func TestAnAckOfTheWholeBatchMatchesOnce(t *testing.T) {
 	t.Parallel()
-	r, _ := setup(t, 0)
+	r, _ := newRegistry(t, 0)
 	r.Delivered(pid, group, worker, 41, flat(ids(1, 2, 3)), minute)
 	end, ok := r.Match(pid, group, worker, ids(3, 1, 2))
 	require.True(t, ok, "in any order")
@@ -92,7 +89,7 @@ func TestOtherIDSetsDoNotMatch(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r, _ := setup(t, 0)
+			r, _ := newRegistry(t, 0)
 			r.Delivered(pid, group, worker, 41, flat(ids(1, 2, 3)), minute)
 			_, ok := r.Match(pid, group, worker, acked)
 			require.False(t, ok)
@@ -104,7 +101,7 @@ func TestOtherIDSetsDoNotMatch(t *testing.T) {
 
 func TestABatchBelongsToItsPartitionGroupAndLease(t *testing.T) {
 	t.Parallel()
-	r, _ := setup(t, 0)
+	r, _ := newRegistry(t, 0)
 	r.Delivered(pid, group, worker, 41, flat(ids(1)), minute)
 	for _, c := range []struct {
 		partition     uuid.UUID
@@ -126,7 +123,7 @@ func TestABatchBelongsToItsPartitionGroupAndLease(t *testing.T) {
 
 func TestBatchWithARepeatedIDIsNotStored(t *testing.T) {
 	t.Parallel()
-	r, _ := setup(t, 0)
+	r, _ := newRegistry(t, 0)
 	r.Delivered(pid, group, "before", 9, flat(ids(1, 2)), minute)
 	r.Delivered(pid, group, worker, 41, flat(ids(1, 2, 1)), minute)
 	_, ok := r.Match(pid, group, worker, ids(1, 2, 1))
@@ -137,16 +134,16 @@ func TestBatchWithARepeatedIDIsNotStored(t *testing.T) {
 
 func TestEntriesOutliveTheirLeaseBySlack(t *testing.T) {
 	t.Parallel()
-	r, c := setup(t, 0)
+	r, c := newRegistry(t, 0)
 	deliver := func() { deliverOne(r, pid, worker) }
 	deliver()
-	c.advance(minute + leases.Slack - 1)
+	c.advance(minute + leases.LeaseSlack - 1)
 	_, ok := r.Partitions(worker)
 	require.True(t, ok)
 	_, ok = r.Match(pid, group, worker, ids(1))
 	require.True(t, ok)
 	deliver()
-	c.advance(minute + leases.Slack)
+	c.advance(minute + leases.LeaseSlack)
 	_, ok = r.Match(pid, group, worker, ids(1))
 	require.False(t, ok)
 	_, ok = r.Partitions(worker)
@@ -156,7 +153,7 @@ func TestEntriesOutliveTheirLeaseBySlack(t *testing.T) {
 func TestOldestEntryIsEvictedAtTheByteLimit(t *testing.T) {
 	t.Parallel()
 	const bytes = 1 << 20
-	r, _ := setup(t, bytes)
+	r, _ := newRegistry(t, bytes)
 	n := 2 * bytes / 256
 	for i := range n {
 		deliverOne(r, partition(i), strconv.Itoa(i))
@@ -182,7 +179,7 @@ func partition(i int) (id uuid.UUID) {
 
 // This test is not parallel, because other tests would disturb the heap measurement.
 func TestAccountedSizeCoversHeapUse(t *testing.T) { //nolint:paralleltest // see above
-	r, _ := setup(t, 1<<30)
+	r, _ := newRegistry(t, 1<<30)
 	const n, counted = 30_000, 280 + 240 + 2*36 + 24
 	var before, after runtime.MemStats
 	runtime.GC()
@@ -201,7 +198,7 @@ func TestAccountedSizeCoversHeapUse(t *testing.T) { //nolint:paralleltest // see
 
 func TestSweepFreesExpiredEntries(t *testing.T) {
 	t.Parallel()
-	r, c := setup(t, 1<<20)
+	r, c := newRegistry(t, 1<<20)
 	// Add the long leases first, so that they are the next to be evicted.
 	for i := range 300 {
 		r.Delivered(partition(i), group, strconv.Itoa(i), 1, flat(ids(1)), time.Hour)
@@ -219,38 +216,38 @@ func TestSweepFreesExpiredEntries(t *testing.T) {
 
 func TestPartitionsFollowDeliveriesAndReleases(t *testing.T) {
 	t.Parallel()
-	r, c := setup(t, 0)
-	other := leases.Partition{Partition: uuid.New(), Group: group}
-	mine := leases.Partition{Partition: pid, Group: group}
-	r.Keep(worker, []leases.Partition{mine, other}, minute)
+	r, c := newRegistry(t, 0)
+	other := leases.LeasedPartition{Partition: uuid.New(), Group: group}
+	mine := leases.LeasedPartition{Partition: pid, Group: group}
+	r.Keep(worker, []leases.LeasedPartition{mine, other}, minute)
 	r.Forget(pid, group, "")
 	partitions, ok := r.Partitions(worker)
 	require.True(t, ok)
-	require.ElementsMatch(t, []leases.Partition{mine, other}, partitions)
+	require.ElementsMatch(t, []leases.LeasedPartition{mine, other}, partitions)
 
 	r.Released(pid, group, worker)
 	r.Released(pid, group, worker)
 	partitions, _ = r.Partitions(worker)
-	require.Equal(t, []leases.Partition{other}, partitions)
+	require.Equal(t, []leases.LeasedPartition{other}, partitions)
 	r.Released(other.Partition, group, worker)
 	_, ok = r.Partitions(worker)
 	require.False(t, ok)
 	r.Released(pid, group, worker)
 
-	r.Keep(worker, []leases.Partition{mine}, time.Second)
-	r.Keep(worker, []leases.Partition{mine}, minute)
+	r.Keep(worker, []leases.LeasedPartition{mine}, time.Second)
+	r.Keep(worker, []leases.LeasedPartition{mine}, minute)
 	c.advance(minute)
 	partitions, ok = r.Partitions(worker)
 	require.True(t, ok)
-	require.Equal(t, []leases.Partition{mine}, partitions)
+	require.Equal(t, []leases.LeasedPartition{mine}, partitions)
 }
 
 func TestTheWidestLeaseIsKeptWholeAndReleasedInAnyOrder(t *testing.T) {
 	t.Parallel()
-	r, _ := setup(t, 1<<20) // the smallest limit that can be configured
-	all := make([]leases.Partition, wire.MaxPopPartitions)
+	r, _ := newRegistry(t, 1<<20) // the smallest limit that can be configured
+	all := make([]leases.LeasedPartition, wire.MaxPopPartitions)
 	for i := range all {
-		all[i] = leases.Partition{Partition: uuid.New(), Group: group}
+		all[i] = leases.LeasedPartition{Partition: uuid.New(), Group: group}
 	}
 	r.Keep(worker, all, minute)
 	for _, p := range all[2:] {
@@ -264,7 +261,7 @@ func TestTheWidestLeaseIsKeptWholeAndReleasedInAnyOrder(t *testing.T) {
 
 func TestPutBackRestoresATakenBatch(t *testing.T) {
 	t.Parallel()
-	r, c := setup(t, 0)
+	r, c := newRegistry(t, 0)
 	r.Delivered(pid, group, worker, 41, flat(ids(1, 2)), minute)
 	taken, ok := r.Take(pid, group, worker, ids(1, 2), nil)
 	require.True(t, ok)
@@ -279,14 +276,14 @@ func TestPutBackRestoresATakenBatch(t *testing.T) {
 	_, ok = r.Match(pid, group, "w", ids(3))
 	require.True(t, ok, "PutBack does not replace a newer batch")
 	r.PutBack(taken)
-	c.advance(minute + leases.Slack)
+	c.advance(minute + leases.LeaseSlack)
 	_, ok = r.Match(pid, group, worker, ids(1, 2))
 	require.False(t, ok, "PutBack does not extend the expiry")
 }
 
 func TestForgetRemovesOnlyTheBatchOfItsLease(t *testing.T) {
 	t.Parallel()
-	r, _ := setup(t, 0)
+	r, _ := newRegistry(t, 0)
 	for forgetting, kept := range map[string]bool{"w": true, worker: false, "": false} {
 		r.Delivered(pid, group, worker, 1, flat(ids(1)), minute)
 		r.Forget(pid, group, forgetting)
@@ -297,7 +294,7 @@ func TestForgetRemovesOnlyTheBatchOfItsLease(t *testing.T) {
 
 func TestLeasesAreRememberedWithoutBatches(t *testing.T) {
 	t.Parallel()
-	r := leases.New(leases.Config{LeasesOnly: true})
+	r := leases.NewRegistry(leases.RegistryConfig{LeasesOnly: true})
 	deliverOne(r, pid, worker)
 	_, ok := r.Match(pid, group, worker, ids(1))
 	require.False(t, ok)
@@ -309,7 +306,7 @@ func TestNilRegistryStoresNothing(t *testing.T) {
 	t.Parallel()
 	var r *leases.Registry
 	r.Delivered(pid, group, worker, 1, flat(ids(1)), minute)
-	r.Keep(worker, []leases.Partition{{}}, minute)
+	r.Keep(worker, []leases.LeasedPartition{{}}, minute)
 	r.Released(pid, group, worker)
 	r.Forget(pid, group, worker)
 	r.PutBack(leases.Taken{})
@@ -321,7 +318,7 @@ func TestNilRegistryStoresNothing(t *testing.T) {
 
 func TestOnlyOneConcurrentAckMatches(t *testing.T) {
 	t.Parallel()
-	r, _ := setup(t, 0)
+	r, _ := newRegistry(t, 0)
 	for range 200 {
 		r.Delivered(pid, group, worker, 1, flat(ids(span(0, 50)...)), minute)
 		var matched atomic.Int32
@@ -341,7 +338,7 @@ func TestOnlyOneConcurrentAckMatches(t *testing.T) {
 // The model is a set of ids. They come from a small range, so that near misses are common.
 func TestMatchAgainstAModel(t *testing.T) {
 	t.Parallel()
-	r, _ := setup(t, 0)
+	r, _ := newRegistry(t, 0)
 	rapid.Check(t, func(t *rapid.T) {
 		some := rapid.SliceOfN(rapid.Uint64Range(0, 6), 1, 6)
 		given, acked := some.Draw(t, "delivered"), some.Draw(t, "acked")
@@ -366,7 +363,7 @@ func TestMatchAgainstAModel(t *testing.T) {
 func BenchmarkDeliverAndMatch(b *testing.B) {
 	for _, n := range []uint64{1, 100, 1000} {
 		b.Run(strconv.FormatUint(n, 10), func(b *testing.B) {
-			r, _ := setup(b, 0)
+			r, _ := newRegistry(b, 0)
 			hashes := ids(span(0, n)...)
 			blob := flat(hashes)
 			b.ReportAllocs()

@@ -6,9 +6,9 @@ import (
 	"github.com/google/uuid"
 )
 
-// ParseID parses a partition id sent by a client. The error text is PostgreSQL's, because it is
+// ParsePartitionID parses a partition id sent by a client. The error text is PostgreSQL's, because it is
 // part of the HTTP API.
-func ParseID(text string) (uuid.UUID, error) {
+func ParsePartitionID(text string) (uuid.UUID, error) {
 	id, err := uuid.Parse(text)
 	if err != nil || len(text) > len("{}")+36 { // Parse also takes the urn form
 		return uuid.Nil, errors.New(`invalid input syntax for type uuid: "` + text + `"`)

@@ -11,7 +11,7 @@ import (
 
 func TestMemoForgetsTheLeastRecentlyUsed(t *testing.T) {
 	t.Parallel()
-	m, err := partitions.NewMemo(2)
+	m, err := partitions.NewPartitions(2)
 	require.NoError(t, err)
 	a, b, c := uuid.New(), uuid.New(), uuid.New()
 	m.Put(a, partitions.Partition{Queue: "q", Partition: "a"})
@@ -28,7 +28,7 @@ func TestMemoForgetsTheLeastRecentlyUsed(t *testing.T) {
 
 func TestMemoKeepsTheQueueWhenPutOmitsIt(t *testing.T) {
 	t.Parallel()
-	m, err := partitions.NewMemo(2)
+	m, err := partitions.NewPartitions(2)
 	require.NoError(t, err)
 	id := uuid.New()
 	m.Put(id, partitions.Partition{Partition: "a"})
@@ -41,7 +41,7 @@ func TestMemoKeepsTheQueueWhenPutOmitsIt(t *testing.T) {
 
 func TestMemoRejectsAnImpossibleSize(t *testing.T) {
 	t.Parallel()
-	_, err := partitions.NewMemo(0)
+	_, err := partitions.NewPartitions(0)
 	require.Error(t, err)
 }
 
@@ -49,12 +49,12 @@ func TestParseID(t *testing.T) {
 	t.Parallel()
 	const canonical = "0199aa10-1111-7abc-8def-000000000001"
 	for _, text := range []string{canonical, "0199AA10-1111-7ABC-8DEF-000000000001", "{" + canonical + "}"} {
-		id, err := partitions.ParseID(text)
+		id, err := partitions.ParsePartitionID(text)
 		require.NoError(t, err)
 		require.Equal(t, canonical, id.String())
 	}
 	for _, text := range []string{"", "x", "urn:uuid:" + canonical, canonical + "0"} {
-		_, err := partitions.ParseID(text)
+		_, err := partitions.ParsePartitionID(text)
 		require.EqualError(t, err, `invalid input syntax for type uuid: "`+text+`"`)
 	}
 }

@@ -7,11 +7,11 @@ import (
 )
 
 // Deduplicates reports whether a queue has a dedup window. A queue that does not exist yet will have
-// the default one, and a nil Cache assumes it too.
+// the default one, and a nil Settings assumes it too.
 //
 // It always reads the database. SQL does not compare the messages of one segment, so a stale value
 // would drop messages or store duplicates after the window was changed on another broker.
-func (c *Cache) Deduplicates(ctx context.Context, tenant uuid.UUID, queue string) (bool, error) {
+func (c *Settings) Deduplicates(ctx context.Context, tenant uuid.UUID, queue string) (bool, error) {
 	if c == nil {
 		return true, nil
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/queenmq/queen/pkg/envelope"
 )
 
-// HasKey reports whether the broker has a key to encrypt with. It is false for a nil Cache.
-func (c *Cache) HasKey() bool { return c != nil && c.cfg.Key != nil }
+// HasKey reports whether the broker has a key to encrypt with. It is false for a nil Settings.
+func (c *Settings) HasKey() bool { return c != nil && c.cfg.Key != nil }
 
 // Key returns the key that payloads for a queue are encrypted with, or nil if they are stored in the
 // clear.
@@ -19,14 +19,14 @@ func (c *Cache) HasKey() bool { return c != nil && c.cfg.Key != nil }
 // an expired entry of a queue that does not encrypt, and ignores a failed read. It reads a queue's
 // options for the first time only while the cache has room, so that a broker with more queues than
 // that does not add a query to each write.
-func (c *Cache) Key(ctx context.Context, tenant uuid.UUID, queue string, exact bool) *envelope.Key {
+func (c *Settings) Key(ctx context.Context, tenant uuid.UUID, queue string, exact bool) *envelope.Key {
 	if !c.HasKey() {
 		return nil
 	}
-	var q Queue
+	var q Options
 	c.mu.Lock()
 	if e, ok := c.entries.Get(key{tenant, queue}); ok {
-		q = e.Queue
+		q = e.Options
 	}
 	room := c.entries.Len() < MaxQueues
 	c.mu.Unlock()

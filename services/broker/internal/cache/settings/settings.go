@@ -20,26 +20,26 @@ import (
 )
 
 const (
-	// MaxAgeDefault is the default of Config.MaxAge.
-	MaxAgeDefault = 30 * time.Second
+	// SettingsAgeDefault is the default of SettingsConfig.MaxAge.
+	SettingsAgeDefault = 30 * time.Second
 	// MaxQueues bounds the entries; the least recently used one is dropped.
 	MaxQueues = 16384
 )
 
-// Store reads the options of a queue, and reports false for a queue that does not exist.
-type Store interface {
+// SettingsStore reads the options of a queue, and reports false for a queue that does not exist.
+type SettingsStore interface {
 	QueueSettings(ctx context.Context, tenant uuid.UUID, queue string) (store.QueueSettings, bool, error)
 }
 
-// Config holds the settings of a Cache. Zero values take the defaults.
-type Config struct {
+// SettingsConfig holds the settings of a Settings. Zero values take the defaults.
+type SettingsConfig struct {
 	MaxAge time.Duration
 	Now    func() time.Time
 	Key    *envelope.Key // the key for queues with encryptionEnabled; nil if the broker has none
 }
 
-// Queue is the options of a queue at one time. They are zero if the queue did not exist.
-type Queue struct {
+// Options is the options of a queue at one time. They are zero if the queue did not exist.
+type Options struct {
 	store.QueueSettings
 	Exists  bool
 	ReadAt  time.Time
@@ -52,31 +52,31 @@ type key struct {
 }
 
 type entry struct {
-	Queue
+	Options
 	refreshAt time.Time // when Last next asks a caller to refresh it
 }
 
-// Cache is safe for concurrent use.
-type Cache struct {
-	cfg   Config
-	store Store
+// Settings is safe for concurrent use.
+type Settings struct {
+	cfg   SettingsConfig
+	store SettingsStore
 
 	mu      sync.Mutex // protects entries and their contents
 	entries *simplelru.LRU[key, *entry]
 }
 
-// New returns an empty Cache.
-func New(cfg Config, s Store) *Cache {
-	cfg.MaxAge = cmp.Or(cfg.MaxAge, MaxAgeDefault)
+// NewSettings returns an empty Settings.
+func NewSettings(cfg SettingsConfig, s SettingsStore) *Settings {
+	cfg.MaxAge = cmp.Or(cfg.MaxAge, SettingsAgeDefault)
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
 	entries, _ := simplelru.NewLRU[key, *entry](MaxQueues, nil) // fails only for a size below 1
-	return &Cache{cfg: cfg, store: s, entries: entries}
+	return &Settings{cfg: cfg, store: s, entries: entries}
 }
 
 // entry finds or creates the entry of a queue. The caller holds c.mu.
-func (c *Cache) entry(tenant uuid.UUID, queue string) *entry {
+func (c *Settings) entry(tenant uuid.UUID, queue string) *entry {
 	e, ok := c.entries.Get(key{tenant, queue})
 	if !ok {
 		e = &entry{}
@@ -86,9 +86,9 @@ func (c *Cache) entry(tenant uuid.UUID, queue string) *entry {
 }
 
 // Get returns the cached options, or reads them if they are missing or have expired.
-func (c *Cache) Get(ctx context.Context, tenant uuid.UUID, queue string) (Queue, error) {
+func (c *Settings) Get(ctx context.Context, tenant uuid.UUID, queue string) (Options, error) {
 	c.mu.Lock()
-	q := c.entry(tenant, queue).Queue
+	q := c.entry(tenant, queue).Options
 	c.mu.Unlock()
 	if c.cfg.Now().Before(q.Expires) {
 		return q, nil
@@ -98,18 +98,18 @@ func (c *Cache) Get(ctx context.Context, tenant uuid.UUID, queue string) (Queue,
 
 // Last returns the cached options however old they are, without waiting. refresh is true for
 // one caller per MaxAge, which should then call Read.
-func (c *Cache) Last(tenant uuid.UUID, queue string) (q Queue, refresh bool) {
+func (c *Settings) Last(tenant uuid.UUID, queue string) (q Options, refresh bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e, now := c.entry(tenant, queue), c.cfg.Now()
 	if refresh = !now.Before(e.refreshAt); refresh {
 		e.refreshAt = now.Add(c.cfg.MaxAge)
 	}
-	return e.Queue, refresh
+	return e.Options, refresh
 }
 
 // Read reads the options from the database and caches them.
-func (c *Cache) Read(ctx context.Context, tenant uuid.UUID, queue string) (Queue, error) {
+func (c *Settings) Read(ctx context.Context, tenant uuid.UUID, queue string) (Options, error) {
 	// The entry is taken before the read. If the queue changes meanwhile the entry is dropped,
 	// and the outdated result with it.
 	c.mu.Lock()
@@ -118,26 +118,26 @@ func (c *Cache) Read(ctx context.Context, tenant uuid.UUID, queue string) (Queue
 	now := c.cfg.Now()
 	options, exists, err := c.store.QueueSettings(ctx, tenant, queue)
 	if err != nil {
-		return Queue{}, fmt.Errorf("read queue settings: %w", err)
+		return Options{}, fmt.Errorf("read queue settings: %w", err)
 	}
-	q := Queue{QueueSettings: options, Exists: exists, ReadAt: now, Expires: now.Add(c.cfg.MaxAge)}
+	q := Options{QueueSettings: options, Exists: exists, ReadAt: now, Expires: now.Add(c.cfg.MaxAge)}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !now.Before(e.ReadAt) {
-		e.Queue, e.refreshAt = q, q.Expires
+		e.Options, e.refreshAt = q, q.Expires
 	}
 	return q, nil
 }
 
 // QueueChanged drops the entry of a queue that was configured or deleted.
-func (c *Cache) QueueChanged(tenant uuid.UUID, queue string, _ bool) {
+func (c *Settings) QueueChanged(tenant uuid.UUID, queue string, _ bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.entries.Remove(key{tenant, queue})
 }
 
 // Reset drops all entries.
-func (c *Cache) Reset() {
+func (c *Settings) Reset() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.entries.Purge()

@@ -28,10 +28,10 @@ func (d *database) QueueSettings(context.Context, uuid.UUID, string) (store.Queu
 	return store.QueueSettings{LeaseTime: d.reads}, true, nil
 }
 
-func setup(t *testing.T) (*settings.Cache, *database, func(queue string) int) {
+func setup(t *testing.T) (*settings.Settings, *database, func(queue string) int) {
 	t.Parallel()
 	d := &database{now: time.Unix(1, 0)}
-	c := settings.New(settings.Config{Now: func() time.Time { return d.now }}, d)
+	c := settings.NewSettings(settings.SettingsConfig{Now: func() time.Time { return d.now }}, d)
 	return c, d, func(queue string) int {
 		q, err := c.Get(t.Context(), uuid.Nil, queue)
 		require.NoError(t, err)
@@ -42,7 +42,7 @@ func setup(t *testing.T) (*settings.Cache, *database, func(queue string) int) {
 func TestOptionsAreCachedUntilTheyExpireOrChange(t *testing.T) {
 	c, d, get := setup(t)
 	require.Equal(t, 1, get("q"))
-	d.now = d.now.Add(settings.MaxAgeDefault - 1)
+	d.now = d.now.Add(settings.SettingsAgeDefault - 1)
 	c.QueueChanged(uuid.Nil, "other", false)
 	c.QueueChanged(uuid.UUID{1}, "q", false)
 	require.Equal(t, 1, get("q"))
@@ -63,7 +63,7 @@ func TestAReadThatOverlapsAChangeIsNotCached(t *testing.T) {
 func TestOnlyOneCallerIsAskedToRefresh(t *testing.T) {
 	c, d, get := setup(t)
 	get("q")
-	d.now = d.now.Add(settings.MaxAgeDefault)
+	d.now = d.now.Add(settings.SettingsAgeDefault)
 	for _, want := range []bool{true, false} {
 		q, refresh := c.Last(uuid.Nil, "q")
 		require.Equal(t, want, refresh)

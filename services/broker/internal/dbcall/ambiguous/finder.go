@@ -22,20 +22,20 @@ import (
 // sidecarPage is the number of offsets that the search reads in one call.
 const sidecarPage = 64 << 10
 
-// ErrUnknown is the error of a message whose outcome is Unknown. It counts as a lost connection.
-var ErrUnknown = fmt.Errorf("the message may have been stored and deleted since the response was lost: %w", io.ErrUnexpectedEOF)
+// ErrUndecided is the error of a message whose outcome is Undecided. It counts as a lost connection.
+var ErrUndecided = fmt.Errorf("the message may have been stored and deleted since the response was lost: %w", io.ErrUnexpectedEOF)
 
 // NewFence returns a random fence. It avoids the small numbers that other advisory locks use.
 func NewFence() int64 { return math.MaxUint32 + rand.Int64N(math.MaxInt64-math.MaxUint32) }
 
-// Outcome is what became of a message.
-type Outcome uint8
+// Found is what became of a message.
+type Found uint8
 
 // The outcomes.
 const (
-	Missing Outcome = iota // it was never stored
-	Stored
-	Unknown // what would show it has been deleted or is damaged
+	NotStored Found = iota // it was never stored
+	WasStored
+	Undecided // what would show it has been deleted or is damaged
 )
 
 // Finder searches the recent messages of partitions.
@@ -51,15 +51,15 @@ func (f Finder) Revoke(ctx context.Context, fence int64) error {
 }
 
 // Find returns the outcomes, by message id, of a push to a partition that began at the given time.
-func (f Finder) Find(ctx context.Context, in dedup.Partition, began time.Time, messages []*segment.Frame) (map[uuid.UUID]Outcome, error) {
+func (f Finder) Find(ctx context.Context, in dedup.Partition, began time.Time, messages []*segment.Frame) (map[uuid.UUID]Found, error) {
 	r, err := f.since(ctx, in, began)
 	if err != nil {
 		return nil, err
 	}
-	s := search{Finder: f, recent: r, outcomes: map[uuid.UUID]Outcome{}, byHash: map[[segment.HashSize]byte][]*segment.Frame{}}
+	s := search{Finder: f, recent: r, outcomes: map[uuid.UUID]Found{}, byHash: map[[segment.HashSize]byte][]*segment.Frame{}}
 	for _, m := range messages {
 		hash := segment.Hash(m.TransactionID)
-		s.outcomes[m.MessageID], s.byHash[hash] = Missing, append(s.byHash[hash], m)
+		s.outcomes[m.MessageID], s.byHash[hash] = NotStored, append(s.byHash[hash], m)
 	}
 	if err := s.inSegments(ctx); err != nil {
 		return nil, err
@@ -68,7 +68,7 @@ func (f Finder) Find(ctx context.Context, in dedup.Partition, began time.Time, m
 		return nil, err
 	}
 	if !s.complete {
-		s.mark(Unknown, messages...)
+		s.mark(Undecided, messages...)
 	}
 	return s.outcomes, nil
 }
@@ -78,19 +78,19 @@ type search struct {
 	Finder
 	recent
 	byHash   map[[segment.HashSize]byte][]*segment.Frame
-	outcomes map[uuid.UUID]Outcome
+	outcomes map[uuid.UUID]Found
 	stored   int
 }
 
 func (s *search) done() bool { return s.stored == len(s.outcomes) }
 
 // mark sets the outcome of those of the messages that the search is for and has not found yet.
-func (s *search) mark(outcome Outcome, messages ...*segment.Frame) {
+func (s *search) mark(outcome Found, messages ...*segment.Frame) {
 	for _, m := range messages {
-		if was, wanted := s.outcomes[m.MessageID]; !wanted || was == Stored {
+		if was, wanted := s.outcomes[m.MessageID]; !wanted || was == WasStored {
 			continue
 		}
-		if s.outcomes[m.MessageID] = outcome; outcome == Stored {
+		if s.outcomes[m.MessageID] = outcome; outcome == WasStored {
 			s.stored++
 		}
 	}
@@ -126,7 +126,7 @@ func (s *search) inSidecar(ctx context.Context) error {
 				switch same := s.byHash[hash]; {
 				case same == nil:
 				case len(same) == 1 && same[0].TransactionID == same[0].MessageID.String(): // generated, so no other message has it
-					s.mark(Stored, same[0])
+					s.mark(WasStored, same[0])
 				case matches[base] == nil:
 					matches[base] = map[[segment.HashSize]byte]bool{hash: true}
 				default:
@@ -149,9 +149,9 @@ func (s *search) compare(ctx context.Context, base int64, hashes map[[segment.Ha
 	if _, read, err := s.read(ctx, base); read || err != nil {
 		return err
 	}
-	outcome := Unknown
+	outcome := Undecided
 	if s.deduplicated {
-		outcome = Stored
+		outcome = WasStored
 	}
 	for hash := range hashes {
 		s.mark(outcome, s.byHash[hash]...)
@@ -167,7 +167,7 @@ func (s *search) read(ctx context.Context, offset int64) (next int64, ok bool, e
 		return 0, false, err
 	}
 	damage := s.Reader.Unpack(seg.Blob, 0, int(seg.End-seg.Base+1), func(_ int, m segment.Frame) error {
-		s.mark(Stored, &m)
+		s.mark(WasStored, &m)
 		return nil
 	})
 	return seg.End + 1, damage == nil, nil

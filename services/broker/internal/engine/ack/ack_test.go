@@ -166,7 +166,7 @@ func (f *fakeStore) RenewCursors(_ context.Context, worker string, seconds int, 
 type bundle struct {
 	svc   *ack.Service
 	store *fakeStore
-	gate  *admission.Gate
+	gate  *admission.Admission
 	ended []ended
 
 	registry *leases.Registry
@@ -197,7 +197,7 @@ func setup(t *testing.T) *bundle {
 func setupByHash(t *testing.T) *bundle {
 	t.Helper()
 	b := setup(t)
-	b.svc.Registry = leases.New(leases.Config{LeasesOnly: true})
+	b.svc.Registry = leases.NewRegistry(leases.RegistryConfig{LeasesOnly: true})
 	return b
 }
 
@@ -223,9 +223,9 @@ func buildWith(t testing.TB, cfg ack.Config) *bundle {
 		{TransactionID: "head", Payload: []byte("1")}, {TransactionID: "poison", Payload: []byte("2")},
 	})
 	require.NoError(t, err)
-	b.gate, err = admission.New(admission.Config{Slots: 2, MaxWait: time.Millisecond}, noop.Meter{})
+	b.gate, err = admission.NewAdmission(admission.AdmissionConfig{Slots: 2, MaxWait: time.Millisecond}, noop.Meter{})
 	require.NoError(t, err)
-	b.registry = leases.New(leases.Config{})
+	b.registry = leases.NewRegistry(leases.RegistryConfig{})
 	logger := slog.New(slog.DiscardHandler)
 	b.svc, err = ack.New(cfg, ack.Deps{
 		Store: b.store, Batches: roundtest.New(t, round.Config{AcksAlone: true}, b.gate, roundtest.Store{Ack: b.store.AckWhole}), Registry: b.registry,
@@ -461,7 +461,7 @@ func TestOverloadChangesNothing(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for range 2 {
-		_, err := b.gate.Acquire(t.Context(), admission.Ack)
+		_, err := b.gate.Acquire(t.Context(), admission.ClassAck)
 		require.NoError(t, err)
 	}
 	_, err := b.svc.Ack(t.Context(), tenant, wire.AckRequest{Items: []wire.AckItem{item("a", pid1, wire.AckCompleted, "w")}})

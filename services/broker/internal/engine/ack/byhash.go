@@ -131,7 +131,7 @@ func (s *Service) storeDeadLetters(ctx context.Context, deadline time.Time, dead
 	for i, a := range dead {
 		messages[i] = deadletter.Poison{
 			PartitionID: a.g.partition, Group: a.g.group, Worker: a.out.Worker, Offset: a.out.Offset,
-			Reason: deadletter.Reason(len(a.g.items), a.out.Effects.Head(), func(n int) *wire.AckItem { return &a.items[a.g.items[n]] }),
+			Reason: deadletter.DeadLetterReason(len(a.g.items), a.out.Effects.Head(), func(n int) *wire.AckItem { return &a.items[a.g.items[n]] }),
 		}
 	}
 	s.DeadLetters.FileAll(ctx, deadline, messages, func(i int, rejection string, err error) {
@@ -141,7 +141,7 @@ func (s *Service) storeDeadLetters(ctx context.Context, deadline time.Time, dead
 		head := &a.results[a.g.items[a.out.Effects.Head()]]
 		if err != nil {
 			s.logFailure(ctx, "dead-letter", a.g, err)
-			a.g.err, rejection, head.Detail = err, errtext.Of(err), errtext.Detail(err)
+			a.g.err, rejection, head.Detail = err, errtext.ErrorText(err), errtext.Detail(err)
 		}
 		if head.DLQ = a.out.Released; head.DLQ {
 			s.Counters.DeadLettered()

@@ -48,7 +48,7 @@ const partialRenewalAfter = time.Second
 
 // renew renews the cursors that are not locked.
 func (s *Service) renew(ctx context.Context, deadline time.Time, leaseID string, seconds int, at []store.CursorKey) (r store.Renewal, err error) {
-	release, err := s.Admission.Acquire(ctx, admission.Ack)
+	release, err := s.Admission.Acquire(ctx, admission.ClassAck)
 	if err != nil {
 		return r, err
 	}
@@ -81,10 +81,10 @@ func (s *Service) cursors(ctx context.Context, leaseID string) ([]store.CursorKe
 	return at, nil
 }
 
-func partitionsOf(at []store.CursorKey) []leases.Partition {
-	out := make([]leases.Partition, len(at))
+func partitionsOf(at []store.CursorKey) []leases.LeasedPartition {
+	out := make([]leases.LeasedPartition, len(at))
 	for i, k := range at {
-		out[i] = leases.Partition{Partition: k.PartitionID, Group: k.Group}
+		out[i] = leases.LeasedPartition{Partition: k.PartitionID, Group: k.Group}
 	}
 	return out
 }
@@ -104,7 +104,7 @@ func (s *Service) findLeases(batch []*fusion.Waiter[string, []store.CursorKey]) 
 	slices.Sort(workers)
 	ctx := context.Background()
 	var found map[string][]store.CursorKey
-	release, err := s.Admission.Acquire(ctx, admission.Ack)
+	release, err := s.Admission.Acquire(ctx, admission.ClassAck)
 	if err == nil {
 		workers = slices.Compact(workers)
 		err = dbcall.RetryRead(ctx, began.Add(s.deadline), func(ctx context.Context) (err error) {

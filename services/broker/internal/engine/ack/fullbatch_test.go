@@ -31,7 +31,7 @@ func (b *bundle) delivered(partition uuid.UUID, worker string, end int64, ids ..
 	}
 	b.registry.Delivered(partition, "g", worker, end, hashes, time.Minute)
 	held, _ := b.registry.Partitions(worker)
-	b.registry.Keep(worker, append(held, leases.Partition{Partition: partition, Group: "g"}), time.Minute)
+	b.registry.Keep(worker, append(held, leases.LeasedPartition{Partition: partition, Group: "g"}), time.Minute)
 }
 
 func (b *bundle) known(partition uuid.UUID, worker string, ids ...string) bool {
@@ -250,7 +250,7 @@ func (b *bundle) fill(t *testing.T) (free func()) {
 	t.Helper()
 	var held []func()
 	for {
-		release, err := b.gate.Acquire(t.Context(), admission.Ack)
+		release, err := b.gate.Acquire(t.Context(), admission.ClassAck)
 		if err != nil {
 			break
 		}

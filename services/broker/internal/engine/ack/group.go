@@ -69,7 +69,7 @@ func split(items []wire.AckItem, results []wire.AckResult) []*group {
 		it := &items[i]
 		if g == nil || !together(it, &items[i-1]) {
 			g.close()
-			id, err := partitions.ParseID(it.PartitionID)
+			id, err := partitions.ParsePartitionID(it.PartitionID)
 			if err != nil {
 				g, results[i].Error = nil, err.Error()
 				continue
@@ -172,7 +172,7 @@ func (s *Service) giveUp(ctx context.Context, r *request, g *group, err error) {
 // abort fails every item of the group with err.
 func (g *group) abort(results []wire.AckResult, err error) {
 	g.err = err
-	g.reject(results, errtext.Of(err), errtext.DetailAfter(g.unsure, err))
+	g.reject(results, errtext.ErrorText(err), errtext.DetailAfter(g.unsure, err))
 }
 
 // reject gives every item of the group the same error.

@@ -61,7 +61,7 @@ func (s *Service) notOwned(ctx context.Context, tenant uuid.UUID, n int, partiti
 	if len(unknown) == 0 {
 		return result, nil
 	}
-	release, err := s.Admission.Acquire(ctx, admission.Ack)
+	release, err := s.Admission.Acquire(ctx, admission.ClassAck)
 	if err != nil {
 		return nil, err
 	}

@@ -80,11 +80,11 @@ type Deps struct {
 	Registry    *leases.Registry // nil disables the registry
 	Late        *LateResolver    // if nil, only the registry can resolve messages older than the sidecar
 	DeadLetters *deadletter.Filer
-	Admission   *admission.Gate
+	Admission   *admission.Admission
 	Announcer   Announcer
-	Forwarder   *forward.Forwarder  // may be nil
-	Counters    *collector.Counters // nil disables counting
-	Partitions  *partitions.Memo    // maps partitions to queues for Counters
+	Forwarder   *forward.Forwarder     // may be nil
+	Counters    *collector.Counters    // nil disables counting
+	Partitions  *partitions.Partitions // maps partitions to queues for Counters
 	// Connected reports whether the broker has reached its database since it started. It may be nil.
 	Connected func() bool
 	Meter     metric.Meter
@@ -269,7 +269,7 @@ func (s *Service) oneByOne(ctx context.Context, r *request, groups []*group) err
 	if len(groups) == 0 {
 		return nil
 	}
-	release, err := s.Admission.Acquire(ctx, admission.Ack)
+	release, err := s.Admission.Acquire(ctx, admission.ClassAck)
 	if err != nil {
 		return err
 	}

@@ -27,7 +27,7 @@ type waiter = fusion.Waiter[*attempt, struct{}]
 func (s *Service) newSharer(concurrency int) *fusion.Batcher[*attempt, struct{}] {
 	return fusion.NewBatcher(fusion.Policy[*attempt, struct{}]{
 		Concurrency: concurrency, StuckAfter: dbcall.CursorWait, Accept: fits, Flush: s.flush,
-		Acquire: func() (func(), error) { return s.Admission.AcquireShared(context.Background(), admission.Ack) },
+		Acquire: func() (func(), error) { return s.Admission.AcquireShared(context.Background(), admission.ClassAck) },
 	})
 }
 
@@ -83,7 +83,7 @@ func (s *Service) share(ctx context.Context, r *request, groups []*group) (alone
 	if len(groups) == 0 {
 		return nil, nil
 	}
-	leave, err := s.Admission.Enter(ctx, admission.Ack)
+	leave, err := s.Admission.Enter(ctx, admission.ClassAck)
 	if err != nil {
 		return nil, err
 	}

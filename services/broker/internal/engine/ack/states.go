@@ -14,7 +14,7 @@ import (
 // LeaseStates returns the state of each lease. It always asks the database, because any broker may have
 // ended a lease or paused its group.
 func (s *Service) LeaseStates(ctx context.Context, tenant uuid.UUID, leases []store.CursorLease) (states []string, err error) {
-	release, err := s.Admission.Acquire(ctx, admission.Ack)
+	release, err := s.Admission.Acquire(ctx, admission.ClassAck)
 	if err != nil {
 		return nil, err
 	}
@@ -30,7 +30,7 @@ func (s *Service) LeaseStates(ctx context.Context, tenant uuid.UUID, leases []st
 func (s *Service) Isolate(ctx context.Context, tenant uuid.UUID, lease store.CursorLease) (state string, err error) {
 	deadline := time.Now().Add(s.deadline)
 	err = dbcall.WhileLocked(ctx, deadline, func(ctx context.Context) error {
-		release, err := s.Admission.Acquire(ctx, admission.Ack)
+		release, err := s.Admission.Acquire(ctx, admission.ClassAck)
 		if err != nil {
 			return err
 		}

@@ -105,7 +105,7 @@ func (s *Service) Resume(ctx context.Context, call *entry.Call, scope Scope) (Ch
 	})
 }
 
-// Skip dead-letters the message at the head of a partition, as holds.Service.Skip describes.
+// Skip dead-letters the message at the head of a partition, as holds.Holds.Skip describes.
 func (s *Service) Skip(ctx context.Context, call *entry.Call, scope Scope, offset *int64) (holds.Skipped, error) {
 	at, err := enterGroup(call, entry.ControlGroup, scope)
 	if err == nil {

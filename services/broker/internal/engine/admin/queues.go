@@ -36,7 +36,7 @@ func (s *Service) Configure(ctx context.Context, call *entry.Call, req wire.Conf
 	}
 	doc, err := s.deps.Queues.Configure(ctx, call.Tenant, req.Queue, req.Options, req.Merge)
 	if err != nil {
-		return nil, nil, errtext.Call("configure", err)
+		return nil, nil, errtext.Failed("configure", err)
 	}
 	if _, err := checked(doc, ErrProcedure); err != nil {
 		return nil, nil, err
@@ -89,7 +89,7 @@ func (s *Service) DeleteQueue(ctx context.Context, call *entry.Call, queue strin
 	}
 	doc, err := s.deps.Queues.DeleteQueue(ctx, call.Tenant, queue)
 	if err != nil {
-		return nil, errtext.Call("queue delete", err)
+		return nil, errtext.Failed("queue delete", err)
 	}
 	s.deps.Announcer.QueueChanged(call.Tenant, queue, true)
 	s.deleted(ctx, call.Tenant, queue, "")

@@ -36,7 +36,7 @@ type Deps struct {
 	Groups        Groups
 	DeadLetters   DeadLetters
 	Mover         Mover
-	Holds         *holds.Service
+	Holds         *holds.Holds
 	Modes         Modes
 	Switches      Switches
 	Announcer     Announcer

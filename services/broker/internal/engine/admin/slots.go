@@ -56,7 +56,7 @@ func inSlot[T any](ctx context.Context, s *Service, verb string, call func(conte
 	}
 	defer release()
 	result, err = call(ctx)
-	return result, errtext.Call(verb, err)
+	return result, errtext.Failed(verb, err)
 }
 
 // inSteps runs a change to a group from the given step to its last one.

@@ -42,8 +42,8 @@ const (
 	sharedAttempts = 5
 )
 
-// Store is the part of the store that a Filer needs.
-type Store interface {
+// FilerStore is the part of the store that a Filer needs.
+type FilerStore interface {
 	dbcall.SegmentStore
 	DLQShared(ctx context.Context, letters []store.DeadLetter) ([]store.DLQOutcome, error)
 	DLQHead(ctx context.Context, d store.DeadLetter) (store.DLQOutcome, error)
@@ -56,20 +56,20 @@ type Poison struct {
 	Group       string
 	Worker      string // the lease id; the ack extended the lease to cover this step
 	Offset      int64
-	Reason      string // see Reason
+	Reason      string // see DeadLetterReason
 	// With a Cause, the result is store.NotTheHead if the message no longer holds the partition up.
 	Cause store.DLQCause
 }
 
 // Filer stores dead letters. It is safe for concurrent use.
 type Filer struct {
-	store  Store
+	store  FilerStore
 	reader *segment.Reader
 	logger *slog.Logger
 }
 
 // NewFiler returns a Filer that reads segments with r.
-func NewFiler(s Store, r *segment.Reader, l *slog.Logger) *Filer {
+func NewFiler(s FilerStore, r *segment.Reader, l *slog.Logger) *Filer {
 	return &Filer{store: s, reader: r, logger: l}
 }
 
@@ -205,9 +205,9 @@ func settle(batch []*pending, outcomes []store.DLQOutcome, err error) (again []*
 	return again
 }
 
-// Reason picks the error text for a dead letter from n items: that of the item at position head, or
+// DeadLetterReason picks the error text for a dead letter from n items: that of the item at position head, or
 // else the first one given by an item that is not completed. item returns the item at a position.
-func Reason(n, head int, item func(int) *wire.AckItem) string {
+func DeadLetterReason(n, head int, item func(int) *wire.AckItem) string {
 	text := item(head).Error
 	for i := 0; i < n && text == ""; i++ {
 		if it := item(i); it.Status != wire.AckCompleted {

@@ -26,8 +26,8 @@ var (
 
 const leaseGone = "invalid or expired lease"
 
-// fakeStore holds one segment and returns a list of responses from DLQHead.
-type fakeStore struct {
+// fakeLetters holds one segment and returns a list of responses from DLQHead.
+type fakeLetters struct {
 	segment     store.Segment
 	found       bool
 	segErrs     []error
@@ -35,7 +35,7 @@ type fakeStore struct {
 	deadLetters []store.DeadLetter
 }
 
-func (f *fakeStore) SpanSegments(context.Context, []store.PartitionSpan) ([][]store.Segment, error) {
+func (f *fakeLetters) SpanSegments(context.Context, []store.PartitionSpan) ([][]store.Segment, error) {
 	if len(f.segErrs) > 0 {
 		err := f.segErrs[0]
 		f.segErrs = f.segErrs[1:]
@@ -47,7 +47,7 @@ func (f *fakeStore) SpanSegments(context.Context, []store.PartitionSpan) ([][]st
 	return [][]store.Segment{{f.segment}}, nil
 }
 
-func (f *fakeStore) DLQShared(ctx context.Context, letters []store.DeadLetter) (out []store.DLQOutcome, err error) {
+func (f *fakeLetters) DLQShared(ctx context.Context, letters []store.DeadLetter) (out []store.DLQOutcome, err error) {
 	out = make([]store.DLQOutcome, len(letters))
 	for i := 0; i < len(letters) && err == nil; i++ {
 		out[i], err = f.DLQHead(ctx, letters[i])
@@ -55,7 +55,7 @@ func (f *fakeStore) DLQShared(ctx context.Context, letters []store.DeadLetter) (
 	return out, err
 }
 
-func (f *fakeStore) DLQHead(_ context.Context, d store.DeadLetter) (store.DLQOutcome, error) {
+func (f *fakeLetters) DLQHead(_ context.Context, d store.DeadLetter) (store.DLQOutcome, error) {
 	f.deadLetters = append(f.deadLetters, d)
 	if len(f.responses) == 0 {
 		return store.DLQOutcome{OK: true}, nil
@@ -68,7 +68,7 @@ func (f *fakeStore) DLQHead(_ context.Context, d store.DeadLetter) (store.DLQOut
 	return a.(store.DLQOutcome), nil
 }
 
-func setup(t *testing.T) (*fakeStore, *deadletter.Filer, deadletter.Poison) {
+func setupFiler(t *testing.T) (*fakeLetters, *deadletter.Filer, deadletter.Poison) {
 	t.Helper()
 	packer, err := segment.NewPacker(3)
 	require.NoError(t, err)
@@ -79,7 +79,7 @@ func setup(t *testing.T) (*fakeStore, *deadletter.Filer, deadletter.Poison) {
 		{MessageID: uuid.UUID{9}, TransactionID: "poison", Payload: []byte(`{"a":"\u0000"}`)},
 	})
 	require.NoError(t, err)
-	f := &fakeStore{segment: store.Segment{Base: 40, End: 41, Blob: blob}, found: true}
+	f := &fakeLetters{segment: store.Segment{Base: 40, End: 41, Blob: blob}, found: true}
 	p := deadletter.Poison{PartitionID: uuid.UUID{1}, Group: "g", Worker: "w", Offset: 41}
 	return f, deadletter.NewFiler(f, reader, slog.New(slog.DiscardHandler)), p
 }
@@ -88,7 +88,7 @@ func soon() time.Time { return time.Now().Add(time.Second) }
 
 func TestDeadLetterKeepsTheOriginalMessage(t *testing.T) {
 	t.Parallel()
-	f, filer, p := setup(t)
+	f, filer, p := setupFiler(t)
 	p.Reason = "boom"
 	rejection, err := filer.File(t.Context(), soon(), p)
 	require.NoError(t, err)
@@ -112,8 +112,8 @@ func TestReasons(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f, filer, p := setup(t)
-			p.Reason = deadletter.Reason(len(c.errors), len(c.errors)-1, func(i int) *wire.AckItem {
+			f, filer, p := setupFiler(t)
+			p.Reason = deadletter.DeadLetterReason(len(c.errors), len(c.errors)-1, func(i int) *wire.AckItem {
 				return &wire.AckItem{Status: []string{wire.AckCompleted, wire.AckFailed}[min(i, 1)], Error: c.errors[i]}
 			})
 			_, err := filer.File(t.Context(), soon(), p)
@@ -127,26 +127,26 @@ func TestOutcomes(t *testing.T) {
 	t.Parallel()
 	ok, gone := store.DLQOutcome{OK: true}, store.DLQOutcome{Error: leaseGone}
 	for name, c := range map[string]struct {
-		prepare     func(*fakeStore, *deadletter.Poison)
+		prepare     func(*fakeLetters, *deadletter.Poison)
 		rejection   string
 		err         error
 		deadLetters int
 	}{
-		"segment gone":    {func(f *fakeStore, _ *deadletter.Poison) { f.found = false }, "dlq rejected", nil, 0},
-		"segment corrupt": {func(f *fakeStore, _ *deadletter.Poison) { f.segment.Blob = f.segment.Blob[:9] }, "dlq rejected", nil, 0},
-		"temporary aborts": {func(f *fakeStore, _ *deadletter.Poison) {
+		"segment gone":    {func(f *fakeLetters, _ *deadletter.Poison) { f.found = false }, "dlq rejected", nil, 0},
+		"segment corrupt": {func(f *fakeLetters, _ *deadletter.Poison) { f.segment.Blob = f.segment.Blob[:9] }, "dlq rejected", nil, 0},
+		"temporary aborts": {func(f *fakeLetters, _ *deadletter.Poison) {
 			f.segErrs = []error{errAborted, errLost}
 			f.responses = []any{errAborted, ok}
 		}, "", nil, 2},
-		"lease gone": {func(f *fakeStore, _ *deadletter.Poison) { f.responses = []any{gone} }, leaseGone, nil, 1},
-		"lost response, stored by the first attempt": {func(f *fakeStore, _ *deadletter.Poison) { f.responses = []any{errLost, gone} }, "", nil, 2},
-		"rejected":           {func(f *fakeStore, _ *deadletter.Poison) { f.responses = []any{errRejected} }, "", errRejected, 1},
-		"segment unreadable": {func(f *fakeStore, _ *deadletter.Poison) { f.segErrs = []error{errRejected} }, "", errRejected, 0},
+		"lease gone": {func(f *fakeLetters, _ *deadletter.Poison) { f.responses = []any{gone} }, leaseGone, nil, 1},
+		"lost response, stored by the first attempt": {func(f *fakeLetters, _ *deadletter.Poison) { f.responses = []any{errLost, gone} }, "", nil, 2},
+		"rejected":           {func(f *fakeLetters, _ *deadletter.Poison) { f.responses = []any{errRejected} }, "", errRejected, 1},
+		"segment unreadable": {func(f *fakeLetters, _ *deadletter.Poison) { f.segErrs = []error{errRejected} }, "", errRejected, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				f, filer, p := setup(t)
+				f, filer, p := setupFiler(t)
 				c.prepare(f, &p)
 				rejection, err := filer.File(t.Context(), soon(), p)
 				require.ErrorIs(t, err, c.err)
@@ -160,7 +160,7 @@ func TestOutcomes(t *testing.T) {
 func TestAttemptsEndAtTheDeadline(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f, filer, p := setup(t)
+		f, filer, p := setupFiler(t)
 		for range 1000 {
 			f.responses = append(f.responses, errAborted)
 		}
@@ -173,7 +173,7 @@ func TestAttemptsEndAtTheDeadline(t *testing.T) {
 
 func TestACursorWithoutALeasePassesADeletedMessage(t *testing.T) {
 	t.Parallel()
-	f, filer, p := setup(t)
+	f, filer, p := setupFiler(t)
 	f.found, p.Worker, p.Cause = false, "", store.CauseGivenUp
 	rejection, err := filer.File(t.Context(), soon(), p)
 	require.NoError(t, err)

@@ -14,11 +14,11 @@ import (
 const (
 	// planMessages is how many messages a redrive chooses at a time.
 	planMessages = 50_000
-	// A transaction replays at most batchMessages, and ends with the message that exceeds batchBytes.
+	// A transaction replays at most batchMessages, and ends with the message that exceeds redriveBytes.
 	batchMessages = 500
-	batchBytes    = 4 << 20
+	redriveBytes  = 4 << 20
 	// payloadMax leaves room in a segment for the rest of a batch and for encryption.
-	payloadMax = segment.MaxDecodedBytes/2 - batchBytes
+	payloadMax = segment.MaxDecodedBytes/2 - redriveBytes
 	// dropRows is how many dead letters of replayed messages one transaction deletes.
 	dropRows = 5000
 )
@@ -128,7 +128,7 @@ func earlier(bound, at time.Time) time.Time {
 // replayBatch replays a prefix of the planned messages in one transaction, and returns its length.
 func (r *redrive) replayBatch(ctx context.Context, planned [][]uuid.UUID) (done int, err error) {
 	f := &r.req.Filter
-	messages, err := r.Store.RedriveRead(ctx, *f, planned, batchBytes)
+	messages, err := r.Store.RedriveRead(ctx, *f, planned, redriveBytes)
 	if err != nil {
 		return 0, err
 	}

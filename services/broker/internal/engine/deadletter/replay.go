@@ -32,8 +32,8 @@ type ReplayStore interface {
 	RedriveDrop(ctx context.Context, f store.RedriveFilter, rows int) (int64, error)
 }
 
-// Announcer is notified of committed messages.
-type Announcer interface {
+// Waker is notified of committed messages.
+type Waker interface {
 	Wake(tenant uuid.UUID, queue, partition string)
 }
 
@@ -41,9 +41,9 @@ type Announcer interface {
 type ReplayDeps struct {
 	Store     ReplayStore
 	Packer    *segment.Packer
-	Settings  *settings.Cache // nil disables encryption
-	IDs       *mint.Source
-	Announcer Announcer
+	Settings  *settings.Settings // nil disables encryption
+	IDs       *mint.IDs
+	Announcer Waker
 	Counters  *collector.Counters // nil disables counting
 }
 

@@ -46,7 +46,7 @@ func setupReplayer(t *testing.T, responses ...any) (*deadletter.Replayer, *fakeR
 	packer, err := segment.NewPacker(segment.DefaultLevel)
 	require.NoError(t, err)
 	f, w := &fakeReplayStore{responses: responses}, &woken{}
-	return deadletter.NewReplayer(0, deadletter.ReplayDeps{Store: f, Packer: packer, IDs: mint.NewSource(), Announcer: w}), f, w
+	return deadletter.NewReplayer(0, deadletter.ReplayDeps{Store: f, Packer: packer, IDs: mint.NewIDs(), Announcer: w}), f, w
 }
 
 var dead = store.Letter{ID: uuid.MustParse("0190b7a4-0000-7000-8000-000000000001"), Payload: []byte(`{"a":1}`)}

@@ -18,8 +18,8 @@ const keyOperation = "operation"
 type Call struct {
 	// Caller must be set before Enter.
 	*Caller
-	Request  memory.Request
-	Response memory.Response
+	Request  memory.RequestMemory
+	Response memory.ResponseMemory
 	// Parsed is set by a front end that reserves the memory of a request and then reads it with
 	// pkg/wire. Those readers apply the same rules as this package, so payloads are scanned only once.
 	// A consumer inside the broker sets it for its pops.

@@ -29,14 +29,14 @@ func (e *ForbiddenError) Error() string { return "Insufficient permissions" }
 
 // Gate begins the calls of all front ends of one broker. It is safe for concurrent use.
 type Gate struct {
-	Memory *memory.Limits
+	Memory *memory.Memory
 	// TenantsConnect is true if tenants reach the broker directly, and not through a proxy that
 	// keeps them away from the state of the installation.
 	TenantsConnect bool
 	// Connected reports whether the broker has reached its database since it started.
 	Connected func() bool
 	// Suspensions rejects the calls of suspended tenants.
-	Suspensions *suspension.Watch
+	Suspensions *suspension.Suspensions
 	// HasSQS reports whether a tenant has an SQS queue.
 	HasSQS func(context.Context, uuid.UUID) (bool, error)
 	// Audit receives the audit log. It is nil if callers cannot be told apart.

@@ -14,7 +14,7 @@ func (c *Call) CheckConsumer(ctx context.Context, group string) error {
 		return nil
 	}
 	if reserved, err := c.gate.HasSQS(ctx, c.Tenant); !reserved {
-		return errtext.Call("group lookup", err)
+		return errtext.Failed("group lookup", err)
 	}
 	return Invalid("the consumer group %s is reserved for SQS clients; use the SQS API or another group", group)
 }

@@ -18,7 +18,7 @@ type Operation struct {
 	audited bool
 	// early operations are served before the broker has reached its database.
 	early bool
-	class memory.Class
+	class memory.RequestClass
 }
 
 // The sets of roles that operations admit, besides Admin alone. They are not ordered: a write-only
@@ -31,18 +31,18 @@ const (
 
 // The traffic of applications.
 var (
-	Push          = &Operation{Name: "push", Roles: Producers, early: true, class: memory.Push} // into the spool
-	SendSQS       = &Operation{Name: "SQS send", Roles: Producers, class: memory.Push}          // never into the spool
-	ConsumeSQS    = &Operation{Name: "SQS consume", Roles: Consumers}                           // receive, delete, change visibility
+	Push          = &Operation{Name: "push", Roles: Producers, early: true, class: memory.PushRequest} // into the spool
+	SendSQS       = &Operation{Name: "SQS send", Roles: Producers, class: memory.PushRequest}          // never into the spool
+	ConsumeSQS    = &Operation{Name: "SQS consume", Roles: Consumers}                                  // receive, delete, change visibility
 	Pop           = &Operation{Name: "pop", Roles: Consumers}
 	Ack           = &Operation{Name: "ack", Roles: Consumers, early: true} // fails each item
 	Extend        = &Operation{Name: "extend lease", Roles: Consumers}
 	CheckLeases   = &Operation{Name: "check leases", Roles: Consumers}
 	Isolate       = &Operation{Name: "isolate lease", Roles: Consumers}
-	Transact      = &Operation{Name: "transaction", Roles: Consumers, class: memory.Push} // also a stream cycle
-	PushEphemeral = &Operation{Name: "ephemeral push", Roles: Producers, class: memory.Push}
+	Transact      = &Operation{Name: "transaction", Roles: Consumers, class: memory.PushRequest} // also a stream cycle
+	PushEphemeral = &Operation{Name: "ephemeral push", Roles: Producers, class: memory.PushRequest}
 	AckEphemeral  = &Operation{Name: "ephemeral ack", Roles: Consumers}
-	WriteTimers   = &Operation{Name: "write timers", Roles: Producers, class: memory.Push}
+	WriteTimers   = &Operation{Name: "write timers", Roles: Producers, class: memory.PushRequest}
 	WriteKeys     = &Operation{Name: "write keys", Roles: Consumers}
 	WriteTrace    = &Operation{Name: "write trace", Roles: Consumers}
 	FindQueue     = &Operation{Name: "find queue", Roles: Readers | Producers} // SQS producers need its URL and attributes

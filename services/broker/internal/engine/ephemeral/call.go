@@ -44,8 +44,8 @@ type call struct {
 	Room      int                 `json:",omitzero"` // the limit on the response to a pop, in bytes
 	NoCreate  bool                `json:",omitzero"` // the queue was deleted while this pop waited
 	payloads  [][]byte
-	deleted   *atomic.Bool // sets NoCreate for the next attempt; nil unless this broker's client waits
-	memory    budget.Hold  // this broker's reservation for that response
+	deleted   *atomic.Bool       // sets NoCreate for the next attempt; nil unless this broker's client waits
+	memory    budget.Reservation // this broker's reservation for that response
 }
 
 func (c *call) key() rings.Key { return rings.Key{Tenant: c.Tenant, Queue: c.Queue} }
@@ -69,20 +69,20 @@ func (s *Service) execute(ctx context.Context, c *call) (r reply, err error) {
 	switch key := c.key(); c.Verb {
 	case verbPush:
 		if err = s.gate.takeRate(c.Tenant, len(c.payloads)); err == nil {
-			err = s.rings.Push(key, c.Partition, c.payloads, s.gate.allowance(c.Tenant))
+			err = s.queues.Push(key, c.Partition, c.payloads, s.gate.allowance(c.Tenant))
 		}
 	case verbPop:
 		r, err = s.popHere(ctx, c)
 	case verbAck:
-		r.Outcomes, err = s.rings.Ack(key, c.Group, c.Acks)
+		r.Outcomes, err = s.queues.Ack(key, c.Group, c.Acks)
 	case verbDepth:
-		r.Depth, err = s.rings.Depth(key, c.Group)
+		r.Depth, err = s.queues.Depth(key, c.Group)
 	case verbList:
-		r.Page = s.rings.List(c.Tenant, c.Queue, c.Limit)
+		r.Page = s.queues.List(c.Tenant, c.Queue, c.Limit)
 	case verbDeclared:
 		err = s.refresh(ctx, key)
 	case verbReset:
-		r.Count = s.rings.Reset(key)
+		r.Count = s.queues.Reset(key)
 		s.logLoss(ctx, c, r.Count > 0)
 	case verbDelete:
 		r, err = s.deleteHere(ctx, key)

@@ -90,7 +90,7 @@ func (s *Service) Configure(ctx context.Context, by Caller, queue string, option
 	if err := s.gate.admit(by.Tenant); err != nil {
 		return nil, nil, err
 	}
-	if err := s.rings.AdmitDeclaration(c.key(), s.gate.allowance(by.Tenant)); err != nil {
+	if err := s.queues.AdmitDeclaration(c.key(), s.gate.allowance(by.Tenant)); err != nil {
 		return nil, nil, err
 	}
 	text, err := json.Marshal(options)
@@ -142,7 +142,7 @@ func (s *Service) Delete(ctx context.Context, by Caller, queue string) (Deletion
 	storing, cancel := context.WithTimeout(ctx, databaseTimeout)
 	defer cancel()
 	declared, err := s.Store.UndeclareEphemeral(storing, by.Tenant, queue)
-	if err != nil && (!errtext.Outage(err) || errtext.Unconfirmed(err) || s.rings.Declared(c.key())) {
+	if err != nil && (!errtext.Outage(err) || errtext.Unconfirmed(err) || s.queues.Declared(c.key())) {
 		return Deletion{}, databaseError(wire.CodeEphemeralDeleteFailed, "the declaration could not be removed", err)
 	}
 	all, err := s.onAll(ctx, c)
@@ -189,7 +189,7 @@ func (s *Service) exclusively(ctx context.Context, f func(ctx context.Context) e
 func (s *Service) deleteHere(ctx context.Context, key rings.Key) (r reply, err error) {
 	s.deletions.record(key)
 	err = s.exclusively(ctx, func(context.Context) error {
-		if existed, polling := s.rings.Delete(key); existed {
+		if existed, polling := s.queues.Delete(key); existed {
 			r = reply{Count: 1, Polling: polling}
 		}
 		return nil
@@ -212,7 +212,7 @@ func (s *Service) refresh(ctx context.Context, key rings.Key) error {
 func (s *Service) declare(key rings.Key, stored json.RawMessage) error {
 	var options wire.EphemeralOptions
 	unreadable := json.Unmarshal(stored, &options) // the readable options of such a row still apply
-	if err := cmp.Or(s.rings.Declare(key, s.cfg.inForce(options)), unreadable); err != nil {
+	if err := cmp.Or(s.queues.Declare(key, s.cfg.inForce(options)), unreadable); err != nil {
 		return fmt.Errorf("declare the ephemeral queue %q: %w", key.Queue, err)
 	}
 	return nil
@@ -220,7 +220,7 @@ func (s *Service) declare(key rings.Key, stored json.RawMessage) error {
 
 // reload applies all stored declarations, and deletes the declared queues that have none.
 func (s *Service) reload(ctx context.Context) error {
-	finish := s.rings.BeginReload()
+	finish := s.queues.BeginReload()
 	var after store.EphemeralPosition
 	var skipped error
 	for more := true; more; {

@@ -29,7 +29,7 @@ const (
 type gate struct {
 	cfg      Config
 	store    Store
-	switches *modes.Set
+	switches *modes.Flags
 	grants   atomic.Pointer[map[uuid.UUID]store.EphemeralQuota]
 
 	mu    sync.Mutex // protects rates and its limiters
@@ -41,7 +41,7 @@ func newGate(cfg Config, db Store, log *slog.Logger) (*gate, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create the rates of tenants: %w", err)
 	}
-	g := &gate{cfg: cfg, store: db, rates: rates, switches: modes.NewSet(db, log, modes.Flag{Key: store.FlagEphemeral, Name: "ephemeral", Default: true})}
+	g := &gate{cfg: cfg, store: db, rates: rates, switches: modes.NewFlags(db, log, modes.Flag{Key: store.FlagEphemeral, Name: "ephemeral", Default: true})}
 	g.grants.Store(&map[uuid.UUID]store.EphemeralQuota{})
 	return g, nil
 }

@@ -55,7 +55,7 @@ func (s *Service) TryPop(by Caller, req wire.EphemeralPop) (*Popped, error) {
 	if err := s.gate.admit(by.Tenant); err != nil || s.Replies.Budget().Overdrawn() {
 		return nil, err
 	}
-	messages, done, err := s.rings.TryPop(rings.Key{Tenant: by.Tenant, Queue: req.Queue}, req, s.popAllowance(by.Tenant, smallResponse))
+	messages, done, err := s.queues.TryPop(rings.Key{Tenant: by.Tenant, Queue: req.Queue}, req, s.popAllowance(by.Tenant, smallResponse))
 	_, large := errors.AsType[*rings.RoomError](err)
 	switch {
 	case !done, large, hasCode(err, wire.CodeEphemeralOwnerMoved):
@@ -63,7 +63,7 @@ func (s *Service) TryPop(by Caller, req wire.EphemeralPop) (*Popped, error) {
 	case err != nil:
 		return nil, err
 	}
-	return s.popped(req.Queue, messages, new(s.Replies.Budget().Hold())), nil
+	return s.popped(req.Queue, messages, new(s.Replies.Budget().Reservation())), nil
 }
 
 // Pop returns the result of a pop that TryPop has admitted. A wait ends when ctx does.
@@ -84,7 +84,7 @@ func (s *Service) Pop(ctx context.Context, by Caller, req wire.EphemeralPop) (*P
 		return nil, context.Cause(wait)
 	}
 	if err != nil && wait.Err() != nil && ctx.Err() == nil { // this broker is stopping
-		return s.popped(req.Queue, nil, new(s.Replies.Budget().Hold())), nil
+		return s.popped(req.Queue, nil, new(s.Replies.Budget().Reservation())), nil
 	}
 	return r.popped, err
 }
@@ -92,7 +92,7 @@ func (s *Service) Pop(ctx context.Context, by Caller, req wire.EphemeralPop) (*P
 func (s *Service) popHere(ctx context.Context, c *call) (reply, error) {
 	allowed := s.popAllowance(c.Tenant, c.Room)
 	allowed.NoCreate = c.NoCreate
-	messages, err := s.rings.Pop(ctx, c.key(), c.Pop, allowed)
+	messages, err := s.queues.Pop(ctx, c.key(), c.Pop, allowed)
 	if large, ok := errors.AsType[*rings.RoomError](err); ok {
 		return reply{Need: large.Need}, nil
 	}
@@ -110,7 +110,7 @@ func (s *Service) popAllowance(tenant uuid.UUID, room int) rings.Allowance {
 	return allowed
 }
 
-func (s *Service) popped(queue string, messages []wire.EphemeralMessage, reserved *budget.Hold) *Popped {
+func (s *Service) popped(queue string, messages []wire.EphemeralMessage, reserved *budget.Reservation) *Popped {
 	room := s.Replies.Get(wire.EphemeralPopSize(queue, messages))
-	return &Popped{Queue: queue, Epoch: s.rings.Epoch(), Messages: messages, Buffer: s.Replies.Charge(room, reserved)}
+	return &Popped{Queue: queue, Epoch: s.queues.Epoch(), Messages: messages, Buffer: s.Replies.Charge(room, reserved)}
 }

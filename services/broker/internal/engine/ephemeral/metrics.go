@@ -8,7 +8,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 )
 
-// observe registers the metrics, which are read from the rings at each collection.
+// observe registers the metrics, which are read from the queues at each collection.
 func (s *Service) observe() error {
 	var errs []error
 	var instruments []metric.Observable
@@ -36,7 +36,7 @@ func (s *Service) observe() error {
 		return metric.WithAttributes(attribute.String(key, value))
 	}
 	_, err := s.Meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
-		stats := s.rings.Stats()
+		stats := s.queues.Stats()
 		o.ObserveInt64(used, stats.Bytes)
 		o.ObserveInt64(retained, stats.RetainedBytes)
 		o.ObserveInt64(limit, s.cfg.MaxBytes)

@@ -41,7 +41,7 @@ type Config struct {
 
 // Store is the part of the store that ephemeral queues need.
 type Store interface {
-	modes.Store
+	modes.FlagStore
 	DeclareEphemeral(ctx context.Context, tenant uuid.UUID, queue string, options json.RawMessage) (store.RawJSON, error)
 	EphemeralOptions(ctx context.Context, tenant uuid.UUID, queue string) (json.RawMessage, error)
 	UndeclareEphemeral(ctx context.Context, tenant uuid.UUID, queue string) (bool, error)
@@ -51,8 +51,8 @@ type Store interface {
 
 // Parking is the limit on waiting pops, which durable queues share.
 type Parking interface {
-	TakePlaces(n int) bool
-	ReturnPlaces(n int)
+	CountAsParked(n int) bool
+	UncountAsParked(n int)
 }
 
 // Deps holds the dependencies of a Service.
@@ -61,7 +61,7 @@ type Deps struct {
 	Cluster *peers.Cluster
 	Parking Parking
 	// Suspensions ends the waiting pops of a suspended tenant. It may be nil.
-	Suspensions *suspension.Watch
+	Suspensions *suspension.Suspensions
 	// Replies lends the buffers of pops.
 	Replies *pop.BufferPool
 	Meter   metric.Meter
@@ -78,7 +78,7 @@ type Caller struct {
 type Service struct {
 	Deps
 	cfg       Config
-	rings     *rings.Store
+	queues    *rings.Store
 	gate      *gate
 	forwarded atomic.Int64
 	deletions deletions
@@ -96,7 +96,7 @@ func New(cfg Config, deps Deps) (*Service, error) {
 	s := &Service{Deps: deps, cfg: cfg, declaring: semaphore.NewWeighted(1)}
 	s.deletions.watches = map[rings.Key]*deletionWatch{}
 	s.serving, s.stop = context.WithCancel(context.Background())
-	s.rings = rings.New(rings.Config{
+	s.queues = rings.New(rings.Config{
 		MaxBytes: cfg.MaxBytes, Defaults: cfg.inForce(wire.EphemeralOptions{}), Idle: cfg.Idle,
 		Owns: func(key rings.Key) bool { return s.owner(key).Self },
 		Park: func() error { return s.park(ownerWaitBytes) }, Unpark: func() { s.unpark(ownerWaitBytes) },
@@ -138,7 +138,7 @@ func (s *Service) start(ctx context.Context) error {
 func (s *Service) run(ctx context.Context) error {
 	var loops sync.WaitGroup
 	defer loops.Wait()
-	loops.Go(func() { s.rings.Run(ctx) })
+	loops.Go(func() { s.queues.Run(ctx) })
 	loops.Go(func() { _ = s.gate.switches.Run(ctx) })
 	for _, loop := range []lifecycle.Loop{
 		{Name: "ephemeral grants", Interval: grantsInterval, RunOnce: s.gate.readGrants, Log: s.Logger},
@@ -155,7 +155,7 @@ func (s *Service) run(ctx context.Context) error {
 			return nil
 		case <-s.Cluster.Changed():
 		}
-		if wiped := s.rings.Disown(); wiped > 0 {
+		if wiped := s.queues.Disown(); wiped > 0 {
 			s.Logger.InfoContext(ctx, "ephemeral queues moved to other brokers and were emptied", slog.Int(logging.KeyQueues, wiped))
 		}
 	}
@@ -169,4 +169,4 @@ func (s *Service) Leave() {
 }
 
 // DeleteTenants removes the queues of some tenants from this broker.
-func (s *Service) DeleteTenants(tenants map[uuid.UUID]bool) { s.rings.DeleteTenants(tenants) }
+func (s *Service) DeleteTenants(tenants map[uuid.UUID]bool) { s.queues.DeleteTenants(tenants) }

@@ -20,11 +20,11 @@ func (s *Service) Depth(ctx context.Context, by Caller, queue, group string) (*r
 
 // List is a page of a tenant's queues.
 type List struct {
-	Queues    []rings.Summary `json:"queues"`
-	Count     int64           `json:"count"` // on all pages
-	CellBytes int64           `json:"cellBytes"`
-	Next      string          `json:"next,omitempty"`
-	Partial   bool            `json:"partial,omitempty"` // a broker did not respond
+	Queues      []rings.Summary `json:"queues"`
+	Count       int64           `json:"count"` // on all pages
+	BrokerBytes int64           `json:"cellBytes"`
+	Next        string          `json:"next,omitempty"`
+	Partial     bool            `json:"partial,omitempty"` // a broker did not respond
 }
 
 // List returns up to limit queues whose names follow after, from all brokers or only from this one.
@@ -39,7 +39,7 @@ func (s *Service) List(ctx context.Context, by Caller, after string, limit int, 
 	} else {
 		results = s.everywhere(ctx, c)
 	}
-	list := List{Queues: []rings.Summary{}, Count: results[0].Page.Declared, CellBytes: s.rings.Stats().Bytes}
+	list := List{Queues: []rings.Summary{}, Count: results[0].Page.Declared, BrokerBytes: s.queues.Stats().Bytes}
 	byName := make(map[string]rings.Summary)
 	for _, r := range results {
 		list.Count += r.Page.Implicit
@@ -66,9 +66,9 @@ func (s *Service) List(ctx context.Context, by Caller, after string, limit int, 
 // Status describes the ephemeral queues of this broker, for operators.
 type Status struct {
 	Enabled        bool   `json:"ephemeralEnabled"`
-	CellBytes      int64  `json:"cellBytes"`
+	BrokerBytes    int64  `json:"cellBytes"`
 	RetainedBytes  int64  `json:"retainedBytes"`
-	CellMaxBytes   int64  `json:"cellMaxBytes"`
+	BrokerMaxBytes int64  `json:"cellMaxBytes"`
 	Queues         int    `json:"queues"`
 	GrantedTenants int    `json:"grantedTenants"`
 	RequireGrant   bool   `json:"requireGrant"`
@@ -77,10 +77,10 @@ type Status struct {
 
 // Status returns the current state without a call to the database or a peer.
 func (s *Service) Status() Status {
-	stats := s.rings.Stats()
+	stats := s.queues.Stats()
 	return Status{
-		Enabled: s.gate.enabled(), CellBytes: stats.Bytes, RetainedBytes: stats.RetainedBytes, CellMaxBytes: s.cfg.MaxBytes, Queues: stats.Queues,
-		GrantedTenants: len(*s.gate.grants.Load()), RequireGrant: s.cfg.RequireGrant, Epoch: s.rings.Epoch(),
+		Enabled: s.gate.enabled(), BrokerBytes: stats.Bytes, RetainedBytes: stats.RetainedBytes, BrokerMaxBytes: s.cfg.MaxBytes, Queues: stats.Queues,
+		GrantedTenants: len(*s.gate.grants.Load()), RequireGrant: s.cfg.RequireGrant, Epoch: s.queues.Epoch(),
 	}
 }
 

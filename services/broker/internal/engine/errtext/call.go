@@ -11,8 +11,8 @@ type CallError struct {
 func (e *CallError) Error() string { return fmt.Sprintf("%s failed: %v", e.verb, e.err) }
 func (e *CallError) Unwrap() error { return e.err }
 
-// Call wraps the error of the database call that verb names. It returns nil if err is nil.
-func Call(verb string, err error) error {
+// Failed wraps the error of the database call that verb names. It returns nil if err is nil.
+func Failed(verb string, err error) error {
 	if err == nil {
 		return nil
 	}

@@ -10,8 +10,8 @@ import (
 
 // Texts for errors that do not come from the database server.
 const (
-	Pool    = "pool"
-	Timeout = "the database did not answer in time"
+	PoolText    = "pool"
+	TimeoutText = "the database did not answer in time"
 )
 
 // coded is an error from the database server.
@@ -20,29 +20,29 @@ type coded interface {
 	SQLState() string
 }
 
-// Of returns the client's text for an error. For a server error that is the server's message,
+// ErrorText returns the client's text for an error. For a server error that is the server's message,
 // without the context that callers wrapped around it.
-func Of(err error) string {
-	text, answered := Database(err)
+func ErrorText(err error) string {
+	text, answered := ServerText(err)
 	switch {
 	case answered:
 		return text
 	case errors.Is(err, pgdb.ErrPool):
-		return Pool
+		return PoolText
 	case errors.Is(err, pgdb.ErrStandbyWait), errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		return Timeout
+		return TimeoutText
 	default:
 		return err.Error()
 	}
 }
 
-// Database returns the server's message if err comes from the database server.
-func Database(err error) (text string, ok bool) {
+// ServerText returns the server's message if err comes from the database server.
+func ServerText(err error) (text string, ok bool) {
 	var db coded
 	if !errors.As(err, &db) {
 		return "", false
 	}
-	return message(db), true
+	return serverMessage(db), true
 }
 
 // Canceled reports whether the database cancelled a statement that took too long.
@@ -51,9 +51,9 @@ func Canceled(err error) bool {
 	return errors.As(err, &db) && db.SQLState() == "57014"
 }
 
-// message strips the prefix ("ERROR: ") and the suffix (" (SQLSTATE ...)") that the driver adds to
+// serverMessage strips the prefix ("ERROR: ") and the suffix (" (SQLSTATE ...)") that the driver adds to
 // the server's message.
-func message(err coded) string {
+func serverMessage(err coded) string {
 	text := strings.TrimSuffix(err.Error(), " (SQLSTATE "+err.SQLState()+")")
 	if severity, rest, ok := strings.Cut(text, ": "); ok && strings.ToUpper(severity) == severity {
 		return rest

@@ -22,12 +22,12 @@ func TestOf(t *testing.T) {
 	}{
 		"message of the database": {wrap(&pgconn.PgError{Severity: "ERROR", Code: "22P02", Message: `invalid: "x (SQLSTATE 1)"`}), `invalid: "x (SQLSTATE 1)"`},
 		"no connection":           {wrap(errors.Join(pgdb.ErrPool, context.DeadlineExceeded)), "pool"},
-		"deadline":                {wrap(context.DeadlineExceeded), errtext.Timeout},
+		"deadline":                {wrap(context.DeadlineExceeded), errtext.TimeoutText},
 		"anything else":           {errors.New("x"), "x"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			require.Equal(t, c.want, errtext.Of(c.err))
+			require.Equal(t, c.want, errtext.ErrorText(c.err))
 		})
 	}
 }

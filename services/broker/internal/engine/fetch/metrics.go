@@ -10,9 +10,9 @@ import (
 	"github.com/queenmq/queen/pkg/telemetry"
 )
 
-type metrics struct{ records, probes *telemetry.Counter }
+type fetchMetrics struct{ records, probes *telemetry.Counter }
 
-func newMetrics(meter metric.Meter, waiting *atomic.Int64) (*metrics, error) {
+func newFetchMetrics(meter metric.Meter, waiting *atomic.Int64) (*fetchMetrics, error) {
 	records, errRecords := telemetry.NewCounters(meter, "queen.fetch.records", "Records that fetches returned.")
 	probes, errProbes := telemetry.NewCounters(meter, "queen.fetch.probes", "Statements that checked the positions of waiting fetches.")
 	_, errWaiting := meter.Int64ObservableGauge("queen.fetch.waiting", metric.WithDescription("Fetches that wait at this broker."),
@@ -20,5 +20,5 @@ func newMetrics(meter metric.Meter, waiting *atomic.Int64) (*metrics, error) {
 			o.Observe(waiting.Load())
 			return nil
 		}))
-	return &metrics{records: records.With(), probes: probes.With()}, errors.Join(errRecords, errProbes, errWaiting)
+	return &fetchMetrics{records: records.With(), probes: probes.With()}, errors.Join(errRecords, errProbes, errWaiting)
 }

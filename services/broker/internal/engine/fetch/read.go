@@ -21,22 +21,22 @@ import (
 )
 
 const (
-	// leastResponse is the smallest reservation that a fetch waits for.
-	leastResponse = 4 << 10
+	// leastFetchResponse is the smallest reservation that a fetch waits for.
+	leastFetchResponse = 4 << 10
 	// recordReserve limits the reservation for the first record of a large segment. Without one, many
 	// fetches could pass together and then overdraw the budget.
 	recordReserve = 4 << 20
 	// freeMemory is the memory for segments that needs no reservation, because admission limits how
 	// many fetches use it at once.
 	freeMemory = 256 << 10
-	// memoryTimeout is how long a fetch waits for memory.
-	memoryTimeout = 10 * time.Second
+	// fetchMemoryTimeout is how long a fetch waits for memory.
+	fetchMemoryTimeout = 10 * time.Second
 	// retryTimeout is how long a failed statement is retried.
 	retryTimeout = 2 * time.Second
-	// entryBytes and recordBytes are upper estimates of an entry and a record in a response, without
+	// fetchEntryBytes and recordBytes are upper estimates of an entry and a record in a response, without
 	// their names, texts and payloads.
-	entryBytes  = 160
-	recordBytes = 96
+	fetchEntryBytes = 160
+	recordBytes     = 96
 )
 
 // errFull stops the decoding of a segment.
@@ -47,21 +47,21 @@ var errFull = errors.New("no room for the next record")
 // Like a pop, it takes memory for the response first and for segments second. It waits only for the
 // least that it needs, so responses get shorter under memory pressure (invariant byte-bounds).
 type read struct {
-	*Service
+	*Fetcher
 	tenant  uuid.UUID
 	entries []store.FetchEntry
-	encoder Encoder
+	encoder FetchEncoder
 
-	reply, segments budget.Hold
-	results         []Entry
+	reply, segments budget.Reservation
+	results         []FetchEntry
 	records         []byte           // of all entries, in the order in which they were served
 	count           int              // of records
 	record          wire.FetchRecord // the current one; a local variable would escape through the encoder
 	opened          []byte           // the current payload, if it was encrypted
 }
 
-func (s *Service) newRead(tenant uuid.UUID, entries []wire.FetchEntry, encoder Encoder) *read {
-	r := &read{Service: s, tenant: tenant, encoder: encoder, entries: make([]store.FetchEntry, len(entries)), reply: s.Replies.Budget().Hold(), segments: s.Decoding.Hold()}
+func (s *Fetcher) newRead(tenant uuid.UUID, entries []wire.FetchEntry, encoder FetchEncoder) *read {
+	r := &read{Fetcher: s, tenant: tenant, encoder: encoder, entries: make([]store.FetchEntry, len(entries)), reply: s.Replies.Budget().Reservation(), segments: s.Decoding.Reservation()}
 	for i, e := range entries {
 		r.entries[i] = store.FetchEntry(e)
 	}
@@ -78,7 +78,7 @@ func (r *read) release() {
 
 // decided reports whether an entry has records or an error.
 func (r *read) decided() bool {
-	return r.count > 0 || slices.ContainsFunc(r.results, func(e Entry) bool { return e.Error != "" })
+	return r.count > 0 || slices.ContainsFunc(r.results, func(e FetchEntry) bool { return e.Error != "" })
 }
 
 // run reads all entries. It starts at a random one, so that the same entries cannot use up every response.
@@ -102,9 +102,9 @@ func (r *read) run(ctx context.Context) error {
 // reserve waits for memory. A large segment may hold a record beyond the response's reservation, so
 // it also waits while such records overdraw the budget.
 func (r *read) reserve(ctx context.Context, segments int64) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, memoryTimeout, admission.ErrOverloaded)
+	ctx, cancel := context.WithTimeoutCause(ctx, fetchMemoryTimeout, admission.ErrOverloaded)
 	defer cancel()
-	if err := r.reply.Grow(ctx, max(leastResponse, min(segments, recordReserve))); err != nil {
+	if err := r.reply.Grow(ctx, max(leastFetchResponse, min(segments, recordReserve))); err != nil {
 		return err
 	}
 	if err := r.segments.Grow(ctx, segments); err != nil || r.Decoding.Small(segments) {
@@ -115,7 +115,7 @@ func (r *read) reserve(ctx context.Context, segments int64) error {
 
 // attempt runs the statement and decodes its result, unless it needs more memory for a segment.
 func (r *read) attempt(ctx context.Context, first int) (need int64, err error) {
-	leave, err := r.Admission.Acquire(ctx, admission.Pop)
+	leave, err := r.Admission.Acquire(ctx, admission.ClassPop)
 	if err != nil {
 		return 0, err
 	}
@@ -152,7 +152,7 @@ func (r *read) limits(first int) store.FetchLimits {
 
 // decode turns the result of the statement into r.results.
 func (r *read) decode(ctx context.Context, fetched []store.Fetched, limits store.FetchLimits) {
-	r.results = make([]Entry, len(fetched))
+	r.results = make([]FetchEntry, len(fetched))
 	r.records = r.Replies.Get(int(min(estimate(fetched), limits.Bytes)))
 	spans := make([][2]int, len(fetched))
 	for n := range fetched {
@@ -180,8 +180,8 @@ func estimate(fetched []store.Fetched) (n int64) {
 }
 
 // decodeEntry appends the records of an entry to r.records, and returns the rest of its result.
-func (r *read) decodeEntry(ctx context.Context, e *store.FetchEntry, f *store.Fetched, limit int) Entry {
-	result := Entry{FetchResult: wire.FetchResult{Queue: e.Queue, Partition: e.Partition, HasWatermarks: f.State != store.FetchUnknown, High: f.High, Start: f.Start}}
+func (r *read) decodeEntry(ctx context.Context, e *store.FetchEntry, f *store.Fetched, limit int) FetchEntry {
+	result := FetchEntry{FetchResult: wire.FetchResult{Queue: e.Queue, Partition: e.Partition, HasWatermarks: f.State != store.FetchUnknown, High: f.High, Start: f.Start}}
 	var damage error
 	switch f.State {
 	case store.FetchUnknown:
@@ -207,7 +207,7 @@ func (r *read) decodeEntry(ctx context.Context, e *store.FetchEntry, f *store.Fe
 // decodeRecords appends records until the entry's share or the limit of the response is reached. The
 // first record of an entry may exceed the former, and the first of the response the latter. Damage is
 // an error only at the entry's offset, so that a reader gets everything before it.
-func (r *read) decodeRecords(result *Entry, e *store.FetchEntry, f *store.Fetched, limit int) error {
+func (r *read) decodeRecords(result *FetchEntry, e *store.FetchEntry, f *store.Fetched, limit int) error {
 	began, next := len(r.records), e.Offset
 	for i := range f.Segments {
 		s := &f.Segments[i]
@@ -240,7 +240,7 @@ func (r *read) decodeRecords(result *Entry, e *store.FetchEntry, f *store.Fetche
 }
 
 // add appends r.record if it is the first of the response, or if r.records stays within end bytes.
-func (r *read) add(to *Entry, first bool, end int) bool {
+func (r *read) add(to *FetchEntry, first bool, end int) bool {
 	size := len(r.records)
 	if r.count > 0 && size+len(r.record.Payload) > end {
 		return false
@@ -249,7 +249,7 @@ func (r *read) add(to *Entry, first bool, end int) bool {
 	if r.count > 0 && len(grown) > end {
 		return false
 	}
-	if _, keep := r.encoder.(keepMessages); keep {
+	if _, keep := r.encoder.(keepRecords); keep {
 		to.Messages = append(to.Messages, r.record)
 	}
 	r.records = grown
@@ -258,12 +258,12 @@ func (r *read) add(to *Entry, first bool, end int) bool {
 }
 
 // result puts the records into the order of the request, in a buffer that stays charged to the budget.
-func (r *read) result() *Result {
-	size := len(r.records) + entryBytes
+func (r *read) result() *FetchResult {
+	size := len(r.records) + fetchEntryBytes
 	for i := range r.results {
-		size += entryBytes + len(r.results[i].Queue) + len(r.results[i].Partition) + len(r.results[i].Detail)
+		size += fetchEntryBytes + len(r.results[i].Queue) + len(r.results[i].Partition) + len(r.results[i].Detail)
 	}
-	result := &Result{Entries: r.results, Paused: r.count == 0 && r.Maintenance()}
+	result := &FetchResult{Entries: r.results, Paused: r.count == 0 && r.Maintenance()}
 	result.Buffer = r.Replies.Charge(r.encoder.Finish(r.Replies.Get(size), result), &r.reply)
 	for i := range result.Entries {
 		result.Entries[i].Records = nil // release returns their memory

@@ -14,26 +14,26 @@ const (
 	// All positions are probed every recheckEvery, or less often if that is slow. This finds what nothing
 	// announces: the end of a delay or of pop maintenance, and lost hints.
 	recheckEvery = 250 * time.Millisecond
-	// recheckShare limits the re-checks of all positions to 1/recheckShare of the time, and hintShare
+	// fetchProbeShare limits the re-checks of all positions to 1/fetchProbeShare of the time, and hintShare
 	// does the same for the probes after announcements.
-	recheckShare = 20
-	hintShare    = 4
+	fetchProbeShare = 20
+	hintShare       = 4
 	// probeBatch is how many positions one statement asks about.
 	probeBatch = 4096
 	// probeTimeout bounds one statement.
 	probeTimeout = 5 * time.Second
 )
 
-// Polls returns the probes of waiting fetches, for poller.Run. Announcements during the pause after a probe share the next.
-func (s *Service) Polls() []poller.Poll {
+// Polls returns the probes of waiting fetches, for poller.RunPolls. Announcements during the pause after a probe share the next.
+func (s *Fetcher) Polls() []poller.Poll {
 	return []poller.Poll{
-		{Name: "fetches", Every: recheckEvery, Share: recheckShare, Run: func(ctx context.Context) error { return s.probe(ctx, true) }},
+		{Name: "fetches", Every: recheckEvery, Share: fetchProbeShare, Run: func(ctx context.Context) error { return s.probe(ctx, true) }},
 		{Name: "announced fetches", Kicks: s.watches.kicked, Share: hintShare, Rest: wake.Tick, Run: func(ctx context.Context) error { return s.probe(ctx, false) }},
 	}
 }
 
 // probe signals the fetches that have something to read. After a failure they keep waiting.
-func (s *Service) probe(ctx context.Context, all bool) error {
+func (s *Fetcher) probe(ctx context.Context, all bool) error {
 	due := s.watches.take(all)
 	if s.Maintenance() {
 		return nil
@@ -46,7 +46,7 @@ func (s *Service) probe(ctx context.Context, all bool) error {
 	return nil
 }
 
-func (s *Service) probeSome(ctx context.Context, watches []*watch) error {
+func (s *Fetcher) probeSome(ctx context.Context, watches []*positionWatch) error {
 	positions := make([]store.FetchPosition, len(watches))
 	for i, w := range watches {
 		positions[i] = w.position

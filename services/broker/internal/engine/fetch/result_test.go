@@ -19,7 +19,7 @@ import (
 
 // fixedStore returns the same segments for every fetch.
 type fixedStore struct {
-	Store
+	FetchStore
 	fetched []store.Fetched
 }
 
@@ -41,15 +41,15 @@ func TestResultHoldsEachEntrysShareUntilRelease(t *testing.T) {
 	}
 	reader, err := segment.NewReader(0)
 	require.NoError(t, err)
-	gate, err := admission.New(admission.Config{Slots: 2}, noop.Meter{})
+	gate, err := admission.NewAdmission(admission.AdmissionConfig{Slots: 2}, noop.Meter{})
 	require.NoError(t, err)
-	memory := budget.New(1 << 20)
-	s, err := New(Deps{Store: stored, Reader: reader, Admission: gate, Replies: pop.NewBufferPool(memory), Maintenance: func() bool { return false }, Meter: noop.Meter{}})
+	memory := budget.NewBudget(1 << 20)
+	s, err := NewFetcher(FetchDeps{Store: stored, Reader: reader, Admission: gate, Replies: pop.NewBufferPool(memory), Maintenance: func() bool { return false }, Meter: noop.Meter{}})
 	require.NoError(t, err)
 
 	r, err := s.Fetch(t.Context(), uuid.Nil, wire.Fetch{Entries: make([]wire.FetchEntry, 2)}, nil)
 	require.NoError(t, err)
-	clear(s.Replies.Get(leastResponse)[:leastResponse]) // another request reuses the buffer that the fetch has returned
+	clear(s.Replies.Get(leastFetchResponse)[:leastFetchResponse]) // another request reuses the buffer that the fetch has returned
 	require.Equal(t, []wire.FetchRecord{{TransactionID: "a0", Payload: []byte("10")}, {Offset: 1, TransactionID: "b0", Payload: []byte("20")}}, r.Entries[0].Messages)
 	require.Equal(t, []wire.FetchRecord{{TransactionID: "a1", Payload: []byte("11")}}, r.Entries[1].Messages)
 	require.Positive(t, memory.Used())

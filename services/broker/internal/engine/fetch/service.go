@@ -23,54 +23,54 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/notify/wake"
 )
 
-// A waiting fetch keeps its goroutine and its caller's buffers, so it counts as basePlaces parked pops,
-// and as one more for every entriesPerPlace entries.
+// A waiting fetch keeps its goroutine and its caller's buffers, so it counts as baseWeight parked pops,
+// and as one more for every entriesPerWeight entries.
 const (
-	basePlaces      = 4
-	entriesPerPlace = 8
+	baseWeight       = 4
+	entriesPerWeight = 8
 )
 
-// Store is the part of the store that fetching needs.
-type Store interface {
+// FetchStore is the part of the store that fetching needs.
+type FetchStore interface {
 	Fetch(ctx context.Context, tenant uuid.UUID, entries []store.FetchEntry, limits store.FetchLimits) ([]store.Fetched, int64, error)
 	ProbeFetches(ctx context.Context, positions []store.FetchPosition) ([]int, error)
 }
 
 // Parking limits the requests that wait at a broker.
 type Parking interface {
-	TakePlaces(n int) bool
-	ReturnPlaces(n int)
+	CountAsParked(n int) bool
+	UncountAsParked(n int)
 }
 
-// Deps holds the dependencies of a Service.
-type Deps struct {
-	Store       Store
+// FetchDeps holds the dependencies of a Fetcher.
+type FetchDeps struct {
+	Store       FetchStore
 	Reader      *segment.Reader
 	Keys        *envelope.Keyring // nil if the broker has no encryption keys
-	Admission   *admission.Gate
+	Admission   *admission.Admission
 	Hub         *wake.Hub
 	Parking     Parking
 	Replies     *pop.BufferPool
-	Decoding    *budget.Budget    // for the segments that are read and decoded
-	Maintenance func() bool       // reports pop maintenance mode
-	Suspensions *suspension.Watch // may be nil
+	Decoding    *budget.Budget          // for the segments that are read and decoded
+	Maintenance func() bool             // reports pop maintenance mode
+	Suspensions *suspension.Suspensions // may be nil
 	Meter       metric.Meter
 	Logger      *slog.Logger
 }
 
-// Service serves fetches. It is safe for concurrent use.
-type Service struct {
-	Deps
+// Fetcher serves fetches. It is safe for concurrent use.
+type Fetcher struct {
+	FetchDeps
 	watches *watches
-	metrics *metrics
+	metrics *fetchMetrics
 	waiting atomic.Int64
 }
 
-// New builds a Service. It fails only when an instrument cannot be created.
-func New(deps Deps) (*Service, error) {
-	s := &Service{Deps: deps, watches: newWatches(deps.Hub)}
+// NewFetcher builds a Fetcher. It fails only when an instrument cannot be created.
+func NewFetcher(deps FetchDeps) (*Fetcher, error) {
+	s := &Fetcher{FetchDeps: deps, watches: newWatches(deps.Hub)}
 	var err error
-	if s.metrics, err = newMetrics(deps.Meter, &s.waiting); err != nil {
+	if s.metrics, err = newFetchMetrics(deps.Meter, &s.waiting); err != nil {
 		return nil, fmt.Errorf("create fetch metrics: %w", err)
 	}
 	return s, nil
@@ -78,9 +78,9 @@ func New(deps Deps) (*Service, error) {
 
 // Fetch serves one request. It waits up to req.MaxWait for an entry to have records or an error, or
 // until the hub is closed. encoder may be nil. The caller releases the result.
-func (s *Service) Fetch(ctx context.Context, tenant uuid.UUID, req wire.Fetch, encoder Encoder) (*Result, error) {
+func (s *Fetcher) Fetch(ctx context.Context, tenant uuid.UUID, req wire.Fetch, encoder FetchEncoder) (*FetchResult, error) {
 	if encoder == nil {
-		encoder = keepMessages{}
+		encoder = keepRecords{}
 	}
 	deadline := time.Now().Add(req.MaxWait)
 	r := s.newRead(tenant, req.Entries, encoder)
@@ -98,13 +98,13 @@ func (s *Service) Fetch(ctx context.Context, tenant uuid.UUID, req wire.Fetch, e
 
 // wait repeats the read whenever a probe has found something. If the wait ends first, r keeps the
 // result of its last run.
-func (s *Service) wait(ctx context.Context, r *read, deadline time.Time) error {
+func (s *Fetcher) wait(ctx context.Context, r *read, deadline time.Time) error {
 	r.release()
-	places := basePlaces + len(r.entries)/entriesPerPlace
-	if !s.Parking.TakePlaces(places) {
+	weight := baseWeight + len(r.entries)/entriesPerWeight
+	if !s.Parking.CountAsParked(weight) {
 		return admission.ErrOverloaded
 	}
-	defer s.Parking.ReturnPlaces(places)
+	defer s.Parking.UncountAsParked(weight)
 	found, leave := s.watches.join(r.tenant, r.entries)
 	defer leave()
 	s.waiting.Add(1)

@@ -15,8 +15,8 @@ import (
 // classPrefix starts the class of a watch in the hub. No consumer group has a control character.
 const classPrefix = "\x1ffetch "
 
-// watch is a position at which fetches wait. watches.mu protects its waiter and its fetches.
-type watch struct {
+// positionWatch is a position at which fetches wait. watches.mu protects its waiter and its fetches.
+type positionWatch struct {
 	position store.FetchPosition
 	topic    wake.Topic
 	waiter   *wake.Waiter
@@ -29,20 +29,20 @@ type watches struct {
 	kicked chan struct{} // holds a token while announced may have elements
 
 	mu  sync.Mutex // protects all and each watch; taken before the lock of the hub
-	all map[store.FetchPosition]*watch
+	all map[store.FetchPosition]*positionWatch
 
 	announcedMu sync.Mutex // protects announced; taken after the lock of the hub
-	announced   map[*watch]struct{}
+	announced   map[*positionWatch]struct{}
 }
 
 func newWatches(hub *wake.Hub) *watches {
-	return &watches{hub: hub, kicked: make(chan struct{}, 1), all: map[store.FetchPosition]*watch{}, announced: map[*watch]struct{}{}}
+	return &watches{hub: hub, kicked: make(chan struct{}, 1), all: map[store.FetchPosition]*positionWatch{}, announced: map[*positionWatch]struct{}{}}
 }
 
 // join adds a fetch to the watches of its entries. found receives a token when one of them has
 // something to read.
 func (ws *watches) join(tenant uuid.UUID, entries []store.FetchEntry) (found <-chan struct{}, leave func()) {
-	fetch, joined := make(chan struct{}, 1), make([]*watch, 0, len(entries))
+	fetch, joined := make(chan struct{}, 1), make([]*positionWatch, 0, len(entries))
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	for _, e := range entries {
@@ -58,20 +58,20 @@ func (ws *watches) join(tenant uuid.UUID, entries []store.FetchEntry) (found <-c
 }
 
 // watchAt returns the watch of a position, and creates it if necessary. The caller holds ws.mu.
-func (ws *watches) watchAt(p store.FetchPosition) *watch {
+func (ws *watches) watchAt(p store.FetchPosition) *positionWatch {
 	w := ws.all[p]
 	if w != nil {
 		return w
 	}
-	w = &watch{position: p, fetches: map[chan struct{}]struct{}{}}
+	w = &positionWatch{position: p, fetches: map[chan struct{}]struct{}{}}
 	w.topic = wake.Topic{Tenant: p.Tenant, Queue: p.Queue, Partition: p.Partition, Class: classPrefix + strconv.FormatInt(p.Offset, 10)}
-	w.waiter = ws.hub.Register(w.topic, wake.Func(func() { ws.announce(w) }))
+	w.waiter = ws.hub.Register(w.topic, wake.SleeperFunc(func() { ws.announce(w) }))
 	ws.all[p] = w
 	ws.announce(w) // take makes the waiter idle
 	return w
 }
 
-func (ws *watches) leave(fetch chan struct{}, joined []*watch) {
+func (ws *watches) leave(fetch chan struct{}, joined []*positionWatch) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	for _, w := range joined {
@@ -83,7 +83,7 @@ func (ws *watches) leave(fetch chan struct{}, joined []*watch) {
 }
 
 // announce asks for a probe of a watch whose waiter is busy. It does not block.
-func (ws *watches) announce(w *watch) {
+func (ws *watches) announce(w *positionWatch) {
 	ws.announcedMu.Lock()
 	ws.announced[w] = struct{}{}
 	ws.announcedMu.Unlock()
@@ -95,12 +95,12 @@ func (ws *watches) announce(w *watch) {
 
 // take returns the announced watches, or all of them. Their waiters become idle before the probe, so
 // that an announcement during it causes another.
-func (ws *watches) take(all bool) (due []*watch) {
+func (ws *watches) take(all bool) (due []*positionWatch) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	ws.announcedMu.Lock()
 	announced := ws.announced
-	ws.announced = map[*watch]struct{}{}
+	ws.announced = map[*positionWatch]struct{}{}
 	ws.announcedMu.Unlock()
 	for w := range announced {
 		if len(w.fetches) == 0 {
@@ -120,7 +120,7 @@ func (ws *watches) take(all bool) (due []*watch) {
 }
 
 // signal makes the fetches of a watch read again.
-func (ws *watches) signal(w *watch) {
+func (ws *watches) signal(w *positionWatch) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	for fetch := range w.fetches {

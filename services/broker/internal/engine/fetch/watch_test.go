@@ -19,7 +19,7 @@ import (
 
 // growingLog is a store in which every partition has the same high watermark.
 type growingLog struct {
-	Store
+	FetchStore
 	high, probes atomic.Int64
 }
 
@@ -37,9 +37,9 @@ func TestWatchesFindWritesWithAndWithoutAnAnnouncement(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		log, hub, tenant := &growingLog{}, wake.NewHub(), uuid.New()
-		s, err := New(Deps{Store: log, Hub: hub, Maintenance: func() bool { return false }, Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler)})
+		s, err := NewFetcher(FetchDeps{Store: log, Hub: hub, Maintenance: func() bool { return false }, Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler)})
 		require.NoError(t, err)
-		go func() { _ = poller.Run(t.Context(), s.Logger, s.Polls()...) }()
+		go func() { _ = poller.RunPolls(t.Context(), s.Logger, s.Polls()...) }()
 		settle := func() {
 			time.Sleep(4 * wake.Tick)
 			synctest.Wait()
@@ -55,7 +55,7 @@ func TestWatchesFindWritesWithAndWithoutAnAnnouncement(t *testing.T) {
 		first, leaveFirst := join(0)
 		second, leaveSecond := join(1)
 		var popWoken atomic.Bool
-		pop := hub.Register(wake.Topic{Tenant: tenant, Queue: "q", Partition: "p", Class: "g"}, wake.Func(func() { popWoken.Store(true) }))
+		pop := hub.Register(wake.Topic{Tenant: tenant, Queue: "q", Partition: "p", Class: "g"}, wake.SleeperFunc(func() { popWoken.Store(true) }))
 		defer pop.Close()
 		require.False(t, pop.Rest())
 		settle()

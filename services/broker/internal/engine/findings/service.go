@@ -55,7 +55,7 @@ type Deps struct {
 	Store     *store.Store
 	Spool     *spool.Spool // nil without one
 	Modes     *modes.Modes
-	Switches  *quota.Keeper
+	Switches  *quota.Quotas
 	Ephemeral *ephemeral.Service
 	Calls     *dbcall.Recorder
 	Logger    *slog.Logger

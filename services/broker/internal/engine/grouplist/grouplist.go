@@ -28,20 +28,20 @@ const (
 	tenantsMax = 64
 )
 
-// States are the states of a group.
-var States = []string{"halted", "paused", "lagging", "pending", "caught_up"}
+// GroupStates are the states of a group.
+var GroupStates = []string{"halted", "paused", "lagging", "pending", "caught_up"}
 
-// Sorts are the orders of the list. The first is the default.
-var Sorts = []string{"worst", "pending", "name"}
+// GroupSorts are the orders of the list. The first is the default.
+var GroupSorts = []string{"worst", "pending", "name"}
 
-// Store computes the figures.
-type Store interface {
+// GroupListStore computes the figures.
+type GroupListStore interface {
 	GroupSummaries(ctx context.Context, tenant uuid.UUID, queue string) ([]store.GroupSummary, error)
 }
 
-// List serves pages of groups. It is safe for concurrent use.
-type List struct {
-	store  Store
+// GroupList serves pages of groups. It is safe for concurrent use.
+type GroupList struct {
+	store  GroupListStore
 	recent *lru.Cache[uuid.UUID, snapshot]
 }
 
@@ -51,28 +51,28 @@ type snapshot struct {
 	at, expires time.Time
 }
 
-// New returns a List that reads from s.
-func New(s Store) *List {
+// NewGroupList returns a GroupList that reads from s.
+func NewGroupList(s GroupListStore) *GroupList {
 	recent, _ := lru.New[uuid.UUID, snapshot](tenantsMax) // it fails only for a size below 1
-	return &List{s, recent}
+	return &GroupList{s, recent}
 }
 
 // Reset drops the lists that were kept for reuse.
-func (l *List) Reset() { l.recent.Purge() }
+func (l *GroupList) Reset() { l.recent.Purge() }
 
-// Query selects a page. Empty values do not filter.
-type Query struct {
+// GroupQuery selects a page. Empty values do not filter.
+type GroupQuery struct {
 	Queue    string
 	Group    string
 	Contains string // text in the group's name, in any letter case
 	State    string
 	Sort     string
-	After    *Key // nil for the first page
+	After    *GroupKey // nil for the first page
 	Limit    int
 }
 
-// Page is the response to a Query.
-type Page struct {
+// GroupPage is the response to a GroupQuery.
+type GroupPage struct {
 	Groups     []store.GroupSummary `json:"groups"`
 	Total      int                  `json:"total"`
 	States     map[string]int       `json:"states"`
@@ -82,16 +82,16 @@ type Page struct {
 }
 
 // Page returns one page of a tenant's groups.
-func (l *List) Page(ctx context.Context, tenant uuid.UUID, q Query) (Page, error) {
+func (l *GroupList) Page(ctx context.Context, tenant uuid.UUID, q GroupQuery) (GroupPage, error) {
 	s, err := l.read(ctx, tenant, q.Queue)
 	if err != nil {
-		return Page{}, err
+		return GroupPage{}, err
 	}
-	page := Page{
+	page := GroupPage{
 		Groups: []store.GroupSummary{}, States: map[string]int{},
 		ComputedAt: s.at.UTC().Format("2006-01-02T15:04:05.000Z"), StatsAge: int(time.Since(s.at).Seconds()),
 	}
-	for _, state := range States {
+	for _, state := range GroupStates {
 		page.States[state] = 0
 	}
 	contains := strings.ToLower(q.Contains)
@@ -120,7 +120,7 @@ func (l *List) Page(ctx context.Context, tenant uuid.UUID, q Query) (Page, error
 }
 
 // read returns the groups of one queue, which are always live, or those of all queues.
-func (l *List) read(ctx context.Context, tenant uuid.UUID, queue string) (snapshot, error) {
+func (l *GroupList) read(ctx context.Context, tenant uuid.UUID, queue string) (snapshot, error) {
 	began := time.Now()
 	if s, ok := l.recent.Get(tenant); ok && queue == "" && began.Before(s.expires) {
 		return s, nil
@@ -136,15 +136,15 @@ func (l *List) read(ctx context.Context, tenant uuid.UUID, queue string) (snapsh
 	return s, nil
 }
 
-// Key is the place of a group in the list. A page token holds the key of the page's last group.
-type Key struct {
+// GroupKey is the place of a group in the list. A page token holds the key of the page's last group.
+type GroupKey struct {
 	Ranks [2]int64 `json:"r"`
 	Name  string   `json:"n"`
 	Queue string   `json:"q"`
 }
 
-func keyOf(g store.GroupSummary, sort string) Key {
-	k := Key{Name: g.Name, Queue: g.Queue}
+func keyOf(g store.GroupSummary, sort string) GroupKey {
+	k := GroupKey{Name: g.Name, Queue: g.Queue}
 	switch sort {
 	case "name":
 	case "pending":
@@ -155,18 +155,18 @@ func keyOf(g store.GroupSummary, sort string) Key {
 	return k
 }
 
-func (k Key) compare(other Key) int {
+func (k GroupKey) compare(other GroupKey) int {
 	return cmp.Or(slices.Compare(k.Ranks[:], other.Ranks[:]), cmp.Compare(k.Name, other.Name), cmp.Compare(k.Queue, other.Queue))
 }
 
-func (k Key) token() string {
+func (k GroupKey) token() string {
 	text, _ := json.Marshal(k) // numbers and strings always encode
 	return base64.RawURLEncoding.EncodeToString(text)
 }
 
-// ParseToken returns the key in a page token, or nil if the token is invalid.
-func ParseToken(token string) *Key {
-	var k Key
+// ParseGroupToken returns the key in a page token, or nil if the token is invalid.
+func ParseGroupToken(token string) *GroupKey {
+	var k GroupKey
 	text, err := base64.RawURLEncoding.DecodeString(token)
 	if err == nil && json.Unmarshal(text, &k) == nil && k.Name != "" {
 		return &k

@@ -29,9 +29,9 @@ func TestAListIsReusedForATimeThatGrowsWithItsCost(t *testing.T) {
 	t.Parallel()
 	for takes, reused := range map[time.Duration]time.Duration{100 * time.Millisecond: 2 * time.Second, time.Second: 10 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
-			list, tenant := grouplist.New(&slowStore{takes: takes}), uuid.New()
-			page := func(tenant uuid.UUID, queue string) grouplist.Page {
-				p, err := list.Page(t.Context(), tenant, grouplist.Query{Queue: queue, Limit: 1})
+			list, tenant := grouplist.NewGroupList(&slowStore{takes: takes}), uuid.New()
+			page := func(tenant uuid.UUID, queue string) grouplist.GroupPage {
+				p, err := list.Page(t.Context(), tenant, grouplist.GroupQuery{Queue: queue, Limit: 1})
 				require.NoError(t, err)
 				return p
 			}

@@ -14,8 +14,8 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
 )
 
-// Store is the part of the store that a Service uses.
-type Store interface {
+// holdStore is the part of the store that a Holds uses.
+type holdStore interface {
 	Stuck(ctx context.Context, f store.StuckFilter) (store.StuckPage, bool, error)
 	SegmentsAt(ctx context.Context, keys []store.SegmentKey, maxBytes int64) (map[store.SegmentKey]store.Segment, error)
 	BeginSkip(ctx context.Context, at store.Scope, offset *int64) (store.Head, error)
@@ -27,18 +27,18 @@ type Filer interface {
 	File(ctx context.Context, deadline time.Time, p deadletter.Poison) (rejection string, err error)
 }
 
-// Announcer tells waiting pops on all brokers that a cursor has moved.
-type Announcer interface {
+// holdAnnouncer tells waiting pops on all brokers that a cursor has moved.
+type holdAnnouncer interface {
 	CursorMoved(tenant uuid.UUID, queue, partition, group string)
 }
 
-// Service lists held partitions and skips messages. It is safe for concurrent use.
-type Service struct {
-	Store       Store
+// Holds lists held partitions and skips messages. It is safe for concurrent use.
+type Holds struct {
+	Store       holdStore
 	Reader      *segment.Reader
 	DeadLetters Filer
 	Registry    *leases.Registry
-	Announcer   Announcer
+	Announcer   holdAnnouncer
 	Counters    *collector.Counters
 	Logger      *slog.Logger
 }

@@ -27,7 +27,7 @@ type Skipped struct {
 // Skip dead-letters the message at the head of a partition and moves the cursor past it. That ends
 // a lease, a halt and a retry delay, but not a pause. If offset is given, it must be that of the
 // head, so that a repeated request cannot skip a second message.
-func (s *Service) Skip(ctx context.Context, at store.Scope, offset *int64) (Skipped, error) {
+func (s *Holds) Skip(ctx context.Context, at store.Scope, offset *int64) (Skipped, error) {
 	head, err := s.Store.BeginSkip(ctx, at, offset)
 	switch {
 	case err != nil:
@@ -67,7 +67,7 @@ func (s *Service) Skip(ctx context.Context, at store.Scope, offset *int64) (Skip
 
 // announce continues if the client disconnects. A failure only delays pops until the next rescan, so
 // it does not fail the skip, which the client would then repeat.
-func (s *Service) announce(ctx context.Context, at store.Scope) {
+func (s *Holds) announce(ctx context.Context, at store.Scope) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), skipTimeout)
 	defer cancel()
 	if err := s.Store.EndSkip(ctx, at); err != nil {

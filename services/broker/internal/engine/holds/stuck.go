@@ -15,7 +15,7 @@ import (
 const readBytes = 8 << 20
 
 // Stuck returns a page of a group's held partitions as JSON.
-func (s *Service) Stuck(ctx context.Context, f store.StuckFilter) ([]byte, error) {
+func (s *Holds) Stuck(ctx context.Context, f store.StuckFilter) ([]byte, error) {
 	page, found, err := s.Store.Stuck(ctx, f)
 	if err != nil {
 		return nil, err
@@ -30,7 +30,7 @@ func (s *Service) Stuck(ctx context.Context, f store.StuckFilter) ([]byte, error
 }
 
 // readHeads sets the transaction id of each head that is still stored, and clears its segment.
-func (s *Service) readHeads(ctx context.Context, partitions []store.StuckPartition) error {
+func (s *Holds) readHeads(ctx context.Context, partitions []store.StuckPartition) error {
 	var keys []store.SegmentKey
 	var heads []*store.StuckPartition
 	for i := range partitions {
@@ -58,7 +58,7 @@ func (s *Service) readHeads(ctx context.Context, partitions []store.StuckPartiti
 
 // readHead needs no encryption key, because only payloads are encrypted. A damaged segment leaves the
 // id unset, so that the other partitions are still listed.
-func (s *Service) readHead(ctx context.Context, seg store.Segment, p *store.StuckPartition) {
+func (s *Holds) readHead(ctx context.Context, seg store.Segment, p *store.StuckPartition) {
 	var id string
 	err := s.Reader.Unpack(seg.Blob, int(*p.Offset-seg.Base), 1, func(_ int, f segment.Frame) error {
 		id = strings.Clone(f.TransactionID)

@@ -55,7 +55,7 @@ func failed(r *wire.Refusal) bool {
 
 // failure maps the errors that the request did not cause.
 func failure(err error) *wire.Refusal {
-	text, fromServer := errtext.Database(err)
+	text, fromServer := errtext.ServerText(err)
 	switch {
 	case errors.Is(err, pgdb.ErrExhausted):
 		return unavailable("kv_pool_exhausted", "all connections for keys are in use")
@@ -64,7 +64,7 @@ func failure(err error) *wire.Refusal {
 	case errors.Is(err, pgdb.ErrStandbyWait):
 		return unavailable("kv_timeout", errtext.Detail(err))
 	case errors.Is(err, context.DeadlineExceeded), sqlState(err) == codeCanceled:
-		return unavailable("kv_timeout", errtext.Timeout)
+		return unavailable("kv_timeout", errtext.TimeoutText)
 	case !fromServer:
 		return unavailable("connection", "the connection to the database was lost")
 	}

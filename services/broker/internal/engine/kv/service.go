@@ -23,7 +23,7 @@ type Store interface {
 	KVNamespaces(ctx context.Context, tenant uuid.UUID) (store.RawJSON, error)
 }
 
-// Gate applies switches, quotas and rate limits. quota.Keeper implements it.
+// Gate applies switches, quotas and rate limits. quota.Quotas implements it.
 type Gate interface {
 	KV(tenant uuid.UUID, d quota.KVDemand) (*quota.Charge, error)
 	KVPoolRejected(reads, writes bool)

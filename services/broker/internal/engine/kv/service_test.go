@@ -65,14 +65,14 @@ func (quotas) KVQuotas(context.Context, int) ([]store.KVQuota, error) {
 	return []store.KVQuota{{Tenant: tenant, Granted: true, Enabled: true, MaxRows: &limit, KVRows: 99}}, nil
 }
 
-func newService(t testing.TB, cfg kv.Config, st kv.Store, of quota.Store) *kv.Service {
+func newService(t testing.TB, cfg kv.Config, st kv.Store, of quota.QuotaStore) *kv.Service {
 	t.Helper()
 	return newMeasuredService(t, cfg, st, of, noop.Meter{})
 }
 
-func newMeasuredService(t testing.TB, cfg kv.Config, st kv.Store, of quota.Store, meter metric.Meter) *kv.Service {
+func newMeasuredService(t testing.TB, cfg kv.Config, st kv.Store, of quota.QuotaStore, meter metric.Meter) *kv.Service {
 	t.Helper()
-	gate, err := quota.New(quota.Config{}, quota.Deps{Store: of, Meter: noop.Meter{}, Logger: logtest.New(t)})
+	gate, err := quota.NewQuotas(quota.QuotaConfig{}, quota.QuotaDeps{Store: of, Meter: noop.Meter{}, Logger: logtest.New(t)})
 	require.NoError(t, err)
 	require.NoError(t, gate.Start(t.Context()))
 	s, err := kv.New(cfg, kv.Deps{Store: st, Gate: gate, Meter: meter})

@@ -46,7 +46,7 @@ type Popper interface {
 type Deps struct {
 	Pushes       Pusher
 	Pops         Popper
-	Fetches      *fetch.Service
+	Fetches      *fetch.Fetcher
 	Acks         Acker
 	Transactions Transactor
 	PopDefaults  wire.PopDefaults
@@ -94,12 +94,12 @@ func (s *Service) BeginPop(ctx context.Context, call *entry.Call, req pop.Reques
 }
 
 // Fetch reads partitions from an offset. The encoder may be nil. The caller releases the result.
-func (s *Service) Fetch(ctx context.Context, call *entry.Call, req wire.Fetch, encoder fetch.Encoder) (*fetch.Result, error) {
+func (s *Service) Fetch(ctx context.Context, call *entry.Call, req wire.Fetch, encoder fetch.FetchEncoder) (*fetch.FetchResult, error) {
 	if err := call.AdmitFetch(&req); err != nil {
 		return nil, err
 	}
 	result, err := s.deps.Fetches.Fetch(ctx, call.Tenant, req, encoder)
-	return result, errtext.Call("fetch", err)
+	return result, errtext.Failed("fetch", err)
 }
 
 // Ack acknowledges messages and returns a result for each, also along with ack.ErrUnavailable.
@@ -117,7 +117,7 @@ func (s *Service) Extend(ctx context.Context, call *entry.Call, lease string, se
 		return wire.ExtendResult{LeaseID: lease}, err
 	}
 	result, err := s.deps.Acks.Extend(ctx, call.Tenant, lease, min(max(seconds, 1), math.MaxInt32))
-	return result, errtext.Call("renew", err)
+	return result, errtext.Failed("renew", err)
 }
 
 // CheckLeases returns the state of each lease: held, paused or ended.
@@ -126,7 +126,7 @@ func (s *Service) CheckLeases(ctx context.Context, call *entry.Call, leases []st
 		return nil, err
 	}
 	states, err := s.deps.Acks.LeaseStates(ctx, call.Tenant, leases)
-	return states, errtext.Call("check leases", err)
+	return states, errtext.Failed("check leases", err)
 }
 
 // Isolate records that a consumer handles nothing but the message of a lease, and returns the lease's state.
@@ -138,7 +138,7 @@ func (s *Service) Isolate(ctx context.Context, call *entry.Call, lease store.Cur
 	if errors.Is(err, store.ErrSeveralMessages) {
 		return "", entry.Invalid("%v; only a single message, such as a suspect, can be isolated", err)
 	}
-	return state, errtext.Call("isolate", err)
+	return state, errtext.Failed("isolate", err)
 }
 
 // Transact runs pushes, acks and operations on keys and timers atomically.

@@ -15,10 +15,10 @@ import (
 // bufferSize holds the randomness of 256 ids.
 const bufferSize = 4096
 
-// Source generates version 7 UUIDs that ascend within the process. It reads randomness in blocks
+// IDs generates version 7 UUIDs that ascend within the process. It reads randomness in blocks
 // and the clock once per call, which is several times faster than uuid.NewV7FromReader for a batch
 // of ids.
-type Source struct {
+type IDs struct {
 	readers sync.Pool     // of *bufio.Reader over crypto/rand
 	last    atomic.Uint64 // the time of the latest id, in steps
 }
@@ -27,28 +27,28 @@ type Source struct {
 // a millisecond has 3907 of them.
 const stepBits = 12
 
-// NewSource returns a source for concurrent use.
-func NewSource() *Source {
-	return &Source{readers: sync.Pool{New: func() any {
+// NewIDs returns a source for concurrent use.
+func NewIDs() *IDs {
+	return &IDs{readers: sync.Pool{New: func() any {
 		return bufio.NewReaderSize(rand.Reader, bufferSize)
 	}}}
 }
 
 // New returns one id.
-func (s *Source) New() (uuid.UUID, error) {
+func (s *IDs) New() (uuid.UUID, error) {
 	var id [1]uuid.UUID
 	err := s.Fill(id[:])
 	return id[0], err
 }
 
 // Fill sets every element of ids, in ascending order.
-func (s *Source) Fill(ids []uuid.UUID) error {
+func (s *IDs) Fill(ids []uuid.UUID) error {
 	r := s.readers.Get().(*bufio.Reader)
 	defer s.readers.Put(r)
 	at := s.reserve(uint64(len(ids)))
 	for i := range ids {
 		if _, err := io.ReadFull(r, ids[i][8:]); err != nil {
-			return fmt.Errorf("mint id: %w", err)
+			return fmt.Errorf("generate id: %w", err)
 		}
 		stamp(&ids[i], at+uint64(i))
 	}
@@ -57,7 +57,7 @@ func (s *Source) Fill(ids []uuid.UUID) error {
 
 // reserve allocates n consecutive time steps and returns the first. That is the current time, or
 // the next unused step if that is later.
-func (s *Source) reserve(n uint64) uint64 {
+func (s *IDs) reserve(n uint64) uint64 {
 	now := steps(time.Now())
 	for {
 		last := s.last.Load()

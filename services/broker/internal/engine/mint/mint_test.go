@@ -15,7 +15,7 @@ import (
 func TestFillAscendsWithoutRepeating(t *testing.T) {
 	t.Parallel()
 	ids := make([]uuid.UUID, 1000)
-	require.NoError(t, mint.NewSource().Fill(ids))
+	require.NoError(t, mint.NewIDs().Fill(ids))
 	for i, id := range ids {
 		require.Equal(t, uuid.Version(7), id.Version())
 		require.Equal(t, uuid.RFC4122, id.Variant())
@@ -27,7 +27,7 @@ func TestFillAscendsWithoutRepeating(t *testing.T) {
 
 func TestIDsContainTheTime(t *testing.T) {
 	t.Parallel()
-	s := mint.NewSource()
+	s := mint.NewIDs()
 	before := time.Now().UnixMilli()
 	ids := make([]uuid.UUID, 100)
 	require.NoError(t, s.Fill(ids))
@@ -41,7 +41,7 @@ func TestIDsContainTheTime(t *testing.T) {
 
 func TestConcurrentSourcesNeverShareAnID(t *testing.T) {
 	t.Parallel()
-	s := mint.NewSource()
+	s := mint.NewIDs()
 	all := make([][]uuid.UUID, 8)
 	var wg sync.WaitGroup
 	for i := range all {
@@ -69,7 +69,7 @@ func TestConcurrentSourcesNeverShareAnID(t *testing.T) {
 
 func BenchmarkFill100(b *testing.B) {
 	b.ReportAllocs()
-	s := mint.NewSource()
+	s := mint.NewIDs()
 	ids := make([]uuid.UUID, 100)
 	for b.Loop() {
 		if err := s.Fill(ids); err != nil {

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// FlushEvery is how often Flush should be called, and so how soon a new consumer is visible.
-	FlushEvery = time.Second
+	// ConsumersFlushInterval is how often Flush should be called, and so how soon a new consumer is visible.
+	ConsumersFlushInterval = time.Second
 	// rewriteEvery is how often groups that keep polling are written. It must be well below the time for
 	// which consumer_last_poll_v1 counts a group as polling.
 	rewriteEvery = 5 * time.Second
@@ -25,14 +25,14 @@ const (
 	writeRows = 2000
 )
 
-// Store keeps the times of polls.
-type Store interface {
+// ConsumerStore keeps the times of polls.
+type ConsumerStore interface {
 	RecordPolls(ctx context.Context, polls []store.Poll) error
 }
 
-// Tracker is safe for concurrent use. A nil Tracker records nothing.
-type Tracker struct {
-	store    Store
+// Consumers is safe for concurrent use. A nil Consumers records nothing.
+type Consumers struct {
+	store    ConsumerStore
 	flushing sync.Mutex // held throughout a Flush; taken before mu
 
 	mu        sync.Mutex // protects the fields below and those of every Activity
@@ -47,13 +47,13 @@ type Activity struct {
 	written time.Time // the database has the activity before this time
 }
 
-// New returns a Tracker that writes to s.
-func New(s Store) *Tracker {
-	return &Tracker{store: s, targets: map[store.PollTarget]*Activity{}}
+// NewConsumers returns a Consumers that writes to s.
+func NewConsumers(s ConsumerStore) *Consumers {
+	return &Consumers{store: s, targets: map[store.PollTarget]*Activity{}}
 }
 
 // Begin records the start of a pop. The caller passes the result to End.
-func (t *Tracker) Begin(target store.PollTarget) *Activity {
+func (t *Consumers) Begin(target store.PollTarget) *Activity {
 	if t == nil {
 		return nil
 	}
@@ -76,7 +76,7 @@ func (t *Tracker) Begin(target store.PollTarget) *Activity {
 }
 
 // End records the end of a pop.
-func (t *Tracker) End(a *Activity) {
+func (t *Consumers) End(a *Activity) {
 	if a == nil {
 		return
 	}
@@ -87,7 +87,7 @@ func (t *Tracker) End(a *Activity) {
 }
 
 // Flush writes the polls that are due. After an error, a later call writes the rest.
-func (t *Tracker) Flush(ctx context.Context) error {
+func (t *Consumers) Flush(ctx context.Context) error {
 	t.flushing.Lock()
 	defer t.flushing.Unlock()
 	now := time.Now()
@@ -105,7 +105,7 @@ func (t *Tracker) Flush(ctx context.Context) error {
 }
 
 // due returns the new targets and, every rewriteEvery, also the others that have polled. It then forgets the idle ones.
-func (t *Tracker) due(now time.Time) (polls []store.Poll) {
+func (t *Consumers) due(now time.Time) (polls []store.Poll) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	all := !now.Before(t.rewriteAt)

@@ -24,7 +24,7 @@ func (r *recorder) RecordPolls(_ context.Context, polls []store.Poll) error {
 }
 
 // flushAfter returns what a flush writes after some time.
-func (r *recorder) flushAfter(t *testing.T, tracker *Tracker, d time.Duration) []store.Poll {
+func (r *recorder) flushAfter(t *testing.T, tracker *Consumers, d time.Duration) []store.Poll {
 	t.Helper()
 	time.Sleep(d)
 	r.polls = nil
@@ -36,12 +36,12 @@ func TestWritesDependOnTimeAndNotOnPops(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r, target := new(recorder), store.PollTarget{Group: "g", Queue: "q"}
-		tracker := New(r)
+		tracker := NewConsumers(r)
 		require.Empty(t, r.flushAfter(t, tracker, 0))
 		waiting := tracker.Begin(target)
-		require.Len(t, r.flushAfter(t, tracker, FlushEvery), 1)
+		require.Len(t, r.flushAfter(t, tracker, ConsumersFlushInterval), 1)
 		tracker.End(tracker.Begin(target))
-		require.Empty(t, r.flushAfter(t, tracker, FlushEvery))
+		require.Empty(t, r.flushAfter(t, tracker, ConsumersFlushInterval))
 		require.Equal(t, []store.Poll{{PollTarget: target}}, r.flushAfter(t, tracker, rewriteEvery))
 
 		tracker.End(waiting)
@@ -57,13 +57,13 @@ func TestTargetsAreLimited(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := new(recorder)
-		tracker := New(r)
+		tracker := NewConsumers(r)
 		for i := range targetsMax + 1 {
 			tracker.End(tracker.Begin(store.PollTarget{Group: strconv.Itoa(i)}))
 		}
-		require.Len(t, r.flushAfter(t, tracker, FlushEvery), targetsMax)
+		require.Len(t, r.flushAfter(t, tracker, ConsumersFlushInterval), targetsMax)
 		require.Empty(t, r.flushAfter(t, tracker, rewriteEvery))
 		tracker.Begin(store.PollTarget{Group: "later"})
-		require.Len(t, r.flushAfter(t, tracker, FlushEvery), 1)
+		require.Len(t, r.flushAfter(t, tracker, ConsumersFlushInterval), 1)
 	})
 }

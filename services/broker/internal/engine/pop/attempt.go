@@ -61,7 +61,7 @@ type poll struct {
 func (s *Service) newPoll(ctx context.Context, req Request, worker string) poll {
 	return poll{
 		Service: s, req: req, worker: worker, span: trace.SpanFromContext(ctx),
-		memory: memory{response: s.Replies.Budget().Hold(), segments: s.Decoding.Hold()},
+		memory: memory{response: s.Replies.Budget().Reservation(), segments: s.Decoding.Reservation()},
 	}
 }
 
@@ -128,11 +128,11 @@ func (p *poll) admissionLimit() time.Duration { return max(time.Until(p.deadline
 // admit takes a slot.
 func (p *poll) admit(ctx context.Context) (release func(), err error) {
 	if p.deadline.IsZero() {
-		return p.Admission.Acquire(ctx, admission.Pop)
+		return p.Admission.Acquire(ctx, admission.ClassPop)
 	}
 	limited, cancel := context.WithTimeout(ctx, p.admissionLimit())
 	defer cancel()
-	release, err = p.Admission.Acquire(limited, admission.Pop)
+	release, err = p.Admission.Acquire(limited, admission.ClassPop)
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 		err = ErrOverloaded
 	}
@@ -154,7 +154,7 @@ func (p *poll) take(ctx context.Context, call func(ctx context.Context, args sto
 		var err error
 		began := time.Now()
 		claimed, err = call(ctx, args)
-		p.Batches.Fired(ctx, dbcall.Pop, messagesOf(claimed), time.Since(began))
+		p.Calls.Fired(ctx, dbcall.Pop, messagesOf(claimed), time.Since(began))
 		return err
 	})
 	p.metrics.claimed(p.req.Route, len(claimed), err)

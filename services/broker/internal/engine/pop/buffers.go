@@ -41,7 +41,7 @@ type Buffer struct {
 }
 
 // Charge turns a reservation into a charge for the capacity of buf, which lasts until Release.
-func (p *BufferPool) Charge(buf []byte, reserved *budget.Hold) Buffer {
+func (p *BufferPool) Charge(buf []byte, reserved *budget.Reservation) Buffer {
 	reserved.Detach(int64(cap(buf)))
 	return Buffer{buf, p}
 }

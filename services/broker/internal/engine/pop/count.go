@@ -61,7 +61,7 @@ func deliveryOf(c *store.Popped, now time.Time) (n collector.Counts) {
 // countResult counts a finished request. The queue's counters skip requests that were rejected or
 // whose client disconnected.
 func (p *Parked) countResult(ctx context.Context, err error) {
-	p.Polling.End(p.activity)
+	p.Consumers.End(p.activity)
 	switch p.metrics.countResult(ctx, p.req.Route, p.count, err) {
 	case delivered:
 		p.delivered.PopRequests = 1

@@ -37,7 +37,7 @@ func (s *Service) runCursors(ctx context.Context) {
 
 func (s *Service) seedCursors(ctx context.Context) error {
 	for {
-		release, err := s.Admission.Acquire(ctx, admission.Maint)
+		release, err := s.Admission.Acquire(ctx, admission.ClassMaint)
 		if err != nil {
 			return err
 		}

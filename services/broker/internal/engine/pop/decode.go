@@ -45,7 +45,7 @@ type decoding struct {
 	base     int64  // offset of the first message in the current segment
 	count    int    // messages written
 	hash     bool
-	leased   []leases.Partition // the partitions written, if the registry needs them
+	leased   []leases.LeasedPartition // the partitions written, if the registry needs them
 	keys     *envelope.Keyring
 	opened   []byte // the current payload, if it was encrypted
 }
@@ -198,7 +198,7 @@ func (p *poll) decodePartition(ctx context.Context, r *decoding, c *store.Popped
 	}
 	if r.hash {
 		p.Registry.Delivered(c.PartitionID, p.req.Query.Group, p.worker, batchEnd(c), r.hashes, p.rememberedFor())
-		r.leased = append(r.leased, leases.Partition{Partition: c.PartitionID, Group: p.req.Query.Group})
+		r.leased = append(r.leased, leases.LeasedPartition{Partition: c.PartitionID, Group: p.req.Query.Group})
 	}
 	return nil
 }

@@ -167,7 +167,7 @@ func (p *poll) ask(ctx context.Context) (turn, error) {
 		g.mu.Unlock()
 		return t, nil
 	}
-	leave, err := g.Admission.Enter(ctx, admission.Pop)
+	leave, err := g.Admission.Enter(ctx, admission.ClassPop)
 	if err != nil {
 		g.mu.Unlock()
 		return turn{}, err

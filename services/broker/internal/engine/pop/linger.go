@@ -118,7 +118,7 @@ func (p *poll) window(ctx context.Context) time.Duration {
 
 // queueOptions returns the options of the queue. One request at a time refreshes them. The others
 // use the previous value, as all do while the database is unavailable.
-func (p *poll) queueOptions(ctx context.Context) settings.Queue {
+func (p *poll) queueOptions(ctx context.Context) settings.Options {
 	q, refresh := p.Settings.Last(p.req.Tenant, p.req.Queue)
 	if refresh {
 		if release, err := p.admit(ctx); err == nil {

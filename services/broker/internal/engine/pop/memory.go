@@ -64,7 +64,7 @@ func newSizes() (*lru.Cache[source, sizes], error) {
 
 // memory holds the reservations of one pop.
 type memory struct {
-	response, segments budget.Hold
+	response, segments budget.Reservation
 	expected           sizes
 	rejected           int64  // size of the blobs of a claim that was rolled back
 	slot               func() // releases the admission slot; nil without one

@@ -59,7 +59,7 @@ func (s *Service) Begin(ctx context.Context, req Request) (*Result, *Parked, err
 	if err != nil {
 		return nil, nil, errors.Join(ErrFailed, err)
 	}
-	p := &Parked{poll: s.newPoll(ctx, req, worker), activity: s.Polling.Begin(req.pollTarget())}
+	p := &Parked{poll: s.newPoll(ctx, req, worker), activity: s.Consumers.Begin(req.pollTarget())}
 	p.joinGroup()
 	if err = p.assumePolicy(ctx); err != nil || !req.Query.Wait || req.Query.Timeout <= 0 {
 		if err == nil {
@@ -89,9 +89,9 @@ func (s *Service) Begin(ctx context.Context, req Request) (*Result, *Parked, err
 // park registers the request before its first attempt.
 func (p *Parked) park() error {
 	parked := p.parked.Add(1)
-	if extra := p.req.ExtraPlaces; parked+p.places.Add(int64(extra)) > int64(max(p.cfg.MaxParked, 1+extra)) {
+	if extra := p.req.ExtraWeight; parked+p.extra.Add(int64(extra)) > int64(max(p.cfg.MaxParked, 1+extra)) {
 		p.parked.Add(-1)
-		p.ReturnPlaces(extra)
+		p.UncountAsParked(extra)
 		return ErrOverloaded
 	}
 	p.noted = p.Counters.Park(p.queue())
@@ -243,7 +243,7 @@ func (p *Parked) finish(ctx context.Context, err error) {
 		p.rechecks.leave(p.watch)
 	}
 	p.parked.Add(-1)
-	p.ReturnPlaces(p.req.ExtraPlaces)
+	p.UncountAsParked(p.req.ExtraWeight)
 	p.Counters.Unpark(p.queue(), p.noted)
 	if err != nil {
 		err = p.explain(ctx, err)

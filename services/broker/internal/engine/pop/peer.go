@@ -26,8 +26,8 @@ type peerPop struct {
 type peerClaim struct {
 	*forward.Claim
 	claimed  []store.Popped
-	memory   budget.Hold // for the blobs, until they are sent
-	oversize int64       // their size, if they were handed back for it
+	memory   budget.Reservation // for the blobs, until they are sent
+	oversize int64              // their size, if they were handed back for it
 }
 
 var errHandedBack = errors.New("the claim cannot be sent to the peer, and was handed back")
@@ -52,7 +52,7 @@ func (r *peerPop) Claim(ctx context.Context, c *forward.Claim, respond func(*for
 	case c.Lease != r.worker:
 		r.dropTurn()
 	}
-	r.worker, r.waited, r.peer = c.Lease, c.Waited, &peerClaim{Claim: c, memory: r.Replies.Budget().Hold()}
+	r.worker, r.waited, r.peer = c.Lease, c.Waited, &peerClaim{Claim: c, memory: r.Replies.Budget().Reservation()}
 	defer r.peer.memory.Release()
 	err := r.attemptForPeer(ctx)
 	if errors.Is(err, ErrOverloaded) {
@@ -118,10 +118,10 @@ func (p *poll) registerForAck(claimed []store.Popped) {
 		hashes = segment.AppendHash(hashes, f.TransactionID)
 		return nil
 	}
-	leased, left := make([]leases.Partition, len(claimed)), forward.MaxBytes
+	leased, left := make([]leases.LeasedPartition, len(claimed)), forward.MaxBytes
 	for i := range claimed {
 		c := &claimed[i]
-		hashes, leased[i] = hashes[:0], leases.Partition{Partition: c.PartitionID, Group: p.req.Query.Group}
+		hashes, leased[i] = hashes[:0], leases.LeasedPartition{Partition: c.PartitionID, Group: p.req.Query.Group}
 		for _, s := range c.Segments {
 			if left -= decodedSize(s.Blob); left < 0 || p.Reader.Unpack(s.Blob, s.Start, s.Take, hash) != nil {
 				return // the ack takes another path

@@ -42,8 +42,8 @@ type fixture struct {
 	svc        *pop.Service
 	store      *fakeStore
 	hub        *wake.Hub
-	gate       *admission.Gate
-	partitions *partitions.Memo
+	gate       *admission.Admission
+	partitions *partitions.Partitions
 	packer     *segment.Packer
 	log        *bytes.Buffer
 	list       *hotlist.List
@@ -73,7 +73,7 @@ func (b *fixture) Delivered(partition uuid.UUID, group, worker string, end int64
 }
 
 // Keep ignores the partitions of a lease.
-func (*fixture) Keep(string, []leases.Partition, time.Duration) {}
+func (*fixture) Keep(string, []leases.LeasedPartition, time.Duration) {}
 
 // setup makes a service without a hot list.
 func setup(t testing.TB, cfg pop.Config) *fixture {
@@ -100,11 +100,11 @@ func assemble(t testing.TB, cfg pop.Config, kind int) *fixture {
 	require.NoError(t, err)
 	reader, err := segment.NewReader(0)
 	require.NoError(t, err)
-	b.gate, err = admission.New(admission.Config{Slots: 2}, noop.Meter{})
+	b.gate, err = admission.NewAdmission(admission.AdmissionConfig{Slots: 2}, noop.Meter{})
 	require.NoError(t, err)
-	b.partitions, err = partitions.NewMemo(16)
+	b.partitions, err = partitions.NewPartitions(16)
 	require.NoError(t, err)
-	options := settings.New(settings.Config{}, b.store)
+	options := settings.NewSettings(settings.SettingsConfig{}, b.store)
 	if kind == ringed {
 		b.list, err = hotlist.New(hotlist.Config{}, hotlist.Deps{
 			Store: b.store, Settings: options, Waker: b.hub, Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
@@ -115,15 +115,15 @@ func assemble(t testing.TB, cfg pop.Config, kind int) *fixture {
 	b.svc, err = pop.New(cfg, pop.Deps{
 		Store: b.store, Settings: options, Reader: reader, Admission: b.gate, Hub: b.hub, Partitions: b.partitions, HotList: b.list, Registry: b,
 		Rounds: roundtest.New(t, round.Config{}, b.gate, roundtest.Store{Claim: b.store.claimInRound}),
-		IDs:    mint.NewSource(), Counters: collector.NewCounters(64), Meter: noop.Meter{}, Logger: slog.New(slog.NewTextHandler(b.log, nil)),
+		IDs:    mint.NewIDs(), Counters: collector.NewCounters(64), Meter: noop.Meter{}, Logger: slog.New(slog.NewTextHandler(b.log, nil)),
 	})
 	require.NoError(t, err)
 	b.run(t, b.svc.Run)
 	quiet := slog.New(slog.DiscardHandler)
-	changes, err := poller.NewChanges(poller.Deps{Store: b.store, HotList: b.list, Hinted: func() bool { return true }, Meter: noop.Meter{}})
+	changes, err := poller.NewChanges(poller.ChangesDeps{Store: b.store, HotList: b.list, Hinted: func() bool { return true }, Meter: noop.Meter{}})
 	require.NoError(t, err)
 	b.run(t, func(ctx context.Context) error {
-		return poller.Run(ctx, quiet, append(changes.Polls(), b.svc.Polls()...)...)
+		return poller.RunPolls(ctx, quiet, append(changes.Polls(), b.svc.Polls()...)...)
 	})
 	return b
 }
@@ -308,7 +308,7 @@ func TestACorruptSegmentIsNamedAndFails(t *testing.T) {
 
 func TestResultLeavesOutADamagedPartitionAndIsChargedUntilRelease(t *testing.T) {
 	t.Parallel()
-	b, memory := setup(t, pop.Config{}), budget.New(1<<20)
+	b, memory := setup(t, pop.Config{}), budget.NewBudget(1<<20)
 	b.svc.Replies = pop.NewBufferPool(memory)
 	bad := b.claimOf(t, "broken", 0, "2")
 	bad.Segments[0].Take++ // fails after its first message

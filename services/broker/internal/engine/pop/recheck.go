@@ -157,7 +157,7 @@ func (r *rechecks) take(route Route) (due []*watch) {
 	return due
 }
 
-// Polls returns the re-checks of the parked pops, for poller.Run.
+// Polls returns the re-checks of the parked pops, for poller.RunPolls.
 func (s *Service) Polls() []poller.Poll {
 	polls := []poller.Poll{{Name: "groups", Every: groupTick, Run: func(context.Context) error { s.recheckGroups(); return nil }}}
 	for route := range routes {
@@ -193,7 +193,7 @@ func (s *Service) recheckGroups() {
 // re-check repeats it.
 func (s *Service) recheck(ctx context.Context, route Route) error {
 	due := s.rechecks.take(route)
-	if s.HotList == nil || len(due) > 0 || s.places.Load() > 0 { // fetches take places
+	if s.HotList == nil || len(due) > 0 || s.extra.Load() > 0 { // fetches count there
 		s.Forwarder.NeedHints()
 	}
 	if route != Wildcard && !s.cfg.PendingGate {

@@ -395,7 +395,7 @@ func (b *fixture) exhaust(t *testing.T) (releases []func()) {
 	t.Helper()
 	for {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
-		release, err := b.gate.Acquire(ctx, admission.Pop)
+		release, err := b.gate.Acquire(ctx, admission.ClassPop)
 		cancel()
 		if err != nil {
 			return releases

@@ -71,8 +71,8 @@ type Request struct {
 	Query     wire.PopQuery
 	// Encoder receives the messages. If it is nil, they are in Result.Messages.
 	Encoder Encoder
-	// ExtraPlaces is what a wait costs the caller, as a number of pops of Config.MaxParked.
-	ExtraPlaces int
+	// ExtraWeight is what a wait costs the caller, as a number of pops of Config.MaxParked.
+	ExtraWeight int
 	// Recheck repeats a rule of the caller after each wake-up, and an error ends the pop empty. It may be nil, and
 	// must not block for the route Wildcard.
 	Recheck func(context.Context, *Request) error
@@ -104,15 +104,15 @@ type Deps struct {
 	Store      Store
 	Reader     *segment.Reader
 	Keys       *envelope.Keyring // nil if the broker has no encryption keys
-	Admission  *admission.Gate
+	Admission  *admission.Admission
 	Hub        *wake.Hub
-	Partitions *partitions.Memo
-	Settings   *settings.Cache
+	Partitions *partitions.Partitions
+	Settings   *settings.Settings
 	// DeadLetters stores the messages that reach maxDeliveries.
 	DeadLetters Filer
 	// HotList finds partitions for queue-wide pops in memory. If it is nil, the database searches.
 	HotList *hotlist.List
-	Batches *dbcall.Recorder
+	Calls   *dbcall.Recorder
 	// Rounds makes the claims of the pops that the hot list serves.
 	Rounds *round.Runner
 	// Forwarder sends claims to the preferred broker. If it is nil, Packer and Acks are not needed.
@@ -125,15 +125,15 @@ type Deps struct {
 	// Replies lends the buffers of results. If it is nil, they are allocated.
 	Replies *BufferPool
 	// Decoding limits the memory of large segments being fetched and decoded. It may be nil.
-	Decoding *budget.Budget
-	Counters *collector.Counters // nil counts nothing
-	Polling  *polling.Tracker    // nil records nothing
+	Decoding  *budget.Budget
+	Counters  *collector.Counters // nil counts nothing
+	Consumers *polling.Consumers  // nil records nothing
 	// Maintenance reports pop maintenance mode, in which pops return empty without querying the
 	// database. WakeAll ends the parked ones. It may be nil.
 	Maintenance func() bool
 	// Suspensions ends the parked pops of a suspended tenant, after WakeTenants. It may be nil.
-	Suspensions *suspension.Watch
-	IDs         *mint.Source
+	Suspensions *suspension.Suspensions
+	IDs         *mint.IDs
 	Meter       metric.Meter
 	Logger      *slog.Logger
 }
@@ -143,7 +143,7 @@ type Deps struct {
 // registry must not retain group or hashes. Keep records all partitions of the lease, for its renewals.
 type Registry interface {
 	Delivered(partition uuid.UUID, group, worker string, end int64, hashes []byte, lease time.Duration)
-	Keep(worker string, partitions []leases.Partition, lease time.Duration)
+	Keep(worker string, partitions []leases.LeasedPartition, lease time.Duration)
 }
 
 // Service serves pops. It is safe for concurrent use.
@@ -164,7 +164,7 @@ type Service struct {
 	parked    atomic.Int64
 	peerPops  atomic.Int64 // pops of other brokers that this one serves
 	unused    *fusion.Batcher[unusedLease, struct{}]
-	places    atomic.Int64 // what counts against Config.MaxParked besides the parked pops
+	extra     atomic.Int64 // what counts against Config.MaxParked besides the parked pops
 }
 
 // New builds a Service, and makes it the source of claims for deps.Rounds. It fails only when an instrument cannot be created.

@@ -36,7 +36,7 @@ func (s *Service) UnpackSlice(ctx context.Context, sl Slice, fn func(index int, 
 			return a.frames.Unpack(sl.Start, sl.Take, fn)
 		}
 	}
-	memory := s.Decoding.Hold()
+	memory := s.Decoding.Reservation()
 	defer memory.Release()
 	if err := memory.Grow(ctx, 2*sl.Size); err != nil { // stored and decoded
 		return err
@@ -59,7 +59,7 @@ func (s *Service) UnpackSlice(ctx context.Context, sl Slice, fn func(index int, 
 }
 
 func (s *Service) readBlob(ctx context.Context, sl Slice) ([]byte, error) {
-	release, err := s.Admission.Acquire(ctx, admission.Pop)
+	release, err := s.Admission.Acquire(ctx, admission.ClassPop)
 	if err != nil {
 		return nil, err
 	}

@@ -136,7 +136,7 @@ func (s *Service) runSamples(ctx context.Context) {
 func (s *Service) readProgress(ctx context.Context, x *sample) (progress, error) {
 	ctx, cancel := context.WithTimeout(ctx, recheckTimeout)
 	defer cancel()
-	release, err := s.Admission.Acquire(ctx, admission.Pop)
+	release, err := s.Admission.Acquire(ctx, admission.ClassPop)
 	if err != nil {
 		return progress{}, err
 	}

@@ -138,7 +138,7 @@ func TestALeavingClientEndsItsPopAndHoldsNothing(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		out := b.start(ctx, wildcard(query(true, 10*time.Second)))
 		for range 2 { // parked pops hold no slot
-			release, err := b.gate.Acquire(t.Context(), admission.Pop)
+			release, err := b.gate.Acquire(t.Context(), admission.ClassPop)
 			require.NoError(t, err)
 			defer release()
 		}
@@ -236,7 +236,7 @@ func TestOverload(t *testing.T) {
 
 		releases := make([]func(), 0, 2)
 		for range 2 {
-			release, err := b.gate.Acquire(t.Context(), admission.Pop)
+			release, err := b.gate.Acquire(t.Context(), admission.ClassPop)
 			require.NoError(t, err)
 			releases = append(releases, release)
 		}

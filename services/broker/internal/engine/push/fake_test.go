@@ -136,14 +136,14 @@ func (f *fakeStore) Revoke(_ context.Context, fence int64) error {
 	return nil
 }
 
-func (f *fakeStore) Find(_ context.Context, in pushfusion.Key, _ time.Time, _ []*segment.Frame) (outcomes map[uuid.UUID]ambiguous.Outcome, err error) {
+func (f *fakeStore) Find(_ context.Context, in pushfusion.Key, _ time.Time, _ []*segment.Frame) (outcomes map[uuid.UUID]ambiguous.Found, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if len(f.findErrs) > 0 {
 		err, f.findErrs = f.findErrs[0], f.findErrs[1:]
 		return nil, err
 	}
-	outcomes = map[uuid.UUID]ambiguous.Outcome{}
+	outcomes = map[uuid.UUID]ambiguous.Found{}
 	l := f.partitions[partitionName{in.Queue, in.Partition}]
 	if l == nil {
 		return outcomes, nil
@@ -151,7 +151,7 @@ func (f *fakeStore) Find(_ context.Context, in pushfusion.Key, _ time.Time, _ []
 	reader, err := segment.NewReader(0)
 	for _, s := range l.segments {
 		err = errors.Join(err, reader.Unpack(s.Blob, 0, int(s.End-s.Base+1), func(_ int, m segment.Frame) error {
-			outcomes[m.MessageID] = ambiguous.Stored
+			outcomes[m.MessageID] = ambiguous.WasStored
 			return nil
 		}))
 	}

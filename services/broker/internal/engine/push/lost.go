@@ -29,7 +29,7 @@ func (r *Router) resolve(ctx context.Context, lost pushfusion.Attempt, deadline 
 }
 
 func (r *Router) resolvePart(ctx context.Context, lost pushfusion.Attempt, deadline time.Time, p *pushfusion.Part) error {
-	release, err := r.Fuser.Admission.AcquireShared(ctx, admission.Push)
+	release, err := r.Fuser.Admission.AcquireShared(ctx, admission.ClassPush)
 	if errors.Is(err, ErrOverloaded) {
 		err = context.DeadlineExceeded // ErrOverloaded would promise that nothing was stored
 	}

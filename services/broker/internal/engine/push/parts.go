@@ -10,10 +10,11 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
 	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
+	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
 // parts converts the groups of a request into the input of pushfusion.
-func (r *request) parts(deadline time.Time) []pushfusion.Part {
+func (r *pushRequest) parts(deadline time.Time) []pushfusion.Part {
 	parts := make([]pushfusion.Part, len(r.groups))
 	messages := make([]pushfusion.Message, 0, len(r.items))
 	for i := range r.groups {
@@ -34,7 +35,7 @@ func (r *request) parts(deadline time.Time) []pushfusion.Part {
 }
 
 // overloaded reports whether a message was not even attempted.
-func overloaded(m *pushfusion.Message) bool { return errors.Is(m.Err, pushfusion.ErrOverloaded) }
+func overloaded(m *pushfusion.Message) bool { return errors.Is(m.Err, admission.ErrOverloaded) }
 
 // suspended reports whether a message is certainly not stored, because its tenant is suspended.
 func suspended(m *pushfusion.Message) bool { return store.Suspended(m.Err) && !m.Unsure() }
@@ -52,7 +53,7 @@ func every(parts []pushfusion.Part, meets func(*pushfusion.Message) bool) bool {
 }
 
 // collect copies the outcome of each message into the result of its item.
-func (r *request) collect(parts []pushfusion.Part) {
+func (r *pushRequest) collect(parts []pushfusion.Part) {
 	for i := range r.groups {
 		for m, n := range r.groups[i].items {
 			out, res := &parts[i].Messages[m], &r.results[n]
@@ -64,16 +65,16 @@ func (r *request) collect(parts []pushfusion.Part) {
 			case pushfusion.Duplicate:
 				res.Status, res.MessageID, r.stored = wire.StatusDuplicate, out.Original, true
 			default:
-				res.Status, res.Error, res.Detail = wire.StatusFailed, errtext.Of(out.Err), errtext.DetailAfter(out.Unsure(), out.Err)
+				res.Status, res.Error, res.Detail = wire.StatusFailed, errtext.ErrorText(out.Err), errtext.DetailAfter(out.Unsure(), out.Err)
 				r.outage = r.outage || errtext.Unavailable(out.Err) || errors.Is(out.Err, ErrUnavailable) || store.Suspended(out.Err)
-				r.broken = r.broken || !errors.Is(out.Err, pushfusion.ErrOverloaded) && !store.Suspended(out.Err)
+				r.broken = r.broken || !errors.Is(out.Err, admission.ErrOverloaded) && !store.Suspended(out.Err)
 			}
 		}
 	}
 }
 
 // count adds the stored messages to the counters of their queues.
-func (r *request) count() {
+func (r *pushRequest) count() {
 	var t collector.Tally
 	for i := range r.groups {
 		var n collector.Counts

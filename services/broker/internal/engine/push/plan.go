@@ -8,8 +8,8 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-// request is the state of one push request. One goroutine owns it.
-type request struct {
+// pushRequest is the state of one push request. One goroutine owns it.
+type pushRequest struct {
 	*Service
 	tenant  uuid.UUID
 	sub     string
@@ -32,8 +32,8 @@ type partitionKey struct{ queue, partition string }
 
 // plan generates ids and groups the items by partition in request order. Repeated transaction ids are
 // left to the Writer, because the queue's dedup window decides what happens to them.
-func (s *Service) plan(tenant uuid.UUID, sub string, items []wire.PushItem) (*request, error) {
-	r := &request{
+func (s *Service) plan(tenant uuid.UUID, sub string, items []wire.PushItem) (*pushRequest, error) {
+	r := &pushRequest{
 		Service: s, tenant: tenant, sub: sub, items: items,
 		results: make([]wire.PushResult, len(items)),
 	}
@@ -46,7 +46,7 @@ func (s *Service) plan(tenant uuid.UUID, sub string, items []wire.PushItem) (*re
 
 // mint generates every item's message id, which also serves as its transaction id if the client
 // gave none. The transaction ids are slices of one string, to save an allocation per item.
-func (r *request) mint() error {
+func (r *pushRequest) mint() error {
 	ids := make([]uuid.UUID, len(r.items))
 	if err := r.IDs.Fill(ids); err != nil {
 		return err
@@ -79,7 +79,7 @@ func (r *request) mint() error {
 
 // partitions numbers the partitions of the request in order of appearance, creates a group
 // for each, and returns the partition number of every item.
-func (r *request) partitions() []int32 {
+func (r *pushRequest) partitions() []int32 {
 	partitionOf := make([]int32, len(r.items))
 	var byName map[partitionKey]int32
 	last := int32(-1)
@@ -109,7 +109,7 @@ func (r *request) partitions() []int32 {
 }
 
 // assign adds each item to its group.
-func (r *request) assign(partitionOf []int32) {
+func (r *pushRequest) assign(partitionOf []int32) {
 	sizes := make([]int32, len(r.groups))
 	for _, partition := range partitionOf {
 		sizes[partition]++

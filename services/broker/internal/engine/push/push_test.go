@@ -36,7 +36,7 @@ type bundle struct {
 	svc    *push.Service
 	store  *fakeStore
 	reader *segment.Reader
-	gate   *admission.Gate
+	gate   *admission.Admission
 
 	mu    sync.Mutex // protects the fields below
 	woken []partitionName
@@ -56,22 +56,22 @@ func setup(t testing.TB, cfg push.Config) *bundle {
 	return b
 }
 
-func setupWith(t testing.TB, cfg push.Config, meter metric.Meter, backend pushfusion.Store, wait time.Duration) *bundle {
+func setupWith(t testing.TB, cfg push.Config, meter metric.Meter, backend pushfusion.FuserStore, wait time.Duration) *bundle {
 	t.Helper()
 	b := &bundle{}
 	packer, err := segment.NewPacker(3)
 	require.NoError(t, err)
 	b.reader, err = segment.NewReader(0)
 	require.NoError(t, err)
-	b.gate, err = admission.New(admission.Config{Slots: 2, MaxWait: wait}, noop.Meter{})
+	b.gate, err = admission.NewAdmission(admission.AdmissionConfig{Slots: 2, MaxWait: wait}, noop.Meter{})
 	require.NoError(t, err)
-	fuser, err := pushfusion.New(pushfusion.Config{}, pushfusion.Deps{
+	fuser, err := pushfusion.NewFuser(pushfusion.FuserConfig{}, pushfusion.FuserDeps{
 		Rounds: roundtest.New(t, round.Config{}, b.gate, roundtest.Store{Push: backend.PushBundle}),
-		Store:  backend, Finder: backend.(pushfusion.Finder), Settings: settings.New(settings.Config{}, backend.(settings.Store)), Packer: packer, Reader: b.reader, Admission: b.gate, Announcer: b,
+		Store:  backend, Finder: backend.(pushfusion.LostFinder), Settings: settings.NewSettings(settings.SettingsConfig{}, backend.(settings.SettingsStore)), Packer: packer, Reader: b.reader, Admission: b.gate, Announcer: b,
 		Meter: meter, Logger: slog.New(slog.DiscardHandler),
 	})
 	require.NoError(t, err)
-	b.svc, err = push.New(cfg, push.Deps{Fuser: fuser, Admission: b.gate, IDs: mint.NewSource(), Counters: collector.NewCounters(64), Meter: meter})
+	b.svc, err = push.New(cfg, push.Deps{Fuser: fuser, Admission: b.gate, IDs: mint.NewIDs(), Counters: collector.NewCounters(64), Meter: meter})
 	require.NoError(t, err)
 	return b
 }
@@ -241,7 +241,7 @@ func TestOverloadStoresNothing(t *testing.T) {
 	b := setupWith(t, push.Config{}, noop.Meter{}, backend, time.Millisecond)
 	b.store = backend
 	for range 2 {
-		release, err := b.gate.Acquire(t.Context(), admission.Push)
+		release, err := b.gate.Acquire(t.Context(), admission.ClassPush)
 		require.NoError(t, err)
 		defer release()
 	}

@@ -19,7 +19,7 @@ type Receiver struct {
 
 // Push is forward.Engine.Push.
 func (r Receiver) Push(ctx context.Context, from forward.Origin, call *forward.Push) ([]forward.Pushed, forward.Reason) {
-	leave, err := r.Fuser.Admission.Enter(ctx, admission.Push)
+	leave, err := r.Fuser.Admission.Enter(ctx, admission.ClassPush)
 	if err != nil {
 		return nil, forward.Overloaded
 	}

@@ -18,8 +18,8 @@ import (
 // fallbackTime is the least time for the retries that follow a failure of the preferred broker.
 const fallbackTime = time.Second
 
-// Announcer is notified of the messages that a peer has stored for this broker.
-type Announcer interface {
+// ForwardAnnouncer is notified of the messages that a peer has stored for this broker.
+type ForwardAnnouncer interface {
 	Forwarded(to string, tenant uuid.UUID, queue, partition string, count int)
 }
 
@@ -28,7 +28,7 @@ type Announcer interface {
 type Router struct {
 	Fuser     *pushfusion.Fuser
 	Forwarder *forward.Forwarder
-	Announcer Announcer
+	Announcer ForwardAnnouncer
 
 	revoking singleflight.Group // by fence
 }

@@ -52,9 +52,9 @@ type Writer interface {
 // Deps are the dependencies of a Service.
 type Deps struct {
 	Fuser     Writer
-	Admission *admission.Gate
-	Backlog   *backlog.Guard // nil disables maxSize
-	IDs       *mint.Source
+	Admission *admission.Admission
+	Backlog   *backlog.Backlog // nil disables maxSize
+	IDs       *mint.IDs
 	Counters  *collector.Counters // nil disables counting
 	// Held reports whether push maintenance is on. It is nil if the Writer handles that itself.
 	Held  func() bool
@@ -93,7 +93,7 @@ func (s *Service) Push(ctx context.Context, tenant uuid.UUID, producerSub string
 	if err := s.Backlog.Admit(ctx, tenant, queuesOf(items), nil); err != nil {
 		return nil, err
 	}
-	leave, err := s.Admission.Enter(ctx, admission.Push)
+	leave, err := s.Admission.Enter(ctx, admission.ClassPush)
 	if err != nil {
 		return nil, err
 	}
@@ -137,7 +137,7 @@ func queuesOf(items []wire.PushItem) iter.Seq2[string, int] {
 
 // hold fails every item of a request during push maintenance.
 func (s *Service) hold(items []wire.PushItem) ([]wire.PushResult, error) {
-	r := &request{Service: s, items: items, results: make([]wire.PushResult, len(items))}
+	r := &pushRequest{Service: s, items: items, results: make([]wire.PushResult, len(items))}
 	if err := r.mint(); err != nil {
 		return nil, err
 	}

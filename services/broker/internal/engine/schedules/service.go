@@ -25,30 +25,30 @@ const maxStagedBytes = 16 << 20
 // second call.
 const clockMargin = time.Second
 
-// Store is the part of the store that a Service needs.
-type Store interface {
+// scheduleStore is the part of the store that a Schedules needs.
+type scheduleStore interface {
 	PutSchedule(ctx context.Context, tenant uuid.UUID, in store.Schedule, create bool) (store.SchedulePut, error)
 	GetSchedule(ctx context.Context, tenant uuid.UUID, queue, key string) (store.StoredSchedule, error)
 	DeleteSchedule(ctx context.Context, tenant uuid.UUID, queue, key string) (bool, error)
 }
 
-// Quota applies switches, quotas and rate limits. quota.Keeper implements it.
-type Quota interface {
+// scheduleQuota applies switches, quotas and rate limits. quota.Quotas implements it.
+type scheduleQuota interface {
 	Timers(tenant uuid.UUID, d quota.TimersDemand) (*quota.Charge, error)
 }
 
-// Service handles the routes of one schedule. It is safe for concurrent use.
-type Service struct {
-	Store           Store
-	Quota           Quota
-	Settings        *settings.Cache // nil disables encryption
+// Schedules handles the routes of one schedule. It is safe for concurrent use.
+type Schedules struct {
+	Store           scheduleStore
+	Quota           scheduleQuota
+	Settings        *settings.Settings // nil disables encryption
 	Keys            *envelope.Keyring
 	MaxPayloadBytes int
 }
 
 // Put creates or replaces a schedule, and returns it as Get does. producerSub is the authenticated
 // caller, or "". Bad input is a *wire.Error, and an exceeded limit a *wire.Refusal.
-func (s *Service) Put(ctx context.Context, tenant uuid.UUID, producerSub, queue, key string, in wire.Schedule) (store.RawJSON, error) {
+func (s *Schedules) Put(ctx context.Context, tenant uuid.UUID, producerSub, queue, key string, in wire.Schedule) (store.RawJSON, error) {
 	w, err := s.validate(in)
 	if err != nil {
 		return nil, err
@@ -85,7 +85,7 @@ type validated struct {
 	zone       *time.Location
 }
 
-func (s *Service) validate(in wire.Schedule) (v validated, err error) {
+func (s *Schedules) validate(in wire.Schedule) (v validated, err error) {
 	if limit := min(s.MaxPayloadBytes, maxStagedBytes); len(in.Payload) > limit {
 		return v, &wire.Refusal{Code: wire.CodePayloadTooLarge, Detail: fmt.Sprintf("the payload has %d bytes; %d are allowed", len(in.Payload), limit)}
 	}
@@ -109,7 +109,7 @@ func badMember(name string, err error) error {
 
 // write stores a schedule. It tries again if the database knows better whether the queue encrypts, or
 // what time it is.
-func (s *Service) write(ctx context.Context, tenant uuid.UUID, v validated, create bool) (store.SchedulePut, error) {
+func (s *Schedules) write(ctx context.Context, tenant uuid.UUID, v validated, create bool) (store.SchedulePut, error) {
 	from, exact := time.Now().Add(-clockMargin), false
 	for {
 		row := v.Schedule
@@ -132,7 +132,7 @@ func (s *Service) write(ctx context.Context, tenant uuid.UUID, v validated, crea
 }
 
 // Get returns a schedule with its payload in the clear, or nil if there is none.
-func (s *Service) Get(ctx context.Context, tenant uuid.UUID, queue, key string) (store.RawJSON, error) {
+func (s *Schedules) Get(ctx context.Context, tenant uuid.UUID, queue, key string) (store.RawJSON, error) {
 	stored, err := s.Store.GetSchedule(ctx, tenant, queue, key)
 	if err != nil || stored.View == nil {
 		return nil, err
@@ -146,7 +146,7 @@ func (s *Service) Get(ctx context.Context, tenant uuid.UUID, queue, key string) 
 }
 
 // Delete deletes a schedule and reports whether it existed. Switches and quotas do not apply.
-func (s *Service) Delete(ctx context.Context, tenant uuid.UUID, queue, key string) (bool, error) {
+func (s *Schedules) Delete(ctx context.Context, tenant uuid.UUID, queue, key string) (bool, error) {
 	return s.Store.DeleteSchedule(ctx, tenant, queue, key)
 }
 

@@ -6,7 +6,7 @@
 // queues takes as long as the rest of the scrape. While the database is unavailable its metrics are
 // omitted and all others are still exported.
 //
-// The number of series is bounded. The first Config.MaxQueues queues have their own series, and the
+// The number of series is bounded. The first ScrapeConfig.MaxQueues queues have their own series, and the
 // rest are summed under the name "other". The database selects those queues, so all brokers export
 // the same ones.
 package scrape

@@ -31,19 +31,19 @@ const (
 // Other is the queue name under which queues without their own series are summed.
 const Other = "other"
 
-// Store is what a Scrape needs of the database.
-type Store interface {
+// ScrapeStore is what a Scrape needs of the database.
+type ScrapeStore interface {
 	PrometheusMetrics(ctx context.Context, maxQueues int) (store.PrometheusMetrics, error)
 }
 
-// Config limits the number of series.
-type Config struct {
+// ScrapeConfig limits the number of series.
+type ScrapeConfig struct {
 	MaxQueues int // number of queues with their own series
 }
 
-// Deps holds the dependencies of a Scrape.
-type Deps struct {
-	Store Store
+// ScrapeDeps holds the dependencies of a Scrape.
+type ScrapeDeps struct {
+	Store ScrapeStore
 	// Waiting returns the number of pops waiting on this broker, per queue and in total.
 	Waiting func() (byQueue map[string]int64, all int64)
 	// Away reports whether the spool has found that the database cannot store messages. It may be nil.
@@ -55,8 +55,8 @@ type Deps struct {
 // Scrape supplies the metrics when they are collected. It is safe for concurrent use. Its Run
 // method is a lifecycle component.
 type Scrape struct {
-	Deps
-	cfg    Config
+	ScrapeDeps
+	cfg    ScrapeConfig
 	wanted chan struct{} // holds a token while a refresh is requested
 
 	mu      sync.Mutex // protects the fields below; not held during the database call
@@ -68,9 +68,9 @@ type Scrape struct {
 	next    chan struct{} // closed when the pending refresh ends; nil if none is pending
 }
 
-// New registers the metrics. It fails only if an instrument cannot be created.
-func New(cfg Config, deps Deps) (*Scrape, error) {
-	s := &Scrape{Deps: deps, cfg: cfg, wanted: make(chan struct{}, 1), errors: logging.Quiet{Every: logInterval}}
+// NewScrape registers the metrics. It fails only if an instrument cannot be created.
+func NewScrape(cfg ScrapeConfig, deps ScrapeDeps) (*Scrape, error) {
+	s := &Scrape{ScrapeDeps: deps, cfg: cfg, wanted: make(chan struct{}, 1), errors: logging.Quiet{Every: logInterval}}
 	var in instruments
 	err := errors.Join(in.cluster(deps.Meter), in.queues(deps.Meter), in.staging(deps.Meter), in.tenants(deps.Meter), in.local(deps.Meter))
 	if err != nil {

@@ -69,7 +69,7 @@ func on(t *testing.T, test func(t *testing.T, b *bundle)) {
 			},
 		}}}
 		var err error
-		b.Scrape, err = scrape.New(scrape.Config{MaxQueues: 17}, scrape.Deps{
+		b.Scrape, err = scrape.NewScrape(scrape.ScrapeConfig{MaxQueues: 17}, scrape.ScrapeDeps{
 			Store: b.db, Waiting: func() (map[string]int64, int64) { return b.parked, b.all },
 			Meter: sdk.NewMeterProvider(sdk.WithReader(b.reader)).Meter("test"), Log: log,
 		})

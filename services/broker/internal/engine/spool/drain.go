@@ -165,7 +165,7 @@ func (d *drain) drainRound(ctx context.Context) error {
 	if ok, err := d.checkTenants(ctx); !ok {
 		return err
 	}
-	memory := d.Large.Hold()
+	memory := d.Large.Reservation()
 	defer memory.Release()
 	r, err := d.read(ctx, &memory)
 	if err != nil {
@@ -210,7 +210,7 @@ func (d *drain) grant(messages int) {
 
 // rejects reports whether an error will recur for as long as a round contains the same messages.
 func rejects(err error) bool {
-	return errors.Is(err, disk.ErrUnreadable) || errors.Is(err, errPack) || errors.Is(err, ambiguous.ErrUnknown) ||
+	return errors.Is(err, disk.ErrUnreadable) || errors.Is(err, errPack) || errors.Is(err, ambiguous.ErrUndecided) ||
 		store.Classify(err) == store.Permanent && !store.Unreadable(err)
 }
 

@@ -159,7 +159,7 @@ func (s *Spool) test(ctx context.Context) bool {
 	return err == nil
 }
 
-// Watch is pushfusion.Deps.Watch for the fuser that a Spool wraps. It begins an outage if an attempt finds one.
+// Watch is pushfusion.FuserDeps.Watch for the fuser that a Spool wraps. It begins an outage if an attempt finds one.
 func (s *Spool) Watch(ctx context.Context) func(err error) {
 	p := s.period.Load()
 	return func(err error) {

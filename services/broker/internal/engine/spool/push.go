@@ -16,6 +16,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/push"
 	"github.com/queenmq/queen/services/broker/internal/engine/spool/disk"
 	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
+	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
 // maxThrottle is the longest that a push waits for the drain before it goes to disk.
@@ -203,14 +204,14 @@ func (s *Spool) takeBack(ctx context.Context, p *period, parts []pushfusion.Part
 	for i := range parts {
 		for n := range parts[i].Messages {
 			m := &parts[i].Messages[n]
-			if m.Outcome != pushfusion.Failed || store.Suspended(m.Err) || errors.Is(m.Err, ambiguous.ErrUnknown) {
+			if m.Outcome != pushfusion.Failed || store.Suspended(m.Err) || errors.Is(m.Err, ambiguous.ErrUndecided) {
 				continue
 			}
 			away := p.ctx.Err() != nil
 			if m.Unsure() && !away {
 				s.beginOutage(ctx, p, m.Err)
 			}
-			if m.Unsure() || errtext.Unavailable(m.Err) || away && errors.Is(m.Err, pushfusion.ErrOverloaded) {
+			if m.Unsure() || errtext.Unavailable(m.Err) || away && errors.Is(m.Err, admission.ErrOverloaded) {
 				m.Outcome, found = pushfusion.Pending, true
 			}
 		}

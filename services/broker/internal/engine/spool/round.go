@@ -54,7 +54,7 @@ type batch struct {
 }
 
 // read reads the next round of the head.
-func (d *drain) read(ctx context.Context, memory *budget.Hold) (*round, error) {
+func (d *drain) read(ctx context.Context, memory *budget.Reservation) (*round, error) {
 	in, err := d.head.Read(d.at)
 	if err != nil {
 		return nil, err
@@ -137,7 +137,7 @@ func (d *drain) store(ctx context.Context, r *round) error {
 	case err != nil:
 		return err
 	case unknown && !d.head.Copy(): // a copy was searched for when it was made, or an operator has moved it back
-		return ambiguous.ErrUnknown
+		return ambiguous.ErrUndecided
 	}
 	if err := d.dropRepeated(ctx, r); err != nil {
 		return err

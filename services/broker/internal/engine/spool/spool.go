@@ -43,7 +43,7 @@ type Config struct {
 type Deps struct {
 	Store     *store.Store
 	Finder    ambiguous.Finder
-	Settings  *settings.Cache
+	Settings  *settings.Settings
 	Keys      *envelope.Keyring // may be nil
 	Packer    *segment.Packer
 	Reader    *segment.Reader
@@ -51,7 +51,7 @@ type Deps struct {
 	Announcer pushfusion.Announcer
 	Counters  *collector.Counters
 	// Suspensions must not start before Open.
-	Suspensions *suspension.Watch
+	Suspensions *suspension.Suspensions
 	// Large is the memory for messages that exceed the size of a round.
 	Large *budget.Budget
 	// Admit waits until a round may use the database.
@@ -86,7 +86,7 @@ type Spool struct {
 
 	stateMu  sync.Mutex // protects the three fields below, except state.ID, which only Open sets
 	state    disk.State
-	saved    *suspension.Set // the set with which state was written; nil if state has changed since
+	saved    *suspension.Suspended // the set with which state was written; nil if state has changed since
 	stateLog rate.Sometimes
 
 	mu       sync.Mutex // protects the fields below

@@ -24,8 +24,8 @@ func (s *Spool) restore(ctx context.Context, log *disk.Log) (err error) {
 	if s.state, err = log.ReadState(); err != nil {
 		return err
 	}
-	s.Suspensions.Assume(suspension.NewSet(assumedVersion, s.state.Suspended))
-	s.Suspensions.OnChange(func(_, _ *suspension.Set) {
+	s.Suspensions.Assume(suspension.NewSuspended(assumedVersion, s.state.Suspended))
+	s.Suspensions.OnChange(func(_, _ *suspension.Suspended) {
 		s.save(ctx)
 		select {
 		case s.changed <- struct{}{}:

@@ -32,14 +32,14 @@ func (d *drain) dropStored(ctx context.Context, batches []*batch) (unknown bool,
 		if err != nil {
 			return false, err
 		}
-		b.found = b.drop(func(i int) bool { return outcomes[b.frames[i].MessageID] == ambiguous.Stored })
-		unknown = unknown || slices.Contains(slices.Collect(maps.Values(outcomes)), ambiguous.Unknown)
+		b.found = b.drop(func(i int) bool { return outcomes[b.frames[i].MessageID] == ambiguous.WasStored })
+		unknown = unknown || slices.Contains(slices.Collect(maps.Values(outcomes)), ambiguous.Undecided)
 	}
 	return unknown, nil
 }
 
 // find returns the outcomes of the unsure messages of a batch.
-func (d *drain) find(ctx context.Context, b *batch) (map[uuid.UUID]ambiguous.Outcome, error) {
+func (d *drain) find(ctx context.Context, b *batch) (map[uuid.UUID]ambiguous.Found, error) {
 	var unsure []*segment.Frame
 	for i := range b.frames {
 		if f := &b.frames[i]; b.unsure[f.MessageID] != 0 {

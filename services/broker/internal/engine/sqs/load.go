@@ -59,7 +59,7 @@ func (q *queue) load(ctx context.Context, claimed []store.SQSMessage) (messages 
 			damage = err
 			claimed = slices.DeleteFunc(slices.Clone(claimed), func(m store.SQSMessage) bool { return q.FIFO && m.PartitionID == first.PartitionID })
 		case !errors.Is(err, pop.ErrNotStored):
-			return nil, errtext.Call("read segment", err)
+			return nil, errtext.Failed("read segment", err)
 		}
 	}
 	return messages, damage

@@ -165,7 +165,7 @@ func (mv *move) transfer(ctx context.Context, target *queue, copies []message) e
 			handles[i] = copies[i].source
 		}
 		var taken []int
-		err := mv.inSlot(ctx, admission.Push, "move", func(ctx context.Context) error {
+		err := mv.inSlot(ctx, admission.ClassPush, "move", func(ctx context.Context) error {
 			return target.write(ctx, copies, func(segments store.SQSSegments) (stored bool, err error) {
 				taken, err = mv.Store.SQSMove(ctx, mv.SQSQueue, target.SQSQueue, handles, segments, taskID)
 				return taken == nil, err

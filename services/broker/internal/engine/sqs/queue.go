@@ -48,10 +48,10 @@ func (s *Service) newQueue(stored store.SQSQueue) *queue {
 	q := &queue{Service: s, SQSQueue: &stored, rules: rulesOf(stored.Attributes)}
 	stored.Attributes, stored.Tags = nil, nil
 	q.nextPartition.Store(rand.Uint32()) // so that brokers seldom meet in a partition
-	q.sends = newShared(s, admission.Push, "sqs send", q.storeMessages, sendFits)
-	q.receives = newShared(s, admission.Pop, "sqs receive", q.claimMessages, receiveFits)
-	q.deletes = newShared(s, admission.Ack, "sqs delete", q.deleteMessages, nil)
-	q.changes = newShared(s, admission.Ack, "sqs change", q.changeMessages, nil)
+	q.sends = newShared(s, admission.ClassPush, "sqs send", q.storeMessages, sendFits)
+	q.receives = newShared(s, admission.ClassPop, "sqs receive", q.claimMessages, receiveFits)
+	q.deletes = newShared(s, admission.ClassAck, "sqs delete", q.deleteMessages, nil)
+	q.changes = newShared(s, admission.ClassAck, "sqs change", q.changeMessages, nil)
 	return q
 }
 
@@ -70,7 +70,7 @@ func enter(call *entry.Call, op *entry.Operation, name string) error {
 
 // read returns a queue from the database, or nil.
 func (s *Service) read(ctx context.Context, tenant uuid.UUID, name string) (stored *store.SQSQueue, err error) {
-	err = s.inSlot(ctx, admission.Maint, "read queue", func(ctx context.Context) (err error) {
+	err = s.inSlot(ctx, admission.ClassMaint, "read queue", func(ctx context.Context) (err error) {
 		stored, err = s.Store.SQSQueue(ctx, tenant, name)
 		return err
 	})

@@ -26,7 +26,7 @@ func (s *Service) Receive(ctx context.Context, call *entry.Call, name string, re
 	}
 	began := time.Now()
 	err = s.withQueue(ctx, call.Tenant, name, func(q *queue) error {
-		defer q.Pops.Polling.End(q.Pops.Polling.Begin(store.PollTarget{Tenant: q.Tenant, Group: store.SQSGroup, Queue: q.Name}))
+		defer q.Pops.Consumers.End(q.Pops.Consumers.Begin(store.PollTarget{Tenant: q.Tenant, Group: store.SQSGroup, Queue: q.Name}))
 		ask := store.SQSRequest{Count: valueOr(req.MaxMessages, 1), Seconds: valueOr(req.VisibilityTimeout, q.visibility)}
 		if q.FIFO {
 			ask.AttemptID = req.AttemptID

@@ -48,11 +48,11 @@ type Deps struct {
 	Packer    *segment.Packer
 	Reader    *segment.Reader
 	Keys      *envelope.Keyring
-	Settings  *settings.Cache
-	IDs       *mint.Source
-	Admission *admission.Gate
-	Memory    *memory.Limits
-	Backlog   *backlog.Guard
+	Settings  *settings.Settings
+	IDs       *mint.IDs
+	Admission *admission.Admission
+	Memory    *memory.Memory
+	Backlog   *backlog.Backlog
 	Modes     *modes.Modes
 	Hub       *wake.Hub
 	Announcer *announce.Announcer
@@ -108,7 +108,7 @@ func (s *Service) inSlot(ctx context.Context, class admission.Class, verb string
 		return err
 	}
 	defer release()
-	return errtext.Call(verb, dbcall.Retry(ctx, time.Now().Add(retryFor), call))
+	return errtext.Failed(verb, dbcall.Retry(ctx, time.Now().Add(retryFor), call))
 }
 
 // manage makes a database call that may be slow, in a management slot.

@@ -83,7 +83,7 @@ func (t *shared[In, Out]) flush(batch []*fusion.Waiter[In, Out]) {
 	if err != nil {
 		var none Out
 		dbcall.FailSpan(ctx, err)
-		fusion.FinishAll(batch, none, errtext.Call(t.verb, err))
+		fusion.FinishAll(batch, none, errtext.Failed(t.verb, err))
 		return
 	}
 	t.service.Admission.Commit()

@@ -45,7 +45,7 @@ func (s *Service) StartMove(ctx context.Context, call *entry.Call, req MoveReque
 	case id == nil:
 		return "", InvalidParameterValue.Errorf("A move task is already running for this source queue, and only one is allowed.")
 	}
-	signal(s.taskStarted)
+	wakeSleeper(s.taskStarted)
 	return id.String(), nil
 }
 
@@ -161,7 +161,7 @@ func (q *queue) step(ctx context.Context, task *store.SQSTask) error {
 	began, more := time.Now(), task.Status == taskRunning
 	for left := valueOr(task.Rate, maxTaskRate); more && left > 0 && time.Since(began) < time.Second; {
 		var hidden store.SQSReceived
-		err := q.inSlot(ctx, admission.Maint, "move", func(ctx context.Context) (err error) {
+		err := q.inSlot(ctx, admission.ClassMaint, "move", func(ctx context.Context) (err error) {
 			hidden, err = q.Store.SQSReceive(ctx, q.SQSQueue, store.SQSReceive{
 				Requests: []store.SQSRequest{{Count: 1}}, MaxMoves: min(left, maxMove), MoveBefore: &task.StartedAt,
 			})

@@ -19,8 +19,8 @@ import (
 const (
 	// pollEvery is how late a waiting receive can notice that a delay or a visibility timeout has ended.
 	pollEvery = 250 * time.Millisecond
-	// waitPlaces is how many parked pops a waiting receive counts as. Unlike them, it keeps its goroutines and buffers.
-	waitPlaces = 4
+	// waitWeight is how many parked pops a waiting receive counts as. Unlike them, it keeps its goroutines and buffers.
+	waitWeight = 4
 )
 
 // waitingQueues holds the queues that the poll must check.
@@ -51,7 +51,7 @@ func (q *queue) topic() wake.Topic {
 	return wake.Topic{Tenant: q.Tenant, Queue: q.Name, Class: store.SQSGroup}
 }
 
-// Poll returns the poll for waiting receives, for poller.Run.
+// Poll returns the poll for waiting receives, for poller.RunPolls.
 func (s *Service) Poll() poller.Poll {
 	return poller.Poll{Name: "SQS receives", Every: pollEvery, Run: s.poll}
 }
@@ -72,7 +72,7 @@ func (s *Service) poll(ctx context.Context) error {
 // await claims messages, and waits for some until the deadline. It checks once more then, for a timeout that has ended since the last poll.
 func (q *queue) await(ctx context.Context, ask store.SQSRequest, deadline time.Time) ([]store.SQSMessage, error) {
 	woken := make(chan struct{}, 1)
-	waiter := q.Hub.Register(q.topic(), wake.Func(func() { signal(woken) }))
+	waiter := q.Hub.Register(q.topic(), wake.SleeperFunc(func() { wakeSleeper(woken) }))
 	defer waiter.Close()
 	for {
 		last := !time.Now().Before(deadline)
@@ -94,10 +94,10 @@ func (q *queue) await(ctx context.Context, ask store.SQSRequest, deadline time.T
 }
 
 func (q *queue) sleep(ctx context.Context, woken <-chan struct{}, deadline time.Time) error {
-	if !q.Pops.TakePlaces(waitPlaces) {
+	if !q.Pops.CountAsParked(waitWeight) {
 		return admission.ErrOverloaded
 	}
-	defer q.Pops.ReturnPlaces(waitPlaces)
+	defer q.Pops.UncountAsParked(waitWeight)
 	key := collector.Queue(q.Tenant, q.Name)
 	defer q.Counters.Unpark(key, q.Counters.Park(key))
 	q.metrics.waiting.Add(ctx, 1)
@@ -118,8 +118,8 @@ func (s *Service) closed() bool {
 	}
 }
 
-// signal ends the current or the next sleep on a channel with room for one value.
-func signal(woken chan<- struct{}) {
+// wakeSleeper ends the current or the next sleep on a channel with room for one value.
+func wakeSleeper(woken chan<- struct{}) {
 	select {
 	case woken <- struct{}{}:
 	default:

@@ -93,7 +93,7 @@ func (q *queue) write(ctx context.Context, messages []message, commit func(store
 	}
 }
 
-// pack builds one segment for each partition. exact is as for settings.Cache.Key.
+// pack builds one segment for each partition. exact is as for settings.Settings.Key.
 func (q *queue) pack(ctx context.Context, messages []message, exact bool) (out store.SQSSegments, _ error) {
 	to := segment.Destination{Tenant: q.Tenant, Queue: q.Name, Key: q.Settings.Key(ctx, q.Tenant, q.Name, exact)}
 	if slices.ContainsFunc(messages, func(m message) bool { return m.secret }) {

@@ -111,7 +111,7 @@ func (c *cycle) commit(ctx context.Context) (out store.CycleResult, err error) {
 	}
 	err = dbcall.WhileLocked(ctx, c.until, func(ctx context.Context) error {
 		var release func()
-		if release, notAdmitted = c.Admission.Acquire(ctx, admission.Push); notAdmitted != nil {
+		if release, notAdmitted = c.Admission.Acquire(ctx, admission.ClassPush); notAdmitted != nil {
 			return notAdmitted
 		}
 		defer release()

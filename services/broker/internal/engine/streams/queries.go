@@ -16,7 +16,7 @@ func (s *Service) Register(ctx context.Context, tenant uuid.UUID, q wire.StreamQ
 	var out store.StreamRegistered
 	var reset bool
 	for more := true; more; more = out.Pending {
-		err := s.call(ctx, admission.Maint, func(ctx context.Context) (err error) {
+		err := s.call(ctx, admission.ClassMaint, func(ctx context.Context) (err error) {
 			out, err = s.Store.RegisterStreamQuery(ctx, tenant, store.StreamQuery(q))
 			return err
 		})
@@ -40,7 +40,7 @@ func (s *Service) Register(ctx context.Context, tenant uuid.UUID, q wire.StreamQ
 // whether the query existed.
 func (s *Service) Delete(ctx context.Context, tenant uuid.UUID, name string) (existed bool, err error) {
 	for pending := true; pending && err == nil; {
-		err = s.call(ctx, admission.Maint, func(ctx context.Context) error {
+		err = s.call(ctx, admission.ClassMaint, func(ctx context.Context) error {
 			deleted, more, err := s.Store.DeleteStreamQuery(ctx, tenant, name)
 			existed, pending = existed || deleted || more, more
 			return err

@@ -63,13 +63,13 @@ type Config struct {
 // Deps are the dependencies of a Service.
 type Deps struct {
 	Store     Store
-	Pushes    txpush.Deps
+	Pushes    txpush.TxDeps
 	Late      *ack.LateResolver
-	Admission *admission.Gate
+	Admission *admission.Admission
 	Announcer Announcer
 	Registry  *leases.Registry // nil disables the registry
 	Responses *budget.Budget   // the memory for state reads; nil has no limit
-	IDs       *mint.Source
+	IDs       *mint.IDs
 	Counters  *collector.Counters // nil disables counting
 	Meter     metric.Meter
 }
@@ -108,7 +108,7 @@ func (s *Service) failure(err error) error {
 		return err
 	case store.UnstorableJSON(err):
 		return entry.Invalid(
-			`bad body: %s; state may hold any JSON except \u0000, unpaired surrogates and numbers beyond PostgreSQL's range`, errtext.Of(err))
+			`bad body: %s; state may hold any JSON except \u0000, unpaired surrogates and numbers beyond PostgreSQL's range`, errtext.ErrorText(err))
 	}
 	s.Counters.DatabaseFailed()
 	return fmt.Errorf("%w: %w", ErrFailed, err)

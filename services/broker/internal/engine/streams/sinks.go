@@ -20,8 +20,8 @@ type sinks struct {
 	producerSub  string
 	destinations []*destination // in order of first appearance
 
-	batch     *txpush.Batch  // of the current submission
-	submitted []*destination // aligned with the segments of batch
+	batch     *txpush.TxPushes // of the current submission
+	submitted []*destination   // aligned with the segments of batch
 }
 
 // destination holds the items for one partition.
@@ -59,8 +59,8 @@ func (c *cycle) newSinks(producerSub string, items []wire.SinkItem) (*sinks, err
 }
 
 // newBatch collects the items that are not known to be stored.
-func (s *sinks) newBatch(ctx context.Context) (*txpush.Batch, error) {
-	s.batch, s.submitted = txpush.NewBatch(s.cycle.Pushes, s.cycle.request.Tenant, s.cycle.until), nil
+func (s *sinks) newBatch(ctx context.Context) (*txpush.TxPushes, error) {
+	s.batch, s.submitted = txpush.NewTxPushes(s.cycle.Pushes, s.cycle.request.Tenant, s.cycle.until), nil
 	for _, d := range s.destinations {
 		d.frames = d.frames[:0]
 		for _, item := range d.items {

@@ -22,7 +22,7 @@ const (
 
 // State reads state rows and passes the response to send. Its memory stays reserved until send returns.
 func (s *Service) State(ctx context.Context, tenant uuid.UUID, req wire.StateRead, send func(response []byte) error) error {
-	memory := s.Responses.Hold()
+	memory := s.Responses.Reservation()
 	defer memory.Release()
 	response, err := s.read(ctx, tenant, req, &memory)
 	s.metrics.read(err)
@@ -35,7 +35,7 @@ func (s *Service) State(ctx context.Context, tenant uuid.UUID, req wire.StateRea
 
 // read reserves memory before each call. The database returns no more than that, and otherwise reports
 // how much is needed.
-func (s *Service) read(ctx context.Context, tenant uuid.UUID, req wire.StateRead, memory *budget.Hold) ([]byte, error) {
+func (s *Service) read(ctx context.Context, tenant uuid.UUID, req wire.StateRead, memory *budget.Reservation) ([]byte, error) {
 	read := store.StateRead{
 		QueryID: req.QueryID, PartitionID: req.PartitionID, Keys: req.Keys, KeyPrefix: req.KeyPrefix, RipeAt: req.RipeAt,
 		MaxBytes: firstReadBytes, RequirePartition: s.cfg.Tenancy,
@@ -47,7 +47,7 @@ func (s *Service) read(ctx context.Context, tenant uuid.UUID, req wire.StateRead
 			return nil, err
 		}
 		var rows store.StateRows
-		err := s.call(ctx, admission.Pop, func(ctx context.Context) (err error) {
+		err := s.call(ctx, admission.ClassPop, func(ctx context.Context) (err error) {
 			rows, err = s.Store.StreamState(ctx, tenant, read)
 			return err
 		})

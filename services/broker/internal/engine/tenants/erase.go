@@ -29,7 +29,7 @@ func (s *Service) Erase(ctx context.Context, call *entry.Call, tenant uuid.UUID)
 	}
 	switch outcome, err := s.deps.Store.EraseTenant(ctx, tenant); {
 	case err != nil:
-		return nil, false, errtext.Call("erase", err)
+		return nil, false, errtext.Failed("erase", err)
 	case outcome == "begun":
 		committed := time.Now()
 		s.eraseSome(ctx, tenant)

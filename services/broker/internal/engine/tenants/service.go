@@ -26,7 +26,7 @@ var States = []string{"active", "suspending", "suspended", "erasing", "erased"}
 type Deps struct {
 	Store       *store.Store
 	Admin       *admin.Service
-	Suspensions *suspension.Watch
+	Suspensions *suspension.Suspensions
 	// StatementTimeout is that of Store.
 	StatementTimeout time.Duration
 	Logger           *slog.Logger
@@ -76,5 +76,5 @@ func enter(call *entry.Call, op *entry.Operation, tenant uuid.UUID) error {
 // awaitBrokers returns when all brokers know of a change that had committed at the given time.
 func (s *Service) awaitBrokers(committed time.Time) {
 	s.deps.Suspensions.Refresh()
-	time.Sleep(suspension.KnownAfter - time.Since(committed))
+	time.Sleep(suspension.SuspensionKnownAfter - time.Since(committed))
 }

@@ -30,11 +30,11 @@ func (s *Service) Suspend(ctx context.Context, call *entry.Call, tenant uuid.UUI
 	case errors.Is(err, store.ErrTenantInSplit):
 		return nil, conflicts["split"]
 	case err != nil:
-		return nil, errtext.Call("suspend", err)
+		return nil, errtext.Failed("suspend", err)
 	}
 	committed := time.Now()
 	if err := s.awaitWriters(ctx, tenant); err != nil {
-		return nil, errtext.Call("suspend", err)
+		return nil, errtext.Failed("suspend", err)
 	}
 	s.awaitBrokers(committed)
 	return s.describeSuspended(ctx, tenant)
@@ -76,7 +76,7 @@ func (s *Service) Resume(ctx context.Context, call *entry.Call, tenant uuid.UUID
 	call.Note(slog.Bool(keyForce, force))
 	obstacle, err := s.deps.Store.ResumeTenant(ctx, tenant, force)
 	if err != nil {
-		return nil, errtext.Call("resume", err)
+		return nil, errtext.Failed("resume", err)
 	}
 	if obstacle != "" {
 		return nil, conflicts[obstacle]

@@ -38,12 +38,12 @@ type Horizons interface {
 type Edge struct {
 	maxPayload, maxOps int
 	horizons           Horizons
-	ids                *mint.Source
+	ids                *mint.IDs
 	scans              sync.Pool // of *scan
 }
 
 // NewEdge returns an Edge.
-func NewEdge(cfg Config, horizons Horizons, ids *mint.Source) *Edge {
+func NewEdge(cfg Config, horizons Horizons, ids *mint.IDs) *Edge {
 	return &Edge{
 		maxPayload: cmp.Or(cfg.MaxPayloadBytes, MaxPayloadBytesDefault), maxOps: cmp.Or(cfg.MaxOps, MaxOpsDefault),
 		horizons: horizons, ids: ids,

@@ -24,7 +24,7 @@ type horizons time.Duration
 func (h horizons) Horizon(uuid.UUID) time.Duration { return time.Duration(h) }
 
 func newEdge(cfg timers.Config) *timers.Edge {
-	return timers.NewEdge(cfg, horizons(time.Hour), mint.NewSource())
+	return timers.NewEdge(cfg, horizons(time.Hour), mint.NewIDs())
 }
 
 // schedule returns a schedule operation. changes replaces its members, and a nil value removes one.

@@ -77,7 +77,7 @@ func rejectedFor(r *store.TimersRefused) *wire.Refusal {
 
 // failure maps the errors that the request did not cause.
 func failure(err error) *wire.Refusal {
-	text, fromServer := errtext.Database(err)
+	text, fromServer := errtext.ServerText(err)
 	switch {
 	case errors.Is(err, pgdb.ErrExhausted):
 		return unavailable(reasonPool, "all connections for timers are in use")
@@ -86,7 +86,7 @@ func failure(err error) *wire.Refusal {
 	case errors.Is(err, pgdb.ErrStandbyWait):
 		return unavailable(reasonTimeout, errtext.Detail(err))
 	case errors.Is(err, context.DeadlineExceeded), errtext.Canceled(err):
-		return unavailable(reasonTimeout, errtext.Timeout)
+		return unavailable(reasonTimeout, errtext.TimeoutText)
 	case store.Unreadable(err):
 		return broken(CodeError, reasonUnreadable, err.Error())
 	case !fromServer:

@@ -372,7 +372,7 @@ const (
 )
 
 // stamp returns a copy of the operations with a new message id in each schedule.
-func (s *scan) stamp(source *mint.Source) ([]byte, error) {
+func (s *scan) stamp(source *mint.IDs) ([]byte, error) {
 	s.ids = slices.Grow(s.ids[:0], len(s.starts))[:len(s.starts)]
 	if err := source.Fill(s.ids); err != nil {
 		return nil, err

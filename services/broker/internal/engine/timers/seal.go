@@ -34,8 +34,8 @@ func (s *scan) noteSchedule() {
 }
 
 // Sealed returns Ops with the payloads for encrypting queues replaced by their envelopes. exact is
-// as for settings.Cache.Key. The error is a *wire.Refusal.
-func (p *Prepared) Sealed(ctx context.Context, queues *settings.Cache, tenant uuid.UUID, exact bool) (json.RawMessage, error) {
+// as for settings.Settings.Key. The error is a *wire.Refusal.
+func (p *Prepared) Sealed(ctx context.Context, queues *settings.Settings, tenant uuid.UUID, exact bool) (json.RawMessage, error) {
 	var out []byte
 	done := 0
 	for _, s := range p.schedules {

@@ -25,7 +25,7 @@ type Store interface {
 	TimersCount(ctx context.Context, tenant uuid.UUID, queue, prefix string) (int64, error)
 }
 
-// Quota applies switches, quotas and rate limits. quota.Keeper implements it.
+// Quota applies switches, quotas and rate limits. quota.Quotas implements it.
 type Quota interface {
 	Timers(tenant uuid.UUID, d quota.TimersDemand) (*quota.Charge, error)
 	// TimersPoolRejected counts a call with schedules that found the pool exhausted.
@@ -42,7 +42,7 @@ type Announcer interface {
 type Deps struct {
 	Store     Store
 	Edge      *Edge
-	Settings  *settings.Cache // nil disables encryption
+	Settings  *settings.Settings // nil disables encryption
 	Quota     Quota
 	Announcer Announcer
 	Meter     metric.Meter

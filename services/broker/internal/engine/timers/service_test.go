@@ -56,7 +56,7 @@ type bundle struct {
 	t      *testing.T
 	db     *pgdb.DB
 	store  *store.Store
-	keeper *quota.Keeper
+	keeper *quota.Quotas
 	hints  hintsSeen
 }
 
@@ -65,7 +65,7 @@ func setup(t *testing.T) *bundle {
 	b := &bundle{t: t, db: pgtest.New(t)}
 	b.store = store.New(b.db)
 	var err error
-	b.keeper, err = quota.New(quota.Config{}, quota.Deps{Store: b.store, Meter: noop.Meter{}, Logger: logtest.New(t)})
+	b.keeper, err = quota.NewQuotas(quota.QuotaConfig{}, quota.QuotaDeps{Store: b.store, Meter: noop.Meter{}, Logger: logtest.New(t)})
 	require.NoError(t, err)
 	b.Service = b.over(b.store)
 	return b
@@ -86,7 +86,7 @@ func (b *bundle) limit(columns, values string) {
 func (b *bundle) over(s timers.Store) *timers.Service {
 	b.t.Helper()
 	service, err := timers.New(timers.Deps{
-		Store: s, Edge: timers.NewEdge(timers.Config{}, b.keeper, mint.NewSource()), Quota: b.keeper, Announcer: &b.hints, Meter: noop.Meter{},
+		Store: s, Edge: timers.NewEdge(timers.Config{}, b.keeper, mint.NewIDs()), Quota: b.keeper, Announcer: &b.hints, Meter: noop.Meter{},
 	})
 	require.NoError(b.t, err)
 	return service
@@ -352,7 +352,7 @@ func TestFailuresHaveTheirCodes(t *testing.T) {
 
 // rejections counts the calls with schedules that found the pool exhausted.
 type rejections struct {
-	*quota.Keeper
+	*quota.Quotas
 	pool int
 }
 
@@ -361,7 +361,7 @@ func (r *rejections) TimersPoolRejected() { r.pool++ }
 func TestSchedulesWithoutAConnectionAreCounted(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	seen := &rejections{Keeper: b.keeper}
+	seen := &rejections{Quotas: b.keeper}
 	s := b.over(&broken{err: pgdb.ErrExhausted})
 	s.Quota = seen
 	require.Error(t, b.rejection(s, `[`+schedule(nil)+`]`))

@@ -46,7 +46,7 @@ func (t *request) storeDeadLetters(ctx context.Context, out *store.TransactionRe
 		if a, done := &t.tx.Acks[n], &out.Acks[n]; done.DLQ {
 			messages = append(messages, deadletter.Poison{
 				PartitionID: a.PartitionID, Group: a.Group, Worker: done.Worker, Offset: done.Offset,
-				Reason: deadletter.Reason(len(t.acks[n]), out.Effects[n].Head(), func(k int) *wire.AckItem { return &t.req.Ops[t.acks[n][k]].Ack }),
+				Reason: deadletter.DeadLetterReason(len(t.acks[n]), out.Effects[n].Head(), func(k int) *wire.AckItem { return &t.req.Ops[t.acks[n][k]].Ack }),
 			})
 		}
 	}

@@ -57,7 +57,7 @@ func (c *controls) KVQuotas(context.Context, int) ([]store.KVQuota, error) {
 // limited is a service whose tenant has a quota of a few keys and timers.
 type limited struct {
 	*bundle
-	keeper *quota.Keeper
+	keeper *quota.Quotas
 }
 
 func setupLimited(t *testing.T, changes ...func(*controls)) *limited {
@@ -72,12 +72,12 @@ func setupLimited(t *testing.T, changes ...func(*controls)) *limited {
 	}
 	r := &limited{bundle: setup(t)}
 	var err error
-	r.keeper, err = quota.New(quota.Config{}, quota.Deps{Store: c, Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler)})
+	r.keeper, err = quota.NewQuotas(quota.QuotaConfig{}, quota.QuotaDeps{Store: c, Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
 	once, cancel := context.WithCancel(t.Context())
 	cancel() // Run then reads everything once and returns
 	require.NoError(t, r.keeper.Run(once))
-	r.svc.Quota, r.svc.Timers = r.keeper, timers.NewEdge(timers.Config{}, r.keeper, mint.NewSource())
+	r.svc.Quota, r.svc.Timers = r.keeper, timers.NewEdge(timers.Config{}, r.keeper, mint.NewIDs())
 	return r
 }
 
@@ -265,7 +265,7 @@ func TestUnsubmittedTransactionIsNotCharged(t *testing.T) {
 	t.Parallel()
 	r := setupLimited(t)
 	for range 2 {
-		_, err := r.gate.Acquire(t.Context(), admission.Push)
+		_, err := r.gate.Acquire(t.Context(), admission.ClassPush)
 		require.NoError(t, err)
 	}
 	_, err := r.send(t, kvTimers(putOp, scheduleOp(0)))

@@ -24,7 +24,7 @@ type request struct {
 	req       wire.TxRequest
 	tx        store.Transaction
 	results   []wire.TxResult
-	pushes    *txpush.Batch
+	pushes    *txpush.TxPushes
 	acks      [][]int // for each entry of tx.Acks, the positions of its operations
 	taken     []leases.Taken
 	kvTimers  *kvTimerOps // nil if there are no key or timer operations
@@ -50,7 +50,7 @@ func (s *Service) plan(ctx context.Context, tenant uuid.UUID, sub string, req wi
 		Service: s, id: ids[len(req.Ops)].String(), req: req,
 		tx: store.Transaction{Tenant: tenant}, results: make([]wire.TxResult, len(req.Ops)), kvTimers: r,
 	}
-	t.pushes = txpush.NewBatch(txpush.Deps{Packer: s.Packer, Settings: s.Settings, Dedup: s.Dedup, Backlog: s.Backlog}, tenant, t.until)
+	t.pushes = txpush.NewTxPushes(txpush.TxDeps{Packer: s.Packer, Settings: s.Settings, Dedup: s.Dedup, Backlog: s.Backlog}, tenant, t.until)
 	r.join(&t.tx, sub)
 	if err := t.planPushes(ctx, sub, ids); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrFailed, err)
@@ -79,7 +79,7 @@ func (t *request) planPushes(ctx context.Context, sub string, ids []uuid.UUID) e
 }
 
 // pack builds the segments, and encrypts the messages and timers of the queues that ask for it.
-// exact is as for settings.Cache.Key.
+// exact is as for settings.Settings.Key.
 func (t *request) pack(ctx context.Context, exact bool) (err error) {
 	ctx = pgdb.Until(ctx, t.until)
 	if t.tx.Timers != nil {
@@ -102,7 +102,7 @@ func (t *request) planAcks() {
 			continue
 		}
 		t.results[i] = wire.TxResult{Op: wire.TxAck, TransactionID: op.Ack.TransactionID}
-		id, err := partitions.ParseID(op.Ack.PartitionID)
+		id, err := partitions.ParsePartitionID(op.Ack.PartitionID)
 		if err != nil {
 			t.rejection = fmt.Sprintf("QTXN ack references partition %q: %s; transaction rolled back", op.Ack.PartitionID, err)
 			return
@@ -140,7 +140,7 @@ func (t *request) namedLeases() map[ackKey]string {
 			continue
 		}
 		// planAcks rejects the transaction if the id is invalid.
-		id, _ := partitions.ParseID(op.Ack.PartitionID)
+		id, _ := partitions.ParsePartitionID(op.Ack.PartitionID)
 		if key := (ackKey{id, op.Ack.Group, ""}); named[key] == "" {
 			named[key] = op.Ack.LeaseID
 		}

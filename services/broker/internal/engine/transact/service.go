@@ -76,17 +76,17 @@ type Config struct {
 type Deps struct {
 	Store       Store
 	Packer      *segment.Packer
-	Settings    *settings.Cache   // nil disables encryption
-	Late        *ack.LateResolver // if nil, only the registry can resolve messages older than the sidecar
+	Settings    *settings.Settings // nil disables encryption
+	Late        *ack.LateResolver  // if nil, only the registry can resolve messages older than the sidecar
 	DeadLetters *deadletter.Filer
-	Admission   *admission.Gate
+	Admission   *admission.Admission
 	Announcer   Announcer
 	Registry    *leases.Registry // nil disables the registry
 	Dedup       *dedup.Cache     // nil disables dedup watermarks
-	Backlog     *backlog.Guard   // nil disables maxSize
-	IDs         *mint.Source
-	Counters    *collector.Counters // nil disables counting
-	Partitions  *partitions.Memo    // maps partitions to queues for Counters
+	Backlog     *backlog.Backlog // nil disables maxSize
+	IDs         *mint.IDs
+	Counters    *collector.Counters    // nil disables counting
+	Partitions  *partitions.Partitions // maps partitions to queues for Counters
 	Quota       Quota
 	Timers      Timers
 	// CountKVOps is called with the number of key operations that a transaction committed. It may
@@ -165,7 +165,7 @@ func (s *Service) execute(ctx context.Context, tenant uuid.UUID, producerSub str
 	}
 	var resp wire.TxResponse
 	err = dbcall.WhileLocked(ctx, t.until, func(ctx context.Context) error {
-		release, err := s.Admission.Acquire(ctx, admission.Push)
+		release, err := s.Admission.Acquire(ctx, admission.ClassPush)
 		if err != nil {
 			return err
 		}
@@ -233,7 +233,7 @@ func ackRejected(err error) bool {
 func (t *request) failed(ctx context.Context, err error) (wire.TxResponse, error) {
 	var rejected *store.TxRefused
 	var lost *store.KVPrecondition
-	text, fromServer := errtext.Database(err)
+	text, fromServer := errtext.ServerText(err)
 	var resp wire.TxResponse
 	switch {
 	case errors.As(err, &lost):

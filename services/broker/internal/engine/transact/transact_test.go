@@ -113,8 +113,8 @@ type due struct {
 type bundle struct {
 	svc        *transact.Service
 	store      *fakeStore
-	gate       *admission.Gate
-	partitions *partitions.Memo
+	gate       *admission.Admission
+	partitions *partitions.Partitions
 	reader     *segment.Reader
 	woken      []partitions.Partition
 	full       []bool // the argument full of each call of Released
@@ -140,7 +140,7 @@ func (b *bundle) TimerDue(at time.Time, in time.Duration) { b.due = append(b.due
 
 func setup(t testing.TB) *bundle {
 	t.Helper()
-	b := &bundle{store: &fakeStore{found: true}, registry: leases.New(leases.Config{})}
+	b := &bundle{store: &fakeStore{found: true}, registry: leases.NewRegistry(leases.RegistryConfig{})}
 	packer, err := segment.NewPacker(3)
 	require.NoError(t, err)
 	b.reader, err = segment.NewReader(0)
@@ -148,14 +148,14 @@ func setup(t testing.TB) *bundle {
 	b.store.segment = store.Segment{Base: 7, End: 7}
 	b.store.segment.Blob, _, err = packer.Pack([]segment.Frame{{TransactionID: "poison", Payload: []byte("2")}})
 	require.NoError(t, err)
-	b.gate, err = admission.New(admission.Config{Slots: 2, MaxWait: time.Millisecond}, noop.Meter{})
+	b.gate, err = admission.NewAdmission(admission.AdmissionConfig{Slots: 2, MaxWait: time.Millisecond}, noop.Meter{})
 	require.NoError(t, err)
-	b.partitions, err = partitions.NewMemo(4)
+	b.partitions, err = partitions.NewPartitions(4)
 	require.NoError(t, err)
 	logger := slog.New(slog.DiscardHandler)
 	b.svc, err = transact.New(transact.Config{}, transact.Deps{
 		Store: b.store, Packer: packer, DeadLetters: deadletter.NewFiler(b.store, b.reader, logger), Admission: b.gate,
-		Announcer: b, Registry: b.registry, IDs: mint.NewSource(), Meter: noop.Meter{}, Logger: logger,
+		Announcer: b, Registry: b.registry, IDs: mint.NewIDs(), Meter: noop.Meter{}, Logger: logger,
 	})
 	require.NoError(t, err)
 	return b
@@ -398,7 +398,7 @@ func TestOverloadChangesNothing(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for range 2 {
-		_, err := b.gate.Acquire(t.Context(), admission.Push)
+		_, err := b.gate.Acquire(t.Context(), admission.ClassPush)
 		require.NoError(t, err)
 	}
 	_, err := b.svc.Run(t.Context(), tenant, "", wire.TxRequest{Ops: []wire.TxOp{pushOp("q", "a", "x", "1")}})

@@ -20,24 +20,24 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/backlog"
 )
 
-// Deps are the dependencies of a Batch.
-type Deps struct {
+// TxDeps are the dependencies of a TxPushes.
+type TxDeps struct {
 	Packer   *segment.Packer
-	Settings *settings.Cache // nil disables encryption, and gives every queue a dedup window
-	Dedup    *dedup.Cache    // nil disables dedup watermarks
-	Backlog  *backlog.Guard  // nil disables maxSize
+	Settings *settings.Settings // nil disables encryption, and gives every queue a dedup window
+	Dedup    *dedup.Cache       // nil disables dedup watermarks
+	Backlog  *backlog.Backlog   // nil disables maxSize
 }
 
-// Batch holds the pushes of one request, and one goroutine owns it. The caller adds the messages, calls
+// TxPushes holds the pushes of one request, and one goroutine owns it. The caller adds the messages, calls
 // Admit, Pack and SetWatermarks, and then Submit for each attempt. After the commit it calls Remember, Count
 // and Announce.
-type Batch struct {
-	deps   Deps
+type TxPushes struct {
+	deps   TxDeps
 	tenant uuid.UUID
 	until  time.Time // deadline for reads from the database
 
-	partitions []*partition // in order of first appearance
-	byName     map[partitionKey]*partition
+	partitions []*txPartition // in order of first appearance
+	byName     map[txKey]*txPartition
 	first      map[idKey]uuid.UUID // the id of the first message with each transaction id
 	windows    map[string]bool     // whether a queue deduplicates; read when one of its ids repeats
 
@@ -47,22 +47,22 @@ type Batch struct {
 	stored    []store.TxPush // the segments that the commit stored
 }
 
-type partitionKey struct{ queue, partition string }
+type txKey struct{ queue, partition string }
 
 type idKey struct {
-	partitionKey
+	txKey
 	id string
 }
 
-// partition collects the frames of one segment.
-type partition struct {
-	partitionKey
+// txPartition collects the frames of one segment.
+type txPartition struct {
+	txKey
 	frames []segment.Frame
 	given  bool // the client supplied at least one of the transaction ids
 }
 
-// Message describes a message that was added to a Batch.
-type Message struct {
+// TxMessage describes a message that was added to a TxPushes.
+type TxMessage struct {
 	MessageID     uuid.UUID
 	TransactionID string
 	// Repeated is set if an earlier message for the partition has the same transaction id, and the
@@ -70,23 +70,23 @@ type Message struct {
 	Repeated bool
 }
 
-// NewBatch returns an empty Batch.
-func NewBatch(deps Deps, tenant uuid.UUID, until time.Time) *Batch {
-	return &Batch{deps: deps, tenant: tenant, until: until, byName: make(map[partitionKey]*partition), first: make(map[idKey]uuid.UUID)}
+// NewTxPushes returns an empty TxPushes.
+func NewTxPushes(deps TxDeps, tenant uuid.UUID, until time.Time) *TxPushes {
+	return &TxPushes{deps: deps, tenant: tenant, until: until, byName: make(map[txKey]*txPartition), first: make(map[idKey]uuid.UUID)}
 }
 
 // Add appends a message to the segment of its partition. If the push has no transaction id, id must be
 // newly generated, and serves as both. Its error is that of a read from the database.
-func (b *Batch) Add(ctx context.Context, op *wire.TxOp, id uuid.UUID, producerSub string) (Message, error) {
-	m := Message{MessageID: id, TransactionID: op.Push.TransactionID}
+func (b *TxPushes) Add(ctx context.Context, op *wire.TxOp, id uuid.UUID, producerSub string) (TxMessage, error) {
+	m := TxMessage{MessageID: id, TransactionID: op.Push.TransactionID}
 	if m.TransactionID == "" {
 		m.TransactionID = id.String()
 	}
-	key := partitionKey{op.Push.Queue, op.Push.Partition}
+	key := txKey{op.Push.Queue, op.Push.Partition}
 	if first, repeated := b.first[idKey{key, m.TransactionID}]; repeated {
 		drop, err := b.deduplicates(ctx, key.queue)
 		if err != nil {
-			return Message{}, err
+			return TxMessage{}, err
 		}
 		if drop {
 			m.MessageID, m.Repeated = first, true
@@ -96,7 +96,7 @@ func (b *Batch) Add(ctx context.Context, op *wire.TxOp, id uuid.UUID, producerSu
 	b.first[idKey{key, m.TransactionID}] = id
 	p := b.byName[key]
 	if p == nil {
-		p = &partition{partitionKey: key}
+		p = &txPartition{txKey: key}
 		b.byName[key] = p
 		b.partitions = append(b.partitions, p)
 	}
@@ -110,7 +110,7 @@ func (b *Batch) Add(ctx context.Context, op *wire.TxOp, id uuid.UUID, producerSu
 
 // deduplicates reports whether a queue has a dedup window. It reads each queue once, so that all
 // messages of the batch are treated alike.
-func (b *Batch) deduplicates(ctx context.Context, queue string) (bool, error) {
+func (b *TxPushes) deduplicates(ctx context.Context, queue string) (bool, error) {
 	on, known := b.windows[queue]
 	if known {
 		return on, nil
@@ -130,8 +130,8 @@ func (b *Batch) deduplicates(ctx context.Context, queue string) (bool, error) {
 }
 
 // Admit returns a *wire.Refusal if a queue of the batch has reached its maxSize. acked is as for
-// backlog.Guard.Admit.
-func (b *Batch) Admit(ctx context.Context, acked ...uuid.UUID) error {
+// backlog.Backlog.Admit.
+func (b *TxPushes) Admit(ctx context.Context, acked ...uuid.UUID) error {
 	if len(b.partitions) == 0 {
 		return nil
 	}
@@ -145,8 +145,8 @@ func (b *Batch) Admit(ctx context.Context, acked ...uuid.UUID) error {
 }
 
 // Pack builds the segments, and encrypts those of the queues that ask for it. exact is as for
-// settings.Cache.Key.
-func (b *Batch) Pack(ctx context.Context, exact bool) error {
+// settings.Settings.Key.
+func (b *TxPushes) Pack(ctx context.Context, exact bool) error {
 	ctx = pgdb.Until(ctx, b.until)
 	b.segments = nil
 	for _, p := range b.partitions {
@@ -173,7 +173,7 @@ func (b *Batch) Pack(ctx context.Context, exact bool) error {
 //
 // If a read times out after the deadline, it returns admission.ErrOverloaded, so that the request does
 // not wait for an unresponsive database once per partition.
-func (b *Batch) SetWatermarks(ctx context.Context) error {
+func (b *TxPushes) SetWatermarks(ctx context.Context) error {
 	b.markedAt = time.Now()
 	segments := slices.Clone(b.segments) // a slice that was passed to the store must not change
 	for i := range segments {
@@ -192,12 +192,12 @@ func (b *Batch) SetWatermarks(ctx context.Context) error {
 	return nil
 }
 
-func (b *Batch) partitionOf(p *store.TxPush) dedup.Partition {
+func (b *TxPushes) partitionOf(p *store.TxPush) dedup.Partition {
 	return dedup.Partition{Tenant: b.tenant, Queue: p.Queue, Partition: p.Partition}
 }
 
 // Submit returns the segments for one attempt. From the second attempt on, it renews their watermarks.
-func (b *Batch) Submit(ctx context.Context) ([]store.TxPush, error) {
+func (b *TxPushes) Submit(ctx context.Context) ([]store.TxPush, error) {
 	if b.submitted {
 		if err := b.SetWatermarks(ctx); err != nil {
 			return nil, err
@@ -209,12 +209,12 @@ func (b *Batch) Submit(ctx context.Context) ([]store.TxPush, error) {
 
 // Context returns the context for the call that stores the segments from Submit. The call fails, and
 // can be repeated, if their watermarks describe another database.
-func (b *Batch) Context(ctx context.Context) context.Context {
+func (b *TxPushes) Context(ctx context.Context) context.Context {
 	return pgdb.UnchangedSince(ctx, b.markedAt)
 }
 
 // Remember records which segments a commit has stored, and adds them to the dedup cache.
-func (b *Batch) Remember(results []store.PushVerdict) {
+func (b *TxPushes) Remember(results []store.PushVerdict) {
 	for i := range b.segments {
 		if p, v := &b.segments[i], &results[i]; v.Status != store.PushDuplicate {
 			b.deps.Dedup.Wrote(b.partitionOf(p), v.PartitionID, v.BaseOffset, v.CreatedAt, p.Hashes)
@@ -224,14 +224,14 @@ func (b *Batch) Remember(results []store.PushVerdict) {
 }
 
 // Count adds the stored messages to the counts of their queues.
-func (b *Batch) Count(tally *collector.Tally) {
+func (b *TxPushes) Count(tally *collector.Tally) {
 	for i := range b.stored {
 		tally.Add(collector.Queue(b.tenant, b.stored[i].Queue), &collector.Counts{PushMessages: int64(b.stored[i].Count)})
 	}
 }
 
 // Announce calls wake for every partition that received messages.
-func (b *Batch) Announce(wake func(tenant uuid.UUID, queue, partition string)) {
+func (b *TxPushes) Announce(wake func(tenant uuid.UUID, queue, partition string)) {
 	for i := range b.stored {
 		wake(b.tenant, b.stored[i].Queue, b.stored[i].Partition)
 	}

@@ -69,7 +69,7 @@ func (s *Service) checkPop(ctx context.Context, req *pop.Request) error {
 	case len(queues) == 0 || req.Route != pop.Discover:
 		return nil
 	}
-	release, err := s.deps.Admission.Acquire(ctx, admission.Pop)
+	release, err := s.deps.Admission.Acquire(ctx, admission.ClassPop)
 	if err != nil {
 		return err
 	}
@@ -78,5 +78,5 @@ func (s *Service) checkPop(ctx context.Context, req *pop.Request) error {
 	if match {
 		return ErrWebhookGroup
 	}
-	return errtext.Call("pop", err)
+	return errtext.Failed("pop", err)
 }

@@ -20,22 +20,22 @@ const (
 type memory struct {
 	budget *budget.Budget
 
-	mu      sync.Mutex  // protects charged
-	charged budget.Hold // in the budget for responses
+	mu      sync.Mutex         // protects charged
+	charged budget.Reservation // in the budget for responses
 }
 
 func newMemory(responses *budget.Budget) *memory {
-	return &memory{budget: budget.New(responses.Size() / 2), charged: responses.IdleHold()}
+	return &memory{budget: budget.NewBudget(responses.Size() / 2), charged: responses.IdleHold()}
 }
 
 // share is the memory of one webhook.
 type share struct {
 	of      *memory
-	hold    budget.Hold
+	hold    budget.Reservation
 	charged int64
 }
 
-func (m *memory) share() share { return share{of: m, hold: m.budget.Hold()} }
+func (m *memory) share() share { return share{of: m, hold: m.budget.Reservation()} }
 
 // room returns by how much the share may grow. A webhook leaves as much free as it holds, so those whose
 // endpoints hang do not take everything. A fifth of the budget is kept for small shares and first messages.

@@ -19,7 +19,7 @@ func filledShare(m *memory, size int64) *share {
 
 func TestHangingWebhooksLeaveMemoryToClientsAndToEachOther(t *testing.T) {
 	t.Parallel()
-	responses := budget.New(208 << 20)
+	responses := budget.NewBudget(208 << 20)
 	m := newMemory(responses)
 	shares := []*share{filledShare(m, requestBytes)}
 	require.GreaterOrEqual(t, responses.Used(), int64(maxConcurrency*requestBytes), "the default budget allows the highest concurrency")
@@ -41,7 +41,7 @@ func TestHangingWebhooksLeaveMemoryToClientsAndToEachOther(t *testing.T) {
 
 func TestMessagesBeyondTheMemoryOfWebhooksAreSentOneAtATime(t *testing.T) {
 	t.Parallel()
-	m := newMemory(budget.New(64 << 20))
+	m := newMemory(budget.NewBudget(64 << 20))
 	first := filledShare(m, 40<<20)
 	require.EqualValues(t, 40<<20, first.hold.Bytes())
 	require.Zero(t, filledShare(m, 40<<20).hold.Bytes())

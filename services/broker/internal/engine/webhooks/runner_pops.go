@@ -121,7 +121,7 @@ func (r *runner) pop(ctx, wait context.Context, size int) (*pop.Result, error) {
 // reportPop records the errors of a pop. An outage and a suspension are not errors of the webhook.
 func (r *runner) reportPop(ctx context.Context, popped *pop.Result, err error) {
 	if err != nil && ctx.Err() == nil && !errtext.Unavailable(err) && !store.Suspended(err) {
-		r.reportError(ctx, errorEntry{Error: "cannot pop: " + errtext.Of(err)})
+		r.reportError(ctx, errorEntry{Error: "cannot pop: " + errtext.ErrorText(err)})
 	}
 	if popped != nil && len(popped.Damaged) > 0 {
 		d := popped.Damaged[0]

@@ -156,7 +156,7 @@ func (r *runner) pause(ctx context.Context) {
 			r.pops.pausedAt = time.Now()
 			if err != nil && ctx.Err() == nil {
 				r.throttle.hold(time.Now().Add(slowInterval))
-				r.reportError(ctx, errorEntry{Error: "cannot pause the group: " + errtext.Of(err)})
+				r.reportError(ctx, errorEntry{Error: "cannot pause the group: " + errtext.ErrorText(err)})
 			}
 		}
 	})

@@ -51,7 +51,7 @@ type Deps struct {
 	Admin     *admin.Service
 	Sender    *Sender
 	Keys      *envelope.Keyring
-	Admission *admission.Gate
+	Admission *admission.Admission
 	// Responses is the memory budget that holds popped messages.
 	Responses *budget.Budget
 	// Announce has Kick called on all brokers, including this one.

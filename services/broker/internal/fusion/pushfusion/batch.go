@@ -14,14 +14,14 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// batch is the parts that are written to one partition as one segment. One goroutine owns it.
-type batch struct {
+// pendingSegment is the parts that are written to one partition as one segment. One goroutine owns it.
+type pendingSegment struct {
 	partition *partition
 	parts     []*Part
 	bytes     int
-	// A rejected or oversize batch is split. Its pieces point to it as their root, which is
+	// A rejected or oversize segment is split. Its pieces point to it as their root, which is
 	// complete when all of them are.
-	root *batch
+	root *pendingSegment
 	open int
 	// messages are still to be stored, in order. Transaction ids repeat only without a dedup window.
 	messages []*Message
@@ -39,12 +39,12 @@ type batch struct {
 }
 
 // ctx carries the trace of the first request.
-func (pb *batch) ctx() context.Context { return pb.parts[0].owner.ctx }
+func (seg *pendingSegment) ctx() context.Context { return seg.parts[0].owner.ctx }
 
 // deadline returns the latest deadline of the parts.
-func (pb *batch) deadline() time.Time {
+func (seg *pendingSegment) deadline() time.Time {
 	var last time.Time
-	for _, p := range pb.parts {
+	for _, p := range seg.parts {
 		if p.Deadline.After(last) {
 			last = p.Deadline
 		}
@@ -52,9 +52,9 @@ func (pb *batch) deadline() time.Time {
 	return last
 }
 
-func lastDeadline(batches []*batch) (last time.Time) {
-	for _, pb := range batches {
-		if d := pb.deadline(); d.After(last) {
+func lastDeadline(bundle []*pendingSegment) (last time.Time) {
+	for _, seg := range bundle {
+		if d := seg.deadline(); d.After(last) {
 			last = d
 		}
 	}
@@ -63,27 +63,27 @@ func lastDeadline(batches []*batch) (last time.Time) {
 
 // listMessages lists the messages of the parts. If several have the same transaction id, the
 // first is stored and the others take its result. Without a dedup window all are stored.
-func (w *writer) listMessages(pb *batch) error {
-	if pb.listed {
+func (w *writer) listMessages(seg *pendingSegment) error {
+	if seg.listed {
 		return nil
 	}
 	// The requests are concurrent, so any order is valid. In that of their ids, a pop has no
-	// createdAt to raise within the segment (invariant sortable-batches).
-	slices.SortStableFunc(pb.parts, func(a, b *Part) int { return bytes.Compare(a.firstID(), b.firstID()) })
+	// createdAt to raise within the segment (invariant sortable-segments).
+	slices.SortStableFunc(seg.parts, func(a, b *Part) int { return bytes.Compare(a.firstID(), b.firstID()) })
 	n := 0
-	for _, p := range pb.parts {
+	for _, p := range seg.parts {
 		n += len(p.Messages)
 	}
-	pb.messages = make([]*Message, 0, n)
+	seg.messages = make([]*Message, 0, n)
 	var first map[string]*Message
-	if n > 1 && !pb.minted {
+	if n > 1 && !seg.minted {
 		first = make(map[string]*Message, n)
 	}
 	repeats := 0
-	for _, p := range pb.parts {
+	for _, p := range seg.parts {
 		for i := range p.Messages {
 			m := &p.Messages[i]
-			pb.messages = append(pb.messages, m)
+			seg.messages = append(seg.messages, m)
 			if first == nil {
 				continue
 			}
@@ -95,13 +95,13 @@ func (w *writer) listMessages(pb *batch) error {
 		}
 	}
 	if repeats > 0 {
-		open, err := w.windowOpen(pb)
+		open, err := w.windowOpen(seg)
 		if err != nil {
 			return err
 		}
-		pb.fold(open)
+		seg.fold(open)
 	}
-	pb.listed = true
+	seg.listed = true
 	return nil
 }
 
@@ -113,9 +113,9 @@ func (p *Part) firstID() []byte {
 }
 
 // fold removes the repeated messages from the list or, without a window, makes them independent.
-func (pb *batch) fold(open bool) {
-	kept := pb.messages[:0]
-	for _, m := range pb.messages {
+func (seg *pendingSegment) fold(open bool) {
+	kept := seg.messages[:0]
+	for _, m := range seg.messages {
 		if !open {
 			m.follows = nil
 		}
@@ -123,114 +123,114 @@ func (pb *batch) fold(open bool) {
 			kept = append(kept, m)
 		}
 	}
-	pb.messages = kept
+	seg.messages = kept
 }
 
-// windowOpen reports whether the batch's queue has a dedup window.
-func (w *writer) windowOpen(pb *batch) (open bool, err error) {
-	err = w.reads.Read(w.ctx, pb.deadline(), func(ctx context.Context) (err error) {
-		open, err = w.Settings.Deduplicates(ctx, pb.partition.Tenant, pb.partition.Queue)
+// windowOpen reports whether the segment's queue has a dedup window.
+func (w *writer) windowOpen(seg *pendingSegment) (open bool, err error) {
+	err = w.reads.Read(w.ctx, seg.deadline(), func(ctx context.Context) (err error) {
+		open, err = w.Settings.Deduplicates(ctx, seg.partition.Tenant, seg.partition.Queue)
 		return err
 	})
 	return open, err
 }
 
 // pack builds the segment of the messages that are left.
-func (w *writer) pack(pb *batch) error {
-	if err := w.listMessages(pb); err != nil {
+func (w *writer) pack(seg *pendingSegment) error {
+	if err := w.listMessages(seg); err != nil {
 		return err
 	}
-	if pb.hasAbandoned() {
-		pb.dropAbandoned()
+	if seg.hasAbandoned() {
+		seg.dropAbandoned()
 	}
-	if pb.packed || len(pb.messages) == 0 {
+	if seg.packed || len(seg.messages) == 0 {
 		return nil
 	}
-	frames := w.frames.get(len(pb.messages))
+	frames := w.frames.get(len(seg.messages))
 	defer w.frames.put(frames)
-	for _, m := range pb.messages {
+	for _, m := range seg.messages {
 		*frames = append(*frames, m.Frame)
 	}
-	to := segment.Destination{Tenant: pb.partition.Tenant, Queue: pb.partition.Queue, Partition: pb.partition.Partition}
+	to := segment.Destination{Tenant: seg.partition.Tenant, Queue: seg.partition.Queue, Partition: seg.partition.Partition}
 	if w.Settings.HasKey() {
-		to.Key, pb.recheck = w.Settings.Key(pgdb.Until(w.ctx, pb.deadline()), to.Tenant, to.Queue, pb.recheck), false
+		to.Key, seg.recheck = w.Settings.Key(pgdb.Until(w.ctx, seg.deadline()), to.Tenant, to.Queue, seg.recheck), false
 	}
 	packed, err := w.Packer.Build(to, *frames)
 	if err != nil {
 		return err
 	}
-	pb.segment = store.PushSegment{
-		Tenant: pb.partition.Tenant, Queue: pb.partition.Queue, Partition: pb.partition.Partition,
-		Count: packed.Count, Hashes: packed.Hashes, Blob: packed.Blob, Fences: pb.fences(),
+	seg.segment = store.PushSegment{
+		Tenant: seg.partition.Tenant, Queue: seg.partition.Queue, Partition: seg.partition.Partition,
+		Count: packed.Count, Hashes: packed.Hashes, Blob: packed.Blob, Fences: seg.fences(),
 	}
-	pb.packed = true
+	seg.packed = true
 	return nil
 }
 
 // tryWatermark attaches the dedup watermark if it is available without a query. Every submission needs a
 // new one.
-func (f *Fuser) tryWatermark(pb *batch) bool {
-	if pb.marked {
+func (f *Fuser) tryWatermark(seg *pendingSegment) bool {
+	if seg.marked {
 		return true
 	}
-	pb.markedAt = time.Now()
-	if pb.minted && !pb.submitted {
-		pb.setWatermark(dedup.Mark{PartitionID: f.known(pb.partition.Key), Verified: store.VerifiedMinted})
+	seg.markedAt = time.Now()
+	if seg.minted && !seg.submitted {
+		seg.setWatermark(dedup.Mark{PartitionID: f.known(seg.partition.Key), Verified: store.VerifiedMinted})
 		return true
 	}
-	m, ok := f.Marks.TryMark(pb.partition.Key, pb.segment.Hashes)
+	m, ok := f.Watermarks.TryMark(seg.partition.Key, seg.segment.Hashes)
 	if ok {
-		f.setWatermark(pb, m)
+		f.setWatermark(seg, m)
 	}
 	return ok
 }
 
 // loadWatermark attaches the dedup watermark, loading the window if necessary.
-func (f *Fuser) loadWatermark(ctx context.Context, pb *batch) {
-	f.setWatermark(pb, f.Marks.Mark(ctx, pb.partition.Key, pb.segment.Hashes))
+func (f *Fuser) loadWatermark(ctx context.Context, seg *pendingSegment) {
+	f.setWatermark(seg, f.Watermarks.Mark(ctx, seg.partition.Key, seg.segment.Hashes))
 }
 
-func (f *Fuser) setWatermark(pb *batch, m dedup.Mark) {
+func (f *Fuser) setWatermark(seg *pendingSegment, m dedup.Mark) {
 	if m.PartitionID == uuid.Nil {
-		m.PartitionID = f.known(pb.partition.Key)
+		m.PartitionID = f.known(seg.partition.Key)
 	}
-	pb.setWatermark(m)
+	seg.setWatermark(m)
 }
 
 // setWatermark sets the watermark of the next submission.
-func (pb *batch) setWatermark(m dedup.Mark) {
-	s := &pb.segment
+func (seg *pendingSegment) setWatermark(m dedup.Mark) {
+	s := &seg.segment
 	s.PartitionID, s.Window, s.Verified, s.Suspects = m.PartitionID, m.Window, m.Verified, m.Suspects
-	pb.marked = true
+	seg.marked = true
 }
 
-// split cuts a batch into consecutive pieces before the given message indexes.
-func (pb *batch) split(before ...int) []*batch {
-	pieces, from := make([]*batch, 0, len(before)+1), 0
-	for _, to := range append(before, len(pb.messages)) {
-		piece := *pb
-		piece.messages, piece.packed, piece.marked = pb.messages[from:to:to], false, false
+// split cuts a segment into consecutive pieces before the given message indexes.
+func (seg *pendingSegment) split(before ...int) []*pendingSegment {
+	pieces, from := make([]*pendingSegment, 0, len(before)+1), 0
+	for _, to := range append(before, len(seg.messages)) {
+		piece := *seg
+		piece.messages, piece.packed, piece.marked = seg.messages[from:to:to], false, false
 		pieces, from = append(pieces, &piece), to
 	}
-	pb.root.open += len(before)
+	seg.root.open += len(before)
 	return pieces
 }
 
-// oversize reports whether a packed batch is too large for a bundle and can be split.
-func (pb *batch) oversize() bool {
-	return len(pb.segment.Blob) > MaxBundleBytes && len(pb.messages) > 1
+// oversize reports whether a packed segment is too large for a bundle and can be split.
+func (seg *pendingSegment) oversize() bool {
+	return len(seg.segment.Blob) > MaxBundleBytes && len(seg.messages) > 1
 }
 
-// bounds returns where to split an oversize batch, so that each piece nearly fills a bundle if it
+// bounds returns where to split an oversize segment, so that each piece nearly fills a bundle if it
 // compresses like the whole. A piece that compresses worse is split again.
-func (pb *batch) bounds() (before []int) {
+func (seg *pendingSegment) bounds() (before []int) {
 	whole := 0
-	for _, m := range pb.messages {
+	for _, m := range seg.messages {
 		whole += m.Frame.Size()
 	}
 	const fill = MaxBundleBytes / 16 * 15
-	room, size := int(int64(whole)*fill/int64(len(pb.segment.Blob))), 0
-	for i, m := range pb.messages {
+	room, size := int(int64(whole)*fill/int64(len(seg.segment.Blob))), 0
+	for i, m := range seg.messages {
 		if size += m.Frame.Size(); size > room && i > 0 {
 			before, size = append(before, i), m.Frame.Size()
 		}
@@ -238,12 +238,12 @@ func (pb *batch) bounds() (before []int) {
 	return before
 }
 
-// middle returns where to halve a rejected batch: between two requests, if it has several.
-func (pb *batch) middle() int {
-	half := len(pb.messages) / 2
+// middle returns where to halve a rejected segment: between two requests, if it has several.
+func (seg *pendingSegment) middle() int {
+	half := len(seg.messages) / 2
 	for away := range half + 1 {
 		for _, n := range [...]int{half - away, half + away} {
-			if n > 0 && n < len(pb.messages) && pb.messages[n-1].owner != pb.messages[n].owner {
+			if n > 0 && n < len(seg.messages) && seg.messages[n-1].owner != seg.messages[n].owner {
 				return n
 			}
 		}
@@ -251,33 +251,33 @@ func (pb *batch) middle() int {
 	return half
 }
 
-// oneRequest reports whether all messages of the packed batches belong to one request.
-func oneRequest(batches []*batch) bool {
-	owner := batches[0].messages[0].owner
-	return !slices.ContainsFunc(batches, func(pb *batch) bool {
-		return pb.messages[0].owner != owner || pb.messages[len(pb.messages)-1].owner != owner
+// oneRequest reports whether all messages of the packed segments belong to one request.
+func oneRequest(bundle []*pendingSegment) bool {
+	owner := bundle[0].messages[0].owner
+	return !slices.ContainsFunc(bundle, func(seg *pendingSegment) bool {
+		return seg.messages[0].owner != owner || seg.messages[len(seg.messages)-1].owner != owner
 	})
 }
 
-// fail fails the remaining messages of the batch.
-func (pb *batch) fail(err error) {
-	if !pb.listed {
-		for _, p := range pb.parts {
+// fail fails the remaining messages of the segment.
+func (seg *pendingSegment) fail(err error) {
+	if !seg.listed {
+		for _, p := range seg.parts {
 			p.fail(err)
 		}
 	}
-	for _, m := range pb.messages {
+	for _, m := range seg.messages {
 		m.fail(err)
 	}
-	pb.messages = nil
+	seg.messages = nil
 }
 
 // expire fails the messages of parts whose deadline has passed, and reports whether any are left.
-func (pb *batch) expire(now time.Time, err error) (left bool) {
-	if !pb.listed {
+func (seg *pendingSegment) expire(now time.Time, err error) (left bool) {
+	if !seg.listed {
 		return true
 	}
-	for _, p := range pb.parts {
+	for _, p := range seg.parts {
 		if now.Before(p.Deadline) {
 			continue
 		}
@@ -287,27 +287,27 @@ func (pb *batch) expire(now time.Time, err error) (left bool) {
 			}
 		}
 	}
-	kept := pb.messages[:0]
-	for _, m := range pb.messages {
+	kept := seg.messages[:0]
+	for _, m := range seg.messages {
 		if m.Outcome == Pending {
 			kept = append(kept, m)
 		}
 	}
-	if len(kept) < len(pb.messages) {
-		pb.packed, pb.marked = false, false
+	if len(kept) < len(seg.messages) {
+		seg.packed, seg.marked = false, false
 	}
-	pb.messages = kept
+	seg.messages = kept
 	return len(kept) > 0
 }
 
-// settle finishes the parts of a batch. A repeated message takes its result from the first one.
-func (pb *batch) settle() {
-	for _, p := range pb.parts {
+// settle finishes the parts of a segment. A repeated message takes its result from the first one.
+func (seg *pendingSegment) settle() {
+	for _, p := range seg.parts {
 		for i := range p.Messages {
 			p.Messages[i].follow()
 		}
 	}
-	for _, p := range pb.parts {
+	for _, p := range seg.parts {
 		if len(p.Messages) > 0 && p.Messages[0].Outcome != Failed {
 			p.owner.stored.Add(1)
 		}

@@ -1,25 +1,25 @@
 // Package pushfusion lets pushes of different requests share segments and transactions, so that
 // the database's work grows with commits and not with requests.
 //
-// A part is the messages that one request adds to one partition. A batch is the parts that are
-// written to one partition as one segment. A bundle is the batches of one transaction. Every
+// A part is the messages that one request adds to one partition. A segment is the parts that are
+// written to one partition as one segment. A bundle is the segments of one transaction. Every
 // partition is in one of three states:
 //
 //	idle       no parts wait and none are being written; it is not in memory
 //	ready      parts wait and none are being written; it is in the queue
-//	in flight  a batch is being written; later parts accumulate
+//	in flight  a segment is being written; later parts accumulate
 //
 // A part makes an idle partition ready, and asks for a round (package round). The round takes the ready partitions of
-// all queues, up to BundleMax and MaxBundleBytes. A partition becomes ready or idle again only after its batch has
+// all queues, up to BundleMax and MaxBundleBytes. A partition becomes ready or idle again only after its segment has
 // committed. Offsets therefore follow the order of arrival, and segments and bundles grow with the load. A large
-// bundle, and every further attempt of a batch, has a transaction of its own.
+// bundle, and every further attempt of a segment, has a transaction of its own.
 //
-// The result of a batch is one of:
+// The result of a segment is one of:
 //
 //	queued      its messages are stored
 //	duplicate   the duplicates are finished; the other messages are packed and submitted
 //	            again while the partition stays in flight
-//	busy        another transaction holds the partition. The busy batches are retried
+//	busy        another transaction holds the partition. The busy segments are retried
 //	            together with a short wait, then each alone (invariant
 //	            no-head-of-line-blocking). A bundle that times out on another lock is halved.
 //	aborted     the bundle is submitted again until the deadline of its parts
@@ -32,5 +32,5 @@
 //
 // Only the first submission of generated ids skips the dedup check (invariant generated-ids).
 // Every other submission carries the dedup cache's watermark, and the database decides. If the
-// cache needs longer than readWait to load a partition's window, that batch is written alone.
+// cache needs longer than readWait to load a partition's window, that segment is written alone.
 package pushfusion

@@ -25,10 +25,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
-// ErrOverloaded is the error of a part that waited too long for a bundle. None of its messages were
-// stored.
-var ErrOverloaded = admission.ErrOverloaded
-
 // These limit one database call.
 const (
 	// MaxBundleBytes limits the blobs of a bundle (invariant byte-bounds). Parts are admitted by
@@ -39,7 +35,7 @@ const (
 	MaxSegmentMessages = 10_000
 )
 
-// Defaults of Config.
+// Defaults of FuserConfig.
 const (
 	BundleMaxDefault = 128
 	AloneDefault     = 8
@@ -56,8 +52,8 @@ const partsAtOnce = 1024
 // rememberedPartitions bounds the partition ids that are remembered: about 5 MB.
 const rememberedPartitions = 32 << 10
 
-// Store is the part of the store that fusion needs.
-type Store interface {
+// FuserStore is the part of the store that fusion needs.
+type FuserStore interface {
 	PushBundle(ctx context.Context, segments []store.PushSegment, wait store.LockWait) ([]store.PushVerdict, error)
 	SegmentAt(ctx context.Context, partition uuid.UUID, offset int64) (store.Segment, bool, error)
 }
@@ -67,8 +63,8 @@ type Announcer interface {
 	Pushed(tenant uuid.UUID, queue, partition string, count int, claimedBy ...string)
 }
 
-// Marks provides dedup watermarks. dedup.Cache implements it.
-type Marks interface {
+// Watermarks provides dedup watermarks. dedup.Cache implements it.
+type Watermarks interface {
 	// TryMark returns the watermark for the hashes of one segment, if it is in memory.
 	TryMark(partition Key, hashes []byte) (dedup.Mark, bool)
 	// Refresh reads the states of several partitions at once, after which most need no further read.
@@ -82,8 +78,8 @@ type Marks interface {
 // Key names one partition.
 type Key = dedup.Partition
 
-// Config holds the settings of a Fuser. Zero values take the defaults.
-type Config struct {
+// FuserConfig holds the settings of a Fuser. Zero values take the defaults.
+type FuserConfig struct {
 	// BundleMax limits the partitions of one bundle (default 128, QUEEN_V2_BUNDLE_MAX).
 	BundleMax int
 	// Alone limits the locked partitions that are written outside bundles (default 8). The same
@@ -91,60 +87,60 @@ type Config struct {
 	Alone int
 }
 
-// Deps holds the dependencies of a Fuser.
-type Deps struct {
+// FuserDeps holds the dependencies of a Fuser.
+type FuserDeps struct {
 	Rounds    *round.Runner
-	Store     Store
-	Finder    Finder
-	Settings  *settings.Cache
+	Store     FuserStore
+	Finder    LostFinder
+	Settings  *settings.Settings
 	Packer    *segment.Packer
 	Reader    *segment.Reader
-	Admission *admission.Gate
+	Admission *admission.Admission
 	Announcer Announcer
 	// LocalAnnouncer gets the forwarded messages. The broker that forwarded them tells the other brokers.
 	LocalAnnouncer Announcer
 	// Stored is told of each transaction whose messages go to the announcers. It may be nil.
 	Stored func(store.KnownPush)
 	// Watch is called before each attempt to store messages, and its result afterwards. It may be nil.
-	Watch   func(ctx context.Context) func(err error)
-	Marks   Marks // if nil, the database checks the whole window
-	Batches *dbcall.Recorder
-	Meter   metric.Meter
-	Logger  *slog.Logger
+	Watch      func(ctx context.Context) func(err error)
+	Watermarks Watermarks // if nil, the database checks the whole window
+	Calls      *dbcall.Recorder
+	Meter      metric.Meter
+	Logger     *slog.Logger
 }
 
 // Fuser stores parts. It is safe for concurrent use.
 type Fuser struct {
-	Deps
-	cfg     Config
+	FuserDeps
+	cfg     FuserConfig
 	seed    maphash.Seed
 	queue   queue
 	held    chan struct{} // one token per locked partition that is written alone
 	apart   chan struct{} // the same for cold or rejected ones, which must not wait behind those
 	seen    *lru.Cache[partitionHash, uuid.UUID]
-	metrics *metrics
+	metrics *fuserMetrics
 	frames  framePool
 	// failures keeps an outage from filling the log; the metrics count them all.
 	failures rate.Sometimes
 }
 
-// New builds a Fuser, and makes it the source of pushes for deps.Rounds.
-func New(cfg Config, deps Deps) (*Fuser, error) {
+// NewFuser builds a Fuser, and makes it the source of pushes for deps.Rounds.
+func NewFuser(cfg FuserConfig, deps FuserDeps) (*Fuser, error) {
 	cfg.BundleMax = cmp.Or(cfg.BundleMax, BundleMaxDefault)
 	cfg.Alone = cmp.Or(cfg.Alone, AloneDefault)
 	f := &Fuser{
-		Deps: deps, cfg: cfg, seed: maphash.MakeSeed(), queue: queue{partitions: make(map[Key]*partition)},
+		FuserDeps: deps, cfg: cfg, seed: maphash.MakeSeed(), queue: queue{partitions: make(map[Key]*partition)},
 		held: make(chan struct{}, cfg.Alone), apart: make(chan struct{}, cfg.Alone),
 		failures: rate.Sometimes{Interval: time.Second},
 	}
-	if f.Marks == nil {
-		f.Marks = (*dedup.Cache)(nil)
+	if f.Watermarks == nil {
+		f.Watermarks = (*dedup.Cache)(nil)
 	}
 	var err error
 	if f.seen, err = lru.New[partitionHash, uuid.UUID](rememberedPartitions); err != nil {
 		return nil, fmt.Errorf("create the cache of partition ids: %w", err)
 	}
-	if f.metrics, err = newMetrics(deps.Meter); err != nil {
+	if f.metrics, err = newFuserMetrics(deps.Meter); err != nil {
 		return nil, fmt.Errorf("create fusion metrics: %w", err)
 	}
 	deps.Rounds.WritePushes = f.write
@@ -232,7 +228,7 @@ func (f *Fuser) PushUntil(ctx context.Context, parts []Part) {
 		select {
 		case <-timeout: // nothing was stored for that long: see await
 			for i := range some {
-				some[i].fail(ErrOverloaded)
+				some[i].fail(admission.ErrOverloaded)
 			}
 		default:
 			if f.pushTogether(ctx, some) {
@@ -297,7 +293,7 @@ func (f *Fuser) await(b *request, parts []Part) {
 func (f *Fuser) withdraw(b *request, parts []Part) {
 	for i := range parts {
 		if p := &parts[i]; f.queue.withdraw(p) {
-			p.fail(ErrOverloaded)
+			p.fail(admission.ErrOverloaded)
 			b.finish()
 		}
 	}
@@ -323,7 +319,7 @@ func (f *Fuser) write(r *round.Round) {
 	} else {
 		f.Rounds.StartBeside() // for the acks and claims
 	}
-	w.bundle(bundle)
+	w.write(bundle)
 }
 
 // fail fails the messages that are still pending.

@@ -24,7 +24,7 @@ import (
 
 func TestAnIdlePartitionIsWrittenAtOnceAndABusyOneAccumulates(t *testing.T) {
 	t.Parallel()
-	r := setup(t, true, pushfusion.Config{}, admission.Config{})
+	r := newRig(t, true, pushfusion.FuserConfig{}, admission.AdmissionConfig{})
 	r.push(part("a", "1"))
 	first := r.next() // it did not wait for other requests
 	require.Equal(t, []string{"a*1"}, first.partitions())
@@ -48,7 +48,7 @@ func TestAnIdlePartitionIsWrittenAtOnceAndABusyOneAccumulates(t *testing.T) {
 func TestReadyPartitionsShareABundle(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := setup(t, true, pushfusion.Config{BundleMax: 3}, admission.Config{})
+		r := newRig(t, true, pushfusion.FuserConfig{BundleMax: 3}, admission.AdmissionConfig{})
 		r.push(part("a", "1"))
 		first := r.next()
 		for i, partition := range []string{"b", "c", "d", "e"} {
@@ -68,7 +68,7 @@ func TestReadyPartitionsShareABundle(t *testing.T) {
 
 func TestOneRequestsPartitionsShareABundle(t *testing.T) {
 	t.Parallel()
-	r := setup(t, false, pushfusion.Config{}, admission.Config{})
+	r := newRig(t, false, pushfusion.FuserConfig{}, admission.AdmissionConfig{})
 	parts := make([]pushfusion.Part, 100)
 	for i := range parts {
 		parts[i] = part(strconv.Itoa(i), "x")
@@ -81,8 +81,8 @@ func TestOneRequestsPartitionsShareABundle(t *testing.T) {
 
 func TestBundlesGrowWhileTheyWaitForASlot(t *testing.T) {
 	t.Parallel()
-	r := setup(t, true, pushfusion.Config{}, admission.Config{Slots: 1})
-	release, err := r.gate.Acquire(t.Context(), admission.Pop)
+	r := newRig(t, true, pushfusion.FuserConfig{}, admission.AdmissionConfig{Slots: 1})
+	release, err := r.gate.Acquire(t.Context(), admission.ClassPop)
 	require.NoError(t, err)
 	for i, partition := range []string{"a", "b", "c"} {
 		r.push(part(partition, "1"))
@@ -98,14 +98,14 @@ func TestBundlesGrowWhileTheyWaitForASlot(t *testing.T) {
 func TestPartsThatWaitTooLongAreWithdrawn(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := setup(t, true, pushfusion.Config{}, admission.Config{MaxWait: 3 * time.Second})
+		r := newRig(t, true, pushfusion.FuserConfig{}, admission.AdmissionConfig{MaxWait: 3 * time.Second})
 		first := r.push(part("a", "1"))
 		held := r.next()
 		parts := []pushfusion.Part{part("a", "2")}
 		began := time.Now()
 		r.fuser.Push(t.Context(), parts) // returns although the partition stays in flight
 		require.Equal(t, 3*time.Second, time.Since(began))
-		require.ErrorIs(t, parts[0].Messages[0].Err, pushfusion.ErrOverloaded)
+		require.ErrorIs(t, parts[0].Messages[0].Err, admission.ErrOverloaded)
 		held.commit()
 		r.pending.Wait()
 		require.Equal(t, []pushfusion.Outcome{pushfusion.Queued}, outcomes(first), "what was begun is waited for")
@@ -116,7 +116,7 @@ func TestPartsThatWaitTooLongAreWithdrawn(t *testing.T) {
 func TestAWideRequestIsNotWithdrawnWhileItProgresses(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := setup(t, true, pushfusion.Config{BundleMax: 1}, admission.Config{MaxWait: 3 * time.Second})
+		r := newRig(t, true, pushfusion.FuserConfig{BundleMax: 1}, admission.AdmissionConfig{MaxWait: 3 * time.Second})
 		var parts []pushfusion.Part
 		for i := range 10 {
 			parts = append(parts, part(strconv.Itoa(i), "x"))
@@ -137,7 +137,7 @@ func TestAWideRequestIsNotWithdrawnWhileItProgresses(t *testing.T) {
 func TestRepeatedIDsAcrossRequestsTakeTheResultOfTheFirst(t *testing.T) {
 	t.Parallel()
 	for name, window := range map[string]int{"window": 3600, "none": 0} {
-		r := setup(t, true, pushfusion.Config{}, admission.Config{})
+		r := newRig(t, true, pushfusion.FuserConfig{}, admission.AdmissionConfig{})
 		r.db.window = window
 		r.push(part("a", "0"))
 		held := r.next()
@@ -161,7 +161,7 @@ func TestRepeatedIDsAcrossRequestsTakeTheResultOfTheFirst(t *testing.T) {
 
 func TestALockedPartitionIsWrittenAlone(t *testing.T) {
 	t.Parallel()
-	r := setup(t, false, pushfusion.Config{}, admission.Config{})
+	r := newRig(t, false, pushfusion.FuserConfig{}, admission.AdmissionConfig{})
 	r.db.result = holdPartition
 	r.db.reject = func(segments []store.PushSegment, wait store.LockWait) error {
 		if wait != store.SkipLocked && wait < store.LockWait(time.Second) && segments[0].Partition == "held" {
@@ -180,7 +180,7 @@ func TestALockedPartitionIsWrittenAlone(t *testing.T) {
 
 func TestALockedPartitionDelaysNoOther(t *testing.T) {
 	t.Parallel()
-	r := setup(t, true, pushfusion.Config{}, admission.Config{})
+	r := newRig(t, true, pushfusion.FuserConfig{}, admission.AdmissionConfig{})
 	r.pushToHeldPartition()
 	alone := r.next() // stays in the database
 	require.Greater(t, alone.wait, store.LockWait(time.Second))
@@ -215,7 +215,7 @@ func TestHalvesOfARejectedBundleWaitForNoPartition(t *testing.T) {
 func TestLatePartsDoNotWaitForASlowBundle(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := setup(t, true, pushfusion.Config{}, admission.Config{})
+		r := newRig(t, true, pushfusion.FuserConfig{}, admission.AdmissionConfig{})
 		r.push(part("slow", "1"))
 		slow := r.next()
 		for _, partition := range []string{"a", "b"} {
@@ -233,10 +233,10 @@ func TestLatePartsDoNotWaitForASlowBundle(t *testing.T) {
 func TestLockedPartitionsKeepNoOtherFromBeingWrittenAlone(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := setup(t, true, pushfusion.Config{Alone: 1}, admission.Config{})
+		r := newRig(t, true, pushfusion.FuserConfig{Alone: 1}, admission.AdmissionConfig{})
 		r.pushToHeldPartition()
 		held := r.next()
-		r.fuser.Marks = new(coldMarks)
+		r.fuser.Watermarks = new(coldMarks)
 		cold := r.push(part("cold", "1"))
 		r.next().commit()
 		held.commit()
@@ -261,10 +261,10 @@ func holdPartition(s store.PushSegment, wait store.LockWait) (store.PushVerdict,
 func TestABundleQueuesForASlotWhileNoMoreRequestsMay(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := setup(t, false, pushfusion.Config{}, admission.Config{Slots: 1, MaxWaiting: 1})
-		release, err := r.gate.Acquire(t.Context(), admission.Pop)
+		r := newRig(t, false, pushfusion.FuserConfig{}, admission.AdmissionConfig{Slots: 1, MaxWaiting: 1})
+		release, err := r.gate.Acquire(t.Context(), admission.ClassPop)
 		require.NoError(t, err)
-		leave, err := r.gate.Enter(t.Context(), admission.Push)
+		leave, err := r.gate.Enter(t.Context(), admission.ClassPush)
 		require.NoError(t, err)
 		defer leave()
 		parts := r.push(part("a", "1"))
@@ -294,7 +294,7 @@ func (m *coldMarks) Mark(context.Context, pushfusion.Key, []byte) dedup.Mark {
 
 func TestPiecesOfARejectedSegmentKeepTheirOrderInAColdPartition(t *testing.T) {
 	timed(t, func(t *testing.T, r *rig) {
-		r.fuser.Marks, r.db.reject = new(coldMarks), r.db.rejectPoison
+		r.fuser.Watermarks, r.db.reject = new(coldMarks), r.db.rejectPoison
 		p := part("a", "1", "2", "poison", "3")
 		p.Minted = true
 		r.push(p)
@@ -306,7 +306,7 @@ func TestPiecesOfARejectedSegmentKeepTheirOrderInAColdPartition(t *testing.T) {
 func TestAPoisonMessageIsIsolatedByHalves(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) { // partition b waits only while the first bundle is not slow
-		r := setup(t, true, pushfusion.Config{}, admission.Config{})
+		r := newRig(t, true, pushfusion.FuserConfig{}, admission.AdmissionConfig{})
 		r.push(part("a", "0"))
 		held := r.next()
 		ids := make([]string, 100)
@@ -334,7 +334,7 @@ func TestAPoisonMessageIsIsolatedByHalves(t *testing.T) {
 		want = append(slices.DeleteFunc(want, func(id string) bool { return id == "poison" }), "n")
 		require.Equal(t, want, r.db.partitions["a"], "all others, in order")
 		require.Equal(t, pushfusion.Failed, mixed[0].Messages[37].Outcome)
-		require.ErrorIs(t, mixed[0].Messages[37].Err, errRejected)
+		require.ErrorIs(t, mixed[0].Messages[37].Err, errRigRejected)
 		require.Equal(t, pushfusion.Queued, mixed[1].Messages[0].Outcome)
 		require.Equal(t, pushfusion.Queued, neighbour[0].Messages[0].Outcome)
 		require.Less(t, len(r.db.seen), 24, "by halves")
@@ -364,8 +364,8 @@ func TestARequestFullOfPoisonFailsNoOtherRequest(t *testing.T) {
 
 func TestARejectionOfEverythingIsNotRepeatedForEach(t *testing.T) {
 	t.Parallel()
-	r := setup(t, false, pushfusion.Config{}, admission.Config{})
-	r.db.reject = func([]store.PushSegment, store.LockWait) error { return errRejected }
+	r := newRig(t, false, pushfusion.FuserConfig{}, admission.AdmissionConfig{})
+	r.db.reject = func([]store.PushSegment, store.LockWait) error { return errRigRejected }
 	ids := make([]string, 1000)
 	for i := range ids {
 		ids[i] = strconv.Itoa(i)
@@ -380,7 +380,7 @@ func TestARejectionOfEverythingIsNotRepeatedForEach(t *testing.T) {
 
 func TestOnlyTheFirstSubmissionOfGeneratedIDsSkipsDedup(t *testing.T) {
 	t.Parallel()
-	r := setup(t, false, pushfusion.Config{}, admission.Config{})
+	r := newRig(t, false, pushfusion.FuserConfig{}, admission.AdmissionConfig{})
 	var verified []int64
 	r.db.reject = func(segments []store.PushSegment, _ store.LockWait) error {
 		verified = append(verified, segments[0].Verified)
@@ -400,7 +400,7 @@ func TestOnlyTheFirstSubmissionOfGeneratedIDsSkipsDedup(t *testing.T) {
 // reported as queued must be stored once, in its client's order.
 func TestNothingIsLostRepeatedOrReordered(t *testing.T) {
 	t.Parallel()
-	r := setup(t, false, pushfusion.Config{BundleMax: 4}, admission.Config{Slots: 4})
+	r := newRig(t, false, pushfusion.FuserConfig{BundleMax: 4}, admission.AdmissionConfig{Slots: 4})
 	r.db.result = func(_ store.PushSegment, wait store.LockWait) (store.PushVerdict, bool) {
 		return store.PushVerdict{Status: store.PushBusy}, wait == store.SkipLocked && rand.IntN(4) == 0
 	}
@@ -409,7 +409,7 @@ func TestNothingIsLostRepeatedOrReordered(t *testing.T) {
 		case rand.IntN(10) == 0:
 			return errLocked
 		case len(segments) > 1 && rand.IntN(10) == 0:
-			return errRejected
+			return errRigRejected
 		}
 		return nil
 	}
@@ -462,9 +462,9 @@ func (m *notedMarks) Wrote(partition pushfusion.Key, _ uuid.UUID, base int64, _ 
 func TestOnlyStoredSegmentsReachTheDedupCache(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := setup(t, true, pushfusion.Config{}, admission.Config{})
+		r := newRig(t, true, pushfusion.FuserConfig{}, admission.AdmissionConfig{})
 		marks := new(notedMarks)
-		r.fuser.Marks, r.db.result = marks, holdPartition
+		r.fuser.Watermarks, r.db.result = marks, holdPartition
 		r.push(part("a", "1", "2"), part("held", "1"))
 		r.next().commit()
 		alone := r.next()
@@ -480,15 +480,15 @@ func TestOnlyStoredSegmentsReachTheDedupCache(t *testing.T) {
 func TestAPartitionThatFindsNoSlotOutsideItsBundleIsOverload(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := setup(t, true, pushfusion.Config{}, admission.Config{Slots: 1, MaxWait: time.Minute})
+		r := newRig(t, true, pushfusion.FuserConfig{}, admission.AdmissionConfig{Slots: 1, MaxWait: time.Minute})
 		r.db.result = holdPartition
 		parts := r.push(part("held", "1"))
 		r.next().commit()
 		last := r.next()
-		go func() { _, _ = r.gate.Acquire(t.Context(), admission.Push) }() // takes the next slot and keeps it
+		go func() { _, _ = r.gate.Acquire(t.Context(), admission.ClassPush) }() // takes the next slot and keeps it
 		synctest.Wait()
 		last.response <- errLocked
 		r.pending.Wait()
-		require.ErrorIs(t, parts[0].Messages[0].Err, pushfusion.ErrOverloaded)
+		require.ErrorIs(t, parts[0].Messages[0].Err, admission.ErrOverloaded)
 	})
 }

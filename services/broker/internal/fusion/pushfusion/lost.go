@@ -12,10 +12,10 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/dbcall/ambiguous"
 )
 
-// Finder tells what became of a push whose response was lost. ambiguous.Finder implements it.
-type Finder interface {
+// LostFinder tells what became of a push whose response was lost. ambiguous.Finder implements it.
+type LostFinder interface {
 	Revoke(ctx context.Context, fence int64) error
-	Find(ctx context.Context, in Key, began time.Time, messages []*segment.Frame) (map[uuid.UUID]ambiguous.Outcome, error)
+	Find(ctx context.Context, in Key, began time.Time, messages []*segment.Frame) (map[uuid.UUID]ambiguous.Found, error)
 }
 
 // Attempt is one submission of messages, to the database or to another broker.
@@ -37,34 +37,34 @@ func (f *Fuser) Resolve(ctx context.Context, lost Attempt, in Key, messages []*M
 	}
 	for _, m := range messages {
 		switch m.Fence = 0; outcomes[m.Frame.MessageID] {
-		case ambiguous.Stored:
+		case ambiguous.WasStored:
 			m.Outcome = Queued
 			stored++
-		case ambiguous.Unknown:
-			m.Outcome, m.Err, m.Fence = Failed, ambiguous.ErrUnknown, lost.Fence
-		case ambiguous.Missing:
+		case ambiguous.Undecided:
+			m.Outcome, m.Err, m.Fence = Failed, ambiguous.ErrUndecided, lost.Fence
+		case ambiguous.NotStored:
 		}
 	}
 	return stored, nil
 }
 
-// resolve finishes the messages that a bundle without a response has stored, and returns the batches that have others
+// resolve finishes the messages that a bundle without a response has stored, and returns the segments that have others
 // (invariant ambiguous-commits). If the database cannot tell in time, the messages fail with cause and stay unsure.
-func (w *writer) resolve(batches []*batch, lost Attempt, cause error) (left []*batch) {
-	unrevoked := dbcall.RetryRead(w.ctx, lastDeadline(batches), func(ctx context.Context) error { return w.Finder.Revoke(ctx, lost.Fence) })
-	for _, pb := range batches {
-		if unrevoked != nil || w.reads.Read(w.ctx, pb.deadline(), func(ctx context.Context) error {
-			_, err := w.Resolve(ctx, lost, pb.partition.Key, pb.messages)
+func (w *writer) resolve(bundle []*pendingSegment, lost Attempt, cause error) (left []*pendingSegment) {
+	unrevoked := dbcall.RetryRead(w.ctx, lastDeadline(bundle), func(ctx context.Context) error { return w.Finder.Revoke(ctx, lost.Fence) })
+	for _, seg := range bundle {
+		if unrevoked != nil || w.reads.Read(w.ctx, seg.deadline(), func(ctx context.Context) error {
+			_, err := w.Resolve(ctx, lost, seg.partition.Key, seg.messages)
 			return err
 		}) != nil {
-			w.reject(pb, cause)
+			w.reject(seg, cause)
 		}
-		w.announce(pb)
-		pb.messages = slices.DeleteFunc(pb.messages, func(m *Message) bool { return m.Outcome != Pending })
-		if pb.packed = false; len(pb.messages) > 0 {
-			left = append(left, pb)
+		w.announce(seg)
+		seg.messages = slices.DeleteFunc(seg.messages, func(m *Message) bool { return m.Outcome != Pending })
+		if seg.packed = false; len(seg.messages) > 0 {
+			left = append(left, seg)
 		} else {
-			w.complete(pb)
+			w.complete(seg)
 		}
 	}
 	return left

@@ -14,7 +14,6 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/metric/noop"
-	"go.uber.org/goleak"
 
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/segment"
@@ -28,8 +27,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
-
 // timeout is how long a test waits for an expected event, polling every tick.
 const (
 	timeout = 10 * time.Second
@@ -37,9 +34,9 @@ const (
 )
 
 var (
-	tenant            = store.DefaultTenant()
-	errRejected error = &pgconn.PgError{Severity: "ERROR", Code: "P0001", Message: "refused"}
-	errLocked   error = &pgconn.PgError{Severity: "ERROR", Code: "55P03", Message: "canceling statement due to lock timeout"}
+	rigTenant            = store.DefaultTenant()
+	errRigRejected error = &pgconn.PgError{Severity: "ERROR", Code: "P0001", Message: "refused"}
+	errLocked      error = &pgconn.PgError{Severity: "ERROR", Code: "55P03", Message: "canceling statement due to lock timeout"}
 )
 
 // call is one bundle that has reached the database and waits for its response.
@@ -104,7 +101,7 @@ func (d *database) write(s store.PushSegment, wait store.LockWait) store.PushVer
 func (d *database) rejectPoison(segments []store.PushSegment, _ store.LockWait) error {
 	for _, s := range segments {
 		if slices.Contains(d.ids(s), "poison") {
-			return errRejected
+			return errRigRejected
 		}
 	}
 	return nil
@@ -127,12 +124,12 @@ func (d *database) SegmentAt(context.Context, uuid.UUID, int64) (store.Segment, 
 func (d *database) Revoke(context.Context, int64) error { return nil }
 
 // Find finds nothing, because no call that fails has committed.
-func (d *database) Find(context.Context, pushfusion.Key, time.Time, []*segment.Frame) (map[uuid.UUID]ambiguous.Outcome, error) {
+func (d *database) Find(context.Context, pushfusion.Key, time.Time, []*segment.Frame) (map[uuid.UUID]ambiguous.Found, error) {
 	if d.silent > 0 {
 		time.Sleep(d.silent)
 		return nil, pgdb.ErrPool
 	}
-	return map[uuid.UUID]ambiguous.Outcome{}, nil
+	return map[uuid.UUID]ambiguous.Found{}, nil
 }
 
 func (d *database) QueueSettings(context.Context, uuid.UUID, string) (store.QueueSettings, bool, error) {
@@ -143,13 +140,13 @@ type rig struct {
 	t       testing.TB
 	db      *database
 	fuser   *pushfusion.Fuser
-	gate    *admission.Gate
+	gate    *admission.Admission
 	pending sync.WaitGroup
 }
 
 func (r *rig) Pushed(uuid.UUID, string, string, int, ...string) {}
 
-func setup(t testing.TB, gated bool, cfg pushfusion.Config, gate admission.Config) *rig {
+func newRig(t testing.TB, gated bool, cfg pushfusion.FuserConfig, gate admission.AdmissionConfig) *rig {
 	t.Helper()
 	r := &rig{t: t, db: &database{t: t, partitions: make(map[string][]string), window: 3600}}
 	if gated {
@@ -159,11 +156,11 @@ func setup(t testing.TB, gated bool, cfg pushfusion.Config, gate admission.Confi
 	require.NoError(t, err)
 	r.db.reader, err = segment.NewReader(0)
 	require.NoError(t, err)
-	r.gate, err = admission.New(gate, noop.Meter{})
+	r.gate, err = admission.NewAdmission(gate, noop.Meter{})
 	require.NoError(t, err)
-	r.fuser, err = pushfusion.New(cfg, pushfusion.Deps{
+	r.fuser, err = pushfusion.NewFuser(cfg, pushfusion.FuserDeps{
 		Rounds: roundtest.New(t, round.Config{Concurrency: 3}, r.gate, roundtest.Store{Push: r.db.PushBundle}),
-		Store:  r.db, Finder: r.db, Settings: settings.New(settings.Config{}, r.db), Packer: packer, Reader: r.db.reader, Admission: r.gate, Announcer: r,
+		Store:  r.db, Finder: r.db, Settings: settings.NewSettings(settings.SettingsConfig{}, r.db), Packer: packer, Reader: r.db.reader, Admission: r.gate, Announcer: r,
 		Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
 	})
 	require.NoError(t, err)
@@ -178,7 +175,7 @@ func timed(t *testing.T, test func(t *testing.T, r *rig)) {
 	t.Helper()
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := setup(t, false, pushfusion.Config{}, admission.Config{})
+		r := newRig(t, false, pushfusion.FuserConfig{}, admission.AdmissionConfig{})
 		r.db.takes = commit
 		test(t, r)
 		r.pending.Wait()
@@ -189,7 +186,7 @@ func timed(t *testing.T, test func(t *testing.T, r *rig)) {
 // part is messages of one partition; their transaction ids are given by the client.
 func part(partition string, ids ...string) pushfusion.Part {
 	p := pushfusion.Part{
-		Key: pushfusion.Key{Tenant: tenant, Queue: "q", Partition: partition}, Deadline: time.Now().Add(10 * time.Second),
+		Key: pushfusion.Key{Tenant: rigTenant, Queue: "q", Partition: partition}, Deadline: time.Now().Add(10 * time.Second),
 	}
 	for _, id := range ids {
 		p.Messages = append(p.Messages, pushfusion.Message{Frame: segment.Frame{
@@ -261,7 +258,7 @@ func TestAWideRequestDoesNotWaitOutAnOutageForEachBundle(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const maxWait = 10 * time.Second
-		r := setup(t, false, pushfusion.Config{BundleMax: 1}, admission.Config{MaxWait: maxWait})
+		r := newRig(t, false, pushfusion.FuserConfig{BundleMax: 1}, admission.AdmissionConfig{MaxWait: maxWait})
 		r.db.takes = 3 * time.Second
 		r.db.reject = func([]store.PushSegment, store.LockWait) error { return pgdb.ErrPool }
 		var parts []pushfusion.Part

@@ -10,15 +10,15 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 )
 
-// metrics counts by prepared attribute sets, so that counting allocates nothing.
-type metrics struct {
+// fuserMetrics counts by prepared attribute sets, so that counting allocates nothing.
+type fuserMetrics struct {
 	calls                                   metric.Int64Counter
 	perSegment, perBundle                   metric.Int64Histogram
 	committed, aborted, ambiguous, rejected []metric.AddOption
 }
 
-func newMetrics(meter metric.Meter) (m *metrics, err error) {
-	m = &metrics{
+func newFuserMetrics(meter metric.Meter) (m *fuserMetrics, err error) {
+	m = &fuserMetrics{
 		committed: outcome("committed"), aborted: outcome("aborted"), ambiguous: outcome("ambiguous"), rejected: outcome("refused"),
 	}
 	if m.calls, err = meter.Int64Counter("queen.push.calls",
@@ -41,7 +41,7 @@ func outcome(value string) []metric.AddOption {
 }
 
 // call counts one submitted bundle.
-func (m *metrics) call(ctx context.Context, segments []store.PushSegment, err error) {
+func (m *fuserMetrics) call(ctx context.Context, segments []store.PushSegment, err error) {
 	label := m.rejected
 	switch {
 	case err == nil:

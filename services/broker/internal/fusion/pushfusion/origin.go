@@ -29,11 +29,13 @@ func (m *Message) abandoned() bool {
 	}
 }
 
-func (pb *batch) hasAbandoned() bool { return slices.ContainsFunc(pb.messages, (*Message).abandoned) }
+func (pb *pendingSegment) hasAbandoned() bool {
+	return slices.ContainsFunc(pb.messages, (*Message).abandoned)
+}
 
 // dropAbandoned fails the abandoned messages. The next message with the same transaction id, if there is
 // one, is stored instead.
-func (pb *batch) dropAbandoned() {
+func (pb *pendingSegment) dropAbandoned() {
 	listed, successors := map[*Message]bool{}, map[*Message]*Message{}
 	for _, m := range pb.messages {
 		listed[m] = true
@@ -58,7 +60,7 @@ func (pb *batch) dropAbandoned() {
 }
 
 // fences returns the fences of the messages that are left.
-func (pb *batch) fences() (fences []int64) {
+func (pb *pendingSegment) fences() (fences []int64) {
 	for _, m := range pb.messages {
 		if o := m.owner.origin; o != nil && !slices.Contains(fences, o.Fence) {
 			fences = append(fences, o.Fence)
@@ -67,8 +69,8 @@ func (pb *batch) fences() (fences []int64) {
 	return fences
 }
 
-// announce announces the messages of a batch that have just been queued.
-func (w *writer) announce(pb *batch) {
+// announce announces the messages of a segment that have just been queued.
+func (w *writer) announce(pb *pendingSegment) {
 	own, forwarded := 0, 0
 	for _, m := range pb.messages {
 		switch {

@@ -13,7 +13,7 @@ import (
 
 func TestARevokedFenceFailsNoOtherRequestOfItsBundle(t *testing.T) {
 	t.Parallel()
-	r := setup(t, true, pushfusion.Config{}, admission.Config{})
+	r := newRig(t, true, pushfusion.FuserConfig{}, admission.AdmissionConfig{})
 	r.push(part("a", "first"))
 	first := r.next()
 	closed := make(chan struct{})

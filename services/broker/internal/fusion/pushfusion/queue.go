@@ -10,7 +10,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/fusion/round"
 )
 
-// partition is a partition that has waiting parts or a batch in flight.
+// partition is a partition that has waiting parts or a segment in flight.
 type partition struct {
 	Key
 	waiting  []*Part
@@ -79,7 +79,7 @@ func (q *queue) waiting() (some, much bool) {
 }
 
 // take moves ready partitions into a bundle, and returns it with its size before compression.
-func (q *queue) take(most int) (bundle []*batch, size int) {
+func (q *queue) take(most int) (bundle []*pendingSegment, size int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	n := 0
@@ -89,44 +89,44 @@ func (q *queue) take(most int) (bundle []*batch, size int) {
 			break
 		}
 		q.bytes -= l.bytes
-		pb := l.takeBatch(MaxBundleBytes - size)
-		size += pb.bytes
-		bundle = append(bundle, pb)
+		seg := l.takeSegment(MaxBundleBytes - size)
+		size += seg.bytes
+		bundle = append(bundle, seg)
 		n++
 	}
 	q.ready = slices.Delete(q.ready, 0, n)
 	return bundle, size
 }
 
-// takeBatch takes parts in order while they fit, at least one.
-func (l *partition) takeBatch(room int) *batch {
-	pb := &batch{partition: l, minted: true, open: 1}
-	pb.root = pb
+// takeSegment takes parts in order while they fit, at least one.
+func (l *partition) takeSegment(room int) *pendingSegment {
+	seg := &pendingSegment{partition: l, minted: true, open: 1}
+	seg.root = seg
 	n, messages := 0, 0
 	for n < len(l.waiting) {
 		p := l.waiting[n]
-		if n > 0 && (pb.bytes+p.bytes > room || messages+len(p.Messages) > MaxSegmentMessages) {
+		if n > 0 && (seg.bytes+p.bytes > room || messages+len(p.Messages) > MaxSegmentMessages) {
 			break
 		}
-		pb.bytes += p.bytes
+		seg.bytes += p.bytes
 		messages += len(p.Messages)
-		pb.minted = pb.minted && p.Minted
+		seg.minted = seg.minted && p.Minted
 		n++
 	}
-	pb.parts = slices.Clone(l.waiting[:n])
+	seg.parts = slices.Clone(l.waiting[:n])
 	l.waiting = slices.Delete(l.waiting, 0, n)
-	l.bytes -= pb.bytes
+	l.bytes -= seg.bytes
 	l.inFlight = true
-	return pb
+	return seg
 }
 
-// complete releases the partitions of completed batches. They become ready again, or are dropped if
+// complete releases the partitions of completed segments. They become ready again, or are dropped if
 // idle.
-func (q *queue) complete(batches []*batch) {
+func (q *queue) complete(bundle []*pendingSegment) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for _, pb := range batches {
-		l := pb.partition
+	for _, seg := range bundle {
+		l := seg.partition
 		l.inFlight = false
 		if len(l.waiting) == 0 {
 			delete(q.partitions, l.Key)

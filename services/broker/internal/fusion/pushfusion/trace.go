@@ -16,11 +16,11 @@ const (
 	messagesKey   = attribute.Key("queen.messages")
 )
 
-// spansOf returns the spans of the requests in some batches.
-func spansOf(batches []*batch) *dbcall.SpanSet {
+// spansOf returns the spans of the requests in some segments.
+func spansOf(bundle []*pendingSegment) *dbcall.SpanSet {
 	var requests dbcall.SpanSet
-	for _, pb := range batches {
-		for _, p := range pb.parts {
+	for _, seg := range bundle {
+		for _, p := range seg.parts {
 			requests.Add(p.owner.span)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 
 func TestAFlushIsLinkedWithItsRequests(t *testing.T) {
 	t.Parallel()
-	r, rec := setup(t, true, pushfusion.Config{}, admission.Config{}), telemetrytest.New(t)
+	r, rec := newRig(t, true, pushfusion.FuserConfig{}, admission.AdmissionConfig{}), telemetrytest.New(t)
 	pushAs := func(ctx context.Context, parts ...pushfusion.Part) {
 		r.pending.Go(func() { r.fuser.Push(ctx, parts) })
 	}
@@ -42,8 +42,8 @@ func TestAFlushIsLinkedWithItsRequests(t *testing.T) {
 
 func TestAFailedFlushMarksItsSpan(t *testing.T) {
 	t.Parallel()
-	r, rec := setup(t, false, pushfusion.Config{}, admission.Config{}), telemetrytest.New(t)
-	r.db.reject = func([]store.PushSegment, store.LockWait) error { return errRejected }
+	r, rec := newRig(t, false, pushfusion.FuserConfig{}, admission.AdmissionConfig{}), telemetrytest.New(t)
+	r.db.reject = func([]store.PushSegment, store.LockWait) error { return errRigRejected }
 	ctx, _ := rec.Request("one")
 	r.fuser.Push(ctx, []pushfusion.Part{part("a", "1")})
 	require.Eventually(t, func() bool { return len(rec.Ended()) == 1 }, timeout, tick)

@@ -29,146 +29,146 @@ const (
 	maxSplits = 64
 )
 
-// writer writes the batches of one bundle.
+// writer writes the segments of one bundle.
 type writer struct {
 	*Fuser
 	round  *round.Round // carries the next call; nil once it has been used, or if the writer has none
 	ctx    context.Context
 	single bool // it writes one partition, so its waits delay no other
-	// splits is shared with the writers of batches that have left the bundle.
+	// splits is shared with the writers of segments that have left the bundle.
 	splits *atomic.Int32
 	reads  dbcall.RetrySeries
 }
 
-// bundle writes batches of different partitions. It returns when all are complete, except those
+// write writes segments of different partitions. It returns when all are complete, except those
 // that continue alone.
-func (w *writer) bundle(batches []*batch) {
+func (w *writer) write(bundle []*pendingSegment) {
 	// Another broker's bundle ends within busyWait, so that is worth a wait together. The second call also gets the
-	// errors of the batches that the first has skipped.
-	held := w.run(w.run(batches, store.SkipLocked), store.LockWait(busyWait))
-	for _, pb := range held {
-		go w.writeAlone(pb, w.held)
+	// errors of the segments that the first has skipped.
+	locked := w.run(w.run(bundle, store.SkipLocked), store.LockWait(busyWait))
+	for _, seg := range locked {
+		go w.writeAlone(seg, w.held)
 	}
 }
 
-// writeAlone writes a batch outside its bundle, so that waiting for its partition delays no other
+// writeAlone writes a segment outside its bundle, so that waiting for its partition delays no other
 // partition.
-func (w *writer) writeAlone(pb *batch, places chan struct{}) {
-	alone := &writer{Fuser: w.Fuser, ctx: pb.ctx(), single: true, splits: w.splits}
-	ctx, cancel := context.WithDeadline(alone.ctx, pb.deadline())
+func (w *writer) writeAlone(seg *pendingSegment, slots chan struct{}) {
+	alone := &writer{Fuser: w.Fuser, ctx: seg.ctx(), single: true, splits: w.splits}
+	ctx, cancel := context.WithDeadline(alone.ctx, seg.deadline())
 	defer cancel()
-	release, err := w.acquireAlone(ctx, places)
+	release, err := w.acquireAlone(ctx, slots)
 	if err != nil {
-		alone.reject(pb, ErrOverloaded) // also if its own deadline passed before that of the admission queue
-		alone.complete(pb)
+		alone.reject(seg, admission.ErrOverloaded) // also if its own deadline passed before that of the admission queue
+		alone.complete(seg)
 	} else {
-		alone.run([]*batch{pb}, pb.timeout())
+		alone.run([]*pendingSegment{seg}, seg.timeout())
 		release()
 	}
 }
 
 // acquireAlone acquires a token for a partition that is written alone, and then a slot.
-func (f *Fuser) acquireAlone(ctx context.Context, places chan struct{}) (release func(), err error) {
+func (f *Fuser) acquireAlone(ctx context.Context, slots chan struct{}) (release func(), err error) {
 	select {
-	case places <- struct{}{}:
+	case slots <- struct{}{}:
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	slot, err := f.Admission.AcquireShared(ctx, admission.Push)
+	slot, err := f.Admission.AcquireShared(ctx, admission.ClassPush)
 	if err != nil {
-		<-places
+		<-slots
 		return nil, err
 	}
-	return func() { slot(); <-places }, nil
+	return func() { slot(); <-slots }, nil
 }
 
-// timeout returns how long a batch can wait for its partition. It never equals busyWait, which
+// timeout returns how long a segment can wait for its partition. It never equals busyWait, which
 // submit treats as a reason to retry.
-func (pb *batch) timeout() store.LockWait {
-	return store.LockWait(max(time.Until(pb.deadline()), busyWait+time.Millisecond))
+func (seg *pendingSegment) timeout() store.LockWait {
+	return store.LockWait(max(time.Until(seg.deadline()), busyWait+time.Millisecond))
 }
 
-// run submits batches until all are complete, except those whose partition is locked for longer
+// run submits segments until all are complete, except those whose partition is locked for longer
 // than wait.
-func (w *writer) run(batches []*batch, wait store.LockWait) (held []*batch) {
-	for len(batches) > 0 {
-		again, busy := w.submit(batches, wait)
-		batches, held = again, append(held, busy...)
+func (w *writer) run(bundle []*pendingSegment, wait store.LockWait) (locked []*pendingSegment) {
+	for len(bundle) > 0 {
+		again, busy := w.submit(bundle, wait)
+		bundle, locked = again, append(locked, busy...)
 	}
-	return held
+	return locked
 }
 
-// submit retries one bundle until its result is final. It returns the batches that must be
+// submit retries one bundle until its result is final. It returns the segments that must be
 // submitted in another form, and those whose partition is locked.
-func (w *writer) submit(batches []*batch, wait store.LockWait) (again, held []*batch) {
+func (w *writer) submit(bundle []*pendingSegment, wait store.LockWait) (again, locked []*pendingSegment) {
 	for attempt := 0; ; attempt++ {
-		if batches = w.prepare(batches); len(batches) == 0 {
+		if bundle = w.prepare(bundle); len(bundle) == 0 {
 			return nil, nil
 		}
 		this := Attempt{Fence: ambiguous.NewFence(), Began: time.Now()}
-		results, err := w.call(batches, wait, this.Fence)
+		results, err := w.call(bundle, wait, this.Fence)
 		switch {
 		case err == nil:
-			return w.apply(batches, results)
+			return w.apply(bundle, results)
 		case wait == store.SkipLocked && store.Locked(err):
-			// Something other than a partition's row was locked, and the error does not say for which batch.
-			if half := len(batches) / 2; half > 0 {
-				batches = append(w.run(batches[:half:half], wait), w.run(batches[half:], wait)...)
+			// Something other than a partition's row was locked, and the error does not say for which segment.
+			if half := len(bundle) / 2; half > 0 {
+				bundle = append(w.run(bundle[:half:half], wait), w.run(bundle[half:], wait)...)
 			}
-			return nil, batches
+			return nil, bundle
 		case wait == store.LockWait(busyWait) && store.Locked(err):
-			for _, pb := range batches {
-				pb.submitted = false // it ended before it wrote anything
+			for _, seg := range bundle {
+				seg.submitted = false // it ended before it wrote anything
 			}
-			return nil, batches
+			return nil, bundle
 		case store.Suspended(err):
-			return w.withoutSuspended(batches, err), nil
+			return w.withoutSuspended(bundle, err), nil
 		case store.MustEncrypt(err):
-			for _, pb := range batches {
-				pb.packed, pb.recheck = false, true
+			for _, seg := range bundle {
+				seg.packed, seg.recheck = false, true
 			}
 		case dbcall.Definite(err):
-			if slices.ContainsFunc(batches, (*batch).hasAbandoned) {
+			if slices.ContainsFunc(bundle, (*pendingSegment).hasAbandoned) {
 				continue // a revoked fence must not use up the time of the other requests
 			}
 		case store.Ambiguous(err):
-			if batches = w.pause(attempt, batches, err); len(batches) > 0 {
-				batches = w.resolve(batches, this, err)
+			if bundle = w.pause(attempt, bundle, err); len(bundle) > 0 {
+				bundle = w.resolve(bundle, this, err)
 			}
 			continue
 		default:
-			return nil, w.isolate(batches, wait, err)
+			return nil, w.isolate(bundle, wait, err)
 		}
-		if batches = w.pause(attempt, batches, err); len(batches) == 0 {
+		if bundle = w.pause(attempt, bundle, err); len(bundle) == 0 {
 			return nil, nil
 		}
 	}
 }
 
-// prepare packs the batches and attaches their watermarks. A batch that cannot be packed fails. A
-// batch leaves the bundle if its segment is oversize or its dedup window takes long to load.
-func (w *writer) prepare(batches []*batch) []*batch {
-	var kept, cold []*batch
-	for _, pb := range batches {
-		switch err := w.pack(pb); {
+// prepare packs the segments and attaches their watermarks. A segment that cannot be packed fails. A
+// segment leaves the bundle if its segment is oversize or its dedup window takes long to load.
+func (w *writer) prepare(bundle []*pendingSegment) []*pendingSegment {
+	var kept, cold []*pendingSegment
+	for _, seg := range bundle {
+		switch err := w.pack(seg); {
 		case err != nil:
-			w.reject(pb, err)
-			w.complete(pb)
-		case len(pb.messages) == 0:
-			w.complete(pb)
-		case pb.oversize() && w.single:
-			w.inOrder(pb.split(pb.bounds()...))
-		case pb.oversize():
-			go w.writeAlone(pb, w.apart)
-		case w.tryWatermark(pb):
-			kept = append(kept, pb)
+			w.reject(seg, err)
+			w.complete(seg)
+		case len(seg.messages) == 0:
+			w.complete(seg)
+		case seg.oversize() && w.single:
+			w.inOrder(seg.split(seg.bounds()...))
+		case seg.oversize():
+			go w.writeAlone(seg, w.apart)
+		case w.tryWatermark(seg):
+			kept = append(kept, seg)
 		default:
-			cold = append(cold, pb)
+			cold = append(cold, seg)
 		}
 	}
 	if w.single {
-		for _, pb := range cold {
-			w.loadWatermark(w.ctx, pb)
+		for _, seg := range cold {
+			w.loadWatermark(w.ctx, seg)
 		}
 		return append(kept, cold...)
 	}
@@ -178,44 +178,44 @@ func (w *writer) prepare(batches []*batch) []*batch {
 
 // refresh reads the states of cold partitions in one query. That gives a watermark to those with few
 // ids in their window, which is the usual case in a queue of many partitions.
-func (w *writer) refresh(batches []*batch) (marked, cold []*batch) {
-	if len(batches) < 2 {
-		return nil, batches
+func (w *writer) refresh(bundle []*pendingSegment) (marked, cold []*pendingSegment) {
+	if len(bundle) < 2 {
+		return nil, bundle
 	}
-	keys := make([]Key, len(batches))
-	for i, pb := range batches {
-		keys[i] = pb.partition.Key
+	keys := make([]Key, len(bundle))
+	for i, seg := range bundle {
+		keys[i] = seg.partition.Key
 	}
-	w.Marks.Refresh(w.ctx, keys)
-	for _, pb := range batches {
-		if w.tryWatermark(pb) {
-			marked = append(marked, pb)
+	w.Watermarks.Refresh(w.ctx, keys)
+	for _, seg := range bundle {
+		if w.tryWatermark(seg) {
+			marked = append(marked, seg)
 		} else {
-			cold = append(cold, pb)
+			cold = append(cold, seg)
 		}
 	}
 	return marked, cold
 }
 
-// read loads the dedup windows of cold partitions concurrently. It returns the batches that were
+// read loads the dedup windows of cold partitions concurrently. It returns the segments that were
 // ready within readWait. The others are written alone once they are ready.
-func (w *writer) read(cold []*batch) (marked []*batch) {
+func (w *writer) read(cold []*pendingSegment) (marked []*pendingSegment) {
 	if len(cold) == 0 {
 		return nil
 	}
-	done := make(chan *batch, len(cold))
-	for _, pb := range cold {
+	done := make(chan *pendingSegment, len(cold))
+	for _, seg := range cold {
 		go func() {
-			w.loadWatermark(w.ctx, pb)
-			done <- pb
+			w.loadWatermark(w.ctx, seg)
+			done <- seg
 		}()
 	}
 	limit := time.NewTimer(readWait)
 	defer limit.Stop()
 	for len(marked) < len(cold) {
 		select {
-		case pb := <-done:
-			marked = append(marked, pb)
+		case seg := <-done:
+			marked = append(marked, seg)
 			continue
 		case <-limit.C:
 		}
@@ -231,19 +231,19 @@ func (w *writer) read(cold []*batch) (marked []*batch) {
 }
 
 // call submits a bundle under a fence of its own, so that revoking the fence neither fails nor waits for other bundles.
-func (w *writer) call(batches []*batch, wait store.LockWait, fence int64) ([]store.PushVerdict, error) {
-	segments, messages := make([]store.PushSegment, len(batches)), 0
-	for i, pb := range batches {
-		segments[i], pb.submitted, pb.marked = pb.segment, true, false
-		messages += pb.segment.Count
+func (w *writer) call(bundle []*pendingSegment, wait store.LockWait, fence int64) ([]store.PushVerdict, error) {
+	segments, messages := make([]store.PushSegment, len(bundle)), 0
+	for i, seg := range bundle {
+		segments[i], seg.submitted, seg.marked = seg.segment, true, false
+		messages += seg.segment.Count
 	}
 	segments[0].Fences = append(slices.Clip(segments[0].Fences), fence)
 	began := time.Now()
-	oldest := slices.MinFunc(batches, func(a, b *batch) int { return a.markedAt.Compare(b.markedAt) })
-	ctx := pgdb.UnchangedSince(pgdb.Until(w.ctx, lastDeadline(batches)), oldest.markedAt)
-	results, err := w.send(ctx, batches, segments, wait)
-	w.Batches.Fired(w.ctx, dbcall.Push, messages, time.Since(began))
-	w.Batches.Pushed(w.ctx, err)
+	oldest := slices.MinFunc(bundle, func(a, b *pendingSegment) int { return a.markedAt.Compare(b.markedAt) })
+	ctx := pgdb.UnchangedSince(pgdb.Until(w.ctx, lastDeadline(bundle)), oldest.markedAt)
+	results, err := w.send(ctx, bundle, segments, wait)
+	w.Calls.Fired(w.ctx, dbcall.Push, messages, time.Since(began))
+	w.Calls.Pushed(w.ctx, err)
 	if err == nil {
 		w.Admission.Commit()
 		if w.Stored != nil && len(results) == len(segments) && results[0].Status == store.PushQueued {
@@ -251,8 +251,8 @@ func (w *writer) call(batches []*batch, wait store.LockWait, fence int64) ([]sto
 		}
 	}
 	if store.Ambiguous(err) {
-		for _, pb := range batches {
-			for _, m := range pb.messages {
+		for _, seg := range bundle {
+			for _, m := range seg.messages {
 				m.Fence = fence
 			}
 		}
@@ -262,18 +262,18 @@ func (w *writer) call(batches []*batch, wait store.LockWait, fence int64) ([]sto
 }
 
 // send makes the call of a bundle: in the round if that is still open, and otherwise in a transaction of its own.
-func (w *writer) send(ctx context.Context, batches []*batch, segments []store.PushSegment, wait store.LockWait) (results []store.PushVerdict, err error) {
+func (w *writer) send(ctx context.Context, bundle []*pendingSegment, segments []store.PushSegment, wait store.LockWait) (results []store.PushVerdict, err error) {
 	if w.Watch != nil {
 		done := w.Watch(ctx)
 		defer func() { done(err) }()
 	}
-	spans := spansOf(batches)
+	spans := spansOf(bundle)
 	if r := w.round; r != nil {
 		w.round = nil
 		results, err = r.Commit(ctx, segments, spans)
-		for i := 0; err == nil && i < min(len(results), len(batches)); i++ {
+		for i := 0; err == nil && i < min(len(results), len(bundle)); i++ {
 			if results[i].Status == store.PushQueued {
-				batches[i].claimedBy = r.ClaimedBy(results[i].PartitionID)
+				bundle[i].claimedBy = r.ClaimedBy(results[i].PartitionID)
 			}
 		}
 		return results, err
@@ -291,54 +291,54 @@ func (w *writer) send(ctx context.Context, batches []*batch, segments []store.Pu
 	return results, err
 }
 
-// pause waits before a retry and returns the batches that still have time for one.
-func (w *writer) pause(attempt int, batches []*batch, cause error) []*batch {
-	more := len(batches) > 0 && dbcall.Pause(w.ctx, attempt, lastDeadline(batches))
+// pause waits before a retry and returns the segments that still have time for one.
+func (w *writer) pause(attempt int, bundle []*pendingSegment, cause error) []*pendingSegment {
+	more := len(bundle) > 0 && dbcall.Pause(w.ctx, attempt, lastDeadline(bundle))
 	now := time.Now()
-	kept := batches[:0:0]
-	for _, pb := range batches {
-		if more && pb.expire(now, cause) {
-			kept = append(kept, pb)
+	kept := bundle[:0:0]
+	for _, seg := range bundle {
+		if more && seg.expire(now, cause) {
+			kept = append(kept, seg)
 			continue
 		}
-		w.reject(pb, cause)
-		w.complete(pb)
+		w.reject(seg, cause)
+		w.complete(seg)
 	}
 	return kept
 }
 
-// withoutSuspended fails the batches of the tenant that cause names, and returns the others.
-func (w *writer) withoutSuspended(batches []*batch, cause error) (others []*batch) {
+// withoutSuspended fails the segments of the tenant that cause names, and returns the others.
+func (w *writer) withoutSuspended(bundle []*pendingSegment, cause error) (others []*pendingSegment) {
 	tenant, _ := store.SuspendedTenant(cause)
-	for _, pb := range batches {
-		if pb.partition.Tenant != tenant {
-			others = append(others, pb)
+	for _, seg := range bundle {
+		if seg.partition.Tenant != tenant {
+			others = append(others, seg)
 			continue
 		}
-		pb.fail(cause)
-		w.complete(pb)
+		seg.fail(cause)
+		w.complete(seg)
 	}
 	return others
 }
 
 // isolate handles a permanent error, so that one bad message does not fail the others. It returns
-// the batches whose partition is locked for longer than wait.
+// the segments whose partition is locked for longer than wait.
 //
 // A segment is split only outside its bundle. There no piece is postponed for a locked or cold
 // partition, so no piece is overtaken by the next.
-func (w *writer) isolate(batches []*batch, wait store.LockWait, cause error) (held []*batch) {
-	for _, pb := range batches {
-		pb.minted = false
+func (w *writer) isolate(bundle []*pendingSegment, wait store.LockWait, cause error) (locked []*pendingSegment) {
+	for _, seg := range bundle {
+		seg.minted = false
 	}
-	one, half := batches[0], len(batches)/2
+	one, half := bundle[0], len(bundle)/2
 	switch {
-	case half == 0 && len(one.messages) == 1, oneRequest(batches) && w.splits.Add(1) > maxSplits:
-		for _, pb := range batches {
-			w.reject(pb, cause)
+	case half == 0 && len(one.messages) == 1, oneRequest(bundle) && w.splits.Add(1) > maxSplits:
+		for _, seg := range bundle {
+			w.reject(seg, cause)
 		}
-		w.complete(batches...)
+		w.complete(bundle...)
 	case half > 0:
-		return append(w.run(batches[:half], wait), w.run(batches[half:], wait)...)
+		return append(w.run(bundle[:half], wait), w.run(bundle[half:], wait)...)
 	case !w.single:
 		go w.writeAlone(one, w.apart)
 	default:
@@ -347,15 +347,15 @@ func (w *writer) isolate(batches []*batch, wait store.LockWait, cause error) (he
 	return nil
 }
 
-// inOrder writes the pieces of a batch one after the other. The pieces of one request stop at a
+// inOrder writes the pieces of a segment one after the other. The pieces of one request stop at a
 // failure that no message caused, so that the messages which the producer sends again are not
 // overtaken.
-func (w *writer) inOrder(pieces []*batch) {
+func (w *writer) inOrder(pieces []*pendingSegment) {
 	together := oneRequest(pieces)
 	for len(pieces) > 0 {
-		pb := pieces[0]
-		messages := slices.Clone(pb.messages) // the batch drops its finished messages
-		w.run([]*batch{pb}, pb.timeout())
+		seg := pieces[0]
+		messages := slices.Clone(seg.messages) // the segment drops its finished messages
+		w.run([]*pendingSegment{seg}, seg.timeout())
 		if pieces = pieces[1:]; len(pieces) == 0 || !together {
 			continue
 		}
@@ -374,31 +374,31 @@ func (m *Message) retryable() bool {
 	return m.Outcome == Failed && (store.Classify(m.Err) != store.Permanent || store.Suspended(m.Err))
 }
 
-// reject fails the remaining messages of a batch, which are not stored or not known to be stored.
-func (w *writer) reject(pb *batch, err error) {
+// reject fails the remaining messages of a segment, which are not stored or not known to be stored.
+func (w *writer) reject(seg *pendingSegment, err error) {
 	if w.ctx.Err() != nil { // the caller has abandoned the push and reports the reason
-		pb.fail(err)
+		seg.fail(err)
 		return
 	}
 	w.failures.Do(func() {
-		w.Logger.ErrorContext(w.ctx, "push failed", slog.String(logging.KeyTenant, pb.partition.Tenant.String()), slog.String(logging.KeyQueue, pb.partition.Queue),
-			slog.String(logging.KeyPartition, pb.partition.Partition), slog.Int(logging.KeyCount, len(pb.messages)), logging.Err(err))
+		w.Logger.ErrorContext(w.ctx, "push failed", slog.String(logging.KeyTenant, seg.partition.Tenant.String()), slog.String(logging.KeyQueue, seg.partition.Queue),
+			slog.String(logging.KeyPartition, seg.partition.Partition), slog.Int(logging.KeyCount, len(seg.messages)), logging.Err(err))
 	})
-	pb.fail(err)
+	seg.fail(err)
 }
 
-// complete completes batches. It releases their partitions first, so that later parts can proceed, and
+// complete completes segments. It releases their partitions first, so that later parts can proceed, and
 // then finishes the requests.
-func (w *writer) complete(batches ...*batch) {
-	over := batches[:0:0]
-	for _, pb := range batches {
-		if pb.root.open--; pb.root.open == 0 {
-			over = append(over, pb.root)
+func (w *writer) complete(bundle ...*pendingSegment) {
+	over := bundle[:0:0]
+	for _, seg := range bundle {
+		if seg.root.open--; seg.root.open == 0 {
+			over = append(over, seg.root)
 		}
 	}
 	w.queue.complete(over)
 	w.start()
-	for _, pb := range over {
-		pb.settle()
+	for _, seg := range over {
+		seg.settle()
 	}
 }

@@ -67,7 +67,7 @@ type ackQueue struct {
 // Ack commits the whole batches of one request, and returns a result for each. An error (admission.ErrOverloaded, or the
 // context's) means that nothing was changed. Once the request is admitted, a client that disconnects does not stop it.
 func (r *Runner) Ack(ctx context.Context, rows []store.AckRow) ([]AckResult, error) {
-	leave, err := r.Admission.Enter(ctx, admission.Ack)
+	leave, err := r.Admission.Enter(ctx, admission.ClassAck)
 	if err != nil {
 		return nil, err
 	}
@@ -194,13 +194,13 @@ func (r *Runner) ackAlone(ctx context.Context, calls *dbcall.RetrySeries, deadli
 		rows[n] = all[i]
 	}
 	var out []store.AckOutcome
-	release, err := r.Admission.AcquireShared(ctx, admission.Ack)
+	release, err := r.Admission.AcquireShared(ctx, admission.ClassAck)
 	if err == nil {
 		defer release()
 		err = calls.Do(store.WithCursorWait(ctx, dbcall.CursorWait), time.Now().Add(max(time.Until(deadline), minRetry)), func(ctx context.Context) (err error) {
 			began := time.Now()
 			out, err = r.Store.AckWhole(ctx, rows, len(rows) == 1)
-			r.Batches.Fired(ctx, dbcall.Ack, len(rows), time.Since(began))
+			r.Calls.Fired(ctx, dbcall.Ack, len(rows), time.Since(began))
 			return err
 		})
 	}

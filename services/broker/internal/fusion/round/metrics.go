@@ -99,13 +99,13 @@ func (r *Runner) record(ctx context.Context, w *Work, took time.Duration, err er
 	}
 	m := r.metrics
 	if len(w.Acks) > 0 {
-		if r.Batches.Fired(ctx, dbcall.Ack, len(w.Acks), took); err == nil {
+		if r.Calls.Fired(ctx, dbcall.Ack, len(w.Acks), took); err == nil {
 			m.ackRounds.Add(1)
 			m.ackRows.Add(int64(len(w.Acks)))
 		}
 	}
 	if len(w.Claims) > 0 {
-		if r.Batches.Fired(ctx, dbcall.Pop, claimed, took); err == nil {
+		if r.Calls.Fired(ctx, dbcall.Pop, claimed, took); err == nil {
 			m.claimRounds.Add(1)
 			m.served.Add(int64(served))
 			m.missed.Add(int64(len(w.Claims) - served))

@@ -46,10 +46,10 @@ type Store interface {
 // Deps holds the dependencies of a Runner.
 type Deps struct {
 	Store     Store
-	Admission *admission.Gate
+	Admission *admission.Admission
 	// Drained reports whether a group has no messages beyond its lease on a partition. It may be nil.
 	Drained func(partition uuid.UUID, group string) bool
-	Batches *dbcall.Recorder
+	Calls   *dbcall.Recorder
 	Meter   metric.Meter
 }
 
@@ -175,7 +175,7 @@ func (r *Runner) runBeside() {
 // acquire waits for a slot, so that a round includes what arrives meanwhile. Requests that wait too long withdraw themselves.
 func (r *Runner) acquire() (release func()) {
 	for {
-		if release, err := r.Admission.AcquireShared(context.Background(), admission.Round); err == nil {
+		if release, err := r.Admission.AcquireShared(context.Background(), admission.ClassRound); err == nil {
 			return release
 		}
 	}

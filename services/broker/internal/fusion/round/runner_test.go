@@ -30,7 +30,7 @@ var errConstraint = &pgconn.PgError{Code: "23514"}
 type fake struct {
 	*round.Runner
 	t    *testing.T
-	gate *admission.Gate
+	gate *admission.Admission
 
 	mu    sync.Mutex
 	calls []call
@@ -44,7 +44,7 @@ type call struct {
 
 func newFake(t *testing.T, cfg round.Config) *fake {
 	t.Helper()
-	gate, err := admission.New(admission.Config{Slots: 6}, noop.Meter{})
+	gate, err := admission.NewAdmission(admission.AdmissionConfig{Slots: 6}, noop.Meter{})
 	require.NoError(t, err)
 	f := &fake{t: t, gate: gate}
 	cfg.Concurrency = 1
@@ -289,7 +289,7 @@ func TestAnAckThatGetsNoRoundInTimeChangesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t, round.Config{})
 		var releases []func()
-		for _, class := range slices.Repeat([]admission.Class{admission.Push, admission.Pop}, 3) {
+		for _, class := range slices.Repeat([]admission.Class{admission.ClassPush, admission.ClassPop}, 3) {
 			release, err := f.gate.Acquire(t.Context(), class)
 			require.NoError(t, err)
 			releases = append(releases, release)

@@ -19,7 +19,7 @@ import (
 
 // The errors of Read, besides those of package memory and a *wire.Error for a damaged encoding.
 var (
-	ErrSlow     = errors.New("request body did not arrive in time")
+	ErrSlowBody = errors.New("request body did not arrive in time")
 	ErrCutOff   = errors.New("request body ended early")
 	ErrFraming  = errors.New("request body has invalid framing")
 	ErrEncoding = errors.New("one of gzip, zstd and identity is allowed")
@@ -32,8 +32,8 @@ const (
 	stride = 1 << 20
 )
 
-// Reader reads bodies into pooled buffers. It is safe for concurrent use.
-type Reader struct {
+// BodyReader reads bodies into pooled buffers. It is safe for concurrent use.
+type BodyReader struct {
 	// Timeout is how long a client may pause while it sends a body, in addition to the transfer time at
 	// the slowest accepted rate (default 30 s).
 	Timeout time.Duration
@@ -42,12 +42,12 @@ type Reader struct {
 
 // Body is one request body.
 type Body struct {
-	owner    *Reader
-	mem      *memory.Request // its Body is the reserved bytes, plus the encoded input during decoding
-	buf      *[]byte         // nil until bytes are reserved
-	start    int             // offset of the text in buf, after any byte order mark
-	limit    int64           // the most bytes that it may have
-	reserved int64           // bytes that buf may be filled to
+	owner    *BodyReader
+	mem      *memory.RequestMemory // its Body is the reserved bytes, plus the encoded input during decoding
+	buf      *[]byte               // nil until bytes are reserved
+	start    int                   // offset of the text in buf, after any byte order mark
+	limit    int64                 // the most bytes that it may have
+	reserved int64                 // bytes that buf may be filled to
 }
 
 // Bytes returns the decoded text, which is valid until Release.
@@ -68,7 +68,7 @@ func (b *Body) Release() {
 
 // Read reads and decodes the whole body. The caller releases it when nothing refers to
 // its bytes any more.
-func (bs *Reader) Read(w http.ResponseWriter, r *http.Request, mem *memory.Request) (*Body, error) {
+func (bs *BodyReader) Read(w http.ResponseWriter, r *http.Request, mem *memory.RequestMemory) (*Body, error) {
 	coding, err := contentCoding(w, r)
 	if err != nil {
 		return nil, err
@@ -82,7 +82,7 @@ func (bs *Reader) Read(w http.ResponseWriter, r *http.Request, mem *memory.Reque
 
 // ReadRaw is like Read, but keeps the bytes as they were sent, which is what a signature covers. limit
 // applies besides the limit for all bodies.
-func (bs *Reader) ReadRaw(w http.ResponseWriter, r *http.Request, mem *memory.Request, limit int64) (*Body, error) {
+func (bs *BodyReader) ReadRaw(w http.ResponseWriter, r *http.Request, mem *memory.RequestMemory, limit int64) (*Body, error) {
 	b := &Body{owner: bs, mem: mem, limit: min(limit, mem.Limits.MaxBodyBytes)}
 	if r.ContentLength > b.limit {
 		return nil, b.tooLarge()
@@ -105,14 +105,14 @@ func (b *Body) unlessFailed(err error) (*Body, error) {
 	b.Release()
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return nil, ErrSlow
+		return nil, ErrSlowBody
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return nil, ErrCutOff
 	}
 	return nil, err
 }
 
-func (bs *Reader) fill(b *Body, w http.ResponseWriter, r *http.Request) error {
+func (bs *BodyReader) fill(b *Body, w http.ResponseWriter, r *http.Request) error {
 	if r.ContentLength == 0 {
 		return nil
 	}

@@ -27,13 +27,13 @@ func (a *api) fetch(c *httpapi.Exchange) error {
 // fetchJSON renders the response to a fetch.
 type fetchJSON struct{}
 
-// Append implements fetch.Encoder.
+// Append implements fetch.FetchEncoder.
 func (fetchJSON) Append(dst []byte, first bool, m *wire.FetchRecord) []byte {
 	return wire.AppendFetchRecord(dst, first, m)
 }
 
-// Finish implements fetch.Encoder.
-func (fetchJSON) Finish(dst []byte, r *fetch.Result) []byte {
+// Finish implements fetch.FetchEncoder.
+func (fetchJSON) Finish(dst []byte, r *fetch.FetchResult) []byte {
 	entries := make([]wire.FetchResult, len(r.Entries))
 	for i := range entries {
 		entries[i] = r.Entries[i].FetchResult

@@ -227,7 +227,7 @@ func kvBody(c *httpapi.Exchange) ([]byte, error) {
 		err = &wire.Refusal{Code: kv.CodeBadRequest, Reason: kv.ReasonBadBody, Detail: err.Error(), Cause: err}
 	case errors.Is(err, memory.ErrTooLarge):
 		err = &wire.Refusal{Code: wire.CodePayloadTooLarge, Reason: reasonBodySize, Detail: err.Error()}
-	case errors.Is(err, memory.ErrBusy):
+	case errors.Is(err, memory.ErrMemoryBusy):
 		err = &wire.Refusal{Code: wire.CodeRateLimited, Reason: reasonBodiesBusy, Detail: err.Error(), RetryAfter: admission.RetryAfter}
 	case errors.Is(err, reqbody.ErrCutOff), errors.Is(err, reqbody.ErrFraming):
 		err = badKV(kv.ReasonBadBody, err.Error())

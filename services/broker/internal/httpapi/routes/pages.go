@@ -101,15 +101,15 @@ func (a *api) retentionPage(c *httpapi.Exchange, p *wire.Fields) error {
 }
 
 // groupPage handles GET /api/v1/resources/consumer-groups.
-func (a *api) groupPage(list *grouplist.List) queryHandler {
+func (a *api) groupPage(list *grouplist.GroupList) queryHandler {
 	return func(c *httpapi.Exchange, p *wire.Fields) error {
-		q := grouplist.Query{
+		q := grouplist.GroupQuery{
 			Queue: p.Name("queue", wire.KindQueue), Group: p.Name(wire.KindGroup, wire.KindGroup), Contains: nameFilter(p),
-			State: p.Word("state", grouplist.States...), Sort: p.Word("sort", grouplist.Sorts...),
+			State: p.Word("state", grouplist.GroupStates...), Sort: p.Word("sort", grouplist.GroupSorts...),
 			Limit: p.Limit("limit", sortedPageDefault, 1, pageLimitMax),
 		}
 		if token := p.Text("after"); token != "" {
-			if q.After = grouplist.ParseToken(token); q.After == nil {
+			if q.After = grouplist.ParseGroupToken(token); q.After == nil {
 				p.Reject("after", badToken)
 			}
 		}

@@ -81,16 +81,16 @@ func (a *api) pop(c *httpapi.Exchange, req pop.Request) error {
 	return c.Respond(http.StatusOK, body.Bytes)
 }
 
-// handlerPlaces is how many further parked pops a pop counts as while it waits in its handler. With
+// handlerWeight is how many further parked pops a pop counts as while it waits in its handler. With
 // TLS the memory formula already allows for that.
-const handlerPlaces = 3
+const handlerWeight = 3
 
 // runPop runs a pop, and parks its connection if it waits longer than httpapi.ParkAfter.
 func (a *api) runPop(c *httpapi.Exchange, req pop.Request) (*pop.Result, error) {
 	began, ctx := time.Now(), c.Ctx()
 	if !c.CanPark() {
 		if c.Request().TLS == nil {
-			req.ExtraPlaces = handlerPlaces
+			req.ExtraWeight = handlerWeight
 		}
 		return a.Messages.Pop(ctx, c.Call, req)
 	}

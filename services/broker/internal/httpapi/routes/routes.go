@@ -46,7 +46,7 @@ type Deps struct {
 	Admin     *admin.Service
 	Keys      Keys
 	Timers    Timers
-	Schedules *schedules.Service
+	Schedules *schedules.Schedules
 	Webhooks  *webhooks.Admin
 	Streams   *streams.Service
 	Ephemeral *ephemeral.Service
@@ -63,11 +63,11 @@ type Deps struct {
 	DeadLetters DeadLetters
 	Analytics   Analytics
 	Browser     Browser
-	GroupList   *grouplist.List
-	Holds       *holds.Service
+	GroupList   *grouplist.GroupList
+	Holds       *holds.Holds
 	Findings    *findings.Service
 	Modes       Modes
-	Switches    *quota.Keeper
+	Switches    *quota.Quotas
 	Spool       *spool.Spool // nil without one
 	Database    Database
 	DigestKeys  *entry.DigestKeys

@@ -35,7 +35,7 @@ func (a *api) putSchedule(c *httpapi.Exchange) error {
 	}
 	doc, err := a.Schedules.Put(c.Ctx(), c.Call.Tenant, c.Call.Subject, queue, key, in)
 	if err != nil {
-		return errtext.Call("schedule write", err)
+		return errtext.Failed("schedule write", err)
 	}
 	return c.Respond(http.StatusOK, doc)
 }
@@ -50,7 +50,7 @@ func (a *api) getSchedule(c *httpapi.Exchange) error {
 	doc, err := a.Schedules.Get(c.Ctx(), c.Call.Tenant, queue, key)
 	switch {
 	case err != nil:
-		return errtext.Call("schedule read", err)
+		return errtext.Failed("schedule read", err)
 	case doc == nil:
 		return c.Respond(httpapi.StatusOf(admin.ErrNotFound), []byte(`{"error":"Schedule not found"}`))
 	}
@@ -65,7 +65,7 @@ func (a *api) deleteSchedule(c *httpapi.Exchange) error {
 	}
 	deleted, err := a.Schedules.Delete(c.Ctx(), c.Call.Tenant, queue, key)
 	if err != nil {
-		return errtext.Call("schedule deletion", err)
+		return errtext.Failed("schedule deletion", err)
 	}
 	return c.RespondValue(http.StatusOK, struct {
 		Queue   string `json:"queue"`

@@ -109,7 +109,7 @@ func timersBodyError(err error) error {
 		return rejectTimers(timers.ReasonBadBody, "bad body: %v", err)
 	case errors.Is(err, memory.ErrTooLarge):
 		return &wire.Refusal{Code: wire.CodePayloadTooLarge, Reason: reasonBodyTooLarge, Detail: err.Error()}
-	case errors.Is(err, memory.ErrBusy):
+	case errors.Is(err, memory.ErrMemoryBusy):
 		return &wire.Refusal{Code: wire.CodeRateLimited, Reason: reasonBodies, Detail: err.Error(), RetryAfter: admission.RetryAfter}
 	}
 	return err

@@ -48,7 +48,7 @@ func (a *api) recordTrace(c *httpapi.Exchange) error {
 	if err != nil {
 		return err
 	}
-	if _, err := partitions.ParseID(t.PartitionID); err != nil {
+	if _, err := partitions.ParsePartitionID(t.PartitionID); err != nil {
 		return entry.Invalid("bad body: partitionId: the UUID that a popped message carries is needed")
 	}
 	doc, err := a.Admin.Run(c.Ctx(), "trace", admin.ErrNotFound, func(ctx context.Context) (store.RawJSON, error) {

@@ -11,12 +11,12 @@ import (
 
 // Every transaction takes a slot, so Acquire must be very cheap.
 func BenchmarkAcquire(b *testing.B) {
-	g, err := admission.New(admission.Config{}, noop.Meter{})
+	g, err := admission.NewAdmission(admission.AdmissionConfig{}, noop.Meter{})
 	require.NoError(b, err)
 	b.ReportAllocs()
 	b.RunParallel(func(pb *testing.PB) {
 		for pb.Next() {
-			release, err := g.Acquire(b.Context(), admission.Push)
+			release, err := g.Acquire(b.Context(), admission.ClassPush)
 			if err != nil {
 				b.Error(err)
 				return

@@ -9,14 +9,14 @@ import (
 // Class is the kind of work for which a slot is taken.
 type Class int
 
-// The classes. A transaction request counts as Push, because both hold partition locks. Maint is
-// background work, and Round a transaction that pushes, acks and claims share.
+// The classes. A transaction request counts as ClassPush, because both hold partition locks. Maint is
+// background work, and ClassRound a transaction that pushes, acks and claims share.
 const (
-	Push Class = iota
-	Pop
-	Ack
-	Maint
-	Round
+	ClassPush Class = iota
+	ClassPop
+	ClassAck
+	ClassMaint
+	ClassRound
 	classes
 )
 
@@ -27,10 +27,12 @@ func (c Class) String() string {
 
 // wakeOrder returns the order in which waiting classes get a free slot. A round serves many requests. Otherwise finishing
 // work comes before delivering work, which comes before accepting more.
-func wakeOrder() [classes]Class { return [classes]Class{Round, Ack, Pop, Push, Maint} }
+func wakeOrder() [classes]Class {
+	return [classes]Class{ClassRound, ClassAck, ClassPop, ClassPush, ClassMaint}
+}
 
-// Config sizes a Gate. Zero values take the defaults.
-type Config struct {
+// AdmissionConfig sizes a Admission. Zero values take the defaults.
+type AdmissionConfig struct {
 	// Slots is the number of slots (default 32). Keep it below the pool size, so that a slot holder
 	// never waits for a connection.
 	Slots int
@@ -49,7 +51,7 @@ type Config struct {
 // Shares are the fractions of the slots that each class gets under contention.
 type Shares struct{ Push, Pop, Ack, Maint float64 }
 
-// Defaults of Config.
+// Defaults of AdmissionConfig.
 const (
 	SlotsDefault      = 32
 	MaxWaitingDefault = 4096
@@ -72,7 +74,7 @@ func SharesDefault() Shares { return Shares{Push: 0.25, Pop: 0.40, Ack: 0.30, Ma
 const leastShare = 0.01
 
 // resolve validates the settings, and fills in the defaults and derived values.
-func (c Config) resolve() (Config, error) {
+func (c AdmissionConfig) resolve() (AdmissionConfig, error) {
 	c.Slots = cmp.Or(c.Slots, SlotsDefault)
 	c.Shares = cmp.Or(c.Shares, SharesDefault())
 	c.MaxWaiting = cmp.Or(c.MaxWaiting, MaxWaitingDefault)
@@ -86,13 +88,13 @@ func (c Config) resolve() (Config, error) {
 
 // normalize returns the shares by class.
 func (s Shares) normalize() [classes]float64 {
-	parts := [classes]float64{Push: s.Push, Pop: s.Pop, Ack: s.Ack, Maint: s.Maint, Round: roundShare}
+	parts := [classes]float64{ClassPush: s.Push, ClassPop: s.Pop, ClassAck: s.Ack, ClassMaint: s.Maint, ClassRound: roundShare}
 	var sum float64
-	for c := range Round {
+	for c := range ClassRound {
 		parts[c] = max(parts[c], leastShare)
 		sum += parts[c]
 	}
-	for c := range Round {
+	for c := range ClassRound {
 		parts[c] /= sum
 	}
 	return parts

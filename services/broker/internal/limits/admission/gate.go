@@ -21,37 +21,37 @@ const RetryAfter = time.Second
 // penalized for the slots that it got while it was below its share.
 const maxLead = 4
 
-// Gate hands out slots. Take the slot before the connection. Do not wait for anything other than
+// Admission hands out slots. Take the slot before the connection. Do not wait for anything other than
 // the database while holding a slot, because that starves other requests.
-type Gate struct {
-	cfg     Config
-	metrics *metrics
+type Admission struct {
+	cfg     AdmissionConfig
+	metrics *admissionMetrics
 	timeout sharedTimeout
 
 	// mu protects the fields below. No other lock of the broker is taken under it.
 	mu        sync.Mutex
 	total     int // slots in use
-	classes   [classes]class
+	classes   [classes]classState
 	turn      float64   // virtual start time of the most recent turn
 	committed time.Time // of the last call of Commit
 }
 
-// class is the state of one class.
-type class struct {
+// classState is the state of one class.
+type classState struct {
 	inUse   int // slots held, including those granted to waiters that have not woken yet
 	waiting queue
 	entered int     // requests that wait for a shared transaction
 	turn    float64 // virtual start time of its next turn, in units of slots
 }
 
-// New builds a Gate. It fails if cfg is invalid or an instrument cannot be created.
-func New(cfg Config, meter metric.Meter) (*Gate, error) {
+// NewAdmission builds a Admission. It fails if cfg is invalid or an instrument cannot be created.
+func NewAdmission(cfg AdmissionConfig, meter metric.Meter) (*Admission, error) {
 	cfg, err := cfg.resolve()
 	if err != nil {
 		return nil, fmt.Errorf("configure admission: %w", err)
 	}
-	g := &Gate{cfg: cfg}
-	if g.metrics, err = newMetrics(meter, g); err != nil {
+	g := &Admission{cfg: cfg}
+	if g.metrics, err = newAdmissionMetrics(meter, g); err != nil {
 		return nil, fmt.Errorf("create admission metrics: %w", err)
 	}
 	return g, nil
@@ -60,22 +60,22 @@ func New(cfg Config, meter metric.Meter) (*Gate, error) {
 // Acquire takes a slot and returns a function that releases it, which must be called exactly once.
 // It returns ErrOverloaded if the queue is full or MaxWait passes, and the context's error if ctx
 // ends first.
-func (g *Gate) Acquire(ctx context.Context, c Class) (release func(), err error) {
+func (g *Admission) Acquire(ctx context.Context, c Class) (release func(), err error) {
 	return g.acquire(ctx, c, true)
 }
 
 // AcquireShared is like Acquire, for a transaction that serves requests counted by Enter. It
 // ignores MaxWaiting, because those requests are already counted and only this transaction can
 // drain them.
-func (g *Gate) AcquireShared(ctx context.Context, c Class) (release func(), err error) {
+func (g *Admission) AcquireShared(ctx context.Context, c Class) (release func(), err error) {
 	return g.acquire(ctx, c, false)
 }
 
-func (g *Gate) acquire(ctx context.Context, c Class, bounded bool) (release func(), err error) {
+func (g *Admission) acquire(ctx context.Context, c Class, bounded bool) (release func(), err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	t := &waiter{class: c}
+	t := &slotWaiter{class: c}
 	g.mu.Lock()
 	l := &g.classes[c]
 	if l.waiting.len == 0 && g.admits(c) {
@@ -94,7 +94,7 @@ func (g *Gate) acquire(ctx context.Context, c Class, bounded bool) (release func
 	return g.wait(ctx, t)
 }
 
-func (g *Gate) wait(ctx context.Context, t *waiter) (func(), error) {
+func (g *Admission) wait(ctx context.Context, t *slotWaiter) (func(), error) {
 	timer := time.NewTimer(g.cfg.MaxWait)
 	defer timer.Stop()
 	var err error
@@ -124,7 +124,7 @@ func (g *Gate) wait(ctx context.Context, t *waiter) (func(), error) {
 // Enter counts a request that waits for a shared transaction. leave must be called exactly once.
 // Enter returns ErrOverloaded immediately if too many requests are waiting. The caller must
 // withdraw the request after MaxWait.
-func (g *Gate) Enter(ctx context.Context, c Class) (leave func(), err error) {
+func (g *Admission) Enter(ctx context.Context, c Class) (leave func(), err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -144,7 +144,7 @@ func (g *Gate) Enter(ctx context.Context, c Class) (leave func(), err error) {
 }
 
 // Commit records that a transaction has just committed.
-func (g *Gate) Commit() {
+func (g *Admission) Commit() {
 	now := time.Now()
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -152,29 +152,29 @@ func (g *Gate) Commit() {
 }
 
 // CommittedSince reports whether Commit has been called since a time.
-func (g *Gate) CommittedSince(t time.Time) bool {
+func (g *Admission) CommittedSince(t time.Time) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.committed.After(t)
 }
 
 // queueFull reports whether a class has reached MaxWaiting.
-func (g *Gate) queueFull(c Class) bool {
+func (g *Admission) queueFull(c Class) bool {
 	l := &g.classes[c]
 	return l.waiting.len+l.entered >= g.cfg.MaxWaiting
 }
 
 // admits reports whether a class may take a slot.
-func (g *Gate) admits(c Class) bool {
+func (g *Admission) admits(c Class) bool {
 	return g.total < g.cfg.Slots && g.classes[c].inUse < g.cfg.perClass
 }
 
-func (g *Gate) take(c Class) {
+func (g *Admission) take(c Class) {
 	g.classes[c].inUse++
 	g.total++
 }
 
-func (g *Gate) releaser(t *waiter) func() {
+func (g *Admission) releaser(t *slotWaiter) func() {
 	return func() {
 		g.mu.Lock()
 		defer g.mu.Unlock()
@@ -183,14 +183,14 @@ func (g *Gate) releaser(t *waiter) func() {
 }
 
 // free releases a slot and grants it to a waiting request, if there is one.
-func (g *Gate) free(c Class) {
+func (g *Admission) free(c Class) {
 	g.classes[c].inUse--
 	g.total--
 	g.grantWaiting()
 }
 
 // grantWaiting grants slots to waiting requests for as long as the limits allow.
-func (g *Gate) grantWaiting() {
+func (g *Admission) grantWaiting() {
 	for {
 		c, ok := g.next()
 		if !ok {
@@ -204,7 +204,7 @@ func (g *Gate) grantWaiting() {
 
 // next picks the class that gets the next slot: the first one that is below its share, rounded
 // down, and otherwise the one whose turn starts earliest.
-func (g *Gate) next() (best Class, found bool) {
+func (g *Admission) next() (best Class, found bool) {
 	below := false
 	for _, c := range wakeOrder() {
 		l := &g.classes[c]
@@ -228,4 +228,4 @@ func (g *Gate) next() (best Class, found bool) {
 
 // start returns the virtual start time of a class's next turn. It follows the previous turn, but an
 // idle class does not accumulate credit.
-func (g *Gate) start(c Class) float64 { return max(g.turn, g.classes[c].turn) }
+func (g *Admission) start(c Class) float64 { return max(g.turn, g.classes[c].turn) }

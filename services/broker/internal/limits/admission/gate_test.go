@@ -17,15 +17,15 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func setup(t *testing.T, cfg admission.Config) *admission.Gate {
+func newAdmission(t *testing.T, cfg admission.AdmissionConfig) *admission.Admission {
 	t.Helper()
-	g, err := admission.New(cfg, noop.Meter{})
+	g, err := admission.NewAdmission(cfg, noop.Meter{})
 	require.NoError(t, err)
 	return g
 }
 
 // hold takes n slots and returns their release functions.
-func hold(t *testing.T, g *admission.Gate, c admission.Class, n int) []func() {
+func hold(t *testing.T, g *admission.Admission, c admission.Class, n int) []func() {
 	t.Helper()
 	releases := make([]func(), n)
 	for i := range releases {
@@ -38,7 +38,7 @@ func hold(t *testing.T, g *admission.Gate, c admission.Class, n int) []func() {
 
 // enqueue starts a request that waits for a slot, sends name to served when it gets one, and
 // releases it.
-func enqueue(t *testing.T, g *admission.Gate, c admission.Class, name string, served chan<- string) {
+func enqueue(t *testing.T, g *admission.Admission, c admission.Class, name string, served chan<- string) {
 	t.Helper()
 	go func() {
 		release, err := g.Acquire(t.Context(), c)
@@ -55,10 +55,10 @@ func enqueue(t *testing.T, g *admission.Gate, c admission.Class, name string, se
 func TestAcquireTimesOutAfterMaxWait(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		g := setup(t, admission.Config{Slots: 2})
-		hold(t, g, admission.Push, 2)
+		g := newAdmission(t, admission.AdmissionConfig{Slots: 2})
+		hold(t, g, admission.ClassPush, 2)
 		start := time.Now()
-		_, err := g.Acquire(t.Context(), admission.Push)
+		_, err := g.Acquire(t.Context(), admission.ClassPush)
 		require.ErrorIs(t, err, admission.ErrOverloaded)
 		require.Equal(t, admission.MaxWaitDefault, time.Since(start))
 	})
@@ -67,12 +67,12 @@ func TestAcquireTimesOutAfterMaxWait(t *testing.T) {
 func TestFullQueueRejectsImmediately(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		g := setup(t, admission.Config{Slots: 2, MaxWaiting: 1})
-		held := hold(t, g, admission.Push, 2)
+		g := newAdmission(t, admission.AdmissionConfig{Slots: 2, MaxWaiting: 1})
+		held := hold(t, g, admission.ClassPush, 2)
 		served := make(chan string, 1)
-		enqueue(t, g, admission.Push, "first", served)
+		enqueue(t, g, admission.ClassPush, "first", served)
 		start := time.Now()
-		_, err := g.Acquire(t.Context(), admission.Push)
+		_, err := g.Acquire(t.Context(), admission.ClassPush)
 		require.ErrorIs(t, err, admission.ErrOverloaded)
 		require.Zero(t, time.Since(start))
 		held[0]()
@@ -83,12 +83,12 @@ func TestFullQueueRejectsImmediately(t *testing.T) {
 func TestOneClassLeavesAThirdOfManySlots(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		g := setup(t, admission.Config{Slots: 30})
-		held := hold(t, g, admission.Push, 20)
+		g := newAdmission(t, admission.AdmissionConfig{Slots: 30})
+		held := hold(t, g, admission.ClassPush, 20)
 		served := make(chan string, 1)
-		enqueue(t, g, admission.Push, "push", served)
+		enqueue(t, g, admission.ClassPush, "push", served)
 		require.Empty(t, served)
-		hold(t, g, admission.Round, 10)
+		hold(t, g, admission.ClassRound, 10)
 		held[0]()
 		require.Equal(t, "push", <-served)
 	})
@@ -97,10 +97,10 @@ func TestOneClassLeavesAThirdOfManySlots(t *testing.T) {
 func TestOneClassMayTakeAllOfFewSlots(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		g := setup(t, admission.Config{Slots: 8})
-		held := hold(t, g, admission.Pop, 8)
+		g := newAdmission(t, admission.AdmissionConfig{Slots: 8})
+		held := hold(t, g, admission.ClassPop, 8)
 		served := make(chan string, 1)
-		enqueue(t, g, admission.Ack, "ack", served)
+		enqueue(t, g, admission.ClassAck, "ack", served)
 		require.Empty(t, served)
 		held[0]()
 		require.Equal(t, "ack", <-served)
@@ -110,13 +110,13 @@ func TestOneClassMayTakeAllOfFewSlots(t *testing.T) {
 func TestAcksAreServedBeforePopsBeforePushesBeforeMaintenance(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		g := setup(t, admission.Config{Slots: 1})
-		held := hold(t, g, admission.Push, 1)
+		g := newAdmission(t, admission.AdmissionConfig{Slots: 1})
+		held := hold(t, g, admission.ClassPush, 1)
 		served := make(chan string, 4)
-		enqueue(t, g, admission.Maint, "maint", served)
-		enqueue(t, g, admission.Push, "push", served)
-		enqueue(t, g, admission.Pop, "pop", served)
-		enqueue(t, g, admission.Ack, "ack", served)
+		enqueue(t, g, admission.ClassMaint, "maint", served)
+		enqueue(t, g, admission.ClassPush, "push", served)
+		enqueue(t, g, admission.ClassPop, "pop", served)
+		enqueue(t, g, admission.ClassAck, "ack", served)
 		held[0]()
 		for _, want := range []string{"ack", "pop", "push", "maint"} {
 			require.Equal(t, want, <-served)
@@ -127,13 +127,13 @@ func TestAcksAreServedBeforePopsBeforePushesBeforeMaintenance(t *testing.T) {
 func TestClassesBelowTheirShareAreServedFirst(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		g := setup(t, admission.Config{Slots: 10})
-		acks := hold(t, g, admission.Ack, 8) // their share is 3
-		hold(t, g, admission.Pop, 2)         // their share is 4
+		g := newAdmission(t, admission.AdmissionConfig{Slots: 10})
+		acks := hold(t, g, admission.ClassAck, 8) // their share is 3
+		hold(t, g, admission.ClassPop, 2)         // their share is 4
 		served := make(chan string, 4)
-		enqueue(t, g, admission.Ack, "ack", served)
-		enqueue(t, g, admission.Push, "push", served)
-		enqueue(t, g, admission.Pop, "pop", served)
+		enqueue(t, g, admission.ClassAck, "ack", served)
+		enqueue(t, g, admission.ClassPush, "push", served)
+		enqueue(t, g, admission.ClassPop, "pop", served)
 		acks[0]() // each request passes the slot to the next
 		for _, want := range []string{"pop", "push", "ack"} {
 			require.Equal(t, want, <-served)
@@ -143,14 +143,14 @@ func TestClassesBelowTheirShareAreServedFirst(t *testing.T) {
 
 // load runs n clients per class, each holding its slot for a millisecond at a time. It returns the
 // number of requests served per class.
-func load(t *testing.T, g *admission.Gate, n int, duration time.Duration) map[admission.Class]int {
+func load(t *testing.T, g *admission.Admission, n int, duration time.Duration) map[admission.Class]int {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), duration)
 	defer cancel()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	served := map[admission.Class]int{}
-	for _, c := range []admission.Class{admission.Push, admission.Pop, admission.Ack, admission.Maint} {
+	for _, c := range []admission.Class{admission.ClassPush, admission.ClassPop, admission.ClassAck, admission.ClassMaint} {
 		for range n {
 			wg.Go(func() {
 				for {
@@ -176,11 +176,11 @@ func TestNoClassStarvesWhateverTheBudget(t *testing.T) {
 	t.Parallel()
 	for _, slots := range []int{1, 2, 3, 21} {
 		synctest.Test(t, func(t *testing.T) {
-			g := setup(t, admission.Config{Slots: slots})
+			g := newAdmission(t, admission.AdmissionConfig{Slots: slots})
 			served := load(t, g, 25, time.Second)
-			total := float64(served[admission.Push] + served[admission.Pop] + served[admission.Ack] + served[admission.Maint])
+			total := float64(served[admission.ClassPush] + served[admission.ClassPop] + served[admission.ClassAck] + served[admission.ClassMaint])
 			require.InDelta(t, float64(1000*slots), total, float64(50*slots))
-			for c, share := range map[admission.Class]float64{admission.Push: 0.25, admission.Pop: 0.40, admission.Ack: 0.30, admission.Maint: 0.05} {
+			for c, share := range map[admission.Class]float64{admission.ClassPush: 0.25, admission.ClassPop: 0.40, admission.ClassAck: 0.30, admission.ClassMaint: 0.05} {
 				require.InDelta(t, share, float64(served[c])/total, 0.05, "%s of %d", c, slots)
 			}
 		})
@@ -190,10 +190,10 @@ func TestNoClassStarvesWhateverTheBudget(t *testing.T) {
 func TestAClassWithoutAShareIsServedLastButServed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		g := setup(t, admission.Config{Slots: 1, Shares: admission.Shares{Push: 1}})
+		g := newAdmission(t, admission.AdmissionConfig{Slots: 1, Shares: admission.Shares{Push: 1}})
 		served := load(t, g, 5, 4*time.Second)
-		require.Greater(t, served[admission.Push], 3500)
-		for _, c := range []admission.Class{admission.Pop, admission.Ack, admission.Maint} {
+		require.Greater(t, served[admission.ClassPush], 3500)
+		for _, c := range []admission.Class{admission.ClassPop, admission.ClassAck, admission.ClassMaint} {
 			require.Positive(t, served[c], c)
 		}
 	})
@@ -202,30 +202,30 @@ func TestAClassWithoutAShareIsServedLastButServed(t *testing.T) {
 func TestRequestsThatShareATransactionAreCountedWithTheQueue(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		g := setup(t, admission.Config{Slots: 1, MaxWaiting: 3})
-		leave, err := g.Enter(t.Context(), admission.Push)
+		g := newAdmission(t, admission.AdmissionConfig{Slots: 1, MaxWaiting: 3})
+		leave, err := g.Enter(t.Context(), admission.ClassPush)
 		require.NoError(t, err)
-		_, err = g.Enter(t.Context(), admission.Push)
+		_, err = g.Enter(t.Context(), admission.ClassPush)
 		require.NoError(t, err)
-		held := hold(t, g, admission.Push, 1)
+		held := hold(t, g, admission.ClassPush, 1)
 		served := make(chan string, 1)
-		enqueue(t, g, admission.Push, "third", served)
+		enqueue(t, g, admission.ClassPush, "third", served)
 		for range 2 {
-			_, err = g.Enter(t.Context(), admission.Push)
+			_, err = g.Enter(t.Context(), admission.ClassPush)
 			require.ErrorIs(t, err, admission.ErrOverloaded)
-			_, err = g.Acquire(t.Context(), admission.Push)
+			_, err = g.Acquire(t.Context(), admission.ClassPush)
 			require.ErrorIs(t, err, admission.ErrOverloaded)
 		}
-		_, err = g.Enter(t.Context(), admission.Ack)
+		_, err = g.Enter(t.Context(), admission.ClassAck)
 		require.NoError(t, err, "every class has its own bound")
 		leave()
-		_, err = g.Enter(t.Context(), admission.Push)
+		_, err = g.Enter(t.Context(), admission.ClassPush)
 		require.NoError(t, err)
 		held[0]()
 		require.Equal(t, "third", <-served)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		_, err = g.Enter(ctx, admission.Push)
+		_, err = g.Enter(ctx, admission.ClassPush)
 		require.ErrorIs(t, err, context.Canceled)
 	})
 }
@@ -233,29 +233,29 @@ func TestRequestsThatShareATransactionAreCountedWithTheQueue(t *testing.T) {
 func TestCancelledWaiterLeavesTheQueue(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		g := setup(t, admission.Config{Slots: 1})
-		held := hold(t, g, admission.Push, 1)
+		g := newAdmission(t, admission.AdmissionConfig{Slots: 1})
+		held := hold(t, g, admission.ClassPush, 1)
 		ctx, cancel := context.WithCancel(t.Context())
 		gone := make(chan error, 1)
 		go func() {
-			_, err := g.Acquire(ctx, admission.Ack)
+			_, err := g.Acquire(ctx, admission.ClassAck)
 			gone <- err
 		}()
 		synctest.Wait()
 		served := make(chan string, 1)
-		enqueue(t, g, admission.Push, "push", served)
+		enqueue(t, g, admission.ClassPush, "push", served)
 		cancel()
 		require.ErrorIs(t, <-gone, context.Canceled)
 		held[0]()
 		require.Equal(t, "push", <-served)
-		hold(t, g, admission.Pop, 1)
+		hold(t, g, admission.ClassPop, 1)
 	})
 }
 
 func TestNewRejectsNegativeSettings(t *testing.T) {
 	t.Parallel()
-	for _, cfg := range []admission.Config{{Slots: -1}, {MaxWaiting: -1}, {MaxWait: -1}} {
-		_, err := admission.New(cfg, noop.Meter{})
+	for _, cfg := range []admission.AdmissionConfig{{Slots: -1}, {MaxWaiting: -1}, {MaxWait: -1}} {
+		_, err := admission.NewAdmission(cfg, noop.Meter{})
 		require.Error(t, err)
 	}
 }
@@ -264,7 +264,7 @@ func TestSharedTimeoutFiresWithinOnePercentOfMaxWait(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const most, step = admission.MaxWaitDefault, admission.MaxWaitDefault / 100
-		g := setup(t, admission.Config{})
+		g := newAdmission(t, admission.AdmissionConfig{})
 		var waiters sync.WaitGroup
 		for after, want := range map[time.Duration]time.Duration{0: most, step - 1: most - step + 1, step: most, 2 * most: most} {
 			waiters.Go(func() {

@@ -11,13 +11,13 @@ import (
 // classKey labels the class of work.
 const classKey = attribute.Key("lane")
 
-type metrics struct {
+type admissionMetrics struct {
 	rejections metric.Int64Counter
 	classes    [classes]metric.MeasurementOption
 }
 
-func newMetrics(meter metric.Meter, g *Gate) (*metrics, error) {
-	m := &metrics{}
+func newAdmissionMetrics(meter metric.Meter, g *Admission) (*admissionMetrics, error) {
+	m := &admissionMetrics{}
 	for c := range classes {
 		m.classes[c] = metric.WithAttributeSet(attribute.NewSet(classKey.String(c.String())))
 	}
@@ -31,7 +31,7 @@ func newMetrics(meter metric.Meter, g *Gate) (*metrics, error) {
 }
 
 // observe registers the gauges that report the state of the gate.
-func (m *metrics) observe(meter metric.Meter, g *Gate) error {
+func (m *admissionMetrics) observe(meter metric.Meter, g *Admission) error {
 	var failed error
 	gauge := func(name, help string) metric.Float64ObservableGauge {
 		made, err := meter.Float64ObservableGauge("queen.admission."+name, metric.WithDescription(help))
@@ -59,6 +59,6 @@ func (m *metrics) observe(meter metric.Meter, g *Gate) error {
 	return err
 }
 
-func (m *metrics) rejected(ctx context.Context, c Class) {
+func (m *admissionMetrics) rejected(ctx context.Context, c Class) {
 	m.rejections.Add(ctx, 1, m.classes[c])
 }

@@ -2,22 +2,22 @@ package admission
 
 import "time"
 
-// waiter is a request in the queue of its class.
-type waiter struct {
+// slotWaiter is a request in the queue of its class.
+type slotWaiter struct {
 	class   Class
 	granted chan struct{} // closed when a waiting request gets its slot
 	since   time.Time     // when it started to wait
 
-	prev, next *waiter
+	prev, next *slotWaiter
 }
 
 // queue is a FIFO list that supports removal from any position.
 type queue struct {
-	head, tail *waiter
+	head, tail *slotWaiter
 	len        int
 }
 
-func (q *queue) push(t *waiter) {
+func (q *queue) push(t *slotWaiter) {
 	t.prev = q.tail
 	if q.tail == nil {
 		q.head = t
@@ -28,13 +28,13 @@ func (q *queue) push(t *waiter) {
 	q.len++
 }
 
-func (q *queue) pop() *waiter {
+func (q *queue) pop() *slotWaiter {
 	t := q.head
 	q.remove(t)
 	return t
 }
 
-func (q *queue) remove(t *waiter) {
+func (q *queue) remove(t *slotWaiter) {
 	if t.prev == nil {
 		q.head = t.next
 	} else {

@@ -11,7 +11,7 @@ import (
 )
 
 // Rates adds the slots and the queue lengths to the periodic statistics log line.
-func (g *Gate) Rates(s *rates.Sample) {
+func (g *Admission) Rates(s *rates.Sample) {
 	now := time.Now()
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -16,12 +16,12 @@ import (
 func TestRatesLogSlotsAndWaitersPerClass(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		g, err := New(Config{Slots: 1}, noop.Meter{})
+		g, err := NewAdmission(AdmissionConfig{Slots: 1}, noop.Meter{})
 		require.NoError(t, err)
-		release, err := g.Acquire(t.Context(), Push)
+		release, err := g.Acquire(t.Context(), ClassPush)
 		require.NoError(t, err)
 		ctx, cancel := context.WithCancel(t.Context())
-		go func() { _, _ = g.Acquire(ctx, Pop) }()
+		go func() { _, _ = g.Acquire(ctx, ClassPop) }()
 		synctest.Wait()
 		time.Sleep(250 * time.Millisecond)
 

@@ -3,6 +3,6 @@
 //
 // A broker keeps a list of the bounded queues, and a count of pending messages for each one that it
 // pushes to. Pushes trigger the reads that refresh both, so an idle broker sends no query. A
-// rejection always rests on a count from the database that is at most MaxAge old. Without one, as
+// rejection always rests on a count from the database that is at most BacklogMaxAge old. Without one, as
 // during an outage, pushes are accepted.
 package backlog

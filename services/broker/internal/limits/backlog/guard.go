@@ -22,10 +22,10 @@ import (
 const CodeQueueFull = "queue_full"
 
 const (
-	// MaxAge is the age beyond which a count is not used.
-	MaxAge = 15 * time.Second
+	// BacklogMaxAge is the age beyond which a count is not used.
+	BacklogMaxAge = 15 * time.Second
 	// SlowInterval is how often the list is read, and a queue below half its bound is counted. It
-	// leaves a slow read time to end before MaxAge.
+	// leaves a slow read time to end before BacklogMaxAge.
 	SlowInterval = 8 * time.Second
 	// FastInterval is how often a queue from half its bound is counted, if counting is quick.
 	FastInterval = time.Second
@@ -33,17 +33,17 @@ const (
 	costFactor = 20
 )
 
-// Store is the part of the store that a Guard needs.
-type Store interface {
+// BacklogStore is the part of the store that a Backlog needs.
+type BacklogStore interface {
 	BoundedQueues(ctx context.Context) ([]store.BoundedQueue, error)
 	QueuesPending(ctx context.Context, queues []uuid.UUID) ([]int64, error)
 	QueueHasPartition(ctx context.Context, queue uuid.UUID, partitions []uuid.UUID) (bool, error)
 }
 
-// Guard decides whether queues may take more messages. It is safe for concurrent use. A nil Guard
+// Backlog decides whether queues may take more messages. It is safe for concurrent use. A nil Backlog
 // accepts everything.
-type Guard struct {
-	store    Store
+type Backlog struct {
+	store    BacklogStore
 	log      *slog.Logger
 	rejected *telemetry.Counter
 
@@ -55,14 +55,14 @@ type Guard struct {
 	due map[uuid.UUID]*count // the queues for the next read of the counter
 }
 
-type key struct {
+type backlogKey struct {
 	tenant uuid.UUID
 	queue  string
 }
 
 // list holds the bounded queues at one time. It is not changed after it is published.
 type list struct {
-	queues  map[key]bounded
+	queues  map[backlogKey]bounded
 	at      time.Time
 	changes int64 // Guard.changes before the read
 }
@@ -82,21 +82,21 @@ type count struct {
 	offered int64
 }
 
-// New returns a Guard, which works while Run runs.
-func New(s Store, meter metric.Meter, log *slog.Logger) (*Guard, error) {
+// NewBacklog returns a Backlog, which works while Run runs.
+func NewBacklog(s BacklogStore, meter metric.Meter, log *slog.Logger) (*Backlog, error) {
 	rejected, err := telemetry.NewCounters(meter, "queen.queue_full.rejections",
 		"Pushes, transactions and stream cycles that were rejected because a queue had reached its maxSize.")
 	if err != nil {
 		return nil, fmt.Errorf("create backlog metrics: %w", err)
 	}
-	g := &Guard{store: s, log: log, rejected: rejected.With(), due: map[uuid.UUID]*count{}}
+	g := &Backlog{store: s, log: log, rejected: rejected.With(), due: map[uuid.UUID]*count{}}
 	g.lister, g.counter = newRefresher(g.readList), newRefresher(g.readCounts)
 	g.list.Store(&list{})
 	return g, nil
 }
 
 // Run performs the reads that Admit asks for, until ctx ends.
-func (g *Guard) Run(ctx context.Context) error {
+func (g *Backlog) Run(ctx context.Context) error {
 	report := func(err error) {
 		g.log.WarnContext(ctx, "cannot read queue sizes; maxSize is not enforced without them", logging.Err(err))
 	}
@@ -108,10 +108,10 @@ func (g *Guard) Run(ctx context.Context) error {
 }
 
 // QueueChanged makes the next push read the list again.
-func (g *Guard) QueueChanged(uuid.UUID, string, bool) { g.changes.Add(1) }
+func (g *Backlog) QueueChanged(uuid.UUID, string, bool) { g.changes.Add(1) }
 
 // Reset drops the list of bounded queues and their counts.
-func (g *Guard) Reset() {
+func (g *Backlog) Reset() {
 	g.changes.Add(1)
 	g.list.Store(&list{})
 }
@@ -121,7 +121,7 @@ func (g *Guard) Reset() {
 //
 // acked lists the partitions that the request acknowledges in. Their queues are exempt, because a
 // consumer that pushes to its own queue could otherwise never drain it.
-func (g *Guard) Admit(ctx context.Context, tenant uuid.UUID, pushes iter.Seq2[string, int], acked []uuid.UUID) error {
+func (g *Backlog) Admit(ctx context.Context, tenant uuid.UUID, pushes iter.Seq2[string, int], acked []uuid.UUID) error {
 	if g == nil {
 		return nil
 	}
@@ -131,7 +131,7 @@ func (g *Guard) Admit(ctx context.Context, tenant uuid.UUID, pushes iter.Seq2[st
 	}
 	var named map[bounded]int64
 	for name, n := range pushes {
-		if q, ok := queues[key{tenant, name}]; ok {
+		if q, ok := queues[backlogKey{tenant, name}]; ok {
 			if named == nil {
 				named = map[bounded]int64{}
 			}
@@ -157,11 +157,11 @@ func (g *Guard) Admit(ctx context.Context, tenant uuid.UUID, pushes iter.Seq2[st
 }
 
 // bounded returns the bounded queues. It waits for a read only if the list is known to be outdated
-// or older than MaxAge.
-func (g *Guard) bounded(ctx context.Context) map[key]bounded {
+// or older than BacklogMaxAge.
+func (g *Backlog) bounded(ctx context.Context) map[backlogKey]bounded {
 	l := g.list.Load()
 	switch age := time.Since(l.at); {
-	case age > MaxAge || l.changes != g.changes.Load():
+	case age > BacklogMaxAge || l.changes != g.changes.Load():
 		g.lister.request().wait(ctx)
 		l = g.list.Load()
 	case age >= SlowInterval:
@@ -172,13 +172,13 @@ func (g *Guard) bounded(ctx context.Context) map[key]bounded {
 
 // recount asks for new counts where they are due. It waits for them if there is no usable count,
 // or if a queue is close to its bound and quick to count.
-func (g *Guard) recount(ctx context.Context, queues map[bounded]int64) {
+func (g *Backlog) recount(ctx context.Context, queues map[bounded]int64) {
 	due, wait := false, false
 	g.mu.Lock()
 	for q := range queues {
 		if age, interval := time.Since(q.at), q.interval(); age >= interval {
 			g.due[q.ID], due = q.count, true
-			wait = wait || age > MaxAge || interval == FastInterval
+			wait = wait || age > BacklogMaxAge || interval == FastInterval
 		}
 	}
 	g.mu.Unlock()
@@ -189,7 +189,7 @@ func (g *Guard) recount(ctx context.Context, queues map[bounded]int64) {
 	}
 }
 
-// interval returns the time between two counts. The caller holds Guard.mu.
+// interval returns the time between two counts. The caller holds Backlog.mu.
 func (q bounded) interval() time.Duration {
 	if 2*(q.pending+q.offered) < q.MaxSize {
 		return SlowInterval
@@ -198,11 +198,11 @@ func (q bounded) interval() time.Duration {
 }
 
 // full returns the rejection for a queue, or nil if it is not known to be full.
-func (g *Guard) full(q bounded) *wire.Refusal {
+func (g *Backlog) full(q bounded) *wire.Refusal {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	age := time.Since(q.at)
-	if q.pending < q.MaxSize || age > MaxAge {
+	if q.pending < q.MaxSize || age > BacklogMaxAge {
 		return nil
 	}
 	return &wire.Refusal{
@@ -213,18 +213,18 @@ func (g *Guard) full(q bounded) *wire.Refusal {
 
 // exempt reports whether one of the partitions belongs to the queue. If that cannot be read, the
 // rejection stands and the client tries again.
-func (g *Guard) exempt(ctx context.Context, q bounded, acked []uuid.UUID) bool {
+func (g *Backlog) exempt(ctx context.Context, q bounded, acked []uuid.UUID) bool {
 	if len(acked) == 0 {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, MaxWait)
+	ctx, cancel := context.WithTimeout(ctx, BacklogMaxWait)
 	defer cancel()
 	has, err := g.store.QueueHasPartition(ctx, q.ID, acked)
 	return err == nil && has
 }
 
-func (g *Guard) readList(ctx context.Context) error {
-	old, next := g.list.Load(), &list{queues: map[key]bounded{}, at: time.Now(), changes: g.changes.Load()}
+func (g *Backlog) readList(ctx context.Context) error {
+	old, next := g.list.Load(), &list{queues: map[backlogKey]bounded{}, at: time.Now(), changes: g.changes.Load()}
 	if next.changes == old.changes && next.at.Sub(old.at) < SlowInterval {
 		return nil // requested while the previous read ran
 	}
@@ -233,7 +233,7 @@ func (g *Guard) readList(ctx context.Context) error {
 		return err
 	}
 	for _, q := range queues {
-		k := key{q.Tenant, q.Name}
+		k := backlogKey{q.Tenant, q.Name}
 		c := old.queues[k].count
 		if old.queues[k].BoundedQueue != q {
 			c = &count{}
@@ -244,7 +244,7 @@ func (g *Guard) readList(ctx context.Context) error {
 	return nil
 }
 
-func (g *Guard) readCounts(ctx context.Context) error {
+func (g *Backlog) readCounts(ctx context.Context) error {
 	var ids []uuid.UUID
 	var counts []*count
 	began := time.Now()

@@ -19,9 +19,9 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/backlog"
 )
 
-// bench is a Guard on a fake database with one queue, "q", whose maxSize is 100.
+// bench is a Backlog on a fake database with one queue, "q", whose maxSize is 100.
 type bench struct {
-	*backlog.Guard
+	*backlog.Backlog
 	t                            *testing.T
 	id                           uuid.UUID
 	pending, lists, counts, cost atomic.Int64
@@ -76,7 +76,7 @@ func run(t *testing.T, test func(t *testing.T, b *bench)) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &bench{t: t, id: uuid.New()}
 		var err error
-		b.Guard, err = backlog.New(b, noop.Meter{}, slog.New(slog.DiscardHandler))
+		b.Backlog, err = backlog.NewBacklog(b, noop.Meter{}, slog.New(slog.DiscardHandler))
 		require.NoError(t, err)
 		ended := make(chan error)
 		go func() { ended <- b.Run(t.Context()) }()
@@ -139,7 +139,7 @@ func TestAnOutageEndsRejectionsAtMaxAge(t *testing.T) {
 		b.pending.Store(100)
 		require.Error(t, b.push("q", 1))
 		b.down.Store(true)
-		time.Sleep(backlog.MaxAge)
+		time.Sleep(backlog.BacklogMaxAge)
 		require.Error(t, b.push("q", 1))
 		time.Sleep(time.Millisecond)
 		waited, rejected := b.pushFor("q", time.Minute)
@@ -156,6 +156,6 @@ func TestAStalledDatabaseDelaysOnlyTheFirstPushes(t *testing.T) {
 	run(t, func(t *testing.T, b *bench) {
 		b.stalled.Store(true)
 		waited, _ := b.pushFor("other", 2*time.Minute)
-		require.Equal(t, 2*backlog.MaxWait, waited, "for the running read, and for the one behind it")
+		require.Equal(t, 2*backlog.BacklogMaxWait, waited, "for the running read, and for the one behind it")
 	})
 }

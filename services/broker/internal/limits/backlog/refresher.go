@@ -9,10 +9,10 @@ import (
 )
 
 const (
-	// MaxWait is the longest that a push waits for one read.
-	MaxWait = time.Second
+	// BacklogMaxWait is the longest that a push waits for one read.
+	BacklogMaxWait = time.Second
 	// readTimeout ends a read whose result would be too old to use.
-	readTimeout = MaxAge
+	readTimeout = BacklogMaxAge
 	// retryInterval is the pause after a failed read.
 	retryInterval = time.Second
 )
@@ -46,7 +46,7 @@ func (r *refresher) request() *refresh {
 	if r.next == nil {
 		r.next = &refresh{done: make(chan struct{}), deadline: time.Now()}
 		if !r.failing {
-			r.next.deadline = r.next.deadline.Add(MaxWait)
+			r.next.deadline = r.next.deadline.Add(BacklogMaxWait)
 		}
 		r.requested <- struct{}{}
 	}

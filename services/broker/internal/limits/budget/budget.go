@@ -16,13 +16,13 @@ const (
 	extendShare = 4
 )
 
-// class says whether a request is small or large.
-type class int
+// sizeClass says whether a request is small or large.
+type sizeClass int
 
 const (
-	small class = iota
+	small sizeClass = iota
 	large
-	classes
+	sizeClasses
 )
 
 // Budget is a number of bytes that requests share. It is safe for concurrent use. A nil Budget has
@@ -30,15 +30,15 @@ const (
 type Budget struct {
 	size int64
 
-	mu      sync.Mutex // protects the fields below and those of every Hold
-	used    [classes]int64
-	stalled [classes]int64     // the part of used that belongs to idle holds and to those waiting in Grow
-	waiting [classes]list.List // of *waiter, oldest first
-	repaid  chan struct{}      // closed when an overdraft ends; nil until a caller asks for it
+	mu      sync.Mutex // protects the fields below and those of every Reservation
+	used    [sizeClasses]int64
+	stalled [sizeClasses]int64     // the part of used that belongs to idle holds and to those waiting in Grow
+	waiting [sizeClasses]list.List // of *waiter, oldest first
+	repaid  chan struct{}          // closed when an overdraft ends; nil until a caller asks for it
 }
 
-// New returns a budget of size bytes, plus a reserve of one eighth for small requests.
-func New(size int64) *Budget { return &Budget{size: size} }
+// NewBudget returns a budget of size bytes, plus a reserve of one eighth for small requests.
+func NewBudget(size int64) *Budget { return &Budget{size: size} }
 
 // Size returns the size of the budget in bytes, excluding the reserve.
 func (b *Budget) Size() int64 {
@@ -71,19 +71,19 @@ func (b *Budget) Waiting() int {
 	return b.waiting[small].Len() + b.waiting[large].Len()
 }
 
-// Hold returns an empty share of the budget.
-func (b *Budget) Hold() Hold { return Hold{budget: b} }
+// Reservation returns an empty share of the budget.
+func (b *Budget) Reservation() Reservation { return Reservation{budget: b} }
 
-// IdleHold is like Hold, for a share that is kept for long. Requests that block each other do not wait for
+// IdleHold is like Reservation, for a share that is kept for long. Requests that block each other do not wait for
 // its release. It must not call Grow.
-func (b *Budget) IdleHold() Hold { return Hold{budget: b, idle: true} }
+func (b *Budget) IdleHold() Reservation { return Reservation{budget: b, idle: true} }
 
-// Adopt returns the Hold of n bytes that Hold.Detach has left in the budget.
-func (b *Budget) Adopt(n int64) Hold {
+// Adopt returns the Reservation of n bytes that Reservation.Detach has left in the budget.
+func (b *Budget) Adopt(n int64) Reservation {
 	if b == nil {
-		return Hold{}
+		return Reservation{}
 	}
-	return Hold{budget: b, bytes: n, class: b.classOf(n)}
+	return Reservation{budget: b, bytes: n, class: b.classOf(n)}
 }
 
 // AwaitRepayment waits while the budget is overdrawn by more than half its size.
@@ -119,7 +119,7 @@ func (b *Budget) overdraft() <-chan struct{} {
 
 func (b *Budget) overdrawn() bool { return b.used[small]+b.used[large] > b.size+b.size/2 }
 
-func (b *Budget) classOf(n int64) class {
+func (b *Budget) classOf(n int64) sizeClass {
 	if b.Small(n) {
 		return small
 	}
@@ -127,7 +127,7 @@ func (b *Budget) classOf(n int64) class {
 }
 
 // free returns the number of bytes available to a class. It may be negative.
-func (b *Budget) free(c class) int64 {
+func (b *Budget) free(c sizeClass) int64 {
 	reserve := b.size/reserveShare - b.used[small]
 	shared := b.size - b.used[large]
 	switch {
@@ -141,7 +141,7 @@ func (b *Budget) free(c class) int64 {
 
 // fits reports whether h may grow to n bytes. To avoid a deadlock, it may also exceed the budget if
 // all holds that block it are themselves waiting.
-func (b *Budget) fits(h *Hold, n int64) bool {
+func (b *Budget) fits(h *Reservation, n int64) bool {
 	c := b.classOf(n)
 	switch {
 	case n-h.bytes <= b.free(c):
@@ -152,18 +152,18 @@ func (b *Budget) fits(h *Hold, n int64) bool {
 	return c == small || b.used[small]-b.stalled[small] <= b.size/reserveShare
 }
 
-// waiter is a Hold that waits to grow.
-type waiter struct {
-	hold    *Hold
+// budgetWaiter is a Reservation that waits to grow.
+type budgetWaiter struct {
+	hold    *Reservation
 	bytes   int64
 	granted chan struct{}
 }
 
 // grant serves waiters in order while they fit. The caller holds b.mu.
 func (b *Budget) grant() {
-	for _, c := range [...]class{large, small} {
+	for _, c := range [...]sizeClass{large, small} {
 		for e := b.waiting[c].Front(); e != nil; e = b.waiting[c].Front() {
-			w := e.Value.(*waiter)
+			w := e.Value.(*budgetWaiter)
 			if !b.fits(w.hold, w.bytes) {
 				break
 			}

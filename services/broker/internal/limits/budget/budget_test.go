@@ -14,21 +14,21 @@ import (
 // small.
 const size = 3200
 
-func take(t *testing.T, b *budget.Budget, n int64) *budget.Hold {
+func take(t *testing.T, b *budget.Budget, n int64) *budget.Reservation {
 	t.Helper()
-	h := b.Hold()
+	h := b.Reservation()
 	require.True(t, h.TryGrow(n), "%d bytes beside %d", n, b.Used())
 	return &h
 }
 
 func fits(b *budget.Budget, n int64) bool {
-	h := b.Hold()
+	h := b.Reservation()
 	defer h.Release()
 	return h.TryGrow(n)
 }
 
 // grow starts h.Grow in the background, and returns once it has finished or is waiting.
-func grow(ctx context.Context, h *budget.Hold, n int64) <-chan error {
+func grow(ctx context.Context, h *budget.Reservation, n int64) <-chan error {
 	done := make(chan error, 1)
 	go func() { done <- h.Grow(ctx, n) }()
 	synctest.Wait()
@@ -37,7 +37,7 @@ func grow(ctx context.Context, h *budget.Hold, n int64) <-chan error {
 
 func TestLargeRequestsShareTheBudgetAndSmallOnesItsReserve(t *testing.T) {
 	t.Parallel()
-	b := budget.New(size)
+	b := budget.NewBudget(size)
 	first := take(t, b, 3000)
 	require.True(t, fits(b, 200))
 	require.False(t, fits(b, 201))
@@ -54,8 +54,8 @@ func TestLargeRequestsShareTheBudgetAndSmallOnesItsReserve(t *testing.T) {
 func TestSmallRequestsOvertakeALargeOneWithoutStarvingIt(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := budget.New(size)
-		first, whole := take(t, b, 200), b.Hold()
+		b := budget.NewBudget(size)
+		first, whole := take(t, b, 200), b.Reservation()
 		done := grow(t.Context(), &whole, 10*size)
 		require.False(t, fits(b, 101), "large requests keep their order")
 		for range 4 {
@@ -72,7 +72,7 @@ func TestSmallRequestsOvertakeALargeOneWithoutStarvingIt(t *testing.T) {
 func TestGrowingHoldsDoNotDeadlock(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := budget.New(size)
+		b := budget.NewBudget(size)
 		one, two := take(t, b, size/2), take(t, b, size/2)
 		first := grow(t.Context(), one, size)
 		require.Empty(t, first)
@@ -87,10 +87,10 @@ func TestGrowingHoldsDoNotDeadlock(t *testing.T) {
 func TestGrowingHoldsDoNotWaitForAnIdleOne(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := budget.New(size)
+		b := budget.NewBudget(size)
 		idle := b.IdleHold()
 		require.True(t, idle.TryGrow(50))
-		var holds []*budget.Hold
+		var holds []*budget.Reservation
 		for range (size+size/8)/50 - 1 {
 			holds = append(holds, take(t, b, 50))
 		}
@@ -114,9 +114,9 @@ func TestGrowingHoldsDoNotWaitForAnIdleOne(t *testing.T) {
 func TestCancelledWaiterUnblocksTheNext(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := budget.New(size)
+		b := budget.NewBudget(size)
 		take(t, b, size/2)
-		one, two := b.Hold(), b.Hold()
+		one, two := b.Reservation(), b.Reservation()
 		ctx, cancel := context.WithCancel(t.Context())
 		first := grow(ctx, &one, size)
 		second := grow(t.Context(), &two, size/2)
@@ -130,19 +130,19 @@ func TestCancelledWaiterUnblocksTheNext(t *testing.T) {
 
 func TestExtendLeavesBytesForOtherRequests(t *testing.T) {
 	t.Parallel()
-	b := budget.New(size)
+	b := budget.NewBudget(size)
 	for _, want := range []int64{800, 600, 450} {
-		h := b.Hold()
+		h := b.Reservation()
 		require.Equal(t, want, h.Extend(size))
 	}
-	h := b.Hold()
+	h := b.Reservation()
 	require.EqualValues(t, 200, h.Extend(200))
 }
 
 func TestAwaitRepaymentBlocksWhileOverdrawn(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := budget.New(size)
+		b := budget.NewBudget(size)
 		take(t, b, 1).Detach(size * 3 / 2)
 		require.NoError(t, b.AwaitRepayment(t.Context()))
 		take(t, b, 1).Detach(1)

@@ -2,19 +2,19 @@ package budget
 
 import "context"
 
-// Hold is one request's share of a Budget. It is not safe for concurrent use, and must not be
+// Reservation is one request's share of a Budget. It is not safe for concurrent use, and must not be
 // copied while it holds bytes. The zero value belongs to no budget and has no limit.
-type Hold struct {
+type Reservation struct {
 	budget *Budget
 	bytes  int64
-	class  class
+	class  sizeClass
 	idle   bool // see Budget.IdleHold
 }
 
 // Bytes returns the size of the share.
-func (h *Hold) Bytes() int64 { return h.bytes }
+func (h *Reservation) Bytes() int64 { return h.bytes }
 
-func (h *Hold) set(n int64, c class) {
+func (h *Reservation) set(n int64, c sizeClass) {
 	if h.idle {
 		h.budget.stalled[h.class] -= h.bytes
 		h.budget.stalled[c] += n
@@ -25,7 +25,7 @@ func (h *Hold) set(n int64, c class) {
 }
 
 // TryGrow raises the share to n bytes if that is possible without waiting.
-func (h *Hold) TryGrow(n int64) bool {
+func (h *Reservation) TryGrow(n int64) bool {
 	b := h.budget
 	if b == nil || n <= h.bytes {
 		h.bytes = max(h.bytes, n)
@@ -43,11 +43,11 @@ func (h *Hold) TryGrow(n int64) bool {
 
 // Grow raises the share to n bytes, waiting in line if necessary. If ctx ends first, it returns the
 // cause and leaves the share unchanged.
-func (h *Hold) Grow(ctx context.Context, n int64) error {
+func (h *Reservation) Grow(ctx context.Context, n int64) error {
 	if h.TryGrow(n) {
 		return nil
 	}
-	b, w := h.budget, &waiter{hold: h, bytes: n, granted: make(chan struct{})}
+	b, w := h.budget, &budgetWaiter{hold: h, bytes: n, granted: make(chan struct{})}
 	queue := &b.waiting[b.classOf(n)]
 	b.mu.Lock()
 	e := queue.PushBack(w)
@@ -72,7 +72,7 @@ func (h *Hold) Grow(ctx context.Context, n int64) error {
 
 // Extend raises the share towards n bytes without waiting, by at most a quarter of the free bytes,
 // and returns the new share.
-func (h *Hold) Extend(n int64) int64 {
+func (h *Reservation) Extend(n int64) int64 {
 	b := h.budget
 	if b == nil || n <= h.bytes {
 		h.bytes = max(h.bytes, n)
@@ -88,7 +88,7 @@ func (h *Hold) Extend(n int64) int64 {
 }
 
 // Set changes the share to n bytes, even if that overdraws the budget.
-func (h *Hold) Set(n int64) {
+func (h *Reservation) Set(n int64) {
 	b := h.budget
 	if b == nil || n == 0 && h.bytes == 0 {
 		h.bytes = n
@@ -100,12 +100,12 @@ func (h *Hold) Set(n int64) {
 	b.grant()
 }
 
-// Release gives the whole share back. The Hold may grow again.
-func (h *Hold) Release() { h.Set(0) }
+// Release gives the whole share back. The Reservation may grow again.
+func (h *Reservation) Release() { h.Set(0) }
 
-// Detach changes the share to n bytes, like Set, and then empties the Hold without releasing them.
+// Detach changes the share to n bytes, like Set, and then empties the Reservation without releasing them.
 // Budget.Adopt takes them over.
-func (h *Hold) Detach(n int64) {
+func (h *Reservation) Detach(n int64) {
 	h.Set(n)
 	h.bytes = 0
 }

@@ -12,15 +12,15 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/budget"
 )
 
-// Config holds the sizes of the budgets and the timeouts of the waits for them.
-type Config struct {
+// MemoryConfig holds the sizes of the budgets and the timeouts of the waits for them.
+type MemoryConfig struct {
 	// MaxBodyBytes limits one request body.
 	MaxBodyBytes int64
 	// MaxInflightBytes limits the total size of the bodies being processed.
 	MaxInflightBytes int64
 	// MaxItemBytes limits the memory reserved for their items (default MaxInflightBytes).
 	MaxItemBytes int64
-	// MaxWaiting is how many requests of each Class may wait for memory (default 4096).
+	// MaxWaiting is how many requests of each RequestClass may wait for memory (default 4096).
 	MaxWaiting int
 	// InflightWait is how long a request waits for those budgets (default 10 s).
 	InflightWait time.Duration
@@ -41,39 +41,41 @@ const (
 	bytesPerSlot = 96 << 20
 )
 
-// Limits holds the budgets of one broker. It is safe for concurrent use.
-type Limits struct {
-	Config
+// Memory holds the budgets of one broker. It is safe for concurrent use.
+type Memory struct {
+	MemoryConfig
 	Prefixes, Bodies, Items *budget.Budget
 
-	waiting   [classes]atomic.Int64 // requests that wait for one of those budgets
-	responses *budget.Budget        // also used by pops; nil for no limit
-	reserving atomic.Int64          // requests that wait for it
+	waiting   [requestClasses]atomic.Int64 // requests that wait for one of those budgets
+	responses *budget.Budget               // also used by pops; nil for no limit
+	reserving atomic.Int64                 // requests that wait for it
 	rendering *semaphore.Weighted
 
 	mu     sync.Mutex // protects shares, and their users and turns
 	shares map[uuid.UUID]*tenantShare
 }
 
-// New returns Limits that charge responses to the given budget, which may be nil.
-func New(cfg Config, responses *budget.Budget) *Limits {
+// NewMemory returns Memory that charge responses to the given budget, which may be nil.
+func NewMemory(cfg MemoryConfig, responses *budget.Budget) *Memory {
 	cfg.MaxWaiting = cmp.Or(cfg.MaxWaiting, maxWaitingDefault)
 	cfg.InflightWait, cfg.ResponseWait = cmp.Or(cfg.InflightWait, inflightWaitDefault), cmp.Or(cfg.ResponseWait, responseWaitDefault)
-	return &Limits{
-		Config: cfg, Prefixes: budget.New(cfg.MaxInflightBytes / PrefixShare), Bodies: budget.New(cfg.MaxInflightBytes),
-		Items: budget.New(cmp.Or(cfg.MaxItemBytes, cfg.MaxInflightBytes)), responses: responses,
+	return &Memory{
+		MemoryConfig: cfg, Prefixes: budget.NewBudget(cfg.MaxInflightBytes / PrefixShare), Bodies: budget.NewBudget(cfg.MaxInflightBytes),
+		Items: budget.NewBudget(cmp.Or(cfg.MaxItemBytes, cfg.MaxInflightBytes)), responses: responses,
 		rendering: semaphore.NewWeighted(max(responses.Size()/bytesPerSlot, 1)), shares: map[uuid.UUID]*tenantShare{},
 	}
 }
 
 // WaitingRequests returns the number of requests that wait for the memory of their body or items.
-func (l *Limits) WaitingRequests() int64 { return l.waiting[Push].Load() + l.waiting[Other].Load() }
+func (l *Memory) WaitingRequests() int64 {
+	return l.waiting[PushRequest].Load() + l.waiting[OtherRequest].Load()
+}
 
-// WaitingResponses returns the number of requests that wait in Response.Reserve.
-func (l *Limits) WaitingResponses() int64 { return l.reserving.Load() }
+// WaitingResponses returns the number of requests that wait in ResponseMemory.Reserve.
+func (l *Memory) WaitingResponses() int64 { return l.reserving.Load() }
 
 // Short reports whether requests wait for memory that an unsent response may hold. That includes the
 // budgets for bodies, which a write holds until its response is sent.
-func (l *Limits) Short() bool {
+func (l *Memory) Short() bool {
 	return l.responses.Overdrawn() || l.responses.Waiting()+l.Bodies.Waiting()+l.Items.Waiting() > 0
 }

@@ -10,11 +10,11 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/budget"
 )
 
-// The rejections of a Request. It has changed nothing.
+// The rejections of a RequestMemory. It has changed nothing.
 var (
 	ErrTooLarge     = errors.New("request body is too large")
 	ErrTooManyItems = errors.New("request is too large for this broker's memory")
-	ErrBusy         = errors.New("too many request bodies are in flight")
+	ErrMemoryBusy   = errors.New("too many request bodies are in flight")
 )
 
 const (
@@ -35,15 +35,15 @@ const (
 	fullBudget = 256 << 20
 )
 
-// Class groups the requests that wait for memory. They are served in order of arrival, but each
+// RequestClass groups the requests that wait for memory. They are served in order of arrival, but each
 // class has its own limit on waiters, so a flood of pushes cannot lock out the acks that finish work.
-type Class int
+type RequestClass int
 
 // The classes.
 const (
-	Other Class = iota
-	Push        // requests that add messages
-	classes
+	OtherRequest RequestClass = iota
+	PushRequest               // requests that add messages
+	requestClasses
 )
 
 // Items describes the content of a request.
@@ -56,41 +56,41 @@ type Items struct {
 // Work estimates the memory that processing the items needs, apart from the body.
 func (i Items) Work() int64 { return int64(i.Count)*i.Cost + (Copies-1)*i.Bytes }
 
-// Request holds the memory of one request. It is not safe for concurrent use.
-type Request struct {
-	Limits       *Limits
-	Class        Class
-	Prefix, Body budget.Hold
+// RequestMemory holds the memory of one request. It is not safe for concurrent use.
+type RequestMemory struct {
+	Limits       *Memory
+	Class        RequestClass
+	Prefix, Body budget.Reservation
 
-	work  budget.Hold
+	work  budget.Reservation
 	items Items         // what work was reserved for
 	left  time.Duration // remaining time to wait
 }
 
-// Request returns a Request that holds nothing yet.
-func (l *Limits) Request() Request {
-	return Request{Limits: l, Prefix: l.Prefixes.Hold(), Body: l.Bodies.Hold(), work: l.Items.Hold(), left: l.InflightWait}
+// Request returns a RequestMemory that holds nothing yet.
+func (l *Memory) Request() RequestMemory {
+	return RequestMemory{Limits: l, Prefix: l.Prefixes.Reservation(), Body: l.Bodies.Reservation(), work: l.Items.Reservation(), left: l.InflightWait}
 }
 
 // TooLarge returns ErrTooLarge with the limit added.
-func (l *Limits) TooLarge() error {
+func (l *Memory) TooLarge() error {
 	return fmt.Errorf("%w: QUEEN_MAX_BODY_BYTES allows %d bytes, both as sent and as decoded", ErrTooLarge, l.MaxBodyBytes)
 }
 
 // Grow raises one of the request's shares to n bytes. Only time spent waiting counts against the
 // timeout, not the time that a body takes to arrive. Each waiter holds a connection, so their number
 // is limited too.
-func (r *Request) Grow(ctx context.Context, share *budget.Hold, n int64) error {
+func (r *RequestMemory) Grow(ctx context.Context, share *budget.Reservation, n int64) error {
 	if share.TryGrow(n) {
 		return nil
 	}
 	waiting := &r.Limits.waiting[r.Class]
 	defer waiting.Add(-1)
 	if waiting.Add(1) > int64(r.Limits.MaxWaiting) {
-		return ErrBusy
+		return ErrMemoryBusy
 	}
 	began := time.Now()
-	ctx, cancel := context.WithTimeoutCause(ctx, r.left, ErrBusy)
+	ctx, cancel := context.WithTimeoutCause(ctx, r.left, ErrMemoryBusy)
 	defer cancel()
 	if err := share.Grow(ctx, n); err != nil {
 		return err
@@ -102,7 +102,7 @@ func (r *Request) Grow(ctx context.Context, share *budget.Hold, n int64) error {
 // Reserve sets memory aside for items and the work on them, as far as the request does not hold it
 // yet. A request that needs more than the whole budget runs alone, and one that needs more than the
 // broker has is rejected.
-func (r *Request) Reserve(ctx context.Context, items Items) error {
+func (r *RequestMemory) Reserve(ctx context.Context, items Items) error {
 	r.items = items
 	r.items.Count = min(items.Count, wire.MaxElements) // validation rejects more
 	inflight := r.Limits.MaxInflightBytes
@@ -122,7 +122,7 @@ func (r *Request) Reserve(ctx context.Context, items Items) error {
 }
 
 // Shrink releases what Reserve has set aside for more than count items.
-func (r *Request) Shrink(count int) {
+func (r *RequestMemory) Shrink(count int) {
 	if count < r.items.Count {
 		r.items.Count = count
 		r.work.Set(r.items.Work())
@@ -130,7 +130,7 @@ func (r *Request) Shrink(count int) {
 }
 
 // Release returns all that the request holds.
-func (r *Request) Release() {
+func (r *RequestMemory) Release() {
 	r.work.Release()
 	r.Body.Release()
 	r.Prefix.Release()

@@ -16,12 +16,12 @@ import (
 // nothing.
 var ErrResponses = errors.New("the broker's memory for responses is in use; try again")
 
-// Size says what bounds the memory of a kind of response before it is charged.
-type Size int
+// ResponseSize says what bounds the memory of a kind of response before it is charged.
+type ResponseSize int
 
 const (
 	// Ordinary responses are small, follow from the body, or are loaded in a management slot.
-	Ordinary Size = iota
+	Ordinary ResponseSize = iota
 	// Precharged responses are charged by the engine package that loads them, or are constants.
 	Precharged
 	// Medium responses take a few megabytes. They take no rendering slot, because they must not wait
@@ -38,24 +38,26 @@ const (
 	shortageWait = time.Second
 )
 
-// Response holds the memory of one response. It is not safe for concurrent use.
-type Response struct {
+// ResponseMemory holds the memory of one response. It is not safe for concurrent use.
+type ResponseMemory struct {
 	// Tenant must be set before the first reservation.
 	Tenant uuid.UUID
 
-	limits           *Limits
+	limits           *Memory
 	deadline         time.Time    // of all waits together; zero before the first
 	share            *tenantShare // nil until it is needed
-	ofShare, ofTotal budget.Hold
+	ofShare, ofTotal budget.Reservation
 	endTurn          func() // nil without a turn
 	rendering        bool   // it has a rendering slot
 }
 
-// Response returns a Response that holds nothing yet.
-func (l *Limits) Response() Response { return Response{limits: l, ofTotal: l.responses.Hold()} }
+// Response returns a ResponseMemory that holds nothing yet.
+func (l *Memory) Response() ResponseMemory {
+	return ResponseMemory{limits: l, ofTotal: l.responses.Reservation()}
+}
 
 // BeginRendering waits until the request may load a response of the given kind and size.
-func (r *Response) BeginRendering(ctx context.Context, kind string, size Size) error {
+func (r *ResponseMemory) BeginRendering(ctx context.Context, kind string, size ResponseSize) error {
 	if size != Medium && size != Bulky {
 		return nil
 	}
@@ -80,7 +82,7 @@ func (r *Response) BeginRendering(ctx context.Context, kind string, size Size) e
 
 // awaitTurn waits behind the tenant's earlier requests of the kind. That time counts against the
 // request's deadline only if memory was short, so a burst of clients that do read is served.
-func (r *Response) awaitTurn(ctx context.Context, kind string, size Size) (inTime bool) {
+func (r *ResponseMemory) awaitTurn(ctx context.Context, kind string, size ResponseSize) (inTime bool) {
 	r.joinShare()
 	began, shortages := time.Now(), r.share.shortages.Load()
 	ctx, cancel := context.WithTimeout(ctx, turnTimeout)
@@ -94,7 +96,7 @@ func (r *Response) awaitTurn(ctx context.Context, kind string, size Size) (inTim
 }
 
 // Reserve waits until n bytes are set aside.
-func (r *Response) Reserve(ctx context.Context, n int64) error {
+func (r *ResponseMemory) Reserve(ctx context.Context, n int64) error {
 	if r.TryReserve(n) {
 		return nil
 	}
@@ -109,14 +111,14 @@ func (r *Response) Reserve(ctx context.Context, n int64) error {
 }
 
 // TryReserve is like Reserve but does not wait.
-func (r *Response) TryReserve(n int64) bool {
+func (r *ResponseMemory) TryReserve(n int64) bool {
 	r.joinShare()
 	return r.ofShare.TryGrow(n) && r.ofTotal.TryGrow(n)
 }
 
 // ReserveForKeys sets memory aside for the values that operations on keys can return. A write counts
 // too, because it returns the stored value if its condition is false.
-func (r *Response) ReserveForKeys(ctx context.Context, operations json.RawMessage) error {
+func (r *ResponseMemory) ReserveForKeys(ctx context.Context, operations json.RawMessage) error {
 	if operations == nil {
 		return nil
 	}
@@ -134,15 +136,15 @@ func (r *Response) ReserveForKeys(ctx context.Context, operations json.RawMessag
 	return r.Reserve(ctx, size)
 }
 
-func (r *Response) joinShare() {
+func (r *ResponseMemory) joinShare() {
 	if r.share == nil {
 		r.share = r.limits.join(r.Tenant)
-		r.ofShare = r.share.budget.Hold()
+		r.ofShare = r.share.budget.Reservation()
 	}
 }
 
 // wait runs acquire under the request's deadline.
-func (r *Response) wait(ctx context.Context, acquire func(ctx context.Context) error) error {
+func (r *ResponseMemory) wait(ctx context.Context, acquire func(ctx context.Context) error) error {
 	began := time.Now()
 	if r.deadline.IsZero() {
 		r.deadline = began.Add(r.limits.ResponseWait)
@@ -161,17 +163,17 @@ func (r *Response) wait(ctx context.Context, acquire func(ctx context.Context) e
 
 // Drop returns the memory and the rendering slot of a response that did not fit. The request keeps
 // its turn.
-func (r *Response) Drop() { r.set(0) }
+func (r *ResponseMemory) Drop() { r.set(0) }
 
 // Charge ends the rendering and replaces the reservation by n bytes, even if they do not fit.
-func (r *Response) Charge(n int64) {
+func (r *ResponseMemory) Charge(n int64) {
 	if r.set(n); r.endTurn != nil {
 		r.endTurn()
 		r.endTurn = nil
 	}
 }
 
-func (r *Response) set(n int64) {
+func (r *ResponseMemory) set(n int64) {
 	r.ofTotal.Set(n)
 	r.ofShare.Set(n)
 	if r.rendering {
@@ -182,7 +184,7 @@ func (r *Response) set(n int64) {
 
 // Reclaim reports whether other requests need the memory of a response whose client has stalled. If
 // so, it counts a shortage for the tenant, and the caller cuts the response off.
-func (r *Response) Reclaim() bool {
+func (r *ResponseMemory) Reclaim() bool {
 	needed := r.limits.Short() || r.share != nil && r.share.budget.Waiting() > 0
 	if needed && r.share != nil {
 		r.share.shortages.Add(1)
@@ -191,7 +193,7 @@ func (r *Response) Reclaim() bool {
 }
 
 // Release returns all that the response holds.
-func (r *Response) Release() {
+func (r *ResponseMemory) Release() {
 	if r.Charge(0); r.share != nil {
 		r.limits.leave(r.Tenant, r.share)
 		r.share = nil

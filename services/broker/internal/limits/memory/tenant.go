@@ -26,14 +26,14 @@ type tenantShare struct {
 	turns     map[string]*semaphore.Weighted // by the kind of read
 }
 
-func (l *Limits) join(tenant uuid.UUID) *tenantShare {
+func (l *Memory) join(tenant uuid.UUID) *tenantShare {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := l.shares[tenant]
 	if s == nil {
 		s = &tenantShare{turns: map[string]*semaphore.Weighted{}}
 		if l.responses != nil {
-			s.budget = budget.New(l.responses.Size() / tenantShares)
+			s.budget = budget.NewBudget(l.responses.Size() / tenantShares)
 		}
 		l.shares[tenant] = s
 	}
@@ -41,7 +41,7 @@ func (l *Limits) join(tenant uuid.UUID) *tenantShare {
 	return s
 }
 
-func (l *Limits) leave(tenant uuid.UUID, s *tenantShare) {
+func (l *Memory) leave(tenant uuid.UUID, s *tenantShare) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if s.users--; s.users == 0 {
@@ -51,7 +51,7 @@ func (l *Limits) leave(tenant uuid.UUID, s *tenantShare) {
 
 // takeTurn queues a request behind those of its own tenant and kind. Other tenants then find few
 // requests ahead of them, and nothing is rendered in vain while the first one waits for memory.
-func (l *Limits) takeTurn(ctx context.Context, s *tenantShare, kind string, size Size) (end func(), err error) {
+func (l *Memory) takeTurn(ctx context.Context, s *tenantShare, kind string, size ResponseSize) (end func(), err error) {
 	l.mu.Lock()
 	turns := s.turns[kind]
 	if turns == nil {

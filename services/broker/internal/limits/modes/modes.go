@@ -10,15 +10,15 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// Positions of the flags of Modes in its Set.
+// Positions of the flags of Modes in its Flags.
 const (
 	pushFlag = iota
 	popFlag
 )
 
-// Deps are the dependencies of Modes.
-type Deps struct {
-	Store  Store
+// ModesDeps are the dependencies of Modes.
+type ModesDeps struct {
+	Store  FlagStore
 	Meter  metric.Meter
 	Logger *slog.Logger
 	// PopsHeld is called when pop maintenance starts. It must not block, and may be nil.
@@ -26,13 +26,13 @@ type Deps struct {
 }
 
 // Modes holds the push and pop maintenance flags. It is safe for concurrent use.
-type Modes struct{ *Set }
+type Modes struct{ *Flags }
 
-// New returns Modes with both flags off until they are first read.
-func New(deps Deps) (*Modes, error) {
-	m := &Modes{NewSet(deps.Store, deps.Logger,
+// NewModes returns Modes with both flags off until they are first read.
+func NewModes(deps ModesDeps) (*Modes, error) {
+	m := &Modes{NewFlags(deps.Store, deps.Logger,
 		Flag{Key: store.FlagPushMaintenance, Name: "pushMaintenance"}, Flag{Key: store.FlagPopMaintenance, Name: "popMaintenance"})}
-	m.flipped = func(_, is Bits) {
+	m.flipped = func(_, is FlagBits) {
 		if is.On(popFlag) && deps.PopsHeld != nil {
 			deps.PopsHeld()
 		}

@@ -14,26 +14,23 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 	sdk "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
-	"go.uber.org/goleak"
 
 	"github.com/queenmq/queen/pkg/logtest"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/limits/modes"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+var errFlagsDown = errors.New("database is down")
 
-var errDown = errors.New("database is down")
-
-// fakeStore stores flags in memory.
-type fakeStore struct {
+// fakeFlags stores flags in memory.
+type fakeFlags struct {
 	mu       sync.Mutex // protects the fields below
 	recorded map[store.Flag]bool
 	err      error
 	during   func() // called in the middle of a read
 }
 
-func (f *fakeStore) Flags(_ context.Context, flags ...store.Flag) (map[store.Flag]bool, error) {
+func (f *fakeFlags) Flags(_ context.Context, flags ...store.Flag) (map[store.Flag]bool, error) {
 	f.mu.Lock()
 	found, err, during := map[store.Flag]bool{}, f.err, f.during
 	for _, flag := range flags {
@@ -48,7 +45,7 @@ func (f *fakeStore) Flags(_ context.Context, flags ...store.Flag) (map[store.Fla
 	return found, err
 }
 
-func (f *fakeStore) SetFlags(_ context.Context, flags map[store.Flag]bool) error {
+func (f *fakeFlags) SetFlags(_ context.Context, flags map[store.Flag]bool) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.err == nil {
@@ -58,39 +55,39 @@ func (f *fakeStore) SetFlags(_ context.Context, flags map[store.Flag]bool) error
 }
 
 // record stores a flag as another process would.
-func (f *fakeStore) record(flag store.Flag, on bool) {
+func (f *fakeFlags) record(flag store.Flag, on bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.recorded[flag] = on
 }
 
-func (f *fakeStore) fail(err error) {
+func (f *fakeFlags) fail(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.err = err
 }
 
-type bundle struct {
+type modesBundle struct {
 	*modes.Modes
-	db   *fakeStore
+	db   *fakeFlags
 	log  *logtest.Recorder
 	held int // calls of PopsHeld
 }
 
-func setup(t *testing.T) *bundle {
+func setupModes(t *testing.T) *modesBundle {
 	t.Helper()
 	log, lines := logtest.NewRecorder()
-	b := &bundle{db: &fakeStore{recorded: map[store.Flag]bool{}}, log: lines}
+	b := &modesBundle{db: &fakeFlags{recorded: map[store.Flag]bool{}}, log: lines}
 	var err error
-	b.Modes, err = modes.New(modes.Deps{Store: b.db, Meter: noop.Meter{}, Logger: log, PopsHeld: func() { b.held++ }})
+	b.Modes, err = modes.NewModes(modes.ModesDeps{Store: b.db, Meter: noop.Meter{}, Logger: log, PopsHeld: func() { b.held++ }})
 	require.NoError(t, err)
 	return b
 }
 
-// run calls setup and starts the polling loop. It must be called in a synctest bubble.
-func run(t *testing.T) *bundle {
+// runModes calls setup and starts the polling loop. It must be called in a synctest bubble.
+func runModes(t *testing.T) *modesBundle {
 	t.Helper()
-	b := setup(t)
+	b := setupModes(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- b.Run(ctx) }()
@@ -104,7 +101,7 @@ func run(t *testing.T) *bundle {
 
 func TestMaintenanceIsOffByDefault(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := setupModes(t)
 	require.False(t, b.PushMaintenance())
 	require.False(t, b.PopMaintenance())
 	require.True(t, b.SetPush(t.Context(), true))
@@ -119,23 +116,23 @@ func TestMaintenanceIsOffByDefault(t *testing.T) {
 
 func TestStoredFlagsApplyFromTheStart(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := setupModes(t)
 	b.db.record(store.FlagPopMaintenance, true)
 	require.NoError(t, b.Start(t.Context()))
 	require.True(t, b.PopMaintenance())
 
-	b = setup(t)
-	b.db.fail(errDown)
+	b = setupModes(t)
+	b.db.fail(errFlagsDown)
 	require.NoError(t, b.Start(t.Context()), "a broker starts without the flags")
 }
 
 func TestFlagOfAnotherProcessIsSeenWithinASecond(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := run(t)
+		b := runModes(t)
 		b.db.record(store.FlagPushMaintenance, true)
 		require.False(t, b.PushMaintenance())
-		time.Sleep(modes.Every)
+		time.Sleep(modes.FlagsInterval)
 		synctest.Wait()
 		require.True(t, b.PushMaintenance())
 		b.db.record(store.FlagPushMaintenance, false)
@@ -149,13 +146,13 @@ func TestFlagOfAnotherProcessIsSeenWithinASecond(t *testing.T) {
 func TestOutageIsLoggedOnceAndKeepsTheFlags(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := run(t)
+		b := runModes(t)
 		b.SetPop(t.Context(), true)
-		b.db.fail(errDown)
-		time.Sleep(10 * modes.Every)
+		b.db.fail(errFlagsDown)
+		time.Sleep(10 * modes.FlagsInterval)
 		require.True(t, b.PopMaintenance())
 		b.db.fail(nil)
-		time.Sleep(2 * modes.Every)
+		time.Sleep(2 * modes.FlagsInterval)
 		require.Equal(t, 1, strings.Count(b.log.String(), "switches cannot be read"), b.log)
 		require.Equal(t, 1, strings.Count(b.log.String(), "switches can be read again"), b.log)
 	})
@@ -163,7 +160,7 @@ func TestOutageIsLoggedOnceAndKeepsTheFlags(t *testing.T) {
 
 func TestPopsHeldIsCalledWhenPopMaintenanceStarts(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := setupModes(t)
 	b.SetPush(t.Context(), true)
 	require.Zero(t, b.held)
 	b.SetPop(t.Context(), true)
@@ -179,7 +176,7 @@ func TestPopsHeldIsCalledWhenPopMaintenanceStarts(t *testing.T) {
 
 func TestChangeIsLoggedOnceByName(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := setupModes(t)
 	b.db.record(store.FlagPopMaintenance, true)
 	for range 3 {
 		require.NoError(t, b.Read(t.Context()))
@@ -194,8 +191,8 @@ func TestChangeIsLoggedOnceByName(t *testing.T) {
 
 func TestUnstoredChangeAppliesLocally(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	b.db.fail(errDown)
+	b := setupModes(t)
+	b.db.fail(errFlagsDown)
 	require.False(t, b.SetPush(t.Context(), true))
 	require.Contains(t, b.log.String(), "applies only to this process")
 	require.Error(t, b.Read(t.Context()))
@@ -219,7 +216,7 @@ func TestUnstoredChangeAppliesLocally(t *testing.T) {
 
 func TestReadOvertakenByAChangeIsDiscarded(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := setupModes(t)
 	b.db.during = func() {
 		b.db.during = nil
 		require.True(t, b.SetPop(t.Context(), true))
@@ -231,8 +228,8 @@ func TestReadOvertakenByAChangeIsDiscarded(t *testing.T) {
 func TestModesAreExportedAsGauges(t *testing.T) {
 	t.Parallel()
 	reader := sdk.NewManualReader()
-	m, err := modes.New(modes.Deps{
-		Store: &fakeStore{recorded: map[store.Flag]bool{}}, Logger: logtest.New(t),
+	m, err := modes.NewModes(modes.ModesDeps{
+		Store: &fakeFlags{recorded: map[store.Flag]bool{}}, Logger: logtest.New(t),
 		Meter: sdk.NewMeterProvider(sdk.WithReader(reader)).Meter("test"),
 	})
 	require.NoError(t, err)

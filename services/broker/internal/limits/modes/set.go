@@ -11,51 +11,51 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// Every is the interval at which Run polls the flags.
-const Every = time.Second
+// FlagsInterval is the interval at which Run polls the flags.
+const FlagsInterval = time.Second
 
-// Store persists flags.
-type Store interface {
+// FlagStore persists flags.
+type FlagStore interface {
 	Flags(ctx context.Context, flags ...store.Flag) (map[store.Flag]bool, error)
 	SetFlags(ctx context.Context, flags map[store.Flag]bool) error
 }
 
-// Flag is one flag of a Set.
+// Flag is one flag of a Flags.
 type Flag struct {
 	Key     store.Flag
 	Name    string // name in the log
 	Default bool   // value if none is stored
 }
 
-// Bits is a snapshot of the flags of a Set, with one bit per flag in the order given to NewSet.
-type Bits uint32
+// FlagBits is a snapshot of the flags of a Flags, with one bit per flag in the order given to NewFlags.
+type FlagBits uint32
 
 // On reports whether flag i is on.
-func (b Bits) On(i int) bool { return b&(1<<i) != 0 }
+func (b FlagBits) On(i int) bool { return b&(1<<i) != 0 }
 
 // with returns b with the bits in mask replaced by those of values.
-func (b Bits) with(mask, values Bits) Bits { return b&^mask | values&mask }
+func (b FlagBits) with(mask, values FlagBits) FlagBits { return b&^mask | values&mask }
 
-// Set holds up to 32 flags. It is safe for concurrent use.
-type Set struct {
-	store Store
+// Flags holds up to 32 flags. It is safe for concurrent use.
+type Flags struct {
+	store FlagStore
 	log   *slog.Logger
 	flags []Flag
 	keys  []store.Flag
 	// flipped is called, with mu held, whenever the effective flags change. It may be nil.
-	flipped func(was, is Bits)
+	flipped func(was, is FlagBits)
 	kick    chan struct{}
 	inForce atomic.Uint32
 
 	mu       sync.Mutex // protects the fields below and serializes writes of inForce
-	recorded Bits       // the stored values, as last read or written
-	unsaved  Bits       // mask of the flags whose local change is not stored
+	recorded FlagBits   // the stored values, as last read or written
+	unsaved  FlagBits   // mask of the flags whose local change is not stored
 	changes  int        // counts local changes, so that Read can discard a result that one overtook
 }
 
-// NewSet returns a Set in which every flag has its default value.
-func NewSet(db Store, log *slog.Logger, flags ...Flag) *Set {
-	s := &Set{store: db, log: log, flags: flags, kick: make(chan struct{}, 1)}
+// NewFlags returns a Flags in which every flag has its default value.
+func NewFlags(db FlagStore, log *slog.Logger, flags ...Flag) *Flags {
+	s := &Flags{store: db, log: log, flags: flags, kick: make(chan struct{}, 1)}
 	for _, f := range flags {
 		s.keys = append(s.keys, f.Key)
 	}
@@ -64,8 +64,8 @@ func NewSet(db Store, log *slog.Logger, flags ...Flag) *Set {
 	return s
 }
 
-// bits converts stored flags to Bits, using the default for each missing flag.
-func (s *Set) bits(recorded map[store.Flag]bool) (b Bits) {
+// bits converts stored flags to FlagBits, using the default for each missing flag.
+func (s *Flags) bits(recorded map[store.Flag]bool) (b FlagBits) {
 	for i, f := range s.flags {
 		on, ok := recorded[f.Key]
 		if on || !ok && f.Default {
@@ -76,10 +76,10 @@ func (s *Set) bits(recorded map[store.Flag]bool) (b Bits) {
 }
 
 // InForce returns the flags that are in effect in this process.
-func (s *Set) InForce() Bits { return Bits(s.inForce.Load()) }
+func (s *Flags) InForce() FlagBits { return FlagBits(s.inForce.Load()) }
 
 // Read loads the stored flags and applies them. On an error the flags keep their values.
-func (s *Set) Read(ctx context.Context) error {
+func (s *Flags) Read(ctx context.Context) error {
 	s.mu.Lock()
 	before := s.changes
 	s.mu.Unlock()
@@ -101,8 +101,8 @@ func (s *Set) Read(ctx context.Context) error {
 
 // Change applies flags in this process and then stores them. If it returns false, they could not be
 // stored and apply only to this process.
-func (s *Set) Change(ctx context.Context, flags map[store.Flag]bool) (mirrored bool) {
-	var mask Bits
+func (s *Flags) Change(ctx context.Context, flags map[store.Flag]bool) (mirrored bool) {
+	var mask FlagBits
 	for i, f := range s.flags {
 		if _, ok := flags[f.Key]; ok {
 			mask |= 1 << i
@@ -122,7 +122,7 @@ func (s *Set) Change(ctx context.Context, flags map[store.Flag]bool) (mirrored b
 }
 
 // change applies a local change. It calls note under the lock to update unsaved and recorded.
-func (s *Set) change(ctx context.Context, mask, values Bits, note func()) {
+func (s *Flags) change(ctx context.Context, mask, values FlagBits, note func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.changes++
@@ -131,8 +131,8 @@ func (s *Set) change(ctx context.Context, mask, values Bits, note func()) {
 }
 
 // apply makes next the effective flags and logs each one that changed. The caller holds s.mu.
-func (s *Set) apply(ctx context.Context, next Bits) {
-	was := Bits(s.inForce.Swap(uint32(next)))
+func (s *Flags) apply(ctx context.Context, next FlagBits) {
+	was := FlagBits(s.inForce.Swap(uint32(next)))
 	for i, f := range s.flags {
 		if was.On(i) != next.On(i) {
 			s.log.WarnContext(ctx, "switch changed", slog.String(logging.KeySwitch, f.Name), slog.Bool(logging.KeyOn, next.On(i)))
@@ -145,8 +145,8 @@ func (s *Set) apply(ctx context.Context, next Bits) {
 
 // Run reads the flags immediately, then every second and after each Kick, until ctx ends. It logs
 // when reads start to fail and when they recover.
-func (s *Set) Run(ctx context.Context) error {
-	every := time.NewTicker(Every)
+func (s *Flags) Run(ctx context.Context) error {
+	every := time.NewTicker(FlagsInterval)
 	defer every.Stop()
 	failing := false
 	for {
@@ -169,7 +169,7 @@ func (s *Set) Run(ctx context.Context) error {
 }
 
 // Kick makes Run read the flags now. It does not block.
-func (s *Set) Kick() {
+func (s *Flags) Kick() {
 	select {
 	case s.kick <- struct{}{}:
 	default: // a read is already pending

@@ -12,7 +12,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/modes"
 )
 
-// Defaults of Config.
+// Defaults of QuotaConfig.
 const (
 	MaxTenantsDefault     = 10000
 	RefreshDefault        = 30 * time.Second
@@ -31,8 +31,8 @@ const (
 	pauseRetry = 5 * time.Second
 )
 
-// Config holds the limits. In the first group of fields, zero values take the defaults.
-type Config struct {
+// QuotaConfig holds the limits. In the first group of fields, zero values take the defaults.
+type QuotaConfig struct {
 	MaxTenants     int           // number of tenants whose rates and usage are kept in memory
 	Refresh        time.Duration // interval between reads of the quotas
 	ReleasePercent int           // percentage of a limit below which a blocked tenant is unblocked
@@ -45,12 +45,12 @@ type Config struct {
 	ExemptDefault bool
 	// Token bucket rates per second and sizes, for each tenant. A rate of 0 means no limit.
 	ReadRate, ReadBurst, WriteRate, WriteBurst int
-	// CellRate limits the operations per second of all tenants together, with a burst of one
+	// BrokerRate limits the operations per second of all tenants together, with a burst of one
 	// second. 0 means no limit.
-	CellRate int
+	BrokerRate int
 }
 
-func (c Config) withDefaults() Config {
+func (c QuotaConfig) withDefaults() QuotaConfig {
 	c.MaxTenants = cmp.Or(c.MaxTenants, MaxTenantsDefault)
 	c.Refresh = cmp.Or(c.Refresh, RefreshDefault)
 	c.ReleasePercent = cmp.Or(c.ReleasePercent, ReleasePercentDefault)
@@ -59,15 +59,15 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Store persists switches, quotas and usage.
-type Store interface {
-	modes.Store
+// QuotaStore persists switches, quotas and usage.
+type QuotaStore interface {
+	modes.FlagStore
 	KVQuotas(ctx context.Context, tenants int) ([]store.KVQuota, error)
 }
 
-// Deps are the dependencies of a Keeper.
-type Deps struct {
-	Store  Store
+// QuotaDeps are the dependencies of a Quotas.
+type QuotaDeps struct {
+	Store  QuotaStore
 	Meter  metric.Meter
 	Logger *slog.Logger
 }

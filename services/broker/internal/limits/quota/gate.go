@@ -43,7 +43,7 @@ type TimersDemand struct {
 
 // KV admits a call of key/value operations, or rejects it with a *wire.Refusal. The charge is nil
 // if there is nothing to refund.
-func (k *Keeper) KV(id uuid.UUID, d KVDemand) (*Charge, error) {
+func (k *Quotas) KV(id uuid.UUID, d KVDemand) (*Charge, error) {
 	rejected := func(reason int) { k.metrics.rejectedKV(reason, d.Reads > 0, d.Writes > 0) }
 	if !k.Switches().KV {
 		rejected(disabled)
@@ -51,7 +51,7 @@ func (k *Keeper) KV(id uuid.UUID, d KVDemand) (*Charge, error) {
 	}
 	return k.pass(id, request{
 		noun: "keys", absent: CodeKVUnavailable, quota: CodeKVQuota, rejected: rejected,
-		reads: d.Reads, writes: d.Writes, more: [resources]int64{rows: d.Rows, bytes: d.Bytes},
+		reads: d.Reads, writes: d.Writes, more: [resources]int64{rows: d.Rows, storedBytes: d.Bytes},
 	})
 }
 
@@ -68,7 +68,7 @@ func switchedOff(code, detail string, inTransaction bool) *wire.Refusal {
 
 // Timers is like KV for timer operations. Only schedules are limited, but a rejection applies to
 // the whole call.
-func (k *Keeper) Timers(id uuid.UUID, d TimersDemand) (*Charge, error) {
+func (k *Quotas) Timers(id uuid.UUID, d TimersDemand) (*Charge, error) {
 	if d.Schedules == 0 {
 		return nil, nil //nolint:nilnil // a call without schedules is neither charged nor rejected
 	}
@@ -82,7 +82,7 @@ func (k *Keeper) Timers(id uuid.UUID, d TimersDemand) (*Charge, error) {
 	return c, nil
 }
 
-func (k *Keeper) schedule(id uuid.UUID, d TimersDemand) (*Charge, *wire.Refusal) {
+func (k *Quotas) schedule(id uuid.UUID, d TimersDemand) (*Charge, *wire.Refusal) {
 	if !k.Switches().TimersSchedule {
 		k.metrics.rejectedTimers(disabled)
 		return nil, switchedOff(CodeTimersDisabled,
@@ -105,7 +105,7 @@ type request struct {
 }
 
 // pass calls admit and converts its nil *wire.Refusal to a nil error.
-func (k *Keeper) pass(id uuid.UUID, q request) (*Charge, error) {
+func (k *Quotas) pass(id uuid.UUID, q request) (*Charge, error) {
 	c, rejection := k.admit(id, q)
 	if rejection != nil {
 		return nil, rejection
@@ -114,7 +114,7 @@ func (k *Keeper) pass(id uuid.UUID, q request) (*Charge, error) {
 }
 
 // admit checks the grant, the usage and the rate, in that order.
-func (k *Keeper) admit(id uuid.UUID, q request) (*Charge, *wire.Refusal) {
+func (k *Quotas) admit(id uuid.UUID, q request) (*Charge, *wire.Refusal) {
 	if rejection := k.granted(id, &q); rejection != nil {
 		q.rejected(overQuota)
 		return nil, rejection
@@ -137,7 +137,7 @@ func (k *Keeper) admit(id uuid.UUID, q request) (*Charge, *wire.Refusal) {
 }
 
 // granted checks whether a tenant may use keys and timers at all.
-func (k *Keeper) granted(id uuid.UUID, q *request) *wire.Refusal {
+func (k *Quotas) granted(id uuid.UUID, q *request) *wire.Refusal {
 	r := k.quotas.Load()
 	needsGrant := k.cfg.RequireGrant && (!k.cfg.ExemptDefault || id != store.DefaultTenant())
 	if r == nil {
@@ -167,11 +167,11 @@ type bucket struct {
 }
 
 // takeTokens takes a request's tokens from all of its buckets, or from none.
-func (k *Keeper) takeTokens(t *tenant, q *request) *wire.Refusal {
+func (k *Quotas) takeTokens(t *tenant, q *request) *wire.Refusal {
 	reads, writes := t.limits()
 	take := tokens{now: time.Now()}
 	for _, b := range []bucket{
-		{reads, q.reads, "the reads of this tenant"}, {writes, q.writes, "the writes of this tenant"}, {k.cell, q.reads + q.writes, "all tenants together"},
+		{reads, q.reads, "the reads of this tenant"}, {writes, q.writes, "the writes of this tenant"}, {k.broker, q.reads + q.writes, "all tenants together"},
 	} {
 		wait, never := take.take(b.limiter, b.n)
 		if wait == 0 && !never {

@@ -16,19 +16,19 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/modes"
 )
 
-// Keeper holds the switches, quotas and usage, and admits or rejects calls. It is safe for
+// Quotas holds the switches, quotas and usage, and admits or rejects calls. It is safe for
 // concurrent use.
-type Keeper struct {
-	cfg     Config
-	store   Store
+type Quotas struct {
+	cfg     QuotaConfig
+	store   QuotaStore
 	log     *slog.Logger
-	metrics *metrics
+	metrics *quotaMetrics
 
-	switches *modes.Set
+	switches *modes.Flags
 
 	quotas  atomic.Pointer[snapshot] // nil until the first successful read
 	tenants *lru.Cache[uuid.UUID, *tenant]
-	cell    *rate.Limiter
+	broker  *rate.Limiter
 	hot     atomic.Int64
 	stale   atomic.Bool // the quotas must be read whatever their age
 }
@@ -39,29 +39,29 @@ type snapshot struct {
 	at       time.Time
 }
 
-// New returns a Keeper. Until the quotas are read, it applies only the configured rates, or rejects
+// NewQuotas returns a Quotas. Until the quotas are read, it applies only the configured rates, or rejects
 // every call if grants are required.
-func New(cfg Config, deps Deps) (*Keeper, error) {
+func NewQuotas(cfg QuotaConfig, deps QuotaDeps) (*Quotas, error) {
 	cfg = cfg.withDefaults()
-	k := &Keeper{cfg: cfg, store: deps.Store, log: deps.Logger, cell: limiter(cfg.CellRate, cfg.CellRate)}
-	k.switches = modes.NewSet(deps.Store, deps.Logger, switchFlags()...)
+	k := &Quotas{cfg: cfg, store: deps.Store, log: deps.Logger, broker: limiter(cfg.BrokerRate, cfg.BrokerRate)}
+	k.switches = modes.NewFlags(deps.Store, deps.Logger, switchFlags()...)
 	var err error
 	if k.tenants, err = lru.New[uuid.UUID, *tenant](cfg.MaxTenants); err != nil {
 		return nil, err
 	}
-	k.metrics, err = newMetrics(deps.Meter, k)
+	k.metrics, err = newQuotaMetrics(deps.Meter, k)
 	return k, err
 }
 
 // Start reads the switches and quotas once before the first request. It ignores errors, because Run
 // retries.
-func (k *Keeper) Start(ctx context.Context) error {
+func (k *Quotas) Start(ctx context.Context) error {
 	_, _ = k.switches.Read(ctx), k.readQuotas(ctx)
 	return nil
 }
 
 // Run polls the switches and the quotas until ctx ends.
-func (k *Keeper) Run(ctx context.Context) error {
+func (k *Quotas) Run(ctx context.Context) error {
 	var both errgroup.Group
 	both.Go(func() error { return k.switches.Run(ctx) })
 	both.Go(func() error {
@@ -73,7 +73,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 
 // watchQuotas checks every second whether the quotas are due to be read, because a tenant can
 // approach a limit at any time.
-func (k *Keeper) watchQuotas(ctx context.Context) {
+func (k *Quotas) watchQuotas(ctx context.Context) {
 	every := time.NewTicker(hotFloor)
 	defer every.Stop()
 	var outage outage
@@ -92,13 +92,13 @@ func (k *Keeper) watchQuotas(ctx context.Context) {
 }
 
 // Reload has the switches and the quotas read again within a second. It does not block.
-func (k *Keeper) Reload() {
+func (k *Quotas) Reload() {
 	k.stale.Store(true)
 	k.Kick()
 }
 
 // maxAge returns the time after which the quotas can be read again.
-func (k *Keeper) maxAge(failed bool) time.Duration {
+func (k *Quotas) maxAge(failed bool) time.Duration {
 	if failed || k.hot.Load() > 0 {
 		// Subtract half a tick, because ticks arrive slightly early or late.
 		return max(k.cfg.Refresh/hotShare, hotFloor) - hotFloor/2
@@ -107,7 +107,7 @@ func (k *Keeper) maxAge(failed bool) time.Duration {
 }
 
 // countHot counts the tenants that are close to a limit.
-func (k *Keeper) countHot() {
+func (k *Quotas) countHot() {
 	hot := int64(0)
 	for _, t := range k.tenants.Values() {
 		if t.isHot(k.cfg.HotPercent) {
@@ -132,7 +132,7 @@ func (o *outage) tell(ctx context.Context, log *slog.Logger, err error) {
 }
 
 // readQuotas reads the quotas and usage, and applies them to the tenants in memory.
-func (k *Keeper) readQuotas(ctx context.Context) error {
+func (k *Quotas) readQuotas(ctx context.Context) error {
 	list, err := k.store.KVQuotas(ctx, k.cfg.MaxTenants)
 	if err != nil {
 		return err
@@ -159,7 +159,7 @@ func (r *snapshot) quota(id uuid.UUID) store.KVQuota {
 }
 
 // tenant returns the state of a tenant, creating it if it is not in memory.
-func (k *Keeper) tenant(id uuid.UUID) *tenant {
+func (k *Quotas) tenant(id uuid.UUID) *tenant {
 	if t, ok := k.tenants.Get(id); ok {
 		return t
 	}
@@ -173,7 +173,7 @@ func (k *Keeper) tenant(id uuid.UUID) *tenant {
 
 // Horizon returns how far ahead a tenant may schedule timers: the configured horizon or the
 // tenant's own, whichever is shorter.
-func (k *Keeper) Horizon(id uuid.UUID) time.Duration {
+func (k *Quotas) Horizon(id uuid.UUID) time.Duration {
 	q := k.quotas.Load().quota(id)
 	if q.MaxHorizonS == nil || *q.MaxHorizonS >= int64(k.cfg.Horizon/time.Second) {
 		return k.cfg.Horizon
@@ -181,18 +181,18 @@ func (k *Keeper) Horizon(id uuid.UUID) time.Duration {
 	return time.Duration(max(*q.MaxHorizonS, 0)) * time.Second
 }
 
-// Summary describes the quotas that a Keeper has loaded.
-type Summary struct {
+// QuotaSummary describes the quotas that a Quotas has loaded.
+type QuotaSummary struct {
 	Tenants int           // tenants with a stored quota or usage
 	Age     time.Duration // time since the last read; 0 before the first
 	Hot     int           // tenants close to a limit
 }
 
 // Summary returns the size and age of the loaded quotas.
-func (k *Keeper) Summary() Summary {
+func (k *Quotas) Summary() QuotaSummary {
 	r := k.quotas.Load()
 	if r == nil {
-		return Summary{}
+		return QuotaSummary{}
 	}
-	return Summary{Tenants: len(r.byTenant), Age: time.Since(r.at), Hot: int(k.hot.Load())}
+	return QuotaSummary{Tenants: len(r.byTenant), Age: time.Since(r.at), Hot: int(k.hot.Load())}
 }

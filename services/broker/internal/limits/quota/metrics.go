@@ -26,13 +26,13 @@ func reasonNames() [reasons]string {
 // maxShown limits the series of the occupancy gauge to those closest to a limit.
 const maxShown = 100
 
-type metrics struct {
+type quotaMetrics struct {
 	reads, writes, timers metric.Int64Counter
 	reasons               [reasons]metric.MeasurementOption
 }
 
-func newMetrics(meter metric.Meter, k *Keeper) (*metrics, error) {
-	m := &metrics{}
+func newQuotaMetrics(meter metric.Meter, k *Quotas) (*quotaMetrics, error) {
+	m := &quotaMetrics{}
 	var errs [4]error
 	m.reads, errs[0] = meter.Int64Counter("queen.kv.read_rejected", metric.WithDescription("Calls with reads of keys that were rejected, by reason."))
 	m.writes, errs[1] = meter.Int64Counter("queen.kv.write_rejected", metric.WithDescription("Calls with writes of keys that were rejected, by reason."))
@@ -52,7 +52,7 @@ func newMetrics(meter metric.Meter, k *Keeper) (*metrics, error) {
 	return m, errors.Join(errs[:]...)
 }
 
-func (m *metrics) rejectedKV(reason int, reads, writes bool) {
+func (m *quotaMetrics) rejectedKV(reason int, reads, writes bool) {
 	if reads {
 		m.reads.Add(context.Background(), 1, m.reasons[reason])
 	}
@@ -61,18 +61,18 @@ func (m *metrics) rejectedKV(reason int, reads, writes bool) {
 	}
 }
 
-func (m *metrics) rejectedTimers(reason int) {
+func (m *quotaMetrics) rejectedTimers(reason int) {
 	m.timers.Add(context.Background(), 1, m.reasons[reason])
 }
 
 // KVPoolRejected counts a call that found the pool exhausted, or was rejected because earlier calls
 // did.
-func (k *Keeper) KVPoolRejected(reads, writes bool) { k.metrics.rejectedKV(noPool, reads, writes) }
+func (k *Quotas) KVPoolRejected(reads, writes bool) { k.metrics.rejectedKV(noPool, reads, writes) }
 
 // TimersPoolRejected counts a call with schedules that found the pool exhausted.
-func (k *Keeper) TimersPoolRejected() { k.metrics.rejectedTimers(noPool) }
+func (k *Quotas) TimersPoolRejected() { k.metrics.rejectedTimers(noPool) }
 
-func observe(meter metric.Meter, k *Keeper) error {
+func observe(meter metric.Meter, k *Quotas) error {
 	var gauges [4]metric.Int64ObservableGauge
 	var errs [6]error
 	for i, g := range [...]struct{ name, help string }{
@@ -94,7 +94,7 @@ func observe(meter metric.Meter, k *Keeper) error {
 	}
 	_, err = meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
 		s, on := k.Summary(), k.Switches()
-		for i, n := range [...]int{s.Tenants, s.Hot, bit(on.KV), bit(on.TimersSchedule)} {
+		for i, n := range [...]int{s.Tenants, s.Hot, quotaBit(on.KV), quotaBit(on.TimersSchedule)} {
 			o.ObserveInt64(gauges[i], int64(n))
 		}
 		o.ObserveFloat64(age, s.Age.Truncate(time.Millisecond).Seconds())
@@ -107,7 +107,7 @@ func observe(meter metric.Meter, k *Keeper) error {
 	return err
 }
 
-func bit(on bool) int {
+func quotaBit(on bool) int {
 	if on {
 		return 1
 	}
@@ -121,7 +121,7 @@ type fill struct {
 }
 
 // fullest returns the limited resources with the highest used fractions, in descending order.
-func (k *Keeper) fullest(most int) []fill {
+func (k *Quotas) fullest(most int) []fill {
 	var all []fill
 	for _, t := range k.tenants.Values() {
 		all = t.appendFills(all)

@@ -84,10 +84,10 @@ func (f *fakeStore) count(what *int) int {
 var errDown = errors.New("down")
 
 // run starts a keeper with all switches on. It must be called in a synctest bubble.
-func run(t *testing.T, cfg quota.Config, quotas ...store.KVQuota) (*quota.Keeper, *fakeStore) {
+func run(t *testing.T, cfg quota.QuotaConfig, quotas ...store.KVQuota) (*quota.Quotas, *fakeStore) {
 	t.Helper()
 	f := &fakeStore{switches: store.KVSwitches{KV: true, TimersSchedule: true, TimersFire: true}, quotas: quotas}
-	k, err := quota.New(cfg, quota.Deps{Store: f, Meter: noop.Meter{}, Logger: logtest.New(t)})
+	k, err := quota.NewQuotas(cfg, quota.QuotaDeps{Store: f, Meter: noop.Meter{}, Logger: logtest.New(t)})
 	require.NoError(t, err)
 	ctx, stop := context.WithCancel(t.Context())
 	done := make(chan error, 1)
@@ -111,7 +111,7 @@ func rejected(t *testing.T, err error, code string) time.Duration {
 	return r.RetryAfter
 }
 
-func one(t *testing.T, k *quota.Keeper, d quota.KVDemand) {
+func one(t *testing.T, k *quota.Quotas, d quota.KVDemand) {
 	t.Helper()
 	_, err := k.KV(acme, d)
 	require.NoError(t, err)
@@ -120,7 +120,7 @@ func one(t *testing.T, k *quota.Keeper, d quota.KVDemand) {
 func TestRatesAreKeptPerTenantAndKind(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		k, _ := run(t, quota.Config{ReadRate: 2, ReadBurst: 4, WriteRate: 1, WriteBurst: 2})
+		k, _ := run(t, quota.QuotaConfig{ReadRate: 2, ReadBurst: 4, WriteRate: 1, WriteBurst: 2})
 		one(t, k, quota.KVDemand{Reads: 4})
 		_, err := k.KV(acme, quota.KVDemand{Reads: 1})
 		require.Equal(t, 500*time.Millisecond, rejected(t, err, "rate_limited"))
@@ -140,7 +140,7 @@ func TestRatesAreKeptPerTenantAndKind(t *testing.T) {
 func TestCallLargerThanTheBurstPassesAndLeavesADebt(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		k, _ := run(t, quota.Config{WriteRate: 10, WriteBurst: 20})
+		k, _ := run(t, quota.QuotaConfig{WriteRate: 10, WriteBurst: 20})
 		one(t, k, quota.KVDemand{Writes: 50})
 		_, err := k.KV(acme, quota.KVDemand{Writes: 1})
 		require.Equal(t, 3100*time.Millisecond, rejected(t, err, "rate_limited"))
@@ -152,7 +152,7 @@ func TestCallLargerThanTheBurstPassesAndLeavesADebt(t *testing.T) {
 func TestRejectedCallTakesNoTokens(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		k, _ := run(t, quota.Config{ReadRate: 1, ReadBurst: 5, WriteRate: 1, WriteBurst: 1})
+		k, _ := run(t, quota.QuotaConfig{ReadRate: 1, ReadBurst: 5, WriteRate: 1, WriteBurst: 1})
 		one(t, k, quota.KVDemand{Writes: 1})
 		for range 10 {
 			_, err := k.KV(acme, quota.KVDemand{Reads: 5, Writes: 1})
@@ -165,16 +165,16 @@ func TestRejectedCallTakesNoTokens(t *testing.T) {
 func TestZeroRateSetsNoBound(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		k, _ := run(t, quota.Config{})
+		k, _ := run(t, quota.QuotaConfig{})
 		one(t, k, quota.KVDemand{Reads: 1 << 30, Writes: 1 << 30})
 		one(t, k, quota.KVDemand{Reads: 1 << 30, Writes: 1 << 30})
 	})
 }
 
-func TestCellRateLimitsAllTenantsTogether(t *testing.T) {
+func TestBrokerRateLimitsAllTenantsTogether(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		k, _ := run(t, quota.Config{CellRate: 10})
+		k, _ := run(t, quota.QuotaConfig{BrokerRate: 10})
 		one(t, k, quota.KVDemand{Reads: 5, Writes: 5})
 		_, err := k.KV(uuid.UUID{15: 8}, quota.KVDemand{Reads: 1})
 		require.Equal(t, 100*time.Millisecond, rejected(t, err, "rate_limited"))
@@ -184,7 +184,7 @@ func TestCellRateLimitsAllTenantsTogether(t *testing.T) {
 func TestQuotaSetsTheRatesOfATenant(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		k, f := run(t, quota.Config{ReadRate: 100, ReadBurst: 400, WriteRate: 100, WriteBurst: 200},
+		k, f := run(t, quota.QuotaConfig{ReadRate: 100, ReadBurst: 400, WriteRate: 100, WriteBurst: 200},
 			store.KVQuota{Tenant: acme, Granted: true, Enabled: true, MaxReadsPerSec: limit(1), MaxWritesPerSec: limit(0)})
 		one(t, k, quota.KVDemand{Reads: 4}) // the burst keeps its ratio to the rate
 		_, err := k.KV(acme, quota.KVDemand{Reads: 1})
@@ -202,7 +202,7 @@ func TestQuotaSetsTheRatesOfATenant(t *testing.T) {
 func TestGateRejectsInOrder(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		k, f := run(t, quota.Config{RequireGrant: true, ReadRate: 1, ReadBurst: 1},
+		k, f := run(t, quota.QuotaConfig{RequireGrant: true, ReadRate: 1, ReadBurst: 1},
 			store.KVQuota{Tenant: acme, Granted: true, Enabled: false, MaxRows: limit(0)})
 		write := quota.KVDemand{Reads: 1, Writes: 1, Rows: 1}
 		f.set(func(f *fakeStore) { f.switches.KV = false })
@@ -248,7 +248,7 @@ func TestGrantIsNeededOnlyWhereItIsRequired(t *testing.T) {
 			{true, []store.KVQuota{{Tenant: acme, Granted: false, Enabled: true}}, false}, // a usage row is not a grant
 			{false, []store.KVQuota{{Tenant: acme, Granted: false, Enabled: true}}, true},
 		} {
-			k, _ := run(t, quota.Config{RequireGrant: tc.required}, tc.quotas...)
+			k, _ := run(t, quota.QuotaConfig{RequireGrant: tc.required}, tc.quotas...)
 			_, err := k.KV(acme, quota.KVDemand{Reads: 1})
 			_, timerErr := k.Timers(acme, quota.TimersDemand{Schedules: 1})
 			if tc.pass {
@@ -265,13 +265,13 @@ func TestDefaultTenantCanBeExemptFromGrants(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		read := quota.KVDemand{Reads: 1}
-		k, _ := run(t, quota.Config{RequireGrant: true, ExemptDefault: true})
+		k, _ := run(t, quota.QuotaConfig{RequireGrant: true, ExemptDefault: true})
 		_, err := k.KV(store.DefaultTenant(), read)
 		require.NoError(t, err)
 		_, err = k.KV(uuid.New(), read)
 		rejected(t, err, "feature_gated")
 
-		k, _ = run(t, quota.Config{RequireGrant: true})
+		k, _ = run(t, quota.QuotaConfig{RequireGrant: true})
 		_, err = k.KV(store.DefaultTenant(), read)
 		rejected(t, err, "feature_gated")
 	})
@@ -279,7 +279,7 @@ func TestDefaultTenantCanBeExemptFromGrants(t *testing.T) {
 
 func TestUnreadableGrantIsARetryableRejection(t *testing.T) {
 	t.Parallel()
-	k, err := quota.New(quota.Config{RequireGrant: true}, quota.Deps{Store: &fakeStore{err: errDown}, Meter: noop.Meter{}, Logger: logtest.New(t)})
+	k, err := quota.NewQuotas(quota.QuotaConfig{RequireGrant: true}, quota.QuotaDeps{Store: &fakeStore{err: errDown}, Meter: noop.Meter{}, Logger: logtest.New(t)})
 	require.NoError(t, err)
 	require.NoError(t, k.Start(t.Context()), "a broker starts without its quotas")
 	_, err = k.KV(acme, quota.KVDemand{Reads: 1})
@@ -298,7 +298,7 @@ var aRow = quota.KVDemand{Writes: 1, Rows: 1}
 func TestOccupancyBlocksAtTheLimitAndReleasesWellBelow(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		k, f := run(t, quota.Config{}, full(99, 1))
+		k, f := run(t, quota.QuotaConfig{}, full(99, 1))
 		one(t, k, aRow)
 		_, err := k.KV(acme, aRow)
 		rejected(t, err, "kv_quota_exceeded")
@@ -321,7 +321,7 @@ func TestOccupancyBlocksAtTheLimitAndReleasesWellBelow(t *testing.T) {
 func TestOversizedCallDoesNotBlockTheTenant(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		k, _ := run(t, quota.Config{}, full(95, 1))
+		k, _ := run(t, quota.QuotaConfig{}, full(95, 1))
 		_, err := k.KV(acme, quota.KVDemand{Writes: 6, Rows: 6})
 		rejected(t, err, "kv_quota_exceeded")
 		one(t, k, quota.KVDemand{Writes: 5, Rows: 5})
@@ -333,7 +333,7 @@ func TestOversizedCallDoesNotBlockTheTenant(t *testing.T) {
 func TestBytesAndTimersHaveLimitsToo(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		k, _ := run(t, quota.Config{}, store.KVQuota{
+		k, _ := run(t, quota.QuotaConfig{}, store.KVQuota{
 			Tenant: acme, Granted: true, Enabled: true, MaxBytes: limit(10), KVBytes: 4, MaxTimers: limit(3), TimerRows: 1,
 		})
 		one(t, k, quota.KVDemand{Writes: 1, Rows: 1, Bytes: 6})
@@ -354,7 +354,7 @@ func TestBytesAndTimersHaveLimitsToo(t *testing.T) {
 func TestChargeIsRefundedOnceAndOnlyBeforeTheNextMeasurement(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		k, f := run(t, quota.Config{}, full(0, 1))
+		k, f := run(t, quota.QuotaConfig{}, full(0, 1))
 		whole := quota.KVDemand{Writes: 1, Rows: 100}
 		charge, err := k.KV(acme, whole)
 		require.NoError(t, err)
@@ -384,7 +384,7 @@ func TestChargeIsRefundedOnceAndOnlyBeforeTheNextMeasurement(t *testing.T) {
 func TestQuotasAreReadMoreOftenNearALimit(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		k, f := run(t, quota.Config{}, full(79, 1))
+		k, f := run(t, quota.QuotaConfig{}, full(79, 1))
 		one(t, k, quota.KVDemand{Reads: 1})
 		before := f.count(&f.reads)
 		time.Sleep(20 * time.Second)
@@ -403,7 +403,7 @@ func TestQuotasAreReadMoreOftenNearALimit(t *testing.T) {
 func TestFailedReadKeepsThePreviousQuotas(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		k, f := run(t, quota.Config{}, full(100, 1))
+		k, f := run(t, quota.QuotaConfig{}, full(100, 1))
 		f.set(func(f *fakeStore) { f.switches.TimersSchedule = false })
 		time.Sleep(2 * time.Second)
 		f.set(func(f *fakeStore) { f.err = errDown })
@@ -423,7 +423,7 @@ func TestFailedReadKeepsThePreviousQuotas(t *testing.T) {
 func TestScheduleIsRejectedWithAHint(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		k, _ := run(t, quota.Config{})
+		k, _ := run(t, quota.QuotaConfig{})
 		require.True(t, k.SetSwitches(t.Context(), store.KVSwitchChange{TimersSchedule: new(bool)}))
 		for others, hinted := range map[bool]bool{true: true, false: false} {
 			_, err := k.Timers(acme, quota.TimersDemand{Schedules: 1, Others: others})
@@ -442,7 +442,7 @@ func TestTenantHorizonShortensTheConfiguredOne(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		for own, want := range map[int64]time.Duration{-1: 0, 0: 0, 59: 59 * time.Second, 60: time.Minute, 61: time.Minute, 1 << 62: time.Minute} {
-			k, _ := run(t, quota.Config{Horizon: time.Minute}, store.KVQuota{Tenant: acme, Enabled: true, MaxHorizonS: limit(own)})
+			k, _ := run(t, quota.QuotaConfig{Horizon: time.Minute}, store.KVQuota{Tenant: acme, Enabled: true, MaxHorizonS: limit(own)})
 			require.Equal(t, want, k.Horizon(acme), own)
 			require.Equal(t, time.Minute, k.Horizon(uuid.UUID{}))
 		}

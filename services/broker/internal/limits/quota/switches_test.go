@@ -14,7 +14,7 @@ import (
 func TestSwitchOfAnotherProcessIsSeenWithinASecond(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		k, f := run(t, quota.Config{})
+		k, f := run(t, quota.QuotaConfig{})
 		f.set(func(f *fakeStore) { f.switches.KV = false })
 		time.Sleep(time.Second)
 		synctest.Wait()
@@ -30,7 +30,7 @@ func TestSwitchOfAnotherProcessIsSeenWithinASecond(t *testing.T) {
 func TestSwitchesAreChangedOneByOne(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		k, f := run(t, quota.Config{})
+		k, f := run(t, quota.QuotaConfig{})
 		off := false
 		require.True(t, k.SetSwitches(t.Context(), store.KVSwitchChange{KV: &off}))
 		require.Equal(t, store.KVSwitches{TimersSchedule: true, TimersFire: true}, k.Switches())

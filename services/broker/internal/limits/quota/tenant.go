@@ -22,7 +22,7 @@ type tenant struct {
 // The resources that a quota limits.
 const (
 	rows = iota
-	bytes
+	storedBytes
 	timers
 	resources
 )
@@ -40,7 +40,7 @@ type use struct {
 const noLimit = -1
 
 // adopt applies a newly read quota. If it has a new measurement, the local deltas are reset.
-func (t *tenant) adopt(q store.KVQuota, cfg *Config) {
+func (t *tenant) adopt(q store.KVQuota, cfg *QuotaConfig) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	newer := q.ComputedAtMs != t.quota.ComputedAtMs

@@ -21,30 +21,30 @@ import (
 
 const (
 	pollEvery = time.Second
-	// KnownAfter is the time after which every broker that reaches the database knows of a suspension.
-	KnownAfter = pollEvery + 250*time.Millisecond
+	// SuspensionKnownAfter is the time after which every broker that reaches the database knows of a suspension.
+	SuspensionKnownAfter = pollEvery + 250*time.Millisecond
 	// readPause bounds the queries that the calls of suspended tenants cause.
 	readPause = 20 * time.Millisecond
 	// maxReadWait bounds how long such a call waits for a slow database.
 	maxReadWait = time.Second
 )
 
-// Store reads the suspended tenants.
-type Store interface {
+// SuspensionStore reads the suspended tenants.
+type SuspensionStore interface {
 	Suspensions(ctx context.Context, known string) (version string, tenants, erased []uuid.UUID, err error)
 }
 
-// Set is the suspended tenants at one time. It is never modified.
-type Set struct {
+// Suspended is the suspended tenants at one time. It is never modified.
+type Suspended struct {
 	Version string
 	Tenants map[uuid.UUID]bool
 	// Erased holds those among them whose erasure has begun or ended.
 	Erased map[uuid.UUID]bool
 }
 
-// NewSet returns the Set of some tenants.
-func NewSet(version string, tenants []uuid.UUID) *Set {
-	return &Set{Version: version, Tenants: setOf(tenants)}
+// NewSuspended returns the Suspended of some tenants.
+func NewSuspended(version string, tenants []uuid.UUID) *Suspended {
+	return &Suspended{Version: version, Tenants: setOf(tenants)}
 }
 
 func setOf(tenants []uuid.UUID) map[uuid.UUID]bool {
@@ -55,40 +55,40 @@ func setOf(tenants []uuid.UUID) map[uuid.UUID]bool {
 	return set
 }
 
-// Watch follows the suspended tenants. Check, Known and WhileActive treat a nil Watch as one without any.
-type Watch struct {
-	store     Store
+// Suspensions follows the suspended tenants. Check, Known and WhileActive treat a nil Suspensions as one without any.
+type Suspensions struct {
+	store     SuspensionStore
 	log       *slog.Logger
-	listeners []func(was, is *Set)
-	set       atomic.Pointer[Set]
+	listeners []func(was, is *Suspended)
+	set       atomic.Pointer[Suspended]
 	nextRead  atomic.Pointer[chan struct{}] // closed after the next read that has not begun yet
 	kick      chan struct{}
 	failing   atomic.Bool
 	waits     sync.Map // the keys are *wait
 }
 
-// New returns a Watch in which no tenant is suspended.
-func New(db Store, log *slog.Logger) *Watch {
-	w := &Watch{store: db, log: log, kick: make(chan struct{}, 1)}
-	w.set.Store(&Set{})
+// NewSuspensions returns a Suspensions in which no tenant is suspended.
+func NewSuspensions(db SuspensionStore, log *slog.Logger) *Suspensions {
+	w := &Suspensions{store: db, log: log, kick: make(chan struct{}, 1)}
+	w.set.Store(&Suspended{})
 	w.nextRead.Store(new(make(chan struct{})))
 	return w
 }
 
 // OnChange registers a function that runs after the set has changed. Call it before Start.
-func (w *Watch) OnChange(fn func(was, is *Set)) { w.listeners = append(w.listeners, fn) }
+func (w *Suspensions) OnChange(fn func(was, is *Suspended)) { w.listeners = append(w.listeners, fn) }
 
 // Assume supplies the set that holds until the first read. Call it before Start.
-func (w *Watch) Assume(s *Set) {
+func (w *Suspensions) Assume(s *Suspended) {
 	w.set.Store(s)
 	w.failing.Store(true) // no call must wait for a read before the database is reached
 }
 
 // Current returns the set of the last read.
-func (w *Watch) Current() *Set { return w.set.Load() }
+func (w *Suspensions) Current() *Suspended { return w.set.Load() }
 
 // Known returns store.SuspendedError if the tenant was suspended at the last read. It does not block.
-func (w *Watch) Known(tenant uuid.UUID) error {
+func (w *Suspensions) Known(tenant uuid.UUID) error {
 	if w != nil && w.Current().Tenants[tenant] {
 		return store.SuspendedError(tenant)
 	}
@@ -96,7 +96,7 @@ func (w *Watch) Known(tenant uuid.UUID) error {
 }
 
 // Check is Known, but first asks the database whether a suspended tenant has been resumed.
-func (w *Watch) Check(tenant uuid.UUID) error {
+func (w *Suspensions) Check(tenant uuid.UUID) error {
 	if w.Known(tenant) == nil {
 		return nil
 	}
@@ -105,7 +105,7 @@ func (w *Watch) Check(tenant uuid.UUID) error {
 }
 
 // Refresh returns after a new read, or without one if the database is slow or away.
-func (w *Watch) Refresh() {
+func (w *Suspensions) Refresh() {
 	if w.failing.Load() {
 		return
 	}
@@ -121,13 +121,13 @@ func (w *Watch) Refresh() {
 }
 
 // Start reads the set before the first request. It ignores an error, because Run retries.
-func (w *Watch) Start(ctx context.Context) error {
+func (w *Suspensions) Start(ctx context.Context) error {
 	w.read(ctx)
 	return nil
 }
 
 // Run reads the set every second and for each Refresh, until ctx ends.
-func (w *Watch) Run(ctx context.Context) error {
+func (w *Suspensions) Run(ctx context.Context) error {
 	every := time.NewTicker(pollEvery)
 	defer every.Stop()
 	for {
@@ -142,7 +142,7 @@ func (w *Watch) Run(ctx context.Context) error {
 	}
 }
 
-func (w *Watch) read(ctx context.Context) {
+func (w *Suspensions) read(ctx context.Context) {
 	defer close(*w.nextRead.Swap(new(make(chan struct{}))))
 	was := w.Current()
 	version, tenants, erased, err := w.store.Suspensions(ctx, was.Version)
@@ -152,7 +152,7 @@ func (w *Watch) read(ctx context.Context) {
 	if err != nil || version == was.Version {
 		return
 	}
-	is := NewSet(version, tenants)
+	is := NewSuspended(version, tenants)
 	is.Erased = setOf(erased)
 	w.set.Store(is)
 	w.endWaits()

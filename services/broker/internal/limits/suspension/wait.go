@@ -14,7 +14,7 @@ type wait struct {
 }
 
 // WhileActive returns a context that also ends when the tenant is suspended, with store.SuspendedError as its cause.
-func (w *Watch) WhileActive(ctx context.Context, tenant uuid.UUID) (context.Context, context.CancelFunc) {
+func (w *Suspensions) WhileActive(ctx context.Context, tenant uuid.UUID) (context.Context, context.CancelFunc) {
 	if w == nil {
 		return context.WithCancel(ctx)
 	}
@@ -28,13 +28,13 @@ func (w *Watch) WhileActive(ctx context.Context, tenant uuid.UUID) (context.Cont
 	}
 }
 
-func (w *Watch) endWaits() {
+func (w *Suspensions) endWaits() {
 	for one := range w.waits.Range {
 		w.endIfSuspended(one.(*wait))
 	}
 }
 
-func (w *Watch) endIfSuspended(one *wait) {
+func (w *Suspensions) endIfSuspended(one *wait) {
 	if err := w.Known(one.tenant); err != nil {
 		one.cancel(err)
 	}

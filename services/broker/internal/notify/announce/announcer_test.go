@@ -200,7 +200,7 @@ func TestCursorsMovedReturnsTheRepairError(t *testing.T) {
 
 func TestReleasedPartitionsGetTheirNames(t *testing.T) {
 	t.Parallel()
-	memo, err := partitions.NewMemo(8)
+	memo, err := partitions.NewPartitions(8)
 	require.NoError(t, err)
 	memo.Put(partition, partitions.Partition{Tenant: tenant, Queue: "q", Partition: "p"})
 	c := &calls{}

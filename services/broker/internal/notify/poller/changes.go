@@ -42,14 +42,14 @@ type Change struct {
 	Partitions []string
 }
 
-// Store is the part of the database that Changes needs. DB implements it.
-type Store interface {
+// ChangeStore is the part of the database that Changes needs. DB implements it.
+type ChangeStore interface {
 	Changes(ctx context.Context, q Question) ([]Change, error)
 }
 
-// Deps holds the dependencies of Changes.
-type Deps struct {
-	Store   Store
+// ChangesDeps holds the dependencies of Changes.
+type ChangesDeps struct {
+	Store   ChangeStore
 	HotList *hotlist.List // may be nil
 	// Wake wakes the requests that wait for a partition.
 	Wake func(tenant uuid.UUID, queue, partition string)
@@ -62,7 +62,7 @@ type Deps struct {
 
 // Changes asks which queues were written, and has the hot list look at only those.
 type Changes struct {
-	Deps
+	ChangesDeps
 	polls, looks [2]*telemetry.Counter // those that succeeded, and those that failed
 
 	// When the last successful poll of each kind began.
@@ -70,20 +70,20 @@ type Changes struct {
 }
 
 // NewChanges builds the poll. It fails only when an instrument cannot be created.
-func NewChanges(deps Deps) (*Changes, error) {
+func NewChanges(deps ChangesDeps) (*Changes, error) {
 	polls, err1 := telemetry.NewCounters(deps.Meter, "queen.lookout.probes", "Queries for the queues that were written, by outcome.")
 	looks, err2 := telemetry.NewCounters(deps.Meter, "queen.lookout.looks", "Those that found any, by the outcome of the search for their messages.")
 	if err := errors.Join(err1, err2); err != nil {
 		return nil, fmt.Errorf("create poller metrics: %w", err)
 	}
-	c := &Changes{Deps: deps}
+	c := &Changes{ChangesDeps: deps}
 	for i, outcome := range []string{"ok", "failed"} {
 		c.polls[i], c.looks[i] = polls.With(attribute.String("outcome", outcome)), looks.With(attribute.String("outcome", outcome))
 	}
 	return c, nil
 }
 
-// Polls returns the polls for Run.
+// Polls returns the polls for RunPolls.
 func (c *Changes) Polls() []Poll {
 	return []Poll{{Name: "changes", Run: c.complete, Every: hotlist.WatchTick}, {Name: "recent writes", Run: c.quick, Every: quickEvery, Share: quickShare}}
 }

@@ -33,8 +33,8 @@ type Poll struct {
 	Rest  time.Duration
 }
 
-// Run runs the polls until ctx ends.
-func Run(ctx context.Context, log *slog.Logger, polls ...Poll) error {
+// RunPolls runs the polls until ctx ends.
+func RunPolls(ctx context.Context, log *slog.Logger, polls ...Poll) error {
 	var running sync.WaitGroup
 	for _, p := range polls {
 		running.Go(func() { p.loop(ctx, log) })

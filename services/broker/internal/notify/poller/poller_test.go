@@ -21,7 +21,7 @@ func runFor(t *testing.T, d time.Duration, polls ...Poll) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	defer cancel()
-	require.NoError(t, Run(ctx, quiet, polls...))
+	require.NoError(t, RunPolls(ctx, quiet, polls...))
 }
 
 func TestPollsRunIndependentlyAndWithinTheirShare(t *testing.T) {
@@ -52,13 +52,13 @@ func TestAFailingPollWarnsOnceAMinute(t *testing.T) {
 		var log strings.Builder
 		ctx, cancel := context.WithTimeout(t.Context(), warnEvery*3/2)
 		defer cancel()
-		require.NoError(t, Run(ctx, slog.New(slog.NewTextHandler(&log, nil)),
+		require.NoError(t, RunPolls(ctx, slog.New(slog.NewTextHandler(&log, nil)),
 			Poll{Name: "receives", Every: time.Second, Run: func(context.Context) error { return errors.New("permission denied") }}))
 		require.Regexp(t, `^(.* level=WARN .*receives.*permission denied.*\n){2}$`, log.String())
 	})
 }
 
-// asked is a Store that records its questions.
+// asked is a ChangeStore that records its questions.
 type asked struct {
 	questions []Question
 	changes   []Change
@@ -74,7 +74,7 @@ func TestTheQuickPollStandsInForASweepersHints(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		db, hinted, waiting, woken := &asked{}, false, 0, []string{}
-		c, err := NewChanges(Deps{
+		c, err := NewChanges(ChangesDeps{
 			Store: db, Wake: func(_ uuid.UUID, queue, partition string) { woken = append(woken, queue+"/"+partition) },
 			Hinted: func() bool { return hinted }, Waiting: func() int { return waiting }, Topics: func() int { return waiting },
 			Meter: noop.Meter{},

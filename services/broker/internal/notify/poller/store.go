@@ -14,10 +14,10 @@ const (
 	waitsQuery  = ` UNION ALL SELECT r_tenant, r_queue, NULL FROM queen.log_ending_waits_v1($1)`
 )
 
-// DB is the Store of a broker.
+// DB is the ChangeStore of a broker.
 type DB struct{ Pool *pgdb.DB }
 
-// Changes implements Store.
+// Changes implements ChangeStore.
 func (db DB) Changes(ctx context.Context, q Question) (changes []Change, err error) {
 	ids, offsets := make([]uuid.UUID, 0, len(q.Known)), make([]int64, 0, len(q.Known))
 	for _, k := range q.Known {

@@ -14,10 +14,10 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/notify/wake"
 )
 
-var tenant = uuid.UUID{15: 1}
+var hubTenant = uuid.UUID{15: 1}
 
 func topic(queue, partition, class string) wake.Topic {
-	return wake.Topic{Tenant: tenant, Queue: queue, Partition: partition, Class: class}
+	return wake.Topic{Tenant: hubTenant, Queue: queue, Partition: partition, Class: class}
 }
 
 // waiter is a registered waiter that counts its wakes.
@@ -29,7 +29,7 @@ type waiter struct {
 // idle registers a waiter and makes it idle.
 func idle(h *wake.Hub, t wake.Topic) *waiter {
 	w := &waiter{tokens: make(chan struct{}, 16)}
-	w.Waiter = h.Register(t, wake.Func(func() { w.tokens <- struct{}{} }))
+	w.Waiter = h.Register(t, wake.SleeperFunc(func() { w.tokens <- struct{}{} }))
 	w.Rest()
 	return w
 }
@@ -71,7 +71,7 @@ func TestOnePartitionWakesOneWaiterOfEveryClass(t *testing.T) {
 	other := register(h, 2, topic("q", "p2", "a"))
 	elsewhere := register(h, 2, topic("r", "", "a"))
 
-	h.Wake(tenant, "q", "p1")
+	h.Wake(hubTenant, "q", "p1")
 	require.True(t, woken(a[0]), "the longest waiting is first")
 	require.Equal(t, 0, count(a[1:]))
 	require.Equal(t, 1, count(b))
@@ -79,7 +79,7 @@ func TestOnePartitionWakesOneWaiterOfEveryClass(t *testing.T) {
 	require.Equal(t, 0, count(other))
 	require.Equal(t, 0, count(elsewhere))
 
-	h.Wake(tenant, "q", "p2")
+	h.Wake(hubTenant, "q", "p2")
 	require.Equal(t, 1, count(a))
 	require.Equal(t, 1, count(other))
 }
@@ -90,7 +90,7 @@ func TestUnknownPartitionWakesWaitersInAChain(t *testing.T) {
 	defer h.Close()
 	ws := register(h, 3, topic("q", "", "a"))
 	partition := register(h, 2, topic("q", "p", "a"))
-	h.Wake(tenant, "q", "")
+	h.Wake(hubTenant, "q", "")
 	require.Equal(t, 1, count(partition))
 	for i := range ws {
 		require.True(t, woken(ws[i]))
@@ -110,7 +110,7 @@ func TestPassWakesAnotherWaiterOfTheClass(t *testing.T) {
 	defer h.Close()
 	ws := register(h, 3, topic("q", "", "a"))
 	partition := idle(h, topic("q", "p", "a"))
-	h.Wake(tenant, "q", "x")
+	h.Wake(hubTenant, "q", "x")
 	require.True(t, woken(ws[0]))
 	ws[0].Pass()
 	require.Equal(t, 1, count(ws))
@@ -142,8 +142,8 @@ func TestDiscoveryIsWokenByAllQueuesOfItsTenantOnly(t *testing.T) {
 	defer h.Close()
 	mine := register(h, 2, topic("", "", "g/ns"))
 	foreign := idle(h, wake.Topic{Tenant: uuid.UUID{1}, Class: "g/ns"})
-	h.Wake(tenant, "q", "p")
-	h.Wake(tenant, "r", "p") // a different partition with the same name
+	h.Wake(hubTenant, "q", "p")
+	h.Wake(hubTenant, "r", "p") // a different partition with the same name
 	require.Equal(t, 2, count(mine))
 	require.False(t, woken(foreign))
 }
@@ -154,7 +154,7 @@ func TestRepeatedWakesAreCoalescedUntilTheNextTick(t *testing.T) {
 		h := wake.NewHub()
 		ws := register(h, 5, topic("q", "", "a"))
 		for range 100 {
-			h.Wake(tenant, "q", "p")
+			h.Wake(hubTenant, "q", "p")
 		}
 		require.Equal(t, 1, count(ws))
 		time.Sleep(wake.Tick)
@@ -170,9 +170,9 @@ func TestAnnouncementDuringACheckIsNotMissed(t *testing.T) {
 	t.Parallel()
 	h := wake.NewHub()
 	defer h.Close()
-	w := h.Register(topic("q", "", "a"), wake.Func(func() { t.Error("notified while busy") }))
+	w := h.Register(topic("q", "", "a"), wake.SleeperFunc(func() { t.Error("notified while busy") }))
 	require.Zero(t, w.Begin())
-	h.Wake(tenant, "q", "p")
+	h.Wake(hubTenant, "q", "p")
 	require.True(t, w.Rest())
 	require.Equal(t, wake.Partition, w.Begin())
 	require.False(t, w.Rest())
@@ -185,13 +185,13 @@ func TestMissedWakesGoToBusyWaiters(t *testing.T) {
 	defer h.Close()
 	ws := register(h, 4, topic("q", "", "a"))
 	for i := range 3 { // ws[3] stays idle
-		h.Wake(tenant, "q", fmt.Sprint(i))
+		h.Wake(hubTenant, "q", fmt.Sprint(i))
 		require.True(t, woken(ws[i]))
 	}
-	h.Wake(tenant, "q", "3")
+	h.Wake(hubTenant, "q", "3")
 	require.True(t, woken(ws[3]))
-	h.Wake(tenant, "q", "4")
-	h.Wake(tenant, "q", "")
+	h.Wake(hubTenant, "q", "4")
+	h.Wake(hubTenant, "q", "")
 	require.Zero(t, count(ws))
 	require.True(t, ws[0].Rest())
 	require.True(t, ws[1].Rest())
@@ -209,7 +209,7 @@ func TestWakeOfALeavingWaiterGoesToTheNext(t *testing.T) {
 			h := wake.NewHub()
 			defer h.Close()
 			ws := register(h, 2, topic("q", "", "a"))
-			h.Wake(tenant, "q", "p")
+			h.Wake(hubTenant, "q", "p")
 			leave(ws[0])
 			require.True(t, woken(ws[1]))
 			require.Equal(t, wake.Partition, ws[1].Begin())
@@ -228,7 +228,7 @@ func TestConsumedWakeIsNotPassedOn(t *testing.T) {
 			h := wake.NewHub()
 			defer h.Close()
 			ws := register(h, 2, topic("q", "", "a"))
-			h.Wake(tenant, "q", "p")
+			h.Wake(hubTenant, "q", "p")
 			require.True(t, woken(ws[0]))
 			ws[0].Begin()
 			consume(ws[0])
@@ -247,10 +247,10 @@ func TestCloseEndsEveryWait(t *testing.T) {
 	<-h.Done()
 	require.Equal(t, 5, count(ws))
 	require.True(t, ws[0].Rest(), "no waiter becomes idle after Close")
-	h.Wake(tenant, "q", "p")
+	h.Wake(hubTenant, "q", "p")
 	h.Found(topic("q", "", "a"))
 	require.Zero(t, count(ws))
-	late := h.Register(topic("q", "", "a"), wake.Func(func() {}))
+	late := h.Register(topic("q", "", "a"), wake.SleeperFunc(func() {}))
 	require.True(t, late.Rest())
 	late.Close()
 }
@@ -260,7 +260,7 @@ func TestRouseReachesIdleAndBusyWaiters(t *testing.T) {
 	h := wake.NewHub()
 	ws := append(register(h, 3, topic("q", "", "a")), register(h, 2, topic("q", "p", "a"))...)
 	ws = append(ws, idle(h, topic("", "", "a")))
-	busy := h.Register(topic("q", "", "a"), wake.Func(func() { t.Error("woken while busy") }))
+	busy := h.Register(topic("q", "", "a"), wake.SleeperFunc(func() { t.Error("woken while busy") }))
 	h.WakeAll()
 	require.Equal(t, 6, count(ws))
 	require.True(t, busy.Rest(), "a busy waiter checks again")
@@ -297,7 +297,7 @@ func TestNoWakeIsLostAmongBusyAndLeavingWaiters(t *testing.T) {
 		wg.Go(func() {
 			for n := 0; ; n++ {
 				tokens := make(chan struct{}, 1)
-				w := h.Register(topic("q", "", "a"), wake.Func(func() { tokens <- struct{}{} }))
+				w := h.Register(topic("q", "", "a"), wake.SleeperFunc(func() { tokens <- struct{}{} }))
 				for ; ; w.Begin() {
 					if take() {
 						w.Served()
@@ -322,7 +322,7 @@ func TestNoWakeIsLostAmongBusyAndLeavingWaiters(t *testing.T) {
 	}
 	for i := range units {
 		available.Add(1)
-		h.Wake(tenant, "q", fmt.Sprint(i))
+		h.Wake(hubTenant, "q", fmt.Sprint(i))
 	}
 	require.Eventually(t, func() bool { return taken.Load() == units }, 20*time.Second, time.Millisecond)
 	close(done)
@@ -334,7 +334,7 @@ func BenchmarkWakeWithoutWaiters(b *testing.B) {
 	b.ReportAllocs()
 	h := wake.NewHub()
 	for b.Loop() {
-		h.Wake(tenant, "q", "p")
+		h.Wake(hubTenant, "q", "p")
 	}
 }
 
@@ -351,7 +351,7 @@ func BenchmarkWakeAmongTenThousandWaiters(b *testing.B) {
 	}
 	i := 0
 	for b.Loop() {
-		h.Wake(tenant, "q", partitions[i%len(partitions)])
+		h.Wake(hubTenant, "q", partitions[i%len(partitions)])
 		i++
 		if woken(w) {
 			w.Rest()
@@ -369,23 +369,23 @@ func TestAFreedPartitionWakesOneOfItsGroupEveryTime(t *testing.T) {
 		pinned := register(h, 3, topic("q", "p", "a"))
 		all := register(h, 3, topic("", "", "a"))
 		for i := range a {
-			h.Free(tenant, "q", "a")
+			h.Free(hubTenant, "q", "a")
 			require.True(t, woken(a[i]), "releases are not coalesced")
 		}
 		require.Zero(t, count(b))
 		require.Zero(t, count(pinned))
 		require.Zero(t, count(all))
-		h.Free(tenant, "nowhere", "a")
+		h.Free(hubTenant, "nowhere", "a")
 
 		for i := range pinned {
-			h.FreePinned(tenant, "q", "p", "a")
+			h.FreePinned(hubTenant, "q", "p", "a")
 			require.True(t, woken(pinned[i]))
 		}
 		require.Equal(t, 1, count(all), "discovery wakes are coalesced")
 		require.Zero(t, count(b))
-		h.FreePinned(tenant, "q", "other", "a")
+		h.FreePinned(hubTenant, "q", "other", "a")
 		require.Equal(t, 1, count(all))
-		h.FreePinned(tenant, "", "p", "a")
+		h.FreePinned(hubTenant, "", "p", "a")
 		require.Equal(t, 1, count(all), "only the partition name is known")
 	})
 }

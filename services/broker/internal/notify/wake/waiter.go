@@ -4,11 +4,11 @@ package wake
 // held, when an idle waiter is woken. It must not block.
 type Sleeper interface{ Woken() }
 
-// Func adapts a function to the Sleeper interface.
-type Func func()
+// SleeperFunc adapts a function to the Sleeper interface.
+type SleeperFunc func()
 
 // Woken calls f.
-func (f Func) Woken() { f() }
+func (f SleeperFunc) Woken() { f() }
 
 // Waiter is one registered long poll. It must be used by one goroutine at a time, in this order:
 //

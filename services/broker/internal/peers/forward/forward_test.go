@@ -48,9 +48,9 @@ func start(t *testing.T, port, peer int, engine Engine) (*Forwarder, *Server) {
 		ID: id, Role: hints.Broker, Log: log, Meter: noop.Meter{}, Installation: func(context.Context) (uuid.UUID, error) { return uuid.Max, nil },
 	})
 	require.NoError(t, err)
-	cluster := peers.New(peers.Config{ID: id, Identity: id}, pool, log)
+	cluster := peers.NewCluster(peers.ClusterConfig{ID: id, Identity: id}, pool, log)
 	var fences atomic.Int64
-	f, err := New(Config{On: true}, Deps{Cluster: cluster, NewFence: func() int64 { return fences.Add(1) }, Meter: noop.Meter{}, Logger: log})
+	f, err := NewForwarder(ForwarderConfig{On: true}, ForwarderDeps{Cluster: cluster, NewFence: func() int64 { return fences.Add(1) }, Meter: noop.Meter{}, Logger: log})
 	require.NoError(t, err)
 	server := f.Serve(engine)
 	hintstest.Start(t, pool.Component())
@@ -67,7 +67,7 @@ func start(t *testing.T, port, peer int, engine Engine) (*Forwarder, *Server) {
 
 func setup(t *testing.T, engine Engine) *pair {
 	t.Helper()
-	engine.Ready, engine.Memory = func() error { return nil }, budget.New(memoryBytes)
+	engine.Ready, engine.Memory = func() error { return nil }, budget.NewBudget(memoryBytes)
 	if engine.Ping == nil {
 		engine.Ping = func(context.Context) error { return nil }
 	}
@@ -264,7 +264,7 @@ func TestWaitingPopsBeyondTheirShareOfMemoryPauseNoOtherCall(t *testing.T) {
 	_, err = claim(0)
 	require.NoError(t, err, "a pop that does not wait")
 
-	large := p.server.engine.Memory.Hold()
+	large := p.server.engine.Memory.Reservation()
 	require.True(t, large.TryGrow(memoryBytes), "the largest body still fits")
 	large.Release()
 

@@ -26,16 +26,16 @@ const (
 	steadyLink = 10 * time.Second
 )
 
-// Config holds the settings of a Forwarder.
-type Config struct {
+// ForwarderConfig holds the settings of a Forwarder.
+type ForwarderConfig struct {
 	On bool
 	// Keys describes the broker's encryption keys. Brokers with different keys do not forward to each
 	// other, because one would write or claim what the other cannot read.
 	Keys string
 }
 
-// Deps are the dependencies of a Forwarder.
-type Deps struct {
+// ForwarderDeps are the dependencies of a Forwarder.
+type ForwarderDeps struct {
 	Cluster  *peers.Cluster
 	NewFence func() int64
 	Meter    metric.Meter
@@ -45,8 +45,8 @@ type Deps struct {
 // Forwarder keeps the links to the other brokers. It is safe for concurrent use. A nil Forwarder
 // forwards and counts nothing.
 type Forwarder struct {
-	deps    Deps
-	cfg     Config
+	deps    ForwarderDeps
+	cfg     ForwarderConfig
 	metrics *metrics
 	suffix  string // of the leases that this broker takes
 
@@ -65,8 +65,8 @@ type route struct {
 	reason Reason
 }
 
-// New builds a Forwarder. It fails only when an instrument cannot be created.
-func New(cfg Config, deps Deps) (f *Forwarder, err error) {
+// NewForwarder builds a Forwarder. It fails only when an instrument cannot be created.
+func NewForwarder(cfg ForwarderConfig, deps ForwarderDeps) (f *Forwarder, err error) {
 	f = &Forwarder{deps: deps, cfg: cfg, suffix: suffixOf(deps.Cluster.Identity()), routes: map[*peers.Member]route{}}
 	if f.metrics, err = newMetrics(deps.Meter, f.Peers); err != nil {
 		return nil, fmt.Errorf("create forwarding metrics: %w", err)

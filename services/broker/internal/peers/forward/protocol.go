@@ -52,7 +52,7 @@ type response struct {
 // hello is the first request of a link.
 type hello struct {
 	Fence int64
-	Keys  string // see Config.Keys
+	Keys  string // see ForwarderConfig.Keys
 }
 
 type parentSpan struct {

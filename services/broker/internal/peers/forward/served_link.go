@@ -87,7 +87,7 @@ func (l *servedLink) serve(ctx context.Context, r *request, name string, bytes i
 	l.mu.Lock()
 	l.running[r] = time.Now()
 	l.mu.Unlock()
-	memory, rejected := l.engine.Memory.Hold(), Overloaded
+	memory, rejected := l.engine.Memory.Reservation(), Overloaded
 	defer memory.Release()
 	if l.engine.Ready() != nil || l.stream.open.Err() != nil {
 		rejected = Unavailable

@@ -27,7 +27,7 @@ type servedPop struct {
 	mu     sync.Mutex // protects the fields below; held during a claim, so it comes before all other locks
 	engine ServedPop  // nil once the pop is closed
 	// A pop that may wait holds the same bytes in both budgets.
-	memory, waiting budget.Hold
+	memory, waiting budget.Reservation
 	// held is the claim that has no response yet, and empty is its latest result.
 	held      *request
 	empty     *Claimed
@@ -41,7 +41,7 @@ func (l *servedLink) pop(id uint64, create bool) *servedPop {
 	defer l.mu.Unlock()
 	p := l.pops[id]
 	if p == nil && create {
-		p = &servedPop{link: l, id: id, memory: l.engine.Memory.IdleHold(), waiting: l.waiting.Hold()}
+		p = &servedPop{link: l, id: id, memory: l.engine.Memory.IdleHold(), waiting: l.waiting.Reservation()}
 		p.open, p.end = context.WithCancel(l.stream.open)
 		p.engine = l.engine.Pop(func() { l.calls.Go(p.woken) })
 		l.pops[id] = p

@@ -72,7 +72,7 @@ type Server struct {
 
 // Serve registers a Server with the cluster. Call it before the broker joins.
 func (f *Forwarder) Serve(engine Engine) *Server {
-	s := &Server{forwarder: f, engine: engine, waiting: budget.New(engine.Memory.Size() / waitingShare), links: map[*servedLink]struct{}{}}
+	s := &Server{forwarder: f, engine: engine, waiting: budget.NewBudget(engine.Memory.Size() / waitingShare), links: map[*servedLink]struct{}{}}
 	f.deps.Cluster.HandleConn(protocol, s.serve)
 	return s
 }

@@ -31,7 +31,7 @@ func (s *Store) Ack(key Key, groupName string, acks []wire.EphemeralAck) ([]wire
 
 func (q *queue) ack(d *delivery, partition string, failed bool) wire.EphemeralOutcome {
 	switch {
-	case d == nil, d.lease == position{}, d.message.ring.name != partition:
+	case d == nil, d.lease == position{}, d.message.partition.name != partition:
 		return wire.OutcomeUnknown
 	case !failed:
 		q.endDelivery(d)

@@ -77,7 +77,7 @@ func (s *Store) Reset(key Key) (dropped int) {
 		return 0
 	}
 	dropped = q.live.length
-	for m := range q.messages.from(allRings, 0) {
+	for m := range q.messages.from(allPartitions, 0) {
 		q.discard(m)
 	}
 	for _, g := range q.groups.from("") {
@@ -117,7 +117,7 @@ func (s *Store) DeleteTenants(tenants map[uuid.UUID]bool) {
 // waiting pops get ErrMoved.
 func (s *Store) Disown() (wiped int) {
 	s.each(func(q *queue) {
-		if s.cfg.Owns(q.key) || q.declared && q.rings.Empty() && q.groups.Empty() {
+		if s.cfg.Owns(q.key) || q.declared && q.partitions.Empty() && q.groups.Empty() {
 			return
 		}
 		s.remove(q)

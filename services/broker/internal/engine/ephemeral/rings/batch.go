@@ -22,7 +22,7 @@ func (p *poll) batchLength() (n int, err error) {
 		most = min(most, p.allowed.Room-envelope)
 	}
 	for m := range p.queue.upcoming(p.cursor) {
-		out := wire.EphemeralMessage{Partition: m.ring.name, Payload: m.payload}
+		out := wire.EphemeralMessage{Partition: m.partition.name, Payload: m.payload}
 		if n > 0 && size+out.Size() > most {
 			break
 		}
@@ -40,13 +40,13 @@ func (p *poll) batchLength() (n int, err error) {
 // upcoming yields the messages that take would deliver, in the same order.
 func (q *queue) upcoming(c *cursor) iter.Seq[*message] {
 	return func(yield func(*message) bool) {
-		ring, from := c.scope()
-		for d := range c.group.again.from(ring, 0) {
+		partition, from := c.scope()
+		for d := range c.group.again.from(partition, 0) {
 			if !yield(d.message) {
 				return
 			}
 		}
-		for m := range q.messages.from(ring, from) {
+		for m := range q.messages.from(partition, from) {
 			if !c.group.received(m) && !yield(m) {
 				return
 			}

@@ -1,8 +1,8 @@
-// Package rings holds the ephemeral queues of one broker in memory.
+// Package memqueue holds the ephemeral queues of one broker in memory.
 //
 // # Order
 //
-// Every message gets the next number of one sequence, and is indexed in its queue and in the ring of
+// Every message gets the next number of one sequence, and is indexed in its queue and in
 // its partition. A group therefore needs one position for all pops without a partition, and a cursor
 // only for each partition that it has named. Redeliveries come first, in order of sequence.
 //
@@ -11,7 +11,7 @@
 //	push -> live --settled by every reader--> retained --RetainFor, or room is needed--> removed
 //	          ^------------a new reader----------'
 //
-// The readers of a ring are the groups that have named it and those that have popped without a
+// The readers of a partition are the groups that have named it and those that have popped without a
 // partition. A retained message is kept only for groups that have yet to make their first pop. It
 // counts towards no depth, and is removed before a quota or a limit rejects a call.
 //

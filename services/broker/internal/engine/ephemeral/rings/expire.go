@@ -104,7 +104,7 @@ func (q *queue) catchUp() bool {
 	for at, m := q.retained.first(); m != nil && at.major+int64(RetainFor) <= s.now; at, m = q.retained.first() {
 		q.discard(m)
 	}
-	q.collectRings()
+	q.collectPartitions()
 	if q.collectAt() <= s.now {
 		s.remove(q)
 		return false
@@ -115,8 +115,8 @@ func (q *queue) catchUp() bool {
 	return true
 }
 
-// collectRings removes the rings that pops have named and that are empty and idle.
-func (q *queue) collectRings() {
+// collectPartitions removes the partitions that pops have named and that are empty and idle.
+func (q *queue) collectPartitions() {
 	now, idle := q.store.now, int64(q.store.cfg.Idle)
 	for at, r := q.named.first(); r != nil && at.major <= now; at, r = q.named.first() {
 		q.named.Remove(at)
@@ -126,7 +126,7 @@ func (q *queue) collectRings() {
 		case r.usedAt+idle > now:
 			q.named.Put(position{r.usedAt + idle, r.id}, r)
 		default:
-			q.removeRing(r)
+			q.removePartition(r)
 		}
 	}
 }

@@ -9,12 +9,12 @@ import (
 // The heap bytes of each kind of object, with its nodes in all trees that can hold it. A name is
 // charged in addition. TestHeapStaysWithinTheLimit compares them with the real heap.
 const (
-	queueCost    = 896 // includes a record of its tenant
-	ringCost     = 256
-	groupCost    = 320
-	cursorCost   = 192
-	messageCost  = 256
-	deliveryCost = 256
+	queueCost     = 896 // includes a record of its tenant
+	partitionCost = 256
+	groupCost     = 320
+	cursorCost    = 192
+	messageCost   = 256
+	deliveryCost  = 256
 )
 
 // nameCost allows for the allocator's size classes.
@@ -65,7 +65,7 @@ func (s *Store) makeTenantRoom(tenant uuid.UUID, quota, n int64, p purpose) erro
 }
 
 // makeRoom removes retained messages until n more bytes fit, for the tenant and the broker.
-// It may remove rings without cursors.
+// It may remove partitions without cursors.
 func (s *Store) makeRoom(tenant uuid.UUID, allowed Allowance, n int64, p purpose) error {
 	if allowed.Bytes != nil {
 		if err := s.makeTenantRoom(tenant, *allowed.Bytes, n, p); err != nil {

@@ -124,8 +124,8 @@ func (s *Store) join(key Key, req wire.EphemeralPop, allowed Allowance) (*queue,
 	if g == nil {
 		cost += groupCost + nameCost(req.Group)
 	}
-	if req.Partition != "" && (g == nil || !g.hasCursor(q.rings.get(req.Partition))) {
-		cost += cursorCost + ringCost + nameCost(req.Partition)
+	if req.Partition != "" && (g == nil || !g.hasCursor(q.partitions.get(req.Partition))) {
+		cost += cursorCost + partitionCost + nameCost(req.Partition)
 	}
 	switch {
 	case q == nil:
@@ -146,10 +146,10 @@ func (s *Store) join(key Key, req wire.EphemeralPop, allowed Allowance) (*queue,
 		q.widen(g)
 		return q, &g.all, nil
 	}
-	return q, q.cursorOf(g, q.ringNamed(req.Partition)), nil
+	return q, q.cursorOf(g, q.partitionNamed(req.Partition)), nil
 }
 
-func (g *group) hasCursor(r *ring) bool { return r != nil && g.cursorOn(r) != nil }
+func (g *group) hasCursor(r *partition) bool { return r != nil && g.cursorOn(r) != nil }
 
 func (q *queue) addGroup(name string) *group {
 	g := &group{
@@ -161,22 +161,22 @@ func (q *queue) addGroup(name string) *group {
 	return g
 }
 
-// widen makes a group a reader of every ring.
+// widen makes a group a reader of every partition.
 func (q *queue) widen(g *group) {
 	if g.wide {
 		return
 	}
 	g.wide, q.wide = true, append(q.wide, g)
 	for _, c := range g.cursors.from(position{}) {
-		c.ring.narrow--
+		c.partition.narrow--
 	}
 	for _, m := range q.retained.from(position{}) {
 		q.revive(m)
 	}
 }
 
-// cursorOf returns the group's cursor in a ring, and makes the group a reader of it.
-func (q *queue) cursorOf(g *group, r *ring) *cursor {
+// cursorOf returns the group's cursor in a partition, and makes the group a reader of it.
+func (q *queue) cursorOf(g *group, r *partition) *cursor {
 	r.usedAt = q.store.now
 	if c := g.cursorOn(r); c != nil {
 		return c
@@ -184,7 +184,7 @@ func (q *queue) cursorOf(g *group, r *ring) *cursor {
 	if idle := int64(q.store.cfg.Idle); len(r.cursors) == 0 && idle > 0 {
 		q.named.Put(position{r.usedAt + idle, r.id}, r)
 	}
-	c := &cursor{group: g, ring: r}
+	c := &cursor{group: g, partition: r}
 	r.cursors = append(r.cursors, c)
 	g.cursors.Put(position{minor: r.id}, c)
 	q.charge(cursorCost)
@@ -201,20 +201,20 @@ func (q *queue) cursorOf(g *group, r *ring) *cursor {
 	return c
 }
 
-// scope returns the ring of a cursor, and the first sequence number that may be new to its group.
-func (c *cursor) scope() (ring, seq int64) {
-	if c.ring == nil {
-		return allRings, c.next
+// scope returns the partition of a cursor, and the first sequence number that may be new to its group.
+func (c *cursor) scope() (partition, seq int64) {
+	if c.partition == nil {
+		return allPartitions, c.next
 	}
-	return c.ring.id, max(c.next, c.group.all.next)
+	return c.partition.id, max(c.next, c.group.all.next)
 }
 
 // ready counts the messages that a pop could take. It may stop counting at enough.
 func (q *queue) ready(c *cursor, enough int) (n int) {
-	if c.ring == nil {
+	if c.partition == nil {
 		return q.stored.length - c.group.taken
 	}
-	for range c.group.again.from(c.ring.id, 0) {
+	for range c.group.again.from(c.partition.id, 0) {
 		if n++; n >= enough {
 			return n
 		}
@@ -233,7 +233,7 @@ func (q *queue) take(c *cursor, req wire.EphemeralPop, allowed Allowance) (batch
 	g := c.group
 	// add returns false if the batch is complete without m.
 	add := func(m *message, d *delivery) bool {
-		out := wire.EphemeralMessage{Partition: m.ring.name, Sequence: uint64(m.seq), Payload: m.payload}
+		out := wire.EphemeralMessage{Partition: m.partition.name, Sequence: uint64(m.seq), Payload: m.payload}
 		if len(batch) == req.Batch {
 			return false
 		}
@@ -246,13 +246,13 @@ func (q *queue) take(c *cursor, req wire.EphemeralPop, allowed Allowance) (batch
 		batch = append(batch, out)
 		return true
 	}
-	ring, from := c.scope()
-	for d := range g.again.from(ring, 0) {
+	partition, from := c.scope()
+	for d := range g.again.from(partition, 0) {
 		if !add(d.message, d) {
 			return batch, nil
 		}
 	}
-	for m := range q.messages.from(ring, from) {
+	for m := range q.messages.from(partition, from) {
 		if !g.received(m) && !add(m, nil) {
 			break
 		}

@@ -23,7 +23,7 @@ func (s *Store) Push(key Key, partition string, payloads [][]byte, allowed Allow
 	}
 	q.usedAt = s.now
 	if len(copies) > 0 {
-		q.append(q.ringNamed(partition), copies)
+		q.append(q.partitionNamed(partition), copies)
 	}
 	q.schedule()
 	return nil
@@ -44,9 +44,9 @@ func (s *Store) admitPush(key Key, partition string, payloads [][]byte, allowed 
 	if most := allowed.Bytes; most != nil && grows > 0 && s.usageOf(key.Tenant).bytes+grows > *most {
 		return nil, wire.EphemeralErrorf(wire.CodeEphemeralQuota, "the tenant's quota allows %d bytes in ephemeral queues", *most)
 	}
-	// A ring without cursors can disappear while room is made, unless it has live messages.
-	if q == nil || !q.keepsRing(partition) {
-		cost += ringCost + nameCost(partition)
+	// A partition without cursors can disappear while room is made, unless it has live messages.
+	if q == nil || !q.keepsPartition(partition) {
+		cost += partitionCost + nameCost(partition)
 	}
 	if q != nil {
 		if cost <= 0 {
@@ -60,8 +60,8 @@ func (s *Store) admitPush(key Key, partition string, payloads [][]byte, allowed 
 	return s.create(key), nil
 }
 
-func (q *queue) keepsRing(name string) bool {
-	r := q.rings.get(name)
+func (q *queue) keepsPartition(name string) bool {
+	r := q.partitions.get(name)
 	return r != nil && (r.live.length > 0 || len(r.cursors) > 0)
 }
 
@@ -89,7 +89,7 @@ func (q *queue) growth(payloads [][]byte) (grows, cost int64, err error) {
 		after.add(payload, -1)
 		cost -= payloadCost(payload)
 	}
-	for m := range q.messages.from(allRings, 0) {
+	for m := range q.messages.from(allPartitions, 0) {
 		if !o.exceeded(after) {
 			break
 		}
@@ -104,10 +104,10 @@ func (q *queue) growth(payloads [][]byte) (grows, cost int64, err error) {
 }
 
 // append stores admitted payloads, restores the bounds and wakes one waiting pop of each reader.
-func (q *queue) append(r *ring, payloads [][]byte) {
+func (q *queue) append(r *partition, payloads [][]byte) {
 	s := q.store
 	for _, payload := range payloads {
-		m := &message{payload: payload, ring: r, seq: s.nextID(), pushedAt: s.now}
+		m := &message{payload: payload, partition: r, seq: s.nextID(), pushedAt: s.now}
 		q.messages.put(m, m)
 		q.stored.add(payload, 1)
 		r.stored++

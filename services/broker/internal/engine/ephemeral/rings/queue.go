@@ -27,13 +27,13 @@ type queue struct {
 	removed    bool
 	generation int64 // of the last Declare
 
-	messages index[message]
-	rings    tree[string, ring]
-	groups   tree[string, group]
-	wide     []*group                 // the groups that read every ring
-	leases   tree[position, delivery] // by expiry and id
-	retained tree[position, message]  // by retainedAt and seq
-	named    tree[position, ring]     // the rings with cursors, by the time of their next idle check
+	messages   index[message]
+	partitions tree[string, partition]
+	groups     tree[string, group]
+	wide       []*group                  // the groups that read every partition
+	leases     tree[position, delivery]  // by expiry and id
+	retained   tree[position, message]   // by retainedAt and seq
+	named      tree[position, partition] // the partitions with cursors, by the time of their next idle check
 
 	stored, live       tally // stored includes retained messages
 	cost, retainedCost int64
@@ -43,8 +43,8 @@ type queue struct {
 	gone               chan struct{} // closed on removal; nil while no pop waits
 }
 
-// ring is one partition.
-type ring struct {
+// partition is one partition.
+type partition struct {
 	name    string
 	id      int64
 	stored  int
@@ -57,26 +57,26 @@ type ring struct {
 
 type message struct {
 	payload    []byte
-	ring       *ring
+	partition  *partition
 	seq        int64
 	pushedAt   int64
 	retainedAt int64 // 0 while it is live
 	settled    int   // by this many groups
 }
 
-// cursor is the place of a group in a ring, or in the whole queue.
+// cursor is the place of a group in a partition, or in the whole queue.
 type cursor struct {
-	group   *group
-	ring    *ring     // nil for the whole queue
-	next    int64     // the group has received every earlier message in the cursor's scope
-	waiters list.List // of chan struct{}, oldest first
+	group     *group
+	partition *partition // nil for the whole queue
+	next      int64      // the group has received every earlier message in the cursor's scope
+	waiters   list.List  // of chan struct{}, oldest first
 }
 
 type group struct {
 	name       string
 	all        cursor
 	wide       bool                     // it has popped without a partition
-	cursors    tree[position, cursor]   // by ring
+	cursors    tree[position, cursor]   // by partition
 	deliveries tree[position, delivery] // by sequence
 	again      index[delivery]          // the deliveries that wait to be repeated
 	taken      int                      // stored messages that it has settled or holds a lease on
@@ -91,7 +91,7 @@ type delivery struct {
 	attempts int
 }
 
-func (g *group) cursorOn(r *ring) *cursor { return g.cursors.get(position{minor: r.id}) }
+func (g *group) cursorOn(r *partition) *cursor { return g.cursors.get(position{minor: r.id}) }
 
 func (g *group) deliveryOf(seq int64) *delivery { return g.deliveries.get(position{minor: seq}) }
 
@@ -100,7 +100,7 @@ func (g *group) received(m *message) bool {
 	if m.seq < g.all.next {
 		return true
 	}
-	c := g.cursorOn(m.ring)
+	c := g.cursorOn(m.partition)
 	return c != nil && m.seq < c.next
 }
 
@@ -112,8 +112,8 @@ func (g *group) awaits(m *message) bool {
 	return !g.received(m)
 }
 
-// readers yields the groups that a message of the ring waits for.
-func (q *queue) readers(r *ring) iter.Seq[*group] {
+// readers yields the groups that a message of the partition waits for.
+func (q *queue) readers(r *partition) iter.Seq[*group] {
 	return func(yield func(*group) bool) {
 		for _, g := range q.wide {
 			if !yield(g) {
@@ -128,21 +128,21 @@ func (q *queue) readers(r *ring) iter.Seq[*group] {
 	}
 }
 
-func (q *queue) settledByAll(m *message) bool { return m.settled >= len(q.wide)+m.ring.narrow }
+func (q *queue) settledByAll(m *message) bool { return m.settled >= len(q.wide)+m.partition.narrow }
 
-// ringNamed returns a ring, which it creates if necessary. The caller has made room for it.
-func (q *queue) ringNamed(name string) *ring {
-	r := q.rings.get(name)
+// partitionNamed returns a partition, which it creates if necessary. The caller has made room for it.
+func (q *queue) partitionNamed(name string) *partition {
+	r := q.partitions.get(name)
 	if r == nil {
-		r = &ring{name: strings.Clone(name), id: q.store.nextID()}
-		q.rings.Put(r.name, r)
-		q.charge(ringCost + nameCost(name))
+		r = &partition{name: strings.Clone(name), id: q.store.nextID()}
+		q.partitions.Put(r.name, r)
+		q.charge(partitionCost + nameCost(name))
 	}
 	return r
 }
 
-// removeRing removes an empty ring with its cursors, and the groups that read nothing else.
-func (q *queue) removeRing(r *ring) {
+// removePartition removes an empty partition with its cursors, and the groups that read nothing else.
+func (q *queue) removePartition(r *partition) {
 	for _, c := range r.cursors {
 		g := c.group
 		g.cursors.Remove(position{minor: r.id})
@@ -152,13 +152,13 @@ func (q *queue) removeRing(r *ring) {
 			q.charge(-groupCost - nameCost(g.name))
 		}
 	}
-	q.rings.Remove(r.name)
-	q.charge(-ringCost - nameCost(r.name))
+	q.partitions.Remove(r.name)
+	q.charge(-partitionCost - nameCost(r.name))
 }
 
 func (q *queue) countLive(m *message, sign int) {
 	q.live.add(m.payload, sign)
-	m.ring.live.add(m.payload, sign)
+	m.partition.live.add(m.payload, sign)
 	q.usage.bytes += int64(sign * len(m.payload))
 	if q.live.length == 0 {
 		q.usedAt = q.store.now
@@ -215,7 +215,7 @@ func (q *queue) oldest() *message {
 
 // discard removes a message and ends its leases.
 func (q *queue) discard(m *message) {
-	r := m.ring
+	r := m.partition
 	for g := range q.readers(r) {
 		if g.awaits(m) {
 			g.skipped++
@@ -235,7 +235,7 @@ func (q *queue) discard(m *message) {
 	q.stored.add(m.payload, -1)
 	q.charge(-payloadCost(m.payload))
 	if r.stored--; r.stored == 0 && len(r.cursors) == 0 {
-		q.removeRing(r)
+		q.removePartition(r)
 	}
 }
 
@@ -264,7 +264,7 @@ func (q *queue) fail(d *delivery) (dropped bool) {
 	g.again.put(m, d)
 	g.taken--
 	g.all.wake()
-	if c := g.cursorOn(m.ring); c != nil {
+	if c := g.cursorOn(m.partition); c != nil {
 		c.wake()
 	}
 	return false

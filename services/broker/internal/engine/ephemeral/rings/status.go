@@ -72,7 +72,7 @@ func (s *Store) List(tenant uuid.UUID, after string, limit int) (page Page) {
 		if key.Queue != after && q.catchUp() {
 			page.Queues = append(page.Queues, Summary{
 				Queue: key.Queue, Tier: q.tier(), Depth: q.live.length, Bytes: q.live.bytes,
-				Partitions: q.rings.Size(), Groups: q.groups.Size(), Drops: q.drops, Options: q.options,
+				Partitions: q.partitions.Size(), Groups: q.groups.Size(), Drops: q.drops, Options: q.options,
 			})
 		}
 	}
@@ -123,12 +123,12 @@ func (s *Store) Depth(key Key, groupName string) (*Depth, error) {
 	}
 	d := &Depth{
 		Queue: key.Queue, Tier: q.tier(), Bytes: q.live.bytes, Partitions: []PartitionDepth{}, Groups: []GroupDepth{},
-		Truncated: max(q.rings.Size(), q.groups.Size()) > wire.MaxEphemeralItems,
+		Truncated: max(q.partitions.Size(), q.groups.Size()) > wire.MaxEphemeralItems,
 	}
 	if groupName != "" {
 		d.Group = &groupName
 	}
-	for name, r := range q.rings.from("") {
+	for name, r := range q.partitions.from("") {
 		pending := q.pending(r, groupName)
 		d.Pending += pending
 		d.PartitionsPending += min(pending, 1)
@@ -145,7 +145,7 @@ func (s *Store) Depth(key Key, groupName string) (*Depth, error) {
 	return d, nil
 }
 
-func (q *queue) pending(r *ring, groupName string) int {
+func (q *queue) pending(r *partition, groupName string) int {
 	if groupName == "" {
 		return r.live.length
 	}
@@ -155,7 +155,7 @@ func (q *queue) pending(r *ring, groupName string) int {
 	}
 	c := g.cursorOn(r)
 	if c == nil {
-		c = &cursor{group: g, ring: r}
+		c = &cursor{group: g, partition: r}
 	}
 	return q.ready(c, r.stored)
 }

@@ -54,7 +54,7 @@ type Allowance struct {
 type Config struct {
 	MaxBytes int64
 	Defaults Options // of implicit queues
-	// Idle is how long an empty implicit queue, or an empty ring with cursors, outlives its last
+	// Idle is how long an empty implicit queue, or an empty partition with cursors, outlives its last
 	// use. 0 means for ever.
 	Idle time.Duration
 	// Owns reports whether this broker owns a queue. It is called under the lock, so that no queue
@@ -150,8 +150,8 @@ func (s *Store) create(key Key) *queue {
 	key.Queue = strings.Clone(key.Queue) // it may be part of a request
 	q := &queue{
 		store: s, key: key, id: s.nextID(), options: s.cfg.Defaults, usage: s.tenants.get(key.Tenant), usedAt: s.now, due: math.MaxInt64,
-		messages: newIndex[message](), rings: newTree[ring](strings.Compare), groups: newTree[group](strings.Compare),
-		leases: newTree[delivery](comparePositions), retained: newTree[message](comparePositions), named: newTree[ring](comparePositions),
+		messages: newIndex[message](), partitions: newTree[partition](strings.Compare), groups: newTree[group](strings.Compare),
+		leases: newTree[delivery](comparePositions), retained: newTree[message](comparePositions), named: newTree[partition](comparePositions),
 	}
 	if q.usage == nil {
 		q.usage = &usage{id: q.id}

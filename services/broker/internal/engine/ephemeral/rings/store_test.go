@@ -307,10 +307,10 @@ func TestRandomCallsKeepTheCountersExact(t *testing.T) {
 func requireExact(t *testing.T, q *queue) {
 	var live tally
 	cost := queueCost + nameCost(q.key.Queue)
-	for m := range q.messages.from(allRings, 0) {
+	for m := range q.messages.from(allPartitions, 0) {
 		cost += payloadCost(m.payload)
 		needed := m.settled == 0
-		for g := range q.readers(m.ring) {
+		for g := range q.readers(m.partition) {
 			needed = needed || !g.received(m) || g.deliveryOf(m.seq) != nil
 		}
 		require.Equal(t, needed, m.retainedAt == 0)
@@ -318,13 +318,13 @@ func requireExact(t *testing.T, q *queue) {
 			live.add(m.payload, 1)
 		}
 	}
-	for name, r := range q.rings.from("") {
-		cost += ringCost + nameCost(name) + int64(len(r.cursors))*cursorCost
+	for name, r := range q.partitions.from("") {
+		cost += partitionCost + nameCost(name) + int64(len(r.cursors))*cursorCost
 	}
 	for name, g := range q.groups.from("") {
 		cost += groupCost + nameCost(name) + int64(g.deliveries.Size())*deliveryCost
 		pending := 0
-		for _, r := range q.rings.from("") {
+		for _, r := range q.partitions.from("") {
 			pending += q.pending(r, name)
 		}
 		require.Equal(t, pending, q.stored.length-g.taken)

@@ -66,29 +66,29 @@ func (t *tree[K, V]) above(key K) (found *redblacktree.Node[K, *V]) {
 	return found
 }
 
-// allRings stands for the whole queue where a ring's id is expected.
-const allRings = 0
+// allPartitions stands for the whole queue where a partition's id is expected.
+const allPartitions = 0
 
-// index holds one value per message, and finds it by sequence in the whole queue or in one ring.
+// index holds one value per message, and finds it by sequence in the whole queue or in one partition.
 type index[V any] struct{ tree tree[position, V] }
 
 func newIndex[V any]() index[V] { return index[V]{newTree[V](comparePositions)} }
 
 func (x *index[V]) put(m *message, v *V) {
-	x.tree.Put(position{allRings, m.seq}, v)
-	x.tree.Put(position{m.ring.id, m.seq}, v)
+	x.tree.Put(position{allPartitions, m.seq}, v)
+	x.tree.Put(position{m.partition.id, m.seq}, v)
 }
 
 func (x *index[V]) remove(m *message) {
-	x.tree.Remove(position{allRings, m.seq})
-	x.tree.Remove(position{m.ring.id, m.seq})
+	x.tree.Remove(position{allPartitions, m.seq})
+	x.tree.Remove(position{m.partition.id, m.seq})
 }
 
-// from yields the values of a ring from a sequence number on. The loop may change the index.
-func (x *index[V]) from(ring, seq int64) iter.Seq[*V] {
+// from yields the values of a partition from a sequence number on. The loop may change the index.
+func (x *index[V]) from(partition, seq int64) iter.Seq[*V] {
 	return func(yield func(*V) bool) {
-		for at, v := range x.tree.from(position{ring, seq}) {
-			if at.major != ring || !yield(v) {
+		for at, v := range x.tree.from(position{partition, seq}) {
+			if at.major != partition || !yield(v) {
 				return
 			}
 		}

@@ -68,7 +68,7 @@ func (s *Store) sleep(ctx context.Context, until int64, woken, gone <-chan struc
 func (p *poll) countWaiting(n int) {
 	p.queue.waiting += n
 	p.queue.usedAt = p.store.now
-	if r := p.cursor.ring; r != nil {
+	if r := p.cursor.partition; r != nil {
 		r.waiting += n
 		r.usedAt = p.store.now
 	}

@@ -43,7 +43,7 @@ func (s Store) AckWhole(ctx context.Context, rows []store.AckRow, wait bool) ([]
 }
 
 // New returns a Runner without metrics.
-func New(t testing.TB, cfg round.Config, gate *admission.Gate, s round.Store) *round.Runner {
+func New(t testing.TB, cfg round.Config, gate *admission.Admission, s round.Store) *round.Runner {
 	t.Helper()
 	r, err := round.New(cfg, round.Deps{Store: s, Admission: gate, Meter: noop.Meter{}})
 	if err != nil {
