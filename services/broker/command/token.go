@@ -13,7 +13,7 @@ import (
 	"github.com/queenmq/queen/pkg/cli"
 	"github.com/queenmq/queen/pkg/config"
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/engine/entry"
+	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/config"
 	"github.com/queenmq/queen/pkg/config/configtest"
-	"github.com/queenmq/queen/services/broker/internal/engine/entry"
+	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 )
 

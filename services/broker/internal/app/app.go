@@ -18,10 +18,10 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/services/broker/internal/config"
-	"github.com/queenmq/queen/services/broker/internal/engine/polling"
+	"github.com/queenmq/queen/services/broker/internal/deliver"
+	"github.com/queenmq/queen/services/broker/internal/features/sqs/sqsapi"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
-	"github.com/queenmq/queen/services/broker/internal/sqsapi"
 	"github.com/queenmq/queen/services/internal/clockwatch"
 )
 
@@ -206,7 +206,7 @@ func (a *App) onDatabase() *lifecycle.Group {
 	// The collector stops after every component that it counts.
 	g.Add(lifecycle.Component{Name: "metrics", Run: a.engine.collector.Run})
 	g.Add(lifecycle.Component{Name: "polling groups", Run: lifecycle.Loop{
-		Name: "polling groups", Interval: polling.ConsumersFlushInterval, Log: a.log, RunOnce: a.engine.pops.Consumers.Flush,
+		Name: "polling groups", Interval: deliver.ConsumersFlushInterval, Log: a.log, RunOnce: a.engine.pops.Consumers.Flush,
 	}.Run})
 	g.Add(lifecycle.Component{Name: "rates", Run: a.newRates().Run})
 	g.Add(a.engine.mesh.Component(&a.engine.announcer.Local))

@@ -10,7 +10,7 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/schema"
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 )
 
 // schemaWatch is how often a broker checks whether a newer version has changed the schema.
@@ -48,7 +48,7 @@ func (a *App) watchSchema(ctx context.Context) error {
 	if err == nil {
 		err = a.prepareSchema(ctx)
 	}
-	if !errtext.Outage(err) {
+	if !dbcall.Outage(err) {
 		a.prepared = changes
 	}
 	return err
@@ -63,7 +63,7 @@ func (a *App) bufferIfAway(ctx context.Context, err error) bool {
 	if a.engine.connected.Load() || a.engine.spool.LostKey() || newCell {
 		return false
 	}
-	if !a.engine.spool.Away() && errtext.Outage(err) && store.Classify(err) == store.Transient && !a.db.LoginFailing() {
+	if !a.engine.spool.Away() && dbcall.Outage(err) && store.Classify(err) == store.Transient && !a.db.LoginFailing() {
 		a.engine.spool.BeginOutage(ctx, err)
 		close(a.buffering)
 	}

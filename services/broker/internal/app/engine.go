@@ -19,51 +19,32 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/cache/hotlist"
-	"github.com/queenmq/queen/services/broker/internal/cache/leases"
-	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
-	"github.com/queenmq/queen/services/broker/internal/cache/settings"
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
-	"github.com/queenmq/queen/services/broker/internal/dbcall/ambiguous"
-	"github.com/queenmq/queen/services/broker/internal/engine/ack"
-	"github.com/queenmq/queen/services/broker/internal/engine/admin"
-	"github.com/queenmq/queen/services/broker/internal/engine/browse"
-	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
-	"github.com/queenmq/queen/services/broker/internal/engine/entry"
-	"github.com/queenmq/queen/services/broker/internal/engine/ephemeral"
-	"github.com/queenmq/queen/services/broker/internal/engine/fetch"
-	"github.com/queenmq/queen/services/broker/internal/engine/findings"
-	"github.com/queenmq/queen/services/broker/internal/engine/grouplist"
-	"github.com/queenmq/queen/services/broker/internal/engine/holds"
-	"github.com/queenmq/queen/services/broker/internal/engine/kv"
+	"github.com/queenmq/queen/services/broker/internal/deliver"
 	"github.com/queenmq/queen/services/broker/internal/engine/messages"
-	"github.com/queenmq/queen/services/broker/internal/engine/mint"
-	"github.com/queenmq/queen/services/broker/internal/engine/polling"
-	"github.com/queenmq/queen/services/broker/internal/engine/pop"
-	"github.com/queenmq/queen/services/broker/internal/engine/push"
-	"github.com/queenmq/queen/services/broker/internal/engine/schedules"
-	"github.com/queenmq/queen/services/broker/internal/engine/scrape"
-	"github.com/queenmq/queen/services/broker/internal/engine/spool"
-	"github.com/queenmq/queen/services/broker/internal/engine/sqs"
-	"github.com/queenmq/queen/services/broker/internal/engine/streams"
-	"github.com/queenmq/queen/services/broker/internal/engine/tenants"
-	"github.com/queenmq/queen/services/broker/internal/engine/timers"
-	"github.com/queenmq/queen/services/broker/internal/engine/transact"
-	"github.com/queenmq/queen/services/broker/internal/engine/webhooks"
-	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
-	"github.com/queenmq/queen/services/broker/internal/fusion/round"
-	"github.com/queenmq/queen/services/broker/internal/limits/admission"
-	"github.com/queenmq/queen/services/broker/internal/limits/backlog"
-	"github.com/queenmq/queen/services/broker/internal/limits/budget"
-	"github.com/queenmq/queen/services/broker/internal/limits/modes"
-	"github.com/queenmq/queen/services/broker/internal/limits/quota"
-	"github.com/queenmq/queen/services/broker/internal/limits/suspension"
-	"github.com/queenmq/queen/services/broker/internal/notify/announce"
-	"github.com/queenmq/queen/services/broker/internal/notify/poller"
-	"github.com/queenmq/queen/services/broker/internal/notify/wake"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
+	"github.com/queenmq/queen/services/broker/internal/features/browse"
+	"github.com/queenmq/queen/services/broker/internal/features/ephemeral"
+	"github.com/queenmq/queen/services/broker/internal/features/findings"
+	"github.com/queenmq/queen/services/broker/internal/features/kv"
+	"github.com/queenmq/queen/services/broker/internal/features/reports"
+	"github.com/queenmq/queen/services/broker/internal/features/spool"
+	"github.com/queenmq/queen/services/broker/internal/features/sqs"
+	"github.com/queenmq/queen/services/broker/internal/features/streams"
+	"github.com/queenmq/queen/services/broker/internal/features/tenants"
+	"github.com/queenmq/queen/services/broker/internal/features/timers"
+	"github.com/queenmq/queen/services/broker/internal/features/webhooks"
+	"github.com/queenmq/queen/services/broker/internal/hotlist"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/peers"
-	"github.com/queenmq/queen/services/broker/internal/peers/forward"
+	"github.com/queenmq/queen/services/broker/internal/produce"
+	"github.com/queenmq/queen/services/broker/internal/queues"
+	"github.com/queenmq/queen/services/broker/internal/round"
+	"github.com/queenmq/queen/services/broker/internal/settle"
+	"github.com/queenmq/queen/services/broker/internal/signal"
+	"github.com/queenmq/queen/services/broker/internal/transact"
 )
 
 // engine holds everything between the HTTP layer and the store.
@@ -79,48 +60,48 @@ type engine struct {
 	packer   *segment.Packer
 	reader   *segment.Reader
 	keyWatch *encryption.Watch
-	ids      *mint.IDs
+	ids      *produce.IDs
 	counters *collector.Counters
 	batches  *dbcall.Recorder
-	hub      *wake.Hub
+	hub      *signal.Hub
 
-	gate        *admission.Admission
-	modes       *modes.Modes
-	quotas      *quota.Quotas
-	backlog     *backlog.Backlog
-	suspensions *suspension.Suspensions
+	gate        *limits.Admission
+	modes       *limits.Modes
+	quotas      *limits.Quotas
+	backlog     *queues.Backlog
+	suspensions *limits.Suspensions
 
-	partitions *partitions.Partitions
-	settings   *settings.Settings
-	registry   *leases.Registry
+	partitions *queues.Partitions
+	settings   *queues.Settings
+	registry   *settle.Registry
 	dedup      *dedup.Cache  // nil when switched off
 	hot        *hotlist.List // nil when switched off
 
-	mesh      *announce.Mesh
+	mesh      *signal.Mesh
 	cluster   *peers.Cluster
-	forwarder *forward.Forwarder
-	changes   *poller.Changes
-	announcer *announce.Announcer
+	forwarder *peers.Forwarder
+	changes   *signal.Changes
+	announcer *signal.Announcer
 
 	spool        *spool.Spool // nil without a folder
-	fuser        *pushfusion.Fuser
+	fuser        *produce.Fuser
 	rounds       *round.Runner
-	pushes       *push.Service
-	pops         *pop.Service
-	fetches      *fetch.Fetcher
-	acks         *ack.Service
+	pushes       *produce.Service
+	pops         *deliver.Service
+	fetches      *deliver.Fetcher
+	acks         *settle.Service
 	transactions *transact.Service
 	streams      *streams.Service
 	keys         *kv.Service
 	timers       *timers.Service
-	schedules    *schedules.Schedules
+	schedules    *timers.Schedules
 	ephemeral    *ephemeral.Service
 	browser      *browse.Service
-	groups       *grouplist.GroupList
-	replayer     *deadletter.Replayer
-	holds        *holds.Holds
+	groups       *admin.GroupList
+	replayer     *settle.Replayer
+	holds        *admin.Holds
 	collector    *collector.Collector
-	scrape       *scrape.Scrape
+	scrape       *reports.Scrape
 
 	entry    *entry.Gate
 	messages *messages.Service
@@ -138,7 +119,7 @@ func newEngine(cfg *config.Config, db, keysDB *boot.Database, tel *telemetry.Tel
 	e := &engine{
 		cfg: cfg, db: db, tel: tel, log: log,
 		store: store.NewStrict(db.DB, cfg.Security.Tenancy()), keysStore: store.NewStrict(keysDB.DB, cfg.Security.Tenancy()),
-		ids: mint.NewIDs(), counters: collector.NewCounters(collector.QueuesDefault), hub: wake.NewHub(),
+		ids: produce.NewIDs(), counters: collector.NewCounters(collector.QueuesDefault), hub: signal.NewHub(),
 	}
 	for _, step := range []func() error{
 		e.buildBasics, e.buildLimits, e.buildMesh, e.buildForwarder, e.buildCaches, e.buildAnnouncer, e.buildRounds, e.buildPops,
@@ -157,7 +138,7 @@ func newEngine(cfg *config.Config, db, keysDB *boot.Database, tel *telemetry.Tel
 func (e *engine) meter(name string) metric.Meter { return e.tel.Meters.Meter(serviceName + "/" + name) }
 
 func (e *engine) admitMaintenance(ctx context.Context) (release func(), err error) {
-	return e.gate.Acquire(ctx, admission.ClassMaint)
+	return e.gate.Acquire(ctx, limits.ClassMaint)
 }
 
 func (e *engine) buildBasics() (err error) {
@@ -175,29 +156,29 @@ func (e *engine) buildBasics() (err error) {
 }
 
 func (e *engine) buildLimits() (err error) {
-	e.suspensions = suspension.NewSuspensions(e.store, e.log)
-	e.modes, err = modes.NewModes(modes.ModesDeps{Store: e.store, Meter: e.meter("modes"), Logger: e.log, PopsHeld: func() { e.pops.WakeAll() }})
+	e.suspensions = limits.NewSuspensions(e.store, e.log)
+	e.modes, err = limits.NewModes(limits.ModesDeps{Store: e.store, Meter: e.meter("modes"), Logger: e.log, PopsHeld: func() { e.pops.WakeAll() }})
 	if err != nil {
 		return err
 	}
 	// Quotas and switches use the main pool, so they stay current while the pool for keys is full.
-	e.quotas, err = quota.NewQuotas(quotaConfig(e.cfg), quota.QuotaDeps{Store: e.store, Meter: e.meter("quota"), Logger: e.log})
+	e.quotas, err = limits.NewQuotas(quotaConfig(e.cfg), limits.QuotaDeps{Store: e.store, Meter: e.meter("quota"), Logger: e.log})
 	if err != nil {
 		return err
 	}
-	if e.backlog, err = backlog.NewBacklog(e.store, e.meter("backlog"), e.log); err != nil {
+	if e.backlog, err = queues.NewBacklog(e.store, e.meter("backlog"), e.log); err != nil {
 		return err
 	}
 	b := e.cfg.Budget
-	e.gate, err = admission.NewAdmission(admission.AdmissionConfig{
+	e.gate, err = limits.NewAdmission(limits.AdmissionConfig{
 		Slots: min(e.cfg.Slots(), cmp.Or(b.Max, config.SlotsMaxDefault)), MaxWaiting: b.MaxWaiting,
-		Shares: admission.Shares{Push: b.SharePush, Pop: b.SharePop, Ack: b.ShareAck, Maint: b.ShareMaint},
+		Shares: limits.Shares{Push: b.SharePush, Pop: b.SharePop, Ack: b.ShareAck, Maint: b.ShareMaint},
 	}, e.meter("admission"))
 	return err
 }
 
 func (e *engine) buildMesh() (err error) {
-	e.mesh, err = announce.NewMesh(e.cfg.Mesh, announce.MeshDeps{
+	e.mesh, err = signal.NewMesh(e.cfg.Mesh, signal.MeshDeps{
 		ServerID: e.cfg.Server.ServerID,
 		Maintenance: func() wire.Maintenance {
 			return wire.Maintenance{Push: e.modes.PushMaintenance(), Pop: e.modes.PopMaintenance()}
@@ -216,9 +197,9 @@ func (e *engine) buildMesh() (err error) {
 
 func (e *engine) buildCaches() (err error) {
 	cfg := e.cfg
-	e.settings = settings.NewSettings(settings.SettingsConfig{MaxAge: cfg.Engine.SettingsAge(), Key: e.db.Keys().Current()}, e.store)
-	e.registry = leases.NewRegistry(leases.RegistryConfig{Bytes: int64(cfg.Acks.RegistryMB) << 20, LeasesOnly: !cfg.Acks.Registry})
-	if e.partitions, err = partitions.NewPartitions(partitions.PartitionsDefault); err != nil {
+	e.settings = queues.NewSettings(queues.SettingsConfig{MaxAge: cfg.Engine.SettingsAge(), Key: e.db.Keys().Current()}, e.store)
+	e.registry = settle.NewRegistry(settle.RegistryConfig{Bytes: int64(cfg.Acks.RegistryMB) << 20, LeasesOnly: !cfg.Acks.Registry})
+	if e.partitions, err = queues.NewPartitions(queues.PartitionsDefault); err != nil {
 		return err
 	}
 	if cfg.Dedup.Cache {
@@ -242,24 +223,24 @@ func (e *engine) buildCaches() (err error) {
 
 func (e *engine) buildPops() (err error) {
 	cfg, flow := e.cfg, e.cfg.Flow
-	e.pops, err = pop.New(pop.Config{
+	e.pops, err = deliver.New(deliver.Config{
 		InitialInterval: flow.InitialInterval, BackoffThreshold: flow.Threshold, BackoffMultiplier: flow.Multiplier, MaxInterval: flow.MaxInterval,
 		PendingGate: flow.PendingGate, MaxParked: flow.MaxParked, SegmentCache: cmp.Or(int64(flow.SegmentCacheMB)<<20, -1),
 		ClaimAlone: !cfg.PopFusion.Enabled, Pace: cfg.PopFusion.MaxPace,
 		AutopilotOff: !cfg.Autopilot.On(), AutopilotBatch: cfg.Autopilot.Batch,
-	}, pop.Deps{
-		Store: pop.DB{Store: e.store, Pool: e.db.DB}, Reader: e.reader, Keys: e.db.Keys(), Admission: e.gate, Hub: e.hub, Rounds: e.rounds, Calls: e.batches,
-		Partitions: e.partitions, Settings: e.settings, HotList: e.hot, Registry: e.registry, DeadLetters: deadletter.NewFiler(e.store, e.reader, e.log),
+	}, deliver.Deps{
+		Store: deliver.DB{Store: e.store, Pool: e.db.DB}, Reader: e.reader, Keys: e.db.Keys(), Admission: e.gate, Hub: e.hub, Rounds: e.rounds, Calls: e.batches,
+		Partitions: e.partitions, Settings: e.settings, HotList: e.hot, Registry: e.registry, DeadLetters: settle.NewFiler(e.store, e.reader, e.log),
 		Forwarder: e.forwarder, Packer: e.packer, Acks: e.rounds, Announcer: e.announcer,
-		Replies: pop.NewBufferPool(budget.NewBudget(cfg.ResponseBytes())), Decoding: budget.NewBudget(cfg.SegmentBytes()),
-		IDs: e.ids, Counters: e.counters, Consumers: polling.NewConsumers(e.store), Maintenance: e.modes.PopMaintenance, Suspensions: e.suspensions,
+		Replies: deliver.NewBufferPool(limits.NewBudget(cfg.ResponseBytes())), Decoding: limits.NewBudget(cfg.SegmentBytes()),
+		IDs: e.ids, Counters: e.counters, Consumers: deliver.NewConsumers(e.store), Maintenance: e.modes.PopMaintenance, Suspensions: e.suspensions,
 		Meter: e.meter("pop"), Logger: e.log,
 	})
 	return err
 }
 
 func (e *engine) buildFetches() (err error) {
-	e.fetches, err = fetch.NewFetcher(fetch.FetchDeps{
+	e.fetches, err = deliver.NewFetcher(deliver.FetchDeps{
 		Store: e.store, Reader: e.reader, Keys: e.db.Keys(), Admission: e.gate, Hub: e.hub, Parking: e.pops,
 		Replies: e.pops.Replies, Decoding: e.pops.Decoding, Maintenance: e.modes.PopMaintenance, Suspensions: e.suspensions,
 		Meter: e.meter("fetch"), Logger: e.log,
@@ -268,8 +249,8 @@ func (e *engine) buildFetches() (err error) {
 }
 
 func (e *engine) buildPoller() (err error) {
-	e.changes, err = poller.NewChanges(poller.ChangesDeps{
-		Store: poller.DB{Pool: e.db.DB}, HotList: e.hot, Wake: e.hub.Wake, Hinted: e.mesh.Sweepers, Waiting: e.pops.Waiters, Topics: e.pops.Topics,
+	e.changes, err = signal.NewChanges(signal.ChangesDeps{
+		Store: signal.DB{Pool: e.db.DB}, HotList: e.hot, Wake: e.hub.Wake, Hinted: e.mesh.Sweepers, Waiting: e.pops.Waiters, Topics: e.pops.Topics,
 		Meter: e.meter("lookout"),
 	})
 	return err
@@ -281,34 +262,34 @@ func (e *engine) poll(ctx context.Context) error {
 	if e.sqs != nil {
 		polls = append(polls, e.sqs.Poll())
 	}
-	return poller.RunPolls(ctx, e.log, polls...)
+	return signal.RunPolls(ctx, e.log, polls...)
 }
 
 func (e *engine) buildAnnouncer() error {
 	// A nil pointer in an interface is not nil, so what is switched off is left out.
-	var hot announce.HotList
+	var hot signal.HotList
 	if e.hot != nil {
 		hot = e.hot
 	}
-	caches := []announce.QueueCache{e.settings, e.backlog, e.keyWatch}
+	caches := []signal.QueueCache{e.settings, e.backlog, e.keyWatch}
 	if e.dedup != nil {
 		caches = append(caches, e.dedup)
 	}
-	e.announcer = &announce.Announcer{
-		Local: announce.Local{
-			Waker: e.hub, HotList: hot, Partitions: e.partitions, Caches: caches, Switches: []announce.Switches{e.modes, e.quotas},
+	e.announcer = &signal.Announcer{
+		Local: signal.Local{
+			Waker: e.hub, HotList: hot, Partitions: e.partitions, Caches: caches, Switches: []signal.Switches{e.modes, e.quotas},
 		},
 		Peers: e.mesh.Peers(e.forwarder),
 	}
 	return nil
 }
 
-func (e *engine) finder() ambiguous.Finder {
-	return ambiguous.Finder{DB: e.db.DB, Store: e.store, Reader: e.reader}
+func (e *engine) finder() produce.Finder {
+	return produce.Finder{DB: e.db.DB, Store: e.store, Reader: e.reader}
 }
 
 func (e *engine) buildPushes() (err error) {
-	fusion := pushfusion.FuserDeps{
+	fusion := produce.FuserDeps{
 		Rounds: e.rounds, Store: e.store, Finder: e.finder(), Settings: e.settings, Packer: e.packer, Reader: e.reader, Admission: e.gate,
 		Announcer: e.announcer, LocalAnnouncer: &e.announcer.Local, Stored: e.hot.Stored, Watermarks: e.dedup, Calls: e.batches,
 		Meter: e.meter("fusion"), Logger: e.log,
@@ -316,18 +297,18 @@ func (e *engine) buildPushes() (err error) {
 	if e.spool != nil {
 		fusion.Watch = e.spool.Watch
 	}
-	e.fuser, err = pushfusion.NewFuser(pushfusion.FuserConfig{BundleMax: e.cfg.Fusion.BundleMax}, fusion)
+	e.fuser, err = produce.NewFuser(produce.FuserConfig{BundleMax: e.cfg.Fusion.BundleMax}, fusion)
 	if err != nil {
 		return err
 	}
-	router := &push.Router{Fuser: e.fuser, Forwarder: e.forwarder, Announcer: e.announcer}
-	deps := push.Deps{
+	router := &produce.Router{Fuser: e.fuser, Forwarder: e.forwarder, Announcer: e.announcer}
+	deps := produce.Deps{
 		Fuser: router, Admission: e.gate, Backlog: e.backlog, IDs: e.ids, Counters: e.counters, Held: e.modes.PushMaintenance, Meter: e.meter("push"),
 	}
 	if e.spool != nil {
 		deps.Fuser, deps.Held = e.spool.Wrap(router), nil
 	}
-	e.pushes, err = push.New(push.Config{Deadline: e.cfg.Engine.PushDeadline}, deps)
+	e.pushes, err = produce.New(produce.Config{Deadline: e.cfg.Engine.PushDeadline}, deps)
 	return err
 }
 
@@ -343,19 +324,19 @@ func (e *engine) buildRounds() (err error) {
 // buildWriters builds acks, keys, timers, and the transactions that combine them.
 func (e *engine) buildWriters() (err error) {
 	cfg := e.cfg
-	ackConfig := ack.Config{Tenancy: cfg.Security.Tenancy()}
+	ackConfig := settle.Config{Tenancy: cfg.Security.Tenancy()}
 	if cfg.Acks.Fusion {
 		ackConfig.SharedTransactions = cfg.Acks.FusionShards
 	}
-	late, filer := ack.NewLateResolver(e.store, e.reader), deadletter.NewFiler(e.store, e.reader, e.log)
-	e.acks, err = ack.New(ackConfig, ack.Deps{
+	late, filer := settle.NewLateResolver(e.store, e.reader), settle.NewFiler(e.store, e.reader, e.log)
+	e.acks, err = settle.New(ackConfig, settle.Deps{
 		Store: e.store, Batches: e.rounds, Registry: e.registry, DeadLetters: filer, Late: late, Admission: e.gate, Announcer: e.announcer,
 		Counters: e.counters, Partitions: e.partitions, Forwarder: e.forwarder, Connected: e.connected.Load, Meter: e.meter("ack"), Logger: e.log,
 	})
 	if err != nil {
 		return err
 	}
-	e.holds = &holds.Holds{
+	e.holds = &admin.Holds{
 		Store: e.store, Reader: e.reader, DeadLetters: filer, Registry: e.registry, Announcer: e.announcer, Counters: e.counters, Logger: e.log,
 	}
 	e.keys, err = kv.New(kv.Config{Limits: kvLimits(cfg), PageLimit: cfg.KV.PrefixLimit, ShedAfter: cfg.KV.ShedAfter, Concurrency: cfg.KVConcurrency()}, kv.Deps{
@@ -364,17 +345,17 @@ func (e *engine) buildWriters() (err error) {
 	if err != nil {
 		return err
 	}
-	edge := timers.NewEdge(timers.Config{MaxPayloadBytes: cfg.Timers.MaxPayloadBytes, MaxOps: cfg.Timers.MaxOps}, e.quotas, mint.NewIDs())
+	edge := timers.NewEdge(timers.Config{MaxPayloadBytes: cfg.Timers.MaxPayloadBytes, MaxOps: cfg.Timers.MaxOps}, e.quotas, produce.NewIDs())
 	e.timers, err = timers.New(timers.Deps{
 		Store: e.keysStore, Edge: edge, Settings: e.settings, Quota: e.quotas, Announcer: e.announcer, Meter: e.meter("timers"),
 	})
 	if err != nil {
 		return err
 	}
-	e.schedules = &schedules.Schedules{
+	e.schedules = &timers.Schedules{
 		Store: e.keysStore, Quota: e.quotas, Settings: e.settings, Keys: e.db.Keys(), MaxPayloadBytes: cfg.Timers.MaxPayloadBytes,
 	}
-	e.replayer = deadletter.NewReplayer(cfg.Engine.PushDeadline, deadletter.ReplayDeps{
+	e.replayer = settle.NewReplayer(cfg.Engine.PushDeadline, settle.ReplayDeps{
 		Store: e.store, Packer: e.packer, Settings: e.settings, IDs: e.ids, Announcer: e.announcer, Counters: e.counters,
 	})
 	// Keys and timers in a transaction count against the same quotas, but use the main pool.
@@ -389,7 +370,7 @@ func (e *engine) buildWriters() (err error) {
 // buildReports builds what operators read: messages, stored metrics and scraped metrics.
 func (e *engine) buildReports() (err error) {
 	cfg := e.cfg
-	e.groups = grouplist.NewGroupList(e.store)
+	e.groups = admin.NewGroupList(e.store)
 	e.browser = browse.New(browse.Config{PreviewBytes: cfg.Browse.PreviewBytes}, browse.Deps{
 		Store: e.store, Reader: e.reader, Keys: e.db.Keys(), Logger: e.log,
 	})
@@ -401,7 +382,7 @@ func (e *engine) buildReports() (err error) {
 	if err != nil {
 		return err
 	}
-	e.scrape, err = scrape.NewScrape(scrape.ScrapeConfig{MaxQueues: cfg.Metrics.MaxQueues}, scrape.ScrapeDeps{
+	e.scrape, err = reports.NewScrape(reports.ScrapeConfig{MaxQueues: cfg.Metrics.MaxQueues}, reports.ScrapeDeps{
 		Store: e.store, Waiting: e.counters.Waiting, Away: e.spool.Away, Meter: e.meter("scrape"), Log: e.log,
 	})
 	return err

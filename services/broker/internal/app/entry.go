@@ -3,12 +3,12 @@ package app
 import (
 	"time"
 
-	"github.com/queenmq/queen/services/broker/internal/engine/admin"
-	"github.com/queenmq/queen/services/broker/internal/engine/entry"
-	"github.com/queenmq/queen/services/broker/internal/engine/findings"
 	"github.com/queenmq/queen/services/broker/internal/engine/messages"
-	"github.com/queenmq/queen/services/broker/internal/engine/tenants"
-	"github.com/queenmq/queen/services/broker/internal/limits/memory"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
+	"github.com/queenmq/queen/services/broker/internal/features/findings"
+	"github.com/queenmq/queen/services/broker/internal/features/tenants"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
 // buildEntry builds what front ends call.
@@ -16,7 +16,7 @@ func (e *engine) buildEntry() error {
 	cfg := e.cfg
 	e.entry = &entry.Gate{
 		TenantsConnect: cfg.Security.TenantClaim != "", Connected: e.connected.Load, Suspensions: e.suspensions, HasSQS: e.store.TenantHasSQS,
-		Memory: memory.NewMemory(memory.MemoryConfig{
+		Memory: limits.NewMemory(limits.MemoryConfig{
 			MaxBodyBytes: cfg.Server.MaxBodyBytes, MaxInflightBytes: cfg.Server.MaxInflightBytes, MaxItemBytes: cfg.ItemBytes(),
 			MaxWaiting: cfg.Budget.MaxWaiting, MaxKVValueBytes: int64(cfg.KV.MaxValueBytes), MaxKVReadBytes: int64(cfg.KV.MaxReadBytes),
 		}, e.pops.Replies.Budget()),

@@ -15,15 +15,13 @@ import (
 	"github.com/queenmq/queen/pkg/pgtest"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/engine/admin"
-	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
-	"github.com/queenmq/queen/services/broker/internal/engine/entry"
-	"github.com/queenmq/queen/services/broker/internal/engine/fetch"
-	"github.com/queenmq/queen/services/broker/internal/engine/holds"
-	"github.com/queenmq/queen/services/broker/internal/engine/pop"
+	"github.com/queenmq/queen/services/broker/internal/deliver"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
-	"github.com/queenmq/queen/services/broker/internal/limits/budget"
+	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/broker/internal/settle"
 )
 
 // frontEnd calls the engine of a running broker as any protocol would.
@@ -70,8 +68,8 @@ func must[T any](f *frontEnd, use func(*entry.Call) (T, error)) (result T) {
 func (f *frontEnd) consume(at admin.Scope, status string) (payloads []string) {
 	f.t.Helper()
 	ctx := f.t.Context()
-	popped := must(f, func(c *entry.Call) (*pop.Result, error) {
-		return f.messages.Pop(ctx, c, pop.Request{Route: pop.Specific, Queue: at.Queue, Partition: wire.DefaultPartition, Query: wire.PopQuery{Group: at.Group}})
+	popped := must(f, func(c *entry.Call) (*deliver.Result, error) {
+		return f.messages.Pop(ctx, c, deliver.Request{Route: deliver.Specific, Queue: at.Queue, Partition: wire.DefaultPartition, Query: wire.PopQuery{Group: at.Group}})
 	})
 	defer popped.Release()
 	for _, m := range popped.Messages() {
@@ -103,7 +101,7 @@ func TestEngineServesWithoutHTTP(t *testing.T) {
 	require.Equal(t, []string{`1{"a":"b"}`, `2`}, f.consume(at, ""))
 	require.Empty(t, f.consume(at, ""))
 
-	fetched := must(f, func(c *entry.Call) (*fetch.FetchResult, error) {
+	fetched := must(f, func(c *entry.Call) (*deliver.FetchResult, error) {
 		return f.messages.Fetch(ctx, c, wire.Fetch{Entries: []wire.FetchEntry{{Queue: at.Queue, Offset: 1}}}, nil)
 	})
 	require.Equal(t, `2`, string(fetched.Entries[0].Messages[0].Payload))
@@ -115,10 +113,10 @@ func TestEngineServesWithoutHTTP(t *testing.T) {
 	})
 	must(f, func(c *entry.Call) (admin.Changed, error) { return f.admin.Pause(ctx, c, at, time.Time{}) })
 	require.Empty(t, f.consume(at, ""), "paused")
-	must(f, func(c *entry.Call) (holds.Skipped, error) { return f.admin.Skip(ctx, c, head, nil) })
+	must(f, func(c *entry.Call) (admin.Skipped, error) { return f.admin.Skip(ctx, c, head, nil) })
 	must(f, func(c *entry.Call) (admin.Changed, error) { return f.admin.Resume(ctx, c, at) })
 	require.Equal(t, []string{`2`}, f.consume(at, wire.AckDLQ))
-	redriven := must(f, func(c *entry.Call) (deadletter.Redriven, error) {
+	redriven := must(f, func(c *entry.Call) (settle.Redriven, error) {
 		return f.admin.Redrive(ctx, c, wire.Redrive{Queue: at.Queue})
 	})
 	require.EqualValues(t, 2, redriven.Replayed)
@@ -174,7 +172,9 @@ func TestEngineRejectsWhatHTTPRejects(t *testing.T) {
 	f, ctx, long := serveTenants(t), t.Context(), strings.Repeat("x", 1025)
 	type call = func(*entry.Call) error
 	pops := func(queue string, q wire.PopQuery) call {
-		return func(c *entry.Call) error { return errorOf(f.messages.Pop(ctx, c, pop.Request{Queue: queue, Query: q})) }
+		return func(c *entry.Call) error {
+			return errorOf(f.messages.Pop(ctx, c, deliver.Request{Queue: queue, Query: q}))
+		}
 	}
 	acks := func(item wire.AckItem) call {
 		return func(c *entry.Call) error {
@@ -266,7 +266,7 @@ func TestEngineAndHTTPShareTheBudgets(t *testing.T) {
 	f.rejects(f.push(1, "q", strings.Repeat("1", 1001), "{}", 413, "QUEEN_MAX_BODY_BYTES allows 1000 bytes"))
 
 	small := f.push(1, "q", "1", "{}", 429, "")
-	var others []*budget.Reservation
+	var others []*limits.Reservation
 	for range 1000 { // small ones, which also fill the reserve
 		others = append(others, new(bounds.Bodies.Reservation()))
 		others[len(others)-1].Set(bounds.Bodies.Size() / 500)

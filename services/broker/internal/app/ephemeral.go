@@ -3,7 +3,7 @@ package app
 import (
 	"time"
 
-	"github.com/queenmq/queen/services/broker/internal/engine/ephemeral"
+	"github.com/queenmq/queen/services/broker/internal/features/ephemeral"
 )
 
 func (e *engine) buildEphemeral() (err error) {

@@ -7,18 +7,16 @@ import (
 	"time"
 
 	"github.com/queenmq/queen/pkg/lifecycle"
-	"github.com/queenmq/queen/services/broker/internal/dbcall/ambiguous"
-	"github.com/queenmq/queen/services/broker/internal/engine/push"
 	"github.com/queenmq/queen/services/broker/internal/peers"
-	"github.com/queenmq/queen/services/broker/internal/peers/forward"
+	"github.com/queenmq/queen/services/broker/internal/produce"
 )
 
 func (e *engine) buildForwarder() (err error) {
 	e.cluster = peers.NewCluster(peers.ClusterConfig{ID: e.cfg.Server.ServerID, Identity: e.cfg.OwnerIdentity()}, e.mesh.Pool(), e.log)
 	keys := e.db.Keys()
-	e.forwarder, err = forward.NewForwarder(forward.ForwarderConfig{
+	e.forwarder, err = peers.NewForwarder(peers.ForwarderConfig{
 		On: e.cfg.Forwards(), Keys: keys.Current().ID() + "/" + strings.Join(slices.Sorted(slices.Values(keys.IDs())), ","),
-	}, forward.ForwarderDeps{Cluster: e.cluster, NewFence: ambiguous.NewFence, Meter: e.meter("forwarding"), Logger: e.log})
+	}, peers.ForwarderDeps{Cluster: e.cluster, NewFence: produce.NewFence, Meter: e.meter("forwarding"), Logger: e.log})
 	return err
 }
 
@@ -28,8 +26,8 @@ func (a *App) addForwarding(g *lifecycle.Group) {
 		return
 	}
 	e := a.engine
-	server := e.forwarder.Serve(forward.Engine{
-		Push: push.Receiver{Fuser: e.fuser, Direct: e.spool.Direct}.Push, Pop: e.pops.ForPeer, Ack: e.acks.ForPeer, Hint: e.mesh.Pool().Deliver,
+	server := e.forwarder.Serve(peers.Engine{
+		Push: produce.Receiver{Fuser: e.fuser, Direct: e.spool.Direct}.Push, Pop: e.pops.ForPeer, Ack: e.acks.ForPeer, Hint: e.mesh.Pool().Deliver,
 		Memory: e.entry.Memory.Bodies, Ready: a.servesPeers, Ping: a.reachesDatabase, Tracer: a.tel.Tracers.Tracer(serviceName),
 	})
 	g.Add(lifecycle.Component{Name: "forwarded calls", Run: server.Run})

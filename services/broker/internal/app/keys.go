@@ -9,8 +9,8 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/services/broker/internal/config"
-	"github.com/queenmq/queen/services/broker/internal/engine/kv"
-	"github.com/queenmq/queen/services/broker/internal/limits/quota"
+	"github.com/queenmq/queen/services/broker/internal/features/kv"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
 const (
@@ -58,9 +58,9 @@ func kvLimits(cfg *config.Config) kv.Limits {
 	}
 }
 
-func quotaConfig(cfg *config.Config) quota.QuotaConfig {
+func quotaConfig(cfg *config.Config) limits.QuotaConfig {
 	c := cfg.KV
-	return quota.QuotaConfig{
+	return limits.QuotaConfig{
 		MaxTenants: c.MaxTenants, Refresh: c.QuotaRefresh, ReleasePercent: c.ReleasePercent, HotPercent: c.HotPercent,
 		Horizon: cfg.Timers.Horizon(), RequireGrant: c.RequireGrant, ExemptDefault: c.ExemptDefault,
 		ReadRate: c.ReadRate, ReadBurst: c.ReadBurst, WriteRate: c.WriteRate, WriteBurst: c.WriteBurst, BrokerRate: c.BrokerRate,

@@ -7,12 +7,12 @@ import (
 	"github.com/queenmq/queen/pkg/buildinfo"
 	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/pkg/opsserver"
-	"github.com/queenmq/queen/services/broker/internal/engine/entry"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/features/sqs/sqsapi"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/routes"
-	"github.com/queenmq/queen/services/broker/internal/sqsapi"
 	"github.com/queenmq/queen/services/broker/web"
 )
 

@@ -1,7 +1,7 @@
 package app
 
 import (
-	"github.com/queenmq/queen/services/broker/internal/engine/spool"
+	"github.com/queenmq/queen/services/broker/internal/features/spool"
 )
 
 // buildSpool builds the disk spool if one is configured. Its gauges exist in any case.

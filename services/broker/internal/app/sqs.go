@@ -1,6 +1,6 @@
 package app
 
-import "github.com/queenmq/queen/services/broker/internal/engine/sqs"
+import "github.com/queenmq/queen/services/broker/internal/features/sqs"
 
 // buildSQS builds the engine of the SQS API, if that is switched on.
 func (e *engine) buildSQS() (err error) {

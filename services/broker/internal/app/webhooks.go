@@ -2,7 +2,7 @@ package app
 
 import (
 	"github.com/queenmq/queen/services/broker/internal/engine/messages"
-	"github.com/queenmq/queen/services/broker/internal/engine/webhooks"
+	"github.com/queenmq/queen/services/broker/internal/features/webhooks"
 )
 
 // buildWebhooks builds the delivery and the administration of webhooks, which consume through consumer.

@@ -15,11 +15,10 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/engine/entry"
-	"github.com/queenmq/queen/services/broker/internal/engine/pop"
+	"github.com/queenmq/queen/services/broker/internal/deliver"
+	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
-	"github.com/queenmq/queen/services/broker/internal/httpapi/reqbody"
 	"github.com/queenmq/queen/services/broker/web"
 )
 
@@ -42,7 +41,7 @@ type Config struct {
 	Addr string
 	// FastPath lets package fastpath serve connections that only push, pop and acknowledge.
 	FastPath bool
-	// BodyTimeout and StallTimeout are passed to reqbody.BodyReader and listener.Config.
+	// BodyTimeout and StallTimeout are passed to BodyReader and listener.Config.
 	BodyTimeout, StallTimeout time.Duration
 	// PopDefaults supplies the parameters that a pop omits.
 	PopDefaults wire.PopDefaults
@@ -54,7 +53,7 @@ type Deps struct {
 	Gate      *entry.Gate
 	Dashboard web.Dashboard // nil if it is switched off
 	// Replies is the buffer pool for response bodies. If it is nil, they are allocated.
-	Replies *pop.BufferPool
+	Replies *deliver.BufferPool
 
 	Log   *slog.Logger
 	Meter metric.Meter
@@ -71,7 +70,7 @@ type API struct {
 
 	echo     *echo.Echo
 	routes   map[routeKey]*Route
-	bodies   reqbody.BodyReader
+	bodies   BodyReader
 	pops     *lru.Cache[string, wire.Pop] // parsed pop queries, by query string
 	metrics  *metrics
 	warnings warnings
@@ -81,7 +80,7 @@ type API struct {
 // New builds an API that has no routes yet. It fails only if a metric instrument cannot be created.
 func New(cfg Config, deps Deps) (a *API, err error) {
 	a = &API{
-		Config: cfg, Deps: deps, echo: echo.New(), routes: map[routeKey]*Route{}, bodies: reqbody.BodyReader{Timeout: cfg.BodyTimeout},
+		Config: cfg, Deps: deps, echo: echo.New(), routes: map[routeKey]*Route{}, bodies: BodyReader{Timeout: cfg.BodyTimeout},
 		outage: rate.Sometimes{First: 1, Interval: outageLogInterval},
 	}
 	a.Server = listener.New(listener.Config{

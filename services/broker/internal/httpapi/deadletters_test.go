@@ -13,10 +13,10 @@ import (
 
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/engine/admin"
-	"github.com/queenmq/queen/services/broker/internal/engine/browse"
-	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
+	"github.com/queenmq/queen/services/broker/internal/features/browse"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/routes"
+	"github.com/queenmq/queen/services/broker/internal/settle"
 )
 
 var aLetter = store.Letter{
@@ -28,8 +28,8 @@ type fakeDeadLetters struct {
 	admin.DeadLetters
 	admin.Mover
 	lookup, move, purge error
-	outcome             deadletter.Moved
-	moves               []deadletter.Move
+	outcome             settle.Moved
+	moves               []settle.Move
 	deadLetters         int64 // number left to purge
 	steps               []int
 }
@@ -57,7 +57,7 @@ func (g *fakeDeadLetters) DLQPurge(_ context.Context, _ store.DLQFilter, rows in
 	return n, g.purge
 }
 
-func (g *fakeDeadLetters) Move(_ context.Context, m deadletter.Move) (deadletter.Moved, error) {
+func (g *fakeDeadLetters) Move(_ context.Context, m settle.Move) (settle.Moved, error) {
 	g.moves = append(g.moves, m)
 	return g.outcome, g.move
 }
@@ -65,7 +65,7 @@ func (g *fakeDeadLetters) Move(_ context.Context, m deadletter.Move) (deadletter
 // setupDeadLetters also returns the paths of the two replay routes.
 func setupDeadLetters(t *testing.T, held bool) (*bundle, *fakeDeadLetters, []string) {
 	t.Helper()
-	g := &fakeDeadLetters{outcome: deadletter.Moved{Replayed: store.Replayed{Result: store.ReplayMoved}}}
+	g := &fakeDeadLetters{outcome: settle.Moved{Replayed: store.Replayed{Result: store.ReplayMoved}}}
 	b := setup(t, func(d *parts) {
 		d.admin.DeadLetters, d.admin.Mover = g, g
 	})
@@ -111,7 +111,7 @@ func TestFailedReplayReportsWhetherTheRowWasRemoved(t *testing.T) {
 func TestConcurrentlyRemovedDeadLetterIsNotFound(t *testing.T) {
 	t.Parallel()
 	b, g, paths := setupDeadLetters(t, false)
-	g.outcome = deadletter.Moved{Replayed: store.Replayed{Result: store.ReplayGone}}
+	g.outcome = settle.Moved{Replayed: store.Replayed{Result: store.ReplayGone}}
 	for _, path := range paths {
 		res, body := b.call("POST", path, "")
 		require.Equal(t, http.StatusNotFound, res.StatusCode, body)

@@ -9,10 +9,9 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/queenmq/queen/pkg/logging"
-	"github.com/queenmq/queen/services/broker/internal/engine/entry"
+	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
-	"github.com/queenmq/queen/services/broker/internal/httpapi/reqbody"
-	"github.com/queenmq/queen/services/broker/internal/limits/memory"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
 // Every response is charged to the budget for responses until its client has read it. Its size is
@@ -33,8 +32,8 @@ type Exchange struct {
 	Call *entry.Call
 
 	api        *API
-	body       *reqbody.Body // nil until it is read
-	size       memory.ResponseSize
+	body       *Body // nil until it is read
+	size       limits.ResponseSize
 	repeatable bool  // errRepeat would be handled
 	needed     int64 // size of the response that was dropped
 }
@@ -46,7 +45,7 @@ func (c *Exchange) Ctx() context.Context { return c.Request().Context() }
 func (c *Exchange) serve(r *Route, handler echo.HandlerFunc) error {
 	defer c.ReleaseBody()
 	c.outliveClient(r)
-	if c.size = r.Size; r.Method != http.MethodGet || r.Size == memory.Precharged {
+	if c.size = r.Size; r.Method != http.MethodGet || r.Size == limits.Precharged {
 		return handler(c)
 	}
 	return c.Repeating(func() error { return handler(c) })
@@ -117,7 +116,7 @@ func (c *Exchange) Repeating(read func() error) error {
 func (c *Exchange) charge(body []byte) error {
 	size := int64(cap(body))
 	switch {
-	case c.size == memory.Precharged:
+	case c.size == limits.Precharged:
 		return nil
 	case len(body) <= listener.BufferBytes: // it is copied to the connection's buffer, so health checks never wait
 		size = 0

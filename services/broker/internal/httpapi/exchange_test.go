@@ -15,8 +15,8 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/engine/pop"
-	"github.com/queenmq/queen/services/broker/internal/limits/budget"
+	"github.com/queenmq/queen/services/broker/internal/deliver"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
 const (
@@ -24,12 +24,12 @@ const (
 	largeResponse  = 12 << 20 // more than a socket buffers; one fits into a tenant's share
 )
 
-func setupResponses(t *testing.T, wait, stall time.Duration) (*bundle, *budget.Budget) {
+func setupResponses(t *testing.T, wait, stall time.Duration) (*bundle, *limits.Budget) {
 	t.Helper()
-	total := budget.NewBudget(responseBudget)
+	total := limits.NewBudget(responseBudget)
 	b := setup(t, func(p *parts) {
 		p.ResponseWait, p.MaxKVValueBytes, p.MaxKVReadBytes = wait, 1<<16, 4<<20
-		p.http.StallTimeout, p.http.FastPath, p.Replies = stall, false, pop.NewBufferPool(total)
+		p.http.StallTimeout, p.http.FastPath, p.Replies = stall, false, deliver.NewBufferPool(total)
 	})
 	page := bytes.Repeat([]byte("1"), largeResponse)
 	b.dlq = func(store.DLQFilter) (store.RawJSON, error) { return page, nil }
@@ -66,7 +66,7 @@ func TestStalledReaderIsCutOffOnlyIfItsMemoryIsNeeded(t *testing.T) {
 	require.Equal(t, 1, strings.Count(res.Header.Get(wire.HeaderWarning), "zebra"), "the read ran twice")
 	require.Error(t, finish())
 
-	b.pop = func(context.Context, pop.Request) ([]byte, error) { return make([]byte, largeResponse), nil }
+	b.pop = func(context.Context, deliver.Request) ([]byte, error) { return make([]byte, largeResponse), nil }
 	finish = stallOn(b, "/api/v1/pop/queue/q")
 	all := total.Reservation()
 	require.NoError(t, all.Grow(t.Context(), responseBudget))

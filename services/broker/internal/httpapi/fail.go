@@ -15,14 +15,12 @@ import (
 
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/engine/admin"
-	"github.com/queenmq/queen/services/broker/internal/engine/entry"
-	"github.com/queenmq/queen/services/broker/internal/engine/pop"
+	"github.com/queenmq/queen/services/broker/internal/deliver"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
-	"github.com/queenmq/queen/services/broker/internal/limits/admission"
-	"github.com/queenmq/queen/services/broker/internal/limits/backlog"
-	"github.com/queenmq/queen/services/broker/internal/limits/memory"
-	"github.com/queenmq/queen/services/broker/internal/limits/quota"
+	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/broker/internal/queues"
 )
 
 // allowPrefix is removed from the Allow header. echo always lists OPTIONS, but the broker responds
@@ -50,11 +48,11 @@ func (c *Exchange) LogFailure(err error) (text, detail string, logged bool) {
 // inRouteFormat converts a temporary rejection by the entry rules to the error that the clients of the
 // route know from any outage.
 func (c *Exchange) inRouteFormat(err error) error {
-	rejection := &wire.Refusal{RetryAfter: admission.RetryAfter, Cause: err}
+	rejection := &wire.Refusal{RetryAfter: limits.RetryAfter, Cause: err}
 	switch {
 	case errors.Is(err, entry.ErrNotConnected):
 		rejection.Reason, rejection.Detail = "connection", entry.NotConnectedText
-	case errors.Is(err, memory.ErrResponses):
+	case errors.Is(err, limits.ErrResponses):
 		rejection.Reason, rejection.Detail = "response_memory", err.Error()
 	default:
 		return err
@@ -63,9 +61,9 @@ func (c *Exchange) inRouteFormat(err error) error {
 	case strings.HasPrefix(path, EphemeralPath):
 		return &wire.EphemeralError{Code: wire.CodeEphemeralUnavailable, Text: rejection.Detail, Cause: err}
 	case strings.HasPrefix(path, "/api/v1/kv"), strings.HasPrefix(path, "/api/v1/resources/kv"):
-		rejection.Code = quota.CodeKVUnavailable
+		rejection.Code = limits.CodeKVUnavailable
 	case strings.HasPrefix(path, "/api/v1/timers"):
-		rejection.Code = quota.CodeTimersUnavailable
+		rejection.Code = limits.CodeTimersUnavailable
 	default:
 		return err
 	}
@@ -91,7 +89,7 @@ func (c *Exchange) fail(err error) {
 		return
 	}
 	switch {
-	case f.rejection != nil && f.code == backlog.CodeQueueFull: // an ephemeral queue has the same code, but no rejection
+	case f.rejection != nil && f.code == queues.CodeQueueFull: // an ephemeral queue has the same code, but no rejection
 		c.SetRetryAfter(f.rejection)
 	case f.rejection != nil:
 		c.reject(f.status, f.rejection)
@@ -132,7 +130,7 @@ func (c *Exchange) SetRetryAfter(r *wire.Refusal) {
 const headerTimersHint = "x-queen-timers-hint"
 
 // retryAfter returns the default value of the Retry-After header.
-func retryAfter() string { return strconv.Itoa(int(admission.RetryAfter / time.Second)) }
+func retryAfter() string { return strconv.Itoa(int(limits.RetryAfter / time.Second)) }
 
 func errorJSON(f failure) []byte {
 	body, err := json.Marshal(errorBody{Error: f.text, Code: f.code, Detail: f.detail})
@@ -189,7 +187,7 @@ func (a *API) logFailure(ctx context.Context, method, route string, place func()
 		}
 		return
 	}
-	if f.status == http.StatusServiceUnavailable || errors.Is(err, pop.ErrFailed) {
+	if f.status == http.StatusServiceUnavailable || errors.Is(err, deliver.ErrFailed) {
 		a.outage.Do(line)
 		return
 	}

@@ -17,8 +17,8 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/pgtest"
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/engine/kv"
-	"github.com/queenmq/queen/services/broker/internal/limits/quota"
+	"github.com/queenmq/queen/services/broker/internal/features/kv"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
 // benchKeys is the number of distinct keys in the benchmark.
@@ -54,7 +54,7 @@ func BenchmarkBatch(b *testing.B) {
 	db, err := pgdb.Open(b.Context(), cfg)
 	require.NoError(b, err)
 	b.Cleanup(db.Close)
-	gate, err := quota.NewQuotas(quota.QuotaConfig{}, quota.QuotaDeps{Store: store.New(db), Meter: noop.Meter{}, Logger: logtest.New(b)})
+	gate, err := limits.NewQuotas(limits.QuotaConfig{}, limits.QuotaDeps{Store: store.New(db), Meter: noop.Meter{}, Logger: logtest.New(b)})
 	require.NoError(b, err)
 	keys, err := kv.New(kv.Config{}, kv.Deps{Store: store.New(db), Gate: gate, Meter: noop.Meter{}})
 	require.NoError(b, err)

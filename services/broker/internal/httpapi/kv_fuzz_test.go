@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/services/broker/internal/limits/quota"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
 // FuzzBatch sends arbitrary bodies to POST /api/v1/kv on a real database. Every response must be a
@@ -31,7 +31,7 @@ func FuzzBatch(f *testing.F) {
 	} {
 		f.Add([]byte(seed))
 	}
-	b, _ := setupKeys(f, quota.QuotaConfig{})
+	b, _ := setupKeys(f, limits.QuotaConfig{})
 	codes := map[int][]string{
 		http.StatusBadRequest:            {"kv_bad_request"},
 		http.StatusRequestEntityTooLarge: {"payload_too_large"},

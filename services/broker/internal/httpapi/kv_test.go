@@ -18,14 +18,14 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/pgtest"
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/engine/kv"
-	"github.com/queenmq/queen/services/broker/internal/limits/quota"
+	"github.com/queenmq/queen/services/broker/internal/features/kv"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
 // keysBundle is an API with the real key service and its own database.
 type keysBundle struct {
 	*bundle
-	quotas *quota.Quotas
+	quotas *limits.Quotas
 }
 
 // failing is a store that counts its calls and fails them with err if that is set.
@@ -50,12 +50,12 @@ func (f *failing) KVNamespaces(ctx context.Context, tenant uuid.UUID) (store.Raw
 	return f.Store.KVNamespaces(ctx, tenant)
 }
 
-func setupKeys(t testing.TB, cfg quota.QuotaConfig) (*keysBundle, *failing) {
+func setupKeys(t testing.TB, cfg limits.QuotaConfig) (*keysBundle, *failing) {
 	t.Helper()
 	b := &keysBundle{}
 	db := store.New(pgtest.New(t))
 	var err error
-	b.quotas, err = quota.NewQuotas(cfg, quota.QuotaDeps{Store: db, Meter: noop.Meter{}, Logger: logtest.New(t)})
+	b.quotas, err = limits.NewQuotas(cfg, limits.QuotaDeps{Store: db, Meter: noop.Meter{}, Logger: logtest.New(t)})
 	require.NoError(t, err)
 	require.NoError(t, b.quotas.Start(t.Context()))
 	faults := &failing{Store: db}
@@ -94,7 +94,7 @@ const batch = "/api/v1/kv"
 
 func TestKeyBatchResultsKeepRequestOrder(t *testing.T) {
 	t.Parallel()
-	b, _ := setupKeys(t, quota.QuotaConfig{})
+	b, _ := setupKeys(t, limits.QuotaConfig{})
 	for _, form := range []string{`[%s]`, ` {"more":1,"operations":[%s]} `} {
 		got := b.members("POST", batch, fmt.Sprintf(form, `{"op":"get","ns":"n","key":"none"},
 			{"op":"incr","ns":"n","key":"c","delta":2,"forever":true},
@@ -113,7 +113,7 @@ func TestKeyBatchResultsKeepRequestOrder(t *testing.T) {
 
 func TestEmptyBatchSkipsTheDatabase(t *testing.T) {
 	t.Parallel()
-	b, faults := setupKeys(t, quota.QuotaConfig{})
+	b, faults := setupKeys(t, limits.QuotaConfig{})
 	b.want("POST", batch, `[]`, 200, `{"results":[]}`)
 	b.want("POST", batch, `{"operations":[]}`, 200, `{"results":[]}`)
 	require.Zero(t, faults.calls)
@@ -121,7 +121,7 @@ func TestEmptyBatchSkipsTheDatabase(t *testing.T) {
 
 func TestSingleKeyRoutes(t *testing.T) {
 	t.Parallel()
-	b, _ := setupKeys(t, quota.QuotaConfig{})
+	b, _ := setupKeys(t, limits.QuotaConfig{})
 	const path = "/api/v1/kv/n1/orders/2024%2Fa%20b"
 	put := b.members("PUT", path, `{"value":{"a":[1]},"ttlSeconds":60,"ignored":true}`, 200)
 	require.Equal(t, "put", put["op"])
@@ -164,7 +164,7 @@ func mustBody(b *keysBundle, method, path, body string) string {
 
 func TestFailedRequiredWriteReturns200(t *testing.T) {
 	t.Parallel()
-	b, _ := setupKeys(t, quota.QuotaConfig{})
+	b, _ := setupKeys(t, limits.QuotaConfig{})
 	first := b.members("PUT", "/api/v1/kv/n/k", `{"value":"old","forever":true}`, 200)
 	want := fmt.Sprintf(`{"ok":false,"reason":"kv_precondition","failedIndex":%%d,"kvReason":"exists","version":%.0f,"value":"old"}`, first["version"])
 	b.want("PUT", "/api/v1/kv/n/k", `{"value":1,"forever":true,"expect":0,"required":true}`, 200, fmt.Sprintf(want, 0))
@@ -178,7 +178,7 @@ func TestFailedRequiredWriteReturns200(t *testing.T) {
 
 func TestMalformedKeyRequestsAreRejected(t *testing.T) {
 	t.Parallel()
-	b, _ := setupKeys(t, quota.QuotaConfig{})
+	b, _ := setupKeys(t, limits.QuotaConfig{})
 	const one, bad = "/api/v1/kv/n/k", "kv_bad_request"
 	for _, tc := range []struct{ method, path, body, reason string }{
 		{"POST", batch, ``, "kv_bad_body"},
@@ -233,7 +233,7 @@ func TestMalformedKeyRequestsAreRejected(t *testing.T) {
 
 func TestConsoleReadsKeys(t *testing.T) {
 	t.Parallel()
-	b, _ := setupKeys(t, quota.QuotaConfig{})
+	b, _ := setupKeys(t, limits.QuotaConfig{})
 	b.want("GET", "/api/v1/resources/kv/namespaces", "", 200, `{"namespaces":[]}`)
 	for i := range 3 {
 		b.members("PUT", fmt.Sprintf("/api/v1/kv/n1/k%d", i), fmt.Sprintf(`{"value":%d,"forever":true}`, i), 200)
@@ -256,7 +256,7 @@ func TestConsoleReadsKeys(t *testing.T) {
 
 func TestSwitchDisablesAndEnablesKeys(t *testing.T) {
 	t.Parallel()
-	b, faults := setupKeys(t, quota.QuotaConfig{})
+	b, faults := setupKeys(t, limits.QuotaConfig{})
 	const path = "/api/v1/system/kv-timers"
 	got := b.members("GET", path, "", 200)
 	for _, name := range []string{"kvEnabled", "timersScheduleEnabled", "timersFireEnabled"} {
@@ -296,9 +296,9 @@ func TestSwitchDisablesAndEnablesKeys(t *testing.T) {
 
 func TestRejectedTenantsGetTheirStatus(t *testing.T) {
 	t.Parallel()
-	b, _ := setupKeys(t, quota.QuotaConfig{RequireGrant: true})
+	b, _ := setupKeys(t, limits.QuotaConfig{RequireGrant: true})
 	b.rejected("GET", "/api/v1/kv/n/k", "", 403, "feature_gated", "")
-	limited, faults := setupKeys(t, quota.QuotaConfig{WriteRate: 1, WriteBurst: 1})
+	limited, faults := setupKeys(t, limits.QuotaConfig{WriteRate: 1, WriteBurst: 1})
 	put := `[{"op":"put","ns":"n","key":"k","value":1,"forever":true}]`
 	var puts []string
 	for i := range 60 { // use up a minute of the rate, so that the limit still applies on a slow machine
@@ -314,7 +314,7 @@ func TestRejectedTenantsGetTheirStatus(t *testing.T) {
 
 func TestKeyDatabaseErrorStatuses(t *testing.T) {
 	t.Parallel()
-	b, faults := setupKeys(t, quota.QuotaConfig{})
+	b, faults := setupKeys(t, limits.QuotaConfig{})
 	raised := func(code, message string) error {
 		return fmt.Errorf("key/value operations: %w", &pgconn.PgError{Severity: "ERROR", Code: code, Message: message})
 	}
@@ -379,5 +379,5 @@ func (f fixed) KVNamespaces(context.Context, uuid.UUID) (store.RawJSON, error) {
 // openGate allows every request.
 type openGate struct{}
 
-func (openGate) KV(uuid.UUID, quota.KVDemand) (*quota.Charge, error) { return nil, nil } //nolint:nilnil // nothing is charged
-func (openGate) KVPoolRejected(bool, bool)                           {}
+func (openGate) KV(uuid.UUID, limits.KVDemand) (*limits.Charge, error) { return nil, nil } //nolint:nilnil // nothing is charged
+func (openGate) KVPoolRejected(bool, bool)                             {}

@@ -14,10 +14,10 @@ import (
 
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/engine/pop"
-	"github.com/queenmq/queen/services/broker/internal/engine/transact"
+	"github.com/queenmq/queen/services/broker/internal/deliver"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
-	"github.com/queenmq/queen/services/broker/internal/limits/admission"
+	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/broker/internal/transact"
 )
 
 func TestPushReturnsOneResultPerItem(t *testing.T) {
@@ -31,8 +31,8 @@ func TestPushReturnsOneResultPerItem(t *testing.T) {
 func TestPopReturnsMessagesOr204(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.pop = func(_ context.Context, req pop.Request) ([]byte, error) {
-		require.Equal(t, pop.Discover, req.Route)
+	b.pop = func(_ context.Context, req deliver.Request) ([]byte, error) {
+		require.Equal(t, deliver.Discover, req.Route)
 		require.Equal(t, "n", req.Query.Namespace)
 		require.Equal(t, 5, req.Query.Batch)
 		require.Equal(t, 30*time.Second, req.Query.Timeout)
@@ -45,7 +45,7 @@ func TestPopReturnsMessagesOr204(t *testing.T) {
 func TestPopQueryCacheIsBounded(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.pop = func(_ context.Context, req pop.Request) ([]byte, error) {
+	b.pop = func(_ context.Context, req deliver.Request) ([]byte, error) {
 		return fmt.Appendf(nil, "%q", req.Query.Group), nil
 	}
 	const path = "/api/v1/pop/queue/q?consumerGroup="
@@ -154,7 +154,7 @@ func TestFailuresHaveOneStatusEach(t *testing.T) {
 	b := setup(t)
 	var cause error
 	b.push = func(context.Context, []wire.PushItem) ([]wire.PushResult, error) { return nil, cause }
-	b.pop = func(context.Context, pop.Request) ([]byte, error) { return nil, cause }
+	b.pop = func(context.Context, deliver.Request) ([]byte, error) { return nil, cause }
 	b.extend = func(string, int) (wire.ExtendResult, error) { return wire.ExtendResult{}, cause }
 	b.run = func(wire.TxRequest) (wire.TxResponse, error) { return wire.TxResponse{}, cause }
 	const (
@@ -169,12 +169,12 @@ func TestFailuresHaveOneStatusEach(t *testing.T) {
 		response           string
 	}{
 		{pool, "GET", "/api/v1/pop/queue/q", "", 503, unreachable},
-		{fmt.Errorf("%w: %w", pop.ErrPool, pool), "GET", "/api/v1/pop/queue/q", "", 503, unreachable},
-		{fmt.Errorf("x: %w", pop.ErrFailed), "GET", "/api/v1/pop/queue/q", "", 500, `{"error":"pop failed"}`},
-		{admission.ErrOverloaded, "GET", "/api/v1/pop/queue/q", "", 429, `{"error":"overloaded, try again later"}`},
-		{admission.ErrOverloaded, "POST", "/api/v1/push", item, 429, `{"error":"overloaded, try again later"}`},
-		{admission.ErrOverloaded, "POST", "/api/v1/ack", `{"transactionId":"t","partitionId":"p"}`, 429, `{"error":"overloaded, try again later"}`},
-		{admission.ErrOverloaded, "POST", "/api/v1/ack/batch", `{"acknowledgments":[]}`, 429, `{"error":"overloaded, try again later"}`},
+		{fmt.Errorf("%w: %w", deliver.ErrPool, pool), "GET", "/api/v1/pop/queue/q", "", 503, unreachable},
+		{fmt.Errorf("x: %w", deliver.ErrFailed), "GET", "/api/v1/pop/queue/q", "", 500, `{"error":"pop failed"}`},
+		{limits.ErrOverloaded, "GET", "/api/v1/pop/queue/q", "", 429, `{"error":"overloaded, try again later"}`},
+		{limits.ErrOverloaded, "POST", "/api/v1/push", item, 429, `{"error":"overloaded, try again later"}`},
+		{limits.ErrOverloaded, "POST", "/api/v1/ack", `{"transactionId":"t","partitionId":"p"}`, 429, `{"error":"overloaded, try again later"}`},
+		{limits.ErrOverloaded, "POST", "/api/v1/ack/batch", `{"acknowledgments":[]}`, 429, `{"error":"overloaded, try again later"}`},
 		{pool, "POST", "/api/v1/lease/l/extend", "{}", 503, unreachable},
 		{errors.New("no luck"), "POST", "/api/v1/lease/l/extend", "{}", 500, `{"error":"renew failed: no luck"}`},
 		{pool, "POST", "/api/v1/transaction", ops, 503, unreachable},
@@ -188,7 +188,7 @@ func TestFailuresHaveOneStatusEach(t *testing.T) {
 	}
 	res, _ := b.call("POST", "/api/v1/push", "")
 	require.Equal(t, 400, res.StatusCode)
-	cause = admission.ErrOverloaded
+	cause = limits.ErrOverloaded
 	res, _ = b.call("POST", "/api/v1/push", item)
 	require.Equal(t, "1", res.Header.Get("Retry-After"))
 	require.Contains(t, b.log.String(), `level=ERROR msg="request failed" method=POST route=/api/v1/transaction status=500 error="secret detail"`)
@@ -229,7 +229,7 @@ func TestClientThatLeavesCancelsItsPop(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	parked, ended := make(chan struct{}), make(chan error, 1)
-	b.pop = func(ctx context.Context, _ pop.Request) ([]byte, error) {
+	b.pop = func(ctx context.Context, _ deliver.Request) ([]byte, error) {
 		close(parked)
 		<-ctx.Done()
 		ended <- ctx.Err()

@@ -12,7 +12,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
-	"github.com/queenmq/queen/services/broker/internal/limits/memory"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
 // metrics holds the request metrics. Label values are bounded, because routes are recorded as
@@ -35,7 +35,7 @@ func durationBuckets() []float64 {
 	return []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60}
 }
 
-func newMetrics(meter metric.Meter, limits *memory.Memory, server *listener.Server) (m *metrics, err error) {
+func newMetrics(meter metric.Meter, limits *limits.Memory, server *listener.Server) (m *metrics, err error) {
 	m = &metrics{}
 	m.duration, err = meter.Float64Histogram("http.server.request.duration", metric.WithUnit("s"),
 		metric.WithDescription("Duration of requests, long polls included."),

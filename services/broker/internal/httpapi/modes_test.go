@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/engine/pop"
-	"github.com/queenmq/queen/services/broker/internal/engine/push"
+	"github.com/queenmq/queen/services/broker/internal/deliver"
+	"github.com/queenmq/queen/services/broker/internal/produce"
 )
 
 const (
@@ -88,7 +88,7 @@ func TestBuffersReportDatabaseHealth(t *testing.T) {
 func TestPopMaintenancePrecedesValidation(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.pop = func(context.Context, pop.Request) ([]byte, error) { return []byte(`{}`), nil }
+	b.pop = func(context.Context, deliver.Request) ([]byte, error) { return []byte(`{}`), nil }
 	paths := []string{
 		"/api/v1/pop/queue/q", "/api/v1/pop/queue/q/partition/p", "/api/v1/pop?namespace=n", "/api/v1/pop", "/api/v1/pop/queue/q?batch=x",
 		"/api/v1/pop/queue/%00", "/api/v1/pop/queue/q?wait=true&timeout=60000",
@@ -111,7 +111,7 @@ func TestPushMaintenanceFailsPushes(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.push = func(_ context.Context, items []wire.PushItem) ([]wire.PushResult, error) {
-		return []wire.PushResult{{TransactionID: "t", QueueName: items[0].Queue, Status: wire.StatusFailed, Error: "held"}}, push.ErrHeld
+		return []wire.PushResult{{TransactionID: "t", QueueName: items[0].Queue, Status: wire.StatusFailed, Error: "held"}}, produce.ErrHeld
 	}
 	b.want("POST", "/api/v1/push", `{"items":[{"queue":"q","payload":1}]}`, http.StatusInternalServerError,
 		`[{"index":0,"message_id":"00000000-0000-0000-0000-000000000000","transaction_id":"t","queueName":"q","status":"failed","error":"held"}]`)

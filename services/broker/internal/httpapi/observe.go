@@ -12,7 +12,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/queenmq/queen/pkg/logging"
-	"github.com/queenmq/queen/services/broker/internal/limits/memory"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
 const (
@@ -38,7 +38,7 @@ func (a *API) observe(next echo.HandlerFunc) echo.HandlerFunc {
 			return nil
 		}
 		if err != nil {
-			c.size = memory.Ordinary // no engine has charged the text of an error
+			c.size = limits.Ordinary // no engine has charged the text of an error
 			c.fail(c.inRouteFormat(err))
 		}
 		a.account(c.Ctx(), c.Path(), c.Request().Method, c.Response().Status, time.Since(began))

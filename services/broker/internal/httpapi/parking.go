@@ -12,7 +12,7 @@ import (
 	"github.com/labstack/echo/v4"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/queenmq/queen/services/broker/internal/engine/pop"
+	"github.com/queenmq/queen/services/broker/internal/deliver"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
 )
 
@@ -26,7 +26,7 @@ var ErrParked = errors.New("parked")
 // WaitingPop is a pop whose result is still to come.
 type WaitingPop interface {
 	// OnResult calls f once with the result, at once if it is available.
-	OnResult(f func(body pop.Buffer, err error))
+	OnResult(f func(body deliver.Buffer, err error))
 	// Cancel ends the wait because the client has disconnected.
 	Cancel()
 }
@@ -51,12 +51,12 @@ type parkedPop struct {
 	route string
 	names func() []slog.Attr
 	began time.Time
-	body  pop.Buffer
+	body  deliver.Buffer
 	err   error
 }
 
 func (p *parkedPop) OnReady(f func()) {
-	p.OnResult(func(body pop.Buffer, err error) {
+	p.OnResult(func(body deliver.Buffer, err error) {
 		p.body, p.err = body, err
 		f()
 	})

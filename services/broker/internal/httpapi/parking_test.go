@@ -23,20 +23,19 @@ import (
 	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
-	"github.com/queenmq/queen/services/broker/internal/cache/settings"
-	"github.com/queenmq/queen/services/broker/internal/engine/mint"
-	"github.com/queenmq/queen/services/broker/internal/engine/pop"
-	"github.com/queenmq/queen/services/broker/internal/fusion/round"
-	"github.com/queenmq/queen/services/broker/internal/fusion/round/roundtest"
+	"github.com/queenmq/queen/services/broker/internal/deliver"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
-	"github.com/queenmq/queen/services/broker/internal/limits/admission"
-	"github.com/queenmq/queen/services/broker/internal/notify/wake"
+	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/broker/internal/produce"
+	"github.com/queenmq/queen/services/broker/internal/queues"
+	"github.com/queenmq/queen/services/broker/internal/round"
+	"github.com/queenmq/queen/services/broker/internal/round/roundtest"
+	"github.com/queenmq/queen/services/broker/internal/signal"
 )
 
 // claims is a fake store that delivers the messages that a test adds to it.
 type claims struct {
-	pop.Store
+	deliver.Store
 	mu   sync.Mutex // protects next and err
 	next []store.Popped
 	err  error
@@ -61,24 +60,24 @@ func (s *claims) QueueSettings(context.Context, uuid.UUID, string) (store.QueueS
 // parking is an API with the real pop service.
 type parking struct {
 	*bundle
-	svc   *pop.Service
+	svc   *deliver.Service
 	store *claims
-	hub   *wake.Hub
+	hub   *signal.Hub
 }
 
 func setupParking(t *testing.T, adjust ...func(*parts)) *parking {
 	t.Helper()
-	p := &parking{store: &claims{}, hub: wake.NewHub()}
-	gate, err := admission.NewAdmission(admission.AdmissionConfig{Slots: 6}, noop.Meter{})
+	p := &parking{store: &claims{}, hub: signal.NewHub()}
+	gate, err := limits.NewAdmission(limits.AdmissionConfig{Slots: 6}, noop.Meter{})
 	require.NoError(t, err)
-	memo, err := partitions.NewPartitions(16)
+	memo, err := queues.NewPartitions(16)
 	require.NoError(t, err)
 	reader, err := segment.NewReader(0)
 	require.NoError(t, err)
-	p.svc, err = pop.New(pop.Config{}, pop.Deps{
-		Store: p.store, Settings: settings.NewSettings(settings.SettingsConfig{}, p.store), Reader: reader, Admission: gate, Hub: p.hub,
+	p.svc, err = deliver.New(deliver.Config{}, deliver.Deps{
+		Store: p.store, Settings: queues.NewSettings(queues.SettingsConfig{}, p.store), Reader: reader, Admission: gate, Hub: p.hub,
 		Rounds:     roundtest.New(t, round.Config{}, gate, roundtest.Store{}),
-		Partitions: memo, IDs: mint.NewIDs(), Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
+		Partitions: memo, IDs: produce.NewIDs(), Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
 	})
 	require.NoError(t, err)
 	p.bundle = setup(t, append(adjust, func(d *parts) { d.messages.Pops = p.svc })...)

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/engine/admin"
-	"github.com/queenmq/queen/services/broker/internal/limits/admission"
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
 // Management calls pass admission control and release their slots.
@@ -56,7 +56,7 @@ func TestManagementCallsAreAdmitted(t *testing.T) {
 func TestManagementCallWithoutASlotReturnsPoolError(t *testing.T) {
 	t.Parallel()
 	b := setup(t, func(d *parts) {
-		d.admin.Admit = func(context.Context) (func(), error) { return nil, admission.ErrOverloaded }
+		d.admin.Admit = func(context.Context) (func(), error) { return nil, limits.ErrOverloaded }
 	})
 	for range 2 * admin.Slots { // a rejected call must release its slot
 		b.want(http.MethodGet, "/api/v1/resources/queues", "", http.StatusServiceUnavailable,

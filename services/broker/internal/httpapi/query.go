@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/engine/entry"
+	"github.com/queenmq/queen/services/broker/internal/entry"
 )
 
 // Consumers repeat the same query, so up to keptQueries parsed queries are cached. Requests longer

@@ -6,8 +6,8 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"github.com/queenmq/queen/services/broker/internal/engine/entry"
-	"github.com/queenmq/queen/services/broker/internal/limits/memory"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
 // Handler serves a request that the guard has admitted. It responds, or returns an error for which the
@@ -19,7 +19,7 @@ type Route struct {
 	Method, Path string
 	Operation    *entry.Operation
 	// Size says how large its responses can be.
-	Size memory.ResponseSize
+	Size limits.ResponseSize
 }
 
 type routeKey struct{ method, path string }

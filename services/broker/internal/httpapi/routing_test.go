@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/services/broker/internal/engine/pop"
+	"github.com/queenmq/queen/services/broker/internal/deliver"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 )
 
@@ -120,7 +120,7 @@ func TestExtraPathSegmentsAreNotFound(t *testing.T) {
 func TestHeadIsServedOnRoutesWithoutSideEffects(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.pop = func(context.Context, pop.Request) ([]byte, error) {
+	b.pop = func(context.Context, deliver.Request) ([]byte, error) {
 		t.Error("HEAD claimed messages")
 		return nil, nil
 	}
@@ -139,28 +139,28 @@ func TestHeadIsServedOnRoutesWithoutSideEffects(t *testing.T) {
 func TestNamesInPathsAreDecodedOnceAfterRouting(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	got := make(chan pop.Request, 1)
-	b.pop = func(_ context.Context, req pop.Request) ([]byte, error) {
+	got := make(chan deliver.Request, 1)
+	b.pop = func(_ context.Context, req deliver.Request) ([]byte, error) {
 		got <- req
 		return nil, nil
 	}
-	for path, want := range map[string]pop.Request{
-		"queue/q":                             {Route: pop.Wildcard, Queue: "q"},
-		"queue/a%2Fb":                         {Route: pop.Wildcard, Queue: "a/b"},
-		"queue/a%20b.c":                       {Route: pop.Wildcard, Queue: "a b.c"},
-		"queue/q%3Fx%23y":                     {Route: pop.Wildcard, Queue: "q?x#y"},
-		"queue/q/partition/x%20y%2Fz":         {Route: pop.Specific, Queue: "q", Partition: "x y/z"},
-		"queue/q/partition/x/y":               {Route: pop.Specific, Queue: "q", Partition: "x/y"},
-		"queue/q/partition/x%2Fy/z%2fw":       {Route: pop.Specific, Queue: "q", Partition: "x/y/z/w"},
-		"queue/q/partition/x/":                {Route: pop.Specific, Queue: "q", Partition: "x/"},
-		"queue/q/partition/100%25":            {Route: pop.Specific, Queue: "q", Partition: "100%"},
-		"queue/q/partition/%2525":             {Route: pop.Specific, Queue: "q", Partition: "%25"},
-		"queue/q/partition/a+b":               {Route: pop.Specific, Queue: "q", Partition: "a+b"},
-		"queue/q/partition/gr%C3%BC%C3%9Fe":   {Route: pop.Specific, Queue: "q", Partition: "grüße"},
-		"queue/q/partition/..%2F..":           {Route: pop.Specific, Queue: "q", Partition: "../.."},
-		"queue/q/partition/":                  {Route: pop.Wildcard, Queue: "q"},
-		"queue/partition/partition/partition": {Route: pop.Specific, Queue: "partition", Partition: "partition"},
-		"queue/a%2Fpartition%2Fb":             {Route: pop.Wildcard, Queue: "a/partition/b"},
+	for path, want := range map[string]deliver.Request{
+		"queue/q":                             {Route: deliver.Wildcard, Queue: "q"},
+		"queue/a%2Fb":                         {Route: deliver.Wildcard, Queue: "a/b"},
+		"queue/a%20b.c":                       {Route: deliver.Wildcard, Queue: "a b.c"},
+		"queue/q%3Fx%23y":                     {Route: deliver.Wildcard, Queue: "q?x#y"},
+		"queue/q/partition/x%20y%2Fz":         {Route: deliver.Specific, Queue: "q", Partition: "x y/z"},
+		"queue/q/partition/x/y":               {Route: deliver.Specific, Queue: "q", Partition: "x/y"},
+		"queue/q/partition/x%2Fy/z%2fw":       {Route: deliver.Specific, Queue: "q", Partition: "x/y/z/w"},
+		"queue/q/partition/x/":                {Route: deliver.Specific, Queue: "q", Partition: "x/"},
+		"queue/q/partition/100%25":            {Route: deliver.Specific, Queue: "q", Partition: "100%"},
+		"queue/q/partition/%2525":             {Route: deliver.Specific, Queue: "q", Partition: "%25"},
+		"queue/q/partition/a+b":               {Route: deliver.Specific, Queue: "q", Partition: "a+b"},
+		"queue/q/partition/gr%C3%BC%C3%9Fe":   {Route: deliver.Specific, Queue: "q", Partition: "grüße"},
+		"queue/q/partition/..%2F..":           {Route: deliver.Specific, Queue: "q", Partition: "../.."},
+		"queue/q/partition/":                  {Route: deliver.Wildcard, Queue: "q"},
+		"queue/partition/partition/partition": {Route: deliver.Specific, Queue: "partition", Partition: "partition"},
+		"queue/a%2Fpartition%2Fb":             {Route: deliver.Wildcard, Queue: "a/partition/b"},
 	} {
 		res, _ := b.call("GET", "/api/v1/pop/"+path, "")
 		require.Equal(t, http.StatusNoContent, res.StatusCode, path)
@@ -221,7 +221,7 @@ func TestNoContentIsBareAndKeepsTheConnection(t *testing.T) {
 func TestPanicFailsOnlyItsRequest(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.pop = func(context.Context, pop.Request) ([]byte, error) { panic("a bug") }
+	b.pop = func(context.Context, deliver.Request) ([]byte, error) { panic("a bug") }
 	b.want("GET", "/api/v1/pop/queue/q", "", http.StatusInternalServerError, `{"error":"internal error"}`)
 	require.Contains(t, b.log.String(), `msg="request handler panicked" method=GET route=/api/v1/pop/queue/:queue panic="a bug" stack="goroutine`)
 	require.Contains(t, b.log.String(), "routing_test.go")

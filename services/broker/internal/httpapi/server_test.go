@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/logtest"
-	"github.com/queenmq/queen/services/broker/internal/engine/pop"
+	"github.com/queenmq/queen/services/broker/internal/deliver"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
 )
 
@@ -20,7 +20,7 @@ func TestStopDrainsRequestsAndClosesConnections(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	parked, wake := make(chan struct{}), make(chan struct{})
-	b.pop = func(context.Context, pop.Request) ([]byte, error) {
+	b.pop = func(context.Context, deliver.Request) ([]byte, error) {
 		close(parked)
 		<-wake
 		return []byte(`{}`), nil
@@ -52,7 +52,7 @@ func TestLeaveClosesConnectionsOnlyAfterAResponse(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	waiting, wake := make(chan struct{}), make(chan struct{})
-	b.pop = func(context.Context, pop.Request) ([]byte, error) {
+	b.pop = func(context.Context, deliver.Request) ([]byte, error) {
 		close(waiting)
 		<-wake
 		return []byte(`{}`), nil
@@ -87,7 +87,7 @@ func TestStopClosesConnectionsAtItsDeadline(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	parked, ended := make(chan struct{}), make(chan struct{})
-	b.pop = func(ctx context.Context, _ pop.Request) ([]byte, error) {
+	b.pop = func(ctx context.Context, _ deliver.Request) ([]byte, error) {
 		close(parked)
 		<-ctx.Done()
 		close(ended)
@@ -114,7 +114,7 @@ func TestPortInUseErrorNamesThePort(t *testing.T) {
 func TestFailureLogNamesQueuePartitionAndGroup(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.pop = func(context.Context, pop.Request) ([]byte, error) { return nil, errors.New("broken") }
+	b.pop = func(context.Context, deliver.Request) ([]byte, error) { return nil, errors.New("broken") }
 	b.want("GET", "/api/v1/pop/queue/q%20r/partition/p/1?consumerGroup=g", "", http.StatusInternalServerError, `{"error":"internal error"}`)
 	require.Contains(t, b.log.String(), `msg="request failed" method=GET route=/api/v1/pop/queue/:queue/partition/* status=500 `+
 		`queue="q r" partition=p/1 group=g error=broken`)

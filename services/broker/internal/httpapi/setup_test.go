@@ -24,16 +24,16 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/engine/admin"
-	"github.com/queenmq/queen/services/broker/internal/engine/entry"
+	"github.com/queenmq/queen/services/broker/internal/deliver"
 	"github.com/queenmq/queen/services/broker/internal/engine/messages"
-	"github.com/queenmq/queen/services/broker/internal/engine/pop"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/fastpath"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/routes"
-	"github.com/queenmq/queen/services/broker/internal/limits/memory"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
 func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
@@ -42,7 +42,7 @@ func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
 // recognisable values.
 type fakes struct {
 	push      func(ctx context.Context, items []wire.PushItem) ([]wire.PushResult, error)
-	pop       func(ctx context.Context, req pop.Request) ([]byte, error)
+	pop       func(ctx context.Context, req deliver.Request) ([]byte, error)
 	ack       func(req wire.AckRequest) []wire.AckResult
 	ackErr    error // fails the whole ack request
 	extend    func(lease string, seconds int) (wire.ExtendResult, error)
@@ -52,7 +52,7 @@ type fakes struct {
 	dlq       func(f store.DLQFilter) (store.RawJSON, error)
 	ping      func(ctx context.Context) error
 	modes     modesFake
-	replies   *pop.BufferPool
+	replies   *deliver.BufferPool
 
 	mu      sync.Mutex // protects changed
 	changed []string
@@ -67,7 +67,7 @@ func newFakes() *fakes {
 			}
 			return rs, nil
 		},
-		pop: func(context.Context, pop.Request) ([]byte, error) { return nil, nil },
+		pop: func(context.Context, deliver.Request) ([]byte, error) { return nil, nil },
 		ack: func(req wire.AckRequest) []wire.AckResult {
 			var rs []wire.AckResult
 			for i, it := range req.Items {
@@ -115,12 +115,12 @@ type (
 func (f pushFake) Push(ctx context.Context, _ uuid.UUID, _ string, items []wire.PushItem) ([]wire.PushResult, error) {
 	return f.push(ctx, items)
 }
-func (f popFake) Begin(ctx context.Context, req pop.Request) (*pop.Result, *pop.Parked, error) {
+func (f popFake) Begin(ctx context.Context, req deliver.Request) (*deliver.Result, *deliver.Parked, error) {
 	body, err := f.pop(ctx, req)
 	if body == nil {
 		return nil, nil, err
 	}
-	return &pop.Result{PopHeader: wire.PopHeader{PartitionsClaimed: 1}, Buffer: f.replies.Charge(body, new(f.replies.Budget().Reservation()))}, nil, err
+	return &deliver.Result{PopHeader: wire.PopHeader{PartitionsClaimed: 1}, Buffer: f.replies.Charge(body, new(f.replies.Budget().Reservation()))}, nil, err
 }
 func (f ackFake) Ack(_ context.Context, _ uuid.UUID, req wire.AckRequest) ([]wire.AckResult, error) {
 	return f.ack(req), f.ackErr
@@ -207,7 +207,7 @@ type bundle struct {
 // parts is what an API is built from. A test may replace any of them.
 type parts struct {
 	httpapi.Deps
-	memory.MemoryConfig
+	limits.MemoryConfig
 	http     httpapi.Config
 	auth     auth.Config
 	tls      *listener.TLSConfig
@@ -222,7 +222,7 @@ func (b *bundle) defaultParts(log *slog.Logger) *parts {
 	b.t.Cleanup(func() { require.NoError(b.t, tel.Shutdown(context.WithoutCancel(b.t.Context()))) })
 	return &parts{
 		Deps:         httpapi.Deps{Log: log, Meter: tel.Meters.Meter(""), Tracers: tel.Tracers, Propagator: tel.Propagator},
-		MemoryConfig: memory.MemoryConfig{MaxBodyBytes: 1 << 20, MaxInflightBytes: 4 << 20},
+		MemoryConfig: limits.MemoryConfig{MaxBodyBytes: 1 << 20, MaxInflightBytes: 4 << 20},
 		http:         httpapi.Config{Addr: "127.0.0.1:0", FastPath: true, PopDefaults: wire.PopDefaults{Timeout: 30e9, SubMode: wire.ModeAll}},
 		messages:     messages.Deps{Pushes: pushFake{b.fakes}, Pops: popFake{b.fakes}, Acks: ackFake{fakes: b.fakes}, Transactions: txFake{b.fakes}},
 		admin: admin.Deps{
@@ -244,7 +244,7 @@ func setup(t testing.TB, adjust ...func(*parts)) *bundle {
 	for _, fn := range adjust {
 		fn(p)
 	}
-	p.Gate = &entry.Gate{Memory: memory.NewMemory(p.MemoryConfig, p.Replies.Budget()), TenantsConnect: p.auth.TenantClaim != "", Connected: func() bool { return true }}
+	p.Gate = &entry.Gate{Memory: limits.NewMemory(p.MemoryConfig, p.Replies.Budget()), TenantsConnect: p.auth.TenantClaim != "", Connected: func() bool { return true }}
 	if p.auth.Enabled {
 		p.Gate.Audit = log
 	}

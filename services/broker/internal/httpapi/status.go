@@ -10,26 +10,22 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/engine/ack"
-	"github.com/queenmq/queen/services/broker/internal/engine/admin"
-	"github.com/queenmq/queen/services/broker/internal/engine/browse"
-	"github.com/queenmq/queen/services/broker/internal/engine/entry"
-	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
-	"github.com/queenmq/queen/services/broker/internal/engine/holds"
-	"github.com/queenmq/queen/services/broker/internal/engine/kv"
-	"github.com/queenmq/queen/services/broker/internal/engine/pop"
-	"github.com/queenmq/queen/services/broker/internal/engine/push"
-	"github.com/queenmq/queen/services/broker/internal/engine/streams"
-	"github.com/queenmq/queen/services/broker/internal/engine/tenants"
-	"github.com/queenmq/queen/services/broker/internal/engine/timers"
-	"github.com/queenmq/queen/services/broker/internal/engine/transact"
-	"github.com/queenmq/queen/services/broker/internal/engine/webhooks"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/broker/internal/deliver"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
+	"github.com/queenmq/queen/services/broker/internal/features/browse"
+	"github.com/queenmq/queen/services/broker/internal/features/kv"
+	"github.com/queenmq/queen/services/broker/internal/features/streams"
+	"github.com/queenmq/queen/services/broker/internal/features/tenants"
+	"github.com/queenmq/queen/services/broker/internal/features/timers"
+	"github.com/queenmq/queen/services/broker/internal/features/webhooks"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
-	"github.com/queenmq/queen/services/broker/internal/httpapi/reqbody"
-	"github.com/queenmq/queen/services/broker/internal/limits/admission"
-	"github.com/queenmq/queen/services/broker/internal/limits/backlog"
-	"github.com/queenmq/queen/services/broker/internal/limits/memory"
-	"github.com/queenmq/queen/services/broker/internal/limits/quota"
+	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/broker/internal/produce"
+	"github.com/queenmq/queen/services/broker/internal/queues"
+	"github.com/queenmq/queen/services/broker/internal/settle"
+	"github.com/queenmq/queen/services/broker/internal/transact"
 )
 
 // statusClientGone is the status of a request that was abandoned because its client
@@ -71,12 +67,12 @@ func classify(err error) failure {
 		code      string
 		malformed *wire.Error
 		filter    *store.BrowseRefused
-		call      *errtext.CallError
-		damaged   *pop.DamagedError
+		call      *dbcall.CallError
+		damaged   *deliver.DamagedError
 		denied    *auth.Error
 		forbidden *entry.ForbiddenError
 		inMemory  *wire.EphemeralError
-		held      *holds.RejectedError
+		held      *admin.RejectedError
 		conflict  *tenants.ConflictError
 		writers   *store.OpenWritersError
 	)
@@ -84,7 +80,7 @@ func classify(err error) failure {
 		code = rejection.Code
 	}
 	noKey, lacksKey := store.MissingKey(err)
-	switchedOff := code == quota.CodeKVDisabled || code == quota.CodeTimersDisabled
+	switchedOff := code == limits.CodeKVDisabled || code == limits.CodeTimersDisabled
 	switch {
 	case errors.As(err, &denied) && denied.Kind == auth.Unauthenticated:
 		return failure{status: http.StatusUnauthorized, text: denied.Text, detail: denied.Detail}
@@ -96,20 +92,20 @@ func classify(err error) failure {
 		return failure{status: http.StatusForbidden, text: forbidden.Error(), detail: forbidden.Detail}
 
 	case store.Suspended(err): // in the same form on every route
-		return failure{status: http.StatusServiceUnavailable, text: errtext.ErrorText(err), code: codeSuspended, detail: errtext.Detail(err)}
+		return failure{status: http.StatusServiceUnavailable, text: dbcall.ErrorText(err), code: codeSuspended, detail: dbcall.Detail(err)}
 	case errors.As(err, &inMemory): // by its code, regardless of its cause
 		return failure{status: cmp.Or(ephemeralStatuses[inMemory.Code], http.StatusInternalServerError), text: inMemory.Text, code: inMemory.Code}
-	case errors.Is(err, reqbody.ErrEncoding):
+	case errors.Is(err, ErrEncoding):
 		return failure{status: http.StatusUnsupportedMediaType, text: err.Error()}
-	case errors.Is(err, push.ErrUnavailable), errors.Is(err, ack.ErrUnavailable): // regardless of their cause
+	case errors.Is(err, produce.ErrUnavailable), errors.Is(err, settle.ErrUnavailable): // regardless of their cause
 		return failure{status: http.StatusServiceUnavailable}
-	case code == backlog.CodeQueueFull:
+	case code == queues.CodeQueueFull:
 		return failure{status: http.StatusTooManyRequests, text: code, code: code, detail: rejection.Detail}
 
 	// Keys and timers, by the code of the rejection.
 	case code == kv.CodeBadRequest, code == timers.CodeBadRequest:
 		return failure{status: http.StatusBadRequest}
-	case code == wire.CodeFeatureGated, code == quota.CodeKVQuota, code == quota.CodeTimersQuota, code == timers.CodeHorizonExceeded,
+	case code == wire.CodeFeatureGated, code == limits.CodeKVQuota, code == limits.CodeTimersQuota, code == timers.CodeHorizonExceeded,
 		switchedOff && rejection.RetryAfter == 0: // inside a transaction, which clients must not retry
 		return failure{status: http.StatusForbidden}
 	case code == CodeConditionFailed:
@@ -118,7 +114,7 @@ func classify(err error) failure {
 		return failure{status: http.StatusRequestEntityTooLarge}
 	case code == wire.CodeRateLimited:
 		return failure{status: http.StatusTooManyRequests}
-	case code == quota.CodeKVUnavailable, code == quota.CodeTimersUnavailable, switchedOff:
+	case code == limits.CodeKVUnavailable, code == limits.CodeTimersUnavailable, switchedOff:
 		return failure{status: http.StatusServiceUnavailable}
 	case rejection != nil:
 		return failure{status: http.StatusInternalServerError}
@@ -158,8 +154,8 @@ func classify(err error) failure {
 		return failure{status: http.StatusBadRequest, text: malformed.Text}
 	case errors.Is(err, admin.ErrInvalid):
 		return failure{status: http.StatusBadRequest}
-	case errors.Is(err, reqbody.ErrCutOff):
-		return failure{status: http.StatusBadRequest, text: "bad body: " + reqbody.ErrCutOff.Error()}
+	case errors.Is(err, ErrCutOff):
+		return failure{status: http.StatusBadRequest, text: "bad body: " + ErrCutOff.Error()}
 	case errors.Is(err, ErrNoRoute):
 		return failure{status: http.StatusNotFound, text: "Not Found", code: "no_such_route"}
 	case errors.Is(err, browse.ErrNotFound):
@@ -172,44 +168,44 @@ func classify(err error) failure {
 		return failure{status: http.StatusNotFound}
 	case errors.Is(err, errMethod):
 		return failure{status: http.StatusMethodNotAllowed, text: errMethod.Error()}
-	case errors.Is(err, reqbody.ErrSlowBody):
-		return failure{status: http.StatusRequestTimeout, text: reqbody.ErrSlowBody.Error()}
-	case errors.Is(err, memory.ErrTooLarge):
-		return failure{status: http.StatusRequestEntityTooLarge, text: memory.ErrTooLarge.Error(), detail: err.Error()}
-	case errors.Is(err, memory.ErrTooManyItems):
+	case errors.Is(err, ErrSlowBody):
+		return failure{status: http.StatusRequestTimeout, text: ErrSlowBody.Error()}
+	case errors.Is(err, limits.ErrTooLarge):
+		return failure{status: http.StatusRequestEntityTooLarge, text: limits.ErrTooLarge.Error(), detail: err.Error()}
+	case errors.Is(err, limits.ErrTooManyItems):
 		return failure{status: http.StatusRequestEntityTooLarge, text: err.Error()}
-	case errors.Is(err, memory.ErrMemoryBusy), errors.Is(err, admission.ErrOverloaded):
+	case errors.Is(err, limits.ErrMemoryBusy), errors.Is(err, limits.ErrOverloaded):
 		return failure{status: http.StatusTooManyRequests, text: "overloaded, try again later"}
-	case errors.Is(err, reqbody.ErrFraming): // last, because it wraps any error of a read
-		return failure{status: http.StatusBadRequest, text: "bad body: " + reqbody.ErrFraming.Error()}
+	case errors.Is(err, ErrFraming): // last, because it wraps any error of a read
+		return failure{status: http.StatusBadRequest, text: "bad body: " + ErrFraming.Error()}
 
 	// Errors of the broker or the database.
 	case errors.Is(err, admin.ErrNotStored), errors.Is(err, admin.ErrMaintenance), errors.Is(err, ErrUnhealthy):
 		return failure{status: http.StatusServiceUnavailable}
-	case errors.Is(err, memory.ErrResponses):
-		return failure{status: http.StatusServiceUnavailable, text: memory.ErrResponses.Error()}
+	case errors.Is(err, limits.ErrResponses):
+		return failure{status: http.StatusServiceUnavailable, text: limits.ErrResponses.Error()}
 	case errors.Is(err, store.ErrLocked):
 		return failure{status: http.StatusServiceUnavailable, text: store.ErrLocked.Error(), detail: lockedDetail}
-	case errors.Is(err, push.ErrHeld), errors.Is(err, admin.ErrProcedure):
+	case errors.Is(err, produce.ErrHeld), errors.Is(err, admin.ErrProcedure):
 		return failure{status: http.StatusInternalServerError}
-	case errors.Is(err, pgdb.ErrPool), errors.Is(err, pop.ErrPool):
-		return failure{status: http.StatusServiceUnavailable, text: errtext.PoolText, detail: errtext.Detail(err)}
+	case errors.Is(err, pgdb.ErrPool), errors.Is(err, deliver.ErrPool):
+		return failure{status: http.StatusServiceUnavailable, text: dbcall.PoolText, detail: dbcall.Detail(err)}
 	case lacksKey:
 		return failure{status: http.StatusServiceUnavailable, text: noKey, code: wire.CodeKeyMissing}
 	case errors.As(err, &damaged):
-		return failure{status: http.StatusInternalServerError, text: pop.ErrFailed.Error(), code: wire.CodeSegmentCorrupt, detail: damaged.Error()}
+		return failure{status: http.StatusInternalServerError, text: deliver.ErrFailed.Error(), code: wire.CodeSegmentCorrupt, detail: damaged.Error()}
 	case errors.Is(err, envelope.ErrUnknownKey):
 		return failure{status: http.StatusServiceUnavailable, text: err.Error(), code: wire.CodeKeyMissing}
 	case errors.Is(err, browse.ErrDecode):
 		return failure{status: http.StatusInternalServerError, text: browse.ErrDecode.Error(), code: wire.CodeSegmentCorrupt}
-	case errors.Is(err, pop.ErrFailed):
-		return databaseFailure(pop.ErrFailed.Error(), err)
+	case errors.Is(err, deliver.ErrFailed):
+		return databaseFailure(deliver.ErrFailed.Error(), err)
 	case errors.Is(err, streams.ErrFailed):
 		return databaseFailure(streams.ErrFailed.Error(), err)
 	case errors.Is(err, transact.ErrFailed):
 		return databaseFailure(transact.ErrFailed.Error(), err)
 	case errors.Is(err, transact.ErrUnknown):
-		return failure{status: http.StatusInternalServerError, text: transact.ErrUnknown.Error(), detail: errtext.Detail(err)}
+		return failure{status: http.StatusInternalServerError, text: transact.ErrUnknown.Error(), detail: dbcall.Detail(err)}
 	case errors.As(err, &call):
 		return databaseFailure(call.Error(), err)
 	}
@@ -218,8 +214,8 @@ func classify(err error) failure {
 
 // databaseFailure is 503 during an outage of the database, and 500 otherwise.
 func databaseFailure(text string, err error) failure {
-	if errtext.Outage(err) {
-		return failure{status: http.StatusServiceUnavailable, text: text, detail: errtext.Detail(err)}
+	if dbcall.Outage(err) {
+		return failure{status: http.StatusServiceUnavailable, text: text, detail: dbcall.Detail(err)}
 	}
 	return failure{status: http.StatusInternalServerError, text: text}
 }
@@ -228,7 +224,7 @@ func databaseFailure(text string, err error) failure {
 // database calls fail, so such errors are not reported as errors of the broker.
 func failureOf(ctx context.Context, err error) failure {
 	f := classify(err)
-	if ctx.Err() != nil && (f.status >= http.StatusInternalServerError || f.status == http.StatusBadRequest && errors.Is(err, reqbody.ErrFraming)) {
+	if ctx.Err() != nil && (f.status >= http.StatusInternalServerError || f.status == http.StatusBadRequest && errors.Is(err, ErrFraming)) {
 		return failure{status: statusClientGone, text: "client closed the request"}
 	}
 	if f.code != codeSuspended {

@@ -21,9 +21,9 @@ import (
 	"github.com/queenmq/queen/pkg/pgtest"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/engine/mint"
-	"github.com/queenmq/queen/services/broker/internal/engine/timers"
-	"github.com/queenmq/queen/services/broker/internal/limits/quota"
+	"github.com/queenmq/queen/services/broker/internal/features/timers"
+	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/broker/internal/produce"
 )
 
 // timersFake returns a description of each call as its result.
@@ -210,10 +210,10 @@ func (noopAnnouncer) TimerDue(time.Time, time.Duration) {}
 // newTimers returns the real timer service on a database.
 func newTimers(t testing.TB, db *store.Store) *timers.Service {
 	t.Helper()
-	keeper, err := quota.NewQuotas(quota.QuotaConfig{}, quota.QuotaDeps{Store: db, Meter: noop.Meter{}, Logger: logtest.New(t)})
+	keeper, err := limits.NewQuotas(limits.QuotaConfig{}, limits.QuotaDeps{Store: db, Meter: noop.Meter{}, Logger: logtest.New(t)})
 	require.NoError(t, err)
 	s, err := timers.New(timers.Deps{
-		Store: db, Edge: timers.NewEdge(timers.Config{}, keeper, mint.NewIDs()), Quota: keeper, Announcer: noopAnnouncer{}, Meter: noop.Meter{},
+		Store: db, Edge: timers.NewEdge(timers.Config{}, keeper, produce.NewIDs()), Quota: keeper, Announcer: noopAnnouncer{}, Meter: noop.Meter{},
 	})
 	require.NoError(t, err)
 	return s

@@ -15,7 +15,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/pkg/hints"
-	"github.com/queenmq/queen/services/broker/internal/limits/budget"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
 // joinTimeout bounds the wait of a starting broker for peers that do not respond.
@@ -60,7 +60,7 @@ type Cluster struct {
 
 	handlers  http.ServeMux
 	protocols map[string]func(*http.Server, *tls.Conn, http.Handler)
-	incoming  *budget.Budget // for the requests of peers
+	incoming  *limits.Budget // for the requests of peers
 	transport *http.Transport
 	server    *http.Server
 	serving   sync.WaitGroup
@@ -70,7 +70,7 @@ type Cluster struct {
 // if the mesh is off.
 func NewCluster(cfg ClusterConfig, pool *hints.Pool, log *slog.Logger) *Cluster {
 	cfg.Identity = strconv.FormatUint(xxhash.Sum64String(cfg.Identity), 16) // the metadata of a member must be short
-	c := &Cluster{cfg: cfg, pool: pool, log: log, changed: make(chan struct{}, 1), incoming: budget.NewBudget(incomingBytes)}
+	c := &Cluster{cfg: cfg, pool: pool, log: log, changed: make(chan struct{}, 1), incoming: limits.NewBudget(incomingBytes)}
 	c.protocols = map[string]func(*http.Server, *tls.Conn, http.Handler){}
 	c.view.Store(&view{})
 	c.setOwners(nil)

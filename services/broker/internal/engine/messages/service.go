@@ -12,10 +12,9 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/engine/entry"
-	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
-	"github.com/queenmq/queen/services/broker/internal/engine/fetch"
-	"github.com/queenmq/queen/services/broker/internal/engine/pop"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/broker/internal/deliver"
+	"github.com/queenmq/queen/services/broker/internal/entry"
 )
 
 // Pusher stores messages. It must not read the items' payloads after it returns, because the next
@@ -39,14 +38,14 @@ type Transactor interface {
 
 // Popper returns either the result of a pop or a handle to the waiting pop.
 type Popper interface {
-	Begin(ctx context.Context, req pop.Request) (*pop.Result, *pop.Parked, error)
+	Begin(ctx context.Context, req deliver.Request) (*deliver.Result, *deliver.Parked, error)
 }
 
 // Deps holds the dependencies of a Service.
 type Deps struct {
 	Pushes       Pusher
 	Pops         Popper
-	Fetches      *fetch.Fetcher
+	Fetches      *deliver.Fetcher
 	Acks         Acker
 	Transactions Transactor
 	PopDefaults  wire.PopDefaults
@@ -58,8 +57,8 @@ type Service struct{ deps Deps }
 // New builds a Service.
 func New(deps Deps) *Service { return &Service{deps} }
 
-// Push stores messages and returns a result for each, also along with push.ErrHeld and
-// push.ErrUnavailable.
+// Push stores messages and returns a result for each, also along with produce.ErrHeld and
+// produce.ErrUnavailable.
 func (s *Service) Push(ctx context.Context, call *entry.Call, items []wire.PushItem) ([]wire.PushResult, error) {
 	if err := call.AdmitPush(ctx, items); err != nil {
 		return nil, err
@@ -69,7 +68,7 @@ func (s *Service) Push(ctx context.Context, call *entry.Call, items []wire.PushI
 }
 
 // Pop leases messages of the caller's tenant. The caller releases the result.
-func (s *Service) Pop(ctx context.Context, call *entry.Call, req pop.Request) (*pop.Result, error) {
+func (s *Service) Pop(ctx context.Context, call *entry.Call, req deliver.Request) (*deliver.Result, error) {
 	result, parked, err := s.BeginPop(ctx, call, req)
 	if parked != nil {
 		return parked.Wait(ctx)
@@ -81,11 +80,11 @@ func (s *Service) Pop(ctx context.Context, call *entry.Call, req pop.Request) (*
 var ErrNoLabels = entry.Invalid("namespace or task is required")
 
 // BeginPop is like Pop, but returns a handle if the pop has to wait, so that it needs no goroutine.
-func (s *Service) BeginPop(ctx context.Context, call *entry.Call, req pop.Request) (*pop.Result, *pop.Parked, error) {
+func (s *Service) BeginPop(ctx context.Context, call *entry.Call, req deliver.Request) (*deliver.Result, *deliver.Parked, error) {
 	if err := call.AdmitPop(ctx, req.Queue, req.Partition, &req.Query, s.deps.PopDefaults); err != nil {
 		return nil, nil, err
 	}
-	if req.Route == pop.Discover && req.Query.Namespace == "" && req.Query.Task == "" {
+	if req.Route == deliver.Discover && req.Query.Namespace == "" && req.Query.Task == "" {
 		return nil, nil, ErrNoLabels
 	}
 	req.Tenant = call.Tenant
@@ -94,15 +93,15 @@ func (s *Service) BeginPop(ctx context.Context, call *entry.Call, req pop.Reques
 }
 
 // Fetch reads partitions from an offset. The encoder may be nil. The caller releases the result.
-func (s *Service) Fetch(ctx context.Context, call *entry.Call, req wire.Fetch, encoder fetch.FetchEncoder) (*fetch.FetchResult, error) {
+func (s *Service) Fetch(ctx context.Context, call *entry.Call, req wire.Fetch, encoder deliver.FetchEncoder) (*deliver.FetchResult, error) {
 	if err := call.AdmitFetch(&req); err != nil {
 		return nil, err
 	}
 	result, err := s.deps.Fetches.Fetch(ctx, call.Tenant, req, encoder)
-	return result, errtext.Failed("fetch", err)
+	return result, dbcall.Failed("fetch", err)
 }
 
-// Ack acknowledges messages and returns a result for each, also along with ack.ErrUnavailable.
+// Ack acknowledges messages and returns a result for each, also along with settle.ErrUnavailable.
 func (s *Service) Ack(ctx context.Context, call *entry.Call, req wire.AckRequest) ([]wire.AckResult, error) {
 	if err := call.AdmitAcks(ctx, req); err != nil {
 		return nil, err
@@ -117,7 +116,7 @@ func (s *Service) Extend(ctx context.Context, call *entry.Call, lease string, se
 		return wire.ExtendResult{LeaseID: lease}, err
 	}
 	result, err := s.deps.Acks.Extend(ctx, call.Tenant, lease, min(max(seconds, 1), math.MaxInt32))
-	return result, errtext.Failed("renew", err)
+	return result, dbcall.Failed("renew", err)
 }
 
 // CheckLeases returns the state of each lease: held, paused or ended.
@@ -126,7 +125,7 @@ func (s *Service) CheckLeases(ctx context.Context, call *entry.Call, leases []st
 		return nil, err
 	}
 	states, err := s.deps.Acks.LeaseStates(ctx, call.Tenant, leases)
-	return states, errtext.Failed("check leases", err)
+	return states, dbcall.Failed("check leases", err)
 }
 
 // Isolate records that a consumer handles nothing but the message of a lease, and returns the lease's state.
@@ -138,7 +137,7 @@ func (s *Service) Isolate(ctx context.Context, call *entry.Call, lease store.Cur
 	if errors.Is(err, store.ErrSeveralMessages) {
 		return "", entry.Invalid("%v; only a single message, such as a suspect, can be isolated", err)
 	}
-	return state, errtext.Failed("isolate", err)
+	return state, dbcall.Failed("isolate", err)
 }
 
 // Transact runs pushes, acks and operations on keys and timers atomically.

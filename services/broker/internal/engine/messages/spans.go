@@ -8,7 +8,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/engine/pop"
+	"github.com/queenmq/queen/services/broker/internal/deliver"
 )
 
 // describePush adds the number of messages to the request's span, and the queue and partition if
@@ -38,7 +38,7 @@ func partition(name string) attribute.KeyValue {
 }
 
 // describePop adds the group, queue and partition of a pop to the request's span.
-func describePop(ctx context.Context, req *pop.Request) {
+func describePop(ctx context.Context, req *deliver.Request) {
 	span := trace.SpanFromContext(ctx)
 	if !span.IsRecording() {
 		return

@@ -1,6 +1,6 @@
 package auth
 
-import "github.com/queenmq/queen/services/broker/internal/engine/entry"
+import "github.com/queenmq/queen/services/broker/internal/entry"
 
 // Kind says why a request is rejected.
 type Kind int

@@ -8,7 +8,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/engine/entry"
+	"github.com/queenmq/queen/services/broker/internal/entry"
 )
 
 // HeaderTenant is the header that names the tenant of a request, in net/http's spelling.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/queenmq/queen/services/broker/internal/engine/entry"
+	"github.com/queenmq/queen/services/broker/internal/entry"
 )
 
 // Values is a setting that holds one value, or several as a JSON array of strings. It has no

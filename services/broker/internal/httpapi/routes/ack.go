@@ -5,8 +5,8 @@ import (
 	"net/http"
 
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/engine/ack"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
+	"github.com/queenmq/queen/services/broker/internal/settle"
 )
 
 // ack handles POST /api/v1/ack.
@@ -23,7 +23,7 @@ func (a *api) serveAck(c *httpapi.Exchange, read func([]byte) (wire.AckRequest, 
 	results, err := a.Messages.Ack(c.Ctx(), c.Call, req)
 	status := http.StatusOK
 	switch {
-	case errors.Is(err, ack.ErrUnavailable):
+	case errors.Is(err, settle.ErrUnavailable):
 		status = c.FailedStatus(err)
 	case err != nil:
 		return err

@@ -11,11 +11,11 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/engine/admin"
-	"github.com/queenmq/queen/services/broker/internal/engine/browse"
-	"github.com/queenmq/queen/services/broker/internal/engine/entry"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
+	"github.com/queenmq/queen/services/broker/internal/features/browse"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
-	"github.com/queenmq/queen/services/broker/internal/limits/memory"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
 // Browser renders stored messages as JSON.
@@ -40,11 +40,11 @@ func (a *api) addBrowseRoutes() {
 	filters := func(more string) *wire.Names {
 		return wire.NewNames("queue", "partition", "namespace", "ns", "task", "status", "from", "to", "limit", more, "after", "contains", "header")
 	}
-	a.readWith("/api/v1/messages", entry.Read, filters("offset").Ignoring("consumerGroup"), a.listMessages).Size = memory.Bulky
-	a.readWith("/api/v1/messages/search", entry.Read, filters("transactionId"), a.searchMessages).Size = memory.Bulky
-	a.readWith("/api/v1/partitions/messages", entry.Read, wire.NewNames("queue", "partition", "start", "limit", "contains", "header"), a.listPartitionMessages).Size = memory.Bulky
-	a.readWith("/api/v1/partitions/messages/:offset", entry.Read, wire.NewNames("queue", "partition"), a.getPartitionMessage).Size = memory.Bulky
-	a.read("/api/v1/messages/:partitionId/:transactionId", entry.Read, a.getMessage).Size = memory.Bulky
+	a.readWith("/api/v1/messages", entry.Read, filters("offset").Ignoring("consumerGroup"), a.listMessages).Size = limits.Bulky
+	a.readWith("/api/v1/messages/search", entry.Read, filters("transactionId"), a.searchMessages).Size = limits.Bulky
+	a.readWith("/api/v1/partitions/messages", entry.Read, wire.NewNames("queue", "partition", "start", "limit", "contains", "header"), a.listPartitionMessages).Size = limits.Bulky
+	a.readWith("/api/v1/partitions/messages/:offset", entry.Read, wire.NewNames("queue", "partition"), a.getPartitionMessage).Size = limits.Bulky
+	a.read("/api/v1/messages/:partitionId/:transactionId", entry.Read, a.getMessage).Size = limits.Bulky
 	a.Add(http.MethodDelete, "/api/v1/messages/:partitionId/:transactionId", entry.DeleteItem, rejectingQuery(rejectingBody(a.deleteDeadLetters)))
 	a.Add(http.MethodPost, "/api/v1/messages/:partitionId/:transactionId/retry", entry.Replay, rejectingQuery(rejectingBody(a.retryDeadLetter)))
 }

@@ -7,10 +7,10 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/engine/admin"
-	"github.com/queenmq/queen/services/broker/internal/engine/entry"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
-	"github.com/queenmq/queen/services/broker/internal/limits/memory"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
 // DeadLetters is the part of the store that lists dead letters.
@@ -29,7 +29,7 @@ const (
 )
 
 func (a *api) addDeadLetterRoutes() {
-	a.readWith("/api/v1/dlq", entry.Read, dlqNames("limit", "offset", "after"), a.listDeadLetters).Size = memory.Bulky
+	a.readWith("/api/v1/dlq", entry.Read, dlqNames("limit", "offset", "after"), a.listDeadLetters).Size = limits.Bulky
 	a.readWith("/api/v1/dlq/summary", entry.Read, dlqNames("limit"), a.summariseDeadLetters)
 	a.Add(http.MethodDelete, "/api/v1/dlq", entry.Purge, rejectingBody(withQuery(dlqNames("dryRun").Strict(), a.purgeDeadLetters)))
 	a.Add(http.MethodDelete, "/api/v1/dlq/:id", entry.DeleteItem, rejectingQuery(rejectingBody(a.deleteDeadLetter)))

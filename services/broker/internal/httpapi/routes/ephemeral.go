@@ -10,11 +10,11 @@ import (
 
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/engine/admin"
-	"github.com/queenmq/queen/services/broker/internal/engine/entry"
-	"github.com/queenmq/queen/services/broker/internal/engine/ephemeral"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
+	"github.com/queenmq/queen/services/broker/internal/features/ephemeral"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
-	"github.com/queenmq/queen/services/broker/internal/limits/memory"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
 var (
@@ -25,13 +25,13 @@ var (
 func (a *api) addEphemeralRoutes() {
 	const root = httpapi.EphemeralPath
 	a.route(http.MethodPost, root+"/push", entry.PushEphemeral, withEphemeralCode(a.ephemeralPush))
-	a.Add(http.MethodGet, root+"/pop", entry.Pop, withEphemeralCode(a.ephemeralPop)).Size = memory.Precharged
+	a.Add(http.MethodGet, root+"/pop", entry.Pop, withEphemeralCode(a.ephemeralPop)).Size = limits.Precharged
 	a.route(http.MethodPost, root+"/ack", entry.AckEphemeral, withEphemeralCode(a.ephemeralAck))
 	a.route(http.MethodPost, root+"/configure", entry.Configure, withEphemeralCode(a.ephemeralConfigure))
 	a.Add(http.MethodPost, root+"/reset", entry.ClearEphemeral, withEphemeralCode(rejectingQuery(a.ephemeralReset)))
 	a.Add(http.MethodDelete, root+"/queue/:queue", entry.ClearEphemeral, withEphemeralCode(rejectingQuery(rejectingBody(a.ephemeralDelete))))
-	a.AddRead(root+"/queues", entry.Read, withEphemeralCode(withQuery(ephemeralListNames, a.ephemeralList))).Size = memory.Medium
-	a.AddRead(root+"/queues/:queue/depth", entry.Read, withEphemeralCode(withQuery(ephemeralDepthNames, a.ephemeralDepth))).Size = memory.Medium
+	a.AddRead(root+"/queues", entry.Read, withEphemeralCode(withQuery(ephemeralListNames, a.ephemeralList))).Size = limits.Medium
+	a.AddRead(root+"/queues/:queue/depth", entry.Read, withEphemeralCode(withQuery(ephemeralDepthNames, a.ephemeralDepth))).Size = limits.Medium
 	a.read("/api/v1/system/ephemeral", entry.Operate, a.ephemeralStatus)
 	a.route(http.MethodPost, "/api/v1/system/ephemeral", entry.Operate, a.ephemeralSwitch)
 }

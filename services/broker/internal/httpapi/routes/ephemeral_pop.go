@@ -10,8 +10,8 @@ import (
 
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/engine/ephemeral"
-	"github.com/queenmq/queen/services/broker/internal/engine/pop"
+	"github.com/queenmq/queen/services/broker/internal/deliver"
+	"github.com/queenmq/queen/services/broker/internal/features/ephemeral"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 )
 
@@ -41,9 +41,9 @@ func (a *api) ephemeralPop(c *httpapi.Exchange) error {
 
 // ephemeralBody returns the body for the outcome of a pop. Brokers forward messages in the JSON that
 // clients get, so those are passed on unchanged.
-func ephemeralBody(p *ephemeral.Popped, err error) (pop.Buffer, error) {
+func ephemeralBody(p *ephemeral.Popped, err error) (deliver.Buffer, error) {
 	if p == nil {
-		return pop.Buffer{}, err
+		return deliver.Buffer{}, err
 	}
 	if !p.Forwarded {
 		p.Buffer.Bytes = wire.AppendEphemeralPop(p.Buffer.Bytes, p.Queue, p.Epoch, p.Messages)
@@ -52,7 +52,7 @@ func ephemeralBody(p *ephemeral.Popped, err error) (pop.Buffer, error) {
 }
 
 // awaitEphemeralPop runs a pop, and parks its connection if it waits longer than httpapi.ParkAfter.
-func (a *api) awaitEphemeralPop(c *httpapi.Exchange, req wire.EphemeralPop) (pop.Buffer, error) {
+func (a *api) awaitEphemeralPop(c *httpapi.Exchange, req wire.EphemeralPop) (deliver.Buffer, error) {
 	began, ctx, by := time.Now(), c.Ctx(), ephemeralCaller(c)
 	if req.Wait <= httpapi.ParkAfter || !c.CanPark() {
 		return ephemeralBody(a.Ephemeral.Pop(ctx, by, req))
@@ -74,7 +74,7 @@ func (a *api) awaitEphemeralPop(c *httpapi.Exchange, req wire.EphemeralPop) (pop
 		case <-timer.C:
 			attrs := func() []slog.Attr { return []slog.Attr{slog.String(logging.KeyQueue, req.Queue)} }
 			if c.Park(p, attrs, began) {
-				return pop.Buffer{}, httpapi.ErrParked
+				return deliver.Buffer{}, httpapi.ErrParked
 			}
 		}
 	}
@@ -84,14 +84,14 @@ func (a *api) awaitEphemeralPop(c *httpapi.Exchange, req wire.EphemeralPop) (pop
 type runningPop struct {
 	cancel context.CancelFunc
 	done   chan struct{} // closed when body and err are set
-	body   pop.Buffer
+	body   deliver.Buffer
 	err    error
 
 	mu      sync.Mutex // protects respond and the closing of done
-	respond func(body pop.Buffer, err error)
+	respond func(body deliver.Buffer, err error)
 }
 
-func (p *runningPop) finish(body pop.Buffer, err error) {
+func (p *runningPop) finish(body deliver.Buffer, err error) {
 	p.cancel()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -103,7 +103,7 @@ func (p *runningPop) finish(body pop.Buffer, err error) {
 }
 
 // OnResult implements httpapi.WaitingPop.
-func (p *runningPop) OnResult(f func(body pop.Buffer, err error)) {
+func (p *runningPop) OnResult(f func(body deliver.Buffer, err error)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	select {

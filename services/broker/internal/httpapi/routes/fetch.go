@@ -4,7 +4,7 @@ import (
 	"net/http"
 
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/engine/fetch"
+	"github.com/queenmq/queen/services/broker/internal/deliver"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 )
 
@@ -27,13 +27,13 @@ func (a *api) fetch(c *httpapi.Exchange) error {
 // fetchJSON renders the response to a fetch.
 type fetchJSON struct{}
 
-// Append implements fetch.FetchEncoder.
+// Append implements deliver.FetchEncoder.
 func (fetchJSON) Append(dst []byte, first bool, m *wire.FetchRecord) []byte {
 	return wire.AppendFetchRecord(dst, first, m)
 }
 
-// Finish implements fetch.FetchEncoder.
-func (fetchJSON) Finish(dst []byte, r *fetch.FetchResult) []byte {
+// Finish implements deliver.FetchEncoder.
+func (fetchJSON) Finish(dst []byte, r *deliver.FetchResult) []byte {
 	entries := make([]wire.FetchResult, len(r.Entries))
 	for i := range entries {
 		entries[i] = r.Entries[i].FetchResult

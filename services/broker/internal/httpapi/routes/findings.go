@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/engine/entry"
-	"github.com/queenmq/queen/services/broker/internal/engine/findings"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/features/findings"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 )
 

@@ -12,9 +12,9 @@ import (
 	"github.com/queenmq/queen/pkg/collector"
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/pgdb"
-	"github.com/queenmq/queen/services/broker/internal/engine/entry"
+	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
-	"github.com/queenmq/queen/services/broker/internal/limits/memory"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
 // engine is the label that clients and dashboards of the original system know.
@@ -32,7 +32,7 @@ func (a *api) addHealthRoutes() {
 	a.read("/health", entry.ReadPublic, a.health)
 	a.read("/status", entry.ReadBroker, a.status)
 	a.read("/metrics", entry.ReadMetrics, a.counters)
-	a.read("/metrics/prometheus", entry.ReadMetrics, a.prometheus).Size = memory.Medium
+	a.read("/metrics/prometheus", entry.ReadMetrics, a.prometheus).Size = limits.Medium
 }
 
 type healthBody struct {

@@ -13,12 +13,10 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/engine/entry"
-	"github.com/queenmq/queen/services/broker/internal/engine/kv"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/features/kv"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
-	"github.com/queenmq/queen/services/broker/internal/httpapi/reqbody"
-	"github.com/queenmq/queen/services/broker/internal/limits/admission"
-	"github.com/queenmq/queen/services/broker/internal/limits/memory"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
 // Reasons for rejecting a request on keys before it reaches the engine.
@@ -223,13 +221,13 @@ func kvBody(c *httpapi.Exchange) ([]byte, error) {
 	switch {
 	case errors.As(err, &bad):
 		err = badKV(kv.ReasonBadBody, bad.Text)
-	case errors.Is(err, reqbody.ErrEncoding):
+	case errors.Is(err, httpapi.ErrEncoding):
 		err = &wire.Refusal{Code: kv.CodeBadRequest, Reason: kv.ReasonBadBody, Detail: err.Error(), Cause: err}
-	case errors.Is(err, memory.ErrTooLarge):
+	case errors.Is(err, limits.ErrTooLarge):
 		err = &wire.Refusal{Code: wire.CodePayloadTooLarge, Reason: reasonBodySize, Detail: err.Error()}
-	case errors.Is(err, memory.ErrMemoryBusy):
-		err = &wire.Refusal{Code: wire.CodeRateLimited, Reason: reasonBodiesBusy, Detail: err.Error(), RetryAfter: admission.RetryAfter}
-	case errors.Is(err, reqbody.ErrCutOff), errors.Is(err, reqbody.ErrFraming):
+	case errors.Is(err, limits.ErrMemoryBusy):
+		err = &wire.Refusal{Code: wire.CodeRateLimited, Reason: reasonBodiesBusy, Detail: err.Error(), RetryAfter: limits.RetryAfter}
+	case errors.Is(err, httpapi.ErrCutOff), errors.Is(err, httpapi.ErrFraming):
 		err = badKV(kv.ReasonBadBody, err.Error())
 	}
 	return body, err

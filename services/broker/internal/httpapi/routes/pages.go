@@ -9,8 +9,8 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/engine/entry"
-	"github.com/queenmq/queen/services/broker/internal/engine/grouplist"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 )
 
@@ -101,15 +101,15 @@ func (a *api) retentionPage(c *httpapi.Exchange, p *wire.Fields) error {
 }
 
 // groupPage handles GET /api/v1/resources/consumer-groups.
-func (a *api) groupPage(list *grouplist.GroupList) queryHandler {
+func (a *api) groupPage(list *admin.GroupList) queryHandler {
 	return func(c *httpapi.Exchange, p *wire.Fields) error {
-		q := grouplist.GroupQuery{
+		q := admin.GroupQuery{
 			Queue: p.Name("queue", wire.KindQueue), Group: p.Name(wire.KindGroup, wire.KindGroup), Contains: nameFilter(p),
-			State: p.Word("state", grouplist.GroupStates...), Sort: p.Word("sort", grouplist.GroupSorts...),
+			State: p.Word("state", admin.GroupStates...), Sort: p.Word("sort", admin.GroupSorts...),
 			Limit: p.Limit("limit", sortedPageDefault, 1, pageLimitMax),
 		}
 		if token := p.Text("after"); token != "" {
-			if q.After = grouplist.ParseGroupToken(token); q.After == nil {
+			if q.After = admin.ParseGroupToken(token); q.After == nil {
 				p.Reject("after", badToken)
 			}
 		}

@@ -8,8 +8,8 @@ import (
 
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/deliver"
 	"github.com/queenmq/queen/services/broker/internal/engine/messages"
-	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 )
 
@@ -33,7 +33,7 @@ func (a *api) popQueue(c *httpapi.Exchange) error {
 	if err != nil {
 		return err
 	}
-	return a.pop(c, pop.Request{Route: pop.Wildcard, Queue: queue})
+	return a.pop(c, deliver.Request{Route: deliver.Wildcard, Queue: queue})
 }
 
 // popPartition handles GET /api/v1/pop/queue/:queue/partition/*. An empty partition selects any
@@ -48,9 +48,9 @@ func (a *api) popPartition(c *httpapi.Exchange) error {
 		return err
 	}
 	if partition == "" {
-		return a.pop(c, pop.Request{Route: pop.Wildcard, Queue: queue})
+		return a.pop(c, deliver.Request{Route: deliver.Wildcard, Queue: queue})
 	}
-	return a.pop(c, pop.Request{Route: pop.Specific, Queue: queue, Partition: partition})
+	return a.pop(c, deliver.Request{Route: deliver.Specific, Queue: queue, Partition: partition})
 }
 
 // noLabels is the response to a discovery pop without a namespace or a task.
@@ -58,10 +58,10 @@ const noLabels = `{"success":false,"error":"namespace or task is required","mess
 
 // popDiscover handles GET /api/v1/pop.
 func (a *api) popDiscover(c *httpapi.Exchange) error {
-	return a.pop(c, pop.Request{Route: pop.Discover})
+	return a.pop(c, deliver.Request{Route: deliver.Discover})
 }
 
-func (a *api) pop(c *httpapi.Exchange, req pop.Request) error {
+func (a *api) pop(c *httpapi.Exchange, req deliver.Request) error {
 	var err error
 	if req.Query, err = c.PopQuery(); err != nil {
 		return err
@@ -86,7 +86,7 @@ func (a *api) pop(c *httpapi.Exchange, req pop.Request) error {
 const handlerWeight = 3
 
 // runPop runs a pop, and parks its connection if it waits longer than httpapi.ParkAfter.
-func (a *api) runPop(c *httpapi.Exchange, req pop.Request) (*pop.Result, error) {
+func (a *api) runPop(c *httpapi.Exchange, req deliver.Request) (*deliver.Result, error) {
 	began, ctx := time.Now(), c.Ctx()
 	if !c.CanPark() {
 		if c.Request().TLS == nil {
@@ -111,9 +111,9 @@ func (a *api) runPop(c *httpapi.Exchange, req pop.Request) (*pop.Result, error) 
 }
 
 // parkedPop is the httpapi.WaitingPop of a durable queue.
-type parkedPop struct{ *pop.Parked }
+type parkedPop struct{ *deliver.Parked }
 
 // OnResult implements httpapi.WaitingPop.
-func (p parkedPop) OnResult(f func(body pop.Buffer, err error)) {
-	p.Parked.OnResult(func(r *pop.Result, err error) { f(popBody(r, err)) })
+func (p parkedPop) OnResult(f func(body deliver.Buffer, err error)) {
+	p.Parked.OnResult(func(r *deliver.Result, err error) { f(popBody(r, err)) })
 }

@@ -2,7 +2,7 @@ package routes
 
 import (
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/engine/pop"
+	"github.com/queenmq/queen/services/broker/internal/deliver"
 )
 
 // popJSON renders the messages of one pop. Consecutive messages mostly end with the same members,
@@ -12,8 +12,8 @@ type popJSON struct {
 	tailSize int
 }
 
-// Append implements pop.Encoder.
-func (e *popJSON) Append(dst []byte, r *pop.Result, m *pop.Message) []byte {
+// Append implements deliver.Encoder.
+func (e *popJSON) Append(dst []byte, r *deliver.Result, m *deliver.Message) []byte {
 	first := len(dst) == 0
 	if first {
 		dst = wire.AppendPopStart(dst, r.PopHeader)
@@ -26,21 +26,21 @@ func (e *popJSON) Append(dst []byte, r *pop.Result, m *pop.Message) []byte {
 	return dst
 }
 
-// Finish implements pop.Encoder.
-func (*popJSON) Finish(dst []byte, r *pop.Result) []byte {
+// Finish implements deliver.Encoder.
+func (*popJSON) Finish(dst []byte, r *deliver.Result) []byte {
 	return wire.AppendPopEndDamaged(dst, r.PopHeader, r.Damaged)
 }
 
 // popBody returns the body for the outcome of a pop; releasing it releases the result. A report on
 // conflation needs a body even without messages, because clients take a 204 for a broker without conflation.
-func popBody(r *pop.Result, err error) (pop.Buffer, error) {
+func popBody(r *deliver.Result, err error) (deliver.Buffer, error) {
 	switch {
 	case r == nil:
-		return pop.Buffer{}, err
+		return deliver.Buffer{}, err
 	case r.Paused:
-		return pop.Buffer{Bytes: []byte(wire.PopPausedConflation)}, err
+		return deliver.Buffer{Bytes: []byte(wire.PopPausedConflation)}, err
 	case r.PartitionsClaimed == 0:
-		return pop.Buffer{Bytes: wire.AppendPopEnd(wire.AppendPopStart(nil, r.PopHeader), r.PopHeader)}, err
+		return deliver.Buffer{Bytes: wire.AppendPopEnd(wire.AppendPopStart(nil, r.PopHeader), r.PopHeader)}, err
 	}
 	return r.Buffer, err
 }

@@ -5,8 +5,8 @@ import (
 	"net/http"
 
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/engine/push"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
+	"github.com/queenmq/queen/services/broker/internal/produce"
 )
 
 // push handles POST /api/v1/push.
@@ -22,7 +22,7 @@ func (a *api) push(c *httpapi.Exchange) error {
 	results, err := a.Messages.Push(c.Ctx(), c.Call, items)
 	status := http.StatusCreated
 	switch {
-	case errors.Is(err, push.ErrHeld), errors.Is(err, push.ErrUnavailable):
+	case errors.Is(err, produce.ErrHeld), errors.Is(err, produce.ErrUnavailable):
 		status = c.FailedStatus(err)
 	case err != nil:
 		return err

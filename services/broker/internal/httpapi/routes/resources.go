@@ -9,10 +9,10 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/engine/admin"
-	"github.com/queenmq/queen/services/broker/internal/engine/entry"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
-	"github.com/queenmq/queen/services/broker/internal/limits/memory"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
 // Queues is the part of the store that reads queues.
@@ -30,7 +30,7 @@ func (a *api) addResourceRoutes() {
 	a.read("/api/v1/resources/overview", entry.Read, a.overview)
 	a.read("/api/v1/resources/namespaces", entry.Read, a.namespaces)
 	a.read("/api/v1/resources/tasks", entry.Read, a.tasks)
-	a.route(http.MethodPost, "/api/v1/partitions/changed", entry.Read, a.partitionsChanged).Size = memory.Bulky
+	a.route(http.MethodPost, "/api/v1/partitions/changed", entry.Read, a.partitionsChanged).Size = limits.Bulky
 	a.read("/api/v1/staging", entry.Read, a.stagingBacklog)
 }
 

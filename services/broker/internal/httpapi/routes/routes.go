@@ -11,21 +11,18 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/engine/admin"
-	"github.com/queenmq/queen/services/broker/internal/engine/entry"
-	"github.com/queenmq/queen/services/broker/internal/engine/ephemeral"
-	"github.com/queenmq/queen/services/broker/internal/engine/findings"
-	"github.com/queenmq/queen/services/broker/internal/engine/grouplist"
-	"github.com/queenmq/queen/services/broker/internal/engine/holds"
 	"github.com/queenmq/queen/services/broker/internal/engine/messages"
-	"github.com/queenmq/queen/services/broker/internal/engine/schedules"
-	"github.com/queenmq/queen/services/broker/internal/engine/spool"
-	"github.com/queenmq/queen/services/broker/internal/engine/streams"
-	"github.com/queenmq/queen/services/broker/internal/engine/tenants"
-	"github.com/queenmq/queen/services/broker/internal/engine/webhooks"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
+	"github.com/queenmq/queen/services/broker/internal/features/ephemeral"
+	"github.com/queenmq/queen/services/broker/internal/features/findings"
+	"github.com/queenmq/queen/services/broker/internal/features/spool"
+	"github.com/queenmq/queen/services/broker/internal/features/streams"
+	"github.com/queenmq/queen/services/broker/internal/features/tenants"
+	"github.com/queenmq/queen/services/broker/internal/features/timers"
+	"github.com/queenmq/queen/services/broker/internal/features/webhooks"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
-	"github.com/queenmq/queen/services/broker/internal/limits/memory"
-	"github.com/queenmq/queen/services/broker/internal/limits/quota"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
 const fetchSafeFloorDefault = 30 * time.Second
@@ -46,7 +43,7 @@ type Deps struct {
 	Admin     *admin.Service
 	Keys      Keys
 	Timers    Timers
-	Schedules *schedules.Schedules
+	Schedules *timers.Schedules
 	Webhooks  *webhooks.Admin
 	Streams   *streams.Service
 	Ephemeral *ephemeral.Service
@@ -63,11 +60,11 @@ type Deps struct {
 	DeadLetters DeadLetters
 	Analytics   Analytics
 	Browser     Browser
-	GroupList   *grouplist.GroupList
-	Holds       *holds.Holds
+	GroupList   *admin.GroupList
+	Holds       *admin.Holds
 	Findings    *findings.Service
 	Modes       Modes
-	Switches    *quota.Quotas
+	Switches    *limits.Quotas
 	Spool       *spool.Spool // nil without one
 	Database    Database
 	DigestKeys  *entry.DigestKeys
@@ -109,17 +106,17 @@ func Add(to *httpapi.API, cfg Config, deps Deps) {
 	a.addAuthRoutes()
 	a.addHealthRoutes()
 	a.addFindingRoutes()
-	a.read("/openapi.yaml", entry.ReadPublic, httpapi.Describe).Size = memory.Precharged
+	a.read("/openapi.yaml", entry.ReadPublic, httpapi.Describe).Size = limits.Precharged
 }
 
 func (a *api) addMessageRoutes() {
 	a.route(http.MethodPost, httpapi.PushPath, entry.Push, a.push)
 	// Pops do not serve HEAD, which would lease messages without delivering them.
-	a.Add(http.MethodGet, httpapi.PopPath, entry.Pop, a.popping(a.popDiscover)).Size = memory.Precharged
-	a.Add(http.MethodGet, httpapi.PopPath+"/queue/:queue", entry.Pop, a.popping(a.popQueue)).Size = memory.Precharged
+	a.Add(http.MethodGet, httpapi.PopPath, entry.Pop, a.popping(a.popDiscover)).Size = limits.Precharged
+	a.Add(http.MethodGet, httpapi.PopPath+"/queue/:queue", entry.Pop, a.popping(a.popQueue)).Size = limits.Precharged
 	// A client that does not escape the slashes of a partition sends more segments.
-	a.Add(http.MethodGet, httpapi.PopPath+"/queue/:queue/partition/*", entry.Pop, a.popping(a.popPartition)).Size = memory.Precharged
-	a.route(http.MethodPost, httpapi.FetchPath, entry.Read, a.fetch).Size = memory.Precharged
+	a.Add(http.MethodGet, httpapi.PopPath+"/queue/:queue/partition/*", entry.Pop, a.popping(a.popPartition)).Size = limits.Precharged
+	a.route(http.MethodPost, httpapi.FetchPath, entry.Read, a.fetch).Size = limits.Precharged
 	a.route(http.MethodPost, httpapi.AckPath, entry.Ack, a.ack)
 	a.route(http.MethodPost, httpapi.AckPath+"/batch", entry.Ack, a.ackBatch)
 	a.route(http.MethodPost, "/api/v1/lease/:leaseId/extend", entry.Extend, a.extend)

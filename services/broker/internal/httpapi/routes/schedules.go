@@ -7,11 +7,11 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/engine/admin"
-	"github.com/queenmq/queen/services/broker/internal/engine/entry"
-	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
-	"github.com/queenmq/queen/services/broker/internal/limits/memory"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
 func (a *api) addScheduleRoutes() {
@@ -19,7 +19,7 @@ func (a *api) addScheduleRoutes() {
 	a.readWith("/api/v1/schedules", entry.Read, wire.NewNames("after", "limit"), a.listScheduleQueues)
 	a.readWith("/api/v1/schedules/:queue", entry.Read, wire.NewNames("prefix", "after", "limit"), a.listSchedules)
 	a.route(http.MethodPut, one, entry.WriteSchedule, rejectingCondition(a.putSchedule))
-	a.read(one, entry.Read, a.getSchedule).Size = memory.Medium
+	a.read(one, entry.Read, a.getSchedule).Size = limits.Medium
 	a.Add(http.MethodDelete, one, entry.DeleteItem, rejectingQuery(rejectingBody(rejectingCondition(a.deleteSchedule))))
 }
 
@@ -35,7 +35,7 @@ func (a *api) putSchedule(c *httpapi.Exchange) error {
 	}
 	doc, err := a.Schedules.Put(c.Ctx(), c.Call.Tenant, c.Call.Subject, queue, key, in)
 	if err != nil {
-		return errtext.Failed("schedule write", err)
+		return dbcall.Failed("schedule write", err)
 	}
 	return c.Respond(http.StatusOK, doc)
 }
@@ -50,7 +50,7 @@ func (a *api) getSchedule(c *httpapi.Exchange) error {
 	doc, err := a.Schedules.Get(c.Ctx(), c.Call.Tenant, queue, key)
 	switch {
 	case err != nil:
-		return errtext.Failed("schedule read", err)
+		return dbcall.Failed("schedule read", err)
 	case doc == nil:
 		return c.Respond(httpapi.StatusOf(admin.ErrNotFound), []byte(`{"error":"Schedule not found"}`))
 	}
@@ -65,7 +65,7 @@ func (a *api) deleteSchedule(c *httpapi.Exchange) error {
 	}
 	deleted, err := a.Schedules.Delete(c.Ctx(), c.Call.Tenant, queue, key)
 	if err != nil {
-		return errtext.Failed("schedule deletion", err)
+		return dbcall.Failed("schedule deletion", err)
 	}
 	return c.RespondValue(http.StatusOK, struct {
 		Queue   string `json:"queue"`

@@ -9,10 +9,10 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/engine/entry"
-	"github.com/queenmq/queen/services/broker/internal/engine/streams"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/features/streams"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
-	"github.com/queenmq/queen/services/broker/internal/limits/memory"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
 const (
@@ -26,7 +26,7 @@ func (a *api) addStreamRoutes() {
 	a.route(http.MethodPost, streamQueriesPath, entry.RegisterStream, a.registerStreamQuery)
 	a.readWith(streamQueriesPath, entry.Read, wire.NewNames("limit", "after"), a.listStreamQueries)
 	a.Add(http.MethodDelete, streamQueriesPath+"/:name", entry.Delete, rejectingQuery(rejectingBody(a.deleteStreamQuery)))
-	a.route(http.MethodPost, "/streams/v1/state/get", entry.Read, a.streamState).Size = memory.Precharged
+	a.route(http.MethodPost, "/streams/v1/state/get", entry.Read, a.streamState).Size = limits.Precharged
 	a.route(http.MethodPost, cyclePath, entry.Transact, a.streamCycle)
 }
 

@@ -13,12 +13,10 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/engine/entry"
-	"github.com/queenmq/queen/services/broker/internal/engine/timers"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/features/timers"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
-	"github.com/queenmq/queen/services/broker/internal/httpapi/reqbody"
-	"github.com/queenmq/queen/services/broker/internal/limits/admission"
-	"github.com/queenmq/queen/services/broker/internal/limits/memory"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
 // Timers stores messages for later delivery. Its errors are *wire.Refusal.
@@ -32,11 +30,11 @@ type Timers interface {
 
 func (a *api) addTimerRoutes() {
 	a.route(http.MethodPost, "/api/v1/timers", entry.WriteTimers, a.applyTimers)
-	a.AddRead("/api/v1/timers/:queue", entry.Read, a.listTimers).Size = memory.Medium
+	a.AddRead("/api/v1/timers/:queue", entry.Read, a.listTimers).Size = limits.Medium
 	a.readWith("/api/v1/resources/timers", entry.Read, wire.NewNames("after", "limit"), a.listTimerQueues)
 	a.readWith("/api/v1/resources/timers/stuck", entry.Read, wire.NewNames("queue", "limit"), a.listStuckTimers)
 	// A key may hold slashes, escaped or not.
-	a.read("/api/v1/timers/:queue/*", entry.Read, a.peekTimer).Size = memory.Medium
+	a.read("/api/v1/timers/:queue/*", entry.Read, a.peekTimer).Size = limits.Medium
 	a.Add(http.MethodDelete, "/api/v1/timers/:queue/*", entry.DeleteItem, a.cancelTimer)
 }
 
@@ -103,14 +101,14 @@ func timersBodyError(err error) error {
 	switch {
 	case errors.As(err, &bad):
 		return rejectTimers(timers.ReasonBadBody, "%s", bad.Text)
-	case errors.Is(err, reqbody.ErrEncoding):
+	case errors.Is(err, httpapi.ErrEncoding):
 		return &wire.Refusal{Code: timers.CodeBadRequest, Reason: timers.ReasonBadBody, Detail: err.Error(), Cause: err}
-	case errors.Is(err, reqbody.ErrCutOff), errors.Is(err, reqbody.ErrFraming):
+	case errors.Is(err, httpapi.ErrCutOff), errors.Is(err, httpapi.ErrFraming):
 		return rejectTimers(timers.ReasonBadBody, "bad body: %v", err)
-	case errors.Is(err, memory.ErrTooLarge):
+	case errors.Is(err, limits.ErrTooLarge):
 		return &wire.Refusal{Code: wire.CodePayloadTooLarge, Reason: reasonBodyTooLarge, Detail: err.Error()}
-	case errors.Is(err, memory.ErrMemoryBusy):
-		return &wire.Refusal{Code: wire.CodeRateLimited, Reason: reasonBodies, Detail: err.Error(), RetryAfter: admission.RetryAfter}
+	case errors.Is(err, limits.ErrMemoryBusy):
+		return &wire.Refusal{Code: wire.CodeRateLimited, Reason: reasonBodies, Detail: err.Error(), RetryAfter: limits.RetryAfter}
 	}
 	return err
 }

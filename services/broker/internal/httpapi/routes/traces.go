@@ -8,11 +8,11 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
-	"github.com/queenmq/queen/services/broker/internal/engine/admin"
-	"github.com/queenmq/queen/services/broker/internal/engine/entry"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
-	"github.com/queenmq/queen/services/broker/internal/limits/memory"
+	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/broker/internal/queues"
 )
 
 // Traces is the part of the store that the trace routes use.
@@ -38,8 +38,8 @@ func (a *api) addTraceRoutes() {
 	a.route(http.MethodPost, "/api/v1/traces", entry.WriteTrace, a.recordTrace)
 	paged := wire.NewNames("limit", "offset", "after")
 	a.readWith("/api/v1/traces/names", entry.Read, paged, a.traceNames)
-	a.readWith("/api/v1/traces/by-name/:traceName", entry.Read, paged, a.tracesByName).Size = memory.Bulky
-	a.readWith("/api/v1/traces/:partitionId/:transactionId", entry.Read, wire.NewNames("limit", "after"), a.messageTraces).Size = memory.Bulky
+	a.readWith("/api/v1/traces/by-name/:traceName", entry.Read, paged, a.tracesByName).Size = limits.Bulky
+	a.readWith("/api/v1/traces/:partitionId/:transactionId", entry.Read, wire.NewNames("limit", "after"), a.messageTraces).Size = limits.Bulky
 }
 
 // recordTrace handles POST /api/v1/traces.
@@ -48,7 +48,7 @@ func (a *api) recordTrace(c *httpapi.Exchange) error {
 	if err != nil {
 		return err
 	}
-	if _, err := partitions.ParsePartitionID(t.PartitionID); err != nil {
+	if _, err := queues.ParsePartitionID(t.PartitionID); err != nil {
 		return entry.Invalid("bad body: partitionId: the UUID that a popped message carries is needed")
 	}
 	doc, err := a.Admin.Run(c.Ctx(), "trace", admin.ErrNotFound, func(ctx context.Context) (store.RawJSON, error) {

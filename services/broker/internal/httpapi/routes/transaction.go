@@ -7,9 +7,9 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/engine/entry"
-	"github.com/queenmq/queen/services/broker/internal/engine/transact"
+	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
+	"github.com/queenmq/queen/services/broker/internal/transact"
 )
 
 // transaction handles POST /api/v1/transaction. Its rejections use the same body format as its

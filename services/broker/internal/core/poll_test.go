@@ -1,0 +1,99 @@
+package core_test
+
+import (
+	"context"
+	"encoding/base64"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/pkg/longtest"
+	"github.com/queenmq/queen/pkg/pgtest"
+	"github.com/queenmq/queen/pkg/segment"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/deliver"
+)
+
+// schedule schedules a timer that is due now, without sending a hint.
+func (e *engine) schedule(queue, key string) {
+	e.t.Helper()
+	op := fmt.Sprintf(`[{"op":"schedule","queue":%q,"partition":"p","timerKey":%q,"txn":%q,"_messageId":%q,"delayMs":0,"payload":%q}]`,
+		queue, key, key, uuid.NewString(), base64.StdEncoding.EncodeToString([]byte(`{}`)))
+	_, err := e.store.TimersApply(e.t.Context(), tenant, "", []byte(op))
+	require.NoError(e.t, err)
+}
+
+// fire fires n timers as a sweeper would, but sends no hint.
+func (e *engine) fire(n int) {
+	e.t.Helper()
+	claimed, err := e.store.TimersClaim(e.t.Context(), store.TimerClaim{Shards: store.Shards(0), Lease: time.Minute, Rows: n})
+	require.NoError(e.t, err)
+	require.Len(e.t, claimed, n)
+	var segments []store.FireSegment
+	for _, c := range claimed {
+		s := store.FireSegment{Tenant: c.Tenant, Queue: c.Queue, Partition: c.Partition, Keys: []string{c.Key}}
+		s.Tokens = append(s.Tokens, c.Token)
+		s.Blob, s.Hashes, err = e.packer.Pack([]segment.Frame{{MessageID: c.MessageID, TransactionID: c.Txn, Payload: c.Payload}})
+		require.NoError(e.t, err)
+		segments = append(segments, s)
+	}
+	results, err := e.store.TimersFire(e.t.Context(), segments)
+	require.NoError(e.t, err)
+	for _, v := range results {
+		require.True(e.t, v.Fired)
+	}
+}
+
+func discovering(r *deliver.Request) {
+	r.Route, r.Queue, r.Query.Namespace = deliver.Discover, "", "labels"
+}
+
+// delays fires timers one at a time, without hints, for parked pops of every kind. It returns the
+// total time that the pops took to find the messages.
+func (e *engine) delays(rounds int) (sum time.Duration) {
+	e.t.Helper()
+	e.configure("labelled", `{"namespace":"labels"}`)
+	kinds := map[string][]option{
+		"wild": {}, "pinned": {of("p")}, "labelled": {discovering},
+	}
+	for round := range rounds {
+		for queue, options := range kinds {
+			found := make(chan time.Time, 1)
+			go func() {
+				ms, err := e.try(context.Background(), queue, append(options, autoAck, waiting(20*time.Second))...)
+				if err != nil || len(ms) != 1 {
+					e.t.Errorf("popped %v: %v", ms, err)
+				}
+				found <- time.Now()
+			}()
+			require.Eventually(e.t, func() bool { return e.pop.Waiting() == 1 }, 20*time.Second, time.Millisecond)
+			e.schedule(queue, fmt.Sprint(round))
+			e.fire(1)
+			fired := time.Now()
+			sum += (<-found).Sub(fired)
+		}
+	}
+	return sum
+}
+
+// The periodic recheck finds a message within a second. Without any hints, the quick poll must
+// find the message of a fired timer sooner than that.
+func TestTheQuickPollFindsFiredTimersSoonerThanTheRecheck(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	for name, cold := range map[string]bool{"hot list": false, "no hot list": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			const rounds = 3
+			v := variant{cold: cold, pops: deliver.Config{PendingGate: true, InitialInterval: time.Second}}
+			ordinary := assemble(t, pgtest.New(t), v).delays(rounds)
+			v.unhinted = true
+			quick := assemble(t, pgtest.New(t), v).delays(rounds)
+			t.Logf("finding %d messages took %v with that poll and %v without", 3*rounds, quick, ordinary)
+			require.Less(t, 2*quick, ordinary)
+		})
+	}
+}

@@ -1,0 +1,300 @@
+package deliver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/queenmq/queen/pkg/collector"
+	"github.com/queenmq/queen/pkg/pgdb"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/broker/internal/queues"
+)
+
+const (
+	// claimTimeout limits the retries of an aborted claim.
+	claimTimeout = 2 * time.Second
+	// maxGivenUp limits how often one attempt claims again behind given-up messages.
+	maxGivenUp = 8
+)
+
+// poll is the state of one request. One goroutine at a time owns it.
+type poll struct {
+	*Service
+	req          Request
+	worker       string
+	deadline     time.Time // zero unless the request waits
+	firstAttempt time.Time // database time of the first attempt of a single-partition pop
+	firstEnded   time.Time // local time at which that attempt returned
+	waited       bool      // the first attempt is over, so a queue that is missing now was deleted
+
+	span  trace.Span // of the request
+	group *group     // nil unless the hot list serves the request
+	place
+
+	searched   bool          // the attempt searched the database
+	miss       store.PopMiss // why that search was empty
+	mustSearch bool          // the attempt does not trust an empty ring
+
+	memory memory
+	chosen autopilot
+	peer   *peerClaim // set if the request is that of another broker
+
+	conflation store.Conflation
+	givenUp    []store.GivenUp // met by the claims of this attempt
+
+	held       []cachedFrames // cached segments that the database need not send
+	result     *Result        // set once messages were claimed
+	count      int            // messages in it
+	partitions int            // partitions in it
+	// delivered is added to the queue's counters when the request ends.
+	delivered collector.Counts
+}
+
+func (s *Service) newPoll(ctx context.Context, req Request, worker string) poll {
+	return poll{
+		Service: s, req: req, worker: worker, span: trace.SpanFromContext(ctx),
+		memory: memory{response: s.Replies.Budget().Reservation(), segments: s.Decoding.Reservation()},
+	}
+}
+
+// mode is the kind of an attempt.
+type mode int
+
+const (
+	first mode = iota // the first attempt of a new request, which claims
+	claim             // claim at once
+	probe             // claim only if the cheap probe finds pending messages
+	skip              // do nothing, because the wake-up was for a write to something that is held
+)
+
+// attempt claims the available messages. If it finds only given-up ones, it stores their dead letters
+// and claims the messages behind them.
+func (p *poll) attempt(ctx context.Context, how mode) error {
+	for range maxGivenUp {
+		if err := p.attemptWithinMemory(ctx, how); err != nil || len(p.givenUp) == 0 {
+			return err
+		}
+		if again, err := p.settleGivenUp(ctx); !again {
+			return err
+		}
+	}
+	return nil
+}
+
+// attemptWithinMemory claims, and repeats with more memory if the claim was too large.
+func (p *poll) attemptWithinMemory(ctx context.Context, how mode) error {
+	defer p.releaseMemory()
+	for {
+		if err := p.attemptOnce(ctx, how); !p.oversize(err) {
+			return err
+		}
+		p.releaseMemory()
+	}
+}
+
+// attemptOnce reserves memory, then a slot, then a connection, and claims. A request that the hot list
+// serves takes the turns of its group instead.
+func (p *poll) attemptOnce(ctx context.Context, how mode) error {
+	if p.group != nil {
+		return p.claimInGroup(ctx, how)
+	}
+	if p.inMaintenance() {
+		return nil
+	}
+	if err := p.admitClaim(ctx); err != nil {
+		return err
+	}
+	defer p.leaveSlot()
+	if how == probe && p.cfg.PendingGate {
+		if pending, err := p.pending(ctx); err != nil || !pending {
+			return err
+		}
+	}
+	return p.take(ctx, p.search)
+}
+
+// admissionLimit is how long a waiting request queues for a slot or a round: not much longer than it would have
+// waited for messages.
+func (p *poll) admissionLimit() time.Duration { return max(time.Until(p.deadline), time.Second) }
+
+// admit takes a slot.
+func (p *poll) admit(ctx context.Context) (release func(), err error) {
+	if p.deadline.IsZero() {
+		return p.Admission.Acquire(ctx, limits.ClassPop)
+	}
+	limited, cancel := context.WithTimeout(ctx, p.admissionLimit())
+	defer cancel()
+	release, err = p.Admission.Acquire(limited, limits.ClassPop)
+	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+		err = ErrOverloaded
+	}
+	return release, err
+}
+
+// take claims messages with one database call (or commits them, under autoAck) and decodes them.
+func (p *poll) take(ctx context.Context, call func(ctx context.Context, args store.Pop) ([]store.Popped, error)) error {
+	args := p.args()
+	var claimed []store.Popped
+	err := dbcall.Retry(ctx, time.Now().Add(claimTimeout), func(ctx context.Context) error {
+		// Nothing may be leased to a request whose client has already gone.
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if p.peer != nil {
+			ctx = context.WithoutCancel(ctx) // an interrupted claim could leave a lease that is not handed back
+		}
+		var err error
+		began := time.Now()
+		claimed, err = call(ctx, args)
+		p.Calls.Fired(ctx, dbcall.Pop, messagesOf(claimed), time.Since(began))
+		return err
+	})
+	p.metrics.claimed(p.req.Route, len(claimed), err)
+	if err != nil {
+		return err
+	}
+	p.cachePolicy()
+	if len(claimed) > 0 {
+		p.Admission.Commit()
+	}
+	return p.deliver(ctx, claimed)
+}
+
+func messagesOf(claimed []store.Popped) (n int) {
+	for i := range claimed {
+		n += claimed[i].Messages()
+	}
+	return n
+}
+
+// deliver decodes and counts the claimed messages.
+func (p *poll) deliver(ctx context.Context, claimed []store.Popped) error {
+	if p.peer != nil {
+		return p.keepForPeer(ctx, claimed)
+	}
+	if err := p.decodeWithinBudget(ctx, claimed); err != nil {
+		return err
+	}
+	p.tally(claimed)
+	if !p.req.Query.AutoAck {
+		p.remember(claimed)
+		p.measure(claimed)
+	}
+	return nil
+}
+
+func (p *poll) args() store.Pop {
+	q := &p.req.Query
+	response, stored := p.bounds()
+	budget := max(min(p.budget(), int(response)/2/p.overhead()), 1)
+	args := store.Pop{
+		Tenant: p.req.Tenant, Group: q.Group, Budget: budget, LeaseSeconds: q.LeaseSeconds,
+		Worker: p.worker, AutoAck: q.AutoAck, MaxPartitions: p.partitionLimit(),
+		SubMode: q.SubMode, SubFrom: q.SubFrom, MaxBytes: max(response-int64(budget*p.overhead()), 1), MaxStoredBytes: stored,
+		GivenUp: &p.givenUp,
+	}
+	if p.named() {
+		args.Conflation = &p.conflation
+	}
+	return args
+}
+
+// search claims from partitions that the database finds.
+func (p *poll) search(ctx context.Context, args store.Pop) ([]store.Popped, error) {
+	args.Seeding, args.Miss = p.seedSoon, &p.miss
+	p.searched = true
+	if p.waited && p.req.Route != Discover {
+		args.SubMode = "waited:" + args.SubMode
+	}
+	switch p.req.Route {
+	case Specific:
+		args.Known = p.known(p.req.Partition)
+		args.SubFrom, args.SubFromAge = p.startsFrom()
+		if p.firstAttempt.IsZero() {
+			args.Began = &p.firstAttempt
+			defer func() { p.firstEnded = time.Now() }()
+		}
+		return p.Store.PopSpecific(ctx, p.req.Queue, p.req.Partition, args)
+	case Discover:
+		return p.Store.PopDiscover(ctx, p.req.Query.Namespace, p.req.Query.Task, args)
+	default:
+		return p.Store.PopWildcard(ctx, p.req.Queue, args)
+	}
+}
+
+// startsFrom returns where the group starts in the requested partition if it has no cursor there.
+// "now" means the time of the first attempt, because a partition that is created while the pop
+// waits holds exactly the messages that it waits for.
+func (p *poll) startsFrom() (from string, age time.Duration) {
+	if q := &p.req.Query; !p.firstAttempt.IsZero() && (q.SubFrom == "now" || q.SubFrom == "" && q.SubMode == wire.ModeNew) {
+		return p.firstAttempt.UTC().Format(time.RFC3339Nano), time.Since(p.firstEnded)
+	}
+	return p.req.Query.SubFrom, 0
+}
+
+// overhead estimates the bytes that this response adds to each payload.
+func (p *poll) overhead() int {
+	return messageOverhead + len(p.req.Query.Group) + len(p.req.Partition)
+}
+
+// budget returns the batch size, reduced so that the overhead of its messages fills at most half a
+// response. The database may fill the rest with payloads.
+func (p *poll) budget() int {
+	return min(p.batch(), maxReply/2/p.overhead())
+}
+
+// pending is the cheap probe. It can return true wrongly, but never false.
+func (p *poll) pending(ctx context.Context) (bool, error) {
+	q := &p.req.Query
+	if p.req.Route == Specific {
+		return p.Store.PartitionHasPending(ctx, p.req.Tenant, p.req.Queue, p.req.Partition, q.Group)
+	}
+	return p.Store.DiscoverHasPending(ctx, p.req.Tenant, q.Namespace, q.Task, q.Group)
+}
+
+// remember caches the names of the partitions, so that an ack, which carries only the id, can wake
+// their waiters.
+func (p *poll) remember(claimed []store.Popped) {
+	for i := range claimed {
+		p.Partitions.Put(claimed[i].PartitionID, queues.Partition{
+			Tenant: p.req.Tenant, Queue: strings.Clone(p.req.Queue), Partition: claimed[i].Partition,
+		})
+	}
+}
+
+// explain wraps a cause in one of the package's errors. A cancelled request keeps the error of its
+// context.
+func (p *poll) explain(ctx context.Context, err error) error {
+	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case errors.Is(err, context.Canceled):
+		return context.Canceled
+	case store.AutoAckConflates(err):
+		return wire.ErrConflationAutoAck
+	case errors.Is(err, ErrOverloaded), errors.Is(err, ErrFailed):
+		return err
+	case errors.Is(err, pgdb.ErrPool):
+		return fmt.Errorf("%w: %w", ErrPool, err)
+	default:
+		return fmt.Errorf("%w: %w", ErrFailed, err)
+	}
+}
+
+// newLeaseID returns the id for the lease of a pop. That of a concurrent pop is a UUID of version 8, by which
+// log_concurrent_lease_v1 recognizes it.
+func (s *Service) newLeaseID(req *Request) (string, error) {
+	id, err := s.IDs.New()
+	if req.Query.Concurrent {
+		id[6] = 0x80 | id[6]&0x0f
+	}
+	return id.String(), err
+}

@@ -1,0 +1,120 @@
+package deliver
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
+)
+
+// conflictLogEvery is the least time between two log lines about conflicts.
+const conflictLogEvery = time.Minute
+
+// conflicts limits those log lines.
+type conflicts struct {
+	mu sync.Mutex // protects Quiet
+	logging.Quiet
+}
+
+// named reports whether the request has a consumer group. Queue mode never conflates.
+func (p *poll) named() bool { return p.req.Query.Group != store.QueueModeGroup }
+
+// assumePolicy sets the policy that holds until a claim reports the stored one. An empty ring leads
+// to no claim, so the database is asked if the request does not confirm the policy that the group remembers.
+//
+// That policy only chooses candidates and the response to an empty ring. What is delivered never depends on it,
+// because every claim reads the stored one. Deleting a group drops its ring on every broker, so the next pop
+// makes such a claim.
+func (p *poll) assumePolicy(ctx context.Context) error {
+	q, c := &p.req.Query, &p.conflation
+	if !p.named() {
+		return nil
+	}
+	*c = store.Conflation{Asked: q.Conflation == wire.ConflationOn, MaxPartitions: q.ConflatedPartitions()}
+	if p.group == nil {
+		c.Any, c.All = c.Asked, c.Asked
+		return nil
+	}
+	c.All = p.group.conflates.Load()
+	if c.Any = c.All; c.Asked == c.All || p.waited || p.anyReady() || p.inMaintenance() {
+		return nil
+	}
+	if link, _ := p.route(); link != nil {
+		return nil // the preferred broker has the ring
+	}
+	release, err := p.admit(ctx)
+	if err != nil {
+		return err
+	}
+	defer release()
+	if err := p.Store.ResolveConflation(ctx, p.req.Tenant, p.req.Queue, q.Group, q.AutoAck, c); err != nil {
+		return err
+	}
+	p.cachePolicy()
+	return nil
+}
+
+// cachePolicy remembers the policy that the database has reported.
+func (p *poll) cachePolicy() {
+	if p.group != nil {
+		p.group.conflates.Store(p.conflation.All)
+	}
+}
+
+// maxPartitions returns the limit on the partitions of the response.
+func (p *poll) maxPartitions() int {
+	if p.conflation.All {
+		return p.conflation.MaxPartitions
+	}
+	return p.partitionLimit()
+}
+
+// conflict reports whether the request asks for a policy other than the stored one.
+func (p *poll) conflict() bool {
+	switch p.req.Query.Conflation {
+	case wire.ConflationOn:
+		return !p.conflation.All
+	case wire.ConflationOff:
+		return p.conflation.Any
+	default:
+		return false
+	}
+}
+
+// conclude finishes a request that succeeded. An empty one gets a result if there is something to
+// report about conflation.
+func (p *poll) conclude(ctx context.Context) {
+	if !p.conflation.Any && !p.conflation.Asked {
+		return
+	}
+	switch {
+	case p.result != nil:
+	case p.inMaintenance():
+		if p.conflation.Asked {
+			p.result = &Result{Paused: true}
+		}
+		return
+	case p.conflation.All || p.conflict():
+		p.result = &Result{PopHeader: p.header()}
+		p.result.LeaseID = ""
+	}
+	if p.conflict() {
+		p.reportConflict(ctx)
+	}
+}
+
+func (p *poll) reportConflict(ctx context.Context) {
+	p.metrics.conflicts.Add(1)
+	p.conflicts.mu.Lock()
+	suppressed, ok := p.conflicts.Speak()
+	p.conflicts.mu.Unlock()
+	if ok {
+		p.Logger.WarnContext(ctx, "a pop's conflation parameter conflicts with the stored policy of its group; to change the policy, delete the group with its metadata",
+			slog.String(logging.KeyTenant, p.req.Tenant.String()), slog.String(logging.KeyQueue, p.req.Queue), slog.String(logging.KeyGroup, p.req.Query.Group),
+			slog.Bool(logging.KeyRequested, p.conflation.Asked), slog.Int(logging.KeyNotLogged, suppressed))
+	}
+}

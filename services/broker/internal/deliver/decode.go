@@ -1,0 +1,209 @@
+package deliver
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/queenmq/queen/pkg/envelope"
+	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/pkg/segment"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/settle"
+)
+
+const (
+	// messageOverhead is the approximate size of a message in a response, without its payload and headers.
+	messageOverhead = 512
+	// messageBytes is how much larger a typical message is in a response than as a frame, not
+	// counting queue, partition and group names.
+	messageBytes = 304
+	// maxReply limits one response, unless its first message alone is larger (invariant
+	// byte-bounds).
+	maxReply = 16 << 20
+	// queueLease is the default lease time of a queue. It also replaces the queue's own where that only
+	// decides how long a delivered batch is remembered.
+	queueLease = time.Minute
+	// maxScratch keeps one huge batch from pinning its memory for ever.
+	maxScratch = 1 << 20
+)
+
+// decoding is the reusable state of a result while its segments are decoded.
+type decoding struct {
+	result   *Result
+	encoder  Encoder
+	dst      []byte
+	message  Message
+	failures map[int64]int // of the current partition's messages, by offset
+	stored   string        // the time of the current segment
+	last     sortKey
+	hashes   []byte // of the current partition, if the registry needs them
+	base     int64  // offset of the first message in the current segment
+	count    int    // messages written
+	hash     bool
+	leased   []settle.LeasedPartition // the partitions written, if the registry needs them
+	keys     *envelope.Keyring
+	opened   []byte // the current payload, if it was encrypted
+}
+
+// write encodes one frame. Its payload is checked although pushes check theirs: timers
+// of generation 5 and replayed dead letters can store bytes that are not JSON, and one
+// such payload would make the whole response unparsable after every lease.
+func (r *decoding) write(index int, f segment.Frame) error {
+	if err := f.Open(r.keys, &r.opened); err != nil {
+		return err
+	}
+	m := &r.message
+	m.ID, m.TransactionID, m.ProducerSub, m.Data = f.MessageID, f.TransactionID, f.ProducerSub, store.AsJSON(f.Payload)
+	m.Offset, m.HasOffset, m.TraceID, m.HasTrace = r.base+int64(index), true, f.TraceID, f.HasTrace
+	m.Headers, m.CreatedAt = f.Headers, r.last.next(r.stored, f.MessageID)
+	m.MessageAttempt = 0 // a first delivery leaves it out
+	if failures := r.failures[m.Offset]; failures > 0 || m.Attempt > 1 {
+		m.MessageAttempt = failures + 1
+	}
+	r.dst = r.encoder.Append(r.dst, r.result, m)
+	r.count++
+	if r.hash {
+		r.hashes = segment.AppendHash(r.hashes, f.TransactionID)
+	}
+	return nil
+}
+
+// reset drops the references to the previous result.
+func (r *decoding) reset() {
+	clear(r.leased)
+	*r = decoding{leased: r.leased[:0], hashes: r.hashes[:0], opened: r.opened[:0]}
+	if cap(r.opened) > maxScratch {
+		r.opened = nil
+	}
+	if cap(r.hashes) > maxScratch {
+		r.hashes = nil
+	}
+}
+
+// decode passes the claimed messages to the encoder, one segment at a time, and sets p.result unless
+// nothing was claimed. A damaged partition must not hold up those that were claimed with it, so it is
+// left out and listed in the result. It becomes the error only if no other partition remains.
+func (p *poll) decode(ctx context.Context, claimed []store.Popped) error {
+	room := p.room(claimed)
+	if room == 0 {
+		return nil
+	}
+	result := &Result{PopHeader: p.header()}
+	r, _ := p.scratch.Get().(*decoding)
+	defer func() {
+		r.reset()
+		p.scratch.Put(r)
+	}()
+	r.hash, r.keys = p.Registry != nil && !p.req.Query.AutoAck, p.Keys
+	r.result, r.encoder, r.dst = result, p.req.Encoder, p.Replies.Get(room)
+	if r.encoder == nil {
+		r.encoder = keepMessages{}
+	}
+	var failure error
+	for i := range claimed {
+		c, size, count, kept := &claimed[i], len(r.dst), r.count, result.messages
+		r.message.PopTail = wire.PopTail{
+			Queue: c.Queue, PartitionID: c.PartitionID.String(), Partition: c.Partition, Attempt: max(1, c.DeliveryAttempt), Suspect: c.History.Suspect,
+		}
+		if result.PartitionsClaimed == 0 { // the header names the first partition that is delivered
+			result.Partition, result.PartitionID = c.Partition, r.message.PartitionID
+		}
+		err := p.decodePartition(ctx, r, c)
+		if err == nil {
+			result.PartitionsClaimed++
+			continue
+		}
+		damage, ok := errors.AsType[*DamagedError](err)
+		if !ok {
+			return err
+		}
+		p.keepUndelivered(ctx, c)
+		r.dst, r.count, result.messages = r.dst[:size], count, kept
+		result.Damaged, failure = append(result.Damaged, damage.PopDamage), err
+	}
+	if result.PartitionsClaimed == 0 {
+		return failure
+	}
+	if r.hash {
+		p.Registry.Keep(p.worker, r.leased, p.rememberedFor())
+	}
+	result.Buffer = p.Replies.Charge(r.encoder.Finish(r.dst, result), &p.memory.response)
+	p.result, p.count, p.partitions = result, r.count, result.PartitionsClaimed
+	return nil
+}
+
+// header returns the fields of the result that do not depend on its messages.
+func (p *poll) header() wire.PopHeader {
+	h := wire.PopHeader{Queue: p.req.Queue, LeaseID: p.worker, Group: p.req.Query.Group, Conflation: p.conflation.All, Conflict: p.conflict()}
+	h.Autopilot = p.choice()
+	if p.req.Query.AutoAck {
+		h.LeaseID = ""
+	}
+	return h
+}
+
+// room estimates the size of the response. It returns 0 if there are no messages.
+func (p *poll) room(claimed []store.Popped) int {
+	n := 0
+	for i := range claimed {
+		c := &claimed[i]
+		each := messageBytes + len(c.Queue) + len(c.Partition) + len(p.req.Query.Group)
+		for j := range c.Segments {
+			s := &c.Segments[j]
+			n += s.Take*each + decodedSize(s.Blob)*s.Take/max(s.Count, 1)
+		}
+	}
+	return min(n, maxReply)
+}
+
+// decodedSize estimates the decoded size of a blob, up to maxReply.
+func decodedSize(blob []byte) int {
+	if len(blob) == 0 { // the segment is cached in decoded form
+		return 0
+	}
+	size, known, err := segment.DecodedSize(blob)
+	if err != nil || !known {
+		size = uint64(len(blob))
+	}
+	return int(min(size, maxReply))
+}
+
+func (p *poll) decodePartition(ctx context.Context, r *decoding, c *store.Popped) error {
+	r.hashes, r.failures = r.hashes[:0], c.History.Failures
+	for i := range c.Segments {
+		s := &c.Segments[i]
+		r.stored, r.base = s.CreatedAt, s.Base
+		if i == 0 {
+			r.last = p.ends.before(c.PartitionID, s.Base+int64(s.Start), s.CreatedAt)
+		}
+		if err := p.unpack(ctx, r, c, s); err != nil {
+			// The partition cannot get past this segment, so the log names its position.
+			p.Logger.ErrorContext(ctx, "segment not readable", slog.String(logging.KeyTenant, p.req.Tenant.String()), slog.String(logging.KeyQueue, p.req.Queue),
+				slog.String(logging.KeyPartition, c.Partition), slog.String(logging.KeyPartitionID, r.message.PartitionID),
+				slog.Int64(logging.KeyOffset, s.Base+int64(s.Start)), logging.Err(err))
+			// The claim has checked the segment's key, so an envelope that names another one is damaged.
+			if errors.Is(err, segment.ErrCorrupt) || errors.Is(err, segment.ErrTooLarge) || errors.Is(err, envelope.ErrUnknownKey) {
+				return &DamagedError{wire.PopDamage{Partition: c.Partition, PartitionID: r.message.PartitionID, Offset: s.Base + int64(s.Start)}, err}
+			}
+			return fmt.Errorf("%w: %w", ErrFailed, err)
+		}
+	}
+	if len(c.Segments) > 0 {
+		p.ends.remember(c.PartitionID, batchEnd(c), r.last)
+	}
+	if r.hash {
+		p.Registry.Delivered(c.PartitionID, p.req.Query.Group, p.worker, batchEnd(c), r.hashes, p.rememberedFor())
+		r.leased = append(r.leased, settle.LeasedPartition{Partition: c.PartitionID, Group: p.req.Query.Group})
+	}
+	return nil
+}
+
+// rememberedFor returns how long the registry keeps the lease.
+func (p *poll) rememberedFor() time.Duration {
+	return cmp.Or(time.Duration(p.req.Query.LeaseSeconds)*time.Second, queueLease)
+}

@@ -1,0 +1,56 @@
+package deliver
+
+import (
+	"context"
+	"fmt"
+	"testing"
+
+	"github.com/google/uuid"
+	"github.com/stretchr/testify/require"
+	"go.opentelemetry.io/otel/metric/noop"
+
+	"github.com/queenmq/queen/pkg/segment"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/limits"
+)
+
+// fixedStore returns the same segments for every fetch.
+type fixedStore struct {
+	FetchStore
+	fetched []store.Fetched
+}
+
+func (s fixedStore) Fetch(context.Context, uuid.UUID, []store.FetchEntry, store.FetchLimits) ([]store.Fetched, int64, error) {
+	return s.fetched, 0, nil
+}
+
+func TestResultHoldsEachEntrysShareUntilRelease(t *testing.T) {
+	t.Parallel()
+	packer, err := segment.NewPacker(3)
+	require.NoError(t, err)
+	var stored fixedStore
+	for i, share := range []int64{1 << 10, 1} {
+		blob, _, err := packer.Pack([]segment.Frame{
+			{TransactionID: fmt.Sprint("a", i), Payload: fmt.Append(nil, 10+i)}, {TransactionID: fmt.Sprint("b", i), Payload: fmt.Append(nil, 20+i)},
+		})
+		require.NoError(t, err)
+		stored.fetched = append(stored.fetched, store.Fetched{State: store.FetchReady, Share: share, Segments: []store.FetchedSegment{{End: 1, Blob: blob}}})
+	}
+	reader, err := segment.NewReader(0)
+	require.NoError(t, err)
+	gate, err := limits.NewAdmission(limits.AdmissionConfig{Slots: 2}, noop.Meter{})
+	require.NoError(t, err)
+	memory := limits.NewBudget(1 << 20)
+	s, err := NewFetcher(FetchDeps{Store: stored, Reader: reader, Admission: gate, Replies: NewBufferPool(memory), Maintenance: func() bool { return false }, Meter: noop.Meter{}})
+	require.NoError(t, err)
+
+	r, err := s.Fetch(t.Context(), uuid.Nil, wire.Fetch{Entries: make([]wire.FetchEntry, 2)}, nil)
+	require.NoError(t, err)
+	clear(s.Replies.Get(leastFetchResponse)[:leastFetchResponse]) // another request reuses the buffer that the fetch has returned
+	require.Equal(t, []wire.FetchRecord{{TransactionID: "a0", Payload: []byte("10")}, {Offset: 1, TransactionID: "b0", Payload: []byte("20")}}, r.Entries[0].Messages)
+	require.Equal(t, []wire.FetchRecord{{TransactionID: "a1", Payload: []byte("11")}}, r.Entries[1].Messages)
+	require.Positive(t, memory.Used())
+	r.Release()
+	require.Zero(t, memory.Used())
+}

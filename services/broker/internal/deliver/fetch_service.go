@@ -1,0 +1,129 @@
+package deliver
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/google/uuid"
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/queenmq/queen/pkg/envelope"
+	"github.com/queenmq/queen/pkg/segment"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/broker/internal/signal"
+)
+
+// A waiting fetch keeps its goroutine and its caller's buffers, so it counts as baseWeight parked pops,
+// and as one more for every entriesPerWeight entries.
+const (
+	baseWeight       = 4
+	entriesPerWeight = 8
+)
+
+// FetchStore is the part of the store that fetching needs.
+type FetchStore interface {
+	Fetch(ctx context.Context, tenant uuid.UUID, entries []store.FetchEntry, limits store.FetchLimits) ([]store.Fetched, int64, error)
+	ProbeFetches(ctx context.Context, positions []store.FetchPosition) ([]int, error)
+}
+
+// Parking limits the requests that wait at a broker.
+type Parking interface {
+	CountAsParked(n int) bool
+	UncountAsParked(n int)
+}
+
+// FetchDeps holds the dependencies of a Fetcher.
+type FetchDeps struct {
+	Store       FetchStore
+	Reader      *segment.Reader
+	Keys        *envelope.Keyring // nil if the broker has no encryption keys
+	Admission   *limits.Admission
+	Hub         *signal.Hub
+	Parking     Parking
+	Replies     *BufferPool
+	Decoding    *limits.Budget      // for the segments that are read and decoded
+	Maintenance func() bool         // reports pop maintenance mode
+	Suspensions *limits.Suspensions // may be nil
+	Meter       metric.Meter
+	Logger      *slog.Logger
+}
+
+// Fetcher serves fetches. It is safe for concurrent use.
+type Fetcher struct {
+	FetchDeps
+	watches *watches
+	metrics *fetchMetrics
+	waiting atomic.Int64
+}
+
+// NewFetcher builds a Fetcher. It fails only when an instrument cannot be created.
+func NewFetcher(deps FetchDeps) (*Fetcher, error) {
+	s := &Fetcher{FetchDeps: deps, watches: newWatches(deps.Hub)}
+	var err error
+	if s.metrics, err = newFetchMetrics(deps.Meter, &s.waiting); err != nil {
+		return nil, fmt.Errorf("create fetch metrics: %w", err)
+	}
+	return s, nil
+}
+
+// Fetch serves one request. It waits up to req.MaxWait for an entry to have records or an error, or
+// until the hub is closed. encoder may be nil. The caller releases the result.
+func (s *Fetcher) Fetch(ctx context.Context, tenant uuid.UUID, req wire.Fetch, encoder FetchEncoder) (*FetchResult, error) {
+	if encoder == nil {
+		encoder = keepRecords{}
+	}
+	deadline := time.Now().Add(req.MaxWait)
+	r := s.newRead(tenant, req.Entries, encoder)
+	defer r.release()
+	err := r.run(ctx)
+	if err == nil && !r.decided() && len(req.Entries) > 0 && time.Until(deadline) > 0 {
+		err = s.wait(ctx, r, deadline)
+	}
+	if err != nil {
+		return nil, err
+	}
+	s.metrics.records.Add(int64(r.count))
+	return r.result(), nil
+}
+
+// wait repeats the read whenever a probe has found something. If the wait ends first, r keeps the
+// result of its last run.
+func (s *Fetcher) wait(ctx context.Context, r *read, deadline time.Time) error {
+	r.release()
+	weight := baseWeight + len(r.entries)/entriesPerWeight
+	if !s.Parking.CountAsParked(weight) {
+		return limits.ErrOverloaded
+	}
+	defer s.Parking.UncountAsParked(weight)
+	found, leave := s.watches.join(r.tenant, r.entries)
+	defer leave()
+	s.waiting.Add(1)
+	defer s.waiting.Add(-1)
+	timer := time.NewTimer(time.Until(deadline))
+	defer timer.Stop()
+	active, stop := s.Suspensions.WhileActive(ctx, r.tenant)
+	defer stop()
+	for {
+		select {
+		case <-found:
+		case <-timer.C:
+			return nil
+		case <-s.Hub.Done():
+			return nil
+		case <-active.Done():
+			return cmp.Or(ctx.Err(), context.Cause(active))
+		}
+		// After an overload the fetch keeps waiting, and the next re-check signals it again.
+		if err := r.run(ctx); err != nil && !errors.Is(err, limits.ErrOverloaded) || r.decided() {
+			return err
+		}
+		r.release()
+	}
+}

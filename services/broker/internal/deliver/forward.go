@@ -1,0 +1,174 @@
+package deliver
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/peers"
+	"github.com/queenmq/queen/services/broker/internal/round"
+)
+
+// maxForwardedBytes limits the blobs of a forwarded claim. A larger one gains nothing from sharing, and
+// would delay the other calls of its link.
+const maxForwardedBytes = 1 << 20
+
+// route returns the link for the next claim, or nil and the reason to claim here.
+func (p *poll) route() (*peers.Link, peers.Reason) {
+	link, reason := p.Forwarder.Route(p.req.Tenant, p.req.Queue)
+	q := &p.req.Query
+	switch {
+	case reason == peers.Off:
+	// Only claims from the hot list share anything. A forwarded autoAck claim holds a lease for a moment,
+	// during which a pop that does not wait would take the partition for drained.
+	case p.group == nil, p.chosen.lingers, q.AutoAck && (!q.Wait || q.Timeout <= 0), p.peer != nil:
+		return nil, peers.Ineligible
+	case link != nil:
+		if recent, _ := p.sizes.Peek(p.source()); recent.claim > 0 {
+			return nil, peers.Large
+		}
+	}
+	return link, reason
+}
+
+// forwardAttempt has the preferred broker of the queue make an attempt. If done is false, the caller
+// makes it.
+func (p *Parked) forwardAttempt(ctx context.Context) (done bool, err error) {
+	if p.inMaintenance() {
+		p.forwarded.Close()
+		return true, nil
+	}
+	link, reason := p.route()
+	if link != nil {
+		if reason, err = p.claimAt(ctx, link); reason == "" {
+			return true, err
+		}
+	}
+	p.forwarded.Close()
+	p.Forwarder.CountLocal(peers.ClaimCall, reason)
+	if reason != peers.Preferred && (p.group != nil || !p.deadline.IsZero()) {
+		p.Forwarder.NeedHints()
+	}
+	p.worker = p.Forwarder.LeaseAt(nil, p.worker)
+	return false, nil
+}
+
+// claimAt forwards a claim and decodes its messages. It returns a reason if the claim must be made here.
+func (p *Parked) claimAt(ctx context.Context, link *peers.Link) (peers.Reason, error) {
+	p.worker = p.Forwarder.LeaseAt(link, p.worker)
+	defer p.releaseMemory()
+	response, _ := p.expect()
+	if err := p.reserve(ctx, response, 0); err != nil {
+		p.forwarded.Close()
+		return "", err
+	}
+	if p.forwarded == nil {
+		p.forwarded = peers.NewPop(p.wokenByPeer)
+	}
+	c, err := p.forwarded.Claim(ctx, link, p.forwardedClaim())
+	switch {
+	case errors.Is(err, peers.ErrLost), err == nil && c.Unsure:
+		if err := p.abandonLease(ctx); err != nil {
+			return "", err
+		}
+		return peers.Failed, nil
+	case err != nil:
+		return peers.ReasonOf(err), nil
+	case ctx.Err() != nil:
+		p.handBack(ctx, c.Partitions)
+		return "", ctx.Err()
+	case c.Oversize > 0:
+		seen := p.memory.expected
+		seen.claim = c.Oversize
+		p.noteSizes(seen)
+		return peers.Large, nil
+	case c.Failed, p.req.Query.AutoAck && c.Conflation.Any: // the local claim returns the error
+		p.handBack(ctx, c.Partitions)
+		return peers.Failed, nil
+	}
+	if !p.memory.response.TryGrow(int64(p.room(c.Partitions))) { // a local claim waits for memory before it leases
+		p.handBack(ctx, c.Partitions)
+		return peers.Large, nil
+	}
+	p.Forwarder.CountForwarded(peers.ClaimCall)
+	p.HotList.DropUnused(p.req.Tenant, p.req.Queue, p.req.Query.Group)
+	return "", p.deliverForwarded(ctx, c)
+}
+
+func (p *poll) forwardedClaim() *peers.Claim {
+	c := &peers.Claim{Tenant: p.req.Tenant, Queue: p.req.Queue, Query: p.req.Query, Lease: p.worker, Waited: p.waited}
+	c.Query.AutoAck = false
+	if !p.deadline.IsZero() {
+		c.Wait = max(time.Until(p.deadline), 1)
+	}
+	c.MaxBytes, c.MaxStoredBytes = p.forwardedBounds()
+	return c
+}
+
+func (p *poll) deliverForwarded(ctx context.Context, c *peers.Claimed) (err error) {
+	if !p.waited || len(c.Partitions) > 0 { // otherwise the peer may not have read the policy
+		p.conflation = c.Conflation
+	}
+	p.chosen = autopilot{batch: c.Autopilot.Batch, partitions: c.Autopilot.Partitions}
+	p.cachePolicy()
+	claimed := c.Partitions
+	if p.req.Query.AutoAck && len(claimed) > 0 {
+		if claimed, err = p.acknowledge(ctx, claimed); len(claimed) == 0 {
+			return err
+		}
+	}
+	return p.deliver(ctx, claimed)
+}
+
+// acknowledge ends the lease of a forwarded autoAck claim, now that its messages are here (invariant
+// forwarded-claims). It returns the partitions that were acknowledged, and hands the others back.
+func (p *poll) acknowledge(ctx context.Context, claimed []store.Popped) (acked []store.Popped, err error) {
+	rows := make([]store.AckRow, len(claimed))
+	for i := range claimed {
+		c := &claimed[i]
+		rows[i] = store.AckRow{PartitionID: c.PartitionID, Group: p.req.Query.Group, Worker: p.worker, End: batchEnd(c), Count: c.Messages()}
+	}
+	results, err := p.Acks.Ack(ctx, rows)
+	for i, r := range results {
+		if r.State == round.Committed {
+			c := claimed[i]
+			c.DeliveryAttempt = 1
+			acked = append(acked, c)
+			p.Announcer.Released(p.req.Tenant, c.PartitionID, p.req.Query.Group, p.worker, p.req.Queue, c.Partition, true)
+		} else if r.Err != nil {
+			err = r.Err
+		}
+	}
+	if len(acked) < len(claimed) {
+		p.handBack(ctx, claimed)
+	}
+	return acked, err
+}
+
+// wokenByPeer resumes a pop that waits for its preferred broker.
+func (p *Parked) wokenByPeer() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.awaitsPeer {
+		p.awaitsPeer = false
+		go p.resume()
+	} else {
+		p.peerWoke = true
+	}
+}
+
+// rest makes the pop wait for whoever serves it: a peer, its group or the hub. It returns true if the pop must make
+// another attempt instead. The caller holds p.mu.
+func (p *Parked) rest() (again bool) {
+	again, p.peerWoke = p.peerWoke, false
+	switch {
+	case p.forwarded.Waits():
+		p.awaitsPeer = !again
+		return again
+	case p.group != nil:
+		p.inLine = p.group.park(&p.poll, p.Woken)
+		return !p.inLine
+	}
+	return p.waiter.Rest()
+}

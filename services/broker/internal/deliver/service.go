@@ -1,0 +1,258 @@
+package deliver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/google/uuid"
+	lru "github.com/hashicorp/golang-lru/v2"
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/queenmq/queen/pkg/collector"
+	"github.com/queenmq/queen/pkg/envelope"
+	"github.com/queenmq/queen/pkg/segment"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/broker/internal/hotlist"
+	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/broker/internal/peers"
+	"github.com/queenmq/queen/services/broker/internal/produce"
+	"github.com/queenmq/queen/services/broker/internal/queues"
+	"github.com/queenmq/queen/services/broker/internal/round"
+	"github.com/queenmq/queen/services/broker/internal/settle"
+	"github.com/queenmq/queen/services/broker/internal/signal"
+)
+
+// The errors of Pop.
+var (
+	// ErrPool means that no database connection was available.
+	ErrPool = errors.New("pool")
+	// ErrFailed means that the claim failed or its messages cannot be read. Any lease that it took
+	// expires.
+	ErrFailed = errors.New("pop failed")
+	// ErrOverloaded rejects a request before it claims anything.
+	ErrOverloaded = limits.ErrOverloaded
+)
+
+// Route is the scope of a pop.
+type Route int
+
+// The routes.
+const (
+	Wildcard Route = iota // any partition of one queue
+	Specific              // one partition
+	Discover              // queues by namespace and task
+	routes
+)
+
+// String returns the name of the route in metrics and logs.
+func (r Route) String() string {
+	return [routes]string{"wildcard", "specific", "discover"}[r]
+}
+
+// Request is one pop.
+type Request struct {
+	Tenant    uuid.UUID
+	Route     Route
+	Queue     string // Wildcard and Specific
+	Partition string // Specific
+	Query     wire.PopQuery
+	// Encoder receives the messages. If it is nil, they are in Result.Messages.
+	Encoder Encoder
+	// ExtraWeight is what a wait costs the caller, as a number of pops of Config.MaxParked.
+	ExtraWeight int
+	// Recheck repeats a rule of the caller after each wake-up, and an error ends the pop empty. It may be nil, and
+	// must not block for the route Wildcard.
+	Recheck func(context.Context, *Request) error
+}
+
+// Store is the part of the store that popping needs. DB implements it.
+type Store interface {
+	PopWildcard(ctx context.Context, queue string, p store.Pop) ([]store.Popped, error)
+	SeedNext(ctx context.Context) (more bool, err error)
+	PopSpecific(ctx context.Context, queue, partition string, p store.Pop) ([]store.Popped, error)
+	PopDiscover(ctx context.Context, namespace, task string, p store.Pop) ([]store.Popped, error)
+	PopList(ctx context.Context, queue string, partitions []string, skipWindow bool, p store.Pop) (store.PopListResult, error)
+	ResolveConflation(ctx context.Context, tenant uuid.UUID, queue, group string, autoAck bool, c *store.Conflation) error
+	SegmentAt(ctx context.Context, partition uuid.UUID, offset int64) (store.Segment, bool, error)
+	Cursor(ctx context.Context, partition uuid.UUID, group string) (committed int64, found bool, err error)
+	BatchEnd(ctx context.Context, at store.CursorKey, worker string, count int) (end int64, ok bool, err error)
+	UndoAutoAck(ctx context.Context, partition uuid.UUID, group, worker string, first, last int64) (bool, error)
+	ReturnLeases(ctx context.Context, leases map[string][]store.CursorKey) ([]store.ReturnedLease, error)
+	ProbePartitions(ctx context.Context, partitions []store.LaneGroup) ([]store.Probe, error)
+	// Probe returns a probe for each target of the route Wildcard or Discover.
+	Probe(ctx context.Context, route Route, targets []store.PollTarget) ([]store.Probe, error)
+	PopEstimate(ctx context.Context, tenant uuid.UUID, queue, group string, partitions, limit int) (int, error)
+	PartitionHasPending(ctx context.Context, tenant uuid.UUID, queue, partition, group string) (bool, error)
+	DiscoverHasPending(ctx context.Context, tenant uuid.UUID, namespace, task, group string) (bool, error)
+}
+
+// Deps holds the dependencies of a Service.
+type Deps struct {
+	Store      Store
+	Reader     *segment.Reader
+	Keys       *envelope.Keyring // nil if the broker has no encryption keys
+	Admission  *limits.Admission
+	Hub        *signal.Hub
+	Partitions *queues.Partitions
+	Settings   *queues.Settings
+	// DeadLetters stores the messages that reach maxDeliveries.
+	DeadLetters Filer
+	// HotList finds partitions for queue-wide pops in memory. If it is nil, the database searches.
+	HotList *hotlist.List
+	Calls   *dbcall.Recorder
+	// Rounds makes the claims of the pops that the hot list serves.
+	Rounds *round.Runner
+	// Forwarder sends claims to the preferred broker. If it is nil, Packer and Acks are not needed.
+	Forwarder *peers.Forwarder
+	Packer    *segment.Packer
+	Acks      settle.Batches
+	Announcer Announcer
+	// Registry remembers leased batches for their acks. It may be nil.
+	Registry Registry
+	// Replies lends the buffers of results. If it is nil, they are allocated.
+	Replies *BufferPool
+	// Decoding limits the memory of large segments being fetched and decoded. It may be nil.
+	Decoding  *limits.Budget
+	Counters  *collector.Counters // nil counts nothing
+	Consumers *Consumers          // nil records nothing
+	// Maintenance reports pop maintenance mode, in which pops return empty without querying the
+	// database. WakeAll ends the parked ones. It may be nil.
+	Maintenance func() bool
+	// Suspensions ends the parked pops of a suspended tenant, after WakeTenants. It may be nil.
+	Suspensions *limits.Suspensions
+	IDs         *produce.IDs
+	Meter       metric.Meter
+	Logger      *slog.Logger
+}
+
+// Registry records the batch that was delivered from a partition under a lease. hashes has 16 bytes
+// for each frame in delivery order, end is the last offset and lease is the lease's duration. The
+// registry must not retain group or hashes. Keep records all partitions of the lease, for its renewals.
+type Registry interface {
+	Delivered(partition uuid.UUID, group, worker string, end int64, hashes []byte, lease time.Duration)
+	Keep(worker string, partitions []settle.LeasedPartition, lease time.Duration)
+}
+
+// Service serves pops. It is safe for concurrent use.
+type Service struct {
+	Deps
+	cfg       Config
+	metrics   *metrics
+	rechecks  *rechecks
+	groups    *groups
+	conflicts conflicts
+	samples   chan *sample  // those whose progress is to be read
+	unscanned chan *group   // those whose ring is to be rescanned
+	unseeded  chan struct{} // signals that a group's cursors are still to be created
+	segments  *segments
+	sizes     *lru.Cache[source, sizes]
+	scratch   sync.Pool // *decoding
+	ends      batchEnds
+	parked    atomic.Int64
+	peerPops  atomic.Int64 // pops of other brokers that this one serves
+	unused    *dbcall.Batcher[unusedLease, struct{}]
+	extra     atomic.Int64 // what counts against Config.MaxParked besides the parked pops
+}
+
+// New builds a Service, and makes it the source of claims for deps.Rounds. It fails only when an instrument cannot be created.
+func New(cfg Config, deps Deps) (*Service, error) {
+	s := &Service{Deps: deps, cfg: cfg.withDefaults(), scratch: sync.Pool{New: func() any { return new(decoding) }}}
+	var err error
+	if s.metrics, err = newMetrics(deps.Meter, &s.parked); err != nil {
+		return nil, fmt.Errorf("create pop metrics: %w", err)
+	}
+	if err := observeMemory(deps.Meter, deps.Replies.Budget(), deps.Decoding); err != nil {
+		return nil, fmt.Errorf("create pop memory metrics: %w", err)
+	}
+	if s.sizes, err = newSizes(); err != nil {
+		return nil, err
+	}
+	if s.groups, err = newGroups(); err != nil {
+		return nil, err
+	}
+	if s.segments, err = newSegments(s.cfg.SegmentCache); err != nil {
+		return nil, err
+	}
+	s.unseeded = make(chan struct{}, 1)
+	s.unused = dbcall.NewBatcher(dbcall.Policy[unusedLease, struct{}]{Flush: s.returnLeases})
+	s.rechecks = newRechecks(s.cfg, deps.Hub)
+	s.samples, s.unscanned, s.conflicts.Every = make(chan *sample, dueSamples), make(chan *group, maxSeeding), conflictLogEvery
+	deps.Hub.Listen(s.announce)
+	deps.Rounds.TakeClaims = s.takeClaims
+	return s, nil
+}
+
+// inMaintenance reports whether pop maintenance mode is on.
+func (s *Service) inMaintenance() bool { return s.Maintenance != nil && s.Maintenance() }
+
+// Waiting returns the number of parked pops.
+func (s *Service) Waiting() int { return int(s.parked.Load()) }
+
+// Waiters is like Waiting, but includes the pops of other brokers that this one has to wake.
+func (s *Service) Waiters() int { return int(s.parked.Load() + s.peerPops.Load()) }
+
+// Run does the background work of pops until ctx ends: the creation of missing rings and cursors, and the measurements
+// of autopilot.
+func (s *Service) Run(ctx context.Context) error {
+	var wg sync.WaitGroup
+	wg.Go(func() { s.runCursors(ctx) })
+	wg.Go(func() { s.runSamples(ctx) })
+	for range seeders {
+		wg.Go(func() { s.runSeeds(ctx) })
+	}
+	wg.Wait()
+	return nil
+}
+
+// Reset drops what the service remembers of the database.
+func (s *Service) Reset() {
+	s.segments.reset()
+	s.groups.reset()
+}
+
+// Close ends every parked pop, present and future, with an empty response.
+func (s *Service) Close() {
+	s.Hub.Close()
+	s.releaseGroups()
+	s.Forwarder.WakeAll()
+}
+
+// WakeAll makes every parked pop check again.
+func (s *Service) WakeAll() {
+	s.Hub.WakeAll()
+	s.releaseGroups()
+	s.Forwarder.WakeAll()
+}
+
+// WakeTenants makes at least the parked pops of some tenants check again.
+func (s *Service) WakeTenants(tenants map[uuid.UUID]bool) {
+	s.Hub.WakeTenants(tenants)
+	s.releaseGroups()
+	s.Forwarder.WakeAll() // these ask a hot list, not the database
+}
+
+// releaseGroups ends the waits in the groups whose pops may no longer wait.
+func (s *Service) releaseGroups() {
+	for _, g := range s.groups.all() {
+		g.mu.Lock()
+		g.releaseClosed()
+		g.mu.Unlock()
+	}
+}
+
+// Pop serves one request. The caller releases the result. A request whose context has ended claims
+// nothing more.
+func (s *Service) Pop(ctx context.Context, req Request) (*Result, error) {
+	result, parked, err := s.Begin(ctx, req)
+	if parked != nil {
+		return parked.Wait(ctx)
+	}
+	return result, err
+}

@@ -1,0 +1,188 @@
+package deliver
+
+import (
+	"context"
+	"time"
+
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/hotlist"
+)
+
+// turn is what a group gives one of its pops to do. The pop must use it or drop it.
+type turn struct {
+	kind     turnKind
+	claimed  []store.Popped    // served
+	checkout *hotlist.Checkout // alone
+	state    hotlist.State     // search: that of the ring
+	err      error             // aborted
+	end      func()            // lets another pop have such a turn; called under group.mu, and may be nil
+}
+
+type turnKind uint8
+
+const (
+	none    turnKind = iota // nothing: the pop looks at its own state again
+	linger                  // wait for a full batch, and then ask
+	search                  // have the database search the queue
+	alone                   // claim the candidates in a transaction of its own
+	served                  // deliver what a round has claimed
+	aborted                 // its round has failed
+)
+
+// claimsHere reports whether a turn has tied the pop to this broker.
+func (t *turn) claimsHere() bool { return t.kind >= alone }
+
+// claimInGroup takes turns until the pop has messages or the ring has none.
+func (p *poll) claimInGroup(ctx context.Context, how mode) (err error) {
+	for began := time.Now(); ; {
+		if p.turn.kind == none && p.inMaintenance() {
+			return nil
+		}
+		if p.turn.kind <= linger {
+			p.dropTurn()
+			t, err := p.ask(ctx)
+			if p.turn = t; err != nil {
+				return err
+			}
+		}
+		switch p.turn.kind {
+		case none, linger:
+			if !p.mustConfirm(how) {
+				return p.Suspensions.Known(p.req.Tenant)
+			}
+			p.turn = turn{kind: search, state: hotlist.Empty}
+			fallthrough
+		case search:
+			return p.searchQueue(ctx)
+		case served:
+			return p.deliverTurn(ctx)
+		case alone:
+			err = p.claimAlone(ctx)
+		case aborted:
+			err = p.recoverClaim(ctx)
+		}
+		if err != nil || p.result != nil || len(p.givenUp) > 0 {
+			return err
+		}
+		if time.Since(began) >= lockTimeout {
+			return p.outOfTime()
+		}
+	}
+}
+
+// dropTurn ends the pop's turn, and undoes what it has not used of it.
+func (p *poll) dropTurn() {
+	t, g := p.turn, p.group
+	p.turn = turn{}
+	t.checkout.Abandon()
+	switch {
+	case t.kind == served:
+		p.releaseMemory()
+		p.handBack(context.Background(), t.claimed)
+	case t.kind == aborted && store.Ambiguous(t.err):
+		_ = p.abandonLease(context.Background()) // the pop needs no new id
+	case t.end != nil:
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		if t.end(); t.kind == search && (p.result != nil || !p.searched) {
+			g.announced.Store(true) // the next pop may find messages too
+		}
+		g.schedule()
+	}
+}
+
+// deliverTurn delivers the messages of a round, unless the client has disconnected meanwhile.
+func (p *poll) deliverTurn(ctx context.Context) error {
+	if err := ctx.Err(); err != nil {
+		p.dropTurn()
+		return err
+	}
+	claimed := p.turn.claimed
+	p.turn = turn{}
+	return p.deliver(ctx, claimed)
+}
+
+// recoverClaim handles a failed round. If that may have claimed messages, they are handed back and the pop goes on.
+// The lease of a peer's pop is the peer's to hand back.
+func (p *poll) recoverClaim(ctx context.Context) error {
+	err := p.turn.err
+	p.turn = turn{}
+	p.metrics.claimed(p.req.Route, 0, err)
+	if !store.Ambiguous(err) || p.peer != nil {
+		return err
+	}
+	return p.abandonLease(ctx)
+}
+
+// claimAlone claims from the candidates of the turn, and checks them in with their results.
+func (p *poll) claimAlone(ctx context.Context) error {
+	c := p.turn.checkout
+	defer p.dropTurn()
+	if err := p.admitClaim(ctx); err != nil {
+		return err
+	}
+	defer p.releaseMemory()
+	defer p.leaveSlot()
+	p.emptyClaims++
+	return p.take(ctx, func(ctx context.Context, args store.Pop) ([]store.Popped, error) {
+		args.Known, args.PartitionIDs = p.known(c.Partitions()...), c.IDs()
+		result, err := p.Store.PopList(ctx, p.req.Queue, c.Partitions(), c.SkipWindow(), args)
+		if err != nil {
+			return nil, err
+		}
+		// No state at all means that the queue does not exist. Without a ring, the next turn is a search, which
+		// registers the group.
+		if result.Unseeded || len(result.States) == 0 {
+			p.HotList.DropGroup(p.req.Tenant, p.req.Queue, p.req.Query.Group)
+		}
+		c.Return(p.results(&result))
+		return result.Claimed, nil
+	})
+}
+
+// results converts the database's states of the candidates for the hot list.
+func (p *poll) results(r *store.PopListResult) []hotlist.Result {
+	vs, claimed := make([]hotlist.Result, 0, len(r.States)), r.Claimed
+	for i := range r.States {
+		s := &r.States[i]
+		v := hotlist.Result{Partition: s.Partition, Kind: hotlist.Nothing, Until: s.Until, LastOffset: s.LastOffset}
+		switch {
+		case s.State == store.StateTook:
+			p.took(&v, &claimed[0])
+			claimed = claimed[1:]
+		case s.State == store.StateHeld:
+			v.Kind, v.Until = hotlist.Held, time.Time{}
+			if s.Delayed > 0 {
+				v.Until = time.Now().Add(s.Delayed)
+			}
+		case s.State == store.StateLeased && s.Locked:
+			v.Kind = hotlist.Locked
+		case s.Delayed > 0:
+			v.Kind, v.Until = hotlist.Delayed, time.Now().Add(s.Delayed)
+		case s.State == store.StateLeased:
+			v.Kind = hotlist.Leased
+		}
+		vs = append(vs, v)
+	}
+	return vs
+}
+
+// took fills in the result for a partition that delivered messages.
+func (p *poll) took(v *hotlist.Result, c *store.Popped) {
+	v.Kind, v.Lease = hotlist.Took, hotlist.TagOf(p.worker)
+	if p.req.Query.AutoAck {
+		v.Kind = hotlist.TookAutoAck
+	}
+	if s := p.req.Query.LeaseSeconds; s > 0 {
+		v.Until = time.Now().Add(time.Duration(s) * time.Second)
+	}
+	v.PartitionID, v.BatchEnd, v.Count = c.PartitionID, batchEnd(c), c.Messages()
+}
+
+// batchStart and batchEnd return the first and the last claimed offset of a partition.
+func batchStart(c *store.Popped) int64 { return c.Segments[0].Base + int64(c.Segments[0].Start) }
+
+func batchEnd(c *store.Popped) int64 {
+	last := &c.Segments[len(c.Segments)-1]
+	return last.Base + int64(last.Start+last.Take) - 1
+}

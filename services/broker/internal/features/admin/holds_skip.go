@@ -1,0 +1,78 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/settle"
+)
+
+const (
+	// skipTimeout limits the attempts to store the dead letter, and separately the steps after it.
+	skipTimeout = 10 * time.Second
+	// skipReason starts the error text of a skipped message's dead letter.
+	skipReason = "Skipped by an operator"
+)
+
+// Skipped describes the message that a skip has passed.
+type Skipped struct {
+	Offset       int64
+	DeadLettered bool // false if retention had deleted the message
+}
+
+// Skip dead-letters the message at the head of a partition and moves the cursor past it. That ends
+// a lease, a halt and a retry delay, but not a pause. If offset is given, it must be that of the
+// head, so that a repeated request cannot skip a second message.
+func (s *Holds) Skip(ctx context.Context, at store.Scope, offset *int64) (Skipped, error) {
+	head, err := s.Store.BeginSkip(ctx, at, offset)
+	switch {
+	case err != nil:
+		return Skipped{}, err
+	case head.Missing != "":
+		return Skipped{}, missing(head.Missing)
+	case head.Offset == nil:
+		return Skipped{}, &RejectedError{Text: "nothing to skip: the group has no pending message in this partition"}
+	case offset != nil && *offset != *head.Offset:
+		return Skipped{}, &RejectedError{Text: fmt.Sprintf("nothing was skipped: the head is at offset %d, not %d", *head.Offset, *offset)}
+	}
+
+	reason := skipReason
+	if head.LastError != "" {
+		reason += " after: " + head.LastError
+	}
+	s.Registry.Forget(head.PartitionID, at.Group, "")
+	rejection, err := s.DeadLetters.File(ctx, time.Now().Add(skipTimeout), settle.Poison{
+		PartitionID: head.PartitionID, Group: at.Group, Offset: *head.Offset, Reason: reason, Cause: store.CauseSkip,
+	})
+	switch rejection {
+	case "", settle.Gone:
+	case settle.Rejected:
+		return Skipped{}, &RejectedError{Text: fmt.Sprintf("nothing was skipped: the message at offset %d cannot be read; seek past it instead", *head.Offset)}
+	default:
+		return Skipped{}, &RejectedError{Text: fmt.Sprintf("nothing was skipped: offset %d is no longer the head", *head.Offset)}
+	}
+	s.announce(ctx, at) // after an error as well, because the commit may have succeeded
+	if err != nil {
+		return Skipped{}, err
+	}
+	if rejection == "" {
+		s.Counters.DeadLettered()
+	}
+	return Skipped{Offset: *head.Offset, DeadLettered: rejection == ""}, nil
+}
+
+// announce continues if the client disconnects. A failure only delays pops until the next rescan, so
+// it does not fail the skip, which the client would then repeat.
+func (s *Holds) announce(ctx context.Context, at store.Scope) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), skipTimeout)
+	defer cancel()
+	if err := s.Store.EndSkip(ctx, at); err != nil {
+		s.Logger.WarnContext(ctx, "pops may notice a skip late", slog.String(logging.KeyTenant, at.Tenant.String()),
+			slog.String(logging.KeyQueue, at.Queue), slog.String(logging.KeyGroup, at.Group), logging.Err(err))
+	}
+	s.Announcer.CursorMoved(at.Tenant, at.Queue, at.Partition, at.Group)
+}

@@ -1,0 +1,152 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+
+	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+)
+
+// Queues is the part of the store that changes queues.
+type Queues interface {
+	Configure(ctx context.Context, tenant uuid.UUID, queue string, options json.RawMessage, merge bool) (store.RawJSON, error)
+	DeleteQueue(ctx context.Context, tenant uuid.UUID, queue string) (store.RawJSON, error)
+	PurgeStep(ctx context.Context, p store.Purge, kind store.PurgeKind, last store.PurgeStep) (store.PurgeStep, error)
+}
+
+// Configure creates a queue or changes its options. It returns the stored options, and warnings about
+// those that it has switched off or that have no effect.
+func (s *Service) Configure(ctx context.Context, call *entry.Call, req wire.ConfigureRequest) (store.RawJSON, []wire.OptionWarning, error) {
+	_, err := enter(call, entry.Configure, Scope{Queue: req.Queue})
+	if err == nil && !call.Parsed {
+		req.Options, err = readOptions(req.Options)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	doc, err := s.deps.Queues.Configure(ctx, call.Tenant, req.Queue, req.Options, req.Merge)
+	if err != nil {
+		return nil, nil, dbcall.Failed("configure", err)
+	}
+	if _, err := checked(doc, ErrProcedure); err != nil {
+		return nil, nil, err
+	}
+	s.deps.Announcer.QueueChanged(call.Tenant, req.Queue, false)
+	off := switchedOff(doc)
+	for _, o := range off {
+		s.deps.Logger.WarnContext(ctx, "configure switched off an option that the request omitted",
+			slog.String(logging.KeyTenant, call.Tenant.String()), slog.String(logging.KeyQueue, req.Queue),
+			slog.String(logging.KeySetting, o.Option), slog.String(logging.KeyReason, o.Message))
+	}
+	return doc, append(off, req.Ineffective(doc)...), nil
+}
+
+// readOptions validates an object of options, which may be nil. It rejects an unknown one.
+func readOptions(options json.RawMessage) (json.RawMessage, error) {
+	body, err := json.Marshal(map[string]any{wire.KindQueue: "", "options": options})
+	if err != nil {
+		return nil, entry.Invalid("options: a JSON object is needed")
+	}
+	req, warnings, err := wire.ReadConfigure(body)
+	if len(warnings) > 0 {
+		return nil, entry.Invalid("%s", warnings)
+	}
+	return req.Options, err
+}
+
+// switchedOff returns a warning for each option that the configure procedure has switched off because
+// the request omitted it.
+func switchedOff(result []byte) (off []wire.OptionWarning) {
+	var stored struct{ SwitchedOff map[string]json.RawMessage }
+	if json.Unmarshal(result, &stored) != nil { // it does not come from the client
+		return nil
+	}
+	for _, option := range slices.Sorted(maps.Keys(stored.SwitchedOff)) {
+		off = append(off, wire.OptionWarning{Option: option, Message: fmt.Sprintf(
+			`was %s and is now switched off, because the request replaced all options and omitted it; send it again to restore it`,
+			stored.SwitchedOff[option])})
+	}
+	return off
+}
+
+// DeleteQueue deletes a queue with its messages and cursors. The result names the groups that still poll it.
+func (s *Service) DeleteQueue(ctx context.Context, call *entry.Call, queue string) (store.RawJSON, error) {
+	if _, err := enter(call, entry.Delete, Scope{Queue: queue}); err != nil {
+		return nil, err
+	}
+	if s.deps.FlushPolls != nil {
+		_ = s.deps.FlushPolls(ctx) // a failure, as on a full disk, only leaves out consumers that began in the last second
+	}
+	doc, err := s.deps.Queues.DeleteQueue(ctx, call.Tenant, queue)
+	if err != nil {
+		return nil, dbcall.Failed("queue delete", err)
+	}
+	s.deps.Announcer.QueueChanged(call.Tenant, queue, true)
+	s.deleted(ctx, call.Tenant, queue, "")
+	return checked(doc, ErrProcedure)
+}
+
+// Purged counts what a purge has deleted or, in a dry run, what it would delete.
+type Purged map[store.PurgeKind]int64
+
+// Purge deletes the messages of a queue or of one partition.
+func (s *Service) Purge(ctx context.Context, call *entry.Call, queue string, req wire.Purge) (Purged, error) {
+	if _, err := enter(call, entry.Purge, Scope{Queue: queue, Partition: req.Partition}); err != nil {
+		return nil, err
+	}
+	kinds := []store.PurgeKind{store.PurgeDelayed, store.PurgeStaged, store.PurgeMessages}
+	if req.DeadLetters {
+		kinds = append(kinds, store.PurgeDeadLetters)
+	}
+	if req.Traces {
+		kinds = append(kinds, store.PurgeTraces)
+	}
+	return s.purge(ctx, store.Purge{Tenant: call.Tenant, Queue: queue, Partition: req.Partition, DryRun: req.DryRun}, kinds)
+}
+
+// purge runs one pass for each kind.
+func (s *Service) purge(ctx context.Context, p store.Purge, kinds []store.PurgeKind) (_ Purged, err error) {
+	deleted := Purged{store.PurgeMessages: 0, store.PurgeDeadLetters: 0, store.PurgeTraces: 0}
+	released := map[string]bool{}
+	defer func() { // after an error as well: earlier steps have ended leases
+		for group := range released {
+			s.deps.GroupListener.CursorMoved(p.Tenant, p.Queue, p.Partition, group)
+		}
+	}()
+	var step store.PurgeStep
+	for _, kind := range kinds {
+		for more := true; more; more = step.More {
+			step, err = inSlot(ctx, s, "purge", func(ctx context.Context) (store.PurgeStep, error) {
+				return s.deps.Queues.PurgeStep(ctx, p, kind, step)
+			})
+			switch {
+			case err != nil:
+				return nil, err
+			case step.Missing != "" && deleted[store.PurgeMessages] > 0:
+				return deleted, nil // the queue or partition had only staged messages
+			case step.Missing == wire.KindQueue:
+				return nil, ErrNoQueue
+			case step.Missing != "":
+				return nil, ErrNoPartition
+			case kind == store.PurgeDelayed, kind == store.PurgeStaged:
+				deleted[store.PurgeMessages] += step.Deleted
+			default:
+				deleted[kind] += step.Deleted
+			}
+			for _, group := range step.Groups {
+				released[group] = true
+			}
+		}
+	}
+	return deleted, nil
+}

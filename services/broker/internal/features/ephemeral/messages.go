@@ -1,0 +1,116 @@
+package ephemeral
+
+import (
+	"context"
+	"errors"
+
+	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/deliver"
+	"github.com/queenmq/queen/services/broker/internal/features/ephemeral/memqueue"
+	"github.com/queenmq/queen/services/broker/internal/limits"
+)
+
+// Push stores all messages or none. It does not read the payloads after it returns.
+func (s *Service) Push(ctx context.Context, by Caller, push wire.EphemeralPush) error {
+	if err := s.gate.admit(by.Tenant); err != nil {
+		return err
+	}
+	_, err := s.onOwner(ctx, &call{Caller: by, Verb: verbPush, Queue: push.Queue, Partition: push.Partition, payloads: push.Payloads})
+	return err
+}
+
+// Ack returns one outcome for each ack.
+func (s *Service) Ack(ctx context.Context, by Caller, acks wire.EphemeralAcks) ([]wire.EphemeralOutcome, error) {
+	if err := s.gate.admit(by.Tenant); err != nil {
+		return nil, err
+	}
+	r, err := s.onOwner(ctx, &call{Caller: by, Verb: verbAck, Queue: acks.Queue, Group: acks.Group, Acks: acks.Acks})
+	return r.Outcomes, err
+}
+
+// Popped is the result of a pop. The caller releases it.
+type Popped struct {
+	Queue, Epoch string
+	Messages     []wire.EphemeralMessage // their payloads belong to the queue and must not be changed
+	// Buffer is empty, and has room for the encoded messages.
+	Buffer deliver.Buffer
+	// Forwarded means that another broker owns the queue. Only Buffer is set then. It holds the messages
+	// as they pass between brokers, in the format of wire.AppendEphemeralPop.
+	Forwarded bool
+}
+
+// Release returns the memory of the result to the budget.
+func (p *Popped) Release() {
+	if p != nil {
+		p.Buffer.Release()
+	}
+}
+
+// TryPop admits a pop, and serves it if that needs no wait, no reservation and no other broker. If
+// it returns no result and no error, the caller goes on with Pop.
+func (s *Service) TryPop(by Caller, req wire.EphemeralPop) (*Popped, error) {
+	if err := s.gate.admit(by.Tenant); err != nil || s.Replies.Budget().Overdrawn() {
+		return nil, err
+	}
+	messages, done, err := s.queues.TryPop(memqueue.Key{Tenant: by.Tenant, Queue: req.Queue}, req, s.popAllowance(by.Tenant, smallResponse))
+	_, large := errors.AsType[*memqueue.RoomError](err)
+	switch {
+	case !done, large, hasCode(err, wire.CodeEphemeralOwnerMoved):
+		return nil, nil
+	case err != nil:
+		return nil, err
+	}
+	return s.popped(req.Queue, messages, new(s.Replies.Budget().Reservation())), nil
+}
+
+// Pop returns the result of a pop that TryPop has admitted. A wait ends when ctx does.
+func (s *Service) Pop(ctx context.Context, by Caller, req wire.EphemeralPop) (*Popped, error) {
+	wait, c := ctx, &call{Caller: by, Verb: verbPop, Queue: req.Queue, Pop: req}
+	if req.Wait > 0 {
+		var stop func()
+		c.deleted, stop = s.deletions.watch(c.key())
+		defer stop()
+		var cancel context.CancelFunc
+		wait, cancel = s.Suspensions.WhileActive(ctx, by.Tenant)
+		defer cancel()
+		defer context.AfterFunc(s.serving, cancel)()
+	}
+	r, err := s.popWithinBudget(wait, c, s.onOwner)
+	if (err != nil || r.Empty) && store.Suspended(context.Cause(wait)) {
+		r.popped.Release()
+		return nil, context.Cause(wait)
+	}
+	if err != nil && wait.Err() != nil && ctx.Err() == nil { // this broker is stopping
+		return s.popped(req.Queue, nil, new(s.Replies.Budget().Reservation())), nil
+	}
+	return r.popped, err
+}
+
+func (s *Service) popHere(ctx context.Context, c *call) (reply, error) {
+	allowed := s.popAllowance(c.Tenant, c.Room)
+	allowed.NoCreate = c.NoCreate
+	messages, err := s.queues.Pop(ctx, c.key(), c.Pop, allowed)
+	if large, ok := errors.AsType[*memqueue.RoomError](err); ok {
+		return reply{Need: large.Need}, nil
+	}
+	if err != nil {
+		return reply{}, err
+	}
+	return reply{popped: s.popped(c.Queue, messages, &c.memory), Empty: len(messages) == 0}, nil
+}
+
+// popAllowance lets a pop with a reservation take a shorter batch, so that it does not start again
+// whenever more messages have arrived.
+func (s *Service) popAllowance(tenant uuid.UUID, room int) memqueue.Allowance {
+	allowed := s.gate.allowance(tenant)
+	allowed.Room, allowed.Shorten = room, room > smallResponse
+	return allowed
+}
+
+func (s *Service) popped(queue string, messages []wire.EphemeralMessage, reserved *limits.Reservation) *Popped {
+	room := s.Replies.Get(wire.EphemeralPopSize(queue, messages))
+	return &Popped{Queue: queue, Epoch: s.queues.Epoch(), Messages: messages, Buffer: s.Replies.Charge(room, reserved)}
+}

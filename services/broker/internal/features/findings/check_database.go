@@ -1,0 +1,171 @@
+package findings
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/queenmq/queen/pkg/pgdb"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+)
+
+// healthTimeout is that of GET /health, so that the two agree.
+const healthTimeout = 5 * time.Second
+
+// A query or a table beyond these limits is a finding. Small tables are often mostly dead rows.
+const (
+	maxQueryTime      = 15 * time.Minute
+	minDeadRows       = 100_000
+	maxDeadPercentage = 50
+)
+
+// database is never cached, so that an outage shows at once.
+func (c *checker) database(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
+	defer cancel()
+	health := entry.ErrNotConnected
+	if c.Gate.Connected() {
+		health = c.DB.Health(ctx)
+	}
+	c.noDatabase = health != nil
+	switch {
+	case health == nil:
+		state, err := c.readDatabaseState(ctx)
+		c.disk(state.diskFull)
+		c.rowSecurity(state)
+		return err
+	case dbcall.DiskFull(health): // a new session may have to write a file
+		c.disk(true)
+	case errors.Is(health, pgdb.ErrStandbyWait):
+		c.add(Finding{
+			Kind: "database", Severity: Error,
+			Problem: "Commits wait for a synchronous standby, so no write is confirmed.",
+			Advice:  "Start the standby, or correct synchronous_standby_names on the primary. pg_stat_replication lists the connected standbys.",
+		})
+	default:
+		c.add(Finding{
+			Kind: "database", Severity: Error,
+			Problem: "The broker cannot reach its database.",
+			Advice:  "Check that PostgreSQL runs and has free connections, and check the broker's PG_* variables. The broker's log has the error.",
+		})
+	}
+	return nil
+}
+
+// disk also goes by failed pushes, because the probe misses a provider's quota, and a server that keeps
+// temporary files on another volume.
+func (c *checker) disk(probedFull bool) {
+	if probedFull {
+		c.probeSeesDisk.Store(true)
+	} else if c.probeSeesDisk.Load() || !c.Calls.PushFoundDiskFull() {
+		return
+	}
+	c.add(Finding{
+		Kind: "disk-full", Severity: Error,
+		Problem: "The disk of the database is full, so new messages cannot be stored.",
+		Advice:  "Enlarge the volume. Retention, purges and deletions still work; deploy/runbooks/disk-full.md has the steps.",
+	})
+}
+
+func (c *checker) rowSecurity(state databaseState) {
+	if len(state.rowSecurity) == 0 {
+		return
+	}
+	f := Finding{
+		Kind: "row-security", Severity: Warning,
+		Problem: fmt.Sprintf("Queen has row-level security on %s, which can hide rows from a service's role.", counted(len(state.rowSecurity), "table")),
+		Detail:  strings.Join(state.rowSecurity, ", "),
+		Advice: fmt.Sprintf("As the schema's owner, run `ALTER TABLE %s DISABLE ROW LEVEL SECURITY`, and the same for any other. "+
+			"Privileges already keep other roles out.", state.rowSecurity[0]),
+	}
+	if len(state.hidden) > 0 {
+		f.Severity = Error
+		f.Problem = fmt.Sprintf("The broker may see no rows in %s because of row-level security, and retention stops.", counted(len(state.hidden), "table"))
+		c.noDatabase = true // the other checks would pass on tables that look empty
+	}
+	c.add(f)
+}
+
+type postgresStats struct {
+	Withheld   []string
+	DeadTuples []struct {
+		Table          string
+		DeadTuples     int64
+		DeadPercentage float64
+	}
+	ActiveQueries []session
+}
+
+type session struct {
+	PID                  int
+	State, WaitEventType string
+	Duration             float64
+}
+
+func (c *checker) postgres(ctx context.Context) error {
+	stats, err := read(ctx, c, "PostgreSQL statistics", func(ctx context.Context) (postgresStats, error) {
+		return decode[postgresStats](c.Store.PostgresStats(ctx))
+	})
+	for _, table := range stats.DeadTuples {
+		if table.DeadTuples >= minDeadRows && table.DeadPercentage > maxDeadPercentage {
+			c.add(Finding{
+				Kind: "dead-rows", Severity: Warning,
+				Problem: fmt.Sprintf("Table %s has %d dead rows, %.0f%% of all.", table.Table, table.DeadTuples, table.DeadPercentage),
+				Advice:  "Check that autovacuum is on, and that no old transaction or replication slot blocks it.",
+			})
+		}
+	}
+	for _, s := range stats.ActiveQueries {
+		c.session(s)
+	}
+	if slices.Contains(stats.Withheld, "deadTuples") || slices.Contains(stats.Withheld, "activeQueries") {
+		c.note("PostgreSQL withholds statistics, so dead rows or sessions were not checked.")
+	}
+	return err
+}
+
+func (c *checker) session(s session) {
+	f := Finding{
+		Kind: "session", Severity: Warning,
+		Advice: fmt.Sprintf("It holds locks and blocks vacuum. Have its owner end it, or run `SELECT pg_terminate_backend(%d)`.", s.PID),
+	}
+	switch age := time.Duration(s.Duration * float64(time.Second)); {
+	case strings.HasPrefix(s.State, "idle in transaction") && age > c.MaxOverdue:
+		f.Problem = fmt.Sprintf("PostgreSQL session %d has been idle in a transaction for %s.", s.PID, duration(age))
+	case s.WaitEventType == "Lock" && age > c.MaxOverdue:
+		f.Problem = fmt.Sprintf("PostgreSQL session %d waits for a lock, in a query that began %s ago.", s.PID, duration(age))
+		f.Advice = fmt.Sprintf("Find the lock's holder with `SELECT pg_blocking_pids(%d)`.", s.PID)
+	case age > maxQueryTime:
+		f.Problem = fmt.Sprintf("PostgreSQL session %d has run one query for %s.", s.PID, duration(age))
+	default:
+		return
+	}
+	c.add(f)
+}
+
+func (c *checker) durability(ctx context.Context) error {
+	settings, err := read(ctx, c, "PostgreSQL settings", func(ctx context.Context) (map[string]string, error) {
+		return c.Store.Settings(ctx, "fsync", "synchronous_commit")
+	})
+	if settings["fsync"] == "off" || settings["synchronous_commit"] == "off" {
+		c.note("PostgreSQL runs with fsync or synchronous_commit off, so a crash can lose confirmed messages.")
+	}
+	if err != nil {
+		return err
+	}
+	roles, err := read(ctx, c, "the settings of roles", c.readRolesWithoutStandby)
+	if len(roles) > 0 {
+		c.add(Finding{
+			Kind: "durability", Severity: Warning,
+			Problem: "Synchronous standbys are named, but synchronous_commit is local or off, so a failover can lose confirmed messages.",
+			Detail:  "It concerns the roles " + strings.Join(roles, ", ") + ".",
+			Advice: "Set synchronous_commit to on for the server, the database and the roles; `SELECT * FROM pg_db_role_setting` shows the last two. " +
+				"A change of those reaches only new sessions, so restart the services.",
+		})
+	}
+	return err
+}

@@ -1,0 +1,79 @@
+package findings
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
+)
+
+// maxQueues limits the queues in a list that a check reads.
+const maxQueues = 10_000
+
+// errNoDatabase fails a check without a finding, because the check "database" has one.
+var errNoDatabase = errors.New("the database is unavailable")
+
+// read returns the result of load, or a recent one of the same name and tenant. load must not depend
+// on the caller's options.
+func read[T any](ctx context.Context, c *checker, name string, load func(context.Context) (T, error)) (T, error) {
+	var value T
+	if c.noDatabase {
+		return value, errNoDatabase
+	}
+	r := c.cache.get(ctx, cacheKey{c.tenant, name}, c.usable, func() (any, error) {
+		_, err := c.Admin.Read(ctx, "read of "+name, admin.ErrProcedure, func(ctx context.Context) (_ store.RawJSON, err error) {
+			value, err = load(ctx)
+			return nil, err
+		})
+		if err != nil && ctx.Err() == nil {
+			c.Logger.WarnContext(ctx, "a check for findings failed", logging.Err(err))
+		}
+		return value, err
+	})
+	if r.err == nil && r.began.Before(c.oldestRead) {
+		c.oldestRead = r.began
+	}
+	value, _ = r.value.(T) // nil if the request has ended
+	return value, r.err
+}
+
+// usable reports whether this report may use a cached result.
+func (c *checker) usable(r result) bool {
+	if c.Fresh {
+		return r.began.After(c.began)
+	}
+	return r.expires.After(c.began)
+}
+
+// decode parses the result of a procedure.
+func decode[T any](doc store.RawJSON, err error) (T, error) {
+	var value T
+	if err == nil {
+		err = json.Unmarshal(doc, &value)
+	}
+	return value, err
+}
+
+// queueList is the result of a procedure that lists queues.
+type queueList[T any] struct {
+	Queues []T
+	Next   string
+}
+
+// readQueues is read for such a procedure.
+func readQueues[T any](ctx context.Context, c *checker, name string, list admin.Procedure) ([]T, error) {
+	page, err := read(ctx, c, name, func(ctx context.Context) (queueList[T], error) { return decode[queueList[T]](list(ctx)) })
+	c.noteIfMore(name, page.Next)
+	return page.Queues, err
+}
+
+// noteIfMore adds a note if a list has a next page.
+func (c *checker) noteIfMore(name, next string) {
+	if next != "" {
+		c.note(fmt.Sprintf("Only %d queues were checked for %s.", maxQueues, name))
+	}
+}

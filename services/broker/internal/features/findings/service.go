@@ -1,0 +1,170 @@
+package findings
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/pkg/pgdb"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
+	"github.com/queenmq/queen/services/broker/internal/features/ephemeral"
+	"github.com/queenmq/queen/services/broker/internal/features/spool"
+	"github.com/queenmq/queen/services/broker/internal/limits"
+)
+
+// The defaults of the limits in Options.
+const (
+	DefaultMaxLag      = 5 * time.Minute
+	DefaultMaxOverdue  = time.Minute
+	DefaultMaxRetained = 100_000
+)
+
+// reportTimeout limits all checks together. It leaves time for the others after one read has timed
+// out, and ends before the 30 seconds after which clients give up.
+const reportTimeout = admin.ReadTimeout + 10*time.Second
+
+// Options say from when a state is a finding.
+type Options struct {
+	// MaxLag limits the age of a pending message, and how long one is kept past its retention.
+	MaxLag time.Duration
+	// MaxOverdue limits how late timers, schedules and staged messages are, how old the statistics are,
+	// how long a PostgreSQL session is blocked or idle in a transaction, how long a split or a
+	// suspension is unfinished, and how long ago a failing webhook last succeeded.
+	MaxOverdue time.Duration
+	// MaxRetained limits the messages in a queue without retention.
+	MaxRetained int64
+	// Fresh uses nothing that was read before the call.
+	Fresh bool
+}
+
+// Deps holds what the checks read.
+type Deps struct {
+	Gate      *entry.Gate
+	Admin     *admin.Service // limits concurrent reads
+	DB        *pgdb.DB
+	Store     *store.Store
+	Spool     *spool.Spool // nil without one
+	Modes     *limits.Modes
+	Switches  *limits.Quotas
+	Ephemeral *ephemeral.Service
+	Calls     *dbcall.Recorder
+	Logger    *slog.Logger
+}
+
+// Service runs the checks. It is safe for concurrent use.
+type Service struct {
+	Deps
+	cache *cache
+	// probeSeesDisk is set once the probe has found the disk full. It then also tells when there is space again.
+	probeSeesDisk atomic.Bool
+}
+
+// New returns a Service.
+func New(deps Deps) *Service { return &Service{Deps: deps, cache: newCache()} }
+
+// Reset drops the results that were kept for reuse.
+func (s *Service) Reset() { s.cache.entries.Purge() }
+
+// scope says whose state a check reads.
+type scope int
+
+const (
+	ofInstallation scope = iota
+	ofTenant
+)
+
+// checks run in this order, in which "database" precedes all that read from it. Scripts depend on
+// the names.
+var checks = []struct {
+	name string
+	// needs is the operation of the routes that show the same state.
+	needs *entry.Operation
+	scope scope
+	run   func(*checker, context.Context) error
+}{
+	{"spool", entry.ReadBroker, ofInstallation, (*checker).spool},
+	{"database", entry.Read, ofInstallation, (*checker).database},
+	{"maintenance", entry.Operate, ofInstallation, (*checker).maintenance},
+	{"switches", entry.Operate, ofInstallation, (*checker).switches},
+	{"maintainer", entry.Read, ofInstallation, (*checker).maintainer},
+	{"staging", entry.Read, ofTenant, (*checker).staging},
+	{"timers", entry.Read, ofTenant, (*checker).timers},
+	{"schedules", entry.Read, ofTenant, (*checker).schedules},
+	{"groups", entry.Read, ofTenant, (*checker).groups},
+	{"webhooks", entry.Read, ofTenant, (*checker).webhooks},
+	{"max-size", entry.Read, ofTenant, (*checker).maxSize},
+	{"dead-letters", entry.Read, ofTenant, (*checker).deadLetters},
+	{"retention", entry.Read, ofTenant, (*checker).retention},
+	{"postgres", entry.ReadStatistics, ofInstallation, (*checker).postgres},
+	{"metrics", entry.ReadMetrics, ofInstallation, (*checker).metrics},
+	{"tenants", entry.ReadStatistics, ofInstallation, (*checker).tenants},
+}
+
+// checker holds the state of one report.
+type checker struct {
+	*Service
+	Options
+	tenant     uuid.UUID
+	began      time.Time
+	oldestRead time.Time
+	noDatabase bool
+	found      []Finding // by the check that is running
+	report     Report
+}
+
+// Report runs the checks that the caller may run. A check that fails is part of the report.
+func (s *Service) Report(ctx context.Context, caller *entry.Caller, options Options) Report {
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	now := time.Now()
+	c := &checker{Service: s, Options: options, tenant: caller.Tenant, began: now, oldestRead: now, report: newReport()}
+	// The work of a suspended tenant is meant to wait, so it must not be reported as late.
+	suspended := s.Gate.Suspensions.Check(caller.Tenant) != nil
+	if suspended {
+		c.note("Only the installation was checked, and no tenant's queues.")
+	}
+	for _, check := range checks {
+		if suspended && check.scope == ofTenant {
+			continue
+		}
+		if !s.allows(caller, check.needs) {
+			c.report.Skipped = append(c.report.Skipped, check.name)
+			continue
+		}
+		c.found = nil
+		err := check.run(c, ctx)
+		if err != nil && !errors.Is(err, errNoDatabase) {
+			c.found = append([]Finding{failure(err)}, c.found...) // first, so that it is always listed
+		}
+		c.report.record(check.name, c.found, err != nil)
+	}
+	c.report.finish(c.oldestRead)
+	return c.report
+}
+
+// allows is stricter than the gate for a tenant that a proxy names. The proxy keeps tenants away from
+// the routes of the whole installation, but cannot filter a report.
+func (s *Service) allows(caller *entry.Caller, op *entry.Operation) bool {
+	return s.Gate.Authorize(caller, op) == nil && (!op.AllTenants || caller.Tenant == store.DefaultTenant())
+}
+
+func (c *checker) add(f Finding) { c.found = append(c.found, f) }
+
+func (c *checker) note(text string) { c.report.Notes = append(c.report.Notes, text) }
+
+// failure leaves out the driver's own message, which can name hosts and roles.
+func failure(err error) Finding {
+	return Finding{
+		Kind: kindFailed, Severity: Error,
+		Problem: "The check failed: " + cmp.Or(dbcall.Cause(err), "the error is unexpected") + ".",
+		Advice:  "Check again. If it still fails, read the broker's log.",
+	}
+}

@@ -1,0 +1,196 @@
+package kv
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"time"
+
+	"github.com/google/uuid"
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/limits"
+)
+
+// Store runs key/value operations. It has its own connection pool.
+type Store interface {
+	KVApply(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (store.RawJSON, error)
+	KVTogether(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (store.RawJSON, error)
+	KVList(ctx context.Context, tenant uuid.UUID, p store.KVPage) (store.RawJSON, error)
+	KVNamespaces(ctx context.Context, tenant uuid.UUID) (store.RawJSON, error)
+}
+
+// Gate applies switches, quotas and rate limits. limits.Quotas implements it.
+type Gate interface {
+	KV(tenant uuid.UUID, d limits.KVDemand) (*limits.Charge, error)
+	KVPoolRejected(reads, writes bool)
+}
+
+// Config holds the settings of a Service. Zero values take the defaults.
+type Config struct {
+	Limits    Limits
+	PageLimit int // maximum rows per page (default 1000, which is also the database's limit)
+	// ShedAfter is the number of consecutive calls that find the pool exhausted before writes are
+	// rejected (default 5).
+	ShedAfter int
+	// Concurrency is the number of batches of single-key operations that run at once (default 12).
+	// A negative value disables batching.
+	Concurrency int
+}
+
+// Deps are the dependencies of a Service.
+type Deps struct {
+	Store Store
+	Gate  Gate
+	Meter metric.Meter
+}
+
+// Service runs key/value operations outside transactions. It is safe for concurrent use.
+type Service struct {
+	cfg     Config
+	store   Store
+	gate    Gate
+	shed    shed
+	fuser   *fuser // nil if batching is disabled
+	metrics *metrics
+}
+
+// New returns a Service. It fails only when an instrument cannot be created.
+func New(cfg Config, deps Deps) (*Service, error) {
+	if cfg.Limits == (Limits{}) {
+		cfg.Limits = DefaultLimits()
+	}
+	if cfg.PageLimit == 0 {
+		cfg.PageLimit = pageMax
+	}
+	if cfg.ShedAfter == 0 {
+		cfg.ShedAfter = ShedAfterDefault
+	}
+	s := &Service{cfg: cfg, store: deps.Store, gate: deps.Gate, shed: shed{after: int64(cfg.ShedAfter)}}
+	coalesced := func() int64 { return 0 }
+	if cfg.Concurrency >= 0 {
+		s.fuser = newFuser(deps.Store, cmp.Or(cfg.Concurrency, ConcurrencyDefault))
+		coalesced = s.fuser.coalesced.Load
+	}
+	var err error
+	s.metrics, err = newMetrics(deps.Meter, &s.shed, coalesced)
+	return s, err
+}
+
+// Outcome is the outcome of a call. It holds either the results in request order, or the required
+// write that failed and rolled the call back.
+type Outcome struct {
+	Results json.RawMessage // a JSON array
+	Lost    *wire.KVLost
+}
+
+// noResults is the response to an empty array of operations.
+const noResults = `[]`
+
+// Apply runs the operations of one tenant atomically. The error is a *wire.Refusal.
+func (s *Service) Apply(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (Outcome, error) {
+	in, err := inspect(ops, s.cfg.Limits)
+	if err != nil {
+		return Outcome{}, err
+	}
+	d := in.Demand
+	if in.kinds[getPrefix] > 0 && s.cfg.PageLimit < pageMax {
+		ops = clampPages(ops, s.cfg.PageLimit)
+	}
+	charge, err := s.gate.KV(tenant, d.Quota(false))
+	if err != nil {
+		return Outcome{}, err
+	}
+	if d.Ops == 0 {
+		return Outcome{Results: json.RawMessage(noResults)}, nil
+	}
+	if d.Writes > 0 && s.shed.on() {
+		charge.Refund()
+		s.gate.KVPoolRejected(d.Reads > 0, true)
+		return Outcome{}, paused()
+	}
+	began := time.Now()
+	// A client that disconnects does not cancel the call, because that would close the connection.
+	results, err := s.call(context.WithoutCancel(ctx), tenant, ops, &in)
+	response, err := s.settle(d, results, err)
+	if err != nil || response.Lost != nil {
+		s.refund(charge, err)
+	}
+	s.metrics.done(in.kinds, outcomeOf(response, err), time.Since(began))
+	s.metrics.moved(len(ops), len(response.Results))
+	return response, err
+}
+
+// CountTransactionOps counts operations that were committed as part of a transaction.
+func (s *Service) CountTransactionOps(ops int) {
+	s.metrics.operations.Add(context.Background(), int64(ops), s.metrics.inTransaction...)
+}
+
+// call sends the operations to the database, in a batch if they are a single operation on one key.
+func (s *Service) call(ctx context.Context, tenant uuid.UUID, ops json.RawMessage, in *inspection) (store.RawJSON, error) {
+	if one, ok := in.single(); ok && s.fuser != nil {
+		return s.fuser.do(ctx, tenant, ops, one)
+	}
+	return s.store.KVApply(ctx, tenant, ops)
+}
+
+// refund returns the quota charge, unless the call may have committed.
+func (s *Service) refund(c *limits.Charge, err error) {
+	var r *wire.Refusal
+	if errors.As(err, &r) && failed(r) && store.Ambiguous(r.Cause) {
+		return
+	}
+	c.Refund()
+}
+
+// settle converts the store's response to an Outcome or an API error.
+func (s *Service) settle(d Demand, results store.RawJSON, err error) (Outcome, error) {
+	s.pool(d, err)
+	var lost *store.KVPrecondition
+	switch {
+	case errors.As(err, &lost):
+		return Outcome{Lost: &wire.KVLost{Known: lost.Known, Index: lost.Index, Reason: lost.Reason, Version: lost.Version, Value: lost.Value}}, nil
+	case err != nil:
+		return Outcome{}, rejection(err)
+	case len(results) == 0 || string(results) == "null":
+		return Outcome{}, misread("kv_result_missing", "the database returned no result")
+	case results[0] != '[':
+		return Outcome{}, misread("kv_result_unreadable", "the database returned a result that is not an array")
+	}
+	return Outcome{Results: results}, nil
+}
+
+// List returns one page of a namespace for the console. It counts as one read.
+func (s *Service) List(ctx context.Context, tenant uuid.UUID, p store.KVPage) (store.RawJSON, error) {
+	if p.Limit > s.cfg.PageLimit || p.Limit == 0 && s.cfg.PageLimit < pageDefault {
+		p.Limit = s.cfg.PageLimit
+	}
+	if p.Contains != "" {
+		return s.console(tenant, func() (store.RawJSON, error) { return s.search(ctx, tenant, p) })
+	}
+	return s.console(tenant, func() (store.RawJSON, error) { return s.store.KVList(ctx, tenant, p) })
+}
+
+// Namespaces returns the namespaces of a tenant. It counts as one read.
+func (s *Service) Namespaces(ctx context.Context, tenant uuid.UUID) (store.RawJSON, error) {
+	return s.console(tenant, func() (store.RawJSON, error) { return s.store.KVNamespaces(ctx, tenant) })
+}
+
+func (s *Service) console(tenant uuid.UUID, read func() (store.RawJSON, error)) (store.RawJSON, error) {
+	d := Demand{Ops: 1, Reads: 1}
+	if _, err := s.gate.KV(tenant, d.Quota(false)); err != nil {
+		return nil, err
+	}
+	out, err := read()
+	s.pool(d, err)
+	switch {
+	case err != nil:
+		return nil, rejection(err)
+	case len(out) == 0 || string(out) == "null":
+		return nil, misread("kv_result_missing", "the database returned no result")
+	}
+	return out, nil
+}

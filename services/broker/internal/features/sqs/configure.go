@@ -1,0 +1,198 @@
+package sqs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
+)
+
+const (
+	maxTags          = 50
+	maxTagKeyChars   = 128
+	maxTagValueChars = 256
+)
+
+// CreateQueue creates a queue, or adopts the native queue of that name. If the queue exists, the given attributes must match,
+// and the tags are added.
+func (s *Service) CreateQueue(ctx context.Context, call *entry.Call, name string, attributes, tags map[string]string) error {
+	if err := cmp.Or(call.Enter(entry.Configure), checkNewName(name, attributes), enter(call, entry.Configure, name)); err != nil {
+		return err
+	}
+	if attributes = maps.Clone(attributes); strings.EqualFold(attributes[attrFIFO], "false") {
+		delete(attributes, attrFIFO)
+	}
+	parsed, err := parseAttributes(attributes, isFIFO(name))
+	if err != nil {
+		return err
+	}
+	err = whileChanged(ctx, func() error {
+		switch q, err := s.read(ctx, call.Tenant, name); {
+		case err != nil:
+			return err
+		case q != nil:
+			return s.createAgain(ctx, q, parsed, tags)
+		}
+		q := &store.SQSQueue{Tenant: call.Tenant, Name: name, FIFO: isFIFO(name), Attributes: map[string]string{}, Tags: map[string]string{}}
+		if err := addTags(q, tags); err != nil {
+			return err
+		}
+		return s.put(ctx, q, parsed)
+	})
+	// A repeated request takes part too: the first one may have failed, or may not have reached the standbys.
+	for adopting := true; adopting && err == nil; {
+		err = s.manage(ctx, "adopt queue", func(ctx context.Context) (err error) {
+			adopting, err = s.Store.SQSAdoptStep(ctx, call.Tenant, name)
+			return err
+		})
+	}
+	return err
+}
+
+func checkNewName(name string, attributes map[string]string) error {
+	switch {
+	case name == "":
+		return Missing("QueueName")
+	case !validQueueName(name):
+		return InvalidParameterValue.Errorf(
+			"Value %.100q for parameter QueueName is invalid: it must have up to %d letters, digits, hyphens and underscores, including an ending .fifo.", name, maxNameChars)
+	case isFIFO(name) != strings.EqualFold(attributes[attrFIFO], "true"):
+		return InvalidParameterValue.Errorf("A FIFO queue needs both a name that ends in .fifo and the attribute FifoQueue with the value true.")
+	}
+	return nil
+}
+
+func (s *Service) createAgain(ctx context.Context, q *store.SQSQueue, parsed, tags map[string]string) error {
+	stored := withDefaults(q)
+	for name, value := range parsed {
+		if !sameValue(name, stored[name], value) {
+			return QueueNameExists.Errorf("A queue with this name already exists and has a different value for the attribute %s.", name)
+		}
+	}
+	before := maps.Clone(q.Tags)
+	if err := addTags(q, tags); err != nil || maps.Equal(before, q.Tags) {
+		return err
+	}
+	return s.put(ctx, q, nil)
+}
+
+// put stores a queue with the parsed attributes of a request.
+func (s *Service) put(ctx context.Context, q *store.SQSQueue, parsed map[string]string) error {
+	before := rulesOf(q.Attributes)
+	if err := mergeAttributes(q.Attributes, parsed); err != nil {
+		return err
+	}
+	after := rulesOf(q.Attributes)
+	if parsed[attrRedrive] != "" {
+		if err := s.checkTarget(ctx, q, after.redrive.target); err != nil {
+			return err
+		}
+	}
+	// Tools send the default too, which must not end an encryption that was switched on by a native call.
+	applied, asked := after.forSQL(q.FIFO, parsed), rulesOf(parsed).encrypted
+	if asked && !s.Settings.HasKey() {
+		s.Logger.WarnContext(ctx, "an SQS queue asks for encryption, but the broker has no key and stores its messages in the clear",
+			slog.String(logging.KeyTenant, q.Tenant.String()), slog.String(logging.KeyQueue, q.Name))
+	} else if asked || before.encrypted != after.encrypted {
+		applied.Options["encryptionEnabled"] = after.encrypted
+	}
+	err := s.manage(ctx, "configure", func(ctx context.Context) error { return s.Store.SQSPutQueue(ctx, q, applied) })
+	if err == nil {
+		s.Announcer.QueueChanged(q.Tenant, q.Name, false)
+	}
+	return err
+}
+
+// update changes a queue. edit may change its tags, and returns the attributes to set.
+func (s *Service) update(ctx context.Context, call *entry.Call, name string, edit func(*store.SQSQueue) (map[string]string, error)) error {
+	return whileChanged(ctx, func() error {
+		q, err := s.open(ctx, call, entry.Configure, name)
+		if err != nil {
+			return err
+		}
+		attributes, err := edit(q)
+		if err == nil {
+			attributes, err = parseAttributes(attributes, q.FIFO)
+		}
+		if err != nil {
+			return err
+		}
+		return s.put(ctx, q, attributes)
+	})
+}
+
+// SetAttributes changes the given attributes of a queue.
+func (s *Service) SetAttributes(ctx context.Context, call *entry.Call, queue string, attributes map[string]string) error {
+	return s.update(ctx, call, queue, func(*store.SQSQueue) (map[string]string, error) {
+		if len(attributes) == 0 {
+			return nil, Missing("Attributes")
+		}
+		return attributes, nil
+	})
+}
+
+// Tag adds or replaces tags.
+func (s *Service) Tag(ctx context.Context, call *entry.Call, queue string, tags map[string]string) error {
+	return s.update(ctx, call, queue, func(q *store.SQSQueue) (map[string]string, error) {
+		if len(tags) == 0 {
+			return nil, Missing("Tags")
+		}
+		return nil, addTags(q, tags)
+	})
+}
+
+// Untag removes tags.
+func (s *Service) Untag(ctx context.Context, call *entry.Call, queue string, keys []string) error {
+	return s.update(ctx, call, queue, func(q *store.SQSQueue) (_ map[string]string, err error) {
+		for _, key := range keys {
+			delete(q.Tags, key)
+		}
+		if len(keys) == 0 {
+			err = Missing("TagKeys")
+		}
+		return nil, err
+	})
+}
+
+func addTags(q *store.SQSQueue, tags map[string]string) error {
+	for key, value := range tags {
+		if key == "" || utf8.RuneCountInString(key) > maxTagKeyChars || utf8.RuneCountInString(value) > maxTagValueChars || !validText(key) || !validText(value) {
+			return InvalidParameterValue.Errorf("The tag %.200q is invalid: a key has 1 to %d characters, a value up to %d, and neither has control characters.",
+				key, maxTagKeyChars, maxTagValueChars)
+		}
+		if q.Tags[key] = value; len(q.Tags) > maxTags {
+			return InvalidParameterValue.Errorf("A queue can have at most %d tags.", maxTags)
+		}
+	}
+	return nil
+}
+
+// DeleteQueue deletes a queue with its messages and its native groups.
+func (s *Service) DeleteQueue(ctx context.Context, call *entry.Call, queue string) error {
+	_, err := s.open(ctx, call, entry.Delete, queue)
+	if err == nil {
+		_, err = s.Admin.DeleteQueue(ctx, call, queue)
+	}
+	return err
+}
+
+// PurgeQueue deletes all messages of a queue, also for its native groups.
+func (s *Service) PurgeQueue(ctx context.Context, call *entry.Call, queue string) error {
+	_, err := s.open(ctx, call, entry.Purge, queue)
+	if err == nil {
+		_, err = s.Admin.Purge(ctx, call, queue, wire.Purge{})
+	}
+	if errors.Is(err, admin.ErrNoQueue) {
+		return errNoQueue
+	}
+	return err
+}

@@ -1,0 +1,65 @@
+package streams
+
+import (
+	"cmp"
+	"errors"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/telemetry"
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/limits"
+)
+
+// Outcomes of a request, in addition to the codes of the database.
+const (
+	outcomeCommitted  = "committed"
+	outcomeServed     = "served"
+	outcomeOverloaded = "overloaded"
+	outcomeFailed     = "failed"
+)
+
+// metrics counts cycles and state reads by outcome.
+type metrics struct{ cycles, reads map[string]*telemetry.Counter }
+
+func newMetrics(meter metric.Meter) (*metrics, error) {
+	byOutcome := func(name, description string, own ...string) (map[string]*telemetry.Counter, error) {
+		counters, err := telemetry.NewCounters(meter, name, description)
+		all := make(map[string]*telemetry.Counter)
+		for _, o := range append(own, outcomeOverloaded, outcomeFailed, store.StreamBadRequest, store.StreamNoPartition, store.StreamStateTooLarge) {
+			all[o] = counters.With(attribute.String("outcome", o))
+		}
+		return all, err
+	}
+	cycles, cyclesErr := byOutcome("queen.streams.cycles", "Stream cycles by outcome; a rejected one is counted under its code.",
+		outcomeCommitted, store.StreamNoQuery, store.StreamAckRejected, store.StreamStateConflict)
+	reads, readsErr := byOutcome("queen.streams.state_reads", "Reads of stream state by outcome.", outcomeServed)
+	return &metrics{cycles, reads}, errors.Join(cyclesErr, readsErr)
+}
+
+func (m *metrics) cycle(resp *wire.CycleResponse, err error) {
+	cmp.Or(m.cycles[cmp.Or(outcomeOf(err), resp.Code, outcomeCommitted)], m.cycles[outcomeFailed]).Add(1)
+}
+
+func (m *metrics) read(err error) { m.reads[cmp.Or(outcomeOf(err), outcomeServed)].Add(1) }
+
+// outcomeOf returns "" for nil.
+func outcomeOf(err error) string {
+	var malformed *wire.Error
+	var full *wire.Refusal
+	switch {
+	case err == nil:
+		return ""
+	case errors.As(err, &malformed):
+		return store.StreamBadRequest
+	case errors.Is(err, ErrNotOwned):
+		return store.StreamNoPartition
+	case errors.Is(err, wire.ErrStateTooLarge):
+		return store.StreamStateTooLarge
+	case errors.Is(err, limits.ErrOverloaded), errors.As(err, &full):
+		return outcomeOverloaded
+	}
+	return outcomeFailed
+}

@@ -1,0 +1,156 @@
+package timers
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/pkg/cron"
+	"github.com/queenmq/queen/pkg/envelope"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/broker/internal/queues"
+)
+
+// maxStagedBytes is the largest payload that sweepers move from the staging table.
+const maxStagedBytes = 16 << 20
+
+// clockMargin is how far the broker's clock may be ahead of the database's without costing a PUT a
+// second call.
+const clockMargin = time.Second
+
+// scheduleStore is the part of the store that a Schedules needs.
+type scheduleStore interface {
+	PutSchedule(ctx context.Context, tenant uuid.UUID, in store.Schedule, create bool) (store.SchedulePut, error)
+	GetSchedule(ctx context.Context, tenant uuid.UUID, queue, key string) (store.StoredSchedule, error)
+	DeleteSchedule(ctx context.Context, tenant uuid.UUID, queue, key string) (bool, error)
+}
+
+// scheduleQuota applies switches, quotas and rate limits. limits.Quotas implements it.
+type scheduleQuota interface {
+	Timers(tenant uuid.UUID, d limits.TimersDemand) (*limits.Charge, error)
+}
+
+// Schedules handles the routes of one schedule. It is safe for concurrent use.
+type Schedules struct {
+	Store           scheduleStore
+	Quota           scheduleQuota
+	Settings        *queues.Settings // nil disables encryption
+	Keys            *envelope.Keyring
+	MaxPayloadBytes int
+}
+
+// Put creates or replaces a schedule, and returns it as Get does. producerSub is the authenticated
+// caller, or "". Bad input is a *wire.Error, and an exceeded limit a *wire.Refusal.
+func (s *Schedules) Put(ctx context.Context, tenant uuid.UUID, producerSub, queue, key string, in wire.Schedule) (store.RawJSON, error) {
+	w, err := s.validate(in)
+	if err != nil {
+		return nil, err
+	}
+	w.Queue, w.Key, w.ProducerSub = queue, key, producerSub
+
+	charge, err := s.Quota.Timers(tenant, limits.TimersDemand{Schedules: 1})
+	var overQuota error
+	if r, ok := errors.AsType[*wire.Refusal](err); ok && r.Code == limits.CodeTimersQuota {
+		// A tenant at its quota can still change and pause the schedules that it has.
+		overQuota = err
+		_, err = s.Quota.Timers(tenant, limits.TimersDemand{Schedules: 1, ReplacesOnly: true})
+	}
+	if err != nil {
+		return nil, err
+	}
+	put, err := s.write(ctx, tenant, w, overQuota == nil)
+	if put.Status != store.ScheduleCreated && (err == nil || !store.Ambiguous(err)) {
+		charge.Refund()
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case put.Status == store.ScheduleAbsent:
+		return nil, overQuota
+	}
+	return withPayload(put.View, in.Payload), nil
+}
+
+// validated is a schedule with its parsed timing. Both fields are nil for an interval.
+type validated struct {
+	store.Schedule
+	expression *cron.Expression
+	zone       *time.Location
+}
+
+func (s *Schedules) validate(in wire.Schedule) (v validated, err error) {
+	if limit := min(s.MaxPayloadBytes, maxStagedBytes); len(in.Payload) > limit {
+		return v, &wire.Refusal{Code: wire.CodePayloadTooLarge, Detail: fmt.Sprintf("the payload has %d bytes; %d are allowed", len(in.Payload), limit)}
+	}
+	v.Schedule = store.Schedule{Partition: in.Partition, EveryMs: int64(in.EveryMs), Paused: in.Paused, Payload: in.Payload, Headers: in.Headers}
+	if in.Cron == "" {
+		return v, nil
+	}
+	if v.expression, err = cron.Parse(in.Cron); err != nil {
+		return v, badMember("cron", err)
+	}
+	if v.zone, err = cron.Zone(in.Timezone); err != nil {
+		return v, badMember("timezone", err)
+	}
+	v.Cron, v.Timezone = v.expression.String(), v.zone.String()
+	return v, nil
+}
+
+func badMember(name string, err error) error {
+	return entry.Invalid("bad body: %s: %v", name, err)
+}
+
+// write stores a schedule. It tries again if the database knows better whether the queue encrypts, or
+// what time it is.
+func (s *Schedules) write(ctx context.Context, tenant uuid.UUID, v validated, create bool) (store.SchedulePut, error) {
+	from, exact := time.Now().Add(-clockMargin), false
+	for {
+		row := v.Schedule
+		if key := s.Settings.Key(ctx, tenant, row.Queue, exact); key != nil {
+			row.Payload, row.Sealed = key.Seal(nil, row.Payload), true
+		}
+		if v.expression != nil {
+			row.From, row.Next = from, v.expression.Next(from, v.zone)
+		}
+		put, err := s.Store.PutSchedule(ctx, tenant, row, create)
+		switch {
+		case store.MustEncrypt(err) && !exact:
+			exact = true
+		case err == nil && put.Status == store.ScheduleStale:
+			from = put.Now
+		default:
+			return put, err
+		}
+	}
+}
+
+// Get returns a schedule with its payload in the clear, or nil if there is none.
+func (s *Schedules) Get(ctx context.Context, tenant uuid.UUID, queue, key string) (store.RawJSON, error) {
+	stored, err := s.Store.GetSchedule(ctx, tenant, queue, key)
+	if err != nil || stored.View == nil {
+		return nil, err
+	}
+	if stored.Sealed {
+		if stored.Payload, err = s.Keys.Open(nil, stored.Payload); err != nil {
+			return nil, fmt.Errorf("decrypt the payload: %w", err)
+		}
+	}
+	return withPayload(stored.View, stored.Payload), nil
+}
+
+// Delete deletes a schedule and reports whether it existed. Switches and quotas do not apply.
+func (s *Schedules) Delete(ctx context.Context, tenant uuid.UUID, queue, key string) (bool, error) {
+	return s.Store.DeleteSchedule(ctx, tenant, queue, key)
+}
+
+// withPayload adds the member "payload" to a JSON object that has other members.
+func withPayload(view, payload []byte) store.RawJSON {
+	return slices.Concat(view[:len(view)-1], []byte(`, "payload": `), payload, []byte("}"))
+}

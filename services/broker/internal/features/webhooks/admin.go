@@ -1,0 +1,183 @@
+package webhooks
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+
+	"github.com/queenmq/queen/pkg/envelope"
+	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
+)
+
+// The texts of these errors are meant for the client.
+var (
+	// ErrWebhookGroup rejects a client's pop of a group that has a webhook.
+	ErrWebhookGroup = errors.New("a webhook delivers the messages of this consumer group; pop with another group, or delete the webhook")
+	// ErrDisabled rejects a write or a test delivery on a broker that may connect nowhere.
+	ErrDisabled = errors.New("webhooks are off; set QUEEN_WEBHOOK_ALLOW on the brokers to the address ranges that they may connect to, or to public")
+	// ErrLimit rejects a new webhook.
+	ErrLimit = errors.New("the tenant has reached its limit of webhooks")
+
+	errNoWebhook = &admin.ResultError{Reason: admin.ErrNotFound, Result: store.RawJSON(`{"error":"Webhook not found"}`)}
+)
+
+// reservedGroups stand for pops without a group, for the dead letters of timers and of queen.send, and for SQS consumers.
+var reservedGroups = []string{wire.QueueModeGroup, store.TimerGroup, "__send__", store.SQSGroup}
+
+// AdminDeps holds the dependencies of an Admin.
+type AdminDeps struct {
+	Store        *store.Store
+	Admin        *admin.Service
+	Sender       *Sender
+	Keys         *envelope.Keyring
+	MaxPerTenant int
+	// Changed is called after a write has changed a webhook, and returns once the brokers know of it.
+	Changed func(context.Context)
+}
+
+// Admin writes, reads, deletes and tests webhooks. It is safe for concurrent use.
+type Admin struct {
+	deps  AdminDeps
+	tests testSlots
+}
+
+// NewAdmin builds an Admin.
+func NewAdmin(deps AdminDeps) *Admin { return &Admin{deps: deps} }
+
+// Enabled reports whether this broker may send requests.
+func (a *Admin) Enabled() bool { return a.deps.Sender.Enabled() }
+
+// PutResult is the result of Put.
+type PutResult struct {
+	Webhook store.RawJSON `json:"-"`
+	Created bool          `json:"created"`
+	// Secret is empty unless the call has given or generated it.
+	Secret string `json:"secret,omitempty"`
+}
+
+// Put creates or replaces a webhook.
+func (a *Admin) Put(ctx context.Context, call *entry.Call, queue, group string, r *PutRequest) (PutResult, error) {
+	key, err := enterWebhook(call, entry.WriteWebhook, queue, group)
+	if err = cmp.Or(err, a.checkPut(group, r)); err != nil {
+		return PutResult{}, err
+	}
+	var put PutResult
+	status := store.WebhookStale
+	// A write is repeated only after another one has succeeded.
+	for status == store.WebhookStale {
+		if put, status, err = a.tryPut(ctx, key, r); err != nil {
+			return PutResult{}, err
+		}
+	}
+	if status == store.WebhookOverLimit {
+		return PutResult{}, fmt.Errorf("%w: QUEEN_WEBHOOK_MAX_PER_TENANT is %d", ErrLimit, a.deps.MaxPerTenant)
+	}
+	if status != store.WebhookUnchanged {
+		a.deps.Changed(ctx)
+		// The state is newer now. If it cannot be read, the client must still get its secret.
+		if view, err := a.view(ctx, key, true); err == nil {
+			put.Webhook = view
+		}
+	}
+	return put, nil
+}
+
+func (a *Admin) checkPut(group string, r *PutRequest) error {
+	switch {
+	case !a.Enabled():
+		return ErrDisabled
+	case slices.Contains(reservedGroups, group):
+		return entry.Invalid("consumerGroup: %s is reserved; any name is allowed but %s", group, strings.Join(reservedGroups, ", "))
+	}
+	if err := a.deps.Sender.checkURL(r.url); err != nil {
+		return entry.Invalid("bad body: url: %v", err)
+	}
+	return nil
+}
+
+// tryPut merges a request with the stored webhook, and writes the result unless that webhook has changed meanwhile.
+func (a *Admin) tryPut(ctx context.Context, key store.WebhookKey, r *PutRequest) (put PutResult, status store.WebhookPutStatus, err error) {
+	// Both statements share a slot, because each wait between them makes a conflict more likely.
+	put.Webhook, err = a.deps.Admin.Run(ctx, "webhook write", admin.ErrProcedure, func(ctx context.Context) (view store.RawJSON, err error) {
+		stored, err := a.deps.Store.WebhookDefinition(ctx, key)
+		if err != nil {
+			return nil, err
+		}
+		write, secret, err := r.merge(stored, a.deps.Keys)
+		if err != nil {
+			return nil, err
+		}
+		write.WebhookKey, put.Secret, put.Created = key, secret, stored == nil
+		status, view, err = a.deps.Store.PutWebhook(ctx, write, a.deps.MaxPerTenant)
+		return view, err
+	})
+	return put, status, err
+}
+
+// Get returns a webhook with its state.
+func (a *Admin) Get(ctx context.Context, call *entry.Call, queue, group string) (store.RawJSON, error) {
+	key, err := enterWebhook(call, entry.Read, queue, group)
+	if err != nil {
+		return nil, err
+	}
+	return a.view(ctx, key, seesQuery(call))
+}
+
+func (a *Admin) view(ctx context.Context, key store.WebhookKey, withQuery bool) (store.RawJSON, error) {
+	view, err := a.deps.Admin.Read(ctx, "webhook read", admin.ErrProcedure, func(ctx context.Context) (store.RawJSON, error) {
+		return a.deps.Store.GetWebhook(ctx, key, withQuery)
+	})
+	if err == nil && view == nil {
+		return nil, errNoWebhook
+	}
+	return view, err
+}
+
+// List returns a page of the caller's webhooks. queue filters unless it is empty.
+func (a *Admin) List(ctx context.Context, call *entry.Call, queue string, page store.SortedPage) (store.RawJSON, error) {
+	if err := cmp.Or(call.Enter(entry.Read), entry.CheckNames(queue, "", "")); err != nil {
+		return nil, err
+	}
+	return a.deps.Admin.Read(ctx, "webhook list", admin.ErrProcedure, func(ctx context.Context) (store.RawJSON, error) {
+		return a.deps.Store.ListWebhooks(ctx, call.Tenant, queue, page, seesQuery(call))
+	})
+}
+
+// seesQuery reports whether the caller may see the query of a URL, which can hold a credential.
+func seesQuery(call *entry.Call) bool { return call.Roles&entry.Admin != 0 }
+
+// Delete deletes a webhook with its group, and reports whether it existed. It leaves any other group alone.
+func (a *Admin) Delete(ctx context.Context, call *entry.Call, queue, group string) (existed bool, err error) {
+	key, err := enterWebhook(call, entry.Delete, queue, group)
+	if err != nil {
+		return false, err
+	}
+	_, err = a.deps.Admin.Run(ctx, "webhook delete", admin.ErrProcedure, func(ctx context.Context) (_ store.RawJSON, err error) {
+		existed, err = a.deps.Store.FindWebhookForDelete(ctx, key)
+		return nil, err
+	})
+	if err == nil && existed {
+		_, err = a.deps.Admin.DeleteGroupOfQueue(ctx, call, queue, group, true)
+	}
+	return existed, err
+}
+
+// enterWebhook applies the entry rules, and returns the key within the caller's tenant.
+func enterWebhook(call *entry.Call, op *entry.Operation, queue, group string) (store.WebhookKey, error) {
+	if err := cmp.Or(call.Enter(op), entry.CheckNames(queue, "", group)); err != nil {
+		return store.WebhookKey{}, err
+	}
+	if queue == "" || group == "" {
+		return store.WebhookKey{}, entry.Invalid("a webhook needs the names of a queue and a consumer group")
+	}
+	call.Note(slog.String(logging.KeyQueue, queue), slog.String(logging.KeyGroup, group))
+	return store.WebhookKey{Tenant: call.Tenant, Queue: queue, Group: group}, nil
+}

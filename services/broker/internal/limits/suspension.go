@@ -1,0 +1,162 @@
+// Package suspension knows which tenants are suspended, so that a broker can reject what the database never
+// checks: reads, waiting pops, ephemeral queues and pushes into the spool. The database rejects all other
+// writes itself (invariant suspended-tenants).
+//
+// The set is polled every second. A call of a tenant in the set waits for another read, so a resumption
+// takes effect on all brokers at once.
+package limits
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/pkg/store"
+)
+
+const (
+	pollEvery = time.Second
+	// SuspensionKnownAfter is the time after which every broker that reaches the database knows of a suspension.
+	SuspensionKnownAfter = pollEvery + 250*time.Millisecond
+	// readPause bounds the queries that the calls of suspended tenants cause.
+	readPause = 20 * time.Millisecond
+	// maxReadWait bounds how long such a call waits for a slow database.
+	maxReadWait = time.Second
+)
+
+// SuspensionStore reads the suspended tenants.
+type SuspensionStore interface {
+	Suspensions(ctx context.Context, known string) (version string, tenants, erased []uuid.UUID, err error)
+}
+
+// Suspended is the suspended tenants at one time. It is never modified.
+type Suspended struct {
+	Version string
+	Tenants map[uuid.UUID]bool
+	// Erased holds those among them whose erasure has begun or ended.
+	Erased map[uuid.UUID]bool
+}
+
+// NewSuspended returns the Suspended of some tenants.
+func NewSuspended(version string, tenants []uuid.UUID) *Suspended {
+	return &Suspended{Version: version, Tenants: setOf(tenants)}
+}
+
+func setOf(tenants []uuid.UUID) map[uuid.UUID]bool {
+	set := make(map[uuid.UUID]bool, len(tenants))
+	for _, tenant := range tenants {
+		set[tenant] = true
+	}
+	return set
+}
+
+// Suspensions follows the suspended tenants. Check, Known and WhileActive treat a nil Suspensions as one without any.
+type Suspensions struct {
+	store     SuspensionStore
+	log       *slog.Logger
+	listeners []func(was, is *Suspended)
+	set       atomic.Pointer[Suspended]
+	nextRead  atomic.Pointer[chan struct{}] // closed after the next read that has not begun yet
+	kick      chan struct{}
+	failing   atomic.Bool
+	waits     sync.Map // the keys are *wait
+}
+
+// NewSuspensions returns a Suspensions in which no tenant is suspended.
+func NewSuspensions(db SuspensionStore, log *slog.Logger) *Suspensions {
+	w := &Suspensions{store: db, log: log, kick: make(chan struct{}, 1)}
+	w.set.Store(&Suspended{})
+	w.nextRead.Store(new(make(chan struct{})))
+	return w
+}
+
+// OnChange registers a function that runs after the set has changed. Call it before Start.
+func (w *Suspensions) OnChange(fn func(was, is *Suspended)) { w.listeners = append(w.listeners, fn) }
+
+// Assume supplies the set that holds until the first read. Call it before Start.
+func (w *Suspensions) Assume(s *Suspended) {
+	w.set.Store(s)
+	w.failing.Store(true) // no call must wait for a read before the database is reached
+}
+
+// Current returns the set of the last read.
+func (w *Suspensions) Current() *Suspended { return w.set.Load() }
+
+// Known returns store.SuspendedError if the tenant was suspended at the last read. It does not block.
+func (w *Suspensions) Known(tenant uuid.UUID) error {
+	if w != nil && w.Current().Tenants[tenant] {
+		return store.SuspendedError(tenant)
+	}
+	return nil
+}
+
+// Check is Known, but first asks the database whether a suspended tenant has been resumed.
+func (w *Suspensions) Check(tenant uuid.UUID) error {
+	if w.Known(tenant) == nil {
+		return nil
+	}
+	w.Refresh()
+	return w.Known(tenant)
+}
+
+// Refresh returns after a new read, or without one if the database is slow or away.
+func (w *Suspensions) Refresh() {
+	if w.failing.Load() {
+		return
+	}
+	read := *w.nextRead.Load()
+	select {
+	case w.kick <- struct{}{}:
+	default: // a read is already pending
+	}
+	select {
+	case <-read:
+	case <-time.After(maxReadWait):
+	}
+}
+
+// Start reads the set before the first request. It ignores an error, because Run retries.
+func (w *Suspensions) Start(ctx context.Context) error {
+	w.read(ctx)
+	return nil
+}
+
+// Run reads the set every second and for each Refresh, until ctx ends.
+func (w *Suspensions) Run(ctx context.Context) error {
+	every := time.NewTicker(pollEvery)
+	defer every.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-every.C:
+		case <-w.kick:
+		}
+		w.read(ctx)
+		time.Sleep(readPause)
+	}
+}
+
+func (w *Suspensions) read(ctx context.Context) {
+	defer close(*w.nextRead.Swap(new(make(chan struct{}))))
+	was := w.Current()
+	version, tenants, erased, err := w.store.Suspensions(ctx, was.Version)
+	if !w.failing.Swap(err != nil) && err != nil && ctx.Err() == nil {
+		w.log.WarnContext(ctx, "suspended tenants cannot be read, keeping the previous ones", logging.Err(err))
+	}
+	if err != nil || version == was.Version {
+		return
+	}
+	is := NewSuspended(version, tenants)
+	is.Erased = setOf(erased)
+	w.set.Store(is)
+	w.endWaits()
+	for _, changed := range w.listeners {
+		changed(was, is)
+	}
+}

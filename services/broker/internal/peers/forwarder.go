@@ -1,0 +1,230 @@
+package peers
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/google/uuid"
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/queenmq/queen/pkg/lifecycle"
+	"github.com/queenmq/queen/pkg/logging"
+)
+
+const (
+	// tick is the interval of the checks for new peers and slow calls.
+	tick = 100 * time.Millisecond
+	// maxRedial limits the pause before a link is opened again. The pause doubles until a link has
+	// lasted for steadyLink.
+	maxRedial  = 3 * time.Second
+	steadyLink = 10 * time.Second
+)
+
+// ForwarderConfig holds the settings of a Forwarder.
+type ForwarderConfig struct {
+	On bool
+	// Keys describes the broker's encryption keys. Brokers with different keys do not forward to each
+	// other, because one would write or claim what the other cannot read.
+	Keys string
+}
+
+// ForwarderDeps are the dependencies of a Forwarder.
+type ForwarderDeps struct {
+	Cluster  *Cluster
+	NewFence func() int64
+	Meter    metric.Meter
+	Logger   *slog.Logger
+}
+
+// Forwarder keeps the links to the other brokers. It is safe for concurrent use. A nil Forwarder
+// forwards and counts nothing.
+type Forwarder struct {
+	deps    ForwarderDeps
+	cfg     ForwarderConfig
+	metrics *metrics
+	suffix  string // of the leases that this broker takes
+
+	askedForHints, peerNeedsHints moment
+	// These two summarize routes.
+	linked    atomic.Int32
+	allLinked atomic.Bool
+
+	mu     sync.RWMutex // protects routes; taken before Link.mu
+	routes map[*Member]route
+}
+
+// route is the link to a peer, or the reason why there is none.
+type route struct {
+	link   *Link
+	reason Reason
+}
+
+// NewForwarder builds a Forwarder. It fails only when an instrument cannot be created.
+func NewForwarder(cfg ForwarderConfig, deps ForwarderDeps) (f *Forwarder, err error) {
+	f = &Forwarder{deps: deps, cfg: cfg, suffix: suffixOf(deps.Cluster.Identity()), routes: map[*Member]route{}}
+	if f.metrics, err = newMetrics(deps.Meter, f.Peers); err != nil {
+		return nil, fmt.Errorf("create forwarding metrics: %w", err)
+	}
+	return f, nil
+}
+
+// Route returns the link to the preferred broker of a queue, or nil and the reason to serve a call here.
+func (f *Forwarder) Route(tenant uuid.UUID, queue string) (*Link, Reason) {
+	return f.routeOf(tenant, queue).unlessPaused()
+}
+
+func (r route) unlessPaused() (*Link, Reason) {
+	if r.link != nil {
+		if p := r.link.paused.Load(); p != nil && time.Now().Before(p.until) {
+			return nil, p.reason
+		}
+	}
+	return r.link, r.reason
+}
+
+func (f *Forwarder) routeOf(tenant uuid.UUID, queue string) route {
+	if f == nil || !f.cfg.On {
+		return route{reason: Off}
+	}
+	owner := f.deps.Cluster.Owner(tenant, queue)
+	if owner.Self {
+		return route{reason: Preferred}
+	}
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	if r, ok := f.routes[owner]; ok {
+		return r
+	}
+	return route{reason: Unavailable}
+}
+
+// WakeAll wakes the pops that wait for the wake-up of a peer.
+func (f *Forwarder) WakeAll() {
+	if f == nil {
+		return
+	}
+	for _, l := range f.links() {
+		l.wakeAll()
+	}
+}
+
+func (f *Forwarder) links() (links []*Link) {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	for _, r := range f.routes {
+		if r.link != nil {
+			links = append(links, r.link)
+		}
+	}
+	return links
+}
+
+func (f *Forwarder) setRoute(m *Member, r route) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.routes[m] = r
+	f.countLinks()
+}
+
+// countLinks follows each change of routes. The caller holds f.mu.
+func (f *Forwarder) countLinks() {
+	n := 0
+	for _, r := range f.routes {
+		if r.link != nil {
+			n++
+		}
+	}
+	f.linked.Store(int32(n))
+	f.allLinked.Store(n > 0 && n == len(f.routes))
+}
+
+// Peers returns the number of brokers to which this one can forward.
+func (f *Forwarder) Peers() int { return int(f.linked.Load()) }
+
+// Run keeps a link to every peer until ctx ends.
+func (f *Forwarder) Run(ctx context.Context) error {
+	var linked sync.WaitGroup
+	defer linked.Wait()
+	for running := true; running; running = lifecycle.Sleep(ctx, tick) {
+		f.mu.Lock()
+		for _, m := range f.deps.Cluster.Peers() {
+			if _, known := f.routes[m]; !known {
+				f.routes[m] = route{reason: Unavailable}
+				f.countLinks()
+				linked.Go(func() { f.keepLinked(ctx, m) })
+			}
+		}
+		f.mu.Unlock()
+	}
+	return nil
+}
+
+// keepLinked opens one link after another until the peer leaves.
+func (f *Forwarder) keepLinked(ctx context.Context, m *Member) {
+	ctx, cancel := m.WhileOwner(ctx)
+	defer cancel()
+	log := f.deps.Logger.With(slog.String(logging.KeyMember, m.ID), slog.String(logging.KeyAddr, m.Addr))
+	for failures := 0; ctx.Err() == nil; failures++ {
+		began := time.Now()
+		used, err := f.useLink(ctx, m, log)
+		if errors.Is(err, ErrProtocol) || ReasonOf(err) == Incompatible {
+			f.setRoute(m, route{reason: Incompatible})
+			log.InfoContext(ctx, "not forwarding to a broker that is older, has forwarding off or has other encryption keys")
+			<-ctx.Done() // none of these changes without a restart
+			break
+		}
+		f.setRoute(m, route{reason: Unavailable})
+		level := slog.LevelDebug
+		if used && ctx.Err() == nil {
+			level = slog.LevelWarn
+		}
+		log.Log(ctx, level, "cannot forward to a broker, and serving its queues locally", logging.Err(err))
+		if time.Since(began) > steadyLink {
+			failures = 0
+		}
+		lifecycle.Sleep(ctx, lifecycle.Backoff(failures, tick, maxRedial))
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.routes, m)
+	f.countLinks()
+}
+
+// useLink opens a link and offers it to calls until it closes. used is false if the peer never accepted it.
+func (f *Forwarder) useLink(ctx context.Context, m *Member, log *slog.Logger) (used bool, err error) {
+	conn, err := f.deps.Cluster.Dial(ctx, m, protocol)
+	if err != nil {
+		return false, err
+	}
+	l := &Link{
+		Addr: m.Addr, Fence: f.deps.NewFence(), suffix: suffixOf(m.Identity), stream: newStream[request, response](conn),
+		calls: map[uint64]chan *response{}, pops: map[uint64]*Pop{},
+	}
+	closed := make(chan error, 1)
+	go func() { closed <- l.run() }()
+	if _, err := l.call(ctx, &request{ID: l.ids.Add(1), Hello: &hello{l.Fence, f.cfg.Keys}}, l.stream.end); err != nil {
+		l.stream.close(nil)
+		return false, errors.Join(err, <-closed)
+	}
+	f.setRoute(m, route{link: l})
+	log.InfoContext(ctx, "forwarding to a broker")
+	select {
+	case <-ctx.Done():
+	case <-l.stream.open.Done():
+	}
+	awaitIdle(l.stream.open, l.busy)
+	l.stream.end()
+	return true, <-closed
+}
+
+// awaitIdle gives running calls silenceLimit to finish, because lost ones cost their callers more work.
+func awaitIdle(ctx context.Context, busy func() bool) {
+	for limit := time.Now().Add(silenceLimit); busy() && time.Now().Before(limit) && lifecycle.Sleep(ctx, tick/10); {
+		continue
+	}
+}

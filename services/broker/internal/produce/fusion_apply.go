@@ -1,0 +1,143 @@
+package produce
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/pkg/segment"
+	"github.com/queenmq/queen/pkg/store"
+)
+
+// apply applies the database's results to the segments of a bundle. It returns those to submit again
+// without their duplicates, and those whose partition is locked.
+func (w *writer) apply(bundle []*pendingSegment, results []store.PushVerdict) (again, locked []*pendingSegment) {
+	over := bundle[:0:0]
+	if len(results) != len(bundle) {
+		for _, seg := range bundle {
+			w.reject(seg, fmt.Errorf("unexpected response from the database: %d results for %d segments", len(results), len(bundle)))
+		}
+		w.complete(bundle...)
+		return nil, nil
+	}
+	for i, seg := range bundle {
+		v := &results[i]
+		switch {
+		case v.Status == store.PushQueued:
+			w.stored(seg)
+			over = append(over, seg)
+		case v.Status == store.PushBusy:
+			seg.submitted = false // the database skipped it
+			locked = append(locked, seg)
+		case v.Status == store.PushDuplicate && w.strip(seg, v):
+			again = append(again, seg)
+		default:
+			if len(seg.messages) > 0 {
+				w.reject(seg, fmt.Errorf("unexpected response from the database: status %q", v.Status))
+			}
+			over = append(over, seg)
+		}
+		w.seen.Add(w.hash(seg.partition.Key), v.PartitionID)
+	}
+	w.complete(over...)
+	w.remember(bundle, results)
+	return again, locked
+}
+
+// remember adds the stored segments to the dedup cache. It runs after the requests are finished,
+// because sealing cache blocks takes time. A bundle that overtakes it merely gets an older
+// watermark.
+func (w *writer) remember(bundle []*pendingSegment, results []store.PushVerdict) {
+	for i, seg := range bundle {
+		if v := &results[i]; v.Status == store.PushQueued {
+			w.Watermarks.Wrote(seg.partition.Key, v.PartitionID, v.BaseOffset, v.CreatedAt, seg.segment.Hashes)
+		}
+	}
+}
+
+// stored marks the messages of a committed segment as queued and announces them.
+func (w *writer) stored(seg *pendingSegment) {
+	for _, m := range seg.messages {
+		m.Outcome = Queued
+	}
+	w.announce(seg)
+	seg.messages = nil
+}
+
+// strip finishes the messages that are already in the dedup window, and reports whether others are
+// left to submit.
+func (w *writer) strip(seg *pendingSegment, v *store.PushVerdict) (left bool) {
+	originals := w.originals(seg, v)
+	for n, d := range v.Dups {
+		if d.Index < 0 || d.Index >= len(seg.messages) {
+			continue
+		}
+		m := seg.messages[d.Index]
+		m.Outcome, m.Original = Duplicate, originals[n]
+	}
+	before := len(seg.messages)
+	seg.messages = slices.DeleteFunc(seg.messages, func(m *Message) bool { return m.Outcome != Pending })
+	seg.packed, seg.marked = false, false
+	if len(seg.messages) == before {
+		w.reject(seg, fmt.Errorf("unexpected response from the database: %q without usable duplicates", v.Status))
+	}
+	return len(seg.messages) > 0
+}
+
+// originals reads the message ids of the stored duplicates, fetching each segment once. An id is
+// zero if its message is gone or could not be read.
+func (w *writer) originals(seg *pendingSegment, v *store.PushVerdict) []uuid.UUID {
+	ids := make([]uuid.UUID, len(v.Dups))
+	order := make([]int, len(v.Dups))
+	for i := range order {
+		order[i] = i
+	}
+	slices.SortFunc(order, func(a, b int) int { return cmp.Compare(v.Dups[a].Offset, v.Dups[b].Offset) })
+	for len(order) > 0 {
+		first := v.Dups[order[0]].Offset
+		stored, found, err := w.segmentAt(seg, v.PartitionID, first)
+		n := 1
+		if found {
+			for n < len(order) && v.Dups[order[n]].Offset <= stored.End {
+				n++
+			}
+			err = w.idsOf(stored, v.Dups, order[:n], ids)
+		}
+		if err != nil {
+			w.Logger.ErrorContext(w.ctx, "original of a duplicate not readable",
+				slog.String(logging.KeyTenant, seg.partition.Tenant.String()), slog.String(logging.KeyQueue, seg.partition.Queue),
+				slog.String(logging.KeyPartition, seg.partition.Partition), slog.Int64(logging.KeyOffset, first), logging.Err(err))
+		}
+		order = order[n:]
+	}
+	return ids
+}
+
+// idsOf reads the ids of the duplicates that one segment covers, which order
+// lists by ascending offset.
+func (w *writer) idsOf(stored store.Segment, dups []store.Dup, order []int, ids []uuid.UUID) error {
+	start := int(dups[order[0]].Offset - stored.Base)
+	take := int(dups[order[len(order)-1]].Offset-stored.Base) - start + 1
+	next := 0
+	return w.Reader.Unpack(stored.Blob, start, take, func(i int, f segment.Frame) error {
+		for next < len(order) && dups[order[next]].Offset == stored.Base+int64(i) {
+			ids[order[next]] = f.MessageID
+			next++
+		}
+		return nil
+	})
+}
+
+func (w *writer) segmentAt(seg *pendingSegment, partition uuid.UUID, offset int64) (stored store.Segment, found bool, err error) {
+	err = w.reads.Read(w.ctx, seg.deadline(), func(ctx context.Context) error {
+		var err error
+		stored, found, err = w.Store.SegmentAt(ctx, partition, offset)
+		return err
+	})
+	return stored, found && err == nil, err
+}

@@ -1,0 +1,2 @@
+// Package mint generates message, worker and transaction ids.
+package produce

@@ -1,0 +1,166 @@
+package produce
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+	"golang.org/x/sync/singleflight"
+
+	"github.com/queenmq/queen/pkg/segment"
+	"github.com/queenmq/queen/services/broker/internal/peers"
+)
+
+// fallbackTime is the least time for the retries that follow a failure of the preferred broker.
+const fallbackTime = time.Second
+
+// ForwardAnnouncer is notified of the messages that a peer has stored for this broker.
+type ForwardAnnouncer interface {
+	Forwarded(to string, tenant uuid.UUID, queue, partition string, count int)
+}
+
+// Router is a Writer that sends small requests to the preferred brokers of their queues. It passes
+// everything else to the Fuser, including what those brokers did not store.
+type Router struct {
+	Fuser     *Fuser
+	Forwarder *peers.Forwarder
+	Announcer ForwardAnnouncer
+
+	revoking singleflight.Group // by fence
+}
+
+// Push implements Writer.
+func (r *Router) Push(ctx context.Context, parts []Part) {
+	r.PushUntil(context.WithoutCancel(ctx), parts)
+}
+
+// PushUntil is like Fuser.PushUntil.
+func (r *Router) PushUntil(ctx context.Context, parts []Part) {
+	link, reason := r.Forwarder.Route(parts[0].Tenant, parts[0].Queue)
+	switch {
+	case reason != peers.Off && large(parts):
+		r.pushTo(ctx, destination{reason: peers.Large}, parts)
+	case reason != peers.Off && slices.ContainsFunc(parts, func(p Part) bool { return p.Queue != parts[0].Queue }):
+		r.pushToSeveral(ctx, parts)
+	default:
+		r.pushTo(ctx, destination{link, reason}, parts)
+	}
+}
+
+func large(parts []Part) bool {
+	messages, bytes := 0, 0
+	for i := range parts {
+		if messages += len(parts[i].Messages); messages > peers.MaxMessages {
+			return true
+		}
+		for n := range parts[i].Messages {
+			f := &parts[i].Messages[n].Frame
+			bytes += len(f.Payload) + len(f.Headers)
+		}
+	}
+	return bytes > peers.MaxBytes
+}
+
+// destination is a link, or the reason for storing messages here.
+type destination struct {
+	link   *peers.Link
+	reason peers.Reason
+}
+
+// pushToSeveral divides a request among the brokers of its queues. A copy of a part shares its messages.
+func (r *Router) pushToSeveral(ctx context.Context, parts []Part) {
+	shares := map[destination][]Part{}
+	for i := range parts {
+		var to destination
+		to.link, to.reason = r.Forwarder.Route(parts[i].Tenant, parts[i].Queue)
+		shares[to] = append(shares[to], parts[i])
+	}
+	var pushes sync.WaitGroup
+	for to, share := range shares {
+		pushes.Go(func() { r.pushTo(ctx, to, share) })
+	}
+	pushes.Wait()
+}
+
+func (r *Router) pushTo(ctx context.Context, to destination, parts []Part) {
+	if to.link == nil {
+		r.Forwarder.CountLocal(peers.PushCall, to.reason)
+		r.Fuser.PushUntil(ctx, parts)
+		return
+	}
+	began := time.Now()
+	results, err := to.link.Push(ctx, callOf(parts))
+	if err == nil && r.apply(to.link, parts, results) {
+		r.Forwarder.CountForwarded(peers.PushCall)
+		return
+	}
+	r.Forwarder.CountLocal(peers.PushCall, peers.ReasonOf(err))
+	deadline := time.Now().Add(max(time.Until(parts[0].Deadline), fallbackTime))
+	if errors.Is(err, peers.ErrLost) {
+		r.resolve(ctx, Attempt{Fence: to.link.Fence, Began: began}, deadline, parts)
+	}
+	r.pushPending(ctx, parts, deadline)
+}
+
+func callOf(parts []Part) *peers.Push {
+	call := &peers.Push{Tenant: parts[0].Tenant, Timeout: time.Until(parts[0].Deadline), Parts: make([]peers.Part, len(parts))}
+	for i := range parts {
+		p := &parts[i]
+		frames := make([]segment.Frame, len(p.Messages))
+		for n := range frames {
+			frames[n] = p.Messages[n].Frame
+		}
+		call.Parts[i] = peers.Part{Queue: p.Queue, Partition: p.Partition, Minted: p.Minted, Messages: frames}
+	}
+	return call
+}
+
+// apply copies the results of a peer to the messages, and reports whether none is left pending.
+func (r *Router) apply(from *peers.Link, parts []Part, results []peers.Pushed) (done bool) {
+	done = true
+	for i := range parts {
+		p, queued := &parts[i], 0
+		for n := range p.Messages {
+			switch m := &p.Messages[n]; {
+			case results[n].Queued:
+				m.Outcome = Queued
+				queued++
+			case results[n].Original != nil:
+				m.Outcome, m.Original = Duplicate, *results[n].Original
+			default:
+				done = false
+			}
+		}
+		if results = results[len(p.Messages):]; queued > 0 {
+			r.Announcer.Forwarded(from.Addr, p.Tenant, p.Queue, p.Partition, queued)
+		}
+	}
+	return done
+}
+
+// pushPending stores the messages that have no outcome. Errors do not cross a link, so a message that
+// the database rejects gets its error here.
+func (r *Router) pushPending(ctx context.Context, parts []Part, deadline time.Time) {
+	var rest []Part
+	var originals []*Message
+	for i := range parts {
+		p := Part{Key: parts[i].Key, Deadline: deadline}
+		for n := range parts[i].Messages {
+			if m := &parts[i].Messages[n]; m.Outcome == Pending {
+				p.Messages, originals = append(p.Messages, *m), append(originals, m)
+			}
+		}
+		if len(p.Messages) > 0 {
+			rest = append(rest, p)
+		}
+	}
+	r.Fuser.PushUntil(ctx, rest)
+	for i := range rest {
+		for n := range rest[i].Messages {
+			*originals[0], originals = rest[i].Messages[n], originals[1:]
+		}
+	}
+}

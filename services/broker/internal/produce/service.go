@@ -1,0 +1,147 @@
+package produce
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"time"
+
+	"github.com/google/uuid"
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/queenmq/queen/pkg/collector"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/broker/internal/queues"
+)
+
+// ErrOverloaded rejects a request before anything is stored.
+var ErrOverloaded = limits.ErrOverloaded
+
+// ErrHeld means that push maintenance is on and nothing was stored. It comes with a result for
+// every item.
+var ErrHeld = errors.New("push maintenance is on")
+
+// ErrUnavailable means that the database was unavailable and no item is known to be stored. It
+// comes with a result for every item.
+var ErrUnavailable = errors.New("the database is unavailable")
+
+// heldText is the error text of each item during push maintenance.
+const heldText = "push maintenance is on and this broker has no disk spool: nothing was stored"
+
+// DeadlineDefault is the default of Config.Deadline.
+const DeadlineDefault = 10 * time.Second
+
+// Config holds the settings of a Service. Zero values take the defaults.
+type Config struct {
+	// Deadline is how long a request retries (default 10 s, QUEEN_PUSH_DEADLINE_MS).
+	Deadline time.Duration
+}
+
+// Writer gives every message of a request an outcome. It is a Router, or the disk spool
+// around one.
+type Writer interface {
+	Push(ctx context.Context, parts []Part)
+}
+
+// Deps are the dependencies of a Service.
+type Deps struct {
+	Fuser     Writer
+	Admission *limits.Admission
+	Backlog   *queues.Backlog // nil disables maxSize
+	IDs       *IDs
+	Counters  *collector.Counters // nil disables counting
+	// Held reports whether push maintenance is on. It is nil if the Writer handles that itself.
+	Held  func() bool
+	Meter metric.Meter
+}
+
+// Service stores messages. It is safe for concurrent use.
+type Service struct {
+	Deps
+	deadline time.Duration
+	metrics  *metrics
+}
+
+// New builds a Service. It fails only when an instrument cannot be created.
+func New(cfg Config, deps Deps) (*Service, error) {
+	m, err := newMetrics(deps.Meter)
+	if err != nil {
+		return nil, fmt.Errorf("create push metrics: %w", err)
+	}
+	return &Service{Deps: deps, deadline: cmp.Or(cfg.Deadline, DeadlineDefault), metrics: m}, nil
+}
+
+// Push stores the items of one request and returns one result for each, in request order. It
+// returns only when every item has a result and the payloads are no longer being read, so a client
+// that disconnects after admission does not interrupt it.
+//
+// ErrOverloaded, a suspension, the *wire.Refusal for a full queue and the context's error come without
+// results and mean that nothing was stored. ErrHeld and ErrUnavailable come with results.
+func (s *Service) Push(ctx context.Context, tenant uuid.UUID, producerSub string, items []wire.PushItem) ([]wire.PushResult, error) {
+	if len(items) == 0 {
+		return nil, nil
+	}
+	if s.Held != nil && s.Held() {
+		return s.hold(items)
+	}
+	if err := s.Backlog.Admit(ctx, tenant, queuesOf(items), nil); err != nil {
+		return nil, err
+	}
+	leave, err := s.Admission.Enter(ctx, limits.ClassPush)
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
+	r, err := s.plan(tenant, producerSub, items)
+	if err != nil {
+		return nil, err
+	}
+	parts := r.parts(time.Now().Add(s.deadline))
+	s.Fuser.Push(ctx, parts)
+	switch {
+	case every(parts, overloaded):
+		return nil, ErrOverloaded
+	case every(parts, suspended):
+		return nil, store.SuspendedError(tenant)
+	}
+	r.collect(parts)
+	s.metrics.results(r.results)
+	r.count()
+	if r.outage && !r.stored {
+		return r.results, ErrUnavailable
+	}
+	return r.results, nil
+}
+
+// queuesOf yields the queue and the length of each run of items for one queue.
+func queuesOf(items []wire.PushItem) iter.Seq2[string, int] {
+	return func(yield func(string, int) bool) {
+		from := 0
+		for i := range items {
+			if i+1 < len(items) && items[i+1].Queue == items[i].Queue {
+				continue
+			}
+			if !yield(items[i].Queue, i+1-from) {
+				return
+			}
+			from = i + 1
+		}
+	}
+}
+
+// hold fails every item of a request during push maintenance.
+func (s *Service) hold(items []wire.PushItem) ([]wire.PushResult, error) {
+	r := &pushRequest{Service: s, items: items, results: make([]wire.PushResult, len(items))}
+	if err := r.mint(); err != nil {
+		return nil, err
+	}
+	for i := range r.results {
+		r.results[i].Status, r.results[i].Error = wire.StatusFailed, heldText
+	}
+	s.metrics.results(r.results)
+	return r.results, ErrHeld
+}

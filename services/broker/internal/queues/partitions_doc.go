@@ -1,0 +1,3 @@
+// Package partitions maps partition ids to queue and partition names, for requests that carry only
+// the id.
+package queues

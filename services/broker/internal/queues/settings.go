@@ -1,0 +1,144 @@
+// Package settings caches the options of queues. It is the broker's only reader of them.
+//
+// An entry is dropped when this broker or a peer announces a change, and expires after MaxAge
+// in case that hint was lost. A decision that must be exact uses Read, or is left to SQL.
+package queues
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/hashicorp/golang-lru/v2/simplelru"
+
+	"github.com/queenmq/queen/pkg/envelope"
+	"github.com/queenmq/queen/pkg/store"
+)
+
+const (
+	// SettingsAgeDefault is the default of SettingsConfig.MaxAge.
+	SettingsAgeDefault = 30 * time.Second
+	// MaxQueues bounds the entries; the least recently used one is dropped.
+	MaxQueues = 16384
+)
+
+// SettingsStore reads the options of a queue, and reports false for a queue that does not exist.
+type SettingsStore interface {
+	QueueSettings(ctx context.Context, tenant uuid.UUID, queue string) (store.QueueSettings, bool, error)
+}
+
+// SettingsConfig holds the settings of a Settings. Zero values take the defaults.
+type SettingsConfig struct {
+	MaxAge time.Duration
+	Now    func() time.Time
+	Key    *envelope.Key // the key for queues with encryptionEnabled; nil if the broker has none
+}
+
+// Options is the options of a queue at one time. They are zero if the queue did not exist.
+type Options struct {
+	store.QueueSettings
+	Exists  bool
+	ReadAt  time.Time
+	Expires time.Time
+}
+
+type key struct {
+	tenant uuid.UUID
+	queue  string
+}
+
+type entry struct {
+	Options
+	refreshAt time.Time // when Last next asks a caller to refresh it
+}
+
+// Settings is safe for concurrent use.
+type Settings struct {
+	cfg   SettingsConfig
+	store SettingsStore
+
+	mu      sync.Mutex // protects entries and their contents
+	entries *simplelru.LRU[key, *entry]
+}
+
+// NewSettings returns an empty Settings.
+func NewSettings(cfg SettingsConfig, s SettingsStore) *Settings {
+	cfg.MaxAge = cmp.Or(cfg.MaxAge, SettingsAgeDefault)
+	if cfg.Now == nil {
+		cfg.Now = time.Now
+	}
+	entries, _ := simplelru.NewLRU[key, *entry](MaxQueues, nil) // fails only for a size below 1
+	return &Settings{cfg: cfg, store: s, entries: entries}
+}
+
+// entry finds or creates the entry of a queue. The caller holds c.mu.
+func (c *Settings) entry(tenant uuid.UUID, queue string) *entry {
+	e, ok := c.entries.Get(key{tenant, queue})
+	if !ok {
+		e = &entry{}
+		c.entries.Add(key{tenant, strings.Clone(queue)}, e)
+	}
+	return e
+}
+
+// Get returns the cached options, or reads them if they are missing or have expired.
+func (c *Settings) Get(ctx context.Context, tenant uuid.UUID, queue string) (Options, error) {
+	c.mu.Lock()
+	q := c.entry(tenant, queue).Options
+	c.mu.Unlock()
+	if c.cfg.Now().Before(q.Expires) {
+		return q, nil
+	}
+	return c.Read(ctx, tenant, queue)
+}
+
+// Last returns the cached options however old they are, without waiting. refresh is true for
+// one caller per MaxAge, which should then call Read.
+func (c *Settings) Last(tenant uuid.UUID, queue string) (q Options, refresh bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e, now := c.entry(tenant, queue), c.cfg.Now()
+	if refresh = !now.Before(e.refreshAt); refresh {
+		e.refreshAt = now.Add(c.cfg.MaxAge)
+	}
+	return e.Options, refresh
+}
+
+// Read reads the options from the database and caches them.
+func (c *Settings) Read(ctx context.Context, tenant uuid.UUID, queue string) (Options, error) {
+	// The entry is taken before the read. If the queue changes meanwhile the entry is dropped,
+	// and the outdated result with it.
+	c.mu.Lock()
+	e := c.entry(tenant, queue)
+	c.mu.Unlock()
+	now := c.cfg.Now()
+	options, exists, err := c.store.QueueSettings(ctx, tenant, queue)
+	if err != nil {
+		return Options{}, fmt.Errorf("read queue settings: %w", err)
+	}
+	q := Options{QueueSettings: options, Exists: exists, ReadAt: now, Expires: now.Add(c.cfg.MaxAge)}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !now.Before(e.ReadAt) {
+		e.Options, e.refreshAt = q, q.Expires
+	}
+	return q, nil
+}
+
+// QueueChanged drops the entry of a queue that was configured or deleted.
+func (c *Settings) QueueChanged(tenant uuid.UUID, queue string, _ bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.entries.Remove(key{tenant, queue})
+}
+
+// Reset drops all entries.
+func (c *Settings) Reset() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.entries.Purge()
+}

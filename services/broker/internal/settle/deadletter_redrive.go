@@ -1,0 +1,187 @@
+package settle
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/pkg/segment"
+	"github.com/queenmq/queen/pkg/store"
+)
+
+const (
+	// planMessages is how many messages a redrive chooses at a time.
+	planMessages = 50_000
+	// A transaction replays at most batchMessages, and ends with the message that exceeds redriveBytes.
+	batchMessages = 500
+	redriveBytes  = 4 << 20
+	// payloadMax leaves room in a segment for the rest of a batch and for encryption.
+	payloadMax = segment.MaxDecodedBytes/2 - redriveBytes
+	// dropRows is how many dead letters of replayed messages one transaction deletes.
+	dropRows = 5000
+)
+
+// ErrNoQueue reports a redrive of a queue that does not exist.
+var ErrNoQueue = errors.New("no such queue")
+
+// Redrive is a request to replay the dead letters that match a filter.
+type Redrive struct {
+	Filter      store.RedriveFilter
+	ProducerSub string // the authenticated caller, or ""
+	Limit       int    // messages
+	DryRun      bool
+	// Step runs one database step, so that the caller can limit their concurrency or end the redrive.
+	Step func(ctx context.Context, step func(context.Context) error) error
+}
+
+// Redriven is the outcome of a Redrive, or in a dry run its forecast.
+type Redriven struct {
+	Replayed int64 // messages
+	// Dropped counts the dead letters that were only deleted, because their message had been replayed.
+	Dropped int64
+	// Left counts what still matches the filter.
+	Left store.RedriveCounts
+}
+
+// Redrive replays messages oldest first, and those of one partition in offset order. Each batch is
+// stored in the transaction that deletes its dead letters, so a redrive that failed can be repeated,
+// and several can run at once.
+func (s *Replayer) Redrive(ctx context.Context, req Redrive) (Redriven, error) {
+	r := &redrive{Replayer: s, req: req}
+	if !req.DryRun {
+		err := r.replayAll(ctx)
+		if err == nil {
+			err = r.dropReplayed(ctx)
+		}
+		// Clients repeat a call that a suspension has rejected, which would exceed the limit.
+		if interrupted := store.Suspended(err) && r.out.Replayed > 0; err != nil && !interrupted {
+			return Redriven{}, err
+		}
+	}
+	found := false
+	err := req.Step(ctx, func(ctx context.Context) (err error) {
+		r.out.Left, found, err = s.Store.RedriveCount(ctx, r.req.Filter)
+		return err
+	})
+	switch {
+	case err != nil:
+		return Redriven{}, err
+	case !found:
+		return Redriven{}, ErrNoQueue
+	case req.DryRun:
+		r.out.Replayed, r.out.Dropped = min(r.out.Left.Ready, int64(req.Limit)), r.out.Left.Replayed
+		r.out.Left.Ready -= r.out.Replayed
+	}
+	return r.out, nil
+}
+
+// redrive is the state of one call. Its filter collects the unreadable dead letters.
+type redrive struct {
+	*Replayer
+	req Redrive
+	out Redriven
+}
+
+// replayAll replays messages until the limit is reached or none is left. Dead letters that are newer
+// than the first plan stay, because a consumer that still fails would keep the call going.
+func (r *redrive) replayAll(ctx context.Context) error {
+	f := r.req.Filter
+	for r.out.Replayed < int64(r.req.Limit) {
+		var plan store.RedrivePlan
+		f.Unreadable = r.req.Filter.Unreadable
+		err := r.req.Step(ctx, func(ctx context.Context) (err error) {
+			plan, err = r.Store.RedrivePlan(ctx, f, min(r.req.Limit-int(r.out.Replayed), planMessages))
+			return err
+		})
+		if err != nil || len(plan.Messages) == 0 {
+			return err
+		}
+		f.From, f.To = plan.Oldest, earlier(f.To, plan.Now)
+		for left := plan.Messages; len(left) > 0; {
+			done := 0
+			err := r.req.Step(ctx, func(ctx context.Context) (err error) {
+				done, err = r.replayBatch(ctx, left[:min(len(left), batchMessages)])
+				return err
+			})
+			if err != nil {
+				return err
+			}
+			if done == 0 {
+				break // another call has taken some of the messages, so the plan is out of date
+			}
+			left = left[done:]
+		}
+	}
+	return nil
+}
+
+// earlier returns the earlier of two times, of which bound may be zero for none.
+func earlier(bound, at time.Time) time.Time {
+	if bound.IsZero() || at.Before(bound) {
+		return at
+	}
+	return bound
+}
+
+// replayBatch replays a prefix of the planned messages in one transaction, and returns its length.
+func (r *redrive) replayBatch(ctx context.Context, planned [][]uuid.UUID) (done int, err error) {
+	f := &r.req.Filter
+	messages, err := r.Store.RedriveRead(ctx, *f, planned, redriveBytes)
+	if err != nil {
+		return 0, err
+	}
+	var batches []batch
+	var ids []uuid.UUID
+	var n int64
+	for _, m := range messages {
+		if m.Index != done {
+			break // skipping a message that has other dead letters left would reorder its partition
+		}
+		done++
+		own := planned[m.Index]
+		if m.Payload == nil || len(m.Payload)+len(m.Headers) > payloadMax {
+			f.Unreadable = append(f.Unreadable, own[0])
+			continue
+		}
+		frame, err := r.frame(own[0], m.Payload, m.Headers, r.req.ProducerSub)
+		if err != nil {
+			return 0, err
+		}
+		if len(batches) == 0 || batches[len(batches)-1].partition != m.Partition {
+			batches = append(batches, batch{partition: m.Partition})
+		}
+		last := &batches[len(batches)-1]
+		last.frames, ids, n = append(last.frames, frame), append(ids, own...), n+1
+	}
+	if n == 0 {
+		return done, nil
+	}
+	stored, err := r.push(ctx, f.Tenant, f.ToQueue, batches, func(ctx context.Context, packed []segment.Packed) (bool, error) {
+		segments := make([]store.RedriveSegment, len(packed))
+		for i, p := range packed {
+			segments[i] = store.RedriveSegment{Partition: p.Partition, Count: p.Count, Hashes: p.Hashes, Blob: p.Blob}
+		}
+		return r.Store.RedriveMove(ctx, *f, segments, ids)
+	})
+	if !stored {
+		return 0, err
+	}
+	r.out.Replayed += n
+	return done, nil
+}
+
+// dropReplayed deletes the matching dead letters whose message was replayed from another one.
+func (r *redrive) dropReplayed(ctx context.Context) error {
+	for n := int64(1); n > 0; r.out.Dropped += n {
+		err := r.req.Step(ctx, func(ctx context.Context) (err error) {
+			n, err = r.Store.RedriveDrop(ctx, r.req.Filter, dropRows)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,143 @@
+package settle
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/pkg/collector"
+	"github.com/queenmq/queen/pkg/segment"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/broker/internal/produce"
+	"github.com/queenmq/queen/services/broker/internal/queues"
+)
+
+// ReplayPrefix and the dead letter's id form the transaction id of a replayed message, so a second
+// replay of the same dead letter is a duplicate.
+const ReplayPrefix = "dlq:"
+
+// ReplayDeadlineDefault is how long a replay retries by default.
+const ReplayDeadlineDefault = 10 * time.Second
+
+// ReplayStore is the part of the store that a Replayer needs.
+type ReplayStore interface {
+	DLQReplay(ctx context.Context, r store.Replay) (store.Replayed, error)
+	RedriveCount(ctx context.Context, f store.RedriveFilter) (store.RedriveCounts, bool, error)
+	RedrivePlan(ctx context.Context, f store.RedriveFilter, limit int) (store.RedrivePlan, error)
+	RedriveRead(ctx context.Context, f store.RedriveFilter, messages [][]uuid.UUID, maxBytes int) ([]store.RedriveMessage, error)
+	RedriveMove(ctx context.Context, f store.RedriveFilter, segments []store.RedriveSegment, ids []uuid.UUID) (bool, error)
+	RedriveDrop(ctx context.Context, f store.RedriveFilter, rows int) (int64, error)
+}
+
+// Waker is notified of committed messages.
+type Waker interface {
+	Wake(tenant uuid.UUID, queue, partition string)
+}
+
+// ReplayDeps are the dependencies of a Replayer.
+type ReplayDeps struct {
+	Store     ReplayStore
+	Packer    *segment.Packer
+	Settings  *queues.Settings // nil disables encryption
+	IDs       *produce.IDs
+	Announcer Waker
+	Counters  *collector.Counters // nil disables counting
+}
+
+// Replayer moves dead letters back into partitions. It is safe for concurrent use.
+type Replayer struct {
+	deadline time.Duration
+	ReplayDeps
+}
+
+// NewReplayer returns a Replayer that retries for the given time, or for ReplayDeadlineDefault if
+// that is zero.
+func NewReplayer(deadline time.Duration, deps ReplayDeps) *Replayer {
+	return &Replayer{cmp.Or(deadline, ReplayDeadlineDefault), deps}
+}
+
+// Move is a request to replay one dead letter into a partition.
+type Move struct {
+	Tenant           uuid.UUID
+	ProducerSub      string // the authenticated caller, or ""
+	Letter           store.Letter
+	Queue, Partition string
+}
+
+// Moved is the outcome of a Move.
+type Moved struct {
+	store.Replayed
+	MessageID     uuid.UUID // id of the new message; zero if none was stored
+	TransactionID string
+}
+
+// Move appends the dead letter to a partition as a new message and deletes it, in one transaction,
+// and then announces the message. An error means that nothing was changed, unless store.Ambiguous
+// reports that the response was lost.
+func (s *Replayer) Move(ctx context.Context, m Move) (Moved, error) {
+	frame, err := s.frame(m.Letter.ID, m.Letter.Payload, m.Letter.Headers, m.ProducerSub)
+	if err != nil {
+		return Moved{}, err
+	}
+	out := Moved{TransactionID: frame.TransactionID}
+	_, err = s.push(ctx, m.Tenant, m.Queue, []batch{{m.Partition, []segment.Frame{frame}}}, func(ctx context.Context, packed []segment.Packed) (_ bool, err error) {
+		out.Replayed, err = s.Store.DLQReplay(ctx, store.Replay{
+			Tenant: m.Tenant, ID: m.Letter.ID, Queue: m.Queue, Partition: m.Partition, Hash: packed[0].Hashes, Blob: packed[0].Blob,
+		})
+		return out.Result == store.ReplayMoved, err
+	})
+	if err != nil {
+		return Moved{}, err
+	}
+	if out.Result == store.ReplayMoved {
+		out.MessageID = frame.MessageID
+	}
+	return out, nil
+}
+
+// frame builds the new message for a dead letter.
+func (s *Replayer) frame(deadLetter uuid.UUID, payload, headers []byte, producerSub string) (segment.Frame, error) {
+	id, err := s.IDs.New()
+	return segment.Frame{
+		MessageID: id, TransactionID: ReplayPrefix + deadLetter.String(), ProducerSub: producerSub, Payload: payload, Headers: headers,
+	}, err
+}
+
+// batch holds the new messages of one partition.
+type batch struct {
+	partition string
+	frames    []segment.Frame
+}
+
+// push packs one segment per batch and passes them to commit. If commit stores them, push announces
+// and counts the messages. Each attempt packs them again, because the queue may have begun to encrypt.
+func (s *Replayer) push(
+	ctx context.Context, tenant uuid.UUID, queue string, batches []batch, commit func(context.Context, []segment.Packed) (bool, error),
+) (stored bool, err error) {
+	var packErr error
+	err = dbcall.Retry(ctx, time.Now().Add(s.deadline), func(ctx context.Context) (err error) {
+		to := segment.Destination{Tenant: tenant, Queue: queue, Key: s.Settings.Key(ctx, tenant, queue, true)}
+		packed := make([]segment.Packed, len(batches))
+		for i, b := range batches {
+			to.Partition = b.partition
+			if packed[i], packErr = s.Packer.Build(to, b.frames); packErr != nil {
+				return nil //nolint:nilerr // ends the retries; the caller reports the error
+			}
+		}
+		stored, err = commit(ctx, packed)
+		return err
+	})
+	if err = cmp.Or(err, packErr); err != nil || !stored {
+		return false, err
+	}
+	var t collector.Tally
+	for _, b := range batches {
+		s.Announcer.Wake(tenant, queue, b.partition)
+		t.Add(collector.Queue(tenant, queue), &collector.Counts{PushMessages: int64(len(b.frames))})
+	}
+	s.Counters.AddTally(&t, &collector.Counts{})
+	return true, nil
+}

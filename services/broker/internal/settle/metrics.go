@@ -1,0 +1,70 @@
+package settle
+
+import (
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/queenmq/queen/pkg/telemetry"
+	"github.com/queenmq/queen/pkg/wire"
+)
+
+// metrics counts items by their status and outcome.
+type metrics struct {
+	items [statuses][outcomes]*telemetry.Counter
+}
+
+const (
+	completed = iota
+	failed
+	retried
+	deadLettered
+	statuses
+)
+
+const (
+	accepted = iota
+	noop
+	rejected
+	outcomes
+)
+
+func newMetrics(meter metric.Meter) (*metrics, error) {
+	m := &metrics{}
+	items, err := telemetry.NewCounters(meter, "queen.ack.items", "Acknowledged items by the status sent and by outcome.")
+	for s, status := range [statuses]string{wire.AckCompleted, wire.AckFailed, wire.AckRetry, wire.AckDLQ} {
+		for o, outcome := range [outcomes]string{"accepted", "noop", "refused"} {
+			m.items[s][o] = items.With(attribute.String("status", status), attribute.String("outcome", outcome))
+		}
+	}
+	return m, err
+}
+
+func (m *metrics) acknowledged(items []wire.AckItem, results []wire.AckResult) {
+	var counts [statuses][outcomes]int64
+	for i := range items {
+		status := completed
+		switch items[i].Status {
+		case wire.AckFailed:
+			status = failed
+		case wire.AckRetry:
+			status = retried
+		case wire.AckDLQ, wire.AckUnprocessable:
+			status = deadLettered
+		}
+		outcome := rejected
+		switch {
+		case results[i].Noop:
+			outcome = noop
+		case results[i].Success:
+			outcome = accepted
+		}
+		counts[status][outcome]++
+	}
+	for s := range counts {
+		for o, n := range counts[s] {
+			if n > 0 {
+				m.items[s][o].Add(n)
+			}
+		}
+	}
+}

@@ -1,0 +1,161 @@
+package transact
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/pkg/pgdb"
+	"github.com/queenmq/queen/pkg/segment"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/produce"
+	"github.com/queenmq/queen/services/broker/internal/queues"
+	"github.com/queenmq/queen/services/broker/internal/settle"
+)
+
+// request is the state of one transaction. One goroutine owns it.
+type request struct {
+	*Service
+	id        string // the id in the response, unrelated to the ids of messages
+	req       wire.TxRequest
+	tx        store.Transaction
+	results   []wire.TxResult
+	pushes    *produce.TxPushes
+	acks      [][]int // for each entry of tx.Acks, the positions of its operations
+	taken     []settle.Taken
+	kvTimers  *kvTimerOps // nil if there are no key or timer operations
+	rejection string      // set if planning found that the transaction cannot be submitted
+	until     time.Time   // deadline for retries
+	// unpackable is set if the payloads could not be encrypted after the database had asked for that.
+	unpackable error
+}
+
+type ackKey struct {
+	partition    uuid.UUID
+	group, lease string
+}
+
+// plan turns the operations into segments and ack groups, in order of first appearance.
+func (s *Service) plan(ctx context.Context, tenant uuid.UUID, sub string, req wire.TxRequest, r *kvTimerOps) (*request, error) {
+	ids := make([]uuid.UUID, len(req.Ops)+1)
+	if err := s.IDs.Fill(ids); err != nil {
+		return nil, err
+	}
+	t := &request{
+		until:   time.Now().Add(s.deadline),
+		Service: s, id: ids[len(req.Ops)].String(), req: req,
+		tx: store.Transaction{Tenant: tenant}, results: make([]wire.TxResult, len(req.Ops)), kvTimers: r,
+	}
+	t.pushes = produce.NewTxPushes(produce.TxDeps{Packer: s.Packer, Settings: s.Settings, Dedup: s.Dedup, Backlog: s.Backlog}, tenant, t.until)
+	r.join(&t.tx, sub)
+	if err := t.planPushes(ctx, sub, ids); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrFailed, err)
+	}
+	t.planAcks()
+	return t, nil
+}
+
+// planPushes groups the pushes by partition. If the queue has a dedup window, a transaction id that
+// repeats within a partition is stored once, and its duplicates get the first message's id.
+func (t *request) planPushes(ctx context.Context, sub string, ids []uuid.UUID) error {
+	for i := range t.req.Ops {
+		op := &t.req.Ops[i]
+		if op.Kind != wire.TxPush {
+			continue
+		}
+		m, err := t.pushes.Add(ctx, op, ids[i], sub)
+		if err != nil {
+			return err
+		}
+		t.results[i] = wire.TxResult{
+			Op: wire.TxPush, TransactionID: m.TransactionID, MessageID: m.MessageID, QueueName: op.Push.Queue, Duplicate: m.Repeated,
+		}
+	}
+	return nil
+}
+
+// pack builds the segments, and encrypts the messages and timers of the queues that ask for it.
+// exact is as for queues.Settings.Key.
+func (t *request) pack(ctx context.Context, exact bool) (err error) {
+	ctx = pgdb.Until(ctx, t.until)
+	if t.tx.Timers != nil {
+		if t.tx.Timers, err = t.kvTimers.timers.Sealed(ctx, t.Settings, t.tx.Tenant, exact); err != nil {
+			return err
+		}
+	}
+	return t.pushes.Pack(ctx, exact)
+}
+
+// planAcks combines the operations on one partition, group and lease into one ack. An operation
+// without a lease id joins an ack that has one for the same cursor, because a separate ack would
+// find that the first had already ended the lease.
+func (t *request) planAcks() {
+	byKey := make(map[ackKey]int)
+	named := t.namedLeases()
+	for i := range t.req.Ops {
+		op := &t.req.Ops[i]
+		if op.Kind != wire.TxAck {
+			continue
+		}
+		t.results[i] = wire.TxResult{Op: wire.TxAck, TransactionID: op.Ack.TransactionID}
+		id, err := queues.ParsePartitionID(op.Ack.PartitionID)
+		if err != nil {
+			t.rejection = fmt.Sprintf("QTXN ack references partition %q: %s; transaction rolled back", op.Ack.PartitionID, err)
+			return
+		}
+		key := ackKey{id, op.Ack.Group, op.Ack.LeaseID}
+		if key.lease == "" {
+			key.lease = named[key]
+		}
+		n, ok := byKey[key]
+		if !ok {
+			n = len(t.tx.Acks)
+			byKey[key] = n
+			t.tx.Acks = append(t.tx.Acks, t.lease(store.TxAck{PartitionID: id, Group: op.Ack.Group}, key.lease))
+			t.acks = append(t.acks, nil)
+		}
+		a := &t.tx.Acks[n]
+		offset := store.NoOffset
+		if op.Ack.HasOffset {
+			offset = op.Ack.Offset
+		}
+		a.Offsets = store.AppendOffset(a.Offsets, len(a.Hashes), offset)
+		a.Failures = settle.AppendFailure(a.Failures, len(a.Hashes), &op.Ack)
+		a.Hashes = append(a.Hashes, segment.Hash(op.Ack.TransactionID))
+		a.Statuses = append(a.Statuses, store.AckStatus(op.Ack.Status))
+		t.acks[n] = append(t.acks[n], i)
+	}
+}
+
+// namedLeases returns the first lease id that the operations give for each partition and group.
+func (t *request) namedLeases() map[ackKey]string {
+	named := make(map[ackKey]string)
+	for i := range t.req.Ops {
+		op := &t.req.Ops[i]
+		if op.Kind != wire.TxAck || op.Ack.LeaseID == "" {
+			continue
+		}
+		// planAcks rejects the transaction if the id is invalid.
+		id, _ := queues.ParsePartitionID(op.Ack.PartitionID)
+		if key := (ackKey{id, op.Ack.Group, ""}); named[key] == "" {
+			named[key] = op.Ack.LeaseID
+		}
+	}
+	return named
+}
+
+// lease sets the lease that an ack requires. That is the ack's own lease id, or else any of the
+// request's required leases, which the database compares with the holder under the row lock. If
+// there is neither, the lease is not checked.
+func (t *request) lease(a store.TxAck, own string) store.TxAck {
+	if own != "" {
+		a.Worker = own
+	} else {
+		a.Workers = t.req.RequiredLeases
+	}
+	a.Old = t.Late.Known(leaseOf(&a))
+	return a
+}

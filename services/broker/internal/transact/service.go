@@ -1,0 +1,290 @@
+package transact
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+	"go.opentelemetry.io/otel/metric"
+	"golang.org/x/time/rate"
+
+	"github.com/queenmq/queen/pkg/collector"
+	"github.com/queenmq/queen/pkg/dedup"
+	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/pkg/segment"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/broker/internal/features/kv"
+	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/broker/internal/produce"
+	"github.com/queenmq/queen/services/broker/internal/queues"
+	"github.com/queenmq/queen/services/broker/internal/settle"
+)
+
+// The errors of Run, in addition to *wire.Error and *wire.Refusal.
+var (
+	// ErrOverloaded rejects a request before it has changed anything.
+	ErrOverloaded = limits.ErrOverloaded
+	// ErrUnknown means that the database's response was lost or unreadable. The transaction has
+	// either committed as a whole or not at all.
+	ErrUnknown = errors.New("outcome of the transaction is unknown")
+	// ErrFailed means that the transaction was rolled back for a reason other than its content.
+	ErrFailed = errors.New("transaction failed")
+)
+
+// Time limits of one transaction.
+const (
+	// DeadlineDefault is the default of Config.Deadline.
+	DeadlineDefault = 10 * time.Second
+	// deadLetterTimeout is how long storing the dead letters of a committed transaction is retried.
+	// After that they are left to the next pop.
+	deadLetterTimeout = 3 * time.Second
+)
+
+// Store is the part of the store that transactions need.
+type Store interface {
+	Transaction(ctx context.Context, t store.Transaction) (store.TransactionResult, error)
+}
+
+// Announcer is notified of committed messages and timers, and of ended leases.
+type Announcer interface {
+	settle.Announcer
+	Wake(tenant uuid.UUID, queue, partition string)
+	TimerDue(at time.Time, in time.Duration)
+}
+
+// Config holds the settings of a Service. Zero values take the defaults.
+type Config struct {
+	// Deadline is how long a request retries (default 10 s).
+	Deadline time.Duration
+	// KV limits the key operations (default kv.DefaultLimits).
+	KV kv.Limits
+}
+
+// Deps are the dependencies of a Service.
+type Deps struct {
+	Store       Store
+	Packer      *segment.Packer
+	Settings    *queues.Settings     // nil disables encryption
+	Late        *settle.LateResolver // if nil, only the registry can resolve messages older than the sidecar
+	DeadLetters *settle.Filer
+	Admission   *limits.Admission
+	Announcer   Announcer
+	Registry    *settle.Registry // nil disables the registry
+	Dedup       *dedup.Cache     // nil disables dedup watermarks
+	Backlog     *queues.Backlog  // nil disables maxSize
+	IDs         *produce.IDs
+	Counters    *collector.Counters // nil disables counting
+	Partitions  *queues.Partitions  // maps partitions to queues for Counters
+	Quota       Quota
+	Timers      Timers
+	// CountKVOps is called with the number of key operations that a transaction committed. It may
+	// be nil.
+	CountKVOps func(ops int)
+	Meter      metric.Meter
+	Logger     *slog.Logger
+}
+
+// Service runs transactions. It is safe for concurrent use.
+type Service struct {
+	Deps
+	deadline time.Duration
+	limits   kv.Limits
+	metrics  *metrics
+	// failures limits the log rate during an outage. The metrics count every failure.
+	failures rate.Sometimes
+}
+
+// New builds a Service. It fails only when an instrument cannot be created.
+func New(cfg Config, deps Deps) (*Service, error) {
+	m, err := newMetrics(deps.Meter)
+	if err != nil {
+		return nil, fmt.Errorf("create transaction metrics: %w", err)
+	}
+	return &Service{
+		Deps: deps, deadline: cmp.Or(cfg.Deadline, DeadlineDefault), limits: cmp.Or(cfg.KV, kv.DefaultLimits()), metrics: m,
+		failures: rate.Sometimes{Interval: time.Second},
+	}, nil
+}
+
+// Run executes one transaction atomically. A rejection by the database is reported in the response,
+// not as an error. The error is ErrOverloaded, ErrUnknown, ErrFailed, a suspension, the context's error, a
+// *wire.Error, or a *wire.Refusal from a switch, quota, rate limit or full queue. Once the request
+// is admitted, a client that disconnects does not interrupt it.
+func (s *Service) Run(ctx context.Context, tenant uuid.UUID, producerSub string, req wire.TxRequest) (wire.TxResponse, error) {
+	resp, err := s.run(ctx, tenant, producerSub, req)
+	s.metrics.record(ctx, resp, err)
+	if errors.Is(err, ErrUnknown) || errors.Is(err, ErrFailed) || resp.Reason == wire.ReasonDBError {
+		s.Counters.DatabaseFailed()
+	}
+	return resp, err
+}
+
+func (s *Service) run(ctx context.Context, tenant uuid.UUID, producerSub string, req wire.TxRequest) (wire.TxResponse, error) {
+	r, err := s.prepareKVTimers(tenant, &req)
+	if err != nil {
+		return s.decline(err)
+	}
+	resp, err := s.execute(ctx, tenant, producerSub, req, r)
+	r.settle(resp, err)
+	return resp, err
+}
+
+// execute plans a transaction, takes an admission slot and commits it.
+func (s *Service) execute(ctx context.Context, tenant uuid.UUID, producerSub string, req wire.TxRequest, r *kvTimerOps) (wire.TxResponse, error) {
+	t, err := s.plan(ctx, tenant, producerSub, req, r)
+	if err != nil {
+		return wire.TxResponse{}, err
+	}
+	if t.rejection != "" {
+		return t.rejected(wire.ReasonAckRejected, t.rejection), nil
+	}
+	acked := make([]uuid.UUID, len(t.tx.Acks))
+	for i := range acked {
+		acked[i] = t.tx.Acks[i].PartitionID
+	}
+	if err := t.pushes.Admit(ctx, acked...); err != nil {
+		return wire.TxResponse{}, err
+	}
+	if err := t.pack(ctx, false); err != nil {
+		return s.decline(err)
+	}
+	if err := t.pushes.SetWatermarks(ctx); err != nil {
+		return wire.TxResponse{}, err
+	}
+	var resp wire.TxResponse
+	err = dbcall.WhileLocked(ctx, t.until, func(ctx context.Context) error {
+		release, err := s.Admission.Acquire(ctx, limits.ClassPush)
+		if err != nil {
+			return err
+		}
+		defer release()
+		t.byHash() // an earlier attempt has put its batches back
+		t.takeFullBatches()
+		resp, err = t.commit(context.WithoutCancel(ctx))
+		return err
+	})
+	return resp, err
+}
+
+// commit submits the transaction and does the work that follows a commit. It submits again if
+// full-batch acks must be retried by hash, or if the database needs the ids of old messages.
+func (t *request) commit(ctx context.Context) (wire.TxResponse, error) {
+	out, err := t.submit(ctx)
+	for ackRejected(err) && t.byHash() || out.Purged != nil {
+		if err := t.readOldIDs(ctx, out.Purged); err != nil {
+			t.putBack()
+			return wire.TxResponse{}, fmt.Errorf("%w: %w", ErrFailed, err)
+		}
+		out, err = t.submit(ctx)
+	}
+	if t.unpackable != nil {
+		t.putBack()
+		return t.decline(t.unpackable)
+	}
+	if err != nil {
+		return t.failed(ctx, err)
+	}
+	t.Admission.Commit()
+	t.pushes.Remember(out.Pushes)
+	t.metrics.countKVTimers(ctx, t.kvTimers)
+	if t.kvTimers != nil && t.CountKVOps != nil {
+		t.CountKVOps(t.kvTimers.keys.Ops)
+	}
+	t.complete(ctx, &out)
+	t.count(out.Acks)
+	return t.committed(&out)
+}
+
+// readOldIDs adds to the acks the ids of old messages that the database requested. The database
+// requests them again only if a purge or a new lease intervenes.
+func (t *request) readOldIDs(ctx context.Context, purged []store.OffsetRange) (err error) {
+	t.tx.Acks = slices.Clone(t.tx.Acks) // a slice that was passed to the store must not change
+	var acks []*store.TxAck
+	var wanted []settle.PurgedIDs
+	for i, span := range purged {
+		if a := &t.tx.Acks[i]; !span.Empty() {
+			acks, wanted = append(acks, a), append(wanted, settle.PurgedIDs{Lease: leaseOf(a), Offsets: span})
+		}
+	}
+	t.Late.Read(ctx, t.until, wanted, func(i int, ids *store.OldIDs, failure error) {
+		acks[i].Old, err = ids, cmp.Or(err, failure)
+	})
+	return err
+}
+
+func ackRejected(err error) bool {
+	var rejected *store.TxRefused
+	return errors.As(err, &rejected) && rejected.Reason == store.TxReasonAckRejected
+}
+
+// failed builds the response for a transaction that did not commit or whose outcome is unknown.
+func (t *request) failed(ctx context.Context, err error) (wire.TxResponse, error) {
+	var rejected *store.TxRefused
+	var lost *store.KVPrecondition
+	text, fromServer := dbcall.ServerText(err)
+	var resp wire.TxResponse
+	switch {
+	case errors.As(err, &lost):
+		resp = t.lost(lost)
+	case errors.As(err, &rejected):
+		resp = t.rejected(rejected.Reason, rejected.Text)
+	case errors.Is(err, ErrOverloaded), store.Suspended(err):
+		t.putBack()
+		return resp, err
+	case dbcall.Definite(err):
+		t.putBack()
+		return resp, fmt.Errorf("%w: %w", ErrFailed, err)
+	case fromServer && !store.Ambiguous(err):
+		resp = t.rejected(wire.ReasonDBError, text)
+	default: // the response was lost or is unreadable
+		return resp, fmt.Errorf("%w: %w", ErrUnknown, err)
+	}
+	if resp.Reason == wire.ReasonDBError {
+		t.logFailure(ctx, err)
+	}
+	t.putBack()
+	return resp, nil
+}
+
+// logFailure logs an unexpected database error. The client receives it as a result, so the
+// operator would otherwise not see it. Only the first partition is logged.
+func (t *request) logFailure(ctx context.Context, err error) {
+	t.failures.Do(func() {
+		attrs := []slog.Attr{slog.String(logging.KeyTenant, t.tx.Tenant.String()), slog.Int(logging.KeyCount, len(t.req.Ops))}
+		if i := slices.IndexFunc(t.req.Ops, func(op wire.TxOp) bool { return op.Kind == wire.TxPush }); i >= 0 {
+			push := &t.req.Ops[i].Push
+			attrs = append(attrs, slog.String(logging.KeyQueue, push.Queue), slog.String(logging.KeyPartition, push.Partition))
+		}
+		t.Logger.LogAttrs(ctx, slog.LevelError, "transaction failed", append(attrs, logging.Err(err))...)
+	})
+}
+
+// submit calls the database, and retries errors after which nothing was written.
+func (t *request) submit(ctx context.Context) (out store.TransactionResult, err error) {
+	var last error
+	err = dbcall.Retry(ctx, t.until, func(ctx context.Context) error {
+		if store.MustEncrypt(last) {
+			if t.unpackable = t.pack(ctx, true); t.unpackable != nil {
+				return nil //nolint:nilerr // ends the retries; the caller reports the error
+			}
+		}
+		pushes, err := t.pushes.Submit(ctx)
+		if err != nil {
+			return err
+		}
+		t.tx.Pushes = pushes
+		if t.kvTimers != nil {
+			t.kvTimers.began = time.Now()
+		}
+		out, last = t.Store.Transaction(t.pushes.Context(ctx), t.tx)
+		return last
+	})
+	return out, err
+}
