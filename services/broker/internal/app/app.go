@@ -12,20 +12,27 @@ import (
 
 	"github.com/queenmq/queen/pkg/boot"
 	"github.com/queenmq/queen/pkg/buildinfo"
+	"github.com/queenmq/queen/pkg/collector"
 	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/opsserver"
 	"github.com/queenmq/queen/pkg/pgdb"
+	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/services/broker/internal/config"
+	"github.com/queenmq/queen/services/broker/internal/core"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
+	"github.com/queenmq/queen/services/broker/internal/features/admin"
+	"github.com/queenmq/queen/services/broker/internal/features/ephemeral"
+	"github.com/queenmq/queen/services/broker/internal/features/reports"
+	"github.com/queenmq/queen/services/broker/internal/features/spool"
+	"github.com/queenmq/queen/services/broker/internal/features/sqs"
 	"github.com/queenmq/queen/services/broker/internal/features/sqs/sqsapi"
+	"github.com/queenmq/queen/services/broker/internal/features/webhooks"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
 	"github.com/queenmq/queen/services/internal/clockwatch"
 )
-
-const serviceName = "queen-broker"
 
 // unmanagedBytes is the part of a broker's memory that is left out of the Go runtime's limit: the
 // binary itself, and allocations during a collection.
@@ -50,11 +57,20 @@ type App struct {
 	tel       *telemetry.Telemetry
 	db        *boot.Database
 	keysDB    *boot.Database
-	engine    *engine
+	core      *core.Core
 	auth      *auth.Authenticator
 	server    *listener.Server
-	sqs       *sqsapi.API // nil if the SQS API is off
 	ops       *opsserver.Server
+	collector *collector.Collector
+
+	admin     *admin.Service
+	ephemeral *ephemeral.Service
+	scrape    *reports.Scrape
+	spool     *spool.Spool // nil without a folder
+	sqs       *sqsapi.API  // nil if the SQS API is off
+	sqsEngine *sqs.Service // likewise
+	webhooks  *webhooks.Service
+
 	state     atomic.Int32
 	schemaErr atomic.Pointer[error] // set while the schema is too new for this build
 	started   chan struct{}         // closed once it serves
@@ -67,7 +83,7 @@ func New(ctx context.Context, cfg *config.Config, log *slog.Logger) (*App, error
 	a := &App{cfg: cfg, log: log, started: make(chan struct{}), buffering: make(chan struct{})}
 	var err error
 	a.tel, err = telemetry.New(ctx, telemetry.Config{
-		Service: serviceName, Version: buildinfo.Version(), Instance: cfg.Server.ServerID,
+		Service: core.ServiceName, Version: buildinfo.Version(), Instance: cfg.Server.ServerID,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("start telemetry: %w", err)
@@ -90,7 +106,7 @@ func (a *App) assemble(ctx context.Context) (err error) {
 			a.db.Close()
 		}
 	}()
-	if err := a.db.Observe(a.tel.Meters.Meter(serviceName)); err != nil {
+	if err := a.db.Observe(a.tel.Meters.Meter(core.ServiceName)); err != nil {
 		return err
 	}
 	if a.keysDB, err = openKeysPool(ctx, a.cfg, a.db, a.tel, a.log); err != nil {
@@ -101,10 +117,21 @@ func (a *App) assemble(ctx context.Context) (err error) {
 			a.keysDB.Close()
 		}
 	}()
-	if a.engine, err = newEngine(a.cfg, a.db, a.keysDB, a.tel, a.log); err != nil {
+	if a.core, err = core.New(a.cfg, a.db, a.keysDB, a.tel, a.log); err != nil {
 		return fmt.Errorf("build the engine: %w", err)
 	}
-	return a.listeners()
+	a.ops = opsserver.New(a.cfg.Ops, opsserver.Deps{
+		Log: a.log, Metrics: a.tel.Handler(a.log), Ready: func(context.Context) error { return a.ready() }, Health: a.db.Health,
+	})
+	a.collector, err = collector.New(a.cfg.Metrics, collector.Deps{
+		Store: a.core.Store, Pool: a.db.Stat, Counters: a.core.Counters, Meter: a.core.Meter("collector"), Log: a.log,
+		Replica:    store.Replica{Service: "broker", Host: a.cfg.Server.ServerID, Port: a.cfg.Server.Port, PID: os.Getpid()},
+		Forwarding: func() collector.ForwardingTotals { return collector.ForwardingTotals(a.core.Forwarder.Totals()) },
+	})
+	if err != nil {
+		return err
+	}
+	return a.buildFeatures()
 }
 
 // ready reports whether the broker accepts requests. Losing the database does not make it unready,
@@ -129,7 +156,7 @@ func (a *App) fitsDatabase() error {
 	if schemaErr := a.schemaErr.Load(); schemaErr != nil {
 		return *schemaErr
 	}
-	return a.engine.keyWatch.Err()
+	return a.core.KeyWatch.Err()
 }
 
 // Run starts the broker, serves until ctx ends and stops it. Components start in the order listed
@@ -156,9 +183,9 @@ func (a *App) Run(ctx context.Context) error {
 			a.leave()
 			a.log.InfoContext(ctx, "broker is stopping")
 			// Parked pops and waiting fetches get an empty response, so that the listener can drain.
-			a.engine.pops.Close()
-			if a.engine.connected.Load() {
-				a.engine.ephemeral.Leave()
+			a.core.Pops.Close()
+			if a.core.Connected.Load() {
+				a.ephemeral.Leave()
 			}
 		},
 	}, a.log)
@@ -167,13 +194,13 @@ func (a *App) Run(ctx context.Context) error {
 	// The pool already exists, so it must be closed even if the database is unreachable.
 	g.Add(lifecycle.Component{Name: "connection pool", Stop: a.db.Disconnect})
 	g.Add(lifecycle.Component{Name: "connection pool for keys", Stop: a.keysDB.Disconnect})
-	if s := a.engine.spool; s != nil {
+	if s := a.spool; s != nil {
 		g.Add(lifecycle.Component{Name: "spool", Start: s.Open, Stop: s.Close})
 		a.db.KeepWaiting(a.bufferIfAway)
 		a.keysDB.KeepWaiting(a.bufferIfAway)
 	}
-	g.Add(lifecycle.Component{Name: "backlog", Run: a.engine.backlog.Run})
-	g.Add(lifecycle.Component{Name: "scrape", Run: a.engine.scrape.Run})
+	g.Add(lifecycle.Component{Name: "backlog", Run: a.core.Backlog.Run})
+	g.Add(lifecycle.Component{Name: "scrape", Run: a.scrape.Run})
 	g.Add(lifecycle.Component{Name: "authentication", Start: a.auth.Start, Run: a.auth.Run})
 	g.Add(a.onDatabase().Component("engine", a.buffering))
 	a.addListeners(g)
@@ -187,41 +214,41 @@ func (a *App) Run(ctx context.Context) error {
 // onDatabase returns the components that need the database to start. A broker with a spool does not
 // wait for them during an outage.
 func (a *App) onDatabase() *lifecycle.Group {
-	g := lifecycle.NewGroup(lifecycle.Config{StopTimeout: a.cfg.Server.ShutdownTimeout, Started: func() { a.engine.connected.Store(true) }}, a.log)
+	g := lifecycle.NewGroup(lifecycle.Config{StopTimeout: a.cfg.Server.ShutdownTimeout, Started: func() { a.core.Connected.Store(true) }}, a.log)
 	g.Add(lifecycle.Component{Name: "database", Start: a.db.AwaitPrimary, Run: a.db.Run})
 	g.Add(lifecycle.Component{Name: "database for keys", Start: func(ctx context.Context) error { return a.db.Reserve(ctx, a.keysDB) }})
 	g.Add(lifecycle.Component{Name: "schema", Start: a.prepareSchema})
 	g.Add(lifecycle.Component{Name: "schema watch", Run: lifecycle.Loop{
 		Name: "schema watch", Interval: schemaWatch, Log: a.log, RunOnce: a.watchSchema,
 	}.Run})
-	g.Add(a.engine.keyWatch.Component())
-	g.Add((&clockwatch.Watch{Store: a.engine.store, Log: a.log, Witness: true}).Component())
-	g.Add(lifecycle.Component{Name: "modes", Start: a.engine.modes.Start, Run: a.engine.modes.Run})
-	if s := a.engine.spool; s != nil { // before the suspensions of another cell can reach its folder
+	g.Add(a.core.KeyWatch.Component())
+	g.Add((&clockwatch.Watch{Store: a.core.Store, Log: a.log, Witness: true}).Component())
+	g.Add(lifecycle.Component{Name: "modes", Start: a.core.Modes.Start, Run: a.core.Modes.Run})
+	if s := a.spool; s != nil { // before the suspensions of another cell can reach its folder
 		g.Add(s.Reports())
 	}
-	g.Add(lifecycle.Component{Name: "suspensions", Start: a.engine.suspensions.Start, Run: a.engine.suspensions.Run})
-	g.Add(lifecycle.Component{Name: "quotas", Start: a.engine.quotas.Start, Run: a.engine.quotas.Run})
-	g.Add(lifecycle.Component{Name: "tenants", Start: a.engine.acks.Start})
+	g.Add(lifecycle.Component{Name: "suspensions", Start: a.core.Suspensions.Start, Run: a.core.Suspensions.Run})
+	g.Add(lifecycle.Component{Name: "quotas", Start: a.core.Quotas.Start, Run: a.core.Quotas.Run})
+	g.Add(lifecycle.Component{Name: "tenants", Start: a.core.Acks.Start})
 	// The collector stops after every component that it counts.
-	g.Add(lifecycle.Component{Name: "metrics", Run: a.engine.collector.Run})
+	g.Add(lifecycle.Component{Name: "metrics", Run: a.collector.Run})
 	g.Add(lifecycle.Component{Name: "polling groups", Run: lifecycle.Loop{
-		Name: "polling groups", Interval: deliver.ConsumersFlushInterval, Log: a.log, RunOnce: a.engine.pops.Consumers.Flush,
+		Name: "polling groups", Interval: deliver.ConsumersFlushInterval, Log: a.log, RunOnce: a.core.Pops.Consumers.Flush,
 	}.Run})
 	g.Add(lifecycle.Component{Name: "rates", Run: a.newRates().Run})
-	g.Add(a.engine.mesh.Component(&a.engine.announcer.Local))
-	if a.engine.hot != nil {
-		g.Add(lifecycle.Component{Name: "hot list", Run: a.engine.hot.Run})
+	g.Add(a.core.Mesh.Component(&a.core.Announcer.Local))
+	if a.core.HotList != nil {
+		g.Add(lifecycle.Component{Name: "hot list", Run: a.core.HotList.Run})
 	}
-	g.Add(lifecycle.Component{Name: "pops", Run: a.engine.pops.Run})
-	g.Add(lifecycle.Component{Name: "poller", Run: a.engine.poll})
-	if s := a.engine.spool; s != nil {
+	g.Add(lifecycle.Component{Name: "pops", Run: a.core.Pops.Run})
+	g.Add(lifecycle.Component{Name: "poller", Run: a.poll})
+	if s := a.spool; s != nil {
 		g.Add(lifecycle.Component{Name: "spool drain", Run: s.Run, Stop: s.Flush})
 	}
-	g.Add(a.engine.ephemeral.Component())
+	g.Add(a.ephemeral.Component())
 	a.addForwarding(g)
-	g.Add(a.engine.webhooks.Component(a.servesPeers))
-	if s := a.engine.sqs; s != nil {
+	g.Add(a.webhooks.Component(a.servesPeers))
+	if s := a.sqsEngine; s != nil {
 		g.Add(lifecycle.Component{Name: "SQS engine", Run: s.Run})
 	}
 	return g
@@ -230,7 +257,7 @@ func (a *App) onDatabase() *lifecycle.Group {
 // heapTarget counts ephemeral queues only as far as they are filled. Otherwise a broker that has none
 // would let garbage take their share.
 func (a *App) heapTarget() int64 {
-	ephemeral := a.engine.ephemeral.Status()
+	ephemeral := a.ephemeral.Status()
 	return a.cfg.MemoryBytes(ephemeral.BrokerBytes+ephemeral.RetainedBytes) - unmanagedBytes
 }
 

@@ -23,7 +23,9 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/pgtest"
 	"github.com/queenmq/queen/pkg/schema"
+	"github.com/queenmq/queen/services/broker/internal/brokertest"
 	"github.com/queenmq/queen/services/broker/internal/config"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
 func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
@@ -44,10 +46,16 @@ func configFor(pg pgdb.Config) *config.Config {
 			BindAddr: "127.0.0.1", ServerID: "test", MaxBodyBytes: 1 << 20, MaxInflightBytes: 4 << 20,
 			ApplySchema: true, BootDBWait: 30 * time.Second, ShutdownTimeout: 20 * time.Second,
 		},
-		Ops:      opsserver.Config{Addr: "127.0.0.1:0"},
-		Postgres: pg,
-		Engine:   config.Engine{PushDeadline: 10 * time.Second, ZstdLevel: 3, PoolReserve: 2},
-		Flow:     config.Flow{DefaultTimeout: 30 * time.Second, SubscriptionMode: "all", PendingGate: true},
+		Ops:       opsserver.Config{Addr: "127.0.0.1:0"},
+		Postgres:  pg,
+		Engine:    brokertest.Defaults(config.Engine{}),
+		Fusion:    brokertest.Defaults(config.Fusion{}),
+		Acks:      brokertest.Defaults(config.Acks{}),
+		Admission: brokertest.Defaults(limits.AdmissionConfig{Slots: max(pg.PoolSize-2, 1)}),
+		Flow:      brokertest.Defaults(config.Flow{}),
+		KV:        brokertest.Defaults(config.KV{QuotaConfig: limits.QuotaConfig{Horizon: time.Hour}}),
+		Timers:    brokertest.Defaults(config.Timers{}),
+		Browse:    brokertest.Defaults(config.Browse{}),
 	}
 }
 

@@ -59,31 +59,13 @@ func (a *App) watchSchema(ctx context.Context) error {
 // A login that the server rejects is a mistake in the configuration, which a ready broker would hide.
 func (a *App) bufferIfAway(ctx context.Context, err error) bool {
 	// A new folder on a standby belongs to a new cell, which must accept nothing before its split.
-	newCell := errors.Is(err, pgdb.ErrInactiveCopy) || errors.Is(err, pgdb.ErrStandby) && !a.engine.spool.HasCell()
-	if a.engine.connected.Load() || a.engine.spool.LostKey() || newCell {
+	newCell := errors.Is(err, pgdb.ErrInactiveCopy) || errors.Is(err, pgdb.ErrStandby) && !a.spool.HasCell()
+	if a.core.Connected.Load() || a.spool.LostKey() || newCell {
 		return false
 	}
-	if !a.engine.spool.Away() && dbcall.Outage(err) && store.Classify(err) == store.Transient && !a.db.LoginFailing() {
-		a.engine.spool.BeginOutage(ctx, err)
+	if !a.spool.Away() && dbcall.Outage(err) && store.Classify(err) == store.Transient && !a.db.LoginFailing() {
+		a.spool.BeginOutage(ctx, err)
 		close(a.buffering)
 	}
-	return a.engine.spool.Away()
-}
-
-// forgetDatabase drops what the engine has cached, because a failover may have taken commits back and
-// assigned their offsets again. What is cached by partition id alone stays true.
-func (e *engine) forgetDatabase() {
-	e.settings.Reset()
-	e.dedup.Reset()
-	e.registry.Reset()
-	e.acks.Late.Reset()
-	e.backlog.Reset()
-	e.groups.Reset()
-	e.findings.Reset()
-	e.hot.Reset()
-	e.pops.Reset()
-	e.modes.Kick()
-	e.quotas.Reload()
-	e.ephemeral.Reload()
-	e.hub.WakeAll()
+	return a.spool.Away()
 }

@@ -27,7 +27,6 @@ import (
 // frontEnd calls the engine of a running broker as any protocol would.
 type frontEnd struct {
 	*fixture
-	*engine
 	lines  *logtest.Recorder
 	tenant uuid.UUID
 }
@@ -42,14 +41,14 @@ func serveTenants(t *testing.T) *frontEnd {
 	}
 	b := serve(t, cfg)
 	t.Cleanup(func() { require.NoError(t, b.stop()) })
-	f := &frontEnd{fixture: b, engine: b.engine, tenant: uuid.New()}
-	f.entry.Audit, f.lines = logtest.NewRecorder()
+	f := &frontEnd{fixture: b, tenant: uuid.New()}
+	f.core.Gate.Audit, f.lines = logtest.NewRecorder()
 	return f
 }
 
 // as makes one call with the given role, and returns its error.
 func (f *frontEnd) as(role entry.Roles, use func(*entry.Call) error) error {
-	call := f.entry.Begin(&entry.Caller{Subject: "shop", Roles: role, Tenant: f.tenant})
+	call := f.core.Gate.Begin(&entry.Caller{Subject: "shop", Roles: role, Tenant: f.tenant})
 	defer call.End(f.t.Context())
 	return use(call)
 }
@@ -69,7 +68,7 @@ func (f *frontEnd) consume(at admin.Scope, status string) (payloads []string) {
 	f.t.Helper()
 	ctx := f.t.Context()
 	popped := must(f, func(c *entry.Call) (*deliver.Result, error) {
-		return f.messages.Pop(ctx, c, deliver.Request{Route: deliver.Specific, Queue: at.Queue, Partition: wire.DefaultPartition, Query: wire.PopQuery{Group: at.Group}})
+		return f.core.Messages.Pop(ctx, c, deliver.Request{Route: deliver.Specific, Queue: at.Queue, Partition: wire.DefaultPartition, Query: wire.PopQuery{Group: at.Group}})
 	})
 	defer popped.Release()
 	for _, m := range popped.Messages() {
@@ -77,7 +76,7 @@ func (f *frontEnd) consume(at admin.Scope, status string) (payloads []string) {
 		payloads = append(payloads, string(m.Data)+string(m.Headers))
 		item := wire.AckItem{TransactionID: m.TransactionID, PartitionID: m.PartitionID, LeaseID: popped.LeaseID, Group: at.Group, Status: status}
 		acked := must(f, func(c *entry.Call) ([]wire.AckResult, error) {
-			return f.messages.Ack(ctx, c, wire.AckRequest{Items: []wire.AckItem{item}})
+			return f.core.Messages.Ack(ctx, c, wire.AckRequest{Items: []wire.AckItem{item}})
 		})
 		require.True(f.t, acked[0].Success, acked[0].Error)
 	}
@@ -93,7 +92,7 @@ func TestEngineServesWithoutHTTP(t *testing.T) {
 	})
 	require.Regexp(t, `"leaseTime": ?77`, string(stored))
 	must(f, func(c *entry.Call) ([]wire.PushResult, error) {
-		return f.messages.Push(ctx, c, []wire.PushItem{{Queue: at.Queue, Payload: []byte(`1`), Headers: []byte(`{ "a": "b" }`)}, {Queue: at.Queue, Payload: []byte(`2`)}})
+		return f.core.Messages.Push(ctx, c, []wire.PushItem{{Queue: at.Queue, Payload: []byte(`1`), Headers: []byte(`{ "a": "b" }`)}, {Queue: at.Queue, Payload: []byte(`2`)}})
 	})
 	other := *f
 	other.tenant = uuid.New()
@@ -102,7 +101,7 @@ func TestEngineServesWithoutHTTP(t *testing.T) {
 	require.Empty(t, f.consume(at, ""))
 
 	fetched := must(f, func(c *entry.Call) (*deliver.FetchResult, error) {
-		return f.messages.Fetch(ctx, c, wire.Fetch{Entries: []wire.FetchEntry{{Queue: at.Queue, Offset: 1}}}, nil)
+		return f.core.Messages.Fetch(ctx, c, wire.Fetch{Entries: []wire.FetchEntry{{Queue: at.Queue, Offset: 1}}}, nil)
 	})
 	require.Equal(t, `2`, string(fetched.Entries[0].Messages[0].Payload))
 	fetched.Release()
@@ -125,11 +124,11 @@ func TestEngineServesWithoutHTTP(t *testing.T) {
 	purged := must(f, func(c *entry.Call) (admin.Purged, error) { return f.admin.Purge(ctx, c, at.Queue, wire.Purge{}) })
 	require.EqualValues(t, 4, purged[store.PurgeMessages])
 	must(f, func(c *entry.Call) (store.RawJSON, error) { return f.admin.DeleteQueue(ctx, c, at.Queue) })
-	require.ErrorIs(t, f.as(entry.Admin, func(c *entry.Call) error { return errorOf(f.admin.Purge(ctx, c, at.Queue, wire.Purge{})) }), admin.ErrNotFound)
+	require.ErrorIs(t, f.as(entry.Admin, func(c *entry.Call) error { return errorOf(f.admin.Purge(ctx, c, at.Queue, wire.Purge{})) }), entry.ErrNotFound)
 
 	require.Contains(t, f.lines.String(), "subject=shop role=admin tenant="+f.tenant.String()+" operation=delete queue=orders")
 	require.NotContains(t, f.lines.String(), "operation=push")
-	require.Zero(t, f.entry.Memory.Bodies.Used()+f.entry.Memory.Items.Used()+f.pops.Replies.Budget().Used())
+	require.Zero(t, f.core.Gate.Memory.Bodies.Used()+f.core.Gate.Memory.Items.Used()+f.core.Pops.Replies.Budget().Used())
 }
 
 func errorOf[T any](_ T, err error) error { return err }
@@ -163,7 +162,7 @@ func (f *frontEnd) rejects(r rejection) {
 func (f *frontEnd) push(n int, queue, payload, headers string, status int, text string) rejection {
 	item := fmt.Sprintf(`,{"queue":%q,"payload":%s,"headers":%s}`, queue, payload, headers)
 	return rejection{request: "POST /push", body: `{"items":[` + strings.Repeat(item, n)[1:] + `]}`, status: status, text: text, call: func(c *entry.Call) error {
-		return errorOf(f.messages.Push(f.t.Context(), c, slices.Repeat([]wire.PushItem{{Queue: queue, Payload: []byte(payload), Headers: []byte(headers)}}, n)))
+		return errorOf(f.core.Messages.Push(f.t.Context(), c, slices.Repeat([]wire.PushItem{{Queue: queue, Payload: []byte(payload), Headers: []byte(headers)}}, n)))
 	}}
 }
 
@@ -173,12 +172,12 @@ func TestEngineRejectsWhatHTTPRejects(t *testing.T) {
 	type call = func(*entry.Call) error
 	pops := func(queue string, q wire.PopQuery) call {
 		return func(c *entry.Call) error {
-			return errorOf(f.messages.Pop(ctx, c, deliver.Request{Queue: queue, Query: q}))
+			return errorOf(f.core.Messages.Pop(ctx, c, deliver.Request{Queue: queue, Query: q}))
 		}
 	}
 	acks := func(item wire.AckItem) call {
 		return func(c *entry.Call) error {
-			return errorOf(f.messages.Ack(ctx, c, wire.AckRequest{Items: []wire.AckItem{item}}))
+			return errorOf(f.core.Messages.Ack(ctx, c, wire.AckRequest{Items: []wire.AckItem{item}}))
 		}
 	}
 	seeks := func(to wire.Seek) call {
@@ -191,10 +190,10 @@ func TestEngineRejectsWhatHTTPRejects(t *testing.T) {
 		}
 	}
 	transacts := func(c *entry.Call) error {
-		return errorOf(f.messages.Transact(ctx, c, wire.TxRequest{Ops: []wire.TxOp{{Push: wire.PushItem{Queue: long, Payload: []byte("1")}}}}))
+		return c.AdmitTransaction(ctx, &wire.TxRequest{Ops: []wire.TxOp{{Push: wire.PushItem{Queue: long, Payload: []byte("1")}}}})
 	}
 	fetches := func(c *entry.Call) error {
-		return errorOf(f.messages.Fetch(ctx, c, wire.Fetch{Entries: []wire.FetchEntry{{Queue: long}}}, nil))
+		return errorOf(f.core.Messages.Fetch(ctx, c, wire.Fetch{Entries: []wire.FetchEntry{{Queue: long}}}, nil))
 	}
 	pauses := func(c *entry.Call) error {
 		return errorOf(f.admin.Pause(ctx, c, admin.Scope{Queue: "q", Group: "g"}, time.Unix(1e9, 0)))
@@ -247,9 +246,9 @@ func TestEngineRejectsWhatHTTPRejects(t *testing.T) {
 		f.rejects(r)
 	}
 
-	f.connected.Store(false)
+	f.core.Connected.Store(false)
 	f.rejects(rejection{0, "GET /pop/queue/q", "", pops("q", wire.PopQuery{}), 503, ""})
-	f.connected.Store(true)
+	f.core.Connected.Store(true)
 
 	f.tenant = store.DefaultTenant()
 	require.NoError(t, f.as(entry.Admin, holdsPushes))
@@ -261,7 +260,7 @@ func TestEngineRejectsWhatHTTPRejects(t *testing.T) {
 func TestEngineAndHTTPShareTheBudgets(t *testing.T) {
 	t.Parallel()
 	f := serveTenants(t)
-	bounds := f.entry.Memory
+	bounds := f.core.Gate.Memory
 	bounds.MaxBodyBytes, bounds.InflightWait = 1000, time.Millisecond
 	f.rejects(f.push(1, "q", strings.Repeat("1", 1001), "{}", 413, "QUEEN_MAX_BODY_BYTES allows 1000 bytes"))
 

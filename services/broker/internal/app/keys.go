@@ -9,8 +9,7 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/services/broker/internal/config"
-	"github.com/queenmq/queen/services/broker/internal/features/kv"
-	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/broker/internal/core"
 )
 
 const (
@@ -31,7 +30,7 @@ func openKeysPool(ctx context.Context, cfg *config.Config, main *boot.Database, 
 	if err != nil {
 		return nil, err
 	}
-	err = db.ObserveStates(tel.Meters.Meter(serviceName), "queen.kv_pool",
+	err = db.ObserveStates(tel.Meters.Meter(core.ServiceName), "queen.kv_pool",
 		"Connections of the pool for keys and timers, and callers waiting for one, by state.")
 	if err != nil {
 		db.Close()
@@ -48,21 +47,4 @@ func kvPostgres(cfg *config.Config) pgdb.Config {
 	c.ServerEnds = true
 	c.AcquireTimeout, c.MaxWaiting = kvAcquireTimeout, kvWaiting
 	return c
-}
-
-// kvLimits are the bounds of one call, also inside a transaction.
-func kvLimits(cfg *config.Config) kv.Limits {
-	return kv.Limits{
-		MaxOps: cfg.KV.MaxOpsPerCall, MaxKeys: cfg.KV.MaxKeysPerCall,
-		MaxValueBytes: cfg.KV.MaxValueBytes, MaxKeyBytes: cfg.KV.MaxKeyBytes,
-	}
-}
-
-func quotaConfig(cfg *config.Config) limits.QuotaConfig {
-	c := cfg.KV
-	return limits.QuotaConfig{
-		MaxTenants: c.MaxTenants, Refresh: c.QuotaRefresh, ReleasePercent: c.ReleasePercent, HotPercent: c.HotPercent,
-		Horizon: cfg.Timers.Horizon(), RequireGrant: c.RequireGrant, ExemptDefault: c.ExemptDefault,
-		ReadRate: c.ReadRate, ReadBurst: c.ReadBurst, WriteRate: c.WriteRate, WriteBurst: c.WriteBurst, BrokerRate: c.BrokerRate,
-	}
 }

@@ -15,7 +15,7 @@ import (
 
 // newRates builds the reporter of the periodic statistics in the log.
 func (a *App) newRates() *rates.Reporter {
-	r := rates.New(a.cfg.Rates.Config, a.log, a.engine.traffic, a.db.Rates, a.engine.gate.Rates)
+	r := rates.New(a.cfg.Rates.Config, a.log, a.traffic, a.db.Rates, a.core.Admission.Rates)
 	r.Detail(func(ctx context.Context, _ time.Duration) { a.logSizes(ctx) })
 	r.Detail(func(ctx context.Context, elapsed time.Duration) { a.logQueues(ctx, elapsed) })
 	return r
@@ -25,8 +25,8 @@ func (a *App) newRates() *rates.Reporter {
 var percentiles = map[string]string{"0.5": "p50", "0.99": "p99"}
 
 // traffic samples the message rates and the durations of their database calls.
-func (e *engine) traffic(s *rates.Sample) {
-	n := e.counters.Totals()
+func (a *App) traffic(s *rates.Sample) {
+	n := a.core.Counters.Totals()
 	s.Total(logging.KeyPushRate, n.PushMessages)
 	s.Total(logging.KeyPopRate, n.PopMessages)
 	s.Total(logging.KeyAckRate, n.AckSuccess)
@@ -37,24 +37,23 @@ func (e *engine) traffic(s *rates.Sample) {
 	s.Total(logging.KeyAckRequestsRate, n.AckRequests)
 	s.Total(logging.KeyTransactionsRate, n.Transactions)
 	for _, op := range []dbcall.Op{dbcall.Push, dbcall.Pop, dbcall.Ack} {
-		e.batches.EachMillis(op, func(quantile string, ms float64) {
+		a.core.Calls.EachMillis(op, func(quantile string, ms float64) {
 			key := op.String() + "_ms_" + percentiles[quantile]
 			s.State(slog.Float64(key, math.Round(ms*100)/100)) //nolint:sloglint // push, pop and ack, as all else is named
 		})
 	}
-	s.State(slog.Int(logging.KeyParked, e.pops.Waiting()))
+	s.State(slog.Int(logging.KeyParked, a.core.Pops.Waiting()))
 }
 
 // logSizes logs how much memory the process and its caches take.
 func (a *App) logSizes(ctx context.Context) {
-	e := a.engine
 	a.log.InfoContext(ctx, "sizes", slog.Float64(logging.KeyRSSGB, math.Round(float64(collector.ResidentBytes())/(1<<30)*1000)/1000),
-		slog.Int64(logging.KeyDedupBytes, e.dedup.Bytes()), slog.Int64(logging.KeyRegistryBytes, e.registry.Bytes()), slog.Int64(logging.KeySegmentCacheBytes, e.pops.CachedBytes()))
+		slog.Int64(logging.KeyDedupBytes, a.core.Dedup.Bytes()), slog.Int64(logging.KeyRegistryBytes, a.core.Registry.Bytes()), slog.Int64(logging.KeySegmentCacheBytes, a.core.Pops.CachedBytes()))
 }
 
 // logQueues logs the rates of the busiest queues.
 func (a *App) logQueues(ctx context.Context, elapsed time.Duration) {
-	for _, t := range a.engine.counters.Busiest(a.cfg.Rates.TopQueues) {
+	for _, t := range a.core.Counters.Busiest(a.cfg.Rates.TopQueues) {
 		attrs := []slog.Attr{
 			slog.String(logging.KeyQueue, t.Key.Name()),
 			slog.Float64(logging.KeyPushRate, rates.PerSecond(t.Pushed, elapsed)), slog.Float64(logging.KeyPopRate, rates.PerSecond(t.Popped, elapsed)),

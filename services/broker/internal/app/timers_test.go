@@ -14,6 +14,7 @@ func TestTimersAreServedWithinTheirLimits(t *testing.T) {
 	t.Parallel()
 	cfg := configFor(pgtest.NewConfig(t))
 	cfg.Timers = config.Timers{MaxPayloadBytes: 3, MaxHorizonS: 60, MaxOps: 2}
+	cfg.KV.Horizon = cfg.Timers.Horizon()
 	b := serve(t, cfg)
 	for _, c := range []struct {
 		delay, payload, rest string

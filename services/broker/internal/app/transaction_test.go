@@ -14,8 +14,9 @@ import (
 func TestKeysAndTimersInTransactionsRespectTheirLimits(t *testing.T) {
 	t.Parallel()
 	cfg := configFor(pgtest.NewConfig(t))
-	cfg.KV = config.KV{MaxOpsPerCall: 2, MaxKeysPerCall: 9, MaxValueBytes: 9, MaxKeyBytes: 9}
+	cfg.KV.KVLimits = config.KVLimits{MaxOps: 2, MaxKeys: 9, MaxValueBytes: 9, MaxKeyBytes: 9}
 	cfg.Timers = config.Timers{MaxPayloadBytes: 3, MaxHorizonS: 60, MaxOps: 2}
+	cfg.KV.Horizon = cfg.Timers.Horizon()
 	b := serve(t, cfg)
 	const (
 		once   = `{"op":"putIfAbsent","ns":"n","key":"once","value":1,"forever":true,"required":true}`

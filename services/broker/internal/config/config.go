@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,8 +21,10 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/opsserver"
 	"github.com/queenmq/queen/pkg/pgdb"
+	"github.com/queenmq/queen/pkg/rates"
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
 // Config is the configuration of a broker. Each field is logged as one block at startup.
@@ -36,7 +39,7 @@ type Config struct {
 	PopFusion  PopFusion
 	Autopilot  Autopilot
 	Acks       Acks
-	Budget     Budget
+	Admission  limits.AdmissionConfig
 	Flow       Flow
 	KV         KV
 	Timers     Timers
@@ -59,15 +62,15 @@ type Config struct {
 
 // Server configures the process and its client listener.
 type Server struct {
-	Port     int    `envconfig:"PORT" default:"6632"`
+	Port     int    `envconfig:"PORT" default:"6632" between:"1,65535"`
 	BindAddr string `envconfig:"QUEEN_BIND_ADDR" default:"0.0.0.0"` // host or IP, without a port
 	// ServerID names this instance in logs and statistics. It defaults to HOSTNAME, then to a
 	// random name.
 	ServerID string `envconfig:"QUEEN_SERVER_ID" alias:"HOSTNAME"`
 	// MaxBodyBytes limits one request body, and MaxInflightBytes the bodies of all running
 	// requests.
-	MaxBodyBytes     int64 `envconfig:"QUEEN_MAX_BODY_BYTES" default:"67108864"`
-	MaxInflightBytes int64 `envconfig:"QUEEN_MAX_INFLIGHT_BYTES" default:"268435456"`
+	MaxBodyBytes     int64 `envconfig:"QUEEN_MAX_BODY_BYTES" default:"67108864" between:"1,1_099_511_627_776"`
+	MaxInflightBytes int64 `envconfig:"QUEEN_MAX_INFLIGHT_BYTES" default:"268435456" between:"1,1_099_511_627_776"`
 	// FastPath serves connections that only push, pop and acknowledge with less work.
 	FastPath bool `envconfig:"QUEEN_HTTP_FAST_PATH" default:"true"`
 	// PropagateTrace copies the trace context of a push or a transaction into the headers of its
@@ -80,24 +83,24 @@ type Server struct {
 	// RuntimeRole lists the roles that run services without owning the schema. The process that
 	// applies the schema grants them their privileges.
 	RuntimeRole string        `envconfig:"QUEEN_RUNTIME_ROLE"`
-	BootDBWait  time.Duration `envconfig:"QUEEN_BOOT_DB_WAIT_MS" default:"60000"`
+	BootDBWait  time.Duration `envconfig:"QUEEN_BOOT_DB_WAIT_MS" default:"60000" between:"0,86_400_000"`
 	// ShutdownDelay is how long a stopping broker keeps serving while it reports unready, so that
-	// load balancers can notice.
-	ShutdownDelay time.Duration `envconfig:"QUEEN_SHUTDOWN_DELAY_MS" default:"0"`
+	// load balancers can notice. None takes as long as the upper bound.
+	ShutdownDelay time.Duration `envconfig:"QUEEN_SHUTDOWN_DELAY_MS" default:"0" between:"0,300_000"`
 	// ShutdownTimeout bounds a stop, from the end of that delay to the end of the process.
-	ShutdownTimeout time.Duration `envconfig:"QUEEN_SHUTDOWN_TIMEOUT_MS" default:"25000"`
+	ShutdownTimeout time.Duration `envconfig:"QUEEN_SHUTDOWN_TIMEOUT_MS" default:"25000" between:"1,86_400_000"`
 }
 
 // Engine configures how messages are stored.
 type Engine struct {
-	PushDeadline time.Duration `envconfig:"QUEEN_PUSH_DEADLINE_MS" default:"10000"` // a push keeps trying for this long
-	ZstdLevel    int           `envconfig:"QUEEN_V2_ZSTD_LEVEL" default:"3"`
+	PushDeadline time.Duration `envconfig:"QUEEN_PUSH_DEADLINE_MS" default:"10000" between:"1,86_400_000"` // a push keeps trying for this long
+	ZstdLevel    int           `envconfig:"QUEEN_V2_ZSTD_LEVEL" default:"3" between:"1,22"`
 	// PoolReserve is the number of pooled connections that pushes, pops and acks leave to health
 	// checks, settings and listings.
-	PoolReserve int `envconfig:"QUEEN_ADMISSION_POOL_RESERVE" default:"8"`
+	PoolReserve int `envconfig:"QUEEN_ADMISSION_POOL_RESERVE" default:"8" between:"0,10000"`
 	// CacheRefresh limits the age of cached queue options. Values above 30 s have no effect. An
 	// announced change applies at once.
-	CacheRefresh time.Duration `envconfig:"QUEEN_CACHE_REFRESH_INTERVAL_MS" default:"60000"`
+	CacheRefresh time.Duration `envconfig:"QUEEN_CACHE_REFRESH_INTERVAL_MS" default:"60000" between:"1000,86_400_000"`
 	// Forwarding sends small pushes, claims and acks to the preferred broker of their queue.
 	Forwarding bool `envconfig:"QUEEN_FORWARDING" default:"true"`
 }
@@ -109,59 +112,36 @@ func (c *Config) Forwards() bool { return c.Engine.Forwarding && c.Mesh.On() && 
 // Flow configures how consumers wait.
 type Flow struct {
 	// DefaultTimeout applies to a waiting pop that names no timeout.
-	DefaultTimeout  time.Duration `envconfig:"DEFAULT_TIMEOUT" alias:"POP_DEFAULT_TIMEOUT_MS" default:"30000"`
-	InitialInterval time.Duration `envconfig:"POP_WAIT_INITIAL_INTERVAL_MS" default:"100"`
+	DefaultTimeout  time.Duration `envconfig:"DEFAULT_TIMEOUT" alias:"POP_DEFAULT_TIMEOUT_MS" default:"30000" between:"1,86_400_000"`
+	InitialInterval time.Duration `envconfig:"POP_WAIT_INITIAL_INTERVAL_MS" default:"100" between:"1,86_400_000"`
 	// Threshold is the number of empty re-checks before the interval grows.
-	Threshold   int           `envconfig:"POP_WAIT_BACKOFF_THRESHOLD" default:"3"`
-	Multiplier  float64       `envconfig:"POP_WAIT_BACKOFF_MULTIPLIER" default:"2.0"`
-	MaxInterval time.Duration `envconfig:"POP_WAIT_MAX_INTERVAL_MS" default:"1000"`
+	Threshold   int           `envconfig:"POP_WAIT_BACKOFF_THRESHOLD" default:"3" between:"1,1_048_576"`
+	Multiplier  float64       `envconfig:"POP_WAIT_BACKOFF_MULTIPLIER" default:"2.0" between:"1,1000"`
+	MaxInterval time.Duration `envconfig:"POP_WAIT_MAX_INTERVAL_MS" default:"1000" between:"1,86_400_000"`
 	// SubscriptionMode is where a group starts if its first pop does not say.
 	SubscriptionMode string `envconfig:"DEFAULT_SUBSCRIPTION_MODE" default:"all" allowed:"all,new"`
 	// PendingGate runs a cheap probe before a parked pop claims again.
 	PendingGate bool `envconfig:"QUEEN_POP_PENDING_GATE" default:"true"`
-	// MaxParked limits the parked pops. Further ones get status 429.
-	MaxParked int `envconfig:"QUEEN_MAX_PARKED_POPS" default:"20000"`
+	// MaxParked limits the parked pops. Further ones get status 429. The upper bound is roughly what
+	// the ports of one address and the memory allow.
+	MaxParked int `envconfig:"QUEEN_MAX_PARKED_POPS" default:"20000" between:"1,1_000_000"`
 	// SegmentCacheMB is the memory in MiB for partly delivered segments. 0 switches the cache off.
-	SegmentCacheMB int `envconfig:"QUEEN_SEGMENT_CACHE_MB" default:"32"`
+	SegmentCacheMB int `envconfig:"QUEEN_SEGMENT_CACHE_MB" default:"32" between:"0,1_048_576"`
 }
 
 // Sink configures the routes for storage sinks.
 type Sink struct {
 	// SafeFloor is how old a partition's change must be to count as settled, when the broker's role
 	// cannot see the transaction start times of other sessions.
-	SafeFloor time.Duration `envconfig:"QUEEN_FETCH_SAFE_FLOOR_MS" default:"30000"`
-}
-
-// Validate checks the floor.
-func (s Sink) Validate() error {
-	return env.MillisBetween("QUEEN_FETCH_SAFE_FLOOR_MS", s.SafeFloor, time.Millisecond, maxWait)
+	SafeFloor time.Duration `envconfig:"QUEEN_FETCH_SAFE_FLOOR_MS" default:"30000" between:"1,86_400_000"`
 }
 
 // Browse configures the message listings.
 type Browse struct {
 	// PreviewBytes is the longest payload that a listing shows in full. Longer ones are truncated.
-	PreviewBytes int `envconfig:"QUEEN_BROWSE_PREVIEW_BYTES" default:"32768"`
+	// The upper bound keeps the largest page small enough for memory.
+	PreviewBytes int `envconfig:"QUEEN_BROWSE_PREVIEW_BYTES" default:"32768" between:"1,1_048_576"`
 }
-
-// maxPreviewBytes keeps the largest page small enough for memory.
-const maxPreviewBytes = 1 << 20
-
-// Validate checks the preview size.
-func (b Browse) Validate() error {
-	return env.Between("QUEEN_BROWSE_PREVIEW_BYTES", b.PreviewBytes, 1, maxPreviewBytes)
-}
-
-const (
-	maxBytes = 1 << 40
-	maxWait  = 24 * time.Hour
-
-	// maxShutdownDelay is longer than any balancer takes to notice.
-	maxShutdownDelay = 5 * time.Minute
-
-	maxCount = 1 << 20
-	// maxParked is roughly what the ports of one address and the memory allow.
-	maxParked = 1_000_000
-)
 
 // Load reads the environment. The error names every problem.
 func Load() (*Config, error) {
@@ -173,11 +153,19 @@ func Load() (*Config, error) {
 		c.Server.ServerID = "queen-" + uuid.NewString()[:8]
 	}
 	c.Postgres.ApplicationName = "queen-broker"
-	c.Metrics.Flush = max(c.Metrics.Flush, collector.FlushFloor)
-	c.KV.clamp()
-	c.Ephemeral.resolve(c.Security.Tenancy())
-	c.Rates.clamp()
+	c.Metrics.Flush, c.Rates.Every = max(c.Metrics.Flush, collector.FlushFloor), max(c.Rates.Every, rates.EveryFloor)
+	c.Admission.Slots = min(c.slots(), cmp.Or(c.Admission.Max, slotsMaxDefault))
+	c.KV.Horizon = c.Timers.Horizon()
 	return c, nil
+}
+
+// slotsMaxDefault applies if QUEEN_ADMISSION_MAX is 0.
+const slotsMaxDefault = 128
+
+// slots returns how many connections pushes, pops and acks may use at once. The reserve never
+// takes more than half of a small pool.
+func (c *Config) slots() int {
+	return c.Postgres.PoolSize - min(c.Engine.PoolReserve, c.Postgres.PoolSize/2)
 }
 
 // RuntimeRoles are the names in RuntimeRole.
@@ -194,16 +182,9 @@ func (s Server) RuntimeRoles() []string {
 // Addr is the address of the client listener.
 func (s Server) Addr() string { return net.JoinHostPort(s.BindAddr, strconv.Itoa(s.Port)) }
 
-// Validate checks the bounds of the process and its listener.
+// Validate checks what the tags cannot express.
 func (s Server) Validate() error {
-	problems := []error{
-		env.Between("PORT", s.Port, 1, 65535),
-		env.Between("QUEEN_MAX_BODY_BYTES", s.MaxBodyBytes, 1, maxBytes),
-		env.Between("QUEEN_MAX_INFLIGHT_BYTES", s.MaxInflightBytes, 1, maxBytes),
-		env.MillisBetween("QUEEN_BOOT_DB_WAIT_MS", s.BootDBWait, 0, maxWait),
-		env.MillisBetween("QUEEN_SHUTDOWN_DELAY_MS", s.ShutdownDelay, 0, maxShutdownDelay),
-		env.MillisBetween("QUEEN_SHUTDOWN_TIMEOUT_MS", s.ShutdownTimeout, time.Millisecond, maxWait),
-	}
+	var problems []error
 	if s.MaxInflightBytes < s.MaxBodyBytes {
 		problems = append(problems, &env.ValueError{
 			Name: "QUEEN_MAX_INFLIGHT_BYTES", Value: strconv.FormatInt(s.MaxInflightBytes, 10),
@@ -226,59 +207,19 @@ func isHost(s string) bool {
 	return !strings.ContainsAny(s, "/[] \t")
 }
 
-// Validate checks the bounds of the engine.
-func (e Engine) Validate() error {
-	return errors.Join(
-		env.MillisBetween("QUEEN_PUSH_DEADLINE_MS", e.PushDeadline, time.Millisecond, maxWait),
-		env.Between("QUEEN_V2_ZSTD_LEVEL", e.ZstdLevel, 1, 22),
-		env.Between("QUEEN_ADMISSION_POOL_RESERVE", e.PoolReserve, 0, 10000),
-		env.MillisBetween("QUEEN_CACHE_REFRESH_INTERVAL_MS", e.CacheRefresh, time.Second, maxWait),
-	)
-}
-
-// SettingsAge returns the maximum age of cached queue options.
-func (e Engine) SettingsAge() time.Duration { return min(e.CacheRefresh, settingsMaxAge) }
-
-// settingsMaxAge caps SettingsAge.
-const settingsMaxAge = 30 * time.Second
-
-// Slots returns how many pushes, pops and acks may use the database at once. The reserve never
-// takes more than half of a small pool.
-func (c *Config) Slots() int {
-	return c.Postgres.PoolSize - min(c.Engine.PoolReserve, c.Postgres.PoolSize/2)
-}
-
-// Validate checks the settings of waiting pops.
-func (f Flow) Validate() error {
-	problems := []error{
-		env.MillisBetween("DEFAULT_TIMEOUT", f.DefaultTimeout, time.Millisecond, maxWait),
-		env.MillisBetween("POP_WAIT_INITIAL_INTERVAL_MS", f.InitialInterval, time.Millisecond, maxWait),
-		env.MillisBetween("POP_WAIT_MAX_INTERVAL_MS", f.MaxInterval, time.Millisecond, maxWait),
-		env.Between("POP_WAIT_BACKOFF_THRESHOLD", f.Threshold, 1, maxCount),
-		env.Between("QUEEN_MAX_PARKED_POPS", f.MaxParked, 1, maxParked),
-		env.Between("QUEEN_SEGMENT_CACHE_MB", f.SegmentCacheMB, 0, maxMB),
-	}
-	if f.Multiplier < 1 || f.Multiplier > 1000 {
-		problems = append(problems, &env.ValueError{
-			Name: "POP_WAIT_BACKOFF_MULTIPLIER", Value: strconv.FormatFloat(f.Multiplier, 'g', -1, 64), Allowed: "a number between 1 and 1000",
-		})
-	}
-	return errors.Join(problems...)
-}
-
 // Show logs the resolved values, one block per subsystem, and warns about likely mistakes.
 func (c *Config) Show(ctx context.Context, log *slog.Logger) {
 	env.Show(ctx, log, "server", &c.Server)
 	env.Show(ctx, log, "operations", &c.Ops)
 	env.Show(ctx, log, "postgres", &c.Postgres, c.Postgres.TrustAttrs()...)
-	env.Show(ctx, log, "engine", &c.Engine, slog.Int(logging.KeySlots, c.Slots()))
+	env.Show(ctx, log, "engine", &c.Engine, slog.Int(logging.KeySlots, c.slots()))
 	env.Show(ctx, log, "fusion", &c.Fusion)
 	env.Show(ctx, log, "dedup", &c.Dedup)
 	env.Show(ctx, log, "hotlist", &c.Hotlist)
 	env.Show(ctx, log, "popFusion", &c.PopFusion)
 	env.Show(ctx, log, "autopilot", &c.Autopilot)
 	env.Show(ctx, log, "acks", &c.Acks)
-	env.Show(ctx, log, "admission", &c.Budget)
+	env.Show(ctx, log, "admission", &c.Admission)
 	env.Show(ctx, log, "flow", &c.Flow)
 	env.Show(ctx, log, "kv", &c.KV, slog.Int(logging.KeyConnections, c.KVPoolSize()))
 	env.Show(ctx, log, "timers", &c.Timers)

@@ -19,6 +19,7 @@ import (
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
 // cleanEnv hides the caller's environment variables. Tests that use it change the process
@@ -51,9 +52,9 @@ func TestDefaultsAreTheDocumentedOnes(t *testing.T) {
 		PopFusion: config.PopFusion{Enabled: true, MaxPace: 20 * time.Millisecond},
 		Autopilot: config.Autopilot{Mode: "on", Batch: 100},
 		Acks:      config.Acks{Registry: true, RegistryMB: 64, Fusion: true, FusionShards: 1},
-		Budget: config.Budget{
+		Admission: limits.AdmissionConfig{
 			ShareAck: 0.30, SharePop: 0.40, SharePush: 0.25, ShareMaint: 0.05,
-			MaxWaiting: 4096, BusyRequests: 12,
+			MaxWaiting: 4096, BusyRequests: 12, Slots: 32,
 		},
 		Flow: config.Flow{
 			DefaultTimeout: 30 * time.Second, InitialInterval: 100 * time.Millisecond, Threshold: 3, Multiplier: 2,
@@ -61,16 +62,18 @@ func TestDefaultsAreTheDocumentedOnes(t *testing.T) {
 			MaxParked: 20000, SegmentCacheMB: 32,
 		},
 		KV: config.KV{
-			MaxValueBytes: 65536, MaxKeyBytes: 512, MaxOpsPerCall: 256, MaxKeysPerCall: 1024, MaxReadBytes: 4194304, PrefixLimit: 1000,
-			ReadRate: 200, ReadBurst: 400, WriteRate: 100, WriteBurst: 200, BrokerRate: 2000, MaxTenants: 10000,
-			QuotaRefresh: 30 * time.Second, ReleasePercent: 90, HotPercent: 80, ShedAfter: 5,
+			KVLimits: config.KVLimits{MaxValueBytes: 65536, MaxKeyBytes: 512, MaxOps: 256, MaxKeys: 1024}, MaxReadBytes: 4194304, PrefixLimit: 1000, ShedAfter: 5,
+			QuotaConfig: limits.QuotaConfig{
+				ReadRate: 200, ReadBurst: 400, WriteRate: 100, WriteBurst: 200, BrokerRate: 2000, MaxTenants: 10000,
+				Refresh: 30 * time.Second, ReleasePercent: 90, HotPercent: 80, Horizon: 90 * 24 * time.Hour,
+			},
 		},
 		Timers:   config.Timers{MaxPayloadBytes: 1 << 20, MaxHorizonS: 7776000, MaxOps: 256},
 		Spool:    config.Spool{MaxBytes: 1 << 30, Flush: 100 * time.Millisecond, MaxBatch: 256, EventsPerFile: 10000},
 		Webhooks: config.Webhooks{MaxPerTenant: 1000},
 		SQS:      config.SQS{Region: "us-east-1"},
 		Ephemeral: config.Ephemeral{
-			MaxBytes: 256 << 20, QueueMaxBytes: 16 << 20, QueueMaxLength: 10000, LeaseS: 30, RetryLimit: 5, ImplicitIdleS: 300, Rate: 5000, Burst: 10000,
+			MaxBytes: 256 << 20, QueueMaxBytes: 16 << 20, QueueMaxLength: 10000, LeaseSeconds: 30, RetryLimit: 5, ImplicitIdleS: 300, Rate: 5000, Burst: 10000,
 		},
 		Browse:  config.Browse{PreviewBytes: 32 << 10},
 		Sink:    config.Sink{SafeFloor: 30 * time.Second},
@@ -88,17 +91,7 @@ func TestDefaultsAreTheDocumentedOnes(t *testing.T) {
 		Telemetry: telemetry.Settings{Sampler: "parentbased_always_on", Ratio: 1},
 	}, got)
 	require.Equal(t, "0.0.0.0:6632", got.Server.Addr())
-	require.Equal(t, 32, got.Slots())
 	require.Equal(t, 4, got.KVPoolSize())
-}
-
-func TestSettingsOfQueuesAreRememberedForHalfAMinuteAtMost(t *testing.T) {
-	for set, want := range map[string]time.Duration{"1000": time.Second, "30000": 30 * time.Second, "30001": 30 * time.Second, "86400000": 30 * time.Second} {
-		cleanEnv(t, "QUEEN_CACHE_REFRESH_INTERVAL_MS", set)
-		got, err := config.Load()
-		require.NoError(t, err)
-		require.Equal(t, want, got.Engine.SettingsAge(), set)
-	}
 }
 
 func TestMetricsAreWrittenOnceASecondAtMost(t *testing.T) {
@@ -271,10 +264,11 @@ func TestShowMasksSecretsAndWarnsAboutMistakes(t *testing.T) {
 }
 
 func TestSlotsLeaveConnectionsToTheRest(t *testing.T) {
-	t.Parallel()
-	for pool, want := range map[int]int{2: 1, 8: 4, 20: 12, 40: 32, 160: 152} {
-		c := config.Config{Postgres: pgdb.Config{PoolSize: pool}, Engine: config.Engine{PoolReserve: 8}}
-		require.Equal(t, want, c.Slots())
+	for pool, want := range map[string]int{"2": 1, "8": 4, "20": 12, "40": 32, "160": 128} {
+		cleanEnv(t, "DB_POOL_SIZE", pool)
+		got, err := config.Load()
+		require.NoError(t, err)
+		require.Equal(t, want, got.Admission.Slots, pool)
 	}
 }
 

@@ -19,14 +19,14 @@ func TestCeilingsOfKeysAreBroughtIntoTheirBounds(t *testing.T) {
 	}{
 		{"QUEEN_KV_MAX_VALUE_BYTES", 1, 65536, func(k config.KV) int { return k.MaxValueBytes }},
 		{"QUEEN_KV_MAX_KEY_BYTES", 1, 512, func(k config.KV) int { return k.MaxKeyBytes }},
-		{"QUEEN_KV_MAX_OPS_PER_CALL", 1, 256, func(k config.KV) int { return k.MaxOpsPerCall }},
-		{"QUEEN_KV_MAX_KEYS_PER_CALL", 1, 4096, func(k config.KV) int { return k.MaxKeysPerCall }},
+		{"QUEEN_KV_MAX_OPS_PER_CALL", 1, 256, func(k config.KV) int { return k.MaxOps }},
+		{"QUEEN_KV_MAX_KEYS_PER_CALL", 1, 4096, func(k config.KV) int { return k.MaxKeys }},
 		{"QUEEN_KV_MAX_READ_BYTES", 1, 4194304, func(k config.KV) int { return k.MaxReadBytes }},
 		{"QUEEN_KV_PREFIX_LIMIT", 1, 1000, func(k config.KV) int { return k.PrefixLimit }},
 		{"QUEEN_KV_QUOTA_RELEASE_PERCENT", 1, 99, func(k config.KV) int { return k.ReleasePercent }},
 		{"QUEEN_KV_QUOTA_HOT_PERCENT", 1, 100, func(k config.KV) int { return k.HotPercent }},
 		{"QUEEN_KV_STANDALONE_SHED_AFTER", 1, 1 << 30, func(k config.KV) int { return k.ShedAfter }},
-		{"QUEEN_KV_QUOTA_REFRESH_MS", 1000, 86400000, func(k config.KV) int { return int(k.QuotaRefresh.Milliseconds()) }},
+		{"QUEEN_KV_QUOTA_REFRESH_MS", 1000, 86400000, func(k config.KV) int { return int(k.Refresh.Milliseconds()) }},
 	} {
 		below := tc.low - 1
 		for set, want := range map[int]int{below: tc.low, tc.low: tc.low, tc.low + 1: tc.low + 1, tc.high: tc.high} {
@@ -131,7 +131,7 @@ func TestReadBytesThatDoNothingAreWarnedAbout(t *testing.T) {
 	cleanEnv(t, "QUEEN_KV_MAX_READ_BYTES", "1000")
 	got, err := config.Load()
 	require.NoError(t, err)
-	require.Equal(t, 30*time.Second, got.KV.QuotaRefresh)
+	require.Equal(t, 30*time.Second, got.KV.Refresh)
 	log, lines := logtest.NewRecorder()
 	got.Show(t.Context(), log)
 	require.Contains(t, lines.String(), "QUEEN_KV_MAX_READ_BYTES")

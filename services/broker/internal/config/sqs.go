@@ -13,7 +13,7 @@ import (
 
 // SQS configures the listener for the Amazon SQS API.
 type SQS struct {
-	Port int `envconfig:"QUEEN_SQS_PORT" default:"0"` // 0 switches the API off
+	Port int `envconfig:"QUEEN_SQS_PORT" default:"0" between:"0,65535"` // 0 switches the API off
 	// URL is the origin of queue URLs. Without one, they have the origin of the request.
 	URL    string `envconfig:"QUEEN_SQS_URL"`
 	Region string `envconfig:"QUEEN_SQS_REGION" default:"us-east-1"` // in ARNs
@@ -33,7 +33,7 @@ func (c *Config) SQSAddr() string {
 
 // Validate checks each variable by itself. The front end reads the file.
 func (s SQS) Validate() error {
-	problems := []error{env.Between("QUEEN_SQS_PORT", s.Port, 0, 65535)}
+	var problems []error
 	if s.URL != "" && !isOrigin(s.URL) { // the value is not shown, because it may hold a password
 		problems = append(problems, errors.New("QUEEN_SQS_URL: only http or https, a host and a port are allowed, as in https://sqs.example.com:9324"))
 	}

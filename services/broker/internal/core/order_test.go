@@ -14,7 +14,7 @@ import (
 	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/pgtest"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/deliver"
+	"github.com/queenmq/queen/services/broker/internal/config"
 )
 
 // consumers pop single messages for one group and record what they complete.
@@ -89,7 +89,7 @@ func TestSingleMessagesKeepTheirOrderAmongManyConsumers(t *testing.T) {
 	}{
 		"all optimizations":         {variant{}, nil},
 		"with failures":             {variant{}, func(n int) bool { return n%7 == 0 }},
-		"no segment cache":          {variant{pops: deliver.Config{SegmentCache: -1}}, nil},
+		"no segment cache":          {variant{pops: config.Flow{SegmentCacheMB: -1}}, nil},
 		"no fusion":                 {variant{plain: true}, nil},
 		"no fusion and no hot list": {variant{plain: true, cold: true}, nil},
 	} {

@@ -14,6 +14,7 @@ import (
 	"github.com/queenmq/queen/pkg/pgtest"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
 )
 
@@ -88,7 +89,7 @@ func TestTheQuickPollFindsFiredTimersSoonerThanTheRecheck(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			const rounds = 3
-			v := variant{cold: cold, pops: deliver.Config{PendingGate: true, InitialInterval: time.Second}}
+			v := variant{cold: cold, pops: config.Flow{PendingGate: true, InitialInterval: time.Second}}
 			ordinary := assemble(t, pgtest.New(t), v).delays(rounds)
 			v.unhinted = true
 			quick := assemble(t, pgtest.New(t), v).delays(rounds)

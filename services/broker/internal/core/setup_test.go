@@ -23,6 +23,8 @@ import (
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/brokertest"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
 	"github.com/queenmq/queen/services/broker/internal/features/timers"
 	"github.com/queenmq/queen/services/broker/internal/hotlist"
@@ -92,7 +94,7 @@ func setup(t *testing.T, wraps ...storeWrapper) *engine {
 // claims out of the rounds, and has no registry of batches.
 func broker(t *testing.T, db *pgdb.DB, plain bool, wraps ...storeWrapper) *engine {
 	t.Helper()
-	return assemble(t, db, variant{plain: plain, pops: deliver.Config{PendingGate: true}}, wraps...)
+	return assemble(t, db, variant{plain: plain, pops: config.Flow{PendingGate: true}}, wraps...)
 }
 
 // variant selects the optimizations of an engine.
@@ -100,30 +102,27 @@ type variant struct {
 	plain    bool // see broker
 	cold     bool // no hot list
 	unhinted bool // it knows that no sweeper sends hints
-	pops     deliver.Config
+	pops     config.Flow
 }
 
 func assemble(t *testing.T, db *pgdb.DB, v variant, wraps ...storeWrapper) *engine {
 	t.Helper()
 	plain := v.plain
-	e := &engine{t: t, db: db, store: store.New(db), registry: settle.NewRegistry(settle.RegistryConfig{LeasesOnly: plain})}
+	e := &engine{t: t, db: db, store: store.New(db), registry: settle.NewRegistry(settle.RegistryConfig{Bytes: 64 << 20, LeasesOnly: plain})}
 	logger := slog.New(slog.DiscardHandler)
 	packer, err := segment.NewPacker(3)
 	require.NoError(t, err)
 	e.packer = packer
 	reader, err := segment.NewReader(0)
 	require.NoError(t, err)
-	gate, err := limits.NewAdmission(limits.AdmissionConfig{Slots: 6}, noop.Meter{})
-	require.NoError(t, err)
-	memo, err := queues.NewPartitions(1024)
-	require.NoError(t, err)
+	gate := brokertest.Admission(limits.AdmissionConfig{Slots: 6})
+	memo := queues.NewPartitions(1024)
 	hub, ids, filer := signal.NewHub(), produce.NewIDs(), settle.NewFiler(e.store, reader, logger)
 	late := settle.NewLateResolver(e.store, reader)
 	options := queues.NewSettings(queues.SettingsConfig{}, e.store)
 	announcer := &signal.Announcer{Local: signal.Local{Waker: hub, Partitions: memo}}
 	if !v.cold {
-		e.hot, err = hotlist.New(hotlist.Config{}, hotlist.Deps{Store: hotlist.DB{Store: e.store, Pool: db}, Settings: options, Waker: hub, Meter: noop.Meter{}, Logger: logger})
-		require.NoError(t, err)
+		e.hot = hotlist.New(brokertest.Defaults(config.Hotlist{}), hotlist.Deps{Store: hotlist.DB{Store: e.store, Pool: db}, Settings: options, Waker: hub, Meter: noop.Meter{}, Logger: logger})
 		announcer.HotList = e.hot
 	}
 	counters := collector.NewCounters(collector.QueuesDefault)
@@ -135,42 +134,35 @@ func assemble(t *testing.T, db *pgdb.DB, v variant, wraps ...storeWrapper) *engi
 	for _, wrap := range wraps {
 		roundStore = wrap(roundStore)
 	}
-	rounds, err := round.New(round.Config{AcksAlone: plain}, round.Deps{Store: roundStore, Admission: gate, Drained: e.hot.Drained, Meter: noop.Meter{}})
-	require.NoError(t, err)
-	fuser, err := produce.NewFuser(produce.FuserConfig{}, produce.FuserDeps{
+	rounds := round.New(brokertest.Rounds{AcksAlone: plain}.Config(), round.Deps{Store: roundStore, Admission: gate, Drained: e.hot.Drained, Meter: noop.Meter{}})
+	fuser := produce.NewFuser(brokertest.Defaults(config.Fusion{}), produce.FuserDeps{
 		Rounds: rounds, Store: e.store, Finder: produce.Finder{DB: db, Store: e.store, Reader: reader}, Settings: options, Packer: packer, Reader: reader, Admission: gate, Announcer: announcer,
 		Stored: e.hot.Stored, Meter: noop.Meter{}, Logger: logger,
 	})
-	require.NoError(t, err)
-	e.push, err = produce.New(produce.Config{}, produce.Deps{Fuser: fuser, Admission: gate, IDs: ids, Counters: counters, Meter: noop.Meter{}})
-	require.NoError(t, err)
-	v.pops.ClaimAlone = plain
-	e.pop, err = deliver.New(v.pops, deliver.Deps{
+	e.push = produce.New(brokertest.Defaults(config.Engine{}), produce.Deps{Fuser: fuser, Admission: gate, IDs: ids, Counters: counters, Meter: noop.Meter{}})
+	pops := brokertest.Pops(v.pops)
+	pops.PopFusion.Enabled = !plain
+	e.pop = deliver.New(pops, deliver.Deps{
 		Store: deliver.DB{Store: e.store, Pool: db}, Settings: options, Reader: reader, Admission: gate, Hub: hub, Partitions: memo, HotList: e.hot, Rounds: rounds, Announcer: announcer, Registry: e.registry, IDs: ids,
 		Counters: counters, Meter: noop.Meter{}, Logger: logger,
 	})
-	require.NoError(t, err)
-	e.ack, err = settle.New(settle.Config{}, settle.Deps{
+	e.ack = settle.New(settle.Config{}, settle.Deps{
 		Store: e.store, Batches: counting{rounds, &e.fullBatches}, Registry: e.registry, DeadLetters: filer, Late: late, Admission: gate, Announcer: announcer,
 		Counters: counters, Partitions: memo, Meter: noop.Meter{}, Logger: logger,
 	})
-	require.NoError(t, err)
-	e.quota, err = limits.NewQuotas(limits.QuotaConfig{}, limits.QuotaDeps{Store: e.store, Meter: noop.Meter{}, Logger: logger})
-	require.NoError(t, err)
-	e.tx, err = transact.New(transact.Config{}, transact.Deps{
+	e.quota = brokertest.Quotas(limits.QuotaConfig{}, e.store, logger)
+	e.tx = transact.New(transact.Config{KV: brokertest.Defaults(config.KVLimits{})}, transact.Deps{
 		Store: e.store, Packer: packer, DeadLetters: filer, Late: late, Admission: gate, Announcer: announcer, Registry: e.registry, IDs: ids,
-		Quota: e.quota, Timers: timers.NewEdge(timers.Config{}, e.quota, ids),
+		Quota: e.quota, Timers: timers.NewEdge(brokertest.Defaults(config.Timers{}), e.quota, ids),
 		Counters: counters, Partitions: memo, Meter: noop.Meter{}, Logger: logger,
 	})
-	require.NoError(t, err)
 	t.Cleanup(e.pop.Close)
 	e.loop(e.hot.Run)
 	e.loop(e.pop.Run)
-	changes, err := signal.NewChanges(signal.ChangesDeps{
+	changes := signal.NewChanges(signal.ChangesDeps{
 		Store: signal.DB{Pool: db}, HotList: e.hot, Wake: hub.Wake, Hinted: func() bool { return !v.unhinted }, Waiting: e.pop.Waiters, Topics: e.pop.Topics,
 		Meter: noop.Meter{},
 	})
-	require.NoError(t, err)
 	e.loop(func(ctx context.Context) error {
 		return signal.RunPolls(ctx, logger, append(changes.Polls(), e.pop.Polls()...)...)
 	})

@@ -17,6 +17,8 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/brokertest"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/transact"
 )
 
@@ -297,8 +299,7 @@ func TestInterruptedTransactionChangesNothing(t *testing.T) {
 			require.NoError(t, err)
 			t.Cleanup(shortTimeout.Close)
 			deps.Store = store.New(shortTimeout)
-			shortDeadline, err := transact.New(transact.Config{Deadline: time.Nanosecond}, deps)
-			require.NoError(t, err)
+			shortDeadline := transact.New(transact.Config{KV: brokertest.Defaults(config.KVLimits{}), Deadline: time.Nanosecond}, deps)
 			ms := e.prepare()
 			before := e.state()
 

@@ -2,16 +2,14 @@ package dbcall
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/queenmq/queen/pkg/telemetry"
+	"github.com/queenmq/queen/services/internal/meters"
 )
 
 // This file records the number, size and duration of the database calls that push, pop and
@@ -34,74 +32,43 @@ func (o Op) String() string { return [ops]string{"push", "pop", "ack"}[o] }
 // Recorder records metrics of database calls. It is safe for concurrent use. Fired does nothing on
 // a nil Recorder.
 type Recorder struct {
-	fired, items metric.Int64Counter
-	duration     metric.Float64Histogram
-	kinds        [ops]*kind
+	kinds [ops]*kind
 
-	diskFull   metric.Int64Counter
+	diskFull   meters.Counter
 	diskFullAt atomic.Pointer[time.Time] // of the last push that found the disk full; nil after a success
 }
 
-// kind holds the labels and statistics of one Op.
+// kind holds the series and statistics of one Op.
 type kind struct {
-	add    []metric.AddOption
-	record []metric.RecordOption
-	label  metric.MeasurementOption
-	millis *telemetry.Quantiles
-	size   recent
+	calls, items meters.Counter
+	duration     meters.Histogram[float64]
+	millis       *telemetry.Quantiles
+	size         recent
 }
 
 // NewRecorder creates the instruments of a Recorder.
-func NewRecorder(meter metric.Meter) (*Recorder, error) {
-	r := &Recorder{}
-	var errs [5]error
-	r.fired, errs[0] = meter.Int64Counter("queen.batches_fired", metric.WithDescription("Database calls that push, pop or acknowledge messages, by operation."))
-	r.items, errs[1] = meter.Int64Counter("queen.batch_items_fired",
-		metric.WithDescription("Messages pushed (including retries), messages popped and batches acknowledged by database calls."))
-	r.duration, errs[2] = meter.Float64Histogram("queen.commit.duration", metric.WithUnit("s"),
-		metric.WithDescription("Duration of push, pop and ack database calls, including the commit."),
-		metric.WithExplicitBucketBoundaries(.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10))
+func NewRecorder(meter metric.Meter) *Recorder {
+	calls := meters.NewCounter(meter, "queen.batches_fired", "", "Database calls that push, pop or acknowledge messages, by operation.")
+	items := meters.NewCounter(meter, "queen.batch_items_fired", "", "Messages pushed (including retries), messages popped and batches acknowledged by database calls.")
+	duration := meters.NewSeconds(meter, "queen.commit.duration", "Duration of push, pop and ack database calls, including the commit.",
+		.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10)
+	r := &Recorder{
+		diskFull: meters.NewCounter(meter, "queen.db_disk_full_errors", "", "Attempts to store messages that failed because the database has no space.").FromZero(),
+	}
 	for o := range ops {
-		label := metric.WithAttributeSet(attribute.NewSet(attribute.String("op", o.String())))
-		r.kinds[o] = &kind{
-			add: []metric.AddOption{label}, record: []metric.RecordOption{label}, label: label, millis: telemetry.NewQuantiles(),
+		op := o.String()
+		r.kinds[o] = &kind{calls: calls.With("op", op).FromZero(), items: items.With("op", op).FromZero(), duration: duration.With("op", op), millis: telemetry.NewQuantiles()}
+	}
+	g := meters.NewGroup(meter)
+	size := g.Float("queen.fusion.items_per_batch", "", "Average number of items per database call over the last minutes.")
+	millis := g.Float("queen.batch_rtt", "ms", "Median and 99th percentile of the duration of database calls over the last minutes.")
+	g.Observe(func(_ context.Context, o meters.Observer) {
+		for op := range ops {
+			o.Float(size, r.kinds[op].size.mean(time.Now()), "op", op.String())
+			r.EachMillis(op, func(quantile string, value float64) { o.Float(millis, value, "op", op.String(), "quantile", quantile) })
 		}
-	}
-	errs[3] = r.observe(meter)
-	r.diskFull, errs[4] = meter.Int64Counter("queen.db_disk_full_errors", metric.WithDescription("Attempts to store messages that failed because the database has no space."))
-	if err := errors.Join(errs[:]...); err != nil {
-		return nil, fmt.Errorf("create database call metrics: %w", err)
-	}
-	for _, k := range r.kinds { // export zeros, because rate() misses the first increment of a new series
-		r.fired.Add(context.Background(), 0, k.add...)
-		r.items.Add(context.Background(), 0, k.add...)
-	}
-	r.diskFull.Add(context.Background(), 0)
-	return r, nil
-}
-
-// observe registers the gauges for the recent sizes and durations of calls.
-func (r *Recorder) observe(meter metric.Meter) error {
-	_, err1 := meter.Float64ObservableGauge("queen.fusion.items_per_batch",
-		metric.WithDescription("Average number of items per database call over the last minutes."),
-		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
-			for _, k := range r.kinds {
-				o.Observe(k.size.mean(time.Now()), k.label)
-			}
-			return nil
-		}))
-	_, err2 := meter.Float64ObservableGauge("queen.batch_rtt", metric.WithUnit("ms"),
-		metric.WithDescription("Median and 99th percentile of the duration of database calls over the last minutes."),
-		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
-			for op, k := range r.kinds {
-				name := attribute.String("op", Op(op).String())
-				k.millis.Each(func(quantile string, value float64) {
-					o.Observe(value, metric.WithAttributes(name, attribute.String("quantile", quantile)))
-				})
-			}
-			return nil
-		}))
-	return errors.Join(err1, err2)
+	})
+	return r
 }
 
 // Fired records one call with its number of items and its duration.
@@ -110,9 +77,9 @@ func (r *Recorder) Fired(ctx context.Context, op Op, items int, took time.Durati
 		return
 	}
 	k := r.kinds[op]
-	r.fired.Add(ctx, 1, k.add...)
-	r.items.Add(ctx, int64(items), k.add...)
-	r.duration.Record(ctx, took.Seconds(), k.record...)
+	k.calls.Add(ctx, 1)
+	k.items.Add(ctx, int64(items))
+	k.duration.Record(ctx, took.Seconds())
 	k.millis.Observe(float64(took) / float64(time.Millisecond))
 	k.size.add(time.Now(), items)
 }

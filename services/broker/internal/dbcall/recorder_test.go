@@ -45,8 +45,7 @@ func TestCallsAreCountedByKind(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		reader := sdk.NewManualReader()
-		r, err := dbcall.NewRecorder(sdk.NewMeterProvider(sdk.WithReader(reader)).Meter("test"))
-		require.NoError(t, err)
+		r := dbcall.NewRecorder(sdk.NewMeterProvider(sdk.WithReader(reader)).Meter("test"))
 		want := map[string]float64{"queen.db_disk_full_errors ": 0}
 		for _, op := range []string{"push", "pop", "ack"} {
 			maps.Copy(want, map[string]float64{
@@ -73,8 +72,7 @@ func TestMeanBatchSizeCoversRecentCalls(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		reader := sdk.NewManualReader()
-		r, err := dbcall.NewRecorder(sdk.NewMeterProvider(sdk.WithReader(reader)).Meter("test"))
-		require.NoError(t, err)
+		r := dbcall.NewRecorder(sdk.NewMeterProvider(sdk.WithReader(reader)).Meter("test"))
 		size := func() float64 { return collected(t, reader)["queen.fusion.items_per_batch op=pop"] }
 		r.Fired(t.Context(), dbcall.Pop, 10, time.Millisecond)
 		time.Sleep(time.Minute)

@@ -113,7 +113,7 @@ func (p *poll) attemptOnce(ctx context.Context, how mode) error {
 		return err
 	}
 	defer p.leaveSlot()
-	if how == probe && p.cfg.PendingGate {
+	if how == probe && p.cfg.Flow.PendingGate {
 		if pending, err := p.pending(ctx); err != nil || !pending {
 			return err
 		}

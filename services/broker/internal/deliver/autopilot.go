@@ -21,7 +21,7 @@ type autopilot struct {
 // from a queue-wide pop of a named group that does not conflate.
 func (p *poll) autopiloted() bool {
 	q := &p.req.Query
-	return q.Autopilot && (!q.BatchGiven || !q.PartitionsGiven) && !p.cfg.AutopilotOff &&
+	return q.Autopilot && (!q.BatchGiven || !q.PartitionsGiven) && !!p.cfg.Autopilot.On() &&
 		p.group != nil && p.named() && !p.conflation.Asked && !p.conflation.Any
 }
 
@@ -35,7 +35,7 @@ func (p *poll) chooseBatch(ctx context.Context) {
 	switch {
 	case q.BatchGiven:
 	case q.AutoAck:
-		p.chosen.batch = p.cfg.AutopilotBatch
+		p.chosen.batch = p.cfg.Autopilot.Batch
 	default:
 		seconds := q.LeaseSeconds
 		if seconds == 0 {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
 )
 
@@ -30,7 +31,7 @@ func BenchmarkPop(b *testing.B) {
 }
 
 func benchmarkPop(b *testing.B, messages, size int) {
-	s := setup(b, deliver.Config{})
+	s := setup(b, config.Flow{})
 	s.forget = true
 	c := []store.Popped{s.segments(b, messages, size)}
 	req := wildcard(query(false, 0))
@@ -68,7 +69,7 @@ func (b *fixture) segments(t testing.TB, messages, size int) store.Popped {
 // detector makes pools drop items at random.
 func TestEncodingAllocatesNothingForAMessage(t *testing.T) {
 	count := func(messages, size int) float64 {
-		b := setup(t, deliver.Config{})
+		b := setup(t, config.Flow{})
 		b.forget = true
 		c := []store.Popped{b.segments(t, messages, size)}
 		req := wildcard(query(false, 0))

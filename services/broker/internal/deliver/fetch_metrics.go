@@ -1,24 +1,20 @@
 package deliver
 
 import (
-	"context"
-	"errors"
 	"sync/atomic"
 
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/queenmq/queen/pkg/telemetry"
+	"github.com/queenmq/queen/services/internal/meters"
 )
 
 type fetchMetrics struct{ records, probes *telemetry.Counter }
 
-func newFetchMetrics(meter metric.Meter, waiting *atomic.Int64) (*fetchMetrics, error) {
-	records, errRecords := telemetry.NewCounters(meter, "queen.fetch.records", "Records that fetches returned.")
-	probes, errProbes := telemetry.NewCounters(meter, "queen.fetch.probes", "Statements that checked the positions of waiting fetches.")
-	_, errWaiting := meter.Int64ObservableGauge("queen.fetch.waiting", metric.WithDescription("Fetches that wait at this broker."),
-		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
-			o.Observe(waiting.Load())
-			return nil
-		}))
-	return &fetchMetrics{records: records.With(), probes: probes.With()}, errors.Join(errRecords, errProbes, errWaiting)
+func newFetchMetrics(meter metric.Meter, waiting *atomic.Int64) *fetchMetrics {
+	meters.Gauge(meter, "queen.fetch.waiting", "", "Fetches that wait at this broker.", waiting.Load)
+	return &fetchMetrics{
+		records: meters.NewAtomic(meter, "queen.fetch.records", "Records that fetches returned.").With(),
+		probes:  meters.NewAtomic(meter, "queen.fetch.probes", "Statements that checked the positions of waiting fetches.").With(),
+	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/brokertest"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
@@ -39,11 +40,9 @@ func TestResultHoldsEachEntrysShareUntilRelease(t *testing.T) {
 	}
 	reader, err := segment.NewReader(0)
 	require.NoError(t, err)
-	gate, err := limits.NewAdmission(limits.AdmissionConfig{Slots: 2}, noop.Meter{})
-	require.NoError(t, err)
+	gate := brokertest.Admission(limits.AdmissionConfig{Slots: 2})
 	memory := limits.NewBudget(1 << 20)
-	s, err := NewFetcher(FetchDeps{Store: stored, Reader: reader, Admission: gate, Replies: NewBufferPool(memory), Maintenance: func() bool { return false }, Meter: noop.Meter{}})
-	require.NoError(t, err)
+	s := NewFetcher(FetchDeps{Store: stored, Reader: reader, Admission: gate, Replies: NewBufferPool(memory), Maintenance: func() bool { return false }, Meter: noop.Meter{}})
 
 	r, err := s.Fetch(t.Context(), uuid.Nil, wire.Fetch{Entries: make([]wire.FetchEntry, 2)}, nil)
 	require.NoError(t, err)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -33,12 +32,6 @@ type FetchStore interface {
 	ProbeFetches(ctx context.Context, positions []store.FetchPosition) ([]int, error)
 }
 
-// Parking limits the requests that wait at a broker.
-type Parking interface {
-	CountAsParked(n int) bool
-	UncountAsParked(n int)
-}
-
 // FetchDeps holds the dependencies of a Fetcher.
 type FetchDeps struct {
 	Store       FetchStore
@@ -46,7 +39,7 @@ type FetchDeps struct {
 	Keys        *envelope.Keyring // nil if the broker has no encryption keys
 	Admission   *limits.Admission
 	Hub         *signal.Hub
-	Parking     Parking
+	Pops        *Service // for the limit on waiting requests
 	Replies     *BufferPool
 	Decoding    *limits.Budget      // for the segments that are read and decoded
 	Maintenance func() bool         // reports pop maintenance mode
@@ -63,14 +56,11 @@ type Fetcher struct {
 	waiting atomic.Int64
 }
 
-// NewFetcher builds a Fetcher. It fails only when an instrument cannot be created.
-func NewFetcher(deps FetchDeps) (*Fetcher, error) {
+// NewFetcher builds a Fetcher.
+func NewFetcher(deps FetchDeps) *Fetcher {
 	s := &Fetcher{FetchDeps: deps, watches: newWatches(deps.Hub)}
-	var err error
-	if s.metrics, err = newFetchMetrics(deps.Meter, &s.waiting); err != nil {
-		return nil, fmt.Errorf("create fetch metrics: %w", err)
-	}
-	return s, nil
+	s.metrics = newFetchMetrics(deps.Meter, &s.waiting)
+	return s
 }
 
 // Fetch serves one request. It waits up to req.MaxWait for an entry to have records or an error, or
@@ -98,10 +88,10 @@ func (s *Fetcher) Fetch(ctx context.Context, tenant uuid.UUID, req wire.Fetch, e
 func (s *Fetcher) wait(ctx context.Context, r *read, deadline time.Time) error {
 	r.release()
 	weight := baseWeight + len(r.entries)/entriesPerWeight
-	if !s.Parking.CountAsParked(weight) {
+	if !s.Pops.CountAsParked(weight) {
 		return limits.ErrOverloaded
 	}
-	defer s.Parking.UncountAsParked(weight)
+	defer s.Pops.UncountAsParked(weight)
 	found, leave := s.watches.join(r.tenant, r.entries)
 	defer leave()
 	s.waiting.Add(1)

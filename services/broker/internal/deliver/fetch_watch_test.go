@@ -36,8 +36,7 @@ func TestWatchesFindWritesWithAndWithoutAnAnnouncement(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		log, hub, tenant := &growingLog{}, signal.NewHub(), uuid.New()
-		s, err := NewFetcher(FetchDeps{Store: log, Hub: hub, Maintenance: func() bool { return false }, Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler)})
-		require.NoError(t, err)
+		s := NewFetcher(FetchDeps{Store: log, Hub: hub, Maintenance: func() bool { return false }, Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler)})
 		go func() { _ = signal.RunPolls(t.Context(), s.Logger, s.Polls()...) }()
 		settle := func() {
 			time.Sleep(4 * signal.Tick)

@@ -12,11 +12,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/settle"
 )
 
-// Filer stores dead letters.
-type Filer interface {
-	FileAll(ctx context.Context, deadline time.Time, messages []settle.Poison, done func(i int, rejection string, err error))
-}
-
 // fileGivenUp stores the dead letters of the messages that the claims of an attempt found given up,
 // and reports whether a partition has moved on. A message that is not stored stays marked, and the
 // next claim of its partition reports it again.

@@ -2,7 +2,6 @@ package deliver
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -40,12 +39,9 @@ type groups struct {
 	due    []*group // to be served by the next round
 }
 
-func newGroups() (*groups, error) {
-	idle, err := simplelru.NewLRU[groupKey, *group](idleGroups, nil)
-	if err != nil {
-		return nil, fmt.Errorf("create the cache of consumer groups: %w", err)
-	}
-	return &groups{active: map[queueKey]map[string]*group{}, idle: idle}, nil
+func newGroups() *groups {
+	idle, _ := simplelru.NewLRU[groupKey, *group](idleGroups, nil) // it fails only for a size below 1
+	return &groups{active: map[queueKey]map[string]*group{}, idle: idle}
 }
 
 // joinGroup gives the request its group, if the hot list serves it. The caller must call leaveGroup.

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
 )
 
@@ -29,7 +30,7 @@ func TestParkedPopsAreServedWhenAHoldEndsWithoutAHint(t *testing.T) {
 	for _, route := range allRoutes {
 		for _, wait := range []time.Duration{37 * time.Millisecond, 12_345 * time.Millisecond} {
 			synctest.Test(t, func(t *testing.T) {
-				b := setup(t, deliver.Config{PendingGate: true})
+				b := setup(t, config.Flow{PendingGate: true})
 				b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1")}, []store.Popped{b.claimOf(t, "b", 0, "2")})
 				b.store.holdFor(wait)
 				first, second := b.start(t.Context(), parkedOn(route, time.Minute)), b.start(t.Context(), parkedOn(route, time.Minute))
@@ -48,7 +49,7 @@ func TestAHoldAddsNoQueriesToAnIdlePop(t *testing.T) {
 		var queries []int
 		for _, held := range []bool{false, true} {
 			synctest.Test(t, func(t *testing.T) {
-				b := setup(t, deliver.Config{PendingGate: true})
+				b := setup(t, config.Flow{PendingGate: true})
 				if held {
 					b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1")})
 					b.store.holdFor(time.Hour)
@@ -65,7 +66,7 @@ func TestWritesToAHeldTopicCauseNoClaimsUntilItIsResumed(t *testing.T) {
 	t.Parallel()
 	for _, route := range []deliver.Route{deliver.Wildcard, deliver.Specific} {
 		synctest.Test(t, func(t *testing.T) {
-			b := setup(t, deliver.Config{PendingGate: true})
+			b := setup(t, config.Flow{PendingGate: true})
 			b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1")})
 			b.store.holdFor(time.Hour)
 			out := b.start(t.Context(), parkedOn(route, time.Minute))
@@ -88,7 +89,7 @@ func TestTheRingClaimsAHeldPartitionOnceAndAgainWhenItIsDue(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const wait = 12_345 * time.Millisecond
-		b := setupRing(t, deliver.Config{})
+		b := setupRing(t, config.Flow{})
 		b.known(t, "a", "halted")
 		b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1")})
 		b.store.holdFor(wait)

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
 )
 
@@ -26,7 +27,7 @@ func TestAPopThatMeetsLocksRetriesUntilItsTimeout(t *testing.T) {
 	for _, kind := range []int{plain, ringed} {
 		for lost, want := range map[time.Duration]error{4900 * time.Millisecond: nil, 5100 * time.Millisecond: deliver.ErrOverloaded} {
 			synctest.Test(t, func(t *testing.T) {
-				b := assemble(t, deliver.Config{}, kind)
+				b := assemble(t, config.Flow{}, kind)
 				b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1")})
 				b.store.missUntil(time.Now().Add(lost), func() store.PopMiss { return store.PopMiss{Contended: true} })
 				popped, err := b.svc.Pop(t.Context(), wildcard(query(false, 0)))
@@ -40,7 +41,7 @@ func TestAPopThatMeetsLocksRetriesUntilItsTimeout(t *testing.T) {
 func TestAWaitingPopRepeatsARegistrationThatFailed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setupRing(t, deliver.Config{})
+		b := setupRing(t, config.Flow{})
 		end := time.Now().Add(100 * time.Millisecond)
 		b.store.missUntil(end, func() store.PopMiss { return store.PopMiss{Unregistered: true} })
 		_, err := b.svc.Pop(t.Context(), wildcard(query(true, 500*time.Millisecond)))
@@ -59,7 +60,7 @@ func TestAPopWaitsForPartitionsThatOthersHaveCheckedOut(t *testing.T) {
 	t.Parallel()
 	for held, by := range map[time.Duration]string{200 * time.Millisecond: "list", 400 * time.Millisecond: "wildcard"} {
 		synctest.Test(t, func(t *testing.T) {
-			b := setupRing(t, deliver.Config{})
+			b := setupRing(t, config.Flow{})
 			b.known(t)
 			_, err := b.svc.Pop(t.Context(), wildcard(query(false, 0))) // from here on the empty ring is trusted
 			require.NoError(t, err)
@@ -80,7 +81,7 @@ func TestAParkedPopClaimsWhenItsMessageIsDue(t *testing.T) {
 	for _, route := range []deliver.Route{deliver.Wildcard, deliver.Specific, deliver.Discover} {
 		synctest.Test(t, func(t *testing.T) {
 			const window = 3250 * time.Millisecond
-			b := setup(t, deliver.Config{})
+			b := setup(t, config.Flow{})
 			b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1")})
 			due := time.Now().Add(window)
 			b.store.hidden = true

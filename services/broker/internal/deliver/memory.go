@@ -3,12 +3,10 @@ package deliver
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"strings"
 	"time"
 
 	"github.com/google/uuid"
-	lru "github.com/hashicorp/golang-lru/v2"
 
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
@@ -52,14 +50,6 @@ type sizes struct {
 	message  int64 // in a response
 	segments int64 // of the budget for segments
 	claim    int64 // of the messages of a claim, if that is near maxForwardedBytes or above
-}
-
-func newSizes() (*lru.Cache[source, sizes], error) {
-	cache, err := lru.New[source, sizes](sizedSources)
-	if err != nil {
-		return nil, fmt.Errorf("create the cache of message sizes: %w", err)
-	}
-	return cache, nil
 }
 
 // memory holds the reservations of one pop.

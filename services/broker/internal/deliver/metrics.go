@@ -3,16 +3,15 @@ package deliver
 import (
 	"context"
 	"errors"
-	"sync/atomic"
 	"time"
 
-	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/internal/meters"
 )
 
 // outcome is how a request, or one claim of it, ended.
@@ -41,62 +40,46 @@ type metrics struct {
 	conflicts          *telemetry.Counter
 }
 
-func newMetrics(meter metric.Meter, parked *atomic.Int64) (*metrics, error) {
-	_, err := meter.Int64ObservableGauge("queen.pop.parked",
-		metric.WithDescription("Pops waiting for messages."),
-		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
-			o.Observe(parked.Load())
-			return nil
-		}))
-	counters := func(name, help string) *telemetry.Counters {
-		c, problem := telemetry.NewCounters(meter, name, help)
-		err = errors.Join(err, problem)
-		return c
-	}
-	requests := counters("queen.pop.requests", "Pop requests by how they ended.")
-	claims := counters("queen.pop.claims", "Claims made in the database by how they ended.")
-	messages := counters("queen.pop.messages", "Messages delivered.")
-	rechecks := counters("queen.pop.rechecks", "Statements on behalf of all parked pops, by whether they failed.")
-	const ended = attribute.Key("outcome")
+func newMetrics(meter metric.Meter, s *Service) *metrics {
+	meters.Gauge(meter, "queen.pop.parked", "", "Pops waiting for messages.", s.parked.Load)
+	observeMemory(meter, s.Replies.Budget(), s.Decoding)
+	requests := meters.NewAtomic(meter, "queen.pop.requests", "Pop requests by how they ended.")
+	claims := meters.NewAtomic(meter, "queen.pop.claims", "Claims made in the database by how they ended.")
+	messages := meters.NewAtomic(meter, "queen.pop.messages", "Messages delivered.")
+	rechecks := meters.NewAtomic(meter, "queen.pop.rechecks", "Statements on behalf of all parked pops, by whether they failed.")
 	m := &metrics{
-		checked: rechecks.With(ended.String("answered")), unchecked: rechecks.With(ended.String(failed.String())),
-		fills:      counters("queen.pop.fill_wait", "Pops held back for their batch to fill (minPopWaitTime).").With(),
-		fillMicros: counters("queen.pop.fill_wait_microseconds", "Microseconds that they were held back.").With(),
-		targeted:   counters("queen.pop.targeted", "Pops of one partition, named by the client.").With(),
-		wildcard:   counters("queen.pop.wildcard", "Pops of a queue, a namespace or a task.").With(),
-		conflicts:  counters("queen.pop.conflation_conflicts", "Pops whose conflation parameter contradicted the stored policy of their group.").With(),
+		checked: rechecks.With("outcome", "answered"), unchecked: rechecks.With("outcome", "failed"),
+		fills:      meters.NewAtomic(meter, "queen.pop.fill_wait", "Pops held back for their batch to fill (minPopWaitTime).").With(),
+		fillMicros: meters.NewAtomic(meter, "queen.pop.fill_wait_microseconds", "Microseconds that they were held back.").With(),
+		targeted:   meters.NewAtomic(meter, "queen.pop.targeted", "Pops of one partition, named by the client.").With(),
+		wildcard:   meters.NewAtomic(meter, "queen.pop.wildcard", "Pops of a queue, a namespace or a task.").With(),
+		conflicts:  meters.NewAtomic(meter, "queen.pop.conflation_conflicts", "Pops whose conflation parameter contradicted the stored policy of their group.").With(),
 	}
 	for r := range routes {
-		route := attribute.String("route", r.String())
-		m.messages[r] = messages.With(route)
+		m.messages[r] = messages.With("route", r.String())
 		for o := range outcomes {
-			m.requests[r][o], m.claims[r][o] = requests.With(route, ended.String(o.String())), claims.With(route, ended.String(o.String()))
+			m.requests[r][o] = requests.With("route", r.String(), "outcome", o.String())
+			m.claims[r][o] = claims.With("route", r.String(), "outcome", o.String())
 		}
 	}
-	// No pop is counted here. The series stay so that existing queries keep working.
-	retired := counters("queen.pop.rides", "Always 0: pops do not claim in the transaction of an ack.")
-	for _, o := range []string{"handed_over", "claimed", "in_vain"} {
-		retired.With(ended.String(o))
-	}
-	return m, err
+	// This released counter has no series, as it had none before its first increment.
+	meters.NewAtomic(meter, "queen.pop.rides", "Always 0: pops do not claim in the transaction of an ack.")
+	return m
 }
 
 // observeMemory exports the two memory budgets of pops.
-func observeMemory(meter metric.Meter, responses, segments *limits.Budget) error {
-	gauge := func(name, unit, help string, value func(*limits.Budget) int64) error {
-		_, err := meter.Int64ObservableGauge(name, metric.WithUnit(unit), metric.WithDescription(help),
-			metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
-				o.Observe(value(responses), metric.WithAttributes(attribute.String("budget", "responses")))
-				o.Observe(value(segments), metric.WithAttributes(attribute.String("budget", "segments")))
-				return nil
-			}))
-		return err
-	}
-	return errors.Join(
-		gauge("queen.pop.memory", "By", "Bytes set aside for the responses of all routes, and for large segments that are being read.", (*limits.Budget).Used),
-		gauge("queen.pop.memory_limit", "By", "Size of those budgets.", (*limits.Budget).Size),
-		gauge("queen.pop.waiting_memory", "", "Requests waiting for room in them.", func(b *limits.Budget) int64 { return int64(b.Waiting()) }),
-	)
+func observeMemory(meter metric.Meter, responses, segments *limits.Budget) {
+	g := meters.NewGroup(meter)
+	used := g.Int("queen.pop.memory", "By", "Bytes set aside for the responses of all routes, and for large segments that are being read.")
+	size := g.Int("queen.pop.memory_limit", "By", "Size of those budgets.")
+	waiting := g.Int("queen.pop.waiting_memory", "", "Requests waiting for room in them.")
+	g.Observe(func(_ context.Context, o meters.Observer) {
+		for name, b := range map[string]*limits.Budget{"responses": responses, "segments": segments} {
+			o.Int(used, b.Used(), "budget", name)
+			o.Int(size, b.Size(), "budget", name)
+			o.Int(waiting, int64(b.Waiting()), "budget", name)
+		}
+	})
 }
 
 // held counts a pop that lingered for minPopWaitTime.

@@ -88,13 +88,13 @@ func (s *Service) Begin(ctx context.Context, req Request) (*Result, *Parked, err
 // park registers the request before its first attempt.
 func (p *Parked) park() error {
 	parked := p.parked.Add(1)
-	if extra := p.req.ExtraWeight; parked+p.extra.Add(int64(extra)) > int64(max(p.cfg.MaxParked, 1+extra)) {
+	if extra := p.req.ExtraWeight; parked+p.extra.Add(int64(extra)) > int64(max(p.cfg.Flow.MaxParked, 1+extra)) {
 		p.parked.Add(-1)
 		p.UncountAsParked(extra)
 		return ErrOverloaded
 	}
 	p.noted = p.Counters.Park(p.queue())
-	left := p.cfg.timeout(p.req.Query.Timeout)
+	left := waitFor(p.req.Query.Timeout)
 	p.deadline = time.Now().Add(left)
 	if p.group == nil {
 		t := p.topic()

@@ -1,10 +1,10 @@
 package deliver
 
 // CountAsParked counts a waiting fetch, or a waiting pop of an ephemeral queue, as n pops against
-// Config.MaxParked. It returns false if they do not fit. One request can always wait alone. Waiting
+// QUEEN_MAX_PARKED_POPS. It returns false if they do not fit. One request can always wait alone. Waiting
 // does not include such requests, because they need no poll.
 func (s *Service) CountAsParked(n int) bool {
-	if taken := s.extra.Add(int64(n)) + s.parked.Load(); taken > int64(max(s.cfg.MaxParked, n)) {
+	if taken := s.extra.Add(int64(n)) + s.parked.Load(); taken > int64(max(s.cfg.Flow.MaxParked, n)) {
 		s.UncountAsParked(n)
 		return false
 	}

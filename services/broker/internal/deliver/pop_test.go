@@ -20,13 +20,13 @@ import (
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/brokertest"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
 	"github.com/queenmq/queen/services/broker/internal/hotlist"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/broker/internal/queues"
-	"github.com/queenmq/queen/services/broker/internal/round"
-	"github.com/queenmq/queen/services/broker/internal/round/roundtest"
 	"github.com/queenmq/queen/services/broker/internal/settle"
 	"github.com/queenmq/queen/services/broker/internal/signal"
 )
@@ -73,13 +73,13 @@ func (b *fixture) Delivered(partition uuid.UUID, group, worker string, end int64
 func (*fixture) Keep(string, []settle.LeasedPartition, time.Duration) {}
 
 // setup makes a service without a hot list.
-func setup(t testing.TB, cfg deliver.Config) *fixture {
+func setup(t testing.TB, cfg config.Flow) *fixture {
 	t.Helper()
 	return assemble(t, cfg, plain)
 }
 
 // setupRing makes one with a hot list, whose loops run.
-func setupRing(t testing.TB, cfg deliver.Config) *fixture {
+func setupRing(t testing.TB, cfg config.Flow) *fixture {
 	t.Helper()
 	return assemble(t, cfg, ringed)
 }
@@ -89,7 +89,7 @@ const (
 	ringed
 )
 
-func assemble(t testing.TB, cfg deliver.Config, kind int) *fixture {
+func assemble(t testing.TB, cfg config.Flow, kind int) *fixture {
 	t.Helper()
 	b := &fixture{store: &fakeStore{}, hub: signal.NewHub(), log: &bytes.Buffer{}}
 	var err error
@@ -97,28 +97,23 @@ func assemble(t testing.TB, cfg deliver.Config, kind int) *fixture {
 	require.NoError(t, err)
 	reader, err := segment.NewReader(0)
 	require.NoError(t, err)
-	b.gate, err = limits.NewAdmission(limits.AdmissionConfig{Slots: 2}, noop.Meter{})
-	require.NoError(t, err)
-	b.partitions, err = queues.NewPartitions(16)
-	require.NoError(t, err)
+	b.gate = brokertest.Admission(limits.AdmissionConfig{Slots: 2})
+	b.partitions = queues.NewPartitions(16)
 	options := queues.NewSettings(queues.SettingsConfig{}, b.store)
 	if kind == ringed {
-		b.list, err = hotlist.New(hotlist.Config{}, hotlist.Deps{
+		b.list = hotlist.New(brokertest.Defaults(config.Hotlist{}), hotlist.Deps{
 			Store: b.store, Settings: options, Waker: b.hub, Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
 		})
-		require.NoError(t, err)
 		b.run(t, b.list.Run)
 	}
-	b.svc, err = deliver.New(cfg, deliver.Deps{
+	b.svc = deliver.New(brokertest.Pops(cfg), deliver.Deps{
 		Store: b.store, Settings: options, Reader: reader, Admission: b.gate, Hub: b.hub, Partitions: b.partitions, HotList: b.list, Registry: b,
-		Rounds: roundtest.New(t, round.Config{}, b.gate, roundtest.Store{Claim: b.store.claimInRound}),
+		Rounds: brokertest.Rounds{}.New(b.gate, brokertest.RoundStore{Claim: b.store.claimInRound}),
 		IDs:    produce.NewIDs(), Counters: collector.NewCounters(64), Meter: noop.Meter{}, Logger: slog.New(slog.NewTextHandler(b.log, nil)),
 	})
-	require.NoError(t, err)
 	b.run(t, b.svc.Run)
 	quiet := slog.New(slog.DiscardHandler)
-	changes, err := signal.NewChanges(signal.ChangesDeps{Store: b.store, HotList: b.list, Hinted: func() bool { return true }, Meter: noop.Meter{}})
-	require.NoError(t, err)
+	changes := signal.NewChanges(signal.ChangesDeps{Store: b.store, HotList: b.list, Hinted: func() bool { return true }, Meter: noop.Meter{}})
 	b.run(t, func(ctx context.Context) error {
 		return signal.RunPolls(ctx, quiet, append(changes.Polls(), b.svc.Polls()...)...)
 	})
@@ -165,7 +160,7 @@ func wildcard(q wire.PopQuery) deliver.Request {
 
 func TestEmptyPopIsNil(t *testing.T) {
 	t.Parallel()
-	b := setup(t, deliver.Config{})
+	b := setup(t, config.Flow{})
 	popped, err := b.svc.Pop(t.Context(), wildcard(query(false, time.Hour)))
 	require.NoError(t, err)
 	require.Nil(t, popped)
@@ -174,7 +169,7 @@ func TestEmptyPopIsNil(t *testing.T) {
 
 func TestHugeBatchesAreCutToTheResponseLimit(t *testing.T) {
 	t.Parallel()
-	b := setup(t, deliver.Config{})
+	b := setup(t, config.Flow{})
 	q := query(false, 0)
 	q.Batch = 1 << 30
 	for _, group := range []string{"g", strings.Repeat("g", 1024)} {
@@ -189,7 +184,7 @@ func TestHugeBatchesAreCutToTheResponseLimit(t *testing.T) {
 
 func TestResultHasTheMessagesOfEveryClaimedPartition(t *testing.T) {
 	t.Parallel()
-	b := setup(t, deliver.Config{})
+	b := setup(t, config.Flow{})
 	one, two := b.claimOf(t, "a", 2, `{"n": 1.0}`, `null`), b.claimOf(t, "b", 0, `[ ]`)
 	b.store.add([]store.Popped{one, two})
 	r, err := b.svc.Pop(t.Context(), wildcard(query(false, 0)))
@@ -221,7 +216,7 @@ func TestResultHasTheMessagesOfEveryClaimedPartition(t *testing.T) {
 
 func TestAutoAckHasNoLease(t *testing.T) {
 	t.Parallel()
-	b := setup(t, deliver.Config{})
+	b := setup(t, config.Flow{})
 	b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1")})
 	q := query(false, 0)
 	q.AutoAck = true
@@ -233,7 +228,7 @@ func TestAutoAckHasNoLease(t *testing.T) {
 
 func TestRoutesPassTheirScope(t *testing.T) {
 	t.Parallel()
-	b := setup(t, deliver.Config{})
+	b := setup(t, config.Flow{})
 	q := query(false, 0)
 	q.Namespace, q.Task, q.SubMode, q.SubFrom, q.LeaseSeconds, q.Partitions = "ns", "task", wire.ModeNew, "now", 7, 3
 	for _, req := range []deliver.Request{
@@ -270,7 +265,7 @@ func TestErrors(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				b := setup(t, deliver.Config{})
+				b := setup(t, config.Flow{})
 				b.store.errs = c.errs
 				popped, err := b.svc.Pop(t.Context(), wildcard(query(false, 0)))
 				require.ErrorIs(t, err, c.want)
@@ -290,7 +285,7 @@ func repeat(err error, n int) []error {
 
 func TestACorruptSegmentIsNamedAndFails(t *testing.T) {
 	t.Parallel()
-	b := setup(t, deliver.Config{})
+	b := setup(t, config.Flow{})
 	bad := b.claimOf(t, "broken", 3, "1")
 	bad.Segments[0].Blob = bad.Segments[0].Blob[:len(bad.Segments[0].Blob)/2]
 	b.store.add([]store.Popped{bad})
@@ -305,7 +300,7 @@ func TestACorruptSegmentIsNamedAndFails(t *testing.T) {
 
 func TestResultLeavesOutADamagedPartitionAndIsChargedUntilRelease(t *testing.T) {
 	t.Parallel()
-	b, memory := setup(t, deliver.Config{}), limits.NewBudget(1<<20)
+	b, memory := setup(t, config.Flow{}), limits.NewBudget(1<<20)
 	b.svc.Replies = deliver.NewBufferPool(memory)
 	bad := b.claimOf(t, "broken", 0, "2")
 	bad.Segments[0].Take++ // fails after its first message
@@ -325,7 +320,7 @@ func TestResultLeavesOutADamagedPartitionAndIsChargedUntilRelease(t *testing.T) 
 
 func TestAClientThatLeftClaimsNothing(t *testing.T) {
 	t.Parallel()
-	b := setup(t, deliver.Config{})
+	b := setup(t, config.Flow{})
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	_, err := b.svc.Pop(ctx, wildcard(query(false, 0)))
@@ -342,7 +337,7 @@ func TestAClientThatLeftClaimsNothing(t *testing.T) {
 
 func TestALeasedBatchIsRemembered(t *testing.T) {
 	t.Parallel()
-	b := setup(t, deliver.Config{})
+	b := setup(t, config.Flow{})
 	one, two := b.claimOf(t, "a", 2, `1`, `2`), b.claimOf(t, "b", 0, `3`)
 	b.store.add([]store.Popped{one, two})
 	q := query(false, 0)

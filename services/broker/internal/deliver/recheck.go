@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/peers"
 	"github.com/queenmq/queen/services/broker/internal/signal"
 )
@@ -44,13 +45,13 @@ type watch struct {
 
 // rechecks holds the topics that have parked pops.
 type rechecks struct {
-	cfg     Config
+	cfg     *config.Config
 	hub     *signal.Hub
 	mu      sync.Mutex // protects the fields below and the mutable fields of each watch
 	watches [routes]map[signal.Topic]*watch
 }
 
-func newRechecks(cfg Config, hub *signal.Hub) *rechecks {
+func newRechecks(cfg *config.Config, hub *signal.Hub) *rechecks {
 	return &rechecks{cfg: cfg, hub: hub, watches: [routes]map[signal.Topic]*watch{{}, {}, {}}}
 }
 
@@ -61,7 +62,7 @@ func (r *rechecks) join(t signal.Topic, req *Request) *watch {
 	w := r.watches[req.Route][t]
 	if w == nil {
 		w = &watch{topic: t, route: req.Route, target: req.pollTarget()}
-		w.due = time.Now().Add(r.cfg.interval(w.emptyChecks))
+		w.due = time.Now().Add(recheckInterval(r.cfg.Flow, w.emptyChecks))
 		r.watches[req.Route][t] = w
 	}
 	w.users++
@@ -95,7 +96,7 @@ func (r *rechecks) resetBackoff(w *watch) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	w.emptyChecks = 0
-	if soon := time.Now().Add(r.cfg.interval(w.emptyChecks)); soon.Before(w.due) {
+	if soon := time.Now().Add(recheckInterval(r.cfg.Flow, w.emptyChecks)); soon.Before(w.due) {
 		w.due = soon
 	}
 }
@@ -151,7 +152,7 @@ func (r *rechecks) take(route Route) (due []*watch) {
 		}
 		due = append(due, w)
 		w.emptyChecks++
-		w.due = now.Add(r.cfg.interval(w.emptyChecks))
+		w.due = now.Add(recheckInterval(r.cfg.Flow, w.emptyChecks))
 	}
 	return due
 }
@@ -195,7 +196,7 @@ func (s *Service) recheck(ctx context.Context, route Route) error {
 	if s.HotList == nil || len(due) > 0 || s.extra.Load() > 0 { // fetches count there
 		s.Forwarder.NeedHints()
 	}
-	if route != Wildcard && !s.cfg.PendingGate {
+	if route != Wildcard && !s.cfg.Flow.PendingGate {
 		for _, w := range due {
 			s.Hub.Found(w.topic)
 		}

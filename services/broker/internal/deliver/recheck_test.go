@@ -8,13 +8,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
 )
 
 func TestPopsByLabelShareOneStatement(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setupRing(t, deliver.Config{PendingGate: true})
+		b := setupRing(t, config.Flow{PendingGate: true})
 		var outs []<-chan result
 		for i := range 250 {
 			q := query(true, 10*time.Second)

@@ -2,7 +2,6 @@ package deliver
 
 import (
 	"context"
-	"fmt"
 	"math"
 	"strings"
 	"sync"
@@ -58,18 +57,15 @@ func (a *cachedFrames) cost() int64 {
 	return int64(a.frames.Size()+len(a.position.queue)+len(a.position.partition)+len(a.position.group)) + entryBytes
 }
 
-func newSegments(limit int64) (*segments, error) {
-	if limit < 0 {
-		return nil, nil //nolint:nilnil // a nil one remembers nothing
+// newSegments returns nil, which remembers nothing, for a limit of 0 bytes.
+func newSegments(limit int64) *segments {
+	if limit == 0 {
+		return nil
 	}
 	s := &segments{limit: limit}
-	var err error
-	// The cache is limited in bytes, not in entries.
-	s.entries, err = simplelru.NewLRU(math.MaxInt, func(_ position, a cachedFrames) { s.bytes -= a.cost() })
-	if err != nil {
-		return nil, fmt.Errorf("create segment cache: %w", err)
-	}
-	return s, nil
+	// The cache is limited in bytes, not in entries. NewLRU fails only for a size below 1.
+	s.entries, _ = simplelru.NewLRU(math.MaxInt, func(_ position, a cachedFrames) { s.bytes -= a.cost() })
+	return s
 }
 
 // CachedBytes estimates the memory of the partly delivered segments.

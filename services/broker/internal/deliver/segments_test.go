@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
 )
 
@@ -54,7 +54,7 @@ func (b *fixture) one(t testing.TB, whole store.Popped, at int, sent bool) (data
 
 func TestPartsOfALargeSegmentAreSentOnce(t *testing.T) {
 	t.Parallel()
-	b := setup(t, deliver.Config{})
+	b := setup(t, config.Flow{})
 	whole := b.large(t, "p", "")
 	data, known, err := b.one(t, whole, 0, true)
 	require.NoError(t, err)
@@ -75,7 +75,7 @@ func TestPartsOfALargeSegmentAreSentOnce(t *testing.T) {
 
 func TestABatchThatIsDeliveredAgainIsRead(t *testing.T) {
 	t.Parallel()
-	b := setup(t, deliver.Config{})
+	b := setup(t, config.Flow{})
 	whole := b.large(t, "p", "")
 	_, _, err := b.one(t, whole, 50, true)
 	require.NoError(t, err)
@@ -105,8 +105,7 @@ func TestABatchThatIsDeliveredAgainIsRead(t *testing.T) {
 
 func TestFramesAreKeptForSomePopsAhead(t *testing.T) {
 	t.Parallel()
-	const limit = 4 << 20
-	b := setup(t, deliver.Config{SegmentCache: limit})
+	b := setup(t, config.Flow{SegmentCacheMB: 4})
 	whole := b.large(t, "p", strings.Repeat("x", 60_000)) // 6 MB, of which 1 MiB is kept at most
 	sent := 0
 	for i := range frames {
@@ -122,7 +121,7 @@ func TestFramesAreKeptForSomePopsAhead(t *testing.T) {
 
 func TestAnotherSegmentInThePlaceOfAKnownOneIsNotMistakenForIt(t *testing.T) {
 	t.Parallel()
-	b := setup(t, deliver.Config{})
+	b := setup(t, config.Flow{})
 	whole := b.large(t, "p", "")
 	_, _, err := b.one(t, whole, 0, true)
 	require.NoError(t, err)
@@ -140,11 +139,12 @@ func TestTheSegmentCacheIsBounded(t *testing.T) {
 		limit int64
 		kept  int // of the last ten partitions
 	}{
-		"off": {-1, 0}, "too small for one": {400, 0}, "some": {50_000, 7}, "all": {10 << 20, 10},
+		"off": {0, 0}, "too small for one": {400, 0}, "some": {50_000, 7}, "all": {10 << 20, 10},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := setup(t, deliver.Config{SegmentCache: c.limit})
+			b := setup(t, config.Flow{})
+			b.svc.LimitSegmentCache(c.limit)
 			partitions := make([]store.Popped, 10)
 			for i := range partitions {
 				partitions[i] = b.large(t, fmt.Sprint("p", i), strings.Repeat("x", 50))

@@ -3,7 +3,6 @@ package deliver
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -18,6 +17,7 @@ import (
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/hotlist"
 	"github.com/queenmq/queen/services/broker/internal/limits"
@@ -65,7 +65,7 @@ type Request struct {
 	Query     wire.PopQuery
 	// Encoder receives the messages. If it is nil, they are in Result.Messages.
 	Encoder Encoder
-	// ExtraWeight is what a wait costs the caller, as a number of pops of Config.MaxParked.
+	// ExtraWeight is what a wait costs the caller, as a number of pops of QUEEN_MAX_PARKED_POPS.
 	ExtraWeight int
 	// Recheck repeats a rule of the caller after each wake-up, and an error ends the pop empty. It may be nil, and
 	// must not block for the route Wildcard.
@@ -103,7 +103,7 @@ type Deps struct {
 	Partitions *queues.Partitions
 	Settings   *queues.Settings
 	// DeadLetters stores the messages that reach maxDeliveries.
-	DeadLetters Filer
+	DeadLetters *settle.Filer
 	// HotList finds partitions for queue-wide pops in memory. If it is nil, the database searches.
 	HotList *hotlist.List
 	Calls   *dbcall.Recorder
@@ -143,7 +143,7 @@ type Registry interface {
 // Service serves pops. It is safe for concurrent use.
 type Service struct {
 	Deps
-	cfg       Config
+	cfg       *config.Config
 	metrics   *metrics
 	rechecks  *rechecks
 	groups    *groups
@@ -158,35 +158,22 @@ type Service struct {
 	parked    atomic.Int64
 	peerPops  atomic.Int64 // pops of other brokers that this one serves
 	unused    *dbcall.Batcher[unusedLease, struct{}]
-	extra     atomic.Int64 // what counts against Config.MaxParked besides the parked pops
+	extra     atomic.Int64 // what counts against QUEEN_MAX_PARKED_POPS besides the parked pops
 }
 
-// New builds a Service, and makes it the source of claims for deps.Rounds. It fails only when an instrument cannot be created.
-func New(cfg Config, deps Deps) (*Service, error) {
-	s := &Service{Deps: deps, cfg: cfg.withDefaults(), scratch: sync.Pool{New: func() any { return new(decoding) }}}
-	var err error
-	if s.metrics, err = newMetrics(deps.Meter, &s.parked); err != nil {
-		return nil, fmt.Errorf("create pop metrics: %w", err)
+// New builds a Service, and makes it the source of claims for deps.Rounds.
+func New(cfg *config.Config, deps Deps) *Service {
+	s := &Service{
+		Deps: deps, cfg: cfg, scratch: sync.Pool{New: func() any { return new(decoding) }},
+		groups: newGroups(), segments: newSegments(int64(cfg.Flow.SegmentCacheMB) << 20), rechecks: newRechecks(cfg, deps.Hub),
+		unseeded: make(chan struct{}, 1), samples: make(chan *sample, dueSamples), unscanned: make(chan *group, maxSeeding),
 	}
-	if err := observeMemory(deps.Meter, deps.Replies.Budget(), deps.Decoding); err != nil {
-		return nil, fmt.Errorf("create pop memory metrics: %w", err)
-	}
-	if s.sizes, err = newSizes(); err != nil {
-		return nil, err
-	}
-	if s.groups, err = newGroups(); err != nil {
-		return nil, err
-	}
-	if s.segments, err = newSegments(s.cfg.SegmentCache); err != nil {
-		return nil, err
-	}
-	s.unseeded = make(chan struct{}, 1)
+	s.metrics, s.conflicts.Every = newMetrics(deps.Meter, s), conflictLogEvery
+	s.sizes, _ = lru.New[source, sizes](sizedSources) // it fails only for a size below 1
 	s.unused = dbcall.NewBatcher(dbcall.Policy[unusedLease, struct{}]{Flush: s.returnLeases})
-	s.rechecks = newRechecks(s.cfg, deps.Hub)
-	s.samples, s.unscanned, s.conflicts.Every = make(chan *sample, dueSamples), make(chan *group, maxSeeding), conflictLogEvery
 	deps.Hub.Listen(s.announce)
 	deps.Rounds.TakeClaims = s.takeClaims
-	return s, nil
+	return s
 }
 
 // inMaintenance reports whether pop maintenance mode is on.

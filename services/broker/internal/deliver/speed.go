@@ -49,7 +49,7 @@ type sample struct {
 func (g *group) fittingBatch(lease time.Duration) int {
 	g.speed.mu.Lock()
 	defer g.speed.mu.Unlock()
-	return g.speed.fitting(batchTime(lease), g.cfg.AutopilotBatch)
+	return g.speed.fitting(batchTime(lease), g.cfg.Autopilot.Batch)
 }
 
 // fitting returns how many messages the group finishes in the allowed time, from 1 to full.
@@ -77,7 +77,7 @@ func (p *poll) measure(claimed []store.Popped) {
 		first: batchStart(c), last: batchEnd(c), messages: p.count, began: now, allowed: batchTime(p.chosen.lease),
 	}
 	// A consumer that has finished by the first check is twice as fast as a full batch requires.
-	x.timer = time.AfterFunc(x.allowed/time.Duration(2*g.cfg.AutopilotBatch)*time.Duration(x.messages), func() {
+	x.timer = time.AfterFunc(x.allowed/time.Duration(2*g.cfg.Autopilot.Batch)*time.Duration(x.messages), func() {
 		select {
 		case g.samples <- x:
 		default:
@@ -95,7 +95,7 @@ type progress struct {
 
 // record ends a sample, or schedules its next check.
 func (x *sample) record(p progress) {
-	s, full := &x.group.speed, x.group.cfg.AutopilotBatch
+	s, full := &x.group.speed, x.group.cfg.Autopilot.Batch
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	elapsed := time.Since(x.began)

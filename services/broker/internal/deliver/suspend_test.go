@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
 )
 
@@ -25,11 +26,11 @@ func everyRoute() map[string]deliver.Request {
 func TestSuspendedPopsReturnEmptyWithoutAQuery(t *testing.T) {
 	t.Parallel()
 	for name, req := range everyRoute() {
-		for kind, setup := range map[string]func(testing.TB, deliver.Config) *fixture{"plain": setup, "ring": setupRing} {
+		for kind, setup := range map[string]func(testing.TB, config.Flow) *fixture{"plain": setup, "ring": setupRing} {
 			t.Run(name+", "+kind, func(t *testing.T) {
 				t.Parallel()
 				synctest.Test(t, func(t *testing.T) {
-					b := setup(t, deliver.Config{})
+					b := setup(t, config.Flow{})
 					b.svc.Maintenance = func() bool { return true }
 					b.store.add([]store.Popped{b.claimOf(t, "p", 0, "1")})
 					before := len(b.store.calls)
@@ -55,7 +56,7 @@ func TestWaitingPopsEndWhenTheyAreSuspended(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				b := setup(t, deliver.Config{})
+				b := setup(t, config.Flow{})
 				var suspended atomic.Bool
 				b.svc.Maintenance = suspended.Load
 				outs := []<-chan result{b.start(t.Context(), req), b.start(t.Context(), req)}
@@ -81,7 +82,7 @@ func TestWaitingPopsEndWhenTheyAreSuspended(t *testing.T) {
 func TestLingeringPopEndsWhenItIsSuspended(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setup(t, deliver.Config{})
+		b := setup(t, config.Flow{})
 		var suspended atomic.Bool
 		b.svc.Maintenance = suspended.Load
 		b.store.minWait = 8000

@@ -31,7 +31,7 @@ func (g *group) throttled() bool {
 // startThrottle follows the claims of a round, if they have left no partition ready. The caller holds g.mu.
 func (g *group) startThrottle() {
 	if g.Rounds.Busy() {
-		g.throttle.until = time.Now().Add(g.cfg.Pace)
+		g.throttle.until = time.Now().Add(g.cfg.PopFusion.MaxPace)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 )
@@ -42,7 +43,7 @@ func TestEmptyLongPollTakesItsTimeout(t *testing.T) {
 		t.Run(timeout.String(), func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				b := setup(t, deliver.Config{})
+				b := setup(t, config.Flow{})
 				a := <-b.start(t.Context(), wildcard(query(true, timeout)))
 				require.NoError(t, a.err)
 				require.Nil(t, a.popped)
@@ -55,7 +56,7 @@ func TestEmptyLongPollTakesItsTimeout(t *testing.T) {
 func TestReChecksBackOff(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setup(t, deliver.Config{})
+		b := setup(t, config.Flow{})
 		<-b.start(t.Context(), wildcard(query(true, 5*time.Second)))
 		require.Equal(t, 1, b.store.count("wildcard"), "the first attempt is a claim; the probe says that no other is worth it")
 		var gaps []int64
@@ -76,7 +77,7 @@ func TestAWakeIsServedAtOnce(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				b := setup(t, deliver.Config{PendingGate: true})
+				b := setup(t, config.Flow{PendingGate: true})
 				out := b.start(t.Context(), req)
 				time.Sleep(4 * time.Second)
 				b.store.add([]store.Popped{b.claimOf(t, "p", 0, "1")})
@@ -94,7 +95,7 @@ func TestAWakeIsServedAtOnce(t *testing.T) {
 func TestMessagesThatOnlyTimeMakesVisibleAreFound(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setup(t, deliver.Config{})
+		b := setup(t, config.Flow{})
 		b.store.add([]store.Popped{b.claimOf(t, "p", 0, "1")})
 		b.store.due = time.Now().Add(2500 * time.Millisecond)
 		a := <-b.start(t.Context(), wildcard(query(true, 10*time.Second)))
@@ -113,7 +114,7 @@ func TestPendingGateCanBeSwitchedOffExceptForWildcard(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				off := setup(t, deliver.Config{})
+				off := setup(t, config.Flow{})
 				<-off.start(t.Context(), req)
 				if name == "wildcard" {
 					require.Positive(t, off.store.count("pending"))
@@ -122,7 +123,7 @@ func TestPendingGateCanBeSwitchedOffExceptForWildcard(t *testing.T) {
 				}
 				require.Zero(t, off.store.count("pending"))
 				require.Greater(t, off.store.count(name), 1)
-				on := setup(t, deliver.Config{PendingGate: true})
+				on := setup(t, config.Flow{PendingGate: true})
 				<-on.start(t.Context(), req)
 				require.Positive(t, on.store.count("pending"))
 				require.Equal(t, 1, on.store.count(name))
@@ -134,7 +135,7 @@ func TestPendingGateCanBeSwitchedOffExceptForWildcard(t *testing.T) {
 func TestALeavingClientEndsItsPopAndHoldsNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setup(t, deliver.Config{})
+		b := setup(t, config.Flow{})
 		ctx, cancel := context.WithCancel(t.Context())
 		out := b.start(ctx, wildcard(query(true, 10*time.Second)))
 		for range 2 { // parked pops hold no slot
@@ -153,7 +154,7 @@ func TestALeavingClientEndsItsPopAndHoldsNothing(t *testing.T) {
 func TestAnEmptyWakeUpResetsTheBackOff(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setup(t, deliver.Config{})
+		b := setup(t, config.Flow{})
 		out := b.start(t.Context(), wildcard(query(true, 10*time.Second)))
 		time.Sleep(5500 * time.Millisecond)
 		before := b.store.total()
@@ -168,7 +169,7 @@ func TestAnEmptyWakeUpResetsTheBackOff(t *testing.T) {
 func TestCloseEndsParkedPopsEmpty(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setup(t, deliver.Config{})
+		b := setup(t, config.Flow{})
 		out := b.start(t.Context(), wildcard(query(true, 10*time.Second)))
 		time.Sleep(time.Second)
 		b.svc.Close()
@@ -185,7 +186,7 @@ func TestCloseEndsParkedPopsEmpty(t *testing.T) {
 func TestWakeOfALeavingClientServesAnother(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setup(t, deliver.Config{})
+		b := setup(t, config.Flow{})
 		ctx, cancel := context.WithCancel(t.Context())
 		first := b.start(ctx, wildcard(query(true, 20*time.Second)))
 		second := b.start(t.Context(), wildcard(query(true, 20*time.Second)))
@@ -206,7 +207,7 @@ func TestManyParkedPopsShareTheirReChecks(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const pops = 200
-		b := setup(t, deliver.Config{})
+		b := setup(t, config.Flow{})
 		b.store.hidden = true // leased or delayed: the probe alone cannot help
 		outs := make([]<-chan result, 0, pops)
 		for range pops {
@@ -229,7 +230,7 @@ func TestManyParkedPopsShareTheirReChecks(t *testing.T) {
 func TestOverload(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setup(t, deliver.Config{MaxParked: 1})
+		b := setup(t, config.Flow{MaxParked: 1})
 		parked := b.start(t.Context(), wildcard(query(true, 15*time.Second)))
 		a := <-b.start(t.Context(), wildcard(query(true, 15*time.Second)))
 		require.ErrorIs(t, a.err, deliver.ErrOverloaded)
@@ -259,7 +260,7 @@ func TestOverload(t *testing.T) {
 func TestMinPopWaitHoldsTheClaim(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setup(t, deliver.Config{})
+		b := setup(t, config.Flow{})
 		b.store.minWait = 300
 		b.store.add([]store.Popped{b.claimOf(t, "p", 0, "1", "2")}, []store.Popped{b.claimOf(t, "p", 0, "3", "4")},
 			[]store.Popped{b.claimOf(t, "p", 0, "5")}, []store.Popped{b.claimOf(t, "p", 0, "6", "7")})
@@ -296,7 +297,7 @@ func TestMinPopWaitHoldsTheClaim(t *testing.T) {
 func TestMinPopWaitEndsWhenTheBatchIsFull(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setup(t, deliver.Config{})
+		b := setup(t, config.Flow{})
 		b.store.minWait = 10_000
 		b.store.add([]store.Popped{b.claimOf(t, "p", 0, "1")})
 		out := b.start(t.Context(), wildcard(wire.PopQuery{Batch: 2, Wait: true, Timeout: 30 * time.Second, Group: "g"}))
@@ -316,7 +317,7 @@ func TestMinPopWaitEndsWhenTheBatchIsFull(t *testing.T) {
 func TestMinPopWaitEndsAtTheDeadline(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setup(t, deliver.Config{})
+		b := setup(t, config.Flow{})
 		b.store.minWait = 60_000
 		b.store.add([]store.Popped{b.claimOf(t, "p", 0, "1")})
 		a := <-b.start(t.Context(), wildcard(wire.PopQuery{Batch: 10, Wait: true, Timeout: 2 * time.Second, Group: "g"}))
@@ -328,7 +329,7 @@ func TestMinPopWaitEndsAtTheDeadline(t *testing.T) {
 func TestMinPopWaitDoesNotDelayTheFirstContactOfAGroup(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setup(t, deliver.Config{})
+		b := setup(t, config.Flow{})
 		b.store.minWait = 60_000
 		out := b.start(t.Context(), wildcard(query(true, time.Second)))
 		require.Equal(t, 1, b.store.count("wildcard"), "it registers although nothing is pending")
@@ -339,7 +340,7 @@ func TestMinPopWaitDoesNotDelayTheFirstContactOfAGroup(t *testing.T) {
 func TestNowMeansTheDatabaseTimeOfTheFirstAttempt(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setup(t, deliver.Config{})
+		b := setup(t, config.Flow{})
 		req := deliver.Request{Tenant: tenant, Route: deliver.Specific, Queue: "q", Partition: "p", Query: query(true, 5*time.Second)}
 		req.Query.SubFrom = "now"
 		first := time.Now().Add(-time.Hour).UTC().Format(time.RFC3339Nano)

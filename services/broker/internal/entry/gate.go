@@ -28,7 +28,9 @@ func (e *ForbiddenError) Error() string { return "Insufficient permissions" }
 
 // Gate begins the calls of all front ends of one broker. It is safe for concurrent use.
 type Gate struct {
-	Memory *limits.Memory
+	Memory     *limits.Memory
+	Slots      *Slots
+	DigestKeys *DigestKeys
 	// TenantsConnect is true if tenants reach the broker directly, and not through a proxy that
 	// keeps them away from the state of the installation.
 	TenantsConnect bool

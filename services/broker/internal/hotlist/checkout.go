@@ -2,6 +2,7 @@ package hotlist
 
 import (
 	"cmp"
+	"context"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -219,7 +220,7 @@ func (c *Checkout) Return(results []Result) {
 	c.recordIDs(results)
 	if !slices.ContainsFunc(results, func(v Result) bool { return v.Kind <= TookAutoAck }) {
 		c.ring.emptyAt.Store(c.ring.queue.list.now())
-		c.ring.queue.list.metrics.emptyClaim()
+		c.ring.queue.list.metrics.emptyClaims.Add(context.Background(), 1)
 	}
 	slices.Reverse(c.taken) // so that restored slots keep their order
 	c.checkIn(results, false)

@@ -1,10 +1,8 @@
 package hotlist
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
-	"math"
 	"time"
 
 	"github.com/google/uuid"
@@ -12,14 +10,6 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/queues"
-)
-
-// Defaults of Config.
-const (
-	ReseedDefault        = 30 * time.Second
-	WindowBatchDefault   = 100
-	WaiterTimeoutDefault = 5 * time.Second
-	TopRingsDefault      = 10
 )
 
 // Intervals and limits.
@@ -49,6 +39,11 @@ const (
 	MaxPages      = 200
 	MaxPartitions = PageSize * MaxPages
 
+	// waiterTimeout is how long after an empty checkout the group is assumed to have a waiting pop.
+	// It must exceed the longest interval between two polls of a parked pop.
+	waiterTimeout = 5 * time.Second
+	topRings      = 10 // rings in the debug log
+
 	tickMin         = 5 * time.Millisecond  // shortest pause between two ticks of the wheel
 	revisitMin      = 50 * time.Millisecond // shortest park of a partition that may have hidden messages
 	visibilitySlack = 2*Grace + time.Second // margin after a deferral until no message can be hidden
@@ -56,7 +51,7 @@ const (
 	rescanPause     = 50 * time.Millisecond // shortest pause between two rescans of a ring
 	rescanShare     = 4                     // a requested rescan waits this multiple of the last one's duration
 	periodicShare   = 20                    // periodic rescans are this multiple of their duration apart
-	stretchMax      = 10                    // but at most this multiple of Config.Reseed
+	stretchMax      = 10                    // but at most this multiple of QUEEN_HOTLIST_RESEED_MS
 	maxRescans      = 2                     // concurrent background rescans
 	watchBatch      = 256                   // rings per watch query
 	watchLimit      = 5000                  // partitions per ring and watch query
@@ -70,26 +65,6 @@ const (
 
 // limits bounds rescans and tables. Tests use smaller values.
 type limits struct{ page, pages, partitions int }
-
-// Config tunes a List. Zero values take the defaults.
-type Config struct {
-	Reseed time.Duration // interval between rescans of a ring
-	// IdleSweep is how long unused queues and rings are kept. 0 keeps them forever.
-	IdleSweep   time.Duration
-	WindowBatch int // pending messages that end a partition's window early
-	// WaiterTimeout is how long after an empty checkout the group is assumed to have a waiting pop.
-	// It must exceed the longest interval between two polls of a parked pop.
-	WaiterTimeout time.Duration
-	TopRings      int // number of rings in the debug log
-}
-
-func (c Config) withDefaults() Config {
-	c.Reseed = cmp.Or(c.Reseed, ReseedDefault)
-	c.WindowBatch = min(cmp.Or(c.WindowBatch, WindowBatchDefault), math.MaxInt32)
-	c.WaiterTimeout = cmp.Or(c.WaiterTimeout, WaiterTimeoutDefault)
-	c.TopRings = cmp.Or(c.TopRings, TopRingsDefault)
-	return c
-}
 
 // Store is the part of the store that the list reads. DB implements it.
 type Store interface {

@@ -14,6 +14,8 @@ import (
 
 	"github.com/queenmq/queen/pkg/logtest"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/brokertest"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/queues"
 )
 
@@ -30,13 +32,12 @@ type fixture struct {
 	clock time.Time
 }
 
-func setup(t testing.TB, cfg Config) *fixture {
+func setup(t testing.TB, cfg config.Hotlist) *fixture {
 	b := &fixture{t: t, store: &fakeStore{settings: map[string]store.QueueSettings{}, partitions: map[string][]store.PartitionRef{}}, waker: &fakeWaker{}}
 	b.clock = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	l, err := New(cfg, Deps{
+	l := New(withDefaults(cfg), Deps{
 		Store: b.store, Settings: queues.NewSettings(queues.SettingsConfig{Now: b.now}, b.store), Waker: b.waker, Meter: noop.Meter{}, Logger: logtest.New(t), Now: b.now,
 	})
-	require.NoError(t, err)
 	b.List = l
 	return b
 }
@@ -284,4 +285,13 @@ func (w *fakeWaker) take() []string {
 	partitions := w.partitions
 	w.partitions = nil
 	return partitions
+}
+
+var rescanEvery = brokertest.Defaults(config.Hotlist{}).Reseed
+
+// withDefaults leaves the idle sweep off unless cfg has it.
+func withDefaults(cfg config.Hotlist) config.Hotlist {
+	all := brokertest.Defaults(cfg)
+	all.IdleSweep = cfg.IdleSweep
+	return all
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/config"
 )
 
 func TestAHeldPartitionBecomesReadyWhenItsHoldEnds(t *testing.T) {
@@ -37,7 +38,7 @@ func TestAHeldPartitionBecomesReadyWhenItsHoldEnds(t *testing.T) {
 	} {
 		t.Run(source, func(t *testing.T) {
 			t.Parallel()
-			b := setup(t, Config{})
+			b := setup(t, config.Hotlist{})
 			b.reseed()
 			learn(b)
 			b.Mark(tenant, "q", "p", 1)
@@ -63,7 +64,7 @@ func TestAHaltedPartitionStaysParkedUntilItIsReleased(t *testing.T) {
 	} {
 		t.Run(by, func(t *testing.T) {
 			t.Parallel()
-			b := setup(t, Config{WindowBatch: 2})
+			b := setup(t, config.Hotlist{WindowBatch: 2})
 			b.store.settings["q"] = store.QueueSettings{WindowBuffer: 1}
 			b.reseed()
 			b.Hold(tenant, "q", "p", "g", -1)
@@ -79,7 +80,7 @@ func TestAHaltedPartitionStaysParkedUntilItIsReleased(t *testing.T) {
 
 func TestAHoldDuringACheckoutIsConfirmedByAnotherClaim(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := setup(t, config.Hotlist{})
 	b.store.list("p")
 	b.reseed()
 	c := b.take(1)
@@ -90,7 +91,7 @@ func TestAHoldDuringACheckoutIsConfirmedByAnotherClaim(t *testing.T) {
 
 func TestAResumeEndsThePauseOfTheRing(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := setup(t, config.Hotlist{})
 	b.reseed()
 	b.store.paused = time.Hour
 	require.NoError(t, b.poll())
@@ -101,7 +102,7 @@ func TestAResumeEndsThePauseOfTheRing(t *testing.T) {
 
 func TestTheWatchQuerySparesTheSearchOfManyHeldPartitions(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := setup(t, config.Hotlist{})
 	b.reseed()
 	for i := range ManyHeld {
 		require.False(t, b.SparesSearch(tenant, "q", "g"))

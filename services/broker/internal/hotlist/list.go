@@ -1,7 +1,6 @@
 package hotlist
 
 import (
-	"fmt"
 	"hash/maphash"
 	"strings"
 	"sync"
@@ -9,6 +8,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/services/broker/internal/config"
 )
 
 // key identifies a queue.
@@ -20,7 +21,7 @@ type key struct {
 // List is the hot list of one broker. It is safe for concurrent use, and a nil List stores nothing.
 // The wheel and background rescans need Run to be running. The owner polls with Watch and RunLeaseCheck.
 type List struct {
-	cfg     Config
+	cfg     config.Hotlist
 	deps    Deps
 	limits  limits
 	start   time.Time
@@ -49,21 +50,18 @@ type List struct {
 	nextTick atomic.Int64 // time of the next tick, or 0 if none is scheduled
 }
 
-// New builds an empty List. It fails only when an instrument cannot be created.
-func New(cfg Config, deps Deps) (*List, error) {
+// New builds an empty List.
+func New(cfg config.Hotlist, deps Deps) *List {
 	if deps.Now == nil {
 		deps.Now = time.Now
 	}
 	l := &List{
-		cfg: cfg.withDefaults(), deps: deps, limits: limits{PageSize, MaxPages, MaxPartitions}, start: deps.Now(), seed: maphash.MakeSeed(),
+		cfg: cfg, deps: deps, limits: limits{PageSize, MaxPages, MaxPartitions}, start: deps.Now(), seed: maphash.MakeSeed(),
 		queues: make(map[key]*queue), serial: make(map[uint32]*queue),
 		timerKick: make(chan struct{}, 1), rescanKick: make(chan struct{}, 1), leaseChecks: leaseChecks{kick: make(chan struct{}, 1)},
 	}
-	var err error
-	if l.metrics, err = newMetrics(deps.Meter, l); err != nil {
-		return nil, fmt.Errorf("create hot list metrics: %w", err)
-	}
-	return l, nil
+	l.metrics = newMetrics(deps.Meter, l)
+	return l
 }
 
 // now returns the nanoseconds since the list was created. It is never 0, which means unset.
@@ -280,7 +278,7 @@ func (l *List) DropGroup(tenant uuid.UUID, queue, group string) {
 // DropUnused removes the ring of a group whose claims now go to another broker. It would otherwise fill up
 // with partitions that are long drained.
 func (l *List) DropUnused(tenant uuid.UUID, queue, group string) {
-	if r := l.ring(tenant, queue, group); r != nil && l.now()-max(r.checkoutAt.Load(), r.createdAt) > int64(l.cfg.WaiterTimeout) {
+	if r := l.ring(tenant, queue, group); r != nil && l.now()-max(r.checkoutAt.Load(), r.createdAt) > int64(waiterTimeout) {
 		r.queue.dropGroup(group)
 	}
 }

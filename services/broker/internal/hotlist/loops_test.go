@@ -16,16 +16,16 @@ import (
 
 	"github.com/queenmq/queen/pkg/logtest"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/queues"
 )
 
 // live runs a test in a synctest bubble, with the list's background loops running.
-func live(t *testing.T, cfg Config, test func(t *testing.T, b *fixture)) {
+func live(t *testing.T, cfg config.Hotlist, test func(t *testing.T, b *fixture)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		b := &fixture{t: t, store: &fakeStore{settings: map[string]store.QueueSettings{}, partitions: map[string][]store.PartitionRef{}, recent: map[string][]store.PartitionRef{}}, waker: &fakeWaker{woken: make(chan struct{}, 1)}}
-		l, err := New(cfg, Deps{Store: b.store, Settings: queues.NewSettings(queues.SettingsConfig{}, b.store), Waker: b.waker, Meter: noop.Meter{}, Logger: logtest.New(t)})
-		require.NoError(t, err)
+		l := New(withDefaults(cfg), Deps{Store: b.store, Settings: queues.NewSettings(queues.SettingsConfig{}, b.store), Waker: b.waker, Meter: noop.Meter{}, Logger: logtest.New(t)})
 		b.List = l
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
@@ -65,7 +65,7 @@ func TestLostHintCostsAtMostTwoSeconds(t *testing.T) {
 	for _, offset := range []time.Duration{0, 100 * time.Millisecond, 500 * time.Millisecond, 999 * time.Millisecond} {
 		t.Run(fmt.Sprint(offset), func(t *testing.T) {
 			t.Parallel()
-			live(t, Config{}, func(t *testing.T, b *fixture) {
+			live(t, config.Hotlist{}, func(t *testing.T, b *fixture) {
 				_, state := b.ask()
 				require.Equal(t, Empty, state)
 				time.Sleep(3*time.Second + offset)
@@ -81,7 +81,7 @@ func TestLostHintCostsAtMostTwoSeconds(t *testing.T) {
 
 func TestAllRingsShareOneWatchQueryPerSecond(t *testing.T) {
 	t.Parallel()
-	live(t, Config{}, func(t *testing.T, b *fixture) {
+	live(t, config.Hotlist{}, func(t *testing.T, b *fixture) {
 		for i := range 20 {
 			require.NoError(t, b.Reseed(t.Context(), tenant, fmt.Sprint("queue-", i), "g"))
 		}
@@ -99,18 +99,18 @@ func TestAllRingsShareOneWatchQueryPerSecond(t *testing.T) {
 
 func TestFullRescanRunsEveryThirtySeconds(t *testing.T) {
 	t.Parallel()
-	live(t, Config{}, func(t *testing.T, b *fixture) {
+	live(t, config.Hotlist{}, func(t *testing.T, b *fixture) {
 		b.ask()
 		time.Sleep(40 * time.Second) // the watch query does not return the partition below
 		b.store.list("p")
-		require.LessOrEqual(t, b.wait(), ReseedDefault+RescanTick)
+		require.LessOrEqual(t, b.wait(), rescanEvery+RescanTick)
 	})
 }
 
 func TestWatchOverflowTriggersARescan(t *testing.T) {
 	t.Parallel()
 	for written, want := range map[int]state{watchLimit - 1: idle, watchLimit: ready} {
-		live(t, Config{Reseed: 1000 * time.Hour}, func(t *testing.T, b *fixture) {
+		live(t, config.Hotlist{Reseed: 1000 * time.Hour}, func(t *testing.T, b *fixture) {
 			b.ask()
 			b.store.list("p")
 			b.store.mu.Lock()
@@ -126,7 +126,7 @@ func TestWatchOverflowTriggersARescan(t *testing.T) {
 
 func TestWatchReadsFurtherBackAfterAFailure(t *testing.T) {
 	t.Parallel()
-	live(t, Config{}, func(t *testing.T, b *fixture) {
+	live(t, config.Hotlist{}, func(t *testing.T, b *fixture) {
 		step := func(err error, n int) {
 			b.store.mu.Lock()
 			b.store.err = err
@@ -152,7 +152,7 @@ func TestWatchReadsFurtherBackAfterAFailure(t *testing.T) {
 
 func TestLockedPartitionIsRetriedSoon(t *testing.T) {
 	t.Parallel()
-	live(t, Config{}, func(t *testing.T, b *fixture) {
+	live(t, config.Hotlist{}, func(t *testing.T, b *fixture) {
 		for range 20 {
 			b.push(1)
 			<-b.waker.woken
@@ -170,7 +170,7 @@ func TestLockedPartitionIsRetriedSoon(t *testing.T) {
 
 func TestAckFreesAPartitionImmediately(t *testing.T) {
 	t.Parallel()
-	live(t, Config{}, func(t *testing.T, b *fixture) {
+	live(t, config.Hotlist{}, func(t *testing.T, b *fixture) {
 		b.push(1)
 		<-b.waker.woken
 		b.taken(8)
@@ -223,7 +223,7 @@ func TestReturnedPartitionsWakeAnotherPop(t *testing.T) {
 
 func TestCheckoutIsFairAndStopsWhenTheBatchIsCovered(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := setup(t, config.Hotlist{})
 	b.reseed()
 	for _, partition := range []string{"a", "b", "c", "d"} {
 		b.Mark(tenant, "q", partition, 10)
@@ -254,7 +254,7 @@ func TestCheckoutIsFairAndStopsWhenTheBatchIsCovered(t *testing.T) {
 
 func TestRunSweepsReportsAndReloadsSettings(t *testing.T) {
 	t.Parallel()
-	live(t, Config{IdleSweep: time.Minute}, func(t *testing.T, b *fixture) {
+	live(t, config.Hotlist{IdleSweep: time.Minute}, func(t *testing.T, b *fixture) {
 		require.NoError(t, b.Reseed(t.Context(), tenant, "other", "g"))
 		for range 200 {
 			b.ask()
@@ -276,8 +276,7 @@ func TestPushersAndPoppersInParallel(t *testing.T) {
 	t.Parallel()
 	const pushers, poppers, perPusher, partitions = 4, 4, 500, 40
 	db := &sharedDatabase{left: map[string]int{}}
-	l, err := New(Config{IdleSweep: 20 * time.Millisecond, Reseed: time.Second}, Deps{Store: db, Settings: queues.NewSettings(queues.SettingsConfig{}, db), Waker: noopWaker{}, Meter: noop.Meter{}, Logger: logtest.New(t)})
-	require.NoError(t, err)
+	l := New(withDefaults(config.Hotlist{IdleSweep: 20 * time.Millisecond, Reseed: time.Second}), Deps{Store: db, Settings: queues.NewSettings(queues.SettingsConfig{}, db), Waker: noopWaker{}, Meter: noop.Meter{}, Logger: logtest.New(t)})
 	ctx, cancel := context.WithCancel(t.Context())
 	var background, work sync.WaitGroup
 	background.Go(func() { _ = l.Run(ctx) })
@@ -384,7 +383,7 @@ func (d *sharedDatabase) HotlistWatchExcept(context.Context, []store.HotlistRing
 // A caller that expects new messages can run the watch query without waiting for its tick.
 func TestPollRunsTheWatchQueryImmediately(t *testing.T) {
 	t.Parallel()
-	live(t, Config{}, func(t *testing.T, b *fixture) {
+	live(t, config.Hotlist{}, func(t *testing.T, b *fixture) {
 		time.Sleep(10 * time.Second)
 		require.NoError(t, b.poll())
 		b.store.mu.Lock()

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/config"
 )
 
 const manyPartitions = 100_000
@@ -38,7 +39,7 @@ func manyRefs(n int) []store.PartitionRef {
 // TestMemoryPerPartition measures the memory of 100,000 partitions with known ids, for one group
 // and for two. It is not parallel, because other tests would allocate during the measurement.
 func TestMemoryPerPartition(t *testing.T) {
-	b := setup(t, Config{})
+	b := setup(t, config.Hotlist{})
 	b.store.partitions["q/g"] = manyRefs(manyPartitions)
 	b.store.partitions["q/h"] = b.store.partitions["q/g"]
 
@@ -82,7 +83,7 @@ func cpu(b *testing.B) (stop func()) {
 func BenchmarkCheckoutReturn(b *testing.B) {
 	for _, partitions := range []int{100, manyPartitions} {
 		b.Run(fmt.Sprint(partitions), func(b *testing.B) {
-			l := setup(b, Config{})
+			l := setup(b, config.Hotlist{})
 			refs := manyRefs(partitions)
 			l.store.partitions["q/g"] = refs
 			l.reseed()
@@ -120,7 +121,7 @@ func (b *fixture) drainIDs(refs []store.PartitionRef) {
 }
 
 func BenchmarkMark(b *testing.B) {
-	l := setup(b, Config{})
+	l := setup(b, config.Hotlist{})
 	refs := manyRefs(manyPartitions)
 	l.store.partitions["q/g"] = refs
 	l.reseed()
@@ -145,7 +146,7 @@ func (noopWaker) Free(uuid.UUID, string, string) {}
 
 // BenchmarkPromote leases and releases one partition.
 func BenchmarkPromote(b *testing.B) {
-	l := setup(b, Config{})
+	l := setup(b, config.Hotlist{})
 	refs := manyRefs(manyPartitions)
 	l.store.partitions["q/g"] = refs
 	l.reseed()
@@ -168,7 +169,7 @@ func BenchmarkReseed(b *testing.B) {
 	b.ReportAllocs()
 	defer cpu(b)()
 	for b.Loop() {
-		l := setup(b, Config{})
+		l := setup(b, config.Hotlist{})
 		l.store.partitions["q/g"] = refs
 		l.reseed()
 	}

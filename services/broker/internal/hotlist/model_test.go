@@ -11,6 +11,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/config"
 )
 
 // partition models a partition in the database, with one group's cursor.
@@ -231,7 +232,7 @@ func TestAllPartitionsAreServedAfterARescan(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			rapid.Check(t, func(rt *rapid.T) {
-				b := setup(t, Config{WindowBatch: 5})
+				b := setup(t, config.Hotlist{WindowBatch: 5})
 				b.store.settings["q"] = settings
 				b.reseed()
 				m := &machine{database: &database{fixture: b, settings: settings, partitions: map[string]*partition{}}}

@@ -7,6 +7,8 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/services/broker/internal/config"
 )
 
 func TestOnlyTheRingsOfChangedQueuesAreWatched(t *testing.T) {
@@ -29,7 +31,7 @@ func TestOnlyTheRingsOfChangedQueuesAreWatched(t *testing.T) {
 
 func TestTheRescansOfQuietRingsShareStatements(t *testing.T) {
 	t.Parallel()
-	live(t, Config{}, func(t *testing.T, b *fixture) {
+	live(t, config.Hotlist{}, func(t *testing.T, b *fixture) {
 		const rings = 1000
 		for i := range rings {
 			require.NoError(t, b.Reseed(t.Context(), tenant, strconv.Itoa(i), "g"))
@@ -38,7 +40,7 @@ func TestTheRescansOfQuietRingsShareStatements(t *testing.T) {
 		b.store.mu.Lock()
 		b.store.pages = 0
 		b.store.mu.Unlock()
-		for range 2 * ReseedDefault / time.Second {
+		for range 2 * rescanEvery / time.Second {
 			for i := range rings {
 				require.Equal(t, Empty, b.Peek(tenant, strconv.Itoa(i), "g"))
 			}

@@ -53,7 +53,7 @@ func (l *List) report(ctx context.Context) {
 	}
 	rings := l.rings()
 	slices.SortFunc(rings, func(a, b *ring) int { return cmp.Compare(b.ready.Load(), a.ready.Load()) })
-	for _, r := range rings[:min(len(rings), l.cfg.TopRings)] {
+	for _, r := range rings[:min(len(rings), topRings)] {
 		n := r.counts()
 		l.deps.Logger.DebugContext(ctx, "ring", slog.String(logging.KeyComponent, component),
 			slog.String(logging.KeyTenant, r.queue.tenant.String()), slog.String(logging.KeyQueue, r.queue.queue),

@@ -34,7 +34,7 @@ type rescanState struct {
 	ended     int64
 	retryAt   int64 // earliest time of the next pass after a failure
 	failed    int   // consecutive failed passes
-	// stretched is the interval after the last pass, if the one before took too long for Config.Reseed.
+	// stretched is the interval after the last pass, if the one before took too long for QUEEN_HOTLIST_RESEED_MS.
 	stretched time.Duration
 
 	// Passes are numbered, so that all callers that arrive before a pass starts can share it.

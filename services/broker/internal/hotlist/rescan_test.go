@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/config"
 )
 
 var errDown = errors.New("down")
@@ -54,7 +55,7 @@ func (b *fixture) drainAll() (partitions []string) {
 // group without a ring goes to SQL, and the rescan reads its partitions in pages.
 func TestOnlyReseedCreatesARing(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := setup(t, config.Hotlist{})
 	b.push(1)
 	_, state := b.ask()
 	require.Equal(t, Unknown, state)
@@ -76,7 +77,7 @@ func TestRescanResumesAfterReachingALimit(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := setup(t, Config{})
+			b := setup(t, config.Hotlist{})
 			b.limits = limits
 			b.store.list(names(100)...)
 			served := map[string]bool{}
@@ -98,7 +99,7 @@ func TestRescanResumesAfterReachingALimit(t *testing.T) {
 
 func TestFullTableRejectsPartitionsAndRequestsARescan(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := setup(t, config.Hotlist{})
 	b.limits = limits{page: 10, pages: 200, partitions: 4}
 	b.reseed()
 	for _, partition := range names(4) {
@@ -115,7 +116,7 @@ func TestFullTableRejectsPartitionsAndRequestsARescan(t *testing.T) {
 
 func TestSignalsDuringARescanAreNotLost(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := setup(t, config.Hotlist{})
 	b.store.onPage = func(uuid.UUID) { b.push(1) } // runs after the ring is created and before the page is read
 	b.reseed()
 	partitions, state := b.ask()
@@ -125,7 +126,7 @@ func TestSignalsDuringARescanAreNotLost(t *testing.T) {
 
 func TestCheckoutSeesARescanThatEndsConcurrently(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := setup(t, config.Hotlist{})
 	r := b.ensure(tenant, "q", "g")
 	r.used.Store(false)
 	r.rescan.mu.Lock() // blocks the checkout in rescanState.cold
@@ -142,7 +143,7 @@ func TestCheckoutSeesARescanThatEndsConcurrently(t *testing.T) {
 
 func TestColdUntilTheFirstRescanAndWhenAPartitionIsNotKnown(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := setup(t, config.Hotlist{})
 	state := func() State { _, s := b.ask(); return s }
 	b.store.err = errDown
 	require.ErrorIs(t, b.Reseed(t.Context(), tenant, "q", "g"), errDown)
@@ -169,13 +170,13 @@ func TestColdUntilTheFirstRescanAndWhenAPartitionIsNotKnown(t *testing.T) {
 	require.Equal(t, Served, state(), "a cold ring still serves known partitions")
 	b.drainAll()
 	b.reseed()
-	b.advance(3 * ReseedDefault)
+	b.advance(3 * rescanEvery)
 	require.Equal(t, Cold, state(), "an inactive ring is not rescanned")
 }
 
 func TestReseedsThatWaitShareOnePass(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := setup(t, config.Hotlist{})
 	entered, leave := make(chan struct{}), make(chan struct{})
 	var pages atomic.Int32
 	b.store.onPage = func(uuid.UUID) {
@@ -201,7 +202,7 @@ func TestReseedsThatWaitShareOnePass(t *testing.T) {
 
 func TestCancelledRescanIsRepeatedWithoutBackoff(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := setup(t, config.Hotlist{})
 	ctx, cancel := context.WithCancel(t.Context())
 	b.store.onPage = func(uuid.UUID) { cancel() }
 	require.ErrorIs(t, b.Reseed(ctx, tenant, "q", "g"), context.Canceled)
@@ -215,15 +216,15 @@ func TestCancelledRescanIsRepeatedWithoutBackoff(t *testing.T) {
 
 func TestFailedRescansBackOff(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := setup(t, config.Hotlist{})
 	b.reseed()
 	b.ask()
 	b.store.err = errDown
-	b.advance(ReseedDefault)
+	b.advance(rescanEvery)
 	b.rescanDue(t.Context())
 	w := &b.ringOf().rescan
 	require.Equal(t, 1, w.failed)
-	require.Greater(t, w.due(ReseedDefault), b.List.now())
+	require.Greater(t, w.due(rescanEvery), b.List.now())
 	before := b.store.pages
 	b.rescanDue(t.Context())
 	require.Equal(t, before, b.store.pages)
@@ -236,7 +237,7 @@ func TestFailedRescansBackOff(t *testing.T) {
 
 func TestAdmissionIsTakenForEveryPage(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := setup(t, config.Hotlist{})
 	b.limits.page = 10
 	taken, given := 0, 0
 	b.deps.Admit = func(context.Context) (func(), error) {
@@ -262,7 +263,7 @@ func TestRescansOfRingsAreStaggered(t *testing.T) {
 	require.Equal(t, s(18), w.due(30*time.Second), "a requested pass waits four times the last duration")
 	w.ended, w.requested = s(35), false
 	require.Equal(t, s(62), w.due(30*time.Second), "a long pass is followed by an equal pause")
-	b := setup(t, Config{})
+	b := setup(t, config.Hotlist{})
 	phases := map[int64]bool{}
 	for _, group := range names(50) {
 		r := newRing(newQueue(b.List, key{tenant, "q"}, 1), group)
@@ -275,9 +276,9 @@ func TestRescansOfRingsAreStaggered(t *testing.T) {
 func TestSlowRescansAreRarer(t *testing.T) {
 	t.Parallel()
 	for cost, want := range map[time.Duration]time.Duration{
-		time.Second: ReseedDefault, 5 * time.Second: 100 * time.Second, 25 * time.Second: stretchMax * ReseedDefault,
+		time.Second: rescanEvery, 5 * time.Second: 100 * time.Second, 25 * time.Second: stretchMax * rescanEvery,
 	} {
-		b := setup(t, Config{})
+		b := setup(t, config.Hotlist{})
 		var began []int64
 		b.store.onPage = func(uuid.UUID) {
 			began = append(began, b.List.now())
@@ -292,7 +293,7 @@ func TestSlowRescansAreRarer(t *testing.T) {
 			b.rescanDue(t.Context())
 		}
 		require.Equal(t, want, time.Duration(began[4]-began[3]), "rescans of %v", cost)
-		b.advance(lookAhead(ReseedDefault) + time.Second)
+		b.advance(lookAhead(rescanEvery) + time.Second)
 		_, state := b.ask()
 		require.Equal(t, Cold, state, "nothing has looked for lost hints meanwhile")
 	}
@@ -300,9 +301,9 @@ func TestSlowRescansAreRarer(t *testing.T) {
 
 func TestOnlyActiveRingsAreRescanned(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := setup(t, config.Hotlist{})
 	b.reseed()
-	b.advance(2 * ReseedDefault)
+	b.advance(2 * rescanEvery)
 	b.rescanDue(t.Context())
 	require.Equal(t, 1, b.store.pages)
 	b.ask()
@@ -342,7 +343,7 @@ func TestDroppedRingIgnoresLateCheckIns(t *testing.T) {
 
 func TestRescanOfADroppedRingChangesNothing(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := setup(t, config.Hotlist{})
 	b.store.list(names(10)...)
 	b.store.onPage = func(uuid.UUID) { b.DropQueue(tenant, "q") }
 	b.reseed()
@@ -379,7 +380,7 @@ func TestSweepDropsUnusedRingsAndQueues(t *testing.T) {
 
 func TestSweepFreesTheNumbersOfIdlePartitions(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := setup(t, config.Hotlist{})
 	b.store.list(names(5000)...)
 	b.reseed()
 	require.Len(t, b.drainAll(), 5000)
@@ -438,11 +439,11 @@ func TestNilListRemembersNothing(t *testing.T) {
 
 func TestWatchMarksRecentlyWrittenPartitions(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := setup(t, config.Hotlist{})
 	b.reseed()
 	require.NoError(t, b.poll())
 	require.Len(t, b.store.watches, 1, "a new ring is assumed to have a waiter")
-	b.advance(WaiterTimeoutDefault + 1)
+	b.advance(waiterTimeout + 1)
 	b.store.recent = map[string][]store.PartitionRef{"q/g": {{ID: idOf("p"), Name: "p"}}}
 	require.NoError(t, b.poll())
 	require.Len(t, b.store.watches, 1, "no pop is waiting")
@@ -450,10 +451,10 @@ func TestWatchMarksRecentlyWrittenPartitions(t *testing.T) {
 	_, state := b.ask()
 	require.Equal(t, Empty, state)
 	require.NoError(t, b.poll())
-	require.Equal(t, []time.Duration{WaiterTimeoutDefault + 1 + WatchSpan - WatchTick}, b.store.watches, "the query covers the missed runs")
+	require.Equal(t, []time.Duration{waiterTimeout + 1 + WatchSpan - WatchTick}, b.store.watches, "the query covers the missed runs")
 	require.Equal(t, []string{"p"}, b.waker.take())
 	require.Equal(t, ready, b.stateOf("p"))
-	b.advance(WaiterTimeoutDefault + 1)
+	b.advance(waiterTimeout + 1)
 	require.NoError(t, b.poll())
 	require.Len(t, b.store.watches, 1, "the waiter has timed out")
 }
@@ -493,7 +494,7 @@ func TestRepairUnparksLeasedPartitions(t *testing.T) {
 
 func TestRepairWithoutARingDoesNothing(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := setup(t, config.Hotlist{})
 	require.NoError(t, b.Repair(t.Context(), tenant, "q", "g"))
 	b.reseed()
 	pages := b.store.pages

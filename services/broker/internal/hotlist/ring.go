@@ -89,13 +89,13 @@ func (r *ring) promote(partition int32, now int64, o *deferral, lease LeaseTag) 
 // active reports whether the ring has had a checkout recently.
 func (r *ring) active(now int64) bool {
 	at := r.checkoutAt.Load()
-	return at != 0 && now-at <= int64(max(r.queue.list.cfg.Reseed, r.queue.list.cfg.WaiterTimeout))
+	return at != 0 && now-at <= int64(max(r.queue.list.cfg.Reseed, waiterTimeout))
 }
 
 // hasWaiters reports whether a pop that found nothing is assumed to be still waiting.
 func (r *ring) hasWaiters(now int64) bool {
 	at := r.emptyAt.Load()
-	return at != 0 && now-at <= int64(r.queue.list.cfg.WaiterTimeout)
+	return at != 0 && now-at <= int64(waiterTimeout)
 }
 
 // age returns how long the oldest ready partition has been waiting.

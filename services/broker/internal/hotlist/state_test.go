@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/queues"
 )
 
@@ -24,7 +25,7 @@ var (
 )
 
 func setupQueue(t testing.TB, s store.QueueSettings) *fixture {
-	b := setup(t, Config{})
+	b := setup(t, config.Hotlist{})
 	b.store.settings["q"] = s
 	b.reseed()
 	return b

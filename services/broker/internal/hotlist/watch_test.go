@@ -7,11 +7,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/config"
 )
 
 func TestCursorMoveTriggersOneRepair(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := setup(t, config.Hotlist{})
 	for _, c := range []struct {
 		moved     time.Time
 		rescanned bool
@@ -26,7 +27,7 @@ func TestCursorMoveTriggersOneRepair(t *testing.T) {
 func TestRingIsDroppedWhenItsGroupIsRecreated(t *testing.T) {
 	t.Parallel()
 	for age, kept := range map[time.Duration]bool{time.Second: true, time.Second - 1: false, -time.Hour: true} {
-		b := setup(t, Config{})
+		b := setup(t, config.Hotlist{})
 		b.reseed()
 		b.advance(time.Second)
 		b.store.age = age
@@ -37,7 +38,7 @@ func TestRingIsDroppedWhenItsGroupIsRecreated(t *testing.T) {
 
 func TestTheWatchQueryGetsTheRecentPushesOfThisBroker(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := setup(t, config.Hotlist{})
 	b.Stored(store.KnownPush{LastOffset: 1})
 	b.advance(WatchSpan)
 	b.Stored(store.KnownPush{LastOffset: 2})

@@ -14,14 +14,14 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/httpapi/routes"
+	"github.com/queenmq/queen/services/broker/internal/features/reports"
 )
 
 // readers is a fake that returns its arguments as the result.
 type readers struct{ otherReaders }
 
 // otherReaders supplies the methods that no test calls.
-type otherReaders interface{ routes.Analytics }
+type otherReaders interface{ reports.Analytics }
 
 func told(reader string, asked any) (store.RawJSON, error) {
 	return json.Marshal(map[string]any{"reader": reader, "asked": asked})
@@ -109,7 +109,7 @@ const zeroTenant = `"_tenant":"00000000-0000-0000-0000-000000000000"`
 
 func setupReaders(t *testing.T) *bundle {
 	t.Helper()
-	return setup(t, func(d *parts) { d.routes.Analytics = readers{} })
+	return setup(t, func(d *parts) { d.reports.Analytics = readers{} })
 }
 
 func TestAnalyticsQueriesBecomeFilters(t *testing.T) {

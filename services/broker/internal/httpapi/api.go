@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"fmt"
 	"log/slog"
 	"net/http"
 	"strings"
@@ -15,10 +14,12 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/core"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/web"
 )
 
@@ -41,6 +42,8 @@ type Config struct {
 	Addr string
 	// FastPath lets package fastpath serve connections that only push, pop and acknowledge.
 	FastPath bool
+	// PropagateTrace copies the trace context of a push or a transaction into the headers of its items.
+	PropagateTrace bool
 	// BodyTimeout and StallTimeout are passed to BodyReader and listener.Config.
 	BodyTimeout, StallTimeout time.Duration
 	// PopDefaults supplies the parameters that a pop omits.
@@ -49,9 +52,12 @@ type Config struct {
 
 // Deps holds the dependencies of an API.
 type Deps struct {
-	Auth      *auth.Authenticator
-	Gate      *entry.Gate
-	Dashboard web.Dashboard // nil if it is switched off
+	Auth     *auth.Authenticator
+	Gate     *entry.Gate
+	Messages *core.Messages
+	// PopMaintenance reports whether the operator has paused pops.
+	PopMaintenance func() bool
+	Dashboard      web.Dashboard // nil if it is switched off
 	// Replies is the buffer pool for response bodies. If it is nil, they are allocated.
 	Replies *deliver.BufferPool
 
@@ -68,38 +74,34 @@ type API struct {
 	Deps
 	Server *listener.Server
 
-	echo     *echo.Echo
-	routes   map[routeKey]*Route
-	bodies   BodyReader
-	pops     *lru.Cache[string, wire.Pop] // parsed pop queries, by query string
-	metrics  *metrics
-	warnings warnings
-	outage   rate.Sometimes
+	echo       *echo.Echo
+	routes     map[routeKey]*Route
+	bodies     BodyReader
+	pops       *lru.Cache[string, wire.Pop] // parsed pop queries, by query string
+	metrics    *metrics
+	warningLog *rate.Limiter
+	outage     rate.Sometimes
 }
 
-// New builds an API that has no routes yet. It fails only if a metric instrument cannot be created.
-func New(cfg Config, deps Deps) (a *API, err error) {
-	a = &API{
+// New builds an API with the routes of messages and of the caller's identity. Features add theirs.
+func New(cfg Config, deps Deps) *API {
+	a := &API{
 		Config: cfg, Deps: deps, echo: echo.New(), routes: map[routeKey]*Route{}, bodies: BodyReader{Timeout: cfg.BodyTimeout},
-		outage: rate.Sometimes{First: 1, Interval: outageLogInterval},
+		outage: rate.Sometimes{First: 1, Interval: outageLogInterval}, warningLog: rate.NewLimiter(rate.Every(warningLogInterval), warningLogBurst),
 	}
 	a.Server = listener.New(listener.Config{
 		Addr: cfg.Addr, Handler: a, TakesFastPath: a.takesFastPath, StallTimeout: cfg.StallTimeout, Log: deps.Log, Meter: deps.Meter,
 	})
-	if a.pops, err = lru.New[string, wire.Pop](keptQueries); err != nil {
-		return nil, fmt.Errorf("create the cache of pop queries: %w", err)
-	}
-	if a.warnings, err = newWarnings(deps.Meter); err != nil {
-		return nil, err
-	}
-	if a.metrics, err = newMetrics(deps.Meter, deps.Gate.Memory, a.Server); err != nil {
-		return nil, fmt.Errorf("create request metrics: %w", err)
-	}
+	a.pops, _ = lru.New[string, wire.Pop](keptQueries) // it fails only for a size below 1
+	a.metrics = newMetrics(deps.Meter, deps.Gate.Memory, a.Server)
 	if deps.Tracers != nil {
 		a.echo.Use(a.traced)
 	}
 	a.echo.Use(a.observe)
-	return a, nil
+	a.addMessageRoutes()
+	a.addAuthRoutes()
+	a.Read("/openapi.yaml", entry.ReadPublic, Describe).Size = limits.Precharged
+	return a
 }
 
 // ServeHTTP routes on the path as it was sent: an escaped slash inside a name

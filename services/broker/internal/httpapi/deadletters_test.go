@@ -15,7 +15,6 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/features/admin"
 	"github.com/queenmq/queen/services/broker/internal/features/browse"
-	"github.com/queenmq/queen/services/broker/internal/httpapi/routes"
 	"github.com/queenmq/queen/services/broker/internal/settle"
 )
 
@@ -132,8 +131,8 @@ func TestPurgeRepeatsUntilDone(t *testing.T) {
 
 // failingBrowser returns an error from every call.
 type failingBrowser struct {
-	routes.Browser
-	routes.Traces
+	browse.Browser
+	browse.Traces
 	err error
 }
 
@@ -168,7 +167,7 @@ func TestBrowseErrorStatuses(t *testing.T) {
 		{browse.ErrDecode, "GET", message, "", `{"error":"frame decode failed","code":"segment_corrupt"}`, 500},
 	} {
 		b := setup(t, func(d *parts) {
-			d.routes.Browser, d.routes.Traces = failingBrowser{err: c.err}, failingBrowser{err: c.err}
+			d.browse.Browser, d.browse.Traces = failingBrowser{err: c.err}, failingBrowser{err: c.err}
 		})
 		b.want(c.method, c.path, c.body, c.status, c.response)
 	}

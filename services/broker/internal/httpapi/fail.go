@@ -17,7 +17,6 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
 	"github.com/queenmq/queen/services/broker/internal/entry"
-	"github.com/queenmq/queen/services/broker/internal/features/admin"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/queues"
@@ -79,7 +78,7 @@ type errorBody struct {
 // fail writes the response for an error, and logs the error if the broker or the database caused
 // it.
 func (c *Exchange) fail(err error) {
-	if reported, ok := errors.AsType[*admin.ResultError](err); ok {
+	if reported, ok := errors.AsType[*entry.ResultError](err); ok {
 		_ = c.Respond(StatusOf(err), reported.Result)
 		return
 	}

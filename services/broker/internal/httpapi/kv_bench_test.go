@@ -17,6 +17,8 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/pgtest"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/brokertest"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/features/kv"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 )
@@ -54,11 +56,9 @@ func BenchmarkBatch(b *testing.B) {
 	db, err := pgdb.Open(b.Context(), cfg)
 	require.NoError(b, err)
 	b.Cleanup(db.Close)
-	gate, err := limits.NewQuotas(limits.QuotaConfig{}, limits.QuotaDeps{Store: store.New(db), Meter: noop.Meter{}, Logger: logtest.New(b)})
-	require.NoError(b, err)
-	keys, err := kv.New(kv.Config{}, kv.Deps{Store: store.New(db), Gate: gate, Meter: noop.Meter{}})
-	require.NoError(b, err)
-	s := setup(b, func(d *parts) { d.routes.Keys, d.MaxInflightBytes = keys, 64<<20 })
+	gate := brokertest.Quotas(limits.QuotaConfig{}, store.New(db), logtest.New(b))
+	keys := kv.New(brokertest.KV(config.KV{}), kv.Deps{Store: store.New(db), Gate: gate, Meter: noop.Meter{}})
+	s := setup(b, func(d *parts) { d.kv.Keys, d.MaxInflightBytes = keys, 64<<20 })
 	const clients = 32
 	s.client.Transport = &http.Transport{MaxIdleConnsPerHost: clients}
 	for _, size := range []int{1, 25} {

@@ -18,6 +18,8 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/pgtest"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/brokertest"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/features/kv"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 )
@@ -54,15 +56,12 @@ func setupKeys(t testing.TB, cfg limits.QuotaConfig) (*keysBundle, *failing) {
 	t.Helper()
 	b := &keysBundle{}
 	db := store.New(pgtest.New(t))
-	var err error
-	b.quotas, err = limits.NewQuotas(cfg, limits.QuotaDeps{Store: db, Meter: noop.Meter{}, Logger: logtest.New(t)})
-	require.NoError(t, err)
+	b.quotas = brokertest.Quotas(cfg, db, logtest.New(t))
 	require.NoError(t, b.quotas.Start(t.Context()))
 	faults := &failing{Store: db}
-	keys, err := kv.New(kv.Config{}, kv.Deps{Store: faults, Gate: b.quotas, Meter: noop.Meter{}})
-	require.NoError(t, err)
+	keys := kv.New(brokertest.KV(config.KV{}), kv.Deps{Store: faults, Gate: b.quotas, Meter: noop.Meter{}})
 	b.bundle = setup(t, func(d *parts) {
-		d.routes.Keys, d.routes.Switches, d.admin.Switches = keys, b.quotas, b.quotas
+		d.kv.Keys, d.adminRoutes.Switches, d.admin.Switches = keys, b.quotas, b.quotas
 	})
 	return b, faults
 }
@@ -353,9 +352,8 @@ func TestKeyDatabaseErrorStatuses(t *testing.T) {
 func TestUnreadableKeyResultsAreServerErrors(t *testing.T) {
 	t.Parallel()
 	for response, reason := range map[string]string{"": "kv_result_missing", "null": "kv_result_missing", `{"a":1}`: "kv_result_unreadable"} {
-		keys, err := kv.New(kv.Config{}, kv.Deps{Store: fixed(response), Gate: openGate{}, Meter: noop.Meter{}})
-		require.NoError(t, err)
-		b := &keysBundle{bundle: setup(t, func(d *parts) { d.routes.Keys = keys })}
+		keys := kv.New(brokertest.KV(config.KV{}), kv.Deps{Store: fixed(response), Gate: openGate{}, Meter: noop.Meter{}})
+		b := &keysBundle{bundle: setup(t, func(d *parts) { d.kv.Keys = keys })}
 		b.rejected("GET", "/api/v1/kv/n/k", "", 500, "kv_error", reason)
 	}
 }

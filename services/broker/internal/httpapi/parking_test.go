@@ -23,13 +23,13 @@ import (
 	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/brokertest"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/broker/internal/queues"
-	"github.com/queenmq/queen/services/broker/internal/round"
-	"github.com/queenmq/queen/services/broker/internal/round/roundtest"
 	"github.com/queenmq/queen/services/broker/internal/signal"
 )
 
@@ -68,18 +68,15 @@ type parking struct {
 func setupParking(t *testing.T, adjust ...func(*parts)) *parking {
 	t.Helper()
 	p := &parking{store: &claims{}, hub: signal.NewHub()}
-	gate, err := limits.NewAdmission(limits.AdmissionConfig{Slots: 6}, noop.Meter{})
-	require.NoError(t, err)
-	memo, err := queues.NewPartitions(16)
-	require.NoError(t, err)
+	gate := brokertest.Admission(limits.AdmissionConfig{Slots: 6})
+	memo := queues.NewPartitions(16)
 	reader, err := segment.NewReader(0)
 	require.NoError(t, err)
-	p.svc, err = deliver.New(deliver.Config{}, deliver.Deps{
+	p.svc = deliver.New(brokertest.Pops(config.Flow{}), deliver.Deps{
 		Store: p.store, Settings: queues.NewSettings(queues.SettingsConfig{}, p.store), Reader: reader, Admission: gate, Hub: p.hub,
-		Rounds:     roundtest.New(t, round.Config{}, gate, roundtest.Store{}),
+		Rounds:     brokertest.Rounds{}.New(gate, brokertest.RoundStore{}),
 		Partitions: memo, IDs: produce.NewIDs(), Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
 	})
-	require.NoError(t, err)
 	p.bundle = setup(t, append(adjust, func(d *parts) { d.messages.Pops = p.svc })...)
 	t.Cleanup(p.svc.Close)
 	return p

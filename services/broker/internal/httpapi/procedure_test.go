@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/features/admin"
+	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
@@ -20,7 +20,7 @@ func TestManagementCallsAreAdmitted(t *testing.T) {
 	var inside, most, admitted atomic.Int64
 	var raising sync.Mutex // protects the update of the peak, so that a lower value cannot replace a higher one
 	b := setup(t, func(d *parts) {
-		d.admin.Admit = func(context.Context) (func(), error) {
+		d.admit = func(context.Context) (func(), error) {
 			admitted.Add(1)
 			raising.Lock()
 			defer raising.Unlock()
@@ -41,14 +41,14 @@ func TestManagementCallsAreAdmitted(t *testing.T) {
 	for range calls {
 		work.Go(func() { b.want(http.MethodGet, "/api/v1/resources/queues", "", http.StatusOK, `{}`) })
 	}
-	for range admin.Slots {
+	for range entry.ManagementSlots {
 		<-arrived
 	}
 	require.Empty(t, arrived, "the others wait")
 	close(open)
 	work.Wait()
 	require.EqualValues(t, calls, admitted.Load())
-	require.EqualValues(t, admin.Slots, most.Load())
+	require.EqualValues(t, entry.ManagementSlots, most.Load())
 	require.Zero(t, inside.Load())
 }
 
@@ -56,9 +56,9 @@ func TestManagementCallsAreAdmitted(t *testing.T) {
 func TestManagementCallWithoutASlotReturnsPoolError(t *testing.T) {
 	t.Parallel()
 	b := setup(t, func(d *parts) {
-		d.admin.Admit = func(context.Context) (func(), error) { return nil, limits.ErrOverloaded }
+		d.admit = func(context.Context) (func(), error) { return nil, limits.ErrOverloaded }
 	})
-	for range 2 * admin.Slots { // a rejected call must release its slot
+	for range 2 * entry.ManagementSlots { // a rejected call must release its slot
 		b.want(http.MethodGet, "/api/v1/resources/queues", "", http.StatusServiceUnavailable,
 			`{"error":"pool","detail":"the connections of this broker to the database are busy"}`)
 	}

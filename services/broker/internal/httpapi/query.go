@@ -1,9 +1,13 @@
 package httpapi
 
 import (
+	"cmp"
+	"fmt"
 	"net/url"
+	"strconv"
 	"strings"
 
+	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/entry"
 )
@@ -42,4 +46,117 @@ func (c *Exchange) PopQuery() (wire.PopQuery, error) {
 	}
 	c.Warn(pop.Warnings)
 	return pop.Query, nil
+}
+
+// Page limits of the management routes.
+const (
+	PageLimitMax  = 1000
+	PageOffsetMax = 1<<31 - 1
+)
+
+// QueryHandler serves a route that has parameters. Their names have been checked; it reads
+// their values and then checks p.Err.
+type QueryHandler func(c *Exchange, p *wire.Fields) error
+
+// WithQuery reads the parameters for h, and reports the warnings with the response.
+func WithQuery(names *wire.Names, h QueryHandler) Handler {
+	return func(c *Exchange) error {
+		values, err := c.Query()
+		if err != nil {
+			return err
+		}
+		p := wire.ReadQuery(values, names)
+		if err := p.Err(); err != nil {
+			return err
+		}
+		c.Response().Before(func() { c.Warn(p.Warnings()) })
+		return h(c, p)
+	}
+}
+
+var (
+	noNames       = wire.NewNames()
+	strictlyEmpty = noNames.Strict()
+)
+
+// ignoringQuery serves a route without parameters, and reports those that were sent.
+func ignoringQuery(h Handler) Handler {
+	return func(c *Exchange) error {
+		if c.Request().URL.RawQuery == "" {
+			return h(c)
+		}
+		if values, err := c.Query(); err != nil {
+			c.Warn(wire.Warnings{"the query is malformed and is ignored"})
+		} else {
+			c.Warn(wire.ReadQuery(values, noNames).Warnings())
+		}
+		return h(c)
+	}
+}
+
+// RejectingQuery serves a route that deletes, seeks or replays. It rejects any parameter.
+func RejectingQuery(h Handler) Handler {
+	return WithQuery(strictlyEmpty, func(c *Exchange, _ *wire.Fields) error { return h(c) })
+}
+
+// PageToken reads the parameter after, the position where a page starts. It cannot be combined with
+// an offset.
+func PageToken(p *wire.Fields, offset int) string {
+	token := p.Text("after")
+	if problem := entry.TextProblem(token); problem != "" {
+		p.Reject("after", "%s", problem)
+	}
+	if token != "" && offset > 0 {
+		p.Reject("after", "and offset exclude each other")
+	}
+	return token
+}
+
+// PageBounds reads the parameters limit and offset.
+func PageBounds(p *wire.Fields, limit int) (size, offset int) {
+	return p.Limit("limit", limit, 1, PageLimitMax), p.Int("offset", 0, 0, PageOffsetMax)
+}
+
+// WholeLimit reads the limit of a route whose response cannot report truncation. If the limit is
+// too high, it adds a warning with the advice. The default is the maximum.
+func WholeLimit(p *wire.Fields, most int, advice string) int {
+	limit := p.Limit("limit", most, 1, most)
+	if p.Clamped("limit", most, 1, most+1) > most {
+		p.Warn(fmt.Sprintf("limit is cut to %d: %s", most, advice))
+	}
+	return limit
+}
+
+const (
+	// PageDefault is the page size of the lists of queues, partitions, groups and cursors.
+	PageDefault = 100
+	// BadToken rejects the parameter after.
+	BadToken = `must be the "next" of an earlier page`
+)
+
+// SortedPage reads the parameters limit and after and, if the list has several orders, sort. The
+// first order is the default.
+func SortedPage(p *wire.Fields, sorts ...string) store.SortedPage {
+	page := store.SortedPage{Limit: p.Limit("limit", PageDefault, 1, PageLimitMax)}
+	if len(sorts) > 0 {
+		page.Sort = cmp.Or(p.Word("sort", sorts...), sorts[0])
+	}
+	if token := PageToken(p, 0); token != "" {
+		rank, after, found := strings.Cut(token, ".")
+		n, err := strconv.ParseInt(rank, 10, 64)
+		if err != nil || !found {
+			p.Reject("after", BadToken)
+		}
+		page.Rank, page.After = n, after
+	}
+	return page
+}
+
+// NameFilter reads the parameter name, which holds part of a name.
+func NameFilter(p *wire.Fields) string {
+	text := p.Text("name")
+	if problem := entry.TextProblem(text); problem != "" {
+		p.Reject("name", "%s", problem)
+	}
+	return text
 }

@@ -7,6 +7,8 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
 )
 
@@ -56,4 +58,24 @@ func (c *Exchange) Result(body []byte, err error) error {
 		return err
 	}
 	return c.Respond(http.StatusOK, body)
+}
+
+// Extended returns the JSON object doc with the members of more appended.
+func Extended(doc store.RawJSON, more any) store.RawJSON {
+	members, err := json.Marshal(more)
+	if err != nil || len(members) < 2 { // strings and booleans always encode
+		return doc
+	}
+	return append(append(doc[:len(doc)-1:len(doc)-1], ','), members[1:]...)
+}
+
+// Procedure runs a read-only call in a management slot, and sends its result to the client unchanged.
+// verb names the call in error messages.
+func (c *Exchange) Procedure(verb string, call entry.Procedure) error {
+	return c.Result(c.api.Gate.Slots.Read(c.Ctx(), verb, entry.ErrProcedure, call))
+}
+
+// Lookup is like Procedure, for a call that reports an error if its object does not exist.
+func (c *Exchange) Lookup(verb string, call entry.Procedure) error {
+	return c.Result(c.api.Gate.Slots.Read(c.Ctx(), verb, entry.ErrNotFound, call))
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 )
@@ -62,4 +63,19 @@ func hasExtraSegments(c echo.Context) bool {
 	route := c.Path()
 	return strings.HasPrefix(route[strings.LastIndexByte(route, '/')+1:], ":") &&
 		strings.Count(c.Request().URL.RawPath, "/") != strings.Count(route, "/")
+}
+
+// Handle adds a route without parameters.
+func (a *API) Handle(method, path string, op *entry.Operation, h Handler) *Route {
+	return a.Add(method, path, op, ignoringQuery(h))
+}
+
+// Read adds a GET route that has no parameters and no side effects.
+func (a *API) Read(path string, op *entry.Operation, h Handler) *Route {
+	return a.AddRead(path, op, ignoringQuery(h))
+}
+
+// ReadWith is Read for a route with parameters.
+func (a *API) ReadWith(path string, op *entry.Operation, names *wire.Names, h QueryHandler) *Route {
+	return a.AddRead(path, op, WithQuery(names, h))
 }

@@ -24,16 +24,27 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/brokertest"
+	"github.com/queenmq/queen/services/broker/internal/config"
+	"github.com/queenmq/queen/services/broker/internal/core"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
-	"github.com/queenmq/queen/services/broker/internal/engine/messages"
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/features/admin"
+	"github.com/queenmq/queen/services/broker/internal/features/browse"
+	"github.com/queenmq/queen/services/broker/internal/features/ephemeral"
+	"github.com/queenmq/queen/services/broker/internal/features/findings"
+	"github.com/queenmq/queen/services/broker/internal/features/kv"
+	"github.com/queenmq/queen/services/broker/internal/features/reports"
+	"github.com/queenmq/queen/services/broker/internal/features/streams"
+	"github.com/queenmq/queen/services/broker/internal/features/tenants"
+	"github.com/queenmq/queen/services/broker/internal/features/timers"
+	"github.com/queenmq/queen/services/broker/internal/features/webhooks"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/fastpath"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
-	"github.com/queenmq/queen/services/broker/internal/httpapi/routes"
 	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/broker/internal/transact"
 )
 
 func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
@@ -97,7 +108,7 @@ type (
 	popFake  struct{ *fakes }
 	ackFake  struct {
 		*fakes
-		messages.Acker // for the methods that no test here calls
+		core.Acker // for the methods that no test here calls
 	}
 	txFake    struct{ *fakes }
 	storeFake struct {
@@ -107,7 +118,7 @@ type (
 	// deadLettersFake implements only the listing.
 	deadLettersFake struct {
 		*fakes
-		routes.DeadLetters
+		admin.DeadLetterLists
 	}
 	dbFake struct{ *fakes }
 )
@@ -211,9 +222,15 @@ type parts struct {
 	http     httpapi.Config
 	auth     auth.Config
 	tls      *listener.TLSConfig
-	messages messages.Deps
+	messages core.Messages
 	admin    admin.Deps
-	routes   routes.Deps
+	admit    func(context.Context) (release func(), err error)
+
+	adminRoutes admin.Routes
+	browse      browse.Routes
+	kv          kv.Routes
+	reports     reports.Routes
+	timers      timers.Routes
 }
 
 func (b *bundle) defaultParts(log *slog.Logger) *parts {
@@ -222,17 +239,31 @@ func (b *bundle) defaultParts(log *slog.Logger) *parts {
 	b.t.Cleanup(func() { require.NoError(b.t, tel.Shutdown(context.WithoutCancel(b.t.Context()))) })
 	return &parts{
 		Deps:         httpapi.Deps{Log: log, Meter: tel.Meters.Meter(""), Tracers: tel.Tracers, Propagator: tel.Propagator},
-		MemoryConfig: limits.MemoryConfig{MaxBodyBytes: 1 << 20, MaxInflightBytes: 4 << 20},
+		MemoryConfig: limits.MemoryConfig{MaxBodyBytes: 1 << 20, MaxInflightBytes: 4 << 20, MaxWaiting: 4096},
 		http:         httpapi.Config{Addr: "127.0.0.1:0", FastPath: true, PopDefaults: wire.PopDefaults{Timeout: 30e9, SubMode: wire.ModeAll}},
-		messages:     messages.Deps{Pushes: pushFake{b.fakes}, Pops: popFake{b.fakes}, Acks: ackFake{fakes: b.fakes}, Transactions: txFake{b.fakes}},
-		admin: admin.Deps{
-			Queues: storeFake{fakes: b.fakes}, Modes: &b.modes, Announcer: b.fakes, Logger: log,
-			Admit: func(context.Context) (func(), error) { return func() {}, nil },
+		messages:     core.Messages{Pushes: pushFake{b.fakes}, Pops: popFake{b.fakes}, Acks: ackFake{fakes: b.fakes}},
+		admin:        admin.Deps{Queues: storeFake{fakes: b.fakes}, Modes: &b.modes, Announcer: b.fakes, Logger: log},
+		admit:        func(context.Context) (func(), error) { return func() {}, nil },
+		adminRoutes: admin.Routes{
+			DeadLetters: deadLettersFake{fakes: b.fakes}, Health: dbFake{b.fakes}.Health, Notify: b.notified,
+			Modes: &b.modes, MeshStats: func() any { return map[string]string{"some": "stats"} },
 		},
-		routes: routes.Deps{
-			Queues: storeFake{fakes: b.fakes}, DeadLetters: deadLettersFake{fakes: b.fakes}, Database: dbFake{b.fakes}, Notify: b.notified,
-			Modes: &b.modes, MeshStats: func() any { return map[string]string{"some": "stats"} }, Prometheus: tel.Handler(log),
+		reports: reports.Routes{
+			Queues: storeFake{fakes: b.fakes}, Database: dbFake{b.fakes}, Prometheus: tel.Handler(log), Version: "1.2.3", Sink: brokertest.Defaults(config.Sink{}),
 		},
+	}
+}
+
+// register adds the routes of all features.
+func (p *parts) register(api *httpapi.API, f *fakes) {
+	p.admin.Slots = p.Gate.Slots
+	p.adminRoutes.Admin = admin.New(p.admin)
+	p.adminRoutes.API, p.browse.API, p.kv.API, p.reports.API, p.timers.API = api, api, api, api, api
+	for _, routes := range []interface{ Register() }{
+		&p.adminRoutes, &p.browse, &p.kv, &p.reports, &p.timers, &transact.Routes{API: api, Transactions: txFake{f}},
+		&ephemeral.Routes{API: api}, &findings.Routes{API: api}, &streams.Routes{API: api}, &tenants.Routes{API: api}, &webhooks.Routes{API: api},
+	} {
+		routes.Register()
 	}
 }
 
@@ -248,14 +279,13 @@ func setup(t testing.TB, adjust ...func(*parts)) *bundle {
 	if p.auth.Enabled {
 		p.Gate.Audit = log
 	}
+	p.Gate.Slots, p.Messages, p.PopMaintenance = entry.NewSlots(p.admit), &p.messages, b.modes.PopMaintenance
 	b.replies = p.Replies
 	var err error
 	p.Auth, err = auth.New(p.auth, log)
 	require.NoError(t, err)
-	b.api, err = httpapi.New(p.http, p.Deps)
-	require.NoError(t, err)
-	p.routes.Messages, p.routes.Admin = messages.New(p.messages), admin.New(p.admin)
-	routes.Add(b.api, routes.Config{Version: "1.2.3"}, p.routes)
+	b.api = httpapi.New(p.http, p.Deps)
+	p.register(b.api, b.fakes)
 	if b.server = b.api.Server; p.tls != nil {
 		require.NoError(t, b.server.UseTLS(*p.tls))
 	}

@@ -13,19 +13,11 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
 	"github.com/queenmq/queen/services/broker/internal/entry"
-	"github.com/queenmq/queen/services/broker/internal/features/admin"
-	"github.com/queenmq/queen/services/broker/internal/features/browse"
-	"github.com/queenmq/queen/services/broker/internal/features/kv"
-	"github.com/queenmq/queen/services/broker/internal/features/streams"
-	"github.com/queenmq/queen/services/broker/internal/features/tenants"
-	"github.com/queenmq/queen/services/broker/internal/features/timers"
-	"github.com/queenmq/queen/services/broker/internal/features/webhooks"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/broker/internal/queues"
 	"github.com/queenmq/queen/services/broker/internal/settle"
-	"github.com/queenmq/queen/services/broker/internal/transact"
 )
 
 // statusClientGone is the status of a request that was abandoned because its client
@@ -44,8 +36,6 @@ var (
 const (
 	// CodeConditionFailed is the code of a *wire.Refusal for a conditional header that is false.
 	CodeConditionFailed = "kv_precondition_failed"
-	// NoMessage is the error text for a message that does not exist.
-	NoMessage = "Message not found"
 )
 
 // failure describes the response to an error. Some routes use only the status and write
@@ -72,8 +62,7 @@ func classify(err error) failure {
 		denied    *auth.Error
 		forbidden *entry.ForbiddenError
 		inMemory  *wire.EphemeralError
-		held      *admin.RejectedError
-		conflict  *tenants.ConflictError
+		known     *entry.Error
 		writers   *store.OpenWritersError
 	)
 	if errors.As(err, &rejection) {
@@ -103,9 +92,9 @@ func classify(err error) failure {
 		return failure{status: http.StatusTooManyRequests, text: code, code: code, detail: rejection.Detail}
 
 	// Keys and timers, by the code of the rejection.
-	case code == kv.CodeBadRequest, code == timers.CodeBadRequest:
+	case code == entry.CodeKVBadRequest, code == entry.CodeTimersBadRequest:
 		return failure{status: http.StatusBadRequest}
-	case code == wire.CodeFeatureGated, code == limits.CodeKVQuota, code == limits.CodeTimersQuota, code == timers.CodeHorizonExceeded,
+	case code == wire.CodeFeatureGated, code == limits.CodeKVQuota, code == limits.CodeTimersQuota, code == entry.CodeTimerHorizon,
 		switchedOff && rejection.RetryAfter == 0: // inside a transaction, which clients must not retry
 		return failure{status: http.StatusForbidden}
 	case code == CodeConditionFailed:
@@ -119,29 +108,11 @@ func classify(err error) failure {
 	case rejection != nil:
 		return failure{status: http.StatusInternalServerError}
 
-	// The operator's changes to tenants.
-	case errors.As(err, &conflict):
-		return failure{status: http.StatusConflict, text: conflict.Text, code: conflict.Code, detail: conflict.Detail}
+	// The errors of features. Those of database calls come last, because their causes are more specific.
+	case errors.As(err, &known) && kindStatuses[known.Kind] != 0:
+		return failure{status: kindStatuses[known.Kind], text: known.Text, code: known.Code, detail: known.Detail}
 	case errors.As(err, &writers):
 		return failure{status: http.StatusServiceUnavailable, text: "the suspension is not complete", code: "tenant_writers_open", detail: writers.Error()}
-
-	// Webhooks.
-	case errors.Is(err, webhooks.ErrWebhookGroup):
-		return failure{status: http.StatusConflict, text: err.Error(), code: "webhook_group"}
-	case errors.Is(err, webhooks.ErrDisabled):
-		return failure{status: http.StatusForbidden, text: err.Error(), code: "webhooks_disabled"}
-	case errors.Is(err, webhooks.ErrLimit):
-		return failure{status: http.StatusForbidden, text: err.Error(), code: "webhook_limit"}
-	case errors.Is(err, webhooks.ErrTooManyTests):
-		return failure{status: http.StatusTooManyRequests, text: err.Error()}
-
-	// Streams.
-	case errors.Is(err, streams.ErrConflict):
-		return failure{status: http.StatusConflict}
-	case errors.Is(err, streams.ErrDenied):
-		return failure{status: http.StatusForbidden}
-	case errors.Is(err, streams.ErrNotOwned):
-		return failure{status: http.StatusNotFound, text: admin.ErrNotFound.Error()}
 	case errors.Is(err, wire.ErrStateTooLarge):
 		return failure{status: http.StatusRequestEntityTooLarge, text: wire.CodeStateTooLarge, code: wire.CodeStateTooLarge, detail: err.Error()}
 
@@ -152,20 +123,10 @@ func classify(err error) failure {
 		return failure{status: http.StatusBadRequest, text: malformed.Text, detail: wire.SeekTargets}
 	case errors.As(err, &malformed):
 		return failure{status: http.StatusBadRequest, text: malformed.Text}
-	case errors.Is(err, admin.ErrInvalid):
-		return failure{status: http.StatusBadRequest}
 	case errors.Is(err, ErrCutOff):
 		return failure{status: http.StatusBadRequest, text: "bad body: " + ErrCutOff.Error()}
 	case errors.Is(err, ErrNoRoute):
 		return failure{status: http.StatusNotFound, text: "Not Found", code: "no_such_route"}
-	case errors.Is(err, browse.ErrNotFound):
-		return failure{status: http.StatusNotFound, text: NoMessage}
-	case errors.As(err, &held) && held.Missing:
-		return failure{status: http.StatusNotFound, text: held.Text}
-	case held != nil:
-		return failure{status: http.StatusConflict, text: held.Text}
-	case errors.Is(err, admin.ErrNotFound):
-		return failure{status: http.StatusNotFound}
 	case errors.Is(err, errMethod):
 		return failure{status: http.StatusMethodNotAllowed, text: errMethod.Error()}
 	case errors.Is(err, ErrSlowBody):
@@ -180,13 +141,13 @@ func classify(err error) failure {
 		return failure{status: http.StatusBadRequest, text: "bad body: " + ErrFraming.Error()}
 
 	// Errors of the broker or the database.
-	case errors.Is(err, admin.ErrNotStored), errors.Is(err, admin.ErrMaintenance), errors.Is(err, ErrUnhealthy):
+	case errors.Is(err, ErrUnhealthy):
 		return failure{status: http.StatusServiceUnavailable}
 	case errors.Is(err, limits.ErrResponses):
 		return failure{status: http.StatusServiceUnavailable, text: limits.ErrResponses.Error()}
 	case errors.Is(err, store.ErrLocked):
 		return failure{status: http.StatusServiceUnavailable, text: store.ErrLocked.Error(), detail: lockedDetail}
-	case errors.Is(err, produce.ErrHeld), errors.Is(err, admin.ErrProcedure):
+	case errors.Is(err, produce.ErrHeld):
 		return failure{status: http.StatusInternalServerError}
 	case errors.Is(err, pgdb.ErrPool), errors.Is(err, deliver.ErrPool):
 		return failure{status: http.StatusServiceUnavailable, text: dbcall.PoolText, detail: dbcall.Detail(err)}
@@ -196,16 +157,12 @@ func classify(err error) failure {
 		return failure{status: http.StatusInternalServerError, text: deliver.ErrFailed.Error(), code: wire.CodeSegmentCorrupt, detail: damaged.Error()}
 	case errors.Is(err, envelope.ErrUnknownKey):
 		return failure{status: http.StatusServiceUnavailable, text: err.Error(), code: wire.CodeKeyMissing}
-	case errors.Is(err, browse.ErrDecode):
-		return failure{status: http.StatusInternalServerError, text: browse.ErrDecode.Error(), code: wire.CodeSegmentCorrupt}
 	case errors.Is(err, deliver.ErrFailed):
 		return databaseFailure(deliver.ErrFailed.Error(), err)
-	case errors.Is(err, streams.ErrFailed):
-		return databaseFailure(streams.ErrFailed.Error(), err)
-	case errors.Is(err, transact.ErrFailed):
-		return databaseFailure(transact.ErrFailed.Error(), err)
-	case errors.Is(err, transact.ErrUnknown):
-		return failure{status: http.StatusInternalServerError, text: transact.ErrUnknown.Error(), detail: dbcall.Detail(err)}
+	case known != nil && known.Kind == entry.KindCallFailed:
+		return databaseFailure(known.Text, err)
+	case known != nil && known.Kind == entry.KindOutcomeUnknown:
+		return failure{status: http.StatusInternalServerError, text: known.Text, detail: dbcall.Detail(err)}
 	case errors.As(err, &call):
 		return databaseFailure(call.Error(), err)
 	}
@@ -251,6 +208,17 @@ const codeSuspended = "tenant_suspended"
 
 // lockedDetail explains store.ErrLocked.
 const lockedDetail = "another transaction kept a row locked that the request needs; queen.ack locks its cursor until its transaction ends"
+
+// kindStatuses is the part of classify for the errors of features.
+var kindStatuses = map[entry.Kind]int{
+	entry.KindInvalid:     http.StatusBadRequest,
+	entry.KindForbidden:   http.StatusForbidden,
+	entry.KindNotFound:    http.StatusNotFound,
+	entry.KindConflict:    http.StatusConflict,
+	entry.KindTooMany:     http.StatusTooManyRequests,
+	entry.KindInternal:    http.StatusInternalServerError,
+	entry.KindUnavailable: http.StatusServiceUnavailable,
+}
 
 // ephemeralStatuses is the part of classify for ephemeral queues.
 var ephemeralStatuses = map[string]int{

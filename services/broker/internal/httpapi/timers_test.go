@@ -21,6 +21,8 @@ import (
 	"github.com/queenmq/queen/pkg/pgtest"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/brokertest"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/features/timers"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/produce"
@@ -62,7 +64,7 @@ func (f *timersFake) Count(_ context.Context, _ uuid.UUID, queue, prefix string)
 func setupTimers(t *testing.T) (*bundle, *timersFake) {
 	t.Helper()
 	fake := &timersFake{}
-	return setup(t, func(d *parts) { d.routes.Timers = fake }), fake
+	return setup(t, func(d *parts) { d.timers.Timers = fake }), fake
 }
 
 func TestTimerOperationsComeInBothForms(t *testing.T) {
@@ -210,19 +212,17 @@ func (noopAnnouncer) TimerDue(time.Time, time.Duration) {}
 // newTimers returns the real timer service on a database.
 func newTimers(t testing.TB, db *store.Store) *timers.Service {
 	t.Helper()
-	keeper, err := limits.NewQuotas(limits.QuotaConfig{}, limits.QuotaDeps{Store: db, Meter: noop.Meter{}, Logger: logtest.New(t)})
-	require.NoError(t, err)
-	s, err := timers.New(timers.Deps{
-		Store: db, Edge: timers.NewEdge(timers.Config{}, keeper, produce.NewIDs()), Quota: keeper, Announcer: noopAnnouncer{}, Meter: noop.Meter{},
+	keeper := brokertest.Quotas(limits.QuotaConfig{}, db, logtest.New(t))
+	s := timers.New(timers.Deps{
+		Store: db, Edge: timers.NewEdge(brokertest.Defaults(config.Timers{}), keeper, produce.NewIDs()), Quota: keeper, Announcer: noopAnnouncer{}, Meter: noop.Meter{},
 	})
-	require.NoError(t, err)
 	return s
 }
 
 func TestTimersOverHTTP(t *testing.T) {
 	t.Parallel()
 	service := newTimers(t, store.New(pgtest.New(t)))
-	b := setup(t, func(d *parts) { d.routes.Timers = service })
+	b := setup(t, func(d *parts) { d.timers.Timers = service })
 	payload := base64.StdEncoding.EncodeToString([]byte(`{"a":1}`))
 	res, body := b.call("POST", "/api/v1/timers", `{"operations":[`+
 		`{"op":"schedule","queue":"q","timerKey":"k/1","delayMs":60000,"txn":"t","payload":"`+payload+`"},`+
@@ -250,7 +250,7 @@ func TestTimersThatCouldNotBeDeliveredAreListed(t *testing.T) {
 	t.Parallel()
 	db := store.New(pgtest.New(t))
 	service := newTimers(t, db)
-	b := setup(t, func(d *parts) { d.routes.Timers, d.routes.DeadLetters = service, db })
+	b := setup(t, func(d *parts) { d.timers.Timers, d.adminRoutes.DeadLetters = service, db })
 	var deadLetters []store.TimerLetter
 	for key, payload := range map[string]string{"json": `{"x":1}`, "text": `not JSON`, "nul": `"\u0000"`} {
 		res, body := b.call("POST", "/api/v1/timers", `[{"op":"schedule","queue":"q.task","timerKey":"`+key+`","delayMs":0,"txn":"txn-`+key+`",`+
@@ -306,7 +306,7 @@ func FuzzTimersBody(f *testing.F) {
 		f.Add([]byte(`{"operations":[` + op + `,{"op":"cancel","queue":"q","timerKey":"z"}]}`))
 	}
 	service := newTimers(f, store.New(pgtest.New(f)))
-	api := setup(f, func(p *parts) { p.routes.Timers, p.Log = service, slog.New(slog.DiscardHandler) }).api
+	api := setup(f, func(p *parts) { p.timers.Timers, p.Log = service, slog.New(slog.DiscardHandler) }).api
 	f.Fuzz(func(t *testing.T, body []byte) {
 		res := httptest.NewRecorder()
 		api.ServeHTTP(res, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/api/v1/timers", strings.NewReader(string(body))))

@@ -3,16 +3,13 @@ package limits_test
 import (
 	"testing"
 
-	"github.com/stretchr/testify/require"
-	"go.opentelemetry.io/otel/metric/noop"
-
+	"github.com/queenmq/queen/services/broker/internal/brokertest"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
 // Every transaction takes a slot, so Acquire must be very cheap.
 func BenchmarkAcquire(b *testing.B) {
-	g, err := limits.NewAdmission(limits.AdmissionConfig{}, noop.Meter{})
-	require.NoError(b, err)
+	g := brokertest.Admission(limits.AdmissionConfig{})
 	b.ReportAllocs()
 	b.RunParallel(func(pb *testing.PB) {
 		for pb.Next() {

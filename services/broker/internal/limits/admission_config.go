@@ -2,7 +2,6 @@ package limits
 
 import (
 	"cmp"
-	"fmt"
 	"time"
 )
 
@@ -31,32 +30,48 @@ func wakeOrder() [classes]Class {
 	return [classes]Class{ClassRound, ClassAck, ClassPop, ClassPush, ClassMaint}
 }
 
-// AdmissionConfig sizes a Admission. Zero values take the defaults.
+// AdmissionConfig says how many write transactions run at once, and which class goes first.
 type AdmissionConfig struct {
-	// Slots is the number of slots (default 32). Keep it below the pool size, so that a slot holder
-	// never waits for a connection.
+	// Max limits the slots, which otherwise follow from the pool. 0 means 128.
+	Max int `envconfig:"QUEEN_ADMISSION_MAX" default:"0" between:"0,10000"`
+	// The shares rank the waiting classes once all slots are taken.
+	ShareAck   float64 `envconfig:"QUEEN_ADMISSION_SHARE_ACK" default:"0.30" between:"0,1"`
+	SharePop   float64 `envconfig:"QUEEN_ADMISSION_SHARE_POP" default:"0.40" between:"0,1"`
+	SharePush  float64 `envconfig:"QUEEN_ADMISSION_SHARE_PUSH" default:"0.25" between:"0,1"`
+	ShareMaint float64 `envconfig:"QUEEN_ADMISSION_SHARE_MAINT" default:"0.05" between:"0,1"`
+	// MaxWaiting limits the requests of a class that wait for a slot or a shared transaction, and
+	// those that wait for memory for their bodies.
+	MaxWaiting int `envconfig:"QUEEN_ADMISSION_MAX_WAITING" default:"4096" between:"1,1_000_000"`
+	// BusyRequests is the number of concurrent pushes from which rounds wait for more and claims are
+	// throttled. With 0 they always are.
+	BusyRequests int `envconfig:"QUEEN_ADMISSION_BUSY_REQUESTS" default:"12" between:"0,10000"`
+
+	// Slots is below the size of the pool, so that the holder of a slot never waits for a connection.
 	Slots int
-	// Shares prioritizes the waiting classes once all slots are taken (default 0.30 for ack, 0.40
-	// for pop, 0.25 for push, 0.05 for maint).
-	Shares Shares
-	// MaxWaiting is the number of requests that may wait per class (default 4096).
-	MaxWaiting int
-	// MaxWait is the longest time that a request may wait (default 10 s).
+	// MaxWait is the longest time that a request may wait (default MaxWaitDefault).
 	MaxWait time.Duration
 
-	shares   [classes]float64 // Shares, normalized to be positive and to sum to 1, and roundShare
+	shares   [classes]float64 // normalized to be positive and to sum to 1, and roundShare
 	perClass int              // the slots that one class may hold
 }
 
-// Shares are the fractions of the slots that each class gets under contention.
-type Shares struct{ Push, Pop, Ack, Maint float64 }
+// MaxWaitDefault is the default of AdmissionConfig.MaxWait.
+const MaxWaitDefault = 10 * time.Second
 
-// Defaults of AdmissionConfig.
-const (
-	SlotsDefault      = 32
-	MaxWaitingDefault = 4096
-	MaxWaitDefault    = 10 * time.Second
-)
+// resolve fills in the derived values.
+func (c AdmissionConfig) resolve() AdmissionConfig {
+	c.MaxWait, c.perClass = cmp.Or(c.MaxWait, MaxWaitDefault), max(fewSlots, c.Slots*2/3)
+	c.shares = [classes]float64{ClassPush: c.SharePush, ClassPop: c.SharePop, ClassAck: c.ShareAck, ClassMaint: c.ShareMaint, ClassRound: roundShare}
+	var sum float64
+	for class := range ClassRound {
+		c.shares[class] = max(c.shares[class], leastShare)
+		sum += c.shares[class]
+	}
+	for class := range ClassRound {
+		c.shares[class] /= sum
+	}
+	return c
+}
 
 const (
 	// A class may hold two thirds of the slots, so that one whose transactions are stuck leaves room for the others.
@@ -66,36 +81,6 @@ const (
 	roundShare = 0.5
 )
 
-// SharesDefault returns the default shares.
-func SharesDefault() Shares { return Shares{Push: 0.25, Pop: 0.40, Ack: 0.30, Maint: 0.05} }
-
 // leastShare is the share of a class that was configured with none, so that it is served rarely but
 // does not starve.
 const leastShare = 0.01
-
-// resolve validates the settings, and fills in the defaults and derived values.
-func (c AdmissionConfig) resolve() (AdmissionConfig, error) {
-	c.Slots = cmp.Or(c.Slots, SlotsDefault)
-	c.Shares = cmp.Or(c.Shares, SharesDefault())
-	c.MaxWaiting = cmp.Or(c.MaxWaiting, MaxWaitingDefault)
-	c.MaxWait = cmp.Or(c.MaxWait, MaxWaitDefault)
-	if c.Slots < 0 || c.MaxWaiting < 0 || c.MaxWait < 0 {
-		return c, fmt.Errorf("limits must not be negative: slots %d, waiting %d, max wait %s", c.Slots, c.MaxWaiting, c.MaxWait)
-	}
-	c.shares, c.perClass = c.Shares.normalize(), max(fewSlots, c.Slots*2/3)
-	return c, nil
-}
-
-// normalize returns the shares by class.
-func (s Shares) normalize() [classes]float64 {
-	parts := [classes]float64{ClassPush: s.Push, ClassPop: s.Pop, ClassAck: s.Ack, ClassMaint: s.Maint, ClassRound: roundShare}
-	var sum float64
-	for c := range ClassRound {
-		parts[c] = max(parts[c], leastShare)
-		sum += parts[c]
-	}
-	for c := range ClassRound {
-		parts[c] /= sum
-	}
-	return parts
-}

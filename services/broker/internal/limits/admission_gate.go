@@ -3,11 +3,12 @@ package limits
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
+
+	"github.com/queenmq/queen/services/internal/meters"
 )
 
 // ErrOverloaded means that a request got no slot within the limits. The request had no effect, so
@@ -24,9 +25,9 @@ const maxLead = 4
 // Admission hands out slots. Take the slot before the connection. Do not wait for anything other than
 // the database while holding a slot, because that starves other requests.
 type Admission struct {
-	cfg     AdmissionConfig
-	metrics *admissionMetrics
-	timeout sharedTimeout
+	cfg        AdmissionConfig
+	rejections [classes]meters.Counter
+	timeout    sharedTimeout
 
 	// mu protects the fields below. No other lock of the broker is taken under it.
 	mu        sync.Mutex
@@ -44,17 +45,11 @@ type classState struct {
 	turn    float64 // virtual start time of its next turn, in units of slots
 }
 
-// NewAdmission builds a Admission. It fails if cfg is invalid or an instrument cannot be created.
-func NewAdmission(cfg AdmissionConfig, meter metric.Meter) (*Admission, error) {
-	cfg, err := cfg.resolve()
-	if err != nil {
-		return nil, fmt.Errorf("configure admission: %w", err)
-	}
-	g := &Admission{cfg: cfg}
-	if g.metrics, err = newAdmissionMetrics(meter, g); err != nil {
-		return nil, fmt.Errorf("create admission metrics: %w", err)
-	}
-	return g, nil
+// NewAdmission returns an Admission with all slots free.
+func NewAdmission(cfg AdmissionConfig, meter metric.Meter) *Admission {
+	g := &Admission{cfg: cfg.resolve()}
+	g.createMetrics(meter)
+	return g
 }
 
 // Acquire takes a slot and returns a function that releases it, which must be called exactly once.
@@ -85,7 +80,7 @@ func (g *Admission) acquire(ctx context.Context, c Class, bounded bool) (release
 	}
 	if bounded && g.queueFull(c) {
 		g.mu.Unlock()
-		g.metrics.rejected(ctx, c)
+		g.rejections[c].Add(ctx, 1)
 		return nil, ErrOverloaded
 	}
 	t.granted, t.since = make(chan struct{}), time.Now()
@@ -116,7 +111,7 @@ func (g *Admission) wait(ctx context.Context, t *slotWaiter) (func(), error) {
 	}
 	g.mu.Unlock()
 	if errors.Is(err, ErrOverloaded) {
-		g.metrics.rejected(ctx, t.class)
+		g.rejections[t.class].Add(ctx, 1)
 	}
 	return nil, err
 }
@@ -131,7 +126,7 @@ func (g *Admission) Enter(ctx context.Context, c Class) (leave func(), err error
 	g.mu.Lock()
 	if g.queueFull(c) {
 		g.mu.Unlock()
-		g.metrics.rejected(ctx, c)
+		g.rejections[c].Add(ctx, 1)
 		return nil, ErrOverloaded
 	}
 	g.classes[c].entered++

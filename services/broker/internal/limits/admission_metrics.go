@@ -2,63 +2,33 @@ package limits
 
 import (
 	"context"
-	"errors"
 
-	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
+
+	"github.com/queenmq/queen/services/internal/meters"
 )
 
-// classKey labels the class of work.
-const classKey = attribute.Key("lane")
+// classLabel is a released name.
+const classLabel = "lane"
 
-type admissionMetrics struct {
-	rejections metric.Int64Counter
-	classes    [classes]metric.MeasurementOption
-}
-
-func newAdmissionMetrics(meter metric.Meter, g *Admission) (*admissionMetrics, error) {
-	m := &admissionMetrics{}
+func (g *Admission) createMetrics(meter metric.Meter) {
+	rejected := meters.NewCounter(meter, "queen.admission.refused", "", "Requests rejected because the queue was full or the wait timed out.")
 	for c := range classes {
-		m.classes[c] = metric.WithAttributeSet(attribute.NewSet(classKey.String(c.String())))
+		g.rejections[c] = rejected.With(classLabel, c.String())
 	}
-	var err error
-	m.rejections, err = meter.Int64Counter("queen.admission.refused",
-		metric.WithDescription("Requests rejected because the queue was full or the wait timed out."))
-	if err != nil {
-		return nil, err
-	}
-	return m, m.observe(meter, g)
-}
-
-// observe registers the gauges that report the state of the gate.
-func (m *admissionMetrics) observe(meter metric.Meter, g *Admission) error {
-	var failed error
-	gauge := func(name, help string) metric.Float64ObservableGauge {
-		made, err := meter.Float64ObservableGauge("queen.admission."+name, metric.WithDescription(help))
-		failed = errors.Join(failed, err)
-		return made
-	}
-	budget := gauge("budget", "Slots that may be in use at once.")
-	inflight := gauge("inflight", "Slots in use.")
-	waiting := gauge("waiting", "Requests waiting for a slot.")
-	entered := gauge("entered", "Requests waiting for a shared transaction.")
-	if failed != nil {
-		return failed
-	}
-	_, err := meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
+	state := meters.NewGroup(meter)
+	budget := state.Float("queen.admission.budget", "", "Slots that may be in use at once.")
+	inflight := state.Float("queen.admission.inflight", "", "Slots in use.")
+	waiting := state.Float("queen.admission.waiting", "", "Requests waiting for a slot.")
+	entered := state.Float("queen.admission.entered", "", "Requests waiting for a shared transaction.")
+	state.Observe(func(_ context.Context, o meters.Observer) {
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		o.ObserveFloat64(budget, float64(g.cfg.Slots))
+		o.Float(budget, float64(g.cfg.Slots))
 		for c := range classes {
-			o.ObserveFloat64(inflight, float64(g.classes[c].inUse), m.classes[c])
-			o.ObserveFloat64(waiting, float64(g.classes[c].waiting.len), m.classes[c])
-			o.ObserveFloat64(entered, float64(g.classes[c].entered), m.classes[c])
+			o.Float(inflight, float64(g.classes[c].inUse), classLabel, c.String())
+			o.Float(waiting, float64(g.classes[c].waiting.len), classLabel, c.String())
+			o.Float(entered, float64(g.classes[c].entered), classLabel, c.String())
 		}
-		return nil
-	}, budget, inflight, waiting, entered)
-	return err
-}
-
-func (m *admissionMetrics) rejected(ctx context.Context, c Class) {
-	m.rejections.Add(ctx, 1, m.classes[c])
+	})
 }

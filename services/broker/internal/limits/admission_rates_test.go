@@ -16,8 +16,7 @@ import (
 func TestRatesLogSlotsAndWaitersPerClass(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		g, err := NewAdmission(AdmissionConfig{Slots: 1}, noop.Meter{})
-		require.NoError(t, err)
+		g := NewAdmission(AdmissionConfig{Slots: 1, MaxWaiting: 10}, noop.Meter{})
 		release, err := g.Acquire(t.Context(), ClassPush)
 		require.NoError(t, err)
 		ctx, cancel := context.WithCancel(t.Context())

@@ -18,7 +18,7 @@ type MemoryConfig struct {
 	MaxInflightBytes int64
 	// MaxItemBytes limits the memory reserved for their items (default MaxInflightBytes).
 	MaxItemBytes int64
-	// MaxWaiting is how many requests of each RequestClass may wait for memory (default 4096).
+	// MaxWaiting is how many requests of each RequestClass may wait for memory.
 	MaxWaiting int
 	// InflightWait is how long a request waits for those budgets (default 10 s).
 	InflightWait time.Duration
@@ -29,7 +29,6 @@ type MemoryConfig struct {
 }
 
 const (
-	maxWaitingDefault   = 4096
 	inflightWaitDefault = 10 * time.Second
 	responseWaitDefault = 15 * time.Second
 
@@ -55,7 +54,6 @@ type Memory struct {
 
 // NewMemory returns Memory that charge responses to the given budget, which may be nil.
 func NewMemory(cfg MemoryConfig, responses *Budget) *Memory {
-	cfg.MaxWaiting = cmp.Or(cfg.MaxWaiting, maxWaitingDefault)
 	cfg.InflightWait, cfg.ResponseWait = cmp.Or(cfg.InflightWait, inflightWaitDefault), cmp.Or(cfg.ResponseWait, responseWaitDefault)
 	return &Memory{
 		MemoryConfig: cfg, Prefixes: NewBudget(cfg.MaxInflightBytes / PrefixShare), Bodies: NewBudget(cfg.MaxInflightBytes),

@@ -2,12 +2,12 @@ package limits
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/internal/meters"
 )
 
 // Positions of the flags of Modes in its Flags.
@@ -29,7 +29,7 @@ type ModesDeps struct {
 type Modes struct{ *Flags }
 
 // NewModes returns Modes with both flags off until they are first read.
-func NewModes(deps ModesDeps) (*Modes, error) {
+func NewModes(deps ModesDeps) *Modes {
 	m := &Modes{NewFlags(deps.Store, deps.Logger,
 		Flag{Key: store.FlagPushMaintenance, Name: "pushMaintenance"}, Flag{Key: store.FlagPopMaintenance, Name: "popMaintenance"})}
 	m.flipped = func(_, is FlagBits) {
@@ -37,30 +37,9 @@ func NewModes(deps ModesDeps) (*Modes, error) {
 			deps.PopsHeld()
 		}
 	}
-	return m, m.registerGauges(deps.Meter)
-}
-
-// registerGauges exports both flags as gauges.
-func (m *Modes) registerGauges(meter metric.Meter) error {
-	gauge := func(name, help string, on func() bool) error {
-		_, err := meter.Int64ObservableGauge(name, metric.WithDescription(help), metric.WithInt64Callback(
-			func(_ context.Context, o metric.Int64Observer) error {
-				o.Observe(bit(on()))
-				return nil
-			}))
-		return err
-	}
-	return errors.Join(
-		gauge("queen.maintenance_mode_enabled", "1 while push maintenance is on.", m.PushMaintenance),
-		gauge("queen.pop_maintenance_mode_enabled", "1 while pop maintenance is on.", m.PopMaintenance),
-	)
-}
-
-func bit(on bool) int64 {
-	if on {
-		return 1
-	}
-	return 0
+	meters.Flag(deps.Meter, "queen.maintenance_mode_enabled", "1 while push maintenance is on.", m.PushMaintenance)
+	meters.Flag(deps.Meter, "queen.pop_maintenance_mode_enabled", "1 while pop maintenance is on.", m.PopMaintenance)
+	return m
 }
 
 // Start reads the flags once before the first request. It ignores an error, because Run retries.

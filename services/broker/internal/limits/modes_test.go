@@ -78,9 +78,7 @@ func setupModes(t *testing.T) *modesBundle {
 	t.Helper()
 	log, lines := logtest.NewRecorder()
 	b := &modesBundle{db: &fakeFlags{recorded: map[store.Flag]bool{}}, log: lines}
-	var err error
-	b.Modes, err = limits.NewModes(limits.ModesDeps{Store: b.db, Meter: noop.Meter{}, Logger: log, PopsHeld: func() { b.held++ }})
-	require.NoError(t, err)
+	b.Modes = limits.NewModes(limits.ModesDeps{Store: b.db, Meter: noop.Meter{}, Logger: log, PopsHeld: func() { b.held++ }})
 	return b
 }
 
@@ -228,11 +226,10 @@ func TestReadOvertakenByAChangeIsDiscarded(t *testing.T) {
 func TestModesAreExportedAsGauges(t *testing.T) {
 	t.Parallel()
 	reader := sdk.NewManualReader()
-	m, err := limits.NewModes(limits.ModesDeps{
+	m := limits.NewModes(limits.ModesDeps{
 		Store: &fakeFlags{recorded: map[store.Flag]bool{}}, Logger: logtest.New(t),
 		Meter: sdk.NewMeterProvider(sdk.WithReader(reader)).Meter("test"),
 	})
-	require.NoError(t, err)
 	m.SetPop(t.Context(), true)
 	var rm metricdata.ResourceMetrics
 	require.NoError(t, reader.Collect(t.Context(), &rm))

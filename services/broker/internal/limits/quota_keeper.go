@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/uuid"
 	lru "github.com/hashicorp/golang-lru/v2"
+	"go.opentelemetry.io/otel/metric"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
 
@@ -38,18 +39,13 @@ type snapshot struct {
 	at       time.Time
 }
 
-// NewQuotas returns a Quotas. Until the quotas are read, it applies only the configured rates, or rejects
+// NewQuotas returns Quotas that apply only the configured rates until the quotas are read, or reject
 // every call if grants are required.
-func NewQuotas(cfg QuotaConfig, deps QuotaDeps) (*Quotas, error) {
-	cfg = cfg.withDefaults()
-	k := &Quotas{cfg: cfg, store: deps.Store, log: deps.Logger, broker: limiter(cfg.BrokerRate, cfg.BrokerRate)}
-	k.switches = NewFlags(deps.Store, deps.Logger, switchFlags()...)
-	var err error
-	if k.tenants, err = lru.New[uuid.UUID, *tenant](cfg.MaxTenants); err != nil {
-		return nil, err
-	}
-	k.metrics, err = newQuotaMetrics(deps.Meter, k)
-	return k, err
+func NewQuotas(cfg QuotaConfig, db QuotaStore, meter metric.Meter, log *slog.Logger) *Quotas {
+	k := &Quotas{cfg: cfg, store: db, log: log, broker: limiter(cfg.BrokerRate, cfg.BrokerRate), switches: NewFlags(db, log, switchFlags()...)}
+	k.tenants, _ = lru.New[uuid.UUID, *tenant](cfg.MaxTenants) // it fails only for a size below 1
+	k.metrics = newQuotaMetrics(meter, k)
+	return k
 }
 
 // Start reads the switches and quotas once before the first request. It ignores errors, because Run

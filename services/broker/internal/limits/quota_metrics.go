@@ -1,13 +1,14 @@
 package limits
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"time"
 
-	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
+
+	"github.com/queenmq/queen/services/internal/meters"
 )
 
 // Reasons for a rejection, as labelled in metrics. A missing grant counts as overQuota.
@@ -19,50 +20,63 @@ const (
 	reasons
 )
 
-func reasonNames() [reasons]string {
-	return [reasons]string{"rate_limited", "quota", "pool", "disabled"}
-}
-
 // maxShown limits the series of the occupancy gauge to those closest to a limit.
 const maxShown = 100
 
-type quotaMetrics struct {
-	reads, writes, timers metric.Int64Counter
-	reasons               [reasons]metric.MeasurementOption
+type quotaMetrics struct{ reads, writes, timers [reasons]meters.Counter }
+
+func newQuotaMetrics(meter metric.Meter, k *Quotas) *quotaMetrics {
+	byReason := func(name, help string) (series [reasons]meters.Counter) {
+		counter := meters.NewCounter(meter, name, "", help)
+		for r, reason := range [reasons]string{"rate_limited", "quota", "pool", "disabled"} {
+			series[r] = counter.With("reason", reason).FromZero()
+		}
+		return series
+	}
+	meters.Flag(meter, "queen.kv.enabled", "1 while operations on keys are switched on.", func() bool { return k.Switches().KV })
+	meters.Flag(meter, "queen.timers.schedule_enabled", "1 while the scheduling of timers is switched on.", func() bool { return k.Switches().TimersSchedule })
+	g := meters.NewGroup(meter)
+	tenants := g.Int("queen.kv.quota_tenants", "", "Tenants with a stored quota or usage.")
+	hot := g.Int("queen.kv.quota_hot", "", "Active tenants that are close to one of their limits.")
+	age := g.Float("queen.kv.quota_age", "s", "Time since the quotas were last read; 0 before the first read.")
+	share := g.Float("queen.kv.occupancy", "", "Share of its limit that a tenant occupies: rows, bytes or timers. The hundred tenants closest to a limit are shown.")
+	g.Observe(func(_ context.Context, o meters.Observer) {
+		s := k.Summary()
+		o.Int(tenants, int64(s.Tenants))
+		o.Int(hot, int64(s.Hot))
+		o.Float(age, s.Age.Truncate(time.Millisecond).Seconds())
+		for _, f := range k.fullest(maxShown) {
+			o.Float(share, f.share, "tenant", f.tenant, "resource", f.resource)
+		}
+	})
+	return &quotaMetrics{
+		reads:  byReason("queen.kv.read_rejected", "Calls with reads of keys that were rejected, by reason."),
+		writes: byReason("queen.kv.write_rejected", "Calls with writes of keys that were rejected, by reason."),
+		timers: byReason("queen.timers.schedule_rejected", "Calls with schedules of timers that were rejected, by reason."),
+	}
 }
 
-func newQuotaMetrics(meter metric.Meter, k *Quotas) (*quotaMetrics, error) {
-	m := &quotaMetrics{}
-	var errs [4]error
-	m.reads, errs[0] = meter.Int64Counter("queen.kv.read_rejected", metric.WithDescription("Calls with reads of keys that were rejected, by reason."))
-	m.writes, errs[1] = meter.Int64Counter("queen.kv.write_rejected", metric.WithDescription("Calls with writes of keys that were rejected, by reason."))
-	m.timers, errs[2] = meter.Int64Counter("queen.timers.schedule_rejected",
-		metric.WithDescription("Calls with schedules of timers that were rejected, by reason."))
-	if err := errors.Join(errs[:]...); err != nil {
-		return nil, err
+// fullest returns the limited resources with the highest used fractions, in descending order.
+func (k *Quotas) fullest(most int) []fill {
+	var all []fill
+	for _, t := range k.tenants.Values() {
+		all = t.appendFills(all)
 	}
-	for r, name := range reasonNames() {
-		m.reasons[r] = metric.WithAttributeSet(attribute.NewSet(attribute.String("reason", name)))
-		// Export zeros, so that an alert sees the first rejection as an increase.
-		for _, c := range []metric.Int64Counter{m.reads, m.writes, m.timers} {
-			c.Add(context.Background(), 0, m.reasons[r])
-		}
-	}
-	errs[3] = observe(meter, k)
-	return m, errors.Join(errs[:]...)
+	slices.SortFunc(all, func(a, b fill) int { return cmp.Compare(b.share, a.share) })
+	return all[:min(len(all), most)]
 }
 
 func (m *quotaMetrics) rejectedKV(reason int, reads, writes bool) {
 	if reads {
-		m.reads.Add(context.Background(), 1, m.reasons[reason])
+		m.reads[reason].Add(context.Background(), 1)
 	}
 	if writes {
-		m.writes.Add(context.Background(), 1, m.reasons[reason])
+		m.writes[reason].Add(context.Background(), 1)
 	}
 }
 
 func (m *quotaMetrics) rejectedTimers(reason int) {
-	m.timers.Add(context.Background(), 1, m.reasons[reason])
+	m.timers[reason].Add(context.Background(), 1)
 }
 
 // KVPoolRejected counts a call that found the pool exhausted, or was rejected because earlier calls
@@ -72,70 +86,10 @@ func (k *Quotas) KVPoolRejected(reads, writes bool) { k.metrics.rejectedKV(noPoo
 // TimersPoolRejected counts a call with schedules that found the pool exhausted.
 func (k *Quotas) TimersPoolRejected() { k.metrics.rejectedTimers(noPool) }
 
-func observe(meter metric.Meter, k *Quotas) error {
-	var gauges [4]metric.Int64ObservableGauge
-	var errs [6]error
-	for i, g := range [...]struct{ name, help string }{
-		{"queen.kv.quota_tenants", "Tenants with a stored quota or usage."},
-		{"queen.kv.quota_hot", "Active tenants that are close to one of their limits."},
-		{"queen.kv.enabled", "1 while operations on keys are switched on."},
-		{"queen.timers.schedule_enabled", "1 while the scheduling of timers is switched on."},
-	} {
-		gauges[i], errs[i] = meter.Int64ObservableGauge(g.name, metric.WithDescription(g.help))
-	}
-	age, err := meter.Float64ObservableGauge("queen.kv.quota_age", metric.WithUnit("s"),
-		metric.WithDescription("Time since the quotas were last read; 0 before the first read."))
-	errs[4] = err
-	share, err := meter.Float64ObservableGauge("queen.kv.occupancy", metric.WithDescription(
-		"Share of its limit that a tenant occupies: rows, bytes or timers. The hundred tenants closest to a limit are shown."))
-	errs[5] = err
-	if err := errors.Join(errs[:]...); err != nil {
-		return err
-	}
-	_, err = meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
-		s, on := k.Summary(), k.Switches()
-		for i, n := range [...]int{s.Tenants, s.Hot, quotaBit(on.KV), quotaBit(on.TimersSchedule)} {
-			o.ObserveInt64(gauges[i], int64(n))
-		}
-		o.ObserveFloat64(age, s.Age.Truncate(time.Millisecond).Seconds())
-		for _, f := range k.fullest(maxShown) {
-			o.ObserveFloat64(share, f.share, metric.WithAttributes(
-				attribute.String("tenant", f.tenant), attribute.String("resource", f.resource)))
-		}
-		return nil
-	}, gauges[0], gauges[1], gauges[2], gauges[3], age, share)
-	return err
-}
-
-func quotaBit(on bool) int {
-	if on {
-		return 1
-	}
-	return 0
-}
-
 // fill is the used fraction of one resource of a tenant.
 type fill struct {
 	tenant, resource string
 	share            float64
-}
-
-// fullest returns the limited resources with the highest used fractions, in descending order.
-func (k *Quotas) fullest(most int) []fill {
-	var all []fill
-	for _, t := range k.tenants.Values() {
-		all = t.appendFills(all)
-	}
-	slices.SortFunc(all, func(a, b fill) int {
-		switch {
-		case a.share > b.share:
-			return -1
-		case a.share < b.share:
-			return 1
-		}
-		return 0
-	})
-	return all[:min(len(all), most)]
 }
 
 func (t *tenant) appendFills(all []fill) []fill {

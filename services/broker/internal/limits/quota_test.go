@@ -11,11 +11,11 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
-	"go.opentelemetry.io/otel/metric/noop"
 
 	"github.com/queenmq/queen/pkg/logtest"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/brokertest"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
@@ -87,8 +87,7 @@ var errDown = errors.New("down")
 func run(t *testing.T, cfg limits.QuotaConfig, quotas ...store.KVQuota) (*limits.Quotas, *fakeStore) {
 	t.Helper()
 	f := &fakeStore{switches: store.KVSwitches{KV: true, TimersSchedule: true, TimersFire: true}, quotas: quotas}
-	k, err := limits.NewQuotas(cfg, limits.QuotaDeps{Store: f, Meter: noop.Meter{}, Logger: logtest.New(t)})
-	require.NoError(t, err)
+	k := brokertest.Quotas(cfg, f, logtest.New(t))
 	ctx, stop := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- k.Run(ctx) }()
@@ -190,11 +189,11 @@ func TestQuotaSetsTheRatesOfATenant(t *testing.T) {
 		_, err := k.KV(acme, limits.KVDemand{Reads: 1})
 		require.Equal(t, time.Second, rejected(t, err, "rate_limited"))
 		_, err = k.KV(acme, limits.KVDemand{Writes: 1})
-		require.Equal(t, limits.RefreshDefault, rejected(t, err, "rate_limited"),
+		require.Equal(t, quotaDefaults.Refresh, rejected(t, err, "rate_limited"),
 			"a rate of 0 admits nothing until the quota changes")
 
 		f.set(func(f *fakeStore) { f.quotas = nil })
-		time.Sleep(limits.RefreshDefault + time.Second)
+		time.Sleep(quotaDefaults.Refresh + time.Second)
 		one(t, k, limits.KVDemand{Reads: 100})
 	})
 }
@@ -219,12 +218,12 @@ func TestGateRejectsInOrder(t *testing.T) {
 		rejected(t, err, "feature_gated")
 
 		f.set(func(f *fakeStore) { f.quotas[0].Enabled = true })
-		time.Sleep(limits.RefreshDefault)
+		time.Sleep(quotaDefaults.Refresh)
 		_, err = k.KV(acme, write)
 		rejected(t, err, "kv_quota_exceeded")
 
 		f.set(func(f *fakeStore) { f.quotas[0].MaxRows = nil })
-		time.Sleep(limits.RefreshDefault)
+		time.Sleep(quotaDefaults.Refresh)
 		_, err = k.KV(acme, write)
 		require.NoError(t, err)
 		_, err = k.KV(acme, write)
@@ -279,10 +278,9 @@ func TestDefaultTenantCanBeExemptFromGrants(t *testing.T) {
 
 func TestUnreadableGrantIsARetryableRejection(t *testing.T) {
 	t.Parallel()
-	k, err := limits.NewQuotas(limits.QuotaConfig{RequireGrant: true}, limits.QuotaDeps{Store: &fakeStore{err: errDown}, Meter: noop.Meter{}, Logger: logtest.New(t)})
-	require.NoError(t, err)
+	k := brokertest.Quotas(limits.QuotaConfig{RequireGrant: true}, &fakeStore{err: errDown}, logtest.New(t))
 	require.NoError(t, k.Start(t.Context()), "a broker starts without its quotas")
-	_, err = k.KV(acme, limits.KVDemand{Reads: 1})
+	_, err := k.KV(acme, limits.KVDemand{Reads: 1})
 	require.Positive(t, rejected(t, err, "kv_unavailable"))
 	_, err = k.Timers(acme, limits.TimersDemand{Schedules: 1})
 	require.Positive(t, rejected(t, err, "timers_unavailable"))
@@ -310,7 +308,7 @@ func TestOccupancyBlocksAtTheLimitAndReleasesWellBelow(t *testing.T) {
 			pass     bool
 		}{{80, 1, true}, {100, 2, false}, {90, 3, false}, {89, 4, true}} {
 			f.set(func(f *fakeStore) { f.quotas = []store.KVQuota{full(tc.rows, tc.at)} })
-			time.Sleep(limits.RefreshDefault)
+			time.Sleep(quotaDefaults.Refresh)
 			charge, err := k.KV(acme, aRow)
 			charge.Refund()
 			require.Equal(t, tc.pass, err == nil, tc)
@@ -366,12 +364,12 @@ func TestChargeIsRefundedOnceAndOnlyBeforeTheNextMeasurement(t *testing.T) {
 		rejected(t, err, "kv_quota_exceeded")
 
 		f.set(func(f *fakeStore) { f.quotas = []store.KVQuota{full(50, 1)} })
-		time.Sleep(limits.RefreshDefault)
+		time.Sleep(quotaDefaults.Refresh)
 		_, err = k.KV(acme, aRow)
 		rejected(t, err, "kv_quota_exceeded") // the same measurement was read again
 
 		f.set(func(f *fakeStore) { f.quotas = []store.KVQuota{full(50, 2)} })
-		time.Sleep(limits.RefreshDefault)
+		time.Sleep(quotaDefaults.Refresh)
 		charge.Refund()
 		_, err = k.KV(acme, limits.KVDemand{Writes: 1, Rows: 51})
 		rejected(t, err, "kv_quota_exceeded")
@@ -396,7 +394,7 @@ func TestQuotasAreReadMoreOftenNearALimit(t *testing.T) {
 		require.InDelta(t, before+7, f.count(&f.reads), 1, "every three seconds")
 		require.Equal(t, 1, k.Summary().Hot)
 		require.Equal(t, 1, k.Summary().Tenants)
-		require.Equal(t, limits.MaxTenantsDefault, f.count(&f.tenants))
+		require.Equal(t, quotaDefaults.MaxTenants, f.count(&f.tenants))
 	})
 }
 
@@ -407,11 +405,11 @@ func TestFailedReadKeepsThePreviousQuotas(t *testing.T) {
 		f.set(func(f *fakeStore) { f.switches.TimersSchedule = false })
 		time.Sleep(2 * time.Second)
 		f.set(func(f *fakeStore) { f.err = errDown })
-		time.Sleep(2 * limits.RefreshDefault)
+		time.Sleep(2 * quotaDefaults.Refresh)
 		require.Equal(t, store.KVSwitches{KV: true, TimersFire: true}, k.Switches())
 		_, err := k.KV(acme, aRow)
 		rejected(t, err, "kv_quota_exceeded")
-		require.GreaterOrEqual(t, k.Summary().Age, limits.RefreshDefault)
+		require.GreaterOrEqual(t, k.Summary().Age, quotaDefaults.Refresh)
 
 		before := f.count(&f.reads)
 		f.set(func(f *fakeStore) { f.err = nil })
@@ -448,3 +446,5 @@ func TestTenantHorizonShortensTheConfiguredOne(t *testing.T) {
 		}
 	})
 }
+
+var quotaDefaults = brokertest.Defaults(limits.QuotaConfig{})

@@ -6,8 +6,9 @@ import (
 	"errors"
 	"sync/atomic"
 
-	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
+
+	"github.com/queenmq/queen/services/internal/meters"
 )
 
 // Reason says why a broker serves a call itself. The values are metric labels and part of the protocol.
@@ -64,7 +65,7 @@ type counts struct {
 // metrics exports every series from the start, because a rate would miss the first failure.
 type metrics [calls]counts
 
-func newMetrics(meter metric.Meter, links func() int) (*metrics, error) {
+func newMetrics(meter metric.Meter, links func() int) *metrics {
 	m := &metrics{}
 	for c := range m {
 		m[c].local = map[Reason]*atomic.Int64{}
@@ -72,27 +73,20 @@ func newMetrics(meter metric.Meter, links func() int) (*metrics, error) {
 			m[c].local[r] = new(atomic.Int64)
 		}
 	}
-	own, err1 := meter.Int64ObservableCounter("queen.forwarding.calls",
-		metric.WithDescription("Pushes, claims and acks of this broker's clients, by where they were served and why."))
-	received, err2 := meter.Int64ObservableCounter("queen.forwarding.received",
-		metric.WithDescription("Pushes, claims and acks that this broker served for other brokers."))
-	linked, err3 := meter.Int64ObservableGauge("queen.forwarding.peers", metric.WithDescription("Brokers to which this one can forward."))
-	_, err4 := meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
-		o.ObserveInt64(linked, int64(links()))
-		for c, name := range [calls]string{"push", "claim", "ack"} {
-			call := attribute.String("call", name)
-			observe := func(n *atomic.Int64, outcome string, r Reason) {
-				o.ObserveInt64(own, n.Load(), metric.WithAttributes(call, attribute.String("outcome", outcome), attribute.String("reason", string(r))))
-			}
-			o.ObserveInt64(received, m[c].received.Load(), metric.WithAttributes(call))
-			observe(&m[c].forwarded, "forwarded", Preferred)
+	meters.Gauge(meter, "queen.forwarding.peers", "", "Brokers to which this one can forward.", func() int64 { return int64(links()) })
+	g := meters.NewGroup(meter)
+	own := g.Total("queen.forwarding.calls", "", "Pushes, claims and acks of this broker's clients, by where they were served and why.")
+	received := g.Total("queen.forwarding.received", "", "Pushes, claims and acks that this broker served for other brokers.")
+	g.Observe(func(_ context.Context, o meters.Observer) {
+		for c, call := range [calls]string{"push", "claim", "ack"} {
+			o.Int(received, m[c].received.Load(), "call", call)
+			o.Int(own, m[c].forwarded.Load(), "call", call, "outcome", "forwarded", "reason", string(Preferred))
 			for r, n := range m[c].local {
-				observe(n, "local", r)
+				o.Int(own, n.Load(), "call", call, "outcome", "local", "reason", string(r))
 			}
 		}
-		return nil
-	}, own, received, linked)
-	return m, errors.Join(err1, err2, err3, err4)
+	})
+	return m
 }
 
 // CountForwarded counts a call that the preferred broker has served.

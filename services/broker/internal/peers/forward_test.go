@@ -49,8 +49,7 @@ func start(t *testing.T, port, peer int, engine Engine) (*Forwarder, *Server) {
 	require.NoError(t, err)
 	cluster := NewCluster(ClusterConfig{ID: id, Identity: id}, pool, log)
 	var fences atomic.Int64
-	f, err := NewForwarder(ForwarderConfig{On: true}, ForwarderDeps{Cluster: cluster, NewFence: func() int64 { return fences.Add(1) }, Meter: noop.Meter{}, Logger: log})
-	require.NoError(t, err)
+	f := NewForwarder(ForwarderConfig{On: true}, ForwarderDeps{Cluster: cluster, NewFence: func() int64 { return fences.Add(1) }, Meter: noop.Meter{}, Logger: log})
 	server := f.Serve(engine)
 	hintstest.Start(t, pool.Component())
 	cluster.Join(t.Context())

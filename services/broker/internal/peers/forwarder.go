@@ -3,7 +3,6 @@ package peers
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -64,13 +63,11 @@ type route struct {
 	reason Reason
 }
 
-// NewForwarder builds a Forwarder. It fails only when an instrument cannot be created.
-func NewForwarder(cfg ForwarderConfig, deps ForwarderDeps) (f *Forwarder, err error) {
-	f = &Forwarder{deps: deps, cfg: cfg, suffix: suffixOf(deps.Cluster.Identity()), routes: map[*Member]route{}}
-	if f.metrics, err = newMetrics(deps.Meter, f.Peers); err != nil {
-		return nil, fmt.Errorf("create forwarding metrics: %w", err)
-	}
-	return f, nil
+// NewForwarder builds a Forwarder.
+func NewForwarder(cfg ForwarderConfig, deps ForwarderDeps) *Forwarder {
+	f := &Forwarder{deps: deps, cfg: cfg, suffix: suffixOf(deps.Cluster.Identity()), routes: map[*Member]route{}}
+	f.metrics = newMetrics(deps.Meter, f.Peers)
+	return f
 }
 
 // Route returns the link to the preferred broker of a queue, or nil and the reason to serve a call here.

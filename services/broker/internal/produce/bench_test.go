@@ -13,7 +13,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/produce"
+	"github.com/queenmq/queen/services/broker/internal/config"
 )
 
 // nullStore accepts everything at once.
@@ -40,7 +40,7 @@ func BenchmarkPush(b *testing.B) {
 	for _, partitions := range []int{1, 64} {
 		for _, ids := range []string{"minted", "given"} {
 			b.Run(fmt.Sprintf("partitions=%d/ids=%s", partitions, ids), func(b *testing.B) {
-				s := setupWith(b, produce.Config{}, noop.Meter{}, nullStore{}, time.Minute)
+				s := setupWith(b, config.Engine{}, noop.Meter{}, nullStore{}, time.Minute)
 				rng := rand.New(rand.NewPCG(1, 2))
 				items := make([]wire.PushItem, messages)
 				for i := range items {

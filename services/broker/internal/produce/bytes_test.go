@@ -15,6 +15,7 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/produce"
 )
 
@@ -69,7 +70,7 @@ func (b *bundle) requireStored(t *testing.T, items []wire.PushItem) {
 
 func TestBundlesStayWithinTheByteLimit(t *testing.T) {
 	t.Parallel()
-	b := setup(t, produce.Config{})
+	b := setup(t, config.Engine{})
 	rs := b.push(t, item("q", "a", "", noise(3*mib)), item("q", "b", "", noise(3*mib)),
 		item("q", "c", "", noise(3*mib)), item("q", "huge", "", noise(9*mib)), item("q", "d", "", "1"))
 	require.Equal(t, slices.Repeat([]string{"queued"}, 5), statuses(rs))
@@ -98,7 +99,7 @@ func TestPartitionIsSplitOnlyAboveTheByteLimit(t *testing.T) { //nolint:tparalle
 				longtest.Skip(t)
 			}
 			t.Parallel()
-			b, items := setup(t, produce.Config{Deadline: time.Hour}), partitionOf(c.payloads)
+			b, items := setup(t, config.Engine{PushDeadline: time.Hour}), partitionOf(c.payloads)
 			require.Equal(t, slices.Repeat([]string{"queued"}, len(items)), statuses(b.push(t, items...)))
 			require.Equal(t, c.counts, b.counts(t))
 			b.requireStored(t, items)
@@ -109,7 +110,7 @@ func TestPartitionIsSplitOnlyAboveTheByteLimit(t *testing.T) { //nolint:tparalle
 func TestOutageFailsAllLaterPieces(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b, items := setup(t, produce.Config{}), partitionOf(noises(5*mib, 5*mib, 5*mib))
+		b, items := setup(t, config.Engine{}), partitionOf(noises(5*mib, 5*mib, 5*mib))
 		b.store.fail = func(call int, segments []store.PushSegment) (bool, error) {
 			if call > 1 && slices.Equal(segments[0].Hashes, b.store.calls[1][0].Hashes) {
 				return false, pgdb.ErrPool // fail every attempt of the second piece
@@ -128,7 +129,7 @@ func TestOutageFailsAllLaterPieces(t *testing.T) {
 func TestOutageFailsLaterPiecesAfterADuplicate(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b, items := setup(t, produce.Config{}), partitionOf(noises(5*mib, 1, 5*mib))
+		b, items := setup(t, config.Engine{}), partitionOf(noises(5*mib, 1, 5*mib))
 		b.push(t, items[1])
 		b.store.fail = func(call int, segments []store.PushSegment) (bool, error) {
 			if call > 2 && slices.Equal(segments[0].Hashes, b.store.calls[1][0].Hashes[:16]) {
@@ -142,7 +143,7 @@ func TestOutageFailsLaterPiecesAfterADuplicate(t *testing.T) {
 
 func TestRejectedPieceDoesNotFailOthers(t *testing.T) {
 	t.Parallel()
-	b := setup(t, produce.Config{Deadline: time.Hour})
+	b := setup(t, config.Engine{PushDeadline: time.Hour})
 	b.store.fail = failFirst(errRejected)
 	items := partitionOf(noises(5*mib, 5*mib))
 	require.Equal(t, []string{"failed", "queued"}, statuses(b.push(t, items...)))

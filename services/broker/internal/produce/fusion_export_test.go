@@ -21,3 +21,6 @@ func Partitions(f *Fuser) int {
 
 // MaxSplits is maxSplits.
 const MaxSplits = maxSplits
+
+// LimitAlone replaces maxAlone.
+func LimitAlone(f *Fuser, n int) { f.held, f.apart = make(chan struct{}, n), make(chan struct{}, n) }

@@ -1,9 +1,7 @@
 package produce
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"hash/maphash"
 	"log/slog"
 	"slices"
@@ -19,6 +17,7 @@ import (
 	"github.com/queenmq/queen/pkg/dedup"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/queues"
@@ -33,12 +32,6 @@ const (
 	MaxBundleBytes = 8 << 20
 	// MaxSegmentMessages is the size at which a segment accepts no further part.
 	MaxSegmentMessages = 10_000
-)
-
-// Defaults of FuserConfig.
-const (
-	BundleMaxDefault = 128
-	AloneDefault     = 8
 )
 
 // largeBundle is the size, before compression, from which a bundle is written beside the rounds, whose acks and
@@ -78,15 +71,6 @@ type Watermarks interface {
 // Key names one partition.
 type Key = dedup.Partition
 
-// FuserConfig holds the settings of a Fuser. Zero values take the defaults.
-type FuserConfig struct {
-	// BundleMax limits the partitions of one bundle (default 128, QUEEN_V2_BUNDLE_MAX).
-	BundleMax int
-	// Alone limits the locked partitions that are written outside bundles (default 8). The same
-	// number may be written alone for other reasons.
-	Alone int
-}
-
 // FuserDeps holds the dependencies of a Fuser.
 type FuserDeps struct {
 	Rounds    *round.Runner
@@ -112,7 +96,7 @@ type FuserDeps struct {
 // Fuser stores parts. It is safe for concurrent use.
 type Fuser struct {
 	FuserDeps
-	cfg     FuserConfig
+	cfg     config.Fusion
 	seed    maphash.Seed
 	queue   queue
 	held    chan struct{} // one token per locked partition that is written alone
@@ -125,27 +109,23 @@ type Fuser struct {
 }
 
 // NewFuser builds a Fuser, and makes it the source of pushes for deps.Rounds.
-func NewFuser(cfg FuserConfig, deps FuserDeps) (*Fuser, error) {
-	cfg.BundleMax = cmp.Or(cfg.BundleMax, BundleMaxDefault)
-	cfg.Alone = cmp.Or(cfg.Alone, AloneDefault)
+func NewFuser(cfg config.Fusion, deps FuserDeps) *Fuser {
 	f := &Fuser{
 		FuserDeps: deps, cfg: cfg, seed: maphash.MakeSeed(), queue: queue{partitions: make(map[Key]*partition)},
-		held: make(chan struct{}, cfg.Alone), apart: make(chan struct{}, cfg.Alone),
-		failures: rate.Sometimes{Interval: time.Second},
+		held: make(chan struct{}, maxAlone), apart: make(chan struct{}, maxAlone),
+		failures: rate.Sometimes{Interval: time.Second}, metrics: newFuserMetrics(deps.Meter),
 	}
 	if f.Watermarks == nil {
 		f.Watermarks = (*dedup.Cache)(nil)
 	}
-	var err error
-	if f.seen, err = lru.New[partitionHash, uuid.UUID](rememberedPartitions); err != nil {
-		return nil, fmt.Errorf("create the cache of partition ids: %w", err)
-	}
-	if f.metrics, err = newFuserMetrics(deps.Meter); err != nil {
-		return nil, fmt.Errorf("create fusion metrics: %w", err)
-	}
+	f.seen, _ = lru.New[partitionHash, uuid.UUID](rememberedPartitions) // it fails only for a size below 1
 	deps.Rounds.WritePushes = f.write
-	return f, nil
+	return f
 }
+
+// maxAlone limits the locked partitions that are written outside bundles. The same number may be written
+// alone for other reasons.
+const maxAlone = 8
 
 // Part is the messages that one request adds to one partition, in order.
 type Part struct {

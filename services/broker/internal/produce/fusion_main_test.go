@@ -18,12 +18,12 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/brokertest"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/broker/internal/queues"
-	"github.com/queenmq/queen/services/broker/internal/round"
-	"github.com/queenmq/queen/services/broker/internal/round/roundtest"
 )
 
 // timeout is how long a test waits for an expected event, polling every tick.
@@ -145,7 +145,7 @@ type rig struct {
 
 func (r *rig) Pushed(uuid.UUID, string, string, int, ...string) {}
 
-func newRig(t testing.TB, gated bool, cfg produce.FuserConfig, gate limits.AdmissionConfig) *rig {
+func newRig(t testing.TB, gated bool, cfg config.Fusion, gate limits.AdmissionConfig) *rig {
 	t.Helper()
 	r := &rig{t: t, db: &database{t: t, partitions: make(map[string][]string), window: 3600}}
 	if gated {
@@ -155,14 +155,12 @@ func newRig(t testing.TB, gated bool, cfg produce.FuserConfig, gate limits.Admis
 	require.NoError(t, err)
 	r.db.reader, err = segment.NewReader(0)
 	require.NoError(t, err)
-	r.gate, err = limits.NewAdmission(gate, noop.Meter{})
-	require.NoError(t, err)
-	r.fuser, err = produce.NewFuser(cfg, produce.FuserDeps{
-		Rounds: roundtest.New(t, round.Config{Concurrency: 3}, r.gate, roundtest.Store{Push: r.db.PushBundle}),
+	r.gate = brokertest.Admission(gate)
+	r.fuser = produce.NewFuser(brokertest.Defaults(cfg), produce.FuserDeps{
+		Rounds: brokertest.Rounds{Concurrency: 3}.New(r.gate, brokertest.RoundStore{Push: r.db.PushBundle}),
 		Store:  r.db, Finder: r.db, Settings: queues.NewSettings(queues.SettingsConfig{}, r.db), Packer: packer, Reader: r.db.reader, Admission: r.gate, Announcer: r,
 		Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
 	})
-	require.NoError(t, err)
 	return r
 }
 
@@ -174,7 +172,7 @@ func timed(t *testing.T, test func(t *testing.T, r *rig)) {
 	t.Helper()
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, false, produce.FuserConfig{}, limits.AdmissionConfig{})
+		r := newRig(t, false, config.Fusion{}, limits.AdmissionConfig{})
 		r.db.takes = commit
 		test(t, r)
 		r.pending.Wait()
@@ -257,7 +255,7 @@ func TestAWideRequestDoesNotWaitOutAnOutageForEachBundle(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const maxWait = 10 * time.Second
-		r := newRig(t, false, produce.FuserConfig{BundleMax: 1}, limits.AdmissionConfig{MaxWait: maxWait})
+		r := newRig(t, false, config.Fusion{BundleMax: 1}, limits.AdmissionConfig{MaxWait: maxWait})
 		r.db.takes = 3 * time.Second
 		r.db.reject = func([]store.PushSegment, store.LockWait) error { return pgdb.ErrPool }
 		var parts []produce.Part

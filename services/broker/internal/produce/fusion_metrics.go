@@ -3,55 +3,41 @@ package produce
 import (
 	"context"
 
-	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/internal/meters"
 )
 
-// fuserMetrics counts by prepared attribute sets, so that counting allocates nothing.
+// fuserMetrics counts the database calls of pushes.
 type fuserMetrics struct {
-	calls                                   metric.Int64Counter
-	perSegment, perBundle                   metric.Int64Histogram
-	committed, aborted, ambiguous, rejected []metric.AddOption
+	committed, aborted, ambiguous, rejected meters.Counter
+	perSegment, perBundle                   meters.Histogram[int64]
 }
 
-func newFuserMetrics(meter metric.Meter) (m *fuserMetrics, err error) {
-	m = &fuserMetrics{
-		committed: outcome("committed"), aborted: outcome("aborted"), ambiguous: outcome("ambiguous"), rejected: outcome("refused"),
+func newFuserMetrics(meter metric.Meter) *fuserMetrics {
+	calls := meters.NewCounter(meter, "queen.push.calls", "", "Database calls of pushes by outcome.")
+	return &fuserMetrics{
+		committed: calls.With("outcome", "committed"), aborted: calls.With("outcome", "aborted"),
+		ambiguous: calls.With("outcome", "ambiguous"), rejected: calls.With("outcome", "refused"),
+		perSegment: meters.NewHistogram(meter, "queen.fusion.items_per_segment", "", "Messages of a submitted segment.", 1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 5000, 10000),
+		perBundle:  meters.NewHistogram(meter, "queen.fusion.segments_per_bundle", "", "Segments of a submitted bundle.", 1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024),
 	}
-	if m.calls, err = meter.Int64Counter("queen.push.calls",
-		metric.WithDescription("Database calls of pushes by outcome.")); err != nil {
-		return nil, err
-	}
-	if m.perSegment, err = meter.Int64Histogram("queen.fusion.items_per_segment",
-		metric.WithDescription("Messages of a submitted segment."),
-		metric.WithExplicitBucketBoundaries(1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 5000, 10000)); err != nil {
-		return nil, err
-	}
-	m.perBundle, err = meter.Int64Histogram("queen.fusion.segments_per_bundle",
-		metric.WithDescription("Segments of a submitted bundle."),
-		metric.WithExplicitBucketBoundaries(1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024))
-	return m, err
-}
-
-func outcome(value string) []metric.AddOption {
-	return []metric.AddOption{metric.WithAttributeSet(attribute.NewSet(attribute.String("outcome", value)))}
 }
 
 // call counts one submitted bundle.
 func (m *fuserMetrics) call(ctx context.Context, segments []store.PushSegment, err error) {
-	label := m.rejected
+	calls := m.rejected
 	switch {
 	case err == nil:
-		label = m.committed
+		calls = m.committed
 	case dbcall.Definite(err):
-		label = m.aborted
+		calls = m.aborted
 	case store.Ambiguous(err):
-		label = m.ambiguous
+		calls = m.ambiguous
 	}
-	m.calls.Add(ctx, 1, label...)
+	calls.Add(ctx, 1)
 	m.perBundle.Record(ctx, int64(len(segments)))
 	for i := range segments {
 		m.perSegment.Record(ctx, int64(segments[i].Count))

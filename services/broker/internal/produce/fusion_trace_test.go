@@ -10,13 +10,14 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/telemetry/telemetrytest"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/produce"
 )
 
 func TestAFlushIsLinkedWithItsRequests(t *testing.T) {
 	t.Parallel()
-	r, rec := newRig(t, true, produce.FuserConfig{}, limits.AdmissionConfig{}), telemetrytest.New(t)
+	r, rec := newRig(t, true, config.Fusion{}, limits.AdmissionConfig{}), telemetrytest.New(t)
 	pushAs := func(ctx context.Context, parts ...produce.Part) {
 		r.pending.Go(func() { r.fuser.Push(ctx, parts) })
 	}
@@ -42,7 +43,7 @@ func TestAFlushIsLinkedWithItsRequests(t *testing.T) {
 
 func TestAFailedFlushMarksItsSpan(t *testing.T) {
 	t.Parallel()
-	r, rec := newRig(t, false, produce.FuserConfig{}, limits.AdmissionConfig{}), telemetrytest.New(t)
+	r, rec := newRig(t, false, config.Fusion{}, limits.AdmissionConfig{}), telemetrytest.New(t)
 	r.db.reject = func([]store.PushSegment, store.LockWait) error { return errRigRejected }
 	ctx, _ := rec.Request("one")
 	r.fuser.Push(ctx, []produce.Part{part("a", "1")})

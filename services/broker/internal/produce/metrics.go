@@ -1,11 +1,11 @@
 package produce
 
 import (
-	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/internal/meters"
 )
 
 // metrics counts items by their status.
@@ -13,12 +13,12 @@ type metrics struct {
 	queued, duplicate, buffered, failed *telemetry.Counter
 }
 
-func newMetrics(meter metric.Meter) (*metrics, error) {
-	items, err := telemetry.NewCounters(meter, "queen.push.items", "Pushed items by their status in the response.")
-	of := func(status string) *telemetry.Counter { return items.With(attribute.String("status", status)) }
+func newMetrics(meter metric.Meter) *metrics {
+	items := meters.NewAtomic(meter, "queen.push.items", "Pushed items by their status in the response.")
 	return &metrics{
-		queued: of(wire.StatusQueued), duplicate: of(wire.StatusDuplicate), buffered: of(wire.StatusBuffered), failed: of(wire.StatusFailed),
-	}, err
+		queued: items.With("status", wire.StatusQueued), duplicate: items.With("status", wire.StatusDuplicate),
+		buffered: items.With("status", wire.StatusBuffered), failed: items.With("status", wire.StatusFailed),
+	}
 }
 
 func (m *metrics) results(rs []wire.PushResult) {

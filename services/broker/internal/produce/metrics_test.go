@@ -9,7 +9,7 @@ import (
 	sdk "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
-	"github.com/queenmq/queen/services/broker/internal/produce"
+	"github.com/queenmq/queen/services/broker/internal/config"
 )
 
 func TestItemsAndCallsAreCountedByOutcome(t *testing.T) {
@@ -17,7 +17,7 @@ func TestItemsAndCallsAreCountedByOutcome(t *testing.T) {
 	reader := sdk.NewManualReader()
 	backend := newFake()
 	backend.fail = loseFirst
-	b := setupWith(t, produce.Config{}, sdk.NewMeterProvider(sdk.WithReader(reader)).Meter("test"), backend, time.Minute)
+	b := setupWith(t, config.Engine{}, sdk.NewMeterProvider(sdk.WithReader(reader)).Meter("test"), backend, time.Minute)
 	b.push(t, item("q", "a", "x", "1"), item("q", "a", "", "1"))
 	b.push(t, item("q", "a", "x", "1"))
 

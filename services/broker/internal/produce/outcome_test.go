@@ -18,6 +18,8 @@ import (
 	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/brokertest"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/produce"
 )
@@ -26,7 +28,7 @@ func TestLostResponses(t *testing.T) {
 	t.Parallel()
 	t.Run("committed before the response was lost", func(t *testing.T) {
 		t.Parallel()
-		b := setup(t, produce.Config{})
+		b := setup(t, config.Engine{})
 		b.push(t, item("q", "a", "old", "1"))
 		b.store.calls = nil
 		b.store.fail = loseFirst
@@ -39,7 +41,7 @@ func TestLostResponses(t *testing.T) {
 	})
 	t.Run("nothing had been committed", func(t *testing.T) {
 		t.Parallel()
-		b := setup(t, produce.Config{})
+		b := setup(t, config.Engine{})
 		b.store.fail = failFirst(errLost)
 		rs := b.push(t, item("q", "a", "", "1"))
 		require.Equal(t, []string{"queued"}, statuses(rs))
@@ -47,7 +49,7 @@ func TestLostResponses(t *testing.T) {
 	})
 	t.Run("the lost attempt is revoked before the search", func(t *testing.T) {
 		t.Parallel()
-		b := setup(t, produce.Config{})
+		b := setup(t, config.Engine{})
 		b.store.fail = failFirst(errLost)
 		b.push(t, item("q", "a", "", "1"))
 		require.Len(t, b.store.revoked, 1)
@@ -56,7 +58,7 @@ func TestLostResponses(t *testing.T) {
 	})
 	t.Run("the search is repeated if its response is lost too", func(t *testing.T) {
 		t.Parallel()
-		b := setup(t, produce.Config{})
+		b := setup(t, config.Engine{})
 		b.store.fail, b.store.findErrs = loseFirst, []error{errLost}
 		rs := b.push(t, item("q", "a", "x", "1"))
 		require.Equal(t, []string{"queued"}, statuses(rs))
@@ -64,7 +66,7 @@ func TestLostResponses(t *testing.T) {
 	})
 	t.Run("it is not sent again if the search fails", func(t *testing.T) {
 		t.Parallel()
-		b := setup(t, produce.Config{})
+		b := setup(t, config.Engine{})
 		b.store.fail, b.store.findErrs = loseFirst, []error{errRejected}
 		rs, err := b.svc.Push(t.Context(), tenant, "", []wire.PushItem{item("q", "a", "", "1")})
 		require.ErrorIs(t, err, produce.ErrUnavailable)
@@ -79,14 +81,14 @@ func TestAbortsAreRetriedUntilTheDeadline(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				b := setup(t, produce.Config{})
+				b := setup(t, config.Engine{})
 				b.store.fail = func(int, []store.PushSegment) (bool, error) { return false, err }
 				start := time.Now()
 				rs, failure := b.svc.Push(t.Context(), tenant, "", []wire.PushItem{item("q", "a", "", "1"), item("q", "a", "x", "1"), item("q", "a", "x", "1")})
 				require.ErrorIs(t, failure, produce.ErrUnavailable)
 				require.Equal(t, []string{"failed", "failed", "failed"}, statuses(rs))
 				require.NotEmpty(t, rs[2].Detail, "a repeated id shares the cause")
-				require.InDelta(t, produce.DeadlineDefault, time.Since(start), float64(dbcall.LastPause))
+				require.InDelta(t, brokertest.Defaults(config.Engine{}).PushDeadline, time.Since(start), float64(dbcall.LastPause))
 				require.Greater(t, len(b.store.calls), 20)
 				require.NotContains(t, rs[0].Error, "SQLSTATE")
 				require.Empty(t, b.woken)
@@ -97,7 +99,7 @@ func TestAbortsAreRetriedUntilTheDeadline(t *testing.T) {
 
 func TestRejectedBundleFailsOnlyTheOffendingPartition(t *testing.T) {
 	t.Parallel()
-	b := setup(t, produce.Config{})
+	b := setup(t, config.Engine{})
 	b.store.fail = func(_ int, segments []store.PushSegment) (bool, error) {
 		if slices.ContainsFunc(segments, func(s store.PushSegment) bool { return s.Partition == "bad" }) {
 			return false, errRejected
@@ -120,7 +122,7 @@ func TestMalformedResultsFailTheirItems(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := setupWith(t, produce.Config{}, noop.Meter{}, scripted{newFake(), results}, time.Minute)
+			b := setupWith(t, config.Engine{}, noop.Meter{}, scripted{newFake(), results}, time.Minute)
 			rs := b.push(t, item("q", "a", "", "1"))
 			require.Equal(t, []string{"failed"}, statuses(rs))
 			require.NotEmpty(t, rs[0].Error)
@@ -141,7 +143,7 @@ func (s scripted) PushBundle(context.Context, []store.PushSegment, store.LockWai
 // stored exactly once, and no other message may be stored.
 func TestEveryQueuedMessageIsStoredExactlyOnce(t *testing.T) {
 	t.Parallel()
-	b := setup(t, produce.Config{})
+	b := setup(t, config.Engine{})
 	var mu sync.Mutex
 	rng := rand.New(rand.NewPCG(3, 4))
 	b.store.fail = func(int, []store.PushSegment) (bool, error) {

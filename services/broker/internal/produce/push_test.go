@@ -19,11 +19,11 @@ import (
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/brokertest"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/broker/internal/queues"
-	"github.com/queenmq/queen/services/broker/internal/round"
-	"github.com/queenmq/queen/services/broker/internal/round/roundtest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -46,7 +46,7 @@ func (b *bundle) Pushed(_ uuid.UUID, queue, partition string, _ int, _ ...string
 	b.woken = append(b.woken, partitionName{queue, partition})
 }
 
-func setup(t testing.TB, cfg produce.Config) *bundle {
+func setup(t testing.TB, cfg config.Engine) *bundle {
 	t.Helper()
 	store := newFake()
 	b := setupWith(t, cfg, noop.Meter{}, store, time.Minute)
@@ -54,23 +54,20 @@ func setup(t testing.TB, cfg produce.Config) *bundle {
 	return b
 }
 
-func setupWith(t testing.TB, cfg produce.Config, meter metric.Meter, backend produce.FuserStore, wait time.Duration) *bundle {
+func setupWith(t testing.TB, cfg config.Engine, meter metric.Meter, backend produce.FuserStore, wait time.Duration) *bundle {
 	t.Helper()
 	b := &bundle{}
 	packer, err := segment.NewPacker(3)
 	require.NoError(t, err)
 	b.reader, err = segment.NewReader(0)
 	require.NoError(t, err)
-	b.gate, err = limits.NewAdmission(limits.AdmissionConfig{Slots: 2, MaxWait: wait}, noop.Meter{})
-	require.NoError(t, err)
-	fuser, err := produce.NewFuser(produce.FuserConfig{}, produce.FuserDeps{
-		Rounds: roundtest.New(t, round.Config{}, b.gate, roundtest.Store{Push: backend.PushBundle}),
+	b.gate = brokertest.Admission(limits.AdmissionConfig{Slots: 2, MaxWait: wait})
+	fuser := produce.NewFuser(brokertest.Defaults(config.Fusion{}), produce.FuserDeps{
+		Rounds: brokertest.Rounds{}.New(b.gate, brokertest.RoundStore{Push: backend.PushBundle}),
 		Store:  backend, Finder: backend.(produce.LostFinder), Settings: queues.NewSettings(queues.SettingsConfig{}, backend.(queues.SettingsStore)), Packer: packer, Reader: b.reader, Admission: b.gate, Announcer: b,
 		Meter: meter, Logger: slog.New(slog.DiscardHandler),
 	})
-	require.NoError(t, err)
-	b.svc, err = produce.New(cfg, produce.Deps{Fuser: fuser, Admission: b.gate, IDs: produce.NewIDs(), Counters: collector.NewCounters(64), Meter: meter})
-	require.NoError(t, err)
+	b.svc = produce.New(brokertest.Defaults(cfg), produce.Deps{Fuser: fuser, Admission: b.gate, IDs: produce.NewIDs(), Counters: collector.NewCounters(64), Meter: meter})
 	return b
 }
 
@@ -117,14 +114,14 @@ func statuses(rs []wire.PushResult) []string {
 
 func TestEmptyPushSkipsTheDatabase(t *testing.T) {
 	t.Parallel()
-	b := setup(t, produce.Config{})
+	b := setup(t, config.Engine{})
 	require.Empty(t, b.push(t))
 	require.Empty(t, b.store.calls)
 }
 
 func TestMaintenanceFailsEveryItem(t *testing.T) {
 	t.Parallel()
-	b := setup(t, produce.Config{})
+	b := setup(t, config.Engine{})
 	held := true
 	b.svc.Held = func() bool { return held }
 	items := []wire.PushItem{item("q", "a", "x", "1"), item("r", "b", "", "2"), item("q", "a", "x", "3")}
@@ -144,7 +141,7 @@ func TestMaintenanceFailsEveryItem(t *testing.T) {
 
 func TestItemsAreStoredPerPartitionInRequestOrder(t *testing.T) {
 	t.Parallel()
-	b := setup(t, produce.Config{})
+	b := setup(t, config.Engine{})
 	rs := b.push(t, item("q", "a", "1", `{"n":1}`), item("q", "b", "2", `null`), item("q", "a", "", ` [3]`), item("q", "c", "4", `"x"`))
 	require.Equal(t, []string{"queued", "queued", "queued", "queued"}, statuses(rs))
 	require.Len(t, b.store.calls, 1, "one call for the request")
@@ -163,7 +160,7 @@ func TestItemsAreStoredPerPartitionInRequestOrder(t *testing.T) {
 
 func TestGeneratedIDsSkipDedupOnlyOnFirstSubmission(t *testing.T) {
 	t.Parallel()
-	b := setup(t, produce.Config{})
+	b := setup(t, config.Engine{})
 	b.store.fail = failFirst(errAborted)
 	b.push(t, item("q", "minted", "", "1"), item("q", "mixed", "", "1"), item("q", "mixed", "x", "1"))
 	require.Len(t, b.store.calls, 2)
@@ -175,7 +172,7 @@ func TestGeneratedIDsSkipDedupOnlyOnFirstSubmission(t *testing.T) {
 
 func TestDuplicatesInOneRequestGetTheFirstItemsResult(t *testing.T) {
 	t.Parallel()
-	b := setup(t, produce.Config{})
+	b := setup(t, config.Engine{})
 	b.store.windows["off"] = 0
 	rs := b.push(t, item("q", "a", "x", "1"), item("q", "b", "x", "2"), item("q", "a", "x", "3"),
 		item("off", "a", "x", "4"), item("off", "a", "x", "5"))
@@ -193,7 +190,7 @@ func TestDuplicatesInOneRequestGetTheFirstItemsResult(t *testing.T) {
 func TestDuplicatesAreStrippedAndTheRestStored(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setup(t, produce.Config{})
+		b := setup(t, config.Engine{})
 		old := b.push(t, item("q", "a", "1", "1"), item("q", "a", "2", "1"))
 		more := b.push(t, item("q", "a", "3", "1"))
 		synctest.Wait() // otherwise a finishing bundle could pick up one partition without the other
@@ -214,7 +211,7 @@ func TestDuplicatesAreStrippedAndTheRestStored(t *testing.T) {
 
 func TestDuplicateOfUnreadableMessageHasZeroID(t *testing.T) {
 	t.Parallel()
-	b := setup(t, produce.Config{})
+	b := setup(t, config.Engine{})
 	b.push(t, item("q", "a", "1", "1"))
 	b.store.gone = true
 	rs := b.push(t, item("q", "a", "1", "1"))
@@ -224,8 +221,8 @@ func TestDuplicateOfUnreadableMessageHasZeroID(t *testing.T) {
 
 func TestBundlesStayWithinThePartitionLimit(t *testing.T) {
 	t.Parallel()
-	b := setup(t, produce.Config{})
-	items := make([]wire.PushItem, produce.BundleMaxDefault+1)
+	b := setup(t, config.Engine{})
+	items := make([]wire.PushItem, brokertest.Defaults(config.Fusion{}).BundleMax+1)
 	for i := range items {
 		items[i] = item("q", fmt.Sprint(i), "", "1")
 	}
@@ -236,7 +233,7 @@ func TestBundlesStayWithinThePartitionLimit(t *testing.T) {
 func TestOverloadStoresNothing(t *testing.T) {
 	t.Parallel()
 	backend := newFake()
-	b := setupWith(t, produce.Config{}, noop.Meter{}, backend, time.Millisecond)
+	b := setupWith(t, config.Engine{}, noop.Meter{}, backend, time.Millisecond)
 	b.store = backend
 	for range 2 {
 		release, err := b.gate.Acquire(t.Context(), limits.ClassPush)
@@ -250,7 +247,7 @@ func TestOverloadStoresNothing(t *testing.T) {
 
 func TestDisconnectDoesNotInterruptPush(t *testing.T) {
 	t.Parallel()
-	b := setup(t, produce.Config{})
+	b := setup(t, config.Engine{})
 	ctx, cancel := context.WithCancel(t.Context())
 	b.store.fail = func(call int, _ []store.PushSegment) (bool, error) {
 		cancel()

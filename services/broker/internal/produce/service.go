@@ -1,10 +1,8 @@
 package produce
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"iter"
 	"time"
 
@@ -14,6 +12,7 @@ import (
 	"github.com/queenmq/queen/pkg/collector"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/queues"
 )
@@ -31,15 +30,6 @@ var ErrUnavailable = errors.New("the database is unavailable")
 
 // heldText is the error text of each item during push maintenance.
 const heldText = "push maintenance is on and this broker has no disk spool: nothing was stored"
-
-// DeadlineDefault is the default of Config.Deadline.
-const DeadlineDefault = 10 * time.Second
-
-// Config holds the settings of a Service. Zero values take the defaults.
-type Config struct {
-	// Deadline is how long a request retries (default 10 s, QUEEN_PUSH_DEADLINE_MS).
-	Deadline time.Duration
-}
 
 // Writer gives every message of a request an outcome. It is a Router, or the disk spool
 // around one.
@@ -66,13 +56,9 @@ type Service struct {
 	metrics  *metrics
 }
 
-// New builds a Service. It fails only when an instrument cannot be created.
-func New(cfg Config, deps Deps) (*Service, error) {
-	m, err := newMetrics(deps.Meter)
-	if err != nil {
-		return nil, fmt.Errorf("create push metrics: %w", err)
-	}
-	return &Service{Deps: deps, deadline: cmp.Or(cfg.Deadline, DeadlineDefault), metrics: m}, nil
+// New builds a Service.
+func New(cfg config.Engine, deps Deps) *Service {
+	return &Service{Deps: deps, deadline: cfg.PushDeadline, metrics: newMetrics(deps.Meter)}
 }
 
 // Push stores the items of one request and returns one result for each, in request order. It

@@ -16,6 +16,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/internal/meters"
 )
 
 // CodeQueueFull is the code of the rejection.
@@ -83,16 +84,13 @@ type count struct {
 }
 
 // NewBacklog returns a Backlog, which works while Run runs.
-func NewBacklog(s BacklogStore, meter metric.Meter, log *slog.Logger) (*Backlog, error) {
-	rejected, err := telemetry.NewCounters(meter, "queen.queue_full.rejections",
+func NewBacklog(s BacklogStore, meter metric.Meter, log *slog.Logger) *Backlog {
+	rejected := meters.NewAtomic(meter, "queen.queue_full.rejections",
 		"Pushes, transactions and stream cycles that were rejected because a queue had reached its maxSize.")
-	if err != nil {
-		return nil, fmt.Errorf("create backlog metrics: %w", err)
-	}
 	g := &Backlog{store: s, log: log, rejected: rejected.With(), due: map[uuid.UUID]*count{}}
 	g.lister, g.counter = newRefresher(g.readList), newRefresher(g.readCounts)
 	g.list.Store(&list{})
-	return g, nil
+	return g
 }
 
 // Run performs the reads that Admit asks for, until ctx ends.

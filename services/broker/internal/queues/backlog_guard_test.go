@@ -75,9 +75,7 @@ func run(t *testing.T, test func(t *testing.T, b *bench)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		b := &bench{t: t, id: uuid.New()}
-		var err error
-		b.Backlog, err = queues.NewBacklog(b, noop.Meter{}, slog.New(slog.DiscardHandler))
-		require.NoError(t, err)
+		b.Backlog = queues.NewBacklog(b, noop.Meter{}, slog.New(slog.DiscardHandler))
 		ended := make(chan error)
 		go func() { ended <- b.Run(t.Context()) }()
 		t.Cleanup(func() { require.NoError(t, <-ended) })

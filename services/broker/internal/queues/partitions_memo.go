@@ -1,8 +1,6 @@
 package queues
 
 import (
-	"fmt"
-
 	"github.com/google/uuid"
 	lru "github.com/hashicorp/golang-lru/v2"
 
@@ -26,13 +24,10 @@ type Partitions struct {
 	cache *lru.Cache[uuid.UUID, Partition]
 }
 
-// NewPartitions returns a memo of the given size.
-func NewPartitions(size int) (*Partitions, error) {
-	c, err := lru.New[uuid.UUID, Partition](size)
-	if err != nil {
-		return nil, fmt.Errorf("create partition name cache: %w", err)
-	}
-	return &Partitions{cache: c}, nil
+// NewPartitions returns a cache of the given size, which must be positive.
+func NewPartitions(size int) *Partitions {
+	c, _ := lru.New[uuid.UUID, Partition](size)
+	return &Partitions{cache: c}
 }
 
 // Put stores a partition. An entry without a queue never replaces an existing one.

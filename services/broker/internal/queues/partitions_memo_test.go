@@ -11,8 +11,7 @@ import (
 
 func TestMemoForgetsTheLeastRecentlyUsed(t *testing.T) {
 	t.Parallel()
-	m, err := queues.NewPartitions(2)
-	require.NoError(t, err)
+	m := queues.NewPartitions(2)
 	a, b, c := uuid.New(), uuid.New(), uuid.New()
 	m.Put(a, queues.Partition{Queue: "q", Partition: "a"})
 	m.Put(b, queues.Partition{Queue: "q", Partition: "b"})
@@ -28,8 +27,7 @@ func TestMemoForgetsTheLeastRecentlyUsed(t *testing.T) {
 
 func TestMemoKeepsTheQueueWhenPutOmitsIt(t *testing.T) {
 	t.Parallel()
-	m, err := queues.NewPartitions(2)
-	require.NoError(t, err)
+	m := queues.NewPartitions(2)
 	id := uuid.New()
 	m.Put(id, queues.Partition{Partition: "a"})
 	m.Put(id, queues.Partition{Queue: "q", Partition: "a"})
@@ -37,12 +35,6 @@ func TestMemoKeepsTheQueueWhenPutOmitsIt(t *testing.T) {
 	partition, ok := m.Get(id)
 	require.True(t, ok)
 	require.Equal(t, "q", partition.Queue)
-}
-
-func TestMemoRejectsAnImpossibleSize(t *testing.T) {
-	t.Parallel()
-	_, err := queues.NewPartitions(0)
-	require.Error(t, err)
 }
 
 func TestParseID(t *testing.T) {

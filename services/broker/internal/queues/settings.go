@@ -33,7 +33,7 @@ type SettingsStore interface {
 
 // SettingsConfig holds the settings of a Settings. Zero values take the defaults.
 type SettingsConfig struct {
-	MaxAge time.Duration
+	MaxAge time.Duration // at most SettingsAgeDefault
 	Now    func() time.Time
 	Key    *envelope.Key // the key for queues with encryptionEnabled; nil if the broker has none
 }
@@ -67,7 +67,7 @@ type Settings struct {
 
 // NewSettings returns an empty Settings.
 func NewSettings(cfg SettingsConfig, s SettingsStore) *Settings {
-	cfg.MaxAge = cmp.Or(cfg.MaxAge, SettingsAgeDefault)
+	cfg.MaxAge = min(cmp.Or(cfg.MaxAge, SettingsAgeDefault), SettingsAgeDefault)
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}

@@ -31,7 +31,8 @@ func (d *database) QueueSettings(context.Context, uuid.UUID, string) (store.Queu
 func setup(t *testing.T) (*queues.Settings, *database, func(queue string) int) {
 	t.Parallel()
 	d := &database{now: time.Unix(1, 0)}
-	c := queues.NewSettings(queues.SettingsConfig{Now: func() time.Time { return d.now }}, d)
+	// An hour is more than the cache allows.
+	c := queues.NewSettings(queues.SettingsConfig{MaxAge: time.Hour, Now: func() time.Time { return d.now }}, d)
 	return c, d, func(queue string) int {
 		q, err := c.Get(t.Context(), uuid.Nil, queue)
 		require.NoError(t, err)

@@ -62,13 +62,13 @@ func (r *Runner) Busy() bool {
 	l := &r.load
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return r.cfg.BusyPushes == 0 || 2*l.average >= float64(r.cfg.BusyPushes) && time.Since(l.ended) <= loadLifetime
+	return r.cfg.Admission.BusyRequests == 0 || 2*l.average >= float64(r.cfg.Admission.BusyRequests) && time.Since(l.ended) <= loadLifetime
 }
 
 // gather waits for the producers that the last round has answered. They send their next pushes together, and would
 // otherwise alternate with the others in rounds of half the size. A single producer has nobody to wait for.
 func (r *Runner) gather() {
-	l, gathered, limit := &r.load, make(chan struct{}), r.cfg.MaxGather
+	l, gathered, limit := &r.load, make(chan struct{}), r.cfg.Fusion.MaxGather
 	if !r.Busy() {
 		limit = min(limit, quietGather)
 	}

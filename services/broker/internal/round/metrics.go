@@ -2,7 +2,6 @@ package round
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"time"
 
@@ -12,6 +11,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/internal/meters"
 )
 
 // The span attributes of a round. The spans of its requests name the queues and partitions.
@@ -40,35 +40,26 @@ type period struct {
 	took, length  time.Duration
 }
 
-func newMetrics(meter metric.Meter) (*metrics, error) {
-	var err error
-	counters := func(name, help string) *telemetry.Counters {
-		c, problem := telemetry.NewCounters(meter, name, help)
-		err = errors.Join(err, problem)
-		return c
-	}
-	claims := counters("queen.pop.fusion.claims", "Pops that rounds claimed for, by outcome.")
+func newMetrics(meter metric.Meter) *metrics {
+	claims := meters.NewAtomic(meter, "queen.pop.fusion.claims", "Pops that rounds claimed for, by outcome.")
 	m := &metrics{
-		ackRounds:   counters("queen.ack.fusion.commits", "Rounds that carried acks of whole batches.").With(),
-		ackRows:     counters("queen.ack.fusion.rows", "Cursor updates, accepted or rejected, in those rounds.").With(),
-		claimRounds: counters("queen.pop.fusion.calls", "Rounds that claimed for pops.").With(),
-		served:      claims.With(attribute.String("outcome", "served")), missed: claims.With(attribute.String("outcome", "missed")),
+		ackRounds:   meters.NewAtomic(meter, "queen.ack.fusion.commits", "Rounds that carried acks of whole batches.").With(),
+		ackRows:     meters.NewAtomic(meter, "queen.ack.fusion.rows", "Cursor updates, accepted or rejected, in those rounds.").With(),
+		claimRounds: meters.NewAtomic(meter, "queen.pop.fusion.calls", "Rounds that claimed for pops.").With(),
+		served:      claims.With("outcome", "served"), missed: claims.With("outcome", "missed"),
 		since: time.Now(),
 	}
-	gauge := func(name, help string, value func(p period) float64) {
-		_, problem := meter.Float64ObservableGauge("queen.admission."+name, metric.WithDescription(help),
-			metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
-				o.Observe(value(m.recent()))
-				return nil
-			}))
-		err = errors.Join(err, problem)
-	}
-	gauge("trains_per_s", "Rounds per second.", func(p period) float64 { return float64(p.rounds) / max(p.length, gaugePeriod).Seconds() })
-	gauge("txn_per_train", "Segments, acknowledged batches and claims of an average round.",
-		func(p period) float64 { return float64(p.parts) / float64(max(p.rounds, 1)) })
-	gauge("cycle_ms", "Duration of an average round, in milliseconds.",
-		func(p period) float64 { return p.took.Seconds() * 1000 / float64(max(p.rounds, 1)) })
-	return m, err
+	g := meters.NewGroup(meter)
+	rate := g.Float("queen.admission.trains_per_s", "", "Rounds per second.")
+	parts := g.Float("queen.admission.txn_per_train", "", "Segments, acknowledged batches and claims of an average round.")
+	millis := g.Float("queen.admission.cycle_ms", "", "Duration of an average round, in milliseconds.")
+	g.Observe(func(_ context.Context, o meters.Observer) {
+		p := m.recent()
+		o.Float(rate, float64(p.rounds)/max(p.length, gaugePeriod).Seconds())
+		o.Float(parts, float64(p.parts)/float64(max(p.rounds, 1)))
+		o.Float(millis, p.took.Seconds()*1000/float64(max(p.rounds, 1)))
+	})
+	return m
 }
 
 // recent returns the last period, which ends now unless it would be shorter than gaugePeriod.

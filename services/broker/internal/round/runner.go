@@ -3,7 +3,6 @@ package round
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"runtime"
 	"sync"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 )
@@ -23,19 +23,6 @@ const (
 	// fixed cost of a round dominates.
 	Full = 32
 )
-
-// Config holds the settings of a Runner. Zero values take the defaults.
-type Config struct {
-	// Concurrency limits the rounds that run at once, not counting slow ones (default: the number of processors). As
-	// many may run beside them.
-	Concurrency int
-	// BusyPushes is the number of concurrent pushes from which the Runner is busy. Two rounds share them. With 0 it always is.
-	BusyPushes int
-	// MaxGather is how long the Runner may wait for more pushes after a round.
-	MaxGather time.Duration
-	// AcksAlone gives every ack request a transaction of its own.
-	AcksAlone bool
-}
 
 // Store is the part of the database that a Runner needs. DB implements it.
 type Store interface {
@@ -61,10 +48,12 @@ type Runner struct {
 	WritePushes func(r *Round)
 	TakeClaims  func(pushed []store.PushSegment) []*Claim
 
-	cfg     Config
-	metrics *metrics
-	acks    ackQueue
-	load    load
+	cfg *config.Config
+	// concurrency limits the rounds that run at once, not counting slow ones. As many may run beside them.
+	concurrency int
+	metrics     *metrics
+	acks        ackQueue
+	load        load
 
 	mu            sync.Mutex // protects the fields below; no other lock is taken under it
 	running       int        // rounds that count against Config.Concurrency
@@ -75,14 +64,12 @@ type Runner struct {
 	besideForming bool
 }
 
-// New builds a Runner. It fails only when an instrument cannot be created.
-func New(cfg Config, deps Deps) (*Runner, error) {
-	cfg.Concurrency = cmp.Or(cfg.Concurrency, runtime.GOMAXPROCS(0))
-	m, err := newMetrics(deps.Meter)
-	if err != nil {
-		return nil, fmt.Errorf("create round metrics: %w", err)
+// New builds a Runner.
+func New(cfg *config.Config, deps Deps) *Runner {
+	return &Runner{
+		Deps: deps, cfg: cfg, concurrency: cmp.Or(cfg.Fusion.MaxInflight, runtime.GOMAXPROCS(0)), metrics: newMetrics(deps.Meter),
+		WritePushes: func(*Round) {}, TakeClaims: func([]store.PushSegment) []*Claim { return nil },
 	}
-	return &Runner{Deps: deps, cfg: cfg, metrics: m, WritePushes: func(*Round) {}, TakeClaims: func([]store.PushSegment) []*Claim { return nil }}, nil
 }
 
 // Start announces work for the next round. It does not block.
@@ -105,7 +92,7 @@ func (r *Runner) StartBeside() {
 	defer r.mu.Unlock()
 	switch {
 	case r.besideForming:
-	case r.beside < r.cfg.Concurrency:
+	case r.beside < r.concurrency:
 		r.beside++
 		r.besideForming = true
 		go r.runBeside()
@@ -118,7 +105,7 @@ func (r *Runner) StartBeside() {
 
 // begin counts a further round if one is due. The caller holds r.mu.
 func (r *Runner) begin() bool {
-	if !r.due || r.forming || r.running > 0 && (!r.full || r.running >= r.cfg.Concurrency) {
+	if !r.due || r.forming || r.running > 0 && (!r.full || r.running >= r.concurrency) {
 		return false
 	}
 	r.running++

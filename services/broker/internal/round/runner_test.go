@@ -13,13 +13,12 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"go.opentelemetry.io/otel/metric/noop"
 
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/brokertest"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/round"
-	"github.com/queenmq/queen/services/broker/internal/round/roundtest"
 )
 
 const commitTime = 2 * time.Millisecond
@@ -42,13 +41,12 @@ type call struct {
 	alone        bool
 }
 
-func newFake(t *testing.T, cfg round.Config) *fake {
+func newFake(t *testing.T, cfg brokertest.Rounds) *fake {
 	t.Helper()
-	gate, err := limits.NewAdmission(limits.AdmissionConfig{Slots: 6}, noop.Meter{})
-	require.NoError(t, err)
+	gate := brokertest.Admission(limits.AdmissionConfig{Slots: 6})
 	f := &fake{t: t, gate: gate}
 	cfg.Concurrency = 1
-	f.Runner = roundtest.New(t, cfg, gate, f)
+	f.Runner = cfg.New(gate, f)
 	f.Drained = func(_ uuid.UUID, group string) bool { return group == "drained" }
 	return f
 }
@@ -163,13 +161,13 @@ func (f *fake) produce(producers, pushes int, pause time.Duration) (longest time
 func TestARoundWaitsBrieflyForAFewProducers(t *testing.T) {
 	t.Parallel()
 	const pushes, near, far = 20, 300 * time.Microsecond, time.Second
-	cfg := round.Config{BusyPushes: 12, MaxGather: 10 * time.Millisecond}
+	cfg := brokertest.Rounds{BusyPushes: 12, MaxGather: 10 * time.Millisecond}
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t, cfg)
 		f.produce(4, pushes, near)
 		require.Len(t, f.calls, pushes+1, "they share every round but the first")
 
-		f = newFake(t, round.Config{BusyPushes: cfg.BusyPushes})
+		f = newFake(t, brokertest.Rounds{BusyPushes: cfg.BusyPushes})
 		f.produce(4, pushes, near)
 		require.Len(t, f.calls, 2*pushes, "without the wait they alternate")
 
@@ -184,7 +182,7 @@ func TestARoundWaitsBrieflyForAFewProducers(t *testing.T) {
 func TestWhatArrivesDuringARoundFormsTheNext(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake(t, round.Config{})
+		f := newFake(t, brokertest.Rounds{})
 		first, second, third := f.ack("g"), f.ack("g"), f.ack("h", "i")
 		require.Equal(t, commitTime, (<-first).took)
 		require.Equal(t, 2*commitTime, (<-second).took)
@@ -196,7 +194,7 @@ func TestWhatArrivesDuringARoundFormsTheNext(t *testing.T) {
 func TestTheAckOfADrainedGroupWaitsBrieflyForAPush(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake(t, round.Config{})
+		f := newFake(t, brokertest.Rounds{})
 		require.Equal(t, 10*time.Millisecond+commitTime, (<-f.ack("drained")).took)
 
 		ack := f.ack("drained")
@@ -211,7 +209,7 @@ func TestTheAckOfADrainedGroupWaitsBrieflyForAPush(t *testing.T) {
 func TestASlowRoundDoesNotHoldUpTheNext(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake(t, round.Config{})
+		f := newFake(t, brokertest.Rounds{})
 		slow := f.ack("slow")
 		require.Equal(t, 50*time.Millisecond+commitTime, (<-f.ack("g")).took)
 		require.Equal(t, []round.AckState{round.Committed}, (<-slow).states)
@@ -222,7 +220,7 @@ func TestAFullRoundDoesNotWaitForTheRunningOne(t *testing.T) {
 	t.Parallel()
 	for rows, took := range map[int]time.Duration{round.Full - 1: 2 * commitTime, round.Full: commitTime} {
 		synctest.Test(t, func(t *testing.T) {
-			f := newFake(t, round.Config{})
+			f := newFake(t, brokertest.Rounds{})
 			f.ack("g")
 			require.Equal(t, took, (<-f.ack(slices.Repeat([]string{"g"}, rows)...)).took)
 		})
@@ -232,7 +230,7 @@ func TestAFullRoundDoesNotWaitForTheRunningOne(t *testing.T) {
 func TestTheAcksThatARoundSkipsAreRepeatedAlone(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake(t, round.Config{})
+		f := newFake(t, brokertest.Rounds{})
 		require.Equal(t, []round.AckState{round.Rejected, round.Committed, round.Committed}, (<-f.ack("expired", "g", "locked")).states)
 		require.Equal(t, []call{{acks: 3}, {acks: 2, alone: true}}, f.calls)
 	})
@@ -241,7 +239,7 @@ func TestTheAcksThatARoundSkipsAreRepeatedAlone(t *testing.T) {
 func TestAnErrorFailsOnlyThePartThatCausedIt(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake(t, round.Config{})
+		f := newFake(t, brokertest.Rounds{})
 		f.Drained = func(uuid.UUID, string) bool { return true }
 		bad, good := f.ack("bad"), f.ack("g")
 		err := f.push()
@@ -255,7 +253,7 @@ func TestAnErrorFailsOnlyThePartThatCausedIt(t *testing.T) {
 func TestAfterALostResponseNoPartIsRepeated(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake(t, round.Config{})
+		f := newFake(t, brokertest.Rounds{})
 		f.Drained = func(uuid.UUID, string) bool { return true }
 		f.ack("lost")
 		other := f.ack("g")
@@ -268,13 +266,13 @@ func TestAfterALostResponseNoPartIsRepeated(t *testing.T) {
 func TestLargeRequestsAckAlone(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
-		cfg  round.Config
+		cfg  brokertest.Rounds
 		rows int
 		want []call
 	}{
-		{round.Config{}, 128, []call{{acks: 128}}},
-		{round.Config{}, 129, []call{{acks: 128, alone: true}, {acks: 1, alone: true}}},
-		{round.Config{AcksAlone: true}, 1, []call{{acks: 1, alone: true}}},
+		{brokertest.Rounds{}, 128, []call{{acks: 128}}},
+		{brokertest.Rounds{}, 129, []call{{acks: 128, alone: true}, {acks: 1, alone: true}}},
+		{brokertest.Rounds{AcksAlone: true}, 1, []call{{acks: 1, alone: true}}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFake(t, tt.cfg)
@@ -287,7 +285,7 @@ func TestLargeRequestsAckAlone(t *testing.T) {
 func TestAnAckThatGetsNoRoundInTimeChangesNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake(t, round.Config{})
+		f := newFake(t, brokertest.Rounds{})
 		var releases []func()
 		for _, class := range slices.Repeat([]limits.Class{limits.ClassPush, limits.ClassPop}, 3) {
 			release, err := f.gate.Acquire(t.Context(), class)

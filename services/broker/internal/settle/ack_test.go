@@ -23,9 +23,8 @@ import (
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/brokertest"
 	"github.com/queenmq/queen/services/broker/internal/limits"
-	"github.com/queenmq/queen/services/broker/internal/round"
-	"github.com/queenmq/queen/services/broker/internal/round/roundtest"
 	"github.com/queenmq/queen/services/broker/internal/settle"
 )
 
@@ -195,7 +194,7 @@ func setup(t *testing.T) *bundle {
 func setupByHash(t *testing.T) *bundle {
 	t.Helper()
 	b := setup(t)
-	b.svc.Registry = settle.NewRegistry(settle.RegistryConfig{LeasesOnly: true})
+	b.svc.Registry = settle.NewRegistry(settle.RegistryConfig{Bytes: 64 << 20, LeasesOnly: true})
 	return b
 }
 
@@ -221,16 +220,14 @@ func buildWith(t testing.TB, cfg settle.Config) *bundle {
 		{TransactionID: "head", Payload: []byte("1")}, {TransactionID: "poison", Payload: []byte("2")},
 	})
 	require.NoError(t, err)
-	b.gate, err = limits.NewAdmission(limits.AdmissionConfig{Slots: 2, MaxWait: time.Millisecond}, noop.Meter{})
-	require.NoError(t, err)
-	b.registry = settle.NewRegistry(settle.RegistryConfig{})
+	b.gate = brokertest.Admission(limits.AdmissionConfig{Slots: 2, MaxWait: time.Millisecond})
+	b.registry = settle.NewRegistry(settle.RegistryConfig{Bytes: 64 << 20})
 	logger := slog.New(slog.DiscardHandler)
-	b.svc, err = settle.New(cfg, settle.Deps{
-		Store: b.store, Batches: roundtest.New(t, round.Config{AcksAlone: true}, b.gate, roundtest.Store{Ack: b.store.AckWhole}), Registry: b.registry,
+	b.svc = settle.New(cfg, settle.Deps{
+		Store: b.store, Batches: brokertest.Rounds{AcksAlone: true}.New(b.gate, brokertest.RoundStore{Ack: b.store.AckWhole}), Registry: b.registry,
 		DeadLetters: settle.NewFiler(b.store, reader, logger), Admission: b.gate, Announcer: b,
 		Counters: collector.NewCounters(64), Meter: noop.Meter{}, Logger: logger,
 	})
-	require.NoError(t, err)
 	return b
 }
 

@@ -19,9 +19,6 @@ import (
 // replay of the same dead letter is a duplicate.
 const ReplayPrefix = "dlq:"
 
-// ReplayDeadlineDefault is how long a replay retries by default.
-const ReplayDeadlineDefault = 10 * time.Second
-
 // ReplayStore is the part of the store that a Replayer needs.
 type ReplayStore interface {
 	DLQReplay(ctx context.Context, r store.Replay) (store.Replayed, error)
@@ -53,11 +50,8 @@ type Replayer struct {
 	ReplayDeps
 }
 
-// NewReplayer returns a Replayer that retries for the given time, or for ReplayDeadlineDefault if
-// that is zero.
-func NewReplayer(deadline time.Duration, deps ReplayDeps) *Replayer {
-	return &Replayer{cmp.Or(deadline, ReplayDeadlineDefault), deps}
-}
+// NewReplayer returns a Replayer that retries for the given time.
+func NewReplayer(deadline time.Duration, deps ReplayDeps) *Replayer { return &Replayer{deadline, deps} }
 
 // Move is a request to replay one dead letter into a partition.
 type Move struct {

@@ -1,7 +1,6 @@
 package settle
 
 import (
-	"cmp"
 	"encoding/binary"
 	"hash/maphash"
 	"time"
@@ -12,8 +11,6 @@ import (
 
 // Limits of the registry.
 const (
-	// RegistryBytesDefault is the default memory limit.
-	RegistryBytesDefault = 64 << 20
 	// LeaseSlack is how long an entry is kept after its lease expires.
 	LeaseSlack = 10 * time.Second
 	// sweepEvery is the shortest interval between two scans for expired entries.
@@ -27,9 +24,9 @@ const (
 	partitionBytes = 24
 )
 
-// RegistryConfig holds the settings of a Registry. Zero values take the defaults.
+// RegistryConfig holds the settings of a Registry.
 type RegistryConfig struct {
-	// Bytes bounds the memory of the registry (default 64 MiB).
+	// Bytes bounds the memory of the registry.
 	Bytes int64
 	// LeasesOnly disables the storing of batches, so that no ack matches.
 	LeasesOnly bool
@@ -94,7 +91,7 @@ func NewRegistry(cfg RegistryConfig) *Registry {
 		r.now = time.Now
 	}
 	// Batches and leases get half of the memory each.
-	each := cmp.Or(cfg.Bytes, RegistryBytesDefault) / shardCount / 2
+	each := cfg.Bytes / shardCount / 2
 	for i := range shardCount {
 		r.batches[i] = newShard[key, leasedBatch](each, r.now())
 		r.leases[i] = newShard[string, covered](each, r.now())

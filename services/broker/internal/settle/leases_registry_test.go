@@ -294,7 +294,7 @@ func TestForgetRemovesOnlyTheBatchOfItsLease(t *testing.T) {
 
 func TestLeasesAreRememberedWithoutBatches(t *testing.T) {
 	t.Parallel()
-	r := settle.NewRegistry(settle.RegistryConfig{LeasesOnly: true})
+	r := settle.NewRegistry(settle.RegistryConfig{Bytes: 64 << 20, LeasesOnly: true})
 	deliverOne(r, pid, worker)
 	_, ok := r.Match(pid, group, worker, ids(1))
 	require.False(t, ok)

@@ -1,11 +1,11 @@
 package settle
 
 import (
-	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/internal/meters"
 )
 
 // metrics counts items by their status and outcome.
@@ -28,15 +28,15 @@ const (
 	outcomes
 )
 
-func newMetrics(meter metric.Meter) (*metrics, error) {
+func newMetrics(meter metric.Meter) *metrics {
 	m := &metrics{}
-	items, err := telemetry.NewCounters(meter, "queen.ack.items", "Acknowledged items by the status sent and by outcome.")
+	items := meters.NewAtomic(meter, "queen.ack.items", "Acknowledged items by the status sent and by outcome.")
 	for s, status := range [statuses]string{wire.AckCompleted, wire.AckFailed, wire.AckRetry, wire.AckDLQ} {
 		for o, outcome := range [outcomes]string{"accepted", "noop", "refused"} {
-			m.items[s][o] = items.With(attribute.String("status", status), attribute.String("outcome", outcome))
+			m.items[s][o] = items.With("status", status, "outcome", outcome)
 		}
 	}
-	return m, err
+	return m
 }
 
 func (m *metrics) acknowledged(items []wire.AckItem, results []wire.AckResult) {

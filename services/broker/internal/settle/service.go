@@ -107,31 +107,18 @@ type Service struct {
 	failures rate.Sometimes
 }
 
-// New builds a Service. It fails only when an instrument cannot be created.
-func New(cfg Config, deps Deps) (*Service, error) {
-	m, err := newMetrics(deps.Meter)
-	if err != nil {
-		return nil, fmt.Errorf("create ack metrics: %w", err)
-	}
-	partial, err := lru.New[string, struct{}](partialLeases)
-	if err != nil {
-		return nil, fmt.Errorf("create lease cache: %w", err)
-	}
-	declined, _ := lru.New[string, struct{}](partialLeases) // the size was accepted above
-	owners, err := lru.New[uuid.UUID, uuid.UUID](cmp.Or(cfg.Owners, OwnersDefault))
-	if err != nil {
-		return nil, fmt.Errorf("create ownership cache: %w", err)
-	}
-	s := &Service{
-		Deps: deps, deadline: cmp.Or(cfg.Deadline, DeadlineDefault), metrics: m, partial: partial, declined: declined, owners: owners,
-		failures: rate.Sometimes{Interval: time.Second},
-	}
+// New builds a Service.
+func New(cfg Config, deps Deps) *Service {
+	s := &Service{Deps: deps, deadline: cmp.Or(cfg.Deadline, DeadlineDefault), metrics: newMetrics(deps.Meter), failures: rate.Sometimes{Interval: time.Second}}
+	s.partial, _ = lru.New[string, struct{}](partialLeases) // it fails only for a size below 1
+	s.declined, _ = lru.New[string, struct{}](partialLeases)
+	s.owners, _ = lru.New[uuid.UUID, uuid.UUID](cmp.Or(cfg.Owners, OwnersDefault))
 	s.checksOwners.Store(cfg.Tenancy)
 	s.finder = dbcall.NewBatcher(dbcall.Policy[string, []store.CursorKey]{Flush: s.findLeases})
 	if cfg.SharedTransactions > 0 {
 		s.sharer = s.newSharer(cfg.SharedTransactions)
 	}
-	return s, nil
+	return s
 }
 
 // Ack applies the acknowledgements of one request and returns one result for each, in request

@@ -200,8 +200,7 @@ func TestCursorsMovedReturnsTheRepairError(t *testing.T) {
 
 func TestReleasedPartitionsGetTheirNames(t *testing.T) {
 	t.Parallel()
-	memo, err := queues.NewPartitions(8)
-	require.NoError(t, err)
+	memo := queues.NewPartitions(8)
 	memo.Put(partition, queues.Partition{Tenant: tenant, Queue: "q", Partition: "p"})
 	c := &calls{}
 	a := full(c)

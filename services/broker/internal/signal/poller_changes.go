@@ -2,17 +2,15 @@ package signal
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"time"
 
 	"github.com/google/uuid"
-	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/services/broker/internal/hotlist"
+	"github.com/queenmq/queen/services/internal/meters"
 )
 
 const (
@@ -69,18 +67,15 @@ type Changes struct {
 	completeAt, quickAt time.Time
 }
 
-// NewChanges builds the poll. It fails only when an instrument cannot be created.
-func NewChanges(deps ChangesDeps) (*Changes, error) {
-	polls, err1 := telemetry.NewCounters(deps.Meter, "queen.lookout.probes", "Queries for the queues that were written, by outcome.")
-	looks, err2 := telemetry.NewCounters(deps.Meter, "queen.lookout.looks", "Those that found any, by the outcome of the search for their messages.")
-	if err := errors.Join(err1, err2); err != nil {
-		return nil, fmt.Errorf("create poller metrics: %w", err)
-	}
+// NewChanges builds the poll.
+func NewChanges(deps ChangesDeps) *Changes {
+	polls := meters.NewAtomic(deps.Meter, "queen.lookout.probes", "Queries for the queues that were written, by outcome.")
+	looks := meters.NewAtomic(deps.Meter, "queen.lookout.looks", "Those that found any, by the outcome of the search for their messages.")
 	c := &Changes{ChangesDeps: deps}
 	for i, outcome := range []string{"ok", "failed"} {
-		c.polls[i], c.looks[i] = polls.With(attribute.String("outcome", outcome)), looks.With(attribute.String("outcome", outcome))
+		c.polls[i], c.looks[i] = polls.With("outcome", outcome), looks.With("outcome", outcome)
 	}
-	return c, nil
+	return c
 }
 
 // Polls returns the polls for RunPolls.

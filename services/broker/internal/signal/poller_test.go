@@ -74,12 +74,11 @@ func TestTheQuickPollStandsInForASweepersHints(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		db, hinted, waiting, woken := &asked{}, false, 0, []string{}
-		c, err := NewChanges(ChangesDeps{
+		c := NewChanges(ChangesDeps{
 			Store: db, Wake: func(_ uuid.UUID, queue, partition string) { woken = append(woken, queue+"/"+partition) },
 			Hinted: func() bool { return hinted }, Waiting: func() int { return waiting }, Topics: func() int { return waiting },
 			Meter: noop.Meter{},
 		})
-		require.NoError(t, err)
 		const once = quickEvery + time.Millisecond
 		runFor(t, time.Minute, c.Polls()...)
 		require.Empty(t, db.questions, "no pop waits")

@@ -23,12 +23,6 @@ type Quota interface {
 	Timers(tenant uuid.UUID, d limits.TimersDemand) (*limits.Charge, error)
 }
 
-// Timers prepares timer operations for the database. It embeds the generated message ids in them,
-// so every retry of a transaction uses the same ids.
-type Timers interface {
-	Prepare(tenant uuid.UUID, ops json.RawMessage, inTransaction bool) (timers.Prepared, error)
-}
-
 // kvTimerOps are the key and timer operations of a transaction.
 type kvTimerOps struct {
 	kv      json.RawMessage
@@ -155,9 +149,9 @@ func (s *Service) decline(err error) (wire.TxResponse, error) {
 	switch rejection.Code {
 	case wire.CodePayloadTooLarge:
 		return s.rejection(wire.ReasonTooLarge, text)
-	case timers.CodeHorizonExceeded:
+	case entry.CodeTimerHorizon:
 		return s.rejection(wire.ReasonTimerHorizon, text)
-	case kv.CodeBadRequest, timers.CodeBadRequest:
+	case entry.CodeKVBadRequest, entry.CodeTimersBadRequest:
 		return wire.TxResponse{}, entry.Invalid("%s", text)
 	}
 	return wire.TxResponse{}, rejection

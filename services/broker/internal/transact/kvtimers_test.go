@@ -12,13 +12,14 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
-	"go.opentelemetry.io/otel/metric/noop"
 	sdk "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/brokertest"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/features/timers"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/produce"
@@ -70,13 +71,11 @@ func setupLimited(t *testing.T, changes ...func(*controls)) *limited {
 		change(c)
 	}
 	r := &limited{bundle: setup(t)}
-	var err error
-	r.keeper, err = limits.NewQuotas(limits.QuotaConfig{}, limits.QuotaDeps{Store: c, Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler)})
-	require.NoError(t, err)
+	r.keeper = brokertest.Quotas(limits.QuotaConfig{}, c, slog.New(slog.DiscardHandler))
 	once, cancel := context.WithCancel(t.Context())
 	cancel() // Run then reads everything once and returns
 	require.NoError(t, r.keeper.Run(once))
-	r.svc.Quota, r.svc.Timers = r.keeper, timers.NewEdge(timers.Config{}, r.keeper, produce.NewIDs())
+	r.svc.Quota, r.svc.Timers = r.keeper, timers.NewEdge(brokertest.Defaults(config.Timers{}), r.keeper, produce.NewIDs())
 	return r
 }
 
@@ -399,8 +398,7 @@ func TestTransactionsWithKeysAndTimersAreCounted(t *testing.T) {
 	deps := r.svc.Deps
 	deps.Meter = sdk.NewMeterProvider(sdk.WithReader(reader)).Meter("test")
 	var err error
-	r.svc, err = transact.New(transact.Config{}, deps)
-	require.NoError(t, err)
+	r.svc = transact.New(transact.Config{KV: brokertest.Defaults(config.KVLimits{})}, deps)
 	r.store.kv, r.store.timers.Results = `[{},{}]`, json.RawMessage(`[{}]`)
 	_, err = r.send(t, kvTimers(putOp+","+putOp, cancelOp))
 	require.NoError(t, err)

@@ -4,17 +4,17 @@ import (
 	"context"
 	"errors"
 
-	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/internal/meters"
 )
 
-// metrics holds prebuilt attribute sets, so that counting does not allocate.
+// metrics counts transactions by outcome, and their operations on keys and timers.
 type metrics struct {
-	transactions, kvTimers metric.Int64Counter
-	labels                 map[string][]metric.AddOption
-	kinds                  map[string]metric.AddOption // labels for key and timer operations
+	transactions map[string]meters.Counter
+	unlabelled   meters.Counter // for an outcome that is not listed
+	keys, timers meters.Counter
 }
 
 // Outcomes of a transaction, in addition to the wire.Reason values.
@@ -26,28 +26,18 @@ const (
 	outcomeHeldBack   = "held_back" // rejected by a switch, quota or rate limit for keys or timers
 )
 
-func newMetrics(meter metric.Meter) (*metrics, error) {
-	m := &metrics{labels: make(map[string][]metric.AddOption), kinds: make(map[string]metric.AddOption)}
+func newMetrics(meter metric.Meter) *metrics {
+	all := meters.NewCounter(meter, "queen.transaction.bundles", "", "Transactions by outcome; a rejected one is counted under its reason.")
+	kvTimers := meters.NewCounter(meter, "queen.transaction.riders", "", "Operations on keys and timers that were committed by transactions.")
+	m := &metrics{transactions: map[string]meters.Counter{}, unlabelled: all, keys: kvTimers.With("kind", wire.RiderKV), timers: kvTimers.With("kind", wire.RiderTimer)}
 	for _, o := range []string{
 		outcomeCommitted, outcomeOverloaded, outcomeUnknown, outcomeFailed, outcomeHeldBack,
 		wire.ReasonBadRequest, wire.ReasonDuplicate, wire.ReasonAckRejected, wire.ReasonMisaligned, wire.ReasonDBError,
 		wire.ReasonKVPrecondition, wire.ReasonTimerHorizon, wire.ReasonTooLarge,
 	} {
-		set := attribute.NewSet(attribute.String("outcome", o))
-		m.labels[o] = []metric.AddOption{metric.WithAttributeSet(set)}
+		m.transactions[o] = all.With("outcome", o)
 	}
-	for _, kind := range []string{wire.RiderKV, wire.RiderTimer} {
-		m.kinds[kind] = metric.WithAttributeSet(attribute.NewSet(attribute.String("kind", kind)))
-	}
-	var err error
-	m.kvTimers, err = meter.Int64Counter("queen.transaction.riders",
-		metric.WithDescription("Operations on keys and timers that were committed by transactions."))
-	if err != nil {
-		return nil, err
-	}
-	m.transactions, err = meter.Int64Counter("queen.transaction.bundles",
-		metric.WithDescription("Transactions by outcome; a rejected one is counted under its reason."))
-	return m, err
+	return m
 }
 
 func (m *metrics) record(ctx context.Context, resp wire.TxResponse, err error) {
@@ -68,7 +58,11 @@ func (m *metrics) record(ctx context.Context, resp wire.TxResponse, err error) {
 	case resp.Success:
 		outcome = outcomeCommitted
 	}
-	m.transactions.Add(ctx, 1, m.labels[outcome]...)
+	series, listed := m.transactions[outcome]
+	if !listed {
+		series = m.unlabelled
+	}
+	series.Add(ctx, 1)
 }
 
 // countKVTimers counts the key and timer operations of a committed transaction.
@@ -76,6 +70,6 @@ func (m *metrics) countKVTimers(ctx context.Context, r *kvTimerOps) {
 	if r == nil {
 		return
 	}
-	m.kvTimers.Add(ctx, int64(r.keys.Ops), m.kinds[wire.RiderKV])
-	m.kvTimers.Add(ctx, int64(r.timers.Count), m.kinds[wire.RiderTimer])
+	m.keys.Add(ctx, int64(r.keys.Ops))
+	m.timers.Add(ctx, int64(r.timers.Count))
 }

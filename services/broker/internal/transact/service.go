@@ -19,8 +19,10 @@ import (
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
-	"github.com/queenmq/queen/services/broker/internal/features/kv"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/features/timers"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/broker/internal/queues"
@@ -33,9 +35,9 @@ var (
 	ErrOverloaded = limits.ErrOverloaded
 	// ErrUnknown means that the database's response was lost or unreadable. The transaction has
 	// either committed as a whole or not at all.
-	ErrUnknown = errors.New("outcome of the transaction is unknown")
+	ErrUnknown = &entry.Error{Kind: entry.KindOutcomeUnknown, Text: "outcome of the transaction is unknown"}
 	// ErrFailed means that the transaction was rolled back for a reason other than its content.
-	ErrFailed = errors.New("transaction failed")
+	ErrFailed = &entry.Error{Kind: entry.KindCallFailed, Text: "transaction failed"}
 )
 
 // Time limits of one transaction.
@@ -59,12 +61,11 @@ type Announcer interface {
 	TimerDue(at time.Time, in time.Duration)
 }
 
-// Config holds the settings of a Service. Zero values take the defaults.
+// Config holds the settings of a Service.
 type Config struct {
 	// Deadline is how long a request retries (default 10 s).
 	Deadline time.Duration
-	// KV limits the key operations (default kv.DefaultLimits).
-	KV kv.Limits
+	KV       config.KVLimits
 }
 
 // Deps are the dependencies of a Service.
@@ -83,7 +84,7 @@ type Deps struct {
 	Counters    *collector.Counters // nil disables counting
 	Partitions  *queues.Partitions  // maps partitions to queues for Counters
 	Quota       Quota
-	Timers      Timers
+	Timers      *timers.Edge
 	// CountKVOps is called with the number of key operations that a transaction committed. It may
 	// be nil.
 	CountKVOps func(ops int)
@@ -95,22 +96,18 @@ type Deps struct {
 type Service struct {
 	Deps
 	deadline time.Duration
-	limits   kv.Limits
+	limits   config.KVLimits
 	metrics  *metrics
 	// failures limits the log rate during an outage. The metrics count every failure.
 	failures rate.Sometimes
 }
 
-// New builds a Service. It fails only when an instrument cannot be created.
-func New(cfg Config, deps Deps) (*Service, error) {
-	m, err := newMetrics(deps.Meter)
-	if err != nil {
-		return nil, fmt.Errorf("create transaction metrics: %w", err)
-	}
+// New builds a Service.
+func New(cfg Config, deps Deps) *Service {
 	return &Service{
-		Deps: deps, deadline: cmp.Or(cfg.Deadline, DeadlineDefault), limits: cmp.Or(cfg.KV, kv.DefaultLimits()), metrics: m,
+		Deps: deps, deadline: cmp.Or(cfg.Deadline, DeadlineDefault), limits: cfg.KV, metrics: newMetrics(deps.Meter),
 		failures: rate.Sometimes{Interval: time.Second},
-	}, nil
+	}
 }
 
 // Run executes one transaction atomically. A rejection by the database is reported in the response,

@@ -23,6 +23,8 @@ import (
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/brokertest"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/broker/internal/queues"
@@ -139,7 +141,7 @@ func (b *bundle) TimerDue(at time.Time, in time.Duration) { b.due = append(b.due
 
 func setup(t testing.TB) *bundle {
 	t.Helper()
-	b := &bundle{store: &fakeStore{found: true}, registry: settle.NewRegistry(settle.RegistryConfig{})}
+	b := &bundle{store: &fakeStore{found: true}, registry: settle.NewRegistry(settle.RegistryConfig{Bytes: 64 << 20})}
 	packer, err := segment.NewPacker(3)
 	require.NoError(t, err)
 	b.reader, err = segment.NewReader(0)
@@ -147,16 +149,13 @@ func setup(t testing.TB) *bundle {
 	b.store.segment = store.Segment{Base: 7, End: 7}
 	b.store.segment.Blob, _, err = packer.Pack([]segment.Frame{{TransactionID: "poison", Payload: []byte("2")}})
 	require.NoError(t, err)
-	b.gate, err = limits.NewAdmission(limits.AdmissionConfig{Slots: 2, MaxWait: time.Millisecond}, noop.Meter{})
-	require.NoError(t, err)
-	b.partitions, err = queues.NewPartitions(4)
-	require.NoError(t, err)
+	b.gate = brokertest.Admission(limits.AdmissionConfig{Slots: 2, MaxWait: time.Millisecond})
+	b.partitions = queues.NewPartitions(4)
 	logger := slog.New(slog.DiscardHandler)
-	b.svc, err = transact.New(transact.Config{}, transact.Deps{
+	b.svc = transact.New(transact.Config{KV: brokertest.Defaults(config.KVLimits{})}, transact.Deps{
 		Store: b.store, Packer: packer, DeadLetters: settle.NewFiler(b.store, b.reader, logger), Admission: b.gate,
 		Announcer: b, Registry: b.registry, IDs: produce.NewIDs(), Meter: noop.Meter{}, Logger: logger,
 	})
-	require.NoError(t, err)
 	return b
 }
 

@@ -53,7 +53,7 @@ func (s *Service) PreviewSeek(ctx context.Context, call *entry.Call, scope Scope
 	if err != nil {
 		return nil, err
 	}
-	return s.Read(ctx, "seek preview", ErrNotFound, func(ctx context.Context) (store.RawJSON, error) {
+	return s.deps.Slots.Read(ctx, "seek preview", entry.ErrNotFound, func(ctx context.Context) (store.RawJSON, error) {
 		return s.deps.Groups.PreviewSeek(ctx, at.Tenant, at.Queue, partition, at.Group, to)
 	})
 }
@@ -113,12 +113,12 @@ func (s *Service) Skip(ctx context.Context, call *entry.Call, scope Scope, offse
 	if err != nil {
 		return Skipped{}, err
 	}
-	return inSlot(ctx, s, "skip", func(ctx context.Context) (Skipped, error) { return s.deps.Holds.Skip(ctx, at, offset) })
+	return entry.InSlot(ctx, s.deps.Slots, "skip", func(ctx context.Context) (Skipped, error) { return s.deps.Holds.Skip(ctx, at, offset) })
 }
 
 // change runs a change to cursors and announces it.
-func (s *Service) change(ctx context.Context, verb string, at store.Scope, procedure Procedure) (Changed, error) {
-	doc, err := inSlot(ctx, s, verb, procedure)
+func (s *Service) change(ctx context.Context, verb string, at store.Scope, procedure entry.Procedure) (Changed, error) {
+	doc, err := entry.InSlot(ctx, s.deps.Slots, verb, procedure)
 	if err != nil {
 		return Changed{}, err
 	}
@@ -140,7 +140,7 @@ func (s *Service) changeInSteps(
 // announce updates the hot lists, unless the result of a change reports an error. It waits for this
 // broker's list, so that the caller's next pop sees the change.
 func (s *Service) announce(ctx context.Context, at store.Scope, result store.RawJSON) (Changed, error) {
-	if _, err := checked(result, ErrNotFound); err != nil {
+	if _, err := entry.Checked(result, entry.ErrNotFound); err != nil {
 		return Changed{}, err
 	}
 	if at.Partition != "" {

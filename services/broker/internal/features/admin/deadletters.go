@@ -31,12 +31,12 @@ func (s *Service) PurgeDeadLetters(ctx context.Context, call *entry.Call, f stor
 		return 0, err
 	}
 	if dryRun {
-		ctx, cancel := context.WithTimeout(ctx, ReadTimeout)
+		ctx, cancel := context.WithTimeout(ctx, entry.ReadTimeout)
 		defer cancel()
-		return inSlot(ctx, s, "dlq count", func(ctx context.Context) (int64, error) { return s.deps.DeadLetters.DLQCount(ctx, f) })
+		return entry.InSlot(ctx, s.deps.Slots, "dlq count", func(ctx context.Context) (int64, error) { return s.deps.DeadLetters.DLQCount(ctx, f) })
 	}
 	for n := int64(purgeRows); n >= purgeRows && err == nil; deleted += n {
-		n, err = inSlot(ctx, s, "dlq purge", func(ctx context.Context) (int64, error) { return s.deps.DeadLetters.DLQPurge(ctx, f, purgeRows) })
+		n, err = entry.InSlot(ctx, s.deps.Slots, "dlq purge", func(ctx context.Context) (int64, error) { return s.deps.DeadLetters.DLQPurge(ctx, f, purgeRows) })
 	}
 	return deleted, err
 }
@@ -60,7 +60,7 @@ func (s *Service) DeleteDeadLetter(ctx context.Context, call *entry.Call, id str
 	if err != nil {
 		return 0, entry.Invalid("id: the id of a dead letter is a UUID")
 	}
-	return inSlot(ctx, s, "dlq delete", func(ctx context.Context) (int64, error) {
+	return entry.InSlot(ctx, s.deps.Slots, "dlq delete", func(ctx context.Context) (int64, error) {
 		return s.deps.DeadLetters.DLQDeleteByID(ctx, call.Tenant, parsed)
 	})
 }
@@ -74,7 +74,7 @@ func (s *Service) DeleteDeadLetters(ctx context.Context, call *entry.Call, parti
 	if err != nil {
 		return ErrNoDeadLetter
 	}
-	n, err := inSlot(ctx, s, "dlq delete", func(ctx context.Context) (int64, error) {
+	n, err := entry.InSlot(ctx, s.deps.Slots, "dlq delete", func(ctx context.Context) (int64, error) {
 		return s.deps.DeadLetters.DLQDelete(ctx, call.Tenant, partition, txn)
 	})
 	if err == nil && n == 0 {

@@ -34,7 +34,7 @@ func (s *Service) Subscribe(ctx context.Context, call *entry.Call, group string,
 	if err := call.CheckConsumer(ctx, group); err != nil {
 		return nil, err
 	}
-	return s.Run(ctx, "subscription update", ErrProcedure, func(ctx context.Context) (store.RawJSON, error) {
+	return s.deps.Slots.Run(ctx, "subscription update", entry.ErrProcedure, func(ctx context.Context) (store.RawJSON, error) {
 		return s.deps.Groups.Subscribe(ctx, call.Tenant, group, from)
 	})
 }
@@ -48,7 +48,7 @@ func (s *Service) DeleteGroup(ctx context.Context, call *entry.Call, group strin
 		return nil, err
 	}
 	var step store.GroupStep
-	queues, err := inSlot(ctx, s, deleteVerb, func(ctx context.Context) (_ []string, err error) {
+	queues, err := entry.InSlot(ctx, s.deps.Slots, deleteVerb, func(ctx context.Context) (_ []string, err error) {
 		// The namespace and task subscriptions go first, so that they cannot add the group to further queues.
 		if step, err = s.deps.Groups.DeleteGroupLabels(ctx, at.Tenant, group, metadata); err != nil {
 			return nil, err

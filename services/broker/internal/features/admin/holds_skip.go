@@ -8,6 +8,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/settle"
 )
 
@@ -35,9 +36,9 @@ func (s *Holds) Skip(ctx context.Context, at store.Scope, offset *int64) (Skippe
 	case head.Missing != "":
 		return Skipped{}, missing(head.Missing)
 	case head.Offset == nil:
-		return Skipped{}, &RejectedError{Text: "nothing to skip: the group has no pending message in this partition"}
+		return Skipped{}, &entry.Error{Kind: entry.KindConflict, Text: "nothing to skip: the group has no pending message in this partition"}
 	case offset != nil && *offset != *head.Offset:
-		return Skipped{}, &RejectedError{Text: fmt.Sprintf("nothing was skipped: the head is at offset %d, not %d", *head.Offset, *offset)}
+		return Skipped{}, &entry.Error{Kind: entry.KindConflict, Text: fmt.Sprintf("nothing was skipped: the head is at offset %d, not %d", *head.Offset, *offset)}
 	}
 
 	reason := skipReason
@@ -45,15 +46,15 @@ func (s *Holds) Skip(ctx context.Context, at store.Scope, offset *int64) (Skippe
 		reason += " after: " + head.LastError
 	}
 	s.Registry.Forget(head.PartitionID, at.Group, "")
-	rejection, err := s.DeadLetters.File(ctx, time.Now().Add(skipTimeout), settle.Poison{
+	rejection, err := s.Filer.File(ctx, time.Now().Add(skipTimeout), settle.Poison{
 		PartitionID: head.PartitionID, Group: at.Group, Offset: *head.Offset, Reason: reason, Cause: store.CauseSkip,
 	})
 	switch rejection {
 	case "", settle.Gone:
 	case settle.Rejected:
-		return Skipped{}, &RejectedError{Text: fmt.Sprintf("nothing was skipped: the message at offset %d cannot be read; seek past it instead", *head.Offset)}
+		return Skipped{}, &entry.Error{Kind: entry.KindConflict, Text: fmt.Sprintf("nothing was skipped: the message at offset %d cannot be read; seek past it instead", *head.Offset)}
 	default:
-		return Skipped{}, &RejectedError{Text: fmt.Sprintf("nothing was skipped: offset %d is no longer the head", *head.Offset)}
+		return Skipped{}, &entry.Error{Kind: entry.KindConflict, Text: fmt.Sprintf("nothing was skipped: offset %d is no longer the head", *head.Offset)}
 	}
 	s.announce(ctx, at) // after an error as well, because the commit may have succeeded
 	if err != nil {

@@ -25,7 +25,7 @@ type Switches interface {
 	SetSwitches(ctx context.Context, c store.KVSwitchChange) (stored bool)
 }
 
-// SetPushMaintenance pauses or resumes the pushes of all tenants. It may return ErrNotStored.
+// SetPushMaintenance pauses or resumes the pushes of all tenants. It may return entry.ErrNotStored.
 func (s *Service) SetPushMaintenance(ctx context.Context, call *entry.Call, on bool) error {
 	return s.setMode(ctx, call, s.deps.Modes.SetPush, on)
 }
@@ -52,7 +52,7 @@ func (s *Service) setFlag(call *entry.Call, set func() (stored bool)) error {
 	}
 	defer s.deps.Announcer.FlagsChanged()
 	if !set() {
-		return ErrNotStored
+		return entry.ErrNotStored
 	}
 	return nil
 }

@@ -38,7 +38,7 @@ func (s *Service) Configure(ctx context.Context, call *entry.Call, req wire.Conf
 	if err != nil {
 		return nil, nil, dbcall.Failed("configure", err)
 	}
-	if _, err := checked(doc, ErrProcedure); err != nil {
+	if _, err := entry.Checked(doc, entry.ErrProcedure); err != nil {
 		return nil, nil, err
 	}
 	s.deps.Announcer.QueueChanged(call.Tenant, req.Queue, false)
@@ -93,7 +93,7 @@ func (s *Service) DeleteQueue(ctx context.Context, call *entry.Call, queue strin
 	}
 	s.deps.Announcer.QueueChanged(call.Tenant, queue, true)
 	s.deleted(ctx, call.Tenant, queue, "")
-	return checked(doc, ErrProcedure)
+	return entry.Checked(doc, entry.ErrProcedure)
 }
 
 // Purged counts what a purge has deleted or, in a dry run, what it would delete.
@@ -126,7 +126,7 @@ func (s *Service) purge(ctx context.Context, p store.Purge, kinds []store.PurgeK
 	var step store.PurgeStep
 	for _, kind := range kinds {
 		for more := true; more; more = step.More {
-			step, err = inSlot(ctx, s, "purge", func(ctx context.Context) (store.PurgeStep, error) {
+			step, err = entry.InSlot(ctx, s.deps.Slots, "purge", func(ctx context.Context) (store.PurgeStep, error) {
 				return s.deps.Queues.PurgeStep(ctx, p, kind, step)
 			})
 			switch {
@@ -135,9 +135,9 @@ func (s *Service) purge(ctx context.Context, p store.Purge, kinds []store.PurgeK
 			case step.Missing != "" && deleted[store.PurgeMessages] > 0:
 				return deleted, nil // the queue or partition had only staged messages
 			case step.Missing == wire.KindQueue:
-				return nil, ErrNoQueue
+				return nil, entry.ErrNoQueue
 			case step.Missing != "":
-				return nil, ErrNoPartition
+				return nil, entry.ErrNoPartition
 			case kind == store.PurgeDelayed, kind == store.PurgeStaged:
 				deleted[store.PurgeMessages] += step.Deleted
 			default:

@@ -71,7 +71,7 @@ func (s *Service) replay(
 	if err := call.Response.BeginRendering(ctx, entry.Replay.Name, limits.Bulky); err != nil { // it loads a whole dead letter
 		return out, err
 	}
-	found, err := inSlot(ctx, s, "dlq lookup", func(ctx context.Context) (found bool, err error) {
+	found, err := entry.InSlot(ctx, s.deps.Slots, "dlq lookup", func(ctx context.Context) (found bool, err error) {
 		out.Letter, found, err = find(ctx, id)
 		return found, err
 	})
@@ -83,7 +83,7 @@ func (s *Service) replay(
 	}
 	out.Tenant, out.ProducerSub = call.Tenant, call.Subject
 	out.Queue, out.Partition = cmp.Or(to.Queue, out.Letter.Queue), cmp.Or(to.Partition, out.Letter.Partition)
-	out.Moved, err = inSlot(ctx, s, "dlq replay", func(ctx context.Context) (settle.Moved, error) { return s.deps.Mover.Move(ctx, out.Move) })
+	out.Moved, err = entry.InSlot(ctx, s.deps.Slots, "dlq replay", func(ctx context.Context) (settle.Moved, error) { return s.deps.Mover.Move(ctx, out.Move) })
 	switch failed, called := errors.AsType[*dbcall.CallError](err); {
 	case err != nil:
 		return out, &MoveError{Err: err, Unknown: called && store.Ambiguous(failed.Unwrap())}
@@ -108,12 +108,12 @@ func (s *Service) Redrive(ctx context.Context, call *entry.Call, req wire.Redriv
 			if !req.DryRun && s.deps.Modes.PushMaintenance() {
 				return ErrMaintenance
 			}
-			_, err := inSlot(ctx, s, "dlq redrive", func(ctx context.Context) (any, error) { return nil, step(ctx) })
+			_, err := entry.InSlot(ctx, s.deps.Slots, "dlq redrive", func(ctx context.Context) (any, error) { return nil, step(ctx) })
 			return err
 		},
 	})
 	if errors.Is(err, settle.ErrNoQueue) {
-		return out, ErrNoQueue
+		return out, entry.ErrNoQueue
 	}
 	return out, err
 }

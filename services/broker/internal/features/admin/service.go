@@ -6,7 +6,6 @@ import (
 	"log/slog"
 
 	"github.com/google/uuid"
-	"golang.org/x/sync/semaphore"
 
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/store"
@@ -40,8 +39,7 @@ type Deps struct {
 	Switches      Switches
 	Announcer     Announcer
 	GroupListener GroupListener
-	// Admit waits until a management call may use the database, at a lower priority than messages.
-	Admit func(ctx context.Context) (release func(), err error)
+	Slots         *entry.Slots
 	// FlushPolls writes the pops that this broker has seen since its last write. It may be nil.
 	FlushPolls func(ctx context.Context) error
 	Logger     *slog.Logger
@@ -50,13 +48,12 @@ type Deps struct {
 // Service administers the queues of all tenants. It is safe for concurrent use.
 type Service struct {
 	deps    Deps
-	slots   *semaphore.Weighted
 	deleted func(ctx context.Context, tenant uuid.UUID, queue, group string)
 }
 
 // New builds a Service.
 func New(deps Deps) *Service {
-	return &Service{deps: deps, slots: semaphore.NewWeighted(Slots), deleted: func(context.Context, uuid.UUID, string, string) {}}
+	return &Service{deps: deps, deleted: func(context.Context, uuid.UUID, string, string) {}}
 }
 
 // OnDeletion sets a function that runs, without a slot, after a group was deleted from a queue. group is empty if

@@ -15,6 +15,8 @@ import (
 
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/brokertest"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/features/browse"
 )
 
@@ -99,6 +101,7 @@ func setup(t *testing.T, cfg browse.Config) *bench {
 	packer, err := segment.NewPacker(segment.DefaultLevel)
 	require.NoError(t, err)
 	f := &fakeStore{state: store.RawJSON(`{"status":"pending"}`)}
+	cfg.PreviewBytes = brokertest.Defaults(config.Browse{PreviewBytes: cfg.PreviewBytes}).PreviewBytes
 	return &bench{f, browse.New(cfg, browse.Deps{Store: f, Reader: reader, Logger: slog.New(slog.DiscardHandler)}), t, packer}
 }
 

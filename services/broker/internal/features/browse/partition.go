@@ -8,6 +8,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/entry"
 )
 
 // partitionPage is a listing of one partition by offset.
@@ -23,7 +24,7 @@ type partitionPage struct {
 }
 
 // PartitionPage lists the retained messages of a partition with their contents, newest first. If c
-// is not empty, it lists those that match. An unknown partition returns ErrNoPartition.
+// is not empty, it lists those that match. An unknown partition returns entry.ErrNoPartition.
 func (s *Service) PartitionPage(ctx context.Context, r store.PartitionRange, c Criteria) ([]byte, error) {
 	var p partitionPage
 	sc, err := s.scan(ctx, func(ctx context.Context, behind *message, limit int) (_ []message, more bool, err error) {
@@ -51,7 +52,7 @@ func (s *Service) PartitionPage(ctx context.Context, r store.PartitionRange, c C
 	return s.render(ctx, &p, &p.Messages)
 }
 
-// MessageAt is like Message, for the message at the offset r.Start. It can also return ErrNoPartition.
+// MessageAt is like Message, for the message at the offset r.Start. It can also return entry.ErrNoPartition.
 func (s *Service) MessageAt(ctx context.Context, r store.PartitionRange) ([]byte, error) {
 	r.Limit = 0
 	p, err := s.listPartition(ctx, r)
@@ -71,7 +72,7 @@ func (s *Service) listPartition(ctx context.Context, r store.PartitionRange) (p 
 	case err != nil:
 		return p, err
 	case doc == nil:
-		return p, ErrNoPartition
+		return p, entry.ErrNoPartition
 	}
 	if err := json.Unmarshal(doc, &p); err != nil {
 		return p, fmt.Errorf("read the listing: %w", err)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/entry"
 )
 
 const (
@@ -148,7 +149,7 @@ func (fs *fullSearch) keep(ctx context.Context, seg *store.SearchSegment, offset
 	listed, err := fs.listPartition(ctx, store.PartitionRange{
 		Tenant: fs.scope.Tenant, Queue: seg.Queue, Partition: seg.Partition, Start: high, Limit: int(high - offsets[n-1] + 1),
 	})
-	if err != nil && !errors.Is(err, ErrNoPartition) {
+	if err != nil && !errors.Is(err, entry.ErrNoPartition) {
 		return nil, err
 	}
 	kept := slices.DeleteFunc(listed.Messages, func(m message) bool {

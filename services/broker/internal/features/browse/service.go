@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"log/slog"
 	"time"
 
@@ -14,15 +13,15 @@ import (
 	"github.com/queenmq/queen/pkg/envelope"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/entry"
 )
 
 var (
 	// ErrNotFound means that the message does not exist or has been deleted.
-	ErrNotFound = errors.New("message not found")
-	// ErrNoPartition means that the tenant has no such queue or partition.
-	ErrNoPartition = errors.New("partition not found")
+	ErrNotFound = &entry.Error{Kind: entry.KindNotFound, Text: entry.NoMessage}
 	// ErrDecode means that the message exists but cannot be decoded.
-	ErrDecode = errors.New("frame decode failed")
+	ErrDecode = &entry.Error{Kind: entry.KindInternal, Text: "frame decode failed", Code: wire.CodeSegmentCorrupt}
 )
 
 // Store is the part of the store that a Service uses.
@@ -43,7 +42,7 @@ type Store interface {
 	SegmentsBelow(ctx context.Context, partition uuid.UUID, below int64, maxRows int, maxBytes int64) ([]store.Segment, error)
 }
 
-// Config limits how much is read and returned. A zero field selects its default.
+// Config limits how much is read and returned. Apart from PreviewBytes, a zero field selects its default.
 type Config struct {
 	// PreviewBytes is the longest payload that a listing includes. Longer ones are cut to a
 	// preview. Message always returns the whole payload.
@@ -63,7 +62,6 @@ type Config struct {
 
 // Defaults of Config.
 const (
-	PreviewBytesDefault   = 32 << 10
 	PageBytesDefault      = 32 << 20
 	ScanSegmentsDefault   = 5000
 	SearchMessagesDefault = 10_000
@@ -93,7 +91,6 @@ type Service struct {
 
 // New returns a service.
 func New(cfg Config, deps Deps) *Service {
-	cfg.PreviewBytes = cmp.Or(cfg.PreviewBytes, PreviewBytesDefault)
 	cfg.PageBytes = cmp.Or(cfg.PageBytes, PageBytesDefault)
 	cfg.ScanSegments = cmp.Or(cfg.ScanSegments, ScanSegmentsDefault)
 	cfg.SearchMessages = cmp.Or(cfg.SearchMessages, SearchMessagesDefault)

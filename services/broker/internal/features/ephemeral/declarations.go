@@ -10,6 +10,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/features/ephemeral/memqueue"
 )
@@ -29,7 +30,7 @@ const (
 )
 
 // inForce applies this broker's defaults and ceilings. 0 selects the default of a bound or a lease.
-func (c Config) inForce(sent wire.EphemeralOptions) memqueue.Options {
+func inForce(c config.Ephemeral, sent wire.EphemeralOptions) memqueue.Options {
 	value := func(n *int) int { return max(*cmp.Or(n, new(int)), 0) }
 	window := cmp.Or(sent.WindowBuffer, new(wire.EphemeralWindow))
 	return memqueue.Options{
@@ -46,8 +47,8 @@ func (c Config) inForce(sent wire.EphemeralOptions) memqueue.Options {
 }
 
 // clamped returns a warning for each option that is not applied as it was sent.
-func (c Config) clamped(sent wire.EphemeralOptions) (w wire.Warnings) {
-	o, window := c.inForce(sent), cmp.Or(sent.WindowBuffer, new(wire.EphemeralWindow))
+func clamped(c config.Ephemeral, sent wire.EphemeralOptions) (w wire.Warnings) {
+	o, window := inForce(c, sent), cmp.Or(sent.WindowBuffer, new(wire.EphemeralWindow))
 	check := func(name string, sent *int, inForce int) {
 		if sent != nil && *sent > inForce {
 			w = w.With(fmt.Sprintf("%s is lowered to its ceiling of %d", name, inForce))
@@ -67,12 +68,12 @@ func (c Config) clamped(sent wire.EphemeralOptions) (w wire.Warnings) {
 }
 
 // removedLimits returns a warning for each limit that a declaration removes by omitting it.
-func (c Config) removedLimits(previous json.RawMessage, sent wire.EphemeralOptions) (w wire.Warnings) {
+func removedLimits(c config.Ephemeral, previous json.RawMessage, sent wire.EphemeralOptions) (w wire.Warnings) {
 	var stored wire.EphemeralOptions
 	if json.Unmarshal(previous, &stored) != nil { // the queue was not declared
 		return nil
 	}
-	before, after := c.inForce(stored), c.inForce(sent)
+	before, after := inForce(c, stored), inForce(c, sent)
 	check := func(name string, sent *int, before, after int) {
 		if sent == nil && before != after {
 			w = w.With(fmt.Sprintf("%s was %d and is now %d, because the request replaced all options and omitted it", name, before, after))
@@ -107,7 +108,7 @@ func (s *Service) Configure(ctx context.Context, by Caller, queue string, option
 	if err != nil {
 		return nil, nil, databaseError(wire.CodeEphemeralConfigureFailed, "the declaration could not be stored", err)
 	}
-	warnings := s.cfg.clamped(options).With(s.cfg.removedLimits(previous, options)...)
+	warnings := clamped(s.cfg, options).With(removedLimits(s.cfg, previous, options)...)
 	if _, err := s.onAll(ctx, c); err != nil {
 		warnings = warnings.With("the options are stored, but the broker that owns the queue has not applied them yet")
 	}
@@ -212,7 +213,7 @@ func (s *Service) refresh(ctx context.Context, key memqueue.Key) error {
 func (s *Service) declare(key memqueue.Key, stored json.RawMessage) error {
 	var options wire.EphemeralOptions
 	unreadable := json.Unmarshal(stored, &options) // the readable options of such a row still apply
-	if err := cmp.Or(s.queues.Declare(key, s.cfg.inForce(options)), unreadable); err != nil {
+	if err := cmp.Or(s.queues.Declare(key, inForce(s.cfg, options)), unreadable); err != nil {
 		return fmt.Errorf("declare the ephemeral queue %q: %w", key.Queue, err)
 	}
 	return nil

@@ -138,7 +138,7 @@ func (s *Service) exchange(ctx context.Context, to *peers.Member, c *call) (r re
 	if err = json.Unmarshal(head, &r); err != nil || r.Size <= 0 {
 		return r, err
 	}
-	r.popped = &Popped{Forwarded: true, Buffer: s.Replies.Charge(s.Replies.Get(r.Size)[:r.Size], &c.memory)}
+	r.popped = &Popped{Forwarded: true, Buffer: s.Pops.Replies.Charge(s.Pops.Replies.Get(r.Size)[:r.Size], &c.memory)}
 	if _, err := io.ReadFull(in, r.popped.Buffer.Bytes); err != nil {
 		r.popped.Release()
 		return reply{}, fmt.Errorf("read the messages: %w", err)

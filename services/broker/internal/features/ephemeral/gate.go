@@ -2,7 +2,6 @@ package ephemeral
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/features/ephemeral/memqueue"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 )
@@ -26,8 +26,8 @@ const (
 
 // gate holds the switch, the grants and the rates.
 type gate struct {
-	cfg      Config
-	store    Store
+	cfg      config.Ephemeral
+	store    *store.Store
 	switches *limits.Flags
 	grants   atomic.Pointer[map[uuid.UUID]store.EphemeralQuota]
 
@@ -35,14 +35,11 @@ type gate struct {
 	rates *simplelru.LRU[uuid.UUID, *rate.Limiter]
 }
 
-func newGate(cfg Config, db Store, log *slog.Logger) (*gate, error) {
-	rates, err := simplelru.NewLRU[uuid.UUID, *rate.Limiter](maxTenants, nil)
-	if err != nil {
-		return nil, fmt.Errorf("create the rates of tenants: %w", err)
-	}
-	g := &gate{cfg: cfg, store: db, rates: rates, switches: limits.NewFlags(db, log, limits.Flag{Key: store.FlagEphemeral, Name: "ephemeral", Default: true})}
+func newGate(cfg config.Ephemeral, db *store.Store, log *slog.Logger) *gate {
+	g := &gate{cfg: cfg, store: db, switches: limits.NewFlags(db, log, limits.Flag{Key: store.FlagEphemeral, Name: "ephemeral", Default: true})}
+	g.rates, _ = simplelru.NewLRU[uuid.UUID, *rate.Limiter](maxTenants, nil) // it fails only for a size below 1
 	g.grants.Store(&map[uuid.UUID]store.EphemeralQuota{})
-	return g, nil
+	return g
 }
 
 func (g *gate) enabled() bool { return g.switches.InForce().On(0) }

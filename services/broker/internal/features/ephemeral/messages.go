@@ -52,7 +52,7 @@ func (p *Popped) Release() {
 // TryPop admits a pop, and serves it if that needs no wait, no reservation and no other broker. If
 // it returns no result and no error, the caller goes on with Pop.
 func (s *Service) TryPop(by Caller, req wire.EphemeralPop) (*Popped, error) {
-	if err := s.gate.admit(by.Tenant); err != nil || s.Replies.Budget().Overdrawn() {
+	if err := s.gate.admit(by.Tenant); err != nil || s.Pops.Replies.Budget().Overdrawn() {
 		return nil, err
 	}
 	messages, done, err := s.queues.TryPop(memqueue.Key{Tenant: by.Tenant, Queue: req.Queue}, req, s.popAllowance(by.Tenant, smallResponse))
@@ -63,7 +63,7 @@ func (s *Service) TryPop(by Caller, req wire.EphemeralPop) (*Popped, error) {
 	case err != nil:
 		return nil, err
 	}
-	return s.popped(req.Queue, messages, new(s.Replies.Budget().Reservation())), nil
+	return s.popped(req.Queue, messages, new(s.Pops.Replies.Budget().Reservation())), nil
 }
 
 // Pop returns the result of a pop that TryPop has admitted. A wait ends when ctx does.
@@ -84,7 +84,7 @@ func (s *Service) Pop(ctx context.Context, by Caller, req wire.EphemeralPop) (*P
 		return nil, context.Cause(wait)
 	}
 	if err != nil && wait.Err() != nil && ctx.Err() == nil { // this broker is stopping
-		return s.popped(req.Queue, nil, new(s.Replies.Budget().Reservation())), nil
+		return s.popped(req.Queue, nil, new(s.Pops.Replies.Budget().Reservation())), nil
 	}
 	return r.popped, err
 }
@@ -111,6 +111,6 @@ func (s *Service) popAllowance(tenant uuid.UUID, room int) memqueue.Allowance {
 }
 
 func (s *Service) popped(queue string, messages []wire.EphemeralMessage, reserved *limits.Reservation) *Popped {
-	room := s.Replies.Get(wire.EphemeralPopSize(queue, messages))
-	return &Popped{Queue: queue, Epoch: s.queues.Epoch(), Messages: messages, Buffer: s.Replies.Charge(room, reserved)}
+	room := s.Pops.Replies.Get(wire.EphemeralPopSize(queue, messages))
+	return &Popped{Queue: queue, Epoch: s.queues.Epoch(), Messages: messages, Buffer: s.Pops.Replies.Charge(room, reserved)}
 }

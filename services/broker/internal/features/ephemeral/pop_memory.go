@@ -65,7 +65,7 @@ func (s *Service) popForPeer(ctx context.Context, c *call) (reply, error) {
 
 // reserve waits until a response of c.Room bytes fits. A small one waits only for an overdraft to end.
 func (s *Service) reserve(ctx context.Context, c *call, wait time.Duration) error {
-	responses := s.Replies.Budget()
+	responses := s.Pops.Replies.Budget()
 	c.memory = responses.Reservation()
 	if c.Room <= smallResponse && !responses.Overdrawn() {
 		return nil
@@ -75,19 +75,19 @@ func (s *Service) reserve(ctx context.Context, c *call, wait time.Duration) erro
 	if c.Room <= smallResponse {
 		return responses.AwaitRepayment(ctx)
 	}
-	return c.memory.Grow(ctx, int64(s.Replies.Capacity(c.Room)))
+	return c.memory.Grow(ctx, int64(s.Pops.Replies.Capacity(c.Room)))
 }
 
 // weight returns how many parked pops take the memory of a connection and of that many further bytes.
 func (s *Service) weight(bytes int64) int {
-	return 1 + int((bytes+s.cfg.ParkedPopBytes-1)/s.cfg.ParkedPopBytes)
+	return 1 + int((bytes+s.Config.ParkedPopBytes()-1)/s.Config.ParkedPopBytes())
 }
 
 func (s *Service) park(bytes int64) error {
-	if s.Parking.CountAsParked(s.weight(bytes)) {
+	if s.Pops.CountAsParked(s.weight(bytes)) {
 		return nil
 	}
 	return wire.EphemeralErrorf(wire.CodeRateLimited, "too many pops are waiting: QUEEN_MAX_PARKED_POPS limits them, and this one counts as %d", s.weight(bytes))
 }
 
-func (s *Service) unpark(bytes int64) { s.Parking.UncountAsParked(s.weight(bytes)) }
+func (s *Service) unpark(bytes int64) { s.Pops.UncountAsParked(s.weight(bytes)) }

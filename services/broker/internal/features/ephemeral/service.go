@@ -2,70 +2,22 @@ package ephemeral
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
-	"go.opentelemetry.io/otel/metric"
 	"golang.org/x/sync/semaphore"
 
 	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/pkg/logging"
-	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/deliver"
+	"github.com/queenmq/queen/services/broker/internal/config"
+	"github.com/queenmq/queen/services/broker/internal/core"
 	"github.com/queenmq/queen/services/broker/internal/features/ephemeral/memqueue"
-	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/peers"
 )
-
-// Config holds the limits of ephemeral queues on this broker.
-type Config struct {
-	MaxBytes int64
-	// QueueMaxBytes and QueueMaxLength are both the defaults and the ceilings of the options.
-	QueueMaxBytes            int64
-	QueueMaxLength           int
-	LeaseSeconds, RetryLimit int
-	Idle                     time.Duration
-	// RequireGrant rejects tenants without a quota row, except the default one if ExemptDefault is set.
-	RequireGrant, ExemptDefault bool
-	Rate, Burst                 int // pushed messages of each tenant
-	// ParkedPopBytes is the memory that one place of Parking stands for.
-	ParkedPopBytes int64
-}
-
-// Store is the part of the store that ephemeral queues need.
-type Store interface {
-	limits.FlagStore
-	DeclareEphemeral(ctx context.Context, tenant uuid.UUID, queue string, options json.RawMessage) (store.RawJSON, error)
-	EphemeralOptions(ctx context.Context, tenant uuid.UUID, queue string) (json.RawMessage, error)
-	UndeclareEphemeral(ctx context.Context, tenant uuid.UUID, queue string) (bool, error)
-	EphemeralDeclarations(ctx context.Context, after store.EphemeralPosition, limit int) ([]store.EphemeralDeclaration, store.EphemeralPosition, error)
-	EphemeralQuotas(ctx context.Context, tenants int) ([]store.EphemeralQuota, error)
-}
-
-// Parking is the limit on waiting pops, which durable queues share.
-type Parking interface {
-	CountAsParked(n int) bool
-	UncountAsParked(n int)
-}
-
-// Deps holds the dependencies of a Service.
-type Deps struct {
-	Store   Store
-	Cluster *peers.Cluster
-	Parking Parking
-	// Suspensions ends the waiting pops of a suspended tenant. It may be nil.
-	Suspensions *limits.Suspensions
-	// Replies lends the buffers of pops.
-	Replies *deliver.BufferPool
-	Meter   metric.Meter
-	Logger  *slog.Logger
-}
 
 // Caller is the authenticated sender of a request.
 type Caller struct {
@@ -75,8 +27,8 @@ type Caller struct {
 
 // Service serves ephemeral queues. Its errors are *wire.EphemeralError. It is safe for concurrent use.
 type Service struct {
-	Deps
-	cfg       Config
+	*core.Core
+	cfg       config.Ephemeral
 	queues    *memqueue.Store
 	gate      *gate
 	forwarded atomic.Int64
@@ -90,24 +42,18 @@ type Service struct {
 	stop    context.CancelFunc
 }
 
-// New builds a Service. It fails only when an instrument cannot be created.
-func New(cfg Config, deps Deps) (*Service, error) {
-	s := &Service{Deps: deps, cfg: cfg, declaring: semaphore.NewWeighted(1)}
+func newService(c *core.Core) *Service {
+	cfg := c.Config.Ephemeral
+	s := &Service{Core: c, cfg: cfg, gate: newGate(cfg, c.Store, c.Logger), declaring: semaphore.NewWeighted(1)}
 	s.deletions.watches = map[memqueue.Key]*deletionWatch{}
 	s.serving, s.stop = context.WithCancel(context.Background())
 	s.queues = memqueue.New(memqueue.Config{
-		MaxBytes: cfg.MaxBytes, Defaults: cfg.inForce(wire.EphemeralOptions{}), Idle: cfg.Idle,
+		MaxBytes: cfg.MaxBytes, Defaults: inForce(cfg, wire.EphemeralOptions{}), Idle: time.Duration(cfg.ImplicitIdleS) * time.Second,
 		Owns: func(key memqueue.Key) bool { return s.owner(key).Self },
 		Park: func() error { return s.park(ownerWaitBytes) }, Unpark: func() { s.unpark(ownerWaitBytes) },
 	})
-	var err error
-	if s.gate, err = newGate(cfg, deps.Store, deps.Logger); err != nil {
-		return nil, err
-	}
-	if err := s.observe(); err != nil {
-		return nil, fmt.Errorf("create the metrics of ephemeral queues: %w", err)
-	}
-	return s, nil
+	s.observe(c.Meter("ephemeral"))
+	return s
 }
 
 func (s *Service) owner(key memqueue.Key) *peers.Member {

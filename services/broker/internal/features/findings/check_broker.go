@@ -35,7 +35,7 @@ func (c *checker) spool(context.Context) error {
 // reloadFlags applies the stored modes and switches, which another broker may just have changed.
 func (c *checker) reloadFlags(ctx context.Context) error {
 	_, err := read(ctx, c, "flags", func(ctx context.Context) (struct{}, error) {
-		c.Switches.RefreshSwitches(ctx)
+		c.Quotas.RefreshSwitches(ctx)
 		return struct{}{}, c.Modes.Read(ctx)
 	})
 	return err
@@ -62,7 +62,7 @@ func (c *checker) maintenance(ctx context.Context) error {
 
 func (c *checker) switches(ctx context.Context) error {
 	err := c.reloadFlags(ctx)
-	state := c.Switches.Switches()
+	state := c.Quotas.Switches()
 	for _, s := range []struct {
 		on           bool
 		name, effect string

@@ -8,7 +8,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/features/admin"
+	"github.com/queenmq/queen/services/broker/internal/entry"
 )
 
 // maxQueues limits the queues in a list that a check reads.
@@ -25,7 +25,7 @@ func read[T any](ctx context.Context, c *checker, name string, load func(context
 		return value, errNoDatabase
 	}
 	r := c.cache.get(ctx, cacheKey{c.tenant, name}, c.usable, func() (any, error) {
-		_, err := c.Admin.Read(ctx, "read of "+name, admin.ErrProcedure, func(ctx context.Context) (_ store.RawJSON, err error) {
+		_, err := c.Gate.Slots.Read(ctx, "read of "+name, entry.ErrProcedure, func(ctx context.Context) (_ store.RawJSON, err error) {
 			value, err = load(ctx)
 			return nil, err
 		})
@@ -65,7 +65,7 @@ type queueList[T any] struct {
 }
 
 // readQueues is read for such a procedure.
-func readQueues[T any](ctx context.Context, c *checker, name string, list admin.Procedure) ([]T, error) {
+func readQueues[T any](ctx context.Context, c *checker, name string, list entry.Procedure) ([]T, error) {
 	page, err := read(ctx, c, name, func(ctx context.Context) (queueList[T], error) { return decode[queueList[T]](list(ctx)) })
 	c.noteIfMore(name, page.Next)
 	return page.Queues, err

@@ -4,20 +4,17 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"log/slog"
 	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
 
-	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/core"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/entry"
-	"github.com/queenmq/queen/services/broker/internal/features/admin"
 	"github.com/queenmq/queen/services/broker/internal/features/ephemeral"
 	"github.com/queenmq/queen/services/broker/internal/features/spool"
-	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
 // The defaults of the limits in Options.
@@ -29,7 +26,7 @@ const (
 
 // reportTimeout limits all checks together. It leaves time for the others after one read has timed
 // out, and ends before the 30 seconds after which clients give up.
-const reportTimeout = admin.ReadTimeout + 10*time.Second
+const reportTimeout = entry.ReadTimeout + 10*time.Second
 
 // Options say from when a state is a finding.
 type Options struct {
@@ -45,30 +42,15 @@ type Options struct {
 	Fresh bool
 }
 
-// Deps holds what the checks read.
-type Deps struct {
-	Gate      *entry.Gate
-	Admin     *admin.Service // limits concurrent reads
-	DB        *pgdb.DB
-	Store     *store.Store
-	Spool     *spool.Spool // nil without one
-	Modes     *limits.Modes
-	Switches  *limits.Quotas
-	Ephemeral *ephemeral.Service
-	Calls     *dbcall.Recorder
-	Logger    *slog.Logger
-}
-
 // Service runs the checks. It is safe for concurrent use.
 type Service struct {
-	Deps
-	cache *cache
+	*core.Core
+	Spool     *spool.Spool // nil without one
+	Ephemeral *ephemeral.Service
+	cache     *cache
 	// probeSeesDisk is set once the probe has found the disk full. It then also tells when there is space again.
 	probeSeesDisk atomic.Bool
 }
-
-// New returns a Service.
-func New(deps Deps) *Service { return &Service{Deps: deps, cache: newCache()} }
 
 // Reset drops the results that were kept for reuse.
 func (s *Service) Reset() { s.cache.entries.Purge() }

@@ -9,13 +9,15 @@ import (
 
 	"github.com/queenmq/queen/pkg/pgtest"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/brokertest"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/features/kv"
 )
 
 // BenchmarkCall compares a call through the service with a direct call of the store.
 func BenchmarkCall(b *testing.B) {
 	st := store.New(pgtest.New(b))
-	s := newService(b, kv.Config{}, st, noQuotas{})
+	s := newService(b, config.KV{}, st, noQuotas{})
 	for name, op := range map[string]string{
 		"get":  aGet,
 		"incr": `{"op":"incr","ns":"n","key":"c","delta":1,"forever":true}`,
@@ -47,7 +49,7 @@ func BenchmarkInspect(b *testing.B) {
 			b.ReportAllocs()
 			b.SetBytes(int64(len(ops)))
 			for b.Loop() {
-				if _, err := kv.Inspect(json.RawMessage(ops), kv.DefaultLimits(), false); err != nil {
+				if _, err := kv.Inspect(json.RawMessage(ops), brokertest.Defaults(config.KVLimits{}), false); err != nil {
 					b.Fatal(err)
 				}
 			}

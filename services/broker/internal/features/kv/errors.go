@@ -9,6 +9,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
@@ -41,7 +42,7 @@ func rejection(err error) error {
 }
 
 func rejectedFor(r *store.KVRefused) *wire.Refusal {
-	out := &wire.Refusal{Code: CodeBadRequest, Reason: r.Reason, Detail: r.Detail}
+	out := &wire.Refusal{Code: entry.CodeKVBadRequest, Reason: r.Reason, Detail: r.Detail}
 	if r.TooLarge {
 		out.Code = wire.CodePayloadTooLarge
 	}

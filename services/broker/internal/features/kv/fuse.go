@@ -22,9 +22,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
-// ConcurrencyDefault is how many batches of key operations run at once by default.
-const ConcurrencyDefault = 12
-
 const (
 	maxBatchOps   = 32
 	maxBatchBytes = 256 << 10

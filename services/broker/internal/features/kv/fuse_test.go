@@ -22,6 +22,7 @@ import (
 	"github.com/queenmq/queen/pkg/pgtest"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/telemetry/telemetrytest"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/features/kv"
 )
 
@@ -100,7 +101,7 @@ func TestOperationsThatWaitShareTheNextCall(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newHeldStore()
-		c := &clients{t: t, service: newService(t, kv.Config{Concurrency: 1}, h, noQuotas{})}
+		c := &clients{t: t, service: newService(t, config.KV{Concurrency: 1}, h, noQuotas{})}
 		other := uuid.New()
 		c.send(tenant, op("incr", 0))
 		first := <-h.calls
@@ -136,7 +137,7 @@ func TestKeyIsWrittenByOneBatchAtATime(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newHeldStore()
-		c := &clients{t: t, service: newService(t, kv.Config{Concurrency: 2}, h, noQuotas{})}
+		c := &clients{t: t, service: newService(t, config.KV{Concurrency: 2}, h, noQuotas{})}
 		c.send(tenant, op("incr", 0))
 		first := <-h.calls
 		c.send(tenant, op("put", 0))
@@ -162,7 +163,7 @@ func TestBatchIsLimitedTo32Operations(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newHeldStore()
-		c := &clients{t: t, service: newService(t, kv.Config{Concurrency: 1}, h, noQuotas{})}
+		c := &clients{t: t, service: newService(t, config.KV{Concurrency: 1}, h, noQuotas{})}
 		c.send(tenant, op("get", 0))
 		first := <-h.calls
 		for i := range 33 {
@@ -183,7 +184,7 @@ func TestBatchIsLimitedTo256KiB(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newHeldStore()
-		c := &clients{t: t, service: newService(t, kv.Config{Concurrency: 1}, h, noQuotas{})}
+		c := &clients{t: t, service: newService(t, config.KV{Concurrency: 1}, h, noQuotas{})}
 		large := func(key, size int) string {
 			head := fmt.Sprintf(`{"op":"put","ns":"n","key":"k%d","forever":true,"value":""}`, key)
 			return strings.Replace(head, `""`, `"`+strings.Repeat("v", size-len(head))+`"`, 1)
@@ -224,7 +225,7 @@ func TestRejectedBatchIsRepeatedOneByOne(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				h := newHeldStore()
-				c := &clients{t: t, service: newService(t, kv.Config{Concurrency: 1}, h, noQuotas{})}
+				c := &clients{t: t, service: newService(t, config.KV{Concurrency: 1}, h, noQuotas{})}
 				c.send(tenant, op("get", 0))
 				first := <-h.calls
 				c.send(tenant, op("incr", 1))
@@ -267,7 +268,7 @@ func TestOnlySimpleSingleKeyCallsAreBatched(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				h := newHeldStore()
-				c := &clients{t: t, service: newService(t, kv.Config{Concurrency: 1}, h, noQuotas{})}
+				c := &clients{t: t, service: newService(t, config.KV{Concurrency: 1}, h, noQuotas{})}
 				c.send(tenant, op("get", 0))
 				first := <-h.calls
 				c.send(tenant, ops)
@@ -285,7 +286,7 @@ func TestBatchingCanBeDisabled(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newHeldStore()
-		c := &clients{t: t, service: newService(t, kv.Config{Concurrency: -1}, h, noQuotas{})}
+		c := &clients{t: t, service: newService(t, config.KV{Concurrency: -1}, h, noQuotas{})}
 		var under []heldCall
 		for i := range 5 {
 			c.send(tenant, op("incr", i%2))
@@ -304,7 +305,7 @@ func TestStuckBatchDoesNotCountAsRunning(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newHeldStore()
-		c := &clients{t: t, service: newService(t, kv.Config{Concurrency: 1}, h, noQuotas{})}
+		c := &clients{t: t, service: newService(t, config.KV{Concurrency: 1}, h, noQuotas{})}
 		c.send(tenant, op("incr", 0))
 		stuck := <-h.calls
 		c.send(tenant, op("incr", 0))
@@ -332,7 +333,7 @@ func TestOperationWaitsAtMostASecondForABatch(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newHeldStore()
-		c := &clients{t: t, service: newService(t, kv.Config{Concurrency: 1}, h, noQuotas{})}
+		c := &clients{t: t, service: newService(t, config.KV{Concurrency: 1}, h, noQuotas{})}
 		c.send(tenant, op("incr", 0))
 		first := <-h.calls
 		c.send(tenant, op("incr", 0))
@@ -359,7 +360,7 @@ func TestConcurrentCallersGetTheirOwnResults(t *testing.T) {
 	const callers, rounds = 24, 40
 	db := pgtest.New(t)
 	st := store.New(db)
-	s := newService(t, kv.Config{Concurrency: 2}, st, noQuotas{})
+	s := newService(t, config.KV{Concurrency: 2}, st, noQuotas{})
 	var wg sync.WaitGroup
 	var applied atomic.Int64
 	for c := range callers {
@@ -399,7 +400,7 @@ func TestLockedKeyDoesNotDelayOtherKeys(t *testing.T) {
 	t.Parallel()
 	cfg := pgtest.NewConfig(t)
 	other := open(t, cfg)
-	s := newService(t, kv.Config{Concurrency: 1}, store.New(open(t, cfg)), noQuotas{})
+	s := newService(t, config.KV{Concurrency: 1}, store.New(open(t, cfg)), noQuotas{})
 	incr := func(key int) string { return op("incr", key) }
 	require.Empty(t, apply(t, s, incr(0)))
 	var held sync.WaitGroup
@@ -430,7 +431,7 @@ func TestASharedCallIsLinkedWithItsRequests(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h, rec := newHeldStore(), telemetrytest.New(t)
-		c := &clients{t: t, service: newService(t, kv.Config{Concurrency: 1}, h, noQuotas{})}
+		c := &clients{t: t, service: newService(t, config.KV{Concurrency: 1}, h, noQuotas{})}
 		sendAs := func(ctx context.Context, operation string) {
 			c.all.Go(func() { _, _ = c.service.Apply(ctx, tenant, json.RawMessage("["+operation+"]")) })
 			synctest.Wait()

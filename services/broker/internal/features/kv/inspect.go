@@ -10,18 +10,9 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/config"
+	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/limits"
-)
-
-// Defaults of Limits, and the database's limits inside a transaction.
-const (
-	MaxOpsDefault        = 256
-	MaxKeysDefault       = 1024
-	MaxValueBytesDefault = 65536
-	MaxKeyBytesDefault   = 512
-
-	maxOpsInTransaction  = 64
-	maxKeysInTransaction = 256
 )
 
 // Page sizes of getPrefix.
@@ -30,26 +21,14 @@ const (
 	pageMax     = 1000
 )
 
-// Limits bound one call. They are checked before a connection is taken, and can only be stricter
-// than the database's own limits.
-type Limits struct {
-	MaxOps        int // number of operations
-	MaxKeys       int // number of keys, counting all that a getMany or getPrefix may return
-	MaxValueBytes int // size of one value, as measured by valueSize
-	MaxKeyBytes   int // size of one key
-}
+// Limits inside a transaction. They are lower, because it keeps its locks until it commits.
+const (
+	maxOpsInTransaction  = 64
+	maxKeysInTransaction = 256
+)
 
-// DefaultLimits returns the database's own limits, except that MaxKeys is lower.
-func DefaultLimits() Limits {
-	return Limits{MaxOps: MaxOpsDefault, MaxKeys: MaxKeysDefault, MaxValueBytes: MaxValueBytesDefault, MaxKeyBytes: MaxKeyBytesDefault}
-}
-
-// inTransaction returns the limits that apply inside a transaction.
-func (l Limits) inTransaction() Limits {
-	l.MaxOps = min(l.MaxOps, maxOpsInTransaction)
-	l.MaxKeys = min(l.MaxKeys, maxKeysInTransaction)
-	return l
-}
+// maxValueBytes is the database's limit on one value.
+const maxValueBytes = 65536
 
 // Demand summarizes the resources that the operations of a call need.
 type Demand struct {
@@ -65,22 +44,20 @@ func (d Demand) Quota(inTransaction bool) limits.KVDemand {
 
 // Error codes and reasons. Most other reasons come from the database.
 const (
-	CodeBadRequest = "kv_bad_request"
-
 	ReasonBadBody  = "kv_bad_body"
 	reasonOps      = "kv_too_many_ops"
 	reasonKeys     = "kv_too_many_keys"
 	reasonValue    = "kv_value_too_large"
 	reasonKey      = "kv_key_too_large"
-	reasonRepeated = CodeBadRequest
+	reasonRepeated = entry.CodeKVBadRequest
 )
 
 // Inspect checks an array of operations against the limits and returns their demand. All other
 // validation is left to the database, so that its rules exist only once. The error is a
 // *wire.Refusal.
-func Inspect(ops json.RawMessage, l Limits, inTransaction bool) (Demand, error) {
+func Inspect(ops json.RawMessage, l config.KVLimits, inTransaction bool) (Demand, error) {
 	if inTransaction {
-		l = l.inTransaction()
+		l.MaxOps, l.MaxKeys = min(l.MaxOps, maxOpsInTransaction), min(l.MaxKeys, maxKeysInTransaction)
 	}
 	in, err := inspect(ops, l)
 	return in.Demand, err
@@ -107,7 +84,7 @@ func (i *inspection) single() (single, bool) {
 }
 
 // inspect is Inspect with the details that batching and metrics need.
-func inspect(ops json.RawMessage, l Limits) (inspection, error) {
+func inspect(ops json.RawMessage, l config.KVLimits) (inspection, error) {
 	in, _ := inspectors.Get().(*inspector)
 	if in == nil {
 		in = &inspector{dec: new(jsontext.Decoder)}
@@ -123,13 +100,13 @@ var inspectors sync.Pool // of *inspector
 type inspector struct {
 	dec    *jsontext.Decoder
 	buf    bytes.Buffer
-	limits Limits
+	limits config.KVLimits
 	demand Demand
 	kinds  kinds
 	last   single
 }
 
-func (in *inspector) inspect(ops []byte, l Limits) (Demand, error) {
+func (in *inspector) inspect(ops []byte, l config.KVLimits) (Demand, error) {
 	in.buf = *bytes.NewBuffer(ops)
 	in.dec.Reset(&in.buf, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 	in.limits, in.demand, in.kinds, in.last = l, Demand{}, kinds{}, single{}
@@ -234,7 +211,7 @@ func memberOf(name []byte) uint {
 func (in *inspector) member(op *operation, name []byte) error {
 	m := memberOf(name)
 	if op.seen&m != 0 {
-		return in.reject(CodeBadRequest, reasonRepeated, "%q is given twice", name)
+		return in.reject(entry.CodeKVBadRequest, reasonRepeated, "%q is given twice", name)
 	}
 	op.seen |= m
 	if m == memberKeys && in.dec.PeekKind() == '[' {
@@ -280,11 +257,11 @@ func (in *inspector) checkSize(m uint, name, value []byte) error {
 	switch kind := jsontext.Value(value).Kind(); {
 	case m == memberValue, kind == '"' && (m == memberKey || m == memberPrefix):
 	case kind == '0':
-		if len(value) > MaxValueBytesDefault {
-			return in.reject(wire.CodePayloadTooLarge, reasonValue, "a number has at most %d digits", MaxValueBytesDefault)
+		if len(value) > maxValueBytes {
+			return in.reject(wire.CodePayloadTooLarge, reasonValue, "a number has at most %d digits", maxValueBytes)
 		}
 	case wire.ExpandedLength(value) > wire.MaxTextBytes+len(`""`):
-		return in.reject(CodeBadRequest, CodeBadRequest, "%.40q must have at most %d bytes, with numbers written out in full", name, wire.MaxTextBytes)
+		return in.reject(entry.CodeKVBadRequest, entry.CodeKVBadRequest, "%.40q must have at most %d bytes, with numbers written out in full", name, wire.MaxTextBytes)
 	}
 	return nil
 }
@@ -328,7 +305,7 @@ func (in *inspector) keys(op *operation) error {
 		}
 	}
 	if op.keys > in.limits.MaxKeys {
-		return in.reject(CodeBadRequest, reasonKeys, "more than %d keys in one call", in.limits.MaxKeys)
+		return in.reject(entry.CodeKVBadRequest, reasonKeys, "more than %d keys in one call", in.limits.MaxKeys)
 	}
 	_, err := in.dec.ReadToken()
 	if err != nil {
@@ -412,5 +389,5 @@ func unquoted(value []byte) []byte {
 func badBody(detail string) error { return badRequest(ReasonBadBody, "%s", detail) }
 
 func badRequest(reason, format string, args ...any) error {
-	return &wire.Refusal{Code: CodeBadRequest, Reason: reason, Detail: fmt.Sprintf(format, args...)}
+	return &wire.Refusal{Code: entry.CodeKVBadRequest, Reason: reason, Detail: fmt.Sprintf(format, args...)}
 }

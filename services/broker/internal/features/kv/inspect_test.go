@@ -9,6 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/brokertest"
+	"github.com/queenmq/queen/services/broker/internal/config"
+	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/features/kv"
 )
 
@@ -41,7 +44,7 @@ func TestDemandOfOperations(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			got, err := kv.Inspect(json.RawMessage(tc.ops), kv.DefaultLimits(), false)
+			got, err := kv.Inspect(json.RawMessage(tc.ops), brokertest.Defaults(config.KVLimits{}), false)
 			require.NoError(t, err)
 			require.Equal(t, tc.want, got)
 		})
@@ -62,27 +65,27 @@ func TestLimitsOfACallOnBothSides(t *testing.T) {
 		inTransaction bool
 		code, reason  string
 	}{
-		"operations":                  {repeat(aGet, 256), repeat(aGet, 257), false, kv.CodeBadRequest, "kv_too_many_ops"},
-		"operations in a transaction": {repeat(aGet, 64), repeat(aGet, 65), true, kv.CodeBadRequest, "kv_too_many_ops"},
-		"keys":                        {many(1024), many(1025), false, kv.CodeBadRequest, "kv_too_many_keys"},
-		"keys of pages":               {repeat(page, 4), repeat(page, 5), false, kv.CodeBadRequest, "kv_too_many_keys"},
-		"keys in a transaction":       {many(256), many(257), true, kv.CodeBadRequest, "kv_too_many_keys"},
+		"operations":                  {repeat(aGet, 256), repeat(aGet, 257), false, entry.CodeKVBadRequest, "kv_too_many_ops"},
+		"operations in a transaction": {repeat(aGet, 64), repeat(aGet, 65), true, entry.CodeKVBadRequest, "kv_too_many_ops"},
+		"keys":                        {many(1024), many(1025), false, entry.CodeKVBadRequest, "kv_too_many_keys"},
+		"keys of pages":               {repeat(page, 4), repeat(page, 5), false, entry.CodeKVBadRequest, "kv_too_many_keys"},
+		"keys in a transaction":       {many(256), many(257), true, entry.CodeKVBadRequest, "kv_too_many_keys"},
 		"a value":                     {put(65536), put(65537), false, wire.CodePayloadTooLarge, "kv_value_too_large"},
 		"a key":                       {get(strings.Repeat("k", 512)), get(strings.Repeat("k", 513)), false, wire.CodePayloadTooLarge, "kv_key_too_large"},
 		"a key with escapes":          {get(strings.Repeat(`\u006b`, 512)), get(strings.Repeat(`\u006b`, 513)), false, wire.CodePayloadTooLarge, "kv_key_too_large"},
 		"a key counts bytes":          {get(strings.Repeat("é", 256)), get(strings.Repeat("é", 257)), false, wire.CodePayloadTooLarge, "kv_key_too_large"},
 		"a key of many":               {`[{"op":"getMany","keys":["a"]}]`, `[{"op":"getMany","keys":["a","` + strings.Repeat("k", 513) + `"]}]`, false, wire.CodePayloadTooLarge, "kv_key_too_large"},
 		"a prefix":                    {prefix(512), prefix(513), false, wire.CodePayloadTooLarge, "kv_key_too_large"},
-		"a member given twice":        {`[{"op":"get","x":1,"x":2}]`, `[{"op":"get","\u006fp":"put"}]`, false, kv.CodeBadRequest, "kv_bad_request"},
-		"not an array":                {`[]`, `{}`, false, kv.CodeBadRequest, "kv_bad_body"},
-		"not JSON":                    {`[1]`, `[1`, false, kv.CodeBadRequest, "kv_bad_body"},
-		"a key that is not a string":  {`[{"op":"get","key":7}]`, `[{"op":"get","key":}]`, false, kv.CodeBadRequest, "kv_bad_body"},
+		"a member given twice":        {`[{"op":"get","x":1,"x":2}]`, `[{"op":"get","\u006fp":"put"}]`, false, entry.CodeKVBadRequest, "kv_bad_request"},
+		"not an array":                {`[]`, `{}`, false, entry.CodeKVBadRequest, "kv_bad_body"},
+		"not JSON":                    {`[1]`, `[1`, false, entry.CodeKVBadRequest, "kv_bad_body"},
+		"a key that is not a string":  {`[{"op":"get","key":7}]`, `[{"op":"get","key":}]`, false, entry.CodeKVBadRequest, "kv_bad_body"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			_, err := kv.Inspect(json.RawMessage(tc.good), kv.DefaultLimits(), tc.inTransaction)
+			_, err := kv.Inspect(json.RawMessage(tc.good), brokertest.Defaults(config.KVLimits{}), tc.inTransaction)
 			require.NoError(t, err)
-			_, err = kv.Inspect(json.RawMessage(tc.bad), kv.DefaultLimits(), tc.inTransaction)
+			_, err = kv.Inspect(json.RawMessage(tc.bad), brokertest.Defaults(config.KVLimits{}), tc.inTransaction)
 			var r *wire.Refusal
 			require.ErrorAs(t, err, &r)
 			require.Equal(t, tc.code, r.Code)

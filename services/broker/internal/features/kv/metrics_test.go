@@ -9,14 +9,14 @@ import (
 	sdk "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
-	"github.com/queenmq/queen/services/broker/internal/features/kv"
+	"github.com/queenmq/queen/services/broker/internal/config"
 )
 
 func TestOperationsAreCountedByTheirPath(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h, reader := newHeldStore(), sdk.NewManualReader()
-		s := newMeasuredService(t, kv.Config{Concurrency: 1}, h, noQuotas{}, sdk.NewMeterProvider(sdk.WithReader(reader)).Meter("test"))
+		s := newMeasuredService(t, config.KV{Concurrency: 1}, h, noQuotas{}, sdk.NewMeterProvider(sdk.WithReader(reader)).Meter("test"))
 		c := &clients{t: t, service: s}
 		c.send(tenant, op("get", 0))
 		first := <-h.calls

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/features/kv"
 )
 
@@ -35,7 +36,7 @@ func TestSearchExaminesALimitedNumberOfKeys(t *testing.T) {
 	// The clock stands still here, so the time limit cannot end a call first.
 	synctest.Test(t, func(t *testing.T) {
 		search := func(keys int, after string) string {
-			s := newService(t, kv.Config{}, numberedKeys{last: keys}, quotas{})
+			s := newService(t, config.KV{}, numberedKeys{last: keys}, quotas{})
 			page, err := s.List(t.Context(), tenant, store.KVPage{Namespace: "n", Contains: "absent", After: after})
 			require.NoError(t, err)
 			return string(page)

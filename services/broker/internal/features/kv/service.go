@@ -1,7 +1,6 @@
 package kv
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
@@ -29,18 +29,6 @@ type Gate interface {
 	KVPoolRejected(reads, writes bool)
 }
 
-// Config holds the settings of a Service. Zero values take the defaults.
-type Config struct {
-	Limits    Limits
-	PageLimit int // maximum rows per page (default 1000, which is also the database's limit)
-	// ShedAfter is the number of consecutive calls that find the pool exhausted before writes are
-	// rejected (default 5).
-	ShedAfter int
-	// Concurrency is the number of batches of single-key operations that run at once (default 12).
-	// A negative value disables batching.
-	Concurrency int
-}
-
 // Deps are the dependencies of a Service.
 type Deps struct {
 	Store Store
@@ -50,7 +38,7 @@ type Deps struct {
 
 // Service runs key/value operations outside transactions. It is safe for concurrent use.
 type Service struct {
-	cfg     Config
+	cfg     config.KV
 	store   Store
 	gate    Gate
 	shed    shed
@@ -58,26 +46,16 @@ type Service struct {
 	metrics *metrics
 }
 
-// New returns a Service. It fails only when an instrument cannot be created.
-func New(cfg Config, deps Deps) (*Service, error) {
-	if cfg.Limits == (Limits{}) {
-		cfg.Limits = DefaultLimits()
-	}
-	if cfg.PageLimit == 0 {
-		cfg.PageLimit = pageMax
-	}
-	if cfg.ShedAfter == 0 {
-		cfg.ShedAfter = ShedAfterDefault
-	}
+// New returns a Service. A negative cfg.Concurrency switches batching off.
+func New(cfg config.KV, deps Deps) *Service {
 	s := &Service{cfg: cfg, store: deps.Store, gate: deps.Gate, shed: shed{after: int64(cfg.ShedAfter)}}
 	coalesced := func() int64 { return 0 }
-	if cfg.Concurrency >= 0 {
-		s.fuser = newFuser(deps.Store, cmp.Or(cfg.Concurrency, ConcurrencyDefault))
+	if cfg.Concurrency > 0 {
+		s.fuser = newFuser(deps.Store, cfg.Concurrency)
 		coalesced = s.fuser.coalesced.Load
 	}
-	var err error
-	s.metrics, err = newMetrics(deps.Meter, &s.shed, coalesced)
-	return s, err
+	s.metrics = newMetrics(deps.Meter, &s.shed, coalesced)
+	return s
 }
 
 // Outcome is the outcome of a call. It holds either the results in request order, or the required
@@ -92,13 +70,13 @@ const noResults = `[]`
 
 // Apply runs the operations of one tenant atomically. The error is a *wire.Refusal.
 func (s *Service) Apply(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (Outcome, error) {
-	in, err := inspect(ops, s.cfg.Limits)
+	in, err := inspect(ops, s.cfg.KVLimits)
 	if err != nil {
 		return Outcome{}, err
 	}
 	d := in.Demand
-	if in.kinds[getPrefix] > 0 && s.cfg.PageLimit < pageMax {
-		ops = clampPages(ops, s.cfg.PageLimit)
+	if in.kinds[getPrefix] > 0 && s.cfg.PrefixLimit < pageMax {
+		ops = clampPages(ops, s.cfg.PrefixLimit)
 	}
 	charge, err := s.gate.KV(tenant, d.Quota(false))
 	if err != nil {
@@ -126,7 +104,7 @@ func (s *Service) Apply(ctx context.Context, tenant uuid.UUID, ops json.RawMessa
 
 // CountTransactionOps counts operations that were committed as part of a transaction.
 func (s *Service) CountTransactionOps(ops int) {
-	s.metrics.operations.Add(context.Background(), int64(ops), s.metrics.inTransaction...)
+	s.metrics.inTransaction.Add(context.Background(), int64(ops))
 }
 
 // call sends the operations to the database, in a batch if they are a single operation on one key.
@@ -165,8 +143,8 @@ func (s *Service) settle(d Demand, results store.RawJSON, err error) (Outcome, e
 
 // List returns one page of a namespace for the console. It counts as one read.
 func (s *Service) List(ctx context.Context, tenant uuid.UUID, p store.KVPage) (store.RawJSON, error) {
-	if p.Limit > s.cfg.PageLimit || p.Limit == 0 && s.cfg.PageLimit < pageDefault {
-		p.Limit = s.cfg.PageLimit
+	if p.Limit > s.cfg.PrefixLimit || p.Limit == 0 && s.cfg.PrefixLimit < pageDefault {
+		p.Limit = s.cfg.PrefixLimit
 	}
 	if p.Contains != "" {
 		return s.console(tenant, func() (store.RawJSON, error) { return s.search(ctx, tenant, p) })

@@ -22,6 +22,8 @@ import (
 	"github.com/queenmq/queen/pkg/pgtest"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/brokertest"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/features/kv"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 )
@@ -65,18 +67,16 @@ func (quotas) KVQuotas(context.Context, int) ([]store.KVQuota, error) {
 	return []store.KVQuota{{Tenant: tenant, Granted: true, Enabled: true, MaxRows: &limit, KVRows: 99}}, nil
 }
 
-func newService(t testing.TB, cfg kv.Config, st kv.Store, of limits.QuotaStore) *kv.Service {
+func newService(t testing.TB, cfg config.KV, st kv.Store, of limits.QuotaStore) *kv.Service {
 	t.Helper()
 	return newMeasuredService(t, cfg, st, of, noop.Meter{})
 }
 
-func newMeasuredService(t testing.TB, cfg kv.Config, st kv.Store, of limits.QuotaStore, meter metric.Meter) *kv.Service {
+func newMeasuredService(t testing.TB, cfg config.KV, st kv.Store, of limits.QuotaStore, meter metric.Meter) *kv.Service {
 	t.Helper()
-	gate, err := limits.NewQuotas(limits.QuotaConfig{}, limits.QuotaDeps{Store: of, Meter: noop.Meter{}, Logger: logtest.New(t)})
-	require.NoError(t, err)
+	gate := brokertest.Quotas(limits.QuotaConfig{}, of, logtest.New(t))
 	require.NoError(t, gate.Start(t.Context()))
-	s, err := kv.New(cfg, kv.Deps{Store: st, Gate: gate, Meter: meter})
-	require.NoError(t, err)
+	s := kv.New(brokertest.KV(cfg), kv.Deps{Store: st, Gate: gate, Meter: meter})
 	return s
 }
 
@@ -103,7 +103,7 @@ func TestWritesArePausedWhileThePoolIsExhausted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const exhausted, paused = "kv_unavailable kv_pool_exhausted", "kv_unavailable kv_standalone_paused"
 		f := &fakeStore{err: errExhausted}
-		s := newService(t, kv.Config{ShedAfter: 3}, f, noQuotas{})
+		s := newService(t, config.KV{ShedAfter: 3}, f, noQuotas{})
 		for range 2 {
 			require.Equal(t, exhausted, apply(t, s, aPut))
 		}
@@ -140,7 +140,7 @@ func (noQuotas) KVQuotas(context.Context, int) ([]store.KVQuota, error) { return
 func TestUnreachableDatabasePausesNothing(t *testing.T) {
 	t.Parallel()
 	f := &fakeStore{err: fmt.Errorf("apply: %w: refused", pgdb.ErrPool)}
-	s := newService(t, kv.Config{ShedAfter: 1}, f, noQuotas{})
+	s := newService(t, config.KV{ShedAfter: 1}, f, noQuotas{})
 	for range 3 {
 		require.Equal(t, "kv_unavailable connection", apply(t, s, aPut))
 	}
@@ -164,7 +164,7 @@ func TestChargeIsKeptOnlyWhereRowsMayHaveBeenWritten(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			f := &fakeStore{err: tc.err}
-			s := newService(t, kv.Config{}, f, quotas{})
+			s := newService(t, config.KV{}, f, quotas{})
 			apply(t, s, aPut)
 			f.err = nil
 			if tc.kept {
@@ -182,7 +182,7 @@ func TestPausedWriteIsNotCharged(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := &fakeStore{err: errExhausted}
-		s := newService(t, kv.Config{ShedAfter: 1}, f, quotas{})
+		s := newService(t, config.KV{ShedAfter: 1}, f, quotas{})
 		apply(t, s, aPut)
 		require.Contains(t, apply(t, s, aPut), "kv_standalone_paused")
 		f.err = nil
@@ -194,7 +194,7 @@ func TestPausedWriteIsNotCharged(t *testing.T) {
 func TestPagesAreClampedToTheLimit(t *testing.T) {
 	t.Parallel()
 	f := &fakeStore{}
-	s := newService(t, kv.Config{PageLimit: 50}, f, noQuotas{})
+	s := newService(t, config.KV{PrefixLimit: 50}, f, noQuotas{})
 	page := func(limit string) string { return `{"op":"getPrefix","ns":"n","prefix":"p"` + limit + `}` }
 	for _, tc := range [][2]string{
 		{page(``), page(`,"limit":50`)},
@@ -211,7 +211,7 @@ func TestPagesAreClampedToTheLimit(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, want, f.page.Limit)
 	}
-	whole := newService(t, kv.Config{}, f, noQuotas{})
+	whole := newService(t, config.KV{}, f, noQuotas{})
 	require.Empty(t, apply(t, whole, page(``)))
 	require.Equal(t, "["+page(``)+"]", f.ops, "what needs no limit passes as it was sent")
 }
@@ -222,7 +222,7 @@ func TestSlowStatementIsATimeout(t *testing.T) {
 	other := open(t, cfg)
 	cfg.StatementTimeout, cfg.ServerEnds = 1500, true // long enough for the calls that are not blocked, which it also limits
 	db := open(t, cfg)
-	s := newService(t, kv.Config{}, store.New(db), noQuotas{})
+	s := newService(t, config.KV{}, store.New(db), noQuotas{})
 	require.Empty(t, apply(t, s, aPut))
 	require.NoError(t, other.Do(t.Context(), "hold the row", func(ctx context.Context, conn *pgx.Conn) error {
 		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
@@ -241,7 +241,7 @@ func TestExhaustedPoolIsARejection(t *testing.T) {
 	cfg := pgtest.NewConfig(t)
 	cfg.PoolSize, cfg.AcquireTimeout = 2, 200*time.Millisecond
 	db := open(t, cfg)
-	s := newService(t, kv.Config{}, store.New(db), noQuotas{})
+	s := newService(t, config.KV{}, store.New(db), noQuotas{})
 	require.Empty(t, apply(t, s, aPut))
 	nested := func(ctx context.Context, _ *pgx.Conn) error {
 		return db.Do(ctx, "hold another", func(context.Context, *pgx.Conn) error {

@@ -8,9 +8,6 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 )
 
-// ShedAfterDefault is the default of Config.ShedAfter.
-const ShedAfterDefault = 5
-
 // shedFor is how long writes are rejected after the last call that found the pool exhausted. It
 // lets writes resume even if no read arrives to show that the pool has recovered.
 const shedFor = time.Second

@@ -9,6 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/pgtest"
+	"github.com/queenmq/queen/services/broker/internal/brokertest"
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/features/kv"
 )
 
@@ -28,7 +30,7 @@ func TestBrokerAndDatabaseAgreeOnTheSizeOfAValue(t *testing.T) {
 		`""`:                                     `""`,
 		`7`:                                      `7`,
 	} {
-		demand, err := kv.Inspect(json.RawMessage(`[{"op":"put","value":`+sent+`}]`), kv.DefaultLimits(), false)
+		demand, err := kv.Inspect(json.RawMessage(`[{"op":"put","value":`+sent+`}]`), brokertest.Defaults(config.KVLimits{}), false)
 		require.NoError(t, err)
 		require.EqualValues(t, len(compact), demand.Bytes, "the broker's size of %s", sent)
 		var size int

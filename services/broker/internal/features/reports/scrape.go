@@ -2,8 +2,6 @@ package reports
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"log/slog"
 	"sync"
 	"time"
@@ -12,6 +10,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/internal/meters"
 )
 
 const (
@@ -36,11 +35,6 @@ type ScrapeStore interface {
 	PrometheusMetrics(ctx context.Context, maxQueues int) (store.PrometheusMetrics, error)
 }
 
-// ScrapeConfig limits the number of series.
-type ScrapeConfig struct {
-	MaxQueues int // number of queues with their own series
-}
-
 // ScrapeDeps holds the dependencies of a Scrape.
 type ScrapeDeps struct {
 	Store ScrapeStore
@@ -56,8 +50,8 @@ type ScrapeDeps struct {
 // method is a lifecycle component.
 type Scrape struct {
 	ScrapeDeps
-	cfg    ScrapeConfig
-	wanted chan struct{} // holds a token while a refresh is requested
+	maxQueues int           // the queues with their own series
+	wanted    chan struct{} // holds a token while a refresh is requested
 
 	mu      sync.Mutex // protects the fields below; not held during the database call
 	running bool
@@ -68,22 +62,13 @@ type Scrape struct {
 	next    chan struct{} // closed when the pending refresh ends; nil if none is pending
 }
 
-// NewScrape registers the metrics. It fails only if an instrument cannot be created.
-func NewScrape(cfg ScrapeConfig, deps ScrapeDeps) (*Scrape, error) {
-	s := &Scrape{ScrapeDeps: deps, cfg: cfg, wanted: make(chan struct{}, 1), errors: logging.Quiet{Every: logInterval}}
-	var in instruments
-	err := errors.Join(in.cluster(deps.Meter), in.queues(deps.Meter), in.staging(deps.Meter), in.tenants(deps.Meter), in.local(deps.Meter))
-	if err != nil {
-		return nil, fmt.Errorf("create the metrics of the installation: %w", err)
-	}
-	_, err = deps.Meter.RegisterCallback(func(ctx context.Context, o metric.Observer) error {
-		s.observe(ctx, &in, o)
-		return nil
-	}, in.all...)
-	if err != nil {
-		return nil, fmt.Errorf("create the metrics of the installation: %w", err)
-	}
-	return s, nil
+// NewScrape registers the metrics.
+func NewScrape(maxQueues int, deps ScrapeDeps) *Scrape {
+	s := &Scrape{ScrapeDeps: deps, maxQueues: maxQueues, wanted: make(chan struct{}, 1), errors: logging.Quiet{Every: logInterval}}
+	g := meters.NewGroup(deps.Meter)
+	in := newInstruments(g)
+	g.Observe(func(ctx context.Context, o meters.Observer) { s.observe(ctx, in, o) })
+	return s
 }
 
 // Run refreshes the values from the database on request, until ctx ends.
@@ -169,7 +154,7 @@ func (s *Scrape) requestRefresh() (next <-chan struct{}, timeout time.Duration) 
 func (s *Scrape) refresh(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
-	m, err := s.Store.PrometheusMetrics(ctx, s.cfg.MaxQueues)
+	m, err := s.Store.PrometheusMetrics(ctx, s.maxQueues)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.at = time.Now()

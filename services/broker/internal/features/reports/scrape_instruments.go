@@ -1,29 +1,26 @@
 package reports
 
 import (
-	"errors"
-
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/internal/meters"
 )
 
 // instruments holds the metrics that are read from the database and those of this broker.
 type instruments struct {
-	all []metric.Observable
+	totals                  [9]metric.Int64Observable
+	acks                    metric.Int64Observable
+	rates                   [8]metric.Float64Observable
+	ackRate, lag            metric.Float64Observable
+	totalDeadLetters, depth metric.Int64Observable
 
-	totals                  [9]metric.Int64ObservableCounter
-	acks                    metric.Int64ObservableCounter
-	rates                   [8]metric.Float64ObservableGauge
-	ackRate, lag            metric.Float64ObservableGauge
-	totalDeadLetters, depth metric.Int64ObservableGauge
+	staged, stagedCapped    metric.Int64Observable
+	stagedAge, scheduleLate metric.Float64Observable
 
-	staged, stagedCapped    metric.Int64ObservableGauge
-	stagedAge, scheduleLate metric.Float64ObservableGauge
+	suspended metric.Int64Observable
 
-	suspended metric.Int64ObservableGauge
-
-	parked, healthy metric.Int64ObservableGauge
+	parked, healthy metric.Int64Observable
 }
 
 // totals are the counters of the installation.
@@ -57,57 +54,30 @@ var rates = [...]struct { //nolint:gochecknoglobals // a constant
 	{"metrics_age", "s", "Age of the last minute of a queue, from its beginning.", func(r *store.QueueRate) float64 { return r.AgeSeconds }},
 }
 
-func (in *instruments) cluster(meter metric.Meter) error {
-	errs := make([]error, len(totals)+1)
+// newInstruments adds the instruments to g. Brokers export the sweepers' backlog too, because it matters
+// most when no sweeper runs.
+func newInstruments(g *meters.Group) *instruments {
+	in := &instruments{
+		acks:             g.Total("queen.cluster.ack", "", "Acks processed by all brokers since installation, by result."),
+		ackRate:          g.Float("queen.queue.ack_per_minute", "", "Acks of a queue in its last minute, by result."),
+		lag:              g.Float("queen.queue.pop_lag", "ms", "Age of the messages of a queue at their delivery, in its last minute."),
+		totalDeadLetters: g.Int("queen.dlq_depth", "", "Dead letters of all queues."),
+		depth:            g.Int("queen.dlq_depth_by_queue", "", "Dead letters of a queue."),
+		staged:           g.Int("queen.staging.backlog_messages", "", "Staged messages that are due and wait for a sweeper."),
+		stagedCapped:     g.Int("queen.staging.backlog_capped", "", "1 if the count of staged messages stopped at its limit."),
+		stagedAge:        g.Float("queen.staging.oldest_age", "s", "How long the oldest staged message has been due."),
+		scheduleLate:     g.Float("queen.schedules.oldest_late", "s", "How late the most overdue schedule is."),
+		suspended:        g.Int("queen.tenants.suspended", "", "Tenants that are not active, by state and cause."),
+		parked:           g.Int("queen.parked_long_polls", "", "Pops that wait at this broker, by queue."),
+		healthy:          g.Int("queen.file_buffer_db_healthy", "", "1 while this broker can reach the database."),
+	}
 	for i, c := range totals {
-		in.totals[i], errs[i] = meter.Int64ObservableCounter("queen.cluster."+c.name, metric.WithDescription(c.help))
-		in.all = append(in.all, in.totals[i])
+		in.totals[i] = g.Total("queen.cluster."+c.name, "", c.help)
 	}
-	in.acks, errs[len(totals)] = meter.Int64ObservableCounter("queen.cluster.ack", metric.WithDescription("Acks processed by all brokers since installation, by result."))
-	in.all = append(in.all, in.acks)
-	return errors.Join(errs...)
-}
-
-func (in *instruments) queues(meter metric.Meter) error {
-	errs := make([]error, len(rates)+4)
-	for i, g := range rates {
-		in.rates[i], errs[i] = meter.Float64ObservableGauge("queen.queue."+g.name, metric.WithDescription(g.help), metric.WithUnit(g.unit))
-		in.all = append(in.all, in.rates[i])
+	for i, r := range rates {
+		in.rates[i] = g.Float("queen.queue."+r.name, r.unit, r.help)
 	}
-	in.ackRate, errs[len(rates)] = meter.Float64ObservableGauge("queen.queue.ack_per_minute",
-		metric.WithDescription("Acks of a queue in its last minute, by result."))
-	in.lag, errs[len(rates)+1] = meter.Float64ObservableGauge("queen.queue.pop_lag", metric.WithUnit("ms"),
-		metric.WithDescription("Age of the messages of a queue at their delivery, in its last minute."))
-	in.totalDeadLetters, errs[len(rates)+2] = meter.Int64ObservableGauge("queen.dlq_depth", metric.WithDescription("Dead letters of all queues."))
-	in.depth, errs[len(rates)+3] = meter.Int64ObservableGauge("queen.dlq_depth_by_queue", metric.WithDescription("Dead letters of a queue."))
-	in.all = append(in.all, in.ackRate, in.lag, in.totalDeadLetters, in.depth)
-	return errors.Join(errs...)
-}
-
-// staging creates the gauges of the sweepers' backlog. Brokers export them, because they matter most
-// when no sweeper runs.
-func (in *instruments) staging(meter metric.Meter) error {
-	var errs [4]error
-	in.staged, errs[0] = meter.Int64ObservableGauge("queen.staging.backlog_messages",
-		metric.WithDescription("Staged messages that are due and wait for a sweeper."))
-	in.stagedCapped, errs[1] = meter.Int64ObservableGauge("queen.staging.backlog_capped",
-		metric.WithDescription("1 if the count of staged messages stopped at its limit."))
-	in.stagedAge, errs[2] = meter.Float64ObservableGauge("queen.staging.oldest_age", metric.WithUnit("s"),
-		metric.WithDescription("How long the oldest staged message has been due."))
-	in.scheduleLate, errs[3] = meter.Float64ObservableGauge("queen.schedules.oldest_late", metric.WithUnit("s"),
-		metric.WithDescription("How late the most overdue schedule is."))
-	in.all = append(in.all, in.staged, in.stagedCapped, in.stagedAge, in.scheduleLate)
-	return errors.Join(errs[:]...)
-}
-
-func (in *instruments) local(meter metric.Meter) error {
-	var errs [2]error
-	in.parked, errs[0] = meter.Int64ObservableGauge("queen.parked_long_polls",
-		metric.WithDescription("Pops that wait at this broker, by queue."))
-	in.healthy, errs[1] = meter.Int64ObservableGauge("queen.file_buffer_db_healthy",
-		metric.WithDescription("1 while this broker can reach the database."))
-	in.all = append(in.all, in.parked, in.healthy)
-	return errors.Join(errs[:]...)
+	return in
 }
 
 // observe records the values from the database.
@@ -130,7 +100,7 @@ func (in *instruments) observe(s *snapshot, o metric.Observer) {
 		o.ObserveFloat64(in.lag, r.MaxLagMillis, r.longest)
 	}
 	o.ObserveInt64(in.staged, s.staging.Messages)
-	o.ObserveInt64(in.stagedCapped, bit(s.staging.Messages >= store.StagingRowsCounted))
+	o.ObserveInt64(in.stagedCapped, meters.Bit(s.staging.Messages >= store.StagingRowsCounted))
 	o.ObserveFloat64(in.stagedAge, s.staging.OldestSeconds)
 	o.ObserveFloat64(in.scheduleLate, s.staging.ScheduleLateSeconds)
 	in.observeTenants(o, s)
@@ -145,12 +115,14 @@ func (in *instruments) observeLocal(parked map[string]int64, healthy bool, o met
 	for name, n := range parked {
 		o.ObserveInt64(in.parked, n, labelled(queueKey.String(name)))
 	}
-	o.ObserveInt64(in.healthy, bit(healthy))
+	o.ObserveInt64(in.healthy, meters.Bit(healthy))
 }
 
-func bit(on bool) int64 {
-	if on {
-		return 1
+// observeTenants also reports zeros, so that each series exists before the first suspension.
+func (in *instruments) observeTenants(o metric.Observer, s *snapshot) {
+	for _, state := range []string{"suspending", "suspended", "erasing", "erased"} {
+		for _, cause := range []string{"operator", "split", "otherCell"} {
+			o.ObserveInt64(in.suspended, s.suspended[state][cause], meters.Labels("state", state, "cause", cause))
+		}
 	}
-	return 0
 }

@@ -68,12 +68,10 @@ func on(t *testing.T, test func(t *testing.T, b *bundle)) {
 				{Queue: "q", Count: 2}, {Queue: "idle"}, {Queue: "other", Count: 3},
 			},
 		}}}
-		var err error
-		b.Scrape, err = reports.NewScrape(reports.ScrapeConfig{MaxQueues: 17}, reports.ScrapeDeps{
+		b.Scrape = reports.NewScrape(17, reports.ScrapeDeps{
 			Store: b.db, Waiting: func() (map[string]int64, int64) { return b.parked, b.all },
 			Meter: sdk.NewMeterProvider(sdk.WithReader(b.reader)).Meter("test"), Log: log,
 		})
-		require.NoError(t, err)
 		require.NotContains(t, b.collect(t), "queen.dlq_depth scope=cluster", "it does not run yet")
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)

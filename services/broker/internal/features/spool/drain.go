@@ -55,8 +55,8 @@ func (d *drain) run(ctx context.Context) {
 			}
 			d.pruned = time.Now()
 		}
-		if d.Held() || d.Away() || !d.next(ctx) {
-			lifecycle.Sleep(ctx, d.cfg.Interval)
+		if d.Modes.PushMaintenance() || d.Away() || !d.next(ctx) {
+			lifecycle.Sleep(ctx, d.cfg.Flush)
 		}
 	}
 }
@@ -106,7 +106,7 @@ func (d *drain) step(ctx context.Context) error {
 	if d.at == d.head.Size && d.known || d.head.Damaged == d.head.Size {
 		return d.remove(ctx)
 	}
-	release, err := d.Admit(ctx)
+	release, err := d.AdmitMaintenance(ctx)
 	if err != nil {
 		return err
 	}
@@ -165,7 +165,7 @@ func (d *drain) drainRound(ctx context.Context) error {
 	if ok, err := d.checkTenants(ctx); !ok {
 		return err
 	}
-	memory := d.Large.Reservation()
+	memory := d.Pops.Decoding.Reservation()
 	defer memory.Release()
 	r, err := d.read(ctx, &memory)
 	if err != nil {

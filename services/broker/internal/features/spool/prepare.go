@@ -101,7 +101,7 @@ func inParallel(batches []*batch, fn func(*batch) error) error {
 // checkKey keeps a broker that cannot encrypt from draining into a queue that should be encrypted. A missing
 // key or an old key shows that the installation encrypts.
 func (d *drain) checkKey(ctx context.Context, b *batch) error {
-	if d.Settings.HasKey() || d.MissingKeys() == nil && len(d.Keys.IDs()) == 0 {
+	if d.Settings.HasKey() || d.KeyWatch.Err() == nil && len(d.Keys.IDs()) == 0 {
 		return nil
 	}
 	q, err := d.Settings.Get(ctx, b.to.Tenant, b.to.Queue)

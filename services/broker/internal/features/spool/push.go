@@ -27,7 +27,7 @@ type Writer struct {
 }
 
 // Wrap returns the Writer around a router whose fuser writes to WatchedStore.
-func (s *Spool) Wrap(router *produce.Router) Writer { return Writer{s, router} }
+func (s *Spool) Wrap(router *produce.Router) produce.Writer { return Writer{s, router} }
 
 // arrival is a push that may still go to disk.
 type arrival struct {
@@ -118,7 +118,7 @@ func (s *Spool) Direct(ctx context.Context, write func(context.Context)) bool {
 func (s *Spool) arrive(parts []produce.Part) *list.Element {
 	var timeout <-chan time.Time
 	for late := false; ; {
-		behind, held := s.holds(parts), s.Held()
+		behind, held := s.holds(parts), s.Modes.PushMaintenance()
 		s.mu.Lock()
 		a, p := &arrival{at: time.Now()}, s.period.Load()
 		switch {

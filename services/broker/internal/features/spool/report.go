@@ -76,7 +76,7 @@ func (r *reporter) report(ctx context.Context, stopped bool) error {
 	if err := r.checkCell(ctx); err != nil {
 		return err
 	}
-	c := store.SpoolContent{ID: r.state.ID, Broker: r.cfg.Broker, Suspensions: r.save(ctx), First: r.last == nil, Stopped: stopped}
+	c := store.SpoolContent{ID: r.state.ID, Broker: r.Config.Server.ServerID, Suspensions: r.save(ctx), First: r.last == nil, Stopped: stopped}
 	if c.First || stopped || c.Suspensions != r.last.Suspensions {
 		// The count must include the writes that were accepted under the previous set.
 		r.writing.Lock()

@@ -72,7 +72,7 @@ func (d *drain) read(ctx context.Context, memory *limits.Reservation) (*round, e
 			break
 		}
 		if size > roundBytes {
-			if err := memory.Grow(ctx, min(copies*size, d.Large.Size())); err != nil {
+			if err := memory.Grow(ctx, min(copies*size, d.Pops.Decoding.Size())); err != nil {
 				return nil, err
 			}
 		}
@@ -99,7 +99,7 @@ func (d *drain) read(ctx context.Context, memory *limits.Reservation) (*round, e
 				b = byName[m.Partition]
 			}
 			if b == nil {
-				if len(r.batches) == d.cfg.Partitions {
+				if len(r.batches) == d.cfg.MaxBatch {
 					return r.end(d.head, in), nil
 				}
 				b = &batch{to: m.Partition}

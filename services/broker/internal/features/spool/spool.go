@@ -11,61 +11,21 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-	"go.opentelemetry.io/otel/metric"
 	"golang.org/x/time/rate"
 
-	"github.com/queenmq/queen/pkg/collector"
-	"github.com/queenmq/queen/pkg/dedup"
-	"github.com/queenmq/queen/pkg/envelope"
 	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/pkg/logging"
-	"github.com/queenmq/queen/pkg/segment"
-	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/config"
+	"github.com/queenmq/queen/services/broker/internal/core"
 	"github.com/queenmq/queen/services/broker/internal/features/spool/disk"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/produce"
-	"github.com/queenmq/queen/services/broker/internal/queues"
 )
-
-// Config holds the settings of a Spool.
-type Config struct {
-	Broker       string        // QUEEN_SERVER_ID
-	Dir          string        // FILE_BUFFER_DIR
-	MaxBytes     int64         // FILE_BUFFER_MAX_BYTES
-	Interval     time.Duration // FILE_BUFFER_FLUSH_MS: the pause of a drain that is idle or has failed
-	Partitions   int           // FILE_BUFFER_MAX_BATCH: the most partitions in one round
-	FileMessages int           // FILE_BUFFER_EVENTS_PER_FILE
-}
-
-// Deps are the dependencies of a Spool.
-type Deps struct {
-	Store     *store.Store
-	Finder    produce.Finder
-	Settings  *queues.Settings
-	Keys      *envelope.Keyring // may be nil
-	Packer    *segment.Packer
-	Reader    *segment.Reader
-	Dedup     *dedup.Cache // nil makes the database check the whole window
-	Announcer produce.Announcer
-	Counters  *collector.Counters
-	// Suspensions must not start before Open.
-	Suspensions *limits.Suspensions
-	// Large is the memory for messages that exceed the size of a round.
-	Large *limits.Budget
-	// Admit waits until a round may use the database.
-	Admit func(ctx context.Context) (release func(), err error)
-	// MissingKeys returns an error while the stored data needs encryption keys that this broker lacks.
-	MissingKeys func() error
-	// Held reports whether push maintenance is on.
-	Held   func() bool
-	Meter  metric.Meter
-	Logger *slog.Logger
-}
 
 // Spool is safe for concurrent use. Away and Stats also work on a nil Spool.
 type Spool struct {
-	Deps
-	cfg     Config
+	*core.Core
+	cfg     config.Spool
 	metrics *metrics
 	log     atomic.Pointer[disk.Log] // set by Open
 	period  atomic.Pointer[period]   // replaced under mu
@@ -97,18 +57,20 @@ type Spool struct {
 	roundFrom time.Time     // when the running round began; zero if none runs
 }
 
-// New builds a Spool. It does not touch the folder yet.
-func New(cfg Config, deps Deps) (*Spool, error) {
-	s := &Spool{
-		Deps: deps, cfg: cfg, testFence: produce.NewFence(), progress: make(chan struct{}), changed: make(chan struct{}, 1),
-		writeLog: rate.Sometimes{Interval: logInterval}, stateLog: rate.Sometimes{Interval: logInterval},
+// Build returns the Spool, or nil if the broker has none. It does not touch the folder yet. Open must precede
+// the start of c.Suspensions.
+func Build(c *core.Core) (s *Spool) {
+	meter := c.Meter("spool")
+	if c.Config.Spool.On() {
+		s = &Spool{
+			Core: c, cfg: c.Config.Spool, metrics: newMetrics(meter), testFence: produce.NewFence(),
+			progress: make(chan struct{}), changed: make(chan struct{}, 1),
+			writeLog: rate.Sometimes{Interval: logInterval}, stateLog: rate.Sometimes{Interval: logInterval},
+		}
+		s.period.Store(newPeriod())
 	}
-	s.period.Store(newPeriod())
-	var err error
-	if s.metrics, err = newMetrics(deps.Meter); err != nil {
-		return nil, fmt.Errorf("create spool metrics: %w", err)
-	}
-	return s, nil
+	observe(meter, s)
+	return s
 }
 
 // logInterval is the least time between two log lines about a lasting problem.
@@ -117,7 +79,7 @@ const logInterval = 10 * time.Second
 // Open locks the folder and reads what an earlier process has left in it.
 func (s *Spool) Open(ctx context.Context) error {
 	log, err := disk.Open(disk.Config{
-		Dir: s.cfg.Dir, MaxBytes: s.cfg.MaxBytes, FileMessages: s.cfg.FileMessages, Key: s.Keys.Current(), Keys: s.Keys,
+		Dir: s.cfg.Dir, MaxBytes: s.cfg.MaxBytes, FileMessages: s.cfg.EventsPerFile, Key: s.Keys.Current(), Keys: s.Keys,
 		Suspended: func(tenant uuid.UUID) bool { return s.Suspensions.Current().Tenants[tenant] },
 	})
 	if err == nil {
@@ -157,7 +119,7 @@ func (s *Spool) content() []any {
 
 // Run drains the spool and watches the database until ctx ends.
 func (s *Spool) Run(ctx context.Context) error {
-	if s.LostKey() && s.MissingKeys() == nil { // the key was removed on purpose
+	if s.LostKey() && s.KeyWatch.Err() == nil { // the key was removed on purpose
 		s.markKeyed(ctx, false)
 	}
 	var watching sync.WaitGroup
@@ -176,7 +138,7 @@ func (s *Spool) Flush(ctx context.Context) error {
 		defer cancel()
 	}
 	const poll = 10 * time.Millisecond
-	for s.log.Load().Pending() > 0 && !s.Held() && !s.keyMissing.Load() {
+	for s.log.Load().Pending() > 0 && !s.Modes.PushMaintenance() && !s.keyMissing.Load() {
 		if s.Away() && !s.test(ctx) || !lifecycle.Sleep(ctx, poll) {
 			break
 		}

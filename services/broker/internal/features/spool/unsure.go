@@ -23,7 +23,7 @@ func (d *drain) dropStored(ctx context.Context, batches []*batch) (unknown bool,
 			if revoked[fence] {
 				continue
 			}
-			if err := d.Finder.Revoke(ctx, fence); err != nil {
+			if err := d.Finder().Revoke(ctx, fence); err != nil {
 				return false, err
 			}
 			revoked[fence] = true
@@ -46,5 +46,5 @@ func (d *drain) find(ctx context.Context, b *batch) (map[uuid.UUID]produce.Found
 			unsure = append(unsure, f)
 		}
 	}
-	return d.Finder.Find(ctx, b.to, b.since, unsure)
+	return d.Finder().Find(ctx, b.to, b.since, unsure)
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/entry"
-	"github.com/queenmq/queen/services/broker/internal/features/admin"
 )
 
 const (
@@ -191,7 +190,7 @@ func (s *Service) PurgeQueue(ctx context.Context, call *entry.Call, queue string
 	if err == nil {
 		_, err = s.Admin.Purge(ctx, call, queue, wire.Purge{})
 	}
-	if errors.Is(err, admin.ErrNoQueue) {
+	if errors.Is(err, entry.ErrNoQueue) {
 		return errNoQueue
 	}
 	return err

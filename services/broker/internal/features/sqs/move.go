@@ -70,7 +70,7 @@ func (mv *move) run(ctx context.Context, hidden []store.SQSMessage) error {
 
 // part moves messages that are in memory together.
 func (mv *move) part(ctx context.Context, hidden []store.SQSMessage, size int64) error {
-	held := mv.Memory.Request()
+	held := mv.Gate.Memory.Request()
 	defer held.Release()
 	if err := held.Grow(ctx, &held.Body, limits.Copies*size); err != nil {
 		return err

@@ -2,26 +2,18 @@ package sqs
 
 import (
 	"context"
-	"fmt"
-	"log/slog"
 	"time"
 
 	lru "github.com/hashicorp/golang-lru/v2"
-	"go.opentelemetry.io/otel/metric"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/queenmq/queen/pkg/collector"
-	"github.com/queenmq/queen/pkg/envelope"
 	"github.com/queenmq/queen/pkg/lifecycle"
-	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/core"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
-	"github.com/queenmq/queen/services/broker/internal/deliver"
 	"github.com/queenmq/queen/services/broker/internal/features/admin"
 	"github.com/queenmq/queen/services/broker/internal/limits"
-	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/broker/internal/queues"
-	"github.com/queenmq/queen/services/broker/internal/signal"
 )
 
 const (
@@ -34,31 +26,10 @@ const (
 	expireRows  = 5000
 )
 
-// Deps holds the dependencies of a Service.
-type Deps struct {
-	Store *store.Store
-	Admin *admin.Service
-	// Pops shares its segment cache, its limit on waiting requests and its record of polls.
-	Pops      *deliver.Service
-	Packer    *segment.Packer
-	Reader    *segment.Reader
-	Keys      *envelope.Keyring
-	Settings  *queues.Settings
-	IDs       *produce.IDs
-	Admission *limits.Admission
-	Memory    *limits.Memory
-	Backlog   *queues.Backlog
-	Modes     *limits.Modes
-	Hub       *signal.Hub
-	Announcer *signal.Announcer
-	Counters  *collector.Counters
-	Meter     metric.Meter
-	Logger    *slog.Logger
-}
-
 // Service is safe for concurrent use. Each method applies the entry rules to its Call and validates its parameters.
 type Service struct {
-	Deps
+	*core.Core
+	Admin       *admin.Service
 	region      string
 	metrics     *metrics
 	queues      *lru.Cache[queueKey, *queue]
@@ -66,14 +37,14 @@ type Service struct {
 	taskStarted chan struct{}
 }
 
-// New builds a Service whose ARNs name the given region.
-func New(region string, deps Deps) (_ *Service, err error) {
-	s := &Service{Deps: deps, region: region, waiting: waitingQueues{receives: map[*queue]int{}}, taskStarted: make(chan struct{}, 1)}
-	if s.queues, err = lru.New[queueKey, *queue](queues.MaxQueues); err != nil {
-		return nil, fmt.Errorf("create the cache of SQS queues: %w", err)
+// New builds a Service. It shares the segment cache, the limit on waiting requests and the record of consumers with pops.
+func New(c *core.Core, management *admin.Service) *Service {
+	s := &Service{
+		Core: c, Admin: management, region: c.Config.SQS.Region, metrics: newMetrics(c.Meter("sqs")),
+		waiting: waitingQueues{receives: map[*queue]int{}}, taskStarted: make(chan struct{}, 1),
 	}
-	s.metrics, err = newMetrics(deps.Meter)
-	return s, err
+	s.queues, _ = lru.New[queueKey, *queue](queues.MaxQueues) // it fails only for a size below 1
+	return s
 }
 
 // Run works on move tasks and deletes expired deduplication ids, until ctx ends.
@@ -108,7 +79,7 @@ func (s *Service) inSlot(ctx context.Context, class limits.Class, verb string, c
 
 // manage makes a database call that may be slow, in a management slot.
 func (s *Service) manage(ctx context.Context, verb string, call func(context.Context) error) error {
-	_, err := s.Admin.Run(ctx, verb, nil, func(ctx context.Context) (store.RawJSON, error) {
+	_, err := s.Gate.Slots.Run(ctx, verb, nil, func(ctx context.Context) (store.RawJSON, error) {
 		return nil, dbcall.Retry(ctx, time.Now().Add(retryFor), call)
 	})
 	return err

@@ -32,7 +32,7 @@ func (s *Service) Cycle(ctx context.Context, tenant uuid.UUID, producerSub strin
 		return resp, err
 	}
 	if req.Ack != nil && req.Ack.TransactionID != "" {
-		c.request.Ack.Old = s.Late.Known(c.lease())
+		c.request.Ack.Old = s.Acks.Late.Known(c.lease())
 	}
 	out, err := c.commit(ctx)
 	for err == nil && (out.Code == store.StreamDuplicate || !out.Purged.Empty()) {
@@ -40,7 +40,7 @@ func (s *Service) Cycle(ctx context.Context, tenant uuid.UUID, producerSub strin
 			return resp, limits.ErrOverloaded
 		}
 		if !out.Purged.Empty() {
-			s.Late.Read(ctx, c.until, []settle.PurgedIDs{{Lease: c.lease(), Offsets: out.Purged}}, func(_ int, ids *store.OldIDs, failure error) {
+			s.Acks.Late.Read(ctx, c.until, []settle.PurgedIDs{{Lease: c.lease(), Offsets: out.Purged}}, func(_ int, ids *store.OldIDs, failure error) {
 				c.request.Ack.Old, err = ids, failure
 			})
 			if err != nil {

@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"errors"
 
-	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/internal/meters"
 )
 
 // Outcomes of a request, in addition to the codes of the database.
@@ -24,19 +24,19 @@ const (
 // metrics counts cycles and state reads by outcome.
 type metrics struct{ cycles, reads map[string]*telemetry.Counter }
 
-func newMetrics(meter metric.Meter) (*metrics, error) {
-	byOutcome := func(name, description string, own ...string) (map[string]*telemetry.Counter, error) {
-		counters, err := telemetry.NewCounters(meter, name, description)
-		all := make(map[string]*telemetry.Counter)
+func newMetrics(meter metric.Meter) *metrics {
+	byOutcome := func(name, help string, own ...string) map[string]*telemetry.Counter {
+		counter, all := meters.NewAtomic(meter, name, help), map[string]*telemetry.Counter{}
 		for _, o := range append(own, outcomeOverloaded, outcomeFailed, store.StreamBadRequest, store.StreamNoPartition, store.StreamStateTooLarge) {
-			all[o] = counters.With(attribute.String("outcome", o))
+			all[o] = counter.With("outcome", o)
 		}
-		return all, err
+		return all
 	}
-	cycles, cyclesErr := byOutcome("queen.streams.cycles", "Stream cycles by outcome; a rejected one is counted under its code.",
-		outcomeCommitted, store.StreamNoQuery, store.StreamAckRejected, store.StreamStateConflict)
-	reads, readsErr := byOutcome("queen.streams.state_reads", "Reads of stream state by outcome.", outcomeServed)
-	return &metrics{cycles, reads}, errors.Join(cyclesErr, readsErr)
+	return &metrics{
+		cycles: byOutcome("queen.streams.cycles", "Stream cycles by outcome; a rejected one is counted under its code.",
+			outcomeCommitted, store.StreamNoQuery, store.StreamAckRejected, store.StreamStateConflict),
+		reads: byOutcome("queen.streams.state_reads", "Reads of stream state by outcome.", outcomeServed),
+	}
 }
 
 func (m *metrics) cycle(resp *wire.CycleResponse, err error) {

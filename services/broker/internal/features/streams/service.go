@@ -6,85 +6,35 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/google/uuid"
-	"go.opentelemetry.io/otel/metric"
-
-	"github.com/queenmq/queen/pkg/collector"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/core"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/limits"
-	"github.com/queenmq/queen/services/broker/internal/produce"
-	"github.com/queenmq/queen/services/broker/internal/settle"
 )
 
 // The errors of a Service, in addition to *wire.Error, wire.ErrStateTooLarge and
 // limits.ErrOverloaded.
 var (
 	// ErrConflict rejects a registration whose hash differs from the stored one.
-	ErrConflict = errors.New("config_hash mismatch")
+	ErrConflict = &entry.Error{Kind: entry.KindConflict, Text: "config_hash mismatch"}
 	// ErrDenied rejects a new query of a tenant that has no grant or has reached its cap.
-	ErrDenied = errors.New("tenant may not register the query")
+	ErrDenied = &entry.Error{Kind: entry.KindForbidden, Text: "tenant may not register the query"}
 	// ErrNotOwned means, under tenancy, that the partition is missing or belongs to another tenant.
-	ErrNotOwned = errors.New("partition is not the tenant's")
+	ErrNotOwned = &entry.Error{Kind: entry.KindNotFound, Text: "not found"}
 	// ErrFailed wraps the error of a database call, which may have committed if its response was lost.
-	ErrFailed = errors.New("stream request failed")
+	ErrFailed = &entry.Error{Kind: entry.KindCallFailed, Text: "stream request failed"}
 )
 
 // deadline is how long a request waits for memory and retries a database call.
 const deadline = 10 * time.Second
 
-// Store is the part of the store that streams need.
-type Store interface {
-	RegisterStreamQuery(ctx context.Context, tenant uuid.UUID, q store.StreamQuery) (store.StreamRegistered, error)
-	DeleteStreamQuery(ctx context.Context, tenant uuid.UUID, name string) (deleted, pending bool, err error)
-	StreamQueries(ctx context.Context, tenant uuid.UUID, after string, limit int) (store.RawJSON, error)
-	StreamState(ctx context.Context, tenant uuid.UUID, read store.StateRead) (store.StateRows, error)
-	StreamCycle(ctx context.Context, c store.Cycle) (store.CycleResult, error)
-}
-
-// Announcer is notified of committed messages and of ended leases.
-type Announcer interface {
-	Wake(tenant uuid.UUID, queue, partition string)
-	Released(tenant, partition uuid.UUID, group, lease, queue, name string, full bool)
-}
-
-// Config holds the settings of a Service.
-type Config struct {
-	// Tenancy makes a partition that is not the caller's an ErrNotOwned.
-	Tenancy bool
-}
-
-// Deps are the dependencies of a Service.
-type Deps struct {
-	Store     Store
-	Pushes    produce.TxDeps
-	Late      *settle.LateResolver
-	Admission *limits.Admission
-	Announcer Announcer
-	Registry  *settle.Registry // nil disables the registry
-	Responses *limits.Budget   // the memory for state reads; nil has no limit
-	IDs       *produce.IDs
-	Counters  *collector.Counters // nil disables counting
-	Meter     metric.Meter
-}
-
 // Service serves stream queries. It is safe for concurrent use. A method must not read its request after
 // it returns, because the next request reuses the buffer.
 type Service struct {
-	Deps
-	cfg     Config
+	*core.Core
 	metrics *metrics
-}
-
-// New builds a Service. It fails only when an instrument cannot be created.
-func New(cfg Config, deps Deps) (*Service, error) {
-	m, err := newMetrics(deps.Meter)
-	if err != nil {
-		return nil, fmt.Errorf("create stream metrics: %w", err)
-	}
-	return &Service{Deps: deps, cfg: cfg, metrics: m}, nil
 }
 
 // call runs a database call that is safe to repeat, in an admission slot.
@@ -116,7 +66,7 @@ func (s *Service) rejection(code string) error {
 	switch {
 	case code == store.StreamStateTooLarge:
 		return wire.ErrStateTooLarge
-	case code == store.StreamNoPartition && s.cfg.Tenancy:
+	case code == store.StreamNoPartition && s.Config.Security.Tenancy():
 		return ErrNotOwned
 	}
 	return nil

@@ -60,7 +60,8 @@ func (c *cycle) newSinks(producerSub string, items []wire.SinkItem) (*sinks, err
 
 // newBatch collects the items that are not known to be stored.
 func (s *sinks) newBatch(ctx context.Context) (*produce.TxPushes, error) {
-	s.batch, s.submitted = produce.NewTxPushes(s.cycle.Pushes, s.cycle.request.Tenant, s.cycle.until), nil
+	deps := produce.TxDeps{Packer: s.cycle.Packer, Settings: s.cycle.Settings, Dedup: s.cycle.Dedup, Backlog: s.cycle.Backlog}
+	s.batch, s.submitted = produce.NewTxPushes(deps, s.cycle.request.Tenant, s.cycle.until), nil
 	for _, d := range s.destinations {
 		d.frames = d.frames[:0]
 		for _, item := range d.items {

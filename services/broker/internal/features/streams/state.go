@@ -21,7 +21,7 @@ const (
 
 // State reads state rows and passes the response to send. Its memory stays reserved until send returns.
 func (s *Service) State(ctx context.Context, tenant uuid.UUID, req wire.StateRead, send func(response []byte) error) error {
-	memory := s.Responses.Reservation()
+	memory := s.Pops.Replies.Budget().Reservation()
 	defer memory.Release()
 	response, err := s.read(ctx, tenant, req, &memory)
 	s.metrics.read(err)
@@ -37,7 +37,7 @@ func (s *Service) State(ctx context.Context, tenant uuid.UUID, req wire.StateRea
 func (s *Service) read(ctx context.Context, tenant uuid.UUID, req wire.StateRead, memory *limits.Reservation) ([]byte, error) {
 	read := store.StateRead{
 		QueryID: req.QueryID, PartitionID: req.PartitionID, Keys: req.Keys, KeyPrefix: req.KeyPrefix, RipeAt: req.RipeAt,
-		MaxBytes: firstReadBytes, RequirePartition: s.cfg.Tenancy,
+		MaxBytes: firstReadBytes, RequirePartition: s.Config.Security.Tenancy(),
 	}
 	waiting, cancel := context.WithDeadlineCause(ctx, time.Now().Add(deadline), limits.ErrOverloaded)
 	defer cancel()

@@ -27,7 +27,7 @@ func (s *Service) Erase(ctx context.Context, call *entry.Call, tenant uuid.UUID)
 	if err := enter(call, entry.EraseTenant, tenant); err != nil {
 		return nil, false, err
 	}
-	switch outcome, err := s.deps.Store.EraseTenant(ctx, tenant); {
+	switch outcome, err := s.Store.EraseTenant(ctx, tenant); {
 	case err != nil:
 		return nil, false, dbcall.Failed("erase", err)
 	case outcome == "begun":
@@ -54,9 +54,9 @@ func (s *Service) eraseSome(ctx context.Context, tenant uuid.UUID) {
 	}
 	defer s.slots.Release(1)
 	for total, began := int64(0), time.Now(); total < requestRows && time.Since(began) < requestTime; {
-		rows, err := s.deps.Store.ErasureStep(ctx, tenant, stepRows)
+		rows, err := s.Store.ErasureStep(ctx, tenant, stepRows)
 		if err != nil && !errors.Is(err, store.ErrLocked) {
-			s.deps.Logger.WarnContext(ctx, "erasure step failed", slog.String(logging.KeyTenant, tenant.String()), logging.Err(err))
+			s.Logger.WarnContext(ctx, "erasure step failed", slog.String(logging.KeyTenant, tenant.String()), logging.Err(err))
 		}
 		if err != nil || rows == 0 {
 			return

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/core"
 	"github.com/queenmq/queen/services/broker/internal/entry"
-	"github.com/queenmq/queen/services/broker/internal/features/admin"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
@@ -22,33 +22,20 @@ const keyTarget = "target_tenant"
 // States lists the states of a tenant.
 var States = []string{"active", "suspending", "suspended", "erasing", "erased"}
 
-// Deps holds what a Service calls.
-type Deps struct {
-	Store       *store.Store
-	Admin       *admin.Service
-	Suspensions *limits.Suspensions
-	// StatementTimeout is that of Store.
-	StatementTimeout time.Duration
-	Logger           *slog.Logger
-}
-
 // Service is safe for concurrent use.
 type Service struct {
-	deps Deps
-	// slots bounds the connections that wait for writers or erase. Those of admin stay free for dashboards.
+	*core.Core
+	// slots bounds the connections that wait for writers or erase. The management slots stay free for dashboards.
 	slots *semaphore.Weighted
 }
-
-// New returns a Service.
-func New(deps Deps) *Service { return &Service{deps: deps, slots: semaphore.NewWeighted(admin.Slots)} }
 
 // Page returns a page of tenants.
 func (s *Service) Page(ctx context.Context, call *entry.Call, f store.TenantFilter) (store.RawJSON, error) {
 	if err := call.Enter(entry.ReadTenants); err != nil {
 		return nil, err
 	}
-	return s.deps.Admin.Read(ctx, "tenant list", admin.ErrProcedure, func(ctx context.Context) (store.RawJSON, error) {
-		return s.deps.Store.TenantPage(ctx, f)
+	return s.Gate.Slots.Read(ctx, "tenant list", entry.ErrProcedure, func(ctx context.Context) (store.RawJSON, error) {
+		return s.Store.TenantPage(ctx, f)
 	})
 }
 
@@ -61,8 +48,8 @@ func (s *Service) Get(ctx context.Context, call *entry.Call, tenant uuid.UUID) (
 }
 
 func (s *Service) describe(ctx context.Context, tenant uuid.UUID) (store.RawJSON, error) {
-	return s.deps.Admin.Read(ctx, "tenant lookup", admin.ErrProcedure, func(ctx context.Context) (store.RawJSON, error) {
-		return s.deps.Store.DescribeTenant(ctx, tenant)
+	return s.Gate.Slots.Read(ctx, "tenant lookup", entry.ErrProcedure, func(ctx context.Context) (store.RawJSON, error) {
+		return s.Store.DescribeTenant(ctx, tenant)
 	})
 }
 
@@ -75,6 +62,6 @@ func enter(call *entry.Call, op *entry.Operation, tenant uuid.UUID) error {
 
 // awaitBrokers returns when all brokers know of a change that had committed at the given time.
 func (s *Service) awaitBrokers(committed time.Time) {
-	s.deps.Suspensions.Refresh()
+	s.Suspensions.Refresh()
 	time.Sleep(limits.SuspensionKnownAfter - time.Since(committed))
 }

@@ -26,7 +26,7 @@ func (s *Service) Suspend(ctx context.Context, call *entry.Call, tenant uuid.UUI
 	if err := enter(call, entry.SuspendTenant, tenant); err != nil {
 		return nil, err
 	}
-	switch err := s.deps.Store.SuspendTenant(ctx, tenant); {
+	switch err := s.Store.SuspendTenant(ctx, tenant); {
 	case errors.Is(err, store.ErrTenantInSplit):
 		return nil, conflicts["split"]
 	case err != nil:
@@ -60,12 +60,12 @@ func (s *Service) describeSuspended(ctx context.Context, tenant uuid.UUID) (stor
 }
 
 func (s *Service) awaitWriters(ctx context.Context, tenant uuid.UUID) error {
-	deadline := time.Now().Add(min(maxWritersWait, s.deps.StatementTimeout/2))
+	deadline := time.Now().Add(min(maxWritersWait, time.Duration(s.Config.Postgres.StatementTimeout)*time.Millisecond/2))
 	if err := s.slots.Acquire(ctx, 1); err != nil {
 		return err
 	}
 	defer s.slots.Release(1)
-	return s.deps.Store.AwaitWriters(ctx, []uuid.UUID{tenant}, time.Until(deadline))
+	return s.Store.AwaitWriters(ctx, []uuid.UUID{tenant}, time.Until(deadline))
 }
 
 // Resume makes a tenant active and returns it. force allows that for one that lives in another cell.
@@ -74,13 +74,13 @@ func (s *Service) Resume(ctx context.Context, call *entry.Call, tenant uuid.UUID
 		return nil, err
 	}
 	call.Note(slog.Bool(keyForce, force))
-	obstacle, err := s.deps.Store.ResumeTenant(ctx, tenant, force)
+	obstacle, err := s.Store.ResumeTenant(ctx, tenant, force)
 	if err != nil {
 		return nil, dbcall.Failed("resume", err)
 	}
 	if obstacle != "" {
 		return nil, conflicts[obstacle]
 	}
-	s.deps.Suspensions.Refresh()
+	s.Suspensions.Refresh()
 	return s.describe(ctx, tenant)
 }

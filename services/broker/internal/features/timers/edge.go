@@ -1,7 +1,6 @@
 package timers
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -10,23 +9,9 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/produce"
 )
-
-// Defaults of Config.
-const (
-	MaxPayloadBytesDefault = 1 << 20
-	MaxHorizonDefault      = 90 * 24 * time.Hour
-	MaxOpsDefault          = 256
-)
-
-// Config holds the limits of one call. Zero values take the defaults.
-type Config struct {
-	// MaxPayloadBytes limits the decoded size of a payload.
-	MaxPayloadBytes int
-	// MaxOps limits the number of operations in one call.
-	MaxOps int
-}
 
 // Horizons returns how far ahead a tenant may schedule.
 type Horizons interface {
@@ -43,12 +28,8 @@ type Edge struct {
 }
 
 // NewEdge returns an Edge.
-func NewEdge(cfg Config, horizons Horizons, ids *produce.IDs) *Edge {
-	return &Edge{
-		maxPayload: cmp.Or(cfg.MaxPayloadBytes, MaxPayloadBytesDefault), maxOps: cmp.Or(cfg.MaxOps, MaxOpsDefault),
-		horizons: horizons, ids: ids,
-		scans: sync.Pool{New: func() any { return newScan() }},
-	}
+func NewEdge(cfg config.Timers, horizons Horizons, ids *produce.IDs) *Edge {
+	return &Edge{maxPayload: cfg.MaxPayloadBytes, maxOps: cfg.MaxOps, horizons: horizons, ids: ids, scans: sync.Pool{New: func() any { return newScan() }}}
 }
 
 // Prepared holds validated operations.

@@ -12,6 +12,9 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/brokertest"
+	"github.com/queenmq/queen/services/broker/internal/config"
+	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/features/timers"
 	"github.com/queenmq/queen/services/broker/internal/produce"
 )
@@ -23,8 +26,8 @@ type horizons time.Duration
 
 func (h horizons) Horizon(uuid.UUID) time.Duration { return time.Duration(h) }
 
-func newEdge(cfg timers.Config) *timers.Edge {
-	return timers.NewEdge(cfg, horizons(time.Hour), produce.NewIDs())
+func newEdge(cfg config.Timers) *timers.Edge {
+	return timers.NewEdge(brokertest.Defaults(cfg), horizons(time.Hour), produce.NewIDs())
 }
 
 // schedule returns a schedule operation. changes replaces its members, and a nil value removes one.
@@ -52,7 +55,7 @@ func requireRejected(t *testing.T, err error, code, reason, detail string) {
 
 func TestSchedulesGetAMessageID(t *testing.T) {
 	t.Parallel()
-	edge := newEdge(timers.Config{})
+	edge := newEdge(config.Timers{})
 	sent := `[ {"op":"schedule","queue":"q","timerKey":"a","delayMs":1.5,"txn":"t","payload":"e30=","other":{"_x":[1]}},` +
 		`{"op":"cancel","queue":"q","timerKey":"b"}, { "\u006fp" : "re\u0073chedule", "queue":"q","timerKey":"c","delayMs":-7,"txn":"t","payload":""},{"op":"what"}]`
 	p, err := edge.Prepare(tenant, json.RawMessage(sent), false)
@@ -76,7 +79,7 @@ func TestSchedulesGetAMessageID(t *testing.T) {
 
 func TestOperationsWithoutSchedulesAreUnchanged(t *testing.T) {
 	t.Parallel()
-	edge := newEdge(timers.Config{})
+	edge := newEdge(config.Timers{})
 	for _, ops := range []string{
 		`[]`, ` [ ] `, `[{"op":"cancel"}]`, `[{"op":7},{},{"op":"postpone","payload":1}]`,
 		`[{"op":"cancel","queue":"` + strings.Repeat("q", 300) + `","delayMs":1e300,"payload":"?"}]`,
@@ -105,7 +108,7 @@ func TestSoonestIsTheShortestDelay(t *testing.T) {
 		for i, delay := range strings.Fields(delays) {
 			ops = append(ops, schedule(map[string]any{"timerKey": fmt.Sprint(i), "delayMs": json.RawMessage(delay)}))
 		}
-		p, err := newEdge(timers.Config{}).Prepare(tenant, json.RawMessage("["+strings.Join(ops, ",")+"]"), false)
+		p, err := newEdge(config.Timers{}).Prepare(tenant, json.RawMessage("["+strings.Join(ops, ",")+"]"), false)
 		require.NoError(t, err, delays)
 		require.Equal(t, want, p.Soonest, delays)
 		require.False(t, p.Others)
@@ -114,8 +117,8 @@ func TestSoonestIsTheShortestDelay(t *testing.T) {
 
 func TestBadOperationsAreRejected(t *testing.T) {
 	t.Parallel()
-	const code = timers.CodeBadRequest
-	edge := newEdge(timers.Config{})
+	const code = entry.CodeTimersBadRequest
+	edge := newEdge(config.Timers{})
 	for _, c := range []struct {
 		name, ops, reason, detail string
 	}{
@@ -160,22 +163,22 @@ func TestNamesUpToTheirLimitsPass(t *testing.T) {
 	ops := `[` + schedule(map[string]any{
 		"queue": strings.Repeat("é", 255), "partition": strings.Repeat("p", 1024), "txn": strings.Repeat("t", 1024),
 	}) + `]`
-	_, err := newEdge(timers.Config{}).Prepare(tenant, json.RawMessage(ops), false)
+	_, err := newEdge(config.Timers{}).Prepare(tenant, json.RawMessage(ops), false)
 	require.NoError(t, err)
 }
 
 func TestErrorsInATransactionNameTheTimersArray(t *testing.T) {
 	t.Parallel()
-	_, err := newEdge(timers.Config{}).Prepare(tenant, json.RawMessage(`[1]`), true)
-	requireRejected(t, err, timers.CodeBadRequest, timers.ReasonBadOp, "timers[0]: ")
+	_, err := newEdge(config.Timers{}).Prepare(tenant, json.RawMessage(`[1]`), true)
+	requireRejected(t, err, entry.CodeTimersBadRequest, timers.ReasonBadOp, "timers[0]: ")
 }
 
 func TestTheOperationsOfACallAreBounded(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		cfg   timers.Config
+		cfg   config.Timers
 		limit int
-	}{"by default": {timers.Config{}, 256}, "by configuration": {timers.Config{MaxOps: 3}, 3}} {
+	}{"by default": {config.Timers{}, 256}, "by configuration": {config.Timers{MaxOps: 3}, 3}} {
 		edge := newEdge(c.cfg)
 		ops := func(n int) json.RawMessage {
 			return json.RawMessage(`[` + strings.TrimSuffix(strings.Repeat(`{"op":"cancel"},`, n), ",") + `]`)
@@ -184,13 +187,13 @@ func TestTheOperationsOfACallAreBounded(t *testing.T) {
 		require.NoError(t, err, name)
 		require.Equal(t, c.limit, p.Count)
 		_, err = edge.Prepare(tenant, ops(c.limit+1), false)
-		requireRejected(t, err, timers.CodeBadRequest, timers.ReasonTooManyOps, fmt.Sprintf("more than %d", c.limit))
+		requireRejected(t, err, entry.CodeTimersBadRequest, timers.ReasonTooManyOps, fmt.Sprintf("more than %d", c.limit))
 	}
 }
 
 func TestHorizonIsPerTenant(t *testing.T) {
 	t.Parallel()
-	edge := newEdge(timers.Config{})
+	edge := newEdge(config.Timers{})
 	for delay, fine := range map[string]bool{
 		"3600000": true, "3600000.0": true, "3600000.001": false, "3600001": false, "1e400": false, "-1e400": true,
 	} {
@@ -199,13 +202,13 @@ func TestHorizonIsPerTenant(t *testing.T) {
 			require.NoError(t, err, delay)
 			continue
 		}
-		requireRejected(t, err, timers.CodeHorizonExceeded, timers.ReasonHorizon, "3600000 milliseconds")
+		requireRejected(t, err, entry.CodeTimerHorizon, timers.ReasonHorizon, "3600000 milliseconds")
 	}
 }
 
 func TestPayloadLimitAppliesToDecodedSize(t *testing.T) {
 	t.Parallel()
-	edge := newEdge(timers.Config{MaxPayloadBytes: 4})
+	edge := newEdge(config.Timers{MaxPayloadBytes: 4})
 	for payload, fine := range map[string]bool{
 		`""`: true, `"AAAAAA=="`: true, `"AAAAAAA="`: false, `"AAAAAAAA"`: false,
 		`"\u0041\/+A\r\n AA=\t="`: true, `"\u0041\/+A\r\n AAA\t="`: false,
@@ -221,7 +224,7 @@ func TestPayloadLimitAppliesToDecodedSize(t *testing.T) {
 
 func TestDefaultPayloadLimitIsOneMiB(t *testing.T) {
 	t.Parallel()
-	edge := newEdge(timers.Config{})
+	edge := newEdge(config.Timers{})
 	// 1398104 characters decode to 1048578 bytes, less one byte for each padding character.
 	for tail, fine := range map[string]bool{"==": true, "A=": false, "AA": false} {
 		payload := strings.Repeat("A", 1398102) + tail
@@ -235,7 +238,7 @@ func TestDefaultPayloadLimitIsOneMiB(t *testing.T) {
 }
 
 func BenchmarkPrepare256Schedules(b *testing.B) {
-	edge := newEdge(timers.Config{})
+	edge := newEdge(config.Timers{})
 	var ops []string
 	for i := range 256 {
 		ops = append(ops, schedule(map[string]any{

@@ -11,15 +11,14 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
 // Error codes of the timer routes.
 const (
-	CodeBadRequest      = "timers_bad_request"
-	CodeHorizonExceeded = "timer_horizon_exceeded"
-	CodeMisconfigured   = "timers_misconfigured"
-	CodeError           = "timers_error"
+	CodeMisconfigured = "timers_misconfigured"
+	CodeError         = "timers_error"
 )
 
 // Reasons for rejecting a request. The procedure adds its own, which start with QTIMER.
@@ -39,7 +38,7 @@ const (
 
 // badRequest returns the error for an invalid request.
 func badRequest(reason, format string, args ...any) *wire.Refusal {
-	return &wire.Refusal{Code: CodeBadRequest, Reason: reason, Detail: fmt.Sprintf(format, args...)}
+	return &wire.Refusal{Code: entry.CodeTimersBadRequest, Reason: reason, Detail: fmt.Sprintf(format, args...)}
 }
 
 // Reasons for failures that the request did not cause.
@@ -70,7 +69,7 @@ func rejectionOf(err error) *wire.Refusal {
 
 func rejectedFor(r *store.TimersRefused) *wire.Refusal {
 	if strings.HasPrefix(r.Text, procedurePrefix) {
-		return &wire.Refusal{Code: CodeBadRequest, Reason: r.Text, Detail: r.Hint}
+		return &wire.Refusal{Code: entry.CodeTimersBadRequest, Reason: r.Text, Detail: r.Hint}
 	}
 	return badRequest(ReasonPayloadNotBase64, "%s", r.Text) // the error comes from PostgreSQL's base64 decoder
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/headers"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/produce"
 )
 
@@ -336,7 +337,7 @@ func (s *scan) checkDelay() error {
 	millis, _ := strconv.ParseFloat(string(s.values[fieldDelay]), 64)
 	if allowed := s.horizon.Milliseconds(); millis > float64(allowed) {
 		r := s.reject(ReasonHorizon, "delayMs is beyond the horizon of %d milliseconds", allowed)
-		r.Code = CodeHorizonExceeded
+		r.Code = entry.CodeTimerHorizon
 		return r
 	}
 	delay := time.Duration(max(millis, 0) * float64(time.Millisecond))

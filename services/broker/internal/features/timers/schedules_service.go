@@ -10,12 +10,11 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/pkg/cron"
-	"github.com/queenmq/queen/pkg/envelope"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/core"
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/limits"
-	"github.com/queenmq/queen/services/broker/internal/queues"
 )
 
 // maxStagedBytes is the largest payload that sweepers move from the staging table.
@@ -25,26 +24,9 @@ const maxStagedBytes = 16 << 20
 // second call.
 const clockMargin = time.Second
 
-// scheduleStore is the part of the store that a Schedules needs.
-type scheduleStore interface {
-	PutSchedule(ctx context.Context, tenant uuid.UUID, in store.Schedule, create bool) (store.SchedulePut, error)
-	GetSchedule(ctx context.Context, tenant uuid.UUID, queue, key string) (store.StoredSchedule, error)
-	DeleteSchedule(ctx context.Context, tenant uuid.UUID, queue, key string) (bool, error)
-}
-
-// scheduleQuota applies switches, quotas and rate limits. limits.Quotas implements it.
-type scheduleQuota interface {
-	Timers(tenant uuid.UUID, d limits.TimersDemand) (*limits.Charge, error)
-}
-
-// Schedules handles the routes of one schedule. It is safe for concurrent use.
-type Schedules struct {
-	Store           scheduleStore
-	Quota           scheduleQuota
-	Settings        *queues.Settings // nil disables encryption
-	Keys            *envelope.Keyring
-	MaxPayloadBytes int
-}
+// Schedules validates, stores and reads schedules, which sweepers fire. The switch, the quota, the rate limit and
+// the payload limit of timers apply to them.
+type Schedules struct{ *core.Core }
 
 // Put creates or replaces a schedule, and returns it as Get does. producerSub is the authenticated
 // caller, or "". Bad input is a *wire.Error, and an exceeded limit a *wire.Refusal.
@@ -55,12 +37,12 @@ func (s *Schedules) Put(ctx context.Context, tenant uuid.UUID, producerSub, queu
 	}
 	w.Queue, w.Key, w.ProducerSub = queue, key, producerSub
 
-	charge, err := s.Quota.Timers(tenant, limits.TimersDemand{Schedules: 1})
+	charge, err := s.Quotas.Timers(tenant, limits.TimersDemand{Schedules: 1})
 	var overQuota error
 	if r, ok := errors.AsType[*wire.Refusal](err); ok && r.Code == limits.CodeTimersQuota {
 		// A tenant at its quota can still change and pause the schedules that it has.
 		overQuota = err
-		_, err = s.Quota.Timers(tenant, limits.TimersDemand{Schedules: 1, ReplacesOnly: true})
+		_, err = s.Quotas.Timers(tenant, limits.TimersDemand{Schedules: 1, ReplacesOnly: true})
 	}
 	if err != nil {
 		return nil, err
@@ -86,7 +68,7 @@ type validated struct {
 }
 
 func (s *Schedules) validate(in wire.Schedule) (v validated, err error) {
-	if limit := min(s.MaxPayloadBytes, maxStagedBytes); len(in.Payload) > limit {
+	if limit := min(s.Config.Timers.MaxPayloadBytes, maxStagedBytes); len(in.Payload) > limit {
 		return v, &wire.Refusal{Code: wire.CodePayloadTooLarge, Detail: fmt.Sprintf("the payload has %d bytes; %d are allowed", len(in.Payload), limit)}
 	}
 	v.Schedule = store.Schedule{Partition: in.Partition, EveryMs: int64(in.EveryMs), Paused: in.Paused, Payload: in.Payload, Headers: in.Headers}
@@ -119,7 +101,7 @@ func (s *Schedules) write(ctx context.Context, tenant uuid.UUID, v validated, cr
 		if v.expression != nil {
 			row.From, row.Next = from, v.expression.Next(from, v.zone)
 		}
-		put, err := s.Store.PutSchedule(ctx, tenant, row, create)
+		put, err := s.KeysStore.PutSchedule(ctx, tenant, row, create)
 		switch {
 		case store.MustEncrypt(err) && !exact:
 			exact = true
@@ -133,7 +115,7 @@ func (s *Schedules) write(ctx context.Context, tenant uuid.UUID, v validated, cr
 
 // Get returns a schedule with its payload in the clear, or nil if there is none.
 func (s *Schedules) Get(ctx context.Context, tenant uuid.UUID, queue, key string) (store.RawJSON, error) {
-	stored, err := s.Store.GetSchedule(ctx, tenant, queue, key)
+	stored, err := s.KeysStore.GetSchedule(ctx, tenant, queue, key)
 	if err != nil || stored.View == nil {
 		return nil, err
 	}
@@ -147,7 +129,7 @@ func (s *Schedules) Get(ctx context.Context, tenant uuid.UUID, queue, key string
 
 // Delete deletes a schedule and reports whether it existed. Switches and quotas do not apply.
 func (s *Schedules) Delete(ctx context.Context, tenant uuid.UUID, queue, key string) (bool, error) {
-	return s.Store.DeleteSchedule(ctx, tenant, queue, key)
+	return s.KeysStore.DeleteSchedule(ctx, tenant, queue, key)
 }
 
 // withPayload adds the member "payload" to a JSON object that has other members.

@@ -13,6 +13,7 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/queues"
 )
@@ -55,14 +56,8 @@ type Service struct {
 	metrics *metrics
 }
 
-// New builds a Service. It fails only when an instrument cannot be created.
-func New(deps Deps) (*Service, error) {
-	m, err := newMetrics(deps.Meter)
-	if err != nil {
-		return nil, fmt.Errorf("create timer metrics: %w", err)
-	}
-	return &Service{Deps: deps, metrics: m}, nil
-}
+// New builds a Service.
+func New(deps Deps) *Service { return &Service{Deps: deps, metrics: newMetrics(deps.Meter)} }
 
 // Apply runs a JSON array of operations atomically and returns the array of their results.
 // producerSub is the authenticated caller, or "". Once the call has passed its checks, a client
@@ -81,7 +76,7 @@ func (s *Service) Apply(ctx context.Context, tenant uuid.UUID, producerSub strin
 	}
 	out, err := s.apply(context.WithoutCancel(ctx), tenant, producerSub, &p)
 	var rejected *wire.Refusal
-	if err != nil && (!store.Ambiguous(err) || errors.As(err, &rejected) && rejected.Code == CodeBadRequest) {
+	if err != nil && (!store.Ambiguous(err) || errors.As(err, &rejected) && rejected.Code == entry.CodeTimersBadRequest) {
 		charge.Refund()
 	}
 	if err != nil {

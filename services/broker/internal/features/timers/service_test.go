@@ -26,6 +26,9 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/brokertest"
+	"github.com/queenmq/queen/services/broker/internal/config"
+	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/features/timers"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/produce"
@@ -64,9 +67,7 @@ func setup(t *testing.T) *bundle {
 	t.Helper()
 	b := &bundle{t: t, db: pgtest.New(t)}
 	b.store = store.New(b.db)
-	var err error
-	b.keeper, err = limits.NewQuotas(limits.QuotaConfig{}, limits.QuotaDeps{Store: b.store, Meter: noop.Meter{}, Logger: logtest.New(t)})
-	require.NoError(t, err)
+	b.keeper = brokertest.Quotas(limits.QuotaConfig{}, b.store, logtest.New(t))
 	b.Service = b.over(b.store)
 	return b
 }
@@ -85,10 +86,9 @@ func (b *bundle) limit(columns, values string) {
 
 func (b *bundle) over(s timers.Store) *timers.Service {
 	b.t.Helper()
-	service, err := timers.New(timers.Deps{
-		Store: s, Edge: timers.NewEdge(timers.Config{}, b.keeper, produce.NewIDs()), Quota: b.keeper, Announcer: &b.hints, Meter: noop.Meter{},
+	service := timers.New(timers.Deps{
+		Store: s, Edge: timers.NewEdge(brokertest.Defaults(config.Timers{}), b.keeper, produce.NewIDs()), Quota: b.keeper, Announcer: &b.hints, Meter: noop.Meter{},
 	})
-	require.NoError(b.t, err)
 	return service
 }
 
@@ -220,7 +220,7 @@ func TestValidationPrecedesTheQuotaCheck(t *testing.T) {
 	off := false
 	b.keeper.SetSwitches(t.Context(), store.KVSwitchChange{TimersSchedule: &off})
 	requireRejected(t, b.rejection(b.Service, "["+schedule(map[string]any{"payload": "?"})+"]"),
-		timers.CodeBadRequest, timers.ReasonPayloadNotBase64, "")
+		entry.CodeTimersBadRequest, timers.ReasonPayloadNotBase64, "")
 }
 
 func TestQuotaCountsScheduledTimers(t *testing.T) {
@@ -228,7 +228,7 @@ func TestQuotaCountsScheduledTimers(t *testing.T) {
 	b := setup(t)
 	b.limit("max_timers, max_timer_horizon_s", "3, 60")
 	requireRejected(t, b.rejection(b.Service, "["+schedule(map[string]any{"delayMs": 60001})+"]"),
-		timers.CodeHorizonExceeded, timers.ReasonHorizon, "60000 milliseconds")
+		entry.CodeTimerHorizon, timers.ReasonHorizon, "60000 milliseconds")
 
 	// The procedure rejects each of these, so their charges are refunded.
 	for range 4 {
@@ -258,7 +258,7 @@ func TestProcedureErrorBecomesTheReason(t *testing.T) {
 		`[` + schedule(map[string]any{"other": json.RawMessage("1e999999")}) + `]`: "QTIMER the operations cannot be read as JSON: value overflows numeric format",
 	} {
 		err := b.rejection(b.Service, ops)
-		requireRejected(t, err, timers.CodeBadRequest, reason, "")
+		requireRejected(t, err, entry.CodeTimersBadRequest, reason, "")
 	}
 	var rejected *wire.Refusal
 	require.ErrorAs(t, b.rejection(b.Service, `[{}]`), &rejected)
@@ -459,8 +459,7 @@ func TestMetricsExistBeforeTheFirstTimer(t *testing.T) {
 	t.Cleanup(func() { require.NoError(t, tel.Shutdown(context.WithoutCancel(t.Context()))) })
 	deps := b.Deps
 	deps.Meter = tel.Meters.Meter("")
-	s, err := timers.New(deps)
-	require.NoError(t, err)
+	s := timers.New(deps)
 	scrape := func() string {
 		res := httptest.NewRecorder()
 		tel.Handler(logtest.New(t)).ServeHTTP(res, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", nil))

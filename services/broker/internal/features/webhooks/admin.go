@@ -3,54 +3,37 @@ package webhooks
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
 
-	"github.com/queenmq/queen/pkg/envelope"
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/entry"
-	"github.com/queenmq/queen/services/broker/internal/features/admin"
 )
 
-// The texts of these errors are meant for the client.
+// The errors of this package.
 var (
 	// ErrWebhookGroup rejects a client's pop of a group that has a webhook.
-	ErrWebhookGroup = errors.New("a webhook delivers the messages of this consumer group; pop with another group, or delete the webhook")
+	ErrWebhookGroup = &entry.Error{Kind: entry.KindConflict, Text: "a webhook delivers the messages of this consumer group; pop with another group, or delete the webhook", Code: "webhook_group"}
 	// ErrDisabled rejects a write or a test delivery on a broker that may connect nowhere.
-	ErrDisabled = errors.New("webhooks are off; set QUEEN_WEBHOOK_ALLOW on the brokers to the address ranges that they may connect to, or to public")
-	// ErrLimit rejects a new webhook.
-	ErrLimit = errors.New("the tenant has reached its limit of webhooks")
+	ErrDisabled = &entry.Error{Kind: entry.KindForbidden, Text: "webhooks are off; set QUEEN_WEBHOOK_ALLOW on the brokers to the address ranges that they may connect to, or to public", Code: "webhooks_disabled"}
 
-	errNoWebhook = &admin.ResultError{Reason: admin.ErrNotFound, Result: store.RawJSON(`{"error":"Webhook not found"}`)}
+	errNoWebhook = &entry.ResultError{Reason: entry.ErrNotFound, Result: store.RawJSON(`{"error":"Webhook not found"}`)}
 )
 
 // reservedGroups stand for pops without a group, for the dead letters of timers and of queen.send, and for SQS consumers.
 var reservedGroups = []string{wire.QueueModeGroup, store.TimerGroup, "__send__", store.SQSGroup}
 
-// AdminDeps holds the dependencies of an Admin.
-type AdminDeps struct {
-	Store        *store.Store
-	Admin        *admin.Service
-	Sender       *Sender
-	Keys         *envelope.Keyring
-	MaxPerTenant int
-	// Changed is called after a write has changed a webhook, and returns once the brokers know of it.
-	Changed func(context.Context)
-}
-
 // Admin writes, reads, deletes and tests webhooks. It is safe for concurrent use.
 type Admin struct {
-	deps  AdminDeps
-	tests testSlots
+	deps *Deps
+	// changed is called after a write has changed a webhook, and returns once the brokers know of it.
+	changed func(context.Context)
+	tests   testSlots
 }
-
-// NewAdmin builds an Admin.
-func NewAdmin(deps AdminDeps) *Admin { return &Admin{deps: deps} }
 
 // Enabled reports whether this broker may send requests.
 func (a *Admin) Enabled() bool { return a.deps.Sender.Enabled() }
@@ -78,10 +61,13 @@ func (a *Admin) Put(ctx context.Context, call *entry.Call, queue, group string, 
 		}
 	}
 	if status == store.WebhookOverLimit {
-		return PutResult{}, fmt.Errorf("%w: QUEEN_WEBHOOK_MAX_PER_TENANT is %d", ErrLimit, a.deps.MaxPerTenant)
+		return PutResult{}, &entry.Error{
+			Kind: entry.KindForbidden, Code: "webhook_limit",
+			Text: fmt.Sprintf("the tenant has reached its limit of webhooks: QUEEN_WEBHOOK_MAX_PER_TENANT is %d", a.deps.Config.Webhooks.MaxPerTenant),
+		}
 	}
 	if status != store.WebhookUnchanged {
-		a.deps.Changed(ctx)
+		a.changed(ctx)
 		// The state is newer now. If it cannot be read, the client must still get its secret.
 		if view, err := a.view(ctx, key, true); err == nil {
 			put.Webhook = view
@@ -106,7 +92,7 @@ func (a *Admin) checkPut(group string, r *PutRequest) error {
 // tryPut merges a request with the stored webhook, and writes the result unless that webhook has changed meanwhile.
 func (a *Admin) tryPut(ctx context.Context, key store.WebhookKey, r *PutRequest) (put PutResult, status store.WebhookPutStatus, err error) {
 	// Both statements share a slot, because each wait between them makes a conflict more likely.
-	put.Webhook, err = a.deps.Admin.Run(ctx, "webhook write", admin.ErrProcedure, func(ctx context.Context) (view store.RawJSON, err error) {
+	put.Webhook, err = a.deps.Gate.Slots.Run(ctx, "webhook write", entry.ErrProcedure, func(ctx context.Context) (view store.RawJSON, err error) {
 		stored, err := a.deps.Store.WebhookDefinition(ctx, key)
 		if err != nil {
 			return nil, err
@@ -116,7 +102,7 @@ func (a *Admin) tryPut(ctx context.Context, key store.WebhookKey, r *PutRequest)
 			return nil, err
 		}
 		write.WebhookKey, put.Secret, put.Created = key, secret, stored == nil
-		status, view, err = a.deps.Store.PutWebhook(ctx, write, a.deps.MaxPerTenant)
+		status, view, err = a.deps.Store.PutWebhook(ctx, write, a.deps.Config.Webhooks.MaxPerTenant)
 		return view, err
 	})
 	return put, status, err
@@ -132,7 +118,7 @@ func (a *Admin) Get(ctx context.Context, call *entry.Call, queue, group string) 
 }
 
 func (a *Admin) view(ctx context.Context, key store.WebhookKey, withQuery bool) (store.RawJSON, error) {
-	view, err := a.deps.Admin.Read(ctx, "webhook read", admin.ErrProcedure, func(ctx context.Context) (store.RawJSON, error) {
+	view, err := a.deps.Gate.Slots.Read(ctx, "webhook read", entry.ErrProcedure, func(ctx context.Context) (store.RawJSON, error) {
 		return a.deps.Store.GetWebhook(ctx, key, withQuery)
 	})
 	if err == nil && view == nil {
@@ -146,7 +132,7 @@ func (a *Admin) List(ctx context.Context, call *entry.Call, queue string, page s
 	if err := cmp.Or(call.Enter(entry.Read), entry.CheckNames(queue, "", "")); err != nil {
 		return nil, err
 	}
-	return a.deps.Admin.Read(ctx, "webhook list", admin.ErrProcedure, func(ctx context.Context) (store.RawJSON, error) {
+	return a.deps.Gate.Slots.Read(ctx, "webhook list", entry.ErrProcedure, func(ctx context.Context) (store.RawJSON, error) {
 		return a.deps.Store.ListWebhooks(ctx, call.Tenant, queue, page, seesQuery(call))
 	})
 }
@@ -160,7 +146,7 @@ func (a *Admin) Delete(ctx context.Context, call *entry.Call, queue, group strin
 	if err != nil {
 		return false, err
 	}
-	_, err = a.deps.Admin.Run(ctx, "webhook delete", admin.ErrProcedure, func(ctx context.Context) (_ store.RawJSON, err error) {
+	_, err = a.deps.Gate.Slots.Run(ctx, "webhook delete", entry.ErrProcedure, func(ctx context.Context) (_ store.RawJSON, err error) {
 		existed, err = a.deps.Store.FindWebhookForDelete(ctx, key)
 		return nil, err
 	})

@@ -21,7 +21,7 @@ func (s *Service) Changed(ctx context.Context) {
 	first := len(s.directory.Load().groups) == 0
 	changed, _, err := s.deps.Store.WebhooksSynced(ctx)
 	readHere := *s.nextSync.Load()
-	s.deps.Announce()
+	s.deps.Announcer.FlagsChanged()
 	if first || err != nil {
 		readHere = nil
 	}

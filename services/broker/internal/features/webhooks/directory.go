@@ -7,9 +7,9 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/core"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
-	"github.com/queenmq/queen/services/broker/internal/engine/messages"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
@@ -40,16 +40,12 @@ func (d *directory) has(tenant uuid.UUID, queue, group string) bool {
 	return len(groups) > 0 && (group == "" || slices.Contains(groups, group))
 }
 
-// Guard returns the Popper for clients. It rejects the groups of webhooks with ErrWebhookGroup. A pop
-// that began to wait before the webhook existed ends empty.
-func (s *Service) Guard(next messages.Popper) messages.Popper {
-	return guard{service: s, recheck: s.checkPop, next: next}
-}
-
+// guard is the Popper for clients. It rejects the groups of webhooks with ErrWebhookGroup. A pop that began to
+// wait before the webhook existed ends empty.
 type guard struct {
 	service *Service
 	recheck func(context.Context, *deliver.Request) error // kept here so that no pop allocates it
-	next    messages.Popper
+	next    core.Popper
 }
 
 func (g guard) Begin(ctx context.Context, req deliver.Request) (*deliver.Result, *deliver.Parked, error) {

@@ -77,7 +77,7 @@ func (r *runner) ack(ctx context.Context, items []wire.AckItem) {
 	defer cancel()
 	for ctx.Err() == nil {
 		call := r.Gate.Begin(r.caller)
-		_, err := r.Messages.Ack(ctx, call, wire.AckRequest{Items: items})
+		_, err := r.Consumer.Ack(ctx, call, wire.AckRequest{Items: items})
 		call.End(ctx)
 		if err == nil || store.Suspended(err) {
 			return
@@ -96,7 +96,7 @@ func (r *runner) renewLeases(ctx context.Context, now time.Time) {
 		r.async(func() func() {
 			call := r.Gate.Begin(r.caller)
 			defer call.End(ctx)
-			res, err := r.Messages.Extend(ctx, call, id, messageLeaseSeconds)
+			res, err := r.Consumer.Extend(ctx, call, id, messageLeaseSeconds)
 			return func() {
 				if err == nil && res.Renewed == 0 {
 					r.abortLease(id)

@@ -107,7 +107,7 @@ func (r *runner) pop(ctx, wait context.Context, size int) (*deliver.Result, erro
 	call := r.Gate.Begin(r.caller)
 	defer call.End(ctx)
 	call.Parsed = true
-	popped, parked, err := r.Messages.BeginPop(ctx, call, deliver.Request{Queue: r.key.Queue, Query: wire.PopQuery{
+	popped, parked, err := r.Consumer.BeginPop(ctx, call, deliver.Request{Queue: r.key.Queue, Query: wire.PopQuery{
 		Group: r.key.Group, SubMode: modeRegistered, Batch: size, BatchGiven: true, Partitions: size, PartitionsGiven: true,
 		LeaseSeconds: messageLeaseSeconds, Wait: true, Timeout: popWait, Concurrent: true,
 	}})

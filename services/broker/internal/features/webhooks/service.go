@@ -2,24 +2,19 @@ package webhooks
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
-	"go.opentelemetry.io/otel/metric"
 
-	"github.com/queenmq/queen/pkg/envelope"
 	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/engine/messages"
-	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/core"
 	"github.com/queenmq/queen/services/broker/internal/features/admin"
-	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
 const (
@@ -31,37 +26,17 @@ const (
 	maxStopGrace = 5 * time.Second
 )
 
-// Config holds the settings of a Service.
-type Config struct {
-	// Broker is the name that reads show.
-	Broker string
-	// StopTimeout is the time that the whole broker has to stop.
-	StopTimeout time.Duration
-	// MaxLabeled limits the webhooks that metrics name.
-	MaxLabeled int
-}
-
-// Deps holds the dependencies of a Service.
+// Deps is what the Service, its runners and the Admin share.
 type Deps struct {
-	Store *store.Store
-	Gate  *entry.Gate
-	// Messages must not pop through Guard.
-	Messages  *messages.Service
-	Admin     *admin.Service
-	Sender    *Sender
-	Keys      *envelope.Keyring
-	Admission *limits.Admission
-	// Responses is the memory budget that holds popped messages.
-	Responses *limits.Budget
-	// Announce has Kick called on all brokers, including this one.
-	Announce func()
-	Meter    metric.Meter
-	Logger   *slog.Logger
+	*core.Core
+	// Consumer pops without the guard that keeps clients from the groups of webhooks.
+	Consumer core.Messages
+	Admin    *admin.Service
+	Sender   *Sender
 }
 
 // Service runs this broker's share of the webhooks. It is safe for concurrent use.
 type Service struct {
-	cfg        Config
 	deps       Deps
 	metrics    *metrics
 	memory     *memory
@@ -77,17 +52,6 @@ type Service struct {
 
 	mu      sync.Mutex // protects runners; taken before the lock of a status
 	runners map[uuid.UUID]*runner
-}
-
-// New builds a Service. It fails only when an instrument cannot be created.
-func New(cfg Config, deps Deps) (s *Service, err error) {
-	s = &Service{cfg: cfg, deps: deps, memory: newMemory(deps.Responses), kick: make(chan struct{}, 1), runners: map[uuid.UUID]*runner{}}
-	s.nextSync.Store(new(make(chan struct{})))
-	s.directory.Store(&directory{})
-	if s.metrics, err = newMetrics(deps.Meter, s); err != nil {
-		return nil, fmt.Errorf("create webhook metrics: %w", err)
-	}
-	return s, nil
 }
 
 // Component runs webhooks for as long as ready returns nil, and leaves them to other brokers otherwise.
@@ -138,7 +102,9 @@ func signal(c chan<- struct{}) {
 }
 
 // stopGrace is maxStopGrace, shortened so that a stopping broker has time for the acks and its other components.
-func (s *Service) stopGrace() time.Duration { return min(maxStopGrace, s.cfg.StopTimeout/4) }
+func (s *Service) stopGrace() time.Duration {
+	return min(maxStopGrace, s.deps.Config.Server.ShutdownTimeout/4)
+}
 
 // leave stops all runners and ends the lease, so that no webhook waits for it to expire.
 func (s *Service) leave(ctx context.Context) {
@@ -161,7 +127,7 @@ func (s *Service) sync(ctx context.Context, takes bool) {
 	if s.lease == nil || s.lease.ended() {
 		s.lease = newBrokerLease()
 	}
-	in := store.WebhookSync{Lease: s.lease.id, NewLease: !s.lease.confirmed, Broker: s.cfg.Broker, Takes: takes, Version: s.directory.Load().version}
+	in := store.WebhookSync{Lease: s.lease.id, NewLease: !s.lease.confirmed, Broker: s.deps.Config.Server.ServerID, Takes: takes, Version: s.directory.Load().version}
 	in.Running, in.Reports = s.reports()
 	began := time.Now()
 	limited, cancel := context.WithTimeoutCause(ctx, syncTimeout, pgdb.ErrAbandoned)

@@ -10,7 +10,6 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/entry"
-	"github.com/queenmq/queen/services/broker/internal/features/admin"
 )
 
 const (
@@ -22,8 +21,8 @@ const (
 )
 
 // ErrTooManyTests rejects a test delivery until another one has ended.
-var ErrTooManyTests = fmt.Errorf("too many test deliveries are under way; a broker allows %d for each tenant and %d in all",
-	maxTestsPerTenant, maxTestsPerBroker)
+var ErrTooManyTests = &entry.Error{Kind: entry.KindTooMany, Text: fmt.Sprintf("too many test deliveries are under way; a broker allows %d for each tenant and %d in all",
+	maxTestsPerTenant, maxTestsPerBroker)}
 
 // TestResult is the outcome of a test delivery.
 type TestResult struct {
@@ -67,7 +66,7 @@ func (a *Admin) endpointToTest(ctx context.Context, key store.WebhookKey) (*endp
 		return nil, ErrDisabled
 	}
 	var stored *store.Webhook
-	_, err := a.deps.Admin.Read(ctx, "webhook read", admin.ErrProcedure, func(ctx context.Context) (_ store.RawJSON, err error) {
+	_, err := a.deps.Gate.Slots.Read(ctx, "webhook read", entry.ErrProcedure, func(ctx context.Context) (_ store.RawJSON, err error) {
 		stored, err = a.deps.Store.WebhookDefinition(ctx, key)
 		return nil, err
 	})

@@ -1,13 +1,11 @@
 package listener
 
 import (
-	"context"
 	"crypto/tls"
-	"fmt"
 	"math"
 	"net/http"
 
-	"go.opentelemetry.io/otel/metric"
+	"github.com/queenmq/queen/services/internal/meters"
 )
 
 const (
@@ -46,15 +44,8 @@ func (s *Server) UseTLS(cfg TLSConfig) error {
 	if err != nil {
 		return err
 	}
-	_, err = s.cfg.Meter.Int64ObservableGauge("queen.tls.certificate_expiry_timestamp", metric.WithUnit("s"),
-		metric.WithDescription("Unix time at which the certificate of the client listener expires."),
-		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
-			o.Observe(files.certificate.Load().Leaf.NotAfter.Unix())
-			return nil
-		}))
-	if err != nil {
-		return fmt.Errorf("create TLS metrics: %w", err)
-	}
+	meters.Gauge(s.cfg.Meter, "queen.tls.certificate_expiry_timestamp", "s", "Unix time at which the certificate of the client listener expires.",
+		func() int64 { return files.certificate.Load().Leaf.NotAfter.Unix() })
 	s.tls = &serverTLS{files: files, http2: &http.HTTP2Config{
 		MaxConcurrentStreams:      cfg.MaxParked + spareStreams,
 		MaxReceiveBufferPerStream: streamWindow,

@@ -2,7 +2,6 @@ package sqsapi
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"net/http"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/core"
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/features/sqs"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
@@ -81,18 +81,32 @@ type API struct {
 	outage    rate.Sometimes
 }
 
-// New builds an API. It fails only if a metric instrument cannot be created.
-func New(cfg Config, deps Deps) (a *API, err error) {
-	a = &API{
+// New builds an API.
+func New(cfg Config, deps Deps) *API {
+	a := &API{
 		Deps: deps, origin: strings.TrimSuffix(cfg.Origin, "/"), anonymous: &entry.Caller{Roles: entry.Admin, Tenant: store.DefaultTenant()},
-		outage: rate.Sometimes{First: 1, Interval: outageLogInterval},
+		outage: rate.Sometimes{First: 1, Interval: outageLogInterval}, metrics: newMetrics(deps.Meter),
 	}
 	a.Server = listener.New(listener.Config{
 		Addr: cfg.Addr, PortVariable: "QUEEN_SQS_PORT", Handler: a, TakesFastPath: func(*http.Request) bool { return cfg.FastPath },
 		Log: deps.Log, Meter: deps.Meter,
 	})
-	if a.metrics, err = newMetrics(deps.Meter); err != nil {
-		return nil, fmt.Errorf("create SQS request metrics: %w", err)
+	return a
+}
+
+// Build returns the API of a broker, whose listener shares the TLS settings of main.
+func Build(c *core.Core, engine *sqs.Service, main *listener.Server) (_ *API, err error) {
+	cfg := c.Config
+	deps := Deps{Engine: engine, Gate: c.Gate, Log: c.Logger, Meter: c.Meter("sqsapi"), Propagator: c.Telemetry.Propagator}
+	if c.Telemetry.Tracing {
+		deps.Tracer = c.Telemetry.Tracers.Tracer(traceScope)
 	}
+	if cfg.SQS.KeysFile != "" {
+		if deps.Keys, err = LoadKeys(cfg.SQS.KeysFile, cfg.Security.Tenancy(), c.Logger); err != nil {
+			return nil, err
+		}
+	}
+	a := New(Config{Addr: cfg.SQSAddr(), Origin: cfg.SQS.URL, FastPath: cfg.Server.FastPath}, deps)
+	a.Server.ShareTLS(main)
 	return a, nil
 }

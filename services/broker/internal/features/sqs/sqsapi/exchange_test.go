@@ -117,7 +117,7 @@ func TestARequestContinuesTheTraceOfItsClient(t *testing.T) {
 	spans := telemetrytest.New(t)
 	ctx, client := spans.Request("client")
 	f := setup(t, func(_ *Config, deps *Deps) {
-		deps.Tracer, deps.Propagator = client.TracerProvider().Tracer(TraceScope), propagation.TraceContext{}
+		deps.Tracer, deps.Propagator = client.TracerProvider().Tracer(traceScope), propagation.TraceContext{}
 	})
 	var inEngine trace.SpanContext
 	f.engine.during = func(ctx context.Context, _ *entry.Call) error {

@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	label "go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/propagation"
@@ -19,10 +18,11 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/features/sqs"
+	"github.com/queenmq/queen/services/internal/meters"
 )
 
-// TraceScope names the tracer for Deps.
-const TraceScope = "github.com/queenmq/queen/services/broker/internal/sqsapi"
+// traceScope names the tracer. Spans show it, so it stays as it was released.
+const traceScope = "github.com/queenmq/queen/services/broker/internal/sqsapi"
 
 const (
 	// unknownAction stands for any name that is not in the table, so that clients cannot create label values.
@@ -38,9 +38,9 @@ const (
 )
 
 type metrics struct {
-	requests metric.Int64Counter
-	duration metric.Float64Histogram
-	labels   sync.Map // outcome to *labels, because building them costs more than recording
+	requests meters.Counter
+	duration meters.Histogram[float64]
+	series   sync.Map // outcome to *metrics with its labels, because building them costs more than recording
 }
 
 type outcome struct {
@@ -48,36 +48,28 @@ type outcome struct {
 	code   sqs.Code
 }
 
-type labels struct {
-	requests []metric.AddOption
-	duration []metric.RecordOption
+func newMetrics(meter metric.Meter) *metrics {
+	return &metrics{
+		requests: meters.NewCounter(meter, "queen.sqs.requests", "", "Requests to the SQS API, by action and by ok or the type of their error."),
+		duration: meters.NewSeconds(meter, "queen.sqs.request.duration", "Duration of requests to the SQS API, long polls included.",
+			.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30),
+	}
 }
 
-func newMetrics(meter metric.Meter) (*metrics, error) {
-	requests, counterErr := meter.Int64Counter("queen.sqs.requests",
-		metric.WithDescription("Requests to the SQS API, by action and by ok or the type of their error."))
-	duration, histogramErr := meter.Float64Histogram("queen.sqs.request.duration", metric.WithUnit("s"),
-		metric.WithDescription("Duration of requests to the SQS API, long polls included."),
-		metric.WithExplicitBucketBoundaries(.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30))
-	return &metrics{requests: requests, duration: duration}, errors.Join(counterErr, histogramErr)
-}
-
-func (m *metrics) labelsOf(o outcome) *labels {
-	known, ok := m.labels.Load(o)
+func (m *metrics) of(o outcome) *metrics {
+	known, ok := m.series.Load(o)
 	if !ok {
-		action := label.String(keyAction, o.action)
-		known, _ = m.labels.LoadOrStore(o, &labels{
-			requests: []metric.AddOption{metric.WithAttributes(action, label.String(keyCode, string(o.code)))},
-			duration: []metric.RecordOption{metric.WithAttributes(action)},
+		known, _ = m.series.LoadOrStore(o, &metrics{
+			requests: m.requests.With(keyAction, o.action, keyCode, string(o.code)), duration: m.duration.With(keyAction, o.action),
 		})
 	}
-	return known.(*labels)
+	return known.(*metrics)
 }
 
 func (x *exchange) record(status int, code sqs.Code, took time.Duration) {
-	labels := x.metrics.labelsOf(outcome{x.name, code})
-	x.metrics.requests.Add(x.ctx, 1, labels.requests...)
-	x.metrics.duration.Record(x.ctx, took.Seconds(), labels.duration...)
+	series := x.metrics.of(outcome{x.name, code})
+	series.requests.Add(x.ctx, 1)
+	series.duration.Record(x.ctx, took.Seconds())
 	if x.Log.Enabled(x.ctx, slog.LevelDebug) {
 		x.Log.LogAttrs(x.ctx, slog.LevelDebug, "request",
 			append(x.describe(status), slog.String(keyCode, string(code)), slog.Duration(logging.KeyElapsed, took))...)

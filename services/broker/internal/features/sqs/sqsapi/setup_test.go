@@ -34,15 +34,13 @@ func setup(t testing.TB, adjust ...func(*Config, *Deps)) *fixture {
 	log, logged := logtest.NewRecorder()
 	f := &fixture{t: t, engine: &fakeEngine{}, responses: limits.NewBudget(64 << 20), logged: logged}
 	cfg, deps := Config{Addr: "127.0.0.1:0"}, Deps{Engine: f.engine, Log: log, Meter: noop.Meter{}, Gate: &entry.Gate{
-		Memory:    limits.NewMemory(limits.MemoryConfig{MaxBodyBytes: 64 << 20, MaxInflightBytes: 256 << 20}, f.responses),
+		Memory:    limits.NewMemory(limits.MemoryConfig{MaxBodyBytes: 64 << 20, MaxInflightBytes: 256 << 20, MaxWaiting: 4096}, f.responses),
 		Connected: func() bool { return true }, Audit: log,
 	}}
 	for _, change := range adjust {
 		change(&cfg, &deps)
 	}
-	var err error
-	f.API, err = New(cfg, deps)
-	require.NoError(t, err)
+	f.API = New(cfg, deps)
 	return f
 }
 

@@ -1,0 +1,181 @@
+package core
+
+import (
+	"context"
+	"errors"
+	"math"
+
+	"github.com/google/uuid"
+	"go.opentelemetry.io/otel/attribute"
+	semconv "go.opentelemetry.io/otel/semconv/v1.37.0"
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/broker/internal/deliver"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+)
+
+// Pusher stores messages. It must not read the items' payloads after it returns, because the next
+// request reuses their buffer.
+type Pusher interface {
+	Push(ctx context.Context, tenant uuid.UUID, producerSub string, items []wire.PushItem) ([]wire.PushResult, error)
+}
+
+// Acker acknowledges delivered messages and looks after their leases.
+type Acker interface {
+	Ack(ctx context.Context, tenant uuid.UUID, req wire.AckRequest) ([]wire.AckResult, error)
+	Extend(ctx context.Context, tenant uuid.UUID, leaseID string, seconds int) (wire.ExtendResult, error)
+	LeaseStates(ctx context.Context, tenant uuid.UUID, leases []store.CursorLease) ([]string, error)
+	Isolate(ctx context.Context, tenant uuid.UUID, lease store.CursorLease) (string, error)
+}
+
+// Popper returns either the result of a pop or a handle to the waiting pop.
+type Popper interface {
+	Begin(ctx context.Context, req deliver.Request) (*deliver.Result, *deliver.Parked, error)
+}
+
+// Messages is what front ends call to push, pop, fetch and acknowledge. Each method applies the entry rules
+// to its Call and passes the request on. It is safe for concurrent use.
+type Messages struct {
+	Pushes      Pusher
+	Pops        Popper
+	Fetches     *deliver.Fetcher
+	Acks        Acker
+	PopDefaults wire.PopDefaults
+}
+
+// Push stores messages and returns a result for each, also along with produce.ErrHeld and
+// produce.ErrUnavailable.
+func (s *Messages) Push(ctx context.Context, call *entry.Call, items []wire.PushItem) ([]wire.PushResult, error) {
+	if err := call.AdmitPush(ctx, items); err != nil {
+		return nil, err
+	}
+	describePush(ctx, items)
+	return s.Pushes.Push(ctx, call.Tenant, call.Subject, items)
+}
+
+// Pop leases messages of the caller's tenant. The caller releases the result.
+func (s *Messages) Pop(ctx context.Context, call *entry.Call, req deliver.Request) (*deliver.Result, error) {
+	result, parked, err := s.BeginPop(ctx, call, req)
+	if parked != nil {
+		return parked.Wait(ctx)
+	}
+	return result, err
+}
+
+// ErrNoLabels rejects a pop that names neither a queue, nor a namespace, nor a task.
+var ErrNoLabels = entry.Invalid("namespace or task is required")
+
+// BeginPop is like Pop, but returns a handle if the pop has to wait, so that it needs no goroutine.
+func (s *Messages) BeginPop(ctx context.Context, call *entry.Call, req deliver.Request) (*deliver.Result, *deliver.Parked, error) {
+	if err := call.AdmitPop(ctx, req.Queue, req.Partition, &req.Query, s.PopDefaults); err != nil {
+		return nil, nil, err
+	}
+	if req.Route == deliver.Discover && req.Query.Namespace == "" && req.Query.Task == "" {
+		return nil, nil, ErrNoLabels
+	}
+	req.Tenant = call.Tenant
+	describePop(ctx, &req)
+	return s.Pops.Begin(ctx, req)
+}
+
+// Fetch reads partitions from an offset. The encoder may be nil. The caller releases the result.
+func (s *Messages) Fetch(ctx context.Context, call *entry.Call, req wire.Fetch, encoder deliver.FetchEncoder) (*deliver.FetchResult, error) {
+	if err := call.AdmitFetch(&req); err != nil {
+		return nil, err
+	}
+	result, err := s.Fetches.Fetch(ctx, call.Tenant, req, encoder)
+	return result, dbcall.Failed("fetch", err)
+}
+
+// Ack acknowledges messages and returns a result for each, also along with settle.ErrUnavailable.
+func (s *Messages) Ack(ctx context.Context, call *entry.Call, req wire.AckRequest) ([]wire.AckResult, error) {
+	if err := call.AdmitAcks(ctx, req); err != nil {
+		return nil, err
+	}
+	describeAck(ctx, &req)
+	return s.Acks.Ack(ctx, call.Tenant, req)
+}
+
+// Extend renews a lease for at least one second. An invalid id is treated as an unknown lease.
+func (s *Messages) Extend(ctx context.Context, call *entry.Call, lease string, seconds int) (wire.ExtendResult, error) {
+	if err := call.Enter(entry.Extend); err != nil || wire.CheckName(wire.KindLease, lease) != nil {
+		return wire.ExtendResult{LeaseID: lease}, err
+	}
+	result, err := s.Acks.Extend(ctx, call.Tenant, lease, min(max(seconds, 1), math.MaxInt32))
+	return result, dbcall.Failed("renew", err)
+}
+
+// CheckLeases returns the state of each lease: held, paused or ended.
+func (s *Messages) CheckLeases(ctx context.Context, call *entry.Call, leases []store.CursorLease) ([]string, error) {
+	if err := call.Enter(entry.CheckLeases); err != nil {
+		return nil, err
+	}
+	states, err := s.Acks.LeaseStates(ctx, call.Tenant, leases)
+	return states, dbcall.Failed("check leases", err)
+}
+
+// Isolate records that a consumer handles nothing but the message of a lease, and returns the lease's state.
+func (s *Messages) Isolate(ctx context.Context, call *entry.Call, lease store.CursorLease) (string, error) {
+	if err := call.Enter(entry.Isolate); err != nil {
+		return "", err
+	}
+	state, err := s.Acks.Isolate(ctx, call.Tenant, lease)
+	if errors.Is(err, store.ErrSeveralMessages) {
+		return "", entry.Invalid("%v; only a single message, such as a suspect, can be isolated", err)
+	}
+	return state, dbcall.Failed("isolate", err)
+}
+
+// describePush adds the number of messages to the request's span, and the queue and partition if
+// all items share them.
+func describePush(ctx context.Context, items []wire.PushItem) {
+	span := trace.SpanFromContext(ctx)
+	if !span.IsRecording() || len(items) == 0 {
+		return
+	}
+	span.SetAttributes(semconv.MessagingOperationTypeSend, semconv.MessagingBatchMessageCount(len(items)))
+	queue, samePartition := true, true
+	for i := range items {
+		queue = queue && items[i].Queue == items[0].Queue
+		samePartition = samePartition && queue && items[i].Partition == items[0].Partition
+	}
+	if queue {
+		span.SetAttributes(semconv.MessagingDestinationName(items[0].Queue))
+	}
+	if samePartition {
+		span.SetAttributes(partition(items[0].Partition))
+	}
+}
+
+// partition returns the span attribute for a partition name.
+func partition(name string) attribute.KeyValue {
+	return semconv.MessagingDestinationPartitionID(name)
+}
+
+// describePop adds the group, queue and partition of a pop to the request's span.
+func describePop(ctx context.Context, req *deliver.Request) {
+	span := trace.SpanFromContext(ctx)
+	if !span.IsRecording() {
+		return
+	}
+	span.SetAttributes(semconv.MessagingOperationTypeReceive, semconv.MessagingConsumerGroupName(req.Query.Group))
+	if req.Queue != "" {
+		span.SetAttributes(semconv.MessagingDestinationName(req.Queue))
+	}
+	if req.Partition != "" {
+		span.SetAttributes(partition(req.Partition))
+	}
+}
+
+// describeAck adds the number of acks and their group to the request's span.
+func describeAck(ctx context.Context, req *wire.AckRequest) {
+	span := trace.SpanFromContext(ctx)
+	if !span.IsRecording() || len(req.Items) == 0 {
+		return
+	}
+	span.SetAttributes(semconv.MessagingOperationTypeSettle, semconv.MessagingBatchMessageCount(len(req.Items)),
+		semconv.MessagingConsumerGroupName(req.Items[0].Group))
+}

@@ -1,0 +1,73 @@
+package entry
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/queenmq/queen/pkg/pgdb"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/broker/internal/limits"
+)
+
+const (
+	// ManagementSlots is how many management calls may use the database concurrently. Some of them occupy a
+	// database core for a second, and dashboards must not delay messages.
+	ManagementSlots = 4
+	// ReadTimeout limits a read-only call, including its wait for a slot.
+	ReadTimeout = 15 * time.Second
+)
+
+// Slots limits how many management calls use the database at once. It is safe for concurrent use.
+type Slots struct {
+	free  *semaphore.Weighted
+	admit func(ctx context.Context) (release func(), err error)
+}
+
+// NewSlots returns Slots whose calls also wait for admit, which gives them a lower priority than messages.
+func NewSlots(admit func(ctx context.Context) (release func(), err error)) *Slots {
+	return &Slots{free: semaphore.NewWeighted(ManagementSlots), admit: admit}
+}
+
+// Procedure is a database call that returns JSON.
+type Procedure func(ctx context.Context) (store.RawJSON, error)
+
+// Run calls a procedure once a slot is free. verb names the call in errors, and meaning is the reason
+// of the *ResultError if its result reports an error.
+func (s *Slots) Run(ctx context.Context, verb string, meaning error, procedure Procedure) (store.RawJSON, error) {
+	doc, err := InSlot(ctx, s, verb, procedure)
+	if err != nil {
+		return nil, err
+	}
+	return Checked(doc, meaning)
+}
+
+// Read is like Run, within ReadTimeout.
+func (s *Slots) Read(ctx context.Context, verb string, meaning error, procedure Procedure) (store.RawJSON, error) {
+	ctx, cancel := context.WithTimeout(ctx, ReadTimeout)
+	defer cancel()
+	return s.Run(ctx, verb, meaning, procedure)
+}
+
+// InSlot runs a database call once a slot is free. The clients of management calls do not expect
+// limits.ErrOverloaded, so a call that gets no slot fails as if the connection pool were exhausted.
+func InSlot[T any](ctx context.Context, s *Slots, verb string, call func(context.Context) (T, error)) (result T, err error) {
+	if err := s.free.Acquire(ctx, 1); err != nil {
+		return result, fmt.Errorf("%w: %w", pgdb.ErrExhausted, err)
+	}
+	defer s.free.Release(1)
+	release, err := s.admit(ctx)
+	switch {
+	case errors.Is(err, limits.ErrOverloaded):
+		return result, fmt.Errorf("%w: %s", pgdb.ErrExhausted, err.Error())
+	case err != nil:
+		return result, err
+	}
+	defer release()
+	result, err = call(ctx)
+	return result, dbcall.Failed(verb, err)
+}

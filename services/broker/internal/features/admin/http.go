@@ -1,0 +1,135 @@
+package admin
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/core"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/features/spool"
+	"github.com/queenmq/queen/services/broker/internal/httpapi"
+	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/broker/internal/settle"
+)
+
+// Build returns the Service and adds its routes. sp is nil without a spool.
+func Build(c *core.Core, api *httpapi.API, sp *spool.Spool) *Service {
+	holds, groups := &Holds{c}, NewGroupList(c.Store)
+	c.OnReset(groups.Reset)
+	s := New(Deps{
+		Queues: c.Store, Groups: c.Store, DeadLetters: c.Store, Holds: holds, Modes: c.Modes, Switches: c.Quotas,
+		Mover: settle.NewReplayer(c.Config.Engine.PushDeadline, settle.ReplayDeps{
+			Store: c.Store, Packer: c.Packer, Settings: c.Settings, IDs: c.IDs, Announcer: c.Announcer, Counters: c.Counters,
+		}),
+		Announcer: c.Announcer, GroupListener: c.Announcer, Slots: c.Gate.Slots, FlushPolls: c.Pops.Consumers.Flush, Logger: c.Logger,
+	})
+	(&Routes{
+		API: api, Admin: s, Store: c.Store, DeadLetters: c.Store, GroupList: groups, Holds: holds, Modes: c.Modes, Switches: c.Quotas,
+		Spool: sp, Health: c.DB.Health, Notify: c.Announcer.Wake, MeshStats: c.Mesh.Stats,
+	}).Register()
+	return s
+}
+
+// Routes serves the routes that administer queues, groups, dead letters and modes.
+type Routes struct {
+	*httpapi.API
+	Admin       *Service
+	Store       *store.Store
+	DeadLetters DeadLetterLists
+	GroupList   *GroupList
+	Holds       *Holds
+	Modes       ModeReader
+	Switches    *limits.Quotas
+	Spool       *spool.Spool // nil without one
+	// Health makes a round trip to the database.
+	Health func(ctx context.Context) error
+	// Notify is called when another process reports that it wrote messages. The partition is empty
+	// if it is unknown.
+	Notify    func(tenant uuid.UUID, queue, partition string)
+	MeshStats func() any // ready for JSON encoding
+}
+
+// Register adds the routes.
+func (a *Routes) Register() {
+	a.addGroupRoutes()
+	a.addCursorRoutes()
+	a.addDeadLetterRoutes()
+	a.addModeRoutes()
+	a.addInternalRoutes()
+	a.Handle(http.MethodPost, "/api/v1/configure", entry.Configure, a.configure)
+	a.Add(http.MethodDelete, "/api/v1/resources/queues/:queue", entry.Delete, httpapi.RejectingQuery(httpapi.RejectingBody(a.deleteQueue)))
+	a.Add(http.MethodPost, "/api/v1/resources/queues/:queue/purge", entry.Purge, httpapi.RejectingQuery(a.purgeQueue))
+}
+
+// configure handles POST /api/v1/configure.
+func (a *Routes) configure(c *httpapi.Exchange) error {
+	req, err := httpapi.Parse(c, wire.ReadConfigure)
+	if err != nil {
+		return err
+	}
+	doc, warnings, err := a.Admin.Configure(c.Ctx(), c.Call, req)
+	if len(warnings) > 0 {
+		doc = httpapi.Extended(doc, map[string]any{"warnings": warnings})
+	}
+	return c.Result(doc, err)
+}
+
+// deleteQueue handles DELETE /api/v1/resources/queues/:queue.
+func (a *Routes) deleteQueue(c *httpapi.Exchange) error {
+	queue, err := httpapi.PathName(c, "queue", wire.KindQueue)
+	if err != nil {
+		return err
+	}
+	return c.Result(a.Admin.DeleteQueue(c.Ctx(), c.Call, queue))
+}
+
+// purgeQueue handles POST /api/v1/resources/queues/:queue/purge.
+func (a *Routes) purgeQueue(c *httpapi.Exchange) error {
+	queue, err := httpapi.PathName(c, "queue", wire.KindQueue)
+	if err != nil {
+		return err
+	}
+	req, err := httpapi.ParseStrict(c, wire.ReadPurge)
+	if err != nil {
+		return err
+	}
+	deleted, err := a.Admin.Purge(c.Ctx(), c.Call, queue, req)
+	if err != nil {
+		return err
+	}
+	return c.RespondValue(http.StatusOK, struct {
+		Success   bool    `json:"success"`
+		Queue     string  `json:"queue"`
+		Partition *string `json:"partition"`
+		DryRun    bool    `json:"dryRun"`
+		Deleted   Purged  `json:"deleted"`
+	}{true, queue, orNull(req.Partition), req.DryRun, deleted})
+}
+
+func (a *Routes) addInternalRoutes() {
+	a.Handle(http.MethodPost, "/internal/api/notify", entry.Notify, a.notify)
+	a.Read("/internal/api/shared-state/stats", entry.Operate, a.meshStats)
+	a.Read("/internal/api/inter-instance/stats", entry.Operate, a.meshStats)
+}
+
+// notify handles POST /internal/api/notify, by which another process reports that it wrote
+// messages.
+func (a *Routes) notify(c *httpapi.Exchange) error {
+	n, err := httpapi.Parse(c, wire.ReadNotify)
+	if err != nil {
+		return err
+	}
+	a.Notify(c.Call.Tenant, n.Queue, n.Partition)
+	return c.RespondValue(http.StatusOK, struct {
+		Status string `json:"status"`
+	}{"ok"})
+}
+
+// meshStats handles GET /internal/api/shared-state/stats and its alias.
+func (a *Routes) meshStats(c *httpapi.Exchange) error {
+	return c.RespondValue(http.StatusOK, a.MeshStats())
+}

@@ -1,0 +1,218 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/httpapi"
+)
+
+// ModeReader reads the maintenance modes, with which an operator pauses pushes or pops.
+type ModeReader interface {
+	PushMaintenance() bool
+	PopMaintenance() bool
+	// Read loads the stored modes and applies them to this broker.
+	Read(ctx context.Context) error
+}
+
+func (a *Routes) addModeRoutes() {
+	a.Read("/api/v1/system/maintenance", entry.Operate, a.getMaintenance)
+	a.Handle(http.MethodPost, "/api/v1/system/maintenance", entry.Operate, a.setMaintenance)
+	a.Read("/api/v1/system/maintenance/pop", entry.Operate, a.getPopMaintenance)
+	a.Handle(http.MethodPost, "/api/v1/system/maintenance/pop", entry.Operate, a.setPopMaintenance)
+	a.Read("/api/v1/system/kv-timers", entry.Operate, a.getSwitches)
+	a.Handle(http.MethodPost, "/api/v1/system/kv-timers", entry.Operate, a.setSwitches)
+	a.Read("/api/v1/system/shared-state", entry.Operate, a.sharedState)
+	a.Read("/api/v1/status/buffers", entry.ReadBroker, a.buffers)
+}
+
+// Existing tools match these messages.
+const (
+	pushHeld    = "Maintenance mode ENABLED. All PUSHes routing to file buffer."
+	pushResumed = "Maintenance mode DISABLED. Background processor will drain buffer to DB."
+	popHeld     = "Pop maintenance mode ENABLED. All POP operations will return empty arrays."
+	popResumed  = "Pop maintenance mode DISABLED. Normal operation."
+	popIsOn     = "Pop maintenance mode is ON. All POP operations return empty arrays."
+	popIsOff    = "Pop maintenance mode is OFF. Normal operation."
+)
+
+// failedFiles describes the spool files that wait to be drained, despite its name.
+type failedFiles struct {
+	Count         int     `json:"count"`
+	TotalBytes    int64   `json:"totalBytes"`
+	TotalMB       float64 `json:"totalMB"`
+	FailoverCount int     `json:"failoverCount"`
+	QoS0Count     int     `json:"qos0Count"`
+}
+
+type bufferStats struct {
+	PendingCount int64       `json:"pendingCount"`
+	FailedCount  int64       `json:"failedCount"`
+	DBHealthy    bool        `json:"dbHealthy"`
+	FailedFiles  failedFiles `json:"failedFiles"`
+}
+
+type maintenanceBody struct {
+	Push     bool        `json:"maintenanceMode"`
+	Pop      bool        `json:"popMaintenanceMode"`
+	Buffered int64       `json:"bufferedMessages"`
+	Healthy  bool        `json:"bufferHealthy"`
+	Stats    bufferStats `json:"bufferStats"`
+}
+
+// getMaintenance handles GET /api/v1/system/maintenance. It never fails: without the database it
+// reports this broker's local state.
+func (a *Routes) getMaintenance(c *httpapi.Exchange) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Ctx()), ModeTimeout)
+	defer cancel()
+	healthy := a.Modes.Read(ctx) == nil && !a.Spool.Away()
+	s := a.Spool.Stats()
+	return c.RespondValue(http.StatusOK, maintenanceBody{
+		Push: a.Modes.PushMaintenance(), Pop: a.Modes.PopMaintenance(), Buffered: s.Pending, Healthy: healthy,
+		Stats: bufferStats{PendingCount: s.Pending, FailedCount: s.Unwritten, DBHealthy: healthy, FailedFiles: failedFiles{
+			Count: s.Files, FailoverCount: s.Files, TotalBytes: s.Bytes, TotalMB: float64(s.Bytes) / (1 << 20),
+		}},
+	})
+}
+
+// setMaintenance handles POST /api/v1/system/maintenance.
+func (a *Routes) setMaintenance(c *httpapi.Exchange) error {
+	return a.setMode(c, a.Admin.SetPushMaintenance, func(on, mirrored bool) any {
+		return struct {
+			Push     bool   `json:"maintenanceMode"`
+			Buffered int64  `json:"bufferedMessages"`
+			Healthy  bool   `json:"bufferHealthy"`
+			Message  string `json:"message"`
+		}{Push: on, Buffered: a.Spool.Stats().Pending, Healthy: mirrored, Message: either(on, pushHeld, pushResumed)}
+	})
+}
+
+type popMaintenanceBody struct {
+	On      bool   `json:"popMaintenanceMode"`
+	Message string `json:"message"`
+}
+
+// getPopMaintenance handles GET /api/v1/system/maintenance/pop.
+func (a *Routes) getPopMaintenance(c *httpapi.Exchange) error {
+	on := a.Modes.PopMaintenance()
+	return c.RespondValue(http.StatusOK, popMaintenanceBody{on, either(on, popIsOn, popIsOff)})
+}
+
+// setPopMaintenance handles POST /api/v1/system/maintenance/pop.
+func (a *Routes) setPopMaintenance(c *httpapi.Exchange) error {
+	return a.setMode(c, a.Admin.SetPopMaintenance, func(on, _ bool) any {
+		return popMaintenanceBody{on, either(on, popHeld, popResumed)}
+	})
+}
+
+// setMode changes a mode and responds with its new state.
+func (a *Routes) setMode(c *httpapi.Exchange, set func(context.Context, *entry.Call, bool) error, response func(on, mirrored bool) any) error {
+	on, err := httpapi.Parse(c, wire.ReadEnabled)
+	if err != nil {
+		return err
+	}
+	switch err := set(c.Ctx(), c.Call, on); {
+	case err == nil:
+		return c.RespondValue(http.StatusOK, response(on, true))
+	case !errors.Is(err, entry.ErrNotStored):
+		return err
+	}
+	doc, err := json.Marshal(response(on, false))
+	if err != nil {
+		return err
+	}
+	return c.Respond(c.FailedStatus(entry.ErrNotStored), httpapi.Extended(doc, struct {
+		Error  string `json:"error"`
+		Detail string `json:"detail"`
+	}{"mode_not_stored", "the change could not be stored in the database: it holds on this broker only, and other brokers do not see it"}))
+}
+
+func either(on bool, yes, no string) string {
+	if on {
+		return yes
+	}
+	return no
+}
+
+// maintenance returns this broker's current modes.
+func (a *Routes) maintenance() wire.Maintenance {
+	return wire.Maintenance{Push: a.Modes.PushMaintenance(), Pop: a.Modes.PopMaintenance()}
+}
+
+// sharedState handles GET /api/v1/system/shared-state. The response is constant except for the
+// modes, because brokers share nothing but the database.
+func (a *Routes) sharedState(c *httpapi.Exchange) error {
+	return c.RespondValue(http.StatusOK, wire.SharedState{Reason: wire.ReasonSingleNode, Maintenance: a.maintenance()})
+}
+
+// buffers handles GET /api/v1/status/buffers.
+func (a *Routes) buffers(c *httpapi.Exchange) error {
+	ctx, cancel := context.WithTimeout(c.Ctx(), ModeTimeout)
+	defer cancel()
+	healthy := !a.Spool.Away() && a.Health(ctx) == nil
+	s := a.Spool.Stats()
+	return c.RespondValue(http.StatusOK, struct {
+		Pending   int64 `json:"pending"`
+		Suspended int64 `json:"suspended,omitempty"`
+		Failed    int64 `json:"failed"`
+		DBHealthy bool  `json:"dbHealthy"`
+		Worker    int   `json:"worker"`
+	}{Pending: s.Pending, Suspended: s.Suspended, Failed: s.Unwritten, DBHealthy: healthy})
+}
+
+// switchesBody reports the switches and a summary of the quotas. Mirrored is set only in the
+// response to a change.
+type switchesBody struct {
+	KV             bool  `json:"kvEnabled"`
+	TimersSchedule bool  `json:"timersScheduleEnabled"`
+	TimersFire     bool  `json:"timersFireEnabled"`
+	QuotaTenants   int   `json:"quotaTenants"`
+	QuotaAgeMs     int64 `json:"quotaAgeMs"`
+	QuotaHot       int   `json:"quotaHot"`
+	Mirrored       *bool `json:"mirrored,omitempty"`
+	// Error and Detail are set when a change could not be stored.
+	Error  string `json:"error,omitempty"`
+	Detail string `json:"detail,omitempty"`
+}
+
+func (a *Routes) switchesBody(s store.KVSwitches) switchesBody {
+	q := a.Switches.Summary()
+	return switchesBody{
+		KV: s.KV, TimersSchedule: s.TimersSchedule, TimersFire: s.TimersFire,
+		QuotaTenants: q.Tenants, QuotaAgeMs: q.Age.Milliseconds(), QuotaHot: q.Hot,
+	}
+}
+
+// getSwitches handles GET /api/v1/system/kv-timers.
+func (a *Routes) getSwitches(c *httpapi.Exchange) error {
+	httpapi.WarnOfCondition(c)
+	return c.RespondValue(http.StatusOK, a.switchesBody(a.Switches.RefreshSwitches(c.Ctx())))
+}
+
+// setSwitches handles POST /api/v1/system/kv-timers.
+func (a *Routes) setSwitches(c *httpapi.Exchange) error {
+	if problem := httpapi.UnsupportedCondition(c); problem != "" {
+		return entry.Invalid("%s", problem)
+	}
+	change, err := httpapi.Parse(c, wire.ReadSwitchChange)
+	if err != nil {
+		return err
+	}
+	err = a.Admin.SetSwitches(c.Ctx(), c.Call, store.KVSwitchChange(change))
+	if err != nil && !errors.Is(err, entry.ErrNotStored) {
+		return err
+	}
+	resp := a.switchesBody(a.Switches.Switches())
+	resp.Mirrored = new(err == nil)
+	if err != nil {
+		resp.Error = "switches_not_stored"
+		resp.Detail = "the change could not be stored in the database: it holds on this broker only, and other brokers and the sweeper do not see it"
+		return c.RespondValue(c.FailedStatus(err), resp)
+	}
+	return c.RespondValue(http.StatusOK, resp)
+}

@@ -1,0 +1,117 @@
+package browse
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/httpapi"
+	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/broker/internal/queues"
+)
+
+// Traces is the part of the store that the trace routes use.
+type Traces interface {
+	RecordTrace(ctx context.Context, t store.Trace) (store.RawJSON, error)
+	MessageTraces(ctx context.Context, tenant, partition uuid.UUID, txn string, p store.PageArgs) (store.RawJSON, error)
+	TracesByName(ctx context.Context, tenant uuid.UUID, name string, p store.PageArgs) (store.RawJSON, error)
+	TraceNames(ctx context.Context, tenant uuid.UUID, p store.PageArgs) (store.RawJSON, error)
+}
+
+const (
+	// traceWorker is the worker that dashboards of the original system expect.
+	traceWorker = "seg-rust"
+
+	tracesLimitDefault     = 100
+	traceNamesLimitDefault = 50
+)
+
+// kindTraceName identifies a trace name in error messages.
+const kindTraceName = "traceName"
+
+func (a *Routes) addTraceRoutes() {
+	a.Handle(http.MethodPost, "/api/v1/traces", entry.WriteTrace, a.recordTrace)
+	paged := wire.NewNames("limit", "offset", "after")
+	a.ReadWith("/api/v1/traces/names", entry.Read, paged, a.traceNames)
+	a.ReadWith("/api/v1/traces/by-name/:traceName", entry.Read, paged, a.tracesByName).Size = limits.Bulky
+	a.ReadWith("/api/v1/traces/:partitionId/:transactionId", entry.Read, wire.NewNames("limit", "after"), a.messageTraces).Size = limits.Bulky
+}
+
+// recordTrace handles POST /api/v1/traces.
+func (a *Routes) recordTrace(c *httpapi.Exchange) error {
+	t, err := httpapi.Parse(c, wire.ReadTrace)
+	if err != nil {
+		return err
+	}
+	if _, err := queues.ParsePartitionID(t.PartitionID); err != nil {
+		return entry.Invalid("bad body: partitionId: the UUID that a popped message carries is needed")
+	}
+	doc, err := a.Gate.Slots.Run(c.Ctx(), "trace", entry.ErrNotFound, func(ctx context.Context) (store.RawJSON, error) {
+		return a.Traces.RecordTrace(ctx, store.Trace{
+			Tenant: c.Call.Tenant, PartitionID: t.PartitionID, TransactionID: t.TransactionID, ConsumerGroup: t.ConsumerGroup,
+			EventType: t.EventType, Data: t.Data, WorkerID: traceWorker, Names: t.Names,
+		})
+	})
+	if err != nil {
+		return err
+	}
+	return c.Respond(http.StatusCreated, doc)
+}
+
+// messageTraces handles GET /api/v1/traces/:partitionId/:transactionId.
+func (a *Routes) messageTraces(c *httpapi.Exchange, p *wire.Fields) error {
+	at, err := httpapi.PathAddress(c)
+	if err != nil {
+		return err
+	}
+	page := store.PageArgs{Limit: p.Limit("limit", httpapi.PageLimitMax, 1, httpapi.PageLimitMax), After: httpapi.PageToken(p, 0)}
+	if err := p.Err(); err != nil {
+		return err
+	}
+	if !at.Exists {
+		return c.Respond(http.StatusOK, []byte(`{"traces":[]}`))
+	}
+	return c.Procedure("trace lookup", func(ctx context.Context) (store.RawJSON, error) {
+		return a.Traces.MessageTraces(ctx, c.Call.Tenant, at.Partition, at.TransactionID, page)
+	})
+}
+
+// tracesByName handles GET /api/v1/traces/by-name/:traceName.
+func (a *Routes) tracesByName(c *httpapi.Exchange, p *wire.Fields) error {
+	traceName, err := httpapi.Unescape(c.Param("traceName"), kindTraceName)
+	if err != nil {
+		return err
+	}
+	if problem := entry.TextProblem(traceName); problem != "" {
+		return entry.Invalid("%s: %s", kindTraceName, problem)
+	}
+	page, err := tracePage(p, tracesLimitDefault)
+	if err != nil {
+		return err
+	}
+	return c.Procedure("trace lookup", func(ctx context.Context) (store.RawJSON, error) {
+		return a.Traces.TracesByName(ctx, c.Call.Tenant, traceName, page)
+	})
+}
+
+// traceNames handles GET /api/v1/traces/names.
+func (a *Routes) traceNames(c *httpapi.Exchange, p *wire.Fields) error {
+	page, err := tracePage(p, traceNamesLimitDefault)
+	if err != nil {
+		return err
+	}
+	return c.Procedure("trace lookup", func(ctx context.Context) (store.RawJSON, error) {
+		return a.Traces.TraceNames(ctx, c.Call.Tenant, page)
+	})
+}
+
+func tracePage(p *wire.Fields, limit int) (store.PageArgs, error) {
+	var page store.PageArgs
+	page.Limit, page.Offset = httpapi.PageBounds(p, limit)
+	page.After = httpapi.PageToken(p, page.Offset)
+	return page, p.Err()
+}

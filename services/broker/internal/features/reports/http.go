@@ -1,0 +1,221 @@
+package reports
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/pkg/buildinfo"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/config"
+	"github.com/queenmq/queen/services/broker/internal/core"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/features/spool"
+	"github.com/queenmq/queen/services/broker/internal/httpapi"
+	"github.com/queenmq/queen/services/broker/internal/limits"
+)
+
+// Build adds the routes, and returns what supplies the metrics of the installation. sp is nil without a spool.
+func Build(c *core.Core, api *httpapi.API, sp *spool.Spool) *Scrape {
+	(&Routes{
+		API: api, Store: c.Store, Queues: c.Store, Analytics: c.Store, Database: c.DB,
+		Prometheus: c.Telemetry.Handler(c.Logger), Version: buildinfo.Version(), Sink: c.Config.Sink,
+	}).Register()
+	return NewScrape(c.Config.Metrics.MaxQueues, ScrapeDeps{Store: c.Store, Waiting: c.Counters.Waiting, Away: sp.Away, Meter: c.Meter("scrape"), Log: c.Logger})
+}
+
+// Routes serves the routes that describe queues, statistics and the health of the broker.
+type Routes struct {
+	*httpapi.API
+	Store      *store.Store
+	Queues     Queues
+	Analytics  Analytics
+	Database   Database
+	Prometheus http.Handler
+	Version    string
+	Sink       config.Sink
+
+	began time.Time
+}
+
+// Queues is the part of the store that reads queues.
+type Queues interface {
+	ListQueues(ctx context.Context, tenant uuid.UUID, cached bool) (store.RawJSON, error)
+	GetQueue(ctx context.Context, tenant uuid.UUID, queue string) (store.RawJSON, error)
+}
+
+// Register adds the routes.
+func (a *Routes) Register() {
+	a.began = time.Now()
+	a.addAnalyticsRoutes()
+	a.addHealthRoutes()
+	a.ReadWith("/api/v1/resources/retention", entry.Read, wire.NewNames("name", "queue", "limit", "after"), a.retentionPage)
+	a.AddRead("/api/v1/resources/queues", entry.Read, a.queueList())
+	// A client that does not escape the slashes of a partition sends more segments.
+	a.Read("/api/v1/resources/queues/:queue/partitions/*", entry.Read, a.getPartition)
+	a.ReadWith("/api/v1/resources/queues/:queue", entry.Read, wire.NewNames(includePartitions), a.getQueue)
+	a.ReadWith("/api/v1/resources/queues/:queue/depth", entry.Read, wire.NewNames("group", wire.KindGroup, includePartitions), a.queueDepth)
+	a.Read("/api/v1/resources/overview", entry.Read, a.overview)
+	a.Read("/api/v1/resources/namespaces", entry.Read, a.namespaces)
+	a.Read("/api/v1/resources/tasks", entry.Read, a.tasks)
+	a.Handle(http.MethodPost, "/api/v1/partitions/changed", entry.Read, a.partitionsChanged).Size = limits.Bulky
+	a.Read("/api/v1/staging", entry.Read, a.stagingBacklog)
+}
+
+// includePartitions is the parameter that, when false, leaves the list of partitions out of a response.
+const includePartitions = "includePartitions"
+
+// queueList handles GET /api/v1/resources/queues. Released clients send limit, namespace and task and
+// get the whole list, so those apply only beside a parameter that asks for a page.
+func (a *Routes) queueList() httpapi.Handler {
+	whole := httpapi.WithQuery(wire.NewNames("stats", "sort", "name", "after").Ignoring("namespace", "task", "limit", "offset"), a.listQueues)
+	page := httpapi.WithQuery(wire.NewNames("sort", "name", "after", "namespace", "task", "limit"), a.queuePage)
+	return func(c *httpapi.Exchange) error {
+		if q := c.QueryParams(); q.Has("sort") || q.Has("name") || q.Has("after") {
+			return page(c)
+		}
+		return whole(c)
+	}
+}
+
+// listQueues responds with all queues.
+func (a *Routes) listQueues(c *httpapi.Exchange, p *wire.Fields) error {
+	cached := p.WordOr("stats", "live", "live", "cached") == "cached"
+	return c.Procedure("queue list", func(ctx context.Context) (store.RawJSON, error) {
+		return a.Queues.ListQueues(ctx, c.Call.Tenant, cached)
+	})
+}
+
+// getQueue handles GET /api/v1/resources/queues/:queue.
+func (a *Routes) getQueue(c *httpapi.Exchange, p *wire.Fields) error {
+	queue, err := httpapi.PathName(c, "queue", wire.KindQueue)
+	if err != nil {
+		return err
+	}
+	list := p.Bool(includePartitions, true)
+	if err := p.Err(); err != nil {
+		return err
+	}
+	return c.Lookup("queue lookup", func(ctx context.Context) (store.RawJSON, error) {
+		if !list {
+			return a.Analytics.QueueTotals(ctx, c.Call.Tenant, queue)
+		}
+		return a.Queues.GetQueue(ctx, c.Call.Tenant, queue)
+	})
+}
+
+// getPartition handles GET /api/v1/resources/queues/:queue/partitions/:partition.
+func (a *Routes) getPartition(c *httpapi.Exchange) error {
+	queue, err := httpapi.PathName(c, "queue", wire.KindQueue)
+	if err != nil {
+		return err
+	}
+	partition, err := httpapi.PathName(c, "*", wire.KindPartition)
+	if err != nil {
+		return err
+	}
+	return c.Lookup("partition lookup", func(ctx context.Context) (store.RawJSON, error) {
+		return a.Analytics.PartitionDetail(ctx, c.Call.Tenant, queue, partition)
+	})
+}
+
+// queueDepth handles GET /api/v1/resources/queues/:queue/depth.
+func (a *Routes) queueDepth(c *httpapi.Exchange, p *wire.Fields) error {
+	queue, err := httpapi.PathName(c, "queue", wire.KindQueue)
+	if err != nil {
+		return err
+	}
+	group, depth := p.Name("group", "group"), Analytics.QueueDepth
+	if other := p.Name(wire.KindGroup, wire.KindGroup); group == "" { // the name that all other routes use
+		group = other
+	} else if other != "" && other != group {
+		p.Reject(wire.KindGroup, "contradicts group; send only one of them")
+	}
+	if !p.Bool(includePartitions, true) {
+		depth = Analytics.QueueDepthTotals
+	}
+	if err := p.Err(); err != nil {
+		return err
+	}
+	return c.Lookup("queue depth", func(ctx context.Context) (store.RawJSON, error) {
+		doc, err := depth(a.Analytics, ctx, c.Call.Tenant, queue, group)
+		if doc == nil && err == nil {
+			return nil, entry.ErrNoQueue
+		}
+		return doc, err
+	})
+}
+
+// overview handles GET /api/v1/resources/overview.
+func (a *Routes) overview(c *httpapi.Exchange) error {
+	return c.Procedure("overview", func(ctx context.Context) (store.RawJSON, error) {
+		return a.Analytics.Overview(ctx, c.Call.Tenant)
+	})
+}
+
+// namespaces handles GET /api/v1/resources/namespaces.
+func (a *Routes) namespaces(c *httpapi.Exchange) error {
+	return c.Procedure("namespace list", func(ctx context.Context) (store.RawJSON, error) {
+		return a.Analytics.Namespaces(ctx, c.Call.Tenant)
+	})
+}
+
+// tasks handles GET /api/v1/resources/tasks.
+func (a *Routes) tasks(c *httpapi.Exchange) error {
+	return c.Procedure("task list", func(ctx context.Context) (store.RawJSON, error) {
+		return a.Analytics.Tasks(ctx, c.Call.Tenant)
+	})
+}
+
+// partitionsChanged handles POST /api/v1/partitions/changed.
+func (a *Routes) partitionsChanged(c *httpapi.Exchange) error {
+	requested, err := httpapi.Parse(c, wire.ReadChanged)
+	if err != nil {
+		return err
+	}
+	entries := make([]store.ChangedEntry, len(requested))
+	for i, e := range requested {
+		entries[i] = store.ChangedEntry(e)
+	}
+	return c.Repeating(func() error {
+		return c.Procedure("partition list", func(ctx context.Context) (store.RawJSON, error) {
+			return a.Analytics.PartitionsChanged(ctx, c.Call.Tenant, entries, a.Sink.SafeFloor)
+		})
+	})
+}
+
+// stagingBacklog handles GET /api/v1/staging.
+func (a *Routes) stagingBacklog(c *httpapi.Exchange) error {
+	return c.Procedure("staging backlog", func(ctx context.Context) (store.RawJSON, error) {
+		return a.Store.StagingBacklog(ctx, c.Call.Tenant)
+	})
+}
+
+// queuePage handles GET /api/v1/resources/queues with sort, name or after.
+func (a *Routes) queuePage(c *httpapi.Exchange, p *wire.Fields) error {
+	f := store.QueueFilter{Contains: httpapi.NameFilter(p), Namespace: p.Name("namespace", wire.KindNamespace), Task: p.Name("task", wire.KindTask)}
+	page := httpapi.SortedPage(p, "name", "pending", "lag", "deadLetters", "size", "partitions")
+	if err := p.Err(); err != nil {
+		return err
+	}
+	return c.Procedure("queue list", func(ctx context.Context) (store.RawJSON, error) {
+		return a.Analytics.QueuePage(ctx, c.Call.Tenant, f, page)
+	})
+}
+
+// retentionPage handles GET /api/v1/resources/retention.
+func (a *Routes) retentionPage(c *httpapi.Exchange, p *wire.Fields) error {
+	queue, contains, page := p.Name("queue", wire.KindQueue), httpapi.NameFilter(p), httpapi.SortedPage(p)
+	if err := p.Err(); err != nil {
+		return err
+	}
+	return c.Procedure("retention list", func(ctx context.Context) (store.RawJSON, error) {
+		return a.Analytics.RetentionPage(ctx, c.Call.Tenant, queue, contains, page, retentionPartitionsMax)
+	})
+}
+
+// retentionPartitionsMax limits the partitions that one page of the retention list examines.
+const retentionPartitionsMax = 20_000

@@ -1,0 +1,172 @@
+package httpapi
+
+import (
+	"fmt"
+	"net/url"
+
+	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+)
+
+// Parse reads the body with a reader of pkg/wire and reports its warnings. The result may refer to the
+// body until the handler returns.
+func Parse[T any](c *Exchange, read func(body []byte) (T, wire.Warnings, error)) (request T, err error) {
+	body, err := c.Body()
+	if err != nil {
+		return request, err
+	}
+	request, warnings, err := read(body)
+	if err == nil {
+		c.Warn(warnings)
+	}
+	return request, err
+}
+
+// ParseItems is like Parse for a body that may hold very many items, as Exchange.ItemsBody describes.
+func ParseItems[T any](c *Exchange, added int64, read func(body []byte) (T, wire.Warnings, error)) (request T, err error) {
+	if _, err := c.ItemsBody(added); err != nil {
+		return request, err
+	}
+	return Parse(c, read)
+}
+
+// ParseStrict is like Parse for a reader without warnings. It releases the body, so the result must not
+// refer to it.
+func ParseStrict[T any](c *Exchange, read func(body []byte) (T, error)) (request T, err error) {
+	body, err := c.Body()
+	if err != nil {
+		return request, err
+	}
+	defer c.ReleaseBody()
+	return read(body)
+}
+
+// NoBody rejects any body other than {}. A filter that was sent there would not be applied.
+func NoBody(c *Exchange) error {
+	if c.Request().ContentLength == 0 {
+		return nil
+	}
+	_, err := ParseStrict(c, func(body []byte) (any, error) { return nil, wire.ReadOptionalObject(body, strictlyEmpty).Err() })
+	return err
+}
+
+// RejectingBody applies NoBody to a route that deletes or replays.
+func RejectingBody(h Handler) Handler {
+	return func(c *Exchange) error {
+		if err := NoBody(c); err != nil {
+			return err
+		}
+		return h(c)
+	}
+}
+
+// PathName decodes and checks a name in the path.
+func PathName(c *Exchange, param, kind string) (string, error) {
+	return DecodeName(c.Param(param), kind)
+}
+
+// DecodeName is like PathName for a part of the path.
+func DecodeName(raw, kind string) (string, error) {
+	decoded, err := Unescape(raw, kind)
+	if err != nil {
+		return "", err
+	}
+	return decoded, wire.CheckName(kind, decoded)
+}
+
+// Unescape decodes a text in the path. kind names it in errors.
+func Unescape(raw, kind string) (string, error) {
+	decoded, err := url.PathUnescape(raw)
+	if err != nil {
+		return "", entry.Invalid("bad %s in the path: %v", kind, err)
+	}
+	if len(decoded) > wire.MaxTextBytes {
+		return "", entry.Invalid("bad %s in the path: no text may have more than %d bytes", kind, wire.MaxTextBytes)
+	}
+	return decoded, nil
+}
+
+// PathGroup returns the group in the path.
+func PathGroup(c *Exchange) (string, error) {
+	group, err := PathName(c, "group", wire.KindGroup)
+	if err == nil && group == "" {
+		err = entry.Invalid("consumerGroup: missing in the path")
+	}
+	return group, err
+}
+
+// PathGroupAndQueue returns the group and the queue in the path.
+func PathGroupAndQueue(c *Exchange) (group, queue string, err error) {
+	if group, err = PathGroup(c); err != nil {
+		return "", "", err
+	}
+	queue, err = PathName(c, "queue", wire.KindQueue)
+	return group, queue, err
+}
+
+// Address identifies a message.
+type Address struct {
+	PartitionID   string // as it was sent
+	Partition     uuid.UUID
+	TransactionID string
+	Exists        bool // false if the partition id is not a UUID
+}
+
+// PathAddress returns the message in the path.
+func PathAddress(c *Exchange) (at Address, err error) {
+	if at.PartitionID, err = PathName(c, "partitionId", wire.KindPartitionID); err != nil {
+		return at, err
+	}
+	if at.TransactionID, err = PathName(c, "transactionId", wire.KindTransactionID); err != nil {
+		return at, err
+	}
+	id, err := uuid.Parse(at.PartitionID)
+	at.Partition, at.Exists = id, err == nil
+	return at, nil
+}
+
+// UnwantedQuery returns an error text if a call without parameters has a query, and "" otherwise.
+func UnwantedQuery(c *Exchange) string {
+	if text := c.Request().URL.RawQuery; text != "" {
+		return fmt.Sprintf("this call takes no parameters, got %.80q", text)
+	}
+	return ""
+}
+
+// The conditional headers of RFC 9110, section 13.1, that guard a write.
+const (
+	HeaderIfMatch           = "If-Match"
+	HeaderIfNoneMatch       = "If-None-Match"
+	HeaderIfUnmodifiedSince = "If-Unmodified-Since"
+)
+
+// UnsupportedCondition describes a conditional header on a route that has no entity tag
+// to compare, "" if there is none. A write with one must be rejected: its client believes
+// that it is guarded.
+func UnsupportedCondition(c *Exchange) string {
+	for _, name := range [...]string{HeaderIfMatch, HeaderIfNoneMatch, HeaderIfUnmodifiedSince} {
+		if c.Request().Header[name] != nil {
+			return name + " is not supported here: only the routes of one key, /api/v1/kv/{ns}/{key}, take If-Match and If-None-Match"
+		}
+	}
+	return ""
+}
+
+// RejectingCondition serves a write whose route has no entity tag.
+func RejectingCondition(h Handler) Handler {
+	return func(c *Exchange) error {
+		if problem := UnsupportedCondition(c); problem != "" {
+			return entry.Invalid("%s", problem)
+		}
+		return h(c)
+	}
+}
+
+// WarnOfCondition reports a conditional header on a read whose route has no entity tag.
+func WarnOfCondition(c *Exchange) {
+	if problem := UnsupportedCondition(c); problem != "" {
+		c.Warn(wire.Warnings{problem})
+	}
+}
