@@ -8,14 +8,10 @@ import (
 	"io"
 	"math"
 	"net/http"
-	"slices"
+	"strconv"
 	"strings"
 
-	validator "github.com/pb33f/libopenapi-validator"
-	"github.com/pb33f/libopenapi-validator/config"
-	"github.com/pb33f/libopenapi-validator/content"
-	"github.com/pb33f/libopenapi-validator/responses"
-	v3 "github.com/pb33f/libopenapi/datamodel/high/v3"
+	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 
 // These are the responses to a request that matches no route or no method.
@@ -30,27 +26,16 @@ const badTenant = `{"error":"invalid x-queen-tenant header (must be a UUID)"}`
 
 // Contract checks responses against an OpenAPI description. It is safe for concurrent use.
 type Contract struct {
-	check responses.ResponseBodyValidator
 	paths []path
 }
 
 // Parse reads the text of a description.
 func Parse(text []byte) (*Contract, error) {
-	doc, err := parse(text)
+	paths, err := parse(text)
 	if err != nil {
 		return nil, fmt.Errorf("parse the description of the routes: %w", err)
 	}
-	// This validator compiles all schemas in advance, because compiling is not safe for concurrent
-	// use.
-	v := validator.NewValidatorFromV3Model(doc, config.WithFormatAssertions(),
-		config.WithBodyDecoder("application/json", content.DecoderFunc(decodeJSON)))
-	c := &Contract{check: v.GetResponseBodyValidator()}
-	for template, item := range doc.Paths.PathItems.FromOldest() {
-		c.paths = append(c.paths, newPath(template, item))
-	}
-	// '{' sorts after every letter, so literal segments match before parameters.
-	slices.SortFunc(c.paths, func(a, b path) int { return strings.Compare(a.template, b.template) })
-	return c, nil
+	return &Contract{paths: paths}, nil
 }
 
 // Response is one HTTP response.
@@ -69,7 +54,7 @@ func (c *Contract) Verify(req *http.Request, a Response) error {
 			p = literal
 		}
 	}
-	undescribed := p == nil || p.item.GetOperations().GetOrZero(strings.ToLower(req.Method)) == nil
+	undescribed := p == nil || p.operations[req.Method] == nil
 	switch {
 	case undescribed && (a.Status == http.StatusUnauthorized || a.Status == http.StatusForbidden):
 		return nil // authentication comes before routing
@@ -85,19 +70,68 @@ func (c *Contract) Verify(req *http.Request, a Response) error {
 	case a.Status == http.StatusNoContent && len(a.Body) > 0:
 		return errors.New("a 204 response has a body")
 	}
-	res := &http.Response{StatusCode: a.Status, Header: a.Header, Body: io.NopCloser(bytes.NewReader(a.Body))}
-	if req.Method == http.MethodHead {
-		res.Body = http.NoBody
+	op := p.operations[req.Method]
+	if op == nil && req.Method == http.MethodHead {
+		op = p.operations[http.MethodGet]
 	}
-	_, problems := c.check.ValidateResponseBodyWithPathItem(req, res, p.item, p.template)
+	want, ok := op[strconv.Itoa(a.Status)]
+	if !ok {
+		return fmt.Errorf("%s %s has no response with status %d", req.Method, p.template, a.Status)
+	}
+	return errors.Join(want.verifyHeaders(a.Header), want.verifyBody(req.Method, a))
+}
+
+// operation holds the described responses by status.
+type operation map[string]response
+
+// response is the description of one response.
+type response struct {
+	headers map[string]header
+	content map[string]*jsonschema.Schema // by media type
+}
+
+type header struct {
+	required bool
+	schema   *jsonschema.Schema
+}
+
+func (r response) verifyHeaders(sent http.Header) error {
 	var errs []error
-	for _, problem := range problems {
-		errs = append(errs, fmt.Errorf("%s: %s", problem.Message, problem.Reason))
-		for _, s := range problem.SchemaValidationErrors {
-			errs = append(errs, fmt.Errorf("at %s: %s", s.FieldPath, s.Reason))
+	for name, want := range r.headers {
+		values := sent.Values(name)
+		if want.required && len(values) == 0 {
+			errs = append(errs, fmt.Errorf("the header %s is missing", name))
+		}
+		for _, text := range values {
+			// A header is text, even if its schema describes a number.
+			if number, err := strconv.ParseInt(text, 10, 64); err == nil && want.schema.Validate(number) == nil {
+				continue
+			}
+			if err := want.schema.Validate(text); err != nil {
+				errs = append(errs, fmt.Errorf("the header %s is %q: %w", name, text, err))
+			}
 		}
 	}
 	return errors.Join(errs...)
+}
+
+func (r response) verifyBody(method string, a Response) error {
+	if len(r.content) == 0 {
+		return nil
+	}
+	mediaType, _, _ := strings.Cut(a.Header.Get("Content-Type"), ";")
+	schema, ok := r.content[mediaType]
+	if !ok {
+		return fmt.Errorf("the content type %q is not described", mediaType)
+	}
+	if method == http.MethodHead || mediaType != "application/json" {
+		return nil
+	}
+	value, err := decodeJSON(a.Body)
+	if err != nil {
+		return fmt.Errorf("the body cannot be decoded: %w", err)
+	}
+	return schema.Validate(value)
 }
 
 func (a Response) mustBe(req *http.Request, status int, body string) error {
@@ -112,24 +146,10 @@ func (a Response) mustBe(req *http.Request, status int, body string) error {
 
 // path is a path of the description.
 type path struct {
-	template string
-	segments []string
-	rest     int // index of the segment that matches the rest of the path, or 0
-	item     *v3.PathItem
-}
-
-func newPath(template string, item *v3.PathItem) path {
-	p := path{template: template, segments: strings.Split(template, "/"), item: item}
-	parameters := item.Parameters
-	for _, op := range item.GetOperations().FromOldest() {
-		parameters = slices.Concat(parameters, op.Parameters)
-	}
-	for _, parameter := range parameters {
-		if rest := parameter.Extensions.GetOrZero("x-queen-rest-of-path"); rest != nil && rest.Value == "true" {
-			p.rest = slices.Index(p.segments, "{"+parameter.Name+"}")
-		}
-	}
-	return p
+	template   string
+	segments   []string
+	rest       int                  // index of the segment that matches the rest of the path, or 0
+	operations map[string]operation // by method
 }
 
 // find returns the path that matches a request, or nil.
@@ -161,8 +181,8 @@ func (p *path) matches(segments []string) bool {
 }
 
 // decodeJSON decodes a body that may hold numbers beyond the range of a float64.
-func decodeJSON(in *content.DecodeInput) (any, error) {
-	d := json.NewDecoder(in.Body)
+func decodeJSON(body []byte) (any, error) {
+	d := json.NewDecoder(bytes.NewReader(body))
 	d.UseNumber()
 	var value any
 	if err := d.Decode(&value); err != nil {

@@ -3,6 +3,7 @@ package contract_test
 import (
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -25,13 +26,7 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/Fruit'}
         "204": {description: None.}
-        "429":
-          description: Too much fruit.
-          headers:
-            Retry-After: {required: true, schema: {type: integer}}
-          content:
-            application/json:
-              schema: {$ref: '#/components/schemas/Error'}
+        "429": {$ref: '#/components/responses/TooMuch'}
   /fruit/all:
     get:
       responses:
@@ -58,6 +53,14 @@ paths:
       responses:
         "204": {description: Open.}
 components:
+  responses:
+    TooMuch:
+      description: Too much fruit.
+      headers:
+        Retry-After: {required: true, schema: {type: integer}}
+      content:
+        application/json:
+          schema: {$ref: '#/components/schemas/Error'}
   schemas:
     Error:
       type: object
@@ -69,7 +72,7 @@ components:
       required: [id, size]
       properties:
         id: {type: string, format: uuid}
-        size: {type: integer, minimum: 1}
+        size: {type: integer, format: int32, minimum: 1}
         note: {}
     RipeFruit:
       allOf:
@@ -89,6 +92,7 @@ func TestResponsesAreComparedWithTheDescription(t *testing.T) {
 	json := http.Header{"Content-Type": {"application/json"}}
 	allow := http.Header{"Content-Type": {"application/json"}, "Allow": {"GET"}}
 	later := http.Header{"Content-Type": {"application/json"}, "Retry-After": {"1"}}
+	soon := http.Header{"Content-Type": {"application/json"}, "Retry-After": {"soon"}}
 	for name, tc := range map[string]struct {
 		method, path string
 		status       int
@@ -101,6 +105,8 @@ func TestResponsesAreComparedWithTheDescription(t *testing.T) {
 		"a member is missing":             {"GET", "/fruit/plum", 200, json, `{` + id + `}`, "size"},
 		"a member is of another type":     {"GET", "/fruit/plum", 200, json, `{` + id + `,"size":"1"}`, "string"},
 		"a member is out of range":        {"GET", "/fruit/plum", 200, json, `{` + id + `,"size":0}`, "minimum"},
+		"a number exceeds its format":     {"GET", "/fruit/plum", 200, json, `{` + id + `,"size":2147483648}`, "int32"},
+		"the largest of a format":         {"GET", "/fruit/plum", 200, json, `{` + id + `,"size":2147483647}`, ""},
 		"a text is of another format":     {"GET", "/fruit/plum", 200, json, `{"id":"plum","size":1}`, "uuid"},
 		"a member is not described":       {"GET", "/fruit/plum", 200, json, `{` + id + `,"size":1,"colour":"blue"}`, "colour"},
 		"no JSON":                         {"GET", "/fruit/plum", 200, json, `{`, "decoded"},
@@ -112,6 +118,7 @@ func TestResponsesAreComparedWithTheDescription(t *testing.T) {
 		"only the head":                   {"HEAD", "/fruit/plum", 200, json, ``, ""},
 		"a header":                        {"GET", "/fruit/plum", 429, later, `{"error":"full"}`, ""},
 		"a header is missing":             {"GET", "/fruit/plum", 429, json, `{"error":"full"}`, "Retry-After"},
+		"a header is of another type":     {"GET", "/fruit/plum", 429, soon, `{"error":"full"}`, "soon"},
 		"a name that is escaped":          {"GET", "/fruit/a%2Fb", 200, json, `{` + id + `,"size":1}`, ""},
 		"a literal goes before a name":    {"GET", "/fruit/all", 200, json, `{"fruit":[]}`, ""},
 		"composed":                        {"GET", "/fruit/all", 200, json, `{"fruit":[{` + id + `,"size":1,"ripe":true}]}`, ""},
@@ -144,9 +151,10 @@ func TestResponsesAreComparedWithTheDescription(t *testing.T) {
 func TestTextsThatDescribeNothingAreRejected(t *testing.T) {
 	t.Parallel()
 	for name, text := range map[string]string{
-		"no YAML":       "a: [",
-		"no components": "openapi: 3.1.0",
-		"no OpenAPI":    "components: {}",
+		"no YAML":            "a: [",
+		"no components":      "openapi: 3.1.0",
+		"no OpenAPI":         "components: {}",
+		"a missing response": strings.Replace(description, "responses/TooMuch", "responses/Missing", 1),
 		"a bad reference": description + `
     Bread: {$ref: '#/components/schemas/Missing'}
 `,
