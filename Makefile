@@ -80,6 +80,16 @@ LDFLAGS := -X github.com/queenmq/queen/pkg/buildinfo.version=$(VERSION) -X githu
 # Omits gRPC's trace pages, which Queen does not serve. That makes a binary a sixth smaller.
 TAGS := grpcnotrace
 
+# Go caches a package once for each set of flags. Every target, and every go command that a test
+# runs, therefore uses the flags of a release. With -trimpath, checkouts in other folders share the
+# cache too. The user's own flags come last, so that they take precedence.
+BUILD_FLAGS := -trimpath -tags=$(TAGS)
+export GOFLAGS := $(BUILD_FLAGS) $(filter-out $(BUILD_FLAGS),$(shell go env GOFLAGS 2>/dev/null))
+export CGO_ENABLED ?= 0
+
+# Debug information doubles the link time, so only `make build` keeps it.
+GO_BUILD := go build -ldflags=-w
+
 GOLANGCI      := $(BIN)/golangci-lint
 RELEASE_TOOLS := $(addprefix $(BIN)/,actionlint crane nfpm)
 
@@ -108,18 +118,22 @@ help: # List the targets
 
 .PHONY: run
 run: ## Start PostgreSQL and Queen locally and check them with a first message (RESET=1 starts empty)
-	@go build -o $(BIN)/queen ./services/queen && exec $(BIN)/queen dev --dir .local $(if $(RESET),--reset='$(RESET)')
+	@$(GO_BUILD) -o $(BIN)/queen ./services/queen && exec $(BIN)/queen dev --dir .local $(if $(RESET),--reset='$(RESET)')
 
 .PHONY: demo
 demo: ## Start a local stack with an example shop and a few problems, for the dashboard (LARGE=1 adds 1,000 queues)
-	@go build -o $(BIN)/ ./services/queen ./services/tests/cmd/demo && exec $(BIN)/demo -queen $(BIN)/queen -dir .demo $(if $(LARGE),-large='$(LARGE)')
+	@$(GO_BUILD) -o $(BIN)/ ./services/queen ./services/tests/cmd/demo && exec $(BIN)/demo -queen $(BIN)/queen -dir .demo $(if $(LARGE),-large='$(LARGE)')
+
+.PHONY: go-env
+go-env: # Print the variables with which a go command outside make shares its cache: eval "$(make -s go-env)"
+	@echo "export GOFLAGS='$(strip $(GOFLAGS))' CGO_ENABLED=$(CGO_ENABLED)"
 
 .PHONY: build
 build: ## Build the services and queenctl into .bin/
 	@mkdir -p $(BIN)
 	@for s in $(SERVICES); do echo "build $$s"; \
-		go build -trimpath -tags $(TAGS) -ldflags '$(LDFLAGS)' -o $(BIN)/queen-$$s ./services/$$s || exit 1; done
-	@echo "build queenctl"; go build -trimpath -tags $(TAGS) -ldflags '$(LDFLAGS)' -o $(BIN)/ ./services/queenctl
+		go build -ldflags '$(LDFLAGS)' -o $(BIN)/queen-$$s ./services/$$s || exit 1; done
+	@echo "build queenctl"; go build -ldflags '$(LDFLAGS)' -o $(BIN)/ ./services/queenctl
 
 ##@ Generate and check
 
@@ -186,7 +200,7 @@ web-check: $(WEB_PACKAGES) # Run the dashboard's type checker and ESLint, and ch
 .PHONY: test
 test: test-binaries ## Run the quick tests (FULL=1 adds those of the SQL and of faults and settings, RACE=1 the race detector)
 	@echo "tests of packages"; $(GO_TEST) -p 4 $(filter-out $(RACE_PACKAGES) $(OMITTED_PACKAGES),$(UNIT_PACKAGES))
-	$(if $(RACE_PACKAGES),@echo "with the race detector"; GORACE=atexit_sleep_ms=0 $(GO_TEST) -race -p 3 $(RACE_PACKAGES))
+	$(if $(RACE_PACKAGES),@echo "with the race detector"; CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO_TEST) -race -p 3 $(RACE_PACKAGES))
 	@echo "end-to-end suite"; $(TEST_SUITES) $(SHORT)
 	@echo "SQS API"; $(WITH_BINARIES) $(GO_TEST) -count=1 -short $(SQS_SUITE)
 	$(if $(SHORT),,@echo "forwarding between brokers"; $(WITH_BINARIES) $(GO_TEST) -count=1 $(FORWARDING_SUITE))
@@ -217,7 +231,7 @@ compat-test: ## Check that every release's data, binaries, Go API, routes, varia
 
 .PHONY: web-test
 web-test: web-check ## Check the dashboard and test it in Chromium against a real stack (ARGS="queues --headed")
-	@go build -ldflags=-w -o $(TEST_BIN)/ ./services/queen ./services/queenctl
+	@$(GO_BUILD) -o $(TEST_BIN)/ ./services/queen ./services/queenctl
 	cd $(WEB) && QUEEN_BIN=$(TEST_BIN)/queen npm test --silent -- $(ARGS)
 
 .PHONY: chart-test
@@ -229,7 +243,7 @@ chart-test: $(CHART_TOOLS) ## Check the Helm chart: unit tests, rendered manifes
 
 .PHONY: test-binaries
 test-binaries:
-	@go build -ldflags=-w -o $(TEST_BIN)/ ./services/broker ./services/maintainer ./services/sweeper ./services/queenctl
+	@$(GO_BUILD) -o $(TEST_BIN)/ ./services/broker ./services/maintainer ./services/sweeper ./services/queenctl
 
 ##@ Long tests and benchmarks
 
@@ -277,7 +291,7 @@ test-secured: test-binaries # Run the end-to-end suite and the model on three br
 
 .PHONY: test-race
 test-race: $(BIN)/helm ## Run every quick test with the race detector, in the service binaries too
-	QUEEN_TEST_RACE=1 go test -count=1 -race -p 1 -timeout 30m $(PACKAGES)
+	CGO_ENABLED=1 QUEEN_TEST_RACE=1 go test -count=1 -race -p 1 -timeout 30m $(PACKAGES)
 
 # A newer planner may sort rows and evaluate conditions in a different order, which exposes
 # procedures that depend on that order by accident.
