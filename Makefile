@@ -179,11 +179,12 @@ lint: $(GOLANGCI) $(BIN)/actionlint ## Run golangci-lint, including go vet and t
 	GOGC=400 GOMEMLIMIT=3GiB $(GOLANGCI) run $(PACKAGES)
 	for m in $(STANDALONE); do (cd $$m && GOWORK=off $(GOLANGCI) run --config $(CURDIR)/.golangci.yml ./...); done
 
+# `go list -export` compiles like `go build`, but does not link the programs.
 .PHONY: verify
 verify: ## Check formatting, go.mod files, and that every module builds on its own
 	@out=$$(find $(MODULES) $(BUILDERS) -name node_modules -prune -o -name '*.go' -exec gofmt -l {} +); [ -z "$$out" ] || { echo "gofmt would change:"; echo "$$out"; exit 1; }
 	@for m in $(UNPINNED_MODULES); do echo "verify $$m"; \
-		(cd $$m && GOWORK=off go mod tidy -diff && GOWORK=off go build -ldflags=-w -o /dev/null ./...); done
+		(cd $$m && GOWORK=off go mod tidy -diff && GOWORK=off go list -export ./... >/dev/null); done
 	@for m in $(STANDALONE); do echo "verify $$m"; (cd $$m && GOWORK=off go mod tidy -diff); done
 	@for f in deploy/grafana/queen-*.json; do cmp $$f $(CHART)/files/dashboards/$${f##*/} || exit 1; done
 	@cmp deploy/prometheus/alerts.yaml $(CHART)/files/alerts.yaml
