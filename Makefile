@@ -41,7 +41,8 @@ DEPLOY_SUITES  = ./services/tests/deploy/... ./services/tests/e2e/manual
 # Each of these tests starts several brokers, so `make test` leaves them to FULL=1.
 FORWARDING_SUITE = ./services/tests/e2e/forwarding
 
-# `make test` runs only its short tests, which share one broker and need no other programs.
+# `make test` runs only its short tests, which share one broker and need no other programs. It omits
+# them if client-test, which runs the whole suite, is also a goal.
 SQS_SUITE = ./services/tests/e2e/sqs
 
 # The suites use one build of the programs instead of linking their own.
@@ -203,7 +204,7 @@ test: test-binaries ## Run the quick tests (FULL=1 adds those of the SQL and of 
 	@echo "tests of packages"; $(GO_TEST) -p 4 $(filter-out $(RACE_PACKAGES) $(OMITTED_PACKAGES),$(UNIT_PACKAGES))
 	$(if $(RACE_PACKAGES),@echo "with the race detector"; CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO_TEST) -race -p 3 $(RACE_PACKAGES))
 	@echo "end-to-end suite"; $(TEST_SUITES) $(SHORT)
-	@echo "SQS API"; $(WITH_BINARIES) $(GO_TEST) -count=1 -short $(SQS_SUITE)
+	$(if $(filter client-test,$(MAKECMDGOALS)),,@echo "SQS API"; $(WITH_BINARIES) $(GO_TEST) -count=1 -short $(SQS_SUITE))
 	$(if $(SHORT),,@echo "forwarding between brokers"; $(WITH_BINARIES) $(GO_TEST) -count=1 $(FORWARDING_SUITE))
 	$(if $(SHORT),@echo "make test FULL=1 also tests pkg/schema and pkg/store and runs the whole end-to-end suite")
 
