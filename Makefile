@@ -197,6 +197,10 @@ web-check: $(WEB_PACKAGES) # Run the dashboard's type checker and ESLint, and ch
 	@cd $(WEB) && npm run --silent build -- --logLevel warn --emptyOutDir --outDir $(BIN)/web-dist
 	@diff --recursive --brief $(WEB)/dist $(BIN)/web-dist || { echo "run make web to regenerate $(WEB)/dist"; exit 1; }
 
+.PHONY: lint-scripts
+lint-scripts: $(WEB_PACKAGES) # Lint the JavaScript and Python of the tutorial and the SQS suite
+	MAKEFLAGS= .ci/lint-scripts
+
 ##@ Quick tests
 
 .PHONY: test
