@@ -117,3 +117,14 @@ func pause(attempt int) time.Duration {
 	}
 	return d/2 + rand.N(d/2)
 }
+
+// Halved calls run for each half of a batch if the database has rejected it, and reports whether it did. Repeated
+// halving finds the element that caused the error, so that only that one fails.
+func Halved[T any](batch []T, err error, run func(half []T)) bool {
+	if len(batch) < 2 || !Rejected(err) {
+		return false
+	}
+	run(batch[:len(batch)/2])
+	run(batch[len(batch)/2:])
+	return true
+}

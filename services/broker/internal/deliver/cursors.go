@@ -6,6 +6,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/internal/wakeup"
 )
 
 // seedResume is how often a broker checks for seeding that another broker left unfinished.
@@ -14,10 +15,7 @@ const seedResume = time.Minute
 // seedSoon starts creating a new group's remaining cursors in the background. For a million
 // partitions that takes longer than a client waits (invariant seeding-in-sql).
 func (s *Service) seedSoon() {
-	select {
-	case s.unseeded <- struct{}{}:
-	default:
-	}
+	wakeup.Send(s.unseeded)
 }
 
 // runCursors creates the cursors that the database lists as pending, until ctx ends.

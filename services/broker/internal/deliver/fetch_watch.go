@@ -10,6 +10,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/signal"
+	"github.com/queenmq/queen/services/internal/wakeup"
 )
 
 // classPrefix starts the class of a watch in the hub. No consumer group has a control character.
@@ -87,10 +88,7 @@ func (ws *watches) announce(w *positionWatch) {
 	ws.announcedMu.Lock()
 	ws.announced[w] = struct{}{}
 	ws.announcedMu.Unlock()
-	select {
-	case ws.kicked <- struct{}{}:
-	default:
-	}
+	wakeup.Send(ws.kicked)
 }
 
 // take returns the announced watches, or all of them. Their waiters become idle before the probe, so
@@ -124,9 +122,6 @@ func (ws *watches) signal(w *positionWatch) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	for fetch := range w.fetches {
-		select {
-		case fetch <- struct{}{}:
-		default:
-		}
+		wakeup.Send(fetch)
 	}
 }

@@ -4,10 +4,10 @@ import (
 	"context"
 
 	"github.com/google/uuid"
-	"github.com/jackc/pgx/v5"
 
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // probeQueries has, for the routes that name no partition, a statement that probes many targets. The arrays are those
@@ -28,19 +28,12 @@ type DB struct {
 }
 
 // Probe implements Store.
-func (db DB) Probe(ctx context.Context, route Route, targets []store.PollTarget) (probes []store.Probe, err error) {
+func (db DB) Probe(ctx context.Context, route Route, targets []store.PollTarget) ([]store.Probe, error) {
 	var tenants []uuid.UUID
 	var groups, queues, namespaces, tasks []string
 	for _, t := range targets {
 		tenants, groups, queues = append(tenants, t.Tenant), append(groups, t.Group), append(queues, t.Queue)
 		namespaces, tasks = append(namespaces, t.Namespace), append(tasks, t.Task)
 	}
-	err = db.Pool.Do(ctx, "probe "+route.String(), func(ctx context.Context, conn *pgx.Conn) error {
-		rows, err := conn.Query(ctx, probeQueries[route], tenants, groups, queues, namespaces, tasks)
-		if err == nil {
-			probes, err = pgx.CollectRows(rows, pgx.RowToStructByPos[store.Probe])
-		}
-		return err
-	})
-	return probes, err
+	return sqlcall.Rows[store.Probe](ctx, sqlcall.ForAll(db.Pool), "probe "+route.String(), probeQueries[route], tenants, groups, queues, namespaces, tasks)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/services/broker/internal/config"
+	"github.com/queenmq/queen/services/internal/wakeup"
 )
 
 // key identifies a queue.
@@ -290,7 +291,7 @@ func (l *List) Changed(tenant uuid.UUID, queue string) {
 	}
 	if q := l.queue(tenant, queue); q != nil {
 		q.invalidateSettings()
-		kick(l.rescanKick)
+		wakeup.Send(l.rescanKick)
 	}
 }
 
@@ -317,11 +318,3 @@ func (l *List) ensure(tenant uuid.UUID, name, group string) *ring {
 }
 
 func frames(count int) uint32 { return uint32(max(0, min(count, 1<<31))) }
-
-// kick signals a channel of capacity 1 without blocking.
-func kick(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 
 	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/services/internal/wakeup"
 )
 
 // queue holds the state that the groups of a queue share: the partition table and the settings.
@@ -110,7 +112,7 @@ func (q *queue) requestRescan() {
 	for _, r := range q.appendRings(nil) {
 		r.rescan.request()
 	}
-	kick(q.list.rescanKick)
+	wakeup.Send(q.list.rescanKick)
 }
 
 // requestRepair requests a repair of the ring of a group whose cursors have moved.
@@ -119,7 +121,7 @@ func (q *queue) requestRepair(group string) {
 	if r := q.find(group); r != nil {
 		r.setPause(0)
 		r.rescan.requestRepair()
-		kick(q.list.rescanKick)
+		wakeup.Send(q.list.rescanKick)
 	}
 }
 

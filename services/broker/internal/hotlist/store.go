@@ -4,10 +4,10 @@ import (
 	"context"
 
 	"github.com/google/uuid"
-	"github.com/jackc/pgx/v5"
 
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // DB is the Store of a broker.
@@ -23,8 +23,6 @@ func (db DB) PendingRings(ctx context.Context, rings []store.HotlistRing, partit
 	for _, r := range rings {
 		tenants, queues, groups = append(tenants, r.Tenant), append(queues, r.Queue), append(groups, r.Group)
 	}
-	err = db.Pool.Do(ctx, "rescan small queues", func(ctx context.Context, conn *pgx.Conn) error {
-		return conn.QueryRow(ctx, `SELECT queen.log_hotlist_pending_v1($1, $2, $3, $4)`, tenants, queues, groups, partitions).Scan(&positions)
-	})
+	err = sqlcall.ForAll(db.Pool).Row(ctx, "rescan small queues", `SELECT queen.log_hotlist_pending_v1($1, $2, $3, $4)`, []any{tenants, queues, groups, partitions}, &positions)
 	return positions, err
 }

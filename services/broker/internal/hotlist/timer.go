@@ -4,6 +4,8 @@ import (
 	"context"
 	"math"
 	"time"
+
+	"github.com/queenmq/queen/services/internal/wakeup"
 )
 
 const never = math.MaxInt64
@@ -36,7 +38,7 @@ func (l *List) scheduleTick(at int64) {
 			return
 		}
 		if l.nextTick.CompareAndSwap(p, at) {
-			kick(l.timerKick)
+			wakeup.Send(l.timerKick)
 			return
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/internal/wakeup"
 )
 
 const (
@@ -45,7 +46,7 @@ func (l *List) CheckLeases(tenant uuid.UUID, queue, group string) <-chan struct{
 	defer c.mu.Unlock()
 	if c.rings == nil {
 		c.rings, c.done = make(map[*ring]struct{}), make(chan struct{})
-		kick(c.kick)
+		wakeup.Send(c.kick)
 	}
 	c.rings[r] = struct{}{}
 	return c.done

@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/internal/wakeup"
 )
 
 // Watched reports whether any ring has waiting pops.
@@ -93,5 +94,5 @@ func (r *ring) applyWatch(ctx context.Context, s *store.HotlistSight, asked int6
 // requestRescan schedules a rescan for changes that the watch query cannot cover.
 func (r *ring) requestRescan() {
 	r.rescan.request()
-	kick(r.queue.list.rescanKick)
+	wakeup.Send(r.queue.list.rescanKick)
 }

@@ -3,19 +3,17 @@ package httpapi_test
 import (
 	"fmt"
 	"net/http"
+	"net/url"
 	"os"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
-	"github.com/pb33f/go-yaml"
-	"github.com/pb33f/libopenapi"
-	"github.com/pb33f/libopenapi-validator/schema_validation"
-	v3 "github.com/pb33f/libopenapi/datamodel/high/v3"
-	"github.com/pb33f/libopenapi/orderedmap"
+	"github.com/santhosh-tekuri/jsonschema/v6"
 	"github.com/stretchr/testify/require"
+	"go.yaml.in/yaml/v3"
 )
 
 // descriptionText returns the contents of openapi.yaml.
@@ -26,66 +24,85 @@ func descriptionText(t *testing.T) string {
 	return string(text)
 }
 
-var (
-	parsedMu    sync.Mutex // protects parsed and parsedModel, which resolve their schemas lazily
-	parsed      libopenapi.Document
-	parsedModel *libopenapi.DocumentModel[v3.Document]
-)
-
-// described returns the parsed openapi.yaml, for exclusive use until the test ends. Parsing
-// is slow, so the tests share one copy.
-func described(t *testing.T) (libopenapi.Document, *v3.Document) {
+// described returns the parsed openapi.yaml. `make web-check` validates it against the OpenAPI specification.
+func described(t *testing.T) (doc description) {
 	t.Helper()
-	parsedMu.Lock()
-	t.Cleanup(parsedMu.Unlock)
-	if parsedModel == nil {
-		var err error
-		parsed, err = libopenapi.NewDocument([]byte(descriptionText(t)))
-		require.NoError(t, err)
-		parsedModel, err = parsed.BuildV3Model()
-		require.NoError(t, err)
-	}
-	return parsed, &parsedModel.Model
+	require.NoError(t, yaml.Unmarshal([]byte(descriptionText(t)), &doc))
+	return doc
 }
 
-// operation is one OpenAPI operation, including the parameters that it inherits from its path.
+// description holds the parts of openapi.yaml that the tests read.
+type description struct {
+	Tags  []struct{ Name, Description string }
+	Paths map[string]struct {
+		Parameters []parameter
+		Operations map[string]operation `yaml:",inline"`
+	}
+	Components struct {
+		Schemas    map[string]any
+		Responses  map[string]response
+		Parameters map[string]parameter
+	}
+}
+
+type parameter struct {
+	Ref                   string `yaml:"$ref"`
+	Name, In, Description string
+	Schema                any
+	RestOfPath            bool `yaml:"x-queen-rest-of-path"`
+}
+
+// response is also the form of a request body.
+type response struct {
+	Ref         string `yaml:"$ref"`
+	Description string
+	Content     map[string]struct{ Schema, Example any }
+}
+
+// operation is one OpenAPI operation.
 type operation struct {
-	*v3.Operation
+	ID          string `yaml:"operationId"`
+	Summary     string
+	Tags        []string
+	Access      string `yaml:"x-queen-access"`
+	Parameters  []parameter
+	RequestBody *response `yaml:"requestBody"`
+	Responses   map[string]response
+
 	method, path string
-	parameters   []*v3.Parameter
 }
 
 func (o operation) String() string { return o.method + " " + o.path }
 
-func operations(doc *v3.Document) []operation {
-	var out []operation
-	for path, item := range doc.Paths.PathItems.FromOldest() {
-		for method, op := range item.GetOperations().FromOldest() {
-			out = append(out, operation{
-				Operation: op, method: strings.ToUpper(method), path: path, parameters: slices.Concat(item.Parameters, op.Parameters),
-			})
+// operations returns all operations, with resolved references and with the parameters of their paths.
+func operations(doc description) (all []operation) {
+	for template, item := range doc.Paths {
+		for method, o := range item.Operations {
+			o.method, o.path, o.Parameters = strings.ToUpper(method), template, slices.Concat(item.Parameters, o.Parameters)
+			for i, p := range o.Parameters {
+				if p.Ref != "" {
+					o.Parameters[i] = doc.Components.Parameters[path.Base(p.Ref)]
+				}
+			}
+			for code, r := range o.Responses {
+				if r.Ref != "" {
+					o.Responses[code] = doc.Components.Responses[path.Base(r.Ref)]
+				}
+			}
+			all = append(all, o)
 		}
 	}
-	return out
-}
-
-// access returns the access class that the operation declares.
-func (o operation) access() string {
-	node := o.Extensions.GetOrZero("x-queen-access")
-	if node == nil {
-		return ""
-	}
-	return node.Value
+	return all
 }
 
 // route returns the path of the operation in the router's notation.
 func (o operation) route() string {
 	path := o.path
-	for _, p := range o.parameters {
+	for _, p := range o.Parameters {
 		if p.In != "path" {
 			continue
 		}
-		if rest := p.Extensions.GetOrZero("x-queen-rest-of-path"); rest != nil && rest.Value == "true" {
+		if p.RestOfPath {
 			before, _, _ := strings.Cut(path, "{"+p.Name+"}")
 			return before + "*" // the handler parses whatever follows a name that may contain slashes
 		}
@@ -103,29 +120,16 @@ func TestDescriptionIsServed(t *testing.T) {
 	require.Equal(t, descriptionText(t), body)
 }
 
-func TestDescriptionIsAnOpenAPIDocument(t *testing.T) {
-	t.Parallel()
-	doc, _ := described(t)
-	require.Equal(t, "3.1.0", doc.GetVersion())
-	_, problems := schema_validation.ValidateOpenAPIDocument(doc)
-	for _, p := range problems {
-		t.Errorf("%s: %s", p.Message, p.Reason)
-		for _, s := range p.SchemaValidationErrors {
-			t.Errorf("at %s (line %d): %s", s.FieldPath, s.Line, s.Reason)
-		}
-	}
-}
-
 // The router and openapi.yaml must have the same routes and access classes.
 func TestDescriptionNamesTheRoutesOfTheRouter(t *testing.T) {
 	t.Parallel()
-	_, doc := described(t)
+	doc := described(t)
 	var routed, named []string
 	for _, r := range setup(t).api.Routes() {
 		routed = append(routed, fmt.Sprintf("%s %s (%s)", r.Method, r.Path, r.Access()))
 	}
 	for _, o := range operations(doc) {
-		named = append(named, fmt.Sprintf("%s %s (%s)", o.method, o.route(), o.access()))
+		named = append(named, fmt.Sprintf("%s %s (%s)", o.method, o.route(), o.Access))
 	}
 	slices.Sort(routed)
 	slices.Sort(named)
@@ -135,7 +139,7 @@ func TestDescriptionNamesTheRoutesOfTheRouter(t *testing.T) {
 // These are project conventions that OpenAPI validation does not cover.
 func TestDescriptionIsComplete(t *testing.T) {
 	t.Parallel()
-	_, doc := described(t)
+	doc := described(t)
 	var tags []string
 	for _, tag := range doc.Tags {
 		require.NotEmpty(t, tag.Description, tag.Name)
@@ -143,9 +147,9 @@ func TestDescriptionIsComplete(t *testing.T) {
 	}
 	ids, used := map[string]string{}, map[string]bool{}
 	for _, o := range operations(doc) {
-		require.NotEmpty(t, o.OperationId, o)
-		require.Empty(t, ids[o.OperationId], "%s: the name of another operation", o)
-		ids[o.OperationId] = o.String()
+		require.NotEmpty(t, o.ID, o)
+		require.Empty(t, ids[o.ID], "%s: the name of another operation", o)
+		ids[o.ID] = o.String()
 		require.NotEmpty(t, o.Summary, o)
 		require.False(t, strings.HasSuffix(o.Summary, "."), "%s: a summary must not end in a period", o)
 		require.Len(t, o.Tags, 1, o)
@@ -165,7 +169,7 @@ func (o operation) requireParameters(t *testing.T) {
 	for _, m := range placeholder.FindAllStringSubmatch(o.path, -1) {
 		inPath = append(inPath, m[1])
 	}
-	for _, p := range o.parameters {
+	for _, p := range o.Parameters {
 		require.NotEmpty(t, p.Description, "%s: parameter %s", o, p.Name)
 		require.NotNil(t, p.Schema, "%s: parameter %s", o, p.Name)
 		if p.In == "path" {
@@ -180,15 +184,17 @@ func (o operation) requireParameters(t *testing.T) {
 func (o operation) requireResponses(t *testing.T) {
 	t.Helper()
 	codes := map[string]bool{}
-	for code, response := range o.Responses.Codes.FromOldest() {
+	for code, response := range o.Responses {
 		codes[code] = true
 		require.NotEmpty(t, response.Description, "%s: %s", o, code)
 		if code == "204" || code == "304" {
-			require.Zero(t, orderedmap.Len(response.Content), o)
+			require.Empty(t, response.Content, o)
 			continue
 		}
-		require.Equal(t, 1, orderedmap.Len(response.Content), "%s: %s", o, code)
-		require.NotNil(t, response.Content.First().Value().Schema, "%s: %s", o, code)
+		require.Len(t, response.Content, 1, "%s: %s", o, code)
+		for _, content := range response.Content {
+			require.NotNil(t, content.Schema, "%s: %s", o, code)
+		}
 	}
 	if o.RequestBody == nil {
 		return
@@ -200,17 +206,17 @@ func (o operation) requireResponses(t *testing.T) {
 
 func TestDescriptionHasNoUnusedComponents(t *testing.T) {
 	t.Parallel()
-	_, doc := described(t)
+	doc := described(t)
 	text := descriptionText(t)
 	require.Empty(t, regexp.MustCompile(`[:-] [&*]\w`).FindAllString(text, -1), "some YAML parsers do not support anchors")
 	var names []string
-	for name := range doc.Components.Schemas.KeysFromOldest() {
+	for name := range doc.Components.Schemas {
 		names = append(names, "schemas/"+name)
 	}
-	for name := range doc.Components.Responses.KeysFromOldest() {
+	for name := range doc.Components.Responses {
 		names = append(names, "responses/"+name)
 	}
-	for name := range doc.Components.Parameters.KeysFromOldest() {
+	for name := range doc.Components.Parameters {
 		names = append(names, "parameters/"+name)
 	}
 	for _, name := range names {
@@ -221,8 +227,9 @@ func TestDescriptionHasNoUnusedComponents(t *testing.T) {
 // In YAML flow style, a comma in unquoted text silently starts a new key.
 func TestDescriptionHasNoStrayKeys(t *testing.T) {
 	t.Parallel()
-	doc, _ := described(t)
-	requireKeysAreWords(t, doc.GetSpecInfo().RootNode)
+	var root yaml.Node
+	require.NoError(t, yaml.Unmarshal([]byte(descriptionText(t)), &root))
+	requireKeysAreWords(t, &root)
 }
 
 func requireKeysAreWords(t *testing.T, node *yaml.Node) {
@@ -237,22 +244,19 @@ func requireKeysAreWords(t *testing.T, node *yaml.Node) {
 
 func TestExamplesOfTheDescriptionAreValid(t *testing.T) {
 	t.Parallel()
-	_, doc := described(t)
-	check, n := schema_validation.NewSchemaValidator(), 0
-	for _, o := range operations(doc) {
-		if o.RequestBody == nil {
+	var whole any
+	require.NoError(t, yaml.Unmarshal([]byte(descriptionText(t)), &whole))
+	compiler, n := jsonschema.NewCompiler(), 0
+	require.NoError(t, compiler.AddResource("urn:openapi", whole))
+	for _, o := range operations(described(t)) {
+		if o.RequestBody == nil || o.RequestBody.Content["application/json"].Example == nil {
 			continue
 		}
-		for _, content := range o.RequestBody.Content.FromOldest() {
-			if content.Example == nil {
-				continue
-			}
-			n++
-			var example any
-			require.NoError(t, content.Example.Decode(&example), o)
-			_, problems := check.ValidateSchemaObject(content.Schema.Schema(), example)
-			require.Empty(t, problems, o)
-		}
+		n++
+		at := url.PathEscape(strings.ReplaceAll(o.path, "/", "~1")) + "/" + strings.ToLower(o.method)
+		schema, err := compiler.Compile("urn:openapi#/paths/" + at + "/requestBody/content/application~1json/schema")
+		require.NoError(t, err, o)
+		require.NoError(t, schema.Validate(o.RequestBody.Content["application/json"].Example), o)
 	}
 	require.NotZero(t, n)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/internal/wakeup"
 )
 
 // FlagsInterval is the interval at which Run polls the flags.
@@ -44,7 +45,7 @@ type Flags struct {
 	keys  []store.Flag
 	// flipped is called, with mu held, whenever the effective flags change. It may be nil.
 	flipped func(was, is FlagBits)
-	kick    chan struct{}
+	poll    *wakeup.Poll
 	inForce atomic.Uint32
 
 	mu       sync.Mutex // protects the fields below and serializes writes of inForce
@@ -55,7 +56,7 @@ type Flags struct {
 
 // NewFlags returns a Flags in which every flag has its default value.
 func NewFlags(db FlagStore, log *slog.Logger, flags ...Flag) *Flags {
-	s := &Flags{store: db, log: log, flags: flags, kick: make(chan struct{}, 1)}
+	s := &Flags{store: db, log: log, flags: flags, poll: wakeup.NewPoll()}
 	for _, f := range flags {
 		s.keys = append(s.keys, f.Key)
 	}
@@ -146,10 +147,9 @@ func (s *Flags) apply(ctx context.Context, next FlagBits) {
 // Run reads the flags immediately, then every second and after each Kick, until ctx ends. It logs
 // when reads start to fail and when they recover.
 func (s *Flags) Run(ctx context.Context) error {
-	every := time.NewTicker(FlagsInterval)
-	defer every.Stop()
 	failing := false
-	for {
+	s.Kick()
+	s.poll.Run(ctx, FlagsInterval, func(ctx context.Context) time.Duration {
 		err := s.Read(ctx)
 		switch {
 		case ctx.Err() != nil:
@@ -159,19 +159,10 @@ func (s *Flags) Run(ctx context.Context) error {
 			s.log.InfoContext(ctx, "switches can be read again")
 		}
 		failing = err != nil
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-every.C:
-		case <-s.kick:
-		}
-	}
+		return 0
+	})
+	return nil
 }
 
 // Kick makes Run read the flags now. It does not block.
-func (s *Flags) Kick() {
-	select {
-	case s.kick <- struct{}{}:
-	default: // a read is already pending
-	}
-}
+func (s *Flags) Kick() { s.poll.Kick() }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/internal/wakeup"
 )
 
 const (
@@ -61,17 +62,15 @@ type Suspensions struct {
 	log       *slog.Logger
 	listeners []func(was, is *Suspended)
 	set       atomic.Pointer[Suspended]
-	nextRead  atomic.Pointer[chan struct{}] // closed after the next read that has not begun yet
-	kick      chan struct{}
+	poll      *wakeup.Poll
 	failing   atomic.Bool
 	waits     sync.Map // the keys are *wait
 }
 
 // NewSuspensions returns a Suspensions in which no tenant is suspended.
 func NewSuspensions(db SuspensionStore, log *slog.Logger) *Suspensions {
-	w := &Suspensions{store: db, log: log, kick: make(chan struct{}, 1)}
+	w := &Suspensions{store: db, log: log, poll: wakeup.NewPoll()}
 	w.set.Store(&Suspended{})
-	w.nextRead.Store(new(make(chan struct{})))
 	return w
 }
 
@@ -109,11 +108,8 @@ func (w *Suspensions) Refresh() {
 	if w.failing.Load() {
 		return
 	}
-	read := *w.nextRead.Load()
-	select {
-	case w.kick <- struct{}{}:
-	default: // a read is already pending
-	}
+	read := w.poll.Next()
+	w.poll.Kick()
 	select {
 	case <-read:
 	case <-time.After(maxReadWait):
@@ -128,22 +124,14 @@ func (w *Suspensions) Start(ctx context.Context) error {
 
 // Run reads the set every second and for each Refresh, until ctx ends.
 func (w *Suspensions) Run(ctx context.Context) error {
-	every := time.NewTicker(pollEvery)
-	defer every.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-every.C:
-		case <-w.kick:
-		}
+	w.poll.Run(ctx, pollEvery, func(ctx context.Context) time.Duration {
 		w.read(ctx)
-		time.Sleep(readPause)
-	}
+		return readPause
+	})
+	return nil
 }
 
 func (w *Suspensions) read(ctx context.Context) {
-	defer close(*w.nextRead.Swap(new(make(chan struct{}))))
 	was := w.Current()
 	version, tenants, erased, err := w.store.Suspensions(ctx, was.Version)
 	if !w.failing.Swap(err != nil) && err != nil && ctx.Err() == nil {

@@ -11,6 +11,8 @@ import (
 	"runtime"
 	"sync"
 	"time"
+
+	"github.com/queenmq/queen/services/internal/wakeup"
 )
 
 const (
@@ -104,10 +106,7 @@ func (s *stream[Out, In]) add(frame *Out) bool {
 }
 
 func (s *stream[Out, In]) signal() {
-	select {
-	case s.ready <- struct{}{}:
-	default:
-	}
+	wakeup.Send(s.ready)
 }
 
 // write writes frames and heartbeats until the stream has to be closed.

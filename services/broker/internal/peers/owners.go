@@ -16,6 +16,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/hints"
 	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/internal/wakeup"
 )
 
 // joinTimeout bounds the wait of a starting broker for peers that do not respond.
@@ -121,10 +122,7 @@ func (c *Cluster) setOwners(owners []hints.Owner) {
 			m.leave()
 		}
 	}
-	select {
-	case c.changed <- struct{}{}:
-	default: // a signal is already pending
-	}
+	wakeup.Send(c.changed)
 }
 
 // Identity returns the Identity of this broker as a Member, which is a hexadecimal number.

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-	"github.com/jackc/pgx/v5"
 
 	"github.com/queenmq/queen/pkg/dedup"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // recent describes what was written to a partition since a push began.
@@ -40,9 +40,8 @@ func (f Finder) since(ctx context.Context, in dedup.Partition, began time.Time) 
 
 // recent calls log_recent_writes_v1.
 func (f Finder) recent(ctx context.Context, in dedup.Partition, age time.Duration) (r recent, err error) {
-	err = f.DB.Do(ctx, "find recent messages", func(ctx context.Context, conn *pgx.Conn) error {
-		return conn.QueryRow(ctx, `SELECT r_pid, r_first, r_sidecar, r_last, r_complete, r_deduplicated FROM queen.log_recent_writes_v1($1, $2, $3, $4)`,
-			in.Tenant, in.Queue, in.Partition, age.Seconds()).Scan(&r.partition, &r.first, &r.sidecar, &r.last, &r.complete, &r.deduplicated)
-	})
+	err = sqlcall.For(f.DB, in.Tenant).Row(ctx, "find recent messages",
+		`SELECT r_pid, r_first, r_sidecar, r_last, r_complete, r_deduplicated FROM queen.log_recent_writes_v1($1, $2, $3, $4)`,
+		[]any{in.Tenant, in.Queue, in.Partition, age.Seconds()}, &r.partition, &r.first, &r.sidecar, &r.last, &r.complete, &r.deduplicated)
 	return r, err
 }

@@ -7,27 +7,22 @@ import (
 	"sync"
 	"time"
 
-	"github.com/google/uuid"
 	"golang.org/x/sync/singleflight"
 
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/services/broker/internal/peers"
+	"github.com/queenmq/queen/services/broker/internal/signal"
 )
 
 // fallbackTime is the least time for the retries that follow a failure of the preferred broker.
 const fallbackTime = time.Second
-
-// ForwardAnnouncer is notified of the messages that a peer has stored for this broker.
-type ForwardAnnouncer interface {
-	Forwarded(to string, tenant uuid.UUID, queue, partition string, count int)
-}
 
 // Router is a Writer that sends small requests to the preferred brokers of their queues. It passes
 // everything else to the Fuser, including what those brokers did not store.
 type Router struct {
 	Fuser     *Fuser
 	Forwarder *peers.Forwarder
-	Announcer ForwardAnnouncer
+	Announcer *signal.Announcer
 
 	revoking singleflight.Group // by fence
 }

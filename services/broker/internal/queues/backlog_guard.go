@@ -16,6 +16,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/internal/meters"
 )
 
@@ -50,7 +51,7 @@ type Backlog struct {
 
 	list            atomic.Pointer[list]
 	changes         atomic.Int64 // calls of QueueChanged
-	lister, counter *refresher
+	lister, counter *dbcall.Refresher
 
 	mu  sync.Mutex           // protects due and the fields of every count
 	due map[uuid.UUID]*count // the queues for the next read of the counter
@@ -83,12 +84,17 @@ type count struct {
 	offered int64
 }
 
+// BacklogMaxWait is the longest that a push waits for one read.
+const BacklogMaxWait = time.Second
+
 // NewBacklog returns a Backlog, which works while Run runs.
 func NewBacklog(s BacklogStore, meter metric.Meter, log *slog.Logger) *Backlog {
 	rejected := meters.NewAtomic(meter, "queen.queue_full.rejections",
 		"Pushes, transactions and stream cycles that were rejected because a queue had reached its maxSize.")
 	g := &Backlog{store: s, log: log, rejected: rejected.With(), due: map[uuid.UUID]*count{}}
-	g.lister, g.counter = newRefresher(g.readList), newRefresher(g.readCounts)
+	// A read that takes longer than BacklogMaxAge would be too old to use.
+	g.lister = dbcall.NewRefresher(BacklogMaxWait, BacklogMaxAge, g.readList)
+	g.counter = dbcall.NewRefresher(BacklogMaxWait, BacklogMaxAge, g.readCounts)
 	g.list.Store(&list{})
 	return g
 }
@@ -99,8 +105,8 @@ func (g *Backlog) Run(ctx context.Context) error {
 		g.log.WarnContext(ctx, "cannot read queue sizes; maxSize is not enforced without them", logging.Err(err))
 	}
 	var wg sync.WaitGroup
-	wg.Go(func() { g.lister.run(ctx, report) })
-	wg.Go(func() { g.counter.run(ctx, report) })
+	wg.Go(func() { g.lister.Run(ctx, report) })
+	wg.Go(func() { g.counter.Run(ctx, report) })
 	wg.Wait()
 	return nil
 }
@@ -160,10 +166,10 @@ func (g *Backlog) bounded(ctx context.Context) map[backlogKey]bounded {
 	l := g.list.Load()
 	switch age := time.Since(l.at); {
 	case age > BacklogMaxAge || l.changes != g.changes.Load():
-		g.lister.request().wait(ctx)
+		g.lister.Request().Wait(ctx)
 		l = g.list.Load()
 	case age >= SlowInterval:
-		g.lister.request()
+		g.lister.Request()
 	}
 	return l.queues
 }
@@ -181,8 +187,8 @@ func (g *Backlog) recount(ctx context.Context, queues map[bounded]int64) {
 	}
 	g.mu.Unlock()
 	if due {
-		if read := g.counter.request(); wait {
-			read.wait(ctx)
+		if read := g.counter.Request(); wait {
+			read.Wait(ctx)
 		}
 	}
 }

@@ -53,9 +53,7 @@ func (s *Service) apply(ctx context.Context, deadline time.Time, batch []*attemp
 	switch {
 	case err == nil:
 		s.Admission.Commit()
-	case len(batch) > 1 && dbcall.Rejected(err): // halving finds the group that caused it
-		s.apply(ctx, deadline, batch[:len(batch)/2])
-		s.apply(ctx, deadline, batch[len(batch)/2:])
+	case dbcall.Halved(batch, err, func(half []*attempt) { s.apply(ctx, deadline, half) }):
 		return
 	default:
 		for _, a := range batch {

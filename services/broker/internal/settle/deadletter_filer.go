@@ -150,9 +150,7 @@ func (f *Filer) insert(ctx context.Context, deadline time.Time, batch []*pending
 	ctx = pgdb.Until(ctx, deadline)
 	for attempt := 0; len(batch) > 0; attempt++ {
 		outcomes, err := f.submit(ctx, batch)
-		if len(batch) > 1 && dbcall.Rejected(err) { // halving finds the dead letter that caused it
-			f.insert(ctx, deadline, batch[:len(batch)/2])
-			f.insert(ctx, deadline, batch[len(batch)/2:])
+		if dbcall.Halved(batch, err, func(half []*pending) { f.insert(ctx, deadline, half) }) {
 			return
 		}
 		batch = settle(batch, outcomes, err)

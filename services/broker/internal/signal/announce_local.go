@@ -15,7 +15,7 @@ import (
 type Local struct {
 	HotList    HotList
 	Waker      Waker
-	Partitions Partitions
+	Partitions *queues.Partitions
 	// Caches hold per-queue state that a configuration change invalidates.
 	Caches []QueueCache
 	// Switches hold the operator's switches, such as maintenance mode.
@@ -48,11 +48,6 @@ type Waker interface {
 	FreePinned(tenant uuid.UUID, queue, partition, group string)
 	// Unblock wakes the pops of one group, including those that know their partition to be held.
 	Unblock(tenant uuid.UUID, queue, partition, group string)
-}
-
-// Partitions maps partition ids to names.
-type Partitions interface {
-	Get(partition uuid.UUID) (queues.Partition, bool)
 }
 
 // QueueCache is a cache that drops its entries for a queue when the queue changes.

@@ -16,13 +16,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
-// Quota applies switches, quotas and rate limits to key and timer operations. A transaction keeps
-// its charges only if it has committed, or may have.
-type Quota interface {
-	KV(tenant uuid.UUID, d limits.KVDemand) (*limits.Charge, error)
-	Timers(tenant uuid.UUID, d limits.TimersDemand) (*limits.Charge, error)
-}
-
 // kvTimerOps are the key and timer operations of a transaction.
 type kvTimerOps struct {
 	kv      json.RawMessage

@@ -83,8 +83,9 @@ type Deps struct {
 	IDs         *produce.IDs
 	Counters    *collector.Counters // nil disables counting
 	Partitions  *queues.Partitions  // maps partitions to queues for Counters
-	Quota       Quota
-	Timers      *timers.Edge
+	// Quota keeps the charges of a transaction only if it has committed, or may have.
+	Quota  *limits.Quotas
+	Timers *timers.Edge
 	// CountKVOps is called with the number of key operations that a transaction committed. It may
 	// be nil.
 	CountKVOps func(ops int)

@@ -1,8 +1,3 @@
-// Package grouplist filters, sorts and pages the consumer groups of a tenant.
-//
-// The stored statistics have no figures per group, so the list of all queues is computed from every
-// cursor of the tenant. A broker reuses that list for a time that grows with its cost: a small
-// installation sees nearly live figures, and a large one is not read again for each viewer and page.
 package admin
 
 import (
@@ -15,17 +10,9 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-	lru "github.com/hashicorp/golang-lru/v2"
 
 	"github.com/queenmq/queen/pkg/store"
-)
-
-const (
-	// A list is reused for reuseFactor times as long as it took to compute, and at most for reuseMax.
-	reuseFactor = 20
-	reuseMax    = 10 * time.Second
-	// tenantsMax is the number of tenants whose lists are kept.
-	tenantsMax = 64
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 )
 
 // GroupStates are the states of a group.
@@ -39,26 +26,28 @@ type GroupListStore interface {
 	GroupSummaries(ctx context.Context, tenant uuid.UUID, queue string) ([]store.GroupSummary, error)
 }
 
-// GroupList serves pages of groups. It is safe for concurrent use.
+// GroupList filters, sorts and pages the consumer groups of a tenant. It is safe for concurrent use. The stored
+// statistics have none per group, so the list of all queues is computed from every cursor of the tenant, and reused.
 type GroupList struct {
 	store  GroupListStore
-	recent *lru.Cache[uuid.UUID, snapshot]
+	recent *dbcall.Cache[uuid.UUID, []store.GroupSummary]
 }
 
-// snapshot is never modified, because requests share it.
-type snapshot struct {
-	groups      []store.GroupSummary
-	at, expires time.Time
-}
+const (
+	groupListReuseMax = 10 * time.Second
+	// groupListTenants is the number of tenants whose lists are kept.
+	groupListTenants = 64
+)
+
+type groupSnapshot = dbcall.Cached[[]store.GroupSummary]
 
 // NewGroupList returns a GroupList that reads from s.
 func NewGroupList(s GroupListStore) *GroupList {
-	recent, _ := lru.New[uuid.UUID, snapshot](tenantsMax) // it fails only for a size below 1
-	return &GroupList{s, recent}
+	return &GroupList{s, dbcall.NewCache[uuid.UUID, []store.GroupSummary](groupListTenants, groupListReuseMax)}
 }
 
 // Reset drops the lists that were kept for reuse.
-func (l *GroupList) Reset() { l.recent.Purge() }
+func (l *GroupList) Reset() { l.recent.Reset() }
 
 // GroupQuery selects a page. Empty values do not filter.
 type GroupQuery struct {
@@ -83,19 +72,19 @@ type GroupPage struct {
 
 // Page returns one page of a tenant's groups.
 func (l *GroupList) Page(ctx context.Context, tenant uuid.UUID, q GroupQuery) (GroupPage, error) {
-	s, err := l.read(ctx, tenant, q.Queue)
-	if err != nil {
-		return GroupPage{}, err
+	s := l.read(ctx, tenant, q.Queue)
+	if s.Err != nil {
+		return GroupPage{}, s.Err
 	}
 	page := GroupPage{
 		Groups: []store.GroupSummary{}, States: map[string]int{},
-		ComputedAt: s.at.UTC().Format("2006-01-02T15:04:05.000Z"), StatsAge: int(time.Since(s.at).Seconds()),
+		ComputedAt: s.Began.UTC().Format("2006-01-02T15:04:05.000Z"), StatsAge: int(time.Since(s.Began).Seconds()),
 	}
 	for _, state := range GroupStates {
 		page.States[state] = 0
 	}
 	contains := strings.ToLower(q.Contains)
-	for _, g := range s.groups {
+	for _, g := range s.Value {
 		if q.Group != "" && g.Name != q.Group || !strings.Contains(strings.ToLower(g.Name), contains) {
 			continue
 		}
@@ -120,20 +109,14 @@ func (l *GroupList) Page(ctx context.Context, tenant uuid.UUID, q GroupQuery) (G
 }
 
 // read returns the groups of one queue, which are always live, or those of all queues.
-func (l *GroupList) read(ctx context.Context, tenant uuid.UUID, queue string) (snapshot, error) {
-	began := time.Now()
-	if s, ok := l.recent.Get(tenant); ok && queue == "" && began.Before(s.expires) {
-		return s, nil
-	}
-	groups, err := l.store.GroupSummaries(ctx, tenant, queue)
-	if err != nil {
-		return snapshot{}, err
-	}
-	s := snapshot{groups, began, began.Add(min(reuseFactor*time.Since(began), reuseMax))}
+func (l *GroupList) read(ctx context.Context, tenant uuid.UUID, queue string) groupSnapshot {
+	s := groupSnapshot{Began: time.Now()}
+	read := func() ([]store.GroupSummary, error) { return l.store.GroupSummaries(ctx, tenant, queue) }
 	if queue == "" {
-		l.recent.Add(tenant, s)
+		return l.recent.Get(ctx, tenant, func(last groupSnapshot) bool { return last.Err == nil && s.Began.Before(last.Expires) }, read)
 	}
-	return s, nil
+	s.Value, s.Err = read()
+	return s
 }
 
 // GroupKey is the place of a group in the list. A page token holds the key of the page's last group.

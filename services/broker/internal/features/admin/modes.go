@@ -20,11 +20,6 @@ type Modes interface {
 	SetPop(ctx context.Context, on bool) (stored bool)
 }
 
-// Switches holds the operator's switches for keys and timers.
-type Switches interface {
-	SetSwitches(ctx context.Context, c store.KVSwitchChange) (stored bool)
-}
-
 // SetPushMaintenance pauses or resumes the pushes of all tenants. It may return entry.ErrNotStored.
 func (s *Service) SetPushMaintenance(ctx context.Context, call *entry.Call, on bool) error {
 	return s.setMode(ctx, call, s.deps.Modes.SetPush, on)

@@ -10,6 +10,7 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
 // Announcer tells the caches of all brokers about committed changes.
@@ -36,7 +37,7 @@ type Deps struct {
 	Mover         Mover
 	Holds         *Holds
 	Modes         Modes
-	Switches      Switches
+	Switches      *limits.Quotas
 	Announcer     Announcer
 	GroupListener GroupListener
 	Slots         *entry.Slots

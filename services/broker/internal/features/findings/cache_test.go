@@ -9,19 +9,21 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 )
 
 // slowRead counts how often a cache calls it.
 type slowRead struct {
-	cache *cache
+	cache *dbcall.Cache[cacheKey, any]
 	takes time.Duration
 	err   error
 	calls int
 }
 
-func (s *slowRead) get(ctx context.Context, options Options) result {
+func (s *slowRead) get(ctx context.Context, options Options) dbcall.Cached[any] {
 	c := &checker{Options: options, began: time.Now()}
-	return s.cache.get(ctx, cacheKey{}, c.usable, func() (any, error) {
+	return s.cache.Get(ctx, cacheKey{}, c.usable, func() (any, error) {
 		s.calls++
 		select {
 		case <-time.After(s.takes):
@@ -50,11 +52,11 @@ func TestReportsShareAReadForATimeThatGrowsWithItsCost(t *testing.T) {
 			}
 			viewers.Wait()
 			time.Sleep(c.reused - time.Millisecond)
-			require.Equal(t, c.err, s.get(t.Context(), Options{}).err)
+			require.Equal(t, c.err, s.get(t.Context(), Options{}).Err)
 			require.Equal(t, 1, s.calls)
 			time.Sleep(time.Millisecond)
-			require.Equal(t, 2, s.get(t.Context(), Options{}).value)
-			require.Equal(t, 3, s.get(t.Context(), Options{Fresh: true}).value)
+			require.Equal(t, 2, s.get(t.Context(), Options{}).Value)
+			require.Equal(t, 3, s.get(t.Context(), Options{Fresh: true}).Value)
 		})
 	}
 }
@@ -68,8 +70,8 @@ func TestARequestThatEndsDoesNotFailTheOthers(t *testing.T) {
 		synctest.Wait()
 		waiter, cancelWaiter := context.WithTimeout(t.Context(), time.Second)
 		defer cancelWaiter()
-		require.ErrorIs(t, s.get(waiter, Options{}).err, context.DeadlineExceeded)
+		require.ErrorIs(t, s.get(waiter, Options{}).Err, context.DeadlineExceeded)
 		cancelReader()
-		require.NoError(t, s.get(t.Context(), Options{}).err)
+		require.NoError(t, s.get(t.Context(), Options{}).Err)
 	})
 }

@@ -16,7 +16,7 @@ import (
 // Build adds the route. sp is nil without a spool.
 func Build(c *core.Core, api *httpapi.API, sp *spool.Spool, inMemory *ephemeral.Service) {
 	s := &Service{Core: c, Spool: sp, Ephemeral: inMemory, cache: newCache()}
-	c.OnReset(s.Reset)
+	c.OnReset(s.cache.Reset)
 	(&Routes{API: api, Findings: s}).Register()
 }
 

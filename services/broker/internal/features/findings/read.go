@@ -5,9 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"time"
+
+	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/entry"
 )
 
@@ -15,6 +19,21 @@ import (
 const maxQueues = 10_000
 
 // errNoDatabase fails a check without a finding, because the check "database" has one.
+const (
+	reuseMax = 30 * time.Second
+	// cacheEntries is the number of results that are kept. A tenant has about ten.
+	cacheEntries = 1024
+)
+
+type cacheKey struct {
+	tenant uuid.UUID
+	name   string
+}
+
+func newCache() *dbcall.Cache[cacheKey, any] {
+	return dbcall.NewCache[cacheKey, any](cacheEntries, reuseMax)
+}
+
 var errNoDatabase = errors.New("the database is unavailable")
 
 // read returns the result of load, or a recent one of the same name and tenant. load must not depend
@@ -24,7 +43,7 @@ func read[T any](ctx context.Context, c *checker, name string, load func(context
 	if c.noDatabase {
 		return value, errNoDatabase
 	}
-	r := c.cache.get(ctx, cacheKey{c.tenant, name}, c.usable, func() (any, error) {
+	r := c.cache.Get(ctx, cacheKey{c.tenant, name}, c.usable, func() (any, error) {
 		_, err := c.Gate.Slots.Read(ctx, "read of "+name, entry.ErrProcedure, func(ctx context.Context) (_ store.RawJSON, err error) {
 			value, err = load(ctx)
 			return nil, err
@@ -34,19 +53,20 @@ func read[T any](ctx context.Context, c *checker, name string, load func(context
 		}
 		return value, err
 	})
-	if r.err == nil && r.began.Before(c.oldestRead) {
-		c.oldestRead = r.began
+	if r.Err == nil && r.Began.Before(c.oldestRead) {
+		c.oldestRead = r.Began
 	}
-	value, _ = r.value.(T) // nil if the request has ended
-	return value, r.err
+	value, _ = r.Value.(T) // nil if the request has ended
+	return value, r.Err
 }
 
-// usable reports whether this report may use a cached result.
-func (c *checker) usable(r result) bool {
+// usable reports whether this report may use a cached result. A failure is reused too, so that a read that times
+// out leaves the next report time for the others.
+func (c *checker) usable(r dbcall.Cached[any]) bool {
 	if c.Fresh {
-		return r.began.After(c.began)
+		return r.Began.After(c.began)
 	}
-	return r.expires.After(c.began)
+	return r.Expires.After(c.began)
 }
 
 // decode parses the result of a procedure.

@@ -47,13 +47,10 @@ type Service struct {
 	*core.Core
 	Spool     *spool.Spool // nil without one
 	Ephemeral *ephemeral.Service
-	cache     *cache
+	cache     *dbcall.Cache[cacheKey, any]
 	// probeSeesDisk is set once the probe has found the disk full. It then also tells when there is space again.
 	probeSeesDisk atomic.Bool
 }
-
-// Reset drops the results that were kept for reuse.
-func (s *Service) Reset() { s.cache.entries.Purge() }
 
 // scope says whose state a check reads.
 type scope int

@@ -87,7 +87,7 @@ func (i *inspection) single() (single, bool) {
 func inspect(ops json.RawMessage, l config.KVLimits) (inspection, error) {
 	in, _ := inspectors.Get().(*inspector)
 	if in == nil {
-		in = &inspector{dec: new(jsontext.Decoder)}
+		in = new(inspector)
 	}
 	defer inspectors.Put(in)
 	d, err := in.inspect(ops, l)
@@ -98,8 +98,7 @@ var inspectors sync.Pool // of *inspector
 
 // inspector reads the operations in one pass without copying them.
 type inspector struct {
-	dec    *jsontext.Decoder
-	buf    bytes.Buffer
+	entry.OpReader
 	limits config.KVLimits
 	demand Demand
 	kinds  kinds
@@ -107,26 +106,14 @@ type inspector struct {
 }
 
 func (in *inspector) inspect(ops []byte, l config.KVLimits) (Demand, error) {
-	in.buf = *bytes.NewBuffer(ops)
-	in.dec.Reset(&in.buf, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	in.Reset(ops, func(err error) error { return badBody(err.Error()) })
+	defer in.Reset(nil, nil) // the pool must not retain the caller's bytes
 	in.limits, in.demand, in.kinds, in.last = l, Demand{}, kinds{}, single{}
-	defer func() { in.buf = bytes.Buffer{} }() // the pool must not retain the caller's bytes
-	if kind := in.dec.PeekKind(); kind != '[' {
+	if in.Next() != '[' {
 		return Demand{}, badBody("operations must be an array")
 	}
-	if _, err := in.dec.ReadToken(); err != nil {
-		return Demand{}, badBody(err.Error())
-	}
-	for in.dec.PeekKind() != ']' {
-		if in.demand.Ops++; in.demand.Ops > l.MaxOps {
-			return Demand{}, badRequest(reasonOps, "more than %d operations in one call", l.MaxOps)
-		}
-		if err := in.operation(); err != nil {
-			return Demand{}, err
-		}
-		if in.demand.Keys > l.MaxKeys {
-			return Demand{}, badRequest(reasonKeys, "operation %d: more than %d keys in one call", in.demand.Ops-1, l.MaxKeys)
-		}
+	if err := in.Elements(in.operation); err != nil {
+		return Demand{}, err
 	}
 	return in.demand, nil
 }
@@ -141,32 +128,22 @@ type operation struct {
 	delta int // size of the delta in bytes
 }
 
-func (in *inspector) operation() error {
+func (in *inspector) operation() (err error) {
+	if in.demand.Ops++; in.demand.Ops > in.limits.MaxOps {
+		return badRequest(reasonOps, "more than %d operations in one call", in.limits.MaxOps)
+	}
 	op := operation{what: unknown, limit: pageDefault}
-	in.last = single{}
-	if in.dec.PeekKind() != '{' {
-		if err := in.skip(); err != nil {
-			return err
-		}
-		in.count(&op)
-		return nil
+	if in.last = (single{}); in.Next() == '{' {
+		err = in.Members(func(name []byte) error { return in.member(&op, unquoted(name)) })
+	} else {
+		_, err = in.Value()
 	}
-	if _, err := in.dec.ReadToken(); err != nil {
-		return badBody(err.Error())
+	if err != nil {
+		return err
 	}
-	for in.dec.PeekKind() == '"' {
-		name, err := in.dec.ReadValue()
-		if err != nil {
-			return badBody(err.Error())
-		}
-		if err := in.member(&op, unquoted(name)); err != nil {
-			return err
-		}
+	if in.count(&op); in.demand.Keys > in.limits.MaxKeys {
+		return badRequest(reasonKeys, "operation %d: more than %d keys in one call", in.demand.Ops-1, in.limits.MaxKeys)
 	}
-	if _, err := in.dec.ReadToken(); err != nil {
-		return badBody(err.Error())
-	}
-	in.count(&op)
 	return nil
 }
 
@@ -214,12 +191,12 @@ func (in *inspector) member(op *operation, name []byte) error {
 		return in.reject(entry.CodeKVBadRequest, reasonRepeated, "%q is given twice", name)
 	}
 	op.seen |= m
-	if m == memberKeys && in.dec.PeekKind() == '[' {
+	if m == memberKeys && in.Next() == '[' {
 		return in.keys(op)
 	}
-	value, err := in.dec.ReadValue()
+	value, err := in.Value()
 	if err != nil {
-		return badBody(err.Error())
+		return err
 	}
 	if err := in.checkSize(m, name, value); err != nil {
 		return err
@@ -268,50 +245,26 @@ func (in *inspector) checkSize(m uint, name, value []byte) error {
 
 // kindOf returns the kind of the operation with the given name.
 func kindOf(name []byte) int {
-	switch string(name) {
-	case "get":
-		return get
-	case "getMany":
-		return getMany
-	case "getPrefix":
-		return getPrefix
-	case "put":
-		return put
-	case "putIfAbsent":
-		return putIfAbsent
-	case "delete":
-		return remove
-	case "incr":
-		return incr
+	for kind := range unknown {
+		if string(name) == operationNames[kind] {
+			return kind
+		}
 	}
 	return unknown
 }
 
 // keys reads the keys of a getMany.
 func (in *inspector) keys(op *operation) error {
-	if _, err := in.dec.ReadToken(); err != nil {
-		return badBody(err.Error())
-	}
-	for in.dec.PeekKind() != ']' {
-		value, err := in.dec.ReadValue()
+	return in.Elements(func() error {
+		value, err := in.Value()
 		if err != nil {
-			return badBody(err.Error())
-		}
-		if op.keys++; op.keys > in.limits.MaxKeys {
-			break // rejected below
-		}
-		if err := in.key(value); err != nil {
 			return err
 		}
-	}
-	if op.keys > in.limits.MaxKeys {
-		return in.reject(entry.CodeKVBadRequest, reasonKeys, "more than %d keys in one call", in.limits.MaxKeys)
-	}
-	_, err := in.dec.ReadToken()
-	if err != nil {
-		return badBody(err.Error())
-	}
-	return nil
+		if op.keys++; op.keys > in.limits.MaxKeys {
+			return in.reject(entry.CodeKVBadRequest, reasonKeys, "more than %d keys in one call", in.limits.MaxKeys)
+		}
+		return in.key(value)
+	})
 }
 
 // key checks the size of a key or a prefix.
@@ -355,13 +308,6 @@ func (in *inspector) count(op *operation) {
 		d.Rows++
 		d.Bytes += int64(op.delta)
 	}
-}
-
-func (in *inspector) skip() error {
-	if err := in.dec.SkipValue(); err != nil {
-		return badBody(err.Error())
-	}
-	return nil
 }
 
 // reject returns an error that names the current operation.

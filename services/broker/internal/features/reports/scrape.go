@@ -3,13 +3,14 @@ package reports
 import (
 	"context"
 	"log/slog"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/internal/meters"
 )
 
@@ -50,21 +51,25 @@ type ScrapeDeps struct {
 // method is a lifecycle component.
 type Scrape struct {
 	ScrapeDeps
-	maxQueues int           // the queues with their own series
-	wanted    chan struct{} // holds a token while a refresh is requested
+	maxQueues int // the queues with their own series
+	refresher *dbcall.Refresher
+	running   atomic.Bool
+	last      atomic.Pointer[reading]
+	errors    logging.Quiet // only refresh uses it
+}
 
-	mu      sync.Mutex // protects the fields below; not held during the database call
-	running bool
-	errors  logging.Quiet
-	known   *snapshot // nil if the last refresh failed
-	at      time.Time // time of the last refresh
-	shown   map[string]bool
-	next    chan struct{} // closed when the pending refresh ends; nil if none is pending
+// reading is the outcome of one refresh.
+type reading struct {
+	at    time.Time
+	known *snapshot       // nil if it failed
+	shown map[string]bool // from the last one that succeeded
 }
 
 // NewScrape registers the metrics.
 func NewScrape(maxQueues int, deps ScrapeDeps) *Scrape {
-	s := &Scrape{ScrapeDeps: deps, maxQueues: maxQueues, wanted: make(chan struct{}, 1), errors: logging.Quiet{Every: logInterval}}
+	s := &Scrape{ScrapeDeps: deps, maxQueues: maxQueues, errors: logging.Quiet{Every: logInterval}}
+	s.refresher = dbcall.NewRefresher(ReadTimeout, ReadTimeout, s.refresh)
+	s.last.Store(&reading{})
 	g := meters.NewGroup(deps.Meter)
 	in := newInstruments(g)
 	g.Observe(func(ctx context.Context, o meters.Observer) { s.observe(ctx, in, o) })
@@ -73,34 +78,10 @@ func NewScrape(maxQueues int, deps ScrapeDeps) *Scrape {
 
 // Run refreshes the values from the database on request, until ctx ends.
 func (s *Scrape) Run(ctx context.Context) error {
-	s.run(true)
-	defer s.run(false)
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-s.wanted:
-			s.refresh(ctx)
-		}
-	}
-}
-
-func (s *Scrape) run(on bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.running = on
-	if !on {
-		s.known = nil
-		s.wakeWaiters()
-	}
-}
-
-// wakeWaiters releases the scrapes that wait for a refresh. The caller holds mu.
-func (s *Scrape) wakeWaiters() {
-	if s.next != nil {
-		close(s.next)
-		s.next = nil
-	}
+	s.running.Store(true)
+	defer s.running.Store(false)
+	s.refresher.Run(ctx, func(error) {}) // refresh logs its own errors
+	return nil
 }
 
 func (s *Scrape) observe(ctx context.Context, in *instruments, o metric.Observer) {
@@ -114,59 +95,39 @@ func (s *Scrape) observe(ctx context.Context, in *instruments, o metric.Observer
 // current returns the values from the database, or nil if it is unavailable, and the last known set
 // of queues with their own series. Concurrent callers share one refresh.
 func (s *Scrape) current(ctx context.Context) (known *snapshot, shown map[string]bool) {
-	if next, timeout := s.requestRefresh(); next != nil {
-		limit := time.NewTimer(timeout)
-		defer limit.Stop()
-		select {
-		case <-next:
-		case <-limit.C:
-		case <-ctx.Done():
-		}
+	last := s.last.Load()
+	if !s.running.Load() {
+		return nil, last.shown
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.known, s.shown
+	if age := time.Since(last.at); age >= Fresh {
+		if last.known != nil && age < Old {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(ctx, Timeout)
+			defer cancel()
+		}
+		s.refresher.Request().Wait(ctx)
+		last = s.last.Load()
+	}
+	return last.known, last.shown
 }
 
-// requestRefresh requests a refresh unless the cached result is fresh, and returns how long to wait
-// for it.
-func (s *Scrape) requestRefresh() (next <-chan struct{}, timeout time.Duration) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	age := time.Since(s.at)
-	if !s.running || age < Fresh {
-		return nil, 0
+// refresh reads the values from the database, unless a read has just ended. It returns no error, because a
+// failure is a result that scrapes use too.
+func (s *Scrape) refresh(ctx context.Context) error {
+	last := s.last.Load()
+	if time.Since(last.at) < Fresh {
+		return nil
 	}
-	if s.next == nil {
-		s.next = make(chan struct{})
-		select {
-		case s.wanted <- struct{}{}:
-		default: // already requested
-		}
-	}
-	if s.known != nil && age < Old {
-		return s.next, Timeout
-	}
-	return s.next, ReadTimeout
-}
-
-// refresh reads the values from the database.
-func (s *Scrape) refresh(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, ReadTimeout)
-	defer cancel()
 	m, err := s.Store.PrometheusMetrics(ctx, s.maxQueues)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.at = time.Now()
-	defer s.wakeWaiters()
 	if err == nil {
-		s.known, s.shown = newSnapshot(&m), namesOf(&m)
-		return
+		s.last.Store(&reading{time.Now(), newSnapshot(&m), namesOf(&m)})
+		return nil
 	}
-	s.known = nil
+	s.last.Store(&reading{at: time.Now(), shown: last.shown})
 	if left, ok := s.errors.Speak(); ok {
 		s.Log.WarnContext(ctx, "metrics of the installation are missing", slog.Int(logging.KeyNotLogged, left), logging.Err(err))
 	}
+	return nil
 }
 
 // namesOf returns the queues with their own series. Each of them has a dead-letter count.

@@ -12,6 +12,7 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/services/broker/internal/features/spool/disk"
 	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/internal/wakeup"
 )
 
 // assumedVersion is the version of no set in a database, so the first read replaces the set from the folder.
@@ -27,10 +28,7 @@ func (s *Spool) restore(ctx context.Context, log *disk.Log) (err error) {
 	s.Suspensions.Assume(limits.NewSuspended(assumedVersion, s.state.Suspended))
 	s.Suspensions.OnChange(func(_, _ *limits.Suspended) {
 		s.save(ctx)
-		select {
-		case s.changed <- struct{}{}:
-		default: // a report is already due
-		}
+		wakeup.Send(s.changed)
 	})
 	return nil
 }

@@ -81,6 +81,10 @@ func (t *shared[In, Out]) flush(batch []*dbcall.Waiter[In, Out]) {
 	if err != nil {
 		var none Out
 		dbcall.FailSpan(ctx, err)
+		// A suspension rejects every request of the queue.
+		if !store.Suspended(err) && dbcall.Halved(batch, err, t.flush) {
+			return
+		}
 		dbcall.FinishAll(batch, none, dbcall.Failed(t.verb, err))
 		return
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/internal/wakeup"
 )
 
 const (
@@ -45,7 +46,7 @@ func (s *Service) StartMove(ctx context.Context, call *entry.Call, req MoveReque
 	case id == nil:
 		return "", InvalidParameterValue.Errorf("A move task is already running for this source queue, and only one is allowed.")
 	}
-	wakeSleeper(s.taskStarted)
+	wakeup.Send(s.taskStarted)
 	return id.String(), nil
 }
 

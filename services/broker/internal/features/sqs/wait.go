@@ -13,6 +13,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/signal"
+	"github.com/queenmq/queen/services/internal/wakeup"
 )
 
 const (
@@ -71,7 +72,7 @@ func (s *Service) poll(ctx context.Context) error {
 // await claims messages, and waits for some until the deadline. It checks once more then, for a timeout that has ended since the last poll.
 func (q *queue) await(ctx context.Context, ask store.SQSRequest, deadline time.Time) ([]store.SQSMessage, error) {
 	woken := make(chan struct{}, 1)
-	waiter := q.Hub.Register(q.topic(), signal.SleeperFunc(func() { wakeSleeper(woken) }))
+	waiter := q.Hub.Register(q.topic(), signal.SleeperFunc(func() { wakeup.Send(woken) }))
 	defer waiter.Close()
 	for {
 		last := !time.Now().Before(deadline)
@@ -114,14 +115,6 @@ func (s *Service) closed() bool {
 		return true
 	default:
 		return false
-	}
-}
-
-// wakeSleeper ends the current or the next sleep on a channel with room for one value.
-func wakeSleeper(woken chan<- struct{}) {
-	select {
-	case woken <- struct{}{}:
-	default:
 	}
 }
 

@@ -29,7 +29,7 @@ type Edge struct {
 
 // NewEdge returns an Edge.
 func NewEdge(cfg config.Timers, horizons Horizons, ids *produce.IDs) *Edge {
-	return &Edge{maxPayload: cfg.MaxPayloadBytes, maxOps: cfg.MaxOps, horizons: horizons, ids: ids, scans: sync.Pool{New: func() any { return newScan() }}}
+	return &Edge{maxPayload: cfg.MaxPayloadBytes, maxOps: cfg.MaxOps, horizons: horizons, ids: ids, scans: sync.Pool{New: func() any { return new(scan) }}}
 }
 
 // Prepared holds validated operations.

@@ -3,6 +3,7 @@ package timers
 import (
 	"bytes"
 	"encoding/hex"
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -80,9 +81,8 @@ func fieldOf(key []byte) int {
 // scan is the state of one pass over the operations of a call. It is pooled, and its buffers are
 // reused.
 type scan struct {
-	edge    *Edge
-	dec     *jsontext.Decoder
-	buf     bytes.Buffer // the input of dec
+	edge *Edge
+	entry.OpReader
 	ops     []byte
 	array   string // the array's name in the request, for error texts
 	horizon time.Duration
@@ -101,8 +101,6 @@ type scan struct {
 	payloadEnd int
 }
 
-func newScan() *scan { return &scan{dec: new(jsontext.Decoder)} }
-
 func (s *scan) begin(e *Edge, ops []byte, inTransaction bool) {
 	s.edge, s.ops, s.array = e, ops, "operations"
 	if inTransaction {
@@ -110,10 +108,7 @@ func (s *scan) begin(e *Edge, ops []byte, inTransaction bool) {
 	}
 	s.kinds, s.starts, s.soonest, s.payloadBytes = s.kinds[:0], s.starts[:0], 0, 0
 	s.schedules = s.schedules[:0]
-	s.buf = *bytes.NewBuffer(ops)
-	// The scan itself finds duplicates of the members that it reads, and jsonb rejects unpaired
-	// surrogate escapes.
-	s.dec.Reset(&s.buf, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	s.Reset(ops, s.malformed)
 }
 
 // scratchKept is the largest scratch buffer that a pooled scan keeps.
@@ -121,8 +116,8 @@ const scratchKept = 64 << 10
 
 // forget drops all references to the request's memory.
 func (s *scan) forget() {
-	s.ops, s.buf, s.values = nil, bytes.Buffer{}, [fields][]byte{}
-	s.dec.Reset(&s.buf)
+	s.ops, s.values = nil, [fields][]byte{}
+	s.Reset(nil, nil)
 	if cap(s.scratch) > scratchKept {
 		s.scratch = nil
 	}
@@ -130,34 +125,20 @@ func (s *scan) forget() {
 
 // run checks every operation and returns the error of the first invalid one.
 func (s *scan) run() error {
-	if s.dec.PeekKind() != '[' {
-		return s.unreadable("an array of operations is needed", nil)
+	if s.Next() != '[' {
+		return s.malformed(errors.New("an array of operations is needed"))
 	}
-	if _, err := s.dec.ReadToken(); err != nil {
-		return s.unreadable("", err)
+	if err := s.Elements(s.operation); err != nil {
+		return err
 	}
-	for s.dec.PeekKind() != ']' && s.dec.PeekKind() != 0 {
-		if len(s.kinds) == s.edge.maxOps {
-			return badRequest(ReasonTooManyOps, "%s: more than %d in one call", s.array, s.edge.maxOps)
-		}
-		if err := s.operation(); err != nil {
-			return err
-		}
-	}
-	if _, err := s.dec.ReadToken(); err != nil {
-		return s.unreadable("", err)
-	}
-	if rest := bytes.TrimLeft(s.ops[s.dec.InputOffset():], " \t\r\n"); len(rest) > 0 {
-		return s.unreadable("unexpected data after the array", nil)
+	if rest := bytes.TrimLeft(s.ops[s.Offset():], " \t\r\n"); len(rest) > 0 {
+		return s.malformed(errors.New("unexpected data after the array"))
 	}
 	return nil
 }
 
-func (s *scan) unreadable(text string, err error) error {
-	if err != nil {
-		text = strings.TrimPrefix(err.Error(), "jsontext: ")
-	}
-	return badRequest(ReasonBadBody, "%s: %s", s.array, text)
+func (s *scan) malformed(err error) error {
+	return badRequest(ReasonBadBody, "%s: %s", s.array, strings.TrimPrefix(err.Error(), "jsontext: "))
 }
 
 // reject returns an error that names the current operation.
@@ -170,17 +151,18 @@ func (s *scan) reject(reason, format string, args ...any) *wire.Refusal {
 
 // operation reads one operation, and validates it if it is a schedule.
 func (s *scan) operation() error {
-	if s.dec.PeekKind() != '{' {
-		if err := s.dec.SkipValue(); err != nil {
-			return s.unreadable("", err)
+	if len(s.kinds) == s.edge.maxOps {
+		return badRequest(ReasonTooManyOps, "%s: more than %d in one call", s.array, s.edge.maxOps)
+	}
+	if s.Next() != '{' {
+		if _, err := s.Value(); err != nil {
+			return err
 		}
 		return s.reject(ReasonBadOp, "must be an object")
 	}
-	if _, err := s.dec.ReadToken(); err != nil {
-		return s.unreadable("", err)
-	}
-	start := int(s.dec.InputOffset())
-	if err := s.members(); err != nil {
+	start := s.Start() + len("{")
+	s.values = [fields][]byte{}
+	if err := s.Members(s.member); err != nil {
 		return err
 	}
 	kind := s.kind()
@@ -195,45 +177,25 @@ func (s *scan) operation() error {
 	return nil
 }
 
-// members reads the members of the current object into s.values.
-func (s *scan) members() error {
-	s.values = [fields][]byte{}
-	for s.dec.PeekKind() == '"' {
-		quoted, err := s.dec.ReadValue()
-		if err != nil {
-			return s.unreadable("", err)
-		}
-		key, _ := s.text(quoted) // a name with an invalid surrogate matches no known member
-		if len(key) > 0 && key[0] == '_' {
-			return s.reject(ReasonServerOwned, "names that begin with an underscore are reserved for the server")
-		}
-		field := fieldOf(key)
-		if field == fields {
-			if err := s.dec.SkipValue(); err != nil {
-				return s.unreadable("", err)
-			}
-			continue
-		}
-		value, err := s.dec.ReadValue()
-		if err != nil {
-			return s.unreadable("", err)
-		}
-		if s.values[field] != nil {
-			return s.reject(ReasonBadOp, "%q is given twice", key)
-		}
-		// The database reads members as text before it checks them. A payload and headers have their own limits.
-		if field != fieldHeaders && (field != fieldPayload || value[0] != '"') && tooLong(value) {
-			return s.reject(ReasonBadOp, "%q must have at most %d bytes, with numbers written out in full", key, wire.MaxTextBytes)
-		}
-		// The decoder's bytes are valid only until its next call, so slice the input instead.
-		end := int(s.dec.InputOffset())
-		s.values[field] = s.ops[end-len(value) : end : end]
-		if field == fieldPayload {
-			s.payloadEnd = end
-		}
+// member reads the value of one member into s.values.
+func (s *scan) member(quoted []byte) error {
+	key, _ := s.text(quoted) // a name with an invalid surrogate matches no known member
+	if len(key) > 0 && key[0] == '_' {
+		return s.reject(ReasonServerOwned, "names that begin with an underscore are reserved for the server")
 	}
-	if _, err := s.dec.ReadToken(); err != nil {
-		return s.unreadable("", err)
+	field := fieldOf(key)
+	value, err := s.Value()
+	switch {
+	case err != nil, field == fields:
+		return err
+	case s.values[field] != nil:
+		return s.reject(ReasonBadOp, "%q is given twice", key)
+	// The database reads members as text before it checks them. A payload and headers have their own limits.
+	case field != fieldHeaders && (field != fieldPayload || value[0] != '"') && tooLong(value):
+		return s.reject(ReasonBadOp, "%q must have at most %d bytes, with numbers written out in full", key, wire.MaxTextBytes)
+	}
+	if s.values[field] = value; field == fieldPayload {
+		s.payloadEnd = s.Offset()
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ func (s *Service) Changed(ctx context.Context) {
 	// Before the first webhook, brokers have no leases that could show what they have read.
 	first := len(s.directory.Load().groups) == 0
 	changed, _, err := s.deps.Store.WebhooksSynced(ctx)
-	readHere := *s.nextSync.Load()
+	readHere := s.poll.Next()
 	s.deps.Announcer.FlagsChanged()
 	if first || err != nil {
 		readHere = nil

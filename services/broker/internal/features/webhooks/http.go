@@ -10,6 +10,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/features/admin"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
+	"github.com/queenmq/queen/services/internal/wakeup"
 )
 
 // Build returns the Service and adds the routes. From then on, clients cannot pop the groups of webhooks.
@@ -20,9 +21,8 @@ func Build(c *core.Core, api *httpapi.API, management *admin.Service) (*Service,
 	}
 	s := &Service{
 		deps:   Deps{Core: c, Consumer: *c.Messages, Admin: management, Sender: sender},
-		memory: newMemory(c.Pops.Replies.Budget()), kick: make(chan struct{}, 1), runners: map[uuid.UUID]*runner{},
+		memory: newMemory(c.Pops.Replies.Budget()), poll: wakeup.NewPoll(), runners: map[uuid.UUID]*runner{},
 	}
-	s.nextSync.Store(new(make(chan struct{})))
 	s.directory.Store(&directory{})
 	s.metrics = newMetrics(c.Meter("webhooks"), s)
 	c.Messages.Pops = guard{service: s, recheck: s.checkPop, next: c.Messages.Pops}

@@ -12,6 +12,7 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/internal/wakeup"
 )
 
 // checkEvery is how often a runner that holds messages looks for overdue batches and leases to renew.
@@ -83,14 +84,14 @@ func (r *runner) configure(ctx context.Context, w *store.Webhook) {
 	}
 	r.revision = w.Revision
 	r.latest.Store(e)
-	signal(r.wake)
+	wakeup.Send(r.wake)
 }
 
 // stop lets no more requests begin, and cancels those that are still under way after grace.
 func (r *runner) stop(grace time.Duration) {
 	r.stopping.Store(true)
 	time.AfterFunc(grace, r.cancel)
-	signal(r.wake)
+	wakeup.Send(r.wake)
 }
 
 // run delivers until the runner is stopped or the broker's lease ends, and then hands its messages back.

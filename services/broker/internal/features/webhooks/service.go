@@ -15,6 +15,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/core"
 	"github.com/queenmq/queen/services/broker/internal/features/admin"
+	"github.com/queenmq/queen/services/internal/wakeup"
 )
 
 const (
@@ -40,8 +41,7 @@ type Service struct {
 	deps       Deps
 	metrics    *metrics
 	memory     *memory
-	kick       chan struct{}
-	nextSync   atomic.Pointer[chan struct{}] // closed after the next call that has not begun yet
+	poll       *wakeup.Poll
 	directory  atomic.Pointer[directory]
 	unassigned atomic.Int64
 
@@ -63,7 +63,7 @@ func (s *Service) Component(ready func() error) lifecycle.Component {
 				s.deps.Logger.WarnContext(ctx, "an entry of QUEEN_WEBHOOK_ALLOW has no effect, because link-local, multicast and unspecified addresses are never allowed",
 					slog.String(logging.KeyValue, entry.String()))
 			}
-			s.sync(ctx, false) // Guard needs the names before the first request
+			s.sync(ctx, false) // the guard needs the names before the first request
 			return nil
 		},
 		Run: func(ctx context.Context) error {
@@ -75,31 +75,15 @@ func (s *Service) Component(ready func() error) lifecycle.Component {
 }
 
 func (s *Service) run(ctx context.Context, ready func() error) {
-	every := time.NewTicker(syncEvery)
-	defer every.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-every.C:
-		case <-s.kick:
-		}
+	s.poll.Run(ctx, syncEvery, func(ctx context.Context) time.Duration {
 		began := time.Now()
 		s.sync(ctx, s.deps.Sender.Enabled() && ready() == nil)
-		time.Sleep(min(max(time.Since(began), syncPause), syncEvery/10))
-	}
+		return min(max(time.Since(began), syncPause), syncEvery/10)
+	})
 }
 
 // Kick has the Service call the database now.
-func (s *Service) Kick() { signal(s.kick) }
-
-// signal sends to a channel with room for one value, unless a value is already waiting in it.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
+func (s *Service) Kick() { s.poll.Kick() }
 
 // stopGrace is maxStopGrace, shortened so that a stopping broker has time for the acks and its other components.
 func (s *Service) stopGrace() time.Duration {
@@ -123,7 +107,6 @@ func (s *Service) leave(ctx context.Context) {
 
 // sync makes the periodic call and follows its result. takes says whether this broker accepts webhooks.
 func (s *Service) sync(ctx context.Context, takes bool) {
-	defer close(*s.nextSync.Swap(new(make(chan struct{}))))
 	if s.lease == nil || s.lease.ended() {
 		s.lease = newBrokerLease()
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"math"
 	"time"
+
+	"github.com/queenmq/queen/services/internal/wakeup"
 )
 
 // RetainFor is how long a settled message stays available to new groups, if there is room.
@@ -65,7 +67,7 @@ func (q *queue) schedule() {
 	q.due = due
 	s.deadlines.Put(position{due, q.id}, q)
 	if _, first := s.deadlines.first(); first == q {
-		signal(s.kick)
+		wakeup.Send(s.kick)
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"container/list"
 	"iter"
 	"strings"
+
+	"github.com/queenmq/queen/services/internal/wakeup"
 )
 
 // tally counts messages and the bytes of their payloads.
@@ -273,13 +275,6 @@ func (q *queue) fail(d *delivery) (dropped bool) {
 // wake signals the pop that has waited longest. That pop signals the next one when it leaves.
 func (c *cursor) wake() {
 	if first := c.waiters.Front(); first != nil {
-		signal(first.Value.(chan struct{}))
-	}
-}
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default: // a signal is already pending
+		wakeup.Send(first.Value.(chan struct{}))
 	}
 }

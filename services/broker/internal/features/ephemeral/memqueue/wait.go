@@ -5,6 +5,8 @@ import (
 	"container/list"
 	"context"
 	"time"
+
+	"github.com/queenmq/queen/services/internal/wakeup"
 )
 
 // waitForMessages releases the lock until the pop should look again.
@@ -46,7 +48,7 @@ func (p *poll) waitForQueue(ctx context.Context, until int64) error {
 func (s *Store) wakeAwaiting(key Key) {
 	if waiters := s.awaited.get(key); waiters != nil {
 		for place := waiters.Front(); place != nil; place = place.Next() {
-			signal(place.Value.(chan struct{}))
+			wakeup.Send(place.Value.(chan struct{}))
 		}
 	}
 }
