@@ -128,3 +128,56 @@ func Halved[T any](batch []T, err error, run func(half []T)) bool {
 	run(batch[len(batch)/2:])
 	return true
 }
+
+// The waits for a cursor (invariant application-delays-one-cursor).
+const (
+	// CursorWait is the wait of a first attempt. It exceeds the time for which brokers lock a cursor.
+	CursorWait = 100 * time.Millisecond
+	// cursorRetryWait is the wait of later attempts. It is short because the holder is probably an
+	// application, and a waiting call occupies a slot and a connection.
+	cursorRetryWait = 10 * time.Millisecond
+)
+
+// WhileLocked calls op with a limit on its waits for cursors, and repeats it until the deadline while
+// it fails with store.ErrLocked. op must acquire its admission slot itself, so that the pauses hold none.
+func WhileLocked(ctx context.Context, deadline time.Time, op func(context.Context) error) error {
+	wait := CursorWait
+	for attempt := 0; ; attempt++ {
+		err := op(store.WithCursorWait(ctx, wait))
+		if !errors.Is(err, store.ErrLocked) || !Pause(ctx, attempt, deadline) {
+			return err
+		}
+		wait = cursorRetryWait
+	}
+}
+
+// SegmentStore is the part of the store that ReadSegments needs.
+type SegmentStore interface {
+	SpanSegments(ctx context.Context, spans []store.PartitionSpan) ([][]store.Segment, error)
+}
+
+// ReadSegments calls use once for each span, in order, with its segments or the error of reading them.
+// It reads many spans in one call, and retries until the deadline. A permanent error fails only the
+// span that caused it.
+func ReadSegments(ctx context.Context, deadline time.Time, s SegmentStore, spans []store.PartitionSpan, use func(i int, segments []store.Segment, err error)) {
+	for next := 0; next < len(spans); {
+		var found [][]store.Segment
+		var err error
+		for n := len(spans) - next; n > 0; n /= 2 {
+			err = RetryRead(ctx, deadline, func(ctx context.Context) (err error) {
+				found, err = s.SpanSegments(ctx, spans[next:next+n])
+				return err
+			})
+			if err == nil {
+				break
+			}
+			if found = make([][]store.Segment, n); store.Classify(err) != store.Permanent {
+				break
+			}
+		}
+		for _, segments := range found {
+			use(next, segments, err)
+			next++
+		}
+	}
+}

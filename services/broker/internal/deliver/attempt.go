@@ -10,12 +10,15 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/queenmq/queen/pkg/collector"
+	"github.com/queenmq/queen/pkg/lifecycle"
+	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/queues"
+	"github.com/queenmq/queen/services/internal/wakeup"
 )
 
 const (
@@ -297,4 +300,93 @@ func (s *Service) newLeaseID(req *Request) (string, error) {
 		id[6] = 0x80 | id[6]&0x0f
 	}
 	return id.String(), err
+}
+
+const (
+	// lockPauseMin and lockPauseMax limit the pause before a search that met a lock is repeated.
+	lockPauseMin = time.Millisecond
+	lockPauseMax = 32 * time.Millisecond
+	// lockTimeout is how long a pop keeps trying.
+	lockTimeout = 5 * time.Second
+)
+
+// locked reports whether the last search was empty because of another transaction.
+func (p *poll) locked() bool { return p.miss.Contended || p.miss.Unregistered }
+
+// attemptPastLocks repeats attempts until the result does not depend on other transactions. Searches skip
+// locks and never wait for them, which keeps them out of deadlocks. The waiting is done here,
+// without a slot or a connection.
+func (p *poll) attemptPastLocks(ctx context.Context, how mode) error {
+	for attempt, began := 0, time.Now(); ; attempt++ {
+		p.miss, p.searched, p.mustSearch = store.PopMiss{}, false, attempt > 0
+		if err := p.attempt(ctx, how); err != nil || p.result != nil || !p.mustRepeat() {
+			return err
+		}
+		if time.Since(began) >= lockTimeout {
+			return p.outOfTime()
+		}
+		if !lifecycle.Sleep(ctx, lifecycle.Backoff(attempt, lockPauseMin, lockPauseMax)) {
+			return ctx.Err()
+		}
+	}
+}
+
+// outOfTime rejects a pop that does not wait, since an empty response would claim that the queue is drained.
+func (p *poll) outOfTime() error {
+	if p.deadline.IsZero() {
+		return ErrOverloaded
+	}
+	return nil
+}
+
+// mustRepeat reports whether an empty attempt has to be repeated. A parked pop is woken for its
+// messages anyway, so it repeats only a failed registration, which decides where its group starts.
+// After its first attempt that is left to the re-check, because the queue may have been deleted.
+func (p *poll) mustRepeat() bool {
+	switch {
+	case p.inMaintenance():
+		return false
+	case !p.deadline.IsZero():
+		return p.miss.Unregistered && !p.waited && time.Now().Before(p.deadline)
+	default:
+		return p.locked()
+	}
+}
+
+// seedResume is how often a broker checks for seeding that another broker left unfinished.
+const seedResume = time.Minute
+
+// seedSoon starts creating a new group's remaining cursors in the background. For a million
+// partitions that takes longer than a client waits (invariant seeding-in-sql).
+func (s *Service) seedSoon() {
+	wakeup.Send(s.unseeded)
+}
+
+// runCursors creates the cursors that the database lists as pending, until ctx ends.
+func (s *Service) runCursors(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.unseeded:
+		case <-time.After(seedResume):
+		}
+		if err := s.seedCursors(ctx); err != nil && ctx.Err() == nil {
+			s.Logger.WarnContext(ctx, "could not seed the cursors of new groups and will try again", logging.Err(err))
+		}
+	}
+}
+
+func (s *Service) seedCursors(ctx context.Context) error {
+	for {
+		release, err := s.Admission.Acquire(ctx, limits.ClassMaint)
+		if err != nil {
+			return err
+		}
+		more, err := s.Store.SeedNext(ctx)
+		release()
+		if err != nil || !more {
+			return err
+		}
+	}
 }

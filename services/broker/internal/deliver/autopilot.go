@@ -3,9 +3,14 @@ package deliver
 import (
 	"cmp"
 	"context"
+	"log/slog"
+	"sync"
 	"time"
 
+	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
 // autopilot holds what the broker chose for a request. A limit is 0 if the request's own applies.
@@ -80,4 +85,145 @@ func (p *poll) choice() wire.PopAutopilot {
 		return wire.PopAutopilot{}
 	}
 	return wire.PopAutopilot{Partitions: p.partitionLimit(), Batch: p.batch()}
+}
+
+const (
+	// maxBatchTime limits the time that a chosen batch should take, so that a very long lease does
+	// not postpone the next measurement.
+	maxBatchTime = 5 * time.Minute
+	// dueSamples limits the samples that wait to be checked.
+	dueSamples = 16384
+)
+
+// batchTime returns the time in which a consumer should finish a batch that the broker chose.
+func batchTime(lease time.Duration) time.Duration { return min(lease/2, maxBatchTime) }
+
+// speed measures how long the consumers of a group need for a message. It follows one batch at a time, and reads
+// its progress from the database at doubling intervals. Only the database sees every ack, since one may go to
+// another broker or come from queen.ack.
+type speed struct {
+	mu         sync.Mutex    // protects the fields below and the timer of the sample; no lock is taken under it
+	perMessage time.Duration // 0 until it has been measured
+	following  bool          // there is a sample
+	notBefore  time.Time     // earliest start of the next sample
+}
+
+// sample is a batch that is being followed. Its last partition stands for all, because a consumer
+// that works in order finishes that one last.
+type sample struct {
+	group       *group
+	cursor      store.CursorKey
+	worker      string
+	first, last int64 // offsets in the last partition
+	messages    int   // in all partitions
+	began       time.Time
+	allowed     time.Duration // see batchTime
+	timer       *time.Timer
+}
+
+// fittingBatch returns how many messages a consumer of the group can take under a lease.
+func (g *group) fittingBatch(lease time.Duration) int {
+	g.speed.mu.Lock()
+	defer g.speed.mu.Unlock()
+	return g.speed.fitting(batchTime(lease), g.cfg.Autopilot.Batch)
+}
+
+// fitting returns how many messages the group finishes in the allowed time, from 1 to full.
+func (s *speed) fitting(allowed time.Duration, full int) int {
+	if s.perMessage == 0 {
+		return full
+	}
+	return int(min(max(int64(allowed/s.perMessage), 1), int64(full)))
+}
+
+// measure follows the delivered batch if the broker chose its size and the group is due for a sample.
+func (p *poll) measure(claimed []store.Popped) {
+	if p.chosen.lease == 0 || p.result == nil || !p.autopiloted() {
+		return
+	}
+	g, now := p.group, time.Now()
+	g.speed.mu.Lock()
+	defer g.speed.mu.Unlock()
+	if g.speed.following || now.Before(g.speed.notBefore) {
+		return
+	}
+	c := &claimed[len(claimed)-1]
+	x := &sample{
+		group: g, cursor: store.CursorKey{PartitionID: c.PartitionID, Group: g.name}, worker: p.worker,
+		first: batchStart(c), last: batchEnd(c), messages: p.count, began: now, allowed: batchTime(p.chosen.lease),
+	}
+	// A consumer that has finished by the first check is twice as fast as a full batch requires.
+	x.timer = time.AfterFunc(x.allowed/time.Duration(2*g.cfg.Autopilot.Batch)*time.Duration(x.messages), func() {
+		select {
+		case g.samples <- x:
+		default:
+			x.record(progress{unknown: true})
+		}
+	})
+	g.speed.following = true
+}
+
+// progress is how far the consumer of a sample has come.
+type progress struct {
+	done    int  // messages that are known to be finished
+	unknown bool // the batch failed or could not be read, which says nothing about speed
+}
+
+// record ends a sample, or schedules its next check.
+func (x *sample) record(p progress) {
+	s, full := &x.group.speed, x.group.cfg.Autopilot.Batch
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	elapsed := time.Since(x.began)
+	switch {
+	case p.unknown:
+	case p.done < x.messages && elapsed < x.allowed:
+		x.timer.Reset(min(elapsed, x.allowed-elapsed))
+		return
+	default:
+		// Without any progress, the group starts again from one message. If the consumer has only
+		// crashed, the next sample restores the batch.
+		s.perMessage = elapsed / time.Duration(max(p.done, 1))
+	}
+	s.following = false
+	if s.fitting(x.allowed, full) == full {
+		s.notBefore = x.began.Add(x.allowed) // a fast group needs few queries
+	}
+}
+
+// runSamples checks the samples that are due, until ctx ends.
+func (s *Service) runSamples(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case x := <-s.samples:
+			p, err := s.readProgress(ctx, x)
+			if err != nil {
+				p = progress{unknown: true}
+				s.Logger.DebugContext(ctx, "could not measure the speed of a group; it keeps its batch size",
+					slog.String(logging.KeyQueue, x.group.queue), slog.String(logging.KeyGroup, x.group.name), logging.Err(err))
+			}
+			x.record(p)
+		}
+	}
+}
+
+func (s *Service) readProgress(ctx context.Context, x *sample) (progress, error) {
+	ctx, cancel := context.WithTimeout(ctx, recheckTimeout)
+	defer cancel()
+	release, err := s.Admission.Acquire(ctx, limits.ClassPop)
+	if err != nil {
+		return progress{}, err
+	}
+	defer release()
+	committed, found, err := s.Store.Cursor(ctx, x.cursor.PartitionID, x.cursor.Group)
+	if err != nil {
+		return progress{}, err
+	}
+	if found && committed >= x.first {
+		return progress{done: x.messages - int(max(x.last-committed, 0))}, nil
+	}
+	_, held, err := s.Store.BatchEnd(ctx, x.cursor, x.worker, int(x.last-x.first+1))
+	return progress{unknown: !held}, err
 }

@@ -1,18 +1,25 @@
 package deliver
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"log/slog"
+	"strconv"
+	"sync"
 	"time"
+
+	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/pkg/envelope"
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/settle"
 )
 
@@ -206,4 +213,166 @@ func (p *poll) decodePartition(ctx context.Context, r *decoding, c *store.Popped
 // rememberedFor returns how long the registry keeps the lease.
 func (p *poll) rememberedFor() time.Duration {
 	return cmp.Or(time.Duration(p.req.Query.LeaseSeconds)*time.Second, queueLease)
+}
+
+// DamagedError reports a stored segment that cannot be read. No group can get past it.
+type DamagedError struct {
+	wire.PopDamage
+	cause error
+}
+
+func (e *DamagedError) Error() string {
+	return fmt.Sprintf("partition %q (%s) cannot be read at offset %d: %v; restore the segment, or seek the group past it",
+		e.Partition, e.PartitionID, e.Offset, e.cause)
+}
+
+// Unwrap makes it an ErrFailed.
+func (e *DamagedError) Unwrap() []error { return []error{ErrFailed, e.cause} }
+
+// keepUndelivered prevents the loss of a damaged partition's messages. A lease already does that,
+// and until it expires it also keeps the partition from failing every pop. An autoAck claim has
+// already moved the cursor, so it is turned into such a lease.
+func (p *poll) keepUndelivered(ctx context.Context, c *store.Popped) {
+	if !p.req.Query.AutoAck {
+		return
+	}
+	first := batchStart(c)
+	undone, err := p.Store.UndoAutoAck(context.WithoutCancel(ctx), c.PartitionID, p.req.Query.Group, p.worker, first, batchEnd(c))
+	if !undone {
+		p.Logger.ErrorContext(ctx, "an autoAck pop skipped the batch of a damaged segment; seek the group back to read it",
+			slog.String(logging.KeyPartitionID, c.PartitionID.String()), slog.String(logging.KeyGroup, p.req.Query.Group),
+			slog.Int64(logging.KeyOffset, first), logging.Err(err))
+	}
+}
+
+// ErrNotStored means that a segment was deleted after its messages were claimed.
+var ErrNotStored = errors.New("the segment is no longer stored")
+
+// Slice is a run of messages in a large segment.
+type Slice struct {
+	PartitionID   uuid.UUID
+	store.Segment       // without its blob
+	Size          int64 // decoded
+	Start, Take   int
+}
+
+// UnpackSlice is like segment.Reader.Unpack, for a consumer that claims its messages without a pop. It shares the pops'
+// segment cache and their budget for decoding.
+func (s *Service) UnpackSlice(ctx context.Context, sl Slice, fn func(index int, f segment.Frame) error) error {
+	// Such consumers read several segments of a partition at once, so each has an entry. No group has an empty name.
+	at := position{queue: sl.PartitionID.String(), partition: strconv.FormatInt(sl.Base, 10) + " " + sl.CreatedAt.Format(time.RFC3339Nano)}
+	count := int(sl.End - sl.Base + 1)
+	caches := s.segments != nil && sl.Take < count
+	if caches {
+		if a, _ := s.segments.at(at, 0); a.frames != nil && a.frames.Holds(sl.Start, sl.Take) {
+			return a.frames.Unpack(sl.Start, sl.Take, fn)
+		}
+	}
+	memory := s.Decoding.Reservation()
+	defer memory.Release()
+	if err := memory.Grow(ctx, 2*sl.Size); err != nil { // stored and decoded
+		return err
+	}
+	blob, err := s.readBlob(ctx, sl)
+	if err != nil {
+		return err
+	}
+	if caches {
+		limit, from := s.segments.limit/keptShare, sl.Start
+		if sl.Size < limit { // concurrent consumers arrive in any order
+			from = 0
+		}
+		if frames, err := s.Reader.Decode(blob, from, int(limit)); err == nil && frames.Holds(sl.Start, sl.Take) {
+			s.segments.put(cachedFrames{position: at, count: count, next: from, frames: frames})
+			return frames.Unpack(sl.Start, sl.Take, fn)
+		}
+	}
+	return s.Reader.Unpack(blob, sl.Start, sl.Take, fn)
+}
+
+func (s *Service) readBlob(ctx context.Context, sl Slice) ([]byte, error) {
+	release, err := s.Admission.Acquire(ctx, limits.ClassPop)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	stored, found, err := s.Store.SegmentAt(ctx, sl.PartitionID, sl.Base)
+	if err == nil && (!found || stored.Base != sl.Base || !stored.CreatedAt.Equal(sl.CreatedAt)) {
+		return nil, ErrNotStored
+	}
+	return stored.Blob, err
+}
+
+// millisecondText is the length of a timestamp up to and including its milliseconds.
+const millisecondText = len("2006-01-02T15:04:05.000")
+
+// sortKey is the createdAt and the id of the last message delivered from a partition. Stream runners
+// sort a batch by these, so they must ascend with the offsets (invariant sortable-batches).
+type sortKey struct {
+	createdAt string
+	id        uuid.UUID
+}
+
+// next returns the createdAt of the next message. That is its stored time, raised as far as needed
+// for the message to sort last, also for a client that keeps only milliseconds.
+func (k *sortKey) next(stored string, id uuid.UUID) string {
+	at := max(stored, k.createdAt) // the format has a fixed width, so it sorts as text
+	if bytes.Compare(id[:], k.id[:]) <= 0 && millisecondOf(at) == millisecondOf(k.createdAt) {
+		if t, err := time.Parse(time.RFC3339Nano, at); err == nil {
+			at = t.Truncate(time.Millisecond).Add(time.Millisecond).Format(createdAt)
+		}
+	}
+	k.createdAt, k.id = at, id
+	return at
+}
+
+func millisecondOf(at string) string { return at[:min(len(at), millisecondText)] }
+
+const (
+	// batchEndSlots is the number of batches whose last sort key a broker remembers.
+	batchEndSlots = 4096
+	// maxCarriedLead is how far a raised createdAt may be ahead of the stored one and still carry over
+	// to the next batch. Without it, a fast stream of unordered ids would drift without bound.
+	maxCarriedLead = time.Second
+)
+
+// batchEnds remembers how recent batches ended, so that createdAt does not step back between two pops
+// after it was raised. An entry may be lost at any time: the order within a batch does not need it.
+type batchEnds [batchEndSlots]batchEndSlot
+
+type batchEndSlot struct {
+	mu        sync.Mutex // protects the other fields
+	partition uuid.UUID
+	offset    int64
+	key       sortKey
+}
+
+func (e *batchEnds) slot(partition uuid.UUID, offset int64) *batchEndSlot {
+	return &e[(binary.BigEndian.Uint64(partition[8:])+uint64(offset))%batchEndSlots]
+}
+
+// remember records the sort key of the message at an offset.
+func (e *batchEnds) remember(partition uuid.UUID, offset int64, key sortKey) {
+	s := e.slot(partition, offset)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.partition, s.offset, s.key = partition, offset, key
+}
+
+// before returns the sort key that the message at an offset must follow, given its stored time. It is
+// zero if none is known.
+func (e *batchEnds) before(partition uuid.UUID, offset int64, stored string) sortKey {
+	s := e.slot(partition, offset-1)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.partition != partition || s.offset != offset-1 {
+		return sortKey{}
+	}
+	if s.key.createdAt > stored {
+		t, err := time.Parse(time.RFC3339Nano, stored)
+		if err != nil || s.key.createdAt > t.Add(maxCarriedLead).Format(createdAt) {
+			return sortKey{}
+		}
+	}
+	return s.key
 }

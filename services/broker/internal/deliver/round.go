@@ -213,3 +213,88 @@ func (g *group) claimed(p *poll, c *hotlist.Checkout, claim *round.Claim, took t
 	p.element = p.line.PushFront(p)
 	g.schedule()
 }
+
+// throttle spaces the claims of a group that keeps up with a busy broker. A claim, its response and its ack cost nearly the
+// same for one message as for fifty, and would otherwise be made for the few messages of every round.
+type throttle struct {
+	until time.Time
+	timer *time.Timer // schedules the group at that time
+}
+
+// throttled reports whether the group must not claim yet. It is then scheduled for when it may. The caller holds g.mu.
+func (g *group) throttled() bool {
+	t := &g.throttle
+	wait := time.Until(t.until)
+	switch {
+	case wait <= 0:
+		return false
+	case t.timer == nil:
+		t.timer = time.AfterFunc(wait, func() {
+			g.mu.Lock()
+			defer g.mu.Unlock()
+			g.schedule()
+		})
+	default:
+		t.timer.Reset(wait)
+	}
+	return true
+}
+
+// startThrottle follows the claims of a round, if they have left no partition ready. The caller holds g.mu.
+func (g *group) startThrottle() {
+	if g.Rounds.Busy() {
+		g.throttle.until = time.Now().Add(g.cfg.PopFusion.MaxPace)
+	}
+}
+
+// endThrottle follows a full batch, which may have left messages. The caller holds g.mu.
+func (g *group) endThrottle() { g.throttle.until = time.Time{} }
+
+// leaseCheckWait limits how long a pop that does not wait for messages waits for a lease check.
+const leaseCheckWait = 2 * time.Second
+
+// checkLeases is called when a new request has found nothing. Its consumer may just have ended a lease
+// with queen.ack, which the hot list has to ask the database about. The result is as for
+// hotlist.List.CheckLeases.
+func (s *Service) checkLeases(req *Request) <-chan struct{} {
+	if s.HotList == nil || req.Route != Wildcard || s.inMaintenance() {
+		return nil
+	}
+	return s.HotList.CheckLeases(req.Tenant, req.Queue, req.Query.Group)
+}
+
+// anyReady reports whether the ring has partitions to claim from.
+func (p *poll) anyReady() bool {
+	return p.HotList.Ready(p.req.Tenant, p.req.Queue, p.req.Query.Group) > 0
+}
+
+// serveWithoutWait serves a request that does not wait for messages.
+func (p *Parked) serveWithoutWait(ctx context.Context) error {
+	p.chooseBatch(ctx)
+	if done, err := p.forwardAttempt(ctx); done {
+		return err
+	}
+	return p.attemptWithoutWait(ctx)
+}
+
+// attemptWithoutWait claims for such a request on this broker.
+func (p *poll) attemptWithoutWait(ctx context.Context) error {
+	if err := p.attemptPastLocks(ctx, first); err != nil || p.result != nil || p.searched {
+		return err
+	}
+	if checked := p.checkLeases(&p.req); checked != nil {
+		limit := time.NewTimer(leaseCheckWait)
+		defer limit.Stop()
+		select {
+		case <-checked:
+		case <-limit.C:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	// The check of another pop may have made a partition ready too.
+	if p.group == nil || !p.anyReady() {
+		return nil
+	}
+	return p.attemptPastLocks(ctx, claim)
+}

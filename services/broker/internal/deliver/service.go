@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/collector"
 	"github.com/queenmq/queen/pkg/envelope"
+	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
@@ -27,6 +29,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/round"
 	"github.com/queenmq/queen/services/broker/internal/settle"
 	"github.com/queenmq/queen/services/broker/internal/signal"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 // The errors of Pop.
@@ -242,4 +245,132 @@ func (s *Service) Pop(ctx context.Context, req Request) (*Result, error) {
 		return parked.Wait(ctx)
 	}
 	return result, err
+}
+
+// recheckInterval returns the wait before the next re-check after n empty ones.
+func recheckInterval(c config.Flow, n int) time.Duration {
+	if n < c.Threshold {
+		return min(c.InitialInterval, c.MaxInterval)
+	}
+	grown := float64(c.InitialInterval) * float64(n+1) * c.Multiplier
+	return time.Duration(min(grown, float64(c.MaxInterval)))
+}
+
+// Some clients use the same 30 s for their own request timeout and for the wait that they ask for.
+// Responding slightly early saves them a broken connection.
+const (
+	longPoll   = 20 * time.Second
+	earlyReply = 250 * time.Millisecond
+)
+
+func waitFor(timeout time.Duration) time.Duration {
+	if timeout >= longPoll {
+		return timeout - earlyReply
+	}
+	return timeout
+}
+
+// Message is a delivered message. Its lease is that of its Result.
+type Message struct {
+	wire.PopMessage // ids, offset, headers and payload
+	wire.PopTail    // partition, time and attempt
+}
+
+// Result is the outcome of a pop. It is nil if there is nothing to deliver or to report. A Result
+// without messages reports the group's conflation policy, or Paused.
+type Result struct {
+	wire.PopHeader
+	Damaged []wire.PopDamage // claimed partitions that are left out
+	Paused  bool             // pop maintenance ended a request for conflation
+	Buffer  Buffer           // the output of Request.Encoder, or the memory of Messages
+
+	messages []Message
+}
+
+// Messages returns the messages of a request without an Encoder, in the order of delivery. Their
+// payloads and headers are valid until Release.
+func (r *Result) Messages() []Message {
+	if r == nil {
+		return nil
+	}
+	return r.messages
+}
+
+// Release returns the memory of the result to the budget. It does not end the lease.
+func (r *Result) Release() {
+	if r != nil {
+		r.Buffer.Release()
+	}
+}
+
+// Encoder writes messages in the caller's format while their segment is decoded, so that no payload
+// is copied on its way to the caller. It runs in an admission slot and must not block.
+type Encoder interface {
+	// Append appends a message, which is valid only during the call. If the partition then turns out
+	// to be damaged, its output is removed from dst.
+	Append(dst []byte, r *Result, m *Message) []byte
+	// Finish follows the last message, when r is complete. It is not called if there is none.
+	Finish(dst []byte, r *Result) []byte
+}
+
+// keepMessages is the default Encoder, which fills Result.Messages.
+type keepMessages struct{}
+
+func (keepMessages) Append(dst []byte, r *Result, m *Message) []byte {
+	kept := *m
+	kept.TransactionID, kept.ProducerSub = strings.Clone(m.TransactionID), strings.Clone(m.ProducerSub)
+	dst = Keep(dst, &kept.Data, &kept.Headers)
+	r.messages = append(r.messages, kept)
+	return dst
+}
+
+// Finish points all messages at the final buffer, which may have moved as it grew.
+func (keepMessages) Finish(dst []byte, r *Result) []byte {
+	dst = dst[:0]
+	for i := range r.messages {
+		dst = Keep(dst, &r.messages[i].Data, &r.messages[i].Headers)
+	}
+	return dst
+}
+
+// CountAsParked counts a waiting fetch, or a waiting pop of an ephemeral queue, as n pops against
+// QUEEN_MAX_PARKED_POPS. It returns false if they do not fit. One request can always wait alone. Waiting
+// does not include such requests, because they need no poll.
+func (s *Service) CountAsParked(n int) bool {
+	if taken := s.extra.Add(int64(n)) + s.parked.Load(); taken > int64(max(s.cfg.Flow.MaxParked, n)) {
+		s.UncountAsParked(n)
+		return false
+	}
+	return true
+}
+
+// UncountAsParked undoes a successful CountAsParked.
+func (s *Service) UncountAsParked(n int) { s.extra.Add(-int64(n)) }
+
+// probeQueries has, for the routes that name no partition, a statement that probes many targets. The arrays are those
+// of their tenants, groups, queues, namespaces and tasks.
+var probeQueries = [routes]string{
+	Wildcard: probeEach + `queen.log_probe_queue_v1(t.queue, t.grp, t.tenant) AS p ORDER BY t.n`,
+	Discover: probeEach + `queen.log_probe_discovery_v1(t.namespace, t.task, t.grp, t.tenant) AS p ORDER BY t.n`,
+}
+
+const probeEach = `SELECT p.r_pending, p.r_held, COALESCE(p.r_due_us, 0) * interval '1 microsecond'
+	FROM unnest($1::uuid[], $2::text[], $3::text[], $4::text[], $5::text[]) WITH ORDINALITY AS t (tenant, grp, queue, namespace, task, n)
+	CROSS JOIN LATERAL `
+
+// DB is the Store of a broker.
+type DB struct {
+	*store.Store
+	Pool *pgdb.DB
+}
+
+// Probe implements Store.
+func (db DB) Probe(ctx context.Context, route Route, targets []store.PollTarget) ([]store.Probe, error) {
+	var tenants []uuid.UUID
+	var groups, queues, namespaces, tasks []string
+	for _, t := range targets {
+		tenants, groups, queues = append(tenants, t.Tenant), append(groups, t.Group), append(queues, t.Queue)
+		namespaces, tasks = append(namespaces, t.Namespace), append(tasks, t.Task)
+	}
+	return sqlcall.Rows[store.Probe](ctx, sqlcall.ForAll(db.Pool), "probe "+route.String(), probeQueries[route], tenants, groups, queues, namespaces, tasks)
 }

@@ -2,12 +2,18 @@ package entry
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
+	"time"
+
+	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
@@ -76,4 +82,122 @@ func (c *Call) End(ctx context.Context, how ...slog.Attr) {
 			slog.String(logging.KeyTenant, c.Tenant.String()), slog.String(keyOperation, c.audited.Name),
 		}, how, c.notes)...)
 	}
+}
+
+// Roles is a set of roles.
+type Roles uint8
+
+// The roles.
+const (
+	Admin Roles = 1 << iota
+	ReadWrite
+	ReadOnly
+	WriteOnly
+)
+
+// Names returns the names of the roles in the set, beginning with the most privileged.
+func (r Roles) Names() []string {
+	names := []string{}
+	for i, name := range [...]string{"admin", "read-write", "read-only", "write-only"} {
+		if r&(1<<i) != 0 {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// Caller is the sender of a request. Requests with the same token share one, so it must not be
+// modified.
+type Caller struct {
+	Subject string // empty without a token, or if the token has none
+	Roles   Roles
+	Tenant  uuid.UUID
+	Expires time.Time // zero if the token does not expire
+	// AcceptedUntil is Expires plus the allowed clock skew.
+	AcceptedUntil time.Time
+	// Exempt callers need no role, because the operator has opened their request to anyone.
+	Exempt bool
+}
+
+// Wait returns how long a request of this caller may wait, at most limit. The wait ends when the
+// token expires. A token that is accepted only because of the clock skew may wait until that has
+// passed too, or its client would poll without a pause until then.
+func (c *Caller) Wait(limit time.Duration) time.Duration {
+	if c.Expires.IsZero() {
+		return limit
+	}
+	left := time.Until(c.Expires)
+	if left <= 0 {
+		left = time.Until(c.AcceptedUntil)
+	}
+	return max(min(limit, left), 0)
+}
+
+// NotConnectedText explains ErrNotConnected.
+const NotConnectedText = "the broker has not reached the database since it started"
+
+// ErrNotConnected rejects a call to a broker with a spool that has started during an outage. It has
+// neither checked the schema, nor read the switches and quotas, nor joined the mesh.
+var ErrNotConnected = fmt.Errorf("%w: %s", pgdb.ErrPool, NotConnectedText)
+
+// ForbiddenError rejects a caller that lacks a permission.
+type ForbiddenError struct{ Detail string }
+
+// Error returns a text that existing clients may match.
+func (e *ForbiddenError) Error() string { return "Insufficient permissions" }
+
+// Gate begins the calls of all front ends of one broker. It is safe for concurrent use.
+type Gate struct {
+	Memory     *limits.Memory
+	Slots      *Slots
+	DigestKeys *DigestKeys
+	// TenantsConnect is true if tenants reach the broker directly, and not through a proxy that
+	// keeps them away from the state of the installation.
+	TenantsConnect bool
+	// Connected reports whether the broker has reached its database since it started.
+	Connected func() bool
+	// Suspensions rejects the calls of suspended tenants.
+	Suspensions *limits.Suspensions
+	// HasSQS reports whether a tenant has an SQS queue.
+	HasSQS func(context.Context, uuid.UUID) (bool, error)
+	// Audit receives the audit log. It is nil if callers cannot be told apart.
+	Audit *slog.Logger
+}
+
+// OperatorOnly reports whether only an admin of the default tenant may make a call, even a public one.
+func (g *Gate) OperatorOnly(op *Operation) bool { return op.AllTenants && g.TenantsConnect }
+
+// Authorize returns a *ForbiddenError unless the caller may make the call.
+func (g *Gate) Authorize(caller *Caller, op *Operation) error {
+	switch {
+	case g.OperatorOnly(op):
+		if caller.Roles&Admin == 0 || caller.Tenant != store.DefaultTenant() {
+			return &ForbiddenError{"this route covers all tenants and needs the role admin in the default tenant"}
+		}
+	case !op.Public && !caller.Exempt && caller.Roles&op.Roles == 0:
+		return &ForbiddenError{"this route needs one of these roles: " + strings.Join(op.Roles.Names(), ", ")}
+	}
+	return nil
+}
+
+// CheckConsumer rejects the group of SQS consumers in a native call that would move its cursor past open
+// messages. A tenant without an SQS queue may use the name, because earlier releases allowed it.
+func (c *Call) CheckConsumer(ctx context.Context, group string) error {
+	if group != store.SQSGroup {
+		return nil
+	}
+	if reserved, err := c.gate.HasSQS(ctx, c.Tenant); !reserved {
+		return dbcall.Failed("group lookup", err)
+	}
+	return Invalid("the consumer group %s is reserved for SQS clients; use the SQS API or another group", group)
+}
+
+// checkConsumers is CheckConsumer for a list, with one lookup at most.
+func checkConsumers[T any](ctx context.Context, c *Call, items []T, groupOf func(*T) string) error {
+	for i := range items {
+		if groupOf(&items[i]) == store.SQSGroup {
+			return c.CheckConsumer(ctx, store.SQSGroup)
+		}
+	}
+	return nil
 }

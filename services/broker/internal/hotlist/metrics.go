@@ -1,10 +1,15 @@
 package hotlist
 
 import (
+	"cmp"
 	"context"
+	"log/slog"
+	"slices"
+	"sync"
 
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/services/internal/meters"
 )
 
@@ -41,4 +46,79 @@ func (m *metrics) reseeded(err error) {
 		return
 	}
 	m.rescanned.Add(context.Background(), 1)
+}
+
+const component = "hotlist"
+
+// rescanStats counts the rescans since the last report.
+type rescanStats struct {
+	mu                     sync.Mutex // protects the counts; may be taken under rescanState.mu
+	passes, failures, rows int
+}
+
+func (t *rescanStats) pass(rows int, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.passes++
+	t.rows += rows
+	if err != nil {
+		t.failures++
+	}
+}
+
+// take returns the counts and resets them.
+func (t *rescanStats) take() (passes, failures, rows int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	passes, failures, rows = t.passes, t.failures, t.rows
+	t.passes, t.failures, t.rows = 0, 0, 0
+	return passes, failures, rows
+}
+
+// report logs the rescan statistics and, at debug level, the rings with the most ready partitions.
+func (l *List) report(ctx context.Context) {
+	passes, failures, rows := l.stats.take()
+	if passes == 0 {
+		return
+	}
+	c := l.snapshot()
+	l.deps.Logger.InfoContext(ctx, "reseed floor", slog.String(logging.KeyComponent, component),
+		slog.Int(logging.KeyPasses, passes), slog.Int(logging.KeyFailures, failures), slog.Int(logging.KeyRows, rows),
+		slog.Int(logging.KeyRings, c.rings), slog.Int(logging.KeyLanes, c.partitions),
+		slog.Int(logging.KeyReady, c.slots[ready]), slog.Int(logging.KeyWheel, c.slots[wheel]), slog.Int(logging.KeyInflight, c.slots[inflight]))
+	if !l.deps.Logger.Enabled(ctx, slog.LevelDebug) {
+		return
+	}
+	rings := l.rings()
+	slices.SortFunc(rings, func(a, b *ring) int { return cmp.Compare(b.ready.Load(), a.ready.Load()) })
+	for _, r := range rings[:min(len(rings), topRings)] {
+		n := r.counts()
+		l.deps.Logger.DebugContext(ctx, "ring", slog.String(logging.KeyComponent, component),
+			slog.String(logging.KeyTenant, r.queue.tenant.String()), slog.String(logging.KeyQueue, r.queue.queue),
+			slog.String(logging.KeyGroup, r.group), slog.Int(logging.KeyReady, n[ready]), slog.Int(logging.KeyWheel, n[wheel]),
+			slog.Int(logging.KeyInflight, n[inflight]), slog.Duration(logging.KeyOldest, r.age(l.now())))
+	}
+}
+
+// snapshot holds the current sizes of a List.
+type snapshot struct {
+	queues, rings, partitions int
+	slots                     [states]int
+}
+
+func (l *List) snapshot() (c snapshot) {
+	for _, q := range l.all() {
+		c.queues++
+		q.mu.RLock()
+		c.partitions += q.table.used
+		q.mu.RUnlock()
+		for _, r := range q.appendRings(nil) {
+			c.rings++
+			n := r.counts()
+			for st := ready; st < states; st++ {
+				c.slots[st] += n[st]
+			}
+		}
+	}
+	return c
 }

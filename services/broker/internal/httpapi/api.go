@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	_ "embed"
 	"log/slog"
 	"net/http"
 	"strings"
@@ -126,3 +127,24 @@ func (a *API) takesFastPath(r *http.Request) bool {
 	}
 	return false
 }
+
+// serveDashboard responds if the request reads a file of the dashboard, and reports whether it did.
+// The files hold no data, so they bypass the guard. Any other request is left to the router.
+func (a *API) serveDashboard(w http.ResponseWriter, r *http.Request) bool {
+	file := a.Dashboard[r.URL.RawPath]
+	if file == nil || r.Method != http.MethodGet && r.Method != http.MethodHead {
+		return false
+	}
+	listener.ExpectWrite(w, file.Size())
+	file.ServeHTTP(w, r)
+	return true
+}
+
+//go:embed openapi.yaml
+var description []byte
+
+// yamlType is the media type of RFC 9512.
+const yamlType = "application/yaml"
+
+// Describe responds with the OpenAPI description of every route.
+func Describe(c *Exchange) error { return c.RespondAs(http.StatusOK, yamlType, description) }

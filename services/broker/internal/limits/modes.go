@@ -3,11 +3,16 @@ package limits
 import (
 	"context"
 	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
 
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/internal/meters"
+	"github.com/queenmq/queen/services/internal/wakeup"
 )
 
 // Positions of the flags of Modes in its Flags.
@@ -63,3 +68,158 @@ func (m *Modes) SetPush(ctx context.Context, on bool) (mirrored bool) {
 func (m *Modes) SetPop(ctx context.Context, on bool) (mirrored bool) {
 	return m.Change(ctx, map[store.Flag]bool{store.FlagPopMaintenance: on})
 }
+
+// FlagsInterval is the interval at which Run polls the flags.
+const FlagsInterval = time.Second
+
+// FlagStore persists flags.
+type FlagStore interface {
+	Flags(ctx context.Context, flags ...store.Flag) (map[store.Flag]bool, error)
+	SetFlags(ctx context.Context, flags map[store.Flag]bool) error
+}
+
+// Flag is one flag of a Flags.
+type Flag struct {
+	Key     store.Flag
+	Name    string // name in the log
+	Default bool   // value if none is stored
+}
+
+// FlagBits is a snapshot of the flags of a Flags, with one bit per flag in the order given to NewFlags.
+type FlagBits uint32
+
+// On reports whether flag i is on.
+func (b FlagBits) On(i int) bool { return b&(1<<i) != 0 }
+
+// with returns b with the bits in mask replaced by those of values.
+func (b FlagBits) with(mask, values FlagBits) FlagBits { return b&^mask | values&mask }
+
+// Flags holds up to 32 flags. It is safe for concurrent use.
+type Flags struct {
+	store FlagStore
+	log   *slog.Logger
+	flags []Flag
+	keys  []store.Flag
+	// flipped is called, with mu held, whenever the effective flags change. It may be nil.
+	flipped func(was, is FlagBits)
+	poll    *wakeup.Poll
+	inForce atomic.Uint32
+
+	mu       sync.Mutex // protects the fields below and serializes writes of inForce
+	recorded FlagBits   // the stored values, as last read or written
+	unsaved  FlagBits   // mask of the flags whose local change is not stored
+	changes  int        // counts local changes, so that Read can discard a result that one overtook
+}
+
+// NewFlags returns a Flags in which every flag has its default value.
+func NewFlags(db FlagStore, log *slog.Logger, flags ...Flag) *Flags {
+	s := &Flags{store: db, log: log, flags: flags, poll: wakeup.NewPoll()}
+	for _, f := range flags {
+		s.keys = append(s.keys, f.Key)
+	}
+	s.recorded = s.bits(nil)
+	s.inForce.Store(uint32(s.recorded))
+	return s
+}
+
+// bits converts stored flags to FlagBits, using the default for each missing flag.
+func (s *Flags) bits(recorded map[store.Flag]bool) (b FlagBits) {
+	for i, f := range s.flags {
+		on, ok := recorded[f.Key]
+		if on || !ok && f.Default {
+			b |= 1 << i
+		}
+	}
+	return b
+}
+
+// InForce returns the flags that are in effect in this process.
+func (s *Flags) InForce() FlagBits { return FlagBits(s.inForce.Load()) }
+
+// Read loads the stored flags and applies them. On an error the flags keep their values.
+func (s *Flags) Read(ctx context.Context) error {
+	s.mu.Lock()
+	before := s.changes
+	s.mu.Unlock()
+	read, err := s.store.Flags(ctx, s.keys...)
+	if err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.changes != before {
+		return nil
+	}
+	now := s.bits(read)
+	s.unsaved &^= s.recorded ^ now
+	s.recorded = now
+	s.apply(ctx, now.with(s.unsaved, s.InForce()))
+	return nil
+}
+
+// Change applies flags in this process and then stores them. If it returns false, they could not be
+// stored and apply only to this process.
+func (s *Flags) Change(ctx context.Context, flags map[store.Flag]bool) (mirrored bool) {
+	var mask FlagBits
+	for i, f := range s.flags {
+		if _, ok := flags[f.Key]; ok {
+			mask |= 1 << i
+		}
+	}
+	values := s.bits(flags)
+	s.change(ctx, mask, values, func() { s.unsaved |= mask })
+	if err := s.store.SetFlags(ctx, flags); err != nil {
+		s.log.WarnContext(ctx, "switches could not be stored, the change applies only to this process", logging.Err(err))
+		return false
+	}
+	s.change(ctx, mask, values, func() {
+		s.unsaved &^= mask
+		s.recorded = s.recorded.with(mask, values)
+	})
+	return true
+}
+
+// change applies a local change. It calls note under the lock to update unsaved and recorded.
+func (s *Flags) change(ctx context.Context, mask, values FlagBits, note func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.changes++
+	note()
+	s.apply(ctx, s.InForce().with(mask, values))
+}
+
+// apply makes next the effective flags and logs each one that changed. The caller holds s.mu.
+func (s *Flags) apply(ctx context.Context, next FlagBits) {
+	was := FlagBits(s.inForce.Swap(uint32(next)))
+	for i, f := range s.flags {
+		if was.On(i) != next.On(i) {
+			s.log.WarnContext(ctx, "switch changed", slog.String(logging.KeySwitch, f.Name), slog.Bool(logging.KeyOn, next.On(i)))
+		}
+	}
+	if was != next && s.flipped != nil {
+		s.flipped(was, next)
+	}
+}
+
+// Run reads the flags immediately, then every second and after each Kick, until ctx ends. It logs
+// when reads start to fail and when they recover.
+func (s *Flags) Run(ctx context.Context) error {
+	failing := false
+	s.Kick()
+	s.poll.Run(ctx, FlagsInterval, func(ctx context.Context) time.Duration {
+		err := s.Read(ctx)
+		switch {
+		case ctx.Err() != nil:
+		case err != nil && !failing:
+			s.log.WarnContext(ctx, "switches cannot be read, keeping the previous values", logging.Err(err))
+		case err == nil && failing:
+			s.log.InfoContext(ctx, "switches can be read again")
+		}
+		failing = err != nil
+		return 0
+	})
+	return nil
+}
+
+// Kick makes Run read the flags now. It does not block.
+func (s *Flags) Kick() { s.poll.Kick() }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/google/uuid"
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/queenmq/queen/pkg/hints"
 	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/pkg/logging"
 )
@@ -224,4 +226,101 @@ func awaitIdle(ctx context.Context, busy func() bool) {
 	for limit := time.Now().Add(silenceLimit); busy() && time.Now().Before(limit) && lifecycle.Sleep(ctx, tick/10); {
 		continue
 	}
+}
+
+// A broker that needs prompt hints says so at most once in needInterval, and gets them for needSpan.
+const (
+	needInterval = time.Second
+	needSpan     = time.Minute
+)
+
+// moment is a time that is safe for concurrent use. The zero value is long ago.
+type moment struct{ at atomic.Pointer[time.Time] }
+
+func (m *moment) set() { m.at.Store(new(time.Now())) }
+
+func (m *moment) within(d time.Duration) bool {
+	at := m.at.Load()
+	return at != nil && time.Since(*at) < d
+}
+
+// Hint sends a hint to the preferred broker of its queue, and returns that broker's address, or "" if it is
+// this one. ok is false if the preferred broker does not get the hint. Hint never blocks.
+func (f *Forwarder) Hint(h hints.Hint) (addr string, ok bool) {
+	if h.Queue == "" {
+		return "", false
+	}
+	r := f.routeOf(h.Tenant, h.Queue)
+	if r.link != nil && r.link.stream.trySend(&request{Hint: new(h)}) {
+		return r.link.Addr, true
+	}
+	return "", r.reason == Preferred
+}
+
+// NeedHints asks the peers for prompt hints about all queues, because this broker has consumers that no
+// preferred broker serves. Call it for as long as that lasts.
+func (f *Forwarder) NeedHints() {
+	if f == nil || !f.cfg.On || f.askedForHints.within(needInterval) {
+		return
+	}
+	f.askedForHints.set()
+	for _, l := range f.links() {
+		l.stream.trySend(&request{NeedsHints: true})
+	}
+}
+
+// HintsMayWait reports whether every peer forwards all its claims, so that only the preferred broker needs
+// a hint promptly.
+func (f *Forwarder) HintsMayWait() bool {
+	return f.allLinked.Load() && !f.peerNeedsHints.within(needSpan)
+}
+
+// suffixLength is the number of hexadecimal digits at the end of a lease id that name the broker that has
+// claimed under it, because an ack names no queue. If two brokers have the same digits, some of their acks
+// are declined.
+const suffixLength = 4
+
+func suffixOf(identity string) string {
+	padded := strings.Repeat("0", suffixLength) + identity
+	return padded[len(identity):]
+}
+
+// LeaseAt returns the id under which a pop claims over a link, or on this broker if the link is nil. id
+// is a UUID.
+func (f *Forwarder) LeaseAt(l *Link, id string) string {
+	if f == nil || !f.cfg.On {
+		return id
+	}
+	suffix := f.suffix
+	if l != nil {
+		suffix = l.suffix
+	}
+	return id[:len(id)-suffixLength] + suffix
+}
+
+// RouteLease is like Route, for the broker that has claimed under a lease.
+func (f *Forwarder) RouteLease(id string) (*Link, Reason) {
+	switch {
+	case f == nil || !f.cfg.On:
+		return nil, Off
+	case strings.HasSuffix(id, f.suffix):
+		return nil, Preferred
+	}
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	for _, r := range f.routes {
+		if r.link != nil && strings.HasSuffix(id, r.link.suffix) {
+			return r.unlessPaused()
+		}
+	}
+	return nil, Ineligible
+}
+
+// Ack returns a result for each batch. It waits for them even if ctx ends.
+func (l *Link) Ack(ctx context.Context, a *Ack) ([]Acked, error) {
+	r, err := l.call(ctx, &request{ID: l.ids.Add(1), Ack: a}, func() {})
+	if err != nil {
+		return nil, err
+	}
+	return r.Acked, nil
 }

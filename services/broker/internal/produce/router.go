@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
 	"golang.org/x/sync/singleflight"
 
 	"github.com/queenmq/queen/pkg/segment"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/peers"
 	"github.com/queenmq/queen/services/broker/internal/signal"
 )
@@ -158,4 +161,94 @@ func (r *Router) pushPending(ctx context.Context, parts []Part, deadline time.Ti
 			*originals[0], originals = rest[i].Messages[n], originals[1:]
 		}
 	}
+}
+
+// Receiver stores the pushes that peers forward. The peer has validated them, applied maxSize and push
+// maintenance, and counts them. It also spools them, if that becomes necessary.
+type Receiver struct {
+	Fuser *Fuser
+	// Direct is spool.Spool.Direct.
+	Direct func(ctx context.Context, push func(context.Context)) bool
+}
+
+// Push is peers.Engine.Push.
+func (r Receiver) Push(ctx context.Context, from peers.Origin, call *peers.Push) ([]peers.Pushed, peers.Reason) {
+	leave, err := r.Fuser.Admission.Enter(ctx, limits.ClassPush)
+	if err != nil {
+		return nil, peers.Overloaded
+	}
+	defer leave()
+	parts := partsOf(from, call)
+	if !r.Direct(ctx, func(ctx context.Context) { r.Fuser.PushUntil(ctx, parts) }) {
+		return nil, peers.Unavailable
+	}
+	if every(parts, overloaded) {
+		return nil, peers.Overloaded
+	}
+	var results []peers.Pushed
+	for i := range parts {
+		for n := range parts[i].Messages {
+			m := &parts[i].Messages[n]
+			result := peers.Pushed{Queued: m.Outcome == Queued, Unsure: m.Outcome == Failed && m.Unsure()}
+			if m.Outcome == Duplicate {
+				result.Original = &m.Original
+			}
+			results = append(results, result)
+		}
+	}
+	return results, ""
+}
+
+func partsOf(from peers.Origin, call *peers.Push) []Part {
+	parts, origin, deadline := make([]Part, len(call.Parts)), Origin(from), time.Now().Add(call.Timeout)
+	for i, p := range call.Parts {
+		messages := make([]Message, len(p.Messages))
+		for n := range messages {
+			messages[n].Frame = p.Messages[n]
+		}
+		parts[i] = Part{
+			Key:      Key{Tenant: call.Tenant, Queue: p.Queue, Partition: p.Partition},
+			Messages: messages, Minted: p.Minted, Deadline: deadline, Origin: &origin,
+		}
+	}
+	return parts
+}
+
+// resolve marks the messages that a forwarded push without a response has stored, and leaves the missing ones pending
+// (invariant forwarded-pushes). If the database cannot tell, they fail as unsure, and a spool can resolve them later.
+func (r *Router) resolve(ctx context.Context, lost Attempt, deadline time.Time, parts []Part) {
+	_, err, _ := r.revoking.Do(strconv.FormatInt(lost.Fence, 10), func() (any, error) {
+		return nil, dbcall.RetryRead(ctx, deadline, func(ctx context.Context) error { return r.Fuser.Finder.Revoke(ctx, lost.Fence) })
+	})
+	for i := range parts {
+		if err == nil {
+			err = r.resolvePart(ctx, lost, deadline, &parts[i])
+		}
+		for n := 0; err != nil && n < len(parts[i].Messages); n++ {
+			m := &parts[i].Messages[n]
+			m.Outcome, m.Err, m.Fence = Failed, err, lost.Fence
+		}
+	}
+}
+
+func (r *Router) resolvePart(ctx context.Context, lost Attempt, deadline time.Time, p *Part) error {
+	release, err := r.Fuser.Admission.AcquireShared(ctx, limits.ClassPush)
+	if errors.Is(err, ErrOverloaded) {
+		err = context.DeadlineExceeded // ErrOverloaded would promise that nothing was stored
+	}
+	if err != nil {
+		return err
+	}
+	defer release()
+	messages := make([]*Message, len(p.Messages))
+	for n := range messages {
+		messages[n] = &p.Messages[n]
+	}
+	return dbcall.RetryRead(ctx, deadline, func(ctx context.Context) error {
+		stored, err := r.Fuser.Resolve(ctx, lost, p.Key, messages)
+		if stored > 0 {
+			r.Fuser.Announcer.Pushed(p.Tenant, p.Queue, p.Partition, stored)
+		}
+		return err
+	})
 }

@@ -2,6 +2,9 @@ package signal
 
 import (
 	"context"
+	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -133,5 +136,79 @@ func (a *Announcer) FlagsChanged() {
 	a.Local.FlagsChanged()
 	if a.Peers != nil {
 		a.Peers.FlagsChanged()
+	}
+}
+
+// NoEnd is the wait of a halted partition.
+const NoEnd time.Duration = -1
+
+// timedWaitMax is the longest wait that gets a timer. The re-checks of parked pops see the end of a
+// longer one coming.
+const timedWaitMax = 10 * time.Second
+
+// Hold describes a partition that an ack has left waiting or halted.
+type Hold struct {
+	Tenant      uuid.UUID
+	PartitionID uuid.UUID
+	Group       string
+	Queue       string // empty if unknown
+	Partition   string
+	Wait        time.Duration // negative if the partition is halted
+}
+
+// Held announces that an ack has ended a lease and left the partition waiting, or halted if wait is
+// negative. It takes the place of Released. queue and partition may be empty if the caller does not
+// know them, but a short wait may then end up to a second late.
+func (a *Announcer) Held(tenant, partitionID uuid.UUID, group, queue, partition string, wait time.Duration) {
+	h := Hold{Tenant: tenant, PartitionID: partitionID, Group: group, Wait: wait}
+	h.Queue, h.Partition = a.names(tenant, partitionID, queue, partition)
+	a.Local.Held(h)
+	if a.Peers != nil {
+		a.Peers.Held(h)
+	}
+}
+
+// Held handles a hold that began in this process or at a peer. It wakes no pop before the hold ends.
+func (l *Local) Held(h Hold) {
+	queue, partition := l.names(h.Tenant, h.PartitionID, h.Queue, h.Partition)
+	if queue == "" || partition == "" {
+		return
+	}
+	if l.HotList != nil {
+		l.HotList.Hold(h.Tenant, queue, partition, h.Group, h.Wait)
+	}
+	if h.Wait >= 0 && h.Wait <= timedWaitMax {
+		// The names may point into the buffer of a request.
+		queue, partition, group := strings.Clone(queue), strings.Clone(partition), strings.Clone(h.Group)
+		time.AfterFunc(h.Wait, func() { l.Waker.Unblock(h.Tenant, queue, partition, group) })
+	}
+}
+
+// maxAhead exceeds any valid timer delay, and prevents an overflow.
+const maxAhead = 100 * 365 * 24 * time.Hour
+
+// earliestTimer is the earliest due time that was announced to the sweepers. It uses the monotonic
+// clock, so changes to the wall clock do not affect it.
+type earliestTimer struct {
+	once  sync.Once
+	start time.Time
+	until atomic.Int64 // nanoseconds since start; ignored once it has passed
+}
+
+// update reports whether a timer that is due after the duration in must be announced, and records
+// it if so. That is the case if it is earlier than the recorded time, or if that time has passed.
+// It does not lock or allocate.
+func (p *earliestTimer) update(in time.Duration) bool {
+	p.once.Do(func() { p.start = time.Now() })
+	now := int64(time.Since(p.start))
+	at := now + int64(min(max(in, 0), maxAhead))
+	for {
+		until := p.until.Load()
+		if now < until && until <= at {
+			return false
+		}
+		if p.until.CompareAndSwap(until, at) {
+			return true
+		}
 	}
 }

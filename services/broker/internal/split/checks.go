@@ -4,10 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/pkg/store"
 )
 
 // checkServers requires that the two URLs name the same database on two servers of one origin.
@@ -105,4 +110,83 @@ func (r *run) checkWriters(ctx context.Context) error {
 	return r.awaitGone(ctx, r.timeout, "transactions that may write for the tenants stay open", func(ctx context.Context) ([]string, error) {
 		return r.from.Writers(ctx, r.tenants)
 	})
+}
+
+// awaitSpools waits until every spool has reported that it holds no message of the tenants.
+func (r *run) awaitSpools(ctx context.Context) error {
+	if err := r.await(ctx, r.timeout, r.from.readState); err != nil {
+		return err
+	}
+	since := r.from.state.Now
+	return r.await(ctx, r.timeout, func(ctx context.Context) error {
+		spools, err := r.from.SpoolsHolding(ctx, r.tenants, since)
+		if err != nil || len(spools) == 0 {
+			return r.from.named(err)
+		}
+		problems := make([]string, len(spools))
+		for i, spool := range spools {
+			problems[i] = describeSpool(spool)
+		}
+		err = fmt.Errorf("the spools must be drained first: %s", shortList(problems))
+		// The messages of a suspended tenant cannot drain.
+		if r.split.Unfinished() && slices.ContainsFunc(spools, func(s store.SpoolReport) bool { return s.Messages > 0 && s.ReportedAt.After(since) }) {
+			return finalError{err}
+		}
+		return err
+	})
+}
+
+func describeSpool(s store.SpoolReport) string {
+	switch {
+	case s.ID == uuid.Nil:
+		return fmt.Sprintf("broker %q is of an older release, which does not report its spool", s.Broker)
+	case s.Messages > 0:
+		return fmt.Sprintf("spool %s of broker %q holds %s of these tenants", s.ID, s.Broker, count(int(s.Messages), "message"))
+	}
+	return fmt.Sprintf("spool %s of broker %q has not reported since %s", s.ID, s.Broker, s.ReportedAt.UTC().Format(time.RFC3339))
+}
+
+var (
+	// These two read synchronous_standby_names, which PostgreSQL has validated.
+	countedList = regexp.MustCompile(`(?is)^\s*(?:any|first)?\s*(\d+)\s*\((.*)\)\s*$`)
+	listedName  = regexp.MustCompile(`"(?:[^"]|"")*"|[^\s,]+`)
+
+	// pg_stat_wal_receiver quotes no value, and lists application_name before its fallback.
+	applicationName = regexp.MustCompile(`\b(?:fallback_)?application_name=(.*?)(?: \w+=|$)`)
+)
+
+// canCommit reports whether the standbys satisfy a value of synchronous_standby_names.
+func canCommit(setting string, standbys []string) bool {
+	needed := 1
+	if m := countedList.FindStringSubmatch(setting); m != nil {
+		needed, _ = strconv.Atoi(m[1])
+		setting = m[2]
+	}
+	names := listedName.FindAllString(setting, -1)
+	for i, name := range names {
+		if name[0] == '"' {
+			names[i] = strings.ReplaceAll(name[1:len(name)-1], `""`, `"`)
+		}
+	}
+	for _, standby := range standbys {
+		if slices.ContainsFunc(names, func(name string) bool { return name == "*" || strings.EqualFold(name, standby) }) {
+			needed--
+		}
+	}
+	return len(names) == 0 || needed <= 0
+}
+
+// streamingName returns the name under which a standby's primary knows it.
+func streamingName(connInfo string) string {
+	if m := applicationName.FindStringSubmatch(connInfo); m != nil {
+		return m[1]
+	}
+	return ""
+}
+
+func standbyNames(server store.Replication) (names []string) {
+	for _, standby := range server.Standbys {
+		names = append(names, standby.Name)
+	}
+	return names
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/pkg/store"
 )
 
@@ -164,4 +165,132 @@ func (r *run) follow(latest store.Split, err error) error {
 		return finalError{errors.New("another command has abandoned the split")}
 	}
 	return nil
+}
+
+const (
+	pollInterval = 50 * time.Millisecond
+	// minAttemptTime lets an attempt that began within a short limit finish on a busy server.
+	minAttemptTime = 10 * time.Second
+	// A wait is reported after firstReport, and then every reportInterval.
+	firstReport    = 3 * time.Second
+	reportInterval = 10 * time.Second
+)
+
+// finalError is an error that waiting cannot end.
+type finalError struct{ error }
+
+// await repeats attempt until it succeeds, returns a finalError, or limit has passed. Errors of the
+// databases are repeated too, because either may restart or fail over during a split.
+func (r *run) await(ctx context.Context, limit time.Duration, attempt func(context.Context) error) error {
+	deadline, report := time.Now().Add(limit), time.Now().Add(firstReport)
+	for {
+		limited, cancel := context.WithTimeout(ctx, max(r.timeout, minAttemptTime))
+		err := attempt(limited)
+		cancel()
+		switch {
+		case err == nil, errors.As(err, new(finalError)):
+			return err
+		case time.Now().After(deadline):
+			return fmt.Errorf("%w (waited %s)", err, limit)
+		case !lifecycle.Sleep(ctx, pollInterval):
+			return context.Cause(ctx)
+		case time.Now().After(report):
+			report = time.Now().Add(reportInterval)
+			r.progress("waiting: %v", err)
+		}
+	}
+}
+
+// awaitGone waits until all that the first call of list returns has gone. Later arrivals do not count.
+func (r *run) awaitGone(ctx context.Context, limit time.Duration, problem string, list func(context.Context) ([]string, error)) error {
+	var left []string
+	return r.await(ctx, limit, func(ctx context.Context) error {
+		now, err := list(ctx)
+		if err != nil {
+			return err
+		}
+		if left != nil {
+			now = slices.DeleteFunc(now, func(item string) bool { return !slices.Contains(left, item) })
+		}
+		if left = now; len(left) > 0 {
+			return fmt.Errorf("%s: %s", problem, shortList(left))
+		}
+		return nil
+	})
+}
+
+var errCommitted = errors.New("the split cannot be abandoned, because the new cell may be active; " +
+	"if its database is destroyed for good, add --force")
+
+// undo resumes the tenants after a failure, unless the promotion has been requested.
+func (r *run) undo(ctx context.Context) error {
+	if !r.joined || r.split.Phase != store.SplitSuspending && r.split.Phase != store.SplitSuspended || r.copyIsActive() {
+		return nil
+	}
+	return r.abandonIn(context.WithoutCancel(ctx), store.SplitSuspending, store.SplitSuspended)
+}
+
+func (r *run) abandonIn(ctx context.Context, phases ...store.SplitPhase) error {
+	return r.await(ctx, r.timeout, func(ctx context.Context) error {
+		latest, err := r.from.AbandonSplit(ctx, r.split.ID, r.force, phases...)
+		if err == nil {
+			r.split = latest
+		}
+		return r.from.named(err)
+	})
+}
+
+// abandonSplit implements --abandon.
+func (r *run) abandonSplit(ctx context.Context) error {
+	switch {
+	case r.split.Phase == store.SplitFinished, r.split.Phase == store.SplitActive:
+		return errors.New("the latest split has finished, so it cannot be abandoned")
+	case r.split.Phase == store.SplitCommitted && !r.force:
+		return errCommitted
+	case !r.split.Unfinished() && (!r.force || len(r.split.Standby) == 0):
+		r.progress("there is no unfinished split")
+		return nil
+	}
+	if err := r.checkOtherSide(ctx); err != nil {
+		return err
+	}
+	if r.dryRun {
+		r.progress("dry run: the split can be abandoned, and nothing was changed")
+		return nil
+	}
+	phases := []store.SplitPhase{store.SplitSuspending, store.SplitSuspended, store.SplitPromoting}
+	if r.force {
+		phases = append(phases, r.split.Phase)
+	}
+	if err := r.abandonIn(ctx, phases...); err != nil {
+		return err
+	}
+	if r.split.Phase != store.SplitAbandoned {
+		return errCommitted
+	}
+	r.printAbandoned()
+	return nil
+}
+
+// checkOtherSide looks for evidence against abandoning. --to may be missing or gone.
+func (r *run) checkOtherSide(ctx context.Context) error {
+	if r.to == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, minAttemptTime)
+	defer cancel()
+	switch err := r.to.read(ctx); {
+	case err != nil:
+		r.progress("note: continuing without %v", err)
+	case r.copyIsActive():
+		return fmt.Errorf("the split cannot be abandoned, because the new cell at %s is active", r.to)
+	case r.force && !r.to.state.Standby:
+		return fmt.Errorf("--force is not allowed while %s runs as a primary", r.to)
+	}
+	return nil
+}
+
+// copyIsActive can be true in any phase, because a failover may take commits of the old cell back.
+func (r *run) copyIsActive() bool {
+	return r.to.isCellOf(r.split) || r.to.cell.Split.ID == r.split.ID && r.to.cell.Split.Phase == store.SplitActive
 }

@@ -6,6 +6,8 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/queenmq/queen/pkg/collector"
+	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/internal/meters"
 )
@@ -72,4 +74,15 @@ func (m *metrics) countKVTimers(ctx context.Context, r *kvTimerOps) {
 	}
 	m.keys.Add(ctx, int64(r.keys.Ops))
 	m.timers.Add(ctx, int64(r.timers.Count))
+}
+
+// count adds a committed transaction to the counters of its queues.
+func (t *request) count(outcomes []store.AckOutcome) {
+	var tally collector.Tally
+	t.pushes.Count(&tally)
+	for i := range t.tx.Acks {
+		a := &t.tx.Acks[i]
+		tally.Add(t.Partitions.Queue(a.PartitionID), &collector.Counts{AckSuccess: int64(len(a.Hashes)), Conflated: outcomes[i].Skipped})
+	}
+	t.Counters.AddTally(&tally, &collector.Counts{Transactions: 1})
 }

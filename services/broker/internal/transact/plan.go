@@ -3,10 +3,13 @@ package transact
 import (
 	"context"
 	"fmt"
+	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
 
+	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
@@ -158,4 +161,135 @@ func (t *request) lease(a store.TxAck, own string) store.TxAck {
 	}
 	a.Old = t.Late.Known(leaseOf(&a))
 	return a
+}
+
+// takeFullBatches converts each ack that completes exactly a batch delivered by this broker into a
+// move of the cursor to the batch's end. For all other acks the registry forgets the batch, because
+// it can no longer be acknowledged in one piece.
+func (t *request) takeFullBatches() {
+	for i, may := range t.mayBeFull() {
+		a := &t.tx.Acks[i]
+		if p, ok := t.Partitions.Get(a.PartitionID); ok && p.Tenant != t.tx.Tenant {
+			continue // the database rejects the ack, and the owner keeps its batch
+		}
+		if may {
+			if batch, ok := t.Registry.Take(a.PartitionID, a.Group, a.Worker, a.Hashes, a.Offsets); ok {
+				a.Whole, a.End = true, batch.End
+				t.taken = append(t.taken, batch)
+				continue
+			}
+		}
+		t.Registry.Forget(a.PartitionID, a.Group, a.Worker)
+	}
+}
+
+// mayBeFull reports for each ack whether it has a lease id, completes all of its messages, and is
+// the only ack on its cursor.
+func (t *request) mayBeFull() []bool {
+	cursors := make(map[store.CursorKey]int, len(t.tx.Acks))
+	for i := range t.tx.Acks {
+		cursors[cursorOf(&t.tx.Acks[i])]++
+	}
+	may := make([]bool, len(t.tx.Acks))
+	for i := range may {
+		a := &t.tx.Acks[i]
+		may[i] = a.Worker != "" && completed(a) && cursors[cursorOf(a)] == 1
+	}
+	return may
+}
+
+func cursorOf(a *store.TxAck) store.CursorKey {
+	return store.CursorKey{PartitionID: a.PartitionID, Group: a.Group}
+}
+
+func leaseOf(a *store.TxAck) settle.Lease {
+	return settle.Lease{CursorKey: cursorOf(a), Worker: a.Worker}
+}
+
+func completed(a *store.TxAck) bool {
+	return !slices.ContainsFunc(a.Statuses, func(s store.AckStatus) bool { return s != store.AckCompleted })
+}
+
+// byHash converts the full-batch acks back to acks by hash, and reports whether there were any. An
+// ack by hash gives a more precise error.
+func (t *request) byHash() bool {
+	if len(t.taken) == 0 {
+		return false
+	}
+	t.taken = nil
+	acks := slices.Clone(t.tx.Acks) // a slice that was passed to the store must not change
+	for i := range acks {
+		acks[i].Whole, acks[i].End = false, 0
+	}
+	t.tx.Acks = acks
+	return true
+}
+
+// putBack returns the batches of a transaction that did not commit to the registry.
+func (t *request) putBack() {
+	for _, batch := range t.taken {
+		t.Registry.PutBack(batch)
+	}
+}
+
+// complete does the work that follows a commit. It announces timers, stores dead letters, records
+// the effect of each ack in the results, and announces ended leases and new messages.
+func (t *request) complete(ctx context.Context, out *store.TransactionResult) {
+	if next := out.Timers.Next; !next.IsZero() {
+		t.Announcer.TimerDue(next, t.kvTimers.soonest())
+	}
+	t.storeDeadLetters(ctx, out)
+	for n := range out.Acks {
+		a, done := &t.tx.Acks[n], &out.Acks[n]
+		if done.DLQ {
+			t.results[t.acks[n][out.Effects[n].Head()]].DLQ, done.Released = true, true
+		}
+		if done.Released {
+			t.Late.Forget(leaseOf(a))
+			t.Registry.Released(a.PartitionID, a.Group, a.Worker)
+		}
+		for k, i := range t.acks[n] {
+			r, effect := &t.results[i], out.Effects[n].Of(k)
+			r.Unapplied, r.AckConsequence = effect == store.EffectUnapplied, settle.Consequence(done, effect)
+		}
+		settle.Announce(t.Announcer, t.tx.Tenant, cursorOf(a), a.Worker, done, completed(a))
+	}
+	t.pushes.Announce(t.Announcer.Wake)
+}
+
+// storeDeadLetters stores the dead letters of the acks. The transaction has given their messages up, so
+// the next pop of the partition stores any that fails here.
+func (t *request) storeDeadLetters(ctx context.Context, out *store.TransactionResult) {
+	var messages []settle.Poison
+	for n := range out.Acks {
+		if a, done := &t.tx.Acks[n], &out.Acks[n]; done.DLQ {
+			messages = append(messages, settle.Poison{
+				PartitionID: a.PartitionID, Group: a.Group, Worker: done.Worker, Offset: done.Offset,
+				Reason: settle.DeadLetterReason(len(t.acks[n]), out.Effects[n].Head(), func(k int) *wire.AckItem { return &t.req.Ops[t.acks[n][k]].Ack }),
+			})
+		}
+	}
+	t.DeadLetters.FileAll(ctx, time.Now().Add(deadLetterTimeout), messages, func(i int, rejection string, err error) {
+		p := &messages[i]
+		switch {
+		case err != nil:
+			t.Logger.WarnContext(ctx, "could not store the dead letter of a transaction; the next pop tries again",
+				slog.String(logging.KeyPartitionID, p.PartitionID.String()), slog.String(logging.KeyGroup, p.Group),
+				slog.Int64(logging.KeyOffset, p.Offset), logging.Err(err))
+		case rejection == "": // otherwise a pop has stored it first, or the message is gone
+			t.Counters.DeadLettered()
+		}
+	})
+}
+
+func (t *request) committed(out *store.TransactionResult) (wire.TxResponse, error) {
+	kvTimers, err := t.kvTimers.results(len(t.results), out)
+	if err != nil {
+		return wire.TxResponse{}, fmt.Errorf("%w: %w", ErrUnknown, err)
+	}
+	return wire.TxResponse{TransactionID: t.id, Success: true, Results: t.results, Riders: kvTimers}, nil
+}
+
+func (t *request) rejected(reason, text string) wire.TxResponse {
+	return wire.TxResponse{TransactionID: t.id, Reason: reason, Error: text}
 }

@@ -3,12 +3,16 @@ package admin
 import (
 	"cmp"
 	"context"
+	"errors"
 
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/broker/internal/settle"
 )
 
 // purgeRows is how many dead letters are deleted in one transaction.
@@ -81,4 +85,107 @@ func (s *Service) DeleteDeadLetters(ctx context.Context, call *entry.Call, parti
 		return ErrNoDeadLetter
 	}
 	return err
+}
+
+// Mover moves dead letters back into partitions.
+type Mover interface {
+	Move(ctx context.Context, m settle.Move) (settle.Moved, error)
+	Redrive(ctx context.Context, r settle.Redrive) (settle.Redriven, error)
+}
+
+// Replayed describes a dead letter, its destination and the new message.
+type Replayed struct {
+	settle.Move
+	settle.Moved
+}
+
+// MoveError is a failure to replay a dead letter that was found.
+type MoveError struct {
+	Err error
+	// Unknown is true if the replay may have committed.
+	Unknown bool
+}
+
+func (e *MoveError) Error() string { return e.Err.Error() }
+func (e *MoveError) Unwrap() error { return e.Err }
+
+// Replay moves the dead letter with the given id into a partition, by default its own.
+func (s *Service) Replay(ctx context.Context, call *entry.Call, id string, to wire.Destination) (Replayed, error) {
+	if err := cmp.Or(call.Enter(entry.Replay), entry.CheckNames(to.Queue, to.Partition, "")); err != nil {
+		return Replayed{}, err
+	}
+	return s.replay(ctx, call, id, to, func(ctx context.Context, id uuid.UUID) (store.Letter, bool, error) {
+		return s.deps.DeadLetters.DLQLetter(ctx, call.Tenant, id)
+	})
+}
+
+// Retry moves the newest dead letter of a message back into its partition.
+func (s *Service) Retry(ctx context.Context, call *entry.Call, partitionID, txn string) (Replayed, error) {
+	if err := cmp.Or(call.Enter(entry.Replay), wire.CheckName(wire.KindTransactionID, txn)); err != nil {
+		return Replayed{}, err
+	}
+	return s.replay(ctx, call, partitionID, wire.Destination{}, func(ctx context.Context, partition uuid.UUID) (store.Letter, bool, error) {
+		return s.deps.DeadLetters.DLQNewest(ctx, call.Tenant, partition, txn)
+	})
+}
+
+// replay moves the dead letter that find returns for an id.
+func (s *Service) replay(
+	ctx context.Context, call *entry.Call, sent string, to wire.Destination, find func(context.Context, uuid.UUID) (store.Letter, bool, error),
+) (out Replayed, err error) {
+	if s.deps.Modes.PushMaintenance() {
+		return out, ErrMaintenance
+	}
+	id, err := uuid.Parse(sent)
+	if err != nil {
+		return out, ErrNoDeadLetter
+	}
+	if err := call.Response.BeginRendering(ctx, entry.Replay.Name, limits.Bulky); err != nil { // it loads a whole dead letter
+		return out, err
+	}
+	found, err := entry.InSlot(ctx, s.deps.Slots, "dlq lookup", func(ctx context.Context) (found bool, err error) {
+		out.Letter, found, err = find(ctx, id)
+		return found, err
+	})
+	switch {
+	case err != nil || !found:
+		return out, cmp.Or(err, ErrNoDeadLetter)
+	case out.Letter.Group == store.TimerGroup:
+		return out, entry.Invalid("a dead letter of a timer is not replayed: schedule the timer again, and delete the letter")
+	}
+	out.Tenant, out.ProducerSub = call.Tenant, call.Subject
+	out.Queue, out.Partition = cmp.Or(to.Queue, out.Letter.Queue), cmp.Or(to.Partition, out.Letter.Partition)
+	out.Moved, err = entry.InSlot(ctx, s.deps.Slots, "dlq replay", func(ctx context.Context) (settle.Moved, error) { return s.deps.Mover.Move(ctx, out.Move) })
+	switch failed, called := errors.AsType[*dbcall.CallError](err); {
+	case err != nil:
+		return out, &MoveError{Err: err, Unknown: called && store.Ambiguous(failed.Unwrap())}
+	case out.Result == store.ReplayGone: // another call removed it first
+		return out, ErrNoDeadLetter
+	}
+	return out, nil
+}
+
+// Redrive replays the dead letters that match a filter. Push maintenance ends it before its next step.
+func (s *Service) Redrive(ctx context.Context, call *entry.Call, req wire.Redrive) (settle.Redriven, error) {
+	f := store.RedriveFilter{ToQueue: cmp.Or(req.ToQueue, req.Queue), DLQFilter: store.DLQFilter{
+		Queue: req.Queue, ConsumerGroup: req.ConsumerGroup, Partition: req.Partition, From: req.From, To: req.To,
+		ErrorContains: req.ErrorContains, Cause: req.Cause,
+	}}
+	if err := cmp.Or(enterFilter(call, entry.Replay, &f.DLQFilter), wire.CheckName(wire.KindQueue, f.ToQueue)); err != nil {
+		return settle.Redriven{}, err
+	}
+	out, err := s.deps.Mover.Redrive(ctx, settle.Redrive{
+		Filter: f, ProducerSub: call.Subject, Limit: min(cmp.Or(req.Limit, wire.RedriveLimitDefault), wire.RedriveLimitMax), DryRun: req.DryRun,
+		Step: func(ctx context.Context, step func(context.Context) error) error {
+			if !req.DryRun && s.deps.Modes.PushMaintenance() {
+				return ErrMaintenance
+			}
+			_, err := entry.InSlot(ctx, s.deps.Slots, "dlq redrive", func(ctx context.Context) (any, error) { return nil, step(ctx) })
+			return err
+		},
+	})
+	if errors.Is(err, settle.ErrNoQueue) {
+		return out, entry.ErrNoQueue
+	}
+	return out, err
 }

@@ -2,11 +2,14 @@ package admin
 
 import (
 	"context"
+	"log/slog"
 	"time"
 
 	"github.com/google/uuid"
 
+	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/entry"
 )
 
@@ -78,4 +81,151 @@ func (s *Service) deleteFromQueue(ctx context.Context, at store.Scope, metadata 
 	return s.inSteps(ctx, deleteVerb, step, func(ctx context.Context, step store.GroupStep) (store.GroupStep, error) {
 		return s.deps.Groups.DeleteGroupStep(ctx, at.Tenant, at.Queue, at.Group, metadata, step)
 	})
+}
+
+// rescanTimeout limits the rescan of a queue after its cursors have changed.
+const rescanTimeout = 10 * time.Second
+
+// Changed is the outcome of a seek, a pause or a resume.
+type Changed struct {
+	Result store.RawJSON
+	// Late is true if this broker's hot list could not be updated, so that pops may notice the change late.
+	Late bool
+}
+
+// SeekQueue moves all cursors of a group in a queue.
+func (s *Service) SeekQueue(ctx context.Context, call *entry.Call, queue, group string, seek wire.Seek) (Changed, error) {
+	at, to, err := enterSeek(call, Scope{Queue: queue, Group: group}, seek, true)
+	if err != nil {
+		return Changed{}, err
+	}
+	return s.changeInSteps(ctx, "seek", at, func(ctx context.Context, step store.GroupStep) (store.GroupStep, error) {
+		return s.deps.Groups.SeekStep(ctx, at.Tenant, queue, group, to, step)
+	})
+}
+
+// SeekPartition moves the cursor of a group in one partition.
+func (s *Service) SeekPartition(ctx context.Context, call *entry.Call, scope Scope, seek wire.Seek) (Changed, error) {
+	at, to, err := enterSeek(call, scope, seek, false)
+	if err != nil {
+		return Changed{}, err
+	}
+	return s.change(ctx, "seek", at, func(ctx context.Context) (store.RawJSON, error) {
+		return s.deps.Groups.SeekPartition(ctx, at.Tenant, at.Queue, at.Partition, at.Group, to)
+	})
+}
+
+// PreviewSeek returns what a seek would do, in the whole queue if the scope has no partition.
+func (s *Service) PreviewSeek(ctx context.Context, call *entry.Call, scope Scope, seek wire.Seek) (store.RawJSON, error) {
+	var partition *string
+	if scope.Partition != "" {
+		partition = &scope.Partition
+	}
+	at, to, err := enterSeek(call, scope, seek, partition == nil)
+	if err != nil {
+		return nil, err
+	}
+	return s.deps.Slots.Read(ctx, "seek preview", entry.ErrNotFound, func(ctx context.Context) (store.RawJSON, error) {
+		return s.deps.Groups.PreviewSeek(ctx, at.Tenant, at.Queue, partition, at.Group, to)
+	})
+}
+
+// enterSeek also validates the target, and converts it to the store's form.
+func enterSeek(call *entry.Call, scope Scope, seek wire.Seek, wholeQueue bool) (at store.Scope, to store.SeekTo, err error) {
+	at, err = enterGroup(call, entry.ControlGroup, scope)
+	instant, isTime := wire.ParseTime(seek.Timestamp, time.Now())
+	byTime, byOffset := seek.ToEnd || seek.Timestamp != "", seek.Offset != nil
+	switch {
+	case err != nil:
+		return at, to, err
+	case byOffset && wholeQueue:
+		return at, to, entry.Invalid("bad body: an offset belongs to one partition: send it to .../partitions/{partition}/seek; " +
+			"a seek in a whole queue takes toEnd, toStart or timestamp")
+	case byTime && seek.ToStart, byOffset && (byTime || seek.ToStart || *seek.Offset < 0), seek.Timestamp != "" && !isTime:
+		return at, to, entry.Invalid(wire.SeekTargets)
+	case seek.ToEnd:
+		return at, store.SeekTo{End: true}, nil
+	}
+	return at, store.SeekTo{At: instant, Start: seek.ToStart, Offset: seek.Offset}, seek.Check()
+}
+
+// Pause stops deliveries to a group until the given time or, if that is zero, until Resume. It is
+// announced too, because it may end earlier than the pause that it replaces.
+func (s *Service) Pause(ctx context.Context, call *entry.Call, scope Scope, until time.Time) (Changed, error) {
+	at, err := enterGroup(call, entry.ControlGroup, scope)
+	switch {
+	case err != nil:
+		return Changed{}, err
+	case !call.Parsed && !until.IsZero() && time.Until(until) <= 0:
+		return Changed{}, entry.Invalid("until: must be in the future")
+	}
+	return s.change(ctx, "pause", at, func(ctx context.Context) (store.RawJSON, error) { return s.deps.Groups.Pause(ctx, at, until) })
+}
+
+// Resume ends the pauses and halts of a group.
+func (s *Service) Resume(ctx context.Context, call *entry.Call, scope Scope) (Changed, error) {
+	at, err := enterGroup(call, entry.ControlGroup, scope)
+	switch {
+	case err != nil:
+		return Changed{}, err
+	case at.Partition != "":
+		return s.change(ctx, "resume", at, func(ctx context.Context) (store.RawJSON, error) { return s.deps.Groups.ResumePartition(ctx, at) })
+	}
+	return s.changeInSteps(ctx, "resume", at, func(ctx context.Context, step store.GroupStep) (store.GroupStep, error) {
+		return s.deps.Groups.ResumeStep(ctx, at, step)
+	})
+}
+
+// Skip dead-letters the message at the head of a partition, as Holds.Skip describes.
+func (s *Service) Skip(ctx context.Context, call *entry.Call, scope Scope, offset *int64) (Skipped, error) {
+	at, err := enterGroup(call, entry.ControlGroup, scope)
+	if err == nil {
+		err = call.CheckConsumer(ctx, at.Group)
+	}
+	if err != nil {
+		return Skipped{}, err
+	}
+	return entry.InSlot(ctx, s.deps.Slots, "skip", func(ctx context.Context) (Skipped, error) { return s.deps.Holds.Skip(ctx, at, offset) })
+}
+
+// change runs a change to cursors and announces it.
+func (s *Service) change(ctx context.Context, verb string, at store.Scope, procedure entry.Procedure) (Changed, error) {
+	doc, err := entry.InSlot(ctx, s.deps.Slots, verb, procedure)
+	if err != nil {
+		return Changed{}, err
+	}
+	return s.announce(ctx, at, doc)
+}
+
+// changeInSteps is like change for the cursors of a whole queue.
+func (s *Service) changeInSteps(
+	ctx context.Context, verb string, at store.Scope, next func(context.Context, store.GroupStep) (store.GroupStep, error),
+) (Changed, error) {
+	step, err := s.inSteps(ctx, verb, store.GroupStep{}, next)
+	if err != nil {
+		s.deps.GroupListener.CursorMoved(at.Tenant, at.Queue, "", at.Group) // earlier steps may have changed cursors
+		return Changed{}, err
+	}
+	return s.announce(ctx, at, step.Answer)
+}
+
+// announce updates the hot lists, unless the result of a change reports an error. It waits for this
+// broker's list, so that the caller's next pop sees the change.
+func (s *Service) announce(ctx context.Context, at store.Scope, result store.RawJSON) (Changed, error) {
+	if _, err := entry.Checked(result, entry.ErrNotFound); err != nil {
+		return Changed{}, err
+	}
+	if at.Partition != "" {
+		s.deps.GroupListener.CursorMoved(at.Tenant, at.Queue, at.Partition, at.Group)
+		return Changed{Result: result}, nil
+	}
+	// Continue even if the caller has left, because the cursors have already changed.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rescanTimeout)
+	defer cancel()
+	err := s.deps.GroupListener.CursorsMoved(ctx, at.Tenant, at.Queue, at.Group)
+	if err != nil {
+		s.deps.Logger.WarnContext(ctx, "hot list not repaired after a seek", slog.String(logging.KeyTenant, at.Tenant.String()),
+			slog.String(logging.KeyQueue, at.Queue), slog.String(logging.KeyGroup, at.Group), logging.Err(err))
+	}
+	return Changed{Result: result, Late: err != nil}, nil
 }

@@ -152,3 +152,24 @@ func (s *Service) unreadable(ctx context.Context, partition uuid.UUID, offset in
 	s.Logger.ErrorContext(ctx, "segment not readable", slog.String(logging.KeyPartitionID, partition.String()),
 		slog.Int64(logging.KeyOffset, offset), logging.Err(err))
 }
+
+// skippedGroups is how many of the groups that skipped a message are named.
+const skippedGroups = 50
+
+// render is encodePage after the messages have been marked with the groups that skipped them.
+func (s *Service) render(ctx context.Context, page any, member *[]message) ([]byte, error) {
+	if messages := *member; len(messages) > 0 {
+		partitions, offsets := make([]uuid.UUID, len(messages)), make([]int64, len(messages))
+		for i := range messages {
+			partitions[i], offsets[i] = messages[i].PartitionID, messages[i].Offset
+		}
+		skipped, err := s.Store.MessagesSkipped(ctx, partitions, offsets, skippedGroups)
+		if err != nil {
+			return nil, err
+		}
+		for i := range messages {
+			messages[i].Skipped = skipped[i]
+		}
+	}
+	return encodePage(page, member)
+}

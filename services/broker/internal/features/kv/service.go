@@ -4,11 +4,15 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"strconv"
+	"sync/atomic"
 	"time"
 
+	"github.com/go-json-experiment/json/jsontext"
 	"github.com/google/uuid"
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/config"
@@ -171,4 +175,85 @@ func (s *Service) console(tenant uuid.UUID, read func() (store.RawJSON, error)) 
 		return nil, misread("kv_result_missing", "the database returned no result")
 	}
 	return out, nil
+}
+
+// shedFor is how long writes are rejected after the last call that found the pool exhausted. It
+// lets writes resume even if no read arrives to show that the pool has recovered.
+const shedFor = time.Second
+
+// shed rejects writes while the pool is exhausted. It stops as soon as any call gets a connection,
+// or after shedFor. If the next write finds the pool exhausted again, it resumes immediately.
+type shed struct {
+	after    int64
+	rejected atomic.Int64 // consecutive calls that found the pool exhausted
+	last     atomic.Int64 // time of the last such call, in Unix nanoseconds
+}
+
+func (s *shed) on() bool {
+	return s.rejected.Load() >= s.after && time.Since(time.Unix(0, s.last.Load())) < shedFor
+}
+
+// noConnection records a call that found the pool exhausted.
+func (s *shed) noConnection() {
+	s.last.Store(time.Now().UnixNano())
+	s.rejected.Add(1)
+}
+
+// connected records a call that got a connection, whatever its outcome.
+func (s *shed) connected() {
+	if s.rejected.Load() != 0 {
+		s.rejected.Store(0)
+	}
+}
+
+// pool records whether a call got a connection.
+func (s *Service) pool(d Demand, err error) {
+	switch {
+	case errors.Is(err, pgdb.ErrExhausted):
+		s.shed.noConnection()
+		s.gate.KVPoolRejected(d.Reads > 0, d.Writes > 0)
+	case !errors.Is(err, pgdb.ErrPool):
+		s.shed.connected()
+	}
+}
+
+// clampPages lowers the page size of every getPrefix to at most limit. It appends a "limit" member
+// even if one exists, because jsonb keeps the last duplicate. The operations must have passed
+// inspection.
+func clampPages(ops json.RawMessage, limit int) json.RawMessage {
+	var elements []json.RawMessage
+	if json.Unmarshal(ops, &elements) != nil {
+		return ops
+	}
+	out := []byte{'['}
+	for i, op := range elements {
+		if i > 0 {
+			out = append(out, ',')
+		}
+		out = append(out, op...)
+		if want, clamp := pageOver(op, limit); clamp {
+			out = append(out[:len(out)-1], `,"limit":`...)
+			out = append(strconv.AppendInt(out, int64(want), 10), '}')
+		}
+	}
+	return append(out, ']')
+}
+
+// pageOver reports whether op is a getPrefix whose page size exceeds limit.
+func pageOver(op json.RawMessage, limit int) (want int, over bool) {
+	var page struct {
+		Op    any             `json:"op"`
+		Limit json.RawMessage `json:"limit"`
+	}
+	if jsontext.Value(op).Kind() != '{' || json.Unmarshal(op, &page) != nil || page.Op != "getPrefix" {
+		return 0, false
+	}
+	requested := float64(pageDefault)
+	if page.Limit != nil {
+		var err error
+		if requested, err = strconv.ParseFloat(string(page.Limit), 64); err != nil {
+			return 0, false // null, or a value that the database rejects
+		}
+	}
+	return limit, requested > float64(limit)
 }

@@ -4,13 +4,22 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
 
+	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/queenmq/queen/pkg/dedup"
 	"github.com/queenmq/queen/pkg/envelope"
+	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/produce"
 )
 
 const (
@@ -124,4 +133,120 @@ func (d *drain) pack(ctx context.Context, b *batch, reread bool) error {
 		Tenant: b.to.Tenant, Queue: b.to.Queue, Partition: b.to.Partition, Count: packed.Count, Hashes: packed.Hashes, Blob: packed.Blob,
 	}
 	return nil
+}
+
+// keyedName is an empty file in the folder of a broker that has an encryption key. During an outage,
+// it is the only way for the next broker on that folder to learn that queues may encrypt.
+const keyedName = "encrypted"
+
+// LostKey reports whether the folder was last used with an encryption key, and this broker has none.
+func (s *Spool) LostKey() bool {
+	_, err := os.Stat(filepath.Join(s.cfg.Dir, keyedName))
+	return err == nil && s.Keys.Current() == nil
+}
+
+// markKeyed creates or removes the file. It only logs a failure, because a broker must start on a full
+// disk in order to drain it.
+func (s *Spool) markKeyed(ctx context.Context, keyed bool) {
+	var err error
+	if path := filepath.Join(s.cfg.Dir, keyedName); keyed {
+		err = os.WriteFile(path, nil, 0o600)
+	} else {
+		err = os.Remove(path)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		s.Logger.WarnContext(ctx, "spool: cannot record whether the folder is encrypted", logging.Err(err))
+	}
+}
+
+// windowWait is how long a push that goes to disk waits for the dedup windows of its queues.
+const windowWait = 2 * time.Second
+
+// repeat is a message with the transaction id of an earlier one in its request and partition.
+type repeat struct{ message, first *produce.Message }
+
+// markRepeats makes duplicates of the repeats in queues with a dedup window, and returns them. If the
+// database cannot tell, they stay pending and the drain decides, because a guess could lose messages.
+func (s *Spool) markRepeats(ctx context.Context, parts []produce.Part) (marked []repeat) {
+	if s.Away() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, windowWait)
+	defer cancel()
+	for i := range parts {
+		repeats := repeatsOf(&parts[i])
+		if len(repeats) == 0 {
+			continue
+		}
+		if windowed, err := s.Settings.Deduplicates(ctx, parts[i].Tenant, parts[i].Queue); err == nil && windowed {
+			marked = append(marked, repeats...)
+		}
+	}
+	for _, r := range marked {
+		r.message.Outcome, r.message.Original = produce.Duplicate, r.first.Frame.MessageID
+	}
+	return marked
+}
+
+func repeatsOf(p *produce.Part) (repeats []repeat) {
+	if p.Minted || len(p.Messages) < 2 {
+		return nil
+	}
+	seen := make(map[string]*produce.Message, len(p.Messages))
+	for i := range p.Messages {
+		m := &p.Messages[i]
+		if first := seen[m.Frame.TransactionID]; first != nil {
+			repeats = append(repeats, repeat{m, first})
+		} else {
+			seen[m.Frame.TransactionID] = m
+		}
+	}
+	return repeats
+}
+
+// failRepeats fails the repeats whose first message could not be written.
+func failRepeats(repeats []repeat) {
+	for _, r := range repeats {
+		if r.first.Outcome == produce.Failed {
+			r.message.Outcome, r.message.Err = produce.Failed, r.first.Err
+		}
+	}
+}
+
+// dropStored removes the messages that an interrupted push has stored. unknown means that it may also have stored one
+// of the others.
+func (d *drain) dropStored(ctx context.Context, batches []*batch) (unknown bool, _ error) {
+	revoked := map[int64]bool{}
+	for _, b := range batches {
+		if b.unsure == nil {
+			continue
+		}
+		for _, fence := range b.unsure {
+			if revoked[fence] {
+				continue
+			}
+			if err := d.Finder().Revoke(ctx, fence); err != nil {
+				return false, err
+			}
+			revoked[fence] = true
+		}
+		outcomes, err := d.find(ctx, b)
+		if err != nil {
+			return false, err
+		}
+		b.found = b.drop(func(i int) bool { return outcomes[b.frames[i].MessageID] == produce.WasStored })
+		unknown = unknown || slices.Contains(slices.Collect(maps.Values(outcomes)), produce.Undecided)
+	}
+	return unknown, nil
+}
+
+// find returns the outcomes of the unsure messages of a batch.
+func (d *drain) find(ctx context.Context, b *batch) (map[uuid.UUID]produce.Found, error) {
+	var unsure []*segment.Frame
+	for i := range b.frames {
+		if f := &b.frames[i]; b.unsure[f.MessageID] != 0 {
+			unsure = append(unsure, f)
+		}
+	}
+	return d.Finder().Find(ctx, b.to, b.since, unsure)
 }

@@ -6,20 +6,26 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
+	"go.opentelemetry.io/otel/metric"
 	"golang.org/x/time/rate"
 
 	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/core"
 	"github.com/queenmq/queen/services/broker/internal/features/spool/disk"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/produce"
+	"github.com/queenmq/queen/services/internal/meters"
+	"github.com/queenmq/queen/services/internal/wakeup"
 )
 
 // Spool is safe for concurrent use. Away and Stats also work on a nil Spool.
@@ -160,4 +166,114 @@ func (s *Spool) Stats() Stats {
 		return Stats{}
 	}
 	return Stats{Stats: s.log.Load().Stats(), MaxBytes: s.cfg.MaxBytes, Unwritten: s.unwritten.Load(), KeyMissing: s.keyMissing.Load()}
+}
+
+// metrics counts drained messages by their result.
+type metrics struct {
+	stored, duplicate, rejected, erased *telemetry.Counter
+}
+
+func newMetrics(meter metric.Meter) *metrics {
+	drained := meters.NewAtomic(meter, "queen.file_buffer_drained", "Messages that have left the disk spool, by result.")
+	return &metrics{
+		stored: drained.With("result", "stored"), duplicate: drained.With("result", "duplicate"),
+		rejected: drained.With("result", "rejected"), erased: drained.With("result", "erased"),
+	}
+}
+
+// observe exports the gauges of a spool. They are all 0 if s is nil.
+func observe(meter metric.Meter, s *Spool) {
+	g := meters.NewGroup(meter)
+	pending := g.Int("queen.file_buffer_pending", "", "Messages in the disk spool.")
+	suspended := g.Int("queen.file_buffer_suspended", "", "Messages in the disk spool that are set aside for suspended tenants.")
+	suspendedSize := g.Int("queen.file_buffer_suspended_bytes", "", "Size of the files that the disk spool has set aside for suspended tenants.")
+	unwritten := g.Int("queen.file_buffer_failed", "", "Messages that could not be written to the disk spool since the broker started.")
+	size := g.Int("queen.file_buffer_bytes", "", "Size of the files of the disk spool.")
+	limit := g.Int("queen.file_buffer_max_bytes", "", "FILE_BUFFER_MAX_BYTES, or 0 without a disk spool.")
+	failedFiles := g.Int("queen.file_buffer_failed_files", "", "Files in the folder failed of the disk spool.")
+	oldest := g.Int("queen.file_buffer_oldest_age_seconds", "", "Age of the oldest message in the disk spool.")
+	keyMissing := g.Int("queen.file_buffer_key_missing", "", "1 while the disk spool waits for an encryption key.")
+	g.Observe(func(_ context.Context, o meters.Observer) {
+		stats := s.Stats()
+		var age time.Duration
+		if !stats.Oldest.IsZero() {
+			age = max(time.Since(stats.Oldest), 0)
+		}
+		o.Int(pending, stats.Pending)
+		o.Int(suspended, stats.Suspended)
+		o.Int(suspendedSize, stats.SuspendedBytes)
+		o.Int(unwritten, stats.Unwritten)
+		o.Int(size, stats.Bytes)
+		o.Int(limit, stats.MaxBytes)
+		o.Int(failedFiles, int64(stats.FailedFiles))
+		o.Int(oldest, int64(age.Seconds()))
+		o.Int(keyMissing, meters.Bit(stats.KeyMissing))
+	})
+}
+
+// assumedVersion is the version of no set in a database, so the first read replaces the set from the folder.
+const assumedVersion = "assumed"
+
+var errOtherCell = errors.New("the spool holds messages for another cell")
+
+// restore reads the folder's state, so that a broker that starts during an outage rejects the suspended tenants.
+func (s *Spool) restore(ctx context.Context, log *disk.Log) (err error) {
+	if s.state, err = log.ReadState(); err != nil {
+		return err
+	}
+	s.Suspensions.Assume(limits.NewSuspended(assumedVersion, s.state.Suspended))
+	s.Suspensions.OnChange(func(_, _ *limits.Suspended) {
+		s.save(ctx)
+		wakeup.Send(s.changed)
+	})
+	return nil
+}
+
+// save writes the folder's state if it has changed, and returns the version of the suspensions on disk. It only logs a
+// failure, because a broker must run on a full disk in order to drain it.
+func (s *Spool) save(ctx context.Context) string {
+	s.stateMu.Lock()
+	defer s.stateMu.Unlock()
+	set := s.Suspensions.Current()
+	if s.saved == set {
+		return set.Version
+	}
+	s.state.Suspended = slices.Collect(maps.Keys(set.Tenants))
+	if err := s.log.Load().WriteState(s.state); err != nil {
+		s.stateLog.Do(func() { s.Logger.WarnContext(ctx, "spool: cannot record the suspended tenants", logging.Err(err)) })
+		return assumedVersion
+	}
+	s.saved = set
+	return set.Version
+}
+
+// HasCell reports whether a broker has ever reached a database with this folder.
+func (s *Spool) HasCell() bool {
+	s.stateMu.Lock()
+	defer s.stateMu.Unlock()
+	return s.state.Installation != uuid.Nil
+}
+
+// checkCell makes the folder belong to the database, or returns errOtherCell. Another installation id alone is no
+// obstacle, because a new database may have replaced a lost one.
+func (s *Spool) checkCell(ctx context.Context) error {
+	id, split, err := s.Store.SpoolCell(ctx)
+	if err != nil {
+		return err
+	}
+	s.stateMu.Lock()
+	defer s.stateMu.Unlock()
+	was := s.state.Installation
+	if id == was || id == uuid.Nil {
+		return nil
+	}
+	if was != uuid.Nil && s.Stats().Pending > 0 {
+		if split {
+			return fmt.Errorf("%w: FILE_BUFFER_DIR %s belongs to the installation %s, and the database is %s; "+
+				"start a broker of that cell on the folder, or delete its %s to store the messages here", errOtherCell, s.cfg.Dir, was, id, disk.StateName)
+		}
+		s.Logger.WarnContext(ctx, "spool: the folder was written for another database, and is drained into this one", s.content()...)
+	}
+	s.state.Installation, s.saved = id, nil
+	return nil
 }

@@ -2,18 +2,22 @@ package sqs
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	lru "github.com/hashicorp/golang-lru/v2"
+	"go.opentelemetry.io/otel/metric"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/services/broker/internal/core"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/features/admin"
 	"github.com/queenmq/queen/services/broker/internal/limits"
 	"github.com/queenmq/queen/services/broker/internal/queues"
+	"github.com/queenmq/queen/services/internal/meters"
 )
 
 const (
@@ -83,4 +87,65 @@ func (s *Service) manage(ctx context.Context, verb string, call func(context.Con
 		return nil, dbcall.Retry(ctx, time.Now().Add(retryFor), call)
 	})
 	return err
+}
+
+// metrics counts messages by what has happened to them, and the waiting receives.
+type metrics struct {
+	sent, duplicate, received, deleted, deadLettered, moved *telemetry.Counter
+	waiting                                                 metric.Int64UpDownCounter
+}
+
+func newMetrics(meter metric.Meter) *metrics {
+	messages := meters.NewAtomic(meter, "queen.sqs.messages", "Messages of the SQS API by what happened to them.")
+	of := func(event string) *telemetry.Counter { return messages.With("event", event) }
+	return &metrics{
+		sent: of("sent"), duplicate: of("duplicate"), received: of("received"), deleted: of("deleted"), deadLettered: of("dead_lettered"), moved: of("moved"),
+		waiting: meters.NewUpDown(meter, "queen.sqs.waiting", "", "SQS receives that wait at this broker."),
+	}
+}
+
+// Code is the type of an error in Amazon's API.
+type Code string
+
+// The codes that the engine raises. The front end adds those of protocols, signatures and outages.
+const (
+	QueueDoesNotExist      Code = "QueueDoesNotExist"
+	QueueNameExists        Code = "QueueNameExists"
+	InvalidParameterValue  Code = "InvalidParameterValueException"
+	MissingParameter       Code = "MissingRequiredParameterException"
+	BatchRequestTooLong    Code = "BatchRequestTooLong"
+	MessageNotInflight     Code = "MessageNotInflight"
+	InvalidAttributeName   Code = "InvalidAttributeName"
+	InvalidAttributeValue  Code = "InvalidAttributeValue"
+	InvalidMessageContents Code = "InvalidMessageContents"
+	ReceiptHandleIsInvalid Code = "ReceiptHandleIsInvalid"
+	ResourceNotFound       Code = "ResourceNotFoundException"
+	OverLimit              Code = "OverLimit"
+	ServiceUnavailable     Code = "ServiceUnavailable"
+)
+
+// Error rejects a request or one entry of a batch. Its message is meant for the client.
+type Error struct {
+	Code    Code
+	Message string
+}
+
+func (e *Error) Error() string { return e.Message }
+
+// Errorf returns an *Error with this code.
+func (c Code) Errorf(format string, args ...any) error {
+	return &Error{Code: c, Message: fmt.Sprintf(format, args...)}
+}
+
+// Missing returns the error for a request without a required parameter.
+func Missing(parameter string) error {
+	return MissingParameter.Errorf("The request must contain the parameter %s.", parameter)
+}
+
+// checkRange validates an optional number.
+func checkRange(parameter string, value *int, lowest, highest int) error {
+	if value != nil && (*value < lowest || *value > highest) {
+		return InvalidParameterValue.Errorf("Value %d for parameter %s is invalid: it must be from %d to %d.", *value, parameter, lowest, highest)
+	}
+	return nil
 }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/core"
@@ -70,4 +72,99 @@ func (s *Service) rejection(code string) error {
 		return ErrNotOwned
 	}
 	return nil
+}
+
+// Register creates, updates or resets a query. It returns a response along with ErrConflict and
+// ErrDenied. A reset deletes the state in as many transactions as its size requires.
+func (s *Service) Register(ctx context.Context, tenant uuid.UUID, q wire.StreamQuery) (wire.StreamRegistered, error) {
+	var out store.StreamRegistered
+	var reset bool
+	for more := true; more; more = out.Pending {
+		err := s.call(ctx, limits.ClassMaint, func(ctx context.Context) (err error) {
+			out, err = s.Store.RegisterStreamQuery(ctx, tenant, store.StreamQuery(q))
+			return err
+		})
+		if err != nil {
+			return wire.StreamRegistered{}, err
+		}
+		// Another runner's registration may complete the reset that this one began. Only the first
+		// call may begin one, or two runners with different hashes could reset each other forever.
+		reset, q.Reset = reset || out.Reset || out.Pending, false
+	}
+	switch {
+	case out.Denied:
+		return wire.StreamRegistered{Denied: true, Error: out.Error}, ErrDenied
+	case !out.Success:
+		return wire.StreamRegistered{QueryID: out.QueryID, Name: q.Name, Error: out.Error}, ErrConflict
+	}
+	return wire.StreamRegistered{Success: true, QueryID: out.QueryID, Name: q.Name, ConfigHash: q.ConfigHash, Fresh: &out.Fresh, Reset: &reset}, nil
+}
+
+// Delete removes a query and its state, in as many transactions as its size requires. It reports
+// whether the query existed.
+func (s *Service) Delete(ctx context.Context, tenant uuid.UUID, name string) (existed bool, err error) {
+	for pending := true; pending && err == nil; {
+		err = s.call(ctx, limits.ClassMaint, func(ctx context.Context) error {
+			deleted, more, err := s.Store.DeleteStreamQuery(ctx, tenant, name)
+			existed, pending = existed || deleted || more, more
+			return err
+		})
+	}
+	return existed, err
+}
+
+// List returns the page of queries that follows the name after, with the size of their state.
+func (s *Service) List(ctx context.Context, tenant uuid.UUID, after string, limit int) (store.RawJSON, error) {
+	return s.Store.StreamQueries(ctx, tenant, after, limit)
+}
+
+const (
+	// firstReadBytes is how much state a read expects. A larger one takes a second call.
+	firstReadBytes = 128 << 10
+	// readCopies is the memory that a read takes for each byte of state: the driver's buffer and the
+	// response, both with the JSON around the rows.
+	readCopies = 4
+)
+
+// State reads state rows and passes the response to send. Its memory stays reserved until send returns.
+func (s *Service) State(ctx context.Context, tenant uuid.UUID, req wire.StateRead, send func(response []byte) error) error {
+	memory := s.Pops.Replies.Budget().Reservation()
+	defer memory.Release()
+	response, err := s.read(ctx, tenant, req, &memory)
+	s.metrics.read(err)
+	if err != nil {
+		return err
+	}
+	memory.Set(int64(len(response)))
+	return send(response)
+}
+
+// read reserves memory before each call. The database returns no more than that, and otherwise reports
+// how much is needed.
+func (s *Service) read(ctx context.Context, tenant uuid.UUID, req wire.StateRead, memory *limits.Reservation) ([]byte, error) {
+	read := store.StateRead{
+		QueryID: req.QueryID, PartitionID: req.PartitionID, Keys: req.Keys, KeyPrefix: req.KeyPrefix, RipeAt: req.RipeAt,
+		MaxBytes: firstReadBytes, RequirePartition: s.Config.Security.Tenancy(),
+	}
+	waiting, cancel := context.WithDeadlineCause(ctx, time.Now().Add(deadline), limits.ErrOverloaded)
+	defer cancel()
+	for {
+		if err := memory.Grow(waiting, readCopies*read.MaxBytes); err != nil {
+			return nil, err
+		}
+		var rows store.StateRows
+		err := s.call(ctx, limits.ClassPop, func(ctx context.Context) (err error) {
+			rows, err = s.Store.StreamState(ctx, tenant, read)
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+		if rows.Code != store.StreamStateTooLarge || rows.Bytes > wire.MaxStateBytes {
+			return rows.JSON, s.rejection(rows.Code)
+		}
+		// Waiting reads hold nothing, so they cannot block each other.
+		memory.Release()
+		read.MaxBytes = min(rows.Bytes+rows.Bytes/4, wire.MaxStateBytes) // the state may grow meanwhile
+	}
 }

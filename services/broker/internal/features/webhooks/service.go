@@ -1,8 +1,10 @@
 package webhooks
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -132,4 +134,163 @@ func (s *Service) sync(ctx context.Context, takes bool) {
 		s.lease.end()
 	}
 	s.assign(ctx, &out)
+}
+
+// knownAfter is the time after which every broker that reaches the database knows of a change, even without hints.
+const knownAfter = syncEvery + 250*time.Millisecond
+
+// Changed tells the brokers about a committed change of a webhook, and returns when they have read it, or
+// after knownAfter. Requests that begin after the response to a PUT therefore have its URL and secret.
+func (s *Service) Changed(ctx context.Context) {
+	ctx, cancel := context.WithTimeoutCause(ctx, knownAfter, pgdb.ErrAbandoned)
+	defer cancel()
+	// Before the first webhook, brokers have no leases that could show what they have read.
+	first := len(s.directory.Load().groups) == 0
+	changed, _, err := s.deps.Store.WebhooksSynced(ctx)
+	readHere := s.poll.Next()
+	s.deps.Announcer.FlagsChanged()
+	if first || err != nil {
+		readHere = nil
+	}
+	select {
+	case <-ctx.Done():
+		return
+	case <-readHere:
+	}
+	for pause := syncPause; ; pause += pause / 2 {
+		if _, synced, err := s.deps.Store.WebhooksSynced(ctx); err == nil && !synced.Before(changed) {
+			return
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(pause):
+		}
+	}
+}
+
+// Deleted calls Changed if a webhook was deleted along with a group or, if group is empty, with a queue.
+func (s *Service) Deleted(ctx context.Context, tenant uuid.UUID, queue, group string) {
+	if s.directory.Load().has(tenant, queue, group) {
+		s.Changed(ctx)
+	}
+}
+
+// leaseTrusted is how long a broker sends requests after it began its last successful renewal. The
+// database keeps the lease for 15 seconds, so they have ended when another broker takes over.
+const leaseTrusted = 10 * time.Second
+
+// brokerLease is the lease under which this broker runs webhooks (invariant one-broker-per-webhook). The id
+// of one that has ended is never used again.
+type brokerLease struct {
+	id        uuid.UUID
+	confirmed bool // the database has it
+	done      <-chan struct{}
+	cancel    func()
+	expiry    *time.Timer
+}
+
+func newBrokerLease() *brokerLease {
+	ctx, cancel := context.WithCancel(context.Background())
+	return &brokerLease{id: uuid.New(), done: ctx.Done(), cancel: cancel, expiry: time.AfterFunc(leaseTrusted, cancel)}
+}
+
+// renewed records the success of a renewal that was sent at began.
+func (l *brokerLease) renewed(began time.Time) {
+	l.confirmed = true
+	l.expiry.Reset(leaseTrusted - time.Since(began))
+}
+
+func (l *brokerLease) end() {
+	l.expiry.Stop()
+	l.cancel()
+}
+
+func (l *brokerLease) ended() bool {
+	select {
+	case <-l.done:
+		return true
+	default:
+		return false
+	}
+}
+
+// reports returns the revisions that are running, and what the database does not know yet about the runners.
+func (s *Service) reports() (running []uuid.UUID, reports []store.WebhookReport) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for id, r := range s.runners {
+		report, changed := r.status.report(id)
+		if changed {
+			reports = append(reports, report)
+		}
+		if !report.Stopped {
+			running = append(running, r.revision)
+		}
+	}
+	return running, reports
+}
+
+// assign starts, changes and stops runners as the database has decided. A runner stays in s.runners until it
+// has stopped, so a webhook never has two.
+func (s *Service) assign(ctx context.Context, a *store.WebhookAssignment) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, id := range a.Reported {
+		if stopped := s.runners[id].status.stored(); stopped {
+			delete(s.runners, id)
+		}
+	}
+	held := make(map[uuid.UUID]bool, len(a.Held))
+	for _, id := range a.Held {
+		held[id] = true
+	}
+	for id, r := range s.runners {
+		switch {
+		case held[id]:
+		case r.status.read().stopped:
+			delete(s.runners, id)
+		default: // it was deleted, or its tenant suspended
+			r.stop(0)
+		}
+	}
+	for i := range a.Changed {
+		w := &a.Changed[i]
+		if r := s.runners[w.ID]; r != nil {
+			r.configure(ctx, &w.Webhook)
+		} else if !s.lease.ended() {
+			s.start(context.WithoutCancel(ctx), w)
+		}
+	}
+	s.stopAbove(a.Share)
+}
+
+func (s *Service) start(ctx context.Context, w *store.AssignedWebhook) {
+	r, leaseEnded := newRunner(s, w), s.lease.done
+	ctx, r.cancel = context.WithCancel(ctx)
+	r.configure(ctx, &w.Webhook)
+	s.runners[w.ID] = r
+	s.running.Go(func() {
+		r.run(ctx, leaseEnded)
+		s.Kick()
+	})
+}
+
+// stopAbove stops the runners beyond a share. It prefers those without requests under way, which can move
+// without a duplicate. The caller holds s.mu.
+func (s *Service) stopAbove(share int) {
+	if len(s.runners) <= share {
+		return
+	}
+	var active []*runner
+	inFlight := map[*runner]int{}
+	for _, r := range s.runners {
+		if !r.stopping.Load() {
+			active, inFlight[r] = append(active, r), r.status.read().InFlight
+		}
+	}
+	slices.SortFunc(active, func(a, b *runner) int { return cmp.Compare(inFlight[a], inFlight[b]) })
+	for _, r := range active[:max(len(active)-share, 0)] {
+		r.stop(s.stopGrace())
+	}
 }

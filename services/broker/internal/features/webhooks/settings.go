@@ -2,13 +2,22 @@ package webhooks
 
 import (
 	"cmp"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"math"
+	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode"
 
+	"github.com/standard-webhooks/standard-webhooks/libraries/go"
+
+	"github.com/queenmq/queen/pkg/envelope"
+	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 )
 
@@ -119,4 +128,113 @@ func readNumber(f *wire.Fields, name string, fallback, lowest, highest float64) 
 	}
 	f.Invalid(name, fmt.Sprintf("a number from %g to %.0f", lowest, highest))
 	return fallback
+}
+
+// oldSecretSigns is how long the previous secret also signs after a change.
+const oldSecretSigns = 24 * time.Hour
+
+// Settings are the members of a webhook that reads show. They are stored in this form.
+type Settings struct {
+	URL              string              `json:"url"`
+	HeaderNames      []string            `json:"headers"`
+	SubscriptionMode string              `json:"subscriptionMode"`
+	TimeoutMs        int                 `json:"timeoutMs"`
+	Concurrency      int                 `json:"concurrency"`
+	RatePerSecond    *float64            `json:"ratePerSecond"`
+	Filter           map[string][]string `json:"filter"`
+	RetryLimit       int                 `json:"retryLimit"`
+	RetryDelay       int                 `json:"retryDelay"`
+	RetryBackoff     float64             `json:"retryBackoff"`
+	RetryMaxDelay    int                 `json:"retryMaxDelay"`
+	OnExhausted      string              `json:"onExhausted"`
+}
+
+// secrets are the members that no read shows. They are stored in this form, encrypted if the broker has a key.
+type secrets struct {
+	Secret    string            `json:"secret"`
+	OldSecret string            `json:"oldSecret,omitempty"`
+	Headers   map[string]string `json:"headers,omitempty"`
+}
+
+// openSecrets reads stored secrets. keyID is empty if they are not encrypted.
+func openSecrets(keys *envelope.Keyring, stored []byte, keyID string) (s secrets, err error) {
+	if keyID != "" {
+		if stored, err = keys.Open(nil, stored); err != nil {
+			return s, fmt.Errorf("decrypt the secrets of the webhook: %w", err)
+		}
+	}
+	if err := json.Unmarshal(stored, &s); err != nil {
+		return s, fmt.Errorf("read the secrets of the webhook: %w", err)
+	}
+	return s, nil
+}
+
+// endpoint is one revision of a webhook, prepared for sending. Its fields never change.
+type endpoint struct {
+	Settings
+	target *url.URL
+	header http.Header // what all its requests have in common
+
+	signer, oldSigner *standardwebhooks.Webhook
+	oldSignerUntil    time.Time // zero without an old secret
+
+	dials chan struct{} // has an element for each connection that is being opened
+}
+
+func newEndpoint(w *store.Webhook, keys *envelope.Keyring) (*endpoint, error) {
+	e := &endpoint{}
+	if err := json.Unmarshal(w.Settings, &e.Settings); err != nil {
+		return nil, fmt.Errorf("read the settings of the webhook: %w", err)
+	}
+	opened, err := openSecrets(keys, w.Secrets, w.KeyID)
+	if err != nil {
+		return nil, err
+	}
+	if e.target, err = url.Parse(e.URL); err != nil {
+		return nil, errors.New("the URL of the webhook is not valid") // err would show its query.
+	}
+	e.target.RawQuery = escapeQuery(e.target.RawQuery)
+	if e.signer, err = standardwebhooks.NewWebhook(opened.Secret); err != nil {
+		return nil, fmt.Errorf("read the secret of the webhook: %w", err)
+	}
+	if opened.OldSecret != "" {
+		if e.oldSigner, err = standardwebhooks.NewWebhook(opened.OldSecret); err != nil {
+			return nil, fmt.Errorf("read the old secret of the webhook: %w", err)
+		}
+		e.oldSignerUntil = time.Now().Add(oldSecretSigns - time.Duration(w.SecretAgeMs)*time.Millisecond)
+	}
+	e.header = commonHeader(w.Queue, opened.Headers)
+	e.dials = make(chan struct{}, max(e.Concurrency, 1))
+	return e, nil
+}
+
+// signatures returns the value of webhook-signature. The library's Sign never fails.
+func (e *endpoint) signatures(id string, now time.Time, payload []byte) string {
+	current, _ := e.signer.Sign(id, now, payload)
+	if !now.Before(e.oldSignerUntil) {
+		return current
+	}
+	old, _ := e.oldSigner.Sign(id, now, payload)
+	return current + " " + old
+}
+
+// accepts reports whether a message has every header of the filter, each with one of its accepted values.
+func (e *endpoint) accepts(messageHeaders []byte) bool {
+	if len(e.Filter) == 0 {
+		return true
+	}
+	headers := decodeMessageHeaders(messageHeaders)
+	for name, accepted := range e.Filter {
+		if value, ok := headers[name]; !ok || !slices.Contains(accepted, value) {
+			return false
+		}
+	}
+	return true
+}
+
+func decodeMessageHeaders(object []byte) (headers map[string]string) {
+	if len(object) > 0 {
+		_ = json.Unmarshal(object, &headers) // They were validated before they were stored.
+	}
+	return headers
 }
