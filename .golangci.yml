@@ -117,30 +117,45 @@ linters:
             - {pkg: github.com/queenmq/queen/services/maintainer, desc: "services meet only in the database"}
             - {pkg: github.com/queenmq/queen/services/sweeper, desc: "services meet only in the database"}
             - {pkg: github.com/queenmq/queen/services/tests, desc: "product code never imports tests"}
-        # The broker's layers: app -> httpapi, sqsapi -> engine -> fusion, notify, peers -> cache, limits, dbcall.
-        # Each rule denies all of the broker and then allows its own folder and the layers below.
+        # The broker: app -> features, transact -> httpapi -> core -> the rest. The compiler rejects cycles among the rest.
+        broker-features:
+          list-mode: lax
+          files:
+            - "**/broker/internal/**"
+            - "!**/broker/internal/app/**"
+            - "!**/broker/internal/features/**"
+            - "!**/broker/internal/transact/**"
+            - "!$test"
+          deny:
+            - {pkg: github.com/queenmq/queen/services/broker/internal/features, desc: "only app, transact and other features import a feature"}
+            - {pkg: github.com/queenmq/queen/services/broker/internal/transact, desc: "transact imports features"}
         broker-httpapi:
           list-mode: lax
-          files: ["**/broker/internal/httpapi/**", "!$test"]
+          files:
+            - "**/broker/internal/**"
+            - "!**/broker/internal/app/**"
+            - "!**/broker/internal/httpapi/**"
+            - "!**/broker/internal/**/http.go"
+            - "!**/broker/internal/**/http_*.go"
+            - "!**/broker/internal/features/sqs/sqsapi/**"
+            - "!$test"
           deny:
-            - {pkg: github.com/queenmq/queen/services/broker/internal, desc: "httpapi imports engine, cache and limits"}
-          allow:
-            - github.com/queenmq/queen/services/broker/internal/httpapi
-            - github.com/queenmq/queen/services/broker/internal/engine
-            - github.com/queenmq/queen/services/broker/internal/cache
-            - github.com/queenmq/queen/services/broker/internal/limits
-        broker-sqsapi:
+            - {pkg: github.com/queenmq/queen/services/broker/internal/httpapi$, desc: "a feature keeps HTTP in its http.go and http_*.go"}
+            - {pkg: github.com/queenmq/queen/services/broker/internal/httpapi/listener, desc: "only front ends know connections"}
+        # Webhooks use HTTP as a client.
+        broker-statuses:
           list-mode: lax
-          files: ["**/broker/internal/sqsapi/**", "!$test"]
+          files:
+            - "**/broker/internal/features/**"
+            - "**/broker/internal/transact/**"
+            - "**/broker/internal/{core,deliver,entry,produce,settle}/**"
+            - "!**/broker/internal/**/http.go"
+            - "!**/broker/internal/**/http_*.go"
+            - "!**/broker/internal/features/sqs/sqsapi/**"
+            - "!**/broker/internal/features/webhooks/**"
+            - "!$test"
           deny:
-            - {pkg: github.com/queenmq/queen/services/broker/internal, desc: "sqsapi imports engine, limits and the parts of httpapi that know no routes"}
-          allow:
-            - github.com/queenmq/queen/services/broker/internal/httpapi/auth
-            - github.com/queenmq/queen/services/broker/internal/httpapi/fastpath
-            - github.com/queenmq/queen/services/broker/internal/httpapi/listener
-            - github.com/queenmq/queen/services/broker/internal/httpapi/reqbody
-            - github.com/queenmq/queen/services/broker/internal/engine
-            - github.com/queenmq/queen/services/broker/internal/limits
+            - {pkg: net/http, desc: "logic serves every protocol, and only front ends know statuses"}
         broker-listener:
           list-mode: lax
           files: ["**/broker/internal/httpapi/listener/**", "**/broker/internal/httpapi/fastpath/**"]
@@ -148,72 +163,11 @@ linters:
             - {pkg: github.com/queenmq/queen/services/broker/internal, desc: "the listener knows neither routes nor the engine"}
           allow:
             - github.com/queenmq/queen/services/broker/internal/httpapi/fastpath
-        broker-engine:
+        broker-commands:
           list-mode: lax
-          files: ["**/broker/internal/engine/**", "!$test"]
+          files: ["**/broker/internal/check/**", "**/broker/internal/split/**", "!$test"]
           deny:
-            - {pkg: github.com/queenmq/queen/services/broker/internal, desc: "engine imports fusion, notify, peers, cache, limits and dbcall"}
-          allow:
-            - github.com/queenmq/queen/services/broker/internal/engine
-            - github.com/queenmq/queen/services/broker/internal/fusion
-            - github.com/queenmq/queen/services/broker/internal/notify
-            - github.com/queenmq/queen/services/broker/internal/peers
-            - github.com/queenmq/queen/services/broker/internal/cache
-            - github.com/queenmq/queen/services/broker/internal/limits
-            - github.com/queenmq/queen/services/broker/internal/dbcall
-        # Webhooks use HTTP as a client.
-        broker-engine-http:
-          list-mode: lax
-          files: ["**/broker/internal/engine/**", "!**/broker/internal/engine/webhooks/**", "!$test"]
-          deny:
-            - {pkg: net/http, desc: "the engine serves every protocol, and only the front ends know statuses"}
-        broker-fusion:
-          list-mode: lax
-          files: ["**/broker/internal/fusion/**", "!$test"]
-          deny:
-            - {pkg: github.com/queenmq/queen/services/broker/internal, desc: "fusion imports cache, limits and dbcall"}
-          allow:
-            - github.com/queenmq/queen/services/broker/internal/fusion
-            - github.com/queenmq/queen/services/broker/internal/cache
-            - github.com/queenmq/queen/services/broker/internal/limits
-            - github.com/queenmq/queen/services/broker/internal/dbcall
-        broker-notify:
-          list-mode: lax
-          files: ["**/broker/internal/notify/**", "!$test"]
-          deny:
-            - {pkg: github.com/queenmq/queen/services/broker/internal, desc: "notify imports cache, limits and dbcall"}
-          allow:
-            - github.com/queenmq/queen/services/broker/internal/notify
-            - github.com/queenmq/queen/services/broker/internal/cache
-            - github.com/queenmq/queen/services/broker/internal/limits
-            - github.com/queenmq/queen/services/broker/internal/dbcall
-        broker-peers:
-          list-mode: lax
-          files: ["**/broker/internal/peers/**", "!$test"]
-          deny:
-            - {pkg: github.com/queenmq/queen/services/broker/internal, desc: "peers imports limits"}
-          allow:
-            - github.com/queenmq/queen/services/broker/internal/peers
-            - github.com/queenmq/queen/services/broker/internal/limits
-        broker-cache:
-          list-mode: lax
-          files: ["**/broker/internal/cache/**", "!$test"]
-          deny:
-            - {pkg: github.com/queenmq/queen/services/broker/internal, desc: "cache imports no other layer"}
-          allow:
-            - github.com/queenmq/queen/services/broker/internal/cache
-        broker-limits:
-          list-mode: lax
-          files: ["**/broker/internal/limits/**", "!$test"]
-          deny:
-            - {pkg: github.com/queenmq/queen/services/broker/internal, desc: "limits imports no other layer"}
-          allow:
-            - github.com/queenmq/queen/services/broker/internal/limits
-        broker-leaves:
-          list-mode: lax
-          files: ["**/broker/internal/dbcall/**", "**/broker/internal/config/**", "**/broker/internal/check/**", "**/broker/internal/split/**", "!$test"]
-          deny:
-            - {pkg: github.com/queenmq/queen/services/broker/internal, desc: "dbcall, config, check and split import nothing of the broker, apart from the settings of auth"}
+            - {pkg: github.com/queenmq/queen/services/broker/internal, desc: "check and split import nothing of the broker, apart from auth"}
           allow:
             - github.com/queenmq/queen/services/broker/internal/httpapi/auth
         maintainer:
@@ -290,7 +244,7 @@ linters:
             - {pkg: github.com/zeebo/xxh3, desc: "hashing stays in segment"}
         testing:
           list-mode: lax
-          files: ["!$test", "!**/pkg/pgtest/**", "!**/pkg/logtest/**", "!**/pkg/*/*test/**", "!**/services/tests/**"]
+          files: ["!$test", "!**/pkg/pgtest/**", "!**/pkg/logtest/**", "!**/pkg/*/*test/**", "!**/brokertest/**", "!**/services/tests/**"]
           deny:
             - {pkg: github.com/queenmq/queen/pkg/pgtest, desc: "test support stays in tests"}
             - {pkg: github.com/queenmq/queen/pkg/logtest, desc: "test support stays in tests"}
@@ -298,6 +252,7 @@ linters:
             - {pkg: github.com/queenmq/queen/pkg/hints/hintstest, desc: "test support stays in tests"}
             - {pkg: github.com/queenmq/queen/pkg/worker/workertest, desc: "test support stays in tests"}
             - {pkg: github.com/queenmq/queen/pkg/telemetry/telemetrytest, desc: "test support stays in tests"}
+            - {pkg: github.com/queenmq/queen/services/broker/internal/brokertest, desc: "test support stays in tests"}
             - {pkg: github.com/stretchr/testify, desc: "test support stays in tests"}
   exclusions:
     generated: lax

@@ -21,7 +21,7 @@ TOOL_PACKAGES = $(shell go list ./pkg/pglocal ./pkg/pgtest ./services/tests/cmd/
 # The packages among them in which many goroutines share memory. RACE=1 tests these with the race
 # detector; `make test-race` does so for all packages.
 CONCURRENT_PACKAGES = $(shell go list $(addprefix ./pkg/,client/... collector hints lifecycle) ./services/sweeper/internal/staging \
-	$(addprefix ./services/broker/internal/,cache/hotlist cache/leases engine/ack engine/kv engine/pop engine/webhooks fusion/... httpapi/fastpath limits/... notify/...))
+	$(addprefix ./services/broker/internal/,dbcall deliver features/kv features/webhooks hotlist httpapi/fastpath limits produce queues round settle signal))
 RACE_PACKAGES = $(if $(filter 1,$(RACE)),$(CONCURRENT_PACKAGES))
 
 # To stay under five minutes, `make test` leaves two parts to FULL=1, which CI sets: the tests of
@@ -302,7 +302,7 @@ test-race: $(BIN)/helm ## Run every quick test with the race detector, in the se
 # A newer planner may sort rows and evaluate conditions in a different order, which exposes
 # procedures that depend on that order by accident.
 PG_MAJOR ?= 18
-PG_TESTS ?= ./pkg/schema ./pkg/store ./services/broker/internal/fusion/round
+PG_TESTS ?= ./pkg/schema ./pkg/store ./services/broker/internal/round
 PG_RUN   ?= .
 
 .PHONY: test-postgres

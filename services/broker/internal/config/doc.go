@@ -1,3 +1,4 @@
-// Package config reads and validates the environment variables of a broker. Of the broker it
-// imports only httpapi/auth, which declares its own settings.
+// Package config reads and validates the environment variables of a broker. A variable is declared once, by a
+// field whose tag has its name, its default and its bounds, and components take these structs as they are.
+// Packages auth and limits declare their own, because this package imports them.
 package config

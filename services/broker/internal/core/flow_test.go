@@ -145,8 +145,8 @@ func TestLostResponseStoresNothingTwice(t *testing.T) {
 	t.Parallel()
 	lost := &losing{}
 	e := setup(t, func(s round.Store) round.Store { lost.Store = s; return lost })
-	minted := item("q", "a", "")
-	rs := e.queued(minted, item("q", "b", "x"), minted)
+	generatedIDs := item("q", "a", "")
+	rs := e.queued(generatedIDs, item("q", "b", "x"), generatedIDs)
 	require.Equal(t, 1, lost.calls, "the search finds every message")
 	ms := e.popped("q", of("a"))
 	require.Equal(t, []string{rs[0].TransactionID, rs[2].TransactionID}, ids(ms))

@@ -1,6 +1,3 @@
-// Package polling records which consumer groups are polling. A pop only updates memory, on the broker
-// that its client called. Each broker writes what it has seen every few seconds, and the database combines
-// the brokers.
 package deliver
 
 import (
@@ -47,7 +44,7 @@ type Activity struct {
 	written time.Time // the database has the activity before this time
 }
 
-// NewConsumers returns a Consumers that writes to s.
+// NewConsumers returns Consumers that are written to s.
 func NewConsumers(s ConsumerStore) *Consumers {
 	return &Consumers{store: s, targets: map[store.PollTarget]*Activity{}}
 }

@@ -1,4 +1,4 @@
-// Package pop claims messages for a request, waits for them if asked to, and hands them to the
+// Package deliver claims messages for a request, waits for them if asked to, and hands them to the
 // caller:
 //
 //	result, err := service.Pop(ctx, request)
@@ -18,7 +18,7 @@
 //	aborted  the round has failed; whatever it may have claimed is handed back
 //
 // A pop for which a round has found nothing returns to the head of the line without being woken. An empty ring needs
-// neither a slot nor a connection. While the broker is busy, a group that keeps up is throttled (throttle.go).
+// neither a slot nor a connection. While the broker is busy, a group that keeps up is throttled.
 //
 // A pop that does not wait is not told that the queue is drained while partitions are checked out or locked. It also has
 // the database confirm an empty ring, at most once a second for each group. If that search would read many held
@@ -30,7 +30,7 @@
 // # Other pops
 //
 // A pop of one partition or by labels, and any pop without a hot list, takes an admission slot and has the database
-// search (attempt.go). It tries again if it only met a lock (locks.go).
+// search (attempt.go). It tries again if it only met a lock.
 //
 // # Claims
 //
@@ -42,14 +42,14 @@
 // # Forwarding
 //
 // If the queue's preferred broker is another one, that broker makes the attempts of a queue-wide pop
-// (peer.go), which waits in the line of the group there. It sends the stored segments, or only the claimed part of one that it caches
-// (trim.go). The broker of the client reserves the memory, decodes the segments and counts the messages
-// (forward.go). Leases that reach no client are handed back (handback.go).
+// (peer.go), which waits in the line of the group there. It sends the stored segments, or only the claimed part of one that it caches.
+// The broker of the client reserves the memory, decodes the segments and counts the messages
+// (forward.go). Leases that reach no client are handed back.
 //
 // # Autopilot
 //
 // With autopilot=true, the broker chooses the limits that a request omits. The batch is the configured
-// size, or as many messages as the group finishes in half a lease if that is less (speed.go). The
+// size, or as many messages as the group finishes in half a lease if that is less. The
 // partitions are an even share of the ready ones (autopilot.go).
 //
 // # Waiting
@@ -79,4 +79,23 @@
 // result's buffer: by the request's Encoder if the caller has a wire format, and unchanged otherwise.
 //
 // A partly delivered segment stays cached for the next pop, which tells the database not to send it again.
+//
+// # Fetches
+//
+// The Fetcher reads partitions from an offset, without a lease, a cursor or a consumer group.
+//
+// One statement reads all entries of a request. A fetch shares the memory budgets, the admission
+// class and the limit on waiting requests with pops.
+//
+// A fetch that waits holds only a watch on each of its positions, which it shares with the other
+// fetches there. A watch is a waiter in the wake hub, in a class of its own, so it takes no wake from
+// a pop. An announcement does not make the fetches read. One loop probes the announced positions
+// together, and all positions at an interval (invariant lost-hints), and signals only the fetches
+// that have something to read.
+//
+// # Consumers
+//
+// Consumers records which groups have consumers. A pop only updates memory, on the broker
+// that its client called. Each broker writes what it has seen every few seconds, and the database combines
+// the brokers.
 package deliver

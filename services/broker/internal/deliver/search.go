@@ -97,7 +97,7 @@ func (g *group) reseed(ctx context.Context) {
 	limited, cancel := context.WithTimeout(ctx, seedTimeout)
 	defer cancel()
 	if err := g.HotList.Reseed(limited, g.tenant, g.queue, g.name); err != nil && ctx.Err() == nil {
-		g.Logger.WarnContext(ctx, "hot list not seeded", slog.String(logging.KeyTenant, g.tenant.String()), slog.String(logging.KeyQueue, g.queue),
+		g.Logger.WarnContext(ctx, "hot list could not be loaded for a group", slog.String(logging.KeyTenant, g.tenant.String()), slog.String(logging.KeyQueue, g.queue),
 			slog.String(logging.KeyGroup, g.name), logging.Err(err))
 	}
 }

@@ -1,6 +1,6 @@
 // Package entry holds the rules that every call to the engine must pass, whatever its protocol: the
 // caller's role and tenant, the audit log, the memory budgets, and the validation of names, headers
-// and payloads.
+// and payloads. It also has the kinds of error that features report, and the slots of management calls.
 //
 // A front end identifies the Caller, begins one Call for each request, and ends it after the response:
 //
@@ -8,7 +8,7 @@
 //	results, err := messages.Push(ctx, call, items)
 //	call.End(ctx, logging.Err(err))
 //
-// The packages messages and admin take the Call and apply the rules themselves. The other services
+// core.Messages and package admin take the Call and apply the rules themselves. The other services
 // take a tenant, so a front end first calls Enter with their Operation. It may do so for any operation,
 // to reject a request before reading it.
 package entry

@@ -82,7 +82,7 @@ func (l *List) report(ctx context.Context) {
 		return
 	}
 	c := l.snapshot()
-	l.deps.Logger.InfoContext(ctx, "reseed floor", slog.String(logging.KeyComponent, component),
+	l.deps.Logger.InfoContext(ctx, "hot list was rescanned", slog.String(logging.KeyComponent, component),
 		slog.Int(logging.KeyPasses, passes), slog.Int(logging.KeyFailures, failures), slog.Int(logging.KeyRows, rows),
 		slog.Int(logging.KeyRings, c.rings), slog.Int(logging.KeyLanes, c.partitions),
 		slog.Int(logging.KeyReady, c.slots[ready]), slog.Int(logging.KeyWheel, c.slots[wheel]), slog.Int(logging.KeyInflight, c.slots[inflight]))
@@ -93,7 +93,7 @@ func (l *List) report(ctx context.Context) {
 	slices.SortFunc(rings, func(a, b *ring) int { return cmp.Compare(b.ready.Load(), a.ready.Load()) })
 	for _, r := range rings[:min(len(rings), topRings)] {
 		n := r.counts()
-		l.deps.Logger.DebugContext(ctx, "ring", slog.String(logging.KeyComponent, component),
+		l.deps.Logger.DebugContext(ctx, "consumer group in the hot list", slog.String(logging.KeyComponent, component),
 			slog.String(logging.KeyTenant, r.queue.tenant.String()), slog.String(logging.KeyQueue, r.queue.queue),
 			slog.String(logging.KeyGroup, r.group), slog.Int(logging.KeyReady, n[ready]), slog.Int(logging.KeyWheel, n[wheel]),
 			slog.Int(logging.KeyInflight, n[inflight]), slog.Duration(logging.KeyOldest, r.age(l.now())))

@@ -1,4 +1,3 @@
-// Package reqbody reads and decodes the bodies of HTTP requests within the memory budgets.
 package httpapi
 
 import (
@@ -18,7 +17,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits"
 )
 
-// The errors of Read, besides those of package memory and a *wire.Error for a damaged encoding.
+// The errors of Read, besides those of limits.Memory and a *wire.Error for a damaged encoding.
 var (
 	ErrSlowBody = errors.New("request body did not arrive in time")
 	ErrCutOff   = errors.New("request body ended early")

@@ -78,14 +78,14 @@ type FlagStore interface {
 	SetFlags(ctx context.Context, flags map[store.Flag]bool) error
 }
 
-// Flag is one flag of a Flags.
+// Flag is one flag of the Flags.
 type Flag struct {
 	Key     store.Flag
 	Name    string // name in the log
 	Default bool   // value if none is stored
 }
 
-// FlagBits is a snapshot of the flags of a Flags, with one bit per flag in the order given to NewFlags.
+// FlagBits is a snapshot of the flags of the Flags, with one bit per flag in the order given to NewFlags.
 type FlagBits uint32
 
 // On reports whether flag i is on.
@@ -111,7 +111,7 @@ type Flags struct {
 	changes  int        // counts local changes, so that Read can discard a result that one overtook
 }
 
-// NewFlags returns a Flags in which every flag has its default value.
+// NewFlags returns Flags in which every flag has its default value.
 func NewFlags(db FlagStore, log *slog.Logger, flags ...Flag) *Flags {
 	s := &Flags{store: db, log: log, flags: flags, poll: wakeup.NewPoll()}
 	for _, f := range flags {

@@ -176,7 +176,7 @@ func (k *Quotas) Horizon(id uuid.UUID) time.Duration {
 	return time.Duration(max(*q.MaxHorizonS, 0)) * time.Second
 }
 
-// QuotaSummary describes the quotas that a Quotas has loaded.
+// QuotaSummary describes the quotas that the Quotas has loaded.
 type QuotaSummary struct {
 	Tenants int           // tenants with a stored quota or usage
 	Age     time.Duration // time since the last read; 0 before the first

@@ -1,9 +1,3 @@
-// Package suspension knows which tenants are suspended, so that a broker can reject what the database never
-// checks: reads, waiting pops, ephemeral queues and pushes into the spool. The database rejects all other
-// writes itself (invariant suspended-tenants).
-//
-// The set is polled every second. A call of a tenant in the set waits for another read, so a resumption
-// takes effect on all brokers at once.
 package limits
 
 import (
@@ -67,7 +61,7 @@ type Suspensions struct {
 	waits     sync.Map // the keys are *wait
 }
 
-// NewSuspensions returns a Suspensions in which no tenant is suspended.
+// NewSuspensions returns Suspensions in which no tenant is suspended.
 func NewSuspensions(db SuspensionStore, log *slog.Logger) *Suspensions {
 	w := &Suspensions{store: db, log: log, poll: wakeup.NewPoll()}
 	w.set.Store(&Suspended{})

@@ -70,7 +70,7 @@ type Push struct {
 // Part holds the messages for one partition.
 type Part struct {
 	Queue, Partition string
-	Minted           bool // every transaction id was generated for the request
+	GeneratedIDs     bool // every transaction id was generated for the request
 	Messages         []segment.Frame
 }
 

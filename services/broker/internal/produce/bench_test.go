@@ -38,7 +38,7 @@ func (s nullStore) QueueSettings(context.Context, uuid.UUID, string) (store.Queu
 func BenchmarkPush(b *testing.B) {
 	const messages = 100
 	for _, partitions := range []int{1, 64} {
-		for _, ids := range []string{"minted", "given"} {
+		for _, ids := range []string{"generatedIDs", "given"} {
 			b.Run(fmt.Sprintf("partitions=%d/ids=%s", partitions, ids), func(b *testing.B) {
 				s := setupWith(b, config.Engine{}, noop.Meter{}, nullStore{}, time.Minute)
 				rng := rand.New(rand.NewPCG(1, 2))

@@ -1,6 +1,3 @@
-// Package ambiguous finds out whether a push whose response was lost has stored its messages, whatever
-// the queue's dedup window. The push must have run under a fence. Once that is revoked, the push can
-// no longer commit, so a search of the partition is final.
 package produce
 
 import (

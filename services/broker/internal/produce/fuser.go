@@ -132,8 +132,8 @@ const maxAlone = 8
 type Part struct {
 	Key
 	Messages []Message
-	// Minted means that every transaction id was generated for this request.
-	Minted bool
+	// GeneratedIDs means that every transaction id was generated for this request.
+	GeneratedIDs bool
 	// Deadline is the time after which no retry starts.
 	Deadline time.Time
 	// Origin is set on all parts of a request that another broker has forwarded.

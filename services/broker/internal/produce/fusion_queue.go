@@ -100,7 +100,7 @@ func (q *queue) take(most int) (bundle []*pendingSegment, size int) {
 
 // takeSegment takes parts in order while they fit, at least one.
 func (l *partition) takeSegment(room int) *pendingSegment {
-	seg := &pendingSegment{partition: l, minted: true, open: 1}
+	seg := &pendingSegment{partition: l, generatedIDs: true, open: 1}
 	seg.root = seg
 	n, messages := 0, 0
 	for n < len(l.waiting) {
@@ -110,7 +110,7 @@ func (l *partition) takeSegment(room int) *pendingSegment {
 		}
 		seg.bytes += p.bytes
 		messages += len(p.Messages)
-		seg.minted = seg.minted && p.Minted
+		seg.generatedIDs = seg.generatedIDs && p.GeneratedIDs
 		n++
 	}
 	seg.parts = slices.Clone(l.waiting[:n])

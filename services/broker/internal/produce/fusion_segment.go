@@ -26,16 +26,16 @@ type pendingSegment struct {
 	// messages are still to be stored, in order. Transaction ids repeat only without a dedup window.
 	messages []*Message
 	listed   bool
-	// minted means that every transaction id was generated for its request and has not been
+	// generatedIDs means that every transaction id was generated for its request and has not been
 	// submitted yet.
-	minted    bool
-	submitted bool
-	packed    bool
-	recheck   bool      // SQL has rejected plaintext, so the cached option must not be used
-	marked    bool      // the segment has a watermark that no submission has used
-	markedAt  time.Time // before the cache was asked for that watermark
-	segment   store.PushSegment
-	claimedBy []string // the groups that claimed from the partition in the round that stored it
+	generatedIDs bool
+	submitted    bool
+	packed       bool
+	recheck      bool      // SQL has rejected plaintext, so the cached option must not be used
+	marked       bool      // the segment has a watermark that no submission has used
+	markedAt     time.Time // before the cache was asked for that watermark
+	segment      store.PushSegment
+	claimedBy    []string // the groups that claimed from the partition in the round that stored it
 }
 
 // ctx carries the trace of the first request.
@@ -76,7 +76,7 @@ func (w *writer) listMessages(seg *pendingSegment) error {
 	}
 	seg.messages = make([]*Message, 0, n)
 	var first map[string]*Message
-	if n > 1 && !seg.minted {
+	if n > 1 && !seg.generatedIDs {
 		first = make(map[string]*Message, n)
 	}
 	repeats := 0
@@ -174,7 +174,7 @@ func (f *Fuser) tryWatermark(seg *pendingSegment) bool {
 		return true
 	}
 	seg.markedAt = time.Now()
-	if seg.minted && !seg.submitted {
+	if seg.generatedIDs && !seg.submitted {
 		seg.setWatermark(dedup.Mark{PartitionID: f.known(seg.partition.Key), Verified: store.VerifiedMinted})
 		return true
 	}

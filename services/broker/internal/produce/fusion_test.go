@@ -298,7 +298,7 @@ func TestPiecesOfARejectedSegmentKeepTheirOrderInAColdPartition(t *testing.T) {
 	timed(t, func(t *testing.T, r *rig) {
 		r.fuser.Watermarks, r.db.reject = new(coldMarks), r.db.rejectPoison
 		p := part("a", "1", "2", "poison", "3")
-		p.Minted = true
+		p.GeneratedIDs = true
 		r.push(p)
 		r.pending.Wait()
 		require.Equal(t, []string{"1", "2", "3"}, r.db.partitions["a"])
@@ -392,7 +392,7 @@ func TestOnlyTheFirstSubmissionOfGeneratedIDsSkipsDedup(t *testing.T) {
 		return nil
 	}
 	p := part("a", uuid.NewString())
-	p.Minted = true
+	p.GeneratedIDs = true
 	r.push(p)
 	r.pending.Wait()
 	require.Equal(t, []int64{store.VerifiedMinted, store.VerifiedNone}, verified)

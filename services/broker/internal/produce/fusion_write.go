@@ -327,7 +327,7 @@ func (w *writer) withoutSuspended(bundle []*pendingSegment, cause error) (others
 // partition, so no piece is overtaken by the next.
 func (w *writer) isolate(bundle []*pendingSegment, wait store.LockWait, cause error) (locked []*pendingSegment) {
 	for _, seg := range bundle {
-		seg.minted = false
+		seg.generatedIDs = false
 	}
 	one, half := bundle[0], len(bundle)/2
 	switch {

@@ -32,7 +32,7 @@ type pushRequest struct {
 type group struct {
 	queue, partition string
 	items            []int32 // positions of the items to store, in request order
-	minted           bool    // every transaction id was generated for this request
+	generatedIDs     bool    // every transaction id was generated for this request
 }
 
 type partitionKey struct{ queue, partition string }
@@ -44,29 +44,29 @@ func (s *Service) plan(tenant uuid.UUID, sub string, items []wire.PushItem) (*pu
 		Service: s, tenant: tenant, sub: sub, items: items,
 		results: make([]wire.PushResult, len(items)),
 	}
-	if err := r.mint(); err != nil {
+	if err := r.generateIDs(); err != nil {
 		return nil, err
 	}
 	r.assign(r.partitions())
 	return r, nil
 }
 
-// mint generates every item's message id, which also serves as its transaction id if the client
+// generateIDs generates every item's message id, which also serves as its transaction id if the client
 // gave none. The transaction ids are slices of one string, to save an allocation per item.
-func (r *pushRequest) mint() error {
+func (r *pushRequest) generateIDs() error {
 	ids := make([]uuid.UUID, len(r.items))
 	if err := r.IDs.Fill(ids); err != nil {
 		return err
 	}
-	minted := 0
+	generatedIDs := 0
 	for i := range r.items {
 		if r.items[i].TransactionID == "" {
-			minted++
+			generatedIDs++
 		}
 	}
 	var text strings.Builder
 	var one [uuidText]byte
-	text.Grow(minted * uuidText)
+	text.Grow(generatedIDs * uuidText)
 	for i := range r.items {
 		if r.items[i].TransactionID == "" {
 			text.Write(wire.AppendUUID(one[:0], ids[i]))
@@ -108,7 +108,7 @@ func (r *pushRequest) partitions() []int32 {
 			if byName != nil {
 				byName[key] = n
 			}
-			r.groups = append(r.groups, group{queue: it.Queue, partition: it.Partition, minted: true})
+			r.groups = append(r.groups, group{queue: it.Queue, partition: it.Partition, generatedIDs: true})
 		}
 		partitionOf[i], last = n, n
 	}
@@ -130,7 +130,7 @@ func (r *pushRequest) assign(partitionOf []int32) {
 	for i := range r.items {
 		g := &r.groups[partitionOf[i]]
 		g.items = append(g.items, int32(i))
-		g.minted = g.minted && r.items[i].TransactionID == ""
+		g.generatedIDs = g.generatedIDs && r.items[i].TransactionID == ""
 	}
 }
 
@@ -151,7 +151,7 @@ func (r *pushRequest) parts(deadline time.Time) []Part {
 		}
 		parts[i] = Part{
 			Key:      Key{Tenant: r.tenant, Queue: g.queue, Partition: g.partition},
-			Messages: messages[from:len(messages):len(messages)], Minted: g.minted, Deadline: deadline,
+			Messages: messages[from:len(messages):len(messages)], GeneratedIDs: g.generatedIDs, Deadline: deadline,
 		}
 	}
 	return parts

@@ -162,7 +162,7 @@ func TestGeneratedIDsSkipDedupOnlyOnFirstSubmission(t *testing.T) {
 	t.Parallel()
 	b := setup(t, config.Engine{})
 	b.store.fail = failFirst(errAborted)
-	b.push(t, item("q", "minted", "", "1"), item("q", "mixed", "", "1"), item("q", "mixed", "x", "1"))
+	b.push(t, item("q", "generatedIDs", "", "1"), item("q", "mixed", "", "1"), item("q", "mixed", "x", "1"))
 	require.Len(t, b.store.calls, 2)
 	require.Equal(t, store.VerifiedMinted, b.store.calls[0][0].Verified)
 	require.Equal(t, store.VerifiedNone, b.store.calls[0][1].Verified)

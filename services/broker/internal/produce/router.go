@@ -111,7 +111,7 @@ func callOf(parts []Part) *peers.Push {
 		for n := range frames {
 			frames[n] = p.Messages[n].Frame
 		}
-		call.Parts[i] = peers.Part{Queue: p.Queue, Partition: p.Partition, Minted: p.Minted, Messages: frames}
+		call.Parts[i] = peers.Part{Queue: p.Queue, Partition: p.Partition, GeneratedIDs: p.GeneratedIDs, Messages: frames}
 	}
 	return call
 }
@@ -208,7 +208,7 @@ func partsOf(from peers.Origin, call *peers.Push) []Part {
 		}
 		parts[i] = Part{
 			Key:      Key{Tenant: call.Tenant, Queue: p.Queue, Partition: p.Partition},
-			Messages: messages, Minted: p.Minted, Deadline: deadline, Origin: &origin,
+			Messages: messages, GeneratedIDs: p.GeneratedIDs, Deadline: deadline, Origin: &origin,
 		}
 	}
 	return parts

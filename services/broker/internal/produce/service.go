@@ -124,7 +124,7 @@ func queuesOf(items []wire.PushItem) iter.Seq2[string, int] {
 // hold fails every item of a request during push maintenance.
 func (s *Service) hold(items []wire.PushItem) ([]wire.PushResult, error) {
 	r := &pushRequest{Service: s, items: items, results: make([]wire.PushResult, len(items))}
-	if err := r.mint(); err != nil {
+	if err := r.generateIDs(); err != nil {
 		return nil, err
 	}
 	for i := range r.results {

@@ -1,7 +1,3 @@
-// Package settings caches the options of queues. It is the broker's only reader of them.
-//
-// An entry is dropped when this broker or a peer announces a change, and expires after MaxAge
-// in case that hint was lost. A decision that must be exact uses Read, or is left to SQL.
 package queues
 
 import (
@@ -31,7 +27,7 @@ type SettingsStore interface {
 	QueueSettings(ctx context.Context, tenant uuid.UUID, queue string) (store.QueueSettings, bool, error)
 }
 
-// SettingsConfig holds the settings of a Settings. Zero values take the defaults.
+// SettingsConfig holds the settings of the Settings. Zero values take the defaults.
 type SettingsConfig struct {
 	MaxAge time.Duration // at most SettingsAgeDefault
 	Now    func() time.Time

@@ -9,7 +9,7 @@
 // An idle Runner starts a round as soon as there is work. What arrives meanwhile forms the next one, so rounds grow
 // with the load. A further round runs at the same time only if enough is waiting to fill it, or if the running ones are
 // slow. Acks or claims that fill a round get one without pushes. After a round with several producers, the next waits
-// briefly for them (load.go). The ack of a group that has no further messages starts no round for ackWait, because
+// briefly for them. The ack of a group that has no further messages starts no round for ackWait, because
 // nothing waits for it and a push will often carry it.
 //
 // # What runs beside the rounds
@@ -17,7 +17,7 @@
 // A round skips locked rows, and waits for any other lock for 50 ms at most (invariant no-head-of-line-blocking).
 // Whatever it has not settled is repeated in a transaction of its own, while the next round runs:
 //
-//	push   a locked or deleted partition, a suspended tenant, missing encryption, duplicates, a large bundle; see package pushfusion
+//	push   a locked or deleted partition, a suspended tenant, missing encryption, duplicates, a large bundle; see package produce
 //	ack    a locked cursor, a batch that is not leased as given, a request of more than maxAcks batches
 //	claim  anything that is not ordinary, or large; see log_pop_round_v1
 //

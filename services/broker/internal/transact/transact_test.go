@@ -293,7 +293,7 @@ func TestGeneratedIDsSkipDedupOnlyOnFirstSubmission(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.store.errs = []error{&pgconn.PgError{Severity: "ERROR", Code: "40P01", Message: "deadlock detected"}}
-	b.run(t, nil, pushOp("q", "minted", "", "1"), pushOp("q", "mixed", "", "1"), pushOp("q", "mixed", "x", "1"))
+	b.run(t, nil, pushOp("q", "generatedIDs", "", "1"), pushOp("q", "mixed", "", "1"), pushOp("q", "mixed", "x", "1"))
 	require.Len(t, b.store.calls, 2)
 	marks := make([]int64, 0, 4)
 	for _, call := range b.store.calls {

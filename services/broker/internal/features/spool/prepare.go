@@ -189,7 +189,7 @@ func (s *Spool) markRepeats(ctx context.Context, parts []produce.Part) (marked [
 }
 
 func repeatsOf(p *produce.Part) (repeats []repeat) {
-	if p.Minted || len(p.Messages) < 2 {
+	if p.GeneratedIDs || len(p.Messages) < 2 {
 		return nil
 	}
 	seen := make(map[string]*produce.Message, len(p.Messages))

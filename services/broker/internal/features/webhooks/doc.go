@@ -1,5 +1,5 @@
 // Package webhooks delivers the messages of consumer groups to HTTP endpoints. It pops, acknowledges and
-// pauses through the packages messages and admin, as a front end does for a client.
+// pauses through core.Messages and package admin, as a front end does for a client.
 //
 //	Admin    validates, stores and reads webhooks, and sends test deliveries
 //	Service  keeps this broker's lease, and starts and stops a runner for each webhook under it

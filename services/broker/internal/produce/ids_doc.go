@@ -1,2 +1,0 @@
-// Package mint generates message, worker and transaction ids.
-package produce

@@ -1,3 +1,0 @@
-// Package partitions maps partition ids to queue and partition names, for requests that carry only
-// the id.
-package queues
