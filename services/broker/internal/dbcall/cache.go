@@ -25,12 +25,14 @@ type cacheEntry[V any] struct {
 
 // Cached is the outcome of one read. Its Value must not be modified, because requests share it.
 type Cached[V any] struct {
-	Value          V
-	Err            error
-	Began, Expires time.Time
+	Value        V
+	Err          error
+	Began, Ended time.Time
+	// Reuse is how long a result of this cost should be used.
+	Reuse time.Duration
 }
 
-// NewCache returns a Cache of size results, each of which expires after reuseMax at the latest.
+// NewCache returns a Cache of size results, whose Reuse is at most reuseMax.
 func NewCache[K comparable, V any](size int, reuseMax time.Duration) *Cache[K, V] {
 	entries, _ := lru.New[K, *cacheEntry[V]](size) // it fails only for a size below 1
 	return &Cache[K, V]{entries, reuseMax}
@@ -54,7 +56,8 @@ func (c *Cache[K, V]) Get(ctx context.Context, key K, usable func(Cached[V]) boo
 	if r.Err != nil && ctx.Err() != nil {
 		return Cached[V]{Err: ctx.Err()} // not stored, because the end of one request must not fail the others
 	}
-	r.Expires = time.Now().Add(min(reuseFactor*time.Since(r.Began), c.reuseMax))
+	r.Ended = time.Now()
+	r.Reuse = min(reuseFactor*r.Ended.Sub(r.Began), c.reuseMax)
 	e.last = r
 	return r
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -82,7 +83,10 @@ func (c *rawClient) call(method, path, headers string) (*http.Response, string) 
 	return c.receive(method)
 }
 
-// guardedRoute is one entry of the router, with its class according to accessOf.
+// param matches a path parameter.
+var param = regexp.MustCompile(`:\w+`)
+
+// guardedRoute is one entry of the router, with its class according to openapi.yaml.
 type guardedRoute struct {
 	method, path string
 	class        httpapi.Access
@@ -91,8 +95,8 @@ type guardedRoute struct {
 func guardedRoutes(t *testing.T, api *httpapi.API) []guardedRoute {
 	t.Helper()
 	classes := map[string]httpapi.Access{}
-	for route, class := range accessOf() {
-		classes[param.ReplaceAllString(route, "x")] = class
+	for _, o := range operations(described(t)) {
+		classes[o.method+" "+param.ReplaceAllString(o.route(), "x")] = httpapi.Access(o.Access)
 	}
 	var all []guardedRoute
 	for _, e := range api.RouterEntries() {

@@ -1,6 +1,7 @@
 package settle_test
 
 import (
+	"cmp"
 	"encoding/binary"
 	"runtime"
 	"strconv"
@@ -33,7 +34,7 @@ func (c *clock) advance(d time.Duration) { c.now = c.now.Add(d) }
 func newRegistry(t testing.TB, bytes int64) (*settle.Registry, *clock) {
 	t.Helper()
 	c := &clock{time.Unix(1_700_000_000, 0)}
-	return settle.NewRegistry(settle.RegistryConfig{Bytes: bytes, Now: func() time.Time { return c.now }}), c
+	return settle.NewRegistry(settle.RegistryConfig{Bytes: cmp.Or(bytes, 64<<20), Now: func() time.Time { return c.now }}), c
 }
 
 // ids returns one hash for each number.

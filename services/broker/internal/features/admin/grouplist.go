@@ -113,7 +113,7 @@ func (l *GroupList) read(ctx context.Context, tenant uuid.UUID, queue string) gr
 	s := groupSnapshot{Began: time.Now()}
 	read := func() ([]store.GroupSummary, error) { return l.store.GroupSummaries(ctx, tenant, queue) }
 	if queue == "" {
-		return l.recent.Get(ctx, tenant, func(last groupSnapshot) bool { return last.Err == nil && s.Began.Before(last.Expires) }, read)
+		return l.recent.Get(ctx, tenant, func(last groupSnapshot) bool { return last.Err == nil && s.Began.Sub(last.Began) < last.Reuse }, read)
 	}
 	s.Value, s.Err = read()
 	return s

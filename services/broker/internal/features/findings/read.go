@@ -67,7 +67,7 @@ func (c *checker) usable(r dbcall.Cached[any]) bool {
 	if c.Fresh {
 		return r.Began.After(c.began)
 	}
-	return r.Expires.After(c.began)
+	return r.Ended.Add(r.Reuse).After(c.began)
 }
 
 // decode parses the result of a procedure.

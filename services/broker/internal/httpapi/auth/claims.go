@@ -1,18 +1,15 @@
 package auth
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
 	"unicode"
 
+	"github.com/go-jose/go-jose/v4/json"
 	"github.com/go-jose/go-jose/v4/jwt"
-	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/entry"
@@ -159,102 +156,4 @@ func checkSubject(subject string) error {
 		return fmt.Errorf("the subject may have at most %d bytes, and no control characters", MaxSubjectBytes)
 	}
 	return nil
-}
-
-// HeaderTenant is the header that names the tenant of a request, in net/http's spelling.
-const HeaderTenant = "X-Queen-Tenant"
-
-// deletedTenant is queen.deleted_tenant_v1, which owns the deleted queues of all tenants.
-const deletedTenant = "de1e7ed0-7c3b-4f69-a1d4-52e08b96c7f3"
-
-// ParseTenant reads a UUID in its canonical form, in either letter case. The nil UUID is no
-// tenant, because it is what a forgotten argument looks like.
-func ParseTenant(text string) (uuid.UUID, bool) {
-	id, err := uuid.Parse(text)
-	return id, err == nil && len(text) == len("00000000-0000-0000-0000-000000000000") && id != uuid.Nil && !strings.EqualFold(text, deletedTenant)
-}
-
-// tenantOf returns the tenant that a token names.
-func (c Config) tenantOf(all claims) (uuid.UUID, error) {
-	value, _ := all.find(c.TenantClaim)
-	if list, ok := value.([]any); ok && len(list) == 1 && c.TenantFromName {
-		value = list[0] // Keycloak sends a user's organization in an array
-	}
-	text, _ := value.(string)
-	switch {
-	case !c.TenantFromName:
-		if tenant, ok := ParseTenant(text); ok {
-			return tenant, nil
-		}
-		return uuid.Nil, forbid(fmt.Sprintf("the token must have the UUID of a tenant in its claim %q", c.TenantClaim))
-	case strings.TrimSpace(text) == "":
-		return uuid.Nil, forbid(fmt.Sprintf("the token must have the name of one tenant, as a string, in its claim %q", c.TenantClaim))
-	case text == c.DefaultTenantName:
-		return store.DefaultTenant(), nil
-	}
-	// Stored data depends on this formula. It also applies to a name in the form of a UUID, or anyone
-	// who may name an organization could choose another's tenant.
-	return uuid.NewSHA1(store.DefaultTenant(), []byte(text)), nil
-}
-
-// WithTenant applies the tenant header of a request to its caller. If the tenant comes from a
-// claim, the header may only repeat it. Without tenancy the header is not read.
-func (a *Authenticator) WithTenant(caller *entry.Caller, header http.Header) (*entry.Caller, error) {
-	values := header[HeaderTenant]
-	if !a.cfg.Tenancy() || len(values) == 0 || len(values) == 1 && strings.TrimSpace(values[0]) == "" {
-		return caller, nil
-	}
-	tenant, ok := ParseTenant(strings.TrimSpace(values[0]))
-	switch {
-	case !ok, len(values) > 1: // a proxy may have appended its header to one from the client
-		return nil, &Error{Kind: Malformed, Text: "invalid x-queen-tenant header (must be a UUID)"}
-	case tenant == caller.Tenant:
-		return caller, nil
-	case a.cfg.TenantClaim != "":
-		return nil, forbid("the header x-queen-tenant names another tenant than the token")
-	}
-	scoped := *caller
-	scoped.Tenant = tenant
-	return &scoped, nil
-}
-
-// Values is a setting that holds one value, or several as a JSON array of strings. It has no
-// separator, because the name of a group can contain any, as in "CN=Queen Admins,DC=example".
-type Values string
-
-func (v Values) array() (values []string, ok bool) {
-	err := json.Unmarshal([]byte(v), &values)
-	return values, err == nil && values != nil
-}
-
-// list returns the values that are not empty.
-func (v Values) list() []string {
-	values, ok := v.array()
-	if !ok {
-		values = []string{string(v)}
-	}
-	return slices.DeleteFunc(values, func(value string) bool { return value == "" })
-}
-
-// matches reports whether one of the values from a token is in the list.
-func (v Values) matches(claimed ...any) bool {
-	return slices.ContainsFunc(v.list(), func(value string) bool { return slices.Contains(claimed, any(value)) })
-}
-
-// resemblesList reports whether v is one value that may have been meant as several.
-func (v Values) resemblesList() bool {
-	_, ok := v.array()
-	return !ok && strings.ContainsAny(string(v), "[, ")
-}
-
-type role struct {
-	role   entry.Roles
-	values Values // in tokens
-}
-
-// name returns the name of the role in the API and the manual.
-func (r role) name() string { return r.role.Names()[0] }
-
-func (c Config) roles() []role {
-	return []role{{entry.Admin, c.RoleAdmin}, {entry.ReadWrite, c.RoleReadWrite}, {entry.ReadOnly, c.RoleReadOnly}, {entry.WriteOnly, c.RoleWriteOnly}}
 }
