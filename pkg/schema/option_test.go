@@ -1,6 +1,7 @@
 package schema_test
 
 import (
+	"encoding/json"
 	"io/fs"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/pgtest"
 	"github.com/queenmq/queen/pkg/schema"
+	"github.com/queenmq/queen/pkg/store"
 	queensql "github.com/queenmq/queen/sql"
 )
 
@@ -48,7 +50,7 @@ func TestAQueueOptionNeedsTwoLinesOfSQL(t *testing.T) {
 	for _, c := range []struct{ options, want string }{
 		{`{"exampleSize": 500}`, "100"},
 		{`{"_merge": true}`, "100"},
-		{`{}`, "7"},
+		{`{"exampleSize": null}`, "7"},
 	} {
 		require.Equal(t, c.want, scan[string](t, db, `SELECT queen.configure_queue_v1('q', $1::TEXT::JSONB) #>> '{options,exampleSize}'`, c.options))
 		require.Equal(t, c.want, scan[string](t, db, `SELECT r_options ->> 'exampleSize' FROM queen.queues, queen.queue_settings_v2(name, tenant_id)`))
@@ -64,4 +66,44 @@ func TestAQueueOptionNeedsTwoLinesOfSQL(t *testing.T) {
 	session(t, db, `LOCK TABLE queen.queues IN ROW EXCLUSIVE MODE`)
 	_, err = schema.ApplyFS(t.Context(), db, files, schema.Options{LockBudget: time.Nanosecond})
 	require.NoError(t, err, "re-applying does not lock the table when the column exists")
+}
+
+func TestReplacingOptionsResetsOnlyThoseThatTheCallerKnows(t *testing.T) {
+	t.Parallel()
+	db := pgtest.New(t)
+	_, err := schema.ApplyFS(t.Context(), db, withExampleOption(t), schema.Options{})
+	require.NoError(t, err)
+	tenant := store.DefaultTenant()
+	through := func(call string) func(string) []byte {
+		return func(queue string) []byte { return scan[[]byte](t, db, `SELECT queen.`+call, queue, tenant) }
+	}
+	thisBuild := func(queue string) []byte {
+		doc, err := store.New(db).Configure(t.Context(), tenant, queue, nil, false)
+		require.NoError(t, err)
+		return doc
+	}
+	type options struct{ ExampleSize, LeaseTime, MaxDeliveries int }
+	type result struct {
+		Options     options
+		SwitchedOff map[string]int
+	}
+	decode := func(doc []byte) (r result) {
+		require.NoError(t, json.Unmarshal(doc, &r))
+		return r
+	}
+	limitOff := map[string]int{"maxDeliveries": 4}
+	for name, c := range map[string]struct {
+		replace func(queue string) []byte
+		want    result
+	}{
+		"generation 5":          {through(`configure_queue_v1($1, '{}', $2)`), result{options{50, 300, 4}, nil}},
+		"generations 6 and 7":   {through(`configure_queue_v2($1, '{}', $2)`), result{options{50, 300, 0}, limitOff}},
+		"this build":            {thisBuild, result{options{50, 300, 0}, limitOff}},
+		"knows only the option": {through(`configure_queue_v3($1, '{}', $2, '{exampleSize}')`), result{options{7, 9, 4}, nil}},
+		"knows a later option":  {through(`configure_queue_v3($1, '{}', $2, '{exampleSize,leaseTime,later}')`), result{options{7, 300, 4}, nil}},
+	} {
+		require.Equal(t, result{Options: options{7, 300, 0}}, decode(c.replace(name)), "%s: a new queue has every default", name)
+		through(`configure_queue_v3($1, '{"exampleSize": 50, "leaseTime": 9, "maxDeliveries": 4}', $2, '{}')`)(name)
+		require.Equal(t, c.want, decode(c.replace(name)), name)
+	}
 }

@@ -1,6 +1,7 @@
 package store_test
 
 import (
+	"encoding/json"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -61,5 +62,20 @@ func TestDeprecatedSQLReads(t *testing.T) {
 		got, err := b.query(`SELECT (SELECT ` + query + `)::text FROM queen.queues AS q, queen.log_partitions AS p`)
 		require.NoError(t, err, query)
 		require.Equal(t, want, got, query)
+	}
+}
+
+// The numbers are those of the releases, so a new option does not change them.
+func TestDeprecatedConfigureResetsTheOptionsOfItsRelease(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	everything, err := json.Marshal(with(b.nonDefaults(), map[string]any{"namespace": "n", "task": "t"}))
+	require.NoError(t, err)
+	// Both counts include maxSize but not its flag. Resetting retryDelay also resets retryDelayActive.
+	for function, want := range map[string]int64{"configure_queue_v1": 20, "configure_queue_v2": 24} {
+		b.configure("q", string(everything), false)
+		b.exec(`SELECT queen.`+function+`('q', '{}', $1)`, store.DefaultTenant())
+		require.Equal(t, want, b.count(`SELECT count(*) FROM queen.queues AS q, queen.queue_option_table_v1() AS o
+			WHERE queen.queue_options_v1(q) -> o.r_key = o.r_default`), function)
 	}
 }

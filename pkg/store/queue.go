@@ -8,6 +8,8 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
+
+	"github.com/queenmq/queen/pkg/wire"
 )
 
 // defaultLeaseTime is the default of queen.queues.lease_time, in seconds.
@@ -25,16 +27,21 @@ type QueueSettings struct {
 	LeaseTime         int       `json:"leaseTime"`
 }
 
-// Configure writes the options of a queue, creating it if needed (configure_queue_v2). options is a
-// JSON object, and merge keeps the options that it omits. If the result has the key "invalid",
-// nothing was written. The "_merge" key is always set here, so that a client cannot supply it.
+// Configure writes the options of a queue, creating it if needed (configure_queue_v3). options is a
+// JSON object, and merge keeps the options that it omits. An option that only a newer build declares is
+// always kept. If the result has the key "invalid", nothing was written. The "_merge" key is always set
+// here, so that a client cannot supply it.
 func (s *Store) Configure(ctx context.Context, tenant uuid.UUID, queue string, options json.RawMessage, merge bool) (RawJSON, error) {
 	if len(options) == 0 {
 		options = json.RawMessage("{}")
 	}
+	var known []string
+	for _, option := range wire.QueueOptions() {
+		known = append(known, option.Name)
+	}
 	return s.of(tenant).confirmed().rawJSON(ctx, "configure",
-		`SELECT queen.configure_queue_v2($1, $2::JSONB || jsonb_build_object('_merge', $3::BOOLEAN), $4)`,
-		queue, string(options), merge, tenant)
+		`SELECT queen.configure_queue_v3($1, $2::JSONB || jsonb_build_object('_merge', $3::BOOLEAN), $4, $5)`,
+		queue, string(options), merge, tenant, known)
 }
 
 // DeleteQueue deletes a queue and all its data (delete_queue_v1), and names the groups that still poll it

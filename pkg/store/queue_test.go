@@ -16,15 +16,26 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// defaults returns the default options under their API names.
-func defaults() map[string]any {
-	return map[string]any{
-		"priority": 0.0, "leaseTime": 300.0, "retryLimit": 3.0, "retryDelay": 1000.0, "maxSize": 0.0, "ttl": 3600.0,
-		"deadLetterQueue": true, "dlqAfterMaxRetries": true, "delayedProcessing": 0.0, "windowBuffer": 0.0,
-		"retentionSeconds": 0.0, "completedRetentionSeconds": 0.0, "retentionEnabled": false, "encryptionEnabled": false,
-		"maxWaitTimeSeconds": 0.0, "minPopWaitTime": 0.0, "dedupWindowSeconds": 3600.0,
-		"retryDelayActive": false, "retryBackoff": 1.0, "retryMaxDelay": 300000.0, "maxDeliveries": 0.0, "onExhausted": "dlq",
-	}
+// everyOption returns an SQL expression's value for each row o of the option table, so that a new option needs no line
+// in these tests. It leaves out the labels and maxSizeActive, which the result of Configure has elsewhere or omits.
+func (b *bench) everyOption(value string) (options map[string]any) {
+	b.t.Helper()
+	b.one([]any{&options}, `SELECT jsonb_object_agg(o.r_key, `+value+`) - '{namespace,task,maxSizeActive}'::TEXT[]
+		FROM queen.queue_option_table_v1() WITH ORDINALITY AS o`)
+	return options
+}
+
+// defaults returns the default options. The generator's test compares them with their declaration.
+func (b *bench) defaults() map[string]any { return b.everyOption(`o.r_default`) }
+
+// nonDefaults returns a valid value for each option that differs from its default.
+func (b *bench) nonDefaults() map[string]any {
+	return b.everyOption(`CASE o.r_type
+		WHEN 'boolean' THEN to_jsonb(NOT o.r_default::BOOLEAN)
+		WHEN 'integer' THEN to_jsonb(least(o.r_default::BIGINT + o.ordinality, o.r_clamp_max))
+		WHEN 'factor' THEN to_jsonb(o.r_default::NUMERIC + 0.5)
+		WHEN 'text' THEN '"other"'
+		ELSE to_jsonb((array_remove(string_to_array(o.r_type, '|'), o.r_default #>> '{}'))[1]) END`)
 }
 
 func with(base map[string]any, changes map[string]any) map[string]any {
@@ -41,7 +52,7 @@ func TestConfigureReturnsEffectiveOptions(t *testing.T) {
 	require.True(t, ok)
 	require.Equal(t, map[string]any{
 		"configured": true, "queueId": id, "partitionId": nil, "queue": "q", "namespace": "", "task": "",
-		"storage": "segments", "options": defaults(),
+		"storage": "segments", "options": b.defaults(),
 	}, out)
 	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_partitions`), "no partition is created")
 	require.Equal(t, true, b.configure("", `{}`, false)["configured"], "the empty name is legal")
@@ -49,31 +60,25 @@ func TestConfigureReturnsEffectiveOptions(t *testing.T) {
 
 func TestConfigureReplacesOrMerges(t *testing.T) {
 	t.Parallel()
-	everything := map[string]any{
-		"priority": 7.0, "leaseTime": 45.0, "retryLimit": 2.0, "retryDelay": 5.0, "maxSize": 9.0, "ttl": 8.0,
-		"deadLetterQueue": false, "dlqAfterMaxRetries": false, "delayedProcessing": 3.0, "windowBuffer": 4.0,
-		"retentionSeconds": 10.0, "completedRetentionSeconds": 5.0, "retentionEnabled": true, "encryptionEnabled": true,
-		"maxWaitTimeSeconds": 11.0, "minPopWaitTime": 12.0, "dedupWindowSeconds": 13.0,
-		"retryDelayActive": true, "retryBackoff": 1.5, "retryMaxDelay": 14.0, "maxDeliveries": 15.0, "onExhausted": "halt",
-	}
+	b := setup(t)
+	everything := b.nonDefaults()
 	cases := map[string]struct {
 		options         string
 		merge           bool
 		want            map[string]any
 		namespace, task string
 	}{
-		"replace resets what is omitted":     {`{"leaseTime": 9}`, false, with(defaults(), map[string]any{"leaseTime": 9.0}), "", ""},
-		"replace with nothing resets all":    {`{}`, false, defaults(), "", ""},
-		"null is the default when replacing": {`{"leaseTime": null, "namespace": null}`, false, defaults(), "", ""},
+		"replace resets what is omitted":     {`{"leaseTime": 9}`, false, with(b.defaults(), map[string]any{"leaseTime": 9.0}), "", ""},
+		"replace with nothing resets all":    {`{}`, false, b.defaults(), "", ""},
+		"null is the default when replacing": {`{"leaseTime": null, "namespace": null}`, false, b.defaults(), "", ""},
 		"merge keeps what is omitted":        {`{"leaseTime": 9, "task": "t2"}`, true, with(everything, map[string]any{"leaseTime": 9.0}), "n", "t2"},
 		"merge of nothing changes nothing":   {`{}`, true, everything, "n", "t"},
 		"null is the default when merging": {`{"leaseTime": null, "retentionEnabled": null, "namespace": null}`, true,
 			with(everything, map[string]any{"leaseTime": 300.0, "retentionEnabled": false}), "", "t"},
-		"a client cannot ask to merge":    {`{"_merge": true, "leaseTime": 9}`, false, with(defaults(), map[string]any{"leaseTime": 9.0}), "", ""},
+		"a client cannot ask to merge":    {`{"_merge": true, "leaseTime": 9}`, false, with(b.defaults(), map[string]any{"leaseTime": 9.0}), "", ""},
 		"a client cannot forbid to merge": {`{"_merge": false}`, true, everything, "n", "t"},
 		"unknown keys are ignored":        {`{"replace": true, "retentionSinkHold": {}, "leasetime": 1}`, true, everything, "n", "t"},
 	}
-	b := setup(t)
 	for name, c := range cases {
 		body, err := json.Marshal(with(everything, map[string]any{"namespace": "n", "task": "t"}))
 		require.NoError(t, err)
@@ -99,11 +104,11 @@ func get(b *bench, queue string) []byte {
 func TestMergeIntoANewQueueTakesTheDefaults(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	require.Equal(t, with(defaults(), map[string]any{"ttl": 5.0}), b.configure("new", `{"ttl": 5}`, true)["options"])
+	require.Equal(t, with(b.defaults(), map[string]any{"ttl": 5.0}), b.configure("new", `{"ttl": 5}`, true)["options"])
 
 	b.queued(segment("pushed.in", "p", 1))
 	out := b.configure("pushed.in", `{"ttl": 5}`, true)
-	require.Equal(t, with(defaults(), map[string]any{"ttl": 5.0, "leaseTime": 60.0}), out["options"], "a pushed queue keeps its lease")
+	require.Equal(t, with(b.defaults(), map[string]any{"ttl": 5.0, "leaseTime": 60.0}), out["options"], "a pushed queue keeps its lease")
 	require.Equal(t, []any{"pushed", "in"}, []any{out["namespace"], out["task"]})
 	require.EqualValues(t, 300, b.configure("pushed.in", ``, false)["options"].(map[string]any)["leaseTime"])
 }

@@ -1,7 +1,7 @@
 -- Queue configuration: the table of queue options, and the functions that read and write them.
 --
 -- To add an option, add its column to queen.queues (schema.sql), a row to
--- queue_option_table_v1 below, and an entry to pkg/wire/queue_options.yaml.
+-- queue_option_table_v1 below, and an entry to pkg/wire/queue_options.yaml. No function needs a new version.
 --
 -- Locks: configuring locks one queue row FOR NO KEY UPDATE, which does not block pushes
 -- or pops. The unique index on (tenant_id, name) serialises concurrent creation.
@@ -122,7 +122,10 @@ $$;
 
 -- Writes the options of a queue and creates the queue if needed. An omitted option is reset to
 -- its default, unless p_options has "_merge": true and the queue already exists. JSON null selects
--- the default in both modes. Unknown keys are ignored.
+-- the default in both modes. Keys that are not options are ignored.
+--
+-- p_known names the options that the caller knows. Any other omitted option keeps its stored value,
+-- because an older broker drops it from a request and cannot tell whether the client has sent it.
 --
 -- Naming a retryDelay other than the default, or a maxSize, activates it unless its flag is given.
 --
@@ -130,13 +133,13 @@ $$;
 -- calls only the one that changed an option reports it.
 --
 -- An invalid value writes nothing and returns {"error": text, "invalid": option}.
-CREATE OR REPLACE FUNCTION queen.configure_queue_v2(p_queue TEXT, p_options JSONB, p_tenant UUID)
+CREATE OR REPLACE FUNCTION queen.configure_queue_v3(p_queue TEXT, p_options JSONB, p_tenant UUID, p_known TEXT[])
 RETURNS JSONB
 LANGUAGE plpgsql
 AS $$
 DECLARE
     v_given   JSONB := COALESCE(p_options, '{}');
-    v_merge   BOOLEAN;
+    v_kept    TEXT[] := '{}'; -- the options that keep their stored values
     v_columns TEXT;
     v_values  JSONB;
     v_queue   queen.queues;
@@ -184,14 +187,16 @@ BEGIN
         v_created := FOUND;
     END LOOP;
 
-    v_merge := COALESCE(v_given -> '_merge' = 'true', FALSE) AND NOT v_created;
-    IF NOT v_merge AND NOT v_created THEN
-        v_off := queen.queue_switched_off_v1(v_queue, v_given);
+    IF NOT v_created THEN
+        v_kept := ARRAY(
+            SELECT o.r_key FROM queen.queue_option_table_v1() AS o
+            WHERE NOT v_given ? o.r_key AND (v_given -> '_merge' = 'true' OR o.r_key <> ALL (p_known)));
+        v_off := NULLIF(queen.queue_switched_off_v1(v_queue, v_given) - v_kept, '{}');
     END IF;
     SELECT string_agg(quote_ident(o.r_column), ', '),
            jsonb_object_agg(o.r_column, CASE
-               WHEN v_merge AND NOT v_given ? o.r_key AND o.r_type = 'text' THEN to_jsonb(COALESCE(stored ->> o.r_column, ''))
-               WHEN v_merge AND NOT v_given ? o.r_key THEN stored -> o.r_column
+               WHEN o.r_key = ANY (v_kept) AND o.r_type = 'text' THEN to_jsonb(COALESCE(stored ->> o.r_column, ''))
+               WHEN o.r_key = ANY (v_kept) THEN stored -> o.r_column
                WHEN v_given ->> o.r_key IS NULL THEN o.r_default
                WHEN o.r_type = 'integer' THEN to_jsonb(least(greatest(
                    (v_given ->> o.r_key)::NUMERIC::BIGINT, o.r_clamp_min), o.r_clamp_max))

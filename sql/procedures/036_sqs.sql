@@ -72,8 +72,8 @@ BEGIN
     PERFORM queen.require_active_tenant_v1(p_tenant);
     SELECT q.id INTO v_queue FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_name FOR NO KEY UPDATE;
     IF v_queue IS NULL OR p_options <> '{}' THEN
-        v_queue := queen.configure_queue_v2(p_name,
-            CASE WHEN v_queue IS NULL THEN p_defaults ELSE '{}' END || p_options || '{"_merge": true}', p_tenant) ->> 'queueId';
+        v_queue := queen.configure_queue_v3(p_name,
+            CASE WHEN v_queue IS NULL THEN p_defaults ELSE '{}' END || p_options || '{"_merge": true}', p_tenant, '{}') ->> 'queueId';
     END IF;
     IF p_revision IS NULL AND queen.sqs_switch_v1(v_queue, TRUE) THEN
         INSERT INTO queen.consumer_groups_metadata (tenant_id, consumer_group, queue_id, subscription_mode, subscription_timestamp)

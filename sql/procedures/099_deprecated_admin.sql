@@ -1,14 +1,27 @@
 -- Released functions for managing queues, groups and roles that this build does not call.
 --
--- Locks: configure_queue_v1 takes the queue row FOR NO KEY UPDATE, then those of configure_queue_v2. Seeks
+-- Locks: configure_queue_v1 takes the queue row FOR NO KEY UPDATE, then those of configure_queue_v3. Seeks
 -- and deletions take those listed in 010_log_admin.sql. They handle whole queues in one transaction, so
 -- they hold many locks for long. log_timers_lanes_v1 takes those of log_provision_v1.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
--- configure_queue_v2 for brokers of generation 5. They drop the options that they do not know from
--- a request, so those keep their values even without "_merge". Their retryDelay and maxSize are
--- documented to have no effect, so neither becomes active. One that is active stays active until
--- it is set back to its default.
+-- configure_queue_v3 for brokers of generations 6 and 7. The list is that of those releases and never changes.
+CREATE OR REPLACE FUNCTION queen.configure_queue_v2(p_queue TEXT, p_options JSONB, p_tenant UUID)
+RETURNS JSONB
+LANGUAGE plpgsql
+AS $$
+BEGIN
+    RETURN queen.configure_queue_v3(p_queue, p_options, p_tenant, ARRAY[
+        'namespace', 'task', 'priority', 'leaseTime', 'retryLimit', 'retryDelay', 'maxSize', 'ttl', 'deadLetterQueue',
+        'dlqAfterMaxRetries', 'delayedProcessing', 'windowBuffer', 'retentionSeconds', 'completedRetentionSeconds',
+        'retentionEnabled', 'encryptionEnabled', 'maxWaitTimeSeconds', 'minPopWaitTime', 'dedupWindowSeconds',
+        'retryDelayActive', 'retryBackoff', 'retryMaxDelay', 'maxDeliveries', 'onExhausted', 'maxSizeActive']);
+END
+$$;
+
+-- configure_queue_v3 for brokers of generation 5, with the list of that release. Their retryDelay and maxSize are
+-- documented to have no effect, so both flags are passed on and neither option becomes active. One that is active
+-- stays active until it is set back to its default.
 CREATE OR REPLACE FUNCTION queen.configure_queue_v1(
     p_queue   TEXT,
     p_options JSONB,
@@ -20,18 +33,21 @@ AS $$
 DECLARE
     v_given JSONB := COALESCE(p_options, '{}');
     v_queue queen.queues;
-    v_kept  JSONB;
+    v_delay BOOLEAN;
 BEGIN
-    IF jsonb_typeof(v_given) <> 'object' THEN
-        RETURN queen.configure_queue_v2(p_queue, v_given, p_tenant);
+    IF jsonb_typeof(v_given) = 'object' THEN
+        SELECT q.* INTO v_queue FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue FOR NO KEY UPDATE;
+        v_delay := v_queue.retry_delay_active IS TRUE;
+        IF v_queue.retry_delay <> 1000 AND COALESCE(v_given ->> 'retryDelay', '1000') = '1000'
+           AND (v_given ? 'retryDelay' OR v_given -> '_merge' IS DISTINCT FROM 'true') THEN
+            v_delay := FALSE;
+        END IF;
+        v_given := jsonb_build_object('retryDelayActive', v_delay, 'maxSizeActive', v_queue.max_size_active IS TRUE) || v_given;
     END IF;
-    SELECT q.* INTO v_queue FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue FOR NO KEY UPDATE;
-    v_kept := queen.queue_failure_options_v1(v_queue) || jsonb_build_object('maxSizeActive', v_queue.max_size_active IS TRUE);
-    IF NOT FOUND OR (v_queue.retry_delay <> 1000 AND COALESCE(v_given ->> 'retryDelay', '1000') = '1000'
-                     AND (v_given ? 'retryDelay' OR v_given -> '_merge' IS DISTINCT FROM 'true')) THEN
-        v_kept := v_kept || '{"retryDelayActive": false}';
-    END IF;
-    RETURN queen.configure_queue_v2(p_queue, v_kept || v_given, p_tenant);
+    RETURN queen.configure_queue_v3(p_queue, v_given, p_tenant, ARRAY[
+        'namespace', 'task', 'priority', 'leaseTime', 'retryLimit', 'retryDelay', 'maxSize', 'ttl', 'deadLetterQueue',
+        'dlqAfterMaxRetries', 'delayedProcessing', 'windowBuffer', 'retentionSeconds', 'completedRetentionSeconds',
+        'retentionEnabled', 'encryptionEnabled', 'maxWaitTimeSeconds', 'minPopWaitTime', 'dedupWindowSeconds']);
 END
 $$;
 
