@@ -23,7 +23,7 @@ func generation2(t *testing.T) fstest.MapFS {
 	watermark := regexp.MustCompile(`oldest_(live|txn)_at`)
 	line := regexp.MustCompile(`(?m)^.*oldest_(live|txn)_at.*\n`)
 	fsys := fstest.MapFS{}
-	existed := regexp.MustCompile(`^(schema\.sql|00[1-5]_|01[023]_|033_|099_deprecated_pop)`)
+	existed := regexp.MustCompile(`^(schema\.sql|00[0-5]_|01[023]_|033_|099_deprecated_pop)`)
 	for name := range pieces {
 		if !existed.MatchString(name) {
 			continue

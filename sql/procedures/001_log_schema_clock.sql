@@ -1,5 +1,5 @@
 -- Reading the times of segments, leases and subscriptions after the clock was set back (invariant
--- clock-set-back). 025_log_timers_wrong_clock.sql repairs the other stored times.
+-- clock-set-back). 026_clock_repair.sql repairs the other stored times.
 --
 -- Locks: none on an up-to-date database. An upgrade adds each missing column in its own transaction,
 -- which takes ACCESS EXCLUSIVE and changes only the catalogue.

@@ -1,5 +1,5 @@
 -- How a deleted queue is recognised while its rows are being removed (invariant deleted-queues). The
--- deletion itself is in 013_analytics_delete_queue.sql.
+-- deletion itself is in 013_queue_deletion.sql.
 --
 -- Locks: an upgrade blocks new traces and retention while it indexes their tables.
 -- Re-applying is safe: existing objects are left alone, and the functions keep their signatures.

@@ -1,4 +1,5 @@
 -- The roles that may call queen.send and queen.ack, and how a copy of the database finds them again.
+-- 003_application_grants.sql adds and removes them.
 --
 -- Locks: the upgrade from generation 6 takes ACCESS EXCLUSIVE on application_roles, so it waits for open
 -- transactions that have called queen.send.

@@ -1,4 +1,4 @@
--- The tables of the SQS API. 001_log_schema_sqs_log.sql keeps them in step with the log, and 036_sqs*.sql has
+-- The tables of the SQS API. 002_sqs_schema_log.sql keeps them in step with the log, and 036_sqs*.sql has
 -- the procedures.
 --
 -- Locks: none on an up-to-date database. An upgrade takes ACCESS EXCLUSIVE on queues and changes only the catalogue.

@@ -1,4 +1,4 @@
--- The roles of applications, which may call queen.send and queen.ack and nothing else.
+-- Granting and revoking the roles of applications, which may call queen.send and queen.ack and nothing else.
 --
 -- Locks: a grant or a revocation takes SHARE ROW EXCLUSIVE on application_roles, which blocks only
 -- other grants and revocations.

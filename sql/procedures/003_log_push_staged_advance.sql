@@ -1,4 +1,4 @@
--- Advancing the starts of the sweepers' scans past the rows of suspended tenants (001_log_schema_tenants_scans.sql).
+-- Advancing the starts of the sweepers' scans past the rows of suspended tenants (001_tenant_suspension_scans.sql).
 --
 -- A start must not pass a row that is not committed yet. A step therefore notes a position and the transactions that are
 -- writing to the table, and goes up to that position only after they have ended. A later transaction gets higher ids, and

@@ -18,7 +18,7 @@
 --
 -- Re-applying is safe because every function is replaced with the same signature.
 
--- log_group_key_v1 and log_registration_key_v1 are in 001_log_schema_provision.sql.
+-- log_group_key_v1 and log_registration_key_v1 are in 002_provision.sql.
 CREATE OR REPLACE FUNCTION queen.log_deletion_key_v1(p_queue_id UUID)
 RETURNS BIGINT
 LANGUAGE sql IMMUTABLE

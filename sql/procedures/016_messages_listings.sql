@@ -1,4 +1,4 @@
--- The listings of dead letters and messages. 010_log_admin_listings.sql describes their paging.
+-- The listings of dead letters and messages. 010_listing_pages.sql describes their paging.
 --
 -- Locks: only those of a SELECT.
 -- Re-applying is safe: CREATE OR REPLACE only.

@@ -1,4 +1,4 @@
--- Recording and reading message traces. The paging helpers are in 010_log_admin_listings.sql.
+-- Recording and reading message traces. The paging helpers are in 010_listing_pages.sql.
 --
 -- Traces outlive a partition that cleanup has removed. Their tenant can still read them
 -- by partition and transaction id. The listings by name show only traces whose partition exists.

@@ -1,5 +1,5 @@
 -- The triggers that hand rows to the sweepers: those of a resumed tenant, and those that are written before the start
--- of a scan (001_log_schema_tenants_scans.sql).
+-- of a scan (001_tenant_suspension_scans.sql).
 --
 -- Locks: rows of queen.log_timers, with SKIP LOCKED. An upgrade blocks the writers of timers while it builds the index.
 -- Re-applying is safe: only missing objects are added, and functions use CREATE OR REPLACE.
