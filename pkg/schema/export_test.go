@@ -14,6 +14,9 @@ import (
 // LockID is the appliers' lock.
 const LockID = lockID
 
+// FormerFiles returns the names that only earlier builds of this generation have.
+func FormerFiles() []string { return formerFiles }
+
 // ApplyFS is like Apply with the given files instead of the embedded ones.
 func ApplyFS(ctx context.Context, db *pgdb.DB, fsys fs.FS, opts Options) (Result, error) {
 	files, err := load(fsys)

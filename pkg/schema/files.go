@@ -24,6 +24,17 @@ const (
 	procedureGlob = "procedures/*.sql"
 )
 
+// formerFiles names the files that earlier builds of this generation had and this one does not. Their rows stay in
+// the record, because those builds need them to stay ready. The list can be emptied when Generation is raised.
+var formerFiles = []string{
+	"001_log_schema_applications.sql", "001_log_schema_catalog.sql", "001_log_schema_cells.sql", "001_log_schema_grants.sql",
+	"001_log_schema_inactive_tenants.sql", "001_log_schema_provision.sql", "001_log_schema_spool.sql", "001_log_schema_sqs.sql",
+	"001_log_schema_sqs_log.sql", "001_log_schema_staging.sql", "001_log_schema_standby.sql", "001_log_schema_tenants_scans.sql",
+	"001_log_schema_webhooks.sql", "003_log_push_application.sql", "010_log_admin_backlog_sqs.sql", "010_log_admin_causes.sql",
+	"010_log_admin_holds.sql", "010_log_admin_listings.sql", "013_analytics_delete_queue.sql", "025_log_timers_keys.sql",
+	"025_log_timers_wrong_clock.sql",
+}
+
 // file is one embedded SQL file.
 type file struct {
 	name string // "schema.sql" or the procedure's base name

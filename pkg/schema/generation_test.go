@@ -144,6 +144,39 @@ func TestUpgradeMovesAFunctionToANewFile(t *testing.T) {
 	require.True(t, applyFiles(whole).Newer, "the previous release accepts the file name that it does not know")
 }
 
+func TestUpgradeAppliesARenamedFileAgain(t *testing.T) {
+	t.Parallel()
+	const name = "013_queue_deletion.sql"
+	files, err := schema.FilePieces()
+	require.NoError(t, err)
+	for _, former := range schema.FormerFiles() {
+		require.NotContains(t, files, former)
+	}
+	for generation, oldNames := range map[int][]string{
+		schema.Generation - 1: {"013_released.sql"},
+		schema.Generation:     schema.FormerFiles(),
+	} {
+		t.Run(fmt.Sprint("from generation ", generation), func(t *testing.T) {
+			t.Parallel()
+			db := pgtest.New(t)
+			exec(t, db, fmt.Sprintf(`DELETE FROM queen.schema_files WHERE name = '%s'; UPDATE queen.schema_files SET generation = %d`, name, generation))
+			for _, old := range oldNames {
+				exec(t, db, fmt.Sprintf(`INSERT INTO queen.schema_files VALUES ('%s', 'x', %d, 1)`, old, generation))
+			}
+			require.ErrorIs(t, schema.Check(t.Context(), db), schema.ErrNotReady)
+
+			for _, want := range [][]string{{name}, nil} {
+				result, err := schema.Apply(t.Context(), db, schema.Options{})
+				require.NoError(t, err)
+				require.Equal(t, want, result.Applied)
+				require.Empty(t, result.Repaired)
+				require.NoError(t, schema.Check(t.Context(), db))
+			}
+			require.Equal(t, len(files)+len(oldNames), scan[int](t, db, `SELECT count(*) FROM queen.schema_files`), "the old rows stay")
+		})
+	}
+}
+
 func TestFilesAppliedByHandAreAccepted(t *testing.T) {
 	t.Parallel()
 	db := open(t, pgtest.Empty(t))

@@ -64,12 +64,12 @@ func (r record) newer() (bool, error) {
 	return true, nil
 }
 
-// checkKnown rejects a record that lists files of this generation which this build does not have.
-// Unknown files of older generations have been removed and are ignored.
+// checkKnown rejects a record that lists files of this generation which this build neither has nor
+// had, because a later build wrote them. Unknown files of older generations have been renamed or removed and are ignored.
 func (r record) checkKnown(files []file) error {
 	var strange []string
 	for name, e := range r.files {
-		known := slices.ContainsFunc(files, func(f file) bool { return f.name == name })
+		known := slices.Contains(formerFiles, name) || slices.ContainsFunc(files, func(f file) bool { return f.name == name })
 		if !known && e.generation >= Generation {
 			strange = append(strange, name)
 		}
