@@ -98,25 +98,14 @@ BEGIN
 END
 $$;
 
--- Returns the backlog of a group in a partition, given its next offset and the lag of its cursor. The planner inlines
--- it, and OFFSET 0 makes it test the condition first, so that other groups pay for no call.
+-- Returns the counted backlog of __sqs__ in a partition, and no row for another group. It is for callers that treat
+-- that group apart or disable nested loops. Others use log_backlog_v1, and both are inlined.
 CREATE OR REPLACE FUNCTION queen.sqs_group_backlog_v1(p_group TEXT, p_pid UUID, p_next BIGINT, p_lag BIGINT)
 RETURNS TABLE (r_pending BIGINT, r_in_flight BIGINT, r_delayed BIGINT, r_since TIMESTAMPTZ)
 LANGUAGE sql STABLE
 AS $$
     SELECT b.* FROM queen.sqs_count_backlog_v1(p_pid, p_next, p_next + p_lag - 1, NULL, NULL) AS b
     WHERE p_group = '__sqs__' AND p_lag > 0
-    OFFSET 0
-$$;
-
--- The same for all groups of a partition together. p_lag is that of the slowest cursor.
-CREATE OR REPLACE FUNCTION queen.sqs_partition_backlog_v1(
-    p_pid UUID, p_log_start BIGINT, p_last BIGINT, p_lag BIGINT, p_groups TEXT[], p_starts TIMESTAMPTZ[])
-RETURNS TABLE (r_pending BIGINT, r_in_flight BIGINT, r_delayed BIGINT, r_since TIMESTAMPTZ)
-LANGUAGE sql STABLE
-AS $$
-    SELECT b.* FROM queen.sqs_count_backlog_v1(p_pid, p_log_start, p_last, p_groups, p_starts) AS b
-    WHERE '__sqs__' = ANY (p_groups) AND p_lag > 0
     OFFSET 0
 $$;
 

@@ -116,9 +116,7 @@ AS $$
     )
     SELECT l.consumer_group, l.queue, l.name, l.id, l.worker_id, l.lag, l.at
     FROM (
-        SELECT x.consumer_group, x.queue, x.name, x.id, x.worker_id, COALESCE(b.r_pending, x.lag) AS lag,
-               CASE WHEN b.r_pending IS NOT NULL THEN b.r_since
-                    ELSE COALESCE(x.since, (SELECT t.r_at FROM queen.log_pending_since_v1(x.id, x.wanted) AS t)) END AS at
+        SELECT x.consumer_group, x.queue, x.name, x.id, x.worker_id, b.r_pending AS lag, b.r_since AS at
         FROM (
             SELECT c.queue, c.consumer_group, u.*
             FROM cursors AS c
@@ -128,7 +126,7 @@ AS $$
             FROM (SELECT array_agg(c.queue_id) AS queues, array_agg(c.consumer_group) AS groups, array_agg(c.n) AS counts FROM cursors AS c) AS c
             CROSS JOIN LATERAL queen.log_unread_v1(p_tenant, p_before, c.queues, c.groups, c.counts) AS u
         ) AS x
-        LEFT JOIN LATERAL queen.sqs_group_backlog_v1(x.consumer_group, x.id, x.wanted, x.lag) AS b ON TRUE
+        CROSS JOIN LATERAL queen.log_backlog_v1(x.id, x.wanted, x.lag, x.consumer_group, x.since) AS b
         OFFSET 0
     ) AS l
     WHERE l.at <= p_before
@@ -294,8 +292,8 @@ BEGIN
                        'workerId', l.worker_id,
                        'lastConsumedAt', NULL,
                        'totalConsumed', l.total_consumed,
-                       'offsetLag', COALESCE(b.r_pending, l.lag),
-                       'timeLagSeconds', queen.seconds_since_v1(CASE WHEN b.r_pending IS NULL THEN s.r_at ELSE b.r_since END),
+                       'offsetLag', b.r_pending,
+                       'timeLagSeconds', queen.seconds_since_v1(b.r_since),
                        'leaseActive', COALESCE(b.r_in_flight > 0, l.lease_expires_at > now(), FALSE)
                    ) ORDER BY l.name) AS partitions
             FROM (
@@ -312,10 +310,7 @@ BEGIN
                 ORDER BY q.name, p.name
                 LIMIT p_limit
             ) AS l
-            LEFT JOIN LATERAL (
-                SELECT t.r_at FROM queen.log_pending_since_v1(l.id, l.wanted) AS t WHERE l.lag > 0
-            ) AS s ON TRUE
-            LEFT JOIN LATERAL queen.sqs_group_backlog_v1(p_group, l.id, l.wanted, l.lag) AS b ON TRUE
+            CROSS JOIN LATERAL queen.log_backlog_v1(l.id, l.wanted, l.lag, p_group) AS b
             GROUP BY l.queue_id, l.queue
         ) AS d
         LEFT JOIN (

@@ -134,16 +134,15 @@ RETURNS TABLE (
 )
 LANGUAGE sql STABLE
 AS $$
-    SELECT p.id, p.name, p.created_at, w.r_wanted, w.r_total, n.pending,
-           least(COALESCE(c.r_leased::BIGINT, 0) + COALESCE(b.r_in_flight, 0), n.pending),
-           queen.log_completed_v1(w.r_total, n.pending, d.n), d.n
+    SELECT p.id, p.name, p.created_at, w.r_wanted, w.r_total, b.r_pending,
+           least(COALESCE(c.r_leased::BIGINT, 0) + COALESCE(b.r_in_flight, 0), b.r_pending),
+           queen.log_completed_v1(w.r_total, b.r_pending, d.n), d.n
     FROM queen.log_queue_starts_v1(p_queue_id) AS s
     CROSS JOIN queen.log_partitions AS p
     CROSS JOIN LATERAL queen.log_progress_v1(p.id, p.log_start, p.last_offset, p.oldest_live_at, p.last_write_at, s.r_groups, s.r_starts, s.r_checksum) AS c
     CROSS JOIN LATERAL (SELECT count(*) AS n FROM queen.log_dlq AS x WHERE x.partition_id = p.id) AS d
     CROSS JOIN LATERAL queen.log_lane_figures_v1(p.log_start, p.last_offset, c.r_slowest) AS w
-    LEFT JOIN LATERAL queen.sqs_partition_backlog_v1(p.id, p.log_start, p.last_offset, w.r_pending, s.r_groups, s.r_starts) AS b ON TRUE
-    CROSS JOIN LATERAL (SELECT COALESCE(b.r_pending, w.r_pending) AS pending) AS n
+    CROSS JOIN LATERAL queen.log_backlog_v1(p.id, w.r_wanted, w.r_pending, NULL, NULL, p.log_start, s.r_groups, s.r_starts) AS b
     WHERE p.queue_id = p_queue_id
 $$;
 

@@ -24,11 +24,10 @@ LANGUAGE sql STABLE
 SET enable_nestloop = on
 SET enable_seqscan = off
 AS $$
-    SELECT q.id, count(*), sum(f.r_total)::BIGINT, sum(COALESCE(b.r_pending, f.r_pending))::BIGINT,
+    SELECT q.id, count(*), sum(f.r_total)::BIGINT, sum(b.r_pending)::BIGINT,
            sum(COALESCE(c.r_leased, 0) + COALESCE(b.r_in_flight, 0))::BIGINT,
            sum((SELECT count(*) FROM queen.log_dlq AS d WHERE d.partition_id = p.id))::BIGINT,
-           min(CASE WHEN b.r_pending IS NOT NULL THEN b.r_since
-                    WHEN f.r_pending > 0 THEN (SELECT t.r_at FROM queen.log_pending_since_v1(p.id, f.r_wanted) AS t) END)
+           min(b.r_since)
     FROM (
         SELECT x.queue_id AS id, array_agg(x) AS parts FROM queen.log_partitions AS x
         WHERE x.id BETWEEN p_first AND p_last AND x.queue_id IN (SELECT unnest(p_queues))
@@ -38,7 +37,7 @@ AS $$
     CROSS JOIN LATERAL unnest(q.parts) AS p
     CROSS JOIN LATERAL queen.log_progress_v1(p.id, p.log_start, p.last_offset, p.oldest_live_at, p.last_write_at, s.r_groups, s.r_starts, s.r_checksum) AS c
     CROSS JOIN LATERAL queen.log_lane_figures_v1(p.log_start, p.last_offset, c.r_slowest) AS f
-    LEFT JOIN LATERAL queen.sqs_partition_backlog_v1(p.id, p.log_start, p.last_offset, f.r_pending, s.r_groups, s.r_starts) AS b ON TRUE
+    CROSS JOIN LATERAL queen.log_backlog_v1(p.id, f.r_wanted, f.r_pending, NULL, NULL, p.log_start, s.r_groups, s.r_starts) AS b
     GROUP BY q.id
 $$;
 

@@ -26,9 +26,10 @@ AS $$
     SELECT array_agg(n.pending ORDER BY u.position)
     FROM unnest(p_queues) WITH ORDINALITY AS u (id, position)
     CROSS JOIN LATERAL (
-        SELECT COALESCE(sum(COALESCE(CASE WHEN '__sqs__' = ANY (s.r_groups) THEN (
-            SELECT b.r_pending FROM queen.sqs_partition_backlog_v1(p.id, p.log_start, p.last_offset, f.r_pending, s.r_groups, s.r_starts) AS b
-        ) END, f.r_pending)), 0)::BIGINT AS pending
+        -- Brokers call this often, and the CASE saves a join for each partition of a native queue.
+        SELECT COALESCE(sum(CASE WHEN '__sqs__' = ANY (s.r_groups) THEN (
+            SELECT b.r_pending FROM queen.log_backlog_v1(p.id, f.r_wanted, f.r_pending, NULL, NULL, p.log_start, s.r_groups, s.r_starts) AS b
+        ) ELSE f.r_pending END), 0)::BIGINT AS pending
         FROM queen.log_queue_starts_v1(u.id) AS s
         CROSS JOIN queen.log_partitions AS p
         CROSS JOIN LATERAL queen.log_progress_v1(p.id, p.log_start, p.last_offset, p.oldest_live_at, p.last_write_at, s.r_groups, s.r_starts, s.r_checksum) AS c

@@ -146,15 +146,11 @@ BEGIN
     END IF;
     WITH positions AS MATERIALIZED (
         SELECT l.r_pid, l.r_name COLLATE "C" AS name, l.r_next, x.r_state, CASE
-                   WHEN p_sort = 'pending' THEN -COALESCE(b.r_pending, l.r_pending)
+                   WHEN p_sort = 'pending' THEN -b.r_pending
                    WHEN p_sort = 'name' OR x.r_state <> p_state THEN 0
-                   WHEN b.r_pending IS NOT NULL THEN queen.page_rank_v1(b.r_since)
-                   ELSE (SELECT queen.page_rank_v1(t.at) FROM (
-                       SELECT CASE WHEN l.r_pending > 0 THEN
-                           COALESCE(l.r_since, (SELECT s.r_at FROM queen.log_pending_since_v1(l.r_pid, l.r_next) AS s)) END AS at
-                       OFFSET 0) AS t) END AS rank
+                   ELSE (SELECT queen.page_rank_v1(t.at) FROM (SELECT b.r_since AS at OFFSET 0) AS t) END AS rank
         FROM queen.log_positions_v1(p_tenant, v_queue.id, p_group, NULL) AS l
-        LEFT JOIN LATERAL queen.sqs_group_backlog_v1(p_group, l.r_pid, l.r_next, l.r_pending) AS b ON TRUE
+        CROSS JOIN LATERAL queen.log_backlog_v1(l.r_pid, l.r_next, l.r_pending, p_group, l.r_since) AS b
         CROSS JOIN LATERAL (SELECT CASE WHEN b.r_in_flight > 0 AND l.r_state = 'pending' THEN 'leased' ELSE l.r_state END AS r_state) AS x
     ), page AS (
         SELECT l.* FROM positions AS l

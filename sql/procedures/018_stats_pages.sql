@@ -73,9 +73,8 @@ BEGIN
                    'firstOffset', p.log_start,
                    'lastOffset', p.last_offset,
                    'messages', f.r_total,
-                   'pending', COALESCE(b.r_pending, f.r_pending),
-                   'lagSeconds', queen.seconds_since_v1(CASE WHEN b.r_pending IS NOT NULL THEN b.r_since
-                       WHEN f.r_pending > 0 THEN queen.log_oldest_pending_at_v1(p.id, f.r_wanted) END),
+                   'pending', b.r_pending,
+                   'lagSeconds', queen.seconds_since_v1(b.r_since),
                    'deadLetters', (SELECT count(*) FROM queen.log_dlq AS d WHERE d.partition_id = p.id),
                    'haltedGroups', (SELECT count(c.halted_offset) FROM queen.log_consumers AS c WHERE c.partition_id = p.id),
                    'waitingGroups', (SELECT count(*) FROM queen.log_consumers AS c WHERE c.partition_id = p.id AND c.retry_at > now()),
@@ -86,12 +85,9 @@ BEGIN
         CROSS JOIN LATERAL (SELECT x.* FROM queen.log_partitions AS x WHERE x.id = k.r_pid OFFSET 0) AS p
         CROSS JOIN LATERAL (SELECT x.name, x.has_pauses, x.has_sqs FROM queen.queues AS x WHERE x.id = p.queue_id OFFSET 0) AS q
         CROSS JOIN LATERAL queen.log_lane_figures_v1(p.log_start, p.last_offset, k.r_done) AS f
-        LEFT JOIN LATERAL (
-            SELECT x.* FROM queen.log_queue_starts_v1(p.queue_id) AS s
-            CROSS JOIN LATERAL queen.sqs_partition_backlog_v1(p.id, p.log_start, p.last_offset, f.r_pending, s.r_groups, s.r_starts) AS x
-            WHERE q.has_sqs
-            OFFSET 0
-        ) AS b ON TRUE
+        -- Only an SQS queue needs the subscribers here, and reading them for each partition is slow.
+        LEFT JOIN LATERAL (SELECT * FROM queen.log_queue_starts_v1(p.queue_id) WHERE q.has_sqs OFFSET 0) AS s ON TRUE
+        CROSS JOIN LATERAL queen.log_backlog_v1(p.id, f.r_wanted, f.r_pending, NULL, NULL, p.log_start, s.r_groups, s.r_starts) AS b
         ORDER BY p.name, q.name
     );
 END

@@ -271,3 +271,14 @@ AS $$
            p.r_live_due, p.r_txns_due, p.r_evict_due, p.r_overdue
     FROM queen.log_retention_plan_v2() AS p
 $$;
+
+-- sqs_group_backlog_v1 for all groups of a partition together. p_lag is that of the slowest cursor.
+CREATE OR REPLACE FUNCTION queen.sqs_partition_backlog_v1(
+    p_pid UUID, p_log_start BIGINT, p_last BIGINT, p_lag BIGINT, p_groups TEXT[], p_starts TIMESTAMPTZ[])
+RETURNS TABLE (r_pending BIGINT, r_in_flight BIGINT, r_delayed BIGINT, r_since TIMESTAMPTZ)
+LANGUAGE sql STABLE
+AS $$
+    SELECT b.* FROM queen.sqs_count_backlog_v1(p_pid, p_log_start, p_last, p_groups, p_starts) AS b
+    WHERE '__sqs__' = ANY (p_groups) AND p_lag > 0
+    OFFSET 0
+$$;

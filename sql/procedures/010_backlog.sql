@@ -1,0 +1,38 @@
+-- The backlog of a partition, for the listings and statistics of later files. It follows from the cursors, except
+-- in an SQS queue, whose open messages must be counted (010_backlog_sqs.sql).
+--
+-- Locks: only those of a SELECT.
+-- Re-applying is safe: CREATE OR REPLACE only.
+
+-- Returns the backlog of a group in a partition, given its next offset and the lag of its cursor. If p_group is NULL,
+-- it returns that of all groups together. p_next and p_lag are then those of the slowest cursor, and p_groups and
+-- p_starts come from log_queue_starts_v1.
+--
+--   r_in_flight  the messages that SQS consumers have received, or NULL if the cursors give the backlog
+--   r_since      the start of the lag, or NULL. A caller that knows when the next message was written passes p_since.
+--
+-- The planner inlines the function, so r_since costs a lookup only where it is used. OFFSET 0 makes the planner test
+-- the condition first, so that native groups pay for no call.
+CREATE OR REPLACE FUNCTION queen.log_backlog_v1(
+    p_pid       UUID,
+    p_next      BIGINT,
+    p_lag       BIGINT,
+    p_group     TEXT,
+    p_since     TIMESTAMPTZ DEFAULT NULL,
+    p_log_start BIGINT DEFAULT NULL,
+    p_groups    TEXT[] DEFAULT NULL,
+    p_starts    TIMESTAMPTZ[] DEFAULT NULL
+)
+RETURNS TABLE (r_pending BIGINT, r_in_flight BIGINT, r_since TIMESTAMPTZ)
+LANGUAGE sql STABLE
+AS $$
+    SELECT COALESCE(b.r_pending, p_lag), b.r_in_flight,
+           CASE WHEN b.r_pending IS NOT NULL THEN b.r_since
+                WHEN p_lag > 0 THEN COALESCE(p_since, (SELECT t.r_at FROM queen.log_pending_since_v1(p_pid, p_next) AS t)) END
+    FROM (SELECT) AS one
+    LEFT JOIN (
+        SELECT c.* FROM queen.sqs_count_backlog_v1(p_pid, COALESCE(p_log_start, p_next), p_next + p_lag - 1, p_groups, p_starts) AS c
+        WHERE (p_group = '__sqs__' OR '__sqs__' = ANY (p_groups)) AND p_lag > 0
+        OFFSET 0
+    ) AS b ON TRUE
+$$;
