@@ -119,7 +119,7 @@ CREATE TABLE IF NOT EXISTS queen.log_txns (
     PRIMARY KEY (partition_id, base_offset)
 );
 
--- The cursor and lease of one consumer group on one partition. A row holds at most one lease, which
+-- The cursor and lease of one consumer group on one partition. A row has at most one lease, which
 -- covers the offsets (committed, batch_end].
 CREATE TABLE IF NOT EXISTS queen.log_consumers (
     partition_id      UUID NOT NULL REFERENCES queen.log_partitions (id) ON DELETE CASCADE,

@@ -1,7 +1,7 @@
 -- How sweepers pass over the rows of suspended tenants (invariant suspended-tenants).
 --
 -- Sweepers read log_timers, log_schedules, log_staged_delayed and log_staged from the oldest row on, and the rows of
--- suspended tenants gather there. So that a poll does not read them again and again, each shard has a start: a position
+-- suspended tenants accumulate there. So that a poll does not read them again and again, each shard has a start: a position
 -- before which no active tenant has a row. A position is a due time in milliseconds, or the id of a staged row.
 -- 003_log_push_staged_advance.sql advances the starts. Without rows in the two tables below, scans read everything.
 --
@@ -9,7 +9,7 @@
 -- Re-applying is safe: IF NOT EXISTS and CREATE OR REPLACE only.
 
 -- starts has one element per shard. Every row before the position settled is committed, or comes with a rewind.
--- That holds for next_settled too, once the transactions in writers have ended.
+-- That is true of next_settled too, once the transactions in writers have ended.
 CREATE TABLE IF NOT EXISTS queen.scan_starts (
     table_name        TEXT PRIMARY KEY,
     starts            BIGINT[] NOT NULL,

@@ -39,7 +39,7 @@ AS $$
         SELECT o.id FROM queen.spool_fences AS o WHERE o.revoked_at < now() - INTERVAL '30 days' FOR UPDATE SKIP LOCKED)
 $$;
 
--- What each spool holds. A running broker rewrites its row every second, and deletes it when it stops with an
+-- What each spool contains. A running broker rewrites its row every second, and deletes it when it stops with an
 -- empty spool. The broker's name is part of the key because a copy of a folder has the same id.
 CREATE TABLE IF NOT EXISTS queen.spool_reports (
     id           UUID NOT NULL,

@@ -71,11 +71,11 @@ BEGIN
             total_consumed = c.total_consumed + cardinality(array_positions(p_consumed, u.pid))
         FROM (SELECT unnest(p_pids)) AS u (pid)
         CROSS JOIN LATERAL (
-            SELECT x.ctid AS held, x.committed FROM queen.log_consumers AS x WHERE x.partition_id = u.pid AND x.consumer_group = '__sqs__' OFFSET 0) AS k
+            SELECT x.ctid AS row_id, x.committed FROM queen.log_consumers AS x WHERE x.partition_id = u.pid AND x.consumer_group = '__sqs__' OFFSET 0) AS k
         LEFT JOIN LATERAL (
             SELECT x.ctid AS place, x.first_offset, x.blocked FROM queen.sqs_messages AS x
             WHERE x.partition_id = u.pid AND x.last_offset > k.committed ORDER BY x.last_offset LIMIT 1) AS m ON TRUE
-        WHERE c.ctid = k.held
+        WHERE c.ctid = k.row_id
         RETURNING m.place, m.blocked
     )
     SELECT array_agg(w.place) INTO v_blocked FROM moved AS w WHERE w.blocked;

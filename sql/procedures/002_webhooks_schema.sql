@@ -38,7 +38,7 @@ CREATE TABLE IF NOT EXISTS queen.webhook_leases (
 );
 SELECT queen.grant_added_table_v1('queen.webhook_leases', '{INSERT,UPDATE,DELETE}');
 
--- Returns a queue with the retry options that hold for one of its groups: those of its webhook, if it has one.
+-- Returns a queue with the retry options that apply to one of its groups: those of its webhook, if it has one.
 CREATE OR REPLACE FUNCTION queen.log_group_options_v1(q queen.queues, p_group TEXT)
 RETURNS queen.queues
 LANGUAGE plpgsql STABLE

@@ -88,7 +88,7 @@ $$;
 -- are aligned by position. A segment without a base offset was not stored: it has duplicates, which
 -- r_duplicates describes as log_push_probe_v1 does, or else its partition was busy.
 --
--- p_pids holds the partition ids that the caller knows, and NULL for those to find or create by name. If
+-- p_pids has the partition ids that the caller knows, and NULL for those to find or create by name. If
 -- names are given, an id must match them, so that a stale one cannot write to the wrong partition. The
 -- call raises serialization_failure otherwise, and the caller repeats it without ids.
 --
@@ -172,7 +172,7 @@ BEGIN
         SELECT u.ord, x.*
         FROM (SELECT generate_series(1, v_n), unnest(r_pids) ORDER BY 2) AS u (ord, pid)
         CROSS JOIN LATERAL (
-            SELECT k.ctid AS held, k.queue_id, k.name, k.last_offset, k.txns_start, k.last_write_at, k.written_at
+            SELECT k.ctid AS row_id, k.queue_id, k.name, k.last_offset, k.txns_start, k.last_write_at, k.written_at
             FROM queen.log_partitions AS k WHERE k.id BETWEEN u.pid AND u.pid ORDER BY k.id DESC LIMIT 1
             FOR NO KEY UPDATE SKIP LOCKED) AS x
         ORDER BY x.queue_id
@@ -205,7 +205,7 @@ BEGIN
             RAISE EXCEPTION 'QPUSH bad segment: the count is below 1 or does not match the hashes' USING ERRCODE = 'invalid_parameter_value';
         END IF;
 
-        v_rows[i] := p.held;
+        v_rows[i] := p.row_id;
         v_queue_ids[i] := v_queue;
         r_bases[i] := p.last_offset + 1;
         v_ends[i] := p.last_offset + p_msg_counts[i];

@@ -104,7 +104,7 @@ $$;
 COMMIT;
 
 -- Runs the probe for the positions p_ords of a call of log_push_multi_v2, whose parameters it has. p_known
--- holds the ids that the caller has passed. A watermark that does not count is ignored.
+-- has the ids that the caller has passed. A watermark that does not count is ignored.
 CREATE OR REPLACE FUNCTION queen.log_push_duplicates_v1(
     p_ords INT[], p_pids UUID[], p_hashes BYTEA[], p_verified BIGINT[], p_known UUID[], p_windows INT[], p_dedup_seconds INT[],
     p_suspect_ords INT[], p_suspect_bases BIGINT[], p_now TIMESTAMPTZ)

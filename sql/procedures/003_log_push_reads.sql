@@ -70,7 +70,7 @@ $$;
 -- columns are NULL for an unknown partition. r_start is NULL if the window is 0, or if the caller
 -- already knows the partition (p_known) for a window at least as long (p_windows).
 --
--- The caller lacks the sidecar rows from r_start on, or else those above p_verified. If they hold between
+-- The caller lacks the sidecar rows from r_start on, or else those above p_verified. If they have between
 -- 1 and p_max offsets, r_loaded is true and they follow in the format of log_sidecar_page_v1. That saves
 -- a query for each partition of a queue whose partitions have few messages.
 BEGIN;

@@ -1,6 +1,6 @@
 -- Moving staged messages into the log. A sweeper reads rows without locks, packs them, and stores
 -- them with one statement, which pushes a segment and deletes its rows only if all of them are still
--- there. A sweeper therefore holds nothing between two statements, and a repeated call stores nothing.
+-- there. A sweeper therefore keeps no lock between two statements, and a repeated call stores nothing.
 --
 -- Order needs no more than that. If a transaction committed before another's call, its rows have lower
 -- ids, and every snapshot that shows the later row shows them too, unless they have been moved. So the

@@ -1,6 +1,6 @@
 -- Choosing the rows of a move or a promotion (invariant staged-fairness).
 --
--- If the waiting rows fit into the batch, it takes them all. Otherwise each tenant gets an equal share of
+-- If the waiting rows fit into the step, it takes them all. Otherwise each tenant gets an equal share of
 -- its rows and bytes, and each queue an equal part of its tenant's share, but at least one row. The oldest
 -- rows fill what is left. Both kinds are the first rows of their partitions, which keeps the order.
 --
@@ -13,7 +13,7 @@
 -- Locks: only those of a SELECT.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
--- Returns what a staged row counts towards the bytes of a batch. The payload is not detoasted.
+-- Returns what a staged row counts towards the bytes of a step. The payload is not detoasted.
 CREATE OR REPLACE FUNCTION queen.log_staged_size_v1(p_payload TEXT, p_headers JSONB, p_txn TEXT)
 RETURNS INT
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
@@ -21,7 +21,7 @@ AS $$
     SELECT octet_length(p_payload) + COALESCE(octet_length(p_headers::TEXT), 0) + COALESCE(octet_length(p_txn), 0)
 $$;
 
--- Returns the first of the given rows that fit into a batch, without repetitions.
+-- Returns the first of the given rows that fit into a step, without repetitions.
 CREATE OR REPLACE FUNCTION queen.log_staged_fit_v1(p_places TID[], p_sizes INT[], p_max_rows INT, p_max_bytes INT)
 RETURNS TID[]
 LANGUAGE sql IMMUTABLE
@@ -102,8 +102,8 @@ BEGIN
 END
 $$;
 
--- Divides a batch among the given queues, which may be repeated. r_peers is the number of queues of the
--- same tenant. If the minimum of one row overfills the batch, the rows are taken in the order of
+-- Divides a step among the given queues, which may be repeated. r_peers is the number of queues of the
+-- same tenant. If the minimum of one row overfills the step, the rows are taken in the order of
 -- (row number - r_lead) * r_peers, which is random within a turn and favours no tenant.
 -- A single queue needs no share, so the result is then empty.
 CREATE OR REPLACE FUNCTION queen.log_staged_shares_v1(p_tenants UUID[], p_keys BIGINT[], p_max_rows INT, p_max_bytes INT)

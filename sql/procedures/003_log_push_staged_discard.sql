@@ -80,7 +80,7 @@ END
 $$;
 
 -- Deletes all messages of a queue at once, for a deletion that a full disk cannot record. It must not wait for a
--- move, which may be waiting for the queue, so it raises 40001 if a sweeper holds a message.
+-- move, which may be waiting for the queue, so it raises 40001 if a sweeper has locked a message.
 CREATE OR REPLACE FUNCTION queen.log_staged_discard_all_v1(p_tenant UUID, p_queue TEXT)
 RETURNS VOID
 LANGUAGE plpgsql

@@ -1,4 +1,4 @@
--- Pop: claiming batches of messages for a consumer group. This file holds the shared helpers.
+-- Pop: claiming batches of messages for a consumer group. This file has the shared helpers.
 --
 --   004_log_pop_advisory_locks   the locks under which cursors are created
 --   004_log_pop_candidates       when a cursor can be claimed, and the rare rules of a claim

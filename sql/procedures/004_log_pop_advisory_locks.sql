@@ -7,7 +7,7 @@
 --   43  queue and group       the levels below it, and needs shared locks on the
 --   42  partition and group   levels above it.
 --   45  queue                 Shared for a new cursor, exclusive for deleting the queue. A pop that
---                             holds the whole group takes the queue row FOR SHARE SKIP LOCKED instead.
+--                             has locked the whole group takes the queue row FOR SHARE SKIP LOCKED instead.
 --   44  group and page        Only while a queue is seeded in pages. Shared for a first contact,
 --                             exclusive for seeding the page.
 --
@@ -75,17 +75,17 @@ RETURNS BOOLEAN
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-    v_held TEXT[] := queen.log_queue_locks_v1();
+    v_taken TEXT[] := queen.log_queue_locks_v1();
     v_lock TEXT := p_key::text || CASE WHEN p_exclusive THEN 'x' ELSE 's' END;
 BEGIN
-    IF v_lock = ANY (v_held) THEN
+    IF v_lock = ANY (v_taken) THEN
         RETURN TRUE;
     ELSIF queen.log_queue_locks_left_v1() <= 0 THEN
         RETURN FALSE;
     ELSIF NOT (CASE WHEN p_exclusive THEN pg_try_advisory_xact_lock(p_key) ELSE pg_try_advisory_xact_lock_shared(p_key) END) THEN
         RETURN FALSE;
     END IF;
-    RETURN set_config('queen.queue_locks', array_to_string(v_held || v_lock, ','), TRUE) IS NOT NULL;
+    RETURN set_config('queen.queue_locks', array_to_string(v_taken || v_lock, ','), TRUE) IS NOT NULL;
 END
 $$;
 
@@ -143,7 +143,7 @@ $$;
 -- queue, else the group. If the wider lock is taken, it locks a few partitions and leaves the
 -- others to the next pop.
 --
--- The limit admits a full batch of fused pops. With a lower one, concurrent consumers of
+-- The limit admits a full call of fused pops. With a lower one, concurrent consumers of
 -- new partitions would each need the whole queue, and all but one would come back empty.
 CREATE OR REPLACE FUNCTION queen.log_lock_new_cursors_v1(p_pids UUID[], p_group TEXT)
 RETURNS UUID[]
@@ -155,7 +155,7 @@ AS $$
 DECLARE
     v_left   INTEGER := queen.log_queue_locks_left_v1();
     v_queues INTEGER := cardinality(queen.log_queue_locks_v1());
-    v_held   INTEGER := queen.log_partition_locks_v1();
+    v_taken  INTEGER := queen.log_partition_locks_v1();
     v_room   INTEGER; -- the most partition locks that the transaction may hold
     v_queue  RECORD;
     v_whole  BOOLEAN; -- one lock covers all partitions of the queue
@@ -196,14 +196,14 @@ BEGIN
                 CONTINUE WHEN NOT pg_try_advisory_xact_lock_shared(queen.log_page_key_v1(v_queue.id, p_group, get_byte(uuid_send(v_pid), 0)));
             END IF;
             IF NOT v_whole THEN
-                EXIT WHEN v_held >= v_room;
+                EXIT WHEN v_taken >= v_room;
                 CONTINUE WHEN NOT pg_try_advisory_xact_lock(hashtextextended(v_pid::text || '/' || p_group, 42));
-                v_held := v_held + 1;
+                v_taken := v_taken + 1;
             END IF;
             v_locked := v_locked || v_pid;
         END LOOP;
     END LOOP;
-    PERFORM set_config('queen.partition_locks', v_held::text, TRUE);
+    PERFORM set_config('queen.partition_locks', v_taken::text, TRUE);
     RETURN v_locked;
 END
 $$;

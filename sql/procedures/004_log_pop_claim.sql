@@ -1,6 +1,6 @@
 -- The claim rule. Every pop calls log_claim_v2, which chooses the messages to deliver and writes
 -- the lease, or moves the cursor under autoAck. log_claimable_at_v1 decides whether and when a
--- cursor can be claimed. A new reason to hold messages back belongs there, and log_claim_scan_v1
+-- cursor can be claimed. A new reason to delay messages belongs there, and log_claim_scan_v1
 -- must stop taking such a cursor or queue for an ordinary one.
 --
 -- PostgreSQL prepares every expression of a statement for each call, but a branch of PL/pgSQL only when
@@ -25,7 +25,7 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
     v_scan     REFCURSOR;
-    -- The queue, unless one of its options can hold messages back.
+    -- The queue, unless one of its options can delay messages.
     v_ordinary UUID := CASE WHEN (q.has_pauses OR GREATEST(q.delayed_processing, q.window_buffer) > 0) IS NOT TRUE THEN q.id END;
 BEGIN
     OPEN v_scan NO SCROLL FOR
@@ -74,7 +74,7 @@ AS $$
 $$;
 
 -- Reports whether a lease is that of a pop with concurrent=true, for which brokers make a UUID of version 8.
--- The mark is in the id because the released pop procedures have no parameter for it.
+-- The flag is in the id because the released pop procedures have no parameter for it.
 CREATE OR REPLACE FUNCTION queen.log_concurrent_lease_v1(p_worker TEXT)
 RETURNS BOOLEAN
 LANGUAGE sql IMMUTABLE

@@ -26,8 +26,8 @@ $$;
 -- Explains why a claim skipped the first p_examined candidates, except for the positions in
 -- p_served. The candidates are given as for log_claim_v2. r_state is:
 --   empty    there is no offset beyond the cursor, or no such partition
---   leased   a worker holds the partition until r_until
---   delayed  the queue holds the next message back for r_delay_us microseconds
+--   leased   a worker has leased the partition until r_until
+--   delayed  the queue delays the next message for r_delay_us microseconds
 --   held     the partition waits, is halted or is paused, for r_delay_us or, if that is NULL, without an end
 --   locked   it could be claimed, so another transaction had locked the cursor
 -- For the last three, r_until is the time at which the caller should try again, if there is one.

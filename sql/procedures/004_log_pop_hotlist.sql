@@ -1,5 +1,5 @@
--- Reads from which the broker builds and repairs its hot list. A "ring" is the hot list of one group
--- on one queue. A partition is "probably pending" if it has offsets beyond the cursor, leased or not.
+-- Reads from which the broker builds and repairs its hot list. It has a list of partitions for each
+-- group on each queue. A partition is "probably pending" if it has offsets beyond the cursor, leased or not.
 --
 -- A held partition is listed only if its hold ends within p_ahead seconds, together with the
 -- microseconds until then. The _v1 forms list no held partition.
@@ -49,7 +49,7 @@ BEGIN
 END
 $$;
 
--- Returns, for each ring, up to p_limit probably pending partitions that were written in the last
+-- Returns, for each group and queue, up to p_limit probably pending partitions that were written in the last
 -- p_seconds, with the end of their hold. r_ring is the position in the arrays, from 0.
 --
 -- It reads the writes of that period, and the cursors of those in its queues, whatever the number of partitions.
@@ -139,14 +139,14 @@ AS $$
 $$;
 COMMIT;
 
--- Returns everything that a lost hint could have reported (invariant lost-hints), in one row per ring.
+-- Returns everything that a lost hint could have reported (invariant lost-hints), in one row per group and queue.
 --   r_age              age of the group's registration on the queue; NULL without one
 --   r_moved_at         when its cursors were moved, if that was within p_seconds
 --   r_delay, r_window  delayedProcessing and windowBuffer of the queue, in seconds
 --   r_paused_for       how long the group stays paused in the whole queue, at most a year; NULL if it is not
 --   r_ids, r_names     the partitions of log_hotlist_recent_v2, plus the probably pending ones among
 --                      p_doubt_names and among the first p_limit whose wait ended in the last p_seconds or
---                      ends in the next two; p_doubt_rings holds the ring of each name, from 0
+--                      ends in the next two; p_doubt_rings has each name's position in p_groups, from 0
 --   r_waits_us         for each of them, the time until its hold ends, or 0
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_hotlist_watch_v2(UUID[], TEXT[], TEXT[], INTEGER, INTEGER, INTEGER[], TEXT[], INTEGER);
@@ -176,14 +176,14 @@ DECLARE
         FROM unnest(p_tenants, p_queues) AS u (tenant, queue));
 BEGIN
     RETURN QUERY
-    WITH rings AS MATERIALIZED (
-        SELECT (u.ord - 1)::integer AS ring, u.tenant, u.queue_id, u.consumer_group, q.delayed_processing, q.window_buffer, z.r_until, z.r_some
+    WITH lists AS MATERIALIZED (
+        SELECT (u.ord - 1)::integer AS list_no, u.tenant, u.queue_id, u.consumer_group, q.delayed_processing, q.window_buffer, z.r_until, z.r_some
         FROM unnest(p_tenants, v_queues, p_groups) WITH ORDINALITY AS u (tenant, queue_id, consumer_group, ord)
         LEFT JOIN LATERAL (
             SELECT x.delayed_processing, x.window_buffer, x.has_pauses FROM queen.queues AS x WHERE x.id = u.queue_id OFFSET 0) AS q ON TRUE
         CROSS JOIN LATERAL queen.log_pauses_of_v1(u.queue_id, q.has_pauses, u.consumer_group, v_now) AS z
     ), waits AS MATERIALIZED (
-        -- The index has no queue, so it is read once for all rings of a group.
+        -- The index has no queue, so it is read once for all queues of a group.
         SELECT g.name AS consumer_group, p.queue_id, p.name,
                row_number() OVER (PARTITION BY g.name, p.queue_id ORDER BY c.retry_at <= v_now, c.retry_at) AS place
         FROM (SELECT DISTINCT x FROM unnest(p_groups) AS x) AS g (name)
@@ -193,18 +193,18 @@ BEGIN
               AND x.retry_at <= v_now + make_interval(secs => LEAST(p_ahead, 2)) OFFSET 0) AS c
         CROSS JOIN LATERAL (SELECT x.queue_id, x.name FROM queen.log_partitions AS x WHERE x.id = c.partition_id OFFSET 0) AS p
     ), named AS (
-        SELECT d.ring, d.name FROM unnest(p_doubt_rings, p_doubt_names) AS d (ring, name)
+        SELECT d.list_no, d.name FROM unnest(p_doubt_rings, p_doubt_names) AS d (list_no, name)
         UNION ALL
-        SELECT r.ring, w.name FROM waits AS w JOIN rings AS r USING (queue_id, consumer_group) WHERE w.place <= p_limit
+        SELECT r.list_no, w.name FROM waits AS w JOIN lists AS r USING (queue_id, consumer_group) WHERE w.place <= p_limit
     ), parts AS MATERIALIZED (
         SELECT x.r_ring, array_agg(x.r_id) AS ids, array_agg(x.r_name) AS names,
                array_agg(COALESCE(queen.log_wait_us_v1(x.r_held_until, v_now), 0)) AS waits
         FROM (
             SELECT * FROM queen.log_hotlist_recent_v2(p_tenants, p_queues, p_groups, p_seconds, p_limit, p_ahead, p_known_pids, p_known_offsets)
             UNION
-            SELECT r.ring, p.id, p.name, queen.log_held_until_v1(r.queue_id, r.r_some, r.consumer_group, p.name, c)
+            SELECT r.list_no, p.id, p.name, queen.log_held_until_v1(r.queue_id, r.r_some, r.consumer_group, p.name, c)
             FROM named AS d
-            JOIN rings AS r USING (ring)
+            JOIN lists AS r USING (list_no)
             CROSS JOIN LATERAL queen.log_partition_named_v1(r.queue_id, d.name) AS p
             LEFT JOIN LATERAL queen.log_consumer_of_v1(p.id, r.consumer_group) AS c ON TRUE
             WHERE p.last_offset > COALESCE(c.committed, -1)
@@ -216,13 +216,13 @@ BEGIN
            COALESCE(r.delayed_processing, 0), COALESCE(r.window_buffer, 0),
            CASE WHEN r.r_until IS NOT NULL THEN LEAST(r.r_until, v_now + interval '1 year') - clock_timestamp() END,
            l.ids, l.names, l.waits
-    FROM rings AS r
+    FROM lists AS r
     LEFT JOIN LATERAL (
         SELECT x.created_at, x.moved_at FROM queen.consumer_groups_metadata AS x
         WHERE x.tenant_id = r.tenant AND x.consumer_group = r.consumer_group AND x.queue_id = r.queue_id
           AND x.partition_name = '' AND x.namespace = '' AND x.task = '' OFFSET 0) AS m ON TRUE
-    LEFT JOIN parts AS l ON l.r_ring = r.ring
-    ORDER BY r.ring;
+    LEFT JOIN parts AS l ON l.r_ring = r.list_no
+    ORDER BY r.list_no;
 END
 $$;
 COMMIT;

@@ -47,12 +47,12 @@ END
 $$;
 COMMIT;
 
--- Runs several pops of one group in one transaction. The arrays hold one request for
+-- Runs several pops of one group in one transaction. The arrays have one request for
 -- each partition, and no partition may occur twice. It serves only a group that is registered on the
 -- queue and does not conflate; a request that gets nothing is left to log_pop_list_v2.
 --
 -- The lane_* results describe the served partitions and the seg_* results their slices; lane_at and
--- seg_at are positions among the requests. blobs holds NULL in place of a segment that the caller
+-- seg_at are positions among the requests. blobs has NULL in place of a segment that the caller
 -- has cached (p_known_*, at most one for each partition).
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_pop_multi_v1(UUID, TEXT, TEXT, TEXT[], INTEGER[], INTEGER[], TEXT[], BIGINT[], BOOLEAN[], BOOLEAN,
@@ -336,7 +336,7 @@ COMMIT;
 -- (with until). A candidate with offsets beyond its cursor is never reported as empty, because a
 -- concurrent autoAck pop leaves no lease behind. It is reported as leased for 250 ms instead, with
 -- locked or delayedUs. A held candidate has held; if the hold has no end, it is reported as empty, so
--- that the broker does not poll it. Every element has unseeded while the group is not registered.
+-- that the broker does not try it again. Every element has unseeded while the group is not registered.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_pop_swift_v1(UUID, TEXT, TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, BOOLEAN, BIGINT, UUID[], BIGINT[], TIMESTAMPTZ[]);
 DROP FUNCTION IF EXISTS queen.log_pop_list_v1(TEXT, TEXT, TEXT[], INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, UUID);

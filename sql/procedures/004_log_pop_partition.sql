@@ -8,7 +8,7 @@
 -- log_claim_history_v1. If the claim is empty, meta includes log_pop_outlook_v1, and if it met given-up messages,
 -- log_given_up_v1. The claim conflates if log_pop_conflation_v1 has prepared that.
 --
--- blobs holds the stored segments in the same order. A segment that the caller has cached (p_known_*:
+-- blobs has the stored segments in the same order. A segment that the caller has cached (p_known_*:
 -- partition, base offset and creation time) is NULL, and only its first TOAST chunk is read.
 CREATE OR REPLACE FUNCTION queen.log_pop_pack_v1(
     p_pids        UUID[],

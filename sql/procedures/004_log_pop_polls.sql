@@ -1,4 +1,4 @@
--- What a broker asks on behalf of all its waiting requests. The cost follows what has changed, and not the number of
+-- What a broker asks on behalf of all its waiting pops. The cost follows what has changed, and not the number of
 -- groups that wait (invariant lost-hints).
 --
 -- Locks: none on an up-to-date database. An upgrade creates each trigger under SHARE ROW EXCLUSIVE.
@@ -102,8 +102,8 @@ BEGIN
 END
 $$;
 
--- Returns the positions, from 0, of the rings for which log_hotlist_reseed_v2 may list something. That includes every
--- ring whose queue has more than p_partitions, so that the call stays short.
+-- Returns the positions, from 0, of the groups for which log_hotlist_reseed_v2 may list something. That includes every
+-- group whose queue has more than p_partitions, so that the call stays short.
 CREATE OR REPLACE FUNCTION queen.log_hotlist_pending_v1(p_tenants UUID[], p_queues TEXT[], p_groups TEXT[], p_partitions INTEGER)
 RETURNS INTEGER[]
 LANGUAGE plpgsql STABLE

@@ -122,8 +122,8 @@ BEGIN
             auto_acked = CASE WHEN p_auto_ack[s.n] THEN ARRAY[hashtextextended(p_workers[s.n], 0), s.next, l.committed + s.take] END,
             failed_at = NULL, last_error = NULL, failed_attempts = NULL, conflated = NULL
         FROM slices AS s
-        CROSS JOIN LATERAL (SELECT k.ctid FROM queen.log_consumers AS k WHERE k.ctid = s.ctid FOR UPDATE SKIP LOCKED) AS held
-        WHERE NOT s.declined AND s.base_offset <= s.next AND l.ctid = held.ctid
+        CROSS JOIN LATERAL (SELECT k.ctid FROM queen.log_consumers AS k WHERE k.ctid = s.ctid FOR UPDATE SKIP LOCKED) AS locked
+        WHERE NOT s.declined AND s.base_offset <= s.next AND l.ctid = locked.ctid
         RETURNING s.i
     )
     SELECT s.i,

@@ -1,4 +1,4 @@
--- Ack: moving a group's cursor and ending its lease. This file holds the dead-letter table and the acks
+-- Ack: moving a group's cursor and ending its lease. This file has the dead-letter table and the acks
 -- by offset ("positional" acks).
 --
 --   005_log_ack_application   queen.ack, which applications call in their own transactions
@@ -135,7 +135,7 @@ DECLARE
     v_error   TEXT;
     v_upto    BIGINT := CASE WHEN COALESCE(p_ok, TRUE) THEN p_upto END;
     v_count   INT := CASE WHEN v_upto IS NULL THEN 0 ELSE greatest(COALESCE(p_acked_count, 0), 0) END;
-    v_read    BOOLEAN; -- c holds the locked row
+    v_read    BOOLEAN; -- c is the locked row
     v_skipped BIGINT;
 BEGIN
     LOOP
@@ -284,7 +284,7 @@ BEGIN
     FOR i, v_skipped IN
         UPDATE queen.log_consumers AS l
         SET committed = l.batch_end, worker_id = NULL, lease_expires_at = NULL, batch_end = NULL, batch_retry_count = 0,
-            attempt_offset = NULL, attempt_count = 0, total_consumed = l.total_consumed + greatest(p_counts[u.ord], 0) + COALESCE(held.skipped, 0)
+            attempt_offset = NULL, attempt_count = 0, total_consumed = l.total_consumed + greatest(p_counts[u.ord], 0) + COALESCE(locked.skipped, 0)
         FROM (SELECT generate_series(1, v_n)) AS u (ord)
         CROSS JOIN LATERAL (
             SELECT c.ctid, CASE WHEN c.conflated THEN c.batch_end - c.committed - 1 END AS skipped
@@ -295,9 +295,9 @@ BEGIN
               -- A second row for a cursor must not overtake the first.
               AND (array_position(p_pids, c.partition_id) = u.ord
                    OR NOT array_positions(p_pids[:u.ord - 1], c.partition_id) && array_positions(p_groups, c.consumer_group))
-            FOR UPDATE SKIP LOCKED) AS held
-        WHERE l.ctid = held.ctid
-        RETURNING u.ord, held.skipped
+            FOR UPDATE SKIP LOCKED) AS locked
+        WHERE l.ctid = locked.ctid
+        RETURNING u.ord, locked.skipped
     LOOP
         r_errors[i] := NULL;
         r_skipped[i] := v_skipped;

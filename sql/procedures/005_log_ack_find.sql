@@ -189,7 +189,7 @@ END
 $$;
 
 -- Checks the offsets that the items of an ack carry, and returns the codes of log_ack_locate_v1. An item
--- without an offset (a negative or NULL element) gets NULL. p_old_ids holds the hashes from offset
+-- without an offset (a negative or NULL element) gets NULL. p_old_ids has the hashes from offset
 -- p_old_first on and replaces the sidecar below p_old_end, which is NULL if the caller has no such
 -- hashes. An offset below p_old_end whose id is no longer stored cannot be checked and is accepted.
 CREATE OR REPLACE FUNCTION queen.log_ack_check_offsets_v1(
@@ -298,7 +298,7 @@ $$;
 
 -- Finds the message that each item of an ack names. An element of o_offs is its offset, or:
 --   -1    the message is at or below the cursor
---   -2    the item's offset holds another id
+--   -2    the item's offset has another id
 --   -3    the item's offset is beyond the batch
 --   NULL  the message was not found
 -- p_first is the start of the leased batch, which is its end if the lease is conflated. For p_seen and

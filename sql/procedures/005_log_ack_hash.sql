@@ -291,7 +291,7 @@ END
 $$;
 COMMIT;
 
--- Does the same as log_ack_by_hash_v2 for completed messages. p_hashes holds their concatenated 16-byte
+-- Does the same as log_ack_by_hash_v2 for completed messages. p_hashes has their concatenated 16-byte
 -- hashes. If the items carry offsets, these are consecutive and end at p_last; otherwise p_last is NULL.
 --
 -- Usually the items are a whole batch, in order, that another broker delivered. Their hashes then equal

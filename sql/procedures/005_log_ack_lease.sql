@@ -8,7 +8,7 @@
 -- Returns the cursors on which the workers hold live leases, by scanning all cursors. An index on
 -- worker_id would prevent HOT updates and add over half to the WAL of every lease and ack, while few
 -- leases are ever renewed. A broker knows the cursors of the leases it granted. It looks up any other
--- lease only once, and batches those lookups.
+-- lease only once, and combines those lookups.
 CREATE OR REPLACE FUNCTION queen.log_find_leases_v1(p_workers TEXT[])
 RETURNS TABLE (worker_id TEXT, partition_id UUID, consumer_group TEXT)
 LANGUAGE sql VOLATILE
@@ -48,7 +48,7 @@ BEGIN
         FROM unnest(p_pids, p_groups) AS u (pid, grp)
         CROSS JOIN LATERAL queen.log_consumer_of_v1(u.pid, u.grp) AS c
         WHERE c.worker_id = p_worker AND p_worker <> '' AND c.lease_expires_at > v_now
-    ), held AS (
+    ), locked AS (
         SELECT c.partition_id, c.consumer_group
         FROM live AS l
         JOIN queen.log_consumers AS c USING (partition_id, consumer_group)
@@ -58,7 +58,7 @@ BEGIN
         UPDATE queen.log_consumers AS c
         SET lease_expires_at = greatest(c.lease_expires_at, v_until),
             lease_renewal = CASE WHEN v_until > c.lease_expires_at THEN tstzrange(v_now, v_until) ELSE c.lease_renewal END
-        FROM held AS h
+        FROM locked AS h
         WHERE c.partition_id = h.partition_id AND c.consumer_group = h.consumer_group
         RETURNING c.lease_expires_at
     )
@@ -112,14 +112,14 @@ AS $$
             committed = CASE WHEN l.worker_id IS NULL THEN l.auto_acked[2] - 1 ELSE l.committed END,
             total_consumed = l.total_consumed - CASE WHEN l.worker_id IS NULL THEN l.committed - l.auto_acked[2] + 1 ELSE 0 END
         WHERE l.ctid = ANY (ARRAY(
-            SELECT held.ctid FROM (SELECT * FROM leases ORDER BY pid, grp COLLATE "C") AS u
+            SELECT locked.ctid FROM (SELECT * FROM leases ORDER BY pid, grp COLLATE "C") AS u
             CROSS JOIN LATERAL (
                 SELECT c.ctid FROM queen.log_consumers AS c
                 WHERE c.partition_id = u.pid AND c.consumer_group = u.grp
                   AND (c.worker_id = u.worker OR c.worker_id IS NULL AND c.auto_acked[1] = hashtextextended(u.worker, 0) AND c.auto_acked[3] = c.committed)
                   AND NOT EXISTS (SELECT FROM queen.suspended_tenants AS s
                                   WHERE s.tenant_id = (SELECT (p.queue).tenant_id FROM queen.log_candidate_v1(u.pid, NULL, NULL) AS p))
-                FOR UPDATE) AS held))
+                FOR UPDATE) AS locked))
         RETURNING l.partition_id, l.consumer_group
     )
     SELECT (p.queue).tenant_id, (p.queue).name, p.name, p.id, r.consumer_group

@@ -25,7 +25,7 @@ BEGIN
 END
 $$;
 
--- Makes an expiry of a held lease count against its message, and returns the state of the lease. It returns
+-- Makes an expiry of a live lease count against its message, and returns the state of the lease. It returns
 -- 'locked' if the caller must try again, and 'batch' if the lease has several messages in the partition.
 CREATE OR REPLACE FUNCTION queen.log_isolate_lease_v1(p_tenant UUID, p_worker TEXT, p_pid UUID, p_group TEXT)
 RETURNS TEXT

@@ -5,7 +5,7 @@
 -- ACCESS EXCLUSIVE and changes only the catalogue.
 -- Re-applying is safe: the columns are only added, and the functions keep their signatures.
 
--- The digests of the latest such requests, newest first, and the result of log_digest_scope_v1 for which they hold.
+-- The digests of the latest such requests, newest first, and the result of log_digest_scope_v1 for which they are valid.
 ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS digests BYTEA[];
 ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS digest_scope TEXT;
 
@@ -15,7 +15,7 @@ RETURNS INTEGER
 LANGUAGE sql IMMUTABLE
 AS $$ SELECT 64 $$;
 
--- Digests hold for one lease or, without a lease, until the cursor moves. After that, an equal request is
+-- Digests are valid for one lease or, without a lease, until the cursor moves. After that, an equal request is
 -- for a new delivery.
 CREATE OR REPLACE FUNCTION queen.log_digest_scope_v1(c queen.log_consumers)
 RETURNS TEXT

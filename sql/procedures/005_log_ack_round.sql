@@ -60,8 +60,8 @@ BEGIN
               AND (NOT EXISTS (SELECT FROM queen.suspended_tenants AS s WHERE s.state <> 'erased')
                    AND NOT EXISTS (SELECT FROM queen.queues AS q WHERE q.tenant_id = queen.deleted_tenant_v1())
                    OR queen.log_partition_active_v1(c.partition_id))
-            FOR UPDATE SKIP LOCKED) AS held
-        WHERE l.ctid = held.ctid
+            FOR UPDATE SKIP LOCKED) AS locked
+        WHERE l.ctid = locked.ctid
         RETURNING u.ord
     LOOP
         v_done := v_done || i;

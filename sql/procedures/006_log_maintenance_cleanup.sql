@@ -133,9 +133,9 @@ BEGIN
     ) AS l;
     SELECT COALESCE(array_agg(u.id), '{}') INTO v_pids
     FROM unnest(v_pids) AS u (id)
-    LEFT JOIN (SELECT k.id, count(*) AS n FROM unnest(v_cursors) AS k (id) GROUP BY k.id) AS held ON held.id = u.id
+    LEFT JOIN (SELECT k.id, count(*) AS n FROM unnest(v_cursors) AS k (id) GROUP BY k.id) AS locked ON locked.id = u.id
     WHERE queen.log_partition_dead_v1(u.id, p_cutoff)
-      AND COALESCE(held.n, 0) = (SELECT count(*) FROM queen.log_consumers AS c WHERE c.partition_id = u.id);
+      AND COALESCE(locked.n, 0) = (SELECT count(*) FROM queen.log_consumers AS c WHERE c.partition_id = u.id);
 
     FOR v_pid IN
         SELECT p.id FROM queen.log_partitions AS p

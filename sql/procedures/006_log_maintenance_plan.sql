@@ -14,7 +14,7 @@
 -- it is not due. r_oldest_txn_at is the time of the oldest sidecar row if that is due, reported as
 -- in log_retention_page_v1. Nothing is due for a suspended tenant.
 --
--- Every cycle starts here, so this is where it fails if row-level security makes a table look empty.
+-- Every pass starts here, so this is where it fails if row-level security makes a table look empty.
 CREATE OR REPLACE FUNCTION queen.log_retention_plan_v2()
 RETURNS TABLE (
     r_queue_id         UUID,
@@ -79,8 +79,8 @@ $$;
 -- Examines one page of a queue's partitions whose oldest segment is past a cutoff, in
 -- (oldest_live_at, id) order, after one position and up to another (NULL means up to the cutoff).
 --
--- r_due lists, by ascending id, those on which a step may delete something. The others are held
--- back by consumers: p_all_cutoff does not apply, and no group has read them, a group has not
+-- r_due lists, by ascending id, those on which a step may delete something. The others are kept
+-- for consumers: p_all_cutoff does not apply, and no group has read them, a group has not
 -- consumed the first segment, or a group of the queue has no cursor there yet. No segment is read
 -- to decide this. Eviction passes its cutoff as p_all_cutoff and no other. A watermark of
 -- -infinity, which only a manual edit can produce, is reported as the year 1 so that callers can
@@ -145,7 +145,7 @@ BEGIN
 END
 $$;
 
--- Like log_retention_page_v1, for the sidecar. Consumers never hold back sidecar rows.
+-- Like log_retention_page_v1, for the sidecar. Consumers never delay the deletion of sidecar rows.
 CREATE OR REPLACE FUNCTION queen.log_txns_page_v1(
     p_queue_id     UUID,
     p_cutoff       TIMESTAMPTZ,

@@ -9,7 +9,7 @@
 --
 -- A step fails if a full disk has no room for the update of a partition from which it deletes, and the maintainer
 -- then gives each a step of its own. Those steps may leave wrong age watermarks. Their correction must not fail
--- the next shared step too, or these partitions would use up the time of every cycle.
+-- the next shared step too, or these partitions would use up the time of every pass.
 --
 -- Locks: the partitions FOR NO KEY UPDATE SKIP LOCKED, by ascending id in one statement, so a step
 -- waits for none of them. Segments, sidecar rows and history rows come after that. They are read in a
@@ -89,10 +89,10 @@ BEGIN
     END IF;
 
     WITH shallow AS MATERIALIZED (
-        SELECT p.id, p.held, p.oldest, r.rule, r.next_at, d.*, d.segments > 0 AND (
+        SELECT p.id, p.row_id, p.oldest, r.rule, r.next_at, d.*, d.segments > 0 AND (
                    sum(d.segments) OVER so_far > v_most.r_rows OR sum(d.bytes) OVER so_far > v_most.r_bytes) AS later,
                COALESCE(d.last + 1, p.start) AS start
-        FROM unnest(v_pids, v_rows, v_starts, v_oldest) AS p (id, held, start, oldest)
+        FROM unnest(v_pids, v_rows, v_starts, v_oldest) AS p (id, row_id, start, oldest)
         -- The first segment that the age rule keeps.
         LEFT JOIN LATERAL (
             SELECT w.* FROM (
@@ -154,12 +154,12 @@ BEGIN
     ), moved AS (
         UPDATE queen.log_partitions AS p SET log_start = t.start, oldest_live_at = t.next_at
         FROM shallow AS t
-        WHERE p.ctid = t.held AND NOT t.later AND t.segments > 0
+        WHERE p.ctid = t.row_id AND NOT t.later AND t.segments > 0
     )
     SELECT COALESCE(sum(t.segments) FILTER (WHERE NOT t.later), 0), COALESCE(sum(t.messages) FILTER (WHERE NOT t.later), 0),
            COALESCE(sum(t.bytes) FILTER (WHERE NOT t.later), 0),
            array_agg(t.id) FILTER (WHERE t.segments = 0), array_agg(t.id) FILTER (WHERE t.later), array_agg(t.id),
-           array_agg(t.held) FILTER (WHERE t.segments = 0 AND t.next_at IS DISTINCT FROM t.oldest),
+           array_agg(t.row_id) FILTER (WHERE t.segments = 0 AND t.next_at IS DISTINCT FROM t.oldest),
            array_agg(t.next_at) FILTER (WHERE t.segments = 0 AND t.next_at IS DISTINCT FROM t.oldest),
            array_agg(COALESCE(p_history_type, t.rule)) FILTER (WHERE t.segments > 0 AND NOT t.later),
            array_agg(t.messages) FILTER (WHERE t.segments > 0 AND NOT t.later)
@@ -170,7 +170,7 @@ BEGIN
     GROUP BY u.rule;
     IF v_wrong IS NOT NULL THEN
         BEGIN
-            UPDATE queen.log_partitions AS p SET oldest_live_at = u.at FROM unnest(v_wrong, v_right) AS u (held, at) WHERE p.ctid = u.held;
+            UPDATE queen.log_partitions AS p SET oldest_live_at = u.at FROM unnest(v_wrong, v_right) AS u (row_id, at) WHERE p.ctid = u.row_id;
         EXCEPTION WHEN disk_full THEN
             NULL;
         END;
@@ -225,10 +225,10 @@ BEGIN
     ) AS l;
 
     WITH shallow AS MATERIALIZED (
-        SELECT p.id, p.held, p.oldest, fresh.created_at AS next_at, d.*, d.segments > 0 AND (
+        SELECT p.id, p.row_id, p.oldest, fresh.created_at AS next_at, d.*, d.segments > 0 AND (
                    sum(d.segments) OVER so_far > v_most.r_rows OR sum(d.bytes) OVER so_far > v_most.r_bytes) AS later,
                COALESCE(d.last + 1, p.start) AS start
-        FROM unnest(v_pids, v_rows, v_starts, v_oldest) AS p (id, held, start, oldest)
+        FROM unnest(v_pids, v_rows, v_starts, v_oldest) AS p (id, row_id, start, oldest)
         -- The first row to keep.
         LEFT JOIN LATERAL (
             SELECT w.* FROM (
@@ -258,18 +258,18 @@ BEGIN
     ), moved AS (
         UPDATE queen.log_partitions AS p SET txns_start = t.start, oldest_txn_at = t.next_at
         FROM shallow AS t
-        WHERE p.ctid = t.held AND NOT t.later AND t.segments > 0
+        WHERE p.ctid = t.row_id AND NOT t.later AND t.segments > 0
     )
     SELECT COALESCE(sum(t.segments) FILTER (WHERE NOT t.later), 0), COALESCE(sum(t.messages) FILTER (WHERE NOT t.later), 0),
            COALESCE(sum(t.bytes) FILTER (WHERE NOT t.later), 0),
            array_agg(t.id) FILTER (WHERE t.segments = 0), array_agg(t.id) FILTER (WHERE t.later), array_agg(t.id),
-           array_agg(t.held) FILTER (WHERE t.segments = 0 AND t.next_at IS DISTINCT FROM t.oldest),
+           array_agg(t.row_id) FILTER (WHERE t.segments = 0 AND t.next_at IS DISTINCT FROM t.oldest),
            array_agg(t.next_at) FILTER (WHERE t.segments = 0 AND t.next_at IS DISTINCT FROM t.oldest)
     INTO r_deleted, r_messages, r_bytes, r_kept, r_later, v_shallow, v_wrong, v_right
     FROM shallow AS t;
     IF v_wrong IS NOT NULL THEN
         BEGIN
-            UPDATE queen.log_partitions AS p SET oldest_txn_at = u.at FROM unnest(v_wrong, v_right) AS u (held, at) WHERE p.ctid = u.held;
+            UPDATE queen.log_partitions AS p SET oldest_txn_at = u.at FROM unnest(v_wrong, v_right) AS u (row_id, at) WHERE p.ctid = u.row_id;
         EXCEPTION WHEN disk_full THEN
             NULL;
         END;

@@ -34,7 +34,7 @@ DECLARE
     v_page     RECORD;
     v_last     UUID;
     v_wrong    UUID[];
-    v_held     UUID[];
+    v_locked   UUID[];
     v_repaired BIGINT := 0;
 BEGIN
     SELECT count(*) AS n, (array_agg(l.id ORDER BY l.id DESC))[1] AS last,
@@ -72,7 +72,7 @@ BEGIN
     v_last := CASE WHEN cardinality(v_page.wrong) > c_repairs THEN v_wrong[c_repairs] ELSE v_page.last END;
     IF cardinality(v_wrong) > 0 THEN
         PERFORM queen.register_writer_v1();
-        SELECT COALESCE(array_agg(l.id), '{}') INTO v_held
+        SELECT COALESCE(array_agg(l.id), '{}') INTO v_locked
         FROM (
             SELECT p.id FROM queen.log_partitions AS p
             WHERE p.id = ANY (v_wrong) AND NOT queen.queue_suspended_v1(p.queue_id)
@@ -98,7 +98,7 @@ BEGIN
                 ORDER BY t.base_offset
                 LIMIT 1
             ) AS txn ON TRUE
-            WHERE o.id = ANY (v_held)
+            WHERE o.id = ANY (v_locked)
         ) AS f
         WHERE p.id = f.id
           AND (p.log_start, p.oldest_live_at, p.txns_start, p.oldest_txn_at)
@@ -107,11 +107,11 @@ BEGIN
         -- Retention skips this trim on a full disk, so it is made up for here. OFFSET 0 keeps the planner
         -- from reading all partitions in the order of their queues.
         PERFORM queen.sqs_trim_v1(p.queue_id, array_agg(p.id))
-        FROM (SELECT x.id, x.queue_id FROM queen.log_partitions AS x WHERE x.id = ANY (v_held) OFFSET 0) AS p
+        FROM (SELECT x.id, x.queue_id FROM queen.log_partitions AS x WHERE x.id = ANY (v_locked) OFFSET 0) AS p
         GROUP BY p.queue_id ORDER BY p.queue_id;
     END IF;
     RETURN jsonb_build_object('last', v_last, 'examined', v_page.n, 'repaired', v_repaired,
-        'skipped', cardinality(v_wrong) - COALESCE(cardinality(v_held), 0),
+        'skipped', cardinality(v_wrong) - COALESCE(cardinality(v_locked), 0),
         'end', v_page.n < v_limit AND v_last IS NOT DISTINCT FROM v_page.last);
 END
 $$;

@@ -7,7 +7,7 @@
 --   3. The query's row FOR KEY SHARE, then state rows.
 --   4. The locks of log_push_multi_v1: queues, then the sink partitions by ascending id.
 --   5. The source cursor FOR UPDATE or, without an ack, the source partition FOR KEY SHARE.
--- The order holds within one element. The broker sends one element per call.
+-- The order applies within one element. The broker sends one element per call.
 --
 -- Re-applying is safe: CREATE OR REPLACE only.
 

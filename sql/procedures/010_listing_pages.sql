@@ -1,13 +1,13 @@
 -- The paging helpers that the listings share.
 --
 -- A page starts at an offset or after a page token. The token is the "next" member of the previous
--- page and holds the sort key of its last row, so paging is not disturbed by concurrent writes and
+-- page and contains the sort key of its last row, so paging is not disturbed by concurrent writes and
 -- deletes. "next" is present only if more rows follow.
 --
 -- Locks: none.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
--- Builds a page from up to p_limit + 1 rows. If the extra row is present, "next" holds the page
+-- Builds a page from up to p_limit + 1 rows. If the extra row is present, "next" is the page
 -- token.
 CREATE OR REPLACE FUNCTION queen.page_v1(p_key TEXT, p_rows JSONB[], p_marks TEXT[], p_limit BIGINT)
 RETURNS JSONB

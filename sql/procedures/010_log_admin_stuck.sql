@@ -46,7 +46,7 @@ $$;
 -- partition has one state: halted comes before paused, and paused before waiting. A pause of the whole
 -- group lists the partitions that have messages for it.
 --
--- Each state has its own limited query, which the planner answers from the index of names when many
+-- Each state has its own limited query, which the planner serves from the index of names when many
 -- partitions are in that state, and from the state's partial index when few are.
 CREATE OR REPLACE FUNCTION queen.log_stuck_names_v1(
     p_queue_id UUID, p_group TEXT, p_state TEXT, p_after TEXT, p_partition TEXT, p_limit BIGINT)
@@ -161,7 +161,7 @@ $$;
 -- given and differs from r_offset, nothing changes.
 --
 -- A group that is subscribed or paused may have no cursor yet, and gets the one that its first pop
--- would create. Any other group is rejected, because the cursor of a misspelt name would hold back
+-- would create. Any other group is rejected, because the cursor of a misspelt name would block
 -- retention.
 CREATE OR REPLACE FUNCTION queen.log_skip_begin_v1(
     p_group       TEXT,

@@ -1,5 +1,5 @@
 -- The arithmetic of the statistics. Message counts are derived from partition offsets and cursors;
--- only the open messages of SQS queues are counted. The other 011 files build on these functions.
+-- only the open messages of SQS queues are counted (010_backlog.sql). The other 011 files build on these functions.
 --
 -- Locks: only those of a SELECT.
 -- Re-applying is safe: CREATE OR REPLACE only.
@@ -147,7 +147,7 @@ AS $$
 $$;
 
 -- Returns the creation time of the oldest pending message in a set of partitions. The aligned
--- arrays hold each partition's next offset and a lower bound of that message's creation time.
+-- arrays have each partition's next offset and a lower bound of that message's creation time.
 -- p_known is the oldest time already known without a lookup. The 16 lowest bounds are looked up
 -- first, then up to 1000 that are still below the best result. The body is a single SELECT so that
 -- the planner inlines it.

@@ -208,7 +208,7 @@ SET enable_seqscan = off
 SET jit = off
 AS $$
 DECLARE
-    v_held UUID[] := queen.log_stats_hold_v1(p_queues, TRUE);
+    v_locked UUID[] := queen.log_stats_hold_v1(p_queues, TRUE);
     v_rows INTEGER;
 BEGIN
     INSERT INTO queen.stats AS t (
@@ -224,7 +224,7 @@ BEGIN
     CROSS JOIN LATERAL (
         SELECT COALESCE(greatest(floor(EXTRACT(EPOCH FROM now() - f.oldest)), 0), 0)::DOUBLE PRECISION AS seconds
     ) AS g
-    WHERE f.queue = ANY (v_held)
+    WHERE f.queue = ANY (v_locked)
     ORDER BY q.id
     ON CONFLICT (stat_type, stat_key, consumer_group) DO UPDATE SET
         namespace = EXCLUDED.namespace,
@@ -414,14 +414,14 @@ SET enable_seqscan = off
 SET jit = off
 AS $$
 DECLARE
-    v_held UUID[] := queen.log_stats_hold_v1(p_queues, FALSE);
+    v_locked UUID[] := queen.log_stats_hold_v1(p_queues, FALSE);
     v_rows INTEGER;
 BEGIN
     -- The rows exist, so nothing is inserted. ON CONFLICT serves as a lookup by primary key.
     INSERT INTO queen.stats (stat_type, stat_key, segment_count, retained_bytes, retained_bytes_at)
     SELECT 'queue', f.queue::TEXT, f.segments, f.bytes, now()
     FROM unnest(p_queues, p_segments, p_bytes) AS f (queue, segments, bytes)
-    WHERE f.queue = ANY (v_held)
+    WHERE f.queue = ANY (v_locked)
     ON CONFLICT (stat_type, stat_key, consumer_group) DO UPDATE SET
         segment_count = EXCLUDED.segment_count,
         retained_bytes = EXCLUDED.retained_bytes,

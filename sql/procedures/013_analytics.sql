@@ -225,7 +225,7 @@ END
 $$;
 
 -- Builds one row of get_workload_v1. p_points maps bucket numbers, from 1 to p_buckets, to values.
--- The series hold null for buckets without a value.
+-- The series have null for buckets without a value.
 CREATE OR REPLACE FUNCTION queen.workload_document_v1(p_window JSONB, p_points JSONB, p_buckets INTEGER, p_now JSONB)
 RETURNS JSONB
 LANGUAGE sql IMMUTABLE
@@ -244,7 +244,7 @@ $$;
 -- the default, task or queue), namespace, task, queue and _tenant. The "tenant" member covers all
 -- queues regardless of the name filters.
 --
--- In each row, "window" holds totals over the time range, "series" has one value per bucket, and
+-- In each row, "window" has totals over the time range, "series" has one value per bucket, and
 -- "now" has the last refreshed statistics and the current groups.
 CREATE OR REPLACE FUNCTION queen.get_workload_v1(p_filters JSONB DEFAULT '{}')
 RETURNS JSONB

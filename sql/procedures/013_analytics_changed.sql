@@ -6,7 +6,7 @@
 -- Returns a time before which all writes are visible: five seconds before the start of the oldest
 -- open transaction in this database, or before now. If other roles' sessions hide their start
 -- times, the result is at least p_floor_ms before now and r_degraded is true. Call it in a
--- statement of its own before reading any table, because the guarantee holds only for later
+-- statement of its own before reading any table, because the guarantee applies only to later
 -- snapshots.
 CREATE OR REPLACE FUNCTION queen.log_safe_time_v1(p_floor_ms BIGINT)
 RETURNS TABLE (r_at TIMESTAMPTZ, r_degraded BOOLEAN)
@@ -130,7 +130,7 @@ END
 $$;
 
 -- Lists, page by page, the partitions of some queues that were written since a given time, or all
--- of them. p_entries holds objects with queue and limit, and optionally since and after.
+-- of them. p_entries has objects with queue and limit, and optionally since and after.
 -- p_safe_time and p_degraded come from an earlier call of log_safe_time_v1. An entry that fails has
 -- an error instead of partitions.
 CREATE OR REPLACE FUNCTION queen.log_partitions_changed_v1(

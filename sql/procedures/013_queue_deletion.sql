@@ -137,7 +137,7 @@ END
 $$;
 
 -- Does the maintainer's next step and returns the number of rows that it deleted. The queue is chosen at
--- random, so that neither a large one nor a locked one holds up the others.
+-- random, so that neither a large one nor a locked one delays the others.
 CREATE OR REPLACE FUNCTION queen.deleted_queues_remove_v1(p_rows INT)
 RETURNS INT
 LANGUAGE plpgsql

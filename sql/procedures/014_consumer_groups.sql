@@ -29,7 +29,7 @@ BEGIN
         FOR UPDATE OF c SKIP LOCKED));
     v_ids := ARRAY(
         SELECT m.id FROM queen.consumer_groups_metadata AS m
-        WHERE m.tenant_id = p_tenant AND m.consumer_group = p_group AND m.partition_name <> '*' -- those rows hold only a conflation policy
+        WHERE m.tenant_id = p_tenant AND m.consumer_group = p_group AND m.partition_name <> '*' -- those rows have only a conflation policy
         ORDER BY m.id
         FOR NO KEY UPDATE);
     UPDATE queen.consumer_groups_metadata AS m SET subscription_timestamp = p_timestamp, moved_at = clock_timestamp()

@@ -1,4 +1,4 @@
--- When each consumer group last polled. Brokers collect their pops in memory and write every few seconds.
+-- When each consumer group last sent a pop, which the API calls a poll. Brokers collect their pops in memory and write every few seconds.
 --
 -- Locks: rows of consumer_polls only. A write takes them in key order, and the purge skips locked rows.
 -- Re-applying is safe: existing objects are left alone, and the functions keep their signatures.

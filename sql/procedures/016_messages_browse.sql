@@ -8,7 +8,7 @@
 -- Locks: only those of a SELECT.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
--- Returns the range of offsets in a partition that can hold messages with p_status, or no row if
+-- Returns the range of offsets in a partition that can contain messages with p_status, or no row if
 -- there is none. A NULL status matches every message. From the first open SQS message on, any status can occur.
 -- The last three parameters are the result of log_queue_starts_v1.
 --
@@ -166,7 +166,7 @@ DECLARE
     v_lows   BIGINT[] := p_lows;
     v_floors BIGINT[] := p_floors;
     v_take   BIGINT := greatest(1, least(64, p_want / greatest(cardinality(p_pids), 1)));
-    -- v_ords to v_ats hold the rows of one round, b_* those of them that match, and a_* all
+    -- v_ords to v_ats are the rows of one round, b_* those of them that match, and a_* all
     -- matches.
     v_ords   INT[];
     v_bases  BIGINT[];

@@ -54,7 +54,7 @@ $$;
 -- A ready one also has its share of the response in r_bytes, and is followed by these rows:
 --
 --   segment    a segment to read, in the order of offsets
---   missing    no segment holds the entry's offset
+--   missing    no segment contains the entry's offset
 --   no key     the session lacks the key r_key_id for the entry's offset
 --   too large  the first segment of the response needs r_bytes of memory, more than p_memory. No
 --              further segment is returned, and the caller repeats the call with that much.

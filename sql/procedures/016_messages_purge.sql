@@ -1,7 +1,7 @@
 -- Purge: deleting the messages of a queue or a partition and, on request, its dead letters and
 -- traces. Each step deletes a bounded amount from a page of partitions and commits on its own.
 --
--- The sidecar is left to retention. It holds only hashes, and it keeps the dedup window intact, so
+-- The sidecar is left to retention. It has only hashes, and it keeps the dedup window intact, so
 -- that a producer's retry does not bring a purged message back.
 --
 -- Locks, in this order, each set ascending in one statement (invariant lock-order):
@@ -43,11 +43,11 @@ BEGIN
     -- The lateral join finds the cursors by key. With one ORDER BY for both columns, the planner
     -- would read the whole index in order. A locked row keeps its ctid.
     FOR v_group IN
-        SELECT c.consumer_group AS name, array_agg(u.pid) AS pids, array_agg(u.last) AS lasts, array_agg(c.held) AS held,
+        SELECT c.consumer_group AS name, array_agg(u.pid) AS pids, array_agg(u.last) AS lasts, array_agg(c.row_id) AS row_id,
                bool_or(c.blocked) AS blocked
         FROM (SELECT * FROM unnest(p_pids, p_lasts) AS x (pid, last) ORDER BY x.pid) AS u
         CROSS JOIN LATERAL (
-            SELECT x.ctid AS held, x.consumer_group, num_nonnulls(x.worker_id, x.retry_at, x.halted_offset, x.given_up_offset) > 0 AS blocked
+            SELECT x.ctid AS row_id, x.consumer_group, num_nonnulls(x.worker_id, x.retry_at, x.halted_offset, x.given_up_offset) > 0 AS blocked
             FROM queen.log_consumers AS x
             WHERE x.partition_id = u.pid AND (x.committed < u.last OR x.failed_at < p_cutoff)
             ORDER BY x.consumer_group COLLATE "C"
@@ -58,8 +58,8 @@ BEGIN
         UPDATE queen.log_consumers AS c
         SET committed = u.last, batch_end = NULL, worker_id = NULL, lease_expires_at = NULL, lease_acquired_at = NULL,
             attempt_offset = NULL, attempt_count = 0, superseded = queen.log_supersede_v1(c.superseded, c.worker_id)
-        FROM unnest(v_group.held, v_group.lasts) AS u (held, last)
-        WHERE c.ctid = u.held AND c.committed < u.last;
+        FROM unnest(v_group.row_id, v_group.lasts) AS u (row_id, last)
+        WHERE c.ctid = u.row_id AND c.committed < u.last;
         PERFORM queen.log_release_holds_v1(v_group.pids, v_group.name);
         CONTINUE WHEN NOT v_group.blocked;
         v_groups := v_groups || v_group.name;

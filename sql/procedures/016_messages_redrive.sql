@@ -1,5 +1,5 @@
 -- Redrive: replaying the dead letters of a queue that match a filter. The broker chooses messages
--- with log_redrive_plan_v1, reads them with log_redrive_read_v1, and commits them in batches with
+-- with log_redrive_plan_v1, reads them with log_redrive_read_v1, and commits them in steps with
 -- log_redrive_move_v1. A message is identified by its partition and offset, and has one dead letter
 -- for each group that gave it up. A dead letter of the group __send__ has the offset -1 and is a
 -- message of its own.

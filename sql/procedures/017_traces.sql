@@ -64,7 +64,7 @@ $$;
 
 -- Builds a page from the ids of up to p_limit + 1 traces. The page ends early when it exceeds
 -- page_bytes_v1. Trace data is stored compressed, so rows are decompressed and measured one at a
--- time. p_places holds extra members for each trace.
+-- time. p_places has extra members for each trace.
 CREATE OR REPLACE FUNCTION queen.trace_page_v1(p_ids UUID[], p_marks TEXT[], p_limit BIGINT, p_places JSONB[] DEFAULT NULL)
 RETURNS JSONB
 LANGUAGE plpgsql STABLE

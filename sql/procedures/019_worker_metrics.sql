@@ -62,7 +62,7 @@ CREATE TABLE IF NOT EXISTS queen.worker_metrics_summary (
     updated_at    TIMESTAMPTZ NOT NULL DEFAULT now()
 ) WITH (fillfactor = 50);
 
--- One row per replica and flush with the state of the process. metrics holds cpu.user_us and
+-- One row per replica and flush with the state of the process. metrics has cpu.user_us and
 -- cpu.system_us (per cent of one processor, times 100), memory.rss_bytes, database.pool_size,
 -- pool_idle and pool_active, and uptime_seconds. Brokers add forwarding.forwarded_per_second,
 -- local_per_second and received_per_second.
@@ -305,7 +305,7 @@ $$;
 -- Atomically writes one replica's counts since its last flush. If the response is lost, the caller
 -- retries with the same p_flush, which changes nothing if the first call committed.
 --
--- p_worker holds the worker_metrics columns from push_requests to db_errors, and lag_us (summed
+-- p_worker has the worker_metrics columns from push_requests to db_errors, and lag_us (summed
 -- over the messages), max_lag_us, avg_event_loop_lag_ms and max_event_loop_lag_ms (null without a
 -- sample), db_connections, free_slots and parked.
 CREATE OR REPLACE FUNCTION queen.metrics_flush_v1(

@@ -185,10 +185,10 @@ AS $$
     GROUP BY l.r_shown
 $$;
 
--- Returns the aspects of PostgreSQL's state that affect Queen: what holds back vacuum, sessions,
--- dead rows in the busiest tables, and sizes. Snapshots held by replication slots and standbys have no
+-- Returns the aspects of PostgreSQL's state that affect Queen: what delays vacuum, sessions,
+-- dead rows in the busiest tables, and sizes. The snapshots of replication slots and standbys have no
 -- start time, so their age is given in transactions before nextTransaction. Autovacuum workers are
--- ignored, because they do not hold back vacuum. A value that the server withholds is left out.
+-- ignored, because they do not delay vacuum. A value that the server withholds is left out.
 CREATE OR REPLACE FUNCTION queen.database_health_v1()
 RETURNS JSONB
 LANGUAGE sql STABLE

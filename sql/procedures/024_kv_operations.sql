@@ -408,7 +408,7 @@ $$;
 
 -- Runs, in one statement, the writes at the positions p_at, which must satisfy kv_creates_v1 and be
 -- in key order. The result is aligned with p_at. NULL marks a write that was not applied; its row
--- is locked. p_writes holds the names of all writes in the call by position, and maps a conflicting
+-- is locked. p_writes has the names of all writes in the call by position, and maps a conflicting
 -- row back to its operation.
 CREATE OR REPLACE FUNCTION queen.kv_upserts_v1(p_tenant UUID, p_ops JSONB, p_whats TEXT[], p_writes TEXT[], p_at INT[], p_now TIMESTAMPTZ)
 RETURNS JSONB[]

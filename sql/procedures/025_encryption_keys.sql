@@ -1,4 +1,4 @@
--- Which encryption keys the stored data needs. The answer is read from the data itself, so a key
+-- Which encryption keys the stored data needs. The result is read from the data itself, so a key
 -- stops being needed as soon as its last row is deleted, by whatever means.
 --
 -- Locks: only those of a SELECT.

@@ -218,7 +218,7 @@ BEGIN
 END
 $$;
 
--- Reports whether a sweeper holds a timer, which needs both a token and an unexpired claimed_until.
+-- Reports whether a sweeper has claimed a timer, which needs both a token and an unexpired claimed_until.
 -- A claimed_until without a token is a backoff.
 CREATE OR REPLACE FUNCTION queen.log_timer_claimed_v1(p_token UUID, p_until TIMESTAMPTZ, p_now TIMESTAMPTZ)
 RETURNS BOOLEAN

@@ -95,7 +95,7 @@ BEGIN
     SELECT v_now, s.tenant_id, s.queue, s.schedule_key, COALESCE(s.cron, ''), COALESCE(s.timezone, ''), COALESCE(s.every_ms, 0),
            s.next_at, octet_length(s.payload), CASE WHEN queen.has_key_v1(s.key_id) THEN '' ELSE s.key_id END
     FROM (
-        -- At equal times the locked row sorts first, so only an earlier row of another transaction holds it back.
+        -- At equal times the locked row sorts first, so only an earlier row of another transaction delays it.
         SELECT a.place, bool_and(a.ours) OVER (PARTITION BY a.tenant_id, a.queue, a."partition" ORDER BY a.visible_at, a.ours DESC) AS next
         FROM (
             SELECT x.ctid AS place, TRUE AS ours, x.tenant_id, x.queue, x."partition", x.visible_at

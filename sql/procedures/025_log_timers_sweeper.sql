@@ -207,7 +207,7 @@ $$;
 --
 -- If stuck partitions or concurrent claims leave nothing, the shards are read further, up to twice.
 --
--- Payloads and headers total at most 32 MiB, or one row, because the caller holds them all in memory.
+-- Payloads and headers total at most 32 MiB, or one row, because the caller keeps them all in memory.
 -- The sizes of payloads are read without detoasting.
 --
 -- The commit is asynchronous. If a crash loses a claim, firing with its tokens is reported as

@@ -33,10 +33,10 @@ $$;
 
 -- Fires claimed timers: pushes the segments that a sweeper has packed from them and deletes their
 -- rows. p_keys, p_seg_of (1-based segment position) and p_tokens list the timers, in message order
--- within each segment. A segment is stale if the caller no longer holds one of its timers, or if it would
+-- within each segment. A segment is stale if the caller no longer has the claim on one of its timers, or if it would
 -- overtake an earlier timer. It then writes and provisions nothing, and its timers can be claimed again at once.
 --
--- A segment is also stale if its partition stays locked for 250 ms, so that it does not hold up the others.
+-- A segment is also stale if its partition stays locked for 250 ms, so that it does not delay the others.
 -- Its timers then back off for a second.
 --
 -- log_push_multi_v2 locks the partitions and assigns the offsets. Its dedup probe is skipped,
@@ -88,7 +88,7 @@ BEGIN
         RETURN '[]';
     END IF;
 
-    -- Lock the timers that the caller still holds: the token matches and the lease has not expired.
+    -- Lock the timers whose claim is still valid: the token matches and the lease has not expired.
     FOR v_pass IN 1..2 LOOP
         SELECT array_agg(h.ctid), array_agg(h.seg), count(DISTINCT h.ctid) INTO v_rows, v_segs, v_done
         FROM (
@@ -114,14 +114,14 @@ BEGIN
     INTO v_live, v_distinct, v_done
     FROM (
         -- The last timer of each segment.
-        SELECT DISTINCT ON (h.seg) h.seg, count(*) OVER (PARTITION BY h.seg) AS held, t.*
+        SELECT DISTINCT ON (h.seg) h.seg, count(*) OVER (PARTITION BY h.seg) AS owned, t.*
         FROM unnest(v_rows, v_segs) AS h (place, seg)
         CROSS JOIN LATERAL (
             SELECT queen.log_timer_partition_v1(x.tenant_id, x.queue, x."partition") AS part, x.deliver_at, x.message_id
             FROM queen.log_timers AS x WHERE x.ctid = h.place OFFSET 0) AS t
         ORDER BY h.seg, t.deliver_at DESC, t.message_id DESC
     ) AS s
-    WHERE s.held = p_msg_counts[s.seg];
+    WHERE s.owned = p_msg_counts[s.seg];
     IF v_distinct < v_done THEN
         RAISE EXCEPTION 'QFIRE two segments of one partition' USING ERRCODE = 'invalid_parameter_value';
     END IF;

@@ -153,7 +153,7 @@ AS $$
                 SELECT x.ctid AS place FROM queen.sqs_messages AS x
                 CROSS JOIN LATERAL (
                     SELECT FROM queen.log_consumers AS c WHERE c.partition_id = x.partition_id AND c.consumer_group = '__sqs__'
-                    FOR UPDATE SKIP LOCKED) AS held
+                    FOR UPDATE SKIP LOCKED) AS locked
                 WHERE x.queue_id = s.queue_id AND x.blocked IN (FALSE, TRUE) AND x.visible_at > now() AND x.changed_at > clock_timestamp()
                 FOR UPDATE OF x SKIP LOCKED) AS a
             LIMIT p_limit))

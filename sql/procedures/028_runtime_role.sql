@@ -70,7 +70,7 @@ AS $$
 $$;
 
 -- Returns the GRANT statements for the privileges that a role lacks. A privilege counts whether it
--- is held directly, through membership, as owner or through PUBLIC.
+-- is granted directly, through membership, as owner or through PUBLIC.
 CREATE OR REPLACE FUNCTION queen.runtime_missing_v1(p_role TEXT)
 RETURNS TEXT[]
 LANGUAGE sql STABLE
@@ -129,7 +129,7 @@ BEGIN
     FOREACH v_step IN ARRAY v_steps LOOP
         EXECUTE v_step;
     END LOOP;
-    -- GRANT only warns when the caller holds some privilege on the object but may not grant it.
+    -- GRANT only warns when the caller has some privilege on the object but may not grant it.
     v_left := queen.runtime_missing_v1(p_role);
     IF cardinality(v_left) > 0 THEN
         RAISE EXCEPTION 'role "%" still lacks: %', p_role, array_to_string(v_left, '; ') USING ERRCODE = 'insufficient_privilege';

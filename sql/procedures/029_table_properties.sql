@@ -27,7 +27,7 @@ BEGIN
 END
 $$;
 
--- Revokes all privileges on Queen's tables and sequences from PUBLIC. A runtime role may hold some
+-- Revokes all privileges on Queen's tables and sequences from PUBLIC. A runtime role may have some
 -- of its privileges only through PUBLIC, so the same transaction first grants those directly.
 -- Runtime roles are recognised by their privilege to write the log or, if PUBLIC has that privilege
 -- too, by the open sessions of the services.
@@ -62,7 +62,7 @@ BEGIN
             JOIN pg_catalog.pg_depend AS d ON d.refobjid = t.r_table::regclass AND d.deptype = 'i'
             WHERE d.classid = 'pg_catalog.pg_class'::regclass AND d.refclassid = d.classid
         )
-        SELECT c.oid::regclass AS name, c.relowner AS owner, o.needed, array_agg(x.privilege_type) AS held,
+        SELECT c.oid::regclass AS name, c.relowner AS owner, o.needed, array_agg(x.privilege_type) AS granted,
                CASE c.relkind WHEN 'S' THEN 'SEQUENCE' ELSE 'TABLE' END AS kind
         FROM ours AS o JOIN pg_catalog.pg_class AS c ON c.oid = o.oid CROSS JOIN aclexplode(c.relacl) AS x
         WHERE x.grantee = 0
@@ -72,7 +72,7 @@ BEGIN
         FOR v_grant IN
             SELECT r.rolname, string_agg(n.privilege, ', ') AS privileges
             FROM pg_catalog.pg_roles AS r CROSS JOIN unnest(v_object.needed) AS n (privilege)
-            WHERE r.oid = ANY (v_roles) AND r.oid <> v_object.owner AND n.privilege = ANY (v_object.held)
+            WHERE r.oid = ANY (v_roles) AND r.oid <> v_object.owner AND n.privilege = ANY (v_object.granted)
             GROUP BY r.rolname
         LOOP
             EXECUTE format('GRANT %s ON %s %s TO %I', v_grant.privileges, v_object.kind, v_object.name, v_grant.rolname);

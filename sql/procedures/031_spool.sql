@@ -54,7 +54,7 @@ AS $$
     RETURNING f.drained_bytes
 $$;
 
--- Stores the segments that hold the bytes p_from to p_to of a file, and records the new position.
+-- Stores the segments that contain the bytes p_from to p_to of a file, and records the new position.
 -- It does all of that or nothing, and returns the results of log_push_multi_v1. If one of them names
 -- duplicates, nothing was stored. It returns NULL if the position was not p_from. p_last says that
 -- the file ends at p_to. The other parameters are those of log_push_multi_v1.

@@ -70,7 +70,7 @@ BEGIN
 END
 $$;
 
--- Lists the spools that hold messages of some tenants, or that have neither stopped nor confirmed the opposite after p_since.
+-- Lists the spools that contain messages of some tenants, or that have neither stopped nor confirmed the opposite after p_since.
 --
 -- Brokers before generation 7 do not report. They are listed with the nil UUID, with or without a spool, if they have written
 -- metrics in the last three minutes. Only their samples lack the member 'forwarding'.
@@ -78,12 +78,12 @@ CREATE OR REPLACE FUNCTION queen.spools_holding_v1(p_tenants UUID[], p_since TIM
 RETURNS TABLE (r_id UUID, r_broker TEXT, r_messages BIGINT, r_reported_at TIMESTAMPTZ)
 LANGUAGE sql STABLE
 AS $$
-    SELECT r.id, r.broker, held.n, r.reported_at
+    SELECT r.id, r.broker, spooled.n, r.reported_at
     FROM queen.spool_reports AS r,
     LATERAL (SELECT COALESCE(sum(m.value::BIGINT), 0)::BIGINT FROM jsonb_each_text(r.messages) AS m
-             WHERE m.key::UUID = ANY (p_tenants) OR m.key = '00000000-0000-0000-0000-000000000000') AS held (n)
+             WHERE m.key::UUID = ANY (p_tenants) OR m.key = '00000000-0000-0000-0000-000000000000') AS spooled (n)
     WHERE r.installation IS NOT DISTINCT FROM (queen.spool_cell_v1()).r_installation
-      AND (held.n > 0 OR NOT (r.stopped OR r.up_to_date AND r.reported_at > p_since))
+      AND (spooled.n > 0 OR NOT (r.stopped OR r.up_to_date AND r.reported_at > p_since))
     UNION ALL
     SELECT '00000000-0000-0000-0000-000000000000', newest.hostname, 0, newest.captured_at
     FROM (SELECT DISTINCT ON (m.hostname, m.port) m.hostname, m.captured_at, m.metrics FROM queen.system_metrics AS m

@@ -38,7 +38,7 @@ END
 $$;
 
 -- Moves a sequence past the values of a column. The gap covers rows that were deleted, because clients may
--- still hold the versions of deleted keys. Unlike setval, RESTART discards what other sessions have cached.
+-- still have the versions of deleted keys. Unlike setval, RESTART discards what other sessions have cached.
 CREATE OR REPLACE FUNCTION queen.copy_advance_v1(p_sequence REGCLASS, p_table REGCLASS, p_column TEXT)
 RETURNS VOID
 LANGUAGE plpgsql
@@ -207,7 +207,7 @@ BEGIN
 END
 $$;
 
--- Lists each fault with the statement that repairs it. r_repair is NULL if the caller cannot repair it, and
+-- Lists each problem with the statement that repairs it. r_repair is NULL if the caller cannot repair it, and
 -- r_fault then says what to do.
 CREATE OR REPLACE FUNCTION queen.copy_faults_v1()
 RETURNS TABLE (r_fault TEXT, r_repair TEXT)

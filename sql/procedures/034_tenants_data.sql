@@ -18,7 +18,7 @@ CREATE INDEX IF NOT EXISTS idx_stats_tenant ON queen.stats (tenant_id) WHERE sta
 --   writes      the tenant's entries are taken out of rows that it shares with others
 --   dependent   the rows go with their queue, partition, subscription, segment or trace
 --   grants      only the owner may change it, so application_erase_grants_v1 does
---   kept        it holds no data of a tenant, or only the record of a suspension, an erasure or the size of a spool
+--   kept        it has no data of a tenant, or only the record of a suspension, an erasure or the size of a spool
 --
 -- r_listed says that an index starts with tenant_id. r_size is the stored bytes of a row. r_key is the rest of the
 -- primary key of a table that can be large, from which a step continues instead of passing over the deleted entries.

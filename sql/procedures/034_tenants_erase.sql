@@ -156,7 +156,7 @@ BEGIN
 END
 $$;
 
--- Does the maintainer's next step. The tenant is chosen at random, so that a large one does not hold up the others.
+-- Does the maintainer's next step. The tenant is chosen at random, so that a large one does not delay the others.
 CREATE OR REPLACE FUNCTION queen.tenants_erase_next_v1(p_rows INT)
 RETURNS INT
 LANGUAGE sql

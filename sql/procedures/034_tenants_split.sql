@@ -7,7 +7,7 @@
 -- standby  the server ids of the standby, which tell the copy from a new primary of the old cell
 -- copy     the installation id of the new cell
 -- phase    in the old cell  suspending  the tenants' new writes are rejected
---                           suspended   none of their writes can commit, and no spool holds one
+--                           suspended   none of their writes can commit, and no spool contains one
 --                           promoting   the standby has replayed that, and may be promoted at any time
 --                           committed   the copy may become active, so the split cannot be abandoned
 --                           finished, abandoned

@@ -4,7 +4,7 @@
 -- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Waits up to p_wait_ms for the writers of all tenants in the state 'suspending'. It leaves out a tenant with an open
--- transaction of an application, which would hold up the others.
+-- transaction of an application, which would delay the others.
 CREATE OR REPLACE FUNCTION queen.tenants_complete_suspensions_v1(p_wait_ms INT)
 RETURNS VOID
 LANGUAGE sql

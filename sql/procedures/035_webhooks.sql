@@ -7,7 +7,7 @@
 --   4. The webhook's row.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
--- Formats webhooks for a response, by queue and group. The query of a URL can hold a credential, so it is
+-- Formats webhooks for a response, by queue and group. The query of a URL can contain a credential, so it is
 -- shown only with p_with_query. Halted partitions are counted in one pass over their partial index, because
 -- many webhooks can have the same group name.
 CREATE OR REPLACE FUNCTION queen.webhook_views_v1(p_ids UUID[], p_with_query BOOLEAN)

@@ -94,7 +94,7 @@ DECLARE
     v_result  JSONB := jsonb_build_object('version', COALESCE(v_version, 0));
     v_leased  BOOLEAN;
     v_share   INTEGER;
-    v_held    INTEGER;
+    v_running INTEGER;
 BEGIN
     IF v_version IS NULL AND p_new THEN
         RETURN v_result;
@@ -110,9 +110,9 @@ BEGIN
     END IF;
     IF v_leased THEN
         SELECT ceil(count(*)::NUMERIC / (SELECT count(*) FROM queen.webhook_leases)) * p_takes::INT, count(*) FILTER (WHERE w.lease_id = p_lease)
-        INTO v_share, v_held FROM queen.webhooks_to_run_v1() AS w;
-        IF v_held < v_share THEN
-            PERFORM queen.webhooks_take_v1(p_lease, least(v_share - v_held, 200)); -- the limit bounds the response and the first pops
+        INTO v_share, v_running FROM queen.webhooks_to_run_v1() AS w;
+        IF v_running < v_share THEN
+            PERFORM queen.webhooks_take_v1(p_lease, least(v_share - v_running, 200)); -- the limit bounds the response and the first pops
         END IF;
         SELECT v_result || jsonb_build_object('leased', TRUE, 'share', v_share, 'held', jsonb_agg(w.id),
                    'changed', jsonb_agg(queen.webhook_definition_v1(w) || jsonb_build_object('status', w.status,

@@ -1,5 +1,5 @@
 -- Functions that were released and that this build does not call. Older services and existing programs
--- still do. This file holds the reads, and the other files of the area hold the functions that write.
+-- still do. This file has the reads, and the other files of the area have the functions that write.
 -- The area is applied last, so everything that it calls exists.
 --
 -- Locks: those of a SELECT, and the shared advisory lock of a fence.
@@ -72,7 +72,7 @@ AS $$
 $$;
 
 -- Reports whether the hash of p_first has been purged from the sidecar. If so, it also returns the
--- segments that hold p_first to p_last, from which the caller can decode the ids.
+-- segments that contain p_first to p_last, from which the caller can decode the ids.
 CREATE OR REPLACE FUNCTION queen.log_purged_span_v1(
     p_pid UUID, p_first BIGINT, p_last BIGINT,
     OUT r_purged BOOLEAN, OUT r_bases BIGINT[], OUT r_ends BIGINT[], OUT r_blobs BYTEA[])

@@ -95,7 +95,7 @@ $$;
 -- batch, which must lie in the one segment that p_bases and p_times identify. No cursor may occur twice.
 --
 -- A row is left unchanged if its cursor is locked, if its lease is not the one described, or if the
--- claim yields any other batch. handed holds the positions of the other rows, and lasts the last
+-- claim yields any other batch. handed has the positions of the other rows, and lasts the last
 -- offsets of their partitions.
 CREATE OR REPLACE FUNCTION queen.log_handover_v1(
     p_pids    UUID[],
