@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"time"
@@ -189,4 +190,70 @@ func (s *Store) LeaseCompleted(ctx context.Context, at CursorKey, worker string,
 	err = s.scanOne(ctx, "check an ack", `SELECT queen.log_lease_completed_v1($1, $2, $3, $4, $5)`,
 		[]any{at.PartitionID, at.Group, worker, end, list}, &completed)
 	return completed, err
+}
+
+// ErrSeveralMessages means that a lease cannot be isolated, because it has more than one message.
+var ErrSeveralMessages = errors.New("the lease has several messages in this partition")
+
+// CursorLease names a lease on one of its cursors.
+type CursorLease struct {
+	CursorKey
+	Worker string
+}
+
+// LeaseStates returns "held", "paused" or "ended" for each lease (log_lease_states_v1).
+func (s *Store) LeaseStates(ctx context.Context, tenant uuid.UUID, leases []CursorLease) (states []string, err error) {
+	workers, cursors := make([]string, len(leases)), make([]CursorKey, len(leases))
+	for i, l := range leases {
+		workers[i], cursors[i] = l.Worker, l.CursorKey
+	}
+	pids, groups := cursorColumns(cursors)
+	err = s.of(tenant).scanOne(ctx, "check leases", `SELECT queen.log_lease_states_v1($1, $2, $3, $4)`, []any{tenant, workers, pids, groups}, &states)
+	return states, err
+}
+
+// IsolateLease makes an expiry of a held lease count against its message, and returns the state of the
+// lease (log_isolate_lease_v1). It returns ErrLocked instead of waiting for the cursor.
+func (s *Store) IsolateLease(ctx context.Context, tenant uuid.UUID, l CursorLease) (state string, err error) {
+	err = s.of(tenant).scanOne(ctx, "isolate lease", `SELECT queen.log_isolate_lease_v1($1, $2, $3, $4)`,
+		[]any{tenant, l.Worker, l.PartitionID, l.Group}, &state)
+	switch state {
+	case "locked":
+		return "", ErrLocked
+	case "batch":
+		return "", ErrSeveralMessages
+	}
+	return state, err
+}
+
+// ReturnedLease names a cursor whose lease ReturnLeases has ended.
+type ReturnedLease struct {
+	Tenant           uuid.UUID
+	Queue, Partition string
+	PartitionID      uuid.UUID
+	Group            string
+}
+
+// ReturnLeases ends leases whose messages reached no consumer, so that their next delivery has the same
+// attempt number (log_return_leases_v1). leases maps lease ids to their cursors. A lease without cursors
+// costs a search like FindLeases. The call is safe to repeat.
+func (s *Store) ReturnLeases(ctx context.Context, leases map[string][]CursorKey) (returned []ReturnedLease, err error) {
+	var workers, groups, lost []string
+	var partitions []uuid.UUID
+	for worker, cursors := range leases {
+		if len(cursors) == 0 {
+			lost = append(lost, worker)
+		}
+		for _, c := range cursors {
+			workers, partitions, groups = append(workers, worker), append(partitions, c.PartitionID), append(groups, c.Group)
+		}
+	}
+	err = s.db.Do(ctx, "return leases", func(ctx context.Context, conn *pgx.Conn) error {
+		rows, err := conn.Query(ctx, `SELECT * FROM queen.log_return_leases_v1($1, $2, $3, $4)`, workers, partitions, groups, lost)
+		if err == nil {
+			returned, err = pgx.CollectRows(rows, pgx.RowToStructByPos[ReturnedLease])
+		}
+		return err
+	})
+	return returned, err
 }

@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"time"
 
 	"github.com/google/uuid"
 )
@@ -69,4 +70,53 @@ type GroupSummary struct {
 func (s *Store) GroupSummaries(ctx context.Context, tenant uuid.UUID, queue string) (groups []GroupSummary, err error) {
 	err = s.of(tenant).scanOne(ctx, "sum groups", `SELECT queen.log_group_summaries_v1($1, NULLIF($2, ''))`, []any{tenant, queue}, &groups)
 	return groups, err
+}
+
+// SQSSummary describes a queue as SQS clients see it.
+type SQSSummary struct {
+	FIFO     bool  `json:"fifo"`
+	Visible  int64 `json:"visible"`
+	InFlight int64 `json:"inFlight"`
+	Delayed  int64 `json:"delayed"`
+	// DeadLetterQueue and MaxReceives are nil without a redrive policy.
+	DeadLetterQueue *string `json:"deadLetterQueue"`
+	MaxReceives     *int    `json:"maxReceives"`
+	// IsDeadLetterQueue is true if the redrive policy of another queue names this one.
+	IsDeadLetterQueue bool `json:"isDeadLetterQueue"`
+}
+
+// TenantHasSQS reports whether a tenant has an SQS queue (tenant_has_sqs_v1).
+func (s *Store) TenantHasSQS(ctx context.Context, tenant uuid.UUID) (has bool, err error) {
+	err = s.of(tenant).scanOne(ctx, "find an SQS queue of a tenant", `SELECT queen.tenant_has_sqs_v1($1)`, []any{tenant}, &has)
+	return has, err
+}
+
+// PollTarget is a consumer group with what its pops ask for: either a queue, or labels.
+type PollTarget struct {
+	Tenant                        uuid.UUID
+	Group, Queue, Namespace, Task string
+}
+
+// Poll says how long ago a group last polled.
+type Poll struct {
+	PollTarget
+	Age time.Duration
+}
+
+// RecordPolls stores the times of polls (consumer_polls_record_v1).
+func (s *Store) RecordPolls(ctx context.Context, polls []Poll) error {
+	tenants := values(polls, func(p Poll) uuid.UUID { return p.Tenant })
+	return s.of(tenants...).scanOne(ctx, "record polls", `SELECT FROM queen.consumer_polls_record_v1($1, $2, $3, $4, $5, $6)`, []any{
+		tenants,
+		values(polls, func(p Poll) string { return p.Group }),
+		values(polls, func(p Poll) string { return p.Queue }),
+		values(polls, func(p Poll) string { return p.Namespace }),
+		values(polls, func(p Poll) string { return p.Task }),
+		values(polls, func(p Poll) time.Duration { return p.Age }),
+	})
+}
+
+// PurgePolls deletes the times of old polls (consumer_polls_purge_v1).
+func (s *Store) PurgePolls(ctx context.Context) error {
+	return s.scanOne(ctx, "purge polls", `SELECT FROM queen.consumer_polls_purge_v1()`, nil)
 }

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 )
 
@@ -114,4 +115,105 @@ const commitAsync = `set_config('synchronous_commit', 'off', TRUE)`
 // write is like row for a SELECT with side effects. It commits asynchronously.
 func (m *MaintenanceSession) write(ctx context.Context, name, call string, args []any, dest ...any) error {
 	return m.row(ctx, name, `SELECT step.* FROM `+commitAsync+`, (`+call+`) AS step`, args, dest...)
+}
+
+// DeletionStep removes some rows of a deleted queue and returns their number (deleted_queues_remove_v1).
+// The limit does not count the partitions that the step has emptied.
+func (m *MaintenanceSession) DeletionStep(ctx context.Context, rows int) (deleted int64, err error) {
+	err = m.write(ctx, "deletion step", `SELECT queen.deleted_queues_remove_v1($1)`, []any{rows}, &deleted)
+	return deleted, err
+}
+
+// ForecastDeletion counts the deleted queues that still have rows, and those rows, apart from staged
+// ones (deleted_queues_forecast_v1).
+func (m *MaintenanceSession) ForecastDeletion(ctx context.Context) (queues, rows int64, err error) {
+	err = m.row(ctx, "deletion forecast", `SELECT r_queues, r_rows FROM queen.deleted_queues_forecast_v1()`, nil, &queues, &rows)
+	return queues, rows, err
+}
+
+// ExpireTraces deletes up to rows traces from before the cutoff and returns their number
+// (traces_expire_v1).
+func (m *MaintenanceSession) ExpireTraces(ctx context.Context, cutoff time.Time, rows int) (deleted int64, err error) {
+	err = m.write(ctx, "expire traces", `SELECT queen.traces_expire_v1($1, $2)`, []any{cutoff, rows}, &deleted)
+	return deleted, err
+}
+
+// ForecastTraces counts the traces from before the cutoff (traces_expire_forecast_v1).
+func (m *MaintenanceSession) ForecastTraces(ctx context.Context, cutoff time.Time) (rows int64, err error) {
+	err = m.row(ctx, "traces forecast", `SELECT queen.traces_expire_forecast_v1($1)`, []any{cutoff}, &rows)
+	return rows, err
+}
+
+// Forecast is the amount that retention would delete from a partition.
+type Forecast struct {
+	Segments, Messages, Bytes int64
+	Rule                      string // the rule's name in retention_history; empty if nothing would be deleted
+}
+
+// Forecast returns how much retention would delete from a partition, without locking it
+// (log_retention_forecast_v1).
+func (m *MaintenanceSession) Forecast(ctx context.Context, pid uuid.UUID, all, completed *time.Time) (Forecast, error) {
+	var f Forecast
+	var rule *string
+	err := m.row(ctx, "forecast", `SELECT r_segments, r_messages, r_bytes, r_rule FROM queen.log_retention_forecast_v1($1, $2, $3)`,
+		[]any{pid, all, completed}, &f.Segments, &f.Messages, &f.Bytes, &rule)
+	if err != nil {
+		return Forecast{}, err
+	}
+	if rule != nil {
+		f.Rule = *rule
+	}
+	return f, nil
+}
+
+// ForecastTxns returns how many sidecar rows a purge would delete from a partition
+// (log_txns_forecast_v1).
+func (m *MaintenanceSession) ForecastTxns(ctx context.Context, pid uuid.UUID, cutoff time.Time) (rows int64, err error) {
+	err = m.row(ctx, "sidecar forecast", `SELECT queen.log_txns_forecast_v1($1, $2)`, []any{pid, cutoff}, &rows)
+	return rows, err
+}
+
+// ForecastCleanup examines the same partitions as CleanupStep and returns how many it would delete
+// (log_cleanup_page_v1).
+func (m *MaintenanceSession) ForecastCleanup(ctx context.Context, cutoff time.Time, after LaneKey, rows int) (Cleanup, error) {
+	var c Cleanup
+	var at *time.Time
+	var id *uuid.UUID
+	err := m.row(ctx, "cleanup forecast", `SELECT cardinality(r_dead), r_examined, r_last_at, r_last_id
+		FROM queen.log_cleanup_page_v1($1, $2, $3, $4)`,
+		[]any{cutoff, after.At, after.ID, rows}, &c.Deleted, &c.Examined, &at, &id)
+	if err != nil {
+		return Cleanup{}, err
+	}
+	c.Last, c.Done = partitionKey(at, id), c.Examined < rows
+	return c, nil
+}
+
+// ForecastMetrics returns how many rows PurgeMetrics would delete without a limit
+// (metrics_purge_forecast_v1).
+func (m *MaintenanceSession) ForecastMetrics(ctx context.Context, cutoff time.Time) (rows int64, err error) {
+	err = m.row(ctx, "metrics forecast", `SELECT queen.metrics_purge_forecast_v1($1)`, []any{cutoff}, &rows)
+	return rows, err
+}
+
+// leaderKey is the system_state key that names the replica that led the latest retention cycle.
+const leaderKey = "maintenance_leader"
+
+// RecordLeader stores that replica leads the current cycle. It changes no row if the same replica
+// led the previous one.
+func (m *MaintenanceSession) RecordLeader(ctx context.Context, replica uuid.UUID) error {
+	return m.do(ctx, "record the leader", func(ctx context.Context) error {
+		// WHERE NOT EXISTS avoids the row lock that ON CONFLICT takes even if it updates nothing.
+		_, err := m.conn.Exec(ctx, `INSERT INTO queen.system_state (key, value) SELECT $1::TEXT, to_jsonb($2::TEXT)
+			WHERE NOT EXISTS (SELECT FROM queen.system_state WHERE key = $1 AND value = to_jsonb($2::TEXT))
+			ON CONFLICT (key) DO UPDATE SET value = excluded.value, updated_at = now() RETURNING `+commitAsync, leaderKey, replica.String())
+		return err
+	})
+}
+
+// LedLatestCycle reports whether replica is the one that RecordLeader stored last.
+func (s *Store) LedLatestCycle(ctx context.Context, replica uuid.UUID) (led bool, err error) {
+	err = s.scanOne(ctx, "read the leader", `SELECT EXISTS (SELECT FROM queen.system_state WHERE key = $1 AND value = to_jsonb($2::TEXT))`,
+		[]any{leaderKey, replica.String()}, &led)
+	return led, err
 }

@@ -94,3 +94,36 @@ func (s *Store) ResumeTenant(ctx context.Context, tenant uuid.UUID, force bool) 
 	err = s.of(tenant).scanOne(ctx, "resume tenant", `SELECT COALESCE(queen.tenant_resume_v1($1, $2), '')`, []any{tenant, force}, &obstacle)
 	return obstacle, err
 }
+
+// CompleteSuspensions does the work of AwaitWriters for all tenants that still need it (tenants_complete_suspensions_v1).
+// A transaction that stays open is no error.
+func (s *Store) CompleteSuspensions(ctx context.Context, wait time.Duration) error {
+	return s.scanOne(ctx, "complete suspensions", `SELECT queen.tenants_complete_suspensions_v1($1)`, []any{wait.Milliseconds()}, nil)
+}
+
+// SuspensionSummary returns the cause of a tenant's suspension, and the unfinished suspensions of all
+// tenants (suspension_summary_v1).
+func (s *Store) SuspensionSummary(ctx context.Context, tenant uuid.UUID) (RawJSON, error) {
+	return s.of(tenant).rawJSON(ctx, "read the suspensions", `SELECT queen.suspension_summary_v1($1)`, tenant)
+}
+
+// EraseTenant begins the erasure of a suspended tenant and returns "begun" (tenant_erase_v1). Otherwise it
+// changes nothing and returns "active", "suspending", "erasing", "erased" or "split".
+func (s *Store) EraseTenant(ctx context.Context, tenant uuid.UUID) (outcome string, err error) {
+	err = s.of(tenant).confirmed().scanOne(ctx, "erase tenant", `SELECT queen.tenant_erase_v1($1)`, []any{tenant}, &outcome)
+	return outcome, err
+}
+
+// ErasureStep does the next step of a tenant's erasure and returns the rows that it worked on, which is 0 after the
+// last step (tenant_erase_step_v1). It fails with ErrLocked instead of waiting long.
+func (s *Store) ErasureStep(ctx context.Context, tenant uuid.UUID, rows int) (worked int64, err error) {
+	limit := lockLimit{`SELECT set_config('lock_timeout', $1::bigint::text, TRUE)`, []any{operatorWaitMax.Milliseconds()}}
+	err = s.of(tenant).scanLimited(ctx, "erasure step", limit, `SELECT queen.tenant_erase_step_v1($1, $2)`, []any{tenant, rows}, &worked)
+	return worked, err
+}
+
+// ErasureStep is Store.ErasureStep for any tenant that is being erased (tenants_erase_next_v1).
+func (m *MaintenanceSession) ErasureStep(ctx context.Context, rows int) (worked int64, err error) {
+	err = m.write(ctx, "erasure step", `SELECT queen.tenants_erase_next_v1($1)`, []any{rows}, &worked)
+	return worked, err
+}
