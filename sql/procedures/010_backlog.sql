@@ -1,8 +1,33 @@
 -- The backlog of a partition, for the listings and statistics of later files. It follows from the cursors, except
--- in an SQS queue, whose open messages must be counted (010_backlog_sqs.sql).
+-- in an SQS queue, whose open messages must be counted (009_sqs_backlog.sql).
 --
 -- Locks: only those of a SELECT.
 -- Re-applying is safe: CREATE OR REPLACE only.
+
+-- Returns the creation time of the segment that contains an offset, or of the next segment if
+-- retention has deleted that one, or NULL if there is none. It costs two index probes, because the
+-- end_offset test is outside the LIMIT 1 subquery. The body is a single SELECT so that the planner
+-- inlines it in a FROM clause.
+CREATE OR REPLACE FUNCTION queen.log_pending_since_v1(p_pid UUID, p_wanted BIGINT)
+RETURNS TABLE (r_at TIMESTAMPTZ)
+LANGUAGE sql STABLE
+AS $$
+    SELECT COALESCE(
+        (SELECT h.created_at
+         FROM (
+             SELECT s.end_offset, s.created_at
+             FROM queen.log_segments AS s
+             WHERE s.partition_id = p_pid AND s.base_offset <= p_wanted
+             ORDER BY s.base_offset DESC
+             LIMIT 1
+         ) AS h
+         WHERE h.end_offset >= p_wanted),
+        (SELECT s.created_at
+         FROM queen.log_segments AS s
+         WHERE s.partition_id = p_pid AND s.base_offset > p_wanted
+         ORDER BY s.base_offset
+         LIMIT 1))
+$$;
 
 -- Returns the backlog of a group in a partition, given its next offset and the lag of its cursor. If p_group is NULL,
 -- it returns that of all groups together. p_next and p_lag are then those of the slowest cursor, and p_groups and

@@ -11,31 +11,6 @@ AS $$
     SELECT greatest(p_committed + 1, p_log_start), greatest(p_last_offset - greatest(p_committed, p_log_start - 1), 0)
 $$;
 
--- Returns the creation time of the segment that contains an offset, or of the next segment if
--- retention has deleted that one, or NULL if there is none. It costs two index probes, because the
--- end_offset test is outside the LIMIT 1 subquery. The body is a single SELECT so that the planner
--- inlines it in a FROM clause.
-CREATE OR REPLACE FUNCTION queen.log_pending_since_v1(p_pid UUID, p_wanted BIGINT)
-RETURNS TABLE (r_at TIMESTAMPTZ)
-LANGUAGE sql STABLE
-AS $$
-    SELECT COALESCE(
-        (SELECT h.created_at
-         FROM (
-             SELECT s.end_offset, s.created_at
-             FROM queen.log_segments AS s
-             WHERE s.partition_id = p_pid AND s.base_offset <= p_wanted
-             ORDER BY s.base_offset DESC
-             LIMIT 1
-         ) AS h
-         WHERE h.end_offset >= p_wanted),
-        (SELECT s.created_at
-         FROM queen.log_segments AS s
-         WHERE s.partition_id = p_pid AND s.base_offset > p_wanted
-         ORDER BY s.base_offset
-         LIMIT 1))
-$$;
-
 -- Returns the whole seconds since p_at, or 0 if p_at is NULL or in the future.
 CREATE OR REPLACE FUNCTION queen.seconds_since_v1(p_at TIMESTAMPTZ)
 RETURNS BIGINT
