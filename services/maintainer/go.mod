@@ -7,6 +7,7 @@ require (
 	github.com/google/uuid v1.6.0
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/queenmq/queen/pkg v0.0.0-00010101000000-000000000000
+	github.com/queenmq/queen/services/internal v0.0.0-00010101000000-000000000000
 	github.com/stretchr/testify v1.12.1
 	go.opentelemetry.io/otel v1.47.0
 	go.opentelemetry.io/otel/metric v1.47.0
@@ -86,5 +87,6 @@ require (
 
 replace (
 	github.com/queenmq/queen/pkg => ../../pkg
+	github.com/queenmq/queen/services/internal => ../internal
 	github.com/queenmq/queen/sql => ../../sql
 )

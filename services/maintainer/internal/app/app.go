@@ -2,7 +2,6 @@ package app
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 
 	"github.com/queenmq/queen/pkg/worker"
@@ -24,10 +23,7 @@ func New(ctx context.Context, cfg *config.Config, log *slog.Logger) (*App, error
 	if err != nil {
 		return nil, err
 	}
-	j, err := newJobs(w, cfg.Jobs, log)
-	if err != nil {
-		return nil, errors.Join(err, w.Close(ctx))
-	}
+	j := newJobs(w, cfg.Jobs, log)
 	w.Tell(j.retention.Rates)
 	return &App{Worker: w, jobs: j}, nil
 }

@@ -2,7 +2,6 @@ package app
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"time"
 
@@ -35,33 +34,23 @@ type jobs struct {
 }
 
 // newJobs builds the jobs without starting them.
-func newJobs(w *worker.Worker, cfg config.Jobs, log *slog.Logger) (*jobs, error) {
+func newJobs(w *worker.Worker, cfg config.Jobs, log *slog.Logger) *jobs {
 	st, j := w.Store(), &jobs{}
-	var err error
-	j.retention, err = retention.New(retention.Config{
+	j.retention = retention.New(retention.Config{
 		Interval: cfg.Retention.Interval, BatchSize: cfg.Retention.BatchSize,
 		Cleanup: cfg.Retention.Cleanup, CleanupAge: cfg.Retention.CleanupAge(), MetricsAge: cfg.Retention.MetricsAge(),
 		TraceAge: cfg.Retention.TraceAge(),
 	}, retention.Deps{Store: st, Log: log.With(slog.String(logging.KeyComponent, "retention")), Meter: w.Meter("retention"), Tracers: w.Tracers()})
-	if err != nil {
-		return nil, fmt.Errorf("build retention: %w", err)
-	}
-	j.stats, err = stats.New(stats.Config{
+	j.stats = stats.New(stats.Config{
 		Interval: cfg.Stats.Interval, RetainedBytesInterval: cfg.Stats.RetainedBytesInterval,
 	}, stats.Deps{Store: st, Log: log, Meter: w.Meter("stats")})
-	if err != nil {
-		return nil, fmt.Errorf("build the stats reconciler: %w", err)
-	}
-	j.watch, err = watch.New(watch.Config{MaxQueues: cfg.Metrics.MaxQueues}, watch.Deps{Store: st, Log: log, Meter: w.Meter("watch")})
-	if err != nil {
-		return nil, err
-	}
+	j.watch = watch.New(watch.Config{MaxQueues: cfg.Metrics.MaxQueues}, watch.Deps{Store: st, Log: log, Meter: w.Meter("watch")})
 	j.pauses = lifecycle.Loop{Name: "pauses", Interval: purgeEvery, Log: log, RunOnce: st.PurgePauses}
 	j.polls = lifecycle.Loop{Name: "polls", Interval: purgeEvery, Log: log, RunOnce: st.PurgePolls}
 	j.suspensions = lifecycle.Loop{Name: "suspensions", Interval: suspensionsEvery, Log: log, RunOnce: func(ctx context.Context) error {
 		return st.CompleteSuspensions(ctx, suspensionsWait)
 	}}
-	return j, nil
+	return j
 }
 
 // components returns the jobs as lifecycle components.

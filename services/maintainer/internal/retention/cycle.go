@@ -31,7 +31,7 @@ func (l *leader) cycle(ctx context.Context) (Report, error) {
 func (l *leader) evict(ctx context.Context) (Report, error) {
 	l.lastEviction = time.Now()
 	report, err := l.work(ctx, "retention eviction turn", (*cycle).evictions)
-	l.metrics.evictionRun(ctx)
+	l.metrics.evictionRuns.Add(ctx, 1)
 	return report, err
 }
 
@@ -152,7 +152,7 @@ func (c *cycle) sweepRetention(ctx context.Context, out *Phase, b budget) error 
 			part.Held = h.count()
 		}
 	}
-	c.metrics.holds(out.Held)
+	c.metrics.held.Store(out.Held)
 	return err
 }
 

@@ -157,11 +157,10 @@ func TestMetricsOfACycle(t *testing.T) {
 	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
 		reader := sdkmetric.NewManualReader()
 		log, _ := logtest.NewRecorder()
-		r, err := newRetention(b.cfg, Deps{Log: log, Meter: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("t")}, b.db.open, b.db.ledLatest)
-		require.NoError(t, err)
+		r := newRetention(b.cfg, Deps{Log: log, Meter: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("t")}, b.db.open, b.db.ledLatest)
 		_, partitions := b.busy()
 		l := r.newLeader()
-		_, err = l.cycle(t.Context())
+		_, err := l.cycle(t.Context())
 		require.NoError(t, err)
 		got := series(t, reader)
 		for name, want := range map[string]float64{
@@ -230,13 +229,11 @@ func TestLeaderGaugeDropsWhenAnotherReplicaLeads(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		reader := sdkmetric.NewManualReader()
 		log, _ := logtest.NewRecorder()
-		r, err := newRetention(b.cfg, Deps{Log: log, Meter: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("t")}, b.db.open, b.db.ledLatest)
-		require.NoError(t, err)
-		other, err := newRetention(b.cfg, Deps{Log: log, Meter: sdkmetric.NewMeterProvider().Meter("t")}, b.db.open, b.db.ledLatest)
-		require.NoError(t, err)
+		r := newRetention(b.cfg, Deps{Log: log, Meter: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("t")}, b.db.open, b.db.ledLatest)
+		other := newRetention(b.cfg, Deps{Log: log, Meter: sdkmetric.NewMeterProvider().Meter("t")}, b.db.open, b.db.ledLatest)
 		gauge := func() float64 { return series(t, reader)["queen.retention.leader"] }
 
-		_, err = r.newLeader().cycle(t.Context())
+		_, err := r.newLeader().cycle(t.Context())
 		require.NoError(t, err)
 		_, err = other.Once(t.Context())
 		require.NoError(t, err)
@@ -255,8 +252,7 @@ func TestLeaderGaugeDropsWhenAnotherReplicaLeads(t *testing.T) {
 func TestSeriesExistFromTheStart(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		reader := sdkmetric.NewManualReader()
-		_, err := newRetention(b.cfg, Deps{Meter: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("t")}, b.db.open, b.db.ledLatest)
-		require.NoError(t, err)
+		newRetention(b.cfg, Deps{Meter: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("t")}, b.db.open, b.db.ledLatest)
 		time.Sleep(time.Minute)
 		got := series(t, reader)
 		require.InDelta(t, 60, got["queen.retention.since_success"], 0.01, "from the start on")
@@ -285,10 +281,9 @@ func TestSpansOfACycle(t *testing.T) {
 		spans := tracetest.NewSpanRecorder()
 		log, _ := logtest.NewRecorder()
 		deps := Deps{Log: log, Meter: sdkmetric.NewMeterProvider().Meter("t"), Tracers: sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))}
-		r, err := newRetention(b.cfg, deps, b.db.open, b.db.ledLatest)
-		require.NoError(t, err)
+		r := newRetention(b.cfg, deps, b.db.open, b.db.ledLatest)
 		b.db.hook = func(call string) error { return map[bool]error{true: errLost}[call == "Position"] }
-		_, err = r.Once(t.Context())
+		_, err := r.Once(t.Context())
 		require.Error(t, err)
 		var names, failed []string
 		for _, s := range spans.Ended() {
@@ -311,9 +306,8 @@ func TestAStepIsASpanThatNamesItsPartition(t *testing.T) {
 		spans := tracetest.NewSpanRecorder()
 		log, _ := logtest.NewRecorder()
 		deps := Deps{Log: log, Meter: sdkmetric.NewMeterProvider().Meter("t"), Tracers: sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))}
-		r, err := newRetention(b.cfg, deps, b.db.open, b.db.ledLatest)
-		require.NoError(t, err)
-		_, err = r.Once(t.Context())
+		r := newRetention(b.cfg, deps, b.db.open, b.db.ledLatest)
+		_, err := r.Once(t.Context())
 		require.NoError(t, err)
 		byName := map[string]sdktrace.ReadOnlySpan{}
 		for _, s := range spans.Ended() {

@@ -3,7 +3,6 @@ package retention
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"time"
 
@@ -36,23 +35,20 @@ type Retention struct {
 }
 
 // New returns a Retention. It does not connect to the database.
-func New(cfg Config, deps Deps) (*Retention, error) {
+func New(cfg Config, deps Deps) *Retention {
 	return newRetention(cfg, deps, sessions(deps.Store), deps.Store.LedLatestCycle)
 }
 
-func newRetention(cfg Config, deps Deps, open opener, led leaderCheck) (*Retention, error) {
+func newRetention(cfg Config, deps Deps, open opener, led leaderCheck) *Retention {
 	replica := uuid.New()
-	m, err := newMetrics(deps.Meter, func(ctx context.Context) (bool, error) { return led(ctx, replica) })
-	if err != nil {
-		return nil, fmt.Errorf("create retention metrics: %w", err)
-	}
+	m := newMetrics(deps.Meter, func(ctx context.Context) (bool, error) { return led(ctx, replica) })
 	if deps.Tracers == nil {
 		deps.Tracers = noop.NewTracerProvider()
 	}
 	return &Retention{
 		cfg: cfg.withDefaults(), replica: replica, open: open, log: deps.Log, metrics: m,
 		tracer: deps.Tracers.Tracer(traceScope),
-	}, nil
+	}
 }
 
 // Run runs a cycle every Interval until ctx ends. Errors are logged and do not stop it. If a cycle

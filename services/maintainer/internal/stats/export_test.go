@@ -20,11 +20,8 @@ type Work struct {
 }
 
 // NewWith is like New, but uses work instead of a database.
-func NewWith(cfg Config, log *slog.Logger, meter metric.Meter, work Work) (*Reconciler, error) {
-	r, err := New(cfg, Deps{Log: log, Meter: meter})
-	if err != nil {
-		return nil, err
-	}
+func NewWith(cfg Config, log *slog.Logger, meter metric.Meter, work Work) *Reconciler {
+	r := New(cfg, Deps{Log: log, Meter: meter})
 	r.refresh, r.begin = work.Refresh, work.Begin
-	return r, nil
+	return r
 }

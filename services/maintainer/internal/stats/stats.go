@@ -84,15 +84,11 @@ type job struct {
 }
 
 // New returns a Reconciler whose jobs are both due.
-func New(cfg Config, deps Deps) (*Reconciler, error) {
+func New(cfg Config, deps Deps) *Reconciler {
 	cfg.Interval = cmp.Or(cfg.Interval, IntervalDefault)
 	cfg.RetainedBytesInterval = cmp.Or(cfg.RetainedBytesInterval, RetainedBytesIntervalDefault)
-	m, err := newMetrics(deps.Meter)
-	if err != nil {
-		return nil, err
-	}
 	return &Reconciler{
-		cfg: cfg, metrics: m, log: deps.Log.With(slog.String(logging.KeyComponent, "stats")),
+		cfg: cfg, metrics: newMetrics(deps.Meter), log: deps.Log.With(slog.String(logging.KeyComponent, "stats")),
 		refresh: deps.Store.RefreshStats,
 		begin: func(ctx context.Context, every time.Duration) (measurement, store.StatsTurn, error) {
 			w, turn, err := deps.Store.BeginRetainedBytes(ctx, every)
@@ -102,7 +98,7 @@ func New(cfg Config, deps Deps) (*Reconciler, error) {
 			return w, turn, err
 		},
 		errors: logging.Quiet{Every: errorLogInterval}, refreshing: job{name: refreshJob}, measuring: job{name: retainedJob},
-	}, nil
+	}
 }
 
 // Once refreshes the statistics immediately, ignoring the schedule. It returns false if another

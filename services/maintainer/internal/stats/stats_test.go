@@ -81,8 +81,7 @@ func never(context.Context, time.Duration) (stats.Measurement, store.StatsTurn, 
 // run runs a Reconciler for the given length of synctest time.
 func run(t *testing.T, cfg stats.Config, meter metric.Meter, work stats.Work, length time.Duration) {
 	t.Helper()
-	r, err := stats.NewWith(cfg, logtest.New(t), meter, work)
-	require.NoError(t, err)
+	r := stats.NewWith(cfg, logtest.New(t), meter, work)
 	ctx, cancel := context.WithTimeout(t.Context(), length)
 	defer cancel()
 	require.NoError(t, r.Run(ctx))
@@ -140,7 +139,7 @@ func TestFailuresAreLoggedOnceInThirtySeconds(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		log, lines := logtest.NewRecorder()
-		r, err := stats.NewWith(stats.Config{}, log, noop.Meter{}, stats.Work{
+		r := stats.NewWith(stats.Config{}, log, noop.Meter{}, stats.Work{
 			Refresh: func(context.Context, time.Duration) (store.StatsTurn, stats.Summary, error) {
 				return store.StatsTurn{}, stats.Summary{}, errBroken
 			},
@@ -148,7 +147,6 @@ func TestFailuresAreLoggedOnceInThirtySeconds(t *testing.T) {
 				return nil, store.StatsTurn{}, errBroken
 			},
 		})
-		require.NoError(t, err)
 		ctx, cancel := context.WithTimeout(t.Context(), 59*time.Second)
 		defer cancel()
 		require.NoError(t, r.Run(ctx))
@@ -242,9 +240,7 @@ func replicas(t *testing.T, cfg stats.Config, n int) (*pgdb.DB, []*stats.Reconci
 	db := pgtest.New(t)
 	list := make([]*stats.Reconciler, n)
 	for i := range list {
-		r, err := stats.New(cfg, stats.Deps{Store: store.New(db), Log: logtest.New(t), Meter: noop.Meter{}})
-		require.NoError(t, err)
-		list[i] = r
+		list[i] = stats.New(cfg, stats.Deps{Store: store.New(db), Log: logtest.New(t), Meter: noop.Meter{}})
 	}
 	return db, list
 }

@@ -4,16 +4,17 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/internal/meters"
 )
 
 const (
@@ -62,9 +63,8 @@ type Watch struct {
 	nextLag    time.Time
 	roleNotice sync.Once // logs once that the role lacks pg_monitor
 
-	// mu protects the samples below, which polls write and the gauge callbacks read.
-	mu       sync.Mutex
-	up       bool
+	// Polls write these fields, and scrapes read them.
+	up       atomic.Bool
 	health   sample[store.DatabaseHealth]
 	backlogs sample[[]store.QueueBacklog]
 	lags     sample[[]store.GroupLag]
@@ -73,20 +73,33 @@ type Watch struct {
 
 // sample is the result of the last successful poll.
 type sample[T any] struct {
+	mu    sync.Mutex // protects the fields below
 	value T
 	at    time.Time // zero before the first success
 }
 
-// fresh reports whether the sample is recent enough to export.
-func (s *sample[T]) fresh() bool { return !s.at.IsZero() && time.Since(s.at) < Stale }
+func (s *sample[T]) set(value T) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.value, s.at = value, time.Now()
+}
+
+// export calls observe at each scrape, unless the sample is missing or stale.
+func (s *sample[T]) export(g *meters.Group, observe func(meters.Observer, T)) {
+	g.Observe(func(_ context.Context, o meters.Observer) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if !s.at.IsZero() && time.Since(s.at) < Stale {
+			observe(o, s.value)
+		}
+	})
+}
 
 // New returns a Watch and registers its gauges.
-func New(cfg Config, deps Deps) (*Watch, error) {
+func New(cfg Config, deps Deps) *Watch {
 	w := &Watch{cfg: cfg, db: deps.Store, log: deps.Log}
-	if err := w.register(deps.Meter); err != nil {
-		return nil, fmt.Errorf("create the metrics of the database: %w", err)
-	}
-	return w, nil
+	w.register(deps.Meter)
+	return w
 }
 
 // Run polls until ctx ends. Errors do not stop it.
@@ -101,22 +114,21 @@ func (w *Watch) Poll(ctx context.Context) error {
 
 func (w *Watch) pollHealth(ctx context.Context) error {
 	h, err := w.db.DatabaseHealth(ctx)
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.up = err == nil
-	if err == nil {
-		if h.OldestSnapshot >= 0 && h.NextTransaction >= 0 {
-			h.OldestSnapshot = max(h.OldestSnapshot, w.horizon.age(&h, time.Now()).Seconds())
-		}
-		w.health = sample[store.DatabaseHealth]{h, time.Now()}
+	w.up.Store(err == nil)
+	if err != nil {
+		return err
 	}
-	if err == nil && h.WALBytes == nil {
+	if h.OldestSnapshot >= 0 && h.NextTransaction >= 0 {
+		h.OldestSnapshot = max(h.OldestSnapshot, w.horizon.age(&h, time.Now()).Seconds())
+	}
+	w.health.set(h)
+	if h.WALBytes == nil {
 		w.roleNotice.Do(func() {
 			w.log.InfoContext(ctx, "the database role is not a member of pg_monitor, or the server withholds statistics: "+
 				"the size of the write-ahead log is not seen, and sessions of other roles may not be")
 		})
 	}
-	return err
+	return nil
 }
 
 func (w *Watch) pollQueues(ctx context.Context) error {
@@ -124,12 +136,10 @@ func (w *Watch) pollQueues(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	w.backlogs.set(all)
 	off, err := w.db.RetentionSwitchedOff(ctx)
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.backlogs = sample[[]store.QueueBacklog]{all, time.Now()}
 	if err == nil {
-		w.off = sample[int64]{off, time.Now()}
+		w.off.set(off)
 	}
 	return err
 }
@@ -140,14 +150,11 @@ func (w *Watch) pollGroups(ctx context.Context) error {
 		return nil
 	}
 	all, err := w.db.GroupLags(ctx, w.cfg.MaxQueues)
-	now := time.Now()
-	w.nextLag = began.Add(max(LagEvery, (1+sleepAfterLag)*now.Sub(began)))
+	w.nextLag = began.Add(max(LagEvery, (1+sleepAfterLag)*time.Since(began)))
 	if err != nil {
 		return err
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.lags = sample[[]store.GroupLag]{bounded(all, groupsPerQueue*w.cfg.MaxQueues), now}
+	w.lags.set(bounded(all, groupsPerQueue*w.cfg.MaxQueues))
 	return nil
 }
 

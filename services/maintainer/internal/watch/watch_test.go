@@ -62,11 +62,9 @@ func on(t *testing.T, maxQueues int, test func(t *testing.T, b *bundle)) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &bundle{reader: sdk.NewManualReader(), db: &database{}}
 		log, _ := logtest.NewRecorder()
-		var err error
-		b.Watch, err = watch.New(watch.Config{MaxQueues: maxQueues}, watch.Deps{
+		b.Watch = watch.New(watch.Config{MaxQueues: maxQueues}, watch.Deps{
 			Store: b.db, Log: log, Meter: sdk.NewMeterProvider(sdk.WithReader(b.reader)).Meter("test"),
 		})
-		require.NoError(t, err)
 		test(t, b)
 	})
 }

@@ -89,12 +89,9 @@ func assemble(w *worker.Worker, cfg *config.Config, log *slog.Logger) (*App, err
 		return nil, fmt.Errorf("build the sweeper: %w", err)
 	}
 	w.Tell(sweeper.Rates)
-	firer, err := schedules.New(schedules.Deps{
+	firer := schedules.New(schedules.Deps{
 		Store: w.Store(), Log: log.With(slog.String(logging.KeyComponent, "schedules")), Meter: w.Meter("schedules"),
 	})
-	if err != nil {
-		return nil, fmt.Errorf("build the firing of schedules: %w", err)
-	}
 	mover, err := staging.New(cfg.Sweeper.Staging, staging.Deps{
 		Store: w.Store(), Packer: packer, Keys: cfg.Postgres.Keys, FireDue: firer.FireDue, Announce: peers.Pushed,
 		Log: log.With(slog.String(logging.KeyComponent, stagingComponent)), Meter: w.Meter(stagingComponent), Phases: sweeper.Phases(),

@@ -25,6 +25,7 @@ import (
 	"github.com/queenmq/queen/pkg/pgtest"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/sweeper/internal/kv"
+	"github.com/queenmq/queen/services/sweeper/internal/phases"
 )
 
 func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
@@ -104,9 +105,7 @@ func usual() kv.Config {
 // newMaintenance returns a Maintenance on db.
 func newMaintenance(t *testing.T, cfg kv.Config, db kv.Store, meter metric.Meter) *kv.Maintenance {
 	t.Helper()
-	u, err := kv.New(cfg, kv.Deps{Store: db, Log: logtest.New(t), Meter: meter, Tracer: tracenoop.NewTracerProvider().Tracer("")})
-	require.NoError(t, err)
-	return u
+	return kv.New(cfg, kv.Deps{Store: db, Log: logtest.New(t), Meter: meter, Tracer: tracenoop.NewTracerProvider().Tracer(""), Phases: phases.New(noMeter())})
 }
 
 func noMeter() metric.Meter { return noop.NewMeterProvider().Meter("") }

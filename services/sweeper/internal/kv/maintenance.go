@@ -3,7 +3,6 @@ package kv
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -26,12 +25,6 @@ const (
 	tenantsCounted = 10_000
 	// errorLogInterval is the minimum time between log lines about failures.
 	errorLogInterval = 30 * time.Second
-)
-
-// These are the phase names in metrics and logs.
-const (
-	PhasePrune  = "prune"
-	PhaseRollup = "rollup"
 )
 
 // Config holds the intervals and the batch size.
@@ -60,7 +53,7 @@ type Deps struct {
 	Log    *slog.Logger
 	Meter  metric.Meter
 	Tracer trace.Tracer
-	// Phases records the metrics shared with the timer loop. It may be nil.
+	// Phases records the metrics shared with the timer loop.
 	Phases *phases.Recorder
 }
 
@@ -94,7 +87,7 @@ type Maintenance struct {
 	errors  logging.Quiet
 
 	pruned        atomic.Int64
-	prune, rollup phase
+	prune, rollup task
 	empty         int           // consecutive cycles without timers or expired keys
 	found         bool          // the last prune found expired keys
 	running       chan struct{} // closed when the background run ends; nil if none was started
@@ -105,25 +98,23 @@ type Maintenance struct {
 // concurrent use.
 func (u *Maintenance) Pruned() int64 { return u.pruned.Load() }
 
-// phase is the prune or the rollup, with its schedule.
-type phase struct {
-	name     string
-	kind     phases.Phase
+// task is the prune or the rollup, with its schedule.
+type task struct {
+	phase    phases.Phase
 	schedule schedule
-	off      bool // disabled because its procedure is missing
+	off      atomic.Bool  // disabled because its procedure is missing
+	done     atomic.Int64 // last completion, in Unix nanoseconds
 }
 
 // New returns a Maintenance whose tasks are both due.
-func New(cfg Config, deps Deps) (*Maintenance, error) {
-	m, err := newMetrics(deps.Meter)
-	if err != nil {
-		return nil, fmt.Errorf("create the metrics of keys: %w", err)
+func New(cfg Config, deps Deps) *Maintenance {
+	u := &Maintenance{
+		cfg: cfg, db: deps.Store, log: deps.Log, tracer: deps.Tracer, phases: deps.Phases, errors: logging.Quiet{Every: errorLogInterval},
+		prune:  task{phase: phases.Prune, schedule: schedule{every: cfg.ExpireEvery, most: cfg.IdleMax}},
+		rollup: task{phase: phases.Rollup, schedule: schedule{every: cfg.UsageEvery, most: cfg.IdleMax}},
 	}
-	return &Maintenance{
-		cfg: cfg, db: deps.Store, log: deps.Log, metrics: m, tracer: deps.Tracer, phases: deps.Phases, errors: logging.Quiet{Every: errorLogInterval},
-		prune:  phase{name: PhasePrune, kind: phases.Prune, schedule: schedule{every: cfg.ExpireEvery, most: cfg.IdleMax}},
-		rollup: phase{name: PhaseRollup, kind: phases.Rollup, schedule: schedule{every: cfg.UsageEvery, most: cfg.IdleMax}},
-	}, nil
+	u.metrics = newMetrics(deps.Meter, &u.prune, &u.rollup)
+	return u
 }
 
 // StartDue starts the due tasks in the background, unless the previous run is still in progress.
@@ -152,8 +143,8 @@ func (u *Maintenance) Next() (at time.Time, ok bool) {
 	if u.busy() {
 		return time.Time{}, false
 	}
-	for _, p := range []*phase{&u.prune, &u.rollup} {
-		if next := p.schedule.next(); !p.off && (!ok || next.Before(at)) {
+	for _, p := range []*task{&u.prune, &u.rollup} {
+		if next := p.schedule.next(); !p.off.Load() && (!ok || next.Before(at)) {
 			at, ok = next, true
 		}
 	}
@@ -200,16 +191,16 @@ func (u *Maintenance) trackIdle(empty bool) {
 	u.prune.schedule.doublings, u.rollup.schedule.doublings = 0, 0
 }
 
-// shouldRun reports whether a phase must run now. It advances the schedule of a due phase even if
-// the phase is shed.
-func (u *Maintenance) shouldRun(ctx context.Context, p *phase, now time.Time, shed bool) bool {
-	if p.off || now.Before(p.schedule.next()) {
+// shouldRun reports whether a task must run now. It advances the schedule of a due task even if
+// the task is shed.
+func (u *Maintenance) shouldRun(ctx context.Context, p *task, now time.Time, shed bool) bool {
+	if p.off.Load() || now.Before(p.schedule.next()) {
 		return false
 	}
 	p.schedule.start(now, u.empty > u.cfg.IdleAfter)
 	if shed {
-		u.metrics.ran(ctx, p.name, outcomeShed, 0)
-		u.phases.Skipped(ctx, p.kind)
+		u.metrics.ran(ctx, p, outcomeShed)
+		u.phases.Skipped(ctx, p.phase)
 		return false
 	}
 	return true

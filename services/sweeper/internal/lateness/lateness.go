@@ -4,17 +4,15 @@ package lateness
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"sync"
 	"time"
 
 	"github.com/google/uuid"
-	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/telemetry"
+	"github.com/queenmq/queen/services/internal/meters"
 )
 
 // TenantsMax is the number of tenants that get their own series, in order of first appearance.
@@ -23,39 +21,27 @@ const TenantsMax = 1024
 
 // Recorder tracks lateness per tenant. It is safe for concurrent use.
 type Recorder struct {
-	dropped metric.Int64Counter
+	dropped meters.Counter
 
 	mu      sync.RWMutex // protects the tenants map; taken before the lock of a Quantiles
 	tenants map[uuid.UUID]*telemetry.Quantiles
 }
 
 // New returns a Recorder that initially tracks only the default tenant.
-func New(meter metric.Meter) (*Recorder, error) {
-	r := &Recorder{tenants: map[uuid.UUID]*telemetry.Quantiles{store.DefaultTenant(): telemetry.NewQuantiles()}}
-	var errs [2]error
-	r.dropped, errs[0] = meter.Int64Counter("queen.timers.fire_lag_tenants_dropped",
-		metric.WithDescription("Timers fired for tenants whose lag is not shown, because too many others are."))
-	_, errs[1] = meter.Float64ObservableGauge("queen.timers.fire_lag", metric.WithUnit("s"),
-		metric.WithDescription("How late timers of a tenant were fired: median and 99th percentile of the last minutes."),
-		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
-			r.observe(o)
-			return nil
-		}))
-	if err := errors.Join(errs[:]...); err != nil {
-		return nil, fmt.Errorf("create the metrics of lateness: %w", err)
+func New(meter metric.Meter) *Recorder {
+	r := &Recorder{
+		dropped: meters.NewCounter(meter, "queen.timers.fire_lag_tenants_dropped", "", "Timers fired for tenants whose lag is not shown, because too many others are.").FromZero(),
+		tenants: map[uuid.UUID]*telemetry.Quantiles{store.DefaultTenant(): telemetry.NewQuantiles()},
 	}
-	r.dropped.Add(context.Background(), 0)
-	return r, nil
+	meters.Gauges(meter, "queen.timers.fire_lag", "s", "How late timers of a tenant were fired: median and 99th percentile of the last minutes.", r.observe)
+	return r
 }
 
-func (r *Recorder) observe(o metric.Float64Observer) {
+func (r *Recorder) observe(observe func(float64, ...string)) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	for tenant, lags := range r.tenants {
-		name := attribute.String("tenant", tenant.String())
-		lags.Each(func(quantile string, value float64) {
-			o.Observe(value, metric.WithAttributes(name, attribute.String("quantile", quantile)))
-		})
+		lags.Each(func(quantile string, value float64) { observe(value, "tenant", tenant.String(), "quantile", quantile) })
 	}
 }
 

@@ -22,9 +22,7 @@ type bundle struct {
 func setup(t *testing.T) bundle {
 	t.Helper()
 	b := bundle{reader: sdk.NewManualReader()}
-	var err error
-	b.Recorder, err = lateness.New(sdk.NewMeterProvider(sdk.WithReader(b.reader), sdk.WithCardinalityLimit(0)).Meter("test"))
-	require.NoError(t, err)
+	b.Recorder = lateness.New(sdk.NewMeterProvider(sdk.WithReader(b.reader), sdk.WithCardinalityLimit(0)).Meter("test"))
 	return b
 }
 

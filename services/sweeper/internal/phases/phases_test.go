@@ -35,9 +35,8 @@ func collected(t *testing.T, reader sdk.Reader) map[string]float64 {
 func TestPhasesAreCounted(t *testing.T) {
 	t.Parallel()
 	reader := sdk.NewManualReader()
-	r, err := phases.New(sdk.NewMeterProvider(sdk.WithReader(reader)).Meter("test"))
-	require.NoError(t, err)
-	want := map[string]float64{"queen.sweeper.sleep ": 0}
+	r := phases.New(sdk.NewMeterProvider(sdk.WithReader(reader)).Meter("test"))
+	want := map[string]float64{}
 	for _, phase := range []string{"fire", "prune", "rollup", "move"} {
 		for _, name := range []string{"rows", "phase_skipped", "skip_locked", "cycle"} {
 			want["queen.sweeper."+name+" phase="+phase] = 0
@@ -50,22 +49,11 @@ func TestPhasesAreCounted(t *testing.T) {
 	r.Rows(t.Context(), phases.Fire, 1)
 	r.Skipped(t.Context(), phases.Prune)
 	r.Locked(t.Context(), phases.Rollup)
-	r.Slept(time.Second)
 	for name, value := range map[string]float64{
 		"queen.sweeper.cycle phase=fire": 2.5, "queen.sweeper.rows phase=fire": 31, "queen.sweeper.phase_skipped phase=prune": 1,
-		"queen.sweeper.skip_locked phase=rollup": 1, "queen.sweeper.sleep ": 1000,
+		"queen.sweeper.skip_locked phase=rollup": 1,
 	} {
 		want[name] = value
 	}
 	require.Equal(t, want, collected(t, reader))
-}
-
-func TestNilRecorderDoesNothing(t *testing.T) {
-	t.Parallel()
-	var r *phases.Recorder
-	r.Took(phases.Fire, time.Second)
-	r.Slept(time.Second)
-	r.Rows(t.Context(), phases.Fire, 1)
-	r.Skipped(t.Context(), phases.Fire)
-	r.Locked(t.Context(), phases.Fire)
 }

@@ -2,7 +2,6 @@ package schedules
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"time"
 
@@ -38,13 +37,9 @@ type Firer struct {
 	quiet   logging.Quiet
 }
 
-// New builds a Firer. It fails only when an instrument cannot be created.
-func New(deps Deps) (*Firer, error) {
-	m, err := newMetrics(deps.Meter)
-	if err != nil {
-		return nil, fmt.Errorf("create schedule metrics: %w", err)
-	}
-	return &Firer{store: deps.Store, log: deps.Log, metrics: m}, nil
+// New builds a Firer.
+func New(deps Deps) *Firer {
+	return &Firer{store: deps.Store, log: deps.Log, metrics: newMetrics(deps.Meter)}
 }
 
 // FireDue runs one bounded step and returns how many schedules it fired, and how many it could not fire

@@ -38,9 +38,7 @@ func newFixture(t *testing.T) *fixture {
 	db := pgtest.New(t)
 	log, recorder := logtest.NewRecorder()
 	f := &fixture{T: t, db: db, store: store.New(db), log: recorder}
-	var err error
-	f.firer, err = New(Deps{Store: f, Log: log, Meter: noop.NewMeterProvider().Meter("")})
-	require.NoError(t, err)
+	f.firer = New(Deps{Store: f, Log: log, Meter: noop.NewMeterProvider().Meter("")})
 	return f
 }
 

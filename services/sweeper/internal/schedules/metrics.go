@@ -1,30 +1,24 @@
 package schedules
 
 import (
-	"errors"
-
-	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/queenmq/queen/pkg/telemetry"
+	"github.com/queenmq/queen/services/internal/meters"
 )
 
 type metrics struct {
 	fired, keyMissing, badTiming *telemetry.Counter
-	lag                          metric.Float64Histogram
+	lag                          meters.Histogram[float64]
 }
 
-func newMetrics(meter metric.Meter) (*metrics, error) {
-	fired, firedErr := telemetry.NewCounters(meter, "queen.schedules.fired", "Messages that schedules have staged.")
-	failed, failedErr := telemetry.NewCounters(meter, "queen.schedules.failed", "Attempts at which a due schedule could not be fired, by reason.")
-	lag, lagErr := meter.Float64Histogram("queen.schedules.fire.lag", metric.WithUnit("s"),
-		metric.WithDescription("Time from the instant of a schedule until its message is staged."),
-		metric.WithExplicitBucketBoundaries(.01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300))
-	if err := errors.Join(firedErr, failedErr, lagErr); err != nil {
-		return nil, err
-	}
-	const reason = attribute.Key("reason")
+func newMetrics(meter metric.Meter) *metrics {
+	failed := meters.NewAtomic(meter, "queen.schedules.failed", "Attempts at which a due schedule could not be fired, by reason.")
 	return &metrics{
-		fired: fired.With(), keyMissing: failed.With(reason.String("key_missing")), badTiming: failed.With(reason.String("timing")), lag: lag,
-	}, nil
+		fired:      meters.NewAtomic(meter, "queen.schedules.fired", "Messages that schedules have staged.").With(),
+		keyMissing: failed.With("reason", "key_missing"),
+		badTiming:  failed.With("reason", "timing"),
+		lag: meters.NewSeconds(meter, "queen.schedules.fire.lag", "Time from the instant of a schedule until its message is staged.",
+			.01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300),
+	}
 }

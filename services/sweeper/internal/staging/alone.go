@@ -77,7 +77,7 @@ func (v *move) deadLetter(ctx context.Context, p *part, cause error) (bool, erro
 	if err != nil || !stored {
 		return false, err
 	}
-	v.metrics.count(ctx, resultDeadLettered, 1)
+	v.metrics.deadLettered.Add(ctx, 1)
 	v.report.DeadLettered++
 	if left, ok := v.speak(&v.deadLetterLog); ok {
 		v.Log.LogAttrs(ctx, slog.LevelWarn, "staged message was dead-lettered", append(p.logAttrs(), slog.Int(logging.KeyNotLogged, left), logging.Err(cause))...)

@@ -20,6 +20,7 @@ import (
 	"github.com/queenmq/queen/pkg/pgtest"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/sweeper/internal/phases"
 )
 
 func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
@@ -109,7 +110,8 @@ func (f *fixture) mover() *Mover {
 	packer, err := segment.NewPacker(segment.DefaultLevel)
 	require.NoError(f.t, err)
 	m, err := New(Defaults(), Deps{
-		Store: store.New(f.open()), Packer: packer, Keys: f.keys, FireDue: func(context.Context) (int, int, error) { return 0, 0, nil },
+		Phases: phases.New(noop.Meter{}),
+		Store:  store.New(f.open()), Packer: packer, Keys: f.keys, FireDue: func(context.Context) (int, int, error) { return 0, 0, nil },
 		Announce: func(_ uuid.UUID, _, _ string, count int) { f.announced.Add(int64(count)) },
 		Log:      logtest.New(f.t), Meter: noop.Meter{},
 	})

@@ -241,8 +241,8 @@ func (v *move) settle(ctx context.Context, p *part, result store.PushVerdict) {
 			v.metrics.lateness.Record(ctx, max(r.Age+since, 0).Seconds())
 		}
 		moved, duplicates := len(p.messages), p.take-len(p.messages)
-		v.metrics.count(ctx, resultMoved, moved)
-		v.metrics.count(ctx, resultDuplicate, duplicates)
+		v.metrics.moved.Add(ctx, int64(moved))
+		v.metrics.duplicates.Add(ctx, int64(duplicates))
 		v.report.Moved, v.report.Duplicates = v.report.Moved+moved, v.report.Duplicates+duplicates
 		v.advance(p)
 	}

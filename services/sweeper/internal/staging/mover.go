@@ -2,7 +2,6 @@ package staging
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"sync"
@@ -40,7 +39,7 @@ type Deps struct {
 	Announce func(tenant uuid.UUID, queue, partition string, count int)
 	Log      *slog.Logger
 	Meter    metric.Meter
-	Phases   *phases.Recorder // may be nil
+	Phases   *phases.Recorder
 }
 
 // Mover runs the staging loop of one process. Any number of processes may do so. It is not safe for
@@ -67,14 +66,11 @@ type Mover struct {
 // New returns a Mover. It does not connect to the database.
 func New(cfg Config, deps Deps) (*Mover, error) {
 	m := &Mover{
-		Deps: deps, cfg: cfg, limit: store.StagedLimit{Rows: BatchRows, Bytes: BatchBytes}, windows: map[queueKey]int{},
+		Deps: deps, cfg: cfg, metrics: newMetrics(deps.Meter), limit: store.StagedLimit{Rows: BatchRows, Bytes: BatchBytes}, windows: map[queueKey]int{},
 		failureLog: logging.Quiet{Every: logInterval}, deadLetterLog: logging.Quiet{Every: logInterval},
 	}
 	m.shards.next = int16(rand.IntN(store.SweepShards))
 	var err error
-	if m.metrics, err = newMetrics(deps.Meter); err != nil {
-		return nil, fmt.Errorf("create the metrics of staging: %w", err)
-	}
 	m.marks, err = dedup.New(dedup.Config{Bytes: int64(cfg.DedupCacheMB) << 20}, dedup.Deps{Store: deps.Store, Meter: deps.Meter, Logger: deps.Log})
 	return m, err
 }

@@ -106,7 +106,7 @@ func (s *Sweeper) timedDrain(ctx context.Context) *drain {
 func (s *Sweeper) pause(ctx context.Context, r outcome) {
 	s.metrics.slept(ctx, r)
 	now := time.Now()
-	defer func() { s.metrics.phases.Slept(time.Since(now)) }()
+	defer func() { s.metrics.lastSleep.Store(int64(time.Since(now))) }()
 	wake, least := now.Add(s.cfg.sleep(r)), now.Add(s.cfg.minSleep(r))
 	if at, ok := s.keys.Next(); ok && at.Before(wake) && !r.emptyClaim {
 		wake = at

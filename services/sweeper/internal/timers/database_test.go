@@ -541,8 +541,7 @@ func series(t *testing.T, reader sdkmetric.Reader) map[string]float64 {
 func TestDueGaugeReportsWhenCapped(t *testing.T) {
 	t.Parallel()
 	reader := sdkmetric.NewManualReader()
-	m, err := newMetrics(sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test"))
-	require.NoError(t, err)
+	m := newMetrics(sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test"))
 	for _, due := range []store.TimersDue{{Due: 2000, Capped: true}, {Due: 3}} {
 		m.probed(t.Context(), due)
 		got := series(t, reader)

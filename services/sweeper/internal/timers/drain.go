@@ -204,7 +204,7 @@ func (d *drain) claim(ctx context.Context, rows int) ([]*claimedTimer, error) {
 		out[i] = &claimedTimer{ClaimedTimer: claimed[i], at: now}
 	}
 	d.taken += len(out)
-	d.metrics.claimed(ctx, len(out))
+	d.metrics.claimed.Add(ctx, int64(len(out)))
 	d.count(func(sum *Report) { sum.Claimed += len(out) })
 	return out, nil
 }

@@ -173,7 +173,7 @@ func (d *drain) claimFailed(ctx context.Context, err error) {
 }
 
 func (d *drain) countFailed(ctx context.Context, class string, n int) {
-	d.metrics.failed(ctx, class, n)
+	d.metrics.failures.With("class", class).Add(ctx, int64(n))
 	d.count(func(sum *Report) { sum.Failed += n })
 }
 

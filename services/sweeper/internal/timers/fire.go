@@ -48,7 +48,8 @@ func (d *drain) fire(ctx context.Context, v fireBatch) bool {
 	defer span.End()
 	var results []store.FireVerdict
 	var err error
-	d.metrics.took(ctx, d.call(true, func() { results, err = d.db.TimersFire(ctx, v.segments()) }))
+	took := d.call(true, func() { results, err = d.db.TimersFire(ctx, v.segments()) })
+	d.metrics.durations.Record(ctx, took.Seconds())
 	if err == nil {
 		d.fired(ctx, v, results)
 		return true
@@ -93,7 +94,7 @@ func (d *drain) fired(ctx context.Context, v fireBatch, results []store.FireVerd
 	if len(stale) == 0 {
 		return
 	}
-	d.metrics.fired(ctx, resultStale, len(stale))
+	d.metrics.stale.Add(ctx, int64(len(stale)))
 	d.count(func(sum *Report) {
 		sum.Stale += len(stale)
 		d.contended = true
@@ -102,7 +103,7 @@ func (d *drain) fired(ctx context.Context, v fireBatch, results []store.FireVerd
 }
 
 func (d *drain) delivered(ctx context.Context, n int) {
-	d.metrics.fired(ctx, resultFired, n)
+	d.metrics.fired.Add(ctx, int64(n))
 	d.metrics.phases.Rows(ctx, phases.Fire, n)
 	d.count(func(sum *Report) { sum.Fired += n })
 }

@@ -1,7 +1,6 @@
 package timers
 
 import (
-	"fmt"
 	"hash/maphash"
 	"log/slog"
 	"math/rand/v2"
@@ -77,10 +76,6 @@ func New(cfg Config, deps Deps) (*Sweeper, error) { return newSweeper(cfg, deps,
 
 func newSweeper(cfg Config, deps Deps, db database) (*Sweeper, error) {
 	cfg = cfg.Raised()
-	m, err := newMetrics(deps.Meter)
-	if err != nil {
-		return nil, fmt.Errorf("create the metrics of timers: %w", err)
-	}
 	reader, err := segment.NewReader(PayloadMax)
 	if err != nil {
 		return nil, err
@@ -89,7 +84,7 @@ func newSweeper(cfg Config, deps Deps, db database) (*Sweeper, error) {
 		deps.Tracers = noop.NewTracerProvider()
 	}
 	s := &Sweeper{
-		cfg: cfg, db: newAdmission(db, cfg.Parallelism), announce: deps.Announce, log: deps.Log, metrics: m,
+		cfg: cfg, db: newAdmission(db, cfg.Parallelism), announce: deps.Announce, log: deps.Log, metrics: newMetrics(deps.Meter),
 		builder: &batchBuilder{
 			packer: deps.Packer, reader: reader, keys: deps.Keys,
 			limit: cfg.MaxFireBytes, timeout: min(PackTimeout, cfg.Lease/4), seed: maphash.MakeSeed(),
@@ -101,11 +96,11 @@ func newSweeper(cfg Config, deps Deps, db database) (*Sweeper, error) {
 	s.switches = &switches{
 		read: s.db.KVSwitches, onChange: s.fireSwitched, log: deps.Log, errors: logging.Quiet{Every: errorLogInterval}, kick: deps.Hints.kick,
 	}
-	s.keys, err = kv.New(kv.Config{
+	s.keys = kv.New(kv.Config{
 		ExpireEvery: cfg.ExpireEvery, ExpireBatch: cfg.ExpireBatch, UsageEvery: cfg.UsageEvery,
 		IdleMax: cfg.IdleMaxSleep, IdleAfter: cfg.IdleAfterCycles,
-	}, kv.Deps{Store: s.db, Log: deps.Log, Meter: deps.Meter, Tracer: s.tracer, Phases: m.phases})
-	return s, err
+	}, kv.Deps{Store: s.db, Log: deps.Log, Meter: deps.Meter, Tracer: s.tracer, Phases: s.metrics.phases})
+	return s, nil
 }
 
 // Phases returns the recorder of the metrics that all phases of a sweeper share.
