@@ -3,16 +3,32 @@ package app
 import (
 	"context"
 	"log/slog"
+	"time"
 
+	"github.com/queenmq/queen/pkg/lifecycle"
+	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/worker"
 	"github.com/queenmq/queen/services/maintainer/internal/config"
 	"github.com/queenmq/queen/services/maintainer/internal/retention"
+	"github.com/queenmq/queen/services/maintainer/internal/stats"
+	"github.com/queenmq/queen/services/maintainer/internal/watch"
+)
+
+const (
+	// purgeEvery is the interval at which pauses that have ended and old polls are deleted.
+	purgeEvery = time.Minute
+	// An unfinished suspension is tried at this interval, with this wait for open transactions.
+	suspensionsEvery = 5 * time.Second
+	suspensionsWait  = 2 * time.Second
 )
 
 // App is one maintainer.
 type App struct {
 	*worker.Worker
-	jobs *jobs
+	log       *slog.Logger
+	retention *retention.Retention
+	stats     *stats.Reconciler
+	watch     *watch.Watch
 }
 
 // New assembles a maintainer. It does not connect to the database or listen yet.
@@ -23,21 +39,43 @@ func New(ctx context.Context, cfg *config.Config, log *slog.Logger) (*App, error
 	if err != nil {
 		return nil, err
 	}
-	j := newJobs(w, cfg.Jobs, log)
-	w.Tell(j.retention.Rates)
-	return &App{Worker: w, jobs: j}, nil
+	a := &App{
+		Worker: w, log: log,
+		retention: retention.New(cfg.Jobs.Retention, retention.Deps{
+			Store: w.Store(), Log: log.With(slog.String(logging.KeyComponent, "retention")), Meter: w.Meter("retention"), Tracers: w.Tracers(),
+		}),
+		stats: stats.New(cfg.Jobs.Stats, stats.Deps{Store: w.Store(), Log: log, Meter: w.Meter("stats")}),
+		watch: watch.New(cfg.Jobs.Metrics.MaxQueues, watch.Deps{Store: w.Store(), Log: log, Meter: w.Meter("watch")}),
+	}
+	w.Tell(a.retention.Rates)
+	return a, nil
 }
 
 // Run works until ctx ends.
-func (a *App) Run(ctx context.Context) error { return a.Worker.Run(ctx, a.jobs.components()...) }
+func (a *App) Run(ctx context.Context) error {
+	st := a.Store()
+	return a.Worker.Run(ctx,
+		lifecycle.Component{Name: "stats", Run: a.stats.Run},
+		lifecycle.Component{Name: "retention", Run: a.retention.Run},
+		lifecycle.Component{Name: "watch", Run: a.watch.Run},
+		a.loop("pauses", purgeEvery, st.PurgePauses),
+		a.loop("polls", purgeEvery, st.PurgePolls),
+		a.loop("suspensions", suspensionsEvery, func(ctx context.Context) error { return st.CompleteSuspensions(ctx, suspensionsWait) }),
+	)
+}
+
+// loop returns a component that calls do at an interval. Errors are logged and do not stop it.
+func (a *App) loop(name string, every time.Duration, do func(context.Context) error) lifecycle.Component {
+	return lifecycle.Component{Name: name, Run: lifecycle.Loop{Name: name, Interval: every, Log: a.log, RunOnce: do}.Run}
+}
 
 // RunOnce runs one retention cycle or, if dry is set, reports what one would delete. The error is
 // retention.ErrNotLeader if another maintainer is running a cycle. The App cannot be used
 // afterwards.
 func (a *App) RunOnce(ctx context.Context, dry bool) (r retention.Report, err error) {
-	cycle := a.jobs.retention.Once
+	cycle := a.retention.Once
 	if dry {
-		cycle = a.jobs.retention.DryRun
+		cycle = a.retention.DryRun
 	}
 	err = a.Once(ctx, func(ctx context.Context) (err error) {
 		r, err = cycle(ctx)

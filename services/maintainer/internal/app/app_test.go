@@ -17,6 +17,7 @@ import (
 	"github.com/queenmq/queen/pkg/worker/workertest"
 	"github.com/queenmq/queen/services/maintainer/internal/config"
 	"github.com/queenmq/queen/services/maintainer/internal/retention"
+	"github.com/queenmq/queen/services/maintainer/internal/stats"
 )
 
 func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
@@ -27,8 +28,8 @@ func configFor(pg pgdb.Config) *config.Config {
 		Ops:      opsserver.Config{Addr: "127.0.0.1:0"},
 		Postgres: pg,
 		Jobs: config.Jobs{
-			Retention: config.Retention{Interval: 100 * time.Millisecond, BatchSize: 1000, Cleanup: true, CleanupDays: 30, MetricsDays: 90},
-			Stats:     config.Stats{Interval: time.Second, RetainedBytesInterval: time.Minute},
+			Retention: retention.Config{Interval: 100 * time.Millisecond, BatchSize: 1000, Cleanup: true, CleanupDays: 30, MetricsDays: 90},
+			Stats:     stats.Config{Interval: time.Second, RetainedBytesInterval: time.Minute},
 			Metrics:   collector.Config{Flush: time.Second},
 		},
 	}

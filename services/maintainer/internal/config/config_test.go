@@ -20,6 +20,8 @@ import (
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/pkg/worker"
 	"github.com/queenmq/queen/services/maintainer/internal/config"
+	"github.com/queenmq/queen/services/maintainer/internal/retention"
+	"github.com/queenmq/queen/services/maintainer/internal/stats"
 )
 
 // cleanEnv clears the maintainer's variables and then sets the given pairs. It changes the process
@@ -41,19 +43,17 @@ func TestDefaults(t *testing.T) {
 			SSLVerify: true, PoolSize: 4, StatementTimeout: 30000, ApplicationName: "queen-maintainer",
 		},
 		Jobs: config.Jobs{
-			Retention: config.Retention{
+			Retention: retention.Config{
 				Interval: 5 * time.Second, BatchSize: 1000, Parallelism: 1, Cleanup: true, CleanupDays: 30, MetricsDays: 90,
 			},
-			Stats:   config.Stats{Interval: 10 * time.Second, RetainedBytesInterval: 10 * time.Minute},
+			Stats:   stats.Config{Interval: 10 * time.Second, RetainedBytesInterval: 10 * time.Minute},
 			Metrics: collector.Config{Flush: time.Minute, MaxQueues: 1000},
 		},
 		Logging:   logging.Config{Level: logging.Level(slog.LevelInfo)},
 		Rates:     rates.Config{Every: rates.EveryDefault},
 		Telemetry: telemetry.Settings{Sampler: "parentbased_always_on", Ratio: 1},
 	}
-	require.Empty(t, cmp.Diff(want, got, cmpopts.IgnoreUnexported(config.Config{})))
-	require.Equal(t, 30*24*time.Hour, got.Jobs.Retention.CleanupAge())
-	require.Equal(t, 90*24*time.Hour, got.Jobs.Retention.MetricsAge())
+	require.Empty(t, cmp.Diff(want, got, cmpopts.IgnoreFields(config.Config{}, "Floors")))
 }
 
 func TestEveryVariableIsRead(t *testing.T) {
@@ -67,8 +67,8 @@ func TestEveryVariableIsRead(t *testing.T) {
 	require.Equal(t, opsserver.Config{Profiles: true}, got.Ops, "an empty address switches the listener off")
 	require.Equal(t, 2, got.Postgres.PoolSize)
 	require.Equal(t, config.Jobs{
-		Retention: config.Retention{Interval: 2 * time.Second, BatchSize: 10000, Parallelism: 8, CleanupDays: 1, MetricsDays: 2},
-		Stats:     config.Stats{Interval: time.Second, RetainedBytesInterval: 1001 * time.Millisecond},
+		Retention: retention.Config{Interval: 2 * time.Second, BatchSize: 10000, Parallelism: 8, CleanupDays: 1, MetricsDays: 2},
+		Stats:     stats.Config{Interval: time.Second, RetainedBytesInterval: 1001 * time.Millisecond},
 		Metrics:   collector.Config{Flush: 1002 * time.Millisecond, MaxQueues: 1000},
 	}, got.Jobs)
 }
@@ -108,8 +108,8 @@ func TestLowSettingsAreRaisedWithAWarning(t *testing.T) {
 	got, err := config.Load()
 	require.NoError(t, err)
 	require.Equal(t, config.Jobs{
-		Retention: config.Retention{Interval: time.Millisecond, BatchSize: 1, Parallelism: 1, Cleanup: true, CleanupDays: 1, MetricsDays: 1},
-		Stats:     config.Stats{Interval: time.Second, RetainedBytesInterval: time.Second},
+		Retention: retention.Config{Interval: time.Millisecond, BatchSize: 1, Parallelism: 1, Cleanup: true, CleanupDays: 1, MetricsDays: 1},
+		Stats:     stats.Config{Interval: time.Second, RetainedBytesInterval: time.Second},
 		Metrics:   collector.Config{Flush: time.Second, MaxQueues: 1000},
 	}, got.Jobs)
 	log, lines := logtest.NewRecorder()

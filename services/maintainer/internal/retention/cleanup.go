@@ -13,7 +13,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// cleanUp removes empty partitions that have been idle for CleanupAge.
+// cleanUp removes empty partitions that have been idle for CleanupDays.
 func (c *cycle) cleanUp(ctx context.Context, out *Phase, b budget) error {
 	if !c.cfg.Cleanup {
 		return nil
@@ -28,7 +28,7 @@ func (c *cycle) cleanUp(ctx context.Context, out *Phase, b budget) error {
 	if !due && !c.cleaning {
 		return nil
 	}
-	cutoff := c.plan.Now.Add(-c.cfg.CleanupAge)
+	cutoff := daysBefore(c.plan.Now, c.cfg.CleanupDays)
 	for {
 		began := time.Now()
 		step, err := c.session.CleanupStep(ctx, cutoff, c.cleaned, c.cleanup.rows)
@@ -58,7 +58,7 @@ func (c *cycle) cleanUp(ctx context.Context, out *Phase, b budget) error {
 // purgeMetrics deletes old rows of the metrics tables in batches. An error fails the cycle only if
 // the session was lost.
 func (c *cycle) purgeMetrics(ctx context.Context, out *Phase, b budget) error {
-	cutoff := c.plan.Now.Add(-c.cfg.MetricsAge)
+	cutoff := daysBefore(c.plan.Now, c.cfg.MetricsDays)
 	for {
 		rows, err := c.session.PurgeMetrics(ctx, cutoff, c.cfg.BatchSize)
 		out.Rows += rows

@@ -1,21 +1,30 @@
 package retention
 
-import (
-	"cmp"
-	"time"
-)
+import "time"
 
-// These are the defaults of Config.
-const (
-	IntervalDefault   = 5 * time.Second
-	BatchSizeDefault  = 1000
-	CleanupAgeDefault = 30 * 24 * time.Hour
-	MetricsAgeDefault = 90 * 24 * time.Hour
-)
+// Config holds the variables of retention. Their floors, which are those of the original Queen, keep
+// a 0 from causing a busy loop or removing every partition that is briefly idle.
+type Config struct {
+	// Interval is the time from the start of a cycle to the start of the next.
+	Interval time.Duration `envconfig:"RETENTION_INTERVAL" default:"5000" between:"0,86_400_000" floor:"1"`
+	// BatchSize is the maximum number of rows, or of partitions, that one step deletes. Each step is one
+	// transaction, so the upper bound limits how long a partition stays locked.
+	BatchSize int `envconfig:"RETENTION_BATCH_SIZE" default:"1000" between:"0,10_000" floor:"1"`
+	// Parallelism is accepted for compatibility and ignored. Steps never overlap.
+	Parallelism int `envconfig:"RETENTION_PARALLELISM" default:"1"`
+	// Cleanup removes partitions that are empty and unused for CleanupDays.
+	Cleanup     bool `envconfig:"QUEEN_PARTITION_CLEANUP_ENABLED" default:"true"`
+	CleanupDays int  `envconfig:"PARTITION_CLEANUP_DAYS" default:"30" between:"0,36_500" floor:"1"`
+	// MetricsDays is how long metrics and the history of deletions are kept.
+	MetricsDays int `envconfig:"METRICS_RETENTION_DAYS" default:"90" between:"0,36_500" floor:"1"`
+	// TraceDays is how long the traces of messages are kept. With 0 they have no maximum age.
+	TraceDays int `envconfig:"QUEEN_TRACE_RETENTION_DAYS" default:"0" between:"0,36_500"`
+}
 
-// CleanupAgeMin is the minimum idle time before an empty partition is removed. It keeps a setting
-// of 0 from removing every partition that is briefly idle.
-const CleanupAgeMin = 24 * time.Hour
+// daysBefore counts days of 24 hours, so that a cutoff does not depend on the host's time zone.
+func daysBefore(now time.Time, days int) time.Time {
+	return now.Add(-time.Duration(days) * 24 * time.Hour)
+}
 
 // These are the fixed intervals and limits.
 const (
@@ -77,28 +86,3 @@ const (
 	deepPosition    = "retention_walk_deep"
 	shallowPosition = "retention_walk_shallow"
 )
-
-// Config tunes the cycle. Zero values take the defaults, except for Cleanup.
-type Config struct {
-	// Interval is the time from the start of a cycle to the start of the next.
-	Interval time.Duration
-	// BatchSize is the maximum number of rows, or of partitions, that one step deletes.
-	BatchSize int
-	// Cleanup enables the removal of empty partitions that have been idle for CleanupAge, which is
-	// raised to CleanupAgeMin if it is lower.
-	Cleanup    bool
-	CleanupAge time.Duration
-	// MetricsAge is how long the rows of the metrics tables and the retention
-	// history are kept.
-	MetricsAge time.Duration
-	// TraceAge is how long traces are kept. With 0 they have no maximum age.
-	TraceAge time.Duration
-}
-
-func (c Config) withDefaults() Config {
-	c.Interval = cmp.Or(c.Interval, IntervalDefault)
-	c.BatchSize = cmp.Or(c.BatchSize, BatchSizeDefault)
-	c.CleanupAge = max(cmp.Or(c.CleanupAge, CleanupAgeDefault), CleanupAgeMin)
-	c.MetricsAge = cmp.Or(c.MetricsAge, MetricsAgeDefault)
-	return c
-}

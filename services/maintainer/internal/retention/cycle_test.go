@@ -529,6 +529,6 @@ func TestCleanupTimeoutShrinksTheStep(t *testing.T) {
 		require.NoError(t, err)
 		require.EqualValues(t, 1, report.Phase(PhaseCleanup).TimedOut)
 		require.EqualValues(t, 2, report.Phase(PhaseRescan).TimedOut)
-		require.Equal(t, BatchSizeDefault/8, l.cleanup.rows)
+		require.Equal(t, b.cfg.BatchSize/8, l.cleanup.rows)
 	})
 }

@@ -48,7 +48,7 @@ func setup(t *testing.T) *fixture {
 // replica returns a new Retention on the database.
 func (b *fixture) replica(cfg retention.Config) *retention.Retention {
 	b.t.Helper()
-	return retention.New(cfg, retention.Deps{Store: b.store, Log: logtest.New(b.t), Meter: noop.Meter{}})
+	return retention.New(retention.OrDefaults(b.t, cfg), retention.Deps{Store: b.store, Log: logtest.New(b.t), Meter: noop.Meter{}})
 }
 
 // once runs one cycle and requires it to succeed.

@@ -51,13 +51,13 @@ func (c *cycle) removeDeleted(ctx context.Context, out *Phase, b budget) error {
 	})
 }
 
-// expireTraces deletes the traces that are older than TraceAge.
+// expireTraces deletes the traces that are older than TraceDays.
 func (c *cycle) expireTraces(ctx context.Context, out *Phase, b budget) error {
-	if c.cfg.TraceAge == 0 {
+	if c.cfg.TraceDays == 0 {
 		return nil
 	}
 	return c.traces.run(ctx, out, b, func(ctx context.Context, rows int) (int64, error) {
-		return c.session.ExpireTraces(ctx, c.plan.Now.Add(-c.cfg.TraceAge), rows)
+		return c.session.ExpireTraces(ctx, daysBefore(c.plan.Now, c.cfg.TraceDays), rows)
 	})
 }
 
@@ -70,8 +70,8 @@ func (f *forecast) deletedRows(ctx context.Context, out *Phase) (err error) {
 // oldTraces forecasts expireTraces.
 func (f *forecast) oldTraces(now time.Time) phaseFunc {
 	return func(ctx context.Context, out *Phase) (err error) {
-		if f.cfg.TraceAge > 0 {
-			out.Rows, err = f.session.ForecastTraces(ctx, now.Add(-f.cfg.TraceAge))
+		if f.cfg.TraceDays > 0 {
+			out.Rows, err = f.session.ForecastTraces(ctx, daysBefore(now, f.cfg.TraceDays))
 		}
 		return err
 	}

@@ -12,12 +12,12 @@
 //	txns       deletes sidecar rows older than both the dedup and the ack window, once
 //	           the oldest of a partition has been due for a quarter of that window
 //	eviction   deletes segments that waited longer than maxWaitTimeSeconds
-//	cleanup    deletes empty partitions that were idle for CleanupAge, once a minute
-//	metrics    deletes metrics and history rows older than MetricsAge, and the record of
+//	cleanup    deletes empty partitions that were idle for CleanupDays, once a minute
+//	metrics    deletes metrics and history rows older than MetricsDays, and the record of
 //	           pushes older than a minute, in batches
 //	walk       rescans partitions to repair wrong watermarks, once a minute
 //	deletion   removes the rows of deleted queues and erased tenants
-//	traces     deletes traces older than TraceAge, if that is set
+//	traces     deletes traces older than TraceDays, if that is set
 //
 // If a phase fails, the later ones still run. The cycle ends early only if the plan cannot be read,
 // the session is lost or the process stops.

@@ -1,6 +1,13 @@
 package retention
 
-import "testing"
+import (
+	"cmp"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/pkg/config"
+)
 
 // Cycles returns a function that runs the next cycle as Run would, without waiting for it.
 func (r *Retention) Cycles(t *testing.T) func() (Report, error) {
@@ -8,4 +15,14 @@ func (r *Retention) Cycles(t *testing.T) func() (Report, error) {
 	l := r.newLeader()
 	t.Cleanup(func() { l.close(t.Context()) })
 	return func() (Report, error) { return l.cycle(t.Context()) }
+}
+
+// OrDefaults replaces each zero number of c by the default of its variable.
+func OrDefaults(t *testing.T, c Config) Config {
+	t.Helper()
+	var d Config
+	require.NoError(t, config.Load(&d))
+	c.Interval, c.BatchSize = cmp.Or(c.Interval, d.Interval), cmp.Or(c.BatchSize, d.BatchSize)
+	c.CleanupDays, c.MetricsDays = cmp.Or(c.CleanupDays, d.CleanupDays), cmp.Or(c.MetricsDays, d.MetricsDays)
+	return c
 }

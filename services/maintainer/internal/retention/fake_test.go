@@ -651,7 +651,7 @@ func bubble(t *testing.T, cfg Config, test func(t *testing.T, b *fixture)) {
 
 func newReplica(t *testing.T, cfg Config, db *database, log *slog.Logger) *Retention {
 	t.Helper()
-	return newRetention(cfg, Deps{Log: log, Meter: noop.Meter{}}, db.open, db.ledLatest)
+	return newRetention(OrDefaults(t, cfg), Deps{Log: log, Meter: noop.Meter{}}, db.open, db.ledLatest)
 }
 
 // run calls Run for the duration d.

@@ -49,8 +49,8 @@ func (f *forecast) run(ctx context.Context, report *Report) error {
 		{PhaseRetention, f.sweep(plan, &f.retention, f.retained)},
 		{PhaseTxns, f.sweep(plan, &f.txns, f.purged)},
 		{PhaseEviction, f.sweep(plan, &f.eviction, f.evicted)},
-		{PhaseCleanup, f.emptyPartitions(plan.Now.Add(-f.cfg.CleanupAge))},
-		{PhaseMetrics, f.metricRows(plan.Now.Add(-f.cfg.MetricsAge))},
+		{PhaseCleanup, f.emptyPartitions(daysBefore(plan.Now, f.cfg.CleanupDays))},
+		{PhaseMetrics, f.metricRows(daysBefore(plan.Now, f.cfg.MetricsDays))},
 		{PhaseDeletion, f.deletedRows},
 		{PhaseTraces, f.oldTraces(plan.Now)},
 	} {

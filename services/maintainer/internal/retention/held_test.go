@@ -104,7 +104,7 @@ func TestAgeRuleDoesNotWaitForHeldRanges(t *testing.T) {
 		}()
 		b.run(time.Hour + 10*time.Second)
 		synctest.Wait()
-		require.InDelta(t, time.Hour, gone, float64(IntervalDefault+2*time.Second))
+		require.InDelta(t, time.Hour, gone, float64(b.cfg.Interval+2*time.Second))
 	})
 }
 
@@ -120,7 +120,7 @@ func TestReleasedPartitionsAreFoundWithinTenMinutes(t *testing.T) {
 			}
 			b.db.mu.Unlock()
 		}()
-		b.run(33*time.Minute + HeldMax + IntervalDefault)
+		b.run(33*time.Minute + HeldMax + b.cfg.Interval)
 		require.Zero(t, q.left())
 	})
 }
@@ -318,7 +318,7 @@ func TestSmallRangesAreMerged(t *testing.T) {
 			}
 			total += 3
 			h.add(store.LaneKey{At: now, ID: uuid.Nil}, 3, now)
-			time.Sleep(IntervalDefault)
+			time.Sleep(5 * time.Second)
 		}
 		require.EqualValues(t, total, h.count())
 		t.Logf("%d ranges of %d partitions", len(h.ranges), total)

@@ -16,7 +16,7 @@ func TestSidecarRowsThatFallDueWithinAQuarterOfTheWindowShareAStep(t *testing.T)
 				for at := time.Duration(0); at < window; at += time.Second { // one falls due each second, the first just before the start
 					p.txns = append(p.txns, ago(1, window+time.Millisecond-at)...)
 				}
-				second := 2*delay + IntervalDefault
+				second := 2*delay + b.cfg.Interval
 				b.run(second + time.Second)
 				require.Equal(t, []time.Duration{delay, second}, since(b.began, b.db.named("TxnsStep")))
 				require.Len(t, p.txns, int((window-second)/time.Second)-1, "a step deletes all that are due")

@@ -110,7 +110,7 @@ func TestALockedPartitionDelaysNoQuietQueueAndIsRetried(t *testing.T) {
 
 func TestDeepPartitionsStarveNeitherQuietQueuesNorEachOther(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
-		const rows = 10 * BatchSizeDefault
+		rows := 10 * b.cfg.BatchSize
 		b.db.cost["TxnsStep"] = QueueSlice
 		deep, quiet := b.quietQueues(20, rows, time.Hour), b.quietQueues(300, 1, time.Hour)
 		cycle := b.Cycles(t)

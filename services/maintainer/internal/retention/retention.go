@@ -46,7 +46,7 @@ func newRetention(cfg Config, deps Deps, open opener, led leaderCheck) *Retentio
 		deps.Tracers = noop.NewTracerProvider()
 	}
 	return &Retention{
-		cfg: cfg.withDefaults(), replica: replica, open: open, log: deps.Log, metrics: m,
+		cfg: cfg, replica: replica, open: open, log: deps.Log, metrics: m,
 		tracer: deps.Tracers.Tracer(traceScope),
 	}
 }

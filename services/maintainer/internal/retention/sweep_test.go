@@ -156,7 +156,7 @@ func TestHeldPartitionThatWasLockedIsTriedAgain(t *testing.T) {
 			l.locked = false
 			b.db.mu.Unlock()
 		}()
-		b.run(30*time.Minute + HeldMax + IntervalDefault)
+		b.run(30*time.Minute + HeldMax + b.cfg.Interval)
 		require.Zero(t, q.left())
 	})
 }

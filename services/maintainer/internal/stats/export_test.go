@@ -15,7 +15,7 @@ type Measurement = measurement
 
 // Work replaces the database calls.
 type Work struct {
-	Refresh func(ctx context.Context, every time.Duration) (store.StatsTurn, Summary, error)
+	Refresh func(ctx context.Context, every time.Duration) (store.StatsTurn, store.StatsSummary, error)
 	Begin   func(ctx context.Context, every time.Duration) (Measurement, store.StatsTurn, error)
 }
 

@@ -1,7 +1,6 @@
 package stats
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -13,12 +12,6 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
-)
-
-// These are the defaults of Config.
-const (
-	IntervalDefault              = 10 * time.Second
-	RetainedBytesIntervalDefault = 10 * time.Minute
 )
 
 const (
@@ -39,9 +32,10 @@ const (
 // Config holds the intervals of the two jobs.
 type Config struct {
 	// Interval is the time from the start of one refresh to the start of the next.
-	Interval time.Duration
-	// RetainedBytesInterval is the same for the measurement of retained bytes.
-	RetainedBytesInterval time.Duration
+	Interval time.Duration `envconfig:"STATS_INTERVAL_MS" default:"10000" between:"0,86_400_000" floor:"1000"`
+	// RetainedBytesInterval is the same for the measurement of retained bytes, the only statistic that
+	// requires reading segments.
+	RetainedBytesInterval time.Duration `envconfig:"RETAINED_BYTES_INTERVAL_MS" default:"600000" between:"0,86_400_000" floor:"1000"`
 }
 
 // Deps are the dependencies of a Reconciler.
@@ -50,9 +44,6 @@ type Deps struct {
 	Log   *slog.Logger
 	Meter metric.Meter
 }
-
-// Summary is the result of a refresh.
-type Summary = store.StatsSummary
 
 // measurement is one pass over the retained bytes, made in steps.
 type measurement interface {
@@ -67,7 +58,7 @@ type Reconciler struct {
 	log     *slog.Logger
 	metrics *metrics
 
-	refresh func(ctx context.Context, every time.Duration) (store.StatsTurn, Summary, error)
+	refresh func(ctx context.Context, every time.Duration) (store.StatsTurn, store.StatsSummary, error)
 	begin   func(ctx context.Context, every time.Duration) (measurement, store.StatsTurn, error)
 
 	refreshing, measuring job
@@ -85,8 +76,6 @@ type job struct {
 
 // New returns a Reconciler whose jobs are both due.
 func New(cfg Config, deps Deps) *Reconciler {
-	cfg.Interval = cmp.Or(cfg.Interval, IntervalDefault)
-	cfg.RetainedBytesInterval = cmp.Or(cfg.RetainedBytesInterval, RetainedBytesIntervalDefault)
 	return &Reconciler{
 		cfg: cfg, metrics: newMetrics(deps.Meter), log: deps.Log.With(slog.String(logging.KeyComponent, "stats")),
 		refresh: deps.Store.RefreshStats,
@@ -99,15 +88,6 @@ func New(cfg Config, deps Deps) *Reconciler {
 		},
 		errors: logging.Quiet{Every: errorLogInterval}, refreshing: job{name: refreshJob}, measuring: job{name: retainedJob},
 	}
-}
-
-// Once refreshes the statistics immediately, ignoring the schedule. It returns false if another
-// replica is refreshing them.
-func (r *Reconciler) Once(ctx context.Context) (Summary, bool, error) {
-	began := time.Now()
-	turn, sum, err := r.refresh(ctx, 0)
-	r.metrics.took(ctx, refreshJob, turn, time.Since(began), err)
-	return sum, err == nil && turn.State == store.StatsDone, err
 }
 
 // Run runs both jobs until ctx ends. Errors do not stop it.

@@ -17,6 +17,7 @@ import (
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
+	"github.com/queenmq/queen/pkg/config"
 	"github.com/queenmq/queen/pkg/logtest"
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/pgtest"
@@ -78,6 +79,12 @@ func never(context.Context, time.Duration) (stats.Measurement, store.StatsTurn, 
 	return nil, store.StatsTurn{State: store.StatsEarly, Since: 1000 * time.Hour, Wait: 1000 * time.Hour}, nil
 }
 
+func defaults(t *testing.T) (cfg stats.Config) {
+	t.Helper()
+	require.NoError(t, config.Load(&cfg))
+	return cfg
+}
+
 // run runs a Reconciler for the given length of synctest time.
 func run(t *testing.T, cfg stats.Config, meter metric.Meter, work stats.Work, length time.Duration) {
 	t.Helper()
@@ -105,10 +112,10 @@ func TestRefreshesKeepTheirCadence(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				db := &script{turns: c.turns}
-				run(t, stats.Config{Interval: 10 * s}, noop.Meter{}, stats.Work{Begin: never, Refresh: func(_ context.Context, every time.Duration) (store.StatsTurn, stats.Summary, error) {
+				run(t, defaults(t), noop.Meter{}, stats.Work{Begin: never, Refresh: func(_ context.Context, every time.Duration) (store.StatsTurn, store.StatsSummary, error) {
 					require.Equal(t, 10*s, every)
 					a := db.next()
-					return a.answer(), stats.Summary{}, a.err
+					return a.answer(), store.StatsSummary{}, a.err
 				}}, 35*s)
 				require.Equal(t, c.want, db.asked)
 			})
@@ -124,9 +131,9 @@ func TestFailuresAreTriedAgainAtGrowingPauses(t *testing.T) {
 			{err: unreachable, takes: 10 * time.Second}, {err: unreachable}, {err: unreachable},
 			{err: errBroken, takes: time.Second}, {state: store.StatsDone},
 		}}
-		run(t, stats.Config{}, noop.Meter{}, stats.Work{Begin: never, Refresh: func(context.Context, time.Duration) (store.StatsTurn, stats.Summary, error) {
+		run(t, defaults(t), noop.Meter{}, stats.Work{Begin: never, Refresh: func(context.Context, time.Duration) (store.StatsTurn, store.StatsSummary, error) {
 			a := db.next()
-			return a.answer(), stats.Summary{}, a.err
+			return a.answer(), store.StatsSummary{}, a.err
 		}}, 40*time.Second)
 		pauses := []time.Duration{db.asked[1] - 10*time.Second, db.asked[2] - db.asked[1], db.asked[3] - db.asked[2], db.asked[4] - db.asked[3] - time.Second}
 		for i, want := range []time.Duration{100 * time.Millisecond, 200 * time.Millisecond, 400 * time.Millisecond, 20 * time.Second} {
@@ -139,9 +146,9 @@ func TestFailuresAreLoggedOnceInThirtySeconds(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		log, lines := logtest.NewRecorder()
-		r := stats.NewWith(stats.Config{}, log, noop.Meter{}, stats.Work{
-			Refresh: func(context.Context, time.Duration) (store.StatsTurn, stats.Summary, error) {
-				return store.StatsTurn{}, stats.Summary{}, errBroken
+		r := stats.NewWith(defaults(t), log, noop.Meter{}, stats.Work{
+			Refresh: func(context.Context, time.Duration) (store.StatsTurn, store.StatsSummary, error) {
+				return store.StatsTurn{}, store.StatsSummary{}, errBroken
 			},
 			Begin: func(context.Context, time.Duration) (stats.Measurement, store.StatsTurn, error) {
 				return nil, store.StatsTurn{}, errBroken
@@ -163,8 +170,8 @@ func TestMeasurementSleepsBetweenSteps(t *testing.T) {
 		var began time.Time
 		refreshes := &script{turns: []turn{{state: store.StatsDone}}}
 		run(t, stats.Config{Interval: s, RetainedBytesInterval: time.Minute}, noop.Meter{}, stats.Work{
-			Refresh: func(context.Context, time.Duration) (store.StatsTurn, stats.Summary, error) {
-				return refreshes.next().answer(), stats.Summary{}, nil
+			Refresh: func(context.Context, time.Duration) (store.StatsTurn, store.StatsSummary, error) {
+				return refreshes.next().answer(), store.StatsSummary{}, nil
 			},
 			Begin: func(_ context.Context, every time.Duration) (stats.Measurement, store.StatsTurn, error) {
 				require.Equal(t, time.Minute, every)
@@ -199,9 +206,9 @@ func TestMetricsRecordOutcomesAndAges(t *testing.T) {
 			{state: store.StatsEarly, since: 4 * time.Second, wait: 6 * time.Second}, {err: errBroken},
 			{state: store.StatsEarly, since: time.Hour, wait: time.Hour},
 		}}
-		run(t, stats.Config{Interval: 10 * time.Second}, meter, stats.Work{Begin: never, Refresh: func(context.Context, time.Duration) (store.StatsTurn, stats.Summary, error) {
+		run(t, defaults(t), meter, stats.Work{Begin: never, Refresh: func(context.Context, time.Duration) (store.StatsTurn, store.StatsSummary, error) {
 			a := db.next()
-			return a.answer(), stats.Summary{}, a.err
+			return a.answer(), store.StatsSummary{}, a.err
 		}}, 30*time.Second)
 		var all metricdata.ResourceMetrics
 		require.NoError(t, reader.Collect(t.Context(), &all))
@@ -243,20 +250,6 @@ func replicas(t *testing.T, cfg stats.Config, n int) (*pgdb.DB, []*stats.Reconci
 		list[i] = stats.New(cfg, stats.Deps{Store: store.New(db), Log: logtest.New(t), Meter: noop.Meter{}})
 	}
 	return db, list
-}
-
-func TestOnceIgnoresTheSchedule(t *testing.T) {
-	t.Parallel()
-	db, list := replicas(t, stats.Config{}, 1)
-	for range 2 {
-		_, done, err := list[0].Once(t.Context())
-		require.NoError(t, err)
-		require.True(t, done)
-	}
-	db.Close()
-	_, done, err := list[0].Once(t.Context())
-	require.Error(t, err)
-	require.False(t, done)
 }
 
 // Two replicas together do the work of one, and the statistics are correct.

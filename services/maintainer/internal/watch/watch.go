@@ -26,7 +26,7 @@ const (
 	sleepAfterLag = 20
 	// Stale is how long a sample is exported.
 	Stale = 5 * time.Minute
-	// groupsPerQueue multiplied by Config.MaxQueues is the number of groups that get their own
+	// groupsPerQueue multiplied by maxQueues is the number of groups that get their own
 	// series.
 	groupsPerQueue = 2
 )
@@ -42,11 +42,6 @@ type Store interface {
 	RetentionSwitchedOff(ctx context.Context) (queues int64, err error)
 }
 
-// Config limits the number of series.
-type Config struct {
-	MaxQueues int // queues that get their own series
-}
-
 // Deps are the dependencies of a Watch.
 type Deps struct {
 	Store Store
@@ -56,7 +51,7 @@ type Deps struct {
 
 // Watch polls the database.
 type Watch struct {
-	cfg        Config
+	maxQueues  int
 	db         Store
 	log        *slog.Logger
 	horizon    horizonClock
@@ -95,9 +90,9 @@ func (s *sample[T]) export(g *meters.Group, observe func(meters.Observer, T)) {
 	})
 }
 
-// New returns a Watch and registers its gauges.
-func New(cfg Config, deps Deps) *Watch {
-	w := &Watch{cfg: cfg, db: deps.Store, log: deps.Log}
+// New returns a Watch and registers its gauges. At most maxQueues queues get their own series.
+func New(maxQueues int, deps Deps) *Watch {
+	w := &Watch{maxQueues: maxQueues, db: deps.Store, log: deps.Log}
 	w.register(deps.Meter)
 	return w
 }
@@ -132,7 +127,7 @@ func (w *Watch) pollHealth(ctx context.Context) error {
 }
 
 func (w *Watch) pollQueues(ctx context.Context) error {
-	all, err := w.db.QueueBacklogs(ctx, w.cfg.MaxQueues)
+	all, err := w.db.QueueBacklogs(ctx, w.maxQueues)
 	if err != nil {
 		return err
 	}
@@ -149,12 +144,12 @@ func (w *Watch) pollGroups(ctx context.Context) error {
 	if began.Before(w.nextLag) {
 		return nil
 	}
-	all, err := w.db.GroupLags(ctx, w.cfg.MaxQueues)
+	all, err := w.db.GroupLags(ctx, w.maxQueues)
 	w.nextLag = began.Add(max(LagEvery, (1+sleepAfterLag)*time.Since(began)))
 	if err != nil {
 		return err
 	}
-	w.lags.set(bounded(all, groupsPerQueue*w.cfg.MaxQueues))
+	w.lags.set(bounded(all, groupsPerQueue*w.maxQueues))
 	return nil
 }
 

@@ -62,7 +62,7 @@ func on(t *testing.T, maxQueues int, test func(t *testing.T, b *bundle)) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &bundle{reader: sdk.NewManualReader(), db: &database{}}
 		log, _ := logtest.NewRecorder()
-		b.Watch = watch.New(watch.Config{MaxQueues: maxQueues}, watch.Deps{
+		b.Watch = watch.New(maxQueues, watch.Deps{
 			Store: b.db, Log: log, Meter: sdk.NewMeterProvider(sdk.WithReader(b.reader)).Meter("test"),
 		})
 		test(t, b)

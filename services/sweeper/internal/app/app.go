@@ -77,7 +77,7 @@ func assemble(w *worker.Worker, cfg *config.Config, log *slog.Logger) (*App, err
 		return nil, err
 	}
 	fired := new(atomic.Int64)
-	sweeper, err := timers.New(cfg.Sweeper.Cycle, timers.Deps{
+	sweeper, err := timers.New(cfg.Sweeper.Timers, timers.Deps{
 		Store: w.Store(), Packer: packer, Keys: cfg.Postgres.Keys, Hints: hints,
 		Announce: func(tenant uuid.UUID, queue, partition string, count int) {
 			fired.Add(int64(count))

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/collector"
+	env "github.com/queenmq/queen/pkg/config"
 	"github.com/queenmq/queen/pkg/logtest"
 	"github.com/queenmq/queen/pkg/opsserver"
 	"github.com/queenmq/queen/pkg/pgdb"
@@ -23,17 +24,19 @@ import (
 	"github.com/queenmq/queen/pkg/worker/workertest"
 	"github.com/queenmq/queen/services/sweeper/internal/config"
 	"github.com/queenmq/queen/services/sweeper/internal/staging"
-	"github.com/queenmq/queen/services/sweeper/internal/timers"
 )
 
 func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
 
-func configFor(pg pgdb.Config) *config.Config {
+func configFor(t *testing.T, pg pgdb.Config) *config.Config {
+	t.Helper()
+	var defaults config.Sweeper
+	require.NoError(t, env.Load(&defaults))
 	return &config.Config{
 		Process:  worker.Process{ServerID: "test", BootDBWait: 30 * time.Second, ShutdownTimeout: 20 * time.Second},
 		Ops:      opsserver.Config{Addr: "127.0.0.1:0"},
 		Postgres: pg,
-		Sweeper:  config.Sweeper{Enabled: true, Cycle: timers.Defaults(), Staging: staging.Defaults(), ZstdLevel: 3},
+		Sweeper:  defaults,
 		Metrics:  collector.Config{Flush: time.Second},
 	}
 }
@@ -81,7 +84,7 @@ func (b *bundle) pending() bool {
 func TestSweeperFiresAndStops(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	p := workertest.Launch(t, build(t, configFor(b.pg), logtest.New(t)))
+	p := workertest.Launch(t, build(t, configFor(t, b.pg), logtest.New(t)))
 	p.Work()
 	b.schedule("k")
 	require.Eventually(t, func() bool {
@@ -94,7 +97,7 @@ func TestSweeperFiresAndStops(t *testing.T) {
 
 func TestMetricsExistAtStartup(t *testing.T) {
 	t.Parallel()
-	p := workertest.Launch(t, build(t, configFor(pgtest.NewConfig(t)), logtest.New(t)))
+	p := workertest.Launch(t, build(t, configFor(t, pgtest.NewConfig(t)), logtest.New(t)))
 	p.Work()
 	require.Eventually(t, func() bool { // wait for the first prune
 		_, metrics := p.Get("/metrics")
@@ -117,7 +120,7 @@ func TestDisabledSweeperIsReadyAndIdle(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.schedule("k")
-	cfg := configFor(b.pg)
+	cfg := configFor(t, b.pg)
 	cfg.Sweeper.Enabled = false
 	log, lines := logtest.NewRecorder()
 	a := build(t, cfg, log)
@@ -127,7 +130,7 @@ func TestDisabledSweeperIsReadyAndIdle(t *testing.T) {
 	require.Equal(t, http.StatusOK, code, body)
 	require.Contains(t, lines.String(), `level=WARN msg="the sweeper is switched off: timers wait, and expired keys are not pruned" variable=QUEEN_SWEEPER`)
 	// An enabled sweeper would have probed within this time.
-	time.Sleep(2 * cfg.Sweeper.Cycle.MaxSleep)
+	time.Sleep(2 * cfg.Sweeper.Timers.MaxSleep)
 	require.True(t, b.pending())
 	require.NoError(t, p.Stop())
 }
@@ -141,7 +144,7 @@ func TestRunOnceSweepsAndCloses(t *testing.T) {
 		_, err := conn.Exec(ctx, `SELECT queen.send('sent', '1')`)
 		return err
 	}))
-	cfg := configFor(b.pg)
+	cfg := configFor(t, b.pg)
 	cfg.Sweeper.Enabled = false // this setting does not apply to run-once
 	a := build(t, cfg, logtest.New(t))
 	r, err := a.RunOnce(t.Context())
@@ -161,7 +164,7 @@ func TestRunOnceSweepsAndCloses(t *testing.T) {
 func TestLongSweepLogsProgress(t *testing.T) {
 	t.Parallel()
 	log, lines := logtest.NewRecorder()
-	a := build(t, configFor(pgtest.NewConfig(t)), log)
+	a := build(t, configFor(t, pgtest.NewConfig(t)), log)
 	a.fired.Add(7)
 	stop := a.progress(t.Context(), time.Millisecond)
 	require.Eventually(t, func() bool { return strings.Contains(lines.String(), `msg="sweep in progress" fired=7`) }, workertest.Patience, time.Millisecond)

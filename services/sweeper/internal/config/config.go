@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"reflect"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/queenmq/queen/pkg/collector"
@@ -45,17 +47,11 @@ type Config struct {
 type Sweeper struct {
 	// Enabled turns on firing, moving and pruning. If it is false, the process runs but does no work.
 	Enabled bool `envconfig:"QUEEN_SWEEPER" default:"true"`
-	Cycle   timers.Config
+	Timers  timers.Config
 	Staging staging.Config
 	// ZstdLevel is the compression level for the messages that the sweeper stores.
-	ZstdLevel int `envconfig:"QUEEN_V2_ZSTD_LEVEL" default:"3"`
+	ZstdLevel int `envconfig:"QUEEN_V2_ZSTD_LEVEL" default:"3" between:"1,22"`
 }
-
-// These are the bounds of the compression level.
-const (
-	minZstdLevel = 1
-	maxZstdLevel = 22
-)
 
 // Load reads the environment. The error names every problem.
 func Load() (*Config, error) {
@@ -65,27 +61,40 @@ func Load() (*Config, error) {
 	}
 	c.Process.Identify()
 	c.Postgres.ApplicationName = "queen-sweeper"
-	c.Sweeper.Cycle.Raise(&c.floors)
 	c.floors.Wait("METRICS_FLUSH_MS", &c.Metrics.Flush, collector.FlushFloor)
 	c.floors.Wait("QUEEN_LOG_RATES_MS", &c.Rates.Every, rates.EveryFloor)
 	return c, nil
 }
 
+// Resolve raises each number of the timer loop that is below its lower bound. The tag floor cannot do
+// that: it applies after validation, which would reject the value.
+func (c *Config) Resolve() {
+	loop := reflect.ValueOf(&c.Sweeper.Timers).Elem()
+	for _, f := range reflect.VisibleFields(loop.Type()) {
+		name, value := f.Tag.Get("envconfig"), loop.FieldByIndex(f.Index).Addr().Interface()
+		low, _, _ := strings.Cut(f.Tag.Get("between"), ",")
+		least, _ := strconv.ParseInt(low, 0, 64) // the validation checks the tag
+		switch value := value.(type) {
+		case *int:
+			c.floors.Count(name, value, int(least))
+		case *int64:
+			c.floors.Size(name, value, least)
+		case *time.Duration:
+			c.floors.Wait(name, value, time.Duration(least)*time.Millisecond)
+		}
+	}
+}
+
 // Validate checks the constraints that span several blocks.
 func (c *Config) Validate() error {
 	// The pool's own validation rejects a size below 2.
-	if fires, most := c.Sweeper.Cycle.Parallelism, c.Postgres.PoolSize-1; most > 0 && fires > most {
+	if fires, most := c.Sweeper.Timers.Parallelism, c.Postgres.PoolSize-1; most > 0 && fires > most {
 		return &env.ValueError{
 			Name: "QUEEN_SWEEPER_PARALLELISM", Value: strconv.Itoa(fires),
 			Allowed: fmt.Sprintf("less than DB_POOL_SIZE (%d), so that probes have a connection,", c.Postgres.PoolSize),
 		}
 	}
 	return nil
-}
-
-// Validate checks the compression level. Cycle and Staging have their own Validate.
-func (s Sweeper) Validate() error {
-	return env.Between("QUEEN_V2_ZSTD_LEVEL", s.ZstdLevel, minZstdLevel, maxZstdLevel)
 }
 
 // Logger returns the logging configuration.
@@ -110,7 +119,7 @@ func (c *Config) Warn(ctx context.Context, log *slog.Logger) {
 	c.Postgres.WarnTrust(ctx, log)
 	c.floors.Warn(ctx, log)
 	c.Mesh.WarnOpen(ctx, log)
-	if lease, statement := c.Sweeper.Cycle.Lease, time.Duration(c.Postgres.StatementTimeout)*time.Millisecond; lease < statement {
+	if lease, statement := c.Sweeper.Timers.Lease, time.Duration(c.Postgres.StatementTimeout)*time.Millisecond; lease < statement {
 		// This is only a warning: a fire locks its rows and checks the lease first, so no timer is
 		// lost or duplicated.
 		log.WarnContext(ctx, "the lease is shorter than QUEEN_STMT_TIMEOUT_MS, so a slow claim can return timers whose lease has expired",

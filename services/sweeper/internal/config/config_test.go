@@ -21,6 +21,7 @@ import (
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/pkg/worker"
 	"github.com/queenmq/queen/services/sweeper/internal/config"
+	"github.com/queenmq/queen/services/sweeper/internal/kv"
 	"github.com/queenmq/queen/services/sweeper/internal/staging"
 	"github.com/queenmq/queen/services/sweeper/internal/timers"
 )
@@ -43,13 +44,13 @@ func TestDefaults(t *testing.T) {
 			Host: "localhost", Port: 5432, User: "postgres", Password: "postgres", Database: "postgres",
 			SSLVerify: true, PoolSize: 8, StatementTimeout: 30000, ApplicationName: "queen-sweeper",
 		},
-		Sweeper: config.Sweeper{Enabled: true, ZstdLevel: 3, Cycle: timers.Config{
+		Sweeper: config.Sweeper{Enabled: true, ZstdLevel: 3, Timers: timers.Config{
 			MinSleep: 5 * time.Millisecond, MaxSleep: time.Second, IdleMaxSleep: 30 * time.Second, IdleAfterCycles: 5,
 			EmptyClaimMin: 25 * time.Millisecond, EmptyClaimMax: 200 * time.Millisecond, Lease: 30 * time.Second,
 			ClaimBatch: 200, CycleMaxRows: 5000, DueCap: 2000, MaxFireBytes: 8 << 20, Parallelism: 1, MaxAttempts: 5,
 			BackoffMin: time.Second, BackoffMax: time.Minute, TransientBackoff: time.Second, IsolateOnPermanent: true,
-			FireRatePerTenant: 50, ExpireEvery: time.Second, ExpireBatch: 1000, UsageEvery: 5 * time.Minute,
-		}, Staging: staging.Defaults()},
+			FireRatePerTenant: 50, Config: kv.Config{ExpireEvery: time.Second, ExpireBatch: 1000, UsageEvery: 5 * time.Minute},
+		}, Staging: staging.Config{Poll: 20 * time.Millisecond, DedupCacheMB: 64}},
 		Mesh: hints.Config{
 			Enabled: true, Port: 6633, BindAddr: "0.0.0.0", Heartbeat: time.Second, DeadThreshold: 5 * time.Second,
 		},
@@ -59,7 +60,6 @@ func TestDefaults(t *testing.T) {
 		Telemetry: telemetry.Settings{Sampler: "parentbased_always_on", Ratio: 1},
 	}
 	require.Empty(t, cmp.Diff(want, got, cmpopts.IgnoreUnexported(config.Config{})))
-	require.Equal(t, timers.Defaults(), got.Sweeper.Cycle)
 }
 
 // setting describes a numeric variable with its bounds and a sample value. Durations are in
@@ -119,7 +119,7 @@ func TestSettingsAcceptTheirBounds(t *testing.T) {
 		got, err := load(t, number)
 		require.NoError(t, err)
 		for _, k := range settings() {
-			require.Equal(t, number(k), k.read(got.Sweeper.Cycle), k.name)
+			require.Equal(t, number(k), k.read(got.Sweeper.Timers), k.name)
 		}
 		log, lines := logtest.NewRecorder()
 		got.Warn(t.Context(), log)
@@ -133,7 +133,7 @@ func TestLowSettingsAreRaisedWithAWarning(t *testing.T) {
 	log, lines := logtest.NewRecorder()
 	got.Warn(t.Context(), log)
 	for _, k := range settings() {
-		require.Equal(t, k.floor, k.read(got.Sweeper.Cycle), k.name)
+		require.Equal(t, k.floor, k.read(got.Sweeper.Timers), k.name)
 		require.Contains(t, lines.String(), fmt.Sprintf("variable=%s requested=%d effective=%d\n", k.name, k.floor-1, k.floor))
 	}
 }
@@ -153,7 +153,7 @@ func TestOtherSettingsAreRead(t *testing.T) {
 	got, err := config.Load()
 	require.NoError(t, err)
 	require.False(t, got.Sweeper.Enabled)
-	require.False(t, got.Sweeper.Cycle.IsolateOnPermanent)
+	require.False(t, got.Sweeper.Timers.IsolateOnPermanent)
 	require.Equal(t, 22, got.Sweeper.ZstdLevel)
 	require.Equal(t, 2, got.Postgres.PoolSize)
 	require.Empty(t, got.Ops.Addr, "an empty address switches the listener off")
@@ -196,6 +196,16 @@ func TestInconsistentSettingsAreRejected(t *testing.T) {
 		"compression": {
 			[]string{"QUEEN_V2_ZSTD_LEVEL", "23"},
 			`QUEEN_V2_ZSTD_LEVEL="23": a whole number between 1 and 22 is allowed`,
+		},
+		"staging at its lower bounds": {[]string{"QUEEN_SWEEPER_STAGING_POLL_MS", "1", "QUEEN_SWEEPER_DEDUP_CACHE_MB", "1"}, ""},
+		"staging at its upper bounds": {[]string{"QUEEN_SWEEPER_STAGING_POLL_MS", "1000", "QUEEN_SWEEPER_DEDUP_CACHE_MB", "1048576"}, ""},
+		"no staging poll": {
+			[]string{"QUEEN_SWEEPER_STAGING_POLL_MS", "0"},
+			`QUEEN_SWEEPER_STAGING_POLL_MS="0": a number of milliseconds between 1 and 1000 is allowed`,
+		},
+		"dedup cache": {
+			[]string{"QUEEN_SWEEPER_DEDUP_CACHE_MB", "1048577"},
+			`QUEEN_SWEEPER_DEDUP_CACHE_MB="1048577": a whole number between 1 and 1048576 is allowed`,
 		},
 		"switch": {[]string{"QUEEN_SWEEPER", "maybe"}, `QUEEN_SWEEPER="maybe": true/false`},
 	} {

@@ -99,13 +99,13 @@ func (f *table) called(name string) []time.Duration {
 }
 
 func usual() kv.Config {
-	return kv.Config{ExpireEvery: time.Second, ExpireBatch: 1000, UsageEvery: 5 * time.Minute, IdleMax: 30 * time.Second, IdleAfter: 5}
+	return kv.Config{ExpireEvery: time.Second, ExpireBatch: 1000, UsageEvery: 5 * time.Minute}
 }
 
 // newMaintenance returns a Maintenance on db.
 func newMaintenance(t *testing.T, cfg kv.Config, db kv.Store, meter metric.Meter) *kv.Maintenance {
 	t.Helper()
-	return kv.New(cfg, kv.Deps{Store: db, Log: logtest.New(t), Meter: meter, Tracer: tracenoop.NewTracerProvider().Tracer(""), Phases: phases.New(noMeter())})
+	return kv.New(cfg, kv.Idle{After: 5, Max: 30 * time.Second}, kv.Deps{Store: db, Log: logtest.New(t), Meter: meter, Tracer: tracenoop.NewTracerProvider().Tracer(""), Phases: phases.New(noMeter())})
 }
 
 func noMeter() metric.Meter { return noop.NewMeterProvider().Meter("") }

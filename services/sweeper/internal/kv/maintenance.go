@@ -27,17 +27,20 @@ const (
 	errorLogInterval = 30 * time.Second
 )
 
-// Config holds the intervals and the batch size.
+// Config holds the variables of key maintenance.
 type Config struct {
-	// ExpireEvery is the interval between prunes, and ExpireBatch is the number of rows per call.
-	ExpireEvery time.Duration
-	ExpireBatch int
-	// UsageEvery is the interval between rollups.
-	UsageEvery time.Duration
-	// After IdleAfter cycles without timers or expired keys, both intervals keep doubling, up to
-	// IdleMax.
-	IdleMax   time.Duration
-	IdleAfter int
+	// ExpireEvery is the interval between prunes of expired keys, and ExpireBatch is the number of
+	// rows per call. UsageEvery is the interval between measurements of tenant usage.
+	ExpireEvery time.Duration `envconfig:"QUEEN_KV_EXPIRE_EVERY_MS" default:"1000" between:"1,86_400_000"`
+	ExpireBatch int           `envconfig:"QUEEN_KV_EXPIRE_BATCH" default:"1000" between:"1,100_000"`
+	UsageEvery  time.Duration `envconfig:"QUEEN_KV_USAGE_EVERY_MS" default:"300000" between:"1000,86_400_000"`
+}
+
+// Idle slows the tasks down while there is nothing to do. After more than After cycles without timers
+// or expired keys, both intervals keep doubling, up to Max.
+type Idle struct {
+	After int
+	Max   time.Duration
 }
 
 // Store is the part of the store that this package uses.
@@ -79,6 +82,7 @@ type Cycle struct {
 // called from one goroutine.
 type Maintenance struct {
 	cfg     Config
+	idle    Idle
 	db      Store
 	log     *slog.Logger
 	metrics *metrics
@@ -107,11 +111,11 @@ type task struct {
 }
 
 // New returns a Maintenance whose tasks are both due.
-func New(cfg Config, deps Deps) *Maintenance {
+func New(cfg Config, idle Idle, deps Deps) *Maintenance {
 	u := &Maintenance{
-		cfg: cfg, db: deps.Store, log: deps.Log, tracer: deps.Tracer, phases: deps.Phases, errors: logging.Quiet{Every: errorLogInterval},
-		prune:  task{phase: phases.Prune, schedule: schedule{every: cfg.ExpireEvery, most: cfg.IdleMax}},
-		rollup: task{phase: phases.Rollup, schedule: schedule{every: cfg.UsageEvery, most: cfg.IdleMax}},
+		cfg: cfg, idle: idle, db: deps.Store, log: deps.Log, tracer: deps.Tracer, phases: deps.Phases, errors: logging.Quiet{Every: errorLogInterval},
+		prune:  task{phase: phases.Prune, schedule: schedule{every: cfg.ExpireEvery, most: idle.Max}},
+		rollup: task{phase: phases.Rollup, schedule: schedule{every: cfg.UsageEvery, most: idle.Max}},
 	}
 	u.metrics = newMetrics(deps.Meter, &u.prune, &u.rollup)
 	return u
@@ -197,7 +201,7 @@ func (u *Maintenance) shouldRun(ctx context.Context, p *task, now time.Time, she
 	if p.off.Load() || now.Before(p.schedule.next()) {
 		return false
 	}
-	p.schedule.start(now, u.empty > u.cfg.IdleAfter)
+	p.schedule.start(now, u.empty > u.idle.After)
 	if shed {
 		u.metrics.ran(ctx, p, outcomeShed)
 		u.phases.Skipped(ctx, p.phase)

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/metric/noop"
 
+	"github.com/queenmq/queen/pkg/config"
 	"github.com/queenmq/queen/pkg/envelope"
 	"github.com/queenmq/queen/pkg/logtest"
 	"github.com/queenmq/queen/pkg/pgdb"
@@ -109,7 +110,9 @@ func (f *fixture) mover() *Mover {
 	f.t.Helper()
 	packer, err := segment.NewPacker(segment.DefaultLevel)
 	require.NoError(f.t, err)
-	m, err := New(Defaults(), Deps{
+	var cfg Config
+	require.NoError(f.t, config.Load(&cfg))
+	m, err := New(cfg, Deps{
 		Phases: phases.New(noop.Meter{}),
 		Store:  store.New(f.open()), Packer: packer, Keys: f.keys, FireDue: func(context.Context) (int, int, error) { return 0, 0, nil },
 		Announce: func(_ uuid.UUID, _, _ string, count int) { f.announced.Add(int64(count)) },

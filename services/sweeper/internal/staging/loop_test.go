@@ -101,13 +101,3 @@ func TestAHoldLastsUntilAReadHasPassedIt(t *testing.T) {
 	require.Equal(t, ready, read)
 	require.Empty(t, skip)
 }
-
-func TestSettingsHaveBounds(t *testing.T) {
-	t.Parallel()
-	require.NoError(t, Config{Poll: time.Millisecond, DedupCacheMB: 1}.Validate())
-	require.NoError(t, Config{Poll: time.Second, DedupCacheMB: dedupCacheMax}.Validate())
-	for _, c := range []Config{{}, {Poll: time.Second + time.Millisecond, DedupCacheMB: dedupCacheMax + 1}} {
-		require.ErrorContains(t, c.Validate(), "QUEEN_SWEEPER_STAGING_POLL_MS")
-		require.ErrorContains(t, c.Validate(), "QUEEN_SWEEPER_DEDUP_CACHE_MB")
-	}
-}

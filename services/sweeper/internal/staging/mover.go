@@ -27,6 +27,15 @@ const (
 	logInterval = 30 * time.Second
 )
 
+// Config holds the variables of the loop.
+type Config struct {
+	// Poll is the time between probes while messages keep coming. Its upper bound is maxPoll.
+	Poll time.Duration `envconfig:"QUEEN_SWEEPER_STAGING_POLL_MS" default:"20" between:"1,1000"`
+	// DedupCacheMB bounds the cache of dedup windows, in MiB. Only partitions that are sent messages
+	// with transaction ids use it.
+	DedupCacheMB int `envconfig:"QUEEN_SWEEPER_DEDUP_CACHE_MB" default:"64" between:"1,1_048_576"`
+}
+
 // Deps are the dependencies of a Mover.
 type Deps struct {
 	Store  *store.Store

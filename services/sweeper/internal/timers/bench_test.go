@@ -28,7 +28,7 @@ func BenchmarkDrain(b *testing.B) {
 	for _, size := range []int{200, 1000} {
 		b.Run(fmt.Sprintf("claims of %d", size), func(b *testing.B) {
 			db := pgtest.New(b)
-			cfg := Defaults()
+			cfg := defaults()
 			cfg.ClaimBatch = size
 			s := quietSweeper(b, cfg, db)
 			var cycle, peer time.Duration
@@ -56,7 +56,7 @@ func BenchmarkDrain(b *testing.B) {
 // BenchmarkDrainByTwo compares draining a backlog with one sweeper and with two.
 func BenchmarkDrainByTwo(b *testing.B) {
 	db := pgtest.New(b)
-	sweepers := []*Sweeper{quietSweeper(b, Defaults(), db), quietSweeper(b, Defaults(), db)}
+	sweepers := []*Sweeper{quietSweeper(b, defaults(), db), quietSweeper(b, defaults(), db)}
 	var alone, together time.Duration
 	const timers = 50_000
 	for b.Loop() {

@@ -219,7 +219,7 @@ func TestTimersBecomeMessages(t *testing.T) {
 	later := planned("later", "{}")
 	later.DelayMs = 3_600_000
 	ids := s.schedule("producer-1", plain, secret, small, later)
-	sweeper, _ := s.sweeper(Defaults())
+	sweeper, _ := s.sweeper(defaults())
 	report := s.once(sweeper)
 	require.Equal(t, []int{3, 3, 3, 2}, []int{report.Due, report.Claimed, report.Fired, report.Segments})
 	require.Equal(t, map[string][]segment.Frame{
@@ -245,7 +245,7 @@ func TestPartitionReceivesTimersInDueOrder(t *testing.T) {
 	} {
 		s := newFixture(t)
 		s.insertDue(timers, 7)
-		cfg := Defaults()
+		cfg := defaults()
 		cfg.Parallelism, cfg.ClaimBatch, cfg.MaxFireBytes, cfg.FireRatePerTenant = c.parallelism, c.claim, int64(c.bytes), 100
 		sweeper, h := s.sweeper(cfg)
 		require.Equal(t, timers, s.once(sweeper).Fired)
@@ -268,7 +268,7 @@ func TestWorkersWithoutAPartition(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t)
 	s.insertDue(20, 1)
-	cfg := Defaults()
+	cfg := defaults()
 	cfg.Parallelism = 4
 	sweeper, _ := s.sweeper(cfg)
 	require.Equal(t, 20, s.once(sweeper).Fired)
@@ -278,7 +278,7 @@ func TestAFireIsCappedInBytes(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t)
 	s.insertDue(100, 1)
-	cfg := Defaults()
+	cfg := defaults()
 	cfg.MaxFireBytes = 2600 // ten frames of about 250 bytes
 	sweeper, h := s.sweeper(cfg)
 	require.Equal(t, 100, s.once(sweeper).Fired)
@@ -293,7 +293,7 @@ func TestBrokenPayloadIsDeadLettered(t *testing.T) {
 	broken := planned("broken", "no zstd")
 	broken.PayloadZstd = true
 	s.schedule("", planned("a", "1"), broken, planned("z", "2"))
-	cfg := Defaults()
+	cfg := defaults()
 	cfg.MaxAttempts, cfg.BackoffMin, cfg.BackoffMax = 3, time.Hour, time.Hour
 	sweeper, _ := s.sweeper(cfg)
 	for range 2 {
@@ -330,7 +330,7 @@ func TestDeadLetterHoldsDecompressedPayload(t *testing.T) {
 				p.PayloadZstd, p.Payload = true, base64.StdEncoding.EncodeToString(compressed(t, tc.payload))
 			}
 			s.schedule(strings.Repeat("s", segment.MaxIDBytes+1), p) // a producer sub this long cannot be packed
-			cfg := Defaults()
+			cfg := defaults()
 			cfg.MaxAttempts = 1
 			sweeper, _ := s.sweeper(cfg)
 			require.Equal(t, 1, s.once(sweeper).DeadLettered)
@@ -349,7 +349,7 @@ func TestInvalidQueueNameDoesNotBlockOtherTimers(t *testing.T) {
 	s := newFixture(t)
 	s.insertDue(10, 2)
 	s.exec(`UPDATE queen.log_timers SET queue = repeat('q', 300) WHERE timer_key IN ('order-3', 'order-4')`)
-	cfg := Defaults()
+	cfg := defaults()
 	cfg.MaxAttempts, cfg.BackoffMin, cfg.BackoffMax = 2, ms, ms
 	sweeper, _ := s.sweeper(cfg)
 	require.Equal(t, 8, s.once(sweeper).Fired)
@@ -365,8 +365,8 @@ func TestExpiredLeaseIsFiredOnceByAnotherSweeper(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t)
 	s.insertDue(300, 10)
-	other, _ := s.sweeper(Defaults())
-	cfg := Defaults()
+	other, _ := s.sweeper(defaults())
+	cfg := defaults()
 	cfg.Lease = 100 * ms
 	var stolen Report
 	var once sync.Once
@@ -412,7 +412,7 @@ func TestTwoSweepersShareABacklog(t *testing.T) {
 	var running sync.WaitGroup
 	var hooks []*hooked
 	for range 2 {
-		sweeper, h := s.sweeper(Defaults())
+		sweeper, h := s.sweeper(defaults())
 		hooks = append(hooks, h)
 		running.Go(func() { _ = sweeper.Run(ctx) })
 	}
@@ -434,7 +434,7 @@ func TestLostResponseOfCommittedFire(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t)
 	s.insertDue(20, 2)
-	sweeper, h := s.sweeper(Defaults(), func(h *hooked) { h.afterFire = func() error { return errGone } })
+	sweeper, h := s.sweeper(defaults(), func(h *hooked) { h.afterFire = func() error { return errGone } })
 	report, err := sweeper.Once(t.Context())
 	require.ErrorIs(t, err, errGone)
 	require.Equal(t, []int{20, 20, 0}, []int{report.Claimed, report.Fired, report.Failed}, "the deleted rows show that the fire committed")
@@ -449,7 +449,7 @@ func TestStoppedSweeperReleasesItsTimers(t *testing.T) {
 	s.insertDue(2000, 20)
 	ctx, cancel := context.WithCancel(t.Context())
 	firing := 0
-	sweeper, _ := s.sweeper(Defaults(), func(h *hooked) {
+	sweeper, _ := s.sweeper(defaults(), func(h *hooked) {
 		h.beforeFire = func(segs []store.FireSegment) {
 			for _, s := range segs {
 				firing += len(s.Keys)
@@ -464,7 +464,7 @@ func TestStoppedSweeperReleasesItsTimers(t *testing.T) {
 	require.NoError(t, sweeper.Run(ctx))
 	require.Equal(t, 2000-firing, s.pending(), "the fire that was under way is finished")
 	require.Zero(t, s.count(`SELECT count(*) FROM queen.log_timers WHERE claim_token IS NOT NULL OR visible_at > now() OR attempts > 0`))
-	other, _ := s.sweeper(Defaults())
+	other, _ := s.sweeper(defaults())
 	require.Equal(t, 2000-firing, s.once(other).Fired)
 	s.exactlyOnce(2000)
 }
@@ -476,7 +476,7 @@ func TestClaimLimitsTimersPerTenant(t *testing.T) {
 	s.exec(`INSERT INTO queen.log_timers (tenant_id, queue, timer_key, deliver_at, txn, message_id, payload)
 		SELECT '00000000-0000-0000-0000-0000000000aa', 'q', 'k' || g, now(), 't' || g, gen_random_uuid(), '' FROM generate_series(1, 64) g`)
 	for share, small := range map[int]bool{1: true, 50: false} {
-		cfg := Defaults()
+		cfg := defaults()
 		cfg.FireRatePerTenant, cfg.CycleMaxRows = share, 100
 		sweeper, _ := s.sweeper(cfg)
 		_, _ = sweeper.cycle(t.Context())
@@ -494,7 +494,7 @@ func TestUsageOfEmptiedTenantDropsToZero(t *testing.T) {
 	later := planned("later", "{}")
 	later.DelayMs = 3_600_000
 	s.schedule("", later)
-	sweeper, _ := s.sweeper(Defaults())
+	sweeper, _ := s.sweeper(defaults())
 	require.Equal(t, 1, s.once(sweeper).Tenants)
 	const usage = `SELECT count(*) FROM queen.kv_usage WHERE kv_rows = $1 AND timer_rows = $2`
 	require.Equal(t, 1, s.count(usage, 5, 1))
@@ -555,7 +555,7 @@ func TestMetrics(t *testing.T) {
 	s := newFixture(t)
 	reader := sdkmetric.NewManualReader()
 	meters := sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader))
-	cfg := Defaults()
+	cfg := defaults()
 	cfg.MaxAttempts = 1
 	sweeper, _ := s.measuredSweeper(cfg, meters.Meter("test"))
 

@@ -52,7 +52,7 @@ func (b *bubble) failures() (out []store.TimerFailure) {
 
 func TestATransientFailureSpendsNoAttempt(t *testing.T) {
 	t.Parallel()
-	cfg := Defaults()
+	cfg := defaults()
 	cfg.TransientBackoff = 700 * ms
 	inBubble(t, cfg, func(b *bubble) {
 		b.failing(callFire, errDeadlock)
@@ -77,7 +77,7 @@ func TestATransientFailureSpendsNoAttempt(t *testing.T) {
 func TestPermanentFailureIsDeadLettered(t *testing.T) {
 	t.Parallel()
 	for _, attempts := range []int{1, 2, 5} {
-		cfg := Defaults()
+		cfg := defaults()
 		cfg.MaxAttempts = attempts
 		inBubble(t, cfg, func(b *bubble) {
 			b.db.poison = "t0000"
@@ -110,7 +110,7 @@ func TestPermanentFailureIsDeadLettered(t *testing.T) {
 func TestADeadLetterThatFailsIsTriedAgain(t *testing.T) {
 	t.Parallel()
 	for _, err := range []error{errDeadlock, errRejected} {
-		cfg := Defaults()
+		cfg := defaults()
 		cfg.MaxAttempts = 1
 		inBubble(t, cfg, func(b *bubble) {
 			b.db.poison = "t0000"
@@ -129,7 +129,7 @@ func TestADeadLetterThatFailsIsTriedAgain(t *testing.T) {
 
 func TestIsolationFailsOnlyTheFaultyTimer(t *testing.T) {
 	t.Parallel()
-	inBubble(t, Defaults(), func(b *bubble) {
+	inBubble(t, defaults(), func(b *bubble) {
 		b.db.poison = "t0004"
 		b.db.add(20, 0)
 		for i, f := range b.db.timers {
@@ -146,7 +146,7 @@ func TestIsolationFailsOnlyTheFaultyTimer(t *testing.T) {
 
 func TestWithoutIsolationTheWholeFireFails(t *testing.T) {
 	t.Parallel()
-	cfg := Defaults()
+	cfg := defaults()
 	cfg.IsolateOnPermanent = false
 	inBubble(t, cfg, func(b *bubble) {
 		b.db.poison = "t0004"
@@ -160,7 +160,7 @@ func TestWithoutIsolationTheWholeFireFails(t *testing.T) {
 
 func TestTransientFailureEndsIsolation(t *testing.T) {
 	t.Parallel()
-	inBubble(t, Defaults(), func(b *bubble) {
+	inBubble(t, defaults(), func(b *bubble) {
 		b.db.poison = "t0009"
 		b.db.set(func(f *fakeDB) {
 			f.inject = func(call string, n int) error {
@@ -185,7 +185,7 @@ func TestTransientFailureEndsIsolation(t *testing.T) {
 // An incomplete schema is not the timers' fault, so they must not be dead-lettered.
 func TestSchemaErrorUsesAttemptsButNeverDeadLetters(t *testing.T) {
 	t.Parallel()
-	inBubble(t, Defaults(), func(b *bubble) {
+	inBubble(t, defaults(), func(b *bubble) {
 		b.failing(callFire, errMissing)
 		b.db.add(2, 0)
 		b.start()
@@ -204,7 +204,7 @@ func TestFireIsNotRetriedAfterLostResponse(t *testing.T) {
 	for name, committed := range map[string]bool{"the fire had committed": true, "the fire had not": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			inBubble(t, Defaults(), func(b *bubble) {
+			inBubble(t, defaults(), func(b *bubble) {
 				lose := func(name string) error {
 					if name == callFire {
 						return errGone
@@ -243,11 +243,11 @@ func TestUnreleasedTimersFireLater(t *testing.T) {
 		after       time.Duration
 	}{
 		"when they are resumed":    {false, ReleaseTimeout},
-		"when their lease expires": {true, Defaults().Lease},
+		"when their lease expires": {true, defaults().Lease},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			inBubble(t, Defaults(), func(b *bubble) {
+			inBubble(t, defaults(), func(b *bubble) {
 				b.db.set(func(f *fakeDB) {
 					f.inject = func(call string, n int) error {
 						if call == callFire && n == 1 || call == callFail || call == callResume && c.resumeFails {
@@ -269,7 +269,7 @@ func TestUnreleasedTimersFireLater(t *testing.T) {
 
 func TestStaleSegmentIsReleasedAndSweeperBacksOff(t *testing.T) {
 	t.Parallel()
-	inBubble(t, Defaults(), func(b *bubble) {
+	inBubble(t, defaults(), func(b *bubble) {
 		b.db.cost[callFire] = ms // lets the next claim finish before any timer is released
 		b.db.add(3, 0)
 		b.db.set(func(f *fakeDB) {
@@ -294,7 +294,7 @@ func TestStaleSegmentIsReleasedAndSweeperBacksOff(t *testing.T) {
 
 func TestLargeTimersAreClaimedFewAtATime(t *testing.T) {
 	t.Parallel()
-	cfg := Defaults()
+	cfg := defaults()
 	cfg.MaxFireBytes = 64 << 10
 	inBubble(t, cfg, func(b *bubble) {
 		b.db.add(500, 0)
@@ -311,7 +311,7 @@ func TestLargeTimersAreClaimedFewAtATime(t *testing.T) {
 // Timers claimed together with one that packs slowly are released instead of waiting for it.
 func TestTimersAreReleasedAfterPackTimeout(t *testing.T) {
 	t.Parallel()
-	inBubble(t, Defaults(), func(b *bubble) {
+	inBubble(t, defaults(), func(b *bubble) {
 		b.s.builder.timeout = 0 // for one timer each
 		b.db.add(5, 0)
 		for _, f := range b.db.timers {
@@ -330,7 +330,7 @@ func TestTimersAreReleasedAfterPackTimeout(t *testing.T) {
 
 func TestBatchSizesReachTheStore(t *testing.T) {
 	t.Parallel()
-	cfg := Defaults()
+	cfg := defaults()
 	cfg.ClaimBatch, cfg.DueCap, cfg.ExpireBatch = 17, 33, 44
 	inBubble(t, cfg, func(b *bubble) {
 		b.db.add(100, 0)

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/metric/noop"
 
+	"github.com/queenmq/queen/pkg/config"
 	"github.com/queenmq/queen/pkg/logtest"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
@@ -397,3 +398,11 @@ func (b *bubble) pass(d time.Duration) {
 func (b *bubble) at() time.Duration { return time.Since(b.began) }
 
 func (b *bubble) calls(name string) []time.Duration { return b.db.called(name, b.began) }
+
+// defaults returns the configuration that applies when no variable is set.
+func defaults() (c Config) {
+	if err := config.Load(&c); err != nil {
+		panic(err)
+	}
+	return c
+}

@@ -16,7 +16,7 @@ import (
 
 func TestAnIdleSweeperProbesEachSecond(t *testing.T) {
 	t.Parallel()
-	inBubble(t, Defaults(), func(b *bubble) {
+	inBubble(t, defaults(), func(b *bubble) {
 		b.start()
 		b.pass(10 * time.Minute)
 		require.InDelta(b, 600, len(b.calls(callDue)), 2, "idle or not")
@@ -31,7 +31,7 @@ func TestAnIdleSweeperProbesEachSecond(t *testing.T) {
 
 func TestATimerIsFiredWhenItIsDue(t *testing.T) {
 	t.Parallel()
-	inBubble(t, Defaults(), func(b *bubble) {
+	inBubble(t, defaults(), func(b *bubble) {
 		b.db.add(1, 2300*ms)
 		b.start()
 		b.pass(2299 * ms)
@@ -47,7 +47,7 @@ func TestAHintEndsThePause(t *testing.T) {
 	for name, skew := range map[string]time.Duration{"same clock": 0, "an hour behind the database": time.Hour, "an hour ahead of it": -time.Hour} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			inBubble(t, Defaults(), func(b *bubble) {
+			inBubble(t, defaults(), func(b *bubble) {
 				b.db.skew = skew
 				b.start()
 				b.pass(100 * ms)
@@ -65,7 +65,7 @@ func TestAHintEndsThePause(t *testing.T) {
 
 func TestHintsForLaterTimersDoNotWakeTheLoop(t *testing.T) {
 	t.Parallel()
-	inBubble(t, Defaults(), func(b *bubble) {
+	inBubble(t, defaults(), func(b *bubble) {
 		b.start()
 		probes := len(b.calls(callDue))
 		for i := range 1000 {
@@ -78,7 +78,7 @@ func TestHintsForLaterTimersDoNotWakeTheLoop(t *testing.T) {
 
 func TestRepeatedHintsCauseNoBusyLoop(t *testing.T) {
 	t.Parallel()
-	inBubble(t, Defaults(), func(b *bubble) {
+	inBubble(t, defaults(), func(b *bubble) {
 		b.start()
 		for range 1000 {
 			b.s.hints.Due(time.Time{})
@@ -91,7 +91,7 @@ func TestRepeatedHintsCauseNoBusyLoop(t *testing.T) {
 
 func TestAHintDuringACycleIsNotLost(t *testing.T) {
 	t.Parallel()
-	inBubble(t, Defaults(), func(b *bubble) {
+	inBubble(t, defaults(), func(b *bubble) {
 		b.db.cost[callDue] = 100 * ms
 		b.start()
 		b.pass(100*ms + time.Second + 50*ms) // in the middle of the second probe
@@ -105,7 +105,7 @@ func TestAHintDuringACycleIsNotLost(t *testing.T) {
 
 func TestAnEmptyClaimBacksOffWithJitter(t *testing.T) {
 	t.Parallel()
-	inBubble(t, Defaults(), func(b *bubble) {
+	inBubble(t, defaults(), func(b *bubble) {
 		b.db.stealing = true
 		b.db.add(1, 0)
 		b.start()
@@ -126,7 +126,7 @@ func TestAnEmptyClaimBacksOffWithJitter(t *testing.T) {
 
 func TestHintDoesNotShortenEmptyClaimBackoff(t *testing.T) {
 	t.Parallel()
-	cfg := Defaults()
+	cfg := defaults()
 	cfg.EmptyClaimMin, cfg.EmptyClaimMax = 100*ms, 100*ms
 	inBubble(t, cfg, func(b *bubble) {
 		b.db.stealing = true
@@ -142,7 +142,7 @@ func TestHintDoesNotShortenEmptyClaimBackoff(t *testing.T) {
 
 func TestBacklogIsDrainedWithMinimumSleeps(t *testing.T) {
 	t.Parallel()
-	inBubble(t, Defaults(), func(b *bubble) {
+	inBubble(t, defaults(), func(b *bubble) {
 		b.db.add(6000, 0)
 		b.start()
 		b.pass(10 * ms)
@@ -157,7 +157,7 @@ func TestBacklogIsDrainedWithMinimumSleeps(t *testing.T) {
 func TestACycleTakesNoMoreThanItsRows(t *testing.T) {
 	t.Parallel()
 	for limit, claims := range map[int][]int{500: {200, 200, 100}, 501: {200, 200, 101}, 200: {200}, 199: {199}, 1: {1}} {
-		cfg := Defaults()
+		cfg := defaults()
 		cfg.CycleMaxRows = limit
 		inBubble(t, cfg, func(b *bubble) {
 			b.db.add(1000, 0)
@@ -170,7 +170,7 @@ func TestACycleTakesNoMoreThanItsRows(t *testing.T) {
 
 func TestClaimingStopsAfterHalfOfTheLease(t *testing.T) {
 	t.Parallel()
-	cfg := Defaults()
+	cfg := defaults()
 	cfg.Lease, cfg.ClaimBatch, cfg.CycleMaxRows = 10*time.Second, 10, 100_000
 	inBubble(t, cfg, func(b *bubble) {
 		b.db.cost[callFire] = 2 * time.Second
@@ -187,7 +187,7 @@ func TestClaimingStopsAfterHalfOfTheLease(t *testing.T) {
 
 func TestClaimsRunAheadOfTheFireByOneBatch(t *testing.T) {
 	t.Parallel()
-	inBubble(t, Defaults(), func(b *bubble) {
+	inBubble(t, defaults(), func(b *bubble) {
 		b.db.cost[callFire], b.db.cost[callClaim] = 50*ms, 10*ms
 		b.db.add(3000, 0)
 		_, _ = b.s.cycle(b.Context())
@@ -198,7 +198,7 @@ func TestClaimsRunAheadOfTheFireByOneBatch(t *testing.T) {
 
 func TestSlowClaimsEndTheBatchEarly(t *testing.T) {
 	t.Parallel()
-	inBubble(t, Defaults(), func(b *bubble) {
+	inBubble(t, defaults(), func(b *bubble) {
 		b.db.cost[callClaim] = 60 * ms
 		b.db.add(1000, 0)
 		_, _ = b.s.cycle(b.Context())
@@ -209,7 +209,7 @@ func TestSlowClaimsEndTheBatchEarly(t *testing.T) {
 func TestTheFireIsSwitchedOffAndOn(t *testing.T) {
 	t.Parallel()
 	log, lines := logtest.NewRecorder()
-	inLoggedBubble(t, Defaults(), log, func(b *bubble) {
+	inLoggedBubble(t, defaults(), log, func(b *bubble) {
 		b.start()
 		b.pass(500 * ms)
 		b.db.set(func(f *fakeDB) { f.fireOff = true })
@@ -233,7 +233,7 @@ func TestTheFireIsSwitchedOffAndOn(t *testing.T) {
 
 func TestKickRefreshesSwitchesImmediately(t *testing.T) {
 	t.Parallel()
-	inBubble(t, Defaults(), func(b *bubble) {
+	inBubble(t, defaults(), func(b *bubble) {
 		b.start()
 		b.pass(300 * ms)
 		b.db.set(func(f *fakeDB) { f.fireOff = true })
@@ -256,7 +256,7 @@ func TestKickRefreshesSwitchesImmediately(t *testing.T) {
 
 func TestSwitchingOffEndsADrain(t *testing.T) {
 	t.Parallel()
-	inBubble(t, Defaults(), func(b *bubble) {
+	inBubble(t, defaults(), func(b *bubble) {
 		b.db.cost[callFire] = 900 * ms
 		b.db.add(5000, 0)
 		b.start()
@@ -269,7 +269,7 @@ func TestSwitchingOffEndsADrain(t *testing.T) {
 
 func TestUnreadableSwitchesKeepTheirValues(t *testing.T) {
 	t.Parallel()
-	inBubble(t, Defaults(), func(b *bubble) {
+	inBubble(t, defaults(), func(b *bubble) {
 		b.db.set(func(f *fakeDB) {
 			f.inject = func(call string, _ int) error {
 				if call == callSwitches {
@@ -287,7 +287,7 @@ func TestUnreadableSwitchesKeepTheirValues(t *testing.T) {
 
 func TestProbesBackOffWhileDatabaseIsDown(t *testing.T) {
 	t.Parallel()
-	inBubble(t, Defaults(), func(b *bubble) {
+	inBubble(t, defaults(), func(b *bubble) {
 		b.db.set(func(f *fakeDB) { f.inject = func(string, int) error { return errGone } })
 		b.start()
 		b.pass(10 * time.Second)
@@ -304,7 +304,7 @@ func TestProbesBackOffWhileDatabaseIsDown(t *testing.T) {
 
 func TestPressureShrinksClaimsButKeepsFiring(t *testing.T) {
 	t.Parallel()
-	inBubble(t, Defaults(), func(b *bubble) {
+	inBubble(t, defaults(), func(b *bubble) {
 		b.db.set(func(f *fakeDB) {
 			f.inject = func(call string, _ int) error {
 				if call == callFire {
@@ -329,7 +329,7 @@ func TestPressureShrinksClaimsButKeepsFiring(t *testing.T) {
 
 func TestKeyMaintenanceDoesNotBlockFiring(t *testing.T) {
 	t.Parallel()
-	inBubble(t, Defaults(), func(b *bubble) {
+	inBubble(t, defaults(), func(b *bubble) {
 		b.db.cost[callMeasure] = 4 * time.Second
 		b.start()
 		b.pass(time.Second + 500*ms)
@@ -346,7 +346,7 @@ func TestKeyMaintenanceDoesNotBlockFiring(t *testing.T) {
 func TestAMissingProcedureSwitchesThePruneOff(t *testing.T) {
 	t.Parallel()
 	log, lines := logtest.NewRecorder()
-	inLoggedBubble(t, Defaults(), log, func(b *bubble) {
+	inLoggedBubble(t, defaults(), log, func(b *bubble) {
 		b.db.set(func(f *fakeDB) {
 			f.inject = func(call string, _ int) error {
 				if call == callExpire {
@@ -367,7 +367,7 @@ func TestAMissingProcedureSwitchesThePruneOff(t *testing.T) {
 
 func TestTheFireIsNeverSwitchedOffByErrors(t *testing.T) {
 	t.Parallel()
-	inBubble(t, Defaults(), func(b *bubble) {
+	inBubble(t, defaults(), func(b *bubble) {
 		b.db.set(func(f *fakeDB) {
 			f.inject = func(call string, _ int) error {
 				if call == callFire || call == callClaim {
@@ -388,7 +388,7 @@ func TestTheFireIsNeverSwitchedOffByErrors(t *testing.T) {
 
 func TestShutdownFinishesFireAndReleasesOtherTimers(t *testing.T) {
 	t.Parallel()
-	inBubble(t, Defaults(), func(b *bubble) {
+	inBubble(t, defaults(), func(b *bubble) {
 		b.db.cost[callFire] = 2 * time.Second
 		b.db.add(3000, 0)
 		b.start()
@@ -407,7 +407,7 @@ func TestShutdownFinishesFireAndReleasesOtherTimers(t *testing.T) {
 
 func TestAStopDoesNotWaitForeverForAFire(t *testing.T) {
 	t.Parallel()
-	inBubble(t, Defaults(), func(b *bubble) {
+	inBubble(t, defaults(), func(b *bubble) {
 		b.db.cost[callFire] = time.Hour
 		b.db.add(2000, 0)
 		b.start()
@@ -424,7 +424,7 @@ func TestAStopDoesNotWaitForeverForAFire(t *testing.T) {
 
 func TestOnceFiresPrunesAndMeasures(t *testing.T) {
 	t.Parallel()
-	inBubble(t, Defaults(), func(b *bubble) {
+	inBubble(t, defaults(), func(b *bubble) {
 		b.db.add(12_000, 0)
 		b.db.add(1, time.Hour)
 		b.db.set(func(f *fakeDB) { f.expired = 2500 })
@@ -439,7 +439,7 @@ func TestOnceFiresPrunesAndMeasures(t *testing.T) {
 
 func TestOnceObeysTheSwitch(t *testing.T) {
 	t.Parallel()
-	inBubble(t, Defaults(), func(b *bubble) {
+	inBubble(t, defaults(), func(b *bubble) {
 		b.db.add(1, 0)
 		b.db.set(func(f *fakeDB) { f.fireOff, f.expired = true, 1 })
 		report, err := b.s.Once(b.Context())
@@ -452,7 +452,7 @@ func TestOnceObeysTheSwitch(t *testing.T) {
 func TestOnceReturnsErrors(t *testing.T) {
 	t.Parallel()
 	for _, call := range []string{callSwitches, callDue, callClaim, callFire, callMeasure, callExpire} {
-		inBubble(t, Defaults(), func(b *bubble) {
+		inBubble(t, defaults(), func(b *bubble) {
 			b.db.add(1, 0)
 			b.db.set(func(f *fakeDB) {
 				f.inject = func(name string, _ int) error {
@@ -471,7 +471,7 @@ func TestOnceReturnsErrors(t *testing.T) {
 func TestSummaryIsLoggedOnceAMinute(t *testing.T) {
 	t.Parallel()
 	log, lines := logtest.NewRecorder()
-	inLoggedBubble(t, Defaults(), log, func(b *bubble) {
+	inLoggedBubble(t, defaults(), log, func(b *bubble) {
 		b.start()
 		b.pass(90 * time.Second)
 		require.NotContains(b, lines.String(), "level=INFO", "nothing was fired")
@@ -491,7 +491,7 @@ func TestFirstShardIsRandomAndRotates(t *testing.T) {
 	t.Parallel()
 	firsts := map[int]bool{}
 	for range 50 {
-		inBubble(t, Defaults(), func(b *bubble) {
+		inBubble(t, defaults(), func(b *bubble) {
 			firsts[b.s.first] = true
 			before := b.s.first
 			_, _ = b.s.cycle(b.Context())

@@ -40,7 +40,7 @@ func TestTimersKeepTheirOrderThroughAnOutage(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			cfg := Defaults()
+			cfg := defaults()
 			cfg.ClaimBatch = 4
 			inBubble(t, cfg, func(b *bubble) {
 				b.db.cost[callFire] = ms // the next batch is claimed before the first fire fails

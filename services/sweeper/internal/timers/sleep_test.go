@@ -43,7 +43,7 @@ func TestSleepDependsOnOutcome(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			cfg := Defaults()
+			cfg := defaults()
 			require.Equal(t, tc.want, cfg.sleep(tc.outcome))
 		})
 	}
@@ -51,7 +51,7 @@ func TestSleepDependsOnOutcome(t *testing.T) {
 
 func TestSleepNeverExceedsMaxSleep(t *testing.T) {
 	t.Parallel()
-	cfg := Defaults()
+	cfg := defaults()
 	cfg.MaxSleep = 10 * ms
 	require.Equal(t, 10*ms, cfg.sleep(outcome{emptyClaim: true, jitter: 200 * ms}))
 	require.Equal(t, 10*ms, cfg.minSleep(outcome{emptyClaim: true, jitter: 200 * ms}))
@@ -61,7 +61,7 @@ func TestSleepNeverExceedsMaxSleep(t *testing.T) {
 
 func TestHintsRespectMinimumSleep(t *testing.T) {
 	t.Parallel()
-	cfg := Defaults()
+	cfg := defaults()
 	require.Equal(t, 5*ms, cfg.minSleep(outcome{}))
 	require.Equal(t, 5*ms, cfg.minSleep(outcome{work: true}))
 	require.Equal(t, 25*ms, cfg.minSleep(outcome{emptyClaim: true, jitter: 150 * ms}))

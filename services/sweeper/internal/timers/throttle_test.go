@@ -29,7 +29,7 @@ func TestBacklogYieldsToOtherSessions(t *testing.T) {
 	t.Parallel()
 	drained := map[bool]time.Duration{}
 	for _, others := range []bool{false, true} {
-		onBusyDatabase(t, Defaults(), 2000, 100, func(b *bubble) {
+		onBusyDatabase(t, defaults(), 2000, 100, func(b *bubble) {
 			b.db.others = others
 			report, _ := b.s.cycle(b.Context())
 			require.Equal(b, 2000, report.Fired)
@@ -45,7 +45,7 @@ func TestBacklogYieldsToOtherSessions(t *testing.T) {
 			} else {
 				require.Equal(b, FirePartitions, size)
 				require.Equal(b, callTime, fires[last]-fires[last-1])
-				require.NotContains(b, b.db.sizes(callClaim), Defaults().ClaimBatch/YieldClaimSplit)
+				require.NotContains(b, b.db.sizes(callClaim), defaults().ClaimBatch/YieldClaimSplit)
 			}
 			drained[others] = report.Elapsed
 		})
@@ -55,7 +55,7 @@ func TestBacklogYieldsToOtherSessions(t *testing.T) {
 
 func TestCallsAreSerializedWhileYielding(t *testing.T) {
 	t.Parallel()
-	onBusyDatabase(t, Defaults(), 2000, 100, func(b *bubble) {
+	onBusyDatabase(t, defaults(), 2000, 100, func(b *bubble) {
 		_, _ = b.s.cycle(b.Context())
 		var calls []fakeCall
 		for _, c := range b.db.calls {
@@ -67,14 +67,14 @@ func TestCallsAreSerializedWhileYielding(t *testing.T) {
 		for i := 1; i < len(calls); i++ {
 			require.GreaterOrEqual(b, calls[i].at.Sub(calls[i-1].at), callTime)
 		}
-		require.Contains(b, b.db.sizes(callClaim), Defaults().ClaimBatch/YieldClaimSplit)
+		require.Contains(b, b.db.sizes(callClaim), defaults().ClaimBatch/YieldClaimSplit)
 	})
 }
 
 // A small number of timers is delivered without any delay.
 func TestSmallDrainDoesNotCheckForOtherSessions(t *testing.T) {
 	t.Parallel()
-	onBusyDatabase(t, Defaults(), FirePartitions, FirePartitions, func(b *bubble) {
+	onBusyDatabase(t, defaults(), FirePartitions, FirePartitions, func(b *bubble) {
 		report, _ := b.s.cycle(b.Context())
 		require.Equal(b, FirePartitions, report.Fired)
 		require.Len(b, b.calls(callFire), 1)
@@ -88,7 +88,7 @@ func TestYieldSleepIsBounded(t *testing.T) {
 	for cost, want := range map[time.Duration]time.Duration{
 		YieldMax/YieldFactor - ms: YieldMax - YieldFactor*ms, YieldMax / YieldFactor: YieldMax, YieldMax/YieldFactor + ms: YieldMax,
 	} {
-		onBusyDatabase(t, Defaults(), 100, 100, func(b *bubble) {
+		onBusyDatabase(t, defaults(), 100, 100, func(b *bubble) {
 			b.db.cost[callFire] = cost
 			_, _ = b.s.cycle(b.Context())
 			fires := b.calls(callFire)
@@ -101,7 +101,7 @@ func TestYieldSleepIsBounded(t *testing.T) {
 // Yielding must not make a lease expire.
 func TestYieldingEndsAfterHalfOfTheLease(t *testing.T) {
 	t.Parallel()
-	cfg := Defaults()
+	cfg := defaults()
 	cfg.Lease = time.Second
 	onBusyDatabase(t, cfg, 2000, 100, func(b *bubble) {
 		report, _ := b.s.cycle(b.Context())
@@ -125,7 +125,7 @@ func TestYieldingEndsAfterHalfOfTheLease(t *testing.T) {
 
 func TestShutdownInterruptsYieldSleep(t *testing.T) {
 	t.Parallel()
-	onBusyDatabase(t, Defaults(), 2000, 100, func(b *bubble) {
+	onBusyDatabase(t, defaults(), 2000, 100, func(b *bubble) {
 		b.db.cost[callFire] = 50 * ms
 		b.start()
 		b.pass(500 * ms)
@@ -143,7 +143,7 @@ func TestShutdownInterruptsYieldSleep(t *testing.T) {
 // Under constant load, unlimited yielding would delay timers without bound.
 func TestYieldingEndsWhenTimersStayLate(t *testing.T) {
 	t.Parallel()
-	inBubble(t, Defaults(), func(b *bubble) {
+	inBubble(t, defaults(), func(b *bubble) {
 		h := &b.s.lateTracker
 		h.observe(LateThreshold - 1)
 		b.pass(2 * YieldLimit)
@@ -160,7 +160,7 @@ func TestYieldingEndsWhenTimersStayLate(t *testing.T) {
 		h.observe(LateThreshold - 1)
 		require.False(b, h.exceeded())
 	})
-	onBusyDatabase(t, Defaults(), 2000, 100, func(b *bubble) {
+	onBusyDatabase(t, defaults(), 2000, 100, func(b *bubble) {
 		for _, timer := range b.db.timers {
 			timer.deliver = timer.deliver.Add(-LateThreshold)
 		}

@@ -75,7 +75,6 @@ type Sweeper struct {
 func New(cfg Config, deps Deps) (*Sweeper, error) { return newSweeper(cfg, deps, deps.Store) }
 
 func newSweeper(cfg Config, deps Deps, db database) (*Sweeper, error) {
-	cfg = cfg.Raised()
 	reader, err := segment.NewReader(PayloadMax)
 	if err != nil {
 		return nil, err
@@ -96,10 +95,8 @@ func newSweeper(cfg Config, deps Deps, db database) (*Sweeper, error) {
 	s.switches = &switches{
 		read: s.db.KVSwitches, onChange: s.fireSwitched, log: deps.Log, errors: logging.Quiet{Every: errorLogInterval}, kick: deps.Hints.kick,
 	}
-	s.keys = kv.New(kv.Config{
-		ExpireEvery: cfg.ExpireEvery, ExpireBatch: cfg.ExpireBatch, UsageEvery: cfg.UsageEvery,
-		IdleMax: cfg.IdleMaxSleep, IdleAfter: cfg.IdleAfterCycles,
-	}, kv.Deps{Store: s.db, Log: deps.Log, Meter: deps.Meter, Tracer: s.tracer, Phases: s.metrics.phases})
+	s.keys = kv.New(cfg.Config, kv.Idle{After: cfg.IdleAfterCycles, Max: cfg.IdleMaxSleep},
+		kv.Deps{Store: s.db, Log: deps.Log, Meter: deps.Meter, Tracer: s.tracer, Phases: s.metrics.phases})
 	return s, nil
 }
 
