@@ -3,6 +3,9 @@
 package command
 
 import (
+	"context"
+	"errors"
+	"flag"
 	"io"
 
 	"github.com/queenmq/queen/pkg/worker"
@@ -29,4 +32,21 @@ Settings are environment variables; see docs/configuration.md.
 // Run executes the command in args and returns the exit code.
 func Run(args []string, stdout, stderr io.Writer) int {
 	return worker.Program[*config.Config, *app.App]{Name: "sweeper", Usage: usage, Load: config.Load, New: app.New, Once: once}.Run(args, stdout, stderr)
+}
+
+// once declares the flags of run-once and returns its action, which prints the report even after a
+// failure.
+func once(flags *flag.FlagSet) func(context.Context, *app.App, io.Writer) error {
+	asJSON := flags.Bool("json", false, "")
+	return func(ctx context.Context, a *app.App, stdout io.Writer) error {
+		r, err := a.RunOnce(ctx)
+		if r.Began.IsZero() { // the sweep never started
+			return err
+		}
+		write := writeTable
+		if *asJSON {
+			write = writeJSON
+		}
+		return errors.Join(err, write(stdout, r))
+	}
 }

@@ -10,13 +10,13 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/pkg/encryption"
+	"github.com/queenmq/queen/pkg/hints"
 	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/worker"
 	"github.com/queenmq/queen/services/internal/clockwatch"
 	"github.com/queenmq/queen/services/sweeper/internal/config"
-	"github.com/queenmq/queen/services/sweeper/internal/mesh"
 	"github.com/queenmq/queen/services/sweeper/internal/schedules"
 	"github.com/queenmq/queen/services/sweeper/internal/staging"
 	"github.com/queenmq/queen/services/sweeper/internal/timers"
@@ -34,7 +34,7 @@ type App struct {
 	log      *slog.Logger
 	sweeper  *timers.Sweeper
 	mover    *staging.Mover
-	mesh     *mesh.Mesh
+	mesh     mesh
 	keyWatch *encryption.Watch
 	clock    *clockwatch.Watch
 	fired    *atomic.Int64 // timers whose messages are stored
@@ -68,20 +68,20 @@ func assemble(w *worker.Worker, cfg *config.Config, log *slog.Logger) (*App, err
 	if err != nil {
 		return nil, err
 	}
-	hints := timers.NewHints()
-	peers, err := mesh.New(cfg.Mesh, mesh.Deps{
-		ServerID: cfg.Process.ServerID, Installation: w.Store().Installation, Sweeper: hints,
+	wakeups := timers.NewHints()
+	peers, err := newMesh(cfg.Mesh, hints.Deps{
+		ID: cfg.Process.ServerID, Installation: w.Store().Installation,
 		Log: log.With(slog.String(logging.KeyComponent, "mesh")), Meter: w.Meter("mesh"),
-	})
+	}, wakeups)
 	if err != nil {
 		return nil, err
 	}
 	fired := new(atomic.Int64)
 	sweeper, err := timers.New(cfg.Sweeper.Timers, timers.Deps{
-		Store: w.Store(), Packer: packer, Keys: cfg.Postgres.Keys, Hints: hints,
+		Store: w.Store(), Packer: packer, Keys: cfg.Postgres.Keys, Hints: wakeups,
 		Announce: func(tenant uuid.UUID, queue, partition string, count int) {
 			fired.Add(int64(count))
-			peers.Pushed(tenant, queue, partition, count)
+			peers.pushed(tenant, queue, partition, count)
 		},
 		Log: log.With(slog.String(logging.KeyComponent, component)), Meter: w.Meter(component), Tracers: w.Tracers(),
 	})
@@ -93,7 +93,7 @@ func assemble(w *worker.Worker, cfg *config.Config, log *slog.Logger) (*App, err
 		Store: w.Store(), Log: log.With(slog.String(logging.KeyComponent, "schedules")), Meter: w.Meter("schedules"),
 	})
 	mover, err := staging.New(cfg.Sweeper.Staging, staging.Deps{
-		Store: w.Store(), Packer: packer, Keys: cfg.Postgres.Keys, FireDue: firer.FireDue, Announce: peers.Pushed,
+		Store: w.Store(), Packer: packer, Keys: cfg.Postgres.Keys, FireDue: firer.FireDue, Announce: peers.pushed,
 		Log: log.With(slog.String(logging.KeyComponent, stagingComponent)), Meter: w.Meter(stagingComponent), Phases: sweeper.Phases(),
 	})
 	if err != nil {
@@ -101,7 +101,7 @@ func assemble(w *worker.Worker, cfg *config.Config, log *slog.Logger) (*App, err
 	}
 	w.OnDatabaseChange(mover.Reset)
 	w.OnDatabaseChange(sweeper.DatabaseChanged)
-	w.OnDatabaseChange(hints.Kick)
+	w.OnDatabaseChange(wakeups.Kick)
 	clock := &clockwatch.Watch{Store: w.Store(), Log: log}
 	return &App{Worker: w, cfg: cfg, log: log, sweeper: sweeper, mover: mover, mesh: peers, keyWatch: keyWatch, clock: clock, fired: fired}, nil
 }

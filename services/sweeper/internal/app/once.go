@@ -7,16 +7,23 @@ import (
 	"time"
 
 	"github.com/queenmq/queen/pkg/logging"
-	"github.com/queenmq/queen/services/sweeper/internal/report"
+	"github.com/queenmq/queen/services/sweeper/internal/staging"
+	"github.com/queenmq/queen/services/sweeper/internal/timers"
 )
 
 // progressEvery is how often a long sweep logs its progress.
 const progressEvery = 5 * time.Second
 
+// Report describes the work of RunOnce.
+type Report struct {
+	timers.Report
+	Staging staging.Report
+}
+
 // RunOnce fires due timers and schedules, moves staged messages, prunes keys and measures usage once,
 // even if the sweeper is disabled. It does not join the mesh, so brokers find the new messages by
 // polling. The App cannot be used afterwards.
-func (a *App) RunOnce(ctx context.Context) (r report.Sweep, err error) {
+func (a *App) RunOnce(ctx context.Context) (r Report, err error) {
 	err = a.Once(ctx, func(ctx context.Context) error {
 		defer a.progress(ctx, progressEvery)()
 		var errs [3]error

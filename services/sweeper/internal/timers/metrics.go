@@ -10,7 +10,6 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/internal/meters"
-	"github.com/queenmq/queen/services/sweeper/internal/lateness"
 	"github.com/queenmq/queen/services/sweeper/internal/phases"
 )
 
@@ -19,7 +18,7 @@ type metrics struct {
 	claimed, fired, stale, failures     meters.Counter
 	deadLettered, isolations, poisoned  meters.Counter
 	lags, durations, cycleDurations     meters.Histogram[float64]
-	tenants                             *lateness.Recorder
+	tenants                             *tenantLateness
 	phases                              *phases.Recorder
 
 	// The gauges read these values.
@@ -49,7 +48,7 @@ func newMetrics(meter metric.Meter) *metrics {
 			0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10),
 		cycleDurations: meters.NewSeconds(meter, "queen.sweeper.cycle.duration", "Duration of the cycles: a probe and the drain of due timers.",
 			0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30),
-		tenants: lateness.New(meter),
+		tenants: newTenantLateness(meter),
 		phases:  phases.New(meter),
 	}
 	for _, class := range []string{classTransient, classPermanent, classConfiguration, classLost} {
@@ -82,7 +81,7 @@ func (m *metrics) probed(ctx context.Context, due store.TimersDue) {
 
 func (m *metrics) lag(ctx context.Context, tenant uuid.UUID, late time.Duration) {
 	m.lags.Record(ctx, late.Seconds())
-	m.tenants.Fired(ctx, tenant, late)
+	m.tenants.fired(ctx, tenant, late)
 }
 
 // cycleTook records the duration of a cycle.

@@ -1,4 +1,4 @@
-package report
+package command
 
 import (
 	"encoding/json"
@@ -9,15 +9,8 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/queenmq/queen/services/sweeper/internal/staging"
-	"github.com/queenmq/queen/services/sweeper/internal/timers"
+	"github.com/queenmq/queen/services/sweeper/internal/app"
 )
-
-// Sweep describes the work of one run.
-type Sweep struct {
-	timers.Report
-	Staging staging.Report
-}
 
 // sweep is the JSON form of a report. Durations are in milliseconds.
 type sweep struct {
@@ -27,7 +20,7 @@ type sweep struct {
 	Timers    fired     `json:"timers"`
 	Staged    staged    `json:"staged"`
 	Keys      pruned    `json:"keys"`
-	Usage     usage     `json:"usage"`
+	Usage     measured  `json:"usage"`
 }
 
 type fired struct {
@@ -58,13 +51,13 @@ type pruned struct {
 	LagMS          int64 `json:"lagMs"`          // time since the oldest remaining key expired
 }
 
-type usage struct {
+type measured struct {
 	Tenants int  `json:"tenants"`
 	Sampled bool `json:"sampled"`
 }
 
-// JSON writes the report as one object on one line.
-func JSON(w io.Writer, r Sweep) error {
+// writeJSON writes the report as one object on one line.
+func writeJSON(w io.Writer, r app.Report) error {
 	out := sweep{
 		Began: r.Began, ElapsedMS: r.Elapsed.Milliseconds(), FireOff: r.FireOff,
 		Timers: fired{
@@ -73,7 +66,7 @@ func JSON(w io.Writer, r Sweep) error {
 		},
 		Staged: staged(r.Staging),
 		Keys:   pruned{Pruned: r.Pruned, Unpruned: r.Unpruned, UnprunedCapped: r.UnprunedCapped, LagMS: r.ExpiryLag.Milliseconds()},
-		Usage:  usage{Tenants: r.Tenants, Sampled: r.Sampled},
+		Usage:  measured{Tenants: r.Tenants, Sampled: r.Sampled},
 	}
 	if err := json.NewEncoder(w).Encode(out); err != nil {
 		return fmt.Errorf("write the report: %w", err)
@@ -86,8 +79,8 @@ const (
 	gap    = 2 // spaces between columns
 )
 
-// Table writes the report as a table, followed by a summary and notes.
-func Table(w io.Writer, r Sweep) error {
+// writeTable writes the report as a table, followed by a summary and notes.
+func writeTable(w io.Writer, r app.Report) error {
 	table := tabwriter.NewWriter(w, 0, 0, gap, ' ', 0)
 	fmt.Fprint(table, header)
 	for _, row := range rows(r) {
@@ -102,7 +95,7 @@ func Table(w io.Writer, r Sweep) error {
 	return nil
 }
 
-func rows(r Sweep) [][3]string {
+func rows(r app.Report) [][3]string {
 	tenants := strconv.Itoa(r.Tenants)
 	if r.Sampled {
 		tenants += " (estimated)"
@@ -139,7 +132,7 @@ func capped(n int, more bool) string {
 func short(d time.Duration) string { return d.Round(time.Millisecond).String() }
 
 // summary returns a one-line summary.
-func summary(r Sweep) string {
+func summary(r app.Report) string {
 	moved := ""
 	if r.Staging.Moved > 0 {
 		moved = fmt.Sprintf(" Moved %d staged messages.", r.Staging.Moved)
@@ -151,7 +144,7 @@ func summary(r Sweep) string {
 }
 
 // notes describes the conditions that may need an operator's attention.
-func notes(r Sweep) string {
+func notes(r app.Report) string {
 	var b strings.Builder
 	if r.FireOff {
 		b.WriteString("timers: an operator has switched the fire off (timersFire); they wait.\n")

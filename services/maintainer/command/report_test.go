@@ -1,4 +1,4 @@
-package report_test
+package command
 
 import (
 	"bytes"
@@ -10,7 +10,6 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/services/maintainer/internal/report"
 	"github.com/queenmq/queen/services/maintainer/internal/retention"
 )
 
@@ -35,7 +34,7 @@ func busy() retention.Report {
 func TestTableHasARowForEachPhaseAndQueue(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
-	require.NoError(t, report.Table(&out, busy(), false))
+	require.NoError(t, writeTable(&out, busy(), false))
 	require.Equal(t, strings.TrimLeft(`
 PHASE      QUEUE   PARTITIONS  SEGMENTS  MESSAGES  BYTES   ROWS  HELD  TIMED OUT  TIME
 retention  (all)   4           100       5000      600000  -     3     0          12ms
@@ -61,7 +60,7 @@ metrics: the purge failed, which does not fail the cycle; the log says why.
 func TestDryRunSaysThatNothingWasDeleted(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
-	require.NoError(t, report.Table(&out, busy(), true))
+	require.NoError(t, writeTable(&out, busy(), true))
 	require.Contains(t, out.String(), "\nDry run, nothing was deleted. A cycle would now delete 101 segments with 5009 messages (600010 bytes), 6 partitions and")
 }
 
@@ -69,7 +68,7 @@ func TestTableReportsIdleCycle(t *testing.T) {
 	t.Parallel()
 	idle := retention.Report{Elapsed: 3 * time.Millisecond, Phases: []retention.Phase{{Name: retention.PhaseRetention, Elapsed: time.Millisecond}}}
 	var out bytes.Buffer
-	require.NoError(t, report.Table(&out, idle, false))
+	require.NoError(t, writeTable(&out, idle, false))
 	require.Contains(t, out.String(), "\nNothing was due. The check took 3ms.\n")
 }
 
@@ -78,13 +77,13 @@ func TestJSONHasEveryField(t *testing.T) {
 	r := busy()
 	r.Phases, r.Queues = r.Phases[:2], r.Queues[:1]
 	var out bytes.Buffer
-	require.NoError(t, report.JSON(&out, r, true, true))
+	require.NoError(t, writeJSON(&out, r, true, true))
 	require.JSONEq(t, `{"led":true,"dryRun":true,"began":"2026-05-04T03:02:01Z","elapsedMs":34,"phases":[
 		{"name":"retention","elapsedMs":12,"queues":2,"partitions":4,"segments":100,"messages":5000,"bytes":600000,"rows":0,"held":3,"timedOut":0,"failed":0,"unfinished":true},
 		{"name":"txns","elapsedMs":2,"queues":1,"partitions":1,"segments":0,"messages":0,"bytes":0,"rows":70,"held":0,"timedOut":1,"failed":2,"unfinished":false}],
 		"queues":[{"id":"00000000-0000-0000-0000-000000000001","name":"orders","segments":100,"messages":5000,"bytes":600000,"evictedMessages":0,"sidecarRows":70,"held":0}]}`, out.String())
 	out.Reset()
-	require.NoError(t, report.JSON(&out, retention.Report{}, false, false))
+	require.NoError(t, writeJSON(&out, retention.Report{}, false, false))
 	require.JSONEq(t, `{"led":false,"dryRun":false,"began":"0001-01-01T00:00:00Z","elapsedMs":0,"phases":[],"queues":[]}`, out.String())
 }
 
@@ -97,6 +96,6 @@ func (full) Write([]byte) (int, error) { return 0, errFull }
 
 func TestAReportThatCannotBeWrittenIsAnError(t *testing.T) {
 	t.Parallel()
-	require.ErrorIs(t, report.Table(full{}, busy(), false), errFull)
-	require.ErrorIs(t, report.JSON(full{}, busy(), true, false), errFull)
+	require.ErrorIs(t, writeTable(full{}, busy(), false), errFull)
+	require.ErrorIs(t, writeJSON(full{}, busy(), true, false), errFull)
 }

@@ -1,6 +1,4 @@
-// Package lateness exports per-tenant gauges of how late timers fire. Package timers has the
-// histogram over all tenants.
-package lateness
+package timers
 
 import (
 	"context"
@@ -15,21 +13,21 @@ import (
 	"github.com/queenmq/queen/services/internal/meters"
 )
 
-// TenantsMax is the number of tenants that get their own series, in order of first appearance.
+// tenantsMax is the number of tenants that get their own series, in order of first appearance.
 // Timers of further tenants only increment a counter.
-const TenantsMax = 1024
+const tenantsMax = 1024
 
-// Recorder tracks lateness per tenant. It is safe for concurrent use.
-type Recorder struct {
+// tenantLateness exports how late the timers of each tenant fire. It is safe for concurrent use.
+type tenantLateness struct {
 	dropped meters.Counter
 
 	mu      sync.RWMutex // protects the tenants map; taken before the lock of a Quantiles
 	tenants map[uuid.UUID]*telemetry.Quantiles
 }
 
-// New returns a Recorder that initially tracks only the default tenant.
-func New(meter metric.Meter) *Recorder {
-	r := &Recorder{
+// newTenantLateness returns a tenantLateness that initially tracks only the default tenant.
+func newTenantLateness(meter metric.Meter) *tenantLateness {
+	r := &tenantLateness{
 		dropped: meters.NewCounter(meter, "queen.timers.fire_lag_tenants_dropped", "", "Timers fired for tenants whose lag is not shown, because too many others are.").FromZero(),
 		tenants: map[uuid.UUID]*telemetry.Quantiles{store.DefaultTenant(): telemetry.NewQuantiles()},
 	}
@@ -37,7 +35,7 @@ func New(meter metric.Meter) *Recorder {
 	return r
 }
 
-func (r *Recorder) observe(observe func(float64, ...string)) {
+func (r *tenantLateness) observe(observe func(float64, ...string)) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	for tenant, lags := range r.tenants {
@@ -45,8 +43,8 @@ func (r *Recorder) observe(observe func(float64, ...string)) {
 	}
 }
 
-// Fired records the lateness of one fired timer.
-func (r *Recorder) Fired(ctx context.Context, tenant uuid.UUID, late time.Duration) {
+// fired records the lateness of one fired timer.
+func (r *tenantLateness) fired(ctx context.Context, tenant uuid.UUID, late time.Duration) {
 	if lags := r.of(tenant); lags != nil {
 		lags.Observe(late.Seconds())
 		return
@@ -54,17 +52,17 @@ func (r *Recorder) Fired(ctx context.Context, tenant uuid.UUID, late time.Durati
 	r.dropped.Add(ctx, 1)
 }
 
-// of returns the quantiles of a tenant, or nil if the tenant is new and TenantsMax is reached.
-func (r *Recorder) of(tenant uuid.UUID) *telemetry.Quantiles {
+// of returns the quantiles of a tenant, or nil if the tenant is new and tenantsMax is reached.
+func (r *tenantLateness) of(tenant uuid.UUID) *telemetry.Quantiles {
 	r.mu.RLock()
-	lags, full := r.tenants[tenant], len(r.tenants) >= TenantsMax
+	lags, full := r.tenants[tenant], len(r.tenants) >= tenantsMax
 	r.mu.RUnlock()
 	if lags != nil || full {
 		return lags
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if lags = r.tenants[tenant]; lags == nil && len(r.tenants) < TenantsMax {
+	if lags = r.tenants[tenant]; lags == nil && len(r.tenants) < tenantsMax {
 		lags = telemetry.NewQuantiles()
 		r.tenants[tenant] = lags
 	}

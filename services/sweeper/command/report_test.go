@@ -1,4 +1,4 @@
-package report_test
+package command
 
 import (
 	"bytes"
@@ -9,13 +9,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/services/sweeper/internal/report"
+	"github.com/queenmq/queen/services/sweeper/internal/app"
 	"github.com/queenmq/queen/services/sweeper/internal/staging"
 	"github.com/queenmq/queen/services/sweeper/internal/timers"
 )
 
-func busy() report.Sweep {
-	return report.Sweep{Report: timers.Report{
+func busy() app.Report {
+	return app.Report{Report: timers.Report{
 		Began: time.Date(2026, 5, 4, 3, 2, 1, 0, time.UTC), Elapsed: 34567 * time.Microsecond,
 		Due: 2000, DueCapped: true, Late: 1500 * time.Millisecond, FireOff: true,
 		Claimed: 210, Fired: 200, Segments: 4, Stale: 1, Failed: 7, DeadLettered: 2,
@@ -26,7 +26,7 @@ func busy() report.Sweep {
 func TestTableHasAllRowsAndNotes(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
-	require.NoError(t, report.Table(&out, busy()))
+	require.NoError(t, writeTable(&out, busy()))
 	require.Equal(t, strings.TrimLeft(`
 WORK    FIGURE            VALUE
 timers  due               over 2000
@@ -61,7 +61,7 @@ keys: over 8000 expired ones are left, locked by others or too many for one swee
 func TestTableReportsEmptySweep(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
-	require.NoError(t, report.Table(&out, report.Sweep{Report: timers.Report{Elapsed: 3 * time.Millisecond, Tenants: 1}}))
+	require.NoError(t, writeTable(&out, app.Report{Report: timers.Report{Elapsed: 3 * time.Millisecond, Tenants: 1}}))
 	require.Contains(t, out.String(), "\ntimers  due               0\n")
 	require.True(t, strings.HasSuffix(out.String(), "\nusage   tenants measured  1\n\nNothing was fired or pruned. The sweep took 3ms.\n"), out.String())
 }
@@ -69,7 +69,7 @@ func TestTableReportsEmptySweep(t *testing.T) {
 func TestJSONHasEveryField(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
-	require.NoError(t, report.JSON(&out, busy()))
+	require.NoError(t, writeJSON(&out, busy()))
 	require.JSONEq(t, `{"began":"2026-05-04T03:02:01Z","elapsedMs":34,"fireOff":true,
 		"timers":{"due":2000,"dueCapped":true,"lateMs":1500,"claimed":210,"fired":200,"segments":4,"stale":1,"failed":7,"deadLettered":2},
 		"staged":{"scheduled":5,"promoted":6,"moved":40,"duplicates":8,"deadLettered":3,"heldPartitions":9},
@@ -85,6 +85,6 @@ func (full) Write([]byte) (int, error) { return 0, errFull }
 
 func TestAReportThatCannotBeWrittenIsAnError(t *testing.T) {
 	t.Parallel()
-	require.ErrorIs(t, report.Table(full{}, busy()), errFull)
-	require.ErrorIs(t, report.JSON(full{}, busy()), errFull)
+	require.ErrorIs(t, writeTable(full{}, busy()), errFull)
+	require.ErrorIs(t, writeJSON(full{}, busy()), errFull)
 }

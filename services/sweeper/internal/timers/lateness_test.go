@@ -1,4 +1,4 @@
-package lateness_test
+package timers
 
 import (
 	"testing"
@@ -11,23 +11,22 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/sweeper/internal/lateness"
 )
 
-type bundle struct {
-	*lateness.Recorder
+type latenessFixture struct {
+	*tenantLateness
 	reader *sdk.ManualReader
 }
 
-func setup(t *testing.T) bundle {
+func newLatenessFixture(t *testing.T) latenessFixture {
 	t.Helper()
-	b := bundle{reader: sdk.NewManualReader()}
-	b.Recorder = lateness.New(sdk.NewMeterProvider(sdk.WithReader(b.reader), sdk.WithCardinalityLimit(0)).Meter("test"))
+	b := latenessFixture{reader: sdk.NewManualReader()}
+	b.tenantLateness = newTenantLateness(sdk.NewMeterProvider(sdk.WithReader(b.reader), sdk.WithCardinalityLimit(0)).Meter("test"))
 	return b
 }
 
 // values returns the median per tenant and the number of dropped timers.
-func (b bundle) values(t *testing.T) (medians map[string]float64, dropped int64) {
+func (b latenessFixture) values(t *testing.T) (medians map[string]float64, dropped int64) {
 	t.Helper()
 	var rm metricdata.ResourceMetrics
 	require.NoError(t, b.reader.Collect(t.Context(), &rm))
@@ -50,32 +49,32 @@ func (b bundle) values(t *testing.T) (medians map[string]float64, dropped int64)
 
 func TestLatenessIsRecordedPerTenant(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newLatenessFixture(t)
 	other := uuid.New()
 	medians, dropped := b.values(t)
 	require.Equal(t, map[string]float64{store.DefaultTenant().String(): 0}, medians, "shown before anything is fired")
 	require.Zero(t, dropped)
-	b.Fired(t.Context(), store.DefaultTenant(), 2*time.Second)
-	b.Fired(t.Context(), other, 3*time.Millisecond)
+	b.fired(t.Context(), store.DefaultTenant(), 2*time.Second)
+	b.fired(t.Context(), other, 3*time.Millisecond)
 	medians, _ = b.values(t)
 	require.Equal(t, map[string]float64{store.DefaultTenant().String(): 2, other.String(): 0.003}, medians)
 }
 
 func TestTenantsBeyondTheLimitAreCounted(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	for range lateness.TenantsMax - 1 {
-		b.Fired(t.Context(), uuid.New(), time.Second)
+	b := newLatenessFixture(t)
+	for range tenantsMax - 1 {
+		b.fired(t.Context(), uuid.New(), time.Second)
 	}
 	medians, dropped := b.values(t)
-	require.Len(t, medians, lateness.TenantsMax)
+	require.Len(t, medians, tenantsMax)
 	require.Zero(t, dropped)
 	late := uuid.New()
-	b.Fired(t.Context(), late, time.Second)
-	b.Fired(t.Context(), late, time.Second)
-	b.Fired(t.Context(), store.DefaultTenant(), time.Second)
+	b.fired(t.Context(), late, time.Second)
+	b.fired(t.Context(), late, time.Second)
+	b.fired(t.Context(), store.DefaultTenant(), time.Second)
 	medians, dropped = b.values(t)
-	require.Len(t, medians, lateness.TenantsMax)
+	require.Len(t, medians, tenantsMax)
 	require.NotContains(t, medians, late.String())
 	require.Equal(t, int64(2), dropped)
 	require.InDelta(t, 1, medians[store.DefaultTenant().String()], 0)

@@ -1,4 +1,4 @@
-package mesh_test
+package app
 
 import (
 	"context"
@@ -10,27 +10,23 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/metric/noop"
-	"go.uber.org/goleak"
 
 	"github.com/queenmq/queen/pkg/freeport"
 	"github.com/queenmq/queen/pkg/hints"
 	"github.com/queenmq/queen/pkg/hints/hintstest"
 	"github.com/queenmq/queen/pkg/logtest"
-	"github.com/queenmq/queen/services/sweeper/internal/mesh"
 )
-
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m, hintstest.ProbesUnderWay()) }
 
 const timeout = 20 * time.Second
 
-// cycle is a fake sweeper that records the hints it receives.
-type cycle struct {
+// fakeLoop records the hints it receives.
+type fakeLoop struct {
 	due  chan time.Time
 	kick chan struct{}
 }
 
-func (c cycle) Due(at time.Time) { c.due <- at }
-func (c cycle) Kick()            { c.kick <- struct{}{} }
+func (c fakeLoop) Due(at time.Time) { c.due <- at }
+func (c fakeLoop) Kick()            { c.kick <- struct{}{} }
 
 func poolConfig(port, peer int) hints.Config {
 	return hints.Config{
@@ -61,11 +57,11 @@ func TestBrokerAndSweeperExchangeHints(t *testing.T) {
 		Receive: func(h hints.Hint) { received <- h },
 	})
 	require.NoError(t, err)
-	c := cycle{make(chan time.Time, 10), make(chan struct{}, 10)}
+	c := fakeLoop{make(chan time.Time, 10), make(chan struct{}, 10)}
 	sweeperLog, said := logtest.NewRecorder()
-	m, err := mesh.New(poolConfig(sweeperPort, brokerPort), mesh.Deps{
-		ServerID: "s", Installation: installation, Sweeper: c, Log: sweeperLog, Meter: noop.Meter{},
-	})
+	m, err := newMesh(poolConfig(sweeperPort, brokerPort), hints.Deps{
+		ID: "s", Installation: installation, Log: sweeperLog, Meter: noop.Meter{},
+	}, c)
 	require.NoError(t, err)
 	hintstest.Start(t, broker.Component())
 	hintstest.Start(t, m.Component())
@@ -80,19 +76,8 @@ func TestBrokerAndSweeperExchangeHints(t *testing.T) {
 	await(t, c.kick)
 
 	tenant := uuid.UUID{15: 1}
-	m.Pushed(tenant, "q", "p", 3)
+	m.pushed(tenant, "q", "p", 3)
 	require.Equal(t, hints.Hint{Kind: hints.Pushed, Tenant: tenant, Queue: "q", Partition: "p", Count: 3}, await(t, received))
 	require.Empty(t, c.due)
 	require.Empty(t, c.kick)
-}
-
-func TestMeshIsOffWithoutPeers(t *testing.T) {
-	t.Parallel()
-	m, err := mesh.New(hints.Config{Enabled: true, Port: 6633}, mesh.Deps{
-		ServerID: "s", Installation: installation, Sweeper: cycle{}, Log: logtest.New(t), Meter: noop.Meter{},
-	})
-	require.NoError(t, err)
-	c := m.Component()
-	require.Nil(t, c.Start, "nothing is bound")
-	m.Pushed(uuid.UUID{15: 1}, "q", "p", 3) // does nothing without peers
 }

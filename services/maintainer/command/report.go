@@ -1,6 +1,7 @@
-package report
+package command
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"strconv"
@@ -18,9 +19,9 @@ const (
 	gap    = 2 // spaces between columns
 )
 
-// Table writes one row per phase and one per queue in that phase, followed by a summary and notes.
+// writeTable writes one row per phase and one per queue in that phase, followed by a summary and notes.
 // dry marks the report as a dry run.
-func Table(w io.Writer, r retention.Report, dry bool) error {
+func writeTable(w io.Writer, r retention.Report, dry bool) error {
 	table := tabwriter.NewWriter(w, 0, 0, gap, ' ', 0)
 	fmt.Fprint(table, header)
 	for _, p := range r.Phases {
@@ -114,4 +115,65 @@ func failure(p retention.Phase) string {
 		return p.Name + ": the purge failed, which does not fail the cycle; the log says why.\n"
 	}
 	return p.Name + ": it failed and is tried again in a later cycle.\n"
+}
+
+// jsonReport is the JSON form of a report. Durations are in milliseconds.
+type jsonReport struct {
+	Led       bool        `json:"led"` // false if another maintainer held the lock and nothing was done
+	DryRun    bool        `json:"dryRun"`
+	Began     time.Time   `json:"began"`
+	ElapsedMS int64       `json:"elapsedMs"`
+	Phases    []jsonPhase `json:"phases"`
+	Queues    []jsonQueue `json:"queues"`
+}
+
+type jsonPhase struct {
+	Name       string `json:"name"`
+	ElapsedMS  int64  `json:"elapsedMs"`
+	Queues     int64  `json:"queues"` // queues with something due
+	Partitions int64  `json:"partitions"`
+	Segments   int64  `json:"segments"`
+	Messages   int64  `json:"messages"`
+	Bytes      int64  `json:"bytes"`
+	Rows       int64  `json:"rows"`
+	Held       int64  `json:"held"`
+	TimedOut   int64  `json:"timedOut"`
+	Failed     int64  `json:"failed"`
+	Unfinished bool   `json:"unfinished"`
+}
+
+type jsonQueue struct {
+	ID          string `json:"id"`
+	Name        string `json:"name"`
+	Segments    int64  `json:"segments"`
+	Messages    int64  `json:"messages"`
+	Bytes       int64  `json:"bytes"`
+	Evicted     int64  `json:"evictedMessages"`
+	SidecarRows int64  `json:"sidecarRows"`
+	Held        int64  `json:"held"`
+}
+
+// writeJSON writes the report as one object on one line. If led is false, another maintainer held the
+// lock and the report is empty.
+func writeJSON(w io.Writer, r retention.Report, led, dry bool) error {
+	out := jsonReport{
+		Led: led, DryRun: dry, Began: r.Began, ElapsedMS: r.Elapsed.Milliseconds(),
+		Phases: make([]jsonPhase, 0, len(r.Phases)), Queues: make([]jsonQueue, 0, len(r.Queues)),
+	}
+	for _, p := range r.Phases {
+		out.Phases = append(out.Phases, jsonPhase{
+			Name: p.Name, ElapsedMS: p.Elapsed.Milliseconds(), Queues: p.Queues, Partitions: p.Partitions, Segments: p.Segments,
+			Messages: p.Messages, Bytes: p.Bytes, Rows: p.Rows, Held: p.Held, TimedOut: p.TimedOut, Failed: p.Failed, Unfinished: p.Unfinished,
+		})
+	}
+	for _, q := range r.Queues {
+		out.Queues = append(out.Queues, jsonQueue{
+			ID: q.ID.String(), Name: q.Name, Segments: q.Segments, Messages: q.Messages, Bytes: q.Bytes,
+			Evicted: q.Evicted, SidecarRows: q.SidecarRows, Held: q.Held,
+		})
+	}
+	if err := json.NewEncoder(w).Encode(out); err != nil {
+		return fmt.Errorf("write the report: %w", err)
+	}
+	return nil
 }
