@@ -1,3 +1,4 @@
+// Package app assembles a maintainer from its parts and runs it.
 package app
 
 import (

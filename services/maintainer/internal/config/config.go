@@ -1,3 +1,4 @@
+// Package config holds everything an operator can set on a maintainer.
 package config
 
 import (

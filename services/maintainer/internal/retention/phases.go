@@ -2,6 +2,7 @@ package retention
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -92,4 +93,120 @@ func (p *Phase) segments(s store.Step) {
 	p.Segments += s.Deleted
 	p.Messages += s.Messages
 	p.Bytes += s.Bytes
+}
+
+// budget is the time limit of one phase.
+type budget struct {
+	began   time.Time
+	evictAt time.Time // time of the next eviction; zero if none is known
+}
+
+// over reports whether the phase must stop. The limit is PhaseTime while it is deleting and no
+// eviction is due, and ScanTime otherwise.
+func (b budget) over(deleting bool) bool {
+	limit := ScanTime
+	if deleting && (b.evictAt.IsZero() || time.Now().Before(b.evictAt)) {
+		limit = PhaseTime
+	}
+	return time.Since(b.began) >= limit
+}
+
+// stepSize adapts the number of rows per step. A step blocks pushes to its partitions and is rolled
+// back if it times out, so a slow step is followed by smaller ones.
+type stepSize struct{ rows, most int }
+
+func newStepSize(most int) stepSize { return stepSize{rows: most, most: most} }
+
+func (p *stepSize) took(d time.Duration) {
+	switch {
+	case d > StepTime:
+		p.rows = max(1, p.rows/2)
+	case d < StepTime/4:
+		p.rows = min(p.most, p.rows*2)
+	}
+}
+
+// partitions returns the most partitions that a shared step may lock. It shrinks with rows, because
+// partitions with one due row each would stay far below that limit however slow their step is.
+func (p *stepSize) partitions() int {
+	return max(1, min(sharedPartitions, p.most)*p.rows/p.most)
+}
+
+func (p *stepSize) timedOut() { p.rows = max(1, p.rows/8) }
+
+// retryList holds the partitions of one phase whose step failed or timed out on a lock. Retrying
+// them in every cycle would use up the time of the partitions after them.
+type retryList struct {
+	least, most time.Duration // bounds of the doubling delay
+	queues      map[uuid.UUID]map[uuid.UUID]retryEntry
+	n           int
+}
+
+type retryEntry struct {
+	delay time.Duration
+	next  time.Time // time of the next attempt
+}
+
+func newRetryList(least, most time.Duration) retryList {
+	return retryList{least: least, most: most, queues: map[uuid.UUID]map[uuid.UUID]retryEntry{}}
+}
+
+// put adds a partition to the list or doubles its delay. If the list is full, a new partition is
+// not added and is tried again in the next cycle.
+func (a *retryList) put(queue, partition uuid.UUID, now time.Time) {
+	l, known := a.queues[queue][partition]
+	if !known {
+		if a.n >= RetryListMax {
+			return
+		}
+		a.n++
+	}
+	if a.queues[queue] == nil {
+		a.queues[queue] = map[uuid.UUID]retryEntry{}
+	}
+	l.delay = min(max(2*l.delay, a.least), a.most)
+	l.next = now.Add(l.delay)
+	a.queues[queue][partition] = l
+}
+
+func (a *retryList) has(queue, partition uuid.UUID) bool {
+	_, ok := a.queues[queue][partition]
+	return ok
+}
+
+func (a *retryList) drop(queue, partition uuid.UUID) {
+	if !a.has(queue, partition) {
+		return
+	}
+	a.n--
+	if delete(a.queues[queue], partition); len(a.queues[queue]) == 0 {
+		delete(a.queues, queue)
+	}
+}
+
+// due returns the partitions of a queue that are ready for a retry, most overdue first.
+func (a *retryList) due(queue uuid.UUID, now time.Time) (out []uuid.UUID) {
+	partitions := a.queues[queue]
+	for partition := range partitions {
+		if !partitions[partition].next.After(now) {
+			out = append(out, partition)
+		}
+	}
+	slices.SortFunc(out, func(x, y uuid.UUID) int {
+		if c := partitions[x].next.Compare(partitions[y].next); c != 0 {
+			return c
+		}
+		return slices.Compare(x[:], y[:])
+	})
+	return out
+}
+
+// keep drops the entries of every queue for which due returns false.
+func (a *retryList) keep(due func(queue uuid.UUID) bool) {
+	for queue, partitions := range a.queues {
+		if !due(queue) {
+			a.n -= len(partitions)
+			delete(a.queues, queue)
+		}
+	}
 }

@@ -2,6 +2,7 @@ package retention
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/google/uuid"
@@ -68,3 +69,20 @@ func sessions(s *store.Store) opener {
 // isTimeout reports whether the server cancelled a statement because of a lock or statement
 // timeout. Such a statement has no effect.
 func isTimeout(err error) bool { return store.Locked(err) || store.TimedOut(err) }
+
+// ErrNotLeader reports that the cycle was skipped because another replica holds the lock.
+var ErrNotLeader = errors.New("another replica holds the retention lock (737001)")
+
+// diskFull reports whether a statement failed for lack of space.
+func diskFull(err error) bool {
+	var db interface{ SQLState() string }
+	return errors.As(err, &db) && db.SQLState() == "53100"
+}
+
+// unlessDiskFull drops the error of a write that deletes nothing, and that can wait until there is space.
+func unlessDiskFull(err error) error {
+	if diskFull(err) {
+		return nil
+	}
+	return err
+}

@@ -1,2 +1,0 @@
-// Package app assembles a maintainer from its parts and runs it.
-package app

@@ -1,2 +1,0 @@
-// Package config holds everything an operator can set on a sweeper.
-package config
