@@ -2,7 +2,7 @@
 // statistics.
 //
 //	maintainer             work until SIGINT or SIGTERM
-//	maintainer run-once    run one retention cycle and print what it did
+//	maintainer run-once    run one retention pass and print what it did
 //	maintainer version     print the version
 //
 // All settings are environment variables; docs/configuration.md lists them.

@@ -30,7 +30,7 @@ Exit codes: 0 done, also when nothing was due; 1 failed; 2 wrong arguments;
 Settings are environment variables; see docs/configuration.md.
 `
 
-// exitBusy is the exit code when another maintainer is running a cycle.
+// exitBusy is the exit code when another maintainer is running a pass.
 const exitBusy = worker.ExitOwn
 
 // Run executes the command in args and returns the exit code.
@@ -57,11 +57,11 @@ func once(flags *flag.FlagSet) func(context.Context, *app.App, io.Writer) error 
 	var o onceOptions
 	flags.BoolVar(&o.dry, "dry-run", false, "")
 	flags.BoolVar(&o.json, "json", false, "")
-	return func(ctx context.Context, a *app.App, stdout io.Writer) error { return o.cycle(ctx, a, stdout) }
+	return func(ctx context.Context, a *app.App, stdout io.Writer) error { return o.pass(ctx, a, stdout) }
 }
 
-// cycle runs the cycle and prints its report, even after a failure.
-func (o onceOptions) cycle(ctx context.Context, a *app.App, stdout io.Writer) error {
+// pass runs the pass and prints its report, even after a failure.
+func (o onceOptions) pass(ctx context.Context, a *app.App, stdout io.Writer) error {
 	r, err := a.RunOnce(ctx, o.dry)
 	busy := errors.Is(err, retention.ErrNotLeader)
 	if err == nil || busy || len(r.Phases) > 0 {

@@ -92,7 +92,7 @@ func TestFailedMetricsPurgeDoesNotFailTheCommand(t *testing.T) {
 	require.Contains(t, stderr.String(), "metrics were not purged")
 }
 
-func TestNoReportIfCycleDidNotStart(t *testing.T) {
+func TestNoReportIfPassDidNotStart(t *testing.T) {
 	prepare(t, `ALTER FUNCTION queen.log_retention_plan_v2() RENAME TO away`)
 	for _, args := range [][]string{{"run-once"}, {"run-once", "--json"}, {"run-once", "--dry-run"}} {
 		var stdout, stderr bytes.Buffer

@@ -49,14 +49,14 @@ func phaseRow(p retention.Phase) string {
 	if deletes(p.Name) {
 		segments, messages, bytes, rows = number(p.Segments), number(p.Messages), number(p.Bytes), blank
 	}
-	return row(p.Name, all, number(p.Partitions), segments, messages, bytes, rows, number(p.Held), number(p.TimedOut), p.Elapsed.Round(time.Millisecond).String())
+	return row(p.Name, all, number(p.Partitions), segments, messages, bytes, rows, number(p.Unconsumed), number(p.TimedOut), p.Elapsed.Round(time.Millisecond).String())
 }
 
 // queueRow returns the row of a queue in a phase, or "" if it has nothing to show.
 func queueRow(phase string, q retention.Queue) string {
 	switch {
-	case phase == retention.PhaseRetention && (q.Segments > 0 || q.Held > 0):
-		return row(phase, q.Name, blank, number(q.Segments), number(q.Messages), number(q.Bytes), blank, number(q.Held), blank, blank)
+	case phase == retention.PhaseRetention && (q.Segments > 0 || q.Unconsumed > 0):
+		return row(phase, q.Name, blank, number(q.Segments), number(q.Messages), number(q.Bytes), blank, number(q.Unconsumed), blank, blank)
 	case phase == retention.PhaseEviction && q.Evicted > 0:
 		return row(phase, q.Name, blank, blank, number(q.Evicted), blank, blank, blank, blank, blank)
 	case phase == retention.PhaseTxns && q.SidecarRows > 0:
@@ -91,8 +91,8 @@ func summary(r retention.Report, dry bool) string {
 func notes(r retention.Report) string {
 	var b strings.Builder
 	for _, p := range r.Phases {
-		if p.Held > 0 {
-			fmt.Fprintf(&b, "%s: %d partitions are due and held by a consumer group that has not read them.\n", p.Name, p.Held)
+		if p.Unconsumed > 0 {
+			fmt.Fprintf(&b, "%s: %d partitions are due and held by a consumer group that has not read them.\n", p.Name, p.Unconsumed)
 		}
 		if p.TimedOut > 0 {
 			fmt.Fprintf(&b, "%s: %d partitions were locked by others and left to the next cycle.\n", p.Name, p.TimedOut)
@@ -136,7 +136,7 @@ type jsonPhase struct {
 	Messages   int64  `json:"messages"`
 	Bytes      int64  `json:"bytes"`
 	Rows       int64  `json:"rows"`
-	Held       int64  `json:"held"`
+	Unconsumed int64  `json:"held"`
 	TimedOut   int64  `json:"timedOut"`
 	Failed     int64  `json:"failed"`
 	Unfinished bool   `json:"unfinished"`
@@ -150,7 +150,7 @@ type jsonQueue struct {
 	Bytes       int64  `json:"bytes"`
 	Evicted     int64  `json:"evictedMessages"`
 	SidecarRows int64  `json:"sidecarRows"`
-	Held        int64  `json:"held"`
+	Unconsumed  int64  `json:"held"`
 }
 
 // writeJSON writes the report as one object on one line. If led is false, another maintainer held the
@@ -163,13 +163,13 @@ func writeJSON(w io.Writer, r retention.Report, led, dry bool) error {
 	for _, p := range r.Phases {
 		out.Phases = append(out.Phases, jsonPhase{
 			Name: p.Name, ElapsedMS: p.Elapsed.Milliseconds(), Queues: p.Queues, Partitions: p.Partitions, Segments: p.Segments,
-			Messages: p.Messages, Bytes: p.Bytes, Rows: p.Rows, Held: p.Held, TimedOut: p.TimedOut, Failed: p.Failed, Unfinished: p.Unfinished,
+			Messages: p.Messages, Bytes: p.Bytes, Rows: p.Rows, Unconsumed: p.Unconsumed, TimedOut: p.TimedOut, Failed: p.Failed, Unfinished: p.Unfinished,
 		})
 	}
 	for _, q := range r.Queues {
 		out.Queues = append(out.Queues, jsonQueue{
 			ID: q.ID.String(), Name: q.Name, Segments: q.Segments, Messages: q.Messages, Bytes: q.Bytes,
-			Evicted: q.Evicted, SidecarRows: q.SidecarRows, Held: q.Held,
+			Evicted: q.Evicted, SidecarRows: q.SidecarRows, Unconsumed: q.Unconsumed,
 		})
 	}
 	if err := json.NewEncoder(w).Encode(out); err != nil {

@@ -17,7 +17,7 @@ func busy() retention.Report {
 	return retention.Report{
 		Began: time.Date(2026, 5, 4, 3, 2, 1, 0, time.UTC), Elapsed: 34567 * time.Microsecond,
 		Phases: []retention.Phase{
-			{Name: retention.PhaseRetention, Elapsed: 12 * time.Millisecond, Queues: 2, Partitions: 4, Segments: 100, Messages: 5000, Bytes: 600000, Held: 3, Unfinished: true},
+			{Name: retention.PhaseRetention, Elapsed: 12 * time.Millisecond, Queues: 2, Partitions: 4, Segments: 100, Messages: 5000, Bytes: 600000, Unconsumed: 3, Unfinished: true},
 			{Name: retention.PhaseTxns, Elapsed: 2 * time.Millisecond, Queues: 1, Partitions: 1, Rows: 70, TimedOut: 1, Failed: 2},
 			{Name: retention.PhaseEviction, Elapsed: time.Millisecond, Queues: 1, Partitions: 2, Segments: 1, Messages: 9, Bytes: 10},
 			{Name: retention.PhaseCleanup, Rows: 6, Failed: 1},
@@ -26,7 +26,7 @@ func busy() retention.Report {
 		Queues: []retention.Queue{
 			{ID: uuid.UUID{15: 1}, Name: "orders", Segments: 100, Messages: 5000, Bytes: 600000, SidecarRows: 70},
 			{ID: uuid.UUID{15: 2}, Name: "quiet"},
-			{ID: uuid.UUID{15: 3}, Name: "ticks", Evicted: 9, Held: 3},
+			{ID: uuid.UUID{15: 3}, Name: "ticks", Evicted: 9, Unconsumed: 3},
 		},
 	}
 }
@@ -64,7 +64,7 @@ func TestDryRunSaysThatNothingWasDeleted(t *testing.T) {
 	require.Contains(t, out.String(), "\nDry run, nothing was deleted. A cycle would now delete 101 segments with 5009 messages (600010 bytes), 6 partitions and")
 }
 
-func TestTableReportsIdleCycle(t *testing.T) {
+func TestTableReportsIdlePass(t *testing.T) {
 	t.Parallel()
 	idle := retention.Report{Elapsed: 3 * time.Millisecond, Phases: []retention.Phase{{Name: retention.PhaseRetention, Elapsed: time.Millisecond}}}
 	var out bytes.Buffer

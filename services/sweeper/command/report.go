@@ -41,7 +41,7 @@ type staged struct {
 	Moved        int `json:"moved"`
 	Duplicates   int `json:"duplicates"`
 	DeadLettered int `json:"deadLettered"`
-	Held         int `json:"heldPartitions"`
+	Postponed    int `json:"heldPartitions"`
 }
 
 type pruned struct {
@@ -161,7 +161,7 @@ func notes(r app.Report) string {
 	if n := r.Staging.DeadLettered; n > 0 {
 		fmt.Fprintf(&b, "staged: %d could not be stored and are now dead letters of the group __send__.\n", n)
 	}
-	if n := r.Staging.Held; n > 0 {
+	if n := r.Staging.Postponed; n > 0 {
 		fmt.Fprintf(&b, "staged: %d partitions were put off: locked, failing, without a key, or moved by another sweeper.\n", n)
 	}
 	if r.Unpruned > 0 {

@@ -20,7 +20,7 @@ func busy() app.Report {
 		Due: 2000, DueCapped: true, Late: 1500 * time.Millisecond, FireOff: true,
 		Claimed: 210, Fired: 200, Segments: 4, Stale: 1, Failed: 7, DeadLettered: 2,
 		Pruned: 17, Unpruned: 8000, UnprunedCapped: true, ExpiryLag: 90 * time.Second, Tenants: 3, Sampled: true,
-	}, Staging: staging.Report{Scheduled: 5, Promoted: 6, Moved: 40, Duplicates: 8, DeadLettered: 3, Held: 9}}
+	}, Staging: staging.Report{Scheduled: 5, Promoted: 6, Moved: 40, Duplicates: 8, DeadLettered: 3, Postponed: 9}}
 }
 
 func TestTableHasAllRowsAndNotes(t *testing.T) {

@@ -70,16 +70,16 @@ func (a *App) loop(name string, every time.Duration, do func(context.Context) er
 	return lifecycle.Component{Name: name, Run: lifecycle.Loop{Name: name, Interval: every, Log: a.log, RunOnce: do}.Run}
 }
 
-// RunOnce runs one retention cycle or, if dry is set, reports what one would delete. The error is
-// retention.ErrNotLeader if another maintainer is running a cycle. The App cannot be used
+// RunOnce runs one retention pass or, if dry is set, reports what one would delete. The error is
+// retention.ErrNotLeader if another maintainer is running a pass. The App cannot be used
 // afterwards.
 func (a *App) RunOnce(ctx context.Context, dry bool) (r retention.Report, err error) {
-	cycle := a.retention.Once
+	pass := a.retention.Once
 	if dry {
-		cycle = a.retention.DryRun
+		pass = a.retention.DryRun
 	}
 	err = a.Once(ctx, func(ctx context.Context) (err error) {
-		r, err = cycle(ctx)
+		r, err = pass(ctx)
 		return err
 	})
 	return r, err

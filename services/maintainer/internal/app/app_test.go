@@ -50,7 +50,7 @@ func TestMaintainerWorksAndStops(t *testing.T) {
 	require.NoError(t, p.Stop())
 }
 
-func TestRunOnceMakesACycleAndCloses(t *testing.T) {
+func TestRunOnceMakesAPassAndCloses(t *testing.T) {
 	t.Parallel()
 	cfg := configFor(pgtest.NewConfig(t))
 	for _, dry := range []bool{false, true} {

@@ -15,7 +15,7 @@ import (
 )
 
 // cleanUp removes empty partitions that have been idle for CleanupDays.
-func (c *cycle) cleanUp(ctx context.Context, out *Phase, b budget) error {
+func (c *pass) cleanUp(ctx context.Context, out *Phase, b budget) error {
 	if !c.cfg.Cleanup {
 		return nil
 	}
@@ -56,9 +56,9 @@ func (c *cycle) cleanUp(ctx context.Context, out *Phase, b budget) error {
 	}
 }
 
-// purgeMetrics deletes old rows of the metrics tables in batches. An error fails the cycle only if
+// purgeMetrics deletes old rows of the metrics tables in batches. An error fails the pass only if
 // the session was lost.
-func (c *cycle) purgeMetrics(ctx context.Context, out *Phase, b budget) error {
+func (c *pass) purgeMetrics(ctx context.Context, out *Phase, b budget) error {
 	cutoff := daysBefore(c.plan.Now, c.cfg.MetricsDays)
 	for {
 		rows, err := c.session.PurgeMetrics(ctx, cutoff, c.cfg.BatchSize)
@@ -76,7 +76,7 @@ func (c *cycle) purgeMetrics(ctx context.Context, out *Phase, b budget) error {
 	}
 }
 
-func (c *cycle) notPurged(ctx context.Context, out *Phase, err error) error {
+func (c *pass) notPurged(ctx context.Context, out *Phase, err error) error {
 	if ctx.Err() != nil || c.lost() {
 		return err
 	}
@@ -89,7 +89,7 @@ func (c *cycle) notPurged(ctx context.Context, out *Phase, err error) error {
 
 // rescan finds and repairs wrong watermarks, which would hide their partitions from the other
 // phases.
-func (c *cycle) rescan(ctx context.Context, out *Phase, b budget) error {
+func (c *pass) rescan(ctx context.Context, out *Phase, b budget) error {
 	due, err := c.session.ClockDue(ctx, rescanClock, ClockPeriod)
 	if err != nil {
 		return unlessDiskFull(fmt.Errorf("read the schedule: %w", err))
@@ -109,7 +109,7 @@ func (c *cycle) rescan(ctx context.Context, out *Phase, b budget) error {
 
 // rescanFrom resumes from a stored position and stores the one it reaches. After a PostgreSQL error
 // it resets the position to the beginning, so that a bad position cannot fail forever.
-func (c *cycle) rescanFrom(ctx context.Context, position string, steps func(at uuid.UUID) (uuid.UUID, error)) error {
+func (c *pass) rescanFrom(ctx context.Context, position string, steps func(at uuid.UUID) (uuid.UUID, error)) error {
 	at, err := c.session.Position(ctx, position)
 	if err == nil {
 		at, err = steps(at)
@@ -128,7 +128,7 @@ func (c *cycle) rescanFrom(ctx context.Context, position string, steps func(at u
 
 // rescanDeep compares each partition's watermark with its first row, until the last partition or
 // for RescanTime.
-func (c *cycle) rescanDeep(ctx context.Context, out *Phase, b budget, at uuid.UUID) (uuid.UUID, error) {
+func (c *pass) rescanDeep(ctx context.Context, out *Phase, b budget, at uuid.UUID) (uuid.UUID, error) {
 	for {
 		w, ok, err := c.rescanStep(ctx, out, at, true)
 		if err != nil || !ok {
@@ -145,7 +145,7 @@ func (c *cycle) rescanDeep(ctx context.Context, out *Phase, b budget, at uuid.UU
 
 // rescanShallow checks watermarks against offsets, reading only partition rows. It continues while
 // it finds something to repair.
-func (c *cycle) rescanShallow(ctx context.Context, out *Phase, b budget, at uuid.UUID) (uuid.UUID, error) {
+func (c *pass) rescanShallow(ctx context.Context, out *Phase, b budget, at uuid.UUID) (uuid.UUID, error) {
 	for {
 		w, ok, err := c.rescanStep(ctx, out, at, false)
 		if err != nil || !ok {
@@ -165,7 +165,7 @@ func (c *cycle) rescanShallow(ctx context.Context, out *Phase, b budget, at uuid
 }
 
 // rescanStep runs one step. ok is false if the step timed out or failed.
-func (c *cycle) rescanStep(ctx context.Context, out *Phase, at uuid.UUID, deep bool) (w store.Walk, ok bool, err error) {
+func (c *pass) rescanStep(ctx context.Context, out *Phase, at uuid.UUID, deep bool) (w store.Walk, ok bool, err error) {
 	w, err = c.session.WalkStep(ctx, at, rescanPartitions, deep)
 	if isTimeout(err) && ctx.Err() == nil {
 		out.TimedOut++
@@ -213,7 +213,7 @@ func (p *rowPhase) run(ctx context.Context, out *Phase, b budget, step func(ctx 
 
 // removeDeleted removes the rows of deleted queues and erased tenants. They take turns, and a failure of one
 // does not stop the other.
-func (c *cycle) removeDeleted(ctx context.Context, out *Phase, b budget) error {
+func (c *pass) removeDeleted(ctx context.Context, out *Phase, b budget) error {
 	return c.deletion.run(ctx, out, b, func(ctx context.Context, rows int) (int64, error) {
 		deleted, deletionErr := c.session.DeletionStep(ctx, rows)
 		erased, erasureErr := c.session.ErasureStep(ctx, rows)
@@ -222,7 +222,7 @@ func (c *cycle) removeDeleted(ctx context.Context, out *Phase, b budget) error {
 }
 
 // expireTraces deletes the traces that are older than TraceDays.
-func (c *cycle) expireTraces(ctx context.Context, out *Phase, b budget) error {
+func (c *pass) expireTraces(ctx context.Context, out *Phase, b budget) error {
 	if c.cfg.TraceDays == 0 {
 		return nil
 	}

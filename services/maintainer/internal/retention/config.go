@@ -5,7 +5,7 @@ import "time"
 // Config holds the variables of retention. Their floors, which are those of the original Queen, keep
 // a 0 from causing a busy loop or removing every partition that is briefly idle.
 type Config struct {
-	// Interval is the time from the start of a cycle to the start of the next.
+	// Interval is the time from the start of a pass to the start of the next.
 	Interval time.Duration `envconfig:"RETENTION_INTERVAL" default:"5000" between:"0,86_400_000" floor:"1"`
 	// BatchSize is the maximum number of rows, or of partitions, that one step deletes. Each step is one
 	// transaction, so the upper bound limits how long a partition stays locked.
@@ -28,7 +28,7 @@ func daysBefore(now time.Time, days int) time.Time {
 
 // These are the fixed intervals and limits.
 const (
-	// PhaseTime is the time limit of a phase that is deleting. The next cycle continues the work.
+	// PhaseTime is the time limit of a phase that is deleting. The next pass continues the work.
 	PhaseTime = 2 * time.Second
 	// ScanTime is the time limit of a phase that has found nothing to delete, and of any phase
 	// while an eviction is due.
@@ -38,21 +38,21 @@ const (
 	// EvictPause is the minimum time between eviction-only runs.
 	EvictPause = time.Second
 	// ClockPeriod is the interval of the partition cleanup and the watermark rescan. It does not
-	// depend on the cycle's interval.
+	// depend on the pass's interval.
 	ClockPeriod = time.Minute
 	// RescanTime is the time per ClockPeriod spent comparing watermarks with the partitions' first
 	// rows. It covers a few thousand partitions.
 	RescanTime = 50 * time.Millisecond
-	// HeldMin and HeldMax bound the delay before rechecking a due partition that a slow group
-	// holds.
-	HeldMin = 5 * time.Second
-	HeldMax = 10 * time.Minute
+	// RecheckMin and RecheckMax bound the delay before rechecking a due partition that a slow group
+	// has not consumed, and before retrying one that failed.
+	RecheckMin = 5 * time.Second
+	RecheckMax = 10 * time.Minute
 	// StepTime is the target duration of a step, which blocks pushes to its partitions. A slower
 	// step is followed by smaller ones.
 	StepTime = 200 * time.Millisecond
-	// EvictHeldMax replaces HeldMax for a failed eviction, which must be retried soon to honor
+	// EvictRecheckMax replaces RecheckMax for a failed eviction, which must be retried soon to honor
 	// maxWaitTimeSeconds.
-	EvictHeldMax = 5 * time.Second
+	EvictRecheckMax = 5 * time.Second
 	// RetryListMax is the capacity of each phase's retry list. An entry takes about 100 bytes.
 	RetryListMax = 10_000
 	// ShortLockWait is the lock timeout for the rest of a phase after one step has timed out on a
@@ -66,13 +66,13 @@ const (
 	YieldFactor = 3
 	YieldMax    = time.Second
 	YieldMemory = time.Second
-	// ErrorLogInterval is the minimum time between log lines about failed cycles or lock releases.
+	// ErrorLogInterval is the minimum time between log lines about failed passes or lock releases.
 	// PurgeLogInterval is the same for failed metrics purges.
 	ErrorLogInterval = 30 * time.Second
 	PurgeLogInterval = time.Minute
 
 	sharedPartitions = 100  // partitions per shared step
-	pagePartitions   = 1000 // partitions per page, and per held range
+	pagePartitions   = 1000 // partitions per page, and per unconsumed range
 	rescanPartitions = 1000 // partitions per step of the watermark rescan
 	partitionErrors  = 10   // consecutive database-wide errors that end a phase
 	releaseTime      = 2 * time.Second

@@ -51,7 +51,7 @@ func (b *fixture) replica(cfg retention.Config) *retention.Retention {
 	return retention.New(retention.OrDefaults(b.t, cfg), retention.Deps{Store: b.store, Log: logtest.New(b.t), Meter: noop.Meter{}})
 }
 
-// once runs one cycle and requires it to succeed.
+// once runs one pass and requires it to succeed.
 func (b *fixture) once(cfg retention.Config) retention.Report {
 	b.t.Helper()
 	report, err := b.replica(cfg).Once(b.t.Context())
@@ -215,7 +215,7 @@ func TestPhasesOnADatabase(t *testing.T) {
 	require.EqualValues(t, 8, kept.Segments)
 	require.EqualValues(t, 80, kept.Messages)
 	require.EqualValues(t, 800, kept.Bytes)
-	require.EqualValues(t, 1, kept.Held, "the unread partition")
+	require.EqualValues(t, 1, kept.Unconsumed, "the unread partition")
 	require.EqualValues(t, 5, report.Phase(retention.PhaseEviction).Segments)
 	require.EqualValues(t, 5+7+4+5+5, report.Phase(retention.PhaseTxns).Rows)
 	for _, name := range []string{retention.PhaseRetention, retention.PhaseEviction} {
@@ -282,7 +282,7 @@ func TestLockedPartitionOnADatabase(t *testing.T) {
 }
 
 // Some partitions fail and the rescan position is invalid. The leader must still do all other work.
-func TestCycleContinuesAfterDatabaseErrors(t *testing.T) {
+func TestPassContinuesAfterDatabaseErrors(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.configure("q", `{"retentionEnabled": true, "retentionSeconds": 60}`)
@@ -354,7 +354,7 @@ func TestReplicasNeverOverlap(t *testing.T) {
 			b.age("q", time.Hour)
 			b.trace.forget()
 			stop := b.run(replicas, retention.Config{Interval: 20 * time.Millisecond, BatchSize: 1, Cleanup: true})
-			// Stopping may interrupt cycles, so check the leaders first.
+			// Stopping may interrupt passes, so check the leaders first.
 			for began := time.Now(); len(b.trace.of("pg_advisory_unlock")) <= 40 || len(b.trace.leaders(t)) < 2; time.Sleep(10 * time.Millisecond) {
 				require.Less(t, time.Since(began), timeout, "too few cycles, or only one replica ever led")
 			}
@@ -369,7 +369,7 @@ func TestReplicasNeverOverlap(t *testing.T) {
 	}
 }
 
-// leaders returns the number of cycles per backend, and fails the test if the statements of two
+// leaders returns the number of passes per backend, and fails the test if the statements of two
 // leaders overlap.
 func (tr *trace) leaders(t *testing.T) map[uint32]int {
 	t.Helper()
@@ -438,7 +438,7 @@ func TestTerminatedLeadersNeverDeleteWithoutTheLock(t *testing.T) {
 	require.EqualValues(t, 10*partitions*segments, b.count(`SELECT sum(messages_deleted) FROM queen.retention_history`), "each once")
 }
 
-// The test terminates the leader's connection in mid-cycle. The standby must run the next cycle.
+// The test terminates the leader's connection in mid-pass. The standby must run the next pass.
 func TestFailoverWithinAnInterval(t *testing.T) {
 	t.Parallel()
 	interval := longtest.Pick(100*time.Millisecond, time.Second)

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestEvictionRunsWhenDueBetweenCycles(t *testing.T) {
+func TestEvictionRunsWhenDueBetweenPasses(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{maxWait: 10 * time.Second})
 		b.addPartitions(q, 1, 1, 3*time.Second)                        // due at 7 s
@@ -41,7 +41,7 @@ func TestEvictionRunSkipsOtherPhases(t *testing.T) {
 	})
 }
 
-func TestEvictionRunsAreLoggedWithTheNextCycle(t *testing.T) {
+func TestEvictionRunsAreLoggedWithTheNextPass(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{maxWait: 10 * time.Second})
 		for i := range 4 {
@@ -90,13 +90,13 @@ func TestFailedEvictionRunIsRetried(t *testing.T) {
 	})
 }
 
-func TestFailedCycleKeepsScheduledEviction(t *testing.T) {
+func TestFailedPassKeepsScheduledEviction(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{maxWait: 10 * time.Second})
 		b.addPartitions(q, 1, 1, 2*time.Second) // due at 8 s
 		b.addPartitions(b.queue(fakeQueue{all: time.Hour}), 1, 1, 2*time.Hour)
 		b.db.hook = func(call string) error {
-			if call == "RetentionPage" { // ends the session in every cycle
+			if call == "RetentionPage" { // ends the session in every pass
 				calls := b.db.named("TryLock")
 				calls[len(calls)-1].session.Close(t.Context())
 				return errLost
@@ -164,7 +164,7 @@ func TestEvictionThatFailsIsTriedAgainWithinFiveSeconds(t *testing.T) {
 		steps := since(b.began, b.db.named("EvictStep"))
 		require.LessOrEqual(t, len(steps), 15)
 		for i := range steps[1:] {
-			require.LessOrEqual(t, steps[i+1]-steps[i], EvictHeldMax+EvictPause)
+			require.LessOrEqual(t, steps[i+1]-steps[i], EvictRecheckMax+EvictPause)
 		}
 		require.Len(t, b.logged("level=ERROR"), 2)
 		require.LessOrEqual(t, len(b.db.named("TryLock")), 60+12, "at most one turn a second")

@@ -9,12 +9,12 @@ import (
 	"github.com/queenmq/queen/pkg/config"
 )
 
-// Cycles returns a function that runs the next cycle as Run would, without waiting for it.
-func (r *Retention) Cycles(t *testing.T) func() (Report, error) {
+// Passes returns a function that runs the next pass as Run would, without waiting for it.
+func (r *Retention) Passes(t *testing.T) func() (Report, error) {
 	t.Helper()
 	l := r.newLeader()
 	t.Cleanup(func() { l.close(t.Context()) })
-	return func() (Report, error) { return l.cycle(t.Context()) }
+	return func() (Report, error) { return l.pass(t.Context()) }
 }
 
 // OrDefaults replaces each zero number of c by the default of its variable.

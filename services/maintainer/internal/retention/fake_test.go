@@ -60,7 +60,7 @@ type database struct {
 	mu     sync.Mutex // protects the fields below
 	queues []*fakeQueue
 	holder *fakeSession // holds the advisory lock
-	leader uuid.UUID    // led the latest cycle
+	leader uuid.UUID    // led the latest pass
 	opened int
 	down   error // returned by attempts to connect
 

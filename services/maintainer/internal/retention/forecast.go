@@ -10,7 +10,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// DryRun reports what a cycle would delete if it had unlimited time and the cleanup were due. It
+// DryRun reports what a pass would delete if it had unlimited time and the cleanup were due. It
 // takes no lock and deletes nothing, so it can run while a leader is working. The cleanup count
 // excludes partitions that the earlier phases would empty.
 func (r *Retention) DryRun(ctx context.Context) (Report, error) {
@@ -111,7 +111,7 @@ func (f *forecast) metricRows(cutoff time.Time) phaseFunc {
 
 // queue adds up the forecasts for the partitions of one queue.
 func (f *forecast) queue(ctx context.Context, partitions *partitionPhase, q store.QueuePlan, of partitionForecast, out *Phase) error {
-	// Always use a full scan. With a heldScan, a slow dry run would count a range again when its
+	// Always use a full scan. With an unconsumedScan, a slow dry run would count a range again when its
 	// recheck became due.
 	scan, part := &fullScan{}, f.byQueue.of(q)
 	for {
@@ -131,12 +131,12 @@ func (f *forecast) queue(ctx context.Context, partitions *partitionPhase, q stor
 			out.Partitions++
 			partitions.record(out, part, step)
 		}
-		held := page.Examined - len(page.Due)
+		unconsumed := page.Examined - len(page.Due)
 		if partitions == &f.retention {
-			out.Held += int64(held)
-			part.Held += int64(held)
+			out.Unconsumed += int64(unconsumed)
+			part.Unconsumed += int64(unconsumed)
 		}
-		scan.seen(page, held)
+		scan.seen(page, unconsumed)
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/queenmq/queen/pkg/worker/giveway"
 )
 
-// leader is the state that a replica keeps between cycles: its connection and what it has learned
+// leader is the state that a replica keeps between passes: its connection and what it has learned
 // about partitions. Losing this state is safe.
 type leader struct {
 	*Retention
@@ -23,15 +23,15 @@ type leader struct {
 	retention, txns, eviction partitionPhase
 	cleanup                   stepSize
 	deletion, traces          rowPhase
-	held                      map[uuid.UUID]*heldPartitions // by queue
+	unconsumed                map[uuid.UUID]*unconsumedPartitions // by queue
 
-	// single is set if no further cycle follows. Phases then neither stop for an eviction nor wait
+	// single is set if no further pass follows. Phases then neither stop for an eviction nor wait
 	// for txnsDelay, since their work would stay undone.
 	single       bool
 	planned      time.Time // the database's time from which the latest plan derives its cutoffs
 	evictAt      time.Time // time of the next eviction; zero if none is known
 	lastEviction time.Time // start of the last eviction-only run
-	// cleaning and rescanning are set while that work is unfinished, so that the next cycle
+	// cleaning and rescanning are set while that work is unfinished, so that the next pass
 	// continues it regardless of the schedule. cleaned is the position of the cleanup.
 	cleaning, rescanning bool
 	cleaned              store.LaneKey
@@ -41,7 +41,7 @@ type leader struct {
 
 func (r *Retention) newLeader() *leader {
 	l := &leader{
-		Retention: r, held: map[uuid.UUID]*heldPartitions{}, cleanup: newStepSize(r.cfg.BatchSize),
+		Retention: r, unconsumed: map[uuid.UUID]*unconsumedPartitions{}, cleanup: newStepSize(r.cfg.BatchSize),
 		purgeErrors: logging.Quiet{Every: PurgeLogInterval}, releaseErrors: logging.Quiet{Every: ErrorLogInterval},
 	}
 	l.retention, l.txns, l.eviction = l.retentionPhase(), l.txnsPhase(), l.evictionPhase()
@@ -92,7 +92,7 @@ func (l *leader) lead(ctx context.Context, work func(context.Context) error) err
 }
 
 // recordLeader stores that this replica leads, so that the previous leader's gauge drops to 0. A
-// single cycle is not recorded, because its process exports no metrics.
+// single pass is not recorded, because its process exports no metrics.
 func (l *leader) recordLeader(ctx context.Context) error {
 	if l.single {
 		return nil
@@ -129,7 +129,7 @@ func (l *leader) behind() bool {
 	return l.retention.behind || l.txns.behind || l.eviction.behind || l.traces.behind
 }
 
-// tryLock tries to take the lock on the previous cycle's connection, and on a new connection if
+// tryLock tries to take the lock on the previous pass's connection, and on a new connection if
 // that one is broken.
 func (l *leader) tryLock(ctx context.Context) (got bool, err error) {
 	for used := l.session != nil; ; used = false {
@@ -194,17 +194,17 @@ func (l *leader) scheduleEviction(ctx context.Context) error {
 	return nil
 }
 
-// heldOf returns the held ranges of a queue.
-func (l *leader) heldOf(q store.QueuePlan) *heldPartitions {
-	h, ok := l.held[q.Queue]
+// unconsumedOf returns the unconsumed ranges of a queue.
+func (l *leader) unconsumedOf(q store.QueuePlan) *unconsumedPartitions {
+	h, ok := l.unconsumed[q.Queue]
 	if !ok {
-		h = &heldPartitions{}
-		l.held[q.Queue] = h
+		h = &unconsumedPartitions{}
+		l.unconsumed[q.Queue] = h
 	}
 	return h
 }
 
-// forget drops the held ranges of queues that have nothing due.
+// forget drops the unconsumed ranges of queues that have nothing due.
 func (l *leader) forget(plan store.Plan) {
 	due := make(map[uuid.UUID]struct{}, len(plan.Queues))
 	for _, q := range plan.Queues {
@@ -212,14 +212,14 @@ func (l *leader) forget(plan store.Plan) {
 			due[q.Queue] = struct{}{}
 		}
 	}
-	maps.DeleteFunc(l.held, func(id uuid.UUID, _ *heldPartitions) bool {
+	maps.DeleteFunc(l.unconsumed, func(id uuid.UUID, _ *unconsumedPartitions) bool {
 		_, ok := due[id]
 		return !ok
 	})
 }
 
-func (l *leader) heldPartitions() (n int64) {
-	for _, h := range l.held {
+func (l *leader) unconsumedPartitions() (n int64) {
+	for _, h := range l.unconsumed {
 		n += h.count()
 	}
 	return n

@@ -10,22 +10,22 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 )
 
-// cycleLog writes the log lines of the cycles.
-type cycleLog struct {
+// passLog writes the log lines of the passes.
+type passLog struct {
 	log    *slog.Logger
 	errors logging.Quiet
-	// evicted sums the eviction-only runs since the last cycle. They can happen every second, so
-	// they are logged with the next cycle.
+	// evicted sums the eviction-only runs since the last pass. They can happen every second, so
+	// they are logged with the next pass.
 	evicted Phase
 	queues  map[uuid.UUID]struct{} // queues processed since the last line
 }
 
-func newCycleLog(log *slog.Logger) *cycleLog {
-	return &cycleLog{log: log, queues: map[uuid.UUID]struct{}{}, errors: logging.Quiet{Every: ErrorLogInterval}}
+func newPassLog(log *slog.Logger) *passLog {
+	return &passLog{log: log, queues: map[uuid.UUID]struct{}{}, errors: logging.Quiet{Every: ErrorLogInterval}}
 }
 
-// cycle logs one cycle, at info level if it deleted something and at debug level otherwise.
-func (j *cycleLog) cycle(ctx context.Context, r Report, err error) {
+// pass logs one pass, at info level if it deleted something and at debug level otherwise.
+func (j *passLog) pass(ctx context.Context, r Report, err error) {
 	if errors.Is(err, ErrNotLeader) {
 		j.log.DebugContext(ctx, "cycle skipped, another replica leads")
 		return
@@ -55,7 +55,7 @@ func (j *cycleLog) cycle(ctx context.Context, r Report, err error) {
 		slog.Int64(logging.KeyPartitionsDeleted, r.Phase(PhaseCleanup).Rows),
 		slog.Int64(logging.KeyMetricsPurged, r.Phase(PhaseMetrics).Rows),
 		slog.Int64(logging.KeyDue, retention.Partitions+txns.Partitions+evicted.Partitions),
-		slog.Int64(logging.KeyBackedOff, retention.Held),
+		slog.Int64(logging.KeyBackedOff, retention.Unconsumed),
 		slog.Int64(logging.KeyTimedOut, timedOut),
 		slog.Int64(logging.KeyElapsedMs, r.Elapsed.Milliseconds()))
 	if n := r.Phase(PhaseDeletion).Rows; n > 0 {
@@ -69,9 +69,9 @@ func (j *cycleLog) cycle(ctx context.Context, r Report, err error) {
 	}
 }
 
-// evictionRun logs the error of an eviction-only run and keeps its counts for the next cycle's
+// evictionRun logs the error of an eviction-only run and keeps its counts for the next pass's
 // line.
-func (j *cycleLog) evictionRun(ctx context.Context, r Report, err error) {
+func (j *passLog) evictionRun(ctx context.Context, r Report, err error) {
 	j.evicted.add(r.Phase(PhaseEviction))
 	j.note(r)
 	if !errors.Is(err, ErrNotLeader) {
@@ -80,13 +80,13 @@ func (j *cycleLog) evictionRun(ctx context.Context, r Report, err error) {
 }
 
 // note remembers which queues were worked on.
-func (j *cycleLog) note(r Report) {
+func (j *passLog) note(r Report) {
 	for _, q := range r.Queues {
 		j.queues[q.ID] = struct{}{}
 	}
 }
 
-func (j *cycleLog) failed(ctx context.Context, err error) {
+func (j *passLog) failed(ctx context.Context, err error) {
 	if err == nil || ctx.Err() != nil { // stopping is no failure
 		return
 	}

@@ -42,12 +42,12 @@ func TestSweptLineCountsTheQueuesThatWereReached(t *testing.T) {
 		require.NoError(t, err)
 		require.EqualValues(t, 7, report.Phase(PhaseRetention).Queues, "were due")
 		require.Len(t, report.Queues, 2)
-		newCycleLog(b.log).cycle(t.Context(), report, nil)
+		newPassLog(b.log).pass(t.Context(), report, nil)
 		require.Len(t, b.logged("msg=swept queues=2 segments_deleted=2"), 1)
 	})
 }
 
-func TestIdleCycleLogsAtDebug(t *testing.T) {
+func TestIdlePassLogsAtDebug(t *testing.T) {
 	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
 		b.run(31 * time.Second)
 		require.Len(t, b.logged("level=DEBUG msg=swept"), 7)
@@ -80,7 +80,7 @@ func TestAnyDeletionIsLoggedAtInfo(t *testing.T) {
 	}
 }
 
-func TestCycleErrorsAreLoggedOnceInThirtySeconds(t *testing.T) {
+func TestPassErrorsAreLoggedOnceInThirtySeconds(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		b.db.hook = func(call string) error {
 			if call == "Plan" {

@@ -16,19 +16,19 @@ import (
 type metrics struct {
 	totals totals
 
-	cycles, evictionRuns      meters.Counter
+	passes, evictionRuns      meters.Counter
 	segments, messages, bytes meters.Counter
 	rows                      map[string]meters.Counter // by phase, for those that delete no segments
 	timeouts, failures        meters.Counter
 	phases, durations         meters.Histogram[float64]
 
 	// The gauges read these values.
-	led       atomic.Bool  // this replica got the lock at its last attempt
-	held      atomic.Int64 // unknown unless led is set
-	oldest    atomic.Int64 // nanoseconds, or unknown
-	succeeded atomic.Int64 // last success, in Unix nanoseconds
+	led        atomic.Bool  // this replica got the lock at its last attempt
+	unconsumed atomic.Int64 // unknown unless led is set
+	oldest     atomic.Int64 // nanoseconds, or unknown
+	succeeded  atomic.Int64 // last success, in Unix nanoseconds
 
-	// ledLatest reads from the database whether no other replica has led a cycle since this one did.
+	// ledLatest reads from the database whether no other replica has led a pass since this one did.
 	ledLatest func(context.Context) (bool, error)
 }
 
@@ -41,7 +41,7 @@ const unknown = -1
 func newMetrics(meter metric.Meter, ledLatest func(context.Context) (bool, error)) *metrics {
 	buckets := []float64{0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10}
 	m := &metrics{
-		cycles:       meters.NewCounter(meter, "queen.retention.cycles", "", "Retention cycles, by outcome."),
+		passes:       meters.NewCounter(meter, "queen.retention.cycles", "", "Retention cycles, by outcome."),
 		evictionRuns: meters.NewCounter(meter, "queen.retention.eviction_turns", "", "Eviction-only runs between cycles.").FromZero(),
 		segments:     meters.NewCounter(meter, "queen.retention.segments", "", "Segments deleted, by phase."),
 		messages:     meters.NewCounter(meter, "queen.retention.messages", "", "Messages deleted, by phase."),
@@ -61,13 +61,13 @@ func newMetrics(meter metric.Meter, ledLatest func(context.Context) (bool, error
 		ledLatest: ledLatest,
 	}
 	for _, outcome := range []string{outcomeSkipped, outcomeFailed, outcomeSwept, outcomeIdle} {
-		m.cycles.With("outcome", outcome).FromZero()
+		m.passes.With("outcome", outcome).FromZero()
 	}
 	for _, p := range phases {
 		m.count(context.Background(), Phase{Name: p.name}) // exports its series as zero
 	}
 	m.leads(false)
-	m.succeeded.Store(time.Now().UnixNano()) // count from startup, so that cycles that never succeed are visible
+	m.succeeded.Store(time.Now().UnixNano()) // count from startup, so that passes that never succeed are visible
 	m.gauges(meter)
 	return m
 }
@@ -75,13 +75,13 @@ func newMetrics(meter metric.Meter, ledLatest func(context.Context) (bool, error
 func (m *metrics) gauges(meter metric.Meter) {
 	g := meters.NewGroup(meter)
 	leader := g.Int("queen.retention.leader", "", "1 on the replica that leads the current cycle or led the latest one, 0 on all others. Replicas take turns.")
-	held := g.Int("queen.retention.held_lanes", "", "Partitions that are due and held by a slow group; none if this replica skipped or aborted its last cycle.")
+	unconsumed := g.Int("queen.retention.held_lanes", "", "Partitions that are due and held by a slow group; none if this replica skipped or aborted its last cycle.")
 	oldest := g.Float("queen.retention.oldest_due", "s", "For how long the oldest segment has been due, held ones included; none if this replica skipped or aborted its last cycle.")
 	age := g.Float("queen.retention.since_success", "s", "Time since this replica last ran a cycle without an error, or skipped one because another replica held the lock.")
 	g.Observe(func(ctx context.Context, o meters.Observer) {
 		o.Int(leader, m.leader(ctx))
-		if n := m.held.Load(); n != unknown {
-			o.Int(held, n)
+		if n := m.unconsumed.Load(); n != unknown {
+			o.Int(unconsumed, n)
 		}
 		if n := m.oldest.Load(); n != unknown {
 			o.Float(oldest, time.Duration(n).Seconds())
@@ -90,7 +90,7 @@ func (m *metrics) gauges(meter metric.Meter) {
 	})
 }
 
-// leader returns the value of the leader gauge. The lock is free between cycles, so several
+// leader returns the value of the leader gauge. The lock is free between passes, so several
 // replicas can each have got it at their last attempt, and only the database knows which was the
 // latest. If the database does not respond, the replica reports its own last attempt.
 func (m *metrics) leader(ctx context.Context) int64 {
@@ -105,14 +105,14 @@ func (m *metrics) leader(ctx context.Context) int64 {
 	return 1
 }
 
-// leads records whether this replica took the lock and kept it for the whole cycle. Otherwise it
+// leads records whether this replica took the lock and kept it for the whole pass. Otherwise it
 // clears the gauges of due work, which only the leader knows.
 func (m *metrics) leads(got bool) {
 	m.led.Store(got)
 	if got {
 		return
 	}
-	m.held.Store(unknown)
+	m.unconsumed.Store(unknown)
 	m.oldest.Store(unknown)
 }
 
@@ -124,8 +124,8 @@ func (m *metrics) plan(p store.Plan) {
 	m.oldest.Store(oldest)
 }
 
-func (m *metrics) cycle(ctx context.Context, r Report, outcome string) {
-	m.cycles.With("outcome", outcome).Add(ctx, 1)
+func (m *metrics) pass(ctx context.Context, r Report, outcome string) {
+	m.passes.With("outcome", outcome).Add(ctx, 1)
 	if outcome != outcomeFailed {
 		m.succeeded.Store(time.Now().UnixNano())
 	}

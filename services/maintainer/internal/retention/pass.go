@@ -14,34 +14,34 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// cycle is the state of one cycle or one eviction-only run.
-type cycle struct {
+// pass is the state of one pass or one eviction-only run.
+type pass struct {
 	*leader
 	plan    store.Plan
 	report  Report
 	byQueue queueTotals
-	failed  []error // errors that did not end the cycle
+	failed  []error // errors that did not end the pass
 }
 
-// cycle runs one cycle. The report is valid even if there is an error.
-func (l *leader) cycle(ctx context.Context) (Report, error) {
-	report, err := l.work(ctx, "retention cycle", (*cycle).all)
-	l.metrics.cycle(ctx, report, outcome(report, err))
+// pass runs one pass. The report is valid even if there is an error.
+func (l *leader) pass(ctx context.Context) (Report, error) {
+	report, err := l.work(ctx, "retention cycle", (*pass).all)
+	l.metrics.pass(ctx, report, outcome(report, err))
 	return report, err
 }
 
 // evict makes one eviction-only run.
 func (l *leader) evict(ctx context.Context) (Report, error) {
 	l.lastEviction = time.Now()
-	report, err := l.work(ctx, "retention eviction turn", (*cycle).evictions)
+	report, err := l.work(ctx, "retention eviction turn", (*pass).evictions)
 	l.metrics.evictionRuns.Add(ctx, 1)
 	return report, err
 }
 
-func (l *leader) work(ctx context.Context, name string, do func(*cycle, context.Context) error) (Report, error) {
+func (l *leader) work(ctx context.Context, name string, do func(*pass, context.Context) error) (Report, error) {
 	ctx, span := l.tracer.Start(ctx, name)
 	defer span.End()
-	c := &cycle{leader: l, report: Report{Began: time.Now()}, byQueue: queueTotals{}}
+	c := &pass{leader: l, report: Report{Began: time.Now()}, byQueue: queueTotals{}}
 	err := l.lead(ctx, func(ctx context.Context) error { return do(c, ctx) })
 	err = errors.Join(append(c.failed, err)...)
 	c.report.Elapsed = time.Since(c.report.Began)
@@ -54,7 +54,7 @@ func (l *leader) work(ctx context.Context, name string, do func(*cycle, context.
 
 // all runs the phases in order. A phase that fails or runs out of time does not stop the others,
 // which do not depend on it.
-func (c *cycle) all(ctx context.Context) error {
+func (c *pass) all(ctx context.Context) error {
 	if err := c.makePlan(ctx); err != nil {
 		return err
 	}
@@ -72,31 +72,31 @@ func (c *cycle) all(ctx context.Context) error {
 	return nil
 }
 
-// phases lists the phases of a cycle in order.
+// phases lists the phases of a pass in order.
 var phases = []struct {
 	name string
-	run  func(c *cycle, ctx context.Context, out *Phase, b budget) error
+	run  func(c *pass, ctx context.Context, out *Phase, b budget) error
 }{
-	{PhaseRetention, (*cycle).sweepRetention},
-	{PhaseTxns, (*cycle).sweepTxns},
-	{PhaseEviction, (*cycle).sweepEvictions},
-	{PhaseCleanup, (*cycle).cleanUp},
-	{PhaseMetrics, (*cycle).purgeMetrics},
-	{PhaseRescan, (*cycle).rescan},
-	{PhaseDeletion, (*cycle).removeDeleted},
-	{PhaseTraces, (*cycle).expireTraces},
+	{PhaseRetention, (*pass).sweepRetention},
+	{PhaseTxns, (*pass).sweepTxns},
+	{PhaseEviction, (*pass).sweepEvictions},
+	{PhaseCleanup, (*pass).cleanUp},
+	{PhaseMetrics, (*pass).purgeMetrics},
+	{PhaseRescan, (*pass).rescan},
+	{PhaseDeletion, (*pass).removeDeleted},
+	{PhaseTraces, (*pass).expireTraces},
 }
 
-func (c *cycle) evictions(ctx context.Context) error {
+func (c *pass) evictions(ctx context.Context) error {
 	if err := c.makePlan(ctx); err != nil {
 		return err
 	}
-	return c.phase(ctx, PhaseEviction, (*cycle).sweepEvictions)
+	return c.phase(ctx, PhaseEviction, (*pass).sweepEvictions)
 }
 
-// tolerate records an error and returns nil, so that the cycle continues. It returns the error
+// tolerate records an error and returns nil, so that the pass continues. It returns the error
 // instead if the session is lost or the process is stopping.
-func (c *cycle) tolerate(ctx context.Context, err error) error {
+func (c *pass) tolerate(ctx context.Context, err error) error {
 	if err != nil && ctx.Err() == nil && !c.lost() {
 		c.failed = append(c.failed, err)
 		return nil
@@ -104,7 +104,7 @@ func (c *cycle) tolerate(ctx context.Context, err error) error {
 	return err
 }
 
-func (c *cycle) makePlan(ctx context.Context) (err error) {
+func (c *pass) makePlan(ctx context.Context) (err error) {
 	if c.plan, err = c.session.Plan(ctx); err != nil {
 		return fmt.Errorf("read the plan: %w", err)
 	}
@@ -114,7 +114,7 @@ func (c *cycle) makePlan(ctx context.Context) (err error) {
 }
 
 // phase runs one phase and reports on it.
-func (c *cycle) phase(ctx context.Context, name string, run func(*cycle, context.Context, *Phase, budget) error) error {
+func (c *pass) phase(ctx context.Context, name string, run func(*pass, context.Context, *Phase, budget) error) error {
 	ctx, span := c.tracer.Start(ctx, "retention "+name)
 	out := Phase{Name: name}
 	began := time.Now()
@@ -131,7 +131,7 @@ func (c *cycle) phase(ctx context.Context, name string, run func(*cycle, context
 }
 
 // sweep runs a phase that iterates over partitions.
-func (c *cycle) sweep(ctx context.Context, partitions *partitionPhase, out *Phase, b budget) error {
+func (c *pass) sweep(ctx context.Context, partitions *partitionPhase, out *Phase, b budget) error {
 	s := &sweep{partitionPhase: partitions, budget: b, out: out, byQueue: c.byQueue}
 	err := s.run(ctx, c.plan.Queues)
 	partitions.behind = s.fellBehind()
@@ -141,27 +141,27 @@ func (c *cycle) sweep(ctx context.Context, partitions *partitionPhase, out *Phas
 	return err
 }
 
-func (c *cycle) sweepTxns(ctx context.Context, out *Phase, b budget) error {
-	c.txns.byWindow = !c.single // the report of a single cycle has the rows of each queue, which such a step does not count
+func (c *pass) sweepTxns(ctx context.Context, out *Phase, b budget) error {
+	c.txns.byWindow = !c.single // the report of a single pass has the rows of each queue, which such a step does not count
 	return c.sweep(ctx, &c.txns, out, b)
 }
 
-func (c *cycle) sweepRetention(ctx context.Context, out *Phase, b budget) error {
+func (c *pass) sweepRetention(ctx context.Context, out *Phase, b budget) error {
 	c.forget(c.plan)
 	err := c.sweep(ctx, &c.retention, out, b)
-	out.Held = c.heldPartitions()
-	for id, h := range c.held {
+	out.Unconsumed = c.unconsumedPartitions()
+	for id, h := range c.unconsumed {
 		if part, ok := c.byQueue[id]; ok {
-			part.Held = h.count()
+			part.Unconsumed = h.count()
 		}
 	}
-	c.metrics.held.Store(out.Held)
+	c.metrics.unconsumed.Store(out.Unconsumed)
 	return err
 }
 
 // sweepEvictions runs the eviction phase, which never stops early for an eviction. The later phases
 // do, so it then reads when the next eviction is due.
-func (c *cycle) sweepEvictions(ctx context.Context, out *Phase, b budget) error {
+func (c *pass) sweepEvictions(ctx context.Context, out *Phase, b budget) error {
 	b.evictAt = time.Time{}
 	err := c.sweep(ctx, &c.eviction, out, b)
 	if ctx.Err() != nil || c.lost() {
@@ -179,14 +179,14 @@ const (
 	segmentsKey   = attribute.Key("queen.segments")
 	messagesKey   = attribute.Key("queen.messages")
 	rowsKey       = attribute.Key("queen.rows")
-	heldKey       = attribute.Key("queen.lanes.held")
+	unconsumedKey = attribute.Key("queen.lanes.held")
 	partitionKey  = attribute.Key("queen.partition_id")
 )
 
 // endPhase records the results of a phase on its span and ends the span.
 func endPhase(span trace.Span, p Phase, err error) {
 	defer span.End()
-	span.SetAttributes(partitionsKey.Int64(p.Partitions), segmentsKey.Int64(p.Segments), messagesKey.Int64(p.Messages), rowsKey.Int64(p.Rows), heldKey.Int64(p.Held))
+	span.SetAttributes(partitionsKey.Int64(p.Partitions), segmentsKey.Int64(p.Segments), messagesKey.Int64(p.Messages), rowsKey.Int64(p.Rows), unconsumedKey.Int64(p.Unconsumed))
 	if err != nil {
 		span.SetStatus(codes.Error, err.Error())
 	}

@@ -45,18 +45,18 @@ func TestPhasesRunInTheirOrderUnderTheLock(t *testing.T) {
 			"ClockDue", "Position", "WalkStep deep", "SetPosition", "Position", "WalkStep", "WalkStep", "SetPosition",
 			"Unlock",
 		}, names)
-		require.Equal(t, Phase{Name: PhaseRetention, Queues: 1, Partitions: 1, Segments: 4, Messages: 40, Bytes: 400, Held: 2}, report.Phase(PhaseRetention))
+		require.Equal(t, Phase{Name: PhaseRetention, Queues: 1, Partitions: 1, Segments: 4, Messages: 40, Bytes: 400, Unconsumed: 2}, report.Phase(PhaseRetention))
 		require.Equal(t, Phase{Name: PhaseTxns, Queues: 1, Partitions: 1, Rows: 5}, report.Phase(PhaseTxns))
 		require.Equal(t, Phase{Name: PhaseEviction, Queues: 1, Partitions: 1, Segments: 1, Messages: 10, Bytes: 100}, report.Phase(PhaseEviction))
 		require.EqualValues(t, 7, report.Phase(PhaseCleanup).Rows)
 		require.EqualValues(t, 11, report.Phase(PhaseMetrics).Rows)
 		require.EqualValues(t, 3, report.Phase(PhaseRescan).Rows)
-		require.Equal(t, []Queue{{ID: numbered(1), Name: "q", Segments: 4, Messages: 40, Bytes: 400, Evicted: 10, SidecarRows: 5, Held: 2}}, report.Queues)
+		require.Equal(t, []Queue{{ID: numbered(1), Name: "q", Segments: 4, Messages: 40, Bytes: 400, Evicted: 10, SidecarRows: 5, Unconsumed: 2}}, report.Queues)
 		require.True(t, report.Deleted())
 	})
 }
 
-func TestIdleCycleReadsNoPartition(t *testing.T) {
+func TestIdlePassReadsNoPartition(t *testing.T) {
 	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
 		b.addPartitions(b.queue(fakeQueue{}), 10, 10, 30*24*time.Hour) // no policy
 		b.run(90 * time.Second)
@@ -89,7 +89,7 @@ func TestAnOverrunDoesNotAddUp(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		b.db.hook = func(call string) error {
 			if call == "Plan" && time.Since(b.began) < time.Second {
-				time.Sleep(12 * time.Second) // the first cycle only
+				time.Sleep(12 * time.Second) // the first pass only
 			}
 			return nil
 		}
@@ -98,7 +98,7 @@ func TestAnOverrunDoesNotAddUp(t *testing.T) {
 	})
 }
 
-func TestReplicaWithoutTheLockSkipsTheCycle(t *testing.T) {
+func TestReplicaWithoutTheLockSkipsThePass(t *testing.T) {
 	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
 		b.busy()
 		other := &fakeSession{db: b.db}
@@ -169,7 +169,7 @@ func TestNoTwoReplicasWorkAtATime(t *testing.T) {
 	}
 }
 
-// everyCall returns the distinct calls of a cycle in which every phase has work.
+// everyCall returns the distinct calls of a pass in which every phase has work.
 func everyCall(t *testing.T) []string {
 	t.Helper()
 	var names []string
@@ -219,7 +219,7 @@ func TestLockIsReleasedAfterAnyError(t *testing.T) {
 				default:
 					require.Contains(t, log, "level=ERROR")
 				}
-				b.run(4 * time.Second) // the next cycle succeeds
+				b.run(4 * time.Second) // the next pass succeeds
 				require.Len(t, partitions[0].segments, 1)
 				require.Len(t, partitions[1].segments, 4)
 				require.Empty(t, partitions[2].txns)
@@ -301,7 +301,7 @@ func TestStopWhileWaitingEndsAtOnce(t *testing.T) {
 	})
 }
 
-func TestLostConnectionBetweenCyclesSkipsNoCycle(t *testing.T) {
+func TestLostConnectionBetweenPassesSkipsNoPass(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		go func() {
 			time.Sleep(7 * time.Second)
@@ -363,7 +363,7 @@ func TestCleanupSwitchedOff(t *testing.T) {
 	})
 }
 
-func TestCleanupAndRescanResumeInTheNextCycle(t *testing.T) {
+func TestCleanupAndRescanResumeInTheNextPass(t *testing.T) {
 	bubble(t, Config{Cleanup: true, BatchSize: 10}, func(t *testing.T, b *fixture) {
 		b.db.dead, b.db.wrong = 195, 9500
 		b.db.cost["CleanupStep"], b.db.cost["WalkStep"] = 150*time.Millisecond, 300*time.Millisecond
@@ -452,7 +452,7 @@ func TestPurgeContinuesUntilABatchIsNotFull(t *testing.T) {
 		require.Equal(t, PhaseTime, p.Elapsed)
 		require.EqualValues(t, 2000, p.Rows)
 		require.True(t, p.Unfinished)
-		b.run(12 * time.Second) // the cycles run back to back
+		b.run(12 * time.Second) // the passes run back to back
 		require.Zero(t, b.db.metrics)
 		b.db.metrics = 19
 		before := len(b.db.named("PurgeMetrics"))
@@ -525,7 +525,7 @@ func TestCleanupTimeoutShrinksTheStep(t *testing.T) {
 			return nil
 		}
 		l := b.newLeader()
-		report, err := l.cycle(t.Context())
+		report, err := l.pass(t.Context())
 		require.NoError(t, err)
 		require.EqualValues(t, 1, report.Phase(PhaseCleanup).TimedOut)
 		require.EqualValues(t, 2, report.Phase(PhaseRescan).TimedOut)

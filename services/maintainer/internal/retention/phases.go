@@ -13,10 +13,10 @@ import (
 // retentionPhase deletes segments by the age rule and the consumed rule.
 func (l *leader) retentionPhase() partitionPhase {
 	return partitionPhase{
-		name: PhaseRetention, stepSize: newStepSize(l.cfg.BatchSize), retryList: newRetryList(HeldMin, HeldMax), lockWait: l.setLockWait, lost: l.lost,
+		name: PhaseRetention, stepSize: newStepSize(l.cfg.BatchSize), retryList: newRetryList(RecheckMin, RecheckMax), lockWait: l.setLockWait, lost: l.lost,
 		throttle: l.newThrottle(),
 		due:      func(q store.QueuePlan) bool { return q.LiveDue },
-		scan:     func(q store.QueuePlan) scan { return newHeldScan(l.heldOf(q), q) },
+		scan:     func(q store.QueuePlan) scan { return newUnconsumedScan(l.unconsumedOf(q), q) },
 		page: func(ctx context.Context, q store.QueuePlan, s keyRange) (store.Page, error) {
 			return l.session.RetentionPage(ctx, q, s.after, s.until, pagePartitions)
 		},
@@ -43,7 +43,7 @@ func txnsDelay(window time.Duration) time.Duration { return window / 4 }
 // txnsPhase deletes sidecar rows that neither deduplication nor a late ack can still need.
 func (l *leader) txnsPhase() partitionPhase {
 	return partitionPhase{
-		name: PhaseTxns, stepSize: newStepSize(l.cfg.BatchSize), retryList: newRetryList(HeldMin, HeldMax), lockWait: l.setLockWait, lost: l.lost,
+		name: PhaseTxns, stepSize: newStepSize(l.cfg.BatchSize), retryList: newRetryList(RecheckMin, RecheckMax), lockWait: l.setLockWait, lost: l.lost,
 		throttle: l.newThrottle(),
 		due:      func(q store.QueuePlan) bool { return q.TxnsDue && q.Txns != nil },
 		scan:     func(store.QueuePlan) scan { return &fullScan{} },
@@ -70,7 +70,7 @@ func (l *leader) txnsPhase() partitionPhase {
 // throttled, because maxWaitTimeSeconds is a deadline.
 func (l *leader) evictionPhase() partitionPhase {
 	return partitionPhase{
-		name: PhaseEviction, stepSize: newStepSize(l.cfg.BatchSize), retryList: newRetryList(EvictPause, EvictHeldMax), lockWait: l.setLockWait, lost: l.lost,
+		name: PhaseEviction, stepSize: newStepSize(l.cfg.BatchSize), retryList: newRetryList(EvictPause, EvictRecheckMax), lockWait: l.setLockWait, lost: l.lost,
 		due:  func(q store.QueuePlan) bool { return q.EvictDue && q.MaxWait != nil },
 		scan: func(store.QueuePlan) scan { return &fullScan{} },
 		page: func(ctx context.Context, q store.QueuePlan, s keyRange) (store.Page, error) {
@@ -135,7 +135,7 @@ func (p *stepSize) partitions() int {
 func (p *stepSize) timedOut() { p.rows = max(1, p.rows/8) }
 
 // retryList holds the partitions of one phase whose step failed or timed out on a lock. Retrying
-// them in every cycle would use up the time of the partitions after them.
+// them in every pass would use up the time of the partitions after them.
 type retryList struct {
 	least, most time.Duration // bounds of the doubling delay
 	queues      map[uuid.UUID]map[uuid.UUID]retryEntry
@@ -152,7 +152,7 @@ func newRetryList(least, most time.Duration) retryList {
 }
 
 // put adds a partition to the list or doubles its delay. If the list is full, a new partition is
-// not added and is tried again in the next cycle.
+// not added and is tried again in the next pass.
 func (a *retryList) put(queue, partition uuid.UUID, now time.Time) {
 	l, known := a.queues[queue][partition]
 	if !known {

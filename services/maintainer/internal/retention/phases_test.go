@@ -25,7 +25,7 @@ func TestSidecarRowsThatFallDueWithinAQuarterOfTheWindowShareAStep(t *testing.T)
 	}
 }
 
-func TestASingleCycleDoesNotDelayTheSidecarPurge(t *testing.T) {
+func TestASinglePassDoesNotDelayTheSidecarPurge(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		p := b.addPartitions(b.queue(fakeQueue{txns: time.Hour}), 1, 0, 0)[0]
 		p.txns = ago(1, time.Hour+time.Second)

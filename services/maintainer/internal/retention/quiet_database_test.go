@@ -35,14 +35,14 @@ func (b *fixture) sidecarQueues() (names []string) {
 	return names
 }
 
-// purge runs the cycles of a running maintainer until the sidecar purge has finished a run. It returns the
+// purge runs the passes of a running maintainer until the sidecar purge has finished a run. It returns the
 // number of pages that they read, and of their steps, each of which is one commit.
 func (b *fixture) purge() (pages, steps int) {
 	b.t.Helper()
 	b.trace.forget()
-	cycle := b.replica(retention.Config{}).Cycles(b.t)
+	pass := b.replica(retention.Config{}).Passes(b.t)
 	for more := true; more; {
-		report, err := cycle()
+		report, err := pass()
 		require.NoError(b.t, err)
 		more = report.Phase(retention.PhaseTxns).Unfinished
 	}

@@ -33,7 +33,7 @@ func TestQueuesWithTheSameWindowShareSidecarSteps(t *testing.T) {
 			long = append(long, b.quietQueues(1, 1, 24*time.Hour)...)
 		}
 		long[0].txns = append(long[0].txns, ago(1, 2*time.Hour)...)
-		report, err := b.Cycles(t)()
+		report, err := b.Passes(t)()
 		require.NoError(t, err)
 		require.Equal(t, []int{100, 100, 100, 50, 25}, b.db.offered)
 		require.Empty(t, b.db.named("TxnsStep"))
@@ -47,7 +47,7 @@ func TestQueuesWithTheSameWindowShareSidecarSteps(t *testing.T) {
 func TestQuietQueuesThatDoNotFitGoToTheNextSharedStep(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		quiet := b.quietQueues(60, 225, 15*time.Minute)
-		_, err := b.Cycles(t)()
+		_, err := b.Passes(t)()
 		require.NoError(t, err)
 		require.Zero(t, sidecarRows(quiet))
 		require.Len(t, b.db.named("SharedTxnsStep", "TxnsStep"), 15, "four fit into a step")
@@ -66,7 +66,7 @@ func TestAQueueThatFillsASharedStepIsNotQuiet(t *testing.T) {
 					p.txns = ago(1, 2*time.Hour)
 				}
 				b.quietQueues(1, 1, time.Hour)
-				_, err := b.Cycles(t)()
+				_, err := b.Passes(t)()
 				require.NoError(t, err)
 				require.Equal(t, c.offered, b.db.offered)
 			})
@@ -74,7 +74,7 @@ func TestAQueueThatFillsASharedStepIsNotQuiet(t *testing.T) {
 	}
 }
 
-func TestASingleCycleReportsTheSidecarRowsOfEachQueue(t *testing.T) {
+func TestASinglePassReportsTheSidecarRowsOfEachQueue(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		b.quietQueues(2, 3, time.Hour)
 		report, err := b.Once(t.Context())
@@ -87,8 +87,8 @@ func TestALockedPartitionDelaysNoQuietQueueAndIsRetried(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		quiet := b.quietQueues(5, 1, time.Hour)
 		quiet[0].locked = true
-		cycle := b.Cycles(t)
-		report, err := cycle()
+		pass := b.Passes(t)
+		report, err := pass()
 		require.NoError(t, err)
 		require.Equal(t, []time.Duration{0}, since(b.began, b.db.named("SharedTxnsStep")))
 		require.Equal(t, 1, sidecarRows(quiet))
@@ -96,13 +96,13 @@ func TestALockedPartitionDelaysNoQuietQueueAndIsRetried(t *testing.T) {
 
 		quiet[0].locked = false
 		quiet = append(quiet, b.quietQueues(2, 1, time.Hour)...)
-		_, err = cycle()
+		_, err = pass()
 		require.NoError(t, err)
 		require.Equal(t, 1, sidecarRows(quiet), "it waits on the retry list")
 
-		time.Sleep(HeldMin)
+		time.Sleep(RecheckMin)
 		quiet = append(quiet, b.quietQueues(2, 1, time.Hour)...)
-		_, err = cycle()
+		_, err = pass()
 		require.NoError(t, err)
 		require.Zero(t, sidecarRows(quiet))
 	})
@@ -113,9 +113,9 @@ func TestDeepPartitionsStarveNeitherQuietQueuesNorEachOther(t *testing.T) {
 		rows := 10 * b.cfg.BatchSize
 		b.db.cost["TxnsStep"] = QueueSlice
 		deep, quiet := b.quietQueues(20, rows, time.Hour), b.quietQueues(300, 1, time.Hour)
-		cycle := b.Cycles(t)
+		pass := b.Passes(t)
 		for range 3 { // each has time for eight turns
-			_, err := cycle()
+			_, err := pass()
 			require.NoError(t, err)
 		}
 		require.Zero(t, sidecarRows(quiet))
@@ -125,16 +125,16 @@ func TestDeepPartitionsStarveNeitherQuietQueuesNorEachOther(t *testing.T) {
 	})
 }
 
-func TestQuietQueuesContinueInTheNextCycle(t *testing.T) {
+func TestQuietQueuesContinueInTheNextPass(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		b.db.cost["SharedTxnsStep"] = PhaseTime / 10
 		quiet := b.quietQueues(60, 225, time.Hour)
-		cycle := b.Cycles(t)
-		report, err := cycle()
+		pass := b.Passes(t)
+		report, err := pass()
 		require.NoError(t, err)
 		require.Equal(t, PhaseTime, report.Phase(PhaseTxns).Elapsed)
 		require.True(t, report.backlog())
-		_, err = cycle()
+		_, err = pass()
 		require.NoError(t, err)
 		require.Zero(t, sidecarRows(quiet))
 	})
@@ -156,7 +156,7 @@ func TestQuietQueuesGetTheirOwnStepsAfterAFailure(t *testing.T) {
 				quiet := b.quietQueues(5, 1, time.Hour)
 				quiet[2].broken = c.partition
 				b.db.hook = func(call string) error { return map[string]error{"SharedTxnsStep": c.step}[call] }
-				report, err := b.Cycles(t)()
+				report, err := b.Passes(t)()
 				require.Equal(t, c.failed > 0, err != nil, "%v", err)
 				require.Equal(t, c.left, sidecarRows(quiet))
 				require.Equal(t, c.failed, report.Phase(PhaseTxns).Failed)

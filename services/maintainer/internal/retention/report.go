@@ -22,7 +22,7 @@ const (
 	PhaseTraces    = "traces"
 )
 
-// Report describes what one cycle did or, from DryRun, would do.
+// Report describes what one pass did or, from DryRun, would do.
 type Report struct {
 	Began   time.Time
 	Elapsed time.Duration
@@ -30,7 +30,7 @@ type Report struct {
 	Queues  []Queue // the queues that were examined, sorted by name
 }
 
-// Phase is the result of one phase of a cycle.
+// Phase is the result of one phase of a pass.
 type Phase struct {
 	Name       string
 	Elapsed    time.Duration
@@ -40,22 +40,22 @@ type Phase struct {
 	Segments, Messages, Bytes int64
 	// Rows counts, depending on the phase, deleted sidecar rows, deleted partitions, rows of
 	// deleted queues, deleted traces, deleted metrics rows or repaired watermarks.
-	Rows     int64
-	Held     int64 // partitions that are due and held by a slow group
-	TimedOut int64 // steps that hit a lock or statement timeout
-	Failed   int64 // failed steps, plus 1 if the phase was aborted
-	// Unfinished is set if the phase left work for the next cycle.
+	Rows       int64
+	Unconsumed int64 // partitions that are due but not consumed by a slow group
+	TimedOut   int64 // steps that hit a lock or statement timeout
+	Failed     int64 // failed steps, plus 1 if the phase was aborted
+	// Unfinished is set if the phase left work for the next pass.
 	Unfinished bool
 }
 
-// Queue is the result of a cycle for one queue.
+// Queue is the result of a pass for one queue.
 type Queue struct {
 	ID                        uuid.UUID
 	Name                      string
 	Segments, Messages, Bytes int64 // deleted by the two retention rules
 	Evicted                   int64 // messages that waited too long
 	SidecarRows               int64 // without those of steps that queues shared, which only Run has
-	Held                      int64 // held partitions
+	Unconsumed                int64 // unconsumed partitions
 }
 
 // Phase returns the result of the named phase, with zero counts if it did not run.
@@ -67,7 +67,7 @@ func (r Report) Phase(name string) Phase {
 	return r.Phases[i]
 }
 
-// Deleted reports whether the cycle deleted anything.
+// Deleted reports whether the pass deleted anything.
 func (r Report) Deleted() bool {
 	return slices.ContainsFunc(r.Phases, func(p Phase) bool { return p.Name != PhaseRescan && p.deleted() })
 }
@@ -89,7 +89,7 @@ func (p *Phase) add(other Phase) {
 	p.Failed += other.Failed
 }
 
-// queueTotals collects the per-queue results during a cycle.
+// queueTotals collects the per-queue results during a pass.
 type queueTotals map[uuid.UUID]*Queue
 
 func (t queueTotals) of(q store.QueuePlan) *Queue {

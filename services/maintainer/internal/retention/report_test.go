@@ -27,12 +27,12 @@ func TestDryRunDeletesNothingAndTakesNoLock(t *testing.T) {
 		b.db.holder = &fakeSession{db: b.db} // another replica is the leader
 		report, err := b.DryRun(t.Context())
 		require.NoError(t, err)
-		require.Equal(t, Phase{Name: PhaseRetention, Queues: 1, Partitions: 2, Segments: 9, Messages: 90, Bytes: 900, Held: 2}, report.Phase(PhaseRetention))
+		require.Equal(t, Phase{Name: PhaseRetention, Queues: 1, Partitions: 2, Segments: 9, Messages: 90, Bytes: 900, Unconsumed: 2}, report.Phase(PhaseRetention))
 		require.Equal(t, Phase{Name: PhaseTxns, Queues: 1, Partitions: 1, Rows: 3}, report.Phase(PhaseTxns))
 		require.Equal(t, Phase{Name: PhaseEviction, Queues: 1, Partitions: 3, Segments: 26, Messages: 260, Bytes: 2600}, report.Phase(PhaseEviction))
 		require.Equal(t, Phase{Name: PhaseCleanup, Partitions: 1500, Rows: 1500}, report.Phase(PhaseCleanup))
 		require.Equal(t, Phase{Name: PhaseMetrics, Rows: 2500}, report.Phase(PhaseMetrics))
-		require.Equal(t, []Queue{{ID: q.id, Name: "q", Segments: 9, Messages: 90, Bytes: 900, SidecarRows: 3, Evicted: 260, Held: 2}}, report.Queues)
+		require.Equal(t, []Queue{{ID: q.id, Name: "q", Segments: 9, Messages: 90, Bytes: 900, SidecarRows: 3, Evicted: 260, Unconsumed: 2}}, report.Queues)
 		require.Equal(t, 35, q.left())
 		require.Empty(t, b.db.named("TryLock", "RetentionStep", "TxnsStep", "EvictStep", "CleanupStep", "PurgeMetrics", "WalkStep", "ClockDue"))
 	})
@@ -48,7 +48,7 @@ func TestDryRunSkipsDisabledCleanup(t *testing.T) {
 	})
 }
 
-func TestDryRunMatchesTheNextCycle(t *testing.T) {
+func TestDryRunMatchesTheNextPass(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		for i := range 3 {
 			q := b.queue(fakeQueue{all: time.Duration(i) * time.Hour, completed: 90 * time.Minute, maxWait: 5 * time.Hour})
@@ -77,13 +77,13 @@ func TestDryRunThatTakesLongCountsNothingTwice(t *testing.T) {
 		for _, l := range b.addPartitions(q, 2500, 2, 2*time.Hour)[:500] {
 			l.consumed = 2
 		}
-		b.db.cost["RetentionPage"] = HeldMin + time.Second
+		b.db.cost["RetentionPage"] = RecheckMin + time.Second
 		report, err := b.DryRun(t.Context())
 		require.NoError(t, err)
 		p := report.Phase(PhaseRetention)
 		require.EqualValues(t, 500, p.Partitions)
 		require.EqualValues(t, 1000, p.Segments)
-		require.EqualValues(t, 2000, p.Held)
+		require.EqualValues(t, 2000, p.Unconsumed)
 		require.Len(t, b.db.named("RetentionPage"), 3)
 	})
 }
@@ -153,14 +153,14 @@ func series(t *testing.T, reader sdkmetric.Reader) map[string]float64 {
 	return out
 }
 
-func TestMetricsOfACycle(t *testing.T) {
+func TestMetricsOfAPass(t *testing.T) {
 	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
 		reader := sdkmetric.NewManualReader()
 		log, _ := logtest.NewRecorder()
 		r := newRetention(b.cfg, Deps{Log: log, Meter: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("t")}, b.db.open, b.db.ledLatest)
 		_, partitions := b.busy()
 		l := r.newLeader()
-		_, err := l.cycle(t.Context())
+		_, err := l.pass(t.Context())
 		require.NoError(t, err)
 		got := series(t, reader)
 		for name, want := range map[string]float64{
@@ -186,12 +186,12 @@ func TestMetricsOfACycle(t *testing.T) {
 
 		partitions[1].locked = true
 		b.db.queues[0].all = time.Hour
-		_, err = l.cycle(t.Context())
+		_, err = l.pass(t.Context())
 		require.NoError(t, err)
 		time.Sleep(time.Minute)
 		require.InDelta(t, 60+2, series(t, reader)["queen.retention.since_success"], 2)
 		b.db.hook = func(call string) error { return map[bool]error{true: errLost}[call == "Plan"] }
-		_, err = l.cycle(t.Context())
+		_, err = l.pass(t.Context())
 		require.Error(t, err)
 		got = series(t, reader)
 		require.Zero(t, got["queen.retention.leader"], "it does not know")
@@ -200,12 +200,12 @@ func TestMetricsOfACycle(t *testing.T) {
 		require.GreaterOrEqual(t, got["queen.retention.since_success"], 60.0)
 		b.db.hook = nil
 		b.db.queues = nil
-		_, err = l.cycle(t.Context())
+		_, err = l.pass(t.Context())
 		require.NoError(t, err)
 		_, err = l.evict(t.Context())
 		require.NoError(t, err)
 		b.db.holder = &fakeSession{db: b.db}
-		_, err = l.cycle(t.Context())
+		_, err = l.pass(t.Context())
 		require.ErrorIs(t, err, ErrNotLeader)
 		got = series(t, reader)
 		for name, want := range map[string]float64{
@@ -233,13 +233,13 @@ func TestLeaderGaugeDropsWhenAnotherReplicaLeads(t *testing.T) {
 		other := newRetention(b.cfg, Deps{Log: log, Meter: sdkmetric.NewMeterProvider().Meter("t")}, b.db.open, b.db.ledLatest)
 		gauge := func() float64 { return series(t, reader)["queen.retention.leader"] }
 
-		_, err := r.newLeader().cycle(t.Context())
+		_, err := r.newLeader().pass(t.Context())
 		require.NoError(t, err)
 		_, err = other.Once(t.Context())
 		require.NoError(t, err)
 		require.EqualValues(t, 1, gauge(), "run-once does not count")
 
-		_, err = other.newLeader().cycle(t.Context())
+		_, err = other.newLeader().pass(t.Context())
 		require.NoError(t, err)
 		require.Zero(t, gauge())
 		require.Contains(t, series(t, reader), "queen.retention.oldest_due", "alerts need it between this replica's cycles")
@@ -276,7 +276,7 @@ func TestSeriesExistFromTheStart(t *testing.T) {
 	})
 }
 
-func TestSpansOfACycle(t *testing.T) {
+func TestSpansOfAPass(t *testing.T) {
 	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
 		spans := tracetest.NewSpanRecorder()
 		log, _ := logtest.NewRecorder()

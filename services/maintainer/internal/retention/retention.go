@@ -23,11 +23,11 @@ type Deps struct {
 	Tracers trace.TracerProvider // nil disables tracing
 }
 
-// Retention runs the cycles of one replica. Its methods are safe for concurrent use, because the
+// Retention runs the passes of one replica. Its methods are safe for concurrent use, because the
 // advisory lock serializes their work.
 type Retention struct {
 	cfg     Config
-	replica uuid.UUID // identifies this process as the leader of a cycle
+	replica uuid.UUID // identifies this process as the leader of a pass
 	open    opener
 	log     *slog.Logger
 	metrics *metrics
@@ -51,28 +51,28 @@ func newRetention(cfg Config, deps Deps, open opener, led leaderCheck) *Retentio
 	}
 }
 
-// Run runs a cycle every Interval until ctx ends. Errors are logged and do not stop it. If a cycle
+// Run runs a pass every Interval until ctx ends. Errors are logged and do not stop it. If a pass
 // runs out of time while deleting, the next one starts immediately.
 func (r *Retention) Run(ctx context.Context) error {
 	l := r.newLeader()
 	defer l.close(ctx)
-	j := newCycleLog(r.log)
+	j := newPassLog(r.log)
 	for ctx.Err() == nil {
 		began := time.Now()
-		report, err := l.cycle(ctx)
-		j.cycle(ctx, report, err)
+		report, err := l.pass(ctx)
+		j.pass(ctx, report, err)
 		next := began.Add(r.cfg.Interval)
 		if err == nil && report.backlog() {
 			next = time.Now()
 		}
-		r.waitForCycle(ctx, l, j, next)
+		r.waitForPass(ctx, l, j, next)
 	}
 	return nil
 }
 
-// waitForCycle sleeps until the next cycle, and makes an eviction-only run whenever an eviction
+// waitForPass sleeps until the next pass, and makes an eviction-only run whenever an eviction
 // becomes due before then.
-func (r *Retention) waitForCycle(ctx context.Context, l *leader, j *cycleLog, next time.Time) {
+func (r *Retention) waitForPass(ctx context.Context, l *leader, j *passLog, next time.Time) {
 	for ctx.Err() == nil {
 		at, ok := l.nextEvictionRun()
 		if !ok || !at.Before(next) {
@@ -87,16 +87,16 @@ func (r *Retention) waitForCycle(ctx context.Context, l *leader, j *cycleLog, ne
 	}
 }
 
-// Once runs one cycle immediately. The report is valid even if there is an error. The error is
-// ErrNotLeader if another replica is running a cycle.
+// Once runs one pass immediately. The report is valid even if there is an error. The error is
+// ErrNotLeader if another replica is running a pass.
 func (r *Retention) Once(ctx context.Context) (Report, error) {
 	l := r.newLeader()
 	l.single = true
 	defer l.close(ctx)
-	return l.cycle(ctx)
+	return l.pass(ctx)
 }
 
-// These are the outcomes of a cycle, used as metric label values.
+// These are the outcomes of a pass, used as metric label values.
 const (
 	outcomeSkipped = "skipped" // another replica leads
 	outcomeFailed  = "failed"

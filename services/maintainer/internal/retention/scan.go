@@ -14,14 +14,14 @@ import (
 // (inclusive). A zero after means the beginning, and a zero until means the cutoff.
 type keyRange struct{ after, until store.LaneKey }
 
-// scan selects the pages of one queue that a cycle reads.
+// scan selects the pages of one queue that a pass reads.
 type scan interface {
 	// next returns the range from which to read the next page, or false at the end. It does not
 	// advance the scan.
 	next() (keyRange, bool)
-	// seen advances the scan past a fully processed page. held is the number of its partitions that
+	// seen advances the scan past a fully processed page. unconsumed is the number of its partitions that
 	// remain due but could not be deleted.
-	seen(page store.Page, held int)
+	seen(page store.Page, unconsumed int)
 	// touched records a deletion in the current range.
 	touched()
 }
@@ -41,35 +41,35 @@ func (s *fullScan) seen(page store.Page, _ int) {
 
 func (s *fullScan) touched() {}
 
-// These are the stages of a heldScan.
+// These are the stages of an unconsumedScan.
 const (
-	aged   = iota // partitions due by the age rule, which are never held
-	fresh         // partitions that became due since the last cycle
-	ranges        // held ranges due for a recheck, most overdue first
+	aged   = iota // partitions due by the age rule, which are never unconsumed
+	fresh         // partitions that became due since the last pass
+	ranges        // unconsumed ranges due for a recheck, most overdue first
 	done
 )
 
-// heldScan reads a queue's partitions for the two retention rules and maintains its held ranges.
-type heldScan struct {
-	held      *heldPartitions
-	stage     int
-	afterAged int           // the stage that follows aged
-	at        store.LaneKey // position reached in this stage
-	i         int           // index of the current range; negative if none
-	holding   int           // held partitions found in the current range
+// unconsumedScan reads a queue's partitions for the two retention rules and maintains its unconsumed ranges.
+type unconsumedScan struct {
+	unconsumed *unconsumedPartitions
+	stage      int
+	afterAged  int           // the stage that follows aged
+	at         store.LaneKey // position reached in this stage
+	i          int           // index of the current range; negative if none
+	found      int           // unconsumed partitions found in the current range
 }
 
-func newHeldScan(held *heldPartitions, q store.QueuePlan) *heldScan {
-	c := &heldScan{held: held, afterAged: fresh, i: -1}
+func newUnconsumedScan(unconsumed *unconsumedPartitions, q store.QueuePlan) *unconsumedScan {
+	c := &unconsumedScan{unconsumed: unconsumed, afterAged: fresh, i: -1}
 	if !consumes(q) {
-		held.ranges, c.afterAged = nil, done
+		unconsumed.ranges, c.afterAged = nil, done
 	}
 	if q.All == nil {
 		c.stage = c.afterAged
-		held.rebase(store.LaneKey{})
+		unconsumed.rebase(store.LaneKey{})
 		return c
 	}
-	held.rebase(lastKeyAt(*q.All))
+	unconsumed.rebase(lastKeyAt(*q.All))
 	return c
 }
 
@@ -81,52 +81,52 @@ func consumes(q store.QueuePlan) bool {
 // lastKeyAt returns a key that sorts after every partition whose oldest segment has that time.
 func lastKeyAt(at time.Time) store.LaneKey { return store.LaneKey{At: at, ID: uuid.Max} }
 
-func (c *heldScan) next() (keyRange, bool) {
+func (c *unconsumedScan) next() (keyRange, bool) {
 	switch c.stage {
 	case aged:
-		return keyRange{after: c.at, until: c.held.floor}, true
+		return keyRange{after: c.at, until: c.unconsumed.floor}, true
 	case fresh:
-		return keyRange{after: later(c.at, c.held.top())}, true
+		return keyRange{after: later(c.at, c.unconsumed.top())}, true
 	case ranges:
 		if c.i < 0 {
-			c.i = c.held.due(time.Now())
+			c.i = c.unconsumed.due(time.Now())
 		}
 		if c.i >= 0 {
-			return keyRange{after: later(c.at, c.held.from(c.i)), until: c.held.ranges[c.i].to}, true
+			return keyRange{after: later(c.at, c.unconsumed.from(c.i)), until: c.unconsumed.ranges[c.i].to}, true
 		}
 	}
 	return keyRange{}, false
 }
 
-func (c *heldScan) seen(page store.Page, held int) {
+func (c *unconsumedScan) seen(page store.Page, unconsumed int) {
 	c.at = page.Last
 	end := page.Examined < pagePartitions
 	switch c.stage {
 	case aged:
 		c.leave(end, c.afterAged)
 	case fresh:
-		c.held.add(page.Last, held, time.Now())
+		c.unconsumed.add(page.Last, unconsumed, time.Now())
 		c.leave(end, ranges)
 	case ranges:
-		c.holding += held
+		c.found += unconsumed
 		if end {
-			c.held.settle(c.i, c.holding, time.Now())
-			c.i, c.holding = -1, 0
+			c.unconsumed.settle(c.i, c.found, time.Now())
+			c.i, c.found = -1, 0
 		}
 		c.leave(end, ranges)
 	}
 }
 
 // leave moves on to the next stage or range if the page was the last one.
-func (c *heldScan) leave(end bool, next int) {
+func (c *unconsumedScan) leave(end bool, next int) {
 	if end {
 		c.stage, c.at = next, store.LaneKey{}
 	}
 }
 
-func (c *heldScan) touched() {
+func (c *unconsumedScan) touched() {
 	if c.stage == ranges && c.i >= 0 {
-		c.held.ranges[c.i].delay = 0
+		c.unconsumed.ranges[c.i].delay = 0
 	}
 }
 
@@ -145,27 +145,27 @@ func later(a, b store.LaneKey) store.LaneKey {
 	return b
 }
 
-// heldRange is a range of a queue's partitions in which some were due but held at the last check.
+// unconsumedRange is a range of a queue's partitions in which some were due but unconsumed at the last check.
 // It begins where the previous range ends.
-type heldRange struct {
+type unconsumedRange struct {
 	to         store.LaneKey
-	partitions int // number of held partitions; at most about pagePartitions
+	partitions int // number of unconsumed partitions; at most about pagePartitions
 	delay      time.Duration
 	next       time.Time // time of the next check
 }
 
-// heldPartitions holds the ranges of one queue. They have no gaps, so a partition whose watermark
+// unconsumedPartitions holds the ranges of one queue. They have no gaps, so a partition whose watermark
 // was repaired falls either into a range or after all of them, and is found in both cases.
-type heldPartitions struct {
+type unconsumedPartitions struct {
 	floor  store.LaneKey // where the first range begins
-	ranges []heldRange
+	ranges []unconsumedRange
 }
 
 // rebase moves the floor and drops the ranges below it, since those partitions are checked in every
-// cycle.
-func (h *heldPartitions) rebase(floor store.LaneKey) {
+// pass.
+func (h *unconsumedPartitions) rebase(floor store.LaneKey) {
 	h.floor = floor
-	below := slices.IndexFunc(h.ranges, func(r heldRange) bool { return before(floor, r.to) })
+	below := slices.IndexFunc(h.ranges, func(r unconsumedRange) bool { return before(floor, r.to) })
 	if below < 0 {
 		below = len(h.ranges)
 	}
@@ -173,9 +173,9 @@ func (h *heldPartitions) rebase(floor store.LaneKey) {
 }
 
 // top returns the key at which the fresh partitions begin.
-func (h *heldPartitions) top() store.LaneKey { return h.from(len(h.ranges)) }
+func (h *unconsumedPartitions) top() store.LaneKey { return h.from(len(h.ranges)) }
 
-func (h *heldPartitions) from(i int) store.LaneKey {
+func (h *unconsumedPartitions) from(i int) store.LaneKey {
 	if i == 0 {
 		return h.floor
 	}
@@ -184,7 +184,7 @@ func (h *heldPartitions) from(i int) store.LaneKey {
 
 // due returns the index of the most overdue range, or -1 if none is due. This order keeps any range
 // from starving when there is no time for all of them.
-func (h *heldPartitions) due(now time.Time) int {
+func (h *unconsumedPartitions) due(now time.Time) int {
 	first := -1
 	for i := range h.ranges {
 		if next := h.ranges[i].next; !next.After(now) && (first < 0 || next.Before(h.ranges[first].next)) {
@@ -195,29 +195,29 @@ func (h *heldPartitions) due(now time.Time) int {
 }
 
 // add appends a range after all others.
-func (h *heldPartitions) add(to store.LaneKey, partitions int, now time.Time) {
+func (h *unconsumedPartitions) add(to store.LaneKey, partitions int, now time.Time) {
 	if partitions == 0 {
 		return
 	}
-	h.ranges = append(h.ranges, heldRange{to: to, partitions: partitions, delay: HeldMin, next: now.Add(HeldMin)})
+	h.ranges = append(h.ranges, unconsumedRange{to: to, partitions: partitions, delay: RecheckMin, next: now.Add(RecheckMin)})
 }
 
-// settle records how many held partitions a check found in a range. An empty range is absorbed by
+// settle records how many unconsumed partitions a check found in a range. An empty range is absorbed by
 // the next one.
-func (h *heldPartitions) settle(i, partitions int, now time.Time) {
+func (h *unconsumedPartitions) settle(i, partitions int, now time.Time) {
 	if partitions == 0 {
 		h.ranges = slices.Delete(h.ranges, i, i+1)
 		return
 	}
 	r := &h.ranges[i]
 	r.partitions = partitions
-	r.delay = min(max(2*r.delay, HeldMin), HeldMax)
+	r.delay = min(max(2*r.delay, RecheckMin), RecheckMax)
 	r.next = now.Add(r.delay)
 	h.merge(i)
 }
 
 // merge joins a range with the previous one if both are small and have the same delay.
-func (h *heldPartitions) merge(i int) {
+func (h *unconsumedPartitions) merge(i int) {
 	if i == 0 {
 		return
 	}
@@ -233,8 +233,8 @@ func (h *heldPartitions) merge(i int) {
 	h.ranges = slices.Delete(h.ranges, i, i+1)
 }
 
-// count returns the number of held partitions.
-func (h *heldPartitions) count() (n int64) {
+// count returns the number of unconsumed partitions.
+func (h *unconsumedPartitions) count() (n int64) {
 	for i := range h.ranges {
 		n += int64(h.ranges[i].partitions)
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-func TestHeldPartitionChecksBackOff(t *testing.T) {
+func TestUnconsumedPartitionChecksBackOff(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{completed: time.Hour})
 		l := b.addPartitions(q, 1, 5, 2*time.Hour)[0]
@@ -32,7 +32,7 @@ func TestHeldPartitionChecksBackOff(t *testing.T) {
 	})
 }
 
-func TestUnreadPartitionIsHeldWithoutAStep(t *testing.T) {
+func TestUnreadPartitionIsUnconsumedWithoutAStep(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{completed: time.Hour})
 		b.addPartitions(q, 1500, 1, 2*time.Hour)
@@ -69,10 +69,10 @@ func TestDeletionResetsRangeDelay(t *testing.T) {
 	})
 }
 
-func TestFreshPartitionsDoNotWaitForHeldOnes(t *testing.T) {
+func TestFreshPartitionsDoNotWaitForUnconsumedOnes(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{completed: time.Hour})
-		b.addPartitions(q, 2500, 1, 2*time.Hour) // held
+		b.addPartitions(q, 2500, 1, 2*time.Hour) // unconsumed
 		b.db.cost["RetentionPage"] = 100 * time.Millisecond
 		go func() {
 			time.Sleep(20 * time.Minute)
@@ -87,10 +87,10 @@ func TestFreshPartitionsDoNotWaitForHeldOnes(t *testing.T) {
 	})
 }
 
-func TestAgeRuleDoesNotWaitForHeldRanges(t *testing.T) {
+func TestAgeRuleDoesNotWaitForUnconsumedRanges(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{completed: time.Hour, all: 3 * time.Hour})
-		b.addPartitions(q, 1, 1, 2*time.Hour) // held for another hour
+		b.addPartitions(q, 1, 1, 2*time.Hour) // unconsumed for another hour
 		gone := time.Duration(0)
 		go func() {
 			for gone == 0 {
@@ -120,7 +120,7 @@ func TestReleasedPartitionsAreFoundWithinTenMinutes(t *testing.T) {
 			}
 			b.db.mu.Unlock()
 		}()
-		b.run(33*time.Minute + HeldMax + b.cfg.Interval)
+		b.run(33*time.Minute + RecheckMax + b.cfg.Interval)
 		require.Zero(t, q.left())
 	})
 }
@@ -131,16 +131,16 @@ func TestScanStopsAtItsLimitAndResumes(t *testing.T) {
 		b.addPartitions(q, 9000, 1, 2*time.Hour)
 		b.db.cost["RetentionPage"] = 100 * time.Millisecond
 		l := b.newLeader()
-		report, err := l.cycle(t.Context())
+		report, err := l.pass(t.Context())
 		require.NoError(t, err)
 		p := report.Phase(PhaseRetention)
 		require.True(t, p.Unfinished)
 		require.Equal(t, ScanTime, p.Elapsed)
-		require.EqualValues(t, 5000, p.Held)
+		require.EqualValues(t, 5000, p.Unconsumed)
 		time.Sleep(time.Second)
-		report, err = l.cycle(t.Context())
+		report, err = l.pass(t.Context())
 		require.NoError(t, err)
-		require.EqualValues(t, 9000, report.Phase(PhaseRetention).Held)
+		require.EqualValues(t, 9000, report.Phase(PhaseRetention).Unconsumed)
 		b.run(9 * time.Second)
 		require.Equal(t, []time.Duration{0, 5 * time.Second}, since(b.began.Add(2*time.Second), b.db.named("Plan"))[2:], "no hurry when nothing is deleted")
 	})
@@ -151,17 +151,17 @@ func TestRangesOfQueuesWithNothingDueAreForgotten(t *testing.T) {
 		q := b.queue(fakeQueue{completed: time.Hour})
 		b.addPartitions(q, 10, 1, 2*time.Hour)
 		l := b.newLeader()
-		_, err := l.cycle(t.Context())
+		_, err := l.pass(t.Context())
 		require.NoError(t, err)
-		require.Len(t, l.held, 1)
+		require.Len(t, l.unconsumed, 1)
 		q.completed, q.all = 0, time.Hour
-		_, err = l.cycle(t.Context())
+		_, err = l.pass(t.Context())
 		require.NoError(t, err)
 		require.Zero(t, q.left())
-		require.Zero(t, l.heldPartitions())
-		_, err = l.cycle(t.Context())
+		require.Zero(t, l.unconsumedPartitions())
+		_, err = l.pass(t.Context())
 		require.NoError(t, err)
-		require.Empty(t, l.held)
+		require.Empty(t, l.unconsumed)
 	})
 }
 
@@ -170,7 +170,7 @@ func TestConsumedRuleLongerThanAgeRuleHoldsNothing(t *testing.T) {
 		q := b.queue(fakeQueue{completed: 3 * time.Hour, all: time.Hour})
 		b.addPartitions(q, 10, 1, 2*time.Hour)
 		l := b.newLeader()
-		_, err := l.cycle(t.Context())
+		_, err := l.pass(t.Context())
 		require.NoError(t, err)
 		require.Zero(t, q.left())
 		require.Len(t, b.db.named("RetentionPage"), 1)
@@ -183,31 +183,31 @@ func key(n int) store.LaneKey {
 }
 
 // Partitions appear and disappear at random. No due partition may go unchecked for much longer than
-// HeldMax.
+// RecheckMax.
 func TestEveryDuePartitionIsCheckedInTime(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
 		// A rapid test cannot fail from inside a synctest bubble, so the problem is returned.
 		var problem string
-		cycles := drawCycles(rt)
-		synctest.Test(t, func(*testing.T) { problem = simulateHeld(cycles) })
+		passes := drawPasses(rt)
+		synctest.Test(t, func(*testing.T) { problem = simulateUnconsumed(passes) })
 		if problem != "" {
 			rt.Fatal(problem)
 		}
 	})
 }
 
-// heldCycle describes one simulated cycle: how far the cutoff advances, which partition appears or
+// unconsumedPass describes one simulated pass: how far the cutoff advances, which partition appears or
 // disappears, and how much time passes.
-type heldCycle struct {
+type unconsumedPass struct {
 	more, partition int
 	arrives         bool
 	pause           time.Duration
 }
 
-func drawCycles(t *rapid.T) []heldCycle {
-	return rapid.SliceOfN(rapid.Custom(func(t *rapid.T) heldCycle {
-		return heldCycle{
+func drawPasses(t *rapid.T) []unconsumedPass {
+	return rapid.SliceOfN(rapid.Custom(func(t *rapid.T) unconsumedPass {
+		return unconsumedPass{
 			more:      rapid.IntRange(0, 300).Draw(t, "more"),
 			partition: rapid.IntRange(0, 1<<20).Draw(t, "partition"),
 			arrives:   rapid.IntRange(0, 3).Draw(t, "arrives") > 0,
@@ -216,11 +216,11 @@ func drawCycles(t *rapid.T) []heldCycle {
 	}), 1, 200).Draw(t, "cycles")
 }
 
-func simulateHeld(cycles []heldCycle) (problem string) {
-	held := &heldPartitions{}
+func simulateUnconsumed(passes []unconsumedPass) (problem string) {
+	unconsumed := &unconsumedPartitions{}
 	seen := map[int]time.Time{} // last check of each due partition
 	cutoff := 1
-	for _, c := range cycles {
+	for _, c := range passes {
 		cutoff += c.more
 		// Use any position, because a repaired watermark can have any age.
 		if partition := c.partition % cutoff; !c.arrives {
@@ -228,14 +228,14 @@ func simulateHeld(cycles []heldCycle) (problem string) {
 		} else if _, ok := seen[partition]; !ok {
 			seen[partition] = time.Now()
 		}
-		checkHeld(held, seen, cutoff)
+		checkUnconsumed(unconsumed, seen, cutoff)
 		for partition, at := range seen {
-			if time.Since(at) > HeldMax+time.Minute {
+			if time.Since(at) > RecheckMax+time.Minute {
 				return fmt.Sprintf("partition %d was not checked for %s", partition, time.Since(at))
 			}
 		}
-		for i := range held.ranges {
-			if !before(held.from(i), held.ranges[i].to) {
+		for i := range unconsumed.ranges {
+			if !before(unconsumed.from(i), unconsumed.ranges[i].to) {
 				return fmt.Sprintf("range %d is empty or out of order", i)
 			}
 		}
@@ -244,10 +244,10 @@ func simulateHeld(cycles []heldCycle) (problem string) {
 	return ""
 }
 
-// checkHeld simulates one cycle over partitions that are all held.
-func checkHeld(held *heldPartitions, seen map[int]time.Time, cutoff int) {
+// checkUnconsumed simulates one pass over partitions that are all unconsumed.
+func checkUnconsumed(unconsumed *unconsumedPartitions, seen map[int]time.Time, cutoff int) {
 	now := time.Unix(int64(cutoff), 0)
-	scan := newHeldScan(held, store.QueuePlan{Completed: &now})
+	scan := newUnconsumedScan(unconsumed, store.QueuePlan{Completed: &now})
 	for {
 		s, ok := scan.next()
 		if !ok {
@@ -265,12 +265,12 @@ func checkHeld(held *heldPartitions, seen map[int]time.Time, cutoff int) {
 	}
 }
 
-// Each cycle has time for fewer checks than are due.
+// Each pass has time for fewer checks than are due.
 func TestNoRangeStarves(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{completed: time.Hour})
 		b.addPartitions(q, 12000, 1, 2*time.Hour)
-		b.db.cost["RetentionPage"] = 100 * time.Millisecond // five ranges a cycle
+		b.db.cost["RetentionPage"] = 100 * time.Millisecond // five ranges a pass
 		b.run(19 * time.Second)
 		require.Contains(t, b.logged("msg=swept")[2], "backed_off=12000", "all are found before any is looked at again")
 		q.partitions[11999].consumed = 1 // in the range that was found last
@@ -279,11 +279,11 @@ func TestNoRangeStarves(t *testing.T) {
 	})
 }
 
-// hold builds the ranges for a number of held partitions.
-func hold(partitions int) *heldPartitions {
-	h := &heldPartitions{}
+// hold builds the ranges for a number of unconsumed partitions.
+func hold(partitions int) *unconsumedPartitions {
+	h := &unconsumedPartitions{}
 	cutoff := time.Unix(int64(partitions), 0)
-	scan := newHeldScan(h, store.QueuePlan{Completed: &cutoff})
+	scan := newUnconsumedScan(h, store.QueuePlan{Completed: &cutoff})
 	for at := 0; ; {
 		if _, ok := scan.next(); !ok {
 			return h
@@ -294,22 +294,22 @@ func hold(partitions int) *heldPartitions {
 	}
 }
 
-// A leader must use only about 0.1 bytes per held partition.
-func TestMemoryOfHeldPartitions(t *testing.T) {
+// A leader must use only about 0.1 bytes per unconsumed partition.
+func TestMemoryOfUnconsumedPartitions(t *testing.T) {
 	t.Parallel()
 	const partitions = 1_000_000
 	h := hold(partitions)
-	perPartition := float64(cap(h.ranges)) * float64(unsafe.Sizeof(heldRange{})) / partitions
+	perPartition := float64(cap(h.ranges)) * float64(unsafe.Sizeof(unconsumedRange{})) / partitions
 	t.Logf("%d ranges, %.3f bytes per partition", len(h.ranges), perPartition)
 	require.EqualValues(t, partitions, h.count())
 	require.Less(t, perPartition, 0.13)
 }
 
-// The test adds a few held partitions in every cycle for a day.
+// The test adds a few unconsumed partitions in every pass for a day.
 func TestSmallRangesAreMerged(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		h := &heldPartitions{}
+		h := &unconsumedPartitions{}
 		total := 0
 		for range 24 * 60 * 12 {
 			now := time.Now()
@@ -326,7 +326,7 @@ func TestSmallRangesAreMerged(t *testing.T) {
 	})
 }
 
-func BenchmarkHeldPartitions(b *testing.B) {
+func BenchmarkUnconsumedPartitions(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		hold(1_000_000)

@@ -10,7 +10,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// session is the connection that holds the lock and runs all statements of a cycle; see
+// session is the connection that holds the lock and runs all statements of a pass; see
 // store.MaintenanceSession.
 type session interface {
 	Close(ctx context.Context)
@@ -53,7 +53,7 @@ type session interface {
 // opener opens a session.
 type opener func(ctx context.Context) (session, error)
 
-// leaderCheck reports whether a replica led the latest cycle; see store.Store.LedLatestCycle.
+// leaderCheck reports whether a replica led the latest pass; see store.Store.LedLatestCycle.
 type leaderCheck func(ctx context.Context, replica uuid.UUID) (bool, error)
 
 func sessions(s *store.Store) opener {
@@ -70,7 +70,7 @@ func sessions(s *store.Store) opener {
 // timeout. Such a statement has no effect.
 func isTimeout(err error) bool { return store.Locked(err) || store.TimedOut(err) }
 
-// ErrNotLeader reports that the cycle was skipped because another replica holds the lock.
+// ErrNotLeader reports that the pass was skipped because another replica holds the lock.
 var ErrNotLeader = errors.New("another replica holds the retention lock (737001)")
 
 // diskFull reports whether a statement failed for lack of space.

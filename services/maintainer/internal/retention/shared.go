@@ -28,7 +28,7 @@ func (s *sweep) together(ctx context.Context, v *queueState, partitions []uuid.U
 	}
 	took := time.Since(began)
 	s.out.Partitions += int64(len(partitions) - len(step.Later) - len(step.Alone))
-	s.heldTime += share(took, len(step.Kept), len(partitions))
+	s.unconsumedTime += share(took, len(step.Kept), len(partitions))
 	for _, partition := range step.Kept {
 		v.skip[partition] = struct{}{}
 	}
@@ -47,8 +47,8 @@ func nextWidth(width, offered, later int) int {
 	return min(sharedPartitions, width+width/8+1)
 }
 
-// sharedFailed gives each partition of a failed shared step its own, so that a broken partition holds
-// up no other. The error is counted only if those steps do not find the partition that caused it.
+// sharedFailed gives each partition of a failed shared step its own, so that a broken partition
+// delays no other. The error is counted only if those steps do not find the partition that caused it.
 func (s *sweep) sharedFailed(ctx context.Context, v *queueState, partitions []uuid.UUID, stop func() bool, cause error) (whole bool, err error) {
 	cause = fmt.Errorf("%d partitions of queue %q: %w", len(partitions), v.plan.Name, cause)
 	if ctx.Err() != nil || s.lost() {
@@ -159,7 +159,7 @@ func (s *sweep) quietStep(ctx context.Context, q store.QueuePlan, partitions []u
 	}
 	s.out.Partitions += int64(len(partitions) - len(step.Later) - len(step.Alone))
 	s.out.Rows += step.Deleted
-	s.pace(ctx, step.Deleted, time.Since(began))
+	s.afterStep(ctx, step.Deleted, time.Since(began))
 	return step, nil
 }
 

@@ -84,7 +84,7 @@ func TestASharedStepLocksNoMorePartitionsThanItMayDeleteRows(t *testing.T) {
 	}
 }
 
-func TestPartitionsThatASharedStepKeepsAreHeld(t *testing.T) {
+func TestPartitionsThatASharedStepKeepsAreUnconsumed(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		b.db.shallow = 50
 		partitions := b.addPartitions(b.queue(fakeQueue{completed: time.Hour}), 5, 1, 2*time.Hour)
@@ -94,7 +94,7 @@ func TestPartitionsThatASharedStepKeepsAreHeld(t *testing.T) {
 		partitions[0].consumed = 1
 		report, err := b.Once(t.Context())
 		require.NoError(t, err)
-		require.EqualValues(t, 4, report.Phase(PhaseRetention).Held)
+		require.EqualValues(t, 4, report.Phase(PhaseRetention).Unconsumed)
 		require.Empty(t, b.db.named("RetentionStep"))
 	})
 }

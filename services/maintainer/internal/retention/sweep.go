@@ -29,7 +29,7 @@ type partitionPhase struct {
 
 	stepSize stepSize
 	// last is the queue at which the phase ran out of time, or uuid.Nil if it finished. The next
-	// cycle starts after it.
+	// pass starts after it.
 	last uuid.UUID
 	// retryList holds partitions that were locked or failed. They are retried after all other
 	// partitions of their queue.
@@ -48,14 +48,14 @@ type partitionPhase struct {
 // does not delay the others.
 type sweep struct {
 	*partitionPhase
-	budget    budget
-	out       *Phase
-	byQueue   queueTotals
-	failed    error         // the first error that did not end the run
-	quietErr  error         // the latest error of a step that queues shared
-	errorRun  int           // consecutive errors that may affect the whole database
-	shortWait bool          // ShortLockWait is in effect
-	heldTime  time.Duration // spent on partitions from which nothing could be deleted
+	budget         budget
+	out            *Phase
+	byQueue        queueTotals
+	failed         error         // the first error that did not end the run
+	quietErr       error         // the latest error of a step that queues shared
+	errorRun       int           // consecutive errors that may affect the whole database
+	shortWait      bool          // ShortLockWait is in effect
+	unconsumedTime time.Duration // spent on partitions from which nothing could be deleted
 }
 
 // queueState is the progress of one queue in a sweep.
@@ -119,9 +119,9 @@ func (s *sweep) takeTurns(ctx context.Context, waiting []*queueState) (err error
 func (s *sweep) busy() bool { return s.out.deleted() || s.out.TimedOut > 0 || s.out.Failed > 0 }
 
 // fellBehind reports whether the run ran out of time while it was deleting. A run that spent most of
-// its time on held partitions does not count, because working without pauses would not free them.
+// its time on unconsumed partitions does not count, because working without pauses would not free them.
 func (s *sweep) fellBehind() bool {
-	return s.out.Unfinished && s.out.deleted() && s.heldTime < time.Since(s.budget.began)/2
+	return s.out.Unfinished && s.out.deleted() && s.unconsumedTime < time.Since(s.budget.began)/2
 }
 
 // orderQueues returns the due queues in id order, starting after s.last and wrapping around.
@@ -161,11 +161,11 @@ func (s *sweep) sweepQueue(ctx context.Context, v *queueState, others bool) (mor
 		if !ok {
 			return false, err
 		}
-		held, whole, err := s.sweepPage(ctx, v, page.Due, sliceOver)
+		unconsumed, whole, err := s.sweepPage(ctx, v, page.Due, sliceOver)
 		if err != nil || !whole {
 			return true, err
 		}
-		v.scan.seen(page, page.Examined-len(page.Due)+held)
+		v.scan.seen(page, page.Examined-len(page.Due)+unconsumed)
 		clear(v.skip)
 		if sliceOver() || s.budget.over(s.busy()) {
 			_, more = v.scan.next()
@@ -175,7 +175,7 @@ func (s *sweep) sweepQueue(ctx context.Context, v *queueState, others bool) (mor
 }
 
 // readPage reads a page of a queue. If that fails, it counts the error and returns an empty page and false,
-// and the queue waits for the next cycle. It returns the error only if the run must end.
+// and the queue waits for the next pass. It returns the error only if the run must end.
 func (s *sweep) readPage(ctx context.Context, v *queueState, part keyRange) (_ store.Page, ok bool, _ error) {
 	s.byQueue.of(v.plan)
 	began := time.Now()
@@ -187,7 +187,7 @@ func (s *sweep) readPage(ctx context.Context, v *queueState, part keyRange) (_ s
 	if err != nil {
 		return store.Page{}, false, s.countError(ctx, fmt.Errorf("read partitions of queue %q: %w", v.plan.Name, err))
 	}
-	s.heldTime += share(time.Since(began), page.Examined-len(page.Due), page.Examined)
+	s.unconsumedTime += share(time.Since(began), page.Examined-len(page.Due), page.Examined)
 	return page, true, nil
 }
 
@@ -212,16 +212,16 @@ func (s *sweep) retry(ctx context.Context, v *queueState, sliceOver func() bool)
 	return len(v.retries) > 0, nil
 }
 
-// sweepPage processes the due partitions of a page, a shared step at a time. held counts those from
+// sweepPage processes the due partitions of a page, a shared step at a time. unconsumed counts those from
 // which nothing could be deleted, and whole is false if time ran out. It always processes at least one
 // partition, which guarantees progress.
-func (s *sweep) sweepPage(ctx context.Context, v *queueState, due []uuid.UUID, sliceOver func() bool) (held int, whole bool, err error) {
+func (s *sweep) sweepPage(ctx context.Context, v *queueState, due []uuid.UUID, sliceOver func() bool) (unconsumed int, whole bool, err error) {
 	stop := func() bool { return sliceOver() || s.budget.over(true) }
 	todo := slices.DeleteFunc(slices.Clone(due), func(partition uuid.UUID) bool {
 		_, tried := v.skip[partition]
 		return tried || s.retryList.has(v.plan.Queue, partition)
 	})
-	held, skipped := len(due)-len(todo), len(v.skip)
+	unconsumed, skipped := len(due)-len(todo), len(v.skip)
 	for len(todo) > 0 {
 		n := min(len(todo), v.width, s.stepSize.partitions())
 		later, whole, err := s.together(ctx, v, todo[:n], stop)
@@ -230,7 +230,7 @@ func (s *sweep) sweepPage(ctx context.Context, v *queueState, due []uuid.UUID, s
 			return 0, false, err
 		}
 	}
-	return held + len(v.skip) - skipped, true, nil
+	return unconsumed + len(v.skip) - skipped, true, nil
 }
 
 // oneByOne gives each partition steps of its own. whole is false if time ran out.
@@ -266,7 +266,7 @@ func (s *sweep) partition(ctx context.Context, v *queueState, partition uuid.UUI
 		if step.Deleted > 0 {
 			deleted = true
 		} else {
-			s.heldTime += took
+			s.unconsumedTime += took
 		}
 		s.stepped(ctx, v, step, took)
 		// A step that deletes nothing should report Done. Checking both rules out an endless loop.
@@ -286,11 +286,11 @@ func (s *sweep) stepped(ctx context.Context, v *queueState, step store.Step, too
 	if step.Deleted > 0 {
 		v.scan.touched()
 	}
-	s.pace(ctx, step.Deleted, took)
+	s.afterStep(ctx, step.Deleted, took)
 }
 
-// pace follows a step that succeeded. It adapts the size of the next one, and yields if rows were deleted.
-func (s *sweep) pace(ctx context.Context, deleted int64, took time.Duration) {
+// afterStep follows a step that succeeded. It adapts the size of the next one, and yields if rows were deleted.
+func (s *sweep) afterStep(ctx context.Context, deleted int64, took time.Duration) {
 	s.errorRun = 0
 	s.stepSize.took(took)
 	if deleted > 0 && s.throttle != nil {
@@ -353,7 +353,7 @@ func (s *sweep) shortenLockWait(ctx context.Context) {
 	}
 }
 
-// restoreLockWait undoes shortenLockWait. Taking the lock in the next cycle also resets the
+// restoreLockWait undoes shortenLockWait. Taking the lock in the next pass also resets the
 // timeout.
 func (s *sweep) restoreLockWait(ctx context.Context) {
 	if s.shortWait && ctx.Err() == nil && !s.lost() {

@@ -59,7 +59,7 @@ func TestPhasesStopAtTheirLimitAndResume(t *testing.T) {
 			require.EqualValues(t, 20, p.Partitions, name)
 			require.Equal(t, PhaseTime, p.Elapsed, name)
 		}
-		b.run(18 * time.Second) // four more cycles, back to back
+		b.run(18 * time.Second) // four more passes, back to back
 		require.Zero(t, q.left())
 		require.Equal(t, []time.Duration{4 * time.Second, 8 * time.Second, 12 * time.Second, 16 * time.Second, 21 * time.Second},
 			since(b.began, b.db.named("Plan"))[1:])
@@ -98,7 +98,7 @@ func TestBacklogOfOneQueueDoesNotHoldUpTheOthers(t *testing.T) {
 	})
 }
 
-func TestNextCycleStartsAfterTheInterruptedQueue(t *testing.T) {
+func TestNextPassStartsAfterTheInterruptedQueue(t *testing.T) {
 	bubble(t, Config{BatchSize: 10}, func(t *testing.T, b *fixture) {
 		b.db.cost["RetentionStep"] = time.Second // longer than QueueSlice
 		for range 6 {
@@ -113,7 +113,7 @@ func TestNextCycleStartsAfterTheInterruptedQueue(t *testing.T) {
 	})
 }
 
-func TestLockedPartitionIsCountedAndLeftToTheNextCycle(t *testing.T) {
+func TestLockedPartitionIsCountedAndLeftToTheNextPass(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{all: time.Hour})
 		partitions := b.addPartitions(q, 3, 5, 2*time.Hour)
@@ -137,12 +137,12 @@ func TestLockedPartitionsDoNotUseUpTheTimeOfTheOthers(t *testing.T) {
 		for _, l := range partitions[:4] { // each costs a second
 			l.locked = true
 		}
-		b.run(14 * time.Second) // three cycles
+		b.run(14 * time.Second) // three passes
 		require.Equal(t, 4*5, q.left())
 	})
 }
 
-func TestHeldPartitionThatWasLockedIsTriedAgain(t *testing.T) {
+func TestUnconsumedPartitionThatWasLockedIsTriedAgain(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{completed: time.Hour})
 		l := b.addPartitions(q, 1, 5, 2*time.Hour)[0]
@@ -156,7 +156,7 @@ func TestHeldPartitionThatWasLockedIsTriedAgain(t *testing.T) {
 			l.locked = false
 			b.db.mu.Unlock()
 		}()
-		b.run(30*time.Minute + HeldMax + b.cfg.Interval)
+		b.run(30*time.Minute + RecheckMax + b.cfg.Interval)
 		require.Zero(t, q.left())
 	})
 }
@@ -300,7 +300,7 @@ func TestLockTimeoutShortensLaterLockWaits(t *testing.T) {
 
 func TestRetryListIsBounded(t *testing.T) {
 	t.Parallel()
-	a, now := newRetryList(HeldMin, HeldMax), time.Now()
+	a, now := newRetryList(RecheckMin, RecheckMax), time.Now()
 	for i := range RetryListMax {
 		a.put(numbered(i%3), numbered(i), now)
 	}
@@ -308,9 +308,9 @@ func TestRetryListIsBounded(t *testing.T) {
 	a.put(numbered(0), numbered(RetryListMax), now)
 	require.False(t, a.has(numbered(0), numbered(RetryListMax)), "no room")
 	a.put(numbered(0), numbered(0), now)
-	require.Empty(t, a.due(numbered(0), now.Add(HeldMin-1)))
-	require.Len(t, a.due(numbered(0), now.Add(HeldMin)), RetryListMax/3, "but the one that failed twice")
-	require.Equal(t, numbered(0), a.due(numbered(0), now.Add(2*HeldMin))[RetryListMax/3], "the longest overdue first")
+	require.Empty(t, a.due(numbered(0), now.Add(RecheckMin-1)))
+	require.Len(t, a.due(numbered(0), now.Add(RecheckMin)), RetryListMax/3, "but the one that failed twice")
+	require.Equal(t, numbered(0), a.due(numbered(0), now.Add(2*RecheckMin))[RetryListMax/3], "the longest overdue first")
 	a.drop(numbered(0), numbered(0))
 	a.drop(numbered(0), numbered(0))
 	require.Equal(t, RetryListMax-1, a.n)
@@ -326,11 +326,11 @@ func TestRetryListDropsQueuesWithNothingDue(t *testing.T) {
 		q := b.queue(fakeQueue{all: time.Hour})
 		b.addPartitions(q, 1, 5, 2*time.Hour)[0].broken = errBroken
 		l := b.newLeader()
-		_, err := l.cycle(t.Context())
+		_, err := l.pass(t.Context())
 		require.Error(t, err)
 		require.Equal(t, 1, l.retention.retryList.n)
 		q.all = 0
-		_, err = l.cycle(t.Context())
+		_, err = l.pass(t.Context())
 		require.NoError(t, err)
 		require.Zero(t, l.retention.retryList.n)
 	})
@@ -359,7 +359,7 @@ func TestSlowStepsBecomeSmaller(t *testing.T) {
 	require.Equal(t, 1, p.rows, "always at least one")
 }
 
-func TestSlowPageLeavesItsQueueToTheNextCycle(t *testing.T) {
+func TestSlowPageLeavesItsQueueToTheNextPass(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		slow := b.queue(fakeQueue{all: time.Hour})
 		b.addPartitions(slow, 1, 1, 2*time.Hour)

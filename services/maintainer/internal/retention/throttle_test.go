@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// work runs one cycle on a backlog of 10 ms steps, and returns how many steps the phase made.
+// work runs one pass on a backlog of 10 ms steps, and returns how many steps the phase made.
 func (b *fixture) work(t *testing.T, q fakeQueue, step, phase string) (steps int) {
 	t.Helper()
 	b.addPartitions(b.queue(q), 1000, 1, 2*time.Hour)
@@ -55,12 +55,12 @@ func TestEvictionsAreNotThrottled(t *testing.T) {
 	})
 }
 
-// cycleOf runs a leader's next cycle and reports whether its steps were followed by polls, which
+// passOf runs a leader's next pass and reports whether its steps were followed by polls, which
 // precede every pause.
-func (b *fixture) cycleOf(l *leader) (report Report, yielded bool) {
+func (b *fixture) passOf(l *leader) (report Report, yielded bool) {
 	b.t.Helper()
 	polls := len(b.db.named("OthersAtWork"))
-	report, err := l.cycle(b.t.Context())
+	report, err := l.pass(b.t.Context())
 	require.NoError(b.t, err)
 	return report, len(b.db.named("OthersAtWork")) > polls
 }
@@ -84,13 +84,13 @@ func TestNoPhaseYieldsWhileOneIsBehind(t *testing.T) {
 					steps               int64
 					yielded, unfinished bool
 				}{{5, true, true}, {20, false, true}, {5, false, false}} {
-					report, yielded := b.cycleOf(l)
+					report, yielded := b.passOf(l)
 					require.Equal(t, want.steps*sharedPartitions, report.Phase(phase).Partitions, "cycle %d", i)
 					require.Equal(t, want.yielded, yielded, "cycle %d", i)
 					require.Equal(t, want.unfinished, report.Phase(phase).Unfinished, "cycle %d", i)
 				}
 				add(2)
-				report, _ := b.cycleOf(l)
+				report, _ := b.passOf(l)
 				require.Equal(t, 2*(1+YieldFactor)*b.db.cost[step], report.Phase(phase).Elapsed, "it has caught up, and yields again")
 			})
 		})
@@ -102,13 +102,13 @@ func TestPausesOfOtherPhasesDoNotDelayOneThatIsBehind(t *testing.T) {
 		b.db.others = func(time.Time) bool { return true }
 		b.db.cost["RetentionStep"], b.db.cost["TxnsStep"] = YieldAfter, YieldAfter
 		b.addPartitions(b.queue(fakeQueue{all: time.Hour}), 500, 1, 2*time.Hour)[0].txns = ago(1, time.Hour)
-		report, _ := b.cycleOf(b.newLeader())
+		report, _ := b.passOf(b.newLeader())
 		require.Equal(t, YieldAfter, report.Phase(PhaseTxns).Elapsed)
 	})
 }
 
-// The phase runs out of time because it reads many held partitions, while it deletes a few old rows.
-func TestHeldPartitionsDoNotCountAsBeingBehind(t *testing.T) {
+// The phase runs out of time because it reads many unconsumed partitions, while it deletes a few old rows.
+func TestUnconsumedPartitionsDoNotCountAsBeingBehind(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		b.db.others = func(time.Time) bool { return true }
 		b.db.cost["RetentionPage"], b.db.cost["RetentionStep"] = PhaseTime/2, YieldAfter
@@ -119,7 +119,7 @@ func TestHeldPartitionsDoNotCountAsBeingBehind(t *testing.T) {
 		}
 		l := b.newLeader()
 		for range 2 {
-			report, yielded := b.cycleOf(l)
+			report, yielded := b.passOf(l)
 			require.True(t, report.backlog())
 			require.True(t, yielded)
 		}

@@ -110,8 +110,8 @@ func newMaintenance(t *testing.T, cfg kv.Config, db kv.Store, meter metric.Meter
 
 func noMeter() metric.Meter { return noop.NewMeterProvider().Meter("") }
 
-// inBubble runs one cycle every 100 ms of synctest time, for the duration d.
-func inBubble(t *testing.T, cfg kv.Config, cycle kv.Cycle, d time.Duration, prepare func(f *table), check func(f *table, u *kv.Maintenance)) {
+// inBubble runs one pass every 100 ms of synctest time, for the duration d.
+func inBubble(t *testing.T, cfg kv.Config, pass kv.Pass, d time.Duration, prepare func(f *table), check func(f *table, u *kv.Maintenance)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		f := newTable()
@@ -121,7 +121,7 @@ func inBubble(t *testing.T, cfg kv.Config, cycle kv.Cycle, d time.Duration, prep
 		defer u.Wait()
 		defer cancel()
 		for time.Since(f.began) < d {
-			u.StartDue(ctx, cycle)
+			u.StartDue(ctx, pass)
 			time.Sleep(100 * ms)
 			synctest.Wait()
 		}
@@ -135,7 +135,7 @@ func TestEachTaskHasItsOwnInterval(t *testing.T) {
 	t.Parallel()
 	cfg := usual()
 	cfg.ExpireEvery, cfg.UsageEvery = 2*time.Second, 10*time.Second
-	inBubble(t, cfg, kv.Cycle{}, time.Minute, busy, func(f *table, _ *kv.Maintenance) {
+	inBubble(t, cfg, kv.Pass{}, time.Minute, busy, func(f *table, _ *kv.Maintenance) {
 		require.Len(t, f.called("expire"), 30)
 		require.Len(t, f.called("measure"), 6)
 		require.Equal(t, 20*time.Second, f.called("measure")[2])
@@ -145,7 +145,7 @@ func TestEachTaskHasItsOwnInterval(t *testing.T) {
 
 func TestPruneIntervalGrowsWhileIdle(t *testing.T) {
 	t.Parallel()
-	inBubble(t, usual(), kv.Cycle{Empty: true}, 3*time.Minute, func(*table) {}, func(f *table, _ *kv.Maintenance) {
+	inBubble(t, usual(), kv.Pass{Empty: true}, 3*time.Minute, func(*table) {}, func(f *table, _ *kv.Maintenance) {
 		calls := f.called("expire")
 		var gaps []time.Duration
 		for i := 1; i < len(calls); i++ {
@@ -154,10 +154,10 @@ func TestPruneIntervalGrowsWhileIdle(t *testing.T) {
 		require.Equal(t, []time.Duration{1, 2, 4, 8, 16, 30, 30, 30}, seconds(gaps[:8]), "doubled, up to the most")
 		require.Len(t, f.called("measure"), 1, "what is longer than that is left as it is")
 	})
-	inBubble(t, usual(), kv.Cycle{Empty: true}, time.Minute, busy, func(f *table, _ *kv.Maintenance) {
+	inBubble(t, usual(), kv.Pass{Empty: true}, time.Minute, busy, func(f *table, _ *kv.Maintenance) {
 		require.Len(t, f.called("expire"), 60, "expired keys are there")
 	})
-	inBubble(t, usual(), kv.Cycle{}, time.Minute, func(*table) {}, func(f *table, _ *kv.Maintenance) {
+	inBubble(t, usual(), kv.Pass{}, time.Minute, func(*table) {}, func(f *table, _ *kv.Maintenance) {
 		require.Len(t, f.called("expire"), 60, "timers are there")
 	})
 }
@@ -175,13 +175,13 @@ func TestFirstTimerResetsIntervals(t *testing.T) {
 		f := newTable()
 		u := newMaintenance(t, usual(), f, noMeter())
 		for range 1000 {
-			u.StartDue(t.Context(), kv.Cycle{Empty: true})
+			u.StartDue(t.Context(), kv.Pass{Empty: true})
 			time.Sleep(100 * ms)
 			synctest.Wait()
 		}
 		before := len(f.called("expire"))
 		for range 50 {
-			u.StartDue(t.Context(), kv.Cycle{})
+			u.StartDue(t.Context(), kv.Pass{})
 			time.Sleep(100 * ms)
 			synctest.Wait()
 		}
@@ -206,7 +206,7 @@ func TestPruneContinuesUntilNothingIsLeft(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			inBubble(t, usual(), kv.Cycle{}, 950*ms, func(f *table) { f.expired, f.held, f.cost["expire"] = tc.expired, tc.held, tc.cost },
+			inBubble(t, usual(), kv.Pass{}, 950*ms, func(f *table) { f.expired, f.held, f.cost["expire"] = tc.expired, tc.held, tc.cost },
 				func(f *table, _ *kv.Maintenance) {
 					require.Len(t, f.called("expire"), tc.calls)
 					require.Equal(t, 1000, f.asked[0])
@@ -220,7 +220,7 @@ func TestPruneIsShedFirst(t *testing.T) {
 	cfg := usual()
 	cfg.UsageEvery = 10 * time.Second
 	for shed, want := range map[kv.Shed][]int{kv.ShedNothing: {30, 3}, kv.ShedPrune: {0, 3}, kv.ShedRollup: {0, 0}} {
-		inBubble(t, cfg, kv.Cycle{Shed: shed}, 30*time.Second, busy, func(f *table, _ *kv.Maintenance) {
+		inBubble(t, cfg, kv.Pass{Shed: shed}, 30*time.Second, busy, func(f *table, _ *kv.Maintenance) {
 			require.Equal(t, want, []int{len(f.called("expire")), len(f.called("measure"))}, "rung %d", shed)
 		})
 	}
@@ -231,7 +231,7 @@ func TestAPhaseWhoseProcedureIsMissingIsOff(t *testing.T) {
 	cfg := usual()
 	cfg.UsageEvery = 10 * time.Second
 	for call, want := range map[string][]int{"expire": {1, 3}, "measure": {30, 1}, "tables": {30, 1}} {
-		inBubble(t, cfg, kv.Cycle{}, 30*time.Second, func(f *table) {
+		inBubble(t, cfg, kv.Pass{}, 30*time.Second, func(f *table) {
 			busy(f)
 			f.fault[call] = errMissing
 		}, func(f *table, _ *kv.Maintenance) {
@@ -244,7 +244,7 @@ func TestOtherFailuresSwitchNothingOff(t *testing.T) {
 	t.Parallel()
 	cfg := usual()
 	cfg.UsageEvery = 10 * time.Second
-	inBubble(t, cfg, kv.Cycle{Empty: true}, 30*time.Second, func(f *table) { f.fault["expire"], f.fault["measure"] = errGone, errGone },
+	inBubble(t, cfg, kv.Pass{Empty: true}, 30*time.Second, func(f *table) { f.fault["expire"], f.fault["measure"] = errGone, errGone },
 		func(f *table, _ *kv.Maintenance) {
 			require.Equal(t, []int{30, 3}, []int{len(f.called("expire")), len(f.called("measure"))})
 		})
@@ -252,7 +252,7 @@ func TestOtherFailuresSwitchNothingOff(t *testing.T) {
 
 func TestTasksDoNotOverlap(t *testing.T) {
 	t.Parallel()
-	inBubble(t, usual(), kv.Cycle{}, 10*time.Second, func(f *table) {
+	inBubble(t, usual(), kv.Pass{}, 10*time.Second, func(f *table) {
 		busy(f)
 		f.cost["measure"] = 4 * time.Second
 	}, func(f *table, u *kv.Maintenance) {
@@ -266,7 +266,7 @@ func TestTasksDoNotOverlap(t *testing.T) {
 
 func TestNextIsUnsetWhileATaskRuns(t *testing.T) {
 	t.Parallel()
-	inBubble(t, usual(), kv.Cycle{}, time.Second, func(f *table) { f.cost["measure"] = time.Hour }, func(_ *table, u *kv.Maintenance) {
+	inBubble(t, usual(), kv.Pass{}, time.Second, func(f *table) { f.cost["measure"] = time.Hour }, func(_ *table, u *kv.Maintenance) {
 		_, ok := u.Next()
 		require.False(t, ok)
 	})

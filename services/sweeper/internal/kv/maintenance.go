@@ -46,7 +46,7 @@ type Config struct {
 	UsageEvery  time.Duration `envconfig:"QUEEN_KV_USAGE_EVERY_MS" default:"300000" between:"1000,86_400_000"`
 }
 
-// Idle slows the tasks down while there is nothing to do. After more than After cycles without timers
+// Idle slows the tasks down while there is nothing to do. After more than After passes without timers
 // or expired keys, both intervals keep doubling, up to Max.
 type Idle struct {
 	After int
@@ -80,8 +80,8 @@ const (
 	ShedRollup // skips the prune too
 )
 
-// Cycle is the state of the timer loop that StartDue needs.
-type Cycle struct {
+// Pass is the state of the timer loop that StartDue needs.
+type Pass struct {
 	Shards []int16
 	Shed   Shed
 	// Empty is set if no timers exist.
@@ -102,7 +102,7 @@ type Maintenance struct {
 
 	pruned        atomic.Int64
 	prune, rollup task
-	empty         int           // consecutive cycles without timers or expired keys
+	empty         int           // consecutive passes without timers or expired keys
 	found         bool          // the last prune found expired keys
 	running       chan struct{} // closed when the background run ends; nil if none was started
 	stopped       sync.WaitGroup
@@ -132,7 +132,7 @@ func New(cfg Config, idle Idle, deps Deps) *Maintenance {
 }
 
 // StartDue starts the due tasks in the background, unless the previous run is still in progress.
-func (u *Maintenance) StartDue(ctx context.Context, c Cycle) {
+func (u *Maintenance) StartDue(ctx context.Context, c Pass) {
 	if u.busy() {
 		return
 	}
@@ -152,7 +152,7 @@ func (u *Maintenance) StartDue(ctx context.Context, c Cycle) {
 }
 
 // Next returns when the next task is due. It returns false while a run is in progress; the next
-// cycle notices when that has ended.
+// pass notices when that has ended.
 func (u *Maintenance) Next() (at time.Time, ok bool) {
 	if u.busy() {
 		return time.Time{}, false
@@ -195,7 +195,7 @@ func (u *Maintenance) busy() bool {
 	}
 }
 
-// trackIdle counts consecutive idle cycles. The first cycle with work resets both intervals.
+// trackIdle counts consecutive idle passes. The first pass with work resets both intervals.
 func (u *Maintenance) trackIdle(empty bool) {
 	if empty && !u.found {
 		u.empty++

@@ -12,7 +12,7 @@ import (
 	"github.com/queenmq/queen/services/internal/meters"
 )
 
-// Phase is a part of the cycle.
+// Phase is a part of the pass.
 type Phase int
 
 // These are the phases, each with the meaning of its row count.

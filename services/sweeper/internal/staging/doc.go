@@ -2,8 +2,8 @@
 //
 // # The loop
 //
-// A cycle begins with one probe. It then fires due schedules, promotes due delayed rows and moves one
-// batch, each as a bounded step. The next cycle follows at once while work is left, after Config.Poll
+// A pass begins with one probe. It then fires due schedules, promotes due delayed rows and moves one
+// batch, each as a bounded step. The next pass follows at once while work is left, after Config.Poll
 // while messages keep coming, and otherwise after a second or at the next due time.
 //
 // # A move
@@ -20,11 +20,11 @@
 // starting at random shards. If two read the same rows, one finds them stale and
 // leaves the partition alone for a while.
 //
-// # Held partitions
+// # Postponed partitions
 //
-// A partition that cannot be written is held: reads leave its rows out, so that those behind them in
+// A partition that cannot be written is postponed: reads leave its rows out, so that those behind them in
 // the shard are reached, and it is tried again with backoff. That applies to a locked partition, a
-// missing key and an error that may pass. Holds are in memory and concern only this sweeper.
+// missing key and an error that may pass. That state is in memory and concerns only this sweeper.
 //
 // A call that fails is repeated in halves until the cause is found. Only a single row with a permanent
 // error becomes a dead letter.

@@ -32,7 +32,7 @@ func TestALockDelaysOnlyItsPartition(t *testing.T) {
 		f.exec(`SELECT queen.send($1, to_jsonb(g)) FROM generate_series(1, 50) AS g`, c.queue)
 		f.exec(`SELECT queen.send($1, '1', $2)`, c.queue, other)
 		commit := f.begin(c.lock)
-		require.Equal(t, Report{Moved: 1, Held: 1}, f.until(m, 50), c.queue)
+		require.Equal(t, Report{Moved: 1, Postponed: 1}, f.until(m, 50), c.queue)
 		require.Equal(t, "1", f.payloads(c.queue, other))
 		commit()
 		require.Equal(t, Report{Moved: 50}, f.until(m, 0), c.queue)
@@ -59,7 +59,7 @@ func TestOnlyPermanentErrorsMakeDeadLetters(t *testing.T) {
 	for _, code := range []string{"40001", "53100", "42883"} {
 		f.breakPartition("broken", code)
 		f.exec(`SELECT queen.send('q', '1', 'sound')`)
-		require.Equal(t, Report{Moved: 1, Held: 1}, f.once(f.mover()), code)
+		require.Equal(t, Report{Moved: 1, Postponed: 1}, f.once(f.mover()), code)
 	}
 	f.breakPartition("broken", "22000")
 	require.Equal(t, Report{DeadLettered: 1}, f.once(f.mover()))
@@ -99,7 +99,7 @@ func TestRowsWaitForASweeperWithTheKey(t *testing.T) {
 	require.Equal(t, "1 2", f.payloads("plain", "Default"))
 
 	f.keys = envelope.NewKeyring(current)
-	require.Equal(t, Report{Moved: 20, Held: 1}, f.once(f.mover()))
+	require.Equal(t, Report{Moved: 20, Postponed: 1}, f.once(f.mover()))
 	f.keys = envelope.NewKeyring(current, old)
 	m := f.mover()
 	require.Equal(t, Report{Moved: 18}, f.once(m))

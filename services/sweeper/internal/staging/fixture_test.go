@@ -133,7 +133,7 @@ func (f *fixture) once(m *Mover) Report {
 func (f *fixture) until(m *Mover, left int) (sum Report) {
 	f.t.Helper()
 	for deadline := time.Now().Add(timeout); ; time.Sleep(5 * time.Millisecond) {
-		require.NoError(f.t, m.cycle(f.t.Context(), &sum).err)
+		require.NoError(f.t, m.pass(f.t.Context(), &sum).err)
 		if f.staged() == left {
 			return sum
 		}

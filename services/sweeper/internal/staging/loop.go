@@ -24,11 +24,11 @@ const (
 	onceRows = 10_000_000
 )
 
-// Run runs cycles until ctx ends. It then finishes the statement that is storing messages, so that
+// Run runs passes until ctx ends. It then finishes the statement that is storing messages, so that
 // they are announced. Errors do not stop it.
 func (m *Mover) Run(ctx context.Context) error {
 	for failures := 0; ctx.Err() == nil; {
-		c := m.cycle(ctx, new(Report))
+		c := m.pass(ctx, new(Report))
 		if c.err != nil {
 			m.failed(ctx, c.err)
 		}
@@ -45,33 +45,33 @@ func (m *Mover) Run(ctx context.Context) error {
 	return nil
 }
 
-// Once runs cycles until none has work left. The report is valid even if there is an error.
+// Once runs passes until none has work left. The report is valid even if there is an error.
 func (m *Mover) Once(ctx context.Context) (r Report, err error) {
 	for r.settled() < onceRows && ctx.Err() == nil {
-		if c := m.cycle(ctx, &r); c.err != nil || !c.more {
+		if c := m.pass(ctx, &r); c.err != nil || !c.more {
 			return r, c.err
 		}
 	}
 	return r, ctx.Err()
 }
 
-// outcome tells the loop how to go on after a cycle.
+// outcome tells the loop how to go on after a pass.
 type outcome struct {
 	more    bool      // work is left
-	wake    time.Time // otherwise, when the next cycle is due
+	wake    time.Time // otherwise, when the next pass is due
 	err     error
 	aborted bool // the probe or the move failed as a whole
 }
 
-// by brings the next cycle forward.
+// by brings the next pass forward.
 func (o *outcome) by(at time.Time) {
 	if at.Before(o.wake) {
 		o.wake = at
 	}
 }
 
-// cycle probes and does one step of each kind of work that is due. It adds the counts to r.
-func (m *Mover) cycle(ctx context.Context, r *Report) outcome {
+// pass probes and does one step of each kind of work that is due. It adds the counts to r.
+func (m *Mover) pass(ctx context.Context, r *Report) outcome {
 	began := time.Now()
 	m.metrics.probes.Add(ctx, 1)
 	work, err := m.Store.StagedProbe(ctx)
@@ -99,8 +99,8 @@ func (m *Mover) cycle(ctx context.Context, r *Report) outcome {
 	before := r.settled()
 	more, err := m.moveBatches(ctx, ready, r)
 	o.more, o.err, o.aborted = o.more || more, errors.Join(o.err, err), err != nil
-	r.Held = m.shards.held()
-	m.metrics.held.Store(int64(r.Held))
+	r.Postponed = m.shards.postponed()
+	m.metrics.postponed.Store(int64(r.Postponed))
 	if n := r.settled() - before; n > 0 {
 		m.Phases.Rows(ctx, phases.Move, n)
 		m.Phases.Took(phases.Move, time.Since(began))
@@ -119,7 +119,7 @@ func (m *Mover) cycle(ctx context.Context, r *Report) outcome {
 }
 
 // step calls do if its work is due, and returns its count. Otherwise it sets the time of the next
-// cycle. Due work on which do makes no progress, because another sweeper has it or it keeps failing, is
+// pass. Due work on which do makes no progress, because another sweeper has it or it keeps failing, is
 // tried again with backoff.
 func (o *outcome) step(ctx context.Context, now time.Time, in *time.Duration, b *backoff, do func(context.Context) (int, error)) int {
 	if in == nil || *in > 0 {

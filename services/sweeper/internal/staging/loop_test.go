@@ -11,11 +11,11 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// pause runs a cycle, and returns bounds for the time from its start to the next one.
+// pause runs a pass, and returns bounds for the time from its start to the next one.
 func (f *fixture) pause(m *Mover) (least, most time.Duration) {
 	f.t.Helper()
 	before := time.Now()
-	o := m.cycle(f.t.Context(), new(Report))
+	o := m.pass(f.t.Context(), new(Report))
 	require.NoError(f.t, o.err)
 	require.False(f.t, o.more)
 	return time.Until(o.wake), o.wake.Sub(before)
@@ -43,7 +43,7 @@ func TestTheLoopPollsOftenOnlyWhileMessagesCome(t *testing.T) {
 		f.exec(`UPDATE queen.log_staged_delayed SET deliver_at = now() + INTERVAL '500 milliseconds'`)
 		var r Report
 		// After a stall the rows are due already, which says nothing about the wait for them.
-		if o := m.cycle(t.Context(), &r); r.Promoted == 0 {
+		if o := m.pass(t.Context(), &r); r.Promoted == 0 {
 			require.NoError(t, o.err)
 			require.LessOrEqual(t, time.Until(o.wake), 500*time.Millisecond)
 			return
@@ -82,20 +82,20 @@ func TestDueWorkWithoutProgressIsTriedWithBackoff(t *testing.T) {
 	require.Zero(t, b)
 }
 
-// However long the other shards take, the next read of a shard leaves out what the last one has held.
-func TestAHoldLastsUntilAReadHasPassedIt(t *testing.T) {
+// However long the other shards take, the next read of a shard leaves out what the last one has postponed.
+func TestAPostponementLastsUntilAReadHasPassedIt(t *testing.T) {
 	t.Parallel()
 	var s shards
-	ready, held := []int16{7}, store.StagedSkip{Queue: "q", Partition: "p"}
-	s.hold(7, held)
+	ready, postponed := []int16{7}, store.StagedSkip{Queue: "q", Partition: "p"}
+	s.postpone(7, postponed)
 	s.finish(ready, []store.StagedRow{{StagedRef: store.StagedRef{Shard: 7}}}, true, 0)
 	read, skip := s.plan(ready, time.Now().Add(time.Hour))
 	require.Equal(t, ready, read)
-	require.Equal(t, []store.StagedSkip{held}, skip)
+	require.Equal(t, []store.StagedSkip{postponed}, skip)
 
 	before := time.Now()
 	s.finish(ready, nil, false, 50*time.Millisecond)
-	read, _ = s.plan(ready, before.Add(restFactor*49*time.Millisecond))
+	read, _ = s.plan(ready, before.Add(skipFactor*49*time.Millisecond))
 	require.Empty(t, read, "a slow read without rows is not repeated at once")
 	read, skip = s.plan(ready, time.Now().Add(time.Hour))
 	require.Equal(t, ready, read)

@@ -107,19 +107,19 @@ func (v *move) run(ctx context.Context, parts []*part) error {
 	return nil
 }
 
-// withKeys returns the parts that this sweeper has the keys for, and holds the others. A part ends before
+// withKeys returns the parts that this sweeper has the keys for, and postpones the others. A part ends before
 // its first row that needs a missing key.
 func (v *move) withKeys(parts []*part) []*part {
 	type shardQueue struct {
 		queueKey
 		shard int16
 	}
-	held := map[shardQueue]bool{}
+	postponed := map[shardQueue]bool{}
 	return slices.DeleteFunc(parts, func(p *part) bool {
 		if !p.queue.Writable {
-			if k := (shardQueue{p.queueKey(), p.shard}); !held[k] {
-				held[k] = true
-				v.shards.hold(p.shard, store.StagedSkip{Tenant: p.Tenant, Queue: p.Queue, WholeQueue: true})
+			if k := (shardQueue{p.queueKey(), p.shard}); !postponed[k] {
+				postponed[k] = true
+				v.shards.postpone(p.shard, store.StagedSkip{Tenant: p.Tenant, Queue: p.Queue, WholeQueue: true})
 			}
 			return true
 		}
@@ -127,7 +127,7 @@ func (v *move) withKeys(parts []*part) []*part {
 			return r.KeyID != "" && (!v.Keys.Has(r.KeyID) || v.Keys.Current() == nil)
 		})
 		if i == 0 {
-			v.hold(p)
+			v.postpone(p)
 		} else if i > 0 {
 			p.rows, p.take = p.rows[:i], i
 		}
@@ -135,9 +135,9 @@ func (v *move) withKeys(parts []*part) []*part {
 	})
 }
 
-func (v *move) hold(parts ...*part) {
+func (v *move) postpone(parts ...*part) {
 	for _, p := range parts {
-		v.shards.hold(p.shard, p.skip())
+		v.shards.postpone(p.shard, p.skip())
 	}
 }
 
@@ -181,7 +181,7 @@ func (v *move) divide(ctx context.Context, parts []*part, cause error) (rest []*
 		return nil, cause
 	case store.Locked(cause) && parts[0].queueKey() == parts[len(parts)-1].queueKey():
 		// The queue is being created or deleted, and each further attempt would wait as well.
-		v.hold(parts...)
+		v.postpone(parts...)
 		return nil, nil
 	case len(parts) == 1:
 		return parts, nil
@@ -227,7 +227,7 @@ func (v *move) announce(p *part) {
 func (v *move) settle(ctx context.Context, p *part, result store.PushVerdict) {
 	switch result.Status {
 	case store.PushStale:
-		v.hold(p)
+		v.postpone(p)
 	case store.PushDuplicate:
 		if p.known == nil {
 			p.known = map[string]bool{}
@@ -237,7 +237,7 @@ func (v *move) settle(ctx context.Context, p *part, result store.PushVerdict) {
 		}
 	case store.PushQueued:
 		v.announce(p)
-		v.marks.Wrote(p.Partition, result.PartitionID, result.BaseOffset, result.CreatedAt, p.segment.Hashes)
+		v.watermarks.Wrote(p.Partition, result.PartitionID, result.BaseOffset, result.CreatedAt, p.segment.Hashes)
 		since := time.Since(v.readAt)
 		for _, r := range p.messages {
 			v.metrics.lateness.Record(ctx, max(r.Age+since, 0).Seconds())
@@ -278,7 +278,7 @@ func (v *move) storeAlone(ctx context.Context, p *part) error {
 				v.settle(ctx, p, results[0])
 				switch results[0].Status {
 				case store.PushBusy:
-					v.hold(p)
+					v.postpone(p)
 					return nil
 				case store.PushStale:
 					return nil
@@ -286,7 +286,7 @@ func (v *move) storeAlone(ctx context.Context, p *part) error {
 				continue
 			}
 			if unreachable(err) || store.Classify(err) != store.Permanent {
-				return v.postpone(ctx, p, err)
+				return v.postponeAfter(ctx, p, err)
 			}
 		}
 		if p.take > 1 {
@@ -295,18 +295,18 @@ func (v *move) storeAlone(ctx context.Context, p *part) error {
 		}
 		stored, err := v.deadLetter(ctx, p, err)
 		if err != nil {
-			return v.postpone(ctx, p, err)
+			return v.postponeAfter(ctx, p, err)
 		}
 		if !stored || len(p.rows) > 0 && time.Since(began) > searchTime {
-			v.hold(p)
+			v.postpone(p)
 			return nil
 		}
 	}
 	return nil
 }
 
-// postpone holds a part after an error that is not the fault of a row.
-func (v *move) postpone(ctx context.Context, p *part, err error) error {
+// postponeAfter postpones a part after an error that is not the fault of a row.
+func (v *move) postponeAfter(ctx context.Context, p *part, err error) error {
 	switch {
 	case unreachable(err):
 		return err
@@ -315,7 +315,7 @@ func (v *move) postpone(ctx context.Context, p *part, err error) error {
 	default:
 		v.failed(ctx, err, p.logAttrs()...)
 	}
-	v.hold(p)
+	v.postpone(p)
 	return nil
 }
 
@@ -333,7 +333,7 @@ func (v *move) deadLetter(ctx context.Context, p *part, cause error) (bool, erro
 	}
 	v.metrics.deadLettered.Add(ctx, 1)
 	v.report.DeadLettered++
-	if left, ok := v.speak(&v.deadLetterLog); ok {
+	if left, ok := v.mayLog(&v.deadLetterLog); ok {
 		v.Log.LogAttrs(ctx, slog.LevelWarn, "staged message was dead-lettered", append(p.logAttrs(), slog.Int(logging.KeyNotLogged, left), logging.Err(cause))...)
 	}
 	v.advance(p)

@@ -57,14 +57,14 @@ type Deps struct {
 // concurrent use.
 type Mover struct {
 	Deps
-	cfg     Config
-	limit   store.StagedLimit
-	marks   *dedup.Cache
-	metrics *metrics
-	shards  shards
+	cfg        Config
+	limit      store.StagedLimit
+	watermarks *dedup.Cache
+	metrics    *metrics
+	shards     shards
 
 	backlog   bool      // the last move left rows behind
-	short     int       // cycles left of shortReads
+	short     int       // passes left of shortReads
 	lastSent  time.Time // when a probe last found rows that could be moved
 	schedules backoff   // of due schedules that were not fired
 	promotion backoff   // of due rows that were not promoted
@@ -82,26 +82,26 @@ func New(cfg Config, deps Deps) (*Mover, error) {
 	}
 	m.shards.next = int16(rand.IntN(store.SweepShards))
 	var err error
-	m.marks, err = dedup.New(dedup.Config{Bytes: int64(cfg.DedupCacheMB) << 20}, dedup.Deps{Store: deps.Store, Meter: deps.Meter, Logger: deps.Log})
+	m.watermarks, err = dedup.New(dedup.Config{Bytes: int64(cfg.DedupCacheMB) << 20}, dedup.Deps{Store: deps.Store, Meter: deps.Meter, Logger: deps.Log})
 	return m, err
 }
 
 // Reset drops the cached dedup windows. It is safe for concurrent use.
-func (m *Mover) Reset() { m.marks.Reset() }
+func (m *Mover) Reset() { m.watermarks.Reset() }
 
-// Report counts the work of one or more cycles.
+// Report counts the work of one or more passes.
 type Report struct {
 	Scheduled int // messages that schedules have staged
 	Promoted  int // delayed rows that became ready, and discarded rows of deleted queues
 
 	Moved, Duplicates, DeadLettered int
-	Held                            int // partitions, or whole queues, that are held after the last cycle
+	Postponed                       int // partitions, or whole queues, that are postponed after the last pass
 }
 
 // settled returns the number of rows that have left the staging table.
 func (r *Report) settled() int { return r.Moved + r.Duplicates + r.DeadLettered }
 
-func (m *Mover) speak(q *logging.Quiet) (left int, ok bool) {
+func (m *Mover) mayLog(q *logging.Quiet) (left int, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return q.Speak()
@@ -113,7 +113,7 @@ func (m *Mover) failed(ctx context.Context, err error, attrs ...slog.Attr) {
 		return
 	}
 	m.metrics.failures.Add(ctx, 1)
-	if left, ok := m.speak(&m.failureLog); ok {
+	if left, ok := m.mayLog(&m.failureLog); ok {
 		m.Log.LogAttrs(ctx, slog.LevelWarn, "work on staged messages failed and will be tried again",
 			append(attrs, slog.Int(logging.KeyNotLogged, left), logging.Err(err))...)
 	}
@@ -123,7 +123,7 @@ type metrics struct {
 	moved, duplicates, deadLettered meters.Counter // the ways in which a row leaves the staging table
 	probes, failures                meters.Counter
 	lateness                        meters.Histogram[float64]
-	held                            atomic.Int64
+	postponed                       atomic.Int64
 }
 
 func newMetrics(meter metric.Meter) *metrics {
@@ -138,6 +138,6 @@ func newMetrics(meter metric.Meter) *metrics {
 			0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 1.5, 2.5, 5, 10, 30, 60, 300, 900, 3600),
 	}
 	meters.Gauge(meter, "queen.staging.held_partitions", "",
-		"Partitions whose staged messages this sweeper has put off: locked, failing, without a key, or moved by another sweeper.", m.held.Load)
+		"Partitions whose staged messages this sweeper has put off: locked, failing, without a key, or moved by another sweeper.", m.postponed.Load)
 	return m
 }

@@ -170,15 +170,15 @@ func (m *Mover) pack(ctx context.Context, p *part) error {
 	s := &p.segment
 	s.Count, s.Hashes, s.Blob = packed.Count, packed.Hashes, packed.Blob
 	if len(seen) > 0 {
-		mark := m.mark(ctx, p)
-		s.PartitionID, s.Window, s.Verified, s.Suspects = mark.PartitionID, mark.Window, mark.Verified, mark.Suspects
+		watermark := m.watermark(ctx, p)
+		s.PartitionID, s.Window, s.Verified, s.Suspects = watermark.PartitionID, watermark.Window, watermark.Verified, watermark.Suspects
 	}
 	return nil
 }
 
-// mark returns the dedup watermark of a packed part (invariant no-dedup-scan-under-lock). SQL would
+// watermark returns the dedup watermark of a packed part (invariant no-dedup-scan-under-lock). SQL would
 // ignore one that was made for a shorter window, so the cache forgets a queue whose window has changed.
-func (m *Mover) mark(ctx context.Context, p *part) dedup.Mark {
+func (m *Mover) watermark(ctx context.Context, p *part) dedup.Mark {
 	m.mu.Lock()
 	last, ok := m.windows[p.queueKey()]
 	if len(m.windows) >= windowsMax {
@@ -187,7 +187,7 @@ func (m *Mover) mark(ctx context.Context, p *part) dedup.Mark {
 	m.windows[p.queueKey()] = p.queue.DedupWindow
 	m.mu.Unlock()
 	if ok && last != p.queue.DedupWindow {
-		m.marks.ForgetQueue(p.Tenant, p.Queue)
+		m.watermarks.ForgetQueue(p.Tenant, p.Queue)
 	}
-	return m.marks.Mark(ctx, p.Partition, p.segment.Hashes)
+	return m.watermarks.Mark(ctx, p.Partition, p.segment.Hashes)
 }

@@ -12,11 +12,11 @@ import (
 const (
 	// retryMin is the first delay of a backoff, which doubles up to maxPoll.
 	retryMin = 20 * time.Millisecond
-	// forgetAfter is how long an expired hold is kept, so that its backoff continues if it is renewed.
+	// forgetAfter is how long an expired postponement is kept, so that its backoff continues if it is renewed.
 	forgetAfter = 2 * maxPoll
-	// restFactor is how many times as long as a read took a shard is left alone if the read returned
-	// nothing from it. Passing over a large held backlog then takes a bounded share of the time.
-	restFactor = 10
+	// skipFactor is how many times as long as a read took a shard is left alone if the read returned
+	// nothing from it. Passing over a large postponed backlog then takes a bounded share of the time.
+	skipFactor = 10
 )
 
 // backoff delays the next attempt at something that keeps failing.
@@ -32,14 +32,14 @@ func (b *backoff) fail(now time.Time) {
 
 // shard is this sweeper's state of one shard.
 type shard struct {
-	holds map[store.StagedSkip]backoff
-	// blocked is set while no read has got past the held rows. Until then no hold expires, or a sweeper
-	// with much other work would find the same held rows at every visit.
+	postponed map[store.StagedSkip]backoff
+	// blocked is set while no read has got past the postponed rows. Until then none is read again, or a
+	// sweeper with much other work would find the same rows at every visit.
 	blocked   bool
-	restUntil time.Time
+	skipUntil time.Time
 }
 
-// shards chooses what the next read covers. Calls of hold and moved for different shards may be
+// shards chooses what the next read covers. Calls of postpone and moved for different shards may be
 // concurrent.
 type shards struct {
 	each [store.SweepShards]shard
@@ -54,11 +54,11 @@ func (s *shards) plan(ready []int16, now time.Time) (read []int16, skip []store.
 			*h = shard{}
 			continue
 		}
-		if now.Before(h.restUntil) {
+		if now.Before(h.skipUntil) {
 			continue
 		}
 		read = append(read, n)
-		maps.DeleteFunc(h.holds, func(k store.StagedSkip, b backoff) bool {
+		maps.DeleteFunc(h.postponed, func(k store.StagedSkip, b backoff) bool {
 			if h.blocked || now.Before(b.until) {
 				skip = append(skip, k)
 				return false
@@ -69,20 +69,20 @@ func (s *shards) plan(ready []int16, now time.Time) (read []int16, skip []store.
 	return read, skip
 }
 
-// hold leaves a partition or a queue out of the next reads.
-func (s *shards) hold(n int16, k store.StagedSkip) {
+// postpone leaves a partition or a queue out of the next reads.
+func (s *shards) postpone(n int16, k store.StagedSkip) {
 	h := &s.each[n]
-	if h.holds == nil {
-		h.holds = map[store.StagedSkip]backoff{}
+	if h.postponed == nil {
+		h.postponed = map[store.StagedSkip]backoff{}
 	}
-	b := h.holds[k]
+	b := h.postponed[k]
 	b.fail(time.Now())
-	h.holds[k], h.blocked = b, true
+	h.postponed[k], h.blocked = b, true
 }
 
 // moved records that rows of a partition have left the shard.
 func (s *shards) moved(n int16, k store.StagedSkip) {
-	delete(s.each[n].holds, k)
+	delete(s.each[n].postponed, k)
 	s.each[n].blocked = false
 }
 
@@ -98,13 +98,13 @@ func (s *shards) finish(read []int16, rows []store.StagedRow, cut bool, took tim
 	}
 	for _, n := range read { // the read got past each of them
 		h := &s.each[n]
-		if h.blocked = false; !returned[n] && len(h.holds) > 0 {
-			h.restUntil = time.Now().Add(min(restFactor*took, maxPoll))
+		if h.blocked = false; !returned[n] && len(h.postponed) > 0 {
+			h.skipUntil = time.Now().Add(min(skipFactor*took, maxPoll))
 		}
 	}
 }
 
-// nextRetry returns the first time after since at which a hold or a rest ends.
+// nextRetry returns the first time after since at which a partition or a shard may be read again.
 func (s *shards) nextRetry(since time.Time) (at time.Time, ok bool) {
 	consider := func(t time.Time) {
 		if t.After(since) && (!ok || t.Before(at)) {
@@ -113,9 +113,9 @@ func (s *shards) nextRetry(since time.Time) (at time.Time, ok bool) {
 	}
 	for i := range s.each {
 		h := &s.each[i]
-		consider(h.restUntil)
-		for _, b := range h.holds {
-			if b.until.After(h.restUntil) {
+		consider(h.skipUntil)
+		for _, b := range h.postponed {
+			if b.until.After(h.skipUntil) {
 				consider(b.until)
 			}
 		}
@@ -123,10 +123,10 @@ func (s *shards) nextRetry(since time.Time) (at time.Time, ok bool) {
 	return at, ok
 }
 
-// held returns the number of holds.
-func (s *shards) held() (n int) {
+// postponed returns the number of postponed partitions and queues.
+func (s *shards) postponed() (n int) {
 	for i := range s.each {
-		n += len(s.each[i].holds)
+		n += len(s.each[i].postponed)
 	}
 	return n
 }

@@ -14,11 +14,11 @@ import (
 // decides how long a new message waits for the move in progress.
 const BatchPartitions = 1000
 
-// shortReads is the number of cycles that read only BatchPartitions rows, after a full read has found
+// shortReads is the number of passes that read only BatchPartitions rows, after a full read has found
 // about one row per partition and had to leave most of them.
 const shortReads = 8
 
-// nextLimit returns the limit for the reads of the next cycle.
+// nextLimit returns the limit for the reads of the next pass.
 func (m *Mover) nextLimit() store.StagedLimit {
 	if !m.backlog || m.short == 0 {
 		m.short = 0

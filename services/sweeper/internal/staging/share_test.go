@@ -44,7 +44,7 @@ func TestABulkDelaysNoOtherQueueOrTenant(t *testing.T) {
 				for _, table := range []string{"log_staged", "log_staged_delayed"} {
 					f.exec(`UPDATE queen.`+table+` SET tenant_id = $1 WHERE queue = 'small' AND $2`, otherTenant, c.foreign)
 				}
-				require.NoError(t, m.cycle(t.Context(), new(Report)).err)
+				require.NoError(t, m.pass(t.Context(), new(Report)).err)
 				require.Equal(t, numbers(15), f.payloads("small", behind))
 				if name == "large payloads" {
 					require.Equal(t, 10, f.stored("bulk%"), "the bulk gets the bytes that are left")
@@ -64,7 +64,7 @@ func TestBulksAdvanceEquallyAndInOrder(t *testing.T) {
 		f.exec(`SELECT queen.send($1, to_jsonb(g / 3 + 1), 'p' || g % 3) FROM generate_series(0, 149) AS g`, queue)
 	}
 	f.exec(`UPDATE queen.log_staged SET tenant_id = $1 WHERE queue = 'foreign'`, otherTenant)
-	require.NoError(t, m.cycle(t.Context(), new(Report)).err)
+	require.NoError(t, m.pass(t.Context(), new(Report)).err)
 	require.Equal(t, []int{10, 10, 20}, []int{f.stored("a"), f.stored("b"), f.stored("foreign")})
 	require.Equal(t, 410, f.once(m).Moved)
 	for _, queue := range []string{"a", "b", "foreign"} {
@@ -120,7 +120,7 @@ func TestAMoveIsBoundedInPartitions(t *testing.T) {
 	f := setup(t)
 	m := f.mover()
 	f.exec(`SELECT queen.send('q', '1', 'p' || g) FROM generate_series(0, $1::INT) AS g`, BatchPartitions)
-	require.True(t, m.cycle(t.Context(), new(Report)).more)
+	require.True(t, m.pass(t.Context(), new(Report)).more)
 	require.Equal(t, 1, f.staged())
 	require.Equal(t, BatchPartitions, m.nextLimit().Rows)
 	require.Equal(t, Report{Moved: 1}, f.once(m))

@@ -21,7 +21,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// BenchmarkDrain drains a backlog in 100 partitions, once with the real cycle and once with a
+// BenchmarkDrain drains a backlog in 100 partitions, once with the real pass and once with a
 // sequential baseline that uses the same claim size. Set QUEEN_TEST_PG_URL for realistic results,
 // because the test server runs without fsync.
 func BenchmarkDrain(b *testing.B) {
@@ -31,13 +31,13 @@ func BenchmarkDrain(b *testing.B) {
 			cfg := defaults()
 			cfg.ClaimBatch = size
 			s := quietSweeper(b, cfg, db)
-			var cycle, peer time.Duration
+			var pass, peer time.Duration
 			const timers = 50_000
 			for b.Loop() {
 				backlog(b, db, timers, 100)
 				began := time.Now()
 				r, err := s.drainAll(b.Context())
-				cycle += time.Since(began)
+				pass += time.Since(began)
 				require.NoError(b, err)
 				require.Equal(b, timers, r.Fired)
 
@@ -46,9 +46,9 @@ func BenchmarkDrain(b *testing.B) {
 				drainSequentially(b, s, size)
 				peer += time.Since(began)
 			}
-			b.ReportMetric(float64(timers*b.N)/cycle.Seconds(), "timers/s")
+			b.ReportMetric(float64(timers*b.N)/pass.Seconds(), "timers/s")
 			b.ReportMetric(float64(timers*b.N)/peer.Seconds(), "peer-timers/s")
-			b.ReportMetric(peer.Seconds()/cycle.Seconds(), "ratio")
+			b.ReportMetric(peer.Seconds()/pass.Seconds(), "ratio")
 		})
 	}
 }

@@ -13,15 +13,15 @@ import (
 // Config holds the variables of the loop. Package config raises a number that is below its lower bound,
 // because a sleep of 0 would be a busy loop that holds a connection.
 type Config struct {
-	// MinSleep is the sleep between cycles while there is work.
+	// MinSleep is the sleep between passes while there is work.
 	MinSleep time.Duration `envconfig:"QUEEN_SWEEPER_MIN_SLEEP_MS" default:"5" between:"1,86_400_000"`
 	// MaxSleep is the longest time between probes, even when idle. It bounds how late a timer fires
 	// when its hint is lost.
 	MaxSleep time.Duration `envconfig:"QUEEN_SWEEPER_MAX_SLEEP_MS" default:"1000" between:"1,86_400_000"`
-	// After both tables have been empty for IdleAfterCycles cycles, the prune and rollup intervals
+	// After both tables have been empty for IdleAfterPasses passes, the prune and rollup intervals
 	// keep doubling, up to IdleMaxSleep.
 	IdleMaxSleep    time.Duration `envconfig:"QUEEN_SWEEPER_IDLE_MAX_SLEEP_MS" default:"30000" between:"1,86_400_000"`
-	IdleAfterCycles int           `envconfig:"QUEEN_SWEEPER_IDLE_AFTER_CYCLES" default:"5" between:"1,100_000"`
+	IdleAfterPasses int           `envconfig:"QUEEN_SWEEPER_IDLE_AFTER_CYCLES" default:"5" between:"1,100_000"`
 	// EmptyClaimMin and EmptyClaimMax bound the random sleep after a claim that returned nothing
 	// although timers were due, which means that another sweeper has them.
 	EmptyClaimMin time.Duration `envconfig:"QUEEN_SWEEPER_EMPTY_CLAIM_MIN_MS" default:"25" between:"1,86_400_000"`
@@ -29,11 +29,11 @@ type Config struct {
 	// Lease is how long a claimed timer belongs to this sweeper. A drain stops claiming after half
 	// of it. The lower bound leaves enough time to fire a claim.
 	Lease time.Duration `envconfig:"QUEEN_SWEEPER_LEASE_MS" default:"30000" between:"100,86_400_000"`
-	// ClaimBatch and CycleMaxRows limit the timers per claim and per cycle. DueCap limits the due
+	// ClaimBatch and PassMaxRows limit the timers per claim and per pass. DueCap limits the due
 	// timers that a probe counts.
-	ClaimBatch   int `envconfig:"QUEEN_SWEEPER_CLAIM_BATCH" default:"200" between:"1,100_000"`
-	CycleMaxRows int `envconfig:"QUEEN_SWEEPER_CYCLE_MAX_ROWS" default:"5000" between:"1,100_000"`
-	DueCap       int `envconfig:"QUEEN_SWEEPER_DUE_CAP" default:"2000" between:"1,100_000"`
+	ClaimBatch  int `envconfig:"QUEEN_SWEEPER_CLAIM_BATCH" default:"200" between:"1,100_000"`
+	PassMaxRows int `envconfig:"QUEEN_SWEEPER_CYCLE_MAX_ROWS" default:"5000" between:"1,100_000"`
+	DueCap      int `envconfig:"QUEEN_SWEEPER_DUE_CAP" default:"2000" between:"1,100_000"`
 	// MaxFireBytes bounds the frames of one fire, which is one transaction. A larger timer is fired
 	// alone. The upper bound, 256 MiB, is well below PostgreSQL's limit on the size of a value.
 	MaxFireBytes int64 `envconfig:"QUEEN_SWEEPER_MAX_FIRE_BYTES" default:"8388608" between:"1,268_435_456"`

@@ -477,9 +477,9 @@ func TestClaimLimitsTimersPerTenant(t *testing.T) {
 		SELECT '00000000-0000-0000-0000-0000000000aa', 'q', 'k' || g, now(), 't' || g, gen_random_uuid(), '' FROM generate_series(1, 64) g`)
 	for share, small := range map[int]bool{1: true, 50: false} {
 		cfg := defaults()
-		cfg.FireRatePerTenant, cfg.CycleMaxRows = share, 100
+		cfg.FireRatePerTenant, cfg.PassMaxRows = share, 100
 		sweeper, _ := s.sweeper(cfg)
-		_, _ = sweeper.cycle(t.Context())
+		_, _ = sweeper.pass(t.Context())
 		left := s.count(`SELECT count(*) FROM queen.log_timers WHERE tenant_id = '00000000-0000-0000-0000-0000000000aa'`)
 		if small {
 			require.Less(t, left, 64, "a new tenant is served despite another's backlog")

@@ -2,7 +2,9 @@
 // keys and the measurement of usage. Any number of processes can run it at once. Rows are claimed
 // with SKIP LOCKED, so there is no leader and no advisory lock.
 //
-// # Cycle
+// Metrics and variables call a pass of the loop a cycle.
+//
+// # Pass
 //
 //	probe -> drain -> key maintenance -> sleep
 //
@@ -10,7 +12,7 @@
 // the number of due timers. The drain claims and fires them. Key maintenance (package kv) runs in
 // the background.
 //
-// The sleep depends on the cycle's outcome: MinSleep while there is work, a random time after an
+// The sleep depends on the pass's outcome: MinSleep while there is work, a random time after an
 // empty claim, otherwise until the next timer, and never more than MaxSleep. A hint from a broker
 // can shorten it, but correctness does not depend on hints. All due times are database times, so a
 // wrong clock on this host has no effect.
@@ -20,7 +22,7 @@
 // A drain collects up to FireClaims claims or MaxFireBytes, packs one segment per partition, and
 // fires at most FirePartitions segments per call. Collecting claims pays because a backlog's
 // claims cover few partitions each. The next batch is claimed while the previous one is
-// fired. Claiming stops after CycleMaxRows timers, after half of the lease, or when an operator
+// fired. Claiming stops after PassMaxRows timers, after half of the lease, or when an operator
 // disables firing.
 //
 // # Yielding to other work
@@ -55,8 +57,8 @@
 //
 // # Backpressure
 //
-// While database calls fail, each cycle doubles the sleep and halves the claim size, and first the
-// prune and then the rollup are skipped. If timers fall further behind although cycles reach their
+// While database calls fail, each pass doubles the sleep and halves the claim size, and first the
+// prune and then the rollup are skipped. If timers fall further behind although passes reach their
 // limits, only the skipping applies. Firing stops only through the operator's switch, which is read
 // every second.
 //

@@ -44,7 +44,7 @@ type drain struct {
 	lastErr   error
 }
 
-// drain claims and fires until nothing is due, CycleMaxRows is reached, half of the lease has
+// drain claims and fires until nothing is due, PassMaxRows is reached, half of the lease has
 // passed or ctx ends. Claims run one batch ahead of the fires.
 //
 // The time limit keeps leases from expiring before their timers are fired. Without it, two sweepers
@@ -101,13 +101,13 @@ func withGrace(ctx context.Context, grace time.Duration) (context.Context, conte
 
 // finished reports whether the drain must stop claiming.
 func (d *drain) finished() bool {
-	return d.noneLeft || d.stopped() || d.taken >= d.cfg.CycleMaxRows || time.Since(d.began) >= d.cfg.Lease/2 ||
+	return d.noneLeft || d.stopped() || d.taken >= d.cfg.PassMaxRows || time.Since(d.began) >= d.cfg.Lease/2 ||
 		!d.switches.fire() || d.mustBackOff() || d.interrupted.Load()
 }
 
 // capped reports whether the drain reached its row or time limit.
 func (d *drain) capped() bool {
-	return d.taken >= d.cfg.CycleMaxRows || time.Since(d.began) >= d.cfg.Lease/2
+	return d.taken >= d.cfg.PassMaxRows || time.Since(d.began) >= d.cfg.Lease/2
 }
 
 func (d *drain) stopped() bool {
@@ -178,7 +178,7 @@ func (d *drain) collect(ctx context.Context) (batch []*claimedTimer) {
 // claimSize returns the number of timers to claim. It is reduced while payloads are large, because
 // they are held in memory and the database returns at most 32 MiB of them.
 func (d *drain) claimSize() int {
-	rows := min(d.pressure.rows(max(d.cfg.ClaimBatch/d.claims(), 1)), d.cfg.CycleMaxRows-d.taken)
+	rows := min(d.pressure.rows(max(d.cfg.ClaimBatch/d.claims(), 1)), d.cfg.PassMaxRows-d.taken)
 	if d.avgPayload > 0 {
 		rows = min(rows, int(max(d.cfg.MaxFireBytes/d.avgPayload, 1)))
 	}

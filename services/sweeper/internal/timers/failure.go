@@ -187,9 +187,9 @@ func (s *Sweeper) logFailure(ctx context.Context, what string, timers []*claimed
 		q = &logging.Quiet{Every: errorLogInterval}
 		s.logLimits[what] = q
 	}
-	left, speak := q.Speak()
+	left, ok := q.Speak()
 	s.logMu.Unlock()
-	if speak {
+	if ok {
 		attrs := []slog.Attr{slog.String(logging.KeyReason, what), slog.Int(logging.KeyCount, len(timers)), slog.Int(logging.KeyNotLogged, left)}
 		if len(timers) > 0 && timers[0] != nil { // a fire has few partitions, so the first is representative
 			attrs = append(attrs, slog.String(logging.KeyTenant, timers[0].Tenant.String()),

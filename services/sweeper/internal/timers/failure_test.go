@@ -57,7 +57,7 @@ func TestATransientFailureSpendsNoAttempt(t *testing.T) {
 	inBubble(t, cfg, func(b *bubble) {
 		b.failing(callFire, errDeadlock)
 		b.db.add(3, 0)
-		report, r := b.s.cycle(b.Context())
+		report, r := b.s.pass(b.Context())
 		require.Equal(b, []int{3, 3, 0}, []int{report.Claimed, report.Failed, report.Fired})
 		require.Equal(b, []int{0, 0, 0}, b.attempts())
 		require.Equal(b, 700*ms, b.failures()[0].Backoff)
@@ -66,10 +66,10 @@ func TestATransientFailureSpendsNoAttempt(t *testing.T) {
 
 		b.db.set(func(f *fakeDB) { f.inject = nil })
 		b.pass(699 * ms)
-		report, _ = b.s.cycle(b.Context())
+		report, _ = b.s.pass(b.Context())
 		require.Zero(b, report.Claimed)
 		b.pass(ms)
-		report, _ = b.s.cycle(b.Context())
+		report, _ = b.s.pass(b.Context())
 		require.Equal(b, 3, report.Fired)
 	})
 }
@@ -135,7 +135,7 @@ func TestIsolationFailsOnlyTheFaultyTimer(t *testing.T) {
 		for i, f := range b.db.timers {
 			f.Partition = fmt.Sprint("p", i%4)
 		}
-		report, r := b.s.cycle(b.Context())
+		report, r := b.s.pass(b.Context())
 		require.Equal(b, []int{20, 19, 1}, []int{report.Claimed, report.Fired, report.Failed})
 		require.Equal(b, []int{1}, b.attempts())
 		require.Len(b, b.calls(callFire), 1+4+6, "all, each segment, and halves of the one that fails")
@@ -151,7 +151,7 @@ func TestWithoutIsolationTheWholeFireFails(t *testing.T) {
 	inBubble(t, cfg, func(b *bubble) {
 		b.db.poison = "t0004"
 		b.db.add(5, 0)
-		report, _ := b.s.cycle(b.Context())
+		report, _ := b.s.pass(b.Context())
 		require.Equal(b, 5, report.Failed)
 		require.Equal(b, []int{1, 1, 1, 1, 1}, b.attempts())
 		require.Len(b, b.calls(callFire), 1)
@@ -171,7 +171,7 @@ func TestTransientFailureEndsIsolation(t *testing.T) {
 			}
 		})
 		b.db.add(10, 0)
-		report, _ := b.s.cycle(b.Context())
+		report, _ := b.s.pass(b.Context())
 		require.Equal(b, 5, report.Fired)
 		require.Len(b, b.calls(callFire), 4, "the others are not tried")
 		require.Equal(b, slices.Repeat([]int{0}, 5), b.attempts())
@@ -217,7 +217,7 @@ func TestFireIsNotRetriedAfterLostResponse(t *testing.T) {
 					b.failing(callFire, errGone)
 				}
 				b.db.add(3, 0)
-				report, r := b.s.cycle(b.Context())
+				report, r := b.s.pass(b.Context())
 				require.Len(b, b.calls(callFire), 1)
 				require.Equal(b, []string{"q/p 3"}, b.announced, "the partition is announced in both cases")
 				require.Equal(b, 1, r.pressure)
@@ -229,7 +229,7 @@ func TestFireIsNotRetriedAfterLostResponse(t *testing.T) {
 				require.Equal(b, []int{0, 0, 0}, b.attempts())
 				b.db.set(func(f *fakeDB) { f.inject = nil })
 				b.pass(time.Second)
-				_, _ = b.s.cycle(b.Context())
+				_, _ = b.s.pass(b.Context())
 				require.Zero(b, b.db.left())
 			})
 		})
@@ -280,7 +280,7 @@ func TestStaleSegmentIsReleasedAndSweeperBacksOff(t *testing.T) {
 				return nil
 			}
 		})
-		report, r := b.s.cycle(b.Context())
+		report, r := b.s.pass(b.Context())
 		require.Equal(b, []int{3, 0}, []int{report.Stale, report.Fired})
 		require.True(b, r.emptyClaim, "the pause is that of an empty claim")
 		require.Empty(b, b.announced)
@@ -301,7 +301,7 @@ func TestLargeTimersAreClaimedFewAtATime(t *testing.T) {
 		for _, f := range b.db.timers {
 			f.Payload = []byte(`"` + string(make([]byte, 4<<10)) + `"`)
 		}
-		report, _ := b.s.cycle(b.Context())
+		report, _ := b.s.pass(b.Context())
 		require.Equal(b, 500, report.Fired)
 		sizes := b.db.sizes(callClaim)
 		require.Equal(b, []int{200, 15, 15}, sizes[:3], "as many as one fire may hold")
@@ -317,7 +317,7 @@ func TestTimersAreReleasedAfterPackTimeout(t *testing.T) {
 		for _, f := range b.db.timers {
 			f.PayloadZstd, f.Payload = true, compressed(b.T, "7")
 		}
-		report, _ := b.s.cycle(b.Context())
+		report, _ := b.s.pass(b.Context())
 		require.Equal(b, []int{5, 0, 0}, []int{report.Fired, report.Stale, report.Failed})
 		require.Equal(b, []string{"t0000", "t0001", "t0002", "t0003", "t0004"}, b.db.fired)
 		require.Len(b, b.db.failures, 4)

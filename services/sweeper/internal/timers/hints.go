@@ -37,7 +37,7 @@ func (h *Hints) Kick() {
 // and may hold any value.
 const maxHintDistance = 24 * time.Hour
 
-// wakeup ends the sleep between cycles early when a hint reports an earlier timer. Hints carry
+// wakeup ends the sleep between passes early when a hint reports an earlier timer. Hints carry
 // database time. Each probe also returns the database time, which is used to convert hints to local
 // time, so clock skew between the hosts has no effect.
 type wakeup struct {

@@ -16,16 +16,16 @@ import (
 // onceRows limits the timers that Once claims, so that it ends even if timers keep becoming due.
 const onceRows = 10_000_000
 
-// Run runs cycles until ctx ends. It then finishes the fire in progress and releases its other
+// Run runs passes until ctx ends. It then finishes the fire in progress and releases its other
 // claimed timers. Errors do not stop it.
 func (s *Sweeper) Run(ctx context.Context) error {
 	s.switches.refreshOrLog(ctx)
 	var background sync.WaitGroup
 	background.Go(func() { s.switches.run(ctx) })
 	for ctx.Err() == nil {
-		report, r := s.cycle(ctx)
-		s.metrics.cycleTook(ctx, time.Since(report.Began))
-		s.keys.StartDue(ctx, kv.Cycle{Shards: store.Shards(s.first), Shed: s.pressure.sheds(), Empty: r.empty()})
+		report, r := s.pass(ctx)
+		s.metrics.passTook(ctx, time.Since(report.Began))
+		s.keys.StartDue(ctx, kv.Pass{Shards: store.Shards(s.first), Shed: s.pressure.sheds(), Empty: r.empty()})
 		s.pause(ctx, r)
 	}
 	s.summary.flush(ctx, s.log)
@@ -34,8 +34,8 @@ func (s *Sweeper) Run(ctx context.Context) error {
 	return nil
 }
 
-// cycle probes and drains.
-func (s *Sweeper) cycle(ctx context.Context) (Report, outcome) {
+// pass probes and drains.
+func (s *Sweeper) pass(ctx context.Context) (Report, outcome) {
 	report := Report{Began: time.Now()}
 	s.first = (s.first + 1) % store.SweepShards
 	due, err := s.probe(ctx)
@@ -54,7 +54,7 @@ func (s *Sweeper) cycle(ctx context.Context) (Report, outcome) {
 	s.pressure.observe(d.failed, d.capped(), due.Late)
 	report.add(d.sum)
 	report.Elapsed = time.Since(report.Began)
-	s.logCycle(ctx, report)
+	s.logPass(ctx, report)
 	return report, s.drainOutcome(d)
 }
 
@@ -85,7 +85,7 @@ func (s *Sweeper) probe(ctx context.Context) (store.TimersDue, error) {
 	return due, nil
 }
 
-// probeFailed records a failed probe and returns the outcome of its cycle.
+// probeFailed records a failed probe and returns the outcome of its pass.
 func (s *Sweeper) probeFailed(ctx context.Context, err error) outcome {
 	s.pressure.observe(true, false, 0)
 	if ctx.Err() == nil {
@@ -102,7 +102,7 @@ func (s *Sweeper) timedDrain(ctx context.Context) *drain {
 	return d
 }
 
-// pause sleeps until the next cycle. A hint or due key maintenance ends the sleep early.
+// pause sleeps until the next pass. A hint or due key maintenance ends the sleep early.
 func (s *Sweeper) pause(ctx context.Context, r outcome) {
 	s.metrics.slept(ctx, r)
 	now := time.Now()
@@ -138,7 +138,7 @@ func (s *Sweeper) Once(ctx context.Context) (Report, error) {
 	return report, errors.Join(err, err2)
 }
 
-// drainAll runs cycles until one delivers nothing.
+// drainAll runs passes until one delivers nothing.
 func (s *Sweeper) drainAll(ctx context.Context) (sum Report, err error) {
 	if err := s.switches.refresh(ctx); err != nil {
 		return sum, err
@@ -163,8 +163,8 @@ func (s *Sweeper) drainAll(ctx context.Context) (sum Report, err error) {
 	return sum, ctx.Err()
 }
 
-// logCycle logs a cycle at debug level and adds it to the periodic summary.
-func (s *Sweeper) logCycle(ctx context.Context, r Report) {
+// logPass logs a pass at debug level and adds it to the periodic summary.
+func (s *Sweeper) logPass(ctx context.Context, r Report) {
 	s.log.DebugContext(ctx, "timers were due", slog.Int(logging.KeyDue, r.Due), slog.Duration(logging.KeyLate, r.Late), slog.Int(logging.KeyClaimed, r.Claimed),
 		slog.Int(logging.KeyFired, r.Fired), slog.Int(logging.KeySegments, r.Segments), slog.Int(logging.KeyStale, r.Stale), slog.Int(logging.KeyFailed, r.Failed),
 		slog.Duration(logging.KeyElapsed, r.Elapsed))

@@ -89,7 +89,7 @@ func TestRepeatedHintsCauseNoBusyLoop(t *testing.T) {
 	})
 }
 
-func TestAHintDuringACycleIsNotLost(t *testing.T) {
+func TestAHintDuringAPassIsNotLost(t *testing.T) {
 	t.Parallel()
 	inBubble(t, defaults(), func(b *bubble) {
 		b.db.cost[callDue] = 100 * ms
@@ -154,14 +154,14 @@ func TestBacklogIsDrainedWithMinimumSleeps(t *testing.T) {
 	})
 }
 
-func TestACycleTakesNoMoreThanItsRows(t *testing.T) {
+func TestAPassTakesNoMoreThanItsRows(t *testing.T) {
 	t.Parallel()
 	for limit, claims := range map[int][]int{500: {200, 200, 100}, 501: {200, 200, 101}, 200: {200}, 199: {199}, 1: {1}} {
 		cfg := defaults()
-		cfg.CycleMaxRows = limit
+		cfg.PassMaxRows = limit
 		inBubble(t, cfg, func(b *bubble) {
 			b.db.add(1000, 0)
-			report, _ := b.s.cycle(b.Context())
+			report, _ := b.s.pass(b.Context())
 			require.Equal(b, limit, report.Fired)
 			require.Equal(b, claims, b.db.sizes(callClaim))
 		})
@@ -171,12 +171,12 @@ func TestACycleTakesNoMoreThanItsRows(t *testing.T) {
 func TestClaimingStopsAfterHalfOfTheLease(t *testing.T) {
 	t.Parallel()
 	cfg := defaults()
-	cfg.Lease, cfg.ClaimBatch, cfg.CycleMaxRows = 10*time.Second, 10, 100_000
+	cfg.Lease, cfg.ClaimBatch, cfg.PassMaxRows = 10*time.Second, 10, 100_000
 	inBubble(t, cfg, func(b *bubble) {
 		b.db.cost[callFire] = 2 * time.Second
 		b.db.add(10_000, 0)
 		began := time.Now()
-		report, _ := b.s.cycle(b.Context())
+		report, _ := b.s.pass(b.Context())
 		claims := b.calls(callClaim)
 		require.Less(b, claims[len(claims)-1], 5*time.Second)
 		require.GreaterOrEqual(b, time.Since(began), 5*time.Second)
@@ -190,7 +190,7 @@ func TestClaimsRunAheadOfTheFireByOneBatch(t *testing.T) {
 	inBubble(t, defaults(), func(b *bubble) {
 		b.db.cost[callFire], b.db.cost[callClaim] = 50*ms, 10*ms
 		b.db.add(3000, 0)
-		_, _ = b.s.cycle(b.Context())
+		_, _ = b.s.pass(b.Context())
 		require.Equal(b, []time.Duration{50 * ms, 100 * ms, 150 * ms}, b.calls(callFire))
 		require.Less(b, b.at(), 3*50*ms+3*50*ms)
 	})
@@ -201,7 +201,7 @@ func TestSlowClaimsEndTheBatchEarly(t *testing.T) {
 	inBubble(t, defaults(), func(b *bubble) {
 		b.db.cost[callClaim] = 60 * ms
 		b.db.add(1000, 0)
-		_, _ = b.s.cycle(b.Context())
+		_, _ = b.s.pass(b.Context())
 		require.Equal(b, 120*ms, b.calls(callFire)[0], "two claims and no more")
 	})
 }
@@ -315,7 +315,7 @@ func TestPressureShrinksClaimsButKeepsFiring(t *testing.T) {
 		})
 		b.db.add(100, 0)
 		for range 20 {
-			_, r := b.s.cycle(b.Context())
+			_, r := b.s.pass(b.Context())
 			b.pass(b.s.cfg.sleep(r))
 			b.pass(time.Second) // the backoff
 		}
@@ -494,7 +494,7 @@ func TestFirstShardIsRandomAndRotates(t *testing.T) {
 		inBubble(t, defaults(), func(b *bubble) {
 			firsts[b.s.first] = true
 			before := b.s.first
-			_, _ = b.s.cycle(b.Context())
+			_, _ = b.s.pass(b.Context())
 			require.Equal(b, (before+1)%store.SweepShards, b.s.first)
 		})
 	}

@@ -17,10 +17,10 @@ import (
 )
 
 type metrics struct {
-	cycles, probes, emptyClaims, sleeps meters.Counter
+	passes, probes, emptyClaims, sleeps meters.Counter
 	claimed, fired, stale, failures     meters.Counter
 	deadLettered, isolations, poisoned  meters.Counter
-	lags, durations, cycleDurations     meters.Histogram[float64]
+	lags, durations, passDurations      meters.Histogram[float64]
 	tenants                             *tenantLateness
 	phases                              *phases.Recorder
 
@@ -34,7 +34,7 @@ func newMetrics(meter metric.Meter) *metrics {
 	fires := meters.NewCounter(meter, "queen.timers.fired", "", "Timers by the result of their fire: fired, stale, duplicate.")
 	fires.With("result", "duplicate").FromZero() // exported for compatibility; a fire never has this result
 	m := &metrics{
-		cycles:       meters.NewCounter(meter, "queen.sweeper.cycles", "", "Cycles of the sweeper.").FromZero(),
+		passes:       meters.NewCounter(meter, "queen.sweeper.cycles", "", "Cycles of the sweeper.").FromZero(),
 		probes:       meters.NewCounter(meter, "queen.sweeper.probes", "", "Probes for timers that are due.").FromZero(),
 		emptyClaims:  meters.NewCounter(meter, "queen.sweeper.empty_claims", "", "Cycles in which timers were due and none could be claimed.").FromZero(),
 		sleeps:       meters.NewCounter(meter, "queen.sweeper.sleeps", "", "Sleeps between cycles, by reason: work, empty_claim, next (timer), idle."),
@@ -49,7 +49,7 @@ func newMetrics(meter metric.Meter) *metrics {
 			0.001, 0.0025, 0.005, 0.01, 0.02, 0.03, 0.05, 0.075, 0.1, 0.2, 0.35, 0.5, 0.75, 1, 1.5, 2.5, 5, 10, 20, 30, 60, 120, 300, 900, 3600, 14400),
 		durations: meters.NewSeconds(meter, "queen.timers.fire.duration", "Duration of the fire calls.",
 			0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10),
-		cycleDurations: meters.NewSeconds(meter, "queen.sweeper.cycle.duration", "Duration of the cycles: a probe and the drain of due timers.",
+		passDurations: meters.NewSeconds(meter, "queen.sweeper.cycle.duration", "Duration of the cycles: a probe and the drain of due timers.",
 			0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30),
 		tenants: newTenantLateness(meter),
 		phases:  phases.New(meter),
@@ -87,15 +87,15 @@ func (m *metrics) lag(ctx context.Context, tenant uuid.UUID, late time.Duration)
 	m.tenants.fired(ctx, tenant, late)
 }
 
-// cycleTook records the duration of a cycle.
-func (m *metrics) cycleTook(ctx context.Context, elapsed time.Duration) {
-	m.cycleDurations.Record(ctx, elapsed.Seconds())
+// passTook records the duration of a pass.
+func (m *metrics) passTook(ctx context.Context, elapsed time.Duration) {
+	m.passDurations.Record(ctx, elapsed.Seconds())
 	m.phases.Took(phases.Fire, elapsed)
 }
 
-// slept records the outcome of a cycle.
+// slept records the outcome of a pass.
 func (m *metrics) slept(ctx context.Context, r outcome) {
-	m.cycles.Add(ctx, 1)
+	m.passes.Add(ctx, 1)
 	m.sleeps.With("band", r.band()).Add(ctx, 1)
 	m.pressure.Store(int64(r.pressure))
 	if r.emptyClaim {

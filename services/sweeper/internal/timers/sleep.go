@@ -6,7 +6,7 @@ import (
 	"github.com/queenmq/queen/services/sweeper/internal/kv"
 )
 
-// outcome is the result of a cycle that determines the following sleep.
+// outcome is the result of a pass that determines the following sleep.
 type outcome struct {
 	// work is set if more timers may be due: some were claimed, or a database call failed.
 	work bool
@@ -45,7 +45,7 @@ func (r outcome) band() string {
 // empty reports whether no timers exist.
 func (r outcome) empty() bool { return r.band() == bandIdle && !r.off }
 
-// sleep returns the sleep after a cycle. It never exceeds MaxSleep.
+// sleep returns the sleep after a pass. It never exceeds MaxSleep.
 func (c *Config) sleep(r outcome) time.Duration {
 	switch r.band() {
 	case bandWork:
@@ -76,14 +76,14 @@ const (
 	// shedRollupAt is the level from which the rollup is skipped. The prune is skipped from level
 	// 1.
 	shedRollupAt = 2
-	// behindPrune and behindRollup are the numbers of consecutive cycles after which each task is
-	// skipped, counting cycles that reached their limit while lateness still grew.
+	// behindPrune and behindRollup are the numbers of consecutive passes after which each task is
+	// skipped, counting passes that reached their limit while lateness still grew.
 	behindPrune  = 3
 	behindRollup = 6
 )
 
 // pressure tracks overload. After database failures, claims shrink and sleeps grow, but firing
-// never stops. If lateness grows although cycles reach their limit, this sweeper is too slow and
+// never stops. If lateness grows although passes reach their limit, this sweeper is too slow and
 // skips key maintenance, which is not urgent.
 type pressure struct {
 	level  int
@@ -91,7 +91,7 @@ type pressure struct {
 	late   time.Duration
 }
 
-// observe records the result of a cycle.
+// observe records the result of a pass.
 func (p *pressure) observe(failed, capped bool, late time.Duration) {
 	if failed {
 		p.level = min(p.level+1, pressureMax)

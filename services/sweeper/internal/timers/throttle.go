@@ -54,12 +54,12 @@ func (h *lateTracker) exceeded() bool { return !h.late.IsZero() && time.Since(h.
 // throttle makes the calls of a drain yield to other sessions. Claims and fires share one throttle,
 // because they disturb other sessions less in sequence than in parallel.
 type throttle struct {
-	way *giveway.Way
-	ctx context.Context // ends when the drain must stop sleeping
+	others *giveway.Way    // detects other active sessions
+	ctx    context.Context // ends when the drain must stop sleeping
 
-	turn  chan struct{} // a lock that protects rest and fired; it is held during a sleep, and during a call while yielding
-	rest  *giveway.Rest
-	fired bool // the drain has made its first fire
+	turn   chan struct{} // a lock that protects sleeps and fired; it is held during a sleep, and during a call while yielding
+	sleeps *giveway.Rest
+	fired  bool // the drain has made its first fire
 }
 
 // newThrottle returns the throttle of a drain and a function that ends its sleeps. Sleeping stops
@@ -70,11 +70,11 @@ func (s *Sweeper) newThrottle(ctx context.Context) (*throttle, context.CancelFun
 	if s.lateTracker.exceeded() {
 		cancel()
 	}
-	return &throttle{way: s.way, ctx: ctx, turn: make(chan struct{}, 1), rest: s.way.Rest()}, cancel
+	return &throttle{others: s.others, ctx: ctx, turn: make(chan struct{}, 1), sleeps: s.others.Rest()}, cancel
 }
 
 // yielding reports whether the drain is yielding to other sessions.
-func (t *throttle) yielding() bool { return t.ctx.Err() == nil && t.way.Taken() }
+func (t *throttle) yielding() bool { return t.ctx.Err() == nil && t.others.Taken() }
 
 // partitions returns the maximum number of partitions for the next fire.
 func (t *throttle) partitions() int {
@@ -98,7 +98,7 @@ func (t *throttle) yield() {
 	t.turn <- struct{}{}
 	defer func() { <-t.turn }()
 	if t.fired && t.ctx.Err() == nil {
-		t.rest.Take(t.ctx)
+		t.sleeps.Take(t.ctx)
 	}
 }
 
@@ -114,7 +114,7 @@ func (t *throttle) call(fires bool, do func()) (took time.Duration) {
 	if !one {
 		t.turn <- struct{}{}
 	}
-	t.rest.Worked(took)
+	t.sleeps.Worked(took)
 	t.fired = t.fired || fires
 	<-t.turn
 	return took

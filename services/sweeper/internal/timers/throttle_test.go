@@ -31,7 +31,7 @@ func TestBacklogYieldsToOtherSessions(t *testing.T) {
 	for _, others := range []bool{false, true} {
 		onBusyDatabase(t, defaults(), 2000, 100, func(b *bubble) {
 			b.db.others = others
-			report, _ := b.s.cycle(b.Context())
+			report, _ := b.s.pass(b.Context())
 			require.Equal(b, 2000, report.Fired)
 			require.Zero(b, report.Stale)
 			fires := b.calls(callFire)
@@ -56,7 +56,7 @@ func TestBacklogYieldsToOtherSessions(t *testing.T) {
 func TestCallsAreSerializedWhileYielding(t *testing.T) {
 	t.Parallel()
 	onBusyDatabase(t, defaults(), 2000, 100, func(b *bubble) {
-		_, _ = b.s.cycle(b.Context())
+		_, _ = b.s.pass(b.Context())
 		var calls []fakeCall
 		for _, c := range b.db.calls {
 			if at := c.at.Sub(b.began); (c.name == callClaim || c.name == callFire) && at > 100*ms {
@@ -75,7 +75,7 @@ func TestCallsAreSerializedWhileYielding(t *testing.T) {
 func TestSmallDrainDoesNotCheckForOtherSessions(t *testing.T) {
 	t.Parallel()
 	onBusyDatabase(t, defaults(), FirePartitions, FirePartitions, func(b *bubble) {
-		report, _ := b.s.cycle(b.Context())
+		report, _ := b.s.pass(b.Context())
 		require.Equal(b, FirePartitions, report.Fired)
 		require.Len(b, b.calls(callFire), 1)
 		require.Empty(b, b.calls(callOthers))
@@ -90,7 +90,7 @@ func TestYieldSleepIsBounded(t *testing.T) {
 	} {
 		onBusyDatabase(t, defaults(), 100, 100, func(b *bubble) {
 			b.db.cost[callFire] = cost
-			_, _ = b.s.cycle(b.Context())
+			_, _ = b.s.pass(b.Context())
 			fires := b.calls(callFire)
 			last := len(fires) - 1
 			require.Equal(b, want, fires[last]-fires[last-1]-cost)
@@ -104,7 +104,7 @@ func TestYieldingEndsAfterHalfOfTheLease(t *testing.T) {
 	cfg := defaults()
 	cfg.Lease = time.Second
 	onBusyDatabase(t, cfg, 2000, 100, func(b *bubble) {
-		report, _ := b.s.cycle(b.Context())
+		report, _ := b.s.pass(b.Context())
 		require.Zero(b, report.Stale)
 		require.Equal(b, report.Claimed, report.Fired, "what was claimed is fired")
 		var resting, after int
@@ -165,7 +165,7 @@ func TestYieldingEndsWhenTimersStayLate(t *testing.T) {
 			timer.deliver = timer.deliver.Add(-LateThreshold)
 		}
 		b.s.lateTracker.late = time.Now().Add(-YieldLimit)
-		_, _ = b.s.cycle(b.Context())
+		_, _ = b.s.pass(b.Context())
 		fires := b.calls(callFire)
 		last := len(fires) - 1
 		require.Equal(b, callTime, fires[last]-fires[last-1])

@@ -43,7 +43,7 @@ type Deps struct {
 	Tracers  trace.TracerProvider // nil disables tracing
 }
 
-// Sweeper runs the cycle of one process. Any number of processes may do so.
+// Sweeper runs the pass of one process. Any number of processes may do so.
 type Sweeper struct {
 	cfg      Config
 	db       database
@@ -53,7 +53,7 @@ type Sweeper struct {
 	metrics  *metrics
 	tracer   trace.Tracer
 	keys     *kv.Maintenance
-	way      *giveway.Way // detects other active sessions
+	others   *giveway.Way // detects other active sessions
 	switches *switches
 	hints    *Hints
 	totals   totals
@@ -61,7 +61,7 @@ type Sweeper struct {
 	interrupted atomic.Bool // by an outage; nothing is claimed or fired until resume has run
 
 	// Only the loop's goroutine uses these fields.
-	first       int   // shard at which this cycle begins
+	first       int   // shard at which this pass begins
 	avgPayload  int64 // payload bytes per timer in the last claim
 	pressure    pressure
 	lateTracker lateTracker
@@ -91,11 +91,11 @@ func newSweeper(cfg Config, deps Deps, db database) (*Sweeper, error) {
 		tracer: deps.Tracers.Tracer("github.com/queenmq/queen/services/sweeper/internal/timers"),
 		hints:  deps.Hints, first: rand.IntN(store.SweepShards), logLimits: map[string]*logging.Quiet{},
 	}
-	s.way = giveway.New(yieldConfig, s.db.OthersAtWork)
+	s.others = giveway.New(yieldConfig, s.db.OthersAtWork)
 	s.switches = &switches{
 		read: s.db.KVSwitches, onChange: s.fireSwitched, log: deps.Log, errors: logging.Quiet{Every: errorLogInterval}, kick: deps.Hints.kick,
 	}
-	s.keys = kv.New(cfg.Config, kv.Idle{After: cfg.IdleAfterCycles, Max: cfg.IdleMaxSleep},
+	s.keys = kv.New(cfg.Config, kv.Idle{After: cfg.IdleAfterPasses, Max: cfg.IdleMaxSleep},
 		kv.Deps{Store: s.db, Log: deps.Log, Meter: deps.Meter, Tracer: s.tracer, Phases: s.metrics.phases})
 	return s, nil
 }
@@ -111,7 +111,7 @@ func (s *Sweeper) fireSwitched(fire bool) {
 	}
 }
 
-// Report describes the work of one or more cycles.
+// Report describes the work of one or more passes.
 type Report struct {
 	Began   time.Time
 	Elapsed time.Duration
