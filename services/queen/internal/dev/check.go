@@ -14,7 +14,7 @@ const (
 	welcomeQueue   = "welcome"
 	retentionQueue = "welcome-retention"
 
-	// retentionTimeout is much longer than the message's one second of retention plus one cycle.
+	// retentionTimeout is much longer than the message's one second of retention plus one pass.
 	retentionTimeout = time.Minute
 	pollPause        = 50 * time.Millisecond
 )

@@ -1,6 +1,6 @@
 // Package dev implements `queen dev`, which runs all of Queen on this machine. It finds or installs
-// PostgreSQL, starts the services, checks them with a first message, and follows their logs until
-// it is interrupted.
+// PostgreSQL, starts the services, checks them with a first message, and shows their warnings
+// until it is interrupted.
 package dev
 
 import (
@@ -26,6 +26,7 @@ It installs or downloads PostgreSQL if there is none.
   --reset       delete the database first
 
 Set PG_URL or PG_HOST to use your own PostgreSQL. The services inherit all other variables.
+It shows only warnings and errors of the services, unless LOG_LEVEL is set, for example to info.
 Webhooks may connect only to loopback, unless QUEEN_WEBHOOK_ALLOW is set.
 `
 
@@ -54,7 +55,7 @@ func Command(args []string, stdout, stderr io.Writer) int {
 	ctx, stop := signal.NotifyContext(context.Background(), signals...)
 	defer stop()
 
-	s := &stack{cfg: cfg, console: newConsole(stdout)}
+	s := &stack{cfg: cfg, console: &console{out: stdout, verbose: cfg.verbose}}
 	if err := s.run(ctx); err != nil {
 		fmt.Fprintln(stderr, "\nqueen dev: "+err.Error())
 		return exitFailed

@@ -20,6 +20,7 @@ const sqsPortVariable = "QUEEN_SQS_PORT"
 type config struct {
 	dir      string // absolute; holds the database and the logs
 	reset    bool
+	verbose  bool   // the user has chosen a log level
 	database string // PG_URL or PG_HOST, if one of them names the user's own server
 	// protected names a variable under which clients need a token, a certificate or a grant. The
 	// built-in checks and the printed examples have none of these.
@@ -84,6 +85,7 @@ func loadConfig(args []string, getenv func(string) string) (config, error) {
 			cfg.database = cmp.Or(cfg.database, name)
 		}
 	}
+	cfg.verbose = env("LOG_LEVEL") != "" || env("RUST_LOG") != ""
 	cfg.readAccess(env)
 	if cfg.reset && cfg.database != "" {
 		problems = append(problems, fmt.Errorf("--reset deletes only the private database and cannot be combined with %s", cfg.database))

@@ -5,17 +5,22 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 	"sync"
 )
 
 // console serializes output to the terminal: the stack's progress messages, and whole log lines of
 // its processes, each prefixed with the process name.
 type console struct {
+	verbose bool // also shows the log lines of level info
+
 	mu  sync.Mutex // protects out
 	out io.Writer
 }
 
-func newConsole(out io.Writer) *console { return &console{out: out} }
+// infoLine matches a log line of level info, as text or as JSON. It is the only level that is
+// hidden, so output without a level, such as a panic, always reaches the terminal.
+var infoLine = regexp.MustCompile(`^(time=\S+ level=INFO |\{"time":"[^"]+","level":"INFO",)`)
 
 // step prints a progress message.
 func (c *console) step(format string, args ...any) {
@@ -30,7 +35,8 @@ func (c *console) print(text string) {
 	fmt.Fprint(c.out, text)
 }
 
-// processLog writes a process's output to a file, and also to the terminal after follow is called.
+// processLog writes all of a process's output to a file. After follow is called, it also writes the
+// lines that the console shows to the terminal.
 type processLog struct {
 	name    string
 	console *console
@@ -63,8 +69,8 @@ func (l *processLog) Write(p []byte) (int, error) {
 		if i < 0 {
 			return len(p), nil
 		}
-		if l.followed {
-			l.console.print(l.name + " | " + string(l.partial[:i+1]))
+		if line := l.partial[:i+1]; l.followed && (l.console.verbose || !infoLine.Match(line)) {
+			l.console.print(l.name + " | " + string(line))
 		}
 		l.partial = l.partial[i+1:]
 	}

@@ -18,6 +18,9 @@ const (
 	readyTimeout        = 90 * time.Second
 	postgresStopTimeout = 30 * time.Second
 
+	// noticeAfter is how long a service may take to become ready before the user is told about the wait.
+	noticeAfter = 5 * time.Second
+
 	// logTailBytes is how much of a service's log an error message shows.
 	logTailBytes = 2000
 )
@@ -155,7 +158,12 @@ func (s *stack) opsAddress(service string) string {
 // check waits for the services, and exercises a message, retention, a timer and a key.
 func (s *stack) check(ctx context.Context) error {
 	for _, name := range supervise.Names() {
-		if err := waitReady(ctx, "http://"+s.opsAddress(name)+"/ready"); err != nil {
+		notice := time.AfterFunc(noticeAfter, func() {
+			s.console.step("waiting for the %s; its log is %s", name, s.logs[name].file.Name())
+		})
+		err := waitReady(ctx, "http://"+s.opsAddress(name)+"/ready")
+		notice.Stop()
+		if err != nil {
 			return s.withLog(name, fmt.Errorf("the %s is not ready: %w", name, err))
 		}
 	}

@@ -12,15 +12,19 @@ func welcome(cfg config) string {
 	if cfg.sqsURL != "" {
 		sqs = "\n  SQS endpoint:    " + cfg.sqsURL
 	}
+	var quiet string
+	if !cfg.verbose {
+		quiet = "\n  Only warnings and errors are shown here. To see more, start with LOG_LEVEL=info."
+	}
 	if cfg.protected != "" {
 		return fmt.Sprintf(`
   Queen is ready on %s. No test message was sent, because %s is set.
   With the same variables, queen broker check tests it, and queen broker token prints a token.
   Dashboard: %s%s
 
-  Data and logs are in %s. Ctrl-C stops everything.
+  Data and logs are in %s. Ctrl-C stops everything.%s
 
-`, cfg.api.address(), cfg.protected, dashboard, sqs, cfg.dir)
+`, cfg.api.address(), cfg.protected, dashboard, sqs, cfg.dir, quiet)
 	}
 	return fmt.Sprintf(`
   Queen is ready:  %[1]s
@@ -42,8 +46,8 @@ func welcome(cfg config) string {
     curl -s %[1]s/api/v1/timers -d '{"operations":[{"op":"schedule","queue":"reminders","timerKey":"cart-7","txn":"cart-7","delayMs":5000,"payload":"'$(printf '{"cart":7}' | base64)'"}]}'
     curl -s '%[1]s/api/v1/pop/queue/reminders?wait=true&timeout=10000&autoAck=true'
 
-  Data and logs are in %[5]s. Ctrl-C stops everything.
+  Data and logs are in %[5]s. Ctrl-C stops everything.%[8]s
   To start empty, add --reset to this command (or RESET=1 to make run).
 
-`, cfg.url(), cfg.brokerOps.address(), cfg.maintainerOps.address(), cfg.sweeperOps.address(), cfg.dir, dashboard, sqs)
+`, cfg.url(), cfg.brokerOps.address(), cfg.maintainerOps.address(), cfg.sweeperOps.address(), cfg.dir, dashboard, sqs, quiet)
 }
