@@ -42,7 +42,7 @@ func (d *Database) applySchema(ctx context.Context) error {
 	case err != nil:
 		return fmt.Errorf("apply schema: %w", err)
 	case res.Newer:
-		d.log.WarnContext(ctx, "the database has a newer schema, which admits this version; nothing was applied",
+		d.log.WarnContext(ctx, "the database has a newer schema that is compatible with this version; nothing was applied",
 			slog.Int(logging.KeyGeneration, res.Found), slog.Int(logging.KeyOwn, schema.Generation))
 	case len(res.Repaired) > 0:
 		d.log.WarnContext(ctx, "the schema was damaged and has been repaired",

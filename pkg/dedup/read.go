@@ -43,7 +43,7 @@ func (c *Cache) load(parent context.Context, partition Partition, q *query, bega
 func (c *Cache) failed(ctx context.Context, err error, attrs ...slog.Attr) {
 	c.metrics.failures.Add(ctx, 1)
 	if ctx.Err() == nil && c.warnings.due(c.now()) {
-		c.log.LogAttrs(ctx, slog.LevelWarn, "dedup window not read", append(attrs, logging.Err(err))...)
+		c.log.LogAttrs(ctx, slog.LevelWarn, "the dedup window could not be read", append(attrs, logging.Err(err))...)
 	}
 }
 

@@ -163,9 +163,9 @@ func (l *leader) release(ctx context.Context) {
 	switch attrs := []any{slog.Int(logging.KeyNotLogged, left), logging.Err(err)}; {
 	case !ok:
 	case lost:
-		l.log.WarnContext(ctx, "retention lock was not released: its connection was lost in the cycle, and the lock with it", attrs...)
+		l.log.WarnContext(ctx, "retention lock was not released: its connection was lost in the cycle, so the server has freed the lock", attrs...)
 	default:
-		l.log.WarnContext(ctx, "retention lock was not released: the statement failed; its connection is closed, and the lock goes with it", attrs...)
+		l.log.WarnContext(ctx, "retention lock was not released: the statement failed; closing its connection frees the lock", attrs...)
 	}
 }
 

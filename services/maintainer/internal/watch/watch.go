@@ -126,7 +126,7 @@ func (w *Watch) pollHealth(ctx context.Context) error {
 	if h.WALBytes == nil {
 		w.roleNotice.Do(func() {
 			w.log.InfoContext(ctx, "the database role is not a member of pg_monitor, or the server withholds statistics: "+
-				"the size of the write-ahead log is not seen, and sessions of other roles may not be")
+				"the size of the write-ahead log is not exported, and the metrics may omit sessions of other roles")
 		})
 	}
 	return nil

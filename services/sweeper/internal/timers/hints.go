@@ -138,7 +138,7 @@ func (s *switches) refresh(ctx context.Context) error {
 		return err
 	}
 	if s.off.Swap(!now.TimersFire) == now.TimersFire {
-		s.log.InfoContext(ctx, "switch was flipped", slog.String(logging.KeySwitch, "timersFire"), slog.Bool(logging.KeyEnabled, now.TimersFire))
+		s.log.InfoContext(ctx, "an operator changed a switch", slog.String(logging.KeySwitch, "timersFire"), slog.Bool(logging.KeyEnabled, now.TimersFire))
 		s.onChange(now.TimersFire)
 	}
 	return nil

@@ -220,14 +220,14 @@ func TestTheFireIsSwitchedOffAndOn(t *testing.T) {
 		require.Empty(b, b.calls(callClaim))
 		require.InDelta(b, 61, len(b.calls(callDue)), 3, "probes continue at the idle interval")
 		require.InDelta(b, 61, len(b.calls(callExpire)), 3, "and so does the prune")
-		require.Equal(b, 1, strings.Count(lines.String(), "switch was flipped"), "one line for a flip")
+		require.Equal(b, 1, strings.Count(lines.String(), "an operator changed a switch"), "one line for a change")
 		require.Contains(b, lines.String(), "switch=timersFire enabled=false")
 
 		b.db.set(func(f *fakeDB) { f.fireOff = false })
 		b.pass(time.Second)
 		require.Zero(b, b.db.left())
 		require.Equal(b, []string{"t0000", "t0001", "t0002"}, b.db.fired, "the oldest first")
-		require.Equal(b, 2, strings.Count(lines.String(), "switch was flipped"))
+		require.Equal(b, 2, strings.Count(lines.String(), "an operator changed a switch"))
 	})
 }
 
