@@ -103,10 +103,6 @@ func (l *leader) recordLeader(ctx context.Context) error {
 // lost reports whether the session, and therefore the lock, is gone.
 func (l *leader) lost() bool { return l.session == nil || l.session.Closed() }
 
-func (l *leader) setLockWait(ctx context.Context, wait time.Duration) error {
-	return l.session.SetLockWait(ctx, wait)
-}
-
 // throttle is called after a step that deleted rows, with its duration, and may sleep.
 type throttle func(ctx context.Context, took time.Duration)
 
@@ -114,11 +110,11 @@ type throttle func(ctx context.Context, took time.Duration)
 // while one is behind, because they run in turn and each pause would delay that one too.
 func (l *leader) newThrottle() throttle {
 	cfg := giveway.Config{Look: YieldAfter, Piece: YieldAfter, Factor: YieldFactor, Most: YieldMax, Memory: YieldMemory}
-	rest := giveway.New(cfg, func(ctx context.Context) (bool, error) { return l.session.OthersAtWork(ctx) }).Rest()
+	sleeps := giveway.New(cfg, func(ctx context.Context) (bool, error) { return l.session.OthersAtWork(ctx) }).Rest()
 	return func(ctx context.Context, took time.Duration) {
 		if !l.behind() {
-			rest.Worked(took)
-			rest.Take(ctx)
+			sleeps.Worked(took)
+			sleeps.Take(ctx)
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 // retentionPhase deletes segments by the age rule and the consumed rule.
 func (l *leader) retentionPhase() partitionPhase {
 	return partitionPhase{
-		name: PhaseRetention, stepSize: newStepSize(l.cfg.BatchSize), retryList: newRetryList(RecheckMin, RecheckMax), lockWait: l.setLockWait, lost: l.lost,
+		name: PhaseRetention, leader: l, stepSize: newStepSize(l.cfg.BatchSize), retryList: newRetryList(RecheckMin, RecheckMax),
 		throttle: l.newThrottle(),
 		due:      func(q store.QueuePlan) bool { return q.LiveDue },
 		scan:     func(q store.QueuePlan) scan { return newUnconsumedScan(l.unconsumedOf(q), q) },
@@ -43,7 +43,7 @@ func txnsDelay(window time.Duration) time.Duration { return window / 4 }
 // txnsPhase deletes sidecar rows that neither deduplication nor a late ack can still need.
 func (l *leader) txnsPhase() partitionPhase {
 	return partitionPhase{
-		name: PhaseTxns, stepSize: newStepSize(l.cfg.BatchSize), retryList: newRetryList(RecheckMin, RecheckMax), lockWait: l.setLockWait, lost: l.lost,
+		name: PhaseTxns, leader: l, stepSize: newStepSize(l.cfg.BatchSize), retryList: newRetryList(RecheckMin, RecheckMax),
 		throttle: l.newThrottle(),
 		due:      func(q store.QueuePlan) bool { return q.TxnsDue && q.Txns != nil },
 		scan:     func(store.QueuePlan) scan { return &fullScan{} },
@@ -70,7 +70,7 @@ func (l *leader) txnsPhase() partitionPhase {
 // throttled, because maxWaitTimeSeconds is a deadline.
 func (l *leader) evictionPhase() partitionPhase {
 	return partitionPhase{
-		name: PhaseEviction, stepSize: newStepSize(l.cfg.BatchSize), retryList: newRetryList(EvictPause, EvictRecheckMax), lockWait: l.setLockWait, lost: l.lost,
+		name: PhaseEviction, leader: l, stepSize: newStepSize(l.cfg.BatchSize), retryList: newRetryList(EvictPause, EvictRecheckMax),
 		due:  func(q store.QueuePlan) bool { return q.EvictDue && q.MaxWait != nil },
 		scan: func(store.QueuePlan) scan { return &fullScan{} },
 		page: func(ctx context.Context, q store.QueuePlan, s keyRange) (store.Page, error) {

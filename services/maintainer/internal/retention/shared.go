@@ -51,7 +51,7 @@ func nextWidth(width, offered, later int) int {
 // delays no other. The error is counted only if those steps do not find the partition that caused it.
 func (s *sweep) sharedFailed(ctx context.Context, v *queueState, partitions []uuid.UUID, stop func() bool, cause error) (whole bool, err error) {
 	cause = fmt.Errorf("%d partitions of queue %q: %w", len(partitions), v.plan.Name, cause)
-	if ctx.Err() != nil || s.lost() {
+	if ctx.Err() != nil || s.leader.lost() {
 		return false, cause
 	}
 	if isTimeout(cause) {
@@ -168,7 +168,7 @@ func (s *sweep) quietStep(ctx context.Context, q store.QueuePlan, partitions []u
 func (s *sweep) quietFailed(ctx context.Context, partitions int, err error) error {
 	err = fmt.Errorf("%d partitions of quiet queues: %w", partitions, err)
 	switch {
-	case ctx.Err() != nil || s.lost():
+	case ctx.Err() != nil || s.leader.lost():
 		return err
 	case isTimeout(err):
 		s.timedOut(ctx, err)

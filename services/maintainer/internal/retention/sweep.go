@@ -14,11 +14,12 @@ import (
 
 // partitionPhase describes a phase that iterates over the partitions of queues.
 type partitionPhase struct {
-	name string
-	due  func(q store.QueuePlan) bool
-	scan func(q store.QueuePlan) scan
-	page func(ctx context.Context, q store.QueuePlan, s keyRange) (store.Page, error)
-	step func(ctx context.Context, q store.QueuePlan, partition uuid.UUID, rows int) (store.Step, error)
+	name   string
+	leader *leader
+	due    func(q store.QueuePlan) bool
+	scan   func(q store.QueuePlan) scan
+	page   func(ctx context.Context, q store.QueuePlan, s keyRange) (store.Page, error)
+	step   func(ctx context.Context, q store.QueuePlan, partition uuid.UUID, rows int) (store.Step, error)
 	// shared runs one step on many partitions.
 	shared func(ctx context.Context, q store.QueuePlan, partitions []uuid.UUID, rows int) (store.SharedStep, error)
 	// record adds the result of a step to the totals of the phase and the queue.
@@ -34,14 +35,10 @@ type partitionPhase struct {
 	// retryList holds partitions that were locked or failed. They are retried after all other
 	// partitions of their queue.
 	retryList retryList
-	// lockWait sets the lock timeout of the steps.
-	lockWait func(ctx context.Context, wait time.Duration) error
 	// throttle yields to other sessions. It is nil for a phase that never yields.
 	throttle throttle
 	// behind is the result of fellBehind for the last run.
 	behind bool
-	// lost reports whether the session is gone.
-	lost func() bool
 }
 
 // sweep is one run of a partitionPhase. It serves queues round-robin, so that one queue's backlog
@@ -330,7 +327,7 @@ func (s *sweep) timedOut(ctx context.Context, err error) {
 // when the session is lost, or after so many consecutive database-wide errors that trying each
 // remaining partition is pointless.
 func (s *sweep) countError(ctx context.Context, err error) error {
-	if ctx.Err() != nil || s.lost() {
+	if ctx.Err() != nil || s.leader.lost() {
 		return err
 	}
 	if store.Classify(err) != store.Permanent {
@@ -349,15 +346,15 @@ func (s *sweep) countError(ctx context.Context, err error) error {
 // not use up the phase's time. If that fails, the timeout stays unchanged.
 func (s *sweep) shortenLockWait(ctx context.Context) {
 	if !s.shortWait {
-		s.shortWait = s.lockWait(ctx, ShortLockWait) == nil
+		s.shortWait = s.leader.session.SetLockWait(ctx, ShortLockWait) == nil
 	}
 }
 
 // restoreLockWait undoes shortenLockWait. Taking the lock in the next pass also resets the
 // timeout.
 func (s *sweep) restoreLockWait(ctx context.Context) {
-	if s.shortWait && ctx.Err() == nil && !s.lost() {
-		s.shortWait = s.lockWait(ctx, store.StepLockWait) != nil
+	if s.shortWait && ctx.Err() == nil && !s.leader.lost() {
+		s.shortWait = s.leader.session.SetLockWait(ctx, store.StepLockWait) != nil
 	}
 }
 

@@ -21,7 +21,7 @@
 //
 // A drain collects up to FireClaims claims or MaxFireBytes, packs one segment per partition, and
 // fires at most FirePartitions segments per call. Collecting claims pays because a backlog's
-// claims cover few partitions each. The next batch is claimed while the previous one is
+// claims cover few partitions each. The next timers are claimed while the previous ones are
 // fired. Claiming stops after PassMaxRows timers, after half of the lease, or when an operator
 // disables firing.
 //

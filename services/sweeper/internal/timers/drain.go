@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	// FireClaims is the maximum number of claims collected into one batch. In a backlog a claim
+	// FireClaims is the maximum number of claims that are collected and packed together. In a backlog a claim
 	// covers few partitions, and one call can fire those of several claims.
 	FireClaims = 5
-	// CollectTimeout bounds the time spent on the claims of one batch, excluding sleeps, because
-	// its first timers are already late.
+	// CollectTimeout bounds the time spent on collecting claims, excluding sleeps, because the
+	// first timers are already late.
 	CollectTimeout = 100 * time.Millisecond
 	// StopGrace is how long shutdown waits for the fire in progress.
 	StopGrace = 5 * time.Second
@@ -45,7 +45,7 @@ type drain struct {
 }
 
 // drain claims and fires until nothing is due, PassMaxRows is reached, half of the lease has
-// passed or ctx ends. Claims run one batch ahead of the fires.
+// passed or ctx ends. The next timers are claimed while the previous ones are fired.
 //
 // The time limit keeps leases from expiring before their timers are fired. Without it, two sweepers
 // on a slow database could keep taking over each other's timers and never fire any.
@@ -67,8 +67,8 @@ func (s *Sweeper) drain(ctx context.Context) *drain {
 		})
 	}
 	for !d.finished() {
-		if batch := d.collect(work); len(batch) > 0 {
-			d.dispatch(work, inboxes, batch)
+		if timers := d.collect(work); len(timers) > 0 {
+			d.dispatch(work, inboxes, timers)
 		}
 	}
 	for _, h := range inboxes {
@@ -144,10 +144,10 @@ func (d *drain) count(add func(sum *Report)) {
 	add(&d.sum)
 }
 
-// collect claims the timers of one batch. While more are due it adds further claims, which make the
+// collect claims the timers to pack next. While more are due it adds further claims, which make the
 // fire only slightly more expensive. A claim passes over the partitions of the earlier ones, so
 // concatenating them keeps each partition's order.
-func (d *drain) collect(ctx context.Context) (batch []*claimedTimer) {
+func (d *drain) collect(ctx context.Context) (timers []*claimedTimer) {
 	var bytes int64
 	var took time.Duration
 	for claims := 0; claims < FireClaims*d.claims() && bytes < d.cfg.MaxFireBytes && took < CollectTimeout; claims++ {
@@ -166,13 +166,13 @@ func (d *drain) collect(ctx context.Context) (batch []*claimedTimer) {
 			d.noneLeft = true
 			break
 		}
-		batch = append(batch, claim...)
+		timers = append(timers, claim...)
 		bytes += d.measure(claim)
 		if len(claim) < rows/store.ClaimPart {
 			break
 		}
 	}
-	return batch
+	return timers
 }
 
 // claimSize returns the number of timers to claim. It is reduced while payloads are large, because
@@ -213,11 +213,11 @@ func (d *drain) claim(ctx context.Context, rows int) ([]*claimedTimer, error) {
 	return out, nil
 }
 
-// dispatch packs a batch and sends it to the workers. It blocks until they have fired the previous
-// batch.
-func (d *drain) dispatch(ctx context.Context, inboxes []chan []fireBatch, batch []*claimedTimer) {
-	for i, timers := range d.builder.distribute(batch, len(inboxes)) {
-		if len(timers) == 0 { // the batch has no partition for this worker
+// dispatch packs timers and sends them to the workers. It blocks until those have fired the previous
+// ones.
+func (d *drain) dispatch(ctx context.Context, inboxes []chan []fireBatch, claimed []*claimedTimer) {
+	for i, timers := range d.builder.distribute(claimed, len(inboxes)) {
+		if len(timers) == 0 { // no partition of these timers belongs to this worker
 			continue
 		}
 		batches, unpackable, left := d.builder.build(timers)
