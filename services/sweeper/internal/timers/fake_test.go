@@ -388,8 +388,8 @@ func (b *bubble) stop() {
 	}
 }
 
-// pass advances the clock.
-func (b *bubble) pass(d time.Duration) {
+// advance advances the clock.
+func (b *bubble) advance(d time.Duration) {
 	time.Sleep(d) // synctest time
 	synctest.Wait()
 }

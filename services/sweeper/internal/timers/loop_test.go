@@ -18,13 +18,13 @@ func TestAnIdleSweeperProbesEachSecond(t *testing.T) {
 	t.Parallel()
 	inBubble(t, defaults(), func(b *bubble) {
 		b.start()
-		b.pass(10 * time.Minute)
+		b.advance(10 * time.Minute)
 		require.InDelta(b, 600, len(b.calls(callDue)), 2, "idle or not")
 		require.Empty(b, b.calls(callClaim))
 		require.InDelta(b, 600, len(b.calls(callSwitches)), 2, "switches are read each second")
 
 		b.db.add(1, 0)
-		b.pass(time.Second)
+		b.advance(time.Second)
 		require.Zero(b, b.db.left(), "a timer without a hint waits at most one second")
 	})
 }
@@ -34,9 +34,9 @@ func TestATimerIsFiredWhenItIsDue(t *testing.T) {
 	inBubble(t, defaults(), func(b *bubble) {
 		b.db.add(1, 2300*ms)
 		b.start()
-		b.pass(2299 * ms)
+		b.advance(2299 * ms)
 		require.Empty(b, b.calls(callClaim), "not before its instant")
-		b.pass(ms)
+		b.advance(ms)
 		require.Zero(b, b.db.left())
 		require.Equal(b, []string{"q/p 1"}, b.announced)
 	})
@@ -50,13 +50,13 @@ func TestAHintEndsThePause(t *testing.T) {
 			inBubble(t, defaults(), func(b *bubble) {
 				b.db.skew = skew
 				b.start()
-				b.pass(100 * ms)
+				b.advance(100 * ms)
 				probes := len(b.calls(callDue))
 				b.db.add(1, 300*ms)
 				b.s.hints.Due(b.db.now().Add(300 * ms))
-				b.pass(299 * ms)
+				b.advance(299 * ms)
 				require.Len(b, b.calls(callDue), probes)
-				b.pass(ms)
+				b.advance(ms)
 				require.Zero(b, b.db.left())
 			})
 		})
@@ -71,7 +71,7 @@ func TestHintsForLaterTimersDoNotWakeTheLoop(t *testing.T) {
 		for i := range 1000 {
 			b.s.hints.Due(b.db.now().Add(7*24*time.Hour + time.Duration(i)))
 		}
-		b.pass(999 * ms)
+		b.advance(999 * ms)
 		require.Len(b, b.calls(callDue), probes)
 	})
 }
@@ -83,7 +83,7 @@ func TestRepeatedHintsCauseNoBusyLoop(t *testing.T) {
 		for range 1000 {
 			b.s.hints.Due(time.Time{})
 			b.s.hints.Due(b.db.now().Add(-time.Hour))
-			b.pass(ms)
+			b.advance(ms)
 		}
 		require.LessOrEqual(b, len(b.calls(callDue)), 1000/5+2)
 	})
@@ -94,11 +94,11 @@ func TestAHintDuringAPassIsNotLost(t *testing.T) {
 	inBubble(t, defaults(), func(b *bubble) {
 		b.db.cost[callDue] = 100 * ms
 		b.start()
-		b.pass(100*ms + time.Second + 50*ms) // in the middle of the second probe
+		b.advance(100*ms + time.Second + 50*ms) // in the middle of the second probe
 		require.Len(b, b.calls(callDue), 2)
 		b.db.set(func(f *fakeDB) { f.cost[callDue] = 0 })
 		b.s.hints.Due(b.db.now())
-		b.pass(55 * ms)
+		b.advance(55 * ms)
 		require.Len(b, b.calls(callDue), 3)
 	})
 }
@@ -109,7 +109,7 @@ func TestAnEmptyClaimBacksOffWithJitter(t *testing.T) {
 		b.db.stealing = true
 		b.db.add(1, 0)
 		b.start()
-		b.pass(time.Minute)
+		b.advance(time.Minute)
 		probes := b.calls(callDue)
 		require.Less(b, len(probes), 20*60, "no spin")
 		require.Len(b, b.calls(callClaim), len(probes))
@@ -134,7 +134,7 @@ func TestHintDoesNotShortenEmptyClaimBackoff(t *testing.T) {
 		b.start()
 		for range 1000 {
 			b.s.hints.Due(b.db.now())
-			b.pass(ms)
+			b.advance(ms)
 		}
 		require.InDelta(b, 10, len(b.calls(callDue)), 1)
 	})
@@ -145,7 +145,7 @@ func TestBacklogIsDrainedWithMinimumSleeps(t *testing.T) {
 	inBubble(t, defaults(), func(b *bubble) {
 		b.db.add(6000, 0)
 		b.start()
-		b.pass(10 * ms)
+		b.advance(10 * ms)
 		require.Zero(b, b.db.left())
 		require.Equal(b, []time.Duration{0, 5 * ms, 10 * ms}, b.calls(callDue), "5000 timers, the remainder, and a final probe")
 		sizes := b.db.sizes(callClaim)
@@ -211,11 +211,11 @@ func TestTheFireIsSwitchedOffAndOn(t *testing.T) {
 	log, lines := logtest.NewRecorder()
 	inLoggedBubble(t, defaults(), log, func(b *bubble) {
 		b.start()
-		b.pass(500 * ms)
+		b.advance(500 * ms)
 		b.db.set(func(f *fakeDB) { f.fireOff = true })
-		b.pass(time.Second)
+		b.advance(time.Second)
 		b.db.add(3, 0)
-		b.pass(time.Minute)
+		b.advance(time.Minute)
 		require.Equal(b, 3, b.db.left(), "nothing is claimed, and nothing lost")
 		require.Empty(b, b.calls(callClaim))
 		require.InDelta(b, 61, len(b.calls(callDue)), 3, "probes continue at the idle interval")
@@ -224,7 +224,7 @@ func TestTheFireIsSwitchedOffAndOn(t *testing.T) {
 		require.Contains(b, lines.String(), "switch=timersFire enabled=false")
 
 		b.db.set(func(f *fakeDB) { f.fireOff = false })
-		b.pass(time.Second)
+		b.advance(time.Second)
 		require.Zero(b, b.db.left())
 		require.Equal(b, []string{"t0000", "t0001", "t0002"}, b.db.fired, "the oldest first")
 		require.Equal(b, 2, strings.Count(lines.String(), "an operator changed a switch"))
@@ -235,21 +235,21 @@ func TestKickRefreshesSwitchesImmediately(t *testing.T) {
 	t.Parallel()
 	inBubble(t, defaults(), func(b *bubble) {
 		b.start()
-		b.pass(300 * ms)
+		b.advance(300 * ms)
 		b.db.set(func(f *fakeDB) { f.fireOff = true })
 		b.s.hints.Kick()
-		b.pass(10 * ms)
+		b.advance(10 * ms)
 		require.False(b, b.s.switches.fire())
 		reads := len(b.calls(callSwitches))
 		for range 100 {
 			b.s.hints.Kick()
-			b.pass(ms)
+			b.advance(ms)
 		}
 		require.LessOrEqual(b, len(b.calls(callSwitches)), reads+12, "kicks cannot make a spin")
 		b.db.add(1, 0)
 		b.db.set(func(f *fakeDB) { f.fireOff = false })
 		b.s.hints.Kick()
-		b.pass(20 * ms)
+		b.advance(20 * ms)
 		require.Zero(b, b.db.left(), "overdue timers fire without waiting for the next probe")
 	})
 }
@@ -261,7 +261,7 @@ func TestSwitchingOffEndsADrain(t *testing.T) {
 		b.db.add(5000, 0)
 		b.start()
 		b.db.set(func(f *fakeDB) { f.fireOff = true })
-		b.pass(5 * time.Second)
+		b.advance(5 * time.Second)
 		require.Len(b, b.db.fired, 2000+1000, "what was claimed by then")
 		require.Equal(b, 2000, b.db.left())
 	})
@@ -280,7 +280,7 @@ func TestUnreadableSwitchesKeepTheirValues(t *testing.T) {
 		})
 		b.db.add(1, 0)
 		b.start()
-		b.pass(time.Second)
+		b.advance(time.Second)
 		require.Zero(b, b.db.left())
 	})
 }
@@ -290,14 +290,14 @@ func TestProbesBackOffWhileDatabaseIsDown(t *testing.T) {
 	inBubble(t, defaults(), func(b *bubble) {
 		b.db.set(func(f *fakeDB) { f.inject = func(string, int) error { return errGone } })
 		b.start()
-		b.pass(10 * time.Second)
+		b.advance(10 * time.Second)
 		probes := b.calls(callDue)
 		require.Less(b, len(probes), 25)
 		require.Equal(b, time.Second, probes[len(probes)-1]-probes[len(probes)-2])
 
 		b.db.set(func(f *fakeDB) { f.inject = nil })
 		b.db.add(1, 0)
-		b.pass(time.Second)
+		b.advance(time.Second)
 		require.Zero(b, b.db.left())
 	})
 }
@@ -316,8 +316,8 @@ func TestPressureShrinksClaimsButKeepsFiring(t *testing.T) {
 		b.db.add(100, 0)
 		for range 20 {
 			_, r := b.s.pass(b.Context())
-			b.pass(b.s.cfg.sleep(r))
-			b.pass(time.Second) // the backoff
+			b.advance(b.s.cfg.sleep(r))
+			b.advance(time.Second) // the backoff
 		}
 		require.Equal(b, pressureMax, b.s.pressure.level)
 		require.GreaterOrEqual(b, len(b.calls(callFire)), 20, "it is tried in every cycle")
@@ -332,13 +332,13 @@ func TestKeyMaintenanceDoesNotBlockFiring(t *testing.T) {
 	inBubble(t, defaults(), func(b *bubble) {
 		b.db.cost[callMeasure] = 4 * time.Second
 		b.start()
-		b.pass(time.Second + 500*ms)
+		b.advance(time.Second + 500*ms)
 		b.db.add(1, 0)
 		b.s.hints.Due(b.db.now())
-		b.pass(10 * ms)
+		b.advance(10 * ms)
 		require.Zero(b, b.db.left(), "a rollup of seconds holds up no fire")
 		require.Empty(b, b.calls(callExpire), "one thing at a time, the rollup first")
-		b.pass(3 * time.Second)
+		b.advance(3 * time.Second)
 		require.NotEmpty(b, b.calls(callExpire))
 	})
 }
@@ -356,11 +356,11 @@ func TestAMissingProcedureSwitchesThePruneOff(t *testing.T) {
 			}
 		})
 		b.start()
-		b.pass(time.Minute)
+		b.advance(time.Minute)
 		require.Len(b, b.calls(callExpire), 1)
 		require.Equal(b, 1, strings.Count(lines.String(), "key maintenance task is disabled"))
 		b.db.add(1, 0)
-		b.pass(time.Second)
+		b.advance(time.Second)
 		require.Zero(b, b.db.left())
 	})
 }
@@ -378,10 +378,10 @@ func TestTheFireIsNeverSwitchedOffByErrors(t *testing.T) {
 		})
 		b.db.add(1, 0)
 		b.start()
-		b.pass(time.Hour)
+		b.advance(time.Hour)
 		require.Greater(b, len(b.calls(callClaim)), 3000, "each second, at the least")
 		b.db.set(func(f *fakeDB) { f.inject = nil })
-		b.pass(time.Second)
+		b.advance(time.Second)
 		require.Zero(b, b.db.left())
 	})
 }
@@ -392,7 +392,7 @@ func TestShutdownFinishesFireAndReleasesOtherTimers(t *testing.T) {
 		b.db.cost[callFire] = 2 * time.Second
 		b.db.add(3000, 0)
 		b.start()
-		b.pass(time.Second) // 1000 are being fired, 1000 more are claimed
+		b.advance(time.Second) // 1000 are being fired, 1000 more are claimed
 		began := time.Now()
 		b.stop()
 		require.Equal(b, time.Second, time.Since(began), "no longer than the fire")
@@ -411,7 +411,7 @@ func TestAStopDoesNotWaitForeverForAFire(t *testing.T) {
 		b.db.cost[callFire] = time.Hour
 		b.db.add(2000, 0)
 		b.start()
-		b.pass(time.Second)
+		b.advance(time.Second)
 		began := time.Now()
 		b.stop()
 		require.Equal(b, StopGrace, time.Since(began))
@@ -473,11 +473,11 @@ func TestSummaryIsLoggedOnceAMinute(t *testing.T) {
 	log, lines := logtest.NewRecorder()
 	inLoggedBubble(t, defaults(), log, func(b *bubble) {
 		b.start()
-		b.pass(90 * time.Second)
+		b.advance(90 * time.Second)
 		require.NotContains(b, lines.String(), "level=INFO", "nothing was fired")
 		for range 150 {
 			b.db.add(1, 0)
-			b.pass(time.Second)
+			b.advance(time.Second)
 		}
 		require.Equal(b, 3, strings.Count(lines.String(), "timers were fired"))
 		require.Contains(b, lines.String(), "fired=60 ")

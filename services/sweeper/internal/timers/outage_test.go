@@ -47,7 +47,7 @@ func TestTimersKeepTheirOrderThroughAnOutage(t *testing.T) {
 				b.db.add(100, 0)
 				fault(b)
 				b.start()
-				b.pass(cfg.Lease / 2)
+				b.advance(cfg.Lease / 2)
 				require.Zero(b, b.db.left())
 				require.IsIncreasing(b, b.db.fired)
 			})

@@ -128,8 +128,8 @@ func TestShutdownInterruptsYieldSleep(t *testing.T) {
 	onBusyDatabase(t, defaults(), 2000, 100, func(b *bubble) {
 		b.db.cost[callFire] = 50 * ms
 		b.start()
-		b.pass(500 * ms)
-		for rested := time.Duration(0); rested <= 55*ms || rested > 75*ms; b.pass(ms) { // advance until the drain is sleeping
+		b.advance(500 * ms)
+		for rested := time.Duration(0); rested <= 55*ms || rested > 75*ms; b.advance(ms) { // advance until the drain is sleeping
 			fires := b.calls(callFire)
 			rested = b.at() - fires[len(fires)-1]
 		}
@@ -146,14 +146,14 @@ func TestYieldingEndsWhenTimersStayLate(t *testing.T) {
 	inBubble(t, defaults(), func(b *bubble) {
 		h := &b.s.lateTracker
 		h.observe(LateThreshold - 1)
-		b.pass(2 * YieldLimit)
+		b.advance(2 * YieldLimit)
 		h.observe(LateThreshold - 1)
 		require.False(b, h.exceeded(), "timers that are hardly late")
 		h.observe(LateThreshold)
-		b.pass(YieldLimit - 1)
+		b.advance(YieldLimit - 1)
 		h.observe(time.Hour)
 		require.False(b, h.exceeded(), "late for less than its time")
-		b.pass(1)
+		b.advance(1)
 		require.True(b, h.exceeded())
 		h.observe(LateThreshold)
 		require.True(b, h.exceeded(), "until timers are hardly late again")
