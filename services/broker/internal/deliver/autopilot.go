@@ -26,7 +26,7 @@ type autopilot struct {
 // from a queue-wide pop of a named group that does not conflate.
 func (p *poll) autopiloted() bool {
 	q := &p.req.Query
-	return q.Autopilot && (!q.BatchGiven || !q.PartitionsGiven) && !!p.cfg.Autopilot.On() &&
+	return q.Autopilot && (!q.BatchGiven || !q.PartitionsGiven) && p.cfg.Autopilot.On() &&
 		p.group != nil && p.named() && !p.conflation.Asked && !p.conflation.Any
 }
 

@@ -63,7 +63,7 @@ func newMetrics(meter metric.Meter, s *Service) *metrics {
 			m.claims[r][o] = claims.With("route", r.String(), "outcome", o.String())
 		}
 	}
-	// This released counter has no series, as it had none before its first increment.
+	// No pop is counted here. The counter stays declared because it was released.
 	meters.NewAtomic(meter, "queen.pop.rides", "Always 0: pops do not claim in the transaction of an ack.")
 	return m
 }

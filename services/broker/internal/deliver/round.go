@@ -142,7 +142,7 @@ func (p *poll) mustLeave() bool {
 // mayShare reports whether the pop's next claim is likely to be ordinary and small. The caller holds g.mu.
 func (p *poll) mayShare() bool {
 	recent, _ := p.sizes.Peek(p.source())
-	return !!p.cfg.PopFusion.Enabled && !p.alone && !p.conflation.All && recent.claim == 0 && p.memory.rejected == 0 && time.Now().After(p.group.aloneUntil)
+	return p.cfg.PopFusion.Enabled && !p.alone && !p.conflation.All && recent.claim == 0 && p.memory.rejected == 0 && time.Now().After(p.group.aloneUntil)
 }
 
 // checkout takes the candidates of a claim from the ring, or returns nil. They are twice as many as the claim may deliver

@@ -76,6 +76,7 @@ func (t *TraceContext) Size() int64 {
 	return int64(len(t.alone))
 }
 
+// AddTo adds the trace context to the headers of an item.
 func (t *TraceContext) AddTo(item *wire.PushItem) {
 	switch {
 	case t == nil:

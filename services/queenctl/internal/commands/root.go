@@ -64,12 +64,7 @@ Exit codes: 0 done, 1 wrong use or input, 2 server error or unreachable,
 		&cobra.Group{ID: groupSetup, Title: "Setup:"},
 	)
 	a.addGlobalFlags(root)
-	registerProducer(root, a)
-	registerData(root, a)
-	registerAdmin(root, a)
-	registerFeatures(root, a)
-	registerOps(root, a)
-	registerGeneral(root, a)
+	register(root, a)
 	a.finish(root)
 	return root
 }

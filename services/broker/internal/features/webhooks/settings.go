@@ -13,7 +13,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/standard-webhooks/standard-webhooks/libraries/go"
+	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
 	"github.com/queenmq/queen/pkg/envelope"
 	"github.com/queenmq/queen/pkg/store"

@@ -2,8 +2,14 @@ package commands
 
 import "github.com/spf13/cobra"
 
-// registerGeneral adds the commands that report on the broker, and those that set up queenctl.
-func registerGeneral(root *cobra.Command, a *app) {
+// register adds all commands, in the order of the help.
+func register(root *cobra.Command, a *app) {
+	addCommands(root, groupMessages, newPush(a), newImport(a))
+	addCommands(root, groupMessages, newPeek(a), newPop(a), newTail(a), newAck(a), newLease(a), newExport(a), newEphemeral(a))
+	addCommands(root, groupAdmin, newQueue(a), newPartition(a), newGroup(a), newWebhook(a), newMessages(a), newDLQ(a),
+		newLag(a), newReplay(a), newStuck(a), newPause(a), newResume(a), newSkip(a), newPurge(a))
+	addCommands(root, groupState, newKV(a), newTimer(a), newSchedule(a), newTx(a))
+	addCommands(root, groupOperate, newDoctor(a), newTop(a), newTenant(a), newApply(a), newBench(a))
 	addCommands(root, groupAdmin, newLabelCommand(a, "namespace"), newLabelCommand(a, "task"))
 	addCommands(root, groupOperate, newPing(a), newStatus(a), newMetrics(a), newMaintenance(a), newAnalytics(a), newTraces(a))
 	addCommands(root, groupSetup, newConfig(a), newLogin(a), newLogout(a), newVersion(a))
