@@ -107,14 +107,15 @@ func goTexts(t *testing.T) (texts []string) {
 	comment := regexp.MustCompile(`(?m)^\s*//.*`)
 	for _, pattern := range []string{
 		"../pgdb/*.go", "../schema/*.go", "../store/*.go", "../boot/store.go",
-		"../../services/internal/*/store.go", "../../services/*/internal/*/store.go", "../../services/*/internal/*/*/store.go",
+		"../../services/internal/*/*.go", "../../services/*/internal/*/*.go", "../../services/*/internal/*/*/*.go",
 	} {
 		paths, err := filepath.Glob(pattern)
 		require.NoError(t, err)
 		for _, path := range paths {
-			if !strings.HasSuffix(path, "_test.go") && !strings.Contains(path, "deprecated") {
-				text, err := os.ReadFile(path)
-				require.NoError(t, err)
+			text, err := os.ReadFile(path)
+			require.NoError(t, err)
+			runsSQL := !strings.Contains(path, "services") || filepath.Base(path) == "store.go" || strings.Contains(string(text), `/sqlcall"`)
+			if runsSQL && !strings.HasSuffix(path, "_test.go") && !strings.Contains(path, "deprecated") {
 				texts = append(texts, comment.ReplaceAllString(string(text), ""))
 			}
 		}

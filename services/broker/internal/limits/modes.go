@@ -205,8 +205,7 @@ func (s *Flags) apply(ctx context.Context, next FlagBits) {
 // when reads start to fail and when they recover.
 func (s *Flags) Run(ctx context.Context) error {
 	failing := false
-	s.Kick()
-	s.poll.Run(ctx, FlagsInterval, func(ctx context.Context) time.Duration {
+	read := func(ctx context.Context) time.Duration {
 		err := s.Read(ctx)
 		switch {
 		case ctx.Err() != nil:
@@ -217,7 +216,9 @@ func (s *Flags) Run(ctx context.Context) error {
 		}
 		failing = err != nil
 		return 0
-	})
+	}
+	read(ctx)
+	s.poll.Run(ctx, FlagsInterval, read)
 	return nil
 }
 

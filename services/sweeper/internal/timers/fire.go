@@ -118,7 +118,7 @@ func (d *drain) lost(ctx context.Context, v fireBatch, err error) {
 	}
 	timers := v.timers()
 	d.fail(err)
-	d.logFailure(ctx, "the database did not confirm that timers were fired; those that were not will be tried again", timers, err)
+	d.logFailure(ctx, "response to a fire was lost; releasing the timers shows whether it committed", timers, err)
 	out, known := d.release(ctx, timers, store.TimerFailure{
 		Backoff: d.cfg.TransientBackoff, Error: err.Error(), Transient: true, MaxAttempts: d.cfg.MaxAttempts,
 	})

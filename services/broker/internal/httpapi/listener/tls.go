@@ -17,6 +17,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.opentelemetry.io/otel/metric"
 	"golang.org/x/time/rate"
 
 	"github.com/queenmq/queen/pkg/lifecycle"
@@ -60,8 +61,7 @@ func (s *Server) UseTLS(cfg TLSConfig) error {
 	if err != nil {
 		return err
 	}
-	meters.Gauge(s.cfg.Meter, "queen.tls.certificate_expiry_timestamp", "s", "Unix time at which the certificate of the client listener expires.",
-		func() int64 { return files.certificate.Load().Leaf.NotAfter.Unix() })
+	files.observeExpiry(s.cfg.Meter)
 	s.tls = &serverTLS{files: files, http2: &http.HTTP2Config{
 		MaxConcurrentStreams:      cfg.MaxParked + spareStreams,
 		MaxReceiveBufferPerStream: streamWindow,
@@ -276,4 +276,9 @@ func (l *errorLog) Write(p []byte) (int, error) {
 func causedByClient(line string) bool {
 	return strings.HasPrefix(line, "http: TLS handshake error") || strings.HasPrefix(line, "timeout waiting for") ||
 		strings.HasPrefix(line, "http2: ") && !strings.HasPrefix(line, "http2: panic")
+}
+
+func (f *tlsFiles) observeExpiry(meter metric.Meter) {
+	meters.Gauge(meter, "queen.tls.certificate_expiry_timestamp", "s", "Unix time at which the certificate of the client listener expires.",
+		func() int64 { return f.certificate.Load().Leaf.NotAfter.Unix() })
 }
