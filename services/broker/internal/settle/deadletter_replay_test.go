@@ -2,10 +2,10 @@ package settle_test
 
 import (
 	"context"
-
 	"fmt"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -46,7 +46,7 @@ func setupReplayer(t *testing.T, responses ...any) (*settle.Replayer, *fakeRepla
 	packer, err := segment.NewPacker(segment.DefaultLevel)
 	require.NoError(t, err)
 	f, w := &fakeReplayStore{responses: responses}, &woken{}
-	return settle.NewReplayer(0, settle.ReplayDeps{Store: f, Packer: packer, IDs: produce.NewIDs(), Announcer: w}), f, w
+	return settle.NewReplayer(time.Minute, settle.ReplayDeps{Store: f, Packer: packer, IDs: produce.NewIDs(), Announcer: w}), f, w
 }
 
 var dead = store.Letter{ID: uuid.MustParse("0190b7a4-0000-7000-8000-000000000001"), Payload: []byte(`{"a":1}`)}
