@@ -13,7 +13,7 @@ import (
 	"github.com/queenmq/queen/services/internal/meters"
 )
 
-// classLabel is a released name.
+// classLabel is the label of the admission class. Dashboards and alerts use this released name.
 const classLabel = "lane"
 
 func (g *Admission) createMetrics(meter metric.Meter) {

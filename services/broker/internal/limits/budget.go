@@ -74,9 +74,9 @@ func (b *Budget) Waiting() int {
 // Reservation returns an empty share of the budget.
 func (b *Budget) Reservation() Reservation { return Reservation{budget: b} }
 
-// IdleHold is like Reservation, for a share that is kept for long. Requests that block each other do not wait for
+// IdleReservation is like Reservation, for a share that is kept for long. Requests that block each other do not wait for
 // its release. It must not call Grow.
-func (b *Budget) IdleHold() Reservation { return Reservation{budget: b, idle: true} }
+func (b *Budget) IdleReservation() Reservation { return Reservation{budget: b, idle: true} }
 
 // Adopt returns the Reservation of n bytes that Reservation.Detach has left in the budget.
 func (b *Budget) Adopt(n int64) Reservation {
@@ -185,7 +185,7 @@ type Reservation struct {
 	budget *Budget
 	bytes  int64
 	class  sizeClass
-	idle   bool // see Budget.IdleHold
+	idle   bool // see Budget.IdleReservation
 }
 
 // Bytes returns the size of the share.

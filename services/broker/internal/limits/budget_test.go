@@ -88,7 +88,7 @@ func TestGrowingHoldsDoNotWaitForAnIdleOne(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := limits.NewBudget(size)
-		idle := b.IdleHold()
+		idle := b.IdleReservation()
 		require.True(t, idle.TryGrow(50))
 		var holds []*limits.Reservation
 		for range (size+size/8)/50 - 1 {

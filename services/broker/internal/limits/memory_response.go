@@ -240,7 +240,7 @@ func (l *Memory) leave(tenant uuid.UUID, s *tenantShare) {
 }
 
 // takeTurn queues a request behind those of its own tenant and kind. Other tenants then find few
-// requests ahead of them, and nothing is rendered in vain while the first one waits for memory.
+// requests ahead of them, and no response is rendered and then dropped while the first one waits for memory.
 func (l *Memory) takeTurn(ctx context.Context, s *tenantShare, kind string, size ResponseSize) (end func(), err error) {
 	l.mu.Lock()
 	turns := s.turns[kind]

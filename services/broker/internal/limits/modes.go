@@ -78,14 +78,14 @@ type FlagStore interface {
 	SetFlags(ctx context.Context, flags map[store.Flag]bool) error
 }
 
-// Flag is one flag of the Flags.
+// Flag describes one of the flags that NewFlags takes.
 type Flag struct {
 	Key     store.Flag
 	Name    string // name in the log
 	Default bool   // value if none is stored
 }
 
-// FlagBits is a snapshot of the flags of the Flags, with one bit per flag in the order given to NewFlags.
+// FlagBits is a snapshot of the flags, with one bit per flag in the order given to NewFlags.
 type FlagBits uint32
 
 // On reports whether flag i is on.

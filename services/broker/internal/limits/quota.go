@@ -176,7 +176,7 @@ func (k *Quotas) Horizon(id uuid.UUID) time.Duration {
 	return time.Duration(max(*q.MaxHorizonS, 0)) * time.Second
 }
 
-// QuotaSummary describes the quotas that the Quotas has loaded.
+// QuotaSummary describes the quotas that were last read.
 type QuotaSummary struct {
 	Tenants int           // tenants with a stored quota or usage
 	Age     time.Duration // time since the last read; 0 before the first
@@ -238,7 +238,7 @@ type QuotaStore interface {
 	KVQuotas(ctx context.Context, tenants int) ([]store.KVQuota, error)
 }
 
-// Positions of the switches in the Set. A switch that is not stored is on.
+// Positions of the switches in FlagBits. A switch that is not stored is on.
 const (
 	kvSwitch = iota
 	scheduleSwitch

@@ -37,7 +37,7 @@ type Suspended struct {
 	Erased map[uuid.UUID]bool
 }
 
-// NewSuspended returns the Suspended of some tenants.
+// NewSuspended returns a set of suspended tenants.
 func NewSuspended(version string, tenants []uuid.UUID) *Suspended {
 	return &Suspended{Version: version, Tenants: setOf(tenants)}
 }

@@ -177,7 +177,7 @@ func (l *servedLink) pop(id uint64, create bool) *servedPop {
 	defer l.mu.Unlock()
 	p := l.pops[id]
 	if p == nil && create {
-		p = &servedPop{link: l, id: id, memory: l.engine.Memory.IdleHold(), waiting: l.waiting.Reservation()}
+		p = &servedPop{link: l, id: id, memory: l.engine.Memory.IdleReservation(), waiting: l.waiting.Reservation()}
 		p.open, p.end = context.WithCancel(l.stream.open)
 		p.engine = l.engine.Pop(func() { l.calls.Go(p.woken) })
 		l.pops[id] = p

@@ -19,7 +19,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/queues"
 )
 
-// TxDeps are the dependencies of the TxPushes.
+// TxDeps are the dependencies of TxPushes.
 type TxDeps struct {
 	Packer   *segment.Packer
 	Settings *queues.Settings // nil disables encryption, and gives every queue a dedup window
@@ -60,7 +60,7 @@ type txPartition struct {
 	given  bool // the client supplied at least one of the transaction ids
 }
 
-// TxMessage describes a message that was added to the TxPushes.
+// TxMessage describes a message that was added to TxPushes.
 type TxMessage struct {
 	MessageID     uuid.UUID
 	TransactionID string

@@ -9,7 +9,7 @@ import (
 	"github.com/queenmq/queen/pkg/collector"
 )
 
-// PartitionsDefault is the default capacity of the Partitions, which amounts to about 20 MB.
+// PartitionsDefault is the number of partition names that a broker caches, which take about 20 MB.
 const PartitionsDefault = 65536
 
 // Partition identifies a partition by name.

@@ -27,7 +27,7 @@ type SettingsStore interface {
 	QueueSettings(ctx context.Context, tenant uuid.UUID, queue string) (store.QueueSettings, bool, error)
 }
 
-// SettingsConfig holds the settings of the Settings. Zero values take the defaults.
+// SettingsConfig configures the cache of queue options. Zero values take the defaults.
 type SettingsConfig struct {
 	MaxAge time.Duration // at most SettingsAgeDefault
 	Now    func() time.Time

@@ -97,7 +97,7 @@ type memory struct {
 }
 
 func newMemory(responses *limits.Budget) *memory {
-	return &memory{budget: limits.NewBudget(responses.Size() / 2), charged: responses.IdleHold()}
+	return &memory{budget: limits.NewBudget(responses.Size() / 2), charged: responses.IdleReservation()}
 }
 
 // share is the memory of one webhook.
