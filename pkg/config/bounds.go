@@ -36,8 +36,9 @@ func checkBetween(name string, v reflect.Value, lowText, highText string) error 
 	return nil
 }
 
-// clamp applies the tags floor and ceiling.
-func clamp(spec any) {
+// clamp applies the tags floor and ceiling. Before validation it applies only the floors that equal the lower
+// bound of between, because their values would otherwise be rejected instead of raised.
+func clamp(spec any, validated bool) {
 	floors := new(Floors)
 	for ft, fv := range reflect.ValueOf(spec).Elem().Fields() {
 		if ft.IsExported() && ft.Type == reflect.TypeFor[Floors]() {
@@ -45,12 +46,13 @@ func clamp(spec any) {
 		}
 	}
 	for _, f := range fieldsOf(spec) {
-		if text, ok := f.tag.Lookup(tagFloor); ok {
+		low, _, _ := strings.Cut(f.tag.Get(tagBetween), ",")
+		if text, ok := f.tag.Lookup(tagFloor); ok && (validated || text == low) {
 			value := f.value.Int()
 			raise(floors, f.name, &value, bound(f.name, f.value, text), unitOf(f.value))
 			f.value.SetInt(value)
 		}
-		if text, ok := f.tag.Lookup(tagCeiling); ok {
+		if text, ok := f.tag.Lookup(tagCeiling); ok && validated {
 			f.value.SetInt(min(f.value.Int(), bound(f.name, f.value, text)))
 		}
 	}

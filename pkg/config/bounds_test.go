@@ -56,3 +56,14 @@ func TestTagsRaiseAndLowerValidValues(t *testing.T) {
 	require.Equal(t, 1, strings.Count(lines.String(), "value is below its floor and was raised"))
 	require.Regexp(t, `BOUNDS_WAIT_MS\W+requested\W+9\W+effective\W+10\b`, lines.String())
 }
+
+func TestAFloorAtTheLowerBoundRaisesEverySmallerValue(t *testing.T) {
+	var c struct {
+		Count int `envconfig:"BOUNDS_COUNT" between:"2,9" floor:"2"`
+	}
+	t.Setenv("BOUNDS_COUNT", "-1")
+	require.NoError(t, config.Load(&c))
+	require.Equal(t, 2, c.Count)
+	t.Setenv("BOUNDS_COUNT", "10")
+	require.ErrorContains(t, config.Load(&c), "between 2 and 9")
+}

@@ -23,7 +23,8 @@ type Resolver interface{ Resolve() }
 // milliseconds.
 //
 // A number outside `between:"low,high"` is an error. After validation, one below `floor:"…"` is raised
-// and one above `ceiling:"…"` is lowered. If a spec has an exported field of type Floors, Load records
+// and one above `ceiling:"…"` is lowered. A floor that equals low raises every smaller number, so none is
+// an error. If a spec has an exported field of type Floors, Load records
 // there what it has raised.
 func Load(specs ...any) error {
 	var problems []error
@@ -31,6 +32,7 @@ func Load(specs ...any) error {
 		problems = append(problems, split(errors.Join(f.load(), f.conflict()))...)
 	}
 	for _, spec := range specs {
+		clamp(spec, false)
 		resolve(reflect.ValueOf(spec))
 	}
 	for _, spec := range specs {
@@ -38,7 +40,7 @@ func Load(specs ...any) error {
 	}
 	if len(problems) == 0 {
 		for _, spec := range specs {
-			clamp(spec)
+			clamp(spec, true)
 		}
 		return nil
 	}

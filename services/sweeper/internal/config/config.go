@@ -6,9 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"reflect"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/queenmq/queen/pkg/collector"
@@ -41,7 +39,7 @@ type Config struct {
 	Rates      rates.Config
 	Telemetry  telemetry.Settings
 
-	floors env.Floors
+	Floors env.Floors // the values that Load has raised
 }
 
 // Sweeper holds the settings specific to this service.
@@ -62,28 +60,9 @@ func Load() (*Config, error) {
 	}
 	c.Process.Identify()
 	c.Postgres.ApplicationName = "queen-sweeper"
-	c.floors.Wait("METRICS_FLUSH_MS", &c.Metrics.Flush, collector.FlushFloor)
-	c.floors.Wait("QUEEN_LOG_RATES_MS", &c.Rates.Every, rates.EveryFloor)
+	c.Floors.Wait("METRICS_FLUSH_MS", &c.Metrics.Flush, collector.FlushFloor)
+	c.Floors.Wait("QUEEN_LOG_RATES_MS", &c.Rates.Every, rates.EveryFloor)
 	return c, nil
-}
-
-// Resolve raises each number of the timer loop that is below its lower bound. The tag floor cannot do
-// that: it applies after validation, which would reject the value.
-func (c *Config) Resolve() {
-	loop := reflect.ValueOf(&c.Sweeper.Timers).Elem()
-	for _, f := range reflect.VisibleFields(loop.Type()) {
-		name, value := f.Tag.Get("envconfig"), loop.FieldByIndex(f.Index).Addr().Interface()
-		low, _, _ := strings.Cut(f.Tag.Get("between"), ",")
-		least, _ := strconv.ParseInt(low, 0, 64) // the validation checks the tag
-		switch value := value.(type) {
-		case *int:
-			c.floors.Count(name, value, int(least))
-		case *int64:
-			c.floors.Size(name, value, least)
-		case *time.Duration:
-			c.floors.Wait(name, value, time.Duration(least)*time.Millisecond)
-		}
-	}
 }
 
 // Validate checks the constraints that span several blocks.
@@ -118,7 +97,7 @@ func (c *Config) Show(ctx context.Context, log *slog.Logger) {
 // Warn logs settings that are probably mistakes.
 func (c *Config) Warn(ctx context.Context, log *slog.Logger) {
 	c.Postgres.WarnTrust(ctx, log)
-	c.floors.Warn(ctx, log)
+	c.Floors.Warn(ctx, log)
 	c.Mesh.WarnOpen(ctx, log)
 	if lease, statement := c.Sweeper.Timers.Lease, time.Duration(c.Postgres.StatementTimeout)*time.Millisecond; lease < statement {
 		// This is only a warning: a fire locks its rows and checks the lease first, so no timer is

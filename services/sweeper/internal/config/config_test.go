@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/collector"
+	env "github.com/queenmq/queen/pkg/config"
 	"github.com/queenmq/queen/pkg/config/configtest"
 	"github.com/queenmq/queen/pkg/hints"
 	"github.com/queenmq/queen/pkg/logging"
@@ -59,7 +60,7 @@ func TestDefaults(t *testing.T) {
 		Rates:     rates.Config{Every: rates.EveryDefault},
 		Telemetry: telemetry.Settings{Sampler: "parentbased_always_on", Ratio: 1},
 	}
-	require.Empty(t, cmp.Diff(want, got, cmpopts.IgnoreUnexported(config.Config{})))
+	require.Empty(t, cmp.Diff(want, got, cmpopts.IgnoreUnexported(env.Floors{})))
 }
 
 // setting describes a numeric variable with its bounds and a sample value. Durations are in

@@ -41,9 +41,9 @@ const (
 type Config struct {
 	// ExpireEvery is the interval between prunes of expired keys, and ExpireBatch is the number of
 	// rows per call. UsageEvery is the interval between measurements of tenant usage.
-	ExpireEvery time.Duration `envconfig:"QUEEN_KV_EXPIRE_EVERY_MS" default:"1000" between:"1,86_400_000"`
-	ExpireBatch int           `envconfig:"QUEEN_KV_EXPIRE_BATCH" default:"1000" between:"1,100_000"`
-	UsageEvery  time.Duration `envconfig:"QUEEN_KV_USAGE_EVERY_MS" default:"300000" between:"1000,86_400_000"`
+	ExpireEvery time.Duration `envconfig:"QUEEN_KV_EXPIRE_EVERY_MS" default:"1000" between:"1,86_400_000" floor:"1"`
+	ExpireBatch int           `envconfig:"QUEEN_KV_EXPIRE_BATCH" default:"1000" between:"1,100_000" floor:"1"`
+	UsageEvery  time.Duration `envconfig:"QUEEN_KV_USAGE_EVERY_MS" default:"300000" between:"1000,86_400_000" floor:"1000"`
 }
 
 // Idle slows the tasks down while there is nothing to do. After more than After passes without timers

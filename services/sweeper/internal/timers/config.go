@@ -10,50 +10,50 @@ import (
 	"github.com/queenmq/queen/services/sweeper/internal/kv"
 )
 
-// Config holds the variables of the loop. Package config raises a number that is below its lower bound,
+// Config holds the variables of the loop. A number below its lower bound is raised,
 // because a sleep of 0 would be a busy loop that holds a connection.
 type Config struct {
 	// MinSleep is the sleep between passes while there is work.
-	MinSleep time.Duration `envconfig:"QUEEN_SWEEPER_MIN_SLEEP_MS" default:"5" between:"1,86_400_000"`
+	MinSleep time.Duration `envconfig:"QUEEN_SWEEPER_MIN_SLEEP_MS" default:"5" between:"1,86_400_000" floor:"1"`
 	// MaxSleep is the longest time between probes, even when idle. It bounds how late a timer fires
 	// when its hint is lost.
-	MaxSleep time.Duration `envconfig:"QUEEN_SWEEPER_MAX_SLEEP_MS" default:"1000" between:"1,86_400_000"`
+	MaxSleep time.Duration `envconfig:"QUEEN_SWEEPER_MAX_SLEEP_MS" default:"1000" between:"1,86_400_000" floor:"1"`
 	// After both tables have been empty for IdleAfterPasses passes, the prune and rollup intervals
 	// keep doubling, up to IdleMaxSleep.
-	IdleMaxSleep    time.Duration `envconfig:"QUEEN_SWEEPER_IDLE_MAX_SLEEP_MS" default:"30000" between:"1,86_400_000"`
-	IdleAfterPasses int           `envconfig:"QUEEN_SWEEPER_IDLE_AFTER_CYCLES" default:"5" between:"1,100_000"`
+	IdleMaxSleep    time.Duration `envconfig:"QUEEN_SWEEPER_IDLE_MAX_SLEEP_MS" default:"30000" between:"1,86_400_000" floor:"1"`
+	IdleAfterPasses int           `envconfig:"QUEEN_SWEEPER_IDLE_AFTER_CYCLES" default:"5" between:"1,100_000" floor:"1"`
 	// EmptyClaimMin and EmptyClaimMax bound the random sleep after a claim that returned nothing
 	// although timers were due, which means that another sweeper has them.
-	EmptyClaimMin time.Duration `envconfig:"QUEEN_SWEEPER_EMPTY_CLAIM_MIN_MS" default:"25" between:"1,86_400_000"`
-	EmptyClaimMax time.Duration `envconfig:"QUEEN_SWEEPER_EMPTY_CLAIM_MAX_MS" default:"200" between:"1,86_400_000"`
+	EmptyClaimMin time.Duration `envconfig:"QUEEN_SWEEPER_EMPTY_CLAIM_MIN_MS" default:"25" between:"1,86_400_000" floor:"1"`
+	EmptyClaimMax time.Duration `envconfig:"QUEEN_SWEEPER_EMPTY_CLAIM_MAX_MS" default:"200" between:"1,86_400_000" floor:"1"`
 	// Lease is how long a claimed timer belongs to this sweeper. A drain stops claiming after half
 	// of it. The lower bound leaves enough time to fire a claim.
-	Lease time.Duration `envconfig:"QUEEN_SWEEPER_LEASE_MS" default:"30000" between:"100,86_400_000"`
+	Lease time.Duration `envconfig:"QUEEN_SWEEPER_LEASE_MS" default:"30000" between:"100,86_400_000" floor:"100"`
 	// ClaimBatch and PassMaxRows limit the timers per claim and per pass. DueCap limits the due
 	// timers that a probe counts.
-	ClaimBatch  int `envconfig:"QUEEN_SWEEPER_CLAIM_BATCH" default:"200" between:"1,100_000"`
-	PassMaxRows int `envconfig:"QUEEN_SWEEPER_CYCLE_MAX_ROWS" default:"5000" between:"1,100_000"`
-	DueCap      int `envconfig:"QUEEN_SWEEPER_DUE_CAP" default:"2000" between:"1,100_000"`
+	ClaimBatch  int `envconfig:"QUEEN_SWEEPER_CLAIM_BATCH" default:"200" between:"1,100_000" floor:"1"`
+	PassMaxRows int `envconfig:"QUEEN_SWEEPER_CYCLE_MAX_ROWS" default:"5000" between:"1,100_000" floor:"1"`
+	DueCap      int `envconfig:"QUEEN_SWEEPER_DUE_CAP" default:"2000" between:"1,100_000" floor:"1"`
 	// MaxFireBytes bounds the frames of one fire, which is one transaction. A larger timer is fired
 	// alone. The upper bound, 256 MiB, is well below PostgreSQL's limit on the size of a value.
-	MaxFireBytes int64 `envconfig:"QUEEN_SWEEPER_MAX_FIRE_BYTES" default:"8388608" between:"1,268_435_456"`
+	MaxFireBytes int64 `envconfig:"QUEEN_SWEEPER_MAX_FIRE_BYTES" default:"8388608" between:"1,268_435_456" floor:"1"`
 	// Parallelism is the number of concurrent fires. Each uses a connection and locks its partitions
 	// against pushes.
-	Parallelism int `envconfig:"QUEEN_SWEEPER_PARALLELISM" default:"1" between:"1,16"`
+	Parallelism int `envconfig:"QUEEN_SWEEPER_PARALLELISM" default:"1" between:"1,16" floor:"1"`
 	// MaxAttempts is the number of permanent failures after which a timer is dead-lettered.
-	MaxAttempts int `envconfig:"QUEEN_SWEEPER_MAX_ATTEMPTS" default:"5" between:"1,1000"`
+	MaxAttempts int `envconfig:"QUEEN_SWEEPER_MAX_ATTEMPTS" default:"5" between:"1,1000" floor:"1"`
 	// BackoffMin and BackoffMax bound the backoff after a permanent failure. TransientBackoff is
 	// the backoff after a failure that the timer did not cause.
-	BackoffMin       time.Duration `envconfig:"QUEEN_SWEEPER_BACKOFF_MIN_MS" default:"1000" between:"1,86_400_000"`
-	BackoffMax       time.Duration `envconfig:"QUEEN_SWEEPER_BACKOFF_MAX_MS" default:"60000" between:"1,86_400_000"`
-	TransientBackoff time.Duration `envconfig:"QUEEN_SWEEPER_TRANSIENT_BACKOFF_MS" default:"1000" between:"1,86_400_000"`
+	BackoffMin       time.Duration `envconfig:"QUEEN_SWEEPER_BACKOFF_MIN_MS" default:"1000" between:"1,86_400_000" floor:"1"`
+	BackoffMax       time.Duration `envconfig:"QUEEN_SWEEPER_BACKOFF_MAX_MS" default:"60000" between:"1,86_400_000" floor:"1"`
+	TransientBackoff time.Duration `envconfig:"QUEEN_SWEEPER_TRANSIENT_BACKOFF_MS" default:"1000" between:"1,86_400_000" floor:"1"`
 	// IsolateOnPermanent retries a permanently failed fire in smaller parts, so that only the
 	// faulty timers use up an attempt.
 	IsolateOnPermanent bool `envconfig:"QUEEN_SWEEPER_ISOLATE_ON_PERMANENT" default:"true"`
 	// FireRatePerTenant limits the timers of one tenant that a claim takes from one shard. It has
 	// an effect only if it is below a shard's share of a claim, which is 8, or 1/64 of a claim of
 	// more than 512.
-	FireRatePerTenant int `envconfig:"QUEEN_SWEEPER_FIRE_RATE_PER_TENANT" default:"50" between:"1,100_000"`
+	FireRatePerTenant int `envconfig:"QUEEN_SWEEPER_FIRE_RATE_PER_TENANT" default:"50" between:"1,100_000" floor:"1"`
 
 	kv.Config
 }
