@@ -10,7 +10,6 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -19,6 +18,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/services/internal/certfiles"
 )
 
 const (
@@ -42,24 +42,31 @@ type jwks struct {
 }
 
 func newJWKS(cfg Config, log *slog.Logger) (*jwks, error) {
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}
-	if cfg.JWKSCACert != "" {
-		text, err := os.ReadFile(cfg.JWKSCACert)
-		if err != nil {
-			return nil, fmt.Errorf("JWT_JWKS_CA_CERT must be the path of a PEM file: %w", err)
-		}
-		transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
-		if !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(text) {
-			return nil, fmt.Errorf("JWT_JWKS_CA_CERT: %s holds no PEM certificate", cfg.JWKSCACert)
-		}
+	authorities, err := certfiles.LoadAuthorities(certfiles.File{Variable: "JWT_JWKS_CA_CERT", Path: cfg.JWKSCACert}, x509.NewCertPool(), log)
+	if err != nil {
+		return nil, err
 	}
 	j := &jwks{endpoint: cfg.JWKSURL, log: log, client: &http.Client{
 		Timeout:       cfg.JWKSTimeout,
-		Transport:     transport,
+		Transport:     jwksTransport{authorities},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}
 	j.current.Store(&keySet{})
 	return j, nil
+}
+
+// jwksTransport trusts what JWT_JWKS_CA_CERT holds at each request, or else the public authorities.
+type jwksTransport struct {
+	authorities *certfiles.Loaded[x509.CertPool]
+}
+
+func (t jwksTransport) RoundTrip(req *http.Request) (*http.Response, error) {
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}
+	if t.authorities != nil {
+		t.authorities.Reload(req.Context())
+		transport.TLSClientConfig = &tls.Config{RootCAs: t.authorities.Get()}
+	}
+	return transport.RoundTrip(req)
 }
 
 // verify returns the payload of a token and the set that has its key. If the key is unknown, the
