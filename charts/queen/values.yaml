@@ -637,6 +637,17 @@ webhooks:
     name: ""
     # -- Key in that secret
     key: ca.crt
+  # -- Secret with `tls.crt` and `tls.key`, for endpoints that ask for a client certificate
+  clientCertSecret: ""
+  # -- HTTP proxy for all requests, such as `http://proxy.egress:3128`
+  proxy: ""
+  proxySecret:
+    # -- Secret with the URL of a proxy that needs a password, instead of `webhooks.proxy`
+    name: ""
+    # -- Key in that secret
+    key: url
+  # -- Show admins the start of an endpoint's response to a failed request
+  showResponses: false
 
 # The Amazon SQS API, on a second port of the brokers.
 sqs:
@@ -799,9 +810,9 @@ networkPolicy:
     port: null
   webhooks:
     # -- Pods or namespaces with endpoints, in addition to the ranges of `webhooks.allow`; used only
-    # with that value
+    # with that value. With a proxy, where the proxy runs
     to: []
-    # -- TCP ports of all endpoints. An empty list allows all
+    # -- TCP ports of all endpoints, or of the proxy. An empty list allows all, or the port of `webhooks.proxy`
     ports: []
   # -- Additional egress rules in Kubernetes format, for example for a database proxy. They also
   # apply to the schema job

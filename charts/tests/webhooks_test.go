@@ -43,6 +43,16 @@ func TestEgressFollowsTheRangesOfWebhooks(t *testing.T) {
 	}
 }
 
+func TestEgressOfWebhooksWithAProxyLeadsOnlyThere(t *testing.T) {
+	t.Parallel()
+	for _, proxy := range []string{`proxy: "https://proxy.egress"`, `proxySecret: {name: egress}`} {
+		objects := renderYAML(t, "{webhooks: {allow: [public], "+proxy+"}, networkPolicy: {enabled: true, webhooks: {to: [{ipBlock: {cidr: 10.0.0.9/32}}]}}}")
+		policies, broker := manifest.All[*networkingv1.NetworkPolicy](objects), places(objects)["broker"]
+		require.True(t, network.Egress(policies, broker, network.Place{Address: "10.0.0.9"}, ports["https"]), proxy)
+		require.False(t, network.Egress(policies, broker, network.Place{Address: "172.32.0.1"}, ports["https"]), proxy)
+	}
+}
+
 func TestWebhooksReachTheNamedPodsAndPorts(t *testing.T) {
 	t.Parallel()
 	objects := renderYAML(t, `{webhooks: {allow: [10.96.0.0/12]}, networkPolicy: {enabled: true,

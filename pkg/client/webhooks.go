@@ -58,12 +58,13 @@ type Webhook struct {
 	Original
 	Queue string `json:"queue"`
 	Group string `json:"group"`
-	// URL has its query only for an admin.
-	URL         string         `json:"url"`
-	HeaderNames []string       `json:"headers"`
-	Options     WebhookOptions `json:"options"`
-	CreatedAt   time.Time      `json:"createdAt"`
-	UpdatedAt   time.Time      `json:"updatedAt"`
+	// URL has its path and query only for an admin. URLShortened is true if they are missing.
+	URL          string         `json:"url"`
+	URLShortened bool           `json:"urlShortened"`
+	HeaderNames  []string       `json:"headers"`
+	Options      WebhookOptions `json:"options"`
+	CreatedAt    time.Time      `json:"createdAt"`
+	UpdatedAt    time.Time      `json:"updatedAt"`
 	// OldSecretExpiresAt is zero unless the previous secret still signs.
 	OldSecretExpiresAt time.Time `json:"oldSecretExpiresAt"`
 
@@ -77,7 +78,7 @@ type Webhook struct {
 	// Broker runs the webhook, and has InFlight requests under way.
 	Broker   string `json:"broker"`
 	InFlight int    `json:"inFlight"`
-	// Throttled means that failures have slowed the webhook to one request a second.
+	// Throttled means that the endpoint seems down or overloaded, so it gets one request a second.
 	Throttled        bool            `json:"throttled"`
 	HaltedPartitions int64           `json:"haltedPartitions"`
 	LastSuccessAt    time.Time       `json:"lastSuccessAt"`
@@ -96,6 +97,9 @@ type WebhookFailure struct {
 	Partition string `json:"partition"`
 	Offset    int64  `json:"offset"`
 	Attempt   int    `json:"attempt"`
+	// Response is the start of the response's body. Only an admin gets it, and only from brokers with
+	// QUEEN_WEBHOOK_SHOW_RESPONSES.
+	Response string `json:"response"`
 }
 
 // UnmarshalJSON reads a webhook of the API, which has the options among its other members.
@@ -109,7 +113,11 @@ func (w *Webhook) UnmarshalJSON(data []byte) error {
 
 // Settings returns the argument of [Client.SetWebhook] that changes nothing. Edit it to change some
 // settings and keep the others. That undoes a change which is made between the read and the write.
+// A shortened URL is left out, so that it cannot replace the whole one.
 func (w Webhook) Settings() WebhookSet {
+	if w.URLShortened {
+		w.URL = ""
+	}
 	return WebhookSet{
 		Queue: w.Queue, Group: w.Group, URL: w.URL,
 		Headers: map[string]string{}, KeepHeaders: slices.Clone(w.HeaderNames), Options: w.Options,
@@ -217,6 +225,8 @@ type WebhookTested struct {
 	// Status is zero if the endpoint did not respond.
 	Status     int   `json:"status"`
 	DurationMs int64 `json:"durationMs"`
+	// Response is as in [WebhookFailure].
+	Response string `json:"response"`
 	// ID is the request's webhook-id.
 	ID string `json:"id"`
 }

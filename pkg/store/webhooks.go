@@ -57,7 +57,7 @@ func (s *Store) FindWebhookForDelete(ctx context.Context, key WebhookKey) (exist
 }
 
 // GetWebhook returns a webhook as a response shows it, or nil (webhook_get_v1). withQuery includes the
-// query of its URL.
+// path and query of its URL, and the responses of its endpoint.
 func (s *Store) GetWebhook(ctx context.Context, key WebhookKey, withQuery bool) (RawJSON, error) {
 	return s.of(key.Tenant).rawJSON(ctx, "get webhook", `SELECT queen.webhook_get_v1($1, $2, $3, $4)`, key.Tenant, key.Queue, key.Group, withQuery)
 }

@@ -151,10 +151,10 @@ func TestWebhookViewShowsTheFirstStateThatHolds(t *testing.T) {
 	for _, step := range []struct{ change, want string }{
 		{`INSERT INTO queen.webhook_leases (broker) VALUES ('b')`, "unassigned <nil> 0 <nil>"},
 		{`UPDATE queen.webhooks SET lease_id = (SELECT id FROM queen.webhook_leases)`, "active b 0 <nil>"},
-		{`UPDATE queen.webhooks SET status = '{"failing":true,"inFlight":2,"recentErrors":["new","old"]}'`, "failing b 2 new"},
-		{`UPDATE queen.webhook_leases SET renewed_at = now() - INTERVAL '15 seconds'`, "unassigned <nil> 0 new"},
-		{`INSERT INTO queen.log_pauses (queue_id, consumer_group) SELECT id, 'g' FROM queen.queues`, "paused <nil> 0 new"},
-		{`UPDATE queen.log_pauses SET paused_until = now()`, "unassigned <nil> 0 new"},
+		{`UPDATE queen.webhooks SET status = '{"failing":true,"inFlight":2,"recentErrors":[{"error":"new"},{"error":"old"}]}'`, "failing b 2 map[error:new]"},
+		{`UPDATE queen.webhook_leases SET renewed_at = now() - INTERVAL '15 seconds'`, "unassigned <nil> 0 map[error:new]"},
+		{`INSERT INTO queen.log_pauses (queue_id, consumer_group) SELECT id, 'g' FROM queen.queues`, "paused <nil> 0 map[error:new]"},
+		{`UPDATE queen.log_pauses SET paused_until = now()`, "unassigned <nil> 0 map[error:new]"},
 	} {
 		b.exec(step.change)
 		v := b.webhookView(key)

@@ -27,6 +27,8 @@ CREATE TABLE IF NOT EXISTS queen.webhooks (
     wait              TSTZRANGE,
     UNIQUE (tenant_id, queue, consumer_group)
 ) WITH (fillfactor = 70);
+-- When a broker last gave it up, or NULL.
+ALTER TABLE queen.webhooks ADD COLUMN IF NOT EXISTS left_at TIMESTAMPTZ;
 CREATE INDEX IF NOT EXISTS idx_webhooks_key ON queen.webhooks (key_id) WHERE key_id IS NOT NULL;
 SELECT queen.grant_added_table_v1('queen.webhooks', '{INSERT,UPDATE,DELETE}');
 
@@ -36,6 +38,8 @@ CREATE TABLE IF NOT EXISTS queen.webhook_leases (
     broker     TEXT NOT NULL,
     renewed_at TIMESTAMPTZ NOT NULL DEFAULT now()
 );
+-- FALSE while the broker only finishes its requests, so that the others take its whole share.
+ALTER TABLE queen.webhook_leases ADD COLUMN IF NOT EXISTS takes BOOLEAN NOT NULL DEFAULT TRUE;
 SELECT queen.grant_added_table_v1('queen.webhook_leases', '{INSERT,UPDATE,DELETE}');
 
 -- Returns a queue with the retry options that apply to one of its groups: those of its webhook, if it has one.
@@ -57,6 +61,22 @@ BEGIN
         q.dead_letter_queue := TRUE;
     END IF;
     RETURN q;
+END
+$$;
+
+-- Returns the delay after a failed ack that asks for p_asked milliseconds, or for none. The ack of a webhook passes on
+-- an endpoint's Retry-After, which may only lengthen the delay: the retries would otherwise be used up within seconds.
+CREATE OR REPLACE FUNCTION queen.log_failure_delay_v1(q queen.queues, p_group TEXT, p_retries INTEGER, p_asked INTEGER)
+RETURNS INTEGER
+LANGUAGE plpgsql
+SET enable_seqscan = off
+AS $$
+BEGIN
+    IF p_asked IS NOT NULL AND NOT EXISTS (
+        SELECT FROM queen.webhooks AS w WHERE w.tenant_id = q.tenant_id AND w.queue = q.name AND w.consumer_group = p_group) THEN
+        RETURN p_asked;
+    END IF;
+    RETURN greatest(p_asked, queen.log_retry_delay_v1(q, p_retries));
 END
 $$;
 

@@ -194,7 +194,8 @@ BEGIN
     END IF;
     IF v_action IN ('count_retry', 'release') THEN
         -- A queue that halts always records a wait, if only of 0 ms, so that late acks do not pass the message.
-        v_delay := COALESCE(p_delays[v_head], CASE WHEN v_signal = 'failed' THEN queen.log_retry_delay_v1(v_queue, v_retries) END,
+        v_delay := COALESCE(
+            CASE WHEN v_signal = 'failed' THEN queen.log_failure_delay_v1(v_queue, p_group, v_retries, p_delays[v_head]) ELSE p_delays[v_head] END,
             CASE WHEN v_queue.on_exhausted = 'halt' THEN 0 END);
     END IF;
     IF v_counts <> '{}' THEN

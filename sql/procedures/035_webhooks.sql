@@ -7,9 +7,9 @@
 --   4. The webhook's row.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
--- Formats webhooks for a response, by queue and group. The query of a URL can contain a credential, so it is
--- shown only with p_with_query. Halted partitions are counted in one pass over their partial index, because
--- many webhooks can have the same group name.
+-- Formats webhooks for a response, by queue and group. The path and query of a URL can contain a credential, so
+-- they are shown only with p_with_query, as are the responses of the endpoint. Halted partitions are counted in one
+-- pass over their partial index, because many webhooks can have the same group name.
 CREATE OR REPLACE FUNCTION queen.webhook_views_v1(p_ids UUID[], p_with_query BOOLEAN)
 RETURNS JSONB[]
 LANGUAGE plpgsql STABLE
@@ -32,7 +32,7 @@ BEGIN
         SELECT w.settings || jsonb_build_object(
             'queue', w.queue,
             'group', w.consumer_group,
-            'url', CASE WHEN p_with_query THEN w.settings ->> 'url' ELSE split_part(w.settings ->> 'url', '?', 1) END,
+            'url', u.shown,
             'createdAt', queen.iso_ms_v1(w.created_at),
             'updatedAt', queen.iso_ms_v1(w.updated_at),
             'oldSecretExpiresAt', CASE WHEN o.expires_at > now() THEN queen.iso_ms_v1(o.expires_at) END,
@@ -45,12 +45,17 @@ BEGIN
             'throttled', w.status @> '{"throttled": true}',
             'haltedPartitions', COALESCE(v_halted -> (m.queue_id || m.consumer_group), '0'),
             'lastSuccessAt', w.status -> 'lastSuccessAt',
-            'lastError', w.status #> '{recentErrors,0}',
-            'recentErrors', COALESCE(NULLIF(w.status -> 'recentErrors', 'null'), '[]'))
+            'lastError', to_jsonb(e.errors[1]),
+            'recentErrors', e.errors)
+            || CASE WHEN u.shown <> w.settings ->> 'url' THEN '{"urlShortened": true}'::JSONB ELSE '{}' END
         FROM queen.webhooks AS w
         JOIN queen.consumer_groups_metadata AS m ON m.id = w.subscription_id
         LEFT JOIN queen.webhook_leases AS l ON l.id = w.lease_id AND l.renewed_at > now() - INTERVAL '15 seconds'
         CROSS JOIN LATERAL (SELECT w.secret_changed_at + INTERVAL '24 hours') AS o (expires_at)
+        CROSS JOIN LATERAL (SELECT CASE WHEN p_with_query THEN w.settings ->> 'url' ELSE substring(w.settings ->> 'url' FROM '^[^/]*//[^/?]*') END) AS u (shown)
+        CROSS JOIN LATERAL (SELECT ARRAY(
+            SELECT CASE WHEN p_with_query THEN x.error ELSE x.error - 'response' END
+            FROM jsonb_array_elements(NULLIF(w.status -> 'recentErrors', 'null')) AS x (error))) AS e (errors)
         WHERE w.id = ANY (p_ids)
         ORDER BY w.queue, w.consumer_group);
 END

@@ -46,12 +46,14 @@ AS $$
         WHERE NOT EXISTS (SELECT FROM queen.suspended_tenants AS s WHERE s.tenant_id = w.tenant_id)
         FOR NO KEY UPDATE OF w SKIP LOCKED)
     UPDATE queen.webhooks AS w
-    SET status = r.status, wait = tstzrange(now(), now() + r."waitMs" * INTERVAL '1 millisecond'), lease_id = CASE WHEN NOT r.stopped THEN p_lease END
+    SET status = r.status, wait = tstzrange(now(), now() + r."waitMs" * INTERVAL '1 millisecond'),
+        lease_id = CASE WHEN NOT r.stopped THEN p_lease END, left_at = CASE WHEN r.stopped THEN now() ELSE w.left_at END
     FROM reports AS r WHERE w.id = r.id
     RETURNING w.id
 $$;
 
--- Puts up to p_count webhooks that no broker runs under a lease.
+-- Puts up to p_count webhooks that no broker runs under a lease. If more are waiting, the tenants take turns, and
+-- so do the webhooks of each, by the time at which they last left a broker.
 CREATE OR REPLACE FUNCTION queen.webhooks_take_v1(p_lease UUID, p_count INTEGER)
 RETURNS VOID
 LANGUAGE plpgsql
@@ -66,11 +68,18 @@ BEGIN
         wait = CASE WHEN w.lease_id IS NULL THEN w.wait ELSE
             tstzrange(now(), greatest(now(), upper(w.wait), now() + make_interval(secs => 1 / (w.settings ->> 'ratePerSecond')::FLOAT8 - 5))) END
     WHERE w.id = ANY (ARRAY(
-        SELECT x.id FROM queen.webhooks AS x
-        WHERE (x.lease_id IS NULL OR x.lease_id = ANY (v_gone))
-          AND NOT EXISTS (SELECT FROM queen.suspended_tenants AS s WHERE s.tenant_id = x.tenant_id)
+        SELECT x.id
+        FROM (
+            SELECT f.id, f.since, row_number() OVER (PARTITION BY f.tenant_id ORDER BY f.since) AS turn
+            FROM (
+                SELECT r.id, r.tenant_id, COALESCE(r.left_at, r.created_at) AS since
+                FROM queen.webhooks_to_run_v1() AS r WHERE r.lease_id IS NULL OR r.lease_id = ANY (v_gone)
+            ) AS f
+        ) AS n
+        JOIN queen.webhooks AS x ON x.id = n.id AND (x.lease_id IS NULL OR x.lease_id = ANY (v_gone))
+        ORDER BY n.turn, n.since
         LIMIT p_count
-        FOR NO KEY UPDATE SKIP LOCKED));
+        FOR NO KEY UPDATE OF x SKIP LOCKED));
 END
 $$;
 
@@ -102,6 +111,7 @@ BEGIN
     PERFORM queen.register_writer_v1();
     IF v_version IS NOT NULL AND (p_takes OR cardinality(p_running) > 0) THEN
         v_leased := queen.webhook_lease_renew_v1(p_lease, p_broker, p_new);
+        UPDATE queen.webhook_leases AS l SET takes = p_takes WHERE l.id = p_lease AND l.takes <> p_takes;
     ELSE
         DELETE FROM queen.webhook_leases AS l WHERE l.id = p_lease;
     END IF;
@@ -109,7 +119,8 @@ BEGIN
         v_result := v_result || jsonb_build_object('reported', ARRAY(SELECT queen.webhooks_report_v1(p_lease, p_reports)));
     END IF;
     IF v_leased THEN
-        SELECT ceil(count(*)::NUMERIC / (SELECT count(*) FROM queen.webhook_leases)) * p_takes::INT, count(*) FILTER (WHERE w.lease_id = p_lease)
+        SELECT ceil(count(*)::NUMERIC / (SELECT greatest(count(*), 1) FROM queen.webhook_leases AS l WHERE l.takes)) * p_takes::INT,
+               count(*) FILTER (WHERE w.lease_id = p_lease)
         INTO v_share, v_running FROM queen.webhooks_to_run_v1() AS w;
         IF v_running < v_share THEN
             PERFORM queen.webhooks_take_v1(p_lease, least(v_share - v_running, 200)); -- the limit bounds the response and the first pops

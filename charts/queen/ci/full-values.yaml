@@ -113,6 +113,8 @@ webhooks:
   allow: [public, 10.96.0.0/12]
   caSecret:
     name: queen-webhook-ca
+  clientCertSecret: queen-webhook-client
+  showResponses: true
 sqs:
   enabled: true
   url: https://sqs.example.com

@@ -247,6 +247,8 @@ QUEEN_SYNC_SECRET: hints.existingSecret
 QUEEN_ENCRYPTION_KEY: encryption.existingSecret
 QUEEN_WEBHOOK_ALLOW: webhooks.allow
 QUEEN_WEBHOOK_MAX_PER_TENANT: webhooks.maxPerTenant
+QUEEN_WEBHOOK_PROXY: webhooks.proxy
+QUEEN_WEBHOOK_SHOW_RESPONSES: webhooks.showResponses
 QUEEN_SQS_PORT: sqs.enabled and sqs.port
 QUEEN_SQS_URL: sqs.url
 QUEEN_SQS_REGION: sqs.region

@@ -47,6 +47,7 @@ None uses subPath, because Kubernetes would then not update the files when the S
   (dict "name" "tls" "secret" (include "queen.tls" .root) "files" $pair)
   (dict "name" "client-ca" "secret" $clientCA.name "files" (dict "ca.crt" ($clientCA.key | default "ca.crt")))
   (dict "name" "webhook-ca" "secret" $webhookCA.name "files" (dict "ca.crt" ($webhookCA.key | default "ca.crt")))
+  (dict "name" "webhook-client" "secret" (and (include "queen.webhooks.allow" .root) ($values.webhooks).clientCertSecret) "files" $pair)
   (dict "name" "sqs-keys" "secret" $sqsKeys.name "files" (dict "keys.json" ($sqsKeys.key | default "keys.json")))
   (dict "name" "jwks-ca" "secret" $jwksCA.name "files" (dict "ca.crt" ($jwksCA.key | default "ca.crt"))) -}}
 {{- else if eq .name "check" -}}

@@ -13,6 +13,24 @@
 - name: QUEEN_WEBHOOK_CA_CERT
   value: /etc/queen/webhook-ca/ca.crt
 {{- end }}
+{{- if $.Values.webhooks.clientCertSecret }}
+- name: QUEEN_WEBHOOK_CLIENT_CERT
+  value: /etc/queen/webhook-client/tls.crt
+- name: QUEEN_WEBHOOK_CLIENT_KEY
+  value: /etc/queen/webhook-client/tls.key
+{{- end }}
+{{- with ($.Values.webhooks.proxySecret).name }}
+- name: QUEEN_WEBHOOK_PROXY
+  {{- include "queen.env.secret" (dict "secret" . "key" ($.Values.webhooks.proxySecret.key | default "url")) | nindent 2 }}
+{{- end }}
+{{- with $.Values.webhooks.proxy }}
+- name: QUEEN_WEBHOOK_PROXY
+  value: {{ quote . }}
+{{- end }}
+{{- if $.Values.webhooks.showResponses }}
+- name: QUEEN_WEBHOOK_SHOW_RESPONSES
+  value: "true"
+{{- end }}
 {{- end }}
 {{- end -}}
 
@@ -38,20 +56,31 @@ Its own check is finer: it also rejects documentation ranges, and private addres
 {{- end -}}
 {{- end -}}
 
-{{/* The brokers' egress rule. Webhooks must be on, because a rule without peers would allow all. */}}
+{{/* The brokers' egress rule: to the proxy, or else to the endpoints. Webhooks must be on, because a rule without peers would allow all. */}}
 {{- define "queen.network.webhooks" -}}
 {{- $policy := .Values.networkPolicy.webhooks | default dict -}}
 {{- $peers := $policy.to | default list -}}
+{{- if not (or .Values.webhooks.proxy (.Values.webhooks.proxySecret).name) -}}
 {{- range include "queen.webhooks.allow" . | splitList "," -}}
 {{- $peers = concat $peers (include "queen.webhooks.peers" . | fromYamlArray) -}}
 {{- end -}}
+{{- end -}}
+{{- if and .Values.webhooks.proxy (not $policy.ports) -}}
+{{ include "queen.network.url" (dict "url" .Values.webhooks.proxy "policy" $policy) }}
+{{- else if not (or $peers $policy.ports) -}}
+{{- fail "\n\nThe network policy cannot read the proxy's address from webhooks.proxySecret. Set networkPolicy.webhooks.to or networkPolicy.webhooks.ports.\n" -}}
+{{- else -}}
 {{ include "queen.network.rule" (dict "way" "to" "peers" $peers "tcp" $policy.ports) }}
 {{- if not $policy.ports }}
     - protocol: TCP
 {{- end }}
 {{- end -}}
+{{- end -}}
 
 {{- define "queen.guard.webhooks" -}}
+{{- if and (.Values.webhooks).proxy ((.Values.webhooks).proxySecret).name -}}
+{{- fail "\n\nwebhooks.proxy and webhooks.proxySecret.name are both set. Keep one of them.\n" -}}
+{{- end -}}
 {{- $octet := `(25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)` -}}
 {{- $ipv4 := printf `(%s\.){3}%[1]s(/(3[0-2]|[12]?\d))?` $octet -}}
 {{- $ipv6 := printf `((%s:){7}%[1]s|(%[1]s(:%[1]s){0,6})?::(%[1]s(:%[1]s){0,6})?)(/(12[0-8]|1[01]\d|[1-9]?\d))?` "[0-9a-f]{1,4}" -}}

@@ -34,3 +34,18 @@ tests:
     set: {webhooks.allow: "Public, 10.96.0.0/12,", webhooks.caSecret.name: ""}
     template: broker/workload.yaml
     asserts: [*ranges, *noCA, *noVolume]
+  - it: give brokers the proxy, the client certificate and the switch for responses
+    set: {webhooks: {allow: [public], proxy: "http://proxy:3128", clientCertSecret: shop-client, showResponses: true}}
+    template: broker/workload.yaml
+    asserts:
+      - contains: {path: *env, content: {name: QUEEN_WEBHOOK_PROXY, value: "http://proxy:3128"}}
+      - contains: {path: *env, content: {name: QUEEN_WEBHOOK_SHOW_RESPONSES, value: "true"}}
+      - contains: {path: *env, content: {name: QUEEN_WEBHOOK_CLIENT_KEY, value: /etc/queen/webhook-client/tls.key}}
+      - contains:
+          path: spec.template.spec.containers[0].volumeMounts
+          content: {name: queen-webhook-client, mountPath: /etc/queen/webhook-client, readOnly: true}
+  - it: read a proxy with a password from a secret
+    set: {webhooks: {allow: [public], proxySecret: {name: egress}}}
+    template: broker/workload.yaml
+    asserts:
+      - contains: {path: *env, content: {name: QUEEN_WEBHOOK_PROXY, valueFrom: {secretKeyRef: {name: egress, key: url}}}}

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/url"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -89,13 +90,7 @@ func (t TLS) On() bool { return t.Cert != "" }
 
 // Validate checks that the variables are set together. The listener reads the files.
 func (t TLS) Validate() error {
-	var problems []error
-	for _, v := range [][2]string{{"QUEEN_TLS_CERT", t.Cert}, {"QUEEN_TLS_KEY", t.Key}, {"QUEEN_TLS_CLIENT_CA", t.ClientCA}} {
-		// Paths are logged, so the text of a key must not be taken for one.
-		if strings.Contains(v[1], "-----BEGIN") || strings.HasPrefix(v[1], pemInBase64) {
-			problems = append(problems, fmt.Errorf("%s: the path of a PEM file is allowed, not its contents", v[0]))
-		}
-	}
+	problems := checkPEMPaths("QUEEN_TLS_CERT", t.Cert, "QUEEN_TLS_KEY", t.Key, "QUEEN_TLS_CLIENT_CA", t.ClientCA)
 	if t.Cert != "" && t.Key == "" {
 		problems = append(problems, &env.ValueError{Name: "QUEEN_TLS_KEY", Allowed: "with QUEEN_TLS_CERT only the path of its private key"})
 	}
@@ -128,6 +123,33 @@ type Webhooks struct {
 	// Allow lists where the broker may connect: ranges, addresses and "public". Empty switches webhooks off.
 	Allow string `envconfig:"QUEEN_WEBHOOK_ALLOW"`
 	// CACert is the path of a PEM file with authorities to trust besides the public ones.
-	CACert       string `envconfig:"QUEEN_WEBHOOK_CA_CERT"`
-	MaxPerTenant int    `envconfig:"QUEEN_WEBHOOK_MAX_PER_TENANT" default:"1000" between:"1,1_048_576"`
+	CACert string `envconfig:"QUEEN_WEBHOOK_CA_CERT"`
+	// ClientCert and ClientKey are the paths of the PEM files for endpoints that ask for a certificate.
+	ClientCert string `envconfig:"QUEEN_WEBHOOK_CLIENT_CERT"`
+	ClientKey  string `envconfig:"QUEEN_WEBHOOK_CLIENT_KEY"`
+	// Proxy is the URL of an HTTP proxy. It may hold a password.
+	Proxy string `envconfig:"QUEEN_WEBHOOK_PROXY" secret:"true"`
+	// ShowResponses records the start of the response to a failed request, for admins.
+	ShowResponses bool `envconfig:"QUEEN_WEBHOOK_SHOW_RESPONSES" default:"false"`
+	MaxPerTenant  int  `envconfig:"QUEEN_WEBHOOK_MAX_PER_TENANT" default:"1000" between:"1,1_048_576"`
+}
+
+// Validate checks that the variables of the client certificate are set together. The sender reads the files.
+func (w Webhooks) Validate() error {
+	problems := checkPEMPaths("QUEEN_WEBHOOK_CA_CERT", w.CACert, "QUEEN_WEBHOOK_CLIENT_CERT", w.ClientCert, "QUEEN_WEBHOOK_CLIENT_KEY", w.ClientKey)
+	if (w.ClientCert == "") != (w.ClientKey == "") {
+		problems = append(problems, errors.New("QUEEN_WEBHOOK_CLIENT_CERT and QUEEN_WEBHOOK_CLIENT_KEY: both or neither must be set"))
+	}
+	return errors.Join(problems...)
+}
+
+// checkPEMPaths takes variables and their values in turn. Paths are logged, so the text of a key must not be
+// taken for one.
+func checkPEMPaths(variablesAndValues ...string) (problems []error) {
+	for v := range slices.Chunk(variablesAndValues, 2) {
+		if strings.Contains(v[1], "-----BEGIN") || strings.HasPrefix(v[1], pemInBase64) {
+			problems = append(problems, fmt.Errorf("%s: the path of a PEM file is allowed, not its contents", v[0]))
+		}
+	}
+	return problems
 }

@@ -88,7 +88,7 @@ func (s *Service) Begin(ctx context.Context, req Request) (*Result, *Parked, err
 // park registers the request before its first attempt.
 func (p *Parked) park() error {
 	parked := p.parked.Add(1)
-	if extra := p.req.ExtraWeight; parked+p.extra.Add(int64(extra)) > int64(max(p.cfg.Flow.MaxParked, 1+extra)) {
+	if extra := p.req.ExtraWeight; parked+p.extra.Add(int64(extra)) > int64(max(p.cfg.Flow.MaxParked, 1+extra)) && extra != Uncounted {
 		p.parked.Add(-1)
 		p.UncountAsParked(extra)
 		return ErrOverloaded

@@ -68,12 +68,16 @@ type Request struct {
 	Query     wire.PopQuery
 	// Encoder receives the messages. If it is nil, they are in Result.Messages.
 	Encoder Encoder
-	// ExtraWeight is what a wait costs the caller, as a number of pops of QUEEN_MAX_PARKED_POPS.
+	// ExtraWeight is what a wait costs the caller, as a number of pops of QUEEN_MAX_PARKED_POPS, or Uncounted.
 	ExtraWeight int
 	// Recheck repeats a rule of the caller after each wake-up, and an error ends the pop empty. It may be nil, and
 	// must not block for the route Wildcard.
 	Recheck func(context.Context, *Request) error
 }
+
+// Uncounted is the ExtraWeight of a pop whose caller limits its waits and charges their memory itself. It takes no
+// place from clients, and needs none.
+const Uncounted = -1
 
 // Store is the part of the store that popping needs. DB implements it.
 type Store interface {

@@ -7703,7 +7703,7 @@ components:
       properties:
         queue: {type: string}
         group: {type: string}
-        url: {type: string, description: Only an admin sees its query.}
+        url: {type: string, description: 'Other roles than admin see only its scheme, host and port.'}
         headers: {type: array, items: {type: string}, description: The names of the headers for every request.}
         subscriptionMode: {type: string, enum: [new, all]}
         timeoutMs: {type: integer}
@@ -7726,7 +7726,7 @@ components:
             the webhook; `failing` if its last attempt failed.
         broker: {type: [string, "null"], description: The broker that runs it.}
         inFlight: {type: integer, minimum: 0, description: Requests under way.}
-        throttled: {type: boolean, description: 'Whether it sends only one request a second, after 10 failures in a row in different partitions.'}
+        throttled: {type: boolean, description: 'Whether it sends only one request a second, because the endpoint seemed down or overloaded for 10 partitions in a row.'}
         haltedPartitions: {type: integer, minimum: 0}
         lastSuccessAt: {type: [string, "null"], format: date-time}
         lastError:
@@ -7740,11 +7740,17 @@ components:
       required: [at, error, status, partition, offset, attempt]
       properties:
         at: {type: string, format: date-time}
-        error: {type: string, description: The status or the cause. It never holds the response's body or the URL's query.}
+        error: {type: string, description: The status or the cause. It never holds the response's body or the URL's path and query.}
+        response: {$ref: '#/components/schemas/WebhookResponse'}
         status: {type: [integer, "null"], description: Null if no response arrived.}
         partition: {type: [string, "null"]}
         offset: {type: [integer, "null"], format: int64}
         attempt: {type: [integer, "null"]}
+    WebhookResponse:
+      type: string
+      description: |
+        The first 512 bytes of a failed request's response, with U+FFFD for whatever is not text. Present only for
+        an admin, and only if the brokers have `QUEEN_WEBHOOK_SHOW_RESPONSES`.
     WebhookStored:
       allOf:
         - {$ref: '#/components/schemas/Webhook'}
@@ -7776,6 +7782,7 @@ components:
         error: {type: [string, "null"]}
         durationMs: {type: integer, minimum: 0}
         id: {type: string, format: uuid, description: The `webhook-id` of the request.}
+        response: {$ref: '#/components/schemas/WebhookResponse'}
     Switches:
       type: object
       required: [kvEnabled, timersScheduleEnabled, timersFireEnabled, quotaTenants, quotaAgeMs, quotaHot]

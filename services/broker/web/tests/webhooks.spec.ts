@@ -17,7 +17,7 @@ const test = base.extend<{ endpoint: Endpoint; queue: string }>({
   endpoint: async ({}, use) => {
     const server = createServer((request, response) => {
       endpoint.requests.push(request.headers);
-      if (endpoint.status !== null) response.writeHead(endpoint.status).end();
+      if (endpoint.status !== null) response.writeHead(endpoint.status).end(`Unknown customer ${markup}`);
     }).listen(0, "127.0.0.1");
     await once(server, "listening");
     const endpoint: Endpoint = {
@@ -68,6 +68,7 @@ test("a failing webhook is found, tested and retried, and its texts stay text", 
   await expect(page).toHaveURL(webhookPage);
   await expect(row(page, "Recent errors", markup)).toHaveCount(2);
   await expect(row(page, "Recent errors", markup).first().getByRole("cell")).toHaveText([/\d/, /500/, markup, "#0", "2"]);
+  await expect(row(page, "Recent errors", markup).first()).toContainText(`Unknown customer ${markup}`);
   await expect(card(page, "Settings").getByRole("definition")).toContainText([endpoint.url, "Authorization", markup]);
   await expect(card(page, "Limits and retries")).toContainText("12.5 per second");
   await expect(row(page, "Failing partitions", markup)).toContainText("Halted");
@@ -163,7 +164,9 @@ test("a broker with webhooks off says so, and offers each role only what it may 
     await signIn(page, token(role));
     await expect(main).toContainText("Webhooks are off on this broker");
     await page.getByRole("link", { name: "billing" }).click();
-    await expect(card(page, "Settings")).toContainText(endpoint.url);
+    await expect(card(page, "Settings").getByRole("definition").first()).toHaveText(
+      role === "admin" ? endpoint.url : new URL(endpoint.url).origin,
+    );
     await expect(main).toContainText("Webhooks are off on this broker");
     await expect(main.getByRole("button")).toHaveText(buttons);
     await page.close();

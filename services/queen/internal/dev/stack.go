@@ -141,6 +141,9 @@ func (s *stack) networkEnv(service string) []string {
 		if _, set := os.LookupEnv("QUEEN_WEBHOOK_ALLOW"); !set { // an empty value switches webhooks off
 			env = append(env, "QUEEN_WEBHOOK_ALLOW=127.0.0.0/8,::1")
 		}
+		if os.Getenv("QUEEN_WEBHOOK_SHOW_RESPONSES") == "" {
+			env = append(env, "QUEEN_WEBHOOK_SHOW_RESPONSES=true")
+		}
 	}
 	return env
 }

@@ -3,6 +3,7 @@ package commands
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -109,10 +110,14 @@ func (a *app) printRecentErrors(webhook client.Webhook) error {
 	if err := a.out.Printf("\n"); err != nil {
 		return err
 	}
-	return a.out.Rows(webhook.Raw, "recentErrors",
-		output.Column{Header: "Failed at", Path: "at", Format: output.Time}, output.Column{Header: "Partition", Path: "partition", Max: 40},
-		output.Column{Header: "Offset", Path: "offset"}, output.Column{Header: "Attempt", Path: "attempt"},
-		output.Column{Header: "Error", Path: "error"})
+	columns := []output.Column{
+		{Header: "Failed at", Path: "at", Format: output.Time}, {Header: "Partition", Path: "partition", Max: 40},
+		{Header: "Offset", Path: "offset"}, {Header: "Attempt", Path: "attempt"}, {Header: "Error", Path: "error"},
+	}
+	if slices.ContainsFunc(webhook.RecentErrors, func(e client.WebhookFailure) bool { return e.Response != "" }) {
+		columns = append(columns, output.Column{Header: "Response", Path: "response", Max: 120})
+	}
+	return a.out.Rows(webhook.Raw, "recentErrors", columns...)
 }
 
 // addOptionalQueue lets a command take a queue as its argument or from --queue. The returned function
@@ -214,6 +219,9 @@ Queen-Test: true. It consumes no message. The exit code is 1 unless the response
 			}
 			// The failure decides the exit code, even if nobody reads the output.
 			_ = a.out.Result(result.Raw, "Request %s failed after %d ms.", result.ID, result.DurationMs)
+			if result.Response != "" {
+				return usagef("the test was not delivered: %s; the response begins with %q", result.Error, result.Response)
+			}
 			return usagef("the test was not delivered: %s", result.Error)
 		},
 	}

@@ -36,14 +36,18 @@ type WebhookDefinition struct {
 	Kind    string         `json:"kind"`
 	Name    string         `json:"name"`
 	Queue   string         `json:"queue"`
-	URL     string         `json:"url"`
+	URL     *string        `json:"url"`
 	Headers map[string]any `json:"headers,omitempty"`
 	Config  map[string]any `json:"config,omitempty"`
 }
 
-// DefineWebhook returns the document that leaves a webhook as it is. It omits the defaults.
-func DefineWebhook(w client.Webhook) (WebhookDefinition, error) {
-	d := WebhookDefinition{Kind: KindWebhook, Name: w.Group, Queue: w.Queue, URL: w.URL, Headers: map[string]any{}}
+// DefineWebhook returns the document that leaves a webhook as it is. It omits the defaults. Without
+// withURL, it also omits a URL that could hold a credential.
+func DefineWebhook(w client.Webhook, withURL bool) (WebhookDefinition, error) {
+	d := WebhookDefinition{Kind: KindWebhook, Name: w.Group, Queue: w.Queue, Headers: map[string]any{}}
+	if _, rest := splitURL(w.URL); withURL || rest == "" || rest == "/" {
+		d.URL = &w.URL
+	}
 	for _, name := range w.HeaderNames {
 		d.Headers[name] = nil
 	}

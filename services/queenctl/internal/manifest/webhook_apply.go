@@ -1,13 +1,14 @@
 package manifest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"reflect"
+	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/queenmq/queen/pkg/client"
 	"github.com/queenmq/queen/services/queenctl/internal/credential"
@@ -46,6 +47,9 @@ func (s *Step) planWebhook(ctx context.Context, c *client.Client, queueDeclared 
 	}
 	if err != nil {
 		return err
+	}
+	if wanted.URL = cmp.Or(wanted.URL, s.present.URL); wanted.URL == "" {
+		return fmt.Errorf("%w: there is no stored url to keep; give it text, {env: NAME} or {file: PATH}, or export it with --with-urls", client.ErrInvalid)
 	}
 	isStored := func(name string) bool { return slices.ContainsFunc(s.present.HeaderNames, credential.SameHeader(name)) }
 	for _, name := range wanted.KeepHeaders {
@@ -101,8 +105,9 @@ func (s *Step) compareWebhook() error {
 		}
 		s.Changes = append(s.Changes, change)
 	}
-	if s.Result != Created && urlQuery(s.present.URL) != urlQuery(s.document.Webhook.URL) {
-		s.addHiddenChange("url query")
+	_, from := splitURL(s.present.URL)
+	if _, to := splitURL(s.document.Webhook.URL); s.Result != Created && from != to {
+		s.addHiddenChange("url path or query")
 	}
 	return nil
 }
@@ -123,16 +128,19 @@ func visibleMembers(s client.WebhookSet) (members map[string]any, err error) {
 	if err := convert(s.Options, &members); err != nil {
 		return nil, err
 	}
-	members["url"], _, _ = strings.Cut(s.URL, "?")
+	members["url"], _ = splitURL(s.URL)
 	if names := headerNames(s); len(names) > 0 {
 		members["headers"] = names
 	}
 	return members, nil
 }
 
-func urlQuery(url string) string {
-	_, query, _ := strings.Cut(url, "?")
-	return query
+var urlOrigin = regexp.MustCompile(`^[^/]*//[^/?]*`)
+
+// splitURL separates the scheme and host from the path and query, which may hold a credential.
+func splitURL(url string) (origin, rest string) {
+	origin = urlOrigin.FindString(url)
+	return origin, url[len(origin):]
 }
 
 func headerNames(s client.WebhookSet) []string {

@@ -16,7 +16,7 @@ import (
 // webhookStateKeys are the keys of "webhook get" and "webhook set" that set nothing.
 var webhookStateKeys = []string{
 	"created", "createdAt", "updatedAt", "oldSecretExpiresAt", "state", "broker", "inFlight", "throttled",
-	"haltedPartitions", "lastSuccessAt", "lastError", "recentErrors",
+	"haltedPartitions", "lastSuccessAt", "lastError", "recentErrors", "urlShortened",
 }
 
 // isStoredWebhook recognizes the output of "webhook get".
@@ -25,7 +25,14 @@ func isStoredWebhook(fields []field) bool {
 	return has("url") && has("group") && has("createdAt")
 }
 
+// withoutWebhookState also replaces a shortened URL with null, which keeps the stored one.
 func withoutWebhookState(fields []field) []field {
+	shortened := slices.ContainsFunc(fields, func(f field) bool { return f.key == "urlShortened" && f.value.Value == "true" })
+	for i, f := range fields {
+		if shortened && f.key == "url" {
+			fields[i].value = &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!null"}
+		}
+	}
 	return slices.DeleteFunc(fields, func(f field) bool { return slices.Contains(webhookStateKeys, f.key) })
 }
 
@@ -46,10 +53,10 @@ func (p *parser) webhook(d *Document, fields []field) {
 	set := p.config(known, members, members...)
 	d.Options = p.options(set, webhookOptions)
 	d.Webhook = client.WebhookSet{Queue: d.Queue, Group: d.Name, Headers: map[string]string{}}
-	if f, ok := set["url"]; ok && !isNull(f.value) {
-		d.Webhook.URL = p.credential(f, checkURL)
-	} else {
+	if f, ok := set["url"]; !ok {
 		p.reject(d.Line, `a Webhook needs "url"`)
+	} else if !isNull(f.value) {
+		d.Webhook.URL = p.credential(f, checkURL)
 	}
 	if f, ok := set["secret"]; ok && !isNull(f.value) {
 		d.Webhook.Secret = p.credential(f, credential.CheckSecret)

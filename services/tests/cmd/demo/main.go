@@ -105,6 +105,11 @@ func demo(ctx context.Context, at addresses, opts options, stdout, stderr io.Wri
 	if err := s.seed(ctx); err != nil {
 		return err
 	}
+	stopCarrier, err := s.startCarrier(ctx, stdout)
+	if err != nil {
+		return err
+	}
+	defer stopCarrier()
 	if opts.large {
 		fmt.Fprintln(stdout, "  Creating 1,000 queues with 100,000 partitions.")
 		if err := fillLarge(ctx, s.api, largeQueues, largePartitions); err != nil {

@@ -2,10 +2,12 @@ package main
 
 import (
 	"bytes"
+	"fmt"
 	"io"
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -66,6 +68,20 @@ func TestTwoRunsLeaveEachProblemOnce(t *testing.T) {
 	require.NoError(t, fillLarge(t.Context(), newClient(b.URL), 4, 40))
 	require.Len(t, b.Get(t, "/api/v1/resources/queues/store-000.orders").Object(t)["partitions"], 25)
 	require.Len(t, b.Get(t, "/api/v1/resources/queues/store-000.reviews").Object(t)["partitions"], 5)
+}
+
+func TestCarrierWebhookFailsWithAResponse(t *testing.T) {
+	t.Parallel()
+	b := harness.StartOne(t, harness.AllowReceivers, "QUEEN_WEBHOOK_SHOW_RESPONSES=true")
+	s := newShop(newClient(b.URL), "")
+	require.NoError(t, s.seed(t.Context()))
+	stop, err := s.startCarrier(t.Context(), io.Discard)
+	require.NoError(t, err)
+	defer stop()
+	harness.Eventually(t, time.Minute, "the webhook fails", func() bool {
+		read := b.Get(t, harness.WebhookPath(shipments, carrier)).Object(t)
+		return read["state"] == "failing" && strings.Contains(fmt.Sprint(read["lastError"]), "postal code")
+	})
 }
 
 func TestAddressesComeFromTheOutputOfTheStack(t *testing.T) {

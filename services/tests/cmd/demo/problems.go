@@ -31,7 +31,7 @@ func (s *shop) seedProblems(ctx context.Context) error {
 	items = append(items,
 		item{shipments, waitingCustomer, "label-70311", object{"type": "label.requested", "order": 70311, "carrier": "DHL"}},
 		item{shipments, waitingCustomer, "pickup-70311", object{"type": "pickup.requested", "order": 70311, "carrier": "DHL"}},
-		item{shipments, pausedCustomer, "label-70388", object{"type": "label.requested", "order": 70388, "note": "address under review"}},
+		item{shipments, pausedCustomer, "label-70388", object{"type": "label.requested", "order": rejectedOrder, "note": "address under review"}},
 		item{pageViews, products()[0].sku, "first-view", object{"path": "/"}})
 	for i := range 1200 { // the backlog of the group analytics
 		id := 60000 + i

@@ -18,7 +18,7 @@ func webhookDocument(url, more string) string {
 func TestApplyReportsTheChangesOfAWebhook(t *testing.T) {
 	t.Parallel()
 	c, receiver := ownBroker(t, harness.AllowReceivers).with("SECRET="+givenSecret), harness.StartReceiver(t, nil)
-	url := receiver.URL + "/?key=hidden1"
+	url := receiver.URL + "/hidden0?key=hidden1"
 	apply := func(more string, flags ...string) result {
 		file := c.file(t, "deploy/hooks.yaml", webhookDocument(url, more))
 		return c.ok(t, append([]string{"apply", "-f", file, "-o", "table", "--trace"}, flags...)...)
@@ -40,16 +40,22 @@ func TestApplyReportsTheChangesOfAWebhook(t *testing.T) {
 	require.Equal(t, []string{changed, "  ~ secret (not shown)"}, lines(first+"secret: {env: SECRET}"))
 	require.Equal(t, []string{unchanged}, lines(first+"secret: {env: SECRET}"))
 
-	for _, command := range []string{"export", "export q -o json", "get q g -o yaml", "list"} {
+	for _, command := range []string{"export", "export q -o json", "export --with-urls", "get q g -o yaml", "list"} {
 		exported := c.ok(t, strings.Fields("webhook "+command)...).stdout
 		require.Equal(t, []string{unchanged}, c.run(t, exported, "apply", "-f", "-", "-o", "table").exits(t, 0).lines(), command)
 	}
 	require.Equal(t, "hidden3", c.testDelivery(t, receiver, generated, givenSecret).Header.Get("X-Key"))
 
+	shortened := strings.Replace(c.ok(t, "webhook", "get", "q", "g", "-o", "json").stdout, `/hidden0?key=hidden1"`, `","urlShortened":true`, 1)
+	require.Equal(t, []string{unchanged}, c.run(t, shortened, "apply", "-f", "-", "-o", "table").exits(t, 0).lines())
+	exported := c.ok(t, "webhook", "export").withoutCredentials(t).stdout
+	c.run(t, strings.Replace(exported, "name: g", "name: new", 1), "apply", "-f", "-").exits(t, 1, "no stored url", "--with-urls")
+	require.Contains(t, c.ok(t, "webhook", "export", "--with-urls").stdout, url)
+
 	url += "4"
 	require.Equal(t, []string{
 		changed, `  - headers: ["x-key"] -> null (default)`, `  - filter: {"type":["b","a"]} -> null (default)`,
-		"  ~ concurrency: 16 -> 2", "  - retryLimit: 0 -> 30 (default)", "  ~ url query (not shown)",
+		"  ~ concurrency: 16 -> 2", "  - retryLimit: 0 -> 30 (default)", "  ~ url path or query (not shown)",
 	}, lines("concurrency: 2"))
 	c.run(t, webhookDocument(url, "headers: {x-key: null}"), "apply", "-f", "-").exits(t, 1, "no stored value", "nothing was changed")
 }

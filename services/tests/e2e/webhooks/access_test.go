@@ -17,7 +17,7 @@ func TestOnlyAdminsWriteAndNothingRecordsACredential(t *testing.T) {
 	b := start(t, harness.Setup{Brokers: 1, Env: append(collector.Env(), "LOG_LEVEL=debug",
 		"JWT_ENABLED=true", "JWT_SECRET=a-secret-of-more-than-thirty-two-bytes", "JWT_TENANT_CLAIM=")}).Broker
 	path, secret := harness.WebhookPath("orders", group), randomSecret()
-	body := `{"url":"` + receiver.URL + `/in?code=in-the-query","secret":"` + secret + `","headers":{"Authorization":"in-a-header"}}`
+	body := `{"url":"` + receiver.URL + `/in-the-path?code=in-the-query","secret":"` + secret + `","headers":{"Authorization":"in-a-header"}}`
 	as := func(role string) func(method, path, body string, status int) string {
 		token, err := b.Run(t, nil, "token", "--role", role, "--subject", "the-"+role)
 		require.NoError(t, err, token)
@@ -32,9 +32,10 @@ func TestOnlyAdminsWriteAndNothingRecordsACredential(t *testing.T) {
 	require.Contains(t, admin("PUT", path, body, 200), secret)
 	shown := []string{admin("POST", path+"/test", "", 200), admin("PUT", path, body[:len(body)-1], 400)}
 	for _, read := range []string{admin("GET", path, "", 200), admin("GET", "/api/v1/webhooks", "", 200)} {
-		require.Contains(t, read, "/in?code=in-the-query")
-		shown = append(shown, strings.Replace(read, "in-the-query", "", 1))
+		require.Contains(t, read, "/in-the-path?code=in-the-query")
+		shown = append(shown, strings.Replace(read, "in-the-path?code=in-the-query", "", 1))
 	}
+	require.Contains(t, admin("PUT", path, as("read-only")("GET", path, "", 200), 400), "give the whole URL")
 	for role, read := range map[string]int{"read-write": 200, "read-only": 200, "write-only": 403} {
 		call := as(role)
 		shown = append(shown, call("PUT", path, body, 403), call("POST", path+"/test", "", 403), call("DELETE", path, "", 403),
@@ -50,7 +51,7 @@ func TestOnlyAdminsWriteAndNothingRecordsACredential(t *testing.T) {
 	}
 	require.NotEmpty(t, collector.Spans(t))
 	for _, text := range append(shown, b.Log(), fmt.Sprint(collector.Spans(t))) {
-		for _, credential := range []string{"in-the-query", "in-a-header", strings.TrimPrefix(secret, "whsec_")} {
+		for _, credential := range []string{"in-the-path", "in-the-query", "in-a-header", strings.TrimPrefix(secret, "whsec_")} {
 			require.NotContains(t, text, credential)
 		}
 	}
@@ -72,4 +73,32 @@ func TestTenantsWithTheSameNamesHaveTheirOwnWebhooks(t *testing.T) {
 	other.requireSigned(t, other.sendTest(t))
 	require.Equal(t, true, other.client.Delete(t, other.path).Object(t)["deleted"])
 	owner.requireSigned(t, owner.sendTest(t))
+}
+
+func TestOnlyAdminsSeeResponsesAndOnlyWhileTheOperatorAllowsIt(t *testing.T) {
+	t.Parallel()
+	const response = "<b>unknown customer</b>"
+	tokens := []string{"JWT_ENABLED=true", "JWT_SECRET=a-secret-of-more-than-thirty-two-bytes", "JWT_TENANT_CLAIM="}
+	b := start(t, harness.Setup{Brokers: 1, Env: append(tokens, "QUEEN_WEBHOOK_SHOW_RESPONSES=true")}).Broker
+	as := func(b *harness.Broker, role string) *harness.Client {
+		token, err := b.Run(t, nil, "token", "--role", role, "--subject", role)
+		require.NoError(t, err, token)
+		return b.WithBearer(strings.TrimSpace(token))
+	}
+	h := newHook(t, as(b, "admin"), `"retryLimit":0,"onExhausted":"dlq"`, always(harness.Reply{Status: 422, Body: response}))
+	h.fill(t, 5, 1)
+	h.awaitStatus(t, "the response is shown", func(s hookStatus) bool { return s.LastError != nil && s.LastError.Response == response })
+	require.Equal(t, response, requireOK(t, h.client.Post(t, h.path+"/test", "")).Object(t)["response"])
+
+	reader := as(b, "read-write")
+	require.Equal(t, h.URL, reader.Get(t, h.path).Object(t)["url"])
+	for _, path := range []string{h.path, "/api/v1/webhooks", "/api/v1/dlq?queue=" + h.queue} {
+		read := string(requireOK(t, reader.Get(t, path)).Body)
+		require.Contains(t, read, "HTTP 422")
+		require.NotContains(t, read+b.Log(), "unknown customer")
+	}
+
+	b.Terminate(t)
+	h.client = as(b.Sibling(t, append(tokens, harness.AllowReceivers)...), "admin")
+	h.awaitStatus(t, "the responses are gone", func(s hookStatus) bool { return s.LastError.Response == "" })
 }

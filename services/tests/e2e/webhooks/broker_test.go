@@ -2,6 +2,7 @@ package webhooks_test
 
 import (
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -24,7 +25,7 @@ func TestMetricsCountAttemptsByOutcome(t *testing.T) {
 	t.Parallel()
 	b, respond := start(t, harness.Setup{Brokers: 1}).Broker, make(chan struct{})
 	h := newHook(t, b.Client, `"filter":{"a":["b"]},`+quickRetries,
-		inTurn(harness.Reply{Status: 500, Until: respond}, harness.Reply{Reset: true}, retryAfter(429, "1"), harness.Reply{Status: 410}))
+		inTurn(harness.Reply{Status: 500, Header: http.Header{"Connection": {"close"}}, Until: respond}, harness.Reply{Reset: true}, retryAfter(429, "1"), harness.Reply{Status: 410}))
 	h.fill(t, 1, 2)
 	b.PushQueued(t, harness.Item{Queue: h.queue, Payload: 1, Headers: map[string]string{"a": "b"}})
 	awaitMetric(t, b, "queen_webhook_requests_in_flight", 1)
@@ -154,7 +155,7 @@ func TestHangingEndpointsLeaveMemoryToOthers(t *testing.T) {
 	}
 	close(respond)
 	receiver.AwaitInOrder(t, messages)
-	awaitMetric(t, b.Broker, used, 0)
+	harness.Eventually(t, timeout, "only idle webhooks are charged", func() bool { return b.Metric(t, used) < 1<<17 })
 }
 
 func TestPayloadLargerThanAWebhooksShareOfMemoryArrives(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"sync"
 	"testing"
 	"time"
 
@@ -35,11 +36,11 @@ func startCluster(t *testing.T, brokers int) *cluster {
 	return c
 }
 
-func (c *cluster) join(t *testing.T) {
+func (c *cluster) join(t *testing.T, env ...string) {
 	t.Helper()
 	n := len(c.brokers)
 	name := fmt.Sprint("broker-", n)
-	b := start(t, harness.Setup{Brokers: 1, Database: c.db, Proxy: true, Env: append(c.mesh[n], "QUEEN_SERVER_ID="+name)})
+	b := start(t, harness.Setup{Brokers: 1, Database: c.db, Proxy: true, Env: slices.Concat(c.mesh[n], env, []string{"QUEEN_SERVER_ID=" + name})})
 	c.db, c.brokers = b.DB, append(c.brokers, &member{b, name})
 }
 
@@ -115,7 +116,7 @@ func TestWebhooksSpreadAsBrokersJoinAndStop(t *testing.T) {
 
 func TestStoppingBrokerHandsBackWithoutUsingARetry(t *testing.T) {
 	t.Parallel()
-	b := start(t, harness.Setup{Brokers: 1})
+	b := start(t, harness.Setup{Brokers: 1, Env: []string{"QUEEN_SHUTDOWN_TIMEOUT_MS=12000"}})
 	h := newHook(t, b.Client, noRetry, inTurn(harness.Reply{}, harness.Reply{Delay: time.Hour}))
 	h.fill(t, 1, 3)
 	h.Await(t, 2)
@@ -123,9 +124,12 @@ func TestStoppingBrokerHandsBackWithoutUsingARetry(t *testing.T) {
 	cursor := b.DB.Cursor(t, h.queue, "p0", group)
 	require.Nil(t, cursor.ExpiresAt)
 	require.Zero(t, cursor.RetryCount)
+	require.True(t, harness.Value[bool](t, b.DB, `SELECT retry_at > failed_at + INTERVAL '10 seconds' FROM queen.log_consumers WHERE consumer_group = $1`, group),
+		"the endpoint may still be at work")
 
 	off := b.Sibling(t)
 	h.client = off.Client
+	h.operate(t, "partitions/p0/resume", "")
 	require.Equal(t, "unassigned", h.status(t).State)
 	awaitMetric(t, off, "queen_webhooks_unassigned", 1)
 	b.Restart(t)
@@ -206,4 +210,33 @@ func TestEveryMessageArrivesInOrderDespiteFailuresAndCrashes(t *testing.T) {
 		h.requireSigned(t, d)
 	}
 	require.Empty(t, h.client.DLQ(t, h.queue, ""))
+}
+
+// The requests outlast the leases of the broker and of the messages, unless it renews them.
+func TestStoppingBrokerFinishesItsRequestsAndGivesUpIdleWebhooksAtOnce(t *testing.T) {
+	t.Parallel()
+	c, respond := startCluster(t, 0), make(chan struct{})
+	c.join(t, "QUEEN_SHUTDOWN_TIMEOUT_MS=120000")
+	old := c.brokers[0]
+	slow := newHook(t, old.Client, noRetry, always(harness.Reply{Until: respond}))
+	idle := []*hook{newHook(t, old.Client, "", nil), newHook(t, old.Client, "", nil), newHook(t, old.Client, "", nil)}
+	slow.fill(t, 4, 2)
+	slow.awaitOpen(t, 4)
+	c.join(t)
+	slow.client = c.brokers[1].Client
+
+	var stop sync.WaitGroup
+	defer stop.Wait()
+	finish := sync.OnceFunc(func() { close(respond) })
+	defer finish()
+	stop.Go(func() { old.Terminate(t) })
+	for _, h := range idle {
+		h.client = slow.client
+		h.awaitMove(t, old)
+	}
+	time.Sleep(longtest.Pick(6*time.Second, 20*time.Second))
+	require.Equal(t, 4, slow.Open())
+	finish()
+	slow.AwaitInOrder(t, 8)
+	require.Len(t, slow.attempts(), 8)
 }

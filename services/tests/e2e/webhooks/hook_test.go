@@ -36,8 +36,8 @@ type hookStatus struct {
 }
 
 type hookError struct {
-	Error, Partition        string
-	Status, Offset, Attempt int
+	Error, Partition, Response string
+	Status, Offset, Attempt    int
 }
 
 func (h *hook) status(t *testing.T) (s hookStatus) {

@@ -92,31 +92,6 @@ func TestGonePausesTheGroupWithoutUsingARetry(t *testing.T) {
 	h.awaitState(t, "active")
 }
 
-func TestRetryAfterReplacesTheRetryDelay(t *testing.T) {
-	t.Parallel()
-	for name, c := range map[string]struct {
-		reply   harness.Reply
-		members string
-		atLeast time.Duration
-	}{
-		"seconds":               {retryAfter(429, "2"), `"retryDelay":3600000`, 2 * time.Second},
-		"at least a second":     {retryAfter(503, "0"), `"retryDelay":3600000`, time.Second},
-		"at most retryMaxDelay": {retryAfter(503, time.Now().Add(24*time.Hour).UTC().Format(http.TimeFormat)), `"retryDelay":1,"retryMaxDelay":2000`, 2 * time.Second},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			h := newHook(t, harness.Shared(t).Client, c.members, inTurn(c.reply))
-			h.fill(t, 1, 1)
-			h.requireAttempts(t, "0/1", "0/2")
-			got := h.Deliveries()
-			require.GreaterOrEqual(t, got[1].Began.Sub(got[0].Ended), c.atLeast)
-			require.Equal(t, got[0].Header.Get("Webhook-Id"), got[1].Header.Get("Webhook-Id"))
-			require.Greater(t, got[1].Header.Get("Webhook-Timestamp"), got[0].Header.Get("Webhook-Timestamp"))
-			h.requireSigned(t, got[1])
-		})
-	}
-}
-
 func TestRetryAfterHoldsOtherPartitionsForAMinuteAtMost(t *testing.T) {
 	t.Parallel()
 	h := newHook(t, harness.Shared(t).Client, `"concurrency":1`, inTurn(retryAfter(429, longtest.Pick("2", "3600"))))
@@ -167,7 +142,7 @@ func TestFailureAmongEqualTransactionIDsSkipsNothing(t *testing.T) {
 	t.Parallel()
 	b := harness.Shared(t)
 	h := prepareHook(t, b.Client, uuid.NewString(), func(d harness.Delivery) harness.Reply {
-		return harness.Reply{Reset: d.Offset%7 == 6 && d.Attempt == 1}
+		return harness.Reply{Status: map[bool]int{true: 500}[d.Offset%7 == 6 && d.Attempt == 1]}
 	})
 	b.Configure(t, h.queue, `{"dedupWindowSeconds":0}`)
 	for range 30 {
@@ -180,7 +155,7 @@ func TestFailureAmongEqualTransactionIDsSkipsNothing(t *testing.T) {
 
 func TestTenFailingPartitionsSlowTheWebhookUntilASuccess(t *testing.T) {
 	t.Parallel()
-	h := newHook(t, harness.Shared(t).Client, `"concurrency":1,`+quickRetries, always(harness.Reply{Status: 500}))
+	h := newHook(t, harness.Shared(t).Client, `"concurrency":1,`+quickRetries, always(harness.Reply{Status: 503}))
 	h.fill(t, 9, 20)
 	h.Await(t, 30)
 	require.False(t, h.awaitState(t, "failing").Throttled, "nine partitions are too few")
@@ -207,4 +182,51 @@ func TestChangedWebhookIsFailingUntilAMessageSucceeds(t *testing.T) {
 	require.Equal(t, "failing", h.status(t).State)
 	h.operate(t, "resume", "")
 	h.awaitState(t, "active")
+}
+
+func TestRetryAfterOnlyLengthensTheRetryDelay(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		reply   harness.Reply
+		members string
+		atLeast time.Duration
+	}{
+		"seconds":               {retryAfter(429, "2"), `"retryDelay":1`, 2 * time.Second},
+		"at least a second":     {retryAfter(503, "0"), `"retryDelay":1`, time.Second},
+		"at least the delay":    {retryAfter(429, "1"), `"retryDelay":3000,"retryBackoff":1`, 3 * time.Second},
+		"at most retryMaxDelay": {retryAfter(503, time.Now().Add(24*time.Hour).UTC().Format(http.TimeFormat)), `"retryDelay":1,"retryMaxDelay":2000`, 2 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			h := newHook(t, harness.Shared(t).Client, c.members, inTurn(c.reply))
+			h.fill(t, 1, 1)
+			h.requireAttempts(t, "0/1", "0/2")
+			got := h.Deliveries()
+			require.GreaterOrEqual(t, got[1].Began.Sub(got[0].Ended), c.atLeast)
+			require.Equal(t, got[0].Header.Get("Webhook-Id"), got[1].Header.Get("Webhook-Id"))
+			require.Greater(t, got[1].Header.Get("Webhook-Timestamp"), got[0].Header.Get("Webhook-Timestamp"))
+			h.requireSigned(t, got[1])
+		})
+	}
+}
+
+func TestRejectedMessagesDoNotSlowOtherPartitions(t *testing.T) {
+	t.Parallel()
+	h := newHook(t, harness.Shared(t).Client, `"retryDelay":3600000`, func(d harness.Delivery) harness.Reply {
+		return harness.Reply{Status: []int{400, 404, 422, 500}[d.Index%4]}
+	})
+	h.fill(t, 200, 1)
+	h.Await(t, 200) // at one a second, this would time out
+	require.False(t, h.awaitState(t, "failing").Throttled)
+}
+
+func TestKeptConnectionThatWasClosedCostsNoRetry(t *testing.T) {
+	t.Parallel()
+	h := newHook(t, harness.Shared(t).Client, `"concurrency":1,`+noRetry, func(d harness.Delivery) harness.Reply {
+		return harness.Reply{Reset: d.Kept}
+	})
+	h.fill(t, 1, 20)
+	h.AwaitInOrder(t, 20)
+	require.Greater(t, len(h.attempts()), 20)
+	require.Nil(t, h.status(t).LastError)
 }

@@ -24,7 +24,12 @@ func requireRate(t *testing.T, got []harness.Delivery, since time.Time, rate flo
 	}
 }
 
-func failFirstAttempts(d harness.Delivery) harness.Reply { return harness.Reply{Reset: d.Attempt == 1} }
+func failFirstAttempts(d harness.Delivery) harness.Reply {
+	if d.Attempt == 1 {
+		return harness.Reply{Status: 500}
+	}
+	return harness.Reply{}
+}
 
 func TestRateIncludesRetries(t *testing.T) {
 	t.Parallel()

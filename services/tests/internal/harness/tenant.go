@@ -66,6 +66,11 @@ func (c *Client) WithSubject(tenant, subject string) *Client {
 	})
 }
 
+// WithBearer returns a client that sends the given token.
+func (c *Client) WithBearer(token string) *Client {
+	return c.with(func(string) (name, value string) { return "Authorization", "Bearer " + token })
+}
+
 // WithTenantHeader returns a client that names the tenant in a header, as a trusted proxy does.
 func (c *Client) WithTenantHeader(tenant string) *Client {
 	return c.with(func(string) (name, value string) { return "X-Queen-Tenant", tenant })

@@ -12,6 +12,7 @@ import (
 var (
 	errAddressNotListed = errors.New("QUEEN_WEBHOOK_ALLOW does not include its address")
 	errAddressForbidden = errors.New("its address is link-local, multicast or unspecified, which QUEEN_WEBHOOK_ALLOW cannot allow")
+	errAddressMetadata  = errors.New("its address is that of a cloud's metadata service, which no range in QUEEN_WEBHOOK_ALLOW includes")
 )
 
 var (
@@ -26,10 +27,22 @@ var (
 		"100.64.0.0/10",             // carrier-grade NAT
 		"192.0.0.0/24", "2001::/23", // protocol assignments, including Teredo
 		"192.0.2.0/24", "198.51.100.0/24", "203.0.113.0/24", "2001:db8::/32", "3fff::/20", // documentation
-		"192.88.99.0/24",   // 6to4 relays
-		"198.18.0.0/15",    // benchmarks
-		"240.0.0.0/4",      // reserved
-		"168.63.129.16/32", // not in the registries, but on Azure it leads to the machine's host
+		"192.88.99.0/24", // 6to4 relays
+		"198.18.0.0/15",  // benchmarks
+		"240.0.0.0/4",    // reserved
+	)
+
+	// metadataRanges are the addresses outside the link-local ranges at which clouds hand out a machine's credentials.
+	// Only an entry for the single address allows one, since another network may use it for an ordinary host.
+	metadataRanges = mustParseRanges(
+		"100.100.100.200/32", "fd00:100::100:200/128", // Alibaba
+		"168.63.129.16/32",                         // Azure
+		"192.0.0.192/32", "fd00:c1::a9fe:a9fe/128", // Oracle
+		"100.96.0.96/32",        // Volcano Engine
+		"fd00:ec2::/32",         // Amazon
+		"fd20:ce::254/128",      // Google
+		"fd00:a9fe:a9fe::1/128", // Akamai
+		"fd00:42::42/128",       // Scaleway
 	)
 
 	// The last four bytes of these are an IPv4 address: mapped, translated, compatible and NAT64.
@@ -84,6 +97,8 @@ func (r addressRule) check(addr netip.Addr) error {
 	switch {
 	case forbiddenRanges.contain(addr):
 		return errAddressForbidden
+	case metadataRanges.contain(addr) && !slices.Contains(r.listed, netip.PrefixFrom(addr, addr.BitLen())):
+		return errAddressMetadata
 	case r.listed.contain(addr), r.public && unicastRanges.contain(addr) && !specialRanges.contain(addr):
 		return nil
 	}

@@ -114,12 +114,12 @@ func (a *Admin) Get(ctx context.Context, call *entry.Call, queue, group string) 
 	if err != nil {
 		return nil, err
 	}
-	return a.view(ctx, key, seesQuery(call))
+	return a.view(ctx, key, seesAll(call))
 }
 
-func (a *Admin) view(ctx context.Context, key store.WebhookKey, withQuery bool) (store.RawJSON, error) {
+func (a *Admin) view(ctx context.Context, key store.WebhookKey, all bool) (store.RawJSON, error) {
 	view, err := a.deps.Gate.Slots.Read(ctx, "webhook read", entry.ErrProcedure, func(ctx context.Context) (store.RawJSON, error) {
-		return a.deps.Store.GetWebhook(ctx, key, withQuery)
+		return a.deps.Store.GetWebhook(ctx, key, all)
 	})
 	if err == nil && view == nil {
 		return nil, errNoWebhook
@@ -133,12 +133,12 @@ func (a *Admin) List(ctx context.Context, call *entry.Call, queue string, page s
 		return nil, err
 	}
 	return a.deps.Gate.Slots.Read(ctx, "webhook list", entry.ErrProcedure, func(ctx context.Context) (store.RawJSON, error) {
-		return a.deps.Store.ListWebhooks(ctx, call.Tenant, queue, page, seesQuery(call))
+		return a.deps.Store.ListWebhooks(ctx, call.Tenant, queue, page, seesAll(call))
 	})
 }
 
-// seesQuery reports whether the caller may see the query of a URL, which can hold a credential.
-func seesQuery(call *entry.Call) bool { return call.Roles&entry.Admin != 0 }
+// seesAll reports whether the caller may see the path and query of a URL, which can hold a credential, and responses.
+func seesAll(call *entry.Call) bool { return call.Roles&entry.Admin != 0 }
 
 // Delete deletes a webhook with its group, and reports whether it existed. It leaves any other group alone.
 func (a *Admin) Delete(ctx context.Context, call *entry.Call, queue, group string) (existed bool, err error) {

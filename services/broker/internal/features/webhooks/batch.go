@@ -77,12 +77,11 @@ func (b *batch) truncate(end int) (freed int64) {
 	return freed
 }
 
-// appendCompleted appends the acks for the messages that were completed since the last call.
-func (b *batch) appendCompleted(acks []wire.AckItem, group string) []wire.AckItem {
+// ackCompleted adds the acks for the messages that were completed since the last call.
+func (b *batch) ackCompleted(to *acks, group string) {
 	for ; b.acked < b.next; b.acked++ {
-		acks = append(acks, b.ack(b.acked, group, wire.AckItem{Status: wire.AckCompleted}))
+		to.add(b.ack(b.acked, group, wire.AckItem{Status: wire.AckCompleted}))
 	}
-	return acks
 }
 
 // ack adds the address of a message to an item.

@@ -16,9 +16,13 @@ import (
 // directory has the names of all webhooks at one time. It is never modified.
 type directory struct {
 	version int64
+	bytes   int64                   // about how much memory it takes
 	groups  map[tenantName][]string // by queue
 	queues  map[tenantName][]string // by group
 }
+
+// directoryEntryBytes is about what a webhook takes in a directory besides its names.
+const directoryEntryBytes = 256
 
 type tenantName struct {
 	tenant uuid.UUID
@@ -30,6 +34,7 @@ func newDirectory(version int64, all []store.WebhookKey) *directory {
 	for _, k := range all {
 		queue, group := tenantName{k.Tenant, k.Queue}, tenantName{k.Tenant, k.Group}
 		d.groups[queue], d.queues[group] = append(d.groups[queue], k.Group), append(d.queues[group], k.Queue)
+		d.bytes += int64(directoryEntryBytes + len(k.Queue) + len(k.Group))
 	}
 	return d
 }

@@ -5,6 +5,7 @@
 //	Service  keeps this broker's lease, and starts and stops a runner for each webhook under it
 //	runner   pops and sends the messages of one webhook
 //	Sender   makes one signed request, to an address that the operator allows
+//	memory   divides what they may keep among tenants, and among the webhooks of each
 //
 // # Brokers
 //

@@ -15,13 +15,14 @@ import (
 
 // Build returns the Service and adds the routes. From then on, clients cannot pop the groups of webhooks.
 func Build(c *core.Core, api *httpapi.API, management *admin.Service) (*Service, error) {
-	sender, err := NewSender(c.Config.Webhooks.Allow, c.Config.Webhooks.CACert)
+	memory := newMemory(c.Pops.Replies.Budget())
+	sender, err := NewSender(c.Config.Webhooks, memory.maxIdleConnections, c.Logger)
 	if err != nil {
 		return nil, err
 	}
 	s := &Service{
 		deps:   Deps{Core: c, Consumer: *c.Messages, Admin: management, Sender: sender},
-		memory: newMemory(c.Pops.Replies.Budget()), poll: wakeup.NewPoll(), runners: map[uuid.UUID]*runner{},
+		memory: memory, poll: wakeup.NewPoll(), runners: map[uuid.UUID]*runner{},
 	}
 	s.directory.Store(&directory{})
 	s.metrics = newMetrics(c.Meter("webhooks"), s)

@@ -29,12 +29,16 @@ type runner struct {
 	lastAckTimeout time.Duration
 
 	// The Service uses these.
-	revision uuid.UUID
-	latest   atomic.Pointer[endpoint] // nil if its definition cannot be read
-	stopping atomic.Bool
-	cancel   context.CancelFunc // ends the requests
-	wake     chan struct{}
-	status   status
+	started         time.Time
+	revision        uuid.UUID
+	definitionBytes int
+	latest          atomic.Pointer[endpoint] // nil if its definition cannot be read
+	stopping        atomic.Bool
+	// displaced is set if it stops for lack of memory. Others then get their turn at the next periodic call, and no sooner.
+	displaced atomic.Bool
+	cancel    context.CancelFunc // ends the requests
+	wake      chan struct{}
+	status    status
 
 	// The rest belongs to the goroutine of run.
 	endpoint *endpoint
@@ -48,7 +52,7 @@ type runner struct {
 	inFlight int
 	pausing  bool
 	bytes    int64 // of the messages in all batches
-	memory   share
+	memory   *share
 	throttle throttle
 	demand   demand
 	pops     pops
@@ -63,10 +67,13 @@ func newRunner(s *Service, w *store.AssignedWebhook) *runner {
 		Deps: &s.deps, key: w.WebhookKey, caller: &entry.Caller{Subject: "webhook", Roles: entry.ReadWrite, Tenant: w.Tenant}, metrics: s.metrics,
 		log: s.deps.Logger.With(
 			slog.String(logging.KeyTenant, w.Tenant.String()), slog.String(logging.KeyQueue, w.Queue), slog.String(logging.KeyGroup, w.Group)),
-		lastAckTimeout: s.stopGrace(), wake: make(chan struct{}, 1), results: make(chan func(), 64), batches: map[string]*batch{},
-		memory: s.memory.share(), leases: map[string]*messageLease{}, warnings: logging.Quiet{Every: time.Minute},
+		lastAckTimeout: s.stopReserve() / 2, wake: make(chan struct{}, 1), results: make(chan func(), 64), batches: map[string]*batch{},
+		memory: s.memory.openShare(w.Tenant), started: time.Now(), leases: map[string]*messageLease{}, warnings: logging.Quiet{Every: time.Minute},
 	}
 	_ = json.Unmarshal(w.Status, &r.status.progress) // the next report replaces one that cannot be read
+	if !r.Sender.showResponses {
+		r.status.forgetResponses()
+	}
 	r.throttle.slow = r.status.progress.Throttled
 	r.throttle.waitUntil(time.Now().Add(time.Duration(w.WaitMs) * time.Millisecond))
 	return r
@@ -82,7 +89,7 @@ func (r *runner) configure(ctx context.Context, w *store.Webhook) {
 			p.addError(errorEntry{Error: err.Error()})
 		})
 	}
-	r.revision = w.Revision
+	r.revision, r.definitionBytes = w.Revision, len(w.Settings)+len(w.Secrets)
 	r.latest.Store(e)
 	wakeup.Send(r.wake)
 }
@@ -97,6 +104,7 @@ func (r *runner) stop(grace time.Duration) {
 // run delivers until the runner is stopped or the broker's lease ends, and then hands its messages back.
 func (r *runner) run(ctx context.Context, leaseEnded <-chan struct{}) {
 	defer r.cancel()
+	defer r.memory.close()
 	ackCtx, cancelAcks := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancelAcks()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(r.lastAckTimeout, cancelAcks) })()
@@ -179,7 +187,12 @@ func (r *runner) memoryFor(more int) int64 {
 	if r.endpoint != nil {
 		requests = max(requests, min(len(r.batches)+more, r.endpoint.Concurrency))
 	}
-	return r.bytes + int64(requests)*requestBytes
+	return r.bytes + r.acks.bytes + r.acks.runningBytes + int64(requests)*requestBytes
+}
+
+// idleBytes returns the memory that the runner takes without messages.
+func (r *runner) idleBytes() int64 {
+	return int64(runnerBytes + decodedBytes*r.definitionBytes + r.status.size())
 }
 
 // report brings the status up to date, with one further change unless that is nil.

@@ -28,6 +28,12 @@ type acks struct {
 	items   []wire.AckItem
 	due     time.Time // zero without items
 	running bool
+	// The memory of the items, and of those in the running call.
+	bytes, runningBytes int64
+}
+
+func (a *acks) add(item wire.AckItem) {
+	a.items, a.bytes = append(a.items, item), a.bytes+int64(messageBytes+len(item.TransactionID))
 }
 
 // messageLease is the lease of one pop.
@@ -39,9 +45,9 @@ type messageLease struct {
 // finish acknowledges a batch that is neither ready nor being sent. rest applies to its first message that is
 // not complete, if it has one.
 func (r *runner) finish(b *batch, rest wire.AckItem) {
-	r.acks.items = b.appendCompleted(r.acks.items, r.key.Group)
+	b.ackCompleted(&r.acks, r.key.Group)
 	if b.next < len(b.messages) {
-		r.acks.items = append(r.acks.items, b.ack(b.next, r.key.Group, rest))
+		r.acks.add(b.ack(b.next, r.key.Group, rest))
 	}
 	r.bytes -= b.truncate(b.next)
 	if r.batches[b.partitionID] == b {
@@ -62,10 +68,10 @@ func (r *runner) flushAcks(ctx context.Context, now time.Time) {
 	case len(r.ready) > 0 && len(items) < ackBatch && now.Before(r.acks.due):
 		r.wakeBy(r.acks.due)
 	default:
-		r.acks = acks{running: true}
+		r.acks = acks{running: true, runningBytes: r.acks.bytes}
 		r.async(func() func() {
 			r.ack(ctx, items)
-			return func() { r.acks.running = false }
+			return func() { r.acks.running, r.acks.runningBytes = false, 0 }
 		})
 	}
 }

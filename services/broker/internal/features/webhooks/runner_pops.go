@@ -32,6 +32,7 @@ type pops struct {
 	running   int
 	requests  int  // for which the running ones pop
 	backlog   bool // the last one was full
+	noMemory  bool // the last one was handed back for lack of it
 	notBefore time.Time
 	pausedAt  time.Time // one that began earlier may have claimed before the pause
 }
@@ -94,7 +95,12 @@ func (r *runner) requestsWanted(now time.Time) int {
 	if coming > target/2 {
 		return 0
 	}
-	fitting := int((r.memory.room() - requestBytes) / max(r.demand.bytes, messageBytes))
+	room, tenantHasRoom := r.memory.room()
+	if r.pops.noMemory = r.pops.noMemory && !tenantHasRoom; r.pops.noMemory {
+		r.wakeBy(now.Add(popPause))
+		return 0
+	}
+	fitting := int((room - requestBytes) / max(r.demand.bytes, messageBytes))
 	if len(r.batches) == 0 {
 		fitting = max(fitting, 1)
 	}
@@ -107,7 +113,7 @@ func (r *runner) pop(ctx, wait context.Context, size int) (*deliver.Result, erro
 	call := r.Gate.Begin(r.caller)
 	defer call.End(ctx)
 	call.Parsed = true
-	popped, parked, err := r.Consumer.BeginPop(ctx, call, deliver.Request{Queue: r.key.Queue, Query: wire.PopQuery{
+	popped, parked, err := r.Consumer.BeginPop(ctx, call, deliver.Request{Queue: r.key.Queue, ExtraWeight: deliver.Uncounted, Query: wire.PopQuery{
 		Group: r.key.Group, SubMode: modeRegistered, Batch: size, BatchGiven: true, Partitions: size, PartitionsGiven: true,
 		LeaseSeconds: messageLeaseSeconds, Wait: true, Timeout: popWait, Concurrent: true,
 	}})
@@ -158,8 +164,9 @@ func (r *runner) accept(ctx context.Context, popped *deliver.Result, at time.Tim
 func (r *runner) load(ctx context.Context, b *batch) {
 	for ; b.end < len(b.messages); b.end++ {
 		m := &b.messages[b.end]
-		if !r.memory.tryGrow(r.memoryFor(1) + m.size()) {
+		if !r.memory.tryGrow(r.memoryFor(1)+m.size(), r.bytes == 0) {
 			if r.bytes == 0 {
+				r.pops.noMemory = true
 				r.reportError(ctx, errorEntry{Error: noMemory})
 			}
 			return

@@ -63,7 +63,7 @@ func (r *runner) trimOverdue(now time.Time) {
 			r.finish(b, handBack)
 		default:
 			r.bytes -= b.truncate(b.next + 1)
-			r.acks.items = b.appendCompleted(r.acks.items, r.key.Group)
+			b.ackCompleted(&r.acks, r.key.Group)
 		}
 	}
 }
@@ -106,12 +106,21 @@ func (r *runner) send(ctx context.Context, b *batch) {
 func (r *runner) settle(ctx context.Context, b *batch, e *endpoint, res *result) {
 	now := time.Now()
 	r.demand.responded(now, res.elapsed, res.outcome == outcomeSuccess)
+	if res.repeated {
+		r.throttle.repeat()
+	}
 	switch {
 	case res.outcome == outcomeSuccess:
 		r.throttle.forgetFailures()
 		r.report(func(p *progress) { p.Failing, p.LastSuccessAt = false, timestamp{now} })
 		r.bytes -= b.complete()
 		r.advance(b)
+	case res.outcome == outcomeCancelled && ctx.Err() != nil:
+		// The endpoint may still be at work, so the next broker waits for the timeout, or as long as after a crash.
+		ack := handBack
+		ack.HasDelay, ack.DelayMs = true, int32(min(max(int64(e.TimeoutMs)-res.elapsed.Milliseconds(), 0), messageLeaseSeconds*1000))
+		r.report(nil)
+		r.finish(b, ack)
 	case res.outcome == outcomeCancelled, r.endpoint == nil, r.endpoint.URL != e.URL: // a former URL must not pause or delay the new one
 		r.report(nil)
 		r.finish(b, handBack)
@@ -122,18 +131,21 @@ func (r *runner) settle(ctx context.Context, b *batch, e *endpoint, res *result)
 
 func (r *runner) fail(ctx context.Context, b *batch, res *result, now time.Time) {
 	ack := wire.AckItem{Status: wire.AckFailed, Error: res.failure}
-	if res.outcome == outcomeGone {
+	switch {
+	case res.outcome == outcomeGone:
 		ack.Status = wire.AckRetry
 		r.pause(ctx)
-	} else {
+	case res.endpointDown():
 		r.throttle.fail(b.partitionID)
+	default:
+		r.throttle.forgetFailures()
 	}
-	if res.outcome == outcomeRetryAfter {
+	if res.outcome == outcomeRetryAfter { // the database takes the webhook's own delay if that is longer
 		ack.HasDelay, ack.DelayMs = true, int32(min(res.retryAfter.Milliseconds(), wire.MaxAckDelayMs))
 		r.throttle.waitUntil(now.Add(min(res.retryAfter, maxWait)))
 	}
 	m := &b.messages[b.next]
-	e := errorEntry{Error: res.failure, Partition: new(m.partition), Offset: new(m.offset), Attempt: new(m.attempt)}
+	e := errorEntry{Error: res.failure, Response: res.response, Partition: new(m.partition), Offset: new(m.offset), Attempt: new(m.attempt)}
 	if res.status != 0 {
 		e.Status = new(res.status)
 	}

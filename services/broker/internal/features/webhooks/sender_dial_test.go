@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"io"
 	"log"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -18,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/certtest"
+	"github.com/queenmq/queen/services/broker/internal/config"
 )
 
 // silentListener accepts no connection by itself.
@@ -41,12 +43,53 @@ func TestSenderChecksItsVariables(t *testing.T) {
 	for allow, enabled := range map[string]bool{"": false, " , ": false, "public": true, "::1": true} {
 		assert.Equal(t, enabled, senderFor(t, allow, "").Enabled(), allow)
 	}
-	_, err := NewSender("yes", "")
-	require.ErrorContains(t, err, "QUEEN_WEBHOOK_ALLOW")
-	for _, file := range []string{t.TempDir() + "/missing", certtest.NewCA(t).KeyFile} {
-		_, err = NewSender("", file)
-		require.ErrorContains(t, err, "QUEEN_WEBHOOK_CA_CERT")
+	ca, missing := certtest.NewCA(t), t.TempDir()+"/missing"
+	for cfg, variable := range map[config.Webhooks]string{
+		{Allow: "yes"}:       "QUEEN_WEBHOOK_ALLOW",
+		{CACert: missing}:    "QUEEN_WEBHOOK_CA_CERT",
+		{CACert: ca.KeyFile}: "QUEEN_WEBHOOK_CA_CERT",
+		{ClientCert: missing, ClientKey: ca.KeyFile}:              "QUEEN_WEBHOOK_CLIENT_CERT",
+		{ClientCert: ca.CertFile, ClientKey: ca.Issue(t).KeyFile}: "QUEEN_WEBHOOK_CLIENT_KEY",
+		{Proxy: "socks5://u:private@proxy"}:                       "QUEEN_WEBHOOK_PROXY",
+		{Proxy: "http://u:private@proxy/path"}:                    "QUEEN_WEBHOOK_PROXY",
+		{Proxy: "http://u:private/@proxy"}:                        "QUEEN_WEBHOOK_PROXY",
+		{Proxy: "u:private@proxy:65536"}:                          "QUEEN_WEBHOOK_PROXY",
+	} {
+		_, err := NewSender(cfg, 1, slog.New(slog.DiscardHandler))
+		require.ErrorContains(t, err, variable)
+		require.NotContains(t, err.Error(), ":private")
 	}
+}
+
+// serveTLS requires a client certificate of clientCA, unless that is nil.
+func serveTLS(t *testing.T, cert, clientCA *certtest.Cert, handler http.HandlerFunc) (url string) {
+	t.Helper()
+	server := httptest.NewUnstartedServer(handler)
+	server.TLS = &tls.Config{Certificates: []tls.Certificate{cert.Certificate}, NextProtos: []string{"h2", "http/1.1"}}
+	if clientCA != nil {
+		server.TLS.ClientAuth, server.TLS.ClientCAs = tls.RequireAndVerifyClientCert, clientCA.Trust(nil).RootCAs
+	}
+	server.Config.ErrorLog = log.New(io.Discard, "", 0)
+	server.StartTLS()
+	t.Cleanup(server.Close)
+	return server.URL
+}
+
+func TestSenderUsesTheCertificatesThatItsFilesHoldNow(t *testing.T) {
+	t.Parallel()
+	oldCA, ca := certtest.NewCA(t), certtest.NewCA(t)
+	own, renewed := oldCA.Issue(t), ca.Issue(t)
+	s := senderWith(t, config.Webhooks{Allow: "127.0.0.1", CACert: oldCA.CertFile, ClientCert: own.CertFile, ClientKey: own.KeyFile})
+	e := endpointAt(t, serveTLS(t, ca.Issue(t, "127.0.0.1"), ca, func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Connection", "close") }))
+	sendAfter := func(path string, contents []byte) result {
+		require.NoError(t, os.WriteFile(path, contents, 0o600))
+		return s.send(t.Context(), e, smallDelivery)
+	}
+	require.Contains(t, sendAfter(oldCA.CertFile, oldCA.CertPEM).failure, "unknown authority")
+	require.Equal(t, outcomeConnection, sendAfter(oldCA.CertFile, ca.CertPEM).outcome, "the endpoint rejects the client certificate")
+	require.Equal(t, outcomeConnection, sendAfter(own.CertFile, renewed.CertPEM).outcome, "its key is missing")
+	require.Equal(t, outcomeSuccess, sendAfter(own.KeyFile, renewed.KeyPEM).outcome)
+	require.Equal(t, outcomeSuccess, sendAfter(oldCA.CertFile, ca.CertPEM[:100]).outcome, "a damaged file is not used")
 }
 
 func TestSenderChecksTheResolvedAddress(t *testing.T) {
@@ -79,17 +122,12 @@ func TestSenderNamesTheCauseOfAFailedConnection(t *testing.T) {
 func TestSenderVerifiesCertificates(t *testing.T) {
 	t.Parallel()
 	ca := certtest.NewCA(t)
-	serve := func(cert *certtest.Cert, protocols ...string) string {
-		server := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
-		server.TLS = &tls.Config{Certificates: []tls.Certificate{cert.Certificate}, NextProtos: protocols}
-		server.Config.ErrorLog = log.New(io.Discard, "", 0)
-		server.StartTLS()
-		t.Cleanup(server.Close)
-		return server.URL
+	serve := func(cert *certtest.Cert) string {
+		return serveTLS(t, cert, nil, func(http.ResponseWriter, *http.Request) {})
 	}
 	const certificate = "TLS: the endpoint's certificate "
 	s := senderFor(t, "127.0.0.1", ca.CertFile)
-	valid := serve(ca.Issue(t, "127.0.0.1", "localhost"), "h2", "http/1.1")
+	valid := serve(ca.Issue(t, "127.0.0.1", "localhost"))
 	for _, tc := range []struct{ url, want string }{
 		{valid, ""},
 		{strings.Replace(valid, "127.0.0.1", "localhost", 1), ""},

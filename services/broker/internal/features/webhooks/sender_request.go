@@ -32,12 +32,14 @@ type delivery struct {
 	test             bool
 }
 
+func userAgent() string { return "Queen/" + buildinfo.Version() }
+
 // commonHeader returns the headers that do not depend on the message.
 func commonHeader(queue string, fixed map[string]string) http.Header {
-	h := http.Header{"User-Agent": {"Queen/" + buildinfo.Version()}}
+	h := http.Header{"User-Agent": {userAgent()}}
 	for name, value := range fixed {
 		if name = http.CanonicalHeaderKey(name); strings.HasSuffix(name, "Idempotency-Key") {
-			// With the canonical spelling, net/http would repeat failed requests outside the rate limit.
+			// With the canonical spelling, net/http would repeat failed requests, once for each kept connection.
 			name = strings.ToLower(name)
 		}
 		h[name] = []string{value}
@@ -84,11 +86,11 @@ func percentEncode(text string) string {
 	return strings.ReplaceAll(url.QueryEscape(text), "+", "%20")
 }
 
-// escapeQuery percent-encodes what a query may not contain. net/http does so only for the path, and
-// servers reject such a request before it reaches a handler.
-func escapeQuery(query string) string {
+// escapeURL percent-encodes the characters that no URL may contain, because servers reject them. If the path had
+// one, package url would also decode its other escapes, so that %2F became a slash.
+func escapeURL(text string) string {
 	var out []byte
-	for _, c := range []byte(query) {
+	for _, c := range []byte(text) {
 		if c > '~' || strings.IndexByte("\"<>\\^`{|}", c) >= 0 {
 			out = fmt.Appendf(out, "%%%02X", c)
 		} else {

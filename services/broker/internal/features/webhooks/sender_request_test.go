@@ -1,7 +1,7 @@
 package webhooks
 
 import (
-	"context"
+	"cmp"
 	"io"
 	"net/http"
 	"testing"
@@ -59,19 +59,15 @@ func TestSenderPassesOnOnlyAValidTraceContext(t *testing.T) {
 	}
 }
 
-func TestSenderSignsLargePayloadsOneAtATime(t *testing.T) {
+func TestSenderRequestsTheGivenURL(t *testing.T) {
 	t.Parallel()
-	s, e := loopbackSender(t), endpointAt(t, "")
-	large := &delivery{payload: make([]byte, largePayloadBytes+1)}
-	_, err := s.sign(t.Context(), e, large)
-	require.NoError(t, err)
-	require.Empty(t, s.signingLarge)
-
-	s.signingLarge <- struct{}{}
-	ended, cancel := context.WithCancel(t.Context())
-	cancel()
-	_, err = s.sign(ended, e, large)
-	require.ErrorIs(t, err, context.Canceled)
-	_, err = s.sign(ended, e, &delivery{payload: large.payload[1:]})
-	require.NoError(t, err)
+	got := make(chan string, 1)
+	origin := serveHandler(t, func(_ http.ResponseWriter, r *http.Request) { got <- r.RequestURI })
+	for given, want := range map[string]string{
+		"": "/", "?a": "/?a", "/a?": "", "//a/./../b/": "", "/%7e%41%2f%2F;x=[1]@:!$'()*,+": "", "/a?b=%2f&b=+&&c=100%&d=[?/]": "",
+		"/a%2Fb/é?é": "/a%2Fb/%C3%A9?%C3%A9", "/a%3F%25|{b}": "/a%3F%25%7C%7Bb%7D",
+	} {
+		require.Equal(t, outcomeSuccess, loopbackSender(t).send(t.Context(), endpointAt(t, origin+given), smallDelivery).outcome, given)
+		assert.Equal(t, cmp.Or(want, given), <-got)
+	}
 }

@@ -32,10 +32,28 @@ const (
 type result struct {
 	outcome outcome
 	status  int // 0 without a response
-	// failure is empty after a success. It holds neither text from the endpoint nor the URL's query.
+	// failure is empty after a success. It holds no text from the endpoint, and of the URL only the host.
 	failure string
+	// response is the start of a failure's body, if QUEEN_WEBHOOK_SHOW_RESPONSES is on.
+	response string
 	// retryAfter is set with outcomeRetryAfter, and is between 1 s and retryMaxDelay.
 	retryAfter, elapsed time.Duration
+	// repeated is set if the attempt took a second request.
+	repeated bool
+}
+
+// endpointDown reports whether a failure suggests that the endpoint as a whole is down or overloaded. Any other
+// response shows that it works, and may concern only the message.
+func (r *result) endpointDown() bool {
+	switch r.status {
+	case 0, http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
+		return true
+	}
+	return false
+}
+
+func statusLine(status int) string {
+	return strings.TrimSpace(fmt.Sprintf("HTTP %d %s", status, http.StatusText(status)))
 }
 
 var cancelledResult = result{outcome: outcomeCancelled, failure: "the request was cancelled"}
@@ -45,7 +63,7 @@ func responseResult(resp *http.Response, maxDelay time.Duration) result {
 	if status/100 == 2 {
 		return result{outcome: outcomeSuccess, status: status}
 	}
-	r := result{outcome: outcomeStatus, status: status, failure: strings.TrimSpace(fmt.Sprintf("HTTP %d %s", status, http.StatusText(status)))}
+	r := result{outcome: outcomeStatus, status: status, failure: statusLine(status)}
 	switch {
 	case status/100 == 3:
 		r.failure += " (redirects are not followed)"
@@ -80,6 +98,9 @@ func parseRetryAfter(h http.Header) (time.Duration, bool) {
 func errorResult(err error) result {
 	if blocked, ok := errors.AsType[*blockedError](err); ok {
 		return result{outcome: outcomeBlocked, failure: blocked.Error()}
+	}
+	if proxy, ok := errors.AsType[proxyError](err); ok {
+		return result{outcome: outcomeConnection, failure: proxy.Error()}
 	}
 	if netErr, ok := errors.AsType[net.Error](err); ok && netErr.Timeout() && !wraps[*net.DNSError](err) {
 		return result{outcome: outcomeTimeout, failure: "timeout: the connection timed out"}

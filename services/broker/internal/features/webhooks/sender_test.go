@@ -3,8 +3,10 @@ package webhooks
 import (
 	"context"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -15,15 +17,22 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/longtest"
+	"github.com/queenmq/queen/services/broker/internal/config"
 )
 
 var smallDelivery = &delivery{payload: []byte(`{}`)}
 
 func senderFor(t *testing.T, allow, caCert string) *Sender {
 	t.Helper()
-	s, err := NewSender(allow, caCert)
+	return senderWith(t, config.Webhooks{Allow: allow, CACert: caCert})
+}
+
+func senderWith(t *testing.T, cfg config.Webhooks) *Sender {
+	t.Helper()
+	s, err := NewSender(cfg, maxConcurrency, slog.New(slog.DiscardHandler))
 	require.NoError(t, err)
-	s.transport.IdleConnTimeout = 0 // Counts of connections must not depend on the machine's speed.
+	// Counts of connections must not depend on the machine's speed.
+	s.connections.pool.IdleConnTimeout, s.connections.replaceAt = 0, time.Now().Add(time.Hour)
 	t.Cleanup(s.Close)
 	return s
 }
@@ -112,7 +121,7 @@ func TestSenderReadsRetryAfter(t *testing.T) {
 func TestSenderReadsOnlyTheStartOfABody(t *testing.T) {
 	t.Parallel()
 	body := strings.NewReader(strings.Repeat("a", maxResponseBodyBytes+1))
-	discardBody(&http.Response{ContentLength: -1, Body: io.NopCloser(body)}, func() {})
+	require.Len(t, readBody(&http.Response{ContentLength: -1, Body: io.NopCloser(body)}, func() {}, true), maxShownResponseBytes)
 	require.Equal(t, 1, body.Len())
 }
 
@@ -126,21 +135,6 @@ func TestSenderTellsATimeoutFromACancellation(t *testing.T) {
 	r := s.send(t.Context(), e, smallDelivery)
 	require.Equal(t, outcomeTimeout, r.outcome)
 	require.Equal(t, "timeout: no response within 50 ms", r.failure)
-}
-
-func TestSenderDoesNotRepeatARequest(t *testing.T) {
-	t.Parallel()
-	var requests atomic.Int32
-	url := serveHandler(t, func(_ http.ResponseWriter, r *http.Request) {
-		assert.Equal(t, "k", r.Header.Get("Idempotency-Key"))
-		if requests.Add(1) == 2 {
-			panic(http.ErrAbortHandler)
-		}
-	})
-	s := loopbackSender(t)
-	e := storedEndpoint(t, url, secrets{Secret: secretOfZeros, Headers: map[string]string{"Idempotency-Key": "k"}}, 0)
-	require.Equal(t, outcomeSuccess, s.send(t.Context(), e, smallDelivery).outcome)
-	require.Equal(t, "the connection was closed before a response arrived", s.send(t.Context(), e, smallDelivery).failure)
 }
 
 func TestSenderKeepsTheConnectionsOfConcurrentRequests(t *testing.T) {
@@ -171,4 +165,72 @@ func TestSenderKeepsTheConnectionsOfConcurrentRequests(t *testing.T) {
 	}
 	// A stall of the machine can cost the connections of one round.
 	require.LessOrEqual(t, int(connections.Load()), 2*concurrency)
+}
+
+func TestSenderRepeatsARequestOnceIfAKeptConnectionWasClosed(t *testing.T) {
+	t.Parallel()
+	var requests atomic.Int32
+	url := serveHandler(t, func(w http.ResponseWriter, r *http.Request) {
+		assert.Equal(t, "k", r.Header.Get("Idempotency-Key"))
+		switch requests.Add(1) {
+		case 2, 5, 6, 7:
+			panic(http.ErrAbortHandler)
+		case 9:
+			conn, _, _ := http.NewResponseController(w).Hijack()
+			_, _ = io.WriteString(conn, "HTTP/1.1 20")
+			_ = conn.Close()
+		}
+	})
+	s := loopbackSender(t)
+	e := storedEndpoint(t, url, secrets{Secret: secretOfZeros, Headers: map[string]string{"Idempotency-Key": "k"}}, 0)
+	for _, want := range []struct {
+		outcome  outcome
+		requests int32
+	}{
+		{outcomeSuccess, 1}, {outcomeSuccess, 3}, // the new connection works
+		{outcomeSuccess, 4}, {outcomeConnection, 6}, // it fails too
+		{outcomeConnection, 7},                      // no connection was kept
+		{outcomeSuccess, 8}, {outcomeConnection, 9}, // the response had begun
+	} {
+		require.Equal(t, want.outcome, s.send(t.Context(), e, smallDelivery).outcome, want)
+		require.Equal(t, want.requests, requests.Load())
+	}
+}
+
+func TestSenderBeginsNoRequestOnAnOldConnection(t *testing.T) {
+	t.Parallel()
+	from := make(chan string, 3)
+	s, e := loopbackSender(t), endpointAt(t, serveHandler(t, func(_ http.ResponseWriter, r *http.Request) { from <- r.RemoteAddr }))
+	send := func() string {
+		require.Equal(t, outcomeSuccess, s.send(t.Context(), e, smallDelivery).outcome)
+		return <-from
+	}
+	first := send()
+	require.Equal(t, first, send())
+	s.connections.pooled(s.connections.replaceAt)
+	require.NotEqual(t, first, send())
+	require.Eventually(t, func() bool { return s.connections.open.Load() == 1 }, time.Minute, time.Millisecond)
+}
+
+func TestSenderShowsTheStartOfAFailureAsText(t *testing.T) {
+	t.Parallel()
+	s := senderWith(t, config.Webhooks{Allow: "127.0.0.1", ShowResponses: true})
+	for _, tc := range []struct {
+		status     int
+		body, want string
+	}{
+		{200, "fine", ""},
+		{422, " <b>é</b>\r\n\tno\n", "<b>é</b>\n\tno"},
+		{500, "a\x00\x1b[2J\xff\u202eb", "a\ufffd\ufffd[2J\ufffd\ufffdb"},
+		{503, strings.Repeat("a", 1<<20), strings.Repeat("a", maxShownResponseBytes)},
+	} {
+		e := endpointAt(t, serveHandler(t, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Length", strconv.Itoa(len(tc.body)))
+			w.WriteHeader(tc.status)
+			_, _ = io.WriteString(w, tc.body)
+		}))
+		// A stall of the machine can outlast the wait for a body.
+		assert.Eventually(t, func() bool { return s.send(t.Context(), e, smallDelivery).response == tc.want }, time.Minute, time.Millisecond, tc.want)
+		assert.Empty(t, loopbackSender(t).send(t.Context(), e, smallDelivery).response)
+	}
 }

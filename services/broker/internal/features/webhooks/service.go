@@ -1,10 +1,8 @@
 package webhooks
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,8 +23,8 @@ const (
 	syncTimeout = 4 * time.Second
 	// syncPause is the least time between two calls, however many hints arrive.
 	syncPause = 10 * time.Millisecond
-	// maxStopGrace is how long requests may go on when their webhook leaves this broker.
-	maxStopGrace = 5 * time.Second
+	// maxStopReserve is the end of a broker's time to stop, in which no request may go on.
+	maxStopReserve = 3 * time.Second
 )
 
 // Deps is what the Service, its runners and the Admin share.
@@ -50,6 +48,7 @@ type Service struct {
 	// Only the functions of Component use these.
 	lease   *brokerLease
 	failing bool
+	stopBy  time.Time
 	running sync.WaitGroup
 
 	mu      sync.Mutex // protects runners; taken before the lock of a status
@@ -66,6 +65,10 @@ func (s *Service) Component(ready func() error) lifecycle.Component {
 					slog.String(logging.KeyValue, entry.String()))
 			}
 			s.sync(ctx, false) // the guard needs the names before the first request
+			return nil
+		},
+		Stop: func(ctx context.Context) error {
+			s.stopBy, _ = ctx.Deadline()
 			return nil
 		},
 		Run: func(ctx context.Context) error {
@@ -87,20 +90,29 @@ func (s *Service) run(ctx context.Context, ready func() error) {
 // Kick has the Service call the database now.
 func (s *Service) Kick() { s.poll.Kick() }
 
-// stopGrace is maxStopGrace, shortened so that a stopping broker has time for the acks and its other components.
-func (s *Service) stopGrace() time.Duration {
-	return min(maxStopGrace, s.deps.Config.Server.ShutdownTimeout/4)
+// stopReserve is the time that a stopping broker keeps for the acks, the last call and its other components.
+func (s *Service) stopReserve() time.Duration {
+	return min(maxStopReserve, s.deps.Config.Server.ShutdownTimeout/4)
 }
 
-// leave stops all runners and ends the lease, so that no webhook waits for it to expire.
+// leave stops all runners and ends the lease, so that no webhook waits for it to expire. Until then it renews the
+// lease for the requests that are under way, and gives up each webhook as soon as that has none.
 func (s *Service) leave(ctx context.Context) {
 	defer s.deps.Sender.Close()
+	reserve := s.stopReserve()
 	s.mu.Lock()
-	s.stopAbove(0)
+	for _, r := range s.runners {
+		r.stop(time.Until(s.stopBy) - reserve)
+	}
 	s.mu.Unlock()
-	s.running.Wait()
+	draining, drained := context.WithCancelCause(ctx)
+	go func() {
+		s.running.Wait()
+		drained(pgdb.ErrAbandoned)
+	}()
+	s.run(draining, func() error { return lifecycle.ErrStop })
 	if s.lease.confirmed {
-		ctx, cancel := context.WithTimeoutCause(ctx, s.stopGrace()/2, pgdb.ErrAbandoned)
+		ctx, cancel := context.WithTimeoutCause(ctx, min(reserve, time.Until(s.stopBy)/2), pgdb.ErrAbandoned)
 		defer cancel()
 		s.sync(ctx, false)
 	}
@@ -133,7 +145,7 @@ func (s *Service) sync(ctx context.Context, takes bool) {
 	} else {
 		s.lease.end()
 	}
-	s.assign(ctx, &out)
+	s.assign(ctx, &out, takes)
 }
 
 // knownAfter is the time after which every broker that reaches the database knows of a change, even without hints.
@@ -212,85 +224,5 @@ func (l *brokerLease) ended() bool {
 		return true
 	default:
 		return false
-	}
-}
-
-// reports returns the revisions that are running, and what the database does not know yet about the runners.
-func (s *Service) reports() (running []uuid.UUID, reports []store.WebhookReport) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for id, r := range s.runners {
-		report, changed := r.status.report(id)
-		if changed {
-			reports = append(reports, report)
-		}
-		if !report.Stopped {
-			running = append(running, r.revision)
-		}
-	}
-	return running, reports
-}
-
-// assign starts, changes and stops runners as the database has decided. A runner stays in s.runners until it
-// has stopped, so a webhook never has two.
-func (s *Service) assign(ctx context.Context, a *store.WebhookAssignment) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, id := range a.Reported {
-		if stopped := s.runners[id].status.stored(); stopped {
-			delete(s.runners, id)
-		}
-	}
-	held := make(map[uuid.UUID]bool, len(a.Held))
-	for _, id := range a.Held {
-		held[id] = true
-	}
-	for id, r := range s.runners {
-		switch {
-		case held[id]:
-		case r.status.read().stopped:
-			delete(s.runners, id)
-		default: // it was deleted, or its tenant suspended
-			r.stop(0)
-		}
-	}
-	for i := range a.Changed {
-		w := &a.Changed[i]
-		if r := s.runners[w.ID]; r != nil {
-			r.configure(ctx, &w.Webhook)
-		} else if !s.lease.ended() {
-			s.start(context.WithoutCancel(ctx), w)
-		}
-	}
-	s.stopAbove(a.Share)
-}
-
-func (s *Service) start(ctx context.Context, w *store.AssignedWebhook) {
-	r, leaseEnded := newRunner(s, w), s.lease.done
-	ctx, r.cancel = context.WithCancel(ctx)
-	r.configure(ctx, &w.Webhook)
-	s.runners[w.ID] = r
-	s.running.Go(func() {
-		r.run(ctx, leaseEnded)
-		s.Kick()
-	})
-}
-
-// stopAbove stops the runners beyond a share. It prefers those without requests under way, which can move
-// without a duplicate. The caller holds s.mu.
-func (s *Service) stopAbove(share int) {
-	if len(s.runners) <= share {
-		return
-	}
-	var active []*runner
-	inFlight := map[*runner]int{}
-	for _, r := range s.runners {
-		if !r.stopping.Load() {
-			active, inFlight[r] = append(active, r), r.status.read().InFlight
-		}
-	}
-	slices.SortFunc(active, func(a, b *runner) int { return cmp.Compare(inFlight[a], inFlight[b]) })
-	for _, r := range active[:max(len(active)-share, 0)] {
-		r.stop(s.stopGrace())
 	}
 }

@@ -2,6 +2,9 @@ package webhooks
 
 import (
 	"cmp"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,8 +15,6 @@ import (
 	"strings"
 	"time"
 	"unicode"
-
-	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
 	"github.com/queenmq/queen/pkg/envelope"
 	"github.com/queenmq/queen/pkg/store"
@@ -45,7 +46,7 @@ const (
 // settingNames is strict, because a misspelled filter or limit would send requests that nobody wanted. It
 // ignores the members that only a response has, so that a response can be sent back.
 var settingNames = wire.NewNames("url", "secret", "headers", "subscriptionMode", "timeoutMs", "concurrency", "ratePerSecond", "filter",
-	"retryLimit", "retryDelay", "retryBackoff", "retryMaxDelay", "onExhausted").
+	"retryLimit", "retryDelay", "retryBackoff", "retryMaxDelay", "onExhausted", "urlShortened").
 	Ignoring("queue", "group", "created", "createdAt", "updatedAt", "oldSecretExpiresAt", "state", "broker", "inFlight", "throttled",
 		"haltedPartitions", "lastSuccessAt", "lastError", "recentErrors").
 	Mistake("endpoint", "url").Mistake("timeout", "timeoutMs").Mistake("rate", "ratePerSecond").Mistake("rateLimit", "ratePerSecond").
@@ -91,22 +92,29 @@ func readURL(f *wire.Fields) (string, *url.URL) {
 	text := strings.TrimSpace(f.TextUpTo("url", maxURLBytes))
 	u, err := url.Parse(text) // its error quotes the URL
 	switch {
+	case f.Bool("urlShortened", false):
+		f.Reject("url", "was read without its path and query; give the whole URL, and leave out `urlShortened`")
 	case text == "":
 		f.Reject("url", "is required: %s", allowed)
 	case strings.ContainsFunc(text, func(r rune) bool { return r == ' ' || r == unicode.ReplacementChar || !unicode.IsPrint(r) }):
 		f.Reject("url", "blanks and control characters must be percent-encoded")
+	case errors.As(err, new(url.EscapeError)):
+		f.Reject("url", "has a %% without two hexadecimal digits; write %% as %%25")
 	case err != nil, u.Scheme != "http" && u.Scheme != "https", u.Hostname() == "":
 		f.Reject("url", "must be %s", allowed)
 	case u.User != nil:
 		f.Reject("url", "must not have user information; give an Authorization header in `headers`")
 	case strings.Contains(text, "#"):
 		f.Reject("url", "must not have a fragment, which is never sent; write # as %%23")
-	case u.Port() != "":
-		if port, err := strconv.ParseUint(u.Port(), 10, 16); err != nil || port == 0 {
-			f.Reject("url", "the port must be from 1 to %d", math.MaxUint16)
-		}
+	case u.Port() != "" && !isPort(u.Port()):
+		f.Reject("url", "the port must be from 1 to %d", math.MaxUint16)
 	}
 	return text, u
+}
+
+func isPort(text string) bool {
+	port, err := strconv.ParseUint(text, 10, 16)
+	return err == nil && port > 0
 }
 
 func readSubscriptionMode(f *wire.Fields) string {
@@ -174,8 +182,8 @@ type endpoint struct {
 	target *url.URL
 	header http.Header // what all its requests have in common
 
-	signer, oldSigner *standardwebhooks.Webhook
-	oldSignerUntil    time.Time // zero without an old secret
+	key, oldKey []byte    // of the signatures
+	oldKeyUntil time.Time // zero without an old secret
 
 	dials chan struct{} // has an element for each connection that is being opened
 }
@@ -189,30 +197,35 @@ func newEndpoint(w *store.Webhook, keys *envelope.Keyring) (*endpoint, error) {
 	if err != nil {
 		return nil, err
 	}
-	if e.target, err = url.Parse(e.URL); err != nil {
-		return nil, errors.New("the URL of the webhook is not valid") // err would show its query.
+	if e.target, err = url.Parse(escapeURL(e.URL)); err != nil {
+		return nil, errors.New("the URL of the webhook is not valid") // err would quote it.
 	}
-	e.target.RawQuery = escapeQuery(e.target.RawQuery)
-	if e.signer, err = standardwebhooks.NewWebhook(opened.Secret); err != nil {
+	if e.key, err = parseSecret(opened.Secret); err != nil {
 		return nil, fmt.Errorf("read the secret of the webhook: %w", err)
 	}
 	if opened.OldSecret != "" {
-		if e.oldSigner, err = standardwebhooks.NewWebhook(opened.OldSecret); err != nil {
+		if e.oldKey, err = parseSecret(opened.OldSecret); err != nil {
 			return nil, fmt.Errorf("read the old secret of the webhook: %w", err)
 		}
-		e.oldSignerUntil = time.Now().Add(oldSecretSigns - time.Duration(w.SecretAgeMs)*time.Millisecond)
+		e.oldKeyUntil = time.Now().Add(oldSecretSigns - time.Duration(w.SecretAgeMs)*time.Millisecond)
 	}
 	e.header = commonHeader(w.Queue, opened.Headers)
 	e.dials = make(chan struct{}, max(e.Concurrency, 1))
 	return e, nil
 }
 
-// signatures returns the value of webhook-signature. The library's Sign never fails.
+// signatures returns the value of webhook-signature.
 func (e *endpoint) signatures(id string, now time.Time, payload []byte) string {
-	current, _ := e.signer.Sign(id, now, payload)
-	if !now.Before(e.oldSignerUntil) {
-		return current
+	if !now.Before(e.oldKeyUntil) {
+		return sign(e.key, id, now, payload)
 	}
-	old, _ := e.oldSigner.Sign(id, now, payload)
-	return current + " " + old
+	return sign(e.key, id, now, payload) + " " + sign(e.oldKey, id, now, payload)
+}
+
+// sign follows Standard Webhooks. Its library would copy the payload several times, outside the memory budget.
+func sign(key []byte, id string, now time.Time, payload []byte) string {
+	mac := hmac.New(sha256.New, key)
+	mac.Write(fmt.Appendf(nil, "%s.%d.", id, now.Unix()))
+	mac.Write(payload)
+	return "v1," + base64.StdEncoding.EncodeToString(mac.Sum(nil))
 }

@@ -25,6 +25,10 @@ const (
 
 func formatSecret(key []byte) string { return secretPrefix + base64.StdEncoding.EncodeToString(key) }
 
+func parseSecret(secret string) (key []byte, err error) {
+	return base64.StdEncoding.DecodeString(strings.TrimPrefix(secret, secretPrefix))
+}
+
 func generateSecret() string {
 	key := make([]byte, generatedSecretBytes)
 	_, _ = rand.Read(key) // it never returns an error

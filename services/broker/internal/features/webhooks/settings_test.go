@@ -82,7 +82,7 @@ func TestBadSettingsAreExplainedWithoutQuotingCredentials(t *testing.T) {
 		`"url":"localhost/?hidden"`:                       "http or https",
 		`"url":"ftp://localhost/?hidden"`:                 "http or https",
 		`"url":"http://:80/?hidden"`:                      "with a host",
-		`"url":"http://localhost/%zz?hidden"`:             "http or https",
+		`"url":"http://localhost/%zz?hidden"`:             "%25",
 		`"url":"http://me:hidden@localhost/"`:             "user information",
 		`"url":"http://localhost/?a hidden"`:              "percent-encoded",
 		`"url":"http://localhost/?\u0000hidden"`:          "percent-encoded",

@@ -32,6 +32,8 @@ type errorEntry struct {
 	Partition *string   `json:"partition"`
 	Offset    *int64    `json:"offset"`
 	Attempt   *int      `json:"attempt"`
+	// Response is shown only to admins (webhook_views_v1).
+	Response string `json:"response,omitempty"`
 }
 
 // timestamp is a time in the API's format.
@@ -52,6 +54,7 @@ type status struct {
 	progress progress
 	// changes counts the updates. sent is its value at the last report, and saved at the last one that was stored.
 	changes, sent, saved int
+	reportBytes          int // of the last report
 }
 
 func (s *status) update(change func(*progress)) {
@@ -61,10 +64,27 @@ func (s *status) update(change func(*progress)) {
 	s.changes++
 }
 
+// forgetResponses removes what was recorded while QUEEN_WEBHOOK_SHOW_RESPONSES was on. The status must not be shared yet.
+func (s *status) forgetResponses() {
+	for i, e := range s.progress.RecentErrors {
+		if e.Response != "" {
+			s.progress.RecentErrors[i].Response = ""
+			s.changes++
+		}
+	}
+}
+
 func (s *status) read() progress {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.progress
+}
+
+// size returns about how many bytes the progress takes.
+func (s *status) size() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.reportBytes
 }
 
 // report returns the progress unless the database has it already.
@@ -76,6 +96,7 @@ func (s *status) report(id uuid.UUID) (r store.WebhookReport, changed bool) {
 	}
 	p := &s.progress
 	doc, _ := json.Marshal(p) // it has no value that JSON lacks
+	s.reportBytes = len(doc)
 	return store.WebhookReport{ID: id, Status: doc, WaitMs: max(time.Until(p.nextRequest).Milliseconds()+1, 0), Stopped: p.stopped}, true
 }
 

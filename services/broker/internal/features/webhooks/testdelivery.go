@@ -29,6 +29,7 @@ type TestResult struct {
 	Delivered  bool      `json:"delivered"`
 	Status     *int      `json:"status"`
 	Error      *string   `json:"error"`
+	Response   string    `json:"response,omitempty"`
 	DurationMs int64     `json:"durationMs"`
 	ID         uuid.UUID `json:"id"`
 }
@@ -51,7 +52,7 @@ func (a *Admin) Test(ctx context.Context, call *entry.Call, queue, group string)
 	sent := a.deps.Sender.send(ctx, e, &delivery{
 		id: id, partition: wire.DefaultPartition, transactionID: id.String(), attempt: 1, payload: []byte(`{"type":"queen.test"}`), test: true,
 	})
-	out := TestResult{Delivered: sent.outcome == outcomeSuccess, DurationMs: sent.elapsed.Milliseconds(), ID: id}
+	out := TestResult{Delivered: sent.outcome == outcomeSuccess, Response: sent.response, DurationMs: sent.elapsed.Milliseconds(), ID: id}
 	if sent.status != 0 {
 		out.Status = &sent.status
 	}

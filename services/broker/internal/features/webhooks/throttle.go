@@ -6,7 +6,7 @@ import (
 )
 
 const (
-	// After failuresToSlow failures in a row in different partitions, requests begin slowInterval apart.
+	// Requests begin slowInterval apart once the endpoint has seemed down for failuresToSlow partitions in a row.
 	failuresToSlow = 10
 	slowInterval   = time.Second
 	// maxWait limits how long Retry-After stops the requests for other partitions.
@@ -21,7 +21,7 @@ type throttle struct {
 	rateInterval time.Duration // 0 without ratePerSecond
 	last         time.Time     // when the last request was due
 	notBefore    time.Time
-	failed       map[string]bool // the partitions that have failed since the last success
+	failed       map[string]bool // the partitions that have failed since the endpoint last seemed up
 	slow         bool
 }
 
@@ -63,6 +63,9 @@ func (t *throttle) begin(now time.Time) {
 		t.last = now
 	}
 }
+
+// repeat records a further request that has begun out of turn.
+func (t *throttle) repeat() { t.last = t.last.Add(t.rateInterval) }
 
 // waitUntil lets no request begin before until.
 func (t *throttle) waitUntil(until time.Time) { t.notBefore = later(t.notBefore, until) }

@@ -9,7 +9,10 @@ import type { Webhook } from "./lookup";
 
 export function RecentErrors({ webhook: { queue, recentErrors } }: { webhook: Webhook }) {
   return (
-    <Card title="Recent errors" note="The last 10, newest first. They stay here after a retry has succeeded.">
+    <Card
+      title="Recent errors"
+      note="The last 10, newest first. They stay here after a retry has succeeded. With QUEEN_WEBHOOK_SHOW_RESPONSES, an admin sees the start of each response."
+    >
       <Table
         label="Recent errors"
         rows={recentErrors}
@@ -17,7 +20,16 @@ export function RecentErrors({ webhook: { queue, recentErrors } }: { webhook: We
         empty={<Empty>No error is recorded.</Empty>}
         columns={[
           { title: "Time", width: 11, cell: ({ at }) => <Time at={at} /> },
-          { title: "Error", wrap: true, cell: ({ error }) => error },
+          {
+            title: "Error",
+            wrap: true,
+            cell: ({ error, response }) => (
+              <>
+                {error}
+                {response && <div class="headers">{response}</div>}
+              </>
+            ),
+          },
           {
             title: "Partition",
             width: 12,

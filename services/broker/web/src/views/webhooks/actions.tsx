@@ -32,7 +32,8 @@ export function TestDelivery({ queue, group }: Props) {
         const result = await api.post("/api/v1/webhooks/{queue}/{group}/test", { path: { queue, group } });
         const elapsed = duration(Math.max(result.durationMs, 1) / 1000);
         const id = `The request's webhook-id was ${result.id}.`;
-        if (!result.delivered) throw new Error(`The test failed after ${elapsed}: ${result.error}. ${id}`);
+        const response = result.response ? ` The response began with: ${result.response}` : "";
+        if (!result.delivered) throw new Error(`The test failed after ${elapsed}: ${result.error}. ${id}${response}`);
         return `The endpoint responded with ${result.status} in ${elapsed}. ${id}`;
       }}
     />

@@ -36,7 +36,7 @@ export function StateSummary({ webhook }: { webhook: Webhook }) {
   const sentences = [
     state === "paused" && isGone(webhook) && "The last response was 410 Gone, which pauses a webhook.",
     meaning,
-    state === "failing" && throttled && "After repeated failures, it sends one request a second until one succeeds.",
+    state === "failing" && throttled && "The endpoint seems down or overloaded, so it gets one request a second.",
     halted > 0 && `Nothing is delivered from ${counted(halted, "halted partition")} until you retry or skip the failed message.`,
   ];
   return (
