@@ -6,9 +6,6 @@ import (
 	"math"
 
 	"github.com/google/uuid"
-	"go.opentelemetry.io/otel/attribute"
-	semconv "go.opentelemetry.io/otel/semconv/v1.37.0"
-	"go.opentelemetry.io/otel/trace"
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
@@ -52,7 +49,7 @@ func (s *Messages) Push(ctx context.Context, call *entry.Call, items []wire.Push
 	if err := call.AdmitPush(ctx, items); err != nil {
 		return nil, err
 	}
-	describePush(ctx, items)
+	DescribeEach(ctx, items, func(m *wire.PushItem) Traffic { return Traffic{Queue: m.Queue, Partition: m.Partition, Messages: 1} })
 	return s.Pushes.Push(ctx, call.Tenant, call.Subject, items)
 }
 
@@ -77,7 +74,7 @@ func (s *Messages) BeginPop(ctx context.Context, call *entry.Call, req deliver.R
 		return nil, nil, ErrNoLabels
 	}
 	req.Tenant = call.Tenant
-	describePop(ctx, &req)
+	Describe(ctx, Traffic{Queue: req.Queue, Partition: req.Partition, Group: req.Query.Group})
 	return s.Pops.Begin(ctx, req)
 }
 
@@ -86,6 +83,7 @@ func (s *Messages) Fetch(ctx context.Context, call *entry.Call, req wire.Fetch, 
 	if err := call.AdmitFetch(&req); err != nil {
 		return nil, err
 	}
+	DescribeEach(ctx, req.Entries, func(e *wire.FetchEntry) Traffic { return Traffic{Queue: e.Queue, Partition: e.Partition} })
 	result, err := s.Fetches.Fetch(ctx, call.Tenant, req, encoder)
 	return result, dbcall.Failed("fetch", err)
 }
@@ -95,7 +93,7 @@ func (s *Messages) Ack(ctx context.Context, call *entry.Call, req wire.AckReques
 	if err := call.AdmitAcks(ctx, req); err != nil {
 		return nil, err
 	}
-	describeAck(ctx, &req)
+	DescribeEach(ctx, req.Items, func(a *wire.AckItem) Traffic { return Traffic{Group: a.Group, Messages: 1} })
 	return s.Acks.Ack(ctx, call.Tenant, req)
 }
 
@@ -127,55 +125,4 @@ func (s *Messages) Isolate(ctx context.Context, call *entry.Call, lease store.Cu
 		return "", entry.Invalid("%v; only a single message, such as a suspect, can be isolated", err)
 	}
 	return state, dbcall.Failed("isolate", err)
-}
-
-// describePush adds the number of messages to the request's span, and the queue and partition if
-// all items share them.
-func describePush(ctx context.Context, items []wire.PushItem) {
-	span := trace.SpanFromContext(ctx)
-	if !span.IsRecording() || len(items) == 0 {
-		return
-	}
-	span.SetAttributes(semconv.MessagingOperationTypeSend, semconv.MessagingBatchMessageCount(len(items)))
-	queue, samePartition := true, true
-	for i := range items {
-		queue = queue && items[i].Queue == items[0].Queue
-		samePartition = samePartition && queue && items[i].Partition == items[0].Partition
-	}
-	if queue {
-		span.SetAttributes(semconv.MessagingDestinationName(items[0].Queue))
-	}
-	if samePartition {
-		span.SetAttributes(partition(items[0].Partition))
-	}
-}
-
-// partition returns the span attribute for a partition name.
-func partition(name string) attribute.KeyValue {
-	return semconv.MessagingDestinationPartitionID(name)
-}
-
-// describePop adds the group, queue and partition of a pop to the request's span.
-func describePop(ctx context.Context, req *deliver.Request) {
-	span := trace.SpanFromContext(ctx)
-	if !span.IsRecording() {
-		return
-	}
-	span.SetAttributes(semconv.MessagingOperationTypeReceive, semconv.MessagingConsumerGroupName(req.Query.Group))
-	if req.Queue != "" {
-		span.SetAttributes(semconv.MessagingDestinationName(req.Queue))
-	}
-	if req.Partition != "" {
-		span.SetAttributes(partition(req.Partition))
-	}
-}
-
-// describeAck adds the number of acks and their group to the request's span.
-func describeAck(ctx context.Context, req *wire.AckRequest) {
-	span := trace.SpanFromContext(ctx)
-	if !span.IsRecording() || len(req.Items) == 0 {
-		return
-	}
-	span.SetAttributes(semconv.MessagingOperationTypeSettle, semconv.MessagingBatchMessageCount(len(req.Items)),
-		semconv.MessagingConsumerGroupName(req.Items[0].Group))
 }

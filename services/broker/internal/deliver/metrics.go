@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
+	semconv "go.opentelemetry.io/otel/semconv/v1.37.0"
 
 	"github.com/queenmq/queen/pkg/collector"
 	"github.com/queenmq/queen/pkg/store"
@@ -186,6 +187,9 @@ func deliveryOf(c *store.Popped, now time.Time) (n collector.Counts) {
 // whose client disconnected.
 func (p *Parked) countResult(ctx context.Context, err error) {
 	p.Consumers.End(p.activity)
+	if p.span.IsRecording() {
+		p.span.SetAttributes(semconv.MessagingBatchMessageCount(p.count))
+	}
 	switch p.metrics.countResult(ctx, p.req.Route, p.count, err) {
 	case delivered:
 		p.delivered.PopRequests = 1

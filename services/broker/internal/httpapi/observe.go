@@ -7,12 +7,16 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/url"
 	"runtime/debug"
+	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/labstack/echo/v4"
+	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/propagation"
@@ -176,9 +180,13 @@ func (a *API) traced(next echo.HandlerFunc) echo.HandlerFunc {
 		c.SetRequest(r.WithContext(ctx))
 		defer span.End()
 		nameRequest(span, c)
+		messaging := nameOperation(span, c)
 		err := next(c)
 		status := c.Response().Status
 		span.SetAttributes(semconv.HTTPResponseStatusCode(status))
+		if status >= http.StatusInternalServerError || messaging && status >= http.StatusBadRequest {
+			span.SetAttributes(semconv.ErrorTypeKey.String(strconv.Itoa(status)))
+		}
 		if status >= http.StatusInternalServerError {
 			span.SetStatus(codes.Error, http.StatusText(status))
 		}
@@ -205,4 +213,36 @@ func nameRequest(span trace.Span, c echo.Context) {
 	peer, _, _ := net.SplitHostPort(r.RemoteAddr)
 	span.SetAttributes(semconv.HTTPRequestMethodKey.String(method), semconv.HTTPRoute(route),
 		semconv.URLScheme(scheme), semconv.URLPath(r.URL.Path), semconv.NetworkPeerAddress(peer))
+}
+
+// messagingOperations names the routes that move messages, by the start of their paths.
+var messagingOperations = []struct {
+	path, name string
+	kind       attribute.KeyValue
+}{
+	{"/api/v1/push", "push", semconv.MessagingOperationTypeSend},
+	{"/api/v1/pop", "pop", semconv.MessagingOperationTypeReceive},
+	{"/api/v1/ack", "ack", semconv.MessagingOperationTypeSettle},
+	{"/api/v1/fetch", "fetch", semconv.MessagingOperationTypeReceive},
+	{"/api/v1/transaction", "transaction", semconv.MessagingOperationTypeSend},
+	{"/api/v1/ephemeral/push", "push", semconv.MessagingOperationTypeSend},
+	{"/api/v1/ephemeral/pop", "pop", semconv.MessagingOperationTypeReceive},
+	{"/api/v1/ephemeral/ack", "ack", semconv.MessagingOperationTypeSettle},
+}
+
+// nameOperation adds what the messaging conventions require of every operation, and reports whether the route is one.
+// The handlers add the queue and the number of messages.
+func nameOperation(span trace.Span, c echo.Context) bool {
+	for _, op := range messagingOperations {
+		if strings.HasPrefix(c.Path(), op.path) {
+			span.SetAttributes(semconv.MessagingSystemKey.String("queen"), semconv.MessagingOperationName(op.name), op.kind, ServerAddress(c.Request()))
+			return true
+		}
+	}
+	return false
+}
+
+// ServerAddress returns the span attribute for the host that a client has called.
+func ServerAddress(r *http.Request) attribute.KeyValue {
+	return semconv.ServerAddress((&url.URL{Host: r.Host}).Hostname())
 }

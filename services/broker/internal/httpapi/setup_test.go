@@ -35,6 +35,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/features/findings"
 	"github.com/queenmq/queen/services/broker/internal/features/kv"
 	"github.com/queenmq/queen/services/broker/internal/features/reports"
+	"github.com/queenmq/queen/services/broker/internal/features/sqs"
 	"github.com/queenmq/queen/services/broker/internal/features/streams"
 	"github.com/queenmq/queen/services/broker/internal/features/tenants"
 	"github.com/queenmq/queen/services/broker/internal/features/timers"
@@ -261,7 +262,7 @@ func (p *parts) register(api *httpapi.API, f *fakes) {
 	p.adminRoutes.API, p.browse.API, p.kv.API, p.reports.API, p.timers.API = api, api, api, api, api
 	for _, routes := range []interface{ Register() }{
 		&p.adminRoutes, &p.browse, &p.kv, &p.reports, &p.timers, &transact.Routes{API: api, Transactions: txFake{f}},
-		&ephemeral.Routes{API: api}, &findings.Routes{API: api}, &streams.Routes{API: api}, &tenants.Routes{API: api}, &webhooks.Routes{API: api},
+		&ephemeral.Routes{API: api}, &findings.Routes{API: api}, &sqs.Routes{API: api}, &streams.Routes{API: api}, &tenants.Routes{API: api}, &webhooks.Routes{API: api},
 	} {
 		routes.Register()
 	}

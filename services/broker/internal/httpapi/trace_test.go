@@ -83,7 +83,12 @@ func TestSpansCarryRequestAttributes(t *testing.T) {
 			"POST", "/api/v1/push", `{"items":[{"queue":"q","payload":1},{"queue":"r","payload":1}]}`,
 			"POST /api/v1/push", "messaging.batch.message_count=2", "messaging.destination.name",
 		},
-		"nonsense": {"BREW", "/coffee?pot=1", "", "other unmatched", "url.path=/coffee http.response.status_code=404", "pot"},
+		"the operation": {
+			"POST", "/api/v1/push", `{"items":[{"queue":"q","payload":1}]}`, "POST /api/v1/push",
+			"messaging.system=queen messaging.operation.name=push messaging.operation.type=send server.address=example.com", "error.type",
+		},
+		"a rejected operation": {"POST", "/api/v1/ack", `nonsense`, "POST /api/v1/ack", "messaging.system=queen messaging.operation.name=ack error.type=400", ""},
+		"nonsense":             {"BREW", "/coffee?pot=1", "", "other unmatched", "url.path=/coffee http.response.status_code=404", "pot"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

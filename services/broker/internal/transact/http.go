@@ -57,6 +57,7 @@ func (a *Routes) transaction(c *httpapi.Exchange) error {
 		return rejectTransaction(c, err)
 	}
 	c.Warn(w)
+	core.DescribeEach(c.Ctx(), req.Ops, func(op *wire.TxOp) core.Traffic { return core.Traffic{Queue: op.Push.Queue, Messages: 1} })
 	for i := range req.Ops {
 		if op := &req.Ops[i]; op.Kind == wire.TxPush {
 			carried.AddTo(&op.Push)

@@ -237,6 +237,7 @@ func (a *Routes) ephemeralPop(c *httpapi.Exchange) error {
 		return err
 	}
 	c.Warn(warnings)
+	core.Describe(c.Ctx(), core.Traffic{Queue: req.Queue, Partition: req.Partition, Group: req.Group})
 	req.Wait = c.Call.Wait(req.Wait)
 	body, err := ephemeralBody(a.Ephemeral.TryPop(ephemeralCaller(c), req))
 	if body.Bytes == nil && err == nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/core"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
 	"github.com/queenmq/queen/services/broker/internal/features/ephemeral/memqueue"
 	"github.com/queenmq/queen/services/broker/internal/limits"
@@ -19,6 +20,7 @@ func (s *Service) Push(ctx context.Context, by Caller, push wire.EphemeralPush) 
 	if err := s.gate.admit(by.Tenant); err != nil {
 		return err
 	}
+	core.Describe(ctx, core.Traffic{Queue: push.Queue, Partition: push.Partition, Messages: len(push.Payloads)})
 	_, err := s.onOwner(ctx, &call{Caller: by, Verb: verbPush, Queue: push.Queue, Partition: push.Partition, payloads: push.Payloads})
 	return err
 }
@@ -28,6 +30,7 @@ func (s *Service) Ack(ctx context.Context, by Caller, acks wire.EphemeralAcks) (
 	if err := s.gate.admit(by.Tenant); err != nil {
 		return nil, err
 	}
+	core.Describe(ctx, core.Traffic{Queue: acks.Queue, Group: acks.Group, Messages: len(acks.Acks)})
 	r, err := s.onOwner(ctx, &call{Caller: by, Verb: verbAck, Queue: acks.Queue, Group: acks.Group, Acks: acks.Acks})
 	return r.Outcomes, err
 }
