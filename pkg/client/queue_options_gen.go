@@ -118,6 +118,11 @@ type QueueOptions struct {
 	// Use retentionSeconds or maxWaitTimeSeconds instead.
 	// In whole seconds.
 	TTL *time.Duration
+	// PartitionIdle is the option partitionIdleSeconds.
+	// Removes an empty partition this long after its last use, but not within dedupWindowSeconds.
+	// 0 leaves that to the maintainer's PARTITION_CLEANUP_DAYS.
+	// In whole seconds.
+	PartitionIdle *time.Duration
 
 	// Reset has the API's names of options that return to their defaults. They are null in JSON.
 	Reset []string
@@ -151,5 +156,6 @@ func (o *QueueOptions) fields() map[string]any {
 		"encryptionEnabled":         &o.EncryptionEnabled,
 		"priority":                  &o.Priority,
 		"ttl":                       &durationOption{&o.TTL, time.Second},
+		"partitionIdleSeconds":      &durationOption{&o.PartitionIdle, time.Second},
 	}
 }

@@ -33,6 +33,8 @@ var queueRows = map[string]string{
 	"queen.queue_parked_replica": `(bucket_time, queue_id, hostname, parked_count) SELECT now(), q.id, 'h', 1`,
 	"queen.sqs_queues":           `SELECT q.id, FALSE, '{}', '{}', 0`,
 	"queen.sqs_messages":         `SELECT q.id, p.id, 0, 0, now(), now(), now()`,
+	"queen.sqs_counts":           `SELECT q.id, now(), 0, 0, 0`,
+	"queen.sqs_fairness":         `SELECT q.id`,
 	"queen.sqs_dedup":            `SELECT q.id, p.id, p.id, 0, now(), 0`,
 	"queen.sqs_move_tasks":       `(queue_id, to_move, started_at) SELECT q.id, 0, now()`,
 	"queen_streams.state":        `(query_id, partition_id, key, value) SELECT (SELECT id FROM queen_streams.queries), p.id, 'k', '1'`,

@@ -47,7 +47,7 @@ func TestCleanupKeepsPartitionsInUse(t *testing.T) { //nolint:tparallel // the c
 		"nothing":                              {`SELECT $1::uuid`, true},
 		"a segment":                            {`INSERT INTO queen.log_segments VALUES ($1, 10, 10, 'epoch', '1')`, false},
 		"a dead letter":                        {`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") VALUES ($1, 'g', 0)`, false},
-		"streams state":                        {`WITH q AS (INSERT INTO queen_streams.queries (name, source_queue, config_hash) VALUES ('n', 'q', '') RETURNING id) INSERT INTO queen_streams.state SELECT id, $1, 'k', '1' FROM q`, false},
+		"streams state":                        {`WITH q AS (INSERT INTO queen_streams.queries (name, source_queue, config_hash) VALUES (gen_random_uuid(), 'q', '') RETURNING id) INSERT INTO queen_streams.state SELECT id, $1, 'k', '1' FROM q`, false},
 		"a trace":                              {`INSERT INTO queen.message_traces (partition_id, transaction_id) VALUES ($1, 't')`, true},
 		"written inside the window":            {`UPDATE queen.log_partitions SET last_write_at = now() - interval '29 days' WHERE id = $1`, false},
 		"written just before it":               {`UPDATE queen.log_partitions SET last_write_at = now() - interval '31 days' WHERE id = $1`, true},
@@ -80,8 +80,57 @@ func TestCleanupKeepsPartitionsInUse(t *testing.T) { //nolint:tparallel // the c
 			require.Equal(t, tc.goes, c.Deleted == 1)
 			require.True(t, c.Done)
 		})
+		t.Run(name+" with partitionIdleSeconds", func(t *testing.T) {
+			b := b.reset(t)
+			pid := b.dead("q", "p")
+			b.exec(tc.sql, pid)
+			b.configure("q", `{"partitionIdleSeconds":2592000}`, true)
+			_, err := b.m.CleanupStep(t.Context(), *ago(100 * day), store.LaneKey{}, 10)
+			require.NoError(t, err)
+			require.Equal(t, !tc.goes, b.exists(pid))
+		})
 	}
 	require.Equal(t, int64(1), b.count(`SELECT count(*) WHERE queen.log_partition_dead_v1(gen_random_uuid(), now()) IS NULL`), "one that does not exist")
+}
+
+func TestPartitionIdleSecondsReplacesTheDaysOfItsQueue(t *testing.T) {
+	t.Parallel()
+	b := setupRetention(t)
+	goes := map[uuid.UUID]bool{}
+	for i, c := range []struct {
+		options string
+		idle    time.Duration
+		goes    bool
+	}{
+		{`{}`, 2 * time.Hour, false},
+		{`{}`, 31 * day, true},
+		{`{"partitionIdleSeconds":60}`, 2 * time.Hour, true},
+		{`{"partitionIdleSeconds":60}`, 31 * day, true},
+		{`{"partitionIdleSeconds":60}`, 50 * time.Minute, false},
+		{`{"partitionIdleSeconds":60,"dedupWindowSeconds":0}`, 50 * time.Minute, true},
+		{`{"partitionIdleSeconds":3600,"dedupWindowSeconds":0}`, 50 * time.Minute, false},
+		{`{"partitionIdleSeconds":5000000}`, 31 * day, false},
+		{`{"dedupWindowSeconds":5000000}`, 31 * day, false},
+	} {
+		queue := fmt.Sprint("q", i)
+		b.configure(queue, c.options, false)
+		for _, name := range []string{"a", "b", "c"} {
+			pid := b.dead(queue, name)
+			b.exec(`UPDATE queen.log_partitions SET last_write_at = now() - $2::interval WHERE id = $1`, pid, c.idle)
+			goes[pid] = c.goes
+		}
+	}
+	var c store.Cleanup
+	examined := 0
+	for !c.Done {
+		c = b.cleanup(c.Last, 2)
+		examined += c.Examined
+	}
+	for pid, gone := range goes {
+		require.Equal(t, !gone, b.exists(pid))
+	}
+	require.Equal(t, 3*7, examined, "each candidate once")
+	require.Equal(t, int64(3*3), b.count(`SELECT sum(partitions) FROM queen.retention_history WHERE retention_type = '__partition_deleted__' AND partition_id IS NULL`))
 }
 
 // Cleanup deletes a partition with its cursors and sidecar rows and writes a history row. If a push

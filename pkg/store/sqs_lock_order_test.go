@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
@@ -30,7 +31,12 @@ const brokenOpenMessages = `
 		SELECT concat('cursor ', c.committed, to_jsonb(p)) FROM queen.sqs_queues AS s JOIN queen.log_partitions AS p ON p.queue_id = s.queue_id
 		LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = '__sqs__'
 		WHERE p.last_offset >= 0 AND s.adopted_through IS NULL
-		  AND c.committed IS DISTINCT FROM COALESCE((SELECT min(m.first_offset) - 1 FROM m WHERE m.partition_id = p.id), p.last_offset))`
+		  AND c.committed IS DISTINCT FROM COALESCE((SELECT min(m.first_offset) - 1 FROM m WHERE m.partition_id = p.id), p.last_offset)
+		UNION ALL
+		SELECT concat('counts ', c.open, ' ', c.delayed, ' ', o.open, ' ', o.delayed) FROM queen.sqs_queues AS s,
+		LATERAL (SELECT COALESCE(sum(x.open), 0), COALESCE(sum(x.delayed), 0) FROM queen.sqs_counts AS x WHERE x.queue_id = s.queue_id AND x.due_at <= now()) AS c (open, delayed),
+		LATERAL (SELECT COALESCE(sum(x.r_last - x.r_first + 1), 0), COALESCE(sum(x.r_delayed), 0) FROM queen.sqs_open_v1() AS x WHERE x.r_queue_id = s.queue_id) AS o (open, delayed)
+		WHERE (c.open, c.delayed) <> (o.open, o.delayed))`
 
 // The calls of the SQS API run beside each call that changes their rows or takes their locks, as in
 // TestTheLockOrderHoldsForAnyCallsAtOnce.
@@ -40,8 +46,20 @@ func TestTheLockOrderHoldsForSQS(t *testing.T) {
 	s.exec(randomPauses)
 	// Their short lock timeout would hide a deadlock.
 	s.exec(`ALTER FUNCTION queen.sqs_send_v1 RESET lock_timeout; ALTER FUNCTION queen.sqs_delete_v1 RESET lock_timeout; ALTER FUNCTION queen.sqs_change_v1 RESET lock_timeout`)
+	s.exec(`ALTER FUNCTION queen.sqs_expire_step_v1 RESET lock_timeout;
+		CREATE OR REPLACE FUNCTION queen.sqs_own_cutoff_v1(p_queue_id UUID) RETURNS TIMESTAMPTZ LANGUAGE sql STABLE AS 'SELECT now()'`)
 	others := map[string]func(context.Context) error{
 		"purge": s.purge, "retention": s.retention, "transaction": s.transaction, "delete queue": s.kinds()["delete queue"],
+		"recount": func(ctx context.Context) error {
+			return s.db.Do(ctx, "test", func(ctx context.Context, conn *pgx.Conn) error {
+				return failure(conn.Exec(ctx, `SELECT queen.sqs_merge_counts_v1(), queen.sqs_recount_v1((SELECT queue_id FROM queen.sqs_queues ORDER BY random() LIMIT 1))`))
+			})
+		},
+		"expire": func(ctx context.Context) error {
+			return s.db.Do(ctx, "test", func(ctx context.Context, conn *pgx.Conn) error {
+				return failure(conn.Exec(ctx, `SELECT queen.sqs_expire_step_v1((SELECT queue_id FROM queen.sqs_queues ORDER BY random() LIMIT 1), NULL, NULL)`))
+			})
+		},
 		"seek": func(ctx context.Context) error {
 			return failure(s.store.SeekStep(ctx, tenant, s.queue(), store.SQSGroup, oneOf(epoch, toEnd), store.GroupStep{}))
 		},
@@ -87,7 +105,7 @@ func (s *swarm) sendSQS(ctx context.Context) error {
 	if q == nil {
 		return err
 	}
-	in := store.SQSSend{SQSSegments: sqsSegments(2, s.partitions()[:2]...), Delays: oneOf(nil, make([]*int, 4)), IDs: make([]uuid.UUID, 4)}
+	in := store.SQSSend{SQSSegments: sqsSegments(2, s.partitions()[:2]...), Delays: oneOf(nil, make([]*int, 4), []*int{nil, new(7200), new(0), new(9000)}), IDs: make([]uuid.UUID, 4)}
 	for _, n := range rand.Perm(200)[:4] {
 		in.Keys = append(in.Keys, uuid.UUID{byte(n)})
 	}

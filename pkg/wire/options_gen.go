@@ -30,4 +30,5 @@ var queueOptions = []QueueOption{
 	{"encryptionEnabled", OptionBoolean, 0, "Encrypts new payloads before they are stored. It needs QUEEN_ENCRYPTION_KEY."},
 	{"namespace", OptionLabel, 0, "A label that selects queues in GET /api/v1/pop, in listings and in statistics."},
 	{"task", OptionLabel, 0, "A label that selects queues in GET /api/v1/pop, in listings and in statistics."},
+	{"partitionIdleSeconds", OptionInteger, 0, "Removes an empty partition this long after its last use, but not within dedupWindowSeconds. 0 leaves that to the maintainer's PARTITION_CLEANUP_DAYS. In whole seconds."},
 }

@@ -104,6 +104,12 @@ options:
     flag: {name: priority, usage: is stored but has no effect}
   - option: {name: ttl, field: TTL, type: integer, unit: seconds, default: 3600}
     doc: {section: unused, text: "Has no effect. Use `retentionSeconds` or `maxWaitTimeSeconds` instead."}
+  - option: {name: partitionIdleSeconds, field: PartitionIdle, type: integer, unit: seconds, default: 0, clampMin: 0}
+    doc: {section: retention,
+      text: "[Removes an empty partition](operations.md#the-maintainer) this long after its last use, but not within `dedupWindowSeconds`. 0 leaves that to the maintainer's `PARTITION_CLEANUP_DAYS`."}
+    flag: {name: partition-idle, usage: remove an empty partition this long after its last use; 0 leaves that to the maintainer}
+    form: {section: retention, label: Remove empty partitions after, zero: "the maintainer's setting",
+      effect: "Removes a partition that has no messages and was not used for this long, but not within the deduplication window."}
 
 # The order in which released brokers report errors and warnings. New options follow these without being listed.
 releasedOrder: [leaseTime, retryLimit, retryDelay, retryDelayActive, retryBackoff, retryMaxDelay, maxDeliveries, onExhausted, maxSize, maxSizeActive,

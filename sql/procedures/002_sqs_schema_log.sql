@@ -18,21 +18,32 @@ RETURNS VOID
 LANGUAGE plpgsql
 SET enable_bitmapscan = off
 AS $$
+DECLARE
+    r RECORD;
 BEGIN
     IF 0 = ANY (p_bases) THEN
         INSERT INTO queen.log_consumers (partition_id, consumer_group)
         SELECT p_pids[i], '__sqs__' FROM unnest(p_at) AS i WHERE p_bases[i] = 0
         ON CONFLICT DO NOTHING;
     END IF;
-    INSERT INTO queen.sqs_messages (queue_id, partition_id, first_offset, last_offset, stored_at, changed_at, visible_at, blocked)
-    SELECT p_queue_ids[i], p_pids[i], p_bases[i], p_ends[i], p_now, p_now, p_now + make_interval(secs => s.delay),
-           s.fifo AND (SELECT 1 FROM queen.sqs_messages AS m WHERE m.partition_id = p_pids[i] AND m.last_offset = p_bases[i] - 1
-                       FOR KEY SHARE SKIP LOCKED) IS NOT NULL
-    FROM (SELECT unnest(p_at) ORDER BY 1) AS u (i)
-    CROSS JOIN LATERAL (
-        SELECT x.fifo, greatest(x.delay_seconds, (SELECT q.delayed_processing FROM queen.queues AS q WHERE q.id = x.queue_id)) AS delay
-        FROM queen.sqs_queues AS x WHERE x.queue_id = p_queue_ids[i] OFFSET 0) AS s
-    WHERE p_bases[i] IS NOT NULL;
+    FOR r IN
+        WITH opened AS (
+            INSERT INTO queen.sqs_messages AS n (queue_id, partition_id, first_offset, last_offset, stored_at, changed_at, visible_at, blocked, grouped)
+            SELECT p_queue_ids[i], p_pids[i], p_bases[i], p_ends[i], p_now, p_now, p_now + make_interval(secs => s.delay),
+                   s.fifo AND (SELECT 1 FROM queen.sqs_messages AS m WHERE m.partition_id = p_pids[i] AND m.last_offset = p_bases[i] - 1
+                               FOR KEY SHARE SKIP LOCKED) IS NOT NULL,
+                   NOT s.fifo AND (SELECT queen.sqs_is_group_v1(p.name) FROM queen.log_partitions AS p WHERE p.id = p_pids[i])
+            FROM (SELECT unnest(p_at) ORDER BY 1) AS u (i)
+            CROSS JOIN LATERAL (
+                SELECT x.fifo, greatest(x.delay_seconds, (SELECT q.delayed_processing FROM queen.queues AS q WHERE q.id = x.queue_id)) AS delay
+                FROM queen.sqs_queues AS x WHERE x.queue_id = p_queue_ids[i] OFFSET 0) AS s
+            WHERE p_bases[i] IS NOT NULL
+            RETURNING n.queue_id, n.visible_at, (n.last_offset - n.first_offset + 1)::INT AS size
+        )
+        SELECT o.queue_id, o.visible_at, sum(o.size) AS n FROM opened AS o GROUP BY 1, 2
+    LOOP
+        PERFORM queen.sqs_count_v1(r.queue_id, r.n, r.visible_at);
+    END LOOP;
 END
 $$;
 
@@ -100,13 +111,28 @@ SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 AS $$
+DECLARE
+    v_split queen.sqs_messages;
+    r       RECORD;
 BEGIN
-    UPDATE queen.sqs_messages AS m SET first_offset = greatest(m.first_offset, p_last + 1)
+    SELECT m.* INTO v_split FROM queen.sqs_messages AS m
     WHERE m.partition_id = p_pid AND m.last_offset = (
         SELECT CASE WHEN x.first_offset <= p_last THEN x.last_offset END FROM queen.sqs_messages AS x
-        WHERE x.partition_id = p_pid AND x.last_offset > p_last ORDER BY x.last_offset LIMIT 1);
+        WHERE x.partition_id = p_pid AND x.last_offset > p_last ORDER BY x.last_offset LIMIT 1)
+    FOR NO KEY UPDATE;
+    IF v_split.first_offset <= p_last THEN
+        UPDATE queen.sqs_messages AS m SET first_offset = p_last + 1 WHERE m.partition_id = p_pid AND m.last_offset = v_split.last_offset;
+        PERFORM queen.sqs_count_v1(v_split.queue_id, v_split.first_offset - p_last - 1, v_split.visible_at);
+    END IF;
     LOOP
-        DELETE FROM queen.sqs_messages AS m WHERE m.partition_id = p_pid AND m.last_offset <= p_last;
+        FOR r IN
+            WITH deleted AS (DELETE FROM queen.sqs_messages AS m WHERE m.partition_id = p_pid AND m.last_offset <= p_last RETURNING m.*)
+            SELECT d.queue_id, CASE WHEN d.token IS NULL AND d.visible_at > now() THEN date_trunc('second', d.visible_at) END AS until,
+                   sum(d.last_offset - d.first_offset + 1)::BIGINT AS n
+            FROM deleted AS d GROUP BY 1, 2
+        LOOP
+            PERFORM queen.sqs_count_v1(r.queue_id, -r.n, r.until);
+        END LOOP;
         EXIT WHEN NOT FOUND;
     END LOOP;
 END
@@ -158,14 +184,17 @@ DECLARE
     p     RECORD;
 BEGIN
     FOR p IN
-        SELECT x.id, x.queue_id, x.last_offset, greatest(x.log_start, (
+        SELECT x.id, x.queue_id, x.name, x.last_offset, greatest(x.log_start, (
                    SELECT c.committed + 1 FROM queen.log_consumers AS c WHERE c.partition_id = x.id AND c.consumer_group = '__sqs__')) AS first
         FROM queen.log_partitions AS x
         WHERE x.id = ANY (p_pids) AND (SELECT q.has_sqs FROM queen.queues AS q WHERE q.id = x.queue_id)
     LOOP
         PERFORM queen.sqs_delete_through_v1(p.id, p.last_offset);
-        INSERT INTO queen.sqs_messages (queue_id, partition_id, first_offset, last_offset, stored_at, changed_at, visible_at)
-        SELECT p.queue_id, p.id, p.first, p.last_offset, v_now, v_now, v_now WHERE p.first <= p.last_offset;
+        CONTINUE WHEN p.first > p.last_offset;
+        INSERT INTO queen.sqs_messages (queue_id, partition_id, first_offset, last_offset, stored_at, changed_at, visible_at, grouped)
+        VALUES (p.queue_id, p.id, p.first, p.last_offset, v_now, v_now, v_now,
+            queen.sqs_is_group_v1(p.name) AND EXISTS (SELECT FROM queen.sqs_queues AS s WHERE s.queue_id = p.queue_id AND NOT s.fifo));
+        PERFORM queen.sqs_count_v1(p.queue_id, p.last_offset - p.first + 1, NULL);
     END LOOP;
 END
 $$;

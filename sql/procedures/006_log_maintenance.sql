@@ -24,8 +24,8 @@
 -- The owner of a history row after its partition has been deleted. NULL means the default tenant.
 ALTER TABLE queen.retention_history ADD COLUMN IF NOT EXISTS tenant_id UUID;
 
--- The row of a shared step names only its queue, and counts the partitions from which its rule deleted.
--- queue_id is NULL in partition events and in rows from before generation 7.
+-- The row of a shared step, or of a cleanup by partitionIdleSeconds, names only its queue, and counts its partitions.
+-- queue_id is NULL in other partition events and in rows from before generation 7.
 ALTER TABLE queen.retention_history ADD COLUMN IF NOT EXISTS queue_id UUID;
 ALTER TABLE queen.retention_history ADD COLUMN IF NOT EXISTS partitions INT NOT NULL DEFAULT 1;
 CREATE INDEX IF NOT EXISTS idx_retention_history_queue ON queen.retention_history (queue_id) WHERE queue_id IS NOT NULL;

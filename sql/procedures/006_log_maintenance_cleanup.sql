@@ -2,10 +2,18 @@
 --
 -- Locks: the partitions FOR UPDATE by ascending id in one statement, then their cursors by
 -- ascending (partition_id, consumer_group). Both use SKIP LOCKED, so the cleanup waits for neither.
--- Re-applying is safe: CREATE OR REPLACE only.
+-- An upgrade builds the indexes under SHARE.
+-- Re-applying is safe: the indexes are left alone if they exist, and the functions are replaced.
 
--- Reports whether a partition is empty and has been unused since the cutoff. Returns NULL if it
--- does not exist.
+CREATE INDEX IF NOT EXISTS idx_queues_partition_idle ON queen.queues (id) WHERE partition_idle_seconds > 0;
+CREATE INDEX IF NOT EXISTS idx_log_partitions_empty_by_queue ON queen.log_partitions (queue_id, last_write_at, id) WHERE oldest_live_at IS NULL;
+
+-- Reports whether a partition is empty and has been unused since the cutoff, or for its queue's partitionIdleSeconds
+-- if that is set. Returns NULL if it does not exist.
+--
+-- The transaction ids go with the partition, so it stays for the dedup window. That does not apply if it has had
+-- only SQS sends, whose ids no producer chooses. The maintainer's cutoff is at least a day old, so it covers the
+-- shorter windows; a caller that passes a later one overrides them.
 --
 -- Dead letters and stream state keep the partition, because they have no foreign key and would
 -- become unreachable. A lease that expired before the cutoff does not, because no pop ever clears a
@@ -18,9 +26,11 @@ CREATE OR REPLACE FUNCTION queen.log_partition_dead_v1(p_pid UUID, p_cutoff TIME
 RETURNS BOOLEAN
 LANGUAGE sql STABLE
 AS $$
-    SELECT p.created_at < p_cutoff AND queen.log_written_at_v1(p.last_write_at, p.written_at) < p_cutoff
-       AND p.queue_id NOT IN (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = queen.deleted_tenant_v1())
-       AND NOT queen.queue_suspended_v1(p.queue_id)
+    SELECT p.created_at < k.cutoff AND k.written_at < k.cutoff
+       AND (p.oldest_txn_at IS NULL OR (p.sqs_sent_through = p.last_offset) IS TRUE OR k.written_at < now() - make_interval(secs => q.dedup_window_seconds)
+            OR q.partition_idle_seconds = 0 AND q.dedup_window_seconds <= 86400)
+       AND q.tenant_id <> queen.deleted_tenant_v1()
+       AND NOT EXISTS (SELECT 1 FROM queen.suspended_tenants AS t WHERE t.tenant_id = q.tenant_id)
        AND NOT EXISTS (SELECT 1 FROM queen.log_segments AS s WHERE s.partition_id = p.id)
        AND NOT EXISTS (SELECT 1 FROM queen.log_dlq AS d WHERE d.partition_id = p.id)
        AND NOT EXISTS (SELECT 1 FROM queen_streams.state AS x WHERE x.partition_id = p.id)
@@ -29,13 +39,18 @@ AS $$
            WHERE c.partition_id = p.id
              AND (c.batch_end IS NOT NULL AND COALESCE(c.lease_expires_at > now(), TRUE)
                   OR c.halted_offset IS NOT NULL OR c.retry_at > now()
-                  OR c.lease_expires_at >= p_cutoff OR c.lease_acquired_at >= p_cutoff OR c.created_at >= p_cutoff))
+                  OR c.lease_expires_at >= k.cutoff OR c.lease_acquired_at >= k.cutoff OR c.created_at >= k.cutoff))
     FROM queen.log_partitions AS p
+    CROSS JOIN LATERAL (SELECT x.tenant_id, x.dedup_window_seconds, x.partition_idle_seconds FROM queen.queues AS x WHERE x.id = p.queue_id OFFSET 0) AS q
+    CROSS JOIN LATERAL (
+        SELECT CASE WHEN q.partition_idle_seconds > 0 THEN now() - make_interval(secs => q.partition_idle_seconds) ELSE p_cutoff END,
+               queen.log_written_at_v1(p.last_write_at, p.written_at)) AS k (cutoff, written_at)
     WHERE p.id = p_pid
 $$;
 
 -- Examines one page of cleanup candidates in (last_write_at, id) order. Returns the ones that can
--- be deleted and the position where the page ended.
+-- be deleted and the position where the page ended. Queues with partitionIdleSeconds add their candidates
+-- after the cutoff, so that the newer partitions of other queues are not read.
 CREATE OR REPLACE FUNCTION queen.log_cleanup_page_v1(
     p_cutoff       TIMESTAMPTZ,
     p_after_at     TIMESTAMPTZ,
@@ -51,16 +66,31 @@ SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET enable_sort = off
+SET jit = off
 AS $$
 BEGIN
     SELECT COALESCE(array_agg(c.id) FILTER (WHERE queen.log_partition_dead_v1(c.id, p_cutoff)), '{}'), count(*),
            max(c.last_write_at), (array_agg(c.id ORDER BY c.last_write_at DESC, c.id DESC))[1]
     INTO r_dead, r_examined, r_last_at, r_last_id
     FROM (
+        (SELECT p.id, p.last_write_at
+         FROM queen.log_partitions AS p
+         WHERE p.oldest_live_at IS NULL AND p.last_write_at < p_cutoff AND (p.last_write_at, p.id) > (p_after_at, p_after_id)
+         ORDER BY p.last_write_at, p.id
+         LIMIT p_limit)
+        UNION ALL
         SELECT p.id, p.last_write_at
-        FROM queen.log_partitions AS p
-        WHERE p.oldest_live_at IS NULL AND p.last_write_at < p_cutoff AND (p.last_write_at, p.id) > (p_after_at, p_after_id)
-        ORDER BY p.last_write_at, p.id
+        FROM queen.queues AS q
+        CROSS JOIN LATERAL (
+            -- Only the index by queue can give this order, so the planner does not filter the other one.
+            SELECT x.id, x.last_write_at
+            FROM queen.log_partitions AS x
+            WHERE x.queue_id = ANY (ARRAY[q.id]) AND x.oldest_live_at IS NULL AND (x.last_write_at, x.id) > (p_after_at, p_after_id)
+              AND x.last_write_at >= p_cutoff AND x.last_write_at < now() - make_interval(secs => q.partition_idle_seconds)
+            ORDER BY x.queue_id, x.last_write_at, x.id
+            LIMIT p_limit) AS p
+        WHERE q.partition_idle_seconds > 0
+        ORDER BY 2, 1
         LIMIT p_limit
     ) AS c;
 END
@@ -77,8 +107,8 @@ $$;
 -- EXISTS conditions. A push that has already resolved a deleted id raises an error and stores
 -- nothing.
 --
--- At most 20,000 sidecar rows are purged per call. A partition that still has some is left for the
--- next call.
+-- At most 20,000 sidecar rows are purged per call, besides those of partitions with fewer than 20. A
+-- partition that still has some is left for the next call.
 CREATE OR REPLACE FUNCTION queen.log_partition_cleanup_step_v1(
     p_cutoff   TIMESTAMPTZ,
     p_max_rows INT DEFAULT 1000,
@@ -91,6 +121,7 @@ SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 SET enable_sort = off
+SET jit = off
 AS $$
 DECLARE
     v_rows     INT := greatest(COALESCE(p_max_rows, 1000), 1);
@@ -139,7 +170,7 @@ BEGIN
 
     FOR v_pid IN
         SELECT p.id FROM queen.log_partitions AS p
-        WHERE p.id = ANY (v_pids) AND p.oldest_txn_at IS NOT NULL
+        WHERE p.id = ANY (v_pids) AND p.oldest_txn_at IS NOT NULL AND p.last_offset - p.txns_start >= 19
         ORDER BY p.id
     LOOP
         IF v_budget > 0 THEN
@@ -152,9 +183,12 @@ BEGIN
 
     DELETE FROM queen.log_txns AS t WHERE t.partition_id = ANY (v_pids);
     BEGIN
-        INSERT INTO queen.retention_history (partition_id, messages_deleted, retention_type, tenant_id)
-        SELECT p.id, 0, '__partition_deleted__', (SELECT q.tenant_id FROM queen.queues AS q WHERE q.id = p.queue_id)
-        FROM queen.log_partitions AS p WHERE p.id = ANY (v_pids);
+        -- With partitionIdleSeconds, a row for each partition would be as many rows as the cleanup has deleted.
+        INSERT INTO queen.retention_history (partition_id, queue_id, tenant_id, partitions, messages_deleted, retention_type)
+        SELECT CASE WHEN NOT q.shared THEN p.id END, CASE WHEN q.shared THEN p.queue_id END, q.tenant_id, count(*), 0, '__partition_deleted__'
+        FROM queen.log_partitions AS p
+        CROSS JOIN LATERAL (SELECT x.tenant_id, x.partition_idle_seconds > 0 AS shared FROM queen.queues AS x WHERE x.id = p.queue_id OFFSET 0) AS q
+        WHERE p.id = ANY (v_pids) GROUP BY 1, 2, 3;
     EXCEPTION WHEN disk_full THEN
         NULL; -- invariant deleting-needs-no-space
     END;

@@ -50,7 +50,8 @@ AS $$
             SELECT CASE WHEN q.retention_enabled AND q.retention_seconds > 0
                        THEN now() - make_interval(secs => q.retention_seconds) END AS all_cutoff,
                    CASE WHEN q.retention_enabled AND q.completed_retention_seconds > 0
-                       THEN now() - make_interval(secs => q.completed_retention_seconds) END AS completed_cutoff,
+                       THEN now() - make_interval(secs => q.completed_retention_seconds)
+                       WHEN q.has_sqs THEN queen.sqs_own_cutoff_v1(q.id) END AS completed_cutoff,
                    now() - make_interval(secs => greatest(q.dedup_window_seconds, q.completed_retention_seconds, 900)) AS txns_cutoff,
                    CASE WHEN q.max_wait_time_seconds > 0
                        THEN now() - make_interval(secs => q.max_wait_time_seconds) END AS max_wait_cutoff

@@ -134,10 +134,10 @@ BEGIN
     FROM queen.sqs_queues AS s
     JOIN queen.queues AS q ON q.id = s.queue_id
     CROSS JOIN (
-        SELECT COALESCE(sum(o.r_visible), 0) AS visible, COALESCE(sum(o.r_in_flight), 0) AS in_flight, COALESCE(sum(o.r_delayed), 0) AS delayed,
-               count(DISTINCT o.r_pid) FILTER (WHERE o.r_in_flight > 0) AS busy
-        FROM queen.sqs_open_v1() AS o
-        WHERE o.r_queue_id = p_queue_id
+        SELECT c.r_visible AS visible, c.r_in_flight AS in_flight, c.r_delayed AS delayed, (
+            SELECT count(DISTINCT m.partition_id) FROM queen.sqs_messages AS m
+            WHERE m.queue_id = p_queue_id AND num_nonnulls(m.token) = 1 AND m.visible_at > statement_timestamp()) AS busy
+        FROM queen.sqs_counts_v1(p_queue_id) AS c
     ) AS n
     WHERE s.queue_id = p_queue_id AND s.adopted_through IS NULL;
 END

@@ -40,7 +40,8 @@ AS $$
         ('encryptionEnabled',         'encryption_enabled',          'boolean', 'false', NULL, NULL),
         ('maxWaitTimeSeconds',        'max_wait_time_seconds',       'integer', '0',     NULL, NULL),
         ('minPopWaitTime',            'min_pop_wait_time',           'integer', '0',     0, 60000),
-        ('dedupWindowSeconds',        'dedup_window_seconds',        'integer', '3600',  0, NULL)
+        ('dedupWindowSeconds',        'dedup_window_seconds',        'integer', '3600',  0, NULL),
+        ('partitionIdleSeconds',      'partition_idle_seconds',      'integer', '0',     0, NULL)
     ) AS o (key, col, type, def, clamp_min, clamp_max)
 $$;
 
@@ -126,6 +127,7 @@ $$;
 --
 -- p_known names the options that the caller knows. Any other omitted option keeps its stored value,
 -- because an older broker drops it from a request and cannot tell whether the client has sent it.
+-- So does an omitted option that stands for an attribute of an SQS queue.
 --
 -- Naming a retryDelay other than the default, or a maxSize, activates it unless its flag is given.
 --
@@ -190,7 +192,7 @@ BEGIN
     IF NOT v_created THEN
         v_kept := ARRAY(
             SELECT o.r_key FROM queen.queue_option_table_v1() AS o
-            WHERE NOT v_given ? o.r_key AND (v_given -> '_merge' = 'true' OR o.r_key <> ALL (p_known)));
+            WHERE NOT v_given ? o.r_key AND (v_given -> '_merge' = 'true' OR o.r_key <> ALL (p_known) OR o.r_key = ANY (queen.sqs_options_v1(v_queue))));
         v_off := NULLIF(queen.queue_switched_off_v1(v_queue, v_given) - v_kept, '{}');
     END IF;
     SELECT string_agg(quote_ident(o.r_column), ', '),

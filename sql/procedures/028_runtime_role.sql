@@ -50,6 +50,8 @@ AS $$
         ('queen.webhook_leases', 'INSERT UPDATE DELETE'),
         ('queen.sqs_queues', 'INSERT UPDATE DELETE'),
         ('queen.sqs_messages', 'INSERT UPDATE DELETE'),
+        ('queen.sqs_counts', 'INSERT UPDATE DELETE'),
+        ('queen.sqs_fairness', 'INSERT UPDATE DELETE'),
         ('queen.sqs_dedup', 'INSERT UPDATE DELETE'),
         ('queen.sqs_move_tasks', 'INSERT UPDATE DELETE'),
         ('queen.kv', 'INSERT UPDATE DELETE'),

@@ -115,4 +115,4 @@ WHERE t.r_table IN ('queen.tenant_stats', 'queen.kv_usage',
                     'queen.log_staged', 'queen.log_staged_delayed', 'queen.log_staged_shards', 'queen.log_schedules', 'queen.scan_starts', 'queen.scan_rewinds',
                     'queen.application_roles', 'queen.log_staged_deletions', 'queen.log_writes', 'queen.webhooks', 'queen.webhook_leases',
                     'queen.backlog_samples', 'queen.backlog_counts', 'queen.consumer_polls', 'queen.suspended_tenants',
-                    'queen.sqs_queues', 'queen.sqs_messages', 'queen.sqs_dedup', 'queen.sqs_move_tasks');
+                    'queen.sqs_queues', 'queen.sqs_messages', 'queen.sqs_counts', 'queen.sqs_fairness', 'queen.sqs_dedup', 'queen.sqs_move_tasks');

@@ -88,6 +88,7 @@ BEGIN
     PERFORM FROM queen.log_consumers AS c WHERE c.partition_id = ANY (v_pids) AND c.consumer_group = '__sqs__' ORDER BY c.partition_id FOR UPDATE;
     PERFORM queen.sqs_follow_seek_v1(ARRAY(
         SELECT u.pid FROM unnest(v_pids) AS u (pid) WHERE NOT EXISTS (SELECT FROM queen.sqs_messages AS m WHERE m.partition_id = u.pid)));
+    PERFORM queen.sqs_recount_v1(s.queue_id) FROM queen.sqs_queues AS s;
 END
 $$;
 

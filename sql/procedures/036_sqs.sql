@@ -32,7 +32,7 @@ AS $$
         'adopting', s.adopted_through IS NOT NULL, 'tags', s.tags,
         'attributes', s.attributes || jsonb_build_object(
             'DelaySeconds', greatest(CASE WHEN s.fifo THEN q.delayed_processing END, s.delay_seconds)::TEXT,
-            'MessageRetentionPeriod', CASE WHEN q.retention_enabled AND q.retention_seconds > 0 THEN q.retention_seconds ELSE 1209600 END::TEXT),
+            'MessageRetentionPeriod', least(queen.queue_max_age_v1(q), queen.sqs_own_period_v1(q, s))::TEXT),
         'created', floor(extract(epoch FROM s.created_at)), 'modified', floor(extract(epoch FROM s.updated_at)))
     FROM queen.queues AS q JOIN queen.sqs_queues AS s ON s.queue_id = q.id
     WHERE q.tenant_id = p_tenant AND q.name = p_name
@@ -58,8 +58,24 @@ BEGIN
 END
 $$;
 
+-- Returns the options to merge into a queue for a MessageRetentionPeriod of p_period, which is NULL if the request names none.
+-- p_adopted keeps them from deleting what native groups have not read (invariant sqs-retention).
+CREATE OR REPLACE FUNCTION queen.sqs_retention_options_v1(q queen.queues, p_adopted BOOLEAN, p_period INT)
+RETURNS JSONB
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT jsonb_strip_nulls(jsonb_build_object(
+               'retentionSeconds', CASE WHEN r.by_age AND (NOT p_adopted OR q.retention_seconds < p_period) THEN p_period END,
+               'maxWaitTimeSeconds', CASE WHEN q.max_wait_time_seconds BETWEEN 1 AND p_period - 1 THEN p_period END,
+               'partitionIdleSeconds', CASE WHEN NOT q.has_sqs AND q.partition_idle_seconds = 0 THEN 900 END))
+        || CASE WHEN q.has_sqs OR r.by_age OR q.retention_enabled AND q.completed_retention_seconds > 0 THEN '{}' ELSE jsonb_build_object(
+               'retentionEnabled', TRUE, 'retentionSeconds', 0, 'completedRetentionSeconds', greatest(q.completed_retention_seconds, 60)) END
+    FROM (SELECT q.retention_enabled AND q.retention_seconds > 0) AS r (by_age)
+$$;
+
 -- Replaces the attributes and tags of the revision p_revision or, if that is NULL, creates the SQS queue. It raises QQ001 if
 -- another call came first. p_options are merged into the queue's options, on top of p_defaults if it is no native queue yet.
+-- They have retentionSeconds if the request names MessageRetentionPeriod.
 CREATE OR REPLACE FUNCTION queen.sqs_put_queue_v1(
     p_tenant UUID, p_name TEXT, p_revision UUID, p_fifo BOOLEAN, p_attributes JSONB, p_tags JSONB,
     p_delay INT, p_dead_letter_queue TEXT, p_max_receives INT, p_options JSONB, p_defaults JSONB)
@@ -67,20 +83,38 @@ RETURNS VOID
 LANGUAGE plpgsql
 AS $$
 DECLARE
-    v_queue UUID;
+    v_period  INT := p_options ->> 'retentionSeconds';
+    v_old     queen.queues;
+    v_queue   UUID;
+    v_adopted BOOLEAN;
 BEGIN
     PERFORM queen.require_active_tenant_v1(p_tenant);
-    SELECT q.id INTO v_queue FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_name FOR NO KEY UPDATE;
-    IF v_queue IS NULL OR p_options <> '{}' THEN
-        v_queue := queen.configure_queue_v3(p_name,
-            CASE WHEN v_queue IS NULL THEN p_defaults ELSE '{}' END || p_options || '{"_merge": true}', p_tenant, '{}') ->> 'queueId';
+    INSERT INTO queen.queues (tenant_id, name) SELECT p_tenant, p_name WHERE p_revision IS NULL
+    ON CONFLICT (tenant_id, name) DO NOTHING
+    RETURNING id INTO v_queue;
+    IF v_queue IS NOT NULL THEN
+        v_adopted := FALSE;
+        PERFORM queen.configure_queue_v3(p_name, '{"partitionIdleSeconds": 900}' || p_defaults || p_options, p_tenant,
+            ARRAY(SELECT o.r_key FROM queen.queue_option_table_v1() AS o));
+    ELSE
+        SELECT q.* INTO v_old FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_name FOR NO KEY UPDATE;
+        v_queue := v_old.id;
+        v_adopted := COALESCE((SELECT s.adopted FROM queen.sqs_queues AS s WHERE s.queue_id = v_queue), TRUE);
+        p_options := (p_options - 'retentionEnabled' - 'retentionSeconds') || queen.sqs_retention_options_v1(v_old, v_adopted, v_period);
+        IF v_queue IS NOT NULL AND p_options <> '{}' THEN
+            PERFORM queen.configure_queue_v3(p_name, p_options || '{"_merge": true}', p_tenant, '{}');
+        END IF;
     END IF;
+    -- A broker sends back the period that it has read, which may be that of an option.
+    p_attributes := (p_attributes - 'MessageRetentionPeriod') || jsonb_strip_nulls(jsonb_build_object('MessageRetentionPeriod', COALESCE(
+        v_period::TEXT, (SELECT s.attributes ->> 'MessageRetentionPeriod' FROM queen.sqs_queues AS s WHERE s.queue_id = v_queue),
+        CASE WHEN p_revision IS NULL AND queen.queue_max_age_v1(v_old) IS NULL THEN p_defaults ->> 'retentionSeconds' END)));
     IF p_revision IS NULL AND queen.sqs_switch_v1(v_queue, TRUE) THEN
         INSERT INTO queen.consumer_groups_metadata (tenant_id, consumer_group, queue_id, subscription_mode, subscription_timestamp)
         VALUES (p_tenant, '__sqs__', v_queue, 'all', 'epoch')
         ON CONFLICT DO NOTHING;
-        INSERT INTO queen.sqs_queues (queue_id, fifo, attributes, tags, delay_seconds, dead_letter_queue, max_receives, adopted_through)
-        VALUES (v_queue, p_fifo, p_attributes, p_tags, p_delay, p_dead_letter_queue, p_max_receives,
+        INSERT INTO queen.sqs_queues (queue_id, fifo, attributes, tags, delay_seconds, dead_letter_queue, max_receives, adopted, adopted_through)
+        VALUES (v_queue, p_fifo, p_attributes, p_tags, p_delay, p_dead_letter_queue, p_max_receives, v_adopted,
             (SELECT '00000000-0000-0000-0000-000000000000'::UUID FROM queen.log_partitions AS p WHERE p.queue_id = v_queue LIMIT 1));
         RETURN;
     END IF;
@@ -111,24 +145,4 @@ BEGIN
     END IF;
     RETURN v_after IS NOT NULL;
 END
-$$;
-
--- Counts the open messages of a queue.
-CREATE OR REPLACE FUNCTION queen.sqs_counts_v1(p_queue_id UUID, OUT r_visible BIGINT, OUT r_in_flight BIGINT, OUT r_delayed BIGINT)
-LANGUAGE sql STABLE
-SET jit = off
-AS $$
-    SELECT COALESCE(sum(o.r_visible), 0), COALESCE(sum(o.r_in_flight), 0), COALESCE(sum(o.r_delayed), 0)
-    FROM queen.sqs_open_v1() AS o WHERE o.r_queue_id = p_queue_id
-$$;
-
--- Counts the messages in flight, without reading the visible ones.
-CREATE OR REPLACE FUNCTION queen.sqs_in_flight_v1(p_queue_id UUID)
-RETURNS BIGINT
-LANGUAGE sql STABLE
-SET enable_seqscan = off
-SET enable_bitmapscan = off
-SET jit = off
-AS $$
-    SELECT count(m.token) FROM queen.sqs_messages AS m WHERE m.queue_id = p_queue_id AND m.blocked IN (FALSE, TRUE) AND m.visible_at > now()
 $$;

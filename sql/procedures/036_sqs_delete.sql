@@ -36,7 +36,11 @@ BEGIN
         FOR UPDATE) AS m ON TRUE;
     WITH deleted AS (DELETE FROM queen.sqs_messages AS m WHERE m.ctid = ANY (v_rows) RETURNING m.partition_id)
     SELECT array_agg(d.partition_id), count(*) INTO v_deleted, r_deleted FROM deleted AS d;
-    r_ready := r_deleted > 0 AND queen.sqs_advance_v1(v_locked, v_deleted);
+    r_ready := FALSE;
+    IF r_deleted > 0 THEN
+        r_ready := queen.sqs_advance_v1(v_locked, v_deleted);
+        PERFORM queen.sqs_count_v1(p_queue_id, -r_deleted, NULL);
+    END IF;
 END
 $$;
 

@@ -105,7 +105,11 @@ DECLARE
     v_owner   INT;
     v_to      INT;
     m         queen.sqs_messages;
+    f         queen.sqs_fairness;
 BEGIN
+    IF NOT p_fifo AND p_before IS NULL THEN
+        SELECT x.* INTO f FROM queen.sqs_fairness AS x WHERE x.queue_id = p_queue_id;
+    END IF;
     -- The scans are fetched row by row, so nothing beyond the requests is locked.
     IF p_fifo THEN
         OPEN v_scan NO SCROLL FOR
@@ -113,6 +117,12 @@ BEGIN
             CROSS JOIN LATERAL (
                 SELECT x.committed FROM queen.log_consumers AS x WHERE x.partition_id = k.r_pid AND x.consumer_group = '__sqs__'
                 FOR UPDATE SKIP LOCKED) AS c;
+    ELSIF f.noisy <> '{}' THEN
+        OPEN v_scan NO SCROLL FOR
+            SELECT l.* FROM queen.sqs_fair_candidates_v1(p_queue_id, p_from, p_now, p_paused, f.noisy, f.quiet_from) AS k
+            CROSS JOIN LATERAL (
+                SELECT ARRAY[x] FROM queen.sqs_messages AS x WHERE x.partition_id = k.r_pid AND x.last_offset = k.r_last
+                FOR NO KEY UPDATE SKIP LOCKED) AS l;
     ELSE
         OPEN v_scan NO SCROLL FOR
             SELECT l.* FROM queen.sqs_candidates_v1(p_queue_id, p_from, p_now, p_paused, p_before) AS k
@@ -171,7 +181,7 @@ LANGUAGE plpgsql
 AS $$
 BEGIN
     WITH taken AS MATERIALIZED (
-        SELECT m.place, m.queue_id, p_pids[i] AS pid, p_offsets[i] AS at, p_offsets[i] = p_lasts[i] AS is_last, m.stored_at,
+        SELECT m.place, m.queue_id, p_pids[i] AS pid, p_offsets[i] AS at, p_offsets[i] = p_lasts[i] AS is_last, m.stored_at, m.grouped,
                (p_pids[i + 1] = p_pids[i] AND p_lasts[i + 1] = p_lasts[i]) IS NOT TRUE AS ends_run,
                p_now + make_interval(secs => COALESCE(p_seconds[r], 30)) AS visible_at,
                COALESCE(m.first_received_at, CASE WHEN r > 0 THEN p_now END) AS first_received_at,
@@ -193,9 +203,9 @@ BEGIN
         FROM taken AS t WHERE m.ctid = t.place AND t.is_last
     )
     INSERT INTO queen.sqs_messages (queue_id, partition_id, first_offset, last_offset, stored_at, changed_at, visible_at, first_received_at, received_at,
-        token, receive_count, blocked, attempt_position, attempt_size, attempt_id)
+        token, receive_count, blocked, attempt_position, attempt_size, attempt_id, grouped)
     SELECT t.queue_id, t.pid, t.at, t.at, t.stored_at, p_now, t.visible_at, t.first_received_at, t.received_at,
-           t.token, t.receive_count, t.blocked, t.position, t.size, t.attempt
+           t.token, t.receive_count, t.blocked, t.position, t.size, t.attempt, t.grouped
     FROM taken AS t WHERE NOT t.is_last;
 END
 $$;
@@ -270,6 +280,10 @@ BEGIN
     r_request := NULL;
     r_created_at := CASE WHEN v_paused = '{}' THEN v_now END;
     SELECT k.r_visible_at INTO r_at FROM queen.sqs_candidates_v1(p_queue_id, p_from, v_now, v_paused, p_before) AS k LIMIT 1;
+    IF r_at IS NOT NULL AND v_requests IS NOT NULL AND NOT q.fifo AND p_before IS NULL THEN
+        PERFORM queen.sqs_sample_groups_v1(p_queue_id, r_at, v_paused)
+        FROM (SELECT FROM queen.sqs_messages AS m WHERE m.grouped AND m.queue_id = p_queue_id ORDER BY m.partition_id, m.visible_at LIMIT 1) AS g;
+    END IF;
     RETURN NEXT;
 END
 $$;

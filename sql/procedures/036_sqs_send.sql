@@ -33,19 +33,33 @@ DECLARE
     v_pushed RECORD := queen.log_push_multi_v2(array_fill(p_queue, v_n), p_partitions, p_sizes, p_hashes, array_fill(-2::BIGINT, v_n), p_blobs,
         array_fill(p_tenant, v_n), p_pids, NULL, NULL, NULL, NULL);
     v_next   INT := 1; -- the first message of the segment
+    r        RECORD;
 BEGIN
     r_pids := v_pushed.r_pids;
     r_bases := v_pushed.r_bases;
-    IF p_delays IS NULL THEN
-        RETURN;
-    END IF;
     FOR i IN 1..cardinality(r_pids) LOOP
-        WITH whole AS (DELETE FROM queen.sqs_messages AS m WHERE m.partition_id = r_pids[i] AND m.last_offset = r_bases[i] + p_sizes[i] - 1 RETURNING m.*)
-        INSERT INTO queen.sqs_messages (queue_id, partition_id, first_offset, last_offset, stored_at, changed_at, visible_at, first_received_at, receive_count, blocked)
-        SELECT w.queue_id, w.partition_id, w.first_offset + k, w.first_offset + k, w.stored_at, w.changed_at,
-               COALESCE(w.changed_at + make_interval(secs => p_delays[v_next + k]), w.visible_at),
-               p_first_received[v_next + k], COALESCE(p_counts[v_next + k], 0), w.blocked OR p_fifo AND k > 0
-        FROM whole AS w CROSS JOIN generate_series(0, p_sizes[i] - 1) AS k;
+        IF queen.sqs_is_group_v1(p_partitions[i]) THEN
+            UPDATE queen.log_partitions AS p SET sqs_sent_through = p.last_offset
+            WHERE p.id = r_pids[i] AND COALESCE(p.sqs_sent_through, -1) = r_bases[i] - 1;
+        END IF;
+        CONTINUE WHEN p_delays IS NULL;
+        FOR r IN
+            WITH whole AS (
+                DELETE FROM queen.sqs_messages AS m WHERE m.partition_id = r_pids[i] AND m.last_offset = r_bases[i] + p_sizes[i] - 1 RETURNING m.*
+            ), single AS (
+                INSERT INTO queen.sqs_messages AS m (queue_id, partition_id, first_offset, last_offset, stored_at, changed_at, visible_at,
+                    first_received_at, receive_count, blocked, grouped)
+                SELECT w.queue_id, w.partition_id, w.first_offset + k, w.first_offset + k, w.stored_at, w.changed_at,
+                       COALESCE(w.changed_at + make_interval(secs => p_delays[v_next + k]), w.visible_at),
+                       p_first_received[v_next + k], COALESCE(p_counts[v_next + k], 0), w.blocked OR p_fifo AND k > 0, w.grouped
+                FROM whole AS w CROSS JOIN generate_series(0, p_sizes[i] - 1) AS k
+                RETURNING m.queue_id, m.visible_at
+            )
+            SELECT s.queue_id, s.visible_at, count(*) AS n FROM single AS s GROUP BY 1, 2
+            UNION ALL SELECT w.queue_id, w.visible_at, -p_sizes[i] FROM whole AS w
+        LOOP
+            PERFORM queen.sqs_count_v1(r.queue_id, r.n, r.visible_at);
+        END LOOP;
         v_next := v_next + p_sizes[i];
     END LOOP;
 END

@@ -3,7 +3,7 @@
 --
 -- Locks of a move: the target's queue row and partitions, the source's cursors and open messages, the remaining locks of
 -- a push, and the task. The other functions lock only tasks and the row of sqs_queues.
--- Re-applying is safe: CREATE OR REPLACE only.
+-- Re-applying is safe: CREATE OR REPLACE, and a recount that changes only wrong counts.
 
 -- Deletes messages from one queue and stores their copies in another. The arrays are as in 036_sqs_send.sql and 036_sqs_delete.sql.
 -- If a message has changed since it was hidden, nothing is moved, and r_changed lists the positions of those messages.
@@ -38,7 +38,7 @@ BEGIN
         RETURN;
     END IF;
     DELETE FROM queen.sqs_messages AS m WHERE m.ctid = ANY (v_rows);
-    PERFORM queen.sqs_advance_v1(v_locked, p_pids);
+    PERFORM queen.sqs_advance_v1(v_locked, p_pids), queen.sqs_count_v1(p_source, -cardinality(v_rows), NULL);
     PERFORM queen.sqs_push_v1(p_tenant, t.name, v_targets, p_partitions, p_sizes, p_hashes, p_blobs,
         CASE WHEN p_task IS NULL THEN array_fill(0, ARRAY[cardinality(p_pids)]) END, p_counts, v_first, t.fifo);
     UPDATE queen.sqs_move_tasks AS k SET moved = k.moved + cardinality(p_pids) WHERE k.id = p_task;
@@ -130,3 +130,6 @@ BEGIN
     WHERE k.id = p_id AND k.step_id = p_step;
 END
 $$;
+
+-- Counts the messages of earlier generations. By now, every call that changes open messages records that.
+SELECT queen.sqs_recount_v1(s.queue_id) FROM queen.sqs_queues AS s;

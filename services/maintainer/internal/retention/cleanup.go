@@ -14,7 +14,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// cleanUp removes empty partitions that have been idle for CleanupDays.
+// cleanUp removes empty partitions that have been idle for CleanupDays. The database applies partitionIdleSeconds.
 func (c *pass) cleanUp(ctx context.Context, out *Phase, b budget) error {
 	if !c.cfg.Cleanup {
 		return nil

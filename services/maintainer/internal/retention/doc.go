@@ -14,7 +14,8 @@
 //	txns       deletes sidecar rows older than both the dedup and the ack window, once
 //	           the oldest of a partition has been due for a quarter of that window
 //	eviction   deletes segments that waited longer than maxWaitTimeSeconds
-//	cleanup    deletes empty partitions that were idle for CleanupDays, once a minute
+//	cleanup    deletes empty partitions that were idle for CleanupDays or for their
+//	           queue's partitionIdleSeconds, once a minute
 //	metrics    deletes metrics and history rows older than MetricsDays, and the record of
 //	           pushes older than a minute, in batches
 //	walk       rescans partitions to repair wrong watermarks, once a minute

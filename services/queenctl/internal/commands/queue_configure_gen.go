@@ -25,4 +25,5 @@ var optionFlags = []optionFlag{
 	{"max-wait-time", secondsOption, []string{"maxWaitTimeSeconds"}, "", "delete messages at this age even without retention; 0 means never", nil},
 	{"encrypt", boolOption, []string{"encryptionEnabled"}, "", "encrypt new payloads", nil},
 	{"priority", intOption, []string{"priority"}, "", "is stored but has no effect", nil},
+	{"partition-idle", secondsOption, []string{"partitionIdleSeconds"}, "", "remove an empty partition this long after its last use; 0 leaves that to the maintainer", nil},
 }

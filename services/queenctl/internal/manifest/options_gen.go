@@ -33,12 +33,14 @@ var options = []option{
 	{"encryptionEnabled", false, readBool},
 	{"priority", float64(0), integer(math.MinInt32, 0)},
 	{"ttl", float64(3600), integer(0, time.Second)},
+	{"partitionIdleSeconds", float64(0), integer(0, time.Second)},
 }
 
 // clamps has the ranges to which the broker limits a value that it has accepted.
 var clamps = map[string]struct{ lowest, highest float64 }{
-	"dedupWindowSeconds": {0, math.MaxInt32},
-	"minPopWaitTime":     {0, 60000},
-	"retryMaxDelay":      {0, math.MaxInt32},
-	"maxDeliveries":      {0, math.MaxInt32},
+	"dedupWindowSeconds":   {0, math.MaxInt32},
+	"minPopWaitTime":       {0, 60000},
+	"retryMaxDelay":        {0, math.MaxInt32},
+	"maxDeliveries":        {0, math.MaxInt32},
+	"partitionIdleSeconds": {0, math.MaxInt32},
 }

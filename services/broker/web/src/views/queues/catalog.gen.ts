@@ -23,4 +23,5 @@ export const declared: Option[] = [
   {"default":0,"effect":"Deletes older messages that every group has consumed. A group that has stopped reading keeps them stored.","key":"completedRetentionSeconds","label":"Maximum age once consumed","needs":"retentionEnabled","section":"retention","unit":"seconds","zero":"off"},
   {"default":0,"effect":"Deletes older messages, pending or not, even while retention is off. They do not become dead letters.","key":"maxWaitTimeSeconds","label":"Expiry","section":"retention","unit":"seconds","zero":"off"},
   {"default":false,"effect":"Encrypts new payloads before they are stored. The brokers need QUEEN_ENCRYPTION_KEY.","key":"encryptionEnabled","label":"Encrypt payloads","section":"size"},
+  {"default":0,"effect":"Removes a partition that has no messages and was not used for this long, but not within the deduplication window.","key":"partitionIdleSeconds","label":"Remove empty partitions after","section":"retention","unit":"seconds","zero":"the maintainer's setting"},
 ];
