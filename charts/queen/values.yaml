@@ -661,6 +661,8 @@ sqs:
   url: ""
   # -- Region in the ARNs of queues
   region: us-east-1
+  # -- Allow a `DelaySeconds` above 15 minutes, up to a queue's retention period
+  longDelays: false
   keysSecret:
     # -- Secret with the access keys, as a JSON file. Required with authentication or tenancy.
     # Without it, signatures are not checked

@@ -82,6 +82,24 @@ type SQSQueue struct {
 	IsDeadLetterQueue bool `json:"isDeadLetterQueue"`
 }
 
+// SQSDefinition is what makes a queue an SQS queue.
+type SQSDefinition struct {
+	// Attributes has the names and values of Amazon's API. A read omits the defaults, except MessageRetentionPeriod.
+	Attributes map[string]string `json:"attributes,omitempty"`
+	Tags       map[string]string `json:"tags,omitempty"`
+}
+
+// SQSDefinition returns the attributes and tags of an SQS queue, or an error that matches [ErrNotFound].
+func (c *Client) SQSDefinition(ctx context.Context, queue string) (SQSDefinition, error) {
+	return callFor[SQSDefinition](ctx, c, Request{Path: Path(queuePath+"/sqs", queue)})
+}
+
+// SetSQSDefinition makes a queue an SQS queue, as CreateQueue does, or replaces its attributes and tags. An attribute
+// that is omitted returns to its default, except MessageRetentionPeriod and the DelaySeconds of a FIFO queue.
+func (c *Client) SetSQSDefinition(ctx context.Context, queue string, d SQSDefinition) (SQSDefinition, error) {
+	return callFor[SQSDefinition](ctx, c, Request{Method: http.MethodPut, Path: Path(queuePath+"/sqs", queue), Body: d, Idempotent: true})
+}
+
 // Queue returns a queue without its partitions, or an error that matches [ErrNotFound].
 func (c *Client) Queue(ctx context.Context, name string) (Queue, error) {
 	return callFor[Queue](ctx, c, Request{Path: Path(queuePath, name), Query: queryOf("includePartitions", "false")})
@@ -113,7 +131,7 @@ func (c *Client) ConfigureQueue(ctx context.Context, name string, options QueueO
 }
 
 // ReplaceQueueOptions sets the options that are not nil, and returns all others to their defaults,
-// including the labels. It creates the queue if needed.
+// including the labels, but not those that SQS has set in an SQS queue. It creates the queue if needed.
 func (c *Client) ReplaceQueueOptions(ctx context.Context, name string, options QueueOptions) (Configured, error) {
 	return c.configureQueue(ctx, name, "replace", options)
 }

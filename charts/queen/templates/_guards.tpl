@@ -252,6 +252,7 @@ QUEEN_WEBHOOK_SHOW_RESPONSES: webhooks.showResponses
 QUEEN_SQS_PORT: sqs.enabled and sqs.port
 QUEEN_SQS_URL: sqs.url
 QUEEN_SQS_REGION: sqs.region
+QUEEN_SQS_LONG_DELAYS: sqs.longDelays
 QUEEN_SQS_KEYS_FILE: sqs.keysSecret
 FILE_BUFFER_DIR: spool.enabled
 LOG_LEVEL: logging.level

@@ -7,7 +7,7 @@
 {{- with include "queen.sqs.port" . }}
 - name: QUEEN_SQS_PORT
   value: {{ quote . }}
-{{- range $name, $value := dict "QUEEN_SQS_URL" $.Values.sqs.url "QUEEN_SQS_REGION" $.Values.sqs.region }}
+{{- range $name, $value := dict "QUEEN_SQS_URL" $.Values.sqs.url "QUEEN_SQS_REGION" $.Values.sqs.region "QUEEN_SQS_LONG_DELAYS" $.Values.sqs.longDelays }}
 {{- if $value }}
 - name: {{ $name }}
   value: {{ quote $value }}

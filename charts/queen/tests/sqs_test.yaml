@@ -32,6 +32,11 @@ tests:
       - contains:
           path: spec.template.spec.containers[0].volumeMounts
           content: {name: queen-sqs-keys, mountPath: /etc/queen/sqs-keys, readOnly: true}
+  - it: allows long delays
+    set: {sqs.enabled: true, sqs.longDelays: true}
+    template: broker/workload.yaml
+    asserts:
+      - contains: {path: *env, content: {name: QUEEN_SQS_LONG_DELAYS, value: "true"}}
   - it: needs neither keys nor a URL
     set: {sqs.enabled: true, sqs.keysSecret.name: ""}
     template: broker/workload.yaml

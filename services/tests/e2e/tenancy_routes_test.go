@@ -67,7 +67,7 @@ func attemptsToRead() []attempt {
 		{"GET /streams/v1/queries", "", ""},
 	}
 	for _, path := range []string{
-		"resources/queues", "resources/queues/{queue}", "resources/overview", "resources/namespaces", "resources/tasks",
+		"resources/queues", "resources/queues/{queue}", "resources/queues/{queue}/sqs", "resources/overview", "resources/namespaces", "resources/tasks",
 		"consumer-groups", "consumer-groups/{group}", "dlq", "messages", "messages/{partitionId}/{transactionId}",
 		"resources/queues/{queue}/partitions/{partition}", "resources/consumer-groups", "resources/retention",
 		"consumer-groups/{group}/queues/{queue}/cursors",
@@ -161,6 +161,7 @@ func attemptsByName() []attempt {
 		{"PUT /api/v1/kv/{ns}/{key}", "", `{"value":1,"forever":true}`},
 		{"POST /api/v1/timers", "", scheduleTimer("{queue}", "{timerKey}", "3600000", "MQ==")},
 		{"PUT /api/v1/schedules/{queue}/{key}", "", `{"everyMs":7200000,"payload":1}`},
+		{"PUT /api/v1/resources/queues/{queue}/sqs", "", `{"tags":{"team":"shop"}}`},
 		{"PUT /api/v1/webhooks/{queue}/{group}", "", `{"url":"{receiver}"}`},
 		{"POST /streams/v1/queries", "", `{"name":"{name}","source_queue":"{queue}","config_hash":"second","reset":true}`},
 	}, destructive)
@@ -174,7 +175,8 @@ func scheduleTimer(queue, key, delayMs, payload string) string {
 type ownerIDs struct{ partition, lease, deadLetter, query string }
 
 func (ids ownerIDs) fill(text string) string {
-	return strings.NewReplacer("{queue}", "shop.orders", "{partition}", "p", "{group}", "g", "{transactionId}", "dead", "{traceName}", "flow",
+	return strings.NewReplacer("{queue}/sqs", "jobs/sqs", // the name of an SQS queue has no dot
+		"{queue}", "shop.orders", "{partition}", "p", "{group}", "g", "{transactionId}", "dead", "{traceName}", "flow",
 		"{ns}", "carts", "{key}", "k", "{timerKey}", "reminder", "{partitionId}", ids.partition, "{leaseId}", ids.lease, "{id}", ids.deadLetter,
 		"webhooks/{queue}/{group}", "webhooks/events/hook", // its pops must not change what other attempts see
 		"{tenant}", "7e4a47aa-0000-4000-8000-000000000001", "{offset}", "0", "{name}", "totals", "{queryId}", ids.query).Replace(text)

@@ -56,8 +56,8 @@ func (a *App) buildFeatures() (err error) {
 		return err
 	}
 	c.Suspensions.OnChange(a.followSuspensions)
-	if a.cfg.SQS.On() {
-		a.sqsEngine = sqs.New(c, a.admin)
+	if engine := sqs.Build(c, api, a.admin); a.cfg.SQS.On() {
+		a.sqsEngine = engine
 		a.sqs, err = sqsapi.Build(c, a.sqsEngine, a.server)
 	}
 	return err

@@ -22,6 +22,8 @@ type SQS struct {
 	Region string `envconfig:"QUEEN_SQS_REGION" default:"us-east-1"` // in ARNs
 	// KeysFile is the path of a JSON file with access keys. Without one, signatures are not checked.
 	KeysFile string `envconfig:"QUEEN_SQS_KEYS_FILE"`
+	// LongDelays allows a DelaySeconds up to a queue's retention period.
+	LongDelays bool `envconfig:"QUEEN_SQS_LONG_DELAYS" default:"false"`
 }
 
 var regionName = regexp.MustCompile(`^[a-z0-9-]{1,63}$`)

@@ -819,6 +819,59 @@ paths:
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
+  /api/v1/resources/queues/{queue}/sqs:
+    parameters:
+      - {$ref: '#/components/parameters/queueInPath'}
+    get:
+      operationId: getSQSDefinition
+      summary: Show the attributes and tags of an SQS queue
+      description: Attributes that have their default are omitted, except `MessageRetentionPeriod`.
+      tags: [queues]
+      x-queen-access: read-only
+      responses:
+        "200":
+          description: The attributes and tags.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/SQSDefinition'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "429": {$ref: '#/components/responses/Overloaded'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+    put:
+      operationId: putSQSDefinition
+      summary: Make a queue an SQS queue, or replace its attributes and tags
+      description: |
+        It creates or adopts the queue as CreateQueue does, also on a broker without the SQS port. An omitted attribute
+        returns to its default, except `MessageRetentionPeriod` and the `DelaySeconds` of a FIFO queue.
+      tags: [queues]
+      x-queen-access: read-write
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/SQSDefinition'}
+            example: {attributes: {VisibilityTimeout: "60"}, tags: {team: shop}}
+      responses:
+        "200":
+          description: The attributes and tags, as a GET returns them.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/SQSDefinition'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/Overloaded'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
   /api/v1/resources/queues/{queue}/partitions/{partition}:
     get:
       operationId: getPartition
@@ -5606,9 +5659,10 @@ components:
         encryptionEnabled: {type: [boolean, "null"], default: false, description: "Encrypts new payloads before they are stored. It needs QUEEN_ENCRYPTION_KEY."}
         namespace: {type: [string, "null"], maxLength: 255, default: "", description: "A label that selects queues in GET /api/v1/pop, in listings and in statistics."}
         task: {type: [string, "null"], maxLength: 255, default: "", description: "A label that selects queues in GET /api/v1/pop, in listings and in statistics."}
+        partitionIdleSeconds: {type: [integer, "null"], format: int32, default: 0, description: "Removes an empty partition this long after its last use, but not within dedupWindowSeconds. 0 leaves that to the maintainer's PARTITION_CLEANUP_DAYS. In whole seconds."}
     QueueOptions:
       type: object
-      required: [leaseTime, retryLimit, retryDelay, retryDelayActive, retryBackoff, retryMaxDelay, maxDeliveries, onExhausted, maxSize, ttl, delayedProcessing, windowBuffer, retentionSeconds, completedRetentionSeconds, maxWaitTimeSeconds, priority, minPopWaitTime, dedupWindowSeconds, deadLetterQueue, dlqAfterMaxRetries, retentionEnabled, encryptionEnabled]
+      required: [leaseTime, retryLimit, retryDelay, retryDelayActive, retryBackoff, retryMaxDelay, maxDeliveries, onExhausted, maxSize, ttl, delayedProcessing, windowBuffer, retentionSeconds, completedRetentionSeconds, maxWaitTimeSeconds, priority, minPopWaitTime, dedupWindowSeconds, deadLetterQueue, dlqAfterMaxRetries, retentionEnabled, encryptionEnabled, partitionIdleSeconds]
       properties:
         leaseTime: {type: integer}
         retryLimit: {type: integer}
@@ -5633,6 +5687,7 @@ components:
         dlqAfterMaxRetries: {type: boolean}
         retentionEnabled: {type: boolean}
         encryptionEnabled: {type: boolean}
+        partitionIdleSeconds: {type: integer, minimum: 0}
       # End of generated lines.
     LabelledQueueOptions:
       allOf:
@@ -7659,6 +7714,11 @@ components:
               nextAt: {type: [string, "null"], format: date-time, description: The earliest next instant. Null if all are paused.}
         next: {$ref: '#/components/schemas/Next'}
 
+    SQSDefinition:
+      type: object
+      properties:
+        attributes: {type: object, additionalProperties: {type: string}, description: The names and values of Amazon's SetQueueAttributes.}
+        tags: {type: object, maxProperties: 50, additionalProperties: {type: string}}
     WebhookRequest:
       type: object
       description: |
@@ -7704,6 +7764,7 @@ components:
         queue: {type: string}
         group: {type: string}
         url: {type: string, description: 'Other roles than admin see only its scheme, host and port.'}
+        urlShortened: {type: boolean, const: true, description: 'Present if `url` lacks its path or query. A PUT with this member is rejected, so that it cannot replace the whole URL.'}
         headers: {type: array, items: {type: string}, description: The names of the headers for every request.}
         subscriptionMode: {type: string, enum: [new, all]}
         timeoutMs: {type: integer}

@@ -106,6 +106,7 @@ func TestSQSQueuesContinueAfterTheUpgrade(t *testing.T) {
 		for q, described := range before {
 			require.Subset(t, q.describe(t, b), described, q)
 		}
+		require.Equal(t, 3, harness.Value[int](t, db, `SELECT count(*) FROM queen.queues WHERE partition_idle_seconds = 900`))
 
 		// Each version honours the other's receipt handles, receive counts and deduplication ids.
 		standard.call(t, old, "DeleteMessage", standard.receive(t, b, "waiting")["waiting"].handle())
@@ -117,6 +118,9 @@ func TestSQSQueuesContinueAfterTheUpgrade(t *testing.T) {
 		fifo.call(t, old, "DeleteMessage", fifo.receive(t, b, "b1")["b1"].handle())
 		fifo.receive(t, old)
 		delayed.receive(t, b)
+
+		require.Equal(t, harness.Value[int](t, db, `SELECT sum(last_offset - first_offset + 1)::INT FROM queen.sqs_messages`),
+			harness.Value[int](t, db, `SELECT sum(open)::INT FROM queen.sqs_counts`), "the counts include the calls of both versions")
 
 		old.Terminate(t)
 		fifo.call(t, b, "DeleteMessage", first.handle())

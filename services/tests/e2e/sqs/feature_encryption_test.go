@@ -64,3 +64,24 @@ func TestEncryptedQueuesStoreNoPlainText(t *testing.T) { //nolint:tparallel // t
 		require.NotContains(t, b.Log(), secret)
 	}
 }
+
+func TestEncryptionReadsBackAsOnOnlyIfItIs(t *testing.T) {
+	t.Parallel()
+	keyless, s := start(t, options{}), start(t, options{Encryption: true})
+	for _, asked := range []attrs{{"SqsManagedSseEnabled": "true"}, {"KmsMasterKeyId": "alias/any"}} {
+		requireOff := func(q queue) {
+			got := q.attributes(t)
+			require.Equal(t, []string{"false", "", ""}, []string{got["SqsManagedSseEnabled"], got["KmsMasterKeyId"], got["KmsDataKeyReusePeriodSeconds"]})
+		}
+		q := keyless.api.create(t, uniqueName(), asked)
+		requireOff(keyless.api.create(t, q.name, asked))
+
+		q = s.api.create(t, uniqueName(), asked)
+		s.Configure(t, q.name, `{}`)
+		require.Subset(t, q.attributes(t), asked)
+		s.Configure(t, q.name, `{"encryptionEnabled":false}`)
+		requireOff(q)
+		q.set(t, asked)
+		require.Subset(t, q.attributes(t), asked)
+	}
+}

@@ -176,10 +176,9 @@ func TestAnAdoptedFIFOQueueKeepsItsOrderAndOptions(t *testing.T) {
 	s.readNatively(t, q, 3)
 	requireCode(t, "AWS.SimpleQueueService.NonExistentQueue", q.lookupError(t))
 	const options = `SELECT ROW(retry_limit, retention_enabled, retention_seconds, completed_retention_seconds)::text FROM queen.queues WHERE name = $1`
-	before := harness.Value[string](t, s.DB, options, q.name)
 
 	q = s.api.create(t, q.name, attrs{"FifoQueue": "true", "VisibilityTimeout": "3600"})
-	require.Equal(t, before, harness.Value[string](t, s.DB, options, q.name))
+	require.Equal(t, "(7,t,0,60)", harness.Value[string](t, s.DB, options, q.name), "only what every group has read is deleted")
 	q.sendGroup(t, "g", "3")
 	first := q.await(t, 1)
 	require.Empty(t, q.receive(t, 10))

@@ -99,3 +99,77 @@ func (s *stack) retentionUnblocksAGroup(t *testing.T) {
 	q.sendGroup(t, "g", "next")
 	require.Equal(t, []string{"next"}, bodiesOf(q.receiveAll(t)))
 }
+
+// backdateWithQueue also ages the SQS queue itself.
+func (s *stack) backdateWithQueue(t *testing.T, q queue, by time.Duration) {
+	t.Helper()
+	s.backdate(t, q, by)
+	s.DB.Exec(t, `UPDATE queen.sqs_queues SET retention_since = retention_since - $2::interval
+		WHERE queue_id = (SELECT id FROM queen.queues WHERE name = $1)`, q.name, by)
+}
+
+func TestAQueueHasTheRetentionThatItReports(t *testing.T) {
+	t.Parallel()
+	s := start(t, options{})
+	harness.StartMaintainer(t, s.DB)
+	for name, c := range map[string]struct {
+		before, after string // native options; without the first, CreateQueue makes the queue
+		named         attrs
+		want          time.Duration
+	}{
+		"plain configure":         {"", `{"retryLimit":1}`, attrs{"MessageRetentionPeriod": "7200"}, 2 * time.Hour},
+		"retention switched off":  {"", `{"retentionEnabled":false}`, nil, 96 * time.Hour},
+		"maxWaitTimeSeconds":      {"", `{"maxWaitTimeSeconds":7200}`, nil, 2 * time.Hour},
+		"adopted":                 {`{}`, "", nil, 96 * time.Hour},
+		"an option that was off":  {`{"retentionSeconds":5}`, "", attrs{"MessageRetentionPeriod": "7200"}, 2 * time.Hour},
+		"a longer native period":  {`{"retentionEnabled":true,"retentionSeconds":2592000}`, "", nil, 720 * time.Hour},
+		"a shorter native period": {`{"retentionEnabled":true,"retentionSeconds":60,"maxWaitTimeSeconds":60}`, "", attrs{"MessageRetentionPeriod": "7200"}, 2 * time.Hour},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			name := uniqueName()
+			if c.before != "" {
+				s.Configure(t, name, c.before)
+			}
+			q := s.api.create(t, name, c.named)
+			if c.after != "" {
+				s.Configure(t, name, c.after)
+			}
+			require.Equal(t, fmt.Sprint(int(c.want.Seconds())), q.attributes(t)["MessageRetentionPeriod"])
+			q.sendWith(t, sqs.SendMessageInput{MessageBody: new("old"), MessageGroupId: new("g")})
+			s.backdateWithQueue(t, q, 20*time.Minute)
+			q.sendWith(t, sqs.SendMessageInput{MessageBody: new("young"), MessageGroupId: new("g")})
+			s.backdateWithQueue(t, q, c.want-10*time.Minute)
+			s.awaitSegments(t, q, 1)
+			require.Equal(t, []string{"young"}, bodiesOf(q.receiveAll(t)))
+		})
+	}
+}
+
+func TestAdoptionDeletesNothingThatANativeGroupHasNotRead(t *testing.T) {
+	t.Parallel()
+	s := start(t, options{})
+	harness.StartMaintainer(t, s.DB)
+	for _, native := range []string{`{}`, `{"retentionEnabled":true,"retentionSeconds":2592000,"completedRetentionSeconds":60}`} {
+		t.Run(native, func(t *testing.T) {
+			t.Parallel()
+			q := queue{name: uniqueName() + ".fifo"}
+			s.Configure(t, q.name, native)
+			s.Pop(t, q.name, "consumerGroup=audit&subscriptionMode=all").RequireEmpty(t)
+			s.PushEach(t, q.name, "g", 3)
+			s.backdate(t, q, 240*time.Hour)
+			q = s.api.create(t, q.name, attrs{"FifoQueue": "true", "MessageRetentionPeriod": "7200", "VisibilityTimeout": "3600"})
+			q.set(t, attrs{"MessageRetentionPeriod": "3600"})
+			require.Empty(t, harness.Value[[]string](t, s.DB, `SELECT ARRAY(SELECT id::text FROM queen.queues WHERE name = $1 AND id = ANY (queen.sqs_expiring_v1()))`, q.name),
+				"the stored messages get a whole period")
+			q.await(t, 1)
+
+			s.backdateWithQueue(t, q, 2*time.Hour)
+			q.sendGroup(t, "g", "young")
+			require.Equal(t, []string{"young"}, bodiesOf(q.await(t, 1)))
+			require.Equal(t, counts{inFlight: 1}, q.counts(t))
+			require.Len(t, s.readNatively(t, q, 4).Messages, 4)
+			s.awaitSegments(t, q, 1)
+		})
+	}
+}

@@ -16,7 +16,7 @@ import (
 
 func TestAttributesReadBackAsTerraformSentThem(t *testing.T) {
 	t.Parallel()
-	c := shared(t).api
+	c := start(t, options{Encryption: true}).api
 	want := merged(redriveTo(c.fifo(t, nil), 4), attrs{
 		"FifoQueue": "true", "ContentBasedDeduplication": "true", "DeduplicationScope": "messageGroup", "FifoThroughputLimit": "perMessageGroupId",
 		"DelaySeconds": "90", "MaximumMessageSize": "262144", "MessageRetentionPeriod": "86400", "ReceiveMessageWaitTimeSeconds": "10",

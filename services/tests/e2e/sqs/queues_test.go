@@ -162,7 +162,7 @@ func TestDefaultAttributes(t *testing.T) {
 
 func TestRangesOfQueueAttributes(t *testing.T) {
 	t.Parallel()
-	c := shared(t).api.raw()
+	c := start(t, options{Encryption: true}).api.raw()
 	want := attrs{"KmsMasterKeyId": "alias/key"}
 	q, rejected := c.standard(t, want), uniqueName()
 	for name, limits := range map[string][2]int{

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"maps"
 	"strings"
@@ -71,9 +72,9 @@ func checkNewName(name string, attributes map[string]string) error {
 }
 
 func (s *Service) createAgain(ctx context.Context, q *store.SQSQueue, parsed, tags map[string]string) error {
-	stored := withDefaults(q)
+	stored, reported := withDefaults(q), withDefaults(s.asReported(ctx, q))
 	for name, value := range parsed {
-		if !sameValue(name, stored[name], value) {
+		if !sameValue(name, stored[name], value) && !sameValue(name, reported[name], value) {
 			return QueueNameExists.Errorf("A queue with this name already exists and has a different value for the attribute %s.", name)
 		}
 	}
@@ -91,6 +92,9 @@ func (s *Service) put(ctx context.Context, q *store.SQSQueue, parsed map[string]
 		return err
 	}
 	after := rulesOf(q.Attributes)
+	if err := s.checkDelay(after, parsed); err != nil {
+		return err
+	}
 	if parsed[attrRedrive] != "" {
 		if err := s.checkTarget(ctx, q, after.redrive.target); err != nil {
 			return err
@@ -109,6 +113,18 @@ func (s *Service) put(ctx context.Context, q *store.SQSQueue, parsed map[string]
 		s.Announcer.QueueChanged(q.Tenant, q.Name, false)
 	}
 	return err
+}
+
+// checkDelay rejects a request that would make a queue's delay too long, also by shortening its retention period.
+func (s *Service) checkDelay(after rules, parsed map[string]string) error {
+	switch limit := s.maxDelay(after.retention); {
+	case after.delay <= limit:
+	case parsed[attrDelay] != "":
+		return invalidAttribute(attrDelay, s.allowedDelays(limit))
+	case parsed[attrRetention] != "" && after.delay > after.retention:
+		return invalidAttribute(attrRetention, fmt.Sprintf("it must not be shorter than the queue's %s of %d", attrDelay, after.delay))
+	}
+	return nil
 }
 
 // update changes a queue. edit may change its tags, and returns the attributes to set.

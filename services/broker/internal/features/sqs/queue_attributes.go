@@ -31,7 +31,8 @@ const (
 )
 
 const (
-	maxAttributeBytes = 20 << 10
+	maxAttributeBytes   = 20 << 10
+	maxRetentionSeconds = 14 * 24 * 60 * 60
 	// completedRetention is how many seconds a deleted message stays in the log of a new queue, counted from its send.
 	completedRetention = 60
 )
@@ -47,10 +48,10 @@ type queueAttribute struct {
 
 var queueAttributes = map[string]queueAttribute{
 	attrVisibility:   {initial: "30", parse: number(0, maxVisibilitySeconds)},
-	attrDelay:        {initial: "0", parse: number(0, maxDelaySeconds)},
+	attrDelay:        {initial: "0", parse: number(0, maxRetentionSeconds)}, // checkDelay has the limit that applies
 	attrWait:         {initial: "0", parse: number(0, maxWaitSeconds)},
 	attrMaxBytes:     {initial: "1048576", parse: number(1024, MaxMessageBytes)},
-	attrRetention:    {initial: "345600", parse: number(60, 1209600)},
+	attrRetention:    {initial: "345600", parse: number(60, maxRetentionSeconds)},
 	attrPolicy:       {parse: asSent(parsePolicy)},
 	attrRedrive:      {parse: asSent(parseRedrive)},
 	attrRedriveAllow: {parse: asSent(parseRedriveAllow)},

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/google/uuid"
@@ -15,6 +16,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/entry"
 )
 
+// maxDelaySeconds is Amazon's limit.
 const maxDelaySeconds = 900
 
 var errMaintenance = ServiceUnavailable.Errorf("The broker is in maintenance mode and stores no messages.")
@@ -53,6 +55,10 @@ func (s *Service) send(ctx context.Context, call *entry.Call, name string, batch
 }
 
 func (q *queue) sendValid(ctx context.Context, sender string, batch []Outgoing) ([]Sent, error) {
+	maxDelay, err := q.maxDelayFor(ctx, batch)
+	if err != nil {
+		return nil, err
+	}
 	results := make([]Sent, len(batch))
 	var (
 		messages []message
@@ -60,7 +66,7 @@ func (q *queue) sendValid(ctx context.Context, sender string, batch []Outgoing) 
 	)
 	for i := range batch {
 		o := &batch[i]
-		if results[i].Err = q.checkMessage(o); results[i].Err != nil {
+		if results[i].Err = q.checkMessage(o, maxDelay); results[i].Err != nil {
 			continue
 		}
 		m, err := q.newMessage(sender, o)
@@ -93,13 +99,40 @@ func (q *queue) sendValid(ctx context.Context, sender string, batch []Outgoing) 
 	return results, nil
 }
 
+// maxDelay returns the longest delay in a queue with a retention period.
+func (s *Service) maxDelay(retention int) int {
+	if s.Config.SQS.LongDelays {
+		return max(retention, maxDelaySeconds)
+	}
+	return maxDelaySeconds
+}
+
+func (s *Service) allowedDelays(maxDelay int) string {
+	if s.Config.SQS.LongDelays {
+		return fmt.Sprintf("it must be from 0 to %d, because a delay above %d must end within the queue's %s", maxDelay, maxDelaySeconds, attrRetention)
+	}
+	return fmt.Sprintf("it must be from 0 to %d, unless the brokers have QUEEN_SQS_LONG_DELAYS", maxDelay)
+}
+
+// maxDelayFor reads the retention period if a message needs it, because a native call changes it without a new revision.
+func (q *queue) maxDelayFor(ctx context.Context, batch []Outgoing) (int, error) {
+	if !q.Config.SQS.LongDelays || !slices.ContainsFunc(batch, func(o Outgoing) bool { return valueOr(o.DelaySeconds, 0) > maxDelaySeconds }) {
+		return q.maxDelay(q.retention), nil
+	}
+	stored, err := q.find(ctx, q.Tenant, q.Name)
+	if err != nil {
+		return 0, err
+	}
+	return q.maxDelay(rulesOf(stored.Attributes).retention), nil
+}
+
 func (q *queue) newMessage(sender string, o *Outgoing) (m message, err error) {
 	id, err := q.IDs.New()
 	if err != nil {
 		return m, fmt.Errorf("generate a message id: %w", err)
 	}
 	c := content{Body: o.Body, Attributes: o.Attributes, meta: metadata{
-		GroupID: valueOr(o.GroupID, ""), DeduplicationID: valueOr(o.DeduplicationID, ""), Trace: o.SystemAttributes[traceHeader].StringValue,
+		GroupID: valueOr(o.GroupID, ""), DeduplicationID: valueOr(o.DeduplicationID, ""), Trace: o.trace(),
 	}}
 	m = message{Frame: segment.Frame{MessageID: id, TransactionID: id.String(), ProducerSub: sender}, partition: c.meta.GroupID, key: id}
 	if q.FIFO {
@@ -121,6 +154,14 @@ func (q *queue) dedupKey(group, id string) uuid.UUID {
 	}
 	sum := sha256.Sum256([]byte(id))
 	return uuid.UUID(sum[:16])
+}
+
+// trace returns the AWSTraceHeader. Proxies set the request's header too, so one that is not valid must not fail the send.
+func (o *Outgoing) trace() string {
+	if own := o.SystemAttributes[traceHeader].StringValue; own != "" || len(o.RequestTrace) > maxTraceBytes || !validText(o.RequestTrace) {
+		return own
+	}
+	return o.RequestTrace
 }
 
 // size returns the bytes that count against the limits.
@@ -157,7 +198,7 @@ func (q *queue) requireIDs(o *Outgoing) error {
 	return nil
 }
 
-func (q *queue) checkMessage(o *Outgoing) error {
+func (q *queue) checkMessage(o *Outgoing, maxDelay int) error {
 	switch {
 	case o.Body == "":
 		return Missing("MessageBody")
@@ -167,9 +208,11 @@ func (q *queue) checkMessage(o *Outgoing) error {
 		return InvalidParameterValue.Errorf("The message has %d bytes with its attributes, and the queue's MaximumMessageSize is %d bytes.", o.size(), q.maxBytes)
 	case q.FIFO && valueOr(o.DelaySeconds, 0) > 0:
 		return InvalidParameterValue.Errorf("Value %d for parameter DelaySeconds is invalid: in a FIFO queue, only the queue can have a delay.", *o.DelaySeconds)
+	case valueOr(o.DelaySeconds, 0) < 0, valueOr(o.DelaySeconds, 0) > maxDelay:
+		return InvalidParameterValue.Errorf("Value %d for parameter DelaySeconds is invalid: %s.", *o.DelaySeconds, q.allowedDelays(maxDelay))
 	case !q.FIFO && o.DeduplicationID != nil:
 		return InvalidParameterValue.Errorf("The parameter MessageDeduplicationId is valid only for FIFO queues.")
 	}
 	return cmp.Or(q.requireIDs(o), checkID("MessageGroupId", o.GroupID), checkID("MessageDeduplicationId", o.DeduplicationID),
-		checkRange("DelaySeconds", o.DelaySeconds, 0, maxDelaySeconds), checkAttributes(o.Attributes), checkSystemAttributes(o.SystemAttributes))
+		checkAttributes(o.Attributes), checkSystemAttributes(o.SystemAttributes))
 }

@@ -7,9 +7,7 @@ import (
 
 	lru "github.com/hashicorp/golang-lru/v2"
 	"go.opentelemetry.io/otel/metric"
-	"golang.org/x/sync/errgroup"
 
-	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/services/broker/internal/core"
@@ -25,9 +23,6 @@ const (
 	retryFor = 2 * time.Second
 	// conflictTimeout is how long a request is repeated while it meets locks or changes of its queue.
 	conflictTimeout = 10 * time.Second
-
-	expireEvery = 5 * time.Second
-	expireRows  = 5000
 )
 
 // Service is safe for concurrent use. Each method applies the entry rules to its Call and validates its parameters.
@@ -49,26 +44,6 @@ func New(c *core.Core, management *admin.Service) *Service {
 	}
 	s.queues, _ = lru.New[queueKey, *queue](queues.MaxQueues) // it fails only for a size below 1
 	return s
-}
-
-// Run works on move tasks and deletes expired deduplication ids, until ctx ends.
-func (s *Service) Run(ctx context.Context) error {
-	var g errgroup.Group
-	for _, loop := range []lifecycle.Loop{
-		{Name: "SQS move tasks", Interval: time.Millisecond, RunOnce: s.runTask},
-		{Name: "SQS deduplication ids", Interval: expireEvery, RunOnce: s.expireDedup},
-	} {
-		loop.Log = s.Logger
-		g.Go(func() error { return loop.Run(ctx) })
-	}
-	return g.Wait()
-}
-
-func (s *Service) expireDedup(ctx context.Context) (err error) {
-	for deleted := expireRows; deleted == expireRows && err == nil; {
-		deleted, err = s.Store.SQSExpireDedup(ctx, expireRows)
-	}
-	return err
 }
 
 // inSlot makes a database call in an admission slot of its own. verb names it in errors.

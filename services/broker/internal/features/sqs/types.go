@@ -26,6 +26,8 @@ type Outgoing struct {
 	SystemAttributes map[string]Attribute
 	GroupID          *string
 	DeduplicationID  *string
+	// RequestTrace is the trace header of the request, which applies if the message has none.
+	RequestTrace string
 }
 
 // Sent is the result for one Outgoing. Texts that do not apply are empty.

@@ -422,6 +422,34 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/resources/queues/{queue}/sqs": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description Name of the queue; at most 255 characters. */
+                queue: components["parameters"]["queueInPath"];
+            };
+            cookie?: never;
+        };
+        /**
+         * Show the attributes and tags of an SQS queue
+         * @description Attributes that have their default are omitted, except `MessageRetentionPeriod`.
+         */
+        get: operations["getSQSDefinition"];
+        /**
+         * Make a queue an SQS queue, or replace its attributes and tags
+         * @description It creates or adopts the queue as CreateQueue does, also on a broker without the SQS port. An omitted attribute
+         *     returns to its default, except `MessageRetentionPeriod` and the `DelaySeconds` of a FIFO queue.
+         */
+        put: operations["putSQSDefinition"];
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/resources/queues/{queue}/partitions/{partition}": {
         parameters: {
             query?: never;
@@ -3496,6 +3524,12 @@ export interface components {
              * @default
              */
             task?: string | null;
+            /**
+             * Format: int32
+             * @description Removes an empty partition this long after its last use, but not within dedupWindowSeconds. 0 leaves that to the maintainer's PARTITION_CLEANUP_DAYS. In whole seconds.
+             * @default 0
+             */
+            partitionIdleSeconds?: number | null;
         } | null;
         QueueOptions: {
             leaseTime: number;
@@ -3522,6 +3556,7 @@ export interface components {
             dlqAfterMaxRetries: boolean;
             retentionEnabled: boolean;
             encryptionEnabled: boolean;
+            partitionIdleSeconds: number;
         };
         LabelledQueueOptions: components["schemas"]["QueueOptions"] & {
             namespace: string;
@@ -5606,6 +5641,15 @@ export interface components {
             }[];
             next?: components["schemas"]["Next"];
         };
+        SQSDefinition: {
+            /** @description The names and values of Amazon's SetQueueAttributes. */
+            attributes?: {
+                [key: string]: string;
+            };
+            tags?: {
+                [key: string]: string;
+            };
+        };
         /**
          * @description A member that is omitted or null gets its default, except `secret`. The members that only a response has are
          *     accepted and ignored, and any other unknown one is a 400. The retry settings replace the queue's options for this group.
@@ -5682,8 +5726,13 @@ export interface components {
         Webhook: {
             queue: string;
             group: string;
-            /** @description Only an admin sees its query. */
+            /** @description Other roles than admin see only its scheme, host and port. */
             url: string;
+            /**
+             * @description Present if `url` lacks its path or query. A PUT with this member is rejected, so that it cannot replace the whole URL.
+             * @constant
+             */
+            urlShortened?: true;
             /** @description The names of the headers for every request. */
             headers: string[];
             /** @enum {string} */
@@ -5717,7 +5766,7 @@ export interface components {
             broker: string | null;
             /** @description Requests under way. */
             inFlight: number;
-            /** @description Whether it sends only one request a second, after 10 failures in a row in different partitions. */
+            /** @description Whether it sends only one request a second, because the endpoint seemed down or overloaded for 10 partitions in a row. */
             throttled: boolean;
             haltedPartitions: number;
             /** Format: date-time */
@@ -5730,8 +5779,9 @@ export interface components {
         WebhookError: {
             /** Format: date-time */
             at: string;
-            /** @description The status or the cause. It never holds the response's body or the URL's query. */
+            /** @description The status or the cause. It never holds the response's body or the URL's path and query. */
             error: string;
+            response?: components["schemas"]["WebhookResponse"];
             /** @description Null if no response arrived. */
             status: number | null;
             partition: string | null;
@@ -5739,6 +5789,11 @@ export interface components {
             offset: number | null;
             attempt: number | null;
         };
+        /**
+         * @description The first 512 bytes of a failed request's response, with U+FFFD for whatever is not text. Present only for
+         *     an admin, and only if the brokers have `QUEEN_WEBHOOK_SHOW_RESPONSES`.
+         */
+        WebhookResponse: string;
         WebhookStored: components["schemas"]["Webhook"] & {
             /** @description False if the webhook existed. */
             created: boolean;
@@ -5770,6 +5825,7 @@ export interface components {
              * @description The `webhook-id` of the request.
              */
             id: string;
+            response?: components["schemas"]["WebhookResponse"];
         };
         Switches: {
             kvEnabled: boolean;
@@ -7473,6 +7529,83 @@ export interface operations {
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
             404: components["responses"]["NotFound"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
+    getSQSDefinition: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description Name of the queue; at most 255 characters. */
+                queue: components["parameters"]["queueInPath"];
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The attributes and tags. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SQSDefinition"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            404: components["responses"]["NotFound"];
+            429: components["responses"]["Overloaded"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
+    putSQSDefinition: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description Name of the queue; at most 255 characters. */
+                queue: components["parameters"]["queueInPath"];
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                /**
+                 * @example {
+                 *       "attributes": {
+                 *         "VisibilityTimeout": "60"
+                 *       },
+                 *       "tags": {
+                 *         "team": "shop"
+                 *       }
+                 *     }
+                 */
+                "application/json": components["schemas"]["SQSDefinition"];
+            };
+        };
+        responses: {
+            /** @description The attributes and tags, as a GET returns them. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SQSDefinition"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            404: components["responses"]["NotFound"];
+            408: components["responses"]["TooSlow"];
+            413: components["responses"]["TooLarge"];
+            415: components["responses"]["UnsupportedEncoding"];
+            429: components["responses"]["Overloaded"];
             500: components["responses"]["Failure"];
             503: components["responses"]["Unavailable"];
         };

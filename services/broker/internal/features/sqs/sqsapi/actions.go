@@ -7,6 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	otel "go.opentelemetry.io/otel/attribute"
+	semconv "go.opentelemetry.io/otel/semconv/v1.37.0"
+
 	"github.com/queenmq/queen/services/broker/internal/features/sqs"
 )
 
@@ -21,6 +24,8 @@ type action struct {
 	// waits is set if the action ends when its client disconnects. The others run to completion, because
 	// the server cannot tell a client that has left from one that has closed only its sending half.
 	waits bool
+	// operation is the type of an action on messages, for its span.
+	operation otel.KeyValue
 }
 
 const actionSendBatch = "SendMessageBatch"
@@ -40,13 +45,13 @@ var actions = map[string]action{
 	"AddPermission":              {handle: onQueue(addPermission)},
 	"RemovePermission":           {handle: onQueue(removePermission)},
 
-	"SendMessage":                  {handle: onQueue(send), sends: true},
-	actionSendBatch:                {handle: onQueue(onBatch(sendBatch)), sends: true},
-	"ReceiveMessage":               {handle: onQueue(receive), waits: true},
-	"DeleteMessage":                {handle: onQueue(deleteMessage)},
-	"DeleteMessageBatch":           {handle: onQueue(onBatch(deleteBatch))},
-	"ChangeMessageVisibility":      {handle: onQueue(changeVisibility)},
-	"ChangeMessageVisibilityBatch": {handle: onQueue(onBatch(changeVisibilityBatch))},
+	"SendMessage":                  {handle: onQueue(send), sends: true, operation: semconv.MessagingOperationTypeSend},
+	actionSendBatch:                {handle: onQueue(onBatch(sendBatch)), sends: true, operation: semconv.MessagingOperationTypeSend},
+	"ReceiveMessage":               {handle: onQueue(receive), waits: true, operation: semconv.MessagingOperationTypeReceive},
+	"DeleteMessage":                {handle: onQueue(deleteMessage), operation: semconv.MessagingOperationTypeSettle},
+	"DeleteMessageBatch":           {handle: onQueue(onBatch(deleteBatch)), operation: semconv.MessagingOperationTypeSettle},
+	"ChangeMessageVisibility":      {handle: onQueue(changeVisibility), operation: semconv.MessagingOperationTypeSettle},
+	"ChangeMessageVisibilityBatch": {handle: onQueue(onBatch(changeVisibilityBatch)), operation: semconv.MessagingOperationTypeSettle},
 
 	"StartMessageMoveTask":  {handle: startMove},
 	"CancelMessageMoveTask": {handle: cancelMove},
@@ -71,12 +76,12 @@ func sentResult(id string, s sqs.Sent) messageResult {
 }
 
 func send(x *exchange) (any, error) {
-	sent, err := x.Engine.Send(x.ctx, x.call, x.queue, x.in.outgoing())
+	sent, err := x.Engine.Send(x.ctx, x.call, x.queue, x.outgoing(x.in.message))
 	return new(sentResult("", sent)), err
 }
 
 func sendBatch(x *exchange) (any, error) {
-	sent, err := x.Engine.SendBatch(x.ctx, x.call, x.queue, convert(x.in.Entries, message.outgoing))
+	sent, err := x.Engine.SendBatch(x.ctx, x.call, x.queue, convert(x.in.Entries, x.outgoing))
 	result := &batchResult{of: x}
 	for i, s := range sent {
 		result.add(sentResult(x.in.Entries[i].ID, s), s.Err)
@@ -101,6 +106,7 @@ func receive(x *exchange) (any, error) {
 		SystemAttributeNames: slices.Concat(in.AttributeNames, in.MessageSystemAttributeNames), AttributeNames: in.MessageAttributeNames,
 		AttemptID: in.ReceiveRequestAttemptID,
 	})
+	x.batch = new(len(received))
 	return &struct {
 		Messages []receivedMessage `json:",omitempty" xml:"Message"`
 	}{convert(received, func(m sqs.Received) receivedMessage {
@@ -293,6 +299,7 @@ var entryID = regexp.MustCompile(`^[A-Za-z0-9_-]+$`)
 func onBatch(next handler) handler {
 	return func(x *exchange) (any, error) {
 		entries := x.in.Entries
+		x.batch = new(len(entries))
 		switch {
 		case len(entries) == 0:
 			return nil, emptyBatch.Errorf("The request must contain at least one %sRequestEntry.", x.name)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"regexp"
 	"runtime/debug"
 	"strconv"
 	"strings"
@@ -48,6 +49,7 @@ type exchange struct {
 	body   *httpapi.Body
 	in     input
 	queue  string
+	batch  *int // the number of messages, if the action takes or returns several
 }
 
 // ServeHTTP implements http.Handler.
@@ -163,12 +165,23 @@ func (x *exchange) readBody() (err error) {
 	return err
 }
 
+// snsVersion is the Version of the requests of Amazon SNS. Programs send those here if they have one endpoint for all services.
+const snsVersion = "2010-03-31"
+
+var (
+	snsAction = regexp.MustCompile(`^Publish|Topic|[sS]ubscri`)
+	errSNS    = invalidAction.Errorf("This is a request for Amazon SNS, which Queen does not have: the endpoint serves only SQS. " +
+		"To deliver each message to several consumers, give the queue consumer groups or webhooks.")
+)
+
 // choose sets the action.
 func (x *exchange) choose(name string) error {
 	found, ok := actions[name]
 	switch {
 	case name == "":
 		return missingAction.Errorf("This is the SQS API: a request needs the header %s or the parameter Action.", headerTarget)
+	case !ok && snsAction.MatchString(name):
+		return errSNS
 	case !ok:
 		return invalidAction.Errorf("The action %.100s is not valid for this endpoint.", name)
 	}

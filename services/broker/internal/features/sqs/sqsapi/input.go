@@ -74,10 +74,11 @@ func notUnicode(parameter string) error {
 
 func (in *input) page() sqs.Page { return sqs.Page{MaxResults: in.MaxResults, NextToken: in.NextToken} }
 
-func (m message) outgoing() sqs.Outgoing {
+func (x *exchange) outgoing(m message) sqs.Outgoing {
 	return sqs.Outgoing{
 		Body: string(m.MessageBody), DelaySeconds: m.DelaySeconds, GroupID: m.MessageGroupID, DeduplicationID: m.MessageDeduplicationID,
 		Attributes: engineAttributes(m.MessageAttributes), SystemAttributes: engineAttributes(m.MessageSystemAttributes),
+		RequestTrace: x.r.Header.Get("X-Amzn-Trace-Id"),
 	}
 }
 

@@ -33,7 +33,7 @@ func TestBadRequestsDoNotReachTheEngine(t *testing.T) {
 	}{
 		{getRequest("/"), "400 MissingAction", "X-Amz-Target"},
 		{getRequest("/?Action=%3Cb%3E"), "400 InvalidAction", "&lt;b&gt;"},
-		{jsonRequest("Publish\xff", "{}"), "400 InvalidAction", "Publish"},
+		{jsonRequest("PutObject\xff", "{}"), "400 InvalidAction", "PutObject"},
 		{httptest.NewRequest(http.MethodHead, "/q?Action=PurgeQueue", nil), batch + "UnsupportedOperation", "POST and GET"},
 		{sendJSON(""), "400 MissingParameter", "QueueUrl"},
 		{sendJSON(`{"QueueUrl":"http://q"}`), "404 InvalidAddress", "http://q"},

@@ -18,6 +18,7 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/features/sqs"
+	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/internal/meters"
 )
 
@@ -129,6 +130,18 @@ func (x *exchange) endSpan(span trace.Span, status int, code sqs.Code) {
 	span.SetName("SQS." + x.name)
 	span.SetAttributes(semconv.RPCSystemKey.String("aws-api"), semconv.RPCService("SQS"), semconv.RPCMethod(x.name), semconv.AWSRequestID(x.id),
 		semconv.URLScheme(x.scheme()), semconv.NetworkPeerAddress(peer), semconv.HTTPResponseStatusCode(status))
+	if x.action.operation.Valid() {
+		span.SetAttributes(semconv.MessagingSystemAWSSQS, semconv.MessagingOperationName(x.name), x.action.operation, httpapi.ServerAddress(x.r))
+		if x.queue != "" {
+			span.SetAttributes(semconv.MessagingDestinationName(fmt.Sprintf("%.100s", x.queue))) // it may not have been validated
+		}
+		if x.batch != nil {
+			span.SetAttributes(semconv.MessagingBatchMessageCount(*x.batch))
+		}
+	}
+	if code != codeOK {
+		span.SetAttributes(semconv.ErrorTypeKey.String(string(code)))
+	}
 	if status >= http.StatusInternalServerError {
 		span.SetStatus(codes.Error, string(code))
 	}

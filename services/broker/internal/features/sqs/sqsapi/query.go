@@ -27,6 +27,9 @@ func (queryProtocol) decode(x *exchange, body []byte) error {
 	if err != nil {
 		return err
 	}
+	if values["Version"] == snsVersion {
+		return errSNS
+	}
 	if err := x.choose(values["Action"]); err != nil {
 		return err
 	}

@@ -123,6 +123,8 @@ func (s *signature) checkScope() error {
 	switch parts := strings.Split(s.scope, "/"); {
 	case len(parts) != 4:
 		return incompleteSignature.Errorf(allowed)
+	case parts[2] == "sns":
+		return errSNS
 	case parts[0] != date, parts[2] != "sqs", parts[3] != "aws4_request":
 		return wrongSignature.Errorf(allowed)
 	}

@@ -107,7 +107,7 @@ func TestAChangedRequestIsRejected(t *testing.T) {
 		require.Equal(t, tc.outcome, f.do(r).outcome(), name)
 		require.Equal(t, tc.outcome == "200", f.engine.called != nil, name)
 	}
-	require.Equal(t, mismatch, f.do(f.signedAt(jsonRequest("ListQueues", "{}"), time.Now(), "sns", "us-east-1")).outcome())
+	require.Equal(t, mismatch, f.do(f.signedAt(jsonRequest("ListQueues", "{}"), time.Now(), "s3", "us-east-1")).outcome())
 }
 
 func TestSignaturesExpire(t *testing.T) {

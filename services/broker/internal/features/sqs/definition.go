@@ -1,0 +1,68 @@
+package sqs
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"strconv"
+
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/entry"
+)
+
+// Definition is what makes a queue an SQS queue, for the native API.
+type Definition struct {
+	// Attributes has those that can be set and differ from their defaults, and always the retention period.
+	Attributes map[string]string `json:"attributes"`
+	Tags       map[string]string `json:"tags"`
+}
+
+// Definition returns the attributes and tags of a queue.
+func (s *Service) Definition(ctx context.Context, call *entry.Call, name string) (Definition, error) {
+	q, err := s.open(ctx, call, entry.Read, name)
+	if err != nil {
+		return Definition{}, err
+	}
+	return Definition{s.definedAttributes(ctx, q), q.Tags}, nil
+}
+
+func (s *Service) definedAttributes(ctx context.Context, q *store.SQSQueue) map[string]string {
+	defined := maps.Clone(s.asReported(ctx, q).Attributes)
+	maps.DeleteFunc(defined, func(name, value string) bool { return value == queueAttributes[name].initial && name != attrRetention })
+	return defined
+}
+
+// Define creates or adopts a queue, or replaces its attributes and tags. The retention period and the delay of a
+// FIFO queue are options too, so they keep their values unless they are named.
+func (s *Service) Define(ctx context.Context, call *entry.Call, name string, d Definition) error {
+	if err := call.Enter(entry.Configure); err != nil {
+		return err
+	}
+	err := s.update(ctx, call, name, func(q *store.SQSQueue) (map[string]string, error) {
+		q.Tags = map[string]string{}
+		return changedAttributes(s.definedAttributes(ctx, q), d.Attributes, q.FIFO), addTags(q, d.Tags)
+	})
+	if !errors.Is(err, errNoQueue) {
+		return err
+	}
+	attributes := map[string]string{attrFIFO: strconv.FormatBool(isFIFO(name))}
+	maps.Copy(attributes, d.Attributes)
+	return s.CreateQueue(ctx, call, name, attributes, d.Tags)
+}
+
+// changedAttributes returns what to set for present to become wanted. It leaves out the values that stay, which may
+// not be valid any more, such as a dead-letter queue that was deleted.
+func changedAttributes(present, wanted map[string]string, fifo bool) map[string]string {
+	set := map[string]string{}
+	for name := range present {
+		if _, named := wanted[name]; !named && name != attrRetention && (name != attrDelay || !fifo) {
+			set[name] = queueAttributes[name].initial
+		}
+	}
+	for name, value := range wanted {
+		if was, had := present[name]; !had || was != value {
+			set[name] = value
+		}
+	}
+	return set
+}
