@@ -63,7 +63,7 @@ func durationOption(unit time.Duration) optionKind {
 			count = int64(d / unit)
 		}
 		if count < 0 || count > math.MaxInt32 {
-			return nil, fmt.Errorf("use 0 to %d times %s", math.MaxInt32, unit)
+			return nil, fmt.Errorf("use a duration from 0 to %s", math.MaxInt32*unit)
 		}
 		return count, nil
 	}}

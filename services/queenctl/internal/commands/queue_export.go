@@ -27,8 +27,9 @@ func newQueueExport(a *app) *cobra.Command {
 		Use:   "export [QUEUE...]",
 		Short: "Write the definitions of queues, for apply",
 		Long: `Write the definitions of the named queues, or of all, as the documents that "apply"
-reads. Each has the labels, and the options that differ from their defaults. The format
-is YAML unless -o names another. The exit code is 4 if there is no queue.
+reads. Each has the labels, and the options that differ from their defaults. That of an
+SQS queue also has its attributes and tags. The format is YAML unless -o names another.
+The exit code is 4 if there is no queue.
 
 For the messages of a queue, see "queenctl export", and for its webhooks "webhook export".`,
 		Example: `  queenctl queue export > queues.yaml
@@ -76,11 +77,10 @@ func (a *app) definitions(ctx context.Context, names []string, filter client.Que
 		} else if err != nil {
 			return nil, a.explainNotFound(ctx, client.Scope{Queue: name}, err)
 		}
-		if queue.SQS != nil {
-			a.out.Warnf("only the native options of the SQS queue %q are exported; CreateQueue must set its SQS attributes and tags", name)
-		}
-		definition, err := manifest.Define(queue)
-		if err != nil {
+		definition, err := manifest.Define(ctx, a.client, queue)
+		if isUnknownRoute(err) {
+			a.out.Warnf("only the native options of the SQS queue %q are exported, because the broker is too old to show its attributes", name)
+		} else if err != nil {
 			return nil, err
 		}
 		definitions = append(definitions, definition)

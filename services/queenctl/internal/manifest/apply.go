@@ -31,8 +31,9 @@ type Step struct {
 	// NotCompared names the values of a webhook that a plan cannot read. Apply finds out if they differ.
 	NotCompared []string `json:"notCompared,omitempty"`
 
-	document Document
-	present  client.Webhook
+	document   Document
+	present    client.Webhook
+	changesSQS bool
 }
 
 // Change is the change of one option.
@@ -68,7 +69,7 @@ func Plan(ctx context.Context, c *client.Client, documents []Document) ([]Step, 
 		}
 	}
 	var steps []Step
-	for _, d := range documents {
+	for _, d := range deadLetterQueuesFirst(documents) {
 		step := Step{Kind: d.Kind, Name: d.Name, Queue: d.Queue, Result: Unchanged, document: d}
 		var err error
 		switch d.Kind {
@@ -100,17 +101,17 @@ func (s *Step) planQueue(ctx context.Context, c *client.Client) error {
 	}
 	before, after := withDefaults(present), stored(s.document.Options)
 	for _, o := range options {
-		if before[o.name] == after[o.name] {
+		_, given := s.document.Options[o.name]
+		if before[o.name] == after[o.name] || !given && queue.SQS != nil && setBySQS(s.Name, o.name) {
 			continue
 		}
-		_, given := s.document.Options[o.name]
 		change := Change{Option: o.name, To: after[o.name], Reset: !given && after[o.name] == o.fallback}
 		if s.Result != Created {
 			s.Result, change.From = Changed, before[o.name]
 		}
 		s.Changes = append(s.Changes, change)
 	}
-	return nil
+	return s.planSQS(ctx, c, before, queue.SQS != nil)
 }
 
 func (s *Step) planGroup(ctx context.Context, c *client.Client, queueDeclared bool) error {
@@ -168,6 +169,11 @@ func (s *Step) applyQueue(ctx context.Context, c *client.Client) error {
 	var given client.QueueOptions
 	if err := convert(s.document.Options, &given); err != nil {
 		return err
+	}
+	if s.changesSQS {
+		if err := s.applySQS(ctx, c, given); err != nil {
+			return err
+		}
 	}
 	configured, err := c.ReplaceQueueOptions(ctx, s.Name, given)
 	for _, warning := range configured.Warnings {

@@ -1,18 +1,24 @@
 package manifest
 
-import "github.com/queenmq/queen/pkg/client"
+import (
+	"context"
+
+	"github.com/queenmq/queen/pkg/client"
+)
 
 // Definition is the document of a queue, as [Parse] reads it.
 type Definition struct {
-	Kind      string         `json:"kind"`
-	Name      string         `json:"name"`
-	Namespace string         `json:"namespace,omitempty"`
-	Task      string         `json:"task,omitempty"`
-	Config    map[string]any `json:"config,omitempty"`
+	Kind      string                `json:"kind"`
+	Name      string                `json:"name"`
+	Namespace string                `json:"namespace,omitempty"`
+	Task      string                `json:"task,omitempty"`
+	Config    map[string]any        `json:"config,omitempty"`
+	SQS       *client.SQSDefinition `json:"sqs,omitempty"`
 }
 
-// Define returns the document that gives a queue its present options. It omits the defaults.
-func Define(queue client.Queue) (Definition, error) {
+// Define returns the document that gives a queue its present options and, if it is an SQS queue, its attributes
+// and tags. It omits the defaults.
+func Define(ctx context.Context, c *client.Client, queue client.Queue) (Definition, error) {
 	var present map[string]any
 	if err := convert(queue.Options, &present); err != nil {
 		return Definition{}, err
@@ -20,7 +26,7 @@ func Define(queue client.Queue) (Definition, error) {
 	present = withDefaults(present)
 	config := map[string]any{}
 	for _, o := range options {
-		if present[o.name] != o.fallback && o.name != "namespace" && o.name != "task" {
+		if (present[o.name] != o.fallback || queue.SQS != nil && setBySQS(queue.Name, o.name)) && o.name != "namespace" && o.name != "task" {
 			config[o.name] = present[o.name]
 		}
 	}
@@ -28,7 +34,15 @@ func Define(queue client.Queue) (Definition, error) {
 	if config["retryDelay"] != nil || config["retryDelayActive"] != nil {
 		config["retryDelay"], config["retryDelayActive"] = present["retryDelay"], present["retryDelayActive"]
 	}
-	return Definition{KindQueue, queue.Name, queue.Namespace, queue.Task, config}, nil
+	d := Definition{Kind: KindQueue, Name: queue.Name, Namespace: queue.Namespace, Task: queue.Task, Config: config}
+	if queue.SQS == nil {
+		return d, nil
+	}
+	sqs, err := c.SQSDefinition(ctx, queue.Name)
+	if err == nil {
+		d.SQS = defineSQS(queue.Name, config, sqs)
+	}
+	return d, err
 }
 
 // WebhookDefinition is the document of a webhook, as [Parse] reads it.

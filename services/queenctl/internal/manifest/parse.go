@@ -47,6 +47,9 @@ type Document struct {
 	Queue, SeekTo string
 	Seek          client.SeekTarget
 
+	// SQS has the attributes and tags of a Queue. If it is nil, they stay as they are.
+	SQS *client.SQSDefinition
+
 	// Webhook has the settings of a Webhook, apart from those in Options.
 	Webhook client.WebhookSet
 }
@@ -141,7 +144,7 @@ func (p *parser) kind(f field) string {
 }
 
 func (p *parser) queue(d *Document, fields []field) {
-	known := p.known(fields, "key", []string{"kind", "name", "namespace", "task", "config"}, func(key string) string {
+	known := p.known(fields, "key", []string{"kind", "name", "namespace", "task", "config", "sqs"}, func(key string) string {
 		if similar.Fold(key) == "options" {
 			return `did you mean "config"?`
 		}
@@ -158,6 +161,9 @@ func (p *parser) queue(d *Document, fields []field) {
 	})
 	d.Name = p.name(d, known, "name")
 	d.Options = p.options(p.config(known, optionNames(options), "namespace", "task"), options)
+	if f, ok := known["sqs"]; ok {
+		d.SQS = p.sqs(f)
+	}
 	// The broker takes a delay of 1000 for the default that clients send unasked, and leaves it inactive.
 	if d.Options["retryDelay"] != nil && d.Options["retryDelayActive"] == nil {
 		d.Options["retryDelayActive"] = true
@@ -201,7 +207,7 @@ func (p *parser) options(set map[string]field, options []option) map[string]any 
 }
 
 // stateKeys are the keys of "queue describe" that set nothing. Its priority repeats the option.
-var stateKeys = []string{"id", "createdAt", "storage", "priority", "totals", "segments", "retainedBytes", "partitions", "partitionsTruncated"}
+var stateKeys = []string{"id", "createdAt", "storage", "priority", "totals", "segments", "retainedBytes", "partitions", "partitionsTruncated", "sqs"}
 
 // withoutState turns the output of "queue describe" into a document, and returns other fields as they are.
 func withoutState(fields []field) []field {

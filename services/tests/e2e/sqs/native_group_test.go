@@ -60,20 +60,29 @@ func TestNativeCallsCannotUseTheSQSGroup(t *testing.T) {
 	assertMembers(t, c.Get(t, sqsGroupPath+"/queues/orders/cursors"), "cursors", `{"pending":2,"skipOffset":1}`)
 }
 
+// queenctl runs a command that must exit with code, and returns its output.
+func (s *stack) queenctl(t *testing.T, code int, stdin, line string) string {
+	t.Helper()
+	_, bearer := s.Identity("/api/v1/push")
+	cmd := exec.CommandContext(t.Context(), harness.Queenctl(t), strings.Fields(line)...)
+	home := t.TempDir() // also for the bus, so that no real keychain is reached
+	cmd.Env = []string{
+		"HOME=" + home, "DBUS_SESSION_BUS_ADDRESS=unix:path=" + home + "/no-bus", "QUEEN_SERVER=" + s.Each[0].URL, "QUEEN_TOKEN=" + strings.TrimPrefix(bearer, "Bearer "),
+	}
+	cmd.Stdin = strings.NewReader(stdin)
+	out, _ := cmd.CombinedOutput()
+	require.Equal(t, code, cmd.ProcessState.ExitCode(), string(out))
+	return string(out)
+}
+
 func TestQueenctlShowsAnSQSQueue(t *testing.T) {
 	t.Parallel()
 	s := shared(t)
-	binary := harness.Queenctl(t)
 	q := s.withEveryState(t, s.api.standard(t, nil))
 	_, bearer := s.Identity("/api/v1/push")
 	token := strings.TrimPrefix(bearer, "Bearer ")
 	run := func(code int, line string) string {
-		cmd := exec.CommandContext(t.Context(), binary, strings.Fields(strings.Replace(line, "QUEUE", q.name, 1))...)
-		home := t.TempDir() // also for the bus, so that no real keychain is reached
-		cmd.Env = []string{"HOME=" + home, "DBUS_SESSION_BUS_ADDRESS=unix:path=" + home + "/no-bus", "QUEEN_SERVER=" + s.Each[0].URL, "QUEEN_TOKEN=" + token}
-		out, _ := cmd.CombinedOutput()
-		require.Equal(t, code, cmd.ProcessState.ExitCode(), string(out))
-		return string(out)
+		return s.queenctl(t, code, "", strings.Replace(line, "QUEUE", q.name, 1))
 	}
 	api, err := sdk.New(sdk.Config{URLs: []string{s.Each[0].URL}, Token: sdk.StaticToken(token)})
 	require.NoError(t, err)
@@ -83,7 +92,6 @@ func TestQueenctlShowsAnSQSQueue(t *testing.T) {
 
 	assert.Regexp(t, `inFlight:? +2\n`, run(0, "queue describe QUEUE -o table"))
 	assert.Equal(t, 4, strings.Count(run(0, "messages list --queue QUEUE --cg __sqs__ --status completed -o table"), "completed"))
-	assert.Contains(t, run(0, "queue export QUEUE"), "only the native options")
 	assert.Contains(t, run(1, "skip QUEUE --cg __sqs__ --partition p --yes"), "delete the message with an SQS client")
 	assert.Contains(t, run(1, "cg delete __sqs__ --queue QUEUE"), "ends SQS access")
 	run(0, "cg delete __sqs__ --queue QUEUE --yes")
