@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -158,4 +159,44 @@ func TestSQSDeleteReadsOnlyItsOwnMessageInFlight(t *testing.T) {
 	require.Less(t, b.sqsRowsRead(fmt.Sprintf(`SELECT queen.sqs_delete_v1('%s', queue_id, ARRAY[partition_id], ARRAY[last_offset], ARRAY[token], '{1}')
 		FROM queen.sqs_messages WHERE partition_id = '%s' AND last_offset = 499`, q.Tenant, handles[0].PartitionID)), int64(20))
 	require.EqualValues(t, 999, b.count(`SELECT count(*) FROM queen.sqs_messages`))
+}
+
+func TestSQSCountsAreRightAfterTheClockWasSetBack(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		delayed, left int // how many messages were delayed, and how many of those are still open
+		others        int // messages from before, whose delay ends last
+	}{
+		"one call":                  {delayed: 50, left: 50},
+		"the last call is empty":    {delayed: 200, left: 200},
+		"the messages were deleted": {delayed: 50},
+		"a longer delay ends later": {delayed: 50, left: 50, others: 5},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := setup(t)
+			q := b.sqsQueue("q", false, store.SQSRules{})
+			b.sendRows(q, "a", c.delayed, 3600)
+			b.dateAhead("1 day", "sqs_messages", "stored_at", "changed_at", "visible_at")
+			b.dateAhead("1 day", "sqs_counts", "due_at")
+			if c.left == 0 {
+				b.exec(`DELETE FROM queen.sqs_messages; UPDATE queen.sqs_counts SET open = 0`)
+			}
+			b.sendRows(q, "b", 1500, 0)
+			if c.others > 0 {
+				b.sendRows(q, "c", c.others, 2*86400)
+			}
+			for range 1 + c.left/100 {
+				b.repairTimes(time.Time{})
+			}
+
+			b.exec(`UPDATE queen.sqs_messages SET visible_at = visible_at - INTERVAL '2 hours'`)
+			b.exec(`UPDATE queen.sqs_counts SET due_at = due_at - INTERVAL '2 hours'`)
+			visible, _, delayed, err := b.store.SQSCounts(t.Context(), q)
+			require.NoError(t, err)
+			require.Equal(t, []int{1500 + c.left, c.others}, []int{int(visible), int(delayed)})
+			b.exec(`VACUUM queen.sqs_messages`)
+			require.Less(t, b.sqsRowsRead(`SELECT queen.clock_repair_sqs_v1(100)`), int64(100), "a queue with right counts is not recounted")
+		})
+	}
 }

@@ -8,6 +8,7 @@
 --
 -- Locks: rows with SKIP LOCKED, which leaves a locked row to a later call. Only clock_repair_cursors_v1
 -- waits, for the locks of log_group_moved_v1. It takes those of several groups, so it gives up soon.
+-- clock_repair_sqs_v1 also takes those of sqs_recount_v1, last.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Repairs search watermarks and subscriptions. Once the clock has caught up with one of these, it looks
@@ -135,14 +136,18 @@ END
 $$;
 
 -- Starts the delays and visibility timeouts of SQS messages again. It reads only the hidden ones. With a plain join
--- to the cursors, the planner may read them once for each cursor.
+-- to the cursors, the planner may read them once for each cursor. The counts of delayed messages are corrected too.
 CREATE OR REPLACE FUNCTION queen.clock_repair_sqs_v1(p_limit INT)
 RETURNS INT
-LANGUAGE sql VOLATILE
+LANGUAGE plpgsql
 SET enable_seqscan = off
 SET jit = off
 SET TimeZone = 'UTC'
 AS $$
+DECLARE
+    v_rows   INT;
+    v_queues UUID[];
+BEGIN
     WITH repaired AS (
         UPDATE queen.sqs_messages AS m
         SET visible_at = m.visible_at - (m.changed_at - now()), received_at = m.received_at - (m.changed_at - now()),
@@ -157,9 +162,27 @@ AS $$
                 WHERE x.queue_id = s.queue_id AND x.blocked IN (FALSE, TRUE) AND x.visible_at > now() AND x.changed_at > clock_timestamp()
                 FOR UPDATE OF x SKIP LOCKED) AS a
             LIMIT p_limit))
-        RETURNING 1
+        RETURNING m.queue_id, m.token IS NULL AS delayed
     )
-    SELECT count(*)::INT FROM repaired
+    SELECT count(*), array_agg(DISTINCT r.queue_id) FILTER (WHERE r.delayed) INTO v_rows, v_queues FROM repaired AS r;
+
+    -- sqs_counts still has the old ends of the delays. A recount reads a whole queue, so it waits for the last call of a repair.
+    -- A queue that another call has repaired shows by its counts: they expect a last delay that no message has.
+    IF v_rows < p_limit THEN
+        PERFORM queen.sqs_recount_v1(s.queue_id) FROM queen.sqs_queues AS s
+        WHERE (s.queue_id = ANY (v_queues) OR EXISTS (
+            SELECT FROM (
+                SELECT c.due_at FROM queen.sqs_counts AS c WHERE c.queue_id = s.queue_id AND c.due_at > now()
+                GROUP BY c.due_at HAVING sum(c.delayed) <> 0 ORDER BY c.due_at DESC LIMIT 1) AS latest
+            WHERE latest.due_at > clock_timestamp() AND NOT EXISTS (
+                SELECT FROM queen.sqs_messages AS m
+                WHERE m.queue_id = s.queue_id AND m.blocked IN (FALSE, TRUE) AND m.token IS NULL
+                  AND m.visible_at >= latest.due_at AND m.visible_at < latest.due_at + INTERVAL '1 second'
+                OFFSET 0)))
+          AND NOT queen.queue_suspended_v1(s.queue_id);
+    END IF;
+    RETURN v_rows;
+END
 $$;
 
 -- Dates the usage of keys and timers back, because no measurement replaces a newer one.
