@@ -26,7 +26,7 @@ require (
 require (
 	github.com/exaring/otelpgx v0.13.0 // indirect
 	github.com/kelseyhightower/envconfig v1.4.0 // indirect
-	github.com/queenmq/queen/sql v0.0.0-20270103045333-0a4b076f221c // indirect
+	github.com/queenmq/queen/sql v0.0.0-20270103093107-ec01f2d37afb // indirect
 )
 
 require (
