@@ -349,6 +349,9 @@ broker:
   # -- (int) Largest request body; defaults to 64, or to `broker.memory.requestBodiesMiB` if that
   # is less
   maxBodyMiB: null
+  # -- Options of new queues, for tenants that have set no defaults of their own. `examples/ha.yaml`
+  # has the recommended ones
+  queueDefaults: {}
   # -- Serve the web dashboard at `/` of the API's port
   dashboard: true
   # -- Copy the `traceparent` and `tracestate` of a push request into the headers of its messages

@@ -27,6 +27,10 @@ type StoredMessage struct {
 	Headers     map[string]string `json:"headers"`
 	TraceID     string            `json:"traceId"`
 	ProducerSub string            `json:"producerSub"`
+	// ReplayOf is set if the message is a replayed dead letter. OnlyGroup then names the one group that
+	// receives it, or is empty. Lists do not have OnlyGroup.
+	ReplayOf  *ReplayOf `json:"replayOf,omitempty"`
+	OnlyGroup string    `json:"onlyGroup,omitempty"`
 	// SQSStatus is the status for SQS consumers alone. It is empty in a native queue.
 	SQSStatus string `json:"sqsStatus,omitempty"`
 	// A list cuts a long payload to PayloadPreview, and has its length in PayloadBytes.

@@ -35,8 +35,16 @@ type DeadLetter struct {
 	FailedAt     time.Time         `json:"failedAt"`
 	Data         json.RawMessage   `json:"data"`
 	Headers      map[string]string `json:"headers"`
+	// ReplayOf is set if the message was a replay itself.
+	ReplayOf *ReplayOf `json:"replayOf,omitempty"`
 	// PayloadError says why Data is null, if the payload could not be decrypted.
 	PayloadError string `json:"error"`
+}
+
+// ReplayOf names the message that a replayed dead letter repeats. After several replays, that is the first.
+type ReplayOf struct {
+	ID            string `json:"id"`
+	TransactionID string `json:"transactionId"`
 }
 
 // DeadLetterFilter selects dead letters. The zero value selects all.
@@ -67,6 +75,9 @@ func (c *Client) DeadLetters(ctx context.Context, filter DeadLetterFilter) iter.
 type ReplayOptions struct {
 	Queue     string `json:"queue,omitempty"`
 	Partition string `json:"partition,omitempty"`
+	// OnlyGroup gives the message only to the group that gave it up. It excludes another queue or partition.
+	// Otherwise every group receives it, including those that have handled the original.
+	OnlyGroup bool `json:"onlyGroup,omitempty"`
 }
 
 // Replayed is the result of the replay of one dead letter.
@@ -83,8 +94,8 @@ type Replayed struct {
 	} `json:"replayedAs"`
 }
 
-// ReplayDeadLetter appends a dead letter to a partition as a new message, which every group receives,
-// and deletes it in the same transaction. A second replay therefore matches [ErrNotFound].
+// ReplayDeadLetter appends a dead letter to a partition as a new message, and deletes it in the same
+// transaction. A second replay therefore matches [ErrNotFound].
 func (c *Client) ReplayDeadLetter(ctx context.Context, id string, options ReplayOptions) (Replayed, error) {
 	if err := checkUTF8(options.Queue, options.Partition); err != nil {
 		return Replayed{}, err
@@ -97,8 +108,18 @@ func (c *Client) ReplayMessage(ctx context.Context, partitionID, transactionID s
 	return callFor[Replayed](ctx, c, Request{Method: http.MethodPost, Path: Path(messagePath+"/retry", partitionID, transactionID)})
 }
 
+// ReplayMessageToGroup is like [Client.ReplayMessage], but only the group of that dead letter receives it.
+func (c *Client) ReplayMessageToGroup(ctx context.Context, partitionID, transactionID string) (Replayed, error) {
+	return callFor[Replayed](ctx, c, Request{
+		Method: http.MethodPost, Path: Path(messagePath+"/retry", partitionID, transactionID), Body: ReplayOptions{OnlyGroup: true},
+	})
+}
+
 // RedriveOptions are the options of [Client.Redrive].
 type RedriveOptions struct {
+	// OnlyGroup gives each message only to the group that gave it up. It excludes ToQueue.
+	// Otherwise every group receives it, including those that have handled the original.
+	OnlyGroup bool `json:"onlyGroup,omitempty"`
 	// ToQueue is another destination, which is created if needed. Partitions keep their names.
 	ToQueue string `json:"toQueue,omitempty"`
 	// Limit is the most messages to replay: 1,000 by default, and at most 100,000.
@@ -121,11 +142,13 @@ type Redriven struct {
 		KeyMissing int64 `json:"keyMissing"`
 		Unreadable int64 `json:"unreadable"`
 	} `json:"skipped"`
+	// GroupDeleted counts further ones that stay, because OnlyGroup was set and their group no longer reads the queue.
+	GroupDeleted int64 `json:"-"`
 }
 
 // Redrive replays the matching dead letters of one queue, oldest first and in order within a
-// partition. A message that several groups gave up is replayed once. Repeat the call after an error,
-// and until nothing remains.
+// partition. Without OnlyGroup, a message that several groups gave up is replayed once. Repeat the call
+// after an error, and until nothing remains.
 func (c *Client) Redrive(ctx context.Context, filter DeadLetterFilter, options RedriveOptions) (Redriven, error) {
 	if err := checkUTF8(filter.Queue, filter.Partition, filter.Group, filter.ErrorContains, options.ToQueue); err != nil {
 		return Redriven{}, err
@@ -134,9 +157,15 @@ func (c *Client) Redrive(ctx context.Context, filter DeadLetterFilter, options R
 		DeadLetterFilter
 		RedriveOptions
 	}{filter, options}
-	return callFor[Redriven](ctx, c, Request{
+	result, err := callFor[Redriven](ctx, c, Request{
 		Method: http.MethodPost, Path: "/api/v1/dlq/redrive", Body: body, Wait: bulkWait, Idempotent: options.DryRun,
 	})
+	// A further field would change the type of Skipped.
+	var more struct{ Skipped struct{ GroupDeleted int64 } }
+	if err == nil && json.Unmarshal(result.Raw, &more) == nil {
+		result.GroupDeleted = more.Skipped.GroupDeleted
+	}
+	return result, err
 }
 
 // DeleteDeadLettersOptions are the options of [Client.DeleteDeadLetters].

@@ -34,6 +34,8 @@ type Record struct {
 	Data             json.RawMessage
 	Headers          map[string]string
 	CreatedAt        time.Time
+	// ReplayOf is set if the message is a replayed dead letter.
+	ReplayOf *ReplayOf `json:",omitempty"`
 }
 
 // Decode decodes the payload into value.
@@ -51,8 +53,8 @@ type FetchEntry struct {
 
 // FetchResult is the broker's result for one [FetchEntry].
 type FetchResult struct {
-	// Records are consecutive. There may be none although the offset is below HighWatermark, if the
-	// response is full or the queue delays its messages.
+	// Records are consecutive, except that replays for one group are left out. There may be none although
+	// the offset is below HighWatermark, if the response is full or the queue delays its messages.
 	Records []*Record
 	// LogStart is the lowest offset that is stored, and HighWatermark the next one to be written.
 	LogStart, HighWatermark int64
@@ -94,6 +96,7 @@ type fetchedEntry struct {
 		Payload       json.RawMessage
 		Headers       map[string]string
 		TS            time.Time
+		ReplayOf      *ReplayOf
 	}
 }
 
@@ -105,7 +108,7 @@ func (e fetchedEntry) result(offset int64) FetchResult {
 	for _, r := range e.Records {
 		result.Records = append(result.Records, &Record{
 			Queue: e.Queue, Partition: e.Partition, Offset: r.Offset, TransactionID: r.TransactionID,
-			Data: r.Payload, Headers: r.Headers, CreatedAt: r.TS,
+			Data: r.Payload, Headers: r.Headers, CreatedAt: r.TS, ReplayOf: r.ReplayOf,
 		})
 	}
 	return result

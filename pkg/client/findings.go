@@ -26,7 +26,8 @@ type Finding struct {
 	// Check and Kind identify the rule, such as "groups" and "halted".
 	Check string `json:"check"`
 	Kind  string `json:"kind,omitempty"`
-	// Severity is "error" if messages do not flow or the check failed, and otherwise "warning".
+	// Severity is "error" if messages do not flow or the check failed, "info" for advice that does
+	// not affect the status, and otherwise "warning".
 	Severity string `json:"severity"`
 	// Problem, Detail and Advice are for people, and their wording may change.
 	Problem string `json:"problem"`

@@ -90,6 +90,8 @@ type Cursor struct {
 	Lag        Seconds `json:"lagSeconds"`
 	// LeaseExpiresAt is zero without a lease.
 	LeaseExpiresAt time.Time `json:"leaseExpiresAt"`
+	// LeaseExpiries is 0 unless the lease keeps expiring, and then says how often it has in a row.
+	LeaseExpiries int `json:"leaseExpiries,omitempty"`
 	// SkipOffset is the message that a skip would dead-letter, or nil. Attempts counts its deliveries.
 	SkipOffset *int64 `json:"skipOffset"`
 	Attempts   int    `json:"attempts"`

@@ -41,6 +41,8 @@ type Message struct {
 	Headers       map[string]string `json:"headers,omitempty"`
 	CreatedAt     time.Time         `json:"createdAt"`
 	TraceID       string            `json:"traceId,omitempty"`
+	// ReplayOf is set if the message is a replayed dead letter.
+	ReplayOf *ReplayOf `json:"replayOf,omitempty"`
 	// ProducerSub is the subject of the sender's token.
 	ProducerSub string `json:"producerSub,omitempty"`
 	Group       string `json:"consumerGroup"`

@@ -38,12 +38,24 @@ type Resumed struct {
 	PartitionsResumed int64  `json:"partitionsResumed"`
 	PausesRemaining   int64  `json:"pausesRemaining"`
 	Warning           string `json:"warning"`
+	// PartitionsWaiting counts the partitions that still wait for a retry after a resume of a whole
+	// queue, and WaitsEnded those that [Client.ResumeWaiting] has released.
+	PartitionsWaiting int64 `json:"partitionsWaiting"`
+	WaitsEnded        int64 `json:"waitsEnded"`
 }
 
 // Resume ends the pause of a group and all its halts in a queue. With a partition, it ends that
 // partition's pause, halt and retry delay. A halted message gets all its retries back.
 func (c *Client) Resume(ctx context.Context, scope Scope) (Resumed, error) {
 	request := scope.post("resume", nil)
+	request.Wait = bulkWait
+	return callFor[Resumed](ctx, c, request)
+}
+
+// ResumeWaiting is like [Client.Resume], and also ends the group's retry delays, so that everything
+// is retried now. Those messages keep the retries that they have used.
+func (c *Client) ResumeWaiting(ctx context.Context, scope Scope) (Resumed, error) {
+	request := scope.post("resume", map[string]bool{"waiting": true})
 	request.Wait = bulkWait
 	return callFor[Resumed](ctx, c, request)
 }
@@ -66,12 +78,13 @@ func (c *Client) Skip(ctx context.Context, scope Scope, offset int64) (Skipped, 
 	return callFor[Skipped](ctx, c, scope.post("skip", map[string]int64{"offset": offset}))
 }
 
-// StuckPartition is a partition that delivers nothing to a group at present.
+// StuckPartition is a partition in which a group makes no progress at present.
 type StuckPartition struct {
 	Original
 	Partition   string `json:"partition"`
 	PartitionID string `json:"partitionId"`
-	// State is the first that applies of halted, paused and waiting.
+	// State is the first that applies of halted, paused, waiting and expiring. The last means that the
+	// lease keeps expiring, and LastError then says what to do.
 	State string `json:"state"`
 	// Offset and TransactionID name the message at the head. Offset is nil if none is pending.
 	Offset        *int64    `json:"offset"`
@@ -83,8 +96,8 @@ type StuckPartition struct {
 	Until time.Time `json:"until"`
 }
 
-// Stuck lists the halted, paused and waiting partitions of a group by name. A state that is not
-// empty selects one of the three.
+// Stuck lists the partitions in which a group makes no progress, by name. A state that is not
+// empty selects one of those of [StuckPartition].
 func (c *Client) Stuck(ctx context.Context, scope Scope, state string) iter.Seq2[StuckPartition, error] {
 	query := pageQueryOf(listPageSize, "partition", scope.Partition, "state", state)
 	return listOf[StuckPartition](ctx, c, Path(groupOfQueuePath+"/stuck", scope.Group, scope.Queue), query, "partitions")

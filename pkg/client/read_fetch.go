@@ -120,6 +120,7 @@ func (r *reader) take(records []*Record, p *position, result FetchResult) []*Rec
 			p.end = p.next
 		}
 		if record.Offset >= p.end {
+			p.next = max(p.next, p.end) // the broker has left out replays for one group
 			break
 		}
 		p.next = record.Offset + 1

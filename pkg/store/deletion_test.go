@@ -54,7 +54,7 @@ var keptTables = map[string][]string{
 	"holds times of polls, which need no queue and expire":                    {"queen.consumer_polls"},
 	"holds nothing of a queue": {
 		"queen.spool_erasures", "queen.spool_reports", "queen.tenant_stats", "queen.suspended_tenants",
-		"queen.application_roles", "queen.ephemeral_queues", "queen.ephemeral_quota", "queen.kv", "queen.kv_quota", "queen.kv_usage",
+		"queen.application_roles", "queen.queue_defaults", "queen.ephemeral_queues", "queen.ephemeral_quota", "queen.kv", "queen.kv_quota", "queen.kv_usage",
 		"queen.log_staged_shards", "queen.schema_files", "queen.spool_fences", "queen.spool_files", "queen.system_metrics",
 		"queen.system_state", "queen.worker_metrics", "queen.worker_metrics_summary", "queen_streams.quota", "queen.webhook_leases",
 	},

@@ -21,6 +21,7 @@ var tenantInserts = map[string]string{
 	"queen.kv_quota":                 `(tenant_id) VALUES ($1)`,
 	"queen.kv_usage":                 `(tenant_id, computed_at) VALUES ($1, now())`,
 	"queen.ephemeral_quota":          `(tenant_id) VALUES ($1)`,
+	"queen.queue_defaults":           `VALUES ($1, '{}', '{}')`,
 	"queen.ephemeral_queues":         `(tenant_id, queue, options) VALUES ($1, 'q', '{}')`,
 	"queen_streams.quota":            `(tenant_id) VALUES ($1)`,
 	"queen_streams.queries":          `(tenant_id, name, source_queue, config_hash) VALUES ($1, 'n', 'q', 'h')`,

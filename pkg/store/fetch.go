@@ -52,8 +52,8 @@ type Fetched struct {
 	Start, High int64  // the lowest offset that can be read, and the next to be written
 	Share       int64  // bytes of the response
 	KeyID       string // with FetchNoKey
-	// Segments are consecutive, and the first holds the offset. A ready entry has none if the limits
-	// were reached.
+	// Segments are consecutive. The first holds the offset, or follows the replays for one group that
+	// are there. A ready entry has none if the limits were reached.
 	Segments []FetchedSegment
 }
 
@@ -64,7 +64,7 @@ type FetchedSegment struct {
 	Blob      []byte
 }
 
-// Fetch returns one result for each entry (log_fetch_v1). If the first segment alone exceeds
+// Fetch returns one result for each entry (log_fetch_v2). If the first segment alone exceeds
 // limits.Memory, it returns no segment, and need is the memory with which to repeat the call.
 func (s *Store) Fetch(ctx context.Context, tenant uuid.UUID, entries []FetchEntry, limits FetchLimits) (results []Fetched, need int64, err error) {
 	n := len(entries)
@@ -76,7 +76,7 @@ func (s *Store) Fetch(ctx context.Context, tenant uuid.UUID, entries []FetchEntr
 		results, need = make([]Fetched, n), 0
 		rows, err := conn.Query(ctx, `SELECT r_ord - 1, r_kind, r_start, r_high, r_bytes,
 				COALESCE(r_base, 0), COALESCE(r_end, 0), COALESCE(r_created_at, ''), COALESCE(r_key_id, ''), r_blob
-			FROM queen.log_fetch_v1($1, $2, $3, $4, $5, $6, $7, $8, $9)`,
+			FROM queen.log_fetch_v2($1, $2, $3, $4, $5, $6, $7, $8, $9, FALSE)`,
 			tenant, queues, partitions, offsets, sizes, limits.First+1, limits.Bytes, limits.Memory, FetchSegments)
 		if err != nil {
 			return err

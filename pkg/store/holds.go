@@ -62,7 +62,7 @@ func (s *Store) PurgePauses(ctx context.Context) error {
 // StuckFilter selects a page of held partitions. Empty strings do not filter.
 type StuckFilter struct {
 	Scope
-	State         string // halted, paused or waiting
+	State         string // halted, paused, waiting or expiring
 	After         string // only partitions that sort after this name
 	Limit, Offset int
 }

@@ -333,7 +333,15 @@ func (s *swarm) redrive(ctx context.Context) error {
 	for _, partition := range s.partitions()[:2] {
 		segments = append(segments, store.RedriveSegment{Partition: partition, Count: 1, Hashes: hash(1), Blob: []byte("x")})
 	}
-	if _, err := s.store.RedriveMove(ctx, f, segments, slices.Concat(plan.Messages...)); err != nil {
+	if ids := slices.Concat(plan.Messages...); rand.IntN(2) == 0 {
+		_, err = s.store.RedriveMove(ctx, f, segments, ids)
+	} else { // for one group, which updates each partition twice
+		err = s.db.Do(ctx, "test", func(ctx context.Context, conn *pgx.Conn) error {
+			return failure(conn.Exec(ctx, `SELECT queen.log_redrive_move_v1($1, $2, $3, '{1,1}', $4, '{x,x}', $5, $6)`,
+				f.Tenant, f.ToQueue, []string{segments[0].Partition, segments[1].Partition}, [][]byte{hash(1), hash(1)}, ids, s.group()))
+		})
+	}
+	if err != nil {
 		return err
 	}
 	return failure(s.store.RedriveDrop(ctx, f, 5))

@@ -25,6 +25,8 @@ type Redrive struct {
 var redriveNames = NewNames(KindQueue, "consumerGroup", KindPartition, "from", "to", "errorContains", "toQueue", "limit", "dryRun", "cause").Strict()
 
 // ReadRedrive reads the body of a redrive.
+//
+// Deprecated: It rejects the member onlyGroup, which brokers accept.
 func ReadRedrive(body []byte) (Redrive, error) {
 	f := ReadOptionalObject(body, redriveNames)
 	f.rejectNull("consumerGroup", KindPartition, "errorContains", "toQueue", "dryRun", "cause")

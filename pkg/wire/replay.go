@@ -15,6 +15,8 @@ type Destination struct {
 var replayNames = NewNames(KindQueue, KindPartition).Strict()
 
 // ParseReplay reads the body of POST /api/v1/dlq/:id/replay, which may be empty.
+//
+// Deprecated: It rejects the member onlyGroup, which brokers accept.
 func ParseReplay(body []byte) (Destination, error) {
 	if len(bytes.TrimLeft(body, blanks)) == 0 {
 		return Destination{}, nil

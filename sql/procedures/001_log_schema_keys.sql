@@ -108,8 +108,7 @@ RETURNS BOOLEAN
 LANGUAGE plpgsql STABLE
 AS $$
 BEGIN
-    -- The caller's collation would keep the lookup from using the index.
-    RETURN (SELECT q.encryption_enabled FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue COLLATE "default") IS TRUE;
+    RETURN (queen.queue_or_defaults_v1(p_tenant, p_queue)).encryption_enabled IS TRUE;
 END
 $$;
 

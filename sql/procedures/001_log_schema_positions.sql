@@ -67,7 +67,7 @@ $$;
 --
 -- The optional range of partition ids is a parameter, because the planner would not apply a caller's
 -- range to the cursors.
-CREATE OR REPLACE FUNCTION queen.log_readers_v1(p_first UUID DEFAULT NULL, p_last UUID DEFAULT NULL)
+CREATE OR REPLACE FUNCTION queen.log_readers_v2(p_first UUID DEFAULT NULL, p_last UUID DEFAULT NULL)
 RETURNS TABLE (
     r_tenant       UUID,
     r_queue_id     UUID,
@@ -80,6 +80,7 @@ RETURNS TABLE (
     r_has_cursor   BOOLEAN,
     r_committed    BIGINT,
     r_next         BIGINT,
+    r_pending      BIGINT,
     r_worker       TEXT,
     r_consumed     BIGINT,
     r_halted       BOOLEAN,
@@ -89,15 +90,16 @@ RETURNS TABLE (
 LANGUAGE sql STABLE
 AS $$
     SELECT q.tenant_id, p.queue_id, c.consumer_group, p.id, p.name, p.log_start, p.last_offset, p.oldest_live_at,
-           TRUE, c.committed, greatest(c.committed + 1, p.log_start),
+           TRUE, c.committed, f.r_wanted, f.r_pending,
            c.worker_id, c.total_consumed, c.halted_offset IS NOT NULL, c.retry_at, c.lease_expires_at
     FROM queen.queues AS q
     JOIN queen.log_partitions AS p ON p.queue_id = q.id
     JOIN queen.log_consumers AS c ON c.partition_id = p.id
+    CROSS JOIN LATERAL queen.log_pending_v1(p.id, p.log_start, p.last_offset, p.replay_end, c.consumer_group, c.committed) AS f
     WHERE p_first IS NULL OR p.id BETWEEN p_first AND p_last AND c.partition_id BETWEEN p_first AND p_last
     UNION ALL
     SELECT l.r_tenant, l.queue_id, l.r_group, l.id, l.name, l.log_start, l.last_offset, l.oldest_live_at,
-           FALSE, n.r_next - 1, n.r_next,
+           FALSE, n.r_next - 1, f.r_wanted, f.r_pending,
            NULL, 0::BIGINT, FALSE, NULL, NULL
     FROM (
         SELECT s.r_tenant, s.r_group, s.r_at, p.*
@@ -108,6 +110,7 @@ AS $$
             WHERE c.partition_id = p.id AND c.consumer_group = s.r_group AND (p_first IS NULL OR c.partition_id BETWEEN p_first AND p_last))
     ) AS l
     CROSS JOIN LATERAL queen.log_start_offset_v1(l.id, l.log_start, l.last_offset, l.oldest_live_at, l.last_write_at, l.r_at) AS n
+    CROSS JOIN LATERAL queen.log_pending_v1(l.id, l.log_start, l.last_offset, l.replay_end, l.r_group, n.r_next - 1) AS f
 $$;
 
 -- Returns the subscribers of one queue. OFFSET 0 keeps the planner from reading those of all queues.
@@ -118,7 +121,7 @@ AS $$
     SELECT s.r_group, s.r_at FROM queen.log_subscribers_v1() AS s WHERE s.r_queue_id = p_queue_id OFFSET 0
 $$;
 
--- Returns the positions in some partitions, as log_readers_v1 does. It reads by key under any statistics.
+-- Returns the positions in some partitions, as log_readers_v2 does. It reads by key under any statistics.
 CREATE OR REPLACE FUNCTION queen.log_readers_of_v1(p_pids UUID[])
 RETURNS TABLE (r_pid UUID, r_group TEXT, r_committed BIGINT, r_leased_until TIMESTAMPTZ)
 LANGUAGE plpgsql STABLE ROWS 10
@@ -128,9 +131,12 @@ SET jit = off
 AS $$
 BEGIN
     RETURN QUERY
-    SELECT c.partition_id, c.consumer_group, c.committed, c.lease_expires_at FROM queen.log_consumers AS c WHERE c.partition_id = ANY (p_pids)
+    SELECT c.partition_id, c.consumer_group, queen.log_passed_v1(p.id, p.replay_end, c.consumer_group, c.committed), c.lease_expires_at
+    FROM queen.log_partitions AS p
+    CROSS JOIN LATERAL (SELECT x.* FROM queen.log_consumers AS x WHERE x.partition_id = p.id OFFSET 0) AS c
+    WHERE p.id = ANY (p_pids)
     UNION ALL
-    SELECT p.id, s.r_group, n.r_next - 1, NULL
+    SELECT p.id, s.r_group, CASE WHEN p.replay_end IS NULL THEN n.r_next ELSE queen.log_step_over_v1(p.id, s.r_group, n.r_next) END - 1, NULL
     FROM (
         SELECT k.queue_id, array_agg(k.part) AS parts
         FROM (SELECT x.queue_id, x AS part FROM queen.log_partitions AS x WHERE x.id = ANY (p_pids) OFFSET 0) AS k

@@ -67,8 +67,8 @@ BEGIN
 END
 $$;
 
--- Creates the partitions that have no id in p_pids, with their queues and cursors. Namespace and task come from the
--- dotted queue name. Empty queue names are skipped, so the caller sees them as unresolved.
+-- Creates the partitions that have no id in p_pids, with their queues and cursors. A new queue gets its tenant's defaults, and
+-- otherwise takes namespace and task from its dotted name. Empty queue names are skipped, so the caller sees them as unresolved.
 --
 -- Existing partitions are left out, so that provisioning never blocks on a concurrent writer (invariant
 -- no-head-of-line-blocking). If a queue is being deleted, the call waits and creates it again. If it is
@@ -83,20 +83,27 @@ RETURNS VOID
 LANGUAGE plpgsql
 AS $$
 DECLARE
+    v_queue     UUID;
+    v_tenant    UUID;
     v_at        TIMESTAMPTZ;
     v_queue_ids UUID[];
     v_created   UUID[];
 BEGIN
     PERFORM queen.require_active_tenant_v1(u.id) FROM unnest(p_tenants) AS u (id) GROUP BY u.id;
-    INSERT INTO queen.queues (tenant_id, name, namespace, task)
-    SELECT d.tenant, d.name, split_part(d.name, '.', 1), split_part(d.name, '.', 2)
-    FROM (
-        SELECT DISTINCT u.tenant, u.name COLLATE "C"
-        FROM (SELECT unnest(p_tenants), unnest(p_queues), unnest(p_pids)) AS u (tenant, name, pid)
-        WHERE u.pid IS NULL AND u.name <> '' AND u.tenant IS NOT NULL
-        ORDER BY 1, 2
-    ) AS d
-    ON CONFLICT (tenant_id, name) DO NOTHING;
+    FOR v_queue, v_tenant IN
+        INSERT INTO queen.queues (tenant_id, name, namespace, task)
+        SELECT d.tenant, d.name, split_part(d.name, '.', 1), split_part(d.name, '.', 2)
+        FROM (
+            SELECT DISTINCT u.tenant, u.name COLLATE "C"
+            FROM (SELECT unnest(p_tenants), unnest(p_queues), unnest(p_pids)) AS u (tenant, name, pid)
+            WHERE u.pid IS NULL AND u.name <> '' AND u.tenant IS NOT NULL
+            ORDER BY 1, 2
+        ) AS d
+        ON CONFLICT (tenant_id, name) DO NOTHING
+        RETURNING id, tenant_id
+    LOOP
+        PERFORM queen.queue_set_columns_v1(v_queue, d.r_columns) FROM queen.queue_defaults_v1(v_tenant) AS d WHERE d.r_columns <> '{}';
+    END LOOP;
 
     -- The outer sort locks all queues before the first insert.
     v_at := CASE WHEN p_writing THEN clock_timestamp() END;

@@ -170,7 +170,7 @@ AS $$
     SELECT FROM queen.log_partitions AS p WHERE p.id = ANY (p_pids) ORDER BY p.id FOR NO KEY UPDATE
 $$;
 
--- Opens all messages after the cursors that a seek has moved, and no others.
+-- Opens all messages after the cursors that a seek has moved, and no others. Replays for another group are left out.
 CREATE OR REPLACE FUNCTION queen.sqs_follow_seek_v1(p_pids UUID[])
 RETURNS VOID
 LANGUAGE plpgsql
@@ -180,8 +180,9 @@ SET enable_bitmapscan = off
 SET jit = off
 AS $$
 DECLARE
-    v_now TIMESTAMPTZ := clock_timestamp();
-    p     RECORD;
+    v_now  TIMESTAMPTZ := clock_timestamp();
+    v_span INT8RANGE;
+    p      RECORD;
 BEGIN
     FOR p IN
         SELECT x.id, x.queue_id, x.name, x.last_offset, greatest(x.log_start, (
@@ -191,10 +192,15 @@ BEGIN
     LOOP
         PERFORM queen.sqs_delete_through_v1(p.id, p.last_offset);
         CONTINUE WHEN p.first > p.last_offset;
-        INSERT INTO queen.sqs_messages (queue_id, partition_id, first_offset, last_offset, stored_at, changed_at, visible_at, grouped)
-        VALUES (p.queue_id, p.id, p.first, p.last_offset, v_now, v_now, v_now,
-            queen.sqs_is_group_v1(p.name) AND EXISTS (SELECT FROM queen.sqs_queues AS s WHERE s.queue_id = p.queue_id AND NOT s.fifo));
-        PERFORM queen.sqs_count_v1(p.queue_id, p.last_offset - p.first + 1, NULL);
+        FOR v_span IN
+            SELECT unnest(int8multirange(int8range(p.first, p.last_offset + 1)) - COALESCE(range_agg(int8range(r.r_first, r.r_last + 1)), '{}'))
+            FROM queen.log_group_replays_v1(p.id, p.first) AS r WHERE r.r_group <> '__sqs__'
+        LOOP
+            INSERT INTO queen.sqs_messages (queue_id, partition_id, first_offset, last_offset, stored_at, changed_at, visible_at, grouped)
+            VALUES (p.queue_id, p.id, lower(v_span), upper(v_span) - 1, v_now, v_now, v_now,
+                queen.sqs_is_group_v1(p.name) AND EXISTS (SELECT FROM queen.sqs_queues AS s WHERE s.queue_id = p.queue_id AND NOT s.fifo));
+            PERFORM queen.sqs_count_v1(p.queue_id, upper(v_span) - lower(v_span), NULL);
+        END LOOP;
     END LOOP;
 END
 $$;

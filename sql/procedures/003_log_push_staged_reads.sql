@@ -111,7 +111,7 @@ $$;
 
 -- Returns what a move must know about each queue, in input order: its dedup window, whether this
 -- session must encrypt its messages, and whether it has the key that this takes (invariant
--- encryption-in-sql). The window is NULL for a queue that does not exist yet.
+-- encryption-in-sql). The window is NULL for a queue that does not exist yet, unless the defaults set it.
 CREATE OR REPLACE FUNCTION queen.log_staged_queues_v1(p_tenants UUID[], p_queues TEXT[])
 RETURNS TABLE (r_window INT, r_encrypts BOOLEAN, r_writable BOOLEAN)
 LANGUAGE plpgsql STABLE
@@ -124,9 +124,7 @@ BEGIN
     SELECT q.dedup_window_seconds, q.encryption_enabled IS TRUE AND queen.current_key_id_v1() IS NOT NULL,
            CASE WHEN q.encryption_enabled THEN queen.log_timer_fireable_v1(u.tenant, u.queue, NULL) ELSE TRUE END
     FROM unnest(p_tenants, p_queues) WITH ORDINALITY AS u (tenant, queue, ord)
-    LEFT JOIN LATERAL (
-        SELECT x.dedup_window_seconds, x.encryption_enabled FROM queen.queues AS x
-        WHERE x.tenant_id = u.tenant AND x.name = u.queue LIMIT 1) AS q ON TRUE
+    CROSS JOIN LATERAL queen.queue_or_defaults_v1(u.tenant, u.queue) AS q
     ORDER BY u.ord;
 END
 $$;

@@ -101,9 +101,9 @@ AS $$
 $$;
 
 -- Decides where the batch of a locked cursor starts, if that may be elsewhere than at the next offset:
--- retention has deleted that, maxDeliveries applies, or the group conflates. The row has the offset and its
--- segment, and r_check is the result of log_check_deliveries_v1 for a suspect. There is no row if there is
--- nothing to deliver.
+-- retention has deleted that, it is a replay for another group, maxDeliveries applies, or the group conflates. The
+-- row has the offset and its segment, and r_check has the values of log_check_deliveries_v1. There is no row if there
+-- is nothing to deliver.
 CREATE OR REPLACE FUNCTION queen.log_claim_start_v1(
     q queen.queues, p_pid UUID, p_last_offset BIGINT, p_group TEXT, p_auto_ack BOOLEAN, p_conflate BOOLEAN, p_now TIMESTAMPTZ)
 RETURNS TABLE (r_check TEXT, r_conflated BOOLEAN, r_first BIGINT, r_attempt INTEGER,
@@ -111,11 +111,12 @@ RETURNS TABLE (r_check TEXT, r_conflated BOOLEAN, r_first BIGINT, r_attempt INTE
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-    c queen.log_consumers;
+    c          queen.log_consumers;
+    v_only_for TEXT;
 BEGIN
     SELECT * INTO STRICT c FROM queen.log_consumer_of_v1(p_pid, p_group);
-    SELECT GREATEST(c.committed + 1, g.base_offset), g.base_offset, g.end_offset - g.base_offset + 1, g.created_at, g.clock_at, g.key_id, g.blob
-    INTO r_first, r_base, r_count, r_created_at, r_clock_at, r_key_id, r_blob
+    SELECT GREATEST(c.committed + 1, g.base_offset), g.base_offset, g.end_offset - g.base_offset + 1, g.created_at, g.clock_at, g.key_id, g.blob, g.only_group
+    INTO r_first, r_base, r_count, r_created_at, r_clock_at, r_key_id, r_blob, v_only_for
     FROM queen.log_segments AS g
     WHERE g.partition_id = p_pid AND g.end_offset > c.committed AND g.base_offset >= COALESCE((
         SELECT h.base_offset FROM queen.log_segments AS h WHERE h.partition_id = p_pid AND h.base_offset <= c.committed + 1
@@ -128,6 +129,14 @@ BEGIN
         END IF;
         UPDATE queen.log_consumers AS l SET committed = p_last_offset
         WHERE l.partition_id = p_pid AND l.consumer_group = p_group AND NOT EXISTS (SELECT FROM queen.log_segments AS s WHERE s.partition_id = p_pid);
+        RETURN;
+    ELSIF v_only_for <> p_group THEN
+        -- The cursor moves first, because acks take a lease to cover all offsets after it. See 005_log_ack.sql for the lock.
+        PERFORM FROM queen.log_partitions AS p WHERE p.id = p_pid FOR KEY SHARE SKIP LOCKED;
+        r_check := CASE WHEN FOUND THEN 'updated' ELSE 'locked' END;
+        UPDATE queen.log_consumers AS l SET committed = queen.log_step_over_v1(p_pid, p_group, r_first) - 1
+        WHERE l.partition_id = p_pid AND l.consumer_group = p_group AND r_check = 'updated';
+        RETURN NEXT;
         RETURN;
     END IF;
     r_attempt := queen.log_next_attempt_v1(c.attempt_offset, c.attempt_count, r_first, p_auto_ack);

@@ -16,7 +16,8 @@
 
 -- Opens the scan of a claim over the candidates p_from to p_until. Fetching a row locks the cursor of its
 -- candidate, if that can be claimed; otherwise the cursor's columns are NULL. The row also has the segment with
--- the next offset. Its last column is TRUE if there is no such segment, a message has failed, or maxDeliveries may apply.
+-- the next offset. Its last column is TRUE if there is no such segment, that is a replay for one group, a message has
+-- failed, or maxDeliveries may apply.
 CREATE OR REPLACE FUNCTION queen.log_claim_scan_v1(
     q queen.queues, p_group TEXT, p_pids UUID[], p_names TEXT[], p_from INTEGER, p_until INTEGER, p_skip_window BOOLEAN[], p_auto_ack BOOLEAN,
     p_now TIMESTAMPTZ)
@@ -31,7 +32,7 @@ BEGIN
     OPEN v_scan NO SCROLL FOR
         SELECT u.ord, p.id, p.queue_id, p.last_offset, c.ctid, c.next, c.attempt,
                s.base_offset, (s.end_offset - s.base_offset + 1)::int, s.created_at, s.clock_at, s.key_id, s.blob,
-               (c.ordinary AND s.end_offset >= c.next) IS NOT TRUE
+               (c.ordinary AND s.end_offset >= c.next AND s.only_group IS NULL) IS NOT TRUE
         FROM (SELECT generate_series(p_from, p_until)) AS u (ord)
         CROSS JOIN LATERAL queen.log_find_partition_v1(p_pids[u.ord], q.id, p_names[u.ord]) AS p
         LEFT JOIN LATERAL (
@@ -43,7 +44,7 @@ BEGIN
                    OR queen.log_claimable_v1(q, p.queue_id, p.name, p.last_offset, x, p_skip_window[LEAST(u.ord, cardinality(p_skip_window))], p_now))
             FOR UPDATE SKIP LOCKED) AS c ON TRUE
         LEFT JOIN LATERAL (
-            SELECT g.base_offset, g.end_offset, g.created_at, g.clock_at, g.key_id, g.blob FROM queen.log_segments AS g
+            SELECT g.base_offset, g.end_offset, g.created_at, g.clock_at, g.key_id, g.blob, g.only_group FROM queen.log_segments AS g
             WHERE g.partition_id = p.id AND g.base_offset <= c.next ORDER BY g.base_offset DESC LIMIT 1) AS s ON TRUE;
     RETURN v_scan;
 END
@@ -58,7 +59,7 @@ DECLARE
     v_scan REFCURSOR;
 BEGIN
     OPEN v_scan NO SCROLL FOR
-        SELECT g.base_offset, (g.end_offset - g.base_offset + 1)::int, g.created_at, g.clock_at, g.key_id, g.blob
+        SELECT g.base_offset, (g.end_offset - g.base_offset + 1)::int, g.created_at, g.clock_at, g.key_id, g.blob, g.only_group
         FROM queen.log_segments AS g WHERE g.partition_id = p_pid AND g.base_offset > p_after AND g.base_offset <= p_last
         ORDER BY g.base_offset;
     RETURN v_scan;
@@ -109,6 +110,8 @@ BEGIN
             lease_expires_at = p_now + make_interval(secs => CASE WHEN p_seconds[LEAST(i, v_requests)] > 0 THEN p_seconds[LEAST(i, v_requests)]
                                                                   WHEN p_queue_seconds[i] > 0 THEN p_queue_seconds[i] ELSE 60 END),
             attempt_offset = CASE WHEN p_conflated[i] THEN c.committed + 1 ELSE p_first[i] END, attempt_count = p_attempt[i],
+            expiries = CASE WHEN p_attempt[i] > 1 THEN NULLIF(COALESCE(c.expiries, 0) + num_nonnulls(c.worker_id), 0) END,
+            first_expiry_at = CASE WHEN p_attempt[i] > 1 THEN COALESCE(c.first_expiry_at, c.lease_expires_at) END,
             retry_at = NULL, failed_at = NULL, last_error = NULL, failed_attempts = NULL, conflated = p_conflated[i],
             alone = p_apart AND p_taken[i] = 1 AND NOT queen.log_concurrent_lease_v1(p_workers[LEAST(i, v_requests)]),
             superseded = queen.log_supersede_v1(c.superseded, c.worker_id)
@@ -189,6 +192,7 @@ DECLARE
     v_segments  REFCURSOR;
     v_clock_at  TIMESTAMPTZ;
     v_key_id    TEXT;
+    v_only_for  TEXT;
     v_size      BIGINT;
     v_cost      BIGINT;
     -- The number of batches, and each batch at the position of its candidate.
@@ -250,7 +254,7 @@ BEGIN
             END IF;
         END IF;
 
-        -- 3. Take slices up to the first segment that is hidden or too large (invariant delay-is-a-prefix).
+        -- 3. Take slices up to the first segment that is hidden, too large or for another group (invariant delay-is-a-prefix).
         LOOP
             IF p_queue.delayed_processing > 0 OR v_key_id IS NOT NULL THEN
                 EXIT WHEN queen.log_delayed_v1(r_created_at, v_clock_at, p_queue.delayed_processing, v_now);
@@ -276,8 +280,8 @@ BEGIN
             b_last[r_ord] := r_base + r_start_idx + r_take - 1;
             EXIT WHEN b_last[r_ord] >= r_last_offset OR v_left = 0 OR v_bytes <= 0;
             v_segments := COALESCE(v_segments, queen.log_claim_segments_v1(r_pid, b_last[r_ord], r_last_offset));
-            FETCH v_segments INTO r_base, r_msg_count, r_created_at, v_clock_at, v_key_id, r_blob;
-            EXIT WHEN NOT FOUND;
+            FETCH v_segments INTO r_base, r_msg_count, r_created_at, v_clock_at, v_key_id, r_blob, v_only_for;
+            EXIT WHEN NOT FOUND OR v_only_for <> p_group;
         END LOOP;
         IF v_segments IS NOT NULL THEN
             CLOSE v_segments;

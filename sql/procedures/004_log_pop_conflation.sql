@@ -134,7 +134,7 @@ AS $$
     CROSS JOIN LATERAL queen.log_consumer_of_v1(p.id, p_group) AS c
     CROSS JOIN LATERAL (
         SELECT g.* FROM queen.log_segments AS g
-        WHERE g.partition_id = p.id
+        WHERE g.partition_id = p.id AND (g.only_group IS NULL OR g.only_group = p_group)
           AND queen.log_delay_start_v1(g.created_at, g.clock_at, (p.queue).delayed_processing)
               <= CASE WHEN (p.queue).delayed_processing > 0 THEN p_now - make_interval(secs => (p.queue).delayed_processing) ELSE 'infinity' END
         ORDER BY g.base_offset DESC LIMIT 1) AS s

@@ -45,6 +45,8 @@ BEGIN
     SELECT * INTO q FROM queen.queues AS x WHERE x.id = v_queue;
 
     IF c.worker_id IS NOT NULL THEN
+        c.expiries := COALESCE(c.expiries, 0) + 1;
+        c.first_expiry_at := COALESCE(c.first_expiry_at, c.lease_expires_at);
         c.suspect_end := GREATEST(c.suspect_end, c.batch_end);
         IF c.alone THEN
             c.expired_count := CASE WHEN c.expired_offset = c.batch_end THEN c.expired_count + 1 ELSE 1 END;
@@ -75,6 +77,7 @@ BEGIN
     UPDATE queen.log_consumers AS l
     SET worker_id = NULL, batch_end = NULL, lease_expires_at = NULL, superseded = queen.log_supersede_v1(l.superseded, l.worker_id),
         suspect_end = c.suspect_end, expired_offset = c.expired_offset, expired_count = c.expired_count,
+        expiries = CASE WHEN v_exhausted IS NOT TRUE THEN c.expiries END, first_expiry_at = CASE WHEN v_exhausted IS NOT TRUE THEN c.first_expiry_at END,
         failed_at = c.failed_at, failed_attempts = c.failed_attempts, last_error = c.last_error,
         halted_offset = c.halted_offset, given_up_offset = c.given_up_offset,
         committed = c.committed, skipped = c.skipped, total_consumed = c.total_consumed, batch_retry_count = c.batch_retry_count

@@ -73,7 +73,7 @@ BEGIN
         CROSS JOIN LATERAL (
             SELECT b.i, b.id, b.last_offset, b.ctid, b.next, b.attempt, b.until, b.take, g.base_offset, g.count, g.slice, g.created_at, g.blob,
                    count(*) FILTER (WHERE g.base_offset <= b.next) OVER request = 1 AS apart,
-                   -- The slices fall short if there are too many, retention has deleted one, or its key is missing.
+                   -- The slices fall short if there are too many, retention has deleted one, or one lacks its key or is for one group.
                    sum(b.take) FILTER (WHERE (g.base_offset > b.next) IS NOT TRUE) OVER request > COALESCE(sum(g.slice) OVER request, 0)
                    OR bool_or(b.special) OVER request OR COALESCE(sum(g.bytes) OVER request, 0) > p_max_bytes[r.n] AS declined
             FROM (
@@ -101,9 +101,10 @@ BEGIN
                     FROM queen.log_segments AS k
                     WHERE b.take BETWEEN 1 AND p_max_bytes[r.n] / c_overhead
                       AND k.partition_id = b.id AND k.base_offset < b.next + b.take AND k.base_offset >= (
-                              SELECT f.base_offset FROM queen.log_segments AS f
+                              -- Without its first slice a candidate gets none, or the sums above would miss it.
+                              SELECT CASE WHEN f.only_group IS NULL AND queen.has_key_v1(f.key_id) THEN f.base_offset END FROM queen.log_segments AS f
                               WHERE f.partition_id = b.id AND f.base_offset <= b.next ORDER BY f.base_offset DESC LIMIT 1)
-                      AND k.end_offset >= b.next AND queen.has_key_v1(k.key_id)
+                      AND k.end_offset >= b.next AND queen.has_key_v1(k.key_id) AND k.only_group IS NULL
                     ORDER BY k.base_offset) AS s) AS g ON TRUE
             WHERE b.reached
             WINDOW request AS ()) AS x
@@ -118,6 +119,7 @@ BEGIN
                 CASE WHEN p_lease_seconds[s.n] > 0 THEN p_lease_seconds[s.n] WHEN s.lease_time > 0 THEN s.lease_time ELSE 60 END) END,
             attempt_offset = CASE WHEN p_auto_ack[s.n] THEN l.attempt_offset ELSE s.next END,
             attempt_count = CASE WHEN p_auto_ack[s.n] THEN l.attempt_count ELSE s.attempt END,
+            expiries = CASE WHEN s.attempt > 1 THEN l.expiries END, first_expiry_at = CASE WHEN s.attempt > 1 THEN l.first_expiry_at END,
             alone = CASE WHEN NOT p_auto_ack[s.n] THEN s.apart AND s.take = 1 AND NOT queen.log_concurrent_lease_v1(p_workers[s.n]) END,
             auto_acked = CASE WHEN p_auto_ack[s.n] THEN ARRAY[hashtextextended(p_workers[s.n], 0), s.next, l.committed + s.take] END,
             failed_at = NULL, last_error = NULL, failed_attempts = NULL, conflated = NULL

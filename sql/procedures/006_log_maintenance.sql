@@ -146,7 +146,8 @@ DECLARE
     v_cap       BIGINT;
     v_no_cursor BIGINT;
 BEGIN
-    SELECT min(c.committed) + 1 INTO v_cap FROM queen.log_consumers AS c WHERE c.partition_id = p_pid;
+    SELECT min(queen.log_passed_v1(p_pid, p.replay_end, c.consumer_group, c.committed)) + 1 INTO v_cap
+    FROM queen.log_partitions AS p, queen.log_consumers AS c WHERE p.id = p_pid AND c.partition_id = p_pid;
     IF v_cap > p_from THEN
         SELECT min(queen.log_seed_offset_v1(p.id, p.log_start, p.last_offset, g.r_at)) + 1 INTO v_no_cursor
         FROM queen.log_partitions AS p

@@ -128,7 +128,7 @@ BEGIN
                        WHERE g.since <= p.at AND NOT EXISTS (
                            SELECT 1 FROM queen.log_consumers AS k WHERE k.partition_id = p.id AND k.consumer_group = g.name))) AS due
         FROM (
-            SELECT x.id, x.oldest_live_at AS at, x.log_start
+            SELECT x.id, x.oldest_live_at AS at, x.log_start, x.replay_end
             FROM queen.log_partitions AS x
             WHERE x.queue_id = p_queue_id AND NOT queen.queue_suspended_v1(p_queue_id)
               AND x.oldest_live_at < greatest(p_all_cutoff, p_completed_cutoff)
@@ -138,7 +138,8 @@ BEGIN
             LIMIT p_limit
         ) AS p
         LEFT JOIN LATERAL (
-            SELECT min(k.committed) AS slowest, count(*) FILTER (WHERE k.consumer_group = ANY (v_groups)) AS known
+            SELECT min(queen.log_passed_v1(p.id, p.replay_end, k.consumer_group, k.committed)) AS slowest,
+                   count(*) FILTER (WHERE k.consumer_group = ANY (v_groups)) AS known
             FROM queen.log_consumers AS k
             WHERE k.partition_id = p.id AND NOT COALESCE(p.at < p_all_cutoff, FALSE)
         ) AS c ON TRUE

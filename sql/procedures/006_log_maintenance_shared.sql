@@ -67,6 +67,7 @@ DECLARE
     v_rows    TID[];
     v_starts  BIGINT[];
     v_oldest  TIMESTAMPTZ[];
+    v_replays BIGINT[];
     v_shallow UUID[];
     v_wrong   TID[];
     v_right   TIMESTAMPTZ[];
@@ -76,9 +77,10 @@ BEGIN
     SELECT l.* INTO v_most FROM queen.log_shared_step_limits_v1(p_max_rows) AS l;
     PERFORM queen.register_writer_v1();
     -- IS NOT DISTINCT FROM keeps the planner from reading the whole queue through one of its indexes.
-    SELECT array_agg(l.id), array_agg(l.ctid), array_agg(l.log_start), array_agg(l.oldest_live_at) INTO v_pids, v_rows, v_starts, v_oldest
+    SELECT array_agg(l.id), array_agg(l.ctid), array_agg(l.log_start), array_agg(l.oldest_live_at), array_agg(l.replay_end)
+    INTO v_pids, v_rows, v_starts, v_oldest, v_replays
     FROM (
-        SELECT p.id, p.ctid, p.log_start, p.oldest_live_at FROM queen.log_partitions AS p
+        SELECT p.id, p.ctid, p.log_start, p.oldest_live_at, p.replay_end FROM queen.log_partitions AS p
         WHERE p.id = ANY (p_pids) AND p.queue_id IS NOT DISTINCT FROM p_queue_id AND NOT queen.queue_suspended_v1(p_queue_id)
         ORDER BY p.id
         FOR NO KEY UPDATE SKIP LOCKED
@@ -92,7 +94,7 @@ BEGIN
         SELECT p.id, p.row_id, p.oldest, r.rule, r.next_at, d.*, d.segments > 0 AND (
                    sum(d.segments) OVER so_far > v_most.r_rows OR sum(d.bytes) OVER so_far > v_most.r_bytes) AS later,
                COALESCE(d.last + 1, p.start) AS start
-        FROM unnest(v_pids, v_rows, v_starts, v_oldest) AS p (id, row_id, start, oldest)
+        FROM unnest(v_pids, v_rows, v_starts, v_oldest, v_replays) AS p (id, row_id, start, oldest, replay_end)
         -- The first segment that the age rule keeps.
         LEFT JOIN LATERAL (
             SELECT w.* FROM (
@@ -107,7 +109,7 @@ BEGIN
         -- A group without a cursor needs the segments from the start of its subscription, so it moves the
         -- cutoff back to that time (invariant one-position).
         CROSS JOIN LATERAL (
-            SELECT min(c.committed) + 1 AS cap,
+            SELECT min(queen.log_passed_v1(p.id, p.replay_end, c.consumer_group, c.committed)) + 1 AS cap,
                    CASE WHEN array_agg(c.consumer_group) @> v_groups OR count(*) = 0 THEN p_completed_cutoff
                         ELSE least(p_completed_cutoff, (
                             SELECT min(g.since) FROM unnest(v_groups, v_since) AS g (name, since)

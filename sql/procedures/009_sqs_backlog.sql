@@ -44,9 +44,13 @@ SET enable_bitmapscan = off
 AS $$
 DECLARE
     c_visible_rows CONSTANT INTEGER := 10000;
-    v_end  BIGINT; -- the last offset that is examined
-    v_done BIGINT; -- all later messages are pending
+    v_end        BIGINT; -- the last offset that is examined
+    v_done       BIGINT; -- all later messages are pending, except replays for one group
+    v_replay_end BIGINT;
 BEGIN
+    -- Callers may derive p_last from a count that leaves such replays out.
+    SELECT p.replay_end, CASE WHEN p.replay_end IS NULL THEN p_last ELSE p.last_offset END INTO v_replay_end, p_last
+    FROM queen.log_partitions AS p WHERE p.id = p_pid;
     SELECT min(v.visible_at), CASE WHEN count(*) = c_visible_rows THEN max(v.last_offset) ELSE p_last END INTO r_since, v_end
     FROM (
         SELECT m.visible_at, m.last_offset FROM queen.sqs_messages AS m
@@ -67,13 +71,18 @@ BEGIN
     END IF;
     IF v_done < p_last THEN
         v_done := greatest(v_done, p_log_start - 1);
-        SELECT least(r_since, t.r_at) INTO r_since FROM queen.log_pending_since_v1(p_pid, v_done + 1) AS t;
+        SELECT least(r_since, t.r_at) INTO r_since
+        FROM queen.log_pending_v1(p_pid, p_log_start, p_last, v_replay_end, NULL, v_done) AS f
+        CROSS JOIN LATERAL queen.log_pending_since_v1(p_pid, f.r_wanted) AS t;
     END IF;
     v_done := least(v_done, v_end);
     SELECT p_last - v_done + sum(n.below), sum(o.r_in_flight), sum(least(o.r_delayed, n.below)) INTO r_pending, r_in_flight, r_delayed
     FROM queen.sqs_open_v1() AS o
     CROSS JOIN LATERAL (SELECT greatest(least(o.r_last, v_done) - o.r_first + 1, 0)) AS n (below)
     WHERE o.r_pid = p_pid AND o.r_last <= v_end;
+    IF v_replay_end > v_done THEN
+        r_pending := r_pending - (queen.log_not_pending_v1(p_pid, CASE WHEN p_groups IS NULL THEN '__sqs__' END, v_done + 1)).r_count;
+    END IF;
     IF r_pending IS NOT NULL THEN
         RETURN NEXT;
     END IF;

@@ -3,14 +3,6 @@
 -- Locks: only those of a SELECT.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
--- Returns the next offset that a cursor needs and the number of messages it has yet to consume.
-CREATE OR REPLACE FUNCTION queen.log_cursor_lag_v1(p_log_start BIGINT, p_last_offset BIGINT, p_committed BIGINT)
-RETURNS TABLE (r_wanted BIGINT, r_lag BIGINT)
-LANGUAGE sql IMMUTABLE
-AS $$
-    SELECT greatest(p_committed + 1, p_log_start), greatest(p_last_offset - greatest(p_committed, p_log_start - 1), 0)
-$$;
-
 -- Returns the whole seconds since p_at, or 0 if p_at is NULL or in the future.
 CREATE OR REPLACE FUNCTION queen.seconds_since_v1(p_at TIMESTAMPTZ)
 RETURNS BIGINT
@@ -24,15 +16,15 @@ $$;
 -- group has in those partitions of a queue. r_since is when the wanted message was written, if that is
 -- known without reading a segment.
 --
--- log_readers_v1 finds the same positions by reading every cursor a second time. Here the counts tell
+-- log_readers_v2 finds the same positions by reading every cursor a second time. Here the counts tell
 -- how many there are, and the search ends with the last one. It begins at the latest write, because a
 -- running group lacks cursors only in new partitions.
 CREATE OR REPLACE FUNCTION queen.log_unread_v1(p_tenant UUID, p_before TIMESTAMPTZ, p_queues UUID[], p_groups TEXT[], p_cursors BIGINT[])
 RETURNS TABLE (r_queue_id UUID, r_queue TEXT, r_group TEXT, r_pid UUID, r_name TEXT, r_wanted BIGINT, r_lag BIGINT, r_since TIMESTAMPTZ)
 LANGUAGE sql STABLE
 AS $$
-    SELECT g.queue_id, g.queue, g.name, p.id, p.name, n.r_next, p.last_offset - n.r_next + 1,
-           CASE WHEN n.r_next = p.log_start THEN p.oldest_live_at END
+    SELECT g.queue_id, g.queue, g.name, p.id, p.name, f.r_wanted, f.r_pending,
+           CASE WHEN f.r_wanted = p.log_start THEN p.oldest_live_at END
     FROM (
         -- Grouping takes the place of joins, for which the planner has no useful estimates here.
         SELECT u.queue_id, u.name, min(u.at) AS at, sum(u.cursors)::BIGINT AS cursors,
@@ -59,7 +51,8 @@ AS $$
         LIMIT g.partitions - g.cursors
     ) AS p
     CROSS JOIN LATERAL queen.log_start_offset_v1(p.id, p.log_start, p.last_offset, p.oldest_live_at, p.last_write_at, g.at) AS n
-    WHERE g.at IS NOT NULL AND n.r_next <= p.last_offset
+    CROSS JOIN LATERAL queen.log_pending_v1(p.id, p.log_start, p.last_offset, p.replay_end, g.name, n.r_next - 1) AS f
+    WHERE g.at IS NOT NULL AND f.r_pending > 0
 $$;
 
 -- Returns a tenant's positions whose next message was written at or before p_before, with that time.
@@ -80,12 +73,12 @@ LANGUAGE sql STABLE
 AS $$
     WITH cursors AS MATERIALIZED (
         SELECT q.id AS queue_id, q.name::TEXT AS queue, c.consumer_group, count(*) AS n,
-               array_agg((p.id, p.name, c.worker_id, f.r_wanted, f.r_lag, CASE WHEN f.r_wanted = p.log_start THEN p.oldest_live_at END))
-                   FILTER (WHERE f.r_lag > 0) AS lagging
+               array_agg((p.id, p.name, c.worker_id, f.r_wanted, f.r_pending, CASE WHEN f.r_wanted = p.log_start THEN p.oldest_live_at END))
+                   FILTER (WHERE f.r_pending > 0) AS lagging
         FROM queen.queues AS q
         JOIN queen.log_partitions AS p ON p.queue_id = q.id
         JOIN queen.log_consumers AS c ON c.partition_id = p.id
-        CROSS JOIN LATERAL queen.log_cursor_lag_v1(p.log_start, p.last_offset, c.committed) AS f
+        CROSS JOIN LATERAL queen.log_pending_v1(p.id, p.log_start, p.last_offset, p.replay_end, c.consumer_group, c.committed) AS f
         WHERE q.tenant_id = p_tenant AND (p.oldest_live_at IS NULL OR p.oldest_live_at <= p_before)
         GROUP BY q.id, c.consumer_group
     )
@@ -150,13 +143,13 @@ BEGIN
                    array_agg(l.wanted) FILTER (WHERE l.lag > 0 AND NOT l.exact) AS wanted,
                    array_agg(l.bound) FILTER (WHERE l.lag > 0 AND NOT l.exact) AS bounds
             FROM (
-                SELECT c.consumer_group, c.total_consumed, c.halted_offset, p.id, p.queue_id, f.r_wanted AS wanted, f.r_lag AS lag,
+                SELECT c.consumer_group, c.total_consumed, c.halted_offset, p.id, p.queue_id, f.r_wanted AS wanted, f.r_pending AS lag,
                        COALESCE(p.oldest_live_at, '-infinity') AS bound,
                        p.oldest_live_at IS NOT NULL AND f.r_wanted = p.log_start AS exact
                 FROM queen.queues AS n
                 JOIN queen.log_partitions AS p ON p.queue_id = n.id
                 JOIN queen.log_consumers AS c ON c.partition_id = p.id
-                CROSS JOIN LATERAL queen.log_cursor_lag_v1(p.log_start, p.last_offset, c.committed) AS f
+                CROSS JOIN LATERAL queen.log_pending_v1(p.id, p.log_start, p.last_offset, p.replay_end, c.consumer_group, c.committed) AS f
                 WHERE n.tenant_id = p_tenant
             ) AS l
             GROUP BY l.queue_id, l.consumer_group
@@ -273,13 +266,13 @@ BEGIN
                    ) ORDER BY l.name) AS partitions
             FROM (
                 SELECT p.queue_id, q.name AS queue, p.id, p.name, c.worker_id, COALESCE(c.total_consumed, 0) AS total_consumed,
-                       c.lease_expires_at, f.r_wanted AS wanted, f.r_lag AS lag
+                       c.lease_expires_at, f.r_wanted AS wanted, f.r_pending AS lag
                 FROM queen.queues AS q
                 LEFT JOIN queen.log_subscribers_v1() AS g ON g.r_tenant = p_tenant AND g.r_group = p_group AND g.r_queue_id = q.id
                 JOIN queen.log_partitions AS p ON p.queue_id = q.id
                 LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
                 CROSS JOIN LATERAL queen.log_start_offset_v1(p.id, p.log_start, p.last_offset, p.oldest_live_at, p.last_write_at, g.r_at) AS n
-                CROSS JOIN LATERAL queen.log_cursor_lag_v1(p.log_start, p.last_offset, COALESCE(c.committed, n.r_next - 1)) AS f
+                CROSS JOIN LATERAL queen.log_pending_v1(p.id, p.log_start, p.last_offset, p.replay_end, p_group, COALESCE(c.committed, n.r_next - 1)) AS f
                 WHERE q.tenant_id = p_tenant AND (p_queue IS NULL OR q.name = p_queue) AND (p_after IS NULL OR p.name > p_after)
                   AND (c.partition_id IS NOT NULL OR g.r_at IS NOT NULL)
                 ORDER BY q.name, p.name

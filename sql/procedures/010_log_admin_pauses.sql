@@ -104,6 +104,40 @@ BEGIN
 END
 $$;
 
+-- Ends the retry delays of a group in at most p_limit partitions of a queue with ids above p_after. Their messages keep
+-- the retries that they have used. r_after is where the next call starts, or NULL after the last.
+CREATE OR REPLACE FUNCTION queen.log_end_waits_step_v1(
+    p_group TEXT, p_queue TEXT, p_tenant UUID, p_after UUID, p_limit INTEGER, OUT r_after UUID, OUT r_ended BIGINT)
+LANGUAGE plpgsql VOLATILE
+SET plan_cache_mode = force_custom_plan
+SET jit = off
+AS $$
+DECLARE
+    v_queue UUID := queen.log_group_hold_v1(p_group, p_queue, p_tenant);
+    v_page  UUID[];
+BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
+    v_page := ARRAY(
+        SELECT c.partition_id
+        FROM queen.log_consumers AS c
+        JOIN queen.log_partitions AS p ON p.id = c.partition_id
+        WHERE c.consumer_group = p_group AND c.retry_at > now() AND c.partition_id > p_after AND p.queue_id = v_queue
+        ORDER BY c.partition_id
+        LIMIT p_limit);
+    r_after := v_page[p_limit];
+    v_page := ARRAY(
+        SELECT c.partition_id FROM queen.log_consumers AS c
+        WHERE c.partition_id = ANY (v_page) AND c.consumer_group = p_group AND c.retry_at > now()
+        ORDER BY c.partition_id
+        FOR UPDATE);
+    UPDATE queen.log_consumers AS c SET retry_at = now() WHERE c.partition_id = ANY (v_page) AND c.consumer_group = p_group;
+    r_ended := cardinality(v_page);
+    IF r_ended > 0 THEN
+        PERFORM queen.log_group_moved_v1(v_queue, p_group);
+    END IF;
+END
+$$;
+
 -- Runs one step of resuming a group in a queue: it ends the halts of at most p_limit partitions with
 -- ids above p_after. The last step also ends the group's pause. r_after, r_done and r_answer are as
 -- in log_seek_step_v1.
@@ -156,6 +190,9 @@ BEGIN
         r_answer := queen.log_hold_response_v1(p_group, p_queue, NULL,
                         CASE WHEN v_until IS NULL AND NOT queen.log_group_reads_v1(v_queue, p_group) THEN 'the group has not read this queue yet' END)
             || jsonb_build_object('paused', FALSE, 'resumed', (r_done > 0 OR v_until > now()) IS TRUE, 'partitionsResumed', r_done,
+                   'partitionsWaiting', (
+                       SELECT count(*) FROM queen.log_consumers AS c JOIN queen.log_partitions AS p ON p.id = c.partition_id
+                       WHERE c.consumer_group = p_group AND c.retry_at > now() AND p.queue_id = v_queue),
                    'pausesRemaining', (
                        SELECT count(*) FROM queen.log_pauses AS z
                        WHERE z.queue_id = v_queue AND z.consumer_group = p_group AND z.paused_until > now()));

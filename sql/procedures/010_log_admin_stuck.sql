@@ -1,4 +1,4 @@
--- The list of a group's held partitions, and the skipping of the message that holds one up.
+-- The list of a group's stuck partitions, and the skipping of the message that holds one up.
 --
 -- Locks: the list takes only those of a SELECT. A skip takes those of 010_log_admin.sql, in its order.
 -- Re-applying is safe: CREATE OR REPLACE only.
@@ -12,12 +12,14 @@ SET enable_seqscan = off
 SET enable_bitmapscan = off
 AS $$
 DECLARE
-    v_head BIGINT := queen.log_head_v1(c, p.log_start, p.last_offset);
+    v_passed BIGINT := queen.log_passed_v1(p.id, p.replay_end, c.consumer_group, COALESCE(c.committed, -1));
+    v_head   BIGINT := queen.log_head_v1(c, greatest(p.log_start, v_passed + 1), p.last_offset);
 BEGIN
     IF p_conflates AND v_head IS NOT NULL AND num_nonnulls(queen.log_stopped_at_v1(c), c.retry_at, c.batch_end) = 0 THEN
         RETURN greatest(v_head, (
             SELECT s.end_offset FROM queen.log_segments AS s
-            WHERE s.partition_id = p.id AND queen.log_delay_start_v1(s.created_at, s.clock_at, COALESCE(q.delayed_processing, 0))
+            WHERE s.partition_id = p.id AND (s.only_group IS NULL OR s.only_group = c.consumer_group)
+              AND queen.log_delay_start_v1(s.created_at, s.clock_at, COALESCE(q.delayed_processing, 0))
                 <= now() - make_interval(secs => COALESCE(q.delayed_processing, 0))
             ORDER BY s.base_offset DESC
             LIMIT 1));
@@ -26,7 +28,7 @@ BEGIN
 END
 $$;
 
--- Returns the cursor of a group. Without one, only committed is set, for a subscription from p_start.
+-- Returns the cursor of a group. Without one, only the group is set, and committed for a subscription from p_start.
 CREATE OR REPLACE FUNCTION queen.log_cursor_or_start_v1(p queen.log_partitions, p_group TEXT, p_start TIMESTAMPTZ)
 RETURNS queen.log_consumers
 LANGUAGE plpgsql STABLE
@@ -38,12 +40,13 @@ BEGIN
     IF NOT FOUND AND p_start IS NOT NULL THEN
         c.committed := queen.log_seed_offset_v1(p.id, p.log_start, p.last_offset, p_start);
     END IF;
+    c.consumer_group := p_group;
     RETURN c;
 END
 $$;
 
--- Returns the names of a group's held partitions in order, at most p_limit of them. A
--- partition has one state: halted comes before paused, and paused before waiting. A pause of the whole
+-- Returns the names of a group's stuck partitions in order, at most p_limit of them: those that are held, or whose
+-- leases keep expiring. A partition has one state, the first of halted, paused, waiting and expiring. A pause of the whole
 -- group lists the partitions that have messages for it.
 --
 -- Each state has its own limited query, which the planner serves from the index of names when many
@@ -62,10 +65,11 @@ DECLARE
 BEGIN
     RETURN QUERY
     WITH parts AS NOT MATERIALIZED (
-        SELECT p.name, c.halted_offset, c.retry_at, p.last_offset > greatest(COALESCE(c.committed, n.r_next - 1), p.log_start - 1) AS pending
+        SELECT p.name, c.halted_offset, c.retry_at, f.r_pending > 0 AS pending
         FROM queen.log_partitions AS p
         LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
         CROSS JOIN LATERAL queen.log_start_offset_v1(p.id, p.log_start, p.last_offset, p.oldest_live_at, p.last_write_at, v_start) AS n
+        CROSS JOIN LATERAL queen.log_pending_v1(p.id, p.log_start, p.last_offset, p.replay_end, p_group, COALESCE(c.committed, n.r_next - 1)) AS f
         WHERE p.queue_id = p_queue_id AND (p_after IS NULL OR p.name > p_after) AND (p_partition IS NULL OR p.name = p_partition)
     ), pauses AS NOT MATERIALIZED (
         SELECT z.partition_name AS name FROM queen.log_pauses AS z
@@ -90,12 +94,17 @@ BEGIN
      WHERE COALESCE(p_state = 'waiting', TRUE) AND NOT v_paused AND l.halted_offset IS NULL AND l.retry_at > now()
        AND NOT EXISTS (SELECT FROM pauses AS z WHERE z.name = l.name)
      ORDER BY l.name LIMIT p_limit)
+    UNION
+    (SELECT e.r_partition, 'expiring' FROM queen.log_expiring_cursors_v1() AS e
+     WHERE COALESCE(p_state = 'expiring', TRUE) AND e.r_queue_id = p_queue_id AND e.r_group = p_group
+       AND (p_after IS NULL OR e.r_partition > p_after) AND (p_partition IS NULL OR e.r_partition = p_partition)
+     ORDER BY e.r_partition LIMIT p_limit)
     ORDER BY 1
     LIMIT p_limit;
 END
 $$;
 
--- Lists a page of a group's held partitions by name, or returns NULL for an unknown queue. p_state and
+-- Lists a page of a group's stuck partitions by name, or returns NULL for an unknown queue. p_state and
 -- p_partition filter, and p_after is the name after which the page starts. The broker reads each
 -- transaction id from the segment with the base offset "segment".
 CREATE OR REPLACE FUNCTION queen.log_stuck_v1(
@@ -126,10 +135,12 @@ BEGIN
                'state', n.r_state,
                'offset', h.head,
                'segment', (SELECT s.r_base FROM queen.log_segment_at_v1((p.part).id, h.head) AS s),
-               'attempts', COALESCE(CASE WHEN h.failed THEN (c.cur).failed_attempts END, 0),
-               'lastError', CASE WHEN h.failed THEN (c.cur).last_error END,
-               'since', queen.iso_ms_v1(CASE n.r_state WHEN 'paused' THEN least(z.paused_at, v_pause.paused_at) ELSE (c.cur).failed_at END),
-               'until', queen.iso_ms_v1(NULLIF(queen.log_held_until_v1(v_queue.id, v_queue.has_pauses, p_group, n.r_name, c.cur), 'infinity'))
+               'attempts', COALESCE(CASE WHEN n.r_state = 'expiring' THEN (c.cur).attempt_count WHEN h.failed THEN (c.cur).failed_attempts END, 0),
+               'lastError', CASE WHEN n.r_state = 'expiring' THEN queen.log_expiring_text_v1(c.cur) WHEN h.failed THEN (c.cur).last_error END,
+               'since', queen.iso_ms_v1(CASE n.r_state WHEN 'paused' THEN least(z.paused_at, v_pause.paused_at)
+                                                       WHEN 'expiring' THEN (c.cur).first_expiry_at ELSE (c.cur).failed_at END),
+               'until', CASE WHEN n.r_state <> 'expiring' THEN
+                   queen.iso_ms_v1(NULLIF(queen.log_held_until_v1(v_queue.id, v_queue.has_pauses, p_group, n.r_name, c.cur), 'infinity')) END
            ) ORDER BY n.r_name), array_agg(n.r_name ORDER BY n.r_name)
     INTO v_rows, v_names
     FROM (
@@ -154,6 +165,20 @@ BEGIN
         'pausedSince', queen.iso_ms_v1(v_pause.paused_at),
         'pausedUntil', queen.iso_ms_v1(NULLIF(v_pause.paused_until, 'infinity')));
 END
+$$;
+
+-- Lists a tenant's groups whose leases keep expiring, those with the most such partitions first. Each has the partition
+-- with the most expiries.
+CREATE OR REPLACE FUNCTION queen.log_expiring_groups_v1(p_tenant UUID)
+RETURNS TABLE (r_queue TEXT, r_group TEXT, r_partitions BIGINT, r_partition TEXT, r_expiries INTEGER)
+LANGUAGE sql STABLE
+SET jit = off
+AS $$
+    SELECT e.r_queue, e.r_group, count(*), (array_agg(e.r_partition ORDER BY e.r_expiries DESC, e.r_partition))[1], max(e.r_expiries)
+    FROM queen.log_expiring_cursors_v1() AS e
+    WHERE e.r_tenant = p_tenant
+    GROUP BY 1, 2
+    ORDER BY 3 DESC, 1, 2
 $$;
 
 -- Prepares a skip, which the broker completes by dead-lettering r_offset. r_missing is 'queue',
@@ -199,9 +224,11 @@ BEGIN
             RETURN;
         END IF;
         v_cursor.committed := queen.log_pop_seed_v1(r_pid, v_id, p_group, v_partition.log_start, v_partition.last_offset, NULL, NULL);
+        v_cursor.consumer_group := p_group;
     END IF;
     r_offset := queen.log_skip_offset_v1(v_queue, v_partition, v_cursor, queen.log_conflates_v1(p_tenant, v_id, p_group));
-    r_error := CASE WHEN num_nonnulls(v_cursor.halted_offset, v_cursor.retry_at) > 0 THEN v_cursor.last_error END;
+    r_error := CASE WHEN num_nonnulls(v_cursor.halted_offset, v_cursor.retry_at) > 0 THEN v_cursor.last_error
+                    WHEN queen.log_expiring_v1(v_cursor) THEN format('the lease expired %s times in a row', queen.log_expiries_v1(v_cursor)) END;
     IF r_offset IS NULL OR r_offset <> p_offset THEN
         RETURN;
     END IF;
@@ -210,8 +237,10 @@ BEGIN
         VALUES (r_pid, p_group, r_offset - 1, queen.log_skipped_at_start_v1(v_partition.log_start, r_offset - 1, 'start'))
         ON CONFLICT DO NOTHING;
     ELSIF r_offset > queen.log_head_v1(v_cursor, v_partition.log_start, v_partition.last_offset) THEN
-        -- Conflation passes the older messages, which makes the newest one the head.
-        UPDATE queen.log_consumers AS c SET committed = r_offset - 1, total_consumed = c.total_consumed + r_offset - 1 - c.committed
+        -- The cursor passes the replays for other groups, and what conflation leaves out. That makes the message the head.
+        UPDATE queen.log_consumers AS c
+        SET committed = r_offset - 1,
+            total_consumed = c.total_consumed + r_offset - 1 - queen.log_passed_v1(r_pid, v_partition.replay_end, p_group, c.committed)
         WHERE c.partition_id = r_pid AND c.consumer_group = p_group;
     END IF;
 END

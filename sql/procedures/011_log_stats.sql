@@ -100,17 +100,6 @@ BEGIN
 END
 $$;
 
--- Computes, for one partition, the next offset that the slowest group needs and the numbers of
--- retained and pending messages. A NULL p_slowest means that no group has a position.
-CREATE OR REPLACE FUNCTION queen.log_lane_figures_v1(p_log_start BIGINT, p_last_offset BIGINT, p_slowest BIGINT)
-RETURNS TABLE (r_wanted BIGINT, r_total BIGINT, r_pending BIGINT)
-LANGUAGE sql IMMUTABLE
-AS $$
-    SELECT greatest(COALESCE(p_slowest, -1) + 1, p_log_start),
-           greatest(p_last_offset - p_log_start + 1, 0),
-           greatest(p_last_offset - greatest(COALESCE(p_slowest, -1), p_log_start - 1), 0)
-$$;
-
 -- Computes the number of completed messages of a partition or a queue.
 CREATE OR REPLACE FUNCTION queen.log_completed_v1(p_total BIGINT, p_pending BIGINT, p_dead_letter BIGINT)
 RETURNS BIGINT
@@ -141,7 +130,7 @@ AS $$
     CROSS JOIN queen.log_partitions AS p
     CROSS JOIN LATERAL queen.log_progress_v1(p.id, p.log_start, p.last_offset, p.oldest_live_at, p.last_write_at, s.r_groups, s.r_starts, s.r_checksum) AS c
     CROSS JOIN LATERAL (SELECT count(*) AS n FROM queen.log_dlq AS x WHERE x.partition_id = p.id) AS d
-    CROSS JOIN LATERAL queen.log_lane_figures_v1(p.log_start, p.last_offset, c.r_slowest) AS w
+    CROSS JOIN LATERAL queen.log_pending_v1(p.id, p.log_start, p.last_offset, p.replay_end, NULL, c.r_slowest) AS w
     CROSS JOIN LATERAL queen.log_backlog_v1(p.id, w.r_wanted, w.r_pending, NULL, NULL, p.log_start, s.r_groups, s.r_starts) AS b
     WHERE p.queue_id = p_queue_id
 $$;

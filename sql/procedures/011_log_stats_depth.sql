@@ -59,7 +59,7 @@ BEGIN
             WHERE k.partition_id = p.id AND k.consumer_group = p_group
         ) AS c ON TRUE
         CROSS JOIN LATERAL queen.log_start_offset_v1(p.id, p.log_start, p.last_offset, p.oldest_live_at, p.last_write_at, v_start) AS o
-        CROSS JOIN LATERAL queen.log_lane_figures_v1(p.log_start, p.last_offset, COALESCE(c.slowest, o.r_next - 1)) AS f
+        CROSS JOIN LATERAL queen.log_pending_v1(p.id, p.log_start, p.last_offset, p.replay_end, p_group, COALESCE(c.slowest, o.r_next - 1)) AS f
         LEFT JOIN LATERAL (
             SELECT * FROM queen.sqs_count_backlog_v1(p.id, p.log_start, p.last_offset, CASE WHEN p_group IS NULL THEN v_named.r_groups END, v_named.r_starts)
             WHERE v_sqs AND f.r_pending > 0

@@ -36,7 +36,7 @@ AS $$
     CROSS JOIN LATERAL queen.log_queue_starts_v1(q.id) AS s
     CROSS JOIN LATERAL unnest(q.parts) AS p
     CROSS JOIN LATERAL queen.log_progress_v1(p.id, p.log_start, p.last_offset, p.oldest_live_at, p.last_write_at, s.r_groups, s.r_starts, s.r_checksum) AS c
-    CROSS JOIN LATERAL queen.log_lane_figures_v1(p.log_start, p.last_offset, c.r_slowest) AS f
+    CROSS JOIN LATERAL queen.log_pending_v1(p.id, p.log_start, p.last_offset, p.replay_end, NULL, c.r_slowest) AS f
     CROSS JOIN LATERAL queen.log_backlog_v1(p.id, f.r_wanted, f.r_pending, NULL, NULL, p.log_start, s.r_groups, s.r_starts) AS b
     GROUP BY q.id
 $$;
@@ -107,7 +107,7 @@ BEGIN
                    p.r_leased AS leased, d.n AS dead_letter, f.r_wanted AS wanted, f.r_total AS total, f.r_pending AS pending,
                    p.oldest_live_at IS NOT NULL AND f.r_wanted = p.log_start AS exact
             FROM (
-                SELECT x.id, x.queue_id, x.log_start, x.last_offset, x.oldest_live_at, w.r_slowest, c.r_leased
+                SELECT x.id, x.queue_id, x.log_start, x.last_offset, x.replay_end, x.oldest_live_at, w.r_slowest, c.r_leased
                 FROM queen.log_partitions AS x
                 LEFT JOIN queen.log_named_subscribers_v1() AS g ON g.r_queue_id = x.queue_id
                 LEFT JOIN (SELECT k.* FROM queen.log_cursor_sums_v1() AS k WHERE k.r_pid >= p_first AND k.r_pid <= v_last) AS c ON c.r_pid = x.id
@@ -122,7 +122,7 @@ BEGIN
                 WHERE x.partition_id >= p_first AND x.partition_id <= v_last
                 GROUP BY x.partition_id
             ) AS d ON d.partition_id = p.id
-            CROSS JOIN LATERAL queen.log_lane_figures_v1(p.log_start, p.last_offset, p.r_slowest) AS f
+            CROSS JOIN LATERAL queen.log_pending_v1(p.id, p.log_start, p.last_offset, p.replay_end, NULL, p.r_slowest) AS f
         ) AS l
         GROUP BY l.queue_id
     ) AS s

@@ -8,7 +8,7 @@
 -- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Lists every queue option: its name in the API, its column in queen.queues, its type, the
--- default that configure writes, and the range to which an integer is clamped. A queue that a
+-- built-in default that configure writes, and the range to which an integer is clamped. A queue that a
 -- push or pop creates takes the column defaults instead. A type with bars lists the allowed words.
 CREATE OR REPLACE FUNCTION queen.queue_option_table_v1()
 RETURNS TABLE (r_key TEXT, r_column TEXT, r_type TEXT, r_default JSONB, r_clamp_min BIGINT, r_clamp_max BIGINT)
@@ -100,6 +100,52 @@ BEGIN
 END
 $$;
 
+-- Returns {"error": text, "invalid": option} if p_options is no object or has an invalid option, and otherwise NULL.
+CREATE OR REPLACE FUNCTION queen.queue_options_problem_v1(p_options JSONB)
+RETURNS JSONB
+LANGUAGE sql STABLE
+AS $$
+    SELECT jsonb_build_object('invalid', 'options', 'error', format('options: an object is allowed, got %s', left(p_options::TEXT, 100)))
+    WHERE jsonb_typeof(p_options) <> 'object'
+    UNION ALL
+    SELECT jsonb_build_object('invalid', o.r_key, 'error', format('%s: %s, got %s', o.r_key, p.problem, left((p_options -> o.r_key)::TEXT, 100)))
+    FROM queen.queue_option_table_v1() AS o
+    CROSS JOIN LATERAL (SELECT queen.queue_option_problem_v1(o.r_type, p_options -> o.r_key)) AS p (problem)
+    WHERE p_options -> o.r_key IS NOT NULL AND p.problem IS NOT NULL
+    LIMIT 1
+$$;
+
+-- Adds the flags that valid options imply: naming a retryDelay other than 1000, or a maxSize, activates it unless its
+-- flag is given. If the option is null, so is its flag.
+CREATE OR REPLACE FUNCTION queen.queue_options_with_flags_v1(p_options JSONB)
+RETURNS JSONB
+LANGUAGE sql STABLE
+AS $$
+    SELECT p_options || COALESCE(jsonb_object_agg(f.flag, CASE WHEN p_options -> f.key <> 'null' THEN TRUE END), '{}')
+    FROM (VALUES ('retryDelay', 'retryDelayActive', '1000'::JSONB), ('maxSize', 'maxSizeActive', NULL)) AS f (key, flag, inactive)
+    WHERE p_options ->> f.flag IS NULL AND p_options ? f.key AND p_options -> f.key IS DISTINCT FROM f.inactive
+$$;
+
+-- Returns every option with the value that it gets under some defaults if a request omits it.
+CREATE OR REPLACE FUNCTION queen.queue_options_in_effect_v1(p_defaults JSONB)
+RETURNS JSONB
+LANGUAGE sql STABLE
+AS $$
+    SELECT jsonb_object_agg(o.r_key, o.r_default) || queen.queue_options_with_flags_v1(p_defaults) FROM queen.queue_option_table_v1() AS o
+$$;
+
+-- Converts valid options to the values of their columns. It leaves out those that are null.
+CREATE OR REPLACE FUNCTION queen.queue_columns_v1(p_options JSONB)
+RETURNS JSONB
+LANGUAGE sql STABLE
+AS $$
+    SELECT COALESCE(jsonb_object_agg(o.r_column, CASE
+               WHEN o.r_type = 'integer' THEN to_jsonb(least(greatest((p_options ->> o.r_key)::NUMERIC::BIGINT, o.r_clamp_min), o.r_clamp_max))
+               ELSE p_options -> o.r_key END), '{}')
+    FROM queen.queue_option_table_v1() AS o
+    WHERE p_options ->> o.r_key IS NOT NULL
+$$;
+
 -- Returns the options for encryption, halting, limits and retention that a replacement by p_given
 -- switches off by omitting them, with their values in p_queue, or NULL if there are none. The default
 -- of each is off. An option does not count if its flag was off, or if the request switches the flag off.
@@ -123,13 +169,11 @@ $$;
 
 -- Writes the options of a queue and creates the queue if needed. An omitted option is reset to
 -- its default, unless p_options has "_merge": true and the queue already exists. JSON null selects
--- the default in both modes. Keys that are not options are ignored.
+-- the default in both modes. The tenant's defaults come before the built-in ones. Keys that are not options are ignored.
 --
 -- p_known names the options that the caller knows. Any other omitted option keeps its stored value,
 -- because an older broker drops it from a request and cannot tell whether the client has sent it.
 -- So does an omitted option that stands for an attribute of an SQS queue.
---
--- Naming a retryDelay other than the default, or a maxSize, activates it unless its flag is given.
 --
 -- "switchedOff" in the result is queue_switched_off_v1 of the locked row, so that of several concurrent
 -- calls only the one that changed an option reports it.
@@ -142,40 +186,22 @@ AS $$
 DECLARE
     v_given   JSONB := COALESCE(p_options, '{}');
     v_kept    TEXT[] := '{}'; -- the options that keep their stored values
-    v_columns TEXT;
     v_values  JSONB;
     v_queue   queen.queues;
     v_created BOOLEAN := FALSE;
     v_active  BOOLEAN;
     v_off     JSONB;
-    v_bad     RECORD;
+    v_problem JSONB := queen.queue_options_problem_v1(v_given);
 BEGIN
     PERFORM queen.require_active_tenant_v1(p_tenant);
     IF p_queue IS NULL OR char_length(p_queue) > 255 THEN
         RETURN jsonb_build_object('invalid', 'queue',
             'error', 'queue: a string of at most 255 characters is allowed');
     END IF;
-    IF jsonb_typeof(v_given) <> 'object' THEN
-        RETURN jsonb_build_object('invalid', 'options',
-            'error', format('options: an object is allowed, got %s', left(v_given::TEXT, 100)));
+    IF v_problem IS NOT NULL THEN
+        RETURN v_problem;
     END IF;
-
-    SELECT o.r_key, queen.queue_option_problem_v1(o.r_type, v_given -> o.r_key) AS problem
-    INTO v_bad
-    FROM queen.queue_option_table_v1() AS o
-    WHERE v_given ? o.r_key AND queen.queue_option_problem_v1(o.r_type, v_given -> o.r_key) IS NOT NULL
-    LIMIT 1;
-    IF FOUND THEN
-        RETURN jsonb_build_object('invalid', v_bad.r_key,
-            'error', format('%s: %s, got %s', v_bad.r_key, v_bad.problem, left((v_given -> v_bad.r_key)::TEXT, 100)));
-    END IF;
-
-    IF v_given ->> 'retryDelayActive' IS NULL AND v_given -> 'retryDelay' <> '1000' THEN
-        v_given := v_given || jsonb_build_object('retryDelayActive', v_given -> 'retryDelay' <> 'null');
-    END IF;
-    IF v_given ->> 'maxSizeActive' IS NULL AND v_given ? 'maxSize' THEN
-        v_given := v_given || '{"maxSizeActive": true}';
-    END IF;
+    v_given := queen.queue_options_with_flags_v1(v_given);
 
     -- The loop creates the queue again if it is deleted while this call waits for its row.
     LOOP
@@ -193,26 +219,18 @@ BEGIN
         v_kept := ARRAY(
             SELECT o.r_key FROM queen.queue_option_table_v1() AS o
             WHERE NOT v_given ? o.r_key AND (v_given -> '_merge' = 'true' OR o.r_key <> ALL (p_known) OR o.r_key = ANY (queen.sqs_options_v1(v_queue))));
-        v_off := NULLIF(queen.queue_switched_off_v1(v_queue, v_given) - v_kept, '{}');
+        v_off := queen.queue_switched_off_v1(v_queue, v_given) - v_kept;
     END IF;
-    SELECT string_agg(quote_ident(o.r_column), ', '),
-           jsonb_object_agg(o.r_column, CASE
-               WHEN o.r_key = ANY (v_kept) AND o.r_type = 'text' THEN to_jsonb(COALESCE(stored ->> o.r_column, ''))
-               WHEN o.r_key = ANY (v_kept) THEN stored -> o.r_column
-               WHEN v_given ->> o.r_key IS NULL THEN o.r_default
-               WHEN o.r_type = 'integer' THEN to_jsonb(least(greatest(
-                   (v_given ->> o.r_key)::NUMERIC::BIGINT, o.r_clamp_min), o.r_clamp_max))
-               ELSE v_given -> o.r_key
-           END)
-    INTO v_columns, v_values
-    FROM queen.queue_option_table_v1() AS o, to_jsonb(v_queue) AS stored;
+    v_values := queen.queue_columns_v1(queen.queue_options_in_effect_v1((queen.queue_defaults_v1(p_tenant)).r_options))
+        || queen.queue_columns_v1(v_given)
+        || (SELECT COALESCE(jsonb_object_agg(o.r_column, CASE WHEN o.r_type = 'text' THEN to_jsonb(COALESCE(stored ->> o.r_column, '')) ELSE stored -> o.r_column END), '{}')
+            FROM queen.queue_option_table_v1() AS o, to_jsonb(v_queue) AS stored WHERE o.r_key = ANY (v_kept));
     IF COALESCE((v_values ->> 'max_queue_size')::INT, 0) <= 0 THEN
         v_values := v_values || '{"max_size_active": false}';
     END IF;
-
-    EXECUTE format('UPDATE queen.queues SET (%1$s) = (SELECT %1$s FROM jsonb_populate_record(NULL::queen.queues, $1))
-                    WHERE id = $2 RETURNING *', v_columns)
-    INTO v_queue USING v_values, v_queue.id;
+    v_queue := queen.queue_set_columns_v1(v_queue.id, v_values);
+    -- The tenant's defaults may have kept an omitted option on.
+    v_off := NULLIF(v_off - ARRAY(SELECT jsonb_object_keys(queen.queue_switched_off_v1(v_queue, '{}'))), '{}');
 
     v_active := v_queue.encryption_enabled IS TRUE AND queen.current_key_id_v1() IS NOT NULL;
     UPDATE queen.queues AS q SET encryption_active = v_active WHERE q.id = v_queue.id AND q.encryption_active <> v_active;
@@ -231,11 +249,15 @@ BEGIN
 END
 $$;
 
--- Returns the id and all options of a queue, for the broker's settings cache. Returns no row for
--- an unknown queue.
+-- Returns the id and all options of a queue, for the broker's settings cache. For an unknown queue it returns no row or, if its
+-- tenant has defaults, those with the nil id, so that brokers of any generation encrypt its first messages.
 CREATE OR REPLACE FUNCTION queen.queue_settings_v2(p_queue TEXT, p_tenant UUID)
 RETURNS TABLE (r_id UUID, r_options JSONB)
 LANGUAGE sql STABLE
 AS $$
     SELECT q.id, queen.queue_options_v1(q) FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue
+    UNION ALL
+    SELECT '00000000-0000-0000-0000-000000000000', queen.queue_options_in_effect_v1('{"leaseTime": 60}' || d.r_options)
+    FROM queen.queue_defaults_v1(p_tenant) AS d WHERE d.r_options <> '{}'
+    LIMIT 1
 $$;

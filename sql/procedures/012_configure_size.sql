@@ -33,7 +33,7 @@ AS $$
         FROM queen.log_queue_starts_v1(u.id) AS s
         CROSS JOIN queen.log_partitions AS p
         CROSS JOIN LATERAL queen.log_progress_v1(p.id, p.log_start, p.last_offset, p.oldest_live_at, p.last_write_at, s.r_groups, s.r_starts, s.r_checksum) AS c
-        CROSS JOIN LATERAL queen.log_lane_figures_v1(p.log_start, p.last_offset, c.r_slowest) AS f
+        CROSS JOIN LATERAL queen.log_pending_v1(p.id, p.log_start, p.last_offset, p.replay_end, NULL, c.r_slowest) AS f
         WHERE p.queue_id = u.id AND p.last_offset >= p.log_start
     ) AS n
 $$;

@@ -26,16 +26,16 @@ RETURNS TABLE (
 )
 LANGUAGE sql STABLE
 AS $$
-    SELECT l.r_queue_id, l.r_group, l.r_pid, l.r_name, l.r_next, greatest(l.r_last - l.r_next + 1, 0),
+    SELECT l.r_queue_id, l.r_group, l.r_pid, l.r_name, l.r_next, l.r_pending,
            CASE WHEN l.r_next = l.r_log_start THEN l.r_oldest END, COALESCE(l.r_oldest, '-infinity'),
            l.r_consumed,
            CASE WHEN l.r_halted THEN 'halted'
-                WHEN z.id IS NOT NULL OR g.id IS NOT NULL AND l.r_next <= l.r_last THEN 'paused'
+                WHEN z.id IS NOT NULL OR g.id IS NOT NULL AND l.r_pending > 0 THEN 'paused'
                 WHEN l.r_retry_at > now() THEN 'waiting'
                 WHEN l.r_leased_until > now() THEN 'leased'
-                WHEN l.r_next <= l.r_last THEN 'pending'
+                WHEN l.r_pending > 0 THEN 'pending'
                 ELSE 'caught_up' END
-    FROM queen.log_readers_v1() AS l
+    FROM queen.log_readers_v2() AS l
     LEFT JOIN queen.log_pauses AS z
         ON z.queue_id = l.r_queue_id AND z.consumer_group = l.r_group AND z.partition_name = l.r_name AND z.paused_until > now()
     LEFT JOIN queen.log_pauses AS g
@@ -69,13 +69,14 @@ BEGIN
     SELECT * INTO p FROM queen.log_partitions AS x WHERE x.id = p_pid;
     SELECT * INTO c FROM queen.log_consumers AS x WHERE x.partition_id = p_pid AND x.consumer_group = p_group;
     c.committed := COALESCE(c.committed, p_next - 1);
+    c.consumer_group := p_group;
     v_head := queen.log_skip_offset_v1(q, p, c, v_conflates);
     v_since := CASE WHEN p_next <= p.last_offset THEN queen.log_oldest_pending_at_v1(p_pid, p_next) END;
     v_until := queen.log_held_until_v1(q.id, q.has_pauses, p_group, p.name, c);
     v_retries := queen.log_retry_counts_v1(c.committed, c.batch_retry_count, c.retry_counts) ->> v_head::TEXT;
     v_leased := c.lease_expires_at > now();
     v_failed := num_nonnulls(c.halted_offset, c.retry_at) > 0;
-    v_pending := greatest(p.last_offset - p_next + 1, 0);
+    v_pending := (SELECT f.r_pending FROM queen.log_pending_v1(p.id, p.log_start, p.last_offset, p.replay_end, p_group, p_next - 1) AS f);
     v_lag_since := v_since;
     IF q.has_sqs AND p_group = '__sqs__' THEN
         v_head := NULL; -- this group cannot skip
@@ -111,7 +112,9 @@ BEGIN
             SELECT FROM queen.log_pauses AS z
             WHERE z.queue_id = q.id AND z.consumer_group = p_group AND z.partition_name = p.name AND z.paused_until > now()),
         'conflation', v_conflates,
-        'totalConsumed', COALESCE(c.total_consumed, 0));
+        'totalConsumed', COALESCE(c.total_consumed, 0))
+        || CASE WHEN queen.log_expiring_v1(c) AND c.attempt_offset >= p.log_start AND p_state <> 'paused'
+                THEN jsonb_build_object('leaseExpiries', queen.log_expiries_v1(c)) ELSE '{}' END;
 END
 $$;
 
@@ -276,20 +279,22 @@ BEGIN
                    'leasesEnded', count(*) FILTER (WHERE l.lease_expires_at > now() OR s.in_flight),
                    'haltsEnded', count(l.halted_offset))
         FROM (
-            SELECT p.id, p.last_offset, c.lease_expires_at, c.halted_offset, CASE WHEN p_group = '__sqs__' THEN t.next END AS next,
-                   t.next - CASE WHEN c.partition_id IS NULL THEN seed.r_next ELSE greatest(c.committed + 1, p.log_start) END AS distance
+            SELECT p.id, c.lease_expires_at, c.halted_offset, CASE WHEN p_group = '__sqs__' THEN t.next END AS next,
+                   after.r_pending AS pending, before.r_pending - after.r_pending AS distance
             FROM queen.log_partitions AS p
             LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
             CROSS JOIN LATERAL queen.log_next_at_v1(p, p_timestamp) AS target
             CROSS JOIN LATERAL queen.log_next_at_v1(p, v_since) AS seed
             CROSS JOIN LATERAL (SELECT COALESCE(p_offset, CASE WHEN p_to_end THEN p.last_offset + 1 ELSE target.r_next END) AS next) AS t
+            CROSS JOIN LATERAL queen.log_pending_v1(p.id, p.log_start, p.last_offset, p.replay_end, p_group, COALESCE(c.committed, seed.r_next - 1)) AS before
+            CROSS JOIN LATERAL queen.log_pending_v1(p.id, p.log_start, p.last_offset, p.replay_end, p_group, t.next - 1) AS after
             WHERE p.queue_id = v_queue_id AND (p_partition IS NULL OR p.id = v_partition.id)
             OFFSET 0
         ) AS l
         -- SQS consumers lose the open messages before the target, and get the deleted ones from there on again.
         LEFT JOIN LATERAL (
             SELECT sum(greatest(least(o.r_last + 1, l.next) - o.r_first, 0))::BIGINT AS passed, bool_or(o.r_in_flight > 0) AS in_flight,
-                   l.last_offset + 1 - l.next - sum(greatest(o.r_last + 1 - greatest(o.r_first, l.next), 0))::BIGINT AS deleted
+                   l.pending - sum(greatest(o.r_last + 1 - greatest(o.r_first, l.next), 0))::BIGINT AS deleted
             FROM queen.sqs_open_v1() AS o
             WHERE o.r_pid = l.id
         ) AS s ON p_group = '__sqs__'

@@ -172,12 +172,14 @@ AS $$
                        'consumed', c.r_committed >= p_off OR c.r_group = '__sqs__' AND t.r_sqs @> '{"sqsStatus": "completed"}',
                        'leaseExpiresAt', queen.iso_ms_v1(CASE WHEN c.r_leased_until > now() THEN c.r_leased_until END))
                    ORDER BY c.r_group COLLATE "C")
-            FROM queen.log_readers_of_v1(ARRAY[p.id]) AS c), '[]'),
+            FROM queen.log_readers_of_v1(ARRAY[p.id]) AS c WHERE c.r_group = o.only_group OR o.only_group IS NULL), '[]'),
         'mode', queen.log_mode_v1(ARRAY[p.id]),
         'queueConfig', jsonb_build_object('leaseTime', q.lease_time, 'retryLimit', q.retry_limit, 'priority', q.priority,
             'ttl', q.ttl, 'retryDelay', q.retry_delay) || queen.queue_failure_options_v1(q)) || t.r_sqs
+        || jsonb_strip_nulls(jsonb_build_object('onlyGroup', o.only_group))
     FROM queen.log_partitions AS p
     JOIN queen.queues AS q ON q.id = p.queue_id
+    CROSS JOIN LATERAL (SELECT CASE WHEN p.replay_end >= p_off THEN queen.log_only_group_v1(p.id, p_off) END AS only_group OFFSET 0) AS o
     CROSS JOIN LATERAL queen.log_consumption_v1(ARRAY[p.id]) AS g
     CROSS JOIN LATERAL queen.log_message_progress_v1(q.has_sqs, p.id, p_off, g.r_done, g.r_leased, g.r_committed) AS t
     LEFT JOIN LATERAL (

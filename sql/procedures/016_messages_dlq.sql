@@ -1,16 +1,47 @@
 -- Finding, replaying and deleting dead letters.
 --
--- Locks: a replay runs the provisioning inserts, then locks the destination partitions FOR NO KEY
--- UPDATE, then the dead letters, each by ascending id. The opposite order would deadlock with
+-- Locks: a replay runs the provisioning inserts and, for one group, log_hold_queues_v1. It then locks the destination
+-- partitions FOR NO KEY UPDATE, then the dead letters, each by ascending id. The opposite order would deadlock with
 -- delete_queue_v1, which holds the partitions while it deletes dead letters. The delete functions
 -- lock only dead letters, by ascending id. An upgrade adds a column to log_dlq, which changes only
 -- the catalogue, and builds an index under SHARE.
--- Re-applying is safe: CREATE OR REPLACE, and a column and an index that are added only if missing.
+-- Re-applying is safe: each function is replaced, or dropped and created in one transaction, and the column and the
+-- index are added only if missing.
 
 -- The queues to which this dead letter's message has been replayed from another dead letter, such as
 -- that of another group. A redrive to one of them does not replay it again.
 ALTER TABLE queen.log_dlq ADD COLUMN IF NOT EXISTS replayed_to TEXT[];
 CREATE INDEX IF NOT EXISTS idx_log_dlq_replayed ON queen.log_dlq (partition_id) WHERE replayed_to IS NOT NULL;
+
+-- Returns which message the message of a dead letter was a replay of, or NULL. A broker stores that in the header
+-- queen.replayOf, as the id, a colon and the transaction id, and responses show it apart from the headers.
+CREATE OR REPLACE FUNCTION queen.log_dlq_replay_of_v1(p_txn TEXT, p_headers JSONB)
+RETURNS JSONB
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT CASE WHEN starts_with(p_txn, 'dlq:') AND p_headers ->> 'queen.replayOf' ~ '^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}:' THEN
+        jsonb_build_object('id', left(p_headers ->> 'queen.replayOf', 36), 'transactionId', substr(p_headers ->> 'queen.replayOf', 38)) END
+$$;
+
+-- Returns the headers of a dead letter without that one, or NULL.
+CREATE OR REPLACE FUNCTION queen.log_dlq_headers_v1(p_txn TEXT, p_headers JSONB)
+RETURNS JSONB
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT CASE WHEN queen.log_dlq_replay_of_v1(p_txn, p_headers) IS NULL THEN p_headers ELSE NULLIF(p_headers - 'queen.replayOf', '{}') END
+$$;
+
+-- Returns the message that a replay of each dead letter repeats, by the id of the dead letter. A replay that has failed
+-- again still names the first message.
+CREATE OR REPLACE FUNCTION queen.log_dlq_originals_v1(p_ids UUID[])
+RETURNS JSONB
+LANGUAGE sql STABLE
+SET enable_seqscan = off
+AS $$
+    SELECT jsonb_object_agg(d.id, COALESCE(
+        queen.log_dlq_replay_of_v1(d.transaction_id, d.headers), jsonb_build_object('id', d.message_id, 'transactionId', d.transaction_id)))
+    FROM queen.log_dlq AS d WHERE d.id = ANY (p_ids) AND d.message_id IS NOT NULL
+$$;
 
 -- Finds one of a tenant's dead letters by id, or the newest one with a partition and transaction
 -- id. Timer dead letters sort last, because they cannot be replayed. If r_key_id is not NULL, the
@@ -27,7 +58,8 @@ SET plan_cache_mode = force_custom_plan
 SET jit = off
 AS $$
 BEGIN
-    SELECT d.id, q.name::TEXT, p.name, d.consumer_group, COALESCE(d.transaction_id, ''), COALESCE(d.payload::TEXT, 'null'), d.key_id, d.headers::TEXT
+    SELECT d.id, q.name::TEXT, p.name, d.consumer_group, COALESCE(d.transaction_id, ''), COALESCE(d.payload::TEXT, 'null'), d.key_id,
+           queen.log_dlq_headers_v1(d.transaction_id, d.headers)::TEXT
     INTO r_id, r_queue, r_partition, r_group, r_txn, r_payload, r_key_id, r_headers
     FROM queen.log_dlq AS d
     JOIN queen.log_partitions AS p ON p.id = d.partition_id
@@ -44,13 +76,41 @@ BEGIN
 END
 $$;
 
+-- Restricts the segment that this transaction has just pushed to a partition to one group (001_log_schema_only_group.sql).
+-- Doing that afterwards costs other pushes nothing. The row is replaced, because services may not update segments.
+CREATE OR REPLACE FUNCTION queen.log_restrict_segment_v1(p_pid UUID, p_count INT, p_group TEXT)
+RETURNS VOID
+LANGUAGE plpgsql
+AS $$
+DECLARE
+    p queen.log_partitions;
+    s queen.log_segments;
+    m queen.sqs_messages;
+BEGIN
+    SELECT * INTO STRICT p FROM queen.log_partitions AS x WHERE x.id = p_pid;
+    DELETE FROM queen.log_segments AS x WHERE x.partition_id = p_pid AND x.base_offset = p.last_offset - p_count + 1 RETURNING x.* INTO STRICT s;
+    s.only_group := p_group;
+    s.previous_replay_end := p.replay_end;
+    INSERT INTO queen.log_segments SELECT s.*;
+    UPDATE queen.log_partitions AS x SET replay_end = x.last_offset WHERE x.id = p_pid;
+    DELETE FROM queen.sqs_messages AS x WHERE x.partition_id = p_pid AND x.last_offset = p.last_offset AND p_group <> '__sqs__' RETURNING x.* INTO m;
+    IF FOUND THEN
+        PERFORM queen.sqs_count_v1(m.queue_id, -p_count, m.visible_at);
+    END IF;
+END
+$$;
+
 -- Pushes segments to partitions of p_queue and deletes the dead letters that they were made from.
 -- Other dead letters of the same messages get the queue added to replayed_to. The arrays and the
 -- result are those of log_push_lanes_v1; a duplicate in the first segment deletes nothing. Returns
 -- NULL and changes nothing if a dead letter is gone or, with p_once, was already replayed to p_queue.
+--
+-- With p_only_group, only that group receives the messages, so the dead letters of other groups stay as they are.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_dlq_move_v1(UUID, TEXT, UUID[], INT[], BYTEA[], BYTEA[], BIGINT[], INT[], UUID[], BOOLEAN);
 CREATE OR REPLACE FUNCTION queen.log_dlq_move_v1(
     p_tenant UUID, p_queue TEXT, p_pids UUID[], p_counts INT[], p_hashes BYTEA[], p_blobs BYTEA[], p_verified BIGINT[], p_windows INT[],
-    p_ids UUID[], p_once BOOLEAN)
+    p_ids UUID[], p_once BOOLEAN, p_only_group TEXT DEFAULT NULL)
 RETURNS JSONB
 LANGUAGE plpgsql
 SET plan_cache_mode = force_generic_plan
@@ -63,6 +123,9 @@ DECLARE
     v_sealed BOOLEAN;
     v_result JSONB;
 BEGIN
+    IF p_only_group IS NOT NULL THEN
+        PERFORM queen.log_hold_queues_v1(p_pids);
+    END IF;
     PERFORM FROM queen.log_partitions AS p WHERE p.id = ANY (p_pids) ORDER BY p.id FOR NO KEY UPDATE;
     GET DIAGNOSTICS v_found = ROW_COUNT;
     IF v_found < cardinality(p_counts) THEN
@@ -73,7 +136,9 @@ BEGIN
         SELECT s.id
         FROM queen.log_dlq AS d
         CROSS JOIN LATERAL (
-            SELECT x.id FROM queen.log_dlq AS x WHERE x.partition_id = d.partition_id AND x."offset" = d."offset" OFFSET 0) AS s
+            SELECT x.id FROM queen.log_dlq AS x WHERE x.partition_id = d.partition_id AND x."offset" = d."offset"
+              AND (p_only_group IS NULL OR x.consumer_group = p_only_group)
+            OFFSET 0) AS s
         WHERE d.id = ANY (p_ids) AND d."offset" >= 0);
     PERFORM FROM queen.log_dlq AS d WHERE d.id = ANY (v_ids) ORDER BY d.id FOR UPDATE;
     SELECT count(*) FILTER (WHERE (p_once AND p_queue = ANY (d.replayed_to)) IS NOT TRUE), bool_or(d.key_id IS NOT NULL) INTO v_found, v_sealed
@@ -88,10 +153,12 @@ BEGIN
     IF v_result #>> '{0,status}' = 'queued' THEN
         DELETE FROM queen.log_dlq AS d WHERE d.id = ANY (p_ids);
         UPDATE queen.log_dlq AS d SET replayed_to = array_remove(d.replayed_to, p_queue) || p_queue WHERE d.id = ANY (v_ids);
+        PERFORM queen.log_restrict_segment_v1(u.pid, u.n, p_only_group) FROM unnest(p_pids, p_counts) AS u (pid, n) WHERE p_only_group IS NOT NULL;
     END IF;
     RETURN v_result;
 END
 $$;
+COMMIT;
 
 -- Appends a dead letter to a partition as a one-message segment and deletes it, creating the
 -- partition if needed. The result is 'moved' with the new offset, 'gone' if the dead letter does
@@ -100,13 +167,16 @@ $$;
 --
 -- The window is searched before the partition is locked, so that only newer writes are probed under
 -- the lock (invariant no-dedup-scan-under-lock).
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_dlq_replay_v1(UUID, TEXT, TEXT, BYTEA, BYTEA, UUID);
 CREATE OR REPLACE FUNCTION queen.log_dlq_replay_v1(
-    p_id        UUID,
-    p_queue     TEXT,
-    p_partition TEXT,
-    p_hash      BYTEA,
-    p_blob      BYTEA,
-    p_tenant    UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+    p_id         UUID,
+    p_queue      TEXT,
+    p_partition  TEXT,
+    p_hash       BYTEA,
+    p_blob       BYTEA,
+    p_tenant     UUID DEFAULT '00000000-0000-0000-0000-000000000001',
+    p_only_group TEXT DEFAULT NULL -- see log_dlq_move_v1
 )
 RETURNS JSONB
 LANGUAGE plpgsql
@@ -148,7 +218,7 @@ BEGIN
     END IF;
 
     v_result := queen.log_dlq_move_v1(p_tenant, p_queue, ARRAY[v_pid], ARRAY[1], ARRAY[p_hash], ARRAY[p_blob],
-        ARRAY[v_partition.last_offset], ARRAY[v_partition.secs], ARRAY[p_id], FALSE) -> 0;
+        ARRAY[v_partition.last_offset], ARRAY[v_partition.secs], ARRAY[p_id], FALSE, p_only_group) -> 0;
     IF v_result IS NULL THEN
         RETURN jsonb_build_object('result', 'gone');
     ELSIF v_result ->> 'status' = 'duplicate' THEN
@@ -157,6 +227,7 @@ BEGIN
     RETURN jsonb_build_object('result', 'moved', 'offset', v_result -> 'baseOffset');
 END
 $$;
+COMMIT;
 
 -- Deletes the dead letters of all groups for a partition and transaction id, and returns their
 -- number.

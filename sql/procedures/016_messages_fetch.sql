@@ -11,19 +11,29 @@
 --   ready         there is a message to read
 --
 -- A partition that does not exist counts as one that was never written. Segments whose delay starts
--- after r_visible are hidden. The body is a single SELECT, so that the planner inlines it.
-CREATE OR REPLACE FUNCTION queen.log_fetch_positions_v1(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_offsets BIGINT[])
-RETURNS TABLE (r_ord INT, r_state TEXT, r_start BIGINT, r_high BIGINT, r_pid UUID, r_visible TIMESTAMPTZ)
+-- after r_visible are hidden.
+--
+-- Unless p_replays is set, replays for one group are left out: r_next is the first offset after those at the position,
+-- and r_high ends before those at the end of the partition, so that a reader reaches it.
+--
+-- The body is a single SELECT, so that the planner inlines it.
+CREATE OR REPLACE FUNCTION queen.log_fetch_positions_v2(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_offsets BIGINT[], p_replays BOOLEAN)
+RETURNS TABLE (r_ord INT, r_state TEXT, r_start BIGINT, r_high BIGINT, r_pid UUID, r_visible TIMESTAMPTZ, r_next BIGINT)
 LANGUAGE sql STABLE
 AS $$
     SELECT u.ord::INT,
            CASE WHEN q.id IS NULL THEN 'unknown'
                 WHEN u.off NOT BETWEEN w.low AND w.high THEN 'out of range'
-                WHEN u.off = w.high THEN 'empty'
+                WHEN n.next = w.high THEN 'empty'
                 WHEN q.visible IS NULL THEN 'ready'
-                WHEN queen.log_next_delay_start_v1(p.id, u.off, q.delayed_processing) > q.visible THEN 'empty'
+                WHEN queen.log_next_delay_start_v1(p.id, n.next, q.delayed_processing) > q.visible THEN 'empty'
                 ELSE 'ready' END,
-           w.low, w.high, p.id, COALESCE(q.visible, 'infinity')
+           w.low,
+           CASE WHEN p.replay_end = p.last_offset AND NOT p_replays THEN greatest(w.low, least(u.off, w.high), (
+                    SELECT s.end_offset + 1 FROM queen.log_segments AS s WHERE s.partition_id = p.id AND s.only_group IS NULL
+                    ORDER BY s.base_offset DESC LIMIT 1))
+                ELSE w.high END,
+           p.id, COALESCE(q.visible, 'infinity'), n.next
     FROM unnest(p_tenants, p_queues, p_partitions, p_offsets) WITH ORDINALITY AS u (tenant, queue, name, off, ord)
     LEFT JOIN LATERAL (
         SELECT x.id, x.delayed_processing,
@@ -34,6 +44,7 @@ AS $$
     ) AS q ON TRUE
     LEFT JOIN LATERAL queen.log_partition_named_v1(q.id, u.name) AS p ON TRUE
     CROSS JOIN LATERAL (SELECT COALESCE(p.log_start, 0) AS low, COALESCE(p.last_offset + 1, 0) AS high) AS w
+    CROSS JOIN LATERAL (SELECT CASE WHEN p.replay_end >= u.off AND NOT p_replays THEN queen.log_step_over_v1(p.id, NULL, u.off) ELSE u.off END) AS n (next)
 $$;
 
 -- Returns the indexes, from 1, of the positions at which a fetch has no reason to wait.
@@ -46,7 +57,7 @@ SET enable_bitmapscan = off
 SET jit = off
 AS $$
 BEGIN
-    RETURN ARRAY(SELECT p.r_ord FROM queen.log_fetch_positions_v1(p_tenants, p_queues, p_partitions, p_offsets) AS p WHERE p.r_state <> 'empty');
+    RETURN ARRAY(SELECT p.r_ord FROM queen.log_fetch_positions_v2(p_tenants, p_queues, p_partitions, p_offsets, FALSE) AS p WHERE p.r_state <> 'empty');
 END
 $$;
 
@@ -65,7 +76,7 @@ $$;
 --
 -- Sizes come from the headers of the blobs, so a blob is read only if it is returned (invariant
 -- byte-bounds). The caller needs memory for two copies of every blob, and to decode one at a time.
-CREATE OR REPLACE FUNCTION queen.log_fetch_v1(
+CREATE OR REPLACE FUNCTION queen.log_fetch_v2(
     p_tenant     UUID,
     p_queues     TEXT[],
     p_partitions TEXT[],
@@ -74,7 +85,8 @@ CREATE OR REPLACE FUNCTION queen.log_fetch_v1(
     p_first      INT,
     p_bytes      BIGINT,
     p_memory     BIGINT,
-    p_segments   INT -- shared equally among the ready entries
+    p_segments   INT, -- shared equally among the ready entries
+    p_replays    BOOLEAN -- see log_fetch_positions_v2; without it, the first segment may start after the entry's offset
 )
 RETURNS TABLE (r_ord INT, r_kind TEXT, r_start BIGINT, r_high BIGINT, r_bytes BIGINT,
                r_base BIGINT, r_end BIGINT, r_created_at TEXT, r_key_id TEXT, r_blob BYTEA)
@@ -101,11 +113,11 @@ DECLARE
     v_cost     BIGINT;
 BEGIN
     FOR e IN
-        SELECT p.*, p_offsets[p.r_ord] AS off, p_max_bytes[p.r_ord] AS wanted,
+        SELECT p.*, p.r_next AS off, p_max_bytes[p.r_ord] AS wanted,
                CASE WHEN isfinite(p.r_visible) THEN extract(EPOCH FROM statement_timestamp() - p.r_visible)::INT END AS delay,
                sum(p_max_bytes[p.r_ord]) FILTER (WHERE p.r_state = 'ready') OVER () AS all_wanted,
                count(*) FILTER (WHERE p.r_state = 'ready') OVER () AS all_ready
-        FROM queen.log_fetch_positions_v1(array_fill(p_tenant, ARRAY[cardinality(p_queues)]), p_queues, p_partitions, p_offsets) AS p
+        FROM queen.log_fetch_positions_v2(array_fill(p_tenant, ARRAY[cardinality(p_queues)]), p_queues, p_partitions, p_offsets, p_replays) AS p
         ORDER BY p.r_ord < p_first, p.r_ord
     LOOP
         r_ord := e.r_ord;
@@ -126,7 +138,7 @@ BEGIN
             CONTINUE;
         END IF;
         FOR s IN
-            SELECT g.base_offset, g.end_offset, g.created_at, g.clock_at, g.key_id, g.blob
+            SELECT g.base_offset, g.end_offset, g.created_at, g.clock_at, g.key_id, g.blob, g.only_group
             FROM queen.log_segments AS g
             WHERE g.partition_id = e.r_pid AND g.base_offset >= r_base
             ORDER BY g.base_offset
@@ -134,6 +146,7 @@ BEGIN
         LOOP
             -- The records end before a gap and before a hidden segment (invariant delay-is-a-prefix).
             EXIT WHEN s.base_offset > v_next OR queen.log_delay_start_v1(s.created_at, s.clock_at, e.delay) > e.r_visible;
+            EXIT WHEN s.only_group IS NOT NULL AND NOT p_replays;
             IF s.key_id IS NOT NULL AND NOT queen.has_key_v1(s.key_id) THEN
                 IF v_next = e.off THEN
                     r_kind := 'no key';

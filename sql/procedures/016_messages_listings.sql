@@ -65,7 +65,8 @@ BEGIN
     -- full.
     FOR v_dead IN
         SELECT d.id, d.transaction_id, d.partition_id, q.name AS queue, p.name AS partition_name, d.consumer_group, d.error,
-               COALESCE(d.retry_count, q.retry_limit, 3) AS retries, d."offset", d.payload, d.headers, d.key_id, d.failed_at
+               COALESCE(d.retry_count, q.retry_limit, 3) AS retries, d."offset", d.payload, d.key_id, d.failed_at,
+               queen.log_dlq_headers_v1(d.transaction_id, d.headers) AS headers, queen.log_dlq_replay_of_v1(d.transaction_id, d.headers) AS replay_of
         FROM unnest(v_ids[:v_fits::INT]) WITH ORDINALITY AS u (id, ord)
         JOIN queen.log_dlq AS d ON d.id = u.id
         JOIN queen.log_partitions AS p ON p.id = d.partition_id
@@ -86,9 +87,7 @@ BEGIN
             'producerSub', NULL,
             'createdAt', queen.iso_ms_v1(v_dead.failed_at),
             'failedAt', queen.iso_ms_v1(v_dead.failed_at));
-        IF v_dead.headers IS NOT NULL THEN
-            v_row := v_row || jsonb_build_object('headers', v_dead.headers);
-        END IF;
+        v_row := v_row || jsonb_strip_nulls(jsonb_build_object('headers', v_dead.headers, 'replayOf', v_dead.replay_of));
         -- The broker replaces an envelope with its payload (invariant encryption-in-sql).
         IF v_dead.key_id IS NOT NULL THEN
             v_row := v_row || '{"isEncrypted": true}' || CASE WHEN queen.has_key_v1(v_dead.key_id)

@@ -10,7 +10,7 @@
 --
 -- Locks: log_redrive_move_v1 runs the provisioning inserts and then takes the locks of
 -- log_dlq_move_v1. log_redrive_drop_v1 locks only dead letters, by ascending id.
--- Re-applying is safe: CREATE OR REPLACE only.
+-- Re-applying is safe: each function is replaced, or dropped and created in one transaction.
 
 -- Lists the dead letters that match a filter, each with what a redrive does with it:
 --   ready       it is replayed
@@ -150,7 +150,8 @@ DECLARE
     v_payload JSONB;
 BEGIN
     FOR r_ord, r_partition, v_payload, r_sealed, r_headers IN
-        SELECT u.ord, (SELECT p.name FROM queen.log_partitions AS p WHERE p.id = d.partition_id), d.payload, d.key_id IS NOT NULL, d.headers::TEXT
+        SELECT u.ord, (SELECT p.name FROM queen.log_partitions AS p WHERE p.id = d.partition_id), d.payload, d.key_id IS NOT NULL,
+               queen.log_dlq_headers_v1(d.transaction_id, d.headers)::TEXT
         FROM unnest(p_ids) WITH ORDINALITY AS u (id, ord)
         CROSS JOIN LATERAL (SELECT * FROM queen.log_dlq AS x WHERE x.id = u.id OFFSET 0) AS d
         WHERE (p_to_queue = ANY (d.replayed_to)) IS NOT TRUE
@@ -166,9 +167,11 @@ $$;
 
 -- Appends one segment to each of the named partitions, which must be distinct, and deletes the dead
 -- letters p_ids. Returns FALSE and stores no message if another call has taken one of them. The
--- dedup window is not searched, because the deletion already prevents a second copy.
+-- dedup window is not searched, because the deletion already prevents a second copy. log_dlq_move_v1 describes p_only_group.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_redrive_move_v1(UUID, TEXT, TEXT[], INT[], BYTEA[], BYTEA[], UUID[]);
 CREATE OR REPLACE FUNCTION queen.log_redrive_move_v1(
-    p_tenant UUID, p_queue TEXT, p_partitions TEXT[], p_counts INT[], p_hashes BYTEA[], p_blobs BYTEA[], p_ids UUID[])
+    p_tenant UUID, p_queue TEXT, p_partitions TEXT[], p_counts INT[], p_hashes BYTEA[], p_blobs BYTEA[], p_ids UUID[], p_only_group TEXT DEFAULT NULL)
 RETURNS BOOLEAN
 LANGUAGE plpgsql
 SET plan_cache_mode = force_generic_plan
@@ -186,7 +189,33 @@ BEGIN
     CROSS JOIN unnest(p_partitions) WITH ORDINALITY AS u (name, ord)
     CROSS JOIN LATERAL queen.log_partition_named_v1(q.id, u.name) AS p
     WHERE q.tenant_id = p_tenant AND q.name = p_queue;
-    RETURN queen.log_dlq_move_v1(p_tenant, p_queue, v_pids, p_counts, p_hashes, p_blobs, array_fill(-2::BIGINT, ARRAY[v_n]), NULL, p_ids, TRUE) IS NOT NULL;
+    RETURN queen.log_dlq_move_v1(p_tenant, p_queue, v_pids, p_counts, p_hashes, p_blobs, array_fill(-2::BIGINT, ARRAY[v_n]), NULL, p_ids, TRUE,
+        p_only_group) IS NOT NULL;
+END
+$$;
+COMMIT;
+
+-- Lists the groups that have dead letters in a queue, with the oldest first, and whether each still reads the queue. p_group
+-- filters unless it is NULL.
+CREATE OR REPLACE FUNCTION queen.log_dlq_groups_v1(p_tenant UUID, p_queue TEXT, p_group TEXT)
+RETURNS TABLE (r_group TEXT, r_reads BOOLEAN)
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_custom_plan
+SET jit = off
+AS $$
+DECLARE
+    v_queue UUID := (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue);
+BEGIN
+    IF p_group IS NOT NULL THEN
+        RETURN QUERY SELECT p_group, queen.log_group_reads_v1(v_queue, p_group);
+        RETURN;
+    END IF;
+    RETURN QUERY
+    SELECT d.consumer_group, queen.log_group_reads_v1(v_queue, d.consumer_group)
+    FROM queen.log_partitions AS p JOIN queen.log_dlq AS d ON d.partition_id = p.id
+    WHERE p.queue_id = v_queue
+    GROUP BY d.consumer_group
+    ORDER BY min(d.failed_at), d.consumer_group;
 END
 $$;
 

@@ -15,11 +15,12 @@ SET enable_seqscan = off
 SET jit = off
 AS $$
     WITH readers AS MATERIALIZED (
-        SELECT r.r_pid, r.r_group COLLATE "C" AS name, r.r_committed, c.skipped, c.total_consumed, m.offsets, m.ords,
+        SELECT r.r_pid, r.r_group COLLATE "C" AS name, r.r_committed, c.skipped, c.total_consumed, m.offsets, m.ords, m.only_groups,
                (SELECT queen.log_conflates_v1(q.tenant_id, q.id, r.r_group)
                 FROM queen.queues AS q WHERE q.id = (SELECT p.queue_id FROM queen.log_partitions AS p WHERE p.id = r.r_pid)) AS conflates
         FROM (
-            SELECT u.pid, array_agg(u.off ORDER BY u.ord) AS offsets, array_agg(u.ord ORDER BY u.ord) AS ords
+            SELECT u.pid, array_agg(u.off ORDER BY u.ord) AS offsets, array_agg(u.ord ORDER BY u.ord) AS ords,
+                   array_agg(queen.log_only_group_v1(u.pid, u.off) ORDER BY u.ord) AS only_groups
             FROM unnest(p_pids, p_offsets) WITH ORDINALITY AS u (pid, off, ord)
             GROUP BY u.pid
         ) AS m
@@ -32,8 +33,8 @@ AS $$
                     WHERE d.partition_id = r.r_pid AND d."offset" = m.off AND d.consumer_group = r.name LIMIT 1),
                    CASE WHEN COALESCE(r.total_consumed, 0) = 0 THEN 'start' WHEN r.conflates AND m.off < r.r_committed THEN 'conflation' END) AS reason
         FROM readers AS r
-        CROSS JOIN LATERAL unnest(r.offsets, r.ords) AS m (off, ord)
-        WHERE m.off <= r.r_committed
+        CROSS JOIN LATERAL unnest(r.offsets, r.ords, r.only_groups) AS m (off, ord, only_group)
+        WHERE m.off <= r.r_committed AND (m.only_group IS NULL OR m.only_group = r.name COLLATE "default")
     )
     SELECT p.ord::INTEGER, jsonb_build_object(
                'groups', (array_agg(jsonb_build_object('group', p.name, 'reason', p.reason) ORDER BY p.name) FILTER (WHERE p.reason IS NOT NULL))[:p_groups],

@@ -21,7 +21,7 @@ BEGIN
         WITH readers AS MATERIALIZED (
             SELECT g.r_group, g.r_at FROM queen.log_queue_groups_v1(p_queue_id) AS g
         ), due AS MATERIALIZED (
-            SELECT p AS part, p.id, p.name, p.log_start, p.oldest_live_at, n.r_next AS due_end
+            SELECT p AS part, p.id, p.name, p.log_start, p.oldest_live_at, p.replay_end, n.r_next AS due_end
             FROM queen.log_partitions AS p
             CROSS JOIN LATERAL queen.log_next_at_v1(p, p_cutoff) AS n
             WHERE p.queue_id = p_queue_id AND p.oldest_live_at < p_cutoff
@@ -32,7 +32,8 @@ BEGIN
                    CASE WHEN n.next = d.log_start THEN d.oldest_live_at ELSE (SELECT s.r_at FROM queen.log_pending_since_v1(d.id, n.next) AS s) END AS at
             FROM due AS d
             LEFT JOIN LATERAL (
-                SELECT c.consumer_group, c.committed + 1 AS next FROM queen.log_consumers AS c WHERE c.partition_id = d.id
+                SELECT c.consumer_group, queen.log_passed_v1(d.id, d.replay_end, c.consumer_group, c.committed) + 1 AS next
+                FROM queen.log_consumers AS c WHERE c.partition_id = d.id
                 UNION ALL
                 SELECT r.r_group, n.r_next FROM readers AS r
                 CROSS JOIN LATERAL queen.log_next_at_v1(d.part, r.r_at) AS n

@@ -1,4 +1,4 @@
--- The maintainer's metrics of consumer groups.
+-- The metrics of consumer groups.
 --
 -- Locks: only those of a SELECT.
 -- Re-applying is safe: CREATE OR REPLACE only.
@@ -39,11 +39,10 @@ BEGIN
     ), sums AS (
         SELECT r.r_queue_id AS queue_id, r.r_group COLLATE "C" AS consumer_group,
                sum(COALESCE(CASE WHEN v_sqs AND r.r_group = '__sqs__' THEN
-                   (SELECT b.r_pending FROM queen.sqs_group_backlog_v1(r.r_group, r.r_pid, r.r_next, r.r_last - r.r_next + 1) AS b) END,
-                   greatest(r.r_last - r.r_next + 1, 0))) AS pending,
-               count(*) FILTER (WHERE r.r_next <= r.r_last AND z.queue_id IS NULL AND (r.r_halted OR r.r_retry_at > now()) IS NOT TRUE) AS with_work,
+                   (SELECT b.r_pending FROM queen.sqs_group_backlog_v1(r.r_group, r.r_pid, r.r_next, r.r_pending) AS b) END, r.r_pending)) AS pending,
+               count(*) FILTER (WHERE r.r_pending > 0 AND z.queue_id IS NULL AND (r.r_halted OR r.r_retry_at > now()) IS NOT TRUE) AS with_work,
                count(*) FILTER (WHERE r.r_halted) AS halted
-        FROM queen.log_readers_v1(p_first, v_last) AS r
+        FROM queen.log_readers_v2(p_first, v_last) AS r
         LEFT JOIN pauses AS z ON z.queue_id = r.r_queue_id AND z.consumer_group = r.r_group AND z.partition_name = r.r_name
         GROUP BY 1, 2
     )
@@ -58,4 +57,18 @@ BEGIN
         RETURN QUERY SELECT NULL::TEXT, NULL::TEXT, 0::BIGINT, 0::BIGINT, 0::BIGINT, v_ends[2];
     END IF;
 END
+$$;
+
+-- Counts the partitions whose leases keep expiring, by queue and group, the largest counts first.
+CREATE OR REPLACE FUNCTION queen.group_expiring_v1(p_max_queues INTEGER, p_limit INTEGER)
+RETURNS TABLE (r_queue TEXT, r_group TEXT, r_partitions BIGINT)
+LANGUAGE sql STABLE
+SET jit = off
+AS $$
+    SELECT l.r_label, e.r_group, count(*)
+    FROM queen.log_expiring_cursors_v1() AS e
+    JOIN queen.queue_labels_v1(p_max_queues) AS l ON l.r_queue = e.r_queue_id
+    GROUP BY 1, 2
+    ORDER BY 3 DESC, 1, 2
+    LIMIT p_limit
 $$;

@@ -10,7 +10,9 @@ RETURNS BOOLEAN
 LANGUAGE plpgsql STABLE
 AS $$
 BEGIN
-    RETURN queen.current_key_id_v1() IS NULL AND EXISTS (SELECT FROM queen.queues AS q WHERE q.encryption_enabled);
+    RETURN queen.current_key_id_v1() IS NULL AND (EXISTS (SELECT FROM queen.queues AS q WHERE q.encryption_enabled)
+        OR EXISTS (SELECT FROM queen.queue_defaults AS d WHERE d.columns -> 'encryption_enabled' = 'true')
+        OR (queen.queue_defaults_v1(NULL)).r_columns @> '{"encryption_enabled": true}');
 END
 $$;
 
@@ -27,8 +29,7 @@ BEGIN
     ELSIF queen.current_key_id_v1() IS NOT NULL OR NOT queen.queue_encrypts_v1(p_tenant, p_queue) THEN
         RETURN TRUE;
     END IF;
-    RETURN NOT (SELECT q.encryption_active FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue COLLATE "default")
-        AND NOT EXISTS (SELECT FROM queen.encryption_keys_v1());
+    RETURN NOT (queen.queue_or_defaults_v1(p_tenant, p_queue)).encryption_active AND NOT EXISTS (SELECT FROM queen.encryption_keys_v1());
 END
 $$;
 

@@ -30,6 +30,7 @@ AS $$
         ('queen.tenant_stats', 'INSERT UPDATE DELETE'),
         ('queen.suspended_tenants', 'INSERT UPDATE DELETE'),
         ('queen.queues', 'INSERT UPDATE DELETE'),
+        ('queen.queue_defaults', 'INSERT UPDATE DELETE'),
         ('queen.consumer_groups_metadata', 'INSERT UPDATE DELETE'),
         ('queen.consumer_watermarks', 'INSERT UPDATE DELETE'),
         ('queen.consumer_polls', 'INSERT UPDATE DELETE'),

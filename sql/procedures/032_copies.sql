@@ -63,7 +63,8 @@ AS $$
     SELECT p.id
     FROM (
         SELECT x.id, x.log_start, x.last_offset,
-               (SELECT c.committed FROM queen.log_consumers AS c WHERE c.partition_id = x.id AND c.consumer_group = '__sqs__') AS committed
+               (SELECT queen.log_passed_v1(x.id, x.replay_end, c.consumer_group, c.committed)
+                FROM queen.log_consumers AS c WHERE c.partition_id = x.id AND c.consumer_group = '__sqs__') AS committed
         FROM queen.sqs_queues AS s JOIN queen.queues AS q ON q.id = s.queue_id JOIN queen.log_partitions AS x ON x.queue_id = q.id
         WHERE s.adopted_through IS NULL AND q.has_sqs AND q.tenant_id <> queen.deleted_tenant_v1() AND x.last_offset >= 0
         LIMIT p_limit) AS p

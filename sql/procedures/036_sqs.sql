@@ -74,8 +74,8 @@ AS $$
 $$;
 
 -- Replaces the attributes and tags of the revision p_revision or, if that is NULL, creates the SQS queue. It raises QQ001 if
--- another call came first. p_options are merged into the queue's options, on top of p_defaults if it is no native queue yet.
--- They have retentionSeconds if the request names MessageRetentionPeriod.
+-- another call came first. p_options are merged into the queue's options, on top of p_defaults and the tenant's defaults if it is no
+-- native queue yet. They have retentionSeconds if the request names MessageRetentionPeriod.
 CREATE OR REPLACE FUNCTION queen.sqs_put_queue_v1(
     p_tenant UUID, p_name TEXT, p_revision UUID, p_fifo BOOLEAN, p_attributes JSONB, p_tags JSONB,
     p_delay INT, p_dead_letter_queue TEXT, p_max_receives INT, p_options JSONB, p_defaults JSONB)
@@ -94,7 +94,7 @@ BEGIN
     RETURNING id INTO v_queue;
     IF v_queue IS NOT NULL THEN
         v_adopted := FALSE;
-        PERFORM queen.configure_queue_v3(p_name, '{"partitionIdleSeconds": 900}' || p_defaults || p_options, p_tenant,
+        PERFORM queen.configure_queue_v3(p_name, '{"partitionIdleSeconds": 900}' || p_defaults || (queen.queue_defaults_v1(p_tenant)).r_options || p_options, p_tenant,
             ARRAY(SELECT o.r_key FROM queen.queue_option_table_v1() AS o));
     ELSE
         SELECT q.* INTO v_old FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_name FOR NO KEY UPDATE;

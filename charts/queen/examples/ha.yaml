@@ -19,6 +19,15 @@ database:
       name: queen-db-ca
 
 broker:
+  # Without these, a short outage of a consumer's dependency makes dead letters, and no message is
+  # ever deleted.
+  queueDefaults:
+    retryLimit: 10
+    retryDelay: 2000
+    retryBackoff: 2
+    maxDeliveries: 5
+    retentionEnabled: true
+    completedRetentionSeconds: 604800
   # With three, one broker still serves while one is being updated and another loses its node.
   replicas: 3
   autoscaling:

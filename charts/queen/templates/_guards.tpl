@@ -212,6 +212,7 @@ QUEEN_ACK_REGISTRY_MB: memory.ackRegistryMiB
 QUEEN_SEGMENT_CACHE_MB: memory.segmentCacheMiB
 QUEEN_MAX_INFLIGHT_BYTES: memory.requestBodiesMiB
 QUEEN_MAX_BODY_BYTES: maxBodyMiB
+QUEEN_QUEUE_DEFAULTS: queueDefaults
 QUEEN_DASHBOARD: dashboard
 QUEEN_FORWARDING: forwarding
 QUEEN_PROPAGATE_TRACE: propagateTrace

@@ -23,6 +23,7 @@ type fetchedEntry struct {
 		Payload       json.RawMessage
 		Headers       map[string]string
 		TS            time.Time
+		ReplayOf      json.RawMessage
 	}
 	HighWatermark, LogStartOffset *int64
 	Error, Detail                 string

@@ -271,3 +271,27 @@ func TestHoldRoutesRejectBadRequests(t *testing.T) {
 	}
 	require.Equal(t, "Queue not found", errorOf(t, o.b, o.path("", "stuck"), http.StatusNotFound))
 }
+
+func TestResumeEndsRetryDelaysOnlyWithWaiting(t *testing.T) {
+	t.Parallel()
+	b, q := shared(t)
+	b.Configure(t, q, `{"retryDelay":3600000,"retryMaxDelay":3600000}`)
+	for _, partition := range partitions(3) {
+		b.PushTogether(t, q, partition, 1)
+		for _, group := range []string{"g", "other"} {
+			b.AckOK(t, group, b.PopPartition(t, q, partition, "consumerGroup="+group).Acks("failed")...)
+		}
+	}
+	resume := groupPath("g", "queues", q, "resume")
+	requireBadPost(t, b, resume, `{"waiting":"soon"}`, "waiting")
+	out := postOK(t, b, resume, "")
+	require.Equal(t, []any{false, 3.0, nil}, []any{out["resumed"], out["partitionsWaiting"], out["waitsEnded"]})
+	b.Pop(t, q, "consumerGroup=g").RequireEmpty(t)
+
+	out = postOK(t, b, resume, `{"waiting":true}`)
+	require.Equal(t, []any{true, 0.0, 3.0}, []any{out["resumed"], out["partitionsWaiting"], out["waitsEnded"]})
+	popped := b.Pop(t, q, "consumerGroup=g&partitions=10&wait=true")
+	require.NotEmpty(t, popped.Messages)
+	require.Equal(t, 2, popped.Messages[0].Attempt, "it keeps the retry that it has used")
+	b.Pop(t, q, "consumerGroup=other").RequireEmpty(t)
+}

@@ -46,6 +46,7 @@ func attemptsToRead() []attempt {
 		{"POST /api/v1/partitions/changed", "", `{"entries":[{"queue":"{queue}"}]}`},
 		{"POST /api/v1/fetch", "", `{"entries":[{"queue":"{queue}","partition":"{partition}","offset":0}]}`},
 		{"GET /api/v1/staging", "", ""},
+		{"GET /api/v1/queue-defaults", "", ""},
 		{"GET /api/v1/consumer-groups/lagging", "minLagSeconds=0", ""},
 		{"GET /api/v1/dlq", "queue={queue}", ""},
 		{"GET /api/v1/dlq/summary", "", ""},
@@ -152,6 +153,8 @@ func attemptsByName() []attempt {
 	}
 	return slices.Concat(destructive, []attempt{
 		{"POST /api/v1/configure", "", `{"queue":"{queue}","options":{"namespace":"shop","leaseTime":77}}`},
+		{"PUT /api/v1/queue-defaults", "", `{"options":{"leaseTime":78}}`},
+		{"DELETE /api/v1/queue-defaults", "", ""},
 		{"POST /api/v1/push", "", `{"items":[{"queue":"{queue}","partition":"{partition}","transactionId":"leased-1","payload":1}]}`},
 		{"POST /api/v1/transaction", "", `{"operations":[{"type":"push","items":[{"queue":"{queue}","partition":"{partition}","transactionId":"leased-2","payload":2}]}]}`},
 		{"POST /internal/api/notify", "", `{"queue":"{queue}"}`},
@@ -268,6 +271,7 @@ func tenantRows(t *testing.T, db *harness.Database, tenant string) map[string]st
 	rows := map[string]string{}
 	for _, from := range []string{
 		"queen.queues" + byTenant, "queen.consumer_groups_metadata" + byTenant, "queen.kv" + byTenant, "queen.log_timers" + byTenant,
+		"queen.queue_defaults" + byTenant,
 		"queen.ephemeral_queues" + byTenant, "queen.log_schedules" + byTenant, "queen.log_staged" + byTenant, "queen.log_staged_delayed" + byTenant,
 		"queen.log_partitions" + byQueue, "queen.consumer_watermarks" + byQueue, "queen.stats" + byQueue, "queen.log_pauses" + byQueue,
 		`(SELECT queue_id, sum(push_requests + pop_requests + ack_requests + ack_failed + transactions) FROM queen.queue_lag_metrics GROUP BY 1)` + byQueue,

@@ -223,6 +223,7 @@ func (a *App) onDatabase() *lifecycle.Group {
 		Name: "schema watch", Interval: schemaWatch, Log: a.log, RunOnce: a.watchSchema,
 	}.Run})
 	g.Add(a.core.KeyWatch.Component())
+	g.Add(lifecycle.Component{Name: "queue defaults", Start: a.installQueueDefaults})
 	g.Add((&clockwatch.Watch{Store: a.core.Store, Log: a.log, Witness: true}).Component())
 	g.Add(lifecycle.Component{Name: "modes", Start: a.core.Modes.Start, Run: a.core.Modes.Run})
 	if s := a.spool; s != nil { // before the suspensions of another cell can reach its folder

@@ -33,6 +33,15 @@ func (a *App) prepareSchema(ctx context.Context) error {
 	return fmt.Errorf("check schema (QUEEN_APPLY_SCHEMA is off; `broker migrate` applies it): %w", err)
 }
 
+// installQueueDefaults stores QUEEN_QUEUE_DEFAULTS.
+func (a *App) installQueueDefaults(ctx context.Context) error {
+	options, err := a.cfg.Engine.Defaults()
+	if err != nil {
+		return err
+	}
+	return a.admin.InstallQueueDefaults(ctx, options)
+}
+
 // watchSchema records whether the schema is still compatible with this build. It repeats the repairs
 // of the startup after a change of the database, which may now be a copy. It installs no schema into
 // an empty database, where a restore may be about to run.

@@ -3,6 +3,7 @@ package config
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -25,6 +26,7 @@ import (
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/broker/internal/queues"
 )
 
 // Config is the configuration of a broker. Each field is logged as one block at startup.
@@ -103,6 +105,24 @@ type Engine struct {
 	CacheRefresh time.Duration `envconfig:"QUEEN_CACHE_REFRESH_INTERVAL_MS" default:"60000" between:"1000,86_400_000"`
 	// Forwarding sends small pushes, claims and acks to the preferred broker of their queue.
 	Forwarding bool `envconfig:"QUEEN_FORWARDING" default:"true"`
+	// QueueDefaults is a JSON object of options, for the new queues of tenants that have no defaults of their own.
+	QueueDefaults string `envconfig:"QUEEN_QUEUE_DEFAULTS"`
+}
+
+// Defaults returns the options of QueueDefaults.
+func (e Engine) Defaults() (json.RawMessage, error) {
+	options, _, err := queues.ReadDefaults([]byte(cmp.Or(strings.TrimSpace(e.QueueDefaults), "{}")))
+	if err != nil {
+		return nil, fmt.Errorf(`QUEEN_QUEUE_DEFAULTS: a JSON object of queue options is needed, such as {"retryDelay":2000}: %s`,
+			strings.TrimPrefix(err.Error(), "bad body: "))
+	}
+	return options, nil
+}
+
+// Validate checks QueueDefaults.
+func (e Engine) Validate() error {
+	_, err := e.Defaults()
+	return err
 }
 
 // Forwards reports whether the broker forwards calls and serves those of its peers. A forwarded call names

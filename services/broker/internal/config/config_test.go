@@ -247,7 +247,7 @@ func TestShowMasksSecretsAndWarnsAboutMistakes(t *testing.T) {
 		`msg="config: server" PORT=6632 QUEEN_BIND_ADDR=0.0.0.0`,
 		`msg="config: postgres" PG_URL=<unset> PG_HOST=localhost PG_PORT=5432 PG_USER=postgres PG_PASSWORD="<set:7 chars>"`,
 		`ssl_trust=accept-any ssl_verified=false`,
-		`msg="config: engine" QUEEN_PUSH_DEADLINE_MS=10000 QUEEN_V2_ZSTD_LEVEL=3 QUEEN_ADMISSION_POOL_RESERVE=8 QUEEN_CACHE_REFRESH_INTERVAL_MS=60000 QUEEN_FORWARDING=true slots=32`,
+		`msg="config: engine" QUEEN_PUSH_DEADLINE_MS=10000 QUEEN_V2_ZSTD_LEVEL=3 QUEEN_ADMISSION_POOL_RESERVE=8 QUEEN_CACHE_REFRESH_INTERVAL_MS=60000 QUEEN_FORWARDING=true QUEEN_QUEUE_DEFAULTS="" slots=32`,
 		`msg="config: flow" DEFAULT_TIMEOUT=30000`,
 		`msg="config: logging" RUST_LOG=info QUEEN_LOG_JSON=false`,
 		`level=WARN msg="environment variable is not read" variable=QUEEN_MAX_BODY_BYTE did_you_mean=QUEEN_MAX_BODY_BYTES`,

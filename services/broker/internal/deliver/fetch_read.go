@@ -207,7 +207,11 @@ func (r *read) decodeEntry(ctx context.Context, e *store.FetchEntry, f *store.Fe
 // first record of an entry may exceed the former, and the first of the response the latter. Damage is
 // an error only at the entry's offset, so that a reader gets everything before it.
 func (r *read) decodeRecords(result *FetchEntry, e *store.FetchEntry, f *store.Fetched, limit int) error {
-	began, next := len(r.records), e.Offset
+	if len(f.Segments) == 0 {
+		return nil
+	}
+	first := max(e.Offset, f.Segments[0].Base)
+	began, next := len(r.records), first
 	for i := range f.Segments {
 		s := &f.Segments[i]
 		err := r.Reader.Unpack(s.Blob, int(next-s.Base), int(s.End-next+1), func(_ int, frame segment.Frame) error {
@@ -215,20 +219,20 @@ func (r *read) decodeRecords(result *FetchEntry, e *store.FetchEntry, f *store.F
 				return err
 			}
 			end := limit
-			if next > e.Offset {
+			if next > first {
 				end = min(limit, began+int(f.Share))
 			}
 			r.record = wire.FetchRecord{
 				Offset: next, TransactionID: frame.TransactionID, Payload: store.AsJSON(frame.Payload), Headers: frame.Headers, StoredAt: s.CreatedAt,
 			}
-			if !r.add(result, next == e.Offset, end) {
+			if !r.add(result, next == first, end) {
 				return errFull
 			}
 			next++
 			return nil
 		})
 		r.record = wire.FetchRecord{} // it would keep the decoded segment in memory
-		if errors.Is(err, errFull) || err != nil && next > e.Offset {
+		if errors.Is(err, errFull) || err != nil && next > first {
 			return nil
 		}
 		if err != nil {

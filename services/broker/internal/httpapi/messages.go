@@ -96,7 +96,10 @@ type fetchJSON struct{}
 
 // Append implements deliver.FetchEncoder.
 func (fetchJSON) Append(dst []byte, first bool, m *wire.FetchRecord) []byte {
-	return wire.AppendFetchRecord(dst, first, m)
+	var original *settle.Original
+	original, m.Headers = settle.SplitOriginal(m.TransactionID, m.Headers)
+	dst = wire.AppendFetchRecord(dst, first, m)
+	return append(append(dst[:len(dst)-1], replayOf(original)...), '}')
 }
 
 // Finish implements deliver.FetchEncoder.

@@ -635,8 +635,8 @@ paths:
       summary: Create a queue, or set its options
       description: |
         Replaces all options, so an omitted option gets its default. With `mode: merge` an omitted
-        option keeps its value, and only `null` selects the default. Options may be given next to
-        `queue` if there is no `options` object.
+        option keeps its value, and only `null` selects the default. Those of `/api/v1/queue-defaults` come before
+        the built-in ones. Options may be given next to `queue` if there is no `options` object.
       tags: [queues]
       x-queen-access: read-write
       requestBody:
@@ -659,6 +659,80 @@ paths:
                 anyOf:
                   - {$ref: '#/components/schemas/Error'}
                   - {$ref: '#/components/schemas/InvalidOption'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/Overloaded'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+
+  /api/v1/queue-defaults:
+    get:
+      operationId: getQueueDefaults
+      summary: Read the defaults of new queues
+      tags: [queues]
+      x-queen-access: read-only
+      responses:
+        "200":
+          description: The defaults that apply to the tenant.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/QueueDefaults'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "429": {$ref: '#/components/responses/Overloaded'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+    put:
+      operationId: setQueueDefaults
+      summary: Set the defaults of new queues
+      description: |
+        Replaces the tenant's defaults. Every queue that is created afterwards gets them, by whatever call, and so does an
+        option that `/configure` omits or sets to null. Existing queues do not change. A tenant with defaults of its own,
+        even empty ones, gets none of the installation's.
+      tags: [queues]
+      x-queen-access: read-write
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [options]
+              properties:
+                options: {$ref: '#/components/schemas/QueueOptionsRequest'}
+            example: {options: {retryLimit: 10, retryDelay: 2000, retryBackoff: 2}}
+      responses:
+        "200":
+          description: The new defaults.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/QueueDefaults'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/Overloaded'}
+        "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
+    delete:
+      operationId: deleteQueueDefaults
+      summary: Remove the tenant's defaults of new queues
+      description: Existing queues do not change.
+      tags: [queues]
+      x-queen-access: read-write
+      responses:
+        "200":
+          description: The defaults that apply now, which are those of the installation if it has any.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/QueueDefaults'}
+        "400": {$ref: '#/components/responses/BadRequest'}
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "408": {$ref: '#/components/responses/TooSlow'}
@@ -1504,12 +1578,19 @@ paths:
       summary: Resume a group in a queue
       description: |
         Ends the pause of the group, and resumes its halted partitions with fresh retry and delivery
-        budgets. Pauses of single partitions and retry delays stay. It works in steps and can be repeated.
+        budgets. Pauses of single partitions stay, and so do retry delays without `waiting`. It works in steps and can be repeated.
       tags: [consumer groups]
       x-queen-access: read-write
       parameters:
         - {$ref: '#/components/parameters/groupInPath'}
         - {$ref: '#/components/parameters/queueInPath'}
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                waiting: {type: boolean, description: Also ends the retry delays. Their messages keep the retries that they have used.}
       responses:
         "200":
           description: The group is not paused, and no partition is halted.
@@ -1650,10 +1731,10 @@ paths:
   /api/v1/consumer-groups/{group}/queues/{queue}/stuck:
     get:
       operationId: listStuckPartitions
-      summary: List the halted, paused and waiting partitions of a group
+      summary: List the partitions in which a group makes no progress
       description: |
-        By name. A partition has one state: `halted` comes before `paused`, and `paused` before
-        `waiting`. While the whole group is paused, every partition with pending messages is listed.
+        By name. A partition has one state, the first of `halted`, `paused`, `waiting` and `expiring`. The last
+        means that three or more leases have expired in a row. While the whole group is paused, every partition with pending messages is listed.
       tags: [consumer groups]
       x-queen-access: read-only
       parameters:
@@ -1662,7 +1743,7 @@ paths:
         - name: state
           in: query
           description: Only partitions in this state.
-          schema: {type: string, enum: [halted, paused, waiting]}
+          schema: {type: string, enum: [halted, paused, waiting, expiring]}
         - {$ref: '#/components/parameters/partition'}
         - name: limit
           in: query
@@ -1819,7 +1900,7 @@ paths:
       summary: Replay the dead letters of a queue
       description: |
         Replays those that match the filters, oldest first and in offset order within a partition.
-        A message that several groups gave up is replayed once, and every group receives it. Each
+        Without `onlyGroup`, every group receives them, and a message that several groups gave up is replayed once. Each
         batch is stored in the transaction that deletes its dead letters, so repeat a call that failed.
       tags: [dead letters]
       x-queen-access: read-write
@@ -1838,6 +1919,7 @@ paths:
                 to: {type: string, format: date-time, description: The latest failure time.}
                 errorContains: {type: string, minLength: 1, description: Plain text of at most 4096 bytes that the error must contain. Letter case matters.}
                 cause: {type: string, pattern: '^[0-9a-f]{32}$', description: A `cause` from `/api/v1/dlq/summary`.}
+                onlyGroup: {$ref: '#/components/schemas/OnlyGroup'}
                 toQueue: {type: string, minLength: 1, description: The destination. It is created if needed. Partitions keep their names.}
                 limit: {type: integer, minimum: 1, default: 1000, description: 'Messages to replay; at most 100,000.'}
                 dryRun: {type: boolean, default: false, description: Only counts.}
@@ -1912,6 +1994,7 @@ paths:
               properties:
                 queue: {type: [string, "null"]}
                 partition: {type: [string, "null"]}
+                onlyGroup: {$ref: '#/components/schemas/OnlyGroup'}
       responses:
         "200": {$ref: '#/components/responses/Replayed'}
         "400": {$ref: '#/components/responses/BadRequest'}
@@ -1922,6 +2005,7 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/DeadLetterGone'}
+        "409": {$ref: '#/components/responses/GroupDeleted'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/TooLarge'}
         "415": {$ref: '#/components/responses/UnsupportedEncoding'}
@@ -2159,15 +2243,27 @@ paths:
     post:
       operationId: retryMessage
       summary: Replay the newest dead letter of a message
-      description: Like a replay by id, to the original partition. The body must be empty.
+      description: Like a replay by id, to the original partition.
       tags: [dead letters]
       x-queen-access: read-write
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                onlyGroup: {$ref: '#/components/schemas/OnlyGroup'}
       responses:
         "200": {$ref: '#/components/responses/Replayed'}
         "400": {$ref: '#/components/responses/BadRequest'}
         "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "404": {$ref: '#/components/responses/NothingAtAddress'}
+        "408": {$ref: '#/components/responses/TooSlow'}
+        "409": {$ref: '#/components/responses/GroupDeleted'}
+        "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
+        "429": {$ref: '#/components/responses/Overloaded'}
         "500": {$ref: '#/components/responses/NotReplayedOrFailure'}
         "503": {$ref: '#/components/responses/NotReplayedOrFailure'}
 
@@ -4338,7 +4434,7 @@ webhooks:
       tags: [webhooks]
       security: []
       parameters:
-        - {name: webhook-id, in: header, required: true, description: The id of the message. It is the same in every attempt., schema: {type: string, format: uuid}}
+        - {name: webhook-id, in: header, required: true, description: 'The id of the message. It is the same in every attempt, and in a replay of its dead letter.', schema: {type: string, format: uuid}}
         - {name: webhook-timestamp, in: header, required: true, description: The time of this attempt in Unix seconds., schema: {type: integer, format: int64}}
         - name: webhook-signature
           in: header
@@ -4350,6 +4446,7 @@ webhooks:
         - {name: Queen-Queue, in: header, required: true, description: 'The queue, percent-encoded.', schema: {type: string}}
         - {name: Queen-Partition, in: header, description: 'The partition, percent-encoded.', schema: {type: string}}
         - {name: Queen-Transaction-Id, in: header, description: 'The transaction id, percent-encoded.', schema: {type: string}}
+        - {name: Queen-Replay-Of, in: header, description: 'In a replay, the transaction id of the message that it repeats, percent-encoded.', schema: {type: string}}
         - {name: Queen-Offset, in: header, description: The offset of the message in its partition., schema: {type: integer, format: int64}}
         - {name: Queen-Attempt, in: header, required: true, description: The number of this attempt., schema: {type: integer, minimum: 1}}
         - {name: Queen-Headers, in: header, description: The headers of the message as a JSON object in ASCII. Absent if it has none., schema: {type: string}}
@@ -4695,6 +4792,11 @@ components:
       content:
         application/json:
           schema: {$ref: '#/components/schemas/AtAddress'}
+    GroupDeleted:
+      description: With `onlyGroup`, the group of the dead letter no longer reads the queue (code `group_deleted`). The dead letter stays.
+      content:
+        application/json:
+          schema: {$ref: '#/components/schemas/Error'}
     NotReplayed:
       description: The replay failed, or its outcome is unknown.
       content:
@@ -5396,6 +5498,7 @@ components:
         offset: {type: integer, minimum: 0, description: Position in the partition. An ack may carry it.}
         traceId: {type: [string, "null"], format: uuid, description: Set by a push in a transaction.}
         data: {$ref: '#/components/schemas/AnyJSON'}
+        replayOf: {$ref: '#/components/schemas/ReplayOf'}
         headers: {$ref: '#/components/schemas/Headers'}
         producerSub: {type: [string, "null"], description: Subject of the sender's token.}
         createdAt: {type: string, format: date-time, description: "When it was stored, raised where needed so that a partition's batch sorts by `createdAt` and `id` in offset order."}
@@ -5717,12 +5820,27 @@ components:
         warnings:
           type: array
           description: The options in `switchedOff`, and those that were accepted and have no effect.
-          items:
-            type: object
-            required: [option, message]
-            properties:
-              option: {type: string}
-              message: {type: string}
+          items: {$ref: '#/components/schemas/OptionWarning'}
+    QueueDefaults:
+      type: object
+      required: [options, source, effective]
+      properties:
+        options: {$ref: '#/components/schemas/QueueOptionsRequest'}
+        source:
+          type: string
+          enum: [tenant, installation, none]
+          description: Whose defaults these are. Those of the installation come from `QUEEN_QUEUE_DEFAULTS`.
+        effective: {$ref: '#/components/schemas/LabelledQueueOptions'}
+        warnings:
+          type: array
+          description: After a PUT, the options that have no effect.
+          items: {$ref: '#/components/schemas/OptionWarning'}
+    OptionWarning:
+      type: object
+      required: [option, message]
+      properties:
+        option: {type: string}
+        message: {type: string}
     InvalidOption:
       type: object
       required: [error, invalid]
@@ -6029,8 +6147,8 @@ components:
       properties:
         queue: {type: string}
         partition: {type: string}
-        records: {type: array, items: {$ref: '#/components/schemas/FetchedRecord'}, description: 'Consecutive, from the requested offset. Empty with an error.'}
-        highWatermark: {type: integer, format: int64, minimum: 0, description: The next offset to be written. Absent for an unknown queue.}
+        records: {type: array, items: {$ref: '#/components/schemas/FetchedRecord'}, description: 'In order from the requested offset, without the replays for one group. Empty with an error.'}
+        highWatermark: {type: integer, format: int64, minimum: 0, description: 'The next offset to be written, or the first of the replays for one group that end the partition. Absent for an unknown queue.'}
         logStartOffset: {type: integer, format: int64, minimum: 0, description: The lowest offset that can be read. Absent for an unknown queue.}
         error: {type: string, enum: [UNKNOWN_TOPIC_OR_PARTITION, OFFSET_OUT_OF_RANGE, segment_corrupt, encryption_key_missing]}
         detail: {type: string, description: The cause of the error in words.}
@@ -6041,6 +6159,7 @@ components:
         offset: {type: integer, format: int64, minimum: 0}
         transactionId: {type: string}
         payload: {$ref: '#/components/schemas/AnyJSON'}
+        replayOf: {$ref: '#/components/schemas/ReplayOf'}
         headers: {type: object, additionalProperties: {type: string}, description: Absent if the message has none.}
         ts: {type: string, format: date-time, description: When it was stored.}
     Staging:
@@ -6826,6 +6945,7 @@ components:
         haltedOffset: {type: [integer, "null"], minimum: 0}
         skipOffset: {type: [integer, "null"], minimum: 0, description: The message that a skip would dead-letter; null if none is pending.}
         until: {type: [string, "null"], format: date-time, description: The end of the wait or pause; null without one or if only an operator ends it.}
+        leaseExpiries: {type: integer, minimum: 3, description: 'Present if the lease keeps expiring: how often it has in a row.'}
         groupPaused: {type: boolean, description: Whether the group is paused in the whole queue.}
         partitionPaused: {type: boolean, description: 'Whether it is paused in this partition, which it can also be while halted.'}
         conflation: {type: boolean}
@@ -6983,10 +7103,12 @@ components:
       allOf:
         - {$ref: '#/components/schemas/Resumed'}
         - type: object
-          required: [partitionsResumed, pausesRemaining]
+          required: [partitionsResumed, pausesRemaining, partitionsWaiting]
           properties:
             partitionsResumed: {type: integer, minimum: 0, description: Partitions that were halted.}
             pausesRemaining: {type: integer, minimum: 0, description: Pauses of single partitions that are still in force.}
+            partitionsWaiting: {type: integer, minimum: 0, description: Partitions that wait for a retry after this request.}
+            waitsEnded: {type: integer, minimum: 0, description: 'With `waiting`, the partitions whose retry delays it has ended.'}
     SkipRequest:
       type: object
       properties:
@@ -7016,11 +7138,11 @@ components:
             properties:
               partition: {type: string}
               partitionId: {type: [string, "null"], format: uuid, description: null for a paused partition that does not exist.}
-              state: {type: string, enum: [halted, paused, waiting]}
+              state: {type: string, enum: [halted, paused, waiting, expiring]}
               offset: {type: [integer, "null"], minimum: 0, description: The message that a skip would dead-letter; null if none is pending.}
               transactionId: {type: [string, "null"], description: Of that message; null if it was deleted or cannot be read.}
-              attempts: {type: integer, minimum: 0, description: Its attempts up to the failure; 0 without one.}
-              lastError: {type: [string, "null"]}
+              attempts: {type: integer, minimum: 0, description: 'Its attempts up to the failure, or its deliveries if it is `expiring`; otherwise 0.'}
+              lastError: {type: [string, "null"], description: 'If it is `expiring`, how often, and what to do.'}
               since: {type: [string, "null"], format: date-time}
               until: {type: [string, "null"], format: date-time, description: null if only a resume or a skip ends the hold.}
         next: {type: string, description: Present if more partitions follow. Pass it as `after`.}
@@ -7093,6 +7215,18 @@ components:
         dryRun: {type: boolean, const: true, description: Nothing was deleted. `deleted` is what the call would delete.}
         queue: {type: string}
         consumerGroup: {type: [string, "null"]}
+    OnlyGroup:
+      type: boolean
+      description: |
+        Only the group of the dead letter receives the replay, in the same queue and partition. Other groups, SQS consumers
+        and fetches neither get it nor count it. A message from `queen.send` or a schedule has reached no group, and goes to all.
+    ReplayOf:
+      type: object
+      description: In a replayed dead letter, the message that it repeats. After several replays, that is the first.
+      required: [id, transactionId]
+      properties:
+        id: {type: string, format: uuid}
+        transactionId: {type: string}
     Redriven:
       type: object
       required: [success, queue, toQueue, dryRun, limit, replayed, remaining, alreadyReplayed, skipped]
@@ -7101,6 +7235,7 @@ components:
         queue: {type: string}
         toQueue: {type: string}
         dryRun: {type: boolean}
+        onlyGroup: {type: boolean, const: true, description: Present if the request had it.}
         limit: {type: integer, minimum: 1, description: The limit that was applied.}
         replayed: {type: integer, minimum: 0, description: Messages that this call replayed.}
         remaining: {type: integer, minimum: 0, description: Matching messages that a further call can replay.}
@@ -7113,6 +7248,7 @@ components:
             timers: {type: integer, minimum: 0}
             keyMissing: {type: integer, minimum: 0, description: The broker lacks their encryption key.}
             unreadable: {type: integer, minimum: 0, description: Damaged or too large. A dry run does not detect these.}
+            groupDeleted: {type: integer, minimum: 1, description: 'With `onlyGroup`, their group no longer reads the queue. Absent if there are none.'}
     Purged:
       type: object
       required: [success, queue, partition, dryRun, deleted]
@@ -7155,6 +7291,7 @@ components:
         queue: {type: string, description: The destination queue.}
         partition: {type: string}
         consumerGroup: {type: string, description: The group that dead-lettered the message.}
+        onlyGroup: {type: boolean, const: true, description: Present if only that group receives it.}
         dlqId: {type: string, format: uuid}
         originalTransactionId: {type: string}
         replayedAs:
@@ -7316,6 +7453,7 @@ components:
         leaseExpiresAt: {type: [string, "null"], format: date-time}
         data: {$ref: '#/components/schemas/AnyJSON'}
         payload: {$ref: '#/components/schemas/AnyJSON'}
+        replayOf: {$ref: '#/components/schemas/ReplayOf'}
         headers: {$ref: '#/components/schemas/Headers'}
         payloadBytes: {type: integer, description: Length of a payload that is too long to be shown.}
         payloadPreview: {type: string, description: The start of that payload.}
@@ -7334,6 +7472,8 @@ components:
         task: {type: string}
         data: {$ref: '#/components/schemas/AnyJSON'}
         payload: {$ref: '#/components/schemas/AnyJSON'}
+        onlyGroup: {type: string, description: 'In a replay for one group, its name.'}
+        replayOf: {$ref: '#/components/schemas/ReplayOf'}
         headers: {$ref: '#/components/schemas/Headers'}
         traceId: {type: [string, "null"], format: uuid}
         producerSub: {type: [string, "null"]}
@@ -7441,6 +7581,7 @@ components:
         error: {type: string, description: 'Why `data` is null: the payload could not be decrypted, or is too large with its numbers written out.'}
         retryCount: {type: integer}
         data: {$ref: '#/components/schemas/AnyJSON'}
+        replayOf: {$ref: '#/components/schemas/ReplayOf'}
         headers: {$ref: '#/components/schemas/Headers'}
         producerSub: {type: "null"}
         createdAt: {type: string, format: date-time, description: The same as `failedAt`.}
@@ -8026,7 +8167,7 @@ components:
           items: {$ref: '#/components/schemas/Check'}
     Check:
       enum: [spool, database, maintenance, switches, maintainer, staging, timers, schedules, groups, webhooks, max-size,
-        dead-letters, retention, postgres, metrics, tenants]
+        dead-letters, retries, retention, postgres, metrics, tenants]
     Finding:
       type: object
       required: [check, kind, severity, problem, advice]
@@ -8036,14 +8177,14 @@ components:
           description: Programs should match this and `check`, because the texts may change. Later versions may add values to both.
           enum: [spool, database, maintenance, switch, no-statistics, old-statistics, overdue, stuck, halted, paused, lagging,
             unread, failing, unassigned, full, dead-letters, no-retention, past-retention, dead-rows, session, encryption,
-            suspended, suspending, unfinished-split, disk-full, row-security, durability, check-failed, more]
-        severity: {enum: [warning, error], description: 'An error means that messages do not flow, or that the check failed.'}
+            suspended, suspending, unfinished-split, disk-full, row-security, durability, expiring, no-retry-delay, check-failed, more]
+        severity: {enum: [info, warning, error], description: 'An error means that messages do not flow, or that the check failed. `info` is advice, and does not affect the status.'}
         problem: {type: string}
         detail: {type: string, description: 'More about the problem, such as the error that halted a partition.'}
         advice: {type: string, description: What to do. Commands are in backquotes.}
         queue: {type: string}
         consumerGroup: {type: string}
-        partition: {type: string, description: Set if the finding concerns exactly one halted partition.}
+        partition: {type: string, description: Set if the finding concerns exactly one partition.}
     Counters:
       type: object
       required: [uptime, requests, messages, database, memory, cpu]

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"encoding/json"
 	"errors"
 	"log/slog"
 	"net/http"
@@ -10,6 +11,7 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/core"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
+	"github.com/queenmq/queen/services/broker/internal/settle"
 )
 
 // popping wraps a pop handler. During pop maintenance it responds with 204, except to a request for
@@ -126,16 +128,27 @@ type popJSON struct {
 
 // Append implements deliver.Encoder.
 func (e *popJSON) Append(dst []byte, r *deliver.Result, m *deliver.Message) []byte {
+	var original *settle.Original
+	original, m.Headers = settle.SplitOriginal(m.TransactionID, m.Headers)
 	first := len(dst) == 0
 	if first {
 		dst = wire.AppendPopStart(dst, r.PopHeader)
-	} else if m.PopTail == e.tail {
+	} else if m.PopTail == e.tail && original == nil {
 		return wire.AppendPopMessage(dst, false, &m.PopMessage, dst[len(dst)-e.tailSize:])
 	}
-	head := wire.AppendPopMessage(dst, first, &m.PopMessage, nil)
+	head := wire.AppendPopMessage(dst, first, &m.PopMessage, replayOf(original))
 	dst = wire.AppendPopTail(head, &r.PopHeader, &m.PopTail)
 	e.tail, e.tailSize = m.PopTail, len(dst)-len(head)
 	return dst
+}
+
+// replayOf returns the member that names the original of a replay, after a comma, or nil for any other message.
+func replayOf(original *settle.Original) []byte {
+	if original == nil {
+		return nil
+	}
+	value, _ := json.Marshal(original) // an id and a string always encode
+	return append([]byte(`,"replayOf":`), value...)
 }
 
 // Finish implements deliver.Encoder.

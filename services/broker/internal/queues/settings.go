@@ -34,7 +34,7 @@ type SettingsConfig struct {
 	Key    *envelope.Key // the key for queues with encryptionEnabled; nil if the broker has none
 }
 
-// Options is the options of a queue at one time. They are zero if the queue did not exist.
+// Options is the options of a queue at one time. If the queue did not exist, they are its tenant's defaults, or else zero.
 type Options struct {
 	store.QueueSettings
 	Exists  bool

@@ -32,6 +32,7 @@ type Redrive struct {
 	ProducerSub string // the authenticated caller, or ""
 	Limit       int    // messages
 	DryRun      bool
+	OnlyGroup   bool // each message is for the group of its dead letter alone
 	// Step runs one database step, so that the caller can limit their concurrency or end the redrive.
 	Step func(ctx context.Context, step func(context.Context) error) error
 }
@@ -41,8 +42,17 @@ type Redriven struct {
 	Replayed int64 // messages
 	// Dropped counts the dead letters that were only deleted, because their message had been replayed.
 	Dropped int64
-	// Left counts what still matches the filter.
-	Left store.RedriveCounts
+	// Remaining counts the messages that a further call would replay.
+	Remaining int64
+	Skipped
+}
+
+// Skipped counts the dead letters that cannot be replayed, by reason.
+type Skipped struct {
+	Timers       int64 `json:"timers"`
+	KeyMissing   int64 `json:"keyMissing"`
+	Unreadable   int64 `json:"unreadable"`
+	GroupDeleted int64 `json:"groupDeleted,omitempty"`
 }
 
 // Redrive replays messages oldest first, and those of one partition in offset order. Each batch is
@@ -50,29 +60,12 @@ type Redriven struct {
 // and several can run at once.
 func (s *Replayer) Redrive(ctx context.Context, req Redrive) (Redriven, error) {
 	r := &redrive{Replayer: s, req: req}
-	if !req.DryRun {
-		err := r.replayAll(ctx)
-		if err == nil {
-			err = r.dropReplayed(ctx)
-		}
-		// Clients repeat a call that a suspension has rejected, which would exceed the limit.
-		if interrupted := store.Suspended(err) && r.out.Replayed > 0; err != nil && !interrupted {
-			return Redriven{}, err
-		}
+	run := r.run
+	if req.OnlyGroup {
+		run = r.runByGroup
 	}
-	found := false
-	err := req.Step(ctx, func(ctx context.Context) (err error) {
-		r.out.Left, found, err = s.Store.RedriveCount(ctx, r.req.Filter)
-		return err
-	})
-	switch {
-	case err != nil:
+	if err := run(ctx); err != nil {
 		return Redriven{}, err
-	case !found:
-		return Redriven{}, ErrNoQueue
-	case req.DryRun:
-		r.out.Replayed, r.out.Dropped = min(r.out.Left.Ready, int64(req.Limit)), r.out.Left.Replayed
-		r.out.Left.Ready -= r.out.Replayed
 	}
 	return r.out, nil
 }
@@ -80,8 +73,72 @@ func (s *Replayer) Redrive(ctx context.Context, req Redrive) (Redriven, error) {
 // redrive is the state of one call. Its filter collects the unreadable dead letters.
 type redrive struct {
 	*Replayer
-	req Redrive
-	out Redriven
+	req       Redrive
+	onlyGroup string // of the messages that are being replayed, or ""
+	out       Redriven
+}
+
+// runByGroup redrives the dead letters of each group in turn, because a segment is for one group.
+func (r *redrive) runByGroup(ctx context.Context) error {
+	var groups []FailedGroup
+	f := &r.req.Filter
+	err := r.req.Step(ctx, func(ctx context.Context) (err error) {
+		groups, err = r.Store.Groups(ctx, f.Tenant, f.Queue, f.ConsumerGroup)
+		return err
+	})
+	if err == nil && len(groups) == 0 {
+		_, err = r.count(ctx) // it reports an unknown queue
+	}
+	for i := 0; i < len(groups) && err == nil; i++ {
+		switch f.ConsumerGroup, r.onlyGroup = groups[i].Name, groups[i].Name; {
+		case f.ConsumerGroup == SendGroup, f.ConsumerGroup == store.TimerGroup:
+			r.onlyGroup = ""
+			err = r.run(ctx)
+		case groups[i].Reads:
+			err = r.run(ctx)
+		default:
+			var left store.RedriveCounts
+			left, err = r.count(ctx)
+			r.out.GroupDeleted += left.Ready + left.Replayed + left.KeyMissing
+		}
+	}
+	return err
+}
+
+// run redrives what the filter matches, and adds the outcome to r.out.
+func (r *redrive) run(ctx context.Context) error {
+	if !r.req.DryRun {
+		err := r.replayAll(ctx)
+		if err == nil {
+			err = r.dropReplayed(ctx)
+		}
+		// Clients repeat a call that a suspension has rejected, which would exceed the limit.
+		if interrupted := store.Suspended(err) && r.out.Replayed > 0; err != nil && !interrupted {
+			return err
+		}
+	}
+	left, err := r.count(ctx)
+	if r.req.DryRun {
+		n := min(left.Ready, int64(r.req.Limit)-r.out.Replayed)
+		r.out.Replayed, r.out.Dropped, left.Ready = r.out.Replayed+n, r.out.Dropped+left.Replayed, left.Ready-n
+	}
+	r.out.Remaining += left.Ready
+	r.out.Timers += left.Timer
+	r.out.KeyMissing += left.KeyMissing
+	r.out.Unreadable += left.Unreadable
+	return err
+}
+
+func (r *redrive) count(ctx context.Context) (left store.RedriveCounts, err error) {
+	found := false
+	err = r.req.Step(ctx, func(ctx context.Context) (err error) {
+		left, found, err = r.Store.RedriveCount(ctx, r.req.Filter)
+		return err
+	})
+	if err == nil && !found {
+		err = ErrNoQueue
+	}
+	return left, err
 }
 
 // replayAll replays messages until the limit is reached or none is left. Dead letters that are newer
@@ -132,6 +189,14 @@ func (r *redrive) replayBatch(ctx context.Context, planned [][]uuid.UUID) (done 
 	if err != nil {
 		return 0, err
 	}
+	firsts := make([]uuid.UUID, len(messages))
+	for i, m := range messages {
+		firsts[i] = planned[m.Index][0]
+	}
+	originals, err := r.Store.Originals(ctx, f.Tenant, firsts)
+	if err != nil {
+		return 0, err
+	}
 	var writes []partitionWrite
 	var ids []uuid.UUID
 	var n int64
@@ -145,7 +210,7 @@ func (r *redrive) replayBatch(ctx context.Context, planned [][]uuid.UUID) (done 
 			f.Unreadable = append(f.Unreadable, own[0])
 			continue
 		}
-		frame, err := r.frame(own[0], m.Payload, m.Headers, r.req.ProducerSub)
+		frame, err := r.frame(own[0], m.Payload, originals[own[0]].addTo(m.Headers), r.req.ProducerSub)
 		if err != nil {
 			return 0, err
 		}
@@ -159,11 +224,7 @@ func (r *redrive) replayBatch(ctx context.Context, planned [][]uuid.UUID) (done 
 		return done, nil
 	}
 	stored, err := r.push(ctx, f.Tenant, f.ToQueue, writes, func(ctx context.Context, packed []segment.Packed) (bool, error) {
-		segments := make([]store.RedriveSegment, len(packed))
-		for i, p := range packed {
-			segments[i] = store.RedriveSegment{Partition: p.Partition, Count: p.Count, Hashes: p.Hashes, Blob: p.Blob}
-		}
-		return r.Store.RedriveMove(ctx, *f, segments, ids)
+		return r.Store.MoveMany(ctx, packed, ids, r.onlyGroup)
 	})
 	if !stored {
 		return 0, err

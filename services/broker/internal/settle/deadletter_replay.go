@@ -3,6 +3,7 @@ package settle
 import (
 	"cmp"
 	"context"
+	"errors"
 	"time"
 
 	"github.com/google/uuid"
@@ -19,15 +20,12 @@ import (
 // replay of the same dead letter is a duplicate.
 const ReplayPrefix = "dlq:"
 
-// ReplayStore is the part of the store that a Replayer needs.
-type ReplayStore interface {
-	DLQReplay(ctx context.Context, r store.Replay) (store.Replayed, error)
-	RedriveCount(ctx context.Context, f store.RedriveFilter) (store.RedriveCounts, bool, error)
-	RedrivePlan(ctx context.Context, f store.RedriveFilter, limit int) (store.RedrivePlan, error)
-	RedriveRead(ctx context.Context, f store.RedriveFilter, messages [][]uuid.UUID, maxBytes int) ([]store.RedriveMessage, error)
-	RedriveMove(ctx context.Context, f store.RedriveFilter, segments []store.RedriveSegment, ids []uuid.UUID) (bool, error)
-	RedriveDrop(ctx context.Context, f store.RedriveFilter, rows int) (int64, error)
-}
+// SendGroup is the group of the dead letters of staged messages. Those have reached no group, so a replay always
+// goes to all of them.
+const SendGroup = "__send__"
+
+// ErrGroupDeleted rejects a replay for one group that nobody would receive.
+var ErrGroupDeleted = errors.New("the group of the dead letter no longer reads the queue")
 
 // Waker is notified of committed messages.
 type Waker interface {
@@ -59,6 +57,7 @@ type Move struct {
 	ProducerSub      string // the authenticated caller, or ""
 	Letter           store.Letter
 	Queue, Partition string
+	OnlyGroup        bool // for the dead letter's own group alone
 }
 
 // Moved is the outcome of a Move.
@@ -72,15 +71,24 @@ type Moved struct {
 // and then announces the message. An error means that nothing was changed, unless store.Ambiguous
 // reports that the response was lost.
 func (s *Replayer) Move(ctx context.Context, m Move) (Moved, error) {
-	frame, err := s.frame(m.Letter.ID, m.Letter.Payload, m.Letter.Headers, m.ProducerSub)
+	var onlyGroup string
+	if m.OnlyGroup && m.Letter.Group != SendGroup {
+		onlyGroup = m.Letter.Group
+		if groups, err := s.Store.Groups(ctx, m.Tenant, m.Queue, onlyGroup); err != nil || !groups[0].Reads {
+			return Moved{}, cmp.Or(err, ErrGroupDeleted)
+		}
+	}
+	originals, err := s.Store.Originals(ctx, m.Tenant, []uuid.UUID{m.Letter.ID})
+	if err != nil {
+		return Moved{}, err
+	}
+	frame, err := s.frame(m.Letter.ID, m.Letter.Payload, originals[m.Letter.ID].addTo(m.Letter.Headers), m.ProducerSub)
 	if err != nil {
 		return Moved{}, err
 	}
 	out := Moved{TransactionID: frame.TransactionID}
 	_, err = s.push(ctx, m.Tenant, m.Queue, []partitionWrite{{m.Partition, []segment.Frame{frame}}}, func(ctx context.Context, packed []segment.Packed) (_ bool, err error) {
-		out.Replayed, err = s.Store.DLQReplay(ctx, store.Replay{
-			Tenant: m.Tenant, ID: m.Letter.ID, Queue: m.Queue, Partition: m.Partition, Hash: packed[0].Hashes, Blob: packed[0].Blob,
-		})
+		out.Replayed, err = s.Store.MoveOne(ctx, packed[0], m.Letter.ID, onlyGroup)
 		return out.Result == store.ReplayMoved, err
 	})
 	if err != nil {

@@ -21,11 +21,15 @@ import (
 type fakeReplayStore struct {
 	settle.ReplayStore
 	responses []any // error or store.Replayed
-	calls     []store.Replay
+	calls     []segment.Packed
 }
 
-func (f *fakeReplayStore) DLQReplay(_ context.Context, r store.Replay) (store.Replayed, error) {
-	f.calls = append(f.calls, r)
+func (*fakeReplayStore) Originals(context.Context, uuid.UUID, []uuid.UUID) (map[uuid.UUID]*settle.Original, error) {
+	return map[uuid.UUID]*settle.Original{}, nil
+}
+
+func (f *fakeReplayStore) MoveOne(_ context.Context, m segment.Packed, _ uuid.UUID, _ string) (store.Replayed, error) {
+	f.calls = append(f.calls, m)
 	if len(f.responses) == 0 {
 		return store.Replayed{Result: store.ReplayMoved, Offset: 7}, nil
 	}
@@ -65,7 +69,7 @@ func TestReplayPushesOneMessage(t *testing.T) {
 	require.Equal(t, woken{"q/p"}, *w)
 	require.Len(t, f.calls, 1)
 	want := segment.Hash(out.TransactionID)
-	require.Equal(t, want[:], f.calls[0].Hash)
+	require.Equal(t, want[:], f.calls[0].Hashes)
 	reader, err := segment.NewReader(0)
 	require.NoError(t, err)
 	frame, err := reader.Frame(f.calls[0].Blob, 0)

@@ -21,6 +21,7 @@ type Message struct {
 	TraceID         *string         `json:"traceId"`
 	Data            json.RawMessage `json:"data"`
 	Headers         json.RawMessage `json:"headers,omitempty"`
+	ReplayOf        json.RawMessage `json:"replayOf,omitempty"`
 	ProducerSub     *string         `json:"producerSub"`
 	CreatedAt       string          `json:"createdAt"`
 	PartitionID     string          `json:"partitionId"`

@@ -42,6 +42,7 @@ type DeadLetter struct {
 	RetryCount    int             `json:"retryCount"`
 	Data          json.RawMessage `json:"data"`
 	Headers       json.RawMessage `json:"headers,omitempty"`
+	ReplayOf      json.RawMessage `json:"replayOf,omitempty"`
 	ProducerSub   *string         `json:"producerSub"`
 	CreatedAt     string          `json:"createdAt"`
 	FailedAt      string          `json:"failedAt"`

@@ -162,8 +162,8 @@ func (s *Service) Pause(ctx context.Context, call *entry.Call, scope Scope, unti
 	return s.change(ctx, "pause", at, func(ctx context.Context) (store.RawJSON, error) { return s.deps.Groups.Pause(ctx, at, until) })
 }
 
-// Resume ends the pauses and halts of a group.
-func (s *Service) Resume(ctx context.Context, call *entry.Call, scope Scope) (Changed, error) {
+// Resume ends the pause and the halts of a group and, with waiting, its retry delays. In one partition, it always ends all three.
+func (s *Service) Resume(ctx context.Context, call *entry.Call, scope Scope, waiting bool) (Changed, error) {
 	at, err := enterGroup(call, entry.ControlGroup, scope)
 	switch {
 	case err != nil:
@@ -171,9 +171,19 @@ func (s *Service) Resume(ctx context.Context, call *entry.Call, scope Scope) (Ch
 	case at.Partition != "":
 		return s.change(ctx, "resume", at, func(ctx context.Context) (store.RawJSON, error) { return s.deps.Groups.ResumePartition(ctx, at) })
 	}
-	return s.changeInSteps(ctx, "resume", at, func(ctx context.Context, step store.GroupStep) (store.GroupStep, error) {
+	var ended int64
+	if waiting {
+		if ended, err = s.endWaits(ctx, at); err != nil {
+			return Changed{}, err
+		}
+	}
+	changed, err := s.changeInSteps(ctx, "resume", at, func(ctx context.Context, step store.GroupStep) (store.GroupStep, error) {
 		return s.deps.Groups.ResumeStep(ctx, at, step)
 	})
+	if err == nil && waiting {
+		changed.Result, err = withWaitsEnded(changed.Result, ended)
+	}
+	return changed, err
 }
 
 // Skip dead-letters the message at the head of a partition, as Heads.Skip describes.

@@ -16,7 +16,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/settle"
 )
 
-// Heads lists held partitions and skips messages. Both need the contents of a segment, which SQL cannot read.
+// Heads lists stuck partitions and skips messages. Both need the contents of a segment, which SQL cannot read.
 type Heads struct{ *core.Core }
 
 // missing returns the error for a value of store.Head.Missing.
@@ -95,7 +95,7 @@ func (s *Heads) announce(ctx context.Context, at store.Scope) {
 // readBytes limits the stored size of the segments that a listing holds in memory at once.
 const readBytes = 8 << 20
 
-// Stuck returns a page of a group's held partitions as JSON.
+// Stuck returns a page of a group's stuck partitions as JSON.
 func (s *Heads) Stuck(ctx context.Context, f store.StuckFilter) ([]byte, error) {
 	page, found, err := s.Store.Stuck(ctx, f)
 	if err != nil {

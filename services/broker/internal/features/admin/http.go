@@ -21,15 +21,15 @@ func Build(c *core.Core, api *httpapi.API, sp *spool.Spool) *Service {
 	heads, groups := &Heads{c}, NewGroupList(c.Store)
 	c.OnReset(groups.Reset)
 	s := New(Deps{
-		Queues: c.Store, Groups: c.Store, DeadLetters: c.Store, Heads: heads, Modes: c.Modes, Switches: c.Quotas,
+		DB: c.DB.DB, Queues: c.Store, Groups: c.Store, DeadLetters: c.Store, Heads: heads, Modes: c.Modes, Switches: c.Quotas,
 		Mover: settle.NewReplayer(c.Config.Engine.PushDeadline, settle.ReplayDeps{
-			Store: c.Store, Packer: c.Packer, Settings: c.Settings, IDs: c.IDs, Announcer: c.Announcer, Counters: c.Counters,
+			Store: settle.ReplayDatabase{Store: c.Store, DB: c.DB.DB}, Packer: c.Packer, Settings: c.Settings, IDs: c.IDs, Announcer: c.Announcer, Counters: c.Counters,
 		}),
 		Announcer: c.Announcer, GroupListener: c.Announcer, Slots: c.Gate.Slots, FlushPolls: c.Pops.Consumers.Flush, Logger: c.Logger,
 	})
 	(&Routes{
 		API: api, Admin: s, Store: c.Store, DeadLetters: c.Store, GroupList: groups, Heads: heads, Modes: c.Modes, Switches: c.Quotas,
-		Spool: sp, Health: c.DB.Health, Notify: c.Announcer.Wake, MeshStats: c.Mesh.Stats,
+		HasKey: c.Settings.HasKey(), Spool: sp, Health: c.DB.Health, Notify: c.Announcer.Wake, MeshStats: c.Mesh.Stats,
 	}).Register()
 	return s
 }
@@ -45,6 +45,7 @@ type Routes struct {
 	Modes       ModeReader
 	Switches    *limits.Quotas
 	Spool       *spool.Spool // nil without one
+	HasKey      bool         // the broker can encrypt
 	// Health makes a round trip to the database.
 	Health func(ctx context.Context) error
 	// Notify is called when another process reports that it wrote messages. The partition is empty
@@ -58,6 +59,7 @@ func (a *Routes) Register() {
 	a.addGroupRoutes()
 	a.addCursorRoutes()
 	a.addDeadLetterRoutes()
+	a.addDefaultsRoutes()
 	a.addModeRoutes()
 	a.addInternalRoutes()
 	a.Handle(http.MethodPost, "/api/v1/configure", entry.Configure, a.configure)

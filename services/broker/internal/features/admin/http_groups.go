@@ -257,11 +257,19 @@ func (a *Routes) pause(c *httpapi.Exchange, at Scope) error {
 
 // resume handles POST .../resume, of a group and of a partition.
 func (a *Routes) resume(c *httpapi.Exchange, at Scope) error {
-	if err := httpapi.NoBody(c); err != nil {
+	waiting, err := httpapi.ParseStrict(c, readResume)
+	if err != nil {
 		return err
 	}
-	changed, err := a.Admin.Resume(c.Ctx(), c.Call, at)
+	changed, err := a.Admin.Resume(c.Ctx(), c.Call, at, waiting)
 	return c.Result(pauseBody(c, changed), err)
+}
+
+var resumeNames = wire.NewNames("waiting").Strict()
+
+func readResume(body []byte) (waiting bool, err error) {
+	f := wire.ReadOptionalObject(body, resumeNames)
+	return f.Bool("waiting", false), f.Err()
 }
 
 func changedBody(changed Changed) store.RawJSON {
@@ -310,7 +318,7 @@ func (a *Routes) stuck(c *httpapi.Exchange, p *wire.Fields) error {
 	}
 	f := store.StuckFilter{
 		Scope: store.Scope{Tenant: c.Call.Tenant, Queue: queue, Group: group, Partition: p.Name("partition", wire.KindPartition)},
-		State: p.Word("state", "halted", "paused", "waiting"),
+		State: p.Word("state", "halted", "paused", "waiting", "expiring"),
 	}
 	f.Limit, f.Offset = httpapi.PageBounds(p, stuckPageDefault)
 	f.After = httpapi.PageToken(p, f.Offset)

@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/limits"
@@ -33,6 +34,7 @@ type GroupListener interface {
 
 // Deps holds the dependencies of a Service.
 type Deps struct {
+	DB            *pgdb.DB
 	Queues        Queues
 	Groups        Groups
 	DeadLetters   DeadLetters

@@ -14,6 +14,7 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/settle"
 )
 
 // millis is the time format of the management routes.
@@ -69,8 +70,12 @@ func (s *Service) detail(ctx context.Context, tenant, partition uuid.UUID, m *fo
 	if skipped[0] != nil {
 		doc["skipped"] = skipped[0]
 	}
-	if m.frame.Headers != nil {
-		doc["headers"] = json.RawMessage(m.frame.Headers)
+	original, headers := settle.SplitOriginal(m.frame.TransactionID, m.frame.Headers)
+	if headers != nil {
+		doc["headers"] = json.RawMessage(headers)
+	}
+	if original != nil {
+		doc["replayOf"] = original
 	}
 	return encodeWithPayload(doc, shown(m.frame.Payload))
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/settle"
 )
 
 // page is a message listing. The database returns it without contents, and Page fills them in.
@@ -28,32 +29,33 @@ type page struct {
 }
 
 type message struct {
-	ID               *uuid.UUID      `json:"id"`
-	TransactionID    *string         `json:"transactionId"`
-	TxnHash          string          `json:"txnHash"`
-	PartitionID      uuid.UUID       `json:"partitionId"`
-	Offset           int64           `json:"offset"`
-	QueuePath        string          `json:"queuePath"`
-	Queue            string          `json:"queue"`
-	Partition        string          `json:"partition"`
-	Namespace        string          `json:"namespace"`
-	Task             string          `json:"task"`
-	QueuePriority    int             `json:"queuePriority"`
-	Status           string          `json:"status"`
-	QueueStatus      string          `json:"queueStatus"`
-	SQSStatus        string          `json:"sqsStatus,omitempty"`
-	BusStatus        json.RawMessage `json:"busStatus"`
-	TraceID          *uuid.UUID      `json:"traceId"`
-	ProducerSub      *string         `json:"producerSub"`
-	PayloadAvailable bool            `json:"payloadAvailable"`
-	IsEncrypted      bool            `json:"isEncrypted"`
-	Segment          place           `json:"segment"`
-	CreatedAt        string          `json:"createdAt"`
-	LeaseExpiresAt   *string         `json:"leaseExpiresAt"`
-	Data             json.RawMessage `json:"data"`
-	Payload          json.RawMessage `json:"payload"`
-	Headers          json.RawMessage `json:"headers,omitempty"`
-	Skipped          json.RawMessage `json:"skipped,omitempty"`
+	ID               *uuid.UUID       `json:"id"`
+	TransactionID    *string          `json:"transactionId"`
+	TxnHash          string           `json:"txnHash"`
+	PartitionID      uuid.UUID        `json:"partitionId"`
+	Offset           int64            `json:"offset"`
+	QueuePath        string           `json:"queuePath"`
+	Queue            string           `json:"queue"`
+	Partition        string           `json:"partition"`
+	Namespace        string           `json:"namespace"`
+	Task             string           `json:"task"`
+	QueuePriority    int              `json:"queuePriority"`
+	Status           string           `json:"status"`
+	QueueStatus      string           `json:"queueStatus"`
+	SQSStatus        string           `json:"sqsStatus,omitempty"`
+	BusStatus        json.RawMessage  `json:"busStatus"`
+	TraceID          *uuid.UUID       `json:"traceId"`
+	ProducerSub      *string          `json:"producerSub"`
+	PayloadAvailable bool             `json:"payloadAvailable"`
+	IsEncrypted      bool             `json:"isEncrypted"`
+	Segment          place            `json:"segment"`
+	CreatedAt        string           `json:"createdAt"`
+	LeaseExpiresAt   *string          `json:"leaseExpiresAt"`
+	Data             json.RawMessage  `json:"data"`
+	Payload          json.RawMessage  `json:"payload"`
+	Headers          json.RawMessage  `json:"headers,omitempty"`
+	ReplayOf         *settle.Original `json:"replayOf,omitempty"`
+	Skipped          json.RawMessage  `json:"skipped,omitempty"`
 	// Error is set if the message has no contents because its segment is damaged or its key is missing.
 	Error string `json:"error,omitempty"`
 	// PayloadBytes and PayloadPreview give the length and the start of a payload that is too long
@@ -170,7 +172,7 @@ func (s *Service) copyFrame(m *message, f *segment.Frame) {
 		m.TraceID = &copied
 	}
 	m.ProducerSub = orNil(strings.Clone(f.ProducerSub))
-	m.Headers = bytes.Clone(f.Headers)
+	m.ReplayOf, m.Headers = settle.SplitOriginal(txn, bytes.Clone(f.Headers))
 	m.PayloadAvailable = true
 	if len(f.Payload) > s.cfg.PreviewBytes {
 		m.PayloadBytes = len(f.Payload)

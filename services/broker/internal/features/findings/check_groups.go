@@ -77,6 +77,10 @@ func (c *checker) groups(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	expiring, err := c.expiring(ctx)
+	if err != nil {
+		return err
+	}
 	webhooks := list.byGroup()
 	for _, g := range groups {
 		w := webhooks[groupKey{g.Queue, g.Name}]
@@ -85,7 +89,7 @@ func (c *checker) groups(ctx context.Context) error {
 		}
 		if g.Paused || g.PartitionsPaused > 0 {
 			c.add(paused(g, w))
-		} else if g.PartitionsHalted == 0 && seconds(g.LagSeconds) > c.MaxLag {
+		} else if g.PartitionsHalted == 0 && !expiring[groupKey{g.Queue, g.Name}] && seconds(g.LagSeconds) > c.MaxLag {
 			c.add(lagging(g, w))
 		}
 	}
@@ -138,7 +142,7 @@ func lagging(g *group, w *webhook) Finding {
 	}
 	if g.PartitionsWaiting > 0 {
 		f.Detail = fmt.Sprintf("It waits to retry in %s.", counted(g.PartitionsWaiting, "partition"))
-		f.Advice = fmt.Sprintf("See the errors with `queenctl stuck %s`.", g.args())
+		f.Advice = fmt.Sprintf("See the errors with `queenctl stuck %[1]s`. After a repair, retry now with `queenctl resume %[1]s --waiting`.", g.args())
 	} else if w != nil {
 		f.Advice = fmt.Sprintf("A webhook delivers its messages. See its state, concurrency and rate with `queenctl webhook get %s`.", w.args())
 	} else if g.Consumers == "none" {

@@ -17,9 +17,12 @@ const (
 	Unknown = "unknown"
 	// Warning means that something needs attention.
 	Warning = "warning"
-	// OK means that no check found anything.
+	// OK means that no check found anything but advice.
 	OK = "ok"
 )
+
+// Info is the severity of advice about a setting. It does not change the status of a report.
+const Info = "info"
 
 // The kinds of findings that any check can have.
 const (
@@ -88,15 +91,17 @@ func (r *Report) finish(checkedAt time.Time) {
 		r.Status = Error
 	case len(r.Failed) > 0:
 		r.Status = Unknown
-	case len(r.Findings) > 0:
+	case slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Severity != Info }):
 		r.Status = Warning
 	default:
 		r.Status = OK
 	}
 }
 
-// worstFirst relies on Error sorting before Warning.
-func worstFirst(a, b Finding) int { return cmp.Compare(a.Severity, b.Severity) }
+func worstFirst(a, b Finding) int {
+	order := []string{Error, Warning, Info}
+	return cmp.Compare(slices.Index(order, a.Severity), slices.Index(order, b.Severity))
+}
 
 // maxErrorBytes limits a consumer's error in a finding, which can be a whole stack trace.
 const maxErrorBytes = 300

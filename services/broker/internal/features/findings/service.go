@@ -81,6 +81,7 @@ var checks = []struct {
 	{"webhooks", entry.Read, ofTenant, (*checker).webhooks},
 	{"max-size", entry.Read, ofTenant, (*checker).maxSize},
 	{"dead-letters", entry.Read, ofTenant, (*checker).deadLetters},
+	{"retries", entry.Read, ofTenant, (*checker).retries},
 	{"retention", entry.Read, ofTenant, (*checker).retention},
 	{"postgres", entry.ReadStatistics, ofInstallation, (*checker).postgres},
 	{"metrics", entry.ReadMetrics, ofInstallation, (*checker).metrics},

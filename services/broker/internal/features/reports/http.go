@@ -24,7 +24,9 @@ func Build(c *core.Core, api *httpapi.API, sp *spool.Spool) *Scrape {
 		API: api, Store: c.Store, Queues: c.Store, Analytics: c.Store, Database: c.DB,
 		Prometheus: c.Telemetry.Handler(c.Logger), Version: buildinfo.Version(), Sink: c.Config.Sink,
 	}).Register()
-	return NewScrape(c.Config.Metrics.MaxQueues, ScrapeDeps{Store: c.Store, Waiting: c.Counters.Waiting, Away: sp.Away, Meter: c.Meter("scrape"), Log: c.Logger})
+	return NewScrape(c.Config.Metrics.MaxQueues, ScrapeDeps{
+		Store: scrapeDatabase{c.Store, c.DB.DB}, Waiting: c.Counters.Waiting, Away: sp.Away, Meter: c.Meter("scrape"), Log: c.Logger,
+	})
 }
 
 // Routes serves the routes that describe queues, statistics and the health of the broker.

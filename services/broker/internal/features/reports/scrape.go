@@ -10,9 +10,11 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/internal/meters"
+	"github.com/queenmq/queen/services/internal/sqlcall"
 )
 
 const (
@@ -35,6 +37,26 @@ const Other = "other"
 // ScrapeStore is what a Scrape needs of the database.
 type ScrapeStore interface {
 	PrometheusMetrics(ctx context.Context, maxQueues int) (store.PrometheusMetrics, error)
+	// ExpiringGroups lists the groups whose leases keep expiring.
+	ExpiringGroups(ctx context.Context, maxQueues int) ([]ExpiringGroup, error)
+}
+
+// ExpiringGroup counts the partitions in which the leases of a group keep expiring.
+type ExpiringGroup struct {
+	Queue, Group string
+	Partitions   int64
+}
+
+// scrapeDatabase is the ScrapeStore of a broker.
+type scrapeDatabase struct {
+	*store.Store
+	db *pgdb.DB
+}
+
+// ExpiringGroups limits the series by leaving out the groups with the fewest partitions.
+func (d scrapeDatabase) ExpiringGroups(ctx context.Context, maxQueues int) ([]ExpiringGroup, error) {
+	return sqlcall.Rows[ExpiringGroup](ctx, sqlcall.ForAll(d.db), "count expiring leases",
+		`SELECT r_queue, r_group, r_partitions FROM queen.group_expiring_v1($1, $2)`, maxQueues, max(maxQueues, 1))
 }
 
 // ScrapeDeps holds the dependencies of a Scrape.
@@ -120,8 +142,12 @@ func (s *Scrape) refresh(ctx context.Context) error {
 		return nil
 	}
 	m, err := s.Store.PrometheusMetrics(ctx, s.maxQueues)
+	var expiring []ExpiringGroup
 	if err == nil {
-		s.last.Store(&reading{time.Now(), newSnapshot(&m), namesOf(&m)})
+		expiring, err = s.Store.ExpiringGroups(ctx, s.maxQueues)
+	}
+	if err == nil {
+		s.last.Store(&reading{time.Now(), newSnapshot(&m, expiring), namesOf(&m)})
 		return nil
 	}
 	s.last.Store(&reading{at: time.Now(), shown: last.shown})
@@ -173,6 +199,7 @@ type snapshot struct {
 	totalDeadLetters int64
 	staging          store.StagingMetrics
 	suspended        map[string]map[string]int64
+	expiring         []ExpiringGroup
 }
 
 type rate struct {
@@ -185,9 +212,9 @@ type deadLetterCount struct {
 	queue metric.MeasurementOption
 }
 
-func newSnapshot(m *store.PrometheusMetrics) *snapshot {
+func newSnapshot(m *store.PrometheusMetrics, expiring []ExpiringGroup) *snapshot {
 	s := &snapshot{
-		cluster: m.Cluster, staging: m.Staging, suspended: m.Suspended,
+		cluster: m.Cluster, staging: m.Staging, suspended: m.Suspended, expiring: expiring,
 		rates: make([]rate, len(m.Rates)), deadLetters: make([]deadLetterCount, len(m.DeadLetters)),
 	}
 	for i := range m.Rates {

@@ -18,7 +18,7 @@ type instruments struct {
 	staged, stagedCapped    metric.Int64Observable
 	stagedAge, scheduleLate metric.Float64Observable
 
-	suspended metric.Int64Observable
+	suspended, expiring metric.Int64Observable
 
 	parked, healthy metric.Int64Observable
 }
@@ -68,6 +68,7 @@ func newInstruments(g *meters.Group) *instruments {
 		stagedAge:        g.Float("queen.staging.oldest_age", "s", "How long the oldest staged message has been due."),
 		scheduleLate:     g.Float("queen.schedules.oldest_late", "s", "How late the most overdue schedule is."),
 		suspended:        g.Int("queen.tenants.suspended", "", "Tenants that are not active, by state and cause."),
+		expiring:         g.Int("queen.consumer_group.expiring_partitions", "", "Partitions in which the lease of a consumer group keeps expiring. Other groups have no series."),
 		parked:           g.Int("queen.parked_long_polls", "", "Pops that wait at this broker, by queue."),
 		healthy:          g.Int("queen.file_buffer_db_healthy", "", "1 while this broker can reach the database."),
 	}
@@ -104,6 +105,9 @@ func (in *instruments) observe(s *snapshot, o metric.Observer) {
 	o.ObserveFloat64(in.stagedAge, s.staging.OldestSeconds)
 	o.ObserveFloat64(in.scheduleLate, s.staging.ScheduleLateSeconds)
 	in.observeTenants(o, s)
+	for _, e := range s.expiring {
+		o.ObserveInt64(in.expiring, e.Partitions, meters.Labels("queue", e.Queue, "group", e.Group))
+	}
 	o.ObserveInt64(in.totalDeadLetters, s.totalDeadLetters, cluster)
 	for i := range s.deadLetters {
 		o.ObserveInt64(in.depth, s.deadLetters[i].count, s.deadLetters[i].queue)

@@ -31,6 +31,10 @@ type database struct {
 	maxQueues int // the maxQueues argument
 }
 
+func (*database) ExpiringGroups(context.Context, int) ([]reports.ExpiringGroup, error) {
+	return nil, nil
+}
+
 func (d *database) PrometheusMetrics(ctx context.Context, maxQueues int) (store.PrometheusMetrics, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -13,6 +13,7 @@ import (
 	"github.com/queenmq/queen/pkg/headers"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/settle"
 )
 
 // This file defines how an SQS message is stored, so that native consumers can read it, and how SQS consumers see a
@@ -145,7 +146,11 @@ func (c *content) read(payload []byte, meta string) bool {
 // takeAttributes turns the first valid headers, by name, into attributes.
 func (c *content) takeAttributes(values map[string]string) {
 	c.Attributes, c.others = map[string]Attribute{}, values
-	for _, name := range slices.Sorted(maps.Keys(values)) {
+	names := slices.Sorted(maps.Keys(values))
+	if i := slices.Index(names, settle.OriginalHeader); i >= 0 { // it must not take the place of a producer's header
+		names = append(slices.Delete(names, i, i+1), settle.OriginalHeader)
+	}
+	for _, name := range names {
 		a := Attribute{DataType: cmp.Or(c.meta.Types[name], stringType)}
 		var err error
 		if a.binary() {

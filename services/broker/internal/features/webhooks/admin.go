@@ -8,10 +8,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/go-json-experiment/json"
+
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/settle"
 )
 
 // The errors of this package.
@@ -25,7 +28,7 @@ var (
 )
 
 // reservedGroups stand for pops without a group, for the dead letters of timers and of queen.send, and for SQS consumers.
-var reservedGroups = []string{wire.QueueModeGroup, store.TimerGroup, "__send__", store.SQSGroup}
+var reservedGroups = []string{wire.QueueModeGroup, store.TimerGroup, settle.SendGroup, store.SQSGroup}
 
 // Admin writes, reads, deletes and tests webhooks. It is safe for concurrent use.
 type Admin struct {
@@ -44,6 +47,10 @@ type PutResult struct {
 	Created bool          `json:"created"`
 	// Secret is empty unless the call has given or generated it.
 	Secret string `json:"secret,omitempty"`
+	// Warning is set if the URL is new, but the retry delays could not be ended.
+	Warning string `json:"-"`
+
+	newURL bool
 }
 
 // Put creates or replaces a webhook.
@@ -68,12 +75,28 @@ func (a *Admin) Put(ctx context.Context, call *entry.Call, queue, group string, 
 	}
 	if status != store.WebhookUnchanged {
 		a.changed(ctx)
+		if put.newURL {
+			put.Warning = a.endWaits(ctx, key)
+		}
 		// The state is newer now. If it cannot be read, the client must still get its secret.
 		if view, err := a.view(ctx, key, true); err == nil {
 			put.Webhook = view
 		}
 	}
 	return put, nil
+}
+
+// endWaits retries at once what has failed at the former URL. It follows changed, or a broker could use that URL again.
+// It returns a warning instead of an error, because the client must get its secret.
+func (a *Admin) endWaits(ctx context.Context, key store.WebhookKey) (warning string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), entry.ReadTimeout)
+	defer cancel()
+	if err := a.deps.Admin.EndWaits(ctx, store.Scope{Tenant: key.Tenant, Queue: key.Queue, Group: key.Group}); err != nil {
+		a.deps.Logger.WarnContext(ctx, "the retry delays of a webhook with a new URL were not ended", slog.String(logging.KeyTenant, key.Tenant.String()),
+			slog.String(logging.KeyQueue, key.Queue), slog.String(logging.KeyGroup, key.Group), logging.Err(err))
+		return "partitions may still wait for their retries; resume the group with waiting:true"
+	}
+	return ""
 }
 
 func (a *Admin) checkPut(group string, r *PutRequest) error {
@@ -102,6 +125,8 @@ func (a *Admin) tryPut(ctx context.Context, key store.WebhookKey, r *PutRequest)
 			return nil, err
 		}
 		write.WebhookKey, put.Secret, put.Created = key, secret, stored == nil
+		var former Settings
+		put.newURL = stored != nil && json.Unmarshal(stored.Settings, &former) == nil && former.URL != r.settings.URL
 		status, view, err = a.deps.Store.PutWebhook(ctx, write, a.deps.Config.Webhooks.MaxPerTenant)
 		return view, err
 	})

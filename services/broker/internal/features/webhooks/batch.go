@@ -6,6 +6,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
+	"github.com/queenmq/queen/services/broker/internal/settle"
 )
 
 // sendWithin is how long after its pop the request of a message may begin. The package comment says why.
@@ -18,7 +19,7 @@ type message struct {
 }
 
 func (m *message) size() int64 {
-	return int64(messageBytes + len(m.transactionID) + len(m.headers) + len(m.payload))
+	return int64(messageBytes + len(m.transactionID) + len(m.replayOf) + len(m.headers) + len(m.payload))
 }
 
 // batch is the messages of one partition from one pop. Of its messages, those before acked are in an ack, those
@@ -40,12 +41,16 @@ func batchesOf(popped *deliver.Result, e *endpoint, now time.Time) (batches []*b
 			b = &batch{partitionID: p.PartitionID, lease: popped.LeaseID, deadline: now.Add(sendWithin)}
 			batches = append(batches, b)
 		}
+		original, headers := settle.SplitOriginal(p.TransactionID, p.Headers)
 		m := message{
 			delivery: delivery{id: p.ID, partition: p.Partition, transactionID: p.TransactionID, offset: p.Offset, attempt: max(p.MessageAttempt, 1)},
-			filtered: e != nil && !e.accepts(p.Headers),
+			filtered: e != nil && !e.accepts(headers),
+		}
+		if original != nil { // so that an endpoint recognizes the repeat
+			m.id, m.replayOf = original.ID, original.TransactionID
 		}
 		if !m.filtered {
-			m.headers, m.payload = p.Headers, p.Data
+			m.headers, m.payload = headers, p.Data
 		}
 		b.messages = append(b.messages, m)
 	}

@@ -63,6 +63,9 @@ func (a *Routes) putWebhook(c *httpapi.Exchange) error {
 	if err != nil {
 		return err
 	}
+	if put.Warning != "" {
+		c.Warn(wire.Warnings{put.Warning})
+	}
 	return c.Respond(http.StatusOK, httpapi.Extended(put.Webhook, put))
 }
 

@@ -162,6 +162,9 @@ func (r *runner) follow() {
 	}
 	r.throttle.setRate(is.RatePerSecond, time.Now())
 	if was != nil {
+		if was.URL != is.URL {
+			r.throttle.notBefore = time.Time{} // the Retry-After of another endpoint
+		}
 		r.throttle.forgetFailures()
 		r.pops.endWait()
 		r.report(nil)

@@ -25,6 +25,7 @@ import (
 type delivery struct {
 	id                       uuid.UUID
 	partition, transactionID string
+	replayOf                 string // the transaction id of the message that it repeats, or ""
 	offset                   int64
 	attempt                  int
 	// The payload must not be overwritten: after an early response, net/http can read it after send has returned.
@@ -51,7 +52,7 @@ func commonHeader(queue string, fixed map[string]string) http.Header {
 
 // signedHeader returns all headers of a request that begins now.
 func (e *endpoint) signedHeader(d *delivery) http.Header {
-	const mostAdded = 11
+	const mostAdded = 12
 	h := make(http.Header, len(e.header)+mostAdded)
 	maps.Copy(h, e.header)
 	// The standard spells its names in lower case, and some gateways pass names on as they are.
@@ -65,6 +66,9 @@ func (e *endpoint) signedHeader(d *delivery) http.Header {
 	}
 	h.Set("Queen-Partition", percentEncode(d.partition))
 	h.Set("Queen-Transaction-Id", percentEncode(d.transactionID))
+	if d.replayOf != "" {
+		h.Set("Queen-Replay-Of", percentEncode(d.replayOf))
+	}
 	h.Set("Queen-Offset", strconv.FormatInt(d.offset, 10))
 	if len(d.headers) > 0 {
 		h.Set("Queen-Headers", asciiJSON(d.headers))

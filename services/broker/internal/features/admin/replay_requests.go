@@ -1,0 +1,68 @@
+package admin
+
+import (
+	"bytes"
+	"cmp"
+	"strings"
+
+	"github.com/queenmq/queen/pkg/wire"
+)
+
+var (
+	retryNames   = wire.NewNames("onlyGroup").Strict()
+	replayNames  = wire.NewNames("queue", "partition", "onlyGroup").Strict()
+	redriveNames = wire.NewNames("queue", "consumerGroup", "partition", "from", "to", "errorContains", "toQueue", "limit", "dryRun", "cause", "onlyGroup").Strict()
+)
+
+// readRetry reads the body of POST /api/v1/messages/:partitionId/:transactionId/retry, which may be empty.
+func readRetry(body []byte) (onlyGroup bool, err error) {
+	f := wire.ReadOptionalObject(body, retryNames)
+	rejectNull(f, "onlyGroup")
+	return f.Bool("onlyGroup", false), f.Err()
+}
+
+// readReplay reads the body of POST /api/v1/dlq/:id/replay, which may be empty.
+func readReplay(body []byte) (Destination, error) {
+	if len(bytes.TrimSpace(body)) == 0 {
+		return Destination{}, nil
+	}
+	f := wire.ReadObject(body, replayNames)
+	rejectNull(f, "onlyGroup")
+	name := func(kind string) string {
+		name := strings.TrimSpace(f.Name(kind, kind))
+		if name == "" && f.Given(kind) {
+			f.Fail(&wire.Error{Text: kind + " must not be blank; leave it out to keep that of the dead letter"})
+		}
+		return name
+	}
+	return Destination{wire.Destination{Queue: name(wire.KindQueue), Partition: name(wire.KindPartition)}, f.Bool("onlyGroup", false)}, f.Err()
+}
+
+// readRedrive reads the body of POST /api/v1/dlq/redrive.
+func readRedrive(body []byte) (r Redrive, err error) {
+	f := wire.ReadOptionalObject(body, redriveNames)
+	rejectNull(f, "consumerGroup", "partition", "errorContains", "toQueue", "dryRun", "cause", "onlyGroup")
+	filter := dlqFilter(f)
+	r.Queue, r.ConsumerGroup, r.Partition, r.From, r.To = filter.Queue, filter.ConsumerGroup, filter.Partition, filter.From, filter.To
+	r.ErrorContains, r.Cause, r.ToQueue = f.TextUpTo("errorContains", wire.MaxErrorBytes), filter.Cause, cmp.Or(f.Name("toQueue", wire.KindQueue), r.Queue)
+	r.Limit = f.Limit("limit", wire.RedriveLimitDefault, 1, wire.RedriveLimitMax)
+	r.DryRun, r.OnlyGroup = f.Bool("dryRun", false), f.Bool("onlyGroup", false)
+	switch {
+	case r.Queue == "":
+		f.Fail(&wire.Error{Text: `bad body: member "queue" is required: name the queue that has the dead letters`})
+	case r.ErrorContains == "" && f.Given("errorContains"):
+		f.Invalid("errorContains", "a text that is not empty")
+	case !r.To.IsZero() && r.From.After(r.To):
+		f.Reject("from", "must not be later than to")
+	}
+	return r, f.Err()
+}
+
+// rejectNull is for members whose absence makes a request do more. A null there is more likely a mistake than a choice.
+func rejectNull(f *wire.Fields, names ...string) {
+	for _, name := range names {
+		if f.Has(name) && !f.Given(name) {
+			f.Fail(&wire.Error{Text: `bad body: member "` + name + `" is null: give it a value or leave it out`})
+		}
+	}
+}

@@ -1,0 +1,47 @@
+package sqs_test
+
+import (
+	"fmt"
+	"net/http"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestSQSConsumersDoNotGetAReplayForANativeGroup(t *testing.T) {
+	t.Parallel()
+	s := start(t, options{})
+	for _, q := range []queue{s.api.standard(t, nil), s.api.fifo(t, nil)} {
+		s.PushTogether(t, q.name, "p", 1)
+		s.AckOK(t, "native", s.Pop(t, q.name, "consumerGroup=native&subscriptionMode=all&wait=true").Acks("dlq")...)
+		first := q.await(t, 1)
+		require.Equal(t, http.StatusOK, s.Post(t, "/api/v1/dlq/redrive", fmt.Sprintf(`{"queue":%q,"onlyGroup":true}`, q.name)).Status)
+		require.Equal(t, counts{inFlight: 1}, q.counts(t))
+		s.PushEach(t, q.name, "p", 1)
+		require.Equal(t, counts{visible: 1, inFlight: 1}, q.counts(t))
+		assertMembers(t, s.Get(t, q.groupRoute()+"/cursors"), "cursors", `{"pending":2}`)
+		assertMembers(t, s.Get(t, "/api/v1/resources/queues/"+q.name), "totals", `{"total":3,"completed":0}`)
+
+		q.delete(t, first...)
+		q.delete(t, q.await(t, 1)...)
+		require.Empty(t, q.receive(t, 10))
+		require.Equal(t, http.StatusOK, s.Post(t, q.groupRoute()+"/seek", `{"toStart":true}`).Status)
+		require.Equal(t, counts{visible: 2}, q.counts(t))
+		for range 2 {
+			q.delete(t, q.await(t, 1)...)
+		}
+		require.Equal(t, counts{}, q.counts(t))
+		require.Len(t, s.Pop(t, q.name, "consumerGroup=native&batch=10&wait=true").Messages, 2)
+	}
+}
+
+func TestAnSQSQueueGetsTheDefaultsBelowItsAttributes(t *testing.T) {
+	t.Parallel()
+	s := start(t, options{})
+	response := s.Put(t, "/api/v1/queue-defaults", `{"options":{"maxDeliveries":5,"retentionEnabled":true,"retentionSeconds":7200}}`)
+	require.Equal(t, http.StatusOK, response.Status, response)
+	plain, named := s.api.standard(t, nil), s.api.standard(t, attrs{"MessageRetentionPeriod": "600"})
+	require.Equal(t, "7200", plain.attributes(t)["MessageRetentionPeriod"])
+	require.Equal(t, "600", named.attributes(t)["MessageRetentionPeriod"])
+	assertMembers(t, s.Get(t, "/api/v1/resources/queues/"+named.name), "options", `{"maxDeliveries":5,"partitionIdleSeconds":900}`)
+}

@@ -1,0 +1,58 @@
+-- The defaults of new queues: a tenant's own, or else those of the installation. 012_configure_defaults.sql writes them.
+--
+-- Locks: queue_set_columns_v1 updates a queue that its caller has locked or created.
+-- Re-applying is safe: the table is only created, and the functions keep their signatures.
+
+-- The defaults of the installation are the row queue_defaults of system_state, an object with the same two members.
+CREATE TABLE IF NOT EXISTS queen.queue_defaults (
+    tenant_id UUID PRIMARY KEY,
+    options   JSONB NOT NULL, -- as they were given
+    columns   JSONB NOT NULL  -- what they mean for a row of queues
+);
+SELECT queen.grant_added_table_v1('queen.queue_defaults', '{INSERT,UPDATE,DELETE}');
+
+-- Returns the defaults that apply to a tenant. r_source is tenant, installation or none.
+CREATE OR REPLACE FUNCTION queen.queue_defaults_v1(p_tenant UUID, OUT r_options JSONB, OUT r_columns JSONB, OUT r_source TEXT)
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+    SELECT d.options, d.columns, 'tenant' INTO r_options, r_columns, r_source FROM queen.queue_defaults AS d WHERE d.tenant_id = p_tenant;
+    IF NOT FOUND THEN
+        SELECT s.value -> 'options', s.value -> 'columns', 'installation' INTO r_options, r_columns, r_source
+        FROM queen.system_state AS s WHERE s.key = 'queue_defaults' AND s.value -> 'options' <> '{}';
+    END IF;
+    IF NOT FOUND THEN
+        SELECT '{}', '{}', 'none' INTO r_options, r_columns, r_source;
+    END IF;
+END
+$$;
+
+-- Returns a queue or, if it does not exist, a row with only the columns that its tenant's defaults will set. Writers
+-- need it because they encrypt and deduplicate before their statement creates the queue.
+CREATE OR REPLACE FUNCTION queen.queue_or_defaults_v1(p_tenant UUID, p_queue TEXT)
+RETURNS queen.queues
+LANGUAGE plpgsql STABLE
+AS $$
+DECLARE
+    q queen.queues;
+BEGIN
+    -- The caller's collation would keep the lookup from using the index.
+    SELECT * INTO q FROM queen.queues AS x WHERE x.tenant_id = p_tenant AND x.name = p_queue COLLATE "default";
+    RETURN CASE WHEN FOUND THEN q ELSE jsonb_populate_record(q, (queen.queue_defaults_v1(p_tenant)).r_columns) END;
+END
+$$;
+
+-- Sets the columns of a queue that p_columns names, and returns its row.
+CREATE OR REPLACE FUNCTION queen.queue_set_columns_v1(p_id UUID, p_columns JSONB)
+RETURNS queen.queues
+LANGUAGE plpgsql
+AS $$
+DECLARE
+    q queen.queues;
+BEGIN
+    EXECUTE format('UPDATE queen.queues SET (%1$s) = (SELECT %1$s FROM jsonb_populate_record(NULL::queen.queues, $1)) WHERE id = $2 RETURNING *',
+        (SELECT string_agg(quote_ident(c.name), ', ') FROM jsonb_object_keys(p_columns) AS c (name)))
+    INTO q USING p_columns, p_id;
+    RETURN q;
+END
+$$;

@@ -1,0 +1,81 @@
+-- Writing and showing the defaults of new queues (001_log_schema_defaults.sql), and finding queues that need them.
+--
+-- Locks: the row of the defaults.
+-- Re-applying is safe: CREATE OR REPLACE only.
+
+-- Describes the defaults that apply to a tenant. "effective" has every option as /configure would set it in a new queue.
+CREATE OR REPLACE FUNCTION queen.queue_defaults_view_v1(p_tenant UUID)
+RETURNS JSONB
+LANGUAGE sql STABLE
+AS $$
+    SELECT jsonb_build_object('options', d.r_options, 'source', d.r_source,
+               'effective', queen.queue_options_v1(jsonb_populate_record(NULL::queen.queues, queen.queue_columns_v1(queen.queue_options_in_effect_v1(d.r_options)))))
+    FROM queen.queue_defaults_v1(p_tenant) AS d
+$$;
+
+-- Returns the columns that valid defaults set. encryption_active is as in configure_queue_v3.
+CREATE OR REPLACE FUNCTION queen.queue_default_columns_v1(p_options JSONB)
+RETURNS JSONB
+LANGUAGE sql STABLE
+AS $$
+    SELECT queen.queue_columns_v1(queen.queue_options_with_flags_v1(p_options))
+        || CASE WHEN (p_options ->> 'maxSize')::NUMERIC > 0 OR p_options = '{}' THEN '{}' ELSE '{"max_size_active": false}'::JSONB END
+        || CASE WHEN p_options -> 'encryptionEnabled' = 'true' THEN jsonb_build_object('encryption_active', queen.current_key_id_v1() IS NOT NULL) ELSE '{}' END
+$$;
+
+-- Replaces the defaults of a tenant or, if p_options is NULL, deletes them. The options must be valid. Returns queue_defaults_view_v1.
+CREATE OR REPLACE FUNCTION queen.queue_defaults_put_v1(p_tenant UUID, p_options JSONB)
+RETURNS JSONB
+LANGUAGE plpgsql
+AS $$
+BEGIN
+    PERFORM queen.require_active_tenant_v1(p_tenant);
+    p_options := jsonb_strip_nulls(p_options);
+    IF p_options IS NULL THEN
+        DELETE FROM queen.queue_defaults AS d WHERE d.tenant_id = p_tenant;
+    ELSE
+        INSERT INTO queen.queue_defaults VALUES (p_tenant, p_options, queen.queue_default_columns_v1(p_options))
+        ON CONFLICT (tenant_id) DO UPDATE SET options = excluded.options, columns = excluded.columns;
+    END IF;
+    RETURN queen.queue_defaults_view_v1(p_tenant);
+END
+$$;
+
+-- Replaces the defaults of the installation, and returns the former ones, or NULL if they were the same. Every broker calls
+-- it at its start, so it writes nothing in that case, and works on a full disk.
+CREATE OR REPLACE FUNCTION queen.queue_defaults_install_v1(p_options JSONB)
+RETURNS JSONB
+LANGUAGE plpgsql
+AS $$
+DECLARE
+    v_options JSONB := jsonb_strip_nulls(p_options);
+    v_new     JSONB := jsonb_build_object('options', v_options, 'columns', queen.queue_default_columns_v1(v_options));
+    v_old     JSONB := COALESCE((SELECT s.value FROM queen.system_state AS s WHERE s.key = 'queue_defaults'), '{"options": {}, "columns": {}}');
+BEGIN
+    IF v_new = v_old THEN
+        RETURN NULL;
+    END IF;
+    PERFORM queen.register_writer_v1();
+    INSERT INTO queen.system_state (key, value) VALUES ('queue_defaults', v_new) ON CONFLICT (key) DO UPDATE SET value = excluded.value, updated_at = now();
+    RETURN v_old -> 'options';
+END
+$$;
+
+-- Counts a tenant's queues that give a failed message up without any delay, and names the p_limit newest. SQS consumers and webhooks
+-- have delays of their own, so a queue that only they read is left out.
+CREATE OR REPLACE FUNCTION queen.queues_without_retry_delay_v1(p_tenant UUID, p_limit INTEGER, OUT r_count BIGINT, OUT r_names TEXT[])
+LANGUAGE sql STABLE
+SET jit = off
+AS $$
+    SELECT count(*), (array_agg(q.name::TEXT ORDER BY q.created_at DESC, q.name))[:p_limit]
+    FROM queen.queues AS q
+    LEFT JOIN (
+        SELECT s.r_queue_id, bool_or(s.r_group <> '__sqs__' AND w.id IS NULL) AS pops
+        FROM queen.log_subscribers_v1() AS s
+        LEFT JOIN queen.webhooks AS w
+            ON w.tenant_id = p_tenant AND w.consumer_group = s.r_group AND w.queue = (SELECT x.name FROM queen.queues AS x WHERE x.id = s.r_queue_id)
+        WHERE s.r_tenant = p_tenant
+        GROUP BY 1) AS g ON g.r_queue_id = q.id
+    WHERE q.tenant_id = p_tenant AND COALESCE(g.pops, NOT q.has_sqs)
+      AND (q.retry_delay_active AND least(q.retry_delay, q.retry_max_delay, q.retry_limit) > 0) IS NOT TRUE
+$$;
