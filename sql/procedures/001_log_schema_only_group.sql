@@ -81,7 +81,8 @@ AS $$
 $$;
 
 -- Counts the replays from p_next on that are not pending for a group, and returns the first offset that is none of them.
--- A NULL group stands for all groups together, for which a replay is pending until its own group has completed it.
+-- A NULL group stands for all groups together, for which a replay is pending until its own group has completed it. As
+-- everywhere, the queue mode counts only if no named group has a position.
 CREATE OR REPLACE FUNCTION queen.log_not_pending_v1(p_pid UUID, p_group TEXT, p_next BIGINT, OUT r_count BIGINT, OUT r_next BIGINT)
 LANGUAGE plpgsql STABLE COST 1
 SET plan_cache_mode = force_generic_plan
@@ -97,7 +98,9 @@ BEGIN
     FROM queen.log_group_replays_v1(p_pid, p_next) AS r
     CROSS JOIN LATERAL (
         SELECT least(r.r_last, (
-            SELECT c.committed FROM queen.log_consumers AS c WHERE p_group IS NULL AND c.partition_id = p_pid AND c.consumer_group = r.r_group))
+            SELECT c.committed FROM queen.log_consumers AS c
+            WHERE p_group IS NULL AND c.partition_id = p_pid AND c.consumer_group = r.r_group
+              AND (r.r_group <> '__QUEUE_MODE__' OR (SELECT k.r_named = 0 FROM queen.log_consumption_v1(ARRAY[p_pid]) AS k))))
         OFFSET 0) AS e (last)
     WHERE r.r_group IS DISTINCT FROM p_group AND e.last >= r.r_first;
 END

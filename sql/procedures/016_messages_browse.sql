@@ -23,8 +23,13 @@ AS $$
     SELECT CASE WHEN p_status = 'completed' AND NOT s.open THEN least(g.r_slowest, p_last) ELSE p_last END,
            CASE WHEN p_status IN ('pending', 'processing') THEN greatest(g.r_slowest + 1, f.low) ELSE f.low END
     FROM (SELECT) AS x
-    LEFT JOIN LATERAL queen.log_progress_v1(p_pid, p_log_start, p_last, p_oldest, p_written, p_groups, p_starts, p_checksum) AS g
-        ON p_status IS NOT NULL OR p_log_start > p_floor
+    LEFT JOIN LATERAL (
+        -- A cursor can stand in front of a replay for another group, which its status does not wait for.
+        SELECT CASE WHEN k.r_slowest < p_last AND (SELECT p.replay_end FROM queen.log_partitions AS p WHERE p.id = p_pid) > k.r_slowest
+                    THEN (SELECT c.r_done FROM queen.log_consumption_v1(ARRAY[p_pid]) AS c) ELSE k.r_slowest END AS r_slowest, k.r_leased
+        FROM queen.log_progress_v1(p_pid, p_log_start, p_last, p_oldest, p_written, p_groups, p_starts, p_checksum) AS k
+        WHERE p_status IS NOT NULL OR p_log_start > p_floor
+        OFFSET 0) AS g ON TRUE
     CROSS JOIN LATERAL (
         SELECT CASE WHEN p_status = 'completed' OR g.r_slowest + 1 >= p_log_start THEN p_floor ELSE greatest(p_floor, p_log_start) END AS low) AS f
     CROSS JOIN LATERAL (SELECT CASE WHEN '__sqs__' = ANY (p_groups) THEN queen.sqs_first_open_v1(p_pid) END IS NOT NULL AS open) AS s
