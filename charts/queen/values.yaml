@@ -456,7 +456,7 @@ maintainer:
 
 # Sweepers fire timers and delete expired keys. They share the work.
 sweeper:
-  # -- Run sweepers. Without them, timers and schedules do not fire, messages from `queen.send` are
+  # -- Run sweepers. Without them, timers and schedules do not fire, delayed pushes and messages from `queen.send` are
   # not delivered, and expired keys are not deleted
   enabled: true
   image:

@@ -76,7 +76,7 @@ groups:
                you replay.
             4. Dead letters of the group __timer__ cannot be replayed. Fix the timer's queue or payload, and schedule
                it again.
-            5. Dead letters of the group __send__ come from queen.send or a schedule, and never reached the log. Fix
+            5. Dead letters of the group __send__ come from queen.send, a delayed push or a schedule, and never reached the log. Fix
                the cause and replay them.
   - name: queen-webhooks
     rules:
@@ -164,7 +164,7 @@ groups:
         annotations:
           summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}A staged message has waited for {{ $value | humanizeDuration }}."
           runbook: |
-            Messages from queen.send or from schedules are not moved into the log. None is lost.
+            Messages from queen.send, delayed pushes or schedules are not moved into the log. None is lost.
             1. If QueenSweeperDown fires too, start a sweeper. A sweeper of an earlier release moves nothing.
             2. GET /api/v1/staging names the queues concerned.
             3. If the backlog falls in dashboard "Queen / Sweeper", "Staging backlog", the sweepers are working through

@@ -1,11 +1,13 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
 	"fmt"
 	"maps"
+	"strconv"
 	"time"
 	"unicode/utf8"
 )
@@ -26,6 +28,11 @@ type Outgoing struct {
 	// sent byte for byte.
 	Payload any
 	Headers map[string]string
+	// Delay or DeliverAt makes the message wait. It takes its place in the partition when it is due, and holds
+	// up no other. A sweeper must be running. [Client.Push], a [Producer] and [Client.SendTx] take them, and the
+	// other calls reject them.
+	Delay     time.Duration
+	DeliverAt time.Time
 }
 
 // Message is a message that a pop delivered.
@@ -77,6 +84,16 @@ type pushItem struct {
 	headers                         map[string]string
 	// generatedID reports that neither the caller nor OnSend chose the transaction id.
 	generatedID bool
+	delay       time.Duration // never negative
+	deliverAt   time.Time
+}
+
+// rejectDelay returns an error for a delayed item, in a call that cannot delay it.
+func (i pushItem) rejectDelay(call string) error {
+	if i.delay > 0 || !i.deliverAt.IsZero() {
+		return invalid("the message of %s cannot have a Delay or DeliverAt", call)
+	}
+	return nil
 }
 
 // prepare applies OnSend and the defaults to a message, and checks what JSON could not carry.
@@ -111,13 +128,27 @@ func (c *Client) prepare(ctx context.Context, m Outgoing) (pushItem, error) {
 		return pushItem{queue: m.Queue, partition: m.Partition},
 			invalid("the queue, partition, transaction id and headers of a message must be valid UTF-8")
 	}
+	if m.Delay > 0 && !m.DeliverAt.IsZero() {
+		return pushItem{queue: m.Queue, partition: m.Partition}, invalid("a message can have a Delay or a DeliverAt, but not both")
+	}
 	payload, err := encodePayload(m.Payload)
-	return pushItem{m.Queue, m.Partition, m.TransactionID, payload, m.Headers, generated != "" && m.TransactionID == generated}, err
+	return pushItem{
+		queue: m.Queue, partition: m.Partition, transactionID: m.TransactionID, payload: payload, headers: m.Headers,
+		generatedID: generated != "" && m.TransactionID == generated, delay: max(m.Delay, 0), deliverAt: m.DeliverAt,
+	}, err
 }
 
-// prepareAll prepares the messages of one call.
+// prepareAll prepares the messages of a push.
 func (c *Client) prepareAll(ctx context.Context, messages []Outgoing) ([]pushItem, error) {
 	return convertEach("message", messages, func(m Outgoing) (pushItem, error) { return c.prepare(ctx, m) })
+}
+
+// prepareUndelayed is prepareAll for a call that cannot delay a message.
+func (c *Client) prepareUndelayed(ctx context.Context, call string, messages []Outgoing) ([]pushItem, error) {
+	return convertEach("message", messages, func(m Outgoing) (pushItem, error) {
+		item, err := c.prepare(ctx, m)
+		return item, cmp.Or(err, item.rejectDelay(call))
+	})
 }
 
 // encodePayload is encodeJSON for a value of the caller, whose raw JSON needs a check.
@@ -138,6 +169,13 @@ func (i pushItem) appendJSON(b []byte) []byte {
 	b = appendString(append(b, `{"queue":`...), i.queue)
 	b = appendString(append(b, `,"partition":`...), i.partition)
 	b = appendString(append(b, `,"transactionId":`...), i.transactionID)
+	switch {
+	case i.delay > 0:
+		b = strconv.AppendInt(append(b, `,"delayMs":`...), roundUp(i.delay, time.Millisecond), 10)
+	case !i.deliverAt.IsZero():
+		// Earlier releases would ignore deliverAt and deliver at once. They reject delayMs.
+		b = appendString(append(b, `,"delayMs":null,"deliverAt":`...), i.deliverAt.UTC().Format(time.RFC3339Nano))
+	}
 	return appendContent(append(b, ','), i.headers, i.payload)
 }
 

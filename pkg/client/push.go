@@ -13,7 +13,7 @@ type PushStatus string
 
 // The statuses of a pushed message.
 const (
-	// Queued means that the message is committed.
+	// Queued means that the message is committed. A delayed one is deduplicated only when it is due.
 	Queued PushStatus = "queued"
 	// Duplicate means that the partition already has the transaction id, perhaps from an earlier attempt.
 	Duplicate PushStatus = "duplicate"

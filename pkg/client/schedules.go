@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"iter"
@@ -58,7 +59,7 @@ func (c *Client) SetSchedule(ctx context.Context, s ScheduleSet) (Schedule, erro
 		return Schedule{}, invalid("the message of a schedule cannot have a transaction id, because each instant has its own")
 	}
 	item, err := c.prepare(ctx, s.Message)
-	if err != nil {
+	if err = cmp.Or(err, item.rejectDelay("a schedule")); err != nil {
 		return Schedule{}, err
 	}
 	return c.putSchedule(ctx, Schedule{

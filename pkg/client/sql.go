@@ -55,7 +55,12 @@ func (c *Client) SendTxAfter(ctx context.Context, tx Tx, delay time.Duration, me
 	if err != nil {
 		return "", err
 	}
-	var headers, delayMicroseconds any // NULL unless they are given
+	if delay <= 0 {
+		delay = item.delay
+	} else if err := item.rejectDelay("SendTxAfter"); err != nil {
+		return "", err
+	}
+	var headers, delayMicroseconds, deliverAt any // NULL unless they are given
 	if len(item.headers) > 0 {
 		encoded, _ := json.Marshal(item.headers) // strings always encode
 		headers = string(encoded)
@@ -63,10 +68,13 @@ func (c *Client) SendTxAfter(ctx context.Context, tx Tx, delay time.Duration, me
 	if delay > 0 {
 		delayMicroseconds = roundUp(delay, time.Microsecond)
 	}
+	if !item.deliverAt.IsZero() {
+		deliverAt = item.deliverAt.UTC().Format(time.RFC3339Nano)
+	}
 	// Text and bigint are the types that every driver and protocol mode passes in the same way.
 	const query = `SELECT queen.send($1::text, $2::text::jsonb, $3::text, $4::text, $5::text::jsonb,
-		clock_timestamp() + $6::bigint * interval '1 microsecond')::text`
-	id, err := tx.call(ctx, query, item.queue, string(item.payload), item.partition, item.transactionID, headers, delayMicroseconds)
+		COALESCE(clock_timestamp() + $6::bigint * interval '1 microsecond', $7::text::timestamptz))::text`
+	id, err := tx.call(ctx, query, item.queue, string(item.payload), item.partition, item.transactionID, headers, delayMicroseconds, deliverAt)
 	if err != nil {
 		return "", fmt.Errorf("queen.send: %w", err)
 	}

@@ -119,7 +119,7 @@ func (c *Client) cycleBody(ctx context.Context, cycle Cycle) (json.RawMessage, e
 	if err != nil {
 		return nil, invalid("encode the cycle: %w", err)
 	}
-	items, err := c.prepareAll(ctx, cycle.Push)
+	items, err := c.prepareUndelayed(ctx, "a cycle", cycle.Push)
 	if err != nil {
 		return nil, err
 	}

@@ -35,7 +35,7 @@ func (o TimerSet) timerMembers(ctx context.Context, c *Client) (map[string]any, 
 		return nil, invalid("the timer has no Key")
 	}
 	item, err := c.prepare(ctx, o.Message)
-	if err != nil {
+	if err = cmp.Or(err, item.rejectDelay("a timer")); err != nil {
 		return nil, err
 	}
 	m := map[string]any{

@@ -180,7 +180,7 @@ func (c *Client) transactionBody(ctx context.Context, t Transaction) (json.RawMe
 		object, _ := json.Marshal(item) // strings and integers always encode
 		add("ack", object)
 	}
-	pushes, err := c.prepareAll(ctx, t.Pushes)
+	pushes, err := c.prepareUndelayed(ctx, "a transaction", t.Pushes)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -23,11 +23,14 @@ const (
 	PolicyDropOldest = "dropOldest"
 )
 
-const ephemeralGroup = "group"
+const (
+	ephemeralGroup    = "group"
+	delayNeedsStorage = "a delayed item of POST /api/v1/push"
+)
 
 var (
-	ephemeralPushNames    = NewNames(KindQueue, KindPartition, "messages").Mistake("items", "messages")
-	ephemeralMessageNames = NewNames("payload", memberHeaders).Mistake("body", "payload").Mistake("data", "payload")
+	ephemeralPushNames    = NewNames(KindQueue, KindPartition, "messages").Mistake("items", "messages").withoutDelay(delayNeedsStorage)
+	ephemeralMessageNames = NewNames("payload", memberHeaders).Mistake("body", "payload").Mistake("data", "payload").withoutDelay(delayNeedsStorage)
 	ephemeralPopNames     = NewNames(KindQueue, KindPartition, ephemeralGroup, "batch", "wait", "timeout", "autoAck").Mistake(KindGroup, ephemeralGroup)
 	ephemeralAcksNames    = NewNames(KindQueue, ephemeralGroup, "acks").Mistake(KindGroup, ephemeralGroup)
 	// A consumer may send a popped message back unchanged.

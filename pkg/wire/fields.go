@@ -130,9 +130,17 @@ func (f *Fields) reset(p *parser, names *Names) {
 func (f *Fields) read(p *parser, names *Names, read nested) error {
 	f.reset(p, names)
 	f.err = p.object(func(key []byte) error {
+		unknown := len(f.others)
 		i := f.lookUp(key)
 		if i == noIndex {
-			return p.skip()
+			before := p.dec.InputOffset()
+			if err := p.skip(); err != nil {
+				return err
+			}
+			if value := p.since(before); (string(value) == "null" || string(value) == "0") && names.harmlessIfZero(key) {
+				f.others = f.others[:unknown]
+			}
+			return nil
 		}
 		value, err := f.value(i, read)
 		if err != nil {

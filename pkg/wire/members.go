@@ -20,6 +20,8 @@ type mistake struct {
 	folded string
 	meant  int    // index in known, or noIndex if no known name is equivalent
 	advice string // completes "did you mean"
+	// unlessZero accepts null and 0, which typed clients send for a member that is not set.
+	unlessZero bool
 }
 
 // NewNames declares the known names in their documented spelling. If consumerGroup is one of them,
@@ -42,13 +44,13 @@ func (n *Names) Ignoring(names ...string) *Names {
 
 // Mistake rejects the name sent unless the known name meant is given too.
 func (n *Names) Mistake(sent, meant string) *Names {
-	return n.with(mistake{fold(sent), n.index(meant), `"` + meant + `"`})
+	return n.with(mistake{folded: fold(sent), meant: n.index(meant), advice: `"` + meant + `"`})
 }
 
 // Unsupported rejects a name for a feature that another route or option provides. The advice
 // completes the question "did you mean".
 func (n *Names) Unsupported(sent, advice string) *Names {
-	return n.with(mistake{fold(sent), noIndex, advice})
+	return n.with(mistake{folded: fold(sent), meant: noIndex, advice: advice})
 }
 
 // Inside rejects the names of a nested object when they are sent beside it.
@@ -106,6 +108,11 @@ func (n *Names) likelyMeant(folded string, given func(i int) bool) (advice strin
 		}
 	}
 	return ""
+}
+
+// harmlessIfZero reports whether an unknown name may be sent with null or 0.
+func (n *Names) harmlessIfZero(sent []byte) bool {
+	return slices.ContainsFunc(n.mistakes, func(m mistake) bool { return m.unlessZero && m.folded == fold(string(sent)) })
 }
 
 // minTypoLength exempts short names from typo detection, because most of them are one edit away

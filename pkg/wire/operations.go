@@ -169,7 +169,11 @@ func (k *operationKind) read(p *parser, f *Fields) (rewritten []byte, err error)
 	if err := f.read(p, k.names, nil); err != nil {
 		return nil, err
 	}
-	if sent := f.Raw("op"); string(unquoteKey(sent)) == k.word && f.documented() {
+	encoded := k.names == scheduleNames && f.encodeTimerPayload()
+	if f.err != nil {
+		return nil, f.err
+	}
+	if sent := f.Raw("op"); !encoded && string(unquoteKey(sent)) == k.word && f.documented() {
 		return nil, nil
 	}
 	rewritten = appendString([]byte(`{"op":`), k.word)

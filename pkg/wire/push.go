@@ -19,20 +19,23 @@ type PushItem struct {
 const minPushItem = len(`{"queue":"q","payload":1},`)
 
 var (
-	pushNames = NewNames("items")
+	pushNames = NewNames("items").withoutDelay(`"delayMs" or "deliverAt" inside each item`)
 	// The broker sets the producer itself, and only a transaction stores a trace id.
-	pushItemNames = itemNames().Ignoring("traceId")
+	pushItemNames = messageNames(memberDelay, memberDeliverAt).Ignoring("traceId").withoutDelay(`"delayMs", in milliseconds, or "deliverAt"`)
 )
 
-// itemNames returns the members of a push item, plus the given ones.
+// itemNames returns the members of a message that a transaction or a stream cycle pushes, plus the given ones.
 func itemNames(more ...string) *Names {
+	return messageNames(more...).withoutDelay("a timer, or a delayed item of POST /api/v1/push")
+}
+
+func messageNames(more ...string) *Names {
 	return NewNames(append([]string{KindQueue, KindPartition, KindTransactionID, "payload", memberHeaders}, more...)...).
-		Ignoring("producerSub").Mistake("body", "payload").Mistake("partitionKey", KindPartition).
-		Unsupported("delayMs", "a timer (POST /api/v1/timers) or the queue option delayedProcessing")
+		Ignoring("producerSub").Mistake("body", "payload").Mistake("partitionKey", KindPartition)
 }
 
 // ReadPush reads the body of POST /api/v1/push. One invalid item rejects the whole request, and the
-// error identifies it.
+// error identifies it. A delayed item is an error too, because a PushItem has no delay.
 func ReadPush(body []byte) ([]PushItem, Warnings, error) {
 	if items, ok := readSimplePush(body); ok {
 		return items, nil, nil
@@ -42,11 +45,15 @@ func ReadPush(body []byte) ([]PushItem, Warnings, error) {
 
 func readPush(body []byte) ([]PushItem, Warnings, error) {
 	items := make([]PushItem, 0, min(bytes.Count(body, []byte(`"payload"`)), len(body)/minPushItem))
+	var delayed delayedError
 	top := readObject(body, pushNames, func(p *parser, _ string) (bool, error) {
 		var f Fields
 		var last PushItem
 		return true, p.objects(pushItemNames, &f, func() error {
 			last = pushItem(&f, &last, f.Raw("payload"))
+			if delay, later := f.delay(len(items)); later {
+				delayed = append(delayed, delay)
+			}
 			items = append(items, last)
 			return f.err
 		})
@@ -56,6 +63,9 @@ func readPush(body []byte) ([]PushItem, Warnings, error) {
 	}
 	if top.err != nil {
 		return nil, nil, top.err
+	}
+	if delayed != nil {
+		return items, top.Warnings(), delayed
 	}
 	return items, top.Warnings(), nil
 }

@@ -14,7 +14,7 @@ $$;
 -- Messages that are ready to be moved. The id gives their order, so its sequence must not be cached
 -- per session. A sent row has no foreign key, which keeps its insert cheap and free of locks on the log.
 -- A NULL txn stands for the message id.
--- With a key_id, which only a schedule sets, the payload is an envelope.
+-- With a key_id, which a schedule or a delayed push sets, the payload is an envelope.
 CREATE TABLE IF NOT EXISTS queen.log_staged (
     id           BIGINT GENERATED ALWAYS AS IDENTITY (CACHE 1),
     created_at   TIMESTAMPTZ NOT NULL DEFAULT clock_timestamp(),
@@ -39,8 +39,8 @@ SELECT queen.grant_added_table_v1('queen.log_staged', '{INSERT,UPDATE,DELETE}');
 
 CREATE INDEX IF NOT EXISTS idx_log_staged_key ON queen.log_staged (key_id) WHERE key_id IS NOT NULL;
 
--- Messages that were sent with a later deliver_at. A sweeper transfers them to log_staged when they
--- are due, so that moving never reads past them.
+-- Messages that were sent with a later deliver_at, or pushed with a delay. A sweeper transfers them to log_staged
+-- when they are due, so that moving never reads past them.
 CREATE TABLE IF NOT EXISTS queen.log_staged_delayed (
     id          BIGINT GENERATED ALWAYS AS IDENTITY (CACHE 1),
     deliver_at  TIMESTAMPTZ NOT NULL,
@@ -59,7 +59,11 @@ CREATE TABLE IF NOT EXISTS queen.log_staged_delayed (
     autovacuum_vacuum_cost_delay = 0,
     vacuum_truncate = off
 );
-SELECT queen.grant_added_table_v1('queen.log_staged_delayed', '{UPDATE,DELETE}');
+SELECT queen.grant_added_table_v1('queen.log_staged_delayed', '{INSERT,UPDATE,DELETE}');
+
+ALTER TABLE queen.log_staged_delayed ADD COLUMN IF NOT EXISTS producer_sub TEXT;
+ALTER TABLE queen.log_staged_delayed ADD COLUMN IF NOT EXISTS key_id TEXT;
+CREATE INDEX IF NOT EXISTS idx_log_staged_delayed_key ON queen.log_staged_delayed (key_id) WHERE key_id IS NOT NULL;
 
 -- These indexes lead to the rows of each queue, past a backlog of other queues. The hash keeps the entries
 -- small. The condition is always true, and keeps queries that name no tenant on the primary key.

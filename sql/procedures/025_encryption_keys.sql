@@ -5,8 +5,8 @@
 -- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Lists the needed keys and the kinds of data that need them. It costs one index probe per key and
--- table, because each probe continues after the previous id. Schedules, the messages that they have
--- staged, and webhooks count as timers.
+-- table, because each probe continues after the previous id. Schedules, staged and delayed
+-- messages, and webhooks count as timers.
 CREATE OR REPLACE FUNCTION queen.encryption_keys_v1()
 RETURNS TABLE (key_id TEXT, messages BOOLEAN, dead_letters BOOLEAN, timers BOOLEAN)
 LANGUAGE plpgsql STABLE
@@ -27,6 +27,7 @@ BEGIN
                    least((SELECT t.key_id FROM queen.log_timers AS t WHERE t.key_id > v_id ORDER BY t.key_id LIMIT 1),
                          (SELECT t.key_id FROM queen.log_schedules AS t WHERE t.key_id > v_id ORDER BY t.key_id LIMIT 1),
                          (SELECT t.key_id FROM queen.webhooks AS t WHERE t.key_id > v_id ORDER BY t.key_id LIMIT 1),
+                         (SELECT t.key_id FROM queen.log_staged_delayed AS t WHERE t.key_id > v_id ORDER BY t.key_id LIMIT 1),
                          (SELECT t.key_id FROM queen.log_staged AS t WHERE t.key_id > v_id ORDER BY t.key_id LIMIT 1))
             OFFSET 0
         ) AS k (message, dead_letter, timer)

@@ -118,7 +118,7 @@ AS $$
     SELECT CASE
         WHEN jsonb_typeof(p_op -> 'delayMs') IS DISTINCT FROM 'number' THEN 'delayMs must be a number of milliseconds'
         WHEN abs((p_op -> 'delayMs')::NUMERIC) > 10000000000000 THEN 'delayMs must lie within 10000000000000 milliseconds'
-        WHEN (queen.kv_text_v1(p_op -> 'txn') <> '') IS NOT TRUE THEN 'txn must be a text that is not empty'
+        WHEN jsonb_typeof(p_op -> 'txn') NOT IN ('string', 'null') THEN 'txn must be a text'
         WHEN octet_length(p_op ->> 'txn') > 1024 THEN 'txn has more than 1024 bytes'
         WHEN jsonb_typeof(p_op -> 'payload') IS DISTINCT FROM 'string' THEN 'payload must be a base64 text'
         WHEN jsonb_typeof(p_op -> 'payloadZstd') NOT IN ('boolean', 'null') OR jsonb_typeof(p_op -> 'encrypted') NOT IN ('boolean', 'null')
@@ -143,6 +143,7 @@ LANGUAGE plpgsql
 AS $$
 DECLARE
     v_id        UUID := COALESCE((p_op ->> '_messageId')::UUID, gen_random_uuid());
+    v_txn       TEXT := COALESCE(NULLIF(p_op ->> 'txn', ''), v_id::TEXT);
     -- Round to microseconds, because a number too small for FLOAT8 would raise an error.
     v_at        TIMESTAMPTZ := p_now + round((p_op -> 'delayMs')::NUMERIC, 3)::FLOAT8 * INTERVAL '1 millisecond';
     v_payload   BYTEA := decode(p_op ->> 'payload', 'base64');
@@ -159,7 +160,7 @@ BEGIN
     LOOP
         INSERT INTO queen.log_timers AS t (tenant_id, queue, timer_key, "partition", deliver_at, txn, message_id, payload,
             payload_zstd, encrypted, key_id, headers, producer_sub, created_at, updated_at)
-        VALUES (p_tenant, p_op ->> 'queue', p_op ->> 'timerKey', v_partition, v_at, p_op ->> 'txn', v_id, v_payload,
+        VALUES (p_tenant, p_op ->> 'queue', p_op ->> 'timerKey', v_partition, v_at, v_txn, v_id, v_payload,
             v_zstd, v_encrypted, v_key_id, v_headers, NULLIF(p_producer_sub, ''), p_now, p_now)
         ON CONFLICT (tenant_id, queue, timer_key) DO NOTHING;
         IF FOUND THEN
@@ -167,7 +168,7 @@ BEGIN
             EXIT;
         END IF;
         UPDATE queen.log_timers AS t
-        SET "partition" = v_partition, deliver_at = v_at, txn = p_op ->> 'txn', message_id = v_id, payload = v_payload,
+        SET "partition" = v_partition, deliver_at = v_at, txn = v_txn, message_id = v_id, payload = v_payload,
             payload_zstd = v_zstd, encrypted = v_encrypted, key_id = v_key_id, producer_sub = NULLIF(p_producer_sub, ''),
             headers = v_headers, attempts = 0, last_error = NULL, claimed_until = NULL, claim_token = NULL, updated_at = p_now
         WHERE t.tenant_id = p_tenant AND t.queue = p_op ->> 'queue' AND t.timer_key = p_op ->> 'timerKey'
@@ -183,7 +184,7 @@ BEGIN
           AND queen.log_timer_claimed_v1(t.claim_token, t.claimed_until, p_now);
     END LOOP;
     RETURN jsonb_build_object('ok', TRUE, 'status', v_status, 'queue', p_op -> 'queue', 'timerKey', p_op -> 'timerKey',
-        'txn', p_op -> 'txn', 'messageId', v_id, 'deliverAt', queen.iso_us_v1(v_at));
+        'txn', v_txn, 'messageId', v_id, 'deliverAt', queen.iso_us_v1(v_at));
 END
 $$;
 
@@ -267,7 +268,7 @@ BEGIN
         END IF;
         IF v_error IS NOT NULL THEN
             RAISE EXCEPTION 'QTIMER operation %: %', v_i, v_error USING ERRCODE = '22023', TABLE = 'log_timers', HINT =
-                'A schedule is {"op": "schedule", "queue", "timerKey", "delayMs", "txn", "payload" (base64)}, and optionally "partition", "payloadZstd", "encrypted", "headers"; a cancel {"op": "cancel", "queue", "timerKey"}. Tenant, message id, producer and the instant of delivery are the server''s.';
+                'A schedule is {"op": "schedule", "queue", "timerKey", "delayMs", "payload"}, and optionally "txn", "partition", "payloadZstd", "encrypted", "headers"; a cancel {"op": "cancel", "queue", "timerKey"}. Tenant, message id, producer and the instant of delivery are the server''s.';
         END IF;
     END LOOP;
     IF v_n = 0 THEN

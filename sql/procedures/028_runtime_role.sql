@@ -41,7 +41,7 @@ AS $$
         ('queen.log_dlq', 'INSERT UPDATE DELETE'),
         ('queen.log_timers', 'INSERT UPDATE DELETE'),
         ('queen.log_staged', 'INSERT UPDATE DELETE'),
-        ('queen.log_staged_delayed', 'UPDATE DELETE'),
+        ('queen.log_staged_delayed', 'INSERT UPDATE DELETE'),
         ('queen.log_staged_deletions', 'INSERT UPDATE DELETE'),
         ('queen.log_staged_shards', 'INSERT UPDATE'),
         ('queen.scan_starts', 'INSERT UPDATE DELETE'),

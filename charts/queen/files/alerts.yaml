@@ -46,6 +46,20 @@ groups:
                a pause of the group.
             3. If a message can never succeed, dead-letter it with POST
                /api/v1/consumer-groups/<group>/queues/<queue>/partitions/<partition>/skip.
+      - alert: QueenLeasesExpiring
+        expr: max by (cell, queue, group) (queen_consumer_group_expiring_partitions) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}The lease of the group {{ $labels.group }} keeps expiring in {{ $value }} partitions of {{ $labels.queue }}."
+          runbook: |
+            A handler is slower than its lease, or crashes. The same messages run again and again, and later ones never do.
+            1. GET /api/v1/consumer-groups/<group>/queues/<queue>/stuck?state=expiring lists the partitions and their
+               first messages.
+            2. If the handler is slow, let it extend its lease, pop fewer messages, or raise the queue's leaseTime.
+            3. If a message crashes it, dead-letter that with POST
+               /api/v1/consumer-groups/<group>/queues/<queue>/partitions/<partition>/skip. The queue option
+               maxDeliveries does that by itself.
       - alert: QueenDeadLetters
         expr: max by (cell) (queen_dlq_depth) > min by (cell) (min_over_time(queen_dlq_depth[10m]))
         for: 0m
@@ -56,13 +70,13 @@ groups:
             A message failed more often than its queue's retryLimit, or a timer or a staged message could not be stored.
             1. Find the queue in dashboard "Queen / Overview", "Dead letters by queue". The errorMessage in GET
                /api/v1/dlq?queue=... gives the reason.
-            2. For a single bad message, fix the consumer and call POST /api/v1/dlq/<id>/replay. To drop the message
-               instead, call DELETE /api/v1/messages/<partitionId>/<transactionId>.
+            2. For a single bad message, fix the consumer and call POST /api/v1/dlq/<id>/replay with
+               {"onlyGroup":true}. To drop the message instead, call DELETE /api/v1/messages/<partitionId>/<transactionId>.
             3. Many messages with the same error usually mean that a dependency of the consumer is down. Fix it before
                you replay.
             4. Dead letters of the group __timer__ cannot be replayed. Fix the timer's queue or payload, and schedule
                it again.
-            5. Dead letters of the group __send__ come from queen.send or a schedule, and never reached the log. Fix
+            5. Dead letters of the group __send__ come from queen.send, a delayed push or a schedule, and never reached the log. Fix
                the cause and replay them.
   - name: queen-webhooks
     rules:
@@ -150,7 +164,7 @@ groups:
         annotations:
           summary: "{{ with $labels.cell }}Cell {{ . }}: {{ end }}A staged message has waited for {{ $value | humanizeDuration }}."
           runbook: |
-            Messages from queen.send or from schedules are not moved into the log. None is lost.
+            Messages from queen.send, delayed pushes or schedules are not moved into the log. None is lost.
             1. If QueenSweeperDown fires too, start a sweeper. A sweeper of an earlier release moves nothing.
             2. GET /api/v1/staging names the queues concerned.
             3. If the backlog falls in dashboard "Queen / Sweeper", "Staging backlog", the sweepers are working through

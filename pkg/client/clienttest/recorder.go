@@ -18,6 +18,9 @@ type Sent struct {
 	Queue, Partition, TransactionID string
 	Payload                         json.RawMessage
 	Headers                         map[string]string
+	// Delay or DeliverAt is set if the message was delayed.
+	Delay     time.Duration
+	DeliverAt time.Time
 }
 
 // Transaction is the contents of a transaction.
@@ -91,17 +94,25 @@ func (r *Recorder) RoundTrip(request *http.Request) (*http.Response, error) {
 }
 
 func (r *Recorder) push(body io.Reader) (any, error) {
-	var request struct{ Items []Sent }
+	var request struct {
+		Items []struct {
+			Sent
+			DelayMs int64
+		}
+	}
 	if err := json.NewDecoder(body).Decode(&request); err != nil {
 		return nil, fmt.Errorf("decode the push: %w", err)
 	}
 	results := make([]client.PushResult, len(request.Items))
+	sent := make([]Sent, len(request.Items))
 	for i, m := range request.Items {
+		m.Delay = time.Duration(m.DelayMs) * time.Millisecond
+		sent[i] = m.Sent
 		results[i] = client.PushResult{MessageID: newUUID(), TransactionID: m.TransactionID, Status: client.Queued}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.messages = append(r.messages, request.Items...)
+	r.messages = append(r.messages, sent...)
 	return results, nil
 }
 
@@ -135,7 +146,7 @@ func (r *Recorder) commit(body io.Reader) (any, error) {
 			add("ack", object{"success": true, "transactionId": op.TransactionID, "dlq": dead})
 			continue
 		}
-		tx.Messages = append(tx.Messages, Sent{op.Queue, op.Partition, op.TransactionID, op.Payload, op.Headers})
+		tx.Messages = append(tx.Messages, Sent{Queue: op.Queue, Partition: op.Partition, TransactionID: op.TransactionID, Payload: op.Payload, Headers: op.Headers})
 		add("push", object{"success": true, "transactionId": op.TransactionID, "messageId": newUUID(), "queueName": op.Queue})
 	}
 	for i := range tx.Keys {

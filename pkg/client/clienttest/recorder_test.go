@@ -44,10 +44,11 @@ func TestRecorderTakesAProducerAndRejectsOtherCalls(t *testing.T) {
 	c := recorder.Client()
 	producer, err := c.NewProducer(client.ProducerConfig{})
 	require.NoError(t, err)
-	require.NoError(t, producer.Produce(t.Context(), client.Outgoing{Queue: "out", Payload: json.RawMessage(`[ 1 ]`)}, nil))
+	require.NoError(t, producer.Produce(t.Context(), client.Outgoing{Queue: "out", Payload: json.RawMessage(`[ 1 ]`), Delay: time.Hour}, nil))
 	require.NoError(t, producer.Close(t.Context()))
 	require.Len(t, recorder.Messages(), 1)
 	require.Equal(t, `[ 1 ]`, string(recorder.Messages()[0].Payload))
+	require.Equal(t, time.Hour, recorder.Messages()[0].Delay)
 
 	_, err = c.Pop(t.Context(), client.PopOptions{Queue: "out"})
 	require.ErrorIs(t, err, client.ErrInvalid)

@@ -9,14 +9,21 @@ import (
 // reads reports whether a group has a position in a partition.
 func (m *model) reads(r reader) bool { return m.registered[r.group] || m.peek(r).stored }
 
-// pending returns how many messages of a partition a group has yet to complete.
-func (m *model) pending(r reader) int { return len(m.partitions[r.partition]) - m.next(r) }
+// open returns the offsets that a reader has yet to complete.
+func (m *model) open(r reader) []int {
+	if r.group == everyGroup {
+		return m.receivable(r, m.next(m.slowest(r.partition, m.next)))
+	}
+	return m.receivable(r, m.next(r))
+}
+
+func (m *model) pending(r reader) int { return len(m.open(r)) }
 
 // slowest returns the reader that decides what is pending in a partition. Named groups take precedence
 // over queue mode, which stands at the start if it has no position either.
-func (m *model) slowest(partition string, groups []string) reader {
+func (m *model) slowest(partition string, position func(reader) int) reader {
 	var named []reader
-	for _, group := range groups {
+	for _, group := range m.groups {
 		if r := (reader{partition, group}); group != harness.QueueMode && m.reads(r) {
 			named = append(named, r)
 		}
@@ -24,7 +31,7 @@ func (m *model) slowest(partition string, groups []string) reader {
 	if len(named) == 0 {
 		return reader{partition, harness.QueueMode}
 	}
-	return slices.MinFunc(named, func(a, b reader) int { return m.next(a) - m.next(b) })
+	return slices.MinFunc(named, func(a, b reader) int { return position(a) - position(b) })
 }
 
 // backlog is what some readers have yet to complete.
@@ -45,9 +52,9 @@ func (b *backlog) add(m *model, r reader) {
 	}
 }
 
-func (m *model) queueBacklog(groups []string) (b backlog) {
+func (m *model) queueBacklog() (b backlog) {
 	for partition := range m.partitions {
-		b.add(m, m.slowest(partition, groups))
+		b.add(m, reader{partition, everyGroup})
 	}
 	return b
 }

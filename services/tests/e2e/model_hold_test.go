@@ -13,6 +13,7 @@ const (
 	causeAck      = "ack"
 	causeExpiries = "maxDeliveries"
 	causeSkip     = "Skipped"
+	causePattern  = "^(?:" + causeExpiries + "|" + causeSkip + ")"
 )
 
 func (m *model) paused(r reader) bool {
@@ -58,6 +59,9 @@ func (m *model) countExpiry(r reader) {
 		m.seen["batch expired without blame"]++
 	}
 	c.release()
+	if c.inRow++; at >= 0 {
+		c.inRow = 0
+	}
 	switch {
 	case at < 0:
 	case m.halts:
@@ -97,17 +101,22 @@ func (m *model) head(r reader) int {
 		return c.awaited
 	case c.conflated:
 		return c.batchEnd
-	case m.next(r) > m.last(r.partition):
+	case m.pending(r) == 0:
 		return -1
 	case m.conflates[r.group]:
-		return m.last(r.partition)
+		return slices.Max(m.receivable(r, m.next(r)))
 	default:
-		return m.next(r)
+		return m.wanted(r)
 	}
 }
 
-// resume lifts a pause and the halts that it covers. For one partition it also ends the wait.
-func (m *model) resume(target reader) {
+// expiring reports whether three leases in a row have expired without progress.
+func (c *cursor) expiring() bool {
+	return c.attemptOffset > c.committed && (c.inRow >= 3 || c.inRow == 2 && c.worker != "" && !c.live)
+}
+
+// resume lifts a pause and the halts that it covers. It ends the waits with waiting, or of one partition.
+func (m *model) resume(target reader, waiting bool) {
 	delete(m.pauses, target)
 	for r, c := range m.cursors {
 		if r.group != target.group || target.partition != "" && r != target {
@@ -117,7 +126,7 @@ func (m *model) resume(target reader) {
 			m.seen["halt resumed"]++
 			c.restart()
 		}
-		c.waiting = c.waiting && r != target
+		c.waiting = c.waiting && r != target && !waiting
 	}
 }
 
@@ -175,6 +184,9 @@ func (m *model) stuck(group string) []stuckRow {
 			row.State = "paused"
 		case c.waiting:
 			row.State = "waiting"
+		case c.expiring():
+			m.seen["lease keeps expiring"]++
+			row.State = "expiring"
 		default:
 			continue
 		}

@@ -12,6 +12,7 @@ import (
 // offset, and one cursor per partition and group.
 type model struct {
 	modelOptions
+	groups     []string
 	partitions map[string][]string
 	start      map[string]int // the first offset that no purge has deleted
 	cursors    map[reader]*cursor
@@ -20,6 +21,8 @@ type model struct {
 	pauses     map[reader]bool        // true if it has an end; the partition "" is the whole queue
 	dead       []string               // group, partition, id and cause of every dead letter
 	spent      map[reader]map[int]int // retries, by offset
+	replays    map[string]replay      // by transaction id
+	delayed    []delayedPush          // in the order of their pushes
 	seen       map[string]int         // how often each rule applied, over all sequences
 }
 
@@ -63,13 +66,14 @@ type cursor struct {
 	conflated, alone bool        // properties of the lease
 	awaited          int         // the message whose retry was delayed and is not delivered yet, or -1
 	suspectEnd       int         // the end of the last batch that expired, or -1
+	inRow            int         // leases that expired without progress and were taken over
 	expiries         map[int]int // leases that expired on a message that was alone, by offset
 }
 
 func newModel(seen map[string]int) *model {
 	return &model{
 		partitions: map[string][]string{}, start: map[string]int{}, cursors: map[reader]*cursor{}, registered: map[string]bool{},
-		conflates: map[string]bool{}, pauses: map[reader]bool{}, spent: map[reader]map[int]int{}, seen: seen,
+		conflates: map[string]bool{}, pauses: map[reader]bool{}, spent: map[reader]map[int]int{}, replays: map[string]replay{}, seen: seen,
 	}
 }
 
@@ -139,17 +143,21 @@ func (m *model) due(r reader) int {
 	if c.live || m.held(r) {
 		return 0
 	}
-	from := m.next(r) - 1
+	from := m.wanted(r) - 1
 	if at := m.givesUp(c); at >= 0 {
 		if m.halts {
 			return 0
 		}
 		from = at
 	}
-	if m.conflates[r.group] || m.maxDeliveries > 0 && max(c.suspectEnd, c.batchEnd) > from {
-		return min(m.last(r.partition)-from, 1)
+	offsets, n := m.receivable(r, from+1), 0
+	if m.conflates[r.group] || len(offsets) > 0 && m.maxDeliveries > 0 && max(c.suspectEnd, c.batchEnd) >= offsets[0] {
+		return min(len(offsets), 1)
 	}
-	return m.last(r.partition) - from
+	for n < len(offsets) && offsets[n] == offsets[0]+n { // a batch ends before a replay for another group
+		n++
+	}
+	return n
 }
 
 // deliver moves a cursor as a pop does that takes n messages from it, and returns the offset of the first one.
@@ -158,7 +166,7 @@ func (m *model) deliver(r reader, n int, worker string, auto, alone bool) (first
 	c := m.seed(r, false)
 	first, next := m.next(r), m.next(r)
 	if m.conflates[r.group] {
-		first, next = m.last(r.partition), c.committed+1
+		first, next = slices.Max(m.receivable(r, first)), c.committed+1
 	}
 	c.awaited = -1
 	if auto {
@@ -168,9 +176,11 @@ func (m *model) deliver(r reader, n int, worker string, auto, alone bool) (first
 		return first, 1
 	}
 	if c.attemptOffset == next {
-		c.attempts++
+		if c.attempts++; c.worker != "" {
+			c.inRow++
+		}
 	} else {
-		c.attemptOffset, c.attempts = next, 1
+		c.attemptOffset, c.attempts, c.inRow = next, 1, 0
 	}
 	c.batchEnd, c.worker, c.live = first+n-1, worker, true
 	c.conflated, c.alone = m.conflates[r.group], alone

@@ -54,7 +54,7 @@ func (s *machine) requireAge(seconds float64, what string, of []reader) {
 		require.NoError(s.rt, s.b.DB.Pool.QueryRow(s.ctx, `
 			SELECT s.created_at FROM queen.log_segments s
 			JOIN queen.log_partitions p ON p.id = s.partition_id JOIN queen.queues q ON q.id = p.queue_id
-			WHERE q.name = $1 AND p.name = $2 AND $3 BETWEEN s.base_offset AND s.end_offset`, s.queue, r.partition, s.m.next(r)).Scan(&written))
+			WHERE q.name = $1 AND p.name = $2 AND $3 BETWEEN s.base_offset AND s.end_offset`, s.queue, r.partition, s.m.open(r)[0]).Scan(&written))
 		least, most = max(least, s.compared.Sub(written).Seconds()-1), max(most, time.Since(written).Seconds())
 	}
 	require.True(s.rt, least <= seconds && seconds <= most, "%s is %v s, not between %v and %v", what, seconds, least, most)
@@ -64,7 +64,7 @@ func (s *machine) requireAge(seconds float64, what string, of []reader) {
 func (s *machine) compareBacklog() {
 	s.compared = time.Now()
 	s.post("/api/v1/stats/refresh", members{}, http.StatusOK, nil)
-	b := s.m.queueBacklog(s.groups)
+	b := s.m.queueBacklog()
 	for route, path := range map[string]string{
 		"/resources/queues":                       "queues.0.messages.pending",
 		"/resources/queues/" + s.queue:            "totals.pending",
@@ -86,11 +86,11 @@ func (s *machine) compareBacklog() {
 		`SELECT (queen.queues_pending_v1(ARRAY[id]))[1] FROM queen.queues WHERE name = $1`, s.queue).Scan(&towardsMaxSize))
 	require.Equal(s.rt, b.messages, towardsMaxSize)
 
-	for _, group := range s.groups {
+	for _, group := range s.m.groups {
 		s.compareGroup(group)
 	}
 	for partition := range s.m.partitions {
-		s.comparePartition(s.m.slowest(partition, s.groups))
+		s.comparePartition(partition)
 	}
 }
 
@@ -117,11 +117,12 @@ func (s *machine) compareGroup(group string) {
 	}
 }
 
-func (s *machine) comparePartition(slowest reader) {
-	partition, pending := slowest.partition, s.m.pending(slowest)
-	detail := s.report("/resources/queues/"+s.queue+"/partitions/"+partition).is("pending", pending).lags("lagSeconds", slowest)
+func (s *machine) comparePartition(partition string) {
+	all, slowest := reader{partition, everyGroup}, s.m.slowest(partition, s.m.wanted)
+	pending := s.m.pending(all)
+	detail := s.report("/resources/queues/"+s.queue+"/partitions/"+partition).is("pending", pending).lags("lagSeconds", all)
 	paused := 0
-	for _, group := range s.groups {
+	for _, group := range s.m.groups {
 		if r := (reader{partition, group}); s.m.reads(r) {
 			detail.at("groups.#(consumerGroup==%q)", group).is("pending", s.m.pending(r))
 			if s.m.paused(r) {
@@ -137,10 +138,10 @@ func (s *machine) comparePartition(slowest reader) {
 	for offset := s.m.start[partition]; offset <= s.m.last(partition); offset++ {
 		status := byOffset.at("messages.#(offset==%d).status", offset).body.Str
 		require.Equal(s.rt, status, byTime.at("messages.#(offset==%d).status", offset).body.Str)
-		if offset == s.m.next(slowest) {
+		if offset == s.m.wanted(slowest) {
 			require.Equal(s.rt, status, s.report(fmt.Sprint("/partitions/messages/", offset, query)).at("status").body.Str)
 		}
-		if offset >= s.m.next(slowest) {
+		if offset >= s.m.wanted(slowest) {
 			require.Contains(s.rt, []string{"pending", "processing", "dead_letter"}, status, "offset %d of %v", offset, slowest)
 		} else if status != "dead_letter" {
 			require.Equal(s.rt, "completed", status, "offset %d of %v", offset, slowest)
@@ -162,7 +163,7 @@ func (s *machine) compareAged() {
 			UPDATE queen.log_partitions p SET oldest_live_at = q.at - (now() - oldest_live_at) * 1000 FROM q WHERE queue_id = q.id RETURNING p.id)
 		UPDATE queen.log_segments SET created_at = q.at - (now() - created_at) * 1000 FROM q WHERE partition_id IN (SELECT id FROM partitions)`)
 	s.compareBacklog()
-	for _, group := range s.groups {
+	for _, group := range s.m.groups {
 		b := s.m.groupBacklog(group, false)
 		rows := s.report("/consumer-groups/lagging?minLagSeconds=60").at("#(consumer_group==%q)#", group).is("#", len(b.behind))
 		for _, r := range b.behind {
@@ -189,10 +190,10 @@ func (s *machine) compareMetrics() {
 		})
 		return value
 	}
-	all := s.m.queueBacklog(s.groups)
+	all := s.m.queueBacklog()
 	require.EqualValues(s.rt, all.messages, gauge("queen_queue_pending_messages", ""))
 	s.requireAge(gauge("queen_queue_oldest_pending_seconds", ""), "the metric", all.behind)
-	for _, group := range s.groups {
+	for _, group := range s.m.groups {
 		if b := s.m.groupBacklog(group, false); b.messages > 0 {
 			require.EqualValues(s.rt, b.messages, gauge("queen_consumer_group_lag_messages", group), group)
 			require.EqualValues(s.rt, b.withWork, gauge("queen_consumer_group_lag_partitions", group), group)

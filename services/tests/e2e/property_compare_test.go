@@ -52,6 +52,9 @@ func (s *machine) compare() {
 		if row.worker == "" { // a pop of the whole queue may have examined it without delivering
 			s.m.countExpiry(r)
 		}
+		if row.committed > c.committed { // likewise
+			s.m.stepOver(r)
+		}
 		if c.mayForget && row.retries == 0 {
 			c.retries = 0
 		}
@@ -68,7 +71,7 @@ func (s *machine) compareDead() {
 	rows, err := s.b.DB.Pool.Query(s.ctx, `
 		SELECT d.consumer_group || ' ' || p.name || ' ' || d.transaction_id || ' ' || coalesce(substring(d.error FROM $2), $3)
 		FROM queen.log_dlq d JOIN queen.log_partitions p ON p.id = d.partition_id JOIN queen.queues q ON q.id = p.queue_id
-		WHERE q.name = $1`, s.queue, "^(?:"+causeExpiries+"|"+causeSkip+")", causeAck)
+		WHERE q.name = $1`, s.queue, causePattern, causeAck)
 	require.NoError(s.rt, err)
 	defer rows.Close()
 	var got []string

@@ -58,7 +58,7 @@ func (s *machine) existing() string {
 // target chooses a partition that exists, or the whole queue. It prefers those that are held.
 func (s *machine) target(orQueue bool) reader {
 	var held []reader
-	for _, group := range s.groups {
+	for _, group := range s.m.groups {
 		for _, partition := range slices.Sorted(maps.Keys(s.m.partitions)) {
 			if r := (reader{partition, group}); s.m.held(r) {
 				held = append(held, r)
@@ -86,8 +86,12 @@ func (s *machine) pause() {
 
 func (s *machine) resume() {
 	r := s.target(true)
-	s.post(s.route(r, "resume"), members{}, http.StatusOK, nil)
-	s.m.resume(r)
+	body, waiting := members{}, r.partition == "" && s.chance("waiting", 2)
+	if waiting {
+		body["waiting"] = true
+	}
+	s.post(s.route(r, "resume"), body, http.StatusOK, nil)
+	s.m.resume(r, waiting)
 }
 
 func (s *machine) skip() {
@@ -104,6 +108,9 @@ func (s *machine) skip() {
 	s.post(s.route(r, "skip"), members{}, http.StatusOK, &skipped)
 	require.Equal(s.rt, head, skipped.Offset)
 	c := s.m.cursors[r]
+	if wanted := s.m.wanted(r); wanted > s.m.next(r) && c.halted < 0 && c.awaited <= c.committed && !c.conflated {
+		c.committed = wanted - 1
+	}
 	s.m.deadLetter(r, head, causeSkip, s.m.conflates[r.group] && c.halted < 0 && c.awaited < 0)
 }
 
@@ -150,6 +157,9 @@ func (s *machine) purge() {
 			want += s.m.purge(partition, deadLetters)
 		}
 	}
+	want += len(s.m.delayed)
+	s.m.delayed = slices.DeleteFunc(s.m.delayed, func(d delayedPush) bool { return only == "" || only == d.partition })
+	want -= len(s.m.delayed)
 	s.m.seen["purge"]++
 	require.Equal(s.rt, want, got.Deleted.Messages)
 }

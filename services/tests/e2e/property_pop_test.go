@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/tidwall/gjson"
 
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
@@ -93,6 +94,7 @@ func (s *machine) popPartition(p modelPop, partition string, batch int) (want in
 		s.m.seed(r, p.tail)
 		want = min(batch, s.m.due(r))
 		s.m.countExpiry(r)
+		s.m.stepOver(r)
 	}
 	got := s.send(p, harness.PopPartitionPath(s.queue, partition, fmt.Sprintf("batch=%d", batch)+p.query))
 	require.Len(s.rt, got.Messages, want, "partition %s, group %s", partition, p.group)
@@ -148,6 +150,7 @@ func (s *machine) delivered(p modelPop, response harness.Popped, batch int) {
 		got := slices.DeleteFunc(slices.Clone(response.Messages), func(m harness.Message) bool { return m.Partition != partition })
 		r := reader{partition, p.group}
 		s.m.countExpiry(r)
+		s.m.stepOver(r)
 		due := s.m.due(r)
 		require.True(s.rt, len(got) == due || len(got) < due && total == batch, "%d messages of %v, where %d are due", len(got), r, due)
 		suspect := s.m.peek(r).suspectEnd > s.m.peek(r).committed
@@ -157,8 +160,9 @@ func (s *machine) delivered(p modelPop, response harness.Popped, batch int) {
 		first, attempt := s.m.deliver(r, len(got), response.LeaseID, p.auto, total == 1 && !p.concurrent)
 		ids := s.m.partitions[partition][first : first+len(got)]
 		for i, m := range got {
-			require.Equal(s.rt, []any{ids[i], `"` + ids[i] + `"`, int64(first + i), attempt},
+			require.Equal(s.rt, []any{ids[i], `"` + s.m.original(ids[i]) + `"`, int64(first + i), attempt},
 				[]any{m.TransactionID, string(m.Data), m.Offset, m.DeliveryAttempt}, "id, data, offset and attempt of message %d of %v", i, r)
+			require.Equal(s.rt, s.m.replays[ids[i]].original, gjson.GetBytes(m.ReplayOf, "transactionId").Str)
 			require.Equal(s.rt, []any{s.m.attempt(r, first+i), suspect}, []any{max(m.Attempt, 1), m.Suspect}, "own attempt and suspect of message %d of %v", i, r)
 		}
 		if !p.auto {

@@ -60,6 +60,7 @@ func switches() []string {
 // the long form also at random.
 func checkModel(t *testing.T, b *harness.Broker, kills bool) {
 	t.Helper()
+	harness.StartSweeper(t, b.DB)
 	prefix, seen := queueName(t), map[string]int{}
 	limit, run, passed := longtest.Pick(quickSequences, -1), 0, 0
 	var logged sync.Once
@@ -72,7 +73,7 @@ func checkModel(t *testing.T, b *harness.Broker, kills bool) {
 			rt: modelT{rt, t, &logged}, b: b, m: newModel(seen), queue: fmt.Sprintf("%s-%d", prefix, run), ctx: t.Context(), unannounced: map[reader]bool{},
 		}
 		// Few groups let the steps of a sequence meet on the same cursors.
-		s.groups = rapid.SliceOfNDistinct(rapid.SampledFrom([]string{"g1", "g2", "g3", harness.QueueMode}), 1, 3, rapid.ID).Draw(rt, "groups")
+		s.m.groups = rapid.SliceOfNDistinct(rapid.SampledFrom([]string{"g1", "g2", "g3", harness.QueueMode}), 1, 3, rapid.ID).Draw(rt, "groups")
 		defer b.DeleteQueue(t, s.queue) // the totals of the next sequence must be its own
 		s.configure()
 		s.push()
@@ -102,14 +103,13 @@ func (t modelT) Errorf(format string, args ...any) {
 
 // machine applies random steps to both the broker and the model.
 type machine struct {
-	rt     modelT
-	b      *harness.Broker
-	m      *model
-	queue  string
-	groups []string
-	ctx    context.Context
-	next   int // number of the next transaction id
-	held   []lease
+	rt    modelT
+	b     *harness.Broker
+	m     *model
+	queue string
+	ctx   context.Context
+	next  int // number of the next transaction id
+	held  []lease
 	// unannounced has the partitions whose hold the test ended in the database, with "" for all
 	// of a group. A broker may go on leaving them out of pops of the whole queue.
 	unannounced map[reader]bool
@@ -124,6 +124,7 @@ func (s *machine) actions(kills bool) map[string]func(*rapid.T) {
 		"keep failing": s.keepFailing, "keep crashing": s.keepCrashing, "expire": s.expire, "elapse": s.elapse,
 		"configure": s.configure, "pause": s.pause, "resume": s.resume, "resume more": s.resume, "skip": s.skip, "stuck": s.stuck,
 		"consume": s.consume, "seek": s.seek, "purge": s.purge, "backlog": s.compareBacklog,
+		"replay": s.replay, "replay more": s.replay, "push delayed": s.pushDelayed, "become due": s.becomeDue,
 	}
 	if kills {
 		steps["kill"] = s.kill
@@ -158,7 +159,7 @@ func (s *machine) chance(name string, n int) bool { return s.number(name, 1, n) 
 
 func (s *machine) partition() string { return s.pick("part", "p0", "p1", "p2") }
 
-func (s *machine) group() string { return s.pick("group", s.groups...) }
+func (s *machine) group() string { return s.pick("group", s.m.groups...) }
 
 // post sends a request, requires its status, and decodes the response into out unless that is nil.
 func (s *machine) post(path string, body any, status int, out any) {

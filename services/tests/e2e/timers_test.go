@@ -215,7 +215,7 @@ func TestTimersRejections(t *testing.T) {
 		{change("payload", "{}"), 400, "timers_bad_request", "timers_payload_not_base64"},
 		{change("delayMs", 7776000001), 403, "timer_horizon_exceeded", "timers_horizon"},
 		{change("payload", base64.StdEncoding.EncodeToString(make([]byte, 1<<20+1))), 413, "payload_too_large", "timers_payload_too_large"},
-		{without("txn"), 400, "timers_bad_request", ""},
+		{change("txn", true), 400, "timers_bad_request", ""},
 		{without("timerKey"), 400, "timers_bad_request", ""},
 		{change("partition", ""), 400, "timers_bad_request", ""},
 		{change("deliverAt", "2030-01-01T00:00:00Z"), 400, "timers_bad_request", ""},

@@ -73,7 +73,8 @@ func (f *frontEnd) consume(at admin.Scope, status string) (payloads []string) {
 	defer popped.Release()
 	for _, m := range popped.Messages() {
 		require.Equal(f.t, "shop", m.ProducerSub)
-		payloads = append(payloads, string(m.Data)+string(m.Headers))
+		_, headers := settle.SplitOriginal(m.TransactionID, m.Headers)
+		payloads = append(payloads, string(m.Data)+string(headers))
 		item := wire.AckItem{TransactionID: m.TransactionID, PartitionID: m.PartitionID, LeaseID: popped.LeaseID, Group: at.Group, Status: status}
 		acked := must(f, func(c *entry.Call) ([]wire.AckResult, error) {
 			return f.core.Messages.Ack(ctx, c, wire.AckRequest{Items: []wire.AckItem{item}})

@@ -12,12 +12,13 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
 	"github.com/queenmq/queen/services/broker/internal/entry"
+	"github.com/queenmq/queen/services/broker/internal/produce"
 )
 
 // Pusher stores messages. It must not read the items' payloads after it returns, because the next
 // request reuses their buffer.
 type Pusher interface {
-	Push(ctx context.Context, tenant uuid.UUID, producerSub string, items []wire.PushItem) ([]wire.PushResult, error)
+	Push(ctx context.Context, tenant uuid.UUID, producerSub string, items []wire.PushItem, delays ...produce.Delay) ([]wire.PushResult, error)
 }
 
 // Acker acknowledges delivered messages and looks after their leases.
@@ -45,12 +46,12 @@ type Messages struct {
 
 // Push stores messages and returns a result for each, also along with produce.ErrMaintenance and
 // produce.ErrUnavailable.
-func (s *Messages) Push(ctx context.Context, call *entry.Call, items []wire.PushItem) ([]wire.PushResult, error) {
+func (s *Messages) Push(ctx context.Context, call *entry.Call, items []wire.PushItem, delays ...produce.Delay) ([]wire.PushResult, error) {
 	if err := call.AdmitPush(ctx, items); err != nil {
 		return nil, err
 	}
 	DescribeEach(ctx, items, func(m *wire.PushItem) Traffic { return Traffic{Queue: m.Queue, Partition: m.Partition, Messages: 1} })
-	return s.Pushes.Push(ctx, call.Tenant, call.Subject, items)
+	return s.Pushes.Push(ctx, call.Tenant, call.Subject, items, delays...)
 }
 
 // Pop leases messages of the caller's tenant. The caller releases the result.

@@ -31,14 +31,15 @@ func (a *API) addMessageRoutes() {
 // push handles POST /api/v1/push.
 func (a *API) push(c *Exchange) error {
 	carried := a.TraceContext(c)
-	items, err := ParseItems(c, carried.Size(), wire.ReadPush)
+	push, err := ParseItems(c, carried.Size(), produce.ReadPush)
 	if err != nil {
 		return err
 	}
+	items := push.Items
 	for i := range items {
 		carried.AddTo(&items[i])
 	}
-	results, err := a.Messages.Push(c.Ctx(), c.Call, items)
+	results, err := a.Messages.Push(c.Ctx(), c.Call, items, push.Delays...)
 	status := http.StatusCreated
 	switch {
 	case errors.Is(err, produce.ErrMaintenance), errors.Is(err, produce.ErrUnavailable):

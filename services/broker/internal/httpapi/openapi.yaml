@@ -3183,7 +3183,7 @@ paths:
                 - type: array
                   items: {$ref: '#/components/schemas/TimerOperation'}
             example:
-              operations: [{op: schedule, queue: reminders, timerKey: order-17, delayMs: 60000, txn: reminder-17, payload: eyJvcmRlciI6MTd9}]
+              operations: [{op: schedule, queue: reminders, timerKey: order-17, delayMs: 60000, payloadJson: {order: 17}}]
       responses:
         "200":
           description: The results in the order of the operations.
@@ -5420,6 +5420,16 @@ components:
           description: A second message with this id within the queue's dedup window is a duplicate. Generated if omitted.
         payload: {$ref: '#/components/schemas/AnyJSON'}
         headers: {$ref: '#/components/schemas/SentHeaders'}
+        delayMs:
+          type: [number, "null"]
+          minimum: 0
+          maximum: 315360000000
+          description: |
+            Milliseconds until the message is due. It then takes its place in the partition, and is deduplicated. It needs a
+            sweeper, and a payload of at most 16 MiB. It excludes `deliverAt`.
+        deliverAt:
+          type: [string, integer, "null"]
+          description: Like `delayMs`, as an RFC 3339 time or as epoch seconds or milliseconds. A time that has passed means at once.
     PushResult:
       type: object
       required: [index, message_id, transaction_id, queueName, status]
@@ -7701,7 +7711,7 @@ components:
 
     TimerOperation:
       description: |
-        `schedule` and `reschedule` are equivalent and need `delayMs`, `txn` and `payload`. `cancel` needs
+        `schedule` and `reschedule` are equivalent and need `delayMs`, and `payloadJson` or `payload`. `cancel` needs
         none of them.
       type: object
       required: [op, queue, timerKey]
@@ -7711,8 +7721,12 @@ components:
         timerKey: {type: string, minLength: 1}
         partition: {type: string, minLength: 1, default: Default}
         delayMs: {type: number, description: Counted from now; 0 or less is delivered at once.}
-        txn: {type: [string, "null"], description: Transaction id of the message.}
-        payload: {type: string, contentEncoding: base64, description: The message as JSON.}
+        txn: {type: [string, "null"], description: Transaction id of the message. If it is omitted, it is the message id.}
+        payloadJson: {$ref: '#/components/schemas/AnyJSON'}
+        payload:
+          type: [string, object, array, number, boolean]
+          contentEncoding: base64
+          description: A string is the message's bytes in base64. Any other value is read as `payloadJson`, which is the message itself.
         payloadZstd: {type: boolean, default: false, description: The payload is compressed with zstd.}
         encrypted: {type: boolean, default: false, description: The client has encrypted the payload itself. A queue that encrypts rejects this with `timers_encrypted_conflict`.}
         headers: {$ref: '#/components/schemas/SentHeaders'}

@@ -45,6 +45,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/httpapi/fastpath"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/listener"
 	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/broker/internal/produce"
 	"github.com/queenmq/queen/services/broker/internal/transact"
 )
 
@@ -124,7 +125,7 @@ type (
 	dbFake struct{ *fakes }
 )
 
-func (f pushFake) Push(ctx context.Context, _ uuid.UUID, _ string, items []wire.PushItem) ([]wire.PushResult, error) {
+func (f pushFake) Push(ctx context.Context, _ uuid.UUID, _ string, items []wire.PushItem, _ ...produce.Delay) ([]wire.PushResult, error) {
 	return f.push(ctx, items)
 }
 func (f popFake) Begin(ctx context.Context, req deliver.Request) (*deliver.Result, *deliver.Parked, error) {

@@ -1,5 +1,6 @@
 // Package produce stores pushed messages. The Service gives them their ids, passes each partition's messages to
-// the Fuser here or on the preferred broker of their queue, and returns the results in request order.
+// the Fuser here or on the preferred broker of their queue, and returns the results in request order. Delayed items go to the
+// Stager instead.
 //
 // TxPushes instead prepares the pushes that commit as part of a transaction or a stream cycle. It groups messages
 // by partition, packs and encrypts them, and supplies their dedup watermarks.

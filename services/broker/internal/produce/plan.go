@@ -21,11 +21,12 @@ type pushRequest struct {
 	tenant  uuid.UUID
 	sub     string
 	items   []wire.PushItem
+	delays  []Delay
 	results []wire.PushResult
-	groups  []group
-	broken  bool // a database error failed at least one item
-	stored  bool // at least one item is stored, by this request or an earlier one
-	outage  bool // at least one item failed because the database was unavailable
+	groups  []group // the items that are not delayed
+	broken  bool    // a database error failed at least one item
+	stored  bool    // at least one item is stored, by this request or an earlier one
+	outage  bool    // at least one item failed because the database was unavailable
 }
 
 // group is the part of a request that goes to one partition.
@@ -37,11 +38,13 @@ type group struct {
 
 type partitionKey struct{ queue, partition string }
 
+const noGroup = -1
+
 // plan generates ids and groups the items by partition in request order. Repeated transaction ids are
 // left to the Writer, because the queue's dedup window decides what happens to them.
-func (s *Service) plan(tenant uuid.UUID, sub string, items []wire.PushItem) (*pushRequest, error) {
+func (s *Service) plan(tenant uuid.UUID, sub string, items []wire.PushItem, delays []Delay) (*pushRequest, error) {
 	r := &pushRequest{
-		Service: s, tenant: tenant, sub: sub, items: items,
+		Service: s, tenant: tenant, sub: sub, items: items, delays: delays,
 		results: make([]wire.PushResult, len(items)),
 	}
 	if err := r.generateIDs(); err != nil {
@@ -85,12 +88,18 @@ func (r *pushRequest) generateIDs() error {
 }
 
 // partitions numbers the partitions of the request in order of appearance, creates a group
-// for each, and returns the partition number of every item.
+// for each, and returns the partition number of every item, or noGroup for a delayed one.
 func (r *pushRequest) partitions() []int32 {
 	partitionOf := make([]int32, len(r.items))
+	for _, d := range r.delays {
+		partitionOf[d.Item] = noGroup
+	}
 	var byName map[partitionKey]int32
 	last := int32(-1)
 	for i := range r.items {
+		if partitionOf[i] == noGroup {
+			continue
+		}
 		it := &r.items[i]
 		if last >= 0 && r.groups[last].queue == it.Queue && r.groups[last].partition == it.Partition {
 			partitionOf[i] = last // adjacent items usually share a partition
@@ -119,7 +128,9 @@ func (r *pushRequest) partitions() []int32 {
 func (r *pushRequest) assign(partitionOf []int32) {
 	sizes := make([]int32, len(r.groups))
 	for _, partition := range partitionOf {
-		sizes[partition]++
+		if partition != noGroup {
+			sizes[partition]++
+		}
 	}
 	backing := make([]int32, 0, len(r.items))
 	for g := range r.groups {
@@ -128,6 +139,9 @@ func (r *pushRequest) assign(partitionOf []int32) {
 		backing = backing[:end]
 	}
 	for i := range r.items {
+		if partitionOf[i] == noGroup {
+			continue
+		}
 		g := &r.groups[partitionOf[i]]
 		g.items = append(g.items, int32(i))
 		g.generatedIDs = g.generatedIDs && r.items[i].TransactionID == ""
@@ -179,20 +193,23 @@ func every(parts []Part, meets func(*Message) bool) bool {
 func (r *pushRequest) collect(parts []Part) {
 	for i := range r.groups {
 		for m, n := range r.groups[i].items {
-			out, res := &parts[i].Messages[m], &r.results[n]
-			switch out.Outcome {
-			case Queued:
-				res.Status, r.stored = wire.StatusQueued, true
-			case Buffered:
-				res.Status, r.stored = wire.StatusBuffered, true
-			case Duplicate:
-				res.Status, res.MessageID, r.stored = wire.StatusDuplicate, out.Original, true
-			default:
-				res.Status, res.Error, res.Detail = wire.StatusFailed, dbcall.ErrorText(out.Err), dbcall.DetailAfter(out.Unsure(), out.Err)
-				r.outage = r.outage || dbcall.Unavailable(out.Err) || errors.Is(out.Err, ErrUnavailable) || store.Suspended(out.Err)
-				r.broken = r.broken || !errors.Is(out.Err, limits.ErrOverloaded) && !store.Suspended(out.Err)
-			}
+			r.record(&r.results[n], &parts[i].Messages[m])
 		}
+	}
+}
+
+func (r *pushRequest) record(res *wire.PushResult, out *Message) {
+	switch out.Outcome {
+	case Queued:
+		res.Status, r.stored = wire.StatusQueued, true
+	case Buffered:
+		res.Status, r.stored = wire.StatusBuffered, true
+	case Duplicate:
+		res.Status, res.MessageID, r.stored = wire.StatusDuplicate, out.Original, true
+	default:
+		res.Status, res.Error, res.Detail = wire.StatusFailed, dbcall.ErrorText(out.Err), dbcall.DetailAfter(out.Unsure(), out.Err)
+		r.outage = r.outage || dbcall.Unavailable(out.Err) || errors.Is(out.Err, ErrUnavailable) || store.Suspended(out.Err)
+		r.broken = r.broken || !errors.Is(out.Err, limits.ErrOverloaded) && !store.Suspended(out.Err)
 	}
 }
 
@@ -207,6 +224,11 @@ func (r *pushRequest) count() {
 			}
 		}
 		t.Add(collector.Queue(r.tenant, r.groups[i].queue), &n)
+	}
+	for _, d := range r.delays {
+		if r.results[d.Item].Status == wire.StatusQueued {
+			t.Add(collector.Queue(r.tenant, r.items[d.Item].Queue), &collector.Counts{PushMessages: 1})
+		}
 	}
 	r.Counters.AddTally(&t, &collector.Counts{PushRequests: 1})
 	if r.broken {

@@ -42,6 +42,7 @@ type Writer interface {
 // Deps are the dependencies of a Service.
 type Deps struct {
 	Fuser     Writer
+	Stager    Stager
 	Admission *limits.Admission
 	Backlog   *queues.Backlog // nil disables maxSize
 	IDs       *IDs
@@ -65,13 +66,16 @@ func New(cfg config.Engine, deps Deps) *Service {
 
 // Push stores the items of one request and returns one result for each, in request order. It
 // returns only when every item has a result and the payloads are no longer being read, so a client
-// that disconnects after admission does not interrupt it.
+// that disconnects after admission does not interrupt it. delays lists the items that are due later, in their order.
 //
-// ErrOverloaded, a suspension, the *wire.Refusal for a full queue and the context's error come without
+// ErrOverloaded, a suspension, a *wire.Refusal and the context's error come without
 // results and mean that nothing was stored. ErrMaintenance and ErrUnavailable come with results.
-func (s *Service) Push(ctx context.Context, tenant uuid.UUID, producerSub string, items []wire.PushItem) ([]wire.PushResult, error) {
+func (s *Service) Push(ctx context.Context, tenant uuid.UUID, producerSub string, items []wire.PushItem, delays ...Delay) ([]wire.PushResult, error) {
 	if len(items) == 0 {
 		return nil, nil
+	}
+	if err := checkDelayed(items, delays); err != nil {
+		return nil, err
 	}
 	if s.Held != nil && s.Held() {
 		return s.rejectInMaintenance(items)
@@ -84,19 +88,27 @@ func (s *Service) Push(ctx context.Context, tenant uuid.UUID, producerSub string
 		return nil, err
 	}
 	defer leave()
-	r, err := s.plan(tenant, producerSub, items)
+	r, err := s.plan(tenant, producerSub, items, delays)
 	if err != nil {
 		return nil, err
 	}
-	parts := r.parts(time.Now().Add(s.deadline))
-	s.Fuser.Push(ctx, parts)
-	switch {
-	case every(parts, overloaded):
-		return nil, ErrOverloaded
-	case every(parts, suspended):
-		return nil, store.SuspendedError(tenant)
+	deadline := time.Now().Add(s.deadline)
+	if parts := r.parts(deadline); len(parts) > 0 {
+		s.Fuser.Push(ctx, parts)
+		switch {
+		case every(parts, overloaded):
+			return nil, ErrOverloaded
+		case every(parts, suspended):
+			return nil, store.SuspendedError(tenant)
+		}
+		r.collect(parts)
 	}
-	r.collect(parts)
+	// Delayed items come last, so that a short delay cannot overtake the others.
+	if len(delays) > 0 {
+		if err := r.stage(ctx, deadline); store.Suspended(err) && len(delays) == len(items) {
+			return nil, store.SuspendedError(tenant)
+		}
+	}
 	s.metrics.results(r.results)
 	r.count()
 	if r.outage && !r.stored {

@@ -6,17 +6,20 @@ import (
 	"fmt"
 	"net/http"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
 
 // Item is one message to push. Empty strings are omitted from the request.
 type Item struct {
-	Queue         string `json:"queue"`
-	Partition     string `json:"partition,omitempty"`
-	TransactionID string `json:"transactionId,omitempty"`
-	Payload       any    `json:"payload"`
-	Headers       any    `json:"headers,omitempty"`
+	Queue         string    `json:"queue"`
+	Partition     string    `json:"partition,omitempty"`
+	TransactionID string    `json:"transactionId,omitempty"`
+	Payload       any       `json:"payload"`
+	Headers       any       `json:"headers,omitempty"`
+	DelayMs       int64     `json:"delayMs,omitempty"`
+	DeliverAt     time.Time `json:"deliverAt,omitzero"`
 }
 
 // PushResult is the result for one item.

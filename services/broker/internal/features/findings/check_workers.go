@@ -61,7 +61,7 @@ func (c *checker) staging(ctx context.Context) error {
 			c.add(Finding{
 				Kind: "overdue", Severity: Error, Queue: q.Queue,
 				Problem: fmt.Sprintf("Queue %q has %s that no sweeper has moved for up to %s.", q.Queue, counted(q.Ready, "staged message"), duration(age)),
-				Detail:  "Staged messages come from queen.send or a schedule.",
+				Detail:  "Staged messages come from queen.send, a delayed push or a schedule.",
 				Advice:  sweeperAdvice + " It needs the encryption key of any queue that encrypts.",
 			})
 		}

@@ -239,7 +239,7 @@ func (s *scan) check() error {
 		return s.reject(ReasonDelayRequired, "delayMs must be a number of milliseconds from now")
 	}
 	if payload := s.values[fieldPayload]; len(payload) == 0 || payload[0] != '"' {
-		return s.reject(ReasonPayloadRequired, "payload must be a base64 text")
+		return s.reject(ReasonPayloadRequired, "payload must be a base64 text or other JSON, or else payloadJson any JSON value")
 	}
 	if err := s.checkNames(); err != nil {
 		return err
@@ -317,7 +317,7 @@ func (s *scan) checkPayload() error {
 	}
 	switch {
 	case !ok:
-		return s.reject(ReasonPayloadNotBase64, "payload must be base64 with its padding; blanks and line breaks are allowed in it")
+		return s.reject(ReasonPayloadNotBase64, "payload must be base64 with its padding; blanks and line breaks are allowed in it, and payloadJson takes a plain string")
 	case size > s.edge.maxPayload:
 		r := s.reject(ReasonPayloadTooLarge, "payload has %d bytes, %d are allowed", size, s.edge.maxPayload)
 		r.Code = wire.CodePayloadTooLarge

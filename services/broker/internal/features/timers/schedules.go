@@ -15,10 +15,8 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/core"
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/broker/internal/produce"
 )
-
-// maxStagedBytes is the largest payload that sweepers move from the staging table.
-const maxStagedBytes = 16 << 20
 
 // clockMargin is how far the broker's clock may be ahead of the database's without costing a PUT a
 // second call.
@@ -68,7 +66,7 @@ type validated struct {
 }
 
 func (s *Schedules) validate(in wire.Schedule) (v validated, err error) {
-	if limit := min(s.Config.Timers.MaxPayloadBytes, maxStagedBytes); len(in.Payload) > limit {
+	if limit := min(s.Config.Timers.MaxPayloadBytes, produce.MaxStagedBytes); len(in.Payload) > limit {
 		return v, &wire.Refusal{Code: wire.CodePayloadTooLarge, Detail: fmt.Sprintf("the payload has %d bytes; %d are allowed", len(in.Payload), limit)}
 	}
 	v.Schedule = store.Schedule{Partition: in.Partition, EveryMs: int64(in.EveryMs), Paused: in.Paused, Payload: in.Payload, Headers: in.Headers}

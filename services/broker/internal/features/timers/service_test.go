@@ -249,7 +249,7 @@ func TestProcedureErrorBecomesTheReason(t *testing.T) {
 		`[{"op":"postpone"}]`: "QTIMER operation 0: op must be schedule, reschedule or cancel",
 		`[` + cancelOp + `,{"op":"cancel","queue":"","timerKey":"k"}]`:             "QTIMER operation 1: queue and timerKey must be texts that are not empty",
 		`[` + schedule(map[string]any{"timerKey": nil}) + `]`:                      "QTIMER operation 0: queue and timerKey must be texts that are not empty",
-		`[` + schedule(map[string]any{"txn": nil}) + `]`:                           "QTIMER operation 0: txn must be a text that is not empty",
+		`[` + schedule(map[string]any{"txn": true}) + `]`:                          "QTIMER operation 0: txn must be a text",
 		`[` + schedule(map[string]any{"partition": ""}) + `]`:                      "QTIMER operation 0: partition must be a text that is not empty",
 		`[` + schedule(map[string]any{"deliverAt": "2026-12-01"}) + `]`:            "QTIMER operation 0: the field \"deliverAt\" is not an input",
 		`[` + schedule(map[string]any{"encrypted": 1}) + `]`:                       "QTIMER operation 0: payloadZstd and encrypted must be true or false",
