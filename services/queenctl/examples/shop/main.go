@@ -65,7 +65,6 @@ func consume(ctx context.Context, c *client.Client, group string, handler client
 		Queue:          "orders",
 		Group:          group,
 		HandlerTimeout: 30 * time.Second,
-		Backoff:        client.ExponentialBackoff(time.Second, time.Minute),
 	}, handler)
 	if err != nil {
 		return err

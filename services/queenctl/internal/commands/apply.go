@@ -1,6 +1,8 @@
 package commands
 
 import (
+	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -19,12 +21,17 @@ import (
 func newApply(a *app) *cobra.Command {
 	var files []string
 	var dryRun bool
+	var confirm confirmFunc
 	cmd := &cobra.Command{
 		Use:   "apply -f FILE",
 		Short: "Create and change queues and webhooks from a YAML or JSON file",
-		Long: `Create and change queues and webhooks, and move consumer groups, as the documents of
-a file say.
+		Long: `Set the defaults of new queues, and create and change queues, consumer groups and
+webhooks, as the documents of a file say.
 
+  kind: QueueDefaults
+  config:
+    retryDelay: 2000
+  ---
   kind: Queue            # the default
   name: orders
   namespace: shop
@@ -34,7 +41,7 @@ a file say.
   kind: ConsumerGroup
   name: billing
   queue: orders
-  seek-to: beginning     # or end, or a time
+  start-at: beginning    # or end, or a time
   ---
   kind: Webhook
   name: shipping         # its group
@@ -46,10 +53,12 @@ a file say.
   config:
     ratePerSecond: 50
 
-A Queue or Webhook replaces all options, so those that it omits return to their
-defaults. A Webhook without a secret keeps its own, or gets one that is printed once.
-A group seeks each time that the file is applied. All documents are checked
-before anything changes. The exit code is 4 if there are none.
+A document replaces all options, so those that it omits return to their defaults. A
+Webhook without a secret keeps its own, or gets one that is printed once. start-at
+applies only to a new group; seek-to moves a group each time that the file is applied.
+
+All documents are checked before anything changes. The exit code is 4 if there are none.
+On a terminal, a change that deletes or skips stored messages needs --yes.
 
 "queue export" and "webhook export" write such documents. apply also reads the
 output of "queue describe" and "webhook get".`,
@@ -67,21 +76,35 @@ output of "queue describe" and "webhook get".`,
 			if err != nil {
 				return fmt.Errorf("%w; nothing was changed", err)
 			}
-			for i := 0; i < len(steps) && !dryRun; i++ {
-				if err = steps[i].Apply(cmd.Context(), a.client); err != nil {
-					err = fmt.Errorf("%w; %d of %d documents were applied", err, i, len(steps))
-					steps = steps[:i]
+			var risks []string
+			for _, step := range steps {
+				if step.Risk != "" {
+					risks = append(risks, step.Risk)
 				}
 			}
-			if printErr := a.printSteps(steps, dryRun); err == nil {
-				err = printErr
+			if len(risks) > 0 && !dryRun {
+				err = a.exceptInScripts(confirm("%s", strings.Join(risks, "; and ")))
 			}
-			return err
+			return a.runSteps(cmd.Context(), steps, dryRun, err)
 		},
 	}
+	confirm = addYes(cmd)
 	cmd.Flags().StringArrayVarP(&files, "file", "f", nil, "`file` with the documents, or - for standard input")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show the difference to the present state, and change nothing")
 	return cmd
+}
+
+// runSteps applies the steps and prints them. If they are unconfirmed, it prints a dry run and returns that error.
+func (a *app) runSteps(ctx context.Context, steps []manifest.Step, dryRun bool, unconfirmed error) error {
+	if dryRun || unconfirmed != nil {
+		return cmp.Or(unconfirmed, a.printSteps(steps, true))
+	}
+	for i := range steps {
+		if err := steps[i].Apply(ctx, a.client); err != nil {
+			return cmp.Or(fmt.Errorf("%w; %d of %d documents were applied", err, i, len(steps)), a.printSteps(steps[:i], false))
+		}
+	}
+	return a.printSteps(steps, false)
 }
 
 func (a *app) readManifest(file string) ([]manifest.Document, error) {
@@ -111,7 +134,7 @@ func (a *app) printSteps(steps []manifest.Step, dryRun bool) error {
 			secrets = append(secrets, generatedSecret{step.Queue, step.Name, step.Secret})
 		}
 		for _, warning := range step.Warnings {
-			a.out.Warnf("%s %q: %s", step.Kind, step.Name, warning)
+			a.out.Warnf("%s: %s", manifest.Title(step.Kind, step.Name), warning)
 		}
 	}
 	return a.printWithSecrets(secrets, func(out *output.Printer) error {
@@ -134,7 +157,10 @@ func writeSteps(out *output.Printer, steps []manifest.Step, dryRun bool) error {
 }
 
 func describeStep(text *strings.Builder, step manifest.Step, dryRun bool) {
-	fmt.Fprintf(text, "%s %s", step.Kind, step.Name)
+	text.WriteString(step.Kind)
+	if step.Name != "" {
+		text.WriteString(" " + step.Name)
+	}
 	if step.Queue != "" {
 		fmt.Fprintf(text, " in %s", step.Queue)
 	}
@@ -165,5 +191,8 @@ func describeStep(text *strings.Builder, step manifest.Step, dryRun bool) {
 	if seek := step.Seek; seek != nil && step.Result != manifest.Unchanged {
 		fmt.Fprintf(text, "  ~ seek to %s: %d skipped, %d delivered again, %d leases and %d halts ended\n",
 			seek.To, seek.Skipped, seek.Redelivered, seek.LeasesEnded, seek.HaltsEnded)
+	}
+	if step.Risk != "" && dryRun {
+		fmt.Fprintf(text, "  ! this would %s\n", step.Risk)
 	}
 }

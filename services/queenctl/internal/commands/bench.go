@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"context"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -23,6 +24,7 @@ const (
 func newBench(a *app) *cobra.Command {
 	var config bench.Config
 	var skipPop, create bool
+	var confirm confirmFunc
 	cmd := &cobra.Command{
 		Use:   "bench",
 		Short: "Measure throughput and latency with a temporary queue",
@@ -31,7 +33,8 @@ of the Go SDK. The queue is deleted afterwards, which needs the role admin.
 
 A queue named with --queue is kept, with the test's messages, unless you add
 --auto-delete. If it exists, the test reads it as a temporary group, which also needs
-the role admin, and the queue's other groups receive the test's messages too.
+the role admin, and the queue's other groups receive the test's messages too. On a terminal
+that needs --yes. --auto-delete always needs it for a queue with messages or groups.
 
 Without --rate the test pushes as fast as it can, so the latencies are mostly the
 wait in the producer's buffer. To measure latency, set a rate below the maximum.`,
@@ -43,6 +46,9 @@ wait in the producer's buffer. To measure latency, set a rate below the maximum.
 				return err
 			}
 			if err := a.chooseBenchQueue(cmd, &config, create); err != nil {
+				return err
+			}
+			if err := a.confirmBench(cmd.Context(), config, confirm); err != nil {
 				return err
 			}
 			if skipPop {
@@ -58,6 +64,7 @@ wait in the producer's buffer. To measure latency, set a rate below the maximum.
 			return a.printBench(report)
 		},
 	}
+	confirm = addYes(cmd)
 	f := cmd.Flags()
 	f.IntVarP(&config.Messages, "messages", "n", 20_000, "number of messages")
 	f.IntVar(&config.Partitions, "partitions", 100, "number of partitions")
@@ -91,6 +98,28 @@ func (a *app) chooseBenchQueue(cmd *cobra.Command, config *bench.Config, create 
 		return a.unknownQueue(cmd.Context(), config.Queue)
 	}
 	return err
+}
+
+// confirmBench guards a queue that is in use.
+func (a *app) confirmBench(ctx context.Context, config bench.Config, confirm confirmFunc) error {
+	if !config.Exists {
+		return nil
+	}
+	queue, err := a.client.Queue(ctx, config.Queue)
+	if err != nil {
+		return err
+	}
+	groups, err := a.groupNames(ctx, config.Queue)
+	stored := queue.Messages.Total + queue.Messages.DeadLetters
+	switch {
+	case err != nil:
+		return err
+	case config.Delete && (stored > 0 || len(groups) > 0):
+		return confirm("delete queue %q with the %s and %s that it has now", config.Queue, output.Counted(stored, "message"), output.Counted(len(groups), "group"))
+	case stored > 0 || len(groups) > 0:
+		return a.exceptInScripts(confirm("leave %s in queue %q, which its consumers receive", output.Counted(config.Messages, "test message"), config.Queue))
+	}
+	return nil
 }
 
 func (a *app) printBench(report bench.Report) error {

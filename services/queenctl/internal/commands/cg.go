@@ -123,7 +123,16 @@ func newGroupDescribe(a *app) *cobra.Command {
 		ValidArgsFunction: completeArgs(a.completeGroups),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			list := acrossGroups(cmd.Context(), a, client.Scope{Queue: queue, Group: args[0]}, func(s client.Scope) iter.Seq2[client.Cursor, error] {
-				return a.client.Cursors(cmd.Context(), s.Queue, s.Group, filter)
+				return func(yield func(client.Cursor, error) bool) {
+					for cursor, err := range a.client.Cursors(cmd.Context(), s.Queue, s.Group, filter) {
+						if cursor.LeaseExpiries > 0 {
+							a.hintAtExpiringLease(s.Queue)
+						}
+						if !yield(cursor, err) {
+							return
+						}
+					}
+				}
 			})
 			return printList(a, list, window, cursorColumns(
 				output.Column{Header: "QUEUE", Path: "queue"}, output.Column{Header: "PARTITION", Path: "partition"})...)

@@ -73,7 +73,7 @@ func (a *app) settings(stored config.Context) config.Context {
 		a.out.Warnf("QUEEN_SERVER overrides the server of context %q", stored.Name)
 	}
 	inEffect := flags.override(stored.With(variables))
-	if stored.TokenRef != "" && stored.Server != "" && config.CleanToken(flags.token) == "" && variables.TokenRef == "" && !stored.Covers(inEffect) {
+	if stored.TokenRef != "" && config.CleanToken(flags.token) == "" && variables.TokenRef == "" && !stored.Covers(inEffect) {
 		a.out.Warnf("the token of context %q is sent to %s, which is not its server", stored.Name, strings.Join(inEffect.URLs(), ","))
 	}
 	return inEffect

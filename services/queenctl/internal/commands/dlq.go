@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -16,8 +17,8 @@ func newDLQ(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "dlq",
 		Short: "Inspect, replay and delete dead letters",
-		Example: `  queenctl dlq list --queue orders
-  queenctl dlq redrive --queue orders --dry-run`,
+		Example: `  queenctl dlq list orders
+  queenctl dlq redrive orders --only-group --dry-run`,
 	}
 	cmd.AddCommand(newDLQList(a), newDLQDescribe(a), newDLQRetry(a), newDLQDrain(a), newDLQRedrive(a))
 	return cmd
@@ -27,23 +28,46 @@ func newDLQ(a *app) *cobra.Command {
 type deadLetterFlags struct {
 	names client.DeadLetterFilter
 	times timeRange
+	// address has the arguments after the queue.
+	address []string
 }
 
-func addDeadLetterFlags(cmd *cobra.Command) *deadLetterFlags {
+// addDeadLetterFlags adds the filters, and takes the queue from the first argument if hasQueue says so.
+func (a *app) addDeadLetterFlags(cmd *cobra.Command, hasQueue func(args []string) bool) *deadLetterFlags {
 	f := &deadLetterFlags{}
-	addNameFlag(cmd, &f.names.Queue, "queue", "only this queue")
+	addNameFlag(cmd, &f.names.Queue, "queue", "the same as the argument QUEUE")
 	addNameFlag(cmd, &f.names.Group, "cg", "only what this consumer `group` gave up")
 	addNameFlag(cmd, &f.names.Partition, "partition", "only this partition")
 	addNameFlag(cmd, &f.names.ErrorContains, "error-contains", "only errors that contain this `text`")
 	f.times.add(cmd, "failures")
-	cmd.PreRunE = func(*cobra.Command, []string) error { return f.times.check() }
+	cmd.ValidArgsFunction = completeArgs(a.completeQueues)
+	cmd.PreRunE = func(_ *cobra.Command, args []string) error {
+		if f.address = args; hasQueue(args) {
+			if f.names.Queue != "" && f.names.Queue != args[0] {
+				return usagef("the argument names queue %q, and --queue names %q; keep one of the two", args[0], f.names.Queue)
+			}
+			f.names.Queue, f.address = args[0], args[1:]
+		}
+		return f.times.check()
+	}
 	return f
 }
 
+func anyArgument(args []string) bool { return len(args) > 0 }
+
+var uuidPattern = regexp.MustCompile(`^(?i)[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
+
+// queueBeforeAddress tells QUEUE ID from PARTITION_ID TXN by the form of a partition's id.
+func queueBeforeAddress(args []string) bool {
+	return len(args) == 3 || len(args) == 2 && !uuidPattern.MatchString(args[0])
+}
+
 // requireQueue is for commands that change many dead letters.
-func (*deadLetterFlags) requireQueue(cmd *cobra.Command) {
-	cmd.Flag("queue").Usage = "the queue (required)"
-	_ = cmd.MarkFlagRequired("queue") // fails only for an unknown flag
+func requireQueue(cmd *cobra.Command, args []string) error {
+	if len(args) == 0 && !cmd.Flags().Changed("queue") {
+		return errors.New("the queue is required")
+	}
+	return nameArgs(0, 1)(cmd, args)
 }
 
 func (f *deadLetterFlags) filter() client.DeadLetterFilter {
@@ -64,12 +88,13 @@ func (a *app) checkDeadLetterNames(ctx context.Context, filter client.DeadLetter
 func newDLQList(a *app) *cobra.Command {
 	var window listWindow
 	cmd := &cobra.Command{
-		Use:   "list",
+		Use:   "list [QUEUE]",
 		Short: "List dead letters, newest first",
-		Example: `  queenctl dlq list --queue orders --from "1h ago"
-  queenctl dlq list --queue orders --limit 0 -o ndjson > dead.jsonl`,
+		Example: `  queenctl dlq list orders --from "1h ago"
+  queenctl dlq list orders --limit 0 -o ndjson > dead.jsonl`,
+		Args: nameArgs(0, 1),
 	}
-	flags := addDeadLetterFlags(cmd)
+	flags := a.addDeadLetterFlags(cmd, anyArgument)
 	window.add(cmd, defaultListLimit)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		list := unlessMisspelt(a.client.DeadLetters(cmd.Context(), flags.filter()), func() error {
@@ -85,6 +110,7 @@ func newDLQList(a *app) *cobra.Command {
 			output.Column{Header: "FAILED", Path: "failedAt", Format: output.Time},
 			output.Column{Header: "ERROR", Path: "errorMessage", Max: errorCellWidth},
 			output.Column{Header: "DATA", Format: payloadCell, Wide: true},
+			replayColumn,
 		)
 	}
 	return cmd
@@ -117,16 +143,16 @@ func (a *app) findDeadLetter(ctx context.Context, filter client.DeadLetterFilter
 
 func newDLQDescribe(a *app) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "describe {ID | PARTITION_ID TXN}",
+		Use:   "describe [QUEUE] {ID | PARTITION_ID TXN}",
 		Short: "Show a dead letter",
 		Long:  "Show a dead letter by its id, or the newest one of a message. Filters shorten the search.",
-		Example: `  queenctl dlq describe 7c1d9a52-64e8-4b0f-9d33-a8f5e2c7b614 --queue orders
+		Example: `  queenctl dlq describe orders 7c1d9a52-64e8-4b0f-9d33-a8f5e2c7b614
   queenctl dlq describe 0198c3a2-7b1e-7c40-9d52-3f6a1e8b4c07 order-42`,
-		Args: nameArgs(1, 2),
+		Args: nameArgs(1, 3),
 	}
-	flags := addDeadLetterFlags(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		found, err := a.findDeadLetter(cmd.Context(), flags.filter(), args)
+	flags := a.addDeadLetterFlags(cmd, queueBeforeAddress)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		found, err := a.findDeadLetter(cmd.Context(), flags.filter(), flags.address)
 		if err != nil {
 			return err
 		}
@@ -136,39 +162,50 @@ func newDLQDescribe(a *app) *cobra.Command {
 }
 
 func newDLQRetry(a *app) *cobra.Command {
-	var destination client.ReplayOptions
+	var options client.ReplayOptions
 	cmd := &cobra.Command{
-		Use:   "retry {ID | PARTITION_ID TXN}",
-		Short: "Replay one dead letter",
-		Long: `Append a dead letter to its partition as a new message, and delete it. Every group of
-the queue receives the new message. Filters shorten the search for the dead letter.`,
-		Example: `  queenctl dlq retry 7c1d9a52-64e8-4b0f-9d33-a8f5e2c7b614 --queue orders --yes
+		Use:     "retry [QUEUE] {ID | PARTITION_ID TXN}",
+		Aliases: []string{"replay"},
+		Short:   "Replay one dead letter",
+		Long: `Append a dead letter to its partition as a new message, and delete it. With --only-group,
+only the group that gave it up receives it. Otherwise every group of the queue does, and the
+command names those that get a repeat. Filters shorten the search for the dead letter.`,
+		Example: `  queenctl dlq retry orders 7c1d9a52-64e8-4b0f-9d33-a8f5e2c7b614 --only-group --yes
   queenctl dlq retry 0198c3a2-7b1e-7c40-9d52-3f6a1e8b4c07 order-42 --dry-run`,
-		Args: nameArgs(1, 2),
+		Args: nameArgs(1, 3),
 	}
-	flags, confirm := addDeadLetterFlags(cmd), addYes(cmd)
-	addNameFlag(cmd, &destination.Queue, "to-queue", "replay to this `queue`, which is created if needed")
+	flags, confirm := a.addDeadLetterFlags(cmd, queueBeforeAddress), addYes(cmd)
+	addReplayFlags(cmd, &options)
 	dryRun := cmd.Flags().Bool("dry-run", false, "only show which dead letter would be replayed")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := confirm("replay the dead letter to every group of its queue"); err != nil && !*dryRun {
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if err := checkReplayFlags(options); err != nil {
 			return err
 		}
-		found, err := a.findDeadLetter(cmd.Context(), flags.filter(), args)
+		found, err := a.findDeadLetter(cmd.Context(), flags.filter(), flags.address)
 		if err != nil {
 			return err
 		}
-		where := describeScope(client.Scope{Queue: cmp.Or(destination.Queue, found.Queue), Partition: found.Partition})
-		switch {
-		case found.Group == client.TimerGroup:
+		if found.Group == client.TimerGroup {
 			return usagef("dead letter %s is that of a timer, which cannot be replayed", found.ID)
-		case *dryRun:
-			return a.out.Result(found.Raw, "Would replay dead letter %s to %s.", found.ID, where)
 		}
-		replayed, err := a.client.ReplayDeadLetter(cmd.Context(), found.ID, destination)
+		if _, err := a.warnAboutReplay(cmd.Context(), found.Queue, []string{found.Group}, options); err != nil {
+			return err
+		}
+		scope := client.Scope{Queue: cmp.Or(options.Queue, found.Queue), Partition: found.Partition}
+		if options.OnlyGroup && found.Group != client.SendGroup {
+			scope.Group = found.Group
+		}
+		if *dryRun {
+			return a.out.Result(found.Raw, "Would replay dead letter %s to %s.", found.ID, describeScope(scope))
+		}
+		if err := confirm("replay the dead letter to %s", receivers(found.Queue, options)); err != nil {
+			return err
+		}
+		replayed, err := a.client.ReplayDeadLetter(cmd.Context(), found.ID, options)
 		if err != nil {
 			return err
 		}
-		return a.out.Result(replayed.Raw, "Dead letter %s is at offset %d in %s.", found.ID, replayed.As.Offset, where)
+		return a.out.Result(replayed.Raw, "Dead letter %s is at offset %d for %s.", found.ID, replayed.As.Offset, describeScope(scope))
 	}
 	return cmd
 }

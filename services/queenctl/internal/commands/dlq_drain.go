@@ -15,15 +15,15 @@ import (
 func newDLQDrain(a *app) *cobra.Command {
 	var window listWindow
 	cmd := &cobra.Command{
-		Use:   "drain",
+		Use:   "drain QUEUE",
 		Short: "Delete the dead letters of a queue",
 		Long: `Delete the dead letters of a queue that match the filters. The exit code is 4 if none does.
 --limit and --offset select the same rows as in "dlq list", which has the newest first.`,
-		Example: `  queenctl dlq drain --queue orders --to "30d ago" --dry-run
-  queenctl dlq drain --queue orders --cg billing --yes`,
+		Example: `  queenctl dlq drain orders --to "30d ago" --dry-run
+  queenctl dlq drain orders --cg billing --yes`,
+		Args: requireQueue,
 	}
-	flags, confirm := addDeadLetterFlags(cmd), addYes(cmd)
-	flags.requireQueue(cmd)
+	flags, confirm := a.addDeadLetterFlags(cmd, anyArgument), addYes(cmd)
 	dryRun := cmd.Flags().Bool("dry-run", false, "only count")
 	cmd.Flags().Var((*rowCount)(&window.limit), "limit", "most dead letters to delete; 0 deletes all")
 	cmd.Flags().Var((*rowCount)(&window.offset), "offset", "keep so many of the newest")

@@ -24,20 +24,24 @@ const (
 func newDLQRedrive(a *app) *cobra.Command {
 	var options redrive.Options
 	cmd := &cobra.Command{
-		Use:   "redrive",
+		Use:   "redrive QUEUE",
 		Short: "Replay the dead letters of a queue",
 		Long: `Replay the oldest dead letters that match the filters. Each partition is replayed in
-order, and stops at its first failure. Every group of the queue receives the new messages,
-so a message that several groups gave up needs --cg.
+order, and stops at its first failure.
 
-The command prints replayed=N duplicate=N gone=N failed=N not-sent=N. The exit code is 2
-if some are left, and 4 if none matches. Running it again continues with the rest.`,
-		Example: `  queenctl dlq redrive --queue orders --dry-run
-  queenctl dlq redrive --queue orders --cg billing --error-contains timeout --yes`,
+With --only-group, each message goes only to the group that gave it up. Otherwise every
+group of the queue receives it: the command names those that get a repeat, and a message
+that several groups gave up needs --cg.
+
+The command prints replayed=N duplicate=N gone=N failed=N not-sent=N, and group-deleted=N
+if --only-group left some whose group is gone. The exit code is 2 if some are left, and 4
+if none matches. Running it again continues with the rest.`,
+		Example: `  queenctl dlq redrive orders --only-group --dry-run
+  queenctl dlq redrive orders --only-group --error-contains timeout --yes`,
+		Args: requireQueue,
 	}
-	flags, confirm := addDeadLetterFlags(cmd), addYes(cmd)
-	flags.requireQueue(cmd)
-	addNameFlag(cmd, &options.ToQueue, "to-queue", "replay to this `queue`, which is created if needed")
+	flags, confirm := a.addDeadLetterFlags(cmd, anyArgument), addYes(cmd)
+	addReplayFlags(cmd, &options.Replay)
 	cmd.Flags().IntVar(&options.Parallel, "parallel", defaultRedriveParallel, "partitions to replay at once")
 	most := cmd.Flags().Int("max", defaultRedriveMax, "most dead letters to replay")
 	dryRun := cmd.Flags().Bool("dry-run", false, "only count")
@@ -49,30 +53,58 @@ if some are left, and 4 if none matches. Running it again continues with the res
 		case options.Parallel < 1 || options.Parallel > mostRedriveParallel:
 			return usagef("--parallel is %d; use 1 to %d", options.Parallel, mostRedriveParallel)
 		}
-		if err := confirm("replay dead letters of queue %q to all its groups", filter.Queue); err != nil && !*dryRun {
+		if err := checkReplayFlags(options.Replay); err != nil {
 			return err
 		}
-		plan, err := a.planRedrive(cmd.Context(), filter, *most)
-		if err != nil {
+		var unconfirmed error
+		if !*dryRun {
+			unconfirmed = confirm("replay dead letters of queue %q to %s", filter.Queue, receivers(filter.Queue, options.Replay))
+		}
+		// The plan comes first, so that the groups that would get a repeat are known before the confirmation.
+		plan, err := a.planRedrive(cmd.Context(), filter, *most, options.Replay.OnlyGroup)
+		if errors.Is(err, errNothing) {
+			return cmp.Or(unconfirmed, err)
+		} else if err != nil {
+			return err
+		}
+		repeated, err := a.warnAboutReplay(cmd.Context(), filter.Queue, plan.Groups, options.Replay)
+		if err = cmp.Or(err, unconfirmed); err != nil {
 			return err
 		}
 		if *dryRun {
-			left := plan.Matched - plan.Selected
-			result := map[string]any{"dryRun": true, "wouldReplay": plan.Selected, "partitions": len(plan.Partitions), "notSent": left}
-			return a.out.Summary(result, "would-replay=%d partitions=%d not-sent=%d", plan.Selected, len(plan.Partitions), left)
+			left := plan.Matched - plan.Selected - plan.GroupDeleted
+			result := map[string]any{
+				"dryRun": true, "wouldReplay": plan.Selected, "partitions": len(plan.Partitions), "notSent": left,
+				"groupDeleted": plan.GroupDeleted, "repeatedFor": repeated,
+			}
+			return a.out.Summary(result, "would-replay=%d partitions=%d not-sent=%d%s", plan.Selected, len(plan.Partitions), left, groupDeletedCount(plan))
 		}
 		return a.redrive(cmd.Context(), plan, options)
 	}
 	return cmd
 }
 
-func (a *app) planRedrive(ctx context.Context, filter client.DeadLetterFilter, most int) (redrive.Plan, error) {
+// groupDeletedCount is empty for 0, so that the line stays as scripts know it.
+func groupDeletedCount(plan redrive.Plan) string {
+	if plan.GroupDeleted == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" group-deleted=%d", plan.GroupDeleted)
+}
+
+func (a *app) planRedrive(ctx context.Context, filter client.DeadLetterFilter, most int, onlyGroup bool) (_ redrive.Plan, err error) {
+	selection := redrive.Selection{Most: most, OnlyGroup: onlyGroup}
+	if onlyGroup {
+		if selection.Readers, err = a.groupNames(ctx, filter.Queue); err != nil {
+			return redrive.Plan{}, err
+		}
+	}
 	progress := a.out.Progress("dead letters read")
 	defer progress.Stop()
-	plan, err := redrive.NewPlan(a.client.DeadLetters(ctx, filter), most, progress.Add)
+	plan, err := redrive.NewPlan(a.client.DeadLetters(ctx, filter), selection, progress.Add)
 	switch {
 	case errors.Is(err, redrive.ErrSeveralGroups):
-		return plan, usagef("%w; choose one with --cg, because each replay reaches every group", err)
+		return plan, usagef("%w; add --only-group, or choose one with --cg, because each replay reaches every group", err)
 	case err != nil:
 		return plan, err
 	case plan.Matched == 0:
@@ -80,6 +112,10 @@ func (a *app) planRedrive(ctx context.Context, filter client.DeadLetterFilter, m
 	}
 	if plan.Timers > 0 {
 		a.warnIfAny(output.Counted(plan.Timers, "dead letter") + " of timers cannot be replayed; 'dlq drain --cg " + client.TimerGroup + "' deletes them")
+	}
+	if plan.GroupDeleted > 0 {
+		a.warnIfAny("--only-group leaves " + output.Counted(plan.GroupDeleted, "dead letter") + " whose group no longer reads the queue; " +
+			"with --cg, replay them to the other groups or delete them with 'dlq drain'")
 	}
 	return plan, nil
 }
@@ -89,9 +125,9 @@ func (a *app) redrive(ctx context.Context, plan redrive.Plan, options redrive.Op
 	options.Progress = progress.Add
 	result, failure := plan.Run(ctx, a.client, options)
 	progress.Stop()
-	err := a.out.Summary(result, "replayed=%d duplicate=%d gone=%d failed=%d not-sent=%d",
-		result.Replayed, result.Duplicate, result.Gone, result.Failed, result.NotSent)
-	left := result.Failed + result.NotSent
+	err := a.out.Summary(result, "replayed=%d duplicate=%d gone=%d failed=%d not-sent=%d%s",
+		result.Replayed, result.Duplicate, result.Gone, result.Failed, result.NotSent, groupDeletedCount(plan))
+	left := result.Failed + result.NotSent + result.GroupDeleted
 	switch {
 	case left == 0:
 		return err

@@ -24,8 +24,8 @@ func newDoctor(a *app) *cobra.Command {
 all queues and groups. doctor changes nothing, and skips the checks that the
 token may not run. A missing sweeper shows only once its work is overdue.
 
-Exit codes: 0 no findings, 1 only warnings or a wrong configuration, 2 errors,
-3 the token is not accepted.`,
+Exit codes: 0 no findings or only advice (info), 1 only warnings or a wrong
+configuration, 2 errors, 3 the token is not accepted.`,
 		Example: `  queenctl doctor
   queenctl doctor --max-lag 1m -o json | jq '.findings[].problem'`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -42,7 +42,7 @@ Exit codes: 0 no findings, 1 only warnings or a wrong configuration, 2 errors,
 				return err
 			}
 			// The findings decide the exit code even if the reader of the output has gone.
-			if err := a.printReport(report); len(report.Findings) == 0 {
+			if err := a.printReport(report); report.Status == doctor.OK {
 				return err
 			}
 			return withExit(doctorExit(report.Findings[0]), errors.New("doctor has "+output.Counted(len(report.Findings), "finding")))
@@ -89,7 +89,7 @@ func (a *app) printReport(report doctor.Report) error {
 	if len(report.Skipped) > 0 {
 		line("skipped", strings.Join(report.Skipped, ", ")+" (these need an admin token of the default tenant)")
 	}
-	if len(report.Findings) == 0 {
+	if report.Status == doctor.OK {
 		text.WriteString("Nothing is wrong.\n")
 	}
 	_, err := io.WriteString(a.stdout, text.String())

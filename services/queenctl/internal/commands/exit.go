@@ -53,18 +53,6 @@ func usagef(format string, args ...any) error {
 	return withExit(exitUsage, fmt.Errorf(format, args...))
 }
 
-// addYes adds --yes to a command that destroys something. The command calls the returned function
-// first, with a phrase such as `delete queue "orders"`, and gets an error if the flag is missing.
-func addYes(cmd *cobra.Command) (confirm func(format string, args ...any) error) {
-	yes := cmd.Flags().BoolP("yes", "y", false, "confirm the change")
-	return func(format string, args ...any) error {
-		if *yes {
-			return nil
-		}
-		return usagef("this would %s; add --yes to confirm", fmt.Sprintf(format, args...))
-	}
-}
-
 // exitCode classifies the error of a command.
 func exitCode(err error) int {
 	if chosen, ok := errors.AsType[*exitError](err); ok {
@@ -119,6 +107,9 @@ func (a *app) errorAdvice(err error) string {
 	if errors.Is(err, client.ErrWebhookGroup) {
 		return "; to read without consuming, use 'queenctl peek'"
 	}
+	if response, ok := errors.AsType[*client.Error](err); ok && response.Code == "group_deleted" {
+		return "; leave out --only-group to replay it to the other groups"
+	}
 	if isUnknownRoute(err) {
 		return "; the broker may be too old for this command, or the path in its URL may be wrong"
 	}
@@ -132,7 +123,11 @@ func (a *app) errorAdvice(err error) string {
 }
 
 // hint warns of a likely mistake that must not fail a script. The warning appears when the command ends.
-func (a *app) hint(text string) { a.hints = append(a.hints, text) }
+func (a *app) hint(text string) {
+	if !slices.Contains(a.hints, text) {
+		a.hints = append(a.hints, text)
+	}
+}
 
 // exit prints the error of a command, and returns the exit code.
 func (a *app) exit(ctx context.Context, cmd *cobra.Command, err error) int {

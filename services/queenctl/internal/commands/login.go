@@ -42,7 +42,9 @@ It goes to the keychain of the operating system or, if there is none, into the c
 		if err != nil {
 			return err
 		}
-		c := a.settings(file.FindOrNew(cmp.Or(a.contextName(file), "default")))
+		stored := file.FindOrNew(cmp.Or(a.contextName(file), "default"))
+		stored.TokenRef = "" // only the new token is sent
+		c := a.settings(stored)
 		c.TokenRef = config.Literal(token)
 		identity, err := a.identify(cmd.Context(), c)
 		if err != nil {
@@ -52,6 +54,9 @@ It goes to the keychain of the operating system or, if there is none, into the c
 		file.CurrentContext = cmp.Or(file.CurrentContext, c.Name)
 		if err := a.saveContext(file, c); err != nil {
 			return err
+		}
+		if stored.Server != "" && !stored.Covers(c) {
+			a.out.Warnf("context %q now has the server %s instead of %s; with --context, login creates another one", c.Name, c.Server, stored.Server)
 		}
 		identity.Context = c.Name
 		if !identity.Authenticated {

@@ -68,6 +68,9 @@ func (f *messageFlags) filter() (client.MessageFilter, error) {
 	return filter, f.times.check()
 }
 
+// replayColumn names the message that a replayed dead letter repeats.
+var replayColumn = output.Column{Header: "REPLAY_OF", Path: "replayOf.transactionId", Wide: true}
+
 func messageColumns() []output.Column {
 	return []output.Column{
 		{Header: "QUEUE", Path: "queue"},
@@ -78,6 +81,7 @@ func messageColumns() []output.Column {
 		{Header: "STATUS", Format: statusCell, Color: output.StateColor},
 		{Header: "CREATED", Path: "createdAt", Format: output.Time},
 		{Header: "DATA", Format: payloadCell, Max: payloadCellWidth},
+		replayColumn,
 	}
 }
 
@@ -173,6 +177,8 @@ func newMessagesGet(a *app) *cobra.Command {
 				output.Column{Header: "Partition", Path: "partition"},
 				output.Column{Header: "Offset", Path: "offset"},
 				output.Column{Header: "Transaction", Path: "transactionId"},
+				output.Column{Header: "Replay of", Path: "replayOf.transactionId"},
+				output.Column{Header: "Only for", Path: "onlyGroup"},
 				output.Column{Header: "Status", Format: statusCell, Color: output.StateColor},
 				output.Column{Header: "Created", Path: "createdAt"},
 				output.Column{Header: "Producer", Path: "producerSub"},

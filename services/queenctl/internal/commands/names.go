@@ -14,6 +14,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/client"
 	"github.com/queenmq/queen/services/queenctl/internal/similar"
+	"github.com/queenmq/queen/services/queenctl/internal/watch"
 )
 
 // adviceTimeout limits requests that serve only a warning.
@@ -110,9 +111,9 @@ func (a *app) suggestQueue(ctx context.Context, name string) string {
 	return "see 'queenctl queue list'"
 }
 
-// warnIfNewQueue is called before a pop, which would create a misspelt queue and then wait in silence.
-// The pop reports any error.
-func (a *app) warnIfNewQueue(ctx context.Context, name string) {
+// warnIfUnknownQueue is called before a command would create a misspelt queue, or wait for it in silence.
+// That command reports any error.
+func (a *app) warnIfUnknownQueue(ctx context.Context, name string) {
 	if name == "" || a.flags.output.Quiet {
 		return
 	}
@@ -123,14 +124,29 @@ func (a *app) warnIfNewQueue(ctx context.Context, name string) {
 	}
 }
 
+// hintIfNewGroup is called before a pop, which would add a group to those that a queue has. The pop
+// reports any error.
+func (a *app) hintIfNewGroup(ctx context.Context, queue, group string) {
+	if queue == "" || a.flags.output.Quiet {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
+	defer cancel()
+	groups, err := a.groupNames(ctx, queue)
+	if err != nil || len(groups) == 0 || slices.Contains(groups, group) {
+		return
+	}
+	text := fmt.Sprintf("group %q is new in queue %q, and its backlog holds back retention and counts towards maxSize until 'queenctl cg delete' removes it", group, queue)
+	if meant := similar.Typo(group, groups); meant != "" {
+		text += fmt.Sprintf("; did you mean %q?", meant)
+	}
+	a.hint(text)
+}
+
 // queueExists uses the list, because a queue's own route counts the messages of all its partitions.
 func (a *app) queueExists(ctx context.Context, name string) (bool, error) {
-	for queue, err := range a.client.Queues(ctx, client.QueueFilter{NameContains: name}) {
-		if err != nil || queue.Name == name {
-			return err == nil, err
-		}
-	}
-	return false, nil
+	found, err := watch.Selector{Queue: name}.Queues(ctx, a.client)
+	return slices.Contains(found, name), err
 }
 
 // checkNames returns an error for the first name of the scope that does not exist. Empty names are

@@ -1,6 +1,8 @@
 package commands
 
 import (
+	"slices"
+
 	"github.com/spf13/cobra"
 
 	"github.com/queenmq/queen/pkg/client"
@@ -67,6 +69,9 @@ func newPartitionDescribe(a *app) *cobra.Command {
 			if err != nil {
 				return a.explainNotFound(cmd.Context(), client.Scope{Queue: args[0], Partition: args[1]}, err)
 			}
+			if slices.ContainsFunc(partition.Groups, func(c client.Cursor) bool { return c.LeaseExpiries > 0 }) {
+				a.hintAtExpiringLease(args[0])
+			}
 			err = a.out.Object(partition.Raw,
 				output.Column{Header: "Queue", Path: "queue"},
 				output.Column{Header: "Partition", Path: "name"},
@@ -88,10 +93,18 @@ func newPartitionDescribe(a *app) *cobra.Command {
 	}
 }
 
+// cursorStateCell has the state that stuck shows for a lease that keeps expiring. The API calls it leased or pending.
+func cursorStateCell(row output.Value) string {
+	if row.Get("leaseExpiries").Int() > 0 {
+		return "expiring"
+	}
+	return row.Get("state").Str
+}
+
 // cursorColumns appends the columns of a group's position to those that identify it.
 func cursorColumns(identity ...output.Column) []output.Column {
 	return append(identity,
-		output.Column{Header: "STATE", Path: "state", Color: output.StateColor},
+		output.Column{Header: "STATE", Format: cursorStateCell, Color: output.StateColor},
 		output.Column{Header: "NEXT", Path: "nextOffset"},
 		output.Column{Header: "PENDING", Path: "pending"},
 		output.Column{Header: "LAG", Path: "lagSeconds", Format: output.Seconds},

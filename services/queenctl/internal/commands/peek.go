@@ -10,6 +10,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/client"
 	"github.com/queenmq/queen/services/queenctl/internal/output"
+	"github.com/queenmq/queen/services/queenctl/internal/receive"
 )
 
 const defaultPeekLimit = 10
@@ -22,11 +23,12 @@ type recordLine struct {
 	Offset        int64             `json:"offset"`
 	CreatedAt     time.Time         `json:"createdAt"`
 	Headers       map[string]string `json:"headers,omitempty"`
+	ReplayOf      *client.ReplayOf  `json:"replayOf,omitempty"`
 	Data          json.RawMessage   `json:"data,omitempty"`
 }
 
 func lineOfRecord(r *client.Record) recordLine {
-	return recordLine{r.Queue, r.Partition, r.TransactionID, r.Offset, r.CreatedAt, r.Headers, r.Data}
+	return recordLine{r.Queue, r.Partition, r.TransactionID, r.Offset, r.CreatedAt, r.Headers, r.ReplayOf, r.Data}
 }
 
 func newPeek(a *app) *cobra.Command {
@@ -80,6 +82,7 @@ func (a *app) peek(ctx context.Context, queue string, read client.ReadOptions, l
 		output.Column{Header: "CREATED", Path: "createdAt", Format: output.Time},
 		output.Column{Header: "TRANSACTION", Path: "transactionId", Wide: true},
 		output.Column{Header: "HEADERS", Path: "headers", Wide: true},
+		replayColumn,
 		output.Column{Header: "DATA", Path: "data", Max: 80, Format: func(v output.Value) string { return v.Raw }},
 	)
 	asList := !read.Follow && (a.out.Tabular() || a.out.Structured() && a.out.Format() == output.JSON)
@@ -87,7 +90,11 @@ func (a *app) peek(ctx context.Context, queue string, read client.ReadOptions, l
 	if asList {
 		write = list.Add
 	}
-	n, err := a.browse(ctx, queue, read, limit, 0, write)
+	b := browsing{read: read, limit: limit}
+	if read.Follow {
+		b.idle = receive.Forever
+	}
+	n, err := a.browseQueue(ctx, queue, b, write)
 	switch {
 	case n > 0 && asList:
 		return errors.Join(err, list.Close())
@@ -95,47 +102,4 @@ func (a *app) peek(ctx context.Context, queue string, read client.ReadOptions, l
 		return errNothing
 	}
 	return err
-}
-
-// browse writes up to limit messages without consuming them, and returns their number. If idle is
-// set, it ends after waiting that long for a message.
-func (a *app) browse(ctx context.Context, queue string, read client.ReadOptions, limit int, idle time.Duration, write func(any) error) (int, error) {
-	if read.FromEnd && !read.Follow {
-		return 0, usagef("there is no message after the end; add -f to wait for new ones")
-	}
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	var idleTimer *time.Timer // runs from catching up until the next message
-	announced := false
-	read.CaughtUp = func() {
-		if !announced {
-			a.out.Notef("waiting for new messages in %q", queue)
-			announced = true
-		}
-		if idle > 0 && idleTimer == nil {
-			idleTimer = time.AfterFunc(idle, stop)
-		}
-	}
-	n := 0
-	for record, err := range a.client.Read(ctx, queue, read) {
-		switch {
-		case errors.Is(err, client.ErrDelayed):
-			a.out.Warnf("%v", err)
-			return n, nil
-		case errors.Is(err, client.ErrOffsetOutOfRange):
-			return n, withExit(exitUsage, err)
-		case err != nil:
-			return n, endOfFollow(ctx, read.Follow, a.explainNotFound(ctx, client.Scope{Queue: queue}, err))
-		case idleTimer != nil:
-			idleTimer.Stop()
-			idleTimer = nil
-		}
-		if err := write(lineOfRecord(record)); err != nil {
-			return n, err
-		}
-		if n++; n == limit {
-			break
-		}
-	}
-	return n, nil
 }

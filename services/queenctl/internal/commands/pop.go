@@ -82,15 +82,23 @@ type poppedLine struct {
 	RetryCount int `json:"retryCount"`
 }
 
+func lineOfMessage(m *client.Message) poppedLine {
+	return poppedLine{Queue: m.Queue, Message: *m, RetryCount: m.DeliveryAttempt - 1}
+}
+
+func (a *app) noteFormatOfLines() {
+	if format := a.flags.output.Format; format == "yaml" || strings.HasPrefix(format, "jsonpath") {
+		a.hint("-o has no effect, because these messages are always printed as lines of JSON")
+	}
+}
+
 // receive prints the messages that the options select, and returns their number.
 func (a *app) receive(cmd *cobra.Command, options receive.Options) (int, error) {
-	if format := a.flags.output.Format; format == "yaml" || strings.HasPrefix(format, "jsonpath") {
-		a.hint("-o has no effect, because a group's messages are always printed as lines of JSON")
-	}
-	a.warnIfNewQueue(cmd.Context(), options.Pop.Queue)
+	a.noteFormatOfLines()
+	a.hintIfNewGroup(cmd.Context(), options.Pop.Queue, cmp.Or(options.Pop.Group, client.QueueModeGroup))
 	options.Warnf = a.out.Warnf
 	options.Write = func(m *client.Message) error {
-		line := poppedLine{Queue: m.Queue, Message: *m, RetryCount: m.DeliveryAttempt - 1}
+		line := lineOfMessage(m)
 		if options.Ack {
 			line.LeaseID = "" // the lease ends with the command's own ack
 		}
@@ -105,7 +113,8 @@ func newPop(a *app) *cobra.Command {
 		Use:   "pop [QUEUE]",
 		Short: "Take messages from a queue",
 		Long: `Take up to -n messages and print each as a line of JSON. pop waits for the first
-message only, and exits with 4 if there is none.
+message only, and exits with 4 if there is none. Like any consumer, it creates its
+group, which stays. To look at messages, use "peek" or "tail".
 
 The messages stay leased: pass the lines to "ack --batch", or they are delivered
 again when the lease expires. A leased partition delivers nothing more, so one
@@ -137,6 +146,7 @@ message is acknowledged after it has been printed, and there is no such limit.`,
 			if flags.wait {
 				options.FirstWait = flags.timeout
 			}
+			a.warnIfUnknownQueue(cmd.Context(), pop.Queue)
 			n, err := a.receive(cmd, options)
 			if err == nil && n == 0 {
 				return errNothing

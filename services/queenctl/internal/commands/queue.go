@@ -1,7 +1,10 @@
 package commands
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -9,6 +12,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/client"
 	"github.com/queenmq/queen/services/queenctl/internal/output"
+	"github.com/queenmq/queen/services/queenctl/internal/watch"
 )
 
 func newQueue(a *app) *cobra.Command {
@@ -25,6 +29,34 @@ func newQueue(a *app) *cobra.Command {
 func addLabelFilters(cmd *cobra.Command, namespace, task *string) {
 	addNameFlag(cmd, namespace, "namespace", "only queues with this namespace")
 	addNameFlag(cmd, task, "task", "only queues with this task")
+}
+
+// eachQueue reads the named queues, or else those that match the filter, in the order of their names.
+func (a *app) eachQueue(ctx context.Context, names []string, filter client.QueueFilter, visit func(client.Queue) error) (err error) {
+	listed := len(names) == 0
+	if listed {
+		if names, err = (watch.Selector{Namespace: filter.Namespace, Task: filter.Task}).Queues(ctx, a.client); err != nil {
+			return err
+		}
+	} else if filter != (client.QueueFilter{}) {
+		return usagef("name either queues, or labels with --namespace or --task")
+	}
+	progress := a.out.Progress("queues read")
+	defer progress.Stop()
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		queue, err := a.client.Queue(ctx, name)
+		if listed && errors.Is(err, client.ErrNotFound) {
+			continue // deleted meanwhile
+		} else if err != nil {
+			return a.explainNotFound(ctx, client.Scope{Queue: name}, err)
+		}
+		if err := visit(queue); err != nil {
+			return err
+		}
+		progress.Add(1)
+	}
+	return nil
 }
 
 // liveQueuesRoute has live counts only if it gets no filters and no page.

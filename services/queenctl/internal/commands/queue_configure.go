@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/queenmq/queen/pkg/client"
+	"github.com/queenmq/queen/services/queenctl/internal/manifest"
 )
 
 func newQueueConfigure(a *app) *cobra.Command {
@@ -13,14 +14,16 @@ func newQueueConfigure(a *app) *cobra.Command {
 		Long: `Create a queue, or change its options. Options without a flag keep their values.
 
 A duration has a unit, as in 500ms, 45s or 7d. A plain number is seconds unless its
-flag says otherwise. To turn something off, write --dlq=false.`,
+flag says otherwise. To turn something off, write --dlq=false.
+
+A new or shorter retention also deletes stored messages, so on a terminal it needs --yes.`,
 		Example: `  queenctl queue configure orders --lease-time 45s --retention 7d
   queenctl queue configure orders --retry-limit 5 --retry-delay 1s --retry-backoff 2 --on-exhausted halt
   queenctl queue configure orders --reset lease-time,retention`,
 		Args:              nameArgs(1, 1),
 		ValidArgsFunction: completeArgs(a.completeQueues),
 	}
-	decodeOptions := addOptionFlags(cmd, optionFlags)
+	decodeOptions, confirm := addOptionFlags(cmd, optionFlags), addYes(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		var options client.QueueOptions
 		if err := decodeOptions(&options); err != nil {
@@ -30,11 +33,18 @@ flag says otherwise. To turn something off, write --dlq=false.`,
 		if err != nil {
 			return err
 		}
+		deletion, err := manifest.Deletion(cmd.Context(), a.client, args[0], options)
+		if deletion != "" {
+			err = a.exceptInScripts(confirm("%s", deletion))
+		}
+		if err != nil {
+			return err
+		}
 		configured, err := a.client.ConfigureQueue(cmd.Context(), args[0], options)
 		if err != nil {
 			return err
 		}
-		a.warnAboutOptions(options, configured)
+		a.warnAboutOptions(options, configured.Options, configured.Warnings)
 		if !existed {
 			if !a.out.Tabular() { // the JSON does not tell, and the name may be misspelt
 				a.out.Notef("Created queue %q.", args[0])
@@ -47,14 +57,13 @@ flag says otherwise. To turn something off, write --dlq=false.`,
 }
 
 // warnAboutOptions names the options that were stored but do not do what the user asked for.
-func (a *app) warnAboutOptions(sent client.QueueOptions, result client.Configured) {
-	for _, warning := range result.Warnings {
+func (a *app) warnAboutOptions(sent, stored client.QueueOptions, warnings []client.OptionWarning) {
+	for _, warning := range warnings {
 		a.warnIfAny(warning.Option + ": " + warning.Message)
 	}
 	if sent.Priority != nil && *sent.Priority == 0 { // the broker warns only about other values
 		a.warnIfAny("--priority has no effect")
 	}
-	stored := result.Options
 	if (sent.RetryBackoff != nil || sent.RetryMaxDelay != nil) && stored.RetryDelayActive != nil && !*stored.RetryDelayActive {
 		a.warnIfAny("--retry-backoff and --retry-max-delay have no effect until you set --retry-delay")
 	}

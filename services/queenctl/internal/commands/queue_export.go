@@ -2,9 +2,7 @@ package commands
 
 import (
 	"context"
-	"errors"
 	"math"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -27,8 +25,8 @@ func newQueueExport(a *app) *cobra.Command {
 		Use:   "export [QUEUE...]",
 		Short: "Write the definitions of queues, for apply",
 		Long: `Write the definitions of the named queues, or of all, as the documents that "apply"
-reads. Each has the labels, and the options that differ from their defaults. That of an
-SQS queue also has its attributes and tags. The format is YAML unless -o names another.
+reads. Each has the labels and all options, so it gives the same queue under any defaults.
+That of an SQS queue also has its attributes and tags. The format is YAML unless -o names another.
 The exit code is 4 if there is no queue.
 
 For the messages of a queue, see "queenctl export", and for its webhooks "webhook export".`,
@@ -41,9 +39,6 @@ For the messages of a queue, see "queenctl export", and for its webhooks "webhoo
 			if a.out.Tabular() {
 				return errExportAsTable
 			}
-			if len(names) > 0 && filter != (client.QueueFilter{}) {
-				return usagef("name either queues, or labels with --namespace or --task")
-			}
 			definitions, err := a.definitions(cmd.Context(), names, filter)
 			if err != nil {
 				return err
@@ -55,38 +50,17 @@ For the messages of a queue, see "queenctl export", and for its webhooks "webhoo
 	return cmd
 }
 
-// definitions reads the named queues, or else those that match the filter, in the order of their names.
-func (a *app) definitions(ctx context.Context, names []string, filter client.QueueFilter) ([]manifest.Definition, error) {
-	listed := len(names) == 0
-	if listed {
-		for queue, err := range a.client.Queues(ctx, filter) {
-			if err != nil {
-				return nil, err
-			}
-			names = append(names, queue.Name)
-		}
-	}
-	progress := a.out.Progress("queues read")
-	defer progress.Stop()
-	var definitions []manifest.Definition
-	slices.Sort(names)
-	for _, name := range slices.Compact(names) {
-		queue, err := a.client.Queue(ctx, name)
-		if listed && errors.Is(err, client.ErrNotFound) {
-			continue // deleted meanwhile
-		} else if err != nil {
-			return nil, a.explainNotFound(ctx, client.Scope{Queue: name}, err)
-		}
+func (a *app) definitions(ctx context.Context, names []string, filter client.QueueFilter) (definitions []manifest.Definition, err error) {
+	err = a.eachQueue(ctx, names, filter, func(queue client.Queue) error {
 		definition, err := manifest.Define(ctx, a.client, queue)
-		if isUnknownRoute(err) {
-			a.out.Warnf("only the native options of the SQS queue %q are exported, because the broker is too old to show its attributes", name)
-		} else if err != nil {
-			return nil, err
-		}
 		definitions = append(definitions, definition)
-		progress.Add(1)
-	}
-	return definitions, nil
+		if isUnknownRoute(err) {
+			a.out.Warnf("only the native options of the SQS queue %q are exported, because the broker is too old to show its attributes", queue.Name)
+			return nil
+		}
+		return err
+	})
+	return definitions, err
 }
 
 func printDefinitions[T any](a *app, definitions []T) error {

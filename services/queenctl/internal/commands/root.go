@@ -53,6 +53,7 @@ Exit codes: 0 done, 1 wrong use or input, 2 server error or unreachable,
 		SilenceUsage:  true,
 	}
 	root.SetVersionTemplate("queenctl {{.Version}}\n")
+	root.SetFlagErrorFunc(suggestFlag)
 	root.SetIn(a.stdin)
 	root.SetOut(a.stdout)
 	root.SetErr(a.stderr)

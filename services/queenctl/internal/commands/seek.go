@@ -3,25 +3,31 @@ package commands
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/queenmq/queen/pkg/client"
 	"github.com/queenmq/queen/services/queenctl/internal/output"
+	"github.com/queenmq/queen/services/queenctl/internal/similar"
 	"github.com/queenmq/queen/services/queenctl/internal/timeflag"
 )
 
 // seekFlags holds the flags of the commands that move cursors.
 type seekFlags struct {
-	cmd    *cobra.Command
-	to     string
-	offset int64
-	dryRun bool
+	cmd     *cobra.Command
+	to      string
+	offset  int64
+	dryRun  bool
+	confirm confirmFunc
+	// rereads is set for replay, whose name promises that nothing is lost.
+	rereads bool
 }
 
 func addSeekFlags(cmd *cobra.Command) *seekFlags {
-	f := &seekFlags{cmd: cmd}
+	f := &seekFlags{cmd: cmd, confirm: addYes(cmd)}
 	addNameFlag(cmd, &f.to, "to", `"end", or a `+"`time`: "+timeflag.Forms)
 	cmd.Flags().Int64Var(&f.offset, "offset", 0, "offset of the next message to deliver, in one partition")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only count what the seek would skip and deliver again")
@@ -53,17 +59,28 @@ func (a *app) seek(ctx context.Context, scope client.Scope, f *seekFlags) error 
 	if err != nil {
 		return err
 	}
-	if err := a.checkQueueOfNewGroup(ctx, scope); err != nil {
+	isNew, err := a.checkSeekNames(ctx, scope, f)
+	if err != nil {
+		return err
+	}
+	preview, err := a.client.PreviewSeek(ctx, scope, target)
+	if err != nil {
 		return err
 	}
 	if f.dryRun {
-		preview, err := a.client.PreviewSeek(ctx, scope, target)
-		if err != nil {
-			return err
-		}
 		return a.out.Result(preview.Raw, "Would move %s: skip %s, deliver %d again, and end %s and %s.",
 			output.Counted(preview.Partitions, "cursor"), output.Counted(preview.Skipped, "message"), preview.Redelivered,
 			output.Counted(preview.LeasesEnded, "lease"), output.Counted(preview.HaltsEnded, "halt"))
+	}
+	if preview.Skipped > 0 && !isNew {
+		err = f.confirm("skip %s of %s", output.Counted(preview.Skipped, "pending message"), describeScope(scope))
+		// A replay from a time skips only by accident, when the group is further behind.
+		if !f.rereads || f.to == "" || timeflag.IsEnd(f.to) {
+			err = a.exceptInScripts(err)
+		}
+		if err != nil {
+			return err
+		}
 	}
 	sought, err := a.client.Seek(ctx, scope, target)
 	if err != nil {
@@ -73,7 +90,34 @@ func (a *app) seek(ctx context.Context, scope client.Scope, f *seekFlags) error 
 	return a.out.Result(sought.Raw, "Moved %s of %s.", output.Counted(sought.Partitions, "cursor"), describeScope(scope))
 }
 
-const seekEffects = "\nLeases, retry delays and halts end. Pauses stay. An unknown group is created, with a warning."
+// checkSeekNames reports whether the seek creates its group, which needs a confirmation if the name looks misspelt.
+func (a *app) checkSeekNames(ctx context.Context, scope client.Scope, f *seekFlags) (isNew bool, _ error) {
+	if err := a.checkNames(ctx, client.Scope{Queue: scope.Queue, Partition: scope.Partition}); err != nil {
+		return false, err
+	}
+	groups, err := a.groupNames(ctx, scope.Queue)
+	// The backlog is the default group's even before its first pop.
+	if err != nil || slices.Contains(groups, scope.Group) || scope.Group == client.QueueModeGroup {
+		return false, err
+	}
+	unknown := fmt.Sprintf("queue %q has no group %q", scope.Queue, scope.Group)
+	if meant := similar.Typo(scope.Group, groups); meant != "" {
+		unknown += fmt.Sprintf("; did you mean %q?", meant)
+		if f.confirm("create it") != nil && !f.dryRun {
+			return true, usagef("%s To create the group, add --yes", unknown)
+		}
+		a.hint(unknown)
+	} else {
+		a.hint(unknown + ", so the seek creates it; see 'queenctl cg list'")
+	}
+	return true, nil
+}
+
+const seekEffects = `
+Leases, retry delays and halts end. Pauses stay.
+
+An unknown group is created, which needs --yes if the queue has one with a similar name.
+On a terminal, a seek that skips pending messages needs --yes too.`
 
 func newGroupSeek(a *app) *cobra.Command {
 	var partition string
@@ -82,7 +126,7 @@ func newGroupSeek(a *app) *cobra.Command {
 		Short: "Move the cursors of a group",
 		Long:  "Move the cursors of a group to a time or to the end." + seekEffects,
 		Example: `  queenctl cg seek billing orders --to "1h ago" --dry-run
-  queenctl cg seek billing orders --to end`,
+  queenctl cg seek billing orders --to end --yes`,
 		Args:              nameArgs(2, 2),
 		ValidArgsFunction: completeArgs(a.completeGroups, a.completeQueues),
 	}
@@ -99,13 +143,14 @@ func newReplay(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "replay QUEUE",
 		Short: "Make a group read a queue again from a time",
-		Long:  "Make a group read a queue again from a time, like 'cg seek'." + seekEffects,
+		Long:  "Make a group read a queue again from a time, like 'cg seek'." + seekEffects + " So does, in a script,\na replay from a time that the group has not reached.",
 		Example: `  queenctl replay orders --cg billing --to "15m ago" --dry-run
   queenctl replay orders --cg billing --to beginning`,
 		Args:              nameArgs(1, 1),
 		ValidArgsFunction: completeArgs(a.completeQueues),
 	}
 	flags := addSeekFlags(cmd)
+	flags.rereads = true
 	addGroupFlag(cmd, &scope.Group)
 	addNameFlag(cmd, &scope.Partition, "partition", "replay only this partition")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -121,7 +166,7 @@ func newPartitionSeek(a *app) *cobra.Command {
 		Use:   "seek QUEUE PARTITION",
 		Short: "Move a group's cursor in one partition, by default to the end",
 		Long:  "Move a group's cursor in one partition. Without --to or --offset it skips the backlog." + seekEffects,
-		Example: `  queenctl partition seek orders customer-7 --cg billing
+		Example: `  queenctl partition seek orders customer-7 --cg billing --yes
   queenctl partition seek orders customer-7 --cg billing --offset 42`,
 		Args:              nameArgs(2, 2),
 		ValidArgsFunction: completeArgs(a.completeQueues),

@@ -3,11 +3,13 @@ package commands
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"iter"
 	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/tidwall/gjson"
 
 	"github.com/queenmq/queen/pkg/client"
 	"github.com/queenmq/queen/services/queenctl/internal/output"
@@ -18,10 +20,12 @@ func newStuck(a *app) *cobra.Command {
 	var scope client.Scope
 	var state string
 	var window listWindow
-	states := []string{"halted", "paused", "waiting"}
+	states := []string{"halted", "paused", "waiting", "expiring"}
 	cmd := &cobra.Command{
 		Use:   "stuck [QUEUE]",
-		Short: "List the partitions that are halted, paused or waiting for a retry",
+		Short: "List the partitions in which a group makes no progress",
+		Long: `List the partitions that are halted, paused, waiting for a retry, or expiring. The last means
+that three or more leases have expired in a row, as with a handler that is slower than its lease.`,
 		Example: `  queenctl stuck
   queenctl stuck orders --cg billing --state halted`,
 		Args:              nameArgs(0, 1),
@@ -31,13 +35,16 @@ func newStuck(a *app) *cobra.Command {
 				scope.Queue = args[0]
 			}
 			if state != "" && !slices.Contains(states, state) {
-				return usagef("--state is %q; use halted, paused or waiting", state)
+				return usagef("--state is %q; use halted, paused, waiting or expiring", state)
 			}
 			list := acrossGroups(cmd.Context(), a, scope, func(s client.Scope) iter.Seq2[client.StuckPartition, error] {
 				return func(yield func(client.StuckPartition, error) bool) {
 					for row, err := range a.client.Stuck(cmd.Context(), s, state) {
 						if err == nil {
 							row.Raw = withMember(row.Raw, "consumerGroup", s.Group)
+						}
+						if row.State == "expiring" {
+							a.hintAtExpiringLease(s.Queue)
 						}
 						if !yield(row, err) {
 							return
@@ -61,10 +68,16 @@ func newStuck(a *app) *cobra.Command {
 	}
 	addNameFlag(cmd, &scope.Group, "cg", "only this consumer `group`")
 	addNameFlag(cmd, &scope.Partition, "partition", "only this partition")
-	addNameFlag(cmd, &state, "state", "only partitions that are halted, paused or waiting")
+	addNameFlag(cmd, &state, "state", "only partitions that are halted, paused, waiting or expiring")
 	completeFlag(cmd, "state", cobra.FixedCompletions(states, cobra.ShellCompDirectiveNoFileComp))
 	window.add(cmd, 0)
 	return cmd
+}
+
+// hintAtExpiringLease says what to do, because a table cuts the broker's own advice.
+func (a *app) hintAtExpiringLease(queue string) {
+	a.hint(fmt.Sprintf("a lease keeps expiring in queue %q, so the same messages run again and again; extend the lease while the handler works, "+
+		"pop fewer messages, or raise --lease-time with 'queenctl queue configure', where --max-deliveries gives such a message up", queue))
 }
 
 func newPause(a *app) *cobra.Command {
@@ -119,41 +132,64 @@ leases end normally. Without --for or --until, the pause lasts until 'queenctl r
 
 func newResume(a *app) *cobra.Command {
 	var scope client.Scope
+	var waiting bool
 	cmd := &cobra.Command{
 		Use:   "resume QUEUE",
-		Short: "End a pause, and retry halted partitions",
-		Long: `End the pause of a group, and retry all its halted partitions. With --partition, end
-the pause, halt or retry delay of that partition.`,
-		Example: `  queenctl resume orders --cg billing
+		Short: "End a pause, and retry halted or waiting partitions",
+		Long: `End the pause of a group, and retry all its halted partitions. With --waiting, also end its
+retry delays, as after a repair. With --partition, end the pause, halt or retry delay of
+that partition.`,
+		Example: `  queenctl resume orders --cg billing --waiting
   queenctl resume orders --cg billing --partition customer-7`,
 		Args:              nameArgs(1, 1),
 		ValidArgsFunction: completeArgs(a.completeQueues),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			scope.Queue = args[0]
-			resumed, err := a.client.Resume(cmd.Context(), scope)
-			if err != nil {
-				return a.explainNotFound(cmd.Context(), scope, err)
-			}
-			text := "Resumed %s."
-			if !resumed.Resumed {
-				if err := a.checkNames(cmd.Context(), scope); err != nil {
-					return err
-				}
-				text = "Nothing to resume for %s."
-			}
-			a.warnIfAny(resumed.Warning)
-			if resumed.Paused {
-				a.warnIfAny("the group is still paused in the whole queue; resume it without --partition")
-			}
-			if resumed.PausesRemaining > 0 {
-				a.warnIfAny("the group is still paused in " + output.Counted(resumed.PausesRemaining, "partition") + "; resume each with --partition")
-			}
-			return a.out.Result(resumed.Raw, text, describeScope(scope))
+			return a.resume(cmd.Context(), scope, waiting && scope.Partition == "")
 		},
 	}
 	addGroupFlag(cmd, &scope.Group)
 	addNameFlag(cmd, &scope.Partition, "partition", "resume only this partition")
+	cmd.Flags().BoolVar(&waiting, "waiting", false, "also retry now what waits for its retry delay")
 	return cmd
+}
+
+func (a *app) resume(ctx context.Context, scope client.Scope, waiting bool) error {
+	call := a.client.Resume
+	if waiting {
+		call = a.client.ResumeWaiting
+	}
+	resumed, err := call(ctx, scope)
+	if err != nil {
+		return a.explainNotFound(ctx, scope, err)
+	}
+	if !resumed.Resumed {
+		if err := a.checkNames(ctx, scope); err != nil {
+			return err
+		}
+	}
+	if waiting && !gjson.GetBytes(resumed.Raw, "waitsEnded").Exists() {
+		return usagef("the broker is too old for --waiting, and has ended only pauses and halts; resume each waiting partition with --partition")
+	}
+	a.warnIfAny(resumed.Warning)
+	if resumed.Paused {
+		a.warnIfAny("the group is still paused in the whole queue; resume it without --partition")
+	}
+	if resumed.PausesRemaining > 0 {
+		a.warnIfAny("the group is still paused in " + output.Counted(resumed.PausesRemaining, "partition") + "; resume each with --partition")
+	}
+	if resumed.PartitionsWaiting > 0 {
+		a.warnIfAny("the group still waits for a retry in " + output.Counted(resumed.PartitionsWaiting, "partition") + "; add --waiting to retry now")
+	}
+	switch {
+	case resumed.WaitsEnded > 0:
+		return a.out.Result(resumed.Raw, "Resumed %s, and ended the wait of %s.", describeScope(scope), output.Counted(resumed.WaitsEnded, "partition"))
+	case resumed.Resumed:
+		return a.out.Result(resumed.Raw, "Resumed %s.", describeScope(scope))
+	case resumed.PartitionsWaiting > 0:
+		return a.out.Result(resumed.Raw, "Left %s waiting for %s.", output.Counted(resumed.PartitionsWaiting, "partition"), describeScope(scope))
+	}
+	return a.out.Result(resumed.Raw, "Nothing to resume for %s.", describeScope(scope))
 }
 
 func newSkip(a *app) *cobra.Command {

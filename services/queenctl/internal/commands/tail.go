@@ -1,9 +1,10 @@
 package commands
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"strings"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -11,11 +12,15 @@ import (
 	"github.com/queenmq/queen/pkg/client"
 	"github.com/queenmq/queen/services/queenctl/internal/receive"
 	"github.com/queenmq/queen/services/queenctl/internal/timeflag"
+	"github.com/queenmq/queen/services/queenctl/internal/watch"
 )
 
 const (
+	// defaultTailGroup is for the flags that need a group, if --cg names none. Earlier releases always read as it.
 	defaultTailGroup   = "queenctl-tail"
 	maxTailConcurrency = 64
+	// tailPause is the time between the attempts of a tail that waits for its queue or for the broker.
+	tailPause = 500 * time.Millisecond
 )
 
 type tailFlags struct {
@@ -24,6 +29,9 @@ type tailFlags struct {
 	follow, noGroup bool
 	idleMillis      int32
 	concurrency     int
+	confirm         confirmFunc
+	// firstWait and idle follow from the flags, and are those of [receive.Options].
+	firstWait, idle time.Duration
 }
 
 func newTail(a *app) *cobra.Command {
@@ -33,31 +41,32 @@ func newTail(a *app) *cobra.Command {
 		Short: "Print the messages of a queue as they arrive",
 		Long: `Print messages as lines of JSON until none is left, or with -f until Ctrl-C.
 
-tail reads as a consumer group and acknowledges what it has printed, so the next
-run continues there, and --from only applies to the first. It leaves no lease,
-except with --auto-ack=false, where a partition yields one batch for each lease.
+Without --cg, tail only looks: it consumes nothing, and creates no group and no queue.
+It starts at the oldest message, or at --from.
 
-The group stays when tail ends. Its cursor holds back the retention of completed
-messages, and its backlog counts as lag and towards the queue's maxSize. Remove
-it with "queenctl cg delete ` + defaultTailGroup + ` --yes". With --no-group, tail creates
-no group, consumes nothing and holds nothing back.`,
-		Example: `  queenctl tail orders --no-group --from end -f
-  queenctl tail orders --no-group --from "10m ago" | jq .data
-  queenctl tail orders --cg audit -n 100`,
+With --cg, it consumes as that group and acknowledges what it has printed, so the next
+run continues there. The group stays, holds back retention and counts towards maxSize
+until "cg delete". On a terminal, a group that exists needs --auto-ack or --yes, because
+its consumers lose those messages. --conflation and --auto-ack=false need a group, and
+use ` + defaultTailGroup + ` without --cg. So does a queue that already has that group.`,
+		Example: `  queenctl tail orders --from end -f
+  queenctl tail orders --from "10m ago" | jq .data
+  queenctl tail orders --cg audit --auto-ack -n 100`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: completeArgs(a.completeQueues),
 		RunE:              func(cmd *cobra.Command, args []string) error { return a.tail(cmd, args, &flags) },
 	}
 	flags.add(cmd)
+	flags.confirm = addYes(cmd)
 	f := cmd.Flags()
-	f.StringVar(&flags.options.Group, "cg", defaultTailGroup, "consumer `group`")
-	f.BoolVar(&flags.noGroup, "no-group", false, "read without a consumer group, and consume nothing")
+	f.StringVar(&flags.options.Group, "cg", "", "consume as this `group`")
+	f.BoolVar(&flags.noGroup, "no-group", false, "never use a group, and print the shorter lines of peek, which is faster")
 	f.IntVarP(&flags.limit, "limit", "n", 0, "end after this many messages (default: no limit)")
 	f.BoolVarP(&flags.follow, "follow", "f", false, "wait for new messages")
 	f.Var(&flags.from, "from", startUsage)
 	f.Int32Var(&flags.idleMillis, "idle-millis", 0, "wait for new messages, and end after this many `milliseconds` without one")
 	f.IntVar(&flags.concurrency, "concurrency", 1, "requests under way; each partition stays in order")
-	f.BoolVar(&flags.autoAck, "auto-ack", true, "acknowledge each message after printing it")
+	f.BoolVar(&flags.autoAck, "auto-ack", true, "with a group, acknowledge each message after printing it")
 	f.BoolVar(&flags.wait, "wait", false, "wait for the first message (implied by --timeout)")
 	return cmd
 }
@@ -71,53 +80,87 @@ func (a *app) tail(cmd *cobra.Command, args []string, flags *tailFlags) error {
 		return usagef("--idle-millis must not be negative")
 	case flags.concurrency < 1 || flags.concurrency > maxTailConcurrency:
 		return usagef("--concurrency is %d; it must be from 1 to %d", flags.concurrency, maxTailConcurrency)
+	case cmd.Flags().Changed("cg") && pop.Group == "":
+		return usagef("--cg is empty; name a group, or omit the flag")
 	case cmd.Flags().Changed("from"):
 		if flags.fromMode != "" || !flags.since.IsZero() {
 			a.hint("--from overrides --from-mode and --since")
 		}
 		pop.From, pop.FromNew, pop.FromOldest = flags.from.at, flags.from.end, false
 	}
-	idle := time.Duration(flags.idleMillis) * time.Millisecond
+	if flags.idle = time.Duration(flags.idleMillis) * time.Millisecond; flags.idle == 0 && flags.follow {
+		flags.idle = receive.Forever
+	} else if flags.idle == 0 && waits(cmd, flags.wait) {
+		flags.firstWait = flags.timeout
+	}
 	if flags.noGroup {
-		return a.tailWithoutGroup(cmd, pop, flags, idle)
+		return a.tailRecords(cmd, pop, flags)
+	}
+	a.warnIfUnknownQueue(cmd.Context(), pop.Queue)
+	if pop.Group, err = a.chooseTailGroup(cmd, pop, flags); err != nil {
+		return err
+	}
+	if pop.Group == "" {
+		return a.look(cmd, pop, flags)
+	}
+	return endOfFollow(cmd.Context(), flags.follow, a.consume(cmd, pop, flags))
+}
+
+// chooseTailGroup returns the group to consume as, or "" to only look.
+func (a *app) chooseTailGroup(cmd *cobra.Command, pop client.PopOptions, flags *tailFlags) (string, error) {
+	scope := client.Scope{Queue: pop.Queue, Group: cmp.Or(pop.Group, defaultTailGroup)}
+	found, err := a.groupScopes(cmd.Context(), scope.Queue, scope.Group)
+	if err == nil && pop.Queue == "" && len(found) > 0 {
+		var queues []string
+		queues, err = watch.Selector{Namespace: pop.Namespace, Task: pop.Task}.Queues(cmd.Context(), a.client)
+		found = slices.DeleteFunc(found, func(s client.Scope) bool { return !slices.Contains(queues, s.Queue) })
+	}
+	// The read reports an outage or a suspension, and a follower outlasts some of them.
+	exists := err == nil && len(found) > 0
+	if exists && (pop.FromNew || pop.FromOldest || !pop.From.IsZero()) {
+		a.out.Notef("group %q exists and continues where it was; to start elsewhere, use --no-group or \"cg seek\"", scope.Group)
 	}
 	switch {
-	case pop.Group == "":
-		return usagef("--cg is empty; name a group, or use --no-group")
-	case pop.Queue != "" && (pop.FromNew || pop.FromOldest || !pop.From.IsZero()):
-		a.noteExistingGroup(cmd.Context(), pop)
+	case pop.Group == "" && !exists && !pop.Conflation && flags.autoAck:
+		return "", nil
+	case pop.Group == "": // a script may rely on the position that its last run left
+		a.warnIfAny("tail reads as the group " + defaultTailGroup + ", whose backlog holds back retention and counts towards maxSize; " +
+			"remove it with 'queenctl cg delete " + defaultTailGroup + " --yes'")
+	case exists && !cmd.Flags().Changed("auto-ack"):
+		return pop.Group, a.exceptInScripts(flags.confirm("acknowledge messages of %s, so that its consumers do not get them", describeScope(scope)))
+	}
+	return scope.Group, nil
+}
+
+// consume is tail with a group.
+func (a *app) consume(cmd *cobra.Command, pop client.PopOptions, flags *tailFlags) error {
+	// A pop would create the queue. That is wanted only for a start position, which must be stored before the first push.
+	if pop.Queue != "" && !pop.FromNew && pop.From.IsZero() {
+		for began := time.Now(); ; pop.FromOldest = true {
+			exists, err := a.queueExists(cmd.Context(), pop.Queue)
+			if exists || err != nil { // the pop reports the error
+				break
+			}
+			if time.Since(began) >= max(flags.firstWait, flags.idle) || !pause(cmd.Context()) {
+				return cmd.Context().Err()
+			}
+		}
 	}
 	pop.Wait = flags.timeout
-	options := receive.Options{Pop: pop, Limit: flags.limit, Idle: idle, Ack: flags.autoAck, Workers: flags.concurrency}
-	if flags.follow && idle == 0 {
-		options.Idle = receive.Forever
-	}
-	if idle == 0 && waits(cmd, flags.wait) {
-		options.FirstWait = flags.timeout
-	}
-	_, err = a.receive(cmd, options)
-	return endOfFollow(cmd.Context(), flags.follow, err)
-}
-
-// noteExistingGroup says so if a starting point has no effect. The pop reports any error.
-func (a *app) noteExistingGroup(ctx context.Context, pop client.PopOptions) {
-	for _, err := range a.client.Cursors(ctx, pop.Queue, pop.Group, client.CursorFilter{}) {
-		if err == nil {
-			a.out.Notef("group %q exists and continues where it was; to start elsewhere, use --no-group or \"cg seek\"", pop.Group)
-		}
-		return
-	}
-}
-
-func (a *app) tailWithoutGroup(cmd *cobra.Command, pop client.PopOptions, flags *tailFlags, idle time.Duration) error {
-	for name := range strings.FieldsSeq("cg batch max-partitions namespace task conflation concurrency auto-ack wait timeout") {
-		if cmd.Flags().Changed(name) {
-			return usagef("--%s applies to a consumer group, so it cannot be used with --no-group", name)
-		}
-	}
-	read := client.ReadOptions{Partition: pop.Partition, From: pop.From, FromEnd: pop.FromNew, Follow: flags.follow || idle > 0}
-	_, err := a.browse(cmd.Context(), pop.Queue, read, flags.limit, idle, a.out.Line)
+	_, err := a.receive(cmd, receive.Options{
+		Pop: pop, Limit: flags.limit, FirstWait: flags.firstWait, Idle: flags.idle, Ack: flags.autoAck, Workers: flags.concurrency,
+	})
 	return err
+}
+
+// pause waits before the next attempt, and reports whether the command may go on.
+func pause(ctx context.Context) bool {
+	select {
+	case <-time.After(tailPause):
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }
 
 // endOfFollow drops the error of Ctrl-C, which is the ordinary end of a command that follows.

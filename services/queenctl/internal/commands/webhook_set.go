@@ -71,13 +71,14 @@ func newWebhookSet(a *app) *cobra.Command {
 their values. --filter replaces the whole filter.
 
 A new webhook needs --url. Unless you give it a secret, it gets a generated one, which
-is printed only this once.`,
+is printed only this once. If its group exists, the webhook takes that over from its
+consumers, which needs --yes on a terminal.`,
 		Example: `  queenctl webhook set orders billing --url http://localhost:8080/orders
   queenctl webhook set orders billing --header-env Authorization=BILLING_AUTH --rate 50
   queenctl webhook set orders billing --filter type=paid --filter type=refunded
   queenctl webhook set orders billing --reset rate,filter --remove-header Authorization`,
 	}
-	edit := a.addWebhookSettings(cmd)
+	edit, confirm := a.addWebhookSettings(cmd), addYes(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		present, err := a.client.Webhook(cmd.Context(), args[0], args[1])
 		isNew := isMissingWebhook(err)
@@ -95,7 +96,7 @@ is printed only this once.`,
 		if cmd.Flags().Changed("filter") {
 			a.warnOfCommas(settings.Options.Filter)
 		}
-		return a.setWebhook(cmd.Context(), settings, present, isNew)
+		return a.setWebhook(cmd.Context(), settings, present, isNew, confirm)
 	}
 	return cmd
 }
@@ -133,10 +134,13 @@ func (a *app) warnOfCommas(filter map[string][]string) {
 	}
 }
 
-func (a *app) setWebhook(ctx context.Context, settings client.WebhookSet, present client.Webhook, isNew bool) (err error) {
-	var warning string
+func (a *app) setWebhook(ctx context.Context, settings client.WebhookSet, present client.Webhook, isNew bool, confirm confirmFunc) error {
 	if isNew {
-		if warning, err = manifest.NewWebhookWarning(ctx, a.client, settings.Queue, settings.Group); err != nil {
+		risk, err := manifest.Takeover(ctx, a.client, settings.Queue, settings.Group)
+		if risk != "" {
+			err = a.exceptInScripts(confirm("%s", risk))
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -148,7 +152,6 @@ func (a *app) setWebhook(ctx context.Context, settings client.WebhookSet, presen
 	if err != nil {
 		return err
 	}
-	a.warnIfAny(warning)
 	if until := present.OldSecretExpiresAt; !until.IsZero() && stored.OldSecretExpiresAt.After(until) {
 		a.out.Warnf("only the two latest secrets sign, so the one before them has stopped early")
 	}

@@ -11,9 +11,10 @@ import (
 	"github.com/queenmq/queen/pkg/client"
 )
 
-// The severities. An error means that messages do not flow. A warning needs attention.
+// The severities. An error means that messages do not flow. A warning needs attention. Info is advice.
 const (
 	OK      = "ok"
+	Info    = "info"
 	Warning = "warning"
 	Error   = "error"
 )
@@ -26,7 +27,7 @@ const (
 
 // Report is the result of all checks. Its lists are those of [client.FindingsReport].
 type Report struct {
-	// Status is the worst severity, or OK.
+	// Status is the worst severity, or OK if there is at most advice.
 	Status   string           `json:"status"`
 	Findings []client.Finding `json:"findings"`
 	Notes    []string         `json:"notes"`
@@ -76,9 +77,9 @@ func (e *exam) run(ctx context.Context, name string, check func(context.Context)
 }
 
 func (e *exam) finish() Report {
-	// Error sorts before Warning.
-	slices.SortStableFunc(e.report.Findings, func(a, b client.Finding) int { return cmp.Compare(a.Severity, b.Severity) })
-	if len(e.report.Findings) > 0 {
+	rank := func(f client.Finding) int { return slices.Index([]string{Error, Warning, Info}, f.Severity) }
+	slices.SortStableFunc(e.report.Findings, func(a, b client.Finding) int { return cmp.Compare(rank(a), rank(b)) })
+	if len(e.report.Findings) > 0 && e.report.Findings[0].Severity != Info {
 		e.report.Status = e.report.Findings[0].Severity
 	}
 	return e.report

@@ -96,7 +96,7 @@ func (m *message) unwrap(record json.RawMessage) (payload json.RawMessage, err e
 		case "createdat":
 			createdAt = value.String()
 		case "partitionid", "id", "leaseid", "retrycount", "producersub", "consumergroup", "deliveryattempt",
-			"attempt", "suspect":
+			"attempt", "suspect", "replayof":
 			// export, pop and tail describe a stored message with these.
 		default:
 			m.unknown = cmp.Or(m.unknown, key.Str)

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/queenmq/queen/pkg/client"
 )
@@ -30,10 +31,16 @@ type Step struct {
 	Secret string `json:"secret,omitempty"`
 	// NotCompared names the values of a webhook that a plan cannot read. Apply finds out if they differ.
 	NotCompared []string `json:"notCompared,omitempty"`
+	// Risk is an effect that needs a confirmation, such as the deletion of messages. It starts with a verb.
+	Risk string `json:"risk,omitempty"`
 
 	document   Document
 	present    client.Webhook
 	changesSQS bool
+	// merge keeps the options that the document omits.
+	merge bool
+	// emptyQueue says that a group's queue has no partitions.
+	emptyQueue bool
 }
 
 // Change is the change of one option.
@@ -48,37 +55,27 @@ type Change struct {
 	Hidden bool `json:"hidden,omitempty"`
 }
 
-// Seek is the effect of a group's seek-to.
-type Seek struct {
-	To          string `json:"to"`
-	Skipped     int64  `json:"skipped"`
-	Redelivered int64  `json:"redelivered"`
-	LeasesEnded int64  `json:"leasesEnded"`
-	HaltsEnded  int64  `json:"haltsEnded"`
-}
-
 // Plan compares the documents with the present state, and changes nothing.
 func Plan(ctx context.Context, c *client.Client, documents []Document) ([]Step, error) {
 	if err := checkWebhooksEnabled(ctx, c, documents); err != nil {
 		return nil, err
 	}
-	declared := map[string]bool{}
-	for _, d := range documents {
-		if d.Kind == KindQueue {
-			declared[d.Name] = true
-		}
+	defaults, err := effectiveDefaults(ctx, c)
+	if err != nil {
+		return nil, err
 	}
 	var steps []Step
-	for _, d := range deadLetterQueuesFirst(documents) {
+	for _, d := range defaultsFirst(deadLetterQueuesFirst(documents)) {
 		step := Step{Kind: d.Kind, Name: d.Name, Queue: d.Queue, Result: Unchanged, document: d}
-		var err error
 		switch d.Kind {
+		case KindDefaults:
+			defaults, err = stored(withBuiltIn(nil), d.Options), step.planDefaults(ctx, c)
 		case KindQueue:
-			err = step.planQueue(ctx, c)
+			err = step.planQueue(ctx, c, defaults)
 		case KindWebhook:
-			err = step.planWebhook(ctx, c, declared[d.Queue])
+			err = step.planWebhook(ctx, c, declares(documents, KindQueue, d.Queue, ""))
 		default:
-			err = step.planGroup(ctx, c, declared[d.Queue])
+			err = step.planGroup(ctx, c, documents)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", d, err)
@@ -88,76 +85,60 @@ func Plan(ctx context.Context, c *client.Client, documents []Document) ([]Step, 
 	return steps, nil
 }
 
-func (s *Step) planQueue(ctx context.Context, c *client.Client) error {
-	var present map[string]any
+func declares(documents []Document, kind, name, queue string) bool {
+	return slices.ContainsFunc(documents, func(d Document) bool { return d.Kind == kind && d.Name == name && d.Queue == queue })
+}
+
+// planQueue takes the value of each option that the document omits from defaults.
+func (s *Step) planQueue(ctx context.Context, c *client.Client, defaults map[string]any) error {
+	before := defaults
 	queue, err := c.Queue(ctx, s.Name)
 	if errors.Is(err, client.ErrNotFound) {
 		s.Result, err = Created, nil
 	} else if err == nil {
-		err = convert(queue.Options, &present)
+		before, err = allOptions(queue.Options)
 	}
 	if err != nil {
 		return err
 	}
-	before, after := withDefaults(present), stored(s.document.Options)
+	after := stored(defaults, s.document.Options)
+	for name := range after {
+		if _, given := s.document.Options[name]; !given && queue.SQS != nil && setBySQS(s.Name, name) {
+			after[name] = before[name]
+		}
+	}
+	s.compareQueue(queue, before, after, defaults)
+	return s.planSQS(ctx, c, queue, before)
+}
+
+// compareQueue adds the changes of a queue's options.
+func (s *Step) compareQueue(queue client.Queue, before, after, defaults map[string]any) {
 	for _, o := range options {
-		_, given := s.document.Options[o.name]
-		if before[o.name] == after[o.name] || !given && queue.SQS != nil && setBySQS(s.Name, o.name) {
+		if before[o.name] == after[o.name] {
 			continue
 		}
-		change := Change{Option: o.name, To: after[o.name], Reset: !given && after[o.name] == o.fallback}
+		_, given := s.document.Options[o.name]
+		change := Change{Option: o.name, To: after[o.name], Reset: !given && after[o.name] == defaults[o.name]}
 		if s.Result != Created {
 			s.Result, change.From = Changed, before[o.name]
 		}
 		s.Changes = append(s.Changes, change)
 	}
-	return s.planSQS(ctx, c, before, queue.SQS != nil)
+	s.Risk = deletion(queue, before, after)
 }
-
-func (s *Step) planGroup(ctx context.Context, c *client.Client, queueDeclared bool) error {
-	if !queueDeclared {
-		if _, err := c.Queue(ctx, s.Queue); errors.Is(err, client.ErrNotFound) {
-			return fmt.Errorf("queue %q: %w; correct the name, or add a document for the queue", s.Queue, err)
-		} else if err != nil {
-			return err
-		}
-	}
-	if s.document.SeekTo == "" {
-		s.Warnings = []string{"without seek-to there is nothing to do, because a group's first pop creates it"}
-		return nil
-	}
-	preview, err := c.PreviewSeek(ctx, s.scope(), s.document.Seek)
-	if errors.Is(err, client.ErrNotFound) {
-		s.Warnings = []string{"seek-to has no effect, because the queue has no partitions yet"}
-		return nil
-	} else if err != nil {
-		return err
-	}
-	s.Seek = &Seek{s.document.SeekTo, preview.Skipped, preview.Redelivered, preview.LeasesEnded, preview.HaltsEnded}
-	if preview.Partitions+preview.LeasesEnded+preview.HaltsEnded > 0 {
-		s.Result = Changed
-	}
-	if _, err = c.Group(ctx, s.Queue, s.Name); errors.Is(err, client.ErrNotFound) {
-		s.Result, err = Created, nil
-	}
-	return err
-}
-
-func (s *Step) scope() client.Scope { return client.Scope{Queue: s.Queue, Group: s.Name} }
 
 // Apply carries out the step, and adds the broker's warnings to it. It also writes an unchanged
 // queue or webhook, which may have changed since the plan.
 func (s *Step) Apply(ctx context.Context, c *client.Client) (err error) {
-	switch {
-	case s.Kind == KindQueue:
+	switch s.Kind {
+	case KindDefaults:
+		err = s.applyDefaults(ctx, c)
+	case KindQueue:
 		err = s.applyQueue(ctx, c)
-	case s.Kind == KindWebhook:
+	case KindWebhook:
 		err = s.applyWebhook(ctx, c)
-	case s.Seek != nil:
-		var sought client.Sought
-		if sought, err = c.Seek(ctx, s.scope(), s.document.Seek); sought.Warning != "" {
-			s.Warnings = append(s.Warnings, sought.Warning)
-		}
+	default:
+		err = s.applyGroup(ctx, c)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", s.document, err)
@@ -166,6 +147,9 @@ func (s *Step) Apply(ctx context.Context, c *client.Client) (err error) {
 }
 
 func (s *Step) applyQueue(ctx context.Context, c *client.Client) error {
+	if s.merge && s.Result == Unchanged {
+		return nil
+	}
 	var given client.QueueOptions
 	if err := convert(s.document.Options, &given); err != nil {
 		return err
@@ -175,11 +159,19 @@ func (s *Step) applyQueue(ctx context.Context, c *client.Client) error {
 			return err
 		}
 	}
-	configured, err := c.ReplaceQueueOptions(ctx, s.Name, given)
-	for _, warning := range configured.Warnings {
+	write := c.ReplaceQueueOptions
+	if s.merge {
+		write = c.ConfigureQueue
+	}
+	configured, err := write(ctx, s.Name, given)
+	s.addOptionWarnings(configured.Warnings)
+	return err
+}
+
+func (s *Step) addOptionWarnings(warnings []client.OptionWarning) {
+	for _, warning := range warnings {
 		s.Warnings = append(s.Warnings, warning.Option+" "+warning.Message)
 	}
-	return err
 }
 
 // convert translates between the SDK's options and those with the API's names and units.

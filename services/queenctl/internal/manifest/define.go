@@ -10,29 +10,23 @@ import (
 type Definition struct {
 	Kind      string                `json:"kind"`
 	Name      string                `json:"name"`
-	Namespace string                `json:"namespace,omitempty"`
-	Task      string                `json:"task,omitempty"`
+	Namespace string                `json:"namespace"`
+	Task      string                `json:"task"`
 	Config    map[string]any        `json:"config,omitempty"`
 	SQS       *client.SQSDefinition `json:"sqs,omitempty"`
 }
 
 // Define returns the document that gives a queue its present options and, if it is an SQS queue, its attributes
-// and tags. It omits the defaults.
+// and tags. It names every option, because an omitted one would take the default of the tenant that applies it.
 func Define(ctx context.Context, c *client.Client, queue client.Queue) (Definition, error) {
-	var present map[string]any
-	if err := convert(queue.Options, &present); err != nil {
+	config, err := allOptions(queue.Options)
+	if err != nil {
 		return Definition{}, err
 	}
-	present = withDefaults(present)
-	config := map[string]any{}
-	for _, o := range options {
-		if (present[o.name] != o.fallback || queue.SQS != nil && setBySQS(queue.Name, o.name)) && o.name != "namespace" && o.name != "task" {
-			config[o.name] = present[o.name]
-		}
-	}
-	// A delay alone would switch itself on, and the switch alone would not show the delay.
-	if config["retryDelay"] != nil || config["retryDelayActive"] != nil {
-		config["retryDelay"], config["retryDelayActive"] = present["retryDelay"], present["retryDelayActive"]
+	delete(config, "namespace")
+	delete(config, "task")
+	if config["maxSizeActive"] == true { // a maxSize implies it
+		delete(config, "maxSizeActive")
 	}
 	d := Definition{Kind: KindQueue, Name: queue.Name, Namespace: queue.Namespace, Task: queue.Task, Config: config}
 	if queue.SQS == nil {

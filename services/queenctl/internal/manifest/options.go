@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/queenmq/queen/pkg/client"
 )
 
 // option describes an option of a queue or webhook. The API has no dry run for them, so a manifest can be
@@ -28,8 +30,15 @@ func optionNames(options []option) []string {
 	return names
 }
 
-// withDefaults returns all options, with the default for each one that given lacks.
-func withDefaults(given map[string]any) map[string]any {
+// allOptions returns every option with the API's name and unit.
+func allOptions(o client.QueueOptions) (map[string]any, error) {
+	var given map[string]any
+	err := convert(o, &given)
+	return withBuiltIn(given), err
+}
+
+// withBuiltIn returns all options, with the built-in default for each one that given lacks.
+func withBuiltIn(given map[string]any) map[string]any {
 	all := map[string]any{}
 	for _, o := range options {
 		all[o.name] = o.fallback
@@ -38,11 +47,12 @@ func withDefaults(given map[string]any) map[string]any {
 	return all
 }
 
-// stored returns the options that a queue has after given has replaced its options.
-func stored(given map[string]any) map[string]any {
-	all := withDefaults(given)
+// stored returns the options that a queue has after a write of given. base has the values of those that given omits.
+func stored(base, given map[string]any) map[string]any {
+	all := maps.Clone(base)
+	maps.Copy(all, given)
 	number := func(name string) float64 { n, _ := all[name].(float64); return n }
-	if number("maxSize") == 0 {
+	if number("maxSize") == 0 || given["maxSize"] != nil && given["maxSizeActive"] == nil {
 		all["maxSizeActive"] = true
 	}
 	for name, to := range clamps {

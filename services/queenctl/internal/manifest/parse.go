@@ -20,9 +20,10 @@ import (
 
 // The kinds of documents.
 const (
-	KindQueue   = "Queue"
-	KindGroup   = "ConsumerGroup"
-	KindWebhook = "Webhook"
+	KindQueue    = "Queue"
+	KindGroup    = "ConsumerGroup"
+	KindWebhook  = "Webhook"
+	KindDefaults = "QueueDefaults"
 )
 
 // The broker's limits for names.
@@ -40,12 +41,13 @@ type Document struct {
 	Number, Line int
 	Kind, Name   string
 
-	// Options are the options and labels that a Queue or Webhook sets, as bool, float64 or string.
+	// Options are the options and labels that a Queue, Webhook or QueueDefaults sets, as bool, float64 or string.
 	Options map[string]any
 
-	// Queue is the queue of a ConsumerGroup or Webhook, and SeekTo a group's target as written. SeekTo can be empty.
-	Queue, SeekTo string
-	Seek          client.SeekTarget
+	// Queue is the queue of a ConsumerGroup or Webhook.
+	Queue string
+	// Position is the start-at or seek-to of a ConsumerGroup.
+	Position Position
 
 	// SQS has the attributes and tags of a Queue. If it is nil, they stay as they are.
 	SQS *client.SQSDefinition
@@ -54,9 +56,37 @@ type Document struct {
 	Webhook client.WebhookSet
 }
 
+// Position is a place in a queue: its end, or a time.
+type Position struct {
+	// Text is the value as it was written. It is empty if the document has none.
+	Text string
+	End  bool
+	Time time.Time
+	// OnlyNew leaves an existing group where it is.
+	OnlyNew bool
+}
+
+func (p Position) target() client.SeekTarget {
+	if p.End {
+		return client.ToEnd()
+	}
+	return client.ToTime(p.Time)
+}
+
 // String names the document in an error.
 func (d Document) String() string {
-	return fmt.Sprintf("document %d, line %d: %s %q", d.Number, d.Line, d.Kind, d.Name)
+	if d.Number == 0 { // it comes from no file
+		return Title(d.Kind, d.Name)
+	}
+	return fmt.Sprintf("document %d, line %d: %s", d.Number, d.Line, Title(d.Kind, d.Name))
+}
+
+// Title returns the kind of a document and its name, if it has one.
+func Title(kind, name string) string {
+	if kind == KindDefaults {
+		return kind
+	}
+	return fmt.Sprintf("%s %q", kind, name)
 }
 
 // Parse validates all documents of a manifest in YAML or JSON, and returns either the documents or
@@ -122,12 +152,14 @@ func (p *parser) document(root *yaml.Node) Document {
 		p.queue(&d, withoutState(fields))
 	case KindWebhook:
 		p.webhook(&d, fields)
+	case KindDefaults:
+		p.queueOptions(&d, p.known(fields, "key", []string{"kind", "config"}, hintAtConfig))
 	default:
 		p.group(&d, fields)
 	}
 	id := [3]string{d.Kind, d.Name, d.Queue}
-	if first, ok := p.declared[id]; ok && d.Name != "" {
-		p.reject(d.Line, "%s %q is already in document %d; keep one of the two", d.Kind, d.Name, first)
+	if first, ok := p.declared[id]; ok && (d.Name != "" || d.Kind == KindDefaults) {
+		p.reject(d.Line, "%s is already in document %d; keep one of the two", Title(d.Kind, d.Name), first)
 	} else {
 		p.declared[id] = d.Number
 	}
@@ -135,7 +167,7 @@ func (p *parser) document(root *yaml.Node) Document {
 }
 
 func (p *parser) kind(f field) string {
-	kinds := []string{KindQueue, KindGroup, KindWebhook}
+	kinds := []string{KindQueue, KindGroup, KindWebhook, KindDefaults}
 	kind, ok := find(f.value.Value, kinds)
 	if !ok {
 		p.reject(f.line, "unknown kind %s; %s", describe(f.value), suggest(f.value.Value, kinds))
@@ -145,25 +177,34 @@ func (p *parser) kind(f field) string {
 
 func (p *parser) queue(d *Document, fields []field) {
 	known := p.known(fields, "key", []string{"kind", "name", "namespace", "task", "config", "sqs"}, func(key string) string {
-		if similar.Fold(key) == "options" {
-			return `did you mean "config"?`
-		}
-		if _, ok := find(key, optionNames(options)); ok {
-			return `it is an option, so put it below "config"`
-		}
 		if similar.Fold(key) == "url" {
 			return `it needs "kind: Webhook"`
 		}
-		if _, ok := find(key, []string{"queue", "seek-to"}); ok {
+		if _, ok := find(key, []string{"queue", "start-at", "seek-to"}); ok {
 			return `it needs "kind: ConsumerGroup", and a queue's name is in "name"`
 		}
-		return ""
+		return hintAtConfig(key)
 	})
 	d.Name = p.name(d, known, "name")
-	d.Options = p.options(p.config(known, optionNames(options), "namespace", "task"), options)
+	p.queueOptions(d, known)
 	if f, ok := known["sqs"]; ok {
 		d.SQS = p.sqs(f)
 	}
+}
+
+// hintAtConfig returns advice for a key that belongs to "config", and otherwise "".
+func hintAtConfig(key string) string {
+	if similar.Fold(key) == "options" {
+		return `did you mean "config"?`
+	}
+	if _, ok := find(key, optionNames(options)); ok {
+		return `it is an option, so put it below "config"`
+	}
+	return ""
+}
+
+func (p *parser) queueOptions(d *Document, known map[string]field) {
+	d.Options = p.options(p.config(known, optionNames(options), "namespace", "task"), options)
 	// The broker takes a delay of 1000 for the default that clients send unasked, and leaves it inactive.
 	if d.Options["retryDelay"] != nil && d.Options["retryDelayActive"] == nil {
 		d.Options["retryDelayActive"] = true
@@ -220,26 +261,31 @@ func withoutState(fields []field) []field {
 }
 
 func (p *parser) group(d *Document, fields []field) {
-	known := p.known(fields, "key", []string{"kind", "name", "queue", "seek-to"}, func(string) string { return "" })
+	known := p.known(fields, "key", []string{"kind", "name", "queue", "start-at", "seek-to"}, func(string) string { return "" })
 	d.Name = p.name(d, known, "name")
 	d.Queue = p.name(d, known, "queue")
-	f, ok := known["seek-to"]
-	if !ok || isNull(f.value) {
-		return
+	for _, key := range []string{"start-at", "seek-to"} {
+		switch f, ok := known[key]; {
+		case !ok || isNull(f.value):
+		case d.Position.Text != "":
+			p.reject(f.line, "start-at and seek-to exclude each other; start-at applies only to a new group, and seek-to each time")
+		case f.value.Kind != yaml.ScalarNode:
+			p.reject(f.line, "%s is %s; write beginning, end or a time", key, describe(f.value))
+		default:
+			d.Position = p.position(key, f)
+		}
 	}
-	if f.value.Kind != yaml.ScalarNode {
-		p.reject(f.line, "seek-to is %s; write beginning, end or a time", describe(f.value))
-		return
+}
+
+func (p *parser) position(key string, f field) Position {
+	at := Position{Text: f.value.Value, End: timeflag.IsEnd(f.value.Value), OnlyNew: key == "start-at"}
+	if !at.End {
+		var err error
+		if at.Time, err = timeflag.Parse(at.Text, p.now); err != nil {
+			p.reject(f.line, `%s: %v, or "end"`, key, err)
+		}
 	}
-	d.SeekTo, d.Seek = f.value.Value, client.ToEnd()
-	if timeflag.IsEnd(d.SeekTo) {
-		return
-	}
-	at, err := timeflag.Parse(d.SeekTo, p.now)
-	if err != nil {
-		p.reject(f.line, `seek-to: %v, or "end"`, err)
-	}
-	d.Seek = client.ToTime(at)
+	return at
 }
 
 // name returns the value of a required key that names a queue or a group.

@@ -85,8 +85,8 @@ func (p *parser) attributeValue(f field) string {
 }
 
 // planSQS adds the changes of the attributes and tags. options are the present ones.
-func (s *Step) planSQS(ctx context.Context, c *client.Client, options map[string]any, isSQS bool) (err error) {
-	wanted, present := s.document.SQS, client.SQSDefinition{}
+func (s *Step) planSQS(ctx context.Context, c *client.Client, queue client.Queue, options map[string]any) (err error) {
+	wanted, present, isSQS := s.document.SQS, client.SQSDefinition{}, queue.SQS != nil
 	if wanted == nil {
 		return nil
 	}
@@ -107,6 +107,9 @@ func (s *Step) planSQS(ctx context.Context, c *client.Client, options map[string
 		if named || name != sqsRetention && (name != sqsDelay || !isFIFO(s.Name)) {
 			s.addSQSChange("attributes."+name, isSQS, cmp.Or(present.Attributes[name], sqsDefaults[name]), cmp.Or(to, sqsDefaults[name]), !named)
 		}
+	}
+	if period := wanted.Attributes[sqsRetention]; period != "" && s.Risk == "" {
+		s.Risk = deletion(queue, options, stored(options, map[string]any{"retentionEnabled": true, "retentionSeconds": seconds(period)}))
 	}
 	tags := slices.AppendSeq(slices.Collect(maps.Keys(present.Tags)), maps.Keys(wanted.Tags))
 	slices.Sort(tags)

@@ -27,14 +27,14 @@ func checkWebhooksEnabled(ctx context.Context, c *client.Client, documents []Doc
 	return nil
 }
 
-// NewWebhookWarning returns a warning if a new webhook would take over a group, and otherwise "".
-func NewWebhookWarning(ctx context.Context, c *client.Client, queue, group string) (string, error) {
+// Takeover returns the [Step.Risk] of a new webhook whose group exists, and otherwise "".
+func Takeover(ctx context.Context, c *client.Client, queue, group string) (string, error) {
 	if _, err := c.Group(ctx, queue, group); errors.Is(err, client.ErrNotFound) {
 		return "", nil
 	} else if err != nil {
 		return "", err
 	}
-	return "the group already exists, so the webhook continues at its position, and its consumers can no longer pop", nil
+	return fmt.Sprintf("take over group %q of queue %q: the group already exists, so the webhook continues at its position, and its consumers can no longer pop", group, queue), nil
 }
 
 func (s *Step) planWebhook(ctx context.Context, c *client.Client, queueDeclared bool) (err error) {
@@ -68,15 +68,12 @@ func (s *Step) planWebhook(ctx context.Context, c *client.Client, queueDeclared 
 	return s.compareWebhook()
 }
 
-func (s *Step) warnAboutNewWebhook(ctx context.Context, c *client.Client, queueDeclared bool) error {
-	warning, err := NewWebhookWarning(ctx, c, s.Queue, s.Name)
-	if err == nil && !queueDeclared {
-		if _, err = c.Queue(ctx, s.Queue); errors.Is(err, client.ErrNotFound) {
-			warning, err = fmt.Sprintf("it creates queue %q, which has no document", s.Queue), nil
-		}
+func (s *Step) warnAboutNewWebhook(ctx context.Context, c *client.Client, queueDeclared bool) (err error) {
+	if s.Risk, err = Takeover(ctx, c, s.Queue, s.Name); err != nil || queueDeclared {
+		return err
 	}
-	if warning != "" {
-		s.Warnings = append(s.Warnings, warning)
+	if _, err = c.Queue(ctx, s.Queue); errors.Is(err, client.ErrNotFound) {
+		s.Warnings, err = append(s.Warnings, fmt.Sprintf("it creates queue %q, which has no document", s.Queue)), nil
 	}
 	return err
 }

@@ -80,7 +80,7 @@ func StateColor(state string) Color {
 		return Green
 	case "paused", "unassigned", "lagging", "warning", "suspending", "suspended", "erasing":
 		return Yellow
-	case "unhealthy", "unreachable", "halted", "failed", "failing", "dead_letter", "error":
+	case "unhealthy", "unreachable", "halted", "expiring", "failed", "failing", "dead_letter", "error":
 		return Red
 	}
 	return ""

@@ -22,6 +22,19 @@ type Plan struct {
 	// Matched counts all dead letters, Selected those in Partitions, and Timers those of timers,
 	// which cannot be replayed.
 	Matched, Selected, Timers int
+	// GroupDeleted counts those that OnlyGroup cannot replay, because their group no longer reads the queue.
+	GroupDeleted int
+	// Groups has the groups of the selected ones.
+	Groups []string
+}
+
+// Selection says which dead letters a plan takes.
+type Selection struct {
+	// Most limits their number.
+	Most int
+	// OnlyGroup says that each goes only to its own group, which must be among the queue's Readers.
+	OnlyGroup bool
+	Readers   []string
 }
 
 // position identifies a message. The offset is -1 if the message never reached its partition.
@@ -43,9 +56,9 @@ type entry struct {
 	failedAt  int64
 }
 
-// NewPlan selects the oldest dead letters of one queue, up to most. It may read the list twice, and
+// NewPlan selects the oldest dead letters of one queue. It may read the list twice, and
 // reports each dead letter that it reads to progress.
-func NewPlan(list iter.Seq2[client.DeadLetter, error], most int, progress func(n int)) (Plan, error) {
+func NewPlan(list iter.Seq2[client.DeadLetter, error], s Selection, progress func(n int)) (Plan, error) {
 	var plan Plan
 	var entries []entry
 	groups := map[string]bool{}
@@ -58,13 +71,17 @@ func NewPlan(list iter.Seq2[client.DeadLetter, error], most int, progress func(n
 			plan.Timers++
 			continue
 		}
+		if s.OnlyGroup && d.Group != client.SendGroup && !slices.Contains(s.Readers, d.Group) {
+			plan.GroupDeleted++
+			continue
+		}
 		groups[d.Group] = true
-		if entries = append(entries, entry{positionOf(d), d.ID, d.Group, d.FailedAt.UnixNano()}); len(entries) >= 2*most {
-			entries = oldest(entries, most)
+		if entries = append(entries, entry{positionOf(d), d.ID, d.Group, d.FailedAt.UnixNano()}); len(entries) >= 2*s.Most {
+			entries = oldest(entries, s.Most)
 		}
 	}
-	entries = oldest(entries, most)
-	if len(groups) > 1 {
+	entries = oldest(entries, s.Most)
+	if len(groups) > 1 && !s.OnlyGroup {
 		if err := checkGroups(list, entries, progress); err != nil {
 			return Plan{}, err
 		}
@@ -76,6 +93,9 @@ func NewPlan(list iter.Seq2[client.DeadLetter, error], most int, progress func(n
 	for i, e := range entries {
 		if i == 0 || e.partition != entries[i-1].partition {
 			plan.Partitions = append(plan.Partitions, nil)
+		}
+		if !slices.Contains(plan.Groups, e.group) {
+			plan.Groups = append(plan.Groups, e.group)
 		}
 		last := &plan.Partitions[len(plan.Partitions)-1]
 		*last = append(*last, e.id)

@@ -11,8 +11,8 @@ import (
 
 // Options are the options of [Plan.Run].
 type Options struct {
-	// ToQueue is the destination, if it is not the queue of the dead letters.
-	ToQueue string
+	// Replay says who receives the messages.
+	Replay client.ReplayOptions
 	// Parallel is the number of partitions that are replayed at once. It must be positive.
 	Parallel int
 	// Progress is told of each dead letter that was sent.
@@ -28,6 +28,8 @@ type Result struct {
 	Gone      int `json:"gone"`
 	Failed    int `json:"failed"`
 	NotSent   int `json:"notSent"`
+	// GroupDeleted is that of the plan.
+	GroupDeleted int `json:"groupDeleted"`
 }
 
 // run is the state that the workers share.
@@ -41,13 +43,13 @@ type run struct {
 // Run replays the plan, and returns the first failure with the result. A failure stops its own
 // partition. One that would recur in every partition also keeps further ones from starting.
 func (p Plan) Run(ctx context.Context, c *client.Client, options Options) (Result, error) {
-	r := &run{waiting: p.Partitions, result: Result{NotSent: p.Matched}}
+	r := &run{waiting: p.Partitions, result: Result{NotSent: p.Matched - p.GroupDeleted, GroupDeleted: p.GroupDeleted}}
 	var workers sync.WaitGroup
 	for range options.Parallel {
 		workers.Go(func() {
 			for ids := r.next(); ids != nil; ids = r.next() {
 				for _, id := range ids {
-					replayed, err := c.ReplayDeadLetter(ctx, id, client.ReplayOptions{Queue: options.ToQueue})
+					replayed, err := c.ReplayDeadLetter(ctx, id, options.Replay)
 					options.Progress(1)
 					if !r.record(id, replayed, err) {
 						break

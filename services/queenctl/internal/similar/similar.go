@@ -2,6 +2,7 @@
 package similar
 
 import (
+	"regexp"
 	"strings"
 	"unicode/utf8"
 )
@@ -27,6 +28,24 @@ func Name(word string, names []string) string {
 			edits = maxEdits + 1
 		}
 		if edits < fewest {
+			best, fewest = name, edits
+		}
+	}
+	return best
+}
+
+// numbering matches what tells the names of a series apart, as in worker-2 or billing-v2.
+var numbering = regexp.MustCompile(`v?\d+`)
+
+// Typo returns a name of which word looks like a misspelling, or "". It is stricter than [Name], because
+// its result stops a command: names that differ in a number or by a whole word are not alike.
+func Typo(word string, names []string) string {
+	word = Fold(word)
+	best, fewest := "", min(2, utf8.RuneCountInString(word)/3)+1
+	for _, name := range names {
+		folded := Fold(name)
+		edits := distance([]rune(word), []rune(folded))
+		if edits < fewest && (edits == 0 || numbering.ReplaceAllString(word, "") != numbering.ReplaceAllString(folded, "")) {
 			best, fewest = name, edits
 		}
 	}

@@ -67,7 +67,11 @@ func TestBenchWithANamedQueue(t *testing.T) {
 	require.NotContains(t, o.sh("bench --queue load --total 7 --payload-size 5 --skip-pop --producers 256 --batch 10000", 0).stdout, "endToEnd")
 	o.prints("queue depth load -o jsonpath=.pending", "7")
 	require.Len(t, o.sh("peek load -n 1 -o jsonpath=.data.text", 0).lines()[0], 5)
-	o.sh("bench --queue load --total 7 --auto-create --auto-delete", 0)
+	o.sh("bench --queue load --total 7 --auto-delete", 1, `delete queue "load" with the 7 messages`, "--yes")
+	o.prints("queue depth load -o jsonpath=.pending", "7")
+	o.sh("bench --queue load --total 7 --auto-create --auto-delete --yes", 0)
+	o.sh("queue configure load", 0)
+	o.sh("bench --queue load --total 7 --auto-delete", 0)
 	kept := o.sh("bench --total 1 --auto-delete=false -o jsonpath=.queue", 0).lines()[0]
 	o.column("queue list", "name", "orders "+kept)
 

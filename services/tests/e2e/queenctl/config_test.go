@@ -106,6 +106,11 @@ func TestSendingTheTokenOfAContextToAnotherServerWarns(t *testing.T) {
 	c.run(t, "", "status", "--server", other).exits(t, 0, warning+other)
 	c.with("QUEEN_SERVER="+other).run(t, "", "status").exits(t, 0, warning+other)
 	require.NotContains(t, c.run(t, "", "status", "--server", other, "--token", c.token).stderr, warning)
+
+	login := c.run(t, c.token, "login", "--server", other, "--no-keychain").exits(t, 0, "now has the server "+other)
+	require.NotContains(t, login.stderr, warning)
+	c.ok(t, "config", "set-context", "local", "--token", c.token, "--no-keychain")
+	c.run(t, "", "status", "--context", "local", "--server", other).exits(t, 0, `context "local" is sent to `+other)
 }
 
 func TestABrokenConfigurationIsNamed(t *testing.T) {

@@ -91,6 +91,18 @@ func TestDoctorExitsWithOneForWarnings(t *testing.T) {
 	require.Equal(t, "warning", c.run(t, "", "doctor").exits(t, 1).object(t)["status"])
 }
 
+func TestDoctorShowsAdviceWithoutFailing(t *testing.T) {
+	t.Parallel()
+	c := ownBroker(t)
+	harness.StartMaintainer(t, c.broker.DB)
+	c.PushTogether(t, "orders", "p", 1)
+	c.awaitFindings(t, 0, "", "info ", "queenctl defaults set --recommended", "Nothing is wrong.")
+	require.Equal(t, "ok", c.ok(t, "doctor").object(t)["status"])
+	c.ok(t, "defaults", "set", "--recommended")
+	c.ok(t, "defaults", "apply", "--yes")
+	require.Empty(t, c.ok(t, "doctor").object(t)["findings"])
+}
+
 func TestDoctorFindsAFullQueue(t *testing.T) {
 	t.Parallel()
 	c := newTenant(t)

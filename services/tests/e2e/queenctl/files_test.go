@@ -141,7 +141,8 @@ func TestApplyReadsWhatExportAndDescribeWrite(t *testing.T) {
 - {name: "a.b 名", config: {retryDelay: 5, retryDelayActive: false, maxSize: 2147483647, maxSizeActive: false}}
 - {name: kept, config: {retentionSeconds: 9, dedupWindowSeconds: 0, onExhausted: halt, deadLetterQueue: false}}`, "apply", "-f", "-").exits(t, 0)
 	written := c.ok(t, "queue", "export").stdout
-	require.Contains(t, written, "---\nkind: Queue\nname: kept\nconfig:\n  deadLetterQueue: false\n")
+	require.Contains(t, written, "---\nkind: Queue\nname: kept\n")
+	require.Contains(t, written, "\n  deadLetterQueue: false\n")
 
 	fromYAML, fromJSON, described := newTenant(t), newTenant(t), newTenant(t)
 	fromYAML.run(t, written, "apply", "-f", "-").exits(t, 0)

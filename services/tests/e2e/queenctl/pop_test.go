@@ -94,15 +94,15 @@ func TestTailContinuesAndLeavesNoLease(t *testing.T) {
 	t.Parallel()
 	c, queue := shared(t), unique("tail")
 	c.PushTogether(t, queue, "a", 5)
-	require.Equal(t, []string{"0", "1", "2"}, printedMember(t, c.ok(t, "tail", queue, "-n", "3", "--batch", "2", "--concurrency", "64"), "offset"))
-	rest := c.ok(t, "tail", queue, "--from", "beginning", "--idle-millis", "50").exits(t, 0, "continues where it was")
+	require.Equal(t, []string{"0", "1", "2"}, printedMember(t, c.ok(t, "tail", queue, "--cg", "g", "-n", "3", "--batch", "2", "--concurrency", "64"), "offset"))
+	rest := c.ok(t, "tail", queue, "--cg", "g", "--from", "beginning", "--idle-millis", "50").exits(t, 0, "continues where it was")
 	require.Equal(t, []string{"3", "4"}, printedMember(t, rest, "offset"))
 
-	following := c.start(t, nil, "tail", queue, "-f")
+	following := c.start(t, nil, "tail", queue, "--cg", "g", "-f")
 	c.PushQueued(t, harness.Item{Queue: queue, Partition: "a", Payload: "later"})
 	following.await(t, "later")
 	following.interrupt(t).exits(t, 0)
-	require.EqualValues(t, 5, c.broker.DB.Committed(t, queue, "a", "queenctl-tail"))
+	require.EqualValues(t, 5, c.broker.DB.Committed(t, queue, "a", "g"))
 	c.run(t, "", "tail", queue, "--concurrency", "65").exits(t, 1, "from 1 to 64")
 }
 

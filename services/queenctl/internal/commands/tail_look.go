@@ -1,0 +1,62 @@
+package commands
+
+import (
+	"context"
+	"iter"
+
+	"github.com/spf13/cobra"
+
+	"github.com/queenmq/queen/pkg/client"
+	"github.com/queenmq/queen/services/queenctl/internal/watch"
+)
+
+// browsingOf returns the read that prints what the pops of a new group would.
+func browsingOf(pop client.PopOptions, flags *tailFlags) browsing {
+	return browsing{
+		read:  client.ReadOptions{Partition: pop.Partition, From: pop.From, FromEnd: pop.FromNew},
+		limit: flags.limit, firstWait: flags.firstWait, idle: flags.idle,
+	}
+}
+
+// tailRecords is tail --no-group, which prints the lines of peek.
+func (a *app) tailRecords(cmd *cobra.Command, pop client.PopOptions, flags *tailFlags) error {
+	for _, name := range []string{"cg", "batch", "max-partitions", "namespace", "task", "conflation", "concurrency", "auto-ack", "wait", "timeout"} {
+		if cmd.Flags().Changed(name) {
+			return usagef("--%s cannot be used with --no-group", name)
+		}
+	}
+	_, err := a.browseQueue(cmd.Context(), pop.Queue, browsingOf(pop, flags), a.out.Line)
+	return err
+}
+
+// look is tail without --cg. It prints the lines of pop, on which scripts rely, and changes nothing.
+func (a *app) look(cmd *cobra.Command, pop client.PopOptions, flags *tailFlags) error {
+	for _, name := range []string{"batch", "max-partitions", "concurrency", "auto-ack"} {
+		if cmd.Flags().Changed(name) {
+			a.hint("--" + name + " has no effect without --cg")
+		}
+	}
+	a.noteFormatOfLines()
+	b := browsingOf(pop, flags)
+	if b.read.FromEnd && !b.follows() {
+		a.hint(errNothingAfterEnd.Error())
+		return nil
+	}
+	selector, messages := watch.Selector{Queue: pop.Queue, Namespace: pop.Namespace, Task: pop.Task}, watch.NewMessages(a.client)
+	source := func(ctx context.Context, read client.ReadOptions) iter.Seq2[*client.Record, error] {
+		return watch.Read(ctx, a.client, selector, read)
+	}
+	_, err := a.browse(cmd.Context(), source, b, func(record *client.Record) error {
+		m, err := messages.Of(cmd.Context(), record)
+		// A follower outlasts an outage, as its reader does.
+		for flags.follow && client.Temporary(err) && pause(cmd.Context()) {
+			m, err = messages.Of(cmd.Context(), record)
+		}
+		if err != nil {
+			return err
+		}
+		m.Group = defaultTailGroup // with none, "ack --batch" would take the line for the default group's
+		return a.out.JSONLine(lineOfMessage(m))
+	})
+	return endOfFollow(cmd.Context(), flags.follow, err)
+}

@@ -1,0 +1,107 @@
+package manifest
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/queenmq/queen/pkg/client"
+)
+
+// switches maps an option to the one that turns it on. Naming the first alone resets the second.
+var switches = map[string]string{"retryDelay": "retryDelayActive", "maxSize": "maxSizeActive"}
+
+// Overlay returns the options after the changes, without those that they reset.
+func Overlay(options client.QueueOptions, changes ...client.QueueOptions) (result client.QueueOptions, _ error) {
+	all := map[string]any{}
+	for _, change := range slices.Insert(changes, 0, options) {
+		var given map[string]any
+		if err := convert(change, &given); err != nil {
+			return result, err
+		}
+		for option, flag := range switches {
+			if _, named := given[option]; named {
+				delete(all, flag)
+			}
+		}
+		maps.Copy(all, given)
+	}
+	maps.DeleteFunc(all, func(_ string, value any) bool { return value == nil })
+	err := convert(all, &result)
+	return result, err
+}
+
+// effectiveDefaults returns every option as a queue gets it if its document omits it.
+func effectiveDefaults(ctx context.Context, c *client.Client) (map[string]any, error) {
+	defaults, err := c.QueueDefaults(ctx)
+	// An older broker has no defaults, and rejects an unknown route as forbidden if the token may not write.
+	if errors.Is(err, client.ErrNotFound) || errors.Is(err, client.ErrForbidden) {
+		return withBuiltIn(nil), nil
+	} else if err != nil {
+		return nil, err
+	}
+	return allOptions(defaults.Effective)
+}
+
+// defaultsFirst moves the defaults to the front, because the other documents depend on them.
+func defaultsFirst(documents []Document) []Document {
+	i := slices.IndexFunc(documents, func(d Document) bool { return d.Kind == KindDefaults })
+	if i < 0 {
+		return documents
+	}
+	return slices.Concat(documents[i:i+1], documents[:i], documents[i+1:])
+}
+
+func (s *Step) planDefaults(ctx context.Context, c *client.Client) error {
+	present, err := c.QueueDefaults(ctx)
+	if err != nil {
+		return err
+	}
+	before, err := allOptions(present.Effective)
+	if present.Source != "tenant" {
+		s.Result = Created
+	}
+	after := stored(withBuiltIn(nil), s.document.Options)
+	for _, o := range options {
+		if _, given := s.document.Options[o.name]; before[o.name] != after[o.name] {
+			s.Changes = append(s.Changes, Change{Option: o.name, From: before[o.name], To: after[o.name], Reset: !given})
+		}
+	}
+	if len(s.Changes) > 0 && s.Result != Created {
+		s.Result = Changed
+	}
+	return err
+}
+
+func (s *Step) applyDefaults(ctx context.Context, c *client.Client) error {
+	var given client.QueueOptions
+	if err := convert(s.document.Options, &given); err != nil {
+		return err
+	}
+	defaults, err := c.SetQueueDefaults(ctx, given)
+	s.addOptionWarnings(defaults.Warnings)
+	return err
+}
+
+// PlanAdoption returns the step that gives a queue the options that the defaults set. The queue keeps its
+// other options, its labels, by which pops select it, and what SQS sets.
+func PlanAdoption(queue client.Queue, defaults client.QueueDefaults) (Step, error) {
+	var given map[string]any
+	before, beforeErr := allOptions(queue.Options)
+	effective, effectiveErr := allOptions(defaults.Effective)
+	if err := errors.Join(beforeErr, effectiveErr, convert(defaults.Options, &given)); err != nil {
+		return Step{}, err
+	}
+	for option, flag := range switches {
+		if given[option] != nil {
+			given[flag] = effective[flag]
+		}
+	}
+	maps.DeleteFunc(given, func(name string, _ any) bool {
+		return (name == "namespace" || name == "task") && before[name] != "" || queue.SQS != nil && setBySQS(queue.Name, name)
+	})
+	s := Step{Kind: KindQueue, Name: queue.Name, Result: Unchanged, merge: true, document: Document{Kind: KindQueue, Name: queue.Name, Options: given}}
+	s.compareQueue(queue, before, stored(before, given), nil)
+	return s, nil
+}

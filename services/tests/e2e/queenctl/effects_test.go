@@ -1,0 +1,112 @@
+package queenctl_test
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/services/tests/internal/harness"
+)
+
+// typed runs a command line on a terminal, and requires an exit code and texts in its output.
+func (o orders) typed(line string, code int, texts ...string) {
+	o.t.Helper()
+	r := o.terminal(o.t, strings.Fields(line)...).wait(o.t).exits(o.t, code)
+	for _, text := range texts {
+		require.Contains(o.t, r.stdout, text, line)
+	}
+}
+
+func TestTailLeavesNoGroupAndNoQueue(t *testing.T) {
+	o := withOrders(t)
+	o.sh("queue configure orders --namespace shop", 0)
+	for _, line := range []string{"tail orders", "tail orders --wait", "tail orders --batch 2 --from-mode all", "tail --namespace shop"} {
+		require.Len(t, o.sh(line, 0).lines(), 6, line)
+	}
+	for _, line := range []string{"tail orders --from end", "tail typo", "tail typo --timeout 50ms", "tail typo --cg g", "tail typo --cg g --idle-millis 50"} {
+		require.Empty(t, o.sh(line, 0).stdout, line)
+	}
+	killed := o.start(t, nil, "tail", "orders", "-f")
+	killed.await(t, "waiting for new messages")
+	require.NoError(t, killed.cmd.Process.Kill())
+	killed.wait(t)
+	o.column("cg list", "name", "")
+	o.column("queue list", "name", "orders")
+}
+
+func TestTailPrintsTheLinesOfAGroup(t *testing.T) {
+	o := withOrders(t)
+	o.PushTogether(t, "orders", "a", 700)
+	looked, consumed := o.sh("tail orders", 0), o.sh("tail orders --cg queenctl-tail", 0)
+	require.Equal(t, slices.Sorted(slices.Values(consumed.lines())), slices.Sorted(slices.Values(looked.lines())))
+	require.Subset(t, slices.Collect(maps.Keys(o.sh("tail orders --no-group -n 1", 0).object(t))), []string{"offset", "data"})
+
+	// A script goes on at the position that an earlier release has left.
+	o.PushTogether(t, "orders", "b", 1)
+	require.Len(t, o.sh("tail orders", 0, "cg delete queenctl-tail").lines(), 1)
+}
+
+func TestTailFollowsQueuesThatAreCreatedLater(t *testing.T) {
+	o := withOrders(t)
+	o.sh("queue configure orders --namespace shop", 0)
+	byName, byLabel := o.start(t, nil, "tail", "later", "--from", "end", "-f"), o.start(t, nil, "tail", "--namespace", "shop", "--from", "end", "-f")
+	asGroup := o.start(t, nil, "tail", "later", "--cg", "g", "-f")
+	byName.await(t, "waiting for new messages")
+	byLabel.await(t, "waiting for new messages")
+	o.sh("queue configure later --namespace shop", 0)
+	o.PushQueued(t, harness.Item{Queue: "later", Payload: "first"})
+	for _, p := range []*process{byName, byLabel, asGroup} {
+		p.await(t, `"first"`)
+		require.Len(t, p.interrupt(t).exits(t, 0).lines(), 1)
+	}
+}
+
+func TestAMisspeltGroupIsNotCreatedInSilence(t *testing.T) {
+	o := withOrders(t)
+	o.settle("billing", "a", "completed", 1)
+	for _, line := range []string{"replay orders --cg biling --to 1h", "cg seek Billing orders --to end", "partition seek orders a --cg billnig"} {
+		o.sh(line, 1, `did you mean "billing"?`, "--yes")
+		o.sh(line+" --dry-run", 0, `did you mean "billing"?`)
+	}
+	o.file(t, "typo.yaml", "{kind: ConsumerGroup, name: biling, queue: orders, start-at: beginning}")
+	o.typed("apply -f typo.yaml", 1, `similar group "billing"`)
+	o.column("cg list", "name", "billing")
+	o.sh("replay orders --cg billing-2 --to 1h", 0, "creates it")
+	o.sh("replay orders --cg billings --to 1h --yes", 0)
+	o.sh("pop orders --cg biling", 0, `group "biling" is new`, `did you mean "billing"?`)
+	o.sh("pop orders", 0, "holds back retention")
+}
+
+func TestSkippingAndDeletingNeedAConfirmation(t *testing.T) {
+	o := withOrders(t)
+	o.settle("g", "a", "completed", 1)
+	o.file(t, "seek.yaml", "{kind: ConsumerGroup, name: g, queue: orders, seek-to: end}")
+	o.file(t, "retention.yaml", "{name: orders, config: {maxWaitTimeSeconds: 3600}}")
+	before := o.optionsOf(t, "orders")
+	for line, effect := range map[string]string{
+		"cg seek g orders --to end":                   "skip 5 pending messages",
+		"partition seek orders a --cg g":              "skip 2 pending messages",
+		"apply -f seek.yaml":                          "skip 5 pending messages",
+		"tail orders --cg g":                          "its consumers do not get them",
+		"queue configure orders --retention 1h":       "older than 1h0m, consumed or not",
+		"apply -f retention.yaml":                     "older than 1h0m, consumed or not",
+		"bench --queue orders --total 1":              "1 test message",
+		"webhook set orders g --url http://localhost": "take over group",
+	} {
+		o.typed(line, 1, effect, "--yes")
+	}
+	o.run(t, "", "replay", "orders", "--cg", "g", "--to", "in 1h").exits(t, 1, "skip 5 pending messages", "--yes")
+	o.pending("5")
+	require.Equal(t, before, o.optionsOf(t, "orders"))
+
+	// A script has named these effects.
+	o.sh("partition seek orders a --cg g", 0, "this will skip 2 pending messages")
+	o.sh("queue configure orders --retention 1h", 0, "this will delete")
+	o.typed("queue configure orders --retention 2h --completed-retention 3h", 0)
+	o.typed("cg seek g orders --to end --yes", 0)
+	o.pending("0")
+	o.typed("replay orders --cg g --to beginning", 0)
+}
