@@ -4,11 +4,13 @@ import (
 	"encoding/json"
 	"io"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
 	"github.com/queenmq/queen/services/queenctl/internal/input"
+	"github.com/queenmq/queen/services/queenctl/internal/timeflag"
 )
 
 // traceIDHeader carries --trace-id, because a push has no member for it.
@@ -26,6 +28,7 @@ use --format jsonl or --format array.
 ` + loadHelp,
 		Example: `  queenctl push orders --data '{"id":1}'
   queenctl push orders -f orders.csv --partition-key customer --json-columns cents
+  queenctl push reminders --data '{"cart":7}' --delay 30m
   tail -f events.jsonl | queenctl push events --header source=web`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: completeArgs(a.completeQueues),
@@ -37,11 +40,20 @@ use --format jsonl or --format array.
 	f.StringVar(&mapping.Partition, "partition", "", "`name` of the partition for records that name none (default Default)")
 	f.StringVar(&mapping.PartitionKey, "partition-key", "", "`path` of the member or column that names the partition, such as user.id")
 	f.StringVar(&mapping.TransactionID, "transaction-id", "", "`id` of the first message; the others get ID-2, ID-3 and so on")
-	f.BoolVar(&mapping.Wrapped, "wrapped", false, "each record has data, and may have partition, transactionId and headers")
+	f.BoolVar(&mapping.Wrapped, "wrapped", false, "each record has data, and may have partition, transactionId, headers, and delayMs or deliverAt")
+	timeflag.DurationVar(f, &mapping.Delay, "delay", 0, "deliver each message after this long, such as 90s or 2d")
+	deliverAt := f.String("deliver-at", "", "deliver the messages at this `time`: RFC 3339, a date, Unix seconds or \"in 5m\"")
+	cmd.MarkFlagsMutuallyExclusive("delay", "deliver-at")
 	f.StringVar(&flags.delimiter, "delimiter", "", "`character` between the fields of CSV, or tab (default: detected)")
 	f.StringSliceVar(&flags.jsonColumns, "json-columns", nil, "`columns` of CSV to read as JSON, such as numbers, instead of strings")
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if f.Changed("deliver-at") {
+			var err error
+			if mapping.DeliverAt, err = a.parseDeliverAt(*deliverAt); err != nil {
+				return err
+			}
+		}
 		if *traceID != "" {
 			flags.headers = append(flags.headers, traceIDHeader+"="+*traceID)
 		}
@@ -63,6 +75,21 @@ use --format jsonl or --format array.
 		return err
 	}
 	return cmd
+}
+
+func (a *app) parseDeliverAt(text string) (time.Time, error) {
+	now := time.Now()
+	at, err := timeflag.Parse(text, now)
+	if err != nil {
+		return at, usagef("--deliver-at: %w", err)
+	}
+	if at.Before(now) {
+		if _, err := timeflag.ParseDuration(text); err == nil {
+			return at, usagef("--deliver-at %s means so long ago; for a delay, use --delay %[1]s", text)
+		}
+		a.warnIfAny("--deliver-at is in the past, so the messages are delivered at once")
+	}
+	return at, nil
 }
 
 func newImport(a *app) *cobra.Command {

@@ -6,14 +6,17 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/tidwall/gjson"
 
 	"github.com/queenmq/queen/pkg/client"
 )
 
-const wrappedMembers = "a message has data, and may have partition, transactionId and headers"
+const wrappedMembers = "a message has data, and may have partition, transactionId, headers, and delayMs or deliverAt"
 
 // Mapping says how a record becomes a message.
 type Mapping struct {
@@ -25,6 +28,9 @@ type Mapping struct {
 	// TransactionID is the id of the first record. The others get it with "-" and their number.
 	TransactionID string
 	Headers       map[string]string
+	// Delay or DeliverAt is for the records that have neither.
+	Delay     time.Duration
+	DeliverAt time.Time
 	// Wrapped says that a record is an object with the payload in data. What it names takes
 	// precedence over the other fields.
 	Wrapped bool
@@ -35,6 +41,8 @@ type message struct {
 	client.Outgoing
 	// unknown is the name of a member of the wrapper that has no meaning.
 	unknown string
+	// timed says that the wrapper has delayMs or deliverAt.
+	timed bool
 	// origin is a hash of where and when an exported message was stored, and offset is its offset
 	// there. Both are zero for other records.
 	origin uint64
@@ -51,6 +59,9 @@ func (m *Mapping) message(record json.RawMessage, number int) (_ *message, err e
 		}
 	}
 	out.Payload = payload
+	if !out.timed {
+		out.Delay, out.DeliverAt = m.Delay, m.DeliverAt
+	}
 	if out.Partition == "" && m.PartitionKey != "" {
 		if out.Partition, err = name(m.PartitionKey, lookUp(gjson.ParseBytes(payload), m.PartitionKey)); err != nil {
 			return nil, err
@@ -89,6 +100,10 @@ func (m *message) unwrap(record json.RawMessage) (payload json.RawMessage, err e
 			m.TransactionID, err = name(key.Str, value)
 		case "headers":
 			m.Headers, err = withHeaders(m.Headers, value)
+		case "delayms", "deliverat":
+			err = m.readDelay(key.Str, value)
+		case "delay", "delayseconds":
+			err = fmt.Errorf("%q would be ignored; use delayMs, in milliseconds, or deliverAt", key.Str)
 		case "queue":
 			queue = value.String()
 		case "offset":
@@ -112,6 +127,29 @@ func (m *message) unwrap(record json.RawMessage) (payload json.RawMessage, err e
 		m.origin = shortHash(nil, queue, m.Partition, m.offset, createdAt)
 	}
 	return payload, nil
+}
+
+// readDelay reads the member delayMs or deliverAt.
+func (m *message) readDelay(member string, value gjson.Result) (err error) {
+	const longest = math.MaxInt64 / int64(time.Millisecond) // the broker's limit is lower
+	switch {
+	case value.Type == gjson.Null:
+		return nil
+	case m.timed:
+		return errors.New("a message can have delayMs or deliverAt, but not both")
+	case strings.EqualFold(spelling.Replace(member), "deliverAt"):
+		if m.DeliverAt, err = time.Parse(time.RFC3339, value.Str); err != nil {
+			return fmt.Errorf(`%q must be a time in RFC 3339, such as "2030-01-01T09:00:00Z"`, member)
+		}
+	default:
+		millis, err := strconv.ParseInt(value.String(), 10, 64)
+		if err != nil || millis < 0 || millis > longest {
+			return fmt.Errorf("%q must be a whole number of milliseconds, from 0 to ten years", member)
+		}
+		m.Delay = time.Duration(millis) * time.Millisecond
+	}
+	m.timed = true
+	return nil
 }
 
 func withHeaders(common map[string]string, own gjson.Result) (map[string]string, error) {

@@ -54,7 +54,7 @@ func (l *loader) send(ctx context.Context, messages []client.Outgoing, positions
 	var stop *StopError
 	stored := make([]entry, 0, len(results))
 	for i, result := range results {
-		if l.count(result.Status, positions[i]) {
+		if l.count(result.Status, messages[i], positions[i]) {
 			stored = append(stored, positions[i].entry)
 		} else if stop == nil {
 			stop = l.stopAt(positions[i], &client.ItemError{TransactionID: result.TransactionID, Message: result.Error, Detail: result.Detail})
@@ -98,11 +98,12 @@ func (l *loader) push(ctx context.Context, messages []client.Outgoing) ([]client
 }
 
 // count adds a result to the counts, and reports whether the message is stored.
-func (l *loader) count(status client.PushStatus, at position) bool {
+func (l *loader) count(status client.PushStatus, m client.Outgoing, at position) bool {
 	switch status {
 	case client.Queued:
 		l.counts.Queued++
-		if at.number <= l.run.storedBefore && !l.target().keepsRepeats {
+		// A delayed message is deduplicated only when it is due.
+		if at.number <= l.run.storedBefore && m.Delay == 0 && m.DeliverAt.IsZero() && !l.target().keepsRepeats {
 			l.warnOnce("line %d is stored although an earlier run got past it: it has changed, or the queue's dedup window has passed", at.line)
 		}
 	case client.Buffered:

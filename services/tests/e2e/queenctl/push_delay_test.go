@@ -1,0 +1,32 @@
+package queenctl_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/services/tests/internal/harness"
+)
+
+func TestPushDelaysMessages(t *testing.T) {
+	t.Parallel()
+	o := orders{ownBroker(t), t}
+	harness.StartSweeper(t, o.broker.DB)
+	o.sh("push q --data 1 --delay 1d", 0)
+	o.sh("push q --data 2 --deliver-at 2100-01-01", 0)
+	o.run(t, `{"data":3,"deliver_at":"2100-01-01T00:00:00Z"}`+"\n"+`{"data":4}`+"\n"+`{"data":5,"delayMs":0}`+"\n"+`{"data":6,"delayMs":1}`,
+		"push", "q", "--wrapped", "--delay", "1h").exits(t, 0)
+	o.sh("push q --data 7 --deliver-at 2020-01-01", 0, "in the past")
+	require.ElementsMatch(t, []string{"5", "6", "7"}, printedMember(t, o.sh("tail q -f -n 3", 0), "data"))
+	require.Len(t, o.sh("peek q", 0).lines(), 3)
+
+	o.sh("push q --data 1 --deliver-at 5m", 1, "use --delay 5m")
+	o.sh("push q --data 1 --deliver-at=", 1, "--deliver-at")
+	o.sh("push q --data 1 --deliver-at 2100-01-01 --delay 1s", 1, "delay")
+	for member, want := range map[string]string{
+		`"delaySeconds":5`: "use delayMs", `"delayMs":-1`: "whole number", `"deliverAt":"soon"`: "RFC 3339",
+		`"delayMs":1,"deliverAt":"2100-01-01T00:00:00Z"`: "not both",
+	} {
+		o.run(t, `{"data":1,`+member+`}`, "push", "q", "--wrapped").exits(t, 1, "line 1", want)
+	}
+}
