@@ -129,6 +129,8 @@ func (m *message) unwrap(record json.RawMessage) (payload json.RawMessage, err e
 	return payload, nil
 }
 
+func isDelayed(m client.Outgoing) bool { return m.Delay > 0 || !m.DeliverAt.IsZero() }
+
 // readDelay reads the member delayMs or deliverAt.
 func (m *message) readDelay(member string, value gjson.Result) (err error) {
 	const longest = math.MaxInt64 / int64(time.Millisecond) // the broker's limit is lower

@@ -30,7 +30,10 @@ func (l *loader) beginRun(ctx context.Context, m *message) {
 	// With a dedup window the broker decides what it has. Without one only the journal can, and that
 	// is wrong after a purge.
 	if stored := int64(len(l.run.earlier)); stored > 0 && l.target().keepsRepeats {
-		if l.skipStored = l.target().messages >= stored; !l.skipStored {
+		if l.skipStored = l.target().messages >= stored; !l.skipStored && isDelayed(m.Outgoing) {
+			l.skipStored = true // a queue does not count the messages that are not due yet
+			l.Warnf("the delayed messages of an earlier run are left out; if the queue was purged since, push them again with --restart")
+		} else if !l.skipStored {
 			l.Warnf("an earlier run of this input had stopped, but the queue no longer has its messages, so they are stored again")
 		}
 	}

@@ -103,7 +103,7 @@ func (l *loader) count(status client.PushStatus, m client.Outgoing, at position)
 	case client.Queued:
 		l.counts.Queued++
 		// A delayed message is deduplicated only when it is due.
-		if at.number <= l.run.storedBefore && m.Delay == 0 && m.DeliverAt.IsZero() && !l.target().keepsRepeats {
+		if at.number <= l.run.storedBefore && !isDelayed(m) && !l.target().keepsRepeats {
 			l.warnOnce("line %d is stored although an earlier run got past it: it has changed, or the queue's dedup window has passed", at.line)
 		}
 	case client.Buffered:

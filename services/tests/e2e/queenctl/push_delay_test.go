@@ -30,3 +30,12 @@ func TestPushDelaysMessages(t *testing.T) {
 		o.run(t, `{"data":1,`+member+`}`, "push", "q", "--wrapped").exits(t, 1, "line 1", want)
 	}
 }
+
+func TestADelayedPushGoesOnWithoutADedupWindow(t *testing.T) {
+	t.Parallel()
+	c := newTenant(t)
+	c.ok(t, "queue", "configure", "q", "--dedup-window=0")
+	c.run(t, "", "push", "q", "--delay=1d", "-f", c.file(t, "in.jsonl", "1\n2\nx\n")).exits(t, 1, "line 3")
+	again := c.run(t, "", "push", "q", "--delay=1d", "-f", c.file(t, "in.jsonl", "1\n2\n3\n")).exits(t, 0, "--restart")
+	require.Equal(t, "queued=1 duplicate=2 failed=0\n", again.stdout)
+}
