@@ -26,8 +26,8 @@ type Finding struct {
 	// Check and Kind identify the rule, such as "groups" and "halted".
 	Check string `json:"check"`
 	Kind  string `json:"kind,omitempty"`
-	// Severity is "error" if messages do not flow or the check failed, "info" for advice that does
-	// not affect the status, and otherwise "warning".
+	// Severity is "error" if messages do not flow or the check failed, "info" in a suggestion,
+	// and otherwise "warning".
 	Severity string `json:"severity"`
 	// Problem, Detail and Advice are for people, and their wording may change.
 	Problem string `json:"problem"`
@@ -48,8 +48,9 @@ type FindingsReport struct {
 	CheckedAt time.Time `json:"checkedAt"`
 	// Findings has the errors first.
 	Findings []Finding `json:"findings"`
-	// Notes do not affect Status.
-	Notes []string `json:"notes"`
+	// Suggestions are about settings that can hurt later. Like Notes, they do not affect Status.
+	Suggestions []Finding `json:"suggestions"`
+	Notes       []string  `json:"notes"`
 	// Passed, Skipped and Failed name the checks that found nothing, that the token may not run, and
 	// that did not finish.
 	Passed  []string `json:"passed"`

@@ -15,7 +15,7 @@ import (
 
 type findingsReport struct {
 	Status                         string
-	Findings                       []struct{ Check, Kind, Severity, Problem, Detail, Advice, Queue, ConsumerGroup, Partition string }
+	Findings, Suggestions          []struct{ Check, Kind, Severity, Problem, Detail, Advice, Queue, ConsumerGroup, Partition string }
 	Notes, Passed, Skipped, Failed []string
 }
 
@@ -81,7 +81,7 @@ func TestFindingsApplyTheCallersLimits(t *testing.T) {
 	require.Equal(t, "warning", strict.Status)
 	require.Equal(t, []string{"lagging orders", "unread ordres"}, strict.kinds("groups"))
 	require.Equal(t, []string{"no-retention orders"}, strict.kinds("retention"))
-	require.Equal(t, "ok", readFindings(t, b.Client, "maxRetained=3&maxOverdueMs=9223372036854775807").Status)
+	require.Empty(t, readFindings(t, b.Client, "maxRetained=3&maxOverdueMs=9223372036854775807").Findings)
 
 	b.AckOK(t, "g", b.Pop(t, "orders", "consumerGroup=g&batch=2").Acks("completed")...)
 	require.Equal(t, []string{"unread ordres"}, freshFindings(t, b.Client, "maxLagMs=0").kinds("groups"), "the statistics still show a backlog")
@@ -114,7 +114,6 @@ func TestFindingsNameAHaltedPartitionAndShortenItsError(t *testing.T) {
 func TestFindingsStayBoundedWithManyQueues(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t)
-	putDefaults(t, b.Client, `{"retryDelay":2000}`)
 	items := make([]harness.Item, 1000)
 	for i := range items {
 		items[i] = harness.Item{Queue: fmt.Sprintf("q%03d", i), Payload: i}
@@ -151,7 +150,7 @@ func TestFindingsKeepTenantsApart(t *testing.T) {
 			owner.PushTogether(t, "orders", "p", 2)
 			owner.AckOK(t, "g", owner.Pop(t, "orders", "consumerGroup=g&batch=1").Acks("dlq")...)
 			owner.Post(t, "/api/v1/consumer-groups/g/queues/orders/pause", `{}`)
-			owner.Configure(t, "orders", `{"maxSize":1,"retryDelay":2000}`)
+			owner.Configure(t, "orders", `{"maxSize":1}`)
 			operator.Post(t, "/api/v1/stats/refresh", `{}`)
 			operator.Post(t, "/api/v1/system/ephemeral", `{"enabled":false}`)
 

@@ -60,7 +60,9 @@ func TestEveryWayToCreateAQueueAppliesTheDefaults(t *testing.T) {
 	requireOptions(t, b.Client, "before", object{"retryDelayActive": false, "maxDeliveries": 0})
 
 	report := freshFindings(t, b.Client, "")
-	require.Equal(t, []string{"no-retry-delay before"}, report.kinds("retries"))
+	require.Empty(t, report.kinds("retries"), "released programs take each of these for a fault")
+	require.Len(t, report.Suggestions, 1)
+	require.Equal(t, []string{"no-retry-delay", "before"}, []string{report.Suggestions[0].Kind, report.Suggestions[0].Queue})
 	require.Equal(t, http.StatusOK, b.Delete(t, defaultsPath).Status)
 	b.PushTogether(t, "after", "p", 1)
 	requireOptions(t, b.Client, "after", object{"retryDelayActive": false, "retentionEnabled": false})

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -24,8 +25,8 @@ func newDoctor(a *app) *cobra.Command {
 all queues and groups. doctor changes nothing, and skips the checks that the
 token may not run. A missing sweeper shows only once its work is overdue.
 
-Exit codes: 0 no findings or only advice (info), 1 only warnings or a wrong
-configuration, 2 errors, 3 the token is not accepted.`,
+Exit codes: 0 no findings, 1 only warnings or a wrong configuration, 2 errors,
+3 the token is not accepted. Suggestions (info) do not count.`,
 		Example: `  queenctl doctor
   queenctl doctor --max-lag 1m -o json | jq '.findings[].problem'`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -42,7 +43,7 @@ configuration, 2 errors, 3 the token is not accepted.`,
 				return err
 			}
 			// The findings decide the exit code even if the reader of the output has gone.
-			if err := a.printReport(report); report.Status == doctor.OK {
+			if err := a.printReport(report); len(report.Findings) == 0 {
 				return err
 			}
 			return withExit(doctorExit(report.Findings[0]), errors.New("doctor has "+output.Counted(len(report.Findings), "finding")))
@@ -76,7 +77,7 @@ func (a *app) printReport(report doctor.Report) error {
 			fmt.Fprintf(&text, "%s %s\n", a.out.Paint(output.StateColor(label), fmt.Sprintf("%-8s", label)), output.Escape(content))
 		}
 	}
-	for _, finding := range report.Findings {
+	for _, finding := range slices.Concat(report.Findings, report.Suggestions) {
 		line(finding.Severity, finding.Check+": "+finding.Problem)
 		line("", finding.Detail)
 		line("", finding.Advice)
@@ -89,7 +90,7 @@ func (a *app) printReport(report doctor.Report) error {
 	if len(report.Skipped) > 0 {
 		line("skipped", strings.Join(report.Skipped, ", ")+" (these need an admin token of the default tenant)")
 	}
-	if report.Status == doctor.OK {
+	if len(report.Findings) == 0 {
 		text.WriteString("Nothing is wrong.\n")
 	}
 	_, err := io.WriteString(a.stdout, text.String())

@@ -31,7 +31,7 @@ func (e *exam) askBroker(ctx context.Context, options client.FindingsOptions) {
 	default:
 		e.report.Findings = append(e.report.Findings, report.Findings...)
 		e.report.Passed = append(e.report.Passed, report.Passed...)
-		e.report.Notes, e.report.Skipped, e.report.Failed = report.Notes, report.Skipped, report.Failed
+		e.report.Suggestions, e.report.Notes, e.report.Skipped, e.report.Failed = report.Suggestions, report.Notes, report.Skipped, report.Failed
 	}
 }
 

@@ -11,10 +11,9 @@ import (
 	"github.com/queenmq/queen/pkg/client"
 )
 
-// The severities. An error means that messages do not flow. A warning needs attention. Info is advice.
+// The severities. An error means that messages do not flow. A warning needs attention.
 const (
 	OK      = "ok"
-	Info    = "info"
 	Warning = "warning"
 	Error   = "error"
 )
@@ -27,13 +26,14 @@ const (
 
 // Report is the result of all checks. Its lists are those of [client.FindingsReport].
 type Report struct {
-	// Status is the worst severity, or OK if there is at most advice.
-	Status   string           `json:"status"`
-	Findings []client.Finding `json:"findings"`
-	Notes    []string         `json:"notes"`
-	Passed   []string         `json:"passed"`
-	Skipped  []string         `json:"skipped"`
-	Failed   []string         `json:"failed"`
+	// Status is the worst severity, or OK.
+	Status      string           `json:"status"`
+	Findings    []client.Finding `json:"findings"`
+	Suggestions []client.Finding `json:"suggestions,omitempty"`
+	Notes       []string         `json:"notes"`
+	Passed      []string         `json:"passed"`
+	Skipped     []string         `json:"skipped"`
+	Failed      []string         `json:"failed"`
 }
 
 // Misconfigured returns the report for a configuration from which no client can be made.
@@ -52,7 +52,9 @@ type exam struct {
 }
 
 func newExam(c *client.Client) *exam {
-	return &exam{client: c, report: Report{OK, []client.Finding{}, []string{}, []string{}, []string{}, []string{}}}
+	return &exam{client: c, report: Report{
+		Status: OK, Findings: []client.Finding{}, Notes: []string{}, Passed: []string{}, Skipped: []string{}, Failed: []string{},
+	}}
 }
 
 // Run runs the checks. It stops early if the broker or the token is unusable.
@@ -77,9 +79,9 @@ func (e *exam) run(ctx context.Context, name string, check func(context.Context)
 }
 
 func (e *exam) finish() Report {
-	rank := func(f client.Finding) int { return slices.Index([]string{Error, Warning, Info}, f.Severity) }
-	slices.SortStableFunc(e.report.Findings, func(a, b client.Finding) int { return cmp.Compare(rank(a), rank(b)) })
-	if len(e.report.Findings) > 0 && e.report.Findings[0].Severity != Info {
+	// Error sorts before Warning.
+	slices.SortStableFunc(e.report.Findings, func(a, b client.Finding) int { return cmp.Compare(a.Severity, b.Severity) })
+	if len(e.report.Findings) > 0 {
 		e.report.Status = e.report.Findings[0].Severity
 	}
 	return e.report

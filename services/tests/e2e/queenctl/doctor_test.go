@@ -97,10 +97,10 @@ func TestDoctorShowsAdviceWithoutFailing(t *testing.T) {
 	harness.StartMaintainer(t, c.broker.DB)
 	c.PushTogether(t, "orders", "p", 1)
 	c.awaitFindings(t, 0, "", "info ", "queenctl defaults set --recommended", "Nothing is wrong.")
-	require.Equal(t, "ok", c.ok(t, "doctor").object(t)["status"])
+	require.Len(t, c.ok(t, "doctor").object(t)["suggestions"], 1)
 	c.ok(t, "defaults", "set", "--recommended")
 	c.ok(t, "defaults", "apply", "--yes")
-	require.Empty(t, c.ok(t, "doctor").object(t)["findings"])
+	require.Empty(t, c.ok(t, "doctor").object(t)["suggestions"])
 }
 
 func TestDoctorFindsAFullQueue(t *testing.T) {

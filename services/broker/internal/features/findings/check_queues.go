@@ -68,7 +68,7 @@ func (c *checker) deadLetters(ctx context.Context) error {
 		c.add(Finding{
 			Kind: "dead-letters", Severity: Warning, Queue: q.Queue,
 			Problem: fmt.Sprintf("Queue %q has %s.", q.Queue, counted(q.Count, "dead letter")),
-			Advice:  fmt.Sprintf("See why with `queenctl dlq list --queue %s`. Then use `queenctl dlq redrive` or `queenctl dlq drain`.", arg(q.Queue)),
+			Advice:  fmt.Sprintf("See why with `queenctl dlq list --queue %s`. Then use `queenctl dlq redrive --only-group` or `queenctl dlq drain`.", arg(q.Queue)),
 		})
 	}
 	return err

@@ -17,11 +17,12 @@ const (
 	Unknown = "unknown"
 	// Warning means that something needs attention.
 	Warning = "warning"
-	// OK means that no check found anything but advice.
+	// OK means that no check found anything, apart from suggestions.
 	OK = "ok"
 )
 
-// Info is the severity of advice about a setting. It does not change the status of a report.
+// Info is the severity of a suggestion. Those have a list of their own, because programs such as the doctor of
+// release 0.3 take any element of Findings for a fault.
 const Info = "info"
 
 // The kinds of findings that any check can have.
@@ -48,17 +49,18 @@ type Finding struct {
 
 // Report is the result of all checks. The OpenAPI description documents its members.
 type Report struct {
-	Status    string    `json:"status"`
-	CheckedAt string    `json:"checkedAt"`
-	Findings  []Finding `json:"findings"`
-	Notes     []string  `json:"notes"`
-	Passed    []string  `json:"passed"`
-	Skipped   []string  `json:"skipped"`
-	Failed    []string  `json:"failed"`
+	Status      string    `json:"status"`
+	CheckedAt   string    `json:"checkedAt"`
+	Findings    []Finding `json:"findings"`
+	Suggestions []Finding `json:"suggestions"`
+	Notes       []string  `json:"notes"`
+	Passed      []string  `json:"passed"`
+	Skipped     []string  `json:"skipped"`
+	Failed      []string  `json:"failed"`
 }
 
 func newReport() Report {
-	return Report{Findings: []Finding{}, Notes: []string{}, Passed: []string{}, Skipped: []string{}, Failed: []string{}}
+	return Report{Findings: []Finding{}, Suggestions: []Finding{}, Notes: []string{}, Passed: []string{}, Skipped: []string{}, Failed: []string{}}
 }
 
 // record adds the result of one check.
@@ -77,8 +79,11 @@ func (r *Report) record(check string, found []Finding, failed bool) {
 		})
 	}
 	for _, f := range found {
-		f.Check = check
-		r.Findings = append(r.Findings, f)
+		if f.Check = check; f.Severity == Info {
+			r.Suggestions = append(r.Suggestions, f)
+		} else {
+			r.Findings = append(r.Findings, f)
+		}
 	}
 }
 
@@ -91,7 +96,7 @@ func (r *Report) finish(checkedAt time.Time) {
 		r.Status = Error
 	case len(r.Failed) > 0:
 		r.Status = Unknown
-	case slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Severity != Info }):
+	case len(r.Findings) > 0:
 		r.Status = Warning
 	default:
 		r.Status = OK
