@@ -36,6 +36,9 @@ type Record struct {
 	CreatedAt        time.Time
 	// ReplayOf is set if the message is a replayed dead letter.
 	ReplayOf *ReplayOf `json:",omitempty"`
+	// These are as in a [Message], and empty from a broker of an earlier release. Only a [Client.Read] of a
+	// whole queue knows PartitionID.
+	ID, PartitionID, TraceID, ProducerSub string `json:",omitempty"`
 }
 
 // Decode decodes the payload into value.
@@ -97,6 +100,8 @@ type fetchedEntry struct {
 		Headers       map[string]string
 		TS            time.Time
 		ReplayOf      *ReplayOf
+
+		ID, TraceID, ProducerSub string
 	}
 }
 
@@ -108,7 +113,7 @@ func (e fetchedEntry) result(offset int64) FetchResult {
 	for _, r := range e.Records {
 		result.Records = append(result.Records, &Record{
 			Queue: e.Queue, Partition: e.Partition, Offset: r.Offset, TransactionID: r.TransactionID,
-			Data: r.Payload, Headers: r.Headers, CreatedAt: r.TS, ReplayOf: r.ReplayOf,
+			Data: r.Payload, Headers: r.Headers, CreatedAt: r.TS, ReplayOf: r.ReplayOf, ID: r.ID, TraceID: r.TraceID, ProducerSub: r.ProducerSub,
 		})
 	}
 	return result

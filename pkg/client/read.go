@@ -89,7 +89,7 @@ type reader struct {
 
 // position is how far a partition has been read.
 type position struct {
-	name string
+	name, id string
 	// next is the offset to read, and end the one after the last known message.
 	next, end int64
 	// notBefore drops older messages, because a search by time leaves next a little early.
@@ -277,7 +277,7 @@ func (r *reader) locate(ctx context.Context, partitions []ChangedPartition) ([]*
 			}
 			unknown = append(unknown, &p)
 		}
-		p.end, p.lastWriteAt = end, listed.LastWriteAt
+		p.id, p.end, p.lastWriteAt = listed.ID, end, listed.LastWriteAt
 		all = append(all, &p)
 	}
 	return all, r.seek(ctx, unknown)

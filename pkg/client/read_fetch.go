@@ -123,7 +123,7 @@ func (r *reader) take(records []*Record, p *position, result FetchResult) []*Rec
 			p.next = max(p.next, p.end) // the broker has left out replays for one group
 			break
 		}
-		p.next = record.Offset + 1
+		p.next, record.PartitionID = record.Offset+1, p.id
 		if !record.CreatedAt.Before(p.notBefore) {
 			records = append(records, record)
 		}

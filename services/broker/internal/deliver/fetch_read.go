@@ -35,7 +35,7 @@ const (
 	// fetchEntryBytes and recordBytes are upper estimates of an entry and a record in a response, without
 	// their names, texts and payloads.
 	fetchEntryBytes = 160
-	recordBytes     = 96
+	recordBytes     = 144
 )
 
 // errFull stops the decoding of a segment.
@@ -56,6 +56,7 @@ type read struct {
 	records         []byte           // of all entries, in the order in which they were served
 	count           int              // of records
 	record          wire.FetchRecord // the current one; a local variable would escape through the encoder
+	frame           segment.Frame    // that of record
 	opened          []byte           // the current payload, if it was encrypted
 }
 
@@ -225,13 +226,14 @@ func (r *read) decodeRecords(result *FetchEntry, e *store.FetchEntry, f *store.F
 			r.record = wire.FetchRecord{
 				Offset: next, TransactionID: frame.TransactionID, Payload: store.AsJSON(frame.Payload), Headers: frame.Headers, StoredAt: s.CreatedAt,
 			}
+			r.frame = frame
 			if !r.add(result, next == first, end) {
 				return errFull
 			}
 			next++
 			return nil
 		})
-		r.record = wire.FetchRecord{} // it would keep the decoded segment in memory
+		r.record, r.frame = wire.FetchRecord{}, segment.Frame{} // they would keep the decoded segment in memory
 		if errors.Is(err, errFull) || err != nil && next > first {
 			return nil
 		}
@@ -248,7 +250,7 @@ func (r *read) add(to *FetchEntry, first bool, end int) bool {
 	if r.count > 0 && size+len(r.record.Payload) > end {
 		return false
 	}
-	grown := r.encoder.Append(r.records, first, &r.record)
+	grown := r.encoder.Append(r.records, first, &r.record, &r.frame)
 	if r.count > 0 && len(grown) > end {
 		return false
 	}

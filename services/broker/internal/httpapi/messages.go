@@ -4,6 +4,9 @@ import (
 	"errors"
 	"net/http"
 
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/deliver"
@@ -96,11 +99,18 @@ func (a *API) fetch(c *Exchange) error {
 type fetchJSON struct{}
 
 // Append implements deliver.FetchEncoder.
-func (fetchJSON) Append(dst []byte, first bool, m *wire.FetchRecord) []byte {
+func (fetchJSON) Append(dst []byte, first bool, m *wire.FetchRecord, stored *segment.Frame) []byte {
 	var original *settle.Original
 	original, m.Headers = settle.SplitOriginal(m.TransactionID, m.Headers)
 	dst = wire.AppendFetchRecord(dst, first, m)
-	return append(append(dst[:len(dst)-1], replayOf(original)...), '}')
+	dst = append(wire.AppendUUID(append(dst[:len(dst)-1], `,"id":"`...), stored.MessageID), '"')
+	if stored.HasTrace {
+		dst = append(wire.AppendUUID(append(dst, `,"traceId":"`...), stored.TraceID), '"')
+	}
+	if stored.ProducerSub != "" {
+		dst, _ = jsontext.AppendQuote(append(dst, `,"producerSub":`...), stored.ProducerSub) // it replaces invalid bytes
+	}
+	return append(append(dst, replayOf(original)...), '}')
 }
 
 // Finish implements deliver.FetchEncoder.

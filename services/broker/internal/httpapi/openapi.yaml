@@ -6164,8 +6164,11 @@ components:
         detail: {type: string, description: The cause of the error in words.}
     FetchedRecord:
       type: object
-      required: [offset, transactionId, payload, ts]
+      required: [id, offset, transactionId, payload, ts]
       properties:
+        id: {type: string, format: uuid}
+        traceId: {type: string, format: uuid, description: Absent if the message has none.}
+        producerSub: {type: string, description: The subject of the sender's token. Absent if there was none.}
         offset: {type: integer, format: int64, minimum: 0}
         transactionId: {type: string}
         payload: {$ref: '#/components/schemas/AnyJSON'}
@@ -6218,8 +6221,9 @@ components:
                     type: array
                     items:
                       type: object
-                      required: [name, lastOffset, logStart, lastWriteAt]
+                      required: [id, name, lastOffset, logStart, lastWriteAt]
                       properties:
+                        id: {type: string, format: uuid}
                         name: {type: string}
                         lastOffset: {type: integer, minimum: -1}
                         logStart: {type: integer, minimum: 0}
@@ -8162,12 +8166,16 @@ components:
         version: {type: string}
     Findings:
       type: object
-      required: [status, checkedAt, findings, notes, passed, skipped, failed]
+      required: [status, checkedAt, findings, suggestions, notes, passed, skipped, failed]
       properties:
         status:
           enum: [ok, warning, unknown, error]
           description: The worst severity, or `unknown` if a check failed and the others found no error.
         checkedAt: {type: string, format: date-time, description: When the oldest part of the report was read.}
+        suggestions:
+          type: array
+          description: Findings with the severity `info`, about settings that can hurt later. They do not affect the status.
+          items: {$ref: '#/components/schemas/Finding'}
         findings:
           type: array
           description: Errors come first. A check lists ten findings at most, and one of the kind `more` counts the others.
@@ -8192,7 +8200,7 @@ components:
           enum: [spool, database, maintenance, switch, no-statistics, old-statistics, overdue, stuck, halted, paused, lagging,
             unread, failing, unassigned, full, dead-letters, no-retention, past-retention, dead-rows, session, encryption,
             suspended, suspending, unfinished-split, disk-full, row-security, durability, expiring, no-retry-delay, check-failed, more]
-        severity: {enum: [info, warning, error], description: 'An error means that messages do not flow, or that the check failed. `info` is advice, and does not affect the status.'}
+        severity: {enum: [info, warning, error], description: 'An error means that messages do not flow, or that the check failed. Only `suggestions` have `info`.'}
         problem: {type: string}
         detail: {type: string, description: 'More about the problem, such as the error that halted a partition.'}
         advice: {type: string, description: What to do. Commands are in backquotes.}

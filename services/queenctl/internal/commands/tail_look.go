@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"cmp"
 	"context"
 	"iter"
 
@@ -42,21 +43,23 @@ func (a *app) look(cmd *cobra.Command, pop client.PopOptions, flags *tailFlags) 
 		a.hint(errNothingAfterEnd.Error())
 		return nil
 	}
-	selector, messages := watch.Selector{Queue: pop.Queue, Namespace: pop.Namespace, Task: pop.Task}, watch.NewMessages(a.client)
+	selector := watch.Selector{Queue: pop.Queue, Namespace: pop.Namespace, Task: pop.Task}
 	source := func(ctx context.Context, read client.ReadOptions) iter.Seq2[*client.Record, error] {
 		return watch.Read(ctx, a.client, selector, read)
 	}
-	_, err := a.browse(cmd.Context(), source, b, func(record *client.Record) error {
-		m, err := messages.Of(cmd.Context(), record)
-		// A follower outlasts an outage, as its reader does.
-		for flags.follow && client.Temporary(err) && pause(cmd.Context()) {
-			m, err = messages.Of(cmd.Context(), record)
+	var named client.Partition // a read of one partition does not know its id
+	_, err := a.browse(cmd.Context(), source, b, func(r *client.Record) (err error) {
+		if pop.Partition != "" && (named.ID == "" || r.Offset == 0) { // at offset 0 it may have been created anew
+			if named, err = a.client.Partition(cmd.Context(), r.Queue, r.Partition); err != nil {
+				return err
+			}
 		}
-		if err != nil {
-			return err
-		}
-		m.Group = defaultTailGroup // with none, "ack --batch" would take the line for the default group's
-		return a.out.JSONLine(lineOfMessage(m))
+		return a.out.JSONLine(lineOfMessage(&client.Message{
+			ID: r.ID, PartitionID: cmp.Or(r.PartitionID, named.ID), TraceID: r.TraceID, ProducerSub: r.ProducerSub,
+			Queue: r.Queue, Partition: r.Partition, TransactionID: r.TransactionID, Offset: r.Offset,
+			Data: r.Data, Headers: r.Headers, CreatedAt: r.CreatedAt, ReplayOf: r.ReplayOf, DeliveryAttempt: 1, Attempt: 1,
+			Group: defaultTailGroup, // with none, "ack --batch" would take the line for the default group's
+		}))
 	})
 	return endOfFollow(cmd.Context(), flags.follow, err)
 }
