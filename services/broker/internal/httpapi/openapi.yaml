@@ -10,7 +10,7 @@ info:
     - Bodies are JSON whatever `Content-Type` says: UTF-8, or UTF-16 with a byte order mark. They
       may have a `Content-Encoding` of gzip or zstd.
     - Names and words may be in any letter case, snake_case or kebab-case, and whole numbers and
-      booleans may be strings. A `limit` above its maximum is lowered to it.
+      booleans may be strings. A `limit` above its maximum is lowered to it. The schemas give the documented forms.
     - A time is RFC 3339 (also with a blank for `T`, or without seconds, zone or time of day), an
       HTTP date, epoch seconds or milliseconds, `now`, or an age such as `5m ago`.
     - An unknown name is a 400 if it is a likely typo, or if the call deletes, cancels, seeks or
@@ -133,6 +133,7 @@ paths:
         - {$ref: '#/components/parameters/batch'}
         - {$ref: '#/components/parameters/partitions'}
         - {$ref: '#/components/parameters/autoAck'}
+        - {$ref: '#/components/parameters/commitOnDelivery'}
         - {$ref: '#/components/parameters/wait'}
         - {$ref: '#/components/parameters/timeout'}
         - {$ref: '#/components/parameters/leaseSeconds'}
@@ -174,6 +175,7 @@ paths:
         - {$ref: '#/components/parameters/batch'}
         - {$ref: '#/components/parameters/partitions'}
         - {$ref: '#/components/parameters/autoAck'}
+        - {$ref: '#/components/parameters/commitOnDelivery'}
         - {$ref: '#/components/parameters/wait'}
         - {$ref: '#/components/parameters/timeout'}
         - {$ref: '#/components/parameters/leaseSeconds'}
@@ -214,6 +216,7 @@ paths:
           schema: {type: string}
         - {$ref: '#/components/parameters/batch'}
         - {$ref: '#/components/parameters/autoAck'}
+        - {$ref: '#/components/parameters/commitOnDelivery'}
         - {$ref: '#/components/parameters/wait'}
         - {$ref: '#/components/parameters/timeout'}
         - {$ref: '#/components/parameters/leaseSeconds'}
@@ -759,7 +762,7 @@ paths:
         - name: stats
           in: query
           description: '`cached` omits the live counts.'
-          schema: {type: string}
+          schema: {type: string, enum: [live, cached], default: live}
         - name: sort
           in: query
           description: By name, or the largest value first. `lag` is `lagSeconds`, and `size` is `retainedBytes`.
@@ -3602,7 +3605,8 @@ paths:
         - {name: batch, in: query, description: 'Maximum number of messages; lowered to 10000. A response holds at most 4 MiB, or one message.', schema: {type: integer, minimum: 0, default: 1}}
         - {name: wait, in: query, description: 'Waits until there is something to deliver, or for `timeout`.', schema: {type: boolean, default: false}}
         - {name: timeout, in: query, description: 'Milliseconds that the call may wait; lowered to 300000. The default is `DEFAULT_TIMEOUT`.', schema: {type: integer, minimum: 0, default: 30000}}
-        - {name: autoAck, in: query, description: 'Acknowledges on delivery, without a lease.', schema: {type: boolean, default: false}}
+        - {$ref: '#/components/parameters/autoAck'}
+        - {$ref: '#/components/parameters/commitOnDelivery'}
       responses:
         "200":
           description: The messages, which may be none.
@@ -3641,7 +3645,7 @@ paths:
                     required: [id]
                     properties:
                       id: {type: string, minLength: 1}
-                      status: {type: string, default: completed, examples: [completed, failed, retry]}
+                      status: {type: string, enum: [completed, failed, retry, success, acked, ok], default: completed, description: 'Any other word counts as `failed`, with a warning.'}
                       error: {description: Accepted and ignored.}
       responses:
         "200":
@@ -4599,6 +4603,11 @@ components:
       in: query
       description: Acknowledges on delivery, without a lease.
       schema: {type: boolean, default: false}
+    commitOnDelivery:
+      name: commitOnDelivery
+      in: query
+      description: Another name for `autoAck`. It is a 400 if both are given with different values.
+      schema: {type: boolean}
     wait:
       name: wait
       in: query
@@ -4624,9 +4633,9 @@ components:
       in: query
       description: |
         Where a new group starts. `new`, `new-only` and `latest` start with the next message. `all`,
-        `earliest` and, with a warning, any other word start with the oldest message. The default is the
+        `earliest`, `from_beginning` and, with a warning, any other word start with the oldest message. The default is the
         broker's `DEFAULT_SUBSCRIPTION_MODE`.
-      schema: {type: string, examples: [all, new]}
+      schema: {type: string, enum: [all, new, earliest, from_beginning, new-only, latest]}
     subscriptionFrom:
       name: subscriptionFrom
       in: query
@@ -4900,7 +4909,7 @@ components:
             properties:
               success: {const: false}
               error: {type: string, minLength: 1}
-              rows: {type: array, maxItems: 0, description: Only from a state read.}
+              rows: {type: array, maxItems: 0, items: {type: object}, description: Only from a state read.}
     TransactionNotTaken:
       description: The transaction is invalid or not allowed.
       content:
@@ -4996,6 +5005,7 @@ components:
               - {$ref: '#/components/schemas/MeshStats'}
               - {$ref: '#/components/schemas/SharedState'}
 
+  # A schema gives its default in its description, because generators make a member with `default` required.
   schemas:
     Error:
       description: A human-readable error message.
@@ -5038,7 +5048,7 @@ components:
         source_queue: {type: string, minLength: 1, maxLength: 255}
         sink_queue: {type: [string, "null"], maxLength: 255}
         config_hash: {type: string, minLength: 1, description: Identifies the shape of the query and so of its state.}
-        reset: {type: boolean, default: false, description: Deletes the state if the stored hash differs.}
+        reset: {type: boolean, description: Deletes the state if the stored hash differs. The default is false.}
     StreamRegistered:
       type: object
       required: [success, query_id, name, config_hash, fresh, reset]
@@ -5117,14 +5127,14 @@ components:
         query_id: {type: string, format: uuid}
         partition_id: {type: string, format: uuid, description: The source partition.}
         consumer_group: {type: [string, "null"], description: The group of the pop.}
-        release_lease: {type: boolean, default: true, description: "If false the ack keeps the lease. It commits up to the message of the batch that its `transactionId` and `offset` name, or else `count` messages."}
+        release_lease: {type: boolean, description: "If false the ack keeps the lease. It commits up to the message of the batch that its `transactionId` and `offset` name, or else `count` messages. The default is true."}
         state_ops:
           type: [array, "null"]
           items:
             type: object
             required: [type, key]
             properties:
-              type: {type: string, description: '`upsert` or `delete`. Any other type fails the cycle.'}
+              type: {type: string, enum: [upsert, delete], description: Any other type fails the cycle.}
               key: {type: string, description: At most 2048 bytes.}
               value: {description: Any JSON value; the default is an empty object.}
               expected_version: {type: [integer, "null"], minimum: 0, description: Fails the cycle unless the row has this version; 0 means no row.}
@@ -5135,7 +5145,7 @@ components:
             required: [queue]
             properties:
               queue: {type: string, minLength: 1, maxLength: 255}
-              partition: {type: [string, number, "null"], default: Default}
+              partition: {type: [string, number, "null"], description: The default is `Default`.}
               payload: {description: Any JSON value. Either this or `data` is required.}
               data: {description: An alias of `payload`.}
               transactionId: {type: [string, number, "null"], description: The default is the message id.}
@@ -5147,8 +5157,8 @@ components:
           description: Absent or null in an idle flush, which needs no lease.
           properties:
             leaseId: {type: string}
-            status: {type: string, default: completed, description: A status other than `completed` or its synonyms only releases the lease.}
-            count: {type: integer, default: 0}
+            status: {$ref: '#/components/schemas/AckStatus', description: 'A status other than `completed`, the default, or its synonyms only releases the lease.'}
+            count: {type: integer, description: The default is 0.}
             transactionId: {type: string, description: Of the last message acknowledged. In a partial ack it takes precedence over `count` and detects a repeated request.}
             offset: {type: integer, minimum: 0, description: The offset of the last message acknowledged. It tells a partial ack which message is meant if several have the same id.}
     StreamCycle:
@@ -5158,6 +5168,7 @@ components:
         success: {type: boolean}
         error: {type: string}
         code: {enum: [bad_request, partition_not_found, query_not_found, state_conflict, ack_rejected]}
+        ack_code: {$ref: '#/components/schemas/AckCode', description: 'With `ack_rejected`, why the ack was rejected.'}
         query_id: {type: string, format: uuid}
         partition_id: {type: string, format: uuid}
         queueName: {type: [string, "null"], description: The source queue.}
@@ -5202,7 +5213,7 @@ components:
       properties:
         maxBytes: {type: integer, minimum: 0, description: 'Bytes of payloads in the queue. The default and the ceiling are `QUEEN_EPHEMERAL_QUEUE_MAX_BYTES`.'}
         maxLength: {type: integer, minimum: 0, description: 'Messages in the queue. The default and the ceiling are `QUEEN_EPHEMERAL_QUEUE_MAX_LENGTH`.'}
-        policy: {type: string, enum: [reject, dropOldest], default: reject}
+        policy: {type: string, enum: [reject, dropOldest], description: The default is `reject`.}
         ttlSeconds: {type: integer, minimum: 0, description: 'Age at which a message is dropped; 0 is off.'}
         leaseSeconds: {type: integer, minimum: 0, description: 'Length of a lease, at most 86400.'}
         retryLimit: {type: integer, minimum: 0, description: 'Deliveries of a message to one group, from 1 to 1000.'}
@@ -5350,43 +5361,43 @@ components:
       properties:
         success: {const: false}
         error: {const: namespace or task is required}
-        messages: {type: array, maxItems: 0}
+        messages: {type: array, maxItems: 0, items: {$ref: '#/components/schemas/PoppedMessage'}}
     NotAdmitted:
       description: The token could not be checked, or the tenant is suspended. The request had no effect.
       type: object
       required: [error, code, detail]
       properties:
         error: {type: string}
-        code: {type: string, description: '`jwks_unavailable` or `tenant_suspended`.', pattern: '^(jwks_unavailable|tenant_suspended)$'}
+        code: {type: string, enum: [jwks_unavailable, tenant_suspended]}
         detail: {type: string, description: A human-readable cause.}
     Refusal:
       description: A rejected request on keys or timers. Clients branch on the code.
       type: object
       required: [error]
       properties:
-        error:
-          type: string
-          description: The code.
-          enum:
-            - kv_bad_request
-            - kv_precondition_failed
-            - kv_quota_exceeded
-            - kv_disabled
-            - kv_unavailable
-            - kv_misconfigured
-            - kv_error
-            - timers_bad_request
-            - timers_quota_exceeded
-            - timers_disabled
-            - timers_unavailable
-            - timers_misconfigured
-            - timers_error
-            - timer_horizon_exceeded
-            - feature_gated
-            - payload_too_large
-            - rate_limited
+        error: {$ref: '#/components/schemas/RefusalCode'}
         reason: {type: string, description: A more specific cause than the code., examples: [kv_bad_ttl]}
         detail: {type: string, description: Human-readable text that says what is wrong and what is allowed.}
+    RefusalCode:
+      type: string
+      enum:
+        - kv_bad_request
+        - kv_precondition_failed
+        - kv_quota_exceeded
+        - kv_disabled
+        - kv_unavailable
+        - kv_misconfigured
+        - kv_error
+        - timers_bad_request
+        - timers_quota_exceeded
+        - timers_disabled
+        - timers_unavailable
+        - timers_misconfigured
+        - timers_error
+        - timer_horizon_exceeded
+        - feature_gated
+        - payload_too_large
+        - rate_limited
 
     AnyJSON:
       description: Any JSON value.
@@ -5414,7 +5425,7 @@ components:
       required: [queue, payload]
       properties:
         queue: {type: string, minLength: 1, maxLength: 255}
-        partition: {type: [string, "null"], default: Default, description: At most 1024 bytes.}
+        partition: {type: [string, "null"], description: At most 1024 bytes. The default is `Default`.}
         transactionId:
           type: [string, "null"]
           description: A second message with this id within the queue's dedup window is a duplicate. Generated if omitted.
@@ -5494,7 +5505,7 @@ components:
         partitionId: {const: ""}
         leaseId: {const: ""}
         consumerGroup: {type: string}
-        messages: {type: array, maxItems: 0}
+        messages: {type: array, maxItems: 0, items: {$ref: '#/components/schemas/PoppedMessage'}}
         partitionsClaimed: {const: 0}
         conflation: {const: true}
         conflationConflict: {const: true}
@@ -5530,7 +5541,7 @@ components:
       properties:
         leaseId: {type: string}
         partitionId: {type: string, format: uuid}
-        consumerGroup: {type: string, default: __QUEUE_MODE__}
+        consumerGroup: {type: string, description: The default is `__QUEUE_MODE__`.}
     LeaseState:
       type: string
       enum: [held, paused, ended]
@@ -5542,7 +5553,7 @@ components:
       properties:
         transactionId: {type: string}
         partitionId: {type: string}
-        consumerGroup: {type: [string, "null"], default: __QUEUE_MODE__}
+        consumerGroup: {type: [string, "null"], description: The default is `__QUEUE_MODE__`.}
         status: {$ref: '#/components/schemas/AckStatus'}
         offset: {type: [integer, "null"], minimum: 0, description: Selects one message if transaction ids repeat.}
         leaseId: {type: [string, "null"], description: Without one no lease is checked.}
@@ -5556,11 +5567,31 @@ components:
             on a `failed` with no retry left. With another status, a value above 0 is a 400.
     AckStatus:
       type: [string, "null"]
-      default: completed
+      enum: [completed, failed, retry, dlq, unprocessable, success, acked, ok, null]
       description: |
-        `completed` (or `success`, `acked`, `ok`) completes the message, `retry` delivers it again, `dlq`
+        `completed` (or `success`, `acked`, `ok`) is the default and completes the message, `retry` delivers it again, `dlq`
         dead-letters it, and `failed` uses one of its retries. `unprocessable` halts the partition at once in a
         queue that halts, and is `dlq` in any other. Any other word counts as `failed`, with a warning.
+    AckCode:
+      type: string
+      enum: [lease_lost, already_committed, consumer_not_found, invalid_partition_id, unknown_message, invalid_offset, partition_halted,
+        message_given_up, message_unreadable, not_leased, after_failure, unavailable]
+      description: |
+        Why an ack was rejected. Only after `unavailable` can the same ack succeed when it is sent again at once.
+        A later release may add codes.
+
+        - `lease_lost`: the lease has expired or ended, or is not this group's.
+        - `already_committed`: the cursor had passed the message, or the request repeats one that has committed.
+        - `consumer_not_found`: the group has never popped from the partition, or the group or the partition does not exist.
+        - `invalid_partition_id`: `partitionId` is not a UUID.
+        - `unknown_message`: no message that the ack can reach has this `transactionId`.
+        - `invalid_offset`: `offset` is outside the leased batch, or its message has another `transactionId`.
+        - `partition_halted`: the partition is halted at or before the message.
+        - `message_given_up`: this or an earlier message has been given up, and is about to become a dead letter.
+        - `message_unreadable`: the message cannot become a dead letter, because its segment is damaged or deleted.
+        - `not_leased`: in a transaction or a cycle, the message is not in a leased batch.
+        - `after_failure`: in a transaction, the message follows one that is not completed.
+        - `unavailable`: the database failed, the broker is overloaded, or the tenant is suspended. The ack may have taken effect.
     AckRequest:
       allOf:
         - {$ref: '#/components/schemas/AckItem'}
@@ -5568,7 +5599,7 @@ components:
       type: object
       required: [acknowledgments]
       properties:
-        consumerGroup: {type: [string, "null"], default: __QUEUE_MODE__}
+        consumerGroup: {type: [string, "null"], description: The default is `__QUEUE_MODE__`.}
         acknowledgments: {type: array, items: {$ref: '#/components/schemas/AckItem'}}
     AckResult:
       type: object
@@ -5577,7 +5608,8 @@ components:
         index: {type: integer, minimum: 0, description: Position in the request.}
         transactionId: {type: string}
         success: {type: boolean}
-        error: {type: [string, "null"], description: Why the ack was rejected.}
+        error: {type: [string, "null"], description: 'Why the ack was rejected, in words. Programs read `code`, which every rejected ack has.'}
+        code: {$ref: '#/components/schemas/AckCode'}
         leaseReleased: {type: boolean, description: The lease of the partition has ended.}
         dlq: {type: boolean, description: This message became a dead letter.}
         noop: {type: boolean, description: The cursor had already passed the message.}
@@ -5594,6 +5626,7 @@ components:
       properties:
         leaseId: {type: string}
         success: {type: boolean}
+        code: {const: lease_lost, description: Present if `success` is false.}
         renewed: {type: integer, minimum: 0, description: Number of partitions.}
         newExpiresAt: {type: [string, "null"], format: date-time, description: The earliest expiry among those partitions.}
         expiresAt: {type: [string, "null"], format: date-time, description: The same as `newExpiresAt`.}
@@ -5639,7 +5672,7 @@ components:
       required: [queue]
       properties:
         queue: {type: string, minLength: 1, maxLength: 255}
-        partition: {type: [string, "null"], default: Default}
+        partition: {type: [string, "null"], description: The default is `Default`.}
         transactionId: {type: [string, "null"]}
         traceId: {type: [string, "null"], format: uuid, description: Delivered with the message.}
         payload: {$ref: '#/components/schemas/AnyJSON'}
@@ -5662,12 +5695,13 @@ components:
           type: array
           description: |
             The results of the operations, with one per push item, then those of `kv`, then those of `timers`.
-          items:
-            anyOf:
-              - {$ref: '#/components/schemas/TransactionPushed'}
-              - {$ref: '#/components/schemas/TransactionAcked'}
-              - {$ref: '#/components/schemas/TransactionKeyResult'}
-              - {$ref: '#/components/schemas/TransactionTimerResult'}
+          items: {$ref: '#/components/schemas/TransactionResult'}
+    TransactionResult:
+      anyOf:
+        - {$ref: '#/components/schemas/TransactionPushed'}
+        - {$ref: '#/components/schemas/TransactionAcked'}
+        - {$ref: '#/components/schemas/TransactionKeyResult'}
+        - {$ref: '#/components/schemas/TransactionTimerResult'}
     TransactionPushed:
       type: object
       required: [index, type, success, transactionId, messageId, queueName]
@@ -5720,18 +5754,23 @@ components:
         success: {const: false}
         ok: {const: false, description: With `kv_precondition`.}
         reason:
-          type: string
           description: |
             For a transaction that was processed, one of `duplicate`, `ack_rejected`, `kv_precondition`,
             `timer_horizon_exceeded`, `payload_too_large`, `misaligned` and `db_error`. Otherwise
-            `bad_request` or the code of a Refusal.
+            `bad_request`, `queue_full` or the code of a Refusal.
+          anyOf:
+            - {type: string, enum: [duplicate, ack_rejected, kv_precondition, misaligned, db_error, bad_request, queue_full]}
+            - {$ref: '#/components/schemas/RefusalCode'}
+        code:
+          $ref: '#/components/schemas/AckCode'
+          description: With `ack_rejected`, why an ack was rejected. With `kv_precondition`, `already_committed` if one had been applied before.
         error: {type: string, minLength: 1}
         detail: {type: string}
         failedIndex: {type: integer, minimum: 0, description: Position of the required operation whose precondition failed.}
         kvReason: {$ref: '#/components/schemas/KeyReason'}
         version: {type: integer, minimum: 0, description: Current version of the key.}
         value: {$ref: '#/components/schemas/AnyJSON'}
-        results: {type: array, maxItems: 0}
+        results: {type: array, maxItems: 0, items: {$ref: '#/components/schemas/TransactionResult'}}
 
     ConfigureRequest:
       type: object
@@ -5740,39 +5779,39 @@ components:
         queue: {type: string, maxLength: 255}
         namespace: {type: [string, "null"], maxLength: 255}
         task: {type: [string, "null"], maxLength: 255}
-        mode: {type: [string, "null"], enum: [replace, merge, null], default: replace}
+        mode: {type: [string, "null"], enum: [replace, merge, null], description: The default is `replace`.}
         options: {$ref: '#/components/schemas/QueueOptionsRequest'}
     QueueOptionsRequest:
       description: An option that is null gets its default. A negative number is a 400 unless the description of the option says otherwise.
       type: [object, "null"]
       # Generated from pkg/wire/queue_options.yaml: schemas. DO NOT EDIT.
       properties:
-        leaseTime: {type: [integer, "null"], format: int32, default: 300, description: "How long a consumer has to acknowledge a message. In whole seconds."}
-        retryLimit: {type: [integer, "null"], format: int32, default: 3, description: "How often a message is redelivered after failed, per group. The next failure gives it up."}
-        retryDelay: {type: [integer, "null"], format: int32, default: 1000, description: "How long the partition waits after a failed ack, if retryDelayActive is true. In whole milliseconds."}
-        retryDelayActive: {type: [boolean, "null"], default: false, description: "Turns retryDelay on. If you omit it, a retryDelay other than 1000 sets it."}
-        retryBackoff: {type: [number, "null"], minimum: 1, maximum: 2147483647, default: 1, description: "Multiplies the delay for each further failure of the same message. Above 1, delays have 10 % jitter."}
-        retryMaxDelay: {type: [integer, "null"], format: int32, default: 300000, description: "The longest retry delay. It also limits the first one. In whole milliseconds."}
-        maxDeliveries: {type: [integer, "null"], format: int32, default: 0, description: "How many leases may expire on one message before it is given up. 0 means no limit."}
-        onExhausted: {type: [string, "null"], enum: [dlq, halt, null], default: "dlq", description: "What happens to a message that is given up: dlq dead-letters it, and halt halts its partition for the group."}
-        maxSize: {type: [integer, "null"], format: int32, default: 0, description: "With this many messages pending, pushes are rejected with 429. The limit is soft, and 0 means none."}
-        maxSizeActive: {type: [boolean, "null"], default: true, description: "false keeps maxSize from taking effect. Responses have it only then."}
-        ttl: {type: [integer, "null"], format: int32, default: 3600, description: "Has no effect. Use retentionSeconds or maxWaitTimeSeconds instead. In whole seconds."}
-        delayedProcessing: {type: [integer, "null"], format: int32, default: 0, description: "Hides every message for this long after its push. For a delay per message, use a timer. In whole seconds."}
-        windowBuffer: {type: [integer, "null"], format: int32, default: 0, description: "Holds a partition back until its oldest unconsumed message is this old, so that a burst arrives as one batch. In whole seconds."}
-        retentionSeconds: {type: [integer, "null"], format: int32, default: 0, description: "Deletes messages older than this, whether or not they were consumed. 0 means never. In whole seconds."}
-        completedRetentionSeconds: {type: [integer, "null"], format: int32, default: 0, description: "Deletes messages older than this that every group has consumed. The age counts from the push. 0 means never. In whole seconds."}
-        maxWaitTimeSeconds: {type: [integer, "null"], format: int32, default: 0, description: "Deletes messages older than this within seconds, consumed or not, and regardless of retentionEnabled. They do not become dead letters. 0 means never. In whole seconds."}
-        priority: {type: [integer, "null"], format: int32, default: 0, description: "Has no effect and may be negative. Use separate queues instead."}
-        minPopWaitTime: {type: [integer, "null"], format: int32, minimum: 0, maximum: 60000, default: 0, description: "Lets a pop that finds fewer than batch messages wait this long for more. It applies to pops of a whole queue with wait=true and a batch above 1. It is clamped to between 0 and one minute. In whole milliseconds."}
-        dedupWindowSeconds: {type: [integer, "null"], format: int32, default: 3600, description: "How long a transaction id is rejected as a duplicate. 0 or less turns that off. In whole seconds."}
-        deadLetterQueue: {type: [boolean, "null"], default: true, description: "If both this and dlqAfterMaxRetries are false, a message with no retry left is dropped instead of dead-lettered. An ack with dlq always dead-letters."}
-        dlqAfterMaxRetries: {type: [boolean, "null"], default: true, description: "The same as deadLetterQueue. Either one is enough."}
-        retentionEnabled: {type: [boolean, "null"], default: false, description: "Turns retentionSeconds and completedRetentionSeconds on."}
-        encryptionEnabled: {type: [boolean, "null"], default: false, description: "Encrypts new payloads before they are stored. It needs QUEEN_ENCRYPTION_KEY."}
-        namespace: {type: [string, "null"], maxLength: 255, default: "", description: "A label that selects queues in GET /api/v1/pop, in listings and in statistics."}
-        task: {type: [string, "null"], maxLength: 255, default: "", description: "A label that selects queues in GET /api/v1/pop, in listings and in statistics."}
-        partitionIdleSeconds: {type: [integer, "null"], format: int32, default: 0, description: "Removes an empty partition this long after its last use, but not within dedupWindowSeconds. 0 leaves that to the maintainer's PARTITION_CLEANUP_DAYS. In whole seconds."}
+        leaseTime: {type: [integer, "null"], format: int32, description: "How long a consumer has to acknowledge a message. In whole seconds. The built-in default is 300."}
+        retryLimit: {type: [integer, "null"], format: int32, description: "How often a message is redelivered after failed, per group. The next failure gives it up. The built-in default is 3."}
+        retryDelay: {type: [integer, "null"], format: int32, description: "How long the partition waits after a failed ack, if retryDelayActive is true. In whole milliseconds. The built-in default is 1000."}
+        retryDelayActive: {type: [boolean, "null"], description: "Turns retryDelay on. If you omit it, a retryDelay other than 1000 sets it. The built-in default is false."}
+        retryBackoff: {type: [number, "null"], minimum: 1, maximum: 2147483647, description: "Multiplies the delay for each further failure of the same message. Above 1, delays have 10 % jitter. The built-in default is 1."}
+        retryMaxDelay: {type: [integer, "null"], format: int32, description: "The longest retry delay. It also limits the first one. In whole milliseconds. The built-in default is 300000."}
+        maxDeliveries: {type: [integer, "null"], format: int32, description: "How many leases may expire on one message before it is given up. 0 means no limit. The built-in default is 0."}
+        onExhausted: {type: [string, "null"], enum: [dlq, halt, null], description: "What happens to a message that is given up: dlq dead-letters it, and halt halts its partition for the group. The built-in default is dlq."}
+        maxSize: {type: [integer, "null"], format: int32, description: "With this many messages pending, pushes are rejected with 429. The limit is soft, and 0 means none. The built-in default is 0."}
+        maxSizeActive: {type: [boolean, "null"], description: "false keeps maxSize from taking effect. Responses have it only then. The built-in default is true."}
+        ttl: {type: [integer, "null"], format: int32, description: "Has no effect. Use retentionSeconds or maxWaitTimeSeconds instead. In whole seconds. The built-in default is 3600."}
+        delayedProcessing: {type: [integer, "null"], format: int32, description: "Hides every message for this long after its push. For a delay per message, use a timer. In whole seconds. The built-in default is 0."}
+        windowBuffer: {type: [integer, "null"], format: int32, description: "Holds a partition back until its oldest unconsumed message is this old, so that a burst arrives as one batch. In whole seconds. The built-in default is 0."}
+        retentionSeconds: {type: [integer, "null"], format: int32, description: "Deletes messages older than this, whether or not they were consumed. 0 means never. In whole seconds. The built-in default is 0."}
+        completedRetentionSeconds: {type: [integer, "null"], format: int32, description: "Deletes messages older than this that every group has consumed. The age counts from the push. 0 means never. In whole seconds. The built-in default is 0."}
+        maxWaitTimeSeconds: {type: [integer, "null"], format: int32, description: "Deletes messages older than this within seconds, consumed or not, and regardless of retentionEnabled. They do not become dead letters. 0 means never. In whole seconds. The built-in default is 0."}
+        priority: {type: [integer, "null"], format: int32, description: "Has no effect and may be negative. Use separate queues instead. The built-in default is 0."}
+        minPopWaitTime: {type: [integer, "null"], format: int32, minimum: 0, maximum: 60000, description: "Lets a pop that finds fewer than batch messages wait this long for more. It applies to pops of a whole queue with wait=true and a batch above 1. It is clamped to between 0 and one minute. In whole milliseconds. The built-in default is 0."}
+        dedupWindowSeconds: {type: [integer, "null"], format: int32, description: "How long a transaction id is rejected as a duplicate. 0 or less turns that off. In whole seconds. The built-in default is 3600."}
+        deadLetterQueue: {type: [boolean, "null"], description: "If both this and dlqAfterMaxRetries are false, a message with no retry left is dropped instead of dead-lettered. An ack with dlq always dead-letters. The built-in default is true."}
+        dlqAfterMaxRetries: {type: [boolean, "null"], description: "The same as deadLetterQueue. Either one is enough. The built-in default is true."}
+        retentionEnabled: {type: [boolean, "null"], description: "Turns retentionSeconds and completedRetentionSeconds on. The built-in default is false."}
+        encryptionEnabled: {type: [boolean, "null"], description: "Encrypts new payloads before they are stored. It needs QUEEN_ENCRYPTION_KEY. The built-in default is false."}
+        namespace: {type: [string, "null"], maxLength: 255, description: "A label that selects queues in GET /api/v1/pop, in listings and in statistics. The built-in default is empty."}
+        task: {type: [string, "null"], maxLength: 255, description: "A label that selects queues in GET /api/v1/pop, in listings and in statistics. The built-in default is empty."}
+        partitionIdleSeconds: {type: [integer, "null"], format: int32, description: "Removes an empty partition this long after its last use, but not within dedupWindowSeconds. 0 leaves that to the maintainer's PARTITION_CLEANUP_DAYS. In whole seconds. The built-in default is 0."}
     QueueOptions:
       type: object
       required: [leaseTime, retryLimit, retryDelay, retryDelayActive, retryBackoff, retryMaxDelay, maxDeliveries, onExhausted, maxSize, ttl, delayedProcessing, windowBuffer, retentionSeconds, completedRetentionSeconds, maxWaitTimeSeconds, priority, minPopWaitTime, dedupWindowSeconds, deadLetterQueue, dlqAfterMaxRetries, retentionEnabled, encryptionEnabled, partitionIdleSeconds]
@@ -5824,8 +5863,7 @@ components:
         storage: {const: segments}
         options: {$ref: '#/components/schemas/QueueOptions'}
         switchedOff:
-          type: object
-          additionalProperties: true
+          $ref: '#/components/schemas/QueueOptionsRequest'
           description: The previous values of the options for encryption, halting, limits and retention that the request switched off by omitting them.
         warnings:
           type: array
@@ -6137,14 +6175,13 @@ components:
             required: [queue, offset]
             properties:
               queue: {type: string, minLength: 1, maxLength: 255}
-              partition: {type: [string, "null"], default: Default}
+              partition: {type: [string, "null"], description: The default is `Default`.}
               offset: {type: integer, format: int64, minimum: 0, description: The first offset to read.}
               maxBytes:
                 type: [integer, "null"]
                 minimum: 0
-                default: 1048576
-                description: Limits the JSON of this entry's records, except for the first one. Lowered to 16 MiB.
-        maxWaitMs: {type: [integer, "null"], minimum: 0, default: 0, description: How long to wait for a record. Lowered to 60000.}
+                description: Limits the JSON of this entry's records, except for the first one. The default is 1 MiB. Lowered to 16 MiB.
+        maxWaitMs: {type: [integer, "null"], minimum: 0, description: How long to wait for a record. Lowered to 60000. The default is 0.}
     Fetched:
       type: object
       required: [entries]
@@ -6202,7 +6239,7 @@ components:
         queue: {type: string, minLength: 1, maxLength: 255}
         since: {type: [string, "null"], format: date-time}
         after: {type: [string, "null"], description: '`next` of the last page.'}
-        limit: {type: [number, "null"], default: 1000, description: Clamped to 1 to 1000.}
+        limit: {type: [number, "null"], description: Clamped to 1 to 1000. The default is 1000.}
     ChangedPartitions:
       type: object
       required: [safeTime, safeTimeDegraded, entries]
@@ -6404,7 +6441,7 @@ components:
       properties:
         hostname: {type: string}
         workerId: {type: integer}
-        service: {type: string}
+        service: {$ref: '#/components/schemas/Service'}
         port: {type: integer}
         pid: {type: integer}
         lastSeen: {type: string, format: date-time}
@@ -6419,6 +6456,7 @@ components:
         dbConnections: {type: [integer, "null"], minimum: 0}
         freeSlots: {type: [integer, "null"], minimum: 0}
         parked: {type: [integer, "null"], minimum: 0}
+    Service: {type: string, enum: [broker, maintainer, sweeper]}
     WorkerQueue:
       type: object
       required: [queueName, pushMessages, popMessages, ackMessages, ackFailed, avgLagMs, maxLagMs]
@@ -6564,7 +6602,7 @@ components:
         hostname: {type: string}
         port: {type: integer}
         workerId: {type: integer}
-        service: {type: string}
+        service: {$ref: '#/components/schemas/Service'}
         timeSeries:
           type: array
           items:
@@ -6836,9 +6874,9 @@ components:
             sharedBuffersSize: {type: string}
         withheld:
           type: array
-          items: {type: string}
+          items: {type: string, enum: [databaseCache, tableCache, indexCache, cacheSummary, deadTuples, hotUpdates, activeQueries, autovacuumStatus, bufferConfig, tableSizes]}
           description: The members that are empty because the server withholds their statistics. It is absent if there are none.
-        bufferUsage: {type: array, maxItems: 0, description: 'Not available, because it needs an extension.'}
+        bufferUsage: {type: array, maxItems: 0, items: {type: object}, description: 'Not available, because it needs an extension.'}
         tableSizes:
           type: array
           items:
@@ -6878,7 +6916,7 @@ components:
           enum: [Paused, Halted, Lagging, Stable, Dead]
           description: 'The first that applies. `Halted` has a halted partition, `Lagging` is beyond 300 seconds, and `Dead` never acknowledged.'
         storage: {const: segments}
-        subscriptionMode: {type: [string, "null"], description: null without a registration.}
+        subscriptionMode: {type: [string, "null"], enum: [all, new, timestamp, null], description: null without a registration.}
         subscriptionTimestamp: {type: [string, "null"], format: date-time}
         subscriptionCreatedAt: {type: [string, "null"], format: date-time}
         conflation: {type: boolean}
@@ -7628,13 +7666,13 @@ components:
         keys: {type: array, items: {type: string, minLength: 1}}
         prefix: {type: string, minLength: 1}
         after: {type: [string, "null"], description: '`nextAfter` of the last page.'}
-        limit: {type: integer, default: 100, description: Clamped to 1 to 1000.}
-        keysOnly: {type: boolean, default: false}
+        limit: {type: integer, description: Clamped to 1 to 1000. The default is 100.}
+        keysOnly: {type: boolean, description: The default is false.}
         value: {$ref: '#/components/schemas/AnyJSON'}
         ttlSeconds: {type: integer, minimum: 1}
         forever: {const: true}
         expect: {type: integer, minimum: 0, description: Version that the key must have; 0 for no key.}
-        required: {type: boolean, default: false, description: Rolls back the whole request unless this operation is applied.}
+        required: {type: boolean, description: Rolls back the whole request unless this operation is applied. The default is false.}
         delta: {type: number}
         min: {type: number}
         max: {type: number}
@@ -7646,12 +7684,12 @@ components:
         ttlSeconds: {type: integer, minimum: 1}
         forever: {const: true}
         expect: {type: integer, minimum: 0, description: Version that the key must have; 0 for no key.}
-        required: {type: boolean, default: false}
+        required: {type: boolean, description: The default is false.}
     KeyDelete:
       type: [object, "null"]
       properties:
         expect: {type: integer, minimum: 0, description: Version that the key must have; 0 for no key.}
-        required: {type: boolean, default: false}
+        required: {type: boolean, description: The default is false.}
     KeyResult:
       description: |
         A get has `found`, a write has `applied`, and other operations have `rows`. A write returns the
@@ -7723,7 +7761,7 @@ components:
         op: {type: string, enum: [schedule, reschedule, cancel]}
         queue: {type: string, minLength: 1, maxLength: 255}
         timerKey: {type: string, minLength: 1}
-        partition: {type: string, minLength: 1, default: Default}
+        partition: {type: string, minLength: 1, description: The default is `Default`.}
         delayMs: {type: number, description: Counted from now; 0 or less is delivered at once.}
         txn: {type: [string, "null"], description: Transaction id of the message. If it is omitted, it is the message id.}
         payloadJson: {$ref: '#/components/schemas/AnyJSON'}
@@ -7731,8 +7769,8 @@ components:
           type: [string, object, array, number, boolean]
           contentEncoding: base64
           description: A string is the message's bytes in base64. Any other value is read as `payloadJson`, which is the message itself.
-        payloadZstd: {type: boolean, default: false, description: The payload is compressed with zstd.}
-        encrypted: {type: boolean, default: false, description: The client has encrypted the payload itself. A queue that encrypts rejects this with `timers_encrypted_conflict`.}
+        payloadZstd: {type: boolean, description: The payload is compressed with zstd. The default is false.}
+        encrypted: {type: boolean, description: The client has encrypted the payload itself. A queue that encrypts rejects this with `timers_encrypted_conflict`. The default is false.}
         headers: {$ref: '#/components/schemas/SentHeaders'}
     TimerStatus:
       type: string
@@ -7820,10 +7858,10 @@ components:
         cron: {type: [string, "null"], description: 'Minute, hour, day of month, month and day of week, or a name such as `@daily`.'}
         timezone: {type: [string, "null"], description: An IANA time zone of at most 255 bytes for `cron`. The default is UTC.}
         everyMs: {type: [integer, "null"], format: int64, minimum: 1000, maximum: 315360000000}
-        partition: {type: string, default: Default}
+        partition: {type: string, description: The default is `Default`.}
         payload: {description: 'Any JSON value, of at most `QUEEN_TIMERS_MAX_PAYLOAD_BYTES`.'}
         headers: {$ref: '#/components/schemas/SentHeaders'}
-        paused: {type: boolean, default: false}
+        paused: {type: boolean, description: The default is false.}
     ScheduleRow:
       type: object
       required: [queue, key, cron, timezone, everyMs, partition, paused, nextAt, lastAt, lastError, producerSub, createdAt, updatedAt]
@@ -7898,16 +7936,16 @@ components:
           oneOf:
             - {type: [object, "null"], maxProperties: 32, additionalProperties: {type: [string, "null"]}}
             - {type: array, maxItems: 32, items: {type: string}}
-        subscriptionMode: {type: [string, "null"], enum: [new, all, null], default: new, description: Where a new group starts.}
-        timeoutMs: {type: [integer, "null"], minimum: 1, maximum: 900000, default: 30000, description: The time limit of a whole request.}
-        concurrency: {type: [integer, "null"], minimum: 1, maximum: 1000, default: 16, description: 'The most requests under way, each for another partition.'}
+        subscriptionMode: {type: [string, "null"], enum: [new, all, null], description: Where a new group starts. The default is `new`.}
+        timeoutMs: {type: [integer, "null"], minimum: 1, maximum: 900000, description: The time limit of a whole request. The default is 30000.}
+        concurrency: {type: [integer, "null"], minimum: 1, maximum: 1000, description: 'The most requests under way, each for another partition. The default is 16.'}
         ratePerSecond: {type: [number, "null"], minimum: 0.0001, maximum: 1000000, description: 'The most requests begun in a second, retries included. The default is no limit.'}
         filter: {$ref: '#/components/schemas/WebhookFilter'}
-        retryLimit: {type: [integer, "null"], minimum: 0, maximum: 2147483647, default: 30, description: Retries after the first attempt.}
-        retryDelay: {type: [integer, "null"], minimum: 0, maximum: 604800000, default: 5000, description: Milliseconds before the first retry.}
-        retryBackoff: {type: [number, "null"], minimum: 1, maximum: 1000, default: 2, description: The factor by which the delay grows with each retry.}
-        retryMaxDelay: {type: [integer, "null"], minimum: 0, maximum: 604800000, default: 3600000, description: The longest delay in milliseconds.}
-        onExhausted: {type: [string, "null"], enum: [halt, dlq, null], default: halt, description: Whether the last failure halts the partition or makes a dead letter.}
+        retryLimit: {type: [integer, "null"], minimum: 0, maximum: 2147483647, description: Retries after the first attempt. The default is 30.}
+        retryDelay: {type: [integer, "null"], minimum: 0, maximum: 604800000, description: Milliseconds before the first retry. The default is 5000.}
+        retryBackoff: {type: [number, "null"], minimum: 1, maximum: 1000, description: The factor by which the delay grows with each retry. The default is 2.}
+        retryMaxDelay: {type: [integer, "null"], minimum: 0, maximum: 604800000, description: The longest delay in milliseconds. The default is 3600000.}
+        onExhausted: {type: [string, "null"], enum: [halt, dlq, null], description: Whether the last failure halts the partition or makes a dead letter. The default is `halt`.}
     WebhookFilter:
       type: [object, "null"]
       description: |
@@ -8094,8 +8132,8 @@ components:
               slug: {type: string}
               tenant_slug: {type: string}
               cell_slug: {type: string}
-              status: {type: string}
-              role: {type: string}
+              status: {const: active}
+              role: {type: string, enum: [admin, read-write, read-only, write-only, ""], description: The first of `roles`.}
         acting_cluster:
           type: object
           required: [id, slug]
