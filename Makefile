@@ -191,8 +191,8 @@ verify: ## Check formatting, go.mod files, and that every module builds on its o
 	@cmp deploy/prometheus/alerts.yaml $(CHART)/files/alerts.yaml
 
 .PHONY: web-check
-web-check: $(WEB_PACKAGES) # Run the dashboard's type checker and ESLint, and check that its generated files are current
-	cd $(WEB) && npm run --silent check
+web-check: $(WEB_PACKAGES) # Check the dashboard's code and generated files, and compile a worker against a generated client
+	cd $(WEB) && npm run --silent check && npm run --silent contract
 	@cd $(WEB) && npm run --silent types -- --check || { echo "run make web to regenerate $(WEB)/src/api/schema.d.ts"; exit 1; }
 	@cd $(WEB) && npm run --silent build -- --logLevel warn --emptyOutDir --outDir $(BIN)/web-dist
 	@diff --recursive --brief $(WEB)/dist $(BIN)/web-dist || { echo "run make web to regenerate $(WEB)/dist"; exit 1; }

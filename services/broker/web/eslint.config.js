@@ -3,7 +3,7 @@ import hooks from "eslint-plugin-react-hooks";
 import typescript from "typescript-eslint";
 
 export default typescript.config(
-  { ignores: ["dist", "test-results", "src/api/schema.d.ts", "eslint.config.js"] },
+  { ignores: ["contract", "dist", "test-results", "src/api/schema.d.ts", "eslint.config.js"] },
   js.configs.recommended,
   typescript.configs.recommendedTypeChecked,
   {

@@ -8158,7 +8158,7 @@ components:
       required: [server_id, transport, port, peer_count, peers, servers_alive, servers_dead, eph_members, messages_sent, messages_received, messages_dropped, signature_failures, handshake_failures, sequence_rejections, enabled, running, maintenance_mode, pop_maintenance_mode]
       properties:
         server_id: {type: string}
-        transport: {type: string}
+        transport: {const: tcp-mesh}
         port: {type: integer}
         peer_count: {type: integer, minimum: 0}
         peers:

@@ -242,6 +242,33 @@ func requireKeysAreWords(t *testing.T, node *yaml.Node) {
 	}
 }
 
+// Generators of clients make a member with a default required, and an array without items a list of unknown values.
+func TestSchemasSuitGenerators(t *testing.T) {
+	t.Parallel()
+	var whole map[string]any
+	require.NoError(t, yaml.Unmarshal([]byte(descriptionText(t)), &whole))
+	var check func(at string, node any)
+	check = func(at string, node any) {
+		switch node := node.(type) {
+		case []any:
+			for i, child := range node {
+				check(fmt.Sprint(at, "/", i), child)
+			}
+		case map[string]any:
+			if strings.HasPrefix(at, "/components/schemas/") {
+				require.NotContains(t, node, "default", "%s: give the default in the description", at)
+			}
+			if types := fmt.Sprint(node["type"]); types == "array" || strings.HasPrefix(types, "[array") {
+				require.Contains(t, node, "items", at)
+			}
+			for key, child := range node {
+				check(at+"/"+key, child)
+			}
+		}
+	}
+	check("", whole)
+}
+
 func TestExamplesOfTheDescriptionAreValid(t *testing.T) {
 	t.Parallel()
 	var whole any
