@@ -31,7 +31,7 @@ const (
 var (
 	ephemeralPushNames    = NewNames(KindQueue, KindPartition, "messages").Mistake("items", "messages").withoutDelay(delayNeedsStorage)
 	ephemeralMessageNames = NewNames("payload", memberHeaders).Mistake("body", "payload").Mistake("data", "payload").withoutDelay(delayNeedsStorage)
-	ephemeralPopNames     = NewNames(KindQueue, KindPartition, ephemeralGroup, "batch", "wait", "timeout", "autoAck").Mistake(KindGroup, ephemeralGroup)
+	ephemeralPopNames     = NewNames(KindQueue, KindPartition, ephemeralGroup, "batch", "wait", "timeout", "autoAck", "commitOnDelivery").Mistake(KindGroup, ephemeralGroup)
 	ephemeralAcksNames    = NewNames(KindQueue, ephemeralGroup, "acks").Mistake(KindGroup, ephemeralGroup)
 	// A consumer may send a popped message back unchanged.
 	ephemeralAckNames = NewNames("id", "status", "error").Mistake("success", "status").Ignoring(KindPartition, "attempts", "payload", memberHeaders)
@@ -133,7 +133,7 @@ func ReadEphemeralPop(values url.Values, timeout time.Duration) (EphemeralPop, W
 	f := ReadQuery(values, ephemeralPopNames)
 	pop := EphemeralPop{
 		Queue: f.ephemeralQueue(), Partition: f.EphemeralName(KindPartition), Group: groupOrDefault(f.EphemeralName(ephemeralGroup)),
-		Batch: max(f.Limit("batch", 1, 0, MaxEphemeralItems), 1), AutoAck: popBool(f, "autoAck"),
+		Batch: max(f.Limit("batch", 1, 0, MaxEphemeralItems), 1), AutoAck: autoAck(f),
 	}
 	ms := f.Limit("timeout", int(min(timeout, MaxEphemeralWait).Milliseconds()), 0, int(MaxEphemeralWait.Milliseconds()))
 	if popBool(f, "wait") {

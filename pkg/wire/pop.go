@@ -79,8 +79,8 @@ type PopDefaults struct {
 	SubMode string
 }
 
-var popNames = NewNames("batch", "partitions", "leaseSeconds", "autoAck", "wait", "timeout", KindGroup, "subscriptionMode",
-	"subscriptionFrom", KindNamespace, KindTask, "autopilot", "conflation", "concurrent").
+var popNames = NewNames("batch", "partitions", "leaseSeconds", "autoAck", "commitOnDelivery", "wait", "timeout", KindGroup,
+	"subscriptionMode", "subscriptionFrom", KindNamespace, KindTask, "autopilot", "conflation", "concurrent").
 	Unsupported(KindPartition, `the path /api/v1/pop/queue/{queue}/partition/{partition}, or "partitions"`)
 
 // Pop is the parsed query of a pop.
@@ -100,7 +100,7 @@ func ReadPop(values url.Values, d PopDefaults) (Pop, error) {
 		Batch:        popInt(f, "batch", 0),
 		Partitions:   max(popInt(f, "partitions", DefaultPartitions), 0),
 		LeaseSeconds: max(popInt(f, "leaseSeconds", 0), 0),
-		AutoAck:      popBool(f, "autoAck"),
+		AutoAck:      autoAck(f),
 		Wait:         popBool(f, "wait"),
 		Timeout:      time.Duration(popInt(f, "timeout", int(min(d.Timeout.Milliseconds(), math.MaxInt32)))) * time.Millisecond,
 		Group:        groupOrDefault(f.Name(KindGroup, KindGroup)),
@@ -127,6 +127,15 @@ func ReadPop(values url.Values, d PopDefaults) (Pop, error) {
 		q.SubFrom = at.Format(time.RFC3339Nano)
 	}
 	return Pop{Query: q, Warnings: f.Warnings(), Relative: relativeTime.MatchString(text)}, f.err
+}
+
+// autoAck reads the parameter under either of its names. The original Queen has renamed it to commitOnDelivery.
+func autoAck(f *Fields) bool {
+	on, commit := popBool(f, "autoAck"), popBool(f, "commitOnDelivery")
+	if on != commit && f.Has("autoAck") && f.Has("commitOnDelivery") {
+		f.Fail(badRequest("autoAck=%t contradicts commitOnDelivery=%t: they are two names of one parameter, so send one, or the same value for both", on, commit))
+	}
+	return on || commit
 }
 
 // conflation reads the conflation parameter and checks it against the rest of the query.

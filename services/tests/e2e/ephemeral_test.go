@@ -55,6 +55,11 @@ var ephemeralBehaviour = map[string]func(t *testing.T, q ephemeralQueue){
 		q.pop("", "")
 		require.EqualValues(t, 0, q.depth("")["bytes"])
 	},
+	"commitOnDelivery is autoAck": func(_ *testing.T, q ephemeralQueue) {
+		q.push("", "1")
+		q.ack("", "failed", q.pop("&commitOnDelivery=true", "1"), "unknown")
+		q.pop("", "")
+	},
 	"each group gets everything, also one that comes late": func(t *testing.T, q ephemeralQueue) {
 		q.configure(`{}`)
 		q.push("", "1", "2")
