@@ -95,7 +95,10 @@ func (a Ack) item() (ackItem, error) {
 type AckResult struct {
 	TransactionID string `json:"transactionId"`
 	Success       bool   `json:"success"`
-	// Error and Detail say why the ack was rejected.
+	// Code says why the ack was rejected. It is empty if the request failed as a whole, and a broker of an
+	// earlier release leaves it empty for its rarer rejections.
+	Code AckCode `json:"code,omitempty"`
+	// Error and Detail say the same in words.
 	Error  string `json:"error,omitempty"`
 	Detail string `json:"detail,omitempty"`
 	// Noop reports that the cursor had already passed the message.
@@ -142,7 +145,8 @@ func (c *Client) Ack(ctx context.Context, acks ...Ack) ([]AckResult, error) {
 			if results[i] = r; r.Success {
 				acks[i].claim.noteOwnAck(acks[i], true)
 			} else {
-				failures = append(failures, &ItemError{Index: i, TransactionID: r.TransactionID, Message: r.Error, Detail: r.Detail})
+				results[i].Code = r.Code.orFromText(r.Error)
+				failures = append(failures, &ItemError{Index: i, TransactionID: r.TransactionID, Code: results[i].Code, Message: r.Error, Detail: r.Detail})
 			}
 		}
 	}

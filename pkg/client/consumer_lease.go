@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 )
@@ -157,7 +155,7 @@ func (c *Consumer) unsettled(ctx context.Context, l *lease, acks []Ack, results 
 		case r.Halted:
 			c.log.ErrorContext(ctx, "queen: a partition has halted", "partitionId", acks[i].PartitionID, "transactionId", r.TransactionID)
 		case r.Success:
-		case !finalRejection(r.Error):
+		case !r.Code.final():
 			again = append(again, acks[i])
 		case acks[i].PartitionID != logged:
 			rejected, logged = true, acks[i].PartitionID
@@ -167,17 +165,8 @@ func (c *Consumer) unsettled(ctx context.Context, l *lease, acks []Ack, results 
 				level = slog.LevelWarn
 			}
 			c.log.Log(ctx, level, "queen: an ack was rejected", "partitionId", logged, "transactionId", r.TransactionID,
-				"error", withDetail(r.Error, r.Detail))
+				"code", r.Code, "error", withDetail(r.Error, r.Detail))
 		}
 	}
 	return again, rejected
-}
-
-// finalRejection reports whether the broker would reject an ack again. Results have no code, and
-// any other text is taken for a database error, which at worst repeats the ack until its lease ends.
-func finalRejection(text string) bool {
-	return slices.ContainsFunc([]string{
-		leaseLostText, "already committed", "consumer not found", "unresolvable", "invalid offset",
-		"partition halted", "maxDeliveries reached",
-	}, func(prefix string) bool { return strings.HasPrefix(text, prefix) })
 }

@@ -116,15 +116,14 @@ func (e *ConnectionError) Error() string { return "no response from " + e.URL + 
 
 func (e *ConnectionError) Unwrap() error { return e.Err }
 
-// leaseLostText is the broker's error for an ack that came after the end of its lease.
-const leaseLostText = "invalid or expired lease"
-
 // ItemError is the failure of one item of a request that succeeded as a whole.
 type ItemError struct {
 	// Index is the item's position in the call.
 	Index           int
 	TransactionID   string
 	Message, Detail string
+	// Code is that of [AckResult], and is empty for a push.
+	Code AckCode
 }
 
 func (e *ItemError) Error() string {
@@ -133,7 +132,7 @@ func (e *ItemError) Error() string {
 
 // Is matches [ErrLeaseLost] for an ack that came after the end of its lease.
 func (e *ItemError) Is(target error) bool {
-	return target == ErrLeaseLost && e.Message == leaseLostText
+	return target == ErrLeaseLost && e.Code.orFromText(e.Message) == AckCodeLeaseLost
 }
 
 // inputError is input that the SDK rejects without asking the broker.

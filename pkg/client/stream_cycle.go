@@ -48,7 +48,11 @@ type CycleResult struct {
 
 // CycleError means that a cycle was rolled back. By its code, it matches [ErrLeaseLost],
 // [ErrStateConflict], [ErrNotFound] or [ErrInvalid].
-type CycleError struct{ Code, Message string }
+type CycleError struct {
+	Code, Message string
+	// AckCode says why the ack was rejected, if Code is ack_rejected. A broker of an earlier release leaves it empty.
+	AckCode AckCode
+}
 
 func (e *CycleError) Error() string {
 	return "the cycle was rolled back: " + withDetail(e.Code, e.Message)
@@ -79,6 +83,7 @@ func (c *Client) CommitCycle(ctx context.Context, cycle Cycle) (CycleResult, err
 	var response struct {
 		Success     bool
 		Code, Error string
+		AckCode     AckCode                     `json:"ack_code"`
 		Pushed      []struct{ Dups []struct{} } `json:"push_results"`
 		Ack         struct {
 			Count         int
@@ -90,7 +95,7 @@ func (c *Client) CommitCycle(ctx context.Context, cycle Cycle) (CycleResult, err
 		return CycleResult{}, err
 	}
 	if !response.Success {
-		return CycleResult{}, &CycleError{Code: response.Code, Message: response.Error}
+		return CycleResult{}, &CycleError{Code: response.Code, Message: response.Error, AckCode: response.AckCode}
 	}
 	result := CycleResult{LeaseReleased: response.Ack.LeaseReleased}
 	if !cycle.Redeliver {

@@ -26,7 +26,7 @@ func TestAckReturns503WhenTheDatabaseFails(t *testing.T) {
 		require.Equal(t, http.StatusServiceUnavailable, a.Status, a)
 		require.NotEmpty(t, a.Header.Get("Retry-After"))
 		require.Equal(t, map[string]any{
-			"index": 0.0, "transactionId": p.Messages[0].TransactionID, "success": false, "error": "sabotaged",
+			"index": 0.0, "transactionId": p.Messages[0].TransactionID, "success": false, "error": "sabotaged", "code": "unavailable",
 			"leaseReleased": false, "dlq": false, "noop": false, "detail": "the database reports an internal error",
 		}, a.Objects(t)[0])
 	}

@@ -36,7 +36,7 @@ func TestExtendResponseHasTheDocumentedShape(t *testing.T) {
 
 	a = b.Post(t, "/api/v1/lease/unknown%20lease/extend", `{}`)
 	require.Equal(t, http.StatusOK, a.Status)
-	require.JSONEq(t, `{"leaseId":"unknown lease","success":false,"renewed":0,"newExpiresAt":null,"expiresAt":null,"lease_expires_at":null}`, string(a.Body))
+	require.JSONEq(t, `{"leaseId":"unknown lease","success":false,"code":"lease_lost","renewed":0,"newExpiresAt":null,"expiresAt":null,"lease_expires_at":null}`, string(a.Body))
 }
 
 func TestExtendNeverRejectsABody(t *testing.T) {

@@ -37,6 +37,7 @@ type stateRow struct {
 type cycleResult struct {
 	Success     bool
 	Error, Code string
+	AckCode     string          `json:"ack_code"`
 	Pushes      json.RawMessage `json:"push_results"`
 	Ack         json.RawMessage `json:"ack_result"`
 }

@@ -66,7 +66,7 @@ func pushing(to string, n int) object {
 
 func requireRepeat(t *testing.T, reason string, o object) {
 	t.Helper()
-	require.Equal(t, object{"success": false, "reason": reason}, part(o, "success", "reason"), o)
+	require.Equal(t, object{"success": false, "reason": reason, "code": "already_committed"}, part(o, "success", "reason", "code"), o)
 	require.Contains(t, o["error"], "already committed")
 }
 

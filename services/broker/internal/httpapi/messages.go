@@ -75,7 +75,7 @@ func (a *API) serveAck(c *Exchange, read func([]byte) (wire.AckRequest, wire.War
 		return err
 	}
 	return c.RespondIn(status, wire.AckResultsSize(results), func(dst []byte) []byte {
-		return wire.AppendAckResults(dst, results)
+		return appendAckResults(dst, results)
 	})
 }
 
@@ -136,7 +136,11 @@ func (a *API) extend(c *Exchange) error {
 	if err != nil {
 		return err
 	}
-	return c.Respond(http.StatusOK, wire.AppendExtendResult(nil, result))
+	body := wire.AppendExtendResult(nil, result)
+	if result.Renewed == 0 {
+		body = WithAckCode(body, settle.CodeLeaseLost)
+	}
+	return c.Respond(http.StatusOK, body)
 }
 
 // checkLeases handles POST /api/v1/leases/check.

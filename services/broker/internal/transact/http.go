@@ -13,6 +13,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/features/kv"
 	"github.com/queenmq/queen/services/broker/internal/features/timers"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
+	"github.com/queenmq/queen/services/broker/internal/settle"
 )
 
 // Build adds the route. Keys and timers in a transaction count against the same quotas as outside, but use the main pool.
@@ -71,7 +72,7 @@ func (a *Routes) transaction(c *httpapi.Exchange) error {
 	if err != nil {
 		return rejectTransaction(c, err)
 	}
-	return c.Respond(http.StatusOK, wire.AppendTxResponse(nil, result))
+	return c.Respond(http.StatusOK, httpapi.WithAckCode(wire.AppendTxResponse(nil, result), settle.TransactionCode(&result)))
 }
 
 // rejectTransaction writes the response for a malformed transaction, or for one whose key or timer

@@ -62,6 +62,12 @@ func TestTheSDKAcknowledgesOnABrokerOfAnotherVersion(t *testing.T) {
 			require.NoError(t, err)
 			require.Len(t, batch.Messages, 1)
 			require.Equal(t, pushed[0].TransactionID, batch.Messages[0].TransactionID)
+			late, stranger, unknown := batch.Messages[0].Ack(client.AckCompleted), batch.Messages[0].Ack(client.AckCompleted), batch.Messages[0].Ack(client.AckCompleted)
+			late.LeaseID, stranger.Group, unknown.TransactionID, unknown.Offset = "another", "another", "another", nil
+			results, err := acking.Ack(ctx, late, stranger, unknown)
+			require.ErrorIs(t, err, client.ErrLeaseLost)
+			require.Equal(t, []client.AckCode{client.AckCodeLeaseLost, client.AckCodeConsumerNotFound, client.AckCodeUnknownMessage},
+				[]client.AckCode{results[0].Code, results[1].Code, results[2].Code}, "message %d", i)
 			if ack := batch.Messages[0].Ack(client.AckCompleted); i < 4 {
 				_, err = acking.Ack(ctx, ack)
 			} else {

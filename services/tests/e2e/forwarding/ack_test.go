@@ -104,6 +104,7 @@ func TestAnInterruptedAckOfAnEndedLeaseIsRejected(t *testing.T) {
 				for _, r := range response(t) {
 					require.False(t, r.Success)
 					require.Equal(t, "invalid or expired lease", r.ErrorText())
+					require.Equal(t, "lease_lost", r.Code)
 				}
 			})
 		})

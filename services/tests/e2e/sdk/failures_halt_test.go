@@ -22,6 +22,9 @@ func TestHaltLastsUntilAResumeOrASkip(t *testing.T) {
 	require.EqualValues(t, 1, *stuck.Offset)
 	_, err := q.c.Ack(t.Context(), client.Ack{PartitionID: stuck.PartitionID, TransactionID: stuck.TransactionID, Group: consumerGroup})
 	require.ErrorContains(t, err, "partition halted")
+	var rejected *client.ItemError
+	require.ErrorAs(t, err, &rejected)
+	require.Equal(t, client.AckCodePartitionHalted, rejected.Code)
 	q.awaitNewPartition()
 	require.Equal(t, []int{0, 1, 1}, q.handled("bad"))
 

@@ -29,6 +29,7 @@ type AckResult struct {
 	TransactionID string  `json:"transactionId"`
 	Success       bool    `json:"success"`
 	Error         *string `json:"error"`
+	Code          string  `json:"code"`
 	LeaseReleased bool    `json:"leaseReleased"`
 	DLQ           bool    `json:"dlq"`
 	Noop          bool    `json:"noop"`

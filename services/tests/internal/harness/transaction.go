@@ -36,6 +36,7 @@ type TxResponse struct {
 	TransactionID string     `json:"transactionId"`
 	Success       bool       `json:"success"`
 	Reason        string     `json:"reason"`
+	Code          string     `json:"code"`
 	Error         string     `json:"error"`
 	Results       []TxResult `json:"results"`
 }

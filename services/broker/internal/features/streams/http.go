@@ -13,6 +13,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/entry"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/limits"
+	"github.com/queenmq/queen/services/broker/internal/settle"
 )
 
 // Build adds the routes.
@@ -128,7 +129,17 @@ func (a *Routes) streamCycle(c *httpapi.Exchange) error {
 	if err != nil {
 		return rejectStreamRequest(c, err, streamRejection{})
 	}
-	return c.RespondValue(http.StatusOK, resp)
+	out := cycleResponse{CycleResponse: resp}
+	if resp.Code == store.StreamAckRejected {
+		out.AckCode = settle.CodeOf(resp.Error)
+	}
+	return c.RespondValue(http.StatusOK, out)
+}
+
+// cycleResponse adds the code of a rejected ack to the released response, whose own code says only that it was rejected.
+type cycleResponse struct {
+	wire.CycleResponse
+	AckCode settle.Code `json:"ack_code,omitempty"`
 }
 
 // streamRejection is the response to a malformed request. Only that of a state read has rows.
