@@ -7763,10 +7763,12 @@ components:
         timerKey: {type: string, minLength: 1}
         partition: {type: string, minLength: 1, description: The default is `Default`.}
         delayMs: {type: number, description: Counted from now; 0 or less is delivered at once.}
-        txn: {type: [string, "null"], description: Transaction id of the message. If it is omitted, it is the message id.}
+        txn: {type: [string, "null"], description: Transaction id of the message. The default is the message id.}
         payloadJson: {$ref: '#/components/schemas/AnyJSON'}
         payload:
           type: [string, object, array, number, boolean]
+          items: {$ref: '#/components/schemas/AnyJSON'}
+          additionalProperties: true
           contentEncoding: base64
           description: A string is the message's bytes in base64. Any other value is read as `payloadJson`, which is the message itself.
         payloadZstd: {type: boolean, description: The payload is compressed with zstd. The default is false.}

@@ -14,6 +14,7 @@ const ids = { transactionId: "order-17", partitionId: "0199aa10-1111-7abc-8def-0
     { type: "ack", ...ids },
   ],
   kv: [{ op: "delete", ns: "locks", key: "a" }],
+  timers: [{ op: "schedule", queue: "reminders", timerKey: "a", delayMs: 5, payload: { order: 17 } }],
 }) satisfies RequestOf<"transaction">;
 
 // @ts-expect-error: the status is "completed"
