@@ -74,8 +74,7 @@ func (a *app) seek(ctx context.Context, scope client.Scope, f *seekFlags) error 
 	}
 	if preview.Skipped > 0 && !isNew {
 		err = f.confirm("skip %s of %s", output.Counted(preview.Skipped, "pending message"), describeScope(scope))
-		// A replay from a time skips only by accident, when the group is further behind.
-		if !f.rereads || f.to == "" || timeflag.IsEnd(f.to) {
+		if !f.rereads {
 			err = a.exceptInScripts(err)
 		}
 		if err != nil {
@@ -143,7 +142,7 @@ func newReplay(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "replay QUEUE",
 		Short: "Make a group read a queue again from a time",
-		Long:  "Make a group read a queue again from a time, like 'cg seek'." + seekEffects + " So does, in a script,\na replay from a time that the group has not reached.",
+		Long:  "Make a group read a queue again from a time, like 'cg seek'." + seekEffects + " A replay that skips\nneeds it in a script too.",
 		Example: `  queenctl replay orders --cg billing --to "15m ago" --dry-run
   queenctl replay orders --cg billing --to beginning`,
 		Args:              nameArgs(1, 1),

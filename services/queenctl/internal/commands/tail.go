@@ -60,7 +60,7 @@ use ` + defaultTailGroup + ` without --cg. So does a queue that already has that
 	flags.confirm = addYes(cmd)
 	f := cmd.Flags()
 	f.StringVar(&flags.options.Group, "cg", "", "consume as this `group`")
-	f.BoolVar(&flags.noGroup, "no-group", false, "never use a group, and print the shorter lines of peek, which is faster")
+	f.BoolVar(&flags.noGroup, "no-group", false, "never use a group, and print the shorter lines of peek")
 	f.IntVarP(&flags.limit, "limit", "n", 0, "end after this many messages (default: no limit)")
 	f.BoolVarP(&flags.follow, "follow", "f", false, "wait for new messages")
 	f.Var(&flags.from, "from", startUsage)

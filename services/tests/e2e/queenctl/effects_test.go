@@ -99,6 +99,7 @@ func TestSkippingAndDeletingNeedAConfirmation(t *testing.T) {
 		o.typed(line, 1, effect, "--yes")
 	}
 	o.run(t, "", "replay", "orders", "--cg", "g", "--to", "in 1h").exits(t, 1, "skip 5 pending messages", "--yes")
+	o.run(t, "", "replay", "orders", "--cg", "g", "--to", "end").exits(t, 1, "skip 5 pending messages", "--yes")
 	o.pending("5")
 	require.Equal(t, before, o.optionsOf(t, "orders"))
 
