@@ -312,7 +312,9 @@ func TestChangedPartitionsArePagedByNameOrWriteTime(t *testing.T) {
 		b.partitionAt("q", name, at.Add(time.Duration(min(i, 3))*time.Microsecond))
 	}
 	results, _ := b.changed(store.ChangedEntry{Queue: "q", Limit: 1000})
-	require.Equal(t, document{"name": "a", "lastOffset": 7.0, "logStart": 3.0, "lastWriteAt": "2026-05-01T12:00:00.123457Z"}, results[0]["partitions"].([]any)[0])
+	first := results[0]["partitions"].([]any)[0].(document)
+	require.Len(t, first["id"], 36)
+	require.Equal(t, document{"id": first["id"], "name": "a", "lastOffset": 7.0, "logStart": 3.0, "lastWriteAt": "2026-05-01T12:00:00.123457Z"}, first)
 	require.Nil(t, results[0]["next"], "the page did not fill")
 	since := at.Add(time.Microsecond)
 	for limit := 1; limit < 7; limit++ {

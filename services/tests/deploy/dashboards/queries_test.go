@@ -72,7 +72,7 @@ func TestEveryQueryReturnsData(t *testing.T) {
 func unknownUntilItHappens() map[string]bool {
 	return map[string]bool{
 		"queen_postgres_wal_size_bytes": true, "queen_dlq_depth_by_queue": true, "queen_queue_retained_bytes": true, "queen_schedules_failed_total": true,
-		"queen_webhook_failing": true,
+		"queen_webhook_failing": true, "queen_consumer_group_expiring_partitions": true,
 	}
 }
 

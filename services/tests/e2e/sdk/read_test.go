@@ -99,7 +99,7 @@ func TestFetchReturnsRecordsAndTheErrorOfEachEntry(t *testing.T) {
 	t.Parallel()
 	r := setupRead(t)
 	const payload = `{"n": 12345678901234567890}`
-	_, err := r.client.Push(t.Context(), client.Outgoing{Queue: r.queue, TransactionID: "one", Payload: json.RawMessage(payload), Headers: map[string]string{"k": "v"}})
+	pushed, err := r.client.Push(t.Context(), client.Outgoing{Queue: r.queue, TransactionID: "one", Payload: json.RawMessage(payload), Headers: map[string]string{"k": "v"}})
 	require.NoError(t, err)
 
 	results, err := r.client.Fetch(t.Context(), 0,
@@ -108,7 +108,7 @@ func TestFetchReturnsRecordsAndTheErrorOfEachEntry(t *testing.T) {
 	record := results[0].Records[0]
 	require.NotZero(t, record.CreatedAt)
 	require.Equal(t, &client.Record{
-		Queue: r.queue, Partition: "Default", TransactionID: "one", Data: json.RawMessage(payload),
+		ID: pushed[0].MessageID, Queue: r.queue, Partition: "Default", TransactionID: "one", Data: json.RawMessage(payload),
 		Headers: map[string]string{"k": "v"}, CreatedAt: record.CreatedAt,
 	}, record)
 	require.NoError(t, results[0].Err)
