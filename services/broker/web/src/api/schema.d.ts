@@ -318,11 +318,38 @@ export interface paths {
         /**
          * Create a queue, or set its options
          * @description Replaces all options, so an omitted option gets its default. With `mode: merge` an omitted
-         *     option keeps its value, and only `null` selects the default. Options may be given next to
-         *     `queue` if there is no `options` object.
+         *     option keeps its value, and only `null` selects the default. Those of `/api/v1/queue-defaults` come before
+         *     the built-in ones. Options may be given next to `queue` if there is no `options` object.
          */
         post: operations["configure"];
         delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/queue-defaults": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Read the defaults of new queues */
+        get: operations["getQueueDefaults"];
+        /**
+         * Set the defaults of new queues
+         * @description Replaces the tenant's defaults. Every queue that is created afterwards gets them, by whatever call, and so does an
+         *     option that `/configure` omits or sets to null. Existing queues do not change. A tenant with defaults of its own,
+         *     even empty ones, gets none of the installation's.
+         */
+        put: operations["setQueueDefaults"];
+        post?: never;
+        /**
+         * Remove the tenant's defaults of new queues
+         * @description Existing queues do not change.
+         */
+        delete: operations["deleteQueueDefaults"];
         options?: never;
         head?: never;
         patch?: never;
@@ -849,7 +876,7 @@ export interface paths {
         /**
          * Resume a group in a queue
          * @description Ends the pause of the group, and resumes its halted partitions with fresh retry and delivery
-         *     budgets. Pauses of single partitions and retry delays stay. It works in steps and can be repeated.
+         *     budgets. Pauses of single partitions stay, and so do retry delays without `waiting`. It works in steps and can be repeated.
          */
         post: operations["resumeGroup"];
         delete?: never;
@@ -928,9 +955,9 @@ export interface paths {
             cookie?: never;
         };
         /**
-         * List the halted, paused and waiting partitions of a group
-         * @description By name. A partition has one state: `halted` comes before `paused`, and `paused` before
-         *     `waiting`. While the whole group is paused, every partition with pending messages is listed.
+         * List the partitions in which a group makes no progress
+         * @description By name. A partition has one state, the first of `halted`, `paused`, `waiting` and `expiring`. The last
+         *     means that three or more leases have expired in a row. While the whole group is paused, every partition with pending messages is listed.
          */
         get: operations["listStuckPartitions"];
         put?: never;
@@ -1019,7 +1046,7 @@ export interface paths {
         /**
          * Replay the dead letters of a queue
          * @description Replays those that match the filters, oldest first and in offset order within a partition.
-         *     A message that several groups gave up is replayed once, and every group receives it. Each
+         *     Without `onlyGroup`, every group receives them, and a message that several groups gave up is replayed once. Each
          *     batch is stored in the transaction that deletes its dead letters, so repeat a call that failed.
          */
         post: operations["redriveDeadLetters"];
@@ -1199,7 +1226,7 @@ export interface paths {
         put?: never;
         /**
          * Replay the newest dead letter of a message
-         * @description Like a replay by id, to the original partition. The body must be empty.
+         * @description Like a replay by id, to the original partition.
          */
         post: operations["retryMessage"];
         delete?: never;
@@ -2637,10 +2664,7 @@ export interface components {
             sink_queue?: string | null;
             /** @description Identifies the shape of the query and so of its state. */
             config_hash: string;
-            /**
-             * @description Deletes the state if the stored hash differs.
-             * @default false
-             */
+            /** @description Deletes the state if the stored hash differs. The default is false. */
             reset?: boolean;
         };
         StreamRegistered: {
@@ -2729,14 +2753,14 @@ export interface components {
             partition_id: string;
             /** @description The group of the pop. */
             consumer_group?: string | null;
-            /**
-             * @description If false the ack keeps the lease. It commits up to the message of the batch that its `transactionId` and `offset` name, or else `count` messages.
-             * @default true
-             */
+            /** @description If false the ack keeps the lease. It commits up to the message of the batch that its `transactionId` and `offset` name, or else `count` messages. The default is true. */
             release_lease?: boolean;
             state_ops?: {
-                /** @description `upsert` or `delete`. Any other type fails the cycle. */
-                type: string;
+                /**
+                 * @description Any other type fails the cycle.
+                 * @enum {string}
+                 */
+                type: "upsert" | "delete";
                 /** @description At most 2048 bytes. */
                 key: string;
                 /** @description Any JSON value; the default is an empty object. */
@@ -2746,7 +2770,7 @@ export interface components {
             }[] | null;
             push_items?: {
                 queue: string;
-                /** @default Default */
+                /** @description The default is `Default`. */
                 partition?: string | number | null;
                 /** @description Any JSON value. Either this or `data` is required. */
                 payload?: unknown;
@@ -2763,12 +2787,9 @@ export interface components {
             /** @description Absent or null in an idle flush, which needs no lease. */
             ack?: {
                 leaseId?: string;
-                /**
-                 * @description A status other than `completed` or its synonyms only releases the lease.
-                 * @default completed
-                 */
-                status?: string;
-                /** @default 0 */
+                /** @description A status other than `completed`, the default, or its synonyms only releases the lease. */
+                status?: components["schemas"]["AckStatus"];
+                /** @description The default is 0. */
                 count?: number;
                 /** @description Of the last message acknowledged. In a partial ack it takes precedence over `count` and detects a repeated request. */
                 transactionId?: string;
@@ -2781,6 +2802,8 @@ export interface components {
             error?: string;
             /** @enum {unknown} */
             code?: "bad_request" | "partition_not_found" | "query_not_found" | "state_conflict" | "ack_rejected";
+            /** @description With `ack_rejected`, why the ack was rejected. */
+            ack_code?: components["schemas"]["AckCode"];
             /** Format: uuid */
             query_id: string;
             /** Format: uuid */
@@ -2831,7 +2854,7 @@ export interface components {
             /** @description Messages in the queue. The default and the ceiling are `QUEEN_EPHEMERAL_QUEUE_MAX_LENGTH`. */
             maxLength?: number;
             /**
-             * @default reject
+             * @description The default is `reject`.
              * @enum {string}
              */
             policy?: "reject" | "dropOldest";
@@ -2960,23 +2983,19 @@ export interface components {
             success: false;
             /** @constant */
             error: "namespace or task is required";
-            messages: unknown[];
+            messages: components["schemas"]["PoppedMessage"][];
         };
         /** @description The token could not be checked, or the tenant is suspended. The request had no effect. */
         NotAdmitted: {
             error: string;
-            /** @description `jwks_unavailable` or `tenant_suspended`. */
-            code: string;
+            /** @enum {string} */
+            code: "jwks_unavailable" | "tenant_suspended";
             /** @description A human-readable cause. */
             detail: string;
         };
         /** @description A rejected request on keys or timers. Clients branch on the code. */
         Refusal: {
-            /**
-             * @description The code.
-             * @enum {string}
-             */
-            error: "kv_bad_request" | "kv_precondition_failed" | "kv_quota_exceeded" | "kv_disabled" | "kv_unavailable" | "kv_misconfigured" | "kv_error" | "timers_bad_request" | "timers_quota_exceeded" | "timers_disabled" | "timers_unavailable" | "timers_misconfigured" | "timers_error" | "timer_horizon_exceeded" | "feature_gated" | "payload_too_large" | "rate_limited";
+            error: components["schemas"]["RefusalCode"];
             /**
              * @description A more specific cause than the code.
              * @example kv_bad_ttl
@@ -2985,6 +3004,8 @@ export interface components {
             /** @description Human-readable text that says what is wrong and what is allowed. */
             detail?: string;
         };
+        /** @enum {string} */
+        RefusalCode: "kv_bad_request" | "kv_precondition_failed" | "kv_quota_exceeded" | "kv_disabled" | "kv_unavailable" | "kv_misconfigured" | "kv_error" | "timers_bad_request" | "timers_quota_exceeded" | "timers_disabled" | "timers_unavailable" | "timers_misconfigured" | "timers_error" | "timer_horizon_exceeded" | "feature_gated" | "payload_too_large" | "rate_limited";
         /** @description Any JSON value. */
         AnyJSON: unknown;
         /** @description The headers of a message. The member is absent if there are none. */
@@ -3003,15 +3024,19 @@ export interface components {
         };
         PushItem: {
             queue: string;
-            /**
-             * @description At most 1024 bytes.
-             * @default Default
-             */
+            /** @description At most 1024 bytes. The default is `Default`. */
             partition?: string | null;
             /** @description A second message with this id within the queue's dedup window is a duplicate. Generated if omitted. */
             transactionId?: string | null;
             payload: components["schemas"]["AnyJSON"];
             headers?: components["schemas"]["SentHeaders"];
+            /**
+             * @description Milliseconds until the message is due. It then takes its place in the partition, and is deduplicated. It needs a
+             *     sweeper, and a payload of at most 16 MiB. It excludes `deliverAt`.
+             */
+            delayMs?: number | null;
+            /** @description Like `delayMs`, as an RFC 3339 time or as epoch seconds or milliseconds. A time that has passed means at once. */
+            deliverAt?: string | number | null;
         };
         PushResult: {
             /** @description Position in `items`. */
@@ -3090,7 +3115,7 @@ export interface components {
             /** @constant */
             leaseId?: "";
             consumerGroup?: string;
-            messages: unknown[];
+            messages: components["schemas"]["PoppedMessage"][];
             /** @constant */
             partitionsClaimed?: 0;
             /** @constant */
@@ -3116,6 +3141,7 @@ export interface components {
              */
             traceId: string | null;
             data: components["schemas"]["AnyJSON"];
+            replayOf?: components["schemas"]["ReplayOf"];
             headers?: components["schemas"]["Headers"];
             /** @description Subject of the sender's token. */
             producerSub: string | null;
@@ -3149,7 +3175,7 @@ export interface components {
             leaseId: string;
             /** Format: uuid */
             partitionId: string;
-            /** @default __QUEUE_MODE__ */
+            /** @description The default is `__QUEUE_MODE__`. */
             consumerGroup?: string;
         };
         /**
@@ -3160,7 +3186,7 @@ export interface components {
         AckItem: {
             transactionId: string;
             partitionId: string;
-            /** @default __QUEUE_MODE__ */
+            /** @description The default is `__QUEUE_MODE__`. */
             consumerGroup?: string | null;
             status?: components["schemas"]["AckStatus"];
             /** @description Selects one message if transaction ids repeat. */
@@ -3176,15 +3202,34 @@ export interface components {
             delayMs?: number | null;
         };
         /**
-         * @description `completed` (or `success`, `acked`, `ok`) completes the message, `retry` delivers it again, `dlq`
+         * @description `completed` (or `success`, `acked`, `ok`) is the default and completes the message, `retry` delivers it again, `dlq`
          *     dead-letters it, and `failed` uses one of its retries. `unprocessable` halts the partition at once in a
          *     queue that halts, and is `dlq` in any other. Any other word counts as `failed`, with a warning.
-         * @default completed
+         * @enum {string|null}
          */
-        AckStatus: string | null;
+        AckStatus: "completed" | "failed" | "retry" | "dlq" | "unprocessable" | "success" | "acked" | "ok" | null;
+        /**
+         * @description Why an ack was rejected. Only after `unavailable` can the same ack succeed when it is sent again at once.
+         *     A later release may add codes.
+         *
+         *     - `lease_lost`: the lease has expired or ended, or is not this group's.
+         *     - `already_committed`: the cursor had passed the message, or the request repeats one that has committed.
+         *     - `consumer_not_found`: the group has never popped from the partition, or the group or the partition does not exist.
+         *     - `invalid_partition_id`: `partitionId` is not a UUID.
+         *     - `unknown_message`: no message that the ack can reach has this `transactionId`.
+         *     - `invalid_offset`: `offset` is outside the leased batch, or its message has another `transactionId`.
+         *     - `partition_halted`: the partition is halted at or before the message.
+         *     - `message_given_up`: this or an earlier message has been given up, and is about to become a dead letter.
+         *     - `message_unreadable`: the message cannot become a dead letter, because its segment is damaged or deleted.
+         *     - `not_leased`: in a transaction or a cycle, the message is not in a leased batch.
+         *     - `after_failure`: in a transaction, the message follows one that is not completed.
+         *     - `unavailable`: the database failed, the broker is overloaded, or the tenant is suspended. The ack may have taken effect.
+         * @enum {string}
+         */
+        AckCode: "lease_lost" | "already_committed" | "consumer_not_found" | "invalid_partition_id" | "unknown_message" | "invalid_offset" | "partition_halted" | "message_given_up" | "message_unreadable" | "not_leased" | "after_failure" | "unavailable";
         AckRequest: components["schemas"]["AckItem"];
         AckBatchRequest: {
-            /** @default __QUEUE_MODE__ */
+            /** @description The default is `__QUEUE_MODE__`. */
             consumerGroup?: string | null;
             acknowledgments: components["schemas"]["AckItem"][];
         };
@@ -3193,8 +3238,9 @@ export interface components {
             index: number;
             transactionId: string;
             success: boolean;
-            /** @description Why the ack was rejected. */
+            /** @description Why the ack was rejected, in words. Programs read `code`, which every rejected ack has. */
             error: string | null;
+            code?: components["schemas"]["AckCode"];
             /** @description The lease of the partition has ended. */
             leaseReleased: boolean;
             /** @description This message became a dead letter. */
@@ -3221,6 +3267,11 @@ export interface components {
         ExtendResult: {
             leaseId: string;
             success: boolean;
+            /**
+             * @description Present if `success` is false.
+             * @constant
+             */
+            code?: "lease_lost";
             /** @description Number of partitions. */
             renewed: number;
             /**
@@ -3261,7 +3312,7 @@ export interface components {
         /** @description One of `payload` and `data` is needed. */
         TransactionItem: {
             queue: string;
-            /** @default Default */
+            /** @description The default is `Default`. */
             partition?: string | null;
             transactionId?: string | null;
             /**
@@ -3286,8 +3337,9 @@ export interface components {
             /** @constant */
             success: true;
             /** @description The results of the operations, with one per push item, then those of `kv`, then those of `timers`. */
-            results: (components["schemas"]["TransactionPushed"] | components["schemas"]["TransactionAcked"] | components["schemas"]["TransactionKeyResult"] | components["schemas"]["TransactionTimerResult"])[];
+            results: components["schemas"]["TransactionResult"][];
         };
+        TransactionResult: components["schemas"]["TransactionPushed"] | components["schemas"]["TransactionAcked"] | components["schemas"]["TransactionKeyResult"] | components["schemas"]["TransactionTimerResult"];
         TransactionPushed: {
             index: number;
             /** @constant */
@@ -3357,9 +3409,11 @@ export interface components {
             /**
              * @description For a transaction that was processed, one of `duplicate`, `ack_rejected`, `kv_precondition`,
              *     `timer_horizon_exceeded`, `payload_too_large`, `misaligned` and `db_error`. Otherwise
-             *     `bad_request` or the code of a Refusal.
+             *     `bad_request`, `queue_full` or the code of a Refusal.
              */
-            reason: string;
+            reason: ("duplicate" | "ack_rejected" | "kv_precondition" | "misaligned" | "db_error" | "bad_request" | "queue_full") | components["schemas"]["RefusalCode"];
+            /** @description With `ack_rejected`, why an ack was rejected. With `kv_precondition`, `already_committed` if one had been applied before. */
+            code?: components["schemas"]["AckCode"];
             error: string;
             detail?: string;
             /** @description Position of the required operation whose precondition failed. */
@@ -3368,14 +3422,14 @@ export interface components {
             /** @description Current version of the key. */
             version?: number;
             value?: components["schemas"]["AnyJSON"];
-            results: unknown[];
+            results: components["schemas"]["TransactionResult"][];
         };
         ConfigureRequest: {
             queue: string;
             namespace?: string | null;
             task?: string | null;
             /**
-             * @default replace
+             * @description The default is `replace`.
              * @enum {string|null}
              */
             mode?: "replace" | "merge" | null;
@@ -3385,149 +3439,105 @@ export interface components {
         QueueOptionsRequest: {
             /**
              * Format: int32
-             * @description How long a consumer has to acknowledge a message. In whole seconds.
-             * @default 300
+             * @description How long a consumer has to acknowledge a message. In whole seconds. The built-in default is 300.
              */
             leaseTime?: number | null;
             /**
              * Format: int32
-             * @description How often a message is redelivered after failed, per group. The next failure gives it up.
-             * @default 3
+             * @description How often a message is redelivered after failed, per group. The next failure gives it up. The built-in default is 3.
              */
             retryLimit?: number | null;
             /**
              * Format: int32
-             * @description How long the partition waits after a failed ack, if retryDelayActive is true. In whole milliseconds.
-             * @default 1000
+             * @description How long the partition waits after a failed ack, if retryDelayActive is true. In whole milliseconds. The built-in default is 1000.
              */
             retryDelay?: number | null;
-            /**
-             * @description Turns retryDelay on. If you omit it, a retryDelay other than 1000 sets it.
-             * @default false
-             */
+            /** @description Turns retryDelay on. If you omit it, a retryDelay other than 1000 sets it. The built-in default is false. */
             retryDelayActive?: boolean | null;
-            /**
-             * @description Multiplies the delay for each further failure of the same message. Above 1, delays have 10 % jitter.
-             * @default 1
-             */
+            /** @description Multiplies the delay for each further failure of the same message. Above 1, delays have 10 % jitter. The built-in default is 1. */
             retryBackoff?: number | null;
             /**
              * Format: int32
-             * @description The longest retry delay. It also limits the first one. In whole milliseconds.
-             * @default 300000
+             * @description The longest retry delay. It also limits the first one. In whole milliseconds. The built-in default is 300000.
              */
             retryMaxDelay?: number | null;
             /**
              * Format: int32
-             * @description How many leases may expire on one message before it is given up. 0 means no limit.
-             * @default 0
+             * @description How many leases may expire on one message before it is given up. 0 means no limit. The built-in default is 0.
              */
             maxDeliveries?: number | null;
             /**
-             * @description What happens to a message that is given up: dlq dead-letters it, and halt halts its partition for the group.
-             * @default dlq
+             * @description What happens to a message that is given up: dlq dead-letters it, and halt halts its partition for the group. The built-in default is dlq.
              * @enum {string|null}
              */
             onExhausted?: "dlq" | "halt" | null;
             /**
              * Format: int32
-             * @description With this many messages pending, pushes are rejected with 429. The limit is soft, and 0 means none.
-             * @default 0
+             * @description With this many messages pending, pushes are rejected with 429. The limit is soft, and 0 means none. The built-in default is 0.
              */
             maxSize?: number | null;
-            /**
-             * @description false keeps maxSize from taking effect. Responses have it only then.
-             * @default true
-             */
+            /** @description false keeps maxSize from taking effect. Responses have it only then. The built-in default is true. */
             maxSizeActive?: boolean | null;
             /**
              * Format: int32
-             * @description Has no effect. Use retentionSeconds or maxWaitTimeSeconds instead. In whole seconds.
-             * @default 3600
+             * @description Has no effect. Use retentionSeconds or maxWaitTimeSeconds instead. In whole seconds. The built-in default is 3600.
              */
             ttl?: number | null;
             /**
              * Format: int32
-             * @description Hides every message for this long after its push. For a delay per message, use a timer. In whole seconds.
-             * @default 0
+             * @description Hides every message for this long after its push. For a delay per message, use a timer. In whole seconds. The built-in default is 0.
              */
             delayedProcessing?: number | null;
             /**
              * Format: int32
-             * @description Holds a partition back until its oldest unconsumed message is this old, so that a burst arrives as one batch. In whole seconds.
-             * @default 0
+             * @description Holds a partition back until its oldest unconsumed message is this old, so that a burst arrives as one batch. In whole seconds. The built-in default is 0.
              */
             windowBuffer?: number | null;
             /**
              * Format: int32
-             * @description Deletes messages older than this, whether or not they were consumed. 0 means never. In whole seconds.
-             * @default 0
+             * @description Deletes messages older than this, whether or not they were consumed. 0 means never. In whole seconds. The built-in default is 0.
              */
             retentionSeconds?: number | null;
             /**
              * Format: int32
-             * @description Deletes messages older than this that every group has consumed. The age counts from the push. 0 means never. In whole seconds.
-             * @default 0
+             * @description Deletes messages older than this that every group has consumed. The age counts from the push. 0 means never. In whole seconds. The built-in default is 0.
              */
             completedRetentionSeconds?: number | null;
             /**
              * Format: int32
-             * @description Deletes messages older than this within seconds, consumed or not, and regardless of retentionEnabled. They do not become dead letters. 0 means never. In whole seconds.
-             * @default 0
+             * @description Deletes messages older than this within seconds, consumed or not, and regardless of retentionEnabled. They do not become dead letters. 0 means never. In whole seconds. The built-in default is 0.
              */
             maxWaitTimeSeconds?: number | null;
             /**
              * Format: int32
-             * @description Has no effect and may be negative. Use separate queues instead.
-             * @default 0
+             * @description Has no effect and may be negative. Use separate queues instead. The built-in default is 0.
              */
             priority?: number | null;
             /**
              * Format: int32
-             * @description Lets a pop that finds fewer than batch messages wait this long for more. It applies to pops of a whole queue with wait=true and a batch above 1. It is clamped to between 0 and one minute. In whole milliseconds.
-             * @default 0
+             * @description Lets a pop that finds fewer than batch messages wait this long for more. It applies to pops of a whole queue with wait=true and a batch above 1. It is clamped to between 0 and one minute. In whole milliseconds. The built-in default is 0.
              */
             minPopWaitTime?: number | null;
             /**
              * Format: int32
-             * @description How long a transaction id is rejected as a duplicate. 0 or less turns that off. In whole seconds.
-             * @default 3600
+             * @description How long a transaction id is rejected as a duplicate. 0 or less turns that off. In whole seconds. The built-in default is 3600.
              */
             dedupWindowSeconds?: number | null;
-            /**
-             * @description If both this and dlqAfterMaxRetries are false, a message with no retry left is dropped instead of dead-lettered. An ack with dlq always dead-letters.
-             * @default true
-             */
+            /** @description If both this and dlqAfterMaxRetries are false, a message with no retry left is dropped instead of dead-lettered. An ack with dlq always dead-letters. The built-in default is true. */
             deadLetterQueue?: boolean | null;
-            /**
-             * @description The same as deadLetterQueue. Either one is enough.
-             * @default true
-             */
+            /** @description The same as deadLetterQueue. Either one is enough. The built-in default is true. */
             dlqAfterMaxRetries?: boolean | null;
-            /**
-             * @description Turns retentionSeconds and completedRetentionSeconds on.
-             * @default false
-             */
+            /** @description Turns retentionSeconds and completedRetentionSeconds on. The built-in default is false. */
             retentionEnabled?: boolean | null;
-            /**
-             * @description Encrypts new payloads before they are stored. It needs QUEEN_ENCRYPTION_KEY.
-             * @default false
-             */
+            /** @description Encrypts new payloads before they are stored. It needs QUEEN_ENCRYPTION_KEY. The built-in default is false. */
             encryptionEnabled?: boolean | null;
-            /**
-             * @description A label that selects queues in GET /api/v1/pop, in listings and in statistics.
-             * @default
-             */
+            /** @description A label that selects queues in GET /api/v1/pop, in listings and in statistics. The built-in default is empty. */
             namespace?: string | null;
-            /**
-             * @description A label that selects queues in GET /api/v1/pop, in listings and in statistics.
-             * @default
-             */
+            /** @description A label that selects queues in GET /api/v1/pop, in listings and in statistics. The built-in default is empty. */
             task?: string | null;
             /**
              * Format: int32
-             * @description Removes an empty partition this long after its last use, but not within dedupWindowSeconds. 0 leaves that to the maintainer's PARTITION_CLEANUP_DAYS. In whole seconds.
-             * @default 0
+             * @description Removes an empty partition this long after its last use, but not within dedupWindowSeconds. 0 leaves that to the maintainer's PARTITION_CLEANUP_DAYS. In whole seconds. The built-in default is 0.
              */
             partitionIdleSeconds?: number | null;
         } | null;
@@ -3580,14 +3590,24 @@ export interface components {
             storage: "segments";
             options: components["schemas"]["QueueOptions"];
             /** @description The previous values of the options for encryption, halting, limits and retention that the request switched off by omitting them. */
-            switchedOff?: {
-                [key: string]: unknown;
-            };
+            switchedOff?: components["schemas"]["QueueOptionsRequest"];
             /** @description The options in `switchedOff`, and those that were accepted and have no effect. */
-            warnings?: {
-                option: string;
-                message: string;
-            }[];
+            warnings?: components["schemas"]["OptionWarning"][];
+        };
+        QueueDefaults: {
+            options: components["schemas"]["QueueOptionsRequest"];
+            /**
+             * @description Whose defaults these are. Those of the installation come from `QUEEN_QUEUE_DEFAULTS`.
+             * @enum {string}
+             */
+            source: "tenant" | "installation" | "none";
+            effective: components["schemas"]["LabelledQueueOptions"];
+            /** @description After a PUT, the options that have no effect. */
+            warnings?: components["schemas"]["OptionWarning"][];
+        };
+        OptionWarning: {
+            option: string;
+            message: string;
         };
         InvalidOption: {
             error: string;
@@ -3867,23 +3887,17 @@ export interface components {
         FetchRequest: {
             entries: {
                 queue: string;
-                /** @default Default */
+                /** @description The default is `Default`. */
                 partition?: string | null;
                 /**
                  * Format: int64
                  * @description The first offset to read.
                  */
                 offset: number;
-                /**
-                 * @description Limits the JSON of this entry's records, except for the first one. Lowered to 16 MiB.
-                 * @default 1048576
-                 */
+                /** @description Limits the JSON of this entry's records, except for the first one. The default is 1 MiB. Lowered to 16 MiB. */
                 maxBytes?: number | null;
             }[];
-            /**
-             * @description How long to wait for a record. Lowered to 60000.
-             * @default 0
-             */
+            /** @description How long to wait for a record. Lowered to 60000. The default is 0. */
             maxWaitMs?: number | null;
         };
         Fetched: {
@@ -3897,11 +3911,11 @@ export interface components {
         FetchedEntry: {
             queue: string;
             partition: string;
-            /** @description Consecutive, from the requested offset. Empty with an error. */
+            /** @description In order from the requested offset, without the replays for one group. Empty with an error. */
             records: components["schemas"]["FetchedRecord"][];
             /**
              * Format: int64
-             * @description The next offset to be written. Absent for an unknown queue.
+             * @description The next offset to be written, or the first of the replays for one group that end the partition. Absent for an unknown queue.
              */
             highWatermark?: number;
             /**
@@ -3915,10 +3929,20 @@ export interface components {
             detail?: string;
         };
         FetchedRecord: {
+            /** Format: uuid */
+            id: string;
+            /**
+             * Format: uuid
+             * @description Absent if the message has none.
+             */
+            traceId?: string;
+            /** @description The subject of the sender's token. Absent if there was none. */
+            producerSub?: string;
             /** Format: int64 */
             offset: number;
             transactionId: string;
             payload: components["schemas"]["AnyJSON"];
+            replayOf?: components["schemas"]["ReplayOf"];
             /** @description Absent if the message has none. */
             headers?: {
                 [key: string]: string;
@@ -3952,10 +3976,7 @@ export interface components {
             since?: string | null;
             /** @description `next` of the last page. */
             after?: string | null;
-            /**
-             * @description Clamped to 1 to 1000.
-             * @default 1000
-             */
+            /** @description Clamped to 1 to 1000. The default is 1000. */
             limit?: number | null;
         };
         ChangedPartitions: {
@@ -3966,6 +3987,8 @@ export interface components {
             entries: ({
                 queue: string;
                 partitions: {
+                    /** Format: uuid */
+                    id: string;
                     name: string;
                     lastOffset: number;
                     logStart: number;
@@ -4131,7 +4154,7 @@ export interface components {
         Worker: {
             hostname: string;
             workerId: number;
-            service: string;
+            service: components["schemas"]["Service"];
             port: number;
             pid: number;
             /** Format: date-time */
@@ -4149,6 +4172,8 @@ export interface components {
             freeSlots: number | null;
             parked: number | null;
         };
+        /** @enum {string} */
+        Service: "broker" | "maintainer" | "sweeper";
         WorkerQueue: {
             queueName: string;
             pushMessages: number;
@@ -4283,7 +4308,7 @@ export interface components {
             hostname: string;
             port: number;
             workerId: number;
-            service: string;
+            service: components["schemas"]["Service"];
             timeSeries: {
                 /** Format: date-time */
                 timestamp: string;
@@ -4486,9 +4511,9 @@ export interface components {
                 sharedBuffersSize: string;
             };
             /** @description The members that are empty because the server withholds their statistics. It is absent if there are none. */
-            withheld?: string[];
+            withheld?: ("databaseCache" | "tableCache" | "indexCache" | "cacheSummary" | "deadTuples" | "hotUpdates" | "activeQueries" | "autovacuumStatus" | "bufferConfig" | "tableSizes")[];
             /** @description Not available, because it needs an extension. */
-            bufferUsage: unknown[];
+            bufferUsage: Record<string, never>[];
             tableSizes: {
                 table: string;
                 totalSize: string;
@@ -4528,8 +4553,11 @@ export interface components {
             state: "Paused" | "Halted" | "Lagging" | "Stable" | "Dead";
             /** @constant */
             storage: "segments";
-            /** @description null without a registration. */
-            subscriptionMode: string | null;
+            /**
+             * @description null without a registration.
+             * @enum {string|null}
+             */
+            subscriptionMode: "all" | "new" | "timestamp" | null;
             /** Format: date-time */
             subscriptionTimestamp: string | null;
             /** Format: date-time */
@@ -4645,6 +4673,8 @@ export interface components {
              * @description The end of the wait or pause; null without one or if only an operator ends it.
              */
             until: string | null;
+            /** @description Present if the lease keeps expiring: how often it has in a row. */
+            leaseExpiries?: number;
             /** @description Whether the group is paused in the whole queue. */
             groupPaused: boolean;
             /** @description Whether it is paused in this partition, which it can also be while halted. */
@@ -4813,6 +4843,10 @@ export interface components {
             partitionsResumed: number;
             /** @description Pauses of single partitions that are still in force. */
             pausesRemaining: number;
+            /** @description Partitions that wait for a retry after this request. */
+            partitionsWaiting: number;
+            /** @description With `waiting`, the partitions whose retry delays it has ended. */
+            waitsEnded?: number;
         };
         SkipRequest: {
             /** @description Skips only if the head is at this offset, which makes the request safe to repeat. */
@@ -4843,13 +4877,14 @@ export interface components {
                  */
                 partitionId: string | null;
                 /** @enum {string} */
-                state: "halted" | "paused" | "waiting";
+                state: "halted" | "paused" | "waiting" | "expiring";
                 /** @description The message that a skip would dead-letter; null if none is pending. */
                 offset: number | null;
                 /** @description Of that message; null if it was deleted or cannot be read. */
                 transactionId: string | null;
-                /** @description Its attempts up to the failure; 0 without one. */
+                /** @description Its attempts up to the failure, or its deliveries if it is `expiring`; otherwise 0. */
                 attempts: number;
+                /** @description If it is `expiring`, how often, and what to do. */
                 lastError: string | null;
                 /** Format: date-time */
                 since: string | null;
@@ -4934,12 +4969,28 @@ export interface components {
             queue: string;
             consumerGroup: string | null;
         };
+        /**
+         * @description Only the group of the dead letter receives the replay, in the same queue and partition. Other groups, SQS consumers
+         *     and fetches neither get it nor count it. A message from `queen.send` or a schedule has reached no group, and goes to all.
+         */
+        OnlyGroup: boolean;
+        /** @description In a replayed dead letter, the message that it repeats. After several replays, that is the first. */
+        ReplayOf: {
+            /** Format: uuid */
+            id: string;
+            transactionId: string;
+        };
         Redriven: {
             /** @constant */
             success: true;
             queue: string;
             toQueue: string;
             dryRun: boolean;
+            /**
+             * @description Present if the request had it.
+             * @constant
+             */
+            onlyGroup?: true;
             /** @description The limit that was applied. */
             limit: number;
             /** @description Messages that this call replayed. */
@@ -4955,6 +5006,8 @@ export interface components {
                 keyMissing: number;
                 /** @description Damaged or too large. A dry run does not detect these. */
                 unreadable: number;
+                /** @description With `onlyGroup`, their group no longer reads the queue. Absent if there are none. */
+                groupDeleted?: number;
             };
         };
         Purged: {
@@ -5000,6 +5053,11 @@ export interface components {
             partition: string;
             /** @description The group that dead-lettered the message. */
             consumerGroup: string;
+            /**
+             * @description Present if only that group receives it.
+             * @constant
+             */
+            onlyGroup?: true;
             /** Format: uuid */
             dlqId: string;
             originalTransactionId: string;
@@ -5189,6 +5247,7 @@ export interface components {
             leaseExpiresAt: string | null;
             data: components["schemas"]["AnyJSON"];
             payload: components["schemas"]["AnyJSON"];
+            replayOf?: components["schemas"]["ReplayOf"];
             headers?: components["schemas"]["Headers"];
             /** @description Length of a payload that is too long to be shown. */
             payloadBytes?: number;
@@ -5210,6 +5269,9 @@ export interface components {
             task: string;
             data: components["schemas"]["AnyJSON"];
             payload: components["schemas"]["AnyJSON"];
+            /** @description In a replay for one group, its name. */
+            onlyGroup?: string;
+            replayOf?: components["schemas"]["ReplayOf"];
             headers?: components["schemas"]["Headers"];
             /** Format: uuid */
             traceId: string | null;
@@ -5319,6 +5381,7 @@ export interface components {
             error?: string;
             retryCount: number;
             data: components["schemas"]["AnyJSON"];
+            replayOf?: components["schemas"]["ReplayOf"];
             headers?: components["schemas"]["Headers"];
             producerSub: null;
             /**
@@ -5355,12 +5418,9 @@ export interface components {
             prefix?: string;
             /** @description `nextAfter` of the last page. */
             after?: string | null;
-            /**
-             * @description Clamped to 1 to 1000.
-             * @default 100
-             */
+            /** @description Clamped to 1 to 1000. The default is 100. */
             limit?: number;
-            /** @default false */
+            /** @description The default is false. */
             keysOnly?: boolean;
             value?: components["schemas"]["AnyJSON"];
             ttlSeconds?: number;
@@ -5368,10 +5428,7 @@ export interface components {
             forever?: true;
             /** @description Version that the key must have; 0 for no key. */
             expect?: number;
-            /**
-             * @description Rolls back the whole request unless this operation is applied.
-             * @default false
-             */
+            /** @description Rolls back the whole request unless this operation is applied. The default is false. */
             required?: boolean;
             delta?: number;
             min?: number;
@@ -5384,13 +5441,13 @@ export interface components {
             forever?: true;
             /** @description Version that the key must have; 0 for no key. */
             expect?: number;
-            /** @default false */
+            /** @description The default is false. */
             required?: boolean;
         };
         KeyDelete: {
             /** @description Version that the key must have; 0 for no key. */
             expect?: number;
-            /** @default false */
+            /** @description The default is false. */
             required?: boolean;
         } | null;
         /**
@@ -5461,7 +5518,7 @@ export interface components {
             bytes: number;
         };
         /**
-         * @description `schedule` and `reschedule` are equivalent and need `delayMs`, `txn` and `payload`. `cancel` needs
+         * @description `schedule` and `reschedule` are equivalent and need `delayMs`, and `payloadJson` or `payload`. `cancel` needs
          *     none of them.
          */
         TimerOperation: {
@@ -5469,23 +5526,20 @@ export interface components {
             op: "schedule" | "reschedule" | "cancel";
             queue: string;
             timerKey: string;
-            /** @default Default */
+            /** @description The default is `Default`. */
             partition?: string;
             /** @description Counted from now; 0 or less is delivered at once. */
             delayMs?: number;
-            /** @description Transaction id of the message. */
+            /** @description Transaction id of the message. The default is the message id. */
             txn?: string | null;
-            /** @description The message as JSON. */
-            payload?: string;
-            /**
-             * @description The payload is compressed with zstd.
-             * @default false
-             */
+            payloadJson?: components["schemas"]["AnyJSON"];
+            /** @description A string is the message's bytes in base64. Any other value is read as `payloadJson`, which is the message itself. */
+            payload?: string | {
+                [key: string]: unknown;
+            } | components["schemas"]["AnyJSON"][] | number | boolean;
+            /** @description The payload is compressed with zstd. The default is false. */
             payloadZstd?: boolean;
-            /**
-             * @description The client has encrypted the payload itself. A queue that encrypts rejects this with `timers_encrypted_conflict`.
-             * @default false
-             */
+            /** @description The client has encrypted the payload itself. A queue that encrypts rejects this with `timers_encrypted_conflict`. The default is false. */
             encrypted?: boolean;
             headers?: components["schemas"]["SentHeaders"];
         };
@@ -5578,12 +5632,12 @@ export interface components {
             timezone?: string | null;
             /** Format: int64 */
             everyMs?: number | null;
-            /** @default Default */
+            /** @description The default is `Default`. */
             partition?: string;
             /** @description Any JSON value, of at most `QUEEN_TIMERS_MAX_PAYLOAD_BYTES`. */
             payload: unknown;
             headers?: components["schemas"]["SentHeaders"];
-            /** @default false */
+            /** @description The default is false. */
             paused?: boolean;
         };
         ScheduleRow: {
@@ -5670,47 +5724,27 @@ export interface components {
                 [key: string]: string | null;
             } | null) | string[];
             /**
-             * @description Where a new group starts.
-             * @default new
+             * @description Where a new group starts. The default is `new`.
              * @enum {string|null}
              */
             subscriptionMode?: "new" | "all" | null;
-            /**
-             * @description The time limit of a whole request.
-             * @default 30000
-             */
+            /** @description The time limit of a whole request. The default is 30000. */
             timeoutMs?: number | null;
-            /**
-             * @description The most requests under way, each for another partition.
-             * @default 16
-             */
+            /** @description The most requests under way, each for another partition. The default is 16. */
             concurrency?: number | null;
             /** @description The most requests begun in a second, retries included. The default is no limit. */
             ratePerSecond?: number | null;
             filter?: components["schemas"]["WebhookFilter"];
-            /**
-             * @description Retries after the first attempt.
-             * @default 30
-             */
+            /** @description Retries after the first attempt. The default is 30. */
             retryLimit?: number | null;
-            /**
-             * @description Milliseconds before the first retry.
-             * @default 5000
-             */
+            /** @description Milliseconds before the first retry. The default is 5000. */
             retryDelay?: number | null;
-            /**
-             * @description The factor by which the delay grows with each retry.
-             * @default 2
-             */
+            /** @description The factor by which the delay grows with each retry. The default is 2. */
             retryBackoff?: number | null;
-            /**
-             * @description The longest delay in milliseconds.
-             * @default 3600000
-             */
+            /** @description The longest delay in milliseconds. The default is 3600000. */
             retryMaxDelay?: number | null;
             /**
-             * @description Whether the last failure halts the partition or makes a dead letter.
-             * @default halt
+             * @description Whether the last failure halts the partition or makes a dead letter. The default is `halt`.
              * @enum {string|null}
              */
             onExhausted?: "halt" | "dlq" | null;
@@ -5904,8 +5938,13 @@ export interface components {
                 slug: string;
                 tenant_slug: string;
                 cell_slug: string;
-                status: string;
-                role: string;
+                /** @constant */
+                status: "active";
+                /**
+                 * @description The first of `roles`.
+                 * @enum {string}
+                 */
+                role: "admin" | "read-write" | "read-only" | "write-only" | "";
             }[];
             acting_cluster: {
                 id: string;
@@ -5927,7 +5966,8 @@ export interface components {
         };
         MeshStats: {
             server_id: string;
-            transport: string;
+            /** @constant */
+            transport: "tcp-mesh";
             port: number;
             peer_count: number;
             peers: {
@@ -5982,6 +6022,8 @@ export interface components {
              * @description When the oldest part of the report was read.
              */
             checkedAt: string;
+            /** @description Findings with the severity `info`, about settings that can hurt later. They do not affect the status. */
+            suggestions: components["schemas"]["Finding"][];
             /** @description Errors come first. A check lists ten findings at most, and one of the kind `more` counts the others. */
             findings: components["schemas"]["Finding"][];
             /** @description Remarks that do not affect the status. */
@@ -5994,19 +6036,19 @@ export interface components {
             failed: components["schemas"]["Check"][];
         };
         /** @enum {unknown} */
-        Check: "spool" | "database" | "maintenance" | "switches" | "maintainer" | "staging" | "timers" | "schedules" | "groups" | "webhooks" | "max-size" | "dead-letters" | "retention" | "postgres" | "metrics" | "tenants";
+        Check: "spool" | "database" | "maintenance" | "switches" | "maintainer" | "staging" | "timers" | "schedules" | "groups" | "webhooks" | "max-size" | "dead-letters" | "retries" | "retention" | "postgres" | "metrics" | "tenants";
         Finding: {
             check: components["schemas"]["Check"];
             /**
              * @description Programs should match this and `check`, because the texts may change. Later versions may add values to both.
              * @enum {unknown}
              */
-            kind: "spool" | "database" | "maintenance" | "switch" | "no-statistics" | "old-statistics" | "overdue" | "stuck" | "halted" | "paused" | "lagging" | "unread" | "failing" | "unassigned" | "full" | "dead-letters" | "no-retention" | "past-retention" | "dead-rows" | "session" | "encryption" | "suspended" | "suspending" | "unfinished-split" | "disk-full" | "row-security" | "durability" | "check-failed" | "more";
+            kind: "spool" | "database" | "maintenance" | "switch" | "no-statistics" | "old-statistics" | "overdue" | "stuck" | "halted" | "paused" | "lagging" | "unread" | "failing" | "unassigned" | "full" | "dead-letters" | "no-retention" | "past-retention" | "dead-rows" | "session" | "encryption" | "suspended" | "suspending" | "unfinished-split" | "disk-full" | "row-security" | "durability" | "expiring" | "no-retry-delay" | "check-failed" | "more";
             /**
-             * @description An error means that messages do not flow, or that the check failed.
+             * @description An error means that messages do not flow, or that the check failed. Only `suggestions` have `info`.
              * @enum {unknown}
              */
-            severity: "warning" | "error";
+            severity: "info" | "warning" | "error";
             problem: string;
             /** @description More about the problem, such as the error that halted a partition. */
             detail?: string;
@@ -6014,7 +6056,7 @@ export interface components {
             advice: string;
             queue?: string;
             consumerGroup?: string;
-            /** @description Set if the finding concerns exactly one halted partition. */
+            /** @description Set if the finding concerns exactly one partition. */
             partition?: string;
         };
         Counters: {
@@ -6165,6 +6207,15 @@ export interface components {
             };
             content: {
                 "application/json": components["schemas"]["AtAddress"];
+            };
+        };
+        /** @description With `onlyGroup`, the group of the dead letter no longer reads the queue (code `group_deleted`). The dead letter stays. */
+        GroupDeleted: {
+            headers: {
+                [name: string]: unknown;
+            };
+            content: {
+                "application/json": components["schemas"]["Error"];
             };
         };
         /** @description The replay failed, or its outcome is unknown. */
@@ -6319,7 +6370,7 @@ export interface components {
                     success?: false;
                     error: string;
                     /** @description Only from a state read. */
-                    rows?: unknown[];
+                    rows?: Record<string, never>[];
                 };
             };
         };
@@ -6487,6 +6538,8 @@ export interface components {
         partitions: number;
         /** @description Acknowledges on delivery, without a lease. */
         autoAck: boolean;
+        /** @description Another name for `autoAck`. It is a 400 if both are given with different values. */
+        commitOnDelivery: boolean;
         /** @description Waits until there is something to deliver, or for `timeout`. */
         wait: boolean;
         /** @description Milliseconds that the call may wait; the default is the broker's `DEFAULT_TIMEOUT`. */
@@ -6497,10 +6550,10 @@ export interface components {
         consumerGroup: string;
         /**
          * @description Where a new group starts. `new`, `new-only` and `latest` start with the next message. `all`,
-         *     `earliest` and, with a warning, any other word start with the oldest message. The default is the
+         *     `earliest`, `from_beginning` and, with a warning, any other word start with the oldest message. The default is the
          *     broker's `DEFAULT_SUBSCRIPTION_MODE`.
          */
-        subscriptionMode: string;
+        subscriptionMode: "all" | "new" | "earliest" | "from_beginning" | "new-only" | "latest";
         /** @description `now`, or the time at which a new group starts. It takes precedence over the mode. An invalid value is a 400. */
         subscriptionFrom: string;
         /**
@@ -6638,6 +6691,8 @@ export interface operations {
                 partitions?: components["parameters"]["partitions"];
                 /** @description Acknowledges on delivery, without a lease. */
                 autoAck?: components["parameters"]["autoAck"];
+                /** @description Another name for `autoAck`. It is a 400 if both are given with different values. */
+                commitOnDelivery?: components["parameters"]["commitOnDelivery"];
                 /** @description Waits until there is something to deliver, or for `timeout`. */
                 wait?: components["parameters"]["wait"];
                 /** @description Milliseconds that the call may wait; the default is the broker's `DEFAULT_TIMEOUT`. */
@@ -6648,7 +6703,7 @@ export interface operations {
                 consumerGroup?: components["parameters"]["consumerGroup"];
                 /**
                  * @description Where a new group starts. `new`, `new-only` and `latest` start with the next message. `all`,
-                 *     `earliest` and, with a warning, any other word start with the oldest message. The default is the
+                 *     `earliest`, `from_beginning` and, with a warning, any other word start with the oldest message. The default is the
                  *     broker's `DEFAULT_SUBSCRIPTION_MODE`.
                  */
                 subscriptionMode?: components["parameters"]["subscriptionMode"];
@@ -6706,6 +6761,8 @@ export interface operations {
                 partitions?: components["parameters"]["partitions"];
                 /** @description Acknowledges on delivery, without a lease. */
                 autoAck?: components["parameters"]["autoAck"];
+                /** @description Another name for `autoAck`. It is a 400 if both are given with different values. */
+                commitOnDelivery?: components["parameters"]["commitOnDelivery"];
                 /** @description Waits until there is something to deliver, or for `timeout`. */
                 wait?: components["parameters"]["wait"];
                 /** @description Milliseconds that the call may wait; the default is the broker's `DEFAULT_TIMEOUT`. */
@@ -6716,7 +6773,7 @@ export interface operations {
                 consumerGroup?: components["parameters"]["consumerGroup"];
                 /**
                  * @description Where a new group starts. `new`, `new-only` and `latest` start with the next message. `all`,
-                 *     `earliest` and, with a warning, any other word start with the oldest message. The default is the
+                 *     `earliest`, `from_beginning` and, with a warning, any other word start with the oldest message. The default is the
                  *     broker's `DEFAULT_SUBSCRIPTION_MODE`.
                  */
                 subscriptionMode?: components["parameters"]["subscriptionMode"];
@@ -6767,6 +6824,8 @@ export interface operations {
                 batch?: components["parameters"]["batch"];
                 /** @description Acknowledges on delivery, without a lease. */
                 autoAck?: components["parameters"]["autoAck"];
+                /** @description Another name for `autoAck`. It is a 400 if both are given with different values. */
+                commitOnDelivery?: components["parameters"]["commitOnDelivery"];
                 /** @description Waits until there is something to deliver, or for `timeout`. */
                 wait?: components["parameters"]["wait"];
                 /** @description Milliseconds that the call may wait; the default is the broker's `DEFAULT_TIMEOUT`. */
@@ -6777,7 +6836,7 @@ export interface operations {
                 consumerGroup?: components["parameters"]["consumerGroup"];
                 /**
                  * @description Where a new group starts. `new`, `new-only` and `latest` start with the next message. `all`,
-                 *     `earliest` and, with a warning, any other word start with the oldest message. The default is the
+                 *     `earliest`, `from_beginning` and, with a warning, any other word start with the oldest message. The default is the
                  *     broker's `DEFAULT_SUBSCRIPTION_MODE`.
                  */
                 subscriptionMode?: components["parameters"]["subscriptionMode"];
@@ -7337,11 +7396,110 @@ export interface operations {
             503: components["responses"]["Unavailable"];
         };
     };
+    getQueueDefaults: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The defaults that apply to the tenant. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["QueueDefaults"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            429: components["responses"]["Overloaded"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
+    setQueueDefaults: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                /**
+                 * @example {
+                 *       "options": {
+                 *         "retryLimit": 10,
+                 *         "retryDelay": 2000,
+                 *         "retryBackoff": 2
+                 *       }
+                 *     }
+                 */
+                "application/json": {
+                    options: components["schemas"]["QueueOptionsRequest"];
+                };
+            };
+        };
+        responses: {
+            /** @description The new defaults. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["QueueDefaults"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            408: components["responses"]["TooSlow"];
+            413: components["responses"]["TooLarge"];
+            415: components["responses"]["UnsupportedEncoding"];
+            429: components["responses"]["Overloaded"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
+    deleteQueueDefaults: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The defaults that apply now, which are those of the installation if it has any. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["QueueDefaults"];
+                };
+            };
+            400: components["responses"]["BadRequest"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["Forbidden"];
+            408: components["responses"]["TooSlow"];
+            413: components["responses"]["TooLarge"];
+            415: components["responses"]["UnsupportedEncoding"];
+            429: components["responses"]["Overloaded"];
+            500: components["responses"]["Failure"];
+            503: components["responses"]["Unavailable"];
+        };
+    };
     listQueues: {
         parameters: {
             query?: {
                 /** @description `cached` omits the live counts. */
-                stats?: string;
+                stats?: "live" | "cached";
                 /** @description By name, or the largest value first. `lag` is `lagSeconds`, and `size` is `retainedBytes`. */
                 sort?: "name" | "pending" | "lag" | "deadLetters" | "size" | "partitions";
                 /** @description Only names that contain this text, in any letter case. */
@@ -8408,7 +8566,14 @@ export interface operations {
             };
             cookie?: never;
         };
-        requestBody?: never;
+        requestBody?: {
+            content: {
+                "application/json": {
+                    /** @description Also ends the retry delays. Their messages keep the retries that they have used. */
+                    waiting?: boolean;
+                };
+            };
+        };
         responses: {
             /** @description The group is not paused, and no partition is halted. */
             200: {
@@ -8595,7 +8760,7 @@ export interface operations {
         parameters: {
             query?: {
                 /** @description Only partitions in this state. */
-                state?: "halted" | "paused" | "waiting";
+                state?: "halted" | "paused" | "waiting" | "expiring";
                 /** @description Only partitions with this name. */
                 partition?: components["parameters"]["partition"];
                 /** @description Page size; at most 1000. */
@@ -8836,6 +9001,7 @@ export interface operations {
                     errorContains?: string;
                     /** @description A `cause` from `/api/v1/dlq/summary`. */
                     cause?: string;
+                    onlyGroup?: components["schemas"]["OnlyGroup"];
                     /** @description The destination. It is created if needed. Partitions keep their names. */
                     toQueue?: string;
                     /**
@@ -8919,6 +9085,7 @@ export interface operations {
                 "application/json": {
                     queue?: string | null;
                     partition?: string | null;
+                    onlyGroup?: components["schemas"]["OnlyGroup"];
                 };
             };
         };
@@ -8937,6 +9104,7 @@ export interface operations {
                 };
             };
             408: components["responses"]["TooSlow"];
+            409: components["responses"]["GroupDeleted"];
             413: components["responses"]["TooLarge"];
             415: components["responses"]["UnsupportedEncoding"];
             429: components["responses"]["Overloaded"];
@@ -9216,13 +9384,24 @@ export interface operations {
             };
             cookie?: never;
         };
-        requestBody?: never;
+        requestBody?: {
+            content: {
+                "application/json": {
+                    onlyGroup?: components["schemas"]["OnlyGroup"];
+                };
+            };
+        };
         responses: {
             200: components["responses"]["Replayed"];
             400: components["responses"]["BadRequest"];
             401: components["responses"]["Unauthenticated"];
             403: components["responses"]["Forbidden"];
             404: components["responses"]["NothingAtAddress"];
+            408: components["responses"]["TooSlow"];
+            409: components["responses"]["GroupDeleted"];
+            413: components["responses"]["TooLarge"];
+            415: components["responses"]["UnsupportedEncoding"];
+            429: components["responses"]["Overloaded"];
             500: components["responses"]["NotReplayedOrFailure"];
             503: components["responses"]["NotReplayedOrFailure"];
         };
@@ -10328,8 +10507,9 @@ export interface operations {
                  *           "queue": "reminders",
                  *           "timerKey": "order-17",
                  *           "delayMs": 60000,
-                 *           "txn": "reminder-17",
-                 *           "payload": "eyJvcmRlciI6MTd9"
+                 *           "payloadJson": {
+                 *             "order": 17
+                 *           }
                  *         }
                  *       ]
                  *     }
@@ -10878,7 +11058,9 @@ export interface operations {
                 /** @description Milliseconds that the call may wait; lowered to 300000. The default is `DEFAULT_TIMEOUT`. */
                 timeout?: number;
                 /** @description Acknowledges on delivery, without a lease. */
-                autoAck?: boolean;
+                autoAck?: components["parameters"]["autoAck"];
+                /** @description Another name for `autoAck`. It is a 400 if both are given with different values. */
+                commitOnDelivery?: components["parameters"]["commitOnDelivery"];
             };
             header?: never;
             path?: never;
@@ -10919,12 +11101,11 @@ export interface operations {
                     acks: {
                         id: string;
                         /**
+                         * @description Any other word counts as `failed`, with a warning.
                          * @default completed
-                         * @example completed
-                         * @example failed
-                         * @example retry
+                         * @enum {string}
                          */
-                        status?: string;
+                        status?: "completed" | "failed" | "retry" | "success" | "acked" | "ok";
                         /** @description Accepted and ignored. */
                         error?: unknown;
                     }[];
@@ -11920,7 +12101,7 @@ export interface operations {
         parameters: {
             query?: never;
             header: {
-                /** @description The id of the message. It is the same in every attempt. */
+                /** @description The id of the message. It is the same in every attempt, and in a replay of its dead letter. */
                 "webhook-id": string;
                 /** @description The time of this attempt in Unix seconds. */
                 "webhook-timestamp": number;
@@ -11935,6 +12116,8 @@ export interface operations {
                 "Queen-Partition"?: string;
                 /** @description The transaction id, percent-encoded. */
                 "Queen-Transaction-Id"?: string;
+                /** @description In a replay, the transaction id of the message that it repeats, percent-encoded. */
+                "Queen-Replay-Of"?: string;
                 /** @description The offset of the message in its partition. */
                 "Queen-Offset"?: number;
                 /** @description The number of this attempt. */
