@@ -24,6 +24,7 @@ test.afterAll(deleteQueues);
 
 test("the overview and doctor agree while a full queue rejects pushes, and afterwards", async ({ page }) => {
   const queue = unique("<b>`orders");
+  await api.configure(queue, { retryDelay: 500 });
   await api.push(queue, "ada", [1, 2, 3]);
   await page.goto("/");
   const verdict = page.getByRole("region", { name: "Verdict" });
@@ -36,7 +37,8 @@ test("the overview and doctor agree while a full queue rejects pushes, and after
   expect(report).toMatchObject({ exitCode: 2, status: "error", findings: [{ check: "max-size", queue }] });
   await expect(verdict.getByRole("heading")).toHaveText("Something is wrong");
   await expect(verdict.getByRole("link")).toHaveText(report.findings.map(({ problem }) => problem));
-  await expect(verdict.getByRole("code").first()).toHaveText(`queenctl cg list --queue '${queue}'`);
+  await expect(verdict.getByRole("listitem")).toContainText("raise “Limit of pending messages” in “Options”");
+  await expect(verdict).not.toContainText("queenctl");
   await expectAccessible(page);
   await verdict.getByRole("link", { name: "rejects pushes" }).click();
   await expect(page).toHaveURL(`/#/queue?${new URLSearchParams({ queue }).toString()}`);
@@ -53,9 +55,32 @@ test("the overview shows three findings of a kind, and the others on request", a
   await page.goto("/");
   const verdict = page.getByRole("region", { name: "Verdict" });
   await expect(verdict.getByRole("heading")).toHaveText("Needs attention");
-  await expect(verdict.getByRole("listitem")).toHaveCount(3);
+  await expect(verdict).toContainText("4 findings");
+  await expect(verdict.getByRole("listitem")).toContainText([/“Redrive”/, /“Redrive”/, /“Redrive”/, /^Tip/]);
   await verdict.getByRole("button", { name: "Show 1 more" }).click();
-  await expect(verdict.getByRole("link")).toHaveText(doctor().findings.map(({ problem }) => problem));
+  await expect(verdict.getByRole("link")).toHaveText([...doctor().findings.map(({ problem }) => problem), /without any delay/]);
+});
+
+test("advice names buttons instead of commands and routes", async ({ page }) => {
+  const queue = unique("a. b`s --x");
+  await api.push(queue, "ada", [1]);
+  await api.halt(queue, "ada", "billing", "timeout");
+  await api.post(`/api/v1/consumer-groups/billing/queues/${encodeURIComponent(queue)}/pause`);
+  await api.post("/api/v1/system/ephemeral", { enabled: false });
+  await api.post("/api/v1/system/maintenance/pop", { enabled: true });
+  try {
+    await page.goto("/");
+    await expect(page.locator(".finding p.muted")).toHaveText([
+      "When the work is done, press “Resume” under “Switches” in “System”.",
+      "Open the partition. Press “Retry” after a repair, or “Skip” to dead-letter the message.",
+      "To end that, press “Resume” under “Switches” in “System”.",
+      "To go on, open the group and press “Resume”, there or in a paused partition.",
+      /^Open “Queue defaults”/,
+    ]);
+  } finally {
+    await api.post("/api/v1/system/ephemeral", { enabled: true });
+    await api.post("/api/v1/system/maintenance/pop", { enabled: false });
+  }
 });
 
 test("neither the overview nor doctor says that all is well when a check fails", async ({ page }) => {

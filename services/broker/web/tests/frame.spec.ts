@@ -167,16 +167,34 @@ test("the keyboard alone finds a partition", async ({ page }) => {
   await expect(page.getByRole("main")).toContainText("first order");
 });
 
+test("the navigation has groups, and on a phone opens from a button", async ({ page }) => {
+  const consumers = page.getByRole("navigation", { name: "Views" }).getByRole("group", { name: "Consumers" });
+  const menu = page.getByRole("button", { name: "Menu" });
+  await page.goto("/");
+  await expect(consumers.getByRole("link")).toHaveText(["Groups", "Webhooks", "Streams"]);
+  await expect(menu).toBeHidden();
+
+  await page.setViewportSize({ width: 360, height: 740 });
+  await expect(links(page)).toHaveCount(0);
+  await menu.click();
+  for (const link of await links(page).all()) await expect(link).toBeInViewport({ ratio: 1 });
+  await expectAccessible(page);
+  await consumers.getByRole("link", { name: "Streams" }).click();
+  await expect(page.getByRole("heading", { level: 1 })).toHaveText("Streams");
+  await expect(links(page)).toHaveCount(0);
+});
+
 test("no view scrolls sideways on a phone", async ({ page }) => {
   const { queue, partition } = await seed("a".repeat(120));
   await api.halt(queue, partition, "billing", "b".repeat(300));
   await api.deadLetter(queue, "other", "billing", "c".repeat(300));
   await api.refreshStats();
+  const all = await allViews(page);
   await page.setViewportSize({ width: 360, height: 740 });
   const details = ["queue?", "group?group=billing&", `partition?partition=${partition}&`, "dead-letters?"].map(
     (view) => `/#/${view}queue=${queue}`,
   );
-  for (const view of [...(await allViews(page)), ...details]) {
+  for (const view of [...all, ...details]) {
     await page.goto(view);
     await loaded(page);
     const overflow = await page.evaluate(() => document.documentElement.scrollWidth - document.documentElement.clientWidth);

@@ -145,3 +145,23 @@ test("the deletion of a queue names the groups that are still polling", async ({
   await api.push(queue, "ann", [2]);
   await waiting;
 });
+
+test("a pushed message can be delayed", async ({ page }) => {
+  const queue = unique("reminders");
+  await api.configure(queue);
+  await page.goto(address("queue", { queue }));
+  const { dialog, confirm, close } = await open(page, "Push message");
+  for (const wrong of ["-1", "1h", "315360001"]) {
+    await dialog.getByLabel("Delay in seconds").fill(wrong);
+    await expect(dialog).toContainText("The delay must be a number of seconds from 0 to 315360000, or empty.");
+    await dialog.getByLabel("Delay in seconds").fill("315360000");
+    await expect(dialog).toContainText("after a delay of 3,650 d");
+  }
+  await confirm();
+  await expect(dialog).toContainText("reaches its partition in 3,650 d.");
+  await close();
+  await expect(page.getByRole("main")).toContainText("Staging backlog.");
+  expect((await detail(queue)).totals.total).toBe(0);
+  // Other tests count the staged messages of all queues.
+  await api.call("DELETE", `/api/v1/resources/queues/${queue}`);
+});

@@ -23,6 +23,7 @@ test("a schedule is created, paused, edited, resumed and deleted, and its payloa
   await page.getByRole("button", { name: "Create schedule" }).click();
   const dialog = page.getByRole("dialog");
   const input = (name: string) => dialog.getByRole("textbox", { name });
+  await dialog.getByLabel("Create the queue").check();
   await input("Queue").fill(queue);
   await input("Key").fill(key);
   await input("Partition").fill("ada");
@@ -62,7 +63,8 @@ test("a schedule is created, paused, edited, resumed and deleted, and its payloa
   expect(await api.get(`/api/v1/schedules/${queue}`)).toMatchObject({ rows: [] });
 });
 
-test("schedules are paged and filtered, and a new one cannot replace another", async ({ page }) => {
+test("schedules are paged and filtered, and a new one cannot replace another", async ({ page, allowErrors }) => {
+  allowErrors(/status of 404/);
   const queue = unique("refills");
   const keys = [...Array.from({ length: 51 }, (_, i) => `customer-${100 + i}`), "report"];
   for (const key of keys) await api.call("PUT", path(queue, key), { everyMs: 1000, paused: true, payload: 1 });

@@ -44,7 +44,7 @@ test("a dead letter of queen.send is explained, and can be redriven", async ({ p
   await page.goto(address("dead-letters", { queue }));
   const listed = row(page, "Dead letters", "(queen.send)");
   await listed.getByRole("link").first().click();
-  await expect(listed).toContainText("This message from queen.send or a schedule could not be stored.");
+  await expect(listed).toContainText("This message from a delayed push, queen.send or a schedule could not be stored.");
   await expect(listed.getByRole("group", { name: "Headers" })).toContainText("billing");
   await listed.getByRole("link", { name: queue, exact: true }).click();
   await expect(page.getByRole("list", { name: "Messages" })).toContainText("Dead letter of (queen.send)");

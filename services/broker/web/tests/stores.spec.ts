@@ -25,7 +25,7 @@ test("a redrive of one cause delivers its messages and leaves the other cause", 
     page,
     row(page, "Causes", "timed out"),
     "Redrive",
-    /2 messages.*end of their partitions.*Every group/,
+    /That is mailer.*2 messages.*end of their partitions/,
     "Sent 2 messages",
   );
   await expect(page.getByRole("heading", { name: "1 dead letter with 1 cause" })).toBeVisible();
@@ -35,7 +35,9 @@ test("a redrive of one cause delivers its messages and leaves the other cause", 
   const other = unique("inspection");
   await row(page, "Dead letters", "bad address").getByRole("button", { name: "Redrive" }).click();
   const dialog = page.getByRole("dialog");
-  await dialog.getByLabel("Send to another queue").fill(other);
+  await dialog.getByRole("radio", { name: "Another queue" }).check();
+  await dialog.getByLabel("Create the queue").check();
+  await dialog.getByLabel("Name of the queue").fill(other);
   await expect(dialog).toContainText(`to ${other}`);
   await expect(dialog.getByRole("button", { name: "Redrive" })).toBeEnabled();
   await expectAccessible(page);

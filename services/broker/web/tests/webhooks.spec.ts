@@ -89,8 +89,19 @@ test("a failing webhook is found, tested and retried, and its texts stay text", 
   await dialog.getByRole("button", { name: "Close" }).click();
 
   await expect(stat(page, "Last success")).toContainText("None yet");
-  await act(page, main, "Retry all halted", "1 halted partition", "Retrying");
+  await act(page, main, "Retry all", "1 halted partition", "Retrying");
   await expect(card(page, "Summary")).toHaveText("Active. A broker runs this webhook.");
+  await expect(stat(page, "Last success").locator("time")).toBeVisible();
+});
+
+test("a repaired webhook is retried without waiting for its delay", async ({ page, queue, endpoint }) => {
+  endpoint.status = 500;
+  await put(queue, "billing", { url: endpoint.url, retryDelay: 3_600_000 });
+  await api.push(queue, "ada", [1]);
+  await page.goto(address("webhook", { queue, group: "billing" }));
+  await expect(row(page, "Failing partitions", "ada")).toContainText("Waits to retry");
+  endpoint.status = 204;
+  await act(page, page.getByRole("main"), "Retry all", "1 partition waits for a retry", "Ended the retry delay of 1 partition.");
   await expect(stat(page, "Last success").locator("time")).toBeVisible();
 });
 
@@ -142,7 +153,7 @@ test("a group and a queue link to their webhooks, and count them before a deleti
   await expect(page.getByRole("heading", { name: "Queues" })).toBeVisible();
   await page.goto(address("webhooks", { queue }));
   await expect(main).toContainText("This queue has no webhooks.");
-  await expect(main.getByRole("code")).toContainText(`/api/v1/webhooks/${queue}/`);
+  await expect(main.getByRole("code")).toContainText("/api/v1/webhooks/example/");
 });
 
 test("a broker with webhooks off says so, and offers each role only what it may do", async ({

@@ -3,7 +3,10 @@ import { brokerUrl } from "../api/client";
 import { token } from "../api/token";
 import { CopyButton } from "./CopyButton";
 
-/** Says why a list is empty, and shows the command that would fill it. */
+/**
+ * Says why a list is empty, and may show a command that would fill it. People paste it without a thought, so it must
+ * use example names only: a real one would reach real consumers, and a misspelled one would be created.
+ */
 export function Empty({ command, children }: { command?: string; children: ComponentChildren }) {
   return (
     <div class="empty stack">

@@ -1,4 +1,5 @@
 import type { ComponentChildren } from "preact";
+import { useId } from "preact/hooks";
 import { parseExact } from "../api/json";
 import { go, hrefWith, useRoute } from "../app/router";
 import { UnknownChoice } from "./Page";
@@ -12,6 +13,39 @@ export function Field({ label, help, children }: { label: string; help?: Compone
         {children}
       </label>
       {help && <p class="muted small">{help}</p>}
+    </div>
+  );
+}
+
+interface ChoiceProps {
+  name: string;
+  /** Makes it a radio button instead of a checkbox. */
+  value?: string;
+  label: string;
+  selected?: boolean;
+  help?: ComponentChildren;
+}
+
+/** A checkbox or a radio button, with what it means below it. */
+export function Choice({ name, value, label, selected, help }: ChoiceProps) {
+  const id = useId();
+  return (
+    <div class="choice">
+      <label>
+        <input
+          type={value ? "radio" : "checkbox"}
+          name={name}
+          value={value ?? "on"}
+          defaultChecked={selected}
+          aria-describedby={help ? id : undefined}
+        />
+        {label}
+      </label>
+      {help && (
+        <p id={id} class="muted small">
+          {help}
+        </p>
+      )}
     </div>
   );
 }

@@ -25,9 +25,11 @@ const minColumnRem = 9;
 export function Table<Row>({ label, columns, rows, rowKey, empty }: Props<Row>) {
   if (rows.length === 0) return <>{empty}</>;
   const minWidth = `${columns.reduce((sum, { width }) => sum + (width ?? minColumnRem), 0)}rem`;
+  // Buttons in the last column would be off a narrow screen, so there the cells of a row are stacked.
+  const stacked = columns.some(({ title }) => title === "Actions");
   return (
     // The frame scrolls sideways on a narrow screen, so the keyboard must be able to reach it.
-    <div class="table-frame" role="group" aria-label={label} tabIndex={0}>
+    <div class={stacked ? "table-frame stacked" : "table-frame"} role="group" aria-label={label} tabIndex={0}>
       <table aria-label={label} style={{ minWidth }}>
         <thead>
           <tr>
@@ -42,7 +44,7 @@ export function Table<Row>({ label, columns, rows, rowKey, empty }: Props<Row>) 
           {rows.map((row) => (
             <tr key={rowKey(row)}>
               {columns.map(({ title, cell, number, wrap }) => (
-                <td key={title} class={number ? "number" : wrap ? "wrap" : ""} onMouseEnter={showCutText}>
+                <td key={title} data-title={title} class={number ? "number" : wrap ? "wrap" : ""} onMouseEnter={showCutText}>
                   {cell(row)}
                 </td>
               ))}

@@ -20,6 +20,14 @@ export function counted(n: Figure, noun: string): string {
   return `${count(n)} ${noun}${n === 1 ? "" : "s"}`;
 }
 
+const namesListed = 10;
+
+/** Names in a sentence, such as "a, b and c". Of a long list it names only the first. */
+export function listed(names: string[], total = names.length): string {
+  const first = names.slice(0, namesListed);
+  return new Intl.ListFormat("en-GB").format(total > first.length ? [...first, `${count(total - first.length)} more`] : first);
+}
+
 export function bytes(n: Figure): string {
   if (n == null) return unknown;
   const power = Math.min(Math.floor(Math.log2(Math.max(n, 1)) / 10), 4);

@@ -10,6 +10,7 @@ import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
 const startTimeoutMs = 180_000;
+const binary = process.env.QUEEN_BIN ?? resolve(import.meta.dirname, "../../../../../.bin/queen");
 
 export interface Stack {
   /** The broker without authentication. */
@@ -38,7 +39,7 @@ async function freePort(): Promise<string> {
   return String(port);
 }
 
-function start(binary: string, args: string[], env: Record<string, string>) {
+function start(args: string[], env: Record<string, string>) {
   // The developer's own settings could select a real database.
   const inherited = Object.entries(process.env).filter(([name]) => !/^(PG_|JWT_|QUEEN_)/.test(name));
   const child = spawn(binary, args, { env: { ...Object.fromEntries(inherited), ...env }, stdio: ["ignore", "pipe", "pipe"] });
@@ -63,12 +64,36 @@ function start(binary: string, args: string[], env: Record<string, string>) {
   };
 }
 
+/** Starts another broker on the stack's database. */
+export async function startBroker(database: string, env: Record<string, string>) {
+  const port = await freePort();
+  const url = `http://127.0.0.1:${port}`;
+  const broker = start(["broker"], {
+    PG_URL: database,
+    PORT: port,
+    QUEEN_BIND_ADDR: "127.0.0.1",
+    QUEEN_OPS_ADDR: "",
+    QUEEN_APPLY_SCHEMA: "false",
+    DB_POOL_SIZE: "16",
+    ...env,
+  });
+  const healthy = () =>
+    fetch(`${url}/health`).then(
+      (response) => response.ok,
+      () => false,
+    );
+  await broker.until(healthy).catch(async (error: unknown) => {
+    await broker.stop();
+    throw error;
+  });
+  return { url, stop: () => broker.stop() };
+}
+
 export default async function setUp(): Promise<() => Promise<void>> {
-  const binary = process.env.QUEEN_BIN ?? resolve(import.meta.dirname, "../../../../../.bin/queen");
   if (!existsSync(binary)) throw new Error(`${binary} does not exist. Run make web-test, or set QUEEN_BIN to a queen binary.`);
   const dir = mkdtempSync(join(tmpdir(), "queen-web-"));
   chmodSync(dir, 0o755); // under root, PostgreSQL runs as another user
-  const running: ReturnType<typeof start>[] = [];
+  const running: { stop: () => Promise<void> }[] = [];
   const tearDown = async () => {
     for (const service of running.reverse()) await service.stop();
     rmSync(dir, { recursive: true, force: true });
@@ -76,7 +101,7 @@ export default async function setUp(): Promise<() => Promise<void>> {
   try {
     const port = await freePort();
     const sqsPort = await freePort();
-    const dev = start(binary, ["dev", "--dir", dir, "--port", port, "--sqs"], {
+    const dev = start(["dev", "--dir", dir, "--port", port, "--sqs"], {
       QUEEN_SQS_PORT: sqsPort,
       STATS_INTERVAL_MS: "1000",
       RETENTION_INTERVAL: "500",
@@ -87,32 +112,16 @@ export default async function setUp(): Promise<() => Promise<void>> {
     running.push(dev);
     const database = await dev.until((output) => /PostgreSQL is up at (\S+),[^]*Queen is ready/.exec(output)?.[1]);
 
-    const securePort = await freePort();
+    const secret = randomBytes(32).toString("hex");
+    const secure = await startBroker(database, { JWT_ENABLED: "true", JWT_SECRET: secret, JWT_CLOCK_SKEW: "0" });
+    running.push(secure);
     const started: Stack = {
       url: `http://127.0.0.1:${port}`,
-      secureUrl: `http://127.0.0.1:${securePort}`,
+      secureUrl: secure.url,
       sqsUrl: `http://127.0.0.1:${sqsPort}`,
-      secret: randomBytes(32).toString("hex"),
+      secret,
       database,
     };
-    const secure = start(binary, ["broker"], {
-      PG_URL: database,
-      PORT: securePort,
-      QUEEN_BIND_ADDR: "127.0.0.1",
-      QUEEN_OPS_ADDR: "",
-      QUEEN_APPLY_SCHEMA: "false",
-      DB_POOL_SIZE: "16",
-      JWT_ENABLED: "true",
-      JWT_SECRET: started.secret,
-      JWT_CLOCK_SKEW: "0",
-    });
-    running.push(secure);
-    await secure.until(() =>
-      fetch(`${started.secureUrl}/health`).then(
-        (response) => response.ok,
-        () => false,
-      ),
-    );
     process.env.QUEEN_TEST_STACK = JSON.stringify(started);
   } catch (error) {
     await tearDown();

@@ -1,16 +1,17 @@
 import { api, type Schema } from "../../api/client";
 import { useQuery } from "../../app/query";
 import { href, links, useRoute } from "../../app/router";
-import { curl, Empty } from "../../ui/Empty";
+import { Empty } from "../../ui/Empty";
 import { Fold } from "../../ui/Fold";
 import { count, groupName } from "../../ui/format";
 import { HeaderBlock } from "../../ui/Headers";
 import { Json, JsonPreview } from "../../ui/Json";
 import { GroupLink, PartitionLink } from "../../ui/Links";
 import { Loaded } from "../../ui/Loaded";
-import { Card, Facts, Notice } from "../../ui/Page";
+import { Badge, Card, Facts, Notice } from "../../ui/Page";
 import { Pager, Table } from "../../ui/Table";
 import { Time } from "../../ui/Time";
+import { OriginalLink } from "../messages/ReplayOf";
 import { UnknownQueue } from "../queues/UnknownQueue";
 import { DeleteOne, RedriveOne } from "./actions";
 import "./dead-letters.css";
@@ -73,6 +74,11 @@ function Details({ deadLetter }: { deadLetter: Schema<"DeadLetter"> }) {
   const { id, queue, partition, offset, errorMessage, error, data } = deadLetter;
   const summary = (
     <>
+      {deadLetter.replayOf && (
+        <>
+          <Badge tone="info">Replay</Badge>{" "}
+        </>
+      )}
       {errorMessage || "(no error text)"}
       <span class="dead-letter-preview muted">{error ? "The payload cannot be shown." : <JsonPreview value={data} />}</span>
     </>
@@ -84,6 +90,7 @@ function Details({ deadLetter }: { deadLetter: Schema<"DeadLetter"> }) {
         of={{
           Error: errorMessage && <span class="dead-letter-error">{errorMessage}</span>,
           "Transaction id": deadLetter.transactionId,
+          ...(deadLetter.replayOf && { "Replay of": <OriginalLink original={deadLetter.replayOf} /> }),
           Offset: offset === null ? null : <a href={links.message(queue, partition, offset)}>{offset}</a>,
           Retries: count(deadLetter.retryCount),
         }}
@@ -102,12 +109,11 @@ export function NoDeadLetters({ queue, filter }: { queue?: string; filter: Filte
       </Empty>
     );
   }
-  const ack = { transactionId: "TRANSACTION_ID", partitionId: "PARTITION_ID", leaseId: "LEASE_ID", status: "dlq", error: "why" };
   return (
     <>
       {queue && <UnknownQueue queue={queue} />}
-      <Empty command={curl("/api/v1/ack", ack)}>
-        There are no dead letters. A message becomes one when its retries run out, or when a consumer acknowledges it like this:
+      <Empty>
+        There are no dead letters. A message becomes one when its retries run out, or when a consumer or “Skip” gives it up.
       </Empty>
     </>
   );

@@ -1,11 +1,11 @@
 import type { ComponentChildren } from "preact";
-import { api, type Schema } from "../../api/client";
-import { Action, type Values } from "../../ui/Action";
-import { Field } from "../../ui/Form";
+import { api, ApiError, type Schema } from "../../api/client";
+import { Action } from "../../ui/Action";
 import { count, counted, groupName } from "../../ui/format";
 import { PartitionLink, QueueLink } from "../../ui/Links";
 import { Facts } from "../../ui/Page";
 import { Time } from "../../ui/Time";
+import { failedGroups, readTarget, recipientFields } from "./Recipients";
 import { previewRedrive, redrive, type Redriven } from "./redrive";
 import { parameters, type Selection } from "./selection";
 
@@ -16,14 +16,6 @@ interface MatchesProps {
   /** The text of the cause, if the button belongs to one. */
   cause?: ComponentChildren;
 }
-
-const destinationField = (
-  <Field label="Send to another queue (optional)" help="A queue that does not exist is created. Partitions keep their names.">
-    <input name="toQueue" autocomplete="off" />
-  </Field>
-);
-
-const destination = (values: Values) => values.toQueue?.trim() || undefined;
 
 function Scope({ selection: { queue, filter, newest }, cause }: Pick<MatchesProps, "selection" | "cause">) {
   const facts = {
@@ -45,6 +37,7 @@ function NotSent({ result: { alreadyReplayed, remaining, skipped } }: { result: 
     [skipped.timers, "Skipped and kept, because they come from timers"],
     [skipped.keyMissing, "Skipped and kept, because the broker lacks their encryption key"],
     [skipped.unreadable, "Skipped and kept, because they are damaged or too large"],
+    [skipped.groupDeleted ?? 0, "Skipped and kept, because their group no longer reads the queue"],
     [remaining, "Still waiting for another redrive"],
   ];
   return (
@@ -67,27 +60,29 @@ export function RedriveMatches({ label, small, selection, cause }: MatchesProps)
       small={small}
       title="Redrive dead letters"
       access="read-write"
-      fields={destinationField}
+      loadFields={async () => recipientFields(selection.queue, await failedGroups(selection))}
       describe={async (values) => {
-        const preview = await previewRedrive(selection, destination(values));
+        const target = await readTarget(values);
+        const preview = await previewRedrive(selection, target);
         return (
           <>
             <Scope selection={selection} cause={cause} />
             <p>
-              This sends <strong>{counted(preview.replayed, "message")}</strong> to {destination(values) ?? selection.queue} and
+              This sends <strong>{counted(preview.replayed, "message")}</strong> to {target.toQueue ?? selection.queue} and
               deletes their dead letters. They go to the end of their partitions, after any newer messages.{" "}
-              <strong>Every group of that queue receives them</strong>, even one that has processed them before.
+              {!target.onlyGroup && <strong>Every group of that queue receives them.</strong>}
             </p>
             <NotSent result={preview} />
           </>
         );
       }}
       run={async (values) => {
-        const result = await redrive(selection, destination(values));
+        const target = await readTarget(values);
+        const result = await redrive(selection, target);
         return (
           <>
             <p>
-              Sent {counted(result.replayed, "message")} to {destination(values) ?? selection.queue}.
+              Sent {counted(result.replayed, "message")} to {target.toQueue ?? selection.queue}.
             </p>
             <NotSent result={result} />
           </>
@@ -121,27 +116,41 @@ export function DeleteMatches({ label, small, selection, cause }: MatchesProps) 
   );
 }
 
-export function RedriveOne({ deadLetter: { id, queue, partition, transactionId } }: { deadLetter: Schema<"DeadLetter"> }) {
+export function RedriveOne({ deadLetter }: { deadLetter: Schema<"DeadLetter"> }) {
+  const { id, queue, partition, transactionId, consumerGroup } = deadLetter;
+  const explain = (error: unknown) => {
+    if (!(error instanceof ApiError) || error.status !== 409) throw error;
+    throw new Error(
+      `The group ${groupName(consumerGroup)} no longer reads this queue. Choose other recipients, or delete the dead letter.`,
+    );
+  };
   return (
     <Action
       label="Redrive"
       small
       title="Redrive a dead letter"
       access="read-write"
-      fields={destinationField}
-      describe={(values) => (
-        <p>
-          This sends <strong>1 message</strong> ({transactionId}) to {destination(values) ?? queue} and deletes its dead letter.
-          It goes to the end of the partition {partition}, after any newer messages.{" "}
-          <strong>Every group of that queue receives it</strong>, even one that has processed it before.
-        </p>
-      )}
+      loadFields={() => recipientFields(queue, [consumerGroup])}
+      describe={async (values) => {
+        const { onlyGroup, toQueue } = await readTarget(values);
+        return (
+          <p>
+            This sends <strong>1 message</strong> ({transactionId}) to {toQueue ?? queue} and deletes its dead letter. It goes to
+            the end of the partition {partition}, after any newer messages.{" "}
+            {!onlyGroup && <strong>Every group of that queue receives it.</strong>}
+          </p>
+        );
+      }}
       run={async (values) => {
-        const sent = await api.post("/api/v1/dlq/{id}/replay", { path: { id }, body: { queue: destination(values) } });
+        const { onlyGroup, toQueue } = await readTarget(values);
+        const sent = await api
+          .post("/api/v1/dlq/{id}/replay", { path: { id }, body: { onlyGroup, queue: toQueue } })
+          .catch(explain);
         return (
           <>
             {sent.result === "moved" ? "Sent 1 message to" : "The message had already been sent to"}{" "}
-            <PartitionLink queue={sent.queue} partition={sent.partition} /> in <QueueLink queue={sent.queue} />.
+            <PartitionLink queue={sent.queue} partition={sent.partition} /> in <QueueLink queue={sent.queue} />
+            {sent.result === "moved" && (sent.onlyGroup ? `, only for ${groupName(consumerGroup)}` : ", for every group")}.
           </>
         );
       }}

@@ -2,7 +2,8 @@ import type { Schema } from "../../api/client";
 
 const staged = {
   name: "Staged message",
-  explanation: "This message from queen.send or a schedule could not be stored. Correct the cause, and then redrive it.",
+  explanation:
+    "This message from a delayed push, queen.send or a schedule could not be stored. Correct the cause, and then redrive it.",
   redrivable: true,
 };
 

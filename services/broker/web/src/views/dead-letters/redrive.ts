@@ -1,5 +1,6 @@
 import { api, type Schema } from "../../api/client";
 import { counted } from "../../ui/format";
+import type { Target } from "./Recipients";
 import { parameters, type Selection } from "./selection";
 
 /** Each call counts all matches, so few large calls are quicker than many small ones. */
@@ -7,22 +8,27 @@ const messagesPerCall = 10_000;
 
 export type Redriven = Pick<Schema<"Redriven">, "replayed" | "alreadyReplayed" | "remaining" | "skipped">;
 
-function call(selection: Selection, toQueue: string | undefined, dryRun: boolean): Promise<Redriven> {
-  return api.post("/api/v1/dlq/redrive", { body: { ...parameters(selection), toQueue, dryRun, limit: messagesPerCall } });
+async function call(selection: Selection, target: Target, dryRun: boolean): Promise<Redriven> {
+  const result = await api.post("/api/v1/dlq/redrive", {
+    body: { ...parameters(selection), ...target, dryRun, limit: messagesPerCall },
+  });
+  if (target.onlyGroup && !result.onlyGroup)
+    throw new Error("A broker of an earlier release responded, which redrives to every group.");
+  return result;
 }
 
 /** Counts what `redrive` would do. */
-export async function previewRedrive(selection: Selection, toQueue?: string): Promise<Redriven> {
-  const result = await call(selection, toQueue, true);
+export async function previewRedrive(selection: Selection, target: Target): Promise<Redriven> {
+  const result = await call(selection, target, true);
   return { ...result, replayed: result.replayed + result.remaining, remaining: 0 };
 }
 
 /** Repeats the call until no match remains, or a call changes nothing. */
-export async function redrive(selection: Selection, toQueue?: string): Promise<Redriven> {
+export async function redrive(selection: Selection, target: Target): Promise<Redriven> {
   let replayed = 0;
   let alreadyReplayed = 0;
   for (;;) {
-    const last = await call(selection, toQueue, false).catch((cause: Error) => {
+    const last = await call(selection, target, false).catch((cause: Error) => {
       const progress = replayed > 0 ? `At least ${counted(replayed, "message")} had been redriven. ` : "";
       throw new Error(`${cause.message} (${progress}It is safe to try again.)`);
     });

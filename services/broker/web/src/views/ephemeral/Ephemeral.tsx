@@ -58,9 +58,7 @@ export function Ephemeral() {
                   },
                 ]}
                 empty={
-                  <Empty
-                    command={curl("/api/v1/ephemeral/push", { queue: "positions", messages: [{ payload: { x: 1, y: 2 } }] })}
-                  >
+                  <Empty command={curl("/api/v1/ephemeral/push", { queue: "example", messages: [{ payload: { x: 1, y: 2 } }] })}>
                     There is no ephemeral queue. The first push creates one:
                   </Empty>
                 }

@@ -3,7 +3,7 @@
 import { api } from "../../api/client";
 import { Action } from "../../ui/Action";
 import { counted, groupName } from "../../ui/format";
-import { pauseBody, PauseField, pauseLength } from "./pause";
+import { pauseBody, PauseField, pauseLength, sizeWarning } from "./pause";
 import type { Cursor } from "./state";
 
 interface Props {
@@ -87,11 +87,14 @@ export function PausePartition(props: Props) {
       access="read-write"
       fields={<PauseField />}
       describe={async (values) => (
-        <p>
-          The group receives nothing from this partition {pauseLength(values)}. This holds back{" "}
-          <strong>{counted((await current(props)).pending, "pending message")}</strong> and all new ones. Other partitions and
-          other groups continue.
-        </p>
+        <>
+          <p>
+            The group receives nothing from this partition {pauseLength(values)}. This holds back{" "}
+            <strong>{counted((await current(props)).pending, "pending message")}</strong> and all new ones. Other partitions and
+            other groups continue.
+          </p>
+          {await sizeWarning(props.queue)}
+        </>
       )}
       run={async (values) => {
         await api.post("/api/v1/consumer-groups/{group}/queues/{queue}/partitions/{partition}/pause", {
@@ -124,7 +127,7 @@ export function SkipMessage(props: Props) {
         return (
           <>
             <p>
-              Moves <strong>1 message</strong>, #{offset}, to the dead letters of this group, from where it can be replayed. The
+              Moves <strong>1 message</strong>, #{offset}, to the dead letters of this group, from where it can be redriven. The
               group then continues with{" "}
               {later > 0 ? `the ${counted(later, "message")} after it` : "the next message that arrives"}
               {now.partitionPaused || now.groupPaused ? ", once its pause ends" : ""}. Other groups are not affected.

@@ -10,10 +10,9 @@ import { Loaded } from "../../ui/Loaded";
 import { Card, Tabs } from "../../ui/Page";
 import { Pager, Table } from "../../ui/Table";
 import { Time } from "../../ui/Time";
-import { pushCommand } from "./commands";
 import { RetryPartition, SkipMessage } from "./CursorActions";
 import "./groups.css";
-import { cursorStates, StateBadge, states, type Cursor, type GroupSummary } from "./state";
+import { cursorStates, StateBadge, stateOf, states, type Cursor, type GroupSummary } from "./state";
 
 const route = "/api/v1/consumer-groups/{group}/queues/{queue}/cursors";
 const failingShown = 5;
@@ -113,12 +112,12 @@ export function Cursors({ group, queue }: { group: string; queue: string }) {
                 query.state ? (
                   <Empty>No partition is in this state.</Empty>
                 ) : (
-                  <Empty command={pushCommand(queue)}>The queue has no partitions. The first push to a key creates one:</Empty>
+                  <Empty>The queue has no partitions. The first push to a key creates one.</Empty>
                 )
               }
               columns={[
                 { title: "Partition", cell: (cursor) => <PartitionLink queue={queue} partition={cursor.partition} /> },
-                { title: "State", width: 9, cell: (cursor) => <StateBadge state={cursor.state} /> },
+                { title: "State", width: 9, cell: (cursor) => <StateBadge state={stateOf(cursor)} /> },
                 {
                   title: "Behind by",
                   width: 8,
@@ -139,6 +138,7 @@ export function Cursors({ group, queue }: { group: string; queue: string }) {
 }
 
 function Details({ cursor }: { cursor: Cursor }) {
+  if (cursor.leaseExpiries) return <span class="muted">Expired {count(cursor.leaseExpiries)} times in a row</span>;
   const [text, at] = cursor.leaseExpiresAt
     ? ["Lease ends", cursor.leaseExpiresAt]
     : [cursor.state === "paused" ? "Pause ends" : "Next attempt", cursor.until];

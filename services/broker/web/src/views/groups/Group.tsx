@@ -8,11 +8,12 @@ import { Loaded } from "../../ui/Loaded";
 import { Card, Notice, Page, Stat, Stats } from "../../ui/Page";
 import { Pager } from "../../ui/Table";
 import { webhooksOf } from "../webhooks/lookup";
-import { popCommand } from "./commands";
 import { ConsumersStat } from "./Consumers";
 import { Cursors, FailingPartitions } from "./Cursors";
-import { DeleteGroup, PauseGroup, ResumeGroup } from "./GroupActions";
+import { ExpiringPartitions, useExpiring } from "./Expiring";
+import { DeleteGroup, PauseGroup } from "./GroupActions";
 import { GroupTable } from "./GroupTable";
+import { ResumeGroup } from "./ResumeGroup";
 import { SeekAction } from "./SeekAction";
 import { states, type GroupSummary } from "./state";
 
@@ -47,9 +48,7 @@ function QueuesOfGroup({ group }: { group: string }) {
             <>
               <GroupTable
                 groups={groups}
-                empty={
-                  <Empty command={popCommand("orders", group)}>This group reads no queue. It appears with its first pop:</Empty>
-                }
+                empty={<Empty>This group reads no queue. Check the name. A group appears with its first pop.</Empty>}
               />
               <Pager next={next} />
             </>
@@ -81,9 +80,12 @@ function GroupInQueue({ group, queue }: { group: string; queue: string }) {
       actions={
         summary && (
           <>
-            {(summary.paused || summary.partitionsHalted > 0) && (
-              <ResumeGroup group={group} queue={queue} paused={summary.paused} />
-            )}
+            <ResumeGroup
+              group={group}
+              queue={queue}
+              paused={summary.paused}
+              failing={summary.partitionsHalted + summary.partitionsWaiting}
+            />
             {!summary.paused && <PauseGroup group={group} queue={queue} />}
             {summary.partitions > 0 && <SeekAction group={group} queue={queue} />}
             <DeleteGroup group={group} queue={queue} />
@@ -94,30 +96,43 @@ function GroupInQueue({ group, queue }: { group: string; queue: string }) {
       <Loaded query={page}>
         {() =>
           summary ? (
-            <>
-              <section class={`notice ${states[summary.state].tone}`} aria-label="Summary">
-                <strong>{states[summary.state].text}.</strong> {explain(summary, isWebhook)}
-              </section>
-              {isWebhook && (
-                <Notice tone="info">
-                  Queen delivers this group's messages to an HTTP endpoint, and clients cannot pop them.{" "}
-                  <a href={links.webhook(queue, group)}>Open its webhook</a>
-                </Notice>
-              )}
-              <Figures summary={summary} />
-              {summary.partitionsHalted + summary.partitionsWaiting > 0 && <FailingPartitions summary={summary} />}
-              <Cursors group={group} queue={queue} />
-            </>
+            <Details summary={summary} isWebhook={isWebhook} />
           ) : (
             <Card>
-              <Empty command={popCommand(queue, group)}>
-                This group does not read this queue. Check both names. A group appears with its first pop:
-              </Empty>
+              <Empty>This group does not read this queue. Check both names. A group appears with its first pop.</Empty>
             </Card>
           )
         }
       </Loaded>
     </Page>
+  );
+}
+
+function Details({ summary, isWebhook }: { summary: GroupSummary; isWebhook: boolean }) {
+  const { name: group, queue } = summary;
+  const expiring = useExpiring(summary);
+  const looping = summary.state !== "halted" && Boolean(expiring.data?.partitions.length);
+  const { text, tone } = states[looping ? "expiring" : summary.state];
+  return (
+    <>
+      <section class={`notice ${tone}`} aria-label="Summary">
+        <strong>{text}.</strong>{" "}
+        {looping && "The group gets the same messages again and again, because the lease keeps expiring. "}
+        {explain(summary, isWebhook)}
+      </section>
+      {isWebhook && (
+        <Notice tone="info">
+          Queen delivers this group's messages to an HTTP endpoint, and clients cannot pop them.{" "}
+          <a href={links.webhook(queue, group)}>Open its webhook</a>
+        </Notice>
+      )}
+      <Figures summary={summary} />
+      {(expiring.data ?? expiring.error) && (
+        <Loaded query={expiring}>{(page) => <ExpiringPartitions queue={queue} page={page} />}</Loaded>
+      )}
+      {summary.partitionsHalted + summary.partitionsWaiting > 0 && <FailingPartitions summary={summary} />}
+      <Cursors group={group} queue={queue} />
+    </>
   );
 }
 
@@ -135,7 +150,8 @@ function explain(group: GroupSummary, isWebhook: boolean): string {
       if (group.sqs) return explainSqs(group, group.sqs);
       return [
         oldest,
-        group.partitionsWaiting > 0 && `A retry delay holds up ${counted(group.partitionsWaiting, "partition")}.`,
+        group.partitionsWaiting > 0 &&
+          `A retry delay holds up ${counted(group.partitionsWaiting, "partition")}. After a repair, press “Retry all”.`,
         group.partitionsPaused > 0 && `A pause holds up ${counted(group.partitionsPaused, "partition")}.`,
         group.partitionsLeased > 0
           ? `Consumers are working on ${counted(group.partitionsLeased, "partition")}.`

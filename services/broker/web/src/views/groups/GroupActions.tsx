@@ -6,28 +6,12 @@ import { Action } from "../../ui/Action";
 import { counted, groupName } from "../../ui/format";
 import { WebhooksDeletedToo } from "../webhooks/actions";
 import { webhooksOf } from "../webhooks/lookup";
-import { pauseBody, PauseField, pauseLength } from "./pause";
-import type { GroupSummary } from "./state";
+import { currentGroup } from "./current";
+import { pauseBody, PauseField, pauseLength, sizeWarning } from "./pause";
 
 interface Props {
   group: string;
   queue: string;
-}
-
-/** The group in one queue or in all its queues, as it is when the dialog opens. */
-async function current(group: string, queue?: string): Promise<[GroupSummary, ...GroupSummary[]]> {
-  const found: GroupSummary[] = [];
-  let after: string | undefined;
-  do {
-    const page = await api.get("/api/v1/resources/consumer-groups", {
-      query: { consumerGroup: group, queue, after, sort: "name", limit: 1000 },
-    });
-    found.push(...page.groups);
-    after = page.next;
-  } while (after);
-  const [first, ...others] = found;
-  if (!first) throw new Error("The group does not exist any more.");
-  return [first, ...others];
 }
 
 export function PauseGroup({ group, queue }: Props) {
@@ -38,13 +22,16 @@ export function PauseGroup({ group, queue }: Props) {
       access="read-write"
       fields={<PauseField />}
       describe={async (values) => {
-        const [{ pending }] = await current(group, queue);
+        const [{ pending }] = await currentGroup(group, queue);
         return (
-          <p>
-            The group receives nothing from this queue {pauseLength(values)}. This holds back{" "}
-            <strong>{counted(pending, "pending message")}</strong> and all new ones. Work in progress ends normally, and other
-            groups continue.
-          </p>
+          <>
+            <p>
+              The group receives nothing from this queue {pauseLength(values)}. This holds back{" "}
+              <strong>{counted(pending, "pending message")}</strong> and all new ones. Work in progress ends normally, and other
+              groups continue.
+            </p>
+            {await sizeWarning(queue)}
+          </>
         );
       }}
       run={async (values) => {
@@ -53,45 +40,6 @@ export function PauseGroup({ group, queue }: Props) {
           body: pauseBody(values),
         });
         return `The group is paused ${pauseLength(values)}.`;
-      }}
-    />
-  );
-}
-
-export function ResumeGroup({ group, queue, paused }: Props & { paused: boolean }) {
-  return (
-    <Action
-      label={paused ? "Resume" : "Retry all halted"}
-      title={`Resume ${groupName(group)} in ${queue}`}
-      access="read-write"
-      describe={async () => {
-        const [now] = await current(group, queue);
-        return (
-          <>
-            {now.paused && (
-              <p>
-                Ends the pause of the group, which has <strong>{counted(now.pending, "pending message")}</strong>.
-              </p>
-            )}
-            {now.partitionsHalted > 0 && (
-              <p>
-                Delivers the failed message of <strong>{counted(now.partitionsHalted, "halted partition")}</strong> again, with
-                all its retries.
-              </p>
-            )}
-            <p>Partitions that were paused one by one stay paused, and retry delays stay.</p>
-          </>
-        );
-      }}
-      run={async () => {
-        const done = await api.post("/api/v1/consumer-groups/{group}/queues/{queue}/resume", { path: { group, queue } });
-        return [
-          "The group is resumed.",
-          done.partitionsResumed > 0 && `Retrying ${counted(done.partitionsResumed, "halted partition")}.`,
-          done.pausesRemaining > 0 && `Still paused: ${counted(done.pausesRemaining, "partition")}.`,
-        ]
-          .filter(Boolean)
-          .join(" ");
       }}
     />
   );
@@ -107,7 +55,7 @@ export function DeleteGroup({ group, queue }: { group: string; queue?: string })
       destructive
       leaveTo={href("groups", { queue })}
       describe={async () => {
-        const [all, webhooks] = await Promise.all([current(group, queue), webhooksOf({ group, queue })]);
+        const [all, webhooks] = await Promise.all([currentGroup(group, queue), webhooksOf({ group, queue })]);
         const sum = (figure: "partitions" | "pending") => all.reduce((total, one) => total + one[figure], 0);
         const sqsQueues = all.filter((one) => one.sqs).length;
         return (

@@ -7,7 +7,6 @@ import { count, counted, duration } from "../../ui/format";
 import { Loaded } from "../../ui/Loaded";
 import { Card, Page, Tabs } from "../../ui/Page";
 import { Pager } from "../../ui/Table";
-import { popCommand } from "./commands";
 import { GroupTable } from "./GroupTable";
 import { groupStates, states } from "./state";
 
@@ -57,9 +56,9 @@ export function Groups() {
               <GroupTable
                 groups={data.groups}
                 empty={
-                  <Empty command={popCommand(params.queue ?? "orders", "workers")}>
+                  <Empty>
                     {query.name || query.queue || query.state ? "No group matches these filters." : "There are no groups yet."} A
-                    group appears with its first pop:
+                    group appears with its first pop.
                   </Empty>
                 }
               />

@@ -4,6 +4,7 @@ import { api, type Schema } from "../../api/client";
 import { Action, type Values } from "../../ui/Action";
 import { Field } from "../../ui/Form";
 import { counted, groupName, localTime } from "../../ui/format";
+import { currentGroup } from "./current";
 import "./groups.css";
 
 interface Scope {
@@ -33,6 +34,7 @@ function seek({ group, queue, partition }: Scope, body: Target) {
 }
 
 async function describe(scope: Scope, target: Target) {
+  await currentGroup(scope.group, scope.queue);
   const { skipped, redelivered, partitions, leasesEnded, haltsEnded } = await preview(scope, target);
   const ended = [leasesEnded > 0 && counted(leasesEnded, "lease"), haltsEnded > 0 && counted(haltsEnded, "halt")].filter(Boolean);
   return (
@@ -61,6 +63,8 @@ async function describe(scope: Scope, target: Target) {
 }
 
 async function run(scope: Scope, target: Target): Promise<string> {
+  // A seek would create a deleted group again, with a backlog that nobody reads.
+  await currentGroup(scope.group, scope.queue);
   const done = await seek(scope, target);
   return `The group has moved. ${"warning" in done ? (done.warning ?? "") : ""}`;
 }

@@ -5,10 +5,11 @@ import { Badge, type Tone } from "../../ui/Page";
 
 export type Cursor = Schema<"Cursor">;
 export type GroupSummary = Schema<"GroupSummary">;
-type State = Schema<"GroupState"> | Schema<"CursorState">;
+type State = Schema<"GroupState"> | Schema<"CursorState"> | "expiring";
 
 export const states: Record<State, { text: string; tone: Tone }> = {
   halted: { text: "Halted", tone: "bad" },
+  expiring: { text: "Lease expiring", tone: "bad" },
   paused: { text: "Paused", tone: "warn" },
   lagging: { text: "Lagging", tone: "warn" },
   waiting: { text: "Waits to retry", tone: "warn" },
@@ -20,6 +21,14 @@ export const states: Record<State, { text: string; tone: Tone }> = {
 /** Both lists have the worst state first. */
 export const groupStates = ["halted", "paused", "lagging", "pending", "caught_up"] as const;
 export const cursorStates = ["halted", "waiting", "paused", "leased", "pending", "caught_up"] as const;
+
+/** The API reports a lease that keeps expiring beside the state, which alternates between leased and pending. */
+export function stateOf({ state, leaseExpiries }: Cursor): Cursor["state"] | "expiring" {
+  return leaseExpiries ? "expiring" : state;
+}
+
+export const expiringAdvice =
+  "Extend the lease while the handler works, pop fewer messages, or raise “Lease time” in the queue's “Options”. There, “Limit of expired leases” gives such a message up.";
 
 export function StateBadge({ state }: { state: State }) {
   return <Badge tone={states[state].tone}>{states[state].text}</Badge>;

@@ -21,14 +21,6 @@ export function Keys() {
   return namespace ? <OfNamespace namespace={namespace} /> : <Namespaces />;
 }
 
-function putCommand(namespace: string, key: string): string {
-  return curl(
-    `/api/v1/kv/${encodeURIComponent(namespace)}/${encodeURIComponent(key)}`,
-    { value: { items: 3 }, ttlSeconds: 3600 },
-    "PUT",
-  );
-}
-
 function Namespaces() {
   const { name = "", after } = useRoute().params;
   // The route returns all namespaces, so they are filtered and paged here.
@@ -55,7 +47,9 @@ function Namespaces() {
                     namespaces.length > 0 ? (
                       <Empty>None of the {counted(namespaces.length, "namespace")} matches.</Empty>
                     ) : (
-                      <Empty command={putCommand("carts", "customer-7")}>No keys are stored. This stores one for an hour:</Empty>
+                      <Empty command={curl("/api/v1/kv/example/customer-7", { value: { items: 3 }, ttlSeconds: 3600 }, "PUT")}>
+                        No keys are stored. This stores one for an hour:
+                      </Empty>
                     )
                   }
                 />
@@ -122,7 +116,7 @@ const columns: Column<Result<"post", "/api/v1/resources/kv/list">["rows"][number
 ];
 
 function Pages({ filter }: { filter: KeyFilter }) {
-  const { namespace, prefix } = filter;
+  const { prefix } = filter;
   const body = { ...filter, after: useRoute().params.after, limit: pageSize };
   const page = useQuery(() => api.post("/api/v1/resources/kv/list", { body, exact: true }), [body]);
   return (
@@ -134,11 +128,7 @@ function Pages({ filter }: { filter: KeyFilter }) {
             rows={rows}
             rowKey={(row) => row.key}
             columns={columns}
-            empty={
-              <Empty command={putCommand(namespace, `${prefix ?? ""}example`)}>
-                {prefix ? "No key starts with this prefix." : "This namespace has no keys."} This stores one for an hour:
-              </Empty>
-            }
+            empty={<Empty>{prefix ? "No key starts with this prefix." : "This namespace has no keys."}</Empty>}
           />
           <Pager next={nextAfter} />
         </>

@@ -2,6 +2,7 @@ import { api, ApiError, type Schema } from "../../api/client";
 import { useQuery } from "../../app/query";
 import { href, links, useRoute } from "../../app/router";
 import { Empty } from "../../ui/Empty";
+import { groupName } from "../../ui/format";
 import { HeaderList } from "../../ui/Headers";
 import { Json } from "../../ui/Json";
 import { PartitionLink, QueueLink } from "../../ui/Links";
@@ -14,6 +15,7 @@ import { MessageTraces } from "./MessageTraces";
 import { PayloadSwitch, usePayloadsHidden } from "./Payload";
 import { PushAction } from "./PushAction";
 import { Readers } from "./Readers";
+import { OriginalLink } from "./ReplayOf";
 
 export function Message() {
   const { params } = useRoute();
@@ -102,6 +104,8 @@ function Contents({ message }: { message: Schema<"MessageDetail"> }) {
               ),
               "Transaction id": <code>{message.transactionId}</code>,
               "Message id": <code>{message.id}</code>,
+              ...(message.replayOf && { "Replay of": <OriginalLink original={message.replayOf} /> }),
+              ...(message.onlyGroup && { "Only for the group": groupName(message.onlyGroup) }),
               "Trace id": message.traceId && <code>{message.traceId}</code>,
               Producer: message.producerSub,
               "Stored encrypted": message.isEncrypted ? "Yes" : "No",

@@ -2,6 +2,7 @@ import type { ComponentChildren } from "preact";
 import type { Schema } from "../../api/client";
 import { href, useRoute } from "../../app/router";
 import { PartitionLink, QueueLink } from "../../ui/Links";
+import { Badge } from "../../ui/Page";
 import { Table } from "../../ui/Table";
 import { Time } from "../../ui/Time";
 import { PayloadLine } from "./Payload";
@@ -35,7 +36,19 @@ export function MessageTable({ messages, empty }: { messages: Message[]; empty: 
         { title: "Queue", width: 11.5, cell: (row) => <QueueLink queue={row.queue} /> },
         { title: "Partition", width: 10, cell: (row) => <PartitionLink queue={row.queue} partition={row.partition} /> },
         { title: "Status", width: 9, cell: (row) => <MessageStatus message={row} /> },
-        { title: "Payload", cell: (row) => <PayloadLine message={row} /> },
+        {
+          title: "Payload",
+          cell: (row) => (
+            <>
+              {row.replayOf && (
+                <span title={`Replay of ${row.replayOf.transactionId}`}>
+                  <Badge tone="info">Replay</Badge>{" "}
+                </span>
+              )}
+              <PayloadLine message={row} />
+            </>
+          ),
+        },
       ]}
     />
   );

@@ -1,7 +1,7 @@
 import { api, type Schema } from "../../api/client";
 import { useQuery } from "../../app/query";
 import { href, useRoute } from "../../app/router";
-import { curl, Empty } from "../../ui/Empty";
+import { Empty } from "../../ui/Empty";
 import { Fold } from "../../ui/Fold";
 import { groupName } from "../../ui/format";
 import { Json, JsonPreview } from "../../ui/Json";
@@ -12,7 +12,7 @@ import { Time } from "../../ui/Time";
 import { usePayloadsHidden } from "./Payload";
 
 export function MessageTraces({ message }: { message: Schema<"MessageDetail"> }) {
-  const { partitionId, transactionId, partition } = message;
+  const { partitionId, transactionId } = message;
   const hidden = usePayloadsHidden();
   const path = { partitionId, transactionId };
   const query = { after: useRoute().params.after, limit: 50 };
@@ -29,11 +29,7 @@ export function MessageTraces({ message }: { message: Schema<"MessageDetail"> })
               label="Traces"
               rows={traces}
               rowKey={({ id }) => id}
-              empty={
-                <Empty command={curl("/api/v1/traces", { ...path, traceNames: [partition], data: { step: "checked" } })}>
-                  Nothing was recorded. To record a trace:
-                </Empty>
-              }
+              empty={<Empty>Nothing was recorded.</Empty>}
               columns={[
                 { title: "Time", width: 11, cell: (trace) => <Time at={trace.created_at} /> },
                 { title: "Event", width: 7, cell: (trace) => trace.event_type },

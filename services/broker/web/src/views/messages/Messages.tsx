@@ -9,7 +9,6 @@ import { Loaded } from "../../ui/Loaded";
 import { Card, Page } from "../../ui/Page";
 import { SearchProgress } from "../../ui/SearchProgress";
 import { Pager } from "../../ui/Table";
-import { pushCommand } from "../groups/commands";
 import { UnknownQueue } from "../queues/UnknownQueue";
 import { messageKey, MessageTable } from "./MessageTable";
 import { PayloadSwitch } from "./Payload";
@@ -100,10 +99,10 @@ function Newest({ range }: { range: string }) {
   );
   const timeline = queue && partition ? links.partition(queue, partition) : href("search", { queue, name: partition });
   const empty = (
-    <Empty command={pushCommand(queue, partition)}>
+    <Empty>
       No {after && "more "}messages {range} match. {wider}
       This list omits messages older than their queue's dedup window, but a search and the{" "}
-      <a href={timeline}>timeline of a partition</a> cover all that are stored. To push a message:
+      <a href={timeline}>timeline of a partition</a> cover all that are stored.
     </Empty>
   );
   return (

@@ -1,8 +1,10 @@
 import { api } from "../../api/client";
 import { links } from "../../app/router";
 import { Action, type Values } from "../../ui/Action";
-import { Field, parseField } from "../../ui/Form";
+import { Field, FieldRow, parseField } from "../../ui/Form";
+import { duration } from "../../ui/format";
 import { HeadersField, readHeaders } from "../../ui/Headers";
+import { requireQueue } from "../queues/detail";
 
 interface Props {
   queue: string;
@@ -24,6 +26,7 @@ export function PushAction({ queue, partition, copyOf }: Props) {
       transactionId,
       payload: parseField("The payload is", values.payload),
       headers: readHeaders(values.headers),
+      delayMs: readDelayMs(values.delay),
     };
   };
   return (
@@ -32,17 +35,27 @@ export function PushAction({ queue, partition, copyOf }: Props) {
       title={`Push ${copyOf ? "a copy" : "a message"} to ${partition ?? queue}`}
       access="write-only"
       fields={<Fields askPartition={partition === undefined} copyOf={copyOf} />}
-      describe={(values) => (
-        <p>
-          Adds <strong>1 message</strong> to the end of partition {item(values).partition} in {queue}.{" "}
-          <strong>Every group</strong> of the queue receives it{copyOf && ", including those that have processed the original"}.
-        </p>
-      )}
+      describe={(values) => {
+        const message = item(values);
+        return (
+          <p>
+            Adds <strong>1 message</strong> to the end of partition {message.partition} in {queue}
+            {message.delayMs !== undefined && `, after a delay of ${duration(message.delayMs / 1000)}`}.{" "}
+            <strong>Every group</strong> of the queue receives it
+            {copyOf && ", including those that have processed the original"}.
+            {message.delayMs !== undefined && " It cannot be cancelled while it waits."}
+          </p>
+        );
+      }}
       run={async (values) => {
         const message = item(values);
+        await requireQueue(queue);
         const [result] = await api.post("/api/v1/push", { body: { items: [message] } });
         switch (result?.status) {
           case "queued":
+            if (message.delayMs !== undefined) {
+              return `The message was stored with the transaction id ${result.transaction_id}, and reaches its partition in ${duration(message.delayMs / 1000)}.`;
+            }
             return (
               <>
                 The message was stored, with the transaction id {result.transaction_id}.{" "}
@@ -59,6 +72,16 @@ export function PushAction({ queue, partition, copyOf }: Props) {
       }}
     />
   );
+}
+
+/** The broker's limit of ten years. */
+const maxDelaySeconds = 315_360_000;
+
+function readDelayMs(text = ""): number | undefined {
+  if (!/^(\d+(\.\d+)?)?$/.test(text.trim()) || Number(text) > maxDelaySeconds) {
+    throw new Error(`The delay must be a number of seconds from 0 to ${maxDelaySeconds}, or empty.`);
+  }
+  return Math.round(Number(text) * 1000) || undefined;
 }
 
 function Fields({ askPartition, copyOf }: Pick<Props, "copyOf"> & { askPartition: boolean }) {
@@ -78,9 +101,14 @@ function Fields({ askPartition, copyOf }: Pick<Props, "copyOf"> & { askPartition
         />
       </Field>
       <HeadersField headers={copyOf?.headers} />
-      <Field label="Transaction id" help="Leave it empty to get a new one.">
-        <input name="transactionId" autocomplete="off" />
-      </Field>
+      <FieldRow>
+        <Field label="Transaction id" help="Leave it empty to get a new one.">
+          <input name="transactionId" autocomplete="off" />
+        </Field>
+        <Field label="Delay in seconds" help="Leave it empty to deliver at once.">
+          <input name="delay" inputMode="decimal" autocomplete="off" />
+        </Field>
+      </FieldRow>
     </>
   );
 }

@@ -7,17 +7,17 @@ import { GroupLink } from "../../ui/Links";
 import { Loaded } from "../../ui/Loaded";
 import { Badge, Card } from "../../ui/Page";
 import { Table } from "../../ui/Table";
-import { popCommand } from "../groups/commands";
 import { failedOffset, type Cursor } from "../groups/state";
 import { CursorFailure, DeadLetterFailure, ErrorText } from "./Failure";
 import { explainSkips, GroupOutcome, StatusBadge, statusFor } from "./status";
 
 type Message = Schema<"MessageDetail">;
 
-async function load({ queue, partition, partitionId, offset, createdAt }: Message) {
-  const { groups, deadLetters } = await api.get("/api/v1/resources/queues/{queue}/partitions/{partition}", {
+async function load({ queue, partition, partitionId, offset, createdAt, onlyGroup }: Message) {
+  const { groups: all, deadLetters } = await api.get("/api/v1/resources/queues/{queue}/partitions/{partition}", {
     path: { queue, partition },
   });
+  const groups = all.filter(({ consumerGroup }) => onlyGroup === undefined || consumerGroup === onlyGroup);
   if (deadLetters === 0) return { groups, dead: [] };
   const { messages } = await api.get("/api/v1/dlq", { query: { queue, partition, from: createdAt, limit: 100 }, exact: true });
   return { groups, dead: messages.filter((one) => one.partitionId === partitionId && one.offset === offset) };
@@ -35,11 +35,7 @@ export function Readers({ message }: { message: Message }) {
               label="Groups"
               rows={groups}
               rowKey={(cursor) => cursor.consumerGroup}
-              empty={
-                <Empty command={popCommand(queue, "workers")}>
-                  No group reads this queue. A group appears with its first pop:
-                </Empty>
-              }
+              empty={<Empty>{message.onlyGroup ? "Its group no longer reads this queue." : "No group reads this queue."}</Empty>}
               columns={[
                 { title: "Group", cell: (cursor) => <GroupLink group={cursor.consumerGroup} queue={queue} /> },
                 {

@@ -5,7 +5,8 @@ import { useState } from "preact/hooks";
 import type { Schema } from "../../api/client";
 import { href, links } from "../../app/router";
 import { useAllowed } from "../../app/session";
-import { Badge } from "../../ui/Page";
+import { Badge, type Tone } from "../../ui/Page";
+import { adviceFor, command } from "./advice";
 
 type Finding = Schema<"Finding">;
 
@@ -26,6 +27,7 @@ const checks: Partial<Record<Schema<"Check">, { title: string; view: string; tab
   webhooks: { title: "Webhooks", view: "webhooks" },
   "max-size": { title: "Queue size", view: "queues" },
   "dead-letters": { title: "Dead letters", view: "dead-letters" },
+  retries: { title: "Retries", view: "defaults" },
   retention: { title: "Retention", view: "retention" },
   postgres: { title: "PostgreSQL", view: "system", tab: "database" },
   metrics: { title: "Broker", view: "system" },
@@ -35,6 +37,7 @@ const checks: Partial<Record<Schema<"Check">, { title: string; view: string; tab
 /** The kinds that say more than the title of their check. */
 const kindLabels: Partial<Record<Finding["kind"], string>> = {
   halted: "Halted",
+  expiring: "Lease expiring",
   paused: "Paused",
   lagging: "Lagging",
   unread: "Unread",
@@ -49,8 +52,10 @@ export function checkTitle(check: Schema<"Check">): string {
   return checks[check]?.title ?? check;
 }
 
-function label({ check, kind }: Finding): string {
-  return kindLabels[kind] ?? checkTitle(check);
+const tones: Record<Finding["severity"], Tone> = { error: "bad", warning: "warn", info: "neutral" };
+
+function label({ check, kind, severity }: Finding): string {
+  return severity === "info" ? "Tip" : (kindLabels[kind] ?? checkTitle(check));
 }
 
 function address(
@@ -61,9 +66,10 @@ function address(
   if (check === "groups" && group) return href("group", { group, queue, state: kind === "halted" ? kind : undefined });
   if (check === "webhooks" && queue && group) return links.webhook(queue, group);
   if (queue && ["staging", "groups", "max-size"].includes(check)) return links.queue(queue);
+  if (check === "retries") return href("defaults");
   const target = checks[check];
   if (!target || opens[target.view] === false) return undefined;
-  return href(target.view, { tab: target.tab, queue });
+  return href(target.view, { tab: target.tab, queue, show: check === "timers" && queue ? "stuck" : undefined });
 }
 
 export function FindingList({ findings }: { findings: Finding[] }) {
@@ -90,8 +96,6 @@ export function FindingList({ findings }: { findings: Finding[] }) {
 }
 
 const quotedName = /("(?:\\.|[^"\\])*")/;
-/** A backquote within a name does not end the command, because the name is quoted for the shell. */
-const command = /`((?:'[^']*'|\\'|[^`'\\])*)`/;
 
 /** Wraps the parts of a text that the one group of a pattern captures. */
 function marked(text: string, pattern: RegExp, Tag: "b" | "code"): ComponentChild[] {
@@ -104,12 +108,12 @@ function Item({ finding }: { finding: Finding }) {
   return (
     <li class="finding">
       <span>
-        <Badge tone={finding.severity === "error" ? "bad" : "warn"}>{label(finding)}</Badge>
+        <Badge tone={tones[finding.severity]}>{label(finding)}</Badge>
       </span>
       <div>
         {to ? <a href={to}>{problem}</a> : problem}
         {finding.detail && <p class="small">{finding.detail}</p>}
-        <p class="muted small">{marked(finding.advice, command, "code")}</p>
+        <p class="muted small">{marked(adviceFor(finding), command, "code")}</p>
       </div>
     </li>
   );

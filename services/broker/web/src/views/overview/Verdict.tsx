@@ -42,6 +42,7 @@ function headline(
 export function Verdict({ allWell = "No queue is full, no group is halted, paused or lagging, and there are no dead letters." }) {
   const { data: report, at, error } = useQuery(() => api.get("/api/v1/findings"), [], 5);
   const [tone, title, sentence] = headline(report, error !== undefined, useIsOld(at), allWell);
+  const listed = [...(report?.findings ?? []), ...(report?.suggestions ?? [])];
   const failed = report?.failed.map(checkTitle).join(", ");
   const skipped = report?.skipped.map(checkTitle).join(", ");
   const failure = error ? `The broker sent no findings. ${error.message}` : failed && `These checks failed: ${failed}.`;
@@ -56,7 +57,7 @@ export function Verdict({ allWell = "No queue is full, no group is halted, pause
         </div>
         {report && <span class="muted small">Checked at {localTime(new Date(report.checkedAt))}</span>}
       </div>
-      {report && report.findings.length > 0 && <FindingList findings={report.findings} />}
+      {listed.length > 0 && <FindingList findings={listed} />}
       {failure && (
         <p class="verdict-failure" role="alert">
           {failure}{" "}

@@ -6,7 +6,7 @@ import { useQuery } from "../../app/query";
 import { href, hrefWith, useRoute } from "../../app/router";
 import { counted, groupName } from "../../ui/format";
 import { Notice } from "../../ui/Page";
-import { states, type Cursor } from "../groups/state";
+import { stateOf, states, type Cursor } from "../groups/state";
 import { timelineAt } from "./address";
 import { DeletedEntry, Entry } from "./Entry";
 import type { Detail } from "./Summary";
@@ -91,7 +91,7 @@ export function Entries({ messages, page, detail }: Props) {
 
 function Marker({ cursor, queue, elsewhere }: { cursor: Cursor; queue: string; elsewhere?: string }) {
   const { payloads } = useRoute().params;
-  const { text, tone } = states[cursor.state];
+  const { text, tone } = states[stateOf(cursor)];
   return (
     <li class={`timeline-marker ${tone}`}>
       <span>

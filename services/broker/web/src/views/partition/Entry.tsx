@@ -10,6 +10,7 @@ import { SeekToMessage } from "../groups/SeekAction";
 import { failedOffset, type Cursor } from "../groups/state";
 import { CursorFailure, DeadLetterFailure } from "../messages/Failure";
 import { FoldedJson, FoldedPayload } from "../messages/Payload";
+import { ReplayNote } from "../messages/ReplayOf";
 import { explainSkips, MessageStatus, statusFor } from "../messages/status";
 import { offsetParam } from "./address";
 
@@ -65,6 +66,7 @@ export function Entry({ message, previous, groups, deadLetters }: Props) {
           />
         </div>
         <FoldedPayload key={chosen} message={message} unfolded={chosen} />
+        <ReplayNote original={message.replayOf} />
         {skipped && !dead && <p class="muted small">{explainSkips(skipped)}</p>}
         {failing.map((cursor) => (
           <CursorFailure key={cursor.consumerGroup} cursor={cursor} />
@@ -95,6 +97,7 @@ export function DeletedEntry({ deadLetter }: { deadLetter: Schema<"DeadLetter"> 
         ) : (
           <FoldedJson value={deadLetter.data} headers={deadLetter.headers} />
         )}
+        <ReplayNote original={deadLetter.replayOf} />
         <DeadLetterFailure deadLetter={deadLetter} />
       </div>
     </li>

@@ -7,7 +7,6 @@ import { count, counted } from "../../ui/format";
 import { QueueLink } from "../../ui/Links";
 import { Loaded } from "../../ui/Loaded";
 import { Card, Page } from "../../ui/Page";
-import { pushCommand } from "../groups/commands";
 import { PushAction } from "../messages/PushAction";
 import "./partition.css";
 import { Positions } from "./Positions";
@@ -59,9 +58,9 @@ function OnePartition({ queue, partition }: Props) {
     >
       {missing ? (
         <Card>
-          <Empty command={pushCommand(queue, partition)}>
+          <Empty>
             There is no such partition, or no such queue. Letter case matters, and empty partitions are removed after a while. The
-            first push to a key creates its partition:
+            first push to a key creates its partition.
           </Empty>
         </Card>
       ) : (
@@ -96,8 +95,8 @@ function Erase({ queue, partition }: Props) {
       describe={async () => (
         <>
           <p>
-            Deletes <strong>{await purge(true)}</strong> for all groups, whether they were processed or not. Messages from
-            queen.send that are still staged are included. This cannot be undone.
+            Deletes <strong>{await purge(true)}</strong> for all groups, whether they were processed or not. Delayed and other
+            staged messages are included. This cannot be undone.
           </p>
           <p class="muted">
             It does not delete timers, schedules, keys, stream state, messages in other queues or in a broker's spool, or backups.

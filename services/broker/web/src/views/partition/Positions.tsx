@@ -6,10 +6,9 @@ import { count, counted, groupName } from "../../ui/format";
 import { GroupLink } from "../../ui/Links";
 import { Card } from "../../ui/Page";
 import { Time } from "../../ui/Time";
-import { popCommand } from "../groups/commands";
 import { PausePartition, ResumePartition, RetryPartition, SkipMessage } from "../groups/CursorActions";
 import { SeekAction } from "../groups/SeekAction";
-import { failedOffset, StateBadge, type Cursor } from "../groups/state";
+import { failedOffset, StateBadge, stateOf, type Cursor } from "../groups/state";
 import { ErrorText } from "../messages/Failure";
 import { timelineAt } from "./address";
 import { worstFirst, type Detail } from "./Summary";
@@ -18,9 +17,7 @@ export function Positions({ detail }: { detail: Detail }) {
   return (
     <Card title="Groups" note="Each group reads the messages on its own. This is where they stand now.">
       {detail.groups.length === 0 ? (
-        <Empty command={popCommand(detail.queue, "workers")}>
-          No group reads this queue. A group appears with its first pop:
-        </Empty>
+        <Empty>No group reads this queue. A group appears with its first pop.</Empty>
       ) : (
         <ul class="positions">
           {worstFirst(detail.groups).map((cursor) => (
@@ -43,7 +40,7 @@ function Position({ cursor, detail }: { cursor: Cursor; detail: Detail }) {
         <GroupLink group={group} queue={queue} />
       </strong>
       <div>
-        <StateBadge state={state} />
+        <StateBadge state={stateOf(cursor)} />
       </div>
       <div class="position-text">
         {cursor.pending > 0 ? (
@@ -78,6 +75,7 @@ function Progress({ cursor, retryLimit }: { cursor: Cursor; retryLimit: number }
   return (
     <span class="muted">
       {cursor.attempts > 0 && ` · ${counted(cursor.attempts, "attempt")}`}
+      {cursor.leaseExpiries && ` · the lease has expired ${count(cursor.leaseExpiries)} times in a row`}
       {cursor.retriesUsed > 0 && ` · ${count(cursor.retriesUsed)} of ${count(retryLimit)} retries used`}
       {!cursor.hasCursor && " · not read yet"}
       {cursor.conflation && " · receives only the newest message"}

@@ -9,7 +9,7 @@ import { Card, Page } from "../../ui/Page";
 import { unquoted } from "../../ui/pasted";
 import { SearchProgress } from "../../ui/SearchProgress";
 import { Pager, Table } from "../../ui/Table";
-import { pushCommand } from "../groups/commands";
+import { NoQueues } from "../queues/QueueTable";
 import { useKeySearch } from "./keySearch";
 import { PartitionTable } from "./PartitionTable";
 
@@ -58,7 +58,7 @@ function OfQueue({ queue }: { queue: string }) {
 
 function NoMatch({ name, queue }: { name?: string; queue?: string }) {
   return (
-    <Empty command={pushCommand(queue, name)}>
+    <Empty>
       {name ? (
         <>
           No key {queue && "in this queue "}contains “{name}”. Empty partitions are removed after a while. You can{" "}
@@ -69,7 +69,7 @@ function NoMatch({ name, queue }: { name?: string; queue?: string }) {
       ) : (
         "This queue has no partitions, or does not exist."
       )}{" "}
-      The first push to a key creates its partition:
+      The first push to a key creates its partition.
     </Empty>
   );
 }
@@ -84,9 +84,7 @@ function QueuesToBrowse() {
             label="Queues"
             rows={queues}
             rowKey={({ id }) => id}
-            empty={
-              <Empty command={pushCommand()}>There are no queues yet. The first push creates a queue and a partition:</Empty>
-            }
+            empty={<NoQueues />}
             columns={[
               { title: "Queue", cell: ({ name }) => <a href={href("search", { queue: name })}>{name}</a> },
               { title: "Partitions", width: 8, number: true, cell: ({ partitions }) => count(partitions) },

@@ -4,13 +4,15 @@ import type { Schema } from "../../api/client";
 import { href } from "../../app/router";
 import { counted, duration, groupName } from "../../ui/format";
 import { Time } from "../../ui/Time";
-import { cursorStates, states, type Cursor } from "../groups/state";
+import { ExpiringAdvice } from "../groups/Expiring";
+import { stateOf, states, type Cursor } from "../groups/state";
 
 export type Detail = Schema<"PartitionDetail">;
 
 export function worstFirst(groups: Cursor[]): Cursor[] {
   // A lease comes and goes between two refreshes, and must not make rows change places.
-  const rank = ({ state }: Cursor) => Math.min(cursorStates.indexOf(state), cursorStates.indexOf("leased"));
+  const order = ["halted", "expiring", "waiting", "paused"];
+  const rank = (cursor: Cursor) => (order.includes(stateOf(cursor)) ? order.indexOf(stateOf(cursor)) : order.length);
   return groups.toSorted((a, b) => rank(a) - rank(b));
 }
 
@@ -21,9 +23,9 @@ export function Summary({ detail }: { detail: Detail }) {
   const calm = groups.length === 0 || detail.messages === 0 ? "neutral" : "good";
   return (
     // It is no live region, because a screen reader would repeat it whenever an age changes.
-    <section class={`notice ${worst ? states[worst.state].tone : deadLetters > 0 ? "warn" : calm}`} aria-label="Summary">
+    <section class={`notice ${worst ? states[stateOf(worst)].tone : deadLetters > 0 ? "warn" : calm}`} aria-label="Summary">
       <p class="partition-summary">
-        {worst ? <Behind cursor={worst} /> : <Done detail={detail} />}
+        {worst ? <Behind cursor={worst} queue={queue} /> : <Done detail={detail} />}
         {others.length > 0 &&
           ` ${counted(others.length, "other group")} ${others.length === 1 ? "is" : "are"} also paused or behind.`}
         {deadLetters > 0 && (
@@ -51,13 +53,22 @@ function Done({ detail }: { detail: Detail }) {
   );
 }
 
-function Behind({ cursor }: { cursor: Cursor }) {
+function Behind({ cursor, queue }: { cursor: Cursor; queue: string }) {
   const group =
     cursor.consumerGroup === groupName(cursor.consumerGroup) ? `The group ${cursor.consumerGroup}` : "The default group";
   const backlog =
     cursor.pending > 0 &&
     `${counted(cursor.pending, "message")} ${cursor.pending === 1 ? "is" : "are"} pending, the oldest for ${duration(cursor.lagSeconds)}.`;
-  switch (cursor.state) {
+  switch (stateOf(cursor)) {
+    case "expiring":
+      return (
+        <>
+          <strong>
+            {group} gets message #{cursor.skipOffset} again and again, because its lease keeps expiring.
+          </strong>{" "}
+          {backlog} <ExpiringAdvice queue={queue} />, or press “Skip” to dead-letter it now.
+        </>
+      );
     case "halted":
       return (
         <>

@@ -9,7 +9,6 @@ import { Empty } from "../../ui/Empty";
 import { counted } from "../../ui/format";
 import { Loaded } from "../../ui/Loaded";
 import { Card } from "../../ui/Page";
-import { pushCommand } from "../groups/commands";
 import { failedOffset } from "../groups/state";
 import { PayloadSwitch } from "../messages/Payload";
 import { offsetParam } from "./address";
@@ -109,9 +108,8 @@ function NoMessages({ page }: { page: MessagePage }) {
   if (page.firstOffset !== null)
     return <Empty>The oldest stored message is #{page.firstOffset}. Earlier ones were deleted.</Empty>;
   return (
-    <Empty command={pushCommand(page.queue, page.partition)}>
-      {page.lastOffset < 0 ? "Nothing was pushed to this key yet." : "All its messages were erased, or deleted by retention."} To
-      push one:
+    <Empty>
+      {page.lastOffset < 0 ? "Nothing was pushed to this key yet." : "All its messages were erased, or deleted by retention."}
     </Empty>
   );
 }

@@ -5,7 +5,6 @@ import { Empty } from "../../ui/Empty";
 import { bytes, count, decimal } from "../../ui/format";
 import { Loaded } from "../../ui/Loaded";
 import { Card, Notice, Stat, Stats } from "../../ui/Page";
-import { popCommand } from "../groups/commands";
 import { GroupTable } from "../groups/GroupTable";
 import { lastSeconds } from "../overview/range";
 import { Traffic } from "../overview/Traffic";
@@ -68,7 +67,6 @@ export function Activity({ detail }: { detail: Schema<"QueueDetail"> }) {
 }
 
 function Readers({ queue, page }: { queue: string; page: Query<Schema<"GroupPage">> }) {
-  const pop = popCommand(queue, "workers");
   return (
     <Card
       title="Groups"
@@ -77,10 +75,7 @@ function Readers({ queue, page }: { queue: string; page: Query<Schema<"GroupPage
     >
       <Loaded query={page}>
         {({ groups }) => (
-          <GroupTable
-            groups={groups}
-            empty={<Empty command={pop}>No group reads this queue. The first pop of a group creates it.</Empty>}
-          />
+          <GroupTable groups={groups} empty={<Empty>No group reads this queue. The first pop of a group creates it.</Empty>} />
         )}
       </Loaded>
     </Card>

@@ -5,7 +5,6 @@ import { href, useRoute } from "../../app/router";
 import { Empty } from "../../ui/Empty";
 import { Loaded } from "../../ui/Loaded";
 import { Card, Notice, Page, Tabs } from "../../ui/Page";
-import { pushCommand } from "../groups/commands";
 import { PushAction } from "../messages/PushAction";
 import { QueueStaging } from "../staging/Staging";
 import { DeleteQueue, PurgeQueue } from "./actions";
@@ -86,9 +85,9 @@ function NamedQueue({ queue }: { queue: string }) {
             </>
           ) : (
             <Card>
-              <Empty command={pushCommand(queue)}>
-                There is no queue with this name. <a href={href("queues", { name: queue })}>Look for similar names</a>, or create
-                it with a push:
+              <Empty>
+                There is no queue with this name. <a href={href("queues", { name: queue })}>Look for similar names</a>, or press
+                “Create queue” there.
               </Empty>
               <QueueStaging queue={queue} />
             </Card>

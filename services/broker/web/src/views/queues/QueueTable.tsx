@@ -1,12 +1,11 @@
 import type { ComponentChildren } from "preact";
 import type { Schema } from "../../api/client";
 import { href } from "../../app/router";
-import { Empty } from "../../ui/Empty";
+import { curl, Empty } from "../../ui/Empty";
 import { bytes, count, duration } from "../../ui/format";
 import { QueueLink } from "../../ui/Links";
 import { Badge } from "../../ui/Page";
 import { Table, type Column } from "../../ui/Table";
-import { pushCommand } from "../groups/commands";
 
 /** The age from which the API calls a group lagging. */
 const laggingSeconds = 300;
@@ -45,5 +44,10 @@ export function QueueTable({ queues, empty }: { queues: Row[]; empty: ComponentC
 }
 
 export function NoQueues() {
-  return <Empty command={pushCommand()}>There are no queues yet. The first push to a queue creates it.</Empty>;
+  const item = { queue: "example", partition: "customer-7", payload: { hello: "world" } };
+  return (
+    <Empty command={curl("/api/v1/push", { items: [item] })}>
+      There are no queues yet. The first push to a queue creates it.
+    </Empty>
+  );
 }

@@ -2,7 +2,9 @@ import { api } from "../../api/client";
 import { href } from "../../app/router";
 import { Action, type Values } from "../../ui/Action";
 import { Field } from "../../ui/Form";
-import { count, counted, stillPolling } from "../../ui/format";
+import { count, counted, listed, stillPolling } from "../../ui/format";
+import { readDefaults } from "../defaults/settings";
+import { activeRules, describeRule } from "../retention/rules";
 import { WebhooksDeletedToo } from "../webhooks/actions";
 import { webhooksOf } from "../webhooks/lookup";
 import { findQueue, optionsLink, pendingAtStake, requireQueue } from "./detail";
@@ -34,7 +36,13 @@ export function CreateQueue() {
       }
       describe={async (values) => {
         await newName(values);
-        return <p>This creates an empty queue with the default options. It keeps every message until you set its retention.</p>;
+        const rules = activeRules((await readDefaults()).effective);
+        return (
+          <p>
+            This creates an empty queue with the <a href={href("defaults")}>defaults for new queues</a>.{" "}
+            {rules.map(describeRule).join(" ") || "It keeps every message until you set its retention."}
+          </p>
+        );
       }}
       run={async (values) => {
         const queue = await newName(values);
@@ -55,7 +63,7 @@ export function PurgeQueue({ queue }: { queue: string }) {
   const purge = async (values: Values, dryRun: boolean) => {
     const body = { deadLetters: "deadLetters" in values, traces: "traces" in values, dryRun };
     const { deleted } = await api.post("/api/v1/resources/queues/{queue}/purge", { path: { queue }, body });
-    return new Intl.ListFormat("en-GB").format([
+    return listed([
       counted(deleted.messages, "message"),
       ...(body.deadLetters ? [counted(deleted.deadLetters, "dead letter")] : []),
       ...(body.traces ? [counted(deleted.traces, "trace")] : []),
@@ -93,8 +101,8 @@ export function PurgeQueue({ queue }: { queue: string }) {
             {ready + delayed > 0 && (
               <p>
                 That includes {staging.capped && "at least "}
-                <b>{counted(ready + delayed, "staged message")}</b> from queen.send or a schedule, of which {count(delayed)} would
-                be delivered later.
+                <b>{counted(ready + delayed, "staged message")}</b> from a delayed push, queen.send or a schedule, of which{" "}
+                {count(delayed)} would be delivered later.
               </p>
             )}
             <p>Leases, retry delays and halts end. Options, groups, webhooks, pauses, timers and schedules stay.</p>
@@ -126,7 +134,9 @@ export function DeleteQueue({ queue }: { queue: string }) {
               stream state and staged messages go too. It cannot be undone.
             </p>
             <WebhooksDeletedToo total={webhooks.length} />
-            <p>Stop its producers and consumers first: a push or a pop creates the queue again, with the default options.</p>
+            <p>
+              Stop its producers and consumers first: a push or a pop creates the queue again, with the defaults for new queues.
+            </p>
             <p>Timers and schedules stay, and also create it again.</p>
           </>
         );

@@ -11,7 +11,7 @@ export interface Option {
   section: (typeof headings)[number]["id"];
   label: string;
   effect: string;
-  /** Its type selects the input. */
+  /** The built-in default. Its type selects the input. */
   default: number | boolean | string;
   unit?: "seconds" | "ms" | "messages" | "retries" | "leases" | "times";
   /** What 0 means. */
@@ -43,7 +43,11 @@ const headings = [
     title: "Failures",
     note: "A message that keeps failing holds up the rest of its partition until it is given up.",
   },
-  { id: "retention", title: "Retention", note: "By default no message is ever deleted. Ages count from the push." },
+  {
+    id: "retention",
+    title: "Retention",
+    note: "Without one of these rules, no message is ever deleted. Ages count from the push.",
+  },
   { id: "size", title: "Size and encryption", note: "What the queue accepts, and how it is stored." },
   { id: "labels", title: "Labels", note: "Consumers that pop by label stop reading this queue if you change the label." },
 ] as const;

@@ -7,6 +7,9 @@ import { sections, type Option, type Stored } from "./catalog";
 /** The text of the inputs that the user has edited. All others follow the stored options. */
 export type Draft = Partial<Record<Option["key"], string>>;
 
+/** Returns the saved value of an option, as the text of its input. */
+export type Saved = (key: Option["key"]) => string;
+
 export interface Change {
   option: Option;
   from: string;
@@ -31,13 +34,13 @@ export function problem(option: Option, text: string): string | undefined {
   return valid ? undefined : `Enter a ${fractions ? "" : "whole "}number from ${min} to ${count(max)}.`;
 }
 
-export function changes(stored: Stored, draft: Draft): Change[] {
+export function changes(saved: Saved, draft: Draft): Change[] {
   return sections
     .flatMap(({ options }) => options)
     .flatMap((option) => {
       const text = draft[option.key];
       if (text === undefined) return [];
-      const from = inEffect(stored, option.key);
+      const from = saved(option.key);
       const to = typeof option.default === "number" && !problem(option, text) ? String(Number(text)) : text;
       return to === from ? [] : [{ option, from, to }];
     });
@@ -76,6 +79,7 @@ export function exactDuration(seconds: number): string {
 export function inWords(option: Option, text: string): string {
   if (typeof option.default === "boolean") return text === "true" ? "on" : "off";
   if (typeof option.default === "string") return option.choices?.find(([value]) => value === text)?.[1] ?? (text || "none");
+  if (text === "") return "not set";
   const value = Number(text);
   if (value === 0 && option.zero) return option.zero;
   if (option.unit === "seconds") return exactDuration(value);

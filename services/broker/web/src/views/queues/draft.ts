@@ -3,11 +3,11 @@ import { tokenState } from "../../api/token";
 import type { Draft } from "./changes";
 
 /**
- * Holds the edits of a queue's options. A token that expires closes the editor with no chance to warn,
+ * Holds the edits of options, where `id` says whose they are. A token that expires closes the editor with no chance to warn,
  * so the edits are then stored for the tab, and return when the editor opens again.
  */
-export function useDraft(queueId: string) {
-  const key = `queen.draft:${queueId}`;
+export function useDraft(id: string) {
+  const key = `queen.draft:${id}`;
   const [draft, setDraft] = useState(() => JSON.parse(sessionStorage.getItem(key) ?? "{}") as Draft);
   useLayoutEffect(() => sessionStorage.removeItem(key), [key]);
   useLayoutEffect(

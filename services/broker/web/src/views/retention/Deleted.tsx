@@ -2,7 +2,7 @@ import { api, type Result } from "../../api/client";
 import { useQuery } from "../../app/query";
 import { hrefWith } from "../../app/router";
 import { Chart } from "../../ui/Chart";
-import { curl, Empty } from "../../ui/Empty";
+import { Empty } from "../../ui/Empty";
 import { count, duration } from "../../ui/format";
 import { Loaded } from "../../ui/Loaded";
 import { Card, Stat, Stats } from "../../ui/Page";
@@ -59,11 +59,6 @@ export function Deleted({ queue }: { queue?: string }) {
     // Someone who has just changed the rules of a queue is waiting to see them act.
     queue && seconds === 3600 ? 5 : 60,
   );
-  const example = curl("/api/v1/configure", {
-    queue: queue ?? "orders",
-    mode: "merge",
-    options: { retentionEnabled: true, completedRetentionSeconds: 86400 },
-  });
   return (
     <>
       <div class="title-row">
@@ -85,9 +80,7 @@ export function Deleted({ queue }: { queue?: string }) {
             </Stats>
             {data.totals.totalMsgs === 0 ? (
               <Card>
-                <Empty command={example}>
-                  No rule deleted a message in the {words}. This one deletes consumed messages after a day:
-                </Empty>
+                <Empty>No rule deleted a message in the {words}. To set one, follow “Change” under “Rules”.</Empty>
               </Card>
             ) : (
               <Card title="Deletions by rule" note={`Messages per ${duration(data.bucketMinutes * 60)}. Purges are not counted.`}>

@@ -1,7 +1,7 @@
 import { api } from "../../api/client";
 import { useQuery } from "../../app/query";
 import { href, useRoute } from "../../app/router";
-import { curl, Empty } from "../../ui/Empty";
+import { Empty } from "../../ui/Empty";
 import { Filters } from "../../ui/Form";
 import { count } from "../../ui/format";
 import { Loaded } from "../../ui/Loaded";
@@ -21,13 +21,10 @@ export function Schedules() {
 }
 
 function NoSchedules({ queue }: { queue?: string }) {
-  const path = `/api/v1/schedules/${encodeURIComponent(queue ?? "reports")}/daily`;
   return (
     <>
       {queue && <UnknownQueue queue={queue} />}
-      <Empty command={curl(path, { cron: "0 9 * * *", payload: { report: "daily" } }, "PUT")}>
-        There are no schedules. This creates one that pushes a message every day at 09:00 UTC:
-      </Empty>
+      <Empty>There are no schedules. “Create schedule” adds one.</Empty>
     </>
   );
 }

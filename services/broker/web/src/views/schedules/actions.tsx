@@ -3,6 +3,7 @@ import { href } from "../../app/router";
 import { Action, type Values } from "../../ui/Action";
 import { Field, FieldRow } from "../../ui/Form";
 import { Time } from "../../ui/Time";
+import { checkTypedQueue, MayCreateQueue } from "../queues/typedQueue";
 import { readRequest, ScheduleFields } from "./form";
 import { readSchedule, scheduleExists, timingInWords, writeSchedule, type Name, type Row } from "./schedule";
 
@@ -29,6 +30,7 @@ export function Create({ queue }: { queue?: string }) {
   const newName = async (values: Values): Promise<Name> => {
     const name = { queue: queue ?? values.queue?.trim() ?? "", key: values.key?.trim() ?? "" };
     if (name.queue && name.key && (await scheduleExists(name))) throw new Error(`The schedule "${name.key}" exists already.`);
+    if (name.queue) await checkTypedQueue(name.queue, values);
     return name;
   };
   return (
@@ -48,6 +50,7 @@ export function Create({ queue }: { queue?: string }) {
               <input name="key" required pattern=".*\S.*" placeholder="daily-report" autocomplete="off" />
             </Field>
           </FieldRow>
+          <MayCreateQueue />
           <ScheduleFields />
         </>
       }

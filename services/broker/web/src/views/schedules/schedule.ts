@@ -8,7 +8,8 @@ export type Row = Schema<"ScheduleRow">;
 export type Name = Pick<Row, "queue" | "key">;
 export type Stored = Schema<"Schedule"> & { payload: JsonText };
 
-export const stuckAdvice = "Check that a sweeper is running, and that deliveries of timers and schedules are not paused.";
+export const stuckAdvice =
+  "Check that a sweeper is running, and that “Timer and schedule deliveries” are not paused under “Switches” in “System”.";
 
 export async function readSchedule({ queue, key }: Name): Promise<Stored> {
   try {

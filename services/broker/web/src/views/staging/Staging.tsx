@@ -10,14 +10,14 @@ import { advice, isOverdue, useStaging } from "./backlog";
 
 type Backlog = Schema<"Staging">;
 
-const sendCommand = `SELECT queen.send('orders', '{"id":7}', partition => 'order-7');`;
+const sendCommand = `SELECT queen.send('example', '{"id":7}', partition => 'order-7');`;
 
 /** The backlog of the user's tenant, with a row for each of the first queues. */
 export function StagingCard({ staging, rows }: { staging: Query<Backlog>; rows: number }) {
   return (
     <Card
       title="Staging backlog"
-      note="Your tenant's messages from queen.send and from schedules that a sweeper has yet to move into their queues, now."
+      note="Your tenant's messages from delayed pushes, queen.send and schedules that a sweeper has yet to move into their queues, now."
     >
       <Loaded query={staging}>
         {(backlog) => (
@@ -59,8 +59,8 @@ export function QueueStaging({ queue }: { queue: string }) {
   if (!data || !own) return null;
   return (
     <Notice tone={isOverdue(own) ? "warn" : "info"}>
-      <strong>Staging backlog.</strong> <Totals of={own} capped={data.capped} /> They come from queen.send or a schedule, and
-      count as pending once a sweeper has moved them. {isOverdue(own) && advice}
+      <strong>Staging backlog.</strong> <Totals of={own} capped={data.capped} /> They come from a delayed push, queen.send or a
+      schedule, and count as pending once a sweeper has moved them. {isOverdue(own) && advice}
     </Notice>
   );
 }

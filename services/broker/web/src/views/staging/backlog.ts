@@ -1,4 +1,4 @@
-// The messages from queen.send and from schedules that no sweeper has moved into their queues yet.
+// The messages from delayed pushes, queen.send and schedules that no sweeper has moved into their queues yet.
 
 import { api } from "../../api/client";
 import { useQuery } from "../../app/query";

@@ -10,7 +10,7 @@ import { Badge, Card, Page } from "../../ui/Page";
 import { Pager, Table } from "../../ui/Table";
 import { Time } from "../../ui/Time";
 
-const example = { name: "count-clicks", source_queue: "page-clicks", sink_queue: "click-totals", config_hash: "v1" };
+const example = { name: "example", source_queue: "example", sink_queue: "example-totals", config_hash: "v1" };
 
 export function Streams() {
   const { after } = useRoute().params;

@@ -9,6 +9,7 @@ import { Badge, Card, Page, Tabs } from "../../ui/Page";
 import { Pager, Table } from "../../ui/Table";
 import { Time } from "../../ui/Time";
 import { UnknownQueue } from "../queues/UnknownQueue";
+import { stuckAdvice } from "../schedules/schedule";
 import { readTimer } from "./actions";
 import { TimerTable } from "./TimerTable";
 
@@ -20,12 +21,13 @@ export function Timers() {
 }
 
 function NoTimers({ queue }: { queue?: string }) {
-  const timer = { op: "schedule", queue: queue ?? "reminders", timerKey: "cart-7", txn: "remind-cart-7", delayMs: 600_000 };
+  const timer = { op: "schedule", queue: "example", timerKey: "cart-7", delayMs: 600_000, payloadJson: { cart: 7 } };
   return (
     <>
       {queue && <UnknownQueue queue={queue} />}
-      <Empty command={curl("/api/v1/timers", { operations: [{ ...timer, payload: btoa('{"cart":7}') }] })}>
-        No timer is waiting. A timer leaves this list when it fires. This schedules one for ten minutes from now:
+      <Empty command={curl("/api/v1/timers", { operations: [timer] })}>
+        No timer is waiting. A timer leaves this list when it fires. This schedules one for the queue “example”, ten minutes from
+        now:
       </Empty>
     </>
   );
@@ -100,7 +102,7 @@ function OfQueue({ queue }: { queue: string }) {
       {show === "stuck" ? (
         <Card
           title="Stuck timers"
-          note="These have failed or are over a minute late. If they have no error, check that a sweeper runs and that firing is switched on."
+          note={`These have failed or are over a minute late. Those without an error were not tried. ${stuckAdvice}`}
         >
           <Loaded query={stuck}>
             {({ rows, total }) => (

@@ -1,5 +1,5 @@
-import { api } from "../../api/client";
-import { useQuery } from "../../app/query";
+import { api, type Schema } from "../../api/client";
+import { useQuery, type Query } from "../../app/query";
 import { href, links, useRoute } from "../../app/router";
 import { Empty } from "../../ui/Empty";
 import { count, duration } from "../../ui/format";
@@ -8,7 +8,8 @@ import { Loaded } from "../../ui/Loaded";
 import { Card, Page, Stat, Stats } from "../../ui/Page";
 import { Time } from "../../ui/Time";
 import { FailingPartitions } from "../groups/Cursors";
-import { PauseGroup, ResumeGroup } from "../groups/GroupActions";
+import { PauseGroup } from "../groups/GroupActions";
+import { ResumeGroup } from "../groups/ResumeGroup";
 import type { GroupSummary } from "../groups/state";
 import { DeleteWebhook, TestDelivery } from "./actions";
 import { findWebhook, type Webhook } from "./lookup";
@@ -33,6 +34,10 @@ export function WebhookPage() {
 function NamedWebhook({ queue, group }: { queue: string; group: string }) {
   const found = useQuery(() => findWebhook(queue, group), [queue, group], 5);
   const off = useQuery(() => api.get("/api/v1/webhooks", { query: { queue, limit: 1 } }), [queue], 60).data?.enabled === false;
+  const query = { consumerGroup: group, queue };
+  // The group's summary counts all partitions, so the rest of the page does not wait for it.
+  const groups = useQuery(() => api.get("/api/v1/resources/consumer-groups", { query }), [query], 10);
+  const waiting = groups.data?.groups[0]?.partitionsWaiting ?? 0;
   const note = (
     <>
       Webhook of the queue <QueueLink queue={queue} /> · <a href={links.group(group, queue)}>Its consumer group</a> ·{" "}
@@ -44,13 +49,13 @@ function NamedWebhook({ queue, group }: { queue: string; group: string }) {
       title={group}
       above={above}
       note={found.data && note}
-      actions={found.data && <Actions webhook={found.data} off={off} />}
+      actions={found.data && <Actions webhook={found.data} waiting={waiting} off={off} />}
     >
       {off && <SwitchedOff />}
       <Loaded query={found}>
         {(webhook) =>
           webhook ? (
-            <Details webhook={webhook} />
+            <Details webhook={webhook} groups={groups} />
           ) : (
             <Card>
               <Empty>
@@ -64,22 +69,20 @@ function NamedWebhook({ queue, group }: { queue: string; group: string }) {
   );
 }
 
-function Actions({ webhook: { queue, group, state, haltedPartitions }, off }: { webhook: Webhook; off: boolean }) {
+function Actions({ webhook, waiting, off }: { webhook: Webhook; waiting: number; off: boolean }) {
+  const { queue, group, state, haltedPartitions } = webhook;
   const paused = state === "paused";
   return (
     <>
       {!off && <TestDelivery queue={queue} group={group} />}
-      {(paused || haltedPartitions > 0) && <ResumeGroup group={group} queue={queue} paused={paused} />}
+      <ResumeGroup group={group} queue={queue} paused={paused} failing={haltedPartitions + waiting} />
       {!paused && <PauseGroup group={group} queue={queue} />}
       <DeleteWebhook queue={queue} group={group} />
     </>
   );
 }
 
-function Details({ webhook }: { webhook: Webhook }) {
-  const query = { consumerGroup: webhook.group, queue: webhook.queue };
-  // The group's summary counts all partitions, so the rest of the page does not wait for it.
-  const groups = useQuery(() => api.get("/api/v1/resources/consumer-groups", { query }), [query], 10);
+function Details({ webhook, groups }: { webhook: Webhook; groups: Query<Schema<"GroupPage">> }) {
   const summary = groups.data?.groups[0];
   const failing = summary && summary.partitionsHalted + summary.partitionsWaiting > 0;
   return (

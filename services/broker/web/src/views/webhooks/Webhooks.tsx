@@ -55,13 +55,13 @@ export function Webhooks() {
 function NoWebhooks({ queue, enabled }: { queue?: string; enabled: boolean }) {
   const admin = useAllowed("admin");
   const none = queue ? "This queue has no webhooks." : "There are no webhooks.";
-  const path = `/api/v1/webhooks/${encodeURIComponent(queue || "orders")}/my-endpoint`;
   return (
     <>
       {queue && <UnknownQueue queue={queue} />}
       {enabled && admin ? (
-        <Empty command={curl(path, { url: "http://127.0.0.1:8080/hook" }, "PUT")}>
-          {none} With the URL of your endpoint, this creates one. Keep the secret in the response, which is shown only once:
+        <Empty command={curl("/api/v1/webhooks/example/my-endpoint", { url: "http://127.0.0.1:8080/hook" }, "PUT")}>
+          {none} With the name of your queue and the URL of your endpoint, this creates one. Keep the secret in the response,
+          which is shown only once:
         </Empty>
       ) : (
         <Empty>

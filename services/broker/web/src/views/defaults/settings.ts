@@ -1,0 +1,46 @@
+// Reading and writing the defaults of new queues.
+
+import { api, type Schema } from "../../api/client";
+import { declared } from "../queues/catalog.gen";
+import { inEffect, request, type Change, type Draft, type Saved } from "../queues/changes";
+
+export type QueueDefaults = Schema<"QueueDefaults">;
+
+/** The set that docs/options.md recommends. A test compares the two. */
+export const recommended: Draft = {
+  retryLimit: "10",
+  retryDelay: "2000",
+  retryBackoff: "2",
+  maxDeliveries: "5",
+  retentionEnabled: "true",
+  completedRetentionSeconds: "604800",
+};
+
+export function readDefaults(): Promise<QueueDefaults> {
+  return api.get("/api/v1/queue-defaults");
+}
+
+/** A lease time that is not set has no single value, because it depends on the call that creates the queue. */
+export function savedDefaults({ options, effective }: QueueDefaults): Saved {
+  return (key) => (key === "leaseTime" && options?.leaseTime == null ? "" : inEffect(effective, key));
+}
+
+/** The options that the defaults set, as the text of their inputs. */
+export function asDraft({ options, effective }: QueueDefaults): Draft {
+  const texts = declared.map((option) => ({ option, text: inEffect(effective, option.key) }));
+  const set = texts.filter(({ option, text }) => option.key in (options ?? {}) || text !== String(option.default));
+  return Object.fromEntries(set.map(({ option, text }) => [option.key, text]));
+}
+
+/** A PUT replaces all defaults, so this reads the others again and sends them too. */
+export async function changeDefaults(changed: Change[]): Promise<QueueDefaults> {
+  const options: Record<string, unknown> = { ...(await readDefaults()).options };
+  for (const change of changed) {
+    const { key, default: builtIn } = change.option;
+    const unset = change.to === String(builtIn) && key !== "leaseTime";
+    for (const [name, value] of Object.entries(request([change]))) options[name] = unset ? undefined : value;
+    // The editor hides this flag, and a limit that is entered must take effect.
+    if (key === "maxSize") options.maxSizeActive = undefined;
+  }
+  return api.put("/api/v1/queue-defaults", { body: { options } });
+}

@@ -1,0 +1,76 @@
+// Partitions that wait for a retry, and those whose lease keeps expiring.
+import { api, expect, expectAccessible, test, unique } from "./support";
+import { act, address, row } from "./support/page";
+
+const hourMs = 3_600_000;
+
+async function waiting(partitions: string[]): Promise<string> {
+  const queue = unique("orders");
+  await api.configure(queue, { retryDelay: hourMs, retryMaxDelay: hourMs });
+  for (const partition of partitions) {
+    await api.push(queue, partition, [partition]);
+    await api.ack((await api.pop(queue, partition, "billing"))[0], { status: "failed", error: "timeout" });
+  }
+  return queue;
+}
+
+test("a group says how many partitions wait, and retries them at once", async ({ page }) => {
+  const queue = await waiting(["ada", "bob"]);
+  await page.goto(address("group", { queue, group: "billing" }));
+  await act(
+    page,
+    page.getByRole("main"),
+    "Retry all",
+    "2 partitions wait for a retry, and will be retried at once",
+    "Ended the retry delay of 2 partitions.",
+  );
+  await expect(page.getByRole("button", { name: "Retry all" })).toBeHidden();
+  expect((await api.pop(queue, "bob", "billing"))[0].data).toBe("bob");
+});
+
+test("the end of a pause leaves the retry delays unless the user asks", async ({ page }) => {
+  const queue = await waiting(["ada"]);
+  const main = page.getByRole("main");
+  const dialog = page.getByRole("dialog");
+  await page.goto(address("group", { queue, group: "billing" }));
+  await act(page, main, "Pause", "1 pending message", "The group is paused");
+  await act(page, main, "Resume", "Retry delays stay.", "Still waiting for a retry: 1 partition.");
+
+  await act(page, main, "Pause", "1 pending message", "The group is paused");
+  await main.getByRole("button", { name: "Resume" }).click();
+  await dialog.getByLabel("End the retry delays").check();
+  await dialog.getByRole("button", { name: "Resume" }).click();
+  await expect(dialog).toContainText("The group is resumed. Ended the retry delay of 1 partition.");
+});
+
+test("the overview, the group and the partition say that a lease keeps expiring, and what to do", async ({ page }) => {
+  const queue = unique("exports");
+  const main = page.getByRole("main");
+  const summary = page.getByRole("region", { name: "Summary" });
+  await api.push(queue, "ada", [1]);
+  // Each pop waits until the previous lease has expired. The last lease outlasts the test.
+  for (const seconds of [1, 1, 1, 600]) {
+    await api.get(`/api/v1/pop/queue/${queue}?consumerGroup=worker&wait=true&leaseSeconds=${seconds}`);
+  }
+
+  await page.goto("/");
+  const finding = page.getByRole("listitem").filter({ hasText: "Lease expiring" }).filter({ hasText: queue });
+  await expect(finding).toContainText(/slower than its lease.*raise “Lease time”/);
+  await expect(finding).not.toContainText(/queenctl|--max/);
+  await finding.getByRole("link").click();
+  await expect(summary).toContainText(/gets message #0 again and again, because its lease keeps expiring.*raise “Lease time”/);
+  await expect(page.getByRole("listitem", { name: "worker" })).toContainText("the lease has expired 3 times in a row");
+  await expectAccessible(page);
+
+  await main.getByRole("link", { name: "worker" }).click();
+  await expect(summary).toContainText("the lease keeps expiring");
+  await expect(row(page, "Leases that keep expiring", "ada").getByRole("cell")).toContainText(["ada", "4", "#0"]);
+  await expect(row(page, "Partitions", "ada")).toContainText("Lease expiring");
+  await expectAccessible(page);
+  await page.getByRole("link", { name: "Open the options" }).click();
+  await expect(page.getByLabel("Lease time")).toBeVisible();
+
+  await page.goto(address("partition", { queue, partition: "ada" }));
+  await act(page, main, "Skip", "Moves 1 message", "Skipped message #0");
+  await expect(summary).toContainText("Nothing is pending");
+});
