@@ -27,6 +27,11 @@ async function call(page: Page, method: string, path: string, data?: object) {
   return (await response.json()) as { options: Record<string, unknown> };
 }
 
+// The overview of a broker without tenancy counts the queues of all tenants.
+test.afterEach(async ({ request }) => {
+  for (const queue of ["old", "new"]) await request.delete(`/api/v1/resources/queues/${queue}`, { failOnStatusCode: true });
+});
+
 const push = (page: Page, queue: string) => call(page, "POST", "push", { items: [{ queue, payload: 1 }] });
 const optionsOf = async (page: Page, queue: string) => (await call(page, "GET", `resources/queues/${queue}`)).options;
 const stored = async (page: Page) => (await call(page, "GET", "queue-defaults")).options;
@@ -97,7 +102,7 @@ test("the form changes single defaults, keeps the others, and removes them all",
   expect(await stored(page)).toEqual({});
 });
 
-base("a read-only user sees the defaults and cannot change them", async ({ page, allowErrors }) => {
+test("a read-only user sees the defaults and cannot change them", async ({ page, allowErrors }) => {
   allowErrors(/status of 401/);
   await page.goto(stack().secureUrl + address("defaults"));
   await signIn(page, token("read-only"));
