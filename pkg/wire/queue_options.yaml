@@ -11,10 +11,10 @@ options:
     flag: {name: task, usage: label for pops and lists}
     form: {section: labels, label: Task, effect: "Selects this queue in pops, lists and statistics by task."}
   - option: {name: leaseTime, field: LeaseTime, type: integer, unit: seconds, default: 300}
-    doc: {section: delivery, defaultNote: "but **60** in a queue that a push or pop created", range: "0 counts as 60", text: How long a consumer has to acknowledge a message.}
+    doc: {section: delivery, defaultNote: "but **60** in a queue that a push or pop created, unless its tenant has a default", range: "0 counts as 60", text: How long a consumer has to acknowledge a message.}
     flag: {name: lease-time, usage: length of a lease}
     form: {section: delivery, label: Lease time, min: 1,
-      effect: A batch that is not acknowledged within this time is delivered again. A queue that a push or pop created starts with 60 seconds instead of the default.}
+      effect: A batch that is not acknowledged within this time is delivered again. A queue that a push or pop created starts with 60 seconds unless the queue defaults set one.}
   - option: {name: dedupWindowSeconds, field: DedupWindow, type: integer, unit: seconds, default: 3600, negative: true, clampMin: 0}
     doc: {section: delivery, text: "How long a transaction id is [rejected as a duplicate](producing.md#deduplication). 0 or less turns that off."}
     flag: {name: dedup-window, usage: how long a transaction id is a duplicate; 0 turns that off}

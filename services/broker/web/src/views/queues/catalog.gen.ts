@@ -5,7 +5,7 @@ import type { Option } from "./catalog";
 export const declared: Option[] = [
   {"default":"","effect":"Selects this queue in pops, lists and statistics by namespace.","key":"namespace","label":"Namespace","section":"labels"},
   {"default":"","effect":"Selects this queue in pops, lists and statistics by task.","key":"task","label":"Task","section":"labels"},
-  {"default":300,"effect":"A batch that is not acknowledged within this time is delivered again. A queue that a push or pop created starts with 60 seconds instead of the default.","key":"leaseTime","label":"Lease time","min":1,"section":"delivery","unit":"seconds"},
+  {"default":300,"effect":"A batch that is not acknowledged within this time is delivered again. A queue that a push or pop created starts with 60 seconds unless the queue defaults set one.","key":"leaseTime","label":"Lease time","min":1,"section":"delivery","unit":"seconds"},
   {"default":3600,"effect":"For this long, a second push with the same transaction id is dropped as a duplicate.","key":"dedupWindowSeconds","label":"Deduplication window","section":"delivery","unit":"seconds","zero":"off"},
   {"default":0,"effect":"Hides every message for this long after its push.","key":"delayedProcessing","label":"Delivery delay","section":"delivery","unit":"seconds","zero":"none"},
   {"default":0,"effect":"Delivers nothing from a partition until its oldest pending message is this old, so that a burst arrives as one batch.","key":"windowBuffer","label":"Batching window","section":"delivery","unit":"seconds","zero":"none"},
