@@ -281,7 +281,7 @@ BEGIN
             EXIT WHEN b_last[r_ord] >= r_last_offset OR v_left = 0 OR v_bytes <= 0;
             v_segments := COALESCE(v_segments, queen.log_claim_segments_v1(r_pid, b_last[r_ord], r_last_offset));
             FETCH v_segments INTO r_base, r_msg_count, r_created_at, v_clock_at, v_key_id, r_blob, v_only_for;
-            EXIT WHEN NOT FOUND OR v_only_for <> p_group;
+            EXIT WHEN NOT FOUND OR v_only_for <> p_group OR v_conflated;
         END LOOP;
         IF v_segments IS NOT NULL THEN
             CLOSE v_segments;

@@ -121,6 +121,23 @@ BEGIN
 END
 $$;
 
+-- Reports whether a visible message for all groups lies above a cursor. Conflation delivers it before a replay for
+-- one group, which repeats an older message and so must not supersede it.
+CREATE OR REPLACE FUNCTION queen.log_push_pending_v1(p_pid UUID, p_committed BIGINT, p_delay INTEGER, p_now TIMESTAMPTZ)
+RETURNS BOOLEAN
+LANGUAGE plpgsql STABLE
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+AS $$
+BEGIN
+    RETURN ((
+        SELECT s.end_offset FROM queen.log_segments AS s
+        WHERE s.partition_id = p_pid AND s.only_group IS NULL
+          AND (p_delay > 0 AND queen.log_delay_start_v1(s.created_at, s.clock_at, p_delay) > p_now - make_interval(secs => p_delay)) IS NOT TRUE
+        ORDER BY s.base_offset DESC LIMIT 1) > COALESCE(p_committed, -1)) IS TRUE;
+END
+$$;
+
 -- Returns the segment from which a claim conflates: the newest one above the cursor that
 -- delayedProcessing does not hide. r_attempt goes on rising while the cursor stays, even if a newer
 -- message is delivered.
@@ -134,7 +151,8 @@ AS $$
     CROSS JOIN LATERAL queen.log_consumer_of_v1(p.id, p_group) AS c
     CROSS JOIN LATERAL (
         SELECT g.* FROM queen.log_segments AS g
-        WHERE g.partition_id = p.id AND (g.only_group IS NULL OR g.only_group = p_group)
+        WHERE g.partition_id = p.id
+          AND (g.only_group IS NULL OR g.only_group = p_group AND NOT (SELECT queen.log_push_pending_v1(p.id, c.committed, (p.queue).delayed_processing, p_now)))
           AND queen.log_delay_start_v1(g.created_at, g.clock_at, (p.queue).delayed_processing)
               <= CASE WHEN (p.queue).delayed_processing > 0 THEN p_now - make_interval(secs => (p.queue).delayed_processing) ELSE 'infinity' END
         ORDER BY g.base_offset DESC LIMIT 1) AS s

@@ -18,7 +18,8 @@ BEGIN
     IF p_conflates AND v_head IS NOT NULL AND num_nonnulls(queen.log_stopped_at_v1(c), c.retry_at, c.batch_end) = 0 THEN
         RETURN greatest(v_head, (
             SELECT s.end_offset FROM queen.log_segments AS s
-            WHERE s.partition_id = p.id AND (s.only_group IS NULL OR s.only_group = c.consumer_group)
+            WHERE s.partition_id = p.id
+              AND (s.only_group IS NULL OR s.only_group = c.consumer_group AND NOT (SELECT queen.log_push_pending_v1(p.id, v_head - 1, q.delayed_processing, now())))
               AND queen.log_delay_start_v1(s.created_at, s.clock_at, COALESCE(q.delayed_processing, 0))
                 <= now() - make_interval(secs => COALESCE(q.delayed_processing, 0))
             ORDER BY s.base_offset DESC

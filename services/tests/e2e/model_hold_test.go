@@ -104,7 +104,7 @@ func (m *model) head(r reader) int {
 	case m.pending(r) == 0:
 		return -1
 	case m.conflates[r.group]:
-		return slices.Max(m.receivable(r, m.next(r)))
+		return m.newest(r)
 	default:
 		return m.wanted(r)
 	}

@@ -57,6 +57,17 @@ func (m *model) wanted(r reader) int {
 	return append(m.receivable(r, m.next(r)), len(m.partitions[r.partition]))[0]
 }
 
+// newest returns the offset that a group with conflation receives. A replay for it alone supersedes no other message.
+func (m *model) newest(r reader) int {
+	offsets := m.open(r)
+	for _, at := range slices.Backward(offsets) {
+		if m.replays[m.partitions[r.partition][at]].onlyGroup == "" {
+			return at
+		}
+	}
+	return slices.Max(offsets)
+}
+
 // stepOver moves a cursor past the replays for other groups, as a claim does first.
 func (m *model) stepOver(r reader) {
 	if c := m.peek(r); !c.live && !m.held(r) && m.wanted(r) > m.next(r) {

@@ -166,7 +166,7 @@ func (m *model) deliver(r reader, n int, worker string, auto, alone bool) (first
 	c := m.seed(r, false)
 	first, next := m.next(r), m.next(r)
 	if m.conflates[r.group] {
-		first, next = slices.Max(m.receivable(r, first)), c.committed+1
+		first, next = m.newest(r), c.committed+1
 	}
 	c.awaited = -1
 	if auto {
