@@ -124,23 +124,33 @@ func (a *app) warnIfUnknownQueue(ctx context.Context, name string) {
 	}
 }
 
-// hintIfNewGroup is called before a pop, which would add a group to those that a queue has. The pop
-// reports any error.
-func (a *app) hintIfNewGroup(ctx context.Context, queue, group string) {
-	if queue == "" || a.flags.output.Quiet {
-		return
+// checkNewNames is called before a pop, which creates its queue and its group. A person must confirm a name that
+// looks misspelt. The pop reports any error.
+func (a *app) checkNewNames(ctx context.Context, queue, group string, confirm confirmFunc) error {
+	if queue == "" || a.flags.output.Quiet && !a.interactive() {
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
 	defer cancel()
 	groups, err := a.groupNames(ctx, queue)
+	if len(groups) == 0 && a.interactive() {
+		queues, _ := watch.Selector{}.Queues(ctx, a.client)
+		if meant := similar.Typo(queue, queues); meant != "" && !slices.Contains(queues, queue) {
+			return confirm("create queue %q beside %q", queue, meant)
+		}
+	}
 	if err != nil || len(groups) == 0 || slices.Contains(groups, group) {
-		return
+		return nil
 	}
 	text := fmt.Sprintf("group %q is new in queue %q, and its backlog holds back retention and counts towards maxSize until 'queenctl cg delete' removes it", group, queue)
 	if meant := similar.Typo(group, groups); meant != "" {
+		if err := confirm("create group %q beside %q", group, meant); err != nil && a.interactive() {
+			return err
+		}
 		text += fmt.Sprintf("; did you mean %q?", meant)
 	}
 	a.hint(text)
+	return nil
 }
 
 // queueExists uses the list, because a queue's own route counts the messages of all its partitions.

@@ -27,11 +27,13 @@ type popFlags struct {
 	timeout       time.Duration
 	fromMode      string
 	since         timeflag.Time
+	confirm       confirmFunc
 }
 
 // add adds the flags whose meaning and default are the same in both commands.
 func (p *popFlags) add(cmd *cobra.Command) {
 	f, o := cmd.Flags(), &p.options
+	p.confirm = addYes(cmd)
 	f.StringVar(&o.Partition, "partition", "", "read only this partition")
 	f.IntVar(&o.Batch, "batch", defaultPopBatch, "most messages of one request")
 	f.IntVar(&o.Partitions, "max-partitions", 0, "most partitions of one request (default: as many as it needs)")
@@ -93,9 +95,11 @@ func (a *app) noteFormatOfLines() {
 }
 
 // receive prints the messages that the options select, and returns their number.
-func (a *app) receive(cmd *cobra.Command, options receive.Options) (int, error) {
+func (a *app) receive(cmd *cobra.Command, options receive.Options, confirm confirmFunc) (int, error) {
 	a.noteFormatOfLines()
-	a.hintIfNewGroup(cmd.Context(), options.Pop.Queue, cmp.Or(options.Pop.Group, client.QueueModeGroup))
+	if err := a.checkNewNames(cmd.Context(), options.Pop.Queue, cmp.Or(options.Pop.Group, client.QueueModeGroup), confirm); err != nil {
+		return 0, err
+	}
 	options.Warnf = a.out.Warnf
 	options.Write = func(m *client.Message) error {
 		line := lineOfMessage(m)
@@ -114,7 +118,8 @@ func newPop(a *app) *cobra.Command {
 		Short: "Take messages from a queue",
 		Long: `Take up to -n messages and print each as a line of JSON. pop waits for the first
 message only, and exits with 4 if there is none. Like any consumer, it creates its
-group, which stays. To look at messages, use "peek" or "tail".
+queue and its group, which stay. On a terminal, that needs --yes if a similar name exists.
+To look at messages, use "peek" or "tail".
 
 The messages stay leased: pass the lines to "ack --batch", or they are delivered
 again when the lease expires. A leased partition delivers nothing more, so one
@@ -147,7 +152,7 @@ message is acknowledged after it has been printed, and there is no such limit.`,
 				options.FirstWait = flags.timeout
 			}
 			a.warnIfUnknownQueue(cmd.Context(), pop.Queue)
-			n, err := a.receive(cmd, options)
+			n, err := a.receive(cmd, options, flags.confirm)
 			if err == nil && n == 0 {
 				return errNothing
 			}

@@ -29,7 +29,6 @@ type tailFlags struct {
 	follow, noGroup bool
 	idleMillis      int32
 	concurrency     int
-	confirm         confirmFunc
 	// firstWait and idle follow from the flags, and are those of [receive.Options].
 	firstWait, idle time.Duration
 }
@@ -57,7 +56,6 @@ use ` + defaultTailGroup + ` without --cg. So does a queue that already has that
 		RunE:              func(cmd *cobra.Command, args []string) error { return a.tail(cmd, args, &flags) },
 	}
 	flags.add(cmd)
-	flags.confirm = addYes(cmd)
 	f := cmd.Flags()
 	f.StringVar(&flags.options.Group, "cg", "", "consume as this `group`")
 	f.BoolVar(&flags.noGroup, "no-group", false, "never use a group, and print the shorter lines of peek")
@@ -149,7 +147,7 @@ func (a *app) consume(cmd *cobra.Command, pop client.PopOptions, flags *tailFlag
 	pop.Wait = flags.timeout
 	_, err := a.receive(cmd, receive.Options{
 		Pop: pop, Limit: flags.limit, FirstWait: flags.firstWait, Idle: flags.idle, Ack: flags.autoAck, Workers: flags.concurrency,
-	})
+	}, flags.confirm)
 	return err
 }
 

@@ -71,6 +71,10 @@ func TestAMisspeltGroupIsNotCreatedInSilence(t *testing.T) {
 		o.sh(line, 1, `did you mean "billing"?`, "--yes")
 		o.sh(line+" --dry-run", 0, `did you mean "billing"?`)
 	}
+	for _, line := range []string{"pop orders --cg biling", "tail orders --cg billng -q", "pop ordrs --cg billing --wait=false"} {
+		o.typed(line, 1, "beside", "--yes")
+	}
+	o.column("queue list", "name", "orders")
 	o.file(t, "typo.yaml", "{kind: ConsumerGroup, name: biling, queue: orders, start-at: beginning}")
 	o.typed("apply -f typo.yaml", 1, `similar group "billing"`)
 	o.column("cg list", "name", "billing")
