@@ -28,7 +28,7 @@ type StoredMessage struct {
 	TraceID     string            `json:"traceId"`
 	ProducerSub string            `json:"producerSub"`
 	// ReplayOf is set if the message is a replayed dead letter. OnlyGroup then names the one group that
-	// receives it, or is empty. Lists do not have OnlyGroup.
+	// receives it, or is empty.
 	ReplayOf  *ReplayOf `json:"replayOf,omitempty"`
 	OnlyGroup string    `json:"onlyGroup,omitempty"`
 	// SQSStatus is the status for SQS consumers alone. It is empty in a native queue.

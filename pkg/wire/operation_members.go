@@ -30,7 +30,8 @@ var (
 		{word: getPrefix.word, rejection: "getPrefix is not allowed in a transaction; POST /api/v1/kv takes it"},
 	})
 
-	scheduleNames = NewNames("op", "queue", "timerKey", "partition", "delayMs", "txn", "payload", memberPayloadJSON, "payloadZstd", "encrypted", memberHeaders)
+	scheduleNames = NewNames("op", "queue", "timerKey", "partition", "delayMs", "txn", "payload", memberPayloadJSON, "payloadZstd", "encrypted", memberHeaders).
+			Mistake(KindTransactionID, "txn")
 	// Only the server may set these members. The broker and log_timer_fault_v1 reject them.
 	serverTimerNames = append([]string{
 		"_", "producerSub", "messageId", "deliverAt", "delaySeconds", "attempts", "claimToken", "claimedUntil",

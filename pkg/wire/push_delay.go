@@ -17,7 +17,9 @@ const (
 // withoutDelay rejects the names under which users ask for a delay, unless they are known members. To ignore
 // one would deliver the message early.
 func (n *Names) withoutDelay(advice string) *Names {
-	for _, name := range []string{memberDelay, memberDeliverAt, "delay", "delaySeconds"} {
+	for _, name := range []string{
+		memberDelay, memberDeliverAt, "delay", "delaySeconds", "delaySec", "delaySecs", "delayMillis", "delayMilliseconds", "delayUntil", "deliverAfter",
+	} {
 		n = n.with(mistake{folded: fold(name), meant: noIndex, advice: advice, unlessZero: true})
 	}
 	return n

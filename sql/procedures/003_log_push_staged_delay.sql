@@ -1,6 +1,6 @@
 -- Storing the delayed items of a push. They wait with the delayed messages of queen.send.
 --
--- Locks: only those of an INSERT into log_staged_delayed, and none of the log.
+-- Locks: those of creating a missing queue (002_provision.sql), and of an INSERT into log_staged_delayed.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Stages one message for each position of the arrays. It is due after p_delays_ms, or at p_times if that is 0.
@@ -21,12 +21,22 @@ CREATE OR REPLACE FUNCTION queen.log_push_delayed_v1(
 )
 RETURNS VOID
 LANGUAGE plpgsql
+SET enable_seqscan = off
+SET jit = off
 AS $$
 DECLARE
     v_key_id TEXT := queen.current_key_id_v1();
+    v_new    TEXT[];
     v_now    TIMESTAMPTZ;
 BEGIN
     PERFORM queen.require_active_tenant_v1(p_tenant);
+    -- Like any push it creates its queue, which can then be seen and deleted.
+    v_new := ARRAY(
+        SELECT n.queue FROM (SELECT DISTINCT unnest(p_queues)) AS n (queue)
+        WHERE NOT EXISTS (SELECT FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = n.queue OFFSET 0));
+    IF v_new <> '{}' THEN
+        PERFORM queen.log_provision_v1(array_fill(p_tenant, ARRAY[cardinality(v_new)]), v_new, '{}');
+    END IF;
     IF v_key_id IS NOT NULL AND EXISTS (
         SELECT FROM (SELECT DISTINCT u.queue FROM unnest(p_queues, p_sealed) AS u (queue, sealed) WHERE NOT u.sealed OFFSET 0) AS c
         WHERE queen.queue_encrypts_v1(p_tenant, c.queue))

@@ -167,6 +167,24 @@ AS $$
     WHERE o.was_on AND NOT p_given ? o.key AND p_given -> o.flag IS DISTINCT FROM 'false'
 $$;
 
+-- Returns the options that now delete messages sooner than before because of a tenant's defaults, with their values,
+-- or NULL. p_chosen names the options that the request gives or keeps.
+CREATE OR REPLACE FUNCTION queen.queue_switched_on_v1(p_before queen.queues, p_after queen.queues, p_chosen TEXT[])
+RETURNS JSONB
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT jsonb_object_agg(o.key, o.age)
+    FROM (VALUES
+        ('maxWaitTimeSeconds', TRUE, TRUE, TRUE, p_before.max_wait_time_seconds, p_after.max_wait_time_seconds),
+        ('retentionSeconds', 'retentionEnabled' = ANY (p_chosen), p_before.retention_enabled, p_after.retention_enabled,
+            p_before.retention_seconds, p_after.retention_seconds),
+        ('completedRetentionSeconds', 'retentionEnabled' = ANY (p_chosen), p_before.retention_enabled, p_after.retention_enabled,
+            p_before.completed_retention_seconds, p_after.completed_retention_seconds)
+    ) AS o (key, flag_chosen, was_enabled, enabled, old_age, age)
+    WHERE o.enabled AND o.age > 0 AND (o.was_enabled AND o.old_age BETWEEN 1 AND o.age) IS NOT TRUE
+      AND NOT (o.key = ANY (p_chosen) AND (o.flag_chosen OR o.was_enabled IS TRUE))
+$$;
+
 -- Writes the options of a queue and creates the queue if needed. An omitted option is reset to
 -- its default, unless p_options has "_merge": true and the queue already exists. JSON null selects
 -- the default in both modes. The tenant's defaults come before the built-in ones. Keys that are not options are ignored.
@@ -176,7 +194,7 @@ $$;
 -- So does an omitted option that stands for an attribute of an SQS queue.
 --
 -- "switchedOff" in the result is queue_switched_off_v1 of the locked row, so that of several concurrent
--- calls only the one that changed an option reports it.
+-- calls only the one that changed an option reports it. "switchedOn" is likewise queue_switched_on_v1.
 --
 -- An invalid value writes nothing and returns {"error": text, "invalid": option}.
 CREATE OR REPLACE FUNCTION queen.configure_queue_v3(p_queue TEXT, p_options JSONB, p_tenant UUID, p_known TEXT[])
@@ -191,6 +209,7 @@ DECLARE
     v_created BOOLEAN := FALSE;
     v_active  BOOLEAN;
     v_off     JSONB;
+    v_before  queen.queues;
     v_problem JSONB := queen.queue_options_problem_v1(v_given);
 BEGIN
     PERFORM queen.require_active_tenant_v1(p_tenant);
@@ -220,6 +239,7 @@ BEGIN
             SELECT o.r_key FROM queen.queue_option_table_v1() AS o
             WHERE NOT v_given ? o.r_key AND (v_given -> '_merge' = 'true' OR o.r_key <> ALL (p_known) OR o.r_key = ANY (queen.sqs_options_v1(v_queue))));
         v_off := queen.queue_switched_off_v1(v_queue, v_given) - v_kept;
+        v_before := v_queue;
     END IF;
     v_values := queen.queue_columns_v1(queen.queue_options_in_effect_v1((queen.queue_defaults_v1(p_tenant)).r_options))
         || queen.queue_columns_v1(v_given)
@@ -244,7 +264,8 @@ BEGIN
         'task', v_queue.task,
         'storage', 'segments',
         'options', queen.queue_options_v1(v_queue) - 'namespace' - 'task')
-        || jsonb_strip_nulls(jsonb_build_object('switchedOff', v_off))
+        || jsonb_strip_nulls(jsonb_build_object('switchedOff', v_off,
+               'switchedOn', CASE WHEN NOT v_created THEN queen.queue_switched_on_v1(v_before, v_queue, v_kept || ARRAY(SELECT jsonb_object_keys(v_given))) END))
         || CASE WHEN v_active THEN '{"encryptionActive": true}'::JSONB ELSE '{}' END;
 END
 $$;

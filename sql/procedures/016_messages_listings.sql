@@ -165,7 +165,7 @@ BEGIN
         ORDER BY f.r_at DESC, o.off DESC, f.r_pid DESC
         LIMIT v_limit + 1 OFFSET v_offset
     ), parts AS MATERIALIZED (
-        SELECT p.id, q.name AS queue, p.name AS partition_name, q.namespace, q.task, q.priority, q.has_sqs, g.*
+        SELECT p.id, q.name AS queue, p.name AS partition_name, q.namespace, q.task, q.priority, q.has_sqs, p.replay_end, g.*
         FROM (SELECT array_agg(DISTINCT x.pid) AS pids FROM page AS x) AS x
         CROSS JOIN LATERAL queen.log_consumption_v1(x.pids) AS g
         JOIN queen.log_partitions AS p ON p.id = g.r_pid
@@ -187,7 +187,8 @@ BEGIN
                'traceId', NULL, 'producerSub', NULL, 'payloadAvailable', FALSE,
                'segment', jsonb_build_object('seq', e.base, 'frameIdx', e.off - e.base),
                'createdAt', queen.iso_ms_v1(e.at), 'leaseExpiresAt', queen.iso_ms_v1(e.r_lease)
-           ) || e.r_sqs ORDER BY e.at DESC, e.off DESC, e.pid DESC),
+           ) || e.r_sqs || CASE WHEN e.replay_end >= e.off THEN jsonb_build_object('onlyGroup', queen.log_only_group_v1(e.pid, e.off)) ELSE '{}' END
+           ORDER BY e.at DESC, e.off DESC, e.pid DESC),
            array_agg(queen.page_mark_v1(e.at, e.off || '.' || e.pid) ORDER BY e.at DESC, e.off DESC, e.pid DESC),
            array_agg(DISTINCT e.pid)
     INTO v_rows, v_tokens, v_pids

@@ -16,7 +16,7 @@ AS $$
 DECLARE
     v RECORD;
 BEGIN
-    SELECT p.id, p.last_offset, g.r_done, g.r_leased, g.r_named, g.r_lease, g.r_committed, q.namespace, q.task, q.priority, q.has_sqs,
+    SELECT p.id, p.last_offset, p.replay_end, g.r_done, g.r_leased, g.r_named, g.r_lease, g.r_committed, q.namespace, q.task, q.priority, q.has_sqs,
            (SELECT min(s.base_offset) FROM queen.log_segments AS s WHERE s.partition_id = p.id AND s.base_offset >= p.log_start) AS first_offset
     INTO v
     FROM queen.queues AS q
@@ -35,7 +35,9 @@ BEGIN
                 'status', t.r_status, 'queueStatus', t.r_status,
                 'busStatus', jsonb_build_object('totalGroups', v.r_named, 'consumedBy', t.r_consumed),
                 'segment', jsonb_build_object('seq', m.base_offset, 'frameIdx', m.off - m.base_offset),
-                'createdAt', queen.iso_ms_v1(m.created_at), 'leaseExpiresAt', queen.iso_ms_v1(v.r_lease)) || t.r_sqs ORDER BY m.off DESC), '[]')
+                'createdAt', queen.iso_ms_v1(m.created_at), 'leaseExpiresAt', queen.iso_ms_v1(v.r_lease)) || t.r_sqs
+                || CASE WHEN v.replay_end >= m.off THEN jsonb_build_object('onlyGroup', queen.log_only_group_v1(v.id, m.off)) ELSE '{}' END
+                ORDER BY m.off DESC), '[]')
             FROM (
                 SELECT s.base_offset, s.created_at, generate_series(s.high, greatest(s.base_offset, s.high - (p_limit - s.above) + 1), -1) AS off
                 FROM (

@@ -65,6 +65,11 @@ func TestADelayedItemTakesItsPlaceWhenItIsDue(t *testing.T) {
 
 	postOK(t, b, "/api/v1/resources/queues/q/purge", `{}`)
 	require.Zero(t, delayedCount(t, b, "q"))
+
+	b.PushQueued(t, harness.Item{Queue: "new", Payload: 1, DelayMs: anHourMs}, harness.Item{Queue: "other", Payload: 1, DelayMs: anHourMs})
+	b.DeleteQueue(t, "new")
+	require.Zero(t, delayedCount(t, b, "new"))
+	require.True(t, b.DB.HasQueue(t, "other"))
 }
 
 func TestEveryWayToAskForADelayIsHonouredOrRejected(t *testing.T) {
@@ -87,7 +92,7 @@ func TestEveryWayToAskForADelayIsHonouredOrRejected(t *testing.T) {
 	queue := queueName(t)
 	for members, text := range map[string]string{
 		`"delay":5000`: `did you mean "delayMs"`, `"delaySeconds":5`: `did you mean "delayMs"`, `"dealyMs":5`: `did you mean "delayMs"`,
-		`"delayMs":-1`: "from 0 to 315360000000", `"delayMs":315360000001`: "from 0 to 315360000000", `"delayMs":"NaN"`: "items[0].delayMs",
+		`"delay_millis":5`: `did you mean "delayMs"`, `"delayMs":-1`: "from 0 to 315360000000", `"delayMs":315360000001`: "from 0 to 315360000000", `"delayMs":"NaN"`: "items[0].delayMs",
 		`"delayMs":true`: "items[0].delayMs", `"deliverAt":"tomorrow"`: "RFC 3339", `"delayMs":1,"deliverAt":"2001-01-01"`: "only one of",
 	} {
 		response := pushWith(t, b, queue, members)
@@ -213,6 +218,7 @@ func TestATimerTakesJSONAndNeedsNoTransactionID(t *testing.T) {
 
 	for members, text := range map[string]string{
 		`"payload":"e30=","payloadJson":{}`: "only one of", `"payloadJson":{},"payloadZstd":true`: "base64", `"payload":"hello"`: "payloadJson", `"payload":null`: "payloadJson",
+		`"payloadJson":1,"transactionId":"mine"`: "did you mean",
 	} {
 		rejected := postTimers(t, b, timer(9, members))
 		require.Equal(t, http.StatusBadRequest, rejected.Status, rejected)

@@ -80,6 +80,13 @@ func TestConfigureTakesTheDefaultsForWhatItOmitsOrResets(t *testing.T) {
 	replaced := b.Configure(t, "q", `{"retryBackoff":3,"retentionEnabled":false}`)
 	require.Equal(t, map[string]any{"maxSize": 10.0}, replaced["switchedOff"])
 	requireOptions(t, b.Client, "q", object{"retryDelayActive": true, "maxDeliveries": 5, "retryBackoff": 3, "retentionEnabled": false})
+	require.NotContains(t, replaced, "switchedOn")
+
+	deleting := b.Configure(t, "q", `{"retentionSeconds":3600}`)
+	require.Equal(t, map[string]any{"retentionSeconds": 3600.0, "completedRetentionSeconds": 604800.0}, deleting["switchedOn"])
+	require.Contains(t, mustJSON(t, deleting["warnings"]), "now deletes stored messages after 3600 seconds")
+	require.NotContains(t, b.Configure(t, "q", `{"retentionSeconds":1800}`), "switchedOn")
+	require.NotContains(t, b.Configure(t, "new", `{}`), "switchedOn")
 }
 
 func TestDefaultsAreCheckedAndCanBeWrittenBack(t *testing.T) {

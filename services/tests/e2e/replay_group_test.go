@@ -268,3 +268,24 @@ func TestReplayNamesTheFirstMessageAndKeepsItsHeaders(t *testing.T) {
 		})
 	}
 }
+
+func TestAReplayForAGroupWithConflationSupersedesNoPush(t *testing.T) {
+	t.Parallel()
+	b, q := harness.Shared(t), queueName(t)
+	push := func(payload int) { b.PushQueued(t, harness.Item{Queue: q, Partition: "p", Payload: payload}) }
+	push(10)
+	b.AckOK(t, "latest", b.PopPartition(t, q, "p", "consumerGroup=latest&conflation=true").Acks("dlq")...)
+	push(11)
+	push(12)
+	redriven(t, b, q, `,"onlyGroup":true`)
+	for _, want := range []string{"12", "10"} {
+		popped := b.Pop(t, q, "consumerGroup=latest&wait=true")
+		require.Equal(t, []string{want}, popped.Payloads())
+		b.AckOK(t, "latest", popped.Acks("completed")...)
+	}
+	for _, path := range []string{"/api/v1/messages?queue=" + q, "/api/v1/partitions/messages?partition=p&queue=" + q} {
+		var page struct{ Messages []struct{ OnlyGroup string } }
+		b.Get(t, path).Into(t, &page)
+		require.Equal(t, []struct{ OnlyGroup string }{{"latest"}, {}, {}, {}}, page.Messages, path)
+	}
+}

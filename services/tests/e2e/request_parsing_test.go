@@ -73,7 +73,7 @@ func TestLikelyMistakesAreRejected(t *testing.T) {
 	const ids = `"transactionId":"t","partitionId":"019a0000-0000-7000-8000-000000000000"`
 	for _, c := range []struct{ path, body, want string }{
 		{pushPath, `{"items":[{"queue":"Q","payload":1,"partitionKey":"k"}]}`, `did you mean "partition"`},
-		{pushPath, `{"items":[{"queue":"Q","payload":1,"delay_ms":5}]}`, `"delay_ms": did you mean a timer`},
+		{pushPath, `{"items":[{"queue":"Q","payload":1,"delay_seconds":5}]}`, `"delay_seconds": did you mean "delayMs"`},
 		{pushPath, `{"items":[{"queue":"Q","payload":1,"transactionId":"a","transaction_id":"b"}]}`, `given twice with different values`},
 		{txPath, `{"operations":[{"type":"push","items":[{"queue":"Q","body":1}]}]}`, `did you mean "payload"`},
 		{txPath, `{"operations":[{"type":"push","queue":"Q"}]}`, "missing field `payload`"},

@@ -220,7 +220,7 @@ func TestChangedPartitions(t *testing.T) {
 	require.Equal(t, []string{"a", "b", "c"}, names(all[0]))
 	require.Nil(t, all[0].(object)["next"])
 	partition := all[0].(object)["partitions"].([]any)[0].(object)
-	requireKeys(t, partition, "name", "lastOffset", "logStart", "lastWriteAt")
+	requireKeys(t, partition, "id", "name", "lastOffset", "logStart", "lastWriteAt")
 	require.Equal(t, []any{1.0, 0.0}, []any{partition["lastOffset"], partition["logStart"]})
 	require.Equal(t, []string{"b", "a", "c"}, names(all[1]), "in the order of their last write")
 	require.Equal(t, object{"queue": q + "-unknown", "error": "UNKNOWN_TOPIC_OR_PARTITION"}, all[2])

@@ -315,7 +315,7 @@ func TestFailedTransactionLeavesNoTrace(t *testing.T) {
 		"kv: a lost required limit":       {add("kv", in(ns, incr("none", 7, "max", 6, "required", true))), "kv_precondition"},
 		"kv: an operation that is wrong":  {add("kv", in(ns, put("k", 1.0, "ttlSeconds", -1))), ""},
 		"kv: a value that is too large":   {add("kv", in(ns, put("k", repeat(70000)))), "payload_too_large"},
-		"timers: one that is wrong":       {add("timers", schedule(q+"-t", "k", later, 1, "txn", "")), ""},
+		"timers: one that is wrong":       {add("timers", schedule(q+"-t", "k", later, 1, "partition", "")), ""},
 		"timers: one beyond the horizon":  {add("timers", schedule(q+"-t", "k", 7776000001, 1)), "timer_horizon_exceeded"},
 		"timers: one named twice":         {add("timers", cancel(q+"-t", "made")), ""},
 		"push: an id that is known":       {add("operations", push(harness.Item{Queue: q + "-to", TransactionID: "known", Payload: 1})), "duplicate"},

@@ -1146,7 +1146,7 @@ paths:
       operationId: getStaging
       summary: Show the messages that wait to be moved into the log
       description: |
-        Counts the messages from `queen.send` and from schedules that no sweeper has moved yet.
+        Counts the messages from `queen.send`, delayed pushes and schedules that no sweeper has moved yet.
         Their queue need not exist yet.
       tags: [queues]
       x-queen-access: read-only
@@ -5865,9 +5865,12 @@ components:
         switchedOff:
           $ref: '#/components/schemas/QueueOptionsRequest'
           description: The previous values of the options for encryption, halting, limits and retention that the request switched off by omitting them.
+        switchedOn:
+          $ref: '#/components/schemas/QueueOptionsRequest'
+          description: The retention periods that now delete messages of an existing queue sooner, because the tenant's defaults apply to omitted options.
         warnings:
           type: array
-          description: The options in `switchedOff`, and those that were accepted and have no effect.
+          description: The options in `switchedOff` and `switchedOn`, and those that were accepted and have no effect.
           items: {$ref: '#/components/schemas/OptionWarning'}
     QueueDefaults:
       type: object
@@ -7505,6 +7508,7 @@ components:
         leaseExpiresAt: {type: [string, "null"], format: date-time}
         data: {$ref: '#/components/schemas/AnyJSON'}
         payload: {$ref: '#/components/schemas/AnyJSON'}
+        onlyGroup: {type: string, description: 'In a replay for one group, its name.'}
         replayOf: {$ref: '#/components/schemas/ReplayOf'}
         headers: {$ref: '#/components/schemas/Headers'}
         payloadBytes: {type: integer, description: Length of a payload that is too long to be shown.}

@@ -59,7 +59,8 @@ func newDefaultsSet(a *app) *cobra.Command {
 		Short:   "Change the defaults of new queues",
 		Long: `Change the defaults of new queues, with the flags of "queue configure". Options without
 a flag keep their defaults, and --reset returns one to the built-in value. Existing
-queues do not change until "defaults apply".
+queues do not change until "defaults apply", or until a program configures them and omits
+these options.
 
 --recommended retries a failed message for about a quarter of an hour, gives one up
 after 5 expired leases, and deletes a message when it is a week old and every group has

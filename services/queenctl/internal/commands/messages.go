@@ -81,6 +81,7 @@ func messageColumns() []output.Column {
 		{Header: "STATUS", Format: statusCell, Color: output.StateColor},
 		{Header: "CREATED", Path: "createdAt", Format: output.Time},
 		{Header: "DATA", Format: payloadCell, Max: payloadCellWidth},
+		{Header: "ONLY_FOR", Path: "onlyGroup", Wide: true},
 		replayColumn,
 	}
 }

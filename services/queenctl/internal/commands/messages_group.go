@@ -61,18 +61,6 @@ func (a *app) readGroupPosition(ctx context.Context, scope client.Scope) (*group
 	return position, nil
 }
 
-// isForAnotherGroup reports whether a listed message is a replay that the group never receives.
-func (a *app) isForAnotherGroup(ctx context.Context, m client.StoredMessage, group string) (bool, error) {
-	if m.ReplayOf == nil {
-		return false, nil
-	}
-	full, err := a.client.MessageAt(ctx, m.Queue, m.Partition, m.Offset)
-	if errors.Is(err, client.ErrNotFound) {
-		err = nil // deleted meanwhile
-	}
-	return full.OnlyGroup != "" && full.OnlyGroup != group, err
-}
-
 // messagesOfGroup lists the messages that a group reads, each with the status that it has for that
 // group. The broker's status, and so its filter, combine all groups.
 func (a *app) messagesOfGroup(ctx context.Context, filter client.MessageFilter, group string, list func(client.MessageFilter) messageList) (messageList, error) {
@@ -92,15 +80,11 @@ func (a *app) messagesOfGroup(ctx context.Context, filter client.MessageFilter, 
 				position, err = a.readGroupPosition(ctx, client.Scope{Queue: m.Queue, Partition: m.Partition, Group: group})
 				positions[m.PartitionID] = position
 			}
-			foreign := false
-			if err == nil && position != nil {
-				foreign, err = a.isForAnotherGroup(ctx, m, group)
-			}
 			if err != nil {
 				yield(m, err)
 				return
 			}
-			if position == nil || foreign {
+			if position == nil || m.OnlyGroup != "" && m.OnlyGroup != group {
 				continue
 			}
 			m.Status = position.status(m.Offset)

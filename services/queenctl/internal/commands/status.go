@@ -95,6 +95,7 @@ func (a *app) showQueueStatus(ctx context.Context, queue string, partitions bool
 		return fmt.Errorf("read the status of queue %q: %w", queue, err)
 	}
 	if !partitions {
+		a.noteDelayed(ctx, queue)
 		return a.out.Object(status,
 			output.Column{Header: "Queue", Path: "queue.name"},
 			output.Column{Header: "Namespace", Path: "queue.namespace"},
@@ -119,6 +120,18 @@ func (a *app) showQueueStatus(ctx context.Context, queue string, partitions bool
 		output.Column{Header: "ACTIVE", Path: "lastActivity", Format: output.Time},
 		output.Column{Header: "ID", Path: "id", Wide: true},
 	)
+}
+
+// noteDelayed mentions the delayed messages of a queue, which its totals leave out. Without an answer it says nothing.
+func (a *app) noteDelayed(ctx context.Context, queue string) {
+	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
+	defer cancel()
+	staging, _ := a.call(ctx, client.Request{Path: "/api/v1/staging", MaxAttempts: 1})
+	for _, row := range gjson.GetBytes(staging, "queues").Array() {
+		if n := row.Get("delayed").Int(); n > 0 && row.Get("queue").Str == queue {
+			a.out.Notef("the totals leave out %s", output.Counted(n, "delayed message"))
+		}
+	}
 }
 
 func newMetrics(a *app) *cobra.Command {

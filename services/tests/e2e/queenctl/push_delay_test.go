@@ -19,6 +19,7 @@ func TestPushDelaysMessages(t *testing.T) {
 	o.sh("push q --data 7 --deliver-at 2020-01-01", 0, "in the past")
 	require.ElementsMatch(t, []string{"5", "6", "7"}, printedMember(t, o.sh("tail q -f -n 3", 0), "data"))
 	require.Len(t, o.sh("peek q", 0).lines(), 3)
+	o.sh("status q", 0, "leave out 4 delayed messages")
 
 	o.sh("push q --data 1 --deliver-at 5m", 1, "use --delay 5m")
 	o.sh("push q --data 1 --deliver-at=", 1, "--deliver-at")

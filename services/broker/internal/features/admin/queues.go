@@ -42,13 +42,20 @@ func (s *Service) Configure(ctx context.Context, call *entry.Call, req wire.Conf
 		return nil, nil, err
 	}
 	s.deps.Announcer.QueueChanged(call.Tenant, req.Queue, false)
-	off := switchedOff(doc)
-	for _, o := range off {
-		s.deps.Logger.WarnContext(ctx, "configure switched off an option that the request omitted",
+	about := func(o wire.OptionWarning) []slog.Attr {
+		return []slog.Attr{
 			slog.String(logging.KeyTenant, call.Tenant.String()), slog.String(logging.KeyQueue, req.Queue),
-			slog.String(logging.KeySetting, o.Option), slog.String(logging.KeyReason, o.Message))
+			slog.String(logging.KeySetting, o.Option), slog.String(logging.KeyReason, o.Message),
+		}
 	}
-	return doc, append(off, req.Ineffective(doc)...), nil
+	off, on := omissions(doc)
+	for _, o := range off {
+		s.deps.Logger.LogAttrs(ctx, slog.LevelWarn, "configure switched off an option that the request omitted", about(o)...)
+	}
+	for _, o := range on {
+		s.deps.Logger.LogAttrs(ctx, slog.LevelWarn, "configure switched on a retention from the tenant's defaults", about(o)...)
+	}
+	return doc, slices.Concat(off, on, req.Ineffective(doc)), nil
 }
 
 // readOptions validates an object of options, which may be nil. It rejects an unknown one.
@@ -64,19 +71,24 @@ func readOptions(options json.RawMessage) (json.RawMessage, error) {
 	return req.Options, err
 }
 
-// switchedOff returns a warning for each option that the configure procedure has switched off because
-// the request omitted it.
-func switchedOff(result []byte) (off []wire.OptionWarning) {
-	var stored struct{ SwitchedOff map[string]json.RawMessage }
+// omissions returns a warning for each option that the configure procedure has switched off, and each retention
+// that it has switched on, because the request omitted it.
+func omissions(result []byte) (off, on []wire.OptionWarning) {
+	var stored struct{ SwitchedOff, SwitchedOn map[string]json.RawMessage }
 	if json.Unmarshal(result, &stored) != nil { // it does not come from the client
-		return nil
+		return nil, nil
 	}
 	for _, option := range slices.Sorted(maps.Keys(stored.SwitchedOff)) {
 		off = append(off, wire.OptionWarning{Option: option, Message: fmt.Sprintf(
 			`was %s and is now switched off, because the request replaced all options and omitted it; send it again to restore it`,
 			stored.SwitchedOff[option])})
 	}
-	return off
+	for _, option := range slices.Sorted(maps.Keys(stored.SwitchedOn)) {
+		on = append(on, wire.OptionWarning{Option: option, Message: fmt.Sprintf(
+			`now deletes stored messages after %s seconds, because the tenant's defaults apply to what the request omitted; send it as 0 to keep them`,
+			stored.SwitchedOn[option])})
+	}
+	return off, on
 }
 
 // DeleteQueue deletes a queue with its messages and cursors. The result names the groups that still poll it.

@@ -55,6 +55,7 @@ type message struct {
 	Payload          json.RawMessage  `json:"payload"`
 	Headers          json.RawMessage  `json:"headers,omitempty"`
 	ReplayOf         *settle.Original `json:"replayOf,omitempty"`
+	OnlyGroup        string           `json:"onlyGroup,omitempty"`
 	Skipped          json.RawMessage  `json:"skipped,omitempty"`
 	// Error is set if the message has no contents because its segment is damaged or its key is missing.
 	Error string `json:"error,omitempty"`

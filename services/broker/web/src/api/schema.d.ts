@@ -619,7 +619,7 @@ export interface paths {
         };
         /**
          * Show the messages that wait to be moved into the log
-         * @description Counts the messages from `queen.send` and from schedules that no sweeper has moved yet.
+         * @description Counts the messages from `queen.send`, delayed pushes and schedules that no sweeper has moved yet.
          *     Their queue need not exist yet.
          */
         get: operations["getStaging"];
@@ -3591,7 +3591,9 @@ export interface components {
             options: components["schemas"]["QueueOptions"];
             /** @description The previous values of the options for encryption, halting, limits and retention that the request switched off by omitting them. */
             switchedOff?: components["schemas"]["QueueOptionsRequest"];
-            /** @description The options in `switchedOff`, and those that were accepted and have no effect. */
+            /** @description The retention periods that now delete messages of an existing queue sooner, because the tenant's defaults apply to omitted options. */
+            switchedOn?: components["schemas"]["QueueOptionsRequest"];
+            /** @description The options in `switchedOff` and `switchedOn`, and those that were accepted and have no effect. */
             warnings?: components["schemas"]["OptionWarning"][];
         };
         QueueDefaults: {
@@ -5247,6 +5249,8 @@ export interface components {
             leaseExpiresAt: string | null;
             data: components["schemas"]["AnyJSON"];
             payload: components["schemas"]["AnyJSON"];
+            /** @description In a replay for one group, its name. */
+            onlyGroup?: string;
             replayOf?: components["schemas"]["ReplayOf"];
             headers?: components["schemas"]["Headers"];
             /** @description Length of a payload that is too long to be shown. */
