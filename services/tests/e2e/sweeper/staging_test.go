@@ -2,7 +2,6 @@ package sweeper_test
 
 import (
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -81,19 +80,26 @@ func TestAnIdleStagingLoopOnlyProbes(t *testing.T) {
 	t.Parallel()
 	inst := harness.StartSetup(t, harness.Setup{Brokers: 1, Server: true})
 	c := newFixture(inst.Broker)
-	c.DB.Exec(t, `CREATE ROLE sweeper SUPERUSER LOGIN`)
-	c.DB.Exec(t, `ALTER ROLE sweeper SET log_statement = 'all'`)
+	c.logStatements(t)
 	c.DB.Exec(t, `SELECT queen.send($1, '1', deliver_at => now() + INTERVAL '1 hour')`, c.queue)
 	began := time.Now()
 	s := harness.StartSweeper(t, c.DB, "PG_USER=sweeper")
 	harness.Eventually(t, timeout, "it has probed three times", func() bool { return s.Metric(t, "queen_staging_probes_total") >= 3 })
-	s.Terminate(t)
-	seconds := int(time.Since(began).Seconds())
-	log, err := os.ReadFile(harness.Value[string](t, c.DB, `SHOW data_directory`) + ".log")
+	// The shutdown cancels a probe only now and then, so cause that.
+	lock, err := c.DB.Pool.Begin(t.Context())
 	require.NoError(t, err)
-	probes := strings.Count(string(log), stagedProbeCall)
+	_, err = lock.Exec(t.Context(), `LOCK TABLE queen.log_staged`)
+	require.NoError(t, err)
+	harness.Eventually(t, timeout, "a probe waits", func() bool {
+		return harness.Value[bool](t, c.DB, `SELECT EXISTS (SELECT FROM pg_stat_activity WHERE usename = 'sweeper' AND wait_event_type = 'Lock')`)
+	})
+	s.Terminate(t)
+	require.NoError(t, lock.Rollback(t.Context()))
+	seconds := int(time.Since(began).Seconds())
+	log := c.loggedStatements(t)
+	probes := strings.Count(log, stagedProbeCall)
 	require.GreaterOrEqual(t, probes, 2)
 	require.LessOrEqual(t, probes, 10*(seconds+1))
-	require.Equal(t, probes, strings.Count(string(log), "queen.log_staged"))
-	require.NotContains(t, string(log), "queen.log_schedule")
+	require.Equal(t, probes, strings.Count(log, "queen.log_staged"))
+	require.NotContains(t, log, "queen.log_schedule")
 }

@@ -11,16 +11,33 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
+// logStatements makes the server log the statements of the new role sweeper.
+func (c *fixture) logStatements(t *testing.T) {
+	t.Helper()
+	c.DB.Exec(t, `CREATE ROLE sweeper SUPERUSER LOGIN`)
+	c.DB.Exec(t, `ALTER ROLE sweeper SET log_statement = 'all'`)
+	c.DB.Exec(t, `ALTER SYSTEM SET log_line_prefix = '%u|'`)
+	c.DB.Exec(t, `SELECT pg_reload_conf()`)
+}
+
+var statementEntry = regexp.MustCompile(`(?m)^sweeper\|(?:LOG:  (?:execute|statement)|DETAIL:  [Pp]arameters).*(?:\n\t.*)*`)
+
+// loggedStatements returns the statements that the role sweeper sent, with their parameters. It leaves out errors: one for
+// a statement that was cancelled at shutdown quotes the body of its function.
+func (c *fixture) loggedStatements(t *testing.T) string {
+	t.Helper()
+	log, err := os.ReadFile(harness.Value[string](t, c.DB, `SHOW data_directory`) + ".log")
+	require.NoError(t, err)
+	return strings.Join(statementEntry.FindAllString(string(log), -1), "\n")
+}
+
 // The test reads all of a sweeper's statements from the server log, in a run with timers, keys and
 // failures.
 func TestStatementsOfASweeper(t *testing.T) {
 	t.Parallel()
 	inst := harness.StartSetup(t, harness.Setup{Brokers: 1, Server: true})
 	c := newFixture(inst.Broker)
-	c.DB.Exec(t, `CREATE ROLE sweeper SUPERUSER LOGIN`)
-	c.DB.Exec(t, `ALTER ROLE sweeper SET log_statement = 'all'`)
-	c.DB.Exec(t, `ALTER SYSTEM SET log_line_prefix = '%u|'`)
-	c.DB.Exec(t, `SELECT pg_reload_conf()`)
+	c.logStatements(t)
 	breakPartition(t, c.DB, "poison", "22000")
 	c.put(t, "k", 3)
 	c.expire(t, "")
@@ -34,14 +51,7 @@ func TestStatementsOfASweeper(t *testing.T) {
 			harness.Value[int](t, c.DB, `SELECT count(*) FROM queen.kv_usage`) == 1
 	})
 	s.Terminate(t)
-	log, err := os.ReadFile(harness.Value[string](t, c.DB, `SHOW data_directory`) + ".log")
-	require.NoError(t, err)
-	statements := ""
-	for line := range strings.Lines(string(log)) {
-		if strings.HasPrefix(line, "sweeper|") || strings.HasPrefix(line, "\t") {
-			statements += line
-		}
-	}
+	statements := c.loggedStatements(t)
 	for _, call := range []string{probeCall, claimCall, fireCall, "log_timers_fail_v1", "log_timers_dlq_v1", "kv_expire_step_v1", "kv_usage_step_v1"} {
 		require.Contains(t, statements, call)
 	}
@@ -50,9 +60,8 @@ func TestStatementsOfASweeper(t *testing.T) {
 	for _, call := range []string{probeCall, claimCall} {
 		require.Regexp(t, call+`\(\$1, NULL,`, statements)
 	}
-	for _, parameters := range regexp.MustCompile(`parameters: .*`).FindAllString(statements, -1) {
-		require.NotRegexp(t, `'\d{4}-\d\d-\d\d \d\d:`, parameters, "an instant")
-	}
+	require.Regexp(t, `[Pp]arameters: `, statements)
+	require.NotRegexp(t, `[Pp]arameters: .*'\d{4}-\d\d-\d\d \d\d:`, statements, "an instant")
 }
 
 // The number of shards is part of the schema.
