@@ -54,6 +54,12 @@ func (f *seekFlags) target(scope client.Scope) (client.SeekTarget, error) {
 	return client.ToTime(at), nil
 }
 
+// asksToSkip reports whether the command line itself says that messages may be skipped. A time does not: it
+// looks like a step back, and skips if the group is further behind.
+func (f *seekFlags) asksToSkip() bool {
+	return !f.rereads && (f.cmd.Flags().Changed("offset") || f.cmd.Flags().Changed("to") && timeflag.IsEnd(f.to))
+}
+
 func (a *app) seek(ctx context.Context, scope client.Scope, f *seekFlags) error {
 	target, err := f.target(scope)
 	if err != nil {
@@ -74,7 +80,7 @@ func (a *app) seek(ctx context.Context, scope client.Scope, f *seekFlags) error 
 	}
 	if preview.Skipped > 0 && !isNew {
 		err = f.confirm("skip %s of %s", output.Counted(preview.Skipped, "pending message"), describeScope(scope))
-		if !f.rereads {
+		if f.asksToSkip() {
 			err = a.exceptInScripts(err)
 		}
 		if err != nil {
@@ -116,14 +122,16 @@ const seekEffects = `
 Leases, retry delays and halts end. Pauses stay.
 
 An unknown group is created, which needs --yes if the queue has one with a similar name.
-On a terminal, a seek that skips pending messages needs --yes too.`
+A seek that skips pending messages needs --yes too.`
+
+const seekInScripts = "\nA script that gives --to end or --offset gets only a warning."
 
 func newGroupSeek(a *app) *cobra.Command {
 	var partition string
 	cmd := &cobra.Command{
 		Use:   "seek GROUP QUEUE",
 		Short: "Move the cursors of a group",
-		Long:  "Move the cursors of a group to a time or to the end." + seekEffects,
+		Long:  "Move the cursors of a group to a time or to the end." + seekEffects + seekInScripts,
 		Example: `  queenctl cg seek billing orders --to "1h ago" --dry-run
   queenctl cg seek billing orders --to end --yes`,
 		Args:              nameArgs(2, 2),
@@ -142,7 +150,7 @@ func newReplay(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "replay QUEUE",
 		Short: "Make a group read a queue again from a time",
-		Long:  "Make a group read a queue again from a time, like 'cg seek'." + seekEffects + " A replay that skips\nneeds it in a script too.",
+		Long:  "Make a group read a queue again from a time, like 'cg seek'." + seekEffects,
 		Example: `  queenctl replay orders --cg billing --to "15m ago" --dry-run
   queenctl replay orders --cg billing --to beginning`,
 		Args:              nameArgs(1, 1),
@@ -164,7 +172,7 @@ func newPartitionSeek(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "seek QUEUE PARTITION",
 		Short: "Move a group's cursor in one partition, by default to the end",
-		Long:  "Move a group's cursor in one partition. Without --to or --offset it skips the backlog." + seekEffects,
+		Long:  "Move a group's cursor in one partition. Without --to or --offset it skips the backlog." + seekEffects + seekInScripts,
 		Example: `  queenctl partition seek orders customer-7 --cg billing --yes
   queenctl partition seek orders customer-7 --cg billing --offset 42`,
 		Args:              nameArgs(2, 2),

@@ -104,11 +104,14 @@ func TestSkippingAndDeletingNeedAConfirmation(t *testing.T) {
 	}
 	o.run(t, "", "replay", "orders", "--cg", "g", "--to", "in 1h").exits(t, 1, "skip 5 pending messages", "--yes")
 	o.run(t, "", "replay", "orders", "--cg", "g", "--to", "end").exits(t, 1, "skip 5 pending messages", "--yes")
+	o.run(t, "", "cg", "seek", "g", "orders", "--to", "in 1h").exits(t, 1, "skip 5 pending messages", "--yes")
+	o.sh("partition seek orders a --cg g", 1, "skip 2 pending messages", "--yes")
 	o.pending("5")
 	require.Equal(t, before, o.optionsOf(t, "orders"))
 
 	// A script has named these effects.
-	o.sh("partition seek orders a --cg g", 0, "this will skip 2 pending messages")
+	o.sh("cg seek g orders --partition a --offset 2", 0, "this will skip 1 pending message")
+	o.sh("partition seek orders a --cg g --to end", 0, "this will skip 1 pending message")
 	o.sh("queue configure orders --retention 1h", 0, "this will delete")
 	o.typed("queue configure orders --retention 2h --completed-retention 3h", 0)
 	o.typed("cg seek g orders --to end --yes", 0)

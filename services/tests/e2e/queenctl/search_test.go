@@ -29,7 +29,7 @@ func TestTablesDoNotCallASkippedMessageCompleted(t *testing.T) {
 	o := withOrders(t)
 	o.settle("g", "a", "completed", 1)
 	o.settle("h", "a", "completed", 3)
-	o.sh("partition seek orders a --cg g", 0)
+	o.sh("partition seek orders a --cg g --yes", 0)
 	for flag, want := range map[string]int{"": 2, "--cg=g": 2, "--cg=h": 0} {
 		require.Equal(t, want, strings.Count(o.sh("messages list --queue orders --partition a -o table "+flag, 0).stdout, "passed"), flag)
 	}
