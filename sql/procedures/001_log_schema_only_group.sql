@@ -80,10 +80,10 @@ AS $$
     SELECT CASE WHEN p_replay_end > p_committed THEN queen.log_step_over_v1(p_pid, p_group, p_committed + 1) - 1 ELSE p_committed END
 $$;
 
--- Counts the replays from p_next on that are not pending for a group, and returns the first offset that is none of them.
--- A NULL group stands for all groups together, for which a replay is pending until its own group has completed it. As
+-- Returns the offset up to which a group has completed its replays, or NULL if none of them waits for it. As
 -- everywhere, the queue mode counts only if no named group has a position.
-CREATE OR REPLACE FUNCTION queen.log_not_pending_v1(p_pid UUID, p_group TEXT, p_next BIGINT, OUT r_count BIGINT, OUT r_next BIGINT)
+CREATE OR REPLACE FUNCTION queen.log_replays_done_v1(p_pid UUID, p_group TEXT)
+RETURNS BIGINT
 LANGUAGE plpgsql STABLE COST 1
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
@@ -92,17 +92,29 @@ SET enable_sort = on
 SET jit = off
 AS $$
 BEGIN
-    SELECT COALESCE(sum(e.last - r.r_first + 1), 0),
-           lower(int8multirange(int8range(p_next, NULL)) - COALESCE(range_agg(int8range(r.r_first, e.last + 1)), '{}'))
-    INTO r_count, r_next
+    RETURN (
+        SELECT c.committed FROM queen.log_consumers AS c
+        WHERE c.partition_id = p_pid AND c.consumer_group = p_group
+          AND (p_group <> '__QUEUE_MODE__' OR (SELECT k.r_named = 0 FROM queen.log_consumption_v1(ARRAY[p_pid]) AS k)));
+END
+$$;
+
+-- Returns the replays from p_next on that are not pending for a group: their number, the first offset that is none of them, and
+-- their offsets. A NULL group stands for all groups together, for which a replay is pending until its own group has completed it.
+CREATE OR REPLACE FUNCTION queen.log_not_pending_v1(
+    p_pid UUID, p_group TEXT, p_next BIGINT, OUT r_count BIGINT, OUT r_next BIGINT, OUT r_offsets INT8MULTIRANGE)
+LANGUAGE plpgsql STABLE COST 1
+SET plan_cache_mode = force_generic_plan
+SET enable_nestloop = on
+SET jit = off
+AS $$
+BEGIN
+    SELECT COALESCE(sum(e.last - r.r_first + 1), 0), COALESCE(range_agg(int8range(r.r_first, e.last + 1)), '{}')
+    INTO r_count, r_offsets
     FROM queen.log_group_replays_v1(p_pid, p_next) AS r
-    CROSS JOIN LATERAL (
-        SELECT least(r.r_last, (
-            SELECT c.committed FROM queen.log_consumers AS c
-            WHERE p_group IS NULL AND c.partition_id = p_pid AND c.consumer_group = r.r_group
-              AND (r.r_group <> '__QUEUE_MODE__' OR (SELECT k.r_named = 0 FROM queen.log_consumption_v1(ARRAY[p_pid]) AS k))))
-        OFFSET 0) AS e (last)
+    CROSS JOIN LATERAL (SELECT least(r.r_last, CASE WHEN p_group IS NULL THEN queen.log_replays_done_v1(p_pid, r.r_group) END) OFFSET 0) AS e (last)
     WHERE r.r_group IS DISTINCT FROM p_group AND e.last >= r.r_first;
+    r_next := lower(int8multirange(int8range(p_next, NULL)) - r_offsets);
 END
 $$;
 

@@ -29,6 +29,63 @@ AS $$
     OFFSET 0
 $$;
 
+-- log_message_progress_v1 for a message that may be a replay for one group, which is completed when that group has
+-- passed it. r_groups is the number of named groups that receive the message, and r_members has sqsStatus and onlyGroup.
+CREATE OR REPLACE FUNCTION queen.log_message_progress_v2(
+    p_sqs BOOLEAN, p_pid UUID, p_replay_end BIGINT, p_off BIGINT, p_done BIGINT, p_leased BOOLEAN, p_committed BIGINT[])
+RETURNS TABLE (r_status TEXT, r_consumed BIGINT, r_groups INT, r_only_group TEXT, r_members JSONB)
+LANGUAGE sql STABLE
+AS $$
+    SELECT t.r_status, CASE WHEN o.name IS NULL THEN t.r_consumed ELSE (o.name <> '__QUEUE_MODE__' AND d.done >= p_off)::INT END,
+           CASE WHEN o.name IS NULL THEN COALESCE(cardinality(p_committed), 0) ELSE (o.name <> '__QUEUE_MODE__')::INT END,
+           o.name, t.r_sqs || jsonb_strip_nulls(jsonb_build_object('onlyGroup', o.name))
+    FROM (SELECT CASE WHEN p_replay_end >= p_off THEN queen.log_only_group_v1(p_pid, p_off) END OFFSET 0) AS o (name)
+    CROSS JOIN LATERAL (
+        SELECT CASE WHEN o.name IS NULL THEN p_done ELSE COALESCE(queen.log_replays_done_v1(p_pid, o.name), p_off) END OFFSET 0) AS d (done)
+    CROSS JOIN LATERAL queen.log_message_progress_v1(p_sqs, p_pid, p_off, d.done, p_leased, p_committed) AS t
+$$;
+
+-- Narrows a range of offsets to the messages to which log_message_progress_v2 gives p_status, and returns the last
+-- p_limit ranges of those. Only open SQS messages and replays for one group can split a range.
+CREATE OR REPLACE FUNCTION queen.log_status_ranges_v1(p_pid UUID, p_low BIGINT, p_high BIGINT, p_status TEXT, p_limit BIGINT)
+RETURNS TABLE (r_low BIGINT, r_high BIGINT)
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET jit = off
+AS $$
+DECLARE
+    v_unfinished INT8MULTIRANGE;
+    v_processing INT8MULTIRANGE;
+    v_done       BIGINT;
+    v_leased     BOOLEAN;
+BEGIN
+    SELECT range_agg(int8range(o.r_first, o.r_last + 1)), range_agg(int8range(o.r_first, o.r_last + 1)) FILTER (WHERE o.r_in_flight > 0)
+    INTO v_unfinished, v_processing
+    FROM queen.sqs_open_v1() AS o
+    WHERE o.r_pid = p_pid;
+    IF p_high < p_low OR v_unfinished IS NULL AND NOT EXISTS (SELECT FROM queen.log_partitions AS p WHERE p.id = p_pid AND p.replay_end >= p_low) THEN
+        RETURN QUERY SELECT p_low, p_high;
+        RETURN;
+    ELSIF v_unfinished IS NULL THEN
+        SELECT c.r_done, c.r_leased, '{}' INTO v_done, v_leased, v_unfinished FROM queen.log_consumption_v1(ARRAY[p_pid]) AS c;
+    ELSE
+        SELECT COALESCE(min(r.r_committed) FILTER (WHERE r.r_group NOT IN ('__sqs__', '__QUEUE_MODE__')), p_high), bool_or(r.r_leased_until > now())
+        INTO v_done, v_leased
+        FROM queen.log_readers_of_v1(ARRAY[p_pid]) AS r;
+    END IF;
+    v_unfinished := v_unfinished + int8multirange(int8range(v_done + 1, NULL));
+    v_unfinished := v_unfinished - (queen.log_not_pending_v1(p_pid, NULL, lower(v_unfinished))).r_offsets;
+    v_processing := CASE WHEN v_leased THEN v_unfinished ELSE COALESCE(v_processing, '{}') END;
+    RETURN QUERY
+    SELECT lower(u.span), upper(u.span) - 1
+    FROM unnest(int8multirange(int8range(p_low, p_high + 1)) * CASE p_status
+        WHEN 'completed' THEN '{(,)}' - v_unfinished WHEN 'processing' THEN v_processing ELSE v_unfinished - v_processing END) AS u (span)
+    ORDER BY 1 DESC
+    LIMIT p_limit;
+END
+$$;
+
 -- Reports whether some partitions are consumed by named groups, in queue mode, or both.
 CREATE OR REPLACE FUNCTION queen.log_mode_v1(p_pids UUID[])
 RETURNS JSONB
@@ -169,19 +226,17 @@ AS $$
         'leaseExpiresAt', queen.iso_ms_v1(g.r_lease),
         'consumerGroups', COALESCE((
             SELECT jsonb_agg(jsonb_build_object('name', c.r_group, 'group', c.r_group,
-                       'consumed', c.r_committed >= p_off OR c.r_group = '__sqs__' AND t.r_sqs @> '{"sqsStatus": "completed"}',
+                       'consumed', c.r_committed >= p_off OR c.r_group = '__sqs__' AND t.r_members @> '{"sqsStatus": "completed"}',
                        'leaseExpiresAt', queen.iso_ms_v1(CASE WHEN c.r_leased_until > now() THEN c.r_leased_until END))
                    ORDER BY c.r_group COLLATE "C")
-            FROM queen.log_readers_of_v1(ARRAY[p.id]) AS c WHERE c.r_group = o.only_group OR o.only_group IS NULL), '[]'),
+            FROM queen.log_readers_of_v1(ARRAY[p.id]) AS c WHERE c.r_group = t.r_only_group OR t.r_only_group IS NULL), '[]'),
         'mode', queen.log_mode_v1(ARRAY[p.id]),
         'queueConfig', jsonb_build_object('leaseTime', q.lease_time, 'retryLimit', q.retry_limit, 'priority', q.priority,
-            'ttl', q.ttl, 'retryDelay', q.retry_delay) || queen.queue_failure_options_v1(q)) || t.r_sqs
-        || jsonb_strip_nulls(jsonb_build_object('onlyGroup', o.only_group))
+            'ttl', q.ttl, 'retryDelay', q.retry_delay) || queen.queue_failure_options_v1(q)) || t.r_members
     FROM queen.log_partitions AS p
     JOIN queen.queues AS q ON q.id = p.queue_id
-    CROSS JOIN LATERAL (SELECT CASE WHEN p.replay_end >= p_off THEN queen.log_only_group_v1(p.id, p_off) END AS only_group OFFSET 0) AS o
     CROSS JOIN LATERAL queen.log_consumption_v1(ARRAY[p.id]) AS g
-    CROSS JOIN LATERAL queen.log_message_progress_v1(q.has_sqs, p.id, p_off, g.r_done, g.r_leased, g.r_committed) AS t
+    CROSS JOIN LATERAL queen.log_message_progress_v2(q.has_sqs, p.id, p.replay_end, p_off, g.r_done, g.r_leased, g.r_committed) AS t
     LEFT JOIN LATERAL (
         SELECT x.id, x.error, x.retry_count FROM queen.log_dlq AS x
         WHERE x.partition_id = p.id AND x."offset" = p_off

@@ -9,8 +9,8 @@
 -- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Returns the range of offsets in a partition that can contain messages with p_status, or no row if
--- there is none. A NULL status matches every message. From the first open SQS message on, any status can occur.
--- The last three parameters are the result of log_queue_starts_v1.
+-- there is none. A NULL status matches every message. From the first open SQS message on, any status can occur,
+-- and a replay for one group can be completed behind pending messages. The last three parameters are the result of log_queue_starts_v1.
 --
 -- The sidecar outlasts the messages that retention deletes. If one of those was not completed, the range begins after
 -- them, because it will never be delivered.
@@ -20,21 +20,24 @@ CREATE OR REPLACE FUNCTION queen.log_browse_span_v2(
 RETURNS TABLE (r_high BIGINT, r_low BIGINT)
 LANGUAGE sql STABLE
 AS $$
-    SELECT CASE WHEN p_status = 'completed' AND NOT s.open THEN least(g.r_slowest, p_last) ELSE p_last END,
+    SELECT CASE WHEN p_status = 'completed' AND NOT s.open THEN least(greatest(g.r_slowest, g.replay_end), p_last) ELSE p_last END,
            CASE WHEN p_status IN ('pending', 'processing') THEN greatest(g.r_slowest + 1, f.low) ELSE f.low END
     FROM (SELECT) AS x
     LEFT JOIN LATERAL (
         -- A cursor can stand in front of a replay for another group, which its status does not wait for.
-        SELECT CASE WHEN k.r_slowest < p_last AND (SELECT p.replay_end FROM queen.log_partitions AS p WHERE p.id = p_pid) > k.r_slowest
-                    THEN (SELECT c.r_done FROM queen.log_consumption_v1(ARRAY[p_pid]) AS c) ELSE k.r_slowest END AS r_slowest, k.r_leased
+        SELECT CASE WHEN r.replay_end > k.r_slowest THEN (SELECT c.r_done FROM queen.log_consumption_v1(ARRAY[p_pid]) AS c)
+                    ELSE k.r_slowest END AS r_slowest, k.r_leased, r.replay_end
         FROM queen.log_progress_v1(p_pid, p_log_start, p_last, p_oldest, p_written, p_groups, p_starts, p_checksum) AS k
+        CROSS JOIN LATERAL (
+            SELECT CASE WHEN COALESCE(k.r_slowest, -1) < p_last THEN (SELECT p.replay_end FROM queen.log_partitions AS p WHERE p.id = p_pid) END
+            OFFSET 0) AS r (replay_end)
         WHERE p_status IS NOT NULL OR p_log_start > p_floor
         OFFSET 0) AS g ON TRUE
     CROSS JOIN LATERAL (
         SELECT CASE WHEN p_status = 'completed' OR g.r_slowest + 1 >= p_log_start THEN p_floor ELSE greatest(p_floor, p_log_start) END AS low) AS f
     CROSS JOIN LATERAL (SELECT CASE WHEN '__sqs__' = ANY (p_groups) THEN queen.sqs_first_open_v1(p_pid) END IS NOT NULL AS open) AS s
     WHERE p_last >= f.low AND CASE p_status
-        WHEN 'completed' THEN g.r_slowest >= p_floor OR s.open
+        WHEN 'completed' THEN greatest(g.r_slowest, g.replay_end) >= p_floor OR s.open
         WHEN 'pending' THEN COALESCE(g.r_slowest, -1) < p_last AND g.r_leased IS NULL
         WHEN 'processing' THEN g.r_slowest < p_last AND (g.r_leased IS NOT NULL OR s.open)
         ELSE TRUE END
@@ -372,10 +375,11 @@ BEGIN
         v_want := p_want;
         IF p_status IS NOT NULL THEN
             v_want := v_want + (SELECT count(*) FROM queen.log_dlq AS d WHERE d.partition_id = ANY (v_pids) AND d."offset" >= 0);
-            IF EXISTS (SELECT FROM queen.sqs_queues AS s WHERE s.queue_id = ANY (p_queues)) THEN
+            IF EXISTS (SELECT FROM queen.sqs_queues AS s WHERE s.queue_id = ANY (p_queues))
+                OR EXISTS (SELECT FROM queen.log_partitions AS p WHERE p.id = ANY (v_pids) AND p.replay_end IS NOT NULL) THEN
                 SELECT array_agg(u.pid), array_agg(r.r_low), array_agg(r.r_high), array_agg(u.floor_off) INTO v_pids, v_lows, v_highs, v_floors
                 FROM unnest(v_pids, v_lows, v_highs, v_floors) AS u (pid, low, high, floor_off)
-                CROSS JOIN LATERAL queen.sqs_status_ranges_v1(u.pid, u.low, u.high, p_status, v_want) AS r;
+                CROSS JOIN LATERAL queen.log_status_ranges_v1(u.pid, u.low, u.high, p_status, v_want) AS r;
             END IF;
         END IF;
         SELECT array_agg(r.r_pid), array_agg(r.r_base), array_agg(r.r_low), array_agg(r.r_high), array_agg(r.r_at)

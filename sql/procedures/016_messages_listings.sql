@@ -172,22 +172,22 @@ BEGIN
         JOIN queen.queues AS q ON q.id = p.queue_id
     ), entries AS (
         SELECT m.pid, m.base, m.off, m.at, l.*, encode(substring(t.hashes FROM (m.off - m.base)::INT * 16 + 1 FOR 16), 'hex') AS hash,
-               s.r_status AS status, s.r_consumed AS consumed, s.r_sqs
+               s.r_status AS status, s.r_consumed AS consumed, s.r_groups, s.r_members
         FROM page AS m
         JOIN parts AS l ON l.id = m.pid
         JOIN queen.log_txns AS t ON t.partition_id = m.pid AND t.base_offset = m.base
-        CROSS JOIN LATERAL queen.log_message_progress_v1(l.has_sqs, m.pid, m.off, l.r_done, l.r_leased, l.r_committed) AS s
+        CROSS JOIN LATERAL queen.log_message_progress_v2(l.has_sqs, m.pid, l.replay_end, m.off, l.r_done, l.r_leased, l.r_committed) AS s
     )
     SELECT array_agg(jsonb_build_object(
                'id', NULL, 'transactionId', NULL, 'txnHash', e.hash, 'partitionId', e.pid,
                'queuePath', e.queue || '/' || e.partition_name, 'queue', e.queue, 'partition', e.partition_name,
                'namespace', COALESCE(e.namespace, ''), 'task', COALESCE(e.task, ''), 'queuePriority', COALESCE(e.priority, 0),
                'status', e.status, 'queueStatus', e.status,
-               'busStatus', jsonb_build_object('consumedBy', e.consumed, 'totalGroups', e.r_named),
+               'busStatus', jsonb_build_object('consumedBy', e.consumed, 'totalGroups', e.r_groups),
                'traceId', NULL, 'producerSub', NULL, 'payloadAvailable', FALSE,
                'segment', jsonb_build_object('seq', e.base, 'frameIdx', e.off - e.base),
                'createdAt', queen.iso_ms_v1(e.at), 'leaseExpiresAt', queen.iso_ms_v1(e.r_lease)
-           ) || e.r_sqs || CASE WHEN e.replay_end >= e.off THEN jsonb_build_object('onlyGroup', queen.log_only_group_v1(e.pid, e.off)) ELSE '{}' END
+           ) || e.r_members
            ORDER BY e.at DESC, e.off DESC, e.pid DESC),
            array_agg(queen.page_mark_v1(e.at, e.off || '.' || e.pid) ORDER BY e.at DESC, e.off DESC, e.pid DESC),
            array_agg(DISTINCT e.pid)

@@ -16,7 +16,7 @@ AS $$
 DECLARE
     v RECORD;
 BEGIN
-    SELECT p.id, p.last_offset, p.replay_end, g.r_done, g.r_leased, g.r_named, g.r_lease, g.r_committed, q.namespace, q.task, q.priority, q.has_sqs,
+    SELECT p.id, p.last_offset, p.replay_end, g.r_done, g.r_leased, g.r_lease, g.r_committed, q.namespace, q.task, q.priority, q.has_sqs,
            (SELECT min(s.base_offset) FROM queen.log_segments AS s WHERE s.partition_id = p.id AND s.base_offset >= p.log_start) AS first_offset
     INTO v
     FROM queen.queues AS q
@@ -33,10 +33,9 @@ BEGIN
                 'partitionId', v.id, 'queuePath', p_queue || '/' || p_partition, 'queue', p_queue, 'partition', p_partition,
                 'namespace', COALESCE(v.namespace, ''), 'task', COALESCE(v.task, ''), 'queuePriority', COALESCE(v.priority, 0),
                 'status', t.r_status, 'queueStatus', t.r_status,
-                'busStatus', jsonb_build_object('totalGroups', v.r_named, 'consumedBy', t.r_consumed),
+                'busStatus', jsonb_build_object('totalGroups', t.r_groups, 'consumedBy', t.r_consumed),
                 'segment', jsonb_build_object('seq', m.base_offset, 'frameIdx', m.off - m.base_offset),
-                'createdAt', queen.iso_ms_v1(m.created_at), 'leaseExpiresAt', queen.iso_ms_v1(v.r_lease)) || t.r_sqs
-                || CASE WHEN v.replay_end >= m.off THEN jsonb_build_object('onlyGroup', queen.log_only_group_v1(v.id, m.off)) ELSE '{}' END
+                'createdAt', queen.iso_ms_v1(m.created_at), 'leaseExpiresAt', queen.iso_ms_v1(v.r_lease)) || t.r_members
                 ORDER BY m.off DESC), '[]')
             FROM (
                 SELECT s.base_offset, s.created_at, generate_series(s.high, greatest(s.base_offset, s.high - (p_limit - s.above) + 1), -1) AS off
@@ -54,7 +53,7 @@ BEGIN
                 ) AS s
                 WHERE s.above < p_limit
             ) AS m
-            CROSS JOIN LATERAL queen.log_message_progress_v1(v.has_sqs, v.id, m.off, v.r_done, v.r_leased, v.r_committed) AS t));
+            CROSS JOIN LATERAL queen.log_message_progress_v2(v.has_sqs, v.id, v.replay_end, m.off, v.r_done, v.r_leased, v.r_committed) AS t));
 END
 $$;
 

@@ -54,3 +54,11 @@ LANGUAGE sql STABLE
 AS $$
     SELECT * FROM queen.log_fetch_v2(p_tenant, p_queues, p_partitions, p_offsets, p_max_bytes, p_first, p_bytes, p_memory, p_segments, TRUE)
 $$;
+
+-- The former name of log_status_ranges_v1.
+CREATE OR REPLACE FUNCTION queen.sqs_status_ranges_v1(p_pid UUID, p_low BIGINT, p_high BIGINT, p_status TEXT, p_limit BIGINT)
+RETURNS TABLE (r_low BIGINT, r_high BIGINT)
+LANGUAGE sql STABLE
+AS $$
+    SELECT * FROM queen.log_status_ranges_v1(p_pid, p_low, p_high, p_status, p_limit)
+$$;

@@ -132,7 +132,7 @@ func (s *machine) comparePartition(partition string) {
 	}
 	s.report("/resources/partitions?name="+partition).at("partitions.0").is("pending", pending).is("pausedGroups", paused)
 
-	query, completed := "?queue="+s.queue+"&partition="+partition, 0
+	query, counts := "?queue="+s.queue+"&partition="+partition, map[string]int{}
 	byTime := s.report("/messages" + query + "&limit=1000&from=2001-01-01")
 	byOffset := s.report("/partitions/messages" + query + "&limit=1000")
 	for offset := s.m.start[partition]; offset <= s.m.last(partition); offset++ {
@@ -141,14 +141,19 @@ func (s *machine) comparePartition(partition string) {
 		if offset == s.m.wanted(slowest) {
 			require.Equal(s.rt, status, s.report(fmt.Sprint("/partitions/messages/", offset, query)).at("status").body.Str)
 		}
-		if offset >= s.m.wanted(slowest) {
+		counts[status]++
+		if offset >= s.m.wanted(slowest) && !s.m.passes(all, offset) {
 			require.Contains(s.rt, []string{"pending", "processing", "dead_letter"}, status, "offset %d of %v", offset, slowest)
 		} else if status != "dead_letter" {
 			require.Equal(s.rt, "completed", status, "offset %d of %v", offset, slowest)
-			completed++
 		}
 	}
-	s.report("/messages?limit=1000&from=2001-01-01&status=completed").is(fmt.Sprintf("messages.#(partition==%q)#|#", partition), completed)
+	listed := func(status string) int {
+		return int(s.report("/messages?limit=1000&from=2001-01-01&status="+status).at("messages.#(partition==%q)#|#", partition).body.Int())
+	}
+	for _, status := range []string{"completed", "pending", "processing"} {
+		require.Equal(s.rt, counts[status], listed(status), status)
+	}
 }
 
 // compareAged ends a sequence. It makes the messages old, and a thousand times as far apart, so that

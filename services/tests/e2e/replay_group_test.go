@@ -117,6 +117,41 @@ func TestReplayForOneGroupIsNeitherDeliveredToOthersNorPendingForThem(t *testing
 	require.NotContains(t, detail, "skipped")
 }
 
+func TestReplayForOneGroupHasTheStatusOfThatGroup(t *testing.T) {
+	t.Parallel()
+	b, q := shared(t)
+	b.PushTogether(t, q, "p", 3)
+	b.AckOK(t, "slow", b.Pop(t, q, "batch=1&consumerGroup=slow").Acks("completed")...)
+	failAll(t, b, q, "mailer", 2)
+	require.Equal(t, [2]int{1, 1}, redriven(t, b, q, onlyGroup+`,"limit":1`))
+	require.Len(t, completeAll(t, b, q, "mailer", ""), 2)
+	pushValue(t, b, q, "p", 7)
+	require.Equal(t, [2]int{1, 0}, redriven(t, b, q, onlyGroup))
+
+	list := func(path string) (rows []string) {
+		var page struct {
+			Messages []struct {
+				Offset    int
+				Status    string
+				BusStatus struct{ ConsumedBy, TotalGroups int }
+			}
+		}
+		b.Get(t, path).Into(t, &page)
+		for _, m := range page.Messages {
+			rows = append(rows, fmt.Sprintf("%d %s %d/%d", m.Offset, m.Status, m.BusStatus.ConsumedBy, m.BusStatus.TotalGroups))
+		}
+		return rows
+	}
+	all := []string{"5 pending 0/1", "4 pending 0/2", "3 completed 1/1", "2 pending 1/2", "1 pending 1/2", "0 completed 2/2"}
+	byTime := "/api/v1/messages?queue=" + q
+	require.Equal(t, all, list("/api/v1/partitions/messages?partition=p&queue="+q))
+	require.Equal(t, all, list(byTime))
+	require.Equal(t, []string{all[2], all[5]}, list(byTime+"&status=completed"))
+	require.Equal(t, []string{all[2]}, list(byTime+"&status=completed&limit=1&partition=p"))
+	require.Equal(t, []string{all[0], all[1], all[3]}, list(byTime+"&status=pending&limit=3"))
+	require.Equal(t, "completed", b.Get(t, "/api/v1/partitions/messages/3?partition=p&queue="+q).Object(t)["status"])
+}
+
 // fetchedAt returns the transaction id of a message in the partition p.
 func fetchedAt(t *testing.T, b *harness.Broker, queue string, offset int) string {
 	t.Helper()
