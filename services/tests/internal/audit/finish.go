@@ -41,7 +41,8 @@ func (l *Load) drained() bool {
 		}
 	}
 	return harness.Value[bool](l.t, l.inst.Load().DB, `SELECT NOT EXISTS (SELECT FROM queen.log_timers WHERE tenant_id = $1)
-		AND NOT EXISTS (SELECT FROM queen.log_staged WHERE tenant_id = $1)`, l.tenant.ID)
+		AND NOT EXISTS (SELECT FROM queen.log_staged WHERE tenant_id = $1)
+		AND NOT EXISTS (SELECT FROM queen.log_staged_delayed WHERE tenant_id = $1)`, l.tenant.ID)
 }
 
 func (l *Load) check(ctx context.Context) error {

@@ -90,7 +90,7 @@ func (l *Load) start(more ...func(context.Context)) {
 		l.consumers.Wait()
 	})
 	for _, start := range append(more,
-		l.startPushes, l.startTransactions, l.startTimers, l.startSends, l.startPuts, l.startCounter, l.startExpiry, l.startConsumers,
+		l.startPushes, l.startDelayedPushes, l.startTransactions, l.startTimers, l.startSends, l.startPuts, l.startCounter, l.startExpiry, l.startConsumers,
 	) {
 		start(l.t.Context())
 	}

@@ -121,6 +121,17 @@ func (l *Load) startTimers(ctx context.Context) {
 	})
 }
 
+// startDelayedPushes never repeats a request, because its queue has no dedup window.
+func (l *Load) startDelayedPushes(ctx context.Context) {
+	s := l.newSequence(queuePlain, "delayed")
+	l.write(ctx, func(p payload) {
+		message := s.message(p)
+		message.Delay = timerDelay
+		_, err := l.either().Push(ctx, message)
+		l.record(s, p, l.succeeded(s.name(), err))
+	})
+}
+
 // startSends calls queen.send as an application with connections of its own.
 func (l *Load) startSends(ctx context.Context) {
 	db := l.inst.Load().DB
