@@ -105,15 +105,17 @@ func alterDatabase(t *testing.T, db *harness.Database, change string) {
 	require.NoError(t, tx.Commit(t.Context()))
 }
 
-// The test cuts the connection on which a starting broker checks the schema.
+// The test cuts the connections on which a starting broker checks the schema and stores the queue defaults.
 func TestBootOutlivesARestartOfTheDatabase(t *testing.T) {
 	t.Parallel()
 	s := harness.StartSetup(t, harness.Setup{Brokers: 1, Proxy: true})
-	s.Terminate(t)
-	lost := s.Proxy.DropResponse("queen.schema_files")
-	s.Restart(t)
-	awaitDropped(t, lost)
-	s.PushEach(t, queueName(t), "", 1)
+	for _, statement := range []string{"queen.schema_files", "queue_defaults_install"} {
+		s.Terminate(t)
+		lost := s.Proxy.DropResponse(statement)
+		s.Restart(t)
+		awaitDropped(t, lost)
+		s.PushEach(t, queueName(t), "", 1)
+	}
 }
 
 // Invariant connection-timeouts: both ends of every session send TCP keepalives after 5 s of

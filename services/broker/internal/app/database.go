@@ -39,7 +39,7 @@ func (a *App) installQueueDefaults(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return a.admin.InstallQueueDefaults(ctx, options)
+	return a.db.Retry(ctx, func(ctx context.Context) error { return a.admin.InstallQueueDefaults(ctx, options) })
 }
 
 // watchSchema records whether the schema is still compatible with this build. It repeats the repairs
