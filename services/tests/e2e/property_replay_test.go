@@ -52,6 +52,7 @@ func (s *machine) catchUp(partition string) {
 		r := reader{partition, group}
 		for l, ok := s.popLease(r); ok; l, ok = s.popLease(r) {
 			s.complete(l)
+			s.compare() // the model learns here whether the retry counts above the batch were discarded
 		}
 	}
 }

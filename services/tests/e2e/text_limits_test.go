@@ -169,12 +169,16 @@ func failWithTrace(t *testing.T, b *harness.Broker, q, partition, payload string
 func TestNumbersDoNotExpandInDeadLettersOrTraces(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	for i, payload := range []string{arrayOf("1e64", 1024), arrayOf("1e64", 1025), arrayOf("-1E-20", longtest.Pick(10_000, 2_000_000))} {
+	large := arrayOf("-1E-20", longtest.Pick(100_001, 2_000_000))
+	for i, payload := range []string{arrayOf("1e64", 1024), arrayOf("1e64", 1025), arrayOf("-1E-20", 10_000), large} {
 		partition := fmt.Sprint("p", i)
 		address := failWithTrace(t, b, q, partition, payload)
-		dead, raw := b.DLQ(t, q, "&partition="+partition)[0], base64.StdEncoding.EncodeToString([]byte(payload))
-		require.Equal(t, i > 0, strings.Contains(string(dead.Data), raw))
-		require.Equal(t, i > 0, strings.Contains(string(b.Get(t, "/api/v1/traces/"+address).Body), raw))
+		dead, listed := b.DLQ(t, q, "&partition="+partition)[0], base64.StdEncoding.EncodeToString([]byte(payload))
+		if payload == large { // one with so many values is listed as it was sent
+			listed = payload
+		}
+		require.Equal(t, i > 0, strings.Contains(string(dead.Data), listed), "dead letter %d", i)
+		require.Equal(t, i > 0, strings.Contains(string(b.Get(t, "/api/v1/traces/"+address).Body), listed), "trace %d", i)
 		b.Post(t, "/api/v1/dlq/"+dead.ID+"/replay", `{}`)
 		require.JSONEq(t, payload, b.PopPartition(t, q, partition, "").Payloads()[0])
 	}
