@@ -43,7 +43,7 @@ func welcome(cfg config) string {
     curl -s %[1]s/api/v1/kv/carts/customer-7
 
     # a message in five seconds, and its consumer
-    curl -s %[1]s/api/v1/timers -d '{"operations":[{"op":"schedule","queue":"reminders","timerKey":"cart-7","txn":"cart-7","delayMs":5000,"payload":"'$(printf '{"cart":7}' | base64)'"}]}'
+    curl -s %[1]s/api/v1/push -d '{"items":[{"queue":"reminders","delayMs":5000,"payload":{"cart":7}}]}'
     curl -s '%[1]s/api/v1/pop/queue/reminders?wait=true&timeout=10000&autoAck=true'
 
   Data and logs are in %[5]s. Ctrl-C stops everything.%[8]s
