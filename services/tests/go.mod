@@ -26,7 +26,7 @@ require (
 require (
 	github.com/exaring/otelpgx v0.13.0 // indirect
 	github.com/kelseyhightower/envconfig v1.4.0 // indirect
-	github.com/queenmq/queen/sql v0.0.0-20270103130424-b8b2bf75b3ff // indirect
+	github.com/queenmq/queen/sql v0.0.0-20270103152813-3c832d128eef // indirect
 )
 
 require (
