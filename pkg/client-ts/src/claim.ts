@@ -2,6 +2,7 @@
 
 import { Call, type Failure } from "./call.js";
 import { HandlerTimeoutError, LeaseLostError } from "./errors.js";
+import { asHandler } from "./handling.js";
 import type { Lease } from "./lease.js";
 import { type Ack, ackOf, attemptOf, Delivered, type Message, type Popped, type Source } from "./message.js";
 import { GiveUp, outcomeOf, RetryAfter, Unprocessable, validated } from "./outcome.js";
@@ -92,7 +93,7 @@ export class Claim implements Source {
       // A message that has failed before would probably fail its batch again.
       const together = this.settings.batches && !this.#singly && attemptOf(this.messages[first]!) === 1;
       const call = (this.call = new Call(first, together ? this.messages.length : first + 1));
-      const failure = await call.run(() => this.#invoke(call), this.settings.handlerTimeout);
+      const failure = await call.run(() => asHandler(this, () => this.#invoke(call)), this.settings.handlerTimeout);
       this.call = undefined;
       const acks = this.#settle(call, failure);
       if (acks) return acks;

@@ -6,6 +6,7 @@ import { checkNumber } from "./check.js";
 import { Claim } from "./claim.js";
 import { describe, QueenError, UnavailableError } from "./errors.js";
 import { gate } from "./gate.js";
+import { trackHandlers } from "./handling.js";
 import { Lease } from "./lease.js";
 import type { Ack, Popped } from "./message.js";
 import type { Settings } from "./settings.js";
@@ -101,6 +102,7 @@ export class RunningConsumer implements Consumer {
   };
 
   async #run(): Promise<void> {
+    await trackHandlers();
     const pollers = Math.min(Math.floor(this.#settings.concurrency / HANDLERS_PER_POLLER), MAX_POLLERS);
     for (let i = 0; i < Math.max(pollers, 1); i++) this.#spawn(this.#poll(i === 0));
     const watching = this.#watcher.run(this.#finished);

@@ -93,9 +93,7 @@ export class Operations implements Transaction {
       ...this.#pushes.map(({ members, payload }) => withMember({ type: "push", ...members }, "payload", payload)),
     ];
     const body = `{"operations":[${operations.join()}],"kv":[${this.#keys.join()}],"timers":[${this.#timers.join()}]}`;
-    // During a suspension an error would fail the handler's message, so it waits for as long as the lease lasts.
-    const waitUntil = this.transport.maxAttempts > 1 ? this.#acks[0]?.source.expires : undefined;
-    const request = { method: "POST", path: "/api/v1/transaction", body, waitUntil };
+    const request = { method: "POST", path: "/api/v1/transaction", body };
     const began = now();
     for (const { popped, source } of this.#acks) source.noteOwnAck(popped, false);
     const result = await this.#send(request).catch(async (error: unknown) => {

@@ -12,6 +12,7 @@ import {
   UnauthenticatedError,
   UnavailableError,
 } from "./errors.js";
+import { handling } from "./handling.js";
 import { connectionError, type Fetch, Http, type TlsOptions } from "./http.js";
 import { log, type Logger } from "./log.js";
 import { type Flag, now, sleep } from "./wait.js";
@@ -49,8 +50,6 @@ export interface Request {
   idempotent?: boolean;
   attempts?: number;
   timeout?: number;
-  /** Until this time, a suspension of the tenant uses no attempt. */
-  waitUntil?: number;
   abort?: Flag;
 }
 
@@ -163,9 +162,13 @@ export class Transport {
     }
   }
 
-  /** Sends a request until it succeeds or may not be repeated. */
+  /**
+   * Sends a request until it succeeds or may not be repeated. A handler's request waits out a suspension of the
+   * tenant for as long as its lease lasts, because an error would fail its message.
+   */
   async send<T>(request: Request): Promise<Response<T>> {
     let left = request.attempts ?? this.maxAttempts;
+    const waitsUntil = left > 1 ? (handling()?.expires ?? 0) : 0;
     for (let failures = 1; ; failures++) {
       try {
         return await this.#attempt<T>(request);
@@ -174,7 +177,7 @@ export class Transport {
         if (error.inDoubt && !request.idempotent) {
           throw new OutcomeUnknownError(`the outcome is unknown: ${error.message}`, { cause: error });
         }
-        if (!MOVING.includes(error.code ?? "") || now() > (request.waitUntil ?? 0)) left--;
+        if (!MOVING.includes(error.code ?? "") || now() > waitsUntil) left--;
         if (left <= 0) throw error;
         await sleep(retryWait(failures, error), request.abort);
         if (request.abort?.isSet) throw error;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import * as client from "@queenmq/client";
-import { broken, hang, mock, reply } from "./support.js";
+import { broken, deliver, hang, mock, reply, until } from "./support.js";
 
 const { OutcomeUnknownError, RollbackError, UnavailableError } = client;
 const forever = { forever: true };
@@ -24,6 +24,28 @@ describe("a failure without effect is repeated, even for a write", () => {
       const { queen } = mock((_, n) => (n === 0 ? failure() : reply(200, { n })));
       assert.deepEqual(await write(queen), { n: 1 });
     });
+  }
+});
+
+test("only a handler's calls outlast a suspension that is longer than their attempts", async () => {
+  const calls = [
+    (q) => q.incrKey("n", "k", forever),
+    (q) => q.cancelTimer("q", "k"),
+    (q) => q.transaction((tx) => tx.cancelTimer("q", "k")),
+  ];
+  for (const call of calls) {
+    const broker = deliver([{}]);
+    let refusals = 4;
+    const respond = (request) => {
+      if (!/kv|timers|transaction/.test(request.path)) return broker(request);
+      return refusals-- > 0 ? reply(503, { code: "tenant_suspended" }) : reply(200, { results: [{}] });
+    };
+    const { queen, requests } = mock(respond, { maxAttempts: 2 });
+    const consumer = queen.consume({ queue: "q" }, () => call(queen));
+    const { body } = await until(() => requests.find(({ path }) => path.endsWith("/ack/batch"))).finally(consumer.stop);
+    assert.equal(body.acknowledgments[0].status, "completed");
+    refusals = 4;
+    await assert.rejects(call(queen), { code: "tenant_suspended" });
   }
 });
 
