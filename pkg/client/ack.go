@@ -48,6 +48,8 @@ type Ack struct {
 	noOffset bool
 
 	claim claimPosition
+	// afterSQL says that the handler has called AckTx for the message, so this ack should have no effect.
+	afterSQL bool
 	// unprocessable has AckDeadLetter sent as AckUnprocessable. Programs and their tests expect the former
 	// from Message.Outcome for a payload that does not decode.
 	unprocessable bool

@@ -37,6 +37,7 @@ type ownAck struct {
 	completes bool
 	// committed is false while the outcome is unknown, as it always is in the caller's SQL transaction.
 	committed bool
+	inSQL     bool
 }
 
 // released reports whether the ack has ended the lease without completing its message.
@@ -61,7 +62,7 @@ func (at claimPosition) noteOwnAck(ack Ack, committed bool) {
 	if completes && committed {
 		call.committed.Store(max(call.committed.Load(), int64(at.index+1)))
 	}
-	call.own.Store(&ownAck{completes, committed})
+	call.own.Store(&ownAck{completes, committed, ack.afterSQL && at.index == call.end-1})
 }
 
 // failedAt returns the position in the claim of the first message that the call did not complete. known

@@ -27,6 +27,7 @@ type claim struct {
 	// The rest belongs to the goroutine that serves the claim.
 	completed  int // messages[:completed] need no handler any more
 	written    int // the broker has the acks of messages[:written]
+	ackedInSQL int // a handler has called AckTx for messages[:ackedInSQL]
 	writtenAt  time.Time
 	sliceBegan time.Time
 	touched    bool // an ack has been sent, by the consumer or by a handler
@@ -48,7 +49,9 @@ func (p *claim) lose() bool {
 // afterProgress returns the acks, after the one that keeps the completed messages from returning.
 func (p *claim) afterProgress(acks ...Ack) []Ack {
 	if p.completed > p.written {
-		return append([]Ack{p.messages[p.completed-1].Ack(AckCompleted)}, acks...)
+		progress := p.messages[p.completed-1].Ack(AckCompleted)
+		progress.afterSQL = p.completed == p.ackedInSQL
+		return append([]Ack{progress}, acks...)
 	}
 	return acks
 }
@@ -92,6 +95,9 @@ func (c *Consumer) settle(p *claim, call *handlerCall) (acks []Ack, ended bool) 
 	own := call.own.Load()
 	if own != nil {
 		p.touched, p.written = true, max(p.written, int(call.committed.Load()))
+		if own.inSQL {
+			p.ackedInSQL = call.end
+		}
 	}
 	p.completed = max(failed, p.written)
 	if call.err == nil && (own == nil || own.completes) {

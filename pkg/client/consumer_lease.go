@@ -154,6 +154,9 @@ func (c *Consumer) unsettled(ctx context.Context, l *lease, acks []Ack, results 
 		switch {
 		case r.Halted:
 			c.log.ErrorContext(ctx, "queen: a partition has halted", "partitionId", acks[i].PartitionID, "transactionId", r.TransactionID)
+		case r.Success && !r.Noop && acks[i].afterSQL:
+			c.log.ErrorContext(ctx, "queen: a handler returned although its SQL transaction had not committed, so its message was completed without it",
+				"partitionId", acks[i].PartitionID, "transactionId", r.TransactionID)
 		case r.Success:
 		case !r.Code.final():
 			again = append(again, acks[i])

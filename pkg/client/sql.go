@@ -94,7 +94,9 @@ func (c *Client) AckTx(ctx context.Context, tx Tx, m *Message) error {
 	if _, err := tx.call(ctx, query, m.PartitionID, m.Group, m.LeaseID, m.Offset); err != nil {
 		return fmt.Errorf("queen.ack: %w", err)
 	}
-	m.claim.noteOwnAck(m.Ack(AckCompleted), false)
+	ack := m.Ack(AckCompleted)
+	ack.afterSQL = true
+	m.claim.noteOwnAck(ack, false)
 	return nil
 }
 

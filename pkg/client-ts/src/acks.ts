@@ -17,6 +17,7 @@ interface AckResult {
   code?: string;
   error?: string;
   detail?: string;
+  noop?: boolean;
   halted?: boolean;
   dlq?: boolean;
 }
@@ -70,9 +71,14 @@ export class AckWriter {
   }
 
   /** A rejected ack also has the status 200. */
-  #mustRepeat(lease: Lease, { partitionId, transactionId, offset }: Ack, result: AckResult): boolean {
+  #mustRepeat(lease: Lease, { partitionId, transactionId, offset, status }: Ack, result: AckResult): boolean {
     if (result.halted || result.dlq) {
       const text = result.halted ? "a partition has halted" : "a message has become a dead letter";
+      this.settings.log("error", text, { transactionId, offset });
+    }
+    if (result.success && !result.noop && status === "completed" && lease.sqlAcks.get(partitionId) === offset) {
+      const text =
+        "a handler returned although its SQL transaction had not committed, so its message was completed without it";
       this.settings.log("error", text, { transactionId, offset });
     }
     if (result.success) return false;

@@ -4,7 +4,16 @@ import { Call, type Failure } from "./call.js";
 import { HandlerTimeoutError, LeaseLostError } from "./errors.js";
 import { asHandler } from "./handling.js";
 import type { Lease } from "./lease.js";
-import { type Ack, ackOf, attemptOf, Delivered, type Message, type Popped, type Source } from "./message.js";
+import {
+  type Ack,
+  ackOf,
+  attemptOf,
+  Delivered,
+  type Message,
+  type OwnAck,
+  type Popped,
+  type Source,
+} from "./message.js";
 import { GiveUp, outcomeOf, RetryAfter, Unprocessable, validated } from "./outcome.js";
 import type { Settings } from "./settings.js";
 import { inSpan } from "./tracing.js";
@@ -55,10 +64,11 @@ export class Claim implements Source {
     return this.lease.textOf(popped);
   }
 
-  noteOwnAck(popped: Popped, committed: boolean): void {
+  noteOwnAck(popped: Popped, state: OwnAck): void {
     this.#ownAck = true;
     if (this.call) this.call.ownAck = true;
-    if (committed) this.#committed = Math.max(this.#committed, this.messages.indexOf(popped) + 1);
+    if (state === "sql") this.lease.sqlAcks.set(popped.partitionId, popped.offset);
+    if (state === "committed") this.#committed = Math.max(this.#committed, this.messages.indexOf(popped) + 1);
   }
 
   /** Ends a claim whose lease has ended. A handler's own ack may be the cause, so that handler is not aborted. */

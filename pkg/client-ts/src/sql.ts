@@ -50,5 +50,5 @@ export function send(tx: SqlTransaction, { members, payload }: Outgoing): Promis
 export async function ack(tx: SqlTransaction, message: Message): Promise<void> {
   const { popped, source } = Delivered.origin(message);
   await call(tx, ACK, [popped.partitionId, popped.consumerGroup, popped.leaseId, String(popped.offset)]);
-  source.noteOwnAck(popped, false);
+  source.noteOwnAck(popped, "sql");
 }

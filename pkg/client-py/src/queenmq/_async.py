@@ -123,7 +123,7 @@ class AsyncQueen:
         """See `Queen.ack_tx`."""
         popped, source = origin(message)
         await sql.execute_async(connection, sql.ack(popped))
-        source.note_own_ack(popped, False)
+        source.note_own_ack(popped, "sql")
 
     configure = _in_thread(Queen.configure)
     set_timer = _in_thread(Queen.set_timer)

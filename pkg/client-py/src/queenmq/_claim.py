@@ -9,7 +9,7 @@ from ._errors import HandlerTimeoutError, LeaseLostError, describe
 from ._gate import Entrants
 from ._json import decode
 from ._lease import Lease
-from ._message import Ack, Call, Message, Popped, ack_of, attempt_of
+from ._message import Ack, Call, Message, OwnAck, Popped, ack_of, attempt_of
 from ._outcome import GiveUp, RetryAfter, Unprocessable, outcome_of, unwrapped, validated
 from ._settings import Settings
 
@@ -50,11 +50,13 @@ class Claim:
     def text_of(self, popped: Popped) -> str:
         return self.lease.text_of(popped)
 
-    def note_own_ack(self, popped: Popped, committed: bool) -> None:
+    def note_own_ack(self, popped: Popped, state: OwnAck) -> None:
         self._own_ack = True
         if call := self.call:
             call.own_ack = True
-        if committed:
+        if state == "sql":
+            self.lease.sql_acks[popped["partitionId"]] = popped["offset"]
+        if state == "committed":
             self._committed = max(self._committed, [*map(id, self.messages)].index(id(popped)) + 1)
 
     def apply_state(self, state: str) -> None:

@@ -32,6 +32,8 @@ class Lease:
         self.renew_at = granted + seconds / 3
         self.ended = threading.Event()
         """Set when no claim needs the lease any more."""
+        self.sql_acks: dict[str, int] = {}
+        """The last offset that a handler has acknowledged in an SQL transaction, by partition id."""
         self.reported_late = False
         self._failures = 0
 
@@ -103,6 +105,13 @@ class AckWriter:
             text = "a partition has halted" if result.get("halted") else "a message has become a dead letter"
             self._settings.log("error", text, transaction_id=ack["transactionId"], offset=ack["offset"])
         if result["success"]:
+            acked_in_sql = ack["status"] == "completed" and lease.sql_acks.get(ack["partitionId"]) == ack["offset"]
+            if acked_in_sql and not result.get("noop"):
+                text = (
+                    "a handler returned although its SQL transaction had not committed, "
+                    "so its message was completed without it"
+                )
+                self._settings.log("error", text, transaction_id=ack["transactionId"], offset=ack["offset"])
             return False
         # Earlier releases send no code, and give a failure of the database a detail.
         if result["code"] == "unavailable" if result.get("code") else result.get("detail"):

@@ -104,7 +104,7 @@ class Queen:
         """
         popped, source = origin(message)
         sql.execute(connection, sql.ack(popped))
-        source.note_own_ack(popped, False)
+        source.note_own_ack(popped, "sql")
 
     def configure(self, queue: str, **options: Unpack[QueueOptions]) -> QueueOptions:
         """Sets the given options of a queue, keeps the others, and returns them all. None restores a default."""

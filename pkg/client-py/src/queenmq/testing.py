@@ -16,7 +16,7 @@ from . import _check as check
 from ._async import AsyncQueen
 from ._errors import InvalidInputError
 from ._json import decode, parse_time
-from ._message import Call, Message, Popped, origin
+from ._message import Call, Message, OwnAck, Popped, origin
 from ._outcome import RetryAfter, outcome_of, unwrapped, validated, validator
 from ._outgoing import MESSAGE_OPTIONS, MessageOptions, PushOptions, _Data, prepare
 from ._queen import Queen
@@ -110,7 +110,7 @@ class _Sample:
     def text_of(self, popped: Popped) -> str:
         return self._text
 
-    def note_own_ack(self, popped: Popped, committed: bool) -> None:
+    def note_own_ack(self, popped: Popped, state: OwnAck) -> None:
         pass
 
 

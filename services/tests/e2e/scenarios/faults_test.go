@@ -260,4 +260,33 @@ func ackTx(r *run) {
 	require.Equal(r.t, counted(6), effects)
 	r.await("the sent messages", func() bool { return len(r.stored(out)) >= 6 })
 	require.Equal(r.t, counted(6), strings.Join(r.stored(out), " "))
+	require.NotContains(r.t, w.log.String(), notCommitted)
+}
+
+const notCommitted = "its SQL transaction had not committed"
+
+// In "failing", the consumer's ack of the committed message arrives while the lease lasts. In "p" the lease has ended.
+func forgottenCommit(r *run) {
+	r.database = r.DB.Application(r.t, harness.Tenant()).URL()
+	application, err := pgx.Connect(r.t.Context(), r.database)
+	require.NoError(r.t, err)
+	defer func() { _ = application.Close(r.t.Context()) }()
+	r.ok(application.Exec(r.t.Context(), `CREATE TABLE IF NOT EXISTS effects (id SERIAL, payload TEXT)`))
+	r.fill(2, "p", "failing")
+	r.fill(1, "forgets")
+
+	w := r.start(func(c *call) step {
+		if c.Partition == "failing" && c.Offset == 1 {
+			return step{Op: opGiveUp}
+		}
+		assert.Equal(r.t, "begun", c.do(step{Op: opBegin, Queue: r.queue + "-out"}))
+		if c.Partition != "forgets" {
+			assert.Equal(r.t, "committed", c.do(step{Op: opCommit}))
+		}
+		return complete(c)
+	}, consumer{})
+	r.awaitCommitted(1, "p", "failing")
+	r.awaitCommitted(0, "forgets")
+	w.stop()
+	require.Equal(r.t, 1, strings.Count(w.log.String(), notCommitted))
 }

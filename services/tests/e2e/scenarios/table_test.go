@@ -72,5 +72,6 @@ func scenarios() []scenario {
 		{"a lost response to a transaction without a push", nil, lostCommitResponse(3600, nil, outcomeUnknown)},
 
 		{"ackTx with crashes and errors before and after the commit", withSweeper, ackTx},
+		{"ackTx without a commit is logged", withSweeper, forgottenCommit},
 	}
 }
