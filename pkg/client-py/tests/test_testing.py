@@ -54,8 +54,8 @@ def test_a_recorder_keeps_pushes_and_rejects_other_calls():
         tx.push("c", 3) or 1 / 0
     with pytest.raises(InvalidInputError, match="has ended"):
         tx.push("c", 3)
-    with pytest.raises(InvalidInputError, match="only pushes and transactions"):
-        queen.get_key("n", "k")
+    with pytest.raises(InvalidInputError, match="takes only pushes"):
+        queen.request("GET", "/api/v1/dlq")
     assert [(m.queue, m.data, m.delay, m.headers) for m in queen.messages] == [
         ("a", 1, 2, {"h": "v"}),
         ("b", 2, None, {}),

@@ -4,9 +4,10 @@ import { checkOptions } from "./check.js";
 import { randomId } from "./json.js";
 import { Delivered, type Message } from "./message.js";
 import { outcomeOf, type Validate, validated } from "./outcome.js";
-import { MESSAGE_OPTIONS, type MessageOptions, prepare, PUSH_OPTIONS, type PushOptions } from "./outgoing.js";
-import { Queen } from "./queen.js";
+import { MESSAGE_OPTIONS, type MessageOptions, prepare } from "./outgoing.js";
 import type { BatchHandler, Handler } from "./settings.js";
+
+export { type Recorded, Recorder } from "./recorder.js";
 
 /** A message for a handler. Its data goes through JSON, as that of a real one does. */
 export interface TestMessage extends MessageOptions {
@@ -65,70 +66,5 @@ async function run<T>(handle: BatchHandler<T>, given: TestMessage[], offset: num
   } catch (error) {
     const { status, delayMs } = outcomeOf(error, signal.aborted);
     return delayMs === undefined ? { status, error } : { status, error, delayMs };
-  }
-}
-
-/** A message that a `Recorder` was given. */
-export interface Recorded {
-  queue: string;
-  partition: string;
-  transactionId: string;
-  data: unknown;
-  headers?: Record<string, string>;
-  delayMs?: number;
-  deliverAt?: Date;
-}
-
-interface Item extends Omit<Recorded, "data" | "delayMs" | "deliverAt"> {
-  type?: string;
-  payload: unknown;
-  delayMs?: number | null;
-  deliverAt?: string;
-}
-
-type Body = Partial<Record<"items" | "operations", Item[]> & Record<"kv" | "timers", Recorder["operations"]>>;
-
-/**
- * A client that needs no broker and no database. It keeps the messages of `push`, `pushMany`, `sendTx` and
- * transactions, and accepts acks. Every transaction commits. Any other call throws an `InvalidInputError`.
- */
-export class Recorder extends Queen {
-  readonly messages: Recorded[] = [];
-  /** The transactions' operations on keys and timers, in the JSON of the API. */
-  readonly operations: Record<string, unknown>[] = [];
-
-  constructor() {
-    super({ fetch: (url, { body = "{}" }) => Promise.resolve(this.#respond(url, JSON.parse(body) as Body)) });
-  }
-
-  override async sendTx(_tx: unknown, queue: string, data: unknown, options: PushOptions = {}): Promise<string> {
-    checkOptions("sendTx", options, PUSH_OPTIONS);
-    return (await this.push(queue, data, options)).id;
-  }
-
-  override ackTx(_tx: unknown, message: Message): Promise<void> {
-    return Promise.resolve().then(() => void Delivered.origin(message));
-  }
-
-  #respond(url: string, { items, operations = [], kv = [], timers = [] }: Body): Response {
-    if (items && url.endsWith("/push")) {
-      return Response.json(items.map((item) => ({ status: "queued", message_id: this.#record(item).messageId })));
-    }
-    if (url.endsWith("/transaction")) {
-      this.operations.push(...kv, ...timers);
-      const results: object[] = operations.map((item) => (item.type === "push" ? this.#record(item) : {}));
-      results.push(...kv.map(({ value }) => ({ applied: true, value })), ...timers);
-      return Response.json({ success: true, results });
-    }
-    return Response.json({ error: "a Recorder takes only pushes and transactions" }, { status: 400 });
-  }
-
-  #record({ queue, partition, transactionId, payload, headers, delayMs, deliverAt }: Item) {
-    const recorded: Recorded = { queue, partition, transactionId, data: payload };
-    if (headers) recorded.headers = headers;
-    if (delayMs) recorded.delayMs = delayMs;
-    if (deliverAt) recorded.deliverAt = new Date(deliverAt);
-    this.messages.push(recorded);
-    return { messageId: randomId(), transactionId };
   }
 }

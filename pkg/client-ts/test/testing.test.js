@@ -78,7 +78,7 @@ test("a Recorder keeps pushes and SQL sends", async () => {
     { queue: "c", partition: "Default", transactionId: "3", data: 3 },
   ]);
   assert.deepEqual(statuses(await runHandler((message) => queen.ackTx(null, message), messages(1))), ["completed"]);
-  await assert.rejects(queen.getKey("n", "k"), InvalidInputError);
+  await assert.rejects(queen.request("GET", "/api/v1/dlq"), InvalidInputError);
 });
 
 test("a Recorder commits a transaction with keys and timers", async () => {

@@ -8,22 +8,16 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import datetime, timezone
-from typing import TYPE_CHECKING, Any, Literal
-
-import httpx
+from typing import Any, Literal
 
 from . import _check as check
-from ._async import AsyncQueen
 from ._errors import InvalidInputError
-from ._json import decode, parse_time
-from ._message import Call, Message, OwnAck, Popped, origin
+from ._json import decode
+from ._message import Call, Message, OwnAck, Popped
 from ._outcome import RetryAfter, outcome_of, unwrapped, validated, validator
-from ._outgoing import MESSAGE_OPTIONS, MessageOptions, PushOptions, _Data, prepare
-from ._queen import Queen
+from ._outgoing import MESSAGE_OPTIONS, MessageOptions, _Data, prepare
+from ._recorder import AsyncRecorder, Recorded, Recorder
 from ._runners import check_finished
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
 
 __all__ = ["AsyncRecorder", "Given", "Recorded", "Recorder", "Result", "run_handler", "run_handler_async"]
 
@@ -112,80 +106,3 @@ class _Sample:
 
     def note_own_ack(self, popped: Popped, state: OwnAck) -> None:
         pass
-
-
-@dataclass(frozen=True)
-class Recorded:
-    """A message that a recorder was given."""
-
-    queue: str
-    partition: str
-    data: Any
-    transaction_id: str
-    headers: dict[str, str]
-    delay: float | None
-    deliver_at: datetime | None
-
-
-class _Recording(httpx.BaseTransport):
-    def __init__(self) -> None:
-        self.messages: list[Recorded] = []
-        self.operations: list[dict[str, Any]] = []
-
-    def handle_request(self, request: httpx.Request) -> httpx.Response:
-        body = decode(request.read().decode() or "{}")
-        if request.url.path == "/api/v1/push":
-            return httpx.Response(201, json=[self._record(item) for item in body["items"]])
-        if request.url.path == "/api/v1/transaction":
-            self.operations += body["kv"] + body["timers"]
-            results = [self._record(item) if item["type"] == "push" else {} for item in body["operations"]]
-            results += [{"applied": True, "value": each.get("value")} for each in body["kv"] + body["timers"]]
-            return httpx.Response(200, json={"success": True, "results": results})
-        return httpx.Response(400, json={"error": "a recorder takes only pushes and transactions"})
-
-    def _record(self, item: dict[str, Any]) -> dict[str, Any]:
-        queue, partition, transaction_id = item["queue"], item["partition"], item["transactionId"]
-        delay, at = (
-            item.get("delayMs") and item["delayMs"] / 1000,
-            item.get("deliverAt") and parse_time(item["deliverAt"]),
-        )
-        self.messages.append(
-            Recorded(queue, partition, item["payload"], transaction_id, item.get("headers", {}), delay, at)
-        )
-        message_id = str(uuid.uuid4())
-        return {"status": "queued", "message_id": message_id, "messageId": message_id, "transactionId": transaction_id}
-
-
-class Recorder(Queen):
-    """A client that needs no broker and no database.
-
-    It keeps the messages of `push`, `push_many`, `send_tx` and transactions in `messages`, and accepts acks.
-    `operations` has the transactions' writes of keys and timers, in the JSON of the API. Every transaction commits,
-    and any other call raises an `InvalidInputError`.
-    """
-
-    def __init__(self) -> None:
-        recording = _Recording()
-        super().__init__(transport=recording)
-        self.messages, self.operations = recording.messages, recording.operations
-
-    def send_tx(self, connection: object, queue: str, data: object, **options: Unpack[PushOptions]) -> str:
-        return self.push(queue, data, **options).id
-
-    def ack_tx(self, connection: object, message: Message) -> None:
-        origin(message)
-
-
-class AsyncRecorder(AsyncQueen):
-    """Is `Recorder` for asyncio."""
-
-    def __init__(self) -> None:
-        recording = _Recording()
-        super().__init__(transport=recording)
-        self.messages, self.operations = recording.messages, recording.operations
-
-    async def send_tx(self, connection: object, queue: str, data: object, **options: Unpack[PushOptions]) -> str:
-        return (await self.push(queue, data, **options)).id
-
-    async def ack_tx(self, connection: object, message: Message) -> None:
-        origin(message)

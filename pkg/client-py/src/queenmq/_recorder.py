@@ -1,0 +1,175 @@
+"""Clients for tests, which respond to their own requests."""
+
+from __future__ import annotations
+
+import itertools
+import math
+import threading
+import uuid
+from base64 import b64decode
+from dataclasses import dataclass
+from datetime import datetime, timedelta, timezone
+from typing import TYPE_CHECKING, Any
+from urllib.parse import unquote
+
+import httpx
+
+from . import _check as check
+from ._async import AsyncQueen
+from ._json import decode, parse_time
+from ._message import Message, origin
+from ._outgoing import PushOptions
+from ._queen import Queen
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+Json = dict[str, Any]
+
+_NO_SCHEDULE = dict.fromkeys(("cron", "timezone", "everyMs", "nextAt", "lastAt", "lastError")) | {"paused": False}
+
+
+@dataclass(frozen=True)
+class Recorded:
+    """A message that a recorder was given."""
+
+    queue: str
+    partition: str
+    data: Any
+    transaction_id: str
+    headers: dict[str, str]
+    delay: float | None
+    deliver_at: datetime | None
+
+
+class _Recording(httpx.BaseTransport):
+    def __init__(self) -> None:
+        self._lock = threading.Lock()  # protects the rest
+        self.messages: list[Recorded] = []
+        self.operations: list[Json] = []
+        self._keys: dict[tuple[str, str], Json] = {}
+        self._versions = itertools.count(1)
+        self._timers: set[tuple[str, str]] = set()
+        self._schedules: dict[tuple[str, str], Json] = {}
+
+    def handle_request(self, request: httpx.Request) -> httpx.Response:
+        names = [unquote(name) for name in request.url.raw_path.decode().split("/")[3:]]
+        with self._lock:
+            result = self._respond(request.method, names, decode(request.read().decode() or "{}"))
+        return result if isinstance(result, httpx.Response) else httpx.Response(200, json=result)
+
+    def _respond(self, method: str, names: list[str], body: Json) -> object:
+        match method, names:
+            case "POST", ["push"]:
+                return [self._record(item) for item in body["items"]]
+            case "POST", ["transaction"]:
+                return self._commit(body["operations"], body["kv"], body["timers"])
+            case "POST", ["kv"]:
+                return self._commit([], body["operations"], [])
+            case "POST", ["timers"]:
+                return self._commit([], [], body["operations"])
+            case "DELETE", ["timers", queue, key]:
+                return self._timer({"op": "cancel", "queue": queue, "timerKey": key})
+            case _, ["schedules", queue, key]:
+                return self._schedule(method, queue, key, body)
+        error = "a recorder takes only pushes, transactions, keys, timers and schedules"
+        return httpx.Response(400, json={"error": error})
+
+    def _commit(self, operations: list[Json], kv: list[Json], timers: list[Json]) -> Json:
+        keys = dict(self._keys)
+        written = [self._key(keys, operation) for operation in kv]
+        if any(each.get("required") and not result["applied"] for each, result in zip(kv, written, strict=True)):
+            return {"reason": "kv_precondition"}
+        self._keys = keys
+        self.operations += [operation for operation in kv if operation["op"] != "get"]
+        pushed = [self._record(item) if item["type"] == "push" else {} for item in operations]
+        return {"success": True, "results": [*pushed, *written, *map(self._timer, timers)]}
+
+    def _key(self, keys: dict[tuple[str, str], Json], operation: Json) -> Json:
+        op, name, expect = operation["op"], (operation["ns"], operation["key"]), operation.get("expect")
+        current, value = keys.get(name, {}), operation.get("value")
+        refused = current | {"applied": False}
+        if op == "get":
+            return current | {"applied": bool(current)}
+        if not current and (expect or op == "delete"):
+            return refused | {"reason": "absent"}
+        if current and expect not in (None, current["version"]):
+            return refused | {"reason": "version" if expect else "exists"}
+        if op == "delete":
+            return keys.pop(name) | {"applied": True}
+        if op == "incr":
+            if type(current.get("value", 0)) not in (int, float):
+                return refused | {"reason": "type"}
+            value = current.get("value", 0) + operation["delta"]
+            if not operation.get("min", -math.inf) <= value <= operation.get("max", math.inf):
+                return refused | {"reason": "limit"}
+        keys[name] = {"value": value, "version": next(self._versions)}
+        return keys[name] | {"applied": True}
+
+    def _timer(self, timer: Json) -> Json:
+        name = timer["queue"], timer["timerKey"]
+        existed = name in self._timers
+        if timer["op"] == "cancel":
+            self.operations.append(timer)
+            self._timers.discard(name)
+            return {"status": "cancelled" if existed else "absent"}
+        self.operations.append(timer | {"payload": decode(b64decode(timer["payload"]).decode())})
+        self._timers.add(name)
+        due = check.instant("the delay", datetime.now(timezone.utc) + timedelta(milliseconds=timer["delayMs"]))
+        return {"ok": True, "status": "rescheduled" if existed else "scheduled", "deliverAt": due}
+
+    def _schedule(self, method: str, queue: str, key: str, body: Json) -> object:
+        if method != "GET":
+            self.operations.append({"op": f"{method.lower()}Schedule", "queue": queue, "key": key} | body)
+        if method == "DELETE":
+            return self._schedules.pop((queue, key), {})
+        if method == "PUT":
+            self._schedules[queue, key] = _NO_SCHEDULE | body
+        return self._schedules.get((queue, key)) or httpx.Response(404, json={"error": "Schedule not found"})
+
+    def _record(self, item: Json) -> Json:
+        queue, partition, transaction_id = item["queue"], item["partition"], item["transactionId"]
+        delay, at = (
+            item.get("delayMs") and item["delayMs"] / 1000,
+            item.get("deliverAt") and parse_time(item["deliverAt"]),
+        )
+        self.messages.append(
+            Recorded(queue, partition, item["payload"], transaction_id, item.get("headers", {}), delay, at)
+        )
+        message_id = str(uuid.uuid4())
+        return {"status": "queued", "message_id": message_id, "messageId": message_id, "transactionId": transaction_id}
+
+
+class Recorder(Queen):
+    """A client that needs no broker and no database.
+
+    It keeps the messages of `push`, `push_many`, `send_tx` and transactions in `messages`, and accepts acks.
+    `operations` has the writes of keys, timers and schedules, in the JSON of the API and with a timer's payload
+    decoded. Those are kept in memory, where they neither expire nor fire. Other calls raise an `InvalidInputError`.
+    """
+
+    def __init__(self) -> None:
+        recording = _Recording()
+        super().__init__(transport=recording)
+        self.messages, self.operations = recording.messages, recording.operations
+
+    def send_tx(self, connection: object, queue: str, data: object, **options: Unpack[PushOptions]) -> str:
+        return self.push(queue, data, **options).id
+
+    def ack_tx(self, connection: object, message: Message) -> None:
+        origin(message)
+
+
+class AsyncRecorder(AsyncQueen):
+    """Is `Recorder` for asyncio."""
+
+    def __init__(self) -> None:
+        recording = _Recording()
+        super().__init__(transport=recording)
+        self.messages, self.operations = recording.messages, recording.operations
+
+    async def send_tx(self, connection: object, queue: str, data: object, **options: Unpack[PushOptions]) -> str:
+        return (await self.push(queue, data, **options)).id
+
+    async def ack_tx(self, connection: object, message: Message) -> None:
+        origin(message)

@@ -1,0 +1,139 @@
+// A client for tests, which responds to its own requests.
+
+import { checkOptions } from "./check.js";
+import { randomId } from "./json.js";
+import { Delivered, type Message } from "./message.js";
+import { PUSH_OPTIONS, type PushOptions } from "./outgoing.js";
+import { Queen } from "./queen.js";
+
+/** A message that a `Recorder` was given. */
+export interface Recorded {
+  queue: string;
+  partition: string;
+  transactionId: string;
+  data: unknown;
+  headers?: Record<string, string>;
+  delayMs?: number;
+  deliverAt?: Date;
+}
+
+interface Item extends Omit<Recorded, "data" | "delayMs" | "deliverAt"> {
+  type?: string;
+  payload: unknown;
+  delayMs?: number | null;
+  deliverAt?: string;
+}
+
+type Operation = Record<string, unknown>;
+type KeyOperation = Operation & Partial<Record<"expect" | "delta" | "min" | "max", number>>;
+type Keys = Map<string, { value: unknown; version: number }>;
+type Body = Operation & { items: Item[]; operations: (Item & KeyOperation)[]; kv: KeyOperation[]; timers: Operation[] };
+
+const NO_SCHEDULE = { cron: null, timezone: null, everyMs: null, paused: false, nextAt: null, lastAt: null };
+
+/**
+ * A client that needs no broker and no database. It keeps the messages of `push`, `pushMany`, `sendTx` and
+ * transactions, and accepts acks. Keys, timers and schedules are kept in memory, where they neither expire nor fire.
+ * Any other call throws an `InvalidInputError`.
+ */
+export class Recorder extends Queen {
+  readonly messages: Recorded[] = [];
+  /** The writes of keys, timers and schedules, in the JSON of the API. A timer's payload is decoded. */
+  readonly operations: Operation[] = [];
+  #keys: Keys = new Map();
+  #version = 0;
+  readonly #timers = new Set<string>();
+  readonly #schedules = new Map<string, object>();
+
+  constructor() {
+    super({
+      fetch: (url, { method, body = "{}" }) => {
+        const response = this.#respond(
+          method,
+          url.split("/").slice(5).map(decodeURIComponent),
+          JSON.parse(body) as Body,
+        );
+        return Promise.resolve(response instanceof Response ? response : Response.json(response));
+      },
+    });
+  }
+
+  override async sendTx(_tx: unknown, queue: string, data: unknown, options: PushOptions = {}): Promise<string> {
+    checkOptions("sendTx", options, PUSH_OPTIONS);
+    return (await this.push(queue, data, options)).id;
+  }
+
+  override ackTx(_tx: unknown, message: Message): Promise<void> {
+    return Promise.resolve().then(() => void Delivered.origin(message));
+  }
+
+  #respond(method: string, [route, queue, key]: string[], body: Body): object {
+    if (route === "push") return body.items.map((item) => this.#record(item));
+    if (route === "transaction") return this.#commit(body);
+    if (route === "kv" && !queue) return this.#commit({ operations: [], kv: body.operations, timers: [] });
+    if (route === "timers" && method === "POST") return { results: body.operations.map((op) => this.#timer(op)) };
+    if (route === "timers" && method === "DELETE") return this.#timer({ op: "cancel", queue, timerKey: key });
+    if (route === "schedules" && key) return this.#schedule(method, { queue, key }, body);
+    const error = "a Recorder takes only pushes, transactions, keys, timers and schedules";
+    return Response.json({ error }, { status: 400 });
+  }
+
+  #commit({ operations, kv, timers }: Pick<Body, "operations" | "kv" | "timers">): object {
+    const keys = new Map(this.#keys);
+    const written = kv.map((operation) => this.#key(keys, operation));
+    if (written.some(({ applied }, i) => kv[i]!.required && !applied)) return { reason: "kv_precondition" };
+    this.#keys = keys;
+    this.operations.push(...kv.filter(({ op }) => op !== "get"));
+    const pushed = operations.map((item) => (item.type === "push" ? this.#record(item) : {}));
+    return { success: true, results: [...pushed, ...written, ...timers.map((timer) => this.#timer(timer))] };
+  }
+
+  #key(keys: Keys, { op, ns, key, value, expect, delta = 0, min = -Infinity, max = Infinity }: KeyOperation) {
+    const name = JSON.stringify([ns, key]);
+    const current = keys.get(name);
+    const refused = (reason?: string) => ({ ...current, applied: false, reason });
+    if (op === "get") return { ...current, applied: current !== undefined };
+    if (!current && (expect || op === "delete")) return refused("absent");
+    if (current && expect !== undefined && expect !== current.version) return refused(expect ? "version" : "exists");
+    if (op === "delete") return { ...current, applied: keys.delete(name) };
+    if (op === "incr") {
+      const before = current ? current.value : 0;
+      if (typeof before !== "number") return refused("type");
+      if (before + delta < min || before + delta > max) return refused("limit");
+      value = before + delta;
+    }
+    return { ...keys.set(name, { value, version: ++this.#version }).get(name), applied: true };
+  }
+
+  #timer(timer: Operation): object {
+    const name = JSON.stringify([timer.queue, timer.timerKey]);
+    const existed = this.#timers.delete(name);
+    if (timer.op === "cancel") {
+      this.operations.push(timer);
+      return { status: existed ? "cancelled" : "absent" };
+    }
+    const bytes = Uint8Array.from(atob(String(timer.payload)), (char) => char.charCodeAt(0));
+    this.operations.push({ ...timer, payload: JSON.parse(new TextDecoder().decode(bytes)) });
+    this.#timers.add(name);
+    const deliverAt = new Date(Date.now() + Number(timer.delayMs));
+    return { ok: true, status: existed ? "rescheduled" : "scheduled", deliverAt };
+  }
+
+  #schedule(method: string, address: object, body: Operation): object {
+    const name = JSON.stringify(address);
+    if (method !== "GET") this.operations.push({ op: `${method.toLowerCase()}Schedule`, ...address, ...body });
+    if (method === "DELETE") return { deleted: this.#schedules.delete(name) };
+    if (method === "PUT") this.#schedules.set(name, { ...NO_SCHEDULE, lastError: null, ...body });
+    return this.#schedules.get(name) ?? Response.json({ error: "Schedule not found" }, { status: 404 });
+  }
+
+  #record({ queue, partition, transactionId, payload, headers, delayMs, deliverAt }: Item) {
+    const recorded: Recorded = { queue, partition, transactionId, data: payload };
+    if (headers) recorded.headers = headers;
+    if (delayMs) recorded.delayMs = delayMs;
+    if (deliverAt) recorded.deliverAt = new Date(deliverAt);
+    this.messages.push(recorded);
+    const messageId = randomId();
+    return { status: "queued", message_id: messageId, messageId, transactionId };
+  }
+}
